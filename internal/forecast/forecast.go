@@ -2,7 +2,7 @@
 //
 // # Terms
 //
-//	operation  one sum over the ring: of a bucket of gradients, or of statistics
+//	operation  one sum over the ring: of some buckets of gradients, or of statistics
 //	work       what one worker does in a step: it computes, and hands operations to the ring
 //	handling   the processor time that the ring needs for a byte: to send, receive and add it
 //
@@ -15,8 +15,10 @@
 //	worker   |- compute -|- compute -|- compute -|   waits    |- update -|
 //	ring                 |---- operation 0 ----|-- 1 --|- 2 --|
 //
-// The messages of an operation are those of [allreduce.Schedule], or of [allreduce.Halving] where
-// that is faster. All ranks are alike and begin together. So each receives as much as it sends, and
+// The messages of an operation are those of [allreduce.Schedule], or of [allreduce.Halving] or
+// [allreduce.Stripes] where that is faster.
+//
+// All ranks are alike and begin together. So each receives as much as it sends, and
 // following one is enough: a message leaves when the link is free, arrives after the latency, and
 // lets the next one go when it has been added.
 //
@@ -76,11 +78,8 @@ func (n Network) Predict(work []Operation, update time.Duration) (Step, error) {
 		one, known := sums[o.Numbers]
 		if !known {
 			var err error
-			if one, err = n.ring(o.Numbers); err != nil {
+			if one, err = n.fastest(o.Numbers); err != nil {
 				return s, err
-			}
-			if short, ok := n.halving(o.Numbers); ok && short.time < one.time {
-				one = short
 			}
 			sums[o.Numbers] = one
 		}
@@ -108,6 +107,27 @@ type sum struct {
 	time     time.Duration
 	sent     int64
 	messages int
+}
+
+// fastest returns an operation in the way that the ranks would choose.
+func (n Network) fastest(numbers int) (sum, error) {
+	best, err := n.ring(numbers)
+	if err != nil {
+		return sum{}, err
+	}
+	if short, ok := n.halving(numbers); ok && short.time < best.time {
+		best = short
+	}
+	if stripes := allreduce.Stripes(numbers); stripes > 1 {
+		n.BytesPerSecond /= float64(stripes) // they share the link and the processor
+		n.Handling *= float64(stripes)
+		one, err := n.ring(numbers / stripes)
+		if err != nil {
+			return sum{}, err
+		}
+		best.time = min(best.time, one.time)
+	}
+	return best, nil
 }
 
 // halving adds up the rounds of an operation by halving, if there is that way.

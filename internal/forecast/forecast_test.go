@@ -38,6 +38,7 @@ func TestOneSum(t *testing.T) {
 		"rate":            {forecast.Network{BytesPerSecond: 1.5 * (1 << 20)}, numbers, time.Second},
 		"handling":        {forecast.Network{Handling: 1 / 1.5 / (1 << 20)}, numbers, time.Second},
 		"a worker alone":  {forecast.Network{Workers: 1, Latency: time.Hour}, numbers, 0},
+		"in stripes":      {forecast.Network{Workers: 2, Latency: 10 * ms}, 32 * numbers, 2 * 10 * ms}, // a window per stripe and round
 		"4096 workers":    {forecast.Network{Workers: 4096, Latency: ms}, 4096, 24 * ms},
 		"nothing to send": {forecast.Network{Latency: time.Hour}, 0, 0},
 	} {

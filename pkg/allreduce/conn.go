@@ -48,12 +48,12 @@ type Conn struct {
 
 	sendTimer, recvTimer *time.Timer
 
-	mu        sync.Mutex // guards what follows
-	cause     error      // why broken
-	closed    bool
-	seated    bool // the left neighbour has taken its place
-	shortcuts []*Conn
-	under     send // the Send under way
+	mu       sync.Mutex // guards what follows
+	cause    error      // why broken
+	closed   bool
+	seated   bool    // the left neighbour has taken its place
+	branches []*Conn // see branch
+	under    send    // the Send under way
 }
 
 // send holds the bounds of a Send. The zero send is none.
@@ -96,8 +96,8 @@ func (c *Conn) Ring(opts Options) (*Ring, error) {
 		opts.Window = cmp.Or(opts.Window, localWindow)
 	}
 	r, err := New(c.m.Rank, len(c.m.Members), c, opts)
-	if err == nil && r.size >= fewestShort {
-		r.short = &shortcuts{conn: c}
+	if err == nil && r.size > 1 {
+		r.ways = &ways{conn: c, trials: map[int]*trial{}}
 	}
 	return r, err
 }
@@ -234,8 +234,8 @@ func (c *Conn) fail(err error) error {
 	if c.cause == nil && err != nil {
 		c.cause = err
 		close(c.broken)
-		for _, s := range c.shortcuts {
-			s.fail(err)
+		for _, b := range c.branches {
+			b.fail(err)
 		}
 	}
 	return c.cause
@@ -250,13 +250,13 @@ func (c *Conn) ended() error { return c.fail(nil) }
 // called at any time and more than once; it ends a Sum in progress.
 func (c *Conn) Close() error {
 	c.mu.Lock()
-	first, healthy := !c.closed, c.cause == nil
+	first, healthy, branches := !c.closed, c.cause == nil, c.branches
 	c.closed = true
 	if first {
 		close(c.closing)
 	}
 	c.mu.Unlock()
-	err := c.closeShortcuts()
+	err := closeAll(branches)
 	if first && c.right != nil {
 		c.sayGoodbye(healthy)
 	}

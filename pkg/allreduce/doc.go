@@ -44,6 +44,9 @@
 // bytes, over further links between the ranks (shortcuts.go). The ranks measure whether that is
 // faster. With links of 10 ms, eight ranks need 84 ms for 4 KiB instead of 166 ms.
 //
+// Vectors of integers above 2 MiB can go in four stripes at once, each over connections of its
+// own (stripes.go), where one connection does not fill a link. The ranks measure that too.
+//
 // # Transport
 //
 // A [Link] carries segments to the right and from the left. [Hub] and [Conn]

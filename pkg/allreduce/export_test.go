@@ -2,12 +2,12 @@ package allreduce
 
 import "errors"
 
-// UseHalving makes a ring sum vectors of n numbers by halving from now on. All ranks must do so
-// after their first sum.
-func (r *Ring) UseHalving(n int) error {
-	if r.short == nil || r.short.links == nil {
-		return errors.New("the ring has no shortcuts")
+// UseAlternative makes a ring sum vectors of n numbers by halving or in stripes from now on. All
+// ranks must do so after their first sum of such a vector.
+func (r *Ring) UseAlternative(n int) error {
+	if r.ways.alternativeFor(n).sum == nil {
+		return errors.New("the ring has no further connections")
 	}
-	r.short.trials[n] = &trial{over: true, way: halving}
+	r.ways.trials[n] = &trial{over: true, way: byAlternative}
 	return nil
 }

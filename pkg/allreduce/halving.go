@@ -2,7 +2,6 @@ package allreduce
 
 import (
 	"context"
-	"fmt"
 	"math/bits"
 )
 
@@ -54,16 +53,11 @@ const mostHalved = MaxSegmentBytes / 4
 
 // halve is SumInt32 by halving.
 func (s *shortcuts) halve(ctx context.Context, r *Ring, v []int32) error {
-	if r.broken != nil {
-		return fmt.Errorf("the ring broke earlier: %w", r.broken)
-	}
 	for i, f := range s.folds {
 		if err := s.exchange(ctx, r, v, i, f); err != nil {
-			r.broken = err
 			return err
 		}
 	}
-	r.done++
 	return nil
 }
 

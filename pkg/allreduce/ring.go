@@ -74,7 +74,7 @@ func (o Options) withDefaults(size int) (Options, error) {
 }
 
 // Ring sums vectors over its ranks. The ranks do the same operations in the
-// same order. One goroutine at a time may use it. It starts none of its own.
+// same order. One goroutine at a time may use it. Those that it starts end with each sum.
 type Ring struct {
 	rank, size int
 	link       Link
@@ -84,7 +84,7 @@ type Ring struct {
 	done       uint64         // operations finished
 	sent       int64          // bytes of numbers
 	broken     error          // why the ring can not be used any more
-	short      *shortcuts     // nil in small rings and without a Conn
+	ways       *ways          // nil in a ring of one and without a Conn
 }
 
 // New makes the ring of one rank. A ring of one needs no link.
@@ -131,8 +131,8 @@ func (r *Ring) Near() bool {
 // this rank has the sum does not say that every other has: one may have died in
 // the last round.
 func (r *Ring) SumInt32(ctx context.Context, v []int32) error {
-	if r.short != nil {
-		return r.short.sum(ctx, r, v)
+	if r.ways != nil && r.broken == nil && len(v) > 0 {
+		return r.ways.sum(ctx, r, v)
 	}
 	return sum(ctx, r, v, Int32)
 }

@@ -50,7 +50,7 @@ func TestHalving(t *testing.T) {
 				if err := sumKnown(t, r, n); err != nil { // connects the shortcuts
 					return err
 				}
-				if err := r.UseHalving(n); err != nil {
+				if err := r.UseAlternative(n); err != nil {
 					return err
 				}
 				before, times := r.Sent(), 3
@@ -104,7 +104,7 @@ func TestLossWhileHalving(t *testing.T) {
 		conns, rs := far(t, size)
 		began := time.Now()
 		errs := all(rs, func(r *allreduce.Ring) error {
-			if err := errors.Join(sumKnown(t, r, 10), r.UseHalving(10)); err != nil {
+			if err := errors.Join(sumKnown(t, r, 10), r.UseAlternative(10)); err != nil {
 				return err
 			}
 			if r.Rank() == victim {
@@ -147,7 +147,7 @@ func TestUnreachableRank(t *testing.T) {
 		for range 10 {
 			err = errors.Join(err, sumKnown(t, r, 10))
 		}
-		if r.UseHalving(10) == nil {
+		if r.UseAlternative(10) == nil {
 			err = errors.Join(err, errors.New("there are shortcuts"))
 		}
 		return errors.Join(err, conn.Close())

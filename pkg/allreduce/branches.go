@@ -1,0 +1,65 @@
+package allreduce
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+)
+
+// branchTimeout bounds the wait for branches: without them, sums only take longer.
+const branchTimeout = 3 * time.Second
+
+// branch joins further rings, while all other ranks of r do the same. These branches break and
+// close with c. Either all ranks get their branches or none does: there are none if all ranks
+// share the memory of one machine, or if some cannot reach each other.
+func (c *Conn) branch(ctx context.Context, r *Ring, rings []Membership) ([]*Conn, error) {
+	if far, err := r.anyRank(ctx, !r.Near()); err != nil || !far {
+		return nil, err
+	}
+	conns, ok := c.joinAll(ctx, rings)
+	if failed, err := r.anyRank(ctx, !ok); err != nil || failed {
+		return nil, errors.Join(err, closeAll(conns))
+	}
+	return conns, nil
+}
+
+// anyRank reports whether at least one rank says yes.
+func (r *Ring) anyRank(ctx context.Context, yes bool) (bool, error) {
+	votes := []int32{0}
+	if yes {
+		votes[0] = 1
+	}
+	err := sum(ctx, r, votes, Int32)
+	return votes[0] > 0, err
+}
+
+// joinAll joins several rings at once. It returns the connections that were made, and reports
+// whether all were and c is still open.
+func (c *Conn) joinAll(ctx context.Context, rings []Membership) (conns []*Conn, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, branchTimeout)
+	defer cancel()
+	conns = make([]*Conn, len(rings))
+	var work sync.WaitGroup
+	for i, m := range rings {
+		work.Go(func() { conns[i], _ = c.join(ctx, m) }) // whatever the error, the ring does without
+	}
+	work.Wait()
+	conns = slices.DeleteFunc(conns, func(c *Conn) bool { return c == nil })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.branches = append(c.branches, conns...)
+	return conns, len(conns) == len(rings) && !c.closed && c.cause == nil
+}
+
+// closeAll closes several connections at once.
+func closeAll(conns []*Conn) error {
+	errs := make([]error, len(conns))
+	var work sync.WaitGroup
+	for i, c := range conns {
+		work.Go(func() { errs[i] = c.Close() })
+	}
+	work.Wait()
+	return errors.Join(errs...)
+}

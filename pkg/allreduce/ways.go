@@ -1,0 +1,117 @@
+package allreduce
+
+import (
+	"context"
+	"math"
+	"time"
+)
+
+// ways chooses how each vector of integers is summed. Besides the plain ring there is one
+// alternative for short vectors (shortcuts.go) and one for long vectors (stripes.go). The ranks
+// time both ways with the first vectors of each length, and all keep the one that took less time
+// altogether. Sums of integers do not depend on their order, so the choice changes no bit.
+type ways struct {
+	conn        *Conn // of the ring
+	short, long alternative
+	trials      map[int]*trial // by the length of the vector
+}
+
+// alternative is a way to sum that needs further connections.
+type alternative struct {
+	asked bool // the ranks have decided whether to connect it
+	// sum is nil unless all ranks are connected.
+	sum func(ctx context.Context, r *Ring, v []int32) error
+}
+
+// trial compares both ways for vectors of one length.
+type trial struct {
+	sums int              // that were timed; the two ways take turns
+	best [2]time.Duration // by way
+	over bool
+	way  int // the result
+}
+
+// The ways of a trial.
+const (
+	byRing = iota
+	byAlternative
+)
+
+// trials is the number of sums that are timed.
+const trials = 6
+
+// alternativeFor returns the alternative for vectors of n numbers.
+func (w *ways) alternativeFor(n int) *alternative {
+	if n > mostHalved {
+		return &w.long
+	}
+	return &w.short
+}
+
+// sum is Ring.SumInt32.
+func (w *ways) sum(ctx context.Context, r *Ring, v []int32) error {
+	a := w.alternativeFor(len(v))
+	if !a.asked {
+		a.asked = true
+		return w.first(ctx, r, v)
+	}
+	if a.sum == nil {
+		return sum(ctx, r, v, Int32)
+	}
+	t := w.trials[len(v)]
+	if t == nil {
+		t = &trial{best: [2]time.Duration{math.MaxInt64, math.MaxInt64}}
+		w.trials[len(v)] = t
+	}
+	if t.sums == trials && !t.over {
+		if err := t.decide(ctx, r); err != nil {
+			return err
+		}
+	}
+	if t.over {
+		return a.by(ctx, r, v, t.way)
+	}
+	way, began := t.sums%2, time.Now()
+	err := a.by(ctx, r, v, way)
+	t.best[way] = min(t.best[way], time.Since(began))
+	t.sums++
+	return err
+}
+
+// first sums the first short or long vector round the ring, and then connects its alternative.
+func (w *ways) first(ctx context.Context, r *Ring, v []int32) error {
+	began, before := time.Now(), r.sent
+	if err := sum(ctx, r, v, Int32); err != nil {
+		return err
+	}
+	if len(v) <= mostHalved {
+		return w.connectShortcuts(ctx, r)
+	}
+	segments := max(1, (r.sent-before)/int64(r.opts.SegmentBytes))
+	return w.connectStripes(ctx, r, time.Since(began)/time.Duration(segments))
+}
+
+// by sums v in one of the two ways.
+func (a *alternative) by(ctx context.Context, r *Ring, v []int32, way int) error {
+	if way == byRing {
+		return sum(ctx, r, v, Int32)
+	}
+	if r.broken = a.sum(ctx, r, v); r.broken == nil {
+		r.done++
+	}
+	return r.broken
+}
+
+// decide adds up the times of all ranks, so that all come to the same result.
+func (t *trial) decide(ctx context.Context, r *Ring) error {
+	times := make([]int32, len(t.best))
+	for i, d := range t.best {
+		times[i] = int32(min(d.Microseconds(), int64(math.MaxInt32/r.size)))
+	}
+	err := sum(ctx, r, times, Int32)
+	t.over, t.way = true, byRing
+	if times[byAlternative] < times[byRing] {
+		t.way = byAlternative
+	}
+	return err
+}
