@@ -198,7 +198,7 @@ func (o PredictOptions) predict(eng *tensor.Engine, net forecast.Network, n netw
 		update = time.Duration(float64(update) * slower)
 	}
 	net.Workers, net.Busy = workers, o.Computing == 0 && o.Threads >= runtime.NumCPU()
-	s, err := net.Predict(operations, update)
+	s, err := work.predict(net, operations, update)
 	if err != nil {
 		return PredictResult{}, err
 	}

@@ -67,7 +67,7 @@ type scaleRank struct {
 	times                  *timeline.Recorder
 }
 
-// obey trains as many steps as each line says, and answers with the time that they took.
+// obey prepares the worker, lets it adapt to the links, and then follows the orders.
 func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio.Scanner) error {
 	ring, err := conn.Ring(ringOptions(r.link, 0))
 	if err != nil {
@@ -85,8 +85,18 @@ func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 	if r.workers > 1 && r.gradients != noGradients {
 		r.pipeline = overlap.New(ctx, overlap.Timed(ring, r.times), r.learner, r.times, func(err error) error { return err })
 		defer r.pipeline.Close()
+		for !r.pipeline.Settled() {
+			if err := r.step(); err != nil {
+				return err
+			}
+		}
 	}
 	fmt.Fprintln(r.out, "ok")
+	return r.measure(ctx, ring, lines)
+}
+
+// measure trains as many steps as each line says, and answers with the time that they took.
+func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bufio.Scanner) error {
 	together := make([]int32, 1)
 	for lines.Scan() {
 		var steps int
@@ -129,10 +139,7 @@ func (r *scaleRank) prepare(eng *tensor.Engine) error {
 	if err != nil {
 		return err
 	}
-	r.learner, r.batch = trainer, randomBatch(n.in, n.batch, laneCount)
-	if replicas := trainer.Replicas(); replicas != nil {
-		r.learner = replicas
-	}
+	r.learner, r.batch = learnerOf(trainer), randomBatch(n.in, n.batch, laneCount)
 	for i := range r.batch.Lanes {
 		r.batch.Lanes[i] += laneCount * rank
 	}

@@ -67,12 +67,51 @@ type learner interface {
 	Commit() (nn.Outcome, error)
 }
 
+// learnerOf returns the replicas of a trainer with local steps, and otherwise the trainer.
+func learnerOf(t *nn.Trainer) learner {
+	if r := t.Replicas(); r != nil {
+		return r
+	}
+	return t
+}
+
+// predict returns the step with the fastest of the groupings that real workers try.
+func (w *work) predict(net forecast.Network, operations []forecast.Operation, update time.Duration) (best forecast.Step, err error) {
+	for i, g := range overlap.Groupings(learnerOf(w.trainer)) {
+		s, err := net.Predict(grouped(operations, g), update)
+		if err != nil {
+			return s, err
+		}
+		if i == 0 || s.Time < best.Time {
+			best = s
+		}
+	}
+	return best, nil
+}
+
+// grouped returns the operations of a step in which the last part of each group sums the numbers
+// of the whole group.
+func grouped(operations []forecast.Operation, g overlap.Grouping) []forecast.Operation {
+	operations = slices.Clone(operations)
+	part, held := 0, 0
+	for i := range operations {
+		o := &operations[i]
+		if o.Wait && i < len(operations)-1 {
+			continue // an exchange within the step
+		}
+		if held, o.Numbers = held+o.Numbers, 0; g[part] {
+			held, o.Numbers = 0, held
+		}
+		part++
+	}
+	return operations
+}
+
 // step takes a step, or a round of local ones, and notes its operations.
 func (w *work) step() (s step, err error) {
 	w.operations, w.began = nil, w.clock()
-	var l learner = w.trainer
+	l := learnerOf(w.trainer)
 	if r := w.trainer.Replicas(); r != nil {
-		l = r
 		if err := w.round(r); err != nil {
 			return s, err
 		}

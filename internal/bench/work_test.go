@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/forecast"
@@ -43,6 +44,15 @@ func TestPredictedTraffic(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestGrouped(t *testing.T) {
+	// Three buckets with an exchange after the first, and the statistics.
+	work := []forecast.Operation{{After: 1, Numbers: 100}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 200}, {Numbers: 50}, {Numbers: 3, Wait: true}}
+	want := []forecast.Operation{{After: 1}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 300}, {}, {Numbers: 53, Wait: true}}
+	if got := grouped(work, overlap.Grouping{false, true, false, true}); !slices.Equal(got, want) {
+		t.Errorf("operations %v, want %v", got, want)
 	}
 }
 

@@ -5,6 +5,10 @@
 // layers are still computed. Only what the ring does after the backward pass costs time. A step
 // allocates nothing.
 //
+// Every sum pays the latency of the links again. Small sums therefore hide best behind computing,
+// but large ones use distant links best. In the first steps the ranks try groups of 1, 2, 4 …
+// buckets, and then keep the [Grouping] with which they waited least.
+//
 // Ranks that are near each other share the processors: then the ring would only take time from
 // the backward pass, and each sum waits until the caller needs a result.
 package overlap
@@ -12,6 +16,7 @@ package overlap
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/rescue"
 	"github.com/lockstep-ml/lockstep/internal/timeline"
@@ -25,12 +30,15 @@ type Ring interface {
 	// Sent returns the number of bytes that this rank has sent so far.
 	Sent() int64
 	Near() bool
+	Rank() int
+	Size() int
 }
 
 // Learner is the part of nn.Trainer that a Pipeline drives.
 type Learner interface {
 	Gradient(b *nn.Batch, ready func(bucket int)) error
 	ShareWith(sum func(words []int32) error)
+	// Buckets and Stats return the same memory in every step.
 	Buckets() []nn.Bucket
 	Stats() []int32
 }
@@ -49,13 +57,18 @@ type Pipeline struct {
 	times   *timeline.Recorder
 	failed  func(error) error // wraps errors of the ring
 	buckets []nn.Bucket
-	stats   func() []int32
 	queue   chan int   // final buckets; len(buckets) stands for the stats, exchange for words
 	words   []int32    // the operand of the current exchange
 	summed  chan error // one result per step and per exchange
 	post    func(int)  // sends to queue; created only once, because closures allocate
 	ended   chan struct{}
 	cancel  context.CancelFunc
+
+	trial       *trial
+	waited      time.Duration // in the current step
+	parts       [][]int32     // see Grouping
+	summedParts int           // of the current step
+	copied      []int32       // a group whose parts are not adjacent
 
 	near bool
 	ctx  context.Context
@@ -71,12 +84,14 @@ func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, faile
 	ctx, cancel := context.WithCancel(ctx)
 	buckets := l.Buckets()
 	p := &Pipeline{
-		ring: r, learner: l, times: times, failed: failed, buckets: buckets, stats: l.Stats,
+		ring: r, learner: l, times: times, failed: failed, buckets: buckets,
 		// There is room for a whole step, so backward waits for the ring only in an exchange.
 		queue:  make(chan int, len(buckets)+2),
 		summed: make(chan error, 1),
 		ended:  make(chan struct{}),
 		cancel: cancel,
+		trial:  newTrial(Groupings(l), r.Rank(), r.Size()),
+		parts:  partsOf(l),
 		near:   r.Near(),
 		ctx:    ctx,
 	}
@@ -93,25 +108,37 @@ func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, faile
 // Gradient computes the gradient of b, and returns when it and the stats are summed over
 // all ranks.
 func (p *Pipeline) Gradient(b *nn.Batch) error {
+	p.waited = 0
 	if err := p.learner.Gradient(b, p.post); err != nil {
 		return err
 	}
-	return p.await(len(p.buckets))
+	if err := p.await(len(p.buckets)); err != nil || !p.trial.record(p.waited) {
+		return err
+	}
+	if err := p.share(p.trial.waits); err != nil {
+		return err
+	}
+	p.trial.decide()
+	return nil
 }
+
+// Settled reports whether the ranks have chosen their grouping. Steps before that may be slower.
+func (p *Pipeline) Settled() bool { return p.trial.over }
 
 // await puts the last operation of a step or an exchange into the queue and waits for it.
 func (p *Pipeline) await(operation int) error {
-	was := p.times.Enter(timeline.Waiting)
+	was, began := p.times.Enter(timeline.Waiting), p.times.Now()
 	p.queue <- operation
 	for p.near && len(p.queue) > 0 {
 		p.handle(<-p.queue)
 	}
 	err := <-p.summed
+	p.waited += p.times.Now() - began
 	p.times.Enter(was)
 	return err
 }
 
-// share sums words over all ranks in the middle of a step, after the buckets that are
+// share sums words over all ranks in the middle of a step, after the groups that are
 // already final.
 func (p *Pipeline) share(words []int32) error {
 	p.words = words
@@ -144,23 +171,45 @@ func (p *Pipeline) handle(i int) {
 	}
 }
 
+// sum runs an exchange, or sums the group that ends with part i, if there is one.
 func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	defer rescue.Catch(&err)
-	switch {
-	case i == exchange:
-		err = p.ring.SumInt32(ctx, p.words)
-	case i == len(p.buckets):
-		err = p.ring.SumInt32(ctx, p.stats())
-	case p.buckets[i].Int != nil:
-		err = p.ring.SumInt32(ctx, p.buckets[i].Int)
-	default:
-		err = p.ring.SumFloat32(ctx, p.buckets[i].Float)
-	}
-	if err != nil {
-		if i == exchange {
+	if i == exchange {
+		if err := p.ring.SumInt32(ctx, p.words); err != nil {
 			return p.failed(fmt.Errorf("sum statistics: %w", err))
 		}
+		return nil
+	}
+	if !p.trial.grouping()[i] {
+		return nil
+	}
+	if i < len(p.buckets) && p.buckets[i].Int == nil {
+		err = p.ring.SumFloat32(ctx, p.buckets[i].Float)
+	} else {
+		err = p.sumGroup(ctx, p.parts[p.summedParts:i+1])
+	}
+	if err != nil {
 		return p.failed(fmt.Errorf("sum gradient bucket %d of %d: %w", i, len(p.buckets), err))
+	}
+	p.summedParts = (i + 1) % len(p.parts)
+	return nil
+}
+
+// sumGroup sums several parts in one operation of the ring.
+func (p *Pipeline) sumGroup(ctx context.Context, parts [][]int32) error {
+	if all, ok := adjacent(parts); ok {
+		return p.ring.SumInt32(ctx, all)
+	}
+	p.copied = p.copied[:0]
+	for _, part := range parts {
+		p.copied = append(p.copied, part...)
+	}
+	if err := p.ring.SumInt32(ctx, p.copied); err != nil {
+		return err
+	}
+	sums := p.copied
+	for _, part := range parts {
+		sums = sums[copy(part, sums):]
 	}
 	return nil
 }

@@ -22,6 +22,8 @@ type ringLog struct {
 }
 
 func (r *ringLog) Near() bool { return r.near }
+func (r *ringLog) Rank() int  { return 0 }
+func (r *ringLog) Size() int  { return 1 }
 
 func (r *ringLog) sum(kind string) error {
 	time.Sleep(time.Second)

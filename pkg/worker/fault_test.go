@@ -20,6 +20,8 @@ func (silentRing) SumFloat32(context.Context, []float32) error { return nil }
 func (silentRing) Sent() int64 { return 0 }
 
 func (silentRing) Near() bool { return false }
+func (silentRing) Rank() int  { return 0 }
+func (silentRing) Size() int  { return 2 }
 
 // sameBatch always returns the same batch.
 type sameBatch struct{ batch nn.Batch }

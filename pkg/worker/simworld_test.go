@@ -132,6 +132,8 @@ type simSeat struct {
 
 // Near is true for some of the ranks: the order of the sums must be the same for all.
 func (s *simSeat) Near() bool { return s.rank%2 == 1 }
+func (s *simSeat) Rank() int  { return s.rank }
+func (s *simSeat) Size() int  { return len(s.members) }
 
 func (s *simSeat) SumInt32(ctx context.Context, v []int32) error {
 	if err := s.worker.point("before sum"); err != nil {
