@@ -23,13 +23,14 @@ import (
 
 // training trains one job on a temporary cluster.
 type training struct {
-	file    jobFile
-	cluster local.Config
-	out     string // model file; "" means the job's name with .safetensors
-	asJSON  bool
-	trace   string // file for a timeline; empty if there is to be none
-	runs    runsFolder
-	example bool // the job file is a temporary copy
+	file          jobFile
+	cluster       local.Config
+	out           string // model file; "" means the job's name with .safetensors
+	asJSON        bool
+	trace         string // file for a timeline; empty if there is to be none
+	runs          runsFolder
+	chooseWorkers bool // --workers was not given
+	example       bool // the job file is a temporary copy
 }
 
 func newTrain(r job.Reader) *cobra.Command {
@@ -48,12 +49,13 @@ or, if there is none, on the validation data or the training data.`,
 		Example: "  lockstep train examples/digits/job.yaml --workers 2\n  lockstep train job.yaml --workers 3 --set epochs=1 --json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t.file.path = args[0]
+			t.file.path, t.chooseWorkers = args[0], !cmd.Flags().Changed("workers")
 			return t.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	t.file.addFlags(cmd.Flags())
-	addClusterFlags(cmd.Flags(), &t.cluster, 1, 2)
+	addClusterFlags(cmd.Flags(), &t.cluster, 1, 0)
+	cmd.Flags().Lookup("workers").Usage += " (default: as many as suit the job and the cores)"
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if text := err.Error(); strings.Contains(text, "'c' in -c") || strings.Contains(text, `"--coordinators" flag`) {
 			return usageError{hint{err, "train starts a cluster of its own; `lockstep submit FILE --watch -c HOST:PORT` uses one that runs"}}
@@ -84,6 +86,9 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	}
 	if t.out == "" {
 		t.out = spec.Name + ".safetensors"
+	}
+	if t.chooseWorkers {
+		t.cluster.Workers = fastestWorkers(ctx, spec, request.GetDataRoot(), t.cluster.Threads)
 	}
 	if t.cluster.Workers < 1 {
 		return usageError{fmt.Errorf("--workers %d: a job needs at least one", t.cluster.Workers)}

@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"runtime"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/machine"
+	"github.com/lockstep-ml/lockstep/internal/rescue"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// Workers use the cores better than the threads of one worker do, but each must exchange the
+// gradients and update all parameters. That pays if a worker's share of a step has at least this
+// many floating-point operations (see docs/scaling.md).
+const (
+	leastFlops             = 10e6
+	leastFlopsPerParameter = 400
+)
+
+// sizingTime bounds the time that train spends reading data to learn the size of the network.
+const sizingTime = 500 * time.Millisecond
+
+// mostLocalWorkers bounds the number of workers that train chooses.
+const mostLocalWorkers = 32
+
+// fastestWorkers returns the number of workers that should train a job fastest on this machine.
+// threads is the value of --threads.
+func fastestWorkers(ctx context.Context, spec *job.Spec, root string, threads int) int {
+	pays := func(workers int) bool { return workers <= 2 }
+	if j, err := prepareQuickly(ctx, spec, root); err == nil { // the coordinator reports errors
+		pays = func(workers int) bool { return workersPay(j, workers, machine.Memory()) }
+	}
+	return divideCores(spec, runtime.GOMAXPROCS(0), threads, pays)
+}
+
+// prepareQuickly fits the network to the data, unless that takes longer than sizingTime.
+func prepareQuickly(ctx context.Context, spec *job.Spec, root string) (_ *prepare.Job, err error) {
+	defer rescue.Catch(&err)
+	ctx, cancel := context.WithTimeout(ctx, sizingTime)
+	defer cancel()
+	return prepare.New(ctx, spec, root)
+}
+
+// workersPay reports whether each of some workers has enough to compute, and whether together they
+// need at most half of the memory. memory is in bytes, or 0 if it is unknown.
+func workersPay(j *prepare.Job, workers int, memory int64) bool {
+	flops := float64(j.Plan.Flops()) * float64(j.Spec.GlobalBatch) / float64(workers)
+	bytes := float64(workers) * j.Memory(mostLanes(j.Spec, workers))
+	return flops >= max(leastFlops, leastFlopsPerParameter*float64(j.Plan.Parameters())) && (memory == 0 || bytes <= float64(memory/2))
+}
+
+// divideCores returns the number of workers that keeps most cores busy, among those that the job
+// allows and that pay. It prefers more workers to more threads.
+func divideCores(spec *job.Spec, cores, threads int, pays func(workers int) bool) int {
+	speed := func(workers int) float64 {
+		return float64(cmp.Or(threads, cores/workers)) / float64(mostLanes(spec, workers))
+	}
+	best := spec.Workers.Min
+	for n := best + 1; n <= min(spec.Workers.Max, cores/max(threads, 1), mostLocalWorkers) && pays(n); n++ {
+		if speed(n) >= speed(best) && mostLanes(spec, n) < mostLanes(spec, best) {
+			best = n
+		}
+	}
+	return best
+}
+
+// mostLanes returns the number of lanes of the busiest worker.
+func mostLanes(spec *job.Spec, workers int) int { return (spec.Lanes + workers - 1) / workers }
