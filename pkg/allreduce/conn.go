@@ -76,7 +76,7 @@ func newConn(m Membership, linger time.Duration) *Conn {
 		recvTimer: time.NewTimer(time.Hour),
 	}
 	if len(m.Members) <= runtime.GOMAXPROCS(0) { // which the limit of a container counts for
-		c.patience = time.Millisecond
+		c.patience = 5 * time.Millisecond
 	}
 	c.recvTimer.Stop()
 	c.sendTimer = time.AfterFunc(time.Hour, c.reconsider)
