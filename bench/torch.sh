@@ -1,19 +1,20 @@
 #!/bin/sh
 # Compares training with PyTorch on one thread and writes a table to bench/results/.
-# Needs PyTorch with MKL or OpenBLAS for $PYTHON (Debian: python3-torch, libopenblas0); without it it says so and does
+# Needs PyTorch 2 with MKL or OpenBLAS for $PYTHON, and g++ for torch.compile; without them it says so and does
 # nothing. Arguments go to bench/torch, for example: -runs 3 lstm gru
 set -eu
 cd "$(dirname "$0")/.."
 
 python=${PYTHON:-/usr/bin/python3}
 skip() {
-	echo "bench-torch: skipped: $1 (apt-get install python3-torch libopenblas0)"
+	echo "bench-torch: skipped: $1"
 	exit 0
 }
-versions=$("$python" -c 'import torch; print("PyTorch", torch.__version__)' 2>/dev/null) || skip "no PyTorch for $python"
+versions=$("$python" -c 'import torch, torch.compiler; print("PyTorch", torch.__version__)' 2>/dev/null) || skip "no PyTorch 2 for $python (pip install torch, PYTHON=...)"
+command -v g++ >/dev/null || skip "no g++ (apt-get install g++)"
 # With the reference BLAS, which Debian installs by default, PyTorch is many times slower.
 "$python" -c 'import torch; torch.ones(2, 2) @ torch.ones(2, 2); assert torch.backends.mkl.is_available() or "openblas" in open("/proc/self/maps").read()' 2>/dev/null ||
-	skip "PyTorch uses neither MKL nor OpenBLAS"
+	skip "PyTorch uses neither MKL nor OpenBLAS (apt-get install libopenblas0)"
 libraries=$(dpkg-query -W -f '${Package} ${Version}, ' libopenblas0 libdnnl2 2>/dev/null | sed 's/, $//' || true)
 
 isa=avx2

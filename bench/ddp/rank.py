@@ -4,6 +4,7 @@ internal/bench/scalerank.go describes the lines that it reads and answers.
 """
 import datetime
 import pathlib
+import statistics
 import sys
 import time
 
@@ -45,7 +46,7 @@ def trainer(compiled):
     return train
 
 
-def slowest(train, steps=20):
+def slowest(train, steps=4):
     """Returns the time of the slowest rank."""
     dist.barrier()
     begin = time.perf_counter()
@@ -61,7 +62,8 @@ port = int(sys.stdin.readline().split()[0])
 if store is None:
     store = dist.TCPStore("127.0.0.1", port, world, False, timeout)
 dist.init_process_group("gloo", store=store, rank=rank, world_size=world, timeout=timeout)
-train = min(trainer(False), trainer(True), key=slowest)
+eager, compiled = trainer(False), trainer(True)
+train = compiled if statistics.median(slowest(compiled) / slowest(eager) for _ in range(9)) < 1 else eager
 answer("ok")
 
 for line in sys.stdin:

@@ -4,6 +4,7 @@ bench/torch can measure both in alternation. It uses one thread.
 It reads lines and answers each with one line:
 
     model NAME     prepare; answers "ok PARAMETERS"
+    mode MODE      use the network as it is, "eager", or "compiled" by torch.compile; answers "ok"
     run SECONDS    train for at least that long; answers the records per second of
                    processor time
 
@@ -72,26 +73,24 @@ def recurrent(layer):
 
 
 class Attention(nn.Module):
-    def __init__(self, width, heads, length):
+    def __init__(self, width, heads):
         super().__init__()
         self.heads = heads
         self.qkv = nn.Linear(width, 3 * width)
         self.out = nn.Linear(width, width)
-        self.register_buffer("later", torch.ones(length, length, dtype=torch.bool).triu(1), persistent=False)
 
     def forward(self, x):
         b, t, d = x.shape
         q, k, v = (s.view(b, t, self.heads, -1).transpose(1, 2) for s in self.qkv(x).split(d, dim=2))
-        scores = (q @ k.transpose(2, 3)) * (d // self.heads) ** -0.5
-        y = scores.masked_fill(self.later, float("-inf")).softmax(-1) @ v
+        y = F.scaled_dot_product_attention(q, k, v, is_causal=True)
         return self.out(y.transpose(1, 2).reshape(b, t, d))
 
 
 class Block(nn.Module):
-    def __init__(self, width, heads, length):
+    def __init__(self, width, heads):
         super().__init__()
         self.norm1, self.norm2 = nn.LayerNorm(width), nn.LayerNorm(width)
-        self.attention = Attention(width, heads, length)
+        self.attention = Attention(width, heads)
         self.mlp = nn.Sequential(nn.Linear(width, 4 * width), nn.GELU(), nn.Linear(4 * width, width))
 
     def forward(self, x):
@@ -104,7 +103,7 @@ class GPT(nn.Module):
         super().__init__()
         self.table = nn.Embedding(tokens, width)
         self.positions = nn.Parameter(torch.randn(length, width) * 0.02)
-        self.blocks = nn.Sequential(*(Block(width, 4, length) for _ in range(4)), nn.LayerNorm(width))
+        self.blocks = nn.Sequential(*(Block(width, 4) for _ in range(4)), nn.LayerNorm(width))
         self.out = nn.Linear(width, tokens)
 
     def forward(self, x):
@@ -119,9 +118,11 @@ MODELS = {"mlp": mlp, "cnn": cnn, "resnet20": resnet20,
           "lstm": lambda: recurrent(nn.LSTM), "gru": lambda: recurrent(nn.GRU), "gpt": gpt}
 
 
-def trainer(name):
+def trainer(name, mode):
     """Returns a function that does one step, its records, and the parameters."""
     net, x, target = MODELS[name]()
+    if mode == "compiled":
+        net = torch.compile(net, dynamic=False)
     optimizer = torch.optim.SGD(net.parameters(), lr=0.01, momentum=0.9)
 
     def step():
@@ -149,8 +150,13 @@ def main():
     for line in sys.stdin:
         command, argument = line.split()
         if command == "model":
-            step, records, parameters = trainer(argument)
+            torch.compiler.reset()
+            trainers = {mode: trainer(argument, mode) for mode in ("eager", "compiled")}
+            step, records, parameters = trainers["eager"]
             print("ok", parameters, flush=True)
+        elif command == "mode":
+            step = trainers[argument][0]
+            print("ok", flush=True)
         else:
             print(run(step, records, float(argument)), flush=True)
 

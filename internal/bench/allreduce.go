@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"os/exec"
 	"runtime"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/shaped"
 )
@@ -218,9 +217,4 @@ func (o AllReduceOptions) result(n int64, ring, bare, other samples) AllReduceRe
 		r.PeerGBps, r.PeerRatio = moved/r.PeerSeconds, r.PeerSeconds/r.Seconds
 	}
 	return r
-}
-
-func median(x []float64) float64 {
-	s := slices.Sorted(slices.Values(x))
-	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }

@@ -57,17 +57,21 @@ type ScaleResult struct {
 	// Efficiency is the rate per worker, divided by that of the first number of workers: the
 	// median of the ratios of successive runs, which differ less than the speed of the machine.
 	Efficiency float64 `json:"efficiency"`
+	// EfficiencyLow and EfficiencyHigh bound its 95 % confidence interval, from 6 runs on.
+	EfficiencyLow  float64 `json:"efficiency_low,omitempty"`
+	EfficiencyHigh float64 `json:"efficiency_high,omitempty"`
 	// EfficiencyLimit is the efficiency of as many workers that wait for each other after every
 	// step, but exchange no gradients: what the machine allows.
 	EfficiencyLimit float64 `json:"efficiency_limit,omitempty"`
-	// CPUEfficiency is the same in records per second of processor time. Waiting does not
+	// CPUEfficiency is the same in records per second of processor time. Long waits do not
 	// count, and other programs on the machine hardly affect it.
 	CPUEfficiency float64 `json:"cpu_efficiency"`
 	// Computing and Waiting are shares of the time, and add up to 1. Ring is the share in
-	// which gradients were summed; what exceeds Waiting was hidden behind computing.
+	// which gradients were summed, and Hidden the share of Ring during which the worker computed.
 	Computing float64 `json:"computing"`
 	Ring      float64 `json:"ring"`
 	Waiting   float64 `json:"waiting"`
+	Hidden    float64 `json:"hidden"`
 	SentBytes float64 `json:"sent_bytes"` // by each worker per step, without headers
 	// PeerRecordsPerSecond and PeerEfficiency are those of the peer. PeerRatio is the median of
 	// the ratios of successive runs, above 1 where lockstep is faster.
@@ -183,6 +187,12 @@ func (o ScaleOptions) result(n network, first, t team) ScaleResult {
 		Computing: 1 - waiting, Waiting: waiting, Ring: median(c.values(func(s scaleSample) float64 { return s.ring })),
 		SentBytes: sent / float64(c.steps*max(1, o.LocalSteps)), LinkResult: linkResult(o.Link, sent/seconds),
 		Runs: o.Runs, CPUs: runtime.NumCPU(), Go: runtime.Version(),
+	}
+	if r.Ring > r.Waiting {
+		r.Hidden = 1 - r.Waiting/r.Ring
+	}
+	if c != first[together] {
+		r.EfficiencyLow, r.EfficiencyHigh = medianInterval(ratios(c.rates(), first[together].rates()))
 	}
 	if c := t[apart]; c != nil {
 		r.EfficiencyLimit = ratio(c.rates(), first[together].rates())

@@ -27,14 +27,15 @@ type TorchOptions struct {
 // medians over the runs, in records per second of processor time, which other programs
 // hardly affect. Ratios are medians of the ratios of successive runs.
 type TorchResult struct {
-	Bench string  `json:"bench"` // "torch"
-	Model string  `json:"model"`
-	ISA   string  `json:"isa"`
-	Batch int     `json:"batch"`
-	Torch float64 `json:"torch"`
-	Fast  float64 `json:"fast"`
-	Exact float64 `json:"exact"` // with 8 lanes
-	// FastToTorch and ExactToTorch are above 1 where lockstep is faster.
+	Bench    string  `json:"bench"` // "torch"
+	Model    string  `json:"model"`
+	ISA      string  `json:"isa"`
+	Batch    int     `json:"batch"`
+	Torch    float64 `json:"torch"`    // eager
+	Compiled float64 `json:"compiled"` // by torch.compile
+	Fast     float64 `json:"fast"`
+	Exact    float64 `json:"exact"` // with 8 lanes
+	// FastToTorch and ExactToTorch are above 1 where lockstep is faster than both forms of PyTorch.
 	FastToTorch  float64 `json:"fast_to_torch"`
 	ExactToTorch float64 `json:"exact_to_torch"`
 	ExactToFast  float64 `json:"exact_to_fast"`
@@ -77,15 +78,18 @@ func Torch(ctx context.Context, o TorchOptions, emit func(any)) (err error) {
 }
 
 func measureTorch(ctx context.Context, eng *tensor.Engine, p *peer, n network, o TorchOptions) (TorchResult, error) {
-	const fast, torch, exact = 0, 1, 2
+	const fast, eager, exact, compiled = 0, 1, 2, 3
 	r := TorchResult{Bench: "torch", Model: n.name, ISA: eng.ISA(), Batch: n.batch, Runs: o.Runs}
-	var steppers [3]*stepper
+	runs := [...]func() (float64, error){
+		eager:    func() (float64, error) { return torchRate(p, "eager", o.RunTime) },
+		compiled: func() (float64, error) { return torchRate(p, "compiled", o.RunTime) },
+	}
 	for _, kind := range [2]int{fast, exact} {
 		s, plan, err := newStepper(eng, n, kind == exact, 8)
 		if err != nil {
 			return r, err
 		}
-		steppers[kind] = s
+		runs[kind] = func() (float64, error) { return s.rate(ctx, o.RunTime) }
 		if kind == exact {
 			// An equal number of parameters shows that both train the same network.
 			if err := p.expect("model "+n.name, fmt.Sprint("ok ", plan.Parameters())); err != nil {
@@ -93,38 +97,35 @@ func measureTorch(ctx context.Context, eng *tensor.Engine, p *peer, n network, o
 			}
 		}
 	}
-	var rates [3][]float64
+	var rates [len(runs)][]float64
 	for range o.Runs {
-		for kind, s := range steppers {
-			rate, err := s.rate(ctx, p, n.batch, o.RunTime)
+		for kind, run := range runs {
+			rate, err := run()
 			if err != nil {
 				return r, err
 			}
 			rates[kind] = append(rates[kind], rate)
 		}
 	}
-	r.Torch, r.Fast, r.Exact = median(rates[torch]), median(rates[fast]), median(rates[exact])
-	r.FastToTorch, r.ExactToTorch = ratio(rates[fast], rates[torch]), ratio(rates[exact], rates[torch])
-	r.ExactToFast = ratio(rates[exact], rates[fast])
+	toTorch := func(kind int) float64 {
+		return min(ratio(rates[kind], rates[eager]), ratio(rates[kind], rates[compiled]))
+	}
+	r.Torch, r.Compiled, r.Fast, r.Exact = median(rates[eager]), median(rates[compiled]), median(rates[fast]), median(rates[exact])
+	r.FastToTorch, r.ExactToTorch, r.ExactToFast = toTorch(fast), toTorch(exact), ratio(rates[exact], rates[fast])
 	return r, nil
 }
 
-// rate returns the records per second in a run of the stepper or, if s is nil, of the
-// peer.
-func (s *stepper) rate(ctx context.Context, p *peer, batch int, d time.Duration) (float64, error) {
-	if s == nil {
-		return p.run(d)
+// torchRate returns the records per second of processor time in a run of PyTorch.
+func torchRate(p *peer, mode string, d time.Duration) (float64, error) {
+	if err := p.expect("mode "+mode, "ok"); err != nil {
+		return 0, err
 	}
-	start := processorTime()
-	steps, err := s.run(ctx, 1, d)
-	return float64(steps*batch) / (processorTime() - start).Seconds(), err
+	return p.run(d)
 }
 
-// ratio returns the median of a/b.
-func ratio(a, b []float64) float64 {
-	ratios := make([]float64, len(a))
-	for i := range a {
-		ratios[i] = a[i] / b[i]
-	}
-	return median(ratios)
+// rate returns the records per second of processor time in a run of the stepper.
+func (s *stepper) rate(ctx context.Context, d time.Duration) (float64, error) {
+	start := processorTime()
+	steps, err := s.run(ctx, 1, d)
+	return float64(steps*s.batch.Len()) / (processorTime() - start).Seconds(), err
 }

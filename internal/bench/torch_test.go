@@ -9,10 +9,15 @@ import (
 )
 
 // program stands in for the other program: every model has the given number of parameters
-// and trains 100 records per second.
+// and trains 100 records per second, or 200 if compiled.
 func program(parameters string) func(context.Context) *exec.Cmd {
 	return func(ctx context.Context) *exec.Cmd {
-		return exec.CommandContext(ctx, "sh", "-c", `while read -r what _; do case $what in model) echo ok `+parameters+`;; *) echo 100;; esac; done`)
+		return exec.CommandContext(ctx, "sh", "-c", `while read -r line; do case $line in
+			model*) echo ok `+parameters+`;;
+			"mode eager") rate=100; echo ok;;
+			"mode compiled") rate=200; echo ok;;
+			*) echo $rate;;
+			esac; done`)
 	}
 }
 
@@ -26,7 +31,7 @@ func TestTorch(t *testing.T) {
 		t.Fatalf("%+v", got)
 	}
 	r := got[0]
-	if r.Model != "mlp" || r.Batch != 128 || r.Torch != 100 || r.FastToTorch != r.Fast/100 || r.ExactToTorch != r.Exact/100 || r.ExactToFast != r.Exact/r.Fast {
+	if r.Model != "mlp" || r.Batch != 128 || r.Torch != 100 || r.Compiled != 200 || r.FastToTorch != r.Fast/200 || r.ExactToTorch != r.Exact/200 || r.ExactToFast != r.Exact/r.Fast {
 		t.Errorf("%+v", r)
 	}
 }
