@@ -87,6 +87,13 @@ func newCluster(t *testing.T, coordinators, workers int) *cluster {
 	if c.client, err = client.New(client.Config{Coordinators: c.addresses, Patience: time.Minute}); err != nil {
 		t.Fatal(err)
 	}
+	c.awaitWorkers(workers)
+	return c
+}
+
+// awaitWorkers waits until the given number of workers is alive.
+func (c *cluster) awaitWorkers(workers int) {
+	c.t.Helper()
 	c.until(fmt.Sprintf("%d workers alive", workers), func() bool {
 		nodes, err := c.client.Nodes(c.context())
 		alive := 0
@@ -97,7 +104,6 @@ func newCluster(t *testing.T, coordinators, workers int) *cluster {
 		}
 		return err == nil && alive == workers
 	})
-	return c
 }
 
 // freeAddresses returns addresses whose ports were free just now.

@@ -1,0 +1,33 @@
+package e2e
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// TestOneHashBetweenMachines trains a network of three buckets on workers with addresses of their
+// own, which share no memory. They try all groupings, halving and stripes, and one of them is
+// killed half way.
+func TestOneHashBetweenMachines(t *testing.T) {
+	needsE2E(t)
+	const model, length = "model=[flatten, {dense: 800}, batch_norm, relu, {dense: 10}]", "steps=80"
+	want := train(t, nil, "--workers", "1", "--set", model, "--set", length).WeightsSHA256
+	for _, workers := range []int{3, 5} {
+		t.Run(fmt.Sprint("workers=", workers), func(t *testing.T) {
+			c := newCluster(t, 1, 0)
+			for i := range workers {
+				id, isa := fmt.Sprint("w", i+1), tensor.ISAs()[i%len(tensor.ISAs())]
+				c.start(id, program("worker"), []string{"LOCKSTEP_ISA=" + isa}, append(c.workerArgs(id), "--listen", fmt.Sprintf("127.0.0.%d:0", i+2))...)
+			}
+			c.awaitWorkers(workers)
+			id := c.submit(jobFile, model, length, fmt.Sprint("workers.min=", workers-1))
+			c.reach("w1", 40)
+			c.kill("w1")
+			if job := c.finish(id); job.GetWeightsSha256() != want || job.GetGeneration() < 2 {
+				t.Errorf("weights %s in generation %d, want %s after the loss of a worker", job.GetWeightsSha256(), job.GetGeneration(), want)
+			}
+		})
+	}
+}
