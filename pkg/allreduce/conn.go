@@ -27,6 +27,7 @@ type Conn struct {
 	m      Membership
 	linger time.Duration
 	join   func(ctx context.Context, m Membership) (*Conn, error) // as this one was made
+	hub    *Hub
 	// patience is how long Recv looks into shared memory before it sleeps. To be woken
 	// takes longer than most waits, but a rank without a processor of its own must not look.
 	patience time.Duration
@@ -41,6 +42,7 @@ type Conn struct {
 	in       chan *Segment
 	leftErr  error         // why in was closed; read it after
 	leftCame chan struct{} // closed when the left neighbour is there
+	leftGone chan struct{} // closed when it has left in good order
 
 	broken  chan struct{} // closed by fail
 	closing chan struct{} // closed by Close
@@ -51,9 +53,10 @@ type Conn struct {
 	mu       sync.Mutex // guards what follows
 	cause    error      // why broken
 	closed   bool
-	seated   bool    // the left neighbour has taken its place
-	branches []*Conn // see branch
-	under    send    // the Send under way
+	seated   bool         // the left neighbour has taken its place
+	branches []*Conn      // see branch
+	notified chan<- error // see notify; may be nil
+	under    send         // the Send under way
 }
 
 // send holds the bounds of a Send. The zero send is none.
@@ -71,6 +74,7 @@ func newConn(m Membership, linger time.Duration) *Conn {
 		rightGone: make(chan struct{}),
 		rightOver: make(chan struct{}),
 		leftCame:  make(chan struct{}),
+		leftGone:  make(chan struct{}),
 		broken:    make(chan struct{}),
 		closing:   make(chan struct{}),
 		recvTimer: time.NewTimer(time.Hour),
@@ -234,11 +238,21 @@ func (c *Conn) fail(err error) error {
 	if c.cause == nil && err != nil {
 		c.cause = err
 		close(c.broken)
+		if c.notified != nil {
+			c.notified <- err
+		}
 		for _, b := range c.branches {
 			b.fail(err)
 		}
 	}
 	return c.cause
+}
+
+// notify makes the connection send its error to a channel when it breaks. There must be room for it.
+func (c *Conn) notify(broken chan<- error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.notified = broken
 }
 
 // ended returns why the connection can not be used, nil while it can.
@@ -271,11 +285,11 @@ func (c *Conn) Close() error {
 	if c.left != nil {
 		c.left.release()
 	}
+	c.hub.forget(c)
 	return err
 }
 
-// drain gives the memory of segments back that nobody takes any more: the hub
-// remembers the connection for as long as it remembers the job.
+// drain gives the memory of segments back that nobody takes any more.
 func (c *Conn) drain() {
 	for {
 		select {

@@ -66,7 +66,7 @@ func (o HubOptions) withDefaults() HubOptions {
 // A left neighbour of an older generation is refused, one of a newer waits
 // until that generation is held here too. Nobody comes back to a generation.
 //
-// The Hub remembers one number for every job it ever served.
+// The Hub remembers the last membership of every job it ever served.
 type Hub struct {
 	opts   HubOptions
 	direct connections // of left neighbours that no gRPC server looks after
@@ -107,6 +107,7 @@ func (h *Hub) join(ctx context.Context, m Membership, dial func(address string) 
 		return nil, fmt.Errorf("allreduce: membership: %w", err)
 	}
 	c := newConn(m, h.opts.Linger)
+	c.hub = h
 	c.join = func(ctx context.Context, m Membership) (*Conn, error) { return h.join(ctx, m, dial) }
 	if err := h.hold(c); err != nil {
 		return nil, err
@@ -145,6 +146,15 @@ func (h *Hub) hold(c *Conn) error {
 		old.fail(fmt.Errorf("%w: generation %d", ErrStale, c.m.Generation))
 	}
 	return nil
+}
+
+// forget keeps only the membership of a closed connection, so that its buffers can be freed.
+func (h *Hub) forget(c *Conn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.newest[c.m.Job] == c {
+		h.newest[c.m.Job] = &Conn{m: c.m, closed: true}
+	}
 }
 
 // ServeRing serves Peer.Ring: it takes the segments of a left neighbour until

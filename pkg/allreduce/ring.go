@@ -74,7 +74,7 @@ func (o Options) withDefaults(size int) (Options, error) {
 }
 
 // Ring sums vectors over its ranks. The ranks do the same operations in the
-// same order. One goroutine at a time may use it. Those that it starts end with each sum.
+// same order. One goroutine at a time may use it. It needs no closing, but its link does.
 type Ring struct {
 	rank, size int
 	link       Link

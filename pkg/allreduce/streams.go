@@ -137,7 +137,9 @@ func (c *Conn) serve(stream leftStream) error {
 		defer close(ended)
 		c.leftErr = c.read(stream)
 		close(c.in)
-		if !errors.Is(c.leftErr, ErrLeft) {
+		if errors.Is(c.leftErr, ErrLeft) {
+			close(c.leftGone)
+		} else {
 			c.fail(c.blameLeft(c.leftErr))
 		}
 	}()

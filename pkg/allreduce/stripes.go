@@ -2,8 +2,8 @@ package allreduce
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/rescue"
@@ -25,15 +25,16 @@ func Stripes(n int) int {
 // ranks. That fills links which one connection cannot: those that hold more bytes than its
 // window, that limit the rate of each connection, or that are faster than a core encrypts.
 type stripes struct {
-	conn    *Conn // of the main ring
-	rings   [stripeCount]*Ring
-	parts   [stripeCount]func() // call sumPart; created only once, because closures allocate
-	running sync.WaitGroup
+	conn  *Conn // of the main ring
+	rings [stripeCount]*Ring
+	parts [stripeCount]func() // call sumPart; created only once, because closures allocate
+	ended chan error          // the result of each part
+	// broken gets the error of each connection at once, even while its part is stuck in a Send.
+	broken chan error
 
 	// The sum under way.
-	ctx  context.Context
-	v    []int32
-	errs [stripeCount]error
+	ctx context.Context
+	v   []int32
 }
 
 // connectStripes connects the alternative for long vectors. perSegment is the time that a segment
@@ -52,45 +53,65 @@ func (w *ways) connectStripes(ctx context.Context, r *Ring, perSegment time.Dura
 	if conns == nil {
 		return err
 	}
-	s := &stripes{conn: w.conn}
+	s := &stripes{conn: w.conn, ended: make(chan error, stripeCount), broken: make(chan error, stripeCount)}
 	for i, c := range conns {
 		if s.rings[i], err = New(r.rank, r.size, c, r.opts); err != nil {
 			return err
 		}
-		s.parts[i] = func() { s.sumPart(i) }
+		s.parts[i] = func() { s.ended <- s.sumPart(i) }
+		c.notify(s.broken)
 	}
 	w.long.sum = s.sum
 	return nil
 }
 
-// sum is SumInt32 in stripes. It returns when all of them have ended.
-func (s *stripes) sum(ctx context.Context, r *Ring, v []int32) (err error) {
+// sum is SumInt32 in stripes. It returns when all of them have ended. The first error breaks the
+// main ring, and with it all stripes.
+func (s *stripes) sum(ctx context.Context, r *Ring, v []int32) (first error) {
 	s.ctx, s.v = ctx, v
-	s.running.Add(stripeCount)
 	for _, part := range s.parts {
 		go part()
 	}
-	s.running.Wait()
-	s.ctx, s.v = nil, nil
-	for i, stripe := range s.rings {
-		r.sent, stripe.sent = r.sent+stripe.sent, 0
-		if s.errs[i] != nil {
-			err = s.errs[i]
+	for running := stripeCount; running > 0; {
+		var err error
+		select {
+		case err = <-s.ended:
+			running--
+		case err = <-s.broken:
+		}
+		if err != nil {
+			first = s.conn.fail(s.excuse(err))
 		}
 	}
-	return err
+	s.ctx, s.v = nil, nil
+	for _, stripe := range s.rings {
+		r.sent, stripe.sent = r.sent+stripe.sent, 0
+	}
+	return first
 }
 
-// sumPart sums stripe i. The first error breaks all stripes and becomes the error of each.
-func (s *stripes) sumPart(i int) {
-	var err error
-	defer func() {
-		if err != nil {
-			s.errs[i] = s.conn.fail(err)
-		}
-		s.running.Done()
-	}()
+// sumPart sums stripe i.
+func (s *stripes) sumPart(i int) (err error) {
 	defer rescue.Catch(&err)
 	lo, hi := part(0, len(s.v), stripeCount, i)
-	err = s.rings[i].SumInt32(s.ctx, s.v[lo:hi])
+	return s.rings[i].SumInt32(s.ctx, s.v[lo:hi])
+}
+
+// excuse turns the loss of a neighbour into ErrLeft if it has said goodbye on the main ring, which
+// is idle. On a slow link, a neighbour that leaves may have to hang up in the middle of a segment.
+func (s *stripes) excuse(err error) error {
+	var lost *NeighbourError
+	if !errors.As(err, &lost) {
+		return err
+	}
+	gone := s.conn.rightGone
+	if lost.WorkerID == s.conn.m.left().ID {
+		gone = s.conn.leftGone
+	}
+	select {
+	case <-gone:
+		return &NeighbourError{WorkerID: lost.WorkerID, Address: lost.Address, Round: lost.Round, Err: ErrLeft}
+	default:
+		return err
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,7 +19,8 @@ const long = allreduce.MaxSegmentBytes/4 + 3
 
 // lines is a Dialer that remembers its connections, and makes only a limited number.
 type lines struct {
-	most int
+	most    int
+	stalled atomic.Bool // all connections but the first take no more bytes
 
 	mu    sync.Mutex // guards what follows
 	conns []net.Conn
@@ -31,10 +33,35 @@ func (l *lines) DialContext(ctx context.Context, network, address string) (net.C
 		return nil, errors.New("too many connections")
 	}
 	conn, err := new(net.Dialer).DialContext(ctx, network, address)
-	if err == nil {
-		l.conns = append(l.conns, conn)
+	if err != nil {
+		return nil, err
 	}
-	return conn, err
+	if len(l.conns) > 0 {
+		closed := make(chan struct{})
+		conn = &line{conn, &l.stalled, closed, sync.OnceFunc(func() { close(closed) })}
+	}
+	l.conns = append(l.conns, conn)
+	return conn, nil
+}
+
+// line is a connection that can stall.
+type line struct {
+	net.Conn
+	stalled *atomic.Bool
+	closed  chan struct{}
+	close   func()
+}
+
+func (l *line) Write(p []byte) (int, error) {
+	if l.stalled.Load() {
+		<-l.closed
+	}
+	return l.Conn.Write(p)
+}
+
+func (l *line) Close() error {
+	defer l.close()
+	return l.Conn.Close()
 }
 
 // ringsOver connects rings without shared memory until the test ends. Rank 0 has the given options.
@@ -104,6 +131,18 @@ func TestLossOfAStripe(t *testing.T) {
 				t.Errorf("without stripe %d: the ring of rank %d is not broken", stripe, rank)
 			}
 		}
+	}
+}
+
+// A rank that leaves while its stripes are stuck in a segment is not taken for lost.
+func TestLeavingStalledStripes(t *testing.T) {
+	l := &lines{most: 100}
+	rs := striped(t, 2, allreduce.HubOptions{Dialer: l})
+	l.stalled.Store(true)
+	contexts := []context.Context{within(t, 200*time.Millisecond), t.Context()}
+	errs := all(rs, func(r *allreduce.Ring) error { return r.SumInt32(contexts[r.Rank()], make([]int32, long)) })
+	if !errors.Is(errs[1], allreduce.ErrLeft) || !names(errs[1], "w0") {
+		t.Errorf("error %v, want that w0 has left", errs[1])
 	}
 }
 

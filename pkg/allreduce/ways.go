@@ -8,8 +8,8 @@ import (
 
 // ways chooses how each vector of integers is summed. Besides the plain ring there is one
 // alternative for short vectors (shortcuts.go) and one for long vectors (stripes.go). The ranks
-// time both ways with the first vectors of each length, and all keep the one that took less time
-// altogether. Sums of integers do not depend on their order, so the choice changes no bit.
+// time both ways with the first vectors of each length, and all keep the alternative if it saves
+// at least 5 %. Sums of integers do not depend on their order, so the choice changes no bit.
 type ways struct {
 	conn        *Conn // of the ring
 	short, long alternative
@@ -110,7 +110,7 @@ func (t *trial) decide(ctx context.Context, r *Ring) error {
 	}
 	err := sum(ctx, r, times, Int32)
 	t.over, t.way = true, byRing
-	if times[byAlternative] < times[byRing] {
+	if times[byAlternative] < times[byRing]-times[byRing]/20 {
 		t.way = byAlternative
 	}
 	return err

@@ -241,13 +241,6 @@ func (l *wireLeft) release() {
 	if l.memory != nil {
 		l.memory.close()
 	}
-	for { // the hub remembers the connection, which must not keep these buffers alive
-		select {
-		case <-l.spare:
-		default:
-			return
-		}
-	}
 }
 
 // inSegment is a segment whose payload lies in memory of its own or in shared one.
