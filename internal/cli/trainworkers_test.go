@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
 func TestDivideCores(t *testing.T) {
@@ -14,6 +13,7 @@ func TestDivideCores(t *testing.T) {
 		"a worker per core":         {4, 0, 8, 1, 8, 8, 4},
 		"a worker per lane":         {64, 0, 8, 1, 8, 8, 8},
 		"no core stays idle":        {6, 0, 8, 1, 8, 8, 2},
+		"workers beat threads":      {10, 0, 8, 1, 8, 8, 8},
 		"equally many lanes":        {2, 0, 3, 1, 3, 8, 1},
 		"a small network":           {8, 0, 8, 1, 8, 2, 2},
 		"the job's most":            {8, 0, 8, 1, 1, 8, 1},
@@ -25,6 +25,13 @@ func TestDivideCores(t *testing.T) {
 		if got := divideCores(spec, c.cores, c.threads, func(n int) bool { return n <= c.paying }); got != c.want {
 			t.Errorf("%s: %d workers, want %d", name, got, c.want)
 		}
+	}
+}
+
+func TestFastArithmeticHasTwoWorkersOnEveryMachine(t *testing.T) {
+	spec := &job.Spec{Lanes: 8, Workers: job.Workers{Min: 1, Max: 8}}
+	if got := fastestWorkers(t.Context(), spec, "", 1<<20); got != 2 {
+		t.Errorf("%d workers, want 2", got)
 	}
 }
 
@@ -49,8 +56,11 @@ func TestWorkersPay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		j, err := prepare.New(t.Context(), spec, dir)
-		if err != nil {
+		if j, err := prepareSmall(t.Context(), spec, dir, 1000); j != nil || err != nil {
+			t.Fatalf("files above the limit were read: %v", err)
+		}
+		j, err := prepareSmall(t.Context(), spec, dir, mostSizingBytes)
+		if j == nil {
 			t.Fatal(err)
 		}
 		if got := workersPay(j, 2, c.memory); got != c.want {
