@@ -12,11 +12,12 @@ import "runtime/debug"
 //
 // Raise it by one whenever any of these changes a bit of a result. The digests in
 // pkg/tensor/pinned_test.go, pkg/nn/testdata/bits.txt and pkg/dataset/augment_test.go
-// reveal most such changes.
+// reveal most such changes. Also raise it when workers exchange other messages in a ring, as after
+// a change to the trials of pkg/allreduce or internal/overlap.
 //
 // Coordinators admit only workers and coordinators of their own edition. If a ring mixed
 // editions, its replicas would differ, and a healthy machine would be blamed for it.
-const Edition = 2
+const Edition = 3
 
 // version is set by the linker (see the Makefile).
 var version string
