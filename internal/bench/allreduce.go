@@ -19,7 +19,7 @@ type AllReduceOptions struct {
 	World int // ranks, each a separate process; at least 2
 	// Bytes is the size of the vector, a multiple of 4; 0 means all of AllReduceSizes.
 	Bytes int64
-	Runs  int  // measured runs, after one to warm up; 0 means 9
+	Runs  int  // measured runs, after some to warm up; 0 means 9
 	Float bool // sum float32 instead of int32
 	// SegmentBytes is allreduce.Options.SegmentBytes.
 	SegmentBytes int
@@ -186,14 +186,21 @@ type turn struct {
 	into  *samples
 }
 
-// warmUp runs the order once. If it is a sum, its result is checked.
+// warmUpSums is the number of sums in which a ring chooses how to sum vectors of a new length.
+const warmUpSums = 8
+
+// warmUp runs the order before it is measured. The results of sums are checked.
 func (t turn) warmUp(n int64) error {
-	order := t.order
+	order, times := t.order, 1
 	if order == "sum" {
-		order = "check"
+		order, times = "check", warmUpSums
 	}
-	_, err := t.ranks.do(order, n)
-	return err
+	for range times {
+		if _, err := t.ranks.do(order, n); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // samples holds the measurements of one thing, by run.

@@ -14,7 +14,8 @@ func median(x []float64) float64 {
 // probability of at least 95 %. For fewer than 6 samples there is none, and it returns zeros.
 func medianInterval(x []float64) (low, high float64) {
 	s, n := slices.Sorted(slices.Values(x)), len(x)
-	logChance, tail := float64(-float64(n)*math.Ln2), 0.0 // that exactly k, and at most k, lie below the median
+	// Exactly k samples lie below the median with the probability exp(logChance), at most k with tail.
+	logChance, tail := float64(-float64(n)*math.Ln2), 0.0
 	for k := range n {
 		if tail += math.Exp(logChance); tail > 0.025 {
 			break

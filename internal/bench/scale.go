@@ -57,7 +57,7 @@ type ScaleResult struct {
 	// Efficiency is the rate per worker, divided by that of the first number of workers: the
 	// median of the ratios of successive runs, which differ less than the speed of the machine.
 	Efficiency float64 `json:"efficiency"`
-	// EfficiencyLow and EfficiencyHigh bound its 95 % confidence interval, from 6 runs on.
+	// EfficiencyLow and EfficiencyHigh bound its 95 % confidence interval. They need at least 6 runs.
 	EfficiencyLow  float64 `json:"efficiency_low,omitempty"`
 	EfficiencyHigh float64 `json:"efficiency_high,omitempty"`
 	// EfficiencyLimit is the efficiency of as many workers that wait for each other after every
@@ -67,7 +67,7 @@ type ScaleResult struct {
 	// count, and other programs on the machine hardly affect it.
 	CPUEfficiency float64 `json:"cpu_efficiency"`
 	// Computing and Waiting are shares of the time, and add up to 1. Ring is the share in
-	// which gradients were summed, and Hidden the share of Ring during which the worker computed.
+	// which gradients were summed, and Hidden the share of Ring that exceeds Waiting.
 	Computing float64 `json:"computing"`
 	Ring      float64 `json:"ring"`
 	Waiting   float64 `json:"waiting"`
