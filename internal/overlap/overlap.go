@@ -1,13 +1,14 @@
 // Package overlap sums gradients over a ring while the backward pass continues.
 //
-// A bucket is a run of the gradient that is summed at once (see package nn). The last
+// A bucket is a run of the gradient that becomes final at once (see package nn). The last
 // layer's gradients are final first, so their bucket goes round the ring while earlier
 // layers are still computed. Only what the ring does after the backward pass costs time. A step
 // allocates nothing.
 //
 // Every sum pays the latency of the links again. Small sums therefore hide best behind computing,
 // but large ones use distant links best. In the first steps the ranks try groups of 1, 2, 4 …
-// buckets, and then keep the [Grouping] with which they waited least.
+// buckets, and then keep the [Grouping] with which they waited least. The order needs no trial:
+// the plan of the network lays the gradient out in the order in which it becomes final.
 //
 // Ranks that are near each other share the processors: then the ring would only take time from
 // the backward pass, and each sum waits until the caller needs a result.
@@ -189,7 +190,7 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 		err = p.sumGroup(ctx, p.parts[p.summedParts:i+1])
 	}
 	if err != nil {
-		return p.failed(fmt.Errorf("sum gradient bucket %d of %d: %w", i, len(p.buckets), err))
+		return p.failed(fmt.Errorf("sum parts %d to %d of the step's %d: %w", p.summedParts+1, i+1, len(p.parts), err))
 	}
 	p.summedParts = (i + 1) % len(p.parts)
 	return nil

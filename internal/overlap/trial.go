@@ -20,7 +20,7 @@ const (
 //	| warm-up | grouping 0 | grouping 1 | … | ranks exchange their waits | the best grouping …
 //
 // What counts for a grouping is the shortest wait of any rank in any of its steps. Longer waits
-// are for slower ranks, which no grouping changes.
+// are caused by slow ranks, not by the grouping.
 type trial struct {
 	groupings []Grouping
 	current   int // the grouping of the next step

@@ -10,7 +10,7 @@
 //	plan     a network with known shapes, parameters and buffers; plain data
 //	trainer  a plan with memory: parameters, activations, gradients, optimiser slots
 //	lane     one of V fixed slices of every batch; a trainer computes some of them
-//	bucket   a part of the flat gradient that is summed over the ring at once
+//	bucket   a part of the flat gradient that is handed to the ring at once
 //	stats    the small numbers of a step (losses, maxima, counts), V x K words
 //
 // # A step

@@ -80,7 +80,7 @@ type Trainer struct {
 // fewer than 32 bits.
 const bucketSize = 1 << 18
 
-// Bucket is a part of the flat gradient that is summed over the ranks at once. Exactly
+// Bucket is a part of the flat gradient that is handed to the ring at once. Exactly
 // one of its slices is set.
 type Bucket struct {
 	Int   []int32   // exact arithmetic; may hold several packed numbers in each element
