@@ -189,11 +189,12 @@ func (o PredictOptions) predict(eng *tensor.Engine, net forecast.Network, n netw
 	if o.Computing > 0 {
 		all := update
 		for _, p := range operations {
-			all += p.After
+			all += p.After + p.Meanwhile
 		}
 		slower := o.Computing.Seconds() * float64(max(1, o.LocalSteps)) / all.Seconds()
 		for i := range operations {
 			operations[i].After = time.Duration(float64(operations[i].After) * slower)
+			operations[i].Meanwhile = time.Duration(float64(operations[i].Meanwhile) * slower)
 		}
 		update = time.Duration(float64(update) * slower)
 	}

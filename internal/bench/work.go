@@ -119,6 +119,9 @@ func (w *work) step() (s step, err error) {
 	buckets := l.Buckets()
 	l.ShareWith(func(words []int32) error {
 		w.note(len(words), true)
+		l.CatchUp()
+		w.operations[len(w.operations)-1].Meanwhile = w.clock() - w.began
+		w.began = w.clock()
 		return nil
 	})
 	if err := l.Gradient(w.batch, func(i int) { w.note(len(buckets[i].Int)+len(buckets[i].Float), false) }); err != nil {
@@ -131,7 +134,7 @@ func (w *work) step() (s step, err error) {
 	s.operations, s.update = w.operations, w.clock()-w.began
 	s.all = s.update
 	for _, o := range s.operations {
-		s.all += o.After
+		s.all += o.After + o.Meanwhile
 	}
 	return s, nil
 }

@@ -40,9 +40,10 @@ import (
 
 // Operation is one sum over the ring.
 type Operation struct {
-	After   time.Duration // computing between the previous operation and this one
-	Numbers int           // how many are summed, of 4 bytes each
-	Wait    bool          // computing continues only when the sum is there
+	After     time.Duration // computing between the previous operation and this one
+	Numbers   int           // how many are summed, of 4 bytes each
+	Wait      bool          // computing continues only when the sum is there
+	Meanwhile time.Duration // postponed computing, which fills that wait
 }
 
 // Network describes the links of a cluster, and what its ring costs.
@@ -73,6 +74,7 @@ func (n Network) Predict(work []Operation, update time.Duration) (Step, error) {
 	for _, o := range work {
 		s.Time += o.After
 		if n.Workers < 2 || o.Numbers == 0 {
+			s.Time += o.Meanwhile
 			continue
 		}
 		one, known := sums[o.Numbers]
@@ -88,8 +90,9 @@ func (n Network) Predict(work []Operation, update time.Duration) (Step, error) {
 		s.Sent += one.sent
 		s.Messages += one.messages
 		if o.Wait {
-			s.Waiting += free - s.Time
-			s.Time = free
+			s.Time += o.Meanwhile
+			s.Waiting += max(0, free-s.Time)
+			s.Time = max(s.Time, free)
 		} else if n.Busy {
 			s.Time += n.handling(one.sent)
 		}

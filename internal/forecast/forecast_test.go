@@ -61,6 +61,8 @@ func TestOverlap(t *testing.T) {
 	}{
 		{[]forecast.Operation{bucket, bucket}, 245 * ms, 40 * ms},
 		{[]forecast.Operation{asked, bucket}, 285 * ms, 80 * ms},
+		{[]forecast.Operation{{Numbers: 8, Wait: true, Meanwhile: 30 * ms}}, 45 * ms, 10 * ms},
+		{[]forecast.Operation{{Numbers: 8, Wait: true, Meanwhile: 50 * ms}}, 55 * ms, 0},
 		{[]forecast.Operation{bucket, {Numbers: 8}, {Numbers: 8}}, 225 * ms, 120 * ms},
 	} {
 		if s := predict(t, net, c.work...); s.Time != c.time || s.Waiting != c.waiting {

@@ -36,6 +36,7 @@ func flat(n, words int) (buckets []nn.Bucket) {
 
 func (c *counter) Buckets() []nn.Bucket              { return c.buckets }
 func (c *counter) Stats() []int32                    { return c.stats }
+func (c *counter) CatchUp()                          {}
 func (c *counter) ShareWith(sum func([]int32) error) { c.share = sum }
 
 func (c *counter) Gradient(_ *nn.Batch, ready func(int)) error {

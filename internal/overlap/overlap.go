@@ -10,6 +10,9 @@
 // buckets, and then keep the [Grouping] with which they waited least. The order needs no trial:
 // the plan of the network lays the gradient out in the order in which it becomes final.
 //
+// Layers such as batch_norm also exchange words in the middle of a step, and cannot continue without
+// the result. Meanwhile the learner catches up on work that it has postponed for this purpose.
+//
 // Ranks that are near each other share the processors: then the ring would only take time from
 // the backward pass, and each sum waits until the caller needs a result.
 package overlap
@@ -17,6 +20,7 @@ package overlap
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/rescue"
@@ -39,6 +43,7 @@ type Ring interface {
 type Learner interface {
 	Gradient(b *nn.Batch, ready func(bucket int)) error
 	ShareWith(sum func(words []int32) error)
+	CatchUp()
 	// Buckets and Stats return the same memory in every step.
 	Buckets() []nn.Bucket
 	Stats() []int32
@@ -128,8 +133,12 @@ func (p *Pipeline) Settled() bool { return p.trial.over }
 
 // await puts the last operation of a step or an exchange into the queue and waits for it.
 func (p *Pipeline) await(operation int) error {
-	was, began := p.times.Enter(timeline.Waiting), p.times.Now()
 	p.queue <- operation
+	if operation == exchange && !p.near {
+		runtime.Gosched() // lets the sum begin, even if there is only one processor
+		p.learner.CatchUp()
+	}
+	was, began := p.times.Enter(timeline.Waiting), p.times.Now()
 	for p.near && len(p.queue) > 0 {
 		p.handle(<-p.queue)
 	}

@@ -52,6 +52,8 @@ func (l *plainLearner) Stats() []int32 { return make([]int32, 1) }
 
 func (l *plainLearner) ShareWith(func([]int32) error) {}
 
+func (l *plainLearner) CatchUp() {}
+
 func (l *plainLearner) Gradient(_ *nn.Batch, ready func(int)) error {
 	ready(0)
 	if l.err != nil {
@@ -84,6 +86,34 @@ func TestSumsInOrder(t *testing.T) {
 			}
 		})
 	}
+}
+
+// exchanger begins a step with an exchange, for which it has postponed 750 ms of work.
+type exchanger struct {
+	plainLearner
+	share func([]int32) error
+}
+
+func (l *exchanger) ShareWith(sum func([]int32) error) { l.share = sum }
+
+func (l *exchanger) CatchUp() { time.Sleep(750 * time.Millisecond) }
+
+func (l *exchanger) Gradient(b *nn.Batch, ready func(int)) error {
+	return errors.Join(l.share(make([]int32, 1)), l.plainLearner.Gradient(b, ready))
+}
+
+func TestPostponedWorkHidesAnExchange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		times := timeline.New()
+		p := New(t.Context(), &ringLog{}, &exchanger{}, times, nil)
+		defer p.Close()
+		if err := p.Gradient(step); err != nil {
+			t.Fatal(err)
+		}
+		if all := times.Totals(); all.At != 5*time.Second || all.Time[timeline.Waiting] != 2250*time.Millisecond {
+			t.Errorf("waited %s of %s, want 2.25s of 5s", all.Time[timeline.Waiting], all.At)
+		}
+	})
 }
 
 func TestFailures(t *testing.T) {

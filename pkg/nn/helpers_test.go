@@ -195,6 +195,9 @@ func together(ranks []*Trainer, do func(rank int) error) error {
 		sums[i] = make(chan []int32)
 		r.ShareWith(func(words []int32) error {
 			all <- words
+			if i%2 == 0 { // the others catch up after the exchange
+				r.CatchUp()
+			}
 			copy(words, <-sums[i])
 			return nil
 		})

@@ -145,8 +145,14 @@ func (l conv) Backward(p *Pass) {
 	if l.bias {
 		p.Engine().ConvBiasLanes(p.Grad(1), dy, c, p.LaneRows(1))
 	}
-	p.Engine().ConvBackwardWeightLanes(p.Grad(0), p.X(0), dy, c, p.LaneRows(1))
+	if !p.postpone() {
+		l.backwardWeights(p)
+	}
 	if dx := p.DX(0); dx != nil {
 		p.Engine().ConvBackwardInput(dx, dy, p.Param(0), c)
 	}
+}
+
+func (l conv) backwardWeights(p *Pass) {
+	p.Engine().ConvBackwardWeightLanes(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
 }

@@ -66,12 +66,13 @@ type placement struct {
 	value   []int       // slot per root value, -1 without gradient
 	how     [][]writing // per node and input
 	sums    []int       // sizes of the buffers for writeSum, by input
+	pending []bool      // per node: postponed work may remain after its backward pass
 }
 
 // placeGradients walks the nodes backwards and assigns every gradient a slot for its
 // lifetime.
 func (p *Plan) placeGradients() placement {
-	pl := placement{value: make([]int, len(p.values)), how: make([][]writing, len(p.nodes))}
+	pl := placement{value: make([]int, len(p.values)), how: make([][]writing, len(p.nodes)), pending: make([]bool, len(p.nodes))}
 	for i := range pl.value {
 		pl.value[i] = -1
 	}
@@ -88,6 +89,7 @@ func (pl *placement) place(p *Plan, net *planNetwork) {
 	if root := p.values[net.logits].root; p.values[root].grad {
 		pl.hold(root, pl.slots.take(p.values[root].size))
 	}
+	kept := -1 // the slot that postponed work reads
 	for i := net.to - 1; i >= net.from; i-- {
 		n := p.nodes[i]
 		pl.how[i] = make([]writing, len(n.in))
@@ -97,11 +99,30 @@ func (pl *placement) place(p *Plan, net *planNetwork) {
 		for j := range n.in {
 			pl.how[i][j] = pl.write(p, i, j)
 		}
-		if slot := pl.value[n.out]; slot >= 0 {
-			if pl.holders[slot]--; pl.holders[slot] == 0 {
-				pl.slots.free = append(pl.slots.free, slot)
+		slot := pl.value[n.out]
+		// In a shared slot, the gradient would change before the postponed work has read it.
+		if until := p.postponedUntil(i); until < i && slot >= 0 && pl.holders[slot] == 1 {
+			for j := i; j > until; j-- {
+				pl.pending[j] = true
 			}
+			kept = slot
+			continue
 		}
+		if !pl.pending[i] {
+			pl.release(kept)
+			kept = -1
+		}
+		pl.release(slot)
+	}
+}
+
+// release takes a gradient out of a slot, which may be -1 for none.
+func (pl *placement) release(slot int) {
+	if slot < 0 {
+		return
+	}
+	if pl.holders[slot]--; pl.holders[slot] == 0 {
+		pl.slots.free = append(pl.slots.free, slot)
 	}
 }
 

@@ -143,6 +143,10 @@ func (n *Network) backward(params bool) {
 			n.spent = n.spent || node.Spends
 			t.addInputs(node, &t.units[i], n.pass.rows)
 		}
+		if t.units[i].pending {
+			continue // also on a rank without records: all announce a bucket between the same exchanges
+		}
+		t.CatchUp()
 		if params {
 			n.s.announce(n.number, i)
 		}

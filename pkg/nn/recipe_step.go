@@ -116,7 +116,7 @@ func (s *Step) weight(row int) float32 {
 
 // begin resets what the previous step left.
 func (s *Step) begin() {
-	s.ready, s.err = nil, nil
+	s.ready, s.err, s.t.postponed = nil, nil, Pass{}
 	s.final, s.announced, s.put = 0, 0, 0
 }
 

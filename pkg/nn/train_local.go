@@ -196,3 +196,6 @@ func (r *Replicas) ShareWith(sum func(words []int32) error) {
 	r.share = sum
 	r.t.ShareWith(sum)
 }
+
+// CatchUp does postponed work, as in a Trainer.
+func (r *Replicas) CatchUp() { r.t.CatchUp() }

@@ -6,6 +6,7 @@ type nodeMemory struct {
 	keepInts  [][]int32
 	keepLanes [][]float32 // elements per lane
 	dx        []sink
+	pending   bool // see placement
 }
 
 // sink is the buffer for the gradient with respect to one input of a node. The first
@@ -44,6 +45,7 @@ func (t *Trainer) allocate() {
 	t.units = make([]nodeMemory, len(p.nodes))
 	for i, n := range p.nodes {
 		t.units[i] = t.newUnit(n, pl.how[i], sums)
+		t.units[i].pending = pl.pending[i]
 		scratch = max(scratch, n.Scratch)
 	}
 	t.scratch = t.mem.Float32(rows * scratch)

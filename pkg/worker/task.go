@@ -17,6 +17,8 @@ type learner interface {
 	// ShareWith sets the function that Gradient calls to sum words over the ranks; nil if
 	// there is only one.
 	ShareWith(sum func(words []int32) error)
+	// CatchUp does work that Gradient has postponed until such a sum is under way.
+	CatchUp()
 	// WatchBackward sets the function that Gradient calls when a backward pass begins and ends.
 	WatchBackward(watch func(running bool))
 	// Buckets and Stats return the vectors to sum over the ranks before Commit.

@@ -64,6 +64,8 @@ func draw(x ...int64) float64 {
 	return float64(int64(h*0xD6E8FEB86659FD93))/(1<<63) + 0
 }
 
+func (t *toy) CatchUp() {}
+
 func (t *toy) ShareWith(func([]int32) error) {}
 
 func (t *toy) WatchBackward(func(bool)) {}

@@ -81,6 +81,7 @@ func (r *toyReplicas) Gradient(_ *nn.Batch, ready func(int)) error {
 }
 
 func (r *toyReplicas) ShareWith(sum func([]int32) error) { r.share = sum }
+func (r *toyReplicas) CatchUp()                          {}
 func (r *toyReplicas) Buckets() []nn.Bucket              { return []nn.Bucket{{Int: r.moves}} }
 func (r *toyReplicas) Stats() []int32                    { return r.stats }
 

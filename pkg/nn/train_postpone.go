@@ -1,0 +1,58 @@
+package nn
+
+// postponer is a layer that can compute the gradient of its weights after Backward has returned.
+// The rest of the backward pass does not need that gradient, so it can fill the time in which
+// the next layer waits for an exchange between the ranks:
+//
+//	rank   |- conv: dx -|- norm: sums -|- conv: dw ---|- norm: dx -|
+//	ring                               |- exchange -|
+//
+// The gradient with respect to the layer's output keeps its slot until then. No bit changes.
+type postponer interface {
+	// backwardWeights adds to the gradient of the weights. It reads only X and DY.
+	backwardWeights(p *Pass)
+}
+
+// postponedUntil returns the node in whose exchange node i can compute the gradient of its
+// weights, or i if there is none. Only the last such layer before an exchange postpones its work.
+func (p *Plan) postponedUntil(i int) int {
+	if !p.nodes[i].postpones() {
+		return i
+	}
+	for j := i - 1; j >= p.nets[p.nodes[i].net].from; j-- {
+		switch n := &p.nodes[j]; {
+		case n.Alias || !p.backward(j):
+		case n.postpones() || n.Spends:
+			return i
+		case n.shared > 0 && n.factor > 0:
+			return j
+		}
+	}
+	return i
+}
+
+// postpones reports whether the node has work that can be postponed.
+func (n *planNode) postpones() bool {
+	_, ok := n.Layer.(postponer)
+	return ok && n.factor > 0
+}
+
+// postpone reports whether the trainer will call the layer's backwardWeights later. Otherwise the
+// layer calls it now.
+func (p *Pass) postpone() bool {
+	if !p.unit.pending || p.t.share == nil {
+		return false
+	}
+	p.t.postponed = *p
+	return true
+}
+
+// CatchUp does the work that the backward pass has postponed, if there is any. The function given
+// to ShareWith may call it, on the goroutine of Gradient, while it waits for other ranks.
+// Otherwise the work is done after the exchange.
+func (t *Trainer) CatchUp() {
+	if p := &t.postponed; p.n != nil {
+		p.n.Layer.(postponer).backwardWeights(p)
+		p.n = nil
+	}
+}
