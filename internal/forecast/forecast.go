@@ -91,6 +91,9 @@ func (n Network) Predict(work []Operation, update time.Duration) (Step, error) {
 		s.Messages += one.messages
 		if o.Wait {
 			s.Time += o.Meanwhile
+			if n.Busy {
+				s.Time += min(o.Meanwhile, n.handling(one.sent)) // the rest is handled during the wait
+			}
 			s.Waiting += max(0, free-s.Time)
 			s.Time = max(s.Time, free)
 		} else if n.Busy {

@@ -94,8 +94,14 @@ func (l convTranspose) Backward(p *Pass) {
 		images := tensor.Conv{N: c.N, OutC: c.InC, H: c.H, W: c.W, KH: 1, KW: 1, InC: 1}
 		p.Engine().ConvBiasLanes(p.Grad(1), dy, images, p.LaneRows(1))
 	}
-	p.Engine().ConvBackwardWeightLanes(p.Grad(0), dy, p.X(0), c, p.LaneRows(1))
+	if !p.postpone() {
+		l.backwardWeights(p)
+	}
 	if dx := p.DX(0); dx != nil {
 		p.Engine().ConvForward(dx, dy, p.Param(0), nil, c, tensor.ActNone)
 	}
+}
+
+func (l convTranspose) backwardWeights(p *Pass) {
+	p.Engine().ConvBackwardWeightLanes(p.Grad(0), p.DY(), p.X(0), l.at(p), p.LaneRows(1))
 }

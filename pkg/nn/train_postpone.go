@@ -22,9 +22,9 @@ func (p *Plan) postponedUntil(i int) int {
 	for j := i - 1; j >= p.nets[p.nodes[i].net].from; j-- {
 		switch n := &p.nodes[j]; {
 		case n.Alias || !p.backward(j):
-		case n.postpones() || n.Spends:
+		case n.postpones() || n.Spends: // what it destroys may be the X of node i
 			return i
-		case n.shared > 0 && n.factor > 0:
+		case n.shared > 0 && n.factor > 0 && p.values[p.values[n.in[0]].root].grad:
 			return j
 		}
 	}
@@ -38,9 +38,9 @@ func (n *planNode) postpones() bool {
 }
 
 // postpone reports whether the trainer will call the layer's backwardWeights later. Otherwise the
-// layer calls it now.
+// layer calls it now, as a frozen one does while the work of another is pending.
 func (p *Pass) postpone() bool {
-	if !p.unit.pending || p.t.share == nil {
+	if !p.unit.pending || !p.n.postpones() || p.t.share == nil {
 		return false
 	}
 	p.t.postponed = *p

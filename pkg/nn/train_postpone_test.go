@@ -9,16 +9,25 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/alloctest"
 )
 
-// randomResidual returns a network of convolutions and norms with random shortcuts.
+// randomResidual returns a network of convolutions and norms with random shortcuts. Some layers
+// are frozen. Every fourth network is the discriminator of a GAN, which runs several passes.
 func randomResidual(seed uint64) checkedNetwork {
-	in := classInput(3, 2, 4, 4)
+	in := classInput(3, 1, 4, 4)
 	d := drawing{r: rand.New(rand.NewPCG(seed, 2)), input: Value{Shape: in.Shape}}
 	conv := l("conv2d", "filters", 2, "same", true)
-	kinds := [][]any{conv, conv, l("batch_norm"), l("batch_norm"), l("add"), l("add"), l("relu"), l("tanh"), l("dropout")}
-	for range 12 {
+	kinds := [][]any{conv, conv, l("batch_norm"), l("batch_norm"), l("add"), l("add"), l("relu"), l("tanh"), l("dropout"),
+		l("conv2d", "filters", 2, "same", true, "lr_factor", 0), l("batch_norm", "lr_factor", 0),
+		l("conv_transpose2d", "filters", 2, "kernel", 3, "stride", 1, "padding", 1)}
+	for range 14 {
 		d.add(kinds[d.r.IntN(len(kinds))])
 	}
 	d.add(l("flatten"))
+	if seed%4 == 3 {
+		d.add(l("dense", "units", 1))
+		gan := networks()["gan"]
+		gan.spec.Recipe.Fields["discriminator"] = d.model
+		return gan
+	}
 	d.add(l("dense", "units", 3))
 	spec := classSpec(2, d.model)
 	spec.Exact = seed%3 > 0
@@ -36,7 +45,7 @@ func TestPostponingChangesNoBit(t *testing.T) {
 			if late.postponed.n != nil {
 				postponed++
 			}
-			if seed%2 == 0 {
+			if seed%5 < 3 {
 				late.CatchUp()
 			}
 			return nil
