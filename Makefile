@@ -11,7 +11,7 @@ CHROMIUM ?= chromium
 RACE := ./internal/bulk ./internal/depot ./internal/local ./internal/metrics ./internal/overlap ./internal/remote ./internal/runs ./internal/secure \
 	./internal/session ./internal/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator ./pkg/worker ./pkg/client ./pkg/dataset
 
-.PHONY: help build dist test race e2e simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help build dist test race e2e simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -103,6 +103,9 @@ bench-torch: ## compare training with PyTorch, if it is installed
 
 bench-ddp: ## compare training with two workers with PyTorch, if it is installed
 	@bench/ddp.sh
+
+bench-slow: ## measure what one slow worker among four costs (root; Debian: jq)
+	@bench/slow.sh
 
 bench-arm64: ## estimate the speed of the arm64 kernels with llvm-mca (Debian: llvm-22)
 	@bench/neon.sh
