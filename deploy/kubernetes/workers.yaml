@@ -33,7 +33,7 @@ spec:
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
             - {name: LOCKSTEP_INSECURE, value: "true"} # network.yaml says who may connect
           ports: [{name: grpc, containerPort: 7500}]
-          readinessProbe: {grpc: {port: 7500}, periodSeconds: 2}
+          readinessProbe: {grpc: {port: 7500, service: session}, periodSeconds: 2} # an update pauses while there is no leader
           livenessProbe: {grpc: {port: 7500}, initialDelaySeconds: 30, failureThreshold: 6}
           resources: # a worker has a thread for each processor of its limit
             requests: {cpu: "4", memory: 4Gi}

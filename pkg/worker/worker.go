@@ -124,7 +124,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	w.dial = others.dial
 	pb.RegisterFilesServer(server, &depot.Server{Store: w.sent})
 	(&peerServer{hub: hub, exports: others.exports, patience: c.ConnectTimeout, model: w.disk.modelPath, examiner: newExaminer(w), times: w.times}).register(server)
-	healthpb.RegisterHealthServer(server, health.NewServer())
+	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
 	reflection.Register(server)
 
 	orders, finish := make(chan session.Order), make(chan struct{})
