@@ -65,7 +65,7 @@ type Pipeline struct {
 	buckets []nn.Bucket
 	queue   chan int   // final buckets; len(buckets) stands for the stats, exchange for words
 	words   []int32    // the operand of the current exchange
-	summed  chan error // one result per step and per exchange
+	summed  chan error // one result per step and per exchange; closed when the goroutine ends
 	post    func(int)  // sends to queue; created only once, because closures allocate
 	ended   chan struct{}
 	cancel  context.CancelFunc
@@ -142,7 +142,10 @@ func (p *Pipeline) await(operation int) error {
 	for p.near && len(p.queue) > 0 {
 		p.handle(<-p.queue)
 	}
-	err := <-p.summed
+	err, running := <-p.summed
+	if !running {
+		err = context.Cause(p.ctx)
+	}
 	p.waited += p.times.Now() - began
 	p.times.Enter(was)
 	return err
@@ -160,10 +163,7 @@ func (p *Pipeline) run() {
 	for {
 		select {
 		case <-p.ctx.Done():
-			select {
-			case p.summed <- context.Cause(p.ctx):
-			default: // the result of the current step has been sent already
-			}
+			close(p.summed)
 			return
 		case i := <-p.queue:
 			p.handle(i)

@@ -88,15 +88,16 @@ func TestSumsInOrder(t *testing.T) {
 	}
 }
 
-// exchanger begins a step with an exchange, for which it has postponed 750 ms of work.
+// exchanger begins a step with an exchange, for which it has postponed some work.
 type exchanger struct {
 	plainLearner
+	work  time.Duration
 	share func([]int32) error
 }
 
 func (l *exchanger) ShareWith(sum func([]int32) error) { l.share = sum }
 
-func (l *exchanger) CatchUp() { time.Sleep(750 * time.Millisecond) }
+func (l *exchanger) CatchUp() { time.Sleep(l.work) }
 
 func (l *exchanger) Gradient(b *nn.Batch, ready func(int)) error {
 	return errors.Join(l.share(make([]int32, 1)), l.plainLearner.Gradient(b, ready))
@@ -105,13 +106,27 @@ func (l *exchanger) Gradient(b *nn.Batch, ready func(int)) error {
 func TestPostponedWorkHidesAnExchange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		times := timeline.New()
-		p := New(t.Context(), &ringLog{}, &exchanger{}, times, nil)
+		p := New(t.Context(), &ringLog{}, &exchanger{work: 750 * time.Millisecond}, times, nil)
 		defer p.Close()
 		if err := p.Gradient(step); err != nil {
 			t.Fatal(err)
 		}
 		if all := times.Totals(); all.At != 5*time.Second || all.Time[timeline.Waiting] != 2250*time.Millisecond {
 			t.Errorf("waited %s of %s, want 2.25s of 5s", all.Time[timeline.Waiting], all.At)
+		}
+	})
+}
+
+// The cancellation comes after the exchange has succeeded, but before the learner asks for its
+// result. The next wait must still end.
+func TestCancelledWithAnUnreadResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		p := New(ctx, &ringLog{}, &exchanger{work: 3 * time.Second}, timeline.New(), nil)
+		defer p.Close()
+		if err := p.Gradient(step); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("error %v, want %v", err, context.DeadlineExceeded)
 		}
 	})
 }
