@@ -1,6 +1,6 @@
 // Command scaling compares predictions with real workers, and draws when which setting pays. It
 // writes a table and the pictures of docs/scaling.md. bench/scaling.sh runs it,
-// which takes about three minutes on an idle machine.
+// which takes about five minutes on an idle machine.
 package main
 
 import (
