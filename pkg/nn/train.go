@@ -55,7 +55,7 @@ type Trainer struct {
 	noGrad      tensor.Grad // for parameters that are not to change
 	shared      []int32     // (V, words), exchanged between ranks within a step
 	share       func(words []int32) error
-	postponed   Pass               // of the postponer whose work is still to do; without a node if there is none
+	postponed   Pass               // the pass that CatchUp completes; its node is nil if there is none
 	watch       func(running bool) // see WatchBackward; may be nil
 	step        Step
 	commit      CommitPass

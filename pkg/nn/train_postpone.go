@@ -22,7 +22,7 @@ func (p *Plan) postponedUntil(i int) int {
 	for j := i - 1; j >= p.nets[p.nodes[i].net].from; j-- {
 		switch n := &p.nodes[j]; {
 		case n.Alias || !p.backward(j):
-		case n.postpones() || n.Spends: // what it destroys may be the X of node i
+		case n.postpones() || n.Spends: // a layer that spends may overwrite the input of node i
 			return i
 		case n.shared > 0 && n.factor > 0 && p.values[p.values[n.in[0]].root].grad:
 			return j

@@ -83,6 +83,16 @@ func TestPostponedBucketFollowsTheExchange(t *testing.T) {
 	}
 }
 
+func TestNoPostponingPastALayerThatSpends(t *testing.T) {
+	for until, between := range map[int][]any{1: l("dense", "units", 4), 3: l("gru", "units", 4)} {
+		conv := l("conv1d", "filters", 2)
+		model := layers(conv, l("batch_norm"), between, conv, l("flatten"), l("dense", "units", 3))
+		if got := mustPlan(t, classSpec(2, model), classInput(3, 2, 6)).postponedUntil(3); got != until {
+			t.Errorf("after %s: postponed until node %d, want %d", between[0], got, until)
+		}
+	}
+}
+
 func TestPostponingAllocatesNothing(t *testing.T) {
 	n := networks()["residual norms"]
 	tr, b := newTrainer(t, mustPlan(t, n.spec, n.in), 8, 2), makeBatch(n.in, 0, 4, 4)
