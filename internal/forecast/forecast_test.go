@@ -75,6 +75,17 @@ func TestOverlap(t *testing.T) {
 	}
 }
 
+func TestPostponedWorkTakesTime(t *testing.T) {
+	exchange := forecast.Operation{Numbers: 1e4, Wait: true, Meanwhile: 100 * ms}
+	if s, err := (forecast.Network{Workers: 1}).Predict([]forecast.Operation{exchange}, 0); err != nil || s.Time != 100*ms {
+		t.Errorf("one worker: %+v, %v; want 100 ms", s, err)
+	}
+	busy := forecast.Network{Handling: 1e-6, Busy: true}
+	if s := predict(t, busy, exchange); !near(s.Time, 105*ms+time.Duration(s.Sent)*time.Microsecond) {
+		t.Errorf("busy processors: %+v, want 105 ms and 1 µs per byte", s)
+	}
+}
+
 func TestRefuses(t *testing.T) {
 	if _, err := (forecast.Network{Workers: 2}).Predict([]forecast.Operation{{Numbers: -1}}, 0); err == nil {
 		t.Error("a sum of -1 numbers is accepted")
