@@ -50,8 +50,8 @@ generate: ## write all generated files: Go code of the .proto files, kernels, do
 	go generate ./...
 
 record: ## record what later releases must keep: Go API, messages, commands, fields (Debian: zip)
-	.ci/api --record
-	LOCKSTEP_E2E=1 go test ./proto/lockstep/v1 ./pkg/job ./internal/cli ./internal/e2e -run Released -record
+	.ci/api --record $$(git rev-parse --short=7 HEAD)
+	LOCKSTEP_E2E=1 go test ./proto/lockstep/v1 ./pkg/job ./internal/cli ./internal/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
 
 lint: ## run gofmt, go vet and staticcheck
 	@test -z "$$(gofmt -l cmd internal pkg proto examples)" || { echo 'gofmt -w these files:'; gofmt -l cmd internal pkg proto examples; exit 1; }

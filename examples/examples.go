@@ -48,3 +48,11 @@ func List() ([]Example, error) {
 // Files returns the files of an example: job.yaml, README.md, pictures, and data if it
 // includes them.
 func Files(name string) (fs.FS, error) { return fs.Sub(files, name) }
+
+// Digits returns the example of handwritten digits: job file, data and licence.
+//
+// Deprecated: use Files("digits").
+func Digits() fs.FS {
+	digits, _ := Files("digits") // fails only for a name that is not a valid path
+	return digits
+}

@@ -1,9 +1,9 @@
-// Package released compares what users of the last release rely on with the present tree,
+// Package released compares the present tree with the compatibility baselines of all releases,
 // for tests: the names of commands, flags and fields, and the messages between programs.
 //
-// A test lists what there is today, one thing per line, and keeps the list of the last
-// release in its testdata. Lines may be added; one that vanishes breaks somebody's script,
-// job file or program. `make record` writes the lists anew when a release is made.
+// A test lists what there is today, one item per line, and keeps the list of each release in
+// testdata/released/COMMIT.txt. Lines may be added; one that vanishes breaks somebody's script,
+// job file or program. `make record` adds the lists of a new release.
 package released
 
 import (
@@ -15,30 +15,32 @@ import (
 	"testing"
 )
 
-var record = flag.Bool("record", false, "write the lists of the last release anew")
+var record = flag.String("record", "", "write the baseline of the release with this commit")
 
-// Check fails for every line of the file that is not among the present ones. The file is
-// testdata/released.txt beside the test.
+// Check fails for every line of a baseline that is not among the present ones.
 func Check(t *testing.T, present []string) {
 	t.Helper()
-	file := filepath.Join("testdata", "released.txt")
-	if *record {
-		slices.Sort(present)
-		if err := os.WriteFile(file, []byte(strings.Join(slices.Compact(present), "\n")+"\n"), 0o600); err != nil {
+	dir := filepath.Join("testdata", "released")
+	present = slices.Compact(slices.Sorted(slices.Values(present)))
+	if *record != "" {
+		if err := os.WriteFile(filepath.Join(dir, *record+".txt"), []byte(strings.Join(present, "\n")+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
+	baselines, err := filepath.Glob(filepath.Join(dir, "*.txt"))
+	if len(baselines) == 0 {
+		t.Fatalf("no baseline in %s: %v", dir, err)
 	}
-	have := map[string]bool{}
-	for _, line := range present {
-		have[line] = true
-	}
-	for line := range strings.Lines(string(text)) {
-		if line = strings.TrimSuffix(line, "\n"); !have[line] {
-			t.Errorf("users of the last release rely on %q, which is gone: bring it back, if need be as a deprecated alias", line)
+	for _, file := range baselines {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			line = strings.TrimRight(line, "\r\n")
+			if _, ok := slices.BinarySearch(present, line); !ok {
+				t.Errorf("%s: users rely on %q, which is gone: bring it back, if need be as a deprecated alias", file, line)
+			}
 		}
 	}
 }
