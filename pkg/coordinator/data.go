@@ -1,22 +1,15 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"io/fs"
 	"path/filepath"
 	"time"
 
 	"go.uber.org/zap"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/inputs"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/job"
-	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 const (
@@ -172,89 +165,4 @@ func (d *data) sources(workers []cluster.Member) (all []depot.Source) {
 		add(w.Address)
 	}
 	return all
-}
-
-// receive checks a submitted job on the files that it names: those that were sent with it or
-// for a named data set, or those of this machine that jobs may read.
-func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
-	if r.DataRoot == depot.Unsent {
-		return nil, errUnsent
-	}
-	reader := job.Reader{Kinds: c.conf.Kinds}
-	if spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides); err == nil && spec.Data.Name != "" {
-		return c.receiveNamed(ctx, reader, spec, r)
-	}
-	if !depot.IsID(r.DataRoot) {
-		var err error
-		if reader.Scope, err = inputs.Within(c.conf.DataRoots); err != nil {
-			return nil, err
-		}
-		op, err := check(ctx, reader, r, c.log)
-		if err != nil && lacksFiles(reader, r) {
-			err = missingData{err}
-		}
-		return op, err
-	}
-	return c.receiveSent(ctx, reader, r)
-}
-
-// receiveSent checks a job on files that were sent.
-func (c *Coordinator) receiveSent(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
-	if err := c.data.store.Fetch(ctx, r.DataRoot, c.data.sources(nil), c.data.patience); err != nil {
-		if errors.Is(err, depot.ErrAbsent) {
-			err = missingData{err}
-		}
-		return nil, err
-	}
-	tree, err := c.data.store.Open(r.DataRoot)
-	if err != nil {
-		return nil, err
-	}
-	reader.Scope = tree.Scope
-	op, err := check(ctx, reader, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root}, c.log)
-	if err != nil {
-		err = errors.New(tree.Local(err.Error()))
-	} else {
-		op.DataRoot = r.DataRoot
-	}
-	return op, errors.Join(err, tree.Close())
-}
-
-// lacksFiles reports whether a job names files that are not on this machine, or that jobs may
-// not read here.
-func lacksFiles(reader job.Reader, r *pb.SubmitRequest) bool {
-	spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides)
-	if err != nil {
-		return false
-	}
-	for _, name := range append(spec.Data.Named(), spec.Start.Weights) {
-		if name == "" {
-			continue
-		}
-		_, err := reader.Scope.Stat(reader.Scope.Path(r.DataRoot, name))
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, inputs.ErrOutside) {
-			return true
-		}
-	}
-	return false
-}
-
-// missingData is the error of a job whose files the coordinators do not have: the user can send
-// them.
-type missingData struct{ error }
-
-func (e missingData) Unwrap() error { return e.error }
-
-// errUnsent answers requests with the data root depot.Unsent.
-var errUnsent = missingData{errors.New("the data must be sent first")}
-
-// refusal returns the status of a job that cannot be queued.
-func refusal(err error) error {
-	s := status.New(codes.InvalidArgument, err.Error())
-	if errors.As(err, new(missingData)) {
-		if detailed, err := s.WithDetails(&pb.DataMissing{}); err == nil {
-			s = detailed
-		}
-	}
-	return s.Err()
 }
