@@ -10,8 +10,8 @@
 //
 // # Failover
 //
-// Any coordinator answers; followers forward calls to the leader. If a coordinator
-// is unavailable, the client retries at the next one, until the context ends or
+// Any coordinator answers; followers forward calls to the leader. The client uses
+// the first one that reaches a leader. If that fails, it looks for another, until the context ends or
 // nothing has worked for Config.Patience. Retrying is safe for every call: Submit
 // carries a request id, and the others may be repeated. Watch and Logs continue
 // where they broke off; a Download that breaks off returns an error.
@@ -72,8 +72,9 @@ type Client struct {
 	conns     []*grpc.ClientConn // one for each address
 	patience  time.Duration
 
-	mu  sync.Mutex // guards use
-	use int        // index of the connection to try first
+	mu     sync.Mutex // guards what follows
+	use    int        // index of the connection to try first
+	probed bool       // that connection reached a leader, and has not failed since
 }
 
 // New returns a client, which the caller must Close. It does not connect yet: an

@@ -59,6 +59,9 @@ func (f *fake) Submit(_ context.Context, r *pb.SubmitRequest) (*pb.SubmitRespons
 }
 
 func (f *fake) Get(_ context.Context, r *pb.GetRequest) (*pb.GetResponse, error) {
+	if r.JobId == "" {
+		return nil, status.Error(codes.NotFound, "no such job")
+	}
 	return &pb.GetResponse{Job: &pb.Job{Id: r.JobId}}, f.script.next()
 }
 
@@ -132,13 +135,13 @@ func cluster(t *testing.T, failures ...error) (*Client, *script) {
 	return c, s
 }
 
-func serve(t *testing.T, s *script) string {
+func serve(t *testing.T, s *script, options ...grpc.ServerOption) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := grpc.NewServer()
+	server := grpc.NewServer(options...)
 	pb.RegisterJobsServer(server, &fake{script: s})
 	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
 	done := make(chan error, 1)

@@ -11,22 +11,6 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// current returns the connection to try, with its index.
-func (c *Client) current() (*grpc.ClientConn, int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.conns[c.use], c.use
-}
-
-// next moves on from a connection that failed, unless another call already has.
-func (c *Client) next(failed int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.use == failed {
-		c.use = (failed + 1) % len(c.conns)
-	}
-}
-
 // call makes one call, and retries it at the other coordinators while they are unavailable.
 func (c *Client) call(ctx context.Context, do func(context.Context, pb.JobsClient) error) error {
 	return c.retry(ctx, func(ctx context.Context, jobs pb.JobsClient) (bool, error) { return false, do(ctx, jobs) })
@@ -51,9 +35,11 @@ func (c *Client) retry(ctx context.Context, do func(context.Context, pb.JobsClie
 func (c *Client) retryConn(ctx context.Context, do func(context.Context, *grpc.ClientConn) (worked bool, err error)) error {
 	deadline := time.Now().Add(c.patience)
 	for {
-		conn, n := c.current()
-		began := time.Now()
-		worked, err := do(ctx, conn)
+		n, cached, err := c.choose(ctx, deadline)
+		began, worked := time.Now(), false
+		if err == nil {
+			worked, err = do(ctx, c.conns[n])
+		}
 		switch {
 		case ctx.Err() != nil && err != nil:
 			return ctx.Err()
@@ -65,13 +51,11 @@ func (c *Client) retryConn(ctx context.Context, do func(context.Context, *grpc.C
 		if worked || now.Sub(began) > max(c.patience, 2*connectTimeout) && !leaderless(err) {
 			deadline = now.Add(c.patience)
 		}
-		if now.After(deadline) {
+		if now.After(deadline) && !cached {
 			return fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), c.patience, plain(err))
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := pause(ctx, retryPause); err != nil {
+			return err
 		}
 	}
 }

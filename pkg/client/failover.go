@@ -1,0 +1,93 @@
+package client
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// choose returns the index of the connection for the next call: that of the previous call, unless
+// it failed. cached is true if there are other coordinators, and none of them was probed.
+func (c *Client) choose(ctx context.Context, deadline time.Time) (n int, cached bool, err error) {
+	c.mu.Lock()
+	n, cached = c.use, c.probed
+	c.mu.Unlock()
+	if cached || len(c.conns) == 1 {
+		return n, cached, nil
+	}
+	if n, err = c.probeAll(ctx, n, deadline); err == nil {
+		c.mu.Lock()
+		c.use, c.probed = n, true
+		c.mu.Unlock()
+	}
+	return n, false, err
+}
+
+// next moves on from a connection that failed, unless another call already has.
+func (c *Client) next(failed int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.use == failed {
+		c.use, c.probed = (failed+1)%len(c.conns), false
+	}
+}
+
+// probeAll returns the index of a coordinator that reaches a leader. The probes start retryPause
+// apart, beginning with first, and overlap: a coordinator that hangs or is partitioned from the
+// quorum takes seconds to fail, and must not delay the others.
+func (c *Client) probeAll(ctx context.Context, first int, deadline time.Time) (_ int, err error) {
+	type result struct {
+		n   int
+		err error
+	}
+	results := make(chan result, len(c.conns))
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for i := range c.conns {
+		n := (first + i) % len(c.conns)
+		probes.Go(func() {
+			results <- result{n, probe(ctx, pb.NewJobsClient(c.conns[n]), time.Duration(i)*retryPause, deadline)}
+		})
+	}
+	for range c.conns {
+		r := <-results
+		if r.err == nil {
+			return r.n, nil
+		}
+		if !leaderless(err) { // a missing quorum explains more than a refused connection
+			err = r.err
+		}
+	}
+	return first, err
+}
+
+// probe waits for delay, then calls a coordinator until it is available or the deadline has passed.
+// It asks for a job that does not exist, which only a leader with a quorum answers.
+func probe(ctx context.Context, jobs pb.JobsClient, delay time.Duration, deadline time.Time) error {
+	for ; ; delay = retryPause {
+		if err := pause(ctx, delay); err != nil {
+			return err
+		}
+		_, err := jobs.Get(ctx, &pb.GetRequest{})
+		if !unavailable(err) {
+			return ctx.Err()
+		}
+		if time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+// pause waits for d. It returns an error if ctx ends before.
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
