@@ -19,7 +19,6 @@ package client
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -123,21 +122,6 @@ func (c *Client) Close() error {
 		errs = append(errs, conn.Close())
 	}
 	return errors.Join(errs...)
-}
-
-// Submit queues a job and returns its id, with notes for the user. If r.ValidateOnly
-// is set, it only checks the job and the id is empty. If the job has mistakes, Submit
-// returns an Error with the code InvalidArgument. It fills in r.RequestId if that is
-// empty.
-func (c *Client) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.SubmitResponse, err error) {
-	if r.RequestId == "" {
-		r.RequestId = rand.Text()
-	}
-	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
-		answer, err = jobs.Submit(ctx, r)
-		return err
-	})
-	return answer, err
 }
 
 // Jobs returns all jobs, oldest first.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -10,7 +11,8 @@ import (
 // The operations that users ask for.
 
 // Submit queues a job that has passed its checks. If a job with the same request
-// id exists, nothing is queued and Apply returns the id of that job.
+// id exists, nothing is queued and Apply returns the id of that job, or ErrInvalid if
+// its owner, job file or data differ.
 type Submit struct {
 	RequestID string `json:"request_id,omitempty"`
 	// Owner is the user who submits the job; empty if unknown.
@@ -67,7 +69,7 @@ func (o *Submit) apply(s *State, c Command) (string, error) {
 	}
 	for _, j := range s.jobs {
 		if o.RequestID != "" && j.RequestID == o.RequestID {
-			return j.ID, nil
+			return o.repeat(j)
 		}
 	}
 	if err := s.hasData(o.Data); err != nil {
@@ -98,6 +100,16 @@ func (o *Submit) apply(s *State, c Command) (string, error) {
 	}
 	s.jobs[j.ID] = j
 	return j.ID, nil
+}
+
+// repeat answers a request whose id has already queued j.
+func (o *Submit) repeat(j *Job) (string, error) {
+	if o.Owner == j.Owner && bytes.Equal(o.Spec, j.Spec) && bytes.Equal(o.TrainManifest, j.TrainManifest) &&
+		bytes.Equal(o.TestManifest, j.TestManifest) && bytes.Equal(o.ValidationManifest, j.ValidationManifest) {
+		return j.ID, nil
+	}
+	return "", fmt.Errorf("%w: request id %.100q already queued %s, whose job file, data or owner differ: use a new request id, or an empty one",
+		ErrInvalid, o.RequestID, j.ID)
 }
 
 // retire drops the oldest ended job if there are more than MaxEnded.

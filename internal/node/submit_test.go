@@ -1,0 +1,38 @@
+package node
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func TestReusedRequest(t *testing.T) {
+	c := newNodes(t)
+	r := &pb.SubmitRequest{JobYaml: []byte(doubles), DataRoot: c.dir}
+	submit := func(setting, wantJob, wantErr string) {
+		t.Helper()
+		r.Overrides = []string{setting}
+		answer, err := c.Submit(t.Context(), r)
+		if answer.GetJobId() != wantJob || !strings.Contains(fmt.Sprint(err), wantErr) {
+			t.Fatalf("%s: job %q, %v; want %q, %s", setting, answer.GetJobId(), err, wantJob, wantErr)
+		}
+	}
+	submit("seed=1", "doubles-1", "")
+	submit("seed=1", "doubles-1", "")
+	submit("seed=2", "doubles-2", "")
+	r.RequestId = "mine"
+	submit("seed=3", "doubles-3", "")
+	submit("seed=4", "", "already queued doubles-3")
+	if _, err := c.Cancel(t.Context(), "doubles-3"); err != nil {
+		t.Fatal(err)
+	}
+	submit("seed=3", "doubles-3", "")
+	if err := os.WriteFile(filepath.Join(c.dir, "t.csv"), []byte("x,y\n"+strings.Repeat("1,2\n2,4\n3,7\n", 800)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	submit("seed=3", "", "already queued doubles-3")
+}
