@@ -157,7 +157,14 @@ func (u *modelUse) prepare(ctx context.Context, p *model.Parts) (*checked, error
 	if u.job.path == "" {
 		return nil, usageError{fmt.Errorf("--job is missing: %s does not say how its data was encoded, so the training data is needed", u.path)}
 	}
-	c, err := check(ctx, &u.job)
+	spec, request, err := u.job.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if p.Data != nil { // with the image decoder and tokenizer that the model was trained with
+		spec.Data = spec.Data.As(p.Data.Fit)
+	}
+	c, err := checkData(ctx, spec, request.GetDataRoot())
 	if err != nil {
 		return nil, err
 	}

@@ -36,7 +36,12 @@ func check(ctx context.Context, f *jobFile) (*checked, error) {
 	if err != nil {
 		return nil, err
 	}
-	j, err := prepare.New(ctx, spec, request.GetDataRoot())
+	return checkData(ctx, spec, request.GetDataRoot())
+}
+
+// checkData reads the data of a job below root, and fits the network to it.
+func checkData(ctx context.Context, spec *job.Spec, root string) (*checked, error) {
+	j, err := prepare.New(ctx, spec, root)
 	if err != nil {
 		return nil, usageError{err}
 	}
