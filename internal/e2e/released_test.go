@@ -1,11 +1,9 @@
 package e2e
 
 import (
-	"encoding/json"
 	"errors"
 	"image"
 	"image/png"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,12 +15,15 @@ import (
 )
 
 // TestReleasedJSONStays runs every command with --json, in all cases with different
-// fields, and compares the names of the fields, because programs read them.
+// fields, calls every HTTP route, and compares the names of the fields, because programs read them.
 func TestReleasedJSONStays(t *testing.T) {
 	needsE2E(t)
 	var p printed
+	runs := t.TempDir()
+	t.Setenv("LOCKSTEP_RUNS", runs)
 	p.onThisMachine(t)
 	p.withModels(t)
+	p.withRuns(t, runs)
 	p.onCluster(t)
 	released.Check(t, p.names)
 }
@@ -38,13 +39,7 @@ func (p *printed) run(t *testing.T, command string, args ...string) (last map[st
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
-	for decoder := json.NewDecoder(strings.NewReader(string(out))); ; {
-		var value any
-		if wrong := decoder.Decode(&value); wrong == io.EOF {
-			break
-		} else if wrong != nil {
-			t.Fatalf("%v: %v\n%s", cmd, wrong, out)
-		}
+	for _, value := range jsonValues(t, string(out)) {
 		p.add(command, value)
 		last, _ = value.(map[string]any)
 	}
@@ -64,7 +59,9 @@ func (p *printed) add(place string, value any) {
 	case map[string]any:
 		for name, v := range value {
 			p.names = append(p.names, place+" "+name)
-			p.add(place+" "+name, v)
+			if name != "step_seconds" { // which phases it lists depends on timing
+				p.add(place+" "+name, v)
+			}
 		}
 	}
 }
@@ -80,7 +77,12 @@ func (p *printed) onThisMachine(t *testing.T) {
 	p.run(t, "validate", jobFile, "--set", "epochs=x")
 	p.run(t, "bench gemm", "--runs", "1")
 	p.run(t, "bench train", "--runs", "1", "--model", "mlp")
-	p.run(t, "bench allreduce", "--runs", "1", "--bytes", "64KiB")
+	p.run(t, "bench allreduce", "--runs", "1", "--bytes", "64KiB", "--rate", "1Gbit", "--latency", "1ms")
+	p.run(t, "bench predict", "--runs", "1", "--model", "mlp", "--workers", "2", "--rate", "1Gbit", "--latency", "1ms")
+	p.run(t, "bench scale", "--runs", "1", "--model", "mlp", "--workers", "1,2", "--limit")
+	p.run(t, "bench recovery", "--kills", "1", "--killed", "worker", "--workers", "2", "--coordinators", "1")
+	p.run(t, "bench cluster", "--workers", "2", "--jobs", "1", "--kills", "1", "--measure", "1s")
+	p.run(t, "example")
 }
 
 func (p *printed) withModels(t *testing.T) {
@@ -108,8 +110,18 @@ func (p *printed) withModels(t *testing.T) {
 	p.run(t, "eval", digits, "--job", jobFile)
 	p.run(t, "predict", digits, "--job", jobFile, "--limit", "2")
 	p.run(t, "predict", digits, "--job", jobFile, "--limit", "2", "--tally")
+	p.run(t, "predict", digits, "--job", jobFile, "--limit", "2", "--top", "2")
+	p.run(t, "explain", digits, "--job", jobFile, "--limit", "1", "--out", filepath.Join(dir, "why.png"))
+	for _, job := range []string{jobFile, values, text, photos} {
+		p.run(t, "data", job)
+	}
+	p.run(t, "tune", values, "--workers", "1", "--search", file("search.yaml", "search: {trials: 2, halving: false, fields: {seed: [1, 2]}}\n"))
+	p.run(t, "train", values, "--set", "data.validation={fraction: 0.5}", "--set", "metrics=[mae]", "--out", model)
 	p.run(t, "train", values, "--out", model)
 	p.run(t, "predict", model, "--job", values, "--data", "train", "--limit", "2")
+	p.run(t, "predict", model, "--records", file("new.csv", "id,x\na,1\nb,one\n"), "--keep", "id")
+	p.run(t, "explain", model, "--records", filepath.Join(dir, "t.csv"))
+	p.run(t, "explain", model, "--job", values, "--data", "train")
 	p.run(t, "train", photos, "--out", model)
 	p.run(t, "predict", model, "--job", photos, "--records", picture)
 	p.run(t, "train", text, "--out", model)
@@ -140,6 +152,10 @@ func (p *printed) onCluster(t *testing.T) {
 		job, err := c.client.Job(c.context(), long)
 		return err == nil && job.GetState() == pb.JobState_JOB_STATE_RUNNING && len(job.GetMembers()) > 0
 	})
+	c.until("the worker reports its throughput", func() bool {
+		return strings.Contains(lockstep(t, "workers", "--json", at[0], at[1]), "step_seconds")
+	})
+	p.run(t, "workers", at...)
 	p.run(t, "nodes", at...)
 	p.run(t, "jobs", at...)
 	p.run(t, "cancel", append(at, long)...)
@@ -150,4 +166,9 @@ func (p *printed) onCluster(t *testing.T) {
 	p.run(t, "jobs", append(at, short)...)
 	p.run(t, "logs", append(at, short)...)
 	p.run(t, "watch", append(at, submit("optimizer.adam.lr=1e30"))...) // fails
+	lockstep(t, "data", "add", "set", jobFile, at[0], at[1])
+	lockstep(t, "cluster", "limit", "anna", "--max-workers", "1", "--max-jobs", "1", at[0], at[1])
+	p.run(t, "data list", at...)
+	p.run(t, "cluster limit", at...)
+	p.clusterRoutes(c, short, long)
 }

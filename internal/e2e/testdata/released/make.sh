@@ -1,0 +1,112 @@
+#!/usr/bin/env bash
+# Writes COMMIT.zip beside this script: the stored data of a release, written by its own binary.
+# stored_test.go opens them with the present build. Needs git, jq and zip.
+#
+#	make.sh COMMIT PATH-OF-lockstep
+#
+#	data/      a job file and data for each format; a hyperparameter search with two trials
+#	examples/  the job files of the release's examples
+#	models/    the model of each job in data/, with its predictions
+#	c1/, w1/   data directories of a coordinator and a worker that were killed during a job
+#	backup     a backup of that cluster; snapshot/ is a coordinator that has restored it
+#	runs/      local runs
+#	want/      what the release printed about all these
+set -euo pipefail
+commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
+port=${PORT:-7400}
+at=(-c "127.0.0.1:$port")
+
+# Jobs record the absolute path of their data, so the tests put data/ in the same place.
+work=/tmp/lockstep-released-$commit
+rm -rf "$work"
+mkdir -p "$work"/{data,models,want}
+trap 'jobs -p | xargs -r kill -9; rm -rf "$work"' EXIT
+git -C "$here/../../../.." archive "$commit" 'examples/*.yaml' | tar -x -C "$work"
+cd "$work"
+export LOCKSTEP_RUNS=$work/runs
+
+# The first release has no uploads, datasets, runs, searches or backups.
+first() { [ "$commit" = c049d14 ]; }
+
+awk 'BEGIN { print "area,city,age,rent"; split("Bern Basel Chur", city)
+	for (i = 0; i < 120; i++) { a = 20 + i*37%100; c = 1 + i%3; age = i*13%60
+		printf "%d,%s,%s,%d\n", a, city[c], i%10 == 7 ? "" : age, 300 + 12*a - 100*c - 4*age + i*71%200 } }' >data/table.csv
+awk 'BEGIN { print "user,item,stars"; for (i = 0; i < 80; i++) printf "u%d,i%d,%d\n", i%7, i%5, 1 + (i%7 + i%5)%5 }' >data/ids.csv
+awk 'BEGIN { print "text,kind"; for (i = 0; i < 60; i++) print i%2 ? "Win " i%7 " prizes now!,spam" : "See you at " i%5 ",ham" }' >data/words.csv
+awk 'BEGIN { print "wind,rain"; for (i = 0; i < 90; i++) printf "%.2f,%d\n", 5 + 3*sin(i/3), i%4 }' >data/series.csv
+awk 'BEGIN { for (i = 0; i < 20; i++) printf "many hands make light work. " }' >data/text.txt
+printf "$(awk 'BEGIN { printf "\\0\\0\\010\\003\\0\\0\\0\\100\\0\\0\\0\\004\\0\\0\\0\\004"
+	for (i = 0; i < 64; i++) for (y = 0; y < 4; y++) for (x = 0; x < 4; x++) printf y == i%4 || x == int(i/4)%4 ? "\\377" : "\\000" }')" >data/idx
+
+# The first release numbered records within the test set, later ones within the file.
+comparable=.
+! first || comparable='del(.record)'
+
+# model NAME DATA LAYERS LOSS [LINE] writes a job file, trains it and records the predictions.
+model() {
+	printf 'name: %s\ndata: {%s, test: {fraction: 0.5}}\nmodel: [%s]\nloss: %s\noptimizer: {adam: {lr: 0.01}}\nepochs: 3\nglobal_batch: 8\nlanes: 2\n%s\n' \
+		"$1" "$2" "$3" "$4" "${5:-}" >"data/$1.yaml"
+	"$lockstep" train "data/$1.yaml" --workers 1 --threads 1 --out "models/$1.safetensors"
+	"$lockstep" predict "models/$1.safetensors" --job "data/$1.yaml" --limit 4 --json | jq -c "$comparable" >"models/$1.json"
+}
+model table 'format: csv, train: table.csv, target: rent, columns: {city: category}, missing: mean' '{dense: 4}, tanh, {dense: 1}' mse
+model ids 'format: csv, train: ids.csv, target: stars, columns: {user: id, item: id}' '{embedding: 3}, flatten, {dense: 1}' mse
+model words 'format: csv, train: words.csv, target: kind, columns: {text: text, kind: category}, length: 6' \
+	'{embedding: 4}, {lstm: {units: 4, output: last}}, {dense: 2}' cross_entropy
+model series 'format: series, train: series.csv, target: wind, window: 4' '{gru: {units: 4, output: last}}, {dense: 1}' mse
+model text 'format: text, train: text.txt, length: 6' '{embedding: 4}, {attention: {heads: 2, causal: true}}, layer_norm, {dense: 20}' cross_entropy
+model idx 'format: idx, train: {images: idx}' 'flatten, {dense: 4}, gaussian_sample, {dense: 16}' mse 'recipe: variational_autoencoder'
+for i in $(seq 16); do
+	mkdir -p "data/images/$((i % 2))"
+	"$lockstep" sample models/idx.safetensors --job data/idx.yaml --grid 1x1 --seed "$i" --out "data/images/$((i % 2))/$i.png"
+done
+model images 'format: images, train: images, size: 4' '{conv2d: 2}, batch_norm, relu, flatten, {dense: 2}' cross_entropy
+
+if ! first; then
+	echo 'search: {method: random, fields: {optimizer.adam.lr: {from: 0.001, to: 0.1, scale: log}}}' | cat data/table.yaml - >data/search.yaml
+	"$lockstep" tune data/search.yaml --workers 1 --trials 2 --runs none
+	for run in runs/*; do "$lockstep" runs show "${run#runs/}" --json >"want/${run#runs/}.json"; done
+fi
+
+coordinator() {
+	"$lockstep" coordinator --listen "127.0.0.1:$port" --data-dir "$1" &
+	coordinator=$!
+}
+coordinator c1
+"$lockstep" worker --id w1 --listen 127.0.0.1:0 --coordinators "127.0.0.1:$port" --data-dir w1 --threads 1 &
+worker=$!
+named=() uploaded=()
+if ! first; then
+	"$lockstep" data add flats data/table.csv "${at[@]}"
+	"$lockstep" data list --json "${at[@]}" >want/datasets.json
+	"$lockstep" cluster limit anna --max-workers 3 "${at[@]}"
+	"$lockstep" cluster limit --json "${at[@]}" >want/limits.json
+	named=(--set data.name=flats) uploaded=(--upload always)
+fi
+"$lockstep" submit data/table.yaml --set name=succeeded "${named[@]}" --watch "${at[@]}"
+"$lockstep" download succeeded-1 --out want/succeeded-1.safetensors "${at[@]}"
+"$lockstep" jobs succeeded-1 --json "${at[@]}" | jq 'del(.checkpoints)' >want/succeeded-1.json
+
+long=(data/ids.yaml --set name=interrupted --set epochs=600 --set checkpoint.every=100 --set 'optimizer={adam: {lr: 0.0001}}')
+LOCKSTEP_RUNS=none "$lockstep" train "${long[@]}" --workers 1 --threads 1 --out /dev/null --json 2>/dev/null | jq '{train_loss}' >want/interrupted-2.json
+# The worker runs for moments only, so that it cannot finish the job between two looks.
+kill -STOP $worker
+"$lockstep" submit "${long[@]}" "${uploaded[@]}" "${at[@]}"
+until "$lockstep" jobs interrupted-2 --json "${at[@]}" | jq -e '.checkpoints | length > 1' >/dev/null; do
+	kill -CONT $worker && sleep 0.005 && kill -STOP $worker
+done
+kill -9 $worker
+for file in models/*.json; do "$lockstep" submit "data/$(basename "$file" .json).yaml" "${at[@]}"; done
+"$lockstep" cancel ids-3 "${at[@]}"
+
+first || "$lockstep" cluster backup backup "${at[@]}"
+kill -9 $coordinator
+wait
+if ! first; then
+	coordinator snapshot
+	"$lockstep" cluster restore backup "${at[@]}"
+	kill $coordinator
+	wait
+fi
+rm -f "$here/$commit.zip"
+zip -qrX9 "$here/$commit.zip" .
