@@ -3,6 +3,7 @@ package remote
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,29 +15,93 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/lockstep-ml/lockstep/internal/inputs"
 )
 
 // patience bounds the time in which a server takes 16 MiB, a part of a file.
 const patience = 5 * time.Minute
 
-// bucket is the server of s3 addresses: s3://BUCKET/KEY.
-type bucket struct{ client *minio.Client }
+// bucket is the server of the s3 addresses of one bucket: s3://BUCKET/KEY. Only open may be called
+// concurrently.
+type bucket struct {
+	name     string
+	endpoint *url.URL
+	keys     *credentials.Credentials
+	region   string
+	client   *minio.Client // for region
+}
 
-// newBucket connects as the programs of AWS do: with the keys in AWS_ACCESS_KEY_ID and
-// AWS_SECRET_ACCESS_KEY or ~/.aws/credentials, and to another service than AWS if
-// AWS_ENDPOINT_URL names it. Without keys, it can read public buckets.
-func newBucket() (*bucket, error) {
-	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
-	u, err := url.Parse(endpoint)
-	if err != nil || u.Host == "" {
-		return nil, fmt.Errorf("AWS_ENDPOINT_URL %q is not an address such as https://s3.example.com", endpoint)
+// errKeysInURL refuses s3://KEY:SECRET@BUCKET.
+var errKeysInURL = errors.New("an s3:// URL cannot hold keys; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE")
+
+// newBucket connects to the bucket of an address as the AWS CLI does: with the keys, endpoint and
+// region of the environment or the profile. Without keys, it can read public buckets.
+func newBucket(ctx context.Context, address string) (*bucket, error) {
+	if inputs.RedactURL(address) != address {
+		return nil, errKeysInURL
 	}
-	client, err := minio.New(u.Host, &minio.Options{
-		Secure: u.Scheme == "https",
-		Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
-		Creds:  credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}),
+	endpoint, region, err := awsSettings()
+	if err != nil {
+		return nil, err
+	}
+	name, _ := split(address)
+	b := &bucket{name: name, endpoint: endpoint,
+		keys: credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}})}
+	if region == "" {
+		if region, err = b.locate(ctx); err != nil {
+			return nil, explain(err)
+		}
+	}
+	b.region = region
+	b.client, err = b.clientFor(region)
+	return b, err
+}
+
+func (b *bucket) clientFor(region string) (*minio.Client, error) {
+	return minio.New(b.endpoint.Host, &minio.Options{Secure: b.endpoint.Scheme == "https", Region: region, Creds: b.keys})
+}
+
+// locate asks for the region of the bucket. This is the one request that minio does not retry.
+func (b *bucket) locate(ctx context.Context) (region string, err error) {
+	client, err := b.clientFor("")
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, silence)
+	defer cancel()
+	err = retry(ctx, func() (err error) {
+		region, err = client.GetBucketLocation(ctx, b.name)
+		switch answer := minio.ToErrorResponse(err); {
+		case answer.Region != "":
+			region, err = answer.Region, nil
+		case transientStatus(answer.StatusCode):
+			err = transient{error: err}
+		case errors.As(err, new(*url.Error)):
+			err = transportError(err)
+		}
+		return err
 	})
-	return &bucket{client}, err
+	return region, err
+}
+
+// inRegion calls do, which uses b.client. If the bucket turns out to be in another region, inRegion
+// switches to that region and calls do again.
+func (b *bucket) inRegion(ctx context.Context, do func() error) error {
+	err := do()
+	answer := minio.ToErrorResponse(err)
+	if answer.Region == "" && (answer.StatusCode == http.StatusMovedPermanently || answer.StatusCode == http.StatusBadRequest) {
+		answer.Region, _ = b.locate(ctx) // if this fails too, err says more
+	}
+	if answer.Region == "" || answer.Region == b.region {
+		return explain(err)
+	}
+	client, err := b.clientFor(answer.Region)
+	if err != nil {
+		return err
+	}
+	b.region, b.client = answer.Region, client
+	return explain(do())
 }
 
 // split returns the bucket and the key of an address.
@@ -46,7 +111,16 @@ func split(address string) (bucket, key string) {
 }
 
 // find implements server.
-func (b *bucket) find(ctx context.Context, address string) ([]object, error) {
+func (b *bucket) find(ctx context.Context, address string) (all []object, err error) {
+	err = b.inRegion(ctx, func() error {
+		all, err = b.list(ctx, address)
+		return err
+	})
+	return all, err
+}
+
+// list is find within the current region.
+func (b *bucket) list(ctx context.Context, address string) ([]object, error) {
 	name, key := split(address)
 	if key != "" {
 		info, err := b.client.StatObject(ctx, name, key, minio.StatObjectOptions{})
@@ -54,7 +128,7 @@ func (b *bucket) find(ctx context.Context, address string) ([]object, error) {
 			return []object{{address, info.Size, info.LastModified.Truncate(time.Second)}}, nil
 		}
 		if minio.ToErrorResponse(err).StatusCode != http.StatusNotFound {
-			return nil, explain(err)
+			return nil, err
 		}
 		key += "/"
 	}
@@ -63,7 +137,7 @@ func (b *bucket) find(ctx context.Context, address string) ([]object, error) {
 	var all []object
 	for info := range b.client.ListObjects(ctx, name, minio.ListObjectsOptions{Prefix: key, Recursive: true}) {
 		if info.Err != nil {
-			return nil, explain(info.Err)
+			return nil, info.Err
 		}
 		if !strings.HasSuffix(info.Key, "/") { // folders that a program has made
 			all = append(all, object{"s3://" + path.Join(name, info.Key), info.Size, info.LastModified.Truncate(time.Second)})
@@ -84,16 +158,20 @@ func (b *bucket) open(ctx context.Context, o object, from int64) (io.ReadCloser,
 			return nil, 0, err
 		}
 	}
-	r, err := b.client.GetObject(ctx, name, key, opts)
+	r, info, _, err := minio.Core{Client: b.client}.GetObject(ctx, name, key, opts)
+	if err != nil && ctx.Err() != nil { // the server was silent; minio has retried other failures
+		return nil, 0, transient{error: err}
+	}
+	if err == nil && from > 0 && !info.LastModified.Equal(o.changed) { // the bytes so far are of another version
+		r.Close()
+		return b.open(ctx, o, 0)
+	}
 	return r, from, explain(err)
 }
 
 // Put writes a file, from its beginning, to an address of S3.
 func Put(ctx context.Context, address string, f *os.File) error {
 	size, err := f.Seek(0, io.SeekEnd)
-	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
 	if err != nil {
 		return err
 	}
@@ -112,44 +190,48 @@ func Try(ctx context.Context, address string) error {
 	if err := put(ctx, beside, strings.NewReader(""), 0); err != nil {
 		return err
 	}
-	b, err := newBucket()
+	b, err := newBucket(ctx, address)
 	if err != nil {
 		return err
 	}
-	name, key := split(beside)
-	_ = b.client.RemoveObject(ctx, name, key, minio.RemoveObjectOptions{}) // some may write, but not delete
+	_ = b.remove(ctx, beside) // some may write, but not delete
 	return nil
 }
 
 // writable says what an address must look like.
 func writable(address string) error {
 	if _, key := split(address); !isS3(address) || key == "" {
-		return fmt.Errorf("%s: only addresses such as s3://bucket/name can be written", address)
+		return errorAt(address, errors.New("only addresses such as s3://bucket/name can be written"))
 	}
 	return nil
 }
 
-func put(ctx context.Context, address string, r io.Reader, size int64) error {
+func put(ctx context.Context, address string, r io.ReaderAt, size int64) error {
 	if err := writable(address); err != nil {
 		return err
 	}
 	name, key := split(address)
-	b, err := newBucket()
+	b, err := newBucket(ctx, address)
 	if err != nil {
-		return fmt.Errorf("%s: %w", address, err)
+		return errorAt(address, err)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	quiet := time.AfterFunc(patience, func() { cancel(fmt.Errorf("the server accepted nothing for %s", patience)) })
 	defer quiet.Stop()
-	m := &meter{r: r, read: func(int) { quiet.Reset(patience) }}
-	if _, err = b.client.PutObject(ctx, name, key, m, size, minio.PutObjectOptions{}); err != nil {
-		if cause := context.Cause(ctx); cause != nil {
-			err = cause
-		}
-		return fmt.Errorf("%s: %w", address, explain(err))
+	err = b.inRegion(ctx, func() error {
+		content := io.NewSectionReader(r, 0, size)
+		body := struct {
+			io.Reader
+			io.Seeker // minio retries only what it can rewind
+		}{&meter{r: content, read: func(int) { quiet.Reset(patience) }}, content}
+		_, err := b.client.PutObject(ctx, name, key, body, size, minio.PutObjectOptions{})
+		return err
+	})
+	if err != nil {
+		err = cmp.Or(context.Cause(ctx), err)
 	}
-	return nil
+	return errorAt(address, err)
 }
 
 // explain adds what helps to an error of S3.

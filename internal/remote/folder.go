@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/lockstep-ml/lockstep/internal/inputs"
 )
 
 // Folder is the address of a folder in S3 in which this machine keeps series of files: each series
@@ -18,7 +20,10 @@ type Folder string
 // Check returns an error unless f is an address of S3.
 func (f Folder) Check() error {
 	if bucket, _ := split(string(f)); !isS3(string(f)) || bucket == "" {
-		return fmt.Errorf("%q: give an address such as s3://bucket/folder", string(f))
+		return fmt.Errorf("%q: give an address such as s3://bucket/folder", inputs.RedactURL(string(f)))
+	}
+	if inputs.RedactURL(string(f)) != string(f) {
+		return errKeysInURL
 	}
 	return nil
 }
@@ -48,13 +53,12 @@ func (f Folder) Prune(ctx context.Context, series string, keep int) error {
 	if err != nil {
 		return err
 	}
-	b, err := newBucket()
+	b, err := newBucket(ctx, string(f))
 	if err != nil {
 		return err
 	}
 	for _, address := range all[:max(len(all)-keep, 0)] {
-		name, key := split(address)
-		if err := b.remove(ctx, name, key); err != nil {
+		if err := b.remove(ctx, address); err != nil {
 			return err
 		}
 	}
@@ -65,7 +69,7 @@ func (f Folder) Prune(ctx context.Context, series string, keep int) error {
 func (f Folder) list(ctx context.Context, series string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, silence)
 	defer cancel()
-	b, err := newBucket()
+	b, err := newBucket(ctx, string(f))
 	if err != nil {
 		return nil, err
 	}
@@ -87,8 +91,9 @@ func (f Folder) list(ctx context.Context, series string) ([]string, error) {
 	return all, nil
 }
 
-func (b *bucket) remove(ctx context.Context, name, key string) error {
+func (b *bucket) remove(ctx context.Context, address string) error {
+	name, key := split(address)
 	ctx, cancel := context.WithTimeout(ctx, silence)
 	defer cancel()
-	return explain(b.client.RemoveObject(ctx, name, key, minio.RemoveObjectOptions{}))
+	return b.inRegion(ctx, func() error { return b.client.RemoveObject(ctx, name, key, minio.RemoveObjectOptions{}) })
 }

@@ -5,7 +5,8 @@
 // at the same path, so https://host/digits/train.csv becomes https/host/digits/train.csv there.
 // A copy has the time and size of its source. As long as these are the same, nothing is copied
 // again. What has arrived of a file before a transfer broke is kept, and the next one continues
-// there.
+// there. Transient failures are retried. The credentials in a URL appear neither in errors nor in
+// the path of its copy.
 package remote
 
 import (
@@ -14,11 +15,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"net/url"
 	"os"
-	"path"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -37,26 +35,7 @@ const (
 	together = 8
 	// lockAgain is the pause after another process was found at work.
 	lockAgain = 200 * time.Millisecond
-	// tries is the number of transfers for a file. Each continues where the last one broke.
-	tries = 3
 )
-
-// Is reports whether a path is an address.
-func Is(name string) bool {
-	scheme, _, ok := strings.Cut(name, "://")
-	return ok && (scheme == "https" || scheme == "http" || scheme == "s3")
-}
-
-// Join returns the address of a file below another address.
-func Join(address, name string) string {
-	name = strings.TrimPrefix(filepath.ToSlash(name), "/")
-	if !isS3(address) {
-		name = (&url.URL{Path: name}).EscapedPath()
-	}
-	return strings.TrimSuffix(address, "/") + "/" + name
-}
-
-func isS3(address string) bool { return strings.HasPrefix(address, "s3://") }
 
 // Copies is a folder with copies of remote files.
 type Copies struct {
@@ -87,27 +66,6 @@ type server interface {
 	find(ctx context.Context, address string) ([]object, error)
 	// open returns the content of a file from a byte on, or from the beginning: it says which.
 	open(ctx context.Context, o object, from int64) (r io.ReadCloser, begin int64, err error)
-}
-
-// Place returns where the copy of an address lies.
-func (c *Copies) Place(address string) (string, error) {
-	u := &url.URL{Scheme: "s3"}
-	if isS3(address) { // keys of S3 may have any letter, as they are
-		u.Host, u.Path = split(address)
-	} else {
-		var err error
-		if u, err = url.Parse(address); err != nil {
-			return "", err
-		}
-	}
-	name := strings.ReplaceAll(u.Host, ":", "_") + path.Clean("/"+u.Path)
-	if u.RawQuery != "" { // other words, another file
-		name += "_" + url.PathEscape(u.RawQuery)
-	}
-	if !Is(address) || strings.Trim(u.Host, ".") == "" || !filepath.IsLocal(filepath.FromSlash(name)) || strings.ContainsAny(name, "\\\x00") {
-		return "", fmt.Errorf("%s: this address cannot be the name of a file", address)
-	}
-	return filepath.Join(c.Dir, u.Scheme, filepath.FromSlash(name)), nil
 }
 
 // lock waits until no other process copies to the folder.
@@ -147,13 +105,13 @@ func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) 
 	if err != nil {
 		return "", err
 	}
-	s, err := serverOf(address)
+	s, err := serverOf(ctx, address)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", address, err)
+		return "", errorAt(address, err)
 	}
 	files, err := s.find(ctx, address)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", address, err)
+		return "", errorAt(address, err)
 	}
 	work, ctx := errgroup.WithContext(ctx)
 	work.SetLimit(together)
@@ -169,16 +127,7 @@ func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) 
 		}
 		c.all.Add(max(o.size, 0))
 		work.Go(func() error {
-			var err error
-			for range tries {
-				if err = c.copy(ctx, s, o, file); err == nil || ctx.Err() != nil {
-					break
-				}
-			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", o.address, err)
-			}
-			return nil
+			return errorAt(o.address, retry(ctx, func() error { return c.copy(ctx, s, o, file) }))
 		})
 	}
 	if err := work.Wait(); err != nil {
@@ -235,11 +184,14 @@ func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err
 	if err != nil && context.Cause(ctx) != nil {
 		err = context.Cause(ctx)
 	}
+	if err != nil && !errors.As(err, new(*fs.PathError)) { // the connection failed, not the disk
+		err = transient{error: err}
+	}
 	if err = errors.Join(err, f.Close(), os.Chtimes(part, time.Time{}, o.changed)); err != nil {
 		return err
 	}
 	if size := begin + arrived; o.size >= 0 && size != o.size {
-		return fmt.Errorf("%d bytes arrived, not %d: %w", size, o.size, io.ErrUnexpectedEOF)
+		return transient{error: fmt.Errorf("%d bytes arrived, not %d: %w", size, o.size, io.ErrUnexpectedEOF)}
 	}
 	return os.Rename(part, file)
 }
@@ -262,9 +214,9 @@ func (m *meter) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func serverOf(address string) (server, error) {
+func serverOf(ctx context.Context, address string) (server, error) {
 	if isS3(address) {
-		return newBucket()
+		return newBucket(ctx, address)
 	}
 	return web{}, nil
 }

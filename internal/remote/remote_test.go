@@ -62,6 +62,7 @@ func (c *counter) Write(p []byte) (int, error) {
 }
 
 func TestWeb(t *testing.T) {
+	t.Parallel() // it waits for the backoff
 	text := strings.Repeat("1,2,3\n", 50000)
 	s := &site{changed: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	s.content.Store(&text)
@@ -91,6 +92,8 @@ func TestWeb(t *testing.T) {
 	s.changed = s.changed.Add(time.Second)
 	get(text2, len(text))
 	s.refuses = true
+	get(text2, 0)
+	s.changed = s.changed.Add(time.Second)
 	get(text2, len(text))
 
 	if _, err := copies.Get(t.Context(), server.URL+"/none"); !errors.Is(err, ErrAbsent) {
@@ -138,14 +141,16 @@ func TestLoginOnTheWeb(t *testing.T) {
 func TestPlace(t *testing.T) {
 	c := Copies{Dir: "/copies"}
 	for address, want := range map[string]string{
-		"https://host/a/b.csv":     "/copies/https/host/a/b.csv",
-		"http://host:80/../../etc": "/copies/http/host_80/etc",
-		"s3://bucket/digits/":      "/copies/s3/bucket/digits",
-		"https://host/a?x=1/..":    "/copies/https/host/a_x=1%2F..",
-		"https://..":               "",
-		"https:///etc":             "",
-		"https://host/a%00b":       "",
-		"s3://b/50%/a#1.png":       "/copies/s3/b/50%/a#1.png",
+		"https://host/a/b.csv":                   "/copies/https/host/a/b.csv",
+		"http://host:80/../../etc":               "/copies/http/host_80/etc",
+		"s3://bucket/digits/":                    "/copies/s3/bucket/digits",
+		"https://host/a?x=1/..":                  "/copies/https/host+db9418896c18b9f7/a",
+		"https://host/get?f=m.onnx":              "/copies/https/host+30131a8c73c9f386/get.onnx",
+		"https://me:pw@host/a?X-Amz-Signature=1": "/copies/https/host/a",
+		"https://..":                             "",
+		"https:///etc":                           "",
+		"https://host/a%00b":                     "",
+		"s3://b/50%/a#1.png":                     "/copies/s3/b/50%/a#1.png",
 	} {
 		got, err := c.Place(address)
 		if (err != nil) != (want == "") || got != filepath.FromSlash(want) {
@@ -201,7 +206,7 @@ func TestBucket(t *testing.T) {
 			t.Errorf("%d files, want 3, %v", len(files), err)
 		}
 	}
-	b, err := newBucket()
+	b, err := newBucket(t.Context(), "s3://sets")
 	if err != nil {
 		t.Fatal(err)
 	}
