@@ -118,7 +118,7 @@ func copyRemote(ctx context.Context, address string, info io.Writer) (string, er
 	if err != nil {
 		return "", fmt.Errorf("folder for copies of remote files: %w", err)
 	}
-	t := newTransfer(info, "fetching "+address)
+	t := newTransfer(info, "fetching "+inputs.RedactURL(address))
 	defer t.end()
 	place, err := (&remote.Copies{Dir: dir, Update: t.update}).Get(ctx, address)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/lockstep-ml/lockstep/internal/inputs"
 	"github.com/lockstep-ml/lockstep/internal/remote"
 	"github.com/lockstep-ml/lockstep/internal/runs"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -52,7 +53,7 @@ func (f runsFolder) keep(name, file string, settings []string, warn io.Writer) *
 		if path, err := filepath.Abs(file); err == nil && file != "" {
 			file = path
 		}
-		k.recorder, err = s.Begin(runs.Run{ID: name + time.Now().Format("-20060102-150405"), File: file, Settings: settings, Machine: runs.ThisMachine()})
+		k.recorder, err = s.Begin(runs.Run{ID: name + time.Now().Format("-20060102-150405"), File: file, Settings: inputs.RedactAll(settings), Machine: runs.ThisMachine()})
 	}
 	k.check(err)
 	return k

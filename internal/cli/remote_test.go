@@ -1,6 +1,10 @@
 package cli
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -8,6 +12,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // A job can have files on a web server and on this machine, and an address as its data root.
@@ -46,5 +53,57 @@ func TestRemoteData(t *testing.T) {
 		if !slices.Equal(f.overrides, []string{"epochs=2"}) {
 			t.Errorf("%+v: the user's settings are now %v", c, f.overrides)
 		}
+	}
+}
+
+func TestCredentialsInURLsStayLocal(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	t.Setenv("XDG_CACHE_HOME", home)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, password, _ := r.BasicAuth(); password != "T0KEN" || r.URL.RawQuery != "sig=T0KEN" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		fmt.Fprint(w, "x,y\n1,2\n3,4\n")
+	}))
+	defer server.Close()
+	host := strings.Replace(server.URL, "//", "//me:T0KEN@", 1)
+	signed := host + "/t.csv?sig=T0KEN"
+	inspect := func(_ context.Context, r *pb.SubmitRequest) error {
+		if strings.Contains(r.String(), "T0KEN") {
+			t.Errorf("the cluster gets %v", r)
+		}
+		return nil
+	}
+	for train, f := range map[string]jobFile{
+		"'" + signed + "', ": {},
+		"'" + signed + "',":  {},
+		"other.csv, ":        {overrides: []string{"data.train=" + signed}},
+		"t.csv, ":            {dataRoot: host + "?sig=T0KEN"},
+	} {
+		f.path, f.permit = filepath.Join(home, "job.yaml"), inspect
+		text := "{name: t, data: {format: csv, train: " + train + "target: y}, model: [dense: 1], loss: mse, optimizer: sgd, epochs: 1, global_batch: 8}"
+		if err := os.WriteFile(f.path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, r, err := f.read(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		spec, err := job.Decode(r.FileName, r.JobYaml, r.Overrides)
+		if err == nil {
+			_, err = spec.Data.FilesBelow(t.Context(), r.DataRoot)
+		}
+		if err := errors.Join(err, inspect(t.Context(), r)); err != nil {
+			t.Errorf("train: %s: %v", train, err)
+		}
+	}
+	runsFolder(home).keep("t", "", []string{"data.train=" + signed}, io.Discard).update(&pb.Job{Id: "t-1"}, nil)
+	found, _ := filepath.Glob(filepath.Join(home, "t-*", "run.json"))
+	if len(found) != 1 {
+		t.Fatalf("runs: %v", found)
+	}
+	if run, err := os.ReadFile(found[0]); !strings.Contains(string(run), server.URL+`/t.csv"`) {
+		t.Errorf("the run has %s, %v", run, err)
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -10,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockstep-ml/lockstep/internal/inputs"
 	"github.com/lockstep-ml/lockstep/internal/remote"
+	"github.com/lockstep-ml/lockstep/internal/yamltext"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -63,7 +66,7 @@ func (f *jobFile) read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error
 		return nil, nil, usageError{spec.Explain(err)}
 	}
 	if f.permit != nil {
-		if err := f.permit(ctx, &pb.SubmitRequest{JobYaml: text, FileName: f.path, Overrides: f.settings()}); err != nil {
+		if err := f.permit(ctx, f.redacted(text)); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -79,7 +82,18 @@ func (f *jobFile) read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error
 	if err != nil {
 		return nil, nil, err
 	}
-	return spec, &pb.SubmitRequest{JobYaml: text, FileName: f.path, DataRoot: root, Overrides: f.settings()}, nil
+	request := f.redacted(text)
+	if got, err := f.reader.Decode(f.path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
+		// Redaction changed more than the URLs of files. The canonical form has only their copies.
+		request.JobYaml, request.Overrides = spec.Canonical(), nil
+	}
+	request.DataRoot = root
+	return spec, request, nil
+}
+
+// redacted returns a request for the job file without the credentials in its URLs.
+func (f *jobFile) redacted(text []byte) *pb.SubmitRequest {
+	return &pb.SubmitRequest{JobYaml: []byte(inputs.Redact(string(yamltext.Clean(text)))), FileName: f.path, Overrides: inputs.RedactAll(f.settings())}
 }
 
 // root returns the absolute directory for relative data paths. A relative --data-root is

@@ -36,3 +36,12 @@ func TestReusedRequest(t *testing.T) {
 	}
 	submit("seed=3", "", "already queued doubles-3")
 }
+
+// Older clients send the URL along with the setting that replaces it.
+func TestSettingsAreStoredWithoutCredentials(t *testing.T) {
+	c := newNodes(t)
+	j, err := c.Job(t.Context(), c.submit("data.train=https://host.test/t.csv?sig=1", "data.train=t.csv"))
+	if err != nil || j.Settings[0] != "data.train=https://host.test/t.csv" {
+		t.Errorf("%q, %v", j.GetSettings(), err)
+	}
+}
