@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/internal/inputs"
 	"github.com/lockstep-ml/lockstep/internal/remote"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -25,8 +25,8 @@ func (f *jobFile) fetch(ctx context.Context, spec *job.Spec) error {
 		address := name
 		switch {
 		case remote.Is(name):
-		case remote.Is(f.dataRoot) && name != "" && !filepath.IsAbs(name):
-			address = remote.Join(f.dataRoot, name)
+		case remote.Is(f.dataRoot) && name != "" && !inputs.IsAbs(name):
+			address = remote.Join(f.dataRoot, inputs.ToSlash(name))
 		default: // on this machine
 			return nil
 		}

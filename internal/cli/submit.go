@@ -103,6 +103,9 @@ func (f *jobFile) root() (string, error) {
 	if remote.Is(root) {
 		return remoteRoot(root)
 	}
+	if inputs.IsAbs(root) && !filepath.IsAbs(root) { // of a cluster on another platform
+		return root, nil
+	}
 	if root == "" {
 		root = filepath.Dir(f.path)
 	}

@@ -8,8 +8,11 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/inputs"
 )
 
 const (
@@ -81,12 +84,12 @@ func decodeList(text []byte) (*List, error) {
 		return nil, fmt.Errorf("list of sent files: %w", err)
 	}
 	if !isPath(l.Root) {
-		return nil, fmt.Errorf("list of sent files: data root %.200q is not an absolute path", l.Root)
+		return nil, fmt.Errorf("list of sent files: data root %.200q is not a valid absolute path on %s; rename it", l.Root, runtime.GOOS)
 	}
 	for i, f := range l.Files {
 		switch {
 		case !isPath(f.Path) || f.Path == "/":
-			return nil, fmt.Errorf("list of sent files: %.200q is not an absolute path", f.Path)
+			return nil, fmt.Errorf("list of sent files: %.200q is not a valid absolute path on %s; rename it", f.Path, runtime.GOOS)
 		case i > 0 && f.Path <= l.Files[i-1].Path:
 			return nil, fmt.Errorf("list of sent files: %.200q is out of order", f.Path)
 		case !isHash(f.SHA256) || f.Size < 0:
@@ -105,16 +108,14 @@ func isPath(p string) bool {
 
 // pathOf returns the absolute path of a file of this machine as lists have it. A volume such as C:
 // becomes a folder.
-func pathOf(file string) (string, error) {
-	file, err := filepath.Abs(file)
-	if err != nil {
-		return "", err
+func pathOf(file string) (_ string, err error) {
+	if !inputs.IsAbs(file) {
+		if file, err = filepath.Abs(file); err != nil {
+			return "", err
+		}
 	}
-	p := filepath.ToSlash(file)
-	if volume := filepath.VolumeName(file); volume != "" {
-		p = "/" + strings.Trim(strings.ReplaceAll(filepath.ToSlash(volume), ":", ""), "/") + strings.TrimPrefix(p, filepath.ToSlash(volume))
-	}
-	if !isPath(p) {
+	p := inputs.UploadPath("/", file)
+	if !isPath(p) || strings.Contains(filepath.ToSlash(file), `\`) {
 		return "", errors.New("file names with a backslash or of more than 4096 bytes cannot be sent: " + file)
 	}
 	return p, nil

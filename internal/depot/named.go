@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -100,10 +99,7 @@ func (s *Store) Place(id, name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if name = filepath.ToSlash(name); !strings.HasPrefix(name, "/") {
-		name = path.Join(l.Root, name)
-	}
-	return path.Clean(name), nil
+	return inputs.UploadPath(l.Root, name), nil
 }
 
 // Drop removes the files of a list, except those that are in use.

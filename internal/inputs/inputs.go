@@ -47,18 +47,6 @@ func Within(dirs []string) (*Scope, error) {
 // Below returns a scope for the files below top, which stands for the root directory.
 func Below(top string) *Scope { return &Scope{dirs: []string{top}, top: top} }
 
-// Path returns where the file lies that a job with this data root names.
-func (s *Scope) Path(root, name string) string {
-	name = filepath.FromSlash(name)
-	if !filepath.IsAbs(name) {
-		name = filepath.Join(root, name)
-	}
-	if s == nil || s.top == "" {
-		return name
-	}
-	return filepath.Join(s.top, filepath.Join(string(filepath.Separator), name))
-}
-
 // Open opens the file or folder at a path that Path returned.
 func (s *Scope) Open(path string) (*os.File, error) {
 	if s == nil {

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -43,5 +45,25 @@ func TestSettingsAreStoredWithoutCredentials(t *testing.T) {
 	j, err := c.Job(t.Context(), c.submit("data.train=https://host.test/t.csv?sig=1", "data.train=t.csv"))
 	if err != nil || j.Settings[0] != "data.train=https://host.test/t.csv" {
 		t.Errorf("%q, %v", j.GetSettings(), err)
+	}
+}
+
+func TestWindowsPaths(t *testing.T) {
+	c := newNodes(t)
+	file := filepath.Join(c.dir, "t.csv")
+	if _, err := c.AddData(t.Context(), "small", map[string]string{"data/t.csv": file}, nil); err != nil {
+		t.Fatal(err)
+	}
+	c.submit("data.name=small", `data.train=data\t.csv`)
+	r := &pb.SubmitRequest{JobYaml: []byte(doubles), DataRoot: `Q:\me`, Overrides: []string{`data.train=.\t.csv`}}
+	_, err := c.Submit(t.Context(), r)
+	if refusal, ok := errors.AsType[*client.Error](err); !ok || !refusal.DataMissing {
+		t.Errorf("%v, want a request for the data", err)
+	}
+	if r.DataRoot, err = c.SendData(t.Context(), c.dir, []string{file}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Submit(t.Context(), r); err != nil {
+		t.Error(err)
 	}
 }

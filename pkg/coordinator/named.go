@@ -86,7 +86,7 @@ func (c *Coordinator) joinWeights(ctx context.Context, spec *job.Spec, sent stri
 func filesWithin(spec *job.Spec, ref string, names []string) error {
 	var wrong []error
 	for field, name := range spec.Data.Fields() {
-		name = path.Clean(name)
+		name = path.Clean(inputs.ToSlash(name))
 		if name == "." || slices.ContainsFunc(names, func(n string) bool { return n == name || strings.HasPrefix(n, name+"/") }) {
 			continue
 		}

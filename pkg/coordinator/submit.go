@@ -6,12 +6,12 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/inputs"
 	"github.com/lockstep-ml/lockstep/internal/rescue"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -42,8 +42,8 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 	if err != nil {
 		return nil, err
 	}
-	root := cmp.Or(r.DataRoot, string(filepath.Separator))
-	if !filepath.IsAbs(root) {
+	root := cmp.Or(r.DataRoot, "/")
+	if !inputs.IsAbs(root) {
 		return nil, fmt.Errorf("data_root %q: give an absolute path, because coordinators and workers run in other directories", root)
 	}
 	j, err := prepare.New(ctx, spec, root)

@@ -53,7 +53,7 @@ func checkName(s Spec, bad reporter) {
 		return
 	}
 	for field, name := range s.Fields() {
-		if strings.Contains(name, "://") || strings.HasPrefix(name, "/") || !filepath.IsLocal(filepath.FromSlash(name)) {
+		if strings.Contains(name, "://") || inputs.IsAbs(name) || !filepath.IsLocal(inputs.ToSlash(name)) {
 			bad(strings.TrimPrefix(field, "data."), "%s is not in the data set %s; give a path within it, such as train.csv", name, s.Name)
 		}
 	}
