@@ -5,7 +5,7 @@
 // root directory of the user's machine, so that the job finds them by the same names.
 //
 // Files are opened with os.Root: neither ".." nor a link leads out of the directories that a
-// Scope allows.
+// Scope allows. The scope of a node also excludes its private files (see ForNode).
 package inputs
 
 import (
@@ -24,8 +24,10 @@ var ErrOutside = errors.New("jobs may not read this on this machine")
 // Scope says which files jobs may read and where these lie. The nil *Scope allows every file
 // of this machine. A Scope never changes.
 type Scope struct {
-	dirs []string // what may be read lies below these
-	top  string   // the folder that stands for the root directory; "" is that itself
+	anywhere bool     // dirs is no limit
+	dirs     []string // what may be read lies below these
+	top      string   // the folder that stands for the root directory; "" is that itself
+	private  *private // what may not be read even there; nil for nothing
 }
 
 // Within returns a scope for the files below some directories. If there are none, it is nil
@@ -44,12 +46,18 @@ func Within(dirs []string) (*Scope, error) {
 	return s, nil
 }
 
+// None returns a scope that allows no file.
+func None() *Scope { return &Scope{} }
+
 // Below returns a scope for the files below top, which stands for the root directory.
 func Below(top string) *Scope { return &Scope{dirs: []string{top}, top: top} }
 
 // Open opens the file or folder at a path that Path returned.
 func (s *Scope) Open(path string) (*os.File, error) {
-	if s == nil {
+	if err := s.checkPrivate(path); err != nil {
+		return nil, err
+	}
+	if s == nil || s.anywhere {
 		return os.Open(path)
 	}
 	root, name, err := s.enter(path)
@@ -73,8 +81,11 @@ func (s *Scope) Stat(path string) (fs.FileInfo, error) {
 // Folder returns the files below a path that Path returned. They can be read until done is
 // called.
 func (s *Scope) Folder(path string) (files fs.FS, done func() error, err error) {
-	if s == nil {
-		return os.DirFS(path), func() error { return nil }, nil
+	if err := s.checkPrivate(path); err != nil {
+		return nil, nil, err
+	}
+	if s == nil || s.anywhere {
+		return s.guard(os.DirFS(path), path), func() error { return nil }, nil
 	}
 	root, name, err := s.enter(path)
 	if err != nil {
@@ -83,7 +94,7 @@ func (s *Scope) Folder(path string) (files fs.FS, done func() error, err error) 
 	if files, err = fs.Sub(root.FS(), filepath.ToSlash(name)); err != nil {
 		return nil, nil, errors.Join(err, root.Close())
 	}
-	return files, root.Close, nil
+	return s.guard(files, path), root.Close, nil
 }
 
 // enter opens the directory that holds a path and may be read.
@@ -98,6 +109,9 @@ func (s *Scope) enter(path string) (root *os.Root, name string, err error) {
 }
 
 func (s *Scope) outside(path string) error {
+	if len(s.dirs) == 0 {
+		return fmt.Errorf("%s: %w; upload it, or ask the operator to list its directory in --data-roots", path, ErrOutside)
+	}
 	return fmt.Errorf("%s: %w; the operator allows %s", path, ErrOutside, strings.Join(s.dirs, ", "))
 }
 

@@ -54,7 +54,7 @@ them all.`,
 	f.BoolVar(&conf.Join, "join", false, "join the running group in --peers, when 'lockstep cluster add' names this coordinator, instead of founding one")
 	f.BoolVar(&forgetOthers, "forget-others", false, "after the majority of a group was lost for good, make this coordinator its only member, and end")
 	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the log, snapshots and data that users send")
-	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all files of this machine)")
+	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "most disk space for data that users send with their jobs, in GiB; 0 accepts none")
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web page; made if there is none")
 	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose measurements are kept for the web page")

@@ -42,7 +42,7 @@ checkpoints and models in --data-dir.`,
 	f.StringVar(&conf.Advertise, "advertise", "", "address at which others reach this worker (default: --listen)")
 	f.StringVar(&conf.Metrics, "metrics-listen", "", "address at which to serve metrics for Prometheus, host:port (default: none)")
 	f.StringVar(&conf.DataDir, "data-dir", "", "directory for checkpoints and models; each worker needs its own")
-	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all files of this machine)")
+	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "most disk space for data that users send with their jobs, in GiB; 0 accepts none")
 	f.StringVar(&conf.CopyCheckpoints, "copy-checkpoints", "", "folder in S3 to which checkpoints are copied, so that jobs survive the loss of all workers' disks, the same on all workers: s3://BUCKET/FOLDER")
 	f.IntVar(&conf.Threads, "threads", 0, "threads for arithmetic (default: all cores)")

@@ -33,7 +33,8 @@ type Config struct {
 	// DataDir holds the Raft log and snapshots, and the data that users send.
 	DataDir string
 	// DataRoots lists the directories, with absolute paths, whose files jobs may name; empty
-	// allows all files of this machine. Data that users send are always allowed.
+	// allows all files of this machine, but none to the role submit. DataDir and keys are never
+	// allowed, and uploads always.
 	DataRoots []string
 	// SentData is the largest number of bytes to keep of data that users send; 0 means 100
 	// GiB, and a negative number accepts none.

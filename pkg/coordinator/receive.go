@@ -11,6 +11,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/depot"
 	"github.com/lockstep-ml/lockstep/internal/inputs"
+	"github.com/lockstep-ml/lockstep/internal/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -27,17 +28,29 @@ func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluste
 		return c.receiveNamed(ctx, reader, spec, r)
 	}
 	if !depot.IsID(r.DataRoot) {
-		var err error
-		if reader.Scope, err = inputs.Within(c.conf.DataRoots); err != nil {
-			return nil, err
-		}
-		op, err := check(ctx, reader, r, c.log)
-		if err != nil && lacksFiles(reader, r) {
-			err = missingData{err}
-		}
-		return op, err
+		return c.receiveLocal(ctx, reader, r)
 	}
 	return c.receiveSent(ctx, reader, r)
+}
+
+// receiveLocal checks a job on files of this machine.
+func (c *Coordinator) receiveLocal(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (op *cluster.Submit, err error) {
+	if reader.Scope, err = c.scopeFor(userOf(ctx).Role); err != nil {
+		return nil, err
+	}
+	if op, err = check(ctx, reader, r, c.log); err != nil && lacksFiles(reader, r) {
+		err = missingData{err}
+	}
+	return op, err
+}
+
+// scopeFor returns the files of this machine that a user's jobs may read. Errors and models reveal
+// their content, so only administrators get any without --data-roots.
+func (c *Coordinator) scopeFor(role secure.Role) (*inputs.Scope, error) {
+	if c.conf.Security.Enabled() && role < secure.Admin && len(c.conf.DataRoots) == 0 {
+		return inputs.None(), nil
+	}
+	return inputs.ForNode(c.conf.DataRoots, c.conf.DataDir, c.conf.Security.Key, c.conf.PageToken)
 }
 
 // receiveSent checks a job on files that were sent.

@@ -33,7 +33,7 @@ type Config struct {
 	// DataDir is the directory for checkpoints and models. Each worker needs its own.
 	DataDir string
 	// DataRoots lists the directories, with absolute paths, whose files jobs may name; empty
-	// allows all files of this machine. Data that users send with jobs are always allowed.
+	// allows all files of this machine except DataDir and keys. Data that users send with jobs are always allowed.
 	DataRoots []string
 	// SentData is the largest number of bytes to keep of data that users send; 0 means 100
 	// GiB, and a negative number accepts none.

@@ -28,7 +28,7 @@ type files struct {
 // from the coordinators and the other members.
 func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) {
 	if !depot.IsID(a.DataRoot) {
-		scope, err := inputs.Within(w.config.DataRoots)
+		scope, err := inputs.ForNode(w.config.DataRoots, w.config.DataDir, w.config.Secure.Key)
 		return &files{a.DataRoot, scope, func() error { return nil }}, err
 	}
 	from, hangUp, err := w.sources(a)
