@@ -25,7 +25,7 @@ type upload string
 
 func (u *upload) addFlag(f *pflag.FlagSet) {
 	*u = "auto"
-	f.Var(u, "upload", "send the job's data to the cluster: auto if the coordinators do not have these files, always, or never")
+	f.Var(u, "upload", "send the job's data to the cluster: auto if the coordinators do not have identical files, always, or never")
 }
 
 func (u *upload) String() string { return string(*u) }
@@ -57,17 +57,29 @@ func (u upload) submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 	if spec.Data.Name != "" && spec.Start.Weights == "" { // nothing of this machine belongs to the job
 		return ask()
 	}
+	if u != "always" && spec.Data.Name == "" {
+		var err error
+		during(warn, "reading the data", func() { request.FileDigests, err = prepare.Digests(ctx, spec, root) })
+		if err != nil && u != "never" {
+			return nil, usageError{err}
+		}
+	}
 	for sent := 0; ; sent++ {
 		if u != "always" || sent > 0 {
 			answer, err := ask()
 			var refusal *client.Error
-			if !errors.As(err, &refusal) || !refusal.DataMissing || u == "never" || sent == sendAgain {
+			if !errors.As(err, &refusal) || !refusal.DataMissing || sent == sendAgain {
 				return answer, err
 			}
-			if _, local := localFiles(ctx, spec, root); local != nil && spec.Data.Name != "" {
-				return nil, usageError{local}
-			} else if local != nil {
-				return nil, err // the files are not here either
+			if u == "never" {
+				request.FileDigests = nil
+				if answer, err = ask(); err == nil {
+					fmt.Fprintf(warn, "lockstep: warning: %v; with --upload never, the job trains on the cluster's files\n", refusal)
+				}
+				return answer, err
+			}
+			if err := cannotUpload(ctx, spec, root, refusal); err != nil {
+				return nil, err
 			}
 		}
 		id, err := sendData(ctx, c, spec, root, warn)
@@ -76,6 +88,19 @@ func (u upload) submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 		}
 		request.DataRoot = id
 	}
+}
+
+// cannotUpload returns an error if this machine lacks files too, after the cluster refused a job
+// for its files.
+func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal error) error {
+	_, err := localFiles(ctx, spec, root)
+	switch {
+	case err == nil:
+		return nil
+	case spec.Data.Name != "" || err.Error() == refusal.Error():
+		return usageError{err}
+	}
+	return usageError{fmt.Errorf("%v\nthe job's files cannot be uploaded from this machine:\n%w", refusal, err)}
 }
 
 // localFiles returns the paths of all files of a job on this machine: without its data if they

@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,6 +48,9 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 	if !inputs.IsAbs(root) {
 		return nil, fmt.Errorf("data_root %q: give an absolute path, because coordinators and workers run in other directories", root)
 	}
+	if err := sameFiles(ctx, spec, root, r.FileDigests); err != nil {
+		return nil, missingData{err}
+	}
 	j, err := prepare.New(ctx, spec, root)
 	if err != nil {
 		return nil, err
@@ -69,6 +74,25 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 	}
 	op.Spec = spec.Canonical()
 	return op, nil
+}
+
+// sameFiles returns an error unless this machine has the files whose digests the user gave.
+func sameFiles(ctx context.Context, spec *job.Spec, root string, want map[string]string) error {
+	if len(want) == 0 {
+		return nil
+	}
+	have, err := prepare.Digests(ctx, spec, root)
+	if err != nil {
+		return err
+	}
+	for _, file := range slices.Sorted(maps.Keys(want)) {
+		if digest, ok := have[file]; !ok {
+			err = errors.Join(err, fmt.Errorf("%s is not available on the cluster", file))
+		} else if digest != want[file] {
+			err = errors.Join(err, fmt.Errorf("%s differs from the cluster's copy at the same path", file))
+		}
+	}
+	return err
 }
 
 // leastWorkers returns how many workers a submitted job needs, or 0 if its job file has mistakes.

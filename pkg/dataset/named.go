@@ -74,19 +74,26 @@ func (s *Spec) FilesBelow(ctx context.Context, root string) ([]string, error) {
 	if err := s.Local(); err != nil {
 		return nil, err
 	}
-	e := &env{root: root, scope: s.Scope}
 	var all []string
-	for _, from := range s.sets() {
-		for _, name := range from.files.names() {
-			found, err := e.filesAt(ctx, from, name, s.ignores(from.files.Under))
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, found...)
+	for field, name := range s.Fields() {
+		found, err := s.FilesOf(ctx, root, field, name)
+		if err != nil {
+			return nil, err
 		}
+		all = append(all, found...)
 	}
 	slices.Sort(all)
 	return slices.Compact(all), nil
+}
+
+// FilesOf is FilesBelow for one field and name that Fields yields.
+func (s *Spec) FilesOf(ctx context.Context, root, field, name string) ([]string, error) {
+	for _, from := range s.sets() {
+		if from.path == field {
+			return (&env{root: root, scope: s.Scope}).filesAt(ctx, from, name, s.ignores(from.files.Under))
+		}
+	}
+	return nil, fmt.Errorf("%s is not a field that names files", field)
 }
 
 // filesAt returns the path of a file, or those of the files in a folder.

@@ -39,8 +39,12 @@ type SubmitRequest struct {
 	// If true, the job is only checked and not queued.
 	ValidateOnly bool `protobuf:"varint,5,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// An id that the caller chooses. A request that is sent again with the same id queues
-	// no second job. May be empty if the caller does not repeat the request.
-	RequestId     string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// no second job. May be empty if the caller does not repeat the request. A known id with
+	// another job or other data is refused.
+	RequestId string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Digests of the job's files on the caller's machine, from Digests of pkg/prepare. If the files
+	// of the coordinator differ, the request is refused with DataMissing. Ignored for uploads.
+	FileDigests   map[string]string `protobuf:"bytes,7,rep,name=file_digests,json=fileDigests,proto3" json:"file_digests,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -115,6 +119,13 @@ func (x *SubmitRequest) GetRequestId() string {
 		return x.RequestId
 	}
 	return ""
+}
+
+func (x *SubmitRequest) GetFileDigests() map[string]string {
+	if x != nil {
+		return x.FileDigests
+	}
+	return nil
 }
 
 type SubmitResponse struct {
@@ -1628,7 +1639,7 @@ var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/jobs.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/types.proto\"\xc6\x01\n" +
+	"\x16lockstep/v1/jobs.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/types.proto\"\xd6\x02\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -1636,7 +1647,11 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\toverrides\x18\x04 \x03(\tR\toverrides\x12#\n" +
 	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12\x1d\n" +
 	"\n" +
-	"request_id\x18\x06 \x01(\tR\trequestId\"=\n" +
+	"request_id\x18\x06 \x01(\tR\trequestId\x12N\n" +
+	"\ffile_digests\x18\a \x03(\v2+.lockstep.v1.SubmitRequest.FileDigestsEntryR\vfileDigests\x1a>\n" +
+	"\x10FileDigestsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"=\n" +
 	"\x0eSubmitResponse\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\"9\n" +
@@ -1779,7 +1794,7 @@ func file_lockstep_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_jobs_proto_rawDescData
 }
 
-var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(*SubmitRequest)(nil),         // 0: lockstep.v1.SubmitRequest
 	(*SubmitResponse)(nil),        // 1: lockstep.v1.SubmitResponse
@@ -1806,71 +1821,73 @@ var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(*Job)(nil),                   // 22: lockstep.v1.Job
 	(*Coordinator)(nil),           // 23: lockstep.v1.Coordinator
 	(*Worker)(nil),                // 24: lockstep.v1.Worker
-	nil,                           // 25: lockstep.v1.Job.NaiveEntry
-	(*StepPoint)(nil),             // 26: lockstep.v1.StepPoint
-	(*Event)(nil),                 // 27: lockstep.v1.Event
-	(JobState)(0),                 // 28: lockstep.v1.JobState
-	(*timestamppb.Timestamp)(nil), // 29: google.protobuf.Timestamp
-	(*Cursor)(nil),                // 30: lockstep.v1.Cursor
-	(*Member)(nil),                // 31: lockstep.v1.Member
-	(*EpochResult)(nil),           // 32: lockstep.v1.EpochResult
-	(*Checkpoint)(nil),            // 33: lockstep.v1.Checkpoint
-	(*Load)(nil),                  // 34: lockstep.v1.Load
-	(*TraceRequest)(nil),          // 35: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),         // 36: lockstep.v1.TraceResponse
+	nil,                           // 25: lockstep.v1.SubmitRequest.FileDigestsEntry
+	nil,                           // 26: lockstep.v1.Job.NaiveEntry
+	(*StepPoint)(nil),             // 27: lockstep.v1.StepPoint
+	(*Event)(nil),                 // 28: lockstep.v1.Event
+	(JobState)(0),                 // 29: lockstep.v1.JobState
+	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
+	(*Cursor)(nil),                // 31: lockstep.v1.Cursor
+	(*Member)(nil),                // 32: lockstep.v1.Member
+	(*EpochResult)(nil),           // 33: lockstep.v1.EpochResult
+	(*Checkpoint)(nil),            // 34: lockstep.v1.Checkpoint
+	(*Load)(nil),                  // 35: lockstep.v1.Load
+	(*TraceRequest)(nil),          // 36: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),         // 37: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
-	22, // 0: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
-	22, // 1: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
-	22, // 2: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
-	22, // 3: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
-	22, // 4: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
-	26, // 5: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
-	27, // 6: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
-	23, // 7: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
-	24, // 8: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
-	28, // 9: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
-	29, // 10: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
-	29, // 11: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	29, // 12: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
-	30, // 13: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
-	31, // 14: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
-	32, // 15: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
-	33, // 16: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
-	25, // 17: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
-	29, // 18: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	29, // 19: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	34, // 20: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	29, // 21: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	0,  // 22: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	2,  // 23: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	4,  // 24: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	6,  // 25: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	8,  // 26: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	12, // 27: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	14, // 28: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	16, // 29: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	18, // 30: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	20, // 31: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	35, // 32: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	10, // 33: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	1,  // 34: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	3,  // 35: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	5,  // 36: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	7,  // 37: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	9,  // 38: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	13, // 39: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	15, // 40: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	17, // 41: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	19, // 42: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	21, // 43: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	36, // 44: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	11, // 45: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	34, // [34:46] is the sub-list for method output_type
-	22, // [22:34] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	25, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
+	22, // 1: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
+	22, // 2: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
+	22, // 3: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
+	22, // 4: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
+	22, // 5: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
+	27, // 6: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
+	28, // 7: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
+	23, // 8: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
+	24, // 9: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
+	29, // 10: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
+	30, // 11: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
+	30, // 12: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	30, // 13: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
+	31, // 14: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
+	32, // 15: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
+	33, // 16: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
+	34, // 17: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
+	26, // 18: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
+	30, // 19: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
+	30, // 20: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	35, // 21: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	30, // 22: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	0,  // 23: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	2,  // 24: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	4,  // 25: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	6,  // 26: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	8,  // 27: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	12, // 28: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	14, // 29: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	16, // 30: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	18, // 31: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	20, // 32: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	36, // 33: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	10, // 34: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	1,  // 35: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	3,  // 36: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	5,  // 37: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	7,  // 38: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	9,  // 39: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	13, // 40: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	15, // 41: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	17, // 42: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	19, // 43: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	21, // 44: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	37, // 45: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	11, // 46: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	35, // [35:47] is the sub-list for method output_type
+	23, // [23:35] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_jobs_proto_init() }
@@ -1885,7 +1902,7 @@ func file_lockstep_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_jobs_proto_rawDesc), len(file_lockstep_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

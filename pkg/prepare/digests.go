@@ -1,0 +1,32 @@
+package prepare
+
+import (
+	"context"
+	"errors"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/weights"
+)
+
+// Digests returns a digest of each file or folder that a job names, under a key such as
+// "data.train: t.csv". Two machines have the same bytes if their digests agree, whatever their data
+// roots and platforms. Empty folders and what this machine lacks or may not open are left out.
+func Digests(ctx context.Context, spec *job.Spec, root string) (map[string]string, error) {
+	digests, scope := map[string]string{}, spec.Data.Scope
+	add := func(field, name string, list func() ([]string, error)) error {
+		top := scope.Path(root, name)
+		if _, err := scope.Stat(top); name == "" || err != nil {
+			return nil
+		}
+		files, err := list()
+		if err == nil && len(files) > 0 {
+			digests[field+": "+name], err = scope.Digest(ctx, top, files)
+		}
+		return err
+	}
+	err := add("start.weights", spec.Start.Weights, func() ([]string, error) { return weights.Files(&spec.Start, root) })
+	for field, name := range spec.Data.Fields() {
+		err = errors.Join(err, add(field, name, func() ([]string, error) { return spec.Data.FilesOf(ctx, root, field, name) }))
+	}
+	return digests, spec.Explain(err)
+}
