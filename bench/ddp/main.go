@@ -35,6 +35,9 @@ one thread per worker and the same number of records for each. lockstep uses exa
 arithmetic; PyTorch uses DistributedDataParallel with Gloo, and `+"`torch.compile`"+` where that is
 faster. All are measured in alternation; rates are medians of %d runs of about a second.
 
+Two workers train on twice the global batch of one (weak scaling). Both run on one host, where lockstep
+uses shared memory and Gloo uses TCP. With a fixed global batch, or between machines, expect less.
+
 A gain is how much faster two workers are than one: the median over successive runs, with its 95 %%
 confidence interval. Its limit is the gain of two workers that wait for
 each other after every step, but exchange no gradients. It is usually below 2, because they share the

@@ -1,6 +1,6 @@
 // Command gloo compares the ring with Gloo, the library by which PyTorch sums
 // gradients on processors, and writes a table. bench/gloo.sh finds PyTorch and runs it; rank.py is
-// the other side. A whole comparison takes a minute or two.
+// the other side. A whole comparison takes a few minutes.
 package main
 
 import (
@@ -14,7 +14,7 @@ import (
 )
 
 func main() {
-	table.Main("Sums over processes against Gloo", func(flags *flag.FlagSet) func(context.Context, io.Writer) error {
+	table.Main("All-reduce against Gloo", func(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 		program := flags.String("lockstep", "", "the lockstep binary")
 		python := flags.String("python", "/usr/bin/python3", "a Python interpreter with PyTorch")
 		runs := flags.Int("runs", 9, "number of runs; the table shows medians")
@@ -28,11 +28,24 @@ func main() {
 
 func write(ctx context.Context, w io.Writer, o bench.AllReduceOptions) error {
 	fmt.Fprint(w, `
-Sums of int32 vectors over processes on loopback: `+"`lockstep bench allreduce`"+` and
+All-reduce of int32 vectors over processes on loopback: `+"`lockstep bench allreduce`"+` and
 Gloo in alternation, medians. GB/s is the bus bandwidth, 2(n-1)/n * bytes / seconds.
 "bare TCP" passes the same bytes around the same ring without adding them. Processor
 time is that of all ranks together for one sum. Ratios above 1 favour lockstep.
+Gloo uses TCP in both tables.
+`)
+	fmt.Fprint(w, "\n## lockstep over TCP, as between machines\n")
+	o.TCP = true
+	if err := writeTable(ctx, w, o); err != nil {
+		return err
+	}
+	fmt.Fprint(w, "\n## lockstep through shared memory, as on one Linux host\n")
+	o.TCP = false
+	return writeTable(ctx, w, o)
+}
 
+func writeTable(ctx context.Context, w io.Writer, o bench.AllReduceOptions) error {
+	fmt.Fprint(w, `
 | ranks | KiB | lockstep GB/s | Gloo GB/s | lockstep / Gloo | lockstep / bare TCP | lockstep processor ms | Gloo processor ms |
 |---:|---:|---:|---:|---:|---:|---:|---:|
 `)

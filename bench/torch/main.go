@@ -36,6 +36,8 @@ are medians, and ratios are medians over pairs of runs, above 1 where lockstep i
 faster than both eager and compiled PyTorch. "exact" uses 8 lanes. Only processor time
 counts, so other programs on the machine have little effect.
 
+These six networks are small. The ratios do not carry over to larger ones.
+
 | model | batch | PyTorch, eager | compiled | fast | exact | fast / PyTorch | exact / PyTorch | exact / fast |
 |---|---:|---:|---:|---:|---:|---:|---:|---:|
 `)

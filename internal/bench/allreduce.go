@@ -23,6 +23,8 @@ type AllReduceOptions struct {
 	Float bool // sum float32 instead of int32
 	// SegmentBytes is allreduce.Options.SegmentBytes.
 	SegmentBytes int
+	// TCP makes the ranks use TCP instead of shared memory, as between machines. Link implies it.
+	TCP bool
 	// Link slows the links between the ranks, but not those of Peer.
 	Link shaped.Link
 	// Rank returns a command that runs AllReduceRank on its standard input and output, in
@@ -176,7 +178,7 @@ func (o AllReduceOptions) kind() string {
 
 // hello returns the first line of AllReduceRank's input.
 func (o AllReduceOptions) hello(rank int) string {
-	return fmt.Sprintln(rank, o.World, o.kind(), o.SegmentBytes, int64(o.Link.Rate), int64(o.Link.Latency))
+	return fmt.Sprintln(rank, o.World, o.kind(), o.SegmentBytes, int64(o.Link.Rate), int64(o.Link.Latency), o.TCP)
 }
 
 // turn is one of the things that are measured in alternation.

@@ -30,15 +30,24 @@ func (m *member) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Fr
 	return m.hub.ServeRing(s)
 }
 
+// transport describes the links between ranks.
+type transport struct {
+	shaped.Link
+	tcp bool // no shared memory, even if Link slows nothing
+}
+
+// network reports whether the links stand for a network, although the ranks are on one machine.
+func (t transport) network() bool { return t != transport{} }
+
 // inRing listens, writes its address to out, joins the ring that the next line describes,
 // and runs do in it. Every rank writes extra after its address, and do gets those of all.
-func inRing(ctx context.Context, rank int, link shaped.Link, out io.Writer, lines *bufio.Scanner, extra string, do func(conn *allreduce.Conn, extras []string) error) error {
+func inRing(ctx context.Context, rank int, link transport, out io.Writer, lines *bufio.Scanner, extra string, do func(conn *allreduce.Conn, extras []string) error) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
 	l = link.Listen(l)
-	hub, creds := allreduce.NewHub(allreduce.HubOptions{NoSharedMemory: link != (shaped.Link{})}), insecure.NewCredentials()
+	hub, creds := allreduce.NewHub(allreduce.HubOptions{NoSharedMemory: link.network()}), insecure.NewCredentials()
 	server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.Creds(hub.ServerCredentials(creds)))...)
 	lockstepv1.RegisterPeerServer(server, &member{hub: hub})
 	served := make(chan error, 1)
@@ -66,11 +75,10 @@ func inRing(ctx context.Context, rank int, link shaped.Link, out io.Writer, line
 	return errors.Join(do(conn, extras), conn.Close())
 }
 
-// ringOptions returns the options of a ring over such links. Slow ones stand for a network,
-// although their ranks are on one machine.
-func ringOptions(link shaped.Link, segmentBytes int) allreduce.Options {
+// ringOptions returns the options of a ring over such links.
+func ringOptions(link transport, segmentBytes int) allreduce.Options {
 	o := allreduce.Options{SegmentBytes: segmentBytes}
-	if link != (shaped.Link{}) {
+	if link.network() {
 		o.SegmentBytes, o.Window = cmp.Or(segmentBytes, allreduce.DefaultSegmentBytes), allreduce.DefaultWindow
 	}
 	return o

@@ -9,7 +9,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/shaped"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
@@ -22,7 +21,7 @@ func AllReduceRank(ctx context.Context, in io.Reader, out io.Writer) error {
 		return fmt.Errorf("bench rank: no arguments: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
 	}
 	r := &benchRank{out: out}
-	if _, err := fmt.Sscan(lines.Text(), &r.rank, &r.world, &r.kind, &r.segment, &r.link.Rate, &r.link.Latency); err != nil {
+	if _, err := fmt.Sscan(lines.Text(), &r.rank, &r.world, &r.kind, &r.segment, &r.link.Rate, &r.link.Latency, &r.link.tcp); err != nil {
 		return fmt.Errorf("bench rank: arguments %q: %w", lines.Text(), err)
 	}
 	if err := (AllReduceOptions{World: r.world}).Validate(); err != nil {
@@ -38,7 +37,7 @@ func AllReduceRank(ctx context.Context, in io.Reader, out io.Writer) error {
 type benchRank struct {
 	rank, world, segment int
 	kind                 string // of the numbers: int32 or float32
-	link                 shaped.Link
+	link                 transport
 	out                  io.Writer
 	ring                 *allreduce.Ring
 	bare                 *tcpRing

@@ -44,7 +44,7 @@ func ScaleRank(ctx context.Context, in io.Reader, out io.Writer) error {
 	if _, err := fmt.Sscan(lines.Text(), &r.rank, &r.workers, &r.model, &r.arithmetic, &r.threads, &r.link.Rate, &r.link.Latency, &r.gradients, &r.localSteps); err != nil {
 		return fmt.Errorf("bench worker: arguments %q: %w", lines.Text(), err)
 	}
-	err := inRing(ctx, r.rank, r.link, out, lines, "", func(conn *allreduce.Conn, _ []string) error {
+	err := inRing(ctx, r.rank, transport{Link: r.link}, out, lines, "", func(conn *allreduce.Conn, _ []string) error {
 		return r.obey(ctx, conn, lines)
 	})
 	if err != nil {
@@ -69,7 +69,7 @@ type scaleRank struct {
 
 // obey prepares the worker, lets it adapt to the links, and then follows the orders.
 func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio.Scanner) error {
-	ring, err := conn.Ring(ringOptions(r.link, 0))
+	ring, err := conn.Ring(ringOptions(transport{Link: r.link}, 0))
 	if err != nil {
 		return err
 	}

@@ -88,6 +88,7 @@ func newBenchAllReduce() *cobra.Command {
 	f.Var(&size, "bytes", "size of the vector, such as 64MiB or 1GB (default: sizes from 4KiB to 256MiB)")
 	addBenchRuns(f, &o.Runs, 9)
 	f.StringVar(&arithmetic, "arithmetic", "exact", "exact (sums int32) or fast (sums float32)")
+	f.BoolVar(&o.TCP, "tcp", false, "use TCP, as between machines, instead of shared memory")
 	addLink(cmd, &o.Link)
 	return cmd
 }
