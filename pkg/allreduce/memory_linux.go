@@ -19,21 +19,21 @@ const memoryName = "lockstep-ring"
 const seals = unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_SEAL
 
 // offerMemory makes a region. The offer tells a process of the same user on the
-// same machine how to find it; others find nothing, or not its secret. close ends
+// same machine how to find it; others find nothing, or not its secret. withdraw ends
 // the offer, not the memory.
-func offerMemory() (m *memory, offer string, close func(), err error) {
+func offerMemory() (m *memory, offer string, withdraw func(), err error) {
 	fd, err := unix.MemfdCreate(memoryName, unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
 		return nil, "", nil, err
 	}
-	close = func() { _ = unix.Close(fd) }
+	closeFD := func() { _ = unix.Close(fd) }
 	defer func() {
 		if err != nil {
-			close()
+			closeFD()
 		}
 	}()
 	// Fallocate reserves the memory: without it, a full machine would end in SIGBUS.
-	if err := errors.Join(unix.Fallocate(fd, 0, 0, memorySize)); err != nil {
+	if err := unix.Fallocate(fd, 0, 0, memorySize); err != nil {
 		return nil, "", nil, err
 	}
 	if _, err := unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, seals); err != nil {
@@ -45,7 +45,7 @@ func offerMemory() (m *memory, offer string, close func(), err error) {
 	}
 	secret := region[:secretSize]
 	rand.Read(secret) // never fails
-	return newMemory(region), fmt.Sprintf("%d/%d/%s", os.Getpid(), fd, hex.EncodeToString(secret)), close, nil
+	return newMemory(region), fmt.Sprintf("%d/%d/%s", os.Getpid(), fd, hex.EncodeToString(secret)), closeFD, nil
 }
 
 // acceptMemory maps the region of an offer. An error says that the offer is not

@@ -1,9 +1,11 @@
 package allreduce
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -52,5 +54,20 @@ func TestOffers(t *testing.T) {
 			m.close()
 			t.Errorf("offer %q is accepted", bad)
 		}
+	}
+}
+
+// The ring falls back to TCP after an error of offerMemory.
+func TestOfferFailsIfMemoryCannotBeReserved(t *testing.T) {
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: memorySize - 1, Max: limit.Max}); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit)
+	if _, _, _, err := offerMemory(); !errors.Is(err, syscall.EFBIG) {
+		t.Errorf("got %v, want %v", err, syscall.EFBIG)
 	}
 }
