@@ -93,7 +93,8 @@ func (d Decision) String() string {
 //  2. A queued or waiting job starts when enough workers are free. It prefers its
 //     old members, then workers that hold its state, then others, and last those
 //     that a waiting job further down the queue has reserved. A job that cannot
-//     start does not block the jobs behind it.
+//     start blocks only jobs of lower priority, and only while it waits for running jobs
+//     to free workers (see prioritize).
 //  3. Jobs of the same priority share the workers equally, and those of higher priority get
 //     all but the minimum of others: running jobs give workers up for them (see shares).
 //     Workers that are still free join running jobs that can use them.
@@ -162,6 +163,7 @@ type planner struct {
 	rations   map[string]int               // user -> the workers that shares may still give to their jobs
 	intact    []*Job                       // running jobs without a fault, in the order of the queue
 	started   map[string]bool              // jobs that get a new generation
+	urgent    *Job                         // jobs of lower priority must not start before it; see prioritize
 	decisions []Decision
 	lenient   bool // suspended workers are usable
 }
@@ -270,7 +272,7 @@ func (p *planner) place(j *Job, behind []*Job) {
 			&Fail{Job: j.ID, Generation: j.Generation, Worker: why.Worker, Error: why.Error + "; every worker that could continue the job had an error of its own: repair them, then resume the job"}})
 		return
 	}
-	if chosen == nil {
+	if chosen, reason = p.prioritize(j, chosen, reason, behind); chosen == nil {
 		p.hold(j, fault, reason)
 		return
 	}
