@@ -136,7 +136,7 @@ up: image ## start three coordinators and three workers in containers
 	LOCKSTEP_DOCKERFILE=deploy/Dockerfile.binary $(COMPOSE) up -d --no-build
 
 down: ## stop the containers and remove their volumes
-	$(COMPOSE) down -v
+	$(COMPOSE) down -v --timeout 5
 
 clean: ## remove bin/ and dist/
 	rm -rf bin dist

@@ -17,7 +17,6 @@ x-node: &node
     context: .
     dockerfile: ${LOCKSTEP_DOCKERFILE:-deploy/Dockerfile}
   restart: unless-stopped
-  stop_grace_period: 10s
   networks: [cluster]
 
 x-health: &health
@@ -27,6 +26,7 @@ x-health: &health
 
 x-coordinator: &coordinator
   <<: *node
+  stop_grace_period: 30s
   environment:
     LOCKSTEP_LISTEN: ":7400"
     LOCKSTEP_PEERS: c1=c1:7400,c2=c2:7400,c3=c3:7400
@@ -38,6 +38,7 @@ x-coordinator: &coordinator
 
 x-worker: &worker
   <<: *node
+  stop_grace_period: 120s # a worker takes up to 90 s to hand over its state
   environment:
     LOCKSTEP_LISTEN: ":7500"
     LOCKSTEP_COORDINATORS: c1:7400,c2:7400,c3:7400

@@ -1,7 +1,8 @@
 # The image for coordinators, workers and the lockstep command: one static binary
 # without an operating system, run by an unprivileged user. This file builds from
 # source; deploy/Dockerfile.binary makes the same image from a binary that
-# `make image` built on the host.
+# `make image` built on the host. The public root certificates are built into the
+# binary; to trust others instead, mount them and set SSL_CERT_FILE.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./

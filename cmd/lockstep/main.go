@@ -6,6 +6,8 @@ package main
 import (
 	"os"
 
+	_ "golang.org/x/crypto/x509roots/fallback" // public root certificates for systems without any, such as the image
+
 	"github.com/lockstep-ml/lockstep/internal/cli"
 )
 

@@ -43,9 +43,13 @@ spec:
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: NAMESPACE
+              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - {name: LOCKSTEP_LISTEN, value: ":7400"}
             - {name: LOCKSTEP_PEERS, value: "lockstep-0=lockstep-0.lockstep:7400,lockstep-1=lockstep-1.lockstep:7400,lockstep-2=lockstep-2.lockstep:7400"}
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
+            - {name: LOCKSTEP_SENT_DATA, value: "40"} # GiB of uploads, checkpoints and models; change it with the volume's size
+            - {name: LOCKSTEP_HTTP_HOSTS, value: "$(POD).lockstep.$(NAMESPACE).svc,$(POD).lockstep.$(NAMESPACE).svc.cluster.local"}
             - {name: LOCKSTEP_INSECURE, value: "true"} # network.yaml says who may connect
           ports: [{name: grpc, containerPort: 7400}]
           readinessProbe: {grpc: {port: 7400}, periodSeconds: 2}
@@ -62,7 +66,7 @@ spec:
     - metadata: {name: data}
       spec:
         accessModes: [ReadWriteOnce]
-        resources: {requests: {storage: 50Gi}} # the log, and data that users send with jobs
+        resources: {requests: {storage: 50Gi}} # LOCKSTEP_SENT_DATA, the Raft log and the runs
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -1,6 +1,5 @@
-# Workers join the running jobs by themselves. Checkpoints are on every worker of a job, so a job
-# goes on without a pod that ends. The models of jobs that have ended go with the last of their
-# pods: download them, or submit with --out.
+# Workers join the running jobs by themselves. Their disks are disposable: the coordinators keep
+# checkpoints and models.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -17,12 +16,12 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # its variables begin with LOCKSTEP_, too
-      terminationGracePeriodSeconds: 30 # to finish a step and save the state
+      terminationGracePeriodSeconds: 120 # a worker takes up to 90 s to hand over its state
       securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: worker
           image: lockstep
-          args: [worker, --id=$(POD), "--advertise=$(POD_IP):7500"]
+          args: [worker, --id=$(POD), "--advertise=[$(POD_IP)]:7500"] # the brackets suit IPv4 and IPv6
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -31,6 +30,7 @@ spec:
             - {name: LOCKSTEP_LISTEN, value: ":7500"}
             - {name: LOCKSTEP_COORDINATORS, value: "lockstep-0.lockstep:7400,lockstep-1.lockstep:7400,lockstep-2.lockstep:7400"}
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
+            - {name: LOCKSTEP_SENT_DATA, value: "40"} # GiB; the rest of the volume is for converted data and checkpoints
             - {name: LOCKSTEP_INSECURE, value: "true"} # network.yaml says who may connect
           ports: [{name: grpc, containerPort: 7500}]
           readinessProbe: {grpc: {port: 7500, service: session}, periodSeconds: 2} # an update pauses while there is no leader

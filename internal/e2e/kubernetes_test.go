@@ -58,14 +58,25 @@ func (p pods) start(name, ip string) string {
 			words = append(words, v.Name+"="+v.Value)
 		}
 	}
-	fill := strings.NewReplacer("$(POD_IP)", ip, "$(POD)", name, "=:", "="+ip+":", "/var/lib/lockstep", "$PWD/"+name)
-	return fmt.Sprintf("ip address add %s/32 dev lo\n%s >%s.log 2>&1 &\n", ip, fill.Replace(strings.Join(append(append(words, "$(command -v lockstep)"), c.Args...), " ")), name)
+	fill := strings.NewReplacer("$(POD_IP)", ip, "$(POD)", name, "$(NAMESPACE)", "default", "=:", "=["+ip+"]:", "/var/lib/lockstep", "$PWD/"+name)
+	return fmt.Sprintf("ip address add %s dev lo\n%s >%s.log 2>&1 &\n", ip, fill.Replace(strings.Join(append(append(words, "$(command -v lockstep)"), c.Args...), " ")), name)
 }
 
 // The commands and variables of the Kubernetes manifests make a cluster, where each pod has an address
 // and each coordinator a name.
 func TestKubernetesPods(t *testing.T) {
 	needsE2E(t)
+	t.Run("IPv4", func(t *testing.T) { runPods(t, "10.1.0.") })
+	t.Run("IPv6", func(t *testing.T) {
+		if _, err := os.Stat("/proc/net/if_inet6"); err != nil {
+			t.Skip("needs a kernel with IPv6:", err)
+		}
+		runPods(t, "fd00::")
+	})
+}
+
+// runPods trains on pods whose addresses begin with prefix, in a network namespace.
+func runPods(t *testing.T, prefix string) {
 	namespaces := []string{"--user", "--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child"}
 	if err := exec.Command("unshare", append(namespaces, "true")...).Run(); err != nil {
 		t.Skip("needs Linux with user namespaces:", err)
@@ -77,12 +88,12 @@ func TestKubernetesPods(t *testing.T) {
 	coordinators, workers := manifest(t, "coordinators.yaml", "StatefulSet"), manifest(t, "workers.yaml", "Deployment")
 	var hosts, starts strings.Builder
 	for i := range coordinators.Spec.Replicas {
-		name, ip := fmt.Sprintf("lockstep-%d", i), fmt.Sprintf("10.1.0.%d", i+1)
+		name, ip := fmt.Sprintf("lockstep-%d", i), fmt.Sprint(prefix, i+1)
 		fmt.Fprintf(&hosts, "%s %s.lockstep\n", ip, name)
 		starts.WriteString(coordinators.start(name, ip))
 	}
 	for i := range 2 {
-		starts.WriteString(workers.start(fmt.Sprintf("worker-%d", i), fmt.Sprintf("10.1.1.%d", i+1)))
+		starts.WriteString(workers.start(fmt.Sprintf("worker-%d", i), fmt.Sprint(prefix, i+11)))
 	}
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "hosts"), []byte(hosts.String()), 0o644); err != nil {
@@ -91,7 +102,7 @@ func TestKubernetesPods(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	script := "set -eu\nip link set lo up\nmount --bind hosts /etc/hosts\n" + starts.String() + `
-at="-c 10.1.0.1:7400,10.1.0.2:7400"
+at="-c lockstep-0.lockstep:7400,lockstep-1.lockstep:7400"
 lockstep cluster ready --workers 2 $at || { tail -n 3 *.log; exit 1; }
 lockstep submit ` + job + ` --set epochs=1 --set workers.min=2 --watch $at
 `

@@ -113,7 +113,7 @@ func Serve(ctx context.Context, l net.Listener, conf *tls.Config, names []string
 	mux.Handle("GET "+Path, h)
 	known := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !secure.KnownHost(r.Host, names) {
-			http.Error(w, fmt.Sprintf("this server does not know the name %q: use its IP address", r.Host), http.StatusMisdirectedRequest)
+			http.Error(w, fmt.Sprintf("this server does not know the name %q: use its IP address, or add the name to --http-hosts", r.Host), http.StatusMisdirectedRequest)
 			return
 		}
 		mux.ServeHTTP(w, r)

@@ -57,6 +57,7 @@ them all.`,
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "most disk space for data that users send with their jobs, in GiB; 0 accepts none")
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web page; made if there is none")
+	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
 	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose measurements are kept for the web page")
 	f.Var((*age)(&conf.KeepFor), "keep-for", "how long jobs that have ended are kept, with their checkpoints and models, such as 30d or 12h, counted from when this was first set (default: the last 1000 jobs)")
 	f.DurationVar(&conf.WorkerTTL, "worker-ttl", 3*time.Second, "how long a worker may be silent before it counts as lost")

@@ -136,3 +136,26 @@ func TestPrometheusAcceptsTheFiles(t *testing.T) {
 func TestAlerts(t *testing.T) {
 	promtool(t, "", "test", "rules", filepath.Join("..", "internal", "node", "testdata", "alerts.yml"))
 }
+
+func TestMetricsUnderAnAlias(t *testing.T) {
+	c, at, ready := newNodes(t), freeAddress(t), make(chan string, 1)
+	c.worker(worker.Config{ID: "w1", Metrics: at, HTTPHosts: []string{"alias.test"}, Ready: func(a string) { ready <- a }})
+	<-ready
+	for _, address := range []string{c.address, at} {
+		for host, want := range map[string]int{"alias.test:7400": http.StatusOK, "other.test:7400": http.StatusMisdirectedRequest} {
+			r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/metrics", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.Host = host
+			response, err := http.DefaultClient.Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+			if response.StatusCode != want {
+				t.Errorf("%s as %s: %s, want %d", address, host, response.Status, want)
+			}
+		}
+	}
+}

@@ -35,7 +35,7 @@ func newNodes(t *testing.T) *nodes {
 		t.Fatal(err)
 	}
 	c.run(func(ctx context.Context) error {
-		return coordinator.Run(ctx, coordinator.Config{ID: "c1", Listener: l, DataDir: filepath.Join(c.dir, "c1")})
+		return coordinator.Run(ctx, coordinator.Config{ID: "c1", Listener: l, HTTPHosts: []string{"alias.test"}, DataDir: filepath.Join(c.dir, "c1")})
 	})
 	if c.Client, err = client.New(client.Config{Coordinators: []string{c.address}}); err != nil {
 		t.Fatal(err)

@@ -40,6 +40,7 @@ checkpoints and models in --data-dir.`,
 	f.StringSliceVar(&conf.Coordinators, "coordinators", []string{"127.0.0.1:7400"}, "addresses of the coordinators, host:port,…")
 	f.StringVar(&conf.Listen, "listen", "127.0.0.1:7500", "address to listen on, host:port, for other workers; port 0 picks a free one")
 	f.StringVar(&conf.Advertise, "advertise", "", "address at which others reach this worker (default: --listen)")
+	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which Prometheus may reach --metrics-listen: NAME,NAME,…")
 	f.StringVar(&conf.Metrics, "metrics-listen", "", "address at which to serve metrics for Prometheus, host:port (default: none)")
 	f.StringVar(&conf.DataDir, "data-dir", "", "directory for checkpoints and models; each worker needs its own")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys)")

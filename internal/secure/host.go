@@ -19,8 +19,10 @@ func KnownHost(host string, names []string) bool {
 		slices.ContainsFunc(names, func(n string) bool { return strings.EqualFold(n, host) })
 }
 
-// HostNames returns the names of a server that others reach at the address host:port.
-func HostNames(advertised string) (names []string) {
+// HostNames returns the names of a server that others reach at the address host:port, or by
+// one of the aliases.
+func HostNames(advertised string, aliases ...string) []string {
+	names := slices.Clone(aliases)
 	if host, _, err := net.SplitHostPort(advertised); err == nil && host != "" {
 		names = append(names, host)
 	}

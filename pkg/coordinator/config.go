@@ -47,6 +47,9 @@ type Config struct {
 	// PageToken is the path of a file with the token that lets browsers without a certificate use
 	// the web page; it is made if there is none. Empty means that only certificates count.
 	PageToken string
+	// HTTPHosts lists host names by which browsers and Prometheus may reach this node, besides IP
+	// addresses, localhost, the machine's name and the name in Advertise.
+	HTTPHosts []string
 	// KeepRuns is the number of jobs whose measurements are kept for the web page; the oldest go
 	// first. It is at least 1000, the number of ended jobs that a cluster knows. Default 1000.
 	KeepRuns int

@@ -22,7 +22,7 @@ const tokenUser = "page"
 // newPage returns the server of the web page, which shows the runs that this node has recorded,
 // and of the metrics.
 func newPage(c *Coordinator) *http.Server {
-	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise), Access: c.access, Metrics: c.scrape,
+	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
 		Cluster: asked{c}, Model: asked{c}.model, Users: c.users, Data: (&datasets{c: c}).versions}))
 	server.Handler = readOnly(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {

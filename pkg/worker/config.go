@@ -30,6 +30,9 @@ type Config struct {
 	// Metrics is the host:port at which Prometheus gets metrics; empty means nowhere. Without
 	// TLS only this machine can reach it, unless Secure.Insecure is set.
 	Metrics string
+	// HTTPHosts lists host names by which Prometheus may reach Metrics, besides IP addresses,
+	// localhost, the machine's name and the name in Advertise.
+	HTTPHosts []string
 	// DataDir is the directory for checkpoints and models. Each worker needs its own.
 	DataDir string
 	// DataRoots lists the directories, with absolute paths, whose files jobs may name; empty
@@ -105,7 +108,7 @@ func (c Config) Validate() error {
 	}
 	if c.Advertise != "" {
 		if _, _, err := net.SplitHostPort(c.Advertise); err != nil {
-			errs = append(errs, fmt.Errorf("--advertise %q: expected host:port", c.Advertise))
+			errs = append(errs, fmt.Errorf("--advertise %q: expected host:port, or [host]:port with IPv6", c.Advertise))
 		}
 	}
 	if c.Metrics != "" {
@@ -134,8 +137,8 @@ func (c Config) Validate() error {
 // advertised returns the address at which others reach this worker, given the one that it
 // listens on.
 func (c Config) advertised(listening net.Addr) (string, error) {
-	if c.Advertise != "" {
-		return c.Advertise, nil
+	if host, port, err := net.SplitHostPort(c.Advertise); err == nil {
+		return net.JoinHostPort(host, port), nil // without brackets around an IPv4 address
 	}
 	host, port, err := net.SplitHostPort(listening.String())
 	if err != nil {
