@@ -42,6 +42,7 @@ func (f runsFolder) store() (s runs.Store, ok bool, err error) {
 type keeper struct {
 	recorder *runs.Recorder // nil if nothing is recorded
 	warn     io.Writer
+	warned   bool
 }
 
 // keep begins to record a training of job name with the settings that --set gave. file is the
@@ -55,14 +56,17 @@ func (f runsFolder) keep(name, file string, settings []string, warn io.Writer) *
 		}
 		k.recorder, err = s.Begin(runs.Run{ID: name + time.Now().Format("-20060102-150405"), File: file, Settings: inputs.RedactAll(settings), Machine: runs.ThisMachine()})
 	}
-	k.check(err)
+	if err != nil {
+		fmt.Fprintf(warn, "lockstep: warning: this run is not kept: %v\n", err)
+	}
 	return k
 }
 
+// check warns of the first failed write. Recording goes on: the next write makes up for it.
 func (k *keeper) check(err error) {
-	if err != nil {
-		fmt.Fprintf(k.warn, "lockstep: warning: this run is not kept: %v\n", err)
-		k.recorder = nil
+	if err != nil && !k.warned {
+		fmt.Fprintf(k.warn, "lockstep: warning: could not record this run; will try again: %v\n", err)
+		k.warned = true
 	}
 }
 
@@ -100,7 +104,7 @@ func (k *keeper) end(ctx context.Context, c *client.Client, j *pb.Job, model str
 	if path, err := filepath.Abs(model); err == nil && model != "" && !remote.Is(model) {
 		model = path
 	}
-	if k.recorder != nil {
-		k.check(k.recorder.Close(events, model))
+	if err := k.recorder.Close(events, model); err != nil {
+		fmt.Fprintf(k.warn, "lockstep: warning: the record of this run is incomplete: %v\n", err)
 	}
 }

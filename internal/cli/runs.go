@@ -144,7 +144,7 @@ func (k *keptRuns) newShow() *cobra.Command {
 				return err
 			}
 			rows := [][]string{{"run", r.ID}, {"state", r.Job.State}, {"job file", dash(r.File)}, {"settings", dash(strings.Join(r.Settings, " "))},
-				{"model", dash(r.Model)}, {"weights", dash(r.Job.WeightsSHA256)}, {"result", dash(strings.Join(resultTexts(r.Result), "  "))},
+				{"model", describeModel(r)}, {"weights", dash(r.Job.WeightsSHA256)}, {"result", dash(strings.Join(resultTexts(r.Result), "  "))},
 				{"machine", fmt.Sprintf("%s, %s, %d cores, version %s", r.Machine.Host, r.Machine.System, r.Machine.Cores, r.Machine.Version)}, {"folder", filepath.Join(s.Dir, r.ID)}}
 			if err := table(out, rows); err != nil {
 				return err
@@ -206,7 +206,7 @@ func (k *keptRuns) newCompare() *cobra.Command {
 func (k *keptRuns) newDelete() *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete RUN…",
-		Short: "Delete the records of runs, but not their models",
+		Short: "Delete runs with their copies of the models; the files that --out named stay",
 		Args:  cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := k.store()

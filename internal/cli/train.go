@@ -1,12 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -40,7 +40,7 @@ func newTrain(r job.Reader) *cobra.Command {
 		Short: "Train a job file on a temporary cluster on this machine",
 		Long: `Train a job file: start coordinators and workers as processes on this machine,
 submit the job, follow it, download the model, and stop everything. The
-measurements are kept; see ` + "`lockstep runs`" + `.
+measurements and a copy of the model are kept; see ` + "`lockstep runs`" + `.
 
 With --json, progress goes to stderr, and the last line on stdout is one object:
 job, state, epochs, steps, loss, metrics, records_per_second, weights_sha256,
@@ -114,10 +114,14 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 			k.end(running, c, j, "")
 			return err
 		}
-		if err = download(running, c, j.GetId(), t.out); err != nil && ctx.Err() == nil {
-			kept = keepModel(cluster, j.GetId())
+		err = download(running, c, j.GetId(), t.out)
+		model := k.keepModel(running, c, j.GetId())
+		if err == nil {
+			model = cmp.Or(model, t.out)
+		} else if ctx.Err() == nil {
+			kept = rescueModel(model, cluster, j.GetWeightsSha256())
 		}
-		k.end(running, c, j, t.out)
+		k.end(running, c, j, model)
 		return err
 	})
 	if kept != "" {
@@ -137,17 +141,6 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	}
 	fmt.Fprintln(stdout, "model", t.out)
 	return nil
-}
-
-// keepModel is called when the model could not be written. If the cluster's directory has the
-// model, keepModel keeps the directory and returns a hint for the user, otherwise "".
-func keepModel(cluster *local.Cluster, id string) string {
-	found, _ := filepath.Glob(filepath.Join(cluster.Dir(), "*", "models", id+".*")) // the pattern is good
-	if len(found) == 0 {
-		return ""
-	}
-	cluster.Keep()
-	return fmt.Sprintf("the model is still in %s; copy it to another place, then remove %s", found[0], cluster.Dir())
 }
 
 // follow submits the job and watches it until it ends.

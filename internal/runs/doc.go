@@ -9,6 +9,7 @@
 //	  examination.json   how the model behaves on the test data
 //	  steps.csv   loss, metrics, learning rate and speed, step by step
 //	  events.out.tfevents.…   the same for TensorBoard
+//	  model.safetensors  the model of a local training
 //	  lock        locked while the run is recorded
 //
 // An Index lists the runs, and keeps what it has read in a file beside the folders.

@@ -200,7 +200,7 @@ func (rec *Recorder) boardValues(now time.Time, step int64, of string, loss *flo
 
 // write replaces the files of the run.
 func (rec *Recorder) write(now time.Time) error {
-	rec.written = now
+	defer func() { rec.written = time.Now() }() // slow writes must not follow each other without a pause
 	if rec.job == nil {
 		return nil
 	}
@@ -254,7 +254,7 @@ func replaceBy(path string, write func(io.Writer) error) error {
 	if err := errors.Join(write(f), f.Close()); err != nil {
 		return fmt.Errorf("keep runs: %w", errors.Join(err, os.Remove(f.Name())))
 	}
-	return os.Rename(f.Name(), path)
+	return rename(f.Name(), path)
 }
 
 // writeSteps writes steps as a table.

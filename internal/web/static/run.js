@@ -85,7 +85,7 @@ function steering({ id, summary: s, file, steps }, runs) {
     cluster && s.state === 'succeeded' ? h('a', { className: 'button', href: `${job}/model`, download: `${id}.safetensors` }, 'Download the model') : null,
     steps.length ? h('a', { className: 'button', href: `${run}/steps.csv`, download: `${id}.csv` }, 'Steps as CSV') : null,
     cluster ? button('Edit and submit again', () => edit(file)) : null,
-    !cluster && ended(s) ? button('Delete', (e) => { if (confirm(`Delete the curves and the job file of ${id}? The model stays.`)) remove(e); }) : null, told)];
+    !cluster && ended(s) ? button('Delete', (e) => { if (confirm(`Delete ${id} with its copy of the model? The file that --out named stays.`)) remove(e); }) : null, told)];
 }
 
 function heading({ summary: s, run }) {
