@@ -277,7 +277,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 // down. So it must be shut down after everything that waits for its answers.
 func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct{}) error {
 	c.health.Shutdown()
-	if c.leading.Load() != nil && len(c.members.all()) > 1 {
+	if c.leading.Load() != nil && len(c.members.voting()) > 1 {
 		if err := c.raft.LeadershipTransfer().Error(); err != nil {
 			c.log.Warn("could not transfer leadership; the other coordinators will elect a leader", zap.Error(err))
 		}

@@ -63,7 +63,7 @@ func (c *Coordinator) leaderless() string {
 	if err := c.store.failure(); err != nil {
 		return fmt.Sprintf("coordinator %s cannot write its log: free space in %s, and it will continue: %v", c.conf.ID, c.conf.DataDir, err)
 	}
-	return fmt.Sprintf("no leader for %s: a majority of the %d coordinators must be running, reach each other and have disk space", patience, len(c.members.all()))
+	return fmt.Sprintf("no leader for %s: a majority of the %d coordinators must be running, reach each other and have disk space", patience, len(c.members.voting()))
 }
 
 // forwards reports whether the leader must answer calls of this method.

@@ -110,3 +110,14 @@ func (s *store) changedGroup(snapshots raft.SnapshotStore) (changed bool, err er
 	})
 	return changed, err
 }
+
+// voting returns the members that count towards a quorum.
+func (m *roster) voting() peers {
+	group := maps.Clone(m.all())
+	for _, s := range m.raft.Load().GetConfiguration().Configuration().Servers {
+		if s.Suffrage != raft.Voter {
+			delete(group, string(s.ID))
+		}
+	}
+	return group
+}

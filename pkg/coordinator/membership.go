@@ -146,11 +146,12 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 		return nil, err
 	}
 	alive, rest := 0, 0
-	present := false
+	present, voters := false, a.c.members.voting()
 	for _, n := range a.c.coordinators(ctx) {
 		switch {
 		case n.Id == r.Id:
 			present = true
+		case voters[n.Id] == "":
 		case n.Alive && n.Trouble == "":
 			alive, rest = alive+1, rest+1
 		default:

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -243,5 +244,32 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 	if answer, err := jobs.Submit(t.Context(), &pb.SubmitRequest{JobYaml: []byte("c")}); err != nil || answer.JobId != "c-3" {
 		t.Errorf("the next job is %q, %v", answer.GetJobId(), err)
+	}
+}
+
+// An interrupted Add leaves a member without a vote.
+func TestNonVotersDoNotCountTowardsAQuorum(t *testing.T) {
+	g := newGroup(t, 3)
+	lost := g.follower()
+	g.stop(lost)
+	healthy := g.follower()
+	g.joining("c4")
+	if err := g.nodes[g.leader()].c.raft.AddNonvoter("c4", raft.ServerAddress(g.peers["c4"]), 0, patient).Error(); err != nil {
+		t.Fatal(err)
+	}
+	group, jobs := g.admin(g.leader())
+	g.eventually("c4 is listed without a vote", func() bool {
+		nodes, err := jobs.Nodes(g.ctx(), &pb.NodesRequest{})
+		return err == nil && strings.Contains(nodes.Coordinators[3].Trouble, "no vote")
+	})
+	_, err := group.Remove(g.ctx(), &pb.RemoveRequest{Id: healthy})
+	if status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "1 of 2") {
+		t.Fatalf("removing one of the two voters that are alive: %v", err)
+	}
+	if _, err := group.Add(g.ctx(), &pb.AddRequest{Id: "c4", Address: g.peers["c4"]}); err != nil {
+		t.Fatal(err)
+	}
+	if voters := g.nodes[g.leader()].c.members.voting(); len(voters) != 4 {
+		t.Errorf("voters after Add was repeated: %v", voters)
 	}
 }
