@@ -80,7 +80,7 @@ func ServerTLS(c Config, listen string) (*tls.Config, error) {
 		return nil, err
 	}
 	if !c.Enabled() {
-		if c.Insecure || loopback(listen) {
+		if c.Insecure || Loopback(listen) {
 			return nil, nil
 		}
 		return nil, fmt.Errorf("listening on %q without TLS would let anyone in: give --tls-ca, --tls-cert and --tls-key "+
@@ -192,10 +192,10 @@ type byDialer struct{ resolver.Builder }
 
 func (byDialer) Scheme() string { return "dns" }
 
-// loopback reports whether only this machine can reach the address host:port.
+// Loopback reports whether only this machine can reach the address host:port.
 // An empty host means all interfaces. Host names other than localhost count as
 // reachable, because they may resolve to any address.
-func loopback(address string) bool {
+func Loopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return false
