@@ -64,7 +64,7 @@ var libraries = map[string][]string{
 	"github.com/prometheus":     {"internal/metrics"},
 	"github.com/minio":          {"internal/remote"},
 	"github.com/spf13/cobra":    {"cmd", "internal/cli", "internal/node", "internal/config"},
-	"testing":                   {"pkg/allreduce/linktest", "internal/bench", "internal/e2e", "internal/onnx/onnxtest", "internal/alloctest", "internal/audittest", "internal/remote/s3test", "internal/released", "internal/session/sessiontest"},
+	"testing":                   {"pkg/allreduce/linktest", "internal/bench", "internal/e2e", "internal/onnx/onnxtest", "internal/alloctest", "internal/audittest", "internal/disktest", "internal/remote/s3test", "internal/released", "internal/session/sessiontest"},
 }
 
 func TestImportsInsideTheModule(t *testing.T) {

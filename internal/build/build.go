@@ -17,7 +17,7 @@ import "runtime/debug"
 //
 // Coordinators admit only workers and coordinators of their own edition. If a ring mixed
 // editions, its replicas would differ, and a healthy machine would be blamed for it.
-const Edition = 4
+const Edition = 5
 
 // version is set by the linker (see the Makefile).
 var version string

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
@@ -21,7 +20,10 @@ const steady = 1500 * time.Millisecond
 // tellAgain is the interval in which a command says what it waits for.
 const tellAgain = 10 * time.Second
 
-// manageTimeout bounds commands that change the group of coordinators.
+// transferTimeout bounds commands that may copy all models. They end sooner if a transfer stalls.
+const transferTimeout = 24 * time.Hour
+
+// manageTimeout bounds other commands of administrators.
 const manageTimeout = 2 * time.Minute
 
 func newCluster() *cobra.Command {
@@ -45,10 +47,8 @@ long as a majority of the others is alive.`, 1, removeCoordinator),
 			}),
 		newLimit(),
 		newReady(),
-		managing("backup FILE", "Save all jobs with their results to a file", `Save the coordinators' state to a file: all jobs, their settings, progress and results,
-and the names of data sets. Data, checkpoints and models stay where they are.`, 1, backup),
-		managing("restore FILE", "Give a new cluster the jobs of a backup", `Give a cluster that has no jobs yet those of a backup. Workers that still have their
---data-dir continue jobs from their checkpoints.`, 1, restore),
+		newBackup(),
+		newRestore(),
 	)
 	return cmd
 }
@@ -59,7 +59,7 @@ func managing(use, short, long string, args int, do func(ctx context.Context, c 
 	cmd := &cobra.Command{
 		Use: use, Short: short, Long: long, Args: cobra.ExactArgs(args),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := context.WithTimeout(cmd.Context(), manageTimeout)
+			ctx, cancel := context.WithTimeout(cmd.Context(), transferTimeout)
 			defer cancel()
 			return s.with(ctx, answerPatience, func(ctx context.Context, c *client.Client) error {
 				return do(ctx, c, cmd.OutOrStdout(), args)
@@ -87,34 +87,6 @@ func removeCoordinator(ctx context.Context, c *client.Client, out io.Writer, arg
 		return err
 	}
 	_, err := fmt.Fprintf(out, "%s is no coordinator of the cluster any more; stop it if it runs\n", args[0])
-	return err
-}
-
-func backup(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-	if err := checkOut(args[0]); err != nil {
-		return err
-	}
-	state, jobs, err := c.Backup(ctx)
-	if err != nil {
-		return err
-	}
-	if err := replaceFile(args[0], func(w io.Writer) error { _, err := w.Write(state); return err }); err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(out, "saved %s to %s\n", plural(int(jobs), "job"), args[0])
-	return err
-}
-
-func restore(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
-	state, err := os.ReadFile(args[0])
-	if err != nil {
-		return usageError{err}
-	}
-	jobs, err := c.Restore(ctx, state)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(out, "the cluster has %s of %s\n", plural(int(jobs), "job"), args[0])
 	return err
 }
 

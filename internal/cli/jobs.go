@@ -96,6 +96,9 @@ func listJobs(out io.Writer, jobs []*pb.Job, asJSON bool) error {
 // than the state.
 func reasonOf(j *pb.Job) string {
 	reason := j.GetReason()
+	if w := j.GetWarnings(); len(w) > 0 {
+		reason = "warning: " + w[0]
+	}
 	if j.GetError() != "" {
 		reason = j.GetError()
 	}
@@ -122,11 +125,10 @@ func showJob(out io.Writer, j *pb.Job) error {
 		rows = append(rows, []string{"member", fmt.Sprintf("%s at %s, lanes %v", m.GetWorkerId(), m.GetAddress(), m.GetLanes())})
 	}
 	for _, c := range j.GetCheckpoints() {
-		on := strings.Join(c.GetWorkerIds(), ", ")
-		if c.GetCopied() {
-			on += " and in S3"
-		}
-		rows = append(rows, []string{"checkpoint", fmt.Sprintf("epoch %d step %d on %s", c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), on)})
+		rows = append(rows, []string{"checkpoint", fmt.Sprintf("epoch %d step %d on %s", c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), holders(c))})
+	}
+	for _, w := range j.GetWarnings() {
+		rows = append(rows, []string{"warning", w})
 	}
 	if len(j.GetNaive()) > 0 {
 		rows = append(rows, []string{"naive forecast", strings.Join(metricTexts("", j.GetNaive()), ", ")})
@@ -144,6 +146,19 @@ func showJob(out io.Writer, j *pb.Job) error {
 		fmt.Fprintln(out, epochLine(e, j.GetEpochs(), 0))
 	}
 	return nil
+}
+
+// holders says where a checkpoint is.
+func holders(c *pb.Checkpoint) string {
+	all := slices.Clone(c.GetWorkerIds())
+	if c.GetStored() {
+		all = append(all, "the coordinators")
+	}
+	on := dash(strings.Join(all, ", "))
+	if c.GetCopied() {
+		on += " and in S3"
+	}
+	return on
 }
 
 func newNodes() *cobra.Command {

@@ -4,8 +4,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"golang.org/x/term"
 
@@ -27,6 +30,9 @@ type progress struct {
 	state      pb.JobState
 	generation uint64
 	reason     string
+	warnings   []string // that were printed and still hold
+	rollbacks  int
+	repeats    bool          // the job may be computing steps again, for which no points come
 	epochs     int           // number of epochs printed
 	point      *pb.StepPoint // the newest
 	bar        bool          // the current line has a bar
@@ -63,8 +69,9 @@ func newProgress(r job.Reader, out io.Writer) *progress {
 // update prints what is new. j is the current job, points are the new ones.
 func (p *progress) update(j *pb.Job, points []*pb.StepPoint) {
 	if n := len(points); n > 0 {
-		p.point = points[n-1]
+		p.point, p.repeats = points[n-1], false
 	}
+	p.setbacks(j)
 	for _, e := range runs.Since(j.GetHistory(), p.epochs) {
 		p.line(epochLine(e, j.GetEpochs(), max(p.width()-1, 0)))
 		p.epochs = int(e.GetEpoch()) + 1
@@ -72,6 +79,24 @@ func (p *progress) update(j *pb.Job, points []*pb.StepPoint) {
 	p.changes(j)
 	if j.GetState() == pb.JobState_JOB_STATE_RUNNING && p.point != nil {
 		p.draw(j)
+	}
+}
+
+// setbacks prints new warnings, and moves the bar back if the job has gone back.
+func (p *progress) setbacks(j *pb.Job) {
+	for _, w := range j.GetWarnings() {
+		if !slices.Contains(p.warnings, w) {
+			p.line("warning: " + w)
+		}
+	}
+	p.warnings = j.GetWarnings()
+	for all := j.GetRollbacks(); p.rollbacks < len(all); p.rollbacks++ {
+		p.epochs = min(p.epochs, int(all[p.rollbacks]/max(j.GetStepsPerEpoch(), 1)))
+	}
+	p.repeats = p.repeats || j.GetGeneration() != p.generation && j.GetGeneration() > 1
+	if at := j.GetCursor(); p.repeats && p.point != nil && at != nil {
+		p.point = proto.CloneOf(p.point)
+		p.point.Cursor, p.point.GlobalStep = at, int64(at.GetEpoch())*j.GetStepsPerEpoch()+at.GetStep()
 	}
 }
 

@@ -69,7 +69,7 @@ func newDelete() *cobra.Command {
 	var s session
 	cmd := &cobra.Command{
 		Use:   "delete JOB…",
-		Short: "Delete jobs that have ended, with their checkpoints and models on the workers",
+		Short: "Delete jobs that have ended, with their checkpoints and models",
 		Args:  cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.eachJob(cmd.Context(), args, func(ctx context.Context, c *client.Client, id string) error {

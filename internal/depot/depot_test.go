@@ -167,7 +167,7 @@ func TestSendContinues(t *testing.T) {
 	files := map[string]string{"t.csv": text}
 	p := pack(t, files)
 	s := newStore(t, 0)
-	if _, err := s.expect(p.files); err != nil {
+	if _, err := s.expect(t.Context(), p.files); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.write(t.Context(), p.files[0], 0, []byte(text[:3_000_000])); err != nil {
@@ -218,14 +218,14 @@ func TestChangedCopy(t *testing.T) {
 			t.Errorf("%q at %d: %v, want %v", text, offset, err, want)
 		}
 	}
-	if _, err := s.expect(p.files[:1]); err != nil {
+	if _, err := s.expect(t.Context(), p.files[:1]); err != nil {
 		t.Fatal(err)
 	}
 	write(0, "1234", nil)
 	write(0, "xxxx", nil) // has arrived already
 	write(2, "xx56", nil)
 	write(6, "78", nil)
-	if !s.has(f) {
+	if !s.HasFile(f) {
 		t.Error("the file is not there")
 	}
 	write(4, "xxxx", nil)
@@ -268,7 +268,7 @@ func TestChangedFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	worker := newStore(t, 0)
-	if err := worker.Fetch(t.Context(), p.ID, []Source{{"w1", serve(t, damaged, false)}}, 0); !errors.Is(err, ErrAbsent) || !strings.Contains(err.Error(), ErrDiffers.Error()) {
+	if err := worker.Fetch(t.Context(), p.ID, []Source{{"w1", serve(t, damaged, false)}}, 0); !errors.Is(err, ErrAbsent) || damaged.HasFile(p.files[0]) {
 		t.Errorf("damaged: %v", err)
 	}
 	if err := worker.Fetch(t.Context(), p.ID, []Source{{"w1", serve(t, damaged, false)}, {"c1", to}}, time.Minute); err != nil {

@@ -1,4 +1,4 @@
-// Package depot brings the data files of jobs to the machines that need them.
+// Package depot is the content-addressed blob store for uploads, checkpoints and models.
 //
 // # Terms
 //
@@ -17,13 +17,17 @@
 //	                                                   <--Fetch-- the others, to keep a copy
 //	                                                   <--Fetch-- workers --Fetch--> workers
 //
-// Files that have arrived are compared with their hash. A transfer that breaks off continues
+// Workers send checkpoints and models in the same way, as single files without a list.
+//
+// A file is verified and synced before it gets its name, and verified again whenever it is read.
+// A damaged file is dropped, and is then fetched like any missing one. A transfer that breaks off continues
 // where it was, also after a restart. Each receiver asks for files in an order of its own, so
 // that workers soon have different ones and fetch them from each other.
 //
 // # Room
 //
-// Before files arrive, a store removes the least recently used ones until they fit. It keeps
+// Before files arrive, a store removes the least recently used ones until they fit into its limit
+// and onto the disk. It keeps pinned files, and
 // those of named data sets and of jobs in use. While a job reads its data, these are hard links below a folder that
 // stands for the root directory of the sender (see internal/inputs).
 package depot

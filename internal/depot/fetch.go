@@ -28,24 +28,32 @@ type Source struct {
 }
 
 // Fetch gets the list with this id and its files from other machines, as far as they are not
-// here. It gives up when no machine has sent anything for the time patience.
+// here or are damaged. It asks the machines in their order, and gives up when no machine has sent anything for the time patience.
 func (s *Store) Fetch(ctx context.Context, id string, from []Source, patience time.Duration) error {
+	if s.noUploads {
+		return errNoUploads
+	}
 	list, err := listOf(id)
 	if err != nil {
 		return err
 	}
-	f := &fetcher{store: s, from: slices.Clone(from), patience: patience}
+	f := &fetcher{store: s, from: from, patience: patience}
 	if err := f.all(ctx, []File{list}); err != nil {
-		return fmt.Errorf("sent data %.20s…: %w", id, err)
+		return fmt.Errorf("sent data %.20s…: %w", id, resend(err))
 	}
 	l, err := s.list(id)
 	if err != nil {
 		return err
 	}
 	if err := f.all(ctx, l.files()); err != nil {
-		return fmt.Errorf("sent data %.20s…: %w", id, err)
+		return fmt.Errorf("sent data %.20s…: %w", id, resend(err))
 	}
 	return nil
+}
+
+// FetchFile is Fetch for a checkpoint or model. It asks each machine once.
+func (s *Store) FetchFile(ctx context.Context, f File, from []Source) error {
+	return (&fetcher{store: s, from: from}).all(ctx, []File{f})
 }
 
 // fetcher gets files from several machines in turn.
@@ -58,12 +66,11 @@ type fetcher struct {
 
 // all gets those of some files that are missing, a batch from each machine in turn.
 func (f *fetcher) all(ctx context.Context, files []File) error {
-	missing, err := f.store.expect(files)
+	missing, err := f.store.expect(ctx, files)
 	if err != nil {
 		return err
 	}
 	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
-	rand.Shuffle(len(f.from), func(i, j int) { f.from[i], f.from[j] = f.from[j], f.from[i] })
 	worked := time.Now()
 	for len(missing) > 0 {
 		idle := true
@@ -72,9 +79,9 @@ func (f *fetcher) all(ctx context.Context, files []File) error {
 			before := f.store.arrivedOf(missing[:n])
 			err := f.pull(ctx, f.from[i], missing[:n])
 			// What this machine does not have comes last, so that the next one is asked for others.
-			left := slices.DeleteFunc(slices.Clone(missing[:n]), f.store.has)
-			if errors.Is(err, ErrDiffers) { // its copy is damaged; ask it for others before this one
-				rand.Shuffle(len(left), func(i, j int) { left[i], left[j] = left[j], left[i] })
+			left := slices.DeleteFunc(slices.Clone(missing[:n]), f.store.HasFile)
+			if errors.Is(err, ErrDiffers) && before > 0 { // the beginning came from a damaged copy, and is gone now
+				idle = false
 			}
 			if len(left) < n || f.store.arrivedOf(left) > before {
 				idle, worked = false, time.Now()
@@ -92,15 +99,15 @@ func (f *fetcher) all(ctx context.Context, files []File) error {
 		if !idle {
 			continue
 		}
-		if time.Since(worked) > f.patience {
-			return errors.Join(fmt.Errorf("%w: asked %d for %s; submit the job again to send them", ErrAbsent, len(f.from), f.patience), f.last)
+		if time.Since(worked) >= f.patience {
+			return f.absent()
 		}
 		select {
 		case <-time.After(fetchAgain):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		if missing, err = f.store.expect(missing); err != nil { // somebody else may have taken the room
+		if missing, err = f.store.expect(ctx, missing); err != nil { // somebody else may have taken the room
 			return err
 		}
 	}
@@ -119,17 +126,43 @@ func batch(files []File) int {
 
 // pull gets from one machine what it has of some files.
 func (f *fetcher) pull(ctx context.Context, s Source, files []File) error {
+	return s.fetch(ctx, f.store.parts(files), func(next func() (*pb.FileChunk, error)) error { return f.store.receive(ctx, next) })
+}
+
+// absent returns the error of files that no machine has sent.
+func (f *fetcher) absent() error {
+	if f.last == nil {
+		return ErrLost
+	}
+	return fmt.Errorf("%w (%w)", ErrAbsent, f.last)
+}
+
+// resend adds the remedy to the error of an upload that no machine has.
+func resend(err error) error {
+	if errors.Is(err, ErrAbsent) {
+		return fmt.Errorf("%w; submit the job again to send them", err)
+	}
+	return err
+}
+
+// fetch asks the machine for files, and lets use read its chunks.
+func (s Source) fetch(ctx context.Context, files []*pb.FilePart, use func(next func() (*pb.FileChunk, error)) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(silence, func() { cancel(fmt.Errorf("received nothing for %s", silence)) })
-	defer quiet.Stop()
-	stream, err := pb.NewFilesClient(s.Conn).Fetch(ctx, &pb.FetchRequest{Files: f.store.parts(files)})
-	if err != nil {
-		return err
+	patience := silence
+	for _, f := range files { // the sender verifies what it skips
+		patience += ReadTime(f.GetHave())
 	}
-	return f.store.receive(ctx, func() (*pb.FileChunk, error) {
-		quiet.Reset(silence)
+	quiet := time.AfterFunc(patience, func() { cancel(fmt.Errorf("received nothing for %s", patience)) })
+	defer quiet.Stop()
+	stream, err := pb.NewFilesClient(s.Conn).Fetch(ctx, &pb.FetchRequest{Files: files})
+	if err != nil {
+		return cause(ctx, err)
+	}
+	return use(func() (*pb.FileChunk, error) {
+		quiet.Reset(patience)
 		defer quiet.Stop() // the check of a large file takes longer
-		return stream.Recv()
+		c, err := stream.Recv()
+		return c, cause(ctx, err)
 	})
 }

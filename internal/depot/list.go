@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/inputs"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 const (
@@ -119,4 +120,20 @@ func pathOf(file string) (_ string, err error) {
 		return "", errors.New("file names with a backslash or of more than 4096 bytes cannot be sent: " + file)
 	}
 	return p, nil
+}
+
+// Part returns the file as a message.
+func (f File) Part() *pb.FilePart {
+	raw, _ := hex.DecodeString(f.SHA256) // the receiver refuses an invalid one
+	return &pb.FilePart{Sha256: raw, Size: f.Size}
+}
+
+// FileOf is the inverse of File.Part.
+func FileOf(p *pb.FilePart) File { return File{hex.EncodeToString(p.GetSha256()), p.GetSize()} }
+
+func (f File) check() error {
+	if !isHash(f.SHA256) || f.Size < 0 {
+		return fmt.Errorf("%.100q of %d bytes is not a file", f.SHA256, f.Size)
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package depot
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -87,10 +88,7 @@ func (s *Store) Join(named, sent string) (id string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err := s.expect([]File{f}); err != nil {
-		return "", err
-	}
-	return id, s.write(context.Background(), f, 0, text)
+	return id, s.Put(context.Background(), f, bytes.NewReader(text))
 }
 
 // Place returns the absolute path, within a list, of a file that a job names.
@@ -105,7 +103,7 @@ func (s *Store) Place(id, name string) (string, error) {
 // Drop removes the files of a list, except those that are in use.
 func (s *Store) Drop(id string) error {
 	l, err := s.list(id)
-	if errors.Is(err, os.ErrNotExist) {
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, ErrDiffers) { // eviction takes what is left
 		return nil
 	}
 	if err != nil {

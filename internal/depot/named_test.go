@@ -94,7 +94,7 @@ func TestDrop(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if !s.Has(kept.ID) || s.Has(removed.ID) || s.Used() != before-int64(len(removed.list))-1 {
+	if !s.Has(kept.ID) || s.Has(removed.ID) || s.Used() != before-removed.files[len(removed.files)-1].Size-1 {
 		t.Errorf("%d bytes of %d are left", s.Used(), before)
 	}
 }

@@ -1,9 +1,11 @@
 package depot
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -16,13 +18,16 @@ type kept struct {
 	used      time.Time
 }
 
-// expect prepares the store for files, and returns those that are missing. It removes the least
-// recently used files until these fit, but none of jobs in use.
-func (s *Store) expect(files []File) ([]File, error) {
+// expect prepares the store for files, and returns those that are missing or damaged. It evicts the
+// least recently used files until these fit, but none that are pinned or in use.
+func (s *Store) expect(ctx context.Context, files []File) ([]File, error) {
 	for _, f := range files {
-		if !isHash(f.SHA256) || f.Size < 0 {
-			return nil, fmt.Errorf("%.100q of %d bytes is no file", f.SHA256, f.Size)
+		if err := f.check(); err != nil {
+			return nil, err
 		}
+	}
+	if err := s.verify(ctx, files...); err != nil {
+		return nil, err
 	}
 	missing := s.missing(files)
 	if len(missing) == 0 {
@@ -44,35 +49,51 @@ func (s *Store) makeRoom(files []File) error {
 			return s.full(f.Size, 0)
 		}
 		keep[f.SHA256] = true
-		if !s.has(f) {
+		if !s.HasFile(f) {
 			need += f.Size - min(s.arrived(f), f.Size)
 		}
 		if need > s.limit {
 			return s.full(need, 0)
 		}
 	}
+	return s.evictLocked(need, keep)
+}
+
+// maxReserve bounds the twentieth of a disk that a store leaves free for others, such as the Raft log.
+const maxReserve = 256 << 20
+
+// evictLocked removes the least recently used files until need more bytes fit into the limit and
+// onto the disk. If that is impossible, it removes none.
+func (s *Store) evictLocked(need int64, keep map[string]bool) error {
 	all, err := s.all()
 	if err != nil {
 		return err
 	}
+	var used, spare, short int64
+	for _, k := range all {
+		if used += k.size; !keep[k.name] {
+			spare += k.size
+		}
+	}
+	if used-spare+need > s.limit {
+		return s.full(used-spare+need, len(keep))
+	}
+	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
+		reserve := min(total/20, maxReserve)
+		if short = need + reserve - free; short > spare {
+			return fmt.Errorf("%w: they take %s, and the disk has %s left, of which %s must stay free; free space on the disk of this machine",
+				ErrFull, Bytes(need), Bytes(free), Bytes(reserve))
+		}
+	}
+	short = max(short, used+need-s.limit)
 	slices.SortFunc(all, func(a, b kept) int { return a.used.Compare(b.used) })
 	for _, k := range all {
-		need += k.size
-	}
-	for _, k := range all {
-		if need <= s.limit {
-			return nil
+		if short > 0 && !keep[k.name] {
+			if err := os.Remove(s.path(k.sub, k.name)); err != nil {
+				return err
+			}
+			short -= k.size
 		}
-		if keep[k.name] {
-			continue
-		}
-		if err := os.Remove(s.path(k.sub, k.name)); err != nil {
-			return err
-		}
-		need -= k.size
-	}
-	if need > s.limit {
-		return s.full(need, len(keep))
 	}
 	return nil
 }
@@ -82,7 +103,7 @@ func (s *Store) announce(missing []File) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, f := range missing {
-		if s.has(f) { // since it was missing
+		if s.HasFile(f) { // since it was missing
 			continue
 		}
 		part, err := os.OpenFile(s.path("parts", f.SHA256), os.O_CREATE|os.O_WRONLY, 0o600)
@@ -105,7 +126,7 @@ func (s *Store) keep() map[string]bool {
 	if s.inUse != nil {
 		ids = append(ids, s.inUse()...)
 	}
-	keep := map[string]bool{}
+	keep := maps.Clone(s.pins)
 	for _, id := range ids {
 		if f, err := listOf(id); err == nil {
 			keep[f.SHA256] = true
@@ -150,12 +171,9 @@ func (s *Store) Used() (bytes int64) {
 }
 
 func (s *Store) full(need int64, inUse int) error {
-	if s.limit == 0 {
-		return fmt.Errorf("%w: this machine accepts none (flag --sent-data)", ErrFull)
-	}
 	others := ""
 	if inUse > 0 {
-		others = ", with those of named data sets and of jobs that have not ended"
+		others = ", with those of named data sets and of jobs that have not ended, and the models and checkpoints that `lockstep delete` removes"
 	}
 	return fmt.Errorf("%w: they take %s%s, and this machine keeps at most %s (flag --sent-data)", ErrFull, Bytes(need), others, Bytes(s.limit))
 }

@@ -3,7 +3,6 @@ package depot
 import (
 	"bytes"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -27,9 +26,10 @@ type Parcel struct {
 	Files int
 	Bytes int64
 
-	list  []byte
-	files []File            // every content once, with the list
-	paths map[string]string // hash -> a file with that content
+	content Content // of the list, or of the only file of an Output
+	output  bool
+	files   []File            // every content once, with the list
+	paths   map[string]string // hash -> a file with that content
 }
 
 // Pack reads files of this machine for a job with this data root. It calls progress with the
@@ -68,9 +68,11 @@ func packFiles(ctx context.Context, root string, files map[string]string, progre
 		p.Bytes += f.Size
 		p.paths[f.SHA256] = paths[i]
 	}
-	if p.list, p.ID, err = l.encode(); err != nil {
+	var text []byte
+	if text, p.ID, err = l.encode(); err != nil {
 		return nil, err
 	}
+	p.content = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
 	list, err := listOf(p.ID)
 	p.files = append(l.files(), list)
 	return p, err
@@ -83,21 +85,17 @@ func (p *Parcel) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 	files := make([]*pb.FilePart, len(p.files))
 	all := int64(0)
 	for i, f := range p.files {
-		raw, err := hex.DecodeString(f.SHA256)
-		if err != nil {
-			return false, err
-		}
-		files[i] = &pb.FilePart{Sha256: raw, Size: f.Size}
+		files[i] = f.Part()
 		all += f.Size
 	}
 	patience := silence
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(patience, func() {
+	quiet := time.AfterFunc(patience+ReadTime(all), func() { // the coordinator verifies what it has
 		cancel(status.Error(codes.Unavailable, "the coordinator has stopped taking data"))
 	})
 	defer quiet.Stop()
-	missing, err := pb.NewFilesClient(to).Missing(ctx, &pb.MissingRequest{Files: files})
+	missing, err := pb.NewFilesClient(to).Missing(ctx, &pb.MissingRequest{Files: files, Output: p.output})
 	if err != nil {
 		return false, cause(ctx, err)
 	}
@@ -115,7 +113,7 @@ func (p *Parcel) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 				return err
 			}
 			if c.GetOffset()+int64(len(c.GetData())) == c.GetSize() { // the coordinator takes nothing while it checks the file
-				patience = max(patience, silence+time.Duration(c.GetSize()/slowDisk)*time.Second)
+				patience = max(patience, silence+ReadTime(c.GetSize()))
 			}
 			quiet.Reset(patience)
 			worked = true
@@ -136,10 +134,15 @@ func (p *Parcel) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 
 // sendOne sends the rest of a file.
 func (p *Parcel) sendOne(m *pb.FilePart, send func(*pb.FileChunk) error) error {
-	f := File{hex.EncodeToString(m.GetSha256()), m.GetSize()}
+	f := FileOf(m)
 	path, ok := p.paths[f.SHA256]
 	if !ok {
-		return sendFile(bytes.NewReader(p.list), f, m, send)
+		r, err := p.content()
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		return sendFile(r, f, m, send)
 	}
 	file, err := os.Open(path)
 	if err != nil {

@@ -1,15 +1,16 @@
 package depot
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -23,7 +24,13 @@ const (
 	silence = time.Minute
 	// slowDisk is the least speed, in bytes per second, at which receivers check files.
 	slowDisk = 20 << 20
+	// maxSyncs is the number of small files that are written at once, so that they share the
+	// disk's waits.
+	maxSyncs = 32
 )
+
+// ReadTime returns how long a slow machine may take to verify a number of bytes.
+func ReadTime(bytes int64) time.Duration { return time.Duration(bytes/slowDisk) * time.Second }
 
 // Server serves the files of a store.
 type Server struct {
@@ -34,12 +41,15 @@ type Server struct {
 }
 
 // Missing makes room for files, and says which have not arrived.
-func (s *Server) Missing(_ context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
+func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
 	if !s.Accepts {
 		return nil, status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
 	}
+	if s.Store.noUploads && !r.GetOutput() {
+		return nil, toStatus(errNoUploads)
+	}
 	files := fromParts(r.GetFiles())
-	missing, err := s.Store.expect(files)
+	missing, err := s.Store.expect(ctx, files)
 	if err != nil {
 		return nil, toStatus(err)
 	}
@@ -75,57 +85,67 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 
 // receive stores chunks until there are no more. If the disk is full, it deletes the files that came
 // before, because others need the room, such as the log of Raft.
-func (s *Store) receive(ctx context.Context, next func() (*pb.FileChunk, error)) error {
+func (s *Store) receive(ctx context.Context, next func() (*pb.FileChunk, error)) (err error) {
 	var whole []File
-	for {
-		c, err := next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
+	small, healthy := errgroup.WithContext(ctx)
+	small.SetLimit(maxSyncs)
+	for err == nil && healthy.Err() == nil {
+		var c *pb.FileChunk
+		if c, err = next(); err != nil {
+			break
 		}
 		f := File{hex.EncodeToString(c.GetSha256()), c.GetSize()}
-		err = s.write(ctx, f, c.GetOffset(), c.GetData())
-		if errors.Is(err, ErrFull) {
-			return errors.Join(err, s.remove(whole))
+		write := func() error { return s.write(ctx, f, c.GetOffset(), c.GetData()) }
+		if int64(len(c.GetData())) == f.Size {
+			small.Go(write)
+		} else {
+			err = write()
 		}
-		if err != nil {
-			return err
-		}
-		if c.GetOffset()+int64(len(c.GetData())) == f.Size {
+		if c.GetOffset()+int64(len(c.GetData())) == f.Size && isHash(f.SHA256) {
 			whole = append(whole, f)
 		}
 	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	if err = cmp.Or(small.Wait(), err, ctx.Err(), s.syncNames()); errors.Is(err, ErrFull) {
+		return errors.Join(err, s.remove(whole))
+	}
+	return err
 }
 
-// Fetch sends the requested files that are here.
+// Fetch sends the requested files that are here. It leaves a damaged one incomplete.
 func (s *Server) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
 	for _, p := range r.GetFiles() {
-		f := File{hex.EncodeToString(p.GetSha256()), p.GetSize()}
-		if !isHash(f.SHA256) || !s.Store.has(f) {
-			continue
+		file, err := s.Store.Read(FileOf(p))
+		if err == nil {
+			err = errors.Join(sendFile(file, FileOf(p), p, stream.Send), file.Close())
 		}
-		file, err := os.Open(s.Store.path("files", f.SHA256))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // removed just now
-		}
-		if err != nil {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrDiffers) {
 			return toStatus(err)
-		}
-		err = sendFile(file, f, p, stream.Send)
-		if err = errors.Join(err, file.Close()); err != nil {
-			return err
 		}
 	}
 	return nil
 }
 
+// skip moves a reader on by n bytes.
+func skip(r io.Reader, n int64) (err error) {
+	if s, ok := r.(io.Seeker); ok {
+		_, err = s.Seek(n, io.SeekCurrent)
+	} else if _, err = io.CopyN(io.Discard, r, n); err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
+	return err
+}
+
 // sendFile sends a file from byte p.Have on.
-func sendFile(file io.ReaderAt, f File, p *pb.FilePart, send func(*pb.FileChunk) error) error {
+func sendFile(file io.Reader, f File, p *pb.FilePart, send func(*pb.FileChunk) error) error {
+	if err := skip(file, max(p.GetHave(), 0)); err != nil {
+		return err
+	}
 	for offset := max(p.GetHave(), 0); ; {
 		data := make([]byte, min(chunkBytes, max(f.Size-offset, 0))) // gRPC may use it after Send
-		if n, err := file.ReadAt(data, offset); n < len(data) {
+		if _, err := io.ReadFull(file, data); err != nil {
 			if err == io.EOF {
 				err = io.ErrUnexpectedEOF
 			}
@@ -143,7 +163,7 @@ func sendFile(file io.ReaderAt, f File, p *pb.FilePart, send func(*pb.FileChunk)
 func fromParts(parts []*pb.FilePart) []File {
 	files := make([]File, len(parts))
 	for i, p := range parts {
-		files[i] = File{hex.EncodeToString(p.GetSha256()), p.GetSize()}
+		files[i] = FileOf(p)
 	}
 	return files
 }
@@ -152,8 +172,8 @@ func fromParts(parts []*pb.FilePart) []File {
 func (s *Store) parts(files []File) []*pb.FilePart {
 	out := make([]*pb.FilePart, len(files))
 	for i, f := range files {
-		raw, _ := hex.DecodeString(f.SHA256) // a store knows only valid ones
-		out[i] = &pb.FilePart{Sha256: raw, Size: f.Size, Have: min(s.arrived(f), f.Size)}
+		out[i] = f.Part()
+		out[i].Have = min(s.arrived(f), f.Size)
 	}
 	return out
 }

@@ -72,7 +72,7 @@ func TestLargeFilesAreChecked(t *testing.T) {
 	p := pack(t, map[string]string{"t.csv": "1234"})
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t, 0)
-		if _, err := s.expect(p.files[:1]); err != nil {
+		if _, err := s.expect(t.Context(), p.files[:1]); err != nil {
 			t.Fatal(err)
 		}
 		s.hash = func(ctx context.Context, path string, read func(int)) (string, int64, error) {
@@ -84,10 +84,10 @@ func TestLargeFilesAreChecked(t *testing.T) {
 			t.Fatal(err)
 		}
 		sent := &chunks{left: []*pb.FileChunk{{Sha256: raw, Size: 4, Data: []byte("1234")}}}
-		if err := (&Server{Store: s, Accepts: true}).Send(sent); err != nil || !s.has(p.files[0]) {
+		if err := (&Server{Store: s, Accepts: true}).Send(sent); err != nil || !s.HasFile(p.files[0]) {
 			t.Errorf("receive: %v", err)
 		}
-		large := &Parcel{files: []File{{SHA256: p.files[0].SHA256, Size: 50 << 30}}}
+		large := &Parcel{files: []File{{SHA256: p.files[0].SHA256, Size: 50 << 30}}, paths: p.paths}
 		if _, err := large.Send(t.Context(), busy{pause: 10 * silence}, func(int64, int64) {}); err != nil {
 			t.Errorf("send: %v", err)
 		}

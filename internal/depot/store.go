@@ -1,7 +1,10 @@
 package depot
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +12,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/machine"
 )
 
 var (
@@ -17,11 +22,18 @@ var (
 	// ErrDiffers means that a file is not what its hash says: send it again.
 	ErrDiffers = errors.New("a file changed on its way: send it again")
 	// ErrAbsent means that no machine has the files: send them again.
-	ErrAbsent = errors.New("no other machine has these files")
+	ErrAbsent    = errors.New("no other machine has these files")
+	errNoUploads = fmt.Errorf("%w: this machine accepts none (flag --sent-data)", ErrFull)
+	// ErrLost is an ErrAbsent after every machine has answered: asking again will not help.
+	ErrLost = fmt.Errorf("%w", ErrAbsent)
 	// errGap means that bytes before the given ones have not arrived, or that the file was not
 	// expected: ask where to continue.
 	errGap = errors.New("earlier parts of the file are missing")
 )
+
+// syncBytes is how much of a large file is written between two syncs. A single long sync at its
+// end would stall the Raft log on the same disk.
+const syncBytes = 16 << 20
 
 // DefaultLimit is the usual limit of a store, in bytes.
 const DefaultLimit = 100 << 30
@@ -30,16 +42,24 @@ const DefaultLimit = 100 << 30
 //
 //	files/HASH   whole files; the time of change is that of the last use
 //	parts/HASH   the beginnings of others
+//	pins/HASH    empty; marks a checkpoint or model that must be kept
 //	trees/…      the files of jobs in use, under their names
 //
 // Its methods may be called from any goroutine. Only one process may use the directory.
 type Store struct {
-	dir   string
-	limit int64
-	inUse func() []string // the ids of further lists to keep, or nil
-	hash  func(ctx context.Context, path string, read func(n int)) (sum string, size int64, err error)
+	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and Faults before
+	// the first use.
+	OnDamage func(File)
+	Faults   machine.Faults
+
+	noUploads bool
+	dir       string
+	limit     int64
+	inUse     func() []string // the ids of further lists to keep, or nil
+	hash      func(ctx context.Context, path string, read func(n int)) (sum string, size int64, err error)
 
 	mu      sync.Mutex         // guards what follows, and which files are whole
+	pins    map[string]bool    // by hash
 	open    map[string]int     // id -> the number of trees
 	writers map[string]*writer // hash -> those who write this file now
 }
@@ -51,30 +71,37 @@ type writer struct {
 }
 
 // NewStore opens the store in a directory, which it creates if necessary. It keeps at most
-// limit bytes; 0 selects DefaultLimit, and a negative limit accepts nothing. inUse returns the
+// limit bytes; 0 selects DefaultLimit, and a negative limit does too but refuses uploads. inUse returns the
 // ids of lists whose files must be kept; it may be nil.
 func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
-	if limit == 0 {
-		limit = DefaultLimit
-	}
-	s := &Store{dir: dir, limit: max(limit, 0), inUse: inUse, hash: hashFile, open: map[string]int{}, writers: map[string]*writer{}}
+	s := &Store{dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
+		pins: map[string]bool{}, open: map[string]int{}, writers: map[string]*writer{}}
 	err := os.RemoveAll(s.path("trees", "")) // of a process that was killed
-	for _, sub := range []string{"files", "parts", "trees"} {
+	for _, sub := range []string{"files", "parts", "pins", "trees"} {
 		err = errors.Join(err, os.MkdirAll(s.path(sub, ""), 0o700))
 	}
-	if err != nil {
-		return nil, fmt.Errorf("directory of sent data: %w", err)
+	if err = errors.Join(err, s.readPins(), machine.SyncDir(dir)); err != nil {
+		return nil, fmt.Errorf("blob store: %w", err)
 	}
 	return s, nil
 }
 
 func (s *Store) path(sub, name string) string { return filepath.Join(s.dir, sub, name) }
 
-// has reports whether a file is here.
-func (s *Store) has(f File) bool {
+// HasFile reports whether a file is here. It does not read it.
+func (s *Store) HasFile(f File) bool {
+	if !isHash(f.SHA256) || f.Size == 0 && f.SHA256 != emptyHash {
+		return false
+	}
 	info, err := os.Stat(s.path("files", f.SHA256))
 	return err == nil && info.Size() == f.Size
 }
+
+// emptyHash is the SHA-256 of an empty file.
+const emptyHash = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+
+// syncNames makes the names of the files that have arrived survive a power failure.
+func (s *Store) syncNames() error { return machine.SyncDir(s.path("files", "")) }
 
 // arrived returns how many bytes of an incomplete file are here.
 func (s *Store) arrived(f File) int64 {
@@ -98,7 +125,7 @@ func (s *Store) missing(files []File) []File {
 	var out []File
 	now := time.Now()
 	for _, f := range files {
-		if !s.has(f) {
+		if !s.HasFile(f) {
 			out = append(out, f)
 		} else {
 			_ = os.Chtimes(s.path("files", f.SHA256), now, now) // only the order of removal depends on it
@@ -135,7 +162,7 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 		return fmt.Errorf("%d bytes at %d of a file of %d: %w", len(data), offset, f.Size, errGap)
 	}
 	defer s.alone(f)()
-	if s.has(f) {
+	if s.HasFile(f) {
 		return nil
 	}
 	have, end := s.arrived(f), offset+int64(len(data))
@@ -158,6 +185,9 @@ func (s *Store) add(f File, have int64, data []byte) error {
 		return err
 	}
 	_, err = part.WriteAt(data, have)
+	if end := have + int64(len(data)); err == nil && (end >= f.Size || end/syncBytes > have/syncBytes) {
+		err = part.Sync()
+	}
 	if err = errors.Join(err, part.Close()); err != nil {
 		err = errors.Join(err, os.Remove(part.Name())) // others need the room, such as the log of Raft
 		return fmt.Errorf("%w: %w; free space on the disk of this machine", ErrFull, err)
@@ -192,6 +222,9 @@ func (s *Store) list(id string) (*List, error) {
 	text, err := os.ReadFile(s.path("files", f.SHA256))
 	if err != nil {
 		return nil, err
+	}
+	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != f.SHA256 {
+		return nil, ErrDiffers
 	}
 	return decodeList(text)
 }

@@ -30,16 +30,18 @@ const (
 )
 
 // TestChaos runs coordinators and workers in network namespaces of their own, and causes random
-// faults while jobs train. Every job must end with the hash of a calm run, and use every record once
+// faults while jobs train. Every job must download with the hash of a calm run, and use every record once
 // per epoch. It needs root, ip and nft (Debian: iproute2, nftables).
 func TestChaos(t *testing.T) {
 	if *chaosFor == 0 {
 		t.Skip("run make chaos")
 	}
-	length := fmt.Sprintf("steps=%d", chaosEpochs*157)
-	want := train(t, nil, "--workers", "1", "--set", length).WeightsSHA256
+	settings := []string{fmt.Sprintf("steps=%d", chaosEpochs*157), "workers.verify=1", "checkpoint.every=100",
+		"model=[{conv2d: {filters: 8, kernel: 3}}, relu, max_pool, flatten, {dense: 32}, unreliable, batch_norm, relu, {dropout: 0.1}, {dense: 10}]"}
 	c := newChaos(t)
-	jobs := []string{c.submit(length)}
+	calm := c.submit(append(settings, "workers.max=1", "workers.verify=0")...)
+	c.until("the calm run", func() bool { return c.succeeded(calm) })
+	want, jobs := c.job(calm).SHA, []string{calm, c.submit(settings...)}
 	open, next := slices.Clone(jobs), time.Now()
 	for end := time.Now().Add(*chaosFor); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		c.mend(time.Now())
@@ -49,7 +51,7 @@ func TestChaos(t *testing.T) {
 		next = time.Now().Add(time.Duration(500+c.dice.IntN(4000)) * time.Millisecond)
 		c.fault()
 		if open = slices.DeleteFunc(open, c.succeeded); len(open) < 2 {
-			id := c.submit(length, fmt.Sprintf("workers.max=%d", 2+c.dice.IntN(3)), "checkpoint.every=100")
+			id := c.submit(append(settings, fmt.Sprintf("workers.max=%d", 2+c.dice.IntN(3)))...)
 			jobs, open = append(jobs, id), append(open, id)
 		}
 	}
@@ -57,11 +59,9 @@ func TestChaos(t *testing.T) {
 	t.Logf("%d faults during %d jobs: %v", c.faults, len(jobs), c.count)
 	for _, id := range jobs {
 		c.until(id+" succeeds", func() bool { return c.succeeded(id) })
-		if got := c.job(id).SHA; got != want {
-			t.Errorf("%s: weights %s, want %s", id, got, want)
-		}
 		audittest.ExactlyOnce(t, audits(t, c.dir), id+".", chaosEpochs, 10000, 64, 8)
 	}
+	c.download(jobs, want)
 }
 
 // chaos is a cluster whose processes run in network namespaces on one bridge.
@@ -71,6 +71,7 @@ type chaos struct {
 	prefix  string // of the names of the namespaces
 	repairs []repair
 	hurt    map[string]bool // the nodes that have a fault now
+	deck    []int           // the next kinds of faults
 	faults  int
 	count   map[string]int
 }
@@ -90,6 +91,7 @@ func newChaos(t *testing.T) *chaos {
 		hurt: map[string]bool{}, count: map[string]int{},
 	}
 	t.Logf("seed %d", *chaosSeed)
+	c.prepareMachines()
 	bridge := c.prefix + "bridge"
 	c.ip("netns", "add", bridge)
 	t.Cleanup(func() { c.ip("netns", "del", bridge) })
@@ -144,20 +146,20 @@ func (c *chaos) ip(args ...string) {
 // launch starts the process of a node, again if it was killed.
 func (c *chaos) launch(id string) {
 	c.t.Helper()
-	args := []string{"netns", "exec", c.prefix + id, program("worker"), "--coordinators", strings.Join(c.addresses, ","), "--threads", "1", "--audit", c.auditFile(id)}
+	args := []string{"netns", "exec", c.prefix + id, program("faulty"), "worker", "--coordinators", strings.Join(c.addresses, ","), "--threads", "1", "--audit", c.auditFile(id)}
 	if id[0] == 'c' {
 		var peers []string
 		for i, a := range c.addresses {
 			peers = append(peers, fmt.Sprintf("c%d=%s", i+1, a))
 		}
-		args = []string{"netns", "exec", c.prefix + id, program("coordinator"), "--peers", strings.Join(peers, ",")}
+		args = []string{"netns", "exec", c.prefix + id, program("faulty"), "coordinator", "--peers", strings.Join(peers, ",")}
 	}
-	c.start(id, "ip", nil, append(args, "--insecure", "--id", id, "--listen", fmt.Sprintf("%s:%d", address(id), chaosPort), "--data-dir", filepath.Join(c.dir, id))...)
+	c.start(id, "ip", []string{"FAULTY=" + c.trigger(id)}, append(args, "--insecure", "--id", id, "--listen", fmt.Sprintf("%s:%d", address(id), chaosPort), "--data-dir", filepath.Join(c.dir, id))...)
 }
 
 // lockstep runs the command as a user whose machine is on the bridge.
 func (c *chaos) lockstep(args ...string) ([]byte, error) {
-	args = append([]string{"netns", "exec", c.prefix + "bridge", program("lockstep")}, args...)
+	args = append([]string{"netns", "exec", c.prefix + "bridge", program("faulty")}, args...)
 	cmd := exec.CommandContext(c.t.Context(), "ip", append(args, "-c", strings.Join(c.addresses, ","))...)
 	return cmd.Output()
 }
@@ -165,7 +167,7 @@ func (c *chaos) lockstep(args ...string) ([]byte, error) {
 // submit queues the job whose hashes are compared, and returns its id.
 func (c *chaos) submit(overrides ...string) (id string) {
 	c.t.Helper()
-	args := []string{"submit", jobFile}
+	args := []string{"submit", jobFile, "--upload", "always"}
 	for _, o := range overrides {
 		args = append(args, "--set", o)
 	}
@@ -181,10 +183,11 @@ func (c *chaos) submit(overrides ...string) (id string) {
 }
 
 type chaosJob struct {
-	State string `json:"state"`
-	Error string `json:"error"`
-	SHA   string `json:"weights_sha256"`
-	Speed any    `json:"records_per_second"` // a number, or "NaN"
+	State     string  `json:"state"`
+	Error     string  `json:"error"`
+	SHA       string  `json:"weights_sha256"`
+	Rollbacks []int64 `json:"rollbacks"`
+	Speed     any     `json:"records_per_second"` // a number, or "NaN"
 }
 
 func (c *chaos) job(id string) (j chaosJob) {
@@ -200,7 +203,9 @@ func (c *chaos) job(id string) (j chaosJob) {
 
 func (c *chaos) succeeded(id string) bool {
 	j := c.job(id)
-	if j.State == "failed" {
+	if strings.Contains(j.Error, "are left: start another worker") { // the others were down when one was excluded
+		_, _ = c.lockstep("resume", id) // the next call tries again
+	} else if j.State == "failed" {
 		c.t.Fatalf("%s failed: %s", id, j.Error)
 	}
 	return j.State == "succeeded"
@@ -231,7 +236,13 @@ func (c *chaos) fault() {
 	id := well[c.dice.IntN(len(well))]
 	workers := slices.DeleteFunc(slices.Clone(well), func(w string) bool { return w[0] == 'c' || w == id })
 	short, long := time.Duration(c.dice.IntN(3000))*time.Millisecond, time.Duration(2000+c.dice.IntN(12000))*time.Millisecond
-	switch kind := c.dice.IntN(7); {
+	if len(c.deck) == 0 { // even a short run has every kind
+		c.deck = c.dice.Perm(11)
+	}
+	kind := c.deck[0]
+	switch c.deck = c.deck[1:]; {
+	case kind >= 7 && len(workers) > 0:
+		c.hardware(kind-7, id, workers[c.dice.IntN(len(workers))], long)
 	case kind == 0:
 		c.frozen(id, short*2)
 	case kind == 1:

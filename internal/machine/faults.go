@@ -1,6 +1,9 @@
 package machine
 
-import "time"
+import (
+	"syscall"
+	"time"
+)
 
 // Faults makes a machine misbehave, for simulations. Functions that are nil do nothing.
 type Faults struct {
@@ -8,6 +11,8 @@ type Faults struct {
 	Clock func() time.Duration
 	// Disk returns how much longer every write to disk takes.
 	Disk func() time.Duration
+	// Full reports whether the disk has no room for uploads, checkpoints and models.
+	Full func() bool
 }
 
 // Now returns the time of day.
@@ -23,4 +28,21 @@ func (f Faults) Write() {
 	if f.Disk != nil {
 		time.Sleep(f.Disk())
 	}
+}
+
+// NoSpace returns the error of a write to a full disk while that is simulated, otherwise nil.
+func (f Faults) NoSpace() error {
+	if f.Full != nil && f.Full() {
+		return syscall.ENOSPC
+	}
+	return nil
+}
+
+// DiskSpace returns the free and the total bytes of the file system of dir, or zeros if unknown.
+func (f Faults) DiskSpace(dir string) (free, total int64) {
+	free, total = diskSpace(dir)
+	if f.NoSpace() != nil {
+		free = 0
+	}
+	return free, total
 }

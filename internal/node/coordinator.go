@@ -55,7 +55,7 @@ them all.`,
 	f.BoolVar(&forgetOthers, "forget-others", false, "after the majority of a group was lost for good, make this coordinator its only member, and end")
 	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the log, snapshots and data that users send")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
-	f.Var(gibibytes{&conf.SentData}, "sent-data", "most disk space for data that users send with their jobs, in GiB; 0 accepts none")
+	f.Var(gibibytes{&conf.SentData}, "sent-data", "most disk space for uploads, checkpoints and models, in GiB; 0 keeps the default but refuses uploads")
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web page; made if there is none")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
 	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose measurements are kept for the web page")

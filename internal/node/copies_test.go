@@ -1,18 +1,20 @@
 package node
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/disktest"
 	"github.com/lockstep-ml/lockstep/internal/remote/s3test"
 	"github.com/lockstep-ml/lockstep/pkg/worker"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// After the disks of all workers are lost, other workers continue the job from the copies of its
+// After the disks of all workers and the coordinator's files are lost, other workers continue the job from the copies of its
 // checkpoints in S3, and get the same model. The copies go with the job.
 func TestJobSurvivesAllDisks(t *testing.T) {
 	bucket := s3test.Start(t)
@@ -51,6 +53,7 @@ func TestJobSurvivesAllDisks(t *testing.T) {
 	id := c.submit(short...)
 	lost := until(id, func(j *pb.Job) bool { return len(j.Checkpoints) > 0 })
 	lose()
+	disktest.Corrupt(t, filepath.Join(c.dir, "c1"))
 	defer start("w3", "w4")() // while the server is still there
 	got := until(id, done)
 	if got.WeightsSha256 != calm.WeightsSha256 || len(got.History) != len(calm.History) {
@@ -62,6 +65,12 @@ func TestJobSurvivesAllDisks(t *testing.T) {
 	}
 	if !strings.Contains(strings.Join(log, "\n"), "continues from the copy of the checkpoint at epoch") {
 		t.Errorf("no copy was used:\n%s", strings.Join(log, "\n"))
+	}
+	for _, node := range []string{"c1", "w3", "w4"} {
+		disktest.Corrupt(t, filepath.Join(c.dir, node))
+	}
+	if err := c.Download(t.Context(), calm.Id, io.Discard); err != nil {
+		t.Errorf("the model that only S3 has: %v", err)
 	}
 	if err := c.Delete(t.Context(), id); err != nil {
 		t.Fatal(err)

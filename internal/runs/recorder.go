@@ -65,6 +65,7 @@ func (s Store) Continue(id string) (*Recorder, error) {
 	if err != nil {
 		return nil, err
 	}
+	rec.steps.RollBack(r.Job.Rollbacks)
 	for _, p := range steps {
 		rec.steps.Add(p.Proto())
 	}
@@ -120,13 +121,16 @@ func (rec *Recorder) ID() string { return rec.run.ID }
 // last call.
 func (rec *Recorder) Update(job *pb.Job, steps []*pb.StepPoint) error {
 	now := time.Now()
+	if rec.steps.RollBack(job.GetRollbacks()) {
+		rec.epochs = int(rec.LastStep() / max(job.GetStepsPerEpoch(), 1))
+	}
 	for _, p := range steps {
 		if rec.steps.Add(p) {
 			rec.board1(now, p)
 		}
 	}
 	// What the job waits for must not wait itself: the next update may be hours away.
-	soon := job != nil && (job.GetState() != rec.job.GetState() || job.GetReason() != rec.job.GetReason())
+	soon := job != nil && (job.GetState() != rec.job.GetState() || job.GetReason() != rec.job.GetReason() || !slices.Equal(job.GetWarnings(), rec.job.GetWarnings()))
 	if job != nil {
 		rec.job = job
 	}

@@ -1,6 +1,10 @@
 package runs
 
-import pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+import (
+	"slices"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
 
 // MaxSteps bounds the steps that are kept of a run.
 const MaxSteps = 4096
@@ -8,9 +12,10 @@ const MaxSteps = 4096
 // Series is a bounded list of steps, in ascending order. When it is full every other one is
 // dropped, so that those left are spread evenly over the whole run. The zero Series is empty.
 type Series struct {
-	stride int64 // only steps that it divides are kept; 0 counts as 1
-	kept   []*pb.StepPoint
-	last   *pb.StepPoint // the newest, kept or not
+	rollbacks int   // that RollBack has applied
+	stride    int64 // only steps that it divides are kept; 0 counts as 1
+	kept      []*pb.StepPoint
+	last      *pb.StepPoint // the newest, kept or not
 }
 
 // Add appends a step and reports whether it is kept. One that is not newer than the last is
@@ -54,4 +59,18 @@ func (s *Series) After(step int64) []*pb.StepPoint {
 		out = append(out, s.last)
 	}
 	return out
+}
+
+// RollBack drops the steps that are void after the rollbacks of a job (see pb.Job), except those
+// that it has applied before. It reports whether there were new rollbacks.
+func (s *Series) RollBack(rollbacks []int64) bool {
+	if len(rollbacks) <= s.rollbacks {
+		return false
+	}
+	valid := slices.Min(rollbacks[s.rollbacks:])
+	s.kept = slices.DeleteFunc(s.kept, func(p *pb.StepPoint) bool { return p.GlobalStep > valid })
+	if s.rollbacks, s.last = len(rollbacks), nil; len(s.kept) > 0 {
+		s.last = s.kept[len(s.kept)-1]
+	}
+	return true
 }

@@ -79,6 +79,8 @@ type Session struct {
 	Outbox    *Outbox
 	Orders    chan<- Order
 	Connected *atomic.Bool // whether the session is open
+	// Opened, if not nil, is called with the address of the leader whenever a session opens.
+	Opened func(address string)
 	// Finish ends the session, if one is open, after the coordinator has processed all reports.
 	Finish <-chan struct{}
 	Log    *zap.Logger
@@ -171,9 +173,8 @@ func (s *Session) attempt(ctx context.Context, address string) (welcomed bool, e
 		return false, errors.New("the coordinator's first message is not a welcome; it may be of another version")
 	}
 	late.Stop()
-	s.Connected.Store(true)
+	s.opened(welcome, address)
 	defer s.Connected.Store(false)
-	s.Log.Info("session opened", zap.String("coordinator", welcome.CoordinatorId), zap.String("address", address))
 
 	heartbeat := time.Duration(welcome.HeartbeatMs) * time.Millisecond
 	silence := max(silentBeats*heartbeat, silenceMin)
@@ -197,6 +198,14 @@ func (s *Session) attempt(ctx context.Context, address string) (welcomed bool, e
 	}
 	cancel(errors.New("the stream takes no more messages"))
 	return true, <-received
+}
+
+func (s *Session) opened(welcome *pb.Welcome, address string) {
+	if s.Opened != nil {
+		s.Opened(address)
+	}
+	s.Connected.Store(true)
+	s.Log.Info("session opened", zap.String("coordinator", welcome.CoordinatorId), zap.String("address", address))
 }
 
 // receive passes on orders until the stream ends. It calls listen before and after it waits

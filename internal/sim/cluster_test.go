@@ -34,7 +34,7 @@ type cluster struct {
 	peers    map[string]string // the addresses of the first coordinators by id
 	spare    *machine          // a coordinator that can take the place of another
 	dead     []*process        // whose goroutines may not have ended yet
-	lost     string            // the worker that has lost its disk
+	damaged  string            // the coordinator whose files are damaged
 	client   *client.Client    // of a user on another machine
 	orders   sync.WaitGroup    // of the user
 }
@@ -48,6 +48,8 @@ type machine struct {
 	out         bool   // it belongs to no cluster: not yet, or no longer
 	now         *process
 
+	full  atomic.Bool  // the disk has no room
+	wrong atomic.Int64 // if not 0, results are wrong by this much, and by more each time
 	ahead atomic.Int64 // nanoseconds by which the clock is wrong
 	write atomic.Int64 // nanoseconds that a write to disk takes
 }
@@ -111,8 +113,9 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 	peers[m.id] = m.address
 	conf := coordinator.Config{
 		ID: m.id, Listener: p.port.listen(m.address), Peers: peers, Join: m == c.spare, DataDir: filepath.Join(m.disk, "data"),
-		Security: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log, Kinds: kinds(),
+		Security: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log, Kinds: kinds(m),
 		Faults: machines.Faults{
+			Full:  m.full.Load,
 			Clock: func() time.Duration { return time.Duration(m.ahead.Load()) },
 			Disk:  func() time.Duration { return time.Duration(m.write.Load()) },
 		},
@@ -123,7 +126,8 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
 		ID: m.id, Listen: m.address, Listener: p.port.listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1,
-		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(),
+		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m),
+		Faults: machines.Faults{Full: m.full.Load},
 	}
 	for _, other := range c.machines {
 		if !other.worker && !other.out {

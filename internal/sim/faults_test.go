@@ -25,6 +25,10 @@ func kindsOfFaults() []*kind {
 		{name: "slow down between", on: "cw", pair: true, begin: (*cluster).slow, end: (*cluster).hurry},
 		{name: "lose packets between", on: "cw", pair: true, begin: (*cluster).lose, end: (*cluster).deliver},
 		{name: "lose the disk of", on: "w", begin: (*cluster).loseDisk, end: (*cluster).restart},
+		{name: "lose the disks of all workers, not only", on: "w", begin: func(c *cluster, _ fault) { c.loseWorkers() }, end: func(c *cluster, _ fault) { c.restartAll() }},
+		{name: "corrupt the files of", on: "cw", begin: (*cluster).corrupt, end: func(*cluster, fault) {}},
+		{name: "full disk of", on: "cw", begin: func(c *cluster, f fault) { c.machines[f.who].full.Store(true) },
+			end: func(c *cluster, f fault) { c.machines[f.who].full.Store(false) }},
 		{name: "kill all workers, not only", on: "w", begin: func(c *cluster, _ fault) { c.killAll("w") }, end: func(c *cluster, _ fault) { c.restartAll() }},
 		{name: "kill all machines, not only", on: "c", begin: func(c *cluster, _ fault) { c.killAll("cw") }, end: func(c *cluster, _ fault) { c.restartAll() }},
 		{name: "cancel a job, not on", on: "c", begin: (*cluster).cancel, end: (*cluster).resume},
@@ -92,7 +96,7 @@ func (c *cluster) terminate(f fault) {
 		m.now.port.close()
 		c.dead = append(c.dead, m.now)
 		m.now = nil
-	case <-time.After(time.Minute):
+	case <-time.After(100 * time.Second):
 		c.t.Errorf("%s does not stop", m.id)
 	}
 }
@@ -145,18 +149,6 @@ func (c *cluster) lose(f fault) {
 
 func (c *cluster) deliver(f fault) {
 	c.net.lose(c.machines[f.who].host(), c.machines[f.whom].host(), false)
-}
-
-// loseDisk kills a worker whose disk is lost. It does so only once: if every worker loses its disk,
-// no job can go on.
-func (c *cluster) loseDisk(f fault) {
-	c.kill(f)
-	if c.lost == "" {
-		c.lost = f.who
-		if err := os.RemoveAll(filepath.Join(c.machines[f.who].disk, "data")); err != nil {
-			c.t.Error(err)
-		}
-	}
 }
 
 // killAll kills all machines whose ids begin with one of the letters.

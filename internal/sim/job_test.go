@@ -39,21 +39,24 @@ checkpoint: {every: 4}
 
 // pauseLayer passes everything unchanged, and takes some time for it: in a simulation,
 // arithmetic takes none.
-type pauseLayer struct{}
+type pauseLayer struct{ on *machine }
 
 // stepTime is how long the layer takes for the records of a whole step.
 const stepTime = 1300 * time.Millisecond
 
-func kinds() nn.Kinds {
+func kinds(on *machine) nn.Kinds {
 	return nn.Kinds{Layers: []nn.LayerKind{{
 		Entry: nn.Entry{Name: "pause", Class: "activation", Summary: "takes time"},
-		Fit:   func(s *nn.Site) nn.Fitted { return nn.Fitted{Layer: pauseLayer{}, Out: s.In[0].Shape} },
+		Fit:   func(s *nn.Site) nn.Fitted { return nn.Fitted{Layer: pauseLayer{on}, Out: s.In[0].Shape} },
 	}}}
 }
 
-func (pauseLayer) Forward(p *nn.Pass) {
+func (l pauseLayer) Forward(p *nn.Pass) {
 	time.Sleep(stepTime * time.Duration(len(p.Y())) / (batch * units))
 	copy(p.Y(), p.X(0))
+	if l.on.wrong.Load() != 0 && len(p.Y()) > 0 {
+		p.Y()[0] += float32(l.on.wrong.Add(1)) / 64
+	}
 }
 
 func (pauseLayer) Backward(p *nn.Pass) { copy(p.DX(0), p.DY()) }

@@ -10,11 +10,12 @@ import (
 
 // schedule is a list of faults, in the order of their beginning.
 type schedule struct {
-	seed    uint64
-	workers int // 3 to 5
-	local   bool
-	jobs    [jobs][]string // settings of each job, which do not change its result
-	faults  []fault
+	seed     uint64
+	workers  int // 3 to 5
+	local    bool
+	replaced string         // the coordinator that is lost with its disk, if any
+	jobs     [jobs][]string // settings of each job, which do not change its result
+	faults   []fault
 }
 
 // fault is one thing that goes wrong, and when.
@@ -79,6 +80,13 @@ func newSchedule(seed uint64) *schedule {
 	}
 	if r.IntN(4) == 0 {
 		s.faults = append(s.faults, fault{kind: replacement(), at: time.Duration(r.Int64N(int64(eventful))), who: machines[r.IntN(3)]})
+		s.replaced = s.faults[len(s.faults)-1].who
+	}
+	if r.IntN(5) == 0 {
+		s.faults = append(s.faults, fault{kind: wrongArithmetic(), at: time.Duration(r.Int64N(int64(eventful))), lasts: longest, who: machines[3+r.IntN(s.workers)]})
+		for i := range s.jobs {
+			s.jobs[i] = append(s.jobs[i], "workers.verify=1")
+		}
 	}
 	slices.SortStableFunc(s.faults, func(a, b fault) int { return int(a.at - b.at) })
 	return s
@@ -90,6 +98,7 @@ func (s *schedule) play(c *cluster) {
 		at time.Duration
 		do func()
 	}
+	c.damaged = s.replaced // only a minority may lose files
 	var events []event
 	for _, f := range s.faults {
 		events = append(events, event{f.at, func() { f.kind.begin(c, f) }}, event{f.at + f.lasts, func() { f.kind.end(c, f) }})

@@ -107,10 +107,13 @@ func run(t *testing.T, s *schedule) (sha string) {
 			} else {
 				sha = got
 			}
-			if c.lost == "" {
-				download(t, user, id, sha)
-			}
 		}
+		c.loseWorkers()
+		c.corrupt(fault{who: fmt.Sprint("c", 1+s.seed%3)})
+		for i := range jobs {
+			download(t, user, fmt.Sprintf("sim-%d", i+1), sha)
+		}
+		c.restartAll()
 		t.Logf("finished %s after the last fault", time.Since(calm))
 		c.agree()
 		if err := user.Close(); err != nil {
@@ -134,20 +137,20 @@ func submit(t *testing.T, user *client.Client, dir string, settings []string) st
 }
 
 // finish waits until the job has succeeded, and returns the hash of its weights. Like a user, it
-// resumes a job that was cancelled, or that waits for a checkpoint that is lost.
+// resumes a job that was cancelled, or that had too few workers left after a faulty one was excluded.
 func finish(t *testing.T, user *client.Client, id string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), recovery)
 	defer cancel()
-	for waited := 0; ; waited++ {
+	for {
 		job, err := user.Job(ctx, id)
-		lost := waited > 10 && strings.Contains(job.GetReason(), "resume the job to continue without")
+		few := strings.Contains(job.GetError(), "are left: start another worker")
 		switch {
-		case err != nil || job.State == pb.JobState_JOB_STATE_FAILED:
+		case err != nil || job.State == pb.JobState_JOB_STATE_FAILED && !few:
 			t.Errorf("%s after the last fault: %v; the job is %v", recovery, err, job)
 			return ""
 		case job.State == pb.JobState_JOB_STATE_SUCCEEDED:
 			return job.WeightsSha256
-		case lost || job.State == pb.JobState_JOB_STATE_CANCELLED:
+		case few || job.State == pb.JobState_JOB_STATE_CANCELLED:
 			if _, err := user.Resume(ctx, id); err != nil {
 				t.Errorf("resume: %v", err)
 			}
@@ -156,20 +159,12 @@ func finish(t *testing.T, user *client.Client, id string) string {
 	}
 }
 
-// download fails the test unless the model has this hash. The workers may have started just now.
+// download fails the test unless the model has this hash.
 func download(t *testing.T, user *client.Client, id, sha string) {
 	ctx, cancel := context.WithTimeout(context.Background(), recovery)
 	defer cancel()
 	h := sha256.New()
 	err := user.Download(ctx, id, h)
-	for range 10 {
-		if err == nil {
-			break
-		}
-		time.Sleep(time.Second)
-		h.Reset()
-		err = user.Download(ctx, id, h)
-	}
 	if err != nil {
 		t.Errorf("download the model of %s: %v", id, err)
 	} else if got := hex.EncodeToString(h.Sum(nil)); got != sha {

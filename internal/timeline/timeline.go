@@ -21,21 +21,22 @@ type Phase uint8
 
 // The phases of the loop, and that of the ring.
 const (
-	Idle       Phase = iota // between trainings
-	Data                    // waits for records
-	Forward                 // forward pass and loss
-	Backward                // backward pass
-	Waiting                 // waits for the sum of the gradients, while nothing is computed
-	Update                  // optimiser
-	Evaluation              // measures the model on test or validation data
-	Checkpoint              // compares the replicas, and copies the state
-	Ring                    // sums over the ring, at the same time as the others
-	Phases                  // the number of phases
+	Idle         Phase = iota // between trainings
+	Data                      // waits for records
+	Forward                   // forward pass and loss
+	Backward                  // backward pass
+	Waiting                   // waits for the sum of the gradients, while nothing is computed
+	Update                    // optimiser
+	Evaluation                // measures the model on test or validation data
+	Checkpoint                // compares the replicas, and copies the state
+	Verification              // recomputes the lanes of another worker
+	Ring                      // sums over the ring, at the same time as the others
+	Phases                    // the number of phases
 )
 
 // String returns the name of the phase, such as "forward".
 func (p Phase) String() string {
-	return [...]string{"idle", "data", "forward", "backward", "waiting", "update", "evaluation", "checkpoint", "ring"}[p]
+	return [...]string{"idle", "data", "forward", "backward", "waiting", "update", "evaluation", "checkpoint", "verification", "ring"}[p]
 }
 
 // kept is the number of spans that a track keeps.

@@ -18,6 +18,8 @@ type Job struct {
 	ID               string       `json:"id"`
 	Name             string       `json:"name"`
 	State            string       `json:"state"`
+	Warnings         []string     `json:"warnings,omitempty"`
+	Rollbacks        []int64      `json:"rollbacks,omitempty"`
 	Reason           string       `json:"reason,omitempty"`
 	Error            string       `json:"error,omitempty"`
 	Priority         int32        `json:"priority"`
@@ -90,6 +92,7 @@ type Checkpoint struct {
 	Bytes   int64    `json:"bytes"`
 	Workers []string `json:"workers"`
 	Copied  bool     `json:"copied,omitempty"` // to S3
+	Stored  bool     `json:"stored,omitempty"` // on a quorum of the coordinators
 }
 
 // Point holds what one step measured.
@@ -203,6 +206,7 @@ func TimeOf(t *timestamppb.Timestamp) *time.Time {
 func JobOf(j *pb.Job) Job {
 	v := Job{
 		ID: j.GetId(), Name: j.GetName(), State: State(j.GetState()), Reason: j.GetReason(), Error: j.GetError(),
+		Warnings: j.GetWarnings(), Rollbacks: j.GetRollbacks(),
 		Priority: j.GetPriority(), SubmittedAt: TimeOf(j.GetSubmittedAt()), StartedAt: TimeOf(j.GetStartedAt()),
 		EndedAt: TimeOf(j.GetEndedAt()), Epoch: j.GetCursor().GetEpoch(), Step: j.GetCursor().GetStep(), Epochs: j.GetEpochs(),
 		StepsPerEpoch: j.GetStepsPerEpoch(), Records: j.GetRecords(), Parameters: j.GetParameters(),
@@ -217,7 +221,7 @@ func JobOf(j *pb.Job) Job {
 		v.History = append(v.History, EpochOf(e))
 	}
 	for _, c := range j.GetCheckpoints() {
-		v.Checkpoints = append(v.Checkpoints, Checkpoint{c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), c.GetSha256(), c.GetBytes(), c.GetWorkerIds(), c.GetCopied()})
+		v.Checkpoints = append(v.Checkpoints, Checkpoint{c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), c.GetSha256(), c.GetBytes(), c.GetWorkerIds(), c.GetCopied(), c.GetStored()})
 	}
 	return v
 }

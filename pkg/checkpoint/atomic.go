@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/lockstep-ml/lockstep/internal/machine"
 )
 
 // partial is the suffix of files that are still being written.
@@ -38,5 +40,5 @@ func replaceFile(path string, write func(io.Writer) error) (err error) {
 	if err := os.Rename(path+partial, path); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(path))
+	return machine.SyncDir(filepath.Dir(path))
 }

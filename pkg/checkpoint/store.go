@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/machine"
 )
 
 // Entry describes the file of a checkpoint or model.
@@ -69,7 +71,7 @@ func makeDir(dir, home string) error {
 	if err := os.MkdirAll(home, 0o755); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return machine.SyncDir(dir)
 }
 
 // removePartial removes the files that a crash left. Those that it cannot remove do no
@@ -177,7 +179,7 @@ func Adopt(dir, job, path string) (Entry, error) {
 	}
 	home := filepath.Join(dir, job)
 	e := Entry{Path: filepath.Join(home, fileName(s.Cursor)), Cursor: s.Cursor, SHA256: hex.EncodeToString(h.hash.Sum(nil)), Bytes: h.size}
-	if err := errors.Join(makeDir(dir, home), os.Rename(path, e.Path), syncDir(home)); err != nil {
+	if err := errors.Join(makeDir(dir, home), os.Rename(path, e.Path), machine.SyncDir(home)); err != nil {
 		return Entry{}, fmt.Errorf("checkpoint of %s: %w", job, err)
 	}
 	return e, nil

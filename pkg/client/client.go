@@ -14,7 +14,7 @@
 // the first one that reaches a leader. If that fails, it looks for another, until the context ends or
 // nothing has worked for Config.Patience. Retrying is safe for every call: Submit
 // carries a request id, and the others may be repeated. Watch and Logs continue
-// where they broke off; a Download that breaks off returns an error.
+// where they broke off, and so does Download.
 package client
 
 import (

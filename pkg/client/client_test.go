@@ -3,7 +3,9 @@ package client
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -62,7 +64,7 @@ func (f *fake) Get(_ context.Context, r *pb.GetRequest) (*pb.GetResponse, error)
 	if r.JobId == "" {
 		return nil, status.Error(codes.NotFound, "no such job")
 	}
-	return &pb.GetResponse{Job: &pb.Job{Id: r.JobId}}, f.script.next()
+	return &pb.GetResponse{Job: &pb.Job{Id: r.JobId, WeightsSha256: map[string]string{"a-1": fmt.Sprintf("%x", sha256.Sum256([]byte("model")))}[r.JobId]}}, f.script.next()
 }
 
 // Watch sends the points after AfterStep up to 10, three at a time. The script may
@@ -266,8 +268,11 @@ func TestDownload(t *testing.T) {
 	}
 	c, _ = cluster(t, nil, notLeading())
 	b.Reset()
-	if err := c.Download(testContext(t), "a-1", &b); err == nil || !strings.Contains(err.Error(), "after 3 of 5 bytes") {
+	if err := c.Download(testContext(t), "a-1", &b); err != nil || b.String() != "model" {
 		t.Errorf("a broken download gave %q, %v", &b, err)
+	}
+	if err := c.Download(testContext(t), "other-2", &b); err == nil || !strings.Contains(err.Error(), "damaged") {
+		t.Errorf("a model with another hash gave %v", err)
 	}
 }
 

@@ -2,10 +2,8 @@ package client
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -47,18 +45,22 @@ func unmark(err error) error {
 
 // Watch calls f with the job at once and after each change, and with the measurements
 // of its steps, until the job has ended. Then it returns nil. It survives the loss of
-// coordinators: no step is reported twice, but steps that only a lost leader knew are
+// coordinators: no step is reported twice unless a rollback voided it, but steps that only a lost leader knew are
 // missing. If f returns an error, Watch returns that.
 func (c *Client) Watch(ctx context.Context, id string, f func(*pb.WatchResponse) error) error {
 	var step int64
+	var rollbacks int
 	return unmark(c.retry(ctx, func(ctx context.Context, jobs pb.JobsClient) (bool, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := jobs.Watch(ctx, &pb.WatchRequest{JobId: id, AfterStep: step})
+		stream, err := jobs.Watch(ctx, &pb.WatchRequest{JobId: id, AfterStep: step, Rollbacks: int32(rollbacks)})
 		if err != nil {
 			return false, err
 		}
 		return each(stream, func(m *pb.WatchResponse) error {
+			for all := m.GetJob().GetRollbacks(); rollbacks < len(all); rollbacks++ {
+				step = min(step, all[rollbacks])
+			}
 			if n := len(m.Points); n > 0 {
 				step = m.Points[n-1].GlobalStep
 			}
@@ -97,36 +99,3 @@ func (c *Client) Logs(ctx context.Context, id string, follow bool, f func(*pb.Ev
 
 // maxSeen must be at least the number of events that a coordinator keeps per job.
 const maxSeen = 1000
-
-// idleTimeout bounds the wait for the next part of a model.
-const idleTimeout = 30 * time.Second
-
-// Download writes the model file of a succeeded job to w. After an error, w has only
-// part of the file.
-func (c *Client) Download(ctx context.Context, id string, w io.Writer) error {
-	return unmark(c.retry(ctx, func(ctx context.Context, jobs pb.JobsClient) (bool, error) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		idle := time.AfterFunc(idleTimeout, cancel)
-		defer idle.Stop()
-		stream, err := jobs.Download(ctx, &pb.DownloadRequest{JobId: id})
-		if err != nil {
-			return false, err
-		}
-		var got, total int64
-		worked, err := each(stream, func(m *pb.DownloadResponse) error {
-			idle.Reset(idleTimeout)
-			total = max(total, m.TotalBytes)
-			n, err := w.Write(m.Data)
-			got += int64(n)
-			return err
-		})
-		switch {
-		case err != nil && worked:
-			return true, callerError{fmt.Errorf("download broke off after %d of %d bytes: %w", got, total, plain(unmark(err)))}
-		case err == nil && got != total:
-			return true, callerError{fmt.Errorf("download ended after %d of %d bytes", got, total)}
-		}
-		return worked, err
-	}))
-}

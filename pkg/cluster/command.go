@@ -38,6 +38,7 @@ func newOp(kind string) Op {
 	for _, op := range []Op{
 		&Submit{}, &Start{}, &Hold{}, &Progress{}, &Saved{}, &Broken{},
 		&Done{}, &Fail{}, &Cancel{}, &Resume{}, &Note{}, &Delete{}, &AddData{}, &RemoveData{}, &Restrict{}, &Verdict{}, &Pass{},
+		&Stored{}, &Lost{}, &Rewind{}, &Mismatch{},
 	} {
 		if op.kind() == kind {
 			return op

@@ -1,6 +1,9 @@
 package cluster
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Copies of checkpoints outside the workers' disks.
 
@@ -23,16 +26,55 @@ func (k Checkpoint) hasCopy() bool { return k.Copied }
 // restores reports whether the workers have no state from which j may continue, except the copy.
 func (p *planner) restores(j *Job, chosen []Worker) bool {
 	floor := j.Floor()
-	return floor != nil && floor.Copied && !slices.ContainsFunc(chosen, func(w Worker) bool { return p.holds(j, w) })
+	return floor != nil && floor.durable() && !slices.ContainsFunc(chosen, func(w Worker) bool { return p.holds(j, w) })
 }
 
-// remaining says from where j, whose newest checkpoint is on absent workers, continues if a user
-// resumes it.
+// remaining says from where j continues without the checkpoints that only workers have.
 func (j *Job) remaining() string {
-	for _, k := range j.Checkpoints {
-		if k.Copied {
+	for _, k := range slices.Backward(j.Checkpoints) {
+		if k.durable() {
 			return "from the copy of the one at " + k.Cursor.String()
 		}
 	}
-	return "without the checkpoint"
+	return "from its beginning"
+}
+
+// durable reports whether the checkpoint outlives the workers.
+func (k Checkpoint) durable() bool { return k.Stored || k.Copied }
+
+// rewindAfter is how long a job waits for workers that restart with a checkpoint that is newer
+// than the durable one.
+const rewindAfter = 10 * time.Second
+
+// rewinds reports whether j has waited long enough for a checkpoint that no live worker has. A job
+// of an older edition had no chance to store one, and may have trained for weeks: it waits.
+func (p *planner) rewinds(j *Job) bool {
+	floor := j.Floor()
+	if floor == nil || floor.durable() || j.HeldAt.IsZero() || p.since(j.HeldAt) < rewindAfter || !p.mayRewind(j) {
+		return false
+	}
+	for _, w := range p.alive {
+		if p.holds(j, w) && j.Excluded[w.ID] != w.Incarnation {
+			return false
+		}
+	}
+	return true
+}
+
+func (p *planner) mayRewind(j *Job) bool {
+	return j.Edition == p.edition || slices.ContainsFunc(j.Checkpoints, Checkpoint.durable)
+}
+
+// handingOver returns a member that stops and still uploads a state of j that no other member has,
+// or "".
+func (p *planner) handingOver(j *Job) (worker string) {
+	for _, m := range j.Members {
+		if w, ok := p.alive[m.Worker]; ok && w.Incarnation == m.Incarnation && p.holds(j, w) {
+			return ""
+		}
+		if slices.Contains(p.draining, m.Worker) {
+			worker = m.Worker
+		}
+	}
+	return worker
 }

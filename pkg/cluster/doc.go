@@ -5,7 +5,7 @@
 //
 //	command     an operation with the time and the node that proposed it; one entry of the replicated log
 //	operation   one change of the state: Submit, Start, Hold, Progress, Saved, Broken, Done, Fail, Cancel, Resume, Note,
-//	            Delete, AddData, RemoveData, Restrict, Verdict, Pass
+//	            Delete, AddData, RemoveData, Restrict, Verdict, Pass, Stored, Lost, Rewind, Mismatch
 //	generation  one fixed set of members with their lanes, numbered from 1
 //	view        what the leader knows but does not replicate: which workers are alive and what they hold
 //	decision    an operation that Plan proposes, with its reason
@@ -26,7 +26,8 @@
 //   - A worker is a member of at most one job that is running or waiting.
 //   - Each generation's number is higher than the last; a report from any but the current one is refused (ErrStale).
 //   - Every lane of a running job belongs to exactly one member; every member owns at least one lane.
-//   - Cursor (the highest reported) and the epochs that History covers never go back, not even when a job continues from an older state.
+//   - Cursor (the highest reported) and the epochs that History covers go back only in a rollback (see Mismatch).
+//     Reached also goes back when a job continues from an older state.
 //   - Memory is bounded: a job keeps its last 200 events and its last 5 checkpoints, and the last 1000
 //     jobs that have ended are kept.
 //

@@ -18,7 +18,7 @@ func (p *planner) choose(j *Job, from []Worker, behind []*Job) (chosen []Worker,
 		return nil, why
 	}
 	if len(from) < j.MinWorkers {
-		return nil, fmt.Sprintf("waiting for workers: %d needed, %d free, %d alive", j.MinWorkers, len(from), len(p.alive)) + p.remedy(j) + p.excluded(j)
+		return nil, fmt.Sprintf("waiting for workers: %d needed, %d free, %d alive", j.MinWorkers, len(from), len(p.alive)) + p.remedy(j) + p.excluded(j) + p.quarantineNote()
 	}
 	// Workers that other jobs have reserved are taken only to reach the minimum.
 	n := len(from)
@@ -28,7 +28,7 @@ func (p *planner) choose(j *Job, from []Worker, behind []*Job) (chosen []Worker,
 	chosen = slices.Clone(from[:min(n, j.maxMembers(), max(p.share[j.ID], j.MinWorkers))])
 	floor := j.Floor()
 	holder := func(w Worker) bool { return p.holds(j, w) }
-	if floor != nil && !slices.ContainsFunc(chosen, holder) && (!floor.Copied || slices.ContainsFunc(from, holder)) {
+	if floor != nil && !slices.ContainsFunc(chosen, holder) && (!floor.durable() || slices.ContainsFunc(from, holder)) {
 		i := slices.IndexFunc(from, holder)
 		if i < 0 {
 			return nil, p.missing(j, floor)
@@ -52,6 +52,9 @@ func (p *planner) missing(j *Job, k *Checkpoint) string {
 	}
 	if len(busy) > 0 {
 		return fmt.Sprintf("waiting for %s, which has the checkpoint at %s", strings.Join(append(busy, absent...), " or "), k.Cursor) + p.excluded(j)
+	}
+	if p.mayRewind(j) {
+		return fmt.Sprintf("waiting %s for a worker that has the checkpoint at %s; then the job continues %s", rewindAfter, k.Cursor, j.remaining())
 	}
 	remedy := "start " + strings.Join(absent, " or ")
 	if len(absent) == 0 {
@@ -134,6 +137,9 @@ func (p *planner) reserved(w Worker, jobs []*Job) bool {
 // hopeless reports whether errors of their own keep all workers from j, or all that have its state.
 // A worker that is lost may still return and continue the job.
 func (p *planner) hopeless(j *Job) bool {
+	if len(p.alive) < j.MinWorkers && slices.Contains(p.faulty, j.ExcludedFor.Worker) && len(j.Members) == 0 {
+		return j.Phase.Holds() // too few workers are left after a rollback
+	}
 	for _, m := range j.Members {
 		if _, ok := p.alive[m.Worker]; !ok {
 			return false
@@ -141,7 +147,7 @@ func (p *planner) hopeless(j *Job) bool {
 	}
 	fit := func(id string) bool { w, ok := p.alive[id]; return !ok || j.Excluded[id] != w.Incarnation }
 	floor := j.Floor()
-	bound := floor != nil && !floor.Copied && !slices.ContainsFunc(floor.Workers, fit)
+	bound := floor != nil && !slices.ContainsFunc(j.Checkpoints, Checkpoint.durable) && !slices.ContainsFunc(floor.Workers, fit)
 	for id, w := range p.alive {
 		if fit(id) && (!bound || p.holds(j, w)) {
 			return false
@@ -198,4 +204,14 @@ func (p *planner) suspects(j *Job) []string {
 		return []string{worst}
 	}
 	return nil
+}
+
+// giveUp fails a hopeless job.
+func (p *planner) giveUp(j *Job) {
+	why, remedy := j.ExcludedFor, "every worker that could continue the job had an error of its own: repair them"
+	if slices.Contains(p.faulty, why.Worker) {
+		remedy = fmt.Sprintf("workers.min is %d, and %d are left: start another worker", j.MinWorkers, len(p.alive))
+	}
+	p.decisions = append(p.decisions, Decision{j.ID, "every worker that could continue it had an error: " + why.Error,
+		&Fail{Job: j.ID, Generation: j.Generation, Worker: why.Worker, Error: why.Error + "; " + remedy + ", then resume the job"}})
 }

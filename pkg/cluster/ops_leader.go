@@ -94,6 +94,11 @@ func (o *Start) check(s *State, j *Job) error {
 func (j *Job) begin(c Command, o *Start) {
 	j.suspend(c, o)
 	j.try(o)
+	j.track(o)
+	j.dropWarnings(o.Members)
+	if j.HeldAt = (time.Time{}); o.Restore {
+		j.Reached = j.floorCursor()
+	}
 	j.Phase, j.Reason = Running, o.Reason
 	j.Generation, j.GenerationAt = o.Generation, c.At
 	j.Members, j.Restore = slices.Clone(o.Members), o.Restore
@@ -209,6 +214,9 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 		}
 		if j.Phase == Running {
 			j.Phase = Waiting
+		}
+		if j.HeldAt.IsZero() {
+			j.HeldAt = c.At
 		}
 		if j.Reason != o.Reason {
 			j.Reason = o.Reason

@@ -42,6 +42,8 @@ type Submit struct {
 	Parameters    int64 `json:"parameters"`
 	// Settings are the fields of the job file that were replaced, each "path=value".
 	Settings []string `json:"settings,omitempty"`
+	// VerifyAll means that a second worker recomputes every lane.
+	VerifyAll bool `json:"verify_all,omitempty"`
 	// Memory is about how many bytes each worker needs if there are MaxWorkers.
 	Memory float64 `json:"memory,omitempty"`
 	// About describes the network and the data, as JSON.
@@ -86,7 +88,7 @@ func (o *Submit) apply(s *State, c Command) (string, error) {
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters,
-		Phase: Queued, Reason: "queued", SubmittedAt: c.At,
+		Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}
 	j.Key = j.ID
 	if o.Token != "" {
@@ -217,7 +219,7 @@ func (j *Job) forget(c Command, o *Resume) {
 			at, ok := o.Held[w]
 			return o.Held != nil && (!ok || at.Compare(k.Cursor) < 0)
 		})
-		if k.heldBy(has) || k.Copied {
+		if k.heldBy(has) || k.durable() {
 			kept = append(kept, k)
 			continue
 		}
@@ -254,13 +256,19 @@ type Note struct {
 	Job     string `json:"job"`
 	Worker  string `json:"worker"`
 	Message string `json:"message"`
+	// Topic makes the message a Warning, or withdraws that if Message is empty.
+	Topic string `json:"topic,omitempty"`
 }
 
 func (*Note) kind() string { return "note" }
 
 func (o *Note) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
-		j.log(c.At, o.Worker, "%s", o.Message)
+		if o.Topic != "" {
+			j.warn(c, o)
+		} else {
+			j.log(c.At, o.Worker, "%s", o.Message)
+		}
 		return nil
 	})
 }

@@ -104,6 +104,8 @@ type Saved struct {
 	Bytes  int64  `json:"bytes"`
 	// Copied means that the worker has also made a copy that outlives its disk.
 	Copied bool `json:"copied,omitempty"`
+	// Key, if set, must be the job's key, which changes with a rollback.
+	Key string `json:"key,omitempty"`
 }
 
 func (*Saved) kind() string { return "saved" }
@@ -113,7 +115,7 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 		if o.Worker == "" || o.SHA256 == "" {
 			return fmt.Errorf("%w: checkpoint without worker or checksum", ErrInvalid)
 		}
-		if o.Known(j) {
+		if o.Known(j) || o.Key != "" && o.Key != j.Key {
 			return nil
 		}
 		points := slices.Clone(j.Checkpoints)
@@ -121,7 +123,7 @@ func (o *Saved) apply(s *State, c Command) (string, error) {
 		switch {
 		case !found:
 			points = slices.Insert(points, i, o.checkpoint(j))
-		case points[i].SHA256 != o.SHA256 && points[i].Since != j.EditionSince:
+		case points[i].SHA256 != o.SHA256 && points[i].Since != j.EditionSince && !points[i].Stored:
 			points[i] = o.checkpoint(j)
 		case points[i].SHA256 != o.SHA256:
 			j.log(c.At, c.Node, "the checkpoint of worker %s at %s has sha256 %s, others have %s: one of the machines computes or stores wrong data",
@@ -167,11 +169,11 @@ func (o *Saved) checkpoint(j *Job) Checkpoint {
 }
 
 // trim drops the oldest checkpoints beyond MaxCheckpoints, but never the newest complete one, nor
-// the one that has a copy.
+// a durable one.
 func trim(points []Checkpoint) []Checkpoint {
 	for len(points) > MaxCheckpoints {
 		drop := 0
-		for points[drop].Copied || points[drop].Complete && !slices.ContainsFunc(points[drop+1:], func(k Checkpoint) bool { return k.Complete }) {
+		for points[drop].durable() || points[drop].Complete && !slices.ContainsFunc(points[drop+1:], func(k Checkpoint) bool { return k.Complete }) {
 			drop++
 		}
 		points = slices.Delete(points, drop, drop+1)
@@ -245,7 +247,11 @@ func (o *Done) apply(s *State, c Command) (string, error) {
 		j.advance(Cursor{Epoch: int32(j.Epochs)})
 		j.extend(o.History)
 		j.addTestResults(o.History)
-		j.WeightsSHA = o.WeightsSHA
+		if j.WeightsSHA = o.WeightsSHA; j.Model.SHA256 != o.WeightsSHA {
+			j.Model = Blob{}
+		}
+		j.unstore()
+		j.Provenance.Since, j.Provenance.Fallbacks = nil, nil
 		if o.Stopped != "" {
 			j.end(c, Succeeded, o.Stopped)
 			j.log(c.At, c.Node, "%s", o.Stopped)

@@ -60,6 +60,8 @@ type View struct {
 	Settled bool
 	// Workers lists those that are alive; all others are lost.
 	Workers []Worker
+	// Draining lists the workers that stop, and may still hand over a state.
+	Draining []string
 	// KeepFor is how long jobs are kept after they have ended; 0 means until there are more than
 	// MaxEnded.
 	KeepFor time.Duration
@@ -105,7 +107,8 @@ func (d Decision) String() string {
 // Jobs that ended longer ago than View.KeepFor are deleted, by the time that leaders counted (see Pass).
 //
 // A job with a complete checkpoint starts only with a worker whose state is at
-// least as advanced, or from a copy of the checkpoint. The same state and view give the same decisions. Once they
+// least as advanced, or from a durable copy. If neither turns up, it goes back to an older one (see Rewind).
+// The same state and view give the same decisions. Once they
 // have been applied, and if nothing else changed, Plan returns none.
 func Plan(s *State, v View) []Decision {
 	if !v.Settled {
@@ -157,6 +160,8 @@ type planner struct {
 	now       time.Time
 	edition   uint32
 	alive     map[string]Worker
+	draining  []string                     // see View
+	faulty    []string                     // quarantined workers, which do not count as alive
 	owner     map[string]string            // worker -> job that has reserved it
 	owned     map[string]map[string]Worker // the reverse, of those that are alive; "" has the free ones
 	share     map[string]int               // job -> the workers that it should have
@@ -177,7 +182,12 @@ func newPlanner(s *State, v View) *planner {
 			}
 		}
 	}
+	p.draining = v.Draining
 	for _, w := range v.Workers {
+		if p.quarantined(w) {
+			p.faulty = append(p.faulty, w.ID)
+			continue
+		}
 		p.alive[w.ID] = w
 		p.reserve(w, p.owner[w.ID])
 	}
@@ -251,6 +261,10 @@ func (p *planner) place(j *Job, behind []*Job) {
 	if !p.due(j) {
 		return
 	}
+	if w := p.handingOver(j); w != "" {
+		p.hold(j, "", "waiting for "+w+", which stops, to hand over the state")
+		return
+	}
 	all, out := p.candidates(j, behind), p.suspects(j)
 	kept := slices.DeleteFunc(slices.Clone(all), func(w Worker) bool { return slices.Contains(out, w.ID) })
 	offer := p.offer(j, kept, len(out))
@@ -267,16 +281,17 @@ func (p *planner) place(j *Job, behind []*Job) {
 		p.lenient = false
 	}
 	if chosen == nil && p.hopeless(j) {
-		why := j.ExcludedFor
-		p.decisions = append(p.decisions, Decision{j.ID, "every worker that could continue it had an error: " + why.Error,
-			&Fail{Job: j.ID, Generation: j.Generation, Worker: why.Worker, Error: why.Error + "; every worker that could continue the job had an error of its own: repair them, then resume the job"}})
+		p.giveUp(j)
 		return
 	}
-	if chosen, reason = p.prioritize(j, chosen, reason, behind); chosen == nil {
+	switch chosen, reason = p.prioritize(j, chosen, reason, behind); {
+	case chosen != nil:
+		p.start(j, chosen, out, cmp.Or(fault, reason))
+	case len(offer) >= j.MinWorkers && p.rewinds(j):
+		p.decisions = append(p.decisions, Decision{j.ID, "continues " + j.remaining(), &Rewind{Job: j.ID, Generation: j.Generation}})
+	default:
 		p.hold(j, fault, reason)
-		return
 	}
-	p.start(j, chosen, out, cmp.Or(fault, reason))
 }
 
 // offer returns those of the available workers that j may have, and others that jobs lend it. As

@@ -30,16 +30,21 @@ import (
 //	keep DURATION    ended jobs are kept so long
 //	progress JOB EPOCH/STEP    saved JOB W EPOCH/STEP [copied]    broken JOB W SUSPECT
 //	fail JOB W [only]          done JOB                  cancel JOB   resume JOB
+//	stored JOB EPOCH/STEP [SUFFIX OF THE KEY]    lost JOB EPOCH/STEP
+//	mismatch JOB W…  one worker was outvoted, or several are suspects
+//	draining [W…]    these workers stop        upgrade   the edition rises
 //	show JOB         prints the job's phase and reason after planning
 type script struct {
-	t       *testing.T
-	state   *State
-	now     time.Time
-	workers map[string]Worker
-	settled bool
-	keep    time.Duration
-	show    []string
-	out     strings.Builder
+	t        *testing.T
+	state    *State
+	now      time.Time
+	workers  map[string]Worker
+	settled  bool
+	draining []string
+	edition  uint32
+	keep     time.Duration
+	show     []string
+	out      strings.Builder
 }
 
 var update = flag.Bool("update", false, "rewrite testdata")
@@ -123,7 +128,7 @@ func (s *script) plan() {
 }
 
 func (s *script) view() View {
-	v := View{Now: s.now, Settled: s.settled, KeepFor: s.keep}
+	v := View{Now: s.now, Settled: s.settled, KeepFor: s.keep, Draining: s.draining, Edition: s.edition}
 	for _, w := range s.workers {
 		v.Workers = append(v.Workers, w)
 	}
@@ -155,7 +160,7 @@ func (s *script) do(f []string) {
 	case "submit":
 		n := func(key string, def int) int { return option(f[2:], key, def) }
 		op = &Submit{Name: f[1], Priority: n("priority", 0), Lanes: n("lanes", 8), MinWorkers: n("min", 1),
-			MaxWorkers: n("max", 8), Epochs: 3, StepsPerEpoch: 100, Owner: word(f, "owner")}
+			MaxWorkers: n("max", 8), Epochs: 3, StepsPerEpoch: 100, VerifyAll: n("verify", 0) == 1, Owner: word(f, "owner")}
 	case "limit":
 		o := &Restrict{Remove: slices.Contains(f, "remove")}
 		if !strings.Contains(arg(1), "=") {
@@ -222,6 +227,18 @@ func (s *script) do(f []string) {
 	case "saved":
 		at := parseCursor(s.t, f[3])
 		op = &Saved{Job: f[1], Worker: f[2], Cursor: at, SHA256: "sha of " + at.String(), Copied: arg(4) == "copied"}
+	case "stored", "lost":
+		at := parseCursor(s.t, f[2])
+		blob := Blob{SHA256: "sha of " + at.String()}
+		if op = (&Lost{Job: f[1], Blob: blob}); f[0] == "stored" {
+			op = &Stored{Job: f[1], Key: f[1] + arg(3), Blob: blob, Cursor: &at}
+		}
+	case "mismatch":
+		op = &Mismatch{Job: f[1], Key: s.state.jobs[f[1]].Key, Suspects: f[2:], Outvoted: len(f) == 3, Error: "wrong bits"}
+	case "draining":
+		s.draining = f[1:]
+	case "upgrade":
+		s.edition++
 	case "broken":
 		op = &Broken{Job: f[1], Generation: s.generation(f[1]), Blame: Blame{Worker: f[2], Suspect: arg(3), Error: "timeout"}}
 	case "fail":

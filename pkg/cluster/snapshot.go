@@ -23,13 +23,15 @@ type snapshot struct {
 	Limits map[string]Limit `json:"limits,omitempty"`
 	// Data has the named data sets, also those that were removed.
 	Data []*DataSet `json:"data,omitempty"`
+	// Faulty has the incarnations of workers that computed wrongly.
+	Faulty map[string]string `json:"faulty,omitempty"`
 	// Passed is the sum of all Pass.
 	Passed time.Duration `json:"passed,omitempty"`
 }
 
 // Snapshot returns the state as bytes: equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.passed})
+	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
@@ -40,6 +42,7 @@ func (s *State) Snapshot() ([]byte, error) {
 // one pointer per job and data set.
 func (s *State) Clone() *State {
 	c := &State{jobs: make(map[string]*Job, len(s.jobs)), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
+	c.faulty = s.faulty
 	for id, j := range s.jobs {
 		c.jobs[id] = j
 	}
@@ -67,6 +70,7 @@ func Restore(r io.Reader) (*State, error) {
 	}
 	s := NewState()
 	s.last, s.mark, s.deleted, s.limits, s.passed = snap.Last, snap.Mark, snap.Deleted, snap.Limits, snap.Passed
+	s.faulty = snap.Faulty
 	for _, j := range snap.Jobs {
 		j.Key = cmp.Or(j.Key, j.ID)
 		s.jobs[j.ID] = j

@@ -92,7 +92,7 @@ type Job struct {
 	Edition      uint32 `json:"edition,omitempty"`
 	EditionSince uint64 `json:"edition_since,omitempty"`
 	// Members belong to the last generation. They are reserved for the job while
-	// Phase.Holds; after success they have the model.
+	// Phase.Holds.
 	Members []Member `json:"members,omitempty"`
 	// Restore means that the first member must fetch the copy of the newest checkpoint.
 	Restore bool `json:"restore,omitempty"`
@@ -112,6 +112,16 @@ type Job struct {
 	// Excluded maps workers whose disk or data failed to the incarnation in which that
 	// happened. They are kept out until they restart.
 	Excluded map[string]string `json:"excluded,omitempty"`
+	// Warnings holds the problems that workers have now.
+	Warnings []Warning `json:"warnings,omitempty"`
+	// HeldAt is when the job began to wait; zero while it runs.
+	HeldAt time.Time `json:"held_at,omitzero"`
+	// Model is the model file once a quorum of the coordinators has it.
+	Model Blob `json:"model,omitzero"`
+	// ModelLost means that all their copies were found damaged or missing.
+	ModelLost bool `json:"model_lost,omitempty"`
+	// Provenance records which workers have affected which states.
+	Provenance Provenance `json:"provenance,omitzero"`
 	// ExcludedFor is the error of the worker that was excluded last.
 	ExcludedFor Blame `json:"excluded_for,omitzero"`
 
@@ -163,6 +173,7 @@ type State struct {
 	deleted []string
 	limits  map[string]Limit    // by user, those for all others under ""; never changed, only replaced
 	data    map[string]*DataSet // the named data sets
+	faulty  map[string]string   // worker -> the incarnation that computed wrongly; never changed, only replaced
 	passed  time.Duration       // see Pass
 }
 
@@ -203,7 +214,12 @@ func (s *State) Deleted() []string { return s.deleted }
 // forget drops an ended job.
 func (s *State) forget(j *Job) {
 	delete(s.jobs, j.ID)
-	s.deleted = append(slices.Clip(s.deleted), j.Key)
+	s.discard(j.Key)
+}
+
+// discard lets the workers delete their files with this key.
+func (s *State) discard(key string) {
+	s.deleted = append(slices.Clip(s.deleted), key)
 	s.deleted = s.deleted[max(len(s.deleted)-maxDeleted, 0):]
 }
 
@@ -271,5 +287,6 @@ func (j *Job) append(e Event) {
 // end moves the job to p, one of the phases that have Ended.
 func (j *Job) end(c Command, p Phase, reason string) {
 	j.Phase, j.Reason, j.EndedAt = p, reason, c.At
+	j.Warnings, j.HeldAt = nil, time.Time{}
 	j.Blames, j.BrokenAt, j.Suspended, j.Suspensions, j.Trial = nil, time.Time{}, nil, nil, Trial{}
 }

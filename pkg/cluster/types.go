@@ -87,6 +87,8 @@ type Checkpoint struct {
 	Complete bool `json:"complete,omitempty"`
 	// Copied is set for the newest checkpoint of which there is a copy that outlives the workers.
 	Copied bool `json:"copied,omitempty"`
+	// Stored is set for the newest checkpoint that a quorum of the coordinators has.
+	Stored bool `json:"stored,omitempty"`
 }
 
 // Number is a float64 that survives JSON when it is NaN or infinite.

@@ -30,14 +30,14 @@ type Config struct {
 	// Join makes a node without data wait until a group adds it, instead of founding one.
 	// Peers then names the members of that group and this node.
 	Join bool
-	// DataDir holds the Raft log and snapshots, and the data that users send.
+	// DataDir holds the Raft log and snapshots, and the blob store.
 	DataDir string
 	// DataRoots lists the directories, with absolute paths, whose files jobs may name; empty
 	// allows all files of this machine, but none to the role submit. DataDir and keys are never
 	// allowed, and uploads always.
 	DataRoots []string
-	// SentData is the largest number of bytes to keep of data that users send; 0 means 100
-	// GiB, and a negative number accepts none.
+	// SentData is the largest number of bytes in the blob store, for uploads, checkpoints and
+	// models. 0 means 100 GiB; a negative number does too, but refuses uploads.
 	SentData int64
 	// Kinds adds layers and recipes to those that job files may name. All programs
 	// of a cluster must have the same.

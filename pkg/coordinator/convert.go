@@ -75,7 +75,7 @@ func toCheckpoint(k *cluster.Checkpoint) *pb.Checkpoint {
 	if k == nil {
 		return nil
 	}
-	return &pb.Checkpoint{Cursor: toCursor(k.Cursor), Sha256: k.SHA256, Bytes: k.Bytes, WorkerIds: k.Workers, Copied: k.Copied}
+	return &pb.Checkpoint{Cursor: toCursor(k.Cursor), Sha256: k.SHA256, Bytes: k.Bytes, WorkerIds: k.Workers, Copied: k.Copied, Stored: k.Stored}
 }
 
 func toAssignment(j *cluster.Job) *pb.Assignment {
@@ -124,9 +124,9 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 	out := &pb.Job{
 		Id: j.ID, Name: j.Name, State: toState(j.Phase), Reason: j.Reason, Priority: int32(j.Priority), Owner: j.Owner,
 		SubmittedAt: toTime(j.SubmittedAt), StartedAt: toTime(j.StartedAt), EndedAt: toTime(j.EndedAt),
-		SpecYaml: j.Spec, Settings: j.Settings, Cursor: toCursor(j.Cursor), Epochs: int32(j.Epochs), StepsPerEpoch: j.StepsPerEpoch,
+		SpecYaml: j.Spec, Settings: j.Settings, Cursor: toCursor(j.Reached), Epochs: int32(j.Epochs), StepsPerEpoch: j.StepsPerEpoch,
 		Records: j.Records, Parameters: j.Parameters, Naive: j.Naive, Generation: j.Generation, Members: toMembers(j.Members),
-		History: toHistory(j.History), WeightsSha256: j.WeightsSHA, Error: j.Error,
+		History: toHistory(j.History), WeightsSha256: j.WeightsSHA, Error: j.Error, Warnings: warnings(j), Rollbacks: j.Provenance.Rollbacks,
 		Lanes: int32(j.Lanes), WorkersMin: int32(j.MinWorkers), WorkersMax: int32(j.MaxWorkers),
 	}
 	for i := range j.Checkpoints {
@@ -135,12 +135,23 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 	if p == nil || p.generation != j.Generation || j.Phase != cluster.Running {
 		return out
 	}
-	out.RecordsPerSecond = p.rate
-	if p.cursor.Compare(j.Cursor) > 0 {
-		out.Cursor = toCursor(p.cursor)
-	}
+	out.RecordsPerSecond, out.Cursor = p.rate, toCursor(p.cursor)
 	if cluster.Epochs(p.history) > cluster.Epochs(j.History) {
 		out.History = toHistory(p.history)
 	}
 	return out
+}
+
+// warnings lists what needs the attention of a job's owner.
+func warnings(j *cluster.Job) (all []string) {
+	for _, w := range j.Warnings {
+		all = append(all, "worker "+w.Worker+": "+w.Message)
+	}
+	if j.LacksModel() {
+		all = append(all, "the coordinators do not have the model: they copy it as soon as a worker that has it is connected")
+	}
+	if j.Provenance.Cause != "" && j.Phase != cluster.Failed {
+		all = append(all, j.Provenance.Cause)
+	}
+	return all
 }

@@ -61,6 +61,7 @@ type Coordinator struct {
 	leaders atomic.Int64           // see countLeaders
 	records *records
 	data    *data
+	outputs *outputs
 
 	stopping  context.Context // ends when the node begins to stop, so that long calls return
 	stop      context.CancelFunc
@@ -120,6 +121,7 @@ func open(conf Config) (*Coordinator, error) {
 	if c.data, err = newData(c); err != nil {
 		return nil, errors.Join(err, c.store.close())
 	}
+	c.outputs = newOutputs(c)
 	if c.scrape, err = metrics.Handler(conf.Security, c.metrics()); err != nil {
 		return nil, errors.Join(err, c.store.close())
 	}
@@ -221,6 +223,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterDataSetsServer(c.server, &datasets{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessions{c: c})
 	pb.RegisterFilesServer(c.server, &depot.Server{Store: c.data.store, Accepts: true})
+	pb.RegisterStorageServer(c.server, &storage{c: c})
 	reflection.Register(c.server)
 	c.page = newPage(c)
 }
@@ -249,22 +252,12 @@ func (c *Coordinator) run(ctx context.Context) error {
 		c.follow(leading)
 		return nil
 	})
-	g.Go(func() error {
-		c.followDisk(ctx)
-		return nil
-	})
-	recorded := make(chan struct{})
-	go func() {
-		defer close(recorded)
-		c.records.run(ctx)
-	}()
-	defer func() { <-recorded }()
-	copied := make(chan struct{})
-	go func() {
-		defer close(copied)
-		c.data.run(ctx)
-	}()
-	defer func() { <-copied }()
+	for _, loop := range []func(context.Context){c.followDisk, c.records.run, c.data.run, c.outputs.run} {
+		g.Go(func() error {
+			loop(ctx)
+			return nil
+		})
+	}
 	g.Go(func() error {
 		<-ctx.Done()
 		return c.shutdown(resign, followed)

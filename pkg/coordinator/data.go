@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -32,6 +34,8 @@ type data struct {
 	store *depot.Store
 	// every is copyEvery, and patience is copyPatience. Tests wait less.
 	every, patience time.Duration
+	damaged         atomic.Bool // the store has dropped a file since run last looked
+
 	// Only run uses these.
 	tried map[string]attempt // by data root
 	notes *dataNotes
@@ -41,8 +45,7 @@ type data struct {
 type attempt struct {
 	of    need
 	done  bool
-	again time.Time     // when to try again unless it is done
-	pause time.Duration // before that
+	retry // unless it is done
 }
 
 // need is data that every node keeps.
@@ -64,7 +67,15 @@ func newData(c *Coordinator) (d *data, err error) {
 		}
 		return ids
 	})
-	return d, err
+	if err != nil {
+		return nil, err
+	}
+	d.store.Faults = c.conf.Faults
+	d.store.OnDamage = func(f depot.File) {
+		c.log.Error("dropped a damaged file, which will be copied again; check the disk", zap.String("sha256", f.SHA256))
+		d.damaged.Store(true)
+	}
+	return d, nil
 }
 
 // needs lists the data of jobs that have not ended, and then the named data sets.
@@ -88,6 +99,9 @@ func (d *data) needs() (all []need) {
 func (d *data) run(ctx context.Context) {
 	known := d.c.raft.LastIndex() // before that, the register is an old one
 	for pause(ctx, d.every) == nil {
+		if d.damaged.Swap(false) {
+			clear(d.tried)
+		}
 		tried := map[string]attempt{}
 		for _, n := range d.needs() {
 			if n.job == "" {
@@ -99,7 +113,7 @@ func (d *data) run(ctx context.Context) {
 				continue
 			}
 			last := d.tried[n.root]
-			if last.of = n; !last.done && time.Now().After(last.again) {
+			if last.of = n; !last.done && last.due() {
 				last = d.copy(ctx, last)
 			}
 			tried[n.root] = last
@@ -144,20 +158,21 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 	if n.job != "" && errors.Is(err, depot.ErrAbsent) { // it may turn up
 		last.pause = d.every
 	}
-	last.again = time.Now().Add(last.pause)
+	last.at = time.Now().Add(last.pause)
 	return last
 }
 
-// sources returns the other coordinators and some workers.
+// sources returns the other coordinators, the leader first, and some workers.
 func (d *data) sources(workers []cluster.Member) (all []depot.Source) {
 	add := func(address string) {
-		if address == d.c.conf.Advertise {
+		if address == "" || address == d.c.conf.Advertise || slices.ContainsFunc(all, func(s depot.Source) bool { return s.Address == address }) {
 			return
 		}
 		if conn, err := d.c.dials.to(address); err == nil {
 			all = append(all, depot.Source{Address: address, Conn: conn})
 		}
 	}
+	add(d.c.leaderAddress())
 	for _, address := range d.c.members.all() {
 		add(address)
 	}

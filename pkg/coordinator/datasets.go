@@ -51,6 +51,9 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 	old, err := s.c.fsm.clone().DataVersion(name, 0)
 	added := err != nil || old.Root != r.DataRoot
 	op.Files, op.Bytes = int64(len(has.Names)), has.Bytes
+	if err := s.c.replicateUpload(ctx, r.DataRoot); err != nil {
+		return nil, err
+	}
 	ref, err := s.c.propose(op)
 	if err != nil {
 		return nil, s.c.toStatus(err)

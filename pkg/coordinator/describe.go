@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -39,13 +40,13 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	return d, nil
 }
 
-// examine lets one of the workers that have the model of a job examine it.
+// examine lets a worker examine the model of a job, preferably one that has it and the data.
 func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 	budget := min(max(j.EndedAt.Sub(j.StartedAt)/20, leastExam), mostExam)
 	ctx, cancel := context.WithTimeout(ctx, budget+loadTimeout)
 	defer cancel()
 	var errs []error
-	for _, m := range j.Members {
+	for _, m := range slices.Concat(j.Members, l.some(1)) {
 		address := l.addressOf(m.Worker)
 		if address == "" {
 			errs = append(errs, fmt.Errorf("worker %s is not alive", m.Worker))
@@ -54,7 +55,8 @@ func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
 		conn, err := l.c.dials.to(address)
 		if err == nil {
 			var answer *pb.ExamineResponse
-			answer, err = pb.NewInspectionClient(conn).Examine(ctx, &pb.ExamineRequest{Job: toAssignment(j), BudgetMs: budget.Milliseconds()})
+			answer, err = pb.NewInspectionClient(conn).Examine(ctx, &pb.ExamineRequest{Job: toAssignment(j), BudgetMs: budget.Milliseconds(),
+				ModelSha256: j.WeightsSHA, ModelBytes: j.Model.Size})
 			if err == nil {
 				return answer.GetExamination(), nil
 			}

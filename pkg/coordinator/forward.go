@@ -68,7 +68,8 @@ func (c *Coordinator) leaderless() string {
 
 // forwards reports whether the leader must answer calls of this method.
 func forwards(method string) bool {
-	return strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
+	return method == pb.Storage_Commit_FullMethodName ||
+		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.DataSets_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Group_ServiceDesc.ServiceName+"/") && method != pb.Group_State_FullMethodName

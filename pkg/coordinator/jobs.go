@@ -75,6 +75,9 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if op.Owner = userOf(ctx).name; op.Owner != "" {
 		op.Notes = append(slices.Clip(notes), "submitted by "+op.Owner)
 	}
+	if err := s.c.replicateUpload(ctx, op.DataRoot); err != nil {
+		return nil, err
+	}
 	id, err := s.c.propose(op)
 	if err != nil {
 		return nil, s.c.toStatus(err)

@@ -113,7 +113,10 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	l.ctx, l.end = context.WithCancel(ctx)
 	go func() {
 		defer close(l.done)
+		var adopting sync.WaitGroup
+		adopting.Go(l.adoptModels)
 		l.loop()
+		adopting.Wait()
 	}()
 	return l
 }
@@ -194,6 +197,9 @@ func (l *leader) view(now time.Time) cluster.View {
 	defer l.mu.Unlock()
 	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: build.Edition, KeepFor: l.c.conf.KeepFor}
 	for id, s := range l.sessions {
+		if s.leaving && s.connected {
+			v.Draining = append(v.Draining, id)
+		}
 		if s.alive(now, l.c.conf) {
 			w := cluster.Worker{
 				ID: id, Address: s.hello.Address, Incarnation: s.hello.Incarnation,

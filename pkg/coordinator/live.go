@@ -31,12 +31,14 @@ func (l *leader) liveLocked(j *cluster.Job) *live {
 	p := l.live[j.ID]
 	if p == nil {
 		p = &live{}
+		p.steps.RollBack(j.Provenance.Rollbacks)
 		for _, step := range l.c.records.steps(j.ID, 0) { // received by an earlier leader
 			p.steps.Add(step)
 		}
 		l.live[j.ID] = p
 	}
 	if p.generation != j.Generation {
+		p.steps.RollBack(j.Provenance.Rollbacks)
 		*p = live{generation: j.Generation, cursor: j.Reached, history: j.History, steps: p.steps, reported: time.Now(), reports: p.reports + 1}
 	}
 	return p

@@ -169,6 +169,9 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 		}
 		return nil, a.c.notLeader(codes.Unavailable, r.Id+" handed over, to be removed by the new leader")
 	}
+	if err := a.c.evacuate(ctx, r.Id); err != nil {
+		return nil, err
+	}
 	if err := a.c.raft.RemoveServer(raft.ServerID(r.Id), 0, changeTimeout).Error(); err != nil {
 		return nil, a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
 	}

@@ -3,11 +3,8 @@ package coordinator
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -20,8 +17,7 @@ import (
 )
 
 const (
-	pingTimeout  = 500 * time.Millisecond
-	fetchTimeout = 10 * time.Second // for each chunk of a model from a worker
+	pingTimeout = 500 * time.Millisecond
 )
 
 // Nodes lists the coordinators and workers.
@@ -125,39 +121,6 @@ func (l *leader) workers() []*pb.Worker {
 	return out
 }
 
-// Download sends a job's model from a worker that has it.
-func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
-	l, err := s.leader()
-	if err != nil {
-		return err
-	}
-	j, err := s.c.fsm.job(r.JobId)
-	if err != nil {
-		return s.c.toStatus(err)
-	}
-	if j.Phase != cluster.Succeeded {
-		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
-	}
-	if err := l.awaitAny(stream.Context(), j.Members); err != nil {
-		return s.c.toStatus(err)
-	}
-	var errs []error
-	for _, m := range j.Members {
-		address := l.addressOf(m.Worker)
-		if address == "" {
-			errs = append(errs, fmt.Errorf("worker %s is not alive", m.Worker))
-			continue
-		}
-		sent, err := s.c.download(j.Key, address, stream)
-		if err == nil || sent {
-			return err
-		}
-		errs = append(errs, fmt.Errorf("worker %s: %w", m.Worker, err))
-	}
-	return status.Errorf(codes.FailedPrecondition, "no worker can send the model of %s now: %s",
-		j.ID, strings.ReplaceAll(errors.Join(errs...).Error(), "\n", "; "))
-}
-
 // some returns up to n of the workers that are alive, others each time.
 func (l *leader) some(n int) (all []cluster.Member) {
 	l.mu.Lock()
@@ -189,35 +152,4 @@ func (l *leader) addressOf(worker string) string {
 		return s.hello.Address
 	}
 	return ""
-}
-
-// download forwards a model from one worker. It reports whether anything was sent,
-// because then no other worker can take over.
-func (c *Coordinator) download(job, address string, stream pb.Jobs_DownloadServer) (sent bool, err error) {
-	conn, err := c.dials.to(address)
-	if err != nil {
-		return false, err
-	}
-	ctx, cancel := context.WithCancel(stream.Context())
-	defer cancel()
-	late := time.AfterFunc(fetchTimeout, cancel)
-	defer late.Stop()
-	from, err := pb.NewPeerClient(conn).FetchModel(ctx, &pb.FetchModelRequest{JobId: job})
-	if err != nil {
-		return false, err
-	}
-	for {
-		chunk, err := from.Recv()
-		if err == io.EOF {
-			return true, nil
-		}
-		if err != nil {
-			return sent, err
-		}
-		late.Reset(fetchTimeout)
-		sent = true
-		if err := stream.Send(&pb.DownloadResponse{Data: chunk.Data, TotalBytes: chunk.TotalBytes}); err != nil {
-			return true, err
-		}
-	}
 }

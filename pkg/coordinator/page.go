@@ -131,6 +131,9 @@ func (a asked) model(ctx context.Context, job string, begin func(size int64) io.
 		if err != nil {
 			return plain(err)
 		}
+		if len(part.GetData()) == 0 {
+			continue
+		}
 		if to == nil {
 			to = begin(part.GetTotalBytes())
 		}

@@ -30,6 +30,8 @@ func needed(method string) secure.Role {
 		return secure.View
 	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName:
 		return secure.Submit
+	case pb.Storage_Commit_FullMethodName: // restores the models of a backup
+		return secure.Admin
 	case pb.Group_State_FullMethodName:
 		return secure.Machine
 	}

@@ -139,6 +139,18 @@ func (s *session) holdsLocked(job string, at cluster.Cursor) {
 	}
 }
 
+// brokeLocked records the state that the worker has after its ring broke. That may be less than it
+// had announced, if a checkpoint on its disk was damaged.
+func (s *session) brokeLocked(j *cluster.Job, b *pb.RingBroken) {
+	if saved, ok := s.saved[j.Key]; ok && b.Generation == j.Generation && (b.Held == nil || fromCursor(b.Held).Compare(saved) < 0) {
+		delete(s.saved, j.Key)
+		delete(s.held, j.Key)
+	}
+	if b.Held != nil {
+		s.holdsLocked(j.Key, fromCursor(b.Held))
+	}
+}
+
 // savedLocked records that the worker has the state at this cursor on its disk.
 func (s *session) savedLocked(job string, at cluster.Cursor) {
 	s.holdsLocked(job, at)

@@ -183,9 +183,9 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 		l.saved(s, key, saved.Cursor)
 		return nil
 	}
-	if held := m.GetRingBroken().GetHeld(); held != nil {
+	if b := m.GetRingBroken(); b != nil {
 		l.mu.Lock()
-		s.holdsLocked(key, fromCursor(held))
+		s.brokeLocked(j, b)
 		l.mu.Unlock()
 	}
 	if err := l.file(worker, j.ID, op); err != nil {
@@ -236,7 +236,7 @@ func (l *leader) saved(s *session, key string, at cluster.Cursor) {
 // jobKey returns the key of the job that a message is about, or "".
 func jobKey(m *pb.ConnectRequest) string {
 	return cmp.Or(m.GetProgress().GetJobId(), m.GetPace().GetJobId(), m.GetNetwork().GetJobId(), m.GetCheckpointSaved().GetJobId(), m.GetRingBroken().GetJobId(),
-		m.GetJobDone().GetJobId(), m.GetJobFailed().GetJobId(), m.GetNote().GetJobId())
+		m.GetJobDone().GetJobId(), m.GetJobFailed().GetJobId(), m.GetNote().GetJobId(), m.GetMismatch().GetJobId())
 }
 
 // operation translates a worker's report about a job.
@@ -244,7 +244,10 @@ func operation(worker, job string, m *pb.ConnectRequest) cluster.Op {
 	switch m := m.Message.(type) {
 	case *pb.ConnectRequest_CheckpointSaved:
 		r := m.CheckpointSaved
-		return &cluster.Saved{Job: job, Worker: worker, Cursor: fromCursor(r.Cursor), SHA256: clip(r.Sha256), Bytes: r.Bytes, Copied: r.Copied}
+		return &cluster.Saved{Job: job, Worker: worker, Cursor: fromCursor(r.Cursor), SHA256: clip(r.Sha256), Bytes: r.Bytes, Copied: r.Copied, Key: r.JobId}
+	case *pb.ConnectRequest_Mismatch:
+		r := m.Mismatch
+		return &cluster.Mismatch{Job: job, Key: r.JobId, Worker: worker, Suspects: r.SuspectWorkerIds, Outvoted: r.Outvoted, Error: clip(r.Error)}
 	case *pb.ConnectRequest_RingBroken:
 		r := m.RingBroken
 		return &cluster.Broken{Job: job, Generation: r.Generation, Blame: cluster.Blame{
@@ -257,7 +260,7 @@ func operation(worker, job string, m *pb.ConnectRequest) cluster.Op {
 		r := m.JobFailed
 		return &cluster.Fail{Job: job, Generation: r.Generation, Worker: worker, Error: clip(r.Error), WorkerOnly: r.WorkerOnly}
 	}
-	return &cluster.Note{Job: job, Worker: worker, Message: clip(m.GetNote().GetMessage())}
+	return &cluster.Note{Job: job, Worker: worker, Message: clip(m.GetNote().GetMessage()), Topic: clip(m.GetNote().GetTopic())}
 }
 
 // clip cuts a text that a worker sent to maxText bytes.

@@ -58,7 +58,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 	_, epochs := j.Length()
 	op := &cluster.Submit{
 		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: j.Train.Manifest.Encode(),
-		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, Epochs: epochs,
+		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,
 		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Manifest.Records, Parameters: int64(j.Plan.Parameters()),
 		Memory:   j.Memory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max),
 		Settings: r.Overrides, Notes: j.Notes(), Naive: j.Naive(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),

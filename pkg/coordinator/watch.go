@@ -45,7 +45,7 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 		return err
 	}
 	var before *pb.Job
-	step := r.AfterStep
+	step, known := r.AfterStep, max(int(r.Rollbacks), 0)
 	var last sight
 	for {
 		changed := s.c.fsm.changed.next()
@@ -61,8 +61,10 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 		if err != nil {
 			return err
 		}
-		points := l.pointsAfter(r.JobId, step)
-		for chunk := range slices.Chunk(points, maxMessagePoints) {
+		for ; known < len(job.Rollbacks); known++ {
+			step = min(step, job.Rollbacks[known])
+		}
+		for chunk := range slices.Chunk(l.pointsAfter(state, step), maxMessagePoints) {
 			step = chunk[len(chunk)-1].GlobalStep
 			m := &pb.WatchResponse{Points: chunk}
 			if !proto.Equal(job, before) {
@@ -87,13 +89,14 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	}
 }
 
-func (l *leader) pointsAfter(job string, step int64) []*pb.StepPoint {
+func (l *leader) pointsAfter(j *cluster.Job, step int64) []*pb.StepPoint {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if p := l.live[job]; p != nil {
+	if p := l.live[j.ID]; p != nil {
+		p.steps.RollBack(j.Provenance.Rollbacks)
 		return p.steps.After(step)
 	}
-	return l.c.records.steps(job, step)
+	return l.c.records.steps(j.ID, step)
 }
 
 // Logs sends a job's events. If asked to follow, it continues with new events until the

@@ -85,7 +85,7 @@ func (d *decoder) spec() *Spec {
 		Lanes:       d.Int("lanes"),
 		Exact:       d.Text("arithmetic") != "fast",
 		Workers: Workers{Min: workers.Int("min"), Max: workers.Int("max"), Records: workers.Int("records"),
-			Features: workers.Int("features")},
+			Features: workers.Int("features"), Verify: workers.Float("verify")},
 		Checkpoint: Checkpoint{Every: checkpoint.Int("every"), Keep: checkpoint.Int("keep")},
 	}
 	s.Net = nn.Spec{

@@ -61,6 +61,8 @@ func workersFields() []nn.Field {
 			Summary: "gradient accumulation: a worker computes at most this many records at once, some of its lanes after the others; 0 computes all at once"},
 		{Name: "features", Type: nn.TypeInteger, Default: 256, Min: bound(0), Max: bound(1 << 20),
 			Summary: "MiB in which a worker caches the output of frozen layers, to compute it once and not in every epoch; 0 caches nothing"},
+		{Name: "verify", Type: nn.TypeNumber, Default: 0.01, Min: bound(0), Max: bound(1),
+			Summary: "fraction of the steps whose lanes a second worker recomputes, to catch a machine that computes wrongly; 1 verifies every lane and doubles the work"},
 	}
 }
 

@@ -53,6 +53,9 @@ type Workers struct {
 	// Features is the size in MiB of a worker's cache for the output of frozen layers. It
 	// does not change the result.
 	Features int
+	// Verify is the fraction of the steps, from 0 to 1, whose lanes a second worker recomputes.
+	// It does not change the result.
+	Verify float64
 }
 
 // Rows returns the number of records that a worker computes at once if it has lanes of

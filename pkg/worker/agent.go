@@ -43,14 +43,14 @@ type agent struct {
 	newest  func(t *task) (*checkpoint.State, error) // nil if there is none
 	save    func(t *task, s *checkpoint.State) (checkpoint.Entry, error)
 	remove  func(job string) // deletes the files of a job
-	// copies are those of checkpoints, and restore makes the newest of a job its checkpoint here.
-	copies   *copier
-	restore  func(ctx context.Context, job string) (checkpoint.Entry, error)
-	outbox   *session.Outbox
-	reporter *reporter
-	times    *timeline.Recorder
-	audit    *audit
-	log      *zap.Logger
+	// stores replicates checkpoints to the coordinators and copies to S3; restore fetches one.
+	stores, copies *replicator
+	restore        func(ctx context.Context, job string, k *pb.Checkpoint) (*checkpoint.State, error)
+	outbox         *session.Outbox
+	reporter       *reporter
+	times          *timeline.Recorder
+	audit          *audit
+	log            *zap.Logger
 
 	// patience is how long a worker that stops may take to finish its step.
 	patience time.Duration
@@ -69,6 +69,8 @@ type assigned struct {
 	preparing *preparation // nil before it starts and after it ends
 	reload    bool         // the last generation failed on this worker's disk or data
 	first     atomic.Bool  // this worker has rank 0, which copies the checkpoints
+	mismatch  error        // once set, no state with this key can be trusted
+	delivered bool         // the last generation finished, and this worker has nothing to hand over
 	task      *task
 	replica   *replica
 	saver     *saver
@@ -113,6 +115,7 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	}
 	if a.job == nil {
 		a.job = &assigned{id: want.JobId}
+		a.pace(want.JobId)
 	} else {
 		a.job.stop()
 	}
@@ -130,7 +133,7 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 }
 
 // leave ends the current generation after the step in progress, which therefore counts for all
-// ranks. Then it saves the state, because all workers of the job may be stopping.
+// ranks. Then it saves the state and hands it over, because all workers of the job may be stopping.
 func (a *agent) leave() {
 	j := a.job
 	if j == nil || a.patience == 0 {
@@ -145,12 +148,12 @@ func (a *agent) leave() {
 		j.stop()
 	}
 	a.announce()
-	if j.saver == nil || j.replica == nil || !j.replica.held || j.task.span.over(j.replica.at) {
+	if j.saver == nil || j.replica == nil || !j.replica.held || j.delivered || j.mismatch != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), a.patience)
 	defer cancel()
-	if err := j.saver.start(ctx, j.task, j.replica); err != nil {
+	if err := errors.Join(j.saver.start(ctx, j.task, j.replica), j.saver.wait(ctx), a.handOver(j)); err != nil {
 		a.log.Warn("could not save the state before stopping", zap.String("job", j.id), zap.Error(err))
 	}
 }
@@ -175,7 +178,9 @@ func (a *agent) attempt(now, soon context.Context, j *assigned, want *pb.Assignm
 		a.log.Error("panic in a job", zap.String("job", j.id), zap.Error(err), zap.ByteString("stack", panicked.Stack))
 		err = fmt.Errorf("panic in job %s: %v", j.id, panicked.Value)
 	}
-	if soon.Err() == nil {
+	if wrong, ok := errors.AsType[*mismatchError](err); ok {
+		j.mismatch = wrong // the generation has reported it
+	} else if soon.Err() == nil {
 		j.reload = errors.As(err, new(*localError))
 		a.report(j, err)
 	}
@@ -191,6 +196,9 @@ func (a *agent) drop(j *assigned) {
 // work runs one generation of j.
 func (a *agent) work(now, soon context.Context, j *assigned, want *pb.Assignment, rank int) error {
 	log := a.log.With(zap.String("job", j.id), zap.Uint64("generation", j.generation))
+	if j.delivered = false; j.mismatch != nil {
+		return j.mismatch
+	}
 	if j.reload { // the disk or data may have been repaired
 		a.unload(j)
 	}
@@ -203,32 +211,36 @@ func (a *agent) work(now, soon context.Context, j *assigned, want *pb.Assignment
 		j.saver = newSaver(j.id, func(s *checkpoint.State) (checkpoint.Entry, error) { return a.keep(j, t, s) }, a.outbox, log)
 	}
 	j.first.Store(rank == 0)
-	if err := a.bringBack(soon, j, want); err != nil {
-		return err
-	}
 	g := &generation{
 		world: a.world, task: j.task, rank: rank, members: want.Members, assignment: want,
 		probe: a.probe, saver: j.saver, audit: a.audit, reporter: a.reporter, times: a.times, outbox: a.outbox, log: log,
 	}
-	r, err := a.replicaFor(j, g.lanes(), log)
+	r, err := a.replicaFor(j, g.lanes(), g.widest(), log)
 	if err != nil {
 		return err
 	}
 	j.replica, g.replica = r, r
-	return g.run(now, soon)
+	if err := a.bringBack(soon, j, want); err != nil {
+		return err
+	}
+	err = g.run(now, soon)
+	if j.delivered = g.finished; g.finished {
+		a.stores.cancel(j.id)
+	}
+	return err
 }
 
 // replicaFor returns a replica for the lanes of a generation. Its state comes from memory
 // or, if there is none, from this worker's newest checkpoint.
-func (a *agent) replicaFor(j *assigned, lanes []int, log *zap.Logger) (*replica, error) {
-	if j.replica != nil && slices.Equal(j.replica.lanes, lanes) && j.replica.held {
+func (a *agent) replicaFor(j *assigned, lanes, widest []int, log *zap.Logger) (*replica, error) {
+	if j.replica != nil && slices.Equal(j.replica.lanes, lanes) && j.replica.width == len(widest) && j.replica.held {
 		return j.replica, nil
 	}
-	l, err := j.task.newLearner(lanes)
+	l, err := j.task.newLearner(widest)
 	if err != nil {
 		return nil, fmt.Errorf("make a trainer for lanes %v: %w", lanes, err)
 	}
-	r := &replica{lanes: lanes, learner: l}
+	r := &replica{lanes: lanes, width: len(widest), learner: l}
 	if j.replica != nil && j.replica.held {
 		return r, r.adopt(j.replica)
 	}
@@ -286,6 +298,13 @@ func (a *agent) release() {
 	a.reporter.forget()
 	a.outbox.Forget(j.id, factBroken, factFailed, factDone, factPace, factNetwork)
 	a.unload(j)
+	a.pace("")
+}
+
+// pace tells the replicators which job trains.
+func (a *agent) pace(job string) {
+	a.stores.pace(job)
+	a.copies.pace(job)
 }
 
 // unload closes the job's data and its saver, but keeps its state in memory.

@@ -3,18 +3,39 @@ package worker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/timeline"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// compareReplicas compares the digests of all ranks' states, and returns nil if they are
-// equal. If they differ, a machine has computed, stored or transferred wrong data. The
-// ranks that differ from the majority leave the job, and the others continue without them.
-// Without a majority the job fails, because nobody knows who is right.
-//
-// The comparison sums over the ring, so it is also a barrier.
+// mismatchError means that results differ that must be bit-identical, so that a machine has computed,
+// stored or transferred wrong data. The coordinator rolls the job back (see cluster.Mismatch).
+type mismatchError struct {
+	what     string // differs
+	suspects []*pb.Member
+	outvoted bool // the suspects are faulty; otherwise at least one of them is
+}
+
+func (e *mismatchError) Error() string {
+	if e.outvoted {
+		return fmt.Sprintf("silent data corruption: %s computed %s wrongly, and is excluded until it restarts; check that machine's memory and CPU", names(e.suspects), e.what)
+	}
+	return fmt.Sprintf("silent data corruption: %s disagree on %s, and there is no majority; check these machines, or add a worker so that the faulty one is outvoted, then resume the job",
+		names(e.suspects), e.what)
+}
+
+func (e *mismatchError) message(job string) *pb.ConnectRequest {
+	m := &pb.Mismatch{JobId: job, Outvoted: e.outvoted, Error: e.Error()}
+	for _, s := range e.suspects {
+		m.SuspectWorkerIds = append(m.SuspectWorkerIds, s.WorkerId)
+	}
+	return &pb.ConnectRequest{Message: &pb.ConnectRequest_Mismatch{Mismatch: m}}
+}
+
+// compareReplicas returns a mismatchError unless all ranks have the same state. It sums over the
+// ring, so it is also a barrier.
 func (g *generation) compareReplicas(ctx context.Context) error {
 	if len(g.members) == 1 {
 		return nil
@@ -24,41 +45,48 @@ func (g *generation) compareReplicas(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	words := make([]int32, 2*len(g.members))
-	words[2*g.rank], words[2*g.rank+1] = int32(digest>>32), int32(digest)
-	if err := g.ring.SumInt32(ctx, words); err != nil {
-		return broken(g.members, fmt.Errorf("compare the replicas at %s: %w", g.replica.at, err))
-	}
-	digests := make([]uint64, len(g.members))
-	for rank := range digests {
-		digests[rank] = uint64(uint32(words[2*rank]))<<32 | uint64(uint32(words[2*rank+1]))
-	}
-	return g.judge(digests)
+	return g.compare(ctx, digest)
 }
 
-// judge returns this rank's reaction to the digests of all ranks.
+// compare returns a mismatchError unless all ranks have the same digest.
+func (g *generation) compare(ctx context.Context, digest uint64) error {
+	all, err := g.allGather(ctx, digest)
+	if err != nil {
+		return err
+	}
+	return g.judge(all[0])
+}
+
+// allGather returns the values of all ranks: the result is indexed by value, then by rank.
+func (g *generation) allGather(ctx context.Context, values ...uint64) ([][]uint64, error) {
+	n := len(g.members)
+	words := make([]int32, 2*n*len(values))
+	for i, v := range values {
+		words[2*(i*n+g.rank)], words[2*(i*n+g.rank)+1] = int32(v>>32), int32(v)
+	}
+	if err := g.ring.SumInt32(ctx, words); err != nil {
+		return nil, broken(g.members, fmt.Errorf("compare digests at %s: %w", g.replica.at, err))
+	}
+	all := make([]uint64, len(words)/2)
+	for i := range all {
+		all[i] = uint64(uint32(words[2*i]))<<32 | uint64(uint32(words[2*i+1]))
+	}
+	return slices.Collect(slices.Chunk(all, n)), nil
+}
+
+// judge blames the ranks whose replicas differ from the majority.
 func (g *generation) judge(digests []uint64) error {
-	right, most := majority(digests)
-	if most == len(digests) {
+	right, count := majority(digests)
+	if count == len(digests) {
 		return nil
 	}
-	if 2*most <= len(digests) {
-		return fmt.Errorf("silent data corruption: at %s the replicas of %s differ and there is no majority; "+
-			"check these machines' memory, then resume the job from its checkpoint", g.replica.at, names(g.members))
-	}
-	var odd []*pb.Member
+	err := &mismatchError{what: "the state at " + g.replica.at.String(), outvoted: 2*count > len(digests)}
 	for rank, d := range digests {
-		if d != right {
-			odd = append(odd, g.members[rank])
+		if d != right || !err.outvoted {
+			err.suspects = append(err.suspects, g.members[rank])
 		}
 	}
-	err := fmt.Errorf("silent data corruption: at %s the replica of %s differs from the %d others; check that machine's memory",
-		g.replica.at, names(odd), most)
-	if digests[g.rank] != right {
-		g.replica.held = false
-		return &localError{err: err}
-	}
-	return &brokenError{suspect: odd[0].WorkerId, err: err}
+	return err
 }
 
 // majority returns the most frequent digest and its count.

@@ -1,8 +1,6 @@
 package worker
 
 import (
-	"errors"
-	"strings"
 	"testing"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -10,39 +8,12 @@ import (
 
 func TestJudge(t *testing.T) {
 	members := []*pb.Member{{WorkerId: "w0"}, {WorkerId: "w1"}, {WorkerId: "w2"}}
-	for _, c := range []struct {
-		name    string
-		digests []uint64
-		want    []string // by rank: "", "leaves", "blames wN", "fails"
-	}{
-		{"alike", []uint64{7, 7, 7}, []string{"", "", ""}},
-		{"one differs", []uint64{7, 9, 7}, []string{"blames w1", "leaves", "blames w1"}},
-		{"all differ", []uint64{7, 8, 9}, []string{"fails", "fails", "fails"}},
-		{"two differ", []uint64{7, 9}, []string{"fails", "fails"}},
+	for want, digests := range map[string][]uint64{
+		"": {7, 7, 7}, "outvoted [w1]": {7, 9, 7}, "suspects [w0 w1 w2]": {7, 8, 9}, "suspects [w0 w1]": {7, 9},
 	} {
-		for rank, want := range c.want {
-			g := &generation{rank: rank, members: members[:len(c.digests)], replica: &replica{held: true}}
-			err := g.judge(c.digests)
-			var l *localError
-			var b *brokenError
-			got := ""
-			switch {
-			case errors.As(err, &l):
-				got = "leaves"
-			case errors.As(err, &b):
-				got = "blames " + b.suspect
-			case err != nil:
-				got = "fails"
-			}
-			if got != want {
-				t.Errorf("%s: rank %d: %q (%v), want %q", c.name, rank, got, err, want)
-			}
-			if err != nil && !strings.Contains(err.Error(), "w1") {
-				t.Errorf("%s: rank %d: %v does not name w1", c.name, rank, err)
-			}
-			if g.replica.held != (want != "leaves") {
-				t.Errorf("%s: rank %d: keeps its state: %v", c.name, rank, g.replica.held)
-			}
+		g := &generation{members: members[:len(digests)], replica: &replica{held: true}}
+		if got := verdict(g.judge(digests)); got != want {
+			t.Errorf("digests %v: %q, want %q", digests, got, want)
 		}
 	}
 }

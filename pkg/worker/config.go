@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/inputs"
+	"github.com/lockstep-ml/lockstep/internal/machine"
 	"github.com/lockstep-ml/lockstep/internal/remote"
 	"github.com/lockstep-ml/lockstep/internal/secure"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -41,8 +42,8 @@ type Config struct {
 	// SentData is the largest number of bytes to keep of data that users send; 0 means 100
 	// GiB, and a negative number accepts none.
 	SentData int64
-	// CopyCheckpoints is the address of a folder in S3, s3://BUCKET/FOLDER, to which checkpoints are
-	// copied, so that jobs survive the loss of all workers' disks. It must be the same on all
+	// CopyCheckpoints is the address of a folder in S3, s3://BUCKET/FOLDER, to which checkpoints and
+	// models are copied, besides the copies on the coordinators. It must be the same on all
 	// workers. Empty means none.
 	CopyCheckpoints string
 	// Threads is the number of threads for arithmetic; 0 means GOMAXPROCS.
@@ -69,6 +70,8 @@ type Config struct {
 
 	// Listener, if not nil, is used instead of listening on Listen.
 	Listener net.Listener
+	// Faults makes the disk misbehave, for tests.
+	Faults machine.Faults
 	// Log receives structured logs; nil means none.
 	Log *zap.Logger
 	// Ready, if not nil, is called once when the worker serves, with its advertised

@@ -12,11 +12,12 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/machine"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// disk is the worker's data directory:
+// disk is the worker's data directory. It is a cache: what must last is on the coordinators.
 //
 //	checkpoints/JOB/…        see pkg/checkpoint
 //	models/JOB.safetensors   models of jobs that this worker finished
@@ -26,9 +27,10 @@ import (
 //	copied/                  copies of checkpoints that are being fetched
 //	lock                     locked by the process that uses the directory
 type disk struct {
-	root string
-	log  *zap.Logger
-	lock *os.File
+	root   string
+	log    *zap.Logger
+	lock   *os.File
+	faults machine.Faults
 
 	mu     sync.Mutex                   // guards what follows
 	states map[string]checkpoint.Cursor // each job's newest checkpoint
@@ -106,7 +108,10 @@ func (d *disk) warn(job string, skipped []checkpoint.Skipped) {
 // save writes a checkpoint, and removes old ones that the job need not keep.
 func (d *disk) save(t *task, s *checkpoint.State) (checkpoint.Entry, error) {
 	began := time.Now()
-	entry, err := checkpoint.Save(d.checkpoints(), t.job, s)
+	entry, err := checkpoint.Entry{}, d.faults.NoSpace()
+	if err == nil {
+		entry, err = checkpoint.Save(d.checkpoints(), t.job, s)
+	}
 	d.saved(t.job, entry, err, time.Since(began))
 	if err != nil {
 		return entry, err
@@ -115,17 +120,6 @@ func (d *disk) save(t *task, s *checkpoint.State) (checkpoint.Entry, error) {
 		d.log.Warn("could not remove old checkpoints", zap.String("job", t.job), zap.Error(err))
 	}
 	return entry, nil
-}
-
-// adopt makes a checkpoint that was copied to a file one of this disk.
-func (d *disk) adopt(job, path string) (checkpoint.Entry, error) {
-	entry, err := checkpoint.Adopt(d.checkpoints(), job, path)
-	if err == nil {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.states[job] = entry.Cursor
-	}
-	return entry, err
 }
 
 // saved records the result of a save.

@@ -20,7 +20,7 @@
 //	agree   one sum tells every rank how far each has come; those behind copy the
 //	        most advanced state; a comparison of all replicas is the barrier
 //	train   step after step, with an evaluation after each epoch, and checkpoints
-//	finish  last checkpoint, model file and a barrier; one rank reports
+//	finish  last checkpoint, model file and a barrier; one rank stores the model and reports
 //
 // A new order or a lost neighbour may stop it at any moment. The replica changes only
 // in short local operations between the sums over the ring, so it is intact whenever
@@ -36,15 +36,16 @@
 // # Faults
 //
 //	a neighbour is lost               RingBroken; the replica waits in memory
-//	this worker's disk or data fails  JobFailed for this worker only
-//	replicas differ                   the minority leaves; without a majority the job fails
+//	this worker's data fail           JobFailed for this worker only
+//	its disk is full                  a warning; checkpoints and model leave from memory
+//	replicas or verified lanes differ Mismatch; the coordinator rolls the job back
 //	a panic                           JobFailed; this worker drops the job's state
 //	anything else                     JobFailed
 //
 // # Cost
 //
 // Memory: the trainer, a copy of the state for checkpoints (from the first one on), and
-// an encoded copy while this worker serves a rank that is behind. A steady step allocates
+// an encoded copy while this worker serves a rank that is behind. A step that is not verified allocates
 // nothing outside the ring's transport. A checkpoint delays the next step only while the
 // state is copied in memory.
 package worker

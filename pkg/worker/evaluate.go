@@ -66,25 +66,50 @@ func (g *generation) results(ctx context.Context) ([]*pb.EpochResult, error) {
 // evaluate measures the model on a data set. Each rank evaluates its own lanes.
 func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, metrics []float64, err error) {
 	defer g.times.Enter(g.times.Enter(timeline.Evaluation))
-	l := g.replica.learner
-	source, err := on.open(ctx, g.lanes())
+	var stats []int32
+	measure := func(lanes []int) (err error) {
+		stats, err = g.measure(ctx, on, lanes)
+		g.verifier.tap.contribute(stats)
+		return err
+	}
+	own := func() error {
+		if err := measure(g.lanes()); err != nil {
+			return err
+		}
+		if err := g.ring.SumInt32(ctx, stats); err != nil {
+			return broken(g.members, fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err))
+		}
+		return nil
+	}
+	if g.verifier.evaluations.due(g.task.verify) {
+		err = g.verified(ctx, "the evaluation", own, measure)
+	} else {
+		err = own()
+	}
 	if err != nil {
-		return 0, nil, local("%s data: %w", on, err)
+		return 0, nil, err
+	}
+	return g.replica.learner.EvalResult()
+}
+
+// measure evaluates some lanes, and returns their statistics.
+func (g *generation) measure(ctx context.Context, on *measured, lanes []int) ([]int32, error) {
+	l := g.replica.learner
+	source, err := on.open(ctx, lanes)
+	if err != nil {
+		return nil, local("%s data: %w", on, err)
 	}
 	defer source.Close()
 	l.ResetEval()
 	for range on.steps {
 		batch, err := source.Next(ctx)
 		if err != nil {
-			return 0, nil, local("%s data: %w", on, err)
+			return nil, local("%s data: %w", on, err)
 		}
 		if err := l.Evaluate(batch); err != nil {
-			return 0, nil, fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err)
+			return nil, fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err)
 		}
 		g.reporter.working()
 	}
-	if err := g.ring.SumInt32(ctx, l.EvalStats()); err != nil {
-		return 0, nil, broken(g.members, fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err))
-	}
-	return l.EvalResult()
+	return l.EvalStats(), nil
 }

@@ -16,7 +16,7 @@ import (
 // examiner examines the models of finished jobs, one at a time. It remembers the last result,
 // because every coordinator asks for it.
 type examiner struct {
-	examine func(ctx context.Context, job *pb.Assignment, budget time.Duration) ([]byte, error)
+	examine func(ctx context.Context, r *pb.ExamineRequest) ([]byte, error)
 
 	turn chan struct{} // holds an element while the fields below are in use
 	job  string
@@ -28,32 +28,29 @@ func newExaminer(w *worker) *examiner {
 }
 
 // of returns the examination of a job's model.
-func (e *examiner) of(ctx context.Context, job *pb.Assignment, budget time.Duration) ([]byte, error) {
+func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error) {
 	select {
 	case e.turn <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 	defer func() { <-e.turn }()
-	if e.job == job.GetJobId() && e.last != nil {
+	if e.job == r.GetJob().GetJobId() && e.last != nil {
 		return e.last, nil
 	}
-	text, err := e.examine(ctx, job, budget)
+	text, err := e.examine(ctx, r)
 	if err == nil {
-		e.job, e.last = job.GetJobId(), text
+		e.job, e.last = r.GetJob().GetJobId(), text
 	}
 	return text, err
 }
 
 // examine applies the model of a finished job to its test data or, if there is none, to other
 // data of the job. It may run while the worker trains another job.
-func (w *worker) examine(ctx context.Context, a *pb.Assignment, budget time.Duration) (text []byte, err error) {
+func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte, err error) {
 	defer rescue.Catch(&err)
-	path, err := w.disk.modelPath(a.GetJobId())
-	if err != nil {
-		return nil, err
-	}
-	file, err := model.ReadFile(path)
+	a, budget := r.GetJob(), time.Duration(r.GetBudgetMs())*time.Millisecond
+	file, err := w.readModel(ctx, r)
 	if err != nil {
 		return nil, err
 	}

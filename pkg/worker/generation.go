@@ -1,7 +1,9 @@
 package worker
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"time"
 
 	"go.uber.org/zap"
@@ -41,6 +43,9 @@ type generation struct {
 	assignment *pb.Assignment
 	// speaks is set on the rank that reports progress.
 	speaks bool
+	// finished is set when this rank has done its part of the whole job.
+	finished bool
+	verifier verifier
 
 	ring     ring
 	times    *timeline.Recorder
@@ -56,7 +61,7 @@ type generation struct {
 }
 
 // run trains until the job is done, the generation breaks, or now ends. If soon ends, it only
-// finishes the current step. When the job is done, run stays in the ring until soon ends, so that
+// finishes the current step. When the job is done or results differ, run stays in the ring until soon ends, so that
 // slower neighbours can finish.
 func (g *generation) run(now, soon context.Context) error {
 	r, leave, err := g.connect(soon, g.assignment, g.rank, max(g.task.localSteps, 1))
@@ -69,58 +74,39 @@ func (g *generation) run(now, soon context.Context) error {
 	g.times.Begin(g.task.job)
 	defer g.times.Enter(timeline.Idle)
 	defer g.watchNetwork(soon)()
+	defer g.reporter.end()
+	err = g.work(now, soon)
+	wrong, differs := errors.AsType[*mismatchError](err)
+	if differs {
+		g.log.Error("results differ", zap.Error(wrong))
+		g.outbox.Fact(g.task.job, factMismatch, wrong.message(g.task.job))
+	} else if err != nil {
+		return err
+	}
+	<-soon.Done()
+	return cmp.Or(err, context.Cause(soon))
+}
+
+func (g *generation) work(now, soon context.Context) error {
 	if err := g.agree(soon); err != nil {
 		return err
 	}
 	g.reporter.begin(g.task, g.assignment.Generation, g.replica, g.speaks)
-	defer g.reporter.end()
 	if err := g.train(now, soon); err != nil {
 		return err
 	}
-	if err := g.finish(now); err != nil {
-		return err
-	}
-	<-soon.Done()
-	return context.Cause(soon)
+	return g.finish(now, soon)
 }
 
 // lanes returns the lanes of this rank.
-func (g *generation) lanes() []int {
-	own := g.members[g.rank].Lanes
+func (g *generation) lanes() []int { return g.lanesAt(0) }
+
+// lanesAt returns the lanes of the rank that is some places further in the ring.
+func (g *generation) lanesAt(offset int) []int {
+	own := g.members[(g.rank+offset)%len(g.members)].Lanes
 	lanes := make([]int, len(own))
 	for i, l := range own {
 		lanes[i] = int(l)
 	}
 	return lanes
-}
-
-// finish writes the last checkpoint and the model to this worker's disk, waits until every
-// rank has done the same, and reports that the job is done.
-func (g *generation) finish(ctx context.Context) error {
-	if err := g.checkpoint(ctx); err != nil {
-		return err
-	}
-	if err := g.saver.wait(ctx); err != nil {
-		return err
-	}
-	sha, err := g.task.saveModel(g.replica.learner)
-	if err != nil {
-		return local("%w; check the disk of --data-dir", err)
-	}
-	history, err := g.results(ctx)
-	if err != nil {
-		return err
-	}
-	if err := g.compareReplicas(ctx); err != nil {
-		return err
-	}
-	g.log.Info("job done", zap.String("weights_sha256", sha))
-	if !g.speaks {
-		return nil
-	}
-	g.outbox.Fact(g.task.job, factDone, &pb.ConnectRequest{Message: &pb.ConnectRequest_JobDone{JobDone: &pb.JobDone{
-		JobId: g.task.job, Generation: g.assignment.Generation, WeightsSha256: sha,
-		History: history, Stopped: g.replica.stopped,
-	}}})
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc"
@@ -66,12 +67,13 @@ func (w *worker) dataOf(a *pb.Assignment) string {
 
 // sources returns the machines that may have sent data. hangUp closes the connections.
 func (w *worker) sources(a *pb.Assignment) (all []depot.Source, hangUp func(), err error) {
-	addresses := append([]string{}, w.config.Coordinators...)
+	addresses := w.coordinators()
 	for _, m := range a.Members {
 		if m.WorkerId != w.config.ID {
 			addresses = append(addresses, m.Address)
 		}
 	}
+	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] }) // spreads the load
 	var conns []*grpc.ClientConn
 	hangUp = func() {
 		for _, conn := range conns {

@@ -25,14 +25,14 @@ import (
 const chunkBytes = 1 << 20
 
 // peerServer implements the services Peer and Inspection. Other workers call the first, and
-// coordinators both: to download a model, to examine it, and to see what the worker did.
+// coordinators both: to adopt a model, to examine it, and to see what the worker did.
 type peerServer struct {
 	pb.UnimplementedPeerServer
 	pb.UnimplementedInspectionServer
 	hub      *allreduce.Hub
 	exports  *exports
 	patience time.Duration // how long to wait until a state is offered
-	model    func(job string) (path string, err error)
+	model    func(context.Context, *pb.FetchModelRequest) (path string, release func(), err error)
 	examiner *examiner
 	times    *timeline.Recorder
 }
@@ -68,9 +68,10 @@ func (p *peerServer) FetchState(r *pb.FetchStateRequest, stream pb.Peer_FetchSta
 
 // FetchModel sends the model file of a finished job.
 func (p *peerServer) FetchModel(r *pb.FetchModelRequest, stream pb.Peer_FetchModelServer) error {
-	path, err := p.model(r.GetJobId())
+	path, release, err := p.model(stream.Context(), r)
+	defer release()
 	if err != nil {
-		return status.Error(codes.InvalidArgument, err.Error())
+		return err
 	}
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,7 +103,7 @@ func (p *peerServer) Trace(_ context.Context, r *pb.TraceRequest) (*pb.TraceResp
 
 // Examine applies the model of a finished job to its test data.
 func (p *peerServer) Examine(ctx context.Context, r *pb.ExamineRequest) (*pb.ExamineResponse, error) {
-	text, err := p.examiner.of(ctx, r.GetJob(), time.Duration(r.GetBudgetMs())*time.Millisecond)
+	text, err := p.examiner.of(ctx, r)
 	if err != nil {
 		return nil, status.Errorf(codes.FailedPrecondition, "examine the model: %v", err)
 	}

@@ -11,10 +11,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -65,7 +63,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	}
 	t := &task{job: a.JobId, digest: digestOf(a), digestEvery: digestEvery,
 		checkpointEvery: j.Spec.Checkpoint.Every, checkpointKeep: j.Spec.Checkpoint.Keep, metrics: j.Plan.MetricNames()}
-	t.localSteps = j.Plan.LocalSteps()
+	t.localSteps, t.verify = j.Plan.LocalSteps(), j.Spec.Workers.Verify
 	t.span.StepsPerEpoch = j.StepsPerEpoch()
 	t.span.Steps, t.span.Epochs = j.Length()
 	t.close = data.close
@@ -83,15 +81,13 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		return l, err
 	}
 	t.replicas = func(l learner) replicas { return l.(*nn.Trainer).Replicas() }
-	t.train = func(ctx context.Context, lanes []int, from position) (batches, error) {
-		return data.train.set.Loader(ctx, data.train.Dealer, lanes, from.Epoch, from.Step, prefetch), nil
-	}
+	data.train.feed(t)
 	t.epochEnd, t.jobEnd = data.test.measured(), nil
 	if data.validation != nil {
 		t.epochEnd, t.jobEnd = data.validation.measured(), t.epochEnd
 		t.epochEnd.validation = true
 	}
-	t.saveModel = func(l learner) (string, error) { return w.saveModel(a.JobId, j.Spec, j.Train.Manifest, l) }
+	t.saveModel = func(l learner) (finished, error) { return w.saveModel(a.JobId, j.Spec, j.Train.Manifest, l) }
 	return t, nil
 }
 
@@ -164,6 +160,15 @@ func (s *splits) close() error {
 	return errors.Join(s.train.close(), s.test.close(), s.validation.close())
 }
 
+// feed makes the split the training data of a task.
+func (s *split) feed(t *task) {
+	t.train = func(ctx context.Context, lanes []int, from position) (batches, error) {
+		return s.set.Loader(ctx, s.Dealer, lanes, from.Epoch, from.Step, prefetch), nil
+	}
+	single := s.set.BatchReader(s.Dealer)
+	t.batch = func(lanes []int, at position) (*nn.Batch, error) { return single.Read(lanes, at.Epoch, at.Step) }
+}
+
 // measured returns the split as data for evaluations, or nil if there is none.
 func (s *split) measured() *measured {
 	if s == nil {
@@ -179,21 +184,6 @@ func (s *split) close() error {
 		return nil
 	}
 	return s.set.Close()
-}
-
-// saveModel writes the model file and returns its SHA-256. The file does not depend on the
-// cluster.
-func (w *worker) saveModel(id string, spec *job.Spec, m *shard.Manifest, l learner) (string, error) {
-	path, err := w.disk.modelPath(id)
-	if err != nil {
-		return "", err
-	}
-	metadata, err := model.Metadata(spec, m)
-	if err != nil {
-		return "", err
-	}
-	entry, err := checkpoint.SaveModel(path, tensorsOf(l.ParamTensors()), metadata)
-	return entry.SHA256, err
 }
 
 // digestOf returns a hash that identifies a job together with its data.

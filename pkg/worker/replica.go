@@ -15,6 +15,7 @@ import (
 // endEpoch, adopt and restore, each of which leaves it intact. In between it may be copied.
 type replica struct {
 	lanes   []int // the lanes that the learner computes
+	width   int   // the number of lanes that it has room for
 	learner learner
 	// held is false until the replica has a state: started, copied or restored.
 	held    bool

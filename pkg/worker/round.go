@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -38,13 +39,13 @@ func (g *generation) newRounds(ctx context.Context) (*rounds, error) {
 	r.replicas.ShareWith(nil)
 	g.replica.learner.WatchBackward(func(running bool) {
 		if running {
-			g.times.Enter(timeline.Backward)
+			g.enter(timeline.Backward)
 		} else {
-			g.times.Enter(timeline.Update) // of this lane
+			g.enter(timeline.Update) // of this lane
 		}
 	})
-	if len(g.members) > 1 {
-		r.pipeline = overlap.New(ctx, g.ring, r.replicas, g.times, func(err error) error { return broken(g.members, err) })
+	if tapped := g.verifier.tap.around(r.replicas); len(g.members) > 1 {
+		r.pipeline = overlap.New(ctx, g.ring, tapped, g.times, func(err error) error { return broken(g.members, err) })
 	}
 	return r, nil
 }
@@ -67,17 +68,21 @@ func (r *rounds) step(ctx context.Context) error {
 	}
 	steps := r.task.span.round(at, r.task.localSteps)
 	defer r.replicas.Rewind()
-	records := 0
-	for _, source := range r.sources {
-		for i := range steps {
-			n, err := r.localStep(ctx, source, position{Epoch: at.Epoch, Step: at.Step + i})
-			if err != nil {
-				return err
-			}
-			records += n
-		}
+	var records int
+	own := func() (err error) {
+		records, err = r.compute(ctx, steps)
+		return err
 	}
-	outcome, err := r.combine()
+	var err error
+	if r.verifies(steps) {
+		err = r.verified(ctx, "the local steps", own, func(lanes []int) error { return r.recompute(ctx, lanes, steps) })
+	} else {
+		err = own()
+	}
+	if err != nil {
+		return err
+	}
+	outcome, err := r.replicas.Commit()
 	if err != nil {
 		return err
 	}
@@ -116,23 +121,48 @@ func (r *rounds) localStep(ctx context.Context, source batches, at position) (in
 	return batch.Len(), r.replicas.Step(batch)
 }
 
-// combine ends a round.
-func (r *rounds) combine() (nn.Outcome, error) {
-	r.times.Enter(timeline.Update)
-	var none nn.Batch
-	if p := r.pipeline; p == nil {
-		if err := r.replicas.Gradient(&none, ignore); err != nil {
-			return nn.Outcome{}, err
-		}
-	} else {
-		if err := p.Gradient(&none); err != nil {
-			return nn.Outcome{}, err
-		}
-		if now := time.Now(); now.Sub(r.paceReported) >= paceEvery {
-			r.reportPace(now)
+// compute trains the lanes of this rank, sums their moves over the ranks, and returns the number of records.
+func (r *rounds) compute(ctx context.Context, steps int) (records int, err error) {
+	at := r.replica.at
+	for _, source := range r.sources {
+		for i := range steps {
+			n, err := r.localStep(ctx, source, position{Epoch: at.Epoch, Step: at.Step + i})
+			if err != nil {
+				return 0, err
+			}
+			records += n
 		}
 	}
-	return r.replicas.Commit()
+	r.times.Enter(timeline.Update)
+	var none nn.Batch
+	if r.pipeline == nil {
+		return records, r.verifier.tap.Gradient(&none, ignore)
+	}
+	err = r.pipeline.Gradient(&none)
+	if now := time.Now(); err == nil && now.Sub(r.paceReported) >= paceEvery {
+		r.reportPace(now)
+	}
+	return records, err
+}
+
+// recompute trains any lanes for verification, and discards the result.
+func (r *rounds) recompute(ctx context.Context, lanes []int, steps int) error {
+	r.replicas.Rewind()
+	defer r.replicas.Rewind()
+	at := r.replica.at
+	for _, lane := range lanes {
+		for i := range steps {
+			batch, err := r.task.batch([]int{lane}, position{Epoch: at.Epoch, Step: at.Step + i})
+			if err != nil {
+				return local("training data: %w", err)
+			}
+			r.reporter.working()
+			if err := cmp.Or(r.replicas.Step(batch), context.Cause(ctx)); err != nil {
+				return err
+			}
+		}
+	}
+	return r.verifier.tap.Gradient(&nn.Batch{}, ignore)
 }
 
 // round returns the number of steps from p, where a round starts, to the next round. An epoch

@@ -2,6 +2,8 @@ package worker
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -17,10 +19,11 @@ import (
 // own buffers, which it reuses, and writes them on a goroutine. If the previous checkpoint is
 // still being written, the next one waits for it, so a slow disk slows down training.
 type saver struct {
-	job    string
-	save   func(*checkpoint.State) (checkpoint.Entry, error)
-	outbox *session.Outbox
-	log    *zap.Logger
+	job     string
+	save    func(*checkpoint.State) (checkpoint.Entry, error)
+	outbox  *session.Outbox
+	log     *zap.Logger
+	warning *warning
 
 	idle     chan struct{}    // holds one token while nothing is being written
 	snapshot checkpoint.State // only the holder of the token may use this and what follows
@@ -31,7 +34,7 @@ type saver struct {
 }
 
 func newSaver(job string, save func(*checkpoint.State) (checkpoint.Entry, error), out *session.Outbox, log *zap.Logger) *saver {
-	s := &saver{job: job, save: save, outbox: out, log: log, idle: make(chan struct{}, 1)}
+	s := &saver{job: job, save: save, outbox: out, log: log, warning: newWarning("saving checkpoints", out), idle: make(chan struct{}, 1)}
 	s.idle <- struct{}{}
 	return s
 }
@@ -69,9 +72,10 @@ func (s *saver) write() {
 	s.err = err
 	if err != nil {
 		s.log.Error("could not save a checkpoint", zap.Stringer("at", s.at), zap.Error(err))
-		s.outbox.Note(note(s.job, "could not save the checkpoint at "+s.at.String()+": "+err.Error()))
+		s.warning.raise(s.job, fmt.Sprintf("could not save the checkpoint at %s: %v; check the disk of --data-dir. The job goes on, and its state goes to the coordinators", s.at, err))
 		return
 	}
+	s.warning.withdraw(s.job)
 	at := s.at
 	s.newest.Store(&at)
 	s.log.Info("checkpoint saved", zap.Stringer("at", at), zap.String("path", entry.Path))
@@ -83,7 +87,8 @@ func (s *saver) saved() (entry checkpoint.Entry, err error) {
 	return s.save(&s.snapshot)
 }
 
-// wait waits until the current write has ended, and returns the error of the last write.
+// wait waits until the current write has ended, and returns its panic, if any. An error of the disk is
+// only a warning.
 func (s *saver) wait(ctx context.Context) error {
 	select {
 	case <-s.idle:
@@ -92,8 +97,8 @@ func (s *saver) wait(ctx context.Context) error {
 	}
 	err := s.err
 	s.idle <- struct{}{}
-	if err != nil {
-		return local("%w; check the disk of --data-dir", err)
+	if errors.As(err, new(*rescue.Error)) {
+		return err
 	}
 	return nil
 }
@@ -123,6 +128,7 @@ const (
 	factDone   = "done"
 	factPace   = "pace"
 
-	factNetwork = "network"
-	factLeaving = "leaving" // of no job
+	factMismatch = "mismatch"
+	factNetwork  = "network"
+	factLeaving  = "leaving" // of no job
 )

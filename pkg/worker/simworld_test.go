@@ -291,8 +291,8 @@ func (w *simProcess) prepare(_ context.Context, a *pb.Assignment) (*task, error)
 		},
 		localSteps: w.net.localSteps,
 		replicas:   func(l learner) replicas { return newToyReplicas(l.(*toy)) },
-		saveModel: func(l learner) (string, error) {
-			return l.(*toy).weights(), w.point("save model")
+		saveModel: func(l learner) (finished, error) {
+			return finished{l.(*toy).weights(), func(context.Context) error { return w.point("store model") }}, w.point("save model")
 		},
 		close: func() error { return nil },
 	}

@@ -35,8 +35,8 @@ func (r *replica) snapshot(t *task, s *checkpoint.State) error {
 	return nil
 }
 
-// encode returns the replica in the form of a checkpoint.
-func (r *replica) encode(t *task) ([]byte, error) {
+// view returns the replica as a state that shares its memory.
+func (r *replica) view(t *task) (*checkpoint.State, error) {
 	text, err := r.describe()
 	if err != nil {
 		return nil, err
@@ -45,6 +45,15 @@ func (r *replica) encode(t *task) ([]byte, error) {
 		Cursor: checkpoint.Cursor{Epoch: r.at.Epoch, Step: r.at.Step},
 		Job:    t.digest, Meta: map[string]string{metaReplica: text},
 		Tensors: tensorsOf(r.learner.State()),
+	}
+	return s, nil
+}
+
+// encode returns the replica in the form of a checkpoint.
+func (r *replica) encode(t *task) ([]byte, error) {
+	s, err := r.view(t)
+	if err != nil {
+		return nil, err
 	}
 	var out bytes.Buffer
 	if _, _, err := checkpoint.Encode(&out, s); err != nil {

@@ -30,13 +30,14 @@ func (g *generation) train(ctx, soon context.Context) error {
 		return local("training data: %w", err)
 	}
 	defer source.Close()
-	sum := noRing
+	tapped := g.verifier.tap.around(g.replica.learner)
+	sum := func(b *nn.Batch) error { return tapped.Gradient(b, ignore) }
 	g.replica.learner.ShareWith(nil)
 	g.replica.learner.WatchBackward(g.backward)
 	if len(g.members) > 1 {
-		p := overlap.New(ctx, g.ring, g.replica.learner, g.times, func(err error) error { return broken(g.members, err) })
+		p := overlap.New(ctx, g.ring, tapped, g.times, func(err error) error { return broken(g.members, err) })
 		defer p.Close()
-		sum = func(_ learner, b *nn.Batch) error {
+		sum = func(b *nn.Batch) error {
 			err := p.Gradient(b)
 			if now := time.Now(); err == nil && now.Sub(g.paceReported) >= paceEvery {
 				g.reportPace(now)
@@ -87,19 +88,16 @@ func (g *generation) reportPace(now time.Time) {
 // backward records when a backward pass begins and ends.
 func (g *generation) backward(running bool) {
 	if running {
-		g.times.Enter(timeline.Backward)
+		g.enter(timeline.Backward)
 	} else {
-		g.times.Enter(timeline.Forward)
+		g.enter(timeline.Forward)
 	}
 }
-
-// noRing replaces overlap.Pipeline on a worker that trains alone.
-func noRing(l learner, b *nn.Batch) error { return l.Gradient(b, ignore) }
 
 func ignore(int) {}
 
 // step trains one step, and then compares replicas or saves a checkpoint if that is due.
-func (g *generation) step(ctx context.Context, source batches, sum func(learner, *nn.Batch) error) error {
+func (g *generation) step(ctx context.Context, source batches, sum func(*nn.Batch) error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -115,6 +113,9 @@ func (g *generation) step(ctx context.Context, source batches, sum func(learner,
 	}
 	if batch.Epoch != r.at.Epoch || batch.Step != r.at.Step {
 		return fmt.Errorf("the loader returned epoch %d step %d, want %s", batch.Epoch, batch.Step, r.at)
+	}
+	if g.verifies(1) {
+		sum = g.verifying(ctx, sum)
 	}
 	outcome, err := g.attempt(batch, sum)
 	for err == nil && outcome.Repeat {
@@ -134,13 +135,26 @@ func (g *generation) step(ctx context.Context, source batches, sum func(learner,
 	return g.afterStep(ctx, 1)
 }
 
+// verifying returns sum with verification.
+func (g *generation) verifying(ctx context.Context, sum func(*nn.Batch) error) func(*nn.Batch) error {
+	return func(own *nn.Batch) error {
+		return g.verified(ctx, "the gradient", func() error { return sum(own) }, func(lanes []int) error {
+			batch, err := g.task.batch(lanes, g.replica.at)
+			if err != nil {
+				return local("training data: %w", err)
+			}
+			return g.verifier.tap.Gradient(batch, ignore)
+		})
+	}
+}
+
 // attempt computes the step once. The replica's state changes only in Commit.
-func (g *generation) attempt(batch *nn.Batch, sum func(learner, *nn.Batch) error) (nn.Outcome, error) {
+func (g *generation) attempt(batch *nn.Batch, sum func(*nn.Batch) error) (nn.Outcome, error) {
 	if err := g.audit.computed(g.task.job, g.assignment.Generation, g.replica.at.Attempt, batch); err != nil {
 		return nn.Outcome{}, &localError{err: err}
 	}
 	g.times.Enter(timeline.Forward)
-	if err := sum(g.replica.learner, batch); err != nil {
+	if err := sum(batch); err != nil {
 		return nn.Outcome{}, err
 	}
 	g.times.Enter(timeline.Update)

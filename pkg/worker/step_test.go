@@ -27,11 +27,11 @@ func TestStepAllocatesNothing(t *testing.T) {
 		}
 		g.replica.start()
 		g.reporter.begin(g.task, 1, g.replica, true)
-		sum := noRing
+		sum := func(b *nn.Batch) error { return g.replica.learner.Gradient(b, ignore) }
 		if members > 1 {
 			p := overlap.New(t.Context(), silentRing{}, l, g.times, nil)
 			defer p.Close()
-			sum = func(_ learner, b *nn.Batch) error { return p.Gradient(b) }
+			sum = func(b *nn.Batch) error { return p.Gradient(b) }
 		}
 		source := &sameBatch{}
 		source.batch.Lanes, source.batch.Rows, source.batch.Records = []int{0, 1}, []int{0, 1, 2}, []int64{3, 4}

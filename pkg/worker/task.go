@@ -90,10 +90,11 @@ type task struct {
 
 	metrics []string // the names of the metrics, in the order of their values
 
-	localSteps      int // steps that a lane takes by itself in a round; 0 combines the lanes in every step
-	checkpointEvery int // steps between checkpoints; 0 means after every epoch
-	checkpointKeep  int // number of checkpoints to keep
-	digestEvery     int // steps between comparisons of the replicas
+	localSteps      int     // steps that a lane takes by itself in a round; 0 combines the lanes in every step
+	checkpointEvery int     // steps between checkpoints; 0 means after every epoch
+	checkpointKeep  int     // number of checkpoints to keep
+	verify          float64 // fraction of the steps that a second worker recomputes
+	digestEvery     int     // steps between comparisons of the replicas
 
 	// newLearner returns a learner for a set of lanes. Its state is undefined.
 	newLearner func(lanes []int) (learner, error)
@@ -101,6 +102,8 @@ type task struct {
 	replicas func(l learner) replicas
 	// train returns the training batches from a position on, across epochs.
 	train func(ctx context.Context, lanes []int, from position) (batches, error)
+	// batch returns one training batch, which is valid until the next call.
+	batch func(lanes []int, at position) (*nn.Batch, error)
 	// epochEnd is evaluated after each epoch: the validation data, or the test data if there
 	// is no validation data, or nil if there is neither.
 	epochEnd *measured
@@ -108,8 +111,8 @@ type task struct {
 	// evaluated only once, on the finished model, because a result on data that helped to
 	// choose the model would be too good.
 	jobEnd *measured
-	// saveModel writes the model file and returns its SHA-256, hex.
-	saveModel func(l learner) (string, error)
+	// saveModel returns the model, and keeps a copy on the disk.
+	saveModel func(l learner) (finished, error)
 	// close closes the data.
 	close func() error
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/build"
 	"github.com/lockstep-ml/lockstep/internal/depot"
 	"github.com/lockstep-ml/lockstep/internal/machine"
-	"github.com/lockstep-ml/lockstep/internal/remote"
 	"github.com/lockstep-ml/lockstep/internal/secure"
 	"github.com/lockstep-ml/lockstep/internal/session"
 	"github.com/lockstep-ml/lockstep/internal/timeline"
@@ -34,8 +33,8 @@ import (
 // longer.
 const welcomeTimeout = 3 * time.Second
 
-// leaveTimeout is how long a worker that stops may take to finish its step. Service managers
-// usually kill a process 30 seconds after the request to stop, or later.
+// leaveTimeout is how long a worker that stops may take to finish its step. It has as long again
+// to save its state, and then drainTimeout to hand it over.
 const leaveTimeout = 15 * time.Second
 
 // worker holds the parts of a running worker.
@@ -47,7 +46,10 @@ type worker struct {
 	memory      int64 // bytes that this process may use; 0 if unknown
 	disk        *disk
 	sent        *depot.Store // data that users sent with jobs
-	copies      *copier      // nil without Config.CopyCheckpoints
+	stores      *replicator  // to the coordinators
+	bucket      *bucket      // nil without Config.CopyCheckpoints, as is copies
+	copies      *replicator
+	leader      atomic.Pointer[string] // the address of the last session
 	dial        []grpc.DialOption
 	reporter    *reporter
 	times       *timeline.Recorder
@@ -68,11 +70,8 @@ func Run(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.disk.close()) }()
-	if w.sent, err = depot.NewStore(w.disk.sent(), c.SentData, nil); err != nil {
+	if err := w.openStores(); err != nil {
 		return err
-	}
-	if c.CopyCheckpoints != "" {
-		w.copies = newCopier(remote.Folder(c.CopyCheckpoints), c.CopyCheckpoints, w.outbox, c.Log)
 	}
 	if w.engine, err = tensor.New(tensor.Config{ISA: c.ISA, Threads: c.Threads}); err != nil {
 		return fmt.Errorf("tensor engine: %w", err)
@@ -123,13 +122,13 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.Creds(hub.ServerCredentials(serverCreds)))...)
 	w.dial = others.dial
 	pb.RegisterFilesServer(server, &depot.Server{Store: w.sent})
-	(&peerServer{hub: hub, exports: others.exports, patience: c.ConnectTimeout, model: w.disk.modelPath, examiner: newExaminer(w), times: w.times}).register(server)
+	(&peerServer{hub: hub, exports: others.exports, patience: c.ConnectTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
 	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
 	reflection.Register(server)
 
 	orders, finish := make(chan session.Order), make(chan struct{})
 	s := &session.Session{
-		Coordinators: c.Coordinators, Dial: others.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout),
+		Coordinators: c.Coordinators, Dial: others.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Opened: func(address string) { w.leader.Store(&address) },
 		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Finish: finish, Log: c.Log,
 	}
 	// The session outlives ctx until the agent has left its ring and the last copies are reported.
@@ -138,7 +137,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	a := &agent{
 		patience: leaveTimeout,
 		world:    others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
-		copies: w.copies, restore: w.restore, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
+		stores: w.stores, copies: w.copies, restore: w.restore, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return server.Serve(listener) })
@@ -149,7 +148,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 		defer hub.Stop()
 		defer server.Stop()
 		defer w.finish(finish, hangUp)
-		return w.copying(func() error { return a.run(ctx) })
+		return w.replicating(func() error { return a.run(ctx) })
 	})
 	c.Log.Info("worker started", zap.String("id", c.ID), zap.String("address", w.address), zap.String("isa", w.engine.ISA()), zap.Int("threads", w.engine.Threads()))
 	if c.Ready != nil {

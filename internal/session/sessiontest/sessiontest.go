@@ -1,4 +1,4 @@
-// Package sessiontest has a coordinator that only serves sessions, for tests of workers. It listens
+// Package sessiontest has a coordinator that serves sessions and takes files, for tests of workers. It listens
 // on loopback, can refuse workers or send them to another coordinator, and ends with the test.
 package sessiontest
 
@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/depot"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -41,6 +42,12 @@ func Start(t *testing.T, serve func(n int, hello *pb.Hello, stream pb.Sessions_C
 	}
 	f := &Coordinator{Address: listener.Addr().String(), server: grpc.NewServer(), serve: serve}
 	pb.RegisterSessionsServer(f.server, f)
+	store, err := depot.NewStore(t.TempDir(), 0, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pb.RegisterFilesServer(f.server, &depot.Server{Store: store, Accepts: true})
+	pb.RegisterStorageServer(f.server, storage{store: store})
 	served := make(chan error, 1)
 	go func() { served <- f.server.Serve(listener) }()
 	t.Cleanup(func() {
@@ -111,4 +118,17 @@ func Background(t *testing.T, f func(ctx context.Context) error) {
 			t.Error(err)
 		}
 	})
+}
+
+type storage struct {
+	pb.UnimplementedStorageServer
+	store *depot.Store
+}
+
+// Commit accepts files that have arrived.
+func (s storage) Commit(_ context.Context, r *pb.CommitRequest) (*pb.CommitResponse, error) {
+	if !s.store.HasFile(depot.FileOf(r.File)) {
+		return nil, depot.ErrAbsent
+	}
+	return &pb.CommitResponse{}, nil
 }

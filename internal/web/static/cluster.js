@@ -7,7 +7,7 @@ import { state } from './table.js';
 const every = 2000; // milliseconds between two looks
 
 // phases is what a step spends its time on, in this order, each with its colour.
-const phases = { data: '--c6', forward: '--c0', backward: '--c4', waiting: '--c1', update: '--c2', evaluation: '--c5', checkpoint: '--c8' };
+const phases = { data: '--c6', forward: '--c0', backward: '--c4', waiting: '--c1', update: '--c2', evaluation: '--c5', checkpoint: '--c8', verification: '--c3' };
 
 export class ClusterPage {
   looks = 0;

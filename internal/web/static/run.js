@@ -96,6 +96,7 @@ function heading({ summary: s, run }) {
     h('div', { className: 'title' }, h('h1', {}, run.id), state(s), s.reason && !run.job.error ? h('span', { className: 'dim' }, s.reason) : null),
     bar || null,
     run.job.error ? h('pre', { className: 'error' }, run.job.error) : null,
+    ...(run.job.warnings ?? []).map((w) => h('pre', { className: 'error' }, `Warning: ${w}`)),
     h('dl', { className: 'results' }, ...results.map(([name, v]) => h('div', {}, h('dt', {}, `${s.data} ${words(name)}`), h('dd', {}, number(v)))),
       h('div', {}, h('dt', {}, 'time'), h('dd', {}, duration(took(s)))), h('div', {}, h('dt', {}, 'begun'), h('dd', {}, ago(s.submitted_at)))),
   ].filter(Boolean);

@@ -159,8 +159,10 @@ func (x *FileChunk) GetData() []byte {
 }
 
 type MissingRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Files         []*FilePart            `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Files []*FilePart            `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	// True for checkpoints and models, which a coordinator accepts even if it refuses uploads.
+	Output        bool `protobuf:"varint,2,opt,name=output,proto3" json:"output,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -200,6 +202,13 @@ func (x *MissingRequest) GetFiles() []*FilePart {
 		return x.Files
 	}
 	return nil
+}
+
+func (x *MissingRequest) GetOutput() bool {
+	if x != nil {
+		return x.Output
+	}
+	return false
 }
 
 type MissingResponse struct {
@@ -379,9 +388,10 @@ const file_lockstep_v1_files_proto_rawDesc = "" +
 	"\x06sha256\x18\x01 \x01(\fR\x06sha256\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"=\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"U\n" +
 	"\x0eMissingRequest\x12+\n" +
-	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\">\n" +
+	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\x12\x16\n" +
+	"\x06output\x18\x02 \x01(\bR\x06output\">\n" +
 	"\x0fMissingResponse\x12+\n" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"\x0e\n" +
 	"\fSendResponse\";\n" +

@@ -30,7 +30,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Files exchanges data files that users send with their jobs. Files are named by the SHA-256
+// Files exchanges uploads, checkpoints and models. Files are named by the SHA-256
 // of their content. Coordinators and workers serve it from their own disks; calls are not
 // forwarded to the leader.
 type FilesClient interface {
@@ -98,7 +98,7 @@ type Files_FetchClient = grpc.ServerStreamingClient[FileChunk]
 // All implementations must embed UnimplementedFilesServer
 // for forward compatibility.
 //
-// Files exchanges data files that users send with their jobs. Files are named by the SHA-256
+// Files exchanges uploads, checkpoints and models. Files are named by the SHA-256
 // of their content. Coordinators and workers serve it from their own disks; calls are not
 // forwarded to the leader.
 type FilesServer interface {

@@ -639,7 +639,9 @@ type WatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	// Send only points whose global step is greater than this; 0 sends all that are kept.
-	AfterStep     int64 `protobuf:"varint,2,opt,name=after_step,json=afterStep,proto3" json:"after_step,omitempty"`
+	AfterStep int64 `protobuf:"varint,2,opt,name=after_step,json=afterStep,proto3" json:"after_step,omitempty"`
+	// The number of Job.rollbacks that after_step takes into account.
+	Rollbacks     int32 `protobuf:"varint,3,opt,name=rollbacks,proto3" json:"rollbacks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -684,6 +686,13 @@ func (x *WatchRequest) GetJobId() string {
 func (x *WatchRequest) GetAfterStep() int64 {
 	if x != nil {
 		return x.AfterStep
+	}
+	return 0
+}
+
+func (x *WatchRequest) GetRollbacks() int32 {
+	if x != nil {
+		return x.Rollbacks
 	}
 	return 0
 }
@@ -974,7 +983,8 @@ func (x *DownloadRequest) GetJobId() string {
 type DownloadResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Data  []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// The length of the whole file in bytes; set only in the first message.
+	// The length of the whole file in bytes; set only in the first message with data. Empty
+	// messages may precede it while the model is verified.
 	TotalBytes    int64 `protobuf:"varint,2,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1146,7 +1156,7 @@ type Job struct {
 	EndedAt     *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
 	// The job file with its overrides applied.
 	SpecYaml []byte `protobuf:"bytes,9,opt,name=spec_yaml,json=specYaml,proto3" json:"spec_yaml,omitempty"`
-	// The highest cursor reported so far.
+	// Where the job is. It goes back when the job continues from a checkpoint.
 	Cursor        *Cursor `protobuf:"bytes,10,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	Epochs        int32   `protobuf:"varint,11,opt,name=epochs,proto3" json:"epochs,omitempty"`
 	StepsPerEpoch int64   `protobuf:"varint,12,opt,name=steps_per_epoch,json=stepsPerEpoch,proto3" json:"steps_per_epoch,omitempty"`
@@ -1175,7 +1185,12 @@ type Job struct {
 	// Fields of the job file that were replaced at submission, each "path=value".
 	Settings []string `protobuf:"bytes,26,rep,name=settings,proto3" json:"settings,omitempty"`
 	// The name in the certificate of the user who submitted it; empty without TLS.
-	Owner         string `protobuf:"bytes,27,opt,name=owner,proto3" json:"owner,omitempty"`
+	Owner string `protobuf:"bytes,27,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Problems that need attention although the job has not failed, such as a full disk.
+	Warnings []string `protobuf:"bytes,28,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// The global step to which the job returned each time a worker computed wrongly. Points
+	// and epochs after it that were sent before are void.
+	Rollbacks     []int64 `protobuf:"varint,29,rep,packed,name=rollbacks,proto3" json:"rollbacks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1397,6 +1412,20 @@ func (x *Job) GetOwner() string {
 		return x.Owner
 	}
 	return ""
+}
+
+func (x *Job) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *Job) GetRollbacks() []int64 {
+	if x != nil {
+		return x.Rollbacks
+	}
+	return nil
 }
 
 // Coordinator is one member of the Raft group.
@@ -1676,11 +1705,12 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\"&\n" +
 	"\rDeleteRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x10\n" +
-	"\x0eDeleteResponse\"D\n" +
+	"\x0eDeleteResponse\"b\n" +
 	"\fWatchRequest\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1d\n" +
 	"\n" +
-	"after_step\x18\x02 \x01(\x03R\tafterStep\"c\n" +
+	"after_step\x18\x02 \x01(\x03R\tafterStep\x12\x1c\n" +
+	"\trollbacks\x18\x03 \x01(\x05R\trollbacks\"c\n" +
 	"\rWatchResponse\x12\"\n" +
 	"\x03job\x18\x01 \x01(\v2\x10.lockstep.v1.JobR\x03job\x12.\n" +
 	"\x06points\x18\x02 \x03(\v2\x16.lockstep.v1.StepPointR\x06points\"<\n" +
@@ -1704,7 +1734,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12\x14\n" +
 	"\x05about\x18\x01 \x01(\fR\x05about\x12 \n" +
 	"\vexamination\x18\x02 \x01(\fR\vexamination\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\x9f\b\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xd9\b\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -1740,7 +1770,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"workersMax\x121\n" +
 	"\x05naive\x18\x19 \x03(\v2\x1b.lockstep.v1.Job.NaiveEntryR\x05naive\x12\x1a\n" +
 	"\bsettings\x18\x1a \x03(\tR\bsettings\x12\x14\n" +
-	"\x05owner\x18\x1b \x01(\tR\x05owner\x1a8\n" +
+	"\x05owner\x18\x1b \x01(\tR\x05owner\x12\x1a\n" +
+	"\bwarnings\x18\x1c \x03(\tR\bwarnings\x12\x1c\n" +
+	"\trollbacks\x18\x1d \x03(\x03R\trollbacks\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -122,8 +122,10 @@ func (x *FetchStateRequest) GetCursor() *Cursor {
 }
 
 type FetchModelRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// Send the copy in S3 instead of the file on the worker's disk.
+	Copy          bool `protobuf:"varint,2,opt,name=copy,proto3" json:"copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -165,12 +167,22 @@ func (x *FetchModelRequest) GetJobId() string {
 	return ""
 }
 
+func (x *FetchModelRequest) GetCopy() bool {
+	if x != nil {
+		return x.Copy
+	}
+	return false
+}
+
 type ExamineRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The job with its data; generation and members may be missing.
 	Job *Assignment `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	// The time to spend, besides opening the data, in milliseconds.
-	BudgetMs      int64 `protobuf:"varint,2,opt,name=budget_ms,json=budgetMs,proto3" json:"budget_ms,omitempty"`
+	BudgetMs int64 `protobuf:"varint,2,opt,name=budget_ms,json=budgetMs,proto3" json:"budget_ms,omitempty"`
+	// Hex SHA-256 and length of the model file; the length is 0 if the coordinators lack it.
+	ModelSha256   string `protobuf:"bytes,3,opt,name=model_sha256,json=modelSha256,proto3" json:"model_sha256,omitempty"`
+	ModelBytes    int64  `protobuf:"varint,4,opt,name=model_bytes,json=modelBytes,proto3" json:"model_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -215,6 +227,20 @@ func (x *ExamineRequest) GetJob() *Assignment {
 func (x *ExamineRequest) GetBudgetMs() int64 {
 	if x != nil {
 		return x.BudgetMs
+	}
+	return 0
+}
+
+func (x *ExamineRequest) GetModelSha256() string {
+	if x != nil {
+		return x.ModelSha256
+	}
+	return ""
+}
+
+func (x *ExamineRequest) GetModelBytes() int64 {
+	if x != nil {
+		return x.ModelBytes
 	}
 	return 0
 }
@@ -329,12 +355,16 @@ const file_lockstep_v1_peer_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12+\n" +
-	"\x06cursor\x18\x03 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\"*\n" +
+	"\x06cursor\x18\x03 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\">\n" +
 	"\x11FetchModelRequest\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"X\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x12\n" +
+	"\x04copy\x18\x02 \x01(\bR\x04copy\"\x9c\x01\n" +
 	"\x0eExamineRequest\x12)\n" +
 	"\x03job\x18\x01 \x01(\v2\x17.lockstep.v1.AssignmentR\x03job\x12\x1b\n" +
-	"\tbudget_ms\x18\x02 \x01(\x03R\bbudgetMs\"3\n" +
+	"\tbudget_ms\x18\x02 \x01(\x03R\bbudgetMs\x12!\n" +
+	"\fmodel_sha256\x18\x03 \x01(\tR\vmodelSha256\x12\x1f\n" +
+	"\vmodel_bytes\x18\x04 \x01(\x03R\n" +
+	"modelBytes\"3\n" +
 	"\x0fExamineResponse\x12 \n" +
 	"\vexamination\x18\x01 \x01(\fR\vexamination\"A\n" +
 	"\n" +

@@ -95,6 +95,7 @@ type ConnectRequest struct {
 	//	*ConnectRequest_Pace
 	//	*ConnectRequest_Network
 	//	*ConnectRequest_Leaving
+	//	*ConnectRequest_Mismatch
 	Message       isConnectRequest_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -236,6 +237,15 @@ func (x *ConnectRequest) GetLeaving() *Leaving {
 	return nil
 }
 
+func (x *ConnectRequest) GetMismatch() *Mismatch {
+	if x != nil {
+		if x, ok := x.Message.(*ConnectRequest_Mismatch); ok {
+			return x.Mismatch
+		}
+	}
+	return nil
+}
+
 type isConnectRequest_Message interface {
 	isConnectRequest_Message()
 }
@@ -284,6 +294,10 @@ type ConnectRequest_Leaving struct {
 	Leaving *Leaving `protobuf:"bytes,11,opt,name=leaving,proto3,oneof"`
 }
 
+type ConnectRequest_Mismatch struct {
+	Mismatch *Mismatch `protobuf:"bytes,12,opt,name=mismatch,proto3,oneof"`
+}
+
 func (*ConnectRequest_Hello) isConnectRequest_Message() {}
 
 func (*ConnectRequest_Heartbeat) isConnectRequest_Message() {}
@@ -305,6 +319,8 @@ func (*ConnectRequest_Pace) isConnectRequest_Message() {}
 func (*ConnectRequest_Network) isConnectRequest_Message() {}
 
 func (*ConnectRequest_Leaving) isConnectRequest_Message() {}
+
+func (*ConnectRequest_Mismatch) isConnectRequest_Message() {}
 
 // Leaving says that the worker stops. It gets no more orders, and its jobs go on without it. The session
 // stays open for its last reports.
@@ -1041,9 +1057,12 @@ func (x *Pace) GetRecordsPerSecond() float64 {
 
 // Note adds a line to the job's log.
 type Note struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
-	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	JobId   string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	Message string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
+	// If set, the message is a warning that the job shows until the worker sends another note
+	// with this topic. An empty message withdraws it.
+	Topic         string `protobuf:"bytes,3,opt,name=topic,proto3" json:"topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1092,6 +1111,84 @@ func (x *Note) GetMessage() string {
 	return ""
 }
 
+func (x *Note) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+// Mismatch is sent by every rank that has seen two results differ that must be bit-identical.
+type Mismatch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	JobId string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	// The workers that may have computed wrongly.
+	SuspectWorkerIds []string `protobuf:"bytes,2,rep,name=suspect_worker_ids,json=suspectWorkerIds,proto3" json:"suspect_worker_ids,omitempty"`
+	// True if the suspects were outvoted; false if it is unknown which of them is faulty.
+	Outvoted      bool   `protobuf:"varint,3,opt,name=outvoted,proto3" json:"outvoted,omitempty"`
+	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Mismatch) Reset() {
+	*x = Mismatch{}
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Mismatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Mismatch) ProtoMessage() {}
+
+func (x *Mismatch) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Mismatch.ProtoReflect.Descriptor instead.
+func (*Mismatch) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Mismatch) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
+func (x *Mismatch) GetSuspectWorkerIds() []string {
+	if x != nil {
+		return x.SuspectWorkerIds
+	}
+	return nil
+}
+
+func (x *Mismatch) GetOutvoted() bool {
+	if x != nil {
+		return x.Outvoted
+	}
+	return false
+}
+
+func (x *Mismatch) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // ConnectResponse is an order. An empty one, sent at every heartbeat interval, shows that the
 // coordinator is alive.
 type ConnectResponse struct {
@@ -1108,7 +1205,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1217,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1230,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ConnectResponse) GetMessage() isConnectResponse_Message {
@@ -1204,7 +1301,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1216,7 +1313,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1229,7 +1326,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Welcome) GetCoordinatorId() string {
@@ -1274,7 +1371,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1383,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1396,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Assignment) GetJobId() string {
@@ -1387,7 +1484,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1496,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1509,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Release) GetJobId() string {
@@ -1450,7 +1547,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x19lockstep/v1/session.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/links.proto\x1a\x17lockstep/v1/types.proto\"F\n" +
 	"\tNotLeader\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x12\n" +
-	"\x04none\x18\x02 \x01(\bR\x04none\"\xdd\x04\n" +
+	"\x04none\x18\x02 \x01(\bR\x04none\"\x92\x05\n" +
 	"\x0eConnectRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.lockstep.v1.HelloH\x00R\x05hello\x126\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x16.lockstep.v1.HeartbeatH\x00R\theartbeat\x123\n" +
@@ -1465,7 +1562,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x04pace\x18\t \x01(\v2\x11.lockstep.v1.PaceH\x00R\x04pace\x120\n" +
 	"\anetwork\x18\n" +
 	" \x01(\v2\x14.lockstep.v1.NetworkH\x00R\anetwork\x120\n" +
-	"\aleaving\x18\v \x01(\v2\x14.lockstep.v1.LeavingH\x00R\aleavingB\t\n" +
+	"\aleaving\x18\v \x01(\v2\x14.lockstep.v1.LeavingH\x00R\aleaving\x123\n" +
+	"\bmismatch\x18\f \x01(\v2\x15.lockstep.v1.MismatchH\x00R\bmismatchB\t\n" +
 	"\amessage\"\t\n" +
 	"\aLeaving\"\x8a\x02\n" +
 	"\x05Hello\x12\x1b\n" +
@@ -1532,10 +1630,16 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12,\n" +
-	"\x12records_per_second\x18\x03 \x01(\x01R\x10recordsPerSecond\"7\n" +
+	"\x12records_per_second\x18\x03 \x01(\x01R\x10recordsPerSecond\"M\n" +
 	"\x04Note\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xbb\x01\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
+	"\x05topic\x18\x03 \x01(\tR\x05topic\"\x81\x01\n" +
+	"\bMismatch\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12,\n" +
+	"\x12suspect_worker_ids\x18\x02 \x03(\tR\x10suspectWorkerIds\x12\x1a\n" +
+	"\boutvoted\x18\x03 \x01(\bR\boutvoted\x12\x14\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\xbb\x01\n" +
 	"\x0fConnectResponse\x120\n" +
 	"\awelcome\x18\x01 \x01(\v2\x14.lockstep.v1.WelcomeH\x00R\awelcome\x129\n" +
 	"\n" +
@@ -1585,7 +1689,7 @@ func file_lockstep_v1_session_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_session_proto_rawDescData
 }
 
-var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_lockstep_v1_session_proto_goTypes = []any{
 	(*NotLeader)(nil),             // 0: lockstep.v1.NotLeader
 	(*ConnectRequest)(nil),        // 1: lockstep.v1.ConnectRequest
@@ -1600,18 +1704,19 @@ var file_lockstep_v1_session_proto_goTypes = []any{
 	(*JobFailed)(nil),             // 10: lockstep.v1.JobFailed
 	(*Pace)(nil),                  // 11: lockstep.v1.Pace
 	(*Note)(nil),                  // 12: lockstep.v1.Note
-	(*ConnectResponse)(nil),       // 13: lockstep.v1.ConnectResponse
-	(*Welcome)(nil),               // 14: lockstep.v1.Welcome
-	(*Assignment)(nil),            // 15: lockstep.v1.Assignment
-	(*Release)(nil),               // 16: lockstep.v1.Release
-	(*Network)(nil),               // 17: lockstep.v1.Network
-	(*Cursor)(nil),                // 18: lockstep.v1.Cursor
-	(*Load)(nil),                  // 19: lockstep.v1.Load
-	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-	(*StepPoint)(nil),             // 21: lockstep.v1.StepPoint
-	(*EpochResult)(nil),           // 22: lockstep.v1.EpochResult
-	(*Member)(nil),                // 23: lockstep.v1.Member
-	(*Checkpoint)(nil),            // 24: lockstep.v1.Checkpoint
+	(*Mismatch)(nil),              // 13: lockstep.v1.Mismatch
+	(*ConnectResponse)(nil),       // 14: lockstep.v1.ConnectResponse
+	(*Welcome)(nil),               // 15: lockstep.v1.Welcome
+	(*Assignment)(nil),            // 16: lockstep.v1.Assignment
+	(*Release)(nil),               // 17: lockstep.v1.Release
+	(*Network)(nil),               // 18: lockstep.v1.Network
+	(*Cursor)(nil),                // 19: lockstep.v1.Cursor
+	(*Load)(nil),                  // 20: lockstep.v1.Load
+	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
+	(*StepPoint)(nil),             // 22: lockstep.v1.StepPoint
+	(*EpochResult)(nil),           // 23: lockstep.v1.EpochResult
+	(*Member)(nil),                // 24: lockstep.v1.Member
+	(*Checkpoint)(nil),            // 25: lockstep.v1.Checkpoint
 }
 var file_lockstep_v1_session_proto_depIdxs = []int32{
 	3,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
@@ -1623,30 +1728,31 @@ var file_lockstep_v1_session_proto_depIdxs = []int32{
 	10, // 6: lockstep.v1.ConnectRequest.job_failed:type_name -> lockstep.v1.JobFailed
 	12, // 7: lockstep.v1.ConnectRequest.note:type_name -> lockstep.v1.Note
 	11, // 8: lockstep.v1.ConnectRequest.pace:type_name -> lockstep.v1.Pace
-	17, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
+	18, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
 	2,  // 10: lockstep.v1.ConnectRequest.leaving:type_name -> lockstep.v1.Leaving
-	4,  // 11: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
-	18, // 12: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
-	19, // 13: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
-	20, // 14: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
-	18, // 15: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
-	21, // 16: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
-	22, // 17: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
-	18, // 18: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
-	18, // 19: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
-	22, // 20: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
-	14, // 21: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
-	15, // 22: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
-	16, // 23: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
-	23, // 24: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
-	24, // 25: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
-	1,  // 26: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	13, // 27: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
-	27, // [27:28] is the sub-list for method output_type
-	26, // [26:27] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	13, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
+	4,  // 12: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
+	19, // 13: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
+	20, // 14: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
+	21, // 15: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
+	19, // 16: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
+	22, // 17: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
+	23, // 18: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
+	19, // 19: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
+	19, // 20: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
+	23, // 21: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
+	15, // 22: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
+	16, // 23: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
+	17, // 24: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
+	24, // 25: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
+	25, // 26: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
+	1,  // 27: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	14, // 28: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	28, // [28:29] is the sub-list for method output_type
+	27, // [27:28] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_session_proto_init() }
@@ -1668,8 +1774,9 @@ func file_lockstep_v1_session_proto_init() {
 		(*ConnectRequest_Pace)(nil),
 		(*ConnectRequest_Network)(nil),
 		(*ConnectRequest_Leaving)(nil),
+		(*ConnectRequest_Mismatch)(nil),
 	}
-	file_lockstep_v1_session_proto_msgTypes[13].OneofWrappers = []any{
+	file_lockstep_v1_session_proto_msgTypes[14].OneofWrappers = []any{
 		(*ConnectResponse_Welcome)(nil),
 		(*ConnectResponse_Assignment)(nil),
 		(*ConnectResponse_Release)(nil),
@@ -1680,7 +1787,7 @@ func file_lockstep_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_session_proto_rawDesc), len(file_lockstep_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

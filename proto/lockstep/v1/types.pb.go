@@ -442,7 +442,9 @@ type Checkpoint struct {
 	// The workers that have the file on disk.
 	WorkerIds []string `protobuf:"bytes,4,rep,name=worker_ids,json=workerIds,proto3" json:"worker_ids,omitempty"`
 	// There is a copy in S3, which outlives the workers.
-	Copied        bool `protobuf:"varint,5,opt,name=copied,proto3" json:"copied,omitempty"`
+	Copied bool `protobuf:"varint,5,opt,name=copied,proto3" json:"copied,omitempty"`
+	// A quorum of the coordinators has the file.
+	Stored        bool `protobuf:"varint,6,opt,name=stored,proto3" json:"stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -512,6 +514,13 @@ func (x *Checkpoint) GetCopied() bool {
 	return false
 }
 
+func (x *Checkpoint) GetStored() bool {
+	if x != nil {
+		return x.Stored
+	}
+	return false
+}
+
 // Load says what a worker does. Times and rates are means over its last steps, and 0 if it does
 // not train.
 type Load struct {
@@ -521,7 +530,7 @@ type Load struct {
 	// Resident memory of the process.
 	MemoryBytes int64 `protobuf:"varint,2,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	// What a step spends its time on: data, forward, backward, waiting, update, evaluation,
-	// checkpoint. These add up to the time of a step. ring is the time in which gradients went
+	// checkpoint, verification. These add up to the time of a step. ring is the time in which gradients went
 	// round the ring; what exceeds waiting was hidden behind computing.
 	StepSeconds map[string]float64 `protobuf:"bytes,3,rep,name=step_seconds,json=stepSeconds,proto3" json:"step_seconds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// What the worker sends to its right neighbour while gradients go round the ring.
@@ -877,7 +886,7 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01B\f\n" +
 	"\n" +
 	"_test_lossB\x12\n" +
-	"\x10_validation_loss\"\x9e\x01\n" +
+	"\x10_validation_loss\"\xb6\x01\n" +
 	"\n" +
 	"Checkpoint\x12+\n" +
 	"\x06cursor\x18\x01 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12\x16\n" +
@@ -885,7 +894,8 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\x05bytes\x18\x03 \x01(\x03R\x05bytes\x12\x1d\n" +
 	"\n" +
 	"worker_ids\x18\x04 \x03(\tR\tworkerIds\x12\x16\n" +
-	"\x06copied\x18\x05 \x01(\bR\x06copied\"\x91\x02\n" +
+	"\x06copied\x18\x05 \x01(\bR\x06copied\x12\x16\n" +
+	"\x06stored\x18\x06 \x01(\bR\x06stored\"\x91\x02\n" +
 	"\x04Load\x12,\n" +
 	"\x12records_per_second\x18\x01 \x01(\x01R\x10recordsPerSecond\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x03R\vmemoryBytes\x12E\n" +

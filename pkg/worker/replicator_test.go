@@ -54,7 +54,7 @@ func (a *attic) Newest(_ context.Context, series, _ string) (string, error) {
 func sent(out *session.Outbox) (notes []string, copied int) {
 	out.Begin()
 	for m := out.Next(); m != nil; m = out.Next() {
-		if m.GetNote() != nil {
+		if m.GetNote().GetMessage() != "" {
 			notes = append(notes, m.GetNote().Message)
 		}
 		if m.GetCheckpointSaved().GetCopied() {
@@ -64,8 +64,8 @@ func sent(out *session.Outbox) (notes []string, copied int) {
 	return notes, copied
 }
 
-// Copies that are late or fail hold up nobody: the newest checkpoint is copied, and the log of the
-// job says once that the server fails.
+// Copies that are late or fail hold up nobody: the newest checkpoint is copied, and the job has a
+// warning while the server fails.
 func TestCopier(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -73,8 +73,8 @@ func TestCopier(t *testing.T) {
 		want   string
 		notes  int
 	}{
-		{"a slow server gets the newest", 0, "put j/000000-000000001, prune j to 2, put j/000000-000000009, prune j to 2, prune k to 0", 0},
-		{"an outage", time.Minute, "put j/000000-000000009, prune j to 2, prune k to 0", 2},
+		{"a slow server gets the newest", 0, "put j/000000-000000001, prune j to 2, put j/000000-000000009, prune j to 2, prune k to 0, prune k.model to 0", 0},
+		{"an outage", time.Minute, "put j/000000-000000009, prune j to 2, prune k to 0, prune k.model to 0", 0},
 		{"an endless outage", 1000 * time.Hour, "", 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -90,15 +90,15 @@ func TestCopier(t *testing.T) {
 					if err := os.WriteFile(path, nil, 0o600); err != nil {
 						t.Fatal(err)
 					}
-					copies.add("j", errand{entry: checkpoint.Entry{Path: path, Cursor: checkpoint.Cursor{Step: step}}, keep: 2})
+					copies.add("j", upload{entry: checkpoint.Entry{Path: path, Cursor: checkpoint.Cursor{Step: step}}, keep: 2})
 					synctest.Wait()
 				}
 				time.Sleep(time.Hour)
-				copies.add("j", errand{entry: checkpoint.Entry{Path: filepath.Join(dir, "gone")}, keep: 2})
-				copies.add("k", errand{})
+				copies.add("j", upload{entry: checkpoint.Entry{Path: filepath.Join(dir, "gone")}, keep: 2})
+				copies.add("k", upload{})
 				began := time.Now()
 				copies.drain()
-				if took := time.Since(began); took > lastCopy+time.Second {
+				if took := time.Since(began); took > drainRetries+time.Second {
 					t.Errorf("stopping took %s", took)
 				}
 				cancel()
@@ -133,16 +133,16 @@ func TestCopierWithoutRightToDelete(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go copies.run(ctx)
-		copies.add("deleted", errand{})
+		copies.add("deleted", upload{})
 		time.Sleep(time.Minute)
-		copies.add("j", errand{entry: checkpoint.Entry{Path: path}, keep: 2})
+		copies.add("j", upload{entry: checkpoint.Entry{Path: path}, keep: 2})
 		time.Sleep(2 * time.Second)
 		if _, copied := sent(out); copied != 1 {
 			t.Error("a job waits for the deletion of another")
 		}
 		time.Sleep(time.Hour)
-		if n := logged.FilterMessageSnippet("could not delete the copies").Len(); n != copyTries {
-			t.Errorf("logged %d failures to delete, want %d", n, copyTries)
+		if n := logged.FilterMessageSnippet("could not delete the copies").Len(); n != maxTries {
+			t.Errorf("logged %d failures to delete, want %d", n, maxTries)
 		}
 	})
 }
@@ -151,7 +151,7 @@ func TestCopierWithoutRightToDelete(t *testing.T) {
 func TestFetchCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := session.NewOutbox()
-		copies := newCopier(&attic{refuses: time.Now().Add(20 * time.Minute)}, "s3://b", out, zap.NewNop())
+		copies := &bucket{&attic{refuses: time.Now().Add(20 * time.Minute)}, "s3://b", out, zap.NewNop()}
 		if path, err := copies.fetch(t.Context(), "j", ""); path != "j" || err != nil {
 			t.Errorf("after an outage: %q, %v", path, err)
 		}
@@ -168,7 +168,7 @@ func TestFetchCopy(t *testing.T) {
 			t.Error("fetched from a server that fails")
 		}
 	})
-	if _, err := (*copier)(nil).fetch(t.Context(), "j", ""); err == nil || !strings.Contains(err.Error(), "--copy-checkpoints") {
+	if _, err := (*bucket)(nil).fetch(t.Context(), "j", ""); err == nil || !strings.Contains(err.Error(), "--copy-checkpoints") {
 		t.Errorf("a worker without copies: %v", err)
 	}
 }
@@ -178,15 +178,42 @@ func TestCopierTries(t *testing.T) {
 	s3test.Start(t)
 	for address, want := range map[string]int{"s3://sets": 0, "s3://sets/copies": 0, "s3://nobucket/x": 1} {
 		core, logged := observer.New(zap.WarnLevel)
-		newCopier(remote.Folder(address), address, session.NewOutbox(), zap.New(core)).try(t.Context(), "w1")
+		(&bucket{remote.Folder(address), address, session.NewOutbox(), zap.New(core)}).try(t.Context(), "w1")
 		if logged.Len() != want {
 			t.Errorf("%s: %v", address, logged.All())
 		}
 	}
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
 	core, logged := observer.New(zap.WarnLevel)
-	newCopier(remote.Folder("s3://sets"), "s3://sets", session.NewOutbox(), zap.New(core)).try(t.Context(), "w1")
+	(&bucket{remote.Folder("s3://sets"), "s3://sets", session.NewOutbox(), zap.New(core)}).try(t.Context(), "w1")
 	if logged.Len() != 1 {
 		t.Errorf("with a wrong key: %v", logged.All())
 	}
+}
+
+func newCopier(to folder, address string, out *session.Outbox, log *zap.Logger) *replicator {
+	return newReplicator((&bucket{to, address, out, log}).send, address, out, log)
+}
+
+// Uploads are under way for 3 % of the time, however often a job saves, but a worker that stops does not wait.
+func TestReplicationIsPaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var steps []int
+		r := newReplicator(func(_ context.Context, _ string, u upload) error {
+			time.Sleep(time.Second)
+			steps = append(steps, u.entry.Cursor.Step)
+			return nil
+		}, "", session.NewOutbox(), zap.NewNop())
+		go r.run(t.Context())
+		r.pace("j")
+		for step := range 1000 {
+			r.add("j", upload{entry: checkpoint.Entry{Cursor: checkpoint.Cursor{Step: step}}, keep: 1})
+			time.Sleep(time.Second)
+		}
+		began := time.Now()
+		r.drain()
+		if len(steps) != 31 || steps[30] != 999 || time.Since(began) > 2*time.Second {
+			t.Errorf("sent the steps %v, and stopped after %s", steps, time.Since(began))
+		}
+	})
 }

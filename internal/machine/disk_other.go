@@ -1,14 +1,14 @@
 //go:build !windows
 
-package checkpoint
+package machine
 
 import (
 	"errors"
 	"os"
 )
 
-// syncDir makes sure that the names in a directory survive a power failure.
-func syncDir(dir string) error {
+// SyncDir makes sure that the names in a directory survive a power failure.
+func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

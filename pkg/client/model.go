@@ -1,0 +1,87 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/depot"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// idleTimeout bounds the wait for the next part of a model.
+const idleTimeout = 30 * time.Second
+
+// Download writes the model file of a succeeded job to w, and verifies it against the job's hash.
+// A transfer that breaks off continues at another coordinator. After an error, discard what w has.
+func (c *Client) Download(ctx context.Context, id string, w io.Writer) error {
+	h := sha256.New()
+	d := &download{id: id, to: io.MultiWriter(w, h)}
+	if err := unmark(c.retry(ctx, d.attempt)); err != nil {
+		return err
+	}
+	job, err := c.Job(ctx, id)
+	if got := hex.EncodeToString(h.Sum(nil)); err == nil && got != job.GetWeightsSha256() {
+		return fmt.Errorf("the model of %s arrived damaged, with sha256 %s instead of %s: download it again", id, got, job.GetWeightsSha256())
+	}
+	return err
+}
+
+// download is a model on its way.
+type download struct {
+	id      string
+	to      io.Writer
+	written int64
+}
+
+// attempt receives the model, and writes what earlier attempts have not.
+func (d *download) attempt(ctx context.Context, jobs pb.JobsClient) (worked bool, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	idle := time.AfterFunc(idleTimeout, func() { cancel(status.Errorf(codes.Unavailable, "received nothing for %s", idleTimeout)) })
+	defer idle.Stop()
+	stream, err := jobs.Download(ctx, &pb.DownloadRequest{JobId: d.id})
+	if err != nil {
+		return false, cmp.Or(context.Cause(ctx), err)
+	}
+	var got, total int64
+	_, err = each(stream, func(m *pb.DownloadResponse) error {
+		idle.Stop()
+		defer idle.Reset(idleTimeout)
+		n, err := d.to.Write(m.Data[min(d.written-got, int64(len(m.Data))):])
+		got, total, worked = got+int64(len(m.Data)), max(total, m.TotalBytes), worked || n > 0
+		d.written += int64(n)
+		return err
+	})
+	if err != nil {
+		return worked, cmp.Or(context.Cause(ctx), err)
+	}
+	if got != total {
+		return true, callerError{fmt.Errorf("download ended after %d of %d bytes", got, total)}
+	}
+	return worked, nil
+}
+
+// RestoreModel gives the cluster the model of a succeeded job, as after Restore. open returns the
+// model file, anew for each call. The model is durable when RestoreModel returns.
+func (c *Client) RestoreModel(ctx context.Context, id string, open func() (io.ReadCloser, error)) error {
+	f, err := depot.Content(open).Describe()
+	if err != nil {
+		return err
+	}
+	if err := c.send(ctx, depot.Output(f, open), nil); err != nil {
+		return err
+	}
+	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		_, err := pb.NewStorageClient(conn).Commit(ctx, &pb.CommitRequest{JobId: id, File: f.Part()})
+		return false, err
+	})
+}

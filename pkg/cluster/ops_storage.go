@@ -1,0 +1,159 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+)
+
+// The operations that record what the coordinators' blob stores hold.
+
+// Blob is a file in the blob stores. The zero Blob is none.
+type Blob struct {
+	SHA256 string `json:"sha256"` // hex
+	Size   int64  `json:"size"`   // bytes
+}
+
+func (k Checkpoint) blob() Blob { return Blob{k.SHA256, k.Bytes} }
+
+// Blobs returns the checkpoints and the model that every coordinator must keep for the job.
+func (j *Job) Blobs() (all []Blob) {
+	if j.Model != (Blob{}) {
+		all = append(all, j.Model)
+	}
+	if k := j.stored(); k != nil {
+		all = append(all, k.blob())
+	}
+	for _, f := range j.Provenance.Fallbacks {
+		all = append(all, f.Checkpoint.blob())
+	}
+	return all
+}
+
+// LacksModel reports whether the job has succeeded, but the coordinators do not have its model: an
+// older version left it on workers, or the job comes from a backup.
+func (j *Job) LacksModel() bool { return j.Phase == Succeeded && (j.Model == Blob{} || j.ModelLost) }
+
+// stored returns the checkpoint that the coordinators have, or nil.
+func (j *Job) stored() *Checkpoint {
+	if i := slices.IndexFunc(j.Checkpoints, func(k Checkpoint) bool { return k.Stored }); i >= 0 {
+		return &j.Checkpoints[i]
+	}
+	return nil
+}
+
+// unstore lets the coordinators delete the stored checkpoint.
+func (j *Job) unstore() {
+	j.Checkpoints = slices.Clone(j.Checkpoints)
+	if k := j.stored(); k != nil {
+		k.Stored = false
+	}
+}
+
+// Stored records that a quorum of the coordinators has a checkpoint or the model of a job.
+type Stored struct {
+	Job string `json:"job"`
+	// Key must be the job's key, which changes with a rollback.
+	Key  string `json:"key"`
+	Blob Blob   `json:"blob"`
+	// Cursor is nil for the model.
+	Cursor *Cursor `json:"cursor,omitempty"`
+}
+
+func (*Stored) kind() string { return "stored" }
+
+// Wanted returns an error if j has no use for the file.
+func (o *Stored) Wanted(j *Job) error {
+	switch k := j.stored(); {
+	case o.Blob.SHA256 == "":
+		return fmt.Errorf("%w: file without checksum", ErrInvalid)
+	case o.Key != j.Key:
+		return fmt.Errorf("%w: the job was rolled back", ErrStale)
+	case j.Phase == Succeeded && (o.Cursor != nil || o.Blob.SHA256 != j.WeightsSHA):
+		return fmt.Errorf("%w: it has succeeded, with the model %s", ErrPhase, j.WeightsSHA)
+	case o.Cursor != nil && k != nil && o.Cursor.Compare(k.Cursor) <= 0:
+		return fmt.Errorf("%w: the checkpoint at %s is stored already", ErrStale, k.Cursor)
+	}
+	return nil
+}
+
+func (o *Stored) apply(s *State, c Command) (string, error) {
+	return s.change(o.Job, func(j *Job) error {
+		if err := o.Wanted(j); err != nil {
+			return err
+		}
+		if o.Cursor == nil {
+			j.Model, j.ModelLost = o.Blob, false
+			return nil
+		}
+		j.unstore()
+		saved := &Saved{Cursor: *o.Cursor, SHA256: o.Blob.SHA256, Bytes: o.Blob.Size}
+		i, found := saved.find(j.Checkpoints)
+		if !found {
+			j.Checkpoints = slices.Insert(j.Checkpoints, i, Checkpoint{})
+		}
+		k := &j.Checkpoints[i]
+		if k.SHA256 != saved.SHA256 {
+			*k = saved.checkpoint(j)
+		}
+		k.Stored, k.Complete = true, true
+		j.Checkpoints = trim(j.Checkpoints)
+		j.append(Event{At: c.At, Node: c.Node, Routine: true, Message: fmt.Sprintf("checkpoint at %s is durable", o.Cursor)})
+		return nil
+	})
+}
+
+// Lost records that no coordinator has an intact copy of a stored file any more.
+type Lost struct {
+	Job  string `json:"job"`
+	Blob Blob   `json:"blob"`
+}
+
+func (*Lost) kind() string { return "lost" }
+
+func (o *Lost) apply(s *State, c Command) (string, error) {
+	return s.change(o.Job, func(j *Job) error {
+		if !slices.Contains(j.Blobs(), o.Blob) || j.ModelLost && j.Model == o.Blob {
+			return fmt.Errorf("%w: it does not need the file", ErrStale)
+		}
+		what := "checkpoint"
+		if j.Model == o.Blob {
+			j.ModelLost, what = true, "model"
+		}
+		if k := j.stored(); k != nil && k.blob() == o.Blob {
+			j.unstore()
+		}
+		j.Provenance.Fallbacks = slices.DeleteFunc(slices.Clone(j.Provenance.Fallbacks), func(f Fallback) bool { return f.Checkpoint.blob() == o.Blob })
+		j.log(c.At, c.Node, "no coordinator has an intact copy of the %s with sha256 %.12s", what, o.Blob.SHA256)
+		return nil
+	})
+}
+
+// Rewind gives up the checkpoints that only workers had, so that the job continues from a durable
+// one, or from its beginning.
+type Rewind struct {
+	Job string `json:"job"`
+	// Generation must be the job's last.
+	Generation uint64 `json:"generation"`
+}
+
+func (*Rewind) kind() string { return "rewind" }
+
+func (o *Rewind) apply(s *State, c Command) (string, error) {
+	return s.change(o.Job, func(j *Job) error {
+		if j.Phase.Ended() || o.Generation != j.Generation || j.Floor() == nil {
+			return fmt.Errorf("%w: rewind of generation %d", ErrStale, o.Generation)
+		}
+		j.log(c.At, c.Node, "no worker has the checkpoint at %s: the job continues %s, with the same result", j.Floor().Cursor, j.remaining())
+		j.Checkpoints = slices.DeleteFunc(slices.Clone(j.Checkpoints), func(k Checkpoint) bool { return !k.durable() })
+		j.Reached = j.floorCursor()
+		return nil
+	})
+}
+
+// floorCursor returns the cursor of the Floor, or the first one.
+func (j *Job) floorCursor() Cursor {
+	if k := j.Floor(); k != nil {
+		return k.Cursor
+	}
+	return Cursor{}
+}

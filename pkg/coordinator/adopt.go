@@ -1,0 +1,121 @@
+package coordinator
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Models that the coordinators lack come from the disks of workers, or through a worker from S3.
+
+// fetchTimeout bounds the wait for each chunk of a model from a worker.
+const fetchTimeout = 10 * time.Second
+
+// adoptModels makes the models of succeeded jobs durable that are not, until the leadership ends.
+func (l *leader) adoptModels() {
+	retries := map[string]retry{}
+	var arrived time.Time
+	for pause(l.ctx, copyEvery) == nil {
+		l.mu.Lock()
+		if l.arrived != arrived { // the new worker may have some
+			arrived, retries = l.arrived, map[string]retry{}
+		}
+		l.mu.Unlock()
+		for _, j := range l.c.fsm.jobs() {
+			if !j.LacksModel() || !retries[j.ID].due() || l.ctx.Err() != nil {
+				continue
+			}
+			model, err := l.fetchModel(l.ctx, j)
+			if err == nil {
+				err = l.c.commitBlob(l.ctx, &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(model)})
+			}
+			if retries[j.ID] = retries[j.ID].failed(); err == nil {
+				l.log.Info("model adopted", zap.String("job", j.ID))
+			}
+		}
+	}
+}
+
+// fetchModel makes sure that this node has an intact copy of the model of a succeeded job.
+func (l *leader) fetchModel(ctx context.Context, j *cluster.Job) (model depot.File, err error) {
+	if model = depot.File(j.Model); model.SHA256 != "" {
+		if err = l.c.outputs.fetch(ctx, j.ID, model); !errors.Is(err, depot.ErrAbsent) {
+			return model, err
+		}
+	}
+	failed := l.fromWorkers(ctx, j, func(f depot.File, r io.Reader) error {
+		model = f
+		return l.c.data.store.Put(ctx, f, r)
+	})
+	if failed == nil {
+		return model, nil
+	}
+	return model, errors.Join(err, failed)
+}
+
+// fromWorkers calls use with one copy of a job's model after the other, until it returns nil.
+// Reading a damaged copy ends with an error.
+func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(depot.File, io.Reader) error) error {
+	if err := l.awaitAny(ctx, j.Members); err != nil {
+		return err
+	}
+	var errs []error
+	for i, m := range slices.Concat(j.Members, l.some(1)) {
+		err, inS3 := errors.New("not alive"), i >= len(j.Members)
+		if address := l.addressOf(m.Worker); address != "" {
+			err = l.c.readModel(ctx, address, j, inS3, use)
+		}
+		switch {
+		case err == nil:
+			return nil
+		case errors.Is(err, depot.ErrDiffers):
+			errs = append(errs, fmt.Errorf("worker %s: its copy is damaged", m.Worker))
+		case !inS3 || status.Code(err) != codes.NotFound:
+			errs = append(errs, fmt.Errorf("worker %s: %w", m.Worker, err))
+		}
+	}
+	return cmp.Or(errors.Join(errs...), depot.ErrAbsent)
+}
+
+func (c *Coordinator) readModel(ctx context.Context, address string, j *cluster.Job, inS3 bool, use func(depot.File, io.Reader) error) error {
+	conn, err := c.dials.to(address)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	late := time.AfterFunc(fetchTimeout+4*depot.ReadTime(j.Model.Size), cancel) // the worker first copies it from S3
+	defer late.Stop()
+	from, err := pb.NewPeerClient(conn).FetchModel(ctx, &pb.FetchModelRequest{JobId: j.Key, Copy: inS3})
+	if err != nil {
+		return err
+	}
+	first, err := from.Recv()
+	if late.Stop(); err != nil {
+		return err
+	}
+	rest := depot.Receive(func() ([]byte, error) {
+		late.Reset(fetchTimeout)
+		defer late.Stop()
+		chunk, err := from.Recv()
+		return chunk.GetData(), err
+	})
+	f := depot.File{SHA256: j.WeightsSHA, Size: first.TotalBytes}
+	if f.Size <= 0 {
+		return depot.ErrDiffers
+	}
+	return use(f, f.Verify(io.MultiReader(bytes.NewReader(first.Data), rest)))
+}

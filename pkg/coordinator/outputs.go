@@ -1,0 +1,180 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+const (
+	// leaseTime is how long a file that no job refers to is kept, because its commit may be under way.
+	leaseTime = time.Hour
+	// maxLeases is the number of such files per job, so that failing commits cannot fill the store.
+	maxLeases = 4
+	// scrubEvery is the time between two verifications of the whole store; scrubFirst precedes the first.
+	scrubEvery, scrubFirst = 24 * time.Hour, 10 * time.Minute
+)
+
+// outputs keeps the checkpoints and models of jobs in this node's blob store. It fetches those that
+// the replicated state names, and deletes the others. A file is pinned from before its commit
+// until no job and no lease refers to it.
+type outputs struct {
+	c       *Coordinator
+	store   *depot.Store
+	retries map[cluster.Blob]retry // only run uses it
+
+	mu     sync.Mutex // guards leases, and orders pins and deletions
+	leases map[lease]time.Time
+}
+
+// lease protects a file until its job refers to it. The job is "" for files from before the start.
+type lease struct{ job, hash string }
+
+// retry is an exponential backoff.
+type retry struct {
+	at    time.Time
+	pause time.Duration
+}
+
+func (r retry) due() bool { return !time.Now().Before(r.at) }
+
+func (r retry) failed() retry {
+	pause := min(max(2*r.pause, copyEvery), copyAgain)
+	return retry{time.Now().Add(pause), pause}
+}
+
+func newOutputs(c *Coordinator) *outputs {
+	o := &outputs{c: c, store: c.data.store, leases: map[lease]time.Time{}}
+	for _, hash := range o.store.Pinned() {
+		o.leases[lease{hash: hash}] = time.Now()
+	}
+	return o
+}
+
+// fetch makes sure that this node has an intact, pinned copy of a job's file.
+func (o *outputs) fetch(ctx context.Context, job string, f depot.File) error {
+	if err := o.pin(job, f); err != nil {
+		return err
+	}
+	return o.store.FetchFile(ctx, f, o.c.data.sources(nil))
+}
+
+func (o *outputs) pin(job string, f depot.File) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if j, err := o.c.fsm.job(job); err != nil || !slices.Contains(j.Blobs(), cluster.Blob(f)) {
+		o.leases[lease{job, f.SHA256}] = time.Now()
+	}
+	own := slices.DeleteFunc(slices.Collect(maps.Keys(o.leases)), func(l lease) bool { return l.job != job })
+	if len(own) > maxLeases {
+		delete(o.leases, slices.MinFunc(own, func(a, b lease) int { return o.leases[a].Compare(o.leases[b]) }))
+	}
+	return o.store.Pin(f)
+}
+
+// run repairs, collects and scrubs until ctx ends.
+func (o *outputs) run(ctx context.Context) {
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() {
+		for pause(ctx, copyEvery) == nil {
+			if o.c.current() {
+				o.repair(ctx)
+			}
+		}
+	})
+	loops.Go(func() {
+		for pause(ctx, copyEvery) == nil {
+			if o.c.current() {
+				o.collect()
+			}
+		}
+	})
+	for wait := scrubFirst; pause(ctx, wait) == nil; wait = scrubEvery {
+		if err := o.store.Scrub(ctx); err != nil && ctx.Err() == nil {
+			o.c.log.Warn("cannot verify the blob store", zap.Error(err))
+		}
+	}
+}
+
+// current reports whether this node has a leader and has applied what it knows to be committed.
+func (c *Coordinator) current() bool {
+	committed := c.raft.CommitIndex()
+	return c.leaderAddress() != "" && committed > 0 && c.raft.AppliedIndex() >= committed && c.store.failure() == nil
+}
+
+// repair fetches the files that this node lacks.
+func (o *outputs) repair(ctx context.Context) {
+	retries, pinned := map[cluster.Blob]retry{}, map[string]bool{}
+	for _, hash := range o.store.Pinned() {
+		pinned[hash] = true
+	}
+	for _, j := range slices.Backward(o.c.fsm.jobs()) {
+		for _, b := range j.Blobs() {
+			last := o.retries[b]
+			switch {
+			case pinned[b.SHA256] && o.store.HasFile(depot.File(b)):
+			case !last.due():
+				retries[b] = last
+			default:
+				if err := o.copy(ctx, j, b); err != nil {
+					if retries[b] = last.failed(); last.pause == 0 && ctx.Err() == nil {
+						o.c.log.Warn("cannot copy a checkpoint or model", zap.String("job", j.ID), zap.Error(err))
+					}
+				}
+			}
+		}
+	}
+	o.retries = retries
+}
+
+// copy fetches a file that a job refers to. The leader records it if no coordinator has one.
+func (o *outputs) copy(ctx context.Context, j *cluster.Job, b cluster.Blob) error {
+	if err := o.store.Pin(depot.File(b)); err != nil {
+		return err
+	}
+	err := o.store.FetchFile(ctx, depot.File(b), o.c.data.sources(nil))
+	if errors.Is(err, depot.ErrLost) && o.c.leading.Load() != nil && !j.LacksModel() {
+		_, refused := o.c.propose(&cluster.Lost{Job: j.ID, Blob: b})
+		err = errors.Join(err, refused)
+	}
+	return err
+}
+
+// collect deletes the files that neither a job nor a lease refers to.
+func (o *outputs) collect() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	needed := map[string]bool{}
+	for _, j := range o.c.fsm.jobs() {
+		for _, b := range j.Blobs() {
+			needed[b.SHA256] = true
+			delete(o.leases, lease{j.ID, b.SHA256})
+			delete(o.leases, lease{hash: b.SHA256})
+		}
+	}
+	for l, since := range o.leases {
+		j, err := o.c.fsm.job(l.job)
+		if time.Since(since) > leaseTime || err == nil && j.Phase == cluster.Succeeded && j.WeightsSHA != l.hash {
+			delete(o.leases, l)
+		} else {
+			needed[l.hash] = true
+		}
+	}
+	for _, hash := range o.store.Pinned() {
+		if needed[hash] {
+			continue
+		}
+		if err := o.store.Unpin(hash); err != nil {
+			o.c.log.Warn("cannot delete a checkpoint or model", zap.String("sha256", hash), zap.Error(err))
+		}
+	}
+}

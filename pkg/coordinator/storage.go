@@ -1,0 +1,155 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// replicateTimeout bounds one attempt to replicate files. Transfers also end when they stall, and
+// the next attempt continues them.
+const replicateTimeout = 6 * time.Hour
+
+// storage implements the Storage service. Commit runs only on the leader.
+type storage struct {
+	pb.UnimplementedStorageServer
+	c *Coordinator
+}
+
+// Commit makes a checkpoint or model durable.
+func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitResponse, error) {
+	j, err := s.c.fsm.job(r.JobId)
+	if err != nil || j.Phase != cluster.Succeeded {
+		j, err = s.c.fsm.byKey(r.JobId)
+	}
+	if err != nil {
+		return nil, s.c.toStatus(err)
+	}
+	op := &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(depot.FileOf(r.File))}
+	if r.Cursor != nil {
+		op.Cursor = new(fromCursor(r.Cursor))
+	}
+	if err = op.Wanted(j); err == nil {
+		err = s.c.commitBlob(ctx, op)
+	}
+	return &pb.CommitResponse{}, s.c.toStatus(err)
+}
+
+// Replicate fetches files from the other coordinators.
+func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.ReplicateResponse, err error) {
+	if r.DataRoot != "" {
+		err = s.c.data.store.Fetch(ctx, r.DataRoot, s.c.data.sources(nil), 0)
+	} else {
+		err = s.c.outputs.fetch(ctx, r.JobId, depot.FileOf(r.File))
+	}
+	if errors.Is(err, depot.ErrAbsent) {
+		return nil, status.Error(codes.NotFound, err.Error())
+	}
+	return &pb.ReplicateResponse{}, s.c.toStatus(err)
+}
+
+// commitBlob replicates a file, and then records it in Raft.
+func (c *Coordinator) commitBlob(ctx context.Context, op *cluster.Stored) error {
+	if err := c.replicate(ctx, c.members.voting(), &pb.ReplicateRequest{JobId: op.Job, File: depot.File(op.Blob).Part()}); err != nil {
+		return err
+	}
+	_, err := c.propose(op)
+	return err
+}
+
+// replicateUpload returns once a quorum has the files with this data root, if it is an upload.
+func (c *Coordinator) replicateUpload(ctx context.Context, root string) error {
+	group := c.members.voting()
+	if !depot.IsID(root) || len(group) == 1 {
+		return nil
+	}
+	return c.replicate(ctx, group, &pb.ReplicateRequest{DataRoot: root})
+}
+
+// replicate returns once a majority of the group has verified and synced the files. The others copy
+// them later. The code of the error is DataLoss if a majority found them nowhere.
+func (c *Coordinator) replicate(ctx context.Context, group peers, r *pb.ReplicateRequest) error {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithTimeout(ctx, replicateTimeout)
+	defer cancel()
+	type answer struct {
+		id  string
+		err error
+	}
+	answers := make(chan answer, len(group))
+	for id, address := range group {
+		calls.Go(func() { answers <- answer{id, c.replicateAt(ctx, id, address, r)} })
+	}
+	var problems []string
+	code, copies, absent := codes.Unavailable, 0, 0
+	for range group {
+		a := <-answers
+		switch status.Code(a.err) {
+		case codes.OK:
+			if copies++; copies > len(group)/2 {
+				return nil
+			}
+			continue
+		case codes.NotFound:
+			absent++
+		case codes.ResourceExhausted:
+			code = codes.ResourceExhausted
+		}
+		problems = append(problems, a.id+": "+status.Convert(a.err).Message())
+	}
+	if copies == 0 && absent > len(group)/2 {
+		code = codes.DataLoss
+	}
+	slices.Sort(problems)
+	return status.Errorf(code, "%d of %d coordinators have stored the files, which is not a quorum: %s", copies, len(group), strings.Join(problems, "; "))
+}
+
+func (c *Coordinator) replicateAt(ctx context.Context, id, address string, r *pb.ReplicateRequest) error {
+	if id == c.conf.ID {
+		_, err := (&storage{c: c}).Replicate(ctx, r)
+		return err
+	}
+	conn, err := c.dials.to(address)
+	if err == nil {
+		_, err = pb.NewStorageClient(conn).Replicate(ctx, r)
+	}
+	return err
+}
+
+// evacuate returns once a quorum of the coordinators that remain without one of them has all
+// files, except those that are lost anyway.
+func (c *Coordinator) evacuate(ctx context.Context, leaving string) error {
+	rest := maps.Clone(c.members.voting())
+	delete(rest, leaving)
+	var all []*pb.ReplicateRequest
+	for _, n := range c.data.needs() {
+		all = append(all, &pb.ReplicateRequest{DataRoot: n.root})
+	}
+	for _, j := range c.fsm.jobs() {
+		for _, b := range j.Blobs() {
+			all = append(all, &pb.ReplicateRequest{JobId: j.ID, File: depot.File(b).Part()})
+		}
+	}
+	for _, r := range all {
+		err := c.replicate(ctx, rest, r)
+		if status.Code(err) == codes.DataLoss && c.replicateAt(ctx, leaving, c.members.all()[leaving], r) != nil {
+			continue
+		}
+		if err != nil {
+			return status.Errorf(codes.FailedPrecondition, "the others must have all files before %s leaves: %s", leaving, status.Convert(err).Message())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// storeRetryMax is the longest pause between two attempts to store a model.
+const storeRetryMax = 10 * time.Second
+
+// finished is the model of a job whose training has ended.
+type finished struct {
+	sha256 string
+	// store returns once the model is durable.
+	store func(ctx context.Context) error
+}
+
+// finish saves the last checkpoint and the model, and checks that all ranks have the same. One rank
+// then makes the model durable, and reports that the job is done.
+func (g *generation) finish(ctx, soon context.Context) error {
+	if err := g.checkpoint(ctx); err != nil {
+		return err
+	}
+	if err := g.saver.wait(ctx); err != nil {
+		return err
+	}
+	history, err := g.results(ctx)
+	if err != nil {
+		return err
+	}
+	model, err := g.task.saveModel(g.replica.learner)
+	if err != nil {
+		return err
+	}
+	if err := g.compare(ctx, uint64(crc32.ChecksumIEEE([]byte(model.sha256)))); err != nil {
+		return err
+	}
+	if g.speaks {
+		if err := g.deliver(ctx, soon, model); err != nil {
+			return err
+		}
+		g.outbox.Fact(g.task.job, factDone, &pb.ConnectRequest{Message: &pb.ConnectRequest_JobDone{JobDone: &pb.JobDone{
+			JobId: g.task.job, Generation: g.assignment.Generation, WeightsSha256: model.sha256,
+			History: history, Stopped: g.replica.stopped,
+		}}})
+	}
+	g.log.Info("job done", zap.String("weights_sha256", model.sha256))
+	g.finished = true
+	return nil
+}
+
+// deliver stores the model. It tries until the generation ends, with a warning on the job, because
+// giving up would discard finished training.
+func (g *generation) deliver(ctx, soon context.Context, model finished) error {
+	var beating sync.WaitGroup
+	defer beating.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	beating.Go(func() {
+		for sleep(ctx, time.Second) == nil {
+			g.reporter.working()
+		}
+	})
+	problem := newWarning("storing the model", g.outbox)
+	for pause := retryMin; ; pause = min(2*pause, storeRetryMax) {
+		began := time.Now()
+		err := model.store(ctx)
+		if err == nil {
+			problem.withdraw(g.task.job)
+			return nil
+		}
+		if soon.Err() == nil {
+			g.log.Warn("could not store the model", zap.Error(err), zap.Duration("after", time.Since(began)))
+			problem.raise(g.task.job, fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err))
+		}
+		if sleep(soon, pause) != nil {
+			return context.Cause(soon)
+		}
+	}
+}

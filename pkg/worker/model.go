@@ -1,0 +1,97 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/remote"
+	"github.com/lockstep-ml/lockstep/internal/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// saveModel returns the model of a learner, which must not change while that is in use. The model
+// does not depend on the cluster. The copy on this worker's disk is optional.
+func (w *worker) saveModel(id string, spec *job.Spec, m *shard.Manifest, l learner) (finished, error) {
+	path, err := w.disk.modelPath(id)
+	if err != nil {
+		return finished{}, err
+	}
+	metadata, err := model.Metadata(spec, m)
+	if err != nil {
+		return finished{}, err
+	}
+	tensors := tensorsOf(l.ParamTensors())
+	content := depot.Generated(func(to io.Writer) error { return safetensors.Write(to, tensors, metadata) })
+	entry, err := checkpoint.Entry{}, w.disk.faults.NoSpace()
+	if err == nil {
+		entry, err = checkpoint.SaveModel(path, tensors, metadata)
+	}
+	f := depot.File{SHA256: entry.SHA256, Size: entry.Bytes}
+	if err != nil {
+		w.disk.log.Warn("could not keep a copy of the model", zap.String("job", id), zap.Error(err))
+		f, err = content.Describe()
+	}
+	toS3 := sync.OnceFunc(func() { w.copies.add(modelSeries(id), upload{entry: entry, model: true, keep: 1}) })
+	return finished{f.SHA256, func(ctx context.Context) error {
+		toS3()
+		return w.store(ctx, id, nil, f, content)
+	}}, err
+}
+
+// modelFile returns the path of a job's model on this disk, or of its copy from S3. The caller must
+// call release when it has read the file.
+func (w *worker) modelFile(ctx context.Context, r *pb.FetchModelRequest) (path string, release func(), err error) {
+	release = func() {}
+	if path, err = w.disk.modelPath(r.GetJobId()); err != nil {
+		return "", release, status.Error(codes.InvalidArgument, err.Error())
+	}
+	if !r.GetCopy() {
+		return path, release, nil
+	}
+	if w.bucket == nil {
+		return "", release, status.Error(codes.NotFound, "this worker has no --copy-checkpoints")
+	}
+	dir := filepath.Join(w.disk.root, "copied", newIncarnation())
+	if path, err = w.bucket.to.Newest(ctx, modelSeries(r.GetJobId()), dir); errors.Is(err, remote.ErrAbsent) {
+		err = status.Error(codes.NotFound, err.Error())
+	}
+	return path, func() { _ = os.RemoveAll(dir) }, err
+}
+
+// readModel reads the model of a finished job. It fetches one that is missing here, or damaged.
+func (w *worker) readModel(ctx context.Context, r *pb.ExamineRequest) (*model.File, error) {
+	path, err := w.disk.modelPath(r.GetJob().GetJobId())
+	if err != nil {
+		return nil, err
+	}
+	if file, err := model.ReadFile(path); err == nil && (r.GetModelSha256() == "" || file.SHA256 == r.GetModelSha256()) {
+		return file, nil
+	}
+	path = filepath.Join(filepath.Dir(path), "examined") // one examination runs at a time
+	defer os.Remove(path)
+	err = w.load(ctx, depot.File{SHA256: r.GetModelSha256(), Size: r.GetModelBytes()}, func(from io.Reader) error {
+		to, err := os.Create(path)
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(to, from)
+		return errors.Join(err, to.Close())
+	})
+	if err != nil {
+		return nil, err
+	}
+	return model.ReadFile(path)
+}

@@ -1,0 +1,208 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/session"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const (
+	// After an upload, that of the job's next checkpoint waits restFactor times as long as it took,
+	// and at least minRest. So uploads are under way for at most 3 % of the time.
+	restFactor = 33
+	minRest    = 2 * time.Second
+	// A failed upload is tried again after retryMin, which doubles up to retryMax, and is given up
+	// after maxTries, about half an hour. The next checkpoint is tried anyway.
+	retryMin = time.Second
+	retryMax = 5 * time.Minute
+	maxTries = 14
+	// A worker that stops finishes its uploads for up to drainTimeout, but retries those that
+	// fail only for drainRetries, which outlasts an election.
+	drainTimeout = time.Minute
+	drainRetries = 5 * time.Second
+)
+
+// upload is the work that is left for a job: sending a file and deleting all but keep of its older
+// ones or, with keep 0, deleting all.
+type upload struct {
+	entry checkpoint.Entry
+	state *checkpoint.State // if not nil, it is sent instead of the file
+	model bool              // the file is a model
+	keep  int
+	tries int // that failed
+	due   time.Time
+}
+
+// replicator sends checkpoints to one destination while training goes on, which never waits for it.
+// Only the newest checkpoint of a job is sent. A nil replicator does nothing.
+type replicator struct {
+	// send returns fs.ErrNotExist if the file is gone: a newer one will follow.
+	send        func(ctx context.Context, job string, u upload) error
+	destination string // for messages
+	warning     *warning
+	log         *zap.Logger
+	wake        chan struct{} // has room for one
+
+	mu      sync.Mutex        // guards what follows
+	left    map[string]upload // by job
+	busy    bool
+	failed  bool   // the last upload did
+	resting string // the job whose next upload waits until rested
+	rested  time.Time
+}
+
+func newReplicator(send func(context.Context, string, upload) error, destination string, out *session.Outbox, log *zap.Logger) *replicator {
+	return &replicator{send: send, destination: destination, warning: newWarning("copying to "+destination, out), log: log,
+		wake: make(chan struct{}, 1), left: map[string]upload{}}
+}
+
+// change changes the queue.
+func (r *replicator) change(do func()) {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	do()
+	select {
+	case r.wake <- struct{}{}:
+	default:
+	}
+}
+
+// add queues an upload in place of the older one of the same job.
+func (r *replicator) add(job string, u upload) { r.change(func() { r.left[job] = u }) }
+
+// cancel takes the upload of a job out of the queue.
+func (r *replicator) cancel(job string) { r.change(func() { delete(r.left, job) }) }
+
+// pace spaces the uploads of the job that trains now; "" if none does. Those of others need not wait.
+func (r *replicator) pace(job string) { r.change(func() { r.resting, r.rested = job, time.Time{} }) }
+
+// idle reports whether an upload would begin at once.
+func (r *replicator) idle() (idle bool) {
+	r.change(func() { idle = !r.busy && !time.Now().Before(r.rested) })
+	return idle
+}
+
+// next takes the upload from the queue that has been due for longest. If none is due, job is "", and
+// wait says how long to wait for one.
+func (r *replicator) next() (job string, u upload, wait time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	u.due = time.Now().Add(retryMax)
+	for key, other := range r.left {
+		if key == r.resting && other.due.Before(r.rested) {
+			other.due = r.rested
+		}
+		if other.due.Before(u.due) {
+			job, u = key, other
+		}
+	}
+	if wait = time.Until(u.due); wait > 0 {
+		return "", upload{}, wait
+	}
+	delete(r.left, job)
+	r.busy = true
+	return job, u, 0
+}
+
+// finished schedules what follows an upload. One that failed is queued again, unless there is a
+// newer one for the job or it failed too often.
+func (r *replicator) finished(job string, u upload, took time.Duration, failed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	rest := max(restFactor*took, minRest)
+	if r.busy, r.failed = false, failed; failed {
+		rest = min(rest, time.Minute) // most of the time was probably spent waiting
+	}
+	if job == r.resting {
+		r.rested = time.Now().Add(rest)
+	}
+	if _, newer := r.left[job]; failed && !newer && u.tries+1 < maxTries {
+		u.due = time.Now().Add(min(retryMin<<u.tries, retryMax))
+		u.tries++
+		r.left[job] = u
+	}
+}
+
+// run sends until ctx ends.
+func (r *replicator) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		job, u, wait := r.next()
+		if job == "" {
+			select {
+			case <-r.wake:
+			case <-time.After(wait):
+			case <-ctx.Done():
+			}
+			continue
+		}
+		began := time.Now()
+		err := r.send(ctx, job, u)
+		gone := errors.Is(err, fs.ErrNotExist)
+		if !gone && ctx.Err() == nil {
+			r.report(job, u, err)
+		}
+		r.finished(job, u, time.Since(began), err != nil && !gone)
+	}
+}
+
+func (r *replicator) report(job string, u upload, err error) {
+	log := r.log.With(zap.String("job", job), zap.String("to", r.destination), zap.Int("try", u.tries+1), zap.Error(err))
+	switch {
+	case err == nil:
+		r.warning.withdraw(job)
+	case u.keep == 0:
+		log.Warn("could not delete the copies of a deleted job; the keys for --copy-checkpoints must allow it")
+	default:
+		log.Warn("could not copy a file")
+		r.warning.raise(job, fmt.Sprintf("could not copy the job's state to %s; the job goes on, and the worker tries again: %v", r.destination, err))
+	}
+}
+
+// drain waits until everything is sent, or that has failed or taken too long.
+func (r *replicator) drain() {
+	r.change(func() {
+		r.resting, r.failed = "", false
+		for job, u := range r.left {
+			u.due, u.tries = time.Time{}, 0
+			r.left[job] = u
+		}
+	})
+	for began := time.Now(); time.Since(began) < drainTimeout; time.Sleep(20 * time.Millisecond) {
+		r.mu.Lock()
+		over := !r.busy && (len(r.left) == 0 || r.failed && time.Since(began) > drainRetries)
+		r.mu.Unlock()
+		if over {
+			return
+		}
+	}
+}
+
+// at returns the position of a checkpoint.
+func at(e checkpoint.Entry) position { return position{Epoch: e.Cursor.Epoch, Step: e.Cursor.Step} }
+
+func savedMessage(job string, e checkpoint.Entry, copied bool) *pb.ConnectRequest {
+	return &pb.ConnectRequest{Message: &pb.ConnectRequest_CheckpointSaved{CheckpointSaved: &pb.CheckpointSaved{
+		JobId: job, Cursor: at(e).cursor(), Sha256: e.SHA256, Bytes: e.Bytes, Copied: copied,
+	}}}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,120 @@
+package worker
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/overlap"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// tap sits between a learner and the ring. While it is open, it hashes everything that this rank
+// contributes to a step.
+//
+// Layers such as batch_norm sum over the ranks in the middle of a step, which would spread one
+// rank's error to all digests. So only the first pass really sums, and later ones replay its
+// results: all passes have the same inputs. If their contributions agree, the results were right.
+type tap struct {
+	overlap.Learner
+	sum func(words []int32) error
+
+	opened, replays bool
+	recorded        []int32 // the results of the sums in the first pass
+	replayed        int
+
+	digest uint64
+	parts  [][]int32 // of the all-reduce
+	sent   uint32    // their checksum before it
+}
+
+// around makes the tap stand for a learner.
+func (t *tap) around(l overlap.Learner) *tap {
+	t.Learner = l
+	return t
+}
+
+func (t *tap) open() {
+	t.take()
+	t.opened, t.replays, t.recorded = true, false, t.recorded[:0]
+}
+
+func (t *tap) close() { t.opened = false }
+
+// take ends a pass, and returns its digest.
+func (t *tap) take() uint64 {
+	digest := t.digest
+	t.digest, t.parts, t.sent, t.replays, t.replayed = 0, t.parts[:0], 0, true, 0
+	return digest
+}
+
+// ShareWith implements overlap.Learner.
+func (t *tap) ShareWith(sum func(words []int32) error) {
+	t.sum = sum
+	t.Learner.ShareWith(t.share)
+}
+
+func (t *tap) share(words []int32) error {
+	if !t.opened {
+		return t.sum(words)
+	}
+	t.hash(words)
+	if t.replays {
+		t.replayed += copy(words, t.recorded[t.replayed:])
+		return nil
+	}
+	err := t.sum(words)
+	t.recorded = append(t.recorded, words...)
+	return err
+}
+
+// Gradient implements overlap.Learner.
+func (t *tap) Gradient(b *nn.Batch, ready func(bucket int)) error {
+	if !t.opened {
+		return t.Learner.Gradient(b, ready)
+	}
+	buckets := t.Buckets()
+	err := t.Learner.Gradient(b, func(i int) {
+		t.contribute(buckets[i].Int)
+		for _, f := range buckets[i].Float {
+			t.digest = mix(t.digest, uint64(math.Float32bits(f)))
+		}
+		ready(i)
+	})
+	t.contribute(t.Stats())
+	return err
+}
+
+// contribute takes note of words that the all-reduce will replace by their sum.
+func (t *tap) contribute(words []int32) {
+	if t.opened {
+		t.hash(words)
+		t.parts, t.sent = append(t.parts, words), t.sent+checksum(words)
+	}
+}
+
+func (t *tap) hash(words []int32) {
+	h := t.digest
+	for ; len(words) > 1; words = words[2:] {
+		h = mix(h, uint64(uint32(words[0]))|uint64(words[1])<<32)
+	}
+	for _, w := range words {
+		h = mix(h, uint64(w))
+	}
+	t.digest = h
+}
+
+// checksums returns the checksum of this rank's contribution, and that of the same memory now.
+func (t *tap) checksums() (sent, received uint32) {
+	for _, part := range t.parts {
+		received += checksum(part)
+	}
+	return t.sent, received
+}
+
+// checksum is linear: that of a sum of vectors is the sum of theirs. Every weight is odd, so any
+// change of a single word changes it.
+func checksum(words []int32) (sum uint32) {
+	for i, w := range words {
+		sum += uint32(w) * uint32(2*i+1)
+	}
+	return sum
+}
