@@ -1,14 +1,17 @@
 package node
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/worker"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -65,5 +68,35 @@ func TestWindowsPaths(t *testing.T) {
 	}
 	if _, err := c.Submit(t.Context(), r); err != nil {
 		t.Error(err)
+	}
+}
+
+// A folder named "Q:" stands in for a drive, so that the upload is that of a Windows client.
+func TestUploadFromADrive(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("every upload comes from a drive")
+	}
+	c := newNodes(t)
+	c.worker(worker.Config{ID: "w1"})
+	t.Chdir(c.dir)
+	if err := errors.Join(os.MkdirAll("Q:/me/data", 0o700), os.Link("t.csv", "Q:/me/data/t.csv")); err != nil {
+		t.Fatal(err)
+	}
+	root, err := c.SendData(t.Context(), "Q:/me", []string{"Q:/me/data/t.csv"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	answer, err := c.Submit(t.Context(), &pb.SubmitRequest{JobYaml: []byte(doubles), DataRoot: root,
+		Overrides: []string{`data.train=data\t.csv`, `data.test=Q:\me\data\t.csv`, "epochs=1", "workers.min=1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var last *pb.Job
+	err = c.Watch(t.Context(), answer.JobId, func(r *pb.WatchResponse) error {
+		last = cmp.Or(r.Job, last)
+		return nil
+	})
+	if err != nil || last.State != pb.JobState_JOB_STATE_SUCCEEDED {
+		t.Errorf("%s: %s, %v", last.GetState(), last.GetReason(), err)
 	}
 }
