@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"strings"
 	"time"
 
@@ -32,7 +33,11 @@ user who may only do this, each including what stands before it:
 
   view    see jobs, machines and models
   submit  submit jobs; cancel, resume and delete their own
-  admin   change all jobs and the group of coordinators, back up and restore`,
+  admin   change all jobs and the group of coordinators, back up and restore,
+          revoke certificates
+
+A new certificate leaves the earlier ones of that NAME valid, with their roles,
+until 'lockstep cluster revoke' revokes them.`,
 		Example: "  lockstep certs c1=10.0.0.1 c2=10.0.0.2 c3=10.0.0.3 w1=10.0.1.1,gpu1.lan me\n  lockstep certs --role submit anna ben",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -49,10 +54,14 @@ user who may only do this, each including what stands before it:
 				if list != "" {
 					hosts = strings.Split(list, ",")
 				}
+				files := secure.Files(dir, name)
+				_, absent := os.Stat(files.Cert)
 				if err := issue(dir, name, hosts, role, now, cmd.ErrOrStderr()); err != nil {
 					return err
 				}
-				files := secure.Files(dir, name)
+				if absent == nil {
+					fmt.Fprintf(cmd.ErrOrStderr(), "the earlier certificate of %s stays valid; to revoke it: lockstep cluster revoke %s --keep-cert %s\n", name, name, files.Cert)
+				}
 				fmt.Fprintf(cmd.OutOrStdout(), "%s: --tls-ca %s --tls-cert %s --tls-key %s\n", name, files.CA, files.Cert, files.Key)
 			}
 			return nil

@@ -29,7 +29,7 @@ const manageTimeout = 2 * time.Minute
 func newCluster() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Change the coordinators of a running cluster, back up their jobs, limit users",
+		Short: "Change the coordinators of a running cluster, back up their jobs, limit users, revoke certificates",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Args:  cobra.NoArgs,
 	}
@@ -45,6 +45,7 @@ long as a majority of the others is alive.`, 1, removeCoordinator),
 				}
 				return removeCoordinator(ctx, c, out, args)
 			}),
+		newRevoke(),
 		newLimit(),
 		newReady(),
 		newBackup(),

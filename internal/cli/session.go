@@ -122,6 +122,8 @@ func reachHint(text string) string {
 	switch {
 	case strings.Contains(text, "no leader for "):
 		return "start the coordinators that are down; the log of each says what keeps it from the others"
+	case strings.Contains(text, "tls: bad certificate"):
+		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a new one"
 	case strings.Contains(text, "error reading server preface"):
 		return "does the cluster use TLS? give --tls-ca, --tls-cert and --tls-key; `lockstep certs` creates the files"
 	case strings.Contains(text, "does not look like a TLS handshake"):

@@ -27,6 +27,8 @@ type Config struct {
 	Proxy bool
 	// Dialer, if not nil, connects to other machines in place of TCP.
 	Dialer Dialer
+
+	revoked *RevocationList // see OpenRevocations
 }
 
 // Dialer connects to other machines, as *net.Dialer does.
@@ -95,12 +97,13 @@ func ServerTLS(c Config, listen string) (*tls.Config, error) {
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
 			cert, pool := k.current()
 			return &tls.Config{
-				MinVersion:       tls.VersionTLS13,
-				Certificates:     []tls.Certificate{cert},
-				ClientCAs:        pool,
-				ClientAuth:       tls.RequireAndVerifyClientCert,
-				NextProtos:       []string{"h2", "http/1.1"},
-				VerifyConnection: machinesOnly,
+				MinVersion:            tls.VersionTLS13,
+				Certificates:          []tls.Certificate{cert},
+				ClientCAs:             pool,
+				ClientAuth:            tls.RequireAndVerifyClientCert,
+				NextProtos:            []string{"h2", "http/1.1"},
+				VerifyConnection:      machinesOnly,
+				VerifyPeerCertificate: c.revoked.verify,
 				// Every connection shows its certificate anew.
 				SessionTicketsDisabled: true,
 			}, nil
@@ -124,7 +127,7 @@ func ClientTLS(c Config) (func() *tls.Config, error) {
 	}
 	return func() *tls.Config {
 		cert, pool := k.current()
-		return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{cert}, RootCAs: pool}
+		return &tls.Config{MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{cert}, RootCAs: pool, VerifyPeerCertificate: c.revoked.verify}
 	}, nil
 }
 
@@ -134,7 +137,7 @@ func ServerCredentials(c Config, listen string) (credentials.TransportCredential
 	if err != nil || conf == nil {
 		return insecure.NewCredentials(), err
 	}
-	return credentials.NewTLS(conf), nil
+	return revocable{credentials.NewTLS(conf), c.revoked}, nil
 }
 
 // ClientCredentials returns the configuration of ClientTLS as gRPC credentials.
@@ -143,7 +146,7 @@ func ClientCredentials(c Config) (credentials.TransportCredentials, error) {
 	if err != nil || !c.Enabled() {
 		return insecure.NewCredentials(), err
 	}
-	return renewed{credentials.NewTLS(conf()), conf}, nil
+	return revocable{renewed{credentials.NewTLS(conf()), conf}, c.revoked}, nil
 }
 
 // renewed is TLS for gRPC clients that asks for its configuration before each connection.

@@ -20,4 +20,9 @@
 //
 // A certificate gives access to the whole cluster, as server and as client, unless it
 // names a role: those of users only let them call coordinators, which check the role.
+//
+// # Revocation
+//
+// Coordinators and workers have a RevocationList. They refuse revoked certificates in
+// the handshake, as server and as client, and close the connections that are open.
 package secure

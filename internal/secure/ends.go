@@ -43,8 +43,8 @@ func (c Config) ends() (time.Time, error) {
 	return k.cert.Leaf.NotAfter, nil
 }
 
-// certificateIn reads the first certificate of a file.
-func certificateIn(path string) (*x509.Certificate, error) {
+// ReadCertificate reads the first certificate of a file.
+func ReadCertificate(path string) (*x509.Certificate, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err

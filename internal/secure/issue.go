@@ -27,6 +27,9 @@ const (
 	backdate     = time.Hour
 )
 
+// caName is the common name of the authorities that GenerateCA creates.
+const caName = "lockstep cluster authority"
+
 // Names of the authority's files.
 const (
 	caCert = "ca.pem"
@@ -55,7 +58,7 @@ func GenerateCA(dir string, now time.Time) error {
 		}
 	}
 	template := &x509.Certificate{
-		Subject:               pkix.Name{CommonName: "lockstep cluster authority"},
+		Subject:               pkix.Name{CommonName: caName},
 		NotBefore:             now.Add(-backdate),
 		NotAfter:              now.Add(caLifetime),
 		KeyUsage:              x509.KeyUsageCertSign,

@@ -57,7 +57,7 @@ func roleOf(c *x509.Certificate) Role {
 
 // RoleIn returns the role that a certificate file gives to its owner.
 func RoleIn(path string) (Role, error) {
-	cert, err := certificateIn(path)
+	cert, err := ReadCertificate(path)
 	if err != nil {
 		return View, err
 	}

@@ -83,6 +83,8 @@ type Session struct {
 	Opened func(address string)
 	// Finish ends the session, if one is open, after the coordinator has processed all reports.
 	Finish <-chan struct{}
+	// Revoke, if not nil, is called with the revocations of certificates whenever the leader sends them.
+	Revoke func([]*pb.Revocation)
 	Log    *zap.Logger
 }
 
@@ -164,7 +166,7 @@ func (s *Session) attempt(ctx context.Context, address string) (welcomed bool, e
 	}
 	// An error of Send is io.EOF; the stream's own error comes from Recv.
 	_ = stream.Send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Hello{Hello: s.Hello()}})
-	first, err := stream.Recv()
+	first, err := s.recv(stream)
 	if err != nil {
 		return false, cmp.Or(context.Cause(ctx), err)
 	}
@@ -213,7 +215,7 @@ func (s *Session) opened(welcome *pb.Welcome, address string) {
 func (s *Session) receive(ctx context.Context, stream pb.Sessions_ConnectClient, listen func(bool)) error {
 	for {
 		listen(true)
-		m, err := stream.Recv()
+		m, err := s.recv(stream)
 		listen(false)
 		if err != nil {
 			return cmp.Or(context.Cause(ctx), err)
@@ -229,6 +231,15 @@ func (s *Session) receive(ctx context.Context, stream pb.Sessions_ConnectClient,
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// recv returns the next message, after it has passed on the revocations that any message may carry.
+func (s *Session) recv(stream pb.Sessions_ConnectClient) (*pb.ConnectResponse, error) {
+	m, err := stream.Recv()
+	if len(m.GetRevocations()) > 0 && s.Revoke != nil {
+		s.Revoke(m.Revocations)
+	}
+	return m, err
 }
 
 // send sends heartbeats, progress and the outbox until ctx ends or the stream breaks. It returns true

@@ -27,11 +27,13 @@ type snapshot struct {
 	Faulty map[string]string `json:"faulty,omitempty"`
 	// Passed is the sum of all Pass.
 	Passed time.Duration `json:"passed,omitempty"`
+	// Revoked has the revocations of certificates.
+	Revoked []Revocation `json:"revoked,omitempty"`
 }
 
 // Snapshot returns the state as bytes: equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed})
+	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
@@ -42,7 +44,7 @@ func (s *State) Snapshot() ([]byte, error) {
 // one pointer per job and data set.
 func (s *State) Clone() *State {
 	c := &State{jobs: make(map[string]*Job, len(s.jobs)), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
-	c.faulty = s.faulty
+	c.faulty, c.revoked = s.faulty, s.revoked
 	for id, j := range s.jobs {
 		c.jobs[id] = j
 	}
@@ -70,7 +72,7 @@ func Restore(r io.Reader) (*State, error) {
 	}
 	s := NewState()
 	s.last, s.mark, s.deleted, s.limits, s.passed = snap.Last, snap.Mark, snap.Deleted, snap.Limits, snap.Passed
-	s.faulty = snap.Faulty
+	s.faulty, s.revoked = snap.Faulty, snap.Revoked
 	for _, j := range snap.Jobs {
 		j.Key = cmp.Or(j.Key, j.ID)
 		s.jobs[j.ID] = j

@@ -175,6 +175,7 @@ type State struct {
 	data    map[string]*DataSet // the named data sets
 	faulty  map[string]string   // worker -> the incarnation that computed wrongly; never changed, only replaced
 	passed  time.Duration       // see Pass
+	revoked []Revocation        // sorted by name; never changed, only replaced
 }
 
 // NewState returns the state before the first command.

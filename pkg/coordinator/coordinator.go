@@ -48,7 +48,9 @@ type Coordinator struct {
 	store   *store
 	history *history
 	members *roster
+	revoked *secure.RevocationList // nil without TLS
 	mux     *mux
+	streams *streams
 	trans   transport
 	raft    *raft.Raft
 	server  *grpc.Server
@@ -93,7 +95,11 @@ func open(conf Config) (*Coordinator, error) {
 		return nil, err
 	}
 	conf = conf.withDefaults()
-	c := &Coordinator{conf: conf, log: conf.Log.Named(conf.ID), fsm: newFSM()}
+	revoked, err := secure.OpenRevocations(&conf.Security, conf.DataDir)
+	if err != nil {
+		return nil, err
+	}
+	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: newFSM()}
 	c.prepare = c.receive
 	c.members = &roster{given: conf.Peers}
 	c.stopping, c.stop = context.WithCancel(context.Background())
@@ -157,9 +163,10 @@ func (c *Coordinator) openTransport() error {
 			return err
 		}
 	}
-	c.mux = newMux(listener, serverTLS, c.members.all, c.log)
+	c.mux = newMux(listener, serverTLS, c.revoked, c.members.all, c.log)
+	c.streams = &streams{inbox: c.mux.raft, id: c.conf.ID, advertise: c.conf.Advertise, tls: clientTLS, revoked: c.revoked, dialer: c.conf.Security.Dialer}
 	c.trans = transport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:  &streams{inbox: c.mux.raft, id: c.conf.ID, advertise: c.conf.Advertise, tls: clientTLS, dialer: c.conf.Security.Dialer},
+		Stream:  c.streams,
 		MaxPool: 3, Timeout: raftTimeout, Logger: raftLogger(c.log),
 		// Send one request at a time. With several in flight, a leader that learns of a newer
 		// term may wait for ever to send the next one, and raft.Shutdown waits for the leader.
@@ -219,6 +226,7 @@ func (c *Coordinator) openServer() {
 	jobs := &jobs{c: c, page: pageSize}
 	pb.RegisterJobsServer(c.server, jobs)
 	pb.RegisterHistoryServer(c.server, jobs)
+	pb.RegisterCertificatesServer(c.server, &certificates{c: c})
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessions{c: c})
@@ -234,6 +242,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	leading, resign := context.WithCancel(context.Background())
 	g.Go(c.mux.serve)
+	g.Go(func() error { return c.enforceRevocations(ctx) })
 	g.Go(func() error {
 		if err := c.server.Serve(c.mux.grpc); !errors.Is(err, grpc.ErrServerStopped) { // it was stopped before it started to serve
 			return err

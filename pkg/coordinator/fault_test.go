@@ -192,7 +192,7 @@ func TestAcceptContinuesAfterErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := newMux(&busy{l, 2}, nil, nil, zap.NewNop())
+	m := newMux(&busy{l, 2}, nil, nil, nil, zap.NewNop())
 	served := make(chan error, 1)
 	go func() { served <- m.serve() }()
 	conn, err := net.Dial("tcp", l.Addr().String())

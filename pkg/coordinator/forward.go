@@ -72,6 +72,7 @@ func forwards(method string) bool {
 		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.DataSets_ServiceDesc.ServiceName+"/") ||
+		strings.HasPrefix(method, "/"+pb.Certificates_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Group_ServiceDesc.ServiceName+"/") && method != pb.Group_State_FullMethodName
 }
 

@@ -30,6 +30,7 @@ type mux struct {
 	log              *zap.Logger
 	tls              *tls.Config  // nil means no TLS
 	peers            func() peers // the nodes that may open Raft connections
+	revoked          *secure.RevocationList
 	grpc, raft, http *inbox
 
 	mu      sync.Mutex // guards what follows
@@ -39,9 +40,9 @@ type mux struct {
 	wg      sync.WaitGroup        // their goroutines
 }
 
-func newMux(l net.Listener, conf *tls.Config, p func() peers, log *zap.Logger) *mux {
+func newMux(l net.Listener, conf *tls.Config, revoked *secure.RevocationList, p func() peers, log *zap.Logger) *mux {
 	return &mux{
-		listener: l, tls: forBrowsers(secure.ForUsers(conf)), peers: p, log: log,
+		listener: l, tls: forBrowsers(secure.ForUsers(conf)), revoked: revoked, peers: p, log: log,
 		grpc: newInbox(l.Addr()), raft: newInbox(l.Addr()), http: newInbox(l.Addr()),
 		greeted: map[net.Conn]struct{}{},
 	}
@@ -129,7 +130,7 @@ func (m *mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 	}
 	if m.tls != nil {
 		secured := tls.Server(conn, m.tls)
-		if err := secured.Handshake(); err != nil {
+		if err := m.handshake(secured); err != nil {
 			return nil, nil, err
 		}
 		conn = secured
@@ -157,6 +158,19 @@ func (m *mux) peek(conn net.Conn) (net.Conn, []byte, error) {
 	return conn, first, conn.SetDeadline(time.Time{})
 }
 
+// handshake secures a connection, which then stays open only while its certificate is not revoked.
+func (m *mux) handshake(conn *tls.Conn) error {
+	err := conn.Handshake()
+	if err == nil {
+		m.revoked.Watch(conn)
+	} else if errors.Is(err, secure.ErrRevoked) {
+		m.warn("refused a certificate", zap.Stringer("from", conn.RemoteAddr()), zap.Error(err))
+		// Closing with unread data would reset the connection before the caller has read the alert.
+		_, _ = io.Copy(io.Discard, conn.NetConn()) // until the caller hangs up, or helloTimeout
+	}
+	return err
+}
+
 // Connections of gRPC begin with "PRI * HTTP/2.0".
 const grpcMagic = "PR"
 
@@ -172,12 +186,12 @@ func certified(conn net.Conn) bool {
 }
 
 // warn logs a refusal, but at most one per warnAgain.
-func (m *mux) warn(conn net.Conn, name string, why error) {
+func (m *mux) warn(message string, fields ...zap.Field) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if time.Since(m.warned) >= warnAgain {
 		m.warned = time.Now()
-		m.log.Warn("refused a coordinator", zap.Stringer("from", conn.RemoteAddr()), zap.String("coordinator", name), zap.Error(why))
+		m.log.Warn(message, fields...)
 	}
 }
 

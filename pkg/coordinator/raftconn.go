@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/build"
 	"github.com/lockstep-ml/lockstep/internal/secure"
@@ -90,7 +91,7 @@ func (m *mux) admit(conn net.Conn) error {
 		answer = raftEdition
 	}
 	if refusal != nil {
-		m.warn(conn, string(name), refusal)
+		m.warn("refused a coordinator", zap.Stringer("from", conn.RemoteAddr()), zap.String("coordinator", string(name)), zap.Error(refusal))
 	}
 	_, err := conn.Write([]byte{answer})
 	return errors.Join(refusal, err)
@@ -102,6 +103,7 @@ type streams struct {
 	id, advertise string
 	tls           func() *tls.Config // for the next connection; nil means no TLS
 	dialer        secure.Dialer      // nil means TCP
+	revoked       *secure.RevocationList
 }
 
 // Addr returns the advertised address, by which the other nodes know this one.
@@ -142,6 +144,7 @@ func (s *streams) dial(ctx context.Context, to string) (net.Conn, error) {
 	if conf.ServerName, _, err = net.SplitHostPort(to); err == nil {
 		secured := tls.Client(conn, conf)
 		if err = secured.HandshakeContext(ctx); err == nil {
+			s.revoked.Watch(secured)
 			return secured, nil
 		}
 	}

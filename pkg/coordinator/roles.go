@@ -40,7 +40,7 @@ func needed(method string) secure.Role {
 		return secure.View
 	case service == pb.Jobs_ServiceDesc.ServiceName, service == pb.History_ServiceDesc.ServiceName:
 		return secure.Submit
-	case service == pb.Group_ServiceDesc.ServiceName:
+	case service == pb.Group_ServiceDesc.ServiceName, service == pb.Certificates_ServiceDesc.ServiceName:
 		return secure.Admin
 	}
 	return secure.Machine

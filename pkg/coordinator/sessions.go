@@ -54,7 +54,7 @@ func (s *sessions) Connect(stream pb.Sessions_ConnectServer) error {
 		return err
 	}
 	entered <- session
-	err = s.send(l, session, stream, broke)
+	err = s.send(l, session, &revocationStream{Sessions_ConnectServer: stream, fsm: s.c.fsm}, broke)
 	l.leave(session, err)
 	return err
 }

@@ -30,7 +30,7 @@ func (w *worker) openMetrics() (serve func(context.Context) error, err error) {
 		return nil, fmt.Errorf("--metrics-listen %s: %w", address, err)
 	}
 	return func(ctx context.Context) error {
-		return metrics.Serve(ctx, l, secure.ForUsers(conf), secure.HostNames(w.address, w.config.HTTPHosts...), h)
+		return metrics.Serve(ctx, l, secure.ForUsers(conf), secure.HostNames(w.address, w.config.HTTPHosts...), w.refuseRevoked(h))
 	}, nil
 }
 

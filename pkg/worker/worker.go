@@ -42,6 +42,7 @@ type worker struct {
 	config      Config
 	address     string // advertised
 	incarnation string
+	revoked     *secure.RevocationList
 	engine      *tensor.Engine
 	memory      int64 // bytes that this process may use; 0 if unknown
 	disk        *disk
@@ -70,6 +71,9 @@ func Run(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.disk.close()) }()
+	if w.revoked, err = secure.OpenRevocations(&w.config.Secure, c.DataDir); err != nil {
+		return err
+	}
 	if err := w.openStores(); err != nil {
 		return err
 	}
@@ -129,7 +133,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	orders, finish := make(chan session.Order), make(chan struct{})
 	s := &session.Session{
 		Coordinators: c.Coordinators, Dial: others.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Opened: func(address string) { w.leader.Store(&address) },
-		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Finish: finish, Log: c.Log,
+		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Finish: finish, Revoke: w.revoke, Log: c.Log,
 	}
 	// The session outlives ctx until the agent has left its ring and the last copies are reported.
 	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))

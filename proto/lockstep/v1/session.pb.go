@@ -1198,7 +1198,9 @@ type ConnectResponse struct {
 	//	*ConnectResponse_Welcome
 	//	*ConnectResponse_Assignment
 	//	*ConnectResponse_Release
-	Message       isConnectResponse_Message `protobuf_oneof:"message"`
+	Message isConnectResponse_Message `protobuf_oneof:"message"`
+	// All revocations, if they have changed since the last message of this session.
+	Revocations   []*Revocation `protobuf:"bytes,4,rep,name=revocations,proto3" json:"revocations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1263,6 +1265,13 @@ func (x *ConnectResponse) GetRelease() *Release {
 		if x, ok := x.Message.(*ConnectResponse_Release); ok {
 			return x.Release
 		}
+	}
+	return nil
+}
+
+func (x *ConnectResponse) GetRevocations() []*Revocation {
+	if x != nil {
+		return x.Revocations
 	}
 	return nil
 }
@@ -1544,7 +1553,7 @@ var File_lockstep_v1_session_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"\x19lockstep/v1/session.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/links.proto\x1a\x17lockstep/v1/types.proto\"F\n" +
+	"\x19lockstep/v1/session.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1elockstep/v1/certificates.proto\x1a\x17lockstep/v1/links.proto\x1a\x17lockstep/v1/types.proto\"F\n" +
 	"\tNotLeader\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x12\n" +
 	"\x04none\x18\x02 \x01(\bR\x04none\"\x92\x05\n" +
@@ -1639,13 +1648,14 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12,\n" +
 	"\x12suspect_worker_ids\x18\x02 \x03(\tR\x10suspectWorkerIds\x12\x1a\n" +
 	"\boutvoted\x18\x03 \x01(\bR\boutvoted\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xbb\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\xf6\x01\n" +
 	"\x0fConnectResponse\x120\n" +
 	"\awelcome\x18\x01 \x01(\v2\x14.lockstep.v1.WelcomeH\x00R\awelcome\x129\n" +
 	"\n" +
 	"assignment\x18\x02 \x01(\v2\x17.lockstep.v1.AssignmentH\x00R\n" +
 	"assignment\x120\n" +
-	"\arelease\x18\x03 \x01(\v2\x14.lockstep.v1.ReleaseH\x00R\areleaseB\t\n" +
+	"\arelease\x18\x03 \x01(\v2\x14.lockstep.v1.ReleaseH\x00R\arelease\x129\n" +
+	"\vrevocations\x18\x04 \x03(\v2\x17.lockstep.v1.RevocationR\vrevocationsB\t\n" +
 	"\amessage\"S\n" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
@@ -1715,8 +1725,9 @@ var file_lockstep_v1_session_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
 	(*StepPoint)(nil),             // 22: lockstep.v1.StepPoint
 	(*EpochResult)(nil),           // 23: lockstep.v1.EpochResult
-	(*Member)(nil),                // 24: lockstep.v1.Member
-	(*Checkpoint)(nil),            // 25: lockstep.v1.Checkpoint
+	(*Revocation)(nil),            // 24: lockstep.v1.Revocation
+	(*Member)(nil),                // 25: lockstep.v1.Member
+	(*Checkpoint)(nil),            // 26: lockstep.v1.Checkpoint
 }
 var file_lockstep_v1_session_proto_depIdxs = []int32{
 	3,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
@@ -1744,15 +1755,16 @@ var file_lockstep_v1_session_proto_depIdxs = []int32{
 	15, // 22: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
 	16, // 23: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
 	17, // 24: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
-	24, // 25: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
-	25, // 26: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
-	1,  // 27: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	14, // 28: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
-	28, // [28:29] is the sub-list for method output_type
-	27, // [27:28] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	24, // 25: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
+	25, // 26: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
+	26, // 27: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
+	1,  // 28: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	14, // 29: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	29, // [29:30] is the sub-list for method output_type
+	28, // [28:29] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_session_proto_init() }
@@ -1760,6 +1772,7 @@ func file_lockstep_v1_session_proto_init() {
 	if File_lockstep_v1_session_proto != nil {
 		return
 	}
+	file_lockstep_v1_certificates_proto_init()
 	file_lockstep_v1_links_proto_init()
 	file_lockstep_v1_types_proto_init()
 	file_lockstep_v1_session_proto_msgTypes[1].OneofWrappers = []any{

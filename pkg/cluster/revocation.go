@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Revocation makes the certificates of one user or machine invalid.
+type Revocation struct {
+	Name string    `json:"name"` // the common name
+	At   time.Time `json:"at"`   // certificates that were issued later are valid
+	// KeepSerial is the hex serial number of a certificate that stays valid; it may be empty.
+	KeepSerial string `json:"keep_serial,omitempty"`
+}
+
+// Revoke adds a Revocation at the time of the command, in place of an earlier one of the same name.
+type Revoke struct {
+	Name       string `json:"name"`
+	KeepSerial string `json:"keep_serial,omitempty"`
+}
+
+func (*Revoke) kind() string { return "revoke" }
+
+func (o *Revoke) apply(s *State, c Command) (string, error) {
+	if o.Name == "" {
+		return "", fmt.Errorf("%w: a revocation needs a name", ErrInvalid)
+	}
+	r, all := Revocation{o.Name, c.At, o.KeepSerial}, slices.Clone(s.revoked)
+	i, found := slices.BinarySearchFunc(all, o.Name, func(r Revocation, name string) int { return cmp.Compare(r.Name, name) })
+	if found {
+		if !r.At.After(all[i].At) { // a leader whose clock is behind must not make certificates valid again
+			r.At = all[i].At.Add(time.Nanosecond)
+		}
+		all = slices.Delete(all, i, i+1)
+	}
+	s.revoked = slices.Insert(all, i, r)
+	return "", nil
+}
+
+// Revocations returns the revocations in the order of their names. The caller must not change them.
+func (s *State) Revocations() []Revocation { return s.revoked }

@@ -1,0 +1,106 @@
+package coordinator
+
+import (
+	"context"
+	"crypto/tls"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// certificates implements the Certificates service. Its handlers run only on the leader.
+//
+// Revocations are replicated through Raft. Each coordinator copies them to its
+// secure.RevocationList, and workers get them with the messages of their sessions.
+type certificates struct {
+	pb.UnimplementedCertificatesServer
+	c *Coordinator
+}
+
+// Revoke commits a revocation, unless it would cut off a coordinator.
+func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.RevokeResponse, error) {
+	if !s.c.conf.Security.Enabled() {
+		return nil, status.Error(codes.FailedPrecondition, "this cluster does not use TLS, so it has no certificates to revoke")
+	}
+	if r.Name == "" || len(r.Name)+len(r.KeepSerial) > maxName {
+		return nil, status.Error(codes.InvalidArgument, "give the name that the certificate was issued to")
+	}
+	for id, address := range s.c.members.all() {
+		if s.cutsOff(ctx, secure.Revocation{Name: r.Name, At: s.c.conf.Faults.Now(), KeepSerial: r.KeepSerial}, id, address) {
+			return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s uses a certificate of %s: install a new one there and name it with --keep-cert, "+
+				"or run `lockstep cluster remove %s` first", id, r.Name, id)
+		}
+	}
+	if _, err := s.c.propose(&cluster.Revoke{Name: r.Name, KeepSerial: r.KeepSerial}); err != nil {
+		return nil, s.c.toStatus(err)
+	}
+	s.c.log.Info("certificates revoked", zap.String("name", r.Name), zap.String("kept", r.KeepSerial), zap.String("by", userOf(ctx).name))
+	// Certificates record whole seconds, and one that is issued after this call must be valid.
+	_ = pause(ctx, time.Second)
+	return &pb.RevokeResponse{}, nil
+}
+
+// cutsOff reports whether r covers the certificate that a coordinator shows on a new connection.
+// If the coordinator is down, its certificate is taken to bear its name.
+func (s *certificates) cutsOff(ctx context.Context, r secure.Revocation, id, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, raftTimeout)
+	defer cancel()
+	conn, err := s.c.streams.dial(ctx, address)
+	if err != nil {
+		return id == r.Name && r.KeepSerial == ""
+	}
+	defer conn.Close()
+	return r.Covers(conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
+}
+
+// ListRevocations lists the committed revocations.
+func (s *certificates) ListRevocations(context.Context, *pb.ListRevocationsRequest) (*pb.ListRevocationsResponse, error) {
+	return &pb.ListRevocationsResponse{Revocations: toRevocations(s.c.fsm.revocations())}, nil
+}
+
+func toRevocations(all []cluster.Revocation) (out []*pb.Revocation) {
+	for _, r := range all {
+		out = append(out, &pb.Revocation{Name: r.Name, At: toTime(r.At), KeepSerial: r.KeepSerial})
+	}
+	return out
+}
+
+// enforceRevocations keeps this node's list up to date until ctx ends.
+func (c *Coordinator) enforceRevocations(ctx context.Context) error {
+	for c.revoked != nil && ctx.Err() == nil {
+		changed := c.fsm.changed.next()
+		var all []secure.Revocation
+		for _, r := range c.fsm.revocations() {
+			all = append(all, secure.Revocation(r))
+		}
+		if err := c.revoked.Add(all); err != nil {
+			c.log.Warn("could not save the revoked certificates", zap.Error(err))
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// revocationStream is a worker's session that carries the revocations whenever they have changed.
+type revocationStream struct {
+	pb.Sessions_ConnectServer
+	fsm  *fsm
+	sent []cluster.Revocation
+}
+
+func (s *revocationStream) Send(m *pb.ConnectResponse) error {
+	if all := s.fsm.revocations(); !slices.Equal(all, s.sent) {
+		s.sent, m = all, &pb.ConnectResponse{Message: m.Message, Revocations: toRevocations(all)}
+	}
+	return s.Sessions_ConnectServer.Send(m)
+}

@@ -1,0 +1,35 @@
+package worker
+
+import (
+	"net/http"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/secure"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// revoke enforces the revocations that the leader has sent.
+func (w *worker) revoke(revocations []*pb.Revocation) {
+	var all []secure.Revocation
+	for _, r := range revocations {
+		all = append(all, secure.Revocation{Name: r.Name, At: r.At.AsTime(), KeepSerial: r.KeepSerial})
+	}
+	if err := w.revoked.Add(all); err != nil {
+		w.config.Log.Warn("could not save the revoked certificates", zap.Error(err))
+	}
+}
+
+// refuseRevoked refuses requests on connections whose certificate was revoked after the handshake.
+func (w *worker) refuseRevoked(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		if r.TLS != nil {
+			if err := w.revoked.Check(r.TLS.VerifiedChains); err != nil {
+				out.Header().Set("Connection", "close") // the next one may show a new certificate
+				http.Error(out, err.Error(), http.StatusForbidden)
+				return
+			}
+		}
+		next.ServeHTTP(out, r)
+	})
+}
