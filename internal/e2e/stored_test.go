@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/audittest"
+	"github.com/lockstep-ml/lockstep/internal/filelock"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
@@ -52,7 +53,12 @@ func unpackRelease(t *testing.T, commit string) stored {
 	}
 	defer archive.Close()
 	s := stored{"/tmp/lockstep-released-" + commit}
-	t.Cleanup(func() { _ = os.RemoveAll(s.dir) })
+	lock, err := os.OpenFile(s.dir+".lock", os.O_RDONLY|os.O_CREATE, 0o644) // against tests in other clones
+	if err != nil {
+		t.Fatal(err)
+	}
+	(&cluster{t: t}).until("the lock of "+s.dir, func() bool { return filelock.Lock(lock) == nil })
+	t.Cleanup(func() { _, _ = os.RemoveAll(s.dir), lock.Close() })
 	if err := errors.Join(os.RemoveAll(s.dir), os.CopyFS(s.dir, archive)); err != nil {
 		t.Fatal(err)
 	}
