@@ -130,8 +130,13 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	return t.printResult(stdout, j, time.Since(began))
+}
+
+// printResult prints how the job ended, and returns an error unless it succeeded.
+func (t *training) printResult(stdout io.Writer, j *pb.Job, took time.Duration) error {
 	if t.asJSON {
-		if err := jsonLine(stdout, newResult(j, t.cluster.Workers, time.Since(began))); err != nil {
+		if err := jsonLine(stdout, newResult(j, t.cluster.Workers, took)); err != nil {
 			return err
 		}
 		return outcome(j)
