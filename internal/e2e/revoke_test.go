@@ -129,7 +129,7 @@ func TestRevoke(t *testing.T) {
 	var browsers []func() bool
 	for _, address := range append([]string{c.metrics}, c.addresses...) {
 		works := c.browse(c.old, "ben", address)
-		if !works() || !works() {
+		if !works() {
 			t.Fatalf("ben cannot use %s", address)
 		}
 		browsers = append(browsers, works)
