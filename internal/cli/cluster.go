@@ -149,7 +149,7 @@ func absent(nodes *pb.NodesResponse, workers int) string {
 	}
 	alive := 0
 	for _, w := range nodes.GetWorkers() {
-		if w.GetAlive() {
+		if w.GetAlive() && !w.GetFaulty() {
 			alive++
 		}
 	}

@@ -200,8 +200,12 @@ func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
 		rows = append(rows, []string{c.GetId(), c.GetAddress(), state, role, "-", "-", "-", dash(c.GetVersion())})
 	}
 	for _, w := range nodes.GetWorkers() {
+		state := alive(w.GetAlive())
+		if w.GetFaulty() {
+			state = "faulty"
+		}
 		rows = append(rows, []string{
-			w.GetId(), w.GetAddress(), alive(w.GetAlive()), "worker", dash(w.GetJobId()), dash(w.GetIsa()), strconv.Itoa(int(w.GetThreads())), dash(w.GetVersion()),
+			w.GetId(), w.GetAddress(), state, "worker", dash(w.GetJobId()), dash(w.GetIsa()), strconv.Itoa(int(w.GetThreads())), dash(w.GetVersion()),
 		})
 	}
 	if err := table(out, rows); err != nil {

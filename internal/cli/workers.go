@@ -57,6 +57,8 @@ func listWorkers(out io.Writer, workers []view.Worker) error {
 		row := []string{w.ID, dash(w.Job), fmt.Sprint(len(w.Lanes))}
 		if !w.Alive {
 			row[1] = "(lost)"
+		} else if w.Faulty {
+			row[1] = "(faulty)"
 		}
 		rows = append(rows, append(row, loadCells(w)...))
 	}

@@ -69,12 +69,8 @@ func (s *Store) evictLocked(need int64, keep map[string]bool) error {
 	if err != nil {
 		return err
 	}
-	var used, spare, short int64
-	for _, k := range all {
-		if used += k.size; !keep[k.name] {
-			spare += k.size
-		}
-	}
+	var short int64
+	used, spare := usage(all, keep)
 	if used-spare+need > s.limit {
 		return s.full(used-spare+need, len(keep))
 	}
@@ -96,6 +92,28 @@ func (s *Store) evictLocked(need int64, keep map[string]bool) error {
 		}
 	}
 	return nil
+}
+
+// usage returns the bytes of all files, and of those that may be evicted.
+func usage(all []kept, keep map[string]bool) (used, spare int64) {
+	for _, k := range all {
+		if used += k.size; !keep[k.name] {
+			spare += k.size
+		}
+	}
+	return used, spare
+}
+
+// Room returns how many more bytes fit after eviction. It is negative if the store is overfull.
+func (s *Store) Room() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all, _ := s.all() // without the files that cannot be read
+	used, spare := usage(all, s.keep())
+	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
+		return spare + min(s.limit-used, free-min(total/20, maxReserve))
+	}
+	return spare + s.limit - used
 }
 
 // announce creates the parts of missing files, to which write adds.

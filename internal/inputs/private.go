@@ -56,13 +56,21 @@ func (p *private) covers(path string) bool {
 				path, resolved = target, true
 			}
 		}
-		if info, err := os.Stat(path); err == nil && p.is(info) {
+		if info, err := os.Stat(path); err == nil && (p.is(info) || info.IsDir() && isDataDir(path)) {
 			return true
 		}
 		if path == filepath.Dir(path) {
 			return false
 		}
 	}
+}
+
+// isDataDir recognizes the data directory of any node on this machine by its blob store.
+func isDataDir(dir string) bool {
+	return !slices.ContainsFunc([]string{"files", "parts", "trees"}, func(sub string) bool {
+		_, err := os.Stat(filepath.Join(dir, "sent", sub))
+		return err != nil
+	})
 }
 
 // checkPrivate returns ErrOutside if a path is private.

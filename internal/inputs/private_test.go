@@ -48,3 +48,17 @@ func TestPrivateFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestDataDirOfAnotherNode(t *testing.T) {
+	dir := t.TempDir()
+	s, err := ForNode(nil)
+	for _, sub := range []string{"files", "parts", "trees"} {
+		err = errors.Join(err, os.MkdirAll(filepath.Join(dir, "sent", sub), 0o700))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Open(filepath.Join(dir, "raft.db")); !errors.Is(err, ErrOutside) {
+		t.Errorf("got %v, want ErrOutside", err)
+	}
+}

@@ -48,10 +48,12 @@ type machine struct {
 	out         bool   // it belongs to no cluster: not yet, or no longer
 	now         *process
 
-	full  atomic.Bool  // the disk has no room
-	wrong atomic.Int64 // if not 0, results are wrong by this much, and by more each time
-	ahead atomic.Int64 // nanoseconds by which the clock is wrong
-	write atomic.Int64 // nanoseconds that a write to disk takes
+	store int64         // the limit of the blob store; 0 is the default
+	nan   atomic.Uint32 // if not 0, the bits of a result
+	full  atomic.Bool   // the disk has no room
+	wrong atomic.Int64  // if not 0, results are wrong by this much, and by more each time
+	ahead atomic.Int64  // nanoseconds by which the clock is wrong
+	write atomic.Int64  // nanoseconds that a write to disk takes
 }
 
 // process is one run of a coordinator or worker.
@@ -113,7 +115,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 	peers[m.id] = m.address
 	conf := coordinator.Config{
 		ID: m.id, Listener: p.port.listen(m.address), Peers: peers, Join: m == c.spare, DataDir: filepath.Join(m.disk, "data"),
-		Security: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log, Kinds: kinds(m),
+		Security: secure.Config{Insecure: true, Dialer: p.port}, SentData: m.store, Log: c.log, Kinds: kinds(m),
 		Faults: machines.Faults{
 			Full:  m.full.Load,
 			Clock: func() time.Duration { return time.Duration(m.ahead.Load()) },

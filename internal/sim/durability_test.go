@@ -93,6 +93,7 @@ func TestDurability(t *testing.T) {
 		{"full worker", 1, fullWorker}, {"full coordinators", 1, fullCoordinators},
 		{"damaged model", 2, damagedModel}, {"damaged upload", 1, damagedUpload}, {"scrub", 1, scrub},
 		{"replaced coordinators", 1, replacedCoordinators}, {"faulty worker", 3, faultyWorker},
+		{"NaN of one worker", 3, faultyNaN}, {"divergence", 3, divergence}, {"small store", 1, smallStore}, {"drain at the end", 2, drainAtTheEnd},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := folder(t)
@@ -257,4 +258,52 @@ func (s *scenario) losses(id string) (all []float64) {
 		return nil
 	}))
 	return all
+}
+
+// A NaN in a step that is not sampled is blamed on its worker, not on the job.
+func faultyNaN(s *scenario) {
+	id := s.submit()
+	s.reaches(id, 5)
+	s.machines["w2"].nan.Store(0x7fc00000)
+	s.warns(id, "worker w2")
+	s.delivers(id)
+	if nodes, err := s.client.Nodes(s.t.Context()); err != nil || !nodes.Workers[1].Faulty {
+		s.t.Errorf("w2 is not listed as faulty: %v, %v", nodes, err)
+	}
+}
+
+// No worker is blamed for the bits of a NaN that all of them get.
+func divergence(s *scenario) {
+	for id, bits := range map[string]uint32{"w1": 0x7fc00000, "w2": 0xffc00001, "w3": 0x7fc00000} {
+		s.machines[id].nan.Store(bits)
+	}
+	if j := s.until(s.submit("workers.min=3"), "failure", func(j *pb.Job) bool { return j.GetError() != "" }); len(j.GetRollbacks()) > 0 {
+		s.t.Errorf("a healthy worker was blamed: %s", j.GetError())
+	}
+}
+
+// A job's checkpoint makes room for its model.
+func smallStore(s *scenario) {
+	id := submit(s.t, s.client, s.dir, nil)
+	j := s.until(id, "a stored checkpoint", func(j *pb.Job) bool { return slices.ContainsFunc(j.GetCheckpoints(), (*pb.Checkpoint).GetStored) })
+	s.killAll("c")
+	for _, m := range s.machines {
+		m.store = j.GetCheckpoints()[0].GetBytes() + 100
+	}
+	s.restartAll()
+	s.delivers(id)
+}
+
+// Any rank that stops hands over a finished training whose model is not stored yet.
+func drainAtTheEnd(s *scenario) {
+	id := s.submit("workers.min=2")
+	s.fill(true, "c1", "c2", "c3")
+	s.warns(id, "worker w1: training has ended")
+	s.loseDisk(fault{who: "w1"})
+	s.fill(false, "c1", "c2", "c3")
+	s.terminate(fault{who: "w2"})
+	s.loseWorkers()
+	s.restartAll()
+	s.delivers(id)
+	s.repeated(0, 0)
 }

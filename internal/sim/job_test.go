@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -54,6 +55,9 @@ func kinds(on *machine) nn.Kinds {
 func (l pauseLayer) Forward(p *nn.Pass) {
 	time.Sleep(stepTime * time.Duration(len(p.Y())) / (batch * units))
 	copy(p.Y(), p.X(0))
+	if bits := l.on.nan.Load(); bits != 0 && len(p.Y()) > 0 {
+		p.Y()[0] = math.Float32frombits(bits)
+	}
 	if l.on.wrong.Load() != 0 && len(p.Y()) > 0 {
 		p.Y()[0] += float32(l.on.wrong.Add(1)) / 64
 	}

@@ -132,6 +132,7 @@ type Worker struct {
 	ID       string     `json:"id"`
 	Address  string     `json:"address"`
 	Alive    bool       `json:"alive"`
+	Faulty   bool       `json:"faulty,omitempty"`
 	Job      string     `json:"job,omitempty"`
 	ISA      string     `json:"isa"`
 	Threads  int32      `json:"threads"`
@@ -274,7 +275,7 @@ func NodesOf(r *pb.NodesResponse) Nodes {
 	}
 	for _, w := range r.GetWorkers() {
 		v.Workers = append(v.Workers, Worker{
-			w.GetId(), w.GetAddress(), w.GetAlive(), w.GetJobId(), w.GetIsa(), w.GetThreads(), w.GetVersion(), TimeOf(w.GetLastSeen()), TimeOf(w.GetCertificateEnds()),
+			w.GetId(), w.GetAddress(), w.GetAlive(), w.GetFaulty(), w.GetJobId(), w.GetIsa(), w.GetThreads(), w.GetVersion(), TimeOf(w.GetLastSeen()), TimeOf(w.GetCertificateEnds()),
 			w.GetLanes(), w.GetMemoryLimitBytes(), loadOf(w.GetLoad()),
 		})
 	}

@@ -78,3 +78,17 @@ func (p *planner) handingOver(j *Job) (worker string) {
 	}
 	return worker
 }
+
+// reclaims reports whether a free worker has a checkpoint that j gave up and has not reached again.
+func (p *planner) reclaims(j *Job) bool {
+	k := j.Abandoned
+	if k == nil || k.Cursor.Compare(j.Reached) <= 0 || k.Cursor.Compare(j.floorCursor()) <= 0 {
+		return false
+	}
+	for _, w := range p.owned[""] {
+		if at, ok := w.Held[j.Key]; ok && at.Compare(k.Cursor) >= 0 && p.usable(j, w) {
+			return true
+		}
+	}
+	return false
+}

@@ -5,7 +5,7 @@
 //
 //	command     an operation with the time and the node that proposed it; one entry of the replicated log
 //	operation   one change of the state: Submit, Start, Hold, Progress, Saved, Broken, Done, Fail, Cancel, Resume, Note,
-//	            Delete, AddData, RemoveData, Restrict, Verdict, Pass, Stored, Lost, Rewind, Mismatch
+//	            Delete, AddData, RemoveData, Restrict, Verdict, Pass, Stored, Lost, Rewind, Reclaim, Mismatch
 //	generation  one fixed set of members with their lanes, numbered from 1
 //	view        what the leader knows but does not replicate: which workers are alive and what they hold
 //	decision    an operation that Plan proposes, with its reason

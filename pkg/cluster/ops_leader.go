@@ -215,7 +215,7 @@ func (o *Hold) apply(s *State, c Command) (string, error) {
 		if j.Phase == Running {
 			j.Phase = Waiting
 		}
-		if j.HeldAt.IsZero() {
+		if j.HeldAt.IsZero() || j.Reason != o.Reason {
 			j.HeldAt = c.At
 		}
 		if j.Reason != o.Reason {

@@ -29,6 +29,21 @@ func (j *Job) Blobs() (all []Blob) {
 	return all
 }
 
+// Expendable returns the checkpoints that may make room for a newer one, or for the model, in the
+// order in which to delete them.
+func (j *Job) Expendable(forModel bool) (all []Blob) {
+	k := j.stored()
+	for _, f := range j.Provenance.Fallbacks {
+		if b := f.Checkpoint.blob(); k == nil || b != k.blob() {
+			all = append(all, b)
+		}
+	}
+	if forModel && k != nil {
+		all = append(all, k.blob())
+	}
+	return slices.Compact(all)
+}
+
 // LacksModel reports whether the job has succeeded, but the coordinators do not have its model: an
 // older version left it on workers, or the job comes from a backup.
 func (j *Job) LacksModel() bool { return j.Phase == Succeeded && (j.Model == Blob{} || j.ModelLost) }
@@ -106,6 +121,8 @@ func (o *Stored) apply(s *State, c Command) (string, error) {
 type Lost struct {
 	Job  string `json:"job"`
 	Blob Blob   `json:"blob"`
+	// Evicted means that the file is a checkpoint that was given up to make room.
+	Evicted bool `json:"evicted,omitempty"`
 }
 
 func (*Lost) kind() string { return "lost" }
@@ -123,7 +140,11 @@ func (o *Lost) apply(s *State, c Command) (string, error) {
 			j.unstore()
 		}
 		j.Provenance.Fallbacks = slices.DeleteFunc(slices.Clone(j.Provenance.Fallbacks), func(f Fallback) bool { return f.Checkpoint.blob() == o.Blob })
-		j.log(c.At, c.Node, "no coordinator has an intact copy of the %s with sha256 %.12s", what, o.Blob.SHA256)
+		event := "no coordinator has an intact copy of"
+		if o.Evicted {
+			event = "for lack of room the coordinators delete"
+		}
+		j.log(c.At, c.Node, "%s the %s with sha256 %.12s", event, what, o.Blob.SHA256)
 		return nil
 	})
 }
@@ -144,8 +165,32 @@ func (o *Rewind) apply(s *State, c Command) (string, error) {
 			return fmt.Errorf("%w: rewind of generation %d", ErrStale, o.Generation)
 		}
 		j.log(c.At, c.Node, "no worker has the checkpoint at %s: the job continues %s, with the same result", j.Floor().Cursor, j.remaining())
+		if j.Abandoned == nil || j.Abandoned.Cursor.Compare(j.floorCursor()) < 0 {
+			j.Abandoned = new(*j.Floor())
+		}
 		j.Checkpoints = slices.DeleteFunc(slices.Clone(j.Checkpoints), func(k Checkpoint) bool { return !k.durable() })
 		j.Reached = j.floorCursor()
+		return nil
+	})
+}
+
+// Reclaim undoes a Rewind, because a worker has returned with the checkpoint.
+type Reclaim struct {
+	Job string `json:"job"`
+}
+
+func (*Reclaim) kind() string { return "reclaim" }
+
+func (o *Reclaim) apply(s *State, c Command) (string, error) {
+	return s.change(o.Job, func(j *Job) error {
+		k := j.Abandoned
+		if j.Phase != Running || k == nil || k.Cursor.Compare(j.floorCursor()) <= 0 {
+			return fmt.Errorf("%w: nothing to reclaim", ErrStale)
+		}
+		older := slices.DeleteFunc(slices.Clone(j.Checkpoints), func(other Checkpoint) bool { return other.Cursor.Compare(k.Cursor) >= 0 })
+		j.Checkpoints, j.Abandoned = trim(append(older, *k)), nil
+		j.Phase, j.Reason = Waiting, fmt.Sprintf("the checkpoint at %s is back", k.Cursor)
+		j.log(c.At, c.Node, "%s", j.Reason)
 		return nil
 	})
 }

@@ -122,6 +122,8 @@ func Plan(s *State, v View) []Decision {
 		switch {
 		case j.Phase.Ended():
 			p.clean(j, v.KeepFor)
+		case j.Phase == Running && p.reclaims(j): // before another job gets the worker
+			return []Decision{{j.ID, "a worker has returned with a newer checkpoint", &Reclaim{Job: j.ID}}}
 		case j.Phase == Running && p.fault(j) == "":
 			p.intact = append(p.intact, j)
 		default:
@@ -184,7 +186,7 @@ func newPlanner(s *State, v View) *planner {
 	}
 	p.draining = v.Draining
 	for _, w := range v.Workers {
-		if p.quarantined(w) {
+		if s.Quarantined(w.ID, w.Incarnation) {
 			p.faulty = append(p.faulty, w.ID)
 			continue
 		}

@@ -87,7 +87,7 @@ func (j *Job) rollBack(to Fallback) {
 		k.Workers, k.Copied = nil, false
 		j.Checkpoints = []Checkpoint{k}
 	}
-	j.Cursor, j.Reached, j.Model = k.Cursor, k.Cursor, Blob{}
+	j.Cursor, j.Reached, j.Model, j.Abandoned = k.Cursor, k.Cursor, Blob{}, nil
 	j.History = slices.Clip(j.History[:len(j.History)-len(Since(j.History, int(k.Cursor.Epoch)))])
 	p.Fallbacks = slices.DeleteFunc(slices.Clone(p.Fallbacks), func(f Fallback) bool { return f.Before >= to.Before })
 	p.Since = maps.Clone(p.Since)
@@ -155,10 +155,10 @@ func (s *State) quarantine(j *Job, workers []string) {
 	s.faulty = faulty
 }
 
-// quarantined reports whether this process of the worker has computed wrongly.
-func (p *planner) quarantined(w Worker) bool {
-	incarnation, ok := p.state.faulty[w.ID]
-	return ok && incarnation == w.Incarnation
+// Quarantined reports whether this process of a worker has computed wrongly.
+func (s *State) Quarantined(worker, incarnation string) bool {
+	faulty, ok := s.faulty[worker]
+	return ok && faulty == incarnation
 }
 
 // quarantineNote names the quarantined workers for the reason of a waiting job, or returns "".

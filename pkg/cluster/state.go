@@ -114,8 +114,10 @@ type Job struct {
 	Excluded map[string]string `json:"excluded,omitempty"`
 	// Warnings holds the problems that workers have now.
 	Warnings []Warning `json:"warnings,omitempty"`
-	// HeldAt is when the job began to wait; zero while it runs.
+	// HeldAt is when the job began to wait for its present reason; zero while it runs.
 	HeldAt time.Time `json:"held_at,omitzero"`
+	// Abandoned is the newest checkpoint that a Rewind gave up, or nil.
+	Abandoned *Checkpoint `json:"abandoned,omitempty"`
 	// Model is the model file once a quorum of the coordinators has it.
 	Model Blob `json:"model,omitzero"`
 	// ModelLost means that all their copies were found damaged or missing.

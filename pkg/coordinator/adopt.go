@@ -73,8 +73,9 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(depot
 		return err
 	}
 	var errs []error
-	for i, m := range slices.Concat(j.Members, l.some(1)) {
-		err, inS3 := errors.New("not alive"), i >= len(j.Members)
+	holders := l.holders(j)
+	for i, m := range slices.Concat(holders, l.some(1)) {
+		err, inS3 := errors.New("not alive"), i >= len(holders)
 		if address := l.addressOf(m.Worker); address != "" {
 			err = l.c.readModel(ctx, address, j, inS3, use)
 		}
@@ -118,4 +119,17 @@ func (c *Coordinator) readModel(ctx context.Context, address string, j *cluster.
 		return depot.ErrDiffers
 	}
 	return use(f, f.Verify(io.MultiReader(bytes.NewReader(first.Data), rest)))
+}
+
+// holders returns the last members of a job, and other workers that have files of it.
+func (l *leader) holders(j *cluster.Job) []cluster.Member {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := slices.Clone(j.Members)
+	for id, s := range l.sessions {
+		if _, ok := s.saved[j.Key]; ok && j.Member(id) == nil {
+			all = append(all, cluster.Member{Worker: id})
+		}
+	}
+	return all
 }

@@ -68,7 +68,7 @@ func (c *Coordinator) leaderless() string {
 
 // forwards reports whether the leader must answer calls of this method.
 func forwards(method string) bool {
-	return method == pb.Storage_Commit_FullMethodName ||
+	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.DataSets_ServiceDesc.ServiceName+"/") ||

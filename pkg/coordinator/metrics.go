@@ -78,11 +78,13 @@ func (c *Coordinator) workerStates(add func(float64, ...string)) {
 	if l == nil {
 		return
 	}
-	var training, free, lost int
+	var training, free, lost, faulty int
 	for _, w := range l.workers() {
 		switch {
 		case !w.Alive:
 			lost++
+		case w.Faulty:
+			faulty++
 		case w.JobId != "":
 			training++
 		default:
@@ -92,6 +94,7 @@ func (c *Coordinator) workerStates(add func(float64, ...string)) {
 	add(float64(training), "training")
 	add(float64(free), "free")
 	add(float64(lost), "lost")
+	add(float64(faulty), "faulty")
 }
 
 // eachRunning calls do for every running job that has reported progress.

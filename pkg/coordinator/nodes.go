@@ -97,7 +97,8 @@ func (l *leader) workers() []*pb.Worker {
 		lanes []int32
 	}
 	busy := map[string]place{}
-	for _, j := range l.c.fsm.jobs() {
+	state := l.c.fsm.clone()
+	for _, j := range state.Jobs() {
 		for _, m := range toMembers(j.Members) {
 			if j.Phase.Holds() {
 				busy[m.WorkerId] = place{j.ID, m.Lanes}
@@ -109,7 +110,7 @@ func (l *leader) workers() []*pb.Worker {
 	var out []*pb.Worker
 	for id, s := range l.sessions {
 		w := &pb.Worker{
-			Id: id, Address: s.hello.Address, Alive: s.alive(now, l.c.conf), JobId: busy[id].job, Lanes: busy[id].lanes,
+			Id: id, Address: s.hello.Address, Alive: s.alive(now, l.c.conf), JobId: busy[id].job, Lanes: busy[id].lanes, Faulty: state.Quarantined(id, s.hello.Incarnation),
 			Isa: s.hello.Isa, Threads: s.hello.Threads, Version: s.hello.Version, LastSeen: toTime(s.seen), MemoryLimitBytes: s.hello.MemoryBytes, CertificateEnds: s.certificateEnds,
 		}
 		if w.Alive {

@@ -21,7 +21,7 @@ import (
 // the next attempt continues them.
 const replicateTimeout = 6 * time.Hour
 
-// storage implements the Storage service. Commit runs only on the leader.
+// storage implements the Storage service. Commit and MakeRoom run only on the leader.
 type storage struct {
 	pb.UnimplementedStorageServer
 	c *Coordinator
@@ -42,6 +42,28 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	}
 	if err = op.Wanted(j); err == nil {
 		err = s.c.commitBlob(ctx, op)
+	}
+	return &pb.CommitResponse{}, s.c.toStatus(err)
+}
+
+// MakeRoom gives up checkpoints of a job if that is enough for a newer file.
+func (s *storage) MakeRoom(_ context.Context, r *pb.CommitRequest) (*pb.CommitResponse, error) {
+	j, err := s.c.fsm.byKey(r.JobId)
+	if err != nil {
+		return nil, s.c.toStatus(err)
+	}
+	s.c.outputs.collect()
+	short := r.GetFile().GetSize() - s.c.data.store.Room()
+	var evicted []cluster.Blob
+	for _, b := range j.Expendable(r.Cursor == nil) {
+		if short > 0 {
+			evicted, short = append(evicted, b), short-b.Size
+		}
+	}
+	for _, b := range evicted {
+		if short <= 0 && err == nil {
+			_, err = s.c.propose(&cluster.Lost{Job: j.ID, Blob: b, Evicted: true})
+		}
 	}
 	return &pb.CommitResponse{}, s.c.toStatus(err)
 }

@@ -70,7 +70,7 @@ type assigned struct {
 	reload    bool         // the last generation failed on this worker's disk or data
 	first     atomic.Bool  // this worker has rank 0, which copies the checkpoints
 	mismatch  error        // once set, no state with this key can be trusted
-	delivered bool         // the last generation finished, and this worker has nothing to hand over
+	delivered bool         // this worker has stored the model, and has nothing to hand over
 	task      *task
 	replica   *replica
 	saver     *saver
@@ -224,7 +224,7 @@ func (a *agent) work(now, soon context.Context, j *assigned, want *pb.Assignment
 		return err
 	}
 	err = g.run(now, soon)
-	if j.delivered = g.finished; g.finished {
+	if j.delivered = g.finished && g.speaks; g.finished {
 		a.stores.cancel(j.id)
 	}
 	return err

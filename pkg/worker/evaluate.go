@@ -70,6 +70,7 @@ func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, 
 	measure := func(lanes []int) (err error) {
 		stats, err = g.measure(ctx, on, lanes)
 		g.verifier.tap.contribute(stats)
+		g.verifier.tap.canonicalize(g.replica.learner.EvalFinite())
 		return err
 	}
 	own := func() error {

@@ -166,7 +166,7 @@ func (r *replicator) report(job string, u upload, err error) {
 		log.Warn("could not delete the copies of a deleted job; the keys for --copy-checkpoints must allow it")
 	default:
 		log.Warn("could not copy a file")
-		r.warning.raise(job, fmt.Sprintf("could not copy the job's state to %s; the job goes on, and the worker tries again: %v", r.destination, err))
+		r.warning.raise(job, fmt.Sprintf("could not copy the job's state to %s, so losing the workers would repeat more steps: %v", r.destination, err))
 	}
 }
 
@@ -184,9 +184,14 @@ func (r *replicator) drain() {
 		over := !r.busy && (len(r.left) == 0 || r.failed && time.Since(began) > drainRetries)
 		r.mu.Unlock()
 		if over {
-			return
+			break
 		}
 	}
+	r.change(func() {
+		if r.busy || len(r.left) > 0 {
+			r.log.Error("stopping before everything was handed over; keep --data-dir and start this worker again, or steps will be repeated", zap.String("to", r.destination))
+		}
+	})
 }
 
 // at returns the position of a checkpoint.

@@ -118,7 +118,7 @@ func (r *replica) digest() (uint64, error) {
 	for _, v := range r.learner.State() {
 		h = mix(h, uint64(len(v.F32)))
 		for _, f := range v.F32 {
-			h = mix(h, uint64(math.Float32bits(f)))
+			h = mix(h, uint64(canonicalBits(f)))
 		}
 		for _, i := range v.I32 {
 			h = mix(h, uint64(uint32(i)))
@@ -131,4 +131,12 @@ func (r *replica) digest() (uint64, error) {
 // difference cannot vanish.
 func mix(h, w uint64) uint64 {
 	return bits.RotateLeft64((h^w)*0x9E3779B97F4A7C15, 29)
+}
+
+// canonicalBits gives every NaN the same bits, which instruction sets do not.
+func canonicalBits(f float32) uint32 {
+	if math.IsNaN(float64(f)) {
+		return math.MaxUint32
+	}
+	return math.Float32bits(f)
 }

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -114,13 +115,14 @@ func (g *generation) step(ctx context.Context, source batches, sum func(*nn.Batc
 	if batch.Epoch != r.at.Epoch || batch.Step != r.at.Step {
 		return fmt.Errorf("the loader returned epoch %d step %d, want %s", batch.Epoch, batch.Step, r.at)
 	}
-	if g.verifies(1) {
-		sum = g.verifying(ctx, sum)
-	}
-	outcome, err := g.attempt(batch, sum)
-	for err == nil && outcome.Repeat {
-		r.overflow()
-		outcome, err = g.attempt(batch, sum)
+	verify := g.verifies(1)
+	outcome, err := g.attempts(ctx, batch, sum, verify)
+	if errors.Is(err, nn.ErrNotFinite) && !verify && g.task.verify > 0 { // the job may be innocent
+		if _, err = g.attempts(ctx, batch, sum, true); err == nil {
+			r.held = false // the first result may have left traces
+			err = fmt.Errorf("silent data corruption: the result at %s was finite only when it was repeated, so one of %s computes wrongly at times; "+
+				"resume the job from its checkpoint, or submit it with workers.verify=1 to find the machine", r.at, names(g.members))
+		}
 	}
 	if err != nil {
 		return err
@@ -135,15 +137,32 @@ func (g *generation) step(ctx context.Context, source batches, sum func(*nn.Batc
 	return g.afterStep(ctx, 1)
 }
 
+// attempts computes the step until its gradients fit their exponents.
+func (g *generation) attempts(ctx context.Context, batch *nn.Batch, sum func(*nn.Batch) error, verify bool) (nn.Outcome, error) {
+	if verify {
+		sum = g.verifying(ctx, sum)
+	}
+	outcome, err := g.attempt(batch, sum)
+	for err == nil && outcome.Repeat {
+		g.replica.overflow()
+		outcome, err = g.attempt(batch, sum)
+	}
+	return outcome, err
+}
+
 // verifying returns sum with verification.
 func (g *generation) verifying(ctx context.Context, sum func(*nn.Batch) error) func(*nn.Batch) error {
+	ended := func(err error) error {
+		g.verifier.tap.canonicalize(g.replica.learner.Finite())
+		return err
+	}
 	return func(own *nn.Batch) error {
-		return g.verified(ctx, "the gradient", func() error { return sum(own) }, func(lanes []int) error {
+		return g.verified(ctx, "the gradient", func() error { return ended(sum(own)) }, func(lanes []int) error {
 			batch, err := g.task.batch(lanes, g.replica.at)
 			if err != nil {
 				return local("training data: %w", err)
 			}
-			return g.verifier.tap.Gradient(batch, ignore)
+			return ended(g.verifier.tap.Gradient(batch, ignore))
 		})
 	}
 }

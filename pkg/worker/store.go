@@ -63,12 +63,17 @@ func (w *worker) atCoordinators(do func(depot.Source) error) error {
 // store returns once a quorum of the coordinators has a checkpoint, or with a nil cursor a model.
 func (w *worker) store(ctx context.Context, job string, at *pb.Cursor, f depot.File, content depot.Content) error {
 	return w.atCoordinators(func(to depot.Source) error {
-		if _, err := depot.Output(f, content).Send(ctx, to.Conn, func(int64, int64) {}); err != nil {
-			return err
-		}
+		_, err := depot.Output(f, content).Send(ctx, to.Conn, func(int64, int64) {})
 		ctx, cancel := context.WithTimeout(ctx, commitTimeout+10*depot.ReadTime(f.Size))
 		defer cancel()
-		_, err := pb.NewStorageClient(to.Conn).Commit(ctx, &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at})
+		storage, request := pb.NewStorageClient(to.Conn), &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}
+		if status.Code(err) == codes.ResourceExhausted {
+			_, _ = storage.MakeRoom(ctx, request) // for the next attempt, which asks again
+		}
+		if err != nil {
+			return err
+		}
+		_, err = storage.Commit(ctx, request)
 		if code := status.Code(err); at != nil && (code == codes.NotFound || code == codes.FailedPrecondition) {
 			return nil // the job has no use for this checkpoint
 		}

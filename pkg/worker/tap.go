@@ -46,6 +46,13 @@ func (t *tap) take() uint64 {
 	return digest
 }
 
+// canonicalize gives all passes that are not finite the same digest: healthy machines differ in the bits of NaN.
+func (t *tap) canonicalize(finite bool) {
+	if !finite {
+		t.digest = 0
+	}
+}
+
 // ShareWith implements overlap.Learner.
 func (t *tap) ShareWith(sum func(words []int32) error) {
 	t.sum = sum

@@ -24,6 +24,9 @@ type learner interface {
 	// Buckets and Stats return the vectors to sum over the ranks before Commit.
 	Buckets() []nn.Bucket
 	Stats() []int32
+	// Finite and EvalFinite report whether the last Gradient and the evaluation are free of NaN.
+	Finite() bool
+	EvalFinite() bool
 	// Commit updates the parameters, or requires another Gradient for the same step
 	// (Outcome.Repeat).
 	Commit() (nn.Outcome, error)

@@ -253,3 +253,6 @@ func (l *toyBatches) Next(ctx context.Context) (*nn.Batch, error) {
 }
 
 func (l *toyBatches) Close() {}
+
+func (*toy) Finite() bool     { return true }
+func (*toy) EvalFinite() bool { return true }

@@ -42,7 +42,7 @@ export class ClusterPage {
         this.data.replaceChildren(...data);
       }
       const { nodes, next, users } = await ask('api/nodes');
-      const alive = (n) => h('span', { className: `state ${n.alive && !n.trouble ? 'succeeded' : 'failed'}`, title: n.trouble || '' }, n.trouble ? 'behind' : n.alive ? 'alive' : 'lost');
+      const alive = (n) => h('span', { className: `state ${n.alive && !n.trouble && !n.faulty ? 'succeeded' : 'failed'}`, title: n.trouble || '' }, n.faulty ? 'faulty' : n.trouble ? 'behind' : n.alive ? 'alive' : 'lost');
       this.machines.replaceChildren(h('h2', {}, 'Workers'),
         table(['Worker', 'State', 'Job', 'Lanes', 'Records', 'Time of a step', 'Ring', 'Memory', 'Threads', 'Kernels', 'Address', 'Version', 'Heard'], nodes.workers.map((w) => [w.id, alive(w),
           w.job ? h('a', { href: `#/run/${encodeURIComponent(w.job)}` }, w.job) : 'free', w.lanes?.join(' ') || '–', w.load?.records_per_second ? `${number(Math.round(w.load.records_per_second))} per s` : '–', step(w.load?.step_seconds),

@@ -1546,8 +1546,10 @@ type Worker struct {
 	MemoryLimitBytes int64 `protobuf:"varint,11,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"`
 	// When its certificate ends; not set if it has none.
 	CertificateEnds *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=certificate_ends,json=certificateEnds,proto3" json:"certificate_ends,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// True if it has computed wrongly. It gets no jobs until it restarts.
+	Faulty        bool `protobuf:"varint,13,opt,name=faulty,proto3" json:"faulty,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Worker) Reset() {
@@ -1662,6 +1664,13 @@ func (x *Worker) GetCertificateEnds() *timestamppb.Timestamp {
 		return x.CertificateEnds
 	}
 	return nil
+}
+
+func (x *Worker) GetFaulty() bool {
+	if x != nil {
+		return x.Faulty
+	}
+	return false
 }
 
 var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
@@ -1784,7 +1793,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05alive\x18\x04 \x01(\bR\x05alive\x12E\n" +
 	"\x10certificate_ends\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x12\x18\n" +
 	"\atrouble\x18\x06 \x01(\tR\atrouble\x12\x18\n" +
-	"\aversion\x18\a \x01(\tR\aversion\"\x90\x03\n" +
+	"\aversion\x18\a \x01(\tR\aversion\"\xa8\x03\n" +
 	"\x06Worker\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -1798,7 +1807,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x04load\x18\n" +
 	" \x01(\v2\x11.lockstep.v1.LoadR\x04load\x12,\n" +
 	"\x12memory_limit_bytes\x18\v \x01(\x03R\x10memoryLimitBytes\x12E\n" +
-	"\x10certificate_ends\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds2\xd2\x04\n" +
+	"\x10certificate_ends\x18\f \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\x12\x16\n" +
+	"\x06faulty\x18\r \x01(\bR\x06faulty2\xd2\x04\n" +
 	"\x04Jobs\x12A\n" +
 	"\x06Submit\x12\x1a.lockstep.v1.SubmitRequest\x1a\x1b.lockstep.v1.SubmitResponse\x12;\n" +
 	"\x04List\x12\x18.lockstep.v1.ListRequest\x1a\x19.lockstep.v1.ListResponse\x128\n" +

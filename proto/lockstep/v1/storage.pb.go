@@ -233,9 +233,10 @@ const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\tdata_root\x18\x01 \x01(\tR\bdataRoot\x12)\n" +
 	"\x04file\x18\x02 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12\x15\n" +
 	"\x06job_id\x18\x03 \x01(\tR\x05jobId\"\x13\n" +
-	"\x11ReplicateResponse2\x98\x01\n" +
+	"\x11ReplicateResponse2\xdd\x01\n" +
 	"\aStorage\x12A\n" +
-	"\x06Commit\x12\x1a.lockstep.v1.CommitRequest\x1a\x1b.lockstep.v1.CommitResponse\x12J\n" +
+	"\x06Commit\x12\x1a.lockstep.v1.CommitRequest\x1a\x1b.lockstep.v1.CommitResponse\x12C\n" +
+	"\bMakeRoom\x12\x1a.lockstep.v1.CommitRequest\x1a\x1b.lockstep.v1.CommitResponse\x12J\n" +
 	"\tReplicate\x12\x1d.lockstep.v1.ReplicateRequest\x1a\x1e.lockstep.v1.ReplicateResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
@@ -264,11 +265,13 @@ var file_lockstep_v1_storage_proto_depIdxs = []int32{
 	5, // 1: lockstep.v1.CommitRequest.cursor:type_name -> lockstep.v1.Cursor
 	4, // 2: lockstep.v1.ReplicateRequest.file:type_name -> lockstep.v1.FilePart
 	0, // 3: lockstep.v1.Storage.Commit:input_type -> lockstep.v1.CommitRequest
-	2, // 4: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
-	1, // 5: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
-	3, // 6: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
-	5, // [5:7] is the sub-list for method output_type
-	3, // [3:5] is the sub-list for method input_type
+	0, // 4: lockstep.v1.Storage.MakeRoom:input_type -> lockstep.v1.CommitRequest
+	2, // 5: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
+	1, // 6: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
+	1, // 7: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
+	3, // 8: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
+	6, // [6:9] is the sub-list for method output_type
+	3, // [3:6] is the sub-list for method input_type
 	3, // [3:3] is the sub-list for extension type_name
 	3, // [3:3] is the sub-list for extension extendee
 	0, // [0:3] is the sub-list for field type_name

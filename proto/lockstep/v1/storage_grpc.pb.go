@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	Storage_Commit_FullMethodName    = "/lockstep.v1.Storage/Commit"
+	Storage_MakeRoom_FullMethodName  = "/lockstep.v1.Storage/MakeRoom"
 	Storage_Replicate_FullMethodName = "/lockstep.v1.Storage/Replicate"
 )
 
@@ -36,6 +37,9 @@ type StorageClient interface {
 	// NOT_FOUND and FAILED_PRECONDITION mean that the job does not need the file. Followers
 	// forward the call to the leader.
 	Commit(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
+	// MakeRoom deletes older checkpoints of a job if that lets the file fit: those kept for
+	// rollbacks and, for a model, also the newest. Followers forward the call to the leader.
+	MakeRoom(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error)
 	// Replicate makes the coordinator that is called fetch files from the others. It returns
 	// when they are verified and synced, or NOT_FOUND if no other coordinator sent them.
 	Replicate(ctx context.Context, in *ReplicateRequest, opts ...grpc.CallOption) (*ReplicateResponse, error)
@@ -53,6 +57,16 @@ func (c *storageClient) Commit(ctx context.Context, in *CommitRequest, opts ...g
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CommitResponse)
 	err := c.cc.Invoke(ctx, Storage_Commit_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageClient) MakeRoom(ctx context.Context, in *CommitRequest, opts ...grpc.CallOption) (*CommitResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CommitResponse)
+	err := c.cc.Invoke(ctx, Storage_MakeRoom_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -80,6 +94,9 @@ type StorageServer interface {
 	// NOT_FOUND and FAILED_PRECONDITION mean that the job does not need the file. Followers
 	// forward the call to the leader.
 	Commit(context.Context, *CommitRequest) (*CommitResponse, error)
+	// MakeRoom deletes older checkpoints of a job if that lets the file fit: those kept for
+	// rollbacks and, for a model, also the newest. Followers forward the call to the leader.
+	MakeRoom(context.Context, *CommitRequest) (*CommitResponse, error)
 	// Replicate makes the coordinator that is called fetch files from the others. It returns
 	// when they are verified and synced, or NOT_FOUND if no other coordinator sent them.
 	Replicate(context.Context, *ReplicateRequest) (*ReplicateResponse, error)
@@ -95,6 +112,9 @@ type UnimplementedStorageServer struct{}
 
 func (UnimplementedStorageServer) Commit(context.Context, *CommitRequest) (*CommitResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Commit not implemented")
+}
+func (UnimplementedStorageServer) MakeRoom(context.Context, *CommitRequest) (*CommitResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MakeRoom not implemented")
 }
 func (UnimplementedStorageServer) Replicate(context.Context, *ReplicateRequest) (*ReplicateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Replicate not implemented")
@@ -138,6 +158,24 @@ func _Storage_Commit_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Storage_MakeRoom_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CommitRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).MakeRoom(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_MakeRoom_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).MakeRoom(ctx, req.(*CommitRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Storage_Replicate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReplicateRequest)
 	if err := dec(in); err != nil {
@@ -166,6 +204,10 @@ var Storage_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Commit",
 			Handler:    _Storage_Commit_Handler,
+		},
+		{
+			MethodName: "MakeRoom",
+			Handler:    _Storage_MakeRoom_Handler,
 		},
 		{
 			MethodName: "Replicate",
