@@ -33,7 +33,7 @@ func TestPresignedURL(t *testing.T) {
 	}
 	for address, want := range map[string]string{
 		server.URL + "/a?sig=T0KEN":                                "expired",
-		server.URL + "/private?" + query:                            "login",
+		server.URL + "/private?" + query:                           "login",
 		server.URL + "/%zz?sig=T0KEN":                              "escape",
 		strings.Replace(server.URL, "//", "//me:T0KEN@", 1) + "/a": "403",
 		"s3://id:T0KEN@sets/a":                                     "cannot hold keys",
