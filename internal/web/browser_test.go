@@ -133,7 +133,7 @@ func TestBrowserDeletesARun(t *testing.T) {
 	b.wait(`[...document.querySelectorAll('button')].some((e) => e.textContent === 'Delete')`)
 	for _, sure := range []string{"false", "true"} {
 		b.run(`window.confirm = (text) => { window.asked = text; return ` + sure + `; }; [...document.querySelectorAll('button')].find((e) => e.textContent === 'Delete').click()`)
-		b.wait(`window.asked?.includes(' a?') && (!` + sure + ` || location.hash === '#/')`)
+		b.wait(`window.asked?.startsWith('Delete a ') && (!` + sure + ` || location.hash === '#/')`)
 	}
 	b.wait(`document.querySelectorAll('td.name').length === 1 && document.querySelector('td.name').textContent === 'b'`)
 }

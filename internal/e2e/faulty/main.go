@@ -16,7 +16,7 @@ func (l unreliable) Forward(p *nn.Pass) {
 	y := p.Y()
 	copy(y, p.X(0))
 	if _, err := os.Stat(l.trigger); err == nil && len(y) > 0 {
-		y[rand.N(len(y))] += rand.Float32()
+		y[rand.N(len(y))] += float32(rand.Float32()) // the conversion keeps arm64 from fusing
 	}
 }
 
