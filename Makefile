@@ -3,13 +3,13 @@
 SHELL := /bin/sh
 
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-LDFLAGS := -s -w -X github.com/lockstep-ml/lockstep/internal/build.version=$(VERSION)
+LDFLAGS := -s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.version=$(VERSION)
 # docker compose v2 if installed, otherwise docker-compose
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 CHROMIUM ?= chromium
 # packages with concurrent code
-RACE := ./internal/bulk ./internal/depot ./internal/local ./internal/metrics ./internal/overlap ./internal/remote ./internal/runs ./internal/secure \
-	./internal/session ./internal/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator ./pkg/worker ./pkg/client ./pkg/dataset
+RACE := ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app/localcluster ./internal/tracking/metrics ./internal/transport/overlap ./internal/storage/remote ./internal/tracking/runs ./internal/transport/secure \
+	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator ./pkg/worker ./pkg/client ./pkg/dataset
 
 .PHONY: help build dist test race e2e simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
@@ -30,29 +30,29 @@ race: ## test the concurrent packages under the race detector
 	go test -race -short ./pkg/tensor
 
 e2e: ## test whole clusters of real processes, with faults
-	LOCKSTEP_E2E=1 go test -count=1 -timeout 30m ./internal/e2e/...
+	LOCKSTEP_E2E=1 go test -count=1 -timeout 30m ./internal/testing/e2e/...
 
 # A process per core is faster than one for all: no goroutine waits for another core to wake up.
 simulate: ## run clusters through the faults of SEEDS=2000 schedules, under fake time
-	go test -c -o dist/sim.test ./internal/sim
+	go test -c -o dist/sim.test ./internal/testing/sim
 	n=$$(getconf _NPROCESSORS_ONLN) && seq "$$n" | GOMAXPROCS=1 GOGC=800 GOMEMLIMIT=1GiB xargs -P "$$n" -I{} \
 		dist/sim.test -test.run Simulated -test.timeout 0 -seeds $(or $(SEEDS),2000) -part {} -parts "$$n"
 
 chaos: ## cause random faults in a cluster for CHAOS=10m, chosen by SEED=1 (root; Debian: iproute2, nftables)
-	go test -count=1 -timeout 0 -v -run '^TestChaos$$' ./internal/e2e -chaos $(or $(CHAOS),10m) -seed $(or $(SEED),1)
+	go test -count=1 -timeout 0 -v -run '^TestChaos$$' ./internal/testing/e2e -chaos $(or $(CHAOS),10m) -seed $(or $(SEED),1)
 
 browser: ## test the web page in Chromium (Debian: chromium)
 	@command -v $(CHROMIUM) >/dev/null || { echo 'install it: apt-get install chromium'; exit 1; }
-	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) go test -count=1 -run Browser ./internal/web
+	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) go test -count=1 -run Browser ./internal/tracking/web
 
 generate: ## write all generated files: Go code of the .proto files, kernels, docs
 	sh proto/generate.sh
 	go generate ./...
 
 record: build ## record what later releases must keep: Go API, messages, commands, fields, stored data (Debian: jq, zip)
-	internal/e2e/testdata/released/make.sh $$(git rev-parse --short=7 HEAD) bin/lockstep
+	internal/testing/e2e/testdata/released/make.sh $$(git rev-parse --short=7 HEAD) bin/lockstep
 	.ci/api --record $$(git rev-parse --short=7 HEAD)
-	LOCKSTEP_E2E=1 go test ./proto/lockstep/v1 ./pkg/job ./internal/cli ./internal/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
+	LOCKSTEP_E2E=1 go test ./proto/lockstep/v1 ./pkg/job ./internal/app/cli ./internal/testing/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
 
 lint: ## run gofmt, go vet and staticcheck
 	@test -z "$$(gofmt -l cmd internal pkg proto examples)" || { echo 'gofmt -w these files:'; gofmt -l cmd internal pkg proto examples; exit 1; }
@@ -112,20 +112,20 @@ bench-arm64: ## estimate the speed of the arm64 kernels with llvm-mca (Debian: l
 	@bench/neon.sh
 
 test-arm64: ## check in an emulator that arm64 computes the same bits (Debian: qemu-user)
-	go test ./internal/arch -run Fused -arm64
+	go test ./internal/testing/arch -run Fused -arm64
 	@command -v qemu-aarch64 >/dev/null || { echo 'install it: apt-get install qemu-user'; exit 1; }
 	mkdir -p dist
 	CGO_ENABLED=0 GOARCH=arm64 go test -c -o dist/tensor.test ./pkg/tensor
 	CGO_ENABLED=0 GOARCH=arm64 go test -c -o dist/nn.test ./pkg/nn
 	CGO_ENABLED=0 GOARCH=arm64 go test -c -o dist/dataset.test ./pkg/dataset
-	CGO_ENABLED=0 GOARCH=arm64 go test -c -o dist/picture.test ./internal/picture
+	CGO_ENABLED=0 GOARCH=arm64 go test -c -o dist/picture.test ./internal/format/imagefile
 	cd pkg/tensor && qemu-aarch64 ../../dist/tensor.test -test.short
 	cd pkg/nn && qemu-aarch64 ../../dist/nn.test -test.run BitsAre
 	cd pkg/dataset && qemu-aarch64 ../../dist/dataset.test -test.run 'Bits|Elementary|Pictures'
-	cd internal/picture && qemu-aarch64 ../../dist/picture.test
+	cd internal/format/imagefile && qemu-aarch64 ../../dist/picture.test
 
 test-avx512: ## check in an emulator that AVX-512 computes the same bits (Debian: bochs)
-	internal/asmgen/emulate/run.sh
+	internal/gen/asmgen/emulate/run.sh
 
 image: ## build the container image lockstep:local
 	mkdir -p dist/image

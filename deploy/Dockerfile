@@ -9,7 +9,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION=dev
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/lockstep-ml/lockstep/internal/build.version=${VERSION}" -o /lockstep ./cmd/lockstep
+RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.version=${VERSION}" -o /lockstep ./cmd/lockstep
 
 FROM scratch
 COPY --chown=65532:65532 deploy/rootfs /

@@ -75,7 +75,7 @@ for platform; do
 	export GOOS=${platform%/*} GOARCH=${platform#*/}
 	name=lockstep-$version-$GOOS-$GOARCH
 	mkdir "$work/$name"
-	go build -trimpath -ldflags "-s -w -X github.com/lockstep-ml/lockstep/internal/build.version=$version" -o "$work/$name/" ./cmd/lockstep
+	go build -trimpath -ldflags "-s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.version=$version" -o "$work/$name/" ./cmd/lockstep
 	cp -r README.md CHANGELOG.md LICENSE docs "$work/$name"
 	rm -f "$work/$name"/docs/images/*.sh
 	licences >"$work/$name/LICENSES-OF-MODULES"

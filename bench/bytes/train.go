@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/local"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 )
 
 // result holds the figures of one training.
@@ -89,7 +89,7 @@ func (t *trainer) run(ctx context.Context, job string, set []string) (r result, 
 		return r, err
 	}
 	defer os.RemoveAll(dir)
-	cluster, err := local.Start(ctx, local.Config{
+	cluster, err := localcluster.Start(ctx, localcluster.Config{
 		Program: t.program, Coordinators: 1, Workers: 2, Threads: 1, Dir: dir,
 		Env: []string{"LOCKSTEP_WORKER_TTL=1m"}, // a pause of a busy machine is no failure
 		Ready: func(ctx context.Context, coordinators []string, _ int) error {

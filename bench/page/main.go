@@ -23,9 +23,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/browser"
-	"github.com/lockstep-ml/lockstep/internal/local"
-	"github.com/lockstep-ml/lockstep/internal/runs"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/testing/browser"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 )
 
 func main() {
@@ -67,7 +67,7 @@ func measure(ctx context.Context, program, chromium, dir string, count, opens in
 	fmt.Printf("# The web page with many runs\n\n%d cores, %s, %s. A coordinator with %d runs of %d steps each; Chromium on the same machine.\n\n", runtime.NumCPU(), runtime.Version(),
 		time.Now().Format(time.DateOnly), count, len(steps))
 	fmt.Println("| | newest runs shown, ms | all runs in the table, ms |\n|---|---:|---:|")
-	conf := local.Config{Program: program, Coordinators: 1, Dir: dir, Ready: answers}
+	conf := localcluster.Config{Program: program, Coordinators: 1, Dir: dir, Ready: answers}
 	unknown, err := visit(ctx, conf, chromium, count, 1)
 	if err != nil {
 		return err
@@ -93,8 +93,8 @@ type times struct {
 }
 
 // visit starts a coordinator and a browser, and opens the page some times.
-func visit(ctx context.Context, conf local.Config, chromium string, count, opens int) (t times, err error) {
-	c, err := local.Start(ctx, conf)
+func visit(ctx context.Context, conf localcluster.Config, chromium string, count, opens int) (t times, err error) {
+	c, err := localcluster.Start(ctx, conf)
 	if err != nil {
 		return t, err
 	}

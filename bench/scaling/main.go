@@ -15,7 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/bench/table"
 	"github.com/lockstep-ml/lockstep/internal/bench"
-	"github.com/lockstep-ml/lockstep/internal/shaped"
+	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 )
 
 func main() {
@@ -48,7 +48,7 @@ type tool struct {
 
 // check compares predictions with processes on this machine.
 func (t *tool) check(ctx context.Context) error {
-	link := shaped.Link{Rate: 100e6, Latency: 10 * time.Millisecond}
+	link := netem.Link{Rate: 100e6, Latency: 10 * time.Millisecond}
 	fmt.Fprintf(t.out, `
 ## Check
 

@@ -9,18 +9,18 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
-	"github.com/lockstep-ml/lockstep/internal/shaped"
+	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 )
 
 // The networks of the pictures.
 var (
-	fast   = shaped.Link{Rate: 10e9, Latency: 50 * time.Microsecond}
-	office = shaped.Link{Rate: 1e9, Latency: 200 * time.Microsecond}
-	far    = shaped.Link{Rate: 100e6, Latency: 10 * time.Millisecond}
+	fast   = netem.Link{Rate: 10e9, Latency: 50 * time.Microsecond}
+	office = netem.Link{Rate: 1e9, Latency: 200 * time.Microsecond}
+	far    = netem.Link{Rate: 100e6, Latency: 10 * time.Millisecond}
 )
 
 // exchanges returns what workers can exchange over links.
-func exchanges(l shaped.Link) []setting {
+func exchanges(l netem.Link) []setting {
 	return []setting{
 		{"local_steps: 50", bench.PredictOptions{Link: l, LocalSteps: 50}},
 		{"gradients: int8", bench.PredictOptions{Link: l, Gradients: "int8"}},

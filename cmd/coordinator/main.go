@@ -1,13 +1,13 @@
 // Coordinator manages the jobs of a cluster and assigns them to workers.
-// `coordinator --help` lists its flags; internal/node turns them into a
+// `coordinator --help` lists its flags; internal/app/daemon turns them into a
 // coordinator.Config.
 package main
 
 import (
 	"os"
 
-	"github.com/lockstep-ml/lockstep/internal/node"
+	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-func main() { os.Exit(node.Main(node.Coordinator(nn.Kinds{}))) }
+func main() { os.Exit(daemon.Main(daemon.Coordinator(nn.Kinds{}))) }

@@ -1,12 +1,12 @@
 // Worker trains the jobs that the coordinators assign to it. `worker --help`
-// lists its flags; internal/node turns them into a worker.Config.
+// lists its flags; internal/app/daemon turns them into a worker.Config.
 package main
 
 import (
 	"os"
 
-	"github.com/lockstep-ml/lockstep/internal/node"
+	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-func main() { os.Exit(node.Main(node.Worker(nn.Kinds{}))) }
+func main() { os.Exit(daemon.Main(daemon.Worker(nn.Kinds{}))) }

@@ -7,7 +7,7 @@ tmp=$(mktemp -d)
 trap 'kill $page 2>/dev/null || true; rm -rf "$tmp"' EXIT
 page=
 export LOCKSTEP_RUNS="$tmp/runs"
-go build -o "$tmp/" ./cmd/lockstep ./internal/browser/shoot
+go build -o "$tmp/" ./cmd/lockstep ./internal/testing/browser/shoot
 
 cat >"$tmp/search.yaml" <<END
 search:

@@ -12,7 +12,7 @@ import (
 )
 
 // The program reads the files that the demo's job makes. Here it gets an untrained one;
-// internal/e2e runs it on that of the demo.
+// internal/testing/e2e runs it on that of the demo.
 func TestRun(t *testing.T) {
 	text, err := os.ReadFile("../digits/job.yaml")
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// internal/e2e compares the model with that of a cluster. Here the program trains until early
+// internal/testing/e2e compares the model with that of a cluster. Here the program trains until early
 // stopping ends it, and the model knows what it was taught.
 func TestRun(t *testing.T) {
 	dir := t.TempDir()

@@ -11,7 +11,7 @@ import (
 	"os/exec"
 	"runtime"
 
-	"github.com/lockstep-ml/lockstep/internal/shaped"
+	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 )
 
 // AllReduceOptions configures AllReduce.
@@ -26,7 +26,7 @@ type AllReduceOptions struct {
 	// TCP makes the ranks use TCP instead of shared memory, as between machines. Link implies it.
 	TCP bool
 	// Link slows the links between the ranks, but not those of Peer.
-	Link shaped.Link
+	Link netem.Link
 	// Rank returns a command that runs AllReduceRank on its standard input and output, in
 	// a separate process.
 	Rank func(ctx context.Context, rank int) *exec.Cmd
@@ -57,7 +57,7 @@ func (o AllReduceOptions) Validate() error {
 	if o.Runs < 0 || o.Runs > 10_000 {
 		errs = append(errs, fmt.Errorf("runs %d: must be 1 to 10000", o.Runs))
 	}
-	if o.Link != (shaped.Link{}) && o.Peer != nil {
+	if o.Link != (netem.Link{}) && o.Peer != nil {
 		errs = append(errs, errors.New("the links of another library cannot be slowed"))
 	}
 	return errors.Join(append(errs, o.Link.Validate())...)
@@ -101,7 +101,7 @@ type LinkResult struct {
 }
 
 // linkResult describes links over which each rank sent some bytes per second.
-func linkResult(l shaped.Link, bytesPerSecond float64) LinkResult {
+func linkResult(l netem.Link, bytesPerSecond float64) LinkResult {
 	r := LinkResult{LinkBits: int64(l.Rate), LatencyMS: l.Latency.Seconds() * 1e3}
 	if l.Rate > 0 {
 		r.LinkUsed = 8 * bytesPerSecond / float64(l.Rate)

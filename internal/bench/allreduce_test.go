@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
-	"github.com/lockstep-ml/lockstep/internal/shaped"
+	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 )
 
 // asRank makes the test binary run as a rank of the ring.
@@ -64,7 +64,7 @@ func TestAllReduce(t *testing.T) {
 
 // TestAllReduceOverSlowLinks: no sum is faster than its links.
 func TestAllReduceOverSlowLinks(t *testing.T) {
-	link := shaped.Link{Rate: 1e9, Latency: 3 * time.Millisecond}
+	link := netem.Link{Rate: 1e9, Latency: 3 * time.Millisecond}
 	r := allReduce(t, bench.AllReduceOptions{World: 3, Bytes: 1 << 20, Runs: 1, Link: link})
 	sent := 4. / 3 * float64(r.Bytes) * 8 / 1e9 // seconds
 	if r.Seconds < sent+0.003 || r.LinkUsed <= 0 || r.LinkUsed > 1 || r.LinkBits != 1e9 || r.LatencyMS != 3 {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/lockstep-ml/lockstep/internal/local"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -26,7 +26,7 @@ type ClusterOptions struct {
 	// Kills is how many leaders to kill, one after another.
 	Kills int
 	// Cluster describes the coordinators; it has no workers.
-	Cluster local.Config
+	Cluster localcluster.Config
 }
 
 // ClusterResult is the record of Cluster. Times are in seconds, memory and logs in bytes.
@@ -77,7 +77,7 @@ func Cluster(ctx context.Context, o ClusterOptions, emit func(any)) error {
 	if err := o.Validate(); err != nil {
 		return err
 	}
-	return onCluster(ctx, o.Cluster, func(cluster *local.Cluster, c *client.Client) error {
+	return onCluster(ctx, o.Cluster, func(cluster *localcluster.Cluster, c *client.Client) error {
 		ctx, cancel := context.WithCancel(ctx)
 		began := time.Now()
 		t := &crowd{options: o, cluster: cluster, client: c, fleet: startFleet(ctx, cluster.Coordinators(), o.Workers)}
@@ -99,8 +99,8 @@ func Cluster(ctx context.Context, o ClusterOptions, emit func(any)) error {
 }
 
 // onCluster starts a cluster of processes for the time of do.
-func onCluster(ctx context.Context, conf local.Config, do func(*local.Cluster, *client.Client) error) (err error) {
-	cluster, err := local.Start(ctx, conf)
+func onCluster(ctx context.Context, conf localcluster.Config, do func(*localcluster.Cluster, *client.Client) error) (err error) {
+	cluster, err := localcluster.Start(ctx, conf)
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func onCluster(ctx context.Context, conf local.Config, do func(*local.Cluster, *
 // crowd is a cluster with many workers and jobs.
 type crowd struct {
 	options ClusterOptions
-	cluster *local.Cluster
+	cluster *localcluster.Cluster
 	client  *client.Client
 	fleet   *fleet
 }

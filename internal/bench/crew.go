@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/shaped"
+	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 )
 
 // team holds the crews of one number of workers. Those that are not measured are nil.
@@ -38,7 +38,7 @@ func (o ScaleOptions) startCrew(ctx context.Context, n network, workers, kind in
 		if !o.Limit || workers == 1 {
 			return nil, nil
 		}
-		gradients, link = noGradients, shaped.Link{}
+		gradients, link = noGradients, netem.Link{}
 	case ofPeer:
 		if command = o.Peer; command == nil {
 			return nil, nil

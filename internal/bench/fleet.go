@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
-	"github.com/lockstep-ml/lockstep/internal/session"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -127,7 +127,7 @@ func (f *fleet) work(ctx context.Context, i int) {
 func (w *mime) hello() *pb.Hello {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	h := &pb.Hello{WorkerId: w.id, Address: "127.0.0.1:1", Incarnation: w.id, Isa: "none", Threads: 1, Version: build.Version(), Edition: build.Edition, MemoryBytes: 1 << 34}
+	h := &pb.Hello{WorkerId: w.id, Address: "127.0.0.1:1", Incarnation: w.id, Isa: "none", Threads: 1, Version: buildinfo.Version(), Edition: buildinfo.Edition, MemoryBytes: 1 << 34}
 	if w.job != nil {
 		h.Held = []*pb.Held{{JobId: w.job.JobId, Cursor: cursorAt(w.plan.steps(time.Now())), Generation: w.job.Generation}}
 	}

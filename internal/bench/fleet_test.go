@@ -5,19 +5,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/local"
-	"github.com/lockstep-ml/lockstep/internal/session/sessiontest"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/transport/session/sessiontest"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func TestClusterRefuses(t *testing.T) {
-	err := ClusterOptions{Workers: 2, Jobs: 3, Kills: 1, Cluster: local.Config{Coordinators: 1}}.Validate()
+	err := ClusterOptions{Workers: 2, Jobs: 3, Kills: 1, Cluster: localcluster.Config{Coordinators: 1}}.Validate()
 	for _, want := range []string{"workers 2, jobs 3", "kills 1 with 1 coordinators", "measure 0s"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v does not mention %q", err, want)
 		}
 	}
-	if err := (ClusterOptions{Workers: 3, Jobs: 3, Measure: time.Second, Cluster: local.Config{Coordinators: 1}}).Validate(); err != nil {
+	if err := (ClusterOptions{Workers: 3, Jobs: 3, Measure: time.Second, Cluster: localcluster.Config{Coordinators: 1}}).Validate(); err != nil {
 		t.Error(err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/lockstep-ml/lockstep/internal/shaped"
+	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -32,7 +32,7 @@ func (m *member) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Fr
 
 // transport describes the links between ranks.
 type transport struct {
-	shaped.Link
+	netem.Link
 	tcp bool // no shared memory, even if Link slows nothing
 }
 

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/forecast"
-	"github.com/lockstep-ml/lockstep/internal/shaped"
+	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
+	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -33,7 +33,7 @@ type PredictOptions struct {
 	// Arithmetic is exact or fast; "" means exact.
 	Arithmetic string
 	// Link describes the links between the workers.
-	Link shaped.Link
+	Link netem.Link
 	// Computing is how long the busiest worker computes per step; 0 means that it is measured
 	// here. It stands for other machines, and for busy ones.
 	Computing time.Duration
@@ -144,9 +144,9 @@ func Predict(ctx context.Context, o PredictOptions, emit func(any)) error {
 
 // measureRing measures what the ring costs a worker, apart from the links: two ranks sum over
 // connections of this machine.
-func (o PredictOptions) measureRing(ctx context.Context) (net forecast.Network, err error) {
+func (o PredictOptions) measureRing(ctx context.Context) (net costmodel.Network, err error) {
 	const bytes = 4 << 20
-	two := AllReduceOptions{World: 2, Link: shaped.Link{Rate: 1e15}} // which shares no memory
+	two := AllReduceOptions{World: 2, Link: netem.Link{Rate: 1e15}} // which shares no memory
 	rs, err := startRanks(ctx, 2, o.Rank, two.hello)
 	if err != nil {
 		return net, err
@@ -169,7 +169,7 @@ func (o PredictOptions) measureRing(ctx context.Context) (net forecast.Network, 
 			long = append(long, s.cpu)
 		}
 	}
-	return forecast.Network{
+	return costmodel.Network{
 		BytesPerSecond: float64(o.Link.Rate) / 8, Latency: o.Link.Latency,
 		Message:  time.Duration(slices.Min(short) / 2 * float64(time.Second)), // there are two rounds; others delay some
 		Handling: median(long) / (2 * bytes),                                  // each of two ranks sends as many bytes
@@ -177,7 +177,7 @@ func (o PredictOptions) measureRing(ctx context.Context) (net forecast.Network, 
 }
 
 // predict measures the busiest of some workers and predicts their step.
-func (o PredictOptions) predict(eng *tensor.Engine, net forecast.Network, n network, workers int) (PredictResult, error) {
+func (o PredictOptions) predict(eng *tensor.Engine, net costmodel.Network, n network, workers int) (PredictResult, error) {
 	work, err := o.newWork(eng, n, workers)
 	if err != nil {
 		return PredictResult{}, err

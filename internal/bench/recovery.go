@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/local"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -22,7 +22,7 @@ type RecoveryOptions struct {
 	// Killed selects what is killed: "worker", "leader" or both (if empty).
 	Killed []string
 	// Cluster describes the cluster. Recovery needs 3 coordinators, or more, to kill leaders.
-	Cluster local.Config
+	Cluster localcluster.Config
 }
 
 // RecoveryResult is the record of one kind of process in Recovery. All times are in seconds.
@@ -93,7 +93,7 @@ func Recovery(ctx context.Context, o RecoveryOptions, emit func(any)) error {
 		o.Kills = 20
 	}
 	o.Cluster.Audit = true
-	return onCluster(ctx, o.Cluster, func(cluster *local.Cluster, c *client.Client) error {
+	return onCluster(ctx, o.Cluster, func(cluster *localcluster.Cluster, c *client.Client) error {
 		p := &patient{options: o, cluster: cluster, client: c, steps: &steps{cluster: cluster}, dice: rand.New(rand.NewPCG(1, 2))}
 		if err := p.submit(ctx); err != nil {
 			return err
@@ -115,7 +115,7 @@ func Recovery(ctx context.Context, o RecoveryOptions, emit func(any)) error {
 // patient is a cluster that trains one job, while its processes are killed one after another.
 type patient struct {
 	options RecoveryOptions
-	cluster *local.Cluster
+	cluster *localcluster.Cluster
 	client  *client.Client
 	steps   *steps
 	dice    *rand.Rand

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/local"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 )
 
 func TestSummary(t *testing.T) {
@@ -23,13 +23,13 @@ func TestSummary(t *testing.T) {
 }
 
 func TestRecoveryRefuses(t *testing.T) {
-	err := RecoveryOptions{Kills: -1, Killed: []string{"cat", "leader"}, Cluster: local.Config{Coordinators: 1, Workers: 1}}.Validate()
+	err := RecoveryOptions{Kills: -1, Killed: []string{"cat", "leader"}, Cluster: localcluster.Config{Coordinators: 1, Workers: 1}}.Validate()
 	for _, want := range []string{"kills -1", `killed "cat"`, "workers 1: at least 2", "coordinators 1: at least 3"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v does not mention %q", err, want)
 		}
 	}
-	if err := (RecoveryOptions{Killed: []string{"worker"}, Cluster: local.Config{Coordinators: 1, Workers: 2}}).Validate(); err != nil {
+	if err := (RecoveryOptions{Killed: []string{"worker"}, Cluster: localcluster.Config{Coordinators: 1, Workers: 2}}).Validate(); err != nil {
 		t.Error(err)
 	}
 }

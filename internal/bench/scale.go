@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/shaped"
+	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 )
 
 // ScaleOptions configures Scale.
@@ -32,7 +32,7 @@ type ScaleOptions struct {
 	// RunTime is the length of a run; 0 means 300 ms.
 	RunTime time.Duration
 	// Link slows the links between the workers.
-	Link shaped.Link
+	Link netem.Link
 	// Rank returns a command that runs ScaleRank on its standard input and output, in a
 	// separate process.
 	Rank func(ctx context.Context, rank int) *exec.Cmd

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/overlap"
-	"github.com/lockstep-ml/lockstep/internal/shaped"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/bench/netem"
+	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -59,7 +59,7 @@ type scaleRank struct {
 	model, arithmetic      string
 	gradients              string
 	localSteps             int
-	link                   shaped.Link
+	link                   netem.Link
 	out                    io.Writer
 	learner                learner
 	batch                  *nn.Batch

@@ -12,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/local"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 )
 
 // steps follows the audits of a cluster's workers, which tell when a step is done.
 type steps struct {
-	cluster *local.Cluster
+	cluster *localcluster.Cluster
 	read    map[string]int64 // the length of each audit that was read
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/forecast"
-	"github.com/lockstep-ml/lockstep/internal/overlap"
+	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
+	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -20,7 +20,7 @@ type work struct {
 	batch      *nn.Batch            // the records of this worker
 	clock      func() time.Duration // of one thread, that of the processor: other programs do not count
 	began      time.Duration        // when the current computing began
-	operations []forecast.Operation
+	operations []costmodel.Operation
 }
 
 // prepare makes the trainer of rank 0 and the records of its lanes.
@@ -38,14 +38,14 @@ func (w *work) prepare(eng *tensor.Engine, n network, exact bool, lanes, workers
 
 // step is a measured step.
 type step struct {
-	operations []forecast.Operation
+	operations []costmodel.Operation
 	update     time.Duration
 	all        time.Duration // without waiting
 }
 
 // measure returns the operations of the fastest step, which other programs disturbed least, and
 // how long its update takes.
-func (w *work) measure(runs int) ([]forecast.Operation, time.Duration, error) {
+func (w *work) measure(runs int) ([]costmodel.Operation, time.Duration, error) {
 	const warmUp = 3 // exponents settle, and memory is mapped
 	var steps []step
 	for run := range warmUp + runs {
@@ -76,7 +76,7 @@ func learnerOf(t *nn.Trainer) learner {
 }
 
 // predict returns the step with the fastest of the groupings that real workers try.
-func (w *work) predict(net forecast.Network, operations []forecast.Operation, update time.Duration) (best forecast.Step, err error) {
+func (w *work) predict(net costmodel.Network, operations []costmodel.Operation, update time.Duration) (best costmodel.Step, err error) {
 	for i, g := range overlap.Groupings(learnerOf(w.trainer)) {
 		s, err := net.Predict(grouped(operations, g), update)
 		if err != nil {
@@ -91,7 +91,7 @@ func (w *work) predict(net forecast.Network, operations []forecast.Operation, up
 
 // grouped returns the operations of a step in which the last part of each group sums the numbers
 // of the whole group.
-func grouped(operations []forecast.Operation, g overlap.Grouping) []forecast.Operation {
+func grouped(operations []costmodel.Operation, g overlap.Grouping) []costmodel.Operation {
 	operations = slices.Clone(operations)
 	part, held := 0, 0
 	for i := range operations {
@@ -141,7 +141,7 @@ func (w *work) step() (s step, err error) {
 
 // note ends a stretch of computing with an operation.
 func (w *work) note(numbers int, wait bool) {
-	w.operations = append(w.operations, forecast.Operation{After: w.clock() - w.began, Numbers: numbers, Wait: wait})
+	w.operations = append(w.operations, costmodel.Operation{After: w.clock() - w.began, Numbers: numbers, Wait: wait})
 	w.began = w.clock()
 }
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/forecast"
-	"github.com/lockstep-ml/lockstep/internal/overlap"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
+	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -34,7 +34,7 @@ func TestPredictedTraffic(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				got, err := forecast.Network{Workers: workers}.Predict(work, 0)
+				got, err := costmodel.Network{Workers: workers}.Predict(work, 0)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -49,8 +49,8 @@ func TestPredictedTraffic(t *testing.T) {
 
 func TestGrouped(t *testing.T) {
 	// Three buckets with an exchange after the first, and the statistics.
-	work := []forecast.Operation{{After: 1, Numbers: 100}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 200}, {Numbers: 50}, {Numbers: 3, Wait: true}}
-	want := []forecast.Operation{{After: 1}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 300}, {}, {Numbers: 53, Wait: true}}
+	work := []costmodel.Operation{{After: 1, Numbers: 100}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 200}, {Numbers: 50}, {Numbers: 3, Wait: true}}
+	want := []costmodel.Operation{{After: 1}, {Numbers: 7, Wait: true}, {After: 2, Numbers: 300}, {}, {Numbers: 53, Wait: true}}
 	if got := grouped(work, overlap.Grouping{false, true, false, true}); !slices.Equal(got, want) {
 		t.Errorf("operations %v, want %v", got, want)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/lockstep-ml/lockstep/internal/bulk"
+	"github.com/lockstep-ml/lockstep/internal/transport/rawgrpc"
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -15,7 +15,7 @@ import (
 // the hub. Without them ServeRing serves such neighbours too, for more processor
 // time. Stop the hub after the server.
 func (h *Hub) ServerCredentials(creds credentials.TransportCredentials) credentials.TransportCredentials {
-	return bulk.Dispatch(creds, func(conn net.Conn) {
+	return rawgrpc.Dispatch(creds, func(conn net.Conn) {
 		if !h.direct.add(conn) {
 			conn.Close()
 			return
@@ -23,7 +23,7 @@ func (h *Hub) ServerCredentials(creds credentials.TransportCredentials) credenti
 		go func() {
 			defer h.direct.remove(conn)
 			// The neighbour and the ring have the error, if there is one.
-			_ = bulk.Serve(conn, lockstepv1.Peer_Ring_FullMethodName, func(r *bulk.Request) error {
+			_ = rawgrpc.Serve(conn, lockstepv1.Peer_Ring_FullMethodName, func(r *rawgrpc.Request) error {
 				return h.serve(r.Context(), newWireLeft(r), r.End)
 			})
 		}()

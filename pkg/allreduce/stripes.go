@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/rescue"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
 
 // stripeCount is the number of connections over which a long vector may travel at once.
@@ -92,7 +92,7 @@ func (s *stripes) sum(ctx context.Context, r *Ring, v []int32) (first error) {
 
 // sumPart sums stripe i.
 func (s *stripes) sumPart(i int) (err error) {
-	defer rescue.Catch(&err)
+	defer panics.Catch(&err)
 	lo, hi := part(0, len(s.v), stripeCount, i)
 	return s.rings[i].SumInt32(s.ctx, s.v[lo:hi])
 }

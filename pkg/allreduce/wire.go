@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/bulk"
+	"github.com/lockstep-ml/lockstep/internal/transport/rawgrpc"
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -90,7 +90,7 @@ func callRight(conn net.Conn, md metadata.MD, m *memory) (rightStream, error) {
 // unavailable gives an error of the network the status of a neighbour that may be
 // there later. Others it returns as they are.
 func unavailable(err error) error {
-	if _, ok := status.FromError(err); ok || errors.Is(err, bulk.ErrProtocol) {
+	if _, ok := status.FromError(err); ok || errors.Is(err, rawgrpc.ErrProtocol) {
 		return err
 	}
 	return status.Error(codes.Unavailable, err.Error())
@@ -98,14 +98,14 @@ func unavailable(err error) error {
 
 // wireRight is a rightStream of package bulk.
 type wireRight struct {
-	*bulk.Call
+	*rawgrpc.Call
 	head   [HeaderSize]byte
 	memory *memory // shared with the neighbour, or nil
 }
 
 // call starts the call and waits for the answer.
 func (r *wireRight) call(conn net.Conn, md metadata.MD) (answer metadata.MD, err error) {
-	if r.Call, err = bulk.Start(conn, lockstepv1.Peer_Ring_FullMethodName, md); err != nil {
+	if r.Call, err = rawgrpc.Start(conn, lockstepv1.Peer_Ring_FullMethodName, md); err != nil {
 		return nil, unavailable(err)
 	}
 	if answer, err = r.Accepted(); err != nil {
@@ -142,13 +142,13 @@ func (r *wireRight) release() {
 
 // wireLeft is a leftStream of package bulk.
 type wireLeft struct {
-	request *bulk.Request
+	request *rawgrpc.Request
 	memory  *memory // shared with the neighbour, or nil
 	head    [HeaderSize]byte
 	spare   chan *inSegment
 }
 
-func newWireLeft(r *bulk.Request) *wireLeft {
+func newWireLeft(r *rawgrpc.Request) *wireLeft {
 	return &wireLeft{request: r, spare: make(chan *inSegment, 2*DefaultWindow)}
 }
 

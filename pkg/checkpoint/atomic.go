@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lockstep-ml/lockstep/internal/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
 // partial is the suffix of files that are still being written.

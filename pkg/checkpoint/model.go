@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lockstep-ml/lockstep/internal/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
 // SaveModel writes weights to path as a safetensors file that PyTorch and other programs

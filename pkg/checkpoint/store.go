@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
 // Entry describes the file of a checkpoint or model.

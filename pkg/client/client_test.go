@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

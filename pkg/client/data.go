@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -33,7 +33,7 @@ func (p Progress) of(doing string) func(done, all int64) {
 // A transfer that breaks off continues at the next coordinator, from the beginning if that is
 // another one. The cluster keeps the files at least until the jobs that use them have ended.
 func (c *Client) SendData(ctx context.Context, root string, paths []string, progress Progress) (dataRoot string, err error) {
-	p, err := depot.Pack(ctx, root, paths, progress.of("reading"))
+	p, err := blobstore.Pack(ctx, root, paths, progress.of("reading"))
 	if err != nil {
 		return "", err
 	}
@@ -43,7 +43,7 @@ func (c *Client) SendData(ctx context.Context, root string, paths []string, prog
 // MaySubmit returns an error if the cluster would refuse a job of this user, whatever its data are:
 // because of their role or their limits. Ask before you send much. It needs the job file of r.
 func (c *Client) MaySubmit(ctx context.Context, r *pb.SubmitRequest) error {
-	unsent := &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: depot.Unsent}
+	unsent := &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: blobstore.Unsent}
 	_, err := c.Submit(ctx, unsent)
 	var refusal *Error
 	if errors.As(err, &refusal) && refusal.Code == codes.InvalidArgument { // Submit says more about mistakes
@@ -53,7 +53,7 @@ func (c *Client) MaySubmit(ctx context.Context, r *pb.SubmitRequest) error {
 }
 
 // send sends what the cluster lacks of a parcel.
-func (c *Client) send(ctx context.Context, p *depot.Parcel, progress Progress) error {
+func (c *Client) send(ctx context.Context, p *blobstore.Parcel, progress Progress) error {
 	again := 0
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.Send(ctx, conn, progress.of("sending"))

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -19,7 +19,7 @@ const sendAgain = 3
 // their paths within the data set, with slashes, to those on this machine. If the newest version
 // has the same files, nothing changes, and the answer says so. progress may be nil.
 func (c *Client) AddData(ctx context.Context, name string, files map[string]string, progress Progress) (*pb.AddDataResponse, error) {
-	p, err := depot.PackNamed(ctx, name, files, progress.of("reading"))
+	p, err := blobstore.PackNamed(ctx, name, files, progress.of("reading"))
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (c *Client) AddData(ctx context.Context, name string, files map[string]stri
 // send much.
 func (c *Client) MayAddData(ctx context.Context, name string) error {
 	err := c.datasets(ctx, func(ctx context.Context, d pb.DataSetsClient) error {
-		_, err := d.Add(ctx, &pb.AddDataRequest{Name: name, DataRoot: depot.Unsent})
+		_, err := d.Add(ctx, &pb.AddDataRequest{Name: name, DataRoot: blobstore.Unsent})
 		return err
 	})
 	var refusal *Error

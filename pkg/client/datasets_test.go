@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -19,7 +19,7 @@ import (
 // transfers fail as if another user had begun the same file anew.
 func storing(t *testing.T, limit int64, forgets int) (c *Client, address string) {
 	t.Helper()
-	store, err := depot.NewStore(filepath.Join(t.TempDir(), "sent"), limit, nil)
+	store, err := blobstore.NewStore(filepath.Join(t.TempDir(), "sent"), limit, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func storing(t *testing.T, limit int64, forgets int) (c *Client, address string)
 		t.Fatal(err)
 	}
 	server := grpc.NewServer()
-	pb.RegisterFilesServer(server, &forgetful{&depot.Server{Store: store, Accepts: true}, forgets})
+	pb.RegisterFilesServer(server, &forgetful{&blobstore.Server{Store: store, Accepts: true}, forgets})
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(l) }()
 	if c, err = New(Config{Coordinators: []string{l.Addr().String()}}); err != nil {
@@ -45,7 +45,7 @@ func storing(t *testing.T, limit int64, forgets int) (c *Client, address string)
 }
 
 type forgetful struct {
-	*depot.Server
+	*blobstore.Server
 	times int
 }
 

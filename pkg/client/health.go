@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // Health returns nil if the coordinator or worker at address serves requests.

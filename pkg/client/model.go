@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -73,11 +73,11 @@ func (d *download) attempt(ctx context.Context, jobs pb.JobsClient) (worked bool
 // RestoreModel gives the cluster the model of a succeeded job, as after Restore. open returns the
 // model file, anew for each call. The model is durable when RestoreModel returns.
 func (c *Client) RestoreModel(ctx context.Context, id string, open func() (io.ReadCloser, error)) error {
-	f, err := depot.Content(open).Describe()
+	f, err := blobstore.Content(open).Describe()
 	if err != nil {
 		return err
 	}
-	if err := c.send(ctx, depot.Output(f, open), nil); err != nil {
+	if err := c.send(ctx, blobstore.Output(f, open), nil); err != nil {
 		return err
 	}
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {

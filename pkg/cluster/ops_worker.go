@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/thin"
+	"github.com/lockstep-ml/lockstep/internal/base/downsample"
 )
 
 // The operations that carry reports of workers.
@@ -79,7 +79,7 @@ func Continue(history, more []EpochResult) []EpochResult {
 	if len(later) == 0 {
 		return history
 	}
-	return thin.Epochs(append(slices.Clip(history), later...), func(e EpochResult) (int, bool) { return int(e.Epoch), e.Kept })
+	return downsample.Epochs(append(slices.Clip(history), later...), func(e EpochResult) (int, bool) { return int(e.Epoch), e.Kept })
 }
 
 // addTestResults adds the test results, which a job with validation data measures

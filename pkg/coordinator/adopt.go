@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -50,13 +50,13 @@ func (l *leader) adoptModels() {
 }
 
 // fetchModel makes sure that this node has an intact copy of the model of a succeeded job.
-func (l *leader) fetchModel(ctx context.Context, j *cluster.Job) (model depot.File, err error) {
-	if model = depot.File(j.Model); model.SHA256 != "" {
-		if err = l.c.outputs.fetch(ctx, j.ID, model); !errors.Is(err, depot.ErrAbsent) {
+func (l *leader) fetchModel(ctx context.Context, j *cluster.Job) (model blobstore.File, err error) {
+	if model = blobstore.File(j.Model); model.SHA256 != "" {
+		if err = l.c.outputs.fetch(ctx, j.ID, model); !errors.Is(err, blobstore.ErrAbsent) {
 			return model, err
 		}
 	}
-	failed := l.fromWorkers(ctx, j, func(f depot.File, r io.Reader) error {
+	failed := l.fromWorkers(ctx, j, func(f blobstore.File, r io.Reader) error {
 		model = f
 		return l.c.data.store.Put(ctx, f, r)
 	})
@@ -68,7 +68,7 @@ func (l *leader) fetchModel(ctx context.Context, j *cluster.Job) (model depot.Fi
 
 // fromWorkers calls use with one copy of a job's model after the other, until it returns nil.
 // Reading a damaged copy ends with an error.
-func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(depot.File, io.Reader) error) error {
+func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(blobstore.File, io.Reader) error) error {
 	if err := l.awaitAny(ctx, j.Members); err != nil {
 		return err
 	}
@@ -82,23 +82,23 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(depot
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, depot.ErrDiffers):
+		case errors.Is(err, blobstore.ErrDiffers):
 			errs = append(errs, fmt.Errorf("worker %s: its copy is damaged", m.Worker))
 		case !inS3 || status.Code(err) != codes.NotFound:
 			errs = append(errs, fmt.Errorf("worker %s: %w", m.Worker, err))
 		}
 	}
-	return cmp.Or(errors.Join(errs...), depot.ErrAbsent)
+	return cmp.Or(errors.Join(errs...), blobstore.ErrAbsent)
 }
 
-func (c *Coordinator) readModel(ctx context.Context, address string, j *cluster.Job, inS3 bool, use func(depot.File, io.Reader) error) error {
+func (c *Coordinator) readModel(ctx context.Context, address string, j *cluster.Job, inS3 bool, use func(blobstore.File, io.Reader) error) error {
 	conn, err := c.dials.to(address)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	late := time.AfterFunc(fetchTimeout+4*depot.ReadTime(j.Model.Size), cancel) // the worker first copies it from S3
+	late := time.AfterFunc(fetchTimeout+4*blobstore.ReadTime(j.Model.Size), cancel) // the worker first copies it from S3
 	defer late.Stop()
 	from, err := pb.NewPeerClient(conn).FetchModel(ctx, &pb.FetchModelRequest{JobId: j.Key, Copy: inS3})
 	if err != nil {
@@ -108,15 +108,15 @@ func (c *Coordinator) readModel(ctx context.Context, address string, j *cluster.
 	if late.Stop(); err != nil {
 		return err
 	}
-	rest := depot.Receive(func() ([]byte, error) {
+	rest := blobstore.Receive(func() ([]byte, error) {
 		late.Reset(fetchTimeout)
 		defer late.Stop()
 		chunk, err := from.Recv()
 		return chunk.GetData(), err
 	})
-	f := depot.File{SHA256: j.WeightsSHA, Size: first.TotalBytes}
+	f := blobstore.File{SHA256: j.WeightsSHA, Size: first.TotalBytes}
 	if f.Size <= 0 {
-		return depot.ErrDiffers
+		return blobstore.ErrDiffers
 	}
 	return use(f, f.Verify(io.MultiReader(bytes.NewReader(first.Data), rest)))
 }

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -28,7 +28,7 @@ func TestRemoteWorkerCannotAdvertiseLoopback(t *testing.T) {
 		{"127.0.0.1", "127.0.0.2", "127.0.0.1:7500", false},
 	} {
 		ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.ParseIP(c.from)}, LocalAddr: &net.TCPAddr{IP: net.ParseIP(c.to)}})
-		_, err := l.enter(ctx, &pb.Hello{WorkerId: "w1", Address: c.advertised, Edition: build.Edition})
+		_, err := l.enter(ctx, &pb.Hello{WorkerId: "w1", Address: c.advertised, Edition: buildinfo.Edition})
 		if (err != nil) != c.refused || c.refused && (status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "--listen")) {
 			t.Errorf("%+v: %v", c, err)
 		}

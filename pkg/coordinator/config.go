@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
-	"github.com/lockstep-ml/lockstep/internal/machine"
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -167,7 +167,7 @@ func (c Config) Validate() error {
 	if c.KeepFor < 0 {
 		bad("--keep-for %s: must not be negative", c.KeepFor)
 	}
-	if _, err := inputs.Within(c.DataRoots); err != nil {
+	if _, err := pathscope.Within(c.DataRoots); err != nil {
 		bad("--data-roots %w", err)
 	}
 	return errors.Join(append(errs, c.Security.Validate())...)

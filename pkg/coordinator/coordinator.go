@@ -20,10 +20,10 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/metrics"
-	"github.com/lockstep-ml/lockstep/internal/secure"
-	"github.com/lockstep-ml/lockstep/internal/web"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
+	"github.com/lockstep-ml/lockstep/internal/tracking/web"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -230,7 +230,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessions{c: c})
-	pb.RegisterFilesServer(c.server, &depot.Server{Store: c.data.store, Accepts: true})
+	pb.RegisterFilesServer(c.server, &blobstore.Server{Store: c.data.store, Accepts: true})
 	pb.RegisterStorageServer(c.server, &storage{c: c})
 	reflection.Register(c.server)
 	c.page = newPage(c)

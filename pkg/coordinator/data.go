@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
@@ -31,7 +31,7 @@ const (
 // one of the nodes is lost.
 type data struct {
 	c     *Coordinator
-	store *depot.Store
+	store *blobstore.Store
 	// every is copyEvery, and patience is copyPatience. Tests wait less.
 	every, patience time.Duration
 	damaged         atomic.Bool // the store has dropped a file since run last looked
@@ -61,7 +61,7 @@ func newData(c *Coordinator) (d *data, err error) {
 	if d.notes, err = openDataNotes(filepath.Join(c.conf.DataDir, "data-sets")); err != nil {
 		return nil, err
 	}
-	d.store, err = depot.NewStore(filepath.Join(c.conf.DataDir, "sent"), c.conf.SentData, func() (ids []string) {
+	d.store, err = blobstore.NewStore(filepath.Join(c.conf.DataDir, "sent"), c.conf.SentData, func() (ids []string) {
 		for _, n := range d.needs() {
 			ids = append(ids, n.root)
 		}
@@ -71,7 +71,7 @@ func newData(c *Coordinator) (d *data, err error) {
 		return nil, err
 	}
 	d.store.Faults = c.conf.Faults
-	d.store.OnDamage = func(f depot.File) {
+	d.store.OnDamage = func(f blobstore.File) {
 		c.log.Error("dropped a damaged file, which will be copied again; check the disk", zap.String("sha256", f.SHA256))
 		d.damaged.Store(true)
 	}
@@ -82,7 +82,7 @@ func newData(c *Coordinator) (d *data, err error) {
 func (d *data) needs() (all []need) {
 	state := d.c.fsm.clone()
 	for _, j := range state.Jobs() {
-		if depot.IsID(j.DataRoot) && !j.Phase.Ended() {
+		if blobstore.IsID(j.DataRoot) && !j.Phase.Ended() {
 			all = append(all, need{root: j.DataRoot, ref: j.Data, job: j.ID, workers: j.Members})
 		}
 	}
@@ -147,7 +147,7 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 			n.workers = l.some(copyFrom)
 		}
 	}
-	err := depot.Lost(n.ref, d.store.Fetch(ctx, n.root, d.sources(n.workers), wait))
+	err := blobstore.Lost(n.ref, d.store.Fetch(ctx, n.root, d.sources(n.workers), wait))
 	if err == nil {
 		return attempt{of: n, done: true}
 	}
@@ -155,7 +155,7 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 		d.c.log.Warn("cannot copy data", zap.String("job", n.job), zap.String("data", n.ref), zap.Error(err))
 	}
 	last.pause = min(max(2*last.pause, d.every), copyAgain)
-	if n.job != "" && errors.Is(err, depot.ErrAbsent) { // it may turn up
+	if n.job != "" && errors.Is(err, blobstore.ErrAbsent) { // it may turn up
 		last.pause = d.every
 	}
 	last.at = time.Now().Add(last.pause)
@@ -163,13 +163,13 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 }
 
 // sources returns the other coordinators, the leader first, and some workers.
-func (d *data) sources(workers []cluster.Member) (all []depot.Source) {
+func (d *data) sources(workers []cluster.Member) (all []blobstore.Source) {
 	add := func(address string) {
-		if address == "" || address == d.c.conf.Advertise || slices.ContainsFunc(all, func(s depot.Source) bool { return s.Address == address }) {
+		if address == "" || address == d.c.conf.Advertise || slices.ContainsFunc(all, func(s blobstore.Source) bool { return s.Address == address }) {
 			return
 		}
 		if conn, err := d.c.dials.to(address); err == nil {
-			all = append(all, depot.Source{Address: address, Conn: conn})
+			all = append(all, blobstore.Source{Address: address, Conn: conn})
 		}
 	}
 	add(d.c.leaderAddress())

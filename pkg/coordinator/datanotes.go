@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
@@ -33,7 +33,7 @@ func openDataNotes(dir string) (*dataNotes, error) {
 		if err != nil {
 			return nil, fmt.Errorf("notes of data sets: %w", err)
 		}
-		if depot.IsID(string(root)) { // otherwise the disk was full, and add writes it again
+		if blobstore.IsID(string(root)) { // otherwise the disk was full, and add writes it again
 			n.roots[e.Name()] = string(root)
 		}
 	}

@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/inputs"
-	"github.com/lockstep-ml/lockstep/internal/nearest"
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -29,13 +29,13 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 	if _, err := s.jobs.leader(); err != nil {
 		return nil, err
 	}
-	name, err := inputs.ParseName(r.Name)
+	name, err := pathscope.ParseName(r.Name)
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
 	who := userOf(ctx)
 	op := &cluster.AddData{Name: name, Root: r.DataRoot, By: who.name, Own: who.Role <= secure.Submit}
-	if r.DataRoot == depot.Unsent {
+	if r.DataRoot == blobstore.Unsent {
 		if err := op.Allowed(s.c.fsm.clone()); err != nil {
 			return nil, s.c.toStatus(err)
 		}
@@ -69,9 +69,9 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 // refusal returns the status of files that cannot be registered.
 func (s *datasets) refusal(err error) error {
 	switch {
-	case errors.Is(err, depot.ErrAbsent):
+	case errors.Is(err, blobstore.ErrAbsent):
 		return refusal(missingData{err})
-	case errors.Is(err, depot.ErrFull):
+	case errors.Is(err, blobstore.ErrFull):
 		return status.Error(codes.ResourceExhausted, err.Error())
 	}
 	return s.c.toStatus(err)
@@ -138,7 +138,7 @@ func unknownData(state *cluster.State, name string, version int) string {
 	if len(names) == 0 {
 		return fmt.Sprintf("the cluster has no data set %q, nor any other; `lockstep data add %s PATH` adds it", name, name)
 	}
-	if near := nearest.DidYouMean(name, names); near != "" {
+	if near := suggest.DidYouMean(name, names); near != "" {
 		return fmt.Sprintf("the cluster has no data set %q%s", name, near)
 	}
 	return fmt.Sprintf("the cluster has no data set %q; it has %s", name, shortened(names))

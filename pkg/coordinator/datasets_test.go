@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -36,13 +36,13 @@ lanes: 2
 const flats = "area,price\n10,100\n20,200\n30,310\n40,390\n"
 
 // flatsParcel has one table with some more lines.
-func flatsParcel(t *testing.T, more string) *depot.Parcel {
+func flatsParcel(t *testing.T, more string) *blobstore.Parcel {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "t.csv")
 	if err := os.WriteFile(file, []byte(flats+more), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p, err := depot.PackNamed(t.Context(), "flats", map[string]string{"train.csv": file}, func(int64, int64) {})
+	p, err := blobstore.PackNamed(t.Context(), "flats", map[string]string{"train.csv": file}, func(int64, int64) {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func flatsParcel(t *testing.T, more string) *depot.Parcel {
 }
 
 // add sends files to one node and registers them at another.
-func (g *group) add(to, at string, p *depot.Parcel) *pb.AddDataResponse {
+func (g *group) add(to, at string, p *blobstore.Parcel) *pb.AddDataResponse {
 	g.t.Helper()
 	if _, err := p.Send(g.ctx(), g.dial(to), func(int64, int64) {}); err != nil {
 		g.t.Fatal(err)
@@ -86,7 +86,7 @@ func (g *group) holders(root string) (n int) {
 }
 
 // everywhere reports whether every node has the versions of the data set, and has noted that it does.
-func (g *group) everywhere(versions ...*depot.Parcel) bool {
+func (g *group) everywhere(versions ...*blobstore.Parcel) bool {
 	for id, node := range g.nodes {
 		for i, p := range versions {
 			_, err := os.Stat(filepath.Join(g.dirs[id], "data-sets", cluster.DataRef("flats", i+1)))
@@ -107,14 +107,14 @@ func TestDataSets(t *testing.T) {
 	if s := status.Convert(err); len(s.Details()) != 1 {
 		t.Errorf("files that nobody has sent: %v", err)
 	}
-	if _, err := g.try(depot.Unsent); !errors.As(err, new(missingData)) {
+	if _, err := g.try(blobstore.Unsent); !errors.As(err, new(missingData)) {
 		t.Errorf("a job asks before its data are sent: %v", err)
 	}
 	if _, err := g.try("/"); err == nil || !strings.Contains(err.Error(), `job.yaml:2:14: data.name: the cluster has no data set "flats"`) {
 		t.Errorf("a job before its data: %v", err)
 	}
 	for _, c := range []struct {
-		p       *depot.Parcel
+		p       *blobstore.Parcel
 		version int32
 		added   bool
 	}{{first, 1, true}, {first, 1, false}, {second, 2, true}} {
@@ -188,7 +188,7 @@ func TestDataSetOfTwoUsers(t *testing.T) {
 	leader := g.leader()
 	sets := pb.NewDataSetsClient(g.dial(leader))
 	got := make(chan int32)
-	for _, p := range []*depot.Parcel{flatsParcel(t, ""), flatsParcel(t, "50,510\n")} {
+	for _, p := range []*blobstore.Parcel{flatsParcel(t, ""), flatsParcel(t, "50,510\n")} {
 		if _, err := p.Send(g.ctx(), g.dial(leader), func(int64, int64) {}); err != nil {
 			t.Fatal(err)
 		}
@@ -253,7 +253,7 @@ func TestNamedDataWithWeights(t *testing.T) {
 	if s := status.Convert(refusal(err)); len(s.Details()) != 1 {
 		t.Errorf("weights that were not sent: %v", err)
 	}
-	p, err := depot.Pack(t.Context(), dir, []string{file}, func(int64, int64) {})
+	p, err := blobstore.Pack(t.Context(), dir, []string{file}, func(int64, int64) {})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -309,7 +309,7 @@ func TestDataSetWithoutRoom(t *testing.T) {
 // A backup has the names of data sets, and the new coordinators get the files from a worker.
 func TestDataSetsAfterRestore(t *testing.T) {
 	p := flatsParcel(t, "")
-	store, err := depot.NewStore(t.TempDir(), 0, nil) // of a worker that has trained with it
+	store, err := blobstore.NewStore(t.TempDir(), 0, nil) // of a worker that has trained with it
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -318,7 +318,7 @@ func TestDataSetsAfterRestore(t *testing.T) {
 		old := newGroup(t, 1)
 		leader := old.leader()
 		old.add(leader, leader, p)
-		if err := store.Fetch(t.Context(), p.ID, []depot.Source{{Address: leader, Conn: old.dial(leader)}}, patient); err != nil {
+		if err := store.Fetch(t.Context(), p.ID, []blobstore.Source{{Address: leader, Conn: old.dial(leader)}}, patient); err != nil {
 			t.Fatal(err)
 		}
 		admin := pb.NewGroupClient(old.dial(leader))
@@ -332,7 +332,7 @@ func TestDataSetsAfterRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	files := grpc.NewServer()
-	pb.RegisterFilesServer(files, &depot.Server{Store: store})
+	pb.RegisterFilesServer(files, &blobstore.Server{Store: store})
 	served := make(chan error, 1)
 	go func() { served <- files.Serve(l) }()
 	t.Cleanup(func() {

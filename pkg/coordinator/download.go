@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -36,9 +36,9 @@ func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) er
 	if j.Phase != cluster.Succeeded {
 		return status.Errorf(codes.FailedPrecondition, "job %s is %s: its model will be available once it has succeeded", j.ID, j.Phase)
 	}
-	var model depot.File
+	var model blobstore.File
 	keepAlive(stream, func() { model, err = l.fetchModel(stream.Context(), j) })
-	if errors.Is(err, depot.ErrFull) {
+	if errors.Is(err, blobstore.ErrFull) {
 		return l.relayModel(j, stream)
 	}
 	if err != nil {
@@ -74,12 +74,12 @@ func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 // relayModel sends the model from another machine, because this one has no room for it.
 func (l *leader) relayModel(j *cluster.Job, stream pb.Jobs_DownloadServer) error {
 	var sent error
-	send := func(f depot.File, r io.Reader) error {
+	send := func(f blobstore.File, r io.Reader) error {
 		sent = sendModel(r, f.Size, stream)
 		return nil // no other machine can take over
 	}
 	for _, from := range l.c.data.sources(nil) {
-		f := depot.File(j.Model)
+		f := blobstore.File(j.Model)
 		if from.Read(stream.Context(), f, func(r io.Reader) error { return send(f, r) }) == nil {
 			return l.c.toStatus(sent)
 		}

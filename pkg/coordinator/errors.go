@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -29,7 +29,7 @@ func (c *Coordinator) toStatus(err error) error {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	case errors.Is(err, cluster.ErrOwner):
 		return status.Error(codes.PermissionDenied, err.Error())
-	case errors.Is(err, cluster.ErrLimit), errors.Is(err, depot.ErrFull):
+	case errors.Is(err, cluster.ErrLimit), errors.Is(err, blobstore.ErrFull):
 		return status.Error(codes.ResourceExhausted, err.Error())
 	case errors.Is(err, cluster.ErrInvalid):
 		return status.Error(codes.InvalidArgument, err.Error())

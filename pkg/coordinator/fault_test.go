@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -71,9 +71,9 @@ func TestRaftOfAnotherEdition(t *testing.T) {
 	g := newGroup(t, 1)
 	for name, want := range map[string]byte{
 		"c1=" + g.peers["c1"]: raftEdition, // from a build without editions
-		fmt.Sprintf("c1=%s edition %d", g.peers["c1"], build.Edition+1): raftEdition,
-		fmt.Sprintf("c1=%s edition %d", g.peers["c1"], build.Edition):   raftMagic,
-		fmt.Sprintf("c1=%s0 edition %d", g.peers["c1"], build.Edition):  raftStranger,
+		fmt.Sprintf("c1=%s edition %d", g.peers["c1"], buildinfo.Edition+1): raftEdition,
+		fmt.Sprintf("c1=%s edition %d", g.peers["c1"], buildinfo.Edition):   raftMagic,
+		fmt.Sprintf("c1=%s0 edition %d", g.peers["c1"], buildinfo.Edition):  raftStranger,
 	} {
 		conn, err := net.Dial("tcp", g.peers["c1"])
 		if err != nil {

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -234,7 +234,7 @@ func (g *group) connect(hello *pb.Hello) *worker {
 	if hello.Incarnation == "" {
 		hello.Incarnation = "first"
 	}
-	hello.Address, hello.Edition = cmp.Or(hello.Address, "127.0.0.1:1"), build.Edition
+	hello.Address, hello.Edition = cmp.Or(hello.Address, "127.0.0.1:1"), buildinfo.Edition
 	ctx, cancel := context.WithCancel(g.ctx())
 	stream, first := g.hello(ctx, hello)
 	for first == nil { // its former process still counts as alive

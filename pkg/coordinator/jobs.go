@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -70,7 +70,7 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if r.ValidateOnly {
 		return &pb.SubmitResponse{Notes: op.Notes}, nil
 	}
-	op.RequestID, op.Settings = r.RequestId, inputs.RedactAll(op.Settings)
+	op.RequestID, op.Settings = r.RequestId, pathscope.RedactAll(op.Settings)
 	notes := op.Notes
 	if op.Owner = userOf(ctx).name; op.Owner != "" {
 		op.Notes = append(slices.Clip(notes), "submitted by "+op.Owner)

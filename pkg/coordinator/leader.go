@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
@@ -195,7 +195,7 @@ func (l *leader) view(now time.Time) cluster.View {
 	jobs := l.c.fsm.jobs()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: build.Edition, KeepFor: l.c.conf.KeepFor}
+	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: buildinfo.Edition, KeepFor: l.c.conf.KeepFor}
 	for id, s := range l.sessions {
 		if s.leaving && s.connected {
 			v.Draining = append(v.Draining, id)

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -36,7 +36,7 @@ type admin struct {
 // State describes this node.
 func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse, error) {
 	out := &pb.StateResponse{
-		Id: a.c.conf.ID, Version: build.Version(), Edition: build.Edition,
+		Id: a.c.conf.ID, Version: buildinfo.Version(), Edition: buildinfo.Edition,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()),
 	}
 	if err := a.c.store.failure(); err != nil {
@@ -106,8 +106,8 @@ func (a *admin) joins(ctx context.Context, r *pb.AddRequest, known peers) error 
 		return status.Errorf(codes.FailedPrecondition, "no coordinator answers at %s: start %s there with --join: %s", r.Address, r.Id, status.Convert(err).Message())
 	case state.Id != r.Id:
 		return status.Errorf(codes.FailedPrecondition, "the coordinator at %s is called %s, not %s", r.Address, state.Id, r.Id)
-	case state.Edition != build.Edition:
-		return status.Errorf(codes.FailedPrecondition, "%s has edition %d, this cluster has %d: install the same build", r.Id, state.Edition, build.Edition)
+	case state.Edition != buildinfo.Edition:
+		return status.Errorf(codes.FailedPrecondition, "%s has edition %d, this cluster has %d: install the same build", r.Id, state.Edition, buildinfo.Edition)
 	case len(state.Members) > 0 && known[r.Id] == "":
 		return status.Errorf(codes.FailedPrecondition, "%s belongs to a group of its own (%s): start it with --join and a new --data-dir", r.Id, strings.Join(state.Members, ", "))
 	}

@@ -4,7 +4,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/metrics"
+	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 

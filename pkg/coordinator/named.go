@@ -12,9 +12,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/inputs"
-	"github.com/lockstep-ml/lockstep/internal/nearest"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -25,7 +25,7 @@ import (
 // version that it uses, and its data root is that of the version. If it starts from weights, the
 // file was sent with it, and its data root has the files of both.
 func (c *Coordinator) receiveNamed(ctx context.Context, reader job.Reader, spec *job.Spec, r *pb.SubmitRequest) (*cluster.Submit, error) {
-	name, version, err := inputs.ParseData(spec.Data.Name)
+	name, version, err := pathscope.ParseData(spec.Data.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func (c *Coordinator) receiveNamed(ctx context.Context, reader job.Reader, spec 
 	}
 	ref := cluster.DataRef(name, v.Number)
 	if err := c.data.store.Fetch(ctx, v.Root, c.data.sources(nil), c.data.patience); err != nil {
-		return nil, depot.Lost(ref, err)
+		return nil, blobstore.Lost(ref, err)
 	}
 	has, err := c.data.store.Contents(name, v.Root)
 	if err != nil {
@@ -64,11 +64,11 @@ func (c *Coordinator) receiveNamed(ctx context.Context, reader job.Reader, spec 
 
 // joinWeights adds the weights that were sent with a job, below the data root sent, to its files.
 func (c *Coordinator) joinWeights(ctx context.Context, spec *job.Spec, sent string, r *pb.SubmitRequest) (err error) {
-	if !depot.IsID(sent) {
+	if !blobstore.IsID(sent) {
 		return missingData{spec.Explain(nn.Error{Path: "start.weights", Msg: spec.Start.Weights + " must be sent with the job, because its data set has a name"})}
 	}
 	if err := c.data.store.Fetch(ctx, sent, c.data.sources(nil), c.data.patience); err != nil {
-		if errors.Is(err, depot.ErrAbsent) {
+		if errors.Is(err, blobstore.ErrAbsent) {
 			err = missingData{err}
 		}
 		return err
@@ -86,12 +86,12 @@ func (c *Coordinator) joinWeights(ctx context.Context, spec *job.Spec, sent stri
 func filesWithin(spec *job.Spec, ref string, names []string) error {
 	var wrong []error
 	for field, name := range spec.Data.Fields() {
-		name = path.Clean(inputs.ToSlash(name))
+		name = path.Clean(pathscope.ToSlash(name))
 		if name == "." || slices.ContainsFunc(names, func(n string) bool { return n == name || strings.HasPrefix(n, name+"/") }) {
 			continue
 		}
 		known := slices.DeleteFunc(withFolders(names), func(n string) bool { return strings.HasPrefix(name, n+"/") })
-		hint := cmp.Or(nearest.DidYouMean(name, known), "; it has "+shortened(known))
+		hint := cmp.Or(suggest.DidYouMean(name, known), "; it has "+shortened(known))
 		wrong = append(wrong, nn.Error{Path: field, Msg: fmt.Sprintf("the data set %s has no %s%s", ref, name, hint)})
 	}
 	return spec.Explain(errors.Join(wrong...))

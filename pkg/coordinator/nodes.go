@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -39,7 +39,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 		node := &pb.Coordinator{Id: id, Address: a, Leader: id == c.conf.ID, Alive: id == c.conf.ID}
 		out = append(out, node)
 		if node.Alive {
-			node.Version, node.CertificateEnds = build.Version(), toTime(c.conf.Security.Ends())
+			node.Version, node.CertificateEnds = buildinfo.Version(), toTime(c.conf.Security.Ends())
 		} else {
 			wg.Go(func() { c.ask(ctx, node) })
 		}
@@ -69,8 +69,8 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 		case status.Code(err) == codes.Unimplemented:
 			node.Alive, node.Trouble = true, "it runs an older release"
 			return
-		case err == nil && state.Edition != build.Edition:
-			node.Trouble = fmt.Sprintf("it has edition %d, the leader has %d", state.Edition, build.Edition)
+		case err == nil && state.Edition != buildinfo.Edition:
+			node.Trouble = fmt.Sprintf("it has edition %d, the leader has %d", state.Edition, buildinfo.Edition)
 		case err == nil && state.Failure != "":
 			node.Trouble = "it cannot write its log: " + state.Failure
 		case err == nil && len(state.Members) > 0 && !slices.Contains(state.Members, c.conf.ID):

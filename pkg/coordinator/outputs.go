@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
@@ -28,7 +28,7 @@ const (
 // until no job and no lease refers to it.
 type outputs struct {
 	c       *Coordinator
-	store   *depot.Store
+	store   *blobstore.Store
 	retries map[cluster.Blob]retry // only run uses it
 
 	mu     sync.Mutex // guards leases, and orders pins and deletions
@@ -60,14 +60,14 @@ func newOutputs(c *Coordinator) *outputs {
 }
 
 // fetch makes sure that this node has an intact, pinned copy of a job's file.
-func (o *outputs) fetch(ctx context.Context, job string, f depot.File) error {
+func (o *outputs) fetch(ctx context.Context, job string, f blobstore.File) error {
 	if err := o.pin(job, f); err != nil {
 		return err
 	}
 	return o.store.FetchFile(ctx, f, o.c.data.sources(nil))
 }
 
-func (o *outputs) pin(job string, f depot.File) error {
+func (o *outputs) pin(job string, f blobstore.File) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if j, err := o.c.fsm.job(job); err != nil || !slices.Contains(j.Blobs(), cluster.Blob(f)) {
@@ -121,7 +121,7 @@ func (o *outputs) repair(ctx context.Context) {
 		for _, b := range j.Blobs() {
 			last := o.retries[b]
 			switch {
-			case pinned[b.SHA256] && o.store.HasFile(depot.File(b)):
+			case pinned[b.SHA256] && o.store.HasFile(blobstore.File(b)):
 			case !last.due():
 				retries[b] = last
 			default:
@@ -138,11 +138,11 @@ func (o *outputs) repair(ctx context.Context) {
 
 // copy fetches a file that a job refers to. The leader records it if no coordinator has one.
 func (o *outputs) copy(ctx context.Context, j *cluster.Job, b cluster.Blob) error {
-	if err := o.store.Pin(depot.File(b)); err != nil {
+	if err := o.store.Pin(blobstore.File(b)); err != nil {
 		return err
 	}
-	err := o.store.FetchFile(ctx, depot.File(b), o.c.data.sources(nil))
-	if errors.Is(err, depot.ErrLost) && o.c.leading.Load() != nil && !j.LacksModel() {
+	err := o.store.FetchFile(ctx, blobstore.File(b), o.c.data.sources(nil))
+	if errors.Is(err, blobstore.ErrLost) && o.c.leading.Load() != nil && !j.LacksModel() {
 		_, refused := o.c.propose(&cluster.Lost{Job: j.ID, Blob: b})
 		err = errors.Join(err, refused)
 	}

@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -116,7 +116,7 @@ func TestOwnersOfDataSets(t *testing.T) {
 		name string
 		code codes.Code
 	}{{"ben", codes.PermissionDenied}, {"sue", codes.OK}, {"ada", codes.OK}} {
-		_, asked := pb.NewDataSetsClient(g.as(dir, c.name, node)).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: depot.Unsent})
+		_, asked := pb.NewDataSetsClient(g.as(dir, c.name, node)).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: blobstore.Unsent})
 		if missing := len(status.Convert(asked).Details()) == 1; missing != (c.code == codes.OK) || !missing && status.Code(asked) != c.code {
 			t.Errorf("%s asks before sending a version: %v", c.name, asked)
 		}

@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/secure"
-	"github.com/lockstep-ml/lockstep/internal/web"
+	"github.com/lockstep-ml/lockstep/internal/tracking/web"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

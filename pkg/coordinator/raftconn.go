@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // How nodes open Raft connections to each other. The caller sends raftMagic, the length
@@ -35,7 +35,7 @@ var (
 	errStranger = errors.New("not among --peers, which must be the same on all coordinators of a group, or removed from it")
 	// A leader admits only workers of its own edition, so a leader of another edition
 	// would send all workers away.
-	errEdition = fmt.Errorf("not of edition %d: install the same build on all machines of the cluster", build.Edition)
+	errEdition = fmt.Errorf("not of edition %d: install the same build on all machines of the cluster", buildinfo.Edition)
 )
 
 // peers maps the ids of the group's nodes to their configured addresses. Raft asks it
@@ -68,7 +68,7 @@ func (p peers) judge(name string) error {
 
 // peerName returns the name that a node of this edition sends.
 func peerName(id, address string) string {
-	return fmt.Sprintf("%s=%s edition %d", id, address, build.Edition)
+	return fmt.Sprintf("%s=%s edition %d", id, address, buildinfo.Edition)
 }
 
 // admit refuses callers that do not belong to this group. Raft itself does not check

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/inputs"
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -20,14 +20,14 @@ import (
 // receive checks a submitted job on the files that it names: those that were sent with it or
 // for a named data set, or those of this machine that jobs may read.
 func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
-	if r.DataRoot == depot.Unsent {
+	if r.DataRoot == blobstore.Unsent {
 		return nil, errUnsent
 	}
 	reader := job.Reader{Kinds: c.conf.Kinds}
 	if spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides); err == nil && spec.Data.Name != "" {
 		return c.receiveNamed(ctx, reader, spec, r)
 	}
-	if !depot.IsID(r.DataRoot) {
+	if !blobstore.IsID(r.DataRoot) {
 		return c.receiveLocal(ctx, reader, r)
 	}
 	return c.receiveSent(ctx, reader, r)
@@ -46,17 +46,17 @@ func (c *Coordinator) receiveLocal(ctx context.Context, reader job.Reader, r *pb
 
 // scopeFor returns the files of this machine that a user's jobs may read. Errors and models reveal
 // their content, so only administrators get any without --data-roots.
-func (c *Coordinator) scopeFor(role secure.Role) (*inputs.Scope, error) {
+func (c *Coordinator) scopeFor(role secure.Role) (*pathscope.Scope, error) {
 	if c.conf.Security.Enabled() && role < secure.Admin && len(c.conf.DataRoots) == 0 {
-		return inputs.None(), nil
+		return pathscope.None(), nil
 	}
-	return inputs.ForNode(c.conf.DataRoots, c.conf.DataDir, c.conf.Security.Key, c.conf.PageToken)
+	return pathscope.ForNode(c.conf.DataRoots, c.conf.DataDir, c.conf.Security.Key, c.conf.PageToken)
 }
 
 // receiveSent checks a job on files that were sent.
 func (c *Coordinator) receiveSent(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
 	if err := c.data.store.Fetch(ctx, r.DataRoot, c.data.sources(nil), c.data.patience); err != nil {
-		if errors.Is(err, depot.ErrAbsent) {
+		if errors.Is(err, blobstore.ErrAbsent) {
 			err = missingData{err}
 		}
 		return nil, err
@@ -87,7 +87,7 @@ func lacksFiles(reader job.Reader, r *pb.SubmitRequest) bool {
 			continue
 		}
 		_, err := reader.Scope.Stat(reader.Scope.Path(r.DataRoot, name))
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, inputs.ErrOutside) {
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside) {
 			return true
 		}
 	}
@@ -100,7 +100,7 @@ type missingData struct{ error }
 
 func (e missingData) Unwrap() error { return e.error }
 
-// errUnsent answers requests with the data root depot.Unsent.
+// errUnsent answers requests with the data root blobstore.Unsent.
 var errUnsent = missingData{errors.New("the data must be sent first")}
 
 // refusal returns the status of a job that cannot be queued.

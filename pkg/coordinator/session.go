@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -62,9 +62,9 @@ type session struct {
 // enter opens a session for a worker, in place of any older one. It refuses workers of
 // another edition, and a worker whose id belongs to another process that is still alive.
 func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
-	if hello.Edition != build.Edition {
+	if hello.Edition != buildinfo.Edition {
 		return nil, status.Errorf(codes.FailedPrecondition, "worker %s (version %s) has edition %d, but coordinator %s (version %s) has edition %d: "+
-			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, build.Version(), build.Edition)
+			"install the same build on all machines of the cluster", hello.WorkerId, hello.Version, hello.Edition, l.c.conf.ID, buildinfo.Version(), buildinfo.Edition)
 	}
 	if err := checkAdvertised(ctx, hello); err != nil {
 		return nil, err

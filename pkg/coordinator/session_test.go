@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -121,7 +121,7 @@ func TestDuplicateWorkerIDIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hello := &pb.Hello{WorkerId: "w1", Address: "b:1", Incarnation: "other", Edition: build.Edition}
+	hello := &pb.Hello{WorkerId: "w1", Address: "b:1", Incarnation: "other", Edition: buildinfo.Edition}
 	if err := stream.Send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Hello{Hello: hello}}); err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestDuplicateWorkerIDIsRefused(t *testing.T) {
 func TestWorkerOfAnotherEditionIsRefused(t *testing.T) {
 	g := newGroup(t, 1)
 	g.submit("c1", "a")
-	for _, edition := range []uint32{0, build.Edition + 1} {
+	for _, edition := range []uint32{0, buildinfo.Edition + 1} {
 		stream, err := pb.NewSessionsClient(g.dial(g.leader())).Connect(g.ctx())
 		if err != nil {
 			t.Fatal(err)
@@ -150,14 +150,14 @@ func TestWorkerOfAnotherEditionIsRefused(t *testing.T) {
 		_, err = stream.Recv()
 		s := status.Convert(err)
 		want := fmt.Sprintf("worker w1 (version v7) has edition %d, but coordinator c1 (version %s) has edition %d: install the same build",
-			edition, build.Version(), build.Edition)
+			edition, buildinfo.Version(), buildinfo.Edition)
 		if s.Code() != codes.FailedPrecondition || len(s.Details()) != 0 || !strings.HasPrefix(s.Message(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
 	w := g.connect(&pb.Hello{WorkerId: "w2"})
 	checkMembers(t, w.assignment(), 1, "w2")
-	if j, err := g.nodes["c1"].c.fsm.job("a-1"); err != nil || j.Edition != build.Edition {
+	if j, err := g.nodes["c1"].c.fsm.job("a-1"); err != nil || j.Edition != buildinfo.Edition {
 		t.Errorf("the job's edition is not recorded: %+v, %v", j, err)
 	}
 }
@@ -389,7 +389,7 @@ func TestSlowWorkerIsDropped(t *testing.T) {
 	g := newGroup(t, 1)
 	g.leader()
 	l := g.nodes["c1"].c.leading.Load()
-	s, err := l.enter(g.ctx(), &pb.Hello{WorkerId: "w1", Address: "a:1", Incarnation: "i", Edition: build.Edition})
+	s, err := l.enter(g.ctx(), &pb.Hello{WorkerId: "w1", Address: "a:1", Incarnation: "i", Edition: buildinfo.Edition})
 	if err != nil {
 		t.Fatal(err)
 	}

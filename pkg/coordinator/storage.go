@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -36,7 +36,7 @@ func (s *storage) Commit(ctx context.Context, r *pb.CommitRequest) (*pb.CommitRe
 	if err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	op := &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(depot.FileOf(r.File))}
+	op := &cluster.Stored{Job: j.ID, Key: j.Key, Blob: cluster.Blob(blobstore.FileOf(r.File))}
 	if r.Cursor != nil {
 		op.Cursor = new(fromCursor(r.Cursor))
 	}
@@ -73,9 +73,9 @@ func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.
 	if r.DataRoot != "" {
 		err = s.c.data.store.Fetch(ctx, r.DataRoot, s.c.data.sources(nil), 0)
 	} else {
-		err = s.c.outputs.fetch(ctx, r.JobId, depot.FileOf(r.File))
+		err = s.c.outputs.fetch(ctx, r.JobId, blobstore.FileOf(r.File))
 	}
-	if errors.Is(err, depot.ErrAbsent) {
+	if errors.Is(err, blobstore.ErrAbsent) {
 		return nil, status.Error(codes.NotFound, err.Error())
 	}
 	return &pb.ReplicateResponse{}, s.c.toStatus(err)
@@ -83,7 +83,7 @@ func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.
 
 // commitBlob replicates a file, and then records it in Raft.
 func (c *Coordinator) commitBlob(ctx context.Context, op *cluster.Stored) error {
-	if err := c.replicate(ctx, c.members.voting(), &pb.ReplicateRequest{JobId: op.Job, File: depot.File(op.Blob).Part()}); err != nil {
+	if err := c.replicate(ctx, c.members.voting(), &pb.ReplicateRequest{JobId: op.Job, File: blobstore.File(op.Blob).Part()}); err != nil {
 		return err
 	}
 	_, err := c.propose(op)
@@ -93,7 +93,7 @@ func (c *Coordinator) commitBlob(ctx context.Context, op *cluster.Stored) error 
 // replicateUpload returns once a quorum has the files with this data root, if it is an upload.
 func (c *Coordinator) replicateUpload(ctx context.Context, root string) error {
 	group := c.members.voting()
-	if !depot.IsID(root) || len(group) == 1 {
+	if !blobstore.IsID(root) || len(group) == 1 {
 		return nil
 	}
 	return c.replicate(ctx, group, &pb.ReplicateRequest{DataRoot: root})
@@ -161,7 +161,7 @@ func (c *Coordinator) evacuate(ctx context.Context, leaving string) error {
 	}
 	for _, j := range c.fsm.jobs() {
 		for _, b := range j.Blobs() {
-			all = append(all, &pb.ReplicateRequest{JobId: j.ID, File: depot.File(b).Part()})
+			all = append(all, &pb.ReplicateRequest{JobId: j.ID, File: blobstore.File(b).Part()})
 		}
 	}
 	for _, r := range all {

@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
-	"github.com/lockstep-ml/lockstep/internal/rescue"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -25,10 +25,10 @@ import (
 // the job. It turns panics, for example in a user's own layer, into such errors.
 func check(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, log *zap.Logger) (*cluster.Submit, error) {
 	op, err := func() (_ *cluster.Submit, err error) {
-		defer rescue.Catch(&err)
+		defer panics.Catch(&err)
 		return submission(ctx, reader, r)
 	}()
-	var panicked *rescue.Error
+	var panicked *panics.Error
 	if errors.As(err, &panicked) {
 		log.Error("panic while checking a submitted job", zap.Error(err), zap.ByteString("stack", panicked.Stack))
 		return nil, fmt.Errorf("%s: panic while checking the job: %v", cmp.Or(r.FileName, "job.yaml"), panicked.Value)
@@ -45,7 +45,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 		return nil, err
 	}
 	root := cmp.Or(r.DataRoot, "/")
-	if !inputs.IsAbs(root) {
+	if !pathscope.IsAbs(root) {
 		return nil, fmt.Errorf("data_root %q: give an absolute path, because coordinators and workers run in other directories", root)
 	}
 	if err := sameFiles(ctx, spec, root, r.FileDigests); err != nil {

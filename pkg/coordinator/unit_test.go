@@ -20,7 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -109,7 +109,7 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 		site := &augmentSite{in: in, path: n.Path}
 		i := slices.Index(names, n.Kind)
 		if i < 0 {
-			site.fail("", "there is no augmentation %q%s; expected one of %s", n.Kind, nearest.DidYouMean(n.Kind, names), strings.Join(names, ", "))
+			site.fail("", "there is no augmentation %q%s; expected one of %s", n.Kind, suggest.DidYouMean(n.Kind, names), strings.Join(names, ", "))
 			errs = append(errs, site.errs...)
 			continue
 		}

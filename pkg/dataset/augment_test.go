@@ -131,7 +131,7 @@ func TestAugmentBits(t *testing.T) {
 		}
 		name := fmt.Sprintf("%s %d", n.Kind, i)
 		if got := fmt.Sprintf("%x", h.Sum(nil)[:8]); got != want[name] {
-			t.Errorf("%s: %s, want %q; if other bits are meant, raise Edition in internal/build", name, got, want[name])
+			t.Errorf("%s: %s, want %q; if other bits are meant, raise Edition in internal/base/buildinfo", name, got, want[name])
 		}
 	}
 }

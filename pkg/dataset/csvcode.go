@@ -6,7 +6,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -181,7 +181,7 @@ func (c *csvCoder) codeWord(x []byte, col *csvColumn, field string, missing bool
 	switch {
 	case !known && !missing && c.opts.Unknown == "error":
 		return c.rows.src.badLine(c.rows.line, "column %q: %s %q is not in the training set%s; correct it, or set unknown: zero",
-			col.Name, col.Type, clip(field), nearest.DidYouMean(field, col.Categories))
+			col.Name, col.Type, clip(field), suggest.DidYouMean(field, col.Categories))
 	case !known:
 		if !missing {
 			col.unknown++
@@ -225,7 +225,7 @@ func (c *csvCoder) codeTarget() error {
 	i, ok := c.target.number(field)
 	if !ok {
 		return c.rows.src.badLine(c.rows.line, "target %q: class %q is not in the training set%s; correct it, or add records of it there",
-			c.target.Name, clip(field), nearest.DidYouMean(field, c.target.Categories))
+			c.target.Name, clip(field), suggest.DidYouMean(field, c.target.Categories))
 	}
 	c.target.tally.word(i)
 	c.compare(i)

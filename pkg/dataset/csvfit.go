@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
-	"github.com/lockstep-ml/lockstep/internal/textfile"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -104,7 +104,7 @@ func (o *CSV) checkNames(rows *csvRows, s split) error {
 		if slices.Contains(rows.names, name) {
 			return
 		}
-		e := &Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s", s.files.Path, name, nearest.DidYouMean(name, rows.names))}
+		e := &Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s", s.files.Path, name, suggest.DidYouMean(name, rows.names))}
 		if len(errs) == 0 {
 			e.Msg += "; its columns are " + clipList(rows.names)
 		}

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
-	"github.com/lockstep-ml/lockstep/internal/textfile"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -209,7 +209,7 @@ func (r *csvRows) find(names []string) ([]int, error) {
 	at := make([]int, len(names))
 	for i, name := range names {
 		if at[i] = slices.Index(r.names, name); at[i] < 0 {
-			return nil, r.src.bad("has no column %q to keep%s; its columns are %s", name, nearest.DidYouMean(name, r.names), strings.Join(r.names, ", "))
+			return nil, r.src.bad("has no column %q to keep%s; its columns are %s", name, suggest.DidYouMean(name, r.names), strings.Join(r.names, ", "))
 		}
 	}
 	return at, nil

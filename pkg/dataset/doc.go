@@ -30,7 +30,7 @@
 //
 // A Set with Augment varies its records while a Loader makes batches of them, ahead
 // of their use: the table, its checksums and the fit are those of the records as
-// they are. What is random in it is drawn by internal/philox for (seed, number of
+// they are. What is random in it is drawn by internal/base/philox for (seed, number of
 // the augmentation, epoch, step, lane, row of the lane), with arithmetic that is
 // the same on every machine. So a lane's records do not depend on who loads it.
 //

@@ -3,7 +3,7 @@ package dataset
 import (
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -49,7 +49,7 @@ func splitFields(keys ...string) []nn.Field {
 
 // filesOf returns the files of a split.
 func filesOf(a nn.Args) Files {
-	return Files{Path: a.Text("path"), Under: inputs.ToSlash(a.Text("under")), Images: a.Text("images"), Labels: a.Text("labels"),
+	return Files{Path: a.Text("path"), Under: pathscope.ToSlash(a.Text("under")), Images: a.Text("images"), Labels: a.Text("labels"),
 		Skip: int64(a.Int("skip")), Take: int64(a.Int("take")), Fraction: a.Float("fraction"), Seed: a.Uint64("seed"), Stratify: a.Bool("stratify")}
 }
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/picture"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
 // errBroken is of a picture that cannot be read because of what is in its file.
@@ -54,7 +54,7 @@ func (e *Error) and(format string, args ...any) *Error {
 func (o *Images) explain(ctx context.Context, e *env, s split, first *Error) error {
 	var all, unreadable int
 	err := o.files(ctx, e, s, func(f imageFile) error {
-		if all++; !picture.Readable(f.head()) {
+		if all++; !imagefile.Readable(f.head()) {
 			unreadable++
 		}
 		return nil

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/picture"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
 // The versions of the rules by which files become pictures. By the first, only files named
@@ -109,7 +109,7 @@ func (r rules) picture(file entry) bool {
 	if r.first {
 		return slices.Contains([]string{".jpg", ".jpeg", ".png"}, strings.ToLower(path.Ext(file.name)))
 	}
-	return picture.IsName(file.name) || picture.KindOf(file.head()) != ""
+	return imagefile.IsName(file.name) || imagefile.KindOf(file.head()) != ""
 }
 
 // noFiles says that a split has no pictures, and where some are.

@@ -18,7 +18,7 @@ import (
 // savedPicture returns a file that another program saved.
 func savedPicture(tb testing.TB, name string) []byte {
 	tb.Helper()
-	data, err := os.ReadFile(filepath.Join("..", "..", "internal", "picture", "testdata", "saved", name))
+	data, err := os.ReadFile(filepath.Join("..", "..", "internal", "format", "imagefile", "testdata", "saved", name))
 	if err != nil {
 		tb.Fatal(err)
 	}

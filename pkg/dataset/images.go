@@ -10,8 +10,8 @@ import (
 	"io"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
-	"github.com/lockstep-ml/lockstep/internal/picture"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -153,12 +153,12 @@ func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f
 		r.Number, r.File, r.Err = file.number, file.name, nil
 		i := slices.Index(m.Fit.Classes, file.class)
 		if i < 0 && !s.unlabelled {
-			r.Err = file.bad(s, nil, "class %q is not in the training set%s", file.class, nearest.DidYouMean(file.class, m.Fit.Classes))
+			r.Err = file.bad(s, nil, "class %q is not in the training set%s", file.class, suggest.DidYouMean(file.class, m.Fit.Classes))
 			return f(&r)
 		}
 		if err := file.read(&buf); err != nil {
 			r.Err = file.bad(s, err, "%v", err)
-		} else if p, err := picture.Decode(buf.Bytes(), o.rules()); err != nil {
+		} else if p, err := imagefile.Decode(buf.Bytes(), o.rules()); err != nil {
 			r.Err = file.bad(s, errBroken, "%v", err)
 		} else {
 			s.seen.picture(p)
@@ -193,8 +193,8 @@ func (f imageFile) read(buf *bytes.Buffer) error {
 }
 
 // rules say which pixels a file stands for.
-func (o *Images) rules() picture.Rules {
-	r := picture.Rules{Stored: o.Decoder == firstDecoder}
+func (o *Images) rules() imagefile.Rules {
+	r := imagefile.Rules{Stored: o.Decoder == firstDecoder}
 	if !o.Black {
 		r.Background = 255
 	}
@@ -202,7 +202,7 @@ func (o *Images) rules() picture.Rules {
 }
 
 // shape writes a picture of any size as (channels, height, width) into out.
-func (o *Images) shape(out []byte, p *picture.Picture) {
+func (o *Images) shape(out []byte, p *imagefile.Picture) {
 	rgb, w, h := p.RGB, p.Width, p.Height
 	x0, y0, x1, y1 := 0, 0, w, h
 	if !o.Stretch {

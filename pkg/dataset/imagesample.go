@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 // sample returns which pictures belong to a split: those that skip and take leave, without

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/picture"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
 // PartPictures describes files of pictures.
@@ -37,7 +37,7 @@ func (p *PartPictures) String() string {
 }
 
 // picture takes note of a picture, if p is not nil.
-func (p *Part) picture(of *picture.Picture) {
+func (p *Part) picture(of *imagefile.Picture) {
 	if p == nil {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/picture"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
 // entry is a file of a folder or archive. It can be read until the next one is visited.
@@ -29,10 +29,10 @@ func (f entry) head() []byte {
 	}
 	defer r.Close()
 	if b, ok := r.(*tarEntry); ok {
-		head, _ := b.Peek(picture.HeadBytes) // of a short file, what there is
+		head, _ := b.Peek(imagefile.HeadBytes) // of a short file, what there is
 		return head
 	}
-	head := make([]byte, picture.HeadBytes)
+	head := make([]byte, imagefile.HeadBytes)
 	n, _ := io.ReadFull(r, head)
 	return head[:n]
 }
@@ -57,7 +57,7 @@ func (e *env) walk(ctx context.Context, s split, ignored func(name string) bool,
 	if s.unlabelled {
 		expected = "a picture, or a folder, .tar or .tar.gz of pictures"
 		one := entry{s.files.Path, func() (io.ReadCloser, error) { return e.scope.Open(full) }}
-		if picture.IsName(one.name) || picture.KindOf(one.head()) != "" {
+		if imagefile.IsName(one.name) || imagefile.KindOf(one.head()) != "" {
 			return errors.Join(visit(one), src.Close())
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/lockstep-ml/lockstep/internal/rescue"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"go.uber.org/goleak"
@@ -395,7 +395,7 @@ func TestPanicWhileReading(t *testing.T) {
 	set.checked = nil // the first record that is read
 	l := set.Loader(t.Context(), dealer(t, m, 2, 10), []int{0, 1}, 0, 0, 1)
 	defer l.Close()
-	var panicked *rescue.Error
+	var panicked *panics.Error
 	if _, err := l.Next(t.Context()); !errors.As(err, &panicked) {
 		t.Errorf("%v, want a panic as an error", err)
 	}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
 // Fields yields the fields that name files or folders, such as "data.train", and those names.
@@ -48,12 +48,12 @@ func (s *Spec) Named() []string {
 
 // checkName checks the name of a data set, and that the files can lie within it.
 func checkName(s Spec, bad reporter) {
-	if _, _, err := inputs.ParseData(s.Name); err != nil {
+	if _, _, err := pathscope.ParseData(s.Name); err != nil {
 		bad("name", "%v", err)
 		return
 	}
 	for field, name := range s.Fields() {
-		if strings.Contains(name, "://") || inputs.IsAbs(name) || !filepath.IsLocal(inputs.ToSlash(name)) {
+		if strings.Contains(name, "://") || pathscope.IsAbs(name) || !filepath.IsLocal(pathscope.ToSlash(name)) {
 			bad(strings.TrimPrefix(field, "data."), "%s is not in the data set %s; give a path within it, such as train.csv", name, s.Name)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
-	"github.com/lockstep-ml/lockstep/internal/textfile"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -136,7 +136,7 @@ func (r *csvRows) findFor(path string, names []string) ([]int, error) {
 	for i, name := range names {
 		if at[i] = slices.Index(r.names, name); at[i] < 0 {
 			return nil, &Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s; its columns are %s",
-				r.src.name, name, nearest.DidYouMean(name, r.names), strings.Join(r.names, ", "))}
+				r.src.name, name, suggest.DidYouMean(name, r.names), strings.Join(r.names, ", "))}
 		}
 	}
 	return at, nil

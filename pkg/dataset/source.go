@@ -12,8 +12,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
-	"github.com/lockstep-ml/lockstep/internal/textfile"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 )
 
 // splitPurpose draws which records a fraction sets aside. Its value is part of

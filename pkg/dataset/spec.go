@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -26,7 +26,7 @@ type Spec struct {
 	// Options are the settings of the format: *IDX, *CSV, …
 	Options Options
 	// Scope says which files may be read, and where they lie; nil allows all.
-	Scope *inputs.Scope
+	Scope *pathscope.Scope
 }
 
 // Files says where the records of a split are. Paths are relative to the job's

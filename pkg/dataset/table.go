@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -20,7 +20,7 @@ const memoryLimit = 64 << 20
 // env holds the folders in which a format finds files and keeps tables.
 type env struct {
 	root   string // of the paths in the job
-	scope  *inputs.Scope
+	scope  *pathscope.Scope
 	copied string // the file that stands for all, a copy of some input; or ""
 	cache  string // directory of kept tables; "": tables are not kept
 	key    string // begins the names of kept tables

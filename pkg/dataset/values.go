@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
-	"github.com/lockstep-ml/lockstep/internal/picture"
-	"github.com/lockstep-ml/lockstep/internal/textfile"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -127,7 +127,7 @@ func (c *csvCoder) value(record any) error {
 		v, given := row[name]
 		if !given {
 			has := slices.Sorted(maps.Keys(row))
-			return fmt.Errorf("has no column %q%s; give nil for a missing value", name, nearest.DidYouMean(name, has))
+			return fmt.Errorf("has no column %q%s; give nil for a missing value", name, suggest.DidYouMean(name, has))
 		}
 		field, err := c.opts.write(v)
 		if err != nil {
@@ -164,7 +164,7 @@ func (o *CSV) write(v any) (string, error) {
 func (o *Images) values(m *shard.Manifest) (func(any) ([][]byte, error), error) {
 	o = o.of(m.Fit)
 	return pictureValues(m, func(out []byte, img image.Image) error {
-		o.shape(out, picture.Of(img, o.rules()))
+		o.shape(out, imagefile.Of(img, o.rules()))
 		return nil
 	}), nil
 }
@@ -177,7 +177,7 @@ func (o *IDX) values(m *shard.Manifest) (func(any) ([][]byte, error), error) {
 			return fmt.Errorf("is a picture of %d x %d pixels, but the model reads records of shape %s", size.Y, size.X, shape(dims))
 		}
 		pixels := &Images{Height: dims[1], Width: dims[2], Grey: dims[0] == 1}
-		pixels.shape(out, picture.Of(img, pixels.rules()))
+		pixels.shape(out, imagefile.Of(img, pixels.rules()))
 		return nil
 	}), nil
 }

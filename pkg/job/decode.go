@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
-	"github.com/lockstep-ml/lockstep/internal/yamltext"
+	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -15,7 +15,7 @@ type Reader struct {
 	// Kinds are the layers and recipes of a program's own that job files can name.
 	Kinds nn.Kinds
 	// Scope says which files the jobs may read, and where they lie; nil allows all.
-	Scope *inputs.Scope
+	Scope *pathscope.Scope
 }
 
 // Decode reads a job file that uses only the built-in layers and recipes.

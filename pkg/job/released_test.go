@@ -3,7 +3,7 @@ package job
 import (
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/released"
+	"github.com/lockstep-ml/lockstep/internal/testing/compat"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -16,7 +16,7 @@ func TestReleasedFieldsStay(t *testing.T) {
 		present = append(present, name)
 		present = append(present, fieldLines(name+": ", e.Fields)...)
 	}
-	released.Check(t, present)
+	compat.Check(t, present)
 }
 
 // fieldLines lists fields, their parts and the words that they may be.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -21,7 +21,7 @@ type Start struct {
 	// Skip matches the whole names, in the file, of tensors to leave out.
 	Skip []*regexp.Regexp
 	// Scope says which files may be read, and where they lie; nil allows all.
-	Scope *inputs.Scope
+	Scope *pathscope.Scope
 }
 
 // Rename replaces what From matches in a name by To, where $1 stands for the first group

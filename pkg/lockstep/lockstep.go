@@ -12,7 +12,7 @@ package lockstep
 import (
 	"os"
 
-	"github.com/lockstep-ml/lockstep/internal/cli"
+	"github.com/lockstep-ml/lockstep/internal/app/cli"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

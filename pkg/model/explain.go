@@ -7,8 +7,8 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/explain"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/model/internal/explain"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )

@@ -3,8 +3,8 @@ package model
 import (
 	"io"
 
-	"github.com/lockstep-ml/lockstep/internal/onnx"
-	"github.com/lockstep-ml/lockstep/internal/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
 // WriteSafetensors writes the model as a model file, as training does.

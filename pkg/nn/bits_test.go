@@ -13,7 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -40,7 +40,7 @@ func TestBitsAreThoseOfEveryProcessor(t *testing.T) {
 	switch changed := redefined(string(want), got); {
 	case diff == "":
 	case len(changed) > 0 && !slices.Contains(changed, edition):
-		t.Errorf("other bits of %s: if that is meant, raise Edition in internal/build, then run this with -update\n(-want +got)\n%s",
+		t.Errorf("other bits of %s: if that is meant, raise Edition in internal/base/buildinfo, then run this with -update\n(-want +got)\n%s",
 			strings.Join(changed, ", "), diff)
 	case !*rewrite:
 		t.Errorf("run this with -update\n(-want +got)\n%s", diff)
@@ -68,7 +68,7 @@ func digests(t *testing.T, isa string) string {
 		all[name+" local int4"] = n
 	}
 	var got strings.Builder
-	fmt.Fprintf(&got, "%-24s %d\n", edition, build.Edition)
+	fmt.Fprintf(&got, "%-24s %d\n", edition, buildinfo.Edition)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		n := all[name]
 		tr, err := NewTrainer(newEngineOf(t, tensor.Config{ISA: isa, Threads: 1}), mustPlan(t, n.spec, n.in), 8, 2)

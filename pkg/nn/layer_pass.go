@@ -1,7 +1,7 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -3,7 +3,7 @@ package nn
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/portable"
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
 )
 
 // positions adds a vector to every position of a sequence: y = x + table, with
@@ -54,9 +54,9 @@ func (s *Site) sequence(kind string) ([]int, bool) {
 // column after it. Its bits are the same on all machines.
 func Sinusoids(steps, dim int) []float32 {
 	table := make([]float32, steps*dim)
-	ratio := portable.Power(root(1e-4, dim), 2) // between the frequencies of neighbouring pairs
+	ratio := detmath.Power(root(1e-4, dim), 2) // between the frequencies of neighbouring pairs
 	for i := 0; i < dim; i += 2 {
-		frequency := portable.Power(ratio, i/2)
+		frequency := detmath.Power(ratio, i/2)
 		for t := range steps {
 			sin, cos := sinCos(float64(t) * frequency)
 			table[t*dim+i] = float32(sin)
@@ -73,7 +73,7 @@ func root(x float64, n int) float64 {
 	low, high := 0.0, 1.0
 	for range 200 {
 		middle := (low + high) / 2
-		if portable.Power(middle, n) < x {
+		if detmath.Power(middle, n) < x {
 			low = middle
 		} else {
 			high = middle
@@ -91,11 +91,11 @@ func sinCos(a float64) (sin, cos float64) {
 	} else {
 		sin = 1
 	}
-	cos = sin * portable.CosPi(part)
+	cos = sin * detmath.CosPi(part)
 	if part <= 0.5 {
-		return sin * portable.CosPi(0.5-part), cos
+		return sin * detmath.CosPi(0.5-part), cos
 	}
-	return sin * portable.CosPi(part-0.5), cos
+	return sin * detmath.CosPi(part-0.5), cos
 }
 
 func (l positions) Forward(p *Pass) {

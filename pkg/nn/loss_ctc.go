@@ -3,7 +3,7 @@ package nn
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/portable"
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
 )
 
 // ctc computes the loss of connectionist temporal classification (Graves and others,
@@ -173,7 +173,7 @@ func (c *ctcRecord) backward(forward []float64, total float64) {
 				now[s] = c.onward(next, t+1, s)
 			}
 			at := &c.dx[t*c.classes+int(c.class(s))]
-			*at -= float32(portable.Exp(forward[t*n+s] + now[s] - total))
+			*at -= float32(detmath.Exp(forward[t*n+s] + now[s] - total))
 		}
 		now, next = next, now
 	}
@@ -201,5 +201,5 @@ func logSum(a, b float64) float64 {
 	if math.IsInf(b, -1) {
 		return a
 	}
-	return a + portable.Log(1+portable.Exp(b-a))
+	return a + detmath.Log(1+detmath.Exp(b-a))
 }

@@ -1,6 +1,6 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/portable"
+import "github.com/lockstep-ml/lockstep/internal/base/detmath"
 
 func topKKind() metricKind {
 	return metricKind{
@@ -134,4 +134,4 @@ func (perplexity) add(sums []float64, m *metricPass, from, to int) {
 	}
 }
 
-func (perplexity) value(sums []float64) float64 { return portable.Exp(sums[1] / sums[0]) }
+func (perplexity) value(sums []float64) float64 { return detmath.Exp(sums[1] / sums[0]) }

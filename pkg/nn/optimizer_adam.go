@@ -3,7 +3,7 @@ package nn
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/portable"
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -54,8 +54,8 @@ func (adam) slots() []string { return []string{"mean", "variance"} }
 func (o adam) update(u *update) {
 	s := tensor.AdamStep{Decay: float32(o.decay * u.decay), Shrink: 1, Epsilon: float32(o.epsilon),
 		Beta1: float32(o.beta1), Rest1: float32(1 - o.beta1), Beta2: float32(o.beta2), Rest2: float32(1 - o.beta2),
-		Step: float32(float64(u.lr) / (1 - portable.Power(o.beta1, u.t))),
-		Root: float32(1 / math.Sqrt(1-portable.Power(o.beta2, u.t)))}
+		Step: float32(float64(u.lr) / (1 - detmath.Power(o.beta1, u.t))),
+		Root: float32(1 / math.Sqrt(1-detmath.Power(o.beta2, u.t)))}
 	if o.decoupled {
 		s.Decay, s.Shrink = 0, 1-float32(u.lr*s.Decay)
 	}

@@ -3,7 +3,7 @@ package nn
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/portable"
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
 )
 
 // lamb scales the update that adam computes for a tensor to the norm of the tensor:
@@ -23,8 +23,8 @@ func lambKind() optimizerKind {
 func (o lamb) update(u *update) {
 	b1, b2, eps, decay := float32(o.beta1), float32(o.beta2), float32(o.epsilon), float32(o.decay*u.decay)
 	c1, c2 := float32(1-o.beta1), float32(1-o.beta2)
-	scale := float32(1 / (1 - portable.Power(o.beta1, u.t)))
-	root := float32(1 / math.Sqrt(1-portable.Power(o.beta2, u.t)))
+	scale := float32(1 / (1 - detmath.Power(o.beta1, u.t)))
+	root := float32(1 / math.Sqrt(1-detmath.Power(o.beta2, u.t)))
 	m, v, r := u.slots[0][:len(u.w)], u.slots[1][:len(u.w)], u.g
 	for i, g := range u.g {
 		m[i] = float32(b1*m[i]) + float32(c1*g)

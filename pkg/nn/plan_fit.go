@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
 // fitRecipe finds the recipe of the job.
@@ -149,7 +149,7 @@ func (p *Plan) fitWatch(a Args, path string, errs *Errors) *watch {
 	w.metric = slices.Index(names, w.name)
 	if w.metric < 0 {
 		names = append([]string{"loss"}, names...)
-		errs.addf(path+".metric", "is %q, which the job does not compute; expected one of %s%s", w.name, strings.Join(names, ", "), nearest.DidYouMean(w.name, names))
+		errs.addf(path+".metric", "is %q, which the job does not compute; expected one of %s%s", w.name, strings.Join(names, ", "), suggest.DidYouMean(w.name, names))
 		return w
 	}
 	for _, k := range metricKinds() {

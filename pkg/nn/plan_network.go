@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
 // planNetwork is a run of nodes that are computed together: the model of the job, or
@@ -111,7 +111,7 @@ func (p *Plan) inputs(net *planNetwork, n Node, errs *Errors) []int {
 	for _, from := range n.From {
 		i := slices.IndexFunc(values, func(v planValue) bool { return v.named == from && from != "" })
 		if i < 0 {
-			errs.addf(n.Path+".from", "there is no layer named %q before this one%s", from, nearest.DidYouMean(from, names))
+			errs.addf(n.Path+".from", "there is no layer named %q before this one%s", from, suggest.DidYouMean(from, names))
 			continue
 		}
 		ins = append(ins, net.input+i)

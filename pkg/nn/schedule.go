@@ -1,6 +1,6 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/portable"
+import "github.com/lockstep-ml/lockstep/internal/base/detmath"
 
 // schedule returns the learning rate over time, as a factor of the optimiser's rate.
 type schedule interface {
@@ -54,7 +54,7 @@ func stepKind() scheduleKind {
 		fit: func(a Args, stepsPerEpoch int) schedule {
 			every := max(int(a.Float("every")*float64(stepsPerEpoch)), 1)
 			gamma := a.Float("gamma")
-			return scheduleFunc(func(t, _ int) float64 { return portable.Power(gamma, t/every) })
+			return scheduleFunc(func(t, _ int) float64 { return detmath.Power(gamma, t/every) })
 		},
 	}
 }
@@ -65,7 +65,7 @@ func exponentialKind() scheduleKind {
 			number("gamma", 0.9, "factor per epoch").above(0).max(1).short()),
 		fit: func(a Args, stepsPerEpoch int) schedule {
 			gamma := a.Float("gamma")
-			return scheduleFunc(func(t, _ int) float64 { return portable.Power(gamma, t/max(stepsPerEpoch, 1)) })
+			return scheduleFunc(func(t, _ int) float64 { return detmath.Power(gamma, t/max(stepsPerEpoch, 1)) })
 		},
 	}
 }
@@ -105,5 +105,5 @@ func oneCycleKind() scheduleKind {
 
 // between goes from a to b along half a cosine while x goes from 0 to 1.
 func between(a, b, x float64) float64 {
-	return b + float64((a-b)*float64((1+portable.CosPi(x))/2))
+	return b + float64((a-b)*float64((1+detmath.CosPi(x))/2))
 }

@@ -1,6 +1,6 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/portable"
+import "github.com/lockstep-ml/lockstep/internal/base/detmath"
 
 // plateau lowers the learning rate when evaluations stop improving.
 type plateau struct {
@@ -23,4 +23,4 @@ func plateauKind() scheduleKind {
 func (plateau) factor(int, int) float64 { return 1 }
 
 // afterDrops returns the factor after n drops.
-func (s plateau) afterDrops(n int) float64 { return max(portable.Power(s.gamma, n), s.end) }
+func (s plateau) afterDrops(n int) float64 { return max(detmath.Power(s.gamma, n), s.end) }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/nearest"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
 // Check checks a mapping of a job file against its fields and fills in defaults. It
@@ -70,7 +70,7 @@ func (c *checker) match(path string, given map[string]any, fields []Field) map[s
 			continue
 		}
 		c.errs.addKey(path, key, "unknown field %q%s", key, hint(key, names))
-		if near := nearest.Word(key, names); near != "" && keys[near] == "" {
+		if near := suggest.Word(key, names); near != "" && keys[near] == "" {
 			keys[near] = key
 		}
 	}
@@ -80,7 +80,7 @@ func (c *checker) match(path string, given map[string]any, fields []Field) map[s
 // hint completes a message about an unknown word: with the nearest known word, or with
 // all of them if none is near.
 func hint(word string, known []string) string {
-	if near := nearest.DidYouMean(word, known); near != "" {
+	if near := suggest.DidYouMean(word, known); near != "" {
 		return near
 	}
 	if len(known) == 0 {
@@ -146,7 +146,7 @@ func (c *checker) value(path string, v any, f Field) any {
 func (c *checker) mismatch(path string, v any, f Field, expected func(Field) string) any {
 	remedy := ""
 	if s, ok := v.(string); ok {
-		remedy = nearest.DidYouMean(s, f.Values)
+		remedy = suggest.DidYouMean(s, f.Values)
 	} else if _, x, ok := wholeNumber(v); ok && f.inBounds(x) {
 		f = f.within32()
 	}

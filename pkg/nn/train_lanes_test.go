@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 )
 
 // smallCNN has every kind of layer that treats lanes in its own way.

@@ -3,7 +3,7 @@ package nn
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/alloctest"
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 )
 
 // randomResidual returns a network of convolutions and norms with random shortcuts. Some layers

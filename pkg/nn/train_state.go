@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 // Tensor is a named view of a part of a trainer's state. Exactly one of its slices is

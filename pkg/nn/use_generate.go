@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
-	"github.com/lockstep-ml/lockstep/internal/portable"
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 // Choice says how the next token of a text is chosen from the model's output.
@@ -135,7 +135,7 @@ func (g *Generator) choose(y []float32) (int32, error) {
 	}
 	weights, sum := g.weights[:0], 0.0
 	for _, i := range order {
-		w := portable.Exp((g.log(y[i]) - best) / g.choice.Temperature)
+		w := detmath.Exp((g.log(y[i]) - best) / g.choice.Temperature)
 		weights = append(weights, w)
 		sum += w
 	}
@@ -155,7 +155,7 @@ func (g *Generator) log(y float32) float64 {
 	case !isSoftmax(p.nodes[p.nets[0].to-1].Layer):
 		return float64(y)
 	case y > 0:
-		return portable.Log(float64(y))
+		return detmath.Log(float64(y))
 	}
 	return never
 }

@@ -3,7 +3,7 @@ package nn
 import (
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 // sampleUse separates the random numbers of Sample from those of recipes.

@@ -5,7 +5,7 @@ import (
 	"sort"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 // Dealer answers which records lane v uses in step s of epoch e. The answers depend only

@@ -76,6 +76,6 @@
 //	         cells, optimisers and random numbers
 //	sweep    tests of all operations with generated calls
 //
-// internal/asmgen writes the files ending in _avx2_amd64, _avx512_amd64 and _neon_arm64, and
+// internal/gen/asmgen writes the files ending in _avx2_amd64, _avx512_amd64 and _neon_arm64, and
 // vec_portable.go.
 package tensor

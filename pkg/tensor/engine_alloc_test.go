@@ -3,8 +3,8 @@ package tensor
 import (
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/alloctest"
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 )
 
 // TestNothingAllocates runs the operations of a training step, which must reuse

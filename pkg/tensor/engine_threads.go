@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/lockstep-ml/lockstep/internal/rescue"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
 
 // job is work in independent parts. Parts never share an element of a result, and their
@@ -136,7 +136,7 @@ func (p *pool) attempt(w *worker) {
 }
 
 func (p *pool) caught(w *worker) (err error) {
-	defer rescue.Catch(&err)
+	defer panics.Catch(&err)
 	p.work(w)
 	return nil
 }

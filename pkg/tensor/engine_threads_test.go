@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/rescue"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
 
 type faultyJob struct {
@@ -28,11 +28,11 @@ func TestPanicOfAPart(t *testing.T) {
 		p := newPool(nil, threads)
 		for at := range int64(parts) {
 			err := func() (err error) {
-				defer rescue.Catch(&err)
+				defer panics.Catch(&err)
 				p.run(&faultyJob{at: at}, parts)
 				return nil
 			}()
-			caught, ok := err.(*rescue.Error)
+			caught, ok := err.(*panics.Error)
 			if !ok || caught.Value != "boom" || !strings.Contains(string(caught.Stack), "faultyJob") {
 				t.Fatalf("%d threads, part %d: %v", threads, at, err)
 			}

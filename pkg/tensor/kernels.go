@@ -2,7 +2,7 @@ package tensor
 
 import "unsafe"
 
-//go:generate go run -C ../../internal/asmgen . -out ../../pkg/tensor
+//go:generate go run -C ../../internal/gen/asmgen . -out ../../../pkg/tensor
 
 // tile holds the arguments of the inner kernel of matrix products, which computes panels
 // times rows x vecs*lanes elements of C, below each other or side by side. Distances are in

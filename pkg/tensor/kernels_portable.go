@@ -4,7 +4,7 @@ import (
 	"math"
 	"unsafe"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 // portable returns the implementation in plain Go, for machines without the assembly.

@@ -7,7 +7,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 // TestBitsArePinned compares the bits of many operations with those of another
@@ -66,7 +66,7 @@ func TestBitsArePinned(t *testing.T) {
 		put(m)
 		put(v)
 		if got := hex.EncodeToString(h.Sum(nil)); got != want {
-			t.Errorf("%s: %s, want %s; if other bits are meant, raise Edition in internal/build", e.ISA(), got, want)
+			t.Errorf("%s: %s, want %s; if other bits are meant, raise Edition in internal/base/buildinfo", e.ISA(), got, want)
 		}
 	}
 }

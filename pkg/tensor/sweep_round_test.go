@@ -3,7 +3,7 @@ package tensor
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 // rounding draws how the gradients of lanes are rounded: not at all, or to few bits.

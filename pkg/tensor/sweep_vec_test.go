@@ -3,7 +3,7 @@ package tensor
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 func elementSweeps() []sweep {

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
 func TestRandomNumbersAreThoseOfTheStream(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
-	"github.com/lockstep-ml/lockstep/internal/onnx"
-	"github.com/lockstep-ml/lockstep/internal/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -150,7 +150,7 @@ func read(s *job.Start, root string) (tensors []safetensors.Tensor, metadata map
 }
 
 // ofONNX also hashes what it reads of files beside the one at path.
-func ofONNX(scope *inputs.Scope, path string, r io.Reader, hashed func(io.Reader) io.Reader) ([]safetensors.Tensor, error) {
+func ofONNX(scope *pathscope.Scope, path string, r io.Reader, hashed func(io.Reader) io.Reader) ([]safetensors.Tensor, error) {
 	m, err := onnx.Read(r, func(name string) (io.ReadCloser, error) {
 		f, err := scope.Open(filepath.Join(filepath.Dir(path), name))
 		if err != nil {

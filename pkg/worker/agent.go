@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/rescue"
-	"github.com/lockstep-ml/lockstep/internal/session"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -169,10 +169,10 @@ func (a *agent) announce() {
 // progress, and the other ranks need the report.
 func (a *agent) attempt(now, soon context.Context, j *assigned, want *pb.Assignment, rank int) {
 	err := func() (err error) {
-		defer rescue.Catch(&err)
+		defer panics.Catch(&err)
 		return a.work(now, soon, j, want, rank)
 	}()
-	var panicked *rescue.Error
+	var panicked *panics.Error
 	if errors.As(err, &panicked) {
 		defer a.drop(j)
 		a.log.Error("panic in a job", zap.String("job", j.id), zap.Error(err), zap.ByteString("stack", panicked.Stack))

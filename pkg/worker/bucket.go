@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/remote"
-	"github.com/lockstep-ml/lockstep/internal/session"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
 
 // folder keeps copies of checkpoints where they outlive the disks of workers: a series for each job.

@@ -8,10 +8,10 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/inputs"
-	"github.com/lockstep-ml/lockstep/internal/machine"
-	"github.com/lockstep-ml/lockstep/internal/remote"
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -125,7 +125,7 @@ func (c Config) Validate() error {
 	if c.Threads < 0 {
 		errs = append(errs, fmt.Errorf("--threads %d: must be 0 (all cores) or more", c.Threads))
 	}
-	if _, err := inputs.Within(c.DataRoots); err != nil {
+	if _, err := pathscope.Within(c.DataRoots); err != nil {
 		errs = append(errs, fmt.Errorf("--data-roots %w", err))
 	}
 	if c.CopyCheckpoints != "" {

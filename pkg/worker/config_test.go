@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 func TestValidateReportsAll(t *testing.T) {

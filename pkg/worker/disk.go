@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -23,7 +23,7 @@ import (
 //	models/JOB.safetensors   models of jobs that this worker finished
 //	cache/                   data sets in a form that is fast to read: those of the
 //	                         current job, and up to cacheLimit bytes of others
-//	sent/                    data that users sent with jobs, see internal/depot
+//	sent/                    data that users sent with jobs, see internal/storage/blobstore
 //	copied/                  copies of checkpoints that are being fetched
 //	lock                     locked by the process that uses the directory
 type disk struct {

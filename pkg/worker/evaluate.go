@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

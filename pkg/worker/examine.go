@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/rescue"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -48,7 +48,7 @@ func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error)
 // examine applies the model of a finished job to its test data or, if there is none, to other
 // data of the job. It may run while the worker trains another job.
 func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte, err error) {
-	defer rescue.Catch(&err)
+	defer panics.Catch(&err)
 	a, budget := r.GetJob(), time.Duration(r.GetBudgetMs())*time.Millisecond
 	file, err := w.readModel(ctx, r)
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/rescue"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -86,6 +86,6 @@ func (e *exports) look(want export) ([]byte, <-chan struct{}, error) {
 // encoded calls encode. It turns a panic into an error, because it runs on the goroutine of
 // a request.
 func (e *exports) encoded() (data []byte, err error) {
-	defer rescue.Catch(&err)
+	defer panics.Catch(&err)
 	return e.encode()
 }

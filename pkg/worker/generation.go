@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/overlap"
-	"github.com/lockstep-ml/lockstep/internal/session"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

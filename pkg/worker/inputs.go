@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/inputs"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -21,15 +21,15 @@ const fetchPatience = time.Minute
 // files says where the files of a job lie on this worker.
 type files struct {
 	root  string
-	scope *inputs.Scope
+	scope *pathscope.Scope
 	close func() error
 }
 
 // filesOf returns the files of an assignment. Those that a user sent with the job it first gets
 // from the coordinators and the other members.
 func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) {
-	if !depot.IsID(a.DataRoot) {
-		scope, err := inputs.ForNode(w.config.DataRoots, w.config.DataDir, w.config.Secure.Key)
+	if !blobstore.IsID(a.DataRoot) {
+		scope, err := pathscope.ForNode(w.config.DataRoots, w.config.DataDir, w.config.Secure.Key)
 		return &files{a.DataRoot, scope, func() error { return nil }}, err
 	}
 	from, hangUp, err := w.sources(a)
@@ -38,7 +38,7 @@ func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) 
 	}
 	defer hangUp()
 	if err := w.sent.Fetch(ctx, a.DataRoot, from, fetchPatience); err != nil {
-		return nil, local("data: %w", depot.Lost(w.dataOf(a), err))
+		return nil, local("data: %w", blobstore.Lost(w.dataOf(a), err))
 	}
 	tree, err := w.sent.Open(a.DataRoot)
 	if err != nil {
@@ -50,7 +50,7 @@ func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) 
 // absent returns the error of data that cannot be opened. A coordinator had files at this path, so that
 // the user did not send them.
 func absent(root string, err error) error {
-	if !depot.IsID(root) && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, inputs.ErrOutside)) {
+	if !blobstore.IsID(root) && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside)) {
 		return local("data: %w; `lockstep submit --upload always` sends files that are not on every worker", err)
 	}
 	return local("data: %w", err)
@@ -66,7 +66,7 @@ func (w *worker) dataOf(a *pb.Assignment) string {
 }
 
 // sources returns the machines that may have sent data. hangUp closes the connections.
-func (w *worker) sources(a *pb.Assignment) (all []depot.Source, hangUp func(), err error) {
+func (w *worker) sources(a *pb.Assignment) (all []blobstore.Source, hangUp func(), err error) {
 	addresses := w.coordinators()
 	for _, m := range a.Members {
 		if m.WorkerId != w.config.ID {
@@ -87,7 +87,7 @@ func (w *worker) sources(a *pb.Assignment) (all []depot.Source, hangUp func(), e
 			return nil, nil, err
 		}
 		conns = append(conns, conn)
-		all = append(all, depot.Source{Address: address, Conn: conn})
+		all = append(all, blobstore.Source{Address: address, Conn: conn})
 	}
 	return all, hangUp, nil
 }

@@ -3,8 +3,8 @@ package worker
 import (
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/machine"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

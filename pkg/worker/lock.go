@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/lockstep-ml/lockstep/internal/filelock"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
 // lockDir locks a data directory for this process until the returned file is closed. If the

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/lockstep-ml/lockstep/internal/metrics"
-	"github.com/lockstep-ml/lockstep/internal/secure"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
 // openMetrics listens for Prometheus if the worker has an address for that. The caller must call

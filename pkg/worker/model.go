@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/remote"
-	"github.com/lockstep-ml/lockstep/internal/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -34,12 +34,12 @@ func (w *worker) saveModel(id string, spec *job.Spec, m *shard.Manifest, l learn
 		return finished{}, err
 	}
 	tensors := tensorsOf(l.ParamTensors())
-	content := depot.Generated(func(to io.Writer) error { return safetensors.Write(to, tensors, metadata) })
+	content := blobstore.Generated(func(to io.Writer) error { return safetensors.Write(to, tensors, metadata) })
 	entry, err := checkpoint.Entry{}, w.disk.faults.NoSpace()
 	if err == nil {
 		entry, err = checkpoint.SaveModel(path, tensors, metadata)
 	}
-	f := depot.File{SHA256: entry.SHA256, Size: entry.Bytes}
+	f := blobstore.File{SHA256: entry.SHA256, Size: entry.Bytes}
 	if err != nil {
 		w.disk.log.Warn("could not keep a copy of the model", zap.String("job", id), zap.Error(err))
 		f, err = content.Describe()
@@ -82,7 +82,7 @@ func (w *worker) readModel(ctx context.Context, r *pb.ExamineRequest) (*model.Fi
 	}
 	path = filepath.Join(filepath.Dir(path), "examined") // one examination runs at a time
 	defer os.Remove(path)
-	err = w.load(ctx, depot.File{SHA256: r.GetModelSha256(), Size: r.GetModelBytes()}, func(from io.Reader) error {
+	err = w.load(ctx, blobstore.File{SHA256: r.GetModelSha256(), Size: r.GetModelBytes()}, func(from io.Reader) error {
 		to, err := os.Create(path)
 		if err != nil {
 			return err

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
-	"github.com/lockstep-ml/lockstep/internal/thin"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/downsample"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -94,7 +94,7 @@ func historyMessage(names []string, history []epochResult) []*pb.EpochResult {
 
 // shorten leaves out most epochs of a very long training.
 func shorten(history []epochResult) []epochResult {
-	return thin.Epochs(history, func(r epochResult) (int, bool) { return r.Epoch, r.Kept })
+	return downsample.Epochs(history, func(r epochResult) (int, bool) { return r.Epoch, r.Kept })
 }
 
 func named[T ~float64](names []string, values []T) map[string]float64 {
@@ -130,7 +130,7 @@ func (f *exactFloat) UnmarshalText(text []byte) error {
 // start gives the replica the job's initial state.
 func (r *replica) start() {
 	r.learner.Init()
-	r.held, r.at, r.sums, r.history, r.stopped = true, position{Edition: build.Edition}, epochSums{}, nil, ""
+	r.held, r.at, r.sums, r.history, r.stopped = true, position{Edition: buildinfo.Edition}, epochSums{}, nil, ""
 }
 
 // commit moves the replica to the next step, after the learner has committed the step.
@@ -161,7 +161,7 @@ func (r *replica) endEpoch(result epochResult, s span) {
 			next = s.Epochs
 		}
 	}
-	if r.history = append(r.history, result); len(r.history) > 2*thin.Most {
+	if r.history = append(r.history, result); len(r.history) > 2*downsample.Most {
 		r.history = shorten(r.history)
 	}
 	r.sums.reset()

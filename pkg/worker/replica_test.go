@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
@@ -27,7 +27,7 @@ func TestReplicaTravels(t *testing.T) {
 	if err := to.decode(job, data); err != nil {
 		t.Fatal(err)
 	}
-	if want := (position{1, 1, 1, build.Edition}); to.at != want || !to.held {
+	if want := (position{1, 1, 1, buildinfo.Edition}); to.at != want || !to.held {
 		t.Errorf("position %v, want %v", to.at, want)
 	}
 	a, _ := r.digest()
@@ -85,11 +85,11 @@ func TestSpan(t *testing.T) {
 }
 
 func TestLineage(t *testing.T) {
-	if got := (position{3, 4, 5, build.Edition}).lineage(); got != build.Edition {
+	if got := (position{3, 4, 5, buildinfo.Edition}).lineage(); got != buildinfo.Edition {
 		t.Errorf("lineage of a state from this build: %d", got)
 	}
-	seen := map[int]position{build.Edition: {}}
-	for _, p := range []position{{}, {0, 1, 0, 0}, {1, 0, 0, 0}, {0, 0, 1, 0}, {0, 0, 0, build.Edition + 1}, {0, 0, 0, 5<<16 | build.Edition + 1}} {
+	seen := map[int]position{buildinfo.Edition: {}}
+	for _, p := range []position{{}, {0, 1, 0, 0}, {1, 0, 0, 0}, {0, 0, 1, 0}, {0, 0, 0, buildinfo.Edition + 1}, {0, 0, 0, 5<<16 | buildinfo.Edition + 1}} {
 		got := p.lineage()
 		if q, twice := seen[got]; twice || got < 0 || got > math.MaxInt32 {
 			t.Errorf("%+v has the lineage %d, as %+v", p, got, q)

@@ -14,9 +14,9 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
-	"github.com/lockstep-ml/lockstep/internal/remote"
-	"github.com/lockstep-ml/lockstep/internal/remote/s3test"
-	"github.com/lockstep-ml/lockstep/internal/session"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote/s3test"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -79,7 +79,7 @@ func (a *agent) handOver(j *assigned) error {
 // restore fetches a durable checkpoint.
 func (w *worker) restore(ctx context.Context, job string, k *pb.Checkpoint) (state *checkpoint.State, err error) {
 	if k.GetStored() {
-		err = w.load(ctx, depot.File{SHA256: k.GetSha256(), Size: k.GetBytes()}, func(r io.Reader) (err error) {
+		err = w.load(ctx, blobstore.File{SHA256: k.GetSha256(), Size: k.GetBytes()}, func(r io.Reader) (err error) {
 			state, err = checkpoint.Decode(r)
 			return err
 		})

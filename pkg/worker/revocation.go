@@ -5,7 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/secure"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/rescue"
-	"github.com/lockstep-ml/lockstep/internal/session"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -63,7 +63,7 @@ func (s *saver) start(ctx context.Context, t *task, r *replica) error {
 }
 
 func (s *saver) copy(t *task, r *replica) (err error) {
-	defer rescue.Catch(&err)
+	defer panics.Catch(&err)
 	return r.snapshot(t, &s.snapshot)
 }
 
@@ -83,7 +83,7 @@ func (s *saver) write() {
 }
 
 func (s *saver) saved() (entry checkpoint.Entry, err error) {
-	defer rescue.Catch(&err)
+	defer panics.Catch(&err)
 	return s.save(&s.snapshot)
 }
 
@@ -97,7 +97,7 @@ func (s *saver) wait(ctx context.Context) error {
 	}
 	err := s.err
 	s.idle <- struct{}{}
-	if errors.As(err, new(*rescue.Error)) {
+	if errors.As(err, new(*panics.Error)) {
 		return err
 	}
 	return nil

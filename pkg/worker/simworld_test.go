@@ -13,8 +13,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/session"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -24,7 +24,7 @@ import (
 // under fake time. At every call that a generation makes to its surroundings, the worker may
 // be killed. From then on nobody sees anything that it does, but its disk survives.
 //
-// The simulation of internal/sim has the real coordinators, network and disks, but there processes
+// The simulation of internal/testing/sim has the real coordinators, network and disks, but there processes
 // die only while all goroutines wait, so never within a step.
 
 var errKilled = errors.New("killed")

@@ -6,9 +6,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
-	"github.com/lockstep-ml/lockstep/internal/overlap"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -61,7 +61,7 @@ func TestAgreementOverRealRings(t *testing.T) {
 				r.commit(3, 1, []float64{1})
 				r.overflow()
 			}
-		}, position{0, 1, 1, build.Edition}},
+		}, position{0, 1, 1, buildinfo.Edition}},
 		"one has the checkpoint of an earlier build": {func(rank int, r *replica) {
 			r.start()
 			r.commit(3, 1, []float64{1})
@@ -69,7 +69,7 @@ func TestAgreementOverRealRings(t *testing.T) {
 				r.at.Edition--
 				r.learner.(*toy).w[0]++
 			}
-		}, position{0, 1, 0, build.Edition}},
+		}, position{0, 1, 0, buildinfo.Edition}},
 		"both continued from different checkpoints of it": {func(rank int, r *replica) {
 			r.start()
 			for step := range 2 {
@@ -79,11 +79,11 @@ func TestAgreementOverRealRings(t *testing.T) {
 				r.commit(3, 1, []float64{1})
 			}
 			r.learner.(*toy).w[0] += float32(rank)
-		}, position{0, 2, 0, max(position{0, 0, 0, build.Edition - 1}.lineage(), position{0, 1, 0, build.Edition - 1}.lineage())}},
+		}, position{0, 2, 0, max(position{0, 0, 0, buildinfo.Edition - 1}.lineage(), position{0, 1, 0, buildinfo.Edition - 1}.lineage())}},
 		"both have the checkpoint of an earlier build": {func(_ int, r *replica) {
 			r.start()
 			r.at.Edition--
-		}, position{Edition: build.Edition - 1}}, // until they compute a step
+		}, position{Edition: buildinfo.Edition - 1}}, // until they compute a step
 	} {
 		t.Run(name, func(t *testing.T) {
 			states := agreement(t, c.prepare)

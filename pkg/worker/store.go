@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/remote"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -40,7 +40,7 @@ func (w *worker) coordinators() []string {
 }
 
 // atCoordinators calls do with one coordinator after the other, until it returns nil.
-func (w *worker) atCoordinators(do func(depot.Source) error) error {
+func (w *worker) atCoordinators(do func(blobstore.Source) error) error {
 	options := append([]grpc.DialOption{
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: welcomeTimeout}),
 		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: welcomeTimeout, Backoff: backoff.DefaultConfig}),
@@ -49,7 +49,7 @@ func (w *worker) atCoordinators(do func(depot.Source) error) error {
 	for _, address := range w.coordinators() {
 		conn, err := grpc.NewClient(address, options...)
 		if err == nil {
-			err = do(depot.Source{Address: address, Conn: conn})
+			err = do(blobstore.Source{Address: address, Conn: conn})
 			conn.Close()
 		}
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -61,10 +61,10 @@ func (w *worker) atCoordinators(do func(depot.Source) error) error {
 }
 
 // store returns once a quorum of the coordinators has a checkpoint, or with a nil cursor a model.
-func (w *worker) store(ctx context.Context, job string, at *pb.Cursor, f depot.File, content depot.Content) error {
-	return w.atCoordinators(func(to depot.Source) error {
-		_, err := depot.Output(f, content).Send(ctx, to.Conn, func(int64, int64) {})
-		ctx, cancel := context.WithTimeout(ctx, commitTimeout+10*depot.ReadTime(f.Size))
+func (w *worker) store(ctx context.Context, job string, at *pb.Cursor, f blobstore.File, content blobstore.Content) error {
+	return w.atCoordinators(func(to blobstore.Source) error {
+		_, err := blobstore.Output(f, content).Send(ctx, to.Conn, func(int64, int64) {})
+		ctx, cancel := context.WithTimeout(ctx, commitTimeout+10*blobstore.ReadTime(f.Size))
 		defer cancel()
 		storage, request := pb.NewStorageClient(to.Conn), &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}
 		if status.Code(err) == codes.ResourceExhausted {
@@ -89,10 +89,10 @@ func (w *worker) storeCheckpoint(ctx context.Context, job string, u upload) erro
 			return err
 		}
 		defer file.Close()
-		return w.store(ctx, job, at(u.entry).cursor(), depot.File{SHA256: u.entry.SHA256, Size: u.entry.Bytes},
+		return w.store(ctx, job, at(u.entry).cursor(), blobstore.File{SHA256: u.entry.SHA256, Size: u.entry.Bytes},
 			func() (io.ReadCloser, error) { return io.NopCloser(io.NewSectionReader(file, 0, u.entry.Bytes)), nil })
 	}
-	content := depot.Generated(func(to io.Writer) error {
+	content := blobstore.Generated(func(to io.Writer) error {
 		_, _, err := checkpoint.Encode(to, u.state)
 		return err
 	})
@@ -104,8 +104,8 @@ func (w *worker) storeCheckpoint(ctx context.Context, job string, u upload) erro
 }
 
 // load calls use with a file of the coordinators, and again with another copy if that fails.
-func (w *worker) load(ctx context.Context, f depot.File, use func(io.Reader) error) error {
-	return w.atCoordinators(func(from depot.Source) error { return from.Read(ctx, f, use) })
+func (w *worker) load(ctx context.Context, f blobstore.File, use func(io.Reader) error) error {
+	return w.atCoordinators(func(from blobstore.Source) error { return from.Read(ctx, f, use) })
 }
 
 // replicating runs the replicators while run runs, and then drains them.
@@ -133,11 +133,11 @@ func (w *worker) replicating(run func() error) error {
 // openStores opens the blob store for uploads, and makes the replicators.
 func (w *worker) openStores() (err error) {
 	c := w.config
-	if w.sent, err = depot.NewStore(w.disk.sent(), c.SentData, nil); err != nil {
+	if w.sent, err = blobstore.NewStore(w.disk.sent(), c.SentData, nil); err != nil {
 		return err
 	}
 	w.disk.faults, w.sent.Faults = c.Faults, c.Faults
-	w.sent.OnDamage = func(f depot.File) {
+	w.sent.OnDamage = func(f blobstore.File) {
 		c.Log.Error("dropped a damaged file, which will be fetched again; check the disk", zap.String("sha256", f.SHA256))
 	}
 	w.stores = newReplicator(w.storeCheckpoint, "the coordinators", w.outbox, c.Log)

@@ -3,7 +3,7 @@ package worker
 import (
 	"math"
 
-	"github.com/lockstep-ml/lockstep/internal/overlap"
+	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 

@@ -3,7 +3,7 @@ package worker
 import (
 	"sync"
 
-	"github.com/lockstep-ml/lockstep/internal/session"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
 
 // warning shows a problem on jobs from when it begins until it ends, however often it recurs in between.

@@ -18,12 +18,12 @@ import (
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/lockstep-ml/lockstep/internal/build"
-	"github.com/lockstep-ml/lockstep/internal/depot"
-	"github.com/lockstep-ml/lockstep/internal/machine"
-	"github.com/lockstep-ml/lockstep/internal/secure"
-	"github.com/lockstep-ml/lockstep/internal/session"
-	"github.com/lockstep-ml/lockstep/internal/timeline"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -46,9 +46,9 @@ type worker struct {
 	engine      *tensor.Engine
 	memory      int64 // bytes that this process may use; 0 if unknown
 	disk        *disk
-	sent        *depot.Store // data that users sent with jobs
-	stores      *replicator  // to the coordinators
-	bucket      *bucket      // nil without Config.CopyCheckpoints, as is copies
+	sent        *blobstore.Store // data that users sent with jobs
+	stores      *replicator      // to the coordinators
+	bucket      *bucket          // nil without Config.CopyCheckpoints, as is copies
 	copies      *replicator
 	leader      atomic.Pointer[string] // the address of the last session
 	dial        []grpc.DialOption
@@ -125,7 +125,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	}
 	server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.Creds(hub.ServerCredentials(serverCreds)))...)
 	w.dial = others.dial
-	pb.RegisterFilesServer(server, &depot.Server{Store: w.sent})
+	pb.RegisterFilesServer(server, &blobstore.Server{Store: w.sent})
 	(&peerServer{hub: hub, exports: others.exports, patience: c.ConnectTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
 	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
 	reflection.Register(server)
@@ -178,7 +178,7 @@ func (w *worker) hello() *pb.Hello {
 	}
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
-		Isa: w.engine.ISA(), Threads: int32(w.engine.Threads()), Version: build.Version(), Edition: build.Edition, Held: held, MemoryBytes: w.memory,
+		Isa: w.engine.ISA(), Threads: int32(w.engine.Threads()), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory,
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"github.com/lockstep-ml/lockstep/internal/released"
+	"github.com/lockstep-ml/lockstep/internal/testing/compat"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -19,7 +19,7 @@ func TestReleasedMessagesStay(t *testing.T) {
 		now = append(now, wireFormat(file)...)
 		return true
 	})
-	released.Check(t, now)
+	compat.Check(t, now)
 }
 
 // wireFormat lists everything in a file that the other end of a connection relies on.

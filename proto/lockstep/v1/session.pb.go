@@ -373,7 +373,7 @@ type Hello struct {
 	Version     string `protobuf:"bytes,6,opt,name=version,proto3" json:"version,omitempty"`
 	// The jobs whose state it has. One that is in memory follows the checkpoint of the same job.
 	Held []*Held `protobuf:"bytes,7,rep,name=held,proto3" json:"held,omitempty"`
-	// The edition of its build (see internal/build). Coordinators refuse workers of another
+	// The edition of its build (see internal/base/buildinfo). Coordinators refuse workers of another
 	// edition. Builds from before there were editions send 0.
 	Edition uint32 `protobuf:"varint,8,opt,name=edition,proto3" json:"edition,omitempty"`
 	// The memory that the worker may use; 0 if unknown.

@@ -1,0 +1,167 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// The formats of predictions.
+const (
+	formatText  = "text"  // one readable line per record
+	formatCSV   = "csv"   // a table with column names
+	formatJSON  = "json"  // one array
+	formatLines = "jsonl" // JSON Lines: one object per record
+)
+
+func formats() []string { return []string{formatText, formatCSV, formatJSON, formatLines} }
+
+// answer is the JSON form of a prediction. It has a class, values or an error.
+type answer struct {
+	Record      int64             `json:"record"`         // the record's number in the file, from 0
+	Line        int               `json:"line,omitempty"` // for tables
+	File        string            `json:"file,omitempty"` // for pictures
+	Kept        map[string]string `json:"kept,omitempty"` // the columns of --keep
+	Class       string            `json:"class,omitempty"`
+	Probability *jobjson.Number   `json:"probability,omitempty"`
+	Classes     []likely          `json:"classes,omitempty"` // the classes of --top, likeliest first
+	Values      []jobjson.Number  `json:"values,omitempty"`
+	Target      any               `json:"target,omitempty"`
+	Error       string            `json:"error,omitempty"`
+
+	fields []string // the values of Kept, in the order of --keep
+}
+
+// likely is a class with its probability.
+type likely struct {
+	Class       string         `json:"class"`
+	Probability jobjson.Number `json:"probability"`
+}
+
+// newAnswer returns the answer for a prediction with its top likeliest classes, or for err if
+// the record has an error.
+func newAnswer(p model.Prediction, err error, keep []string, top int) answer {
+	a := answer{Record: p.Record, Line: p.Line, File: p.File, fields: p.Kept}
+	for i, field := range p.Kept {
+		if a.Kept == nil {
+			a.Kept = map[string]string{}
+		}
+		a.Kept[keep[i]] = field
+	}
+	switch {
+	case err != nil:
+		a.Error = err.Error()
+	case p.Classes != nil:
+		probability := jobjson.Number(p.Probability)
+		a.Class, a.Probability = p.Class, &probability
+		for _, c := range p.Top(top) {
+			a.Classes = append(a.Classes, likely{c.Name, jobjson.Number(c.Probability)})
+		}
+		if p.TargetClass != "" {
+			a.Target = p.TargetClass
+		}
+	default:
+		a.Values = numbers64(p.Values)
+		if p.TargetValues != nil {
+			a.Target = numbers64(p.TargetValues)
+		}
+	}
+	return a
+}
+
+func numbers64(v []float64) []jobjson.Number {
+	out := make([]jobjson.Number, len(v))
+	for i, x := range v {
+		out[i] = jobjson.Number(x)
+	}
+	return out
+}
+
+// text returns the answer as a readable line.
+func (a answer) text() string {
+	words := []string{fmt.Sprintf("record %d", a.Record)}
+	switch {
+	case a.File != "":
+		words[0] = a.File
+	case a.Line > 0:
+		words[0] = fmt.Sprintf("line %d", a.Line)
+	}
+	words = append(words, a.fields...)
+	percent := func(p jobjson.Number) string { return fmt.Sprintf("(%.1f %%)", 100*float64(p)) }
+	switch {
+	case a.Error != "":
+		return strings.Join(append(words, "error: "+a.Error), gap)
+	case a.Classes != nil:
+		for _, c := range a.Classes {
+			words = append(words, c.Class, percent(c.Probability))
+		}
+	case a.Probability != nil:
+		words = append(words, a.Class, percent(*a.Probability))
+	}
+	for _, v := range a.Values {
+		words = append(words, number(float64(v)))
+	}
+	switch target := a.Target.(type) {
+	case string:
+		if target != a.Class {
+			words = append(words, "is "+target)
+		}
+	case []jobjson.Number:
+		if len(target) == 1 {
+			words = append(words, "is "+number(float64(target[0])))
+		}
+	}
+	return strings.Join(words, gap)
+}
+
+// answers writes predictions in one of the formats.
+type answers struct {
+	out    io.Writer
+	format string
+	table  answerTable
+	count  int
+}
+
+func (w *answers) write(a answer) error {
+	w.count++
+	switch w.format {
+	case formatCSV:
+		return w.table.write(w.out, a)
+	case formatLines:
+		return jsonLine(w.out, a)
+	case formatJSON:
+		text, err := json.Marshal(a)
+		if err != nil {
+			return err
+		}
+		before := ",\n"
+		if w.count == 1 {
+			before = "[\n"
+		}
+		_, err = fmt.Fprintf(w.out, "%s%s", before, text)
+		return err
+	}
+	_, err := fmt.Fprintln(w.out, a.text())
+	return err
+}
+
+// close completes the output.
+func (w *answers) close() error {
+	switch w.format {
+	case formatCSV:
+		return w.table.close(w.out)
+	case formatJSON:
+	default:
+		return nil
+	}
+	end := "\n]"
+	if w.count == 0 {
+		end = "[]"
+	}
+	_, err := fmt.Fprintln(w.out, end)
+	return err
+}

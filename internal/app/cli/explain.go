@@ -1,0 +1,261 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"image/png"
+	"io"
+	"math"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// explaining holds the flags of explain.
+type explaining struct {
+	class  string
+	limit  int
+	top    int
+	out    string
+	asJSON bool
+}
+
+func newExplain(r job.Reader) *cobra.Command {
+	u := modelUse{job: jobFile{reader: r}}
+	var e explaining
+	cmd := &cobra.Command{
+		Use:   "explain MODEL [--records FILE | --job FILE]",
+		Short: "Show what the predictions of a model rest on",
+		Long: `Show what the predictions of a model rest on: columns of a table, words of a text, or
+parts of a picture.
+
+--records FILE explains the predictions for new records. Each column or word gets its
+effect on the prediction; together they are the difference from a record that says
+nothing. For a class, effects change its score before softmax; for a number, they have its
+unit. Pictures are written with --out: each record, and beside it in red where the
+model sees what speaks for the class.
+
+--job FILE, for models of tables, measures instead how much worse the model does on the
+test data when the values of a column are shuffled.`,
+		Example: `  lockstep explain housing.safetensors --records new.csv --limit 3
+  lockstep explain spam.safetensors --records mails.csv --class spam
+  lockstep explain clothes.safetensors --records photos --out why.png
+  lockstep explain housing.safetensors --job examples/housing/job.yaml`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			u.path = args[0]
+			if err := errors.Join(u.checkRecords(cmd), e.check()); err != nil {
+				return err
+			}
+			u.input = cmd.InOrStdin()
+			m, err := u.open(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer m.Close()
+			if u.records == "" && e.class == "" && e.out == "" {
+				if _, err := m.Picture(); err != nil && m.Data().Input.Tokens == 0 {
+					return e.columns(cmd.Context(), cmd.OutOrStdout(), m)
+				}
+			}
+			return e.records(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m)
+		},
+	}
+	u.addFlags(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&u.records, "records", "", "file of new records to explain; - reads standard input")
+	flags.StringVar(&e.class, "class", "", "class to speak for (default: the likeliest of each record)")
+	flags.IntVar(&e.limit, "limit", 5, "stop after this many records; 0 for all")
+	flags.IntVar(&e.top, "top", 10, "number of columns to print, the largest effects first; 0 for all")
+	config.Rename(flags.Lookup("top"), "top-columns") // predict also takes the word all
+	flags.StringVarP(&e.out, "out", "o", "", "picture to write for models of pictures: why.png")
+	addJSON(cmd, &e.asJSON)
+	return cmd
+}
+
+func (e *explaining) check() error {
+	if e.limit < 0 || e.top < 0 {
+		return usageError{errors.New("--limit and --top: expected a number, or 0 for all")}
+	}
+	return nil
+}
+
+// explained is one line of explain --json.
+type explained struct {
+	Record      int64            `json:"record"`
+	Line        int              `json:"line,omitempty"`
+	File        string           `json:"file,omitempty"`
+	Class       string           `json:"class,omitempty"`
+	Probability *jobjson.Number  `json:"probability,omitempty"`
+	Values      []jobjson.Number `json:"values,omitempty"`
+	Of          string           `json:"of,omitempty"` // the class that the effects speak for
+	Effects     []effect         `json:"effects,omitempty"`
+	Map         *effectMap       `json:"map,omitempty"`
+	Error       string           `json:"error,omitempty"`
+}
+
+type effect struct {
+	Name   string         `json:"name"`
+	Value  string         `json:"value,omitempty"`
+	Effect jobjson.Number `json:"effect"`
+}
+
+type effectMap struct {
+	Width   int              `json:"width"`
+	Height  int              `json:"height"`
+	Effects []jobjson.Number `json:"effects"` // row by row
+}
+
+// records explains the predictions for some records.
+func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened) error {
+	_, err := m.Picture()
+	if pictures := err == nil; pictures && e.out == "" && !e.asJSON {
+		return usageError{hint{errors.New("--out is missing: explanations of pictures are pictures"), "give a file: --out why.png"}}
+	} else if !pictures && e.out != "" {
+		return usageError{fmt.Errorf("--out writes pictures, but %s works on other records", m.Name())}
+	}
+	stream, err := m.stream()
+	if err != nil {
+		return err
+	}
+	var c failures
+	var drawn []*model.EffectMap
+	done := 0
+	for x, err := range m.Explain(ctx, stream, e.class) {
+		var bad *model.RecordError
+		if err != nil && !errors.As(err, &bad) {
+			return usageError{err}
+		}
+		c.count(err)
+		switch {
+		case e.asJSON:
+			err = jsonLine(out, newExplained(x, err))
+		case err != nil:
+			_, err = fmt.Fprintf(out, "%s  error: %v\n", placeOf(x.Prediction), err)
+		case x.Map == nil:
+			err = e.print(out, x)
+		default:
+			_, err = fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
+		}
+		if err != nil {
+			return err
+		}
+		if x.Map != nil {
+			drawn = append(drawn, x.Map)
+		}
+		if done++; done == e.limit {
+			break
+		}
+	}
+	if e.out != "" && len(drawn) > 0 {
+		err = replaceFile(e.out, func(w io.Writer) error { return png.Encode(w, drawMaps(drawn)) })
+	}
+	return errors.Join(err, c.report(warn))
+}
+
+func placeOf(p model.Prediction) string {
+	switch {
+	case p.File != "":
+		return p.File
+	case p.Line > 0:
+		return fmt.Sprint("line ", p.Line)
+	}
+	return fmt.Sprint("record ", p.Record)
+}
+
+func saidOf(x model.Explanation) string {
+	if x.Of == "" {
+		return number(x.Values[0])
+	}
+	text := fmt.Sprintf("%s %.1f %%", x.Class, 100*x.Probability)
+	if x.Of != x.Class {
+		text += ", explained for " + x.Of
+	}
+	return text
+}
+
+func newExplained(x model.Explanation, err error) explained {
+	v := explained{Record: x.Record, Line: x.Line, File: x.File, Class: x.Class, Of: x.Of, Values: numbers64(x.Values)}
+	if err != nil {
+		v.Error = err.Error()
+		return v
+	}
+	if x.Class != "" {
+		p := jobjson.Number(x.Probability)
+		v.Probability = &p
+	}
+	for _, e := range x.Effects {
+		v.Effects = append(v.Effects, effect{e.Name, e.Value, jobjson.Number(e.Size)})
+	}
+	if x.Map != nil {
+		v.Map = &effectMap{x.Map.Width, x.Map.Height, numbers64(x.Map.Sizes)}
+	}
+	return v
+}
+
+// print shows the effects of columns as bars, and those of words in colours.
+func (e *explaining) print(out io.Writer, x model.Explanation) error {
+	largest := 0.0
+	words := true
+	for _, f := range x.Effects {
+		largest = max(largest, math.Abs(f.Size))
+		words = words && f.Value == ""
+	}
+	fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
+	if f, ok := out.(*os.File); words && ok && term.IsTerminal(int(f.Fd())) {
+		_, err := fmt.Fprintln(out, "  "+coloured(x.Effects, largest)+"\n")
+		return err
+	}
+	sorted := slices.Clone(x.Effects)
+	slices.SortStableFunc(sorted, func(a, b model.Effect) int { return cmp.Compare(math.Abs(b.Size), math.Abs(a.Size)) })
+	if e.top > 0 {
+		sorted = sorted[:min(e.top, len(sorted))]
+	}
+	var rows [][]string
+	for _, f := range sorted {
+		rows = append(rows, []string{"  " + f.Name, f.Value, fmt.Sprintf("%+.3g", f.Size), bar(f.Size, largest)})
+	}
+	return errors.Join(table(out, rows), errorOf(fmt.Fprintln(out)))
+}
+
+func errorOf(_ int, err error) error { return err }
+
+// bar draws an effect: to the left what speaks against, to the right what speaks for.
+func bar(size, largest float64) string {
+	const half = 12
+	n := 0
+	if largest > 0 {
+		n = int(math.Round(half * math.Abs(size) / largest))
+	}
+	if size < 0 {
+		return strings.Repeat(" ", half-n) + strings.Repeat("░", n) + "│"
+	}
+	return strings.Repeat(" ", half) + "│" + strings.Repeat("█", n)
+}
+
+// coloured writes words on a background: green speaks for, red against.
+func coloured(words []model.Effect, largest float64) string {
+	var b strings.Builder
+	for _, w := range words {
+		strength := 0
+		if largest > 0 {
+			strength = int(140 * math.Abs(w.Size) / largest)
+		}
+		red, green := 0, strength
+		if w.Size < 0 {
+			red, green = strength, 0
+		}
+		fmt.Fprintf(&b, "\x1b[48;2;%d;%d;0m%s\x1b[0m ", red, green, w.Name)
+	}
+	return b.String()
+}

@@ -1,0 +1,255 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func addJSON(cmd *cobra.Command, asJSON *bool) {
+	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON for programs")
+}
+
+func newJobs() *cobra.Command {
+	var s session
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "jobs [JOB]",
+		Short: "List all jobs, or show one",
+		Args:  cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return s.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				out := cmd.OutOrStdout()
+				if len(args) == 1 {
+					j, err := c.Job(ctx, args[0])
+					if err != nil {
+						return err
+					}
+					if asJSON {
+						return jsonLine(out, jobjson.JobOf(j))
+					}
+					return showJob(out, j)
+				}
+				jobs, err := c.Jobs(ctx)
+				if err != nil {
+					return err
+				}
+				return listJobs(out, jobs, asJSON)
+			})
+		},
+	}
+	s.addFlags(cmd.Flags())
+	addJSON(cmd, &asJSON)
+	return cmd
+}
+
+func listJobs(out io.Writer, jobs []*pb.Job, asJSON bool) error {
+	if asJSON {
+		views := []jobjson.Job{}
+		for _, j := range jobs {
+			views = append(views, jobjson.JobOf(j))
+		}
+		return jsonLine(out, views)
+	}
+	if len(jobs) == 0 {
+		fmt.Fprintln(out, "no jobs yet; `lockstep submit job.yaml` adds one")
+		return nil
+	}
+	rows := [][]string{{"JOB", "STATE", "EPOCH", "RESULT", "SETTINGS", "WORKERS", "AGE", "REASON"}}
+	owned := slices.ContainsFunc(jobs, func(j *pb.Job) bool { return j.GetOwner() != "" })
+	if owned {
+		rows[0] = slices.Insert(rows[0], 1, "OWNER")
+	}
+	for _, j := range jobs {
+		var result []string
+		if e := runs.OfModel(j.GetHistory()); e != nil {
+			of := jobjson.EpochOf(e)
+			result = resultTexts(&of)
+		}
+		row := []string{
+			j.GetId(), jobjson.State(j.GetState()), fmt.Sprintf("%d/%d", runs.Epochs(j.GetHistory()), j.GetEpochs()), dash(strings.Join(result, "  ")),
+			dash(strings.Join(j.GetSettings(), " ")), fmt.Sprintf("%d of %d-%d", len(jobjson.AtWork(j)), j.GetWorkersMin(), j.GetWorkersMax()),
+			ago(j.GetSubmittedAt(), time.Now()), reasonOf(j),
+		}
+		if owned {
+			row = slices.Insert(row, 1, dash(j.GetOwner()))
+		}
+		rows = append(rows, row)
+	}
+	return table(out, rows)
+}
+
+// reasonOf returns the first line of the job's error or reason, or "-" if that says no more
+// than the state.
+func reasonOf(j *pb.Job) string {
+	reason := j.GetReason()
+	if w := j.GetWarnings(); len(w) > 0 {
+		reason = "warning: " + w[0]
+	}
+	if j.GetError() != "" {
+		reason = j.GetError()
+	}
+	first, _, _ := strings.Cut(reason, "\n")
+	if first == jobjson.State(j.GetState()) {
+		return "-"
+	}
+	return dash(first)
+}
+
+func showJob(out io.Writer, j *pb.Job) error {
+	rows := [][]string{
+		{"job", j.GetId()},
+		{"state", jobjson.State(j.GetState())},
+		{"reason", dash(j.GetReason())},
+		{"owner", dash(j.GetOwner())},
+		{"progress", fmt.Sprintf("epoch %d of %d, step %d of %d", j.GetCursor().GetEpoch(), j.GetEpochs(), j.GetCursor().GetStep(), j.GetStepsPerEpoch())},
+		{"records", thousands(j.GetRecords())},
+		{"parameters", thousands(j.GetParameters())},
+		{"workers", fmt.Sprintf("%d to %d, %s", j.GetWorkersMin(), j.GetWorkersMax(), plural(int(j.GetLanes()), "lane"))},
+		{"generation", strconv.FormatUint(j.GetGeneration(), 10)},
+	}
+	for _, m := range jobjson.AtWork(j) {
+		rows = append(rows, []string{"member", fmt.Sprintf("%s at %s, lanes %v", m.GetWorkerId(), m.GetAddress(), m.GetLanes())})
+	}
+	for _, c := range j.GetCheckpoints() {
+		rows = append(rows, []string{"checkpoint", fmt.Sprintf("epoch %d step %d on %s", c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), holders(c))})
+	}
+	for _, w := range j.GetWarnings() {
+		rows = append(rows, []string{"warning", w})
+	}
+	if len(j.GetNaive()) > 0 {
+		rows = append(rows, []string{"naive forecast", strings.Join(metricTexts("", j.GetNaive()), ", ")})
+	}
+	if j.GetWeightsSha256() != "" {
+		rows = append(rows, []string{"weights", "sha256:" + j.GetWeightsSha256()})
+	}
+	if j.GetError() != "" {
+		rows = append(rows, []string{"error", j.GetError()})
+	}
+	if err := table(out, rows); err != nil {
+		return err
+	}
+	for _, e := range j.GetHistory() {
+		fmt.Fprintln(out, epochLine(e, j.GetEpochs(), 0))
+	}
+	return nil
+}
+
+// holders says where a checkpoint is.
+func holders(c *pb.Checkpoint) string {
+	all := slices.Clone(c.GetWorkerIds())
+	if c.GetStored() {
+		all = append(all, "the coordinators")
+	}
+	on := dash(strings.Join(all, ", "))
+	if c.GetCopied() {
+		on += " and in S3"
+	}
+	return on
+}
+
+func newNodes() *cobra.Command {
+	var s session
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "nodes",
+		Short: "List the coordinators and workers of a cluster",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return s.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				nodes, err := c.Nodes(ctx)
+				if err != nil {
+					return err
+				}
+				if asJSON {
+					return jsonLine(cmd.OutOrStdout(), jobjson.NodesOf(nodes))
+				}
+				return listNodes(cmd.OutOrStdout(), nodes)
+			})
+		},
+	}
+	s.addFlags(cmd.Flags())
+	addJSON(cmd, &asJSON)
+	return cmd
+}
+
+func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
+	rows := [][]string{{"NODE", "ADDRESS", "STATE", "ROLE", "JOB", "KERNELS", "THREADS", "VERSION"}}
+	for _, c := range nodes.GetCoordinators() {
+		role := "coordinator"
+		if c.GetLeader() {
+			role = "coordinator (leader)"
+		}
+		state := alive(c.GetAlive())
+		if c.GetTrouble() != "" {
+			state = "behind"
+		}
+		rows = append(rows, []string{c.GetId(), c.GetAddress(), state, role, "-", "-", "-", dash(c.GetVersion())})
+	}
+	for _, w := range nodes.GetWorkers() {
+		state := alive(w.GetAlive())
+		if w.GetFaulty() {
+			state = "faulty"
+		}
+		rows = append(rows, []string{
+			w.GetId(), w.GetAddress(), state, "worker", dash(w.GetJobId()), dash(w.GetIsa()), strconv.Itoa(int(w.GetThreads())), dash(w.GetVersion()),
+		})
+	}
+	if err := table(out, rows); err != nil {
+		return err
+	}
+	for _, c := range nodes.GetCoordinators() {
+		if c.GetTrouble() != "" {
+			if _, err := fmt.Fprintf(out, "%s takes no part in decisions: %s\n", c.GetId(), c.GetTrouble()); err != nil {
+				return err
+			}
+		}
+	}
+	return renew(out, nodes)
+}
+
+// renew names the machines whose certificates end soon.
+func renew(out io.Writer, nodes *pb.NodesResponse) error {
+	type certified interface {
+		GetId() string
+		GetCertificateEnds() *timestamppb.Timestamp
+	}
+	var all []certified
+	for _, c := range nodes.GetCoordinators() {
+		all = append(all, c)
+	}
+	for _, w := range nodes.GetWorkers() {
+		all = append(all, w)
+	}
+	for _, n := range all {
+		if n.GetCertificateEnds() == nil {
+			continue
+		}
+		if soon := secure.Soon(n.GetCertificateEnds().AsTime(), time.Now()); soon != "" {
+			if _, err := fmt.Fprintf(out, "the certificate of %s %s: create a new one with `lockstep certs` and replace the files there\n", n.GetId(), soon); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func alive(yes bool) string {
+	if yes {
+		return "alive"
+	}
+	return "lost"
+}

@@ -1,0 +1,110 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// noRuns is the value of --runs that keeps none.
+const noRuns = "none"
+
+// runsFolder is the value of --runs: the folder in which runs are kept.
+type runsFolder string
+
+func (f *runsFolder) addFlag(flags *pflag.FlagSet) {
+	flags.StringVar((*string)(f), "runs", "", "folder of the runs that are kept, none to keep none (default: one of this user's)")
+}
+
+// store returns the folder; ok is false if no runs are to be kept.
+func (f runsFolder) store() (s runs.Store, ok bool, err error) {
+	switch f {
+	case noRuns:
+		return s, false, nil
+	case "":
+		s.Dir, err = runs.DefaultDir()
+		return s, err == nil, err
+	}
+	return runs.Store{Dir: string(f)}, true, nil
+}
+
+// keeper records a training. It never stops one: what goes wrong is a warning, said once.
+type keeper struct {
+	recorder *runs.Recorder // nil if nothing is recorded
+	warn     io.Writer
+	warned   bool
+}
+
+// keep begins to record a training of job name with the settings that --set gave. file is the
+// job file; empty if it goes away.
+func (f runsFolder) keep(name, file string, settings []string, warn io.Writer) *keeper {
+	k := &keeper{warn: warn}
+	s, ok, err := f.store()
+	if ok {
+		if path, err := filepath.Abs(file); err == nil && file != "" {
+			file = path
+		}
+		k.recorder, err = s.Begin(runs.Run{ID: name + time.Now().Format("-20060102-150405"), File: file, Settings: pathscope.RedactAll(settings), Machine: runs.ThisMachine()})
+	}
+	if err != nil {
+		fmt.Fprintf(warn, "lockstep: warning: this run is not kept: %v\n", err)
+	}
+	return k
+}
+
+// check warns of the first failed write. Recording goes on: the next write makes up for it.
+func (k *keeper) check(err error) {
+	if err != nil && !k.warned {
+		fmt.Fprintf(k.warn, "lockstep: warning: could not record this run; will try again: %v\n", err)
+		k.warned = true
+	}
+}
+
+func (k *keeper) update(j *pb.Job, steps []*pb.StepPoint) {
+	if k.recorder != nil {
+		k.check(k.recorder.Update(j, steps))
+	}
+}
+
+// describe records the network and the data of a job and, if it has succeeded, how its model
+// behaves.
+func (k *keeper) describe(ctx context.Context, c *client.Client, id string) {
+	if k.recorder == nil {
+		return
+	}
+	if d, err := c.Describe(ctx, id); err == nil { // the run is worth keeping without
+		k.check(k.recorder.Describe(d))
+	}
+}
+
+// end writes the end of a run, with the events of the job.
+func (k *keeper) end(ctx context.Context, c *client.Client, j *pb.Job, model string) {
+	if k.recorder == nil {
+		return
+	}
+	var events []*pb.Event
+	if j != nil { // without events the run is still worth keeping
+		k.update(j, nil)
+		k.describe(ctx, c, j.GetId())
+		_ = c.Logs(ctx, j.GetId(), false, func(e *pb.Event) error {
+			events = append(events, e)
+			return nil
+		})
+	}
+	if path, err := filepath.Abs(model); err == nil && model != "" && !remote.Is(model) {
+		model = path
+	}
+	if err := k.recorder.Close(events, model); err != nil {
+		fmt.Fprintf(k.warn, "lockstep: warning: the record of this run is incomplete: %v\n", err)
+	}
+}

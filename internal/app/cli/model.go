@@ -1,0 +1,240 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// modelUse holds what the commands that use a model have in common: the model file, its job,
+// and the records to use it on.
+type modelUse struct {
+	path    string // the model file; "" for the weights that the job starts from
+	job     jobFile
+	split   string    // test, validation or train; "" if the command reads no records of the job
+	records string    // a file of new records instead of a split, or ""; - means input
+	input   io.Reader // standard input
+	threads int
+}
+
+// addJob adds the flags that name the job.
+func (u *modelUse) addJob(cmd *cobra.Command) {
+	cmd.Flags().StringVarP(&u.job.path, "job", "j", "", "job file that the model was trained with; not needed if the model file contains it")
+	u.job.addFlags(cmd.Flags())
+}
+
+// addFlags also adds the flags that choose records of the job.
+func (u *modelUse) addFlags(cmd *cobra.Command) {
+	u.addJob(cmd)
+	u.split = "test"
+	cmd.Flags().Var((*split)(&u.split), "data", "which records of the job: test, validation or train")
+	config.Rename(cmd.Flags().Lookup("data"), "data-split") // docker-compose.yml takes LOCKSTEP_DATA for a folder
+	u.addThreads(cmd)
+}
+
+// split is the flag that chooses records of the job.
+type split string
+
+func (s *split) String() string { return string(*s) }
+func (*split) Type() string     { return "string" }
+
+// Set implements pflag.Value.
+func (s *split) Set(name string) error {
+	if !slices.Contains([]string{"test", "validation", "train"}, name) {
+		return errors.New("expected test, validation or train")
+	}
+	*s = split(name)
+	return nil
+}
+
+func (u *modelUse) addThreads(cmd *cobra.Command) {
+	cmd.Flags().IntVar(&u.threads, "threads", runtime.GOMAXPROCS(0), "threads for arithmetic")
+}
+
+// checkRecords reports what is wrong with --records.
+func (u *modelUse) checkRecords(cmd *cobra.Command) error {
+	switch flags := cmd.Flags(); {
+	case flags.Changed("records") && u.records == "":
+		return usageError{errors.New("--records is empty: give a file")}
+	case u.records != "" && flags.Changed("data"):
+		return usageError{errors.New("--records and --data both name records; use one of them")}
+	}
+	return nil
+}
+
+// opened is an open model with its job.
+type opened struct {
+	*model.Model
+	use     *modelUse
+	file    *model.File // nil for the weights that the job starts from
+	checked *checked    // the job with its data; nil if the data was not read
+}
+
+// open opens the model, which the caller must close. It reads the data of the job only if the
+// command needs records of the job, or if the model file does not say how the training data
+// was encoded. It returns an error if the data is encoded differently from the training data:
+// with other classes, columns or statistics the predictions would be wrong.
+func (u *modelUse) open(ctx context.Context) (*opened, error) {
+	o := &opened{use: u}
+	parts := model.Parts{Name: model.NameOf(u.path)}
+	var err error
+	if u.path != "" {
+		if o.file, err = model.ReadFile(u.path); err != nil {
+			return nil, u.unreadable(err)
+		}
+		parts.Weights, parts.SHA256 = o.file.Weights, o.file.SHA256
+	}
+	if parts.Job, err = u.spec(o.file); err != nil {
+		return nil, err
+	}
+	if u.job.path != "" {
+		parts.Name = parts.Job.Name
+	}
+	if o.file != nil {
+		if parts.Data, err = o.file.Data(); err != nil && !errors.Is(err, model.ErrNoCoding) {
+			return nil, usageError{err}
+		}
+		if parts.Data != nil {
+			parts.Job.Data = parts.Job.Data.As(parts.Data.Fit)
+		}
+	}
+	if parts.Data == nil || u.split != "" && u.records == "" {
+		if o.checked, err = u.prepare(ctx, &parts); err != nil {
+			return nil, err
+		}
+		if o.file != nil && !o.file.CodedAs(parts.Data) {
+			return nil, u.otherData(errors.New("its classes, columns or statistics differ"))
+		}
+	}
+	if o.Model, err = model.New(parts, model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA")}); err != nil {
+		if errors.Is(err, model.ErrMisfit) {
+			err = hint{fmt.Errorf("%s does not fit %s: %w", u.path, u.jobName(), err), "is it the model of another job file?"}
+		}
+		return nil, usageError{err}
+	}
+	return o, nil
+}
+
+// spec returns the job from the command line or, if there is none, from the model file.
+func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
+	if u.job.path != "" {
+		spec, _, err := u.job.decode()
+		return spec, err
+	}
+	missing := usageError{errors.New("--job is missing: the job file that the model was trained with")}
+	if f == nil {
+		return nil, missing
+	}
+	spec, err := f.Job(u.job.reader, u.job.overrides)
+	switch {
+	case errors.Is(err, model.ErrNoJob):
+		return nil, missing
+	case err != nil:
+		return nil, usageError{err}
+	case u.split != "" && u.records == "":
+		return nil, usageError{hint{fmt.Errorf("%s does not say where its data is", u.path), "--records FILE names new records, --job FILE a job with its data"}}
+	}
+	return spec, nil
+}
+
+// prepare reads the data of the job, and adds it and the network to the parts of the model.
+func (u *modelUse) prepare(ctx context.Context, p *model.Parts) (*checked, error) {
+	if u.job.path == "" {
+		return nil, usageError{fmt.Errorf("--job is missing: %s does not say how its data was encoded, so the training data is needed", u.path)}
+	}
+	spec, request, err := u.job.read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if p.Data != nil { // with the image decoder and tokenizer that the model was trained with
+		spec.Data = spec.Data.As(p.Data.Fit)
+	}
+	c, err := checkData(ctx, spec, request.GetDataRoot())
+	if err != nil {
+		return nil, err
+	}
+	p.Job, p.Data, p.Plan = c.spec, c.train, c.plan
+	if u.path != "" {
+		return c, nil
+	}
+	if c.start == nil {
+		return nil, usageError{fmt.Errorf("MODEL is missing: give a model file, because %s has no start section that names one", u.job.path)}
+	}
+	p.SHA256 = c.start.SHA256
+	return c, nil
+}
+
+// jobName returns the name of the job for messages.
+func (u *modelUse) jobName() string {
+	if u.job.path == "" {
+		return "the job in it"
+	}
+	return u.job.path
+}
+
+func (u *modelUse) unreadable(err error) error {
+	if strings.EqualFold(filepath.Ext(u.path), ".onnx") && errors.Is(err, safetensors.ErrFormat) {
+		err = hint{err, "`lockstep import` converts ONNX files"}
+	}
+	return usageError{err}
+}
+
+// otherData returns the error for a model that was trained on other data. why says how the
+// data differs.
+func (u *modelUse) otherData(why error) error {
+	return usageError{hint{fmt.Errorf("%s was trained on other data than that of %s: %w", u.path, u.jobName(), why),
+		"use the job file, data and --set that it was trained with; predict --records FILE reads new records"}}
+}
+
+// manifest returns the manifest of the data that --data names.
+func (o *opened) manifest() (*shard.Manifest, error) {
+	m := map[string]*shard.Manifest{"train": o.checked.train, "validation": o.checked.valid, "test": o.checked.test}[o.use.split]
+	if m == nil {
+		return nil, usageError{fmt.Errorf("%s has no %s data; use --data train", o.use.job.path, o.use.split)}
+	}
+	return m, nil
+}
+
+// badData marks an error in the user's data as a usage error.
+func badData(err error) error {
+	var bad *dataset.Error
+	if errors.As(err, &bad) {
+		return usageError{err}
+	}
+	return err
+}
+
+// stream returns the records of --records or, without it, those of --data.
+func (o *opened) stream() (s *dataset.Stream, err error) {
+	if o.use.records != "" {
+		if o.use.records == "-" {
+			s, err = dataset.StreamInput(o.Job().Data, o.use.input, "standard input", o.Data())
+		} else {
+			s, err = dataset.StreamRecords(o.Job().Data, o.use.records, o.Data())
+		}
+		if err != nil {
+			err = usageError{err}
+		}
+		return s, err
+	}
+	m, err := o.manifest()
+	if err != nil {
+		return nil, err
+	}
+	return dataset.StreamSplit(o.checked.spec.Data, o.checked.root, m)
+}

@@ -1,0 +1,181 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"golang.org/x/term"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// progress prints the progress of a job. On a terminal, the last line is a bar that is
+// redrawn. Otherwise, a plain line appears every few seconds. Epochs and changes of state or
+// members get lines that stay.
+type progress struct {
+	reader job.Reader
+	out    io.Writer
+	width  func() int // columns of the terminal; 0 if out is not a terminal
+	now    func() time.Time
+
+	state      pb.JobState
+	generation uint64
+	reason     string
+	warnings   []string // that were printed and still hold
+	rollbacks  int
+	repeats    bool          // the job may be computing steps again, for which no points come
+	epochs     int           // number of epochs printed
+	point      *pb.StepPoint // the newest
+	bar        bool          // the current line has a bar
+	drawn      time.Time
+	first      sample // the first one seen, for the estimate of the time left
+}
+
+// sample is the number of steps done at a time.
+type sample struct {
+	at   time.Time
+	step int64
+}
+
+// Redraw intervals.
+const (
+	barEvery  = 100 * time.Millisecond
+	lineEvery = 5 * time.Second
+)
+
+func newProgress(r job.Reader, out io.Writer) *progress {
+	p := &progress{reader: r, out: out, width: func() int { return 0 }, now: time.Now}
+	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		p.width = func() int {
+			w, _, err := term.GetSize(int(f.Fd()))
+			if err != nil || w <= 0 {
+				return 80
+			}
+			return w
+		}
+	}
+	return p
+}
+
+// update prints what is new. j is the current job, points are the new ones.
+func (p *progress) update(j *pb.Job, points []*pb.StepPoint) {
+	if n := len(points); n > 0 {
+		p.point, p.repeats = points[n-1], false
+	}
+	p.setbacks(j)
+	for _, e := range runs.Since(j.GetHistory(), p.epochs) {
+		p.line(epochLine(e, j.GetEpochs(), max(p.width()-1, 0)))
+		p.epochs = int(e.GetEpoch()) + 1
+	}
+	p.changes(j)
+	if j.GetState() == pb.JobState_JOB_STATE_RUNNING && p.point != nil {
+		p.draw(j)
+	}
+}
+
+// setbacks prints new warnings, and moves the bar back if the job has gone back.
+func (p *progress) setbacks(j *pb.Job) {
+	for _, w := range j.GetWarnings() {
+		if !slices.Contains(p.warnings, w) {
+			p.line("warning: " + w)
+		}
+	}
+	p.warnings = j.GetWarnings()
+	for all := j.GetRollbacks(); p.rollbacks < len(all); p.rollbacks++ {
+		p.epochs = min(p.epochs, int(all[p.rollbacks]/max(j.GetStepsPerEpoch(), 1)))
+	}
+	p.repeats = p.repeats || j.GetGeneration() != p.generation && j.GetGeneration() > 1
+	if at := j.GetCursor(); p.repeats && p.point != nil && at != nil {
+		p.point = proto.CloneOf(p.point)
+		p.point.Cursor, p.point.GlobalStep = at, int64(at.GetEpoch())*j.GetStepsPerEpoch()+at.GetStep()
+	}
+}
+
+// changes prints a line if the job's state, reason or members have changed.
+func (p *progress) changes(j *pb.Job) {
+	if j.GetState() == p.state && j.GetGeneration() == p.generation && (j.GetReason() == p.reason || running(j)) {
+		return
+	}
+	joined := p.state == j.GetState() && j.GetGeneration() == p.generation
+	p.state, p.generation, p.reason = j.GetState(), j.GetGeneration(), j.GetReason()
+	if joined || !running(j) {
+		text := j.GetId() + "  " + jobjson.State(j.GetState())
+		if r := j.GetReason(); r != "" && r != jobjson.State(j.GetState()) {
+			text += "  " + r
+		}
+		p.line(text)
+		return
+	}
+	var ids []string
+	for _, m := range j.GetMembers() {
+		ids = append(ids, fmt.Sprintf("%s (%s)", m.GetWorkerId(), plural(len(m.GetLanes()), "lane")))
+	}
+	p.line(fmt.Sprintf("%s  running  generation %d: %s", j.GetId(), j.GetGeneration(), strings.Join(ids, ", ")))
+}
+
+func running(j *pb.Job) bool { return j.GetState() == pb.JobState_JOB_STATE_RUNNING }
+
+// draw draws the bar or prints a status line, unless the last one is too recent.
+func (p *progress) draw(j *pb.Job) {
+	now, every := p.now(), lineEvery
+	width := p.width()
+	if width > 0 {
+		every = barEvery
+	}
+	if now.Sub(p.drawn) < every {
+		return
+	}
+	p.drawn = now
+	if p.first.at.IsZero() || p.point.GetGlobalStep() < p.first.step {
+		p.first = sample{now, p.point.GetGlobalStep()}
+	}
+	text := p.status(j, now, max(width-1, 0))
+	if width == 0 {
+		fmt.Fprintln(p.out, text)
+		return
+	}
+	fmt.Fprint(p.out, "\r", clip(text, width-1), "\x1b[K")
+	p.bar = true
+}
+
+// line prints a line that stays, in place of the bar if there is one.
+func (p *progress) line(text string) {
+	if p.bar {
+		fmt.Fprint(p.out, "\r\x1b[K")
+		p.bar = false
+	}
+	p.drawn = time.Time{}
+	if p.width() == 0 {
+		p.drawn = p.now()
+	}
+	fmt.Fprintln(p.out, text)
+}
+
+// close moves the cursor to a new line if the current one has a bar.
+func (p *progress) close() {
+	if p.bar {
+		fmt.Fprintln(p.out)
+		p.bar = false
+	}
+}
+
+// totalSteps returns the number of steps of the job, or 0 if it is not known yet. It reads the
+// job file, which may limit the steps.
+func totalSteps(r job.Reader, j *pb.Job) int64 {
+	total := int64(j.GetEpochs()) * j.GetStepsPerEpoch()
+	spec, err := r.Decode(j.GetName(), j.GetSpecYaml(), nil)
+	if err != nil || j.GetStepsPerEpoch() == 0 {
+		return total // another version wrote the job file; the epochs give a good estimate
+	}
+	steps, _ := spec.Length(int(j.GetStepsPerEpoch()))
+	return int64(steps)
+}

@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/testing/compat"
+)
+
+// Scripts use commands, flags, and the environment variables that set flags.
+func TestReleasedCommandsStay(t *testing.T) {
+	compat.Check(t, commandLines(Program{}.root()))
+}
+
+// commandLines lists a command with its flags and subcommands.
+func commandLines(cmd *cobra.Command) (lines []string) {
+	path := cmd.CommandPath()
+	lines = append(lines, path)
+	for _, alias := range cmd.Aliases {
+		lines = append(lines, cmd.Parent().CommandPath()+" "+alias)
+	}
+	cmd.LocalFlags() // also merges the flags of the parent commands
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		lines = append(lines, path+" --"+f.Name, path+" "+config.Env(f.Name))
+		if f.Shorthand != "" {
+			lines = append(lines, path+" -"+f.Shorthand)
+		}
+	})
+	for _, below := range cmd.Commands() {
+		lines = append(lines, commandLines(below)...)
+	}
+	return lines
+}
+
+// LOCKSTEP_ISA chooses the kernels of commands that have no flag for it.
+func TestKernelsFromTheEnvironment(t *testing.T) {
+	_, job, model := untrained(t)
+	t.Setenv("LOCKSTEP_ISA", "nonesuch")
+	if _, err := typed(t, "eval", model, "--job", job); err == nil || !strings.Contains(err.Error(), "nonesuch") {
+		t.Errorf("LOCKSTEP_ISA=nonesuch gives the error %v", err)
+	}
+}
+
+// A variable that one command takes for a number must not be a list or a folder for another.
+func TestVariablesHaveOneMeaning(t *testing.T) {
+	types, used := map[string]string{}, map[string]string{}
+	var visit func(*cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		cmd.LocalFlags() // also merges the flags of the parent commands
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			name, kind := config.Env(config.Setting(f)), strings.TrimSuffix(strings.TrimPrefix(f.Value.Type(), "u"), "64")
+			if before, ok := types[name]; ok && before != kind {
+				t.Errorf("%s is %s for %q and %s for %q: rename one with config.Rename", name, before, used[name], kind, cmd.CommandPath())
+			}
+			types[name], used[name] = kind, cmd.CommandPath()
+		})
+		for _, below := range cmd.Commands() {
+			visit(below)
+		}
+	}
+	visit(Program{}.root())
+}
+
+// In a container with a limit on its processors, Go's own limit counts, not the cores of the machine.
+func TestThreadsKeepToTheLimit(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(3))
+	root := Program{}.root()
+	for _, name := range []string{"eval", "predict", "explain", "generate"} {
+		cmd, _, err := root.Find([]string{name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := cmd.Flags().Lookup("threads").DefValue; got != "3" {
+			t.Errorf("%s starts %s threads, the limit is 3", name, got)
+		}
+	}
+}
+
+// Variables for a cluster and for containers do not stop commands that have other flags of those names.
+func TestVariablesForOthersAreIgnored(t *testing.T) {
+	t.Setenv("LOCKSTEP_COORDINATORS", "127.0.0.1:7400,127.0.0.1:7401")
+	t.Setenv("LOCKSTEP_DATA", "/data/sets")
+	_, job, model := untrained(t)
+	for _, args := range [][]string{{"train", "absent.yaml"}, {"eval", model, "--job", job}} {
+		if _, err := typed(t, args...); err != nil && strings.Contains(err.Error(), "LOCKSTEP_") {
+			t.Errorf("%v: %v", args, err)
+		}
+	}
+	t.Setenv("LOCKSTEP_COORDINATORS", "2") // as in the first version
+	if _, err := typed(t, "up"); err == nil || !strings.Contains(err.Error(), "expected an odd number") {
+		t.Errorf("two coordinators: %v", err)
+	}
+}

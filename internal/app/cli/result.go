@@ -1,0 +1,68 @@
+package cli
+
+import (
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// result is the output of train --json.
+type result struct {
+	Job              string          `json:"job"`
+	State            string          `json:"state"`
+	Error            string          `json:"error,omitempty"`
+	Epochs           int             `json:"epochs"` // number of finished epochs
+	Steps            int64           `json:"steps"`  // number of steps done
+	Loss             jobjson.Number  `json:"loss"`
+	Metrics          jobjson.Metrics `json:"metrics"`
+	TrainLoss        jobjson.Number  `json:"train_loss"`
+	TrainMetrics     jobjson.Metrics `json:"train_metrics"`
+	RecordsPerSecond jobjson.Number  `json:"records_per_second"`
+	// ValidationLoss is absent without validation data.
+	ValidationLoss    *jobjson.Number `json:"validation_loss,omitempty"`
+	ValidationMetrics jobjson.Metrics `json:"validation_metrics,omitempty"`
+	WeightsSHA256     string          `json:"weights_sha256"`
+	// Naive holds the metrics of the naive forecast for a series, on the same records as Metrics.
+	Naive       jobjson.Metrics `json:"naive,omitempty"`
+	WallSeconds jobjson.Number  `json:"wall_seconds"`
+	Workers     int             `json:"workers"`
+}
+
+func newResult(j *pb.Job, workers int, wall time.Duration) result {
+	r := result{
+		Job: j.GetId(), State: jobjson.State(j.GetState()), Error: j.GetError(), Epochs: runs.Epochs(j.GetHistory()), Workers: workers,
+		Metrics: jobjson.Metrics{}, TrainMetrics: jobjson.Metrics{}, WeightsSHA256: j.GetWeightsSha256(), Naive: jobjson.MetricsOf(j.GetNaive()), WallSeconds: jobjson.Number(wall.Seconds()),
+		Steps: int64(j.GetCursor().GetEpoch())*j.GetStepsPerEpoch() + j.GetCursor().GetStep(),
+	}
+	if r.Epochs == 0 {
+		return r
+	}
+	last := j.GetHistory()[len(j.GetHistory())-1]
+	r.Steps = last.GetGlobalStep()
+	if c := j.GetCursor(); c.GetEpoch() == last.GetEpoch()+1 {
+		r.Steps += c.GetStep()
+	}
+	epoch := runs.OfModel(j.GetHistory())
+	r.TrainLoss, r.TrainMetrics = jobjson.Number(epoch.GetTrainLoss()), jobjson.MetricsOf(epoch.GetTrainMetrics())
+	r.Loss, r.Metrics = r.TrainLoss, r.TrainMetrics
+	if epoch.ValidationLoss != nil {
+		loss := jobjson.Number(epoch.GetValidationLoss())
+		r.ValidationLoss, r.ValidationMetrics = &loss, jobjson.MetricsOf(epoch.GetValidationMetrics())
+		r.Loss, r.Metrics = loss, r.ValidationMetrics
+	}
+	if epoch.TestLoss != nil {
+		r.Loss, r.Metrics = jobjson.Number(epoch.GetTestLoss()), jobjson.MetricsOf(epoch.GetTestMetrics())
+	}
+	seconds := 0.0
+	for _, e := range j.GetHistory() {
+		seconds += e.GetSeconds()
+	}
+	if seconds > 0 && j.GetStepsPerEpoch() > 0 {
+		epochs := float64(last.GetGlobalStep()) / float64(j.GetStepsPerEpoch())
+		epochs *= float64(len(j.GetHistory())) / float64(r.Epochs) // the share that the history has of a very long job
+		r.RecordsPerSecond = jobjson.Number(epochs * float64(j.GetRecords()) / seconds)
+	}
+	return r
+}

@@ -1,0 +1,247 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// training trains one job on a temporary cluster.
+type training struct {
+	file          jobFile
+	cluster       localcluster.Config
+	out           string // model file; "" means the job's name with .safetensors
+	asJSON        bool
+	trace         string // file for a timeline; empty if there is to be none
+	runs          runsFolder
+	chooseWorkers bool // --workers was not given
+	example       bool // the job file is a temporary copy
+}
+
+func newTrain(r job.Reader) *cobra.Command {
+	t := training{file: jobFile{reader: r}}
+	cmd := &cobra.Command{
+		Use:   "train FILE",
+		Short: "Train a job file on a temporary cluster on this machine",
+		Long: `Train a job file: start coordinators and workers as processes on this machine,
+submit the job, follow it, download the model, and stop everything. The
+measurements and a copy of the model are kept; see ` + "`lockstep runs`" + `.
+
+With --json, progress goes to stderr, and the last line on stdout is one object:
+job, state, epochs, steps, loss, metrics, records_per_second, weights_sha256,
+wall_seconds, workers. loss and metrics are those of the model on the test data
+or, if there is none, on the validation data or the training data.`,
+		Example: "  lockstep train examples/digits/job.yaml --workers 2\n  lockstep train job.yaml --workers 3 --set epochs=1 --json",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			t.file.path, t.chooseWorkers = args[0], !cmd.Flags().Changed("workers")
+			return t.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+		},
+	}
+	t.file.addFlags(cmd.Flags())
+	addClusterFlags(cmd.Flags(), &t.cluster, 1, 0)
+	cmd.Flags().Lookup("workers").Usage += " (default: as many as suit the job and the cores)"
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if text := err.Error(); strings.Contains(text, "'c' in -c") || strings.Contains(text, `"--coordinators" flag`) {
+			return usageError{hint{err, "train starts a cluster of its own; `lockstep submit FILE --watch -c HOST:PORT` uses one that runs"}}
+		}
+		return usage(cmd, err)
+	})
+	cmd.Flags().StringVarP(&t.out, "out", "o", "", "model file to write (default: the job's name.safetensors)")
+	cmd.Flags().StringVar(&t.trace, "trace", "", "file to write with a timeline of the last steps (see lockstep trace)")
+	t.runs.addFlag(cmd.Flags())
+	addJSON(cmd, &t.asJSON)
+	return cmd
+}
+
+func addClusterFlags(f *pflag.FlagSet, c *localcluster.Config, coordinators, workers int) {
+	f.IntVar(&c.Coordinators, "coordinators", coordinators, "number of coordinators; with 3, one may fail")
+	config.Rename(f.Lookup("coordinators"), "coordinator-count") // for others it lists addresses
+	f.IntVarP(&c.Workers, "workers", "n", workers, "number of workers")
+	f.IntVar(&c.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")
+}
+
+// run trains the job, downloads the model and prints the result. It stops the cluster at the
+// end, and when ctx ends.
+func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
+	began := time.Now()
+	spec, request, err := t.file.read(ctx)
+	if err != nil {
+		return err
+	}
+	if t.out == "" {
+		t.out = spec.Name + ".safetensors"
+	}
+	if t.chooseWorkers {
+		t.cluster.Workers = fastestWorkers(ctx, spec, request.GetDataRoot(), t.cluster.Threads)
+	}
+	if t.cluster.Workers < 1 {
+		return usageError{fmt.Errorf("--workers %d: a job needs at least one", t.cluster.Workers)}
+	}
+	if err := errors.Join(checkModel(ctx, t.out), t.checkTrace()); err != nil {
+		return err
+	}
+	show := stdout
+	if t.asJSON {
+		show = stderr
+	}
+	var j *pb.Job
+	var kept string
+	err = withCluster(ctx, t.cluster, stderr, func(running context.Context, c *client.Client, cluster *localcluster.Cluster) error {
+		path := t.file.path
+		if t.example {
+			path = ""
+		}
+		defer t.runs.show(running, stderr)()
+		k := t.runs.keep(spec.Name, path, t.file.overrides, stderr)
+		j, err = t.follow(running, c, request, show, k)
+		if err != nil || j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
+			k.end(running, c, j, "")
+			return err
+		}
+		err = download(running, c, j.GetId(), t.out)
+		model := k.keepModel(running, c, j.GetId())
+		if err == nil {
+			model = cmp.Or(model, t.out)
+		} else if ctx.Err() == nil {
+			kept = rescueModel(model, cluster, j.GetWeightsSha256())
+		}
+		k.end(running, c, j, model)
+		return err
+	})
+	if kept != "" {
+		return hint{err, kept}
+	}
+	if err != nil {
+		return err
+	}
+	return t.printResult(stdout, j, time.Since(began))
+}
+
+// printResult prints how the job ended, and returns an error unless it succeeded.
+func (t *training) printResult(stdout io.Writer, j *pb.Job, took time.Duration) error {
+	if t.asJSON {
+		if err := jsonLine(stdout, newResult(j, t.cluster.Workers, took)); err != nil {
+			return err
+		}
+		return outcome(j)
+	}
+	if err := conclude(j, stdout); err != nil {
+		return err
+	}
+	fmt.Fprintln(stdout, "model", t.out)
+	return nil
+}
+
+// follow submits the job and watches it until it ends.
+func (t *training) follow(ctx context.Context, c *client.Client, request *pb.SubmitRequest, show io.Writer, k *keeper) (*pb.Job, error) {
+	answer, err := c.Submit(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	for _, note := range answer.GetNotes() {
+		fmt.Fprintln(show, note)
+	}
+	k.describe(ctx, c, answer.GetJobId())
+	j, err := watch(ctx, c, t.file.reader, answer.GetJobId(), show, k.update)
+	if err == nil && t.trace != "" {
+		if err := writeTrace(ctx, c, j, t.trace, k.warn); err != nil {
+			fmt.Fprintln(k.warn, "lockstep: warning: there is no trace:", err)
+		}
+	}
+	return j, err
+}
+
+// checkTrace returns an error if the timeline could not be written.
+func (t *training) checkTrace() error {
+	if t.trace == "" {
+		return nil
+	}
+	return checkOut(t.trace)
+}
+
+// withCluster starts a cluster, calls do with it, and stops it.
+func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) (err error) {
+	if config.Program, err = os.Executable(); err != nil {
+		return fmt.Errorf("find this program: %w", err)
+	}
+	if err := config.Validate(); err != nil {
+		return usageError{err}
+	}
+	config.Ready = ready
+	cluster, err := localcluster.Start(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if stopErr := cluster.Stop(); err == nil {
+			err = stopErr
+		}
+	}()
+	s := session{coordinators: cluster.Coordinators()}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var guarding sync.WaitGroup
+	guarding.Go(func() { guard(ctx, cluster, config, warn, cancel) })
+	defer func() { cancel(nil); guarding.Wait() }()
+	err = s.talk(ctx, func(ctx context.Context, c *client.Client) error { return do(ctx, c, cluster) })
+	if cause := context.Cause(ctx); err != nil && cause != nil {
+		return cause
+	}
+	return err
+}
+
+// ready returns nil if there is a leader and it sees all workers (see localcluster.Config.Ready).
+func ready(ctx context.Context, coordinators []string, workers int) error {
+	s := session{coordinators: coordinators}
+	return s.talk(ctx, func(ctx context.Context, c *client.Client) error {
+		nodes, err := c.Nodes(ctx)
+		if err != nil {
+			return err
+		}
+		live := 0
+		for _, w := range nodes.GetWorkers() {
+			if w.GetAlive() {
+				live++
+			}
+		}
+		if live < workers {
+			return fmt.Errorf("only %d of %d workers are connected", live, workers)
+		}
+		return nil
+	})
+}
+
+// guard prints a warning when a process stops unexpectedly. It calls giveUp if the remaining
+// processes cannot continue. It runs until ctx ends.
+func guard(ctx context.Context, cluster *localcluster.Cluster, config localcluster.Config, warn io.Writer, giveUp context.CancelCauseFunc) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case exit := <-cluster.Exits():
+			fmt.Fprintln(warn, "lockstep: warning:", exit)
+			coordinators, workers := cluster.Alive()
+			if coordinators <= config.Coordinators/2 {
+				giveUp(fmt.Errorf("only %d of %d coordinators are left, which is no majority: %w", coordinators, config.Coordinators, exit))
+			}
+			if workers == 0 && config.Workers > 0 {
+				giveUp(fmt.Errorf("no worker is left: %w", exit))
+			}
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"os"
+	"runtime"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// Workers use the cores better than the threads of one worker do, but each must exchange the
+// gradients and update all parameters. That pays if a worker's share of a step has at least this
+// many floating-point operations (see docs/scaling.md).
+const (
+	leastFlops             = 10e6
+	leastFlopsPerParameter = 400
+)
+
+// threadScaling is the power by which the speed of a worker grows with its threads.
+const threadScaling = 0.8
+
+// mostSizingBytes bounds the data that train reads once more to learn the size of the network.
+const mostSizingBytes = 64 << 20
+
+// mostLocalWorkers bounds the number of workers that train chooses.
+const mostLocalWorkers = 32
+
+// fastestWorkers returns the number of workers that should train a job fastest on this machine.
+// threads is the value of --threads.
+func fastestWorkers(ctx context.Context, spec *job.Spec, root string, threads int) int {
+	if !spec.Exact { // the model depends on the number of workers, so the machine must not choose it
+		return min(max(2, spec.Workers.Min), spec.Workers.Max)
+	}
+	pays := func(workers int) bool { return workers <= 2 }
+	if j, _ := prepareSmall(ctx, spec, root, mostSizingBytes); j != nil { // the coordinator reports errors
+		pays = func(workers int) bool { return workersPay(j, workers, machine.Memory()) }
+	}
+	return divideCores(spec, runtime.GOMAXPROCS(0), threads, pays)
+}
+
+// prepareSmall fits the network to the data. It returns nil if the job's files exceed mostBytes.
+func prepareSmall(ctx context.Context, spec *job.Spec, root string, mostBytes int64) (_ *prepare.Job, err error) {
+	defer panics.Catch(&err)
+	files, err := localFiles(ctx, spec, root)
+	if err != nil {
+		return nil, err
+	}
+	for _, file := range files {
+		info, err := os.Stat(file)
+		if err != nil {
+			return nil, err
+		}
+		if mostBytes -= info.Size(); mostBytes < 0 {
+			return nil, nil
+		}
+	}
+	return prepare.New(ctx, spec, root)
+}
+
+// workersPay reports whether every worker has enough to compute, and whether their networks
+// need at most half of the memory. memory is in bytes, or 0 if it is unknown.
+func workersPay(j *prepare.Job, workers int, memory int64) bool {
+	flops := float64(j.Plan.Flops()) * float64(j.Spec.GlobalBatch) / float64(workers)
+	bytes := float64(workers) * j.Memory(mostLanes(j.Spec, workers))
+	return flops >= max(leastFlops, leastFlopsPerParameter*float64(j.Plan.Parameters())) && (memory == 0 || bytes <= float64(memory/2))
+}
+
+// divideCores returns the number of workers with the shortest step, among those that the job
+// allows and that pay.
+func divideCores(spec *job.Spec, cores, threads int, pays func(workers int) bool) int {
+	speed := func(workers int) float64 {
+		return math.Pow(float64(cmp.Or(threads, cores/workers)), threadScaling) / float64(mostLanes(spec, workers))
+	}
+	best := spec.Workers.Min
+	for n := best + 1; n <= min(spec.Workers.Max, cores/max(threads, 1), mostLocalWorkers) && pays(n); n++ {
+		if speed(n) > speed(best) {
+			best = n
+		}
+	}
+	return best
+}
+
+// mostLanes returns the number of lanes of the busiest worker.
+func mostLanes(spec *job.Spec, workers int) int { return (spec.Lanes + workers - 1) / workers }

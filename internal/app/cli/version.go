@@ -1,0 +1,32 @@
+package cli
+
+import (
+	"fmt"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+)
+
+func newVersion() *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "version",
+		Short: "Print the version",
+		Long: `Print the version and the edition. Builds of the same edition train the same model,
+bit for bit, from the same job and data. All programs of a cluster must have the
+same edition; coordinators refuse others.`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			platform := runtime.GOOS + "/" + runtime.GOARCH
+			if asJSON {
+				return jsonLine(cmd.OutOrStdout(), map[string]any{"version": buildinfo.Version(), "edition": buildinfo.Edition, "go": runtime.Version(), "platform": platform})
+			}
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "lockstep %s (edition %d, %s, %s)\n", buildinfo.Version(), buildinfo.Edition, runtime.Version(), platform)
+			return err
+		},
+	}
+	addJSON(cmd, &asJSON)
+	return cmd
+}

@@ -1,0 +1,177 @@
+// Package config lets users set every flag of a command in the environment or
+// in a file as well.
+//
+// # Sources
+//
+// A flag such as --data-dir takes its value from the first of these that has one:
+//
+//	flag     --data-dir DIR on the command line
+//	env      LOCKSTEP_DATA_DIR
+//	file     data-dir: DIR in the YAML file that --config or LOCKSTEP_CONFIG names
+//	default  of the flag
+//
+// Several commands may share a file: a key is valid if any command of the program
+// has a flag of that name, and each command ignores the keys of the others. Lists
+// may be written as YAML lists, and name=value lists as YAML mappings.
+//
+// A variable or key must not mean one thing for one command and another for the next. See
+// Rename for flags that share their name but not their meaning.
+package config
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+)
+
+const (
+	flagName  = "config"
+	envPrefix = "LOCKSTEP_"
+)
+
+// Bind adds the flag --config to root and all its subcommands. Before any of them
+// runs, flags are set from the environment and the file. lookup is os.LookupEnv
+// except in tests. Subcommands must not set PersistentPreRunE themselves.
+func Bind(root *cobra.Command, lookup func(string) (string, bool)) {
+	root.PersistentFlags().String(flagName, "", "YAML file with values for flags (also "+Env(flagName)+")")
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		return apply(root, cmd, lookup)
+	}
+}
+
+// Env returns the name of the environment variable that sets the flag.
+func Env(flag string) string {
+	return envPrefix + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
+// Setting returns the name of a flag in the environment and in files.
+func Setting(f *pflag.Flag) string {
+	if name := f.Annotations[renamed]; len(name) > 0 {
+		return name[0]
+	}
+	return f.Name
+}
+
+// renamed is the annotation of flags for which Rename was called.
+const renamed = "lockstep-setting"
+
+// Rename gives a flag another name in the environment and in files, because its own name means
+// something else there for other commands. Its own name still counts where the value fits the flag,
+// and is ignored otherwise.
+func Rename(f *pflag.Flag, name string) {
+	if f.Annotations == nil {
+		f.Annotations = map[string][]string{}
+	}
+	f.Annotations[renamed] = []string{name}
+}
+
+// apply sets the flags of cmd that the command line did not set. It reports all
+// problems at once.
+func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
+	var errs []error
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed || f.Name == "help" {
+			return
+		}
+		name := Setting(f)
+		if value, ok := lookup(Env(name)); ok {
+			if err := set(cmd.Flags(), f, []string{value}); err != nil {
+				errs = append(errs, fmt.Errorf("environment variable %s=%q: %w", Env(name), value, err))
+			}
+		} else if value, ok := lookup(Env(f.Name)); ok {
+			setIfFits(cmd.Flags(), f, []string{value})
+		}
+	})
+	path, err := cmd.Flags().GetString(flagName)
+	if err != nil || path == "" {
+		return errors.Join(append(errs, err)...)
+	}
+	source, err := os.ReadFile(path)
+	if err != nil {
+		return errors.Join(append(errs, fmt.Errorf("--config: %w", err))...)
+	}
+	return errors.Join(append(errs, fromFile(root, cmd, path, source))...)
+}
+
+// fromFile sets the flags that neither the command line nor the environment set.
+func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
+	settings, err := parse(path, source)
+	if err != nil {
+		return err
+	}
+	known := flagNames(root)
+	named := map[string]*pflag.Flag{}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) { named[Setting(f)] = f })
+	var errs []error
+	for _, s := range settings {
+		f, old := named[s.key], cmd.Flags().Lookup(s.key)
+		switch {
+		case s.key == flagName || s.key == "help" || !slices.Contains(known, s.key):
+			errs = append(errs, fmt.Errorf("%s: unknown key %q%s", s.at, s.key, suggest.DidYouMean(s.key, known)))
+		case f == nil && old != nil && !old.Changed:
+			if !slices.ContainsFunc(settings, func(o setting) bool { return o.key == Setting(old) }) {
+				setIfFits(cmd.Flags(), old, s.values)
+			}
+		case f == nil || f.Changed:
+		default:
+			if err := set(cmd.Flags(), f, s.values); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %s: %w", s.at, s.key, err))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// setIfFits gives a flag a value that may be meant for a flag of another command.
+func setIfFits(flags *pflag.FlagSet, f *pflag.Flag, values []string) {
+	if set(flags, f, values) != nil {
+		_ = f.Value.Set(f.DefValue) // some flags keep a part of a wrong value
+	}
+}
+
+// set gives a flag its value; a flag that is not a list takes exactly one.
+func set(flags *pflag.FlagSet, f *pflag.Flag, values []string) error {
+	list, isList := f.Value.(pflag.SliceValue)
+	isMap := f.Value.Type() == "stringToString"
+	switch {
+	case isList && len(values) != 1:
+		if err := list.Replace(values); err != nil {
+			return err
+		}
+		f.Changed = true
+		return nil
+	case isMap || isList:
+		return flags.Set(f.Name, strings.Join(values, ","))
+	case len(values) != 1:
+		return fmt.Errorf("expected one value (%s), got %d", f.Value.Type(), len(values))
+	}
+	if err := f.Value.Set(values[0]); err != nil {
+		return fmt.Errorf("expected %s, got %q", f.Value.Type(), values[0])
+	}
+	f.Changed = true
+	return nil
+}
+
+// flagNames lists the names of the flags of root and of every command below it.
+func flagNames(root *cobra.Command) []string {
+	var names []string
+	add := func(f *pflag.Flag) {
+		if f.Name != "help" && f.Name != flagName {
+			names = append(names, f.Name, Setting(f))
+		}
+	}
+	root.Flags().VisitAll(add)
+	root.PersistentFlags().VisitAll(add)
+	for _, c := range root.Commands() {
+		names = append(names, flagNames(c)...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,45 @@
+package daemon
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	day     = 24 * time.Hour
+	mostAge = 100 * 365 * day
+)
+
+// age is a flag for a long time: a number of days, such as 30d, or what time.ParseDuration accepts.
+type age time.Duration
+
+func (a *age) String() string {
+	switch d := time.Duration(*a); {
+	case d == 0:
+		return ""
+	case d%day == 0:
+		return strconv.Itoa(int(d/day)) + "d"
+	default:
+		return d.String()
+	}
+}
+
+// Set implements pflag.Value.
+func (a *age) Set(text string) error {
+	d, err := time.ParseDuration(text)
+	if days, ok := strings.CutSuffix(text, "d"); ok {
+		var n float64
+		n, err = strconv.ParseFloat(days, 64)
+		d = time.Duration(min(n, 2*float64(mostAge/day)) * float64(day))
+	}
+	if err != nil || !(d > 0 && d <= mostAge) {
+		return errors.New("give a number of days or hours, such as 30d or 12h")
+	}
+	*a = age(d)
+	return nil
+}
+
+// Type names the value in the help.
+func (*age) Type() string { return "time" }

@@ -1,0 +1,37 @@
+package daemon
+
+import (
+	"errors"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+)
+
+// gibibytes is a flag for a limit in GiB. The bytes are as the settings of nodes have them: 0
+// means the default, and a negative number means none.
+type gibibytes struct{ bytes *int64 }
+
+func (g gibibytes) String() string {
+	switch {
+	case g.bytes == nil || *g.bytes == 0:
+		return strconv.Itoa(blobstore.DefaultLimit >> 30)
+	case *g.bytes < 0:
+		return "0"
+	}
+	return strconv.FormatFloat(float64(*g.bytes)/(1<<30), 'g', -1, 64)
+}
+
+// Set accepts numbers such as 50 and 0.5.
+func (g gibibytes) Set(text string) error {
+	n, err := strconv.ParseFloat(text, 64)
+	if err != nil || !(n >= 0 && n <= 1<<30) {
+		return errors.New("give a number of GiB, such as 50")
+	}
+	if *g.bytes = int64(n * (1 << 30)); *g.bytes == 0 {
+		*g.bytes = -1
+	}
+	return nil
+}
+
+// Type names the value in the help.
+func (gibibytes) Type() string { return "GiB" }

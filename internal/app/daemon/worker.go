@@ -1,0 +1,56 @@
+package daemon
+
+import (
+	"context"
+	"os"
+
+	"github.com/spf13/cobra"
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/worker"
+)
+
+// Worker returns the command that runs a worker.
+func Worker(kinds nn.Kinds) *cobra.Command {
+	var c common
+	conf := worker.Config{Kinds: kinds}
+	cmd := &cobra.Command{
+		Use:   "worker",
+		Short: "Train the jobs that the coordinators assign to this machine",
+		Long: `Run a worker until Ctrl-C or SIGTERM.
+
+A worker may join and leave at any time. It reads the data of its jobs from this
+machine, or gets what users sent with them from the others. It keeps that,
+checkpoints and models in --data-dir.`,
+		Example: "  worker --data-dir /var/lib/lockstep\n" +
+			"  worker --id w1 --listen 10.0.1.1:7500 --coordinators 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 \\\n" +
+			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert w1.pem --tls-key w1-key.pem",
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return c.run(cmd, &conf.Secure, func(ctx context.Context, log *zap.Logger) error {
+				conf.Log = log.With(zap.String("worker", conf.ID))
+				return worker.Run(ctx, conf)
+			})
+		},
+	}
+	host, _ := os.Hostname() // if it is empty, --id is required
+	f := cmd.Flags()
+	f.StringVar(&conf.ID, "id", host, "name of this worker in the cluster; keep it across restarts")
+	f.StringSliceVar(&conf.Coordinators, "coordinators", []string{"127.0.0.1:7400"}, "addresses of the coordinators, host:port,…")
+	f.StringVar(&conf.Listen, "listen", "127.0.0.1:7500", "address to listen on, host:port, for other workers; port 0 picks a free one")
+	f.StringVar(&conf.Advertise, "advertise", "", "address at which others reach this worker (default: --listen)")
+	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which Prometheus may reach --metrics-listen: NAME,NAME,…")
+	f.StringVar(&conf.Metrics, "metrics-listen", "", "address at which to serve metrics for Prometheus, host:port (default: none)")
+	f.StringVar(&conf.DataDir, "data-dir", "", "directory for checkpoints and models; each worker needs its own")
+	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys)")
+	f.Var(gibibytes{&conf.SentData}, "sent-data", "most disk space for data that users send with their jobs, in GiB; 0 accepts none")
+	f.StringVar(&conf.CopyCheckpoints, "copy-checkpoints", "", "folder in S3 to which checkpoints are copied, so that jobs survive the loss of all workers' disks, the same on all workers: s3://BUCKET/FOLDER")
+	f.IntVar(&conf.Threads, "threads", 0, "threads for arithmetic (default: all cores)")
+	f.StringVar(&conf.ISA, "isa", "", "kernels to use: avx512, avx2, neon or portable (default: the fastest that this machine supports)")
+	f.StringVar(&conf.Audit, "audit", "", "file to which the worker appends the records of every step, as JSON lines")
+	f.DurationVar(&conf.StepTimeout, "step-timeout", 0, "longest wait for another worker within a step (default 1m)")
+	conf.Secure.AddFlags(f)
+	c.addFlags(f)
+	return cmd
+}

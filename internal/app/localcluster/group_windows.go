@@ -1,0 +1,9 @@
+package localcluster
+
+import "syscall"
+
+// ownGroup starts a process in a group of its own, so that the terminal's Ctrl-C does
+// not reach it.
+func ownGroup() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
+}

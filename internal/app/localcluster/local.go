@@ -1,0 +1,358 @@
+// Package localcluster runs a whole cluster on this machine. Each coordinator and worker is
+// a process that listens on loopback: this program again, with another subcommand.
+//
+// # Life of a process
+//
+// The standard input of each process is a pipe, whose other end this program holds.
+// A process stops when its input ends (flag --until-eof). So the same mechanism stops
+// it when this program says so and when this program dies, for whatever reason and on
+// every operating system. A process that does not stop within a grace period is killed.
+// One that stops unexpectedly is reported but not restarted, because a cluster must
+// survive the loss.
+//
+// The processes do not belong to the terminal's foreground group. Ctrl-C reaches only
+// this program, which then stops them.
+package localcluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// startTimeout is how long the cluster may take to become ready.
+	startTimeout = 30 * time.Second
+	// stopGrace is the default of Config.StopGrace.
+	stopGrace = 10 * time.Second
+	// workerPort is the first worker's port minus the first coordinator's.
+	workerPort = 100
+	// metricsPort is the port for a worker's metrics minus the worker's. Clusters with more
+	// workers than that serve none.
+	metricsPort = workerPort / 2
+)
+
+// Config describes the cluster to start.
+type Config struct {
+	// Program is the path of the binary, usually os.Executable.
+	Program string
+	// Coordinators and Workers are the numbers of processes. Coordinators must be
+	// odd: 4 survive no more failures than 3.
+	Coordinators, Workers int
+	// Threads is the number of threads per worker; 0 divides the machine's cores
+	// among the workers.
+	Threads int
+	// Port is the first coordinator's port. Further coordinators use the ports after
+	// it, workers those from Port+100, and the metrics of up to 50 workers those from
+	// Port+150. 0 picks free ports, and workers serve no metrics.
+	Port int
+	// Dir is the directory for data and logs. Empty means a temporary directory that
+	// Stop removes.
+	Dir string
+	// Env lists variables to add to this program's environment.
+	Env []string
+	// WorkerArgs lists further arguments for every worker.
+	WorkerArgs []string
+	// Audit makes every worker record its steps in the file that Cluster.Audit names.
+	Audit bool
+	// StopGrace is how long a process may take to stop before it is killed; 0 means
+	// 10 seconds.
+	StopGrace time.Duration
+	// Ready returns nil once the coordinators have a leader and see all workers. Start
+	// calls it repeatedly, each time with a deadline of one second.
+	Ready func(ctx context.Context, coordinators []string, workers int) error
+}
+
+// Validate reports everything that is wrong with the numbers.
+func (c Config) Validate() error {
+	var errs []error
+	if c.Coordinators < 1 || c.Coordinators%2 == 0 {
+		errs = append(errs, fmt.Errorf("coordinators %d: expected an odd number, such as 1 or 3", c.Coordinators))
+	}
+	if c.Workers < 0 || c.Workers >= workerPort || c.Coordinators >= workerPort {
+		errs = append(errs, fmt.Errorf("coordinators %d, workers %d: expected fewer than %d of each", c.Coordinators, c.Workers, workerPort))
+	}
+	if c.Threads < 0 {
+		errs = append(errs, fmt.Errorf("threads %d: expected 0 or more", c.Threads))
+	}
+	if c.Port < 0 || c.Port+2*workerPort > 65535 {
+		errs = append(errs, fmt.Errorf("port %d: expected 0 to %d", c.Port, 65535-2*workerPort))
+	}
+	return errors.Join(errs...)
+}
+
+// Cluster is a set of running processes. Its methods may be called from any
+// goroutine.
+type Cluster struct {
+	config    Config
+	addresses []string // the coordinators'
+	exits     chan error
+
+	mu        sync.Mutex // guards what follows
+	processes []*Process
+	stopping  bool
+	temporary bool // Stop removes config.Dir
+}
+
+// Start starts the processes and waits until the cluster is ready. If that fails, it
+// stops them again. If a process stopped unexpectedly, the error includes the last
+// lines of its log.
+func Start(ctx context.Context, config Config) (*Cluster, error) {
+	if err := config.Validate(); err != nil {
+		return nil, err
+	}
+	if config.StopGrace == 0 {
+		config.StopGrace = stopGrace
+	}
+	c := &Cluster{config: config, exits: make(chan error, 2*workerPort)}
+	if err := c.makeDir(); err != nil {
+		return nil, err
+	}
+	if err := c.start(ctx); err != nil {
+		return nil, errors.Join(err, c.Stop())
+	}
+	return c, nil
+}
+
+func (c *Cluster) makeDir() (err error) {
+	if c.config.Dir == "" {
+		c.temporary = true
+		if c.config.Dir, err = os.MkdirTemp("", "lockstep-"); err != nil {
+			return fmt.Errorf("directory of the cluster: %w", err)
+		}
+	}
+	if c.config.Dir, err = filepath.Abs(c.config.Dir); err != nil {
+		return fmt.Errorf("directory of the cluster: %w", err)
+	}
+	return os.MkdirAll(filepath.Join(c.config.Dir, "logs"), 0o755)
+}
+
+func (c *Cluster) start(ctx context.Context) error {
+	addresses, err := c.ports()
+	if err != nil {
+		return err
+	}
+	var peers []string
+	for i := range c.config.Coordinators {
+		c.addresses = append(c.addresses, addresses[i])
+		peers = append(peers, fmt.Sprintf("c%d=%s", i+1, addresses[i]))
+	}
+	for i, address := range c.addresses {
+		name := fmt.Sprintf("c%d", i+1)
+		args := []string{"coordinator", "--id", name, "--listen", address, "--data-dir", filepath.Join(c.config.Dir, name)}
+		if len(peers) > 1 {
+			args = append(args, "--peers", strings.Join(peers, ","))
+		}
+		if err := c.launch(name, address, args, nil); err != nil {
+			return err
+		}
+	}
+	for i, address := range addresses[c.config.Coordinators:] {
+		var more []string
+		if c.metered() {
+			more = []string{"--metrics-listen", loopback(c.config.Port + workerPort + metricsPort + i)}
+		}
+		if err := c.startWorker(fmt.Sprintf("w%d", i+1), address, nil, more...); err != nil {
+			return err
+		}
+	}
+	return c.WaitReady(ctx, c.config.Workers)
+}
+
+// AddWorker starts another worker, with env added to its environment. It does not
+// wait until the worker has joined the cluster.
+func (c *Cluster) AddWorker(env ...string) (*Process, error) {
+	addresses, err := freePorts(1)
+	if err != nil {
+		return nil, err
+	}
+	n := 1
+	for _, p := range c.Processes() {
+		if strings.HasPrefix(p.Name, "w") {
+			n++
+		}
+	}
+	name := fmt.Sprintf("w%d", n)
+	if err := c.startWorker(name, addresses[0], env); err != nil {
+		return nil, err
+	}
+	return c.Process(name), nil
+}
+
+// metered reports whether workers serve metrics.
+func (c *Cluster) metered() bool { return c.config.Port != 0 && c.config.Workers <= metricsPort }
+
+func (c *Cluster) startWorker(name, address string, env []string, more ...string) error {
+	threads := c.config.Threads
+	if threads == 0 {
+		threads = max(1, runtime.GOMAXPROCS(0)/max(1, c.config.Workers))
+	}
+	args := append([]string{"worker", "--id", name, "--listen", address, "--coordinators", strings.Join(c.addresses, ","),
+		"--threads", strconv.Itoa(threads), "--data-dir", filepath.Join(c.config.Dir, name)}, c.config.WorkerArgs...)
+	if c.config.Audit {
+		args = append(args, "--audit", c.Audit(name))
+	}
+	return c.launch(name, address, append(args, more...), env)
+}
+
+// Audit returns the path of the file in which a worker records its steps.
+func (c *Cluster) Audit(worker string) string { return filepath.Join(c.config.Dir, worker+".audit") }
+
+// WaitReady waits up to 30 seconds until the cluster is ready with this number of
+// workers. It returns an error as soon as a process stops.
+func (c *Cluster) WaitReady(ctx context.Context, workers int) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for {
+		try, cancelTry := context.WithTimeout(ctx, time.Second)
+		err := c.config.Ready(try, c.addresses, workers)
+		cancelTry()
+		if err == nil {
+			return nil
+		}
+		select {
+		case exit := <-c.exits:
+			return exit
+		case <-ctx.Done():
+			if errors.Is(ctx.Err(), context.Canceled) {
+				return ctx.Err()
+			}
+			return fmt.Errorf("the cluster was not ready after %s: %w", startTimeout, err)
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// Coordinators returns the addresses of the coordinators.
+func (c *Cluster) Coordinators() []string { return c.addresses }
+
+// Dir returns the directory of data and logs.
+func (c *Cluster) Dir() string { return c.config.Dir }
+
+// Exits returns a channel that reports each process that stopped unexpectedly, with
+// the last lines of its log.
+func (c *Cluster) Exits() <-chan error { return c.exits }
+
+// Processes returns all processes in the order in which they were started, including
+// those that have ended. The coordinators come first.
+func (c *Cluster) Processes() []*Process {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return append([]*Process(nil), c.processes...)
+}
+
+// Process returns the process with this name, such as "w1", or nil.
+func (c *Cluster) Process(name string) *Process {
+	for _, p := range c.Processes() {
+		if p.Name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+// Alive returns the numbers of coordinators and workers that are running.
+func (c *Cluster) Alive() (coordinators, workers int) {
+	for _, p := range c.Processes() {
+		select {
+		case <-p.Done():
+			continue
+		default:
+		}
+		if strings.HasPrefix(p.Name, "c") {
+			coordinators++
+		} else {
+			workers++
+		}
+	}
+	return coordinators, workers
+}
+
+// Keep makes Stop keep the directory even if it is temporary.
+func (c *Cluster) Keep() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.temporary = false
+}
+
+// Stop stops all processes, workers before coordinators, and waits for them. It then
+// removes a temporary directory, unless Keep was called. Calling it again is harmless.
+func (c *Cluster) Stop() error {
+	c.mu.Lock()
+	c.stopping = true
+	c.mu.Unlock()
+	var errs []error
+	for _, kind := range []string{"w", "c"} {
+		var g errgroup.Group
+		for _, p := range c.Processes() {
+			if strings.HasPrefix(p.Name, kind) {
+				g.Go(func() error { return p.stop(c.config.StopGrace) })
+			}
+		}
+		errs = append(errs, g.Wait())
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.temporary {
+		errs = append(errs, os.RemoveAll(c.config.Dir))
+	}
+	return errors.Join(errs...)
+}
+
+// ports returns an address for each process, those of coordinators first.
+func (c *Cluster) ports() ([]string, error) {
+	if c.config.Port == 0 {
+		return freePorts(c.config.Coordinators + c.config.Workers)
+	}
+	var addresses []string
+	for i := range c.config.Coordinators {
+		addresses = append(addresses, loopback(c.config.Port+i))
+	}
+	for i := range c.config.Workers {
+		addresses = append(addresses, loopback(c.config.Port+workerPort+i))
+	}
+	taken := slices.Clone(addresses)
+	for i := range c.config.Workers {
+		if c.metered() {
+			taken = append(taken, loopback(c.config.Port+workerPort+metricsPort+i))
+		}
+	}
+	for _, a := range taken {
+		l, err := net.Listen("tcp", a)
+		if err != nil {
+			return nil, fmt.Errorf("%w; stop the program that listens there, or choose another --port", err)
+		}
+		if err := l.Close(); err != nil {
+			return nil, err
+		}
+	}
+	return addresses, nil
+}
+
+// freePorts returns n addresses whose ports are free now. If another program takes
+// one before the process does, that process fails with a clear error.
+func freePorts(n int) ([]string, error) {
+	var addresses []string
+	for range n {
+		l, err := net.Listen("tcp", loopback(0))
+		if err != nil {
+			return nil, fmt.Errorf("free port: %w", err)
+		}
+		defer l.Close() // keep it until all are found, so that they differ
+		addresses = append(addresses, l.Addr().String())
+	}
+	return addresses, nil
+}
+
+func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

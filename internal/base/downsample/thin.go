@@ -1,0 +1,38 @@
+// Package downsample keeps the results of very long trainings short. A job may have a million epochs;
+// reports, logs and checkpoints would carry the results of all of them.
+package downsample
+
+// Most is the number of epochs up to which all results stay.
+const Most = 2000
+
+// Epochs returns the results that stay: all of a normal training, otherwise evenly spread ones, at
+// least Most/2. The last always stays, and so does the last that is marked as kept, because it
+// belongs to the model. of returns the number of a result's epoch, from 0, and the mark. The epochs
+// must ascend. Epochs does not change history, but may return it.
+func Epochs[E any](history []E, of func(E) (epoch int, kept bool)) []E {
+	if len(history) == 0 {
+		return history
+	}
+	last, _ := of(history[len(history)-1])
+	stride := 1
+	for (last+1)/stride > Most {
+		stride *= 2
+	}
+	if stride == 1 {
+		return history
+	}
+	model := len(history) - 1
+	for i := len(history) - 1; i >= 0; i-- {
+		if _, kept := of(history[i]); kept {
+			model = i
+			break
+		}
+	}
+	out := make([]E, 0, Most+2)
+	for i, e := range history {
+		if epoch, _ := of(e); (epoch+1)%stride == 0 || i == model || i == len(history)-1 {
+			out = append(out, e)
+		}
+	}
+	return out
+}

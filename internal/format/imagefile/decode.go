@@ -1,0 +1,111 @@
+package imagefile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"image"
+	"io"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+)
+
+// mostPixels is the largest picture that is read.
+const mostPixels = 1 << 26
+
+// Rules say which pixels a file stands for.
+type Rules struct {
+	// Background is the brightness that shows through transparent parts.
+	Background uint8
+	// Stored takes pixels as they are stored: in their orientation, and multiplied by their
+	// opacity. The first version of lockstep did so.
+	Stored bool
+}
+
+// Picture holds the decoded pixels of a file.
+type Picture struct {
+	Kind          string
+	Width, Height int
+	RGB           [3][]byte // row by row
+	// Turned says that the stored picture was turned or mirrored. Transparent says that the
+	// background shows somewhere.
+	Turned, Transparent bool
+}
+
+// Decode reads a file. The error says what is wrong with it, and what to do if that is known.
+func Decode(data []byte, rules Rules) (p *Picture, err error) {
+	defer panics.Catch(&err) // the decoders are not ours
+	k := kindOf(data)
+	switch {
+	case len(data) == 0:
+		return nil, errors.New("is empty; copy it again")
+	case k.name == "":
+		return nil, fmt.Errorf("is no picture, it begins with %.20q; replace or remove it", data[:min(len(data), HeadBytes)])
+	case k.decode == nil:
+		return nil, fmt.Errorf("is in the format %s, which lockstep cannot read; save it as JPEG or PNG", k.name)
+	}
+	size, err := k.config(bytes.NewReader(data))
+	if err != nil {
+		return nil, k.unreadable(err)
+	}
+	if err := k.check(size, len(data)); err != nil {
+		return nil, err
+	}
+	img, err := k.decode(bytes.NewReader(data))
+	if err != nil {
+		return nil, k.unreadable(err)
+	}
+	if rules.Stored {
+		p = Of(img, rules)
+		p.Kind = k.name
+		return p, nil
+	}
+	if !img.Bounds().In(image.Rect(0, 0, size.Width, size.Height)) {
+		return nil, fmt.Errorf("is a damaged %s file: a part lies outside of the picture; copy it again", k.name)
+	}
+	s := newSheet(size.Width, size.Height, rules.Background)
+	s.draw(img, k.name == "WebP")
+	p = s.picture(k.name)
+	p.turn(orientation(k.name, data))
+	return p, nil
+}
+
+// Of returns the pixels of an image that was decoded already.
+func Of(img image.Image, rules Rules) *Picture {
+	b := img.Bounds()
+	s := newSheet(b.Dx(), b.Dy(), rules.Background)
+	s.origin = b.Min
+	if rules.Stored {
+		s.drawStored(img)
+	} else {
+		s.draw(img, false)
+	}
+	return s.picture("")
+}
+
+func (s *sheet) picture(kind string) *Picture {
+	return &Picture{Kind: kind, Width: s.w, Height: s.h, RGB: s.rgb, Transparent: s.transparent}
+}
+
+// check refuses a picture that is too large, or larger than its file can hold.
+func (k kind) check(size image.Config, bytes int) error {
+	w, h := size.Width, size.Height
+	switch {
+	case w <= 0 || h <= 0:
+		return fmt.Errorf("is a %s file without pixels; replace or remove it", k.name)
+	case w > mostPixels/h:
+		return fmt.Errorf("has %d x %d pixels, more than %d in all; make it smaller", w, h, mostPixels)
+	case w*h/k.dense > bytes:
+		return fmt.Errorf("is damaged: its header asks for %d x %d pixels, which %d bytes cannot hold; copy it again", w, h, bytes)
+	}
+	return nil
+}
+
+// unreadable explains an error of a decoder.
+func (k kind) unreadable(err error) error {
+	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) || strings.Contains(err.Error(), "not enough") {
+		return fmt.Errorf("is a %s file that ends too early; copy it again", k.name)
+	}
+	return fmt.Errorf("cannot be decoded as %s: %w; save it again, as JPEG or PNG", k.name, err)
+}

@@ -1,0 +1,24 @@
+// Package imagefile reads pictures as cameras, phones, browsers and drawing programs save
+// them, and gives the pixels that a viewer shows.
+//
+// # Terms
+//
+//	kind         how a file holds a picture: JPEG, PNG, WebP, GIF, BMP, TIFF or PNM. It is told by
+//	             the first bytes of the file, never by its name
+//	orientation  how a stored picture has to be turned or mirrored to be upright, as cameras
+//	             note it beside the pixels (EXIF)
+//	background   what shows through transparent parts
+//
+// Of an animation the first picture is read, of a file with several pages the first page.
+//
+// # The same pixels everywhere
+//
+// All arithmetic is on integers, so each machine gets the same bytes. Pixels are those of the
+// usual libraries (libjpeg, libwebp): networks trained on theirs notice a difference.
+//
+// # Cost
+//
+// A photograph of 12 million pixels takes about half a second on one core, and up to eleven
+// bytes of memory for each pixel. A header that asks for more pixels than the bytes of the
+// file can stand for is refused before there is memory for them.
+package imagefile

@@ -1,0 +1,31 @@
+package imagefile
+
+import (
+	"bytes"
+	"image"
+	"io"
+
+	"golang.org/x/image/tiff"
+)
+
+// decodeTIFF reads a TIFF file. The library takes black for white in fax compression if the
+// file says that black is 0.
+func decodeTIFF(r io.Reader) (image.Image, error) {
+	const (
+		compression, group3, group4 = 0x103, 3, 4
+		meaning, blackIsZero        = 0x106, 1
+	)
+	data, err := io.ReadAll(r)
+	if err != nil {
+		return nil, err
+	}
+	img, err := tiff.Decode(bytes.NewReader(data))
+	if grey, ok := img.(*image.Gray); ok && ifdShort(data, meaning) == blackIsZero {
+		if c := ifdShort(data, compression); c == group3 || c == group4 {
+			for i := range grey.Pix {
+				grey.Pix[i] = ^grey.Pix[i]
+			}
+		}
+	}
+	return img, err
+}

@@ -1,0 +1,68 @@
+package imagefile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"image"
+	"io"
+
+	"golang.org/x/image/webp"
+)
+
+// decodeWebP reads a WebP file. The library does not read animations; of those, the first
+// picture is read.
+func decodeWebP(r io.Reader) (image.Image, error) {
+	data, err := io.ReadAll(r)
+	if err != nil {
+		return nil, err
+	}
+	const header = 16 // of an animation's picture: place, size, duration and flags
+	for name, chunk := range riffChunks(data[min(len(data), 12):]) {
+		if name == "ANMF" && len(chunk) > header {
+			box := image.Rect(0, 0, int24(chunk[6:])+1, int24(chunk[9:])+1).Add(image.Pt(2*int24(chunk), 2*int24(chunk[3:])))
+			whole, err := webp.DecodeConfig(bytes.NewReader(data))
+			if err != nil || !box.In(image.Rect(0, 0, whole.Width, whole.Height)) {
+				return nil, errors.Join(errFrame, err)
+			}
+			return decodeStill(still(chunk[6:12], chunk[header:]), box)
+		}
+	}
+	return webp.Decode(bytes.NewReader(data))
+}
+
+var errFrame = errors.New("the first picture of the animation has another size than its header says")
+
+// still returns the file of one picture of an animation.
+func still(size, picture []byte) []byte {
+	body := []byte("WEBP")
+	if bytes.HasPrefix(picture, []byte("ALPH")) {
+		body = append(body, "VP8X\x0a\x00\x00\x00\x10\x00\x00\x00"...) // with opacity
+		body = append(body, size...)
+	}
+	body = append(body, picture...)
+	return append(binary.LittleEndian.AppendUint32([]byte("RIFF"), uint32(len(body))), body...)
+}
+
+// decodeStill reads a picture that fills a box of a larger one.
+func decodeStill(data []byte, box image.Rectangle) (image.Image, error) {
+	size, err := webp.DecodeConfig(bytes.NewReader(data))
+	if err != nil {
+		return nil, err
+	}
+	if size.Width != box.Dx() || size.Height != box.Dy() {
+		return nil, errFrame
+	}
+	img, err := webp.Decode(bytes.NewReader(data))
+	switch img := img.(type) {
+	case *image.YCbCr:
+		img.Rect = box
+	case *image.NYCbCrA:
+		img.Rect = box
+	case *image.NRGBA:
+		img.Rect = box
+	}
+	return img, err
+}
+
+func int24(b []byte) int { return int(b[0]) | int(b[1])<<8 | int(b[2])<<16 }

@@ -1,0 +1,137 @@
+package imagefile
+
+import (
+	"image"
+	"image/color"
+)
+
+// rowsYCbCr puts a picture on the sheet that stores brightness and colour apart. alpha is nil
+// if all is opaque. Colour that is stored at half the resolution is interpolated, as the usual
+// libraries do.
+func (s *sheet) rowsYCbCr(src *image.YCbCr, alpha *image.NYCbCrA, webp bool) {
+	w, h := src.Rect.Dx(), src.Rect.Dy()
+	cb, cr := newChroma(src.Cb, src, w, h), newChroma(src.Cr, src, w, h)
+	toRGB := color.YCbCrToRGB
+	if webp {
+		toRGB = studioToRGB
+	}
+	for y := range h {
+		for _, c := range []*chroma{cb, cr} {
+			switch {
+			case webp:
+				c.rowWebP(y)
+			case src.SubsampleRatio == image.YCbCrSubsampleRatio420:
+				c.row420(y)
+			case src.SubsampleRatio == image.YCbCrSubsampleRatio422:
+				c.row422(y)
+			default:
+				for x := range w {
+					c.out[x] = c.pix[src.COffset(src.Rect.Min.X+x, src.Rect.Min.Y+y)]
+				}
+			}
+		}
+		i, light := s.at(src.Rect.Min.X, src.Rect.Min.Y+y), src.Y[y*src.YStride:]
+		for x := range w {
+			r, g, b := toRGB(light[x], cb.out[x], cr.out[x])
+			if alpha == nil {
+				s.rgb[0][i], s.rgb[1][i], s.rgb[2][i] = r, g, b
+			} else {
+				s.put(i, color.NRGBA{r, g, b, alpha.A[y*alpha.AStride+x]})
+			}
+			i++
+		}
+	}
+}
+
+// chroma is a plane of colour at half the width, and perhaps half the height.
+type chroma struct {
+	pix    []byte
+	stride int
+	w, h   int
+	sums   []int32
+	out    []byte // one row at full width
+}
+
+func newChroma(pix []byte, src *image.YCbCr, w, h int) *chroma {
+	return &chroma{pix, src.CStride, (w + 1) / 2, (h + 1) / 2, make([]int32, (w+1)/2), make([]byte, w+1)}
+}
+
+// near returns the stored row that is nearest to row y, and the next nearest.
+func (c *chroma) near(y int) (near, next []byte) {
+	at := y / 2
+	other := at + 1
+	if y%2 == 0 {
+		other = at - 1
+	}
+	other = min(max(other, 0), c.h-1)
+	return c.pix[at*c.stride:], c.pix[other*c.stride:]
+}
+
+// row420 makes row y as JPEG does: three parts of the nearest stored row and column, one part
+// of the next nearest. Rounding alternates, so that it has no bias.
+func (c *chroma) row420(y int) {
+	a, b := c.near(y)
+	for i := range c.sums {
+		c.sums[i] = 3*int32(a[i]) + int32(b[i])
+	}
+	for i, s := range c.sums {
+		left, right := s, s
+		if i > 0 {
+			left = c.sums[i-1]
+		}
+		if i < c.w-1 {
+			right = c.sums[i+1]
+		}
+		c.put(2*i, byte((3*s+left+8)>>4))
+		c.put(2*i+1, byte((3*s+right+7)>>4))
+	}
+}
+
+// row422 makes row y, whose colour is stored at full height.
+func (c *chroma) row422(y int) {
+	a := c.pix[y*c.stride : y*c.stride+c.w]
+	for i, v := range a {
+		s := int32(v)
+		left, right := s, s
+		if i > 0 {
+			left = int32(a[i-1])
+		}
+		if i < c.w-1 {
+			right = int32(a[i+1])
+		}
+		c.put(2*i, byte((3*s+left+1)>>2))
+		c.put(2*i+1, byte((3*s+right+2)>>2))
+	}
+}
+
+// rowWebP makes row y as WebP does: the same shares as row420, but rounded in two steps.
+func (c *chroma) rowWebP(y int) {
+	a, b := c.near(y)
+	for x := range 2 * c.w {
+		i := x / 2
+		j := i + 1
+		if x%2 == 0 {
+			j = i - 1
+		}
+		j = min(max(j, 0), c.w-1)
+		mix := (int32(a[i]) + 3*int32(a[j]) + 3*int32(b[i]) + int32(b[j]) + 8) >> 3
+		c.put(x, byte((mix+int32(a[i]))>>1))
+	}
+}
+
+func (c *chroma) put(x int, v byte) {
+	if x < len(c.out) {
+		c.out[x] = v
+	}
+}
+
+// studioToRGB converts the colours of WebP, whose black is 16 and white 235. The factors are
+// those of BT.601 in units of 1/2^14.
+func studioToRGB(y, cb, cr uint8) (r, g, b uint8) {
+	part := func(v uint8, factor int32) int32 { return int32(v) * factor >> 8 }
+	byteOf := func(v int32) uint8 { return uint8(min(max(v>>6, 0), 255)) }
+	light := part(y, 19077)
+	return byteOf(light + part(cr, 26149) - 14234),
+		byteOf(light - part(cb, 6419) - part(cr, 13320) + 8708),
+		byteOf(light + part(cb, 33050) - 17685)
+}

@@ -1,0 +1,293 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/gen/asmgen/neon"
+)
+
+// neonLowerer writes a kernel for NEON. It has three loops: over several registers of
+// elements side by side, which hides the latency of long expressions, over one register, and
+// over single elements. All do the same with other loads and stores.
+type neonLowerer struct {
+	*neon.Asm
+	p    *prog
+	root []value // the value whose register has the same bits: see aliases
+	last []int   // the last expression that reads a root
+
+	n, index, part, table neon.Reg
+	ptr                   map[string]neon.Reg
+	pairs                 map[string]bool // fields that hold elements 2i and 2i+1
+	scalars               map[value]neon.Vec
+	acc                   [][]neon.Vec // by reduce: 16 partial results
+
+	// These belong to the current block of elements.
+	many   int                  // registers side by side
+	single bool                 // one element only
+	vecs   []map[value]neon.Vec // by register
+	consts map[value]neon.Vec   // of the current expression
+}
+
+func (l *neonLowerer) write(f layout) {
+	l.Func(l.p.name+"_neon", "vector", neon.Layout(f), 0)
+	l.aliases()
+	l.begin()
+	many := l.abreast()
+	wide := 4 * many
+	if len(l.p.reduces) > 0 {
+		wide = 16
+	}
+	l.I("SUBS $%d, %v", wide, l.n)
+	l.I("BLT few")
+	l.moveSums("FMOVQ %[2]d(%[3]v), %[1]s")
+	l.Label("abreast")
+	for first := 0; first < wide/4; first += many {
+		l.block(many, first, false)
+	}
+	l.I("SUBS $%d, %v", wide, l.n)
+	l.I("BGE abreast")
+	l.moveSums("FMOVQ %s, %d(%v)")
+	for _, acc := range l.acc {
+		l.Free(acc...)
+	}
+	l.acc = nil
+	l.Label("few")
+	l.I("ADD $%d, %v", wide, l.n)
+	l.I("SUBS $4, %v", l.n)
+	l.I("BLT rest")
+	l.Label("four")
+	l.block(1, 0, false)
+	l.I("SUBS $4, %v", l.n)
+	l.I("BGE four")
+	l.Label("rest")
+	l.I("ADDS $4, %v", l.n)
+	l.I("BEQ done")
+	l.Label("one")
+	l.block(1, 0, true)
+	l.I("SUBS $1, %v", l.n)
+	l.I("BNE one")
+	l.Label("done")
+	l.I("RET")
+}
+
+// aliases finds the values that have the bits of others, and when each is read last.
+func (l *neonLowerer) aliases() {
+	l.root, l.last = make([]value, len(l.p.exprs)), make([]int, len(l.p.exprs))
+	for i, x := range l.p.exprs {
+		l.root[i] = value(i)
+		if x.op == "word" || x.op == "float" {
+			l.root[i] = l.root[x.args[0]]
+			continue
+		}
+		for _, a := range x.args {
+			l.last[l.root[a]] = i
+		}
+	}
+	for v, at := range l.p.lastUse() {
+		if at == len(l.p.exprs) {
+			l.last[l.root[v]] = at
+		}
+	}
+}
+
+// begin loads what stays in registers.
+func (l *neonLowerer) begin() {
+	l.ptr, l.pairs, l.scalars, l.acc = map[string]neon.Reg{}, map[string]bool{}, map[value]neon.Vec{}, nil
+	l.n, l.index, l.table = l.Load("n"), l.R(), l.Constants()
+	l.I("MOVD $0, %v", l.index)
+	pointer := func(name string, pair bool) {
+		if _, ok := l.ptr[name]; !ok {
+			l.ptr[name] = l.Load(name)
+		}
+		l.pairs[name] = pair
+	}
+	for i, x := range l.p.exprs {
+		switch x.op {
+		case "in", "even":
+			pointer(inputField(int(x.imm)), x.op == "even")
+		case "scalar":
+			l.scalars[value(i)] = l.V()
+			l.Spread(l.Field(fmt.Sprintf("s%d", x.imm)), l.scalars[value(i)])
+		}
+	}
+	for _, o := range l.p.outs {
+		pointer(outputField(o.place), o.pair)
+	}
+	if len(l.p.reduces) > 0 {
+		l.part = l.R()
+		l.I("ADD $%d, %v, %v", l.Offset("part0"), l.Arg(), l.part)
+		for range l.p.reduces {
+			l.acc = append(l.acc, l.Vs(4))
+		}
+	}
+}
+
+// moveSums loads or stores all partial results.
+func (l *neonLowerer) moveSums(format string) {
+	for r, acc := range l.acc {
+		for i, v := range acc {
+			l.I(format, v.F(), 64*r+16*i, l.part)
+		}
+	}
+}
+
+// abreast returns the number of registers that are computed side by side: 1, 2 or 4.
+func (l *neonLowerer) abreast() int {
+	most := 1
+	for i := range l.p.exprs {
+		alive := 0
+		for j, x := range l.p.exprs[:i+1] {
+			if l.last[j] >= i && l.root[j] == value(j) && x.op != "const" && x.op != "scalar" {
+				alive++
+			}
+		}
+		most = max(most, alive)
+	}
+	const temporary = 4
+	many := 4
+	for many > 1 && many*most+temporary > l.Left() {
+		many /= 2
+	}
+	return many
+}
+
+// block computes the given number of registers of elements, or one element.
+func (l *neonLowerer) block(many, first int, single bool) {
+	l.many, l.single, l.vecs = many, single, make([]map[value]neon.Vec, many)
+	for j := range l.vecs {
+		l.vecs[j] = map[value]neon.Vec{}
+	}
+	for i := range l.p.exprs {
+		l.expr(value(i))
+	}
+	l.consts = map[value]neon.Vec{}
+	for j := range many {
+		for _, o := range l.p.outs {
+			l.store(o, j)
+		}
+		for r := range l.p.reduces {
+			l.reduce(r, first+j, j)
+		}
+		l.freeAll(l.vecs[j])
+	}
+	l.freeAll(l.consts)
+	l.advance()
+}
+
+// advance moves on to the next elements.
+func (l *neonLowerer) advance() {
+	n := 4 * l.many
+	if l.single {
+		n = 1
+	}
+	for _, name := range slices.Concat(inputs, outputs) {
+		if p, ok := l.ptr[name]; ok {
+			l.I("ADD $%d, %v", 4*n*map[bool]int{false: 1, true: 2}[l.pairs[name]], p)
+		}
+	}
+	l.I("ADD $%d, %v", n, l.index)
+	if len(l.p.reduces) > 0 && l.acc == nil {
+		l.I("ADD $%d, %v", 4*n, l.part)
+	}
+}
+
+// move writes a load or store of a register, or of one element.
+func (l *neonLowerer) move(format string, v neon.Vec, at int, base neon.Reg) {
+	if l.single {
+		l.I("FMOVS "+format, v.F(), at/4, base) // elements lie where registers would
+	} else {
+		l.I("FMOVQ "+format, v.F(), at, base)
+	}
+}
+
+const (
+	loads  = "%[2]d(%[3]v), %[1]s"
+	stores = "%s, %d(%v)"
+)
+
+func (l *neonLowerer) store(o output, j int) {
+	to := l.ptr[outputField(o.place)]
+	if !o.pair {
+		l.move(stores, l.reg(o.v, j), 16*j, to)
+		return
+	}
+	even, odd := l.reg(o.v, j), l.reg(o.odd, j)
+	if l.single {
+		l.move(stores, even, 0, to)
+		l.move(stores, odd, 16, to)
+		return
+	}
+	v := l.V()
+	for i, op := range []string{"zip1", "zip2"} {
+		l.Three(op, v, even, odd)
+		l.move(stores, v, 32*j+16*i, to)
+	}
+	l.Free(v)
+}
+
+// reduce folds register j into partial results. Those at the end of the elements are in
+// memory.
+func (l *neonLowerer) reduce(r, place, j int) {
+	var acc neon.Vec
+	if l.acc != nil {
+		acc = l.acc[r][place]
+	} else {
+		acc = l.V()
+		l.I(map[bool]string{false: "FMOVQ ", true: "FMOVS "}[l.single]+loads, acc.F(), 64*r, l.part)
+	}
+	red := l.p.reduces[r]
+	v := l.reg(red.v, j)
+	switch red.op {
+	case "add":
+		l.Three("fadd", acc, acc, v)
+	case "fma":
+		l.Three("fmla", acc, v, l.reg(red.w, j))
+	case "max":
+		greater := l.V()
+		l.Three("fcmgt", greater, v, acc)
+		l.Three("bit", acc, v, greater)
+		l.Free(greater)
+	case "top":
+		l.Three("smax", acc, acc, v)
+	}
+	if l.acc == nil {
+		l.I(map[bool]string{false: "FMOVQ ", true: "FMOVS "}[l.single]+stores, acc.F(), 64*r, l.part)
+		l.Free(acc)
+	}
+}
+
+// reg returns value v of register j, which must not be changed.
+func (l *neonLowerer) reg(v value, j int) neon.Vec {
+	v = l.root[v]
+	if r, ok := l.scalars[v]; ok {
+		return r
+	}
+	if l.p.exprs[v].op != "const" {
+		r, ok := l.vecs[j][v]
+		if !ok {
+			panic(fmt.Sprintf("%s: value %d is gone", l.p.name, v))
+		}
+		return r
+	}
+	r, ok := l.consts[v]
+	if !ok {
+		r = l.V()
+		l.loadConstant(v, r)
+		l.consts[v] = r
+	}
+	return r
+}
+
+func (l *neonLowerer) loadConstant(v value, to neon.Vec) {
+	w := l.p.exprs[l.root[v]].imm
+	l.I("FMOVQ %d(%v), %s", l.Constant(w, w, w, w), l.table, to.F())
+}
+
+// freeAll gives back registers, always in the same order.
+func (l *neonLowerer) freeAll(vecs map[value]neon.Vec) {
+	for _, v := range slices.Sorted(maps.Keys(vecs)) {
+		l.Free(vecs[v])
+	}
+}

@@ -1,9 +1,0 @@
-package local
-
-import "syscall"
-
-// ownGroup starts a process in a group of its own, so that the terminal's Ctrl-C does
-// not reach it.
-func ownGroup() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
-}

@@ -1,0 +1,33 @@
+// Package blobstore is the content-addressed blob store for uploads, checkpoints and models.
+//
+// # Terms
+//
+//	file    is named by the SHA-256 of its content
+//	list    names the files of a job by their paths on the machine that sent them. It is a file
+//	        itself, so one SHA-256 stands for all data of a job
+//	store   keeps files in a directory, within a limit
+//	id      the hash and length of a list, "sha256:HASH:LENGTH": the data root of a job whose
+//	        data were sent
+//	named   data sets have lists whose root stands for the name; the coordinators register
+//	        their ids (pkg/cluster)
+//
+// # The way of the data
+//
+//	lockstep submit --Missing, Send--> any coordinator <--Fetch-- the leader, to check the job
+//	                                                   <--Fetch-- the others, to keep a copy
+//	                                                   <--Fetch-- workers --Fetch--> workers
+//
+// Workers send checkpoints and models in the same way, as single files without a list.
+//
+// A file is verified and synced before it gets its name, and verified again whenever it is read.
+// A damaged file is dropped, and is then fetched like any missing one. A transfer that breaks off continues
+// where it was, also after a restart. Each receiver asks for files in an order of its own, so
+// that workers soon have different ones and fetch them from each other.
+//
+// # Room
+//
+// Before files arrive, a store removes the least recently used ones until they fit into its limit
+// and onto the disk. It keeps pinned files, and
+// those of named data sets and of jobs in use. While a job reads its data, these are hard links below a folder that
+// stands for the root directory of the sender (see internal/storage/pathscope).
+package blobstore

@@ -1,0 +1,168 @@
+package blobstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const (
+	// batchBytes and batchFiles bound what is asked of one machine at a time.
+	batchBytes = 64 << 20
+	batchFiles = 500
+	// fetchAgain is the pause after no machine had a missing file.
+	fetchAgain = 500 * time.Millisecond
+)
+
+// Source is a machine that may have files.
+type Source struct {
+	Address string
+	Conn    grpc.ClientConnInterface
+}
+
+// Fetch gets the list with this id and its files from other machines, as far as they are not
+// here or are damaged. It asks the machines in their order, and gives up when no machine has sent anything for the time patience.
+func (s *Store) Fetch(ctx context.Context, id string, from []Source, patience time.Duration) error {
+	if s.noUploads {
+		return errNoUploads
+	}
+	list, err := listOf(id)
+	if err != nil {
+		return err
+	}
+	f := &fetcher{store: s, from: from, patience: patience}
+	if err := f.all(ctx, []File{list}); err != nil {
+		return fmt.Errorf("sent data %.20s…: %w", id, resend(err))
+	}
+	l, err := s.list(id)
+	if err != nil {
+		return err
+	}
+	if err := f.all(ctx, l.files()); err != nil {
+		return fmt.Errorf("sent data %.20s…: %w", id, resend(err))
+	}
+	return nil
+}
+
+// FetchFile is Fetch for a checkpoint or model. It asks each machine once.
+func (s *Store) FetchFile(ctx context.Context, f File, from []Source) error {
+	return (&fetcher{store: s, from: from}).all(ctx, []File{f})
+}
+
+// fetcher gets files from several machines in turn.
+type fetcher struct {
+	store    *Store
+	from     []Source
+	patience time.Duration
+	last     error // the newest error of a machine
+}
+
+// all gets those of some files that are missing, a batch from each machine in turn.
+func (f *fetcher) all(ctx context.Context, files []File) error {
+	missing, err := f.store.expect(ctx, files)
+	if err != nil {
+		return err
+	}
+	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
+	worked := time.Now()
+	for len(missing) > 0 {
+		idle := true
+		for i := 0; i < len(f.from) && len(missing) > 0; i++ {
+			n := batch(missing)
+			before := f.store.arrivedOf(missing[:n])
+			err := f.pull(ctx, f.from[i], missing[:n])
+			// What this machine does not have comes last, so that the next one is asked for others.
+			left := slices.DeleteFunc(slices.Clone(missing[:n]), f.store.HasFile)
+			if errors.Is(err, ErrDiffers) && before > 0 { // the beginning came from a damaged copy, and is gone now
+				idle = false
+			}
+			if len(left) < n || f.store.arrivedOf(left) > before {
+				idle, worked = false, time.Now()
+			}
+			missing = append(slices.Clone(missing[n:]), left...)
+			switch {
+			case ctx.Err() != nil:
+				return ctx.Err()
+			case errors.Is(err, ErrFull):
+				return err
+			case err != nil:
+				f.last = fmt.Errorf("%s: %w", f.from[i].Address, err)
+			}
+		}
+		if !idle {
+			continue
+		}
+		if time.Since(worked) >= f.patience {
+			return f.absent()
+		}
+		select {
+		case <-time.After(fetchAgain):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if missing, err = f.store.expect(ctx, missing); err != nil { // somebody else may have taken the room
+			return err
+		}
+	}
+	return nil
+}
+
+// batch returns how many files to ask of a machine at a time.
+func batch(files []File) int {
+	n, size := 1, files[0].Size
+	for n < len(files) && n < batchFiles && size+files[n].Size <= batchBytes {
+		size += files[n].Size
+		n++
+	}
+	return n
+}
+
+// pull gets from one machine what it has of some files.
+func (f *fetcher) pull(ctx context.Context, s Source, files []File) error {
+	return s.fetch(ctx, f.store.parts(files), func(next func() (*pb.FileChunk, error)) error { return f.store.receive(ctx, next) })
+}
+
+// absent returns the error of files that no machine has sent.
+func (f *fetcher) absent() error {
+	if f.last == nil {
+		return ErrLost
+	}
+	return fmt.Errorf("%w (%w)", ErrAbsent, f.last)
+}
+
+// resend adds the remedy to the error of an upload that no machine has.
+func resend(err error) error {
+	if errors.Is(err, ErrAbsent) {
+		return fmt.Errorf("%w; submit the job again to send them", err)
+	}
+	return err
+}
+
+// fetch asks the machine for files, and lets use read its chunks.
+func (s Source) fetch(ctx context.Context, files []*pb.FilePart, use func(next func() (*pb.FileChunk, error)) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	patience := silence
+	for _, f := range files { // the sender verifies what it skips
+		patience += ReadTime(f.GetHave())
+	}
+	quiet := time.AfterFunc(patience, func() { cancel(fmt.Errorf("received nothing for %s", patience)) })
+	defer quiet.Stop()
+	stream, err := pb.NewFilesClient(s.Conn).Fetch(ctx, &pb.FetchRequest{Files: files})
+	if err != nil {
+		return cause(ctx, err)
+	}
+	return use(func() (*pb.FileChunk, error) {
+		quiet.Reset(patience)
+		defer quiet.Stop() // the check of a large file takes longer
+		c, err := stream.Recv()
+		return c, cause(ctx, err)
+	})
+}

@@ -1,0 +1,52 @@
+package blobstore
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+)
+
+// Pin protects a checkpoint or model from eviction until Unpin, also across restarts: a
+// coordinator that has just started does not know yet which files its jobs need.
+func (s *Store) Pin(f File) error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.pins[f.SHA256] {
+		return nil
+	}
+	if err := errors.Join(os.WriteFile(s.path("pins", f.SHA256), nil, 0o600), machine.SyncDir(s.path("pins", ""))); err != nil {
+		return fmt.Errorf("%w: %w", ErrFull, err)
+	}
+	s.pins[f.SHA256] = true
+	return nil
+}
+
+// Pinned returns the hashes of the pinned files.
+func (s *Store) Pinned() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.pins))
+}
+
+// Unpin deletes a pinned file, unless an upload in use has the same content.
+func (s *Store) Unpin(hash string) error {
+	s.mu.Lock()
+	delete(s.pins, hash)
+	s.mu.Unlock()
+	return errors.Join(s.remove([]File{{SHA256: hash}}), os.Remove(s.path("pins", hash)))
+}
+
+func (s *Store) readPins() error {
+	entries, err := os.ReadDir(s.path("pins", ""))
+	for _, e := range entries {
+		s.pins[e.Name()] = true
+	}
+	return err
+}

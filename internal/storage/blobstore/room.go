@@ -1,0 +1,213 @@
+package blobstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"time"
+)
+
+// kept is a file of a store, whole or not.
+type kept struct {
+	sub, name string
+	size      int64
+	used      time.Time
+}
+
+// expect prepares the store for files, and returns those that are missing or damaged. It evicts the
+// least recently used files until these fit, but none that are pinned or in use.
+func (s *Store) expect(ctx context.Context, files []File) ([]File, error) {
+	for _, f := range files {
+		if err := f.check(); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.verify(ctx, files...); err != nil {
+		return nil, err
+	}
+	missing := s.missing(files)
+	if len(missing) == 0 {
+		return nil, nil
+	}
+	if err := s.makeRoom(files); err != nil {
+		return nil, err
+	}
+	return missing, s.announce(missing)
+}
+
+func (s *Store) makeRoom(files []File) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	keep := s.keep()
+	var need int64
+	for _, f := range files {
+		if f.Size > s.limit {
+			return s.full(f.Size, 0)
+		}
+		keep[f.SHA256] = true
+		if !s.HasFile(f) {
+			need += f.Size - min(s.arrived(f), f.Size)
+		}
+		if need > s.limit {
+			return s.full(need, 0)
+		}
+	}
+	return s.evictLocked(need, keep)
+}
+
+// maxReserve bounds the twentieth of a disk that a store leaves free for others, such as the Raft log.
+const maxReserve = 256 << 20
+
+// evictLocked removes the least recently used files until need more bytes fit into the limit and
+// onto the disk. If that is impossible, it removes none.
+func (s *Store) evictLocked(need int64, keep map[string]bool) error {
+	all, err := s.all()
+	if err != nil {
+		return err
+	}
+	var short int64
+	used, spare := usage(all, keep)
+	if used-spare+need > s.limit {
+		return s.full(used-spare+need, len(keep))
+	}
+	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
+		reserve := min(total/20, maxReserve)
+		if short = need + reserve - free; short > spare {
+			return fmt.Errorf("%w: they take %s, and the disk has %s left, of which %s must stay free; free space on the disk of this machine",
+				ErrFull, Bytes(need), Bytes(free), Bytes(reserve))
+		}
+	}
+	short = max(short, used+need-s.limit)
+	slices.SortFunc(all, func(a, b kept) int { return a.used.Compare(b.used) })
+	for _, k := range all {
+		if short > 0 && !keep[k.name] {
+			if err := os.Remove(s.path(k.sub, k.name)); err != nil {
+				return err
+			}
+			short -= k.size
+		}
+	}
+	return nil
+}
+
+// usage returns the bytes of all files, and of those that may be evicted.
+func usage(all []kept, keep map[string]bool) (used, spare int64) {
+	for _, k := range all {
+		if used += k.size; !keep[k.name] {
+			spare += k.size
+		}
+	}
+	return used, spare
+}
+
+// Room returns how many more bytes fit after eviction. It is negative if the store is overfull.
+func (s *Store) Room() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all, _ := s.all() // without the files that cannot be read
+	used, spare := usage(all, s.keep())
+	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
+		return spare + min(s.limit-used, free-min(total/20, maxReserve))
+	}
+	return spare + s.limit - used
+}
+
+// announce creates the parts of missing files, to which write adds.
+func (s *Store) announce(missing []File) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range missing {
+		if s.HasFile(f) { // since it was missing
+			continue
+		}
+		part, err := os.OpenFile(s.path("parts", f.SHA256), os.O_CREATE|os.O_WRONLY, 0o600)
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrFull, err)
+		}
+		if err := part.Close(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keep returns the hashes of the files that are in use.
+func (s *Store) keep() map[string]bool {
+	ids := make([]string, 0, len(s.open))
+	for id := range s.open {
+		ids = append(ids, id)
+	}
+	if s.inUse != nil {
+		ids = append(ids, s.inUse()...)
+	}
+	keep := maps.Clone(s.pins)
+	for _, id := range ids {
+		if f, err := listOf(id); err == nil {
+			keep[f.SHA256] = true
+		}
+		if l, err := s.list(id); err == nil { // otherwise its files are not here yet
+			for _, f := range l.Files {
+				keep[f.SHA256] = true
+			}
+		}
+	}
+	return keep
+}
+
+// all lists what the store has.
+func (s *Store) all() (all []kept, err error) {
+	for _, sub := range []string{"files", "parts"} {
+		entries, err := os.ReadDir(s.path(sub, ""))
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range entries {
+			info, err := e.Info()
+			if errors.Is(err, fs.ErrNotExist) {
+				continue // finished meanwhile
+			}
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, kept{sub, e.Name(), info.Size(), info.ModTime()})
+		}
+	}
+	return all, nil
+}
+
+// Used returns the number of bytes that the store takes on the disk.
+func (s *Store) Used() (bytes int64) {
+	all, _ := s.all() // without the files that cannot be read
+	for _, k := range all {
+		bytes += k.size
+	}
+	return bytes
+}
+
+func (s *Store) full(need int64, inUse int) error {
+	others := ""
+	if inUse > 0 {
+		others = ", with those of named data sets and of jobs that have not ended, and the models and checkpoints that `lockstep delete` removes"
+	}
+	return fmt.Errorf("%w: they take %s%s, and this machine keeps at most %s (flag --sent-data)", ErrFull, Bytes(need), others, Bytes(s.limit))
+}
+
+// Bytes returns a number of bytes for people, such as "1.5 GiB".
+func Bytes(n int64) string {
+	units := []string{"bytes", "KiB", "MiB", "GiB", "TiB"}
+	x, i := float64(n), 0
+	for ; x >= 1024 && i < len(units)-1; i++ {
+		x /= 1024
+	}
+	if i == 0 {
+		return fmt.Sprintf("%d %s", n, units[0])
+	}
+	if x >= 100 {
+		return fmt.Sprintf("%.0f %s", x, units[i])
+	}
+	return fmt.Sprintf("%.1f %s", x, units[i])
+}

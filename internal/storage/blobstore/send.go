@@ -1,0 +1,169 @@
+package blobstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Parcel is data of this machine that a job needs elsewhere.
+type Parcel struct {
+	// ID is the data root of the job on the cluster.
+	ID string
+	// Files and Bytes are the numbers of files and of their bytes.
+	Files int
+	Bytes int64
+
+	content Content // of the list, or of the only file of an Output
+	output  bool
+	files   []File            // every content once, with the list
+	paths   map[string]string // hash -> a file with that content
+}
+
+// Pack reads files of this machine for a job with this data root. It calls progress with the
+// number of bytes that it has read and that of all.
+func Pack(ctx context.Context, root string, paths []string, progress func(done, all int64)) (*Parcel, error) {
+	top, err := pathOf(root)
+	if err != nil {
+		return nil, err
+	}
+	files := make(map[string]string, len(paths))
+	for _, path := range paths {
+		at, err := pathOf(path)
+		if err != nil {
+			return nil, err
+		}
+		files[at] = path
+	}
+	return packFiles(ctx, top, files, progress)
+}
+
+// packFiles reads files of this machine, which the list has at the paths that are the keys.
+func packFiles(ctx context.Context, root string, files map[string]string, progress func(done, all int64)) (*Parcel, error) {
+	l := &List{Root: root}
+	p := &Parcel{Files: len(files), paths: map[string]string{}}
+	places := slices.Sorted(maps.Keys(files))
+	paths := make([]string, len(places))
+	for i, at := range places {
+		paths[i] = files[at]
+	}
+	hashed, err := hashFiles(ctx, paths, progress)
+	if err != nil {
+		return nil, err
+	}
+	for i, f := range hashed {
+		l.Files = append(l.Files, Entry{places[i], f})
+		p.Bytes += f.Size
+		p.paths[f.SHA256] = paths[i]
+	}
+	var text []byte
+	if text, p.ID, err = l.encode(); err != nil {
+		return nil, err
+	}
+	p.content = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
+	list, err := listOf(p.ID)
+	p.files = append(l.files(), list)
+	return p, err
+}
+
+// Send sends a coordinator what it lacks of the parcel. It calls progress with the number of
+// bytes that are there and that of all. worked reports whether it sent anything before an
+// error; another call continues.
+func (p *Parcel) Send(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, err error) {
+	files := make([]*pb.FilePart, len(p.files))
+	all := int64(0)
+	for i, f := range p.files {
+		files[i] = f.Part()
+		all += f.Size
+	}
+	patience := silence
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	quiet := time.AfterFunc(patience+ReadTime(all), func() { // the coordinator verifies what it has
+		cancel(status.Error(codes.Unavailable, "the coordinator has stopped taking data"))
+	})
+	defer quiet.Stop()
+	missing, err := pb.NewFilesClient(to).Missing(ctx, &pb.MissingRequest{Files: files, Output: p.output})
+	if err != nil {
+		return false, cause(ctx, err)
+	}
+	done := all
+	for _, m := range missing.GetFiles() {
+		done -= m.GetSize() - m.GetHave()
+	}
+	stream, err := pb.NewFilesClient(to).Send(ctx)
+	if err != nil {
+		return false, cause(ctx, err)
+	}
+	for _, m := range missing.GetFiles() {
+		err := p.sendOne(m, func(c *pb.FileChunk) error {
+			if err := stream.Send(c); err != nil {
+				return err
+			}
+			if c.GetOffset()+int64(len(c.GetData())) == c.GetSize() { // the coordinator takes nothing while it checks the file
+				patience = max(patience, silence+ReadTime(c.GetSize()))
+			}
+			quiet.Reset(patience)
+			worked = true
+			done += int64(len(c.GetData()))
+			progress(done, all)
+			return nil
+		})
+		if errors.Is(err, io.EOF) { // the coordinator's own error comes from CloseAndRecv
+			break
+		}
+		if err != nil {
+			return worked, err
+		}
+	}
+	_, err = stream.CloseAndRecv()
+	return worked, cause(ctx, err)
+}
+
+// sendOne sends the rest of a file.
+func (p *Parcel) sendOne(m *pb.FilePart, send func(*pb.FileChunk) error) error {
+	f := FileOf(m)
+	path, ok := p.paths[f.SHA256]
+	if !ok {
+		r, err := p.content()
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		return sendFile(r, f, m, send)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	var sent error
+	err = sendFile(file, f, m, func(c *pb.FileChunk) error {
+		sent = send(c)
+		return sent
+	})
+	if err != nil && sent == nil {
+		return fmt.Errorf("%s changed while it was sent; send it again: %w", path, err)
+	}
+	return err
+}
+
+// cause returns why ctx ended if it has, otherwise err.
+func cause(ctx context.Context, err error) error {
+	if why := context.Cause(ctx); err != nil && why != nil {
+		return why
+	}
+	return err
+}

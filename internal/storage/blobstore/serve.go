@@ -1,0 +1,194 @@
+package blobstore
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const (
+	// chunkBytes is the size of the parts in which files are sent.
+	chunkBytes = 1 << 20
+	// silence is how long either side of a transfer may send nothing.
+	silence = time.Minute
+	// slowDisk is the least speed, in bytes per second, at which receivers check files.
+	slowDisk = 20 << 20
+	// maxSyncs is the number of small files that are written at once, so that they share the
+	// disk's waits.
+	maxSyncs = 32
+)
+
+// ReadTime returns how long a slow machine may take to verify a number of bytes.
+func ReadTime(bytes int64) time.Duration { return time.Duration(bytes/slowDisk) * time.Second }
+
+// Server serves the files of a store.
+type Server struct {
+	pb.UnimplementedFilesServer
+	Store *Store
+	// Accepts is true for coordinators, which take files from users.
+	Accepts bool
+}
+
+// Missing makes room for files, and says which have not arrived.
+func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
+	if !s.Accepts {
+		return nil, status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
+	}
+	if s.Store.noUploads && !r.GetOutput() {
+		return nil, toStatus(errNoUploads)
+	}
+	files := fromParts(r.GetFiles())
+	missing, err := s.Store.expect(ctx, files)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return &pb.MissingResponse{Files: s.Store.parts(missing)}, nil
+}
+
+// Send stores the files that a user sends.
+func (s *Server) Send(stream pb.Files_SendServer) error {
+	if !s.Accepts {
+		return status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
+	}
+	quiet, ended := time.NewTimer(silence), make(chan error, 1)
+	defer quiet.Stop()
+	go func() { // ends with the stream, at the latest when Send returns
+		ended <- s.Store.receive(stream.Context(), func() (*pb.FileChunk, error) {
+			quiet.Reset(silence)
+			defer quiet.Stop() // the check of a large file takes longer
+			return stream.Recv()
+		})
+	}()
+	select {
+	case <-quiet.C:
+		return status.Errorf(codes.DeadlineExceeded, "received nothing for %s", silence)
+	case <-stream.Context().Done():
+		return status.FromContextError(stream.Context().Err()).Err()
+	case err := <-ended:
+		if err != nil {
+			return toStatus(err)
+		}
+		return stream.SendAndClose(&pb.SendResponse{})
+	}
+}
+
+// receive stores chunks until there are no more. If the disk is full, it deletes the files that came
+// before, because others need the room, such as the log of Raft.
+func (s *Store) receive(ctx context.Context, next func() (*pb.FileChunk, error)) (err error) {
+	var whole []File
+	small, healthy := errgroup.WithContext(ctx)
+	small.SetLimit(maxSyncs)
+	for err == nil && healthy.Err() == nil {
+		var c *pb.FileChunk
+		if c, err = next(); err != nil {
+			break
+		}
+		f := File{hex.EncodeToString(c.GetSha256()), c.GetSize()}
+		write := func() error { return s.write(ctx, f, c.GetOffset(), c.GetData()) }
+		if int64(len(c.GetData())) == f.Size {
+			small.Go(write)
+		} else {
+			err = write()
+		}
+		if c.GetOffset()+int64(len(c.GetData())) == f.Size && isHash(f.SHA256) {
+			whole = append(whole, f)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	if err = cmp.Or(small.Wait(), err, ctx.Err(), s.syncNames()); errors.Is(err, ErrFull) {
+		return errors.Join(err, s.remove(whole))
+	}
+	return err
+}
+
+// Fetch sends the requested files that are here. It leaves a damaged one incomplete.
+func (s *Server) Fetch(r *pb.FetchRequest, stream pb.Files_FetchServer) error {
+	for _, p := range r.GetFiles() {
+		file, err := s.Store.Read(FileOf(p))
+		if err == nil {
+			err = errors.Join(sendFile(file, FileOf(p), p, stream.Send), file.Close())
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrDiffers) {
+			return toStatus(err)
+		}
+	}
+	return nil
+}
+
+// skip moves a reader on by n bytes.
+func skip(r io.Reader, n int64) (err error) {
+	if s, ok := r.(io.Seeker); ok {
+		_, err = s.Seek(n, io.SeekCurrent)
+	} else if _, err = io.CopyN(io.Discard, r, n); err == io.EOF {
+		err = io.ErrUnexpectedEOF
+	}
+	return err
+}
+
+// sendFile sends a file from byte p.Have on.
+func sendFile(file io.Reader, f File, p *pb.FilePart, send func(*pb.FileChunk) error) error {
+	if err := skip(file, max(p.GetHave(), 0)); err != nil {
+		return err
+	}
+	for offset := max(p.GetHave(), 0); ; {
+		data := make([]byte, min(chunkBytes, max(f.Size-offset, 0))) // gRPC may use it after Send
+		if _, err := io.ReadFull(file, data); err != nil {
+			if err == io.EOF {
+				err = io.ErrUnexpectedEOF
+			}
+			return fmt.Errorf("after %d of %d bytes: %w", offset, f.Size, err)
+		}
+		if err := send(&pb.FileChunk{Sha256: p.GetSha256(), Size: f.Size, Offset: offset, Data: data}); err != nil {
+			return err
+		}
+		if offset += int64(len(data)); offset >= f.Size {
+			return nil
+		}
+	}
+}
+
+func fromParts(parts []*pb.FilePart) []File {
+	files := make([]File, len(parts))
+	for i, p := range parts {
+		files[i] = FileOf(p)
+	}
+	return files
+}
+
+// parts returns messages that say how much of each file is here.
+func (s *Store) parts(files []File) []*pb.FilePart {
+	out := make([]*pb.FilePart, len(files))
+	for i, f := range files {
+		out[i] = f.Part()
+		out[i].Have = min(s.arrived(f), f.Size)
+	}
+	return out
+}
+
+func toStatus(err error) error {
+	switch {
+	case errors.Is(err, ErrFull):
+		return status.Error(codes.ResourceExhausted, err.Error())
+	case errors.Is(err, ErrDiffers):
+		return status.Error(codes.Aborted, err.Error())
+	case errors.Is(err, errGap):
+		return status.Error(codes.OutOfRange, err.Error())
+	}
+	if _, ok := status.FromError(err); ok {
+		return err
+	}
+	return status.Error(codes.Internal, err.Error())
+}

@@ -1,0 +1,98 @@
+package blobstore
+
+import (
+	"context"
+	"encoding/hex"
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// chunks is a stream with some parts of files.
+type chunks struct {
+	grpc.ServerStream
+	left []*pb.FileChunk
+}
+
+func (c *chunks) Recv() (*pb.FileChunk, error) {
+	if len(c.left) == 0 {
+		return nil, io.EOF
+	}
+	next := c.left[0]
+	c.left = c.left[1:]
+	return next, nil
+}
+
+func (*chunks) Context() context.Context { return context.Background() }
+
+func (*chunks) SendAndClose(*pb.SendResponse) error { return nil }
+
+// busy is a coordinator that has all bytes of the files, but takes a pause to check them.
+type busy struct {
+	grpc.ClientStream
+	pause time.Duration
+}
+
+func (busy) Invoke(_ context.Context, _ string, request, answer any, _ ...grpc.CallOption) error {
+	for _, f := range request.(*pb.MissingRequest).GetFiles() {
+		f.Have = f.Size
+		answer.(*pb.MissingResponse).Files = append(answer.(*pb.MissingResponse).Files, f)
+	}
+	return nil
+}
+
+func (b busy) NewStream(ctx context.Context, _ *grpc.StreamDesc, _ string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+	return waiting{b, ctx}, nil
+}
+
+type waiting struct {
+	busy
+	ctx context.Context
+}
+
+func (waiting) SendMsg(any) error { return nil }
+func (waiting) CloseSend() error  { return nil }
+
+func (w waiting) RecvMsg(any) error {
+	select {
+	case <-time.After(w.pause):
+		return nil
+	case <-w.ctx.Done():
+		return w.ctx.Err()
+	}
+}
+
+// Neither side takes the other one for dead while a large file is checked on a slow disk.
+func TestLargeFilesAreChecked(t *testing.T) {
+	p := pack(t, map[string]string{"t.csv": "1234"})
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore(t, 0)
+		if _, err := s.expect(t.Context(), p.files[:1]); err != nil {
+			t.Fatal(err)
+		}
+		s.hash = func(ctx context.Context, path string, read func(int)) (string, int64, error) {
+			time.Sleep(10 * silence)
+			return hashFile(ctx, path, read)
+		}
+		raw, err := hex.DecodeString(p.files[0].SHA256)
+		if err != nil {
+			t.Fatal(err)
+		}
+		sent := &chunks{left: []*pb.FileChunk{{Sha256: raw, Size: 4, Data: []byte("1234")}}}
+		if err := (&Server{Store: s, Accepts: true}).Send(sent); err != nil || !s.HasFile(p.files[0]) {
+			t.Errorf("receive: %v", err)
+		}
+		large := &Parcel{files: []File{{SHA256: p.files[0].SHA256, Size: 50 << 30}}, paths: p.paths}
+		if _, err := large.Send(t.Context(), busy{pause: 10 * silence}, func(int64, int64) {}); err != nil {
+			t.Errorf("send: %v", err)
+		}
+		if _, err := p.Send(t.Context(), busy{pause: 10 * silence}, func(int64, int64) {}); err == nil {
+			t.Error("waits for ever for the check of a small file")
+		}
+	})
+}

@@ -1,0 +1,249 @@
+package blobstore
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+)
+
+var (
+	// ErrFull means that files do not fit: free space, or raise the limit.
+	ErrFull = errors.New("no room for the data")
+	// ErrDiffers means that a file is not what its hash says: send it again.
+	ErrDiffers = errors.New("a file changed on its way: send it again")
+	// ErrAbsent means that no machine has the files: send them again.
+	ErrAbsent    = errors.New("no other machine has these files")
+	errNoUploads = fmt.Errorf("%w: this machine accepts none (flag --sent-data)", ErrFull)
+	// ErrLost is an ErrAbsent after every machine has answered: asking again will not help.
+	ErrLost = fmt.Errorf("%w", ErrAbsent)
+	// errGap means that bytes before the given ones have not arrived, or that the file was not
+	// expected: ask where to continue.
+	errGap = errors.New("earlier parts of the file are missing")
+)
+
+// syncBytes is how much of a large file is written between two syncs. A single long sync at its
+// end would stall the Raft log on the same disk.
+const syncBytes = 16 << 20
+
+// DefaultLimit is the usual limit of a store, in bytes.
+const DefaultLimit = 100 << 30
+
+// Store keeps files below a directory:
+//
+//	files/HASH   whole files; the time of change is that of the last use
+//	parts/HASH   the beginnings of others
+//	pins/HASH    empty; marks a checkpoint or model that must be kept
+//	trees/…      the files of jobs in use, under their names
+//
+// Its methods may be called from any goroutine. Only one process may use the directory.
+type Store struct {
+	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and Faults before
+	// the first use.
+	OnDamage func(File)
+	Faults   machine.Faults
+
+	noUploads bool
+	dir       string
+	limit     int64
+	inUse     func() []string // the ids of further lists to keep, or nil
+	hash      func(ctx context.Context, path string, read func(n int)) (sum string, size int64, err error)
+
+	mu      sync.Mutex         // guards what follows, and which files are whole
+	pins    map[string]bool    // by hash
+	open    map[string]int     // id -> the number of trees
+	writers map[string]*writer // hash -> those who write this file now
+}
+
+// writer is held by whoever writes a file. The others wait for it.
+type writer struct {
+	sync.Mutex
+	users int // guarded by Store.mu
+}
+
+// NewStore opens the store in a directory, which it creates if necessary. It keeps at most
+// limit bytes; 0 selects DefaultLimit, and a negative limit does too but refuses uploads. inUse returns the
+// ids of lists whose files must be kept; it may be nil.
+func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
+	s := &Store{dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
+		pins: map[string]bool{}, open: map[string]int{}, writers: map[string]*writer{}}
+	err := os.RemoveAll(s.path("trees", "")) // of a process that was killed
+	for _, sub := range []string{"files", "parts", "pins", "trees"} {
+		err = errors.Join(err, os.MkdirAll(s.path(sub, ""), 0o700))
+	}
+	if err = errors.Join(err, s.readPins(), machine.SyncDir(dir)); err != nil {
+		return nil, fmt.Errorf("blob store: %w", err)
+	}
+	return s, nil
+}
+
+func (s *Store) path(sub, name string) string { return filepath.Join(s.dir, sub, name) }
+
+// HasFile reports whether a file is here. It does not read it.
+func (s *Store) HasFile(f File) bool {
+	if !isHash(f.SHA256) || f.Size == 0 && f.SHA256 != emptyHash {
+		return false
+	}
+	info, err := os.Stat(s.path("files", f.SHA256))
+	return err == nil && info.Size() == f.Size
+}
+
+// emptyHash is the SHA-256 of an empty file.
+const emptyHash = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
+
+// syncNames makes the names of the files that have arrived survive a power failure.
+func (s *Store) syncNames() error { return machine.SyncDir(s.path("files", "")) }
+
+// arrived returns how many bytes of an incomplete file are here.
+func (s *Store) arrived(f File) int64 {
+	info, err := os.Stat(s.path("parts", f.SHA256))
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+// arrivedOf returns how many bytes of some incomplete files are here.
+func (s *Store) arrivedOf(files []File) (n int64) {
+	for _, f := range files {
+		n += s.arrived(f)
+	}
+	return n
+}
+
+// missing returns the files that are not here. It marks the others as used.
+func (s *Store) missing(files []File) []File {
+	var out []File
+	now := time.Now()
+	for _, f := range files {
+		if !s.HasFile(f) {
+			out = append(out, f)
+		} else {
+			_ = os.Chtimes(s.path("files", f.SHA256), now, now) // only the order of removal depends on it
+		}
+	}
+	return out
+}
+
+// alone waits until nobody else writes a file, and returns a function that lets the next one.
+func (s *Store) alone(f File) (release func()) {
+	s.mu.Lock()
+	w := s.writers[f.SHA256]
+	if w == nil {
+		w = &writer{}
+		s.writers[f.SHA256] = w
+	}
+	w.users++
+	s.mu.Unlock()
+	w.Lock()
+	return func() {
+		w.Unlock()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if w.users--; w.users == 0 {
+			delete(s.writers, f.SHA256)
+		}
+	}
+}
+
+// write stores bytes of a file from offset on, except those that have arrived already. With the last
+// ones it checks the file, until ctx ends. Several users may send the same file.
+func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) error {
+	if !isHash(f.SHA256) || offset < 0 || offset > f.Size || int64(len(data)) > f.Size-offset {
+		return fmt.Errorf("%d bytes at %d of a file of %d: %w", len(data), offset, f.Size, errGap)
+	}
+	defer s.alone(f)()
+	if s.HasFile(f) {
+		return nil
+	}
+	have, end := s.arrived(f), offset+int64(len(data))
+	if offset > have {
+		return errGap
+	}
+	if err := s.add(f, have, data[min(have-offset, int64(len(data))):]); err != nil || end < f.Size {
+		return err
+	}
+	return s.finish(ctx, f)
+}
+
+// add appends bytes to a part of which have bytes are here.
+func (s *Store) add(f File, have int64, data []byte) error {
+	part, err := os.OpenFile(s.path("parts", f.SHA256), os.O_WRONLY, 0o600)
+	if errors.Is(err, fs.ErrNotExist) {
+		return errGap
+	}
+	if err != nil {
+		return err
+	}
+	_, err = part.WriteAt(data, have)
+	if end := have + int64(len(data)); err == nil && (end >= f.Size || end/syncBytes > have/syncBytes) {
+		err = part.Sync()
+	}
+	if err = errors.Join(err, part.Close()); err != nil {
+		err = errors.Join(err, os.Remove(part.Name())) // others need the room, such as the log of Raft
+		return fmt.Errorf("%w: %w; free space on the disk of this machine", ErrFull, err)
+	}
+	return nil
+}
+
+// finish checks a file that has arrived.
+func (s *Store) finish(ctx context.Context, f File) error {
+	part := s.path("parts", f.SHA256)
+	sum, size, err := s.hash(ctx, part, func(int) {})
+	if err == nil && (sum != f.SHA256 || size != f.Size) {
+		return errors.Join(ErrDiffers, os.Truncate(part, 0))
+	}
+	if err == nil {
+		s.mu.Lock()
+		err = os.Rename(part, s.path("files", f.SHA256))
+		s.mu.Unlock()
+	}
+	if errors.Is(err, fs.ErrNotExist) { // removed to make room for others
+		return errGap
+	}
+	return err
+}
+
+// list reads a list that is here.
+func (s *Store) list(id string) (*List, error) {
+	f, err := listOf(id)
+	if err != nil {
+		return nil, err
+	}
+	text, err := os.ReadFile(s.path("files", f.SHA256))
+	if err != nil {
+		return nil, err
+	}
+	if sum := sha256.Sum256(text); hex.EncodeToString(sum[:]) != f.SHA256 {
+		return nil, ErrDiffers
+	}
+	return decodeList(text)
+}
+
+// files returns every content of a list once.
+func (l *List) files() []File {
+	seen := map[string]bool{}
+	var all []File
+	for _, e := range l.Files {
+		if !seen[e.SHA256] {
+			seen[e.SHA256] = true
+			all = append(all, e.File)
+		}
+	}
+	return all
+}
+
+// Has reports whether the list with this id and all its files are here.
+func (s *Store) Has(id string) bool {
+	l, err := s.list(id)
+	return err == nil && len(s.missing(l.files())) == 0
+}

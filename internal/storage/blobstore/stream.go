@@ -1,0 +1,106 @@
+package blobstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"io"
+	"os"
+	"sync"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Single files as streams, for checkpoints and models. They take a few MiB of memory whatever
+// their size, and no disk space on the worker.
+
+// Content opens the bytes of a file, anew for each attempt to send it.
+type Content func() (io.ReadCloser, error)
+
+// Generated returns the content that write produces. Closing the reader waits for write.
+func Generated(write func(io.Writer) error) Content {
+	return func() (io.ReadCloser, error) {
+		r, w := io.Pipe()
+		g := &generated{PipeReader: r}
+		g.writing.Go(func() { w.CloseWithError(write(w)) })
+		return g, nil
+	}
+}
+
+type generated struct {
+	*io.PipeReader
+	writing sync.WaitGroup
+}
+
+func (g *generated) Close() error {
+	defer g.writing.Wait()
+	return g.PipeReader.Close()
+}
+
+// Describe reads the content, and returns its hash and length.
+func (c Content) Describe() (File, error) {
+	r, err := c()
+	if err != nil {
+		return File{}, err
+	}
+	defer r.Close()
+	h := sha256.New()
+	n, err := io.Copy(h, r)
+	return File{hex.EncodeToString(h.Sum(nil)), n}, err
+}
+
+// Output returns a parcel with a checkpoint or model.
+func Output(f File, content Content) *Parcel {
+	return &Parcel{Files: 1, Bytes: f.Size, files: []File{f}, content: content, output: true}
+}
+
+// Receive returns a reader of the parts that next returns until io.EOF.
+func Receive(next func() ([]byte, error)) io.Reader { return &received{next: next} }
+
+type received struct {
+	next func() ([]byte, error)
+	left []byte
+}
+
+func (r *received) Read(p []byte) (n int, err error) {
+	for len(r.left) == 0 {
+		if r.left, err = r.next(); err != nil {
+			return 0, err
+		}
+	}
+	n = copy(p, r.left)
+	r.left = r.left[n:]
+	return n, nil
+}
+
+// Read calls use with a file of the other machine. It returns ErrAbsent if that has none.
+// Reading a damaged file ends with ErrDiffers.
+func (s Source) Read(ctx context.Context, f File, use func(io.Reader) error) error {
+	return s.fetch(ctx, []*pb.FilePart{f.Part()}, func(next func() (*pb.FileChunk, error)) error {
+		first, err := next()
+		if err == io.EOF {
+			return ErrAbsent
+		}
+		if err != nil {
+			return err
+		}
+		r := &received{left: first.GetData(), next: func() ([]byte, error) {
+			c, err := next()
+			return c.GetData(), err
+		}}
+		return use(f.Verify(r))
+	})
+}
+
+// Put stores a file from a reader, unless it is here already.
+func (s *Store) Put(ctx context.Context, f File, r io.Reader) error {
+	if missing, err := s.expect(ctx, []File{f}); len(missing) == 0 || err != nil {
+		return err
+	}
+	release := s.alone(f)
+	_ = os.Truncate(s.path("parts", f.SHA256), 0) // what a damaged copy has left; write notices if it is gone
+	release()
+	err := sendFile(r, f, f.Part(), func(c *pb.FileChunk) error { return s.write(ctx, f, c.GetOffset(), c.GetData()) })
+	return errors.Join(err, s.syncNames())
+}

@@ -1,0 +1,76 @@
+package blobstore
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+)
+
+// Tree is the data of a job in use, under the names that the job gives them.
+type Tree struct {
+	// Root is the data root of the job, for Scope.
+	Root  string
+	Scope *pathscope.Scope
+
+	store *Store
+	id    string
+	dir   string
+}
+
+// Open makes the files of a list readable. All must be here. The caller must close the tree;
+// until then the store keeps them.
+func (s *Store) Open(id string) (*Tree, error) {
+	s.mu.Lock()
+	s.open[id]++
+	s.mu.Unlock()
+	t := &Tree{store: s, id: id}
+	if err := t.link(); err != nil {
+		t.Close()
+		return nil, fmt.Errorf("sent data %s: %w", id, err)
+	}
+	return t, nil
+}
+
+func (t *Tree) link() (err error) {
+	l, err := t.store.list(t.id)
+	if err != nil {
+		return err
+	}
+	if t.dir, err = os.MkdirTemp(t.store.path("trees", ""), "job-*"); err != nil {
+		return err
+	}
+	t.Root, t.Scope = l.Root, pathscope.Below(t.dir)
+	last := ""
+	for _, e := range l.Files {
+		path := filepath.Join(t.dir, filepath.FromSlash(e.Path))
+		if dir := filepath.Dir(path); dir != last {
+			if err := os.MkdirAll(dir, 0o700); err != nil {
+				return err
+			}
+			last = dir
+		}
+		if err := os.Link(t.store.path("files", e.SHA256), path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Local returns a message with the paths as on the machine that sent the files.
+func (t *Tree) Local(message string) string { return strings.ReplaceAll(message, t.dir, "") }
+
+// Close removes the names. It must be called once.
+func (t *Tree) Close() error {
+	t.store.mu.Lock()
+	if t.store.open[t.id]--; t.store.open[t.id] == 0 {
+		delete(t.store.open, t.id)
+	}
+	t.store.mu.Unlock()
+	if t.dir == "" {
+		return nil
+	}
+	return os.RemoveAll(t.dir)
+}

@@ -1,0 +1,123 @@
+package blobstore
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"hash"
+	"io"
+	"io/fs"
+	"os"
+	"runtime"
+	"syscall"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// scrubRest is how much longer Scrub rests than it reads.
+const scrubRest = 50
+
+// verified reads a file and compares it with its hash. It returns ErrDiffers instead of the last
+// bytes of a damaged file, so that nobody receives one that looks complete.
+type verified struct {
+	io.ReadCloser
+	file    File
+	hash    hash.Hash
+	read    int64
+	damaged func() // may be nil
+}
+
+func (v *verified) Read(p []byte) (int, error) {
+	if v.read == v.file.Size {
+		return 0, io.EOF
+	}
+	n, err := v.ReadCloser.Read(p[:min(int64(len(p)), v.file.Size-v.read)])
+	v.hash.Write(p[:n])
+	complete := v.read+int64(n) == v.file.Size
+	if complete && hex.EncodeToString(v.hash.Sum(nil)) != v.file.SHA256 || !complete && err == io.EOF || errors.Is(err, syscall.EIO) {
+		if v.damaged != nil {
+			v.damaged()
+		}
+		return 0, ErrDiffers
+	}
+	v.read += int64(n)
+	return n, err
+}
+
+// Verify returns a reader of r that ends with ErrDiffers unless r has the content of the file.
+func (f File) Verify(r io.Reader) io.Reader {
+	return &verified{ReadCloser: io.NopCloser(r), file: f, hash: sha256.New()}
+}
+
+// Read opens a file of the store. If it is damaged, reading ends with ErrDiffers and the store
+// drops it, so that it is fetched again.
+func (s *Store) Read(f File) (io.ReadCloser, error) {
+	if !s.HasFile(f) {
+		return nil, fs.ErrNotExist
+	}
+	file, err := os.Open(s.path("files", f.SHA256))
+	if err != nil {
+		return nil, err
+	}
+	opened, err := file.Stat()
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return &verified{ReadCloser: file, file: f, hash: sha256.New(), damaged: func() {
+		_ = file.Close() // Windows does not remove open files
+		s.discard(f, opened)
+	}}, nil
+}
+
+// discard removes a damaged file, unless a good copy has replaced it meanwhile.
+func (s *Store) discard(f File, damaged fs.FileInfo) {
+	s.mu.Lock()
+	path := s.path("files", f.SHA256)
+	now, err := os.Stat(path)
+	removed := err == nil && os.SameFile(now, damaged) && os.Remove(path) == nil
+	s.mu.Unlock()
+	if removed && s.OnDamage != nil {
+		s.OnDamage(f)
+	}
+}
+
+// verify reads those of the files that are here, and so drops the damaged ones.
+func (s *Store) verify(ctx context.Context, files ...File) error {
+	var g errgroup.Group
+	g.SetLimit(runtime.GOMAXPROCS(0))
+	for _, f := range files {
+		g.Go(func() error {
+			r, err := s.Read(f)
+			if err == nil {
+				defer r.Close()
+			}
+			for err == nil && ctx.Err() == nil {
+				_, err = io.CopyN(io.Discard, r, chunkBytes)
+			}
+			if err == io.EOF || errors.Is(err, ErrDiffers) || errors.Is(err, fs.ErrNotExist) {
+				return nil
+			}
+			return cmp.Or(err, ctx.Err())
+		})
+	}
+	return g.Wait()
+}
+
+// Scrub verifies every file, to find damage while other machines still have good copies. It
+// reads for about 2 % of the time.
+func (s *Store) Scrub(ctx context.Context) error {
+	all, err := s.all()
+	for _, k := range all {
+		began := time.Now()
+		err = cmp.Or(err, s.verify(ctx, File{k.name, k.size}))
+		select {
+		case <-time.After(scrubRest * time.Since(began)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return err
+}

@@ -1,0 +1,64 @@
+// Command shoot writes what a browser shows at an address to a picture, for the documentation:
+//
+//	shoot -o runs.webp -wait "document.querySelector('canvas')" http://127.0.0.1:7480
+//
+// -wait is a condition in JavaScript. Arguments after the address are JavaScript that runs then,
+// each once the one before has had its effect.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/browser"
+)
+
+// settle is the time for the page to show the effect of a script.
+const settle = 1500 * time.Millisecond
+
+func main() {
+	program := flag.String("browser", "/usr/bin/chromium", "path of Chromium")
+	out := flag.String("o", "page.webp", "file to write: .webp or .png")
+	width, height := flag.Int("width", 1280, "of the window"), flag.Int("height", 720, "of the window")
+	ready := flag.String("wait", "true", "condition in JavaScript for which to wait")
+	dark := flag.Bool("dark", false, "prefer dark colours")
+	flag.Parse()
+	if flag.NArg() == 0 {
+		fmt.Fprintln(os.Stderr, "shoot: give an address")
+		os.Exit(2)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	page, err := browser.Open(ctx, *program)
+	if err == nil {
+		err = errors.Join(page.Size(ctx, *width, *height, *dark), shoot(ctx, page, *out, *ready, flag.Args()), page.Close())
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "shoot:", err)
+		os.Exit(1)
+	}
+}
+
+func shoot(ctx context.Context, page *browser.Page, out, ready string, args []string) error {
+	if err := errors.Join(page.Go(ctx, args[0]), page.Wait(ctx, ready)); err != nil {
+		return err
+	}
+	time.Sleep(settle)
+	for _, script := range args[1:] {
+		if err := page.Run(ctx, script, nil); err != nil {
+			return err
+		}
+		time.Sleep(settle)
+	}
+	picture, err := page.Picture(ctx, strings.TrimPrefix(filepath.Ext(out), "."))
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(out, picture, 0o644)
+}

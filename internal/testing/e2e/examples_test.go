@@ -1,0 +1,85 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// TestExamples trains the first 20 steps of every example on clusters with different
+// numbers of workers and different instruction sets, and compares the models. The
+// network, loss, recipe and optimiser are those of the example; the data and any initial
+// weights are random, and the batches small.
+func TestExamples(t *testing.T) {
+	needsE2E(t)
+	files, err := filepath.Glob("../../../examples/*/job.yaml")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no examples: %v", err)
+	}
+	for _, file := range files {
+		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) { oneHashOf(t, file) })
+	}
+}
+
+// shortened returns an example with small batches, and the overrides for that. In plain
+// Go, long texts, large images and test data would take minutes.
+func shortened(t *testing.T, file string, text []byte) (*job.Spec, []string) {
+	overrides := []string{"epochs=20", "steps=20", "lanes=3", "global_batch=6", "workers={min: 1, max: 3}"}
+	spec, err := job.Decode(file, text, overrides)
+	if err != nil {
+		t.Fatal(err)
+	}
+	switch spec.Data.Format {
+	case "text":
+		overrides = append(overrides, "data.length=16")
+	case "images":
+		overrides = append(overrides, "data.size=16")
+	}
+	if spec.Net.EarlyStop == nil && spec.Net.Schedule.Kind != "plateau" {
+		overrides = append(overrides, "data.test=null")
+	}
+	if spec.Start.Weights != "" {
+		overrides = append(overrides, "start={weights: start.safetensors}")
+	}
+	if spec, err = job.Decode(file, text, overrides); err != nil {
+		t.Fatal(err)
+	}
+	return spec, overrides
+}
+
+// oneHashOf runs an example on 3, 2, 1, … workers, each time with another instruction
+// set.
+func oneHashOf(t *testing.T, file string) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, overrides := shortened(t, file, text)
+	dir := newStandIn(t, spec)
+	if spec.Start.Weights != "" {
+		startStandIn(t, spec, dir)
+	}
+	args := []string{"--data-root", dir, "--threads", "1"}
+	for _, o := range overrides {
+		args = append(args, "--set", o)
+	}
+	isas := tensor.ISAs()
+	want := ""
+	for i := range max(3, len(isas)) {
+		isa, workers := isas[i%len(isas)], 3-i%3 // the slowest instruction set has the most workers
+		got := trainFile(t, file, []string{"LOCKSTEP_ISA=" + isa}, append(args, "--workers", fmt.Sprint(workers))...)
+		if got.Steps != 20 {
+			t.Fatalf("%d steps, want 20", got.Steps)
+		}
+		if want == "" {
+			want = got.WeightsSHA256
+		}
+		if got.WeightsSHA256 != want {
+			t.Errorf("%d workers with %s: weights %s, want %s", workers, isa, got.WeightsSHA256, want)
+		}
+	}
+}

@@ -1,0 +1,213 @@
+package e2e
+
+import (
+	"archive/zip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// stored is the data that the binary of a release wrote; testdata/released/make.sh lists it.
+type stored struct {
+	dir string // an unpacked copy, at the path that its jobs have recorded
+}
+
+func TestReleasedDataOpens(t *testing.T) {
+	needsE2E(t)
+	for _, baseline := range glob(t, "testdata/released/*.txt") {
+		commit := strings.TrimSuffix(filepath.Base(baseline), ".txt")
+		t.Run(commit, func(t *testing.T) {
+			s := unpackRelease(t, commit)
+			t.Run("job files", s.jobFiles)
+			t.Run("models", s.models)
+			if commit == "c049d14" { // it stored nothing else; pkg/coordinator has its snapshot
+				t.Run("log", func(t *testing.T) { s.jobs(s.cluster(t, "c1")) })
+				return
+			}
+			t.Run("runs", s.runs)
+			t.Run("search", s.search)
+			for name, source := range map[string]string{"log": "c1", "snapshot": "snapshot", "backup": "backup"} {
+				t.Run(name, func(t *testing.T) {
+					c := s.cluster(t, source)
+					s.jobs(c)
+					s.datasetsAndLimits(c)
+				})
+			}
+		})
+	}
+}
+
+func unpackRelease(t *testing.T, commit string) stored {
+	archive, err := zip.OpenReader("testdata/released/" + commit + ".zip")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer archive.Close()
+	s := stored{"/tmp/lockstep-released-" + commit}
+	lock, err := os.OpenFile(s.dir+".lock", os.O_RDONLY|os.O_CREATE, 0o644) // against tests in other clones
+	if err != nil {
+		t.Fatal(err)
+	}
+	(&cluster{t: t}).until("the lock of "+s.dir, func() bool { return filelock.Lock(lock) == nil })
+	t.Cleanup(func() { _, _ = os.RemoveAll(s.dir), lock.Close() })
+	if err := errors.Join(os.RemoveAll(s.dir), os.CopyFS(s.dir, archive)); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func (s stored) path(name string) string { return filepath.Join(s.dir, name) }
+
+func glob(t *testing.T, pattern string) []string {
+	t.Helper()
+	files, err := filepath.Glob(pattern)
+	if len(files) == 0 {
+		t.Fatalf("no file matches %s: %v", pattern, err)
+	}
+	return files
+}
+
+func (s stored) jobFiles(t *testing.T) {
+	for _, file := range glob(t, s.path("examples/*/*.yaml")) {
+		if filepath.Base(filepath.Dir(file)) == "custom-layer" { // needs its own program
+			continue
+		}
+		if _, err := job.Decode(file, []byte(readFile(t, file)), nil); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func (s stored) models(t *testing.T) {
+	for _, model := range glob(t, s.path("models/*.safetensors")) {
+		name := strings.TrimSuffix(filepath.Base(model), ".safetensors")
+		s.compare(t, "models/"+name+".json", lockstep(t, "predict", model, "--job", s.path("data/"+name+".yaml"), "--limit", "4", "--json"))
+	}
+}
+
+func (s stored) runs(t *testing.T) {
+	list := lockstep(t, "runs", "--runs", s.path("runs"))
+	for _, run := range glob(t, s.path("runs/*-*")) {
+		id := filepath.Base(run)
+		if !strings.Contains(list, id) {
+			t.Errorf("%s is not listed:\n%s", id, list)
+		}
+		s.compare(t, "want/"+id+".json", lockstep(t, "runs", "show", id, "--runs", s.path("runs"), "--json"))
+	}
+	lockstep(t, "runs", "export", "--runs", s.path("runs"), "--mlflow", t.TempDir()) // reads every step
+}
+
+// search adds a third trial to the two that the release ran.
+func (s stored) search(t *testing.T) {
+	runs := t.TempDir()
+	lockstep(t, "tune", s.path("data/search.yaml"), "--workers", "1", "--trials", "3", "--runs", runs)
+	if trained := glob(t, filepath.Join(runs, "*", "run.json")); len(trained) != 1 {
+		t.Errorf("trained %v, want only the third trial", trained)
+	}
+}
+
+// cluster starts the release's worker, and a coordinator from a data directory or from the backup.
+func (s stored) cluster(t *testing.T, source string) *cluster {
+	c := newCluster(t, 1, 0)
+	install := func(id, from string) {
+		dir := filepath.Join(c.dir, id)
+		if err := errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(s.path(from)))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if source == "backup" {
+		lockstep(t, "cluster", "restore", s.path(source), "-c", c.addresses[0])
+	} else {
+		c.kill("c1")
+		install("c1", source)
+		c.startCoordinator(1)
+	}
+	install("w1", "w1")
+	c.startWorker("w1")
+	return c
+}
+
+// jobs finishes the interrupted, queued and cancelled jobs, and downloads the finished model.
+func (s stored) jobs(c *cluster) {
+	t, at := c.t, "--coordinators="+c.addresses[0]
+	history := c.finish("interrupted-2").GetHistory()
+	s.compare(t, "want/interrupted-2.json", fmt.Sprintf(`{"train_loss": %g}`, history[len(history)-1].GetTrainLoss()))
+	for _, line := range audittest.Read(t, c.auditFile("w1")) {
+		if e := line.Committed; e != nil && strings.HasPrefix(e.Job, "interrupted-2") && e.Epoch == 0 {
+			t.Fatal("the interrupted job started over instead of continuing from its checkpoint")
+		}
+	}
+	lockstep(t, "resume", "ids-3", at)
+	for _, id := range []string{"ids-3", "idx-4", "images-5", "series-6", "table-7", "text-8", "words-9"} {
+		c.finish(id)
+	}
+	s.compare(t, "want/succeeded-1.json", lockstep(t, "jobs", "succeeded-1", "--json", at))
+	model := filepath.Join(t.TempDir(), "model.safetensors")
+	lockstep(t, "download", "succeeded-1", "--out", model, at)
+	if readFile(t, model) != readFile(t, s.path("want/succeeded-1.safetensors")) {
+		t.Error("the downloaded model differs from the one that the release delivered")
+	}
+}
+
+func (s stored) datasetsAndLimits(c *cluster) {
+	t, at := c.t, "--coordinators="+c.addresses[0]
+	s.compare(t, "want/limits.json", lockstep(t, "cluster", "limit", "--json", at))
+	s.compare(t, "want/datasets.json", lockstep(t, "data", "list", "--json", at))
+	c.finish(c.submit(s.path("data/table.yaml"), "data.name=flats"))
+}
+
+// compare checks that JSON output has everything that the release printed to the named file.
+func (s stored) compare(t *testing.T, name, got string) {
+	t.Helper()
+	includes(t, name, jsonValues(t, readFile(t, s.path(name))), jsonValues(t, got))
+}
+
+func jsonValues(t *testing.T, text string) (values []any) {
+	t.Helper()
+	for decoder := json.NewDecoder(strings.NewReader(text)); decoder.More(); {
+		var value any
+		if err := decoder.Decode(&value); err != nil {
+			t.Fatalf("%v\n%s", err, text)
+		}
+		values = append(values, value)
+	}
+	return values
+}
+
+// includes compares JSON values. got may have more names, and the rounding of another edition.
+func includes(t *testing.T, place string, want, got any) {
+	t.Helper()
+	same := false
+	switch want := want.(type) {
+	case map[string]any:
+		got, _ := got.(map[string]any)
+		for name := range want {
+			includes(t, place+" "+name, want[name], got[name])
+		}
+		return
+	case []any:
+		got, _ := got.([]any)
+		if same = len(got) == len(want); same {
+			for i := range want {
+				includes(t, fmt.Sprint(place, " ", i), want[i], got[i])
+			}
+		}
+	case float64:
+		got, ok := got.(float64)
+		same = ok && math.Abs(got-want) <= 1e-6+1e-4*math.Abs(want)
+	default:
+		same = want == got
+	}
+	if !same {
+		t.Errorf("%s: got %v, the release printed %v", place, got, want)
+	}
+}

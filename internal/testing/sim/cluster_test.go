@@ -1,0 +1,221 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	machines "github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator"
+	"github.com/lockstep-ml/lockstep/pkg/worker"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// cluster is a simulated cluster: one process on each machine.
+type cluster struct {
+	t        *testing.T
+	net      *network
+	log      *zap.Logger
+	machines map[string]*machine
+	peers    map[string]string // the addresses of the first coordinators by id
+	spare    *machine          // a coordinator that can take the place of another
+	dead     []*process        // whose goroutines may not have ended yet
+	damaged  string            // the coordinator whose files are damaged
+	client   *client.Client    // of a user on another machine
+	orders   sync.WaitGroup    // of the user
+}
+
+// machine has a disk, and runs one process after another.
+type machine struct {
+	id, address string
+	worker      bool
+	disk        string // the folder with everything that the process writes
+	lives       int    // the number of processes so far
+	out         bool   // it belongs to no cluster: not yet, or no longer
+	now         *process
+
+	store int64         // the limit of the blob store; 0 is the default
+	nan   atomic.Uint32 // if not 0, the bits of a result
+	full  atomic.Bool   // the disk has no room
+	wrong atomic.Int64  // if not 0, results are wrong by this much, and by more each time
+	ahead atomic.Int64  // nanoseconds by which the clock is wrong
+	write atomic.Int64  // nanoseconds that a write to disk takes
+}
+
+// process is one run of a coordinator or worker.
+type process struct {
+	port *port
+	stop context.CancelFunc
+	done chan error
+}
+
+// newCluster starts coordinators c1, c2 … and workers w1, w2 … One more coordinator is there, but
+// does not run.
+func newCluster(t *testing.T, log *zap.Logger, dir string, coordinators, workers int) *cluster {
+	c := &cluster{t: t, net: newNetwork(time.Millisecond), log: log, machines: map[string]*machine{}, peers: map[string]string{}}
+	add := func(id, host string, isWorker bool) {
+		m := &machine{id: id, address: host + ":7400", worker: isWorker, disk: filepath.Join(dir, id)}
+		if err := os.MkdirAll(m.disk, 0o755); err != nil {
+			t.Fatal(err)
+		}
+		c.machines[id] = m
+	}
+	for i := range coordinators + 1 {
+		id := fmt.Sprintf("c%d", i+1)
+		add(id, fmt.Sprintf("10.0.1.%d", i+1), false)
+		if c.spare = c.machines[id]; i < coordinators {
+			c.peers[id] = c.spare.address
+		}
+	}
+	c.spare.out = true
+	for i := range workers {
+		add(fmt.Sprintf("w%d", i+1), fmt.Sprintf("10.0.2.%d", i+1), true)
+	}
+	c.restartAll()
+	c.client = c.user()
+	return c
+}
+
+// host returns the address of the machine without the port.
+func (m *machine) host() string { return m.address[:len(m.address)-len(":7400")] }
+
+// start starts a process with what is on the machine's disk.
+func (c *cluster) start(m *machine) {
+	ctx, stop := context.WithCancel(context.Background())
+	p := &process{port: c.net.port(m.host()), stop: stop, done: make(chan error, 1)}
+	m.now = p
+	start := c.coordinator
+	if m.worker {
+		start = c.workerOn
+	}
+	run := start(m, p)
+	go func() {
+		err := run(ctx)
+		p.port.close() // as the operating system does
+		p.done <- err
+	}()
+}
+
+func (c *cluster) coordinator(m *machine, p *process) func(context.Context) error {
+	peers := maps.Clone(c.peers)
+	peers[m.id] = m.address
+	conf := coordinator.Config{
+		ID: m.id, Listener: p.port.listen(m.address), Peers: peers, Join: m == c.spare, DataDir: filepath.Join(m.disk, "data"),
+		Security: secure.Config{Insecure: true, Dialer: p.port}, SentData: m.store, Log: c.log, Kinds: kinds(m),
+		Faults: machines.Faults{
+			Full:  m.full.Load,
+			Clock: func() time.Duration { return time.Duration(m.ahead.Load()) },
+			Disk:  func() time.Duration { return time.Duration(m.write.Load()) },
+		},
+	}
+	return func(ctx context.Context) error { return coordinator.Run(ctx, conf) }
+}
+
+func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
+	conf := worker.Config{
+		ID: m.id, Listen: m.address, Listener: p.port.listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1,
+		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m),
+		Faults: machines.Faults{Full: m.full.Load},
+	}
+	for _, other := range c.machines {
+		if !other.worker && !other.out {
+			conf.Coordinators = append(conf.Coordinators, other.address)
+		}
+	}
+	return func(ctx context.Context) error { return worker.Run(ctx, conf) }
+}
+
+// user returns a client of the cluster, on a machine of its own.
+func (c *cluster) user() *client.Client {
+	conf := client.Config{Security: secure.Config{Dialer: c.net.port("10.0.3.1")}, Patience: time.Minute}
+	for _, a := range c.peers {
+		conf.Coordinators = append(conf.Coordinators, a)
+	}
+	user, err := client.New(conf)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return user
+}
+
+// stop stops all processes in an orderly way, and waits until nothing is left of the dead ones.
+func (c *cluster) stop() {
+	for _, p := range c.dead {
+		<-p.done
+	}
+	maps.DeleteFunc(c.machines, func(_ string, m *machine) bool { return m.out })
+	for _, m := range c.machines {
+		m.now.stop()
+	}
+	for _, m := range c.machines {
+		if err := <-m.now.done; err != nil && !errors.Is(err, context.Canceled) {
+			c.t.Errorf("%s stopped with %v", m.id, err)
+		}
+	}
+	time.Sleep(time.Second) // for goroutines that only have to notice it
+}
+
+// audits returns the files in which the workers note what they use.
+func (c *cluster) audits() (files []string) {
+	for _, m := range c.machines {
+		if m.worker {
+			files = append(files, filepath.Join(m.disk, "audit"))
+		}
+	}
+	return files
+}
+
+// agree fails the test unless all coordinators soon have the same state.
+func (c *cluster) agree() {
+	port := c.net.port("10.0.3.2")
+	defer port.close()
+	options, err := secure.DialOptions(secure.Config{Dialer: port})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	var states []string
+	for range 20 {
+		states = nil
+		for id, m := range c.machines {
+			if !m.worker && !m.out {
+				states = append(states, fmt.Sprintf("%s: %s", id, state(m.address, options)))
+			}
+		}
+		_, first, _ := strings.Cut(states[0], ": ")
+		if strings.HasPrefix(first, "sha256 ") && !slices.ContainsFunc(states, func(s string) bool { return !strings.HasSuffix(s, ": "+first) }) {
+			return
+		}
+		time.Sleep(time.Second)
+	}
+	c.t.Errorf("the coordinators disagree:\n%s", strings.Join(states, "\n"))
+}
+
+// state describes the state of a coordinator.
+func state(address string, options []grpc.DialOption) string {
+	conn, err := grpc.NewClient(address, options...)
+	if err != nil {
+		return err.Error()
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	s, err := pb.NewGroupClient(conn).State(ctx, &pb.StateRequest{Digest: true})
+	if err != nil {
+		return err.Error()
+	}
+	return fmt.Sprintf("sha256 %s after entry %d", s.Sha256, s.Applied)
+}

@@ -1,0 +1,31 @@
+// Package sim tests whole clusters in one process, under fake time: three coordinators and three to
+// five workers run as they do in production, with their Raft, gRPC, ring and files, while processes
+// die and networks fail.
+//
+// # Schedules
+//
+// A schedule is a list of faults with their times, made from a seed. When a test fails, it prints
+// the schedule and the command that runs it again:
+//
+//	go test ./internal/testing/sim -run Simulated -seed 123
+//
+// Further schedules run with
+//
+//	make simulate SEEDS=100000
+//
+// After the last fault, the job must succeed within a bounded time, with the bits of a calm run
+// and each record used exactly once per epoch, and no goroutine may be left.
+//
+// A seed repeats the faults, not the whole run: Go's scheduler and select choose at random, and so do
+// the election timeouts of Raft. Repeat a seed, with -count 100, if it does not fail at once.
+// make simulate gives each process a single core, which is faster; go test uses all for one.
+//
+// # What is simulated
+//
+// The network is a stand-in for TCP: bytes arrive in order and late, and while a link is cut they are
+// sent again with growing pauses. It has no shared memory, so neighbours in a ring exchange everything
+// over it. Time comes from testing/synctest: it passes only while all goroutines wait, so arithmetic
+// takes none, and a layer of the job pauses instead. Processes die only at such moments; the tests of
+// pkg/worker kill at every point of a step. A machine that is switched off keeps what was written but
+// not synced.
+package sim

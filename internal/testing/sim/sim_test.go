@@ -1,0 +1,187 @@
+package sim
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"flag"
+	"fmt"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+var (
+	seeds = flag.Uint64("seeds", 16, "number of schedules for TestSimulated")
+	part  = flag.Uint64("part", 1, "runs only this part of the schedules, from 1 to parts")
+	parts = flag.Uint64("parts", 1, "number of processes that share the schedules")
+	only  = flag.Uint64("seed", 0, "runs only the schedule of this seed, and shows the logs")
+)
+
+// recovery bounds the time in which the cluster finishes the job after the last fault.
+const recovery = time.Minute
+
+// TestSimulated runs one job through the faults of each schedule.
+func TestSimulated(t *testing.T) {
+	want := map[bool]string{}
+	for _, local := range []bool{false, true} {
+		want[local] = run(t, &schedule{workers: 1, local: local})
+	}
+	if *only > 0 {
+		try(t, *only, want)
+		return
+	}
+	var done atomic.Uint64
+	for i := range runtime.GOMAXPROCS(0) {
+		t.Run(fmt.Sprintf("thread=%d", i), func(t *testing.T) {
+			t.Parallel()
+			next := func() uint64 { return *part + *parts*(done.Add(1)-1) }
+			for seed := next(); seed <= *seeds; seed = next() {
+				t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { try(t, seed, want) })
+			}
+		})
+	}
+}
+
+// stuck limits the real time of a schedule. Only goroutines that never wait, so that fake time stands
+// still, can exceed it.
+const stuck = 5 * time.Minute
+
+// try runs the schedule of a seed. The model must have the wanted hash.
+func try(t *testing.T, seed uint64, want map[bool]string) {
+	s := newSchedule(seed)
+	defer time.AfterFunc(stuck, func() {
+		debug.SetTraceback("all")
+		panic(fmt.Sprintf("seed %d does not end:\n%s", seed, s))
+	}).Stop()
+	defer func() {
+		if t.Failed() {
+			t.Logf("GOMAXPROCS=%d go test ./internal/testing/sim -run Simulated -seed %d\n%s", runtime.GOMAXPROCS(0), seed, s)
+		}
+	}()
+	if got := run(t, s); got != want[s.local] {
+		t.Errorf("weights %s, want those of a calm run, %s", got, want[s.local])
+	}
+}
+
+// run runs the job through a schedule, and returns the hash of its weights.
+func run(t *testing.T, s *schedule) (sha string) {
+	dir := folder(t)
+	writeData(t, dir)
+	synctest.Test(t, func(t *testing.T) {
+		log := zap.NewNop()
+		if *only > 0 && s.seed > 0 {
+			log = zaptest.NewLogger(t)
+		}
+		c := newCluster(t, log, dir, 3, s.workers)
+		user := c.client
+		submitted := make(chan string, jobs)
+		go func() {
+			for i := range jobs {
+				time.Sleep(time.Duration(i) * eventful / jobs)
+				submitted <- submit(t, user, dir, s.settings(i))
+			}
+		}()
+		s.play(c)
+		c.orders.Wait()
+		calm := time.Now()
+		for i := range jobs {
+			id := <-submitted
+			if want := fmt.Sprintf("sim-%d", i+1); id != want {
+				t.Errorf("a job has the id %q, want %q", id, want)
+			}
+			if got := finish(t, user, id); sha != "" && got != sha {
+				t.Errorf("job %s has the weights %s, the one before %s", id, got, sha)
+			} else {
+				sha = got
+			}
+		}
+		c.loseWorkers()
+		c.corrupt(fault{who: fmt.Sprint("c", 1+s.seed%3)})
+		for i := range jobs {
+			download(t, user, fmt.Sprintf("sim-%d", i+1), sha)
+		}
+		c.restartAll()
+		t.Logf("finished %s after the last fault", time.Since(calm))
+		c.agree()
+		if err := user.Close(); err != nil {
+			t.Error(err)
+		}
+		c.stop()
+		for i := range jobs {
+			audittest.ExactlyOnce(t, c.audits(), fmt.Sprintf("sim-%d.", i+1), epochs, records, batch, lanes)
+		}
+	})
+	return sha
+}
+
+// submit submits the job, and returns its id.
+func submit(t *testing.T, user *client.Client, dir string, settings []string) string {
+	r, err := user.Submit(context.Background(), &pb.SubmitRequest{JobYaml: []byte(jobFile), FileName: "job.yaml", DataRoot: dir, Overrides: settings})
+	if err != nil {
+		t.Errorf("submit: %v", err)
+	}
+	return r.GetJobId()
+}
+
+// finish waits until the job has succeeded, and returns the hash of its weights. Like a user, it
+// resumes a job that was cancelled, or that had too few workers left after a faulty one was excluded.
+func finish(t *testing.T, user *client.Client, id string) string {
+	ctx, cancel := context.WithTimeout(context.Background(), recovery)
+	defer cancel()
+	for {
+		job, err := user.Job(ctx, id)
+		few := strings.Contains(job.GetError(), "are left: start another worker")
+		switch {
+		case err != nil || job.State == pb.JobState_JOB_STATE_FAILED && !few:
+			t.Errorf("%s after the last fault: %v; the job is %v", recovery, err, job)
+			return ""
+		case job.State == pb.JobState_JOB_STATE_SUCCEEDED:
+			return job.WeightsSha256
+		case few || job.State == pb.JobState_JOB_STATE_CANCELLED:
+			if _, err := user.Resume(ctx, id); err != nil {
+				t.Errorf("resume: %v", err)
+			}
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+// download fails the test unless the model has this hash.
+func download(t *testing.T, user *client.Client, id, sha string) {
+	ctx, cancel := context.WithTimeout(context.Background(), recovery)
+	defer cancel()
+	h := sha256.New()
+	err := user.Download(ctx, id, h)
+	if err != nil {
+		t.Errorf("download the model of %s: %v", id, err)
+	} else if got := hex.EncodeToString(h.Sum(nil)); got != sha {
+		t.Errorf("the model of %s has the hash %s, want %s", id, got, sha)
+	}
+}
+
+// folder returns a new folder, in memory if that is possible: nobody measures disks here.
+func folder(t *testing.T) string {
+	dir, err := os.MkdirTemp("/dev/shm", "sim")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}

@@ -1,0 +1,304 @@
+// Package jobjson has the JSON form of jobs, steps and nodes, which commands print with --json,
+// runs are kept in, and the web page reads. Names may be added, never changed.
+package jobjson
+
+import (
+	"encoding/json"
+	"math"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Job holds one training job.
+type Job struct {
+	ID               string       `json:"id"`
+	Name             string       `json:"name"`
+	State            string       `json:"state"`
+	Warnings         []string     `json:"warnings,omitempty"`
+	Rollbacks        []int64      `json:"rollbacks,omitempty"`
+	Reason           string       `json:"reason,omitempty"`
+	Error            string       `json:"error,omitempty"`
+	Priority         int32        `json:"priority"`
+	SubmittedAt      *time.Time   `json:"submitted_at,omitempty"`
+	StartedAt        *time.Time   `json:"started_at,omitempty"`
+	EndedAt          *time.Time   `json:"ended_at,omitempty"`
+	Epoch            int32        `json:"epoch"`
+	Step             int64        `json:"step"`
+	Epochs           int32        `json:"epochs"`
+	StepsPerEpoch    int64        `json:"steps_per_epoch"`
+	Records          int64        `json:"records"`
+	Parameters       int64        `json:"parameters"`
+	RecordsPerSecond Number       `json:"records_per_second"`
+	Lanes            int32        `json:"lanes"`
+	WorkersMin       int32        `json:"workers_min"`
+	WorkersMax       int32        `json:"workers_max"`
+	Generation       uint64       `json:"generation"`
+	Members          []Member     `json:"members"`
+	History          []Epoch      `json:"history"`
+	Checkpoints      []Checkpoint `json:"checkpoints"`
+	WeightsSHA256    string       `json:"weights_sha256,omitempty"`
+	// Owner is the user who submitted it, if they had a certificate.
+	Owner string `json:"owner,omitempty"`
+	// Settings are the fields of the job file that --set replaced.
+	Settings []string `json:"settings,omitempty"`
+	// Naive has the metrics of the naive forecast of a series.
+	Naive Metrics `json:"naive,omitempty"`
+}
+
+// Member holds a worker that trains a job, with its lanes.
+type Member struct {
+	Worker  string  `json:"worker"`
+	Address string  `json:"address"`
+	Lanes   []int32 `json:"lanes"`
+}
+
+// Epoch holds what one epoch measured.
+type Epoch struct {
+	Epoch        int32   `json:"epoch"`
+	TrainLoss    Number  `json:"train_loss"`
+	TrainMetrics Metrics `json:"train_metrics"`
+	TestLoss     *Number `json:"test_loss,omitempty"`
+	TestMetrics  Metrics `json:"test_metrics,omitempty"`
+	// ValidationLoss is absent without validation data.
+	ValidationLoss    *Number `json:"validation_loss,omitempty"`
+	ValidationMetrics Metrics `json:"validation_metrics,omitempty"`
+
+	Seconds    Number `json:"seconds"`
+	GlobalStep int64  `json:"global_step"`
+	Kept       bool   `json:"kept,omitempty"` // the best so far, of a job that restores the best
+}
+
+// Outcome returns the loss and metrics on the test data or, if there is none, on the validation
+// or training data, and which it is.
+func (e *Epoch) Outcome() (data string, loss Number, metrics Metrics) {
+	switch {
+	case e.TestLoss != nil:
+		return "test", *e.TestLoss, e.TestMetrics
+	case e.ValidationLoss != nil:
+		return "validation", *e.ValidationLoss, e.ValidationMetrics
+	}
+	return "training", e.TrainLoss, e.TrainMetrics
+}
+
+// Checkpoint holds a saved state.
+type Checkpoint struct {
+	Epoch   int32    `json:"epoch"`
+	Step    int64    `json:"step"`
+	SHA256  string   `json:"sha256"`
+	Bytes   int64    `json:"bytes"`
+	Workers []string `json:"workers"`
+	Copied  bool     `json:"copied,omitempty"` // to S3
+	Stored  bool     `json:"stored,omitempty"` // on a quorum of the coordinators
+}
+
+// Point holds what one step measured.
+type Point struct {
+	GlobalStep       int64   `json:"global_step"`
+	Epoch            int32   `json:"epoch"`
+	Step             int64   `json:"step"`
+	Loss             Number  `json:"loss"`
+	Metrics          Metrics `json:"metrics"`
+	RecordsPerSecond Number  `json:"records_per_second"`
+	LearningRate     Number  `json:"learning_rate"`
+	// GradientNorm is 0 if it was not measured in this step.
+	GradientNorm Number `json:"gradient_norm,omitempty"`
+}
+
+// Nodes holds the machines of a cluster.
+type Nodes struct {
+	Coordinators []Coordinator `json:"coordinators"`
+	Workers      []Worker      `json:"workers"`
+}
+
+// Coordinator holds one coordinator.
+type Coordinator struct {
+	ID      string `json:"id"`
+	Address string `json:"address"`
+	Leader  bool   `json:"leader"`
+	Alive   bool   `json:"alive"`
+	// CertificateEnds is when the certificate ends, if there is one.
+	CertificateEnds *time.Time `json:"certificate_ends,omitempty"`
+	// Trouble says why it takes no part in the group although it answers, or "".
+	Trouble string `json:"trouble,omitempty"`
+	Version string `json:"version,omitempty"`
+}
+
+// Worker holds one worker.
+type Worker struct {
+	ID       string     `json:"id"`
+	Address  string     `json:"address"`
+	Alive    bool       `json:"alive"`
+	Faulty   bool       `json:"faulty,omitempty"`
+	Job      string     `json:"job,omitempty"`
+	ISA      string     `json:"isa"`
+	Threads  int32      `json:"threads"`
+	Version  string     `json:"version"`
+	LastSeen *time.Time `json:"last_seen,omitempty"`
+	// CertificateEnds is when the certificate ends, if there is one.
+	CertificateEnds *time.Time `json:"certificate_ends,omitempty"`
+	Lanes           []int32    `json:"lanes,omitempty"`
+	MemoryLimit     int64      `json:"memory_limit_bytes,omitempty"`
+	Load            *Load      `json:"load,omitempty"`
+}
+
+// Load says what a worker does. Times and rates are means over its last steps.
+type Load struct {
+	RecordsPerSecond float64 `json:"records_per_second"`
+	MemoryBytes      int64   `json:"memory_bytes"`
+	// StepSeconds is the time of a step by phase: data, forward, backward, waiting, …
+	StepSeconds map[string]float64 `json:"step_seconds,omitempty"`
+	// RingBytesPerSecond is what it sends to the next worker of the ring.
+	RingBytesPerSecond float64 `json:"ring_bytes_per_second"`
+}
+
+// Event holds a line of a job's log.
+type Event struct {
+	At      *time.Time `json:"at"`
+	Node    string     `json:"node"`
+	Message string     `json:"message"`
+}
+
+// Number is a float64 whose NaN and infinities, which JSON lacks, become null.
+type Number float64
+
+// MarshalJSON writes null for what JSON lacks.
+func (n Number) MarshalJSON() ([]byte, error) {
+	if math.IsNaN(float64(n)) || math.IsInf(float64(n), 0) {
+		return []byte("null"), nil
+	}
+	return json.Marshal(float64(n))
+}
+
+// UnmarshalJSON reads what MarshalJSON wrote; null becomes NaN.
+func (n *Number) UnmarshalJSON(text []byte) error {
+	if string(text) == "null" {
+		*n = Number(math.NaN())
+		return nil
+	}
+	return json.Unmarshal(text, (*float64)(n))
+}
+
+// Metrics holds the values of metrics by their names.
+type Metrics map[string]Number
+
+// MetricsOf returns the view of metrics.
+func MetricsOf(m map[string]float64) Metrics {
+	out := Metrics{}
+	for k, v := range m {
+		out[k] = Number(v)
+	}
+	return out
+}
+
+// TimeOf returns the time, nil if there is none.
+func TimeOf(t *timestamppb.Timestamp) *time.Time {
+	if t == nil {
+		return nil
+	}
+	at := t.AsTime()
+	return &at
+}
+
+// JobOf returns the view of a job.
+func JobOf(j *pb.Job) Job {
+	v := Job{
+		ID: j.GetId(), Name: j.GetName(), State: State(j.GetState()), Reason: j.GetReason(), Error: j.GetError(),
+		Warnings: j.GetWarnings(), Rollbacks: j.GetRollbacks(),
+		Priority: j.GetPriority(), SubmittedAt: TimeOf(j.GetSubmittedAt()), StartedAt: TimeOf(j.GetStartedAt()),
+		EndedAt: TimeOf(j.GetEndedAt()), Epoch: j.GetCursor().GetEpoch(), Step: j.GetCursor().GetStep(), Epochs: j.GetEpochs(),
+		StepsPerEpoch: j.GetStepsPerEpoch(), Records: j.GetRecords(), Parameters: j.GetParameters(),
+		RecordsPerSecond: Number(j.GetRecordsPerSecond()), Lanes: j.GetLanes(), WorkersMin: j.GetWorkersMin(),
+		WorkersMax: j.GetWorkersMax(), Generation: j.GetGeneration(), WeightsSHA256: j.GetWeightsSha256(), Owner: j.GetOwner(), Settings: j.GetSettings(), Naive: MetricsOf(j.GetNaive()),
+		Members: []Member{}, History: []Epoch{}, Checkpoints: []Checkpoint{},
+	}
+	for _, m := range AtWork(j) {
+		v.Members = append(v.Members, Member{m.GetWorkerId(), m.GetAddress(), m.GetLanes()})
+	}
+	for _, e := range j.GetHistory() {
+		v.History = append(v.History, EpochOf(e))
+	}
+	for _, c := range j.GetCheckpoints() {
+		v.Checkpoints = append(v.Checkpoints, Checkpoint{c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), c.GetSha256(), c.GetBytes(), c.GetWorkerIds(), c.GetCopied(), c.GetStored()})
+	}
+	return v
+}
+
+// EpochOf returns the view of an epoch.
+func EpochOf(e *pb.EpochResult) Epoch {
+	v := Epoch{
+		Epoch: e.GetEpoch(), TrainLoss: Number(e.GetTrainLoss()), TrainMetrics: MetricsOf(e.GetTrainMetrics()),
+		Seconds: Number(e.GetSeconds()), GlobalStep: e.GetGlobalStep(), Kept: e.GetKept(),
+	}
+	if e.TestLoss != nil {
+		loss := Number(e.GetTestLoss())
+		v.TestLoss, v.TestMetrics = &loss, MetricsOf(e.GetTestMetrics())
+	}
+	if e.ValidationLoss != nil {
+		loss := Number(e.GetValidationLoss())
+		v.ValidationLoss, v.ValidationMetrics = &loss, MetricsOf(e.GetValidationMetrics())
+	}
+	return v
+}
+
+// PointOf returns the view of a step.
+func PointOf(p *pb.StepPoint) Point {
+	return Point{
+		p.GetGlobalStep(), p.GetCursor().GetEpoch(), p.GetCursor().GetStep(), Number(p.GetLoss()), MetricsOf(p.GetMetrics()),
+		Number(p.GetRecordsPerSecond()), Number(p.GetLearningRate()), Number(p.GetGradientNorm()),
+	}
+}
+
+// EventOf returns the view of an event.
+func EventOf(e *pb.Event) Event {
+	return Event{At: TimeOf(e.GetAt()), Node: e.GetNode(), Message: e.GetMessage()}
+}
+
+// Proto returns the step that p is the view of.
+func (p Point) Proto() *pb.StepPoint {
+	metrics := make(map[string]float64, len(p.Metrics))
+	for name, v := range p.Metrics {
+		metrics[name] = float64(v)
+	}
+	return &pb.StepPoint{GlobalStep: p.GlobalStep, Cursor: &pb.Cursor{Epoch: p.Epoch, Step: p.Step}, Loss: float64(p.Loss),
+		Metrics: metrics, RecordsPerSecond: float64(p.RecordsPerSecond), LearningRate: float64(p.LearningRate), GradientNorm: float64(p.GradientNorm)}
+}
+
+// NodesOf returns the view of the nodes.
+func NodesOf(r *pb.NodesResponse) Nodes {
+	v := Nodes{Coordinators: []Coordinator{}, Workers: []Worker{}}
+	for _, c := range r.GetCoordinators() {
+		v.Coordinators = append(v.Coordinators, Coordinator{c.GetId(), c.GetAddress(), c.GetLeader(), c.GetAlive(), TimeOf(c.GetCertificateEnds()), c.GetTrouble(), c.GetVersion()})
+	}
+	for _, w := range r.GetWorkers() {
+		v.Workers = append(v.Workers, Worker{
+			w.GetId(), w.GetAddress(), w.GetAlive(), w.GetFaulty(), w.GetJobId(), w.GetIsa(), w.GetThreads(), w.GetVersion(), TimeOf(w.GetLastSeen()), TimeOf(w.GetCertificateEnds()),
+			w.GetLanes(), w.GetMemoryLimitBytes(), loadOf(w.GetLoad()),
+		})
+	}
+	return v
+}
+
+func loadOf(l *pb.Load) *Load {
+	if l == nil {
+		return nil
+	}
+	return &Load{l.GetRecordsPerSecond(), l.GetMemoryBytes(), l.GetStepSeconds(), l.GetRingBytesPerSecond()}
+}
+
+// State returns a state as people write it: "running".
+func State(s pb.JobState) string {
+	return strings.ToLower(strings.TrimPrefix(s.String(), "JOB_STATE_"))
+}
+
+// AtWork returns the workers that a job has now: the members of its last generation, if it
+// runs.
+func AtWork(j *pb.Job) []*pb.Member {
+	if j.GetState() != pb.JobState_JOB_STATE_RUNNING {
+		return nil
+	}
+	return j.GetMembers()
+}

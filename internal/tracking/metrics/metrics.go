@@ -1,0 +1,141 @@
+// Package metrics serves what a node counts to Prometheus.
+//
+// A node describes its metrics as a list of families. Their values are read at each scrape, so
+// that nothing has to be kept up to date in between.
+package metrics
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+)
+
+// Path is the usual path of metrics.
+const Path = "/metrics"
+
+// Family is a metric, with one value for each combination of its labels.
+type Family struct {
+	// Name ends in the unit. If it ends in _total, the values never fall, except after a restart.
+	Name, Help string
+	// Labels names the labels. Their values must be few, whatever the cluster does.
+	Labels []string
+	// Read calls add for each value, with those of the labels. Scrapes call it at any time.
+	Read func(add func(value float64, labels ...string))
+}
+
+// One returns the Read of a family with a single value.
+func One(value func() float64) func(func(float64, ...string)) {
+	return func(add func(float64, ...string)) { add(value()) }
+}
+
+// seldom is the least time between two measurements of what takes long to measure.
+const seldom = time.Minute
+
+// Seldom returns a value for One that is measured once a minute at most.
+func Seldom(measure func() int64) func() float64 {
+	var mu sync.Mutex // guards what follows
+	var value float64
+	var at time.Time
+	return func() float64 {
+		mu.Lock()
+		defer mu.Unlock()
+		if at.IsZero() || time.Since(at) >= seldom {
+			value, at = float64(measure()), time.Now()
+		}
+		return value
+	}
+}
+
+// Handler returns the handler that answers scrapes with these families, and with those that every
+// process has. conf names the certificate of the process.
+func Handler(conf secure.Config, families []Family) (http.Handler, error) {
+	r := prometheus.NewRegistry()
+	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	families = append(families, Family{
+		Name: "lockstep_build_info", Help: "1, with the version and the edition of the program.", Labels: []string{"version", "edition"},
+		Read: func(add func(float64, ...string)) { add(1, buildinfo.Version(), strconv.Itoa(buildinfo.Edition)) },
+	})
+	if conf.Enabled() {
+		families = append(families, Family{
+			Name: "lockstep_certificate_expiry_timestamp_seconds", Help: "When the certificate of this process expires, in seconds since 1970.",
+			Read: One(func() float64 { return float64(conf.Ends().Unix()) }),
+		})
+	}
+	for _, f := range families {
+		r.MustRegister(newCollector(f))
+	}
+	return promhttp.HandlerFor(r, promhttp.HandlerOpts{}), nil
+}
+
+// collector implements prometheus.Collector for a family.
+type collector struct {
+	Family
+	desc *prometheus.Desc
+	kind prometheus.ValueType
+}
+
+func newCollector(f Family) *collector {
+	c := &collector{Family: f, desc: prometheus.NewDesc(f.Name, f.Help, f.Labels, nil), kind: prometheus.GaugeValue}
+	if strings.HasSuffix(f.Name, "_total") {
+		c.kind = prometheus.CounterValue
+	}
+	return c
+}
+
+// Describe implements prometheus.Collector.
+func (c *collector) Describe(to chan<- *prometheus.Desc) { to <- c.desc }
+
+// Collect implements prometheus.Collector.
+func (c *collector) Collect(to chan<- prometheus.Metric) {
+	c.Read(func(value float64, labels ...string) {
+		to <- prometheus.MustNewConstMetric(c.desc, c.kind, value, labels...)
+	})
+}
+
+// Serve answers scrapes at the listener until ctx ends. conf is nil without TLS. names lists the
+// names of the server, besides localhost.
+func Serve(ctx context.Context, l net.Listener, conf *tls.Config, names []string, h http.Handler) error {
+	mux := http.NewServeMux()
+	mux.Handle("GET "+Path, h)
+	known := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !secure.KnownHost(r.Host, names) {
+			http.Error(w, fmt.Sprintf("this server does not know the name %q: use its IP address, or add the name to --http-hosts", r.Host), http.StatusMisdirectedRequest)
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+	server := &http.Server{Handler: known, TLSConfig: conf, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute}
+	defer context.AfterFunc(ctx, func() { server.Close() })()
+	var err error
+	if conf == nil {
+		err = server.Serve(l)
+	} else {
+		err = server.ServeTLS(l, "", "")
+	}
+	if errors.Is(err, http.ErrServerClosed) {
+		return nil
+	}
+	return fmt.Errorf("metrics: %w", err)
+}
+
+// Flag returns the value of a metric that is 1 or 0.
+func Flag(yes bool) float64 {
+	if yes {
+		return 1
+	}
+	return 0
+}

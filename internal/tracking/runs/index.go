@@ -1,0 +1,266 @@
+package runs
+
+import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+)
+
+// Index lists the runs of a store again and again. It keeps what it has read, and reads only
+// the runs that have changed since: a list of 10,000 runs takes about 50 ms. The store has a file
+// with what an index knew, which makes the first list as quick. It may be used concurrently.
+type Index struct {
+	store Store
+
+	name string // tells its revisions from those of other indexes
+
+	mu       sync.Mutex // guards what follows
+	known    map[string]*Row
+	unsaved  int   // rows that the file in the store lacks
+	revision int64 // grows with each change that is noticed
+}
+
+// Listing holds the runs that an Index found.
+type Listing struct {
+	Rows  []*Row // the newest first; the caller must not change them
+	Total int    // number of runs in the store
+	At    string // for Since
+}
+
+// Row is a run in a list.
+type Row struct {
+	ID    string
+	Begun int64  // when its job was submitted, in microseconds since 1970
+	Ended bool   // its training is over, whatever its outcome
+	Text  []byte // its Summary as JSON; nil if the folder is no run
+
+	// Changed and Size are those of the file that the row is of.
+	Changed, Size int64
+	// Lost says that the training is over only because nobody records it any more.
+	Lost bool
+
+	revision int64 // of the index when it read the row
+}
+
+// Summary returns what lists show of the run.
+func (r *Row) Summary() (s Summary) {
+	_ = json.Unmarshal(r.Text, &s) // which json.Marshal wrote
+	return s
+}
+
+// NewIndex returns an index of the store.
+func NewIndex(s Store) *Index {
+	x := &Index{store: s, name: rand.Text(), known: map[string]*Row{}}
+	x.load()
+	return x
+}
+
+// Since returns the runs that have changed since an earlier listing, but does not say which were
+// deleted. If at is of another index, or empty, it returns all.
+func (x *Index) Since(at string) (Listing, error) {
+	l, err := x.List()
+	if of, ok := strings.CutPrefix(at, x.name+"-"); ok {
+		revision, err := strconv.ParseInt(of, 10, 64)
+		l.Rows = slices.DeleteFunc(l.Rows, func(r *Row) bool { return err == nil && r.revision <= revision })
+	}
+	return l, err
+}
+
+// List returns all runs.
+func (x *Index) List() (Listing, error) {
+	names, err := x.names()
+	if err != nil {
+		return Listing{}, err
+	}
+	files := x.files(names)
+	for part := range slices.Chunk(files, 512) {
+		x.mu.Lock() // only for a part, because Newest must not wait for all
+		x.read(part)
+		x.mu.Unlock()
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.forget(files)
+	if x.unsaved > maxUnsaved {
+		x.save()
+	}
+	all := x.rows(files)
+	return x.listing(all, len(all)), nil
+}
+
+// forget leaves out the runs that are known but have no file any more.
+func (x *Index) forget(files []file) {
+	gone := len(x.known) - len(files)
+	if gone <= 0 {
+		return
+	}
+	there := make(map[string]bool, len(files))
+	for _, f := range files {
+		there[f.id] = true
+	}
+	maps.DeleteFunc(x.known, func(id string, _ *Row) bool { return !there[id] })
+	x.unsaved += gone
+}
+
+func (x *Index) listing(rows []*Row, total int) Listing {
+	return Listing{rows, total, fmt.Sprintf("%s-%d", x.name, x.revision)}
+}
+
+// Newest returns the n newest runs. It looks at no other that it knows, and reads no other, so that it
+// is quick with many runs.
+func (x *Index) Newest(n int) (Listing, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	names, err := x.names()
+	if err != nil {
+		return Listing{}, err
+	}
+	var fresh, newest []string
+	var old []*Row
+	for _, name := range names {
+		if r := x.known[name]; r == nil {
+			fresh = append(fresh, name)
+		} else if r.Text != nil {
+			old = append(old, r)
+		}
+	}
+	slices.SortFunc(old, newestFirst)
+	for _, r := range old[:min(n, len(old))] {
+		newest = append(newest, r.ID)
+	}
+	files := x.files(fresh)
+	total := len(files) + len(old)
+	slices.SortFunc(files, func(a, b file) int { return cmp.Compare(b.changed, a.changed) })
+	files = append(files[:min(n, len(files))], x.files(newest)...)
+	x.read(files)
+	rows := x.rows(files)
+	return x.listing(rows[:min(n, len(rows))], total), nil
+}
+
+// names returns the names of all folders.
+func (x *Index) names() ([]string, error) {
+	entries, err := os.ReadDir(x.store.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("runs: %w", err)
+	}
+	names := make([]string, len(entries))
+	for i, e := range entries {
+		names[i] = e.Name()
+	}
+	return names, nil
+}
+
+// file is the run.json of a run.
+type file struct {
+	id            string
+	changed, size int64
+}
+
+// files finds the files of these runs.
+func (x *Index) files(ids []string) []file {
+	found := make([]file, len(ids))
+	parallel(len(ids), func(i int) {
+		if info, err := os.Stat(x.store.file(ids[i], runFile)); err == nil {
+			found[i] = file{id: ids[i], changed: info.ModTime().UnixNano(), size: info.Size()}
+		}
+	})
+	return slices.DeleteFunc(found, func(f file) bool { return f.id == "" })
+}
+
+func newestFirst(a, b *Row) int {
+	return cmp.Or(cmp.Compare(b.Begun, a.Begun), cmp.Compare(b.ID, a.ID))
+}
+
+// read brings what is known of these files up to date. It reads only those that have changed.
+func (x *Index) read(files []file) {
+	found := make([]*Row, len(files))
+	parallel(len(files), func(i int) { found[i] = x.look(files[i]) })
+	for _, r := range found {
+		if x.known[r.ID] == r {
+			continue
+		}
+		x.revision++
+		r.revision = x.revision
+		x.known[r.ID] = r
+		if r.Ended { // others change soon
+			x.unsaved++
+		}
+	}
+}
+
+// rows returns what is known of these files, the newest first.
+func (x *Index) rows(files []file) []*Row {
+	var all []*Row
+	for _, f := range files {
+		if r := x.known[f.id]; r != nil && r.Text != nil {
+			all = append(all, r)
+		}
+	}
+	slices.SortFunc(all, newestFirst)
+	return all
+}
+
+// parallel calls do with 0 to n-1, on all processors.
+func parallel(n int, do func(int)) {
+	const part = 64
+	var g errgroup.Group
+	g.SetLimit(2 * runtime.GOMAXPROCS(0))
+	for from := 0; from < n; from += part {
+		g.Go(func() error {
+			for i := from; i < min(from+part, n); i++ {
+				do(i)
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // none returns an error
+}
+
+// look returns the run of a file: the row that is known, or another if that has changed. The caller
+// holds the lock, and writes to known only after all calls of look.
+func (x *Index) look(f file) *Row {
+	old := x.known[f.id]
+	if old != nil && old.Changed == f.changed && old.Size == f.size && (old.Text == nil || old.Ended && !old.Lost || old.Lost != x.store.recording(f.id)) {
+		return old
+	}
+	row := &Row{ID: f.id, Changed: f.changed, Size: f.size}
+	text, err := os.ReadFile(x.store.file(f.id, runFile))
+	var b brief
+	if err != nil || json.Unmarshal(text, &b) != nil {
+		return row
+	}
+	b.Run.ID, b.Run.Job = f.id, b.Job.Job
+	r := x.store.settled(&b.Run)
+	row.Begun, row.Ended, row.Lost = begun(r).UnixMicro(), r.Ended(), r.Ended() && !b.Run.Ended()
+	row.Text, _ = json.Marshal(r.Summary()) // has nothing that JSON lacks
+	return row
+}
+
+// brief reads a run without what lists do not show, which saves time.
+type brief struct {
+	Run
+	Events skipped `json:"events"`
+	Job    struct {
+		jobjson.Job
+		Checkpoints skipped `json:"checkpoints"`
+	} `json:"job"`
+}
+
+type skipped struct{}
+
+// UnmarshalJSON reads anything and keeps nothing.
+func (*skipped) UnmarshalJSON([]byte) error { return nil }

@@ -1,0 +1,137 @@
+package runs
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+)
+
+// many makes runs that have ended, one per minute, with names from run-00000 on.
+func many(t testing.TB, s Store, n int) {
+	t.Helper()
+	begun := time.Date(2026, 12, 19, 0, 0, 0, 0, time.UTC)
+	for i := range n {
+		at := begun.Add(time.Duration(i) * time.Minute)
+		text, err := json.Marshal(Run{Job: jobjson.Job{Name: "digits", State: "succeeded", SubmittedAt: &at, EndedAt: &at}, UpdatedAt: at})
+		id := fmt.Sprintf("run-%05d", i)
+		if err := errors.Join(err, os.Mkdir(filepath.Join(s.Dir, id), 0o755), os.WriteFile(s.file(id, runFile), text, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// states returns the number of runs in each state as a new index lists them.
+func states(t *testing.T, s Store) map[string]int {
+	t.Helper()
+	all, err := NewIndex(s).List()
+	if err != nil {
+		t.Fatal(err)
+	}
+	found := map[string]int{}
+	for _, r := range all.Rows {
+		found[r.Summary().State]++
+	}
+	return found
+}
+
+// forge writes another state into the file of a run that has the same size and time as before, so
+// that only an index that reads the file notices.
+func forge(t *testing.T, s Store, id string) {
+	t.Helper()
+	path := s.file(id, runFile)
+	info, err := os.Stat(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(path)
+	text = bytes.Replace(text, []byte("succeeded"), []byte("cancelled"), 1)
+	if err := errors.Join(err, os.WriteFile(path, text, 0o644), os.Chtimes(path, time.Time{}, info.ModTime())); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// An index takes over what another knew, and reads again what has changed since.
+func TestIndexIsKept(t *testing.T) {
+	s := Store{t.TempDir()}
+	const n = maxUnsaved + 10
+	many(t, s, n)
+	if got := states(t, s); got["succeeded"] != n {
+		t.Fatalf("at first %v", got)
+	}
+	forge(t, s, "run-00003")
+	if got := states(t, s); got["succeeded"] != n {
+		t.Errorf("the runs were read again: %v", got)
+	}
+	if err := errors.Join(os.Chtimes(s.file("run-00003", runFile), time.Time{}, time.Now()), os.RemoveAll(s.file("run-00004", "")),
+		os.CopyFS(s.file("copy", ""), os.DirFS(s.file("run-00003", "")))); err != nil {
+		t.Fatal(err)
+	}
+	if got := states(t, s); got["succeeded"] != n-2 || got["cancelled"] != 2 {
+		t.Errorf("after one was changed, one copied and one deleted: %v", got)
+	}
+}
+
+// An index file that is damaged, outdated or missing is made anew.
+func TestIndexIsRebuilt(t *testing.T) {
+	s := Store{t.TempDir()}
+	const n = maxUnsaved + 10
+	many(t, s, n)
+	states(t, s)
+	path := filepath.Join(s.Dir, indexFile)
+	good, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	forge(t, s, "run-00003")
+	outdated := bytes.Replace(good, []byte(" StepsPerEpoch"), []byte(" StepsPerPhase"), 1)
+	sum(outdated)
+	flipped := bytes.Clone(good)
+	flipped[len(flipped)/2]++
+	for name, text := range map[string][]byte{"missing": nil, "empty": {}, "short": good[:len(good)/2], "flipped": flipped, "outdated": outdated, "foreign": []byte("not an index")} {
+		if err := os.WriteFile(path, text, 0o644); err != nil {
+			t.Fatal(err)
+		}
+		if text == nil {
+			if err := os.Remove(path); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := states(t, s); got["succeeded"] != n-1 || got["cancelled"] != 1 {
+			t.Errorf("%s: %v", name, got)
+		}
+		if now, err := os.ReadFile(path); err != nil || len(now) < len(good)*9/10 || bytes.Equal(now, text) {
+			t.Errorf("%s: %d bytes were written, %v", name, len(now), err)
+		}
+	}
+}
+
+// Several processes may write the file at once, and leave no other.
+func TestIndexIsShared(t *testing.T) {
+	s := Store{t.TempDir()}
+	const n = maxUnsaved + 10
+	many(t, s, n)
+	var at sync.WaitGroup
+	for range 4 {
+		at.Go(func() {
+			for range 5 {
+				x := NewIndex(s)
+				if all, err := x.List(); err != nil || all.Total != n {
+					t.Errorf("%d runs, %v", all.Total, err)
+				}
+				x.save()
+			}
+		})
+	}
+	at.Wait()
+	if entries, err := os.ReadDir(s.Dir); err != nil || len(entries) != n+1 {
+		t.Errorf("%d files, %v; want %d", len(entries), err, n+1)
+	}
+}

@@ -1,0 +1,283 @@
+package runs
+
+import (
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// The files of a run.
+const (
+	runFile    = "run.json"
+	jobFile    = "job.yaml"
+	epochsFile = "epochs.json"
+	aboutFile  = "about.json"
+	examFile   = "examination.json"
+	stepsFile  = "steps.csv"
+)
+
+// writeEvery is the least time between two writes of a run's files.
+const writeEvery = time.Second
+
+// Recorder writes a run while it goes on. One goroutine uses it at a time.
+type Recorder struct {
+	dir     string
+	run     Run
+	job     *pb.Job
+	steps   Series
+	epochs  int // of TensorBoard's
+	board   *os.File
+	lock    *os.File // see Store.lock
+	scalars scalars
+	written time.Time
+	texts   map[string][]byte // of files that rarely change, by name
+	closed  time.Time         // zero before Close
+}
+
+// interrupted is the state of a run whose recorder was closed, or killed, before the job ended.
+const interrupted = "interrupted"
+
+// Continue goes on with the run of that name, or begins it.
+func (s Store) Continue(id string) (*Recorder, error) {
+	r, err := s.open(id)
+	var steps []jobjson.Point
+	if err == nil {
+		steps, err = s.Steps(id)
+	}
+	if err != nil {
+		if err := os.RemoveAll(s.file(id, "")); err != nil { // half of a run
+			return nil, fmt.Errorf("keep runs: %w", err)
+		}
+		return s.Begin(Run{ID: id, Machine: ThisMachine()})
+	}
+	rec, err := s.record(*r)
+	if err != nil {
+		return nil, err
+	}
+	rec.steps.RollBack(r.Job.Rollbacks)
+	for _, p := range steps {
+		rec.steps.Add(p.Proto())
+	}
+	if n := len(r.Job.History); n > 0 {
+		rec.epochs = int(r.Job.History[n-1].Epoch) + 1
+	}
+	return rec, nil
+}
+
+// Begin makes the folder of a run. r.ID is a suggestion: if there is a run of this name, a
+// number follows it.
+func (s Store) Begin(r Run) (*Recorder, error) {
+	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+		return nil, fmt.Errorf("keep runs: %w", err)
+	}
+	name := r.ID
+	for n := 2; ; n++ {
+		err := os.Mkdir(filepath.Join(s.Dir, r.ID), 0o700)
+		if err == nil {
+			break
+		}
+		if !errors.Is(err, os.ErrExist) {
+			return nil, fmt.Errorf("keep runs: %w", err)
+		}
+		r.ID = fmt.Sprintf("%s-%d", name, n)
+	}
+	return s.record(r)
+}
+
+// record opens the event file of a run whose folder is there.
+func (s Store) record(r Run) (*Recorder, error) {
+	rec := &Recorder{dir: filepath.Join(s.Dir, r.ID), run: r, texts: map[string][]byte{}}
+	now := time.Now()
+	var err error
+	if rec.lock, err = s.lock(r.ID); err != nil {
+		return nil, err
+	}
+	if rec.board, err = os.Create(filepath.Join(rec.dir, fmt.Sprintf("events.out.tfevents.%d.lockstep", now.Unix()))); err != nil {
+		return nil, errors.Join(fmt.Errorf("keep runs: %w", err), rec.lock.Close())
+	}
+	rec.scalars.out = rec.board
+	rec.scalars.begin(now)
+	return rec, nil
+}
+
+// LastStep returns the newest step that was recorded, 0 if there is none.
+func (rec *Recorder) LastStep() int64 { return rec.steps.last.GetGlobalStep() }
+
+// ID returns the name of the run.
+func (rec *Recorder) ID() string { return rec.run.ID }
+
+// Update takes in the job as it now is, nil if it has not changed, and the steps since the
+// last call.
+func (rec *Recorder) Update(job *pb.Job, steps []*pb.StepPoint) error {
+	now := time.Now()
+	if rec.steps.RollBack(job.GetRollbacks()) {
+		rec.epochs = int(rec.LastStep() / max(job.GetStepsPerEpoch(), 1))
+	}
+	for _, p := range steps {
+		if rec.steps.Add(p) {
+			rec.board1(now, p)
+		}
+	}
+	// What the job waits for must not wait itself: the next update may be hours away.
+	soon := job != nil && (job.GetState() != rec.job.GetState() || job.GetReason() != rec.job.GetReason() || !slices.Equal(job.GetWarnings(), rec.job.GetWarnings()))
+	if job != nil {
+		rec.job = job
+	}
+	for _, e := range Since(rec.job.GetHistory(), rec.epochs) {
+		rec.boardEpoch(now, e)
+		rec.epochs = int(e.GetEpoch()) + 1
+	}
+	if !soon && now.Sub(rec.written) < writeEvery {
+		return nil
+	}
+	return rec.write(now)
+}
+
+// Describe writes what is known of the job's network, data and model. What d lacks stays as it was.
+func (rec *Recorder) Describe(d *pb.DescribeResponse) error {
+	var errs []error
+	for name, text := range map[string][]byte{aboutFile: d.GetAbout(), examFile: d.GetExamination()} {
+		if len(text) > 0 {
+			errs = append(errs, replace(filepath.Join(rec.dir, name), text))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Log takes in all events of the job so far. They are written with the next update.
+func (rec *Recorder) Log(events []*pb.Event) {
+	rec.run.Events = nil
+	for _, e := range events {
+		rec.run.Events = append(rec.run.Events, jobjson.EventOf(e))
+	}
+}
+
+// Close writes what is left. Model is the model file, empty if there is none. A run that never
+// had a job, as its data were wrong, is removed.
+func (rec *Recorder) Close(events []*pb.Event, model string) error {
+	if rec.job == nil && rec.run.Job.State == "" {
+		return errors.Join(rec.board.Close(), rec.lock.Close(), os.RemoveAll(rec.dir))
+	}
+	rec.run.Model = model
+	rec.Log(events)
+	now := time.Now()
+	rec.closed = now
+	return errors.Join(rec.write(now), rec.scalars.err, rec.board.Close(), rec.lock.Close())
+}
+
+// board1 writes a step for TensorBoard.
+func (rec *Recorder) board1(now time.Time, p *pb.StepPoint) {
+	rec.boardValues(now, p.GetGlobalStep(), "train", &p.Loss, p.GetMetrics())
+	rec.scalars.add(now, p.GetGlobalStep(), "learning_rate", p.GetLearningRate())
+	if norm := p.GetGradientNorm(); norm != 0 {
+		rec.scalars.add(now, p.GetGlobalStep(), "gradient_norm", norm)
+	}
+	rec.scalars.add(now, p.GetGlobalStep(), "records_per_second", p.GetRecordsPerSecond())
+}
+
+// boardEpoch writes the evaluations after an epoch.
+func (rec *Recorder) boardEpoch(now time.Time, e *pb.EpochResult) {
+	rec.boardValues(now, e.GetGlobalStep(), "validation", e.ValidationLoss, e.GetValidationMetrics())
+	rec.boardValues(now, e.GetGlobalStep(), "test", e.TestLoss, e.GetTestMetrics())
+}
+
+func (rec *Recorder) boardValues(now time.Time, step int64, of string, loss *float64, metrics map[string]float64) {
+	if loss == nil {
+		return
+	}
+	rec.scalars.add(now, step, of+"/loss", *loss)
+	for _, name := range slices.Sorted(maps.Keys(metrics)) {
+		rec.scalars.add(now, step, of+"/"+name, metrics[name])
+	}
+}
+
+// write replaces the files of the run.
+func (rec *Recorder) write(now time.Time) error {
+	defer func() { rec.written = time.Now() }() // slow writes must not follow each other without a pause
+	if rec.job == nil {
+		return nil
+	}
+	rec.run.take(rec.job)
+	rec.run.UpdatedAt = now.UTC()
+	if !rec.closed.IsZero() && !rec.run.Ended() {
+		rec.run.interrupt()
+	}
+	short := rec.run
+	short.Job.History = []jobjson.Epoch{}
+	run, err := encode(short)
+	if err != nil {
+		return err
+	}
+	epochs, err := encode(rec.run.Job.History)
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		rec.keep(jobFile, rec.job.GetSpecYaml()),
+		rec.keep(epochsFile, epochs),
+		replaceBy(filepath.Join(rec.dir, stepsFile), func(w io.Writer) error { return writeSteps(w, rec.steps.After(-1)) }),
+		replace(filepath.Join(rec.dir, runFile), run))
+}
+
+// keep replaces a file unless this recorder has written the same text before.
+func (rec *Recorder) keep(name string, text []byte) error {
+	if old, ok := rec.texts[name]; ok && bytes.Equal(old, text) {
+		return nil
+	}
+	err := replace(filepath.Join(rec.dir, name), text)
+	if err == nil {
+		rec.texts[name] = text
+	}
+	return err
+}
+
+func replace(path string, text []byte) error {
+	return replaceBy(path, func(w io.Writer) error {
+		_, err := w.Write(text)
+		return err
+	})
+}
+
+// replaceBy writes a file beside the old one, and puts it in its place.
+func replaceBy(path string, write func(io.Writer) error) error {
+	f, err := os.Create(path + ".new")
+	if err != nil {
+		return fmt.Errorf("keep runs: %w", err)
+	}
+	if err := errors.Join(write(f), f.Close()); err != nil {
+		return fmt.Errorf("keep runs: %w", errors.Join(err, os.Remove(f.Name())))
+	}
+	return rename(f.Name(), path)
+}
+
+// writeSteps writes steps as a table.
+func writeSteps(w io.Writer, steps []*pb.StepPoint) error {
+	out := csv.NewWriter(w)
+	var names []string
+	if len(steps) > 0 {
+		names = slices.Sorted(maps.Keys(steps[0].GetMetrics()))
+	}
+	number := func(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
+	err := out.Write(slices.Concat([]string{"global_step", "epoch", "step", "learning_rate", "gradient_norm", "records_per_second", "loss"}, names))
+	for _, p := range steps {
+		row := []string{strconv.FormatInt(p.GetGlobalStep(), 10), strconv.Itoa(int(p.GetCursor().GetEpoch())), strconv.FormatInt(p.GetCursor().GetStep(), 10),
+			number(p.GetLearningRate()), number(p.GetGradientNorm()), number(p.GetRecordsPerSecond()), number(p.GetLoss())}
+		for _, name := range names {
+			row = append(row, number(p.GetMetrics()[name]))
+		}
+		err = errors.Join(err, out.Write(row))
+	}
+	out.Flush()
+	return errors.Join(err, out.Error())
+}

@@ -1,0 +1,90 @@
+package runs
+
+import (
+	"encoding/json"
+	"os"
+	"runtime"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Run is one training, as run.json has it. Names may be added, never changed.
+type Run struct {
+	ID string `json:"id"` // the name of its folder
+	// Job has no History if the run comes from a list.
+	Job jobjson.Job `json:"job"`
+	// Result is the epoch that the model is of; nil before the first has ended.
+	Result *jobjson.Epoch `json:"result,omitempty"`
+	// File is the job file as it was given, Settings are the fields that --set replaced.
+	File     string   `json:"file,omitempty"`
+	Settings []string `json:"settings,omitempty"`
+	// Model is the model file; empty if there is none.
+	Model     string          `json:"model,omitempty"`
+	Machine   Machine         `json:"machine"`
+	Events    []jobjson.Event `json:"events,omitempty"`
+	UpdatedAt time.Time       `json:"updated_at"`
+}
+
+// Machine says where a run was recorded, and by which build.
+type Machine struct {
+	Host    string `json:"host"`
+	System  string `json:"system"` // linux/amd64
+	Cores   int    `json:"cores"`
+	Version string `json:"version"`
+	Edition uint32 `json:"edition"`
+}
+
+// ThisMachine describes the machine and the build that run.
+func ThisMachine() Machine {
+	host, _ := os.Hostname() // it may have none
+	return Machine{Host: host, System: runtime.GOOS + "/" + runtime.GOARCH, Cores: runtime.NumCPU(), Version: buildinfo.Version(), Edition: buildinfo.Edition}
+}
+
+// Ended reports whether the training is over, whatever its outcome.
+func (r *Run) Ended() bool { return r.Job.EndedAt != nil }
+
+// OfModel returns the epoch after which the parameters were those of the model: the last, or
+// the best if the job restores that. It is nil if no epoch has ended.
+func OfModel(history []*pb.EpochResult) (of *pb.EpochResult) {
+	for _, e := range history {
+		if of == nil || e.GetKept() || !of.GetKept() {
+			of = e
+		}
+	}
+	return of
+}
+
+// Epochs returns the number of epochs that a history covers. That of a very long training has the
+// results of only some of them.
+func Epochs(history []*pb.EpochResult) int {
+	if len(history) == 0 {
+		return 0
+	}
+	return int(history[len(history)-1].GetEpoch()) + 1
+}
+
+// Since returns the part of a history after the first n epochs.
+func Since(history []*pb.EpochResult, n int) []*pb.EpochResult {
+	i := len(history)
+	for i > 0 && int(history[i-1].GetEpoch()) >= n {
+		i--
+	}
+	return history[i:]
+}
+
+// take fills in what the cluster says of the job.
+func (r *Run) take(j *pb.Job) {
+	r.Job = jobjson.JobOf(j)
+	if e := OfModel(j.GetHistory()); e != nil {
+		result := jobjson.EpochOf(e)
+		r.Result = &result
+	}
+}
+
+func encode(v any) ([]byte, error) {
+	text, err := json.MarshalIndent(v, "", "  ")
+	return append(text, '\n'), err
+}

@@ -1,0 +1,235 @@
+package runs
+
+import (
+	"cmp"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+)
+
+// Store is a folder of runs.
+type Store struct{ Dir string }
+
+// DefaultDir returns the folder for the runs of this user.
+func DefaultDir() (string, error) {
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return "", fmt.Errorf("where to keep runs is not known: %w; name a folder with --runs", err)
+	}
+	switch runtime.GOOS {
+	case "darwin":
+		home = filepath.Join(home, "Library", "Application Support")
+	case "windows":
+		home = cmp.Or(os.Getenv("LocalAppData"), home)
+	default:
+		home = cmp.Or(os.Getenv("XDG_DATA_HOME"), filepath.Join(home, ".local", "share"))
+	}
+	return filepath.Join(home, "lockstep", "runs"), nil
+}
+
+// Read returns these runs without their epochs, and leaves out those that are gone.
+func (s Store) Read(ids []string) []*Run {
+	all := make([]*Run, len(ids))
+	parallel(len(ids), func(i int) { all[i], _ = s.read(ids[i]) })
+	return slices.DeleteFunc(all, func(r *Run) bool { return r == nil })
+}
+
+// file returns the path of a file of a run. An id that is no name of a folder leads nowhere.
+func (s Store) file(id, name string) string {
+	if id != filepath.Base(id) || id == "." || id == ".." {
+		id = "\x00"
+	}
+	return filepath.Join(s.Dir, id, name)
+}
+
+func (s Store) read(id string) (*Run, error) {
+	text, err := os.ReadFile(s.file(id, runFile))
+	if err != nil {
+		return nil, err
+	}
+	r := &Run{}
+	if err := json.Unmarshal(text, r); err != nil {
+		return nil, fmt.Errorf("run %s: %s: %w", id, runFile, err)
+	}
+	r.ID = id // the folder may have another name now
+	return s.settled(r), nil
+}
+
+// Open returns a run with its epochs. id may be the beginning of a name if no other begins
+// like this.
+func (s Store) Open(id string) (*Run, error) {
+	id, err := s.Find(id)
+	if err != nil {
+		return nil, err
+	}
+	return s.open(id)
+}
+
+// open returns the run of exactly this name, with its epochs.
+func (s Store) open(id string) (*Run, error) {
+	r, err := s.read(id)
+	if err != nil {
+		return nil, err
+	}
+	text, err := os.ReadFile(s.file(id, epochsFile))
+	if err != nil {
+		return nil, fmt.Errorf("run %s: %w", id, err)
+	}
+	if err := json.Unmarshal(text, &r.Job.History); err != nil {
+		return nil, fmt.Errorf("run %s: %s: %w", id, epochsFile, err)
+	}
+	return r, nil
+}
+
+// begun returns when the job of a run was submitted.
+func begun(r *Run) time.Time {
+	if r.Job.SubmittedAt == nil {
+		return r.UpdatedAt
+	}
+	return *r.Job.SubmittedAt
+}
+
+// Find returns the full name of a run from its name, or from a beginning that no other run shares.
+func (s Store) Find(id string) (string, error) {
+	entries, err := os.ReadDir(s.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("runs: %w", err)
+	}
+	var names, begin []string
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), indexFile) {
+			continue
+		}
+		names = append(names, e.Name())
+		if e.Name() == id {
+			return id, nil
+		}
+		if id != "" && strings.HasPrefix(e.Name(), id) {
+			begin = append(begin, e.Name())
+		}
+	}
+	switch {
+	case len(begin) == 1:
+		return begin[0], nil
+	case len(begin) > 1:
+		return "", fmt.Errorf("%d runs begin with %q: %s", len(begin), id, strings.Join(begin[:min(len(begin), 5)], ", "))
+	}
+	return "", fmt.Errorf("no run %q in %s%s", id, s.Dir, suggest.DidYouMean(id, names))
+}
+
+// Job returns the job file of a run, with its overrides applied.
+func (s Store) Job(id string) ([]byte, error) {
+	return os.ReadFile(s.file(id, jobFile))
+}
+
+// Description returns the network, data and model of a run as the Recorder took them in. What
+// is not there, as in runs of earlier releases, is nil.
+func (s Store) Description(id string) (about, examination json.RawMessage) {
+	read := func(name string) json.RawMessage {
+		text, err := os.ReadFile(s.file(id, name))
+		if err != nil || !json.Valid(text) {
+			return nil
+		}
+		return text
+	}
+	return read(aboutFile), read(examFile)
+}
+
+// Has reports whether a run of this name was recorded to the end of its job.
+func (s Store) Has(id string) bool {
+	r, err := s.read(id)
+	return err == nil && r.Ended() && r.Job.State != interrupted
+}
+
+// Prune deletes the oldest runs that have ended, until at most the given number is left. It keeps
+// those in use.
+func (s Store) Prune(most int, used func(id string) bool) error {
+	entries, err := os.ReadDir(s.Dir)
+	if err != nil || len(entries) <= most {
+		return err
+	}
+	all, err := NewIndex(s).List()
+	for i := len(all.Rows) - 1; i >= most; i-- {
+		if r := all.Rows[i]; r.Ended && !used(r.ID) {
+			err = errors.Join(err, s.Delete(r.ID))
+		}
+	}
+	return err
+}
+
+// Delete removes a run.
+func (s Store) Delete(id string) error {
+	if _, err := s.read(id); err != nil {
+		return fmt.Errorf("delete run %s: %w", id, err)
+	}
+	return os.RemoveAll(s.file(id, ""))
+}
+
+// Table opens the file with the steps of a run, which the caller must close.
+func (s Store) Table(id string) (*os.File, error) {
+	f, err := os.Open(s.file(id, stepsFile))
+	if err != nil {
+		return nil, fmt.Errorf("run %s: %w", id, err)
+	}
+	return f, nil
+}
+
+// Steps returns the steps of a run.
+func (s Store) Steps(id string) ([]jobjson.Point, error) {
+	f, err := s.Table(id)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	rows, err := csv.NewReader(f).ReadAll()
+	if err != nil || len(rows) == 0 {
+		return nil, fmt.Errorf("run %s: %s: %w", id, stepsFile, cmp.Or(err, fs.ErrInvalid))
+	}
+	points := make([]jobjson.Point, len(rows)-1)
+	for i, row := range rows[1:] {
+		if points[i], err = parseStep(rows[0], row); err != nil {
+			return nil, fmt.Errorf("run %s: %s: line %d: %w", id, stepsFile, i+2, err)
+		}
+	}
+	return points, nil
+}
+
+// parseStep reads one row that writeSteps wrote.
+func parseStep(names, row []string) (p jobjson.Point, err error) {
+	p.Metrics = jobjson.Metrics{}
+	for i, name := range names {
+		v, wrong := strconv.ParseFloat(row[i], 64)
+		err = errors.Join(err, wrong)
+		switch name {
+		case "global_step":
+			p.GlobalStep = int64(v)
+		case "epoch":
+			p.Epoch = int32(v)
+		case "step":
+			p.Step = int64(v)
+		case "learning_rate":
+			p.LearningRate = jobjson.Number(v)
+		case "gradient_norm":
+			p.GradientNorm = jobjson.Number(v)
+		case "records_per_second":
+			p.RecordsPerSecond = jobjson.Number(v)
+		case "loss":
+			p.Loss = jobjson.Number(v)
+		default:
+			p.Metrics[name] = jobjson.Number(v)
+		}
+	}
+	return p, err
+}

@@ -1,0 +1,61 @@
+package runs
+
+import (
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+)
+
+// Summary is a run as lists show it.
+type Summary struct {
+	ID            string            `json:"id"`
+	Name          string            `json:"name"`
+	Owner         string            `json:"owner,omitempty"` // who submitted it, if they had a certificate
+	State         string            `json:"state"`
+	Reason        string            `json:"reason,omitempty"` // why it is in this state
+	Epoch         int32             `json:"epoch"`
+	Epochs        int32             `json:"epochs"`
+	Step          int64             `json:"step"`
+	StepsPerEpoch int64             `json:"steps_per_epoch"`
+	SubmittedAt   *time.Time        `json:"submitted_at,omitempty"`
+	StartedAt     *time.Time        `json:"started_at,omitempty"`
+	EndedAt       *time.Time        `json:"ended_at,omitempty"`
+	UpdatedAt     time.Time         `json:"updated_at"`
+	Workers       []string          `json:"workers,omitempty"` // that train it now, in the order of their ring
+	Settings      map[string]string `json:"settings,omitempty"`
+	// Data names the records that Loss and Metrics are of: test, validation or training.
+	Data    string          `json:"data,omitempty"`
+	Loss    *jobjson.Number `json:"loss,omitempty"`
+	Metrics jobjson.Metrics `json:"metrics,omitempty"`
+}
+
+// Summary returns what lists show of the run.
+func (r *Run) Summary() Summary {
+	j := &r.Job
+	s := Summary{ID: r.ID, Name: j.Name, Owner: j.Owner, State: j.State, Reason: j.Reason, Epoch: j.Epoch, Epochs: j.Epochs, Step: j.Step, StepsPerEpoch: j.StepsPerEpoch,
+		SubmittedAt: j.SubmittedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt, UpdatedAt: r.UpdatedAt}
+	for _, m := range j.Members {
+		s.Workers = append(s.Workers, m.Worker)
+	}
+	settings := r.Settings
+	if len(settings) == 0 { // a job of a cluster
+		settings = j.Settings
+	}
+	if len(settings) > 0 {
+		s.Settings = map[string]string{}
+	}
+	for _, setting := range settings {
+		field, value, _ := strings.Cut(setting, "=")
+		s.Settings[field] = value
+	}
+	if e := r.Result; e != nil {
+		var loss jobjson.Number
+		s.Data, loss, s.Metrics = e.Outcome()
+		s.Loss = &loss
+	}
+	if s.Reason == s.State {
+		s.Reason = ""
+	}
+	return s
+}

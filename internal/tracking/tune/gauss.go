@@ -1,0 +1,146 @@
+package tune
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+)
+
+// process is a Gaussian process with a Matérn kernel (ν = 5/2) and a length for each field.
+// Its cost is O(n³) for n trials. All arithmetic gives the same bits on every machine.
+type process struct {
+	fields  []Field
+	x       [][]float64 // places of the trials
+	lengths []float64
+	noise   float64
+	chol    [][]float64 // lower triangle
+	weights []float64   // K⁻¹ y
+}
+
+// like returns the kernel's value: how alike results at two places are.
+func (p *process) like(a, b []float64) float64 {
+	square := 0.0
+	for i := range a {
+		d := (a[i] - b[i]) / p.lengths[i]
+		if p.fields[i].Values != nil { // a list has no order
+			d = 0
+			if a[i] != b[i] {
+				d = 1 / p.lengths[i]
+			}
+		}
+		square += float64(d * d)
+	}
+	r := math.Sqrt(float64(5 * square))
+	return float64((1 + r + float64(r*r)/3) * detmath.Exp(-r))
+}
+
+// fit computes what predictions need and returns the logarithm of the likelihood of y; ok is
+// false if the kernel is singular.
+func (p *process) fit(y []float64) (likelihood float64, ok bool) {
+	n := len(p.x)
+	p.chol = make([][]float64, n)
+	for i := range n {
+		p.chol[i] = make([]float64, i+1)
+		for j := range i + 1 {
+			sum := p.like(p.x[i], p.x[j])
+			if i == j {
+				sum += p.noise
+			}
+			for k := range j {
+				sum -= float64(p.chol[i][k] * p.chol[j][k])
+			}
+			if i != j {
+				p.chol[i][j] = sum / p.chol[j][j]
+				continue
+			}
+			if sum <= 0 {
+				return 0, false
+			}
+			p.chol[i][i] = math.Sqrt(sum)
+			likelihood -= detmath.Log(p.chol[i][i])
+		}
+	}
+	half := p.forward(y)
+	for _, v := range half {
+		likelihood -= float64(v * v / 2)
+	}
+	p.weights = half
+	for i := n - 1; i >= 0; i-- {
+		for k := i + 1; k < n; k++ {
+			p.weights[i] -= float64(p.chol[k][i] * p.weights[k])
+		}
+		p.weights[i] /= p.chol[i][i]
+	}
+	return likelihood, true
+}
+
+// forward solves L v = y.
+func (p *process) forward(y []float64) []float64 {
+	v := make([]float64, len(y))
+	for i := range y {
+		v[i] = y[i]
+		for k := range i {
+			v[i] -= float64(p.chol[i][k] * v[k])
+		}
+		v[i] /= p.chol[i][i]
+	}
+	return v
+}
+
+// predict returns the mean and the deviation at a place.
+func (p *process) predict(x []float64) (mean, deviation float64) {
+	like := make([]float64, len(p.x))
+	for i := range p.x {
+		like[i] = p.like(x, p.x[i])
+		mean += float64(like[i] * p.weights[i])
+	}
+	variance := 1 + p.noise
+	for _, v := range p.forward(like) {
+		variance -= float64(v * v)
+	}
+	return mean, math.Sqrt(max(variance, 1e-12))
+}
+
+// improvement returns how much lower than best a result at x is expected to be.
+func (p *process) improvement(x []float64, best float64) float64 {
+	mean, deviation := p.predict(x)
+	z := (best - mean) / deviation
+	density := detmath.Exp(-float64(z*z)/2) / math.Sqrt(2*math.Pi)
+	return float64((best-mean)*normal(z)) + float64(deviation*density)
+}
+
+// normal returns the distribution function of the normal distribution, with an error below 1e-7
+// (Abramowitz and Stegun 26.2.17).
+func normal(z float64) float64 {
+	t := 1 / (1 + float64(0.2316419*math.Abs(z)))
+	sum := 0.0
+	for _, c := range []float64{1.330274429, -1.821255978, 1.781477937, -0.356563782, 0.319381530} {
+		sum = float64((sum + c) * t)
+	}
+	tail := float64(detmath.Exp(-float64(z*z)/2) / math.Sqrt(2*math.Pi) * sum)
+	if z < 0 {
+		return tail
+	}
+	return 1 - tail
+}
+
+// learn fits a process to results, which are scaled here, with the lengths and the noise that
+// make them likeliest among some that are drawn.
+func learn(fields []Field, x [][]float64, results []float64, draw philox.Stream) (best *process, y []float64) {
+	const tries = 40
+	y = scaled(results)
+	most := math.Inf(-1)
+	for try := range tries {
+		p := &process{fields: fields, x: x, lengths: make([]float64, len(fields))}
+		number := func(i int) float64 { return float64(draw.Float32(uint64(try*(len(fields)+1) + i))) }
+		for i := range p.lengths {
+			p.lengths[i] = float64(0.1 * detmath.Exp(float64(number(i)*detmath.Log(40)))) // 0.1 to 4
+		}
+		p.noise = float64(1e-4 * detmath.Exp(float64(number(len(fields))*detmath.Log(3e3)))) // 1e-4 to 0.3
+		if likelihood, ok := p.fit(y); ok && (best == nil || likelihood > most) {
+			best, most = p, likelihood
+		}
+	}
+	return best, y
+}

@@ -1,0 +1,83 @@
+package tune
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+)
+
+// Importance is the share of the differences between results that a field explains alone.
+type Importance struct {
+	Field string  `json:"field"`
+	Share float64 `json:"share"` // from 0 to 1
+}
+
+// Importances estimates what mattered in a search.
+func (s *Search) Importances(trials []Trial, seed uint64) []Importance {
+	var x [][]float64
+	var results []float64
+	for _, t := range trials {
+		if t.Done {
+			x, results = append(x, t.Places), append(results, t.value())
+		}
+	}
+	return s.Explain(x, results, seed)
+}
+
+// Explain estimates what mattered for results at these places of the fields, each from 0 to 1: a
+// Gaussian process is fitted to them, and the variance of its mean over each field compared with
+// that over all. It returns nil for fewer than five results.
+func (s *Search) Explain(x [][]float64, results []float64, seed uint64) []Importance {
+	const levels, others = 16, 64
+	if len(x) < 5 {
+		return nil
+	}
+	p, _ := learn(s.Fields, x, results, philox.New(seed, drawLengths, len(x), 0, 0))
+	if p == nil {
+		return nil
+	}
+	out := make([]Importance, len(s.Fields))
+	var all []float64
+	for f := range s.Fields {
+		var means []float64
+		for level := range levels {
+			mean := 0.0
+			for other := range others {
+				at := s.draw(drawCandidates, other)
+				at[f] = (float64(level) + 0.5) / levels
+				for k := range at {
+					_, at[k] = s.Fields[k].at(at[k])
+				}
+				v, _ := p.predict(at)
+				all = append(all, v)
+				mean += float64(v / others)
+			}
+			means = append(means, mean)
+		}
+		out[f] = Importance{s.Fields[f].Path, variance(means)}
+	}
+	total := variance(all)
+	for f := range out {
+		if total > 0 {
+			out[f].Share = min(out[f].Share/total, 1)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b Importance) int {
+		if a.Share > b.Share {
+			return -1
+		}
+		return 1
+	})
+	return out
+}
+
+func variance(x []float64) float64 {
+	mean, sum := 0.0, 0.0
+	for _, v := range x {
+		mean += v / float64(len(x))
+	}
+	for _, v := range x {
+		sum += float64((v-mean)*(v-mean)) / float64(len(x))
+	}
+	return sum
+}

@@ -1,0 +1,220 @@
+package tune
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/goccy/go-yaml"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+)
+
+// Field is a field of the job file with the values that it may take: a list, or a range.
+type Field struct {
+	Path   string // optimizer.adam.lr
+	Values []any
+	// From and To bound a range. A Step other than 0 allows only From, From+Step, …
+	From, To, Step float64
+	// Log draws from a range evenly by factors, not by differences.
+	Log bool
+	// Whole is set for a range of integers.
+	Whole bool
+}
+
+// rangeFields are those of a range in a job file.
+type rangeFields struct {
+	From  *float64 `yaml:"from"`
+	To    *float64 `yaml:"to"`
+	Step  float64  `yaml:"step"`
+	Scale string   `yaml:"scale"`
+}
+
+// parseField reads the values of a field: a list, or {from, to, step, scale}.
+func parseField(path string, node any) (f Field, err error) {
+	f.Path = path
+	bad := func(format string, args ...any) (Field, error) {
+		return f, fmt.Errorf("search.fields: %s: %s", path, fmt.Sprintf(format, args...))
+	}
+	if list, ok := node.([]any); ok {
+		if len(list) < 2 {
+			return bad("a list of %d values leaves no choice; give two or more", len(list))
+		}
+		f.Values = list
+		return f, nil
+	}
+	text, err := yaml.Marshal(node)
+	if err != nil {
+		return bad("%v", err)
+	}
+	var r rangeFields
+	if err := yaml.UnmarshalWithOptions(text, &r, yaml.Strict()); err != nil || r.From == nil || r.To == nil {
+		return bad("expected a list, or a range such as {from: 0.001, to: 0.1, scale: log}")
+	}
+	f.From, f.To, f.Step, f.Log = *r.From, *r.To, r.Step, r.Scale == "log"
+	fields, _ := node.(map[string]any)
+	f.Whole = whole(fields["from"]) && whole(fields["to"]) && (r.Step == 0 || whole(fields["step"]))
+	switch {
+	case f.From >= f.To:
+		return bad("from must be below to")
+	case r.Scale != "" && r.Scale != "log" && r.Scale != "linear":
+		return bad("scale is %q; expected log or linear", r.Scale)
+	case f.Log && f.From <= 0:
+		return bad("a range with scale: log begins above 0")
+	case f.Step < 0 || f.Step > f.To-f.From:
+		return bad("step must be between 0 and the width of the range")
+	}
+	return f, nil
+}
+
+func whole(v any) bool {
+	switch v.(type) {
+	case int64, uint64, int:
+		return true
+	}
+	return false
+}
+
+// Middle returns a setting with a value from the middle.
+func (f *Field) Middle() string {
+	value, _ := f.at(0.5)
+	return f.Path + "=" + value
+}
+
+// steps returns how many values the field has, 0 if any number of a range.
+func (f *Field) steps() int {
+	switch {
+	case f.Values != nil:
+		return len(f.Values)
+	case f.Step > 0:
+		return int((f.To-f.From)/f.Step+1e-9) + 1
+	}
+	return 0
+}
+
+// at returns the value at a place between 0 and 1, and its exact place: values are rounded.
+func (f *Field) at(x float64) (value string, place float64) {
+	x = min(max(x, 0), 1)
+	if n := f.steps(); n > 0 {
+		i := min(int(x*float64(n)), n-1)
+		place = (float64(i) + 0.5) / float64(n)
+		if f.Values != nil {
+			return settingText(f.Values[i]), place
+		}
+		return number(f.From + float64(float64(i)*f.Step)), place
+	}
+	v := f.From + float64(x*(f.To-f.From))
+	if f.Log {
+		v = float64(f.From * detmath.Exp(x*detmath.Log(f.To/f.From)))
+	}
+	if f.Whole {
+		v = math.Round(v)
+	} else {
+		v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 3, 64), 64)
+	}
+	v = min(max(v, f.From), f.To)
+	if f.Log {
+		return number(v), detmath.Log(v/f.From) / detmath.Log(f.To/f.From)
+	}
+	return number(v), (v - f.From) / (f.To - f.From)
+}
+
+func number(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
+
+// settingText writes a value as --set takes it.
+func settingText(v any) string {
+	text, err := yaml.MarshalWithOptions(v, yaml.Flow(true))
+	if err != nil {
+		return fmt.Sprint(v)
+	}
+	return string(slices.DeleteFunc(text, func(b byte) bool { return b == '\n' }))
+}
+
+// Search is the search section of a job file.
+type Search struct {
+	Method  string // bayes, random or grid
+	Trials  int
+	Metric  string // loss, or one of the job's metrics
+	Halving bool
+	Seed    uint64
+	Fields  []Field // by path
+}
+
+// sectionFields are those of the section.
+type sectionFields struct {
+	Method  string         `yaml:"method"`
+	Trials  int            `yaml:"trials"`
+	Metric  string         `yaml:"metric"`
+	Halving *bool          `yaml:"halving"`
+	Seed    uint64         `yaml:"seed"`
+	Fields  map[string]any `yaml:"fields"`
+}
+
+// ErrNoSearch means that a file has no search section: tell the user how to write one.
+var ErrNoSearch = errors.New("no search section")
+
+// Parse reads the search section of a job file, or of a file of its own. trials and method
+// replace those of the section unless they are 0 and "".
+func Parse(text []byte, trials int, method string) (*Search, error) {
+	var file struct {
+		Search *yaml.MapSlice `yaml:"search"`
+	}
+	if err := yaml.Unmarshal(text, &file); err != nil {
+		return nil, err
+	}
+	if file.Search == nil {
+		return nil, ErrNoSearch
+	}
+	section, err := yaml.Marshal(file.Search)
+	if err != nil {
+		return nil, err
+	}
+	var f sectionFields
+	if err := yaml.UnmarshalWithOptions(section, &f, yaml.Strict()); err != nil {
+		return nil, fmt.Errorf("search: %w", err)
+	}
+	f.Trials, f.Method = cmp.Or(trials, f.Trials), cmp.Or(method, f.Method)
+	s := &Search{Method: cmp.Or(f.Method, "bayes"), Trials: cmp.Or(f.Trials, 30), Metric: cmp.Or(f.Metric, "loss"), Halving: f.Halving == nil || *f.Halving, Seed: f.Seed}
+	var errs []error
+	for path, node := range f.Fields {
+		field, err := parseField(path, node)
+		errs = append(errs, err)
+		s.Fields = append(s.Fields, field)
+	}
+	slices.SortFunc(s.Fields, func(a, b Field) int { return cmp.Compare(a.Path, b.Path) })
+	if len(f.Fields) == 0 {
+		errs = append(errs, errors.New("search.fields is missing: the fields to try, such as optimizer.adam.lr: {from: 0.0001, to: 0.1, scale: log}"))
+	}
+	if !slices.Contains([]string{"bayes", "random", "grid"}, s.Method) {
+		errs = append(errs, fmt.Errorf("search.method is %q; expected bayes, random or grid", s.Method))
+	}
+	if s.Trials < 1 {
+		errs = append(errs, fmt.Errorf("search.trials is %d; expected at least 1", s.Trials))
+	}
+	err = errors.Join(errs...)
+	if err == nil && s.Method == "grid" {
+		err = s.checkGrid(f.Trials)
+	}
+	return s, err
+}
+
+// checkGrid counts the combinations of a grid, which are its trials.
+func (s *Search) checkGrid(asked int) error {
+	all := 1
+	for i := range s.Fields {
+		n := s.Fields[i].steps()
+		if n == 0 {
+			return fmt.Errorf("search.fields: %s: a grid needs a list, or a range with a step", s.Fields[i].Path)
+		}
+		if all *= n; all > 1e6 {
+			return errors.New("search: the grid has more than a million combinations; use method: bayes")
+		}
+	}
+	if s.Trials = all; asked > 0 {
+		s.Trials = min(asked, all)
+	}
+	return nil
+}

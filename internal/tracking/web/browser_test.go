@@ -1,0 +1,276 @@
+package web
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/browser"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// tab is the page in a real browser.
+type tab struct {
+	*browser.Page
+	t   *testing.T
+	ctx context.Context
+	url string
+}
+
+// open shows the page in the browser that LOCKSTEP_BROWSER names. At the end of the test the page
+// must have reported no error.
+func open(t *testing.T, conf Config) *tab {
+	t.Helper()
+	program := os.Getenv("LOCKSTEP_BROWSER")
+	if program == "" {
+		t.Skip("LOCKSTEP_BROWSER names no Chromium; `make browser` does")
+	}
+	server := httptest.NewServer(Handler(conf))
+	t.Cleanup(server.Close)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	t.Cleanup(cancel)
+	page, err := browser.Open(ctx, program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		// The browser counts a job file that is refused, and a sign-in form, as errors.
+		faults := slices.DeleteFunc(page.Faults(), func(f string) bool {
+			return strings.Contains(f, "status of 422") || strings.Contains(f, "status of 401")
+		})
+		if len(faults) > 0 {
+			t.Errorf("the page reports %s", strings.Join(faults, "\n"))
+		}
+		if err := page.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	b := &tab{page, t, ctx, server.URL}
+	b.check(page.Size(ctx, 1280, 800, false))
+	b.check(page.Go(ctx, server.URL))
+	return b
+}
+
+func (b *tab) check(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// wait waits until a condition is true, and run runs JavaScript.
+func (b *tab) wait(condition string) { b.t.Helper(); b.check(b.Wait(b.ctx, condition)) }
+func (b *tab) run(script string)     { b.t.Helper(); b.check(b.Run(b.ctx, script, nil)) }
+
+// chart is a condition: the chart with this title says this of its curves.
+func chart(title, text string) string {
+	return fmt.Sprintf("document.querySelector('canvas[aria-label^=%q]')?.ariaLabel.includes(%q)", title+":", text)
+}
+
+func TestBrowserComparesRuns(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	record(t, s, "first", "digits", 0.75, "optimizer.adam.lr=0.1")
+	record(t, s, "second", "digits", 0.875, "optimizer.adam.lr=0.2")
+	b := open(t, Config{Runs: s})
+	b.wait(chart("loss", "test 0.25")) // that of the newest run is drawn
+	b.run(`document.querySelector('input[data-run=first]').click()`)
+	b.wait(chart("loss", "first test 0.25") + "&&" + chart("loss", "second test 0.25"))
+	b.run(`const over = document.querySelector('.panels select'); over.value = 'time'; over.dispatchEvent(new Event('change'))`)
+	b.wait(`over.selectedOptions[0].textContent === 'time, seconds'`)
+	b.run(`[...document.querySelectorAll('.tabs button')].find((e) => e.textContent === 'Compare').click()`)
+	b.wait(`document.querySelector('.compare .result')?.textContent === '0.875' && !document.querySelector('.panels').hidden`)
+	b.run(`[...document.querySelectorAll('.tabs button')].find((e) => e.textContent === 'Search').click()`)
+	b.wait(`document.querySelector('.parallel canvas').ariaLabel?.includes('of 2 runs')`)
+	b.run(`var filter = (text) => { const f = document.querySelector('input[type=search]'); f.value = text; f.dispatchEvent(new Event('input')); }`)
+	for _, text := range []string{"lr=0.2", "accuracy>0.8", "lr>=0.2", "loss<1 second"} {
+		b.run(`filter('` + text + `')`)
+		b.wait(`!document.querySelector('input[data-run=first]') && document.querySelector('input[data-run=second]')`)
+		b.run(`filter('first')`)
+		b.wait(`document.querySelector('input[data-run=first]')`)
+	}
+	b.run(`filter('')`)
+	b.wait(`document.querySelector('input[data-run=second]')`)
+	b.run(`document.querySelector('td.name a').click()`)
+	b.wait(`document.querySelector('h1')?.textContent === 'second' && document.body.textContent.includes('optimizer.adam.lr=0.2')`)
+}
+
+// One box draws all runs of the table or none, and the keyboard sorts without losing its place.
+func TestBrowserDrawsManyRunsAtOnce(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	for i, id := range []string{"a", "b", "c"} {
+		record(t, s, id, "digits", 0.5+float64(i)/8)
+	}
+	b := open(t, Config{Runs: s})
+	drawn := `[...document.querySelectorAll('input[data-run]')].filter((e) => e.checked).length === `
+	b.wait(drawn + "1")
+	b.run(`document.getElementById('draw several').click()`)
+	b.wait(drawn + "3 && document.querySelector('.legend').textContent === 'cba'")
+	b.run(`document.getElementById('draw several').click()`)
+	b.wait(drawn + "0")
+	b.run(`document.querySelector('[title="All columns"]').click()`)
+	b.wait(`document.getElementById('sort accuracy')`)
+	b.run(`document.getElementById('sort accuracy').focus(); document.activeElement.click()`)
+	b.wait(`document.querySelector('th[aria-sort=descending]')?.textContent.includes('accuracy') && document.activeElement.id === 'sort accuracy'`)
+}
+
+// A run is deleted once the user has confirmed it.
+func TestBrowserDeletesARun(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	record(t, s, "a", "digits", 0.75)
+	record(t, s, "b", "digits", 0.75)
+	b := open(t, Config{Runs: s})
+	b.run(`location.hash = '#/run/a'`)
+	b.wait(`[...document.querySelectorAll('button')].some((e) => e.textContent === 'Delete')`)
+	for _, sure := range []string{"false", "true"} {
+		b.run(`window.confirm = (text) => { window.asked = text; return ` + sure + `; }; [...document.querySelectorAll('button')].find((e) => e.textContent === 'Delete').click()`)
+		b.wait(`window.asked?.startsWith('Delete a ') && (!` + sure + ` || location.hash === '#/')`)
+	}
+	b.wait(`document.querySelectorAll('td.name').length === 1 && document.querySelector('td.name').textContent === 'b'`)
+}
+
+// press presses keys, as a user who has no mouse.
+func (b *tab) press(keys ...string) {
+	b.t.Helper()
+	codes := map[string]int{"Tab": 9, "Enter": 13, " ": 32, "ArrowLeft": 37, "ArrowRight": 39, "ArrowDown": 40}
+	for _, key := range keys {
+		for _, kind := range []string{"keyDown", "keyUp"} {
+			event := map[string]any{"type": kind, "key": key, "windowsVirtualKeyCode": codes[key]}
+			if key == "Enter" && kind == "keyDown" {
+				event["text"] = "\r"
+			}
+			b.check(b.Call(b.ctx, "Input.dispatchKeyEvent", event, nil))
+		}
+	}
+}
+
+// Many runs are one stop for the Tab key, and the arrow keys lead through them.
+func TestBrowserNeedsNoMouse(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	for _, id := range []string{"a", "b", "c"} {
+		record(t, s, id, "digits", 0.875)
+	}
+	b := open(t, Config{Runs: s})
+	b.wait(`document.getElementById('draw c')`)
+	b.run(`document.getElementById('sort accuracy').focus()`)
+	b.press("Tab", "ArrowDown", " ", "Tab")
+	b.wait(`document.getElementById('draw b').checked && document.activeElement.textContent === 'Curves'`)
+	b.press("ArrowRight", "ArrowRight")
+	b.wait(`document.querySelector('[aria-selected=true]').textContent === 'Search'`)
+	b.run(`document.getElementById('draw b').focus()`)
+	b.press("ArrowDown", "Enter")
+	b.wait(`document.querySelector('h1')?.textContent === 'a'`)
+	b.run(`document.querySelector('.skip').focus()`)
+	b.press("Enter")
+	b.wait(`document.activeElement.id === 'main' && document.querySelector('h1')?.textContent === 'a'`)
+}
+
+func TestBrowserSignsIn(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	record(t, s, "first", "digits", 0.75)
+	b := open(t, Config{Runs: s, Access: &Access{Token: token, File: "/var/lib/lockstep/token"}})
+	for _, try := range []string{"wrong", token} {
+		b.wait(`document.activeElement.id === 'token' && !document.activeElement.value`)
+		b.run(`document.activeElement.value = '` + try + `'; document.querySelector('button').click()`)
+		if try != token {
+			b.wait(`document.querySelector('[role=alert]')`)
+		}
+	}
+	b.wait(`document.querySelector('td.name a')?.textContent === 'first'`)
+}
+
+func TestBrowserFollowsARun(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	b := open(t, Config{Runs: s})
+	b.wait(`document.body.textContent.includes('No runs yet')`)
+	r, err := s.Begin(runs.Run{ID: "live"})
+	b.check(err)
+	job := &pb.Job{Id: "live", State: pb.JobState_JOB_STATE_RUNNING, Epochs: 1, StepsPerEpoch: 4}
+	for step := range int64(2) {
+		job.Reason = fmt.Sprintf("step %d", step+1) // so that it is written at once
+		b.check(r.Update(job, []*pb.StepPoint{{GlobalStep: step + 1, Loss: 1 / float64(step+1)}}))
+		b.wait(chart("loss", fmt.Sprintf("training %v", 1/float64(step+1))))
+	}
+	b.check(r.Close(nil, ""))
+	b.wait(`document.querySelector('.state.interrupted')`)
+}
+
+// The page of a run shows its network and data, and the records behind a cell of the matrix.
+func TestBrowserShowsTheModel(t *testing.T) {
+	const evil = `<img src=x onerror=hacked=1>`
+	s := runs.Store{Dir: t.TempDir()}
+	described(t, s, "a", &pb.DescribeResponse{
+		About: []byte(`{"input":[2],"layers":[{"name":"0","kind":"dense","output":[2],"params":6}],"parameters":6,"trained":6,
+			"data":{"format":"csv","train":{"file":"mail.csv","records":9,"classes":[{"name":"ham","count":5},{"name":"` + evil + `","count":4}],"columns":[{"name":"text","type":"text","missing":0}]},"warnings":[]}}`),
+		Examination: []byte(`{"data":"test","records":3,"of":3,"classes":["ham","` + evil + `"],"confusion":[[1,1],[1,0]],"texts":["` + evil + `"],"points":[[1,2],[3,3]],
+			"worst":[{"record":1,"target":"ham","predicted":"` + evil + `","probability":0.1,"fields":[{"name":"text","value":"` + evil + `"}]},
+				{"record":2,"target":"` + evil + `","predicted":"ham","probability":0.2,"fields":[{"name":"text","value":"hello"}]}]}`),
+	})
+	b := open(t, Config{Runs: s})
+	b.run(`location.hash = '#/run/a'`)
+	b.wait(`document.querySelectorAll('.case').length === 2 && document.querySelector('.dense').textContent.includes('dense')`)
+	b.run(`document.querySelector('.matrix button').click()`)
+	b.wait(`document.querySelectorAll('.case').length === 1 && document.querySelector('.case p').textContent.includes('onerror')`)
+	b.run(`document.querySelector('.matrix button').click()`)
+	b.wait(`document.querySelectorAll('.case').length === 2 && !document.querySelector('main img') && typeof hacked === 'undefined'`)
+}
+
+// What users write is shown as they wrote it, and never runs.
+func TestBrowserShowsTextAsText(t *testing.T) {
+	const evil = `<img src=x onerror=hacked=1><script>hacked=1</script>`
+	s := runs.Store{Dir: t.TempDir()}
+	r, err := s.Begin(runs.Run{ID: "evil", Settings: []string{evil + "=" + evil}, File: evil})
+	if err != nil {
+		t.Fatal(err)
+	}
+	job := &pb.Job{Name: evil, State: pb.JobState_JOB_STATE_FAILED, Reason: evil, Error: evil, SpecYaml: []byte(evil), Epochs: 1, StepsPerEpoch: 1,
+		History: []*pb.EpochResult{{TrainMetrics: map[string]float64{evil: 1}}}}
+	step := &pb.StepPoint{GlobalStep: 1, Metrics: map[string]float64{evil: 1}}
+	if err := errors.Join(r.Update(job, []*pb.StepPoint{step}), r.Close([]*pb.Event{{Message: evil}}, evil)); err != nil {
+		t.Fatal(err)
+	}
+	b := open(t, Config{Runs: s})
+	b.wait(`[...document.querySelectorAll('figcaption span')].some((e) => e.textContent.includes('<img'))`)
+	b.run(`location.hash = '#/run/evil'`)
+	b.wait(`document.querySelector('h1')?.textContent === 'evil' && [...document.querySelectorAll('pre, td')].filter((e) => e.textContent.includes('<script>')).length >= 6`)
+	b.wait(`!document.querySelector('main img, main script') && typeof hacked === 'undefined'`)
+}
+
+// The table opens as quickly with many runs as with few. -v prints how quickly.
+func TestBrowserShowsManyRuns(t *testing.T) {
+	if os.Getenv("LOCKSTEP_BROWSER") == "" {
+		t.Skip("needs a browser")
+	}
+	s := runs.Store{Dir: t.TempDir()}
+	begun := time.Date(2026, 12, 19, 0, 0, 0, 0, time.UTC)
+	for i := range 10000 {
+		at := begun.Add(time.Duration(i) * time.Second)
+		r := runs.Run{ID: fmt.Sprintf("run-%05d", i), UpdatedAt: at, Settings: []string{fmt.Sprintf("optimizer.adam.lr=%g", float64(i)/1e4)},
+			Job: jobjson.Job{Name: "digits", State: "succeeded", SubmittedAt: &at, StartedAt: &at, EndedAt: &at}, Result: &jobjson.Epoch{TrainLoss: jobjson.Number(i)}}
+		text, err := json.Marshal(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(os.Mkdir(filepath.Join(s.Dir, r.ID), 0o755), os.WriteFile(filepath.Join(s.Dir, r.ID, "run.json"), text, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	record(t, s, "newest", "digits", 0.875)
+	b := open(t, Config{Runs: s})
+	b.wait(`document.querySelector('td.name a')?.textContent === 'newest'`)
+	var took float64
+	b.check(b.Run(b.ctx, `performance.now()`, &took))
+	t.Logf("the newest of 10,000 runs were on the page after %.0f ms", took)
+	b.wait(`document.querySelector('.runs').textContent.includes('10001 runs') && document.querySelectorAll('tbody tr').length < 100`)
+	b.run(`document.querySelector('.scroll').scrollTop = 1e9`)
+	b.wait(`[...document.querySelectorAll('td.name a')].at(-1).textContent === 'run-00000'`)
+}

@@ -1,0 +1,107 @@
+package web
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// maxJobFile bounds a submitted job file, in bytes.
+const maxJobFile = 4 << 20
+
+// nodes answers with the coordinators and workers. next names the worker to which each member of a
+// ring sends.
+func (s *server) nodes(w http.ResponseWriter, r *http.Request) {
+	nodes, err := s.conf.Cluster.Nodes(r.Context())
+	if err != nil {
+		refuse(w, http.StatusServiceUnavailable, err)
+		return
+	}
+	all, err := s.index.List()
+	if err != nil {
+		refuse(w, http.StatusInternalServerError, err)
+		return
+	}
+	next := map[string]string{}
+	for _, r := range all.Rows {
+		if r.Ended {
+			continue
+		}
+		ring := r.Summary().Workers
+		for i, w := range ring {
+			if to := ring[(i+1)%len(ring)]; to != w {
+				next[w] = to
+			}
+		}
+	}
+	answer(w, map[string]any{"nodes": jobjson.NodesOf(nodes), "next": next, "users": s.users()})
+}
+
+// data answers with the named data sets.
+func (s *server) data(w http.ResponseWriter, _ *http.Request) {
+	var all []*pb.DataVersion
+	if s.conf.Data != nil {
+		all = s.conf.Data()
+	}
+	answer(w, jobjson.DataOf(all))
+}
+
+func (s *server) users() []jobjson.User {
+	if s.conf.Users == nil {
+		return nil
+	}
+	return jobjson.UsersOf(s.conf.Users())
+}
+
+// submission is a job file that a user wrote on the page.
+type submission struct {
+	File     string `json:"file"`
+	DataRoot string `json:"data_root"` // for relative paths, as the machines of the cluster see it
+	Check    bool   `json:"check"`     // do not queue it
+}
+
+// submit checks a job file and queues it.
+func (s *server) submit(w http.ResponseWriter, r *http.Request) {
+	var job submission
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxJobFile)).Decode(&job); err != nil {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("read the job file: %w", err))
+		return
+	}
+	made, err := s.conf.Cluster.Submit(r.Context(), &pb.SubmitRequest{JobYaml: []byte(job.File), FileName: "job.yaml", DataRoot: cmp.Or(job.DataRoot, "/"), ValidateOnly: job.Check})
+	if err != nil {
+		refuse(w, http.StatusUnprocessableEntity, err)
+		return
+	}
+	answer(w, map[string]any{"id": made.GetJobId(), "notes": append([]string{}, made.GetNotes()...)})
+}
+
+// steer returns the handler that cancels or resumes a job.
+func (s *server) steer(resume bool) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if err := s.conf.Cluster.Steer(r.Context(), r.PathValue("id"), resume); err != nil {
+			refuse(w, http.StatusConflict, err)
+			return
+		}
+		answer(w, struct{}{})
+	}
+}
+
+// download answers with the model of a job. If it breaks off, the browser notices by the length.
+func (s *server) download(w http.ResponseWriter, r *http.Request) {
+	begun := false
+	err := s.conf.Model(r.Context(), r.PathValue("id"), func(size int64) io.Writer {
+		begun = true
+		w.Header().Set("Content-Type", "application/octet-stream")
+		w.Header().Set("Content-Length", strconv.FormatInt(size, 10))
+		return w
+	})
+	if err != nil && !begun {
+		refuse(w, http.StatusNotFound, err)
+	}
+}

@@ -1,0 +1,188 @@
+package web
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"net/http"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+)
+
+// list answers with all runs, those that have changed since another answer, or a number of the
+// newest. Total tells the page whether it knows all of them, and no others.
+func (s *server) list(w http.ResponseWriter, r *http.Request) {
+	limit, err := strconv.Atoi(cmp.Or(r.FormValue("limit"), "0"))
+	if err != nil || limit < 0 {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("limit: expected a number of runs, got %q", r.FormValue("limit")))
+		return
+	}
+	var found runs.Listing
+	if limit > 0 {
+		found, err = s.index.Newest(limit)
+	} else {
+		found, err = s.index.Since(r.FormValue("since"))
+	}
+	if err != nil {
+		refuse(w, http.StatusInternalServerError, err)
+		return
+	}
+	// With ten thousand runs, json.Marshal would take longer than everything else.
+	size := 200
+	for _, r := range found.Rows {
+		size += len(r.Text) + 1
+	}
+	text := fmt.Appendf(make([]byte, 0, size), `{"total":%d,"cluster":%t,"at":%q,"runs":[`, found.Total, s.conf.Cluster != nil, found.At)
+	for i, r := range found.Rows {
+		if i > 0 {
+			text = append(text, ',')
+		}
+		text = append(text, r.Text...)
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(append(text, "]}"...)) // the browser has gone
+}
+
+// run answers with one run.
+func (s *server) run(w http.ResponseWriter, r *http.Request) {
+	id := r.PathValue("id")
+	found, err := s.conf.Runs.Open(id)
+	if err != nil {
+		refuse(w, http.StatusNotFound, err)
+		return
+	}
+	file, err := s.conf.Runs.Job(found.ID)
+	if err != nil {
+		refuse(w, http.StatusNotFound, err)
+		return
+	}
+	answer(w, map[string]any{"run": found, "summary": found.Summary(), "file": string(file)})
+}
+
+// model answers with the network and the data of a run, and with the examination of its model.
+// Each is null if there is none.
+func (s *server) model(w http.ResponseWriter, r *http.Request) {
+	about, examination := s.conf.Runs.Description(r.PathValue("id"))
+	answer(w, map[string]json.RawMessage{"about": about, "examination": examination})
+}
+
+// maxCompared bounds the runs of one comparison.
+const maxCompared = 50
+
+// compare answers with the fields in which the job files of some runs differ.
+func (s *server) compare(w http.ResponseWriter, r *http.Request) {
+	ids := r.URL.Query()["run"]
+	if len(ids) > maxCompared {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("%d runs: at most %d can be compared", len(ids), maxCompared))
+		return
+	}
+	var files [][]byte
+	for _, id := range ids {
+		text, err := s.conf.Runs.Job(id)
+		if err != nil {
+			refuse(w, http.StatusNotFound, fmt.Errorf("run %s: %w", id, err))
+			return
+		}
+		files = append(files, text)
+	}
+	fields, err := runs.Compare(files)
+	if err != nil {
+		refuse(w, http.StatusInternalServerError, err)
+		return
+	}
+	answer(w, fields)
+}
+
+// Curves holds the steps of a run, one list for each thing that was measured.
+type Curves struct {
+	Steps  []int64            `json:"steps"` // counted over all epochs
+	Values map[string][]value `json:"values"`
+}
+
+// value has as many digits as a picture needs.
+type value float32
+
+// MarshalJSON writes null for what JSON lacks.
+func (v value) MarshalJSON() ([]byte, error) {
+	if v-v != 0 { // NaN or infinite
+		return []byte("null"), nil
+	}
+	return strconv.AppendFloat(nil, float64(v), 'g', 6, 32), nil
+}
+
+// steps answers with the steps of a run after the given one.
+func (s *server) steps(w http.ResponseWriter, r *http.Request) {
+	after, err := strconv.ParseInt("0"+r.FormValue("after"), 10, 64)
+	if err != nil {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("after: expected the number of a step, got %q", r.FormValue("after")))
+		return
+	}
+	points, err := s.conf.Runs.Steps(r.PathValue("id"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a run has no steps yet when it begins
+		refuse(w, http.StatusInternalServerError, err)
+		return
+	}
+	answer(w, curves(points, after))
+}
+
+func curves(points []jobjson.Point, after int64) Curves {
+	c := Curves{Steps: []int64{}, Values: map[string][]value{}}
+	for _, p := range points {
+		if p.GlobalStep <= after {
+			continue
+		}
+		c.Steps = append(c.Steps, p.GlobalStep)
+		add := func(name string, v jobjson.Number) { c.Values[name] = append(c.Values[name], value(v)) }
+		add("loss", p.Loss)
+		add("learning_rate", p.LearningRate)
+		add("records_per_second", measured(p.RecordsPerSecond))
+		add("gradient_norm", measured(p.GradientNorm))
+		for name, v := range p.Metrics {
+			add(name, v)
+		}
+	}
+	return c
+}
+
+// measured returns NaN for 0, which stands for what was not measured in a step.
+func measured(v jobjson.Number) jobjson.Number {
+	if v == 0 {
+		return jobjson.Number(math.NaN())
+	}
+	return v
+}
+
+// table answers with the steps of a run as its file has them, for other programs.
+func (s *server) table(w http.ResponseWriter, r *http.Request) {
+	f, err := s.conf.Runs.Table(r.PathValue("id"))
+	if err != nil {
+		refuse(w, http.StatusNotFound, err)
+		return
+	}
+	defer f.Close()
+	w.Header().Set("Content-Type", "text/csv")
+	_, _ = io.Copy(w, f) // the browser has gone
+}
+
+// remove deletes a run that has ended.
+func (s *server) remove(w http.ResponseWriter, r *http.Request) {
+	id := r.PathValue("id")
+	found, err := s.conf.Runs.Open(id)
+	if err == nil && !found.Ended() {
+		err = fmt.Errorf("run %s goes on: stop its training first", id)
+	}
+	if err == nil {
+		err = s.conf.Runs.Delete(id)
+	}
+	if err != nil {
+		refuse(w, http.StatusConflict, err)
+		return
+	}
+	answer(w, struct{}{})
+}

@@ -1,0 +1,115 @@
+package web
+
+import (
+	"context"
+	"embed"
+	"encoding/json"
+	"io"
+	"io/fs"
+	"net/http"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+//go:embed static
+var static embed.FS
+
+// Config says what the page shows.
+type Config struct {
+	// Runs is the folder of the runs.
+	Runs runs.Store
+	// Index lists them; nil makes one.
+	Index *runs.Index
+	// Hosts lists the names by which browsers may reach the server, besides IP addresses and
+	// localhost.
+	Hosts []string
+	// Access says who may use the page; nil lets in everybody who reaches it.
+	Access *Access
+	// Metrics answers Prometheus at /metrics; nil if there are none.
+	Metrics http.Handler
+	// Cluster trains the runs; nil if the page only shows them.
+	Cluster Cluster
+	// Model sends the model of a job of the cluster. It calls begin once, with the size in bytes.
+	Model func(ctx context.Context, job string, begin func(size int64) io.Writer) error
+	// Users lists what the jobs of each user take of the cluster, and may take; nil if nobody knows.
+	Users func() []*pb.UserLimit
+	// Data lists the named data sets of the cluster; nil if it has none.
+	Data func() []*pb.DataVersion
+}
+
+// Cluster answers the questions of the page and carries out its orders. Errors are texts for the user.
+type Cluster interface {
+	Nodes(context.Context) (*pb.NodesResponse, error)
+	Submit(context.Context, *pb.SubmitRequest) (*pb.SubmitResponse, error)
+	// Steer cancels a job, or resumes it.
+	Steer(ctx context.Context, job string, resume bool) error
+}
+
+// server answers the requests of the page.
+type server struct {
+	conf  Config
+	index *runs.Index
+}
+
+// Handler returns the page and what it reads.
+func Handler(conf Config) http.Handler {
+	s := &server{conf: conf, index: conf.Index}
+	if s.index == nil {
+		s.index = runs.NewIndex(conf.Runs)
+	}
+	mux := http.NewServeMux()
+	files, err := fs.Sub(static, "static")
+	if err != nil {
+		panic(err) // the folder is embedded
+	}
+	mux.Handle("GET /", http.FileServerFS(files))
+	mux.HandleFunc("GET /api/runs", s.list)
+	mux.HandleFunc("GET /api/runs/{id}", s.run)
+	mux.HandleFunc("GET /api/runs/{id}/steps", s.steps)
+	mux.HandleFunc("GET /api/runs/{id}/model", s.model)
+	mux.HandleFunc("GET /api/runs/{id}/steps.csv", s.table)
+	mux.HandleFunc("GET /api/compare", s.compare)
+	mux.HandleFunc("GET /api/importance", importance)
+	if conf.Cluster == nil {
+		mux.HandleFunc("POST /api/runs/{id}/delete", s.remove)
+	} else {
+		mux.HandleFunc("GET /api/nodes", s.nodes)
+		mux.HandleFunc("GET /api/data", s.data)
+		if conf.Model != nil {
+			mux.HandleFunc("GET /api/jobs/{id}/model", s.download)
+		}
+		mux.HandleFunc("POST /api/jobs", s.submit)
+		mux.HandleFunc("POST /api/jobs/{id}/cancel", s.steer(false))
+		mux.HandleFunc("POST /api/jobs/{id}/resume", s.steer(true))
+	}
+	if conf.Metrics != nil {
+		mux.Handle("GET /metrics", conf.Metrics)
+	}
+	return guard(conf.Hosts, conf.Access.admit(mux))
+}
+
+// Server returns an HTTP server for a page, with deadlines for slow clients.
+func Server(page http.Handler) *http.Server {
+	return &http.Server{Handler: page, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
+}
+
+// answer writes v as JSON.
+func answer(w http.ResponseWriter, v any) {
+	text, err := json.Marshal(v)
+	if err != nil {
+		refuse(w, http.StatusInternalServerError, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(text) // the browser has gone
+}
+
+// refuse writes an error for the user.
+func refuse(w http.ResponseWriter, code int, err error) {
+	text, _ := json.Marshal(map[string]string{"error": err.Error()}) // strings always encode
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_, _ = w.Write(text)
+}

@@ -1,0 +1,158 @@
+package overlap
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/pkg/allreduce"
+	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// counter is a learner whose words count from 1 on, through its buckets and statistics.
+type counter struct {
+	buckets   []nn.Bucket
+	stats     []int32
+	perBucket time.Duration // of computing
+	share     func([]int32) error
+	exchanges bool // after every bucket
+}
+
+// flat returns n adjacent buckets.
+func flat(n, words int) (buckets []nn.Bucket) {
+	all := make([]int32, n*words)
+	for i := range n {
+		buckets = append(buckets, nn.Bucket{Int: all[i*words : (i+1)*words]})
+	}
+	return buckets
+}
+
+func (c *counter) Buckets() []nn.Bucket              { return c.buckets }
+func (c *counter) Stats() []int32                    { return c.stats }
+func (c *counter) CatchUp()                          {}
+func (c *counter) ShareWith(sum func([]int32) error) { c.share = sum }
+
+func (c *counter) Gradient(_ *nn.Batch, ready func(int)) error {
+	var n int32
+	for i, part := range partsOf(c) {
+		for j := range part {
+			n++
+			part[j] = n
+		}
+		if i == len(c.buckets) {
+			break
+		}
+		time.Sleep(c.perBucket)
+		ready(i)
+		if c.exchanges {
+			if err := c.share(make([]int32, 1)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// picture draws a grouping, with b for a bucket, s for the statistics, and a space between groups.
+func picture(g Grouping) (s string) {
+	for _, ends := range g[:len(g)-1] {
+		if s += "b"; ends {
+			s += " "
+		}
+	}
+	return s + "s"
+}
+
+func TestGroupings(t *testing.T) {
+	floats := nn.Bucket{Float: make([]float32, 2)}
+	for name, c := range map[string]struct {
+		buckets []nn.Bucket
+		want    []string
+	}{
+		"none":              {nil, []string{"s"}},
+		"one":               {flat(1, 2), []string{"b s", "bs"}},
+		"five":              {flat(5, 2), []string{"b b b b b s", "b b b b bs", "bb bb bs", "bbbb bs", "bbbbbs"}},
+		"floats":            {[]nn.Bucket{floats, floats}, []string{"b b s"}},
+		"apart":             {append(flat(1, 2), flat(1, 2)...), []string{"b b s", "b bs", "bbs"}},
+		"too large to copy": {append(flat(2, mostCopied), flat(1, 2)...), []string{"b b b s", "b b bs", "bb bs"}},
+	} {
+		var got []string
+		for _, g := range Groupings(&counter{buckets: c.buckets, stats: make([]int32, 1)}) {
+			got = append(got, picture(g))
+		}
+		if diff := cmp.Diff(c.want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+// slowRing delays the sums of a real ring.
+type slowRing struct {
+	*allreduce.Ring
+	perSum, perWord time.Duration
+}
+
+func (r slowRing) SumInt32(ctx context.Context, v []int32) error {
+	defer time.Sleep(r.perSum + time.Duration(len(v))*r.perWord)
+	return r.Ring.SumInt32(ctx, v)
+}
+
+// Three ranks of different speed choose the grouping that suits the links, and the sums are right
+// in every step. The slowest rank computes each of four buckets of 10 words in 30 ms.
+func TestGroupingFollowsTheLinks(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		links     slowRing
+		exchanges bool
+		want      string
+	}{
+		"low rate":               {slowRing{perSum: ms, perWord: 2 * ms}, false, "b b b bs"},
+		"high latency":           {slowRing{perSum: 200 * ms, perWord: ms}, false, "bbbbs"},
+		"both":                   {slowRing{perSum: 35 * ms, perWord: ms}, false, "bb bbs"},
+		"nothing to hide behind": {slowRing{perSum: ms, perWord: 2 * ms}, true, "bbbbs"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var ranks sync.WaitGroup
+			for rank, link := range linktest.Ring(3) {
+				ring, err := allreduce.New(rank, 3, link, allreduce.Options{})
+				if err != nil {
+					t.Fatal(err)
+				}
+				l := &counter{buckets: flat(4, 10), stats: make([]int32, 3), perBucket: time.Duration(rank+1) * 10 * ms, exchanges: c.exchanges}
+				ranks.Go(func() {
+					if got := settle(t, slowRing{ring, c.links.perSum, c.links.perWord}, l); got != c.want {
+						t.Errorf("%s: rank %d chose %q, want %q", name, rank, got, c.want)
+					}
+				})
+			}
+			ranks.Wait()
+		})
+	}
+}
+
+// settle trains beyond the end of the trial, checks all sums, and returns the chosen grouping.
+func settle(t *testing.T, r Ring, l *counter) string {
+	p := New(t.Context(), r, l, timeline.New(), func(err error) error { return err })
+	defer p.Close()
+	for i := range 20 {
+		if err := p.Gradient(step); err != nil {
+			return err.Error()
+		}
+		for j, got := range slices.Concat(partsOf(l)...) {
+			if want := int32(r.Size() * (j + 1)); got != want {
+				t.Errorf("step %d: word %d is %d, want %d", i, j, got, want)
+			}
+		}
+	}
+	if !p.Settled() {
+		return "nothing"
+	}
+	return picture(p.trial.grouping())
+}

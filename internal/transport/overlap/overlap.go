@@ -1,0 +1,231 @@
+// Package overlap sums gradients over a ring while the backward pass continues.
+//
+// A bucket is a run of the gradient that becomes final at once (see package nn). The last
+// layer's gradients are final first, so their bucket goes round the ring while earlier
+// layers are still computed. Only what the ring does after the backward pass costs time. A step
+// allocates nothing.
+//
+// Every sum pays the latency of the links again. Small sums therefore hide best behind computing,
+// but large ones use distant links best. In the first steps the ranks try groups of 1, 2, 4 …
+// buckets, and then keep the [Grouping] with which they waited least. The order needs no trial:
+// the plan of the network lays the gradient out in the order in which it becomes final.
+//
+// Layers such as batch_norm also exchange words in the middle of a step, and cannot continue without
+// the result. Meanwhile the learner catches up on work that it has postponed for this purpose.
+//
+// Ranks that are near each other share the processors: then the ring would only take time from
+// the backward pass, and each sum waits until the caller needs a result.
+package overlap
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Ring sums vectors over the ranks of one generation. *allreduce.Ring implements it.
+type Ring interface {
+	SumInt32(ctx context.Context, v []int32) error
+	SumFloat32(ctx context.Context, v []float32) error
+	// Sent returns the number of bytes that this rank has sent so far.
+	Sent() int64
+	Near() bool
+	Rank() int
+	Size() int
+}
+
+// Learner is the part of nn.Trainer that a Pipeline drives.
+type Learner interface {
+	Gradient(b *nn.Batch, ready func(bucket int)) error
+	ShareWith(sum func(words []int32) error)
+	CatchUp()
+	// Buckets and Stats return the same memory in every step.
+	Buckets() []nn.Bucket
+	Stats() []int32
+}
+
+// Pipeline sums a learner's gradients while its backward pass continues:
+//
+//	backward   |- bucket 0 -|- bucket 1 -|- bucket 2 -|
+//	ring                    |--- 0 ---|  |-- 1 --|    |-- 2 --|- stats -|
+//
+// Its goroutine, or the caller if the ranks are near, runs the ring operations in the order of
+// the buckets, which is the same on all ranks. It handles one step at a time, and cannot be
+// used after an error.
+type Pipeline struct {
+	ring    Ring
+	learner Learner
+	times   *timeline.Recorder
+	failed  func(error) error // wraps errors of the ring
+	buckets []nn.Bucket
+	queue   chan int   // final buckets; len(buckets) stands for the stats, exchange for words
+	words   []int32    // the operand of the current exchange
+	summed  chan error // one result per step and per exchange; closed when the goroutine ends
+	post    func(int)  // sends to queue; created only once, because closures allocate
+	ended   chan struct{}
+	cancel  context.CancelFunc
+
+	trial       *trial
+	waited      time.Duration // in the current step
+	parts       [][]int32     // see Grouping
+	summedParts int           // of the current step
+	copied      []int32       // a group whose parts are not adjacent
+
+	near bool
+	ctx  context.Context
+	err  error // of the first operation that failed
+}
+
+// exchange stands for Pipeline.words in the queue.
+const exchange = -1
+
+// New starts a pipeline, which the caller must close. times records when it waits for the ring,
+// and failed wraps errors of the ring.
+func New(ctx context.Context, r Ring, l Learner, times *timeline.Recorder, failed func(error) error) *Pipeline {
+	ctx, cancel := context.WithCancel(ctx)
+	buckets := l.Buckets()
+	p := &Pipeline{
+		ring: r, learner: l, times: times, failed: failed, buckets: buckets,
+		// There is room for a whole step, so backward waits for the ring only in an exchange.
+		queue:  make(chan int, len(buckets)+2),
+		summed: make(chan error, 1),
+		ended:  make(chan struct{}),
+		cancel: cancel,
+		trial:  newTrial(Groupings(l), r.Rank(), r.Size()),
+		parts:  partsOf(l),
+		near:   r.Near(),
+		ctx:    ctx,
+	}
+	p.post = func(bucket int) { p.queue <- bucket }
+	l.ShareWith(p.share)
+	if p.near {
+		close(p.ended)
+	} else {
+		go p.run()
+	}
+	return p
+}
+
+// Gradient computes the gradient of b, and returns when it and the stats are summed over
+// all ranks.
+func (p *Pipeline) Gradient(b *nn.Batch) error {
+	p.waited = 0
+	if err := p.learner.Gradient(b, p.post); err != nil {
+		return err
+	}
+	if err := p.await(len(p.buckets)); err != nil || !p.trial.record(p.waited) {
+		return err
+	}
+	if err := p.share(p.trial.waits); err != nil {
+		return err
+	}
+	p.trial.decide()
+	return nil
+}
+
+// Settled reports whether the ranks have chosen their grouping. Steps before that may be slower.
+func (p *Pipeline) Settled() bool { return p.trial.over }
+
+// await puts the last operation of a step or an exchange into the queue and waits for it.
+func (p *Pipeline) await(operation int) error {
+	p.queue <- operation
+	if operation == exchange && !p.near {
+		runtime.Gosched() // lets the sum begin, even if there is only one processor
+		p.learner.CatchUp()
+	}
+	was, began := p.times.Enter(timeline.Waiting), p.times.Now()
+	for p.near && len(p.queue) > 0 {
+		p.handle(<-p.queue)
+	}
+	err, running := <-p.summed
+	if !running {
+		err = context.Cause(p.ctx)
+	}
+	p.waited += p.times.Now() - began
+	p.times.Enter(was)
+	return err
+}
+
+// share sums words over all ranks in the middle of a step, after the groups that are
+// already final.
+func (p *Pipeline) share(words []int32) error {
+	p.words = words
+	return p.await(exchange)
+}
+
+func (p *Pipeline) run() {
+	defer close(p.ended)
+	for {
+		select {
+		case <-p.ctx.Done():
+			close(p.summed)
+			return
+		case i := <-p.queue:
+			p.handle(i)
+		}
+	}
+}
+
+// handle runs an operation of the queue.
+func (p *Pipeline) handle(i int) {
+	if p.err == nil {
+		p.err = p.sum(p.ctx, i)
+	}
+	if i == len(p.buckets) || i == exchange {
+		p.summed <- p.err
+	}
+}
+
+// sum runs an exchange, or sums the group that ends with part i, if there is one.
+func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
+	defer panics.Catch(&err)
+	if i == exchange {
+		if err := p.ring.SumInt32(ctx, p.words); err != nil {
+			return p.failed(fmt.Errorf("sum statistics: %w", err))
+		}
+		return nil
+	}
+	if !p.trial.grouping()[i] {
+		return nil
+	}
+	if i < len(p.buckets) && p.buckets[i].Int == nil {
+		err = p.ring.SumFloat32(ctx, p.buckets[i].Float)
+	} else {
+		err = p.sumGroup(ctx, p.parts[p.summedParts:i+1])
+	}
+	if err != nil {
+		return p.failed(fmt.Errorf("sum parts %d to %d of the step's %d: %w", p.summedParts+1, i+1, len(p.parts), err))
+	}
+	p.summedParts = (i + 1) % len(p.parts)
+	return nil
+}
+
+// sumGroup sums several parts in one operation of the ring.
+func (p *Pipeline) sumGroup(ctx context.Context, parts [][]int32) error {
+	if all, ok := adjacent(parts); ok {
+		return p.ring.SumInt32(ctx, all)
+	}
+	p.copied = p.copied[:0]
+	for _, part := range parts {
+		p.copied = append(p.copied, part...)
+	}
+	if err := p.ring.SumInt32(ctx, p.copied); err != nil {
+		return err
+	}
+	sums := p.copied
+	for _, part := range parts {
+		sums = sums[copy(part, sums):]
+	}
+	return nil
+}
+
+// Close ends the pipeline's goroutine and waits for it.
+func (p *Pipeline) Close() {
+	p.cancel()
+	<-p.ended
+}

@@ -1,0 +1,36 @@
+package overlap
+
+import (
+	"context"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+)
+
+// timed is a ring that records its sums.
+type timed struct {
+	Ring
+	times *timeline.Recorder
+}
+
+// Timed returns the ring r, which from now on records the time and the bytes of its sums.
+func Timed(r Ring, times *timeline.Recorder) Ring { return &timed{r, times} }
+
+// SumInt32 implements Ring.
+func (t *timed) SumInt32(ctx context.Context, v []int32) error {
+	began := t.times.Now()
+	defer t.summed(began, t.Sent())
+	return t.Ring.SumInt32(ctx, v)
+}
+
+// SumFloat32 implements Ring.
+func (t *timed) SumFloat32(ctx context.Context, v []float32) error {
+	began := t.times.Now()
+	defer t.summed(began, t.Sent())
+	return t.Ring.SumFloat32(ctx, v)
+}
+
+// summed records a sum. The rank had sent some bytes before it.
+func (t *timed) summed(began time.Duration, before int64) {
+	t.times.Summed(began, int(t.Sent()-before))
+}

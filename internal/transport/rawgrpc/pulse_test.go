@@ -1,0 +1,105 @@
+package rawgrpc
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestSilence: a side that stands still is noticed by the other one 15 s later.
+func TestSilence(t *testing.T) {
+	t.Run("callee", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			near, far := net.Pipe()
+			go func() { _, _ = io.Copy(io.Discard, far) }() // reads, but answers nothing
+			c, err := Start(near, method, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			begin := time.Now()
+			if err := c.Wait(); !errors.Is(err, errSilent) || time.Since(begin) != idle+answer {
+				t.Errorf("after %s: %v, want %v after %s", time.Since(begin), err, errSilent, idle+answer)
+			}
+		})
+	})
+	t.Run("caller", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			near, far := net.Pipe()
+			go func() {
+				_, _ = near.Write(said(t)[:len(said(t))-headerSize]) // without the end
+				_, _ = io.Copy(io.Discard, near)
+			}()
+			begin := time.Now()
+			err := Serve(far, method, func(r *Request) error {
+				_, err := r.Next()
+				return err
+			})
+			if d := time.Since(begin); !errors.Is(err, errSilent) || d < idle+answer || d > 2*idle+answer {
+				t.Errorf("after %s: %v, want %v after %s", d, err, errSilent, idle+answer)
+			}
+		})
+	})
+}
+
+// mailbox is an end of a net.Pipe with room for what was written, as a socket has.
+type mailbox struct {
+	net.Conn
+	written chan []byte
+}
+
+func newMailbox(t *testing.T, conn net.Conn) *mailbox {
+	m := &mailbox{conn, make(chan []byte, 100)}
+	t.Cleanup(func() { close(m.written) })
+	go func() {
+		for b := range m.written {
+			_, _ = m.Conn.Write(b)
+		}
+	}()
+	return m
+}
+
+func (m *mailbox) Write(b []byte) (int, error) {
+	m.written <- bytes.Clone(b)
+	return len(b), nil
+}
+
+// TestQuietIsNotSilence: two sides that have nothing to say keep their connection.
+func TestQuietIsNotSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		out := newMailbox(t, far)
+		go func() {
+			_ = Serve(out, method, func(r *Request) error {
+				if err := r.Accept(nil); err != nil {
+					return err
+				}
+				_, err := r.Next()
+				return err
+			})
+		}()
+		c, err := Start(near, method, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if _, err := c.Accepted(); err != nil {
+			t.Fatal(err)
+		}
+		ended := make(chan error, 1)
+		go func() { ended <- c.Wait() }()
+		select {
+		case err := <-ended:
+			t.Fatalf("the call ended: %v", err)
+		case <-time.After(time.Hour):
+		}
+		if err := c.CloseSend(); err != nil {
+			t.Fatal(err)
+		}
+		<-ended
+	})
+}
