@@ -104,7 +104,7 @@ func (i *importing) read(path string) (*onnx.Network, error) {
 	case err != nil && len(m.Tensors()) == 0:
 		return nil, usageError{fmt.Errorf("%s: %w", path, err)}
 	case err != nil:
-		return nil, usageError{hint{fmt.Errorf("%s: %w", path, err), "a job can start from the weights of the file without its network: docs/job-spec.md, start"}}
+		return nil, usageError{hint{fmt.Errorf("%s: %w", path, err), "a job can start from the weights of the file without its network: see start in docs/job/fields.md"}}
 	}
 	return n, nil
 }

@@ -12,26 +12,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// block is one generated part of the document.
+// block is one generated part of a page.
 type block struct{ name, text string }
 
 // row is one line of a table of fields.
 type row struct{ name, kind, fallback, summary string }
 
-func blocks() []block {
-	return []block{
-		{"fields", table(rows("", job.Schema()))},
-		{"files", table(rows("", splitFields()))},
-		{"formats", entries("format")},
-		{"augmentations", entries("augmentation")},
-		{"every layer", table(rows("", nn.LayerFields()))},
-		{"layers", entries("layer")},
-		{"activations", entries("activation")},
-		{"losses", entries("loss")},
-		{"optimizers", entries("optimizer")},
-		{"schedules", entries("schedule")},
-		{"metrics", entries("metric")},
-		{"recipes", entries("recipe")},
+// pages returns the generated blocks of each page, by file name.
+func pages() map[string][]block {
+	return map[string][]block{
+		"fields.md":    {{"fields", table(rows("", job.Schema()))}},
+		"data.md":      {{"files", table(rows("", splitFields()))}, {"formats", entries("format")}},
+		"augment.md":   {{"augmentations", entries("augmentation")}},
+		"model.md":     {{"every layer", table(rows("", nn.LayerFields()))}},
+		"layers.md":    {{"layers", entries("layer")}, {"activations", entries("activation")}},
+		"loss.md":      {{"losses", entries("loss")}},
+		"optimizer.md": {{"optimizers", entries("optimizer")}},
+		"schedule.md":  {{"schedules", entries("schedule")}},
+		"metrics.md":   {{"metrics", entries("metric")}},
+		"recipe.md":    {{"recipes", entries("recipe")}},
 	}
 }
 
@@ -50,9 +49,9 @@ func entries(class string) string {
 		if class == nn.TypeFormat {
 			name, fields = "format: "+name, withoutParts(fields)
 		}
-		fmt.Fprintf(&b, "\n**`%s`** %s%s\n\n%s", name, e.Summary, shapes(e), table(rows("", fields)))
+		fmt.Fprintf(&b, "\n**`%s`** %s%s\n\n%s\n", name, e.Summary, shapes(e), table(rows("", fields)))
 	}
-	return strings.TrimSpace(b.String()) + "\n"
+	return strings.ReplaceAll(b.String(), "\n\n\n", "\n\n")
 }
 
 // shapes ends the summary of a layer.
@@ -116,15 +115,15 @@ func kindOf(f nn.Field) string {
 		return "map of names to " + words(f.Values)
 	case len(f.Values) > 0:
 		return words(f.Values)
-	case sectionOf(f.Type) != "":
-		return "[" + f.Type + "](#" + sectionOf(f.Type) + ")"
+	case pageOf(f.Type) != "":
+		return "[" + f.Type + "](" + pageOf(f.Type) + ".md)"
 	}
 	return f.Type
 }
 
-// sectionOf returns the heading of the document that lists what a field of this type
+// pageOf returns the name of the page that lists what a field of this type
 // can name, or "".
-func sectionOf(kind string) string {
+func pageOf(kind string) string {
 	switch kind {
 	case nn.TypeFormat:
 		return "data"

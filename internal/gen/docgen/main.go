@@ -1,19 +1,20 @@
-// Docgen writes the generated parts of docs/job-spec.md: tables of all that a
+// Docgen writes the generated parts of the pages in docs/job: tables of all that a
 // job file can say, taken from the tables that its reader is driven by. Text
 // outside the markers
 //
 //	<!-- begin NAME -->
 //	<!-- end NAME -->
 //
-// is kept. A test of this package fails when the document is not current.
+// is kept. A test of this package fails when a page is not current.
 package main
 
-//go:generate go run . ../../../docs/job-spec.md
+//go:generate go run . ../../../docs/job
 
 import (
 	"bytes"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 )
 
@@ -24,23 +25,25 @@ func main() {
 	}
 }
 
-// run brings the document that args name up to date.
+// run brings the pages in the directory that args name up to date.
 func run(args []string) error {
 	if len(args) != 1 {
-		return fmt.Errorf("usage: docgen docs/job-spec.md")
+		return fmt.Errorf("usage: docgen docs/job")
 	}
-	old, err := os.ReadFile(args[0])
-	if err != nil {
-		return err
+	for name, blocks := range pages() {
+		path := filepath.Join(args[0], name)
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		if text, err = fill(text, blocks); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+		if err := os.WriteFile(path, text, 0o644); err != nil {
+			return err
+		}
 	}
-	text, err := fill(old, blocks())
-	if err != nil {
-		return fmt.Errorf("%s: %w", args[0], err)
-	}
-	if bytes.Equal(text, old) {
-		return nil
-	}
-	return os.WriteFile(args[0], text, 0o644)
+	return nil
 }
 
 // fill replaces what stands between the markers of each block. A marker without

@@ -8,19 +8,19 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-const document = "../../../docs/job-spec.md"
-
-func TestDocumentIsCurrent(t *testing.T) {
-	text, err := os.ReadFile(document)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want, err := fill(text, blocks())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(string(want), string(text)); diff != "" {
-		t.Errorf("docs/job-spec.md is not current; run go generate ./internal/gen/docgen (-want +got):\n%s", diff)
+func TestPagesAreCurrent(t *testing.T) {
+	for name, blocks := range pages() {
+		text, err := os.ReadFile("../../../docs/job/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		want, err := fill(text, blocks)
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if diff := cmp.Diff(string(want), string(text)); diff != "" {
+			t.Errorf("docs/job/%s is not current; run go generate ./internal/gen/docgen (-want +got):\n%s", name, diff)
+		}
 	}
 }
 
