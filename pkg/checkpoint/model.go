@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // SaveModel writes weights to path as a safetensors file that PyTorch and other programs
@@ -21,7 +22,7 @@ func SaveModel(path string, tensors []Tensor, metadata map[string]string) (Entry
 		return Entry{}, fmt.Errorf("model: %w", err)
 	}
 	e := Entry{Path: path}
-	err := replaceFile(path, func(w io.Writer) error {
+	err := atomicfile.Write(path, func(w io.Writer) error {
 		out := &hashWriter{w: w, hash: sha256.New()}
 		err := safetensors.Write(out, tensors, metadata)
 		e.SHA256, e.Bytes = hex.EncodeToString(out.hash.Sum(nil)), out.size

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // Entry describes the file of a checkpoint or model.
@@ -52,7 +52,7 @@ func save(dir, job string, s *State, through func(io.Writer) io.Writer) (Entry, 
 	}
 	removePartial(home)
 	e := Entry{Path: filepath.Join(home, fileName(s.Cursor)), Cursor: s.Cursor}
-	err := replaceFile(e.Path, func(w io.Writer) error {
+	err := atomicfile.Write(e.Path, func(w io.Writer) error {
 		var err error
 		e.SHA256, e.Bytes, err = Encode(through(w), s)
 		return err
@@ -71,13 +71,13 @@ func makeDir(dir, home string) error {
 	if err := os.MkdirAll(home, 0o755); err != nil {
 		return err
 	}
-	return machine.SyncDir(dir)
+	return atomicfile.SyncDir(dir)
 }
 
 // removePartial removes the files that a crash left. Those that it cannot remove do no
 // harm, because they are never read.
 func removePartial(home string) {
-	files, _ := filepath.Glob(filepath.Join(home, "*"+partial))
+	files, _ := filepath.Glob(filepath.Join(home, "*"+atomicfile.TempSuffix))
 	for _, f := range files {
 		os.Remove(f)
 	}
@@ -179,7 +179,7 @@ func Adopt(dir, job, path string) (Entry, error) {
 	}
 	home := filepath.Join(dir, job)
 	e := Entry{Path: filepath.Join(home, fileName(s.Cursor)), Cursor: s.Cursor, SHA256: hex.EncodeToString(h.hash.Sum(nil)), Bytes: h.size}
-	if err := errors.Join(makeDir(dir, home), os.Rename(path, e.Path), machine.SyncDir(home)); err != nil {
+	if err := errors.Join(makeDir(dir, home), atomicfile.Rename(path, e.Path), atomicfile.SyncDir(home)); err != nil {
 		return Entry{}, fmt.Errorf("checkpoint of %s: %w", job, err)
 	}
 	return e, nil

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 func mustSave(t *testing.T, dir string, s *State) Entry {
@@ -162,7 +164,7 @@ func TestCrashWhileSaving(t *testing.T) {
 	dir := t.TempDir()
 	text := encoded(t, sample(0, 2))
 	mustSave(t, dir, sample(0, 1))
-	left := filepath.Join(dir, "digits-1", fileName(Cursor{0, 2})+partial)
+	left := filepath.Join(dir, "digits-1", fileName(Cursor{0, 2})+atomicfile.TempSuffix)
 	for n := 0; n <= len(text); n += 29 {
 		if err := os.WriteFile(left, text[:n], 0o644); err != nil {
 			t.Fatal(err)

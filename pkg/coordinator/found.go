@@ -6,10 +6,13 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // create makes the file of a new store. It fills the file under another name first, so that a full
@@ -36,7 +39,10 @@ func create(path string, noSync bool, fill func(*store) error) error {
 		_ = os.Remove(draft) // the next start removes it, too
 		return err
 	}
-	return os.Rename(draft, path)
+	if err := atomicfile.Rename(draft, path); err != nil || noSync {
+		return err
+	}
+	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
 // openFile opens the file of a store, or creates it.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -165,7 +166,7 @@ func (s *sink) finish() (tablePlane, error) {
 	} else if err == nil {
 		to = s.env.tableFile(s.number)
 		p.kept = to
-		if err = os.Rename(from, to); err != nil && s.env.kept(s.number, s.n) {
+		if err = atomicfile.Rename(from, to); err != nil && s.env.kept(s.number, s.n) {
 			err = os.Remove(from) // another process made the same table first
 		}
 	}

@@ -3,6 +3,7 @@ package worker
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -29,7 +30,7 @@ import (
 type disk struct {
 	root   string
 	log    *zap.Logger
-	lock   *os.File
+	lock   io.Closer
 	faults machine.Faults
 
 	mu     sync.Mutex                   // guards what follows

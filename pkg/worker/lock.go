@@ -4,35 +4,26 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
-// lockDir locks a data directory for this process until the returned file is closed. If the
-// process dies, the operating system frees the lock. The file names the process that holds
-// it, for error messages.
-func lockDir(root, id string) (*os.File, error) {
+// lockDir locks a data directory for this process until the result is closed. Except on Windows,
+// the lock file names the process that holds it, for error messages.
+func lockDir(root, id string) (io.Closer, error) {
 	path := filepath.Join(root, "lock")
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
-	if err != nil {
-		return nil, fmt.Errorf("--data-dir: %w", err)
-	}
-	if err = filelock.Lock(f); err == nil {
-		if err = f.Truncate(0); err == nil {
-			_, err = fmt.Fprintf(f, "worker %s, process %d\n", id, os.Getpid())
-		}
-	}
+	lock, err := filelock.TryLock(path)
 	switch {
-	case err == nil:
-		return f, nil
 	case errors.Is(err, filelock.ErrLocked):
-		err = fmt.Errorf("--data-dir %s is in use by %s: stop that worker, or give this one its own directory", root, holder(path))
-	default:
-		err = fmt.Errorf("--data-dir: lock %s: %w", path, err)
+		return nil, fmt.Errorf("--data-dir %s is in use by %s: stop that worker, or give this one its own directory", root, holder(path))
+	case err != nil:
+		return nil, fmt.Errorf("--data-dir: lock %s: %w", path, err)
 	}
-	return nil, errors.Join(err, f.Close())
+	_ = os.WriteFile(path, fmt.Appendf(nil, "worker %s, process %d\n", id, os.Getpid()), 0o644) // a worker also starts on a full disk
+	return lock, nil
 }
 
 // holder returns the name of the process that holds the lock, as far as the file tells.

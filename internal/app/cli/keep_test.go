@@ -14,7 +14,7 @@ func TestRecordingSurvivesAFailedWrite(t *testing.T) {
 	var warnings strings.Builder
 	store := runs.Store{Dir: t.TempDir()}
 	k := runsFolder(store.Dir).keep("job", "", nil, &warnings)
-	obstacle := filepath.Join(store.Dir, k.recorder.ID(), "epochs.json.new")
+	obstacle := filepath.Join(store.Dir, k.recorder.ID(), "epochs.json.partial")
 	if err := os.Mkdir(obstacle, 0o700); err != nil {
 		t.Fatal(err)
 	}

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // checkOut returns an error if replaceFile could not write to path. Commands call it before
@@ -53,7 +55,7 @@ func createBeside(path string) (*os.File, error) {
 
 // replaceFile replaces the file at path by the output of write. If that fails, the old file is
 // unchanged.
-func replaceFile(path string, write func(io.Writer) error) (err error) {
+func replaceFile(path string, write func(io.Writer) error) error {
 	path, inPlace, err := target(path)
 	if err != nil {
 		return err
@@ -69,20 +71,10 @@ func replaceFile(path string, write func(io.Writer) error) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			_ = f.Close()
-			_ = os.Remove(f.Name())
+	return atomicfile.WriteVia(f, path, func(w io.Writer) error {
+		if err := write(w); err != nil {
+			return err
 		}
-	}()
-	if err := write(f); err != nil {
-		return err
-	}
-	if err := f.Chmod(0o644); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return os.Rename(f.Name(), path)
+		return f.Chmod(0o644)
+	})
 }

@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // Pin protects a checkpoint or model from eviction until Unpin, also across restarts: a
@@ -21,7 +21,7 @@ func (s *Store) Pin(f File) error {
 	if s.pins[f.SHA256] {
 		return nil
 	}
-	if err := errors.Join(os.WriteFile(s.path("pins", f.SHA256), nil, 0o600), machine.SyncDir(s.path("pins", ""))); err != nil {
+	if err := errors.Join(os.WriteFile(s.path("pins", f.SHA256), nil, 0o600), atomicfile.SyncDir(s.path("pins", ""))); err != nil {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	s.pins[f.SHA256] = true

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 var (
@@ -80,7 +81,7 @@ func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
 	for _, sub := range []string{"files", "parts", "pins", "trees"} {
 		err = errors.Join(err, os.MkdirAll(s.path(sub, ""), 0o700))
 	}
-	if err = errors.Join(err, s.readPins(), machine.SyncDir(dir)); err != nil {
+	if err = errors.Join(err, s.readPins(), atomicfile.SyncDir(dir)); err != nil {
 		return nil, fmt.Errorf("blob store: %w", err)
 	}
 	return s, nil
@@ -101,7 +102,7 @@ func (s *Store) HasFile(f File) bool {
 const emptyHash = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
 // syncNames makes the names of the files that have arrived survive a power failure.
-func (s *Store) syncNames() error { return machine.SyncDir(s.path("files", "")) }
+func (s *Store) syncNames() error { return atomicfile.SyncDir(s.path("files", "")) }
 
 // arrived returns how many bytes of an incomplete file are here.
 func (s *Store) arrived(f File) int64 {
@@ -204,7 +205,7 @@ func (s *Store) finish(ctx context.Context, f File) error {
 	}
 	if err == nil {
 		s.mu.Lock()
-		err = os.Rename(part, s.path("files", f.SHA256))
+		err = atomicfile.Rename(part, s.path("files", f.SHA256))
 		s.mu.Unlock()
 	}
 	if errors.Is(err, fs.ErrNotExist) { // removed to make room for others

@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
@@ -73,21 +74,15 @@ func (c *Copies) lock(ctx context.Context) (io.Closer, error) {
 	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(filepath.Join(c.Dir, "lock"), os.O_CREATE|os.O_WRONLY, 0o644)
-	if err != nil {
-		return nil, err
-	}
 	for {
-		if err = filelock.Lock(f); err == nil {
-			return f, nil
-		}
+		lock, err := filelock.TryLock(filepath.Join(c.Dir, "lock"))
 		if !errors.Is(err, filelock.ErrLocked) {
-			return nil, errors.Join(err, f.Close())
+			return lock, err
 		}
 		select {
 		case <-time.After(lockAgain):
 		case <-ctx.Done():
-			return nil, errors.Join(ctx.Err(), f.Close())
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -193,7 +188,7 @@ func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err
 	if size := begin + arrived; o.size >= 0 && size != o.size {
 		return transient{error: fmt.Errorf("%d bytes arrived, not %d: %w", size, o.size, io.ErrUnexpectedEOF)}
 	}
-	return os.Rename(part, file)
+	return atomicfile.Rename(part, file)
 }
 
 func seek(f *os.File, to int64) error {

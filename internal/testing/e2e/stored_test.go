@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -53,11 +54,11 @@ func unpackRelease(t *testing.T, commit string) stored {
 	}
 	defer archive.Close()
 	s := stored{"/tmp/lockstep-released-" + commit}
-	lock, err := os.OpenFile(s.dir+".lock", os.O_RDONLY|os.O_CREATE, 0o644) // against tests in other clones
-	if err != nil {
-		t.Fatal(err)
-	}
-	(&cluster{t: t}).until("the lock of "+s.dir, func() bool { return filelock.Lock(lock) == nil })
+	var lock io.Closer // against tests in other clones
+	(&cluster{t: t}).until("the lock of "+s.dir, func() bool {
+		lock, err = filelock.TryLock(s.dir + ".lock")
+		return err == nil
+	})
 	t.Cleanup(func() { _, _ = os.RemoveAll(s.dir), lock.Close() })
 	if err := errors.Join(os.RemoveAll(s.dir), os.CopyFS(s.dir, archive)); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // indexFile holds a checksum of four bytes and a savedIndex. It is a cache: a file that is missing,
@@ -67,7 +69,7 @@ func (x *Index) save() {
 		return
 	}
 	_, err = f.Write(text.Bytes())
-	if errors.Join(err, f.Close()) != nil || os.Rename(f.Name(), filepath.Join(x.store.Dir, indexFile)) != nil {
+	if errors.Join(err, f.Close()) != nil || atomicfile.Rename(f.Name(), filepath.Join(x.store.Dir, indexFile)) != nil {
 		_ = os.Remove(f.Name()) // a full disk
 	}
 }

@@ -3,6 +3,8 @@ package runs
 import (
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"time"
 
@@ -16,31 +18,30 @@ const lockFile = "lock"
 // lockPatience bounds the wait for the lock, which readers hold for a moment.
 const lockPatience = time.Second
 
-// lock marks the run as being recorded until the file is closed.
-func (s Store) lock(id string) (*os.File, error) {
-	f, err := os.OpenFile(s.file(id, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return nil, fmt.Errorf("keep runs: %w", err)
-	}
-	for began := time.Now(); ; time.Sleep(time.Millisecond) {
-		err := filelock.Lock(f)
-		if !errors.Is(err, filelock.ErrLocked) {
-			return f, nil // without a lock if the file system has none
-		}
-		if time.Since(began) > lockPatience {
-			return nil, errors.Join(fmt.Errorf("keep runs: another process records %s", id), f.Close())
+// lock marks the run as being recorded until the result is closed.
+func (s Store) lock(id string) (io.Closer, error) {
+	for began := time.Now(); time.Since(began) <= lockPatience; time.Sleep(time.Millisecond) {
+		lock, err := filelock.TryLock(s.file(id, lockFile))
+		switch {
+		case err == nil:
+			return lock, nil
+		case errors.As(err, new(*fs.PathError)):
+			return nil, fmt.Errorf("keep runs: %w", err)
+		case !errors.Is(err, filelock.ErrLocked):
+			return io.NopCloser(nil), nil // the file system has no locks
 		}
 	}
+	return nil, fmt.Errorf("keep runs: another process records %s", id)
 }
 
 // recording reports whether somebody records the run. If that is unknown, it is true.
 func (s Store) recording(id string) bool {
-	f, err := os.OpenFile(s.file(id, lockFile), os.O_RDWR, 0)
-	if err != nil {
+	path := s.file(id, lockFile)
+	if _, err := os.Stat(path); err != nil {
 		return true
 	}
-	defer f.Close()
-	return filelock.Lock(f) != nil
+	lock, err := filelock.TryLock(path)
+	return err != nil || lock.Close() != nil
 }
 
 // settled returns the run, or a copy that says that it was interrupted if its file says that it

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -38,7 +39,7 @@ type Recorder struct {
 	steps   Series
 	epochs  int // of TensorBoard's
 	board   *os.File
-	lock    *os.File // see Store.lock
+	lock    io.Closer // see Store.lock
 	scalars scalars
 	written time.Time
 	texts   map[string][]byte // of files that rarely change, by name
@@ -242,23 +243,14 @@ func (rec *Recorder) keep(name string, text []byte) error {
 	return err
 }
 
-func replace(path string, text []byte) error {
-	return replaceBy(path, func(w io.Writer) error {
-		_, err := w.Write(text)
-		return err
-	})
-}
+func replace(path string, text []byte) error { return replaceBy(path, atomicfile.Bytes(text)) }
 
-// replaceBy writes a file beside the old one, and puts it in its place.
+// replaceBy replaces a file of a run atomically.
 func replaceBy(path string, write func(io.Writer) error) error {
-	f, err := os.Create(path + ".new")
-	if err != nil {
+	if err := atomicfile.WriteUnsynced(path, write); err != nil {
 		return fmt.Errorf("keep runs: %w", err)
 	}
-	if err := errors.Join(write(f), f.Close()); err != nil {
-		return fmt.Errorf("keep runs: %w", errors.Join(err, os.Remove(f.Name())))
-	}
-	return rename(f.Name(), path)
+	return nil
 }
 
 // writeSteps writes steps as a table.

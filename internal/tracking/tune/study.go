@@ -13,6 +13,8 @@ import (
 	"os"
 	"slices"
 	"sync"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // Study is a search with its trials.
@@ -98,10 +100,7 @@ func (s *Study) saveLocked(key string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(s.File+".new", append(bytes.TrimSpace(text), '\n'), 0o644); err != nil {
-		return err
-	}
-	return os.Rename(s.File+".new", s.File)
+	return atomicfile.Write(s.File, atomicfile.Bytes(append(bytes.TrimSpace(text), '\n')))
 }
 
 // Do runs the trials that are not done yet and returns all. job is the job file that they

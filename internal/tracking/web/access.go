@@ -18,6 +18,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // Access says who may use a page that other machines can reach: whoever has a certificate of the
@@ -73,7 +75,7 @@ func makeToken(path string) error {
 	if err := os.Link(f.Name(), path); err == nil || errors.Is(err, fs.ErrExist) {
 		return nil
 	}
-	return os.Rename(f.Name(), path) // on a disk without links
+	return atomicfile.Rename(f.Name(), path) // on a disk without links
 }
 
 type trusted struct{}

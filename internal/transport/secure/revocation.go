@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -13,6 +14,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
 // ErrRevoked means that the other side has shown a revoked certificate: drop the connection.
@@ -102,14 +105,7 @@ func (l *RevocationList) Add(revocations []Revocation) error {
 }
 
 func (l *RevocationList) saveLocked() error {
-	f, err := os.Create(l.path + ".new")
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(json.NewEncoder(f).Encode(l.byName), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), l.path)
+	return atomicfile.Write(l.path, func(w io.Writer) error { return json.NewEncoder(w).Encode(l.byName) })
 }
 
 func (l *RevocationList) coversLocked(c *x509.Certificate) bool {

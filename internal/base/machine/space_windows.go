@@ -2,9 +2,6 @@ package machine
 
 import "golang.org/x/sys/windows"
 
-// SyncDir does nothing: Windows has no such call, and NTFS journals names.
-func SyncDir(string) error { return nil }
-
 // diskSpace returns the free and the total bytes of the file system of dir, or zeros if unknown.
 func diskSpace(dir string) (free, total int64) {
 	var available, all uint64

@@ -1,0 +1,115 @@
+// Package atomicfile replaces files atomically: it writes a temporary file next to the
+// destination and renames it into place, so readers see all of the old content or all of the new.
+//
+// A durable write also survives a power failure once it has returned:
+//
+//	write the temporary file -> fsync -> rename -> fsync the directory
+//
+// This is the only package of the module that calls os.Rename.
+package atomicfile
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"syscall"
+	"time"
+)
+
+// TempSuffix ends the names of temporary files. A crash may leave one behind; the next write to
+// the same path overwrites it.
+const TempSuffix = ".partial"
+
+// busyTimeout bounds the wait for other programs to close a file on Windows.
+const busyTimeout = 2 * time.Second
+
+// Write durably replaces the file at path with the output of write. If write fails or the disk is
+// full, the old file is unchanged and no temporary file remains. A path takes one writer at a time.
+func Write(path string, write func(io.Writer) error) error { return writeTemp(path, write, true) }
+
+// WriteUnsynced is Write without fsync, for files that may be lost in a power failure.
+func WriteUnsynced(path string, write func(io.Writer) error) error {
+	return writeTemp(path, write, false)
+}
+
+// WriteVia is Write through a temporary file that the caller has created in the directory of path,
+// for example under a unique name. It closes tmp, and removes it after an error.
+func WriteVia(tmp *os.File, path string, write func(io.Writer) error) error {
+	return commit(tmp, path, write, true)
+}
+
+// Bytes returns a write function that writes data.
+func Bytes(data []byte) func(io.Writer) error {
+	return func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	}
+}
+
+func writeTemp(path string, write func(io.Writer) error, sync bool) error {
+	tmp, err := os.OpenFile(path+TempSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err != nil {
+		return err
+	}
+	return commit(tmp, path, write, sync)
+}
+
+func commit(tmp *os.File, path string, write func(io.Writer) error, sync bool) error {
+	err := write(tmp)
+	if err == nil && sync {
+		err = tmp.Sync()
+	}
+	if closeErr := tmp.Close(); err == nil {
+		err = closeErr
+	}
+	if err == nil {
+		err = Rename(tmp.Name(), path)
+	}
+	if err != nil {
+		_ = os.Remove(tmp.Name()) // a leftover is never read
+		return err
+	}
+	if !sync {
+		return nil
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+// Rename moves a finished file or directory into place. Follow it with SyncDir if the new name must
+// be durable. On Windows, renaming fails while a reader or a virus scanner has either file open, so
+// Rename retries there for two seconds.
+func Rename(from, to string) error {
+	if runtime.GOOS == "windows" {
+		return renameBusy(from, to)
+	}
+	return os.Rename(from, to)
+}
+
+func renameBusy(from, to string) error {
+	for began := time.Now(); ; time.Sleep(5 * time.Millisecond) {
+		err := os.Rename(from, to)
+		if err == nil || errors.Is(err, fs.ErrNotExist) || time.Since(began) > busyTimeout {
+			return err
+		}
+	}
+}
+
+// SyncDir makes the names in a directory durable. It does nothing where directories cannot be
+// synced: on Windows, whose NTFS journals names, on some network file systems, and without
+// permission to list the directory.
+func SyncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
+	d, err := os.Open(dir)
+	if err == nil {
+		err = errors.Join(d.Sync(), d.Close())
+	}
+	if errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
+		return nil
+	}
+	return err
+}
