@@ -1,13 +1,20 @@
 package dataset
 
 import (
+	"fmt"
+	"maps"
+	"math"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// manyShared is the share of test records that may have been trained on without a warning.
-const manyShared = 0.05
+// The thresholds of the warning about records that are also training records.
+const (
+	minShared         = 0.01 // fraction of the split
+	minSharedByChance = 0.05 // the same where inputs can repeat by chance
+	sparseInputs      = 100  // possible inputs per training record, from which they hardly do
+)
 
 // compareColumns warns of columns whose data are of another kind in the split called name
 // than in the training data.
@@ -60,11 +67,48 @@ func canStratify(name string) bool {
 	return false
 }
 
-// compareRecords warns of records whose inputs a network has seen in training. Where inputs
-// repeat among the training records themselves, that is chance.
-func (s *Summary) compareRecords(name string, p *Part) {
-	shared := p.inputs.in(&s.Train.inputs)
-	if p.Records >= leastRows && shared > manyShared && shared > 2*s.Train.inputs.repeated() {
-		s.add(name, p.File, "%.0f %% of the %s records have the inputs of a training record, so the result will look too good; remove them from one of the sets", 100*shared, name)
+// compareRecords warns of records whose inputs a network has seen in training. In a table whose
+// columns can express few different rows, some repeat by chance; the warning then needs more
+// shared records than the repeats within the training set explain.
+func (s *Summary) compareRecords(name string, p *Part, spec Spec) {
+	train := s.Train
+	shared := p.inputs.in(&train.inputs)
+	byChance := train.distinctInputs > 0 && train.distinctInputs < sparseInputs*float64(train.Records) && !maps.Equal(p.inputs.counts, train.inputs.counts)
+	if shared < minShared || byChance && (p.Records < leastRows || shared <= minSharedByChance || shared <= 2*train.inputs.repeated()) {
+		return
 	}
+	count := fmt.Sprintf("%.0f", shared*float64(p.Records))
+	if p.inputs.limit > 0 || train.inputs.limit > 0 {
+		count = "about " + count
+	}
+	files := spec.Test
+	if name == "validation" {
+		files = spec.Validation
+	}
+	remedy := "remove them from one of the sets"
+	if files.Fraction > 0 {
+		remedy = "remove the duplicates"
+	}
+	if _, table := spec.Options.(*CSV); table && files.Fraction > 0 && spec.Test.Group+spec.Validation.Group == "" {
+		remedy += fmt.Sprintf(", or keep related rows in one split with %s.group: COLUMN", name)
+	}
+	s.add(name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, remedy)
+}
+
+// distinctInputs estimates how many different rows the input columns can express.
+func (c *csvCoder) distinctInputs() float64 {
+	n := 1.0
+	for _, col := range c.inputs {
+		switch {
+		case col.Type == colText:
+			return math.Inf(1)
+		case col.Type != colNumber:
+			n *= float64(len(col.Categories))
+		case col.fraction && col.low != col.high:
+			n *= float64(col.present)
+		default:
+			n *= max(min(col.high-col.low+1, float64(col.present)), 1)
+		}
+	}
+	return n
 }

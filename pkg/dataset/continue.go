@@ -90,6 +90,9 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 		at := slices.Index(now, before[i])
 		columns[i] = fit.Columns[at]
 		columns[i].Shift, columns[i].Scale = c.Shift, c.Scale
+		if c.Low != 0 || c.High != 0 {
+			columns[i].Low, columns[i].High = min(columns[i].Low, c.Low), max(columns[i].High, c.High)
+		}
 		if columns[i].Fill != nil && c.Fill != nil {
 			columns[i].Fill = c.Fill
 		}

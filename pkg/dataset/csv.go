@@ -1,11 +1,14 @@
 package dataset
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // CSV is a table of text: one record a line, one column a feature.
@@ -55,6 +58,8 @@ type CSV struct {
 	timed        bool // rows have times, so an empty one is no gap
 	unlabelled   bool // of the split
 	usualMissing bool // in columns of numbers more words mean missing than MissingWords
+
+	fitted *shard.Manifest // of the training set, or nil while it is being fitted
 }
 
 // The types of columns.
@@ -68,7 +73,7 @@ const (
 
 // csvFormat returns the catalogue's entry.
 func csvFormat() format {
-	fields := append(filesFields("path", "stratify"), csvFields(colNumber, colCategory, colID, colText, colIgnore)...)
+	fields := append(filesFields("path", "stratify", "group"), csvFields(colNumber, colCategory, colID, colText, colIgnore)...)
 	fields = append(fields,
 		nn.Field{Name: "weight", Type: nn.TypeText, Summary: "a column with the weight of each record in the loss"})
 	return format{
@@ -156,6 +161,13 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 	}
 	if a.Mapping("test").Bool("stratify") && o.kind(o.Target) != colCategory {
 		bad("test.stratify", "needs classes, but the target is a number")
+	}
+	if group := cmp.Or(a.Mapping("test").Text("group"), a.Mapping("validation").Text("group")); group == o.Target && group != "" {
+		bad("target", "column %q is also the group of the split, so that no test class would be trained; name another column as group", group)
+	} else if group != "" && o.Columns[group] == "" {
+		columns := map[string]string{group: colIgnore}
+		maps.Copy(columns, o.Columns)
+		o.Columns = columns
 	}
 	if o.Weight != "" && (o.Weight == o.Target || o.kind(o.Weight) != colNumber) {
 		bad("weight", "column %q must be a number other than the target", o.Weight)

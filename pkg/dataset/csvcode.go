@@ -21,10 +21,14 @@ type csvCoder struct {
 	class  bool
 	planes [][]byte // of one record, coded: input, target, weight
 
-	seen       *Part // what is read is described there at the end, or nil
-	read       PartText
-	vocabulary []string
-	tokens     []int64 // how often each was read
+	training    bool      // the rows are those of the training set
+	rowWarnings []Warning // of the current row
+
+	seen           *Part // what is read is described there at the end, or nil
+	read           PartText
+	vocabulary     []string
+	tokens         []int64          // how often each was read
+	droppedClasses map[string]int64 // dropped rows by their class
 }
 
 func (o *CSV) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
@@ -33,6 +37,7 @@ func (o *CSV) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*ta
 
 func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
 	o = o.withDefaults()
+	o.fitted = m
 	if o.unlabelled = s.unlabelled; o.unlabelled {
 		o.nameAll(m)
 	}
@@ -64,6 +69,9 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 			continue
 		}
 		r.Number, r.Line, r.Kept = rows.number, rows.line, rows.take(kept)
+		if r.Warnings = nil; r.Err == nil {
+			r.Warnings = c.rowWarnings
+		}
 		if err := f(r); err != nil {
 			return err
 		}
@@ -84,8 +92,10 @@ func (c *csvCoder) next() (keep bool, err error) {
 
 // code codes the row into planes; keep is false if the row is dropped.
 func (c *csvCoder) code() (keep bool, err error) {
+	c.rowWarnings = nil
 	if c.opts.Missing == "drop" && !c.opts.unlabelled && !c.opts.echo {
 		if c.incomplete() {
+			c.dropClass()
 			return false, nil
 		}
 	}
@@ -137,7 +147,7 @@ func (c *csvCoder) input(x []byte, col *csvColumn) error {
 	}
 	switch {
 	case col.Type == colText:
-		c.codeText(x, field, col.width)
+		c.codeText(x, col, field)
 		return c.rows.checkText(col.Name, field)
 	case col.Type == colCategory || col.Type == colID:
 		return c.codeWord(x, col, field, missing)
@@ -152,9 +162,9 @@ func (c *csvCoder) input(x []byte, col *csvColumn) error {
 	return c.codeNumber(x, col, field)
 }
 
-// codeText codes the first n tokens; shorter texts end in padding.
-func (c *csvCoder) codeText(x []byte, text string, n int) {
-	i := 0
+// codeText codes the first tokens of a text; shorter texts end in padding.
+func (c *csvCoder) codeText(x []byte, col *csvColumn, text string) {
+	i, n, unknownBefore := 0, col.width, c.read.Unknown
 	c.text.tokens.each(text, func(tok string) bool {
 		if i < n {
 			token := c.text.token(tok)
@@ -167,6 +177,9 @@ func (c *csvCoder) codeText(x []byte, text string, n int) {
 		i++
 		return i < n || c.seen != nil // the rest is only counted
 	})
+	if message := mostlyUnknown(c.read.Unknown-unknownBefore, int64(min(i, n))); message != "" {
+		c.warnRow(col, "%s", message)
+	}
 	c.read.Texts++
 	c.read.Tokens += int64(i)
 	if c.read.Longest = max(c.read.Longest, i); i > n {
@@ -185,6 +198,7 @@ func (c *csvCoder) codeWord(x []byte, col *csvColumn, field string, missing bool
 	case !known:
 		if !missing {
 			col.unknown++
+			c.warnRow(col, "%s %q is not in the training set, so the model ignores it", col.Type, clip(field))
 		}
 		return nil
 	case col.Type == colID:
@@ -207,6 +221,9 @@ func (c *csvCoder) codeNumber(x []byte, col *csvColumn, field string) error {
 	if !finite(float64(f)) {
 		return c.rows.src.badLine(c.rows.line, "column %q: %v is too far from the training set's values (%v ± %v); correct it",
 			col.Name, v, col.Shift, col.Scale)
+	}
+	if !c.opts.echo || col != &c.target { // in a series the target is an input too
+		c.checkNumber(col, field, v)
 	}
 	putFloat(x, f)
 	return nil

@@ -47,7 +47,7 @@ func (o *CSV) weightOf() shard.Column {
 
 // coder finds the fitted columns in a file, which may have them in another order.
 func (o *CSV) coder(rows *csvRows, m *shard.Manifest) (*csvCoder, error) {
-	c := &csvCoder{opts: o, rows: rows, text: newEncoder(o.Text, m.Fit), class: len(m.Fit.Target) == 0,
+	c := &csvCoder{opts: o, rows: rows, text: newEncoder(o.Text, m.Fit), class: len(m.Fit.Target) == 0, training: m.Split == shard.Train,
 		vocabulary: m.Fit.Vocabulary, tokens: make([]int64, max(len(m.Fit.Vocabulary), FirstText))}
 	var err error
 	if c.inputs, err = c.find(m.Fit.Columns); err != nil {

@@ -64,6 +64,9 @@ func (o *CSV) checkMissing(rows *csvRows, name, field string) error {
 	if o.echo {
 		others = "drop, last, mean or zero"
 	}
+	if field != "" && o.kind(name) != colNumber {
+		others += fmt.Sprintf(`; if %q is a value, set missing_words: [""]`, field)
+	}
 	return rows.src.badLine(rows.line, "%s %q is missing (%q); fill it in, or set missing: %s", what, name, field, others)
 }
 

@@ -25,7 +25,7 @@ const (
 func (o *CSV) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
 	o = o.withDefaults()
 	var draws *classDraws
-	if (s.part.fraction > 0 || s.part.held.fraction > 0) && o.kind(o.Target) == colCategory && !o.echo {
+	if (s.part.fraction > 0 || s.part.held.fraction > 0) && o.kind(o.Target) == colCategory && !o.echo && s.part.group == "" {
 		draws = &classDraws{part: s.part, stratify: s.part.stratify}
 	}
 	err := o.learn(ctx, e, s, m, draws)
@@ -225,6 +225,9 @@ func (o *CSV) conclude(rows *csvRows, learners []*learner, m *shard.Manifest) er
 	if len(m.Fit.Columns) == 0 {
 		return rows.src.bad("has no column to learn from besides the target %q", o.Target)
 	}
+	if o.Decimal != "" {
+		m.Fit.Separator = string(rows.in.Format().Separator)
+	}
 	x, in, err := o.inputOf(m.Fit)
 	if err != nil {
 		return err
@@ -240,7 +243,6 @@ func (o *CSV) conclude(rows *csvRows, learners []*learner, m *shard.Manifest) er
 func (o *CSV) concludeTarget(rows *csvRows, l *learner, m *shard.Manifest) error {
 	if l.kind == colNumber {
 		c := l.column(rows)
-		c.Low, c.High = l.low, l.high
 		c.Fill = nil // what is filled in is no truth
 		m.Fit.Target = []shard.Column{c}
 		m.Input.Target = shard.Target{Kind: shard.Value}
@@ -330,7 +332,7 @@ func (l *learner) column(rows *csvRows) shard.Column {
 	}
 	written := &rows.columns[l.at]
 	c.Decimal, c.Unit = written.Decimal(), written.Unit
-	c.Scale = 1
+	c.Low, c.High, c.Scale = l.low, l.high, 1
 	switch normalise {
 	case "standard":
 		c.Shift, c.Scale = l.mean, math.Sqrt(l.m2/float64(max(l.n, 1)))

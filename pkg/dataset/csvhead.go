@@ -20,7 +20,7 @@ import (
 const mostAbove = 20
 
 // begin finds the names of the columns, and the separator if it is not the expected one.
-func (r *csvRows) begin(wanted []shard.Column, same bool) error {
+func (r *csvRows) begin(wanted []shard.Column) error {
 	head, err := r.text.Peek(r.text.Size())
 	r.whole = err == io.EOF
 	if textfile.IsJSON(head) || len(head) > 0 && namedJSON(r.src.name) { // if it is not valid, the error says why
@@ -46,7 +46,7 @@ func (r *csvRows) begin(wanted []shard.Column, same bool) error {
 	for _, want := range wanted {
 		if at := column(r.names, want.Name); at >= 0 {
 			r.names[at] = want.Name
-			r.columns[at].expect(want, same)
+			r.columns[at].expect(want, r.fitted)
 		}
 	}
 	for at, name := range r.names {
@@ -59,61 +59,6 @@ func (r *csvRows) begin(wanted []shard.Column, same bool) error {
 // headRows returns the rows of the beginning of a table.
 func headRows(head []byte, f textfile.Format) *textfile.Rows {
 	return textfile.NewRows(bufio.NewReaderSize(bytes.NewReader(head), len(head)+1), f)
-}
-
-// layout returns the format with the separator that shows the wanted columns, the
-// expected one if it does, and how many rows stand above their names.
-func (r *csvRows) layout(f textfile.Format, head []byte, wanted []shard.Column) (textfile.Format, int) {
-	for _, separator := range []rune{f.Separator, ',', ';', '\t', '|'} {
-		try := f
-		try.Separator = separator
-		if above, found := r.findNames(headRows(head, try), wanted); found {
-			return try, above
-		}
-	}
-	return f, 0
-}
-
-// findNames returns how many rows stand above the names of the columns, which are the
-// first row that has all wanted ones and is longer than those above it, or as long if several
-// are wanted. Without a header, rows of equal length with enough columns will do.
-func (r *csvRows) findNames(rows *textfile.Rows, wanted []shard.Column) (above int, found bool) {
-	longest := 0
-	for above := range mostAbove {
-		fields, err := rows.Next()
-		if err != nil {
-			return 0, !r.opts.Header && above > 0
-		}
-		n := 0
-		for _, f := range fields {
-			if strings.TrimSpace(f) != "" {
-				n++
-			}
-		}
-		missing := func(want shard.Column) bool { return column(fields, want.Name) < 0 }
-		switch {
-		case r.opts.Header && (n > longest || n == longest && len(wanted) > 1) && !slices.ContainsFunc(wanted, missing):
-			return above, true
-		case r.opts.Header:
-			longest = max(longest, n)
-		case above == 0 && !r.enough(len(fields), wanted):
-			return 0, false
-		case above == 0:
-			longest = len(fields)
-		case n > 0 && len(fields) != longest:
-			return 0, false
-		}
-	}
-	return 0, !r.opts.Header
-}
-
-// enough reports whether that many columns without names can be those of the table.
-func (r *csvRows) enough(columns int, wanted []shard.Column) bool {
-	if given := len(r.opts.Names); given > 0 {
-		return columns == given || r.opts.unlabelled && columns == given-1
-	}
-	names := r.opts.namesOf(columns, nil)
-	return (columns > 1 || r.opts.echo) && !slices.ContainsFunc(wanted, func(want shard.Column) bool { return !slices.Contains(names, want.Name) })
 }
 
 // namesOf names the columns of a table without a header.
@@ -182,10 +127,7 @@ func (r *csvRows) header() error {
 
 // nameColumns gives the columns of a table without a header their names.
 func (r *csvRows) nameColumns() error {
-	names := r.opts.Names
-	if r.opts.unlabelled && len(names) == len(r.names)+1 {
-		names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == r.opts.Target })
-	}
+	names := r.opts.givenNames(len(r.names))
 	if given := len(names); given > 0 && given != len(r.names) {
 		return &Error{Path: "data.names", Msg: fmt.Sprintf("gives %s, but %s has %s",
 			plural(given, "name"), r.src.name, plural(len(r.names), "column"))}

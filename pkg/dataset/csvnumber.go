@@ -58,11 +58,49 @@ func (r *csvRows) survey(rows *textfile.Rows, whole bool) error {
 		c := &r.columns[i]
 		c.some = c.some || seen[i].Any()
 		if n := seen[i]; !c.Fixed && (whole || n.Certain()) {
-			n.Settle(r.opts.Decimal, seen, c.expected)
+			r.settle(&n, seen, c.expected)
 			c.Comma, c.Fixed, c.Assumed = n.Comma, n.Fixed, n.Assumed
 		}
 	}
 	return nil
+}
+
+// settle decides what the ambiguous numbers of a column mean. New records are read by their own
+// notation alone; the job's test and validation files fall back on that of the training file.
+func (r *csvRows) settle(n *textfile.Numbers, table []textfile.Numbers, expected string) {
+	if !r.fitted {
+		decimal, confirms := r.opts.Decimal, expected
+		if r.otherDialect() {
+			decimal, confirms = "", r.opts.Decimal
+		}
+		if n.SettleOwn(r.in.Format().Separator, decimal, table, confirms); n.Fixed || r.src.path == newRecordsPath {
+			return
+		}
+	}
+	n.Settle(r.opts.Decimal, table, expected)
+}
+
+// otherDialect reports whether the job's decimal was given for a file with another separator.
+func (r *csvRows) otherDialect() bool {
+	m := r.opts.fitted
+	return m != nil && m.Fit.Separator != "" && m.Fit.Separator != string(r.in.Format().Separator)
+}
+
+// ambiguous returns the error for a number with two meanings. Among new records it is that of
+// one line, so that the others can be read.
+func (r *csvRows) ambiguous(name, field string) *Error {
+	point, comma := textfile.Meanings(field)
+	e := r.src.bad(`column %q: %q may be %v or %v; `, name, field, point, comma)
+	switch {
+	case r.src.path != newRecordsPath:
+		return e.and(`set decimal: "." for %v, decimal: "," for %v`, point, comma)
+	case r.otherDialect():
+		e = e.and("write it with a fourth decimal, or without a thousands separator")
+	default:
+		e = e.and(`give --set 'data.decimal="."' for %v, --set 'data.decimal=","' for %v`, point, comma)
+	}
+	e.Line = r.line
+	return e
 }
 
 // surveyAll looks at the numbers of the whole table.
@@ -96,8 +134,7 @@ func (r *csvRows) parse(at int, field string) (float64, error) {
 	case err == nil && math.Abs(v) <= math.MaxFloat32:
 		return v, nil
 	case errors.Is(err, textfile.ErrDoubt):
-		point, comma := textfile.Meanings(field)
-		return 0, r.src.bad(`column %q: %q may be %v or %v; set decimal: "." for %v, decimal: "," for %v`, name, field, point, comma, point, comma)
+		return 0, r.ambiguous(name, field)
 	case name == r.opts.Target:
 		return 0, r.src.badLine(r.line, "target %q: %q %s", name, clip(field), r.explain(at, field, err))
 	}

@@ -22,7 +22,10 @@ type csvRows struct {
 	in      rowReader
 	above   int // rows above the names of the columns
 	whole   bool
+	fitted  bool // the file is the training file
+	skips   bool // the job skips its first rows, which may be how it passes over a header
 	part    part
+	groups  *groups      // of the split, or nil if it is not split by a column
 	names   []string     // of the columns; those without a name are not read
 	columns []csvNumbers // in the order of names
 	fields  []string     // of the row; valid until next
@@ -56,10 +59,13 @@ func (o *CSV) rows(ctx context.Context, e *env, s split, wanted []shard.Column) 
 	if err != nil {
 		return nil, err
 	}
-	r := &csvRows{opts: o, src: src, part: s.part, number: -1}
-	r.open = func() (*textfile.Text, error) { return src.text(ctx, o.Encoding) }
+	r := &csvRows{opts: o, src: src, part: s.part, number: -1, fitted: s.fitted, skips: s.files.Skip > 0}
+	r.open = func() (*textfile.Text, error) { return src.text(ctx, o.Encoding, s.fitted) }
 	if r.text, err = r.open(); err == nil {
-		err = r.begin(wanted, s.fitted)
+		err = r.begin(wanted)
+	}
+	if err == nil && s.part.group != "" {
+		r.groups, err = o.splitGroups(ctx, e, s, wanted)
 	}
 	if err != nil {
 		return nil, errors.Join(err, src.Close())
@@ -67,10 +73,20 @@ func (o *CSV) rows(ctx context.Context, e *env, s split, wanted []shard.Column) 
 	return r, nil
 }
 
-// text returns the file's text in UTF-8.
-func (s *source) text(ctx context.Context, encoding string) (*textfile.Text, error) {
+// text returns the file's text in UTF-8. The job's encoding is that of the training file; it
+// applies to another file only if that does not show an encoding of its own.
+func (s *source) text(ctx context.Context, encoding string, training bool) (*textfile.Text, error) {
 	if err := s.notForeign(); err != nil {
 		return nil, err
+	}
+	if encoding != "" && !training {
+		raw, err := s.reader(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if encoding, err = textfile.OwnEncoding(raw, encoding); err != nil {
+			return nil, s.unreadable(err)
+		}
 	}
 	t, err := textfile.NewText(func() (*bufio.Reader, error) { return s.reader(ctx) }, encoding)
 	var e *Error
@@ -116,14 +132,22 @@ func (r *csvRows) next() error {
 		if err := r.fit(); err != nil {
 			return err
 		}
-		class := ""
-		if len(r.part.borders)+len(r.part.held.borders) > 0 && r.target >= 0 {
-			class = r.class()
-		}
-		if r.kept = r.part.keepOf(r.number, class); r.kept || r.all && r.part.has(r.number) {
+		if r.kept = r.inSplit(); r.kept || r.all && r.part.has(r.number) {
 			return nil
 		}
 	}
+}
+
+// inSplit reports whether the row belongs to the split.
+func (r *csvRows) inSplit() bool {
+	if r.groups != nil {
+		return r.part.has(r.number) && r.groups.has(r)
+	}
+	class := ""
+	if len(r.part.borders)+len(r.part.held.borders) > 0 && r.target >= 0 {
+		class = r.class()
+	}
+	return r.part.keepOf(r.number, class)
 }
 
 // read reads the next row of the file.

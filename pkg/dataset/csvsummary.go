@@ -119,6 +119,7 @@ func (c *csvCoder) describe(p *Part) {
 	for _, col := range columns {
 		if col.dropped > 0 {
 			p.Skipped = append(p.Skipped, Skipped{Reason: fmt.Sprintf("without a value of %q", col.Name), Count: col.dropped, Line: col.droppedLine})
+			p.dropped = append(p.dropped, Count{col.Name, col.dropped})
 		}
 	}
 	for at, name := range r.names {
@@ -129,6 +130,7 @@ func (c *csvCoder) describe(p *Part) {
 		}
 		p.Columns = append(p.Columns, c.describeColumn(&columns[i]))
 	}
+	p.droppedClasses, p.distinctInputs = c.droppedClasses, c.distinctInputs()
 	p.warnings = c.warnings(p, columns)
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -78,7 +79,7 @@ var cellError = regexp.MustCompile(`^#[A-Z0-9/]+[!?]$`)
 func (w *warner) warnWords(col *csvColumn) {
 	folded := map[string]string{}
 	for _, word := range col.Categories {
-		if missingNumber(word) {
+		if missingNumber(word) && !slices.Contains(defaultMissing(), word) { // the job has removed those on purpose
 			w.warn("missing_words", "column %q: %q is a %s of its own; add it to missing_words if it means that there is no value", col.Name, word, col.Type)
 		}
 		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
@@ -143,9 +144,6 @@ func (w *warner) warnInput(col *csvColumn) {
 	}
 	if float64(col.missing) > manyMissing*float64(rows) {
 		w.warn(field, "has no value in %d of %d rows; set %s: ignore if it tells little", col.missing, rows, field)
-	}
-	if all := rows + col.dropped; float64(col.dropped) > manyMissing*float64(all) {
-		w.warn("missing", "%d of %d rows are left out as column %q has no value; set missing: mean, or %s: ignore", col.dropped, all, col.Name, field)
 	}
 }
 

@@ -11,9 +11,14 @@ import (
 // files of the given keys.
 func filesFields(keys ...string) []nn.Field {
 	aside := []string{"skip", "take", "fraction", "seed"}
-	if i := slices.Index(keys, "stratify"); i >= 0 {
-		keys, aside = slices.Delete(slices.Clone(keys), i, i+1), append(aside, "stratify")
+	held := slices.Clone(aside)
+	if slices.Contains(keys, "stratify") {
+		aside = append(aside, "stratify")
 	}
+	if slices.Contains(keys, "group") {
+		aside, held = append(aside, "group"), append(held, "group")
+	}
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(aside, key) })
 	return []nn.Field{
 		{Name: "name", Type: nn.TypeText,
 			Summary: "the data set of the cluster that has the files (`lockstep data add`): clothes, or clothes@2 for its second version"},
@@ -21,7 +26,7 @@ func filesFields(keys ...string) []nn.Field {
 			Summary: "the training files"},
 		{Name: "test", Type: nn.TypeMapping, Fields: splitFields(append(slices.Clone(keys), aside...)...),
 			Summary: "the test files, or fraction to set aside a share of the training records"},
-		{Name: "validation", Type: nn.TypeMapping, Fields: splitFields(append(slices.Clone(keys), "skip", "take", "fraction", "seed")...),
+		{Name: "validation", Type: nn.TypeMapping, Fields: splitFields(append(slices.Clone(keys), held...)...),
 			Summary: "files, or a fraction of the remaining training records, to evaluate after every epoch. Early stopping and the learning rate then depend " +
 				"on them, and the test set is measured once, at the end"},
 	}
@@ -43,6 +48,8 @@ func splitFields(keys ...string) []nn.Field {
 			Summary: "picks other records for a fraction that is drawn at random"},
 		{Name: "stratify", Type: nn.TypeBoolean, Default: false,
 			Summary: "takes the same share of each class; otherwise shares differ by chance, but each class keeps a record for training"},
+		{Name: "group", Type: nn.TypeText,
+			Summary: "a column, such as patient: rows with the same value stay in one split, and fraction counts values. It holds for both test and validation, and is not an input unless columns gives it a type"},
 	}
 	return slices.DeleteFunc(all, func(f nn.Field) bool { return !slices.Contains(keys, f.Name) })
 }
@@ -50,13 +57,19 @@ func splitFields(keys ...string) []nn.Field {
 // filesOf returns the files of a split.
 func filesOf(a nn.Args) Files {
 	return Files{Path: a.Text("path"), Under: pathscope.ToSlash(a.Text("under")), Images: a.Text("images"), Labels: a.Text("labels"),
-		Skip: int64(a.Int("skip")), Take: int64(a.Int("take")), Fraction: a.Float("fraction"), Seed: a.Uint64("seed"), Stratify: a.Bool("stratify")}
+		Skip: int64(a.Int("skip")), Take: int64(a.Int("take")), Fraction: a.Float("fraction"), Seed: a.Uint64("seed"), Stratify: a.Bool("stratify"), Group: a.Text("group")}
 }
 
 // checkFiles checks which fields of the splits go together.
 func checkFiles(s Spec, given nn.Args, bad reporter) {
 	if s.Train.main() == "" {
 		bad("train", "names no file")
+	}
+	switch test, validation := s.Test.Group, s.Validation.Group; {
+	case test != "" && validation != "" && test != validation:
+		bad("validation.group", "is %q, but test.group is %q; both splits go by one column", validation, test)
+	case test+validation != "" && s.Test.Stratify:
+		bad("test.stratify", "cannot be combined with group, which keeps the rows of a group together; remove one of them")
 	}
 	for _, set := range []struct {
 		field string
@@ -77,6 +90,8 @@ func (f Files) check(bad reporter) {
 		bad("", "names no file; give one, or fraction: 0.2 to set aside a part of the training files")
 	case named && f.Stratify:
 		bad(".stratify", "goes with fraction; the set has files of its own")
+	case named && f.Group != "":
+		bad(".group", "goes with fraction; the set has files of its own")
 	case named && f.main() == "":
 		bad(".images", "missing: labels need their images")
 	case !named && (f.Skip != 0 || f.Take != 0):

@@ -2,7 +2,10 @@ package dataset
 
 import (
 	"fmt"
+	"path"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
@@ -85,4 +88,40 @@ func (p *Part) warnPictures(field string) {
 			p.warnings = append(p.warnings, Warning{Field: field, File: p.File, Message: fmt.Sprintf("pictures are left out: %v; %s", s, remedy)})
 		}
 	}
+}
+
+// splitOfFolder returns the field of the job for a folder that is named like a split, or "".
+func splitOfFolder(name string) string {
+	match := splitFolder.FindStringSubmatch(name)
+	for i, field := range []string{"train", "test", "validation"} {
+		if match != nil && match[i+1] != "" {
+			return field
+		}
+	}
+	return ""
+}
+
+// splitFolder matches train, seg_test, val2017, Training Set and the like.
+var splitFolder = regexp.MustCompile(`(?i)^(?:\w+[_ -])?(?:(train(?:ing)?)|(test(?:ing)?)|(val|valid|validation|dev|eval))[_ -]?(?:set|data|images|\d*)$`)
+
+// warnSplitFolders warns if the classes of images look like splits, and reports whether they do.
+// One such name among other classes is a class: a train is also a vehicle.
+func (s *Summary) warnSplitFolders(spec Spec) bool {
+	if _, ok := spec.Options.(*Images); !ok {
+		return false
+	}
+	var fields, folders, settings []string
+	for _, c := range s.Train.Classes {
+		if field := splitOfFolder(c.Name); field != "" && !slices.Contains(fields, field) {
+			fields = append(fields, field)
+			folders = append(folders, fmt.Sprintf("%q (%s)", c.Name, plural(int(c.Count), "training image")))
+			settings = append(settings, fmt.Sprintf("%s: {path: %s, under: %s}", field, spec.Train.Path, path.Join(spec.Train.Under, c.Name)))
+		}
+	}
+	if len(fields) < min(2, max(len(s.Train.Classes), 1)) {
+		return false
+	}
+	s.add("train", s.Train.File, "the classes %s look like splits, so the model would learn to tell splits apart; set %s",
+		strings.Join(folders, " and "), strings.Join(settings, " and "))
+	return true
 }

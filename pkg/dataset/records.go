@@ -9,6 +9,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
+// newRecordsPath stands for the field of the job in errors about new records.
+const newRecordsPath = "records"
+
 // OpenRecords makes new records readable, to apply a model to them. Their file has the
 // format of spec, and they are encoded as the records that the input and the fit of fitted
 // describe. Targets need not be in the file and are not read. The path is relative to the
@@ -20,7 +23,7 @@ func OpenRecords(ctx context.Context, spec Spec, file string, fitted *shard.Mani
 // OpenLabelled makes new records and their targets readable, to evaluate a model on them.
 // It is otherwise like OpenRecords.
 func OpenLabelled(ctx context.Context, spec Spec, files Files, fitted *shard.Manifest) (*Set, error) {
-	return openNew(ctx, spec, split{path: "records", files: files, part: part{skip: files.Skip, take: files.Take}}, fitted)
+	return openNew(ctx, spec, split{path: newRecordsPath, files: files, part: part{skip: files.Skip, take: files.Take}}, fitted)
 }
 
 func openNew(ctx context.Context, spec Spec, s split, fitted *shard.Manifest) (*Set, error) {
@@ -62,7 +65,7 @@ func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manife
 
 // unlabelled returns the split of the new records in a file.
 func unlabelled(spec Spec, file string) split {
-	s := split{path: "records", unlabelled: true, files: Files{Path: file}}
+	s := split{path: newRecordsPath, unlabelled: true, files: Files{Path: file}}
 	if spec.Format == idxFormat().Name {
 		s.files = Files{Images: file}
 	}

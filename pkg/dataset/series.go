@@ -120,6 +120,8 @@ func (o *Series) load(ctx context.Context, e *env, s split, m *shard.Manifest) (
 }
 
 func (o *Series) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
+	withFit := *o
+	withFit.fitted, o = m, &withFit
 	table := o.table(s.unlabelled)
 	wanted := table.trained(m)
 	for _, name := range slices.Concat(o.Time, o.By) {

@@ -220,7 +220,8 @@ func TestWarningsOfTime(t *testing.T) {
 		want    []string
 	}{
 		"sorted": {visitSection, []string{"data.time: t.csv: line 7: is earlier than the row before it; the rows were sorted",
-			"data.time: t.csv: line 9: comes after a gap in time; fill in what you can, missing: drop decides about the rest"}},
+			"data.time: t.csv: line 9: comes after a gap in time; fill in what you can, missing: drop decides about the rest",
+			"data.missing: t.csv: 2 of 6 windows are left out as they lack a value; fill in the missing values"}},
 		"not named": {with(plain, map[string]any{"columns": map[string]any{"day": "ignore", "shop": "ignore"}}),
 			[]string{`data.time: t.csv: column "day" shows gaps or steps back in time, but rows are taken as evenly spaced; set time: day, and by if there are several series`}},
 		"counted": {with(plain, map[string]any{"train": "count.csv", "columns": map[string]any{"day": "ignore", "no": "ignore"}}),

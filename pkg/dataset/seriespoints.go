@@ -10,17 +10,18 @@ import (
 // points are the coded rows of a split, readable in any order.
 type points struct {
 	*table
-	coder   *csvCoder
-	rows    *rowSet // which rows they are
-	lost    map[int64][]int
-	bad     map[int64]*Error // of new records
-	kept    [][]string
-	scratch [2][]byte
+	coder    *csvCoder
+	rows     *rowSet // which rows they are
+	lost     map[int64][]int
+	bad      map[int64]*Error // of new records
+	warnings map[int64][]Warning
+	kept     [][]string
+	scratch  [2][]byte
 }
 
 // readPoints reads and codes all rows of a split, in the order of the file.
 func readPoints(e *env, c *csvCoder, kept []int) (p *points, err error) {
-	p = &points{coder: c, rows: c.rows.part.rows, lost: map[int64][]int{}, bad: map[int64]*Error{}}
+	p = &points{coder: c, rows: c.rows.part.rows, lost: map[int64][]int{}, bad: map[int64]*Error{}, warnings: map[int64][]Warning{}}
 	row := &shard.Manifest{}
 	for i, plane := range c.planes {
 		row.Planes = append(row.Planes, shard.Plane{Type: shard.F32, Count: len(plane) / 4})
@@ -38,6 +39,9 @@ func readPoints(e *env, c *csvCoder, kept []int) (p *points, err error) {
 				return err
 			} else if lost := c.lost(); len(lost) > 0 {
 				p.lost[n] = lost
+			}
+			if err == nil && len(c.rowWarnings) > 0 {
+				p.warnings[n] = c.rowWarnings
 			}
 			if len(kept) > 0 {
 				p.kept = append(p.kept, c.rows.take(kept))

@@ -11,15 +11,16 @@ type window struct {
 	horizon int // 0 for new records: the last window is that of the newest rows
 	f       func(*Record) error
 
-	width   int     // bytes of a coded row
-	past    []byte  // coded rows, from the one before the window to the newest
-	numbers []int64 // of these rows in the file
-	newest  []place // of the window's last row and those after it
-	seen    int     // rows of the series
-	spoilt  int     // the last of them that no record may contain, counted from 1; or 0
-	why     *Error  // what is wrong with it, for new records
-	record  Record
-	some    bool // there was a record
+	width         int     // bytes of a coded row
+	past          []byte  // coded rows, from the one before the window to the newest
+	numbers       []int64 // of these rows in the file
+	newest        []place // of the window's last row and those after it
+	seen          int     // rows of the series
+	spoilt        int     // the last of them that no record may contain, counted from 1; or 0
+	why           *Error  // what is wrong with it, for new records
+	record        Record
+	pending       []Warning // of the rows since the last record
+	made, dropped int64     // records, and windows that missing values spoil
 }
 
 // place holds what is known of a row besides its inputs.
@@ -59,7 +60,11 @@ func (o *Series) windows(t *order, p *points, f func(*Record) error) error {
 			}
 		}
 	}
-	if !w.some && w.horizon > 0 {
+	if seen := p.coder.seen; seen != nil && w.dropped > 0 {
+		seen.warnings = append(seen.warnings, Warning{Field: "data.missing", File: seen.File,
+			Message: fmt.Sprintf("%d of %d windows are left out as they lack a value; fill in the missing values", w.dropped, w.dropped+w.made)})
+	}
+	if w.made == 0 && w.horizon > 0 {
 		return p.coder.rows.src.bad("makes no records for this set: window %d and horizon %d need %s in succession; give more rows, or a shorter window",
 			o.Window, w.horizon, plural(rows, "row"))
 	}
@@ -125,6 +130,7 @@ func (w *window) add(p *point) error {
 	}
 	row, before := w.shift(p.row)
 	copy(row, x)
+	w.pending = append(w.pending, w.warnings[n]...)
 	lost := w.lost[n]
 	if w.bad[n] != nil || len(lost) > 0 && w.coder.opts.Missing == "drop" {
 		w.spoilt, w.why = w.seen, w.bad[n]
@@ -153,11 +159,13 @@ func (w *window) emit() error {
 	now := &w.newest[w.horizon]
 	spoilt := last.spoilt > w.seen-len(w.numbers)
 	if !last.real || w.horizon > 0 && (spoilt || now.target == nil) {
+		w.dropped++
 		return nil
 	}
-	w.some = true
+	w.made++
 	r := &w.record
 	*r = Record{Number: w.numbers[0], Line: last.line, Kept: last.kept, planes: append(r.planes[:0], w.past[w.width:(1+w.opts.Window)*w.width])}
+	r.Warnings, w.pending = w.pending, nil
 	if spoilt {
 		r.Err = last.why
 	}

@@ -39,6 +39,10 @@ func (s *Set) Skipped() []Skipped {
 	return s.seen.Skipped
 }
 
+// Warnings returns the first warnings of the records, as a WarningLog does: see Record.Warnings.
+// There are none for a training set, or for a table that Open found in its cache.
+func (s *Set) Warnings() []Warning { return s.t.warnings }
+
 // Close closes the files. No Loader may be open.
 func (s *Set) Close() error {
 	if s.t == nil {

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"bufio"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -41,8 +42,9 @@ type part struct {
 	skip, take int64
 	fraction   float64 // 0: all
 	seed       uint64
-	aside      bool // the records that the fraction sets aside, or the others
-	stratify   bool // the same share of each class
+	aside      bool   // the records that the fraction sets aside, or the others
+	stratify   bool   // the same share of each class
+	group      string // the column whose values the fractions set aside, or "" for rows
 	// borders replace the fraction for some classes: see classDraws.
 	borders map[string]float32
 	held    held
@@ -78,6 +80,7 @@ func (s *Spec) validation() (v split, ok bool) {
 // test split.
 func (s *Spec) splits() (train, test split, ok bool) {
 	train = split{path: "data.train", files: s.Train, part: part{skip: s.Train.Skip, take: s.Train.Take}, fitted: true}
+	train.part.group = cmp.Or(s.Test.Group, s.Validation.Group)
 	train.part.held = held{fraction: s.Validation.Fraction, seed: s.Validation.Seed}
 	if s.Test.IsZero() {
 		return train, test, false

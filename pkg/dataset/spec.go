@@ -49,6 +49,9 @@ type Files struct {
 	// Stratify takes the same share of each class, in format csv. Otherwise shares differ
 	// by chance, and a class keeps one record for training at least.
 	Stratify bool
+	// Group names a column of format csv. Rows with the same value in it stay in one split, and
+	// Fraction is a fraction of the values. If either Test or Validation names it, it holds for both.
+	Group string
 }
 
 // IsZero reports whether nothing is said.
@@ -71,7 +74,7 @@ type Options interface {
 	each(ctx context.Context, env *env, s split, m *shard.Manifest, f func(*Record) error) error
 	// values returns a function that codes a record given as a Go value, as m says. Its
 	// planes hold until the next call.
-	values(m *shard.Manifest) (func(record any) (planes [][]byte, err error), error)
+	values(m *shard.Manifest) (valueEncoder, error)
 }
 
 // classFormat is the class of the entries for formats.

@@ -25,6 +25,9 @@ type Record struct {
 	Kept []string
 	// Err says what is wrong with the record, which then has no values; nil if nothing is.
 	Err *Error
+	// Warnings name values that the training set has nothing like: numbers far outside its
+	// range, unknown categories, texts of mostly unknown tokens.
+	Warnings []Warning
 
 	planes [][]byte // coded, in the order of the manifest
 	naive  []byte   // what the naive forecast of a series says, coded as the target; or nil
@@ -152,6 +155,7 @@ func (s *Stream) Put(b *nn.Batch, row int, r *Record) {
 // returns an error, or nil to leave the record out. Without it, the first one is an error.
 func tableOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest, bad func(*Record) error) (*table, error) {
 	var names []string
+	var log WarningLog
 	naive := forecast{m: m}
 	t, err := e.fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
 		return o.each(ctx, e, s, m, func(r *Record) error {
@@ -164,6 +168,7 @@ func tableOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest,
 			if s.unlabelled && r.File != "" {
 				names = append(names, r.File)
 			}
+			log.Add(r.Warnings...)
 			if r.naive != nil {
 				naive.add(r)
 			}
@@ -173,7 +178,7 @@ func tableOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest,
 	if err != nil {
 		return nil, err
 	}
-	t.names, t.naive = names, naive.metrics()
+	t.names, t.naive, t.warnings = names, naive.metrics(), log.Warnings()
 	return t, nil
 }
 

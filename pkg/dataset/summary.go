@@ -54,6 +54,11 @@ type Part struct {
 	warnings []Warning
 	naive    map[string]float64 // of a series, as in its manifest
 	inputs   sketch
+	// Of a table: the rows that were dropped, by the column without a value and by their class, and
+	// an estimate of how many different rows its columns can express (0 for other data).
+	dropped        []Count
+	droppedClasses map[string]int64
+	distinctInputs float64
 }
 
 // Skipped counts rows or files that were left out for one reason.

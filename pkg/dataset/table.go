@@ -35,8 +35,9 @@ type table struct {
 	names   []string     // of the files of new records that have one each, or nil
 	first   int64        // the number of the first record in its file
 	// watch is called with records of a plane when checksums are made, or is nil.
-	watch func(plane int, records []byte)
-	naive map[string]float64 // as shard.Manifest.Naive
+	watch    func(plane int, records []byte)
+	naive    map[string]float64 // as shard.Manifest.Naive
+	warnings []Warning          // of the records, bounded by a WarningLog
 }
 
 // tablePlane is one plane of all records: record i at stride*i, in memory or in a

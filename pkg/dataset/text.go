@@ -83,7 +83,7 @@ func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*t
 	if s.seen != nil {
 		defer func() { s.seen.Text = describeText(m.Fit.Vocabulary, counts) }()
 	}
-	return e.fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
+	filled, err := e.fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
 		return o.scan(ctx, e, s, t, func(run string, _ *source) error {
 			var err error
 			t.each(run, func(tok string) bool {
@@ -104,6 +104,14 @@ func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*t
 			return err
 		})
 	})
+	if err != nil {
+		return nil, err
+	}
+	read := describeText(m.Fit.Vocabulary, counts)
+	if message := mostlyUnknown(read.Unknown, read.Tokens); message != "" && m.Split != shard.Train {
+		filled.warnings = []Warning{{Field: "data.vocabulary", File: s.files.Path, Message: message}}
+	}
+	return filled, nil
 }
 
 // describeText describes a running text by how often it has each token.

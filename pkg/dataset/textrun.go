@@ -23,7 +23,7 @@ func (o *Text) scan(ctx context.Context, e *env, s split, t Tokens, f func(run s
 		return err
 	}
 	defer src.Close()
-	r, err := o.text(ctx, src, t)
+	r, err := o.text(ctx, src, t, s.fitted)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (o *Text) scan(ctx context.Context, e *env, s split, t Tokens, f func(run s
 	if hi <= lo {
 		return src.bad("has no text for this set (%d characters); check skip, take and fraction", n)
 	}
-	if r, err = o.text(ctx, src, t); err != nil {
+	if r, err = o.text(ctx, src, t, s.fitted); err != nil {
 		return err
 	}
 	line := 1
@@ -55,8 +55,8 @@ func (o *Text) scan(ctx context.Context, e *env, s split, t Tokens, f func(run s
 }
 
 // text returns the characters of a file. The first rules take them as they are stored.
-func (o *Text) text(ctx context.Context, src *source, t Tokens) (*bufio.Reader, error) {
-	text, err := src.text(ctx, o.Encoding)
+func (o *Text) text(ctx context.Context, src *source, t Tokens, training bool) (*bufio.Reader, error) {
+	text, err := src.text(ctx, o.Encoding, training)
 	switch {
 	case err != nil:
 		return nil, err

@@ -21,8 +21,11 @@ import (
 // goroutine at a time.
 type Values struct {
 	m    *shard.Manifest
-	code func(record any) (planes [][]byte, err error)
+	code valueEncoder
 }
+
+// valueEncoder encodes a Go value as a record with planes and warnings.
+type valueEncoder func(record any) (Record, error)
 
 // NewValues returns the Values for records like those that fitted is of. A record is
 //
@@ -50,9 +53,9 @@ func (v *Values) Stream(records ...any) *Stream {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			r := Record{Number: int64(i)}
-			var err error
-			if r.planes, err = v.code(record); err != nil {
+			r, err := v.code(record)
+			if r.Number = int64(i); err != nil {
+				r.Warnings = nil
 				r.Err = &Error{Record: r.Number, HasRecord: true, Msg: err.Error(), Err: err}
 				if e, ok := err.(*Error); ok {
 					r.Err.Msg = e.Msg
@@ -66,42 +69,45 @@ func (v *Values) Stream(records ...any) *Stream {
 	})
 }
 
-func (o *CSV) values(m *shard.Manifest) (func(any) ([][]byte, error), error) {
+func (o *CSV) values(m *shard.Manifest) (valueEncoder, error) {
 	c, err := o.withDefaults().valueCoder(m)
 	if err != nil {
 		return nil, err
 	}
 	text := len(m.Fit.Columns) == 1 && m.Fit.Columns[0].Type == colText
-	return func(record any) ([][]byte, error) {
+	return func(record any) (Record, error) {
 		if s, ok := record.(string); ok && text {
 			record = map[string]any{c.rows.names[0]: s}
 		}
-		return c.planes, c.value(record)
+		err := c.value(record)
+		return Record{planes: c.planes, Warnings: c.rowWarnings}, err
 	}, nil
 }
 
-func (o *Series) values(m *shard.Manifest) (func(any) ([][]byte, error), error) {
+func (o *Series) values(m *shard.Manifest) (valueEncoder, error) {
 	c, err := o.table(true).valueCoder(m)
 	if err != nil {
 		return nil, err
 	}
 	width := len(c.planes[0])
 	window := make([]byte, o.Window*width)
-	return func(record any) ([][]byte, error) {
+	return func(record any) (Record, error) {
 		rows, ok := record.([]map[string]any)
 		if !ok || len(rows) != o.Window {
-			return nil, fmt.Errorf("is a %T; expected a []map[string]any of %s, the window that the model reads", record, plural(o.Window, "row"))
+			return Record{}, fmt.Errorf("is a %T; expected a []map[string]any of %s, the window that the model reads", record, plural(o.Window, "row"))
 		}
+		r := Record{planes: [][]byte{window}}
 		for i, row := range rows {
 			if err := c.value(row); err != nil {
-				return nil, err
+				return r, err
 			}
+			r.Warnings = append(r.Warnings, c.rowWarnings...)
 			if lost := c.lost(); len(lost) > 0 && i > 0 && o.Missing == "last" {
 				c.refill(c.planes[0], window[(i-1)*width:i*width], lost)
 			}
 			copy(window[i*width:], c.planes[0])
 		}
-		return [][]byte{window}, nil
+		return r, nil
 	}, nil
 }
 
@@ -161,7 +167,7 @@ func (o *CSV) write(v any) (string, error) {
 	return "", fmt.Errorf("is a %T; expected a number, text, a bool or nil", v)
 }
 
-func (o *Images) values(m *shard.Manifest) (func(any) ([][]byte, error), error) {
+func (o *Images) values(m *shard.Manifest) (valueEncoder, error) {
 	o = o.of(m.Fit)
 	return pictureValues(m, func(out []byte, img image.Image) error {
 		o.shape(out, imagefile.Of(img, o.rules()))
@@ -169,7 +175,7 @@ func (o *Images) values(m *shard.Manifest) (func(any) ([][]byte, error), error) 
 	}), nil
 }
 
-func (o *IDX) values(m *shard.Manifest) (func(any) ([][]byte, error), error) {
+func (o *IDX) values(m *shard.Manifest) (valueEncoder, error) {
 	dims := m.Input.Shape
 	return pictureValues(m, func(out []byte, img image.Image) error {
 		size := img.Bounds().Size()
@@ -183,23 +189,23 @@ func (o *IDX) values(m *shard.Manifest) (func(any) ([][]byte, error), error) {
 }
 
 // pictureValues codes pixels as they are, and images by draw.
-func pictureValues(m *shard.Manifest, draw func(out []byte, img image.Image) error) func(any) ([][]byte, error) {
+func pictureValues(m *shard.Manifest, draw func(out []byte, img image.Image) error) valueEncoder {
 	out := make([]byte, product(m.Input.Shape))
-	return func(record any) ([][]byte, error) {
+	return func(record any) (Record, error) {
 		switch v := record.(type) {
 		case image.Image:
-			return [][]byte{out}, draw(out, v)
+			return Record{planes: [][]byte{out}}, draw(out, v)
 		case []byte:
 			if len(v) != len(out) {
-				return nil, fmt.Errorf("has %s, but the model reads %d: %s", plural(len(v), "pixel"), len(out), shape(m.Input.Shape))
+				return Record{}, fmt.Errorf("has %s, but the model reads %d: %s", plural(len(v), "pixel"), len(out), shape(m.Input.Shape))
 			}
-			return [][]byte{v}, nil
+			return Record{planes: [][]byte{v}}, nil
 		}
-		return nil, fmt.Errorf("is a %T; expected an image.Image, or a []byte of its %d pixels", record, len(out))
+		return Record{}, fmt.Errorf("is a %T; expected an image.Image, or a []byte of its %d pixels", record, len(out))
 	}
 }
 
-func (o *Text) values(m *shard.Manifest) (func(any) ([][]byte, error), error) {
+func (o *Text) values(m *shard.Manifest) (valueEncoder, error) {
 	_, err := o.planes(m, false)
 	return nil, err
 }

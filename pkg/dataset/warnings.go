@@ -26,14 +26,18 @@ func (s *Summary) conclude(spec Spec, m *shard.Manifest) {
 			}
 		}
 	}
+	s.warnDropped(spec)
+	splitFolders := s.warnSplitFolders(spec)
 	s.warnText(product(m.Input.Shape))
 	s.warnClasses()
 	s.warnFew()
 	for name, p := range s.Parts() {
 		if !p.trained {
 			s.compareColumns(name, p)
-			s.compareClasses(name, p, spec)
-			s.compareRecords(name, p)
+			if !splitFolders {
+				s.compareClasses(name, p, spec)
+			}
+			s.compareRecords(name, p, spec)
 		}
 	}
 }

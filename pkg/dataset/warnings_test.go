@@ -96,7 +96,7 @@ func TestSharedRecords(t *testing.T) {
 		want string
 	}{
 		{"all new", number, 200, ""},
-		{"half", number, 150, "50 % of the test records have the inputs of a training record"},
+		{"half", number, 150, "50 of 100 test records (50 %) have the inputs of a training record"},
 		{"a trend", func(i int) string { return fmt.Sprintf("%d,%d", 2*i+i%3, i%5) }, 200, ""},
 		{"another unit", func(i int) string { return fmt.Sprintf("%d,%d", (2*i+i%3)*(1+i/200*1000), i%5) }, 200, `column "x" goes from`},
 		{"few values", func(i int) string { return fmt.Sprintf("%d,%d", i%4, i%5) }, 200, ""},

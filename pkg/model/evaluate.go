@@ -15,7 +15,9 @@ type Evaluation struct {
 	Records int64
 	// Skipped lists what EvaluateFiles left out of the files.
 	Skipped []dataset.Skipped
-	Loss    float64
+	// Warnings name the first values that the training set has nothing like.
+	Warnings []dataset.Warning
+	Loss     float64
 	// Metrics are those of the job, and the numbers of its recipe, by name.
 	Metrics map[string]float64
 	// Naive has, for a series, metrics of the forecast that the target stays as it was last.
@@ -56,7 +58,7 @@ func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation,
 	loader := set.Loader(ctx, dealer, lanes, 0, 0, 2)
 	defer loader.Close()
 	m.trainer.ResetEval()
-	e := &Evaluation{Records: set.Manifest().Records, Skipped: set.Skipped(), Naive: set.Manifest().Naive, Confusion: m.trainer.CountClasses()}
+	e := &Evaluation{Records: set.Manifest().Records, Skipped: set.Skipped(), Warnings: set.Warnings(), Naive: set.Manifest().Naive, Confusion: m.trainer.CountClasses()}
 	for {
 		b, err := loader.Next(ctx)
 		if errors.Is(err, io.EOF) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -22,6 +23,9 @@ type Prediction struct {
 	File string
 	// Kept has the fields of the columns that were asked for.
 	Kept []string
+	// Warnings name values of the record that the training set has nothing like, so that the
+	// prediction is unreliable. dataset.WarningLog collects those of many records.
+	Warnings []dataset.Warning
 
 	// Class is the likeliest class, and Probability what the model gives it.
 	Class       string

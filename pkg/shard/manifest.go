@@ -148,6 +148,9 @@ type Fit struct {
 	// Decoder is the version of the rules that turn files into pictures; 0 is 1, of a fit that
 	// was made before there was another.
 	Decoder int `json:"decoder,omitempty"`
+	// Separator is the field separator of the training table if the job sets data.decimal,
+	// which describes files of that dialect. Otherwise it is "".
+	Separator string `json:"separator,omitempty"`
 	// Time describes the times of a series; nil if none are read.
 	Time *Time `json:"time,omitempty"`
 }
@@ -179,7 +182,7 @@ type Column struct {
 	// "€".
 	Decimal string `json:"decimal,omitempty"`
 	Unit    string `json:"unit,omitempty"`
-	// Low and High are the smallest and the largest number of a target in the file. Both
+	// Low and High are the smallest and the largest number in the training set. Both
 	// are 0 if they are unknown.
 	Low  float64 `json:"low,omitempty"`
 	High float64 `json:"high,omitempty"`
@@ -205,7 +208,7 @@ func (f Fit) coded() Fit {
 		}
 		return columns
 	}
-	f.Columns, f.Target, f.Time = plain(f.Columns), plain(f.Target), nil
+	f.Columns, f.Target, f.Time, f.Separator = plain(f.Columns), plain(f.Target), nil, ""
 	if f.Tokenizer == 1 {
 		f.Tokenizer = 0
 	}

@@ -54,6 +54,7 @@ func newEval(r job.Reader) *cobra.Command {
 			if err != nil {
 				return badData(err)
 			}
+			warnOfRecords(cmd.ErrOrStderr(), e.Warnings)
 			return m.printEvaluation(cmd.OutOrStdout(), e, asJSON)
 		},
 	}

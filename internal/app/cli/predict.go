@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -199,6 +200,7 @@ func (p *predicting) each(ctx context.Context, m *opened, f func(model.Predictio
 			return c, badData(err)
 		}
 		c.count(err)
+		c.warnings.Add(prediction.Warnings...)
 		if err := f(prediction, err); err != nil {
 			return c, err
 		}
@@ -209,10 +211,19 @@ func (p *predicting) each(ctx context.Context, m *opened, f func(model.Predictio
 	return c, nil
 }
 
-// failures counts the records that could not be predicted.
+// warnOfRecords prints warnings about records that a model is applied to.
+func warnOfRecords(warn io.Writer, warnings []dataset.Warning) {
+	for _, w := range warnings {
+		_, message := w.FieldPath()
+		fmt.Fprintln(warn, "lockstep: warning:", message)
+	}
+}
+
+// failures counts the records that could not be predicted, and collects the warnings of the others.
 type failures struct {
 	records, failed int64
 	first           error
+	warnings        dataset.WarningLog
 }
 
 func (c *failures) count(err error) {
@@ -227,6 +238,7 @@ func (c *failures) count(err error) {
 
 // report warns of the failures. It is an error if no record could be predicted.
 func (c *failures) report(warn io.Writer) error {
+	warnOfRecords(warn, c.warnings.Warnings())
 	switch {
 	case c.records == 0:
 		_, err := fmt.Fprintln(warn, "lockstep: warning: there are no records to predict")

@@ -239,3 +239,25 @@ func TestPredictNewPictures(t *testing.T) {
 		t.Errorf("of the job: %v\n%s", err, lines)
 	}
 }
+
+func TestPredictAndEvalWarnOfValuesOutOfRange(t *testing.T) {
+	dir := t.TempDir()
+	job, rows := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "new.csv")
+	write(t, job, pricesJob)
+	write(t, filepath.Join(dir, "prices.csv"), pricesCSV(1))
+	header, _, _ := strings.Cut(pricesCSV(1), "\n")
+	write(t, rows, header+"\n80000,5000\n")
+	path := begin(t, job)
+	for _, command := range []string{"predict", "eval"} {
+		var stdout, stderr strings.Builder
+		root := Program{}.root()
+		root.SetOut(&stdout)
+		root.SetErr(&stderr)
+		if err := execute(t.Context(), root, []string{command, path, "--job", job, "--records", rows}); err != nil {
+			t.Fatal(err)
+		}
+		if want := `line 2: column "area": 80000 is outside the training range`; !strings.Contains(stderr.String(), want) || strings.Contains(stdout.String(), "warning") {
+			t.Errorf("%s: stdout %q, stderr %q; want %s on stderr", command, stdout.String(), stderr.String(), want)
+		}
+	}
+}

@@ -252,5 +252,33 @@ func (n *Numbers) Settle(decimal string, table []Numbers, expected string) {
 	}
 }
 
+// SettleOwn is Settle for a table that need not be written like the training file. The table's
+// own numbers come first, then decimal, then the convention of its separator: decimal points
+// between commas, decimal commas between semicolons. The training file's decimal sign, expected,
+// can only confirm that a sign is a decimal sign: it never turns 2.125 into 2125.
+func (n *Numbers) SettleOwn(separator rune, decimal string, table []Numbers, expected string) {
+	var all forms
+	for i := range table {
+		all |= table[i].seen & (sawPoint | sawComma)
+	}
+	doubt := n.seen & (sawPointDoubt | sawCommaDoubt)
+	sign := map[forms]string{sawPointDoubt: ".", sawCommaDoubt: ","}[doubt]
+	switch {
+	case n.Certain(), n.seen&sawLarge != 0 && sign != "", all == sawPoint, all == sawComma:
+		n.Settle("", table, "")
+		// Between commas 2.125 alone has a decimal point, so other rows must not make it 2125.
+		if separator == ',' && n.Comma && decimal != "," && doubt != sawCommaDoubt {
+			n.Fixed = decimal == "." && doubt != 0
+			n.Comma = !n.Fixed
+		}
+	case decimal != "":
+		n.Comma, n.Fixed = decimal == ",", true
+	case separator == ',' && sign == ".", separator == ';' && sign == ",":
+		n.Comma, n.Fixed = sign == ",", true
+	case sign != "" && sign == expected && separator != ',':
+		n.Comma, n.Fixed, n.Assumed = sign == ",", true, n.doubt
+	}
+}
+
 // Certain reports whether a number was seen that has only one meaning and decimals.
 func (n *Numbers) Certain() bool { return n.seen&(sawPoint|sawComma) != 0 }

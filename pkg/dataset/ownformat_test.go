@@ -1,0 +1,107 @@
+package dataset
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// readNew fits a job to t.csv and streams new.csv. It returns the inputs or the error of each
+// record, and the warnings.
+func readNew(t *testing.T, more map[string]any, train, records string) (string, []string) {
+	t.Helper()
+	root := writeFiles(t, map[string][]byte{"t.csv": []byte(train), "new.csv": []byte(records)})
+	spec, m, _ := build(t, with(map[string]any{"format": "csv", "train": "t.csv", "target": "y", "normalise": "none"}, more), root)
+	s, err := StreamRecords(spec, filepath.Join(root, "new.csv"), fitOf(m))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out, warnings []string
+	var log WarningLog
+	b := s.NewBatch(1)
+	err = s.Each(t.Context(), func(r *Record) error {
+		if log.Add(r.Warnings...); r.Err != nil {
+			out = append(out, r.Err.Msg)
+			return nil
+		}
+		s.Put(b, 0, r)
+		out = append(out, fmt.Sprint(b.X))
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, w := range log.Warnings() {
+		warnings = append(warnings, fmt.Sprint(w.Line, " ", w.Message))
+	}
+	return strings.Join(out, " "), warnings
+}
+
+func TestNewRecordsHaveTheirOwnFormat(t *testing.T) {
+	const german, english = "x;n;y\n1,5;1;1\n9,5;2;2\n", "x,n,y\n1.5,1,1\n9.5,2,2\n"
+	comma := map[string]any{"decimal": ","}
+	headerless := map[string]any{"header": false, "names": []any{"x", "y"}}
+	polish := map[string]any{"encoding": "windows-1250", "columns": map[string]any{"x": "category"}}
+	for _, c := range []struct {
+		name                 string
+		more                 map[string]any
+		train, records, want string
+	}{
+		{"point between commas", nil, german, "x,n\n2.125,1\n", "[2.125 1]"},
+		{"comma between semicolons", nil, english, "x;n\n2,125;1\n", "[2.125 1]"},
+		{"point between semicolons", nil, german, "x;n\n2.125;1\n3;1\n", `column "x": "2.125" may be 2.125 or 2125`},
+		{"decimal of another dialect", comma, german, "x,n\n2.125,1\n", "[2.125 1]"},
+		{"decimal of the same dialect", comma, german, "x;n\n2.125;1\n", "[2125 1]"},
+		{"the file's own evidence", comma, german, "x;n\n2.125;1.5\n", "[2.125 1.5]"},
+		{"other rows never scale by 1000", nil, german, "x,n\n2.125,1\n\"2,5\",1\n", `column "x": "2.125" may be`},
+		{"one column of decimal commas", nil, "x,y\n1,1\n9,2\n", "x\n2,5\n3\n", "[2.5] [3]"},
+		{"headerless with semicolons", headerless, "1,1\n9,2\n", "5;100\n6;200\n", "[5] [6]"},
+		{"headerless with decimal commas", headerless, "1,1\n9,2\n", "1,5;100\n", "[1.5]"},
+		{"headerless training file", headerless, "1,5;1\n9,5;2\n", "5\t100\n", "[5]"},
+		{"a header after all", headerless, "1,1\n9,2\n", "y,x\n100,5\n", "[5]"},
+		{"quotes after all", map[string]any{"quotes": false}, english, "\"x\",\"n\"\n\"2\",\"1\"\n", "[2 1]"},
+		{"UTF-8", polish, "x,y\n\xa3\xf3d\x9f,1\nUlm,2\n", "x\nŁódź\n", "[0 1]"},
+		{"the job's encoding", polish, "x,y\n\xa3\xf3d\x9f,1\nUlm,2\n", "x\n\xa3\xf3d\x9f\n", "[0 1]"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			if got, _ := readNew(t, c.more, c.train, c.records); !strings.HasPrefix(got, c.want) {
+				t.Errorf("records %s, want %s", got, c.want)
+			}
+		})
+	}
+}
+
+func TestRecordWarnings(t *testing.T) {
+	const areas, advice = "x,y\n30,1\n150,2\n", "; check its unit and number format"
+	far := func(line int, v string) string {
+		return fmt.Sprintf(`%d column "x": %s is outside the training range, 30 to 150%s`, line, v, advice)
+	}
+	kind := func(kind string) map[string]any {
+		return map[string]any{"columns": map[string]any{"x": kind}, "unknown": "zero"}
+	}
+	for _, c := range []struct {
+		name           string
+		more           map[string]any
+		train, records string
+		want           []string
+	}{
+		{"range", nil, areas, "x\n80\n80000\n160\n-999\n", []string{far(3, "80000"), far(5, "-999")}},
+		{"bounded", nil, areas, "x\n" + strings.Repeat("900\n", 50), []string{far(2, "900"), far(3, "900"), far(4, "900"), "0 47 more warnings not shown"}},
+		{"series", map[string]any{"format": "series", "target": "x", "window": 2}, "x\n30\n150\n40\n", "x\n900\n50\n60\n", []string{far(2, "900")}},
+		{"category", kind("category"), "x,y\na,1\nb,2\n", "x\na\nB\n", []string{`3 column "x": category "B" is not in the training set, so the model ignores it`}},
+		{"tokens", kind("text"), "x,y\ngood film,1\nbad film,2\n", "x\ngood book\nein guter film\n",
+			[]string{`3 column "x": 2 of 3 tokens are not in the vocabulary; check the language and encoding of the text`}},
+		{"assumed notation", nil, "x,n,y\n1.5,1,1\n9.5,2,2\n", "x\tn\n2.125\t1\n",
+			[]string{`2 column "x": "2.125" was read with decimals; set data.decimal if its sign separates thousands`}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			_, got := readNew(t, c.more, c.train, c.records)
+			if diff := cmp.Diff(c.want, got); diff != "" {
+				t.Errorf("warnings (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
