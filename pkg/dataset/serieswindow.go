@@ -11,13 +11,14 @@ type window struct {
 	horizon int // 0 for new records: the last window is that of the newest rows
 	f       func(*Record) error
 
-	width         int     // bytes of a coded row
-	past          []byte  // coded rows, from the one before the window to the newest
-	numbers       []int64 // of these rows in the file
-	newest        []place // of the window's last row and those after it
-	seen          int     // rows of the series
-	spoilt        int     // the last of them that no record may contain, counted from 1; or 0
-	why           *Error  // what is wrong with it, for new records
+	width         int        // bytes of a coded row
+	past          []byte     // coded rows, from the one before the window to the newest
+	numbers       []int64    // of these rows in the file
+	fields        [][]string // the kept fields of these rows
+	newest        []place    // of the window's last row and those after it
+	seen          int        // rows of the series
+	spoilt        int        // the last of them that no record may contain, counted from 1; or 0
+	why           *Error     // what is wrong with it, for new records
 	record        Record
 	pending       []Warning // of the rows since the last record
 	made, dropped int64     // records, and windows that missing values spoil
@@ -42,6 +43,7 @@ func (o *Series) windows(t *order, p *points, f func(*Record) error) error {
 	}
 	rows := o.Window + w.horizon
 	w.past, w.numbers, w.newest = make([]byte, (1+rows)*w.width), make([]int64, rows), make([]place, 1+w.horizon)
+	w.fields = make([][]string, rows)
 	for i := range t.points {
 		now := &t.points[i]
 		if now.steps == 0 {
@@ -87,6 +89,8 @@ func (w *window) shift(number int64) (row, before []byte) {
 	copy(w.past, w.past[w.width:])
 	copy(w.numbers, w.numbers[1:])
 	w.numbers[len(w.numbers)-1] = number
+	copy(w.fields, w.fields[1:])
+	w.fields[len(w.fields)-1] = nil
 	copy(w.newest, w.newest[1:])
 	w.seen++
 	newest := len(w.past) - w.width
@@ -145,6 +149,7 @@ func (w *window) add(p *point) error {
 	}
 	if len(w.kept) > 0 {
 		now.kept = w.kept[n]
+		w.fields[len(w.fields)-1] = now.kept
 	}
 	w.newest[len(w.newest)-1] = now
 	if w.seen < len(w.numbers) {
@@ -166,6 +171,7 @@ func (w *window) emit() error {
 	r := &w.record
 	*r = Record{Number: w.numbers[0], Line: last.line, Kept: last.kept, planes: append(r.planes[:0], w.past[w.width:(1+w.opts.Window)*w.width])}
 	r.Warnings, w.pending = w.pending, nil
+	r.window = w.fields[:w.opts.Window]
 	if spoilt {
 		r.Err = last.why
 	}

@@ -29,8 +29,9 @@ type Record struct {
 	// range, unknown categories, texts of mostly unknown tokens.
 	Warnings []Warning
 
-	planes [][]byte // coded, in the order of the manifest
-	naive  []byte   // what the naive forecast of a series says, coded as the target; or nil
+	planes [][]byte   // coded, in the order of the manifest
+	window [][]string // Kept of each row of a window; nil for a gap
+	naive  []byte     // what the naive forecast of a series says, coded as the target; or nil
 }
 
 // Stream reads records one after the other, in their order. Other than a Set it holds one

@@ -3,7 +3,6 @@ package dataset
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"image"
 	"maps"
@@ -46,14 +45,14 @@ func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {
 // Stream returns the records as a Stream, which must not be used beside another one of v.
 func (v *Values) Stream(records ...any) *Stream {
 	return newStream(v.m, func(ctx context.Context, keep []string, f func(*Record) error) error {
-		if len(keep) > 0 {
-			return errors.New("data set: Keep is for the columns of files")
-		}
 		for i, record := range records {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
 			r, err := v.code(record)
+			if len(keep) > 0 {
+				r.keepValues(record, keep)
+			}
 			if r.Number = int64(i); err != nil {
 				r.Warnings = nil
 				r.Err = &Error{Record: r.Number, HasRecord: true, Msg: err.Error(), Err: err}

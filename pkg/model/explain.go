@@ -20,8 +20,8 @@ type Explanation struct {
 	Of string
 	// Effects are those of columns or words, in their order. Their sum is how much the
 	// output differs from that for a record that says nothing: numbers at their mean, no
-	// words. The effects on a class change its score before softmax; those
-	// on a number have the units of the data.
+	// words. The effects on a class change its log-odds against all other classes;
+	// those on a number have the units of the data.
 	Effects []Effect
 	// Map has the effects of the parts of a picture, row by row; nil for other records.
 	Map *EffectMap
@@ -30,8 +30,11 @@ type Explanation struct {
 // Effect holds the contribution of one part of a record.
 type Effect struct {
 	Name  string // column, or word
-	Value string // what the record has there; empty for words
+	Value string // the cell as the file has it; empty for words
 	Size  float64
+	// Missing marks a missing value, Unknown a category, id or word that the training data
+	// lacks. The model reads a replacement for both.
+	Missing, Unknown bool
 }
 
 // EffectMap says where in a picture the model sees what raises its output. It may be coarser
@@ -50,12 +53,12 @@ func (m *Model) Explain(ctx context.Context, s *dataset.Stream, class string) it
 	return func(yield func(Explanation, error) bool) {
 		e, err := m.explainer(class)
 		if err == nil {
-			err = s.Each(ctx, func(r *dataset.Record) error {
+			err = s.EachWithCells(ctx, m.parts.Job.Data, func(r *dataset.Record, cells []dataset.Cell) error {
 				x := Explanation{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept}}
 				var wrong error
 				if r.Err != nil {
 					wrong = &RecordError{r.Err}
-				} else if err := e.explain(&x, s, r); err != nil {
+				} else if err := e.explain(&x, s, r, cells); err != nil {
 					return err
 				}
 				if !yield(x, wrong) {
@@ -116,7 +119,7 @@ func (m *Model) explainer(class string) (*explainer, error) {
 }
 
 // explain fills in the prediction of a record and its explanation.
-func (e *explainer) explain(x *Explanation, s *dataset.Stream, r *dataset.Record) error {
+func (e *explainer) explain(x *Explanation, s *dataset.Stream, r *dataset.Record, cells []dataset.Cell) error {
 	b := s.NewBatch(1)
 	s.Put(b, 0, r)
 	answers := []answer{{Prediction: x.Prediction}}
@@ -139,10 +142,10 @@ func (e *explainer) explain(x *Explanation, s *dataset.Stream, r *dataset.Record
 	} else if t := e.m.parts.Data.Fit.Target; len(t) == 1 && t[0].Scale != 0 {
 		sign = t[0].Scale
 	}
-	return e.effects(x, b, output, sign)
+	return e.effects(x, b, cells, output, sign)
 }
 
-func (e *explainer) effects(x *Explanation, b *nn.Batch, output int, sign float64) error {
+func (e *explainer) effects(x *Explanation, b *nn.Batch, cells []dataset.Cell, output int, sign float64) error {
 	shape := e.Shape()
 	if e.cam {
 		sizes, err := e.Map(b.X, output)
@@ -154,15 +157,15 @@ func (e *explainer) effects(x *Explanation, b *nn.Batch, output int, sign float6
 		return err
 	}
 	scaled(sizes, sign)
-	switch {
+	switch fit := e.m.parts.Data.Fit; {
 	case e.maps:
 		x.Map = e.m.effectMap(b.X, shape[2], shape[1], sums(sizes, shape[1]*shape[2]))
-	case len(b.Tokens) > 0 && len(e.m.parts.Data.Fit.Vocabulary) == 0:
-		x.Effects = idEffects(e.m.parts.Data.Fit.Columns, b.Tokens, sizes)
+	case len(b.Tokens) > 0 && len(fit.Vocabulary) == 0:
+		x.Effects = idEffects(fit.Columns, cells, b.Tokens, sizes)
 	case len(b.Tokens) > 0:
-		x.Effects = e.m.wordEffects(b.Tokens, sizes)
+		x.Effects = wordEffects(cells, b.Tokens, sizes)
 	default:
-		x.Effects = e.m.columnEffects(b.X, sizes)
+		x.Effects = columnEffects(fit.Columns, cells, b.X, sizes)
 	}
 	return nil
 }
@@ -199,76 +202,43 @@ func (m *Model) effectMap(x []float32, width, height int, sizes []float64) *Effe
 	return &EffectMap{Width: width, Height: height, Sizes: sizes, Picture: p.draw(x, m.parts.Data.Fit.Columns)}
 }
 
-// wordEffects names the words of a text; padding has no effect that means anything.
-func (m *Model) wordEffects(tokens []int32, sizes []float64) []Effect {
-	words := m.parts.Data.Fit.Vocabulary
-	var out []Effect
-	for i, t := range tokens {
-		if t == 0 {
-			continue
-		}
-		name := "(unknown)"
-		if int(t) < len(words) && t >= dataset.FirstText {
-			name = words[t]
-		}
-		out = append(out, Effect{Name: name, Size: sizes[i]})
+// wordEffects names the words of a text. Padding is left out.
+func wordEffects(words []dataset.Cell, tokens []int32, sizes []float64) []Effect {
+	out := make([]Effect, min(len(words), len(tokens)))
+	for i := range out {
+		out[i] = Effect{Name: words[i].Text, Size: sizes[i], Unknown: tokens[i] < dataset.FirstText}
 	}
 	return out
 }
 
-// idEffects names columns of ids, which have a token each. Token 0 is an unknown id; the others
-// count the ids of all columns.
-func idEffects(columns []shard.Column, tokens []int32, sizes []float64) []Effect {
-	out := make([]Effect, len(columns))
-	first := 1
-	for i, c := range columns {
-		out[i] = Effect{Name: c.Name, Value: "(unknown)", Size: sizes[i]}
-		if at := int(tokens[i]) - first; at >= 0 && at < len(c.Categories) {
-			out[i].Value = c.Categories[at]
-		}
-		first += len(c.Categories)
+// idEffects names columns of ids, which have one token each. Token 0 is an unknown id.
+func idEffects(columns []shard.Column, cells []dataset.Cell, tokens []int32, sizes []float64) []Effect {
+	out := make([]Effect, len(cells))
+	for i, c := range cells {
+		out[i] = Effect{Name: columns[i].Name, Value: c.Text, Size: sizes[i], Missing: c.Missing, Unknown: !c.Missing && tokens[i] == 0}
 	}
 	return out
 }
 
-// columnEffects names the columns of a table. Those of a series are at one time each: the last
-// row has the number 0.
-func (m *Model) columnEffects(x []float32, sizes []float64) []Effect {
-	var out []Effect
-	rows, at := 1, 0
-	width := 0
-	for _, c := range m.parts.Data.Fit.Columns {
-		width += inputs(c)
-	}
-	if width > 0 {
-		rows = max(len(x)/width, 1)
-	}
-	for row := range rows {
-		for _, c := range m.parts.Data.Fit.Columns {
-			e := Effect{Name: c.Name, Value: value(c, x[at:][:inputs(c)])}
-			if rows > 1 {
-				e.Name = fmt.Sprintf("%s, %d before", c.Name, rows-1-row)
-			}
-			for range inputs(c) {
-				e.Size += sizes[at]
-				at++
-			}
-			out = append(out, e)
+// columnEffects names the columns of a table and sums the effects of each one-hot encoding.
+// In a window of a series, the name also says how many rows before the last one a cell is.
+func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, sizes []float64) []Effect {
+	out := make([]Effect, len(cells))
+	for i, cell := range cells {
+		c := columns[i%len(columns)]
+		n := inputs(c)
+		e := Effect{Name: c.Name, Value: cell.Text, Missing: cell.Missing}
+		e.Unknown = !cell.Missing && len(c.Categories) > 0 && !slices.Contains(x[:n], 1)
+		if len(cells) > len(columns) {
+			e.Name = fmt.Sprintf("%s, %d before", c.Name, (len(cells)-1-i)/len(columns))
 		}
+		for _, size := range sizes[:n] {
+			e.Size += size
+		}
+		out[i], x, sizes = e, x[n:], sizes[n:]
 	}
 	return out
 }
 
-// inputs returns how many numbers a column makes.
+// inputs returns the number of features that encode a column.
 func inputs(c shard.Column) int { return max(len(c.Categories), 1) }
-
-// value returns what a column has in the file.
-func value(c shard.Column, x []float32) string {
-	if len(c.Categories) == 0 {
-		return fmt.Sprintf("%.4g", float64(float64(x[0])*c.Scale)+c.Shift)
-	}
-	if i := slices.Index(x, 1); i >= 0 {
-		return c.Categories[i]
-	}
-	return ""
-}

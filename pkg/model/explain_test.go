@@ -4,12 +4,14 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // The effects of the columns add up to the difference from a record that says nothing, which
@@ -86,18 +88,83 @@ func TestImportances(t *testing.T) {
 	}
 }
 
-// The effects of ids name the column and the id.
-func TestIDEffects(t *testing.T) {
-	columns := []shard.Column{{Name: "user", Categories: []string{"ann", "bob"}}, {Name: "film", Categories: []string{"Alien", "Heat"}}}
-	for _, c := range []struct {
-		tokens []int32
-		want   []Effect
+// Cells appear as they were given, marked if the model read a replacement.
+func TestEffectsShowCells(t *testing.T) {
+	type row = map[string]any
+	for name, c := range map[string]struct {
+		data, model, file string
+		values            any
+		want              []Effect
 	}{
-		{[]int32{1, 4}, []Effect{{"user", "ann", 0.5}, {"film", "Heat", -1}}},
-		{[]int32{2, 0}, []Effect{{"user", "bob", 0.5}, {"film", "(unknown)", -1}}},
+		"table": {"format: csv, columns: {c: category, y: category}", "flatten", "n,c\n123456.0,west\n", row{"n": "123456.0", "c": "west"},
+			[]Effect{{Name: "n", Value: "123456.0"}, {Name: "c", Value: "west", Unknown: true}}},
+		"missing": {"format: csv, columns: {c: category, y: category}", "flatten", "c,n\nNA,?\n", row{"n": "?", "c": "NA"},
+			[]Effect{{Name: "n", Value: "?", Missing: true}, {Name: "c", Value: "NA", Missing: true}}},
+		"ids": {"format: csv, columns: {n: id, c: id, y: category}", "{embedding: 2}, flatten", "n,c\n9,a\n", row{"n": 9, "c": "a"},
+			[]Effect{{Name: "n", Value: "9", Unknown: true}, {Name: "c", Value: "a"}}},
+		"text": {"format: csv, columns: {n: ignore, c: text, y: category}, length: 3", "{embedding: 2}, flatten", "c\nb new\n", "b new",
+			[]Effect{{Name: "b"}, {Name: "new", Unknown: true}}},
+		"series": {"format: series, window: 2, columns: {c: ignore, y: category}", "flatten", "n,y\n,no\n0.50,yes\n",
+			[]row{{"n": nil, "y": "no"}, {"n": "0.50", "y": "yes"}},
+			[]Effect{{Name: "n, 1 before", Missing: true}, {Name: "y, 1 before", Value: "no"}, {Name: "n, 0 before", Value: "0.50"}, {Name: "y, 0 before", Value: "yes"}}},
 	} {
-		if got := idEffects(columns, c.tokens, []float64{0.5, -1}); !slices.Equal(got, c.want) {
-			t.Errorf("tokens %v: %v, want %v", c.tokens, got, c.want)
-		}
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			for name, text := range map[string]string{"t.csv": "n,c,y\n1,a,no\n2,b,yes\n3,a,no\n5,b,yes\n", "new.csv": c.file} {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			m := untrainedModel(t, dir, "data: {train: t.csv, target: y, missing: mean, unknown: zero, "+c.data+"}\nmodel: ["+c.model+", {dense: 4}, tanh, {dense: 2}]")
+			file, err := dataset.StreamRecords(m.Job().Data, filepath.Join(dir, "new.csv"), m.Data())
+			if err != nil {
+				t.Fatal(err)
+			}
+			values, err := dataset.NewValues(m.Job().Data, m.Data())
+			if err != nil {
+				t.Fatal(err)
+			}
+			no, yes := effectsOf(t, m, file, "no"), effectsOf(t, m, values.Stream(c.values), "yes")
+			for _, got := range [][]Effect{no, yes} {
+				if diff := cmp.Diff(c.want, got, cmpopts.IgnoreFields(Effect{}, "Size")); diff != "" {
+					t.Fatalf("effects (-want +got):\n%s", diff)
+				}
+			}
+			for i := range no {
+				if math.Abs(no[i].Size+yes[i].Size) > 1e-5*math.Abs(no[i].Size) {
+					t.Errorf("%s has effect %v on no and %v on yes; want opposites", no[i].Name, no[i].Size, yes[i].Size)
+				}
+			}
+		})
 	}
+}
+
+// untrainedModel returns a classifier with its initial weights.
+func untrainedModel(t *testing.T, dir, sections string) *Model {
+	t.Helper()
+	spec, err := job.Decode("job.yaml", []byte(sections+"\nname: t\nloss: cross_entropy\noptimizer: sgd\nepochs: 1\nglobal_batch: 2\nlanes: 1\n"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data, _, err := dataset.Build(t.Context(), spec.Data, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m, err := New(Parts{Name: "t", Job: spec, Data: data}, Options{Threads: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { m.Close() })
+	return m
+}
+
+func effectsOf(t *testing.T, m *Model, s *dataset.Stream, class string) (effects []Effect) {
+	t.Helper()
+	for x, err := range m.Explain(t.Context(), s, class) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		effects = append(effects, x.Effects...)
+	}
+	return effects
 }

@@ -37,13 +37,14 @@ func newExplain(r job.Reader) *cobra.Command {
 		Use:   "explain MODEL [--records FILE | --job FILE]",
 		Short: "Show what the predictions of a model rest on",
 		Long: `Show what the predictions of a model rest on: columns of a table, words of a text, or
-parts of a picture.
+parts of an image.
 
 --records FILE explains the predictions for new records. Each column or word gets its
 effect on the prediction; together they are the difference from a record that says
-nothing. For a class, effects change its score before softmax; for a number, they have its
-unit. Pictures are written with --out: each record, and beside it in red where the
-model sees what speaks for the class.
+nothing. For a class, effects change its log-odds against the other classes; for a
+number, they have its unit. Cells are shown as in the file, and marked if they are
+missing or unknown to the model. Images are written with --out: each record, and beside
+it a Grad-CAM heat map, red where it supports the class.
 
 --job FILE, for models of tables, measures instead how much worse the model does on the
 test data when the values of a column are shuffled.`,
@@ -78,7 +79,7 @@ test data when the values of a column are shuffled.`,
 	flags.IntVar(&e.limit, "limit", 5, "stop after this many records; 0 for all")
 	flags.IntVar(&e.top, "top", 10, "number of columns to print, the largest effects first; 0 for all")
 	config.Rename(flags.Lookup("top"), "top-columns") // predict also takes the word all
-	flags.StringVarP(&e.out, "out", "o", "", "picture to write for models of pictures: why.png")
+	flags.StringVarP(&e.out, "out", "o", "", "image to write for models of images: why.png")
 	addJSON(cmd, &e.asJSON)
 	return cmd
 }
@@ -105,9 +106,11 @@ type explained struct {
 }
 
 type effect struct {
-	Name   string         `json:"name"`
-	Value  string         `json:"value,omitempty"`
-	Effect jobjson.Number `json:"effect"`
+	Name    string         `json:"name"`
+	Value   string         `json:"value,omitempty"`
+	Effect  jobjson.Number `json:"effect"`
+	Missing bool           `json:"missing,omitempty"`
+	Unknown bool           `json:"unknown,omitempty"`
 }
 
 type effectMap struct {
@@ -120,9 +123,9 @@ type effectMap struct {
 func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened) error {
 	_, err := m.Picture()
 	if pictures := err == nil; pictures && e.out == "" && !e.asJSON {
-		return usageError{hint{errors.New("--out is missing: explanations of pictures are pictures"), "give a file: --out why.png"}}
+		return usageError{hint{errors.New("--out is missing: explanations of images are heat maps"), "give a file: --out why.png"}}
 	} else if !pictures && e.out != "" {
-		return usageError{fmt.Errorf("--out writes pictures, but %s works on other records", m.Name())}
+		return usageError{fmt.Errorf("--out writes images, but %s works on other records", m.Name())}
 	}
 	stream, err := m.stream()
 	if err != nil {
@@ -143,7 +146,7 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 		case err != nil:
 			_, err = fmt.Fprintf(out, "%s  error: %v\n", placeOf(x.Prediction), err)
 		case x.Map == nil:
-			err = e.print(out, x)
+			err = e.print(out, x, len(m.Data().Fit.Vocabulary) > 0)
 		default:
 			_, err = fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
 		}
@@ -195,7 +198,7 @@ func newExplained(x model.Explanation, err error) explained {
 		v.Probability = &p
 	}
 	for _, e := range x.Effects {
-		v.Effects = append(v.Effects, effect{e.Name, e.Value, jobjson.Number(e.Size)})
+		v.Effects = append(v.Effects, effect{e.Name, e.Value, jobjson.Number(e.Size), e.Missing, e.Unknown})
 	}
 	if x.Map != nil {
 		v.Map = &effectMap{x.Map.Width, x.Map.Height, numbers64(x.Map.Sizes)}
@@ -204,12 +207,10 @@ func newExplained(x model.Explanation, err error) explained {
 }
 
 // print shows the effects of columns as bars, and those of words in colours.
-func (e *explaining) print(out io.Writer, x model.Explanation) error {
+func (e *explaining) print(out io.Writer, x model.Explanation, words bool) error {
 	largest := 0.0
-	words := true
 	for _, f := range x.Effects {
 		largest = max(largest, math.Abs(f.Size))
-		words = words && f.Value == ""
 	}
 	fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
 	if f, ok := out.(*os.File); words && ok && term.IsTerminal(int(f.Fd())) {
@@ -223,9 +224,20 @@ func (e *explaining) print(out io.Writer, x model.Explanation) error {
 	}
 	var rows [][]string
 	for _, f := range sorted {
-		rows = append(rows, []string{"  " + f.Name, f.Value, fmt.Sprintf("%+.3g", f.Size), bar(f.Size, largest)})
+		rows = append(rows, []string{"  " + f.Name, marked(f.Value, f), fmt.Sprintf("%+.3g", f.Size), bar(f.Size, largest)})
 	}
 	return errors.Join(table(out, rows), errorOf(fmt.Fprintln(out)))
+}
+
+// marked returns text with a note if the model read a replacement for it.
+func marked(text string, e model.Effect) string {
+	switch {
+	case e.Missing:
+		text += " (missing)"
+	case e.Unknown:
+		text += " (unknown)"
+	}
+	return strings.Join(strings.Fields(text), " ") // a line break or tab would break the table
 }
 
 func errorOf(_ int, err error) error { return err }
@@ -255,7 +267,7 @@ func coloured(words []model.Effect, largest float64) string {
 		if w.Size < 0 {
 			red, green = strength, 0
 		}
-		fmt.Fprintf(&b, "\x1b[48;2;%d;%d;0m%s\x1b[0m ", red, green, w.Name)
+		fmt.Fprintf(&b, "\x1b[48;2;%d;%d;0m%s\x1b[0m ", red, green, marked(w.Name, w))
 	}
 	return b.String()
 }

@@ -177,7 +177,7 @@ func (e *Explainer) batch(x []float32, tokens []int32) *nn.Batch {
 }
 
 // Effects returns how much each number or token of a record contributes to an output of the
-// network, in the units of the loss's input: for a classifier that is the score before softmax.
+// network, in the units of the loss's input; for a classifier, to the log-odds of that class.
 // The baseline is the record of zeros, which for a table is the mean of each
 // column, and for a text the padding.
 func (e *Explainer) Effects(x []float32, tokens []int32, output int) ([]float64, error) {

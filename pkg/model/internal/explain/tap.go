@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"math"
 	"slices"
 	"strconv"
 
@@ -72,7 +73,8 @@ func (t *tap) effects() []float64 {
 	return out
 }
 
-// outputs is a recipe whose loss is one output of the network.
+// outputs is a recipe whose loss is the explained output: the only one of the network, or the
+// log-odds of one class against the others.
 type outputs struct{ output int }
 
 func (o *outputs) kind() nn.RecipeKind {
@@ -86,10 +88,31 @@ func (o *outputs) Step(s *nn.Step) {
 	model := s.Network(0)
 	y := model.Forward(s.X())
 	g := model.Gradient()
-	clear(g)
 	n := len(y) / s.Rows()
 	for r := range s.Rows() {
-		g[r*n+o.output] = 1
+		logOddsGradient(g[r*n:][:n], y[r*n:][:n], o.output)
 	}
 	model.Backward()
+}
+
+// logOddsGradient sets g to the gradient of logits[class] - logsumexp(other logits). A logit
+// by itself means nothing, because softmax ignores what all of them have in common.
+func logOddsGradient(g, logits []float32, class int) {
+	largest, sum := math.Inf(-1), 0.0
+	for i, v := range logits {
+		if i != class {
+			largest = max(largest, float64(v))
+		}
+	}
+	for i, v := range logits {
+		if i != class {
+			sum += math.Exp(float64(v) - largest)
+		}
+	}
+	for i, v := range logits {
+		g[i] = 1
+		if i != class {
+			g[i] = float32(-math.Exp(float64(v)-largest) / sum)
+		}
+	}
 }

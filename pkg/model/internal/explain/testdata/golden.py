@@ -12,13 +12,20 @@ from torch import nn
 torch.manual_seed(3)
 
 
-def case(model, x, layers=None, cam=None):
-    """The attributions of output 1: those of each number, or of each token with the vectors that layers give it."""
-    out = {"weights": [{"shape": list(p.shape), "values": p.detach().flatten().tolist()} for p in model.parameters()],
+def case(
+    model: nn.Module, x: torch.Tensor, layers: dict[nn.Module, int | slice] | None = None, cam: nn.Module | None = None
+) -> dict[str, object]:
+    """The attributions of the log-odds of class 1: those of each number, or of each token with the vectors that layers give it."""
+
+    def log_odds(x: torch.Tensor) -> torch.Tensor:
+        p = model(x).softmax(1)[:, 1]
+        return torch.logit(p)
+
+    out: dict[str, object] = {"weights": [{"shape": list(p.shape), "values": p.detach().flatten().tolist()} for p in model.parameters()],
            "input": x.flatten().tolist()}
     base = torch.zeros_like(x)
-    how = LayerIntegratedGradients(model, list(layers)) if layers else IntegratedGradients(model)
-    effects = how.attribute(x, base, target=1, n_steps=128, method="riemann_middle")
+    how = LayerIntegratedGradients(log_odds, list(layers)) if layers else IntegratedGradients(log_odds)
+    effects = how.attribute(x, base, n_steps=128, method="riemann_middle")
     if layers:
         each = torch.zeros(x.shape[1])
         for layer, found in zip(layers, effects):
@@ -26,7 +33,7 @@ def case(model, x, layers=None, cam=None):
         effects = each
     out["effects"] = effects.detach().flatten().tolist()
     if cam:
-        out["map"] = LayerGradCam(model, cam).attribute(x, target=1).detach().flatten().tolist()
+        out["map"] = LayerGradCam(log_odds, cam).attribute(x).detach().flatten().tolist()
     return out
 
 
@@ -39,12 +46,12 @@ text = nn.Sequential(nn.Embedding(20, 4), nn.Flatten(), nn.Linear(24, 8), nn.Tan
 class Ids(nn.Module):
     """Reads the user and the film each with an embedding of its own, and both with a third."""
 
-    def __init__(self):
+    def __init__(self) -> None:
         super().__init__()
         self.user, self.film, self.both = nn.Embedding(12, 4), nn.Embedding(12, 4), nn.Embedding(12, 3)
         self.rest = nn.Sequential(nn.Linear(14, 8), nn.Tanh(), nn.Linear(8, 2))
 
-    def forward(self, x):
+    def forward(self, x: torch.Tensor) -> torch.Tensor:
         return self.rest(torch.cat([self.user(x[:, 0]), self.film(x[:, 1]), self.both(x).flatten(1)], 1))
 
 
