@@ -11,14 +11,16 @@ import (
 
 // answerTable writes answers as a CSV table.
 type answerTable struct {
-	place   string   // the column that locates a record: line, file or record
-	keep    []string // the columns of --keep
-	classes []string // all classes; nil if the model predicts values
-	top     int      // classes per row
-	values  int      // values per row
-	targets bool     // the targets are known
+	place    string   // the column that locates a record: line, file or record
+	keep     []string // the columns of --keep
+	classes  []string // all classes; nil if the model predicts values
+	top      int      // classes per row
+	values   int      // values per row
+	targets  bool     // the targets are known
+	verbatim bool     // cells that look like formulas are not escaped
 
-	csv *csv.Writer // nil before the first row
+	csv     *csv.Writer // nil before the first row
+	escaped int         // number of cells that were escaped
 }
 
 // names returns the names of the columns. The likeliest class is followed by the next ones or,
@@ -58,7 +60,28 @@ func (t *answerTable) begin(out io.Writer) error {
 		return nil
 	}
 	t.csv = csv.NewWriter(out)
-	return t.csv.Write(t.names())
+	return t.writeRow(t.names())
+}
+
+// writeRow puts an apostrophe before cells that a spreadsheet would evaluate, and writes them.
+func (t *answerTable) writeRow(cells []string) error {
+	for i, cell := range cells {
+		if !t.verbatim && isFormula(cell) {
+			cells[i] = "'" + cell
+			t.escaped++
+		}
+	}
+	return t.csv.Write(cells)
+}
+
+// report tells the user of escaped cells.
+func (t *answerTable) report(warn io.Writer) error {
+	if t.escaped == 0 {
+		return nil
+	}
+	_, err := fmt.Fprintf(warn, "lockstep: warning: put ' before %s that a spreadsheet would evaluate; --verbatim or --format jsonl gives the exact text\n",
+		plural(t.escaped, "cell"))
+	return err
 }
 
 // write writes a row.
@@ -74,7 +97,7 @@ func (t *answerTable) write(out io.Writer, a answer) error {
 	for n := len(t.names()) - 1; len(row) < n; {
 		row = append(row, "")
 	}
-	return t.csv.Write(append(row, a.Error))
+	return t.writeRow(append(row, a.Error))
 }
 
 func (t *answerTable) close(out io.Writer) error {

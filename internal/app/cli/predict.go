@@ -49,6 +49,7 @@ type predicting struct {
 	keep          []string
 	format        string
 	json          bool
+	verbatim      bool
 	out, grid     string
 	columns, rows int // of --grid, if out is a .png
 }
@@ -85,6 +86,7 @@ func newPredict(r job.Reader) *cobra.Command {
 	flags.StringVar(&p.top, "top", "", "print this many of the likeliest classes with their probabilities, or all")
 	flags.StringSliceVar(&p.keep, "keep", nil, "columns of the records to print beside the predictions: --keep id,name")
 	flags.StringVar(&p.format, "format", "", "text, csv, json or jsonl (default: text, or the ending of --out)")
+	flags.BoolVar(&p.verbatim, "verbatim", false, "in CSV, do not put ' before text that a spreadsheet would evaluate as a formula")
 	flags.BoolVar(&p.tally, "tally", false, "print only how many records were assigned to each class")
 	flags.StringVarP(&p.out, "out", "o", "", "file to write instead of printing: .csv, .json, .jsonl, or .png for the pictures of an autoencoder")
 	flags.StringVar(&p.grid, "grid", "8x6", "columns and rows of the .png")
@@ -160,12 +162,12 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 	c, err := p.each(ctx, m, func(prediction model.Prediction, err error) error {
 		return w.write(newAnswer(prediction, err, p.keep, w.table.top))
 	})
-	return errors.Join(err, w.close(), c.report(warn))
+	return errors.Join(err, w.close(), w.table.report(warn), c.report(warn))
 }
 
 // answers returns the writer of the predictions.
 func (p *predicting) answers(out io.Writer, m *opened) *answers {
-	w := &answers{out: out, format: p.format, table: answerTable{place: "record", keep: p.keep, targets: m.use.records == "" && !m.Plan().OwnTarget()}}
+	w := &answers{out: out, format: p.format, table: answerTable{place: "record", keep: p.keep, verbatim: p.verbatim, targets: m.use.records == "" && !m.Plan().OwnTarget()}}
 	switch m.Job().Data.Format {
 	case "csv", "series":
 		w.table.place = "line"
