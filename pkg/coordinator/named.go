@@ -73,11 +73,13 @@ func (c *Coordinator) joinWeights(ctx context.Context, spec *job.Spec, sent stri
 		}
 		return err
 	}
-	file, err := c.data.store.Place(sent, spec.Start.Weights)
-	if err != nil {
-		return err
+	for field, name := range spec.Start.Fields() {
+		file, err := c.data.store.Place(sent, name)
+		if err != nil {
+			return err
+		}
+		r.Overrides = append(r.Overrides, field+"="+strconv.Quote(file))
 	}
-	r.Overrides = append(r.Overrides, "start.weights="+strconv.Quote(file))
 	r.DataRoot, err = c.data.store.Join(r.DataRoot, sent)
 	return err
 }

@@ -82,7 +82,7 @@ func lacksFiles(reader job.Reader, r *pb.SubmitRequest) bool {
 	if err != nil {
 		return false
 	}
-	for _, name := range append(spec.Data.Named(), spec.Start.Weights) {
+	for _, name := range append(spec.Data.Named(), spec.Start.Weights, spec.Start.Vocabulary) {
 		if name == "" {
 			continue
 		}

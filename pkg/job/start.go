@@ -2,6 +2,7 @@ package job
 
 import (
 	"fmt"
+	"iter"
 	"regexp"
 	"strings"
 
@@ -14,6 +15,9 @@ import (
 type Start struct {
 	// Weights is the path of the file, relative to the job's data root.
 	Weights string
+	// Vocabulary is the path of a file that lists the token of each row of the embedding in
+	// Weights; empty if Weights has its own vocabulary or needs none.
+	Vocabulary string
 	// SHA256 is the checksum (hex) that the file must have; empty accepts any.
 	SHA256 string
 	// Rename lists replacements in the names of the file's tensors, applied in order.
@@ -45,12 +49,23 @@ func (s *Start) Name(name string) (out string, ok bool) {
 	return name, true
 }
 
+// Fields yields the fields that name a file, each with that file's path.
+func (s *Start) Fields() iter.Seq2[string, string] {
+	return func(yield func(field, path string) bool) {
+		if s.Weights != "" && yield("start.weights", s.Weights) && s.Vocabulary != "" {
+			yield("start.vocabulary", s.Vocabulary)
+		}
+	}
+}
+
 func startFields() []nn.Field {
 	return []nn.Field{
 		{Name: "weights", Type: nn.TypeText, Required: true,
 			Summary: "a .safetensors or .onnx file; tensors of the network whose names it has start from it, the others from random values"},
+		{Name: "vocabulary", Type: nn.TypeText,
+			Summary: "for an embedding that another program trained: a file with the token of each row, one per line, or a .json object from tokens to rows"},
 		{Name: "sha256", Type: nn.TypeText,
-			Summary: "the checksum that the file must have; filled in when the job is submitted, so that all workers start alike"},
+			Summary: "the checksum of the weights, followed by the vocabulary if there is one; filled in when the job is submitted, so that all workers start alike"},
 		{Name: "skip", Type: nn.TypeTexts,
 			Summary: "regular expressions of whole names in the file to leave out, say those of a head for other classes"},
 		{Name: "rename", Type: nn.TypeMappings, Summary: "replacements in the names of the file, one after the other", Fields: []nn.Field{
@@ -65,7 +80,7 @@ var sha256Form = regexp.MustCompile(`^[0-9a-f]{64}$`)
 // start returns the weights to start from.
 func (d *decoder) start() Start {
 	a := d.Mapping("start")
-	s := Start{Weights: a.Text("weights"), SHA256: a.Text("sha256"), Skip: d.patterns("start.skip", a.Texts("skip"))}
+	s := Start{Weights: a.Text("weights"), Vocabulary: a.Text("vocabulary"), SHA256: a.Text("sha256"), Skip: d.patterns("start.skip", a.Texts("skip"))}
 	if s.SHA256 != "" && !sha256Form.MatchString(s.SHA256) {
 		d.fail("start.sha256", "expected 64 digits of 0-9 and a-f, got %q", s.SHA256)
 	}

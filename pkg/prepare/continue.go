@@ -18,6 +18,13 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 	if old == nil {
 		return nil
 	}
+	if spec.Start.Vocabulary != "" {
+		if len(m.Fit.Vocabulary) == 0 {
+			return &weights.Error{Path: "start.vocabulary", Msg: "needs text, but the data has none; give a column the type text, or remove the field"}
+		}
+		old.Data.Input, old.Data.Fit.Tokenizer = m.Input, m.Fit.Tokenizer
+		return spec.Data.Continue(m, old.Data, true, false)
+	}
 	both := *m
 	bothErr := spec.Data.Continue(&both, old.Data, true, true)
 	// The names of the layers are those of any network that fits: one for the classes of

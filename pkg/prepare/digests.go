@@ -24,7 +24,12 @@ func Digests(ctx context.Context, spec *job.Spec, root string) (map[string]strin
 		}
 		return err
 	}
-	err := add("start.weights", spec.Start.Weights, func() ([]string, error) { return weights.Files(&spec.Start, root) })
+	tensors := spec.Start
+	tensors.Vocabulary = "" // it has a digest of its own
+	err := add("start.weights", spec.Start.Weights, func() ([]string, error) { return weights.Files(&tensors, root) })
+	err = errors.Join(err, add("start.vocabulary", spec.Start.Vocabulary, func() ([]string, error) {
+		return []string{scope.Path(root, spec.Start.Vocabulary)}, nil
+	}))
 	for field, name := range spec.Data.Fields() {
 		err = errors.Join(err, add(field, name, func() ([]string, error) { return spec.Data.FilesOf(ctx, root, field, name) }))
 	}

@@ -20,6 +20,9 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.Data != nil {
 		warnings = append(warnings, j.Data.Warnings...)
 	}
+	if msg := j.Start.Warning(); msg != "" {
+		warnings = append(warnings, dataset.Warning{Field: "start.weights", Message: msg})
+	}
 	_, layers := j.Plan.Graph()
 	for _, l := range layers {
 		if l.Kind != "batch_norm" {

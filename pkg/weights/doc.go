@@ -16,7 +16,8 @@
 //
 // A file of lockstep says which word, column or class each row of a tensor is for. Where a
 // layer at an end of the network starts from it, pkg/prepare codes the new data alike, and
-// Load adds rows for what is new.
+// Load adds rows for what is new. For another program's embedding, a vocabulary file says the
+// same; without one the report warns.
 //
 // # On a cluster
 //

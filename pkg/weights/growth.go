@@ -1,6 +1,7 @@
 package weights
 
 import (
+	"io"
 	"path/filepath"
 	"slices"
 
@@ -18,8 +19,15 @@ type Origin struct {
 }
 
 // OriginOf reads the beginning of the file. It returns nil if the job names none, or if the
-// file does not say how its training data were coded.
+// file does not say how its training data were encoded. With a vocabulary file, Data has only that.
 func OriginOf(s *job.Start, root string) (*Origin, error) {
+	if s.Vocabulary != "" {
+		tokens, err := readVocabulary(s, root, io.Discard)
+		if err != nil {
+			return nil, err
+		}
+		return &Origin{Data: &shard.Manifest{Fit: shard.Fit{Vocabulary: specialFirst(tokens)}}}, nil
+	}
 	if filepath.Ext(s.Weights) != ".safetensors" {
 		return nil, nil // Load reports others that cannot be read
 	}
@@ -64,36 +72,54 @@ type growth struct {
 	inputs, oldInputs   []string // names of the inputs in the data, and in those of the file
 	classes, oldClasses []string // the same of classes
 	unknown             int      // the token of unknown words, -1 if the input is numbers
+	foreign             bool     // oldInputs is from a vocabulary file, whose order may differ from the data's
 	wider, more         bool     // a tensor was extended by inputs, by classes
 }
 
 // newGrowth returns nil if the data or the file do not say enough.
-func newGrowth(plan *nn.Plan, metadata map[string]string, data *shard.Manifest) (*growth, error) {
+func newGrowth(plan *nn.Plan, metadata map[string]string, vocabulary []string, data *shard.Manifest) (*growth, error) {
 	then, err := shard.CodingOf(metadata)
+	if vocabulary != nil && data != nil {
+		then = &shard.Manifest{Input: data.Input, Fit: shard.Fit{Vocabulary: vocabulary}}
+	}
 	if then == nil || data == nil || err != nil {
 		return nil, err
 	}
 	g := &growth{inputs: data.InputNames(), oldInputs: then.InputNames(), classes: data.ClassNames(), oldClasses: then.ClassNames(), unknown: -1}
+	g.foreign = vocabulary != nil
 	g.input, g.output = plan.Ends()
 	if data.Input.Tokens > 0 {
-		g.unknown = max(slices.Index(g.inputs, "<unknown>"), 0) // 0 is that of ids
+		g.unknown = max(slices.Index(g.oldInputs, unknownToken), 0) // 0 is that of ids
 	}
 	return g, nil
 }
 
+// miscounts reports whether t is an embedding whose rows the vocabulary file does not cover.
+func (g *growth) miscounts(t *safetensors.Tensor, name string) bool {
+	return g != nil && g.foreign && slices.Contains(g.input, name) && len(t.Shape) > 0 && t.Shape[0] != len(g.oldInputs)
+}
+
+// unknownRow returns the row that a new token starts from.
+func (g *growth) unknownRow() int {
+	if g.foreign && !slices.Contains(g.oldInputs, unknownToken) {
+		return zeroRow
+	}
+	return g.unknown
+}
+
 // extend gives a tensor the shape that the network wants, and reports whether it could.
 func (g *growth) extend(t *safetensors.Tensor, name string, want []int) bool {
-	if g == nil || len(t.Shape) != len(want) || slices.Equal(t.Shape, want) || len(t.F32) == 0 {
+	if g == nil || len(t.Shape) != len(want) || slices.Equal(t.Shape, want) && !g.foreign || len(t.F32) == 0 {
 		return false
 	}
 	axis, from, to, fill := 0, g.oldClasses, g.classes, meanRow
 	switch {
-	case slices.Contains(g.output, name) && t.Shape[0] != want[0]:
+	case slices.Contains(g.output, name) && (t.Shape[0] != want[0] || g.foreign && len(from) > 0):
 		if g.unknown >= 0 && slices.Equal(to, g.inputs) { // of a language model
-			fill = g.unknown
+			fill = g.unknownRow()
 		}
 	case slices.Contains(g.input, name) && g.unknown >= 0:
-		from, to, fill = g.oldInputs, g.inputs, g.unknown
+		from, to, fill = g.oldInputs, g.inputs, g.unknownRow()
 	case slices.Contains(g.input, name) && len(want) > 1:
 		axis, from, to, fill = 1, g.oldInputs, g.inputs, zeroRow
 	default:

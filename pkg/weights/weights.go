@@ -35,6 +35,9 @@ type Report struct {
 	// NewClasses lists such classes. Their parameters start as growth says.
 	NewInputs  int      `json:"new_inputs,omitempty"`
 	NewClasses []string `json:"new_classes,omitempty"`
+	// Unmapped lists the embeddings that start from the file although nothing says which token
+	// each of their rows is for.
+	Unmapped []string `json:"unmapped,omitempty"`
 }
 
 // Error is an error in the start section of a job, or in the file that it names.
@@ -68,22 +71,34 @@ func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.P
 	if s.Weights == "" {
 		return plan, nil, nil
 	}
-	tensors, metadata, sum, err := read(s, root)
+	digest := sha256.New()
+	tensors, metadata, err := read(s, root, digest)
 	if err != nil {
 		return nil, nil, err
 	}
+	var vocabulary []string
+	if s.Vocabulary != "" {
+		if vocabulary, err = readVocabulary(s, root, digest); err != nil {
+			return nil, nil, err
+		}
+	}
+	sum := hex.EncodeToString(digest.Sum(nil))
 	if s.SHA256 != "" && sum != s.SHA256 {
 		return nil, nil, bad("start.sha256", "%s has the checksum %s, but the job requires %s; restore the file, or remove sha256 and submit the job again",
 			s.Weights, sum, s.SHA256)
 	}
 	r := &Report{File: s.Weights, SHA256: sum, Started: []string{}, Drawn: []string{}, Unused: []string{}}
-	g, err := newGrowth(plan, metadata, data)
+	g, err := newGrowth(plan, metadata, vocabulary, data)
 	if err != nil {
 		return nil, nil, bad("start.weights", "%s: %v", s.Weights, err)
 	}
 	used, err := r.match(s, tensors, plan.Tensors(), g)
 	if err != nil {
 		return nil, nil, err
+	}
+	if g == nil && plan.Input().Tokens > 0 {
+		input, _ := plan.Ends()
+		r.Unmapped = slices.DeleteFunc(input, func(name string) bool { return !slices.Contains(r.Started, name) })
 	}
 	out, err := plan.StartFrom(used)
 	if err != nil {
@@ -104,6 +119,9 @@ func Files(s *job.Start, root string) ([]string, error) {
 	}
 	defer f.Close() // read only: nothing can be lost
 	all := []string{s.Scope.Path(root, s.Weights)}
+	if s.Vocabulary != "" {
+		all = append(all, s.Scope.Path(root, s.Vocabulary))
+	}
 	if filepath.Ext(s.Weights) != ".onnx" {
 		return all, nil
 	}
@@ -129,24 +147,23 @@ func open(s *job.Start, root string) (*os.File, error) {
 	return f, nil
 }
 
-// read returns the tensors of a file, its metadata and its checksum.
-func read(s *job.Start, root string) (tensors []safetensors.Tensor, metadata map[string]string, sum string, err error) {
+// read returns the tensors of a file and its metadata. It copies the file to digest.
+func read(s *job.Start, root string, digest io.Writer) (tensors []safetensors.Tensor, metadata map[string]string, err error) {
 	f, err := open(s, root)
 	if err != nil {
-		return nil, nil, "", err
+		return nil, nil, err
 	}
 	defer f.Close() // read only: nothing can be lost
-	h := sha256.New()
-	hashed := func(r io.Reader) io.Reader { return io.TeeReader(bufio.NewReaderSize(r, 64<<10), h) }
+	hashed := func(r io.Reader) io.Reader { return io.TeeReader(bufio.NewReaderSize(r, 64<<10), digest) }
 	if filepath.Ext(s.Weights) == ".onnx" {
 		tensors, err = ofONNX(s.Scope, s.Scope.Path(root, s.Weights), hashed(f), hashed)
 	} else {
 		tensors, metadata, err = safetensors.Read(hashed(f))
 	}
 	if err != nil {
-		return nil, nil, "", bad("start.weights", "%s: %v", f.Name(), err)
+		return nil, nil, bad("start.weights", "%s: %v", f.Name(), err)
 	}
-	return tensors, metadata, hex.EncodeToString(h.Sum(nil)), nil
+	return tensors, metadata, nil
 }
 
 // ofONNX also hashes what it reads of files beside the one at path.
@@ -189,6 +206,8 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 			wrong = append(wrong, fmt.Sprintf("%s is of type %s, but weights are floating-point numbers", t.Name, t.DType()))
 		case sources[name] != "":
 			wrong = append(wrong, fmt.Sprintf("%s and %s both match %s", sources[name], t.Name, name))
+		case g.miscounts(&t, name):
+			return nil, bad("start.vocabulary", "%s has %d tokens, but %s has shape %s; it needs one token per row", s.Vocabulary, len(g.oldInputs), t.Name, shape(t.Shape))
 		case g.extend(&t, name, want):
 			used = append(used, nn.Tensor{Name: name, Shape: t.Shape, F32: t.F32})
 		case !slices.Equal(t.Shape, want):
@@ -214,6 +233,15 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 			s.Weights, abbreviate(r.Unused), abbreviate(r.Drawn))
 	}
 	return used, nil
+}
+
+// Warning describes the risk of Unmapped embeddings, or returns "" if there are none.
+func (r *Report) Warning() string {
+	if r == nil || len(r.Unmapped) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s does not say which token each row of %s is for, so the rows are probably read for the wrong ones; "+
+		"name its vocabulary file in start.vocabulary, or add the embedding to start.skip", r.File, abbreviate(r.Unmapped))
 }
 
 // Lines returns the report as lines of text.

@@ -26,9 +26,10 @@ import (
 type modelUse struct {
 	path    string // the model file; "" for the weights that the job starts from
 	job     jobFile
-	split   string    // test, validation or train; "" if the command reads no records of the job
-	records string    // a file of new records instead of a split, or ""; - means input
-	input   io.Reader // standard input
+	split   string           // test, validation or train; "" if the command reads no records of the job
+	records string           // a file of new records instead of a split, or ""; - means input
+	input   io.Reader        // standard input
+	stderr  func() io.Writer // for warnings
 	threads int
 }
 
@@ -36,6 +37,7 @@ type modelUse struct {
 func (u *modelUse) addJob(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&u.job.path, "job", "j", "", "job file that the model was trained with; not needed if the model file contains it")
 	u.job.addFlags(cmd.Flags())
+	u.stderr = cmd.ErrOrStderr
 }
 
 // addFlags also adds the flags that choose records of the job.
@@ -174,6 +176,9 @@ func (u *modelUse) prepare(ctx context.Context, p *model.Parts) (*checked, error
 	}
 	if c.start == nil {
 		return nil, usageError{fmt.Errorf("MODEL is missing: give a model file, because %s has no start section that names one", u.job.path)}
+	}
+	if msg := c.start.Warning(); msg != "" {
+		fmt.Fprintln(u.stderr(), "lockstep: warning:", msg)
 	}
 	p.SHA256 = c.start.SHA256
 	return c, nil

@@ -44,8 +44,13 @@ func (f *jobFile) fetch(ctx context.Context, spec *job.Spec) error {
 		}
 		return nil
 	}
+	for field, name := range spec.Start.Fields() {
+		if err := get(field, name); err != nil {
+			return err
+		}
+	}
 	if spec.Data.Name != "" { // the cluster has these files
-		return get("start.weights", spec.Start.Weights)
+		return nil
 	}
 	for _, split := range []struct {
 		field string
@@ -61,7 +66,7 @@ func (f *jobFile) fetch(ctx context.Context, spec *job.Spec) error {
 			}
 		}
 	}
-	return get("start.weights", spec.Start.Weights)
+	return nil
 }
 
 // remoteRoot returns where the copies of the files below a remote data root lie.

@@ -1,0 +1,85 @@
+package weights
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// The names of tokens 0 and 1 in the vocabulary of a manifest.
+const (
+	padToken     = "<pad>"
+	unknownToken = "<unknown>"
+)
+
+// Bounds of a vocabulary file. Its tokens travel with the job, in the manifest.
+const (
+	maxTokens          = 100_000
+	maxVocabularyBytes = 16 << 20
+)
+
+// readVocabulary returns the token of each row of the start weights' embedding, with padding
+// and the unknown token under lockstep's names. It copies the file to digest.
+func readVocabulary(s *job.Start, root string, digest io.Writer) ([]string, error) {
+	f, err := s.Scope.Open(s.Scope.Path(root, s.Vocabulary))
+	if err != nil {
+		return nil, bad("start.vocabulary", "%v", err)
+	}
+	defer f.Close() // read only: nothing can be lost
+	text, err := io.ReadAll(io.TeeReader(io.LimitReader(f, maxVocabularyBytes+1), digest))
+	if err != nil {
+		return nil, bad("start.vocabulary", "%v", err)
+	}
+	tokens, err := parseVocabulary(strings.TrimPrefix(string(text), "\ufeff"), filepath.Ext(s.Vocabulary) == ".json")
+	switch {
+	case len(text) > maxVocabularyBytes || len(tokens) > maxTokens:
+		return nil, bad("start.vocabulary", "%s exceeds %d tokens or %d MiB; keep the most frequent tokens, in it and in the embedding",
+			s.Vocabulary, maxTokens, maxVocabularyBytes>>20)
+	case err != nil:
+		return nil, bad("start.vocabulary", "%s: %v", s.Vocabulary, err)
+	}
+	rename := func(to string, aliases ...string) {
+		i := slices.IndexFunc(tokens, func(t string) bool { return slices.Contains(aliases, strings.ToLower(t)) })
+		if i >= 0 && !slices.Contains(tokens, to) {
+			tokens[i] = to
+		}
+	}
+	rename(padToken, "[pad]", "<pad>")
+	rename(unknownToken, "[unk]", "<unk>", "<oov>")
+	for i, at := range places(tokens, tokens) {
+		if at != i {
+			return nil, bad("start.vocabulary", "%s lists %q twice, for rows %d and %d; each row needs a token of its own", s.Vocabulary, tokens[i], i, at)
+		}
+	}
+	return tokens, nil
+}
+
+// parseVocabulary reads one token per line, or a JSON object from tokens to row numbers.
+func parseVocabulary(text string, isJSON bool) ([]string, error) {
+	if !isJSON {
+		return strings.Split(strings.TrimRight(strings.ReplaceAll(text, "\r\n", "\n"), "\n"), "\n"), nil
+	}
+	var rows map[string]int
+	if err := json.Unmarshal([]byte(text), &rows); err != nil {
+		return nil, fmt.Errorf("expected an object from tokens to row numbers: %w", err)
+	}
+	tokens, seen := make([]string, len(rows)), make([]bool, len(rows))
+	for token, row := range rows {
+		if row < 0 || row >= len(rows) || seen[row] {
+			return nil, fmt.Errorf("its %d tokens must have the row numbers 0 to %d, each once", len(rows), len(rows)-1)
+		}
+		tokens[row], seen[row] = token, true
+	}
+	return tokens, nil
+}
+
+// specialFirst returns tokens in the order of a manifest: padding, unknown, then the others.
+func specialFirst(tokens []string) []string {
+	special := []string{padToken, unknownToken}
+	return append(special, slices.DeleteFunc(slices.Clone(tokens), func(t string) bool { return slices.Contains(special, t) })...)
+}
