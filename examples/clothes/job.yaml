@@ -15,75 +15,24 @@ augment:
 model:
   - conv2d: {filters: 16, padding: 1, bias: false, name: conv1}
   - batch_norm: {name: bn1}
-  - relu: {name: x0}
-  - conv2d: {filters: 16, padding: 1, bias: false, name: layer1.0.conv1}
-  - batch_norm: {name: layer1.0.bn1}
   - relu
-  - conv2d: {filters: 16, padding: 1, bias: false, name: layer1.0.conv2}
-  - batch_norm: {name: layer1.0.bn2}
-  - add: {from: [layer1.0.bn2, x0]}
-  - relu: {name: x1}
-  - conv2d: {filters: 16, padding: 1, bias: false, name: layer1.1.conv1}
-  - batch_norm: {name: layer1.1.bn1}
-  - relu
-  - conv2d: {filters: 16, padding: 1, bias: false, name: layer1.1.conv2}
-  - batch_norm: {name: layer1.1.bn2}
-  - add: {from: [layer1.1.bn2, x1]}
-  - relu: {name: x2}
-  - conv2d: {filters: 16, padding: 1, bias: false, name: layer1.2.conv1}
-  - batch_norm: {name: layer1.2.bn1}
-  - relu
-  - conv2d: {filters: 16, padding: 1, bias: false, name: layer1.2.conv2}
-  - batch_norm: {name: layer1.2.bn2}
-  - add: {from: [layer1.2.bn2, x2]}
-  - relu: {name: x3}
-  - conv2d: {filters: 32, padding: 1, stride: 2, bias: false, name: layer2.0.conv1}
-  - batch_norm: {name: layer2.0.bn1}
-  - relu
-  - conv2d: {filters: 32, padding: 1, bias: false, name: layer2.0.conv2}
-  - batch_norm: {name: layer2.0.bn2}
-  # The shortcut has no parameters: it takes every second pixel and adds channels of zeros.
-  - max_pool: {size: 1, stride: 2, from: x3}
-  - pad: {before: 8, after: 8, name: short2}
-  - add: {from: [layer2.0.bn2, short2]}
-  - relu: {name: x4}
-  - conv2d: {filters: 32, padding: 1, bias: false, name: layer2.1.conv1}
-  - batch_norm: {name: layer2.1.bn1}
-  - relu
-  - conv2d: {filters: 32, padding: 1, bias: false, name: layer2.1.conv2}
-  - batch_norm: {name: layer2.1.bn2}
-  - add: {from: [layer2.1.bn2, x4]}
-  - relu: {name: x5}
-  - conv2d: {filters: 32, padding: 1, bias: false, name: layer2.2.conv1}
-  - batch_norm: {name: layer2.2.bn1}
-  - relu
-  - conv2d: {filters: 32, padding: 1, bias: false, name: layer2.2.conv2}
-  - batch_norm: {name: layer2.2.bn2}
-  - add: {from: [layer2.2.bn2, x5]}
-  - relu: {name: x6}
-  - conv2d: {filters: 64, padding: 1, stride: 2, bias: false, name: layer3.0.conv1}
-  - batch_norm: {name: layer3.0.bn1}
-  - relu
-  - conv2d: {filters: 64, padding: 1, bias: false, name: layer3.0.conv2}
-  - batch_norm: {name: layer3.0.bn2}
-  - max_pool: {size: 1, stride: 2, from: x6}
-  - pad: {before: 16, after: 16, name: short3}
-  - add: {from: [layer3.0.bn2, short3]}
-  - relu: {name: x7}
-  - conv2d: {filters: 64, padding: 1, bias: false, name: layer3.1.conv1}
-  - batch_norm: {name: layer3.1.bn1}
-  - relu
-  - conv2d: {filters: 64, padding: 1, bias: false, name: layer3.1.conv2}
-  - batch_norm: {name: layer3.1.bn2}
-  - add: {from: [layer3.1.bn2, x7]}
-  - relu: {name: x8}
-  - conv2d: {filters: 64, padding: 1, bias: false, name: layer3.2.conv1}
-  - batch_norm: {name: layer3.2.bn1}
-  - relu
-  - conv2d: {filters: 64, padding: 1, bias: false, name: layer3.2.conv2}
-  - batch_norm: {name: layer3.2.bn2}
-  - add: {from: [layer3.2.bn2, x8]}
-  - relu: {name: x9}
+  - repeat:
+      stages: # The shortcuts have no parameters: they take every second pixel and add channels of zeros.
+        - {name: layer1, filters: 16, times: 3}
+        - {name: layer2, filters: 32, stride: 2, shortcut: [{max_pool: {size: 1, stride: 2}}, {pad: {before: 8, after: 8}}]}
+        - {name: layer2, filters: 32, times: 2}
+        - {name: layer3, filters: 64, stride: 2, shortcut: [{max_pool: {size: 1, stride: 2}}, {pad: {before: 16, after: 16}}]}
+        - {name: layer3, filters: 64, times: 2}
+      layers:
+        - residual:
+            layers:
+              - conv2d: {filters: $filters, stride: $stride, padding: 1, bias: false, name: conv1}
+              - batch_norm: {name: bn1}
+              - relu
+              - conv2d: {filters: $filters, padding: 1, bias: false, name: conv2}
+              - batch_norm: {name: bn2}
+            shortcut: $shortcut
+        - relu
   - avg_pool
   - flatten
   - dense: {units: 10, name: kind}

@@ -1,4 +1,4 @@
-# Generates pictures of clothes, 28x28 grey, from random numbers, with a GAN.
+# Generates images of clothes, 28x28 grey, from random numbers, with a GAN.
 name: fashion-dcgan
 seed: 1
 data:
@@ -9,10 +9,10 @@ data:
 model:
   - dense: {units: 3136, bias: false}
   - reshape: [64, 7, 7]
-  - batch_norm
+  - batch_norm: {over: lane}
   - relu
   - conv_transpose2d: {filters: 32, bias: false} # 14x14
-  - batch_norm
+  - batch_norm: {over: lane}
   - relu
   - conv_transpose2d: 1                          # 28x28
   - tanh
@@ -23,7 +23,7 @@ recipe:
       - conv2d: {filters: 32, kernel: 4, stride: 2, padding: 1}              # 14x14
       - leaky_relu: 0.2
       - conv2d: {filters: 64, kernel: 4, stride: 2, padding: 1, bias: false} # 7x7
-      - batch_norm
+      - batch_norm: {over: lane}
       - leaky_relu: 0.2
       - flatten
       - dense: 1

@@ -1,4 +1,4 @@
-# Classifies pictures of clothes, 28x28 grey, in ten classes with a small residual network and augmentation.
+# Classifies images of clothes, 28x28 grey, in ten classes with a small residual network and augmentation.
 name: fashion-resnet
 seed: 1
 data:
@@ -11,32 +11,23 @@ augment:
   - flip
 model:
   - conv2d: {filters: 32, padding: 1, bias: false, init: he_normal}
-  - batch_norm
+  - batch_norm: {over: lane}
   - relu
-  - max_pool
-  # 14x14
-  - conv2d: {filters: 48, padding: 1, bias: false, init: he_normal}
-  - batch_norm
-  - relu: {name: x1}
-  - conv2d: {filters: 48, padding: 1, bias: false, init: he_normal}
-  - batch_norm
-  - relu
-  - conv2d: {filters: 48, padding: 1, bias: false, init: he_normal}
-  - batch_norm: {name: y1}
-  - add: {from: [x1, y1]}
-  - relu
-  - max_pool
-  # 7x7
-  - conv2d: {filters: 96, padding: 1, bias: false, init: he_normal}
-  - batch_norm
-  - relu: {name: x2}
-  - conv2d: {filters: 96, padding: 1, bias: false, init: he_normal}
-  - batch_norm
-  - relu
-  - conv2d: {filters: 96, padding: 1, bias: false, init: he_normal}
-  - batch_norm: {name: y2}
-  - add: {from: [x2, y2]}
-  - relu
+  - repeat:
+      name: stage
+      stages: [{filters: 48}, {filters: 96}] # at 14x14 and 7x7
+      layers:
+        - max_pool
+        - conv2d: {filters: $filters, padding: 1, bias: false, init: he_normal}
+        - batch_norm: {over: lane}
+        - relu
+        - residual:
+            - conv2d: {filters: $filters, padding: 1, bias: false, init: he_normal}
+            - batch_norm: {over: lane}
+            - relu
+            - conv2d: {filters: $filters, padding: 1, bias: false, init: he_normal}
+            - batch_norm: {over: lane}
+        - relu
   - global_avg_pool
   - dense: {units: 10, name: logits}
 loss: cross_entropy

@@ -2,6 +2,7 @@ package job
 
 import (
 	"errors"
+	"regexp"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -90,8 +91,11 @@ func (n *node) placeOf(e nn.Error) place {
 	if e.Path == "" {
 		return wholeFile()
 	}
-	return n.locate(e.Path)
+	return n.locate(repetition.ReplaceAllString(e.Path, ""))
 }
+
+// repetition matches the part of a path that says which repetition of a block is meant.
+var repetition = regexp.MustCompile(` \(in [^()]*\)`)
 
 // plain returns a part of the tree as maps, slices and scalars.
 func plain(n *node) any {

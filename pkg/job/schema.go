@@ -80,7 +80,7 @@ func bound(v float64) *float64 { return &v }
 // Catalogue lists everything that a job file can name, in the order of the documentation:
 // the reader's own kinds, then the catalogues of packages nn and dataset.
 func (r Reader) Catalogue() []nn.Entry {
-	all := slices.Concat(r.Kinds.Entries(), nn.Catalogue(), dataset.Catalogue())
+	all := slices.Concat(r.Kinds.Entries(), nn.Catalogue(), nn.Blocks(), dataset.Catalogue())
 	for i := range all {
 		if all[i].Fields == nil {
 			all[i].Fields = []nn.Field{} // an empty list in JSON, not null

@@ -18,7 +18,8 @@ func addKind() LayerKind {
 			}
 			for _, v := range s.In[1:] {
 				if !slices.Equal(v.Shape, s.In[0].Shape) {
-					s.Fail("from", "add needs inputs of the same shape; they are %s and %s", shapeString(s.In[0].Shape), shapeString(v.Shape))
+					s.Fail("from", "add needs inputs of the same shape; they are %s and %s; in a residual block, a shortcut can change the shape of its input",
+						shapeString(s.In[0].Shape), shapeString(v.Shape))
 					return Fitted{}
 				}
 			}

@@ -75,7 +75,7 @@ func TestPlanErrors(t *testing.T) {
 		}, `model[1].relu: nothing reads the output of this layer; name it in the from of a later one, or remove it`},
 		{"shapes to add", image, func(s *Spec) {
 			s.Model = layers(l("flatten", "name", "f"), l("dense", "units", 3, "name", "d"), l("add", "from", []string{"f", "d"}))
-		}, `model[2].add.from: add needs inputs of the same shape; they are (64) and (3)`},
+		}, `model[2].add.from: add needs inputs of the same shape; they are (64) and (3); in a residual block, a shortcut can change the shape of its input`},
 		{"three at once", image, func(s *Spec) {
 			s.Optimizer = makeNode("adamm")
 			s.Schedule = makeNode("cosine", "end", 3)

@@ -21,6 +21,7 @@ const sameShape = "(…) -> (…)"
 const (
 	classLayer      = "layer"
 	classActivation = "activation"
+	classBlock      = "block"
 	classLoss       = "loss"
 	classOptimizer  = "optimizer"
 	classSchedule   = "schedule"

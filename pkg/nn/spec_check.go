@@ -37,6 +37,11 @@ func (e Entry) args(n Node, errs *Errors) Args {
 type checker struct {
 	catalogue []Entry
 	errs      Errors
+
+	variables map[string]variable // of the enclosing stages; nil outside of them
+	depth     int                 // number of enclosing lists of layers
+	inBlocks  int                 // number of layers read inside blocks
+	tooLarge  bool                // the blocks exceed their bounds, which is reported once
 }
 
 func (c *checker) mapping(path string, given map[string]any, fields []Field) Args {
@@ -109,7 +114,10 @@ func (c *checker) absent(path string, f Field, args Args) {
 
 // value returns v as the Go type of the field, or nil if v is wrong.
 func (c *checker) value(path string, v any, f Field) any {
+	v, path = located(v, path)
 	switch f.Type {
+	case typeStages: // repeat reads the valid ones
+		return c.mismatch(path, v, f, Field.expected)
 	case TypeIntegers:
 		return list[int](c, path, v, f)
 	case TypeNumbers:

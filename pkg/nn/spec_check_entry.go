@@ -29,7 +29,7 @@ func (f Field) class() (class string, many bool) {
 
 // takes reports whether the entry is allowed where class is expected.
 func (e Entry) takes(class string) bool {
-	return e.Class == class || class == classLayer && e.Class == classActivation
+	return e.Class == class || class == classLayer && (e.Class == classActivation || e.Class == classBlock)
 }
 
 // components reads a list of nodes. A single node counts as a list of one, except for
@@ -45,6 +45,8 @@ func (c *checker) components(path string, v any, f Field, class string) any {
 		return []Node{node}
 	case len(items) == 0:
 		return c.mismatch(path, v, f, Field.expected)
+	case class == classLayer:
+		return c.layers(path, items)
 	}
 	nodes := make([]Node, len(items))
 	for i, item := range items {
@@ -86,13 +88,21 @@ func (c *checker) component(path string, v any, class string) any {
 		c.mapping(joinPath(path, name), nil, fields)
 		return Node{Kind: name, Path: path}
 	}
-	return c.node(Node{Kind: name, Path: joinPath(path, name)}, m[name], fields, entry)
+	n := Node{Kind: name, Path: joinPath(path, name)}
+	if entry.Class == classBlock && name == kindRepeat {
+		return c.repeat(n, m[name], fields, entry)
+	}
+	return c.node(n, m[name], fields, entry)
 }
 
 // node reads the fields of n from body.
 func (c *checker) node(n Node, body any, fields []Field, entry Entry) Node {
-	given, ok := body.(map[string]any)
 	short := slices.IndexFunc(fields, isShort)
+	if _, ok := c.reference(body); ok && short >= 0 {
+		body = map[string]any{fields[short].Name: body}
+	}
+	given, ok := body.(map[string]any)
+	given = c.substitute(n.Path, given)
 	var args Args
 	switch {
 	case ok || body == nil:
@@ -112,7 +122,7 @@ func (c *checker) node(n Node, body any, fields []Field, entry Entry) Node {
 			value = args[f.Name]
 		}
 		if ok {
-			n.Fields[f.Name] = value
+			n.Fields[f.Name], _ = located(value, "")
 		}
 	}
 	if entry.takes(classLayer) {

@@ -28,7 +28,7 @@ const (
 	TypeOptimizer     = "optimizer"
 	TypeSchedule      = "schedule"
 	TypeRecipe        = "recipe"
-	TypeLayers        = "layers" // a list of layers and activations
+	TypeLayers        = "layers" // a list of layers, activations and Blocks; Check expands the blocks
 	TypeMetrics       = "metrics"
 	TypeAugmentations = "augmentations"
 )
@@ -165,6 +165,8 @@ func (f Field) expected() string {
 		return expectedMapping(f.Fields)
 	case TypeMappings:
 		return "a list of mappings with " + strings.Join(fieldNames(f.Fields), ", ")
+	case typeStages:
+		return "a list of mappings with name, times or variables"
 	case TypeFormat:
 		return "a mapping with format, train and so on"
 	}

@@ -24,7 +24,7 @@ func pages() map[string][]block {
 		"fields.md":    {{"fields", table(rows("", job.Schema()))}},
 		"data.md":      {{"files", table(rows("", splitFields()))}, {"formats", entries("format")}},
 		"augment.md":   {{"augmentations", entries("augmentation")}},
-		"model.md":     {{"every layer", table(rows("", nn.LayerFields()))}},
+		"model.md":     {{"every layer", table(rows("", nn.LayerFields()))}, {"blocks", entries("block")}},
 		"layers.md":    {{"layers", entries("layer")}, {"activations", entries("activation")}},
 		"loss.md":      {{"losses", entries("loss")}},
 		"optimizer.md": {{"optimizers", entries("optimizer")}},

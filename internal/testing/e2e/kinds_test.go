@@ -71,7 +71,7 @@ func TestEveryKindFromAJobFile(t *testing.T) {
 		}
 	}
 	for _, e := range (job.Reader{}).Catalogue() {
-		if e.Class != "recipe" && e.Class != "format" && !named[e.Name] {
+		if e.Class != "recipe" && e.Class != "format" && e.Class != "block" && !named[e.Name] {
 			t.Errorf("%s %s: no job uses it", e.Class, e.Name)
 		}
 	}

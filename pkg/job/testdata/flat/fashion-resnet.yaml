@@ -1,0 +1,27 @@
+- conv2d: {filters: 32, padding: 1, bias: false, init: he_normal}
+- batch_norm: {over: lane}
+- relu
+- max_pool
+- conv2d: {filters: 48, padding: 1, bias: false, init: he_normal}
+- batch_norm: {over: lane}
+- relu: {name: x1}
+- conv2d: {filters: 48, padding: 1, bias: false, init: he_normal}
+- batch_norm: {over: lane}
+- relu
+- conv2d: {filters: 48, padding: 1, bias: false, init: he_normal}
+- batch_norm: {over: lane, name: y1}
+- add: {from: [x1, y1]}
+- relu
+- max_pool
+- conv2d: {filters: 96, padding: 1, bias: false, init: he_normal}
+- batch_norm: {over: lane}
+- relu: {name: x2}
+- conv2d: {filters: 96, padding: 1, bias: false, init: he_normal}
+- batch_norm: {over: lane}
+- relu
+- conv2d: {filters: 96, padding: 1, bias: false, init: he_normal}
+- batch_norm: {over: lane, name: y2}
+- add: {from: [x2, y2]}
+- relu
+- global_avg_pool
+- dense: {units: 10, name: logits}

@@ -1,0 +1,36 @@
+- embedding: {dim: 128, deviation: 0.02}
+- positions: {name: x0}
+- layer_norm
+- attention: {heads: 4, causal: true, name: look1}
+- add: {from: [x0, look1], name: y1}
+- layer_norm
+- dense: 512
+- gelu
+- dense: {units: 128, name: think1}
+- add: {from: [y1, think1], name: x1}
+- layer_norm
+- attention: {heads: 4, causal: true, name: look2}
+- add: {from: [x1, look2], name: y2}
+- layer_norm
+- dense: 512
+- gelu
+- dense: {units: 128, name: think2}
+- add: {from: [y2, think2], name: x2}
+- layer_norm
+- attention: {heads: 4, causal: true, name: look3}
+- add: {from: [x2, look3], name: y3}
+- layer_norm
+- dense: 512
+- gelu
+- dense: {units: 128, name: think3}
+- add: {from: [y3, think3], name: x3}
+- layer_norm
+- attention: {heads: 4, causal: true, name: look4}
+- add: {from: [x3, look4], name: y4}
+- layer_norm
+- dense: 512
+- gelu
+- dense: {units: 128, name: think4}
+- add: {from: [y4, think4], name: x4}
+- layer_norm
+- dense: {units: 67, name: next}
