@@ -3,7 +3,6 @@ package cli
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,11 +16,11 @@ func newLayers(r job.Reader) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "layers [NAME]",
-		Short: "List what a job file can name: layers, losses, optimizers, metrics, recipes, formats, augmentations",
-		Long: `List what a job file can name: layers with the shape of their output, losses,
-optimizers, schedules, metrics, recipes, data formats and augmentations. Fields are
-shown with their defaults; those with =? are required. With NAME, explain all fields
-of that entry.`,
+		Short: "List what a job file can name: layers, losses, optimizers and more",
+		Long: `List what a job file can name: layers with the shape of their output, blocks,
+losses, optimizers, schedules, metrics, recipes, data formats and augmentations.
+Fields are shown with their defaults; those with =? are required. With NAME,
+explain all fields of that entry.`,
 		Example: "  lockstep layers\n  lockstep layers conv2d",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -65,16 +64,23 @@ func names(entries []nn.Entry) []string {
 	return out
 }
 
+// listEntries prints each entry's summary, shapes and fields, under the heading of its class.
 func listEntries(out io.Writer, entries []nn.Entry) error {
-	rows := [][]string{{"KIND", "NAME", "FIELDS", "SUMMARY"}}
-	for _, e := range entries {
+	const nameWidth = 20
+	p := newPage(out)
+	for i, e := range entries {
+		if i == 0 || e.Class != entries[i-1].Class {
+			p.heading(strings.ToUpper(e.Class))
+		}
 		var fields []string
 		for _, f := range e.Fields {
 			fields = append(fields, f.Name+preset(f))
 		}
-		rows = append(rows, []string{e.Class, e.Name, dash(strings.Join(fields, " ")), join("; ", e.Summary, e.Shapes)})
+		p.paragraph("  "+e.Name, nameWidth, e.Summary)
+		p.paragraph("", nameWidth, e.Shapes)
+		p.paragraph("", nameWidth, strings.Join(fields, " "))
 	}
-	return table(out, rows)
+	return p.flush()
 }
 
 // preset returns the default of a field, such as "=3", or "=?" if the field is required.
@@ -88,46 +94,39 @@ func preset(f nn.Field) string {
 	return fmt.Sprint("=", f.Default)
 }
 
-// join joins the parts that are not empty.
-func join(between string, parts ...string) string {
-	return strings.Join(slices.DeleteFunc(parts, func(p string) bool { return p == "" }), between)
-}
-
 func describeEntries(out io.Writer, entries []nn.Entry) error {
+	p := newPage(out)
 	for _, e := range entries {
-		fmt.Fprintf(out, "%s (%s): %s\n", e.Name, e.Class, e.Summary)
+		p.heading(fmt.Sprintf("%s (%s)", e.Name, e.Class))
+		p.paragraph("", 2, e.Summary)
 		if e.Shapes != "" {
-			fmt.Fprintln(out, "shapes of a record:", e.Shapes)
+			p.paragraph("", 2, "shapes of a record: "+e.Shapes)
 		}
-		rows := [][]string{{"FIELD", "TYPE", "DEFAULT", "SUMMARY"}}
-		if rows = append(rows, fieldRows("", e.Fields)...); len(rows) == 1 {
-			continue
+		if len(e.Fields) > 0 {
+			p.heading("FIELDS")
 		}
-		if err := table(out, rows); err != nil {
-			return err
-		}
+		describeFields(p, "", e.Fields)
 	}
-	return nil
+	return p.flush()
 }
 
-// fieldRows describes fields, each followed by its own fields. within is the path of the field
-// that contains them, with a dot at its end.
-func fieldRows(within string, fields []nn.Field) [][]string {
-	var rows [][]string
+// describeFields describes fields, each followed by its own fields. within is the path of the
+// field that contains them, with a dot at its end.
+func describeFields(p *page, within string, fields []nn.Field) {
+	const nameWidth = 20
 	for _, f := range fields {
-		value := "none"
-		switch {
-		case f.Required:
-			value = "required"
-		case f.Default != nil:
-			value = fmt.Sprint(f.Default)
-		}
 		kind := f.Type
 		if len(f.Values) > 0 {
-			kind = strings.Join(f.Values, "|")
+			kind = strings.Join(f.Values, " | ")
 		}
-		rows = append(rows, []string{within + f.Name, kind, value, f.Summary})
-		rows = append(rows, fieldRows(within+f.Name+".", f.Fields)...)
+		switch {
+		case f.Required:
+			kind += "; required"
+		case f.Default != nil:
+			kind += fmt.Sprint("; default ", f.Default)
+		}
+		p.paragraph("  "+within+f.Name, nameWidth, kind)
+		p.paragraph("", nameWidth, f.Summary)
+		describeFields(p, within+f.Name+".", f.Fields)
 	}
-	return rows
 }

@@ -48,3 +48,21 @@ func TestLayersNamesTheNearest(t *testing.T) {
 		}
 	}
 }
+
+func TestLayersFitEightyColumns(t *testing.T) {
+	commands := [][]string{{"layers"}}
+	for _, name := range []string{"lstm", "series", "gan", "repeat"} {
+		commands = append(commands, []string{"layers", name})
+	}
+	for _, args := range commands {
+		out, err := typed(t, args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.SplitSeq(out, "\n") {
+			if n := len([]rune(line)); n > 80 {
+				t.Errorf("%v: %d columns: %s", args, n, line)
+			}
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"io"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// page lays out text that is wrapped to the width of the terminal, or to 80 columns.
+type page struct {
+	out   io.Writer
+	width int
+	text  strings.Builder
+}
+
+func newPage(out io.Writer) *page {
+	p := &page{out: out, width: 80}
+	if f, ok := out.(*os.File); ok {
+		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
+			p.width = width
+		}
+	}
+	return p
+}
+
+// heading adds a line, after an empty one unless it is the first.
+func (p *page) heading(text string) {
+	if p.text.Len() > 0 {
+		p.text.WriteString("\n")
+	}
+	p.text.WriteString(text + "\n")
+}
+
+// paragraph adds indented text with a label in its margin. A longer label gets its own line.
+func (p *page) paragraph(label string, indent int, text string) {
+	line := label
+	for i, word := range strings.Fields(text) {
+		n := utf8.RuneCountInString(line)
+		if i == 0 && n >= indent || i > 0 && n+1+utf8.RuneCountInString(word) > p.width {
+			p.text.WriteString(line + "\n")
+			line, n = "", 0
+		}
+		line += strings.Repeat(" ", max(indent-n, 1)) + word
+	}
+	if line != "" {
+		p.text.WriteString(line + "\n")
+	}
+}
+
+func (p *page) flush() error {
+	_, err := io.WriteString(p.out, p.text.String())
+	return err
+}
