@@ -73,7 +73,7 @@ bench: ## measure matrix products, the ring and training, one JSON object per li
 bench-peers: ## compare with OpenBLAS and oneDNN, if they are installed
 	@if [ -x bench/peers.sh ]; then bench/peers.sh; else echo 'no comparison in this tree: bench/peers.sh is missing'; fi
 
-bench-tune: ## compare Bayesian with random search; DATA has the folders housing and spam
+bench-tune: ## compare the methods of hyperparameter search; DATA has the folders wine-quality and california-housing
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/tune --lockstep dist/lockstep --data "$(DATA)"
 

@@ -1,111 +1,121 @@
-// Tune compares Bayesian search that stops bad trials early with random search, on two examples:
-// how many epochs of training does it take to reach the result of the random search?
+// Tune compares random and Bayesian search, with and without successive halving, by their best
+// result against the training budget:
 //
-//	go run ./bench/tune --lockstep PROGRAM --data DIR [--trials 24] [--seeds 5] > bench/results/tune.md
+//	go run ./bench/tune --lockstep PROGRAM --data DIR > bench/results/tune.md
 //
-// DIR has the folders housing and spam with the data of these examples.
+// It is a tabular benchmark: it trains every combination of the grids in the folder jobs once, and
+// replays the searches of package tune against the recorded learning curves. DIR holds
+// wine-quality/winequality-white.csv and california-housing/housing.csv.
 package main
 
 import (
-	"encoding/json"
+	"context"
 	"flag"
 	"fmt"
+	"math"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
 	"time"
+
+	"gonum.org/v1/gonum/stat"
 )
 
-// examples are the jobs with what is searched.
-var examples = map[string]string{
-	"housing": `{metric: rmse, halving: %t, seed: %d, fields: {optimizer.adamw.lr: {from: 0.00003, to: 0.1, scale: log}, "model[2].dropout": {from: 0, to: 0.5}, ` +
-		`"model[3].dense.units": {from: 16, to: 256}, "model[0].dense.units": {from: 16, to: 256}}}`,
-	"spam": `{metric: loss, halving: %t, seed: %d, fields: {optimizer.adam.lr: {from: 0.00003, to: 0.1, scale: log}, "model[1].dropout": {from: 0, to: 0.7}, ` +
-		`"model[0].embedding": {from: 8, to: 64}, "model[3].conv1d.filters": {from: 16, to: 128}}}`,
+// budgets are the points of comparison, in full trainings.
+var budgets = []int{2, 4, 8, 16}
+
+// methods are the searches that are compared.
+var methods = []method{{"random", false}, {"bayes", false}, {"random", true}, {"bayes", true}}
+
+type method struct {
+	name    string
+	halving bool
 }
 
-// study is the output of lockstep tune --json.
-type study struct {
-	Trials []struct {
-		Results []*float64
-		Stopped int
+func (m method) String() string {
+	if m.halving {
+		return m.name + ", halving"
 	}
-}
-
-// best returns the best result of each trial so far, and the epochs trained until then.
-func (s study) best() (results []float64, epochs []int) {
-	lowest, trained := 0.0, 0
-	for i, t := range s.Trials {
-		for _, r := range t.Results {
-			trained++
-			if r != nil && (i == 0 && lowest == 0 || *r < lowest) {
-				lowest = *r
-			}
-		}
-		results, epochs = append(results, lowest), append(epochs, trained)
-	}
-	return results, epochs
+	return m.name
 }
 
 func main() {
 	program := flag.String("lockstep", "lockstep", "the program")
-	data := flag.String("data", ".", "folder with the data of the examples")
-	trials := flag.Int("trials", 24, "trials of a search")
-	seeds := flag.Int("seeds", 5, "searches of each kind")
-	epochs := flag.Int("epochs", 9, "epochs of a trial")
+	data := flag.String("data", ".", "folder with the datasets")
+	dir := flag.String("dir", "", "folder that keeps the learning curves for the next run (default: a temporary one)")
+	seeds := flag.Int("seeds", 40, "searches of each kind")
 	flag.Parse()
-	fmt.Printf("# Bayesian search against random search\n\n%d cores, %s, %s.\n\n", runtime.NumCPU(), runtime.Version(), time.Now().Format(time.DateOnly))
-	fmt.Printf("`lockstep tune` with %d trials of %d epochs: random search, and Bayesian search with halving. The share is that of the epochs of the\n"+
-		"random search after which the Bayesian search has reached its best result; \"never\" if it does not.\n\n", *trials, *epochs)
-	fmt.Println("| example | seed | epochs, random | epochs to the same result | share |\n|---|---:|---:|---:|---:|")
-	for _, name := range []string{"housing", "spam"} {
-		var shares []float64
-		for seed := range *seeds {
-			run := func(method string, halving bool) study {
-				s, err := search(*program, name, filepath.Join(*data, name), method, halving, seed, *trials, *epochs)
-				if err != nil {
-					fmt.Fprintln(os.Stderr, err)
-					os.Exit(1)
-				}
-				return s
-			}
-			random, all := run("random", false).best()
-			bayes, after := run("bayes", true).best()
-			goal, total := random[len(random)-1], all[len(all)-1]
-			i := slices.IndexFunc(bayes, func(v float64) bool { return v <= goal })
-			if i < 0 {
-				shares = append(shares, 2)
-				fmt.Printf("| %s | %d | %d | never | |\n", name, seed, total)
-				continue
-			}
-			shares = append(shares, float64(after[i])/float64(total))
-			fmt.Printf("| %s | %d | %d | %d | %.2f |\n", name, seed, total, after[i], shares[len(shares)-1])
-		}
-		slices.Sort(shares)
-		fmt.Printf("| **%s** | median | | | **%.2f** |\n", name, shares[len(shares)/2])
+	if err := run(context.Background(), *program, *data, *dir, *seeds); err != nil {
+		fmt.Fprintln(os.Stderr, "tune:", err)
+		os.Exit(1)
 	}
 }
 
-// search runs one search in a folder of its own.
-func search(program, name, data, method string, halving bool, seed, trials, epochs int) (s study, err error) {
-	dir, err := os.MkdirTemp("", "lockstep-tune-")
-	if err != nil {
-		return s, err
+func run(ctx context.Context, program, data, dir string, seeds int) (err error) {
+	if dir == "" {
+		if dir, err = os.MkdirTemp("", "lockstep-tune-"); err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
 	}
-	defer os.RemoveAll(dir)
-	file := filepath.Join(dir, "search.yaml")
-	if err := os.WriteFile(file, fmt.Appendf(nil, "search: "+examples[name]+"\n", halving, seed), 0o600); err != nil {
-		return s, err
+	fmt.Printf(introduction, runtime.Version(), time.Now().Format(time.DateOnly), seeds)
+	for _, name := range []string{"wine", "housing"} {
+		t, err := record(ctx, program, data, dir, name)
+		if err != nil {
+			return err
+		}
+		if err := compare(ctx, name, t, seeds); err != nil {
+			return err
+		}
 	}
-	cmd := exec.Command(program, "tune", filepath.Join("examples", name, "job.yaml"), "--data-root", data, "--search", file, "--method", method,
-		"--trials", strconv.Itoa(trials), "--set", "epochs="+strconv.Itoa(epochs), "--set", "data.validation={fraction: 0.2}", "--json", "--runs", "none",
-		"--study", filepath.Join(dir, "study.json"), "--out", filepath.Join(dir, "best.yaml"))
-	out, err := cmd.Output()
-	if err != nil {
-		return s, fmt.Errorf("%v: %w", cmd, err)
+	return nil
+}
+
+const introduction = `# Hyperparameter search: best result against budget
+
+%s, %s; ` + "`make bench-tune`" + `. The budget counts epochs, so the hardware does not matter.
+
+This is a tabular benchmark. Every combination of learning rate, width, dropout and batch size in [bench/tune/jobs](../tune/jobs) is trained once,
+and its validation RMSE after each epoch is recorded. The search code of ` + "`lockstep tune`" + ` is then replayed against that table, one trial at a
+time, with %d seeds per method. It sees each hyperparameter as an ordered range.
+
+A cell is the mean ± standard error, over the seeds, of the best result when the budget is spent. Only trials that finished within the budget
+count, with their last epoch. Stopped trials cost the epochs that they ran; the baseline and the start of a job are not counted.
+`
+
+// compare prints the results of all methods on one table.
+func compare(ctx context.Context, name string, t *table, seeds int) error {
+	finals := t.finals()
+	fmt.Printf("\n## %s\n\n%d combinations of %d epochs. Validation RMSE of the best: %s, of the median: %s.\n\n| method |",
+		name, len(finals), t.epochs, digits(finals[0], finals[0]), digits(finals[len(finals)/2], finals[0]))
+	rule := "|---|"
+	for _, b := range budgets {
+		fmt.Printf(" %d epochs |", b*t.epochs)
+		rule += "---:|"
 	}
-	return s, json.Unmarshal(out, &s)
+	fmt.Printf("\n%s\n", rule)
+	for _, m := range methods {
+		results := make([][]float64, len(budgets))
+		for seed := range seeds {
+			best, err := t.replay(ctx, m, seed, slices.Max(budgets)*t.epochs)
+			if err != nil {
+				return err
+			}
+			for i, b := range budgets {
+				results[i] = append(results[i], best[b*t.epochs])
+			}
+		}
+		fmt.Printf("| %s |", m)
+		for _, r := range results {
+			mean, deviation := stat.MeanStdDev(r, nil)
+			fmt.Printf(" %s ± %s |", digits(mean, finals[0]), digits(stat.StdErr(deviation, float64(len(r))), finals[0]))
+		}
+		fmt.Println()
+	}
+	return nil
+}
+
+// digits formats v with as many decimals as give scale four significant digits.
+func digits(v, scale float64) string {
+	return fmt.Sprintf("%.*f", max(0, 3-int(math.Floor(math.Log10(scale)))), v)
 }

@@ -7,12 +7,10 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
@@ -31,10 +29,11 @@ func newRuns() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "runs",
 		Short: "List, compare and delete training runs on this machine",
-		Long: `List the runs of ` + "`lockstep train` and `lockstep demo`" + `, the newest first.
+		Long: `List the runs of ` + "`lockstep train`, `demo` and `tune`" + `, the newest first, with their
+validation and test results. In a narrow terminal a run takes several lines.
 
-Each run has a folder with its job file and the measurements of each epoch and step
-(epochs.json, steps.csv), also in the format of TensorBoard: pass the folder of all
+Each run has a folder with its job file and the metrics of each epoch and step
+(epochs.json, steps.csv), also in TensorBoard's format: pass the folder of all
 runs to tensorboard --logdir.`,
 		Example: "  lockstep runs\n  lockstep runs compare digits-20261219-183301 digits-20261219-184512\n  lockstep runs delete digits-20261219-183301",
 		Args:    cobra.NoArgs,
@@ -88,37 +87,7 @@ func (k *keptRuns) list(out io.Writer, s runs.Store, all []runs.Summary) error {
 		fmt.Fprintf(out, "no runs in %s yet; `lockstep train job.yaml` adds one\n", s.Dir)
 		return nil
 	}
-	rows := [][]string{{"RUN", "STATE", "EPOCHS", "RESULT", "SETTINGS", "AGE"}}
-	for _, r := range all {
-		var result []string
-		if r.Loss != nil {
-			result = outcomeTexts(r.Data, *r.Loss, r.Metrics)
-		}
-		var settings []string
-		for _, field := range slices.Sorted(maps.Keys(r.Settings)) {
-			settings = append(settings, field+"="+r.Settings[field])
-		}
-		rows = append(rows, []string{r.ID, r.State, fmt.Sprintf("%d/%d", r.Epoch, r.Epochs), dash(strings.Join(result, "  ")), dash(strings.Join(settings, " ")),
-			ago(timestamppb.New(r.UpdatedAt), time.Now())})
-	}
-	return table(out, rows)
-}
-
-// resultTexts formats the loss and metrics of an epoch on the test data or, if there is none, on
-// the validation or training data.
-func resultTexts(e *jobjson.Epoch) []string {
-	if e == nil {
-		return nil
-	}
-	return outcomeTexts(e.Outcome())
-}
-
-func outcomeTexts(data string, loss jobjson.Number, metrics jobjson.Metrics) []string {
-	out := []string{data + " loss " + number(float64(loss))}
-	for _, name := range slices.Sorted(maps.Keys(metrics)) {
-		out = append(out, name+" "+number(float64(metrics[name])))
-	}
-	return out
+	return printRuns(out, all, terminalWidth(out), time.Now())
 }
 
 func (k *keptRuns) newShow() *cobra.Command {
@@ -143,20 +112,50 @@ func (k *keptRuns) newShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			rows := [][]string{{"run", r.ID}, {"state", r.Job.State}, {"job file", dash(r.File)}, {"settings", dash(strings.Join(r.Settings, " "))},
-				{"model", describeModel(r)}, {"weights", dash(r.Job.WeightsSHA256)}, {"result", dash(strings.Join(resultTexts(r.Result), "  "))},
-				{"machine", fmt.Sprintf("%s, %s, %d cores, version %s", r.Machine.Host, r.Machine.System, r.Machine.Cores, r.Machine.Version)}, {"folder", filepath.Join(s.Dir, r.ID)}}
-			if err := table(out, rows); err != nil {
+			if err := printLines(out, runLines(r, s.Dir, terminalWidth(out))); err != nil {
 				return err
-			}
-			for i := range r.Job.History {
-				e := r.Job.History[i]
-				fmt.Fprintf(out, "epoch %d  training loss %s  %s\n", e.Epoch+1, number(float64(e.TrainLoss)), strings.Join(resultTexts(&e), "  "))
 			}
 			_, err = fmt.Fprintf(out, "\n%s\n", bytes.TrimSpace(text))
 			return err
 		},
 	}
+}
+
+// runLines describes a run in the folder dir, with the results of its model and of each epoch.
+func runLines(r *runs.Run, dir string, width int) []string {
+	rows := [][]string{{"run", r.ID}, {"state", r.Job.State}, {"job file", r.File}, {"settings", strings.Join(r.Settings, " ")}}
+	if t := r.Trial; t != nil {
+		rows = append(rows, []string{"search", t.Search + ", by " + t.Split + " " + t.Metric}, []string{"trial", trialText(t)})
+	}
+	rows = append(rows, []string{"model", describeModel(r)}, []string{"weights", r.Job.WeightsSHA256})
+	for _, text := range epochTexts(r.Result) {
+		rows = append(rows, []string{"result", text})
+	}
+	rows = append(rows, []string{"machine", fmt.Sprintf("%s, %s, %d cores, version %s", r.Machine.Host, r.Machine.System, r.Machine.Cores, r.Machine.Version)},
+		[]string{"folder", filepath.Join(dir, r.ID)})
+	lines := alignedLines(rows, 2) // not wrapped, so that paths can be copied
+	for _, e := range r.Job.History {
+		texts := epochTexts(&e)
+		if line := fmt.Sprintf("epoch %d  %s", e.Epoch+1, strings.Join(texts, "  ")); width == 0 || len(line) <= width {
+			lines = append(lines, line)
+			continue
+		}
+		for _, text := range texts {
+			lines = append(lines, wrapLine(fmt.Sprintf("epoch %d  %s", e.Epoch+1, text), width)...)
+		}
+	}
+	return lines
+}
+
+// epochTexts formats the results of an epoch, one text for each split.
+func epochTexts(e *jobjson.Epoch) (texts []string) {
+	results := runs.ResultsOf(e)
+	for _, split := range []string{"training", "validation", "test"} {
+		if results[split] != nil {
+			texts = append(texts, strings.Join(splitTexts(split, results[split]), "  "))
+		}
+	}
+	return texts
 }
 
 func (k *keptRuns) newCompare() *cobra.Command {
@@ -169,7 +168,7 @@ func (k *keptRuns) newCompare() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			head, results, files := []string{""}, []string{"result"}, [][]byte{}
+			head, files := []string{""}, [][]byte{}
 			all := []*runs.Run{}
 			for _, id := range args {
 				r, err := s.Open(id)
@@ -181,7 +180,7 @@ func (k *keptRuns) newCompare() *cobra.Command {
 					return err
 				}
 				all, files = append(all, r), append(files, text)
-				head, results = append(head, r.ID), append(results, dash(strings.Join(resultTexts(r.Result), ", ")))
+				head = append(head, r.ID)
 			}
 			settings, err := runs.Compare(files)
 			if err != nil {
@@ -198,9 +197,32 @@ func (k *keptRuns) newCompare() *cobra.Command {
 				}
 				rows = append(rows, row)
 			}
-			return table(cmd.OutOrStdout(), append(rows, results))
+			return table(cmd.OutOrStdout(), append(rows, resultRows(all)...))
 		},
 	}
+}
+
+// resultRows returns a row for each split and metric that any of the runs has, with a cell per run.
+func resultRows(all []*runs.Run) (rows [][]string) {
+	for _, split := range runs.Splits() {
+		results, union := make([]jobjson.Metrics, len(all)), jobjson.Metrics{}
+		for i, r := range all {
+			results[i] = runs.ResultsOf(r.Result)[split]
+			maps.Copy(union, results[i])
+		}
+		for _, name := range lossFirst(union) {
+			row := []string{split + " " + name}
+			for _, metrics := range results {
+				cell := "-"
+				if v, ok := metrics[name]; ok {
+					cell = metricText(v)
+				}
+				row = append(row, cell)
+			}
+			rows = append(rows, row)
+		}
+	}
+	return rows
 }
 
 func (k *keptRuns) newDelete() *cobra.Command {

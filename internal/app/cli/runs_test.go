@@ -2,10 +2,15 @@ package cli
 
 import (
 	"fmt"
+	"math"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -42,7 +47,7 @@ func TestRuns(t *testing.T) {
 	}{
 		{"runs", []string{"digits-2", "digits-1", "test loss 0.2500  accuracy 0.7500", "optimizer.sgd.lr=0.01"}},
 		{"runs --json --limit 1", []string{`[{"id":"digits-2"`}},
-		{"runs compare digits-1 digits-2", []string{"optimizer.sgd.lr  0.1 ", " 0.01\n", "test loss 0.5000, accuracy 0.7500"}},
+		{"runs compare digits-1 digits-2", []string{"optimizer.sgd.lr  0.1 ", " 0.01\n", "test loss         0.5000    0.2500\ntest accuracy     0.7500    0.7500\n"}},
 		{"runs --name spam", []string{"none of the 2 runs in", `contains "spam"`}},
 		{"runs show digits-1", []string{filepath.Join(dir, "digits-1"), "optimizer: {sgd: {lr: 0.1}}", "epoch 1 "}},
 		{"runs delete digits-1", []string{"digits-1 deleted"}},
@@ -62,5 +67,42 @@ func TestRuns(t *testing.T) {
 	}
 	if out, err := typed(t, "runs", "delete", "dig", "--runs", dir); err != nil || out != "digits-2 deleted\n" {
 		t.Errorf("by the beginning of its name: %s, %v", out, err)
+	}
+}
+
+// Every result names its split, and a narrow terminal loses nothing.
+func TestRunsFitTheTerminal(t *testing.T) {
+	now := time.Now()
+	all := []runs.Summary{
+		{ID: "product-20261225-183301-2", State: "succeeded", Epoch: 54, Epochs: 54, UpdatedAt: now, Trial: &runs.Trial{Number: 2, Best: true},
+			Settings: map[string]string{"optimizer.adam.lr": "0.1"},
+			Results:  runs.Results{"validation": {"loss": 0.25, "auc": jobjson.Number(math.NaN())}, "test": {"loss": 0.5, "auc": 0.75}, "training": {"loss": 0.125}}},
+		{ID: "product-20261225-183301", State: "cancelled", Epoch: 2, Epochs: 54, UpdatedAt: now, Results: runs.Results{"validation": {"loss": 1}}},
+	}
+	for width, want := range map[int]string{
+		0: `
+RUN                        STATE      EPOCHS  AGE  TRIAL   VALIDATION                             TEST                          SETTINGS
+product-20261225-183301-2  succeeded  54/54   0s   2 best  validation loss 0.2500  auc undefined  test loss 0.5000  auc 0.7500  optimizer.adam.lr=0.1
+product-20261225-183301    cancelled  2/54    0s   -       validation loss 1.0000                 -                             -
+`, 80: `
+RUN                        STATE      EPOCHS  AGE  TRIAL
+product-20261225-183301-2  succeeded  54/54   0s   2 best
+  validation loss 0.2500  auc undefined
+  test loss 0.5000  auc 0.7500
+  optimizer.adam.lr=0.1
+product-20261225-183301    cancelled  2/54    0s   -
+  validation loss 1.0000
+`} {
+		var out strings.Builder
+		err := printRuns(&out, all, width, now)
+		if diff := cmp.Diff(want[1:], out.String()); diff != "" || err != nil {
+			t.Errorf("width %d: %v\n%s", width, err, diff)
+		}
+	}
+	for width := 10; width < 80; width++ {
+		var out strings.Builder
+		if err := printRuns(&out, all, width, now); err != nil || widest(strings.Split(out.String(), "\n")) > width {
+			t.Errorf("width %d: %v\n%s", width, err, &out)
+		}
 	}
 }

@@ -25,6 +25,28 @@ func TestTuneMetric(t *testing.T) {
 	}
 }
 
+// The study notices a change in any file that a trial may read.
+func TestTuneDigests(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"a.csv": "x,y\n1,2\n", "b.csv": "x,y\n1,3\n", "job.yaml": `{name: t, data: {format: csv, train: a.csv, target: y},
+  model: [{dense: 1}], loss: mse, optimizer: adam, epochs: 2, global_batch: 8, search: {fields: {data.train: [a.csv, b.csv]}}}`} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	tuning := tuning{file: jobFile{path: filepath.Join(dir, "job.yaml")}}
+	tuning.cluster.Workers = 1
+	if err := tuning.prepare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if digests, err := tuning.study.Digests(t.Context()); err != nil || len(digests) != 2 {
+		t.Errorf("digests %v, %v; want one for each file", digests, err)
+	}
+	if !tuning.isBaseline([]string{"data.train=a.csv"}) || tuning.isBaseline([]string{"data.train=b.csv"}) {
+		t.Error("only a.csv is the job as it is")
+	}
+}
+
 // The job file that a search writes finds its data, wherever it was written.
 func TestWrittenJobFindsItsData(t *testing.T) {
 	for _, c := range []struct{ root, out, want string }{

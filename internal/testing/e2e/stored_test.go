@@ -107,12 +107,13 @@ func (s stored) runs(t *testing.T) {
 	lockstep(t, "runs", "export", "--runs", s.path("runs"), "--mlflow", t.TempDir()) // reads every step
 }
 
-// search adds a third trial to the two that the release ran.
+// search adds a third trial to the two that the release ran. Of these, only one that would win is
+// trained again.
 func (s stored) search(t *testing.T) {
 	runs := t.TempDir()
-	lockstep(t, "tune", s.path("data/search.yaml"), "--workers", "1", "--trials", "3", "--runs", runs)
-	if trained := glob(t, filepath.Join(runs, "*", "run.json")); len(trained) != 1 {
-		t.Errorf("trained %v, want only the third trial", trained)
+	out := lockstep(t, "tune", s.path("data/search.yaml"), "--workers", "1", "--trials", "3", "--runs", runs)
+	if strings.Contains(out, "trial 1/3") || !strings.Contains(out, "trial 3/3") {
+		t.Errorf("want the third trial and not the first, which is the worst:\n%s", out)
 	}
 }
 

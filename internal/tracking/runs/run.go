@@ -21,6 +21,8 @@ type Run struct {
 	// File is the job file as it was given, Settings are the fields that --set replaced.
 	File     string   `json:"file,omitempty"`
 	Settings []string `json:"settings,omitempty"`
+	// Trial is nil unless the run belongs to a hyperparameter search.
+	Trial *Trial `json:"trial,omitempty"`
 	// Model is the model file; empty if there is none.
 	Model     string          `json:"model,omitempty"`
 	Machine   Machine         `json:"machine"`

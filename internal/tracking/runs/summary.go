@@ -1,6 +1,8 @@
 package runs
 
 import (
+	"maps"
+	"math"
 	"strings"
 	"time"
 
@@ -24,22 +26,54 @@ type Summary struct {
 	UpdatedAt     time.Time         `json:"updated_at"`
 	Workers       []string          `json:"workers,omitempty"` // that train it now, in the order of their ring
 	Settings      map[string]string `json:"settings,omitempty"`
-	// Data names the records that Loss and Metrics are of: test, validation or training.
+	Trial         *Trial            `json:"trial,omitempty"`
+	// Results holds the results of the model's epoch on each split that was evaluated.
+	Results Results `json:"results,omitempty"`
+	// Data names the split that Loss and Metrics are of: test, validation or training.
 	Data    string          `json:"data,omitempty"`
 	Loss    *jobjson.Number `json:"loss,omitempty"`
 	Metrics jobjson.Metrics `json:"metrics,omitempty"`
+}
+
+// Results holds the loss and the metrics of an epoch, by split and then by name. An undefined
+// metric is NaN.
+type Results map[string]jobjson.Metrics
+
+// Splits returns the names of the splits, in the order in which tables show them.
+func Splits() []string { return []string{"validation", "test", "training"} }
+
+// ResultsOf returns the results of an epoch; none if e is nil.
+func ResultsOf(e *jobjson.Epoch) Results {
+	if e == nil {
+		return nil
+	}
+	results := Results{}
+	add := func(split string, loss *jobjson.Number, metrics jobjson.Metrics) {
+		if loss == nil && len(metrics) == 0 {
+			return
+		}
+		results[split] = jobjson.Metrics{"loss": jobjson.Number(math.NaN())} // a stored NaN reads as nil
+		if loss != nil {
+			results[split]["loss"] = *loss
+		}
+		maps.Copy(results[split], metrics)
+	}
+	add("validation", e.ValidationLoss, e.ValidationMetrics)
+	add("test", e.TestLoss, e.TestMetrics)
+	add("training", &e.TrainLoss, e.TrainMetrics)
+	return results
 }
 
 // Summary returns what lists show of the run.
 func (r *Run) Summary() Summary {
 	j := &r.Job
 	s := Summary{ID: r.ID, Name: j.Name, Owner: j.Owner, State: j.State, Reason: j.Reason, Epoch: j.Epoch, Epochs: j.Epochs, Step: j.Step, StepsPerEpoch: j.StepsPerEpoch,
-		SubmittedAt: j.SubmittedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt, UpdatedAt: r.UpdatedAt}
+		SubmittedAt: j.SubmittedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt, UpdatedAt: r.UpdatedAt, Trial: r.Trial, Results: ResultsOf(r.Result)}
 	for _, m := range j.Members {
 		s.Workers = append(s.Workers, m.Worker)
 	}
 	settings := r.Settings
-	if len(settings) == 0 { // a job of a cluster
+	if len(settings) == 0 && r.Trial == nil { // a job of a cluster
 		settings = j.Settings
 	}
 	if len(settings) > 0 {

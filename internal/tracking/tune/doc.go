@@ -1,26 +1,31 @@
-// Package tune searches for the settings of a job that give the best model.
+// Package tune runs hyperparameter searches.
 //
 // # Terms
 //
-//	field   a field of the job file with the values that it may take
-//	trial   one training with chosen values
-//	rung    an epoch after which bad trials stop
-//	study   a search with its trials, kept in a file
+//	field     a hyperparameter: a field of the job file with the values that it may take
+//	trial     one training with chosen values
+//	baseline  the training of the job file as it is; it wins if no trial is as good
+//	rung      an epoch after which bad trials stop
+//	study     a search with its trials, stored in a file
 //
-// # Choosing values
+// The result of a trial is the metric of the model that its job delivers, not that of its best
+// epoch. Lower is better throughout this package.
 //
-// Grid takes all combinations, random draws them. Bayes draws the first trials evenly over
-// the space and fits a Gaussian process to their results; each further trial is where the
-// process expects the largest improvement on the best one.
+// # Sampling
 //
-// # Stopping bad trials
+// Grid search takes all combinations, random search draws them. Bayesian search spreads the first
+// trials evenly over the space and fits a Gaussian process to their results; each further trial
+// maximizes the expected improvement. No combination is trained twice, and a search ends when none
+// is left.
 //
-// At a rung a trial stops unless it is among the best third of the trials before it that got
-// there (successive halving, as ASHA does it).
+// # Successive halving
 //
-// # The same search again
+// At a rung a trial stops unless its best epoch so far is in the top third of the earlier trials
+// that got there, as in ASHA.
+//
+// # Reproducibility
 //
 // Trial i depends on the seed and on the results of the trials up to i-parallel, and whether
-// it stops on the trials before it. Results of a job are the same on every cluster, so a
-// search is, too, however long each trial takes.
+// it stops on the trials before it. Training is deterministic, so a search is too, however long
+// each trial takes.
 package tune

@@ -7,7 +7,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
-// process is a Gaussian process with a Matérn kernel (ν = 5/2) and a length for each field.
+// process is a Gaussian process with a Matérn kernel (ν = 5/2) and a length scale for each field.
 // Its cost is O(n³) for n trials. All arithmetic gives the same bits on every machine.
 type process struct {
 	fields  []Field
@@ -18,8 +18,8 @@ type process struct {
 	weights []float64   // K⁻¹ y
 }
 
-// like returns the kernel's value: how alike results at two places are.
-func (p *process) like(a, b []float64) float64 {
+// kernel returns the covariance of the results at two places.
+func (p *process) kernel(a, b []float64) float64 {
 	square := 0.0
 	for i := range a {
 		d := (a[i] - b[i]) / p.lengths[i]
@@ -43,7 +43,7 @@ func (p *process) fit(y []float64) (likelihood float64, ok bool) {
 	for i := range n {
 		p.chol[i] = make([]float64, i+1)
 		for j := range i + 1 {
-			sum := p.like(p.x[i], p.x[j])
+			sum := p.kernel(p.x[i], p.x[j])
 			if i == j {
 				sum += p.noise
 			}
@@ -90,13 +90,13 @@ func (p *process) forward(y []float64) []float64 {
 
 // predict returns the mean and the deviation at a place.
 func (p *process) predict(x []float64) (mean, deviation float64) {
-	like := make([]float64, len(p.x))
+	k := make([]float64, len(p.x))
 	for i := range p.x {
-		like[i] = p.like(x, p.x[i])
-		mean += float64(like[i] * p.weights[i])
+		k[i] = p.kernel(x, p.x[i])
+		mean += float64(k[i] * p.weights[i])
 	}
 	variance := 1 + p.noise
-	for _, v := range p.forward(like) {
+	for _, v := range p.forward(k) {
 		variance -= float64(v * v)
 	}
 	return mean, math.Sqrt(max(variance, 1e-12))
@@ -125,12 +125,12 @@ func normal(z float64) float64 {
 	return 1 - tail
 }
 
-// learn fits a process to results, which are scaled here, with the lengths and the noise that
+// learn fits a process to results, which are standardized here, with the lengths and the noise that
 // make them likeliest among some that are drawn.
 func learn(fields []Field, x [][]float64, results []float64, draw philox.Stream) (best *process, y []float64) {
 	const tries = 40
-	y = scaled(results)
-	most := math.Inf(-1)
+	y = standardized(results)
+	maxLikelihood := math.Inf(-1)
 	for try := range tries {
 		p := &process{fields: fields, x: x, lengths: make([]float64, len(fields))}
 		number := func(i int) float64 { return float64(draw.Float32(uint64(try*(len(fields)+1) + i))) }
@@ -138,8 +138,8 @@ func learn(fields []Field, x [][]float64, results []float64, draw philox.Stream)
 			p.lengths[i] = float64(0.1 * detmath.Exp(float64(number(i)*detmath.Log(40)))) // 0.1 to 4
 		}
 		p.noise = float64(1e-4 * detmath.Exp(float64(number(len(fields))*detmath.Log(3e3)))) // 1e-4 to 0.3
-		if likelihood, ok := p.fit(y); ok && (best == nil || likelihood > most) {
-			best, most = p, likelihood
+		if likelihood, ok := p.fit(y); ok && (best == nil || likelihood > maxLikelihood) {
+			best, maxLikelihood = p, likelihood
 		}
 	}
 	return best, y

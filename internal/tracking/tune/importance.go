@@ -6,25 +6,19 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
-// Importance is the share of the differences between results that a field explains alone.
+// Importance is the fraction of the variance of the results that a field explains alone.
 type Importance struct {
 	Field string  `json:"field"`
 	Share float64 `json:"share"` // from 0 to 1
 }
 
-// Importances estimates what mattered in a search.
+// Importances estimates the importance of each field in a search.
 func (s *Search) Importances(trials []Trial, seed uint64) []Importance {
-	var x [][]float64
-	var results []float64
-	for _, t := range trials {
-		if t.Done {
-			x, results = append(x, t.Places), append(results, t.value())
-		}
-	}
+	x, results := observations(trials)
 	return s.Explain(x, results, seed)
 }
 
-// Explain estimates what mattered for results at these places of the fields, each from 0 to 1: a
+// Explain estimates the importance of each field from results at these places of the fields, each from 0 to 1: a
 // Gaussian process is fitted to them, and the variance of its mean over each field compared with
 // that over all. It returns nil for fewer than five results.
 func (s *Search) Explain(x [][]float64, results []float64, seed uint64) []Importance {
@@ -43,10 +37,10 @@ func (s *Search) Explain(x [][]float64, results []float64, seed uint64) []Import
 		for level := range levels {
 			mean := 0.0
 			for other := range others {
-				at := s.draw(drawCandidates, other)
+				at := s.draw(drawCandidates, other, 0)
 				at[f] = (float64(level) + 0.5) / levels
 				for k := range at {
-					_, at[k] = s.Fields[k].at(at[k])
+					at[k] = s.Fields[k].snap(at[k])
 				}
 				v, _ := p.predict(at)
 				all = append(all, v)

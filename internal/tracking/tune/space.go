@@ -19,7 +19,7 @@ type Field struct {
 	Values []any
 	// From and To bound a range. A Step other than 0 allows only From, From+Step, …
 	From, To, Step float64
-	// Log draws from a range evenly by factors, not by differences.
+	// Log samples a range log-uniformly.
 	Log bool
 	// Whole is set for a range of integers.
 	Whole bool
@@ -84,6 +84,28 @@ func (f *Field) Middle() string {
 	return f.Path + "=" + value
 }
 
+// Choices returns a setting for each value of a list; none for a range.
+func (f *Field) Choices() (settings []string) {
+	for _, v := range f.Values {
+		settings = append(settings, f.Path+"="+settingText(v))
+	}
+	return settings
+}
+
+// distinct returns a place for each distinct value, in order. Ranges are rounded, so they too have
+// a finite number; of a wide one it returns a sample.
+func (f *Field) distinct() (places []float64) {
+	const samples = 1 << 14
+	n, seen := min(cmp.Or(f.steps(), samples), samples), map[string]bool{}
+	for i := range n {
+		x := (float64(i) + 0.5) / float64(n)
+		if value, _ := f.at(x); !seen[value] {
+			seen[value], places = true, append(places, x)
+		}
+	}
+	return places
+}
+
 // steps returns how many values the field has, 0 if any number of a range.
 func (f *Field) steps() int {
 	switch {
@@ -97,14 +119,32 @@ func (f *Field) steps() int {
 
 // at returns the value at a place between 0 and 1, and its exact place: values are rounded.
 func (f *Field) at(x float64) (value string, place float64) {
+	v, place := f.locate(x)
+	switch {
+	case f.Values != nil:
+		return settingText(f.Values[int(v)]), place
+	case f.Step > 0 && !f.Whole:
+		v = rounded(v, 12) // 0.3, not 0.30000000000000004
+	}
+	return strconv.FormatFloat(v, 'g', -1, 64), place
+}
+
+// snap returns the exact place of the value at x.
+func (f *Field) snap(x float64) float64 {
+	_, place := f.locate(x)
+	return place
+}
+
+// locate returns the number at place x, which for a list is an index, and its exact place.
+func (f *Field) locate(x float64) (value, place float64) {
 	x = min(max(x, 0), 1)
 	if n := f.steps(); n > 0 {
 		i := min(int(x*float64(n)), n-1)
 		place = (float64(i) + 0.5) / float64(n)
 		if f.Values != nil {
-			return settingText(f.Values[i]), place
+			return float64(i), place
 		}
-		return number(f.From + float64(float64(i)*f.Step)), place
+		return f.From + float64(float64(i)*f.Step), place
 	}
 	v := f.From + float64(x*(f.To-f.From))
 	if f.Log {
@@ -113,16 +153,20 @@ func (f *Field) at(x float64) (value string, place float64) {
 	if f.Whole {
 		v = math.Round(v)
 	} else {
-		v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 3, 64), 64)
+		v = rounded(v, 3)
 	}
 	v = min(max(v, f.From), f.To)
 	if f.Log {
-		return number(v), detmath.Log(v/f.From) / detmath.Log(f.To/f.From)
+		return v, detmath.Log(v/f.From) / detmath.Log(f.To/f.From)
 	}
-	return number(v), (v - f.From) / (f.To - f.From)
+	return v, (v - f.From) / (f.To - f.From)
 }
 
-func number(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
+// rounded rounds v to a number of significant digits.
+func rounded(v float64, digits int) float64 {
+	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', digits, 64), 64) // always parses
+	return v
+}
 
 // settingText writes a value as --set takes it.
 func settingText(v any) string {
@@ -133,7 +177,7 @@ func settingText(v any) string {
 	return string(slices.DeleteFunc(text, func(b byte) bool { return b == '\n' }))
 }
 
-// Search is the search section of a job file.
+// Search is the search section of a job file. Study.key hashes its fields, with their names.
 type Search struct {
 	Method  string // bayes, random or grid
 	Trials  int

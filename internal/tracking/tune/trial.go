@@ -1,55 +1,74 @@
 package tune
 
 import (
-	"encoding/json"
 	"math"
-	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
-// Trial is one training of a search. Names may be added, never changed: studies are kept.
+// BaselineNumber is the Number of the baseline.
+const BaselineNumber = -1
+
+// Trial is one training of a search. Studies are stored, so JSON names may be added, never changed.
 type Trial struct {
-	Number   int       `json:"number"` // from 0
+	Number   int       `json:"number"` // from 0, or BaselineNumber
 	Settings []string  `json:"settings"`
 	Places   []float64 `json:"places"` // of the values in the ranges of the fields, from 0 to 1
-	Job      string    `json:"job,omitempty"`
-	// Results are the figures after each epoch; lower is better.
-	Results []result `json:"results"`
-	// Stopped is the number of epochs after which the trial was worse than others; 0 if it
-	// went to its end.
+	// Results holds the metric after each epoch; NaN where it is undefined.
+	Results []jobjson.Number `json:"results"`
+	Outcome
+	// Stopped is the epoch after which successive halving stopped the trial; 0 if it did not.
 	Stopped int    `json:"stopped,omitempty"`
 	Error   string `json:"error,omitempty"`
 	Done    bool   `json:"done"`
+	// Baseline is set for the baseline, and for a trial that has the same job and therefore shares
+	// its training.
+	Baseline bool `json:"baseline,omitempty"`
+	// Edition is that of the build that trained the trial; 0 if the build did not record it.
+	Edition uint32 `json:"edition,omitempty"`
+
+	ended bool // training is over, though earlier trials may yet decide that it counts as stopped
 }
 
-// result is a float64 whose NaN and infinities JSON writes as null.
-type result float64
+// Outcome is what a training delivered.
+type Outcome struct {
+	Job string `json:"job,omitempty"`
+	Run string `json:"run,omitempty"` // empty if runs are not recorded
+	// Result is the metric of the delivered model or, if the trial was stopped, of the epoch
+	// after which it was. It is NaN if the metric is undefined or the trial failed.
+	Result        jobjson.Number `json:"result"`
+	WeightsSHA256 string         `json:"weights_sha256,omitempty"`
+}
 
-func (r result) MarshalJSON() ([]byte, error) {
-	if math.IsNaN(float64(r)) || math.IsInf(float64(r), 0) {
-		return []byte("null"), nil
+// Complete reports whether the trial delivered a model with a defined result. Only such a trial
+// can win.
+func (t *Trial) Complete() bool {
+	return t.Done && t.Stopped == 0 && t.Error == "" && !math.IsNaN(float64(t.Result))
+}
+
+// finish marks a trial as done, given the error of its training. It drops what a stopped trial
+// computed after its rung, which depends on timing.
+func (t *Trial) finish(err error) {
+	t.Done, t.Result = true, finite(float64(t.Result))
+	switch {
+	case t.Stopped > 0:
+		t.Results = t.Results[:t.Stopped]
+		t.Result, t.WeightsSHA256 = t.Results[t.Stopped-1], ""
+	case err != nil:
+		t.Error, t.Result = err.Error(), jobjson.Number(math.NaN())
 	}
-	return json.Marshal(float64(r))
 }
 
-func (r *result) UnmarshalJSON(text []byte) error {
-	if string(text) == "null" {
-		*r = result(math.NaN())
-		return nil
+// finite turns infinities into NaN, as storing them does.
+func finite(v float64) jobjson.Number {
+	if math.IsInf(v, 0) {
+		v = math.NaN()
 	}
-	return json.Unmarshal(text, (*float64)(r))
+	return jobjson.Number(v)
 }
 
-// value returns the best result of the epochs that count, NaN if there is none.
-func (t *Trial) value() float64 {
-	epochs := len(t.Results)
-	if t.Stopped > 0 {
-		epochs = min(epochs, t.Stopped)
-	}
-	return t.after(epochs)
-}
-
-// after returns the best result of the first epochs.
-func (t *Trial) after(epochs int) float64 {
+// bestOf returns the best result of the first epochs, NaN if none is defined.
+func (t *Trial) bestOf(epochs int) float64 {
 	best := math.NaN()
 	for _, r := range t.Results[:min(epochs, len(t.Results))] {
 		if v := float64(r); !math.IsNaN(v) && !(v >= best) {
@@ -57,41 +76,4 @@ func (t *Trial) after(epochs int) float64 {
 		}
 	}
 	return best
-}
-
-// keep is the share of trials that go on at a rung, one in keep.
-const keep = 3
-
-// rungs returns the epochs after which bad trials stop.
-func rungs(epochs int) []int {
-	var out []int
-	for n := (epochs + keep - 1) / keep; n >= 1 && n < epochs; n = (n + keep - 1) / keep {
-		out = append(out, n)
-		if n == 1 {
-			break
-		}
-	}
-	slices.Reverse(out)
-	return out[max(0, len(out)-3):]
-}
-
-// stops decides whether a trial stops at a rung. It depends on the trials before it alone;
-// known is false as long as one of these is still on its way there.
-func stops(trials []Trial, number, rung int) (stop, known bool) {
-	own := trials[number].after(rung)
-	better, there := 0, 1
-	for i := range trials[:number] {
-		t := &trials[i]
-		switch {
-		case t.Stopped > 0 && t.Stopped < rung || t.Done && len(t.Results) < rung:
-			continue // it never gets there
-		case len(t.Results) < rung:
-			return false, false
-		}
-		there++
-		if v := t.after(rung); v < own || math.IsNaN(own) {
-			better++
-		}
-	}
-	return there >= keep && better >= (there+keep-1)/keep, true
 }

@@ -7,13 +7,14 @@ import (
 	"math"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
 const section = `
@@ -65,34 +66,37 @@ func loss(t *testing.T, settings []string, epoch int) float64 {
 
 // study trains on the function above. Trials take random times if uneven is set.
 func study(t *testing.T, s *Search, parallel int, uneven bool) *Study {
-	return &Study{Search: s, Epochs: 10, Parallel: parallel, Run: func(ctx context.Context, trial Trial, epoch func(float64)) (string, error) {
+	return &Study{Search: s, Epochs: 10, Parallel: parallel, Job: []byte("job"), Run: func(ctx context.Context, trial Trial, epoch func(float64)) (Outcome, error) {
+		if trial.Baseline {
+			return Outcome{Result: 100}, nil
+		}
 		for e := range 10 {
 			if uneven {
 				time.Sleep(time.Duration(rand.N(200)) * time.Microsecond)
 			}
 			if ctx.Err() != nil {
-				return "", ctx.Err()
+				return Outcome{}, ctx.Err()
 			}
 			epoch(loss(t, trial.Settings, e+1))
 		}
-		return "job", nil
+		return Outcome{Result: jobjson.Number(loss(t, trial.Settings, 10))}, nil
 	}}
 }
 
-func do(t *testing.T, s *Study) []Trial {
+func do(t *testing.T, s *Study) *Report {
 	t.Helper()
-	trials, err := s.Do(t.Context(), []byte("job"))
+	report, err := s.Do(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return trials
+	return report
 }
 
 // A seed gives the same trials, however long each takes, and also after an interruption.
 func TestSameTrials(t *testing.T) {
-	essence := func(trials []Trial) (out []string) {
-		for _, tr := range trials {
-			out = append(out, fmt.Sprint(tr.Settings, tr.Stopped, tr.value()))
+	essence := func(r *Report) (out []string) {
+		for _, tr := range r.Trials {
+			out = append(out, fmt.Sprint(tr.Settings, tr.Stopped, tr.Results, tr.Result))
 		}
 		return out
 	}
@@ -106,12 +110,12 @@ func TestSameTrials(t *testing.T) {
 	broken := study(t, parse(t, 1, "bayes", 24), 3, true)
 	broken.File = file
 	ctx, cancel := context.WithCancel(t.Context())
-	broken.Changed = func(tr Trial) {
+	broken.Finished = func(tr Trial) {
 		if tr.Number == 12 {
 			cancel()
 		}
 	}
-	if _, err := broken.Do(ctx, []byte("job")); !errors.Is(err, context.Canceled) {
+	if _, err := broken.Do(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("after an interruption: %v", err)
 	}
 	again := study(t, parse(t, 1, "bayes", 24), 3, true)
@@ -121,31 +125,54 @@ func TestSameTrials(t *testing.T) {
 	}
 	other := study(t, parse(t, 2, "bayes", 24), 3, true)
 	other.File = file
-	if _, err := other.Do(t.Context(), []byte("job")); !errors.Is(err, ErrOther) {
+	if _, err := other.Do(t.Context()); !errors.Is(err, ErrOther) {
 		t.Errorf("another search with the same file: %v", err)
 	}
 }
 
-// Bayes with halving reaches the result of a random search in half of its epochs: the median
-// of some seeds.
+// On a smooth function, Bayesian search finds a better result than random search with the same
+// number of trials, for most seeds.
 func TestBayesBeatsRandom(t *testing.T) {
-	var shares []float64
-	for seed := range 5 {
-		s := parse(t, seed, "random", 30)
-		s.Halving = false
-		random := Best(do(t, study(t, s, 1, false))).value()
-		epochs := 0
-		for _, trial := range do(t, study(t, parse(t, seed, "bayes", 30), 1, false)) {
-			epochs += len(trial.Results)
-			if trial.value() <= random {
-				break
+	const seeds = 5
+	wins := 0
+	for seed := range seeds {
+		best := func(method string) jobjson.Number {
+			s := parse(t, seed, method, 20)
+			s.Halving = false
+			return do(t, study(t, s, 1, false)).Best().Result
+		}
+		if best("bayes") < best("random") {
+			wins++
+		}
+	}
+	if wins < seeds-1 {
+		t.Errorf("Bayesian search won for %d of %d seeds", wins, seeds)
+	}
+}
+
+func TestIncomparableTrials(t *testing.T) {
+	for field, want := range map[string]string{
+		"loss: [mse, huber]":                                       "error",
+		"loss.huber.delta: {from: 0.1, to: 2}":                     "error",
+		"data.normalise_target: [none, standard]":                  "error",
+		"'model[3].gaussian_sample.beta': [1, 4]":                  "error",
+		"'model[3]': [{gaussian_sample: 1}, {gaussian_sample: 4}]": "error",
+		"data: [{normalise_target: none}, {missing: mean}]":        "error",
+		"data.validation.fraction: [0.1, 0.2]":                     "warning",
+		"data.vocabulary: [100, 1000]":                             "warning",
+		"data: [{target: y, length: 8}, {target: y, length: 9}]":   "",
+		"optimizer.adam.lr: [0.1, 0.2]":                            "",
+	} {
+		for _, metric := range []string{"loss", "rmse"} {
+			s, err := Parse(fmt.Appendf(nil, "search: {metric: %s, fields: {%s}}", metric, field), 0, "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			warnings, err := s.Check("text")
+			if (err != nil) != (want == "error" && metric == "loss") || (len(warnings) > 0) != (want == "warning") {
+				t.Errorf("%s by %s: warnings %q, error %v", field, metric, warnings, err)
 			}
 		}
-		shares = append(shares, float64(epochs)/300)
-	}
-	slices.Sort(shares)
-	if shares[2] > 0.5 {
-		t.Errorf("shares of the epochs: %.2f", shares)
 	}
 }
 
@@ -157,7 +184,7 @@ func TestGrid(t *testing.T) {
 	var got []string
 	for i := range s.Trials {
 		var settings []string
-		for f, x := range s.place(i, nil) {
+		for f, x := range s.gridPlace(i) {
 			v, _ := s.Fields[f].at(x)
 			settings = append(settings, s.Fields[f].Path+"="+v)
 		}
@@ -170,7 +197,7 @@ func TestGrid(t *testing.T) {
 
 func TestImportances(t *testing.T) {
 	s := parse(t, 3, "random", 30)
-	all := s.Importances(do(t, study(t, s, 1, false)), 1)
+	all := s.Importances(do(t, study(t, s, 1, false)).Trials, 1)
 	if len(all) != 4 || all[0].Field != "optimizer.adam.lr" || all[0].Share < 0.5 {
 		t.Errorf("%+v", all)
 	}

@@ -1,0 +1,209 @@
+package tune
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+)
+
+// What the random numbers of a search are for.
+const (
+	drawTrial philox.Purpose = 100<<16 + iota
+	drawStart
+	drawLengths
+	drawCandidates
+)
+
+// maxRedraws bounds the random draws for one trial. After so many repeats few combinations are
+// left, and the first of them is taken.
+const maxRedraws = 100
+
+// propose returns the places of the next trial, one per field, or nil if every combination has
+// been tried. It may use the results of only the first known trials.
+func (s *Search) propose(trials []Trial, known int) []float64 {
+	tried := map[string]bool{}
+	for _, t := range trials {
+		tried[strings.Join(t.Settings, "\n")] = true
+	}
+	untried := func(x []float64) bool {
+		settings, _ := s.settings(x)
+		return !tried[strings.Join(settings, "\n")]
+	}
+	if x := s.sample(trials, known); x != nil && untried(x) {
+		return x
+	}
+	for try := 1; try <= maxRedraws && s.Method != "grid"; try++ {
+		if x := s.draw(drawTrial, len(trials), try); untried(x) {
+			return x
+		}
+	}
+	return s.firstPlace(untried)
+}
+
+// sample returns the method's choice for the next trial, which may be a repeat, or nil.
+func (s *Search) sample(trials []Trial, known int) []float64 {
+	switch i := len(trials); {
+	case s.Method == "grid":
+		return s.gridPlace(i)
+	case s.Method == "random":
+		return s.draw(drawTrial, i, 0)
+	case i < len(s.Fields)+2 || known < 3:
+		return s.evenPlace(i)
+	}
+	return s.bestPlace(trials, known)
+}
+
+// settings returns the values at places x as --set takes them, and their exact places.
+func (s *Search) settings(x []float64) (settings []string, places []float64) {
+	for f, field := range s.Fields {
+		value, place := field.at(x[f])
+		settings, places = append(settings, field.Path+"="+value), append(places, place)
+	}
+	return settings, places
+}
+
+// firstPlace returns the first combination of distinct values, in grid order, that passes accept;
+// nil if there is none.
+func (s *Search) firstPlace(accept func([]float64) bool) []float64 {
+	places := make([][]float64, len(s.Fields))
+	for f := range places {
+		places[f] = s.Fields[f].distinct()
+	}
+	for i := 0; ; i++ {
+		x, rest := make([]float64, len(places)), i
+		for f, values := range slices.Backward(places) {
+			x[f], rest = values[rest%len(values)], rest/len(values)
+		}
+		if rest > 0 {
+			return nil
+		}
+		if accept(x) {
+			return x
+		}
+	}
+}
+
+// gridPlace counts through all combinations, the last field first.
+func (s *Search) gridPlace(i int) []float64 {
+	x := make([]float64, len(s.Fields))
+	for f := len(x) - 1; f >= 0; f-- {
+		n := s.Fields[f].steps()
+		x[f] = (float64(i%n) + 0.5) / float64(n)
+		i /= n
+	}
+	return x
+}
+
+// draw returns random places, the ith of their purpose; try numbers the redraws.
+func (s *Search) draw(purpose philox.Purpose, i, try int) []float64 {
+	draw := philox.New(s.Seed, purpose, i, try, 0)
+	x := make([]float64, len(s.Fields))
+	for f := range x {
+		x[f] = float64(draw.Float32(uint64(f)))
+	}
+	return x
+}
+
+// evenPlace spreads the first trials evenly over the space: multiples of powers of 1/g modulo
+// 1, where g solves g^(d+1) = g + 1 for d fields.
+func (s *Search) evenPlace(i int) []float64 {
+	d, g := len(s.Fields), 1.5
+	for range 50 {
+		power := 1.0
+		for range d {
+			power *= g
+		}
+		g -= (float64(power*g) - g - 1) / (float64(float64(d+1)*power) - 1)
+	}
+	x := s.draw(drawStart, 0, 0)
+	step := 1.0
+	for f := range x {
+		step /= g
+		x[f] += float64(float64(i) * step)
+		x[f] -= math.Floor(x[f])
+	}
+	return x
+}
+
+// bestPlace returns the place with the largest expected improvement among many random ones
+// and some near the best of the known trials; nil if all of them have been tried.
+func (s *Search) bestPlace(trials []Trial, known int) []float64 {
+	const anywhere, near, around = 1500, 100, 5
+	i := len(trials)
+	x, results := observations(trials[:known])
+	p, y := learn(s.Fields, x, results, philox.New(s.Seed, drawLengths, i, 0, 0))
+	order := make([]int, len(y))
+	for k := range order {
+		order[k] = k
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(y[a], y[b]) })
+	draw := philox.New(s.Seed, drawCandidates, i, 0, 0)
+	var best []float64
+	maxGain := math.Inf(-1)
+	for c := range anywhere + near*around {
+		at := make([]float64, len(s.Fields))
+		for f := range at {
+			at[f] = float64(draw.Float32(uint64(c*len(at) + f)))
+			if c >= anywhere && s.Fields[f].Values == nil { // a step of at most a tenth
+				from := x[order[min((c-anywhere)/near, len(order)-1)]]
+				at[f] = from[f] + float64((at[f]-0.5)/5)
+			}
+			at[f] = s.Fields[f].snap(at[f])
+		}
+		if slices.ContainsFunc(trials, func(t Trial) bool { return slices.Equal(t.Places, at) }) {
+			continue
+		}
+		if gain := p.improvement(at, y[order[0]]); gain > maxGain {
+			best, maxGain = at, gain
+		}
+	}
+	return best
+}
+
+// observations returns the places and results of the trials that are done.
+func observations(trials []Trial) (x [][]float64, results []float64) {
+	for _, t := range trials {
+		if t.Done {
+			x, results = append(x, t.Places), append(results, float64(t.Result))
+		}
+	}
+	return x, results
+}
+
+// standardized moves results to mean 0 and standard deviation 1. Very bad ones, and trials without a result,
+// count as bad as the worst of the others, so that they do not hide differences among these.
+func standardized(results []float64) []float64 {
+	var good []float64
+	for _, r := range results {
+		if !math.IsNaN(r) && !math.IsInf(r, 0) {
+			good = append(good, r)
+		}
+	}
+	y := make([]float64, len(results))
+	if len(good) == 0 {
+		return y
+	}
+	slices.Sort(good)
+	limit := good[len(good)/2] + float64(3*(good[len(good)/2]-good[0]))
+	mean, square := 0.0, 0.0
+	for i, r := range results {
+		y[i] = min(r, limit, good[len(good)-1])
+		if math.IsNaN(r) {
+			y[i] = min(limit, good[len(good)-1])
+		}
+		mean += y[i] / float64(len(y))
+	}
+	for i := range y {
+		y[i] -= mean
+		square += float64(y[i]*y[i]) / float64(len(y))
+	}
+	if square > 0 {
+		for i := range y {
+			y[i] /= math.Sqrt(square)
+		}
+	}
+	return y
+}
