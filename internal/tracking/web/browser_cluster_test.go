@@ -57,7 +57,7 @@ func TestBrowserShowsTheCluster(t *testing.T) {
 	b.check(r.Close(nil, ""))
 }
 
-// The data sets of the cluster are listed, and a job file names one after a click.
+// The datasets of the cluster are listed, and a job file names one after a click.
 func TestBrowserOffersDataSets(t *testing.T) {
 	data := func() []*pb.DataVersion {
 		return []*pb.DataVersion{{Name: "wine", Version: 1, Files: 2, Bytes: 3 << 20, Jobs: []string{"wine-7"}}, {Name: "wine", Version: 2}}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -12,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/browser"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
@@ -92,7 +95,7 @@ func TestBrowserComparesRuns(t *testing.T) {
 	b.run(`[...document.querySelectorAll('.tabs button')].find((e) => e.textContent === 'Search').click()`)
 	b.wait(`document.querySelector('.parallel canvas').ariaLabel?.includes('of 2 runs')`)
 	b.run(`var filter = (text) => { const f = document.querySelector('input[type=search]'); f.value = text; f.dispatchEvent(new Event('input')); }`)
-	for _, text := range []string{"lr=0.2", "accuracy>0.8", "lr>=0.2", "loss<1 second"} {
+	for _, text := range []string{"lr=0.2", "accuracy>0.8", "test.accuracy>0.8", "lr>=0.2", "loss<1 second"} {
 		b.run(`filter('` + text + `')`)
 		b.wait(`!document.querySelector('input[data-run=first]') && document.querySelector('input[data-run=second]')`)
 		b.run(`filter('first')`)
@@ -102,6 +105,46 @@ func TestBrowserComparesRuns(t *testing.T) {
 	b.wait(`document.querySelector('input[data-run=second]')`)
 	b.run(`document.querySelector('td.name a').click()`)
 	b.wait(`document.querySelector('h1')?.textContent === 'second' && document.body.textContent.includes('optimizer.adam.lr=0.2')`)
+}
+
+// Results are shown by split, and Search ranks trials as the search did.
+func TestBrowserSeparatesSplits(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	for i, c := range []struct {
+		validation float64
+		test       *float64
+		trial      runs.Trial
+	}{
+		{0.75, new(0.25), runs.Trial{Baseline: true}},
+		{0.5, new(0.875), runs.Trial{Number: 1, Best: true}},
+		{0.375, nil, runs.Trial{Number: 2, Stopped: 1}},
+		{math.NaN(), nil, runs.Trial{Number: 3}},
+	} {
+		c.trial.Search, c.trial.Split, c.trial.Metric, c.trial.Done, c.trial.Result = "s", "validation", "mae", true, jobjson.Number(c.validation)
+		r, err := s.Begin(runs.Run{ID: fmt.Sprint("r", i), Settings: []string{fmt.Sprint("lr=", i)}, Trial: &c.trial})
+		if err != nil {
+			t.Fatal(err)
+		}
+		epoch := &pb.EpochResult{ValidationLoss: new(2.0), ValidationMetrics: map[string]float64{"mae": c.validation}, TestLoss: c.test}
+		job := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED, SpecYaml: []byte("name: x"), EndedAt: timestamppb.Now(), History: []*pb.EpochResult{epoch}}
+		if err := errors.Join(r.Update(job, nil), r.Close(nil, "")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b := open(t, Config{Runs: s})
+	b.wait(`document.querySelectorAll('td.name').length === 4`)
+	b.run(`var cells = (row) => [...row.children].map((c) => c.textContent).join('|'), rows = (of) => [...document.querySelectorAll(of + ' tr:not(.gap)')].map(cells).join('\n')`)
+	b.run(`[...document.querySelectorAll('.tabs button')].find((e) => e.textContent === 'Search').click()`)
+	b.wait(`rows('.trials') === 'Trial|validation mae|lr\n1, best|0.5|1\nbaseline|0.75|0\n2, stopped after epoch 1|0.375|2\n3|undefined|3'`)
+	b.wait(`document.querySelector('.parallel canvas').ariaLabel === 'Settings and validation mae of 3 runs'`)
+	b.run(`document.getElementById('draw several').click(); [...document.querySelectorAll('.tabs button')].find((e) => e.textContent === 'Compare').click()`)
+	b.wait(`rows('.compare').includes('validation mae|undefined|0.375|0.5|0.75') && rows('.compare').includes('test loss|–|–|0.875|0.25')`)
+	b.run(`document.querySelector('[title="All columns"]').click()`)
+	b.wait(`rows('.runs').includes('|Trial|validation mae|validation loss|test loss|training loss|') && rows('.runs').includes('|1, best|0.5|2|0.875|0|')`)
+	for _, direction := range []string{"descending", "ascending"} { // undefined is last either way
+		b.run(`document.getElementById('sort validation.mae').click()`)
+		b.wait(`document.querySelector('th[aria-sort=` + direction + `]')?.textContent.includes('mae') && [...document.querySelectorAll('td.name')].at(-1).textContent === 'r3'`)
+	}
 }
 
 // One box draws all runs of the table or none, and the keyboard sorts without losing its place.
@@ -118,9 +161,9 @@ func TestBrowserDrawsManyRunsAtOnce(t *testing.T) {
 	b.run(`document.getElementById('draw several').click()`)
 	b.wait(drawn + "0")
 	b.run(`document.querySelector('[title="All columns"]').click()`)
-	b.wait(`document.getElementById('sort accuracy')`)
-	b.run(`document.getElementById('sort accuracy').focus(); document.activeElement.click()`)
-	b.wait(`document.querySelector('th[aria-sort=descending]')?.textContent.includes('accuracy') && document.activeElement.id === 'sort accuracy'`)
+	b.wait(`document.getElementById('sort test.accuracy')`)
+	b.run(`document.getElementById('sort test.accuracy').focus(); document.activeElement.click()`)
+	b.wait(`document.querySelector('th[aria-sort=descending]')?.textContent.includes('accuracy') && document.activeElement.id === 'sort test.accuracy'`)
 }
 
 // A run is deleted once the user has confirmed it.
@@ -161,7 +204,7 @@ func TestBrowserNeedsNoMouse(t *testing.T) {
 	}
 	b := open(t, Config{Runs: s})
 	b.wait(`document.getElementById('draw c')`)
-	b.run(`document.getElementById('sort accuracy').focus()`)
+	b.run(`document.getElementById('sort test.accuracy').focus()`)
 	b.press("Tab", "ArrowDown", " ", "Tab")
 	b.wait(`document.getElementById('draw b').checked && document.activeElement.textContent === 'Curves'`)
 	b.press("ArrowRight", "ArrowRight")

@@ -43,7 +43,7 @@ func (s *server) nodes(w http.ResponseWriter, r *http.Request) {
 	answer(w, map[string]any{"nodes": jobjson.NodesOf(nodes), "next": next, "users": s.users()})
 }
 
-// data answers with the named data sets.
+// data answers with the named datasets.
 func (s *server) data(w http.ResponseWriter, _ *http.Request) {
 	var all []*pb.DataVersion
 	if s.conf.Data != nil {

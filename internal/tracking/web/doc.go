@@ -17,7 +17,7 @@
 // and on a cluster
 //
 //	GET  /api/nodes                coordinators, workers, and what each user takes of them
-//	GET  /api/data                 named data sets
+//	GET  /api/data                 named datasets
 //	GET  /api/jobs/ID/model        the file with its trained model
 //	POST /api/jobs                 checks or submits a job file
 //	POST /api/jobs/ID/cancel, /api/jobs/ID/resume

@@ -105,7 +105,7 @@ type Curves struct {
 	Values map[string][]value `json:"values"`
 }
 
-// value has as many digits as a picture needs.
+// value has as many digits as a plot needs.
 type value float32
 
 // MarshalJSON writes null for what JSON lacks.

@@ -35,7 +35,7 @@ type Config struct {
 	Model func(ctx context.Context, job string, begin func(size int64) io.Writer) error
 	// Users lists what the jobs of each user take of the cluster, and may take; nil if nobody knows.
 	Users func() []*pb.UserLimit
-	// Data lists the named data sets of the cluster; nil if it has none.
+	// Data lists the named datasets of the cluster; nil if it has none.
 	Data func() []*pb.DataVersion
 }
 

@@ -114,7 +114,7 @@ export class Chart {
     };
   }
 
-  // draw is called often; the browser draws once before it shows the next picture.
+  // draw is called often; the browser draws once before it shows the next frame.
   draw() {
     this.waiting ??= requestAnimationFrame(() => { this.waiting = null; this.paint(); });
   }

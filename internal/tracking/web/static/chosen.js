@@ -1,4 +1,4 @@
-// The runs whose curves are drawn, each with a colour that it keeps while it is drawn.
+// The runs whose curves are drawn, each with a color that it keeps while it is drawn.
 
 import { begun } from './dom.js';
 
@@ -6,7 +6,7 @@ export const colors = 10; // --c0 to --c9 in the style sheet
 const automatic = 8; // runs that begin are drawn without being asked for, up to so many
 
 export class Chosen {
-  slots = new Map(); // run id -> number of its colour
+  slots = new Map(); // run id -> number of its color
   newest = ''; // when the newest run began that was there before
 
   has(id) { return this.slots.has(id); }

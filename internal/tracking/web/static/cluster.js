@@ -6,7 +6,7 @@ import { state } from './table.js';
 
 const every = 2000; // milliseconds between two looks
 
-// phases is what a step spends its time on, in this order, each with its colour.
+// phases is what a step spends its time on, in this order, each with its color.
 const phases = { data: '--c6', forward: '--c0', backward: '--c4', waiting: '--c1', update: '--c2', evaluation: '--c5', checkpoint: '--c8', verification: '--c3' };
 
 export class ClusterPage {
@@ -36,7 +36,7 @@ export class ClusterPage {
   async look() {
     if (document.hidden) return;
     try {
-      if (this.looks++ % 10 === 0) { // data sets change rarely
+      if (this.looks++ % 10 === 0) { // datasets change rarely
         const data = await datasets(table);
         this.data.hidden = !data.length;
         this.data.replaceChildren(...data);
@@ -50,7 +50,7 @@ export class ClusterPage {
           w.load?.memory_bytes ? `${bytes(w.load.memory_bytes)}${w.memory_limit_bytes ? ` of ${bytes(w.memory_limit_bytes)}` : ''}` : '–',
           w.threads, w.isa, w.address, w.version, ago(w.last_seen)])),
         nodes.workers.some((w) => w.load?.step_seconds) ? h('p', { className: 'legend' }, 'A step: ', ...Object.entries(phases).map(([name, color]) => h('span', { className: 'dot', color: `var(${color})` }, name))) : '',
-        ...shares(users), h('h2', {}, 'Coordinators'),
+        ...usage(users), h('h2', {}, 'Coordinators'),
         table(['Coordinator', 'State', 'Role', 'Address', 'Version'], nodes.coordinators.map((c) => [c.id, alive(c), c.leader ? 'leader' : 'follower', c.address, c.version])));
     } catch (error) {
       this.machines.replaceChildren(h('p', { className: 'error' }, error.message));
@@ -73,8 +73,8 @@ function step(seconds) {
   })), `${rough(1000 * sum)} ms`);
 }
 
-// shares lists what the jobs of each user have, and may have.
-function shares(users) {
+// usage lists what the jobs of each user have, and may have.
+function usage(users) {
   if (!users?.length) return [];
   const of = (now, most) => (most === undefined ? now : `${now} of ${most}`);
   const upTo = (most) => (most === undefined ? 'no limit' : `up to ${most} each`);

@@ -1,6 +1,7 @@
 // The settings in which runs differ, beside their results.
 import { ask } from './data.js';
-import { duration, h, number, took, words } from './dom.js';
+import { duration, h, took } from './dom.js';
+import { measures, metricText } from './results.js';
 
 export class Compare {
   element = h('section', { className: 'compare', 'aria-label': 'Differences' });
@@ -25,12 +26,11 @@ export class Compare {
     }
     if (key !== this.key) return; // the user has chosen others in the meantime
     const runs = shown.map((s) => s.run.summary);
-    const measured = [...new Set(runs.flatMap((r) => Object.keys(r.metrics ?? {})))].sort();
     const row = (name, values, kind) => h('tr', {}, h('th', { scope: 'row' }, name), ...values.map((v) => h('td', { className: kind }, v)));
     this.element.replaceChildren(h('div', { className: 'card wide tall' }, h('table', { className: 'plain' },
       h('thead', {}, h('tr', {}, h('th'), ...shown.map((s) => h('th', { className: 'dot', color: s.color }, h('a', { href: `#/run/${encodeURIComponent(s.label)}` }, s.label))))),
       h('tbody', {}, ...fields.map((f) => row(f.field, f.values.map((v) => v || '–'), 'setting')),
-        ...measured.map((name) => row(words(name), runs.map((r) => number(r.metrics?.[name])), 'result')),
-        row('loss', runs.map((r) => number(r.loss)), 'result'), row('time', runs.map((r) => duration(took(r))), 'result')))));
+        ...measures(runs).map((m) => row(m.title, runs.map((r) => metricText(m.value(r))), 'result')),
+        row('time', runs.map((r) => duration(took(r))), 'result')))));
   }
 }

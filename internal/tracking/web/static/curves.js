@@ -1,4 +1,4 @@
-// The page of all runs: a table, and beside it a picture of them: the curves of those that are
+// The page of all runs: a table, and beside it a plot of them: the curves of those that are
 // checked, the same below the settings in which they differ, or the whole search.
 import { h } from './dom.js';
 import { Chosen } from './chosen.js';

@@ -68,7 +68,7 @@ export class Runs extends EventTarget {
   // detail returns a run with its epochs, events, job file and steps, as new as the list.
   detail(id) {
     const row = this.known.get(id);
-    const updated = row && `${row.updated_at} ${row.state}`; // a run whose recorder was killed only changes its state
+    const updated = row && `${row.updated_at} ${row.state} ${JSON.stringify(row.trial)}`; // these two change without the time
     const old = this.loaded.get(id);
     if (old && old.updated === updated) return old.found;
     const found = this.load(id, updated, old?.found);

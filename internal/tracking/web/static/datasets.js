@@ -1,4 +1,4 @@
-// The named data sets of the cluster, and how a job file refers to them.
+// The named datasets of the cluster, and how a job file refers to them.
 import { ask } from './data.js';
 import { ago, bytes, h } from './dom.js';
 
@@ -7,17 +7,17 @@ const ref = (d) => `${d.name}@${d.version}`;
 // datasets returns a table of all versions, nothing if there are none.
 export async function datasets(table) {
   const all = await ask('api/data');
-  return all.length ? [h('h2', {}, 'Data sets'), table(['Name', 'Files', 'Size', 'Added', 'By', 'Jobs'],
+  return all.length ? [h('h2', {}, 'Datasets'), table(['Name', 'Files', 'Size', 'Added', 'By', 'Jobs'],
     all.map((d) => [ref(d), d.files, bytes(d.bytes), ago(d.added_at), d.added_by ?? '–', d.jobs.join(' ') || '–']))] : [];
 }
 
-// choice returns a button for each data set, which calls use with its name.
+// choice returns a button for each dataset, which calls use with its name.
 export async function choice(use) {
   const newest = new Map((await ask('api/data')).map((d) => [d.name, d])); // the last version comes last
-  return newest.size ? [h('span', { className: 'dim' }, 'Data sets of the cluster'), ...[...newest.values()].map((d) => h('button', { type: 'button', title: `${d.files} files, ${bytes(d.bytes)}`, onclick: () => use(d.name) }, d.name))] : [];
+  return newest.size ? [h('span', { className: 'dim' }, 'Datasets of the cluster'), ...[...newest.values()].map((d) => h('button', { type: 'button', title: `${d.files} files, ${bytes(d.bytes)}`, onclick: () => use(d.name) }, d.name))] : [];
 }
 
-// refer returns a job file whose data section names a data set.
+// refer returns a job file whose data section names a dataset.
 export function refer(file, name) {
   const section = file.match(/^data:.*(?:\n[ \t]+.*)*/m)?.[0];
   if (!section) return `${file.replace(/\n*$/, '\n')}data: {name: ${name}}\n`;

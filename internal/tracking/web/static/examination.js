@@ -4,7 +4,7 @@ import { h, number, short } from './dom.js';
 import { extent, ticks } from './scale.js';
 
 const percent = (v) => `${(100 * v).toFixed(v === 1 || (v > 0.0995 && v < 0.995) ? 0 : 1)} %`;
-const picture = (png, text) => h('img', { src: `data:image/png;base64,${png}`, alt: text, title: text });
+const image = (png, text) => h('img', { src: `data:image/png;base64,${png}`, alt: text, title: text });
 
 // examination returns the sections for an examination as the server has it, null if there is none.
 export function examination(found) {
@@ -14,13 +14,13 @@ export function examination(found) {
   const show = (pair) => cases.replaceChildren(...worst(found, pair));
   show();
   return [
-    found.confusion && h('section', { className: 'confusion' }, h('h2', {}, 'Confusion ', h('small', {}, `${of} ${found.data} records`)), confusion(found, show)),
+    found.confusion && h('section', { className: 'confusion' }, h('h2', {}, 'Confusion matrix ', h('small', {}, `${of} ${found.data} records`)), confusion(found, show)),
     found.points?.length > 1 && h('section', {}, h('h2', {}, 'Predicted against actual ', h('small', {}, `${number(found.points.length)} ${found.data} records`)), scatter(found.points)),
     found.worst && h('section', { className: 'worst' }, h('h2', {}, 'Worst predictions ', h('small', {}, `of ${of} ${found.data} records`)), cases),
     found.texts && h('section', {}, h('h2', {}, 'Samples'), ...found.texts.map((text) => h('pre', { className: 'sample', tabIndex: 0 }, text))),
-    found.pictures && h('section', {}, h('h2', {}, 'Samples'), h('div', { className: 'pictures' }, ...found.pictures.map((p, i) => picture(p, `Sample ${i + 1}`)))),
-    found.remade && h('section', {}, h('h2', {}, 'Pictures and what the model makes of them'),
-      h('div', { className: 'pictures pairs-of' }, ...found.remade.map((r) => h('span', {}, picture(r.seen, 'as it was'), picture(r.made, 'as the model makes it'))))),
+    found.pictures && h('section', {}, h('h2', {}, 'Samples'), h('div', { className: 'pictures' }, ...found.pictures.map((p, i) => image(p, `Sample ${i + 1}`)))),
+    found.remade && h('section', {}, h('h2', {}, 'Images and their reconstructions'),
+      h('div', { className: 'pictures pairs-of' }, ...found.remade.map((r) => h('span', {}, image(r.seen, 'original'), image(r.made, 'reconstruction'))))),
   ].filter(Boolean);
 }
 
@@ -33,7 +33,7 @@ function confusion({ classes, confusion: rows, worst: cases = [] }, show) {
   const cell = (row, i, j, sum) => {
     const count = row[j];
     const pair = [classes[i], classes[j]];
-    const text = `${classes[i]} taken for ${classes[j]}: ${count}`;
+    const text = `${classes[i]} predicted as ${classes[j]}: ${count}`;
     const choose = (e) => {
       const again = chosen === e.currentTarget;
       chosen?.removeAttribute('aria-pressed');
@@ -60,7 +60,7 @@ function worst({ worst: cases, classes }, pair) {
   return (shown ?? []).map((c) => {
     const place = c.file || (c.line ? `line ${c.line}` : `record ${c.record}`);
     const sure = c.probability === undefined ? null : h('span', { className: 'dim', title: `The model gives ${c.target} this probability.` }, percent(c.probability));
-    return h('figure', { className: c.picture ? 'case' : 'case row' }, c.picture ? picture(c.picture, `${place}: ${c.target}`) : null,
+    return h('figure', { className: c.picture ? 'case' : 'case row' }, c.picture ? image(c.picture, `${place}: ${c.target}`) : null,
       h('figcaption', {}, h('span', {}, classes || sure ? 'is ' : 'actual ', h('b', { className: 'target' }, c.target)), sure, h('span', {}, 'predicted ', h('b', {}, c.predicted)), h('small', { title: place }, place)),
       c.fields ? fields(c.fields) : null);
   });
@@ -84,11 +84,11 @@ function scatter(points) {
     if (text !== undefined) e.textContent = text;
     return e;
   };
-  const picture = svg('svg', { viewBox: `0 0 ${left + size} ${size + low}`, class: 'scatter', role: 'img', 'aria-label': 'Predicted against actual values' });
+  const plot = svg('svg', { viewBox: `0 0 ${left + size} ${size + low}`, class: 'scatter', role: 'img', 'aria-label': 'Predicted against actual values' });
   for (const v of ticks(from, to, 5)) {
-    picture.append(svg('path', { class: 'grid', d: `M${x(v)} ${size}V10M${left} ${y(v)}H${left + size - 10}` }),
+    plot.append(svg('path', { class: 'grid', d: `M${x(v)} ${size}V10M${left} ${y(v)}H${left + size - 10}` }),
       svg('text', { x: x(v), y: size + 16, 'text-anchor': 'middle' }, short(v)), svg('text', { x: left - 6, y: y(v) + 4, 'text-anchor': 'end' }, short(v)));
   }
-  picture.append(svg('path', { class: 'right', d: `M${x(from)} ${y(from)}L${x(to)} ${y(to)}` }), svg('path', { class: 'dots', d: points.map(([a, p]) => `M${x(a).toFixed(1)} ${y(p).toFixed(1)}h0`).join('') }));
-  return picture;
+  plot.append(svg('path', { class: 'right', d: `M${x(from)} ${y(from)}L${x(to)} ${y(to)}` }), svg('path', { class: 'dots', d: points.map(([a, p]) => `M${x(a).toFixed(1)} ${y(p).toFixed(1)}h0`).join('') }));
+  return plot;
 }

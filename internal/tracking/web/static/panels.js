@@ -66,7 +66,7 @@ function distinct(labels) {
   return same ? labels.map((l) => l.slice(cut)) : labels;
 }
 
-// kinds colours the curves of a single run.
+// kinds colors the curves of a single run.
 const kinds = { training: 'var(--c0)', validation: 'var(--c3)', test: 'var(--c1)' };
 
 export class Panels {
@@ -79,7 +79,7 @@ export class Panels {
     this.group.log = remembered.log ?? false;
     this.over = axes[remembered.over] ? remembered.over : 'steps';
     this.grid = h('div', { className: 'charts' });
-    this.legend = h('div', { className: 'legend', 'aria-label': 'Colours' });
+    this.legend = h('div', { className: 'legend', 'aria-label': 'Legend' });
     this.whole = h('button', { type: 'button', hidden: true, onclick: () => this.keep({ range: null }) }, 'Show all steps');
     this.group.zoomed = (yes) => { this.whole.hidden = !yes; };
     this.element = h('section', { className: 'panels', 'aria-label': 'Curves' }, this.bar = this.controls(), this.grid);
@@ -90,7 +90,7 @@ export class Panels {
     const log = h('input', { type: 'checkbox', checked: this.group.log, onchange: () => this.keep({ log: log.checked }) });
     const axis = this.axis = h('select', { onchange: () => { this.over = axis.value; this.keep({ range: null }); this.show(this.shown); } },
       ...Object.keys(axes).map((name) => h('option', { value: name, selected: name === this.over }, name)));
-    return h('div', { className: 'controls' }, h('label', {}, 'Smoothing', slider), h('label', {}, log, 'Logarithmic'), h('label', {}, 'Over', axis),
+    return h('div', { className: 'controls' }, h('label', {}, 'Smoothing', slider), h('label', {}, log, 'Log scale'), h('label', {}, 'X axis', axis),
       this.whole, this.legend, h('span', { className: 'hint' }, 'drag to zoom, double-click for all'));
   }
 
@@ -111,7 +111,7 @@ export class Panels {
       const label = labels[i];
       for (const [name, curves] of measured(run, this.over, second)) {
         for (const c of curves) drawn.add(c.kind);
-        const named = curves.map((c) => ({ ...c, color: resolve(shown.length > 1 ? color : kinds[c.kind], this.element), label: shown.length > 1 ? (c.kind === 'training' ? label : `${label} ${c.kind}`) : c.kind }));
+        const named = curves.map((c) => ({ ...c, color: resolve(shown.length > 1 ? color : kinds[c.kind], this.element), label: shown.length > 1 ? `${label} ${c.kind}` : c.kind }));
         all.set(name, [...(all.get(name) ?? []), ...named]);
       }
     }
@@ -141,7 +141,7 @@ export class Panels {
   close() { for (const c of this.charts.values()) c.close(); }
 }
 
-// resolve returns the value of a colour that is a variable of the style sheet.
+// resolve returns the value of a color that is a variable of the style sheet.
 function resolve(color, element) {
   const name = color.match(/^var\((.+)\)$/)?.[1];
   return name ? getComputedStyle(element.isConnected ? element : document.body).getPropertyValue(name).trim() : color;

@@ -1,16 +1,21 @@
-// Parallel coordinates of a search: one axis for each setting that differs, one for the result,
+// Parallel coordinates of a hyperparameter search: one axis for each setting that differs, one for the result,
 // and a line for each run. Drag along an axis to keep only the runs that pass there.
-import { h, number, words } from './dom.js';
+import { begun, h, number } from './dom.js';
 import { Importance } from './importance.js';
+import { measures, metricText } from './results.js';
 import { extent, logTicks, ticks } from './scale.js';
+import { objective, trials } from './trials.js';
 
 const room = { left: 60, right: 60, top: 34, bottom: 16 };
 const ramp = ['#5b4ea0', '#3b7dbd', '#2aa198', '#7db84a', '#e0a91e']; // from the lowest result to the highest
 
-// measures returns the names of the results that runs have, the loss last.
-const measures = (rows) => [...new Set(rows.flatMap((r) => Object.keys(r.metrics ?? {})))].sort().concat('loss');
-
-const result = (r, name) => (name === 'loss' ? r.loss : r.metrics?.[name]);
+// offer fills a select with options, each [value, text], and returns the value that is selected: wanted,
+// if it is among them, or else the first.
+function offer(select, options, wanted) {
+  if (JSON.stringify(options) !== JSON.stringify([...select.options].map((o) => [o.value, o.text]))) select.replaceChildren(...options.map(([value, text]) => h('option', { value }, text)));
+  select.selectedIndex = Math.max(0, options.findIndex(([value]) => value === wanted));
+  return select.value;
+}
 
 // axis describes one axis: at returns where a run passes, 0 (bottom) to 1, and labels what to
 // write there. It is null if all runs have the same value.
@@ -39,11 +44,13 @@ export class Parallel {
 
   // pick is called with the run that the user clicks on.
   constructor(pick) {
-    this.by = h('select', { 'aria-label': 'Result', onchange: () => { this.wanted = this.by.value; this.set(this.rows); } });
+    this.of = h('select', { 'aria-label': 'Search', onchange: () => { this.wantedSearch = this.of.value; this.kept.clear(); this.set(this.rows); } });
+    this.trials = h('section', { className: 'card trials', 'aria-label': 'Trials', hidden: true });
+    this.by = h('select', { 'aria-label': 'Result', onchange: () => { this.wantedResult = this.by.value; this.set(this.rows); } });
     this.note = h('span', { className: 'dim', role: 'status' });
     this.canvas = h('canvas', { role: 'img' });
-    this.element = h('section', { className: 'search' }, h('div', { className: 'controls' }, h('label', {}, 'Result', this.by), this.note,
-      h('span', { className: 'hint' }, 'drag along an axis to filter, double-click for all')), h('div', { className: 'card parallel' }, this.canvas), this.importance.element);
+    this.element = h('section', { className: 'search' }, h('div', { className: 'controls' }, h('label', {}, 'Search', this.of), h('label', {}, 'Result', this.by), this.note,
+      h('span', { className: 'hint' }, 'drag along an axis to filter, double-click for all')), h('div', { className: 'card parallel' }, this.canvas), this.trials, this.importance.element);
     this.sizes = new ResizeObserver(() => this.draw());
     this.sizes.observe(this.canvas.parentElement);
     this.listen(pick);
@@ -67,25 +74,36 @@ export class Parallel {
     c.addEventListener('dblclick', () => { this.kept.clear(); this.draw(); });
   }
 
-  // set shows these runs.
-  set(rows) {
-    this.rows = rows;
-    const names = measures(rows);
-    if (names.join() !== [...this.by.options].map((o) => o.value).join()) {
-      this.by.replaceChildren(...names.map((n) => h('option', { value: n }, words(n))));
-      if (names.includes(this.wanted)) this.by.value = this.wanted;
-    }
-    const name = this.by.value;
-    rows = rows.filter((r) => Number.isFinite(result(r, name))); // settings of others would only stretch the axes
-    const settings = [...new Set(rows.flatMap((r) => Object.keys(r.settings ?? {})))].sort();
-    const last = axis(words(name), rows, (r) => result(r, name));
+  // set shows these runs: those of one search, by default the newest, or all.
+  set(all) {
+    this.rows = all;
+    const searches = [...new Set(all.filter((r) => r.trial).sort((a, b) => (begun(a) < begun(b) ? 1 : -1)).map((r) => r.trial.search))];
+    const search = offer(this.of, [...searches.map((s) => [s, s]), ['', 'all runs']], this.wantedSearch);
+    this.of.parentElement.hidden = !searches.length;
+    const runs = search ? all.filter((r) => r.trial?.search === search) : all;
+    const results = [...(search ? [objective(runs[0].trial)] : []), ...measures(runs)];
+    const name = offer(this.by, results.map((m) => [m.name, m.name === 'objective' ? `${m.title} (objective)` : m.title]), this.wantedResult);
+    const result = this.result = results.find((m) => m.name === name) ?? { title: 'result', value: () => undefined };
+    const settings = [...new Set(runs.flatMap((r) => Object.keys(r.settings ?? {})))].sort();
+    const rows = runs.filter((r) => Number.isFinite(result.value(r))); // settings of others would only stretch the axes
+    const last = axis(result.title, rows, result.value);
     this.axes = settings.map((s) => axis(s, rows, (r) => r.settings?.[s])).filter(Boolean);
     this.enough = this.axes.length > 0 && last !== null;
     if (last) this.axes.push(last);
     this.lines = rows.map((run) => ({ run, at: this.axes.map((a) => a.at(run)) })).filter((l) => l.at.at(-1) !== null && l.at.some((v, i) => v !== null && i < l.at.length - 1));
-    if (this.enough) this.importance.show(words(name), this.axes.slice(0, -1), this.lines);
+    if (this.enough) this.importance.show(result.title, this.axes.slice(0, -1), this.lines);
     else this.importance.element.hidden = true;
+    this.list(search ? runs : [], settings);
     this.draw();
+  }
+
+  // list shows the table of trials. It replaces the table only if that differs, which keeps focus and scrolling.
+  list(runs, settings) {
+    const key = JSON.stringify(runs.map((r) => [r.id, r.trial]));
+    if (key === this.listed) return;
+    this.listed = key;
+    this.trials.hidden = !runs.length;
+    this.trials.replaceChildren(...(runs.length ? [trials(runs, settings)] : []));
   }
 
   x(i) { return room.left + ((this.canvas.clientWidth - room.left - room.right) * i) / Math.max(1, this.axes.length - 1); }
@@ -119,22 +137,22 @@ export class Parallel {
     });
   }
 
-  // draw shows the next picture. Unless others are to be seen, the lines stay as they are: thousands take long.
+  // draw shows the next frame. Unless others are to be seen, the lines stay as they are: thousands take long.
   draw(lines = true) {
     if (lines) this.drawn = null;
     this.waiting ??= requestAnimationFrame(() => { this.waiting = null; this.paint(); });
   }
 
-  // strokes returns a picture of all lines.
+  // strokes returns a canvas with all lines.
   strokes(kept, style) {
     const { width, height } = this.canvas;
-    const picture = h('canvas', { width, height });
-    const pen = picture.getContext('2d');
+    const layer = h('canvas', { width, height });
+    const pen = layer.getContext('2d');
     pen.scale(window.devicePixelRatio || 1, window.devicePixelRatio || 1);
     for (const l of this.lines) if (!this.keeps(l)) this.line(pen, l.at, style.getPropertyValue('--line'), 1);
     pen.globalAlpha = Math.max(0.15, Math.min(0.85, 60 / kept.length));
     for (const l of kept) this.line(pen, l.at, ramp[Math.round(l.at.at(-1) * (ramp.length - 1))], 1.4);
-    return picture;
+    return layer;
   }
 
   paint() {
@@ -146,11 +164,12 @@ export class Parallel {
     pen.scale(dots, dots);
     const style = getComputedStyle(c);
     const kept = this.lines.filter((l) => this.keeps(l));
-    this.note.textContent = !this.enough ? 'Runs with different settings appear here, as `lockstep tune` makes them.' : this.over ? `${this.over.id}: ${number(result(this.over, this.by.value))}` : `${kept.length} runs`;
-    c.setAttribute('aria-label', `Settings and ${words(this.by.value)} of ${kept.length} runs`);
+    this.note.textContent = !this.enough ? 'Runs with different settings appear here, as `lockstep tune` makes them.' : this.over ? `${this.over.id}: ${this.result.title} ${metricText(this.result.value(this.over))}` : `${kept.length} runs`;
+    c.setAttribute('aria-label', `Settings and ${this.result.title} of ${kept.length} runs`);
     if (!this.enough) return;
     this.drawn ??= this.strokes(kept.sort((a, b) => a.at.at(-1) - b.at.at(-1)), style);
     pen.drawImage(this.drawn, 0, 0, c.clientWidth, c.clientHeight);
+    for (const l of kept) if (l.run.trial?.best) this.line(pen, l.at, style.getPropertyValue('--accent'), 3.5);
     const over = kept.find((l) => l.run === this.over);
     if (over) this.line(pen, over.at, style.getPropertyValue('--text'), 2.5);
     this.axes.forEach((a, i) => this.scale(pen, a, this.x(i), style));

@@ -1,9 +1,10 @@
 // The page of one run.
 import { about } from './about.js';
 import { ask } from './data.js';
-import { ago, duration, ended, h, left, number, progress, took, words } from './dom.js';
+import { ago, duration, ended, h, left, number, progress, took } from './dom.js';
 import { examination } from './examination.js';
 import { Panels } from './panels.js';
+import { measures, metricText, trialText } from './results.js';
 import { edit } from './submit.js';
 import { state } from './table.js';
 
@@ -89,7 +90,6 @@ function steering({ id, summary: s, file, steps }, runs) {
 }
 
 function heading({ summary: s, run }) {
-  const results = Object.entries({ ...s.metrics, loss: s.loss }).filter(([, v]) => v !== undefined && v !== null);
   const bar = !ended(s) && s.started_at && h('div', { className: 'progress' }, h('progress', { value: progress(s), 'aria-label': 'Progress' }),
     `epoch ${Math.min(s.epoch + 1, s.epochs)} of ${s.epochs}${progress(s) ? `, ${duration(left(s))} left` : ''}`);
   return [
@@ -97,8 +97,9 @@ function heading({ summary: s, run }) {
     bar || null,
     run.job.error ? h('pre', { className: 'error' }, run.job.error) : null,
     ...(run.job.warnings ?? []).map((w) => h('pre', { className: 'error' }, `Warning: ${w}`)),
-    h('dl', { className: 'results' }, ...results.map(([name, v]) => h('div', {}, h('dt', {}, `${s.data} ${words(name)}`), h('dd', {}, number(v)))),
-      h('div', {}, h('dt', {}, 'time'), h('dd', {}, duration(took(s)))), h('div', {}, h('dt', {}, 'begun'), h('dd', {}, ago(s.submitted_at)))),
+    h('dl', { className: 'results' }, ...measures([s]).map((m) => h('div', {}, h('dt', {}, m.title), h('dd', {}, metricText(m.value(s))))),
+      s.trial && h('div', {}, h('dt', {}, 'trial'), h('dd', {}, trialText(s.trial))),
+      h('div', {}, h('dt', {}, 'time'), h('dd', {}, duration(took(s)))), h('div', {}, h('dt', {}, 'submitted'), h('dd', {}, ago(s.submitted_at)))),
   ].filter(Boolean);
 }
 

@@ -41,7 +41,7 @@ export class SubmitPage {
     this.offer();
   }
 
-  // offer lists the data sets that a job file can name.
+  // offer lists the datasets that a job file can name.
   async offer() {
     const found = await choice((name) => {
       draft.file = this.text.value = refer(this.text.value, name);

@@ -1,31 +1,28 @@
 // A table of runs. Only the rows that are in view have elements, so ten thousand runs are no
 // more work than thirty.
 import { colors } from './chosen.js';
-import { ago, begun, duration, ended, h, number, progress, took, words } from './dom.js';
+import { ago, begun, duration, ended, h, number, progress, took } from './dom.js';
+import { measures, metricText, trialText } from './results.js';
 
 const rowHeight = 30;
 
 // columns returns what the table can show of these runs: each { name, title, value, text }.
 // value sorts, text is shown.
 export function columns(all) {
-  const metrics = new Set();
   const settings = new Set();
-  for (const r of all) {
-    for (const name in r.metrics) metrics.add(name);
-    for (const name in r.settings) settings.add(name);
-  }
+  for (const r of all) for (const name in r.settings) settings.add(name);
   const plain = (v) => (v === undefined || v === '' || Number.isNaN(Number(v)) ? v : Number(v));
   const numeric = (name) => all.every((r) => typeof plain(r.settings?.[name] ?? 0) === 'number');
   return [
     { name: 'id', title: 'Run', value: (r) => r.id, wide: true },
     { name: 'state', title: 'State', value: (r) => r.state, text: (r) => state(r) },
-    ...[...metrics].sort().map((name) => ({ name, title: words(name), value: (r) => r.metrics?.[name] ?? undefined, number: true })),
-    { name: 'loss', title: 'loss', value: (r) => r.loss ?? undefined, number: true },
+    ...(all.some((r) => r.trial) ? [{ name: 'trial', title: 'Trial', value: (r) => r.trial?.number, text: (r) => (r.trial ? trialText(r.trial) : '–') }] : []),
+    ...measures(all).map((m) => ({ ...m, text: (r) => metricText(m.value(r)), number: true })),
     ...[...settings].sort().map((name) => ({ name: `set ${name}`, title: short(name), hint: name, value: (r) => plain(r.settings?.[name]), number: numeric(name) })),
     ...(all.some((r) => r.owner) ? [{ name: 'owner', title: 'Owner', value: (r) => r.owner }] : []),
     { name: 'epoch', title: 'Epochs', value: (r) => r.epoch, text: (r) => `${r.epoch}/${r.epochs}`, number: true },
     { name: 'time', title: 'Time', value: took, text: (r) => duration(took(r)), number: true },
-    { name: 'begun', title: 'Begun', value: begun, text: (r) => ago(begun(r)), number: true },
+    { name: 'begun', title: 'Submitted', value: begun, text: (r) => ago(begun(r)), number: true },
   ];
 }
 
@@ -37,16 +34,18 @@ export function state(r) {
   return h('span', { className: `state ${r.state}`, title: r.reason ?? r.state }, text);
 }
 
-const text = (r) => `${r.id} ${r.name} ${r.state} ${r.owner ?? ''} ${Object.entries(r.settings ?? {}).map((s) => s.join('=')).join(' ')}`.toLowerCase();
+const text = (r) => `${r.id} ${r.name} ${r.state} ${r.owner ?? ''} ${r.trial ? trialText(r.trial) : ''} ${Object.entries(r.settings ?? {}).map((s) => s.join('=')).join(' ')}`.toLowerCase();
 
 // condition returns the test for one word of the filter: a comparison with the value of a column, such as
-// accuracy>0.9, or a text that a run has somewhere.
+// test.accuracy>0.9, or a text that a run has somewhere. Without its split, accuracy means the first such
+// column that the run has.
 function condition(word, all) {
   const [, name, sign, limit] = word.match(/^([^<>]+)([<>]=?)([-+.\de]+)$/) ?? [];
-  const column = all.find((c) => c.name.toLowerCase() === name || c.title === name) ?? all.find((c) => c.name.toLowerCase().endsWith(`.${name}`));
-  if (!column) return (r) => text(r).includes(word);
+  const exact = all.find((c) => c.name.toLowerCase() === name || c.title === name);
+  const named = exact ? [exact] : all.filter((c) => c.name.toLowerCase().endsWith(`.${name}`));
+  if (!named.length) return (r) => text(r).includes(word);
   return (r) => {
-    const v = column.value(r);
+    const v = named.map((c) => c.value(r)).find((found) => found !== undefined);
     if (typeof v !== 'number' || Number.isNaN(v)) return false;
     return (sign[0] === '<' ? v < limit : v > limit) || (sign.length > 1 && v === Number(limit));
   };
@@ -70,7 +69,7 @@ export class Table {
   constructor(chosen, changed) {
     this.chosen = chosen;
     this.changed = changed;
-    this.filter = h('input', { type: 'search', placeholder: 'Filter: name, accuracy>0.9…', 'aria-label': 'Filter runs', oninput: () => { this.set(this.all); this.changed(); } });
+    this.filter = h('input', { type: 'search', placeholder: 'Filter: name, test.accuracy>0.9…', 'aria-label': 'Filter runs', oninput: () => { this.set(this.all); this.changed(); } });
     const wide = h('button', { type: 'button', className: 'quiet', title: 'All columns', 'aria-label': 'All columns', onclick: () => this.element.parentElement.classList.toggle('wide-table') }, '⤢');
     this.count = h('span', { className: 'dim' });
     this.head = h('thead');
@@ -119,14 +118,17 @@ export class Table {
     return h('input', { type: 'checkbox', id: 'draw several', color: 'var(--accent)', checked: all, indeterminate: drawn > 0 && !all, title, 'aria-label': title, onchange: () => { this.chosen.only(all ? [] : first); this.draw(true); this.changed(); } });
   }
 
-  // shown leaves out what a narrow table has no room for.
+  // shown leaves out what a narrow table has no room for. Its one result is the column that it is sorted by,
+  // or else the first that the first run has.
   shown() {
     if (this.view.clientWidth > 620) return this.columns;
-    const best = this.columns.find((c) => c.number) ?? this.columns[0];
-    return this.columns.filter((c) => c === best || c.name === 'id' || c.name === 'state');
+    const results = this.columns.filter((c) => c.split);
+    const first = this.rows.find((r) => r.results) ?? {};
+    const result = results.find((c) => c.name === this.sort.name) ?? results.find((c) => c.value(first) !== undefined);
+    return this.columns.filter((c) => c === result || c.name === 'id' || c.name === 'state');
   }
 
-  // draw is called often; the rows are made once, just before the browser shows the next picture.
+  // draw is called often; the rows are made once, just before the browser shows the next frame.
   draw(whole = false) {
     if (whole) this.drawn = '';
     this.waiting ??= requestAnimationFrame(() => { this.waiting = null; this.paint(); });
@@ -156,7 +158,7 @@ export class Table {
     return h('tr', {}, h('td', { className: 'check' }, box), ...shown.map((c) => {
       if (c.name === 'id') return h('td', { className: 'name' }, h('a', { href: `#/run/${encodeURIComponent(r.id)}`, title: r.id, tabIndex: -1 }, r.id));
       const value = c.value(r);
-      return h('td', { className: c.number || typeof value === 'number' ? 'number' : '' }, c.text ? c.text(r) : typeof value === 'number' ? number(value) : value ?? '–');
+      return h('td', { className: c.number || (!c.text && typeof value === 'number') ? 'number' : '' }, c.text ? c.text(r) : typeof value === 'number' ? number(value) : value ?? '–');
     }));
   }
 

@@ -1,0 +1,21 @@
+// The results of runs. Each belongs to a split, and is never shown without its name.
+import { number, words } from './dom.js';
+
+const splits = ['validation', 'test', 'training'];
+
+// metricText formats a result: null is a metric that is undefined, undefined one that a run lacks.
+export const metricText = (v) => (v === null ? 'undefined' : number(v));
+
+// measures returns the results that any of these runs has, each { split, metric, name, title, value }:
+// split by split, the loss last.
+export function measures(runs) {
+  return splits.flatMap((split) => {
+    const metrics = new Set();
+    for (const r of runs) for (const metric in r.results?.[split]) metrics.add(metric);
+    return [...metrics].sort((a, b) => (a === 'loss') - (b === 'loss') || (a < b ? -1 : 1))
+      .map((metric) => ({ split, metric, name: `${split}.${metric}`, title: `${split} ${words(metric)}`, value: (r) => r.results?.[split]?.[metric] }));
+  });
+}
+
+// trialText names the part of a run in its search, such as "3, best".
+export const trialText = ({ number: n, baseline, stopped, best }) => [n, baseline && 'baseline', stopped && `stopped after epoch ${stopped}`, best && 'best'].filter(Boolean).join(', ');
