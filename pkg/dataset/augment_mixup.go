@@ -18,7 +18,7 @@ func mixupKind() augmentKind {
 		Entry: nn.Entry{Name: mixupName, Summary: "mixes each record and its target with another of the same micro-batch",
 			Fields: []nn.Field{
 				{Name: "alpha", Type: "number", Default: 0.2, Short: true, Above: bound(0), Max: bound(2),
-					Summary: "the share of the other record, at most 1/2, is drawn from the beta distribution (alpha, alpha): near 0 for a small alpha, uniform for 1"},
+					Summary: "the weight of the other record, at most 1/2, is drawn from the beta distribution (alpha, alpha): near 0 for a small alpha, uniform for 1"},
 			}},
 		fit: func(s *augmentSite) augmenter {
 			s.floats(mixupName)

@@ -38,7 +38,7 @@ func outside(fill string, i, n int) int {
 
 func cropKind() augmentKind {
 	return augmentKind{
-		Entry: nn.Entry{Name: "crop", Summary: "pads the image on all sides and cuts out a piece of the original size at a random place",
+		Entry: nn.Entry{Name: "crop", Summary: "random crop: pads the image on all sides, then crops it to its original size",
 			Fields: []nn.Field{
 				{Name: "padding", Type: "integer", Required: true, Short: true, Min: bound(1), Max: bound(mostSide), Summary: "pixels on each side; the image is shifted by at most this many"},
 				fillField(),
@@ -125,7 +125,7 @@ func flipKind() augmentKind {
 }
 
 func probabilityField(def float64) nn.Field {
-	return nn.Field{Name: "probability", Type: "number", Default: def, Min: bound(0), Max: bound(1), Summary: "share of the records that are changed"}
+	return nn.Field{Name: "probability", Type: "number", Default: def, Min: bound(0), Max: bound(1), Summary: "probability that a record is changed"}
 }
 
 func (p *canvas) flip(vertical bool) {

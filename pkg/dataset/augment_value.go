@@ -13,11 +13,11 @@ func colourKind() augmentKind {
 		return nn.Field{Name: name, Type: "number", Default: 0.0, Min: bound(0), Max: bound(1), Summary: summary}
 	}
 	return augmentKind{
-		Entry: nn.Entry{Name: "colour", Summary: "changes brightness, contrast and saturation of the image, each by a random factor from 1-v to 1+v",
+		Entry: nn.Entry{Name: "colour", Summary: "color jitter: changes brightness, contrast and saturation, each by a random factor from 1-v to 1+v",
 			Fields: []nn.Field{
 				field("brightness", "v of the factor for all pixels"),
 				field("contrast", "v of the factor for the distance of pixels from the image's mean"),
-				field("saturation", "v of the factor for the distance of colours from grey; only for images with three channels"),
+				field("saturation", "v of the factor for the distance of colors from gray; only for images with three channels"),
 			}},
 		fit: func(s *augmentSite) augmenter {
 			v := [3]float64{s.Float("brightness"), s.Float("contrast"), s.Float("saturation")}
@@ -100,13 +100,13 @@ func eraseKind() augmentKind {
 	share := func(name string, def float64, summary string) nn.Field {
 		return nn.Field{Name: name, Type: "number", Default: def, Above: bound(0), Max: bound(1), Summary: summary}
 	}
-	most := share("most", 0.25, "the largest share of the image to erase")
+	most := share("most", 0.25, "the largest fraction of the image to erase")
 	most.Short = true
 	return augmentKind{
-		Entry: nn.Entry{Name: "erase", Summary: "sets a random rectangle to 0, which is the mean if the data are normalised",
+		Entry: nn.Entry{Name: "erase", Summary: "random erasing: sets a rectangle to 0, which is the mean if the data is normalized",
 			Fields: []nn.Field{
 				most,
-				share("least", 0.02, "the smallest share of the image to erase"),
+				share("least", 0.02, "the smallest fraction of the image to erase"),
 				{Name: "ratio", Type: "number", Default: 3.0, Min: bound(1), Max: bound(100), Summary: "the largest ratio between the sides of the rectangle"},
 				probabilityField(0.5),
 			}},
@@ -147,7 +147,7 @@ type noise struct{ deviation float32 }
 
 func noiseKind() augmentKind {
 	return augmentKind{
-		Entry: nn.Entry{Name: "noise", Summary: "adds Gaussian noise to every number of the record, after normalisation",
+		Entry: nn.Entry{Name: "noise", Summary: "adds Gaussian noise to every feature, after normalization",
 			Fields: []nn.Field{
 				{Name: "deviation", Type: "number", Required: true, Short: true, Above: bound(0), Max: bound(1e6), Summary: "standard deviation of the noise"},
 			}},

@@ -11,7 +11,7 @@ import (
 
 func rotationKind() augmentKind {
 	return augmentKind{
-		Entry: nn.Entry{Name: "rotation", Summary: "rotates the image about its centre",
+		Entry: nn.Entry{Name: "rotation", Summary: "rotates the image about its center",
 			Fields: []nn.Field{
 				{Name: "degrees", Type: "number", Required: true, Short: true, Above: bound(0), Max: bound(180), Summary: "the largest angle, in either direction"},
 				fillField(),
@@ -33,10 +33,10 @@ func rotationKind() augmentKind {
 
 func resizeCropKind() augmentKind {
 	return augmentKind{
-		Entry: nn.Entry{Name: "resize_crop", Summary: "cuts out a piece of random size, proportions and place, and enlarges it to the size of the image",
+		Entry: nn.Entry{Name: "resize_crop", Summary: "random resized crop: crops a region of random size, aspect ratio and position, and resizes it to the image's size",
 			Fields: []nn.Field{
-				{Name: "area", Type: "number", Default: 0.25, Short: true, Above: bound(0), Max: bound(1), Summary: "the smallest share of the image that a piece may have"},
-				{Name: "ratio", Type: "number", Default: 4.0 / 3, Min: bound(1), Max: bound(100), Summary: "limit on how much more one side may shrink than the other"},
+				{Name: "area", Type: "number", Default: 0.25, Short: true, Above: bound(0), Max: bound(1), Summary: "the smallest fraction of the image's area that a crop may have"},
+				{Name: "ratio", Type: "number", Default: 4.0 / 3, Min: bound(1), Max: bound(100), Summary: "the largest change of the aspect ratio"},
 			}},
 		fit: func(s *augmentSite) augmenter {
 			s.image("resize_crop")

@@ -79,7 +79,7 @@ func csvFormat() format {
 	return format{
 		Entry: nn.Entry{
 			Name:    "csv",
-			Summary: "a table of text, one record per line, or of JSON: columns of numbers and categories, or of ids, or one of text; .gz or not",
+			Summary: "a CSV or JSON table with one record per row: numeric and categorical columns, or id columns, or one text column; optionally gzipped",
 			Fields:  append(fields, tokenFields("word", 64)...),
 		},
 		decode: func(a nn.Args, bad reporter) Options {
@@ -95,28 +95,28 @@ func csvFields(types ...string) []nn.Field {
 	return []nn.Field{
 		{Name: "target", Type: nn.TypeText, Required: true, Summary: "the column to predict; classes if its type is category, else a number"},
 		{Name: "columns", Type: nn.TypeMap, Values: types,
-			Summary: "types of columns; unlisted ones are numbers. category: one input for each word; id: one token; text: tokens; ignore: left out"},
+			Summary: "types of columns; unlisted ones are numbers. category: one-hot encoded; id: one token, for an embedding; text: tokenized; ignore: not read"},
 		{Name: "header", Type: nn.TypeBoolean, Default: true, Summary: "the first line names the columns"},
 		{Name: "names", Type: nn.TypeTexts, Summary: "names of the columns if header is false; otherwise c1, c2, …"},
-		{Name: "separator", Type: nn.TypeText, Default: ",", Summary: "the character between fields; a comma, semicolon, tab or bar is recognised by the names of the columns"},
-		{Name: "quotes", Type: nn.TypeBoolean, Default: true, Summary: `fields may be put in quotes "…"; false takes quotes as they are`},
+		{Name: "separator", Type: nn.TypeText, Default: ",", Summary: "the character between fields; a comma, semicolon, tab or bar is detected from the header"},
+		{Name: "quotes", Type: nn.TypeBoolean, Default: true, Summary: `fields may be quoted, "…"; false treats quotes as text`},
 		encodingField(),
-		{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "what is before the decimals of numbers that could have two meanings, as 3.527 beside 812"},
+		{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator, for ambiguous numbers such as 3.527 beside 812"},
 		{Name: "missing", Type: nn.TypeText, Default: "error", Values: []string{"error", "drop", "mean", "zero"},
-			Summary: "what a missing value becomes: an error, no record, the training mean, or 0"},
-		{Name: "missing_words", Type: nn.TypeTexts, Default: defaultMissing(), Summary: "the words that mean missing; unless given, N/A, NULL, None, ? and - mean it too among numbers"},
+			Summary: "how to handle missing values: fail, drop the row, or impute the training mean or 0"},
+		{Name: "missing_words", Type: nn.TypeTexts, Default: defaultMissing(), Summary: "the markers of a missing value; by default, numeric columns also accept N/A, NULL, None, ? and -"},
 		{Name: "unknown", Type: nn.TypeText, Default: "error", Values: []string{"error", "zero"},
-			Summary: "what a category or id becomes that the training set has not: an error, or no input set and token 0"},
+			Summary: "how to handle a category or id that the training set lacks: fail, or encode it as all zeros or token 0"},
 		{Name: "normalise", Type: nn.TypeText, Default: "standard", Values: normal,
-			Summary: "numbers get mean 0 and deviation 1, or the range 0 to 1, as fitted on the training set"},
-		{Name: "positive", Type: nn.TypeText, Summary: "of two classes, the one that binary_cross_entropy and roc_auc count as yes; without it the last in alphabetical order"},
-		{Name: "normalise_target", Type: nn.TypeText, Default: "standard", Values: normal, Summary: "the same for a target of numbers"},
+			Summary: "scales numeric columns to mean 0 and standard deviation 1, or to the range 0 to 1, as fitted on the training set"},
+		{Name: "positive", Type: nn.TypeText, Summary: "the positive class for binary_cross_entropy and roc_auc; by default the last in alphabetical order"},
+		{Name: "normalise_target", Type: nn.TypeText, Default: "standard", Values: normal, Summary: "the same for a numeric target"},
 	}
 }
 
 // encodingField returns the field of the formats that read text.
 func encodingField() nn.Field {
-	return nn.Field{Name: "encoding", Type: nn.TypeText, Summary: "how bytes stand for characters, say windows-1250; utf-8, utf-16 and windows-1252 are recognised"}
+	return nn.Field{Name: "encoding", Type: nn.TypeText, Summary: "the character encoding, such as windows-1250; utf-8, utf-16 and windows-1252 are detected"}
 }
 
 func checkEncoding(name string, bad reporter) {

@@ -21,11 +21,11 @@ func filesFields(keys ...string) []nn.Field {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(aside, key) })
 	return []nn.Field{
 		{Name: "name", Type: nn.TypeText,
-			Summary: "the data set of the cluster that has the files (`lockstep data add`): clothes, or clothes@2 for its second version"},
+			Summary: "the cluster's named dataset that has the files (`lockstep data add`): clothes, or clothes@2 for its second version"},
 		{Name: "train", Type: nn.TypeMapping, Required: true, Fields: splitFields(append(slices.Clone(keys), "skip", "take")...),
 			Summary: "the training files"},
 		{Name: "test", Type: nn.TypeMapping, Fields: splitFields(append(slices.Clone(keys), aside...)...),
-			Summary: "the test files, or fraction to set aside a share of the training records"},
+			Summary: "the test files, or fraction to hold out some of the training records"},
 		{Name: "validation", Type: nn.TypeMapping, Fields: splitFields(append(slices.Clone(keys), held...)...),
 			Summary: "files, or a fraction of the remaining training records, to evaluate after every epoch. Early stopping and the learning rate then depend " +
 				"on them, and the test set is measured once, at the end"},
@@ -43,11 +43,11 @@ func splitFields(keys ...string) []nn.Field {
 		{Name: "skip", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1e12), Summary: "leaves out this many records at the beginning"},
 		{Name: "take", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1e12), Summary: "uses at most this many records after those skipped; 0 uses all"},
 		{Name: "fraction", Type: nn.TypeNumber, Above: bound(0), Below: bound(1),
-			Summary: "sets aside this share of the training records, instead of files of its own"},
+			Summary: "holds out this fraction of the training records, instead of reading other files"},
 		{Name: "seed", Type: nn.TypeInteger, Default: 0, Min: bound(-1 << 63), Max: bound(1 << 64),
-			Summary: "picks other records for a fraction that is drawn at random"},
+			Summary: "seed of the random split"},
 		{Name: "stratify", Type: nn.TypeBoolean, Default: false,
-			Summary: "takes the same share of each class; otherwise shares differ by chance, but each class keeps a record for training"},
+			Summary: "stratified split: holds out the same fraction of each class. Either way, each class keeps a record for training"},
 		{Name: "group", Type: nn.TypeText,
 			Summary: "a column, such as patient: rows with the same value stay in one split, and fraction counts values. It holds for both test and validation, and is not an input unless columns gives it a type"},
 	}

@@ -25,7 +25,7 @@ func idxFormat() format {
 	return format{
 		Entry: nn.Entry{
 			Name:    "idx",
-			Summary: "images and labels in two IDX files of bytes (MNIST and its family), .gz or not",
+			Summary: "images and labels in two IDX files of bytes (MNIST and its family); optionally gzipped",
 			Fields: append(append(filesFields("images", "labels"), pixelFields()...),
 				nn.Field{Name: "classes", Type: nn.TypeInteger, Min: bound(1), Max: bound(256), Summary: "number of classes; by default the largest training label plus 1"}),
 		},

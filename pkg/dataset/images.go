@@ -41,16 +41,16 @@ func imagesFormat() format {
 	return format{
 		Entry: nn.Entry{
 			Name:    "images",
-			Summary: "a folder with a folder of pictures for each class, or a .tar or .tar.gz of it; pictures are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files",
+			Summary: "a folder with one subfolder of images per class, or a .tar or .tar.gz of it; images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files",
 			Fields: append(append(filesFields("path", "under", "stratify"), pixelFields()...),
 				nn.Field{Name: "size", Type: nn.TypeIntegers, Required: true, Min: bound(1), Max: bound(mostSide), Summary: "height and width in pixels, or one number for both"},
-				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grey: one channel instead of red, green and blue"},
-				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false, Summary: "resizes the whole image to the size, instead of its middle with the right proportions"},
-				nn.Field{Name: "background", Type: nn.TypeText, Default: "white", Values: []string{"white", "black"}, Summary: "what transparent parts of a picture show"},
+				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grayscale: one channel instead of red, green and blue"},
+				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false, Summary: "resizes the whole image to the size, instead of a center crop that keeps the aspect ratio"},
+				nn.Field{Name: "background", Type: nn.TypeText, Default: "white", Values: []string{"white", "black"}, Summary: "the color behind transparent pixels"},
 				nn.Field{Name: "broken", Type: nn.TypeNumber, Default: 0.0, Min: bound(0), Max: bound(1),
-					Summary: "leaves out pictures that cannot be read, if they are at most this share of a split; otherwise they are an error"},
+					Summary: "skips unreadable images if they are at most this fraction of a split; otherwise they are an error"},
 				nn.Field{Name: "decoder", Type: nn.TypeInteger, Default: newestDecoder, Min: bound(firstDecoder), Max: bound(newestDecoder),
-					Summary: "version of the rules that read pictures; 1 reads only .jpg, .jpeg and .png files, as they are stored, and counts hidden folders as classes"}),
+					Summary: "version of the image decoder; 1 reads only .jpg, .jpeg and .png files, as they are stored, and counts hidden folders as classes"}),
 		},
 		decode: decodeImages,
 	}

@@ -43,13 +43,13 @@ const (
 // tokenFields returns the fields of the formats that read text.
 func tokenFields(by string, length int) []nn.Field {
 	return []nn.Field{
-		{Name: "tokens", Type: nn.TypeText, Default: by, Values: []string{"word", "char"}, Summary: "cuts text into words or into characters"},
+		{Name: "tokens", Type: nn.TypeText, Default: by, Values: []string{"word", "char"}, Summary: "tokenizes text into words or characters"},
 		{Name: "lower", Type: nn.TypeBoolean, Default: by == "word", Summary: "converts text to lower case first"},
 		{Name: "vocabulary", Type: nn.TypeInteger, Default: 10_000, Min: bound(3), Max: bound(mostVocabulary),
 			Summary: "size of the vocabulary: the most frequent tokens of the training text; token 0 is padding, 1 any other word"},
-		{Name: "length", Type: nn.TypeInteger, Default: length, Min: bound(1), Max: bound(1 << 16), Summary: "number of tokens per record; longer texts are cut, shorter ones padded"},
+		{Name: "length", Type: nn.TypeInteger, Default: length, Min: bound(1), Max: bound(1 << 16), Summary: "number of tokens per record; longer texts are truncated, shorter ones padded"},
 		{Name: "tokenizer", Type: nn.TypeInteger, Default: newestTokens, Min: bound(firstTokens), Max: bound(newestTokens),
-			Summary: "version of the rules that cut text. 2: accents, vowel signs and typographic apostrophes are parts of words, an emoji is one token; " +
+			Summary: "version of the tokenizer. 2: accents, vowel signs and typographic apostrophes are parts of words, an emoji is one token; " +
 				"1: as in the first version"},
 	}
 }

@@ -61,14 +61,14 @@ func (s *Start) Fields() iter.Seq2[string, string] {
 func startFields() []nn.Field {
 	return []nn.Field{
 		{Name: "weights", Type: nn.TypeText, Required: true,
-			Summary: "a .safetensors or .onnx file; tensors of the network whose names it has start from it, the others from random values"},
+			Summary: "a .safetensors or .onnx file; tensors are loaded by name, and the others are initialized at random"},
 		{Name: "vocabulary", Type: nn.TypeText,
 			Summary: "for an embedding that another program trained: a file with the token of each row, one per line, or a .json object from tokens to rows"},
 		{Name: "sha256", Type: nn.TypeText,
 			Summary: "the checksum of the weights, followed by the vocabulary if there is one; filled in when the job is submitted, so that all workers start alike"},
 		{Name: "skip", Type: nn.TypeTexts,
-			Summary: "regular expressions of whole names in the file to leave out, say those of a head for other classes"},
-		{Name: "rename", Type: nn.TypeMappings, Summary: "replacements in the names of the file, one after the other", Fields: []nn.Field{
+			Summary: "regular expressions that match the whole names of tensors not to load, such as those of the old head"},
+		{Name: "rename", Type: nn.TypeMappings, Summary: "replacements in the file's tensor names, applied in order", Fields: []nn.Field{
 			{Name: "from", Type: nn.TypeText, Required: true, Summary: "a regular expression"},
 			{Name: "to", Type: nn.TypeText, Required: true, Summary: "the replacement of what it matches; $1 is its first group"},
 		}},

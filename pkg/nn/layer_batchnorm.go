@@ -30,7 +30,7 @@ type batchNorm struct {
 func batchNormKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "batch_norm", Class: classLayer, Shapes: "(c, …) -> (c, …)",
-			Summary: "normalises every channel (axis 0 of a record) to mean 0 and variance 1 over the batch, then applies a trained scale and shift",
+			Summary: "batch normalization: normalizes every channel (axis 0 of a record) to mean 0 and variance 1 over the batch, then applies a trained scale and shift",
 			Fields: []Field{
 				number("epsilon", 1e-5, "added to the variance").above(0),
 				number("momentum", 0.1, "weight of a step in the running statistics, which are used in inference").above(0).max(1),

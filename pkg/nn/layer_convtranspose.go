@@ -23,7 +23,7 @@ func convTransposeKind() LayerKind {
 				integers("stride", 2, "factor by which the image grows").min(1).max(1 << 12),
 				integers("padding", 1, "border to cut off the output").min(0).max(1 << 12),
 				integers("output_padding", 0, "rows and columns added at the end; less than the stride").min(0).max(1 << 12),
-				integers("dilation", 1, "distance between the taps of a filter").min(1).max(1 << 12),
+				integers("dilation", 1, "spacing between the elements of a kernel").min(1).max(1 << 12),
 				integer("groups", 1, "number of independent groups that the channels are split into").min(1),
 				boolean("bias", true, "adds a trained bias to each channel"),
 				initField("uniform_fan_in"),

@@ -11,7 +11,7 @@ const sixth = 0.16666667
 
 func hardSigmoidKind() LayerKind {
 	return LayerKind{
-		Entry: Entry{Name: "hard_sigmoid", Class: classActivation, Shapes: sameShape, Summary: "a sigmoid made of straight lines: slope times x plus 1/2, limited to 0 and 1",
+		Entry: Entry{Name: "hard_sigmoid", Class: classActivation, Shapes: sameShape, Summary: "a piecewise linear sigmoid: slope times x plus 1/2, limited to 0 and 1",
 			Fields: []Field{number("slope", sixth, "slope at 0; the default is 1/6, older versions of Keras use 0.2").above(0).short()}},
 		Fit: func(s *Site) Fitted {
 			in, _ := s.one("hard_sigmoid")

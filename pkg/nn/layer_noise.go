@@ -64,8 +64,8 @@ const sampleName = "gaussian_sample"
 func sampleKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: sampleName, Class: classLayer, Shapes: "(2 n) -> (n)",
-			Summary: "draws the code of a variational autoencoder: n of the 2n inputs are its means, the others, after softplus, its standard deviations",
-			Fields:  []Field{number("beta", 1, "weight in the loss of the KL divergence between the code and the standard normal distribution").min(0).short()}},
+			Summary: "samples the latent vector of a variational autoencoder: n of the 2n inputs are its means, the others, after softplus, its standard deviations",
+			Fields:  []Field{number("beta", 1, "weight in the loss of the KL divergence between the latent distribution and the standard normal distribution").min(0).short()}},
 		Fit: func(s *Site) Fitted {
 			in, ok := s.one(sampleName)
 			if !ok {

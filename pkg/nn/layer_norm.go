@@ -17,7 +17,7 @@ type layerNorm struct {
 func layerNormKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "layer_norm", Class: classLayer, Shapes: "(…, n) -> (…, n)",
-			Summary: "layer normalisation: the last axis gets mean 0 and variance 1, then a trained scale and shift",
+			Summary: "layer normalization: the last axis gets mean 0 and variance 1, then a trained scale and shift",
 			Fields:  []Field{number("epsilon", 1e-5, "added to the variance").above(0)}},
 		Fit: fitLayerNorm,
 	}
@@ -78,7 +78,7 @@ type groupNorm struct {
 func groupNormKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "group_norm", Class: classLayer, Shapes: "(c, …) -> (c, …)",
-			Summary: "group normalisation: groups of channels of each record get mean 0 and variance 1, then each channel a trained scale and shift",
+			Summary: "group normalization: groups of channels of each record get mean 0 and variance 1, then each channel a trained scale and shift",
 			Fields: []Field{
 				integer("groups", 8, "number of groups; 1 takes all channels together").min(1).short(),
 				number("epsilon", 1e-5, "added to the variance").above(0),

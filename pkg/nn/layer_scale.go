@@ -12,10 +12,10 @@ type scale struct {
 
 func scaleKind() LayerKind {
 	return LayerKind{
-		Entry: Entry{Name: "scale", Class: classLayer, Shapes: sameShape, Summary: "multiplies every channel by a trained number",
+		Entry: Entry{Name: "scale", Class: classLayer, Shapes: sameShape, Summary: "multiplies every channel by a learned scale",
 			Fields: []Field{
-				number("initial", 1, "initial value of that number; ConvNeXt uses 1e-6").short(),
-				boolean("bias", false, "also adds a trained number to every channel, initially 0"),
+				number("initial", 1, "initial scale; ConvNeXt uses 1e-6").short(),
+				boolean("bias", false, "also adds a learned bias to every channel, initially 0"),
 				integer("axis", 0, "axis of a record that holds the channels; -1 is the last").min(-1).max(7),
 			}},
 		Fit: fitScale,

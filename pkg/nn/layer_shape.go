@@ -93,7 +93,7 @@ type upsample struct{ channels, height, width, side int }
 
 func upsampleKind() LayerKind {
 	return LayerKind{
-		Entry: Entry{Name: "upsample", Class: classLayer, Shapes: "(c, h, w) -> (c, factor h, factor w)", Summary: "enlarges an image (channels, height, width) by repeating its pixels",
+		Entry: Entry{Name: "upsample", Class: classLayer, Shapes: "(c, h, w) -> (c, factor h, factor w)", Summary: "nearest-neighbor upsampling of an image (channels, height, width)",
 			Fields: []Field{integer("factor", 2, "factor by which height and width grow").min(1).max(64).short()}},
 		Fit: func(s *Site) Fitted {
 			in, ok := s.image("upsample")

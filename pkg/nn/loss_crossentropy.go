@@ -19,7 +19,7 @@ func crossEntropyKind() lossKind {
 		Entry: Entry{Name: "cross_entropy", Class: classLoss,
 			Summary: "cross-entropy between softmax of the output and the target, a class",
 			Fields: []Field{
-				number("label_smoothing", 0, "share of the target to spread evenly over all classes").min(0).below(1),
+				number("label_smoothing", 0, "fraction of the target to spread evenly over all classes").min(0).below(1),
 				Field{Name: "class_weights", Type: TypeWeights, Summary: "weights of the classes in the loss, for example larger for rare classes: `{spam: 5}` by name, " +
 					"where the others have 1, or a list in the order of the classes; metrics ignore them"}.min(0),
 				integer("ignore", -1, "a class whose records or positions are ignored, such as padding; -1 if there is none").min(-1),

@@ -25,17 +25,17 @@ func elementwiseKind(e Entry, make func(a Args) elementLoss) lossKind {
 }
 
 func mseKind() lossKind {
-	return elementwiseKind(Entry{Name: "mse", Summary: "mean squared error; the target consists of numbers, or is the record itself"},
+	return elementwiseKind(Entry{Name: "mse", Summary: "mean squared error; the target is numeric, or is the record itself"},
 		func(Args) elementLoss { return squared{} })
 }
 
 func maeLossKind() lossKind {
-	return elementwiseKind(Entry{Name: "mae", Summary: "mean absolute error; the target consists of numbers, or is the record itself"},
+	return elementwiseKind(Entry{Name: "mae", Summary: "mean absolute error; the target is numeric, or is the record itself"},
 		func(Args) elementLoss { return absolute{} })
 }
 
 func huberKind() lossKind {
-	return elementwiseKind(Entry{Name: "huber", Summary: "squared for small errors, absolute for large ones; the target consists of numbers",
+	return elementwiseKind(Entry{Name: "huber", Summary: "squared for small errors, absolute for large ones; the target is numeric",
 		Fields: []Field{number("delta", 1, "error above which the loss is linear").above(0).short()}},
 		func(a Args) elementLoss { return huber{delta: float32(a.Float("delta"))} })
 }

@@ -22,7 +22,7 @@ func rmspropKind() optimizerKind {
 	return optimizerKind{
 		Entry: optimizerEntry("rmsprop", "divides the gradient by the root of its running mean square", 0.01,
 			number("rho", 0.99, "decay of the running mean square").min(0).below(1),
-			number("momentum", 0, "share of the previous update that is added to the next").min(0).below(1),
+			number("momentum", 0, "fraction of the previous update that is added to the next").min(0).below(1),
 			number("epsilon", 1e-8, "added to the denominator to avoid a division by zero").above(0),
 			boolean("centred", false, "divides by the root of the running variance instead of the mean square"),
 			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),

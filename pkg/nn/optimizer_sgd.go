@@ -15,7 +15,7 @@ type sgd struct {
 func sgdKind() optimizerKind {
 	return optimizerKind{
 		Entry: optimizerEntry("sgd", "stochastic gradient descent, with optional momentum", 0.01,
-			number("momentum", 0, "share of the previous update that is added to the next").min(0).below(1),
+			number("momentum", 0, "fraction of the previous update that is added to the next").min(0).below(1),
 			boolean("nesterov", false, "Nesterov momentum"),
 			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
 		fit: func(a Args) optimizer {

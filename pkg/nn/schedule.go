@@ -86,7 +86,7 @@ func cosineKind() scheduleKind {
 func oneCycleKind() scheduleKind {
 	return scheduleKind{
 		Entry: scheduleEntry("one_cycle", "the factor rises from start to 1 along half a cosine, then falls to end",
-			number("peak", 0.3, "share of the updates after which the rate peaks").above(0).below(1),
+			number("peak", 0.3, "fraction of the updates after which the rate peaks").above(0).below(1),
 			number("start", 0.04, "factor at the first update").min(0).max(1),
 			number("end", 4e-6, "factor at the last update").min(0).max(1)),
 		fit: func(a Args, _ int) schedule {

@@ -10,7 +10,7 @@ import (
 // LayerFields returns the fields that all layers have.
 func LayerFields() []Field {
 	return []Field{
-		{Name: "name", Type: TypeText, Summary: "lets other layers refer to this one; its parameters are named after it"},
+		{Name: "name", Type: TypeText, Summary: "lets other layers refer to this one; it is also the prefix of its tensor names"},
 		{Name: "from", Type: TypeTexts, Summary: `the inputs: one name or a list of names; "input" is the record; by default the layer before`},
 	}
 }

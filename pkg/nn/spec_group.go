@@ -25,7 +25,7 @@ func GroupFields() []Field {
 		{Name: "match", Type: TypeTexts, Required: true,
 			Summary: "regular expressions that match whole names of parameters as in a model file, such as stem.weight; a parameter belongs to the first group that matches"},
 		number("lr_factor", 1, "factor of the learning rate; 0 freezes the parameters, and a layer without trained parameters works as in inference").min(0),
-		number("decay_factor", 1, "factor of the optimizer's weight_decay and l1; often 0 for biases and normalisation layers").min(0),
+		number("decay_factor", 1, "factor of the optimizer's weight_decay and l1; often 0 for biases and normalization layers").min(0),
 	}
 }
 

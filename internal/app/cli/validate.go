@@ -62,9 +62,9 @@ func newValidate(r job.Reader) *cobra.Command {
 		Use:   "validate FILE",
 		Short: "Check a job file and its data, and print the layers",
 		Long: `Check a job file and its data as submit does, but start nothing, and print each
-layer with the shape of its output and its number of parameters. All problems are
-listed with line, column and what was expected, up to the first layer that does not
-fit. The exit code is then 2.
+layer, with blocks expanded: its name, output shape and number of parameters. All
+problems are listed with line, column and what was expected, up to the first layer
+that does not fit. The exit code is then 2.
 
 With --json, one object is printed. If there are problems, its only field is
 problems, a list of objects with file and message. They also have line, column and
