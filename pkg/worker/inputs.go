@@ -81,7 +81,7 @@ func (w *worker) sources(a *pb.Assignment) (all []blobstore.Source, hangUp func(
 		}
 	}
 	for _, address := range addresses {
-		conn, err := grpc.NewClient(address, w.dial...)
+		conn, err := grpc.NewClient(address, append([]grpc.DialOption{connectTimeout()}, w.dial...)...)
 		if err != nil {
 			hangUp()
 			return nil, nil, err

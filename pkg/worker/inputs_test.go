@@ -1,8 +1,19 @@
 package worker
 
 import (
+	"context"
+	"io"
+	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func TestJobCannotReadTheDataDirectory(t *testing.T) {
@@ -11,4 +22,26 @@ func TestJobCannotReadTheDataDirectory(t *testing.T) {
 	if _, err := w.prepare(t.Context(), a); err == nil || !strings.Contains(err.Error(), "are private") {
 		t.Error(err)
 	}
+}
+
+// A coordinator that is powered off delays the start of a job by seconds only.
+func TestSilentSourceIsSkippedSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		silent := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		w := &worker{config: Config{Coordinators: []string{"passthrough:c1"}},
+			dial: []grpc.DialOption{silent, grpc.WithTransportCredentials(insecure.NewCredentials())}}
+		from, hangUp, err := w.sources(&pb.Assignment{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer hangUp()
+		began := time.Now()
+		err = from[0].Read(t.Context(), blobstore.File{}, func(io.Reader) error { return nil })
+		if took := time.Since(began); err == nil || took > welcomeTimeout {
+			t.Errorf("got %v after %s", err, took)
+		}
+	})
 }

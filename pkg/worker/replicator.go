@@ -166,7 +166,7 @@ func (r *replicator) report(job string, u upload, err error) {
 		log.Warn("could not delete the copies of a deleted job; the keys for --copy-checkpoints must allow it")
 	default:
 		log.Warn("could not copy a file")
-		r.warning.raise(job, fmt.Sprintf("could not copy the job's state to %s, so losing the workers would repeat more steps: %v", r.destination, err))
+		r.warning.raise(job, fmt.Sprintf("could not copy the job's state to %s; training goes on, and the upload is retried: %v", r.destination, err))
 	}
 }
 

@@ -39,11 +39,17 @@ func (w *worker) coordinators() []string {
 	return all
 }
 
+// connectTimeout makes a call to a machine that is frozen or powered off fail soon, so that the next
+// one is tried. gRPC's default is 20 s.
+func connectTimeout() grpc.DialOption {
+	return grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: welcomeTimeout, Backoff: backoff.DefaultConfig})
+}
+
 // atCoordinators calls do with one coordinator after the other, until it returns nil.
 func (w *worker) atCoordinators(do func(blobstore.Source) error) error {
 	options := append([]grpc.DialOption{
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: welcomeTimeout}),
-		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: welcomeTimeout, Backoff: backoff.DefaultConfig}),
+		connectTimeout(),
 	}, w.dial...)
 	var first error
 	for _, address := range w.coordinators() {
