@@ -8,7 +8,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The coordinators have no leader
-          description: Training continues, but nobody can submit or steer jobs. Start coordinators until a majority runs.
+          description: Training continues, but nobody can submit or steer jobs. Start coordinators until a quorum runs.
       - alert: LockstepLeaderUnsteady
         expr: max(increase(lockstep_raft_leader_changes_total[30m])) > 5
         labels: {severity: warning}
@@ -28,7 +28,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Coordinator {{ $labels.instance }} does not follow the others
-          description: It counts for no majority. `lockstep nodes` and its own log say why, such as a full disk.
+          description: It does not count towards the quorum. `lockstep nodes` and its own log say why, such as a full disk.
       - alert: LockstepNodeDown
         expr: up{job=~"lockstep-.*"} == 0
         for: 2m
@@ -66,6 +66,26 @@ groups:
         annotations:
           summary: Worker {{ $labels.instance }} cannot write checkpoints
           description: Free space on the disk of its --data-dir.
+      - alert: LockstepBlobStoreFull
+        expr: lockstep_blob_store_available_bytes < 0.1 * lockstep_sent_data_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The blob store of {{ $labels.instance }} is almost full
+          description: No job can succeed once a quorum lacks room for its model. Delete old jobs, free disk space, or raise --sent-data.
+      - alert: LockstepModelsMissing
+        expr: max(lockstep_jobs_without_model) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: The coordinators lack the models of {{ $value }} succeeded jobs
+          description: Start the workers that trained them, or restore a backup made with --models.
+      - alert: LockstepWorkerFaulty
+        expr: lockstep_workers{state="faulty"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} workers have computed wrongly and are excluded"
+          description: "`lockstep nodes` names them. Check their memory and CPU before you restart them."
       - alert: LockstepMemoryShort
         expr: process_resident_memory_bytes / (lockstep_worker_memory_limit_bytes > 0) > 0.9
         for: 5m

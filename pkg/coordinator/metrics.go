@@ -44,15 +44,17 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_raft_applied_index", "Last log entry that this coordinator has applied.", func() float64 { return float64(c.raft.AppliedIndex()) }),
 		one("lockstep_raft_log_failed", "1 if the last write to the log failed, as on a full disk.", func() float64 { return metrics.Flag(c.store.failure() != nil) }),
 		{Name: "lockstep_jobs", Help: "Jobs by state.", Labels: []string{"state"}, Read: c.jobStates},
-		{Name: "lockstep_workers", Help: "Workers by state: training, free, or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
+		{Name: "lockstep_workers", Help: "Workers by state: training, free, faulty, or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
 		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p *live) float64 { return float64(p.steps.Last().GetGlobalStep()) }),
-		ofJob("lockstep_job_progress_ratio", "Share of its epochs that a running job has done.", func(j *cluster.Job, p *live) float64 {
+		ofJob("lockstep_job_progress_ratio", "Fraction of its epochs that a running job has done.", func(j *cluster.Job, p *live) float64 {
 			return (float64(p.cursor.Epoch) + float64(p.cursor.Step)/float64(max(j.StepsPerEpoch, 1))) / float64(max(j.Epochs, 1))
 		}),
-		ofJob("lockstep_job_records_per_second", "Speed of a running job.", func(j *cluster.Job, p *live) float64 { return p.rate }),
+		ofJob("lockstep_job_records_per_second", "Throughput of a running job.", func(j *cluster.Job, p *live) float64 { return p.rate }),
 		ofJob("lockstep_job_loss", "Training loss of a running job in its last step.", func(j *cluster.Job, p *live) float64 { return p.steps.Last().GetLoss() }),
 		ofJob("lockstep_job_generation", "Number of the ring that trains a running job. It rises when workers join, leave or fail.", func(j *cluster.Job, p *live) float64 { return float64(j.Generation) }),
-		one("lockstep_sent_data_bytes", "Disk space taken by data that users sent with jobs.", metrics.Seldom(c.data.store.Used)),
+		one("lockstep_sent_data_bytes", "Disk space taken by the blob store: uploads, checkpoints and models.", metrics.Seldom(c.data.store.Used)),
+		one("lockstep_blob_store_available_bytes", "Bytes that still fit into the blob store and onto its disk, after eviction.", metrics.Seldom(c.data.store.Room)),
+		one("lockstep_jobs_without_model", "Succeeded jobs whose model the coordinators do not have.", c.jobsWithoutModel),
 	}
 }
 
@@ -71,6 +73,13 @@ func (c *Coordinator) jobStates(add func(float64, ...string)) {
 	for _, p := range []cluster.Phase{cluster.Queued, cluster.Running, cluster.Waiting, cluster.Succeeded, cluster.Failed, cluster.Cancelled} {
 		add(float64(count[p]), string(p))
 	}
+}
+
+func (c *Coordinator) jobsWithoutModel() (n float64) {
+	for _, j := range c.fsm.jobs() {
+		n += metrics.Flag(j.LacksModel())
+	}
+	return n
 }
 
 func (c *Coordinator) workerStates(add func(float64, ...string)) {

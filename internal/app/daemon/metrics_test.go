@@ -99,7 +99,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	if busy := regexp.MustCompile(`phase="(\w+)"\} (?:[1-9]|0\.)`).FindAllStringSubmatch(all, -1); len(busy) < 5 {
 		t.Errorf("time was spent only on %v", busy)
 	}
-	for _, want := range []string{`lockstep_worker_lanes 1`, `lockstep_workers{state="training"} 2`, `lockstep_jobs{state="running"} 1`, `lockstep_raft_state{state="leader"} 1`} {
+	for _, want := range []string{`lockstep_worker_lanes 1`, `lockstep_jobs_without_model 0`, `lockstep_workers{state="training"} 2`, `lockstep_jobs{state="running"} 1`, `lockstep_raft_state{state="leader"} 1`} {
 		if !strings.Contains(all, want+"\n") {
 			t.Errorf("%s is missing", want)
 		}
