@@ -190,11 +190,11 @@ func (c *Conn) Recv(ctx context.Context, wait time.Duration) (*Segment, error) {
 		if err != nil || s.Header.Kind != 0 {
 			return s, err
 		}
-		s.Free() // it was a bell
+		s.Free() // it was a doorbell
 	}
 }
 
-// recvStream returns the next segment or bell of the stream.
+// recvStream returns the next segment or doorbell of the stream.
 func (c *Conn) recvStream(ctx context.Context, wait time.Duration) (*Segment, error) {
 	select {
 	case s, ok := <-c.in:

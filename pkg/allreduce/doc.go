@@ -55,8 +55,8 @@
 //
 // Join calls through package bulk, which writes from the vector and reads into
 // reused memory. If both neighbours run on one machine as the same user, they also
-// map a region of memory: the left one copies a segment into it and puts its header
-// into a letter box there, and the right one adds it up from there. The stream then
+// map a region of shared memory (internal/shm): the left one copies a segment into it,
+// and the right one adds it in place. The stream then
 // only wakes a neighbour that sleeps. A neighbour that speaks through grpc-go, on
 // either side, is served as well, for more processor time.
 //

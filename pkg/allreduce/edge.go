@@ -40,12 +40,12 @@ type leftStream interface {
 	// accept tells the neighbour that it has its place.
 	accept() error
 	// take returns the next segment if it comes through shared memory within patience, or
-	// else nil: then the next one of recv is due, or a bell after which take has one.
+	// else nil: then the next one of recv is due, or a doorbell after which take has one.
 	take(patience time.Duration) (*Segment, error)
 	// near reports whether segments come through shared memory.
 	near() bool
-	// recv returns the next segment or bell of the stream, or io.EOF if the neighbour
-	// leaves in good order. A bell has no Kind.
+	// recv returns the next segment or doorbell of the stream, or io.EOF if the neighbour
+	// leaves in good order. A doorbell has no Kind.
 	recv() (*Segment, error)
 	// release gives memory back, as soon as all segments are freed. Nobody receives
 	// any more.

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/pkg/allreduce/internal/shm"
 )
 
 // HubOptions set how rings are made. The zero value of a field stands for the
@@ -88,7 +90,7 @@ func NewHub(opts HubOptions) *Hub {
 // the Conn.
 func (h *Hub) Join(ctx context.Context, m Membership, creds credentials.TransportCredentials) (*Conn, error) {
 	return h.join(ctx, m, func(address string) (dialer, error) {
-		return &wireDialer{address: address, creds: creds, dialer: h.opts.Dialer, noMemory: h.opts.NoSharedMemory || 2*DefaultWindow*len(m.Members) > letters}, nil
+		return &wireDialer{address: address, creds: creds, dialer: h.opts.Dialer, noMemory: h.opts.NoSharedMemory || 2*DefaultWindow*len(m.Members) > shm.QueueLen}, nil
 	})
 }
 

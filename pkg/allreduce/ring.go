@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/pkg/allreduce/internal/shm"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -42,7 +43,7 @@ const (
 // Defaults of Options for a ring on one machine. No wire needs to be kept full there,
 // and what is on its way should fit into the caches of the processor.
 const (
-	localSegmentBytes = DefaultSegmentBytes / 2
+	localSegmentBytes = shm.SlotSize
 	localWindow       = DefaultWindow / 2
 )
 

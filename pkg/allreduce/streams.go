@@ -45,7 +45,9 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d dialer) err
 		if status.Code(err) != codes.Unavailable {
 			return c.blameRight(fmt.Errorf("refused the stream: %w", err))
 		}
-		last = err
+		if deadline, ok := ctx.Deadline(); !ok || time.Now().Before(deadline) { // a dial can time out before ctx says so
+			last = err
+		}
 		sleep(ctx, redial)
 	}
 	c.work.Add(2)

@@ -2,6 +2,7 @@ package allreduce
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
@@ -14,8 +15,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/rawgrpc"
+	"github.com/lockstep-ml/lockstep/pkg/allreduce/internal/shm"
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
+
+// doorbellSize is the size of the message that wakes the right neighbour, which no other message
+// has. Its content means nothing.
+const doorbellSize = 4
 
 // wireDialer is a dialer that speaks gRPC by package bulk.
 type wireDialer struct {
@@ -52,7 +58,7 @@ func (d *wireDialer) open(ctx context.Context, md metadata.MD) (_ rightStream, e
 	if d.noMemory || !sameMachine(raw) {
 		return callRight(conn, md, nil)
 	}
-	m, offer, withdraw, err := offerMemory()
+	m, offer, withdraw, err := shm.Offer()
 	if err != nil {
 		return callRight(conn, md, nil)
 	}
@@ -71,7 +77,7 @@ func sameMachine(conn net.Conn) bool {
 
 // callRight calls Peer.Ring on conn and waits for the neighbour to take the
 // stream. m is memory that md offers, or nil.
-func callRight(conn net.Conn, md metadata.MD, m *memory) (rightStream, error) {
+func callRight(conn net.Conn, md metadata.MD, m *shm.Region) (rightStream, error) {
 	r := &wireRight{memory: m}
 	answer, err := r.call(conn, md)
 	if err == nil && len(answer.Get(keyAccepted)) == 0 {
@@ -100,7 +106,7 @@ func unavailable(err error) error {
 type wireRight struct {
 	*rawgrpc.Call
 	head   [HeaderSize]byte
-	memory *memory // shared with the neighbour, or nil
+	memory *shm.Region // shared with the neighbour, or nil
 }
 
 // call starts the call and waits for the answer.
@@ -119,12 +125,11 @@ func (r *wireRight) send(h Header, payload []byte) error {
 	if r.memory == nil {
 		return r.Send(r.head[:], payload)
 	}
-	slot := r.memory.place(payload)
-	sleeps, err := r.memory.box.post(r.head[:], slot)
-	if err == nil && sleeps {
-		err = r.Send(bell[:], nil)
+	slot, wake, err := r.memory.Send(&r.head, payload)
+	if err == nil && wake {
+		err = r.Send(r.head[:doorbellSize], nil)
 	}
-	if err == nil && slot == byStream {
+	if err == nil && slot == shm.NoSlot {
 		err = r.Send(r.head[:], payload)
 	}
 	return err
@@ -136,14 +141,14 @@ func (r *wireRight) hangUp()          { r.Close() }
 
 func (r *wireRight) release() {
 	if r.memory != nil {
-		r.memory.close()
+		r.memory.Close()
 	}
 }
 
 // wireLeft is a leftStream of package bulk.
 type wireLeft struct {
 	request *rawgrpc.Request
-	memory  *memory // shared with the neighbour, or nil
+	memory  *shm.Region // shared with the neighbour, or nil
 	head    [HeaderSize]byte
 	spare   chan *inSegment
 }
@@ -156,7 +161,7 @@ func (l *wireLeft) accept() error {
 	md, _ := metadata.FromIncomingContext(l.request.Context())
 	answer := metadata.Pairs(keyAccepted, "1")
 	if offer := md.Get(keyMemory); len(offer) == 1 {
-		if m, err := acceptMemory(offer[0]); err == nil { // otherwise it is another machine's
+		if m, err := shm.Accept(offer[0]); err == nil { // otherwise it is another machine's
 			l.memory = m
 			answer.Set(keyMemory, "1")
 		}
@@ -169,7 +174,7 @@ func (l *wireLeft) recv() (*Segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l.memory != nil && n == bellSize {
+	if l.memory != nil && n == doorbellSize {
 		s := l.segment()
 		s.Header = Header{}
 		return &s.Segment, l.request.Read(l.head[:n])
@@ -198,22 +203,32 @@ func (l *wireLeft) take(patience time.Duration) (*Segment, error) {
 		return nil, nil
 	}
 	for began := time.Now(); ; {
-		h, slot, ok, err := l.memory.next()
+		head, slot, ok, err := l.memory.Receive()
 		switch {
 		case err != nil:
-			return nil, err
-		case ok && slot == byStream:
+			return nil, fmt.Errorf("%w: %w", ErrFrame, err)
+		case ok && slot == shm.NoSlot:
 			return nil, nil
 		case ok:
-			s := l.segment()
-			s.Header = h
-			s.view(l.memory, slot)
-			return &s.Segment, nil
-		case time.Since(began) >= patience && l.memory.sleep():
+			return l.inSlot(head, slot)
+		case time.Since(began) >= patience && l.memory.Sleep():
 			return nil, nil
 		}
-		yield()
+		shm.Yield()
 	}
+}
+
+// inSlot returns the segment whose payload is in a slot of the shared memory.
+func (l *wireLeft) inSlot(head shm.Header, slot uint32) (*Segment, error) {
+	h, err := ParseHeader(head[:], HeaderSize+int(binary.LittleEndian.Uint32(head[HeaderSize-4:])))
+	if err != nil {
+		l.memory.Release(slot)
+		return nil, err
+	}
+	s := l.segment()
+	s.Header = h
+	s.view(l.memory, slot)
+	return &s.Segment, nil
 }
 
 // segment returns one that is used again after Free.
@@ -226,7 +241,7 @@ func (l *wireLeft) segment() *inSegment {
 	s := &inSegment{}
 	s.Free = func() {
 		if s.from != nil {
-			s.from.giveBack(s.slot)
+			s.from.Release(s.slot)
 			s.from = nil
 		}
 		select {
@@ -239,17 +254,17 @@ func (l *wireLeft) segment() *inSegment {
 
 func (l *wireLeft) release() {
 	if l.memory != nil {
-		l.memory.close()
+		l.memory.Close()
 	}
 }
 
 // inSegment is a segment whose payload lies in memory of its own or in shared one.
 type inSegment struct {
 	Segment
-	pieces [1][]byte // what Payload is
-	memory []byte    // of its own
-	from   *memory   // shared, or nil
-	slot   uint32    // of from
+	pieces [1][]byte   // what Payload is
+	memory []byte      // of its own
+	from   *shm.Region // shared, or nil
+	slot   uint32      // of from
 }
 
 // own makes the payload n bytes of the segment's own memory and returns them.
@@ -262,8 +277,8 @@ func (s *inSegment) own(n int) []byte {
 	return s.pieces[0]
 }
 
-// view makes the payload that which the neighbour has placed in a slot of m. It was lent.
-func (s *inSegment) view(m *memory, slot uint32) {
-	s.pieces[0] = m.slot(slot)[:s.Header.Bytes]
+// view makes the payload that which the neighbour has placed in a slot of m. Free releases the slot.
+func (s *inSegment) view(m *shm.Region, slot uint32) {
+	s.pieces[0] = m.Slot(slot)[:s.Header.Bytes]
 	s.Payload, s.from, s.slot = s.pieces[:], m, slot
 }

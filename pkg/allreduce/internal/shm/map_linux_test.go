@@ -1,4 +1,4 @@
-package allreduce
+package shm
 
 import (
 	"errors"
@@ -9,34 +9,32 @@ import (
 	"testing"
 )
 
-// TestOffers: the memory of an offer is that of the neighbour, and what is no offer of
+// TestOffers: the memory of an offer is that of the receiver, and what is no offer of
 // a ring is refused.
 func TestOffers(t *testing.T) {
-	ours, offer, withdraw, err := offerMemory()
+	ours, offer, withdraw, err := Offer()
 	if err != nil {
 		t.Skipf("no shared memory here: %v", err)
 	}
-	defer ours.close()
+	defer ours.Close()
 	defer withdraw()
-	theirs, err := acceptMemory(offer)
+	theirs, err := Accept(offer)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer theirs.close()
+	defer theirs.Close()
 	payload := []byte(strings.Repeat("gradient", 1000))
-	slot := ours.place(payload)
-	head := make([]byte, HeaderSize)
-	Header{Kind: Int32, Bytes: uint32(len(payload))}.Put(head)
-	if _, err := ours.box.post(head, slot); err != nil {
+	slot, _, err := ours.Send(header(uint32(len(payload))), payload)
+	if err != nil {
 		t.Fatal(err)
 	}
-	h, at, ok, err := theirs.next()
-	if got := theirs.slot(at); !ok || err != nil || string(got[:h.Bytes]) != string(payload) {
-		t.Error("the neighbour does not see what was placed")
+	_, at, ok, err := theirs.Receive()
+	if got := theirs.Slot(at); !ok || err != nil || string(got[:len(payload)]) != string(payload) {
+		t.Error("the receiver does not see what was placed")
 	}
-	theirs.giveBack(at)
+	theirs.Release(at)
 	if again := ours.place(payload); again != slot {
-		t.Errorf("slot %d was given back, but %d is taken", slot, again)
+		t.Errorf("slot %d was released, but %d is taken", slot, again)
 	}
 
 	file, err := os.CreateTemp(t.TempDir(), "other")
@@ -50,24 +48,24 @@ func TestOffers(t *testing.T) {
 		parts[0] + "/" + parts[1] + "/" + strings.Repeat("0", 2*secretSize), // another secret
 		fmt.Sprintf("%s/%d/%s", parts[0], file.Fd(), parts[2]),              // no memory of a ring
 	} {
-		if m, err := acceptMemory(bad); err == nil {
-			m.close()
+		if m, err := Accept(bad); err == nil {
+			m.Close()
 			t.Errorf("offer %q is accepted", bad)
 		}
 	}
 }
 
-// The ring falls back to TCP after an error of offerMemory.
+// The ring falls back to TCP after an error of Offer.
 func TestOfferFailsIfMemoryCannotBeReserved(t *testing.T) {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit); err != nil {
 		t.Fatal(err)
 	}
-	if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: memorySize - 1, Max: limit.Max}); err != nil {
+	if err := syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: regionSize - 1, Max: limit.Max}); err != nil {
 		t.Fatal(err)
 	}
 	defer syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit)
-	if _, _, _, err := offerMemory(); !errors.Is(err, syscall.EFBIG) {
+	if _, _, _, err := Offer(); !errors.Is(err, syscall.EFBIG) {
 		t.Errorf("got %v, want %v", err, syscall.EFBIG)
 	}
 }

@@ -1,4 +1,4 @@
-package allreduce
+package shm
 
 import (
 	"crypto/rand"
@@ -15,13 +15,13 @@ import (
 // memoryName is the name under which the kernel shows our regions.
 const memoryName = "lockstep-ring"
 
-// seals keep a region from shrinking under the feet of its readers.
+// seals keep a region from shrinking while it is mapped.
 const seals = unix.F_SEAL_SHRINK | unix.F_SEAL_GROW | unix.F_SEAL_SEAL
 
-// offerMemory makes a region. The offer tells a process of the same user on the
+// Offer makes a region. The offer tells a process of the same user on the
 // same machine how to find it; others find nothing, or not its secret. withdraw ends
 // the offer, not the memory.
-func offerMemory() (m *memory, offer string, withdraw func(), err error) {
+func Offer() (m *Region, offer string, withdraw func(), err error) {
 	fd, err := unix.MemfdCreate(memoryName, unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
 		return nil, "", nil, err
@@ -33,7 +33,7 @@ func offerMemory() (m *memory, offer string, withdraw func(), err error) {
 		}
 	}()
 	// Fallocate reserves the memory: without it, a full machine would end in SIGBUS.
-	if err := unix.Fallocate(fd, 0, 0, memorySize); err != nil {
+	if err := unix.Fallocate(fd, 0, 0, regionSize); err != nil {
 		return nil, "", nil, err
 	}
 	if _, err := unix.FcntlInt(uintptr(fd), unix.F_ADD_SEALS, seals); err != nil {
@@ -45,12 +45,12 @@ func offerMemory() (m *memory, offer string, withdraw func(), err error) {
 	}
 	secret := region[:secretSize]
 	rand.Read(secret) // never fails
-	return newMemory(region), fmt.Sprintf("%d/%d/%s", os.Getpid(), fd, hex.EncodeToString(secret)), closeFD, nil
+	return newRegion(region), fmt.Sprintf("%d/%d/%s", os.Getpid(), fd, hex.EncodeToString(secret)), closeFD, nil
 }
 
-// acceptMemory maps the region of an offer. An error says that the offer is not
-// meant for this process, which is nothing bad.
-func acceptMemory(offer string) (*memory, error) {
+// Accept maps the region of an offer. An error says that the offer is not
+// meant for this process, which is normal between machines.
+func Accept(offer string) (*Region, error) {
 	var pid, fd int
 	var secret string
 	if _, err := fmt.Sscanf(strings.ReplaceAll(offer, "/", " "), "%d %d %s", &pid, &fd, &secret); err != nil {
@@ -66,7 +66,7 @@ func acceptMemory(offer string) (*memory, error) {
 	}
 	defer f.Close()
 	held, err := unix.FcntlInt(f.Fd(), unix.F_GET_SEALS, 0)
-	if info, e := f.Stat(); err != nil || e != nil || held&seals != seals || info.Size() != memorySize {
+	if info, e := f.Stat(); err != nil || e != nil || held&seals != seals || info.Size() != regionSize {
 		return nil, fmt.Errorf("offer of memory: %s is not sealed or has another size: %w", path, errors.Join(err, e, os.ErrInvalid))
 	}
 	region, err := mapMemory(int(f.Fd()))
@@ -77,11 +77,11 @@ func acceptMemory(offer string) (*memory, error) {
 		unmap(region)
 		return nil, fmt.Errorf("offer of memory: %s has another secret", path)
 	}
-	return newMemory(region), nil
+	return newRegion(region), nil
 }
 
 func mapMemory(fd int) ([]byte, error) {
-	region, err := unix.Mmap(fd, 0, memorySize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	region, err := unix.Mmap(fd, 0, regionSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, fmt.Errorf("map shared memory: %w", err)
 	}
@@ -90,5 +90,5 @@ func mapMemory(fd int) ([]byte, error) {
 
 func unmap(region []byte) { _ = unix.Munmap(region) } // fails for a wrong region only
 
-// yield lets other processes have the processor for a moment if they wait for it.
-func yield() { _, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }
+// Yield gives the CPU to another runnable thread, between two polls.
+func Yield() { _, _, _ = unix.Syscall(unix.SYS_SCHED_YIELD, 0, 0, 0) }
