@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -29,10 +30,10 @@ func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.Rev
 	if !s.c.conf.Security.Enabled() {
 		return nil, status.Error(codes.FailedPrecondition, "this cluster does not use TLS, so it has no certificates to revoke")
 	}
-	if r.Name == "" || len(r.Name)+len(r.KeepSerial) > maxName {
+	if r.Name == "" || len(r.Name)+len(r.KeepSerial) > raftnode.MaxName {
 		return nil, status.Error(codes.InvalidArgument, "give the name that the certificate was issued to")
 	}
-	for id, address := range s.c.members.all() {
+	for id, address := range s.c.raft.Members() {
 		if s.cutsOff(ctx, secure.Revocation{Name: r.Name, At: s.c.conf.Faults.Now(), KeepSerial: r.KeepSerial}, id, address) {
 			return nil, status.Errorf(codes.FailedPrecondition, "coordinator %s uses a certificate of %s: install a new one there and name it with --keep-cert, "+
 				"or run `lockstep cluster remove %s` first", id, r.Name, id)
@@ -50,9 +51,9 @@ func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.Rev
 // cutsOff reports whether r covers the certificate that a coordinator shows on a new connection.
 // If the coordinator is down, its certificate is taken to bear its name.
 func (s *certificates) cutsOff(ctx context.Context, r secure.Revocation, id, address string) bool {
-	ctx, cancel := context.WithTimeout(ctx, raftTimeout)
+	ctx, cancel := context.WithTimeout(ctx, raftnode.RPCTimeout)
 	defer cancel()
-	conn, err := s.c.streams.dial(ctx, address)
+	conn, err := s.c.raft.Dial(ctx, address)
 	if err != nil {
 		return id == r.Name && r.KeepSerial == ""
 	}

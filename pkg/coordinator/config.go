@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -121,6 +122,18 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
+// raftNode returns the settings of the Raft node. c must have its defaults.
+func (c Config) raftNode(state *fsm) raftnode.Config {
+	return raftnode.Config{
+		ID: c.ID, Advertise: c.Advertise, DataDir: c.DataDir, Peers: c.Peers, Join: c.Join, ElectionTimeout: c.ElectionTimeout,
+		Log: c.Log.Named(c.ID), Faults: c.Faults, NoSync: c.noSync, FSM: state,
+		CheckCommand: func(data []byte) error {
+			_, err := cluster.Decode(data)
+			return err
+		},
+	}
+}
+
 // Validate reports everything that is wrong with the configuration.
 func (c Config) Validate() error {
 	c = c.withDefaults()
@@ -149,8 +162,8 @@ func (c Config) Validate() error {
 		bad("--peers does not list %q: it must name every coordinator, including this one", c.ID)
 	} else if own != c.Advertise {
 		bad("--peers says %s=%s, --advertise says %s: they must agree", c.ID, own, c.Advertise)
-	} else if n := len(peerName(c.ID, own)); len(c.Peers) > 1 && n > maxName {
-		bad("--id and the address are too long: they take %d bytes, at most %d are allowed", n, maxName)
+	} else if n := len(raftnode.PeerName(c.ID, own)); len(c.Peers) > 1 && n > raftnode.MaxName {
+		bad("--id and the address are too long: they take %d bytes, at most %d are allowed", n, raftnode.MaxName)
 	}
 	if c.Join && len(c.Peers) < 2 {
 		bad("--join needs --peers: name the coordinators of the group, and this one")

@@ -25,17 +25,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 const (
-	raftTimeout      = 2 * time.Second // for one message between nodes
 	proposeTimeout   = 2 * time.Second // for Raft to accept a proposal
 	barrierTimeout   = 5 * time.Second // for a new leader to apply the committed log
 	drainTimeout     = time.Second     // for calls to end at shutdown
-	snapshotsKept    = 2
-	maxMessage       = 64 << 20 // bytes of one gRPC message
-	window           = 4 << 20  // bytes that a caller may send before this node has read them
+	maxMessage       = 64 << 20        // bytes of one gRPC message
+	window           = 4 << 20         // bytes that a caller may send before this node has read them
 	keepaliveEvery   = 5 * time.Second
 	keepaliveTimeout = 3 * time.Second
 )
@@ -45,14 +45,9 @@ type Coordinator struct {
 	conf    Config
 	log     *zap.Logger
 	fsm     *fsm
-	store   *store
-	history *history
-	members *roster
 	revoked *secure.RevocationList // nil without TLS
-	mux     *mux
-	streams *streams
-	trans   transport
-	raft    *raft.Raft
+	mux     *mux.Mux
+	raft    *raftnode.Node
 	server  *grpc.Server
 	page    *http.Server
 	access  *web.Access  // to the page; nil if everybody may use it
@@ -60,7 +55,7 @@ type Coordinator struct {
 	health  *health.Server
 	dials   *dials
 	leading atomic.Pointer[leader] // nil while this node does not lead
-	leaders atomic.Int64           // see countLeaders
+	leaders atomic.Int64           // see observe
 	records *records
 	data    *data
 	outputs *outputs
@@ -71,7 +66,7 @@ type Coordinator struct {
 	end       context.CancelFunc
 	receivers sync.WaitGroup // the sessions' receiving goroutines
 
-	// prepare checks a submitted job; outside tests it is receive in data.go.
+	// prepare checks a submitted job; outside tests it is receive in receive.go.
 	prepare func(context.Context, *pb.SubmitRequest) (*cluster.Submit, error)
 }
 
@@ -101,7 +96,6 @@ func open(conf Config) (*Coordinator, error) {
 	}
 	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: newFSM()}
 	c.prepare = c.receive
-	c.members = &roster{given: conf.Peers}
 	c.stopping, c.stop = context.WithCancel(context.Background())
 	c.ended, c.end = context.WithCancel(context.Background())
 	c.records = newRecords(c)
@@ -116,36 +110,27 @@ func open(conf Config) (*Coordinator, error) {
 	if c.access, err = pageAccess(conf); err != nil {
 		return nil, err
 	}
-	if c.history, err = openHistory(conf.DataDir, c.log); err != nil {
+	if c.raft, err = raftnode.Open(conf.raftNode(c.fsm)); err != nil {
 		return nil, err
 	}
-	if c.store, err = openStore(conf.DataDir, conf.noSync, c.found); err != nil {
-		return nil, err
-	}
-	c.store.faults = conf.Faults
-	c.measureDisk()
+	c.conf.ElectionTimeout = c.raft.ElectionTimeout()
 	if c.data, err = newData(c); err != nil {
-		return nil, errors.Join(err, c.store.close())
+		return nil, errors.Join(err, c.raft.Close())
 	}
 	c.outputs = newOutputs(c)
 	if c.scrape, err = metrics.Handler(conf.Security, c.metrics()); err != nil {
-		return nil, errors.Join(err, c.store.close())
+		return nil, errors.Join(err, c.raft.Close())
 	}
-	if err := c.openTransport(); err != nil {
-		return nil, errors.Join(err, c.store.close())
-	}
-	if err := c.openRaft(); err != nil {
-		err = errors.Join(err, c.trans.Close())
-		c.mux.close()
-		return nil, errors.Join(err, c.store.close())
+	if err := c.startRaft(); err != nil {
+		return nil, errors.Join(err, c.raft.Close())
 	}
 	c.observe()
 	c.openServer()
 	return c, nil
 }
 
-// openTransport listens, and shares the port between gRPC and Raft.
-func (c *Coordinator) openTransport() error {
+// startRaft listens, and starts Raft on its share of the port.
+func (c *Coordinator) startRaft() error {
 	listener := c.conf.Listener
 	if listener != nil {
 		c.conf.Listen = listener.Addr().String()
@@ -163,49 +148,11 @@ func (c *Coordinator) openTransport() error {
 			return err
 		}
 	}
-	c.mux = newMux(listener, serverTLS, c.revoked, c.members.all, c.log)
-	c.streams = &streams{inbox: c.mux.raft, id: c.conf.ID, advertise: c.conf.Advertise, tls: clientTLS, revoked: c.revoked, dialer: c.conf.Security.Dialer}
-	c.trans = transport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:  c.streams,
-		MaxPool: 3, Timeout: raftTimeout, Logger: raftLogger(c.log),
-		// Send one request at a time. With several in flight, a leader that learns of a newer
-		// term may wait for ever to send the next one, and raft.Shutdown waits for the leader.
-		MaxRPCsInFlight:       1,
-		ServerAddressProvider: c.members,
-	})}
-	return nil
-}
-
-func (c *Coordinator) raftConfig() *raft.Config {
-	conf := raft.DefaultConfig()
-	conf.LocalID = raft.ServerID(c.conf.ID)
-	conf.HeartbeatTimeout = c.conf.ElectionTimeout
-	conf.ElectionTimeout = c.conf.ElectionTimeout
-	conf.LeaderLeaseTimeout = c.conf.ElectionTimeout * 3 / 4
-	conf.CommitTimeout = 100 * time.Millisecond // how late an idle follower learns what is committed
-	conf.SnapshotInterval = 30 * time.Second
-	conf.SnapshotThreshold = 2048
-	conf.TrailingLogs = 1024
-	conf.BatchApplyCh = true // commits what many workers report at once with few writes
-	conf.NoLegacyTelemetry = true
-	conf.Logger = raftLogger(c.log)
-	return conf
-}
-
-func (c *Coordinator) openRaft() (err error) {
-	if err := errors.Join(c.store.checkCommands(), c.history.repair(c.store)); err != nil {
-		return fmt.Errorf("read %s: %w", c.conf.DataDir, err)
+	c.mux = mux.New(listener, serverTLS, c.revoked, c.raft.Admit, c.log)
+	if err = c.raft.Start(raftnode.Network{Listener: c.mux.Raft(), TLS: clientTLS, Dialer: c.conf.Security.Dialer, Revoked: c.revoked}); err != nil {
+		c.mux.Close()
 	}
-	c.store.spare = c.history.spare
-	if c.raft, err = raft.NewRaft(c.raftConfig(), c.fsm, c.store, c.store, c.history, c.trans); err != nil {
-		return fmt.Errorf("start Raft from %s: %w", c.conf.DataDir, err)
-	}
-	c.members.raft.Store(c.raft)
-	if err := c.checkGroup(); err != nil {
-		return errors.Join(err, c.raft.Shutdown().Error())
-	}
-	c.store.waits.Store(true)
-	return nil
+	return err
 }
 
 func (c *Coordinator) openServer() {
@@ -238,19 +185,19 @@ func (c *Coordinator) openServer() {
 
 // run serves until ctx ends, and then closes everything.
 func (c *Coordinator) run(ctx context.Context) error {
-	c.log.Info("coordinator started", zap.String("address", c.conf.Advertise), zap.Int("peers", len(c.members.all())))
+	c.log.Info("coordinator started", zap.String("address", c.conf.Advertise), zap.Int("peers", len(c.raft.Members())))
 	g, ctx := errgroup.WithContext(ctx)
 	leading, resign := context.WithCancel(context.Background())
-	g.Go(c.mux.serve)
+	g.Go(c.mux.Serve)
 	g.Go(func() error { return c.enforceRevocations(ctx) })
 	g.Go(func() error {
-		if err := c.server.Serve(c.mux.grpc); !errors.Is(err, grpc.ErrServerStopped) { // it was stopped before it started to serve
+		if err := c.server.Serve(c.mux.GRPC()); !errors.Is(err, grpc.ErrServerStopped) { // it was stopped before it started to serve
 			return err
 		}
 		return nil
 	})
 	g.Go(func() error {
-		if err := c.page.Serve(c.mux.http); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
+		if err := c.page.Serve(c.mux.HTTP()); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 			return err
 		}
 		return nil
@@ -261,7 +208,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		c.follow(leading)
 		return nil
 	})
-	for _, loop := range []func(context.Context){c.followDisk, c.records.run, c.data.run, c.outputs.run} {
+	for _, loop := range []func(context.Context){c.raft.AdaptElectionTimeout, c.records.run, c.data.run, c.outputs.run} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil
@@ -279,7 +226,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 // down. So it must be shut down after everything that waits for its answers.
 func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct{}) error {
 	c.health.Shutdown()
-	if c.leading.Load() != nil && len(c.members.voting()) > 1 {
+	if c.leading.Load() != nil && len(c.raft.Voters()) > 1 {
 		if err := c.raft.LeadershipTransfer().Error(); err != nil {
 			c.log.Warn("could not transfer leadership; the other coordinators will elect a leader", zap.Error(err))
 		}
@@ -296,13 +243,10 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	case <-time.After(drainTimeout + c.conf.ElectionTimeout):
 		c.log.Warn("the leader's loop has not ended in time; stopping anyway")
 	}
-	c.store.stop()
-	err := c.endRaft()
-	c.trans.CloseStreams()
-	err = errors.Join(err, c.trans.Close())
-	c.mux.close()
+	c.raft.StopWrites()
+	err := errors.Join(c.endRaft(), c.raft.Close())
+	c.mux.Close()
 	c.dials.close()
-	err = errors.Join(err, c.store.close())
 	c.log.Info("coordinator stopped", zap.Error(err))
 	return err
 }
@@ -345,7 +289,7 @@ func (c *Coordinator) offer(op cluster.Op) (answer func() (job string, err error
 // leaderAddress returns the address of the leader, or "" if this node knows of none.
 func (c *Coordinator) leaderAddress() string {
 	address, id := c.raft.LeaderWithID()
-	if a, ok := c.members.all()[string(id)]; ok {
+	if a, ok := c.raft.Members()[string(id)]; ok {
 		return a
 	}
 	return string(address)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -314,11 +315,11 @@ func TestOpenFailsCleanly(t *testing.T) {
 	if err := Run(g.ctx(), conf); err == nil || !strings.Contains(err.Error(), "address already in use") {
 		t.Errorf("port in use: %v", err)
 	}
-	s, err := openStore(dir, true, nil)
+	n, err := raftnode.Open(conf.withDefaults().raftNode(newFSM()))
 	if err != nil {
 		t.Fatalf("the store is still open: %v", err)
 	}
-	if err := s.close(); err != nil {
+	if err := n.Close(); err != nil {
 		t.Error(err)
 	}
 	conf.Listen = "0.0.0.0:0"

@@ -173,7 +173,7 @@ func (d *data) sources(workers []cluster.Member) (all []blobstore.Source) {
 		}
 	}
 	add(d.c.leaderAddress())
-	for _, address := range d.c.members.all() {
+	for _, address := range d.c.raft.Members() {
 		add(address)
 	}
 	for _, w := range workers {

@@ -7,6 +7,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/keepalive"
+
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 )
 
 // dials holds one connection for each address that this node calls.
@@ -39,7 +41,7 @@ func (d *dials) to(address string) (*grpc.ClientConn, error) {
 		return conn, nil
 	}
 	if d.conns == nil {
-		return nil, errStopping
+		return nil, raftnode.ErrStopping
 	}
 	conn, err := grpc.NewClient(address, d.options...)
 	if err == nil {

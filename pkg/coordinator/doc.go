@@ -11,12 +11,9 @@
 //
 // # One port
 //
-// gRPC, Raft and browsers share one port. The first bytes of a connection (after the
-// TLS handshake, if there is one) tell them apart: gRPC starts with the preface of
-// HTTP/2, PRI, Raft with raftMagic, and everything else is HTTP/1.1, for the page of
-// internal/tracking/web. So a node has a single address, and the leader's Raft address is also
-// the one for users. A node that opens a Raft connection sends its id, address and
-// edition, and must be one of --peers.
+// gRPC, Raft and the web UI share one port (internal/mux). So a node has a single address, and the
+// leader's Raft address is also the one for users. Raft's storage, transport and membership are in
+// internal/raftnode.
 //
 // # The path of a request
 //

@@ -60,10 +60,10 @@ func (c *Coordinator) route(ctx context.Context, deadline time.Time) (*grpc.Clie
 
 // leaderless explains why there is no leader, as far as this node knows.
 func (c *Coordinator) leaderless() string {
-	if err := c.store.failure(); err != nil {
+	if err := c.raft.WriteError(); err != nil {
 		return fmt.Sprintf("coordinator %s cannot write its log: free space in %s, and it will continue: %v", c.conf.ID, c.conf.DataDir, err)
 	}
-	return fmt.Sprintf("no leader for %s: a majority of the %d coordinators must be running, reach each other and have disk space", patience, len(c.members.voting()))
+	return fmt.Sprintf("no leader for %s: a majority of the %d coordinators must be running, reach each other and have disk space", patience, len(c.raft.Voters()))
 }
 
 // forwards reports whether the leader must answer calls of this method.
@@ -83,7 +83,7 @@ func (c *Coordinator) forwardUnary(ctx context.Context, req any, info *grpc.Unar
 	if !forwards(info.FullMethod) {
 		return handler(ctx, req)
 	}
-	if why := c.members.outside(c.conf.ID, c.conf.Advertise); why != "" {
+	if why := c.raft.NotMember(); why != "" {
 		return nil, c.notLeader(codes.Unavailable, why)
 	}
 	if r, ok := req.(*pb.SubmitRequest); ok && r.RequestId == "" {
@@ -150,7 +150,7 @@ func (c *Coordinator) forwardStream(srv any, stream grpc.ServerStream, info *grp
 	if !forwards(info.FullMethod) {
 		return handler(srv, stream)
 	}
-	if why := c.members.outside(c.conf.ID, c.conf.Advertise); why != "" {
+	if why := c.raft.NotMember(); why != "" {
 		return c.notLeader(codes.Unavailable, why)
 	}
 	ctx, cancel := context.WithCancel(stream.Context())

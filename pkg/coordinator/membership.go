@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -39,7 +40,7 @@ func (a *admin) State(_ context.Context, r *pb.StateRequest) (*pb.StateResponse,
 		Id: a.c.conf.ID, Version: buildinfo.Version(), Edition: buildinfo.Edition,
 		Applied: a.c.raft.AppliedIndex(), CertificateEnds: toTime(a.c.conf.Security.Ends()),
 	}
-	if err := a.c.store.failure(); err != nil {
+	if err := a.c.raft.WriteError(); err != nil {
 		out.Failure = err.Error()
 	}
 	for _, s := range a.c.raft.GetConfiguration().Configuration().Servers {
@@ -62,11 +63,11 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if _, err := a.jobs.leader(); err != nil {
 		return nil, err
 	}
-	if _, _, err := net.SplitHostPort(r.Address); err != nil || r.Id == "" || len(peerName(r.Id, r.Address)) > maxName {
+	if _, _, err := net.SplitHostPort(r.Address); err != nil || r.Id == "" || len(raftnode.PeerName(r.Id, r.Address)) > raftnode.MaxName {
 		return nil, status.Errorf(codes.InvalidArgument, "coordinator %q at %q: give a short name and host:port", r.Id, r.Address)
 	}
-	known := a.c.members.all()
-	if old, ok := a.c.members.given[r.Id]; ok && old != r.Address {
+	known := a.c.raft.Members()
+	if old, ok := a.c.conf.Peers[r.Id]; ok && old != r.Address {
 		return nil, status.Errorf(codes.FailedPrecondition, "%s is the name of a coordinator at %s: choose another name", r.Id, old)
 	}
 	if old, ok := known[r.Id]; ok && old != r.Address {
@@ -99,7 +100,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 }
 
 // joins checks that the process at the address is the one to add.
-func (a *admin) joins(ctx context.Context, r *pb.AddRequest, known peers) error {
+func (a *admin) joins(ctx context.Context, r *pb.AddRequest, known raftnode.Peers) error {
 	state, err := a.stateOf(ctx, r.Address)
 	switch {
 	case err != nil:
@@ -146,7 +147,7 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 		return nil, err
 	}
 	alive, rest := 0, 0
-	present, voters := false, a.c.members.voting()
+	present, voters := false, a.c.raft.Voters()
 	for _, n := range a.c.coordinators(ctx) {
 		switch {
 		case n.Id == r.Id:

@@ -144,13 +144,15 @@ func TestCoordinatorThatCannotWrite(t *testing.T) {
 	leader := g.leader()
 	group, jobs := g.admin(leader)
 	stuck := g.follower()
-	write, err := g.nodes[stuck].c.store.db.Begin(true) // all others wait for it
+	full := errors.New("no space left on device")
+	resume, err := g.nodes[stuck].c.raft.StallWrites(full)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = write.Rollback() }()
-	full := errors.New("no space left on device")
-	g.nodes[stuck].c.store.failed.Store(&full)
+	defer func() { _ = resume() }()
+	if m := g.nodes[stuck].c.leaderless(); !strings.Contains(m, "free space in "+g.dirs[stuck]) {
+		t.Errorf("without a leader, users see: %s", m)
+	}
 	g.submit(leader, "a")
 	nodes, err := jobs.Nodes(g.ctx(), &pb.NodesRequest{})
 	if err != nil {
@@ -269,7 +271,7 @@ func TestNonVotersDoNotCountTowardsAQuorum(t *testing.T) {
 	if _, err := group.Add(g.ctx(), &pb.AddRequest{Id: "c4", Address: g.peers["c4"]}); err != nil {
 		t.Fatal(err)
 	}
-	if voters := g.nodes[g.leader()].c.members.voting(); len(voters) != 4 {
+	if voters := g.nodes[g.leader()].c.raft.Voters(); len(voters) != 4 {
 		t.Errorf("voters after Add was repeated: %v", voters)
 	}
 }

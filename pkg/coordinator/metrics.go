@@ -42,7 +42,7 @@ func (c *Coordinator) metrics() []metrics.Family {
 		one("lockstep_raft_leader_changes_total", "Leaders that this coordinator has followed, or been.", func() float64 { return float64(c.leaders.Load()) }),
 		one("lockstep_raft_term", "Present term of Raft.", func() float64 { return float64(c.raft.CurrentTerm()) }),
 		one("lockstep_raft_applied_index", "Last log entry that this coordinator has applied.", func() float64 { return float64(c.raft.AppliedIndex()) }),
-		one("lockstep_raft_log_failed", "1 if the last write to the log failed, as on a full disk.", func() float64 { return metrics.Flag(c.store.failure() != nil) }),
+		one("lockstep_raft_log_failed", "1 if the last write to the log failed, as on a full disk.", func() float64 { return metrics.Flag(c.raft.WriteError() != nil) }),
 		{Name: "lockstep_jobs", Help: "Jobs by state.", Labels: []string{"state"}, Read: c.jobStates},
 		{Name: "lockstep_workers", Help: "Workers by state: training, free, faulty, or lost within the last hour. Only the leader knows.", Labels: []string{"state"}, Read: c.workerStates},
 		ofJob("lockstep_job_steps", "Steps that a running job has done.", func(j *cluster.Job, p *live) float64 { return float64(p.steps.Last().GetGlobalStep()) }),

@@ -35,7 +35,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 	defer cancel()
 	var out []*pb.Coordinator
 	var wg sync.WaitGroup
-	for id, a := range c.members.all() {
+	for id, a := range c.raft.Members() {
 		node := &pb.Coordinator{Id: id, Address: a, Leader: id == c.conf.ID, Alive: id == c.conf.ID}
 		out = append(out, node)
 		if node.Alive {
@@ -45,7 +45,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 		}
 	}
 	wg.Wait()
-	voters := c.members.voting()
+	voters := c.raft.Voters()
 	for _, n := range out {
 		if n.Alive && n.Trouble == "" && voters[n.Id] == "" {
 			n.Trouble = fmt.Sprintf("it has no vote yet; if adding it was interrupted, repeat `lockstep cluster add %s=%s`", n.Id, n.Address)

@@ -108,7 +108,7 @@ func (o *outputs) run(ctx context.Context) {
 // current reports whether this node has a leader and has applied what it knows to be committed.
 func (c *Coordinator) current() bool {
 	committed := c.raft.CommitIndex()
-	return c.leaderAddress() != "" && committed > 0 && c.raft.AppliedIndex() >= committed && c.store.failure() == nil
+	return c.leaderAddress() != "" && committed > 0 && c.raft.AppliedIndex() >= committed && c.raft.WriteError() == nil
 }
 
 // repair fetches the files that this node lacks.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -29,10 +30,10 @@ func newPage(c *Coordinator) *http.Server {
 		switch {
 		case !c.conf.Security.Enabled():
 			return ctx
-		case !certified(conn):
+		case !mux.Certified(conn):
 			return context.WithValue(ctx, visitor{}, caller{secure.Machine, tokenUser})
 		}
-		return web.Trusted(context.WithValue(ctx, visitor{}, caller{roleOf(conn), secure.NameOf(inner(conn))}))
+		return web.Trusted(context.WithValue(ctx, visitor{}, caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}))
 	}
 	return server
 }

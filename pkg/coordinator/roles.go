@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -69,20 +70,12 @@ type callers struct {
 func newCallers() callers { return callers{insecure.NewCredentials()} }
 
 func (callers) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return conn, caller{roleOf(conn), secure.NameOf(inner(conn))}, nil
+	return conn, caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}, nil
 }
 
 func (c callers) Clone() credentials.TransportCredentials { return c }
 
-func roleOf(conn net.Conn) secure.Role { return secure.RoleOf(inner(conn)) }
-
-// inner returns the connection that a peeked one wraps.
-func inner(conn net.Conn) net.Conn {
-	if p, ok := conn.(*peeked); ok {
-		return p.Conn
-	}
-	return conn
-}
+func roleOf(conn net.Conn) secure.Role { return secure.RoleOf(mux.Unwrap(conn)) }
 
 func callerOf(ctx context.Context) caller {
 	p, _ := peer.FromContext(ctx)

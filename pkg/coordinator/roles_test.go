@@ -2,7 +2,9 @@ package coordinator
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -10,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -18,6 +19,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -98,8 +101,7 @@ func TestRoles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = (&streams{id: "c1", advertise: l.Addr().String(), tls: conf}).Dial(raft.ServerAddress(l.Addr().String()), patient)
-		if (err == nil) != (name == "c1") {
+		if err := dialAsCoordinator(l.Addr().String(), conf()); (err == nil) != (name == "c1") {
 			t.Errorf("%s as a coordinator: %v", name, err)
 		}
 		browse := http.Client{Transport: &http.Transport{TLSClientConfig: conf()}}
@@ -132,4 +134,22 @@ func TestUserOfForwardedCall(t *testing.T) {
 			t.Errorf("%v: forwarded as %q", c.who, got)
 		}
 	}
+}
+
+// dialAsCoordinator returns an error unless the node accepts a Raft connection from c1, its own name.
+func dialAsCoordinator(address string, conf *tls.Config) error {
+	conn, err := tls.Dial("tcp", address, conf)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	name := raftnode.PeerName("c1", address)
+	if _, err := conn.Write(append([]byte{mux.RaftMagic, byte(len(name))}, name...)); err != nil {
+		return err
+	}
+	var answer [1]byte
+	if _, err := conn.Read(answer[:]); err != nil || answer[0] != mux.RaftMagic {
+		return fmt.Errorf("answer %q, %v", answer, err)
+	}
+	return nil
 }

@@ -192,7 +192,7 @@ func TestWorkersOutliveAStuckLog(t *testing.T) {
 	id := g.submit("c1", "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
 	w.assignment()
-	write, err := g.nodes["c1"].c.store.db.Begin(true) // all others wait for it
+	resume, err := g.nodes["c1"].c.raft.StallWrites(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +204,7 @@ func TestWorkersOutliveAStuckLog(t *testing.T) {
 		t.Errorf("order %v, session open: %t", m, open)
 	case <-time.After(1500 * time.Millisecond): // longer than WorkerTTL
 	}
-	if err := write.Rollback(); err != nil {
+	if err := resume(); err != nil {
 		t.Fatal(err)
 	}
 	g.eventually("the checkpoint is known", func() bool { return len(g.get("c1", id).Checkpoints) == 1 })

@@ -18,6 +18,9 @@ import (
 // maxText is the maximum length of a text that a worker sends, in bytes.
 const maxText = 64 << 10
 
+// helloTimeout bounds the wait for the first message of a session.
+const helloTimeout = 5 * time.Second
+
 // sessions implements the Sessions service.
 type sessions struct {
 	pb.UnimplementedSessionsServer

@@ -14,6 +14,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -83,7 +84,7 @@ func (s *storage) Replicate(ctx context.Context, r *pb.ReplicateRequest) (_ *pb.
 
 // commitBlob replicates a file, and then records it in Raft.
 func (c *Coordinator) commitBlob(ctx context.Context, op *cluster.Stored) error {
-	if err := c.replicate(ctx, c.members.voting(), &pb.ReplicateRequest{JobId: op.Job, File: blobstore.File(op.Blob).Part()}); err != nil {
+	if err := c.replicate(ctx, c.raft.Voters(), &pb.ReplicateRequest{JobId: op.Job, File: blobstore.File(op.Blob).Part()}); err != nil {
 		return err
 	}
 	_, err := c.propose(op)
@@ -92,7 +93,7 @@ func (c *Coordinator) commitBlob(ctx context.Context, op *cluster.Stored) error 
 
 // replicateUpload returns once a quorum has the files with this data root, if it is an upload.
 func (c *Coordinator) replicateUpload(ctx context.Context, root string) error {
-	group := c.members.voting()
+	group := c.raft.Voters()
 	if !blobstore.IsID(root) || len(group) == 1 {
 		return nil
 	}
@@ -101,7 +102,7 @@ func (c *Coordinator) replicateUpload(ctx context.Context, root string) error {
 
 // replicate returns once a majority of the group has verified and synced the files. The others copy
 // them later. The code of the error is DataLoss if a majority found them nowhere.
-func (c *Coordinator) replicate(ctx context.Context, group peers, r *pb.ReplicateRequest) error {
+func (c *Coordinator) replicate(ctx context.Context, group raftnode.Peers, r *pb.ReplicateRequest) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	ctx, cancel := context.WithTimeout(ctx, replicateTimeout)
@@ -153,7 +154,7 @@ func (c *Coordinator) replicateAt(ctx context.Context, id, address string, r *pb
 // evacuate returns once a quorum of the coordinators that remain without one of them has all
 // files, except those that are lost anyway.
 func (c *Coordinator) evacuate(ctx context.Context, leaving string) error {
-	rest := maps.Clone(c.members.voting())
+	rest := maps.Clone(c.raft.Voters())
 	delete(rest, leaving)
 	var all []*pb.ReplicateRequest
 	for _, n := range c.data.needs() {
@@ -166,7 +167,7 @@ func (c *Coordinator) evacuate(ctx context.Context, leaving string) error {
 	}
 	for _, r := range all {
 		err := c.replicate(ctx, rest, r)
-		if status.Code(err) == codes.DataLoss && c.replicateAt(ctx, leaving, c.members.all()[leaving], r) != nil {
+		if status.Code(err) == codes.DataLoss && c.replicateAt(ctx, leaving, c.raft.Members()[leaving], r) != nil {
 			continue
 		}
 		if err != nil {

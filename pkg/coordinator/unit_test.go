@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -17,79 +16,12 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
-
-func TestStore(t *testing.T) {
-	dir := t.TempDir()
-	s, err := openStore(dir, false, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if first, err := s.FirstIndex(); first != 0 || err != nil {
-		t.Errorf("first of none: %d, %v", first, err)
-	}
-	at := time.Unix(7, 8)
-	entries := []*raft.Log{
-		{Index: 5, Term: 2, Type: raft.LogCommand, Data: []byte("five"), Extensions: []byte("ext"), AppendedAt: at},
-		{Index: 6, Term: 2, Type: raft.LogNoop}, {Index: 7, Term: 3, Data: []byte("seven")}, {Index: 300, Term: 3, Data: []byte("x")},
-	}
-	if err := errors.Join(s.StoreLogs(entries[:3]), s.StoreLog(entries[3]), s.SetUint64([]byte("term"), 9), s.Set([]byte("vote"), []byte("c1"))); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.close(); err != nil {
-		t.Fatal(err)
-	}
-	if s, err = openStore(dir, false, nil); err != nil {
-		t.Fatal(err)
-	}
-	defer s.close()
-	for _, want := range entries {
-		var got raft.Log
-		if err := s.GetLog(want.Index, &got); err != nil || !got.AppendedAt.Equal(want.AppendedAt) || got.Type != want.Type ||
-			got.Term != want.Term || !bytes.Equal(got.Data, want.Data) || !bytes.Equal(got.Extensions, want.Extensions) {
-			t.Errorf("entry %d: %+v, %v", want.Index, got, err)
-		}
-	}
-	if err := s.DeleteRange(0, 6); err != nil {
-		t.Fatal(err)
-	}
-	first, err1 := s.FirstIndex()
-	last, err2 := s.LastIndex()
-	if first != 7 || last != 300 || err1 != nil || err2 != nil {
-		t.Errorf("after deletion %d..%d, %v, %v", first, last, err1, err2)
-	}
-	if err := s.GetLog(6, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("deleted entry: %v", err)
-	}
-	if n, err := s.GetUint64([]byte("term")); n != 9 || err != nil {
-		t.Errorf("term %d, %v", n, err)
-	}
-	if n, err := s.GetUint64([]byte("none")); n != 0 || err != nil {
-		t.Errorf("variable that was never set: %d, %v", n, err)
-	}
-	if _, err := s.GetUint64([]byte("vote")); err == nil {
-		t.Error("text was read as a number")
-	}
-	if _, err := openStore(dir, false, nil); err == nil || !strings.Contains(err.Error(), "another coordinator") {
-		t.Errorf("a second process opened the store: %v", err)
-	}
-}
-
-func TestDamagedLogEntry(t *testing.T) {
-	good := encodeLog(&raft.Log{Index: 1, Data: []byte("data"), Extensions: []byte("ext")})
-	huge := bytes.Clone(good)
-	huge[18] = 0xff
-	for name, bad := range map[string][]byte{"empty": nil, "short": good[:20], "version": append([]byte{9}, good[1:]...), "length": huge} {
-		if err := decodeLog(1, bad, new(raft.Log)); err == nil {
-			t.Errorf("%s: no error", name)
-		}
-	}
-}
 
 func TestValidateReportsAll(t *testing.T) {
 	err := Config{Peers: map[string]string{"c2": "nowhere"}, Listen: ":7", WorkerTTL: time.Second, KeepRuns: 10}.Validate()
@@ -101,7 +33,7 @@ func TestValidateReportsAll(t *testing.T) {
 			t.Errorf("no %q in:\n%v", want, err)
 		}
 	}
-	long := strings.Repeat("c", maxName)
+	long := strings.Repeat("c", raftnode.MaxName)
 	group := map[string]string{long: "127.0.0.1:7400", "c2": "127.0.0.1:7401"}
 	if err := (Config{ID: long, Listen: "127.0.0.1:7400", Peers: group, DataDir: "d"}).Validate(); err == nil || !strings.Contains(err.Error(), "at most 255") {
 		t.Errorf("an id that is too long for the others: %v", err)
@@ -249,13 +181,4 @@ func speak(address string, conf *tls.Config) error {
 		return errors.New("not HTTP/2")
 	}
 	return nil
-}
-
-// Several requests in flight to one follower can block each other for ever if the
-// follower has a newer term, and then Raft cannot shut down.
-func TestReplicationIsOneByOne(t *testing.T) {
-	g := newGroup(t, 1)
-	if p, err := g.nodes["c1"].c.trans.AppendEntriesPipeline("c1", "127.0.0.1:1"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
-		t.Errorf("%v, %v", p, err)
-	}
 }

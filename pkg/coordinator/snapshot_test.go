@@ -6,8 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/hashicorp/raft"
 )
 
 // snapshot makes the node save its state and shorten its log as much as it ever does.
@@ -61,7 +59,7 @@ func TestDamagedSnapshot(t *testing.T) {
 		}
 		g.snapshot("c1") // an intact one for the next round
 	}
-	first, err := g.nodes["c1"].c.store.FirstIndex()
+	first, err := g.nodes["c1"].c.raft.Log().FirstIndex()
 	if err != nil || first < 10 {
 		t.Errorf("the log is never shortened: it begins at %d, %v", first, err)
 	}
@@ -81,33 +79,5 @@ func TestAllSnapshotsDamaged(t *testing.T) {
 	err := Run(g.ctx(), Config{ID: "c1", Listen: "127.0.0.1:0", Peers: g.peers, DataDir: g.dirs["c1"], noSync: true})
 	if err == nil || !strings.Contains(err.Error(), "is missing after the newest intact snapshot") || !strings.Contains(err.Error(), "from a backup") {
 		t.Errorf("got %v", err)
-	}
-}
-
-// A disk that is full at the first start leaves nothing that stops the second one.
-func TestFirstStartThatFails(t *testing.T) {
-	dir := t.TempDir()
-	full := errors.New("no space left on device")
-	_, err := openStore(dir, true, func(s *store) error {
-		return errors.Join(s.SetUint64([]byte("CurrentTerm"), 1), full) // as Raft begins
-	})
-	if !errors.Is(err, full) {
-		t.Fatalf("got %v", err)
-	}
-	draft := filepath.Join(dir, "raft.db.new")
-	if err := os.WriteFile(draft, []byte("half a page"), 0o600); err != nil { // the process was killed
-		t.Fatal(err)
-	}
-	s, err := openStore(dir, true, func(s *store) error { return s.StoreLog(&raft.Log{Index: 1}) })
-	if err != nil {
-		t.Fatal(err)
-	}
-	term, err1 := s.GetUint64([]byte("CurrentTerm"))
-	last, err2 := s.LastIndex()
-	if err := errors.Join(err1, err2, s.close()); err != nil || term != 0 || last != 1 {
-		t.Errorf("term %d, last entry %d, %v", term, last, err)
-	}
-	if _, err := os.Stat(draft); !os.IsNotExist(err) {
-		t.Errorf("the draft is left: %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package coordinator
+package raftnode
 
 import (
 	"encoding/binary"
@@ -14,26 +14,25 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// store keeps the Raft log and Raft's own variables in one bbolt file. Each write is
-// synced to disk before it returns. store implements raft.LogStore and raft.StableStore.
+// logStore keeps the Raft log and Raft's own variables in one bbolt file. Each write is
+// synced to disk before it returns. It implements raft.LogStore and raft.StableStore.
 //
 //	bucket "log"   index (8 bytes, big-endian) -> entry, see encodeLog
 //	bucket "vars"  name -> value
-type store struct {
-	db     *bbolt.DB
-	quit   chan struct{}         // closed when Raft is about to stop
-	failed atomic.Pointer[error] // the last write's error; nil if it succeeded
-	waits  atomic.Bool           // see SetUint64
-	pace   diskPace
-	faults machine.Faults
-	spare  func() uint64 // the last entry that may be removed to save space; nil means any
+type logStore struct {
+	db          *bbolt.DB
+	quit        chan struct{}         // closed when Raft is about to stop
+	failed      atomic.Pointer[error] // the last write's error; nil if it succeeded
+	waits       atomic.Bool           // see SetUint64
+	latency     writeLatency
+	faults      machine.Faults
+	compactable func() uint64 // the last entry that may be removed to save space; nil means any
 }
 
-// writeAgain is the pause before a failed write is retried.
-const writeAgain = 100 * time.Millisecond
+// writeBackoff is the pause before a failed write is retried.
+const writeBackoff = 100 * time.Millisecond
 
 // openTimeout bounds the wait for another process to release the file.
 const openTimeout = 2 * time.Second
@@ -43,15 +42,15 @@ const logVersion = 1
 func logBucket() []byte { return []byte("log") }
 func varBucket() []byte { return []byte("vars") }
 
-// openStore opens the file in dir. If there is none, it creates one and calls fill, if that is not
+// openLogStore opens the file in dir. If there is none, it creates one and calls fill, if that is not
 // nil, to write what every log begins with. If noSync is set, writes are not synced.
-func openStore(dir string, noSync bool, fill func(*store) error) (*store, error) {
+func openLogStore(dir string, noSync bool, fill func(*logStore) error) (*logStore, error) {
 	path := filepath.Join(dir, "raft.db")
 	err := create(path, noSync, fill)
 	if err == nil {
 		err = checkFile(path)
 	}
-	var s *store
+	var s *logStore
 	if err == nil {
 		s, err = openFile(path, noSync)
 	}
@@ -64,20 +63,20 @@ func openStore(dir string, noSync bool, fill func(*store) error) (*store, error)
 	return s, nil
 }
 
-// errStopping is returned by writes and dials after the node has begun to stop.
-var errStopping = errors.New("the coordinator is stopping")
+// ErrStopping is returned by writes after the node has begun to stop.
+var ErrStopping = errors.New("the coordinator is stopping")
 
 // update runs a write transaction, and remembers whether it failed.
-func (s *store) update(f func(*bbolt.Tx) error) error {
+func (s *logStore) update(f func(*bbolt.Tx) error) error {
 	select {
 	case <-s.quit:
-		return errStopping
+		return ErrStopping
 	default:
 	}
 	began := time.Now()
 	err := s.db.Update(f)
 	s.faults.Write()
-	s.pace.add(time.Since(began))
+	s.latency.add(time.Since(began))
 	if err != nil {
 		s.failed.Store(&err)
 	} else {
@@ -87,7 +86,7 @@ func (s *store) update(f func(*bbolt.Tx) error) error {
 }
 
 // failure returns the error of the last write, or nil if it succeeded.
-func (s *store) failure() error {
+func (s *logStore) failure() error {
 	if err := s.failed.Load(); err != nil {
 		return *err
 	}
@@ -95,21 +94,21 @@ func (s *store) failure() error {
 }
 
 // stop makes all writes return at once, so that Raft can stop.
-func (s *store) stop() { close(s.quit) }
+func (s *logStore) stop() { close(s.quit) }
 
-func (s *store) close() error { return s.db.Close() }
+func (s *logStore) close() error { return s.db.Close() }
 
 // FirstIndex returns the index of the oldest entry, 0 if there is none.
-func (s *store) FirstIndex() (uint64, error) {
+func (s *logStore) FirstIndex() (uint64, error) {
 	return s.edge(func(c *bbolt.Cursor) ([]byte, []byte) { return c.First() })
 }
 
 // LastIndex returns the index of the newest entry, 0 if there is none.
-func (s *store) LastIndex() (uint64, error) {
+func (s *logStore) LastIndex() (uint64, error) {
 	return s.edge(func(c *bbolt.Cursor) ([]byte, []byte) { return c.Last() })
 }
 
-func (s *store) edge(move func(*bbolt.Cursor) (key, value []byte)) (index uint64, err error) {
+func (s *logStore) edge(move func(*bbolt.Cursor) (key, value []byte)) (index uint64, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		if key, _ := move(tx.Bucket(logBucket()).Cursor()); key != nil {
 			index = binary.BigEndian.Uint64(key)
@@ -120,7 +119,7 @@ func (s *store) edge(move func(*bbolt.Cursor) (key, value []byte)) (index uint64
 }
 
 // GetLog reads one entry, or returns raft.ErrLogNotFound.
-func (s *store) GetLog(index uint64, out *raft.Log) error {
+func (s *logStore) GetLog(index uint64, out *raft.Log) error {
 	return s.db.View(func(tx *bbolt.Tx) error {
 		value := tx.Bucket(logBucket()).Get(key(index))
 		if value == nil {
@@ -132,13 +131,13 @@ func (s *store) GetLog(index uint64, out *raft.Log) error {
 
 // checkCommands returns an error if the log has a command that this program cannot decode.
 // Later, when Raft applies it, the only reaction left would be a panic.
-func (s *store) checkCommands() error {
+func (s *logStore) checkCommands(check func([]byte) error) error {
 	return s.db.View(func(tx *bbolt.Tx) error {
 		return tx.Bucket(logBucket()).ForEach(func(k, v []byte) error {
 			var l raft.Log
 			err := decodeLog(binary.BigEndian.Uint64(k), v, &l)
 			if err == nil && l.Type == raft.LogCommand {
-				_, err = cluster.Decode(l.Data)
+				err = check(l.Data)
 			}
 			if err != nil {
 				return fmt.Errorf("log entry %d was written by a newer version of this program or is damaged: start that version, or restore the directory from a backup: %w",
@@ -150,10 +149,10 @@ func (s *store) checkCommands() error {
 }
 
 // StoreLog writes one entry.
-func (s *store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
+func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
 // StoreLogs writes all entries or none.
-func (s *store) StoreLogs(logs []*raft.Log) error {
+func (s *logStore) StoreLogs(logs []*raft.Log) error {
 	return s.update(func(tx *bbolt.Tx) error {
 		bucket := tx.Bucket(logBucket())
 		for _, l := range logs {
@@ -165,8 +164,8 @@ func (s *store) StoreLogs(logs []*raft.Log) error {
 	})
 }
 
-// reaches returns an error if an entry after base is missing.
-func (s *store) reaches(base uint64) error {
+// checkContiguous returns an error if an entry after base is missing.
+func (s *logStore) checkContiguous(base uint64) error {
 	return s.db.View(func(tx *bbolt.Tx) error {
 		c := tx.Bucket(logBucket()).Cursor()
 		for k, _ := c.Seek(key(base + 1)); k != nil; k, _ = c.Next() {
@@ -181,7 +180,7 @@ func (s *store) reaches(base uint64) error {
 // DeleteRange removes the entries from low to high, both included. Raft removes the newest entries
 // if they contradict those of the leader, and the oldest ones to save space; of these the store
 // keeps what the snapshots may need.
-func (s *store) DeleteRange(low, high uint64) error {
+func (s *logStore) DeleteRange(low, high uint64) error {
 	return s.update(func(tx *bbolt.Tx) error {
 		bucket := tx.Bucket(logBucket())
 		first, _ := bucket.Cursor().First()
@@ -190,8 +189,8 @@ func (s *store) DeleteRange(low, high uint64) error {
 			return nil
 		}
 		low, high := max(low, binary.BigEndian.Uint64(first)), min(high, binary.BigEndian.Uint64(last))
-		if s.spare != nil && high < binary.BigEndian.Uint64(last) {
-			high = min(high, s.spare())
+		if s.compactable != nil && high < binary.BigEndian.Uint64(last) {
+			high = min(high, s.compactable())
 		}
 		for i := low; i <= high; i++ {
 			if err := bucket.Delete(key(i)); err != nil {
@@ -203,12 +202,12 @@ func (s *store) DeleteRange(low, high uint64) error {
 }
 
 // Set writes a variable.
-func (s *store) Set(name, value []byte) error {
+func (s *logStore) Set(name, value []byte) error {
 	return s.update(func(tx *bbolt.Tx) error { return tx.Bucket(varBucket()).Put(name, value) })
 }
 
 // Get reads a variable. The value is empty if the variable was never set.
-func (s *store) Get(name []byte) (value []byte, err error) {
+func (s *logStore) Get(name []byte) (value []byte, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		value = append(value, tx.Bucket(varBucket()).Get(name)...)
 		return nil
@@ -220,14 +219,14 @@ func (s *store) Get(name []byte) (value []byte, err error) {
 // so once waits is set, SetUint64 retries until the disk accepts the write. After stop it
 // returns nil without having written; that is safe, because no vote or log entry can be
 // written then either.
-func (s *store) SetUint64(name []byte, value uint64) error {
+func (s *logStore) SetUint64(name []byte, value uint64) error {
 	for {
 		err := s.Set(name, key(value))
 		if err == nil || !s.waits.Load() {
 			return err
 		}
 		select {
-		case <-time.After(writeAgain):
+		case <-time.After(writeBackoff):
 		case <-s.quit:
 			return nil
 		}
@@ -235,7 +234,7 @@ func (s *store) SetUint64(name []byte, value uint64) error {
 }
 
 // GetUint64 reads a variable that is a number. It returns 0 if the variable was never set.
-func (s *store) GetUint64(name []byte) (uint64, error) {
+func (s *logStore) GetUint64(name []byte) (uint64, error) {
 	value, err := s.Get(name)
 	if err != nil || len(value) == 0 {
 		return 0, err

@@ -1,4 +1,4 @@
-package coordinator
+package raftnode
 
 import (
 	"encoding/binary"
@@ -12,22 +12,22 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// roster knows the coordinators of the group. Config.Peers founds the group; afterwards the
+// membership tracks the coordinators of the group. Config.Peers bootstraps the group; afterwards the
 // replicated log says who belongs to it. An address in Config.Peers takes precedence, because it
 // may have changed since.
-type roster struct {
-	given peers
+type membership struct {
+	given Peers
 	raft  atomic.Pointer[raft.Raft] // nil until Raft has started
 }
 
 // all returns the members with their addresses. A node that waits to join knows only those of
 // Config.Peers.
-func (m *roster) all() peers {
+func (m *membership) all() Peers {
 	r := m.raft.Load()
 	if r == nil {
 		return m.given
 	}
-	group := peers{}
+	group := Peers{}
 	for _, s := range r.GetConfiguration().Configuration().Servers {
 		group[string(s.ID)] = string(s.Address)
 		if a, ok := m.given[string(s.ID)]; ok {
@@ -41,20 +41,20 @@ func (m *roster) all() peers {
 }
 
 // ServerAddr implements raft.ServerAddressProvider.
-func (m *roster) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+func (m *membership) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if a, ok := m.given[string(id)]; ok { // Raft asks for every message
 		return raft.ServerAddress(a), nil
 	}
 	return m.all().ServerAddr(id)
 }
 
-// outside says why this node belongs to no group, or returns "" if it does.
-func (m *roster) outside(self, address string) string {
-	r := m.raft.Load()
-	if r == nil {
-		return ""
-	}
-	group := r.GetConfiguration().Configuration().Servers
+// Members returns the members of the group with their addresses. Do not modify the result.
+func (n *Node) Members() Peers { return n.members.all() }
+
+// NotMember explains why this node belongs to no group, or returns "" if it does.
+func (n *Node) NotMember() string {
+	self, address := n.conf.ID, n.conf.Advertise
+	group := n.GetConfiguration().Configuration().Servers
 	switch {
 	case len(group) == 0:
 		return fmt.Sprintf("coordinator %s waits to join a group: run `lockstep cluster add %s=%s` there", self, self, address)
@@ -66,33 +66,33 @@ func (m *roster) outside(self, address string) string {
 
 // checkGroup returns an error if the data directory belongs to another group than --peers. After
 // a change of the members, --peers need not name them all.
-func (c *Coordinator) checkGroup() error {
-	group := c.raft.GetConfiguration()
+func (n *Node) checkGroup() error {
+	group := n.GetConfiguration()
 	if err := group.Error(); err != nil {
-		return fmt.Errorf("read the group from %s: %w", c.conf.DataDir, err)
+		return fmt.Errorf("read the group from %s: %w", n.conf.DataDir, err)
 	}
 	var ids []string
 	for _, s := range group.Configuration().Servers {
 		ids = append(ids, string(s.ID))
 	}
 	slices.Sort(ids)
-	changed, err := c.store.changedGroup(c.history)
+	changed, err := n.store.changedGroup(n.snapshots)
 	if err != nil {
-		return fmt.Errorf("read the group from %s: %w", c.conf.DataDir, err)
+		return fmt.Errorf("read the group from %s: %w", n.conf.DataDir, err)
 	}
-	given := slices.Sorted(maps.Keys(c.conf.Peers))
-	if len(ids) == 0 && c.conf.Join || slices.Equal(ids, given) || changed && slices.Contains(ids, c.conf.ID) {
+	given := slices.Sorted(maps.Keys(n.conf.Peers))
+	if len(ids) == 0 && n.conf.Join || slices.Equal(ids, given) || changed && slices.Contains(ids, n.conf.ID) {
 		return nil
 	}
 	return fmt.Errorf("--data-dir %s belongs to the coordinators %s, but --peers and --id name %s: correct them, or use a new directory for a new cluster",
-		c.conf.DataDir, strings.Join(ids, ", "), strings.Join(given, ", "))
+		n.conf.DataDir, strings.Join(ids, ", "), strings.Join(given, ", "))
 }
 
-// changedGroup reports whether the members have changed since the group was founded by the first
+// changedGroup reports whether the members have changed since the group was bootstrapped by the first
 // entry of the log.
-func (s *store) changedGroup(snapshots raft.SnapshotStore) (changed bool, err error) {
-	survivor, err := s.Get([]byte(forgotten))
-	if err != nil || len(survivor) > 0 {
+func (s *logStore) changedGroup(snapshots raft.SnapshotStore) (changed bool, err error) {
+	recovered, err := s.Get([]byte(recoveredKey))
+	if err != nil || len(recovered) > 0 {
 		return true, err
 	}
 	list, err := snapshots.List()
@@ -111,10 +111,10 @@ func (s *store) changedGroup(snapshots raft.SnapshotStore) (changed bool, err er
 	return changed, err
 }
 
-// voting returns the members that count towards a quorum.
-func (m *roster) voting() peers {
-	group := maps.Clone(m.all())
-	for _, s := range m.raft.Load().GetConfiguration().Configuration().Servers {
+// Voters returns the members that count towards a quorum.
+func (n *Node) Voters() Peers {
+	group := maps.Clone(n.Members())
+	for _, s := range n.GetConfiguration().Configuration().Servers {
 		if s.Suffrage != raft.Voter {
 			delete(group, string(s.ID))
 		}

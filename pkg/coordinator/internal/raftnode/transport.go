@@ -1,4 +1,4 @@
-package coordinator
+package raftnode
 
 import (
 	"net"
@@ -11,23 +11,23 @@ const (
 	// maxBatch is the size of the log entries in one Raft message, in bytes, unless a single
 	// entry is larger. Jobs carry lists of their files, so some entries have megabytes.
 	maxBatch = 1 << 20
-	// maxWrite is the number of bytes that a node must receive within raftTimeout.
+	// maxWrite is the number of bytes that a node must receive within RPCTimeout.
 	maxWrite = 64 << 10
 )
 
 // transport sends the log in messages of limited size. Otherwise a node that was away could need
-// more than raftTimeout to receive the first of them, and would never catch up.
+// more than RPCTimeout to receive the first of them, and would never catch up.
 type transport struct{ *raft.NetworkTransport }
 
-// AppendEntries sends a beginning of the entries, and leaves only that in args. So Raft continues
+// AppendEntries sends a prefix of the entries, and leaves only that in args. So Raft continues
 // after what was sent.
 func (t transport) AppendEntries(id raft.ServerID, to raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	args.Entries = beginning(args.Entries)
+	args.Entries = firstBatch(args.Entries)
 	return t.NetworkTransport.AppendEntries(id, to, args, resp)
 }
 
-// beginning returns the first entries that together have at most maxBatch bytes, but at least one.
-func beginning(entries []*raft.Log) []*raft.Log {
+// firstBatch returns the first entries that together have at most maxBatch bytes, but at least one.
+func firstBatch(entries []*raft.Log) []*raft.Log {
 	size := 0
 	for i, e := range entries {
 		if size += len(e.Data); size > maxBatch && i > 0 {
@@ -37,28 +37,28 @@ func beginning(entries []*raft.Log) []*raft.Log {
 	return entries
 }
 
-// steady is a connection whose deadline moves while the other side receives. Raft sets one deadline
+// slidingDeadlineConn is a connection whose deadline moves while the other side receives. Raft sets one deadline
 // for a whole message, which may be too large for it.
-type steady struct {
+type slidingDeadlineConn struct {
 	net.Conn
 	until time.Time // the deadline
 }
 
 // SetDeadline implements net.Conn.
-func (c *steady) SetDeadline(t time.Time) error {
+func (c *slidingDeadlineConn) SetDeadline(t time.Time) error {
 	c.until = t
 	return c.Conn.SetDeadline(t)
 }
 
 // Write implements net.Conn.
-func (c *steady) Write(b []byte) (n int, err error) {
+func (c *slidingDeadlineConn) Write(b []byte) (n int, err error) {
 	for {
 		part := b[n:min(n+maxWrite, len(b))]
 		sent, err := c.Conn.Write(part)
 		if n += sent; err != nil || n == len(b) {
 			return n, err
 		}
-		if later := time.Now().Add(raftTimeout); !c.until.IsZero() && later.After(c.until) {
+		if later := time.Now().Add(RPCTimeout); !c.until.IsZero() && later.After(c.until) {
 			if err := c.SetDeadline(later); err != nil {
 				return n, err
 			}

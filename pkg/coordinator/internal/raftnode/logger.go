@@ -1,4 +1,4 @@
-package coordinator
+package raftnode
 
 import (
 	"fmt"
@@ -27,8 +27,8 @@ func raftLogger(log *zap.Logger) hclog.Logger {
 	return l
 }
 
-// about returns the coordinator that a message names, so that messages about others count apart.
-func about(args []any) string {
+// peerOf returns the coordinator that a message names, so that messages about others count apart.
+func peerOf(args []any) string {
 	for i := 0; i+1 < len(args); i += 2 {
 		switch args[i] {
 		case "peer", "target", "server-id":
@@ -54,7 +54,7 @@ func (s zapSink) Accept(_ string, level hclog.Level, message string, args ...any
 	case hclog.Error:
 		to = zapcore.ErrorLevel
 	}
-	entry := s.log.Check(to, message+about(args))
+	entry := s.log.Check(to, message+peerOf(args))
 	if entry == nil {
 		return
 	}

@@ -1,4 +1,4 @@
-package coordinator
+package raftnode
 
 import (
 	"io"
@@ -24,19 +24,19 @@ func TestMessagesAreLimited(t *testing.T) {
 		for _, n := range c.sizes {
 			entries = append(entries, entry(n))
 		}
-		if got := len(beginning(entries)); got != c.want {
+		if got := len(firstBatch(entries)); got != c.want {
 			t.Errorf("%d of the entries %v are sent, want %d", got, c.sizes, c.want)
 		}
 	}
 }
 
-// A message may take longer than raftTimeout while the other side receives, and fails soon after it
+// A message may take longer than RPCTimeout while the other side receives, and fails soon after it
 // has stopped to.
 func TestSlowConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()
-		c := &steady{Conn: near}
+		c := &slidingDeadlineConn{Conn: near}
 		defer c.Close()
 		var reading sync.WaitGroup
 		defer reading.Wait()
@@ -45,17 +45,17 @@ func TestSlowConnection(t *testing.T) {
 				if _, err := io.CopyN(io.Discard, far, maxWrite); err != nil {
 					return
 				}
-				time.Sleep(raftTimeout * 3 / 4)
+				time.Sleep(RPCTimeout * 3 / 4)
 			}
 		})
-		if err := c.SetDeadline(time.Now().Add(raftTimeout)); err != nil {
+		if err := c.SetDeadline(time.Now().Add(RPCTimeout)); err != nil {
 			t.Fatal(err)
 		}
 		if n, err := c.Write(make([]byte, 20*maxWrite)); err != nil {
 			t.Errorf("after %d bytes: %v", n, err)
 		}
 		began := time.Now()
-		if n, err := c.Write(make([]byte, 2*maxWrite)); err == nil || n != 0 || time.Since(began) > raftTimeout {
+		if n, err := c.Write(make([]byte, 2*maxWrite)); err == nil || n != 0 || time.Since(began) > RPCTimeout {
 			t.Errorf("nobody reads: %d bytes, %v after %s", n, err, time.Since(began))
 		}
 	})

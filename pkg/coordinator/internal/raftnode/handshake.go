@@ -1,4 +1,4 @@
-package coordinator
+package raftnode
 
 import (
 	"context"
@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
 )
 
 // How nodes open Raft connections to each other. The caller sends raftMagic, the length
@@ -22,13 +22,13 @@ import (
 // answer is raftMagic to accept it, raftStranger if the caller is not among the peers, or
 // raftEdition if its edition differs.
 const (
-	raftMagic    = 'R'
+	raftMagic    = mux.RaftMagic
 	raftStranger = 'X'
 	raftEdition  = 'E'
 )
 
-// maxName is the maximum length of a caller's name in bytes.
-const maxName = 255
+// MaxName is the maximum length of a PeerName in bytes.
+const MaxName = 255
 
 // Reasons to refuse a caller.
 var (
@@ -38,26 +38,26 @@ var (
 	errEdition = fmt.Errorf("not of edition %d: install the same build on all machines of the cluster", buildinfo.Edition)
 )
 
-// peers maps the ids of the group's nodes to their configured addresses. Raft asks it
-// for addresses, because they may have changed since the group was founded. A change
+// Peers maps the ids of the group's nodes to their configured addresses. Raft asks it
+// for addresses, because they may have changed since the group was bootstrapped. A change
 // must reach all nodes: those with the new addresses and those with the old ones refuse
 // to talk to each other.
-type peers map[string]string
+type Peers map[string]string
 
 // ServerAddr implements raft.ServerAddressProvider.
-func (p peers) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
+func (p Peers) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if a, ok := p[string(id)]; ok {
 		return raft.ServerAddress(a), nil
 	}
 	return "", fmt.Errorf("coordinator %s is not in the configuration", id)
 }
 
-// judge returns the reason to refuse the caller with this name, or nil to accept it.
-func (p peers) judge(name string) error {
+// check returns the reason to refuse the caller with this name, or nil to accept it.
+func (p Peers) check(name string) error {
 	for id, address := range p {
 		edition, ok := strings.CutPrefix(name, id+"="+address)
 		switch {
-		case name == peerName(id, address):
+		case name == PeerName(id, address):
 			return nil
 		case ok && (edition == "" || edition[0] == ' '):
 			return errEdition
@@ -66,40 +66,37 @@ func (p peers) judge(name string) error {
 	return errStranger
 }
 
-// peerName returns the name that a node of this edition sends.
-func peerName(id, address string) string {
+// PeerName returns the name that a node of this edition sends in the handshake.
+func PeerName(id, address string) string {
 	return fmt.Sprintf("%s=%s edition %d", id, address, buildinfo.Edition)
 }
 
-// admit refuses callers that do not belong to this group. Raft itself does not check
-// that. A node of another group, whose neighbour used this port before, would otherwise
-// overwrite the state of this node.
-func (m *mux) admit(conn net.Conn) error {
+// Admit completes the handshake of an incoming connection, as a mux.Admitter. It refuses callers that
+// do not belong to this group, which Raft itself does not check. A node of another group, whose
+// neighbor used this port before, would otherwise overwrite the state of this node.
+func (n *Node) Admit(conn net.Conn) (peer string, err error) {
 	var length [1]byte
 	if _, err := io.ReadFull(conn, length[:]); err != nil {
-		return err
+		return "", err
 	}
 	name := make([]byte, length[0])
 	if _, err := io.ReadFull(conn, name); err != nil {
-		return err
+		return "", err
 	}
-	answer, refusal := byte(raftMagic), m.peers().judge(string(name))
+	answer, refusal := byte(raftMagic), n.Members().check(string(name))
 	switch refusal {
 	case errStranger:
 		answer = raftStranger
 	case errEdition:
 		answer = raftEdition
 	}
-	if refusal != nil {
-		m.warn("refused a coordinator", zap.Stringer("from", conn.RemoteAddr()), zap.String("coordinator", string(name)), zap.Error(refusal))
-	}
-	_, err := conn.Write([]byte{answer})
-	return errors.Join(refusal, err)
+	_, err = conn.Write([]byte{answer})
+	return string(name), errors.Join(refusal, err)
 }
 
-// streams connects Raft with the other nodes. It implements raft.StreamLayer.
-type streams struct {
-	*inbox
+// streamLayer connects Raft with the other nodes. It implements raft.StreamLayer.
+type streamLayer struct {
+	net.Listener
 	id, advertise string
 	tls           func() *tls.Config // for the next connection; nil means no TLS
 	dialer        secure.Dialer      // nil means TCP
@@ -107,10 +104,10 @@ type streams struct {
 }
 
 // Addr returns the advertised address, by which the other nodes know this one.
-func (s *streams) Addr() net.Addr { return address(s.advertise) }
+func (s *streamLayer) Addr() net.Addr { return address(s.advertise) }
 
 // Dial connects to the Raft of another node.
-func (s *streams) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s *streamLayer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	conn, err := s.dial(ctx, string(to))
@@ -119,7 +116,7 @@ func (s *streams) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, 
 	}
 	deadline, _ := ctx.Deadline()
 	if err = conn.SetDeadline(deadline); err == nil {
-		err = s.introduce(conn)
+		err = s.handshake(conn)
 	}
 	if err == nil {
 		err = conn.SetDeadline(time.Time{})
@@ -128,10 +125,10 @@ func (s *streams) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, 
 		conn.Close()
 		return nil, fmt.Errorf("coordinator at %s: %w", to, err)
 	}
-	return &steady{Conn: conn}, nil
+	return &slidingDeadlineConn{Conn: conn}, nil
 }
 
-func (s *streams) dial(ctx context.Context, to string) (net.Conn, error) {
+func (s *streamLayer) dial(ctx context.Context, to string) (net.Conn, error) {
 	dialer := s.dialer
 	if dialer == nil {
 		dialer = new(net.Dialer)
@@ -152,15 +149,15 @@ func (s *streams) dial(ctx context.Context, to string) (net.Conn, error) {
 	return nil, err
 }
 
-// introduce sends this node's name, and waits until the other node accepts it.
-func (s *streams) introduce(conn net.Conn) error {
-	name := peerName(s.id, s.advertise)
+// handshake sends this node's name, and waits until the other node accepts it.
+func (s *streamLayer) handshake(conn net.Conn) error {
+	name := PeerName(s.id, s.advertise)
 	if _, err := conn.Write(append([]byte{raftMagic, byte(len(name))}, name...)); err != nil {
 		return err
 	}
 	var answer [1]byte
 	if _, err := io.ReadFull(conn, answer[:]); err != nil {
-		return fmt.Errorf("no answer to the greeting: %w", err)
+		return fmt.Errorf("no answer to the handshake: %w", err)
 	}
 	switch answer[0] {
 	case raftMagic:

@@ -1,4 +1,4 @@
-package coordinator
+package raftnode
 
 import (
 	"fmt"
@@ -9,26 +9,29 @@ import (
 	"go.uber.org/zap"
 )
 
-// history holds the snapshots in a data directory. The state can be restored from the newest, and
+// snapshotsKept is the number of snapshots on disk.
+const snapshotsKept = 2
+
+// snapshotStore holds the snapshots in a data directory. The state can be restored from the newest, and
 // also from the one before it, because the log keeps what came after that.
-type history struct {
+type snapshotStore struct {
 	raft.SnapshotStore
 	dir string
 	log *zap.Logger
 }
 
-func openHistory(dir string, log *zap.Logger) (*history, error) {
+func openSnapshots(dir string, log *zap.Logger) (*snapshotStore, error) {
 	s, err := raft.NewFileSnapshotStoreWithLogger(filepath.Clean(dir), snapshotsKept, raftLogger(log))
 	if err != nil {
 		return nil, fmt.Errorf("snapshots in %s: %w", dir, err)
 	}
-	return &history{SnapshotStore: s, dir: dir, log: log}, nil
+	return &snapshotStore{SnapshotStore: s, dir: dir, log: log}, nil
 }
 
-// spare returns the index of the last log entry that no snapshot needs: 0 while there is only one,
+// compactable returns the index of the last log entry that no snapshot needs: 0 while there is only one,
 // which may turn out to be damaged.
-func (h *history) spare() uint64 {
-	all, err := h.List()
+func (ss *snapshotStore) compactable() uint64 {
+	all, err := ss.List()
 	if err != nil || len(all) < snapshotsKept {
 		return 0
 	}
@@ -37,15 +40,15 @@ func (h *history) spare() uint64 {
 
 // repair removes damaged snapshots if the state can be restored without them. Otherwise it returns
 // an error that says what to do.
-func (h *history) repair(log *store) error {
-	all, err := h.List()
+func (ss *snapshotStore) repair(log *logStore) error {
+	all, err := ss.List()
 	if err != nil {
 		return err
 	}
 	var bad []*raft.SnapshotMeta
 	base := uint64(0)
 	for _, s := range all {
-		_, file, err := h.Open(s.ID)
+		_, file, err := ss.Open(s.ID)
 		if err == nil {
 			base = s.Index
 			err = file.Close()
@@ -55,12 +58,12 @@ func (h *history) repair(log *store) error {
 		}
 		bad = append(bad, s)
 	}
-	if err := log.reaches(base); err != nil {
+	if err := log.checkContiguous(base); err != nil {
 		return damaged(fmt.Sprintf("%v after the newest intact snapshot", err))
 	}
 	for _, s := range bad {
-		h.log.Warn("removing a damaged snapshot; the state is restored from an older one and the log", zap.String("snapshot", s.ID), zap.Uint64("from", base))
-		if err := os.RemoveAll(filepath.Join(h.dir, "snapshots", s.ID)); err != nil {
+		ss.log.Warn("removing a damaged snapshot; the state is restored from an older one and the log", zap.String("snapshot", s.ID), zap.Uint64("from", base))
+		if err := os.RemoveAll(filepath.Join(ss.dir, "snapshots", s.ID)); err != nil {
 			return err
 		}
 	}

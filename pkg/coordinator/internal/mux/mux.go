@@ -1,0 +1,294 @@
+// Package mux shares a coordinator's port between gRPC, Raft and HTTP/1.1.
+//
+// After the TLS handshake, if there is one, the first bytes of a connection tell its protocol: gRPC
+// starts with the HTTP/2 preface, Raft with RaftMagic, and everything else is HTTP/1.1. Only
+// HTTP/1.1 is open to clients without a certificate, and Raft only to machines.
+package mux
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+)
+
+// RaftMagic is the first byte of a Raft connection.
+const RaftMagic = 'R'
+
+// handshakeTimeout bounds the TLS handshake and the wait for the first bytes.
+const handshakeTimeout = 5 * time.Second
+
+// warnInterval is the minimum time between two log lines about refused callers.
+const warnInterval = time.Minute
+
+// acceptBackoff is the pause after a failure to accept a connection.
+const acceptBackoff = 100 * time.Millisecond
+
+// An Admitter completes the handshake of a Raft connection after RaftMagic. It returns the name that
+// the peer gave, if any, and an error to refuse it.
+type Admitter func(net.Conn) (peer string, err error)
+
+// Mux dispatches the connections of one listener by protocol.
+type Mux struct {
+	listener         net.Listener
+	log              *zap.Logger
+	tls              *tls.Config // nil means no TLS
+	admit            Admitter
+	revoked          *secure.RevocationList
+	grpc, raft, http *queue
+
+	mu      sync.Mutex // guards what follows
+	closed  bool
+	warned  time.Time             // when a refusal was logged last
+	pending map[net.Conn]struct{} // connections whose first bytes have not arrived
+	wg      sync.WaitGroup        // their goroutines
+}
+
+// New returns a Mux for l. conf and revoked are nil without TLS.
+func New(l net.Listener, conf *tls.Config, revoked *secure.RevocationList, admit Admitter, log *zap.Logger) *Mux {
+	return &Mux{
+		listener: l, tls: forBrowsers(secure.ForUsers(conf)), revoked: revoked, admit: admit, log: log,
+		grpc: newQueue(l.Addr()), raft: newQueue(l.Addr()), http: newQueue(l.Addr()),
+		pending: map[net.Conn]struct{}{},
+	}
+}
+
+// GRPC returns the listener for gRPC connections.
+func (m *Mux) GRPC() net.Listener { return m.grpc }
+
+// Raft returns the listener for admitted Raft connections.
+func (m *Mux) Raft() net.Listener { return m.raft }
+
+// HTTP returns the listener for HTTP/1.1 connections.
+func (m *Mux) HTTP() net.Listener { return m.http }
+
+// forBrowsers makes browsers speak HTTP/1.1, so that they can be told from gRPC. Both offer
+// HTTP/2, but only browsers offer HTTP/1.1 too. They need no certificate; without one they reach
+// only the web UI, which then asks for a token.
+func forBrowsers(conf *tls.Config) *tls.Config {
+	if conf == nil {
+		return nil
+	}
+	both := conf.Clone()
+	both.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		conf, err := conf.GetConfigForClient(hello)
+		if err == nil && slices.Contains(hello.SupportedProtos, "http/1.1") {
+			conf.NextProtos, conf.ClientAuth = []string{"http/1.1"}, tls.VerifyClientCertIfGiven
+		}
+		return conf, err
+	}
+	return both
+}
+
+// Serve accepts connections until Close. Each connection has a goroutine until its first
+// bytes have arrived; Serve returns after these goroutines have ended.
+func (m *Mux) Serve() error {
+	defer m.wg.Wait()
+	for {
+		conn, err := m.listener.Accept()
+		switch {
+		case err == nil && m.track(conn):
+			m.wg.Go(func() { m.dispatch(conn) })
+		case err == nil:
+			conn.Close()
+		case m.isClosed():
+			return nil
+		case errors.Is(err, net.ErrClosed):
+			return fmt.Errorf("accept at %s: %w", m.listener.Addr(), err)
+		default: // for example, too many open files: keep serving the open connections
+			m.log.Warn("could not accept a connection", zap.Error(err))
+			time.Sleep(acceptBackoff)
+		}
+	}
+}
+
+func (m *Mux) track(c net.Conn) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.closed {
+		m.pending[c] = struct{}{}
+	}
+	return !m.closed
+}
+
+func (m *Mux) isClosed() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.closed
+}
+
+// dispatch finds out what the connection carries, and passes it on.
+func (m *Mux) dispatch(raw net.Conn) {
+	conn, first, err := m.peek(raw)
+	m.mu.Lock()
+	delete(m.pending, raw)
+	m.mu.Unlock()
+	switch {
+	case err != nil:
+		raw.Close()
+	case first[0] == RaftMagic:
+		m.raft.put(conn)
+	case string(first) == grpcMagic:
+		m.grpc.put(&peeked{Conn: conn, first: first})
+	default:
+		m.http.put(&peeked{Conn: conn, first: first})
+	}
+}
+
+// peek returns the connection, secured if there is TLS, and its first bytes: one if that is
+// RaftMagic, otherwise two.
+func (m *Mux) peek(conn net.Conn) (net.Conn, []byte, error) {
+	deadline := time.Now().Add(handshakeTimeout)
+	if err := conn.SetDeadline(deadline); err != nil {
+		return nil, nil, err
+	}
+	if m.tls != nil {
+		secured := tls.Server(conn, m.tls)
+		if err := m.handshake(secured); err != nil {
+			return nil, nil, err
+		}
+		conn = secured
+	}
+	first := make([]byte, 2)
+	if _, err := io.ReadFull(conn, first[:1]); err != nil {
+		return nil, nil, err
+	}
+	var err error
+	if first[0] != RaftMagic {
+		_, err = io.ReadFull(conn, first[1:])
+	}
+	if err == nil && !Certified(conn) && (first[0] == RaftMagic || string(first) == grpcMagic) {
+		err = errNoCertificate
+	}
+	if err == nil && first[0] == RaftMagic && secure.RoleOf(conn) != secure.Machine {
+		err = errUser
+	}
+	if err == nil && first[0] == RaftMagic {
+		var peer string
+		if peer, err = m.admit(conn); err != nil && peer != "" {
+			m.warn("refused a coordinator", zap.Stringer("from", conn.RemoteAddr()), zap.String("coordinator", peer), zap.Error(err))
+		}
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	return conn, first, conn.SetDeadline(time.Time{})
+}
+
+// handshake secures a connection, which then stays open only while its certificate is not revoked.
+func (m *Mux) handshake(conn *tls.Conn) error {
+	err := conn.Handshake()
+	if err == nil {
+		m.revoked.Watch(conn)
+	} else if errors.Is(err, secure.ErrRevoked) {
+		m.warn("refused a certificate", zap.Stringer("from", conn.RemoteAddr()), zap.Error(err))
+		// Closing with unread data would reset the connection before the caller has read the alert.
+		_, _ = io.Copy(io.Discard, conn.NetConn()) // until the caller hangs up, or handshakeTimeout
+	}
+	return err
+}
+
+// Connections of gRPC begin with "PRI * HTTP/2.0".
+const grpcMagic = "PR"
+
+var (
+	errNoCertificate = errors.New("without a certificate there is only the web UI")
+	errUser          = errors.New("users cannot be coordinators")
+)
+
+// Certified reports whether the other side has shown a certificate of the cluster, or none is needed.
+func Certified(conn net.Conn) bool {
+	secured, ok := Unwrap(conn).(*tls.Conn)
+	return !ok || len(secured.ConnectionState().VerifiedChains) > 0
+}
+
+// warn logs a refusal, but at most one per warnInterval.
+func (m *Mux) warn(message string, fields ...zap.Field) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if time.Since(m.warned) >= warnInterval {
+		m.warned = time.Now()
+		m.log.Warn(message, fields...)
+	}
+}
+
+// Close ends Serve and closes all listeners.
+func (m *Mux) Close() {
+	m.mu.Lock()
+	m.closed = true
+	for c := range m.pending {
+		c.Close()
+	}
+	m.mu.Unlock()
+	m.listener.Close()
+	m.grpc.Close()
+	m.raft.Close()
+	m.http.Close()
+}
+
+// Unwrap returns the TLS or TCP connection below one that a listener of a Mux has accepted.
+func Unwrap(conn net.Conn) net.Conn {
+	if p, ok := conn.(*peeked); ok {
+		return p.Conn
+	}
+	return conn
+}
+
+// peeked is a connection whose first bytes have already been read.
+type peeked struct {
+	net.Conn
+	first []byte
+}
+
+func (p *peeked) Read(b []byte) (int, error) {
+	if len(p.first) > 0 {
+		n := copy(b, p.first)
+		p.first = p.first[n:]
+		return n, nil
+	}
+	return p.Conn.Read(b)
+}
+
+// queue is a net.Listener for connections that were accepted elsewhere.
+type queue struct {
+	address net.Addr
+	conns   chan net.Conn
+	once    sync.Once
+	done    chan struct{}
+}
+
+func newQueue(a net.Addr) *queue {
+	return &queue{address: a, conns: make(chan net.Conn), done: make(chan struct{})}
+}
+
+func (q *queue) put(c net.Conn) {
+	select {
+	case q.conns <- c:
+	case <-q.done:
+		c.Close()
+	}
+}
+
+func (q *queue) Accept() (net.Conn, error) {
+	select {
+	case c := <-q.conns:
+		return c, nil
+	case <-q.done:
+		return nil, net.ErrClosed
+	}
+}
+
+func (q *queue) Close() error {
+	q.once.Do(func() { close(q.done) })
+	return nil
+}
+
+func (q *queue) Addr() net.Addr { return q.address }

@@ -1,0 +1,158 @@
+// Package raftnode runs hashicorp/raft for a coordinator: its storage, transport and membership. It
+// knows nothing of jobs; the caller gives it the state machine.
+//
+//	logstore.go, logfile.go   the log and Raft's variables, in one bbolt file
+//	snapshots.go              two snapshots, so that one may be damaged
+//	handshake.go              admits only members of this group and edition
+//	transport.go              bounds messages, so that a slow follower catches up
+//	bootstrap.go, members.go  the first and the current members
+//	electiontimeout.go        adapts the election timeout to the disk's latency
+//	recover.go                continues alone after the quorum is lost for good
+//
+// A Node is opened, started, shut down and closed, in that order.
+package raftnode
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+)
+
+// RPCTimeout bounds one message between nodes.
+const RPCTimeout = 2 * time.Second
+
+// Config holds the settings of a node. coordinator.Config explains those of the same name.
+type Config struct {
+	ID, Advertise, DataDir string
+	Peers                  Peers
+	Join                   bool
+	ElectionTimeout        time.Duration
+	Log                    *zap.Logger
+	Faults                 machine.Faults
+	NoSync                 bool // skips fsync, for tests
+
+	FSM raft.FSM
+	// CheckCommand returns an error for a command that FSM cannot decode.
+	CheckCommand func([]byte) error
+}
+
+// Network connects a node with the others.
+type Network struct {
+	Listener net.Listener       // of connections that Admit has accepted
+	TLS      func() *tls.Config // for the next outgoing connection; a nil result means no TLS
+	Dialer   secure.Dialer      // nil means TCP
+	Revoked  *secure.RevocationList
+}
+
+// Node is one member of a Raft group.
+type Node struct {
+	*raft.Raft // nil until Start
+
+	conf      Config
+	log       *zap.Logger
+	store     *logStore
+	snapshots *snapshotStore
+	members   membership
+	streams   *streamLayer
+	transport transport
+}
+
+// Open opens and checks the storage in conf.DataDir. Without a log there, it bootstraps a new group
+// unless conf.Join is set. The caller must Close the node.
+func Open(conf Config) (n *Node, err error) {
+	n = &Node{conf: conf, log: conf.Log, members: membership{given: conf.Peers}}
+	if n.snapshots, err = openSnapshots(conf.DataDir, n.log); err != nil {
+		return nil, err
+	}
+	if n.store, err = openLogStore(conf.DataDir, conf.NoSync, n.bootstrap); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(n.store.checkCommands(conf.CheckCommand), n.snapshots.repair(n.store)); err != nil {
+		return nil, errors.Join(fmt.Errorf("read %s: %w", conf.DataDir, err), n.store.close())
+	}
+	n.store.faults = conf.Faults
+	n.measureDisk()
+	return n, nil
+}
+
+// Start starts Raft. If it succeeds, the caller must call Shutdown before Close.
+func (n *Node) Start(network Network) (err error) {
+	n.streams = &streamLayer{Listener: network.Listener, id: n.conf.ID, advertise: n.conf.Advertise, tls: network.TLS, revoked: network.Revoked, dialer: network.Dialer}
+	n.transport = transport{raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream:  n.streams,
+		MaxPool: 3, Timeout: RPCTimeout, Logger: raftLogger(n.log),
+		// Send one request at a time. With several in flight, a leader that learns of a newer
+		// term may wait for ever to send the next one, and raft.Shutdown waits for the leader.
+		MaxRPCsInFlight:       1,
+		ServerAddressProvider: &n.members,
+	})}
+	n.store.compactable = n.snapshots.compactable
+	if n.Raft, err = raft.NewRaft(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, n.transport); err != nil {
+		return fmt.Errorf("start Raft from %s: %w", n.conf.DataDir, err)
+	}
+	n.members.raft.Store(n.Raft)
+	if err := n.checkGroup(); err != nil {
+		return errors.Join(err, n.Shutdown().Error())
+	}
+	n.store.waits.Store(true)
+	return nil
+}
+
+func (n *Node) raftConfig() *raft.Config {
+	conf := raft.DefaultConfig()
+	conf.LocalID = raft.ServerID(n.conf.ID)
+	conf.HeartbeatTimeout = n.conf.ElectionTimeout
+	conf.ElectionTimeout = n.conf.ElectionTimeout
+	conf.LeaderLeaseTimeout = n.conf.ElectionTimeout * 3 / 4
+	conf.CommitTimeout = 100 * time.Millisecond // how late an idle follower learns what is committed
+	conf.SnapshotInterval = 30 * time.Second
+	conf.SnapshotThreshold = 2048
+	conf.TrailingLogs = 1024
+	conf.BatchApplyCh = true // commits what many workers report at once with few writes
+	conf.NoLegacyTelemetry = true
+	conf.Logger = raftLogger(n.log)
+	return conf
+}
+
+// Dial connects to another node up to the TLS handshake, without joining its Raft.
+func (n *Node) Dial(ctx context.Context, address string) (net.Conn, error) {
+	return n.streams.dial(ctx, address)
+}
+
+// Log returns the stored log.
+func (n *Node) Log() raft.LogStore { return n.store }
+
+// WriteError returns the error of the last write to the log, or nil if it succeeded.
+func (n *Node) WriteError() error { return n.store.failure() }
+
+// StallWrites blocks all writes to the log until resume is called, as a broken disk does, and makes
+// WriteError return cause meanwhile. It is for tests.
+func (n *Node) StallWrites(cause error) (resume func() error, err error) {
+	tx, err := n.store.db.Begin(true)
+	if err != nil {
+		return nil, err
+	}
+	n.store.failed.Store(&cause)
+	return tx.Rollback, nil
+}
+
+// StopWrites makes all writes return at once, so that Shutdown does not wait for a full disk.
+func (n *Node) StopWrites() { n.store.stop() }
+
+// Close closes the transport and the storage.
+func (n *Node) Close() (err error) {
+	if n.streams != nil {
+		n.transport.CloseStreams()
+		err = n.transport.Close()
+	}
+	return errors.Join(err, n.store.close())
+}

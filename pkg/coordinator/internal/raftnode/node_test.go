@@ -1,0 +1,152 @@
+package raftnode
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
+)
+
+// patient bounds every wait in the tests. It is far longer than any wait should take.
+const patient = 30 * time.Second
+
+// startNode starts a group of one, c1, on loopback.
+func startNode(t *testing.T) *Node {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	at := l.Addr().String()
+	n, err := Open(Config{ID: "c1", Advertise: at, Peers: Peers{"c1": at}, DataDir: t.TempDir(), NoSync: true,
+		ElectionTimeout: 10 * time.Second, Log: zap.NewNop(), FSM: &raft.MockFSM{}, CheckCommand: func([]byte) error { return nil }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := mux.New(l, nil, nil, n.Admit, zap.NewNop())
+	if err := n.Start(Network{Listener: m.Raft(), TLS: func() *tls.Config { return nil }}); err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error, 1)
+	go func() { served <- m.Serve() }()
+	t.Cleanup(func() {
+		err := errors.Join(n.Shutdown().Error(), n.Close())
+		m.Close()
+		if err := errors.Join(err, <-served); err != nil {
+			t.Error(err)
+		}
+	})
+	return n
+}
+
+// A node refuses the log of another group, one of whose nodes used its port before. Both
+// sides report why.
+func TestRaftOfAnotherGroup(t *testing.T) {
+	n := startNode(t)
+	at := raft.ServerAddress(n.conf.Advertise)
+	unsecured := func() *tls.Config { return nil }
+	for _, caller := range []streamLayer{
+		{id: "c2", advertise: "127.0.0.1:1"}, {id: "c1", advertise: "127.0.0.1:1"}, {id: "c2", advertise: n.conf.Advertise}, {},
+	} {
+		caller.tls = unsecured
+		_, err := caller.Dial(at, patient)
+		if err == nil || !strings.Contains(err.Error(), "it refuses "+PeerName(caller.id, caller.advertise)+": not among --peers") {
+			t.Errorf("coordinator %s at %s: %v", caller.id, caller.advertise, err)
+		}
+	}
+	conn, err := (&streamLayer{id: "c1", advertise: n.conf.Advertise, tls: unsecured}).Dial(at, patient)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
+}
+
+// A node of another edition cannot join, because it would send all workers away if it
+// became the leader. Both sides report why.
+func TestRaftOfAnotherEdition(t *testing.T) {
+	n := startNode(t)
+	for name, want := range map[string]byte{
+		"c1=" + n.conf.Advertise: raftEdition, // from a build without editions
+		fmt.Sprintf("c1=%s edition %d", n.conf.Advertise, buildinfo.Edition+1): raftEdition,
+		fmt.Sprintf("c1=%s edition %d", n.conf.Advertise, buildinfo.Edition):   raftMagic,
+		fmt.Sprintf("c1=%s0 edition %d", n.conf.Advertise, buildinfo.Edition):  raftStranger,
+	} {
+		conn, err := net.Dial("tcp", n.conf.Advertise)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.SetDeadline(time.Now().Add(patient))
+		if _, err := conn.Write(append([]byte{raftMagic, byte(len(name))}, name...)); err != nil {
+			t.Fatal(err)
+		}
+		var answer [1]byte
+		if _, err := conn.Read(answer[:]); err != nil || answer[0] != want {
+			t.Errorf("%s: answer %q, %v; want %q", name, answer, err, want)
+		}
+		conn.Close()
+	}
+	ours, theirs := net.Pipe()
+	go func() {
+		theirs.Read(make([]byte, 1+1+len(PeerName("c1", "a:1"))))
+		theirs.Write([]byte{raftEdition})
+	}()
+	if err := (&streamLayer{id: "c1", advertise: "a:1"}).handshake(ours); err == nil || !strings.Contains(err.Error(), "its own edition differs") {
+		t.Errorf("the caller reports %v", err)
+	}
+}
+
+// A connection ends when the caller stops in the middle of its name.
+func TestRaftCallerStops(t *testing.T) {
+	n := startNode(t)
+	for _, said := range []string{"R", "R\x09c1=1"} {
+		conn, err := net.Dial("tcp", n.conf.Advertise)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := conn.Write([]byte(said)); err != nil {
+			t.Fatal(err)
+		}
+		if err := conn.(*net.TCPConn).CloseWrite(); err != nil {
+			t.Fatal(err)
+		}
+		conn.SetReadDeadline(time.Now().Add(patient))
+		if _, err := conn.Read(make([]byte, 1)); err != io.EOF {
+			t.Errorf("after %q: %v", said, err)
+		}
+		conn.Close()
+	}
+}
+
+// Disks may become slow later, and fast again.
+func TestElectionTimeoutFollowsTheDisk(t *testing.T) {
+	n := startNode(t)
+	configured := n.ReloadableConfig().ElectionTimeout
+	for _, step := range []struct{ write, want time.Duration }{
+		{configured / 5, 2 * configured}, {time.Hour, maxTimeoutFactor * configured}, {1, configured},
+	} {
+		n.store.latency.average.Store(int64(step.write))
+		n.adaptToDisk()
+		if got := n.ReloadableConfig().ElectionTimeout; got != step.want {
+			t.Errorf("with writes of %s the timeout is %s, want %s", step.write, got, step.want)
+		}
+	}
+}
+
+// Several requests in flight to one follower can block each other for ever if the
+// follower has a newer term, and then Raft cannot shut down.
+func TestReplicationIsOneByOne(t *testing.T) {
+	n := startNode(t)
+	if p, err := n.transport.AppendEntriesPipeline("c1", "127.0.0.1:1"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
+		t.Errorf("%v, %v", p, err)
+	}
+}

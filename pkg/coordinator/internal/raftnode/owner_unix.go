@@ -1,0 +1,14 @@
+//go:build unix
+
+package raftnode
+
+import (
+	"os"
+	"syscall"
+)
+
+// ownedByOther reports whether a file belongs to another user than that of this process.
+func ownedByOther(file os.FileInfo) bool {
+	s, ok := file.Sys().(*syscall.Stat_t)
+	return ok && int(s.Uid) != os.Geteuid()
+}

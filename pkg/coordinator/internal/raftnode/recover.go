@@ -1,0 +1,78 @@
+package raftnode
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// recoveredKey names the variable of the log store that is set once the group has lost its quorum,
+// so that --peers need not name its members.
+const recoveredKey = "forgotten"
+
+// ForgetOthers makes a stopped node the only member of its group, and replays its log into conf.FSM.
+// It returns the time of the last log entry, or zero if that is unknown.
+func ForgetOthers(conf Config) (lastEntry time.Time, err error) {
+	file, err := os.Stat(filepath.Join(conf.DataDir, "raft.db"))
+	if err != nil {
+		return lastEntry, fmt.Errorf("--data-dir %s has no data of a coordinator: %w", conf.DataDir, err)
+	}
+	if ownedByOther(file) {
+		return lastEntry, fmt.Errorf("%s belongs to another user, who could not use the new files: run this as that user, for example with sudo -u lockstep", conf.DataDir)
+	}
+	n, err := Open(conf)
+	if err != nil {
+		return lastEntry, err
+	}
+	defer n.Close()
+	if lastEntry, err = n.forgetOthers(); err != nil {
+		return lastEntry, fmt.Errorf("%s: %w", conf.DataDir, err)
+	}
+	return lastEntry, nil
+}
+
+func (n *Node) forgetOthers() (lastEntry time.Time, err error) {
+	_, unused := raft.NewInmemTransport("")
+	group, err := raft.GetConfiguration(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, unused)
+	if err != nil {
+		return lastEntry, err
+	}
+	if err := checkAlone(group.Servers, n.conf.ID); err != nil {
+		return lastEntry, err
+	}
+	if last, err := n.store.LastIndex(); err == nil && last > 0 {
+		var l raft.Log
+		if err := n.store.GetLog(last, &l); err != nil {
+			return lastEntry, err
+		}
+		lastEntry = l.AppendedAt
+	}
+	if err := n.store.Set([]byte(recoveredKey), []byte{1}); err != nil {
+		return lastEntry, err
+	}
+	only := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.conf.ID), Address: raft.ServerAddress(n.conf.Advertise)}}}
+	err = raft.RecoverCluster(n.raftConfig(), n.conf.FSM, n.store, n.store, n.snapshots, unused, only)
+	return lastEntry, err
+}
+
+// checkAlone returns an error unless id is in the group and no other member answers.
+func checkAlone(group []raft.Server, id string) error {
+	if !slices.ContainsFunc(group, func(s raft.Server) bool { return string(s.ID) == id }) {
+		return fmt.Errorf("%s is not in the group of these data: correct --id", id)
+	}
+	for _, other := range group {
+		if string(other.ID) == id {
+			continue
+		}
+		if conn, err := net.DialTimeout("tcp", string(other.Address), time.Second); err == nil {
+			conn.Close()
+			return fmt.Errorf("coordinator %s still answers at %s: stop it first, or use `lockstep cluster` if a quorum works", other.ID, other.Address)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,30 @@
+package coordinator
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
+)
+
+// Survivor describes a coordinator that ForgetOthers has made the only one.
+type Survivor struct {
+	Jobs int       // the number of jobs that it has
+	Last time.Time // when it last heard of a decision; zero if unknown
+}
+
+// ForgetOthers makes the coordinator with the data in conf.DataDir the only member of its group, after
+// a majority was lost for good. Neither it nor the others may run. What it has not yet heard of is lost, and
+// the others must not start again with their old data, because they might elect a leader of their own.
+func ForgetOthers(conf Config) (Survivor, error) {
+	if err := conf.Validate(); err != nil {
+		return Survivor{}, fmt.Errorf("coordinator: %w", err)
+	}
+	conf = conf.withDefaults()
+	state := newFSM()
+	last, err := raftnode.ForgetOthers(conf.raftNode(state))
+	if err != nil {
+		return Survivor{}, fmt.Errorf("coordinator: %w", err)
+	}
+	return Survivor{Jobs: len(state.jobs()), Last: last}, nil
+}
