@@ -137,9 +137,26 @@ func (i *importing) run(out io.Writer, path string) error {
 	_, err = fmt.Fprintf(out, "%s: %s, input %s%s\n%s: %s\n", text, plural(len(n.Model), "layer"), batchShape(n.Input.Shape), tokensOf(n.Input.Tokens),
 		weights, plural(len(tensors), "tensor"))
 	if err == nil {
-		_, err = fmt.Fprint(out, i.advice(n, weights, metadata != nil))
+		_, err = fmt.Fprint(out, trainingNotes(n), i.advice(n, weights, metadata != nil))
 	}
 	return err
+}
+
+// trainingNotes says where training the imported network may differ from training the original.
+func trainingNotes(n *onnx.Network) string {
+	var b strings.Builder
+	if len(n.Frozen) > 0 {
+		const maxNames = 5
+		names := strings.Join(n.Frozen[:min(len(n.Frozen), maxNames)], ", ")
+		if len(n.Frozen) > maxNames {
+			names += fmt.Sprintf(" and %d more", len(n.Frozen)-maxNames)
+		}
+		fmt.Fprintf(&b, "note: the constants of %s are frozen; to train a layer, remove its lr_factor: 0\n", names)
+	}
+	for _, u := range n.Untied {
+		fmt.Fprintf(&b, "warning: layers %s and %s share %q in the file but cannot be tied; training updates two separate copies\n", u.Layers[0], u.Layers[1], u.Tensor)
+	}
+	return b.String()
 }
 
 // tokensOf describes the input of a network that reads tokens. It returns "" for others.

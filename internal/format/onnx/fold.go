@@ -37,17 +37,10 @@ func folders() map[string]func(*operator) Tensor {
 		"Add":   arithmetic(func(a, b int64) int64 { return a + b }, func(a, b float32) float32 { return a + b }),
 		"Sub":   arithmetic(func(a, b int64) int64 { return a - b }, func(a, b float32) float32 { return a - b }),
 		"Mul":   arithmetic(func(a, b int64) int64 { return a * b }, func(a, b float32) float32 { return a * b }),
-		"Div":   arithmetic(divided, func(a, b float32) float32 { return a / b }),
+		"Div":   arithmetic(func(a, b int64) int64 { return a / b }, func(a, b float32) float32 { return a / b }),
 		"Equal": arithmetic(func(a, b int64) int64 { return int64(flag(a == b)) }, nil),
 		"Sqrt":  func(o *operator) Tensor { return o.each(math.Sqrt) }, "Floor": func(o *operator) Tensor { return o.each(math.Floor) },
 	}
-}
-
-func divided(a, b int64) int64 {
-	if b == 0 {
-		return 0
-	}
-	return a / b
 }
 
 // fold computes an operator whose inputs are constants.
@@ -57,9 +50,26 @@ func (o *operator) fold() {
 		o.failf("it computes a constant in a way that is not supported")
 		return
 	}
-	if t := f(o); o.err == nil {
-		o.im.constant[o.node.GetOutput()[0]] = t
+	o.allowDynamic = true
+	t := f(o)
+	if o.err == nil && t.Other == "" && len(t.F32)+len(t.I64)+len(t.I32)+len(t.U8) != size(t.Shape) {
+		o.failf("it does not apply to constants of these types and shapes")
 	}
+	if o.err != nil {
+		return
+	}
+	if !o.keepsIdentity() {
+		t.Name = o.node.GetOutput()[0]
+	}
+	o.im.constant[o.node.GetOutput()[0]] = t
+	o.propagateDynamic(t)
+}
+
+// keepsIdentity reports whether a folded constant is still the same parameter as its input.
+// PyTorch writes Identity for a separate parameter that happens to have equal values.
+func (o *operator) keepsIdentity() bool {
+	op := o.node.GetOpType()
+	return slices.Contains([]string{"Transpose", "Reshape", "Squeeze", "Unsqueeze", "Cast"}, op) || op == "Identity" && !o.im.m.pyTorch
 }
 
 func (o *operator) foldConstant() Tensor {
@@ -86,8 +96,8 @@ func (o *operator) foldConstant() Tensor {
 func (o *operator) foldFilled() Tensor {
 	one := Tensor{F32: []float32{0}}
 	if a := o.attribute("value", pb.AttributeProto_TENSOR); a != nil {
-		if one, o.err = decode(a.GetT()); o.err == nil && size(one.Shape) != 1 {
-			o.failf("its value has shape %v", one.Shape)
+		if one, o.err = decode(a.GetT()); o.err == nil && (size(one.Shape) != 1 || one.Other != "") {
+			o.failf("its value is not one number")
 		}
 	}
 	return o.pick(one, o.numbers(0), func(int) int { return 0 })
@@ -95,7 +105,7 @@ func (o *operator) foldFilled() Tensor {
 
 func (o *operator) foldRange() Tensor {
 	from, to, step := o.number(0), o.number(1), o.number(2)
-	if o.err != nil || step < 1 || to-from > maxComputed {
+	if o.err != nil || step < 1 || min(from, to) < -maxComputed || max(from, to, step) > maxComputed {
 		o.failf("it counts from %d to %d in steps of %d", from, to, step)
 		return Tensor{}
 	}
@@ -117,15 +127,20 @@ func (o *operator) number(i int) int {
 func (o *operator) foldCast() Tensor {
 	t, to := o.constant(0), pb.TensorProto_DataType(o.int("to", 0))
 	switch to {
-	case pb.TensorProto_FLOAT, pb.TensorProto_DOUBLE, pb.TensorProto_FLOAT16, pb.TensorProto_BFLOAT16:
+	case pb.TensorProto_FLOAT, pb.TensorProto_DOUBLE:
 		return floats32(t)
 	case pb.TensorProto_INT64, pb.TensorProto_INT32:
+		limit := math.Ldexp(1, 8*width(to)-1)
+		if slices.ContainsFunc(t.F32, func(v float32) bool { return !(math.Abs(float64(v)) < limit) }) ||
+			to == pb.TensorProto_INT32 && slices.ContainsFunc(t.I64, func(v int64) bool { return v != int64(int32(v)) }) {
+			o.failf("its constant does not fit the type %v", to)
+		}
 		if v := t.F32; v != nil {
 			return Tensor{Shape: t.Shape, I64: fill(len(v), func(i int) int64 { return int64(v[i]) })}
 		}
 		return Tensor{Shape: t.Shape, I64: integers(t)}
 	case pb.TensorProto_BOOL:
-		v := integers(t)
+		v := floats32(t).F32
 		return Tensor{Shape: t.Shape, U8: fill(len(v), func(i int) byte { return byte(flag(v[i] != 0)) })}
 	default:
 		o.failf("it makes a constant of type %v", to)
@@ -137,7 +152,7 @@ func (o *operator) foldCast() Tensor {
 func floats32(t Tensor) Tensor {
 	if t.F32 == nil {
 		v := integers(t)
-		t = Tensor{Shape: t.Shape, F32: fill(len(v), func(i int) float32 { return float32(v[i]) })}
+		t = Tensor{Name: t.Name, Shape: t.Shape, F32: fill(len(v), func(i int) float32 { return float32(v[i]) })}
 	}
 	return t
 }
@@ -195,6 +210,10 @@ func (o *operator) combine(ints func(a, b int64) int64, floats func(a, b float32
 		return Tensor{Shape: shape, F32: fill(len(a.F32), func(i int) float32 { return floats(a.F32[i], b.F32[i]) })}
 	}
 	x, y := integers(a), integers(b)
+	if o.node.GetOpType() == "Div" && slices.Contains(y, 0) {
+		o.failf("it divides an integer by zero")
+		return a
+	}
 	return Tensor{Shape: shape, I64: fill(len(x), func(i int) int64 { return ints(x[i], y[i]) })}
 }
 

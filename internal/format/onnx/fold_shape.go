@@ -100,7 +100,7 @@ func (o *operator) foldGather() Tensor {
 
 func (o *operator) foldSlice() Tensor {
 	t := o.constant(0)
-	for _, c := range o.cuts(t.Shape) {
+	for _, c := range o.cuts(t.Shape, o.list("starts", 1), o.list("ends", 2)) {
 		inner, n := size(t.Shape[c.axis+1:]), t.Shape[c.axis]
 		shape := slices.Clone(t.Shape)
 		shape[c.axis] = (max(c.to-c.from, 0) + c.step - 1) / c.step
@@ -115,8 +115,7 @@ func (o *operator) foldSlice() Tensor {
 type cut struct{ axis, from, to, step int }
 
 // cuts returns the parts that Slice takes of a value of that shape.
-func (o *operator) cuts(shape []int) []cut {
-	from, to := o.list("starts", 1), o.list("ends", 2)
+func (o *operator) cuts(shape, from, to []int) []cut {
 	axes, steps := fill(len(from), func(i int) int { return i }), slices.Repeat([]int{1}, len(from))
 	if o.has(3) || o.attributes["axes"] != nil {
 		axes = o.list("axes", 3)
@@ -133,11 +132,11 @@ func (o *operator) cuts(shape []int) []cut {
 		if axis < 0 {
 			axis += len(shape)
 		}
-		if axis < 0 || axis >= len(shape) || steps[i] < 1 {
+		if axis < 0 || axis >= len(shape) || steps[i] < 1 || slices.ContainsFunc(out[:i], func(c cut) bool { return c.axis == axis }) {
 			o.failf("it takes from %v to %v of axes %v in steps of %v", from, to, axes, steps)
 			return nil
 		}
-		out[i] = cut{axis, clamp(from[i], shape[axis]), clamp(to[i], shape[axis]), steps[i]}
+		out[i] = cut{axis, clamp(from[i], shape[axis]), clamp(to[i], shape[axis]), min(steps[i], max(shape[axis], 1))}
 	}
 	return out
 }
@@ -146,14 +145,18 @@ func (o *operator) cuts(shape []int) []cut {
 func (o *operator) foldConcat() Tensor {
 	out := o.constant(0)
 	axis, inner := o.along(out, o.int("axis", 0))
-	for i := range o.node.GetInput()[1:] {
-		t := o.constant(i + 1)
+	for i := 1; i < len(o.node.GetInput()); i++ {
+		t := o.constant(i)
 		if o.err != nil || len(t.Shape) != len(out.Shape) || max(size(t.Shape[:axis]), size(out.Shape[:axis])) != 1 || size(t.Shape[axis+1:]) != inner || (t.F32 == nil) != (out.F32 == nil) {
 			o.failf("it joins constants of %v and %v", out.Shape, t.Shape)
 			return out
 		}
 		shape := slices.Clone(out.Shape)
 		shape[axis] += t.Shape[axis]
+		if size(shape) > maxRecord {
+			o.failf("it computes a constant of shape %v", shape)
+			return out
+		}
 		if t.F32 != nil {
 			out = Tensor{Shape: shape, F32: slices.Concat(out.F32, t.F32)}
 		} else {

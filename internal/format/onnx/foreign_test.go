@@ -47,7 +47,10 @@ func number(name string, v float32) Tensor {
 }
 
 // file returns the graph as bytes.
-func (f foreign) file(t testing.TB) []byte {
+func (f foreign) file(t testing.TB) []byte { return f.fileFor(t, 0, "") }
+
+// fileFor returns the graph as a producer writes it for a batch size, or for any if that is 0.
+func (f foreign) fileFor(t testing.TB, batch int, producer string) []byte {
 	t.Helper()
 	kind, opset := pb.TensorProto_FLOAT, f.opset
 	if f.in.Tokens > 0 {
@@ -58,10 +61,13 @@ func (f foreign) file(t testing.TB) []byte {
 	}
 	g := &pb.GraphProto{Name: "g", Node: f.nodes, Input: []*pb.ValueInfoProto{info("x", kind, f.in.Shape)},
 		Output: []*pb.ValueInfoProto{{Name: f.nodes[len(f.nodes)-1].Output[0], Type: &pb.TypeProto{TensorType: &pb.TypeProto_Tensor{ElemType: int32(pb.TensorProto_FLOAT)}}}}}
+	if batch > 0 {
+		g.Input[0].Type.TensorType.Shape.Dim[0].Value = &pb.TensorShapeProto_Dimension_DimValue{DimValue: int64(batch)}
+	}
 	for _, c := range f.constants {
 		g.Initializer = append(g.Initializer, encode(c))
 	}
-	text, err := proto.Marshal(&pb.ModelProto{IrVersion: 8, OpsetImport: []*pb.OperatorSetIdProto{{Version: opset}}, Graph: g})
+	text, err := proto.Marshal(&pb.ModelProto{IrVersion: 8, ProducerName: producer, OpsetImport: []*pb.OperatorSetIdProto{{Version: opset}}, Graph: g})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +86,7 @@ func foreigners() []foreign {
 			op("Conv", "x k", "y", attrText("auto_pad", "SAME_LOWER"))},
 			[]nn.Node{l("pad", "axis", int64(1), "before", int64(1)), l("pad", "axis", int64(2), "before", int64(1)),
 				l("conv2d", "filters", int64(3), "kernel", int64(2), "bias", false, "name", "y")}},
-		{"old bounds", numbers(6), 6, nil, []*pb.NodeProto{
+		{"old bounds", numbers(6), 7, nil, []*pb.NodeProto{
 			op("Clip", "x", "a", attrFloat("min", -0.5), attrFloat("max", 0.25)), op("Dropout", "a", "b", attrFloat("ratio", 0.25)), op("Clip", "b", "c", attrFloat("min", 0)),
 			op("Softmax", "c", "y")},
 			[]nn.Node{l("clip", "min", -0.5, "max", 0.25), l("dropout", "rate", 0.25), l("relu"), l("softmax")}},
@@ -103,7 +109,7 @@ func foreigners() []foreign {
 				l("multiply", "from", []string{"add_2", "tanh_1"}, "name", "multiply_3"), l("concat", "from", []string{"multiply_3", "input"})}},
 		{"vectors for positions", tokens(7, 3), 0, []Tensor{w("table", 7, 4), w("where", 1, 3, 4)}, []*pb.NodeProto{
 			op("Gather", "table x", "e"), op("Add", "e where", "y")},
-			[]nn.Node{l("embedding", "dim", int64(4), "name", "e"), l("positions", "name", "y")}},
+			[]nn.Node{l("embedding", "dim", int64(4), "name", "e"), l("positions", "lr_factor", int64(0), "name", "y")}},
 		{"zeros and enlarged", numbers(1, 2, 3), 0, []Tensor{list("pads", 0, 1, 0, 0, 0, 0, 0, 2), {Name: "scales", Shape: []int{4}, F32: []float32{1, 1, 2, 2}}}, []*pb.NodeProto{
 			op("Pad", "x pads", "p"), op("Resize", "p  scales", "y", attrText("coordinate_transformation_mode", "asymmetric"), attrText("nearest_mode", "floor"))},
 			[]nn.Node{l("pad", "before", int64(1)), l("pad", "axis", int64(2), "after", int64(2)), l("upsample", "factor", int64(2))}},
@@ -125,7 +131,8 @@ func foreigners() []foreign {
 				l("reshape", "shape", []any{int64(5), int64(3), int64(4)}), l("global_max_pool")}},
 		{"arithmetic with constants", numbers(3, 2), 0, []Tensor{w("each", 3, 1), w("last", 2), number("two", 2)}, []*pb.NodeProto{
 			op("Div", "x two", "a"), op("Sub", "a two", "b"), op("Mul", "b each", "c"), op("Add", "c each", "d"), op("Add", "d last", "y")},
-			[]nn.Node{l("scale", "lr_factor", int64(0), "name", "a"), l("scale", "lr_factor", int64(0), "bias", true, "name", "b"), l("scale", "bias", true, "name", "c"), l("scale", "axis", int64(1), "bias", true, "name", "y")}},
+			[]nn.Node{l("scale", "lr_factor", int64(0), "name", "a"), l("scale", "lr_factor", int64(0), "bias", true, "name", "b"), l("scale", "lr_factor", int64(0), "bias", true, "name", "c"),
+				l("scale", "lr_factor", int64(0), "axis", int64(1), "bias", true, "name", "y")}},
 		{"pools of one-sided padding", numbers(2, 6, 6), 0, nil, []*pb.NodeProto{
 			op("MaxPool", "x", "m", attrInts("kernel_shape", 3, 3), attrInts("strides", 2, 2), attrText("auto_pad", "SAME_UPPER")),
 			op("AveragePool", "m", "y", attrInts("kernel_shape", 2, 2), attrInts("strides", 2, 2), attrInts("pads", 0, 0, 1, 1))},
@@ -258,7 +265,7 @@ func TestNetworkRefuses(t *testing.T) {
 		`its weight has shape [3 4]; expected [3 5]`:                       {in: numbers(5), constants: []Tensor{w("m", 4, 3)}, nodes: []*pb.NodeProto{op("MatMul", "x m", "y")}},
 		`its shape [4] is not one of (N, 4)`:                               {in: vector, constants: []Tensor{list("s", 4)}, nodes: []*pb.NodeProto{op("Reshape", "x s", "y")}},
 		`its shape [-1 3] is not one of (N, 4)`:                            {in: vector, constants: []Tensor{list("s", -1, 3)}, nodes: []*pb.NodeProto{op("Reshape", "x s", "y")}},
-		`"r" has shape (124), whose first axis is not that of the records`: {in: vector, constants: []Tensor{list("s", -1)}, nodes: []*pb.NodeProto{op("Reshape", "x s", "r"), op("Relu", "r", "y")}},
+		`"r" has shape (124), whose first axis is not that of the records`: {in: vector, constants: []Tensor{list("s", -1)}, nodes: []*pb.NodeProto{op("Reshape", "x s", "r"), op("Softmax", "r", "y")}},
 		`its perm is [0 1 3 2]`:                                            {in: image, nodes: []*pb.NodeProto{op("Transpose", "x", "y", attrInts("perm", 0, 1, 3, 2))}},
 		`of shape [4 4] does not belong to an axis of the records`:         {in: image, constants: []Tensor{w("b", 4, 4)}, nodes: []*pb.NodeProto{op("Mul", "x b", "y")}},
 		`it scales by [1 1 3 3] (nearest, asymmetric, round_prefer_floor)`: {in: image, constants: []Tensor{{Name: "three", Shape: []int{4}, F32: []float32{1, 1, 3, 3}}},
@@ -268,7 +275,7 @@ func TestNetworkRefuses(t *testing.T) {
 		`input 1 is not a constant`:                                    {in: vector, nodes: []*pb.NodeProto{op("MatMul", "x x", "y")}},
 		`it computes a constant`:                                       {in: vector, constants: []Tensor{w("b", 4)}, nodes: []*pb.NodeProto{op("Sin", "b", "c"), op("Add", "x c", "y")}},
 		`no Gather reads a table`:                                      {in: tokens(5, 3), nodes: []*pb.NodeProto{op("Identity", "x", "y")}},
-		`output "y" is not what the last layer gives`:                  {in: vector, nodes: []*pb.NodeProto{op("Identity", "x", "y")}},
+		`no layer computes the output "y"`:                             {in: vector, nodes: []*pb.NodeProto{op("Identity", "x", "y")}},
 		`(LSTM): its input is (N, 3, 4); expected (steps, N, numbers)`: {in: numbers(3, 4), nodes: []*pb.NodeProto{op("LSTM", "x", "y", attrInt("hidden_size", 3))}},
 	} {
 		t.Run(want, func(t *testing.T) {

@@ -31,15 +31,15 @@ func (im *importer) findInput(record []int) error {
 	im.input = inputs[0].GetName()
 	tensor := inputs[0].GetType().GetTensorType()
 	dims := tensor.GetShape().GetDim()
-	im.records = manyRecords
+	im.records, im.dynamicBatch = symbolicBatch, true
 	if len(dims) > 0 && dims[0].GetDimValue() > 0 && dims[0].GetDimValue() <= maxRecord {
-		im.records = int(dims[0].GetDimValue())
+		im.records, im.dynamicBatch = int(dims[0].GetDimValue()), false
 	}
 	shape, err := im.recordShape(dims, record)
 	if err != nil {
 		return err
 	}
-	im.lookUpTokens()
+	im.simplifyLookups()
 	v := nn.Value{Shape: shape}
 	if v.Tokens, err = im.vocabulary(pb.TensorProto_DataType(tensor.GetElemType())); err != nil {
 		return err
@@ -59,7 +59,7 @@ func (im *importer) findInput(record []int) error {
 func (im *importer) joinColumns(inputs []*pb.ValueInfoProto) error {
 	names := fill(len(inputs), func(i int) string { return inputs[i].GetName() })
 	at := slices.IndexFunc(im.nodes, func(n *pb.NodeProto) bool {
-		joins := n.GetOpType() == "Concat" || n.GetOpType() == "FeatureVectorizer"
+		joins := n.GetOpType() == "Concat" && onFeatureAxis(n) || n.GetOpType() == "FeatureVectorizer"
 		return joins && slices.Equal(slices.Sorted(slices.Values(n.GetInput())), slices.Sorted(slices.Values(names)))
 	})
 	for _, in := range inputs {
@@ -70,7 +70,7 @@ func (im *importer) joinColumns(inputs []*pb.ValueInfoProto) error {
 		}
 	}
 	im.net.Columns = im.nodes[at].GetInput()
-	im.input, im.records = im.nodes[at].GetOutput()[0], manyRecords
+	im.input, im.records, im.dynamicBatch = im.nodes[at].GetOutput()[0], symbolicBatch, true
 	im.nodes = slices.Delete(slices.Clone(im.nodes), at, at+1)
 	im.net.Input = nn.Value{Shape: []int{len(inputs)}}
 	im.flows[im.input] = flow{layer: -1, value: im.net.Input, given: im.net.Input.Shape, column: -1}
@@ -163,36 +163,4 @@ func (im *importer) table(n *pb.NodeProto) Tensor {
 		return t
 	}
 	return Tensor{}
-}
-
-// lookUpTokens simplifies the input of embeddings. TensorFlow lets negative places count from
-// the end of a table, and writes that before each Gather:
-//
-//	place = x + rows if x < 0, else x
-//
-// Tokens are never negative, so place is x.
-func (im *importer) lookUpTokens() {
-	rows := 0
-	for _, n := range im.nodes {
-		if t := im.table(n); t.F32 != nil {
-			rows = max(rows, t.Shape[0])
-		}
-	}
-	if rows == 0 {
-		return
-	}
-	tokens := fill(rows, func(i int) float64 { return float64(i) })
-	values := map[string][]float64{im.input: tokens}
-	for i, n := range im.nodes {
-		if im.table(n).F32 == nil {
-			if y := im.evaluate(n, values, rows); y != nil {
-				values[n.GetOutput()[0]] = y
-			}
-			continue
-		}
-		if place := n.GetInput()[1]; place != im.input && slices.Equal(values[place], tokens) {
-			im.nodes[i] = &pb.NodeProto{OpType: "Gather", Name: n.GetName(), Input: []string{n.GetInput()[0], im.input}, Output: n.GetOutput(), Attribute: n.GetAttribute()}
-		}
-	}
-	im.prune()
 }

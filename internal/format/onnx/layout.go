@@ -15,6 +15,9 @@ import (
 // The importer reorders axes only where a layer needs it. Usually the file has a Transpose of
 // its own there, and the two cancel out.
 
+// batchFirst reports whether the first axis of f in the file is the batch axis.
+func (f flow) batchFirst() bool { return f.merged == nil && f.at == 0 }
+
 // first returns f with its channels first, as in the output of the layer.
 func (f flow) first() flow {
 	if n := len(f.value.Shape) - 1; f.last {
@@ -65,7 +68,7 @@ func (im *importer) ordered(f flow) (flow, error) {
 		if !known {
 			f.value.Shape = []int{channels, each}
 			var err error
-			if turned, err = im.add("", nn.Node{Kind: "transpose"}, nil, f); err != nil {
+			if turned, err = im.add("", nn.Node{Kind: "transpose"}, nil, nil, f); err != nil {
 				return f, err
 			}
 			im.reshaped[key] = turned
@@ -89,6 +92,8 @@ func (o *operator) input(i int) flow {
 		o.failf("input %q is not what an earlier layer gives", o.node.GetInput()[i])
 	case f.column >= 0:
 		o.failf("input %q is one column of the tokens, which only an embedding reads", o.node.GetInput()[i])
+	case o.unbatched:
+		f.value.Shape, f.merged = f.merged, nil
 	}
 	return f
 }
@@ -109,7 +114,7 @@ func (o *operator) any(i int) flow {
 // flow returns input i, whose first axis must be the records.
 func (o *operator) flow(i int) flow {
 	f := o.any(i)
-	if o.err == nil && (f.merged != nil || f.at != 0) {
+	if o.err == nil && !f.batchFirst() {
 		o.failf("input %q has shape %s, whose first axis is not that of the records", o.node.GetInput()[i], o.im.shown(o.im.batch(f)))
 	}
 	return f
@@ -119,7 +124,7 @@ func (o *operator) flow(i int) flow {
 func (o *operator) transpose() {
 	x := o.input(0)
 	shape, rank := x.value.Shape, len(x.value.Shape)+1
-	perm := o.ints("perm", make([]int, rank))
+	perm := o.ints("perm", fill(rank, func(i int) int { return rank - 1 - i }))
 	if o.err != nil {
 		return
 	}

@@ -1,6 +1,7 @@
 package onnx
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -25,11 +26,17 @@ type Network struct {
 	Model []nn.Node
 	// Tensors holds the weights, named and shaped as in a model file for Model.
 	Tensors []Tensor
+	// Frozen names the layers that hold a tensor of the file which is taken for a fixed buffer.
+	Frozen []string
+	// Untied lists the shared weights of which each layer has its own copy.
+	Untied []Untied
 }
 
-// manyRecords stands for the number of records, which may be any, where a file computes
-// shapes. It is unlikely to be the length of another axis.
-const manyRecords = 31
+// Untied is a tensor that two layers of a file share in a way that a job cannot express.
+type Untied struct {
+	Tensor string
+	Layers [2]string
+}
 
 // maxRecord is the largest number of elements that a value may have per record.
 const maxRecord = 1 << 27
@@ -42,25 +49,30 @@ type flow struct {
 	column int      // of the tokens, -1 for all
 	at     int      // the axis of the records in the file: 1 for (steps, N, numbers)
 	last   bool     // the file has the channels last, the layer has them first
-	states bool     // of a recurrent layer in one direction, which nothing else reads
-	merged []int    // the shape of the batch if the records share an axis with something else, else nil
+	states bool     // of a recurrent layer in one direction
+	// exclusive is set if nothing else reads the output of the layer, under any name. Only then
+	// may the reader change the layer.
+	exclusive bool
+	merged    []int // the shape of the batch if the records share an axis with something else, else nil
 }
 
 // importer turns the operators of a graph into layers, one after the other.
 type importer struct {
-	m         *Model
-	nodes     []*pb.NodeProto
-	constant  map[string]Tensor
-	flows     map[string]flow
-	sequences map[string]pieces
-	uses      map[string]int // of a value, the graph's output included
-	input     string
-	output    string
-	records   int // the length of the axis of the records
-	net       Network
-	weights   [][]Tensor      // of each layer, with the layer's own names
-	reshaped  map[string]flow // flows in another shape that have a layer
-	named     map[string]bool
+	m            *Model
+	nodes        []*pb.NodeProto
+	constant     map[string]Tensor
+	flows        map[string]flow
+	sequences    map[string]pieces
+	uses         map[string]int // of a value, the graph's output included
+	input        string
+	output       string
+	records      int // the length of the axis of the records
+	net          Network
+	layers       []*importedLayer
+	dynamicBatch bool
+	dynamic      map[string][]bool // the elements of constants that depend on the batch size
+	reshaped     map[string]flow   // flows in another shape that have a layer
+	named        map[string]bool
 }
 
 // Network turns the graph into layers. The graph must have one input, whose first axis is
@@ -68,17 +80,17 @@ type importer struct {
 // chooses. record is the shape of a record in the file. It may be nil unless the file leaves
 // the shape open (ErrOpen). Errors wrap ErrFormat and name the node that is no layer.
 func (m *Model) Network(record []int) (*Network, error) {
-	im := &importer{m: m, nodes: m.graph.GetNode(), constant: map[string]Tensor{}, flows: map[string]flow{}, sequences: map[string]pieces{},
+	im := &importer{m: m, nodes: slices.Clone(m.graph.GetNode()), dynamic: map[string][]bool{}, constant: map[string]Tensor{}, flows: map[string]flow{}, sequences: map[string]pieces{},
 		reshaped: map[string]flow{}, named: map[string]bool{"input": true}}
 	for _, t := range m.tensors {
 		im.constant[t.Name] = t
 	}
-	for _, step := range []func() error{im.refuse, im.constants, im.findOutput, func() error { return im.findInput(record) }} {
+	for _, step := range []func() error{im.refuse, im.checkOutputs, im.constants, im.findOutput, func() error { return im.findInput(record) }} {
 		if err := step(); err != nil {
 			return nil, err
 		}
 	}
-	im.simplify()
+	im.countUses()
 	for i := 0; i < len(im.nodes); {
 		used, err := im.next(i)
 		if err != nil {
@@ -94,6 +106,7 @@ func (m *Model) Network(record []int) (*Network, error) {
 
 // next reads the operators from i on that make up one layer and returns their number.
 func (im *importer) next(i int) (int, error) {
+	im.fuse(i)
 	n := im.nodes[i]
 	if used, err := im.composite(i); used > 0 || err != nil {
 		return used, err
@@ -103,24 +116,46 @@ func (im *importer) next(i int) (int, error) {
 
 // single reads an operator that computes a constant or is a whole layer.
 func (im *importer) single(n *pb.NodeProto) error {
-	if len(n.GetOutput()) == 0 || n.GetOutput()[0] == "" {
-		return im.fail(n, "it has no output")
-	}
 	if domain := n.GetDomain(); domain != "" && domain != "ai.onnx" && domain != classicDomain {
 		return im.fail(n, "it is an operator of %s", domain)
 	}
 	o := &operator{im: im, node: n}
-	if err := o.readAttributes(); err != nil {
-		return err
+	if o.readAttributes(); o.err != nil {
+		return o.err
 	}
 	if o.isConstant() {
 		o.fold()
 	} else if read, ok := readers()[n.GetOpType()]; ok {
+		o.restoreBatchAxis()
 		read(o)
 	} else {
 		o.failf("it is not one of lockstep's layers")
 	}
 	return o.finish()
+}
+
+// checkOutputs checks that every node has an output, and that no value is defined twice.
+func (im *importer) checkOutputs() error {
+	defined := map[string]bool{}
+	for _, in := range im.m.graph.GetInput() {
+		defined[in.GetName()] = true
+	}
+	if _, ok := im.constant[""]; ok || defined[""] {
+		return malformed("an input or initializer has no name")
+	}
+	for _, n := range im.nodes {
+		optional := slices.Contains([]string{"RNN", "LSTM", "GRU"}, n.GetOpType())
+		if len(n.GetOutput()) == 0 || n.GetOutput()[0] == "" && !optional {
+			return im.fail(n, "it has no output")
+		}
+		for _, out := range n.GetOutput() {
+			if _, known := im.constant[out]; known || defined[out] {
+				return im.fail(n, "its output %q is already defined", out)
+			}
+			defined[out] = out != ""
+		}
+	}
+	return nil
 }
 
 // constants reads the nodes that only name constants and removes them, so that the operators
@@ -145,35 +180,36 @@ func (im *importer) fail(n *pb.NodeProto, format string, args ...any) error {
 	return malformed("node %q (%s): %s", n.GetName(), n.GetOpType(), fmt.Sprintf(format, args...))
 }
 
-// end checks that the last layer computes the output, and names the tensors.
+// end finds the layer that computes the output, and assembles the network.
 func (im *importer) end() error {
+	at := slices.IndexFunc(im.nodes, func(n *pb.NodeProto) bool { return slices.Contains(n.GetOutput(), im.output) })
+	if at < 0 {
+		return malformed("no node computes its output %q from the input", im.output)
+	}
 	out, ok := im.flows[im.output]
+	if out.at != 0 {
+		return im.fail(im.nodes[at], "the first axis of the output %q is not the batch axis", im.output)
+	}
 	if ok {
 		var err error
 		if out, err = im.outputOf(out); err != nil {
-			return malformed("output %q: %v", im.output, err)
+			return im.fail(im.nodes[at], "%v", err)
 		}
 	}
-	if !ok || out.layer != len(im.net.Model)-1 || out.layer < 0 || out.at != 0 {
-		return malformed("output %q is not what the last layer gives", im.output)
+	if !ok || out.layer < 0 {
+		return im.fail(im.nodes[at], "no layer computes the output %q", im.output)
 	}
 	im.net.Output = out.given
-	for i, tensors := range im.weights {
-		prefix := im.net.Model[i].Name
-		if prefix == "" {
-			prefix = strconv.Itoa(i)
-		}
-		for _, t := range tensors {
-			t.Name = prefix + "." + t.Name
-			im.net.Tensors = append(im.net.Tensors, t)
-		}
-	}
+	im.assemble(out.layer)
 	return nil
 }
 
 // add appends a layer that reads the flows and returns its output. title is its name in the
 // file. The error says why the layer does not fit.
-func (im *importer) add(title string, n nn.Node, tensors []Tensor, in ...flow) (flow, error) {
+func (im *importer) add(title string, n nn.Node, tensors, sources []Tensor, in ...flow) (flow, error) {
+	if len(in) == 0 {
+		return flow{}, errors.New("it has no inputs")
+	}
 	values := make([]nn.Value, len(in))
 	for i, f := range in {
 		var err error
@@ -194,17 +230,12 @@ func (im *importer) add(title string, n nn.Node, tensors []Tensor, in ...flow) (
 	if err := fits(fitted, tensors); err != nil {
 		return flow{}, err
 	}
-	for i := range in {
-		if in[i].layer != len(im.net.Model)-1 || len(in) > 1 {
-			n.From = append(n.From, im.refer(in[i].layer))
-		}
-	}
+	l := &importedLayer{Node: n, inputs: fill(len(in), func(i int) int { return in[i].layer }), tensors: tensors, params: fitted.Params}
 	if len(tensors) > 0 {
-		n.Name = im.free(title)
+		l.Name, l.sources = im.free(title), sources
 	}
-	im.net.Model = append(im.net.Model, n)
-	im.weights = append(im.weights, tensors)
-	out := flow{layer: len(im.net.Model) - 1, value: nn.Value{Shape: fitted.Out}, given: fitted.Out, column: -1}
+	im.layers = append(im.layers, l)
+	out := flow{layer: len(im.layers) - 1, exclusive: true, value: nn.Value{Shape: fitted.Out}, given: fitted.Out, column: -1}
 	if fitted.Alias {
 		out.value.Tokens = values[0].Tokens
 	}
@@ -227,7 +258,7 @@ func (im *importer) reshape(f flow) (flow, error) {
 		n = nn.Node{Kind: "reshape", Fields: map[string]any{"shape": fill(len(shape), func(i int) any { return int64(shape[i]) })}}
 	}
 	f.value.Shape = f.given
-	out, err := im.add("", n, nil, f)
+	out, err := im.add("", n, nil, nil, f)
 	if err == nil {
 		im.reshaped[key] = out
 	}
@@ -253,18 +284,6 @@ func fits(f nn.Fitted, tensors []Tensor) error {
 		return fmt.Errorf("it has no constant %s", name)
 	}
 	return nil
-}
-
-// refer returns the name of a layer, and first gives it one if it has none.
-func (im *importer) refer(layer int) string {
-	if layer < 0 {
-		return "input"
-	}
-	n := &im.net.Model[layer]
-	if n.Name == "" {
-		n.Name = im.free(fmt.Sprintf("%s_%d", n.Kind, layer))
-	}
-	return n.Name
 }
 
 // free returns an unused name for a layer that resembles title, or "" if title is unusable or

@@ -97,6 +97,7 @@ func imageNetworks() []network {
 			l("avg_pool", "stride", 1, "padding", 1, "count_include_pad", false)}},
 		{"shuffled halves", numbers(6, 3, 4), []nn.Node{l("channel_shuffle", "groups", 3, "name", "x"), l("slice", "start", 2, "name", "left"), l("scale", "name", "a"),
 			l("slice", "end", 4, "from", []string{"x"}), l("scale", "bias", true, "name", "b"), l("concat", "from", []string{"a", "b"}), l("slice", "axis", -1, "start", 1, "end", 3)}},
+		{"scale along an axis", numbers(2, 3, 4), []nn.Node{l("scale", "axis", 1), l("scale", "axis", -1, "bias", true)}},
 		{"squeeze and excite", numbers(3, 5, 4), []nn.Node{l("global_avg_pool"), l("dense", "units", 3), l("hard_sigmoid", "slope", 0.2), l("reshape", "shape", []any{-1, 1, 1}, "name", "gate"),
 			l("multiply", "from", []string{"input", "gate"}), l("hard_swish")}},
 		{"residual", numbers(3, 8, 8), []nn.Node{

@@ -208,8 +208,9 @@ func (l *layer) shuffle() {
 
 // scale multiplies each channel by a number.
 func (l *layer) scale() {
+	axis := (l.Int("axis") + len(l.shape)) % len(l.shape)
 	each := slices.Repeat([]int{1}, len(l.shape)) // (C, 1, 1)
-	each[0] = l.shape[0]
+	each[axis] = l.shape[axis]
 	of := func(weight string) string {
 		return l.step("Reshape", weight+" of channels", []string{l.weight(weight), l.ints("each", each...)})
 	}

@@ -39,7 +39,8 @@ func (im *importer) findOutput() error {
 	if len(scores) != 1 {
 		return malformed("it has %d outputs; a network has one", len(scores))
 	}
-	im.output = im.joinTwoClasses(makers, scores[0])
+	im.output = scores[0]
+	im.joinTwoClasses(makers, im.output)
 	im.prune()
 	return nil
 }
@@ -48,7 +49,7 @@ func (im *importer) findOutput() error {
 // reports whether the output is the class with the best score.
 func (im *importer) scores(makers map[string]*pb.NodeProto, output string) (name string, chosen bool) {
 	name = output
-	for range reach {
+	for range lookahead {
 		n := makers[name]
 		if n == nil || len(n.GetInput()) == 0 {
 			return output, false
@@ -58,6 +59,9 @@ func (im *importer) scores(makers map[string]*pb.NodeProto, output string) (name
 			im.names(n)
 			return n.GetInput()[0], false
 		case "ArgMax":
+			if !onFeatureAxis(n) {
+				return output, false
+			}
 			return n.GetInput()[0], true
 		case "LinearClassifier":
 			im.names(n)
@@ -118,7 +122,7 @@ func (im *importer) prune() {
 	needed := map[string]bool{im.output: true}
 	var nodes []*pb.NodeProto
 	for _, n := range slices.Backward(im.nodes) {
-		if slices.ContainsFunc(n.GetOutput(), func(out string) bool { return needed[out] }) {
+		if slices.ContainsFunc(n.GetOutput(), func(out string) bool { return out != "" && needed[out] }) {
 			nodes = append(nodes, n)
 			for _, in := range n.GetInput() {
 				needed[in] = true

@@ -33,6 +33,7 @@ type Model struct {
 	ours  bool // written by Write
 	// tensorFlow tells that TensorFlow made it, whose pictures are (height, width, channels).
 	tensorFlow bool
+	pyTorch    bool // its parameters keep their names
 	tensors    []Tensor
 }
 
@@ -50,7 +51,7 @@ func Read(r io.Reader, open Open) (*Model, error) {
 	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, &file); err != nil {
 		return nil, malformed("%v", err)
 	}
-	m := &Model{graph: file.GetGraph(), ours: file.GetProducerName() == producer,
+	m := &Model{graph: file.GetGraph(), ours: file.GetProducerName() == producer, pyTorch: file.GetProducerName() == "pytorch",
 		tensorFlow: slices.Contains([]string{"tf2onnx", "keras2onnx"}, file.GetProducerName())}
 	for _, set := range file.GetOpsetImport() {
 		if set.GetDomain() == "" || set.GetDomain() == "ai.onnx" {

@@ -42,11 +42,18 @@ func (im *importer) refuse() error {
 	return nil
 }
 
+// wantVector refuses records that are not vectors.
+func (o *operator) wantVector(x flow) {
+	if len(x.value.Shape) != 1 {
+		o.failf("its input is %s; expected a matrix", o.im.shown(o.im.batch(x)))
+	}
+}
+
 // matrix returns the coefficients of a linear model, with a row for each output, and the
 // intercepts.
 func (o *operator) matrix(x flow) (weight, bias Tensor) {
 	coefficients, intercepts := o.floats("coefficients"), o.floats("intercepts")
-	if o.err != nil {
+	if o.wantVector(x); o.err != nil {
 		return weight, bias
 	}
 	features := size(x.value.Shape)
@@ -74,6 +81,9 @@ func (o *operator) linearClassifier() {
 	for _, name := range []string{"classlabels_ints", "classlabels_strings", "multi_class"} {
 		delete(o.attributes, name)
 	}
+	if o.reads(0) || len(bias.F32) == 1 {
+		o.failf("only its scores are supported, with one row of coefficients for each class")
+	}
 	after := o.text("post_transform", "NONE")
 	if after == "LOGISTIC" && o.err == nil && opposite(weight) && opposite(bias) {
 		weight, bias, after = secondOnly(weight), secondOnly(bias), "SOFTMAX"
@@ -93,31 +103,30 @@ func (o *operator) linearClassifier() {
 		o.failf("its post_transform is %s", after)
 	}
 	if len(o.node.GetOutput()) == 2 {
-		o.im.flows[o.node.GetOutput()[1]] = scores
+		o.im.define(o.node.GetOutput()[1], scores)
 	}
 }
 
 // scaler computes (x - offset) * scale. Both describe the data, so training leaves them alone.
+// It takes two layers: x*scale - offset*scale would cancel badly if the offset is large.
 func (o *operator) scaler() {
 	x, offset, factor := o.flow(0), o.floats("offset"), o.floats("scale")
-	if o.err != nil {
+	if o.wantVector(x); o.err != nil {
 		return
 	}
 	if len(offset) != len(factor) || len(offset) == 0 {
 		o.failf("it has %d offsets and %d scales", len(offset), len(factor))
 		return
 	}
-	shift := fill(len(offset), func(i int) float32 { return -offset[i] * factor[i] })
-	o.scale(x, Tensor{Shape: []int{len(factor)}, F32: factor}, Tensor{Shape: []int{len(shift)}, F32: shift})
-	if o.err == nil {
-		o.im.net.Model[len(o.im.net.Model)-1].Fields["lr_factor"] = int64(0)
-	}
+	shape := []int{len(offset)}
+	x = o.scale(x, false, single(1), Tensor{Shape: shape, F32: fill(len(offset), func(i int) float32 { return -offset[i] })})
+	o.gives(o.scale(x, false, Tensor{Shape: shape, F32: factor}))
 }
 
 // choose selects numbers of a record, by a dense layer with fixed weights of 0 and 1.
 func (o *operator) choose() {
 	x, places := o.flow(0), o.numbers(1)
-	if o.err == nil && (len(x.value.Shape) != 1 || len(places) == 0 || slices.Min(places) < 0 || slices.Max(places) >= size(x.value.Shape) || len(places) > size(x.value.Shape)) {
+	if o.err == nil && (len(x.value.Shape) != 1 || len(places) == 0 || slices.Min(places) < 0 || slices.Max(places) >= size(x.value.Shape) || len(places) > maxRecord/size(x.value.Shape)) {
 		o.failf("it chooses numbers %v of records of %v", places, x.value.Shape)
 	}
 	if o.err != nil {
@@ -134,7 +143,7 @@ func (o *operator) choose() {
 // normalizer accepts a division by the sum after softmax, where the sum is 1.
 func (o *operator) normalizer() {
 	x := o.flow(0)
-	if norm := o.text("norm", "MAX"); o.err == nil && (norm != "L1" || x.layer < 0 || o.im.net.Model[x.layer].Kind != "softmax") {
+	if norm := o.text("norm", "MAX"); o.err == nil && (norm != "L1" || x.layer < 0 || o.im.layers[x.layer].Kind != "softmax" || len(x.given) != 1 || len(x.value.Shape) != 1) {
 		o.failf("it divides a record by its %s norm; lockstep has no such layer", norm)
 	}
 	o.gives(x)

@@ -78,7 +78,7 @@ func (o *operator) even(x flow, w *window) flow {
 	for i := range w.before {
 		least := min(w.before[i], w.after[i])
 		x = o.zeros(x, i+1, w.before[i]-least, w.after[i]-least)
-		w.before[i] = least
+		w.before[i], w.after[i] = least, least
 	}
 	return x
 }
@@ -186,6 +186,9 @@ func (o *operator) pool(kind string) {
 	}
 	if o.err != nil {
 		return
+	}
+	if ceil && !slices.Equal(w.before, w.after) {
+		o.failf("its padding %v and %v must be alike with ceil_mode", w.before, w.after)
 	}
 	flat := len(w.size) == 1
 	if flat { // a sequence is an image of height 1

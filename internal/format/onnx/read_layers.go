@@ -19,9 +19,8 @@ func readers() map[string]func(*operator) {
 		"AveragePool":       func(o *operator) { o.pool("avg_pool") },
 		"GlobalAveragePool": func(o *operator) { o.globalPool("global_avg_pool") },
 		"GlobalMaxPool":     func(o *operator) { o.globalPool("global_max_pool") },
-		"ReduceMean":        func(o *operator) { o.reduce("global_avg_pool") },
-		"ReduceMax":         func(o *operator) { o.reduce("global_max_pool") },
-		"Resize":            (*operator).resize, "Upsample": (*operator).resize,
+		"ReduceMean":        (*operator).reduce, "ReduceMax": (*operator).reduce, "ReduceSum": (*operator).reduce,
+		"Resize": (*operator).resize, "Upsample": (*operator).resize,
 		"Shape": (*operator).shape, "Flatten": (*operator).flatten, "Reshape": (*operator).reshape,
 		"Squeeze":   func(o *operator) { o.squeeze(false) },
 		"Unsqueeze": func(o *operator) { o.squeeze(true) },
@@ -45,13 +44,10 @@ func readers() map[string]func(*operator) {
 // of the layer before as it is; the next operator still sees the shape of the file.
 func (o *operator) elementwise(kind string, fields map[string]any) {
 	x := o.input(0)
-	if x.merged != nil {
-		x = o.flow(0) // which says what is wrong
-	}
 	y := x
 	x.value.Shape, x.last = x.given, false
 	if f := o.layer(kind, fields, nil, x); o.err == nil {
-		y.layer, y.value.Tokens, y.given, y.states = f.layer, f.value.Tokens, f.given, false
+		y.layer, y.value.Tokens, y.given, y.states, y.exclusive = f.layer, f.value.Tokens, f.given, false, true
 		o.gives(y)
 	}
 }
@@ -72,10 +68,18 @@ func (o *operator) swish() {
 	o.elementwise("silu", nil)
 }
 
-// castLike converts a constant to the type of a value, which is always float32.
+// castLike converts a constant or a value to the type of another, which must be a float.
 func (o *operator) castLike() {
-	if _, known := o.im.constant[o.node.GetInput()[0]]; !known {
-		o.gives(o.flow(0))
+	if len(o.node.GetInput()) != 2 {
+		o.failf("it needs two inputs")
+		return
+	}
+	in := o.node.GetInput()
+	if like, ok := o.im.flows[in[1]]; like.value.Tokens > 0 || !ok && o.im.constant[in[1]].F32 == nil {
+		o.failf("it converts to a type other than float")
+	}
+	if _, known := o.im.constant[in[0]]; !known {
+		o.gives(o.input(0))
 		return
 	}
 	o.im.constant[o.node.GetOutput()[0]] = floats32(o.constant(0))
@@ -118,8 +122,8 @@ func (o *operator) dense(w Tensor, bias ...Tensor) {
 	if o.err != nil {
 		return
 	}
-	if len(w.Shape) != 2 {
-		o.failf("its weights have shape %v", w.Shape)
+	if len(w.Shape) != 2 || len(x.value.Shape) == 0 {
+		o.failf("it multiplies %s by weights of shape %v", o.im.shown(o.im.batch(x)), w.Shape)
 		return
 	}
 	shape := slices.Clone(x.value.Shape)
@@ -131,12 +135,17 @@ func (o *operator) dense(w Tensor, bias ...Tensor) {
 	}
 }
 
+// wantLastAxis refuses any attribute axis but the last axis of a record.
+func (o *operator) wantLastAxis(x flow, unless int) {
+	if axis, last := o.int("axis", unless), len(x.value.Shape); last == 0 || axis != -1 && axis != last {
+		o.failf("its axis is %d; only the last axis of a record is supported", axis)
+	}
+}
+
 // layerNorm normalises over the last axis.
 func (o *operator) layerNorm() {
 	x := o.flow(0)
-	if axis := o.int("axis", -1); axis != -1 && axis != len(x.value.Shape) {
-		o.failf("its axis is %d; only the last is supported", axis)
-	}
+	o.wantLastAxis(x, -1)
 	o.want("stash_type", 1)
 	weight := o.weight(1, "weight")
 	bias := Tensor{Name: "bias", Shape: weight.Shape, F32: make([]float32, len(weight.F32))}
@@ -169,7 +178,7 @@ func (o *operator) gemm() {
 // vector returns constant input i, which must have one number for each row of w.
 func (o *operator) vector(i int, w Tensor) Tensor {
 	b := o.weight(i, "bias")
-	if len(w.Shape) == 0 || size(b.Shape) != w.Shape[0] {
+	if len(w.Shape) == 0 || size(b.Shape) != w.Shape[0] || len(b.Shape) > 1 && b.Shape[0] != 1 {
 		o.failf("its bias has shape %v", b.Shape)
 	}
 	b.Shape = []int{size(b.Shape)}
@@ -203,61 +212,6 @@ func (o *operator) instanceNorm() {
 	o.is("group_norm", fields, []Tensor{w, o.weight(2, "bias")}, o.flow(0))
 }
 
-// globalPool adds a pool over all axes but the channels. The file still sees the pooled axes,
-// with length 1.
-func (o *operator) globalPool(kind string) {
-	x := o.flow(0)
-	f := o.layer(kind, nil, nil, x)
-	if o.err != nil {
-		return
-	}
-	shape := slices.Repeat([]int{1}, len(x.value.Shape))
-	shape[0] = x.value.Shape[0]
-	o.seen(f, shape)
-}
-
-// reduce reads a mean or maximum over all axes but the channels as a global pool. The
-// channels are the first or the last axis of a record.
-func (o *operator) reduce(kind string) {
-	x := o.input(0)
-	axes, keep := o.list("axes", 1), o.int("keepdims", 1)
-	o.int("noop_with_empty_axes", 0)
-	rank := len(x.value.Shape) + 1
-	axes = fill(len(axes), func(i int) int {
-		if axes[i] < 0 {
-			return axes[i] + rank
-		}
-		return axes[i]
-	})
-	slices.Sort(axes)
-	behind := func(first int) bool { return slices.Equal(axes, fill(rank-2, func(i int) int { return i + first })) }
-	if o.err == nil && (rank < 3 || x.merged != nil || x.at != 0 || !behind(1) && !behind(2)) {
-		o.failf("only a mean or maximum over all axes but the channels is supported")
-	}
-	if o.err != nil {
-		return
-	}
-	shape := slices.Repeat([]int{1}, rank-1)
-	if behind(1) && rank > 3 || behind(1) && !behind(2) {
-		shape[rank-2] = x.value.Shape[rank-2]
-		if x.last {
-			x = x.first()
-		} else {
-			n := x.value.Shape[rank-2]
-			x.value.Shape = []int{size(x.value.Shape) / n, n}
-			x = o.layer("transpose", nil, nil, x)
-		}
-	} else {
-		x = o.flow(0)
-		shape[0] = x.value.Shape[0]
-	}
-	f := o.layer(kind, nil, nil, x)
-	if keep == 0 {
-		shape = f.value.Shape
-	}
-	o.seen(f, shape)
-}
-
 func (o *operator) dropout() {
 	rate := o.float("ratio", 0.5)
 	if o.has(1) {
@@ -279,9 +233,7 @@ func (o *operator) softmax(kind string) {
 	if o.im.m.opset < 13 {
 		unless = 1
 	}
-	if axis := o.int("axis", unless); axis != -1 && axis != len(x.value.Shape) {
-		o.failf("its axis is %d; only the last is supported", axis)
-	}
+	o.wantLastAxis(x, unless)
 	o.is(kind, nil, nil, x)
 }
 

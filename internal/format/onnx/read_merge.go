@@ -1,8 +1,11 @@
 package onnx
 
 import (
+	"math"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // constantInput returns which of the two inputs is a constant, or -1.
@@ -19,11 +22,15 @@ func (o *operator) constantInput() int {
 // attribute axis said which axis of x the first one of the constant belongs to.
 func (o *operator) operands(i, constant int) (x flow, t Tensor) {
 	x, t = o.input(i), o.constant(constant)
+	o.sources = append(o.sources, t)
 	for axis := o.int("axis", -1); axis >= 0 && len(t.Shape) <= len(x.value.Shape)-axis; {
 		t.Shape = append(slices.Clone(t.Shape), 1)
 	}
+	if len(t.Shape) > len(o.im.batch(x)) {
+		o.failf("its constant of shape %v adds axes to %s", t.Shape, o.im.shown(o.im.batch(x)))
+	}
 	// Channels may stay the last axis if the constant is one number, or one for each.
-	if axis, ok := channels(x.value.Shape, t.Shape); !x.last || !ok || len(t.F32) != 1 && axis != len(x.value.Shape)-1 {
+	if axis, ok := channels(x.value.Shape, t.Shape); !x.last || !x.batchFirst() || !ok || len(t.F32) != 1 && axis != len(x.value.Shape)-1 {
 		x = o.flow(i)
 	}
 	return x, t
@@ -37,15 +44,19 @@ func (o *operator) add() {
 		return
 	}
 	x, t := o.operands(1-known, known)
-	if o.err != nil || o.addBias(x, o.node.GetInput()[1-known], t) {
+	if o.err != nil || o.addBias(x, t) {
 		return
 	}
 	if shape := x.value.Shape; len(shape) == 2 && len(t.Shape) >= 2 && slices.Equal(t.Shape[len(t.Shape)-2:], shape) && size(t.Shape) == size(shape) {
+		fields := map[string]any{}
+		if !isParameter(t) {
+			freeze(fields)
+		}
 		t.Name, t.Shape = "weight", shape
-		o.is("positions", nil, []Tensor{t}, x)
+		o.is("positions", fields, []Tensor{t}, o.flow(1-known))
 		return
 	}
-	o.scale(x, single(1), t)
+	o.gives(o.scale(x, false, single(1), t))
 }
 
 func (o *operator) sum() { o.is("add", nil, nil, fill(len(o.node.GetInput()), o.flow)...) }
@@ -55,11 +66,11 @@ func (o *operator) sub() {
 	known := o.constantInput()
 	if o.err == nil && known == 0 {
 		x, t := o.operands(1, 0)
-		o.scale(x, single(-1), t)
+		o.gives(o.scale(x, false, single(-1), t))
 		return
 	}
 	x, t := o.operands(0, 1)
-	o.scale(x, single(1), scaled(t, func(v float32) float32 { return -v }))
+	o.gives(o.scale(x, false, single(1), scaled(t, func(v float32) float32 { return -v })))
 }
 
 func (o *operator) mul() {
@@ -68,31 +79,41 @@ func (o *operator) mul() {
 		o.is("multiply", nil, nil, o.flow(0), o.flow(1))
 		return
 	}
-	o.scale(o.operands(1-known, known))
+	x, t := o.operands(1-known, known)
+	o.gives(o.scale(x, isParameter(t), t))
 }
 
 // div divides by a constant.
 func (o *operator) div() {
 	o.constantInput()
 	x, t := o.operands(0, 1)
-	o.scale(x, scaled(t, func(v float32) float32 { return 1 / v }))
+	if slices.ContainsFunc(t.F32, func(v float32) bool { return math.IsInf(float64(1/v), 0) }) {
+		o.failf("it divides by zero, or by a number too small to have a reciprocal")
+	}
+	o.gives(o.scale(x, false, scaled(t, func(v float32) float32 { return 1 / v })))
 }
 
 func single(v float32) Tensor { return Tensor{Shape: []int{}, F32: []float32{v}} }
 
 func scaled(t Tensor, f func(float32) float32) Tensor {
-	t.F32 = fill(len(t.F32), func(i int) float32 { return f(t.F32[i]) })
+	if t.F32 != nil {
+		t.F32 = fill(len(t.F32), func(i int) float32 { return f(t.F32[i]) })
+	}
 	return t
 }
 
 // addBias gives the layer before a bias, if it has none and nothing else reads its output.
-func (o *operator) addBias(x flow, name string, t Tensor) bool {
-	if x.layer < 0 || x.last || o.im.uses[name] != 1 || t.F32 == nil {
+func (o *operator) addBias(x flow, t Tensor) bool {
+	if !x.exclusive || x.last || t.F32 == nil {
 		return false
 	}
-	before := &o.im.net.Model[x.layer]
+	before := o.im.layers[x.layer]
 	biased, given := before.Fields["bias"].(bool)
 	if before.Kind != "scale" && !given || biased {
+		return false
+	}
+	// Only PyTorch names the bias of a dense layer or a convolution reliably.
+	if trained := isParameter(t) || before.Kind != "scale" && !o.im.m.pyTorch; trained == before.frozen() {
 		return false
 	}
 	axis, ok := channels(x.value.Shape, t.Shape)
@@ -117,7 +138,9 @@ func (o *operator) addBias(x flow, name string, t Tensor) bool {
 		delete(o.im.named, before.Name)
 		before.Name = o.im.free(o.module)
 	}
-	o.im.weights[x.layer] = append(o.im.weights[x.layer], Tensor{Name: "bias", Shape: []int{n}, F32: t.F32})
+	before.sources = append(before.sources, t)
+	before.params = append(before.params, nn.Param{Name: "bias"})
+	before.tensors = append(before.tensors, Tensor{Name: "bias", Shape: []int{n}, F32: t.F32})
 	o.gives(x)
 	return true
 }
@@ -145,25 +168,25 @@ func channels(record, constant []int) (axis int, ok bool) {
 	return max(axis, 0), len(record) > 0
 }
 
-// scale multiplies each channel by a constant and may add another. One number for all
-// channels is a setting of the network rather than a weight, and stays as it is in training.
-func (o *operator) scale(x flow, weight Tensor, bias ...Tensor) {
+// scale multiplies each channel by a constant and may add another. The layer is frozen unless
+// trained is set and the weight has one element for each channel.
+func (o *operator) scale(x flow, trained bool, weight Tensor, bias ...Tensor) flow {
 	if o.err != nil {
-		return
+		return flow{}
 	}
 	shape, last := x.value.Shape, x.last
 	if len(shape) == 0 {
 		x.value.Shape = []int{1}
 	}
-	axis, trained, tensors := 0, false, append([]Tensor{weight}, bias...)
+	axis, tensors := 0, append([]Tensor{weight}, bias...)
 	for i, t := range tensors {
 		at, ok := channels(x.value.Shape, t.Shape)
 		if !ok || t.F32 == nil {
 			o.failf("its constant of shape %v does not belong to an axis of the records, %v", t.Shape, shape)
-			return
+			return flow{}
 		}
 		if len(t.F32) > 1 {
-			axis, trained = at, true
+			axis = at
 		}
 		tensors[i].Name = []string{"weight", "bias"}[i]
 	}
@@ -183,13 +206,12 @@ func (o *operator) scale(x flow, weight Tensor, bias ...Tensor) {
 	fields := map[string]any{}
 	setUnless(fields, "axis", int64(axis), int64(0))
 	setUnless(fields, "bias", len(bias) > 0, false)
-	if !trained {
-		fields["lr_factor"] = int64(0)
+	if !trained || len(weight.F32) != n {
+		freeze(fields)
 	}
-	if f := o.layer("scale", fields, tensors, x); o.err == nil {
-		f.last = last
-		o.seen(f, shape)
-	}
+	f := o.layer("scale", fields, tensors, x)
+	f.value.Shape, f.last = shape, last
+	return f
 }
 
 // scope returns the PyTorch name of the layer that a node belongs to: layer1.0.conv1 for the

@@ -11,22 +11,25 @@ import (
 // operator is a node while it is being read. It keeps the first error; after that its methods
 // return zero values.
 type operator struct {
-	im         *importer
-	node       *pb.NodeProto
-	attributes map[string]*pb.AttributeProto
-	module     string // the PyTorch name of the layer that the weights belong to
-	err        error
+	im           *importer
+	node         *pb.NodeProto
+	attributes   map[string]*pb.AttributeProto
+	module       string   // the PyTorch name of the layer that the weights belong to
+	sources      []Tensor // the constants that were read as weights
+	allowDynamic bool     // constants may depend on the batch size
+	overrides    []Tensor // replace the first constant inputs
+	unbatched    bool     // the input has lost its batch axis of length 1, and so does the output
+	err          error
 }
 
-func (o *operator) readAttributes() error {
+func (o *operator) readAttributes() {
 	o.attributes = map[string]*pb.AttributeProto{}
 	for _, a := range o.node.GetAttribute() {
 		if o.attributes[a.GetName()] != nil {
-			return o.im.fail(o.node, "two attributes are named %q", a.GetName())
+			o.failf("two attributes are named %q", a.GetName())
 		}
 		o.attributes[a.GetName()] = a
 	}
-	return nil
 }
 
 func (o *operator) failf(format string, args ...any) {
@@ -124,14 +127,24 @@ func (o *operator) has(i int) bool {
 
 // constant returns input i, which must be a constant.
 func (o *operator) constant(i int) Tensor {
-	if o.has(i) {
-		if t, ok := o.im.constant[o.node.GetInput()[i]]; ok && t.Other == "" {
-			return t
-		} else if ok {
-			o.failf("input %d is a constant of type %s, which no layer uses", i, t.Other)
-		}
+	if i < len(o.overrides) {
+		return o.overrides[i]
 	}
-	o.failf("input %d is not a constant", i)
+	name := ""
+	if o.has(i) {
+		name = o.node.GetInput()[i]
+	}
+	t, ok := o.im.constant[name]
+	switch {
+	case !ok:
+		o.failf("input %d is not a constant", i)
+	case t.Other != "":
+		o.failf("input %d is a constant of type %s, which no layer uses", i, t.Other)
+	case o.im.dynamic[name] != nil && !o.allowDynamic:
+		o.failf("input %d depends on the batch size", i)
+	default:
+		return t
+	}
 	return Tensor{}
 }
 
@@ -157,9 +170,16 @@ func (o *operator) list(name string, input int) []int {
 
 // gives sets the output of the operator.
 func (o *operator) gives(f flow) {
-	output := o.node.GetOutput()[0]
-	f.states = f.states && o.im.uses[output] == 1
-	o.im.flows[output] = f
+	if o.unbatched {
+		f.merged = append([]int{}, f.value.Shape...)
+	}
+	o.im.define(o.node.GetOutput()[0], f)
+}
+
+// define gives f a name of the graph.
+func (im *importer) define(name string, f flow) {
+	f.exclusive = f.exclusive && im.uses[name] == 1
+	im.flows[name] = f
 }
 
 // title returns the name for the layer: that of the node if PyTorch or TensorFlow gave it one,
@@ -180,7 +200,7 @@ func (o *operator) layer(kind string, fields map[string]any, tensors []Tensor, i
 	if o.err != nil {
 		return flow{}
 	}
-	f, err := o.im.add(o.title(), nn.Node{Kind: kind, Fields: fields}, tensors, in...)
+	f, err := o.im.add(o.title(), nn.Node{Kind: kind, Fields: fields}, tensors, o.sources, in...)
 	if err != nil {
 		o.failf("%v", err)
 	}
@@ -196,6 +216,7 @@ func (o *operator) is(kind string, fields map[string]any, tensors []Tensor, in .
 func (o *operator) weight(i int, name string) Tensor {
 	t := o.constant(i)
 	o.module = cmp.Or(o.module, module(t.Name))
+	o.sources = append(o.sources, t)
 	t.Name = name
 	return t
 }

@@ -40,8 +40,8 @@ func (o *operator) recurrent() {
 	outputs := o.node.GetOutput()
 	if all {
 		f.value.Shape, f.at = []int{steps, directions, units}, 2
-		f.states = directions == 1 && !final && o.im.uses[outputs[0]] == 1
-		o.im.flows[outputs[0]] = f
+		f.states, f.exclusive = directions == 1, !final
+		o.im.define(outputs[0], f)
 	}
 	if all && final {
 		f.value.Shape, f.at = f.given, 0
@@ -49,13 +49,13 @@ func (o *operator) recurrent() {
 	}
 	if final {
 		f.value.Shape, f.at = []int{directions, units}, 1
-		o.im.flows[outputs[1]] = f
+		o.im.define(outputs[1], f)
 	}
 }
 
 // lastState returns the last of the states x, and tells the layer to return only that one.
 func (o *operator) lastState(x flow) flow {
-	o.im.net.Model[x.layer].Fields["output"] = "last"
+	o.im.layers[x.layer].Fields["output"] = "last"
 	x.value.Shape = append([]int{1}, x.value.Shape[1:]...)
 	x.given, x.states = x.given[1:], false
 	return x
@@ -90,6 +90,8 @@ func (o *operator) cell() (kind string, fields map[string]any) {
 		o.failf("its linear_before_reset is %d; only 1 is supported: reset_after=True in Keras", before)
 	}
 	// Lengths of records and peepholes are other layers; a first state of zeros is ours.
+	o.allowDynamic = true
+	defer func() { o.allowDynamic = false }()
 	for i := 4; i < len(o.node.GetInput()); i++ {
 		if zeros := i == 5 || i == 6; o.has(i) && !(zeros && !slices.ContainsFunc(o.constant(i).F32, func(v float32) bool { return v != 0 })) {
 			o.failf("its input %d is not supported", i)
@@ -101,7 +103,8 @@ func (o *operator) cell() (kind string, fields map[string]any) {
 // gateTensors returns the weights with the names and the order of gates of the layer.
 func (o *operator) gateTensors(kind string) []Tensor {
 	w, r := o.weight(1, "W"), o.weight(2, "R")
-	if o.err == nil && (len(w.Shape) != 3 || len(r.Shape) != 3 || w.F32 == nil || r.F32 == nil || size(w.Shape)*size(r.Shape) == 0 || w.Shape[1]%len(cells()[kind].order) != 0) {
+	if o.err == nil && (len(w.Shape) != 3 || len(r.Shape) != 3 || w.F32 == nil || r.F32 == nil || len(w.F32) == 0 || len(r.F32) == 0 ||
+		w.Shape[0] > 2 || !slices.Equal(w.Shape[:2], r.Shape[:2]) || w.Shape[1]%len(cells()[kind].order) != 0) {
 		o.failf("its weights have shapes %v and %v", w.Shape, r.Shape)
 	}
 	if o.err != nil {

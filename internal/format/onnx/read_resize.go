@@ -39,10 +39,13 @@ func (o *operator) scales(x flow) []float32 {
 	}
 	var scales []float32
 	if o.has(3) {
+		o.allowDynamic = !o.isDynamic(3, 1) && !o.isDynamic(3, 2) && !o.isDynamic(3, 3)
 		batch, sizes := o.im.batch(x), o.numbers(3)
 		if len(sizes) == len(batch) {
 			scales = fill(len(sizes), func(i int) float32 { return float32(sizes[i]) / float32(batch[i]) })
-			scales[0] = 1 // the number of records is that of the export
+			if o.im.dynamicBatch && !o.isDynamic(3, 0) {
+				scales[0] = 1 // the batch size is that of the export
+			}
 		}
 	} else {
 		scales = o.constant(at).F32

@@ -26,7 +26,7 @@ func (im *importer) batch(f flow) []int {
 // shown returns the shape of a batch for messages, with N for any number of records.
 func (im *importer) shown(shape []int) string {
 	words := fill(len(shape), func(i int) string { return strconv.Itoa(shape[i]) })
-	if len(shape) > 0 && shape[0] == manyRecords && im.records == manyRecords {
+	if len(shape) > 0 && shape[0] == symbolicBatch && im.dynamicBatch {
 		words[0] = "N"
 	}
 	return "(" + strings.Join(words, ", ") + ")"
@@ -39,14 +39,19 @@ func (o *operator) batched(f flow, shape []int) {
 		o.seen(f, shape[1:])
 		return
 	}
-	f.merged, f.at = shape, 0
+	f.merged, f.at = append([]int{}, shape...), 0
 	o.gives(f)
 }
 
 func (o *operator) shape() {
-	if t := o.shapeOf(o.im.batch(o.any(0))); o.err == nil {
-		o.im.constant[o.node.GetOutput()[0]] = t
-	}
+	x := o.input(0)
+	batch := o.im.batch(x)
+	first := clamp(int(o.attributes["start"].GetI()), len(batch))
+	t, name := o.shapeOf(batch), o.node.GetOutput()[0]
+	o.im.constant[name] = t
+	o.im.markDynamic(name, fill(len(t.I64), func(i int) bool {
+		return o.im.dynamicBatch && (first+i == x.at || x.merged != nil) && t.I64[i]%symbolicBatch == 0
+	}))
 }
 
 func (o *operator) flatten() {
@@ -56,17 +61,21 @@ func (o *operator) flatten() {
 }
 
 func (o *operator) reshape() {
+	o.allowDynamic = true
 	x, shape := o.any(0), o.list("shape", 1)
 	if o.err != nil {
 		return
 	}
-	if len(shape) > 0 && shape[0] == 1 && x.merged == nil && x.at == 0 {
-		shape = append([]int{o.im.records}, shape[1:]...) // the file was written for one record
-	}
 	batch := o.im.batch(x)
+	if o.im.dynamicBatch && len(shape) > 0 && shape[0] == 1 && x.batchFirst() && size(shape) == size(x.value.Shape) {
+		o.seen(x, o.newShape(append([]int{1}, x.value.Shape...), shape)[1:]) // the file only runs with one record
+		return
+	}
 	out := o.newShape(batch, shape)
 	switch {
 	case o.err != nil:
+	case o.im.dynamicBatch && !o.followsBatch(shape, out):
+		o.failf("its shape %v does not fit every batch size of %s", shape, o.im.shown(batch))
 	case size(x.value.Shape[:x.at]) == 1: // the records come first, whatever axes of 1 are before them
 		o.batched(x, out)
 	case len(out) > x.at && slices.Equal(out[:x.at+1], batch[:x.at+1]): // the axis of the records keeps its place
@@ -75,6 +84,25 @@ func (o *operator) reshape() {
 	default:
 		o.failf("its shape %v merges the records of %s with other axes", shape, o.im.shown(batch))
 	}
+}
+
+// followsBatch reports whether exactly one axis of out grows with a dynamic batch size, and no
+// other could be mistaken for the batch axis. shape is the input that out was computed from.
+func (o *operator) followsBatch(shape, out []int) bool {
+	x, growing := o.input(0), 0
+	for i, d := range shape {
+		copied := d == 0 && (i == x.at || x.merged != nil) && out[i]%symbolicBatch == 0
+		switch {
+		case copied || o.isDynamic(1, i):
+			growing++
+		case d != -1 && out[i] == symbolicBatch && (i == 0 || i == x.at):
+			return false
+		}
+	}
+	if free := slices.Index(shape, -1); free >= 0 {
+		return growing == 0 || growing == 1 && (out[free] != symbolicBatch || free != 0 && free != x.at)
+	}
+	return growing == 1
 }
 
 // newShape returns the shape that Reshape makes of old: 0 keeps an axis, -1 follows from the
@@ -116,10 +144,40 @@ func (o *operator) squeeze(add bool) {
 	if o.err != nil {
 		return
 	}
+	batch := o.im.batch(x)
+	dropsBatch := !add && (slices.Contains(axes, x.at) || slices.Contains(axes, x.at-len(batch)) || len(axes) == 0 && o.im.records == 1)
+	switch {
+	case o.im.records == 1 && (dropsBatch || x.merged != nil):
+		o.batched(x, o.squeezed(batch, axes, add))
+		return
+	case x.merged != nil:
+		o.flow(0) // which says what is wrong
+		return
+	case dropsBatch:
+		o.failf("it removes the batch axis of %s", o.im.shown(batch))
+		return
+	}
 	shape := o.squeezed(slices.Insert(slices.Clone(x.value.Shape), x.at, records), axes, add)
+	if o.err != nil {
+		return
+	}
 	x.at = slices.Index(shape, records)
 	x.value.Shape = slices.Delete(shape, x.at, x.at+1)
 	o.gives(x)
+}
+
+// restoreBatchAxis lets an operator that broadcasts from the last axis read a value whose batch
+// axis of length 1 was squeezed or reshaped away: the whole value is then the record.
+func (o *operator) restoreBatchAxis() {
+	in := o.node.GetInput()
+	if o.im.records != 1 || len(in) != 2 || o.attributes["axis"] != nil || !slices.Contains([]string{"MatMul", "Add", "Sub", "Mul", "Div"}, o.node.GetOpType()) {
+		return
+	}
+	for i, name := range in {
+		x := o.im.flows[name]
+		t, known := o.im.constant[in[1-i]]
+		o.unbatched = o.unbatched || x.merged != nil && known && (len(t.Shape) <= len(x.merged) || o.node.GetOpType() == "MatMul")
+	}
 }
 
 // squeezed adds axes of length 1, or removes them: the given ones, or all if none are given.
@@ -217,7 +275,9 @@ func (o *operator) gather() {
 		o.embedding(table, axis)
 		return
 	}
-	x, places := o.any(0), o.numbers(1)
+	x := o.any(0)
+	o.allowDynamic = x.merged != nil
+	places := o.numbers(1)
 	shape := o.constant(1).Shape
 	if rank := len(x.value.Shape) + 1; axis < 0 {
 		axis += rank
@@ -226,7 +286,7 @@ func (o *operator) gather() {
 	case o.err != nil:
 	case axis == 0 && len(x.merged) == 1 && slices.Equal(places, fill(x.merged[0], func(i int) int { return i })):
 		o.batched(x, shape)
-	case x.value.Tokens > 0 && x.layer < 0 && len(x.value.Shape) == 1 && axis == 1 && len(places) == 1 && len(shape) == 0 && places[0] >= 0:
+	case x.value.Tokens > 0 && x.layer < 0 && x.batchFirst() && len(x.value.Shape) == 1 && len(x.given) == 1 && axis == 1 && len(places) == 1 && len(shape) == 0 && places[0] >= 0:
 		x.column = places[0]
 		o.gives(x)
 	case x.merged == nil && axis != x.at && axis >= 0 && axis <= len(x.value.Shape) && len(places) == 1 && len(shape) == 0:
@@ -260,11 +320,13 @@ func (o *operator) place(x flow, axis, at int) {
 
 func (o *operator) embedding(table Tensor, axis int) {
 	x, ok := o.im.flows[o.node.GetInput()[1]]
-	if !ok || axis != 0 || len(table.Shape) != 2 {
+	if !ok || x.merged != nil || x.last || axis != 0 || len(table.Shape) != 2 {
 		o.failf("only rows of a table of vectors are gathered, by the tokens")
 		return
 	}
 	fields := map[string]any{"dim": int64(table.Shape[1])}
 	setUnless(fields, "column", int64(x.column), int64(-1))
-	o.is("embedding", fields, []Tensor{o.weight(0, "weight")}, x)
+	f := o.layer("embedding", fields, []Tensor{o.weight(0, "weight")}, x)
+	f.at = x.at
+	o.gives(f)
 }

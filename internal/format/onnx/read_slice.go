@@ -1,6 +1,9 @@
 package onnx
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // slice cuts one axis after the other. Steps of more than 1 become a pool with windows of one
 // pixel.
@@ -11,9 +14,18 @@ func (o *operator) slice() {
 	}
 	batch := o.im.batch(x)
 	step := []int{1, 1}
-	for _, c := range o.cuts(batch) {
+	o.allowDynamic = true // checked for each axis below
+	starts, ends := o.list("starts", 1), o.list("ends", 2)
+	for i, c := range o.cuts(batch, starts, ends) {
 		whole := c.from == 0 && c.to == batch[c.axis]
+		if c.axis == x.at && o.im.dynamicBatch {
+			whole = whole && starts[i] == 0 && (ends[i] >= math.MaxInt32 || o.isDynamic(2, i))
+		}
 		switch {
+		case o.isDynamic(1, i) || o.isDynamic(2, i) && c.axis != x.at || o.isDynamic(3, i) || o.isDynamic(4, i):
+			o.failf("its bounds depend on the batch size")
+		case c.from >= c.to:
+			o.failf("it takes no elements of axis %d", c.axis)
 		case whole && c.step == 1:
 		case c.axis == x.at:
 			o.failf("it takes some of the records")
@@ -38,7 +50,7 @@ func (o *operator) slice() {
 
 // piece takes a part of one axis of a record.
 func (o *operator) piece(x flow, axis, from, to int) flow {
-	if x.states && !x.last && axis == 0 && x.value.Shape[0] == x.given[0] && from == x.given[0]-1 {
+	if x.states && x.exclusive && !x.last && axis == 0 && x.value.Shape[0] == x.given[0] && from == x.given[0]-1 {
 		return o.lastState(x)
 	}
 	fields := map[string]any{}
@@ -66,7 +78,7 @@ func (o *operator) split() {
 	p := o.pieces(o.list("split", 1), len(outputs))
 	for i, name := range outputs {
 		if o.err == nil && o.im.uses[name] > 0 {
-			o.im.flows[name] = o.part(p, i)
+			o.im.define(name, o.part(p, i))
 		}
 	}
 }
@@ -83,7 +95,7 @@ func (o *operator) splitToSequence() {
 			return
 		}
 		n := x.value.Shape[axis]
-		sizes = fill((n+sizes[0]-1)/sizes[0], func(i int) int { return min(sizes[0], n-i*sizes[0]) })
+		sizes = fill((n-1)/sizes[0]+1, func(i int) int { return min(sizes[0], n-i*sizes[0]) })
 	}
 	o.im.sequences[o.node.GetOutput()[0]] = o.pieces(sizes, len(sizes))
 }
@@ -102,6 +114,7 @@ func (o *operator) sequenceAt() {
 // pieces splits input 0 into count parts, which are equal if sizes is nil.
 func (o *operator) pieces(sizes []int, count int) pieces {
 	x := o.flow(0)
+	x.exclusive = false // every part reads it
 	p := pieces{x: x, axis: o.axis(o.int("axis", 0), x), sizes: sizes}
 	if o.err != nil {
 		return p

@@ -11,9 +11,12 @@ async function run(dir, c) {
   const x = c.tokens
     ? new ort.Tensor('int64', new BigInt64Array(memory), c.dims)
     : new ort.Tensor('float32', new Float32Array(memory), c.dims);
-  const session = await ort.InferenceSession.create(path.join(dir, c.name + '.onnx'), { logSeverityLevel: 3 });
+  // The reference is the graph as written: onnxruntime's own fusions are not all exact.
+  const options = { logSeverityLevel: 3, graphOptimizationLevel: 'disabled', intraOpNumThreads: 1 };
+  const session = await ort.InferenceSession.create(path.join(dir, c.name + '.onnx'), options);
   const y = (await session.run({ [session.inputNames[0]]: x }))[session.outputNames[0]];
   fs.writeFileSync(path.join(dir, c.name + '.out'), Buffer.from(y.data.buffer, y.data.byteOffset, y.data.byteLength));
+  await session.release();
 }
 
 (async () => {

@@ -20,9 +20,6 @@ type guess struct {
 	in   []string
 }
 
-// reach is the number of operators that a guess looks ahead.
-const reach = 24
-
 // composite reads the operators from i on if several of them make up one layer. It returns
 // their number, or 0.
 func (im *importer) composite(i int) (int, error) {
@@ -32,7 +29,7 @@ func (im *importer) composite(i int) (int, error) {
 		known := true
 		for j, name := range g.in {
 			f, ok := im.flows[name]
-			known = known && ok && f.column < 0
+			known = known && ok && f.column < 0 && f.batchFirst()
 			flows[j], values[j] = f, f.value
 		}
 		if !known {
@@ -43,14 +40,20 @@ func (im *importer) composite(i int) (int, error) {
 			continue
 		}
 		t := newTemplate(g.node.Kind, args, fitted, values)
-		if !t.matches(im, im.nodes[i:], g.in) {
+		if !t.matches(im, im.nodes[i:], g.in) || !im.closed(fill(len(t.l.g.nodes), func(at int) int { return i + at })) {
 			continue
 		}
-		out, err := im.add(t.title, g.node, t.tensors(im), flows...)
+		for j := range flows {
+			if flows[j], err = im.ordered(flows[j]); err != nil {
+				return 0, im.fail(im.nodes[i], "%v", err)
+			}
+		}
+		tensors, sources := t.tensors(im)
+		out, err := im.add(t.title, g.node, tensors, sources, flows...)
 		if err != nil {
 			return 0, im.fail(im.nodes[i], "%v", err)
 		}
-		im.flows[t.bound[t.l.out]] = out
+		im.define(t.bound[t.l.out], out)
 		return len(t.l.g.nodes), nil
 	}
 	return 0, nil
@@ -128,7 +131,7 @@ func (t *template) same(im *importer, want, got string) bool {
 	}
 	i := slices.IndexFunc(t.l.g.constants, func(c Tensor) bool { return c.Name == want })
 	c, ok := im.constant[got]
-	if i < 0 || !ok {
+	if i < 0 || !ok || im.dynamic[got] != nil {
 		return want == "" && got == ""
 	}
 	t.bound[want] = got
@@ -150,21 +153,21 @@ func equalAttributes(a, b []*pb.AttributeProto) bool {
 	return true
 }
 
-// tensors returns the weights in the file under the names of the layer.
-func (t *template) tensors(im *importer) []Tensor {
+// tensors returns the weights in the file under the names of the layer, and as they are.
+func (t *template) tensors(im *importer) (out, sources []Tensor) {
 	c, recurrent := cells()[t.l.kind]
-	var out []Tensor
 	for _, ours := range t.l.g.constants {
 		if isWeight(ours) {
 			w := im.constant[t.bound[ours.Name]]
+			sources = append(sources, w)
 			w.Name = ours.Name[len(templateName)+1:]
 			out = append(out, w)
 		}
 	}
 	if recurrent {
-		return c.split(out)
+		return c.split(out), sources
 	}
-	return out
+	return out, sources
 }
 
 // split separates the tensors that gates joins.
@@ -212,9 +215,9 @@ func (im *importer) guesses(i int) []guess {
 	return nil
 }
 
-// ahead returns the first operator of one of the kinds within reach of i, or nil.
+// ahead returns the first operator of one of the kinds within the lookahead of i, or nil.
 func (im *importer) ahead(i int, kinds ...string) *pb.NodeProto {
-	for _, n := range im.nodes[i:min(i+reach, len(im.nodes))] {
+	for _, n := range im.nodes[i:min(i+lookahead, len(im.nodes))] {
 		if slices.Contains(kinds, n.GetOpType()) {
 			return n
 		}
@@ -223,7 +226,7 @@ func (im *importer) ahead(i int, kinds ...string) *pb.NodeProto {
 }
 
 // paddings returns the padding tokens that a layer may ignore: none (-1), and the one that an
-// Equal within reach compares with.
+// Equal within the lookahead compares with.
 func (im *importer) paddings(i int) []int64 {
 	out := []int64{-1}
 	if n := im.ahead(i, "Equal"); n != nil && len(n.GetInput()) == 2 {
@@ -269,7 +272,7 @@ func (im *importer) guessAttention(i int) []guess {
 	if len(dims) != 5 || dims[3] < 1 || dims[1] < 1 || dims[1] > 1<<15 {
 		return nil
 	}
-	masked := slices.ContainsFunc(im.nodes[i:min(i+reach, len(im.nodes))], func(n *pb.NodeProto) bool {
+	masked := slices.ContainsFunc(im.nodes[i:min(i+lookahead, len(im.nodes))], func(n *pb.NodeProto) bool {
 		return slices.ContainsFunc(n.GetInput(), func(name string) bool { return len(im.constant[name].U8) == int(dims[1]*dims[1]) })
 	})
 	var out []guess

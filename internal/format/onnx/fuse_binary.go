@@ -15,44 +15,48 @@ import (
 //
 // One node replaces the first and the last before the graph is read.
 
-// twoClasses is the operator of that node. It reads x or (-x, x), the output of a dense layer.
+// twoClasses is the operator of that node. It reads x or (-x, x), the output of a dense layer;
+// its attribute width says which.
 const twoClasses = "two classes"
 
-// joinTwoClasses replaces the nodes that compute the scores in one of these ways, and returns
-// the new name of the scores.
-func (im *importer) joinTwoClasses(makers map[string]*pb.NodeProto, scores string) string {
+// joinTwoClasses replaces the nodes that compute the scores in one of these ways.
+func (im *importer) joinTwoClasses(makers map[string]*pb.NodeProto, scores string) {
 	last := makers[scores]
-	if len(last.GetInput()) != 2 {
-		return scores
+	in := last.GetInput()
+	if len(in) != 2 {
+		return
 	}
-	first, second := makers[last.GetInput()[0]], makers[last.GetInput()[1]]
+	first, second := makers[in[0]], makers[in[1]]
 	var sigmoid *pb.NodeProto
+	width := 1
 	switch {
-	case last.GetOpType() == "Concat" && first.GetOpType() == "Sub" && len(first.GetInput()) == 2 && first.GetInput()[1] == last.GetInput()[1] &&
-		slices.Equal(im.constant[first.GetInput()[0]].F32, []float32{1}):
-		sigmoid = second
-	case last.GetOpType() == "Div" && second.GetOpType() == "ReduceSum" && makers[second.GetInput()[0]].GetOpType() == "Abs" &&
-		makers[second.GetInput()[0]].GetInput()[0] == last.GetInput()[0]:
-		sigmoid = first
+	case isOp(last, "Concat", 2, "axis") && onFeatureAxis(last) && isOp(first, "Sub", 2) && first.GetInput()[1] == in[1]:
+		if one, _ := im.scalar(first.GetInput()[0], 2); one == 1 {
+			sigmoid = second
+		}
+	case isOp(last, "Div", 2) && im.reducesAxis(second, "ReduceSum", 1, -1):
+		if abs := makers[second.GetInput()[0]]; isOp(abs, "Abs", 1) && abs.GetInput()[0] == in[0] {
+			sigmoid, width = first, 2
+		}
 	}
-	if sigmoid.GetOpType() != "Sigmoid" {
-		return scores
+	if !isOp(sigmoid, "Sigmoid", 1) {
+		return
 	}
-	im.nodes = append(slices.Clone(im.nodes), &pb.NodeProto{OpType: twoClasses, Name: last.GetName(), Input: sigmoid.GetInput(), Output: []string{twoClasses}})
-	return twoClasses
+	im.nodes[slices.Index(im.nodes, last)] = &pb.NodeProto{OpType: twoClasses, Name: last.GetName(), Input: sigmoid.GetInput(), Output: last.GetOutput(),
+		Attribute: []*pb.AttributeProto{attrInt("width", width)}}
 }
 
 // twoClasses makes the dense layer that returns x return (0, x), and adds the softmax.
 func (o *operator) twoClasses() {
-	x := o.flow(0)
+	x, width := o.flow(0), []int{o.int("width", 1)}
 	if o.err != nil {
 		return
 	}
-	if x.layer < 0 || o.im.net.Model[x.layer].Kind != "dense" || len(x.given) != 1 || x.given[0] > 2 || o.im.uses[o.node.GetInput()[0]] != 1 {
+	if !x.exclusive || o.im.layers[x.layer].Kind != "dense" || !slices.Equal(x.given, width) || !slices.Equal(x.value.Shape, width) {
 		o.failf("it makes the probabilities of two classes of something else than the output of a dense layer")
 		return
 	}
-	for i, t := range o.im.weights[x.layer] {
+	for i, t := range o.im.layers[x.layer].tensors {
 		if x.given[0] == 1 {
 			t.Shape = slices.Clone(t.Shape)
 			t.Shape[0], t.F32 = 2, append(make([]float32, len(t.F32)), t.F32...)
@@ -60,9 +64,9 @@ func (o *operator) twoClasses() {
 			o.failf("its two scores are not opposite")
 			return
 		}
-		o.im.weights[x.layer][i] = secondOnly(t)
+		o.im.layers[x.layer].tensors[i] = secondOnly(t)
 	}
-	o.im.net.Model[x.layer].Fields["units"] = int64(2)
+	o.im.layers[x.layer].Fields["units"] = int64(2)
 	x.given, x.value.Shape = []int{2}, []int{2}
 	o.is("softmax", nil, nil, x)
 }
