@@ -28,9 +28,9 @@ type Conn struct {
 	linger time.Duration
 	join   func(ctx context.Context, m Membership) (*Conn, error) // as this one was made
 	hub    *Hub
-	// patience is how long Recv looks into shared memory before it sleeps. To be woken
+	// spin is how long Recv looks into shared memory before it sleeps. To be woken
 	// takes longer than most waits, but a rank without a processor of its own must not look.
-	patience time.Duration
+	spin time.Duration
 
 	dialer    dialer
 	right     rightStream
@@ -50,13 +50,13 @@ type Conn struct {
 
 	sendTimer, recvTimer *time.Timer
 
-	mu       sync.Mutex // guards what follows
-	cause    error      // why broken
-	closed   bool
-	seated   bool         // the left neighbour has taken its place
-	branches []*Conn      // see branch
-	notified chan<- error // see notify; may be nil
-	under    send         // the Send under way
+	mu        sync.Mutex // guards what follows
+	cause     error      // why broken
+	closed    bool
+	seated    bool         // the left neighbour has taken its place
+	auxiliary []*Conn      // see branch
+	notified  chan<- error // see notify; may be nil
+	under     send         // the Send under way
 }
 
 // send holds the bounds of a Send. The zero send is none.
@@ -80,10 +80,10 @@ func newConn(m Membership, linger time.Duration) *Conn {
 		recvTimer: time.NewTimer(time.Hour),
 	}
 	if len(m.Members) <= runtime.GOMAXPROCS(0) { // which the limit of a container counts for
-		c.patience = 5 * time.Millisecond
+		c.spin = 5 * time.Millisecond
 	}
 	c.recvTimer.Stop()
-	c.sendTimer = time.AfterFunc(time.Hour, c.reconsider)
+	c.sendTimer = time.AfterFunc(time.Hour, c.checkSendDeadline)
 	c.sendTimer.Stop()
 	return c
 }
@@ -101,7 +101,7 @@ func (c *Conn) Ring(opts Options) (*Ring, error) {
 	}
 	r, err := New(c.m.Rank, len(c.m.Members), c, opts)
 	if err == nil && r.size > 1 {
-		r.ways = &ways{conn: c, trials: map[int]*trial{}}
+		r.selector = &selector{conn: c, trials: map[int]*trial{}}
 	}
 	return r, err
 }
@@ -122,7 +122,7 @@ func (c *Conn) Send(ctx context.Context, wait time.Duration, h Header, payload [
 		return ErrClosed
 	}
 	c.bound(send{ctx, wait, time.Now().Add(wait)})
-	c.sendTimer.Reset(min(wait, reconsiderEvery))
+	c.sendTimer.Reset(min(wait, sendCheckInterval))
 	err := c.right.send(h, payload)
 	c.sendTimer.Stop()
 	c.bound(send{})
@@ -133,8 +133,8 @@ func (c *Conn) Send(ctx context.Context, wait time.Duration, h Header, payload [
 	return nil
 }
 
-// reconsiderEvery is the interval at which a stuck Send checks whether to give up.
-const reconsiderEvery = 20 * time.Millisecond
+// sendCheckInterval is the interval at which a stuck Send checks whether to give up.
+const sendCheckInterval = 20 * time.Millisecond
 
 func (c *Conn) bound(s send) {
 	c.mu.Lock()
@@ -142,9 +142,9 @@ func (c *Conn) bound(s send) {
 	c.under = s
 }
 
-// reconsider breaks the connection if the Send under way has no time left, which
+// checkSendDeadline breaks the connection if the Send under way has no time left, which
 // ends it. The timer of Send calls it.
-func (c *Conn) reconsider() {
+func (c *Conn) checkSendDeadline() {
 	c.mu.Lock()
 	s := c.under
 	c.mu.Unlock()
@@ -155,19 +155,19 @@ func (c *Conn) reconsider() {
 	case !time.Now().Before(s.until):
 		c.fail(c.blameRight(fmt.Errorf("takes no more segments: %w, %s", ErrTimeout, s.wait)))
 	default:
-		c.sendTimer.Reset(min(time.Until(s.until), reconsiderEvery))
+		c.sendTimer.Reset(min(time.Until(s.until), sendCheckInterval))
 	}
 }
 
 // sendFailed breaks the connection after the stream has refused a segment, and
 // returns why. The watcher knows best, as soon as it has heard.
 func (c *Conn) sendFailed(err error) error {
-	patience := time.NewTimer(brokenLinger)
-	defer patience.Stop()
+	timer := time.NewTimer(brokenLinger)
+	defer timer.Stop()
 	select {
 	case <-c.rightOver:
 	case <-c.broken:
-	case <-patience.C:
+	case <-timer.C:
 	}
 	select {
 	case <-c.rightGone:
@@ -180,7 +180,7 @@ func (c *Conn) sendFailed(err error) error {
 // Recv implements Link.
 func (c *Conn) Recv(ctx context.Context, wait time.Duration) (*Segment, error) {
 	for {
-		s, err := c.left.take(c.patience)
+		s, err := c.left.take(c.spin)
 		if err != nil {
 			return nil, c.fail(c.blameLeft(err))
 		}
@@ -241,7 +241,7 @@ func (c *Conn) fail(err error) error {
 		if c.notified != nil {
 			c.notified <- err
 		}
-		for _, b := range c.branches {
+		for _, b := range c.auxiliary {
 			b.fail(err)
 		}
 	}
@@ -264,15 +264,15 @@ func (c *Conn) ended() error { return c.fail(nil) }
 // called at any time and more than once; it ends a Sum in progress.
 func (c *Conn) Close() error {
 	c.mu.Lock()
-	first, healthy, branches := !c.closed, c.cause == nil, c.branches
+	first, healthy, auxiliary := !c.closed, c.cause == nil, c.auxiliary
 	c.closed = true
 	if first {
 		close(c.closing)
 	}
 	c.mu.Unlock()
-	err := closeAll(branches)
+	err := closeAll(auxiliary)
 	if first && c.right != nil {
-		c.sayGoodbye(healthy)
+		c.closeGracefully(healthy)
 	}
 	if first && c.right != nil {
 		c.right.hangUp()
@@ -308,17 +308,17 @@ func (c *Conn) drain() {
 // neighbour that it left.
 const brokenLinger = 100 * time.Millisecond
 
-// sayGoodbye waits until the right neighbour knows that this rank leaves.
-func (c *Conn) sayGoodbye(healthy bool) {
+// closeGracefully waits until the right neighbour knows that this rank leaves.
+func (c *Conn) closeGracefully(healthy bool) {
 	linger := c.linger
 	if !healthy {
 		linger = min(linger, brokenLinger)
 	}
-	patience := time.NewTimer(linger)
-	defer patience.Stop()
+	timer := time.NewTimer(linger)
+	defer timer.Stop()
 	select {
 	case <-c.rightOver:
-	case <-patience.C:
+	case <-timer.C:
 	}
 }
 

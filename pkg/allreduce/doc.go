@@ -33,14 +33,14 @@
 // has, and that can not be so all the way round.
 //
 // Every chunk is added up once, in one order, and then copied: all ranks end
-// with the same bits, for float32 too.
+// with bit-identical results, for float32 too.
 //
 // # Cost
 //
 // A rank sends 2*(size-1)/size * 4n bytes for n numbers, whatever the size of
 // the ring, in 2*(size-1) rounds.
 //
-// Short vectors of integers can go another way, by halving: in 2*log2(size) rounds, with as many
+// Short vectors of integers can use recursive halving: in 2*log2(size) rounds, with as many
 // bytes, over further links between the ranks (shortcuts.go). The ranks measure whether that is
 // faster. With links of 10 ms, eight ranks need 84 ms for 4 KiB instead of 166 ms.
 //
@@ -53,13 +53,13 @@
 // make links of gRPC streams: the left neighbour calls the right one, and a
 // frame is a header and the numbers in little-endian order.
 //
-// Join calls through package bulk, which writes from the vector and reads into
+// Join calls through package rawgrpc, which writes from the vector and reads into
 // reused memory. If both neighbours run on one machine as the same user, they also
 // map a region of shared memory (internal/shm): the left one copies a segment into it,
 // and the right one adds it in place. The stream then
 // only wakes a neighbour that sleeps. A neighbour that speaks through grpc-go, on
-// either side, is served as well, for more processor time.
+// either side, is served as well, for more CPU time.
 //
-// Two ranks on one machine need 34 ms of processor time for 64 MiB through shared
+// Two ranks on one machine need 34 ms of CPU time for 64 MiB through shared
 // memory, 87 ms over TCP and 143 ms with TLS (the sums of BenchmarkSum on a Xeon).
 package allreduce

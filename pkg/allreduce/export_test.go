@@ -5,9 +5,9 @@ import "errors"
 // UseAlternative makes a ring sum vectors of n numbers by halving or in stripes from now on. All
 // ranks must do so after their first sum of such a vector.
 func (r *Ring) UseAlternative(n int) error {
-	if r.ways.alternativeFor(n).sum == nil {
+	if r.selector.alternativeFor(n).sum == nil {
 		return errors.New("the ring has no further connections")
 	}
-	r.ways.trials[n] = &trial{over: true, way: byAlternative}
+	r.selector.trials[n] = &trial{over: true, algorithm: byAlternative}
 	return nil
 }

@@ -33,7 +33,7 @@ func folds(rank, size int) []fold {
 // Halving returns how many bytes a rank sends in each round of a sum of n numbers by halving. It
 // returns nil if such a sum always goes round the ring.
 func Halving(rank, size, n int) []int {
-	if size < fewestShort || n < 1 || n > mostHalved || rank < 0 || rank >= size {
+	if size < minHalvingRanks || n < 1 || n > maxHalvingLen || rank < 0 || rank >= size {
 		return nil
 	}
 	var sent []int
@@ -48,8 +48,8 @@ func Halving(rank, size, n int) []int {
 	return sent
 }
 
-// mostHalved is the longest vector that is summed by halving: a run of chunks is one message.
-const mostHalved = MaxSegmentBytes / 4
+// maxHalvingLen is the longest vector that is summed by halving: a run of chunks is one message.
+const maxHalvingLen = MaxSegmentBytes / 4
 
 // halve is SumInt32 by halving.
 func (s *shortcuts) halve(ctx context.Context, r *Ring, v []int32) error {

@@ -95,7 +95,7 @@ func (h *Hub) Join(ctx context.Context, m Membership, creds credentials.Transpor
 }
 
 // Connect is Join over a client of grpc-go with options of its own, which must
-// hold the credentials. The same sums take several times the processor time.
+// hold the credentials. The same sums take several times the CPU time.
 //
 // Deprecated: use Join.
 func (h *Hub) Connect(ctx context.Context, m Membership, dialOpts []grpc.DialOption) (*Conn, error) {
@@ -172,7 +172,7 @@ func (h *Hub) serve(ctx context.Context, stream leftStream, end func(error) erro
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "ring: %v", err)
 	}
-	c, err := h.meet(ctx, who)
+	c, err := h.awaitConn(ctx, who)
 	if err != nil {
 		return err
 	}
@@ -180,13 +180,13 @@ func (h *Hub) serve(ctx context.Context, stream leftStream, end func(error) erro
 	return end(c.serve(stream))
 }
 
-// meet finds the connection that a left neighbour belongs to, waiting for its
+// awaitConn finds the connection that a left neighbour belongs to, waiting for its
 // generation to be held here. On success the caller owns one count of c.work.
-func (h *Hub) meet(ctx context.Context, who caller) (*Conn, error) {
+func (h *Hub) awaitConn(ctx context.Context, who caller) (*Conn, error) {
 	timeout := time.NewTimer(h.opts.BeginTimeout)
 	defer timeout.Stop()
 	for {
-		c, changed, err := h.seat(who)
+		c, changed, err := h.attachLeft(who)
 		if c != nil || err != nil {
 			return c, err
 		}
@@ -200,9 +200,9 @@ func (h *Hub) meet(ctx context.Context, who caller) (*Conn, error) {
 	}
 }
 
-// seat gives the left neighbour its place if its generation is held. If it is
+// attachLeft gives the left neighbour its place if its generation is held. If it is
 // still to come, it returns what to wait for.
-func (h *Hub) seat(who caller) (*Conn, <-chan struct{}, error) {
+func (h *Hub) attachLeft(who caller) (*Conn, <-chan struct{}, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c := h.newest[who.job]

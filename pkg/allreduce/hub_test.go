@@ -248,12 +248,12 @@ func TestLeavingIsNotDying(t *testing.T) {
 	closeConns(t, conns)
 }
 
-// impostor takes the ring stream of its left neighbour, and nothing else.
-type impostor struct {
+// fakeNeighbor takes the ring stream of its left neighbour, and nothing else.
+type fakeNeighbor struct {
 	lockstepv1.UnimplementedPeerServer
 }
 
-func (impostor) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Frame]) error {
+func (fakeNeighbor) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Frame]) error {
 	if err := s.SendHeader(metadata.Pairs("lockstep-accepted", "1")); err != nil {
 		return err
 	}
@@ -265,7 +265,7 @@ func (impostor) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Fra
 // that says so and names who sent them.
 func TestGarbageOnTheStream(t *testing.T) {
 	peers := newPeers(t, 1, allreduce.HubOptions{Linger: 50 * time.Millisecond}, plain)
-	peers = append(peers, serve(t, impostor{}, plain))
+	peers = append(peers, serve(t, fakeNeighbor{}, plain))
 	g := make(chan error, 1)
 	go func() { g <- sendEmptyFrame(t, peers[0].address) }()
 	c, err := peers[0].hub.Join(t.Context(), membership(peers, 1, 0), plain)

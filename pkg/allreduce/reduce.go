@@ -57,7 +57,7 @@ func add[T number](e *tensor.Engine, dst []T, pieces [][]byte) {
 			if held += n; held < len(split) {
 				continue
 			}
-			addSlowly(dst[:1], split[:])
+			addUnaligned(dst[:1], split[:])
 			dst, held = dst[1:], 0
 		}
 		whole := len(p) / 4
@@ -71,7 +71,7 @@ func add[T number](e *tensor.Engine, dst []T, pieces [][]byte) {
 func addWhole[T number](e *tensor.Engine, dst []T, b []byte) {
 	x, aligned := numbersIn[T](b)
 	if !aligned {
-		addSlowly(dst, b)
+		addUnaligned(dst, b)
 		return
 	}
 	switch d := any(dst).(type) {
@@ -82,8 +82,8 @@ func addWhole[T number](e *tensor.Engine, dst []T, b []byte) {
 	}
 }
 
-// addSlowly is addWhole for memory of any alignment.
-func addSlowly[T number](dst []T, b []byte) {
+// addUnaligned is addWhole for memory of any alignment.
+func addUnaligned[T number](dst []T, b []byte) {
 	le := binary.LittleEndian
 	switch d := any(dst).(type) {
 	case []int32:

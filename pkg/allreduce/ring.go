@@ -85,7 +85,7 @@ type Ring struct {
 	done       uint64         // operations finished
 	sent       int64          // bytes of numbers
 	broken     error          // why the ring can not be used any more
-	ways       *ways          // nil in a ring of one and without a Conn
+	selector   *selector      // nil in a ring of one and without a Conn
 }
 
 // New makes the ring of one rank. A ring of one needs no link.
@@ -132,8 +132,8 @@ func (r *Ring) Near() bool {
 // this rank has the sum does not say that every other has: one may have died in
 // the last round.
 func (r *Ring) SumInt32(ctx context.Context, v []int32) error {
-	if r.ways != nil && r.broken == nil && len(v) > 0 {
-		return r.ways.sum(ctx, r, v)
+	if r.selector != nil && r.broken == nil && len(v) > 0 {
+		return r.selector.sum(ctx, r, v)
 	}
 	return sum(ctx, r, v, Int32)
 }

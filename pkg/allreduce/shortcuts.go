@@ -14,19 +14,19 @@ type shortcuts struct {
 	folds []fold
 }
 
-// fewestShort is the smallest ring in which halving takes fewer rounds.
-const fewestShort = 4
+// minHalvingRanks is the smallest ring in which halving takes fewer rounds.
+const minHalvingRanks = 4
 
 // connectShortcuts connects the alternative for short vectors.
-func (w *ways) connectShortcuts(ctx context.Context, r *Ring) error {
-	if r.size < fewestShort {
+func (w *selector) connectShortcuts(ctx context.Context, r *Ring) error {
+	if r.size < minHalvingRanks {
 		return nil
 	}
 	var rings []Membership
 	for d := 2; d < r.size; d *= 2 {
 		rings = append(rings, w.conn.m.skip(d))
 	}
-	conns, err := w.conn.branch(ctx, r, rings)
+	conns, err := w.conn.joinAuxiliary(ctx, r, rings)
 	if conns == nil {
 		return err
 	}

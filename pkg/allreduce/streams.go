@@ -16,8 +16,8 @@ import (
 // taken the stream.
 const keyAccepted = "lockstep-accepted"
 
-// redial is the pause before a neighbour that is not there yet is called again.
-const redial = 50 * time.Millisecond
+// redialBackoff is the pause before a neighbour that is not there yet is called again.
+const redialBackoff = 50 * time.Millisecond
 
 var errNotTaken = errors.New("it answered without taking the stream")
 
@@ -48,7 +48,7 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d dialer) err
 		if deadline, ok := ctx.Deadline(); !ok || time.Now().Before(deadline) { // a dial can time out before ctx says so
 			last = err
 		}
-		sleep(ctx, redial)
+		sleep(ctx, redialBackoff)
 	}
 	c.work.Add(2)
 	go c.leaveRight()
@@ -73,12 +73,12 @@ func (c *Conn) leaveRight() {
 	case <-c.broken:
 	case <-c.closing:
 	}
-	patience := time.NewTimer(brokenLinger)
-	defer patience.Stop()
+	timer := time.NewTimer(brokenLinger)
+	defer timer.Stop()
 	select {
 	case c.sending <- struct{}{}:
 		_ = c.right.closeSend() // if it fails, watch learns why
-	case <-patience.C:
+	case <-timer.C:
 		c.right.hangUp()
 		c.sending <- struct{}{}
 	}

@@ -15,7 +15,7 @@ const stripeCount = 4
 // Stripes returns the number of equal parts in which a vector of n integers may go round the ring
 // at once, each over a connection of its own. The ranks do so if it proves faster.
 func Stripes(n int) int {
-	if n > mostHalved {
+	if n > maxHalvingLen {
 		return stripeCount
 	}
 	return 1
@@ -40,7 +40,7 @@ type stripes struct {
 // connectStripes connects the alternative for long vectors. perSegment is the time that a segment
 // took on the plain ring. Stripes share the link, not always fairly, so there are none if their
 // segments could come close to the timeout.
-func (w *ways) connectStripes(ctx context.Context, r *Ring, perSegment time.Duration) error {
+func (w *selector) connectStripes(ctx context.Context, r *Ring, perSegment time.Duration) error {
 	if slow, err := r.anyRank(ctx, 4*stripeCount*perSegment > r.opts.StepTimeout); err != nil || slow {
 		return err
 	}
@@ -49,7 +49,7 @@ func (w *ways) connectStripes(ctx context.Context, r *Ring, perSegment time.Dura
 		rings[i] = w.conn.m
 		rings[i].Job = fmt.Sprintf("%s stripe %d", w.conn.m.Job, i)
 	}
-	conns, err := w.conn.branch(ctx, r, rings)
+	conns, err := w.conn.joinAuxiliary(ctx, r, rings)
 	if conns == nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (s *stripes) sum(ctx context.Context, r *Ring, v []int32) (first error) {
 		case err = <-s.broken:
 		}
 		if err != nil {
-			first = s.conn.fail(s.excuse(err))
+			first = s.conn.fail(s.asDeparture(err))
 		}
 	}
 	s.ctx, s.v = nil, nil
@@ -97,9 +97,9 @@ func (s *stripes) sumPart(i int) (err error) {
 	return s.rings[i].SumInt32(s.ctx, s.v[lo:hi])
 }
 
-// excuse turns the loss of a neighbour into ErrLeft if it has said goodbye on the main ring, which
+// asDeparture turns the loss of a neighbour into ErrLeft if it has said goodbye on the main ring, which
 // is idle. On a slow link, a neighbour that leaves may have to hang up in the middle of a segment.
-func (s *stripes) excuse(err error) error {
+func (s *stripes) asDeparture(err error) error {
 	var lost *NeighbourError
 	if !errors.As(err, &lost) {
 		return err

@@ -23,7 +23,7 @@ import (
 // has. Its content means nothing.
 const doorbellSize = 4
 
-// wireDialer is a dialer that speaks gRPC by package bulk.
+// wireDialer is a dialer that speaks gRPC by package rawgrpc.
 type wireDialer struct {
 	address  string
 	creds    credentials.TransportCredentials
@@ -102,7 +102,7 @@ func unavailable(err error) error {
 	return status.Error(codes.Unavailable, err.Error())
 }
 
-// wireRight is a rightStream of package bulk.
+// wireRight is a rightStream of package rawgrpc.
 type wireRight struct {
 	*rawgrpc.Call
 	head   [HeaderSize]byte
@@ -145,7 +145,7 @@ func (r *wireRight) release() {
 	}
 }
 
-// wireLeft is a leftStream of package bulk.
+// wireLeft is a leftStream of package rawgrpc.
 type wireLeft struct {
 	request *rawgrpc.Request
 	memory  *shm.Region // shared with the neighbour, or nil
@@ -198,7 +198,7 @@ func (l *wireLeft) recv() (*Segment, error) {
 func (l *wireLeft) near() bool { return l.memory != nil }
 
 // take implements leftStream.
-func (l *wireLeft) take(patience time.Duration) (*Segment, error) {
+func (l *wireLeft) take(spin time.Duration) (*Segment, error) {
 	if l.memory == nil {
 		return nil, nil
 	}
@@ -211,7 +211,7 @@ func (l *wireLeft) take(patience time.Duration) (*Segment, error) {
 			return nil, nil
 		case ok:
 			return l.inSlot(head, slot)
-		case time.Since(began) >= patience && l.memory.Sleep():
+		case time.Since(began) >= spin && l.memory.Sleep():
 			return nil, nil
 		}
 		shm.Yield()

@@ -43,7 +43,7 @@ const (
 )
 
 // ErrUnreachable means that no coordinator answered for Config.Patience. Check
-// the addresses, and that a majority of the coordinators is running.
+// the addresses, and that a quorum of the coordinators is running.
 var ErrUnreachable = errors.New("no coordinator answers")
 
 // Config tells a client how to reach the cluster.

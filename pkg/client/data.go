@@ -52,12 +52,12 @@ func (c *Client) MaySubmit(ctx context.Context, r *pb.SubmitRequest) error {
 	return err
 }
 
-// send sends what the cluster lacks of a parcel.
-func (c *Client) send(ctx context.Context, p *blobstore.Parcel, progress Progress) error {
+// send sends what the cluster lacks of an upload.
+func (c *Client) send(ctx context.Context, p *blobstore.Upload, progress Progress) error {
 	again := 0
 	return c.retryConn(ctx, func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
 		worked, err := p.Send(ctx, conn, progress.of("sending"))
-		for ; status.Code(err) == codes.OutOfRange && again < sendAgain; again++ { // another transfer began the same file anew
+		for ; status.Code(err) == codes.OutOfRange && again < maxResends; again++ { // another transfer began the same file anew
 			worked, err = p.Send(ctx, conn, progress.of("sending"))
 		}
 		if s, answered := status.FromError(err); err != nil && answered {

@@ -10,13 +10,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// sendAgain is the number of times that data may be missing after they were sent, because a
+// maxResends is the number of times that data may be missing after they were sent, because a
 // coordinator was lost.
-const sendAgain = 3
+const maxResends = 3
 
 // AddData sends files of this machine to the cluster, as far as it does not have them, and makes
-// them the newest version of a named data set. Jobs refer to it by "data: {name: …}". files maps
-// their paths within the data set, with slashes, to those on this machine. If the newest version
+// them the newest version of a named dataset. Jobs refer to it by "data: {name: …}". files maps
+// their paths within the dataset, with slashes, to those on this machine. If the newest version
 // has the same files, nothing changes, and the answer says so. progress may be nil.
 func (c *Client) AddData(ctx context.Context, name string, files map[string]string, progress Progress) (*pb.AddDataResponse, error) {
 	p, err := blobstore.PackNamed(ctx, name, files, progress.of("reading"))
@@ -33,13 +33,13 @@ func (c *Client) AddData(ctx context.Context, name string, files map[string]stri
 			return err
 		})
 		var refusal *Error
-		if !errors.As(err, &refusal) || !refusal.DataMissing || sent == sendAgain {
+		if !errors.As(err, &refusal) || !refusal.DataMissing || sent == maxResends {
 			return answer, err
 		}
 	}
 }
 
-// MayAddData returns an error if this user may not add a version to a named data set. Ask before you
+// MayAddData returns an error if this user may not add a version to a named dataset. Ask before you
 // send much.
 func (c *Client) MayAddData(ctx context.Context, name string) error {
 	err := c.datasets(ctx, func(ctx context.Context, d pb.DataSetsClient) error {
@@ -53,7 +53,7 @@ func (c *Client) MayAddData(ctx context.Context, name string) error {
 	return err
 }
 
-// DataSets returns all versions of the named data sets, by name and version.
+// DataSets returns all versions of the named datasets, by name and version.
 func (c *Client) DataSets(ctx context.Context) (all []*pb.DataVersion, err error) {
 	err = c.datasets(ctx, func(ctx context.Context, d pb.DataSetsClient) error {
 		answer, err := d.List(ctx, &pb.ListDataRequest{})
@@ -63,7 +63,7 @@ func (c *Client) DataSets(ctx context.Context) (all []*pb.DataVersion, err error
 	return all, err
 }
 
-// RemoveData removes a version of a named data set, or with version 0 all of them. It returns an
+// RemoveData removes a version of a named dataset, or with version 0 all of them. It returns an
 // Error with the code FailedPrecondition while a job that has not ended uses one.
 func (c *Client) RemoveData(ctx context.Context, name string, version int) error {
 	return c.datasets(ctx, func(ctx context.Context, d pb.DataSetsClient) error {

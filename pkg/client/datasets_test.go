@@ -69,11 +69,11 @@ func TestAddDataWithoutRoom(t *testing.T) {
 
 // A transfer continues after another one has disturbed it, but not for ever.
 func TestSendAgain(t *testing.T) {
-	c, _ := storing(t, 0, sendAgain)
+	c, _ := storing(t, 0, maxResends)
 	if _, err := c.SendData(t.Context(), ".", []string{"datasets_test.go"}, nil); err != nil {
 		t.Error(err)
 	}
-	c, _ = storing(t, 0, sendAgain+1)
+	c, _ = storing(t, 0, maxResends+1)
 	var refusal *Error
 	if _, err := c.SendData(t.Context(), ".", []string{"datasets_test.go"}, nil); !errors.As(err, &refusal) || refusal.Code != codes.OutOfRange {
 		t.Errorf("disturbed again and again: %v", err)

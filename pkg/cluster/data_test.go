@@ -59,7 +59,7 @@ func TestDataVersions(t *testing.T) {
 	}
 }
 
-// A data set stays while a job may still read it, and no job is queued for one that is gone.
+// A dataset stays while a job may still read it, and no job is queued for one that is gone.
 func TestDataInUse(t *testing.T) {
 	s := NewState()
 	must(t, s, &AddData{Name: "a", Root: "x"})

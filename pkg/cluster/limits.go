@@ -206,8 +206,8 @@ func (p *planner) limited(j *Job) string {
 	return "waiting for other jobs of " + j.Owner + ": " + text
 }
 
-// ration sets how many workers the owners of the jobs may have, for shares to count down.
-func (p *planner) ration(queue []*Job) {
+// applyQuotas sets how many workers the owners of the jobs may have, for shares to count down.
+func (p *planner) applyQuotas(queue []*Job) {
 	p.rations = map[string]int{}
 	for _, j := range queue {
 		p.rations[j.Owner] = math.MaxInt32

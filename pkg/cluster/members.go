@@ -35,7 +35,7 @@ func (p *planner) choose(j *Job, from []Worker, behind []*Job) (chosen []Worker,
 		}
 		chosen[len(chosen)-1] = from[i]
 	}
-	chosen = p.withoutSlow(j, chosen)
+	chosen = p.withoutStragglers(j, chosen)
 	return chosen, fmt.Sprintf("ready: %d free, %d needed", len(chosen), j.MinWorkers)
 }
 
@@ -110,13 +110,13 @@ func (p *planner) usable(j *Job, w Worker) bool {
 		return true // it restarted
 	}
 	left := j.Suspended[w.ID].Sub(p.now)
-	return p.lenient || left <= 0 || left > suspensionMost // longer than any suspension: set by a leader whose clock was ahead
+	return p.lenient || left <= 0 || left > maxSuspension // longer than any suspension: set by a leader whose clock was ahead
 }
 
 // pause returns how long a worker stays out if it is suspended now.
 func (p *planner) pause(j *Job, worker string) time.Duration {
-	if s := j.Suspensions[worker]; p.now.Before(s.Until.Add(forgive)) {
-		return min(suspension<<min(s.Times, 16), suspensionMost)
+	if s := j.Suspensions[worker]; p.now.Before(s.Until.Add(suspensionReset)) {
+		return min(suspension<<min(s.Times, 16), maxSuspension)
 	}
 	return suspension
 }
@@ -134,9 +134,9 @@ func (p *planner) reserved(w Worker, jobs []*Job) bool {
 	return owner != "" && slices.ContainsFunc(jobs, func(j *Job) bool { return j.ID == owner })
 }
 
-// hopeless reports whether errors of their own keep all workers from j, or all that have its state.
+// unrecoverable reports whether errors of their own keep all workers from j, or all that have its state.
 // A worker that is lost may still return and continue the job.
-func (p *planner) hopeless(j *Job) bool {
+func (p *planner) unrecoverable(j *Job) bool {
 	if len(p.alive) < j.MinWorkers && slices.Contains(p.faulty, j.ExcludedFor.Worker) && len(j.Members) == 0 {
 		return j.Phase.Holds() // too few workers are left after a rollback
 	}
@@ -172,7 +172,7 @@ func (p *planner) excluded(j *Job) string {
 }
 
 // suspects returns the members to leave out for a while: those that two others blame. After
-// soleSuspect attempts without progress, one accuser is enough; if two workers cannot reach each
+// soleAccuserAttempts attempts without progress, one accuser is enough; if two workers cannot reach each
 // other and both complain, one of them must leave. Processes that have ended are none: if such a
 // worker returns, nothing is wrong with it.
 func (p *planner) suspects(j *Job) []string {
@@ -194,13 +194,13 @@ func (p *planner) suspects(j *Job) []string {
 		return out
 	}
 	times := func(w string) int {
-		if s := j.Suspensions[w]; p.now.Before(s.Until.Add(forgive)) {
+		if s := j.Suspensions[w]; p.now.Before(s.Until.Add(suspensionReset)) {
 			return s.Times
 		}
 		return 0
 	}
 	worst := slices.MaxFunc(accused, func(a, b string) int { return cmp.Or(cmp.Compare(times(a), times(b)), cmp.Compare(a, b)) })
-	if j.Attempts >= soleSuspect || j.Attempts >= 1 && times(worst) > 0 {
+	if j.Attempts >= soleAccuserAttempts || j.Attempts >= 1 && times(worst) > 0 {
 		return []string{worst}
 	}
 	return nil

@@ -13,17 +13,17 @@ const (
 	// slowLink is how many times longer probes must take to a worker than between the others
 	// before the job is tried without it.
 	slowLink = 4
-	// worthTrying is the speed-up that the measurements must promise for a trial, and worthKeeping
+	// minTrialSpeedup is the speed-up that the measurements must promise for a trial, and minExclusionSpeedup
 	// the one that it must show.
-	worthTrying  = 2
-	worthKeeping = 1.5
-	// mostTried is the size of the largest ring that looks for slow links: the time grows with
+	minTrialSpeedup     = 2
+	minExclusionSpeedup = 1.5
+	// maxTrialRing is the size of the largest ring that looks for slow links: the time grows with
 	// the square.
-	mostTried = 128
-	// trialFor is how long a trial lasts at most.
-	trialFor = time.Minute
-	// trialsApart is the longest pause between trials in vain.
-	trialsApart = 4 * time.Hour
+	maxTrialRing = 128
+	// trialDuration is how long a trial lasts at most.
+	trialDuration = time.Minute
+	// maxTrialBackoff is the longest pause between trials in vain.
+	maxTrialBackoff = 4 * time.Hour
 )
 
 // Network holds what a worker measured during several seconds of training. Evaluations and
@@ -47,10 +47,10 @@ func (p *planner) avoid(j *Job) (trying bool) {
 		if members != nil {
 			p.judge(j, members)
 		}
-		return p.since(j.GenerationAt) < 2*trialFor
+		return p.since(j.GenerationAt) < 2*trialDuration
 	}
 	age := p.since(j.GenerationAt)
-	if len(members) < 2 || len(members) > mostTried || age < moveAfter || !p.due(j) {
+	if len(members) < 2 || len(members) > maxTrialRing || age < rebalanceAfter || !p.due(j) {
 		return false
 	}
 	now := linksOf(members)
@@ -58,7 +58,7 @@ func (p *planner) avoid(j *Job) (trying bool) {
 		return false
 	}
 	waiting, steps := trained(members)
-	if waiting/steps < now.longest(now.ranks())*quickest.Seconds()/slowLink {
+	if waiting/steps < now.longest(now.ranks())*minProbeTime.Seconds()/slowLink {
 		return false // steps wait for less time than a probe takes: the links are not to blame
 	}
 	order := ringOrder(members)
@@ -67,7 +67,7 @@ func (p *planner) avoid(j *Job) (trying bool) {
 		return false
 	}
 	faster := speedUp(waiting, best.cost(best.ranks())/now.cost(now.ranks()), 1)
-	if faster >= worthMoving && age >= min(moveAfter<<min(j.Balanced, 16), moveAfterMost) {
+	if faster >= minRebalanceSpeedup && age >= min(rebalanceAfter<<min(j.Balanced, 16), maxRebalanceAfter) {
 		p.start(j, members, nil, "the workers change places, so that slow links carry less")
 		p.decisions[len(p.decisions)-1].Op.(*Start).Balance = true
 	}
@@ -109,7 +109,7 @@ func speedUp(waiting, part, computing float64) float64 {
 // try begins a trial without the worker whose links are slow, if there is one even in the best ring,
 // which l describes. The job keeps the minimum number of workers, and one that holds its state.
 func (p *planner) try(j *Job, members []Worker, l links, waiting, steps float64) bool {
-	if len(members) <= j.MinWorkers || p.now.Before(j.Trial.Next) && j.Trial.Next.Sub(p.now) <= trialsApart {
+	if len(members) <= j.MinWorkers || p.now.Before(j.Trial.Next) && j.Trial.Next.Sub(p.now) <= maxTrialBackoff {
 		return false
 	}
 	out, elsewhere := p.slowest(j, members, l)
@@ -117,15 +117,15 @@ func (p *planner) try(j *Job, members []Worker, l links, waiting, steps float64)
 		return false
 	}
 	n := float64(len(members))
-	if speedUp(waiting, l.cost(l.without(out))/l.cost(l.ranks()), n/(n-1)) < worthTrying {
+	if speedUp(waiting, l.cost(l.without(out))/l.cost(l.ranks()), n/(n-1)) < minTrialSpeedup {
 		return false
 	}
 	w := members[out]
-	text := func(t float64) time.Duration { return time.Duration(t * float64(quickest)).Round(time.Millisecond) }
+	text := func(t float64) time.Duration { return time.Duration(t * float64(minProbeTime)).Round(time.Millisecond) }
 	p.start(j, slices.Delete(slices.Clone(members), out, out+1), nil,
 		fmt.Sprintf("%s leaves for a trial: its network seems to slow the job, because probes take %s there and at most %s elsewhere", w.ID, text(l.longest(l.ranks())), text(elsewhere)))
 	op := p.decisions[len(p.decisions)-1].Op.(*Start)
-	op.Try, op.SuspendUntil = &Trial{Worker: w.ID, Incarnation: w.Incarnation, Steps: steps}, p.now.Add(trialFor)
+	op.Try, op.SuspendUntil = &Trial{Worker: w.ID, Incarnation: w.Incarnation, Steps: steps}, p.now.Add(trialDuration)
 	return true
 }
 
@@ -152,11 +152,11 @@ func (p *planner) judge(j *Job, members []Worker) {
 	for _, w := range members {
 		least = min(least, float64(w.Network.Steps)/w.Network.Time.Seconds())
 	}
-	if least == 0 && p.since(j.GenerationAt) < trialFor/2 {
+	if least == 0 && p.since(j.GenerationAt) < trialDuration/2 {
 		return // the first step is not over
 	}
 	op := &Verdict{Job: j.ID, Generation: j.Generation, Worker: j.Trial.Worker, Faster: least / j.Trial.Steps}
-	if op.Faster >= worthKeeping {
+	if op.Faster >= minExclusionSpeedup {
 		op.Until = p.now.Add(p.pause(j, op.Worker))
 	}
 	p.decisions = append(p.decisions, Decision{j.ID, fmt.Sprintf("without %s the job is %.3g times as fast", op.Worker, op.Faster), op})

@@ -11,34 +11,34 @@ import (
 	"time"
 )
 
-// The register of named data sets. It says which files a name stands for; package depot keeps
+// The register of named datasets. It says which files a name stands for; package blobstore keeps
 // the files themselves.
 
 const (
-	// MaxDataVersions is the number of versions of all data sets together.
+	// MaxDataVersions is the number of versions of all datasets together.
 	MaxDataVersions = 1000
 	// maxRemovedData is the number of removed names whose last version is remembered.
 	maxRemovedData = 1000
 )
 
-// ErrNoData means that no data set has this name or version: look at the list of data sets.
-var ErrNoData = errors.New("no such data set")
+// ErrNoData means that no dataset has this name or version: look at the list of datasets.
+var ErrNoData = errors.New("no such dataset")
 
-// ErrOwner means that the name of a data set is another user's: choose another one.
+// ErrOwner means that the name of a dataset is another user's: choose another one.
 var ErrOwner = errors.New("only they and administrators may add versions; choose another name")
 
-// DataSet is a named data set. Like a *Job, a *DataSet that State returned never changes.
+// DataSet is a named dataset. Like a *Job, a *DataSet that State returned never changes.
 type DataSet struct {
 	Name string `json:"name"`
 	// Last is the highest number that a version ever had. Numbers are not used again, so that a
 	// job file that names one never gets other data.
 	Last int `json:"last"`
-	// Versions is empty if the data set was removed, which happened at RemovedAt.
+	// Versions is empty if the dataset was removed, which happened at RemovedAt.
 	Versions  []DataVersion `json:"versions,omitempty"` // by number, ascending
 	RemovedAt time.Time     `json:"removed_at,omitzero"`
 }
 
-// DataVersion is one version of a named data set.
+// DataVersion is one version of a named dataset.
 type DataVersion struct {
 	Number int `json:"number"`
 	// Root is the data root of the jobs that use it: the id of a list of files.
@@ -50,10 +50,10 @@ type DataVersion struct {
 	By      string    `json:"by,omitempty"` // the user who added it, if known
 }
 
-// DataRef names a version of a data set as Job.Data does, such as "clothes@2".
+// DataRef names a version of a dataset as Job.Data does, such as "clothes@2".
 func DataRef(name string, version int) string { return fmt.Sprintf("%s@%d", name, version) }
 
-// DataSets returns the data sets that have versions, by name.
+// DataSets returns the datasets that have versions, by name.
 func (s *State) DataSets() []*DataSet {
 	return slices.SortedFunc(func(yield func(*DataSet) bool) {
 		for _, d := range s.data {
@@ -64,7 +64,7 @@ func (s *State) DataSets() []*DataSet {
 	}, func(a, b *DataSet) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// DataVersion returns a version of a data set, the newest if version is 0, or ErrNoData.
+// DataVersion returns a version of a dataset, the newest if version is 0, or ErrNoData.
 func (s *State) DataVersion(name string, version int) (DataVersion, error) {
 	if d := s.data[name]; d != nil && len(d.Versions) > 0 {
 		if version == 0 {
@@ -101,7 +101,7 @@ func (s *State) DataUsers(ref string) (ids []string) {
 	return ids
 }
 
-// AddData registers files as the newest version of a data set. If they are the newest already,
+// AddData registers files as the newest version of a dataset. If they are the newest already,
 // nothing changes. Apply returns the version's DataRef.
 type AddData struct {
 	Name  string `json:"name"`
@@ -117,7 +117,7 @@ func (*AddData) kind() string { return "add_data" }
 
 func (o *AddData) apply(s *State, c Command) (string, error) {
 	if o.Name == "" || strings.Contains(o.Name, "@") || o.Root == "" {
-		return "", fmt.Errorf("%w: data set %q with root %q", ErrInvalid, o.Name, o.Root)
+		return "", fmt.Errorf("%w: dataset %q with root %q", ErrInvalid, o.Name, o.Root)
 	}
 	if v, err := s.DataVersion(o.Name, 0); err == nil && v.Root == o.Root {
 		return DataRef(o.Name, v.Number), nil
@@ -143,19 +143,19 @@ func (o *AddData) Allowed(s *State) error {
 		all += len(d.Versions)
 	}
 	if all >= MaxDataVersions {
-		return fmt.Errorf("%w: the cluster has %d versions of data sets; remove some first", ErrPhase, all)
+		return fmt.Errorf("%w: the cluster has %d versions of datasets; remove some first", ErrPhase, all)
 	}
 	d := s.data[o.Name]
 	if !o.Own || d == nil || len(d.Versions) == 0 {
 		return nil
 	}
 	if owner := d.Versions[0].By; owner != "" && owner != o.By {
-		return fmt.Errorf("the data set %s was added by %s: %w", o.Name, owner, ErrOwner)
+		return fmt.Errorf("the dataset %s was added by %s: %w", o.Name, owner, ErrOwner)
 	}
 	return nil
 }
 
-// RemoveData forgets a version of a data set, or with Version 0 all of them. It is refused while
+// RemoveData forgets a version of a dataset, or with Version 0 all of them. It is refused while
 // a job that has not ended uses one.
 type RemoveData struct {
 	Name    string `json:"name"`
@@ -230,7 +230,7 @@ func (s *State) hasData(ref string) error {
 	}
 	version, err := strconv.Atoi(number)
 	if err != nil || version < 1 {
-		return fmt.Errorf("%w: data set %q", ErrInvalid, ref)
+		return fmt.Errorf("%w: dataset %q", ErrInvalid, ref)
 	}
 	_, err = s.DataVersion(name, version)
 	return err

@@ -134,14 +134,14 @@ func (j *Job) suspend(c Command, o *Start) {
 		}
 	}
 	for w, s := range j.Suspensions {
-		if c.At.Before(s.Until.Add(forgive)) {
+		if c.At.Before(s.Until.Add(suspensionReset)) {
 			past[w] = s
 		}
 	}
 	for _, w := range o.Lost {
 		if m := j.Member(w); m != nil {
 			times := past[w].Times + 1
-			past[w] = Suspension{Incarnation: m.Incarnation, Times: times, Until: c.At.Add(lossPause(times))}
+			past[w] = Suspension{Incarnation: m.Incarnation, Times: times, Until: c.At.Add(lossBackoff(times))}
 			until[w] = past[w].Until
 		}
 	}
@@ -154,12 +154,12 @@ func (j *Job) suspend(c Command, o *Start) {
 	j.Suspended, j.Suspensions = until, past
 }
 
-// lossPause returns how long a worker stays out after its connection was lost for the nth time.
-func lossPause(n int) time.Duration {
+// lossBackoff returns how long a worker stays out after its connection was lost for the nth time.
+func lossBackoff(n int) time.Duration {
 	if n == 1 {
 		return 0
 	}
-	return min(lostAgain<<min(n-2, 16), suspensionMost)
+	return min(flapBackoff<<min(n-2, 16), maxSuspension)
 }
 
 // unreserve removes the members of o from the waiting jobs that had reserved them.

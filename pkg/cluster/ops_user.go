@@ -23,7 +23,7 @@ type Submit struct {
 	Name     string `json:"name"`
 	Priority int    `json:"priority"`
 	Spec     []byte `json:"spec"`
-	// Data is the DataRef of the named data set that the job uses, if any.
+	// Data is the DataRef of the named dataset that the job uses, if any.
 	Data          string `json:"data,omitempty"`
 	DataRoot      string `json:"data_root"`
 	TrainManifest []byte `json:"train_manifest"`
@@ -132,7 +132,7 @@ func (s *State) retire() {
 	}
 }
 
-// Cancel ends a job. Cancelling it again is no error, but a job that succeeded or
+// Cancel ends a job. Cancelling it again is not an error, but a job that succeeded or
 // failed cannot be cancelled.
 type Cancel struct {
 	Job string `json:"job"`
@@ -228,7 +228,7 @@ func (j *Job) forget(c Command, o *Resume) {
 	j.Checkpoints = kept
 }
 
-// Delete forgets a job that has ended. Workers then delete its files. Deleting it again is no error,
+// Delete forgets a job that has ended. Workers then delete its files. Deleting it again is not an error,
 // because the leader may fail before it has answered.
 type Delete struct {
 	Job string `json:"job"`

@@ -12,9 +12,9 @@ import (
 
 // Timing of decisions.
 const (
-	// settle is the wait after a ring breaks. It gives all members time to report
+	// settleDelay is the wait after a ring breaks. It gives all members time to report
 	// whom they blame, and the sessions of dead members time to break.
-	settle = 200 * time.Millisecond
+	settleDelay = 200 * time.Millisecond
 	// backoffMin is the wait after the first failed generation. It doubles with
 	// each one that makes no progress, up to backoffMax.
 	backoffMin = 200 * time.Millisecond
@@ -22,17 +22,17 @@ const (
 	// growAfter is the minimum age of a generation before other workers join.
 	growAfter = time.Second
 	// suspension is how long a worker that its neighbours blame is kept out of a job. It
-	// doubles with each time, up to suspensionMost, until the worker was in for as long as
+	// doubles with each time, up to maxSuspension, until the worker was in for as long as
 	// forgive.
-	suspension     = 30 * time.Second
-	suspensionMost = 32 * time.Minute
-	forgive        = time.Hour
-	// lostAgain is how long a worker stays out of a job if its connection was lost a second
+	suspension      = 30 * time.Second
+	maxSuspension   = 32 * time.Minute
+	suspensionReset = time.Hour
+	// flapBackoff is how long a worker stays out of a job if its connection was lost a second
 	// time. That doubles, too.
-	lostAgain = 5 * time.Second
-	// soleSuspect is the number of failed attempts after which one accuser is enough. If the
+	flapBackoff = 5 * time.Second
+	// soleAccuserAttempts is the number of failed attempts after which one accuser is enough. If the
 	// worker was suspended lately, one attempt is enough.
-	soleSuspect = 3
+	soleAccuserAttempts = 3
 )
 
 // Worker is a worker that the leader considers alive.
@@ -244,7 +244,7 @@ func (p *planner) fault(j *Job) string {
 
 // due reports whether enough time has passed to try another generation.
 func (p *planner) due(j *Job) bool {
-	if len(j.Blames) > 0 && p.since(j.BrokenAt) < settle {
+	if len(j.Blames) > 0 && p.since(j.BrokenAt) < settleDelay {
 		return false
 	}
 	if j.Attempts == 0 || j.GenerationAt.IsZero() {
@@ -282,7 +282,7 @@ func (p *planner) place(j *Job, behind []*Job) {
 		}
 		p.lenient = false
 	}
-	if chosen == nil && p.hopeless(j) {
+	if chosen == nil && p.unrecoverable(j) {
 		p.giveUp(j)
 		return
 	}
@@ -300,7 +300,7 @@ func (p *planner) place(j *Job, behind []*Job) {
 // many as are out for a while need no replacement.
 func (p *planner) offer(j *Job, available []Worker, out int) []Worker {
 	from := slices.Clone(p.permitted(j, available))
-	return append(from, p.lent(j, len(from)+out)...)
+	return append(from, p.preemptible(j, len(from)+out)...)
 }
 
 // hold records why a job cannot run now, unless the job's reason says so already.
@@ -321,7 +321,7 @@ func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string
 		p.reserve(w, "") // members left out become free
 	}
 	chosen = ringOrder(chosen)
-	lanes := shard.AssignLanes(j.Lanes, len(chosen), paces(j, chosen))
+	lanes := shard.AssignLanes(j.Lanes, len(chosen), throughputs(j, chosen))
 	last := j.Generation
 	for _, w := range chosen {
 		last = max(last, w.Joined[j.Key])
@@ -362,7 +362,7 @@ func (p *planner) grow(j *Job, fair bool) {
 	}
 	from := p.permitted(j, p.candidates(j, nil))
 	if fair {
-		from = append(from, p.lent(j, len(from))...)
+		from = append(from, p.preemptible(j, len(from))...)
 	}
 	var chosen, joining []Worker
 	for _, w := range from {
@@ -373,7 +373,7 @@ func (p *planner) grow(j *Job, fair bool) {
 		}
 	}
 	joining = slices.DeleteFunc(joining, func(w Worker) bool {
-		return !slices.ContainsFunc(p.withoutSlow(j, append(slices.Clone(chosen), w)), func(q Worker) bool { return q.ID == w.ID })
+		return !slices.ContainsFunc(p.withoutStragglers(j, append(slices.Clone(chosen), w)), func(q Worker) bool { return q.ID == w.ID })
 	})
 	if len(joining) == 0 || len(chosen) < len(j.Members) {
 		return // nobody joins, or a member's stream broke a moment ago

@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// dice draws random commands for a state, both sensible and nonsensical.
-type dice struct {
+// commandGenerator draws random commands for a state, both sensible and nonsensical.
+type commandGenerator struct {
 	*rand.Rand
 	now time.Time
 }
 
-func (d *dice) worker() string { return fmt.Sprintf("w%d", d.IntN(6)) }
+func (d *commandGenerator) worker() string { return fmt.Sprintf("w%d", d.IntN(6)) }
 
-func (d *dice) cursor() Cursor { return Cursor{int32(d.IntN(3)), d.Int64N(20)} }
+func (d *commandGenerator) cursor() Cursor { return Cursor{int32(d.IntN(3)), d.Int64N(20)} }
 
-func (d *dice) history() []EpochResult {
+func (d *commandGenerator) history() []EpochResult {
 	var h []EpochResult
 	for i := range d.IntN(4) {
 		loss := Number([]float64{0.5, math.NaN(), math.Inf(1), -0.25}[d.IntN(4)])
@@ -30,7 +30,7 @@ func (d *dice) history() []EpochResult {
 	return h
 }
 
-func (d *dice) view() View {
+func (d *commandGenerator) view() View {
 	v := View{Now: d.now, Settled: d.IntN(10) > 0}
 	for i := range 6 {
 		if d.IntN(4) > 0 {
@@ -41,7 +41,7 @@ func (d *dice) view() View {
 	return v
 }
 
-func (d *dice) network() Network {
+func (d *commandGenerator) network() Network {
 	n := Network{Job: "j-1", Generation: d.Uint64N(5), Steps: d.IntN(9), Time: 10 * time.Second, Waiting: time.Duration(d.IntN(11)) * time.Second, Probes: map[string]time.Duration{}}
 	for range 3 {
 		n.Probes[d.worker()] = time.Duration(d.IntN(2000)) * time.Millisecond
@@ -49,7 +49,7 @@ func (d *dice) network() Network {
 	return n
 }
 
-func (d *dice) op(s *State) Op {
+func (d *commandGenerator) op(s *State) Op {
 	jobs := s.Jobs()
 	id, generation := "nonsense-7", d.Uint64N(3)
 	if len(jobs) > 0 && d.IntN(20) > 0 {
@@ -102,7 +102,7 @@ func (d *dice) op(s *State) Op {
 // snapshot in between, and every state on the way satisfies the invariants.
 func TestReplicasAgree(t *testing.T) {
 	for seed := range uint64(10) {
-		d := &dice{Rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(5000, 0).UTC()}
+		d := &commandGenerator{Rand: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(5000, 0).UTC()}
 		a, b := NewState(), NewState()
 		for step := range 200 {
 			d.now = d.now.Add(time.Duration(d.Int64N(int64(time.Second))))
@@ -214,7 +214,7 @@ func checkStep(t *testing.T, before, after *State, refusal error) {
 // been applied Plan returns none.
 func TestPlanComesToRest(t *testing.T) {
 	for seed := range uint64(60) {
-		d := &dice{Rand: rand.New(rand.NewPCG(seed, 2)), now: time.Unix(5000, 0).UTC()}
+		d := &commandGenerator{Rand: rand.New(rand.NewPCG(seed, 2)), now: time.Unix(5000, 0).UTC()}
 		s := NewState()
 		for range 60 {
 			d.now = d.now.Add(time.Duration(d.Int64N(int64(time.Second))))

@@ -21,7 +21,7 @@ type snapshot struct {
 	Deleted []string `json:"deleted,omitempty"`
 	// Limits are those of users, and under "" those of all others.
 	Limits map[string]Limit `json:"limits,omitempty"`
-	// Data has the named data sets, also those that were removed.
+	// Data has the named datasets, also those that were removed.
 	Data []*DataSet `json:"data,omitempty"`
 	// Faulty has the incarnations of workers that computed wrongly.
 	Faulty map[string]string `json:"faulty,omitempty"`
@@ -41,7 +41,7 @@ func (s *State) Snapshot() ([]byte, error) {
 }
 
 // Clone returns a copy that commands applied to s later do not change. It costs
-// one pointer per job and data set.
+// one pointer per job and dataset.
 func (s *State) Clone() *State {
 	c := &State{jobs: make(map[string]*Job, len(s.jobs)), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
 	c.faulty, c.revoked = s.faulty, s.revoked

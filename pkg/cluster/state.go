@@ -60,7 +60,7 @@ type Job struct {
 	// Settings are the fields of the job file that were replaced, each "path=value".
 	Settings []string `json:"settings,omitempty"`
 
-	// Data is the DataRef of the named data set that the job uses, if any.
+	// Data is the DataRef of the named dataset that the job uses, if any.
 	Data          string `json:"data,omitempty"`
 	DataRoot      string `json:"data_root"`
 	TrainManifest []byte `json:"train_manifest"`
@@ -174,7 +174,7 @@ type State struct {
 	// deleted has the keys of jobs whose files the workers may delete, the latest last.
 	deleted []string
 	limits  map[string]Limit    // by user, those for all others under ""; never changed, only replaced
-	data    map[string]*DataSet // the named data sets
+	data    map[string]*DataSet // the named datasets
 	faulty  map[string]string   // worker -> the incarnation that computed wrongly; never changed, only replaced
 	passed  time.Duration       // see Pass
 	revoked []Revocation        // sorted by name; never changed, only replaced
@@ -239,7 +239,7 @@ func (s *State) queue() []*Job {
 	})
 }
 
-// Apply executes c and returns the id of its job or the name of its data set. If it refuses c, it
+// Apply executes c and returns the id of its job or the name of its dataset. If it refuses c, it
 // changes nothing and returns one of the package's errors, wrapped. It never panics, whatever c
 // contains.
 func (s *State) Apply(c Command) (string, error) {

@@ -62,7 +62,7 @@ func (o *Verdict) apply(s *State, c Command) (string, error) {
 		delete(suspended, o.Worker)
 		if o.Until.IsZero() {
 			j.Suspended = suspended
-			j.Trial = Trial{InVain: j.Trial.InVain + 1, Next: c.At.Add(min(moveAfterMost<<min(j.Trial.InVain, 16), trialsApart))}
+			j.Trial = Trial{InVain: j.Trial.InVain + 1, Next: c.At.Add(min(maxRebalanceAfter<<min(j.Trial.InVain, 16), maxTrialBackoff))}
 			j.log(c.At, c.Node, "%s may return: the job is not faster without it", o.Worker)
 			return nil
 		}

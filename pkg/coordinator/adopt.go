@@ -26,12 +26,12 @@ const fetchTimeout = 10 * time.Second
 
 // adoptModels makes the models of succeeded jobs durable that are not, until the leadership ends.
 func (l *leader) adoptModels() {
-	retries := map[string]retry{}
+	retries := map[string]backoffState{}
 	var arrived time.Time
 	for pause(l.ctx, copyEvery) == nil {
 		l.mu.Lock()
 		if l.arrived != arrived { // the new worker may have some
-			arrived, retries = l.arrived, map[string]retry{}
+			arrived, retries = l.arrived, map[string]backoffState{}
 		}
 		l.mu.Unlock()
 		for _, j := range l.c.fsm.jobs() {
@@ -74,7 +74,7 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(blobs
 	}
 	var errs []error
 	holders := l.holders(j)
-	for i, m := range slices.Concat(holders, l.some(1)) {
+	for i, m := range slices.Concat(holders, l.sampleWorkers(1)) {
 		err, inS3 := errors.New("not alive"), i >= len(holders)
 		if address := l.addressOf(m.Worker); address != "" {
 			err = l.c.readModel(ctx, address, j, inS3, use)
@@ -92,7 +92,7 @@ func (l *leader) fromWorkers(ctx context.Context, j *cluster.Job, use func(blobs
 }
 
 func (c *Coordinator) readModel(ctx context.Context, address string, j *cluster.Job, inS3 bool, use func(blobstore.File, io.Reader) error) error {
-	conn, err := c.dials.to(address)
+	conn, err := c.conns.get(address)
 	if err != nil {
 		return err
 	}

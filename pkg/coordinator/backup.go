@@ -19,8 +19,8 @@ import (
 // backupPart is the number of bytes in a message of a backup.
 const backupPart = 64 << 10
 
-// mostState bounds the state that Restore unpacks, so that a damaged file cannot fill the memory.
-const mostState = 4 << 30
+// maxBackupBytes bounds the state that Restore unpacks, so that a damaged file cannot fill the memory.
+const maxBackupBytes = 4 << 30
 
 // Backup sends the state as a snapshot, packed by gzip, whose checksum reveals damage.
 func (a *admin) Backup(_ *pb.BackupRequest, stream grpc.ServerStreamingServer[pb.BackupResponse]) error {
@@ -65,8 +65,8 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 		if err != nil {
 			return err
 		}
-		if packed = append(packed, m.State...); len(packed) > mostState {
-			return status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(mostState))
+		if packed = append(packed, m.State...); len(packed) > maxBackupBytes {
+			return status.Errorf(codes.InvalidArgument, "the backup is larger than %d bytes", int64(maxBackupBytes))
 		}
 	}
 	text, state, err := unpack(packed)
@@ -77,10 +77,10 @@ func (a *admin) Restore(stream grpc.ClientStreamingServer[pb.RestoreRequest, pb.
 		return status.Errorf(codes.FailedPrecondition, "this cluster has %d jobs, which the backup would replace: restore it into a new cluster", n)
 	}
 	if n := len(a.c.fsm.clone().DataSets()); n > 0 {
-		return status.Errorf(codes.FailedPrecondition, "this cluster has %d named data sets, which the backup would replace: restore it into a new cluster", n)
+		return status.Errorf(codes.FailedPrecondition, "this cluster has %d named datasets, which the backup would replace: restore it into a new cluster", n)
 	}
 	meta := &raft.SnapshotMeta{Version: raft.SnapshotVersionMax, Size: int64(len(text))}
-	if err := a.c.raft.Restore(meta, bytes.NewReader(text), joinPatience); err != nil {
+	if err := a.c.raft.Restore(meta, bytes.NewReader(text), joinTimeout); err != nil {
 		return status.Errorf(codes.Internal, "restore: %v", err)
 	}
 	a.jobs.wake()
@@ -92,12 +92,12 @@ func unpack(packed []byte) ([]byte, *cluster.State, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	text, err := io.ReadAll(io.LimitReader(r, mostState+1))
+	text, err := io.ReadAll(io.LimitReader(r, maxBackupBytes+1))
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(text) > mostState {
-		return nil, nil, fmt.Errorf("it is larger than %d bytes", int64(mostState))
+	if len(text) > maxBackupBytes {
+		return nil, nil, fmt.Errorf("it is larger than %d bytes", int64(maxBackupBytes))
 	}
 	state, err := cluster.Restore(bytes.NewReader(text))
 	return text, state, err

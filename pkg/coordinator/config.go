@@ -26,9 +26,9 @@ type Config struct {
 	Advertise string
 	// Peers maps the ids of all coordinators, including this one, to their
 	// advertised addresses; empty means a group of one. It must be the same on
-	// all nodes when the group is founded; later `lockstep cluster` changes the members.
+	// all nodes when the group is bootstrapped; later `lockstep cluster` changes the members.
 	Peers map[string]string
-	// Join makes a node without data wait until a group adds it, instead of founding one.
+	// Join makes a node without data wait until a group adds it, instead of bootstrapping one.
 	// Peers then names the members of that group and this node.
 	Join bool
 	// DataDir holds the Raft log and snapshots, and the blob store.
@@ -46,12 +46,12 @@ type Config struct {
 	// Security configures mutual TLS.
 	Security secure.Config
 	// PageToken is the path of a file with the token that lets browsers without a certificate use
-	// the web page; it is made if there is none. Empty means that only certificates count.
+	// the web UI; it is made if there is none. Empty means that only certificates count.
 	PageToken string
 	// HTTPHosts lists host names by which browsers and Prometheus may reach this node, besides IP
 	// addresses, localhost, the machine's name and the name in Advertise.
 	HTTPHosts []string
-	// KeepRuns is the number of jobs whose measurements are kept for the web page; the oldest go
+	// KeepRuns is the number of jobs whose measurements are kept for the web UI; the oldest go
 	// first. It is at least 1000, the number of ended jobs that a cluster knows. Default 1000.
 	KeepRuns int
 	// KeepFor is how long jobs are kept after they have ended, with their checkpoints and models;
@@ -168,8 +168,8 @@ func (c Config) Validate() error {
 	if c.Join && len(c.Peers) < 2 {
 		bad("--join needs --peers: name the coordinators of the group, and this one")
 	}
-	if least := 3 * c.HeartbeatInterval; c.WorkerTTL < least {
-		bad("--worker-ttl %s: must be at least %s, three heartbeats", c.WorkerTTL, least)
+	if minTTL := 3 * c.HeartbeatInterval; c.WorkerTTL < minTTL {
+		bad("--worker-ttl %s: must be at least %s, three heartbeats", c.WorkerTTL, minTTL)
 	}
 	if c.ElectionTimeout < 50*time.Millisecond {
 		bad("ElectionTimeout %s: must be at least 50ms", c.ElectionTimeout)

@@ -49,11 +49,11 @@ type Coordinator struct {
 	mux     *mux.Mux
 	raft    *raftnode.Node
 	server  *grpc.Server
-	page    *http.Server
-	access  *web.Access  // to the page; nil if everybody may use it
+	webUI   *http.Server
+	access  *web.Access  // to the web UI; nil if everybody may use it
 	scrape  http.Handler // answers Prometheus
 	health  *health.Server
-	dials   *dials
+	conns   *connPool
 	leading atomic.Pointer[leader] // nil while this node does not lead
 	leaders atomic.Int64           // see observe
 	records *records
@@ -66,7 +66,7 @@ type Coordinator struct {
 	end       context.CancelFunc
 	receivers sync.WaitGroup // the sessions' receiving goroutines
 
-	// prepare checks a submitted job; outside tests it is receive in receive.go.
+	// prepare checks a submitted job; outside tests it is receive in submit_files.go.
 	prepare func(context.Context, *pb.SubmitRequest) (*cluster.Submit, error)
 }
 
@@ -103,11 +103,11 @@ func open(conf Config) (*Coordinator, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.dials = newDials(options)
+	c.conns = newConnPool(options)
 	if err := os.MkdirAll(conf.DataDir, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
-	if c.access, err = pageAccess(conf); err != nil {
+	if c.access, err = webAccess(conf); err != nil {
 		return nil, err
 	}
 	if c.raft, err = raftnode.Open(conf.raftNode(c.fsm)); err != nil {
@@ -180,7 +180,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterFilesServer(c.server, &blobstore.Server{Store: c.data.store, Accepts: true})
 	pb.RegisterStorageServer(c.server, &storage{c: c})
 	reflection.Register(c.server)
-	c.page = newPage(c)
+	c.webUI = newWebUI(c)
 }
 
 // run serves until ctx ends, and then closes everything.
@@ -197,7 +197,7 @@ func (c *Coordinator) run(ctx context.Context) error {
 		return nil
 	})
 	g.Go(func() error {
-		if err := c.page.Serve(c.mux.HTTP()); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
+		if err := c.webUI.Serve(c.mux.HTTP()); !errors.Is(err, http.ErrServerClosed) && !errors.Is(err, net.ErrClosed) {
 			return err
 		}
 		return nil
@@ -233,7 +233,7 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	}
 	resign()
 	c.stop()
-	_ = c.page.Close() // of the listener, which the mux closes too
+	_ = c.webUI.Close() // of the listener, which the mux closes too
 	drained := time.AfterFunc(drainTimeout, c.server.Stop)
 	c.server.GracefulStop()
 	drained.Stop()
@@ -246,7 +246,7 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	c.raft.StopWrites()
 	err := errors.Join(c.endRaft(), c.raft.Close())
 	c.mux.Close()
-	c.dials.close()
+	c.conns.close()
 	c.log.Info("coordinator stopped", zap.Error(err))
 	return err
 }
@@ -259,11 +259,11 @@ func (c *Coordinator) endRaft() error {
 // propose commits a command through Raft and returns the state machine's answer. It
 // waits until the command is committed or this node no longer leads, which the node
 // notices within ElectionTimeout.
-func (c *Coordinator) propose(op cluster.Op) (job string, err error) { return c.offer(op)() }
+func (c *Coordinator) propose(op cluster.Op) (job string, err error) { return c.proposeAsync(op)() }
 
-// offer gives a command to Raft. The function that it returns waits for the answer, as propose
+// proposeAsync gives a command to Raft. The function that it returns waits for the answer, as propose
 // does. Commands are applied in the order in which one goroutine offers them.
-func (c *Coordinator) offer(op cluster.Op) (answer func() (job string, err error)) {
+func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, err error)) {
 	data, err := cluster.Command{At: c.conf.Faults.Now(), Node: c.conf.ID, Op: op}.Encode()
 	if err != nil {
 		return func() (string, error) { return "", err }

@@ -41,7 +41,7 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 		}
 		return nil, refusal(errUnsent)
 	}
-	if err := s.c.data.store.Fetch(ctx, r.DataRoot, s.c.data.sources(nil), s.c.data.patience); err != nil {
+	if err := s.c.data.store.Fetch(ctx, r.DataRoot, s.c.data.sources(nil), s.c.data.timeout); err != nil {
 		return nil, s.refusal(err)
 	}
 	has, err := s.c.data.store.Contents(name, r.DataRoot)
@@ -77,7 +77,7 @@ func (s *datasets) refusal(err error) error {
 	return s.c.toStatus(err)
 }
 
-// List returns all data sets.
+// List returns all datasets.
 func (s *datasets) List(context.Context, *pb.ListDataRequest) (*pb.ListDataResponse, error) {
 	if _, err := s.jobs.leader(); err != nil {
 		return nil, err
@@ -102,9 +102,9 @@ func (s *datasets) versions() (all []*pb.DataVersion) {
 	return all
 }
 
-// Remove forgets versions of a data set. Their files are deleted soon.
+// Remove forgets versions of a dataset. Their files are deleted soon.
 func (s *datasets) Remove(ctx context.Context, r *pb.RemoveDataRequest) (*pb.RemoveDataResponse, error) {
-	if err := s.mine(ctx, r); err != nil {
+	if err := s.checkOwner(ctx, r); err != nil {
 		return nil, err
 	}
 	_, err := s.c.propose(&cluster.RemoveData{Name: r.Name, Version: int(r.Version)})
@@ -114,8 +114,8 @@ func (s *datasets) Remove(ctx context.Context, r *pb.RemoveDataRequest) (*pb.Rem
 	return &pb.RemoveDataResponse{}, s.c.toStatus(err)
 }
 
-// mine returns an error if the user may remove only versions of their own, and one is another's.
-func (s *datasets) mine(ctx context.Context, r *pb.RemoveDataRequest) error {
+// checkOwner returns an error if the user may remove only versions of their own, and one is another's.
+func (s *datasets) checkOwner(ctx context.Context, r *pb.RemoveDataRequest) error {
 	who := userOf(ctx)
 	for _, v := range s.versions() {
 		if v.Name == r.Name && (r.Version == 0 || v.Version == r.Version) && v.AddedBy != "" && v.AddedBy != who.name && who.Role <= secure.Submit {
@@ -125,7 +125,7 @@ func (s *datasets) mine(ctx context.Context, r *pb.RemoveDataRequest) error {
 	return nil
 }
 
-// unknownData says that there is no such data set, and what there is instead.
+// unknownData says that there is no such dataset, and what there is instead.
 func unknownData(state *cluster.State, name string, version int) string {
 	var names []string
 	for _, d := range state.DataSets() {
@@ -133,15 +133,15 @@ func unknownData(state *cluster.State, name string, version int) string {
 			names = append(names, d.Name)
 			continue
 		}
-		return fmt.Sprintf("the data set %s has no version %d; the newest is %d", name, version, d.Versions[len(d.Versions)-1].Number)
+		return fmt.Sprintf("the dataset %s has no version %d; the newest is %d", name, version, d.Versions[len(d.Versions)-1].Number)
 	}
 	if len(names) == 0 {
-		return fmt.Sprintf("the cluster has no data set %q, nor any other; `lockstep data add %s PATH` adds it", name, name)
+		return fmt.Sprintf("the cluster has no dataset %q, nor any other; `lockstep data add %s PATH` adds it", name, name)
 	}
 	if near := suggest.DidYouMean(name, names); near != "" {
-		return fmt.Sprintf("the cluster has no data set %q%s", name, near)
+		return fmt.Sprintf("the cluster has no dataset %q%s", name, near)
 	}
-	return fmt.Sprintf("the cluster has no data set %q; it has %s", name, shortened(names))
+	return fmt.Sprintf("the cluster has no dataset %q; it has %s", name, shortened(names))
 }
 
 // shortened joins the first of some words.

@@ -35,8 +35,8 @@ lanes: 2
 
 const flats = "area,price\n10,100\n20,200\n30,310\n40,390\n"
 
-// flatsParcel has one table with some more lines.
-func flatsParcel(t *testing.T, more string) *blobstore.Parcel {
+// flatsUpload has one table with some more lines.
+func flatsUpload(t *testing.T, more string) *blobstore.Upload {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "t.csv")
 	if err := os.WriteFile(file, []byte(flats+more), 0o600); err != nil {
@@ -50,7 +50,7 @@ func flatsParcel(t *testing.T, more string) *blobstore.Parcel {
 }
 
 // add sends files to one node and registers them at another.
-func (g *group) add(to, at string, p *blobstore.Parcel) *pb.AddDataResponse {
+func (g *group) add(to, at string, p *blobstore.Upload) *pb.AddDataResponse {
 	g.t.Helper()
 	if _, err := p.Send(g.ctx(), g.dial(to), func(int64, int64) {}); err != nil {
 		g.t.Fatal(err)
@@ -85,8 +85,8 @@ func (g *group) holders(root string) (n int) {
 	return n
 }
 
-// everywhere reports whether every node has the versions of the data set, and has noted that it does.
-func (g *group) everywhere(versions ...*blobstore.Parcel) bool {
+// everywhere reports whether every node has the versions of the dataset, and has noted that it does.
+func (g *group) everywhere(versions ...*blobstore.Upload) bool {
 	for id, node := range g.nodes {
 		for i, p := range versions {
 			_, err := os.Stat(filepath.Join(g.dirs[id], "data-sets", cluster.DataRef("flats", i+1)))
@@ -102,7 +102,7 @@ func TestDataSets(t *testing.T) {
 	g := newGroup(t, 3)
 	leader, follower := g.leader(), g.follower()
 	sets := pb.NewDataSetsClient(g.dial(follower))
-	first, second := flatsParcel(t, ""), flatsParcel(t, "50,510\n")
+	first, second := flatsUpload(t, ""), flatsUpload(t, "50,510\n")
 	_, err := sets.Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: first.ID})
 	if s := status.Convert(err); len(s.Details()) != 1 {
 		t.Errorf("files that nobody has sent: %v", err)
@@ -110,11 +110,11 @@ func TestDataSets(t *testing.T) {
 	if _, err := g.try(blobstore.Unsent); !errors.As(err, new(missingData)) {
 		t.Errorf("a job asks before its data are sent: %v", err)
 	}
-	if _, err := g.try("/"); err == nil || !strings.Contains(err.Error(), `job.yaml:2:14: data.name: the cluster has no data set "flats"`) {
+	if _, err := g.try("/"); err == nil || !strings.Contains(err.Error(), `job.yaml:2:14: data.name: the cluster has no dataset "flats"`) {
 		t.Errorf("a job before its data: %v", err)
 	}
 	for _, c := range []struct {
-		p       *blobstore.Parcel
+		p       *blobstore.Upload
 		version int32
 		added   bool
 	}{{first, 1, true}, {first, 1, false}, {second, 2, true}} {
@@ -131,10 +131,10 @@ func TestDataSets(t *testing.T) {
 		}
 	}
 	for set, want := range map[string]string{
-		"data.name=flat":        `the cluster has no data set "flat"; did you mean "flats"?`,
-		"data.name=flats@7":     "the data set flats has no version 7; the newest is 2",
-		"data.train=trian.csv":  `the data set flats@2 has no trian.csv; did you mean "train.csv"?`,
-		"data.train=/etc/hosts": "/etc/hosts is not in the data set flats",
+		"data.name=flat":        `the cluster has no dataset "flat"; did you mean "flats"?`,
+		"data.name=flats@7":     "the dataset flats has no version 7; the newest is 2",
+		"data.train=trian.csv":  `the dataset flats@2 has no trian.csv; did you mean "train.csv"?`,
+		"data.train=/etc/hosts": "/etc/hosts is not in the dataset flats",
 		"data.name=Flats":       `"Flats" is not a name`,
 	} {
 		if _, err := g.try("/", set); err == nil || !strings.Contains(err.Error(), want) {
@@ -153,12 +153,12 @@ func TestDataSets(t *testing.T) {
 	}
 }
 
-// The files of a removed data set go from all disks, also if a job used them until then, and if a
+// The files of a removed dataset go from all disks, also if a job used them until then, and if a
 // node was down.
 func TestRemovedWhileDown(t *testing.T) {
 	g := newGroup(t, 3)
 	leader, down := g.leader(), g.follower()
-	first, second := flatsParcel(t, ""), flatsParcel(t, "50,510\n")
+	first, second := flatsUpload(t, ""), flatsUpload(t, "50,510\n")
 	g.add(leader, leader, first)
 	g.add(leader, leader, second)
 	job, err := g.nodes[leader].c.propose(&cluster.Submit{Name: "a", Spec: []byte("a"), TrainManifest: []byte("{}"), Lanes: 4, MinWorkers: 1, MaxWorkers: 4,
@@ -188,7 +188,7 @@ func TestDataSetOfTwoUsers(t *testing.T) {
 	leader := g.leader()
 	sets := pb.NewDataSetsClient(g.dial(leader))
 	got := make(chan int32)
-	for _, p := range []*blobstore.Parcel{flatsParcel(t, ""), flatsParcel(t, "50,510\n")} {
+	for _, p := range []*blobstore.Upload{flatsUpload(t, ""), flatsUpload(t, "50,510\n")} {
 		if _, err := p.Send(g.ctx(), g.dial(leader), func(int64, int64) {}); err != nil {
 			t.Fatal(err)
 		}
@@ -206,14 +206,14 @@ func TestDataSetOfTwoUsers(t *testing.T) {
 	}
 }
 
-// If every copy is lost, the error names the data set, and adding the same files again helps.
+// If every copy is lost, the error names the dataset, and adding the same files again helps.
 func TestLostDataSet(t *testing.T) {
 	g := newGroup(t, 1)
 	leader := g.leader()
-	p := flatsParcel(t, "")
+	p := flatsUpload(t, "")
 	g.add(leader, leader, p)
 	if err := g.nodes[leader].c.data.store.Drop(p.ID); err != nil || g.holders(p.ID) != 1 {
-		t.Fatalf("a registered data set was dropped, %v", err)
+		t.Fatalf("a registered dataset was dropped, %v", err)
 	}
 	files, err := filepath.Glob(filepath.Join(g.dirs[leader], "sent", "files", "*"))
 	if err != nil || len(files) != 2 {
@@ -239,7 +239,7 @@ func TestLostDataSet(t *testing.T) {
 func TestNamedDataWithWeights(t *testing.T) {
 	g := newGroup(t, 1)
 	leader := g.leader()
-	g.add(leader, leader, flatsParcel(t, ""))
+	g.add(leader, leader, flatsUpload(t, ""))
 	var text bytes.Buffer
 	if err := safetensors.Write(&text, []safetensors.Tensor{{Name: "out.bias", Shape: []int{1}, F32: []float32{1}}}, nil); err != nil {
 		t.Fatal(err)
@@ -274,7 +274,7 @@ func TestNamedDataWithWeights(t *testing.T) {
 func TestInterruptedDataSet(t *testing.T) {
 	g := newGroup(t, 1)
 	leader := g.leader()
-	p := flatsParcel(t, strings.Repeat("50,510\n", 600_000)) // 4 MB
+	p := flatsUpload(t, strings.Repeat("50,510\n", 600_000)) // 4 MB
 	ctx, cancel := context.WithCancel(g.ctx())
 	defer cancel()
 	stop := func(done, _ int64) {
@@ -300,15 +300,15 @@ func TestInterruptedDataSet(t *testing.T) {
 
 func TestDataSetWithoutRoom(t *testing.T) {
 	g := newGroup(t, 1, func(c *Config) { c.SentData = 100 })
-	_, err := flatsParcel(t, flats+flats).Send(g.ctx(), g.dial(g.leader()), func(int64, int64) {})
+	_, err := flatsUpload(t, flats+flats).Send(g.ctx(), g.dial(g.leader()), func(int64, int64) {})
 	if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "at most 100 bytes (flag --sent-data)") {
 		t.Error(err)
 	}
 }
 
-// A backup has the names of data sets, and the new coordinators get the files from a worker.
+// A backup has the names of datasets, and the new coordinators get the files from a worker.
 func TestDataSetsAfterRestore(t *testing.T) {
-	p := flatsParcel(t, "")
+	p := flatsUpload(t, "")
 	store, err := blobstore.NewStore(t.TempDir(), 0, nil) // of a worker that has trained with it
 	if err != nil {
 		t.Fatal(err)
@@ -324,7 +324,7 @@ func TestDataSetsAfterRestore(t *testing.T) {
 		admin := pb.NewGroupClient(old.dial(leader))
 		saved, _ = backup(t, admin)
 		if _, err := restore(t, admin, saved...); status.Code(err) != codes.FailedPrecondition {
-			t.Errorf("restoring over data sets: %v", err)
+			t.Errorf("restoring over datasets: %v", err)
 		}
 	})
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -15,7 +15,7 @@ import (
 
 const (
 	// The time to examine a model is a twentieth of that of its training, within these bounds.
-	leastExam, mostExam = 2 * time.Second, 20 * time.Second
+	minExamineTime, maxExamineTime = 2 * time.Second, 20 * time.Second
 	// loadTimeout is how much longer it may take to open model and data.
 	loadTimeout = 20 * time.Second
 )
@@ -42,17 +42,17 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 
 // examine lets a worker examine the model of a job, preferably one that has it and the data.
 func (l *leader) examine(ctx context.Context, j *cluster.Job) ([]byte, error) {
-	budget := min(max(j.EndedAt.Sub(j.StartedAt)/20, leastExam), mostExam)
+	budget := min(max(j.EndedAt.Sub(j.StartedAt)/20, minExamineTime), maxExamineTime)
 	ctx, cancel := context.WithTimeout(ctx, budget+loadTimeout)
 	defer cancel()
 	var errs []error
-	for _, m := range slices.Concat(j.Members, l.some(1)) {
+	for _, m := range slices.Concat(j.Members, l.sampleWorkers(1)) {
 		address := l.addressOf(m.Worker)
 		if address == "" {
 			errs = append(errs, fmt.Errorf("worker %s is not alive", m.Worker))
 			continue
 		}
-		conn, err := l.c.dials.to(address)
+		conn, err := l.c.conns.get(address)
 		if err == nil {
 			var answer *pb.ExamineResponse
 			answer, err = pb.NewInspectionClient(conn).Examine(ctx, &pb.ExamineRequest{Job: toAssignment(j), BudgetMs: budget.Milliseconds(),

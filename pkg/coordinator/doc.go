@@ -7,7 +7,7 @@
 //	node        one coordinator process of the group
 //	leader      the node that Raft elected; only the leader makes decisions and has sessions
 //	session     the stream between a worker and the leader
-//	proposal    a command given to Raft; every node applies it once a majority has stored it
+//	proposal    a command given to Raft; every node applies it once a quorum has stored it
 //
 // # One port
 //
@@ -31,6 +31,6 @@
 //
 // # Goroutines
 //
-// Run owns all goroutines: the acceptor, the gRPC server, the page, Raft, the leader's loop,
+// Run owns all goroutines: the acceptor, the gRPC server, the web UI, Raft, the leader's loop,
 // and one receiver for each session. It returns after they have ended.
 package coordinator

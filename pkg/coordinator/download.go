@@ -18,9 +18,9 @@ import (
 
 const (
 	downloadPart = 1 << 20 // bytes in a message
-	// busyEvery is the time between the empty messages that keep a download alive while the model is
+	// downloadKeepalive is the time between the empty messages that keep a download alive while the model is
 	// verified or repaired.
-	busyEvery = 5 * time.Second
+	downloadKeepalive = 5 * time.Second
 )
 
 // Download sends a job's model, after verifying it and, if necessary, repairing it from another copy.
@@ -64,7 +64,7 @@ func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	sending.Go(func() {
-		for pause(ctx, busyEvery) == nil {
+		for pause(ctx, downloadKeepalive) == nil {
 			_ = stream.Send(&pb.DownloadResponse{}) // a broken stream ends ctx
 		}
 	})

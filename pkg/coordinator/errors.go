@@ -44,10 +44,10 @@ func (c *Coordinator) toStatus(err error) error {
 
 // notLeader returns a status with the leader's address in its details.
 func (c *Coordinator) notLeader(code codes.Code, message string) error {
-	return referral(code, message, &pb.NotLeader{LeaderAddress: c.leaderAddress()})
+	return redirect(code, message, &pb.NotLeader{LeaderAddress: c.leaderAddress()})
 }
 
-func referral(code codes.Code, message string, to *pb.NotLeader) error {
+func redirect(code codes.Code, message string, to *pb.NotLeader) error {
 	s := status.New(code, message)
 	if detailed, err := s.WithDetails(to); err == nil {
 		s = detailed

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// patience is how long a call waits for a leader to be elected.
-	patience  = 5 * time.Second
-	pollEvery = 20 * time.Millisecond
+	// leaderTimeout is how long a call waits for a leader to be elected.
+	leaderTimeout = 5 * time.Second
+	pollEvery     = 20 * time.Millisecond
 	// forwardedKey marks forwarded calls, so that they are not forwarded again.
 	forwardedKey = "lockstep-forwarded"
 )
@@ -43,10 +43,10 @@ func (c *Coordinator) route(ctx context.Context, deadline time.Time) (*grpc.Clie
 			return nil, c.notLeader(codes.Unavailable, "coordinator "+c.conf.ID+" no longer leads")
 		}
 		if a := c.leaderAddress(); a != "" && a != c.conf.Advertise {
-			return c.dials.to(a)
+			return c.conns.get(a)
 		}
 		if time.Now().After(deadline) {
-			return nil, referral(codes.Unavailable, c.leaderless(), &pb.NotLeader{None: true})
+			return nil, redirect(codes.Unavailable, c.leaderless(), &pb.NotLeader{None: true})
 		}
 		select {
 		case <-again.C:
@@ -63,7 +63,7 @@ func (c *Coordinator) leaderless() string {
 	if err := c.raft.WriteError(); err != nil {
 		return fmt.Sprintf("coordinator %s cannot write its log: free space in %s, and it will continue: %v", c.conf.ID, c.conf.DataDir, err)
 	}
-	return fmt.Sprintf("no leader for %s: a majority of the %d coordinators must be running, reach each other and have disk space", patience, len(c.raft.Voters()))
+	return fmt.Sprintf("no leader for %s: a quorum of the %d coordinators must be running, reach each other and have disk space", leaderTimeout, len(c.raft.Voters()))
 }
 
 // forwards reports whether the leader must answer calls of this method.
@@ -78,7 +78,7 @@ func forwards(method string) bool {
 
 // forwardUnary answers a call or forwards it to the leader. Calls of Jobs may be
 // repeated, so if the leader fails before it answers, the call goes to the next one.
-// After a call that lasted longer than patience, a new wait for a leader begins.
+// After a call that lasted longer than leaderTimeout, a new wait for a leader begins.
 func (c *Coordinator) forwardUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	if !forwards(info.FullMethod) {
 		return handler(ctx, req)
@@ -89,12 +89,12 @@ func (c *Coordinator) forwardUnary(ctx context.Context, req any, info *grpc.Unar
 	if r, ok := req.(*pb.SubmitRequest); ok && r.RequestId == "" {
 		r.RequestId = rand.Text()
 	}
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(leaderTimeout)
 	for {
 		began := time.Now()
 		answer, err := c.answer(ctx, req, info.FullMethod, handler, deadline)
-		if routed := time.Now(); routed.Sub(began) > patience+time.Second { // longer than route waits
-			deadline = routed.Add(patience)
+		if routed := time.Now(); routed.Sub(began) > leaderTimeout+time.Second { // longer than route waits
+			deadline = routed.Add(leaderTimeout)
 		}
 		if status.Code(err) != codes.Unavailable || time.Now().After(deadline) || ctx.Err() != nil || c.stopping.Err() != nil {
 			return answer, err
@@ -156,7 +156,7 @@ func (c *Coordinator) forwardStream(srv any, stream grpc.ServerStream, info *grp
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	defer context.AfterFunc(c.stopping, cancel)()
-	conn, err := c.route(ctx, time.Now().Add(patience))
+	conn, err := c.route(ctx, time.Now().Add(leaderTimeout))
 	if err != nil {
 		return err
 	}
@@ -210,7 +210,7 @@ func relay(ctx context.Context, stream grpc.ServerStream, conn *grpc.ClientConn,
 
 // outgoing returns the context for a forwarded call, with the mark of forwardedKey and the user.
 func outgoing(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(userOf(ctx).asks(ctx), forwardedKey, "1")
+	return metadata.AppendToOutgoingContext(userOf(ctx).onBehalf(ctx), forwardedKey, "1")
 }
 
 // messages returns empty request and response messages for a method.

@@ -44,7 +44,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 
 // Snapshot is called by Raft between calls of Apply. It copies only pointers.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
-	return frozen{f.clone()}, nil
+	return fsmSnapshot{f.clone()}, nil
 }
 
 // Restore replaces the state by a snapshot.
@@ -124,10 +124,10 @@ func (f *fsm) plan(v cluster.View) []cluster.Decision {
 	return cluster.Plan(f.state, v)
 }
 
-// frozen is a copy of the state that later commands do not change.
-type frozen struct{ state *cluster.State }
+// fsmSnapshot is a copy of the state that later commands do not change.
+type fsmSnapshot struct{ state *cluster.State }
 
-func (s frozen) Persist(sink raft.SnapshotSink) error {
+func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
 	b, err := s.state.Snapshot()
 	if err == nil {
 		_, err = sink.Write(b)
@@ -139,7 +139,7 @@ func (s frozen) Persist(sink raft.SnapshotSink) error {
 	return sink.Close()
 }
 
-func (frozen) Release() {}
+func (fsmSnapshot) Release() {}
 
 // signal notifies any number of waiters of a change.
 type signal struct {

@@ -98,7 +98,7 @@ func (g *group) start(id string, l net.Listener) {
 		g.t.Fatal(err)
 	}
 	c.prepare = fakePrepare
-	c.data.every, c.data.patience = 200*time.Millisecond, time.Second
+	c.data.every, c.data.timeout = 200*time.Millisecond, time.Second
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &node{c: c, stop: cancel, done: make(chan error, 1)}
 	go func() { n.done <- c.run(ctx) }()
@@ -150,7 +150,7 @@ func (g *group) leader() string {
 }
 
 // follower returns the id of a node that knows the leader. Some nodes may learn of a
-// leader only after a majority has elected it.
+// leader only after a quorum has elected it.
 func (g *group) follower() string {
 	g.t.Helper()
 	var follower string

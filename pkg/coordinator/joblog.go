@@ -6,9 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// chronicle returns a function that logs the jobs that were queued or have ended since it was last
+// jobLogger returns a function that logs the jobs that were queued or have ended since it was last
 // called. The log of each job says more, but an operator first looks at the coordinator's.
-func (l *leader) chronicle() func() {
+func (l *leader) jobLogger() func() {
 	known := phases(l.c.fsm.jobs())
 	return func() {
 		jobs := l.c.fsm.jobs()

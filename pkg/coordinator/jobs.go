@@ -26,7 +26,7 @@ type jobs struct {
 	page int // bytes after which a page of the list of jobs ends
 }
 
-// leader returns the leader's part of this node, after a majority has confirmed that
+// leader returns the leader's part of this node, after a quorum has confirmed that
 // it leads. So what the caller reads next is at least as new as any earlier answer.
 func (s *jobs) leader() (*leader, error) {
 	l := s.c.leading.Load()
@@ -54,7 +54,7 @@ func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.c.conf.SubmitTimeout)
 	defer cancel()
-	if err := s.c.fsm.admits(userOf(ctx).name, r.RequestId, s.c.leastWorkers(r)); err != nil && !r.ValidateOnly {
+	if err := s.c.fsm.admits(userOf(ctx).name, r.RequestId, s.c.minWorkers(r)); err != nil && !r.ValidateOnly {
 		return nil, s.c.toStatus(err)
 	}
 	op, err := s.c.prepare(ctx, r)
@@ -86,8 +86,8 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	return &pb.SubmitResponse{JobId: id, Notes: notes}, nil
 }
 
-// sign records in the log of a job who changed it.
-func (s *jobs) sign(ctx context.Context, job, change string) {
+// audit records in the log of a job who changed it.
+func (s *jobs) audit(ctx context.Context, job, change string) {
 	user := userOf(ctx).name
 	if user == "" {
 		return
@@ -148,13 +148,13 @@ func (s *jobs) get(id string) (*pb.Job, error) {
 
 // Cancel ends a job.
 func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelResponse, error) {
-	if err := s.mine(ctx, r.JobId); err != nil {
+	if err := s.checkOwner(ctx, r.JobId); err != nil {
 		return nil, err
 	}
 	if _, err := s.c.propose(&cluster.Cancel{Job: r.JobId}); err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	s.sign(ctx, r.JobId, "cancelled")
+	s.audit(ctx, r.JobId, "cancelled")
 	s.wake()
 	job, err := s.get(r.JobId)
 	return &pb.CancelResponse{Job: job}, err
@@ -162,7 +162,7 @@ func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelRespo
 
 // Resume queues a job again.
 func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeResponse, error) {
-	if err := s.mine(ctx, r.JobId); err != nil {
+	if err := s.checkOwner(ctx, r.JobId); err != nil {
 		return nil, err
 	}
 	l, err := s.leader()
@@ -182,7 +182,7 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 	if _, err := s.c.propose(v.Resume(j)); err != nil {
 		return nil, s.c.toStatus(err)
 	}
-	s.sign(ctx, r.JobId, "resumed")
+	s.audit(ctx, r.JobId, "resumed")
 	s.wake()
 	job, err := s.get(r.JobId)
 	return &pb.ResumeResponse{Job: job}, err
@@ -190,7 +190,7 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 
 // Delete forgets a job that has ended.
 func (s *jobs) Delete(ctx context.Context, r *pb.DeleteRequest) (*pb.DeleteResponse, error) {
-	if err := s.mine(ctx, r.JobId); err != nil {
+	if err := s.checkOwner(ctx, r.JobId); err != nil {
 		return nil, err
 	}
 	if _, err := s.c.propose(&cluster.Delete{Job: r.JobId}); err != nil {

@@ -17,15 +17,15 @@ import (
 
 const (
 	planEvery = 100 * time.Millisecond
-	// settleMost limits how long a new leader waits for its workers while further ones arrive, as a
+	// maxSettleFactor limits how long a new leader waits for its workers while further ones arrive, as a
 	// multiple of WorkerTTL. Thousands of them take that long.
-	settleMost = 5
-	planRounds = 4 // rounds of planning and committing per turn of the loop
-	flushEvery = 2 * time.Second
-	// rememberPace is how long a reported pace or network counts, and so how long a worker
+	maxSettleFactor = 5
+	planRounds      = 4 // rounds of planning and committing per turn of the loop
+	flushEvery      = 2 * time.Second
+	// throughputTTL is how long a reported pace or network counts, and so how long a worker
 	// stays out of a job that it left because it was slow.
-	rememberPace = 5 * time.Minute
-	rememberLost = time.Hour // how long a lost worker stays in the list of nodes
+	throughputTTL = 5 * time.Minute
+	lostWorkerTTL = time.Hour // how long a lost worker stays in the list of nodes
 	// countEvery is the time between two entries in the log that count the time for Config.KeepFor.
 	countEvery = time.Minute
 )
@@ -133,7 +133,7 @@ func (l *leader) wake() {
 func (l *leader) loop() {
 	tick := time.NewTicker(planEvery)
 	defer tick.Stop()
-	logJobs := l.chronicle()
+	logJobs := l.jobLogger()
 	for {
 		select {
 		case <-l.ctx.Done():
@@ -142,15 +142,15 @@ func (l *leader) loop() {
 		case <-l.kick:
 		}
 		logJobs()
-		if err := l.turn(); err != nil && l.ctx.Err() == nil {
+		if err := l.reconcile(); err != nil && l.ctx.Err() == nil {
 			l.log.Warn("could not commit a decision", zap.Error(err))
 		}
 	}
 }
 
-// turn drops silent workers, commits the decisions of cluster.Plan, sends orders to the
+// reconcile drops silent workers, commits the decisions of cluster.Plan, sends orders to the
 // workers and commits their progress.
-func (l *leader) turn() error {
+func (l *leader) reconcile() error {
 	l.expire(time.Now())
 	for range planRounds {
 		decisions := l.c.fsm.plan(l.view(time.Now()))
@@ -167,7 +167,7 @@ func (l *leader) turn() error {
 			break
 		}
 	}
-	l.giveOrders()
+	l.sendOrders()
 	l.forget()
 	return l.flush(time.Now())
 }
@@ -177,7 +177,7 @@ func (l *leader) turn() error {
 func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 	var answers []func() (string, error)
 	for began := time.Now(); len(answers) < len(ops) && time.Since(began) < proposeTimeout; { // later ones if Raft hangs
-		answers = append(answers, l.c.offer(ops[len(answers)]))
+		answers = append(answers, l.c.proposeAsync(ops[len(answers)]))
 	}
 	var lost error
 	for i, answer := range answers {
@@ -205,17 +205,17 @@ func (l *leader) view(now time.Time) cluster.View {
 				ID: id, Address: s.hello.Address, Incarnation: s.hello.Incarnation,
 				Connected: s.connected, Held: maps.Clone(s.held), Joined: maps.Clone(s.joined),
 			}
-			if now.Sub(s.paceAt) < rememberPace {
+			if now.Sub(s.paceAt) < throughputTTL {
 				w.Pace = s.pace
 			}
-			if now.Sub(s.networkAt) < rememberPace {
+			if now.Sub(s.networkAt) < throughputTTL {
 				w.Network = s.network
 			}
 			v.Workers = append(v.Workers, w)
 		}
 	}
 	ttl, alone := l.c.conf.WorkerTTL, now.Sub(l.arrived) >= l.c.conf.ReconnectGrace
-	l.settled = l.settled || now.Sub(l.since) >= ttl && (alone || now.Sub(l.since) >= settleMost*ttl) || l.completeLocked(jobs)
+	l.settled = l.settled || now.Sub(l.since) >= ttl && (alone || now.Sub(l.since) >= maxSettleFactor*ttl) || l.completeLocked(jobs)
 	v.Settled = l.settled
 	return v
 }
@@ -242,7 +242,7 @@ func (l *leader) expire(now time.Time) {
 		case s.connected && !s.busy && now.Sub(s.seen) >= l.c.conf.WorkerTTL:
 			l.log.Warn("worker is silent", zap.String("worker", id), zap.Duration("for", now.Sub(s.seen)))
 			s.leaveLocked(s.seen, fmt.Errorf("silent for %s", l.c.conf.WorkerTTL))
-		case !s.connected && now.Sub(s.left) >= rememberLost:
+		case !s.connected && now.Sub(s.left) >= lostWorkerTTL:
 			delete(l.sessions, id)
 		}
 	}

@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// joinPatience bounds the wait until a new member has the state.
-	joinPatience = time.Minute
+	// joinTimeout bounds the wait until a new member has the state.
+	joinTimeout = time.Minute
 	// changeTimeout bounds the wait for Raft to accept a change of the members.
 	changeTimeout = 5 * time.Second
 )
@@ -73,7 +73,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	if old, ok := known[r.Id]; ok && old != r.Address {
 		return nil, status.Errorf(codes.FailedPrecondition, "%s is already a coordinator, at %s: choose another name", r.Id, old)
 	}
-	if err := a.joins(ctx, r, known); err != nil {
+	if err := a.checkJoiner(ctx, r, known); err != nil {
 		return nil, err
 	}
 	id, address := raft.ServerID(r.Id), raft.ServerAddress(r.Address)
@@ -90,7 +90,7 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 		if err := a.c.raft.RemoveServer(id, 0, changeTimeout).Error(); err != nil {
 			a.c.log.Warn("cannot remove a coordinator that did not join", zap.String("coordinator", r.Id), zap.Error(err))
 		}
-		return nil, status.Errorf(codes.DeadlineExceeded, "%s did not copy the state, so it is no member: %v", r.Id, err)
+		return nil, status.Errorf(codes.DeadlineExceeded, "%s did not copy the state, so it is not a member: %v", r.Id, err)
 	}
 	if err := a.c.raft.AddVoter(id, address, 0, changeTimeout).Error(); err != nil {
 		return nil, a.c.toStatus(fmt.Errorf("%w: %w", errNotLeading, err))
@@ -99,8 +99,8 @@ func (a *admin) Add(ctx context.Context, r *pb.AddRequest) (*pb.AddResponse, err
 	return &pb.AddResponse{}, nil
 }
 
-// joins checks that the process at the address is the one to add.
-func (a *admin) joins(ctx context.Context, r *pb.AddRequest, known raftnode.Peers) error {
+// checkJoiner checks that the process at the address is the one to add.
+func (a *admin) checkJoiner(ctx context.Context, r *pb.AddRequest, known raftnode.Peers) error {
 	state, err := a.stateOf(ctx, r.Address)
 	switch {
 	case err != nil:
@@ -118,7 +118,7 @@ func (a *admin) joins(ctx context.Context, r *pb.AddRequest, known raftnode.Peer
 func (a *admin) stateOf(ctx context.Context, address string) (*pb.StateResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	conn, err := a.c.dials.to(address)
+	conn, err := a.c.conns.get(address)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ func (a *admin) stateOf(ctx context.Context, address string) (*pb.StateResponse,
 
 // caughtUp waits until the coordinator at the address has applied what this one has now.
 func (a *admin) caughtUp(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, joinPatience)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	target := a.c.raft.AppliedIndex()
 	for {
@@ -136,7 +136,7 @@ func (a *admin) caughtUp(ctx context.Context, address string) error {
 			return nil
 		}
 		if pause(ctx, pollEvery) != nil {
-			return fmt.Errorf("it has %d of %d log entries after %s; its log says why", state.GetApplied(), target, joinPatience)
+			return fmt.Errorf("it has %d of %d log entries after %s; its log says why", state.GetApplied(), target, joinTimeout)
 		}
 	}
 }
@@ -163,7 +163,7 @@ func (a *admin) Remove(ctx context.Context, r *pb.RemoveRequest) (*pb.RemoveResp
 	case !present:
 		return nil, status.Errorf(codes.NotFound, "%s is not a coordinator of this cluster; `lockstep nodes` lists them", r.Id)
 	case alive <= rest/2:
-		return nil, status.Errorf(codes.FailedPrecondition, "without %s, %d of %d coordinators would work, which is no majority: `lockstep nodes` names those that do not; repair or add some first", r.Id, alive, rest)
+		return nil, status.Errorf(codes.FailedPrecondition, "without %s, %d of %d coordinators would work, which is not a quorum: `lockstep nodes` names those that do not; repair or add some first", r.Id, alive, rest)
 	case r.Id == a.c.conf.ID:
 		if err := a.c.raft.LeadershipTransfer().Error(); err != nil {
 			return nil, status.Errorf(codes.FailedPrecondition, "%s leads and cannot hand over: %v", r.Id, err)

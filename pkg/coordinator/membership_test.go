@@ -61,7 +61,7 @@ func TestMembersChange(t *testing.T) {
 	if _, err := jobs.Submit(ctx, &pb.SubmitRequest{JobYaml: []byte("kept")}); err != nil {
 		t.Fatal(err)
 	}
-	founders := g.peers
+	bootstrapPeers := g.peers
 
 	g.joining("c4")
 	for _, wrong := range []*pb.AddRequest{
@@ -94,13 +94,13 @@ func TestMembersChange(t *testing.T) {
 	g.eventually("an answer of "+gone+" at once, that it was removed", func() bool {
 		began := time.Now()
 		_, err := removed.List(ctx, &pb.ListRequest{})
-		return strings.Contains(fmt.Sprint(err), "was removed") && time.Since(began) < patience/2
+		return strings.Contains(fmt.Sprint(err), "was removed") && time.Since(began) < leaderTimeout/2
 	})
 	g.stop(gone)
 
 	g.stop(other)
 	present := g.peers
-	g.peers = founders
+	g.peers = bootstrapPeers
 	g.start(other, nil)
 	g.peers = present
 	_, jobs = g.admin(other)
@@ -117,7 +117,7 @@ func TestMembersChange(t *testing.T) {
 	}
 }
 
-// A removal that would leave no majority is refused.
+// A removal that would leave no quorum is refused.
 func TestRemoveKeepsMajority(t *testing.T) {
 	g := newGroup(t, 3)
 	leader := g.leader()
@@ -137,7 +137,7 @@ func TestRemoveKeepsMajority(t *testing.T) {
 	}
 }
 
-// A coordinator that answers but cannot write, as with a broken disk, counts for no majority, and
+// A coordinator that answers but cannot write, as with a broken disk, does not count towards the quorum, and
 // `lockstep nodes` says so.
 func TestCoordinatorThatCannotWrite(t *testing.T) {
 	g := newGroup(t, 3)
@@ -164,7 +164,7 @@ func TestCoordinatorThatCannotWrite(t *testing.T) {
 		}
 		if n.Id != leader && n.Id != stuck {
 			if _, err := group.Remove(g.ctx(), &pb.RemoveRequest{Id: n.Id}); status.Code(err) != codes.FailedPrecondition {
-				t.Errorf("removing %s, on which the majority rests: %v", n.Id, err)
+				t.Errorf("removing %s, on which the quorum rests: %v", n.Id, err)
 			}
 		}
 	}

@@ -29,7 +29,7 @@ func TestReportsAboutTheNetwork(t *testing.T) {
 		v := l.view(time.Now())
 		return len(v.Workers) == 1 && cmp.Equal(v.Workers[0].Network, want)
 	})
-	if v := l.view(time.Now().Add(rememberPace)); len(v.Workers) > 0 && v.Workers[0].Network.Steps > 0 {
+	if v := l.view(time.Now().Add(throughputTTL)); len(v.Workers) > 0 && v.Workers[0].Network.Steps > 0 {
 		t.Error("an old report counts")
 	}
 }

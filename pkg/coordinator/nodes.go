@@ -58,7 +58,7 @@ func (c *Coordinator) coordinators(ctx context.Context) []*pb.Coordinator {
 // ask finds out whether another coordinator answers and takes part in the decisions of the group:
 // whether it applies within pingTimeout what this one has applied now.
 func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
-	conn, err := c.dials.to(node.Address)
+	conn, err := c.conns.get(node.Address)
 	if err != nil {
 		return
 	}
@@ -122,8 +122,8 @@ func (l *leader) workers() []*pb.Worker {
 	return out
 }
 
-// some returns up to n of the workers that are alive, others each time.
-func (l *leader) some(n int) (all []cluster.Member) {
+// sampleWorkers returns up to n of the workers that are alive, others each time.
+func (l *leader) sampleWorkers(n int) (all []cluster.Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, s := range l.sessions {

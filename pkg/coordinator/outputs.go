@@ -29,7 +29,7 @@ const (
 type outputs struct {
 	c       *Coordinator
 	store   *blobstore.Store
-	retries map[cluster.Blob]retry // only run uses it
+	retries map[cluster.Blob]backoffState // only run uses it
 
 	mu     sync.Mutex // guards leases, and orders pins and deletions
 	leases map[lease]time.Time
@@ -38,17 +38,17 @@ type outputs struct {
 // lease protects a file until its job refers to it. The job is "" for files from before the start.
 type lease struct{ job, hash string }
 
-// retry is an exponential backoff.
-type retry struct {
+// backoffState is an exponential backoff.
+type backoffState struct {
 	at    time.Time
 	pause time.Duration
 }
 
-func (r retry) due() bool { return !time.Now().Before(r.at) }
+func (r backoffState) due() bool { return !time.Now().Before(r.at) }
 
-func (r retry) failed() retry {
-	pause := min(max(2*r.pause, copyEvery), copyAgain)
-	return retry{time.Now().Add(pause), pause}
+func (r backoffState) failed() backoffState {
+	pause := min(max(2*r.pause, copyEvery), maxCopyBackoff)
+	return backoffState{time.Now().Add(pause), pause}
 }
 
 func newOutputs(c *Coordinator) *outputs {
@@ -113,7 +113,7 @@ func (c *Coordinator) current() bool {
 
 // repair fetches the files that this node lacks.
 func (o *outputs) repair(ctx context.Context) {
-	retries, pinned := map[cluster.Blob]retry{}, map[string]bool{}
+	retries, pinned := map[cluster.Blob]backoffState{}, map[string]bool{}
 	for _, hash := range o.store.Pinned() {
 		pinned[hash] = true
 	}

@@ -17,8 +17,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// guarded starts two coordinators with mutual TLS, and issues certificates to users.
-func guarded(t *testing.T, users map[string]secure.Role) (g *group, dir string) {
+// newTLSGroup starts two coordinators with mutual TLS, and issues certificates to users.
+func newTLSGroup(t *testing.T, users map[string]secure.Role) (g *group, dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	now := time.Now()
@@ -48,9 +48,9 @@ func (g *group) as(dir, name, node string) *grpc.ClientConn {
 }
 
 // Users may look at all jobs, but change only their own, whichever coordinator they ask, and also
-// on the page. Administrators and machines may change all.
+// on the web UI. Administrators and machines may change all.
 func TestOwnersOfJobs(t *testing.T) {
-	g, dir := guarded(t, map[string]secure.Role{"sue": secure.Submit, "ben": secure.Submit, "ada": secure.Admin})
+	g, dir := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "ben": secure.Submit, "ada": secure.Admin})
 	for _, node := range []string{g.follower(), g.leader()} {
 		sue, ben := pb.NewJobsClient(g.as(dir, "sue", node)), pb.NewJobsClient(g.as(dir, "ben", node))
 		made, err := sue.Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("a")})
@@ -70,10 +70,10 @@ func TestOwnersOfJobs(t *testing.T) {
 			}
 		}
 		if answer := g.post(dir, "ben", node, "/api/jobs/"+id+"/cancel", ""); !strings.Contains(answer, "belongs to sue") {
-			t.Errorf("ben on the page: %s", answer)
+			t.Errorf("ben on the web UI: %s", answer)
 		}
 		if answer := g.post(dir, "sue", node, "/api/jobs/"+id+"/cancel", ""); answer != "{}" {
-			t.Errorf("sue on the page: %s", answer)
+			t.Errorf("sue on the web UI: %s", answer)
 		}
 		if _, err := sue.Resume(g.ctx(), &pb.ResumeRequest{JobId: id}); err != nil {
 			t.Errorf("sue resumes: %v", err)
@@ -84,7 +84,7 @@ func TestOwnersOfJobs(t *testing.T) {
 			}
 		}
 		if answer := g.post(dir, "ben", node, "/api/jobs", `{"file":"b"}`); !strings.Contains(answer, `"id":"b-`) {
-			t.Errorf("ben submits on the page: %s", answer)
+			t.Errorf("ben submits on the web UI: %s", answer)
 		}
 	}
 	for _, j := range g.nodes[g.leader()].c.fsm.jobs() {
@@ -94,11 +94,11 @@ func TestOwnersOfJobs(t *testing.T) {
 	}
 }
 
-// Everybody may see and use data sets, and only their owners and administrators change them.
+// Everybody may see and use datasets, and only their owners and administrators change them.
 func TestOwnersOfDataSets(t *testing.T) {
-	g, dir := guarded(t, map[string]secure.Role{"eve": secure.View, "sue": secure.Submit, "ben": secure.Submit, "ada": secure.Admin})
+	g, dir := newTLSGroup(t, map[string]secure.Role{"eve": secure.View, "sue": secure.Submit, "ben": secure.Submit, "ada": secure.Admin})
 	node := g.follower()
-	p := flatsParcel(t, "")
+	p := flatsUpload(t, "")
 	if _, err := p.Send(g.ctx(), g.as(dir, "sue", node), func(int64, int64) {}); err != nil {
 		t.Fatal(err)
 	}
@@ -116,11 +116,11 @@ func TestOwnersOfDataSets(t *testing.T) {
 		name string
 		code codes.Code
 	}{{"ben", codes.PermissionDenied}, {"sue", codes.OK}, {"ada", codes.OK}} {
-		_, asked := pb.NewDataSetsClient(g.as(dir, c.name, node)).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: blobstore.Unsent})
-		if missing := len(status.Convert(asked).Details()) == 1; missing != (c.code == codes.OK) || !missing && status.Code(asked) != c.code {
-			t.Errorf("%s asks before sending a version: %v", c.name, asked)
+		_, webBackend := pb.NewDataSetsClient(g.as(dir, c.name, node)).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: blobstore.Unsent})
+		if missing := len(status.Convert(webBackend).Details()) == 1; missing != (c.code == codes.OK) || !missing && status.Code(webBackend) != c.code {
+			t.Errorf("%s asks before sending a version: %v", c.name, webBackend)
 		}
-		more := flatsParcel(t, strings.Repeat("50,510\n", i+1))
+		more := flatsUpload(t, strings.Repeat("50,510\n", i+1))
 		if _, err := more.Send(g.ctx(), g.as(dir, c.name, node), func(int64, int64) {}); err != nil {
 			t.Fatal(err)
 		}
@@ -141,7 +141,7 @@ func TestOwnersOfDataSets(t *testing.T) {
 
 // Administrators limit what users may have, at once and for all coordinators.
 func TestLimitsOfUsers(t *testing.T) {
-	g, dir := guarded(t, map[string]secure.Role{"sue": secure.Submit, "ada": secure.Admin})
+	g, dir := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "ada": secure.Admin})
 	node := g.follower()
 	ada, sue := pb.NewGroupClient(g.as(dir, "ada", node)), g.as(dir, "sue", node)
 	if _, err := pb.NewGroupClient(sue).Limit(g.ctx(), &pb.LimitRequest{}); err != nil {
@@ -204,7 +204,7 @@ func TestLimitsOfUsers(t *testing.T) {
 	}
 }
 
-// post asks for something on the page, and returns the answer.
+// post asks for something on the web UI, and returns the answer.
 func (g *group) post(dir, name, node, path, body string) string {
 	g.t.Helper()
 	conf, err := secure.ClientTLS(secure.Files(dir, name))

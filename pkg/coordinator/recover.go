@@ -14,7 +14,7 @@ type Survivor struct {
 }
 
 // ForgetOthers makes the coordinator with the data in conf.DataDir the only member of its group, after
-// a majority was lost for good. Neither it nor the others may run. What it has not yet heard of is lost, and
+// a quorum was lost for good. Neither it nor the others may run. What it has not yet heard of is lost, and
 // the others must not start again with their old data, because they might elect a leader of their own.
 func ForgetOthers(conf Config) (Survivor, error) {
 	if err := conf.Validate(); err != nil {

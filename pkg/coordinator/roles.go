@@ -22,8 +22,8 @@ import (
 // What the owner of a certificate may do, by role. Calls are checked where they arrive: a follower
 // forwards only what is allowed, as a machine.
 
-// needed returns the role that a call needs. Those that are not listed need more than they may.
-func needed(method string) secure.Role {
+// requiredRole returns the role that a call needs. Those that are not listed need more than they may.
+func requiredRole(method string) secure.Role {
 	switch method {
 	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Watch_FullMethodName, pb.Jobs_Logs_FullMethodName,
 		pb.Jobs_Nodes_FullMethodName, pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.History_Trace_FullMethodName,
@@ -101,13 +101,13 @@ func userOf(ctx context.Context) caller {
 	return who
 }
 
-// asks returns the context of a call that this node makes for a user.
-func (c caller) asks(ctx context.Context) context.Context {
+// onBehalf returns the context of a call that this node makes for a user.
+func (c caller) onBehalf(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, userKey, c.name, roleKey, c.Role.String())
 }
 
-// mine returns an error if the user may change only jobs of their own, and this is another's.
-func (s *jobs) mine(ctx context.Context, id string) error {
+// checkOwner returns an error if the user may change only jobs of their own, and this is another's.
+func (s *jobs) checkOwner(ctx context.Context, id string) error {
 	who := userOf(ctx)
 	j, err := s.c.fsm.job(id)
 	if err != nil || who.Role > secure.Submit || j.Owner == "" || j.Owner == who.name {
@@ -120,7 +120,7 @@ func (s *jobs) mine(ctx context.Context, id string) error {
 // allow returns an error if the caller may not call the method.
 func allow(ctx context.Context, method string) error {
 	who := callerOf(ctx)
-	if need := needed(method); who.Role < need {
+	if need := requiredRole(method); who.Role < need {
 		return status.Errorf(codes.PermissionDenied, "your certificate has the role %s, but this needs the role %s: ask an administrator for another certificate", who.Role, need)
 	}
 	return nil
@@ -140,13 +140,13 @@ func allowStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo,
 	return handler(srv, stream)
 }
 
-// visitor is the key under which the context of a request to the page has its caller.
-type visitor struct{}
+// callerKey is the key under which the context of a request to the web UI has its caller.
+type callerKey struct{}
 
-// readOnly refuses what viewers ask for on the page, except to see something.
+// readOnly refuses what viewers ask for on the web UI, except to see something.
 func readOnly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		who, known := r.Context().Value(visitor{}).(caller)
+		who, known := r.Context().Value(callerKey{}).(caller)
 		if known && who.Role < secure.Submit && r.Method != http.MethodGet && r.Method != http.MethodHead {
 			http.Error(w, "your certificate has the role view: ask an administrator for one with the role submit", http.StatusForbidden)
 			return

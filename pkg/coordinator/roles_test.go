@@ -112,7 +112,7 @@ func TestRoles(t *testing.T) {
 		answer.Body.Close()
 		browse.CloseIdleConnections()
 		if refused := answer.StatusCode == http.StatusForbidden; refused != (name == "eve") {
-			t.Errorf("%s on the page: %s", name, answer.Status)
+			t.Errorf("%s on the web UI: %s", name, answer.Status)
 		}
 	}
 }

@@ -168,8 +168,8 @@ func (s *session) sendLocked(m *pb.ConnectResponse) {
 	}
 }
 
-// giveOrders sends every worker the assignments and releases that it has not received.
-func (l *leader) giveOrders() {
+// sendOrders sends every worker the assignments and releases that it has not received.
+func (l *leader) sendOrders() {
 	jobs, deleted := l.c.fsm.jobs(), l.c.fsm.deleted()
 	member := map[string]*cluster.Job{} // worker -> the running job it is a member of
 	byKey := map[string]*cluster.Job{}
@@ -203,13 +203,13 @@ func (l *leader) cleanLocked(deleted []string) {
 	if len(deleted) == 0 || deleted[len(deleted)-1] == l.cleaned {
 		return
 	}
-	var some *session
+	var sampleWorkers *session
 	for _, s := range l.sessions {
 		if s.connected && !s.leaving {
-			some = s
+			sampleWorkers = s
 		}
 	}
-	if some == nil {
+	if sampleWorkers == nil {
 		return
 	}
 	for _, key := range deleted[slices.Index(deleted, l.cleaned)+1:] {
@@ -220,7 +220,7 @@ func (l *leader) cleanLocked(deleted []string) {
 			has = has || held && s.connected && !s.leaving
 		}
 		if !has {
-			some.held[key] = cluster.Cursor{}
+			sampleWorkers.held[key] = cluster.Cursor{}
 		}
 	}
 }

@@ -191,7 +191,7 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 		s.brokeLocked(j, b)
 		l.mu.Unlock()
 	}
-	if err := l.file(worker, j.ID, op); err != nil {
+	if err := l.proposeReport(worker, j.ID, op); err != nil {
 		return err
 	}
 	if saved, ok := op.(*cluster.Saved); ok {
@@ -202,8 +202,8 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 	return nil
 }
 
-// file proposes a worker's report, after the progress that came before it.
-func (l *leader) file(worker, job string, op cluster.Op) error {
+// proposeReport proposes a worker's report, after the progress that came before it.
+func (l *leader) proposeReport(worker, job string, op cluster.Op) error {
 	if before := l.pending(job); before != nil {
 		if _, err := l.c.propose(before); errors.Is(err, errNotLeading) {
 			return l.c.notLeader(codes.FailedPrecondition, err.Error())
@@ -247,24 +247,24 @@ func operation(worker, job string, m *pb.ConnectRequest) cluster.Op {
 	switch m := m.Message.(type) {
 	case *pb.ConnectRequest_CheckpointSaved:
 		r := m.CheckpointSaved
-		return &cluster.Saved{Job: job, Worker: worker, Cursor: fromCursor(r.Cursor), SHA256: clip(r.Sha256), Bytes: r.Bytes, Copied: r.Copied, Key: r.JobId}
+		return &cluster.Saved{Job: job, Worker: worker, Cursor: fromCursor(r.Cursor), SHA256: truncate(r.Sha256), Bytes: r.Bytes, Copied: r.Copied, Key: r.JobId}
 	case *pb.ConnectRequest_Mismatch:
 		r := m.Mismatch
-		return &cluster.Mismatch{Job: job, Key: r.JobId, Worker: worker, Suspects: r.SuspectWorkerIds, Outvoted: r.Outvoted, Error: clip(r.Error)}
+		return &cluster.Mismatch{Job: job, Key: r.JobId, Worker: worker, Suspects: r.SuspectWorkerIds, Outvoted: r.Outvoted, Error: truncate(r.Error)}
 	case *pb.ConnectRequest_RingBroken:
 		r := m.RingBroken
 		return &cluster.Broken{Job: job, Generation: r.Generation, Blame: cluster.Blame{
-			Worker: worker, Suspect: clip(r.SuspectWorkerId), Error: clip(r.Error),
+			Worker: worker, Suspect: truncate(r.SuspectWorkerId), Error: truncate(r.Error),
 		}}
 	case *pb.ConnectRequest_JobDone:
 		r := m.JobDone
-		return &cluster.Done{Job: job, Generation: r.Generation, WeightsSHA: clip(r.WeightsSha256), History: fromHistory(r.History), Stopped: clip(r.Stopped)}
+		return &cluster.Done{Job: job, Generation: r.Generation, WeightsSHA: truncate(r.WeightsSha256), History: fromHistory(r.History), Stopped: truncate(r.Stopped)}
 	case *pb.ConnectRequest_JobFailed:
 		r := m.JobFailed
-		return &cluster.Fail{Job: job, Generation: r.Generation, Worker: worker, Error: clip(r.Error), WorkerOnly: r.WorkerOnly}
+		return &cluster.Fail{Job: job, Generation: r.Generation, Worker: worker, Error: truncate(r.Error), WorkerOnly: r.WorkerOnly}
 	}
-	return &cluster.Note{Job: job, Worker: worker, Message: clip(m.GetNote().GetMessage()), Topic: clip(m.GetNote().GetTopic())}
+	return &cluster.Note{Job: job, Worker: worker, Message: truncate(m.GetNote().GetMessage()), Topic: truncate(m.GetNote().GetTopic())}
 }
 
-// clip cuts a text that a worker sent to maxText bytes.
-func clip(s string) string { return s[:min(len(s), maxText)] }
+// truncate cuts a text that a worker sent to maxText bytes.
+func truncate(s string) string { return s[:min(len(s), maxText)] }

@@ -95,8 +95,8 @@ func sameFiles(ctx context.Context, spec *job.Spec, root string, want map[string
 	return err
 }
 
-// leastWorkers returns how many workers a submitted job needs, or 0 if its job file has mistakes.
-func (c *Coordinator) leastWorkers(r *pb.SubmitRequest) int {
+// minWorkers returns how many workers a submitted job needs, or 0 if its job file has mistakes.
+func (c *Coordinator) minWorkers(r *pb.SubmitRequest) int {
 	reader := job.Reader{Kinds: c.conf.Kinds}
 	spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides)
 	if err != nil {
@@ -110,7 +110,7 @@ func (c *Coordinator) leastWorkers(r *pb.SubmitRequest) int {
 func (l *leader) fits(op *cluster.Submit) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var most int64
+	var largest int64
 	for _, s := range l.sessions {
 		if !s.alive(time.Now(), l.c.conf) {
 			continue
@@ -118,11 +118,11 @@ func (l *leader) fits(op *cluster.Submit) error {
 		if s.hello.MemoryBytes == 0 {
 			return nil
 		}
-		most = max(most, s.hello.MemoryBytes)
+		largest = max(largest, s.hello.MemoryBytes)
 	}
-	if most == 0 || op.Memory <= float64(most) {
+	if largest == 0 || op.Memory <= float64(largest) {
 		return nil
 	}
 	return fmt.Errorf("the job needs about %.1f GB of memory on each worker, but the largest has %.1f GB: use a smaller model or global_batch, or larger workers",
-		op.Memory/1e9, float64(most)/1e9)
+		op.Memory/1e9, float64(largest)/1e9)
 }

@@ -111,7 +111,7 @@ func TestGroupUnderTLS(t *testing.T) {
 	browse := http.Client{Transport: &http.Transport{TLSClientConfig: browser(), ForceAttemptHTTP2: true}} // offers HTTP/2 and 1.1, as browsers do
 	defer browse.CloseIdleConnections()
 	if page, err := browse.Get("https://" + peers["c2"]); err != nil || page.StatusCode != http.StatusOK {
-		t.Errorf("the page over TLS: %v, %v", page, err)
+		t.Errorf("the web UI over TLS: %v, %v", page, err)
 	} else {
 		page.Body.Close()
 	}
@@ -123,7 +123,7 @@ func TestGroupUnderTLS(t *testing.T) {
 	signIn(t, "https://"+peers["c2"], filepath.Join(dir, "token"))
 }
 
-// signIn uses the page as a browser without a certificate.
+// signIn uses the web UI as a browser without a certificate.
 func signIn(t *testing.T, address, file string) {
 	t.Helper()
 	token, err := os.ReadFile(file)

@@ -22,9 +22,9 @@ const (
 	maxMessagePoints = 2000
 )
 
-// pace waits for the next change, and for at least watchEvery. It returns an error if the
+// awaitChange waits for the next change, and for at least watchEvery. It returns an error if the
 // stream must end.
-func (l *leader) pace(ctx context.Context, changed <-chan struct{}) error {
+func (l *leader) awaitChange(ctx context.Context, changed <-chan struct{}) error {
 	if err := pause(ctx, watchEvery); err != nil {
 		return status.FromContextError(err).Err()
 	}
@@ -46,12 +46,12 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 	}
 	var before *pb.Job
 	step, known := r.AfterStep, max(int(r.Rollbacks), 0)
-	var last sight
+	var last jobVersion
 	for {
 		changed := s.c.fsm.changed.next()
-		now := l.sight(r.JobId)
+		now := l.jobVersion(r.JobId)
 		if now == last && now.job != nil { // another job has changed
-			if err := l.pace(stream.Context(), changed); err != nil {
+			if err := l.awaitChange(stream.Context(), changed); err != nil {
 				return err
 			}
 			continue
@@ -83,7 +83,7 @@ func (s *jobs) Watch(r *pb.WatchRequest, stream pb.Jobs_WatchServer) error {
 		if state.Phase.Ended() {
 			return nil
 		}
-		if err := l.pace(stream.Context(), changed); err != nil {
+		if err := l.awaitChange(stream.Context(), changed); err != nil {
 			return err
 		}
 	}
@@ -113,7 +113,7 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 		if err != nil {
 			return s.c.toStatus(err)
 		}
-		if events := fresh(j, sent); len(events) > 0 {
+		if events := eventsAfter(j, sent); len(events) > 0 {
 			if err := stream.Send(&pb.LogsResponse{Events: toEvents(events)}); err != nil {
 				return err
 			}
@@ -122,14 +122,14 @@ func (s *jobs) Logs(r *pb.LogsRequest, stream pb.Jobs_LogsServer) error {
 		if !r.Follow || j.Phase.Ended() {
 			return nil
 		}
-		if err := l.pace(stream.Context(), changed); err != nil {
+		if err := l.awaitChange(stream.Context(), changed); err != nil {
 			return err
 		}
 	}
 }
 
-// fresh returns the events of j that are still kept, except the first sent ones.
-func fresh(j *cluster.Job, sent int64) []cluster.Event {
+// eventsAfter returns the events of j that are still kept, except the first sent ones.
+func eventsAfter(j *cluster.Job, sent int64) []cluster.Event {
 	n := min(int64(len(j.Events)), max(0, j.Logged-sent))
 	return j.Events[int64(len(j.Events))-n:]
 }

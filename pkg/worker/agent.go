@@ -52,8 +52,8 @@ type agent struct {
 	audit          *audit
 	log            *zap.Logger
 
-	// patience is how long a worker that stops may take to finish its step.
-	patience time.Duration
+	// stopTimeout is how long a worker that stops may take to finish its step.
+	stopTimeout time.Duration
 
 	job *assigned // nil if the worker is free
 }
@@ -121,14 +121,14 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	}
 	a.outbox.Forget(want.JobId, factBroken, factFailed, factDone, factPace, factNetwork)
 	j := a.job
-	now, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
-	soon, leave := context.WithCancelCause(now)
+	hardStop, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	softStop, leave := context.WithCancelCause(hardStop)
 	heard := context.AfterFunc(ctx, func() { leave(errStopping) })
 	j.generation, j.cancel, j.ended = want.Generation, cancel, make(chan struct{})
 	go func() {
 		defer close(j.ended)
 		defer heard()
-		a.attempt(now, soon, j, want, rank)
+		a.attempt(hardStop, softStop, j, want, rank)
 	}()
 }
 
@@ -136,11 +136,11 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 // ranks. Then it saves the state and hands it over, because all workers of the job may be stopping.
 func (a *agent) leave() {
 	j := a.job
-	if j == nil || a.patience == 0 {
+	if j == nil || a.stopTimeout == 0 {
 		a.announce()
 		return
 	}
-	late := time.NewTimer(a.patience)
+	late := time.NewTimer(a.stopTimeout)
 	defer late.Stop()
 	select {
 	case <-j.ended:
@@ -151,7 +151,7 @@ func (a *agent) leave() {
 	if j.saver == nil || j.replica == nil || !j.replica.held || j.delivered || j.mismatch != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), a.patience)
+	ctx, cancel := context.WithTimeout(context.Background(), a.stopTimeout)
 	defer cancel()
 	if err := errors.Join(j.saver.start(ctx, j.task, j.replica), j.saver.wait(ctx), a.handOver(j)); err != nil {
 		a.log.Warn("could not save the state before stopping", zap.String("job", j.id), zap.Error(err))
@@ -163,14 +163,14 @@ func (a *agent) announce() {
 	a.outbox.Fact("", factLeaving, &pb.ConnectRequest{Message: &pb.ConnectRequest_Leaving{Leaving: &pb.Leaving{}}})
 }
 
-// attempt runs one generation and reports why it ended. When soon ends, so does the generation,
-// at the next step boundary; when now ends, it ends at once. After a panic attempt drops the job's
+// attempt runs one generation and reports why it ended. When softStop ends, so does the generation,
+// at the next step boundary; when hardStop ends, it ends at once. After a panic attempt drops the job's
 // state, which may be half changed. It does so last, because that waits for a checkpoint in
 // progress, and the other ranks need the report.
-func (a *agent) attempt(now, soon context.Context, j *assigned, want *pb.Assignment, rank int) {
+func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *pb.Assignment, rank int) {
 	err := func() (err error) {
 		defer panics.Catch(&err)
-		return a.work(now, soon, j, want, rank)
+		return a.work(hardStop, softStop, j, want, rank)
 	}()
 	var panicked *panics.Error
 	if errors.As(err, &panicked) {
@@ -180,7 +180,7 @@ func (a *agent) attempt(now, soon context.Context, j *assigned, want *pb.Assignm
 	}
 	if wrong, ok := errors.AsType[*mismatchError](err); ok {
 		j.mismatch = wrong // the generation has reported it
-	} else if soon.Err() == nil {
+	} else if softStop.Err() == nil {
 		j.reload = errors.As(err, new(*localError))
 		a.report(j, err)
 	}
@@ -194,7 +194,7 @@ func (a *agent) drop(j *assigned) {
 }
 
 // work runs one generation of j.
-func (a *agent) work(now, soon context.Context, j *assigned, want *pb.Assignment, rank int) error {
+func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.Assignment, rank int) error {
 	log := a.log.With(zap.String("job", j.id), zap.Uint64("generation", j.generation))
 	if j.delivered = false; j.mismatch != nil {
 		return j.mismatch
@@ -203,7 +203,7 @@ func (a *agent) work(now, soon context.Context, j *assigned, want *pb.Assignment
 		a.unload(j)
 	}
 	if j.task == nil {
-		t, err := a.ready(soon, j, want)
+		t, err := a.ready(softStop, j, want)
 		if err != nil {
 			return err
 		}
@@ -220,10 +220,10 @@ func (a *agent) work(now, soon context.Context, j *assigned, want *pb.Assignment
 		return err
 	}
 	j.replica, g.replica = r, r
-	if err := a.bringBack(soon, j, want); err != nil {
+	if err := a.restoreDurable(softStop, j, want); err != nil {
 		return err
 	}
-	err = g.run(now, soon)
+	err = g.run(hardStop, softStop)
 	if j.delivered = g.finished && g.speaks; g.finished {
 		a.stores.cancel(j.id)
 	}

@@ -155,7 +155,7 @@ func TestStopAtAStepBoundary(t *testing.T) {
 			}
 		}
 		a := leaves.agent()
-		a.patience = time.Minute
+		a.stopTimeout = time.Minute
 		announced := func() (is bool) {
 			return said(leaves, func(m *pb.ConnectRequest) bool { is = is || m.GetLeaving() != nil; return is })
 		}

@@ -22,7 +22,7 @@ import (
 //
 //	checkpoints/JOB/…        see pkg/checkpoint
 //	models/JOB.safetensors   models of jobs that this worker finished
-//	cache/                   data sets in a form that is fast to read: those of the
+//	cache/                   datasets in a form that is fast to read: those of the
 //	                         current job, and up to cacheLimit bytes of others
 //	sent/                    data that users sent with jobs, see internal/storage/blobstore
 //	copied/                  copies of checkpoints that are being fetched

@@ -24,7 +24,7 @@ type finished struct {
 
 // finish saves the last checkpoint and the model, and checks that all ranks have the same. One rank
 // then makes the model durable, and reports that the job is done.
-func (g *generation) finish(ctx, soon context.Context) error {
+func (g *generation) finish(ctx, softStop context.Context) error {
 	if err := g.checkpoint(ctx); err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (g *generation) finish(ctx, soon context.Context) error {
 		return err
 	}
 	if g.speaks {
-		if err := g.deliver(ctx, soon, model); err != nil {
+		if err := g.deliver(ctx, softStop, model); err != nil {
 			return err
 		}
 		g.outbox.Fact(g.task.job, factDone, &pb.ConnectRequest{Message: &pb.ConnectRequest_JobDone{JobDone: &pb.JobDone{
@@ -58,7 +58,7 @@ func (g *generation) finish(ctx, soon context.Context) error {
 
 // deliver stores the model. It tries until the generation ends, with a warning on the job, because
 // giving up would discard finished training.
-func (g *generation) deliver(ctx, soon context.Context, model finished) error {
+func (g *generation) deliver(ctx, softStop context.Context, model finished) error {
 	var beating sync.WaitGroup
 	defer beating.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -76,12 +76,12 @@ func (g *generation) deliver(ctx, soon context.Context, model finished) error {
 			problem.withdraw(g.task.job)
 			return nil
 		}
-		if soon.Err() == nil {
+		if softStop.Err() == nil {
 			g.log.Warn("could not store the model", zap.Error(err), zap.Duration("after", time.Since(began)))
 			problem.raise(g.task.job, fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err))
 		}
-		if sleep(soon, pause) != nil {
-			return context.Cause(soon)
+		if sleep(softStop, pause) != nil {
+			return context.Cause(softStop)
 		}
 	}
 }

@@ -60,11 +60,11 @@ type generation struct {
 	epochBegan   time.Time       // when this worker started the epoch's first step; zero if it did not
 }
 
-// run trains until the job is done, the generation breaks, or now ends. If soon ends, it only
-// finishes the current step. When the job is done or results differ, run stays in the ring until soon ends, so that
+// run trains until the job is done, the generation breaks, or hardStop ends. If softStop ends, it only
+// finishes the current step. When the job is done or results differ, run stays in the ring until softStop ends, so that
 // slower neighbours can finish.
-func (g *generation) run(now, soon context.Context) error {
-	r, leave, err := g.connect(soon, g.assignment, g.rank, max(g.task.localSteps, 1))
+func (g *generation) run(hardStop, softStop context.Context) error {
+	r, leave, err := g.connect(softStop, g.assignment, g.rank, max(g.task.localSteps, 1))
 	if err != nil {
 		return broken(g.members, err)
 	}
@@ -73,9 +73,9 @@ func (g *generation) run(now, soon context.Context) error {
 	g.ring = overlap.Timed(r, g.times)
 	g.times.Begin(g.task.job)
 	defer g.times.Enter(timeline.Idle)
-	defer g.watchNetwork(soon)()
+	defer g.watchNetwork(softStop)()
 	defer g.reporter.end()
-	err = g.work(now, soon)
+	err = g.work(hardStop, softStop)
 	wrong, differs := errors.AsType[*mismatchError](err)
 	if differs {
 		g.log.Error("results differ", zap.Error(wrong))
@@ -83,19 +83,19 @@ func (g *generation) run(now, soon context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	<-soon.Done()
-	return cmp.Or(err, context.Cause(soon))
+	<-softStop.Done()
+	return cmp.Or(err, context.Cause(softStop))
 }
 
-func (g *generation) work(now, soon context.Context) error {
-	if err := g.agree(soon); err != nil {
+func (g *generation) work(hardStop, softStop context.Context) error {
+	if err := g.agree(softStop); err != nil {
 		return err
 	}
 	g.reporter.begin(g.task, g.assignment.Generation, g.replica, g.speaks)
-	if err := g.train(now, soon); err != nil {
+	if err := g.train(hardStop, softStop); err != nil {
 		return err
 	}
-	return g.finish(now, soon)
+	return g.finish(hardStop, softStop)
 }
 
 // lanes returns the lanes of this rank.

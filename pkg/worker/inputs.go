@@ -15,8 +15,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// fetchPatience is how long to look for data that no other machine has.
-const fetchPatience = time.Minute
+// fetchTimeout is how long to look for data that no other machine has.
+const fetchTimeout = time.Minute
 
 // files says where the files of a job lie on this worker.
 type files struct {
@@ -37,7 +37,7 @@ func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) 
 		return nil, local("data: %w", err)
 	}
 	defer hangUp()
-	if err := w.sent.Fetch(ctx, a.DataRoot, from, fetchPatience); err != nil {
+	if err := w.sent.Fetch(ctx, a.DataRoot, from, fetchTimeout); err != nil {
 		return nil, local("data: %w", blobstore.Lost(w.dataOf(a), err))
 	}
 	tree, err := w.sent.Open(a.DataRoot)
@@ -56,7 +56,7 @@ func absent(root string, err error) error {
 	return local("data: %w", err)
 }
 
-// dataOf returns the named data set that a job uses, or "".
+// dataOf returns the named dataset that a job uses, or "".
 func (w *worker) dataOf(a *pb.Assignment) string {
 	spec, err := job.Reader{Kinds: w.config.Kinds}.Decode("job", a.SpecYaml, nil)
 	if err != nil {

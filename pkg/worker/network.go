@@ -15,17 +15,17 @@ const (
 	networkEvery  = 5 * time.Second // between reports
 	networkCovers = 3               // such intervals
 	// probeEvery is the time between probes of a worker that mostly waits for others, and
-	// probeRarely that of others.
-	probeEvery  = time.Second
-	probeRarely = 10 * time.Second
-	probeMost   = 3 * time.Second // after which a probe ends
-	// probeShare is the part of the time in which probes may use a link, once it was measured.
-	probeShare = 0.1
+	// slowProbeEvery that of others.
+	probeEvery     = time.Second
+	slowProbeEvery = 10 * time.Second
+	probeTimeout   = 3 * time.Second // after which a probe ends
+	// probeFraction is the part of the time in which probes may use a link, once it was measured.
+	probeFraction = 0.1
 	// probed is the number of members that one worker probes: the next ones in the ring.
 	probed = 16
 	// The time of a link is the second shortest of the last probes, once there are enough: a busy
 	// machine may delay some of them, a bad link delays nearly all.
-	keptProbes, leastProbes = 5, 3
+	keptProbes, minProbes = 5, 3
 )
 
 // network measures, while a generation trains, how much its worker waits and how long probes of the
@@ -43,7 +43,7 @@ func (g *generation) watchNetwork(ctx context.Context) (stop func()) {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	n := &network{generation: g, others: distant(g.members, g.rank), took: map[string][]time.Duration{}}
+	n := &network{generation: g, others: remoteMembers(g.members, g.rank), took: map[string][]time.Duration{}}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -55,8 +55,8 @@ func (g *generation) watchNetwork(ctx context.Context) (stop func()) {
 	}
 }
 
-// distant returns the next members in the ring that are on other machines.
-func distant(members []*pb.Member, rank int) (out []*pb.Member) {
+// remoteMembers returns the next members in the ring that are on other machines.
+func remoteMembers(members []*pb.Member, rank int) (out []*pb.Member) {
 	host := func(m *pb.Member) string {
 		h, _, _ := net.SplitHostPort(m.Address) // the ring has used the address
 		return h
@@ -82,12 +82,12 @@ func (n *network) run(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if len(n.others) > 0 && time.Since(tried) >= rest && (n.waits() || time.Since(tried) >= probeRarely) {
+		if len(n.others) > 0 && time.Since(tried) >= rest && (n.waits() || time.Since(tried) >= slowProbeEvery) {
 			m, began := n.others[next%len(n.others)], time.Now()
 			n.try(ctx, m)
 			tried, rest = time.Now(), 0
-			if len(n.took[m.WorkerId]) >= leastProbes {
-				rest = time.Duration(float64(tried.Sub(began)) * (1/probeShare - 1))
+			if len(n.took[m.WorkerId]) >= minProbes {
+				rest = time.Duration(float64(tried.Sub(began)) * (1/probeFraction - 1))
 			}
 			next++
 		}
@@ -100,7 +100,7 @@ func (n *network) run(ctx context.Context) {
 
 // try probes a member. Only errors that say nothing about the network do not count.
 func (n *network) try(ctx context.Context, m *pb.Member) {
-	limited, cancel := context.WithTimeout(ctx, probeMost)
+	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	began := time.Now()
 	err := n.probe(limited, m.Address)
@@ -142,7 +142,7 @@ func (n *network) report() {
 		Steps: now.Steps - from.Steps, Seconds: all.Seconds(), WaitingSeconds: waiting.Seconds(), Probes: map[string]float64{},
 	}
 	for id, took := range n.took {
-		if len(took) >= leastProbes {
+		if len(took) >= minProbes {
 			m.Probes[id] = slices.Sorted(slices.Values(took))[1].Seconds()
 		}
 	}

@@ -55,7 +55,7 @@ func TestNetworkIsMeasured(t *testing.T) {
 		if lossy := got.GetProbes()["lossy"]; lossy < 0.1 || lossy > 0.3 {
 			t.Errorf("probes of the lossy worker take %v s", lossy)
 		}
-		if diff := cmp.Diff(map[string]float64{"dead": probeMost.Seconds()}, without(got.GetProbes(), "lossy")); diff != "" {
+		if diff := cmp.Diff(map[string]float64{"dead": probeTimeout.Seconds()}, without(got.GetProbes(), "lossy")); diff != "" {
 			t.Errorf("the others (-want +got):\n%s", diff)
 		}
 	})
@@ -79,13 +79,13 @@ func TestProbesSpareSlowLinks(t *testing.T) {
 		defer g.watchNetwork(t.Context())()
 		time.Sleep(10 * time.Second)
 		first := probes.Load()
-		if first < leastProbes {
-			t.Errorf("%d probes in the first 10 s, want %d", first, leastProbes)
+		if first < minProbes {
+			t.Errorf("%d probes in the first 10 s, want %d", first, minProbes)
 		}
 		const long = 10 * time.Minute
 		time.Sleep(long)
-		if share := float64(probes.Load()-first) * each.Seconds() / long.Seconds(); share < probeShare/2 || share > probeShare*1.1 {
-			t.Errorf("probes take %v of the time, want %v", share, probeShare)
+		if share := float64(probes.Load()-first) * each.Seconds() / long.Seconds(); share < probeFraction/2 || share > probeFraction*1.1 {
+			t.Errorf("probes take %v of the time, want %v", share, probeFraction)
 		}
 	})
 }

@@ -31,7 +31,7 @@ type peerServer struct {
 	pb.UnimplementedInspectionServer
 	hub      *allreduce.Hub
 	exports  *exports
-	patience time.Duration // how long to wait until a state is offered
+	timeout  time.Duration // how long to wait until a state is offered
 	model    func(context.Context, *pb.FetchModelRequest) (path string, release func(), err error)
 	examiner *examiner
 	times    *timeline.Recorder
@@ -48,7 +48,7 @@ func (p *peerServer) Ring(stream pb.Peer_RingServer) error { return p.hub.ServeR
 
 // FetchState sends the state that the current generation offers to ranks that are behind.
 func (p *peerServer) FetchState(r *pb.FetchStateRequest, stream pb.Peer_FetchStateServer) error {
-	ctx, cancel := context.WithTimeout(stream.Context(), p.patience)
+	ctx, cancel := context.WithTimeout(stream.Context(), p.timeout)
 	defer cancel()
 	data, err := p.exports.take(ctx, exportOf(r))
 	if err != nil {
@@ -138,7 +138,7 @@ type peers struct {
 	creds       credentials.TransportCredentials
 	dial        []grpc.DialOption // includes creds
 	stepTimeout time.Duration
-	patience    time.Duration // how long to wait for the next chunk of a state
+	timeout     time.Duration // how long to wait for the next chunk of a state
 }
 
 // connect implements world.
@@ -167,14 +167,14 @@ func (p *peers) fetch(ctx context.Context, address string, want *pb.FetchStateRe
 	defer conn.Close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(p.patience, func() { cancel(fmt.Errorf("received nothing for %s", p.patience)) })
+	late := time.AfterFunc(p.timeout, func() { cancel(fmt.Errorf("received nothing for %s", p.timeout)) })
 	defer late.Stop()
 	stream, err := pb.NewPeerClient(conn).FetchState(ctx, want)
 	if err != nil {
 		return nil, cmp.Or(context.Cause(ctx), err)
 	}
 	var data []byte
-	for total := int64(0); ; late.Reset(p.patience) {
+	for total := int64(0); ; late.Reset(p.timeout) {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) && int64(len(data)) == total {
 			return data, nil

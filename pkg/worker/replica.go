@@ -161,7 +161,7 @@ func (r *replica) endEpoch(result epochResult, s span) {
 			next = s.Epochs
 		}
 	}
-	if r.history = append(r.history, result); len(r.history) > 2*downsample.Most {
+	if r.history = append(r.history, result); len(r.history) > 2*downsample.MaxEpochs {
 		r.history = shorten(r.history)
 	}
 	r.sums.reset()

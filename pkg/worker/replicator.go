@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// After an upload, that of the job's next checkpoint waits restFactor times as long as it took,
-	// and at least minRest. So uploads are under way for at most 3 % of the time.
-	restFactor = 33
-	minRest    = 2 * time.Second
+	// After an upload, that of the job's next checkpoint waits throttleFactor times as long as it took,
+	// and at least minUploadGap. So uploads are under way for at most 3 % of the time.
+	throttleFactor = 33
+	minUploadGap   = 2 * time.Second
 	// A failed upload is tried again after retryMin, which doubles up to retryMax, and is given up
 	// after maxTries, about half an hour. The next checkpoint is tried anyway.
 	retryMin = time.Second
@@ -52,12 +52,12 @@ type replicator struct {
 	log         *zap.Logger
 	wake        chan struct{} // has room for one
 
-	mu      sync.Mutex        // guards what follows
-	left    map[string]upload // by job
-	busy    bool
-	failed  bool   // the last upload did
-	resting string // the job whose next upload waits until rested
-	rested  time.Time
+	mu             sync.Mutex        // guards what follows
+	left           map[string]upload // by job
+	busy           bool
+	failed         bool   // the last upload did
+	throttled      string // the job whose next upload waits until rested
+	throttledUntil time.Time
 }
 
 func newReplicator(send func(context.Context, string, upload) error, destination string, out *session.Outbox, log *zap.Logger) *replicator {
@@ -86,11 +86,13 @@ func (r *replicator) add(job string, u upload) { r.change(func() { r.left[job] =
 func (r *replicator) cancel(job string) { r.change(func() { delete(r.left, job) }) }
 
 // pace spaces the uploads of the job that trains now; "" if none does. Those of others need not wait.
-func (r *replicator) pace(job string) { r.change(func() { r.resting, r.rested = job, time.Time{} }) }
+func (r *replicator) pace(job string) {
+	r.change(func() { r.throttled, r.throttledUntil = job, time.Time{} })
+}
 
 // idle reports whether an upload would begin at once.
 func (r *replicator) idle() (idle bool) {
-	r.change(func() { idle = !r.busy && !time.Now().Before(r.rested) })
+	r.change(func() { idle = !r.busy && !time.Now().Before(r.throttledUntil) })
 	return idle
 }
 
@@ -101,8 +103,8 @@ func (r *replicator) next() (job string, u upload, wait time.Duration) {
 	defer r.mu.Unlock()
 	u.due = time.Now().Add(retryMax)
 	for key, other := range r.left {
-		if key == r.resting && other.due.Before(r.rested) {
-			other.due = r.rested
+		if key == r.throttled && other.due.Before(r.throttledUntil) {
+			other.due = r.throttledUntil
 		}
 		if other.due.Before(u.due) {
 			job, u = key, other
@@ -121,12 +123,12 @@ func (r *replicator) next() (job string, u upload, wait time.Duration) {
 func (r *replicator) finished(job string, u upload, took time.Duration, failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	rest := max(restFactor*took, minRest)
+	rest := max(throttleFactor*took, minUploadGap)
 	if r.busy, r.failed = false, failed; failed {
 		rest = min(rest, time.Minute) // most of the time was probably spent waiting
 	}
-	if job == r.resting {
-		r.rested = time.Now().Add(rest)
+	if job == r.throttled {
+		r.throttledUntil = time.Now().Add(rest)
 	}
 	if _, newer := r.left[job]; failed && !newer && u.tries+1 < maxTries {
 		u.due = time.Now().Add(min(retryMin<<u.tries, retryMax))
@@ -173,7 +175,7 @@ func (r *replicator) report(job string, u upload, err error) {
 // drain waits until everything is sent, or that has failed or taken too long.
 func (r *replicator) drain() {
 	r.change(func() {
-		r.resting, r.failed = "", false
+		r.throttled, r.failed = "", false
 		for job, u := range r.left {
 			u.due, u.tries = time.Time{}, 0
 			r.left[job] = u

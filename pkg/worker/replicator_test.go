@@ -20,13 +20,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
-// attic is a folder that refuses everything until a time, and takes a second for each file.
-type attic struct {
+// fakeFolder is a folder that refuses everything until a time, and takes a second for each file.
+type fakeFolder struct {
 	refuses time.Time
 	did     []string
 }
 
-func (a *attic) do(what string) error {
+func (a *fakeFolder) do(what string) error {
 	if time.Now().Before(a.refuses) {
 		return errors.New("no route to the server")
 	}
@@ -34,16 +34,16 @@ func (a *attic) do(what string) error {
 	return nil
 }
 
-func (a *attic) Put(_ context.Context, series, name string, _ *os.File) error {
+func (a *fakeFolder) Put(_ context.Context, series, name string, _ *os.File) error {
 	time.Sleep(time.Second)
 	return a.do("put " + series + "/" + strings.TrimSuffix(name, ".safetensors"))
 }
 
-func (a *attic) Prune(_ context.Context, series string, keep int) error {
+func (a *fakeFolder) Prune(_ context.Context, series string, keep int) error {
 	return a.do(fmt.Sprint("prune ", series, " to ", keep))
 }
 
-func (a *attic) Newest(_ context.Context, series, _ string) (string, error) {
+func (a *fakeFolder) Newest(_ context.Context, series, _ string) (string, error) {
 	if series == "none" {
 		return "", remote.ErrAbsent
 	}
@@ -80,7 +80,7 @@ func TestCopier(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			synctest.Test(t, func(t *testing.T) {
-				to := &attic{refuses: time.Now().Add(c.outage)}
+				to := &fakeFolder{refuses: time.Now().Add(c.outage)}
 				out := session.NewOutbox()
 				copies := newCopier(to, "s3://b", out, zap.NewNop())
 				ctx, cancel := context.WithCancel(t.Context())
@@ -115,10 +115,12 @@ func TestCopier(t *testing.T) {
 	}
 }
 
-// keeper is a folder that lets nobody delete.
-type keeper struct{ attic }
+// undeletableFolder is a folder that lets nobody delete.
+type undeletableFolder struct{ fakeFolder }
 
-func (*keeper) Prune(context.Context, string, int) error { return errors.New("access denied") }
+func (*undeletableFolder) Prune(context.Context, string, int) error {
+	return errors.New("access denied")
+}
 
 // Copies that cannot be deleted hold up no other job, and the log says so.
 func TestCopierWithoutRightToDelete(t *testing.T) {
@@ -129,7 +131,7 @@ func TestCopierWithoutRightToDelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		core, logged := observer.New(zap.WarnLevel)
 		out := session.NewOutbox()
-		copies := newCopier(&keeper{}, "s3://b", out, zap.New(core))
+		copies := newCopier(&undeletableFolder{}, "s3://b", out, zap.New(core))
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go copies.run(ctx)
@@ -151,7 +153,7 @@ func TestCopierWithoutRightToDelete(t *testing.T) {
 func TestFetchCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := session.NewOutbox()
-		copies := &bucket{&attic{refuses: time.Now().Add(20 * time.Minute)}, "s3://b", out, zap.NewNop()}
+		copies := &bucket{&fakeFolder{refuses: time.Now().Add(20 * time.Minute)}, "s3://b", out, zap.NewNop()}
 		if path, err := copies.fetch(t.Context(), "j", ""); path != "j" || err != nil {
 			t.Errorf("after an outage: %q, %v", path, err)
 		}
@@ -163,7 +165,7 @@ func TestFetchCopy(t *testing.T) {
 		}
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		copies.to.(*attic).refuses = time.Now().Add(time.Hour)
+		copies.to.(*fakeFolder).refuses = time.Now().Add(time.Hour)
 		if _, err := copies.fetch(short, "j", ""); err == nil {
 			t.Error("fetched from a server that fails")
 		}

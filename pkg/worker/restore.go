@@ -19,8 +19,8 @@ import (
 // that stops. If no member has a state, rank 0 fetches the durable checkpoint, and the others wait
 // in the ring and then copy the state from it.
 
-// bringBack gives the replica the job's durable checkpoint if no member has a state.
-func (a *agent) bringBack(ctx context.Context, j *assigned, want *pb.Assignment) error {
+// restoreDurable gives the replica the job's durable checkpoint if no member has a state.
+func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assignment) error {
 	k := want.GetCheckpoint()
 	floor := positionOf(k.GetCursor())
 	if !want.GetRestore() || !j.first.Load() || !k.GetStored() && !k.GetCopied() || j.replica.held && j.replica.at.compare(floor) >= 0 {

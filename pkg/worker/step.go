@@ -13,8 +13,8 @@ import (
 )
 
 // train trains from the agreed position to the end of the job, or to the next step boundary
-// after soon has ended.
-func (g *generation) train(ctx, soon context.Context) error {
+// after softStop has ended.
+func (g *generation) train(ctx, softStop context.Context) error {
 	if g.task.span.over(g.replica.at) {
 		return nil
 	}
@@ -24,7 +24,7 @@ func (g *generation) train(ctx, soon context.Context) error {
 			return err
 		}
 		defer r.Close()
-		return g.advance(ctx, soon, func() error { return r.step(ctx) })
+		return g.advance(ctx, softStop, func() error { return r.step(ctx) })
 	}
 	source, err := g.task.train(ctx, g.lanes(), g.replica.at)
 	if err != nil {
@@ -46,15 +46,15 @@ func (g *generation) train(ctx, soon context.Context) error {
 			return err
 		}
 	}
-	return g.advance(ctx, soon, func() error { return g.step(ctx, source, sum) })
+	return g.advance(ctx, softStop, func() error { return g.step(ctx, source, sum) })
 }
 
-// advance takes steps and ends epochs until the job is over or soon has ended.
-func (g *generation) advance(ctx, soon context.Context, step func() error) (err error) {
+// advance takes steps and ends epochs until the job is over or softStop has ended.
+func (g *generation) advance(ctx, softStop context.Context, step func() error) (err error) {
 	g.epochBegan = time.Time{}
 	for !g.task.span.over(g.replica.at) {
-		if soon.Err() != nil {
-			return context.Cause(soon)
+		if softStop.Err() != nil {
+			return context.Cause(softStop)
 		}
 		if g.replica.at.Step < g.task.span.stepsIn(g.replica.at.Epoch) {
 			err = step()

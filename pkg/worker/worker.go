@@ -121,12 +121,12 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: readyTimeout, Dialer: c.Secure.Dialer})
 	others := &peers{
 		exports: newExports(), hub: hub, creds: clientCreds, dial: dial,
-		stepTimeout: c.StepTimeout, patience: c.StepTimeout,
+		stepTimeout: c.StepTimeout, timeout: c.StepTimeout,
 	}
 	server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.Creds(hub.ServerCredentials(serverCreds)))...)
 	w.dial = others.dial
 	pb.RegisterFilesServer(server, &blobstore.Server{Store: w.sent})
-	(&peerServer{hub: hub, exports: others.exports, patience: c.ConnectTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
+	(&peerServer{hub: hub, exports: others.exports, timeout: c.ConnectTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
 	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
 	reflection.Register(server)
 
@@ -139,8 +139,8 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
 	a := &agent{
-		patience: leaveTimeout,
-		world:    others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
+		stopTimeout: leaveTimeout,
+		world:       others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
 		stores: w.stores, copies: w.copies, restore: w.restore, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}
 	g, ctx := errgroup.WithContext(ctx)

@@ -38,7 +38,7 @@ metrics: [accuracy]
 checkpoint: {every: 4}
 `
 
-// realAssignment creates a data set and returns an assignment of realJob, without members.
+// realAssignment creates a dataset and returns an assignment of realJob, without members.
 func realAssignment(t *testing.T) *pb.Assignment {
 	t.Helper()
 	root := t.TempDir()

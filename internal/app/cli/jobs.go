@@ -238,7 +238,7 @@ func renew(out io.Writer, nodes *pb.NodesResponse) error {
 		if n.GetCertificateEnds() == nil {
 			continue
 		}
-		if soon := secure.Soon(n.GetCertificateEnds().AsTime(), time.Now()); soon != "" {
+		if soon := secure.ExpiryWarning(n.GetCertificateEnds().AsTime(), time.Now()); soon != "" {
 			if _, err := fmt.Fprintf(out, "the certificate of %s %s: create a new one with `lockstep certs` and replace the files there\n", n.GetId(), soon); err != nil {
 				return err
 			}

@@ -76,7 +76,7 @@ func (s *session) with(ctx context.Context, patience time.Duration, do func(ctx 
 		return usageError{err}
 	}
 	defer c.Close()
-	if soon := secure.Soon(s.security.Ends(), time.Now()); soon != "" && !s.warned {
+	if soon := secure.ExpiryWarning(s.security.Ends(), time.Now()); soon != "" && !s.warned {
 		s.warned = true
 		fmt.Fprintf(os.Stderr, "lockstep: warning: your certificate %s %s: ask for a new one\n", s.security.Cert, soon)
 	}

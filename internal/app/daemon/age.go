@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	day     = 24 * time.Hour
-	mostAge = 100 * 365 * day
+	day    = 24 * time.Hour
+	maxAge = 100 * 365 * day
 )
 
 // age is a flag for a long time: a number of days, such as 30d, or what time.ParseDuration accepts.
@@ -32,9 +32,9 @@ func (a *age) Set(text string) error {
 	if days, ok := strings.CutSuffix(text, "d"); ok {
 		var n float64
 		n, err = strconv.ParseFloat(days, 64)
-		d = time.Duration(min(n, 2*float64(mostAge/day)) * float64(day))
+		d = time.Duration(min(n, 2*float64(maxAge/day)) * float64(day))
 	}
-	if err != nil || !(d > 0 && d <= mostAge) {
+	if err != nil || !(d > 0 && d <= maxAge) {
 		return errors.New("give a number of days or hours, such as 30d or 12h")
 	}
 	*a = age(d)

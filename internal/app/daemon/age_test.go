@@ -7,7 +7,7 @@ import (
 
 func TestAge(t *testing.T) {
 	for text, want := range map[string]time.Duration{
-		"30d": 30 * day, "0.5d": 12 * time.Hour, "90m": 90 * time.Minute, "36500d": mostAge,
+		"30d": 30 * day, "0.5d": 12 * time.Hour, "90m": 90 * time.Minute, "36500d": maxAge,
 		"": 0, "30": 0, "0": 0, "-1d": 0, "d": 0, "NaNd": 0, "Infd": 0, "1e300d": 0, "2 weeks": 0,
 	} {
 		var a age

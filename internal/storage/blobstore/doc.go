@@ -8,7 +8,7 @@
 //	store   keeps files in a directory, within a limit
 //	id      the hash and length of a list, "sha256:HASH:LENGTH": the data root of a job whose
 //	        data were sent
-//	named   data sets have lists whose root stands for the name; the coordinators register
+//	named   datasets have lists whose root stands for the name; the coordinators register
 //	        their ids (pkg/cluster)
 //
 // # The way of the data
@@ -28,6 +28,6 @@
 //
 // Before files arrive, a store removes the least recently used ones until they fit into its limit
 // and onto the disk. It keeps pinned files, and
-// those of named data sets and of jobs in use. While a job reads its data, these are hard links below a folder that
+// those of named datasets and of jobs in use. While a job reads its data, these are hard links below a folder that
 // stands for the root directory of the sender (see internal/storage/pathscope).
 package blobstore

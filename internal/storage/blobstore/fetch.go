@@ -17,8 +17,8 @@ const (
 	// batchBytes and batchFiles bound what is asked of one machine at a time.
 	batchBytes = 64 << 20
 	batchFiles = 500
-	// fetchAgain is the pause after no machine had a missing file.
-	fetchAgain = 500 * time.Millisecond
+	// fetchBackoff is the pause after no machine had a missing file.
+	fetchBackoff = 500 * time.Millisecond
 )
 
 // Source is a machine that may have files.
@@ -28,8 +28,9 @@ type Source struct {
 }
 
 // Fetch gets the list with this id and its files from other machines, as far as they are not
-// here or are damaged. It asks the machines in their order, and gives up when no machine has sent anything for the time patience.
-func (s *Store) Fetch(ctx context.Context, id string, from []Source, patience time.Duration) error {
+// here or are damaged. It asks the machines in their order, and gives up when no machine has sent anything
+// for the duration timeout.
+func (s *Store) Fetch(ctx context.Context, id string, from []Source, timeout time.Duration) error {
 	if s.noUploads {
 		return errNoUploads
 	}
@@ -37,16 +38,16 @@ func (s *Store) Fetch(ctx context.Context, id string, from []Source, patience ti
 	if err != nil {
 		return err
 	}
-	f := &fetcher{store: s, from: from, patience: patience}
+	f := &fetcher{store: s, from: from, timeout: timeout}
 	if err := f.all(ctx, []File{list}); err != nil {
-		return fmt.Errorf("sent data %.20s…: %w", id, resend(err))
+		return fmt.Errorf("upload %.20s…: %w", id, resend(err))
 	}
 	l, err := s.list(id)
 	if err != nil {
 		return err
 	}
 	if err := f.all(ctx, l.files()); err != nil {
-		return fmt.Errorf("sent data %.20s…: %w", id, resend(err))
+		return fmt.Errorf("upload %.20s…: %w", id, resend(err))
 	}
 	return nil
 }
@@ -58,10 +59,10 @@ func (s *Store) FetchFile(ctx context.Context, f File, from []Source) error {
 
 // fetcher gets files from several machines in turn.
 type fetcher struct {
-	store    *Store
-	from     []Source
-	patience time.Duration
-	last     error // the newest error of a machine
+	store   *Store
+	from    []Source
+	timeout time.Duration
+	last    error // the newest error of a machine
 }
 
 // all gets those of some files that are missing, a batch from each machine in turn.
@@ -99,11 +100,11 @@ func (f *fetcher) all(ctx context.Context, files []File) error {
 		if !idle {
 			continue
 		}
-		if time.Since(worked) >= f.patience {
+		if time.Since(worked) >= f.timeout {
 			return f.absent()
 		}
 		select {
-		case <-time.After(fetchAgain):
+		case <-time.After(fetchBackoff):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -149,18 +150,18 @@ func resend(err error) error {
 func (s Source) fetch(ctx context.Context, files []*pb.FilePart, use func(next func() (*pb.FileChunk, error)) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	patience := silence
+	timeout := idleTimeout
 	for _, f := range files { // the sender verifies what it skips
-		patience += ReadTime(f.GetHave())
+		timeout += ReadTime(f.GetHave())
 	}
-	quiet := time.AfterFunc(patience, func() { cancel(fmt.Errorf("received nothing for %s", patience)) })
+	quiet := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("received nothing for %s", timeout)) })
 	defer quiet.Stop()
 	stream, err := pb.NewFilesClient(s.Conn).Fetch(ctx, &pb.FetchRequest{Files: files})
 	if err != nil {
 		return cause(ctx, err)
 	}
 	return use(func() (*pb.FileChunk, error) {
-		quiet.Reset(patience)
+		quiet.Reset(timeout)
 		defer quiet.Stop() // the check of a large file takes longer
 		c, err := stream.Recv()
 		return c, cause(ctx, err)

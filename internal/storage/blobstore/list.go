@@ -56,7 +56,7 @@ func listOf(id string) (f File, err error) {
 	hash, size, _ := strings.Cut(strings.TrimPrefix(id, scheme), ":")
 	f.SHA256 = hash
 	if f.Size, err = strconv.ParseInt(size, 10, 64); !IsID(id) || !isHash(hash) || err != nil || f.Size < 0 || f.Size > maxList {
-		return f, fmt.Errorf("%.200q is not the id of sent data", id)
+		return f, fmt.Errorf("%.200q is not the id of an upload", id)
 	}
 	return f, nil
 }

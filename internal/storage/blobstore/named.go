@@ -14,11 +14,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// A named data set is a list whose root is pathscope.DataRoot of its name.
+// A named dataset is a list whose root is pathscope.DataRoot of its name.
 
-// PackNamed reads files of this machine for a named data set. files maps their paths within the
-// data set, with slashes, to those on this machine. progress is as in Pack.
-func PackNamed(ctx context.Context, name string, files map[string]string, progress func(done, all int64)) (*Parcel, error) {
+// PackNamed reads files of this machine for a named dataset. files maps their paths within the
+// dataset, with slashes, to those on this machine. progress is as in Pack.
+func PackNamed(ctx context.Context, name string, files map[string]string, progress func(done, all int64)) (*Upload, error) {
 	if _, err := pathscope.ParseName(name); err != nil {
 		return nil, err
 	}
@@ -34,14 +34,14 @@ func PackNamed(ctx context.Context, name string, files map[string]string, progre
 	return packFiles(ctx, root, within, progress)
 }
 
-// Contents describes the files of a named data set.
+// Contents describes the files of a named dataset.
 type Contents struct {
-	// Names are the paths within the data set, with slashes, ascending.
+	// Names are the paths within the dataset, with slashes, ascending.
 	Names []string
 	Bytes int64
 }
 
-// Contents returns what a named data set has. Its list must be here.
+// Contents returns what a named dataset has. Its list must be here.
 func (s *Store) Contents(name, id string) (*Contents, error) {
 	l, err := s.list(id)
 	if err != nil {
@@ -52,19 +52,19 @@ func (s *Store) Contents(name, id string) (*Contents, error) {
 	for _, e := range l.Files {
 		within, ok := strings.CutPrefix(e.Path, root+"/")
 		if !ok || l.Root != root {
-			return nil, fmt.Errorf("%s is not a file of the data set %s", e.Path, name)
+			return nil, fmt.Errorf("%s is not a file of the dataset %s", e.Path, name)
 		}
 		c.Names = append(c.Names, within)
 		c.Bytes += e.Size
 	}
 	if len(c.Names) == 0 {
-		return nil, fmt.Errorf("the data set %s has no files", name)
+		return nil, fmt.Errorf("the dataset %s has no files", name)
 	}
 	return c, nil
 }
 
-// Join returns the id of a list with the files of a named data set and those of another list,
-// which a user sent with a job. Both must be here. Relative paths start from the data set.
+// Join returns the id of a list with the files of a named dataset and those of another list,
+// which a user sent with a job. Both must be here. Relative paths start from the dataset.
 func (s *Store) Join(named, sent string) (id string, err error) {
 	l, err := s.list(named)
 	if err != nil {
@@ -129,14 +129,14 @@ func (s *Store) remove(files []File) (err error) {
 	return err
 }
 
-// Lost explains ErrAbsent for a job or a command that needs a named data set. It returns other
+// Lost explains ErrAbsent for a job or a command that needs a named dataset. It returns other
 // errors as they are.
 func Lost(ref string, err error) error {
 	if ref == "" || !errors.Is(err, ErrAbsent) {
 		return err
 	}
 	name, _, _ := strings.Cut(ref, "@")
-	return lost{fmt.Sprintf("no machine has the files of the data set %s any more: add them again with `lockstep data add %s PATH`", ref, name)}
+	return lost{fmt.Sprintf("no machine has the files of the dataset %s any more: add them again with `lockstep data add %s PATH`", ref, name)}
 }
 
 type lost struct{ message string }

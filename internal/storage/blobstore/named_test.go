@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func packNamed(t *testing.T, name string, files map[string]string) *Parcel {
+func packNamed(t *testing.T, name string, files map[string]string) *Upload {
 	t.Helper()
 	root, _ := write(t, files)
 	at := map[string]string{}
@@ -22,7 +22,7 @@ func packNamed(t *testing.T, name string, files map[string]string) *Parcel {
 	return p
 }
 
-// The id of a named data set depends on its name and its files, not on where they lay.
+// The id of a named dataset depends on its name and its files, not on where they lay.
 func TestPackNamed(t *testing.T) {
 	files := map[string]string{"t.csv": "x", "a/1.png": "one"}
 	s := newStore(t, 0)
@@ -39,7 +39,7 @@ func TestPackNamed(t *testing.T) {
 		t.Errorf("%+v, %v", c, err)
 	}
 	if _, err := s.Contents("cats", p.ID); err == nil {
-		t.Error("the files are accepted as those of another data set")
+		t.Error("the files are accepted as those of another dataset")
 	}
 	for _, name := range []string{"../x", "a\\b", ""} {
 		if _, err := PackNamed(t.Context(), "pets", map[string]string{name: "named_test.go"}, nil); err == nil {
@@ -55,7 +55,7 @@ func TestJoin(t *testing.T) {
 	data := packNamed(t, "pets", map[string]string{"t.csv": "x"})
 	own := pack(t, map[string]string{"w.bin": "weights"})
 	other := packNamed(t, "pets", map[string]string{"t.csv": "y", "old.csv": "z"})
-	for _, p := range []*Parcel{data, own, other} {
+	for _, p := range []*Upload{data, own, other} {
 		if _, err := send(t, p, to); err != nil {
 			t.Fatal(err)
 		}
@@ -77,13 +77,13 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// Files that only a removed data set had are deleted.
+// Files that only a removed dataset had are deleted.
 func TestDrop(t *testing.T) {
 	kept := packNamed(t, "pets", map[string]string{"a": "1", "b": "2"})
 	removed := packNamed(t, "pets", map[string]string{"a": "1", "b": "3"})
 	s := newStore(t, 0, kept.ID)
 	to := serve(t, s, true)
-	for _, p := range []*Parcel{kept, removed} {
+	for _, p := range []*Upload{kept, removed} {
 		if _, err := send(t, p, to); err != nil {
 			t.Fatal(err)
 		}

@@ -18,8 +18,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Parcel is data of this machine that a job needs elsewhere.
-type Parcel struct {
+// Upload is data of this machine that a job needs elsewhere.
+type Upload struct {
 	// ID is the data root of the job on the cluster.
 	ID string
 	// Files and Bytes are the numbers of files and of their bytes.
@@ -34,7 +34,7 @@ type Parcel struct {
 
 // Pack reads files of this machine for a job with this data root. It calls progress with the
 // number of bytes that it has read and that of all.
-func Pack(ctx context.Context, root string, paths []string, progress func(done, all int64)) (*Parcel, error) {
+func Pack(ctx context.Context, root string, paths []string, progress func(done, all int64)) (*Upload, error) {
 	top, err := pathOf(root)
 	if err != nil {
 		return nil, err
@@ -51,9 +51,9 @@ func Pack(ctx context.Context, root string, paths []string, progress func(done, 
 }
 
 // packFiles reads files of this machine, which the list has at the paths that are the keys.
-func packFiles(ctx context.Context, root string, files map[string]string, progress func(done, all int64)) (*Parcel, error) {
+func packFiles(ctx context.Context, root string, files map[string]string, progress func(done, all int64)) (*Upload, error) {
 	l := &List{Root: root}
-	p := &Parcel{Files: len(files), paths: map[string]string{}}
+	p := &Upload{Files: len(files), paths: map[string]string{}}
 	places := slices.Sorted(maps.Keys(files))
 	paths := make([]string, len(places))
 	for i, at := range places {
@@ -78,20 +78,20 @@ func packFiles(ctx context.Context, root string, files map[string]string, progre
 	return p, err
 }
 
-// Send sends a coordinator what it lacks of the parcel. It calls progress with the number of
+// Send sends a coordinator what it lacks of the upload. It calls progress with the number of
 // bytes that are there and that of all. worked reports whether it sent anything before an
 // error; another call continues.
-func (p *Parcel) Send(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, err error) {
+func (p *Upload) Send(ctx context.Context, to grpc.ClientConnInterface, progress func(done, all int64)) (worked bool, err error) {
 	files := make([]*pb.FilePart, len(p.files))
 	all := int64(0)
 	for i, f := range p.files {
 		files[i] = f.Part()
 		all += f.Size
 	}
-	patience := silence
+	timeout := idleTimeout
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(patience+ReadTime(all), func() { // the coordinator verifies what it has
+	quiet := time.AfterFunc(timeout+ReadTime(all), func() { // the coordinator verifies what it has
 		cancel(status.Error(codes.Unavailable, "the coordinator has stopped taking data"))
 	})
 	defer quiet.Stop()
@@ -113,9 +113,9 @@ func (p *Parcel) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 				return err
 			}
 			if c.GetOffset()+int64(len(c.GetData())) == c.GetSize() { // the coordinator takes nothing while it checks the file
-				patience = max(patience, silence+ReadTime(c.GetSize()))
+				timeout = max(timeout, idleTimeout+ReadTime(c.GetSize()))
 			}
-			quiet.Reset(patience)
+			quiet.Reset(timeout)
 			worked = true
 			done += int64(len(c.GetData()))
 			progress(done, all)
@@ -133,7 +133,7 @@ func (p *Parcel) Send(ctx context.Context, to grpc.ClientConnInterface, progress
 }
 
 // sendOne sends the rest of a file.
-func (p *Parcel) sendOne(m *pb.FilePart, send func(*pb.FileChunk) error) error {
+func (p *Upload) sendOne(m *pb.FilePart, send func(*pb.FileChunk) error) error {
 	f := FileOf(m)
 	path, ok := p.paths[f.SHA256]
 	if !ok {

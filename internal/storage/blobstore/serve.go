@@ -20,17 +20,17 @@ import (
 const (
 	// chunkBytes is the size of the parts in which files are sent.
 	chunkBytes = 1 << 20
-	// silence is how long either side of a transfer may send nothing.
-	silence = time.Minute
-	// slowDisk is the least speed, in bytes per second, at which receivers check files.
-	slowDisk = 20 << 20
+	// idleTimeout is how long either side of a transfer may send nothing.
+	idleTimeout = time.Minute
+	// minDiskSpeed is the least speed, in bytes per second, at which receivers check files.
+	minDiskSpeed = 20 << 20
 	// maxSyncs is the number of small files that are written at once, so that they share the
 	// disk's waits.
 	maxSyncs = 32
 )
 
 // ReadTime returns how long a slow machine may take to verify a number of bytes.
-func ReadTime(bytes int64) time.Duration { return time.Duration(bytes/slowDisk) * time.Second }
+func ReadTime(bytes int64) time.Duration { return time.Duration(bytes/minDiskSpeed) * time.Second }
 
 // Server serves the files of a store.
 type Server struct {
@@ -61,18 +61,18 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 	if !s.Accepts {
 		return status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
 	}
-	quiet, ended := time.NewTimer(silence), make(chan error, 1)
+	quiet, ended := time.NewTimer(idleTimeout), make(chan error, 1)
 	defer quiet.Stop()
 	go func() { // ends with the stream, at the latest when Send returns
 		ended <- s.Store.receive(stream.Context(), func() (*pb.FileChunk, error) {
-			quiet.Reset(silence)
+			quiet.Reset(idleTimeout)
 			defer quiet.Stop() // the check of a large file takes longer
 			return stream.Recv()
 		})
 	}()
 	select {
 	case <-quiet.C:
-		return status.Errorf(codes.DeadlineExceeded, "received nothing for %s", silence)
+		return status.Errorf(codes.DeadlineExceeded, "received nothing for %s", idleTimeout)
 	case <-stream.Context().Done():
 		return status.FromContextError(stream.Context().Err()).Err()
 	case err := <-ended:

@@ -76,7 +76,7 @@ func TestLargeFilesAreChecked(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.hash = func(ctx context.Context, path string, read func(int)) (string, int64, error) {
-			time.Sleep(10 * silence)
+			time.Sleep(10 * idleTimeout)
 			return hashFile(ctx, path, read)
 		}
 		raw, err := hex.DecodeString(p.files[0].SHA256)
@@ -87,11 +87,11 @@ func TestLargeFilesAreChecked(t *testing.T) {
 		if err := (&Server{Store: s, Accepts: true}).Send(sent); err != nil || !s.HasFile(p.files[0]) {
 			t.Errorf("receive: %v", err)
 		}
-		large := &Parcel{files: []File{{SHA256: p.files[0].SHA256, Size: 50 << 30}}, paths: p.paths}
-		if _, err := large.Send(t.Context(), busy{pause: 10 * silence}, func(int64, int64) {}); err != nil {
+		large := &Upload{files: []File{{SHA256: p.files[0].SHA256, Size: 50 << 30}}, paths: p.paths}
+		if _, err := large.Send(t.Context(), busy{pause: 10 * idleTimeout}, func(int64, int64) {}); err != nil {
 			t.Errorf("send: %v", err)
 		}
-		if _, err := p.Send(t.Context(), busy{pause: 10 * silence}, func(int64, int64) {}); err == nil {
+		if _, err := p.Send(t.Context(), busy{pause: 10 * idleTimeout}, func(int64, int64) {}); err == nil {
 			t.Error("waits for ever for the check of a small file")
 		}
 	})

@@ -135,8 +135,8 @@ func (s *Store) missing(files []File) []File {
 	return out
 }
 
-// alone waits until nobody else writes a file, and returns a function that lets the next one.
-func (s *Store) alone(f File) (release func()) {
+// lockFile waits until nobody else writes a file, and returns a function that lets the next one.
+func (s *Store) lockFile(f File) (release func()) {
 	s.mu.Lock()
 	w := s.writers[f.SHA256]
 	if w == nil {
@@ -162,7 +162,7 @@ func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) er
 	if !isHash(f.SHA256) || offset < 0 || offset > f.Size || int64(len(data)) > f.Size-offset {
 		return fmt.Errorf("%d bytes at %d of a file of %d: %w", len(data), offset, f.Size, errGap)
 	}
-	defer s.alone(f)()
+	defer s.lockFile(f)()
 	if s.HasFile(f) {
 		return nil
 	}

@@ -68,7 +68,7 @@ func write(t *testing.T, files map[string]string) (root string, paths []string) 
 	return root, paths
 }
 
-func pack(t *testing.T, files map[string]string) *Parcel {
+func pack(t *testing.T, files map[string]string) *Upload {
 	t.Helper()
 	root, paths := write(t, files)
 	p, err := Pack(t.Context(), root, paths, func(int64, int64) {})
@@ -78,8 +78,8 @@ func pack(t *testing.T, files map[string]string) *Parcel {
 	return p
 }
 
-// send sends a parcel and returns how many bytes it took.
-func send(t *testing.T, p *Parcel, to *grpc.ClientConn) (sent int64, err error) {
+// send sends an upload and returns how many bytes it took.
+func send(t *testing.T, p *Upload, to *grpc.ClientConn) (sent int64, err error) {
 	t.Helper()
 	first := int64(-1)
 	_, err = p.Send(t.Context(), to, func(done, all int64) {
@@ -279,7 +279,7 @@ func TestChangedFiles(t *testing.T) {
 
 // A store removes what was used least recently, but nothing that a job needs.
 func TestRoom(t *testing.T) {
-	var parcels []*Parcel
+	var parcels []*Upload
 	for _, c := range "abcd" {
 		parcels = append(parcels, pack(t, map[string]string{"t": strings.Repeat(string(c), 10_000)}))
 	}
@@ -298,7 +298,7 @@ func TestRoom(t *testing.T) {
 	}
 	for i, want := range []bool{true, false, true} {
 		if s.Has(parcels[i].ID) != want {
-			t.Errorf("parcel %d: kept is %v", i, !want)
+			t.Errorf("upload %d: kept is %v", i, !want)
 		}
 	}
 	open, err := s.Open(parcels[2].ID)
@@ -347,7 +347,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// Data that nobody has are reported, after patience.
+// Data that nobody has are reported, after timeout.
 func TestAbsent(t *testing.T) {
 	p := pack(t, map[string]string{"t": "1"})
 	s := newStore(t, 0)

@@ -50,9 +50,9 @@ func (c Content) Describe() (File, error) {
 	return File{hex.EncodeToString(h.Sum(nil)), n}, err
 }
 
-// Output returns a parcel with a checkpoint or model.
-func Output(f File, content Content) *Parcel {
-	return &Parcel{Files: 1, Bytes: f.Size, files: []File{f}, content: content, output: true}
+// Output returns an upload with a checkpoint or model.
+func Output(f File, content Content) *Upload {
+	return &Upload{Files: 1, Bytes: f.Size, files: []File{f}, content: content, output: true}
 }
 
 // Receive returns a reader of the parts that next returns until io.EOF.
@@ -98,7 +98,7 @@ func (s *Store) Put(ctx context.Context, f File, r io.Reader) error {
 	if missing, err := s.expect(ctx, []File{f}); len(missing) == 0 || err != nil {
 		return err
 	}
-	release := s.alone(f)
+	release := s.lockFile(f)
 	_ = os.Truncate(s.path("parts", f.SHA256), 0) // what a damaged copy has left; write notices if it is gone
 	release()
 	err := sendFile(r, f, f.Part(), func(c *pb.FileChunk) error { return s.write(ctx, f, c.GetOffset(), c.GetData()) })

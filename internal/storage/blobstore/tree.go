@@ -29,7 +29,7 @@ func (s *Store) Open(id string) (*Tree, error) {
 	t := &Tree{store: s, id: id}
 	if err := t.link(); err != nil {
 		t.Close()
-		return nil, fmt.Errorf("sent data %s: %w", id, err)
+		return nil, fmt.Errorf("upload %s: %w", id, err)
 	}
 	return t, nil
 }

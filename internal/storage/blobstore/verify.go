@@ -17,8 +17,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// scrubRest is how much longer Scrub rests than it reads.
-const scrubRest = 50
+// scrubThrottle is how much longer Scrub rests than it reads.
+const scrubThrottle = 50
 
 // verified reads a file and compares it with its hash. It returns ErrDiffers instead of the last
 // bytes of a damaged file, so that nobody receives one that looks complete.
@@ -114,7 +114,7 @@ func (s *Store) Scrub(ctx context.Context) error {
 		began := time.Now()
 		err = cmp.Or(err, s.verify(ctx, File{k.name, k.size}))
 		select {
-		case <-time.After(scrubRest * time.Since(began)):
+		case <-time.After(scrubThrottle * time.Since(began)):
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -9,12 +9,12 @@ import (
 
 var nameForm = regexp.MustCompile(`^[a-z0-9][a-z0-9_.-]{0,62}$`)
 
-// ParseData splits a reference to a named data set, "clothes" or "clothes@2". The version is 0
+// ParseData splits a reference to a named dataset, "clothes" or "clothes@2". The version is 0
 // if none is given.
 func ParseData(ref string) (name string, version int, err error) {
 	name, number, pinned := strings.Cut(ref, "@")
 	if !nameForm.MatchString(name) {
-		return "", 0, fmt.Errorf("%.100q is not a name for a data set; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", name)
+		return "", 0, fmt.Errorf("%.100q is not a name for a dataset; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", name)
 	}
 	if !pinned {
 		return name, 0, nil
@@ -25,7 +25,7 @@ func ParseData(ref string) (name string, version int, err error) {
 	return name, version, nil
 }
 
-// ParseName returns the name of a data set to which files are added. It must have no version.
+// ParseName returns the name of a dataset to which files are added. It must have no version.
 func ParseName(ref string) (string, error) {
 	name, version, err := ParseData(ref)
 	if err == nil && version != 0 {
@@ -34,6 +34,6 @@ func ParseName(ref string) (string, error) {
 	return name, err
 }
 
-// DataRoot is the directory of the files of a named data set, for the jobs that use it. No
+// DataRoot is the directory of the files of a named dataset, for the jobs that use it. No
 // machine that sends files has such a directory.
 func DataRoot(name string) string { return "/@" + name }

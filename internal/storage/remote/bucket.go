@@ -19,8 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
-// patience bounds the time in which a server takes 16 MiB, a part of a file.
-const patience = 5 * time.Minute
+// partTimeout bounds the time in which a server takes 16 MiB, a part of a file.
+const partTimeout = 5 * time.Minute
 
 // bucket is the server of the s3 addresses of one bucket: s3://BUCKET/KEY. Only open may be called
 // concurrently.
@@ -68,7 +68,7 @@ func (b *bucket) locate(ctx context.Context) (region string, err error) {
 	if err != nil {
 		return "", err
 	}
-	ctx, cancel := context.WithTimeout(ctx, silence)
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 	err = retry(ctx, func() (err error) {
 		region, err = client.GetBucketLocation(ctx, b.name)
@@ -181,7 +181,7 @@ func Put(ctx context.Context, address string, f *os.File) error {
 // Try writes an empty file beside an address of S3 and removes it, to show early that files can
 // be written there.
 func Try(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, silence)
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 	if err := writable(address); err != nil {
 		return err
@@ -217,14 +217,14 @@ func put(ctx context.Context, address string, r io.ReaderAt, size int64) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(patience, func() { cancel(fmt.Errorf("the server accepted nothing for %s", patience)) })
+	quiet := time.AfterFunc(partTimeout, func() { cancel(fmt.Errorf("the server accepted nothing for %s", partTimeout)) })
 	defer quiet.Stop()
 	err = b.inRegion(ctx, func() error {
 		content := io.NewSectionReader(r, 0, size)
 		body := struct {
 			io.Reader
 			io.Seeker // minio retries only what it can rewind
-		}{&meter{r: content, read: func(int) { quiet.Reset(patience) }}, content}
+		}{&progressReader{r: content, read: func(int) { quiet.Reset(partTimeout) }}, content}
 		_, err := b.client.PutObject(ctx, name, key, body, size, minio.PutObjectOptions{})
 		return err
 	})

@@ -67,7 +67,7 @@ func (f Folder) Prune(ctx context.Context, series string, keep int) error {
 
 // list returns the addresses of the files of a series, in order, or ErrAbsent.
 func (f Folder) list(ctx context.Context, series string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, silence)
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 	b, err := newBucket(ctx, string(f))
 	if err != nil {
@@ -93,7 +93,7 @@ func (f Folder) list(ctx context.Context, series string) ([]string, error) {
 
 func (b *bucket) remove(ctx context.Context, address string) error {
 	name, key := split(address)
-	ctx, cancel := context.WithTimeout(ctx, silence)
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 	return b.inRegion(ctx, func() error { return b.client.RemoveObject(ctx, name, key, minio.RemoveObjectOptions{}) })
 }

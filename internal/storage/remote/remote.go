@@ -30,12 +30,12 @@ import (
 var ErrAbsent = errors.New("there is nothing at this address")
 
 const (
-	// silence bounds the time in which a server sends nothing.
-	silence = 30 * time.Second
-	// together is the number of files that are copied at the same time.
-	together = 8
-	// lockAgain is the pause after another process was found at work.
-	lockAgain = 200 * time.Millisecond
+	// idleTimeout bounds the time in which a server sends nothing.
+	idleTimeout = 30 * time.Second
+	// maxDownloads is the number of files that are copied at the same time.
+	maxDownloads = 8
+	// lockPoll is the pause after another process was found at work.
+	lockPoll = 200 * time.Millisecond
 )
 
 // Copies is a folder with copies of remote files.
@@ -80,7 +80,7 @@ func (c *Copies) lock(ctx context.Context) (io.Closer, error) {
 			return lock, err
 		}
 		select {
-		case <-time.After(lockAgain):
+		case <-time.After(lockPoll):
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -109,7 +109,7 @@ func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) 
 		return "", errorAt(address, err)
 	}
 	work, ctx := errgroup.WithContext(ctx)
-	work.SetLimit(together)
+	work.SetLimit(maxDownloads)
 	there := map[string]bool{}
 	for _, o := range files {
 		file, err := c.Place(o.address)
@@ -149,7 +149,7 @@ func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	quiet := time.AfterFunc(silence, func() { cancel(fmt.Errorf("the server sent nothing for %s", silence)) })
+	quiet := time.AfterFunc(idleTimeout, func() { cancel(fmt.Errorf("the server sent nothing for %s", idleTimeout)) })
 	defer quiet.Stop()
 	r, begin, err := s.open(ctx, o, have)
 	if err != nil {
@@ -164,8 +164,8 @@ func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err
 		return errors.Join(err, f.Close())
 	}
 	c.done.Add(begin)
-	arrived, err := io.Copy(f, &meter{r: r, read: func(n int) {
-		quiet.Reset(silence)
+	arrived, err := io.Copy(f, &progressReader{r: r, read: func(n int) {
+		quiet.Reset(idleTimeout)
 		done := c.done.Add(int64(n))
 		if c.Update != nil {
 			c.Update(done, max(done, c.all.Load()))
@@ -196,14 +196,14 @@ func seek(f *os.File, to int64) error {
 	return err
 }
 
-// meter tells how much is read.
-type meter struct {
+// progressReader tells how much is read.
+type progressReader struct {
 	r    io.Reader
 	read func(n int)
 }
 
 // Read implements io.Reader.
-func (m *meter) Read(p []byte) (int, error) {
+func (m *progressReader) Read(p []byte) (int, error) {
 	n, err := m.r.Read(p)
 	m.read(n)
 	return n, err

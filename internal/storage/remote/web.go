@@ -31,7 +31,7 @@ func (web) find(ctx context.Context, address string) ([]object, error) {
 
 // stat returns the size and time of a file.
 func stat(ctx context.Context, address string) (object, error) {
-	ctx, cancel := context.WithTimeout(ctx, silence)
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 	o := object{address: address, size: -1}
 	answer, err := request(ctx, http.MethodHead, address, nil)

@@ -6,9 +6,9 @@ import "slices"
 // groups that are each summed at once. Element i is true if a group ends with part i.
 type Grouping []bool
 
-// mostCopied is the largest number of words in a group whose parts are not adjacent in memory, and
+// maxCopiedWords is the largest number of words in a group whose parts are not adjacent in memory, and
 // must therefore be copied: 8 MiB.
-const mostCopied = 2 << 20
+const maxCopiedWords = 2 << 20
 
 // Groupings returns the groupings that a Pipeline tries. In the first, every part is summed by
 // itself. The others have groups of 1, 2, 4 … buckets, and the statistics join the last group.
@@ -56,7 +56,7 @@ func canGroup(parts [][]int32) bool {
 		words += len(p)
 	}
 	_, ok := adjacent(parts)
-	return ok || words <= mostCopied
+	return ok || words <= maxCopiedWords
 }
 
 // adjacent returns the parts as one slice, if they follow each other in memory.

@@ -60,8 +60,8 @@ func (c *counter) Gradient(_ *nn.Batch, ready func(int)) error {
 	return nil
 }
 
-// picture draws a grouping, with b for a bucket, s for the statistics, and a space between groups.
-func picture(g Grouping) (s string) {
+// diagram draws a grouping, with b for a bucket, s for the statistics, and a space between groups.
+func diagram(g Grouping) (s string) {
 	for _, ends := range g[:len(g)-1] {
 		if s += "b"; ends {
 			s += " "
@@ -81,11 +81,11 @@ func TestGroupings(t *testing.T) {
 		"five":              {flat(5, 2), []string{"b b b b b s", "b b b b bs", "bb bb bs", "bbbb bs", "bbbbbs"}},
 		"floats":            {[]nn.Bucket{floats, floats}, []string{"b b s"}},
 		"apart":             {append(flat(1, 2), flat(1, 2)...), []string{"b b s", "b bs", "bbs"}},
-		"too large to copy": {append(flat(2, mostCopied), flat(1, 2)...), []string{"b b b s", "b b bs", "bb bs"}},
+		"too large to copy": {append(flat(2, maxCopiedWords), flat(1, 2)...), []string{"b b b s", "b b bs", "bb bs"}},
 	} {
 		var got []string
 		for _, g := range Groupings(&counter{buckets: c.buckets, stats: make([]int32, 1)}) {
-			got = append(got, picture(g))
+			got = append(got, diagram(g))
 		}
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
@@ -154,5 +154,5 @@ func settle(t *testing.T, r Ring, l *counter) string {
 	if !p.Settled() {
 		return "nothing"
 	}
-	return picture(p.trial.grouping())
+	return diagram(p.trial.grouping())
 }

@@ -29,7 +29,7 @@ type Call struct {
 func Start(conn net.Conn, method string, md metadata.MD) (*Call, error) {
 	c := &Call{wire: newWire(conn)}
 	if _, ok := conn.(*net.TCPConn); !ok {
-		c.out = bufio.NewWriterSize(conn, oldFrame)
+		c.out = bufio.NewWriterSize(conn, defaultFrame)
 	}
 	err := c.write(func(out *http2.Framer) error {
 		_, _ = c.control.Write([]byte(http2.ClientPreface)) // never fails
@@ -48,7 +48,7 @@ func Start(conn net.Conn, method string, md metadata.MD) (*Call, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.pulse.start()
+	c.keepalive.start()
 	return c, nil
 }
 
@@ -90,7 +90,7 @@ func (c *Call) Send(head, body []byte) error {
 	c.lead = append(c.lead, head...)
 	lead := c.lead
 	for len(lead)+len(body) > 0 {
-		n, frame, err := c.quota.take(len(lead) + len(body))
+		n, frame, err := c.flowWindow.take(len(lead) + len(body))
 		if err != nil {
 			return err
 		}
@@ -111,7 +111,7 @@ func (c *Call) Send(head, body []byte) error {
 // addFrame adds a DATA frame to what flush writes.
 func (c *Call) addFrame(lead, body []byte) {
 	n, at := len(lead)+len(body), len(c.heads)
-	c.heads = append(c.heads, byte(n>>16), byte(n>>8), byte(n), byte(http2.FrameData), 0, 0, 0, 0, byte(theStream))
+	c.heads = append(c.heads, byte(n>>16), byte(n>>8), byte(n), byte(http2.FrameData), 0, 0, 0, 0, byte(streamID))
 	c.heads = append(c.heads, lead...)
 	c.parts = append(c.parts, c.heads[at:]) // stays valid when heads moves
 	if len(body) > 0 {
@@ -134,19 +134,19 @@ func (c *Call) flush() error {
 	if err != nil {
 		return err
 	}
-	c.pulse.moved.Add(1)
+	c.keepalive.moved.Add(1)
 	return nil
 }
 
 // CloseSend says that no more messages follow.
 func (c *Call) CloseSend() error {
-	return c.write(func(out *http2.Framer) error { return out.WriteData(theStream, true, nil) })
+	return c.write(func(out *http2.Framer) error { return out.WriteData(streamID, true, nil) })
 }
 
 // Close ends the connection, and with it every call of another method. It may be
 // called more than once and at any time.
 func (c *Call) Close() {
-	c.pulse.stop()
-	c.quota.close()
+	c.keepalive.stop()
+	c.flowWindow.close()
 	_ = c.conn.Close() // nothing is left that could be lost
 }

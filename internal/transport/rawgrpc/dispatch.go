@@ -35,7 +35,7 @@ func (d *dispatcher) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthIn
 	if err != nil {
 		return nil, nil, err
 	}
-	conn = &begun{Conn: conn, begin: begin}
+	conn = &peekedConn{Conn: conn, begin: begin}
 	if marked {
 		d.serve(conn)
 		return nil, nil, credentials.ErrConnDispatched
@@ -70,14 +70,14 @@ func peek(conn net.Conn) (bool, []byte, error) {
 	return binary.BigEndian.Uint16(b[settings+headerSize:]) == uint16(mark), b, nil
 }
 
-// begun is a connection whose first bytes were read already.
-type begun struct {
+// peekedConn is a connection whose first bytes were read already.
+type peekedConn struct {
 	net.Conn
 	begin []byte
 }
 
 // Read implements net.Conn.
-func (b *begun) Read(p []byte) (int, error) {
+func (b *peekedConn) Read(p []byte) (int, error) {
 	if len(b.begin) == 0 {
 		return b.Conn.Read(p)
 	}

@@ -66,13 +66,13 @@ func TestAnyFrames(t *testing.T) {
 		f := http2.NewFramer(&conn.out, nil)
 		for len(data) > 0 {
 			n := r.IntN(min(len(data), 50) + 1)
-			_ = f.WriteDataPadded(theStream, false, data[:n], make([]byte, r.IntN(20)))
+			_ = f.WriteDataPadded(streamID, false, data[:n], make([]byte, r.IntN(20)))
 			data = data[n:]
 			for range r.IntN(3) {
 				between(f, r.IntN(5))
 			}
 		}
-		_ = f.WriteData(theStream, true, nil)
+		_ = f.WriteData(streamID, true, nil)
 		var got [][]byte
 		err := Serve(newScript(append(opening, conn.out.Bytes()...)), method, func(r *Request) (err error) {
 			got, err = readAll(r)
@@ -91,11 +91,11 @@ func between(f *http2.Framer, kind int) {
 	case 0:
 		_ = f.WritePing(false, [8]byte{1})
 	case 1:
-		_ = f.WriteWindowUpdate(theStream, 10)
+		_ = f.WriteWindowUpdate(streamID, 10)
 	case 2:
 		_ = f.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 100})
 	case 3:
-		_ = f.WriteRawFrame(0xbb, 0, theStream, []byte("of a later version"))
+		_ = f.WriteRawFrame(0xbb, 0, streamID, []byte("of a later version"))
 	case 4:
 		_ = f.WriteSettingsAck()
 	}
@@ -109,7 +109,7 @@ func FuzzServe(f *testing.F) {
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		conn := newScript(sent)
 		if marked, begin, err := peek(conn); err == nil {
-			if again, _ := io.ReadAll(&begun{Conn: conn, begin: begin}); !bytes.Equal(again, sent) {
+			if again, _ := io.ReadAll(&peekedConn{Conn: conn, begin: begin}); !bytes.Equal(again, sent) {
 				t.Fatalf("marked %v: after peek the connection has %q, want %q", marked, again, sent)
 			}
 		}

@@ -29,7 +29,7 @@ func writeHeaders(out *http2.Framer, end bool, fields []hpack.HeaderField) error
 	if block.Len() > maxControl {
 		return fmt.Errorf("headers of %d bytes, at most %d", block.Len(), maxControl)
 	}
-	return out.WriteHeaders(http2.HeadersFrameParam{StreamID: theStream, BlockFragment: block.Bytes(), EndStream: end, EndHeaders: true})
+	return out.WriteHeaders(http2.HeadersFrameParam{StreamID: streamID, BlockFragment: block.Bytes(), EndStream: end, EndHeaders: true})
 }
 
 func fields(md metadata.MD) []hpack.HeaderField {

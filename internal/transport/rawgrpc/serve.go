@@ -17,10 +17,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Patience of a server.
+// Timeouts of a server.
 const (
-	greeting = 10 * time.Second // for the headers of the call
-	farewell = 5 * time.Second  // for the caller to hang up after the end
+	handshakeTimeout = 10 * time.Second // for the headers of the call
+	closeTimeout     = 5 * time.Second  // for the caller to hang up after the end
 )
 
 // Request is the callee's side of a stream. One goroutine at a time may read.
@@ -48,11 +48,11 @@ type Request struct {
 func Serve(conn net.Conn, method string, handle func(*Request) error) error {
 	defer conn.Close()
 	r := &Request{wire: newWire(conn), first: make(chan struct{})}
-	r.pulse.start()
-	defer r.pulse.stop()
+	r.keepalive.start()
+	defer r.keepalive.stop()
 	defer r.hangUp()
-	_ = conn.SetDeadline(time.Now().Add(greeting)) // if it fails, so does reading
-	md, err := r.greet(method)
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // if it fails, so does reading
+	md, err := r.handshake(method)
 	if err != nil {
 		close(r.first)
 		return r.End(err)
@@ -78,12 +78,12 @@ func (r *Request) hangUp() {
 	r.reading.Lock()
 	defer r.reading.Unlock()
 	r.released = true
-	_ = r.conn.SetReadDeadline(time.Now().Add(farewell))
+	_ = r.conn.SetReadDeadline(time.Now().Add(closeTimeout))
 	_, _ = io.Copy(io.Discard, r.in)
 }
 
-// greet exchanges settings and reads the headers of the call.
-func (r *Request) greet(method string) (metadata.MD, error) {
+// handshake exchanges settings and reads the headers of the call.
+func (r *Request) handshake(method string) (metadata.MD, error) {
 	preface := make([]byte, len(http2.ClientPreface))
 	if _, err := io.ReadFull(r.in, preface); err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (r *Request) greet(method string) (metadata.MD, error) {
 		); err != nil {
 			return err
 		}
-		return out.WriteWindowUpdate(0, maxWindow-oldWindow)
+		return out.WriteWindowUpdate(0, maxWindow-defaultWindow)
 	})
 	if err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func (r *Request) End(err error) error {
 	if !r.accepted {
 		trailers = append(responseFields(), trailers...)
 	}
-	_ = r.conn.SetWriteDeadline(time.Now().Add(farewell))
+	_ = r.conn.SetWriteDeadline(time.Now().Add(closeTimeout))
 	_ = r.write(func(out *http2.Framer) error { return writeHeaders(out, true, trailers) }) // the caller may be gone
 	return err
 }
@@ -254,6 +254,6 @@ func (r *Request) begin(fh http2.FrameHeader) error {
 		if err := out.WriteWindowUpdate(0, n); err != nil {
 			return err
 		}
-		return out.WriteWindowUpdate(theStream, n)
+		return out.WriteWindowUpdate(streamID, n)
 	})
 }

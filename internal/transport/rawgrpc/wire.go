@@ -17,26 +17,26 @@ var ErrProtocol = errors.New("not the gRPC stream that was expected")
 
 // Sizes, in bytes.
 const (
-	maxFrame   = 1 << 20       // of the frames that this side reads
-	maxControl = 16 << 10      // of those that are not DATA
-	maxWindow  = 1<<31 - 1     // the largest window of HTTP/2
-	readBuffer = 4 << 10       // holds frame headers; longer reads go past it
-	prefixSize = 5             // of a gRPC message: a flag and the length
-	theStream  = uint32(1)     // id of the only stream of a connection
-	headerSize = 9             // of a frame
-	oldWindow  = 1<<16 - 1     // the window until the other side names its own
-	oldFrame   = 16 << 10      // the longest frame until the other side names its own
-	replenish  = maxWindow / 2 // received bytes after which the window is renewed
+	maxFrame      = 1 << 20       // of the frames that this side reads
+	maxControl    = 16 << 10      // of those that are not DATA
+	maxWindow     = 1<<31 - 1     // the largest window of HTTP/2
+	readBuffer    = 4 << 10       // holds frame headers; longer reads go past it
+	prefixSize    = 5             // of a gRPC message: a flag and the length
+	streamID      = uint32(1)     // id of the only stream of a connection
+	headerSize    = 9             // of a frame
+	defaultWindow = 1<<16 - 1     // the window until the other side names its own
+	defaultFrame  = 16 << 10      // the longest frame until the other side names its own
+	replenish     = maxWindow / 2 // received bytes after which the window is renewed
 )
 
 // wire is a connection with frames, as both sides of a call need it. One
 // goroutine at a time may read.
 type wire struct {
-	conn   net.Conn
-	pulse  pulse
-	in     *bufio.Reader
-	framer *http2.Framer // reads from in, writes to control
-	quota  quota         // what the other side takes
+	conn       net.Conn
+	keepalive  keepalive
+	in         *bufio.Reader
+	framer     *http2.Framer // reads from in, writes to control
+	flowWindow flowWindow    // what the other side takes
 
 	writing sync.Mutex // held while frames are written; guards control
 	control frames
@@ -52,9 +52,9 @@ func (f *frames) Write(p []byte) (int, error) {
 }
 
 func newWire(conn net.Conn) *wire {
-	w := &wire{conn: conn, quota: newQuota()}
-	w.pulse.conn, w.pulse.ping = conn, w.ping
-	w.in = bufio.NewReaderSize(&w.pulse, readBuffer)
+	w := &wire{conn: conn, flowWindow: newFlowWindow()}
+	w.keepalive.conn, w.keepalive.ping = conn, w.ping
+	w.in = bufio.NewReaderSize(&w.keepalive, readBuffer)
 	w.framer = http2.NewFramer(&w.control, w.in)
 	w.framer.SetMaxReadFrameSize(maxFrame)
 	w.framer.MaxHeaderListSize = maxControl
@@ -83,8 +83,8 @@ func (w *wire) next() (http2.FrameHeader, *http2.MetaHeadersFrame, error) {
 			return fh, nil, w.explain(err)
 		}
 		if fh.Type == http2.FrameData {
-			if fh.StreamID != theStream {
-				return fh, nil, fmt.Errorf("%w: data of stream %d, the call is stream %d", ErrProtocol, fh.StreamID, theStream)
+			if fh.StreamID != streamID {
+				return fh, nil, fmt.Errorf("%w: data of stream %d, the call is stream %d", ErrProtocol, fh.StreamID, streamID)
 			}
 			return fh, nil, nil
 		}
@@ -96,25 +96,25 @@ func (w *wire) next() (http2.FrameHeader, *http2.MetaHeadersFrame, error) {
 			return fh, nil, w.explain(err)
 		}
 		if h, ok := f.(*http2.MetaHeadersFrame); ok {
-			if fh.StreamID != theStream {
-				return fh, nil, fmt.Errorf("%w: a call on stream %d; a connection carries one call, on stream %d", ErrProtocol, fh.StreamID, theStream)
+			if fh.StreamID != streamID {
+				return fh, nil, fmt.Errorf("%w: a call on stream %d; a connection carries one call, on stream %d", ErrProtocol, fh.StreamID, streamID)
 			}
 			return fh, h, nil
 		}
-		if err := w.obey(f); err != nil {
+		if err := w.handleControl(f); err != nil {
 			return fh, nil, err
 		}
 	}
 }
 
-// obey does what a frame asks that is about the connection.
-func (w *wire) obey(f http2.Frame) error {
+// handleControl does what a frame asks that is about the connection.
+func (w *wire) handleControl(f http2.Frame) error {
 	switch f := f.(type) {
 	case *http2.SettingsFrame:
 		if f.IsAck() {
 			return nil
 		}
-		if err := f.ForeachSetting(w.quota.set); err != nil {
+		if err := f.ForeachSetting(w.flowWindow.set); err != nil {
 			return w.explain(err)
 		}
 		return w.write((*http2.Framer).WriteSettingsAck)
@@ -124,11 +124,11 @@ func (w *wire) obey(f http2.Frame) error {
 		}
 		return w.write(func(out *http2.Framer) error { return out.WritePing(true, f.Data) })
 	case *http2.WindowUpdateFrame:
-		return w.quota.grow(f.StreamID, f.Increment)
+		return w.flowWindow.grow(f.StreamID, f.Increment)
 	case *http2.RSTStreamFrame:
 		return fmt.Errorf("the other side gave the call up: %s", f.ErrCode)
 	case *http2.GoAwayFrame:
-		if f.ErrCode != http2.ErrCodeNo || f.LastStreamID < theStream {
+		if f.ErrCode != http2.ErrCodeNo || f.LastStreamID < streamID {
 			return fmt.Errorf("the other side ends the connection: %s %s", f.ErrCode, f.DebugData())
 		}
 	}
@@ -137,7 +137,7 @@ func (w *wire) obey(f http2.Frame) error {
 
 // explain names the cause of a failure to read a frame.
 func (w *wire) explain(err error) error {
-	if w.pulse.silent.Load() {
+	if w.keepalive.silent.Load() {
 		return errSilent
 	}
 	if errors.Is(err, io.EOF) {

@@ -146,20 +146,20 @@ func ClientCredentials(c Config) (credentials.TransportCredentials, error) {
 	if err != nil || !c.Enabled() {
 		return insecure.NewCredentials(), err
 	}
-	return revocable{renewed{credentials.NewTLS(conf()), conf}, c.revoked}, nil
+	return revocable{reloadingCredentials{credentials.NewTLS(conf()), conf}, c.revoked}, nil
 }
 
-// renewed is TLS for gRPC clients that asks for its configuration before each connection.
-type renewed struct {
+// reloadingCredentials is TLS for gRPC clients that asks for its configuration before each connection.
+type reloadingCredentials struct {
 	credentials.TransportCredentials
 	conf func() *tls.Config
 }
 
-func (r renewed) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (r reloadingCredentials) ClientHandshake(ctx context.Context, authority string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return credentials.NewTLS(r.conf()).ClientHandshake(ctx, authority, conn)
 }
 
-func (r renewed) Clone() credentials.TransportCredentials { return r }
+func (r reloadingCredentials) Clone() credentials.TransportCredentials { return r }
 
 // ServerOption returns the configuration of ServerTLS as an option for a gRPC server.
 func ServerOption(c Config, listen string) (grpc.ServerOption, error) {

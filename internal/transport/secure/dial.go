@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// nextAddress is the time after which the next address of a machine is tried, too.
-const nextAddress = 250 * time.Millisecond
+// fallbackDelay is the time after which the next address of a machine is tried, too.
+const fallbackDelay = 250 * time.Millisecond
 
 // dial connects to a machine by name or address. A name may have several addresses, some of which do
 // not answer; net.Dialer could spend all its time on the first one.
@@ -33,7 +33,7 @@ func dial(ctx context.Context, to string) (net.Conn, error) {
 }
 
 // race returns the first connection that one of the addresses accepts. It calls the next address when
-// one fails or takes longer than nextAddress.
+// one fails or takes longer than fallbackDelay.
 func race(ctx context.Context, addresses []string, call func(ctx context.Context, address string) (net.Conn, error)) (net.Conn, error) {
 	type answer struct {
 		conn net.Conn
@@ -76,7 +76,7 @@ func race(ctx context.Context, addresses []string, call func(ctx context.Context
 				conn, err := call(ctx, address)
 				answers <- answer{conn, err}
 			}()
-			next.Reset(nextAddress)
+			next.Reset(fallbackDelay)
 		}
 	}
 }

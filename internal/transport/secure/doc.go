@@ -4,7 +4,7 @@
 //
 //	mutual TLS  every connection is TLS 1.3 and both sides show a certificate
 //	            signed by the cluster's own authority (CA); only browsers may go
-//	            without, and get no further than the web page, which wants a token
+//	            without, and get no further than the web UI, which wants a token
 //	plain       no encryption; servers listen on loopback addresses only,
 //	            unless Insecure is set
 //

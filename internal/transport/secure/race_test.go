@@ -50,8 +50,8 @@ func TestAddressesThatDoNotAnswer(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		if took := time.Since(begin); took != 2*nextAddress {
-			t.Errorf("took %s, want %s", took, 2*nextAddress)
+		if took := time.Since(begin); took != 2*fallbackDelay {
+			t.Errorf("took %s, want %s", took, 2*fallbackDelay)
 		}
 		if _, err := race(ctx, []string{"refuses", "silent"}, call); err == nil || err.Error() != "refused" {
 			t.Errorf("no address works: %v", err)

@@ -122,11 +122,11 @@ func TestEndIsAnnounced(t *testing.T) {
 	for left, want := range map[time.Duration]string{
 		31 * 24 * time.Hour: "", 29*24*time.Hour + time.Minute: "ends in 29 days, on ", -time.Hour: "ended on ",
 	} {
-		if got := Soon(ends, ends.Add(-left)); (want == "") != (got == "") || !strings.HasPrefix(got, want) {
+		if got := ExpiryWarning(ends, ends.Add(-left)); (want == "") != (got == "") || !strings.HasPrefix(got, want) {
 			t.Errorf("%s before the end: %q, want %q", left, got, want)
 		}
 	}
-	if got := Soon(Config{}.Ends(), now); got != "" {
+	if got := ExpiryWarning(Config{}.Ends(), now); got != "" {
 		t.Errorf("without a certificate: %q", got)
 	}
 	aged := Files(certs(t, now.Add(-leafLifetime+10*24*time.Hour), "c1"), "c1")
@@ -146,9 +146,9 @@ func TestHalfARenewalIsAnnounced(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 13*time.Hour)
 		defer cancel()
 		var said []string
-		time.AfterFunc(time.Hour+lookAgain/2, func() { copyFiles(t, conf.Cert, next.Cert) })
-		time.AfterFunc(2*time.Hour+lookAgain/2, func() { // between two looks
-			if got := Soon(conf.Ends(), time.Now()); got != "cannot be used" {
+		time.AfterFunc(time.Hour+checkInterval/2, func() { copyFiles(t, conf.Cert, next.Cert) })
+		time.AfterFunc(2*time.Hour+checkInterval/2, func() { // between two looks
+			if got := ExpiryWarning(conf.Ends(), time.Now()); got != "cannot be used" {
 				t.Errorf("with half a pair, `lockstep nodes` says that the certificate %q", got)
 			}
 			copyFiles(t, conf.Key, next.Key)
@@ -157,7 +157,7 @@ func TestHalfARenewalIsAnnounced(t *testing.T) {
 		if len(said) != 1 || !strings.Contains(said[0], "private key does not match") {
 			t.Errorf("the log says %q, want one line about the key", said)
 		}
-		if Soon(conf.Ends(), time.Now()) != "" {
+		if ExpiryWarning(conf.Ends(), time.Now()) != "" {
 			t.Error("the complete pair is not in order")
 		}
 	})

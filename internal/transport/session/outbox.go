@@ -51,7 +51,7 @@ func (o *Outbox) Note(m *pb.ConnectRequest) {
 	}
 	o.notes++
 	o.entries = append(o.entries, entry{message: m})
-	o.ring()
+	o.notify()
 }
 
 // Fact queues a message that is sent in every session. It replaces any older fact with the
@@ -62,7 +62,7 @@ func (o *Outbox) Fact(job, topic string, m *pb.ConnectRequest) {
 	defer o.mu.Unlock()
 	o.dropLocked(func(e entry) bool { return e.fact && e.subject == s }, 1)
 	o.entries = append(o.entries, entry{fact: true, subject: s, message: m})
-	o.ring()
+	o.notify()
 }
 
 // Forget drops the facts about a job, or only those on the given topics if there are any.
@@ -79,7 +79,7 @@ func (o *Outbox) Begin() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.session++
-	o.ring()
+	o.notify()
 }
 
 // Next returns the next message to send, or nil if there is none.
@@ -119,8 +119,8 @@ func (o *Outbox) dropLocked(match func(entry) bool, n int) {
 	o.entries = kept
 }
 
-// ring wakes the sender.
-func (o *Outbox) ring() {
+// notify wakes the sender.
+func (o *Outbox) notify() {
 	select {
 	case o.wake <- struct{}{}:
 	default:

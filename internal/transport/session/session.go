@@ -29,10 +29,10 @@ const (
 	// progressInterval is the time between progress reports.
 	progressInterval = 500 * time.Millisecond
 
-	// A session ends when the coordinator has missed silentBeats heartbeats, but not before
-	// silenceMin. By default that is sooner than coordinators count a silent worker as lost.
-	silentBeats = 4
-	silenceMin  = 2 * time.Second
+	// A session ends when the coordinator has missed missedHeartbeats heartbeats, but not before
+	// minIdleTimeout. By default that is sooner than coordinators count a silent worker as lost.
+	missedHeartbeats = 4
+	minIdleTimeout   = 2 * time.Second
 
 	// maxMessage is the maximum size of an assignment, which has the job file and manifests.
 	maxMessage = 64 << 20
@@ -64,7 +64,7 @@ type Order struct {
 // If a refusal names the leader, the session tries that address at once, but not twice in a
 // row. Otherwise it tries the next configured address, after a pause that doubles up to a
 // second. If a connected coordinator sends nothing, not even heartbeats, the session leaves
-// it after silentBeats of them.
+// it after missedHeartbeats of them.
 type Session struct {
 	// Coordinators lists their addresses.
 	Coordinators []string
@@ -88,8 +88,8 @@ type Session struct {
 	Log    *zap.Logger
 }
 
-// wordsOf returns an error's text without its digits: a port or the time may differ each time.
-func wordsOf(err error) string {
+// withoutDigits returns an error's text without its digits: a port or the time may differ each time.
+func withoutDigits(err error) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsDigit(r) {
 			return -1
@@ -126,8 +126,8 @@ func (s *Session) Run(ctx context.Context) error {
 			pause = backoffMin
 			clear(logged)
 			s.Log.Warn("session ended", zap.String("coordinator", address), zap.Error(err))
-		case leader == "" && logged[address] != wordsOf(err):
-			logged[address] = wordsOf(err)
+		case leader == "" && logged[address] != withoutDigits(err):
+			logged[address] = withoutDigits(err)
 			s.Log.Warn("no session; will keep trying", zap.String("coordinator", address), zap.Error(err))
 		}
 		if leader != "" && leader != address && !hinted {
@@ -179,7 +179,7 @@ func (s *Session) attempt(ctx context.Context, address string) (welcomed bool, e
 	defer s.Connected.Store(false)
 
 	heartbeat := time.Duration(welcome.HeartbeatMs) * time.Millisecond
-	silence := max(silentBeats*heartbeat, silenceMin)
+	silence := max(missedHeartbeats*heartbeat, minIdleTimeout)
 	received := make(chan error, 1)
 	go func() {
 		quiet := time.AfterFunc(silence, func() { cancel(fmt.Errorf("the coordinator sent nothing for %s", silence)) })

@@ -39,8 +39,8 @@ func Run(t *testing.T, connect func(t *testing.T, size int) []Link) {
 	}
 }
 
-// patience is far longer than anything here takes.
-const patience = 20 * time.Second
+// timeout is far longer than anything here takes.
+const timeout = 20 * time.Second
 
 func closeAll(t *testing.T, links []Link) {
 	var g errgroup.Group
@@ -86,12 +86,12 @@ func order(t *testing.T, links []Link) {
 		left := (rank + len(links) - 1) % len(links)
 		for i, n := range sizes {
 			h, p := message(rank, i, n)
-			if err := l.Send(t.Context(), patience, h, p); err != nil {
+			if err := l.Send(t.Context(), timeout, h, p); err != nil {
 				return err
 			}
 			clear(p)
 			want, bytesWant := message(left, i, n)
-			s, err := l.Recv(t.Context(), patience)
+			s, err := l.Recv(t.Context(), timeout)
 			if err != nil {
 				return err
 			}
@@ -110,7 +110,7 @@ func window(t *testing.T, links []Link) {
 	together(t, links, func(rank int, l Link) error {
 		for i := range allreduce.DefaultWindow {
 			h, p := message(rank, i, allreduce.DefaultSegmentBytes)
-			if err := l.Send(t.Context(), patience, h, p); err != nil {
+			if err := l.Send(t.Context(), timeout, h, p); err != nil {
 				return err
 			}
 		}
@@ -126,7 +126,7 @@ func silence(t *testing.T, links []Link) {
 	if !errors.Is(err, allreduce.ErrTimeout) {
 		t.Fatalf("Recv from a silent neighbour: %v, want ErrTimeout", err)
 	}
-	if d := time.Since(begin); d > patience/2 {
+	if d := time.Since(begin); d > timeout/2 {
 		t.Errorf("Recv took %s, its deadline was 30ms", d)
 	}
 }
@@ -153,7 +153,7 @@ func cancelled(t *testing.T, links []Link) {
 	why := errors.New("enough")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	time.AfterFunc(10*time.Millisecond, func() { cancel(why) })
-	if _, err := links[0].Recv(ctx, patience); !errors.Is(err, why) {
+	if _, err := links[0].Recv(ctx, timeout); !errors.Is(err, why) {
 		t.Fatalf("Recv: %v, want the cause of the cancelled context", err)
 	}
 }
@@ -162,7 +162,7 @@ func cancelled(t *testing.T, links []Link) {
 func closing(t *testing.T, links []Link) {
 	time.AfterFunc(10*time.Millisecond, func() { _ = links[0].Close() })
 	together(t, links[:2], func(rank int, l Link) error {
-		if _, err := l.Recv(t.Context(), patience); err == nil || errors.Is(err, allreduce.ErrTimeout) {
+		if _, err := l.Recv(t.Context(), timeout); err == nil || errors.Is(err, allreduce.ErrTimeout) {
 			return fmt.Errorf("Recv beside a closed link: %v, want an error before the deadline", err)
 		}
 		return nil
@@ -177,7 +177,7 @@ func closing(t *testing.T, links []Link) {
 func sums(t *testing.T, links []Link) {
 	size := len(links)
 	together(t, links, func(rank int, l Link) error {
-		r, err := allreduce.New(rank, size, l, allreduce.Options{Generation: 9, SegmentBytes: 64, StepTimeout: patience})
+		r, err := allreduce.New(rank, size, l, allreduce.Options{Generation: 9, SegmentBytes: 64, StepTimeout: timeout})
 		if err != nil {
 			return err
 		}

@@ -39,9 +39,9 @@ type rightStream interface {
 type leftStream interface {
 	// accept tells the neighbour that it has its place.
 	accept() error
-	// take returns the next segment if it comes through shared memory within patience, or
+	// take returns the next segment if it comes through shared memory within spin, or
 	// else nil: then the next one of recv is due, or a doorbell after which take has one.
-	take(patience time.Duration) (*Segment, error)
+	take(spin time.Duration) (*Segment, error)
 	// near reports whether segments come through shared memory.
 	near() bool
 	// recv returns the next segment or doorbell of the stream, or io.EOF if the neighbour

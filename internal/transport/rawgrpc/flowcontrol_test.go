@@ -13,8 +13,8 @@ import (
 func TestQuota(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 8))
 	for range 2000 {
-		q := newQuota()
-		connection, stream, initial := oldWindow, oldWindow, oldWindow
+		q := newFlowWindow()
+		connection, stream, initial := defaultWindow, defaultWindow, defaultWindow
 		for range 20 {
 			n := int(r.Uint32() >> (1 + r.IntN(31)))
 			var err error
@@ -26,7 +26,7 @@ func TestQuota(t *testing.T) {
 				err = q.grow(0, uint32(n))
 				connection += n
 			case 2:
-				err = q.grow(theStream, uint32(n))
+				err = q.grow(streamID, uint32(n))
 				stream += n
 			default:
 				if room := min(connection, stream); room > 0 && n > 0 {

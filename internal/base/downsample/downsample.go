@@ -1,12 +1,12 @@
-// Package downsample keeps the results of very long trainings short. A job may have a million epochs;
+// Package downsample bounds the per-epoch history of very long jobs. A job may have a million epochs;
 // reports, logs and checkpoints would carry the results of all of them.
 package downsample
 
-// Most is the number of epochs up to which all results stay.
-const Most = 2000
+// MaxEpochs is the number of epochs up to which all results stay.
+const MaxEpochs = 2000
 
 // Epochs returns the results that stay: all of a normal training, otherwise evenly spread ones, at
-// least Most/2. The last always stays, and so does the last that is marked as kept, because it
+// least MaxEpochs/2. The last always stays, and so does the last that is marked as kept, because it
 // belongs to the model. of returns the number of a result's epoch, from 0, and the mark. The epochs
 // must ascend. Epochs does not change history, but may return it.
 func Epochs[E any](history []E, of func(E) (epoch int, kept bool)) []E {
@@ -15,7 +15,7 @@ func Epochs[E any](history []E, of func(E) (epoch int, kept bool)) []E {
 	}
 	last, _ := of(history[len(history)-1])
 	stride := 1
-	for (last+1)/stride > Most {
+	for (last+1)/stride > MaxEpochs {
 		stride *= 2
 	}
 	if stride == 1 {
@@ -28,7 +28,7 @@ func Epochs[E any](history []E, of func(E) (epoch int, kept bool)) []E {
 			break
 		}
 	}
-	out := make([]E, 0, Most+2)
+	out := make([]E, 0, MaxEpochs+2)
 	for i, e := range history {
 		if epoch, _ := of(e); (epoch+1)%stride == 0 || i == model || i == len(history)-1 {
 			out = append(out, e)

@@ -21,7 +21,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// receiveNamed checks a submitted job that refers to a named data set. The job then names the
+// receiveNamed checks a submitted job that refers to a named dataset. The job then names the
 // version that it uses, and its data root is that of the version. If it starts from weights, the
 // file was sent with it, and its data root has the files of both.
 func (c *Coordinator) receiveNamed(ctx context.Context, reader job.Reader, spec *job.Spec, r *pb.SubmitRequest) (*cluster.Submit, error) {
@@ -35,7 +35,7 @@ func (c *Coordinator) receiveNamed(ctx context.Context, reader job.Reader, spec 
 		return nil, spec.Explain(nn.Error{Path: "data.name", Msg: unknownData(state, name, version)})
 	}
 	ref := cluster.DataRef(name, v.Number)
-	if err := c.data.store.Fetch(ctx, v.Root, c.data.sources(nil), c.data.patience); err != nil {
+	if err := c.data.store.Fetch(ctx, v.Root, c.data.sources(nil), c.data.timeout); err != nil {
 		return nil, blobstore.Lost(ref, err)
 	}
 	has, err := c.data.store.Contents(name, v.Root)
@@ -58,16 +58,16 @@ func (c *Coordinator) receiveNamed(ctx context.Context, reader job.Reader, spec 
 		return nil, err
 	}
 	op.Data, op.Settings = ref, r.Overrides
-	op.Notes = append(op.Notes, "data set "+ref)
+	op.Notes = append(op.Notes, "dataset "+ref)
 	return op, nil
 }
 
 // joinWeights adds the weights that were sent with a job, below the data root sent, to its files.
 func (c *Coordinator) joinWeights(ctx context.Context, spec *job.Spec, sent string, r *pb.SubmitRequest) (err error) {
 	if !blobstore.IsID(sent) {
-		return missingData{spec.Explain(nn.Error{Path: "start.weights", Msg: spec.Start.Weights + " must be sent with the job, because its data set has a name"})}
+		return missingData{spec.Explain(nn.Error{Path: "start.weights", Msg: spec.Start.Weights + " must be sent with the job, because its dataset has a name"})}
 	}
-	if err := c.data.store.Fetch(ctx, sent, c.data.sources(nil), c.data.patience); err != nil {
+	if err := c.data.store.Fetch(ctx, sent, c.data.sources(nil), c.data.timeout); err != nil {
 		if errors.Is(err, blobstore.ErrAbsent) {
 			err = missingData{err}
 		}
@@ -84,7 +84,7 @@ func (c *Coordinator) joinWeights(ctx context.Context, spec *job.Spec, sent stri
 	return err
 }
 
-// filesWithin returns an error if a job names files that its data set does not have.
+// filesWithin returns an error if a job names files that its dataset does not have.
 func filesWithin(spec *job.Spec, ref string, names []string) error {
 	var wrong []error
 	for field, name := range spec.Data.Fields() {
@@ -94,19 +94,19 @@ func filesWithin(spec *job.Spec, ref string, names []string) error {
 		}
 		known := slices.DeleteFunc(withFolders(names), func(n string) bool { return strings.HasPrefix(name, n+"/") })
 		hint := cmp.Or(suggest.DidYouMean(name, known), "; it has "+shortened(known))
-		wrong = append(wrong, nn.Error{Path: field, Msg: fmt.Sprintf("the data set %s has no %s%s", ref, name, hint)})
+		wrong = append(wrong, nn.Error{Path: field, Msg: fmt.Sprintf("the dataset %s has no %s%s", ref, name, hint)})
 	}
 	return spec.Explain(errors.Join(wrong...))
 }
 
 // withFolders returns the first names, and the folders at the top.
 func withFolders(names []string) (all []string) {
-	const most = 1000 // to compare with a misspelt one
+	const maxNames = 1000 // to compare with a misspelt one
 	for _, name := range names {
 		if folder, _, ok := strings.Cut(name, "/"); ok && !slices.Contains(all, folder) {
 			all = append(all, folder)
 		}
-		if all = append(all, name); len(all) >= most {
+		if all = append(all, name); len(all) >= maxNames {
 			break
 		}
 	}

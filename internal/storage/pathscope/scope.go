@@ -24,7 +24,7 @@ var ErrOutside = errors.New("jobs may not read this on this machine")
 // Scope says which files jobs may read and where these lie. The nil *Scope allows every file
 // of this machine. A Scope never changes.
 type Scope struct {
-	anywhere bool     // dirs is no limit
+	anywhere bool     // dirs is not a limit
 	dirs     []string // what may be read lies below these
 	top      string   // the folder that stands for the root directory; "" is that itself
 	private  *private // what may not be read even there; nil for nothing

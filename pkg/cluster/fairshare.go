@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// giveAfter is the minimum age of a generation before the job gives workers to others. Each change
+// preemptAfter is the minimum age of a generation before the job gives workers to others. Each change
 // costs it a few tenths of a second.
-const giveAfter = 5 * time.Second
+const preemptAfter = 5 * time.Second
 
 // shares returns how many workers each job should have. Running jobs keep their minimum. The others
 // go to the jobs of the highest priority that they are enough for, in equal parts, and what those
@@ -23,7 +23,7 @@ func (p *planner) shares(queue []*Job) map[string]int {
 		}
 	}
 	out := map[string]int{}
-	p.ration(queue)
+	p.applyQuotas(queue)
 	for _, j := range queue {
 		if j.Phase == Running {
 			out[j.ID] = j.MinWorkers
@@ -72,9 +72,9 @@ func (p *planner) divide(jobs []*Job, left int, out map[string]int) int {
 	return left
 }
 
-// lent lists workers that running jobs give up if j, for which some are free, has fewer than its
+// preemptible lists workers that running jobs give up if j, for which some are free, has fewer than its
 // share: jobs of low priority first.
-func (p *planner) lent(j *Job, free int) []Worker {
+func (p *planner) preemptible(j *Job, free int) []Worker {
 	missing := p.share[j.ID] - free
 	if missing <= 0 {
 		return nil
@@ -82,7 +82,7 @@ func (p *planner) lent(j *Job, free int) []Worker {
 	var out []Worker
 	room := p.allowed(j) - free // beyond that, only its owner's other jobs can lend workers
 	for _, from := range slices.Backward(p.intact) {
-		if from == j || p.started[from.ID] || p.since(from.GenerationAt) < giveAfter || !p.due(from) {
+		if from == j || p.started[from.ID] || p.since(from.GenerationAt) < preemptAfter || !p.due(from) {
 			continue
 		}
 		most := min(missing, len(from.Members)-p.share[from.ID])

@@ -17,30 +17,30 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// tokenUser owns the jobs of those who use the page with its token instead of a certificate.
+// tokenUser owns the jobs of those who use the web UI with its token instead of a certificate.
 const tokenUser = "page"
 
-// newPage returns the server of the web page, which shows the runs that this node has recorded,
+// newWebUI returns the server of the web UI, which shows the runs that this node has recorded,
 // and of the metrics.
-func newPage(c *Coordinator) *http.Server {
+func newWebUI(c *Coordinator) *http.Server {
 	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
-		Cluster: asked{c}, Model: asked{c}.model, Users: c.users, Data: (&datasets{c: c}).versions}))
+		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: (&datasets{c: c}).versions}))
 	server.Handler = readOnly(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		switch {
 		case !c.conf.Security.Enabled():
 			return ctx
 		case !mux.Certified(conn):
-			return context.WithValue(ctx, visitor{}, caller{secure.Machine, tokenUser})
+			return context.WithValue(ctx, callerKey{}, caller{secure.Machine, tokenUser})
 		}
-		return web.Trusted(context.WithValue(ctx, visitor{}, caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}))
+		return web.Trusted(context.WithValue(ctx, callerKey{}, caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}))
 	}
 	return server
 }
 
-// pageAccess says who may use the page. Without TLS that is everybody who reaches it, unless there
+// webAccess says who may use the web UI. Without TLS that is everybody who reaches it, unless there
 // is a token; then only programs on this machine need none.
-func pageAccess(conf Config) (*web.Access, error) {
+func webAccess(conf Config) (*web.Access, error) {
 	if conf.PageToken == "" && !conf.Security.Enabled() {
 		return nil, nil
 	}
@@ -58,16 +58,16 @@ func pageAccess(conf Config) (*web.Access, error) {
 	return access, nil
 }
 
-// asked passes what users ask on the page to the Jobs service, like any client: so it reaches
+// webBackend passes what users ask on the web UI to the Jobs service, like any client: so it reaches
 // the leader.
-type asked struct{ c *Coordinator }
+type webBackend struct{ c *Coordinator }
 
-// jobs returns the service, and the context in which to call it for the visitor of the page.
-func (a asked) jobs(ctx context.Context) (context.Context, pb.JobsClient, error) {
-	if who, ok := ctx.Value(visitor{}).(caller); ok {
-		ctx = who.asks(ctx)
+// jobs returns the service, and the context in which to call it for the visitor of the web UI.
+func (a webBackend) jobs(ctx context.Context) (context.Context, pb.JobsClient, error) {
+	if who, ok := ctx.Value(callerKey{}).(caller); ok {
+		ctx = who.onBehalf(ctx)
 	}
-	conn, err := a.c.dials.to(a.c.conf.Advertise)
+	conn, err := a.c.conns.get(a.c.conf.Advertise)
 	return ctx, pb.NewJobsClient(conn), err
 }
 
@@ -80,7 +80,7 @@ func plain(err error) error {
 }
 
 // Nodes implements web.Cluster.
-func (a asked) Nodes(ctx context.Context) (*pb.NodesResponse, error) {
+func (a webBackend) Nodes(ctx context.Context) (*pb.NodesResponse, error) {
 	ctx, jobs, err := a.jobs(ctx)
 	if err != nil {
 		return nil, err
@@ -90,7 +90,7 @@ func (a asked) Nodes(ctx context.Context) (*pb.NodesResponse, error) {
 }
 
 // Submit implements web.Cluster.
-func (a asked) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+func (a webBackend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
 	ctx, jobs, err := a.jobs(ctx)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (a asked) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 }
 
 // Steer implements web.Cluster.
-func (a asked) Steer(ctx context.Context, job string, resume bool) error {
+func (a webBackend) Steer(ctx context.Context, job string, resume bool) error {
 	ctx, jobs, err := a.jobs(ctx)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func (a asked) Steer(ctx context.Context, job string, resume bool) error {
 }
 
 // model sends the model of a job, as web.Config wants it.
-func (a asked) model(ctx context.Context, job string, begin func(size int64) io.Writer) error {
+func (a webBackend) model(ctx context.Context, job string, begin func(size int64) io.Writer) error {
 	ctx, jobs, err := a.jobs(ctx)
 	if err != nil {
 		return err

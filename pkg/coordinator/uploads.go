@@ -17,48 +17,48 @@ import (
 const (
 	// copyEvery is the time between two looks for data that this node lacks.
 	copyEvery = time.Second
-	// copyPatience is how long to look for data that no other machine has.
-	copyPatience = 3 * time.Second
-	// copyAgain is the longest pause after attempts that failed for lack of room, or because no
-	// machine has a data set. The first is copyEvery, and each is twice as long as the one before.
-	copyAgain = time.Minute
-	// copyFrom is the number of workers to ask for a data set at a time.
-	copyFrom = 16
+	// copyTimeout is how long to look for data that no other machine has.
+	copyTimeout = 3 * time.Second
+	// maxCopyBackoff is the longest pause after attempts that failed for lack of room, or because no
+	// machine has a dataset. The first is copyEvery, and each is twice as long as the one before.
+	maxCopyBackoff = time.Minute
+	// maxWorkerSources is the number of workers to ask for a dataset at a time.
+	maxWorkerSources = 16
 )
 
-// data keeps the files that users send with their jobs and for named data sets. Every node keeps
-// those of the data sets, and of the jobs that have not ended, so that workers find them although
+// data keeps the files that users send with their jobs and for named datasets. Every node keeps
+// those of the datasets, and of the jobs that have not ended, so that workers find them although
 // one of the nodes is lost.
 type data struct {
 	c     *Coordinator
 	store *blobstore.Store
-	// every is copyEvery, and patience is copyPatience. Tests wait less.
-	every, patience time.Duration
-	damaged         atomic.Bool // the store has dropped a file since run last looked
+	// every is copyEvery, and timeout is copyTimeout. Tests wait less.
+	every, timeout time.Duration
+	damaged        atomic.Bool // the store has dropped a file since run last looked
 
 	// Only run uses these.
 	tried map[string]attempt // by data root
-	notes *dataNotes
+	notes *datasetMarkers
 }
 
 // attempt says how copying data ended last.
 type attempt struct {
-	of    need
-	done  bool
-	retry // unless it is done
+	of           need
+	done         bool
+	backoffState // unless it is done
 }
 
 // need is data that every node keeps.
 type need struct {
 	root    string
-	ref     string           // of the named data set, or "" for other data
+	ref     string           // of the named dataset, or "" for other data
 	job     string           // that needs them, or "" if the name alone does
 	workers []cluster.Member // who may have them
 }
 
 func newData(c *Coordinator) (d *data, err error) {
-	d = &data{c: c, every: copyEvery, patience: copyPatience}
-	if d.notes, err = openDataNotes(filepath.Join(c.conf.DataDir, "data-sets")); err != nil {
+	d = &data{c: c, every: copyEvery, timeout: copyTimeout}
+	if d.notes, err = openDatasetMarkers(filepath.Join(c.conf.DataDir, "data-sets")); err != nil {
 		return nil, err
 	}
 	d.store, err = blobstore.NewStore(filepath.Join(c.conf.DataDir, "sent"), c.conf.SentData, func() (ids []string) {
@@ -78,7 +78,7 @@ func newData(c *Coordinator) (d *data, err error) {
 	return d, nil
 }
 
-// needs lists the data of jobs that have not ended, and then the named data sets.
+// needs lists the data of jobs that have not ended, and then the named datasets.
 func (d *data) needs() (all []need) {
 	state := d.c.fsm.clone()
 	for _, j := range state.Jobs() {
@@ -94,7 +94,7 @@ func (d *data) needs() (all []need) {
 	return all
 }
 
-// run copies the needed data from other machines until ctx ends, and deletes those of data sets
+// run copies the needed data from other machines until ctx ends, and deletes those of datasets
 // that were removed.
 func (d *data) run(ctx context.Context) {
 	known := d.c.raft.LastIndex() // before that, the register is an old one
@@ -106,7 +106,7 @@ func (d *data) run(ctx context.Context) {
 		for _, n := range d.needs() {
 			if n.job == "" {
 				if err := d.notes.add(n.ref, n.root); err != nil {
-					d.c.log.Warn("cannot note a data set", zap.String("data", n.ref), zap.Error(err))
+					d.c.log.Warn("cannot note a dataset", zap.String("data", n.ref), zap.Error(err))
 				}
 			}
 			if _, twice := tried[n.root]; twice {
@@ -125,7 +125,7 @@ func (d *data) run(ctx context.Context) {
 	}
 }
 
-// dropRemoved deletes the files of data sets that were removed.
+// dropRemoved deletes the files of datasets that were removed.
 func (d *data) dropRemoved() {
 	for _, ref := range d.notes.removed(d.c.fsm.clone()) {
 		err := d.store.Drop(d.notes.roots[ref])
@@ -133,18 +133,18 @@ func (d *data) dropRemoved() {
 			err = d.notes.forget(ref)
 		}
 		if err != nil {
-			d.c.log.Warn("cannot delete the files of a removed data set", zap.String("data", ref), zap.Error(err))
+			d.c.log.Warn("cannot delete the files of a removed dataset", zap.String("data", ref), zap.Error(err))
 		}
 	}
 }
 
 // copy copies data from other machines, after the attempt last.
 func (d *data) copy(ctx context.Context, last attempt) attempt {
-	n, wait := last.of, d.patience
-	if n.job == "" { // a data set that is lost must not delay the data of jobs
+	n, wait := last.of, d.timeout
+	if n.job == "" { // a dataset that is lost must not delay the data of jobs
 		wait = 0
 		if l := d.c.leading.Load(); l != nil { // after a restore, only workers may have it
-			n.workers = l.some(copyFrom)
+			n.workers = l.sampleWorkers(maxWorkerSources)
 		}
 	}
 	err := blobstore.Lost(n.ref, d.store.Fetch(ctx, n.root, d.sources(n.workers), wait))
@@ -154,7 +154,7 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 	if ctx.Err() == nil && last.pause == 0 {
 		d.c.log.Warn("cannot copy data", zap.String("job", n.job), zap.String("data", n.ref), zap.Error(err))
 	}
-	last.pause = min(max(2*last.pause, d.every), copyAgain)
+	last.pause = min(max(2*last.pause, d.every), maxCopyBackoff)
 	if n.job != "" && errors.Is(err, blobstore.ErrAbsent) { // it may turn up
 		last.pause = d.every
 	}
@@ -168,7 +168,7 @@ func (d *data) sources(workers []cluster.Member) (all []blobstore.Source) {
 		if address == "" || address == d.c.conf.Advertise || slices.ContainsFunc(all, func(s blobstore.Source) bool { return s.Address == address }) {
 			return
 		}
-		if conn, err := d.c.dials.to(address); err == nil {
+		if conn, err := d.c.conns.get(address); err == nil {
 			all = append(all, blobstore.Source{Address: address, Conn: conn})
 		}
 	}

@@ -5,10 +5,10 @@ package buildinfo
 
 import "runtime/debug"
 
-// Edition numbers the results of this build: from the same job and data, builds of the
+// Edition is the numerics version: from the same job and data, builds of the
 // same edition train the same model, bit for bit. It covers everything else that a model
-// depends on: kernels, layers, losses, optimisers, the exact sum of gradients, the way
-// records are dealt and augmented, and random numbers.
+// depends on: kernels, layers, losses, optimizers, the exact sum of gradients, the way
+// records are sampled and augmented, and random numbers.
 //
 // Raise it by one whenever any of these changes a bit of a result. The digests in
 // pkg/tensor/pinned_test.go, pkg/nn/testdata/bits.txt and pkg/dataset/augment_test.go

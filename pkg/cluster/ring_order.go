@@ -11,12 +11,12 @@ import (
 // The order of the workers in a ring.
 
 const (
-	// quickest is the shortest time of a probe that counts. Below it, probes say more about
+	// minProbeTime is the shortest time of a probe that counts. Below it, probes say more about
 	// how busy a machine is than about its links.
-	quickest = 10 * time.Millisecond
-	// mostOrdered is the size of the largest ring whose order follows its links: the time of the
+	minProbeTime = 10 * time.Millisecond
+	// maxOrderedRing is the size of the largest ring whose order follows its links: the time of the
 	// search grows with the cube.
-	mostOrdered = 32
+	maxOrderedRing = 32
 )
 
 // ringOrder returns the workers in the order of their ranks: by machine, then by id, unless
@@ -31,7 +31,7 @@ func ringOrder(workers []Worker) []Worker {
 	plain := slices.SortedFunc(slices.Values(workers), func(a, b Worker) int {
 		return cmp.Or(cmp.Compare(first[host(a)], first[host(b)]), cmp.Compare(a.ID, b.ID))
 	})
-	if len(plain) > mostOrdered {
+	if len(plain) > maxOrderedRing {
 		return plain
 	}
 	l := linksOf(plain)
@@ -39,7 +39,7 @@ func ringOrder(workers []Worker) []Worker {
 		return plain
 	}
 	order := l.shortest()
-	if l.cost(order)*worthMoving > l.cost(l.ranks()) {
+	if l.cost(order)*minRebalanceSpeedup > l.cost(l.ranks()) {
 		return plain
 	}
 	out := make([]Worker, len(plain))
@@ -70,7 +70,7 @@ func linksOf(workers []Worker) links {
 		for k, b := range workers[:i] {
 			took := max(a.Network.Probes[b.ID], b.Network.Probes[a.ID])
 			if took > 0 {
-				known = append(known, max(1, took.Seconds()/quickest.Seconds()))
+				known = append(known, max(1, took.Seconds()/minProbeTime.Seconds()))
 				l[i][k], l[k][i] = known[len(known)-1], known[len(known)-1]
 			} else if host(a) == host(b) {
 				l[i][k], l[k][i] = 1, 1

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// branchTimeout bounds the wait for branches: without them, sums only take longer.
-const branchTimeout = 3 * time.Second
+// auxiliaryTimeout bounds the wait for auxiliary rings: without them, sums only take longer.
+const auxiliaryTimeout = 3 * time.Second
 
-// branch joins further rings, while all other ranks of r do the same. These branches break and
-// close with c. Either all ranks get their branches or none does: there are none if all ranks
+// joinAuxiliary joins further rings, while all other ranks of r do the same. These auxiliary rings break and
+// close with c. Either all ranks get them or none does: there are none if all ranks
 // share the memory of one machine, or if some cannot reach each other.
-func (c *Conn) branch(ctx context.Context, r *Ring, rings []Membership) ([]*Conn, error) {
+func (c *Conn) joinAuxiliary(ctx context.Context, r *Ring, rings []Membership) ([]*Conn, error) {
 	if far, err := r.anyRank(ctx, !r.Near()); err != nil || !far {
 		return nil, err
 	}
@@ -38,7 +38,7 @@ func (r *Ring) anyRank(ctx context.Context, yes bool) (bool, error) {
 // joinAll joins several rings at once. It returns the connections that were made, and reports
 // whether all were and c is still open.
 func (c *Conn) joinAll(ctx context.Context, rings []Membership) (conns []*Conn, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, branchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, auxiliaryTimeout)
 	defer cancel()
 	conns = make([]*Conn, len(rings))
 	var work sync.WaitGroup
@@ -49,7 +49,7 @@ func (c *Conn) joinAll(ctx context.Context, rings []Membership) (conns []*Conn, 
 	conns = slices.DeleteFunc(conns, func(c *Conn) bool { return c == nil })
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.branches = append(c.branches, conns...)
+	c.auxiliary = append(c.auxiliary, conns...)
 	return conns, len(conns) == len(rings) && !c.closed && c.cause == nil
 }
 

@@ -100,8 +100,8 @@ func (c *Coordinator) replicateUpload(ctx context.Context, root string) error {
 	return c.replicate(ctx, group, &pb.ReplicateRequest{DataRoot: root})
 }
 
-// replicate returns once a majority of the group has verified and synced the files. The others copy
-// them later. The code of the error is DataLoss if a majority found them nowhere.
+// replicate returns once a quorum of the group has verified and synced the files. The others copy
+// them later. The code of the error is DataLoss if a quorum found them nowhere.
 func (c *Coordinator) replicate(ctx context.Context, group raftnode.Peers, r *pb.ReplicateRequest) error {
 	var calls sync.WaitGroup
 	defer calls.Wait()
@@ -144,7 +144,7 @@ func (c *Coordinator) replicateAt(ctx context.Context, id, address string, r *pb
 		_, err := (&storage{c: c}).Replicate(ctx, r)
 		return err
 	}
-	conn, err := c.dials.to(address)
+	conn, err := c.conns.get(address)
 	if err == nil {
 		_, err = pb.NewStorageClient(conn).Replicate(ctx, r)
 	}

@@ -11,16 +11,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 )
 
-// dials holds one connection for each address that this node calls.
-type dials struct {
+// connPool holds one connection for each address that this node calls.
+type connPool struct {
 	options []grpc.DialOption
 
 	mu    sync.Mutex                  // guards conns
 	conns map[string]*grpc.ClientConn // nil after close
 }
 
-func newDials(options []grpc.DialOption) *dials {
-	return &dials{
+func newConnPool(options []grpc.DialOption) *connPool {
+	return &connPool{
 		options: append([]grpc.DialOption{
 			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 2 * keepaliveEvery, Timeout: keepaliveTimeout}),
@@ -33,28 +33,28 @@ func newDials(options []grpc.DialOption) *dials {
 	}
 }
 
-// to returns the connection to an address. The first call creates it.
-func (d *dials) to(address string) (*grpc.ClientConn, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if conn := d.conns[address]; conn != nil {
+// get returns the connection to an address. The first call creates it.
+func (p *connPool) get(address string) (*grpc.ClientConn, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if conn := p.conns[address]; conn != nil {
 		return conn, nil
 	}
-	if d.conns == nil {
+	if p.conns == nil {
 		return nil, raftnode.ErrStopping
 	}
-	conn, err := grpc.NewClient(address, d.options...)
+	conn, err := grpc.NewClient(address, p.options...)
 	if err == nil {
-		d.conns[address] = conn
+		p.conns[address] = conn
 	}
 	return conn, err
 }
 
-func (d *dials) close() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, conn := range d.conns {
+func (p *connPool) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, conn := range p.conns {
 		conn.Close()
 	}
-	d.conns = nil
+	p.conns = nil
 }

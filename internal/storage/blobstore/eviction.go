@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// kept is a file of a store, whole or not.
-type kept struct {
+// storedFile is a file of a store, whole or not.
+type storedFile struct {
 	sub, name string
 	size      int64
 	used      time.Time
@@ -82,7 +82,7 @@ func (s *Store) evictLocked(need int64, keep map[string]bool) error {
 		}
 	}
 	short = max(short, used+need-s.limit)
-	slices.SortFunc(all, func(a, b kept) int { return a.used.Compare(b.used) })
+	slices.SortFunc(all, func(a, b storedFile) int { return a.used.Compare(b.used) })
 	for _, k := range all {
 		if short > 0 && !keep[k.name] {
 			if err := os.Remove(s.path(k.sub, k.name)); err != nil {
@@ -95,7 +95,7 @@ func (s *Store) evictLocked(need int64, keep map[string]bool) error {
 }
 
 // usage returns the bytes of all files, and of those that may be evicted.
-func usage(all []kept, keep map[string]bool) (used, spare int64) {
+func usage(all []storedFile, keep map[string]bool) (used, spare int64) {
 	for _, k := range all {
 		if used += k.size; !keep[k.name] {
 			spare += k.size
@@ -159,7 +159,7 @@ func (s *Store) keep() map[string]bool {
 }
 
 // all lists what the store has.
-func (s *Store) all() (all []kept, err error) {
+func (s *Store) all() (all []storedFile, err error) {
 	for _, sub := range []string{"files", "parts"} {
 		entries, err := os.ReadDir(s.path(sub, ""))
 		if err != nil {
@@ -173,7 +173,7 @@ func (s *Store) all() (all []kept, err error) {
 			if err != nil {
 				return nil, err
 			}
-			all = append(all, kept{sub, e.Name(), info.Size(), info.ModTime()})
+			all = append(all, storedFile{sub, e.Name(), info.Size(), info.ModTime()})
 		}
 	}
 	return all, nil
@@ -191,7 +191,7 @@ func (s *Store) Used() (bytes int64) {
 func (s *Store) full(need int64, inUse int) error {
 	others := ""
 	if inUse > 0 {
-		others = ", with those of named data sets and of jobs that have not ended, and the models and checkpoints that `lockstep delete` removes"
+		others = ", with those of named datasets and of jobs that have not ended, and the models and checkpoints that `lockstep delete` removes"
 	}
 	return fmt.Errorf("%w: they take %s%s, and this machine keeps at most %s (flag --sent-data)", ErrFull, Bytes(need), others, Bytes(s.limit))
 }

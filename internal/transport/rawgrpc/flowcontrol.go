@@ -8,8 +8,8 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// quota tracks the amount that the other side accepts: flow control, and the length of frames.
-type quota struct {
+// flowWindow tracks the amount that the other side accepts: flow control, and the length of frames.
+type flowWindow struct {
 	more chan struct{} // holds one element after the quota has grown
 	done chan struct{} // closed by close
 
@@ -21,16 +21,16 @@ type quota struct {
 	frame      int // longest payload of a frame
 }
 
-func newQuota() quota {
-	return quota{
+func newFlowWindow() flowWindow {
+	return flowWindow{
 		more: make(chan struct{}, 1), done: make(chan struct{}),
-		connection: oldWindow, stream: oldWindow, initial: oldWindow, frame: oldFrame,
+		connection: defaultWindow, stream: defaultWindow, initial: defaultWindow, frame: defaultFrame,
 	}
 }
 
 // take waits until some of want bytes may be sent. It returns how many, and the
 // longest payload of a frame.
-func (q *quota) take(want int) (n, frame int, err error) {
+func (q *flowWindow) take(want int) (n, frame int, err error) {
 	for {
 		q.mu.Lock()
 		n, frame = min(want, q.connection, q.stream), q.frame
@@ -51,7 +51,7 @@ func (q *quota) take(want int) (n, frame int, err error) {
 }
 
 // set applies a setting of the other side.
-func (q *quota) set(s http2.Setting) error {
+func (q *flowWindow) set(s http2.Setting) error {
 	if err := s.Valid(); err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (q *quota) set(s http2.Setting) error {
 	switch s.ID {
 	case http2.SettingInitialWindowSize:
 		if q.stream += int(s.Val) - q.initial; q.stream > maxWindow {
-			return tooWide(q.stream)
+			return windowOverflow(q.stream)
 		}
 		q.initial = int(s.Val)
 		q.wake()
@@ -71,7 +71,7 @@ func (q *quota) set(s http2.Setting) error {
 }
 
 // grow adds to the window of the connection (stream 0) or of the call.
-func (q *quota) grow(stream, n uint32) error {
+func (q *flowWindow) grow(stream, n uint32) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	window := &q.connection
@@ -79,17 +79,17 @@ func (q *quota) grow(stream, n uint32) error {
 		window = &q.stream
 	}
 	if *window += int(n); *window > maxWindow {
-		return tooWide(*window)
+		return windowOverflow(*window)
 	}
 	q.wake()
 	return nil
 }
 
-func tooWide(window int) error {
+func windowOverflow(window int) error {
 	return fmt.Errorf("%w: a window of %d bytes, at most %d", ErrProtocol, window, maxWindow)
 }
 
-func (q *quota) wake() {
+func (q *flowWindow) wake() {
 	select {
 	case q.more <- struct{}{}:
 	default:
@@ -97,7 +97,7 @@ func (q *quota) wake() {
 }
 
 // close ends every wait.
-func (q *quota) close() {
+func (q *flowWindow) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.closed {

@@ -19,12 +19,12 @@ func TestEpochs(t *testing.T) {
 		if i%37 == 0 || i == 49_999 {
 			grown = Epochs(grown, of)
 		}
-		if i < Most && len(grown) != i+1 {
+		if i < MaxEpochs && len(grown) != i+1 {
 			t.Fatalf("%d results of %d epochs", len(grown), i+1)
 		}
 	}
 	want := Epochs(whole, of)
-	if len(want) < Most/2 || len(want) > Most+2 || len(whole) != 50_000 {
+	if len(want) < MaxEpochs/2 || len(want) > MaxEpochs+2 || len(whole) != 50_000 {
 		t.Errorf("%d results stay", len(want))
 	}
 	if len(grown) != len(want) {

@@ -22,8 +22,8 @@ func TestSilence(t *testing.T) {
 			}
 			defer c.Close()
 			begin := time.Now()
-			if err := c.Wait(); !errors.Is(err, errSilent) || time.Since(begin) != idle+answer {
-				t.Errorf("after %s: %v, want %v after %s", time.Since(begin), err, errSilent, idle+answer)
+			if err := c.Wait(); !errors.Is(err, errSilent) || time.Since(begin) != keepaliveTime+keepaliveTimeout {
+				t.Errorf("after %s: %v, want %v after %s", time.Since(begin), err, errSilent, keepaliveTime+keepaliveTimeout)
 			}
 		})
 	})
@@ -39,21 +39,21 @@ func TestSilence(t *testing.T) {
 				_, err := r.Next()
 				return err
 			})
-			if d := time.Since(begin); !errors.Is(err, errSilent) || d < idle+answer || d > 2*idle+answer {
-				t.Errorf("after %s: %v, want %v after %s", d, err, errSilent, idle+answer)
+			if d := time.Since(begin); !errors.Is(err, errSilent) || d < keepaliveTime+keepaliveTimeout || d > 2*keepaliveTime+keepaliveTimeout {
+				t.Errorf("after %s: %v, want %v after %s", d, err, errSilent, keepaliveTime+keepaliveTimeout)
 			}
 		})
 	})
 }
 
-// mailbox is an end of a net.Pipe with room for what was written, as a socket has.
-type mailbox struct {
+// bufferedPipe is an end of a net.Pipe with room for what was written, as a socket has.
+type bufferedPipe struct {
 	net.Conn
 	written chan []byte
 }
 
-func newMailbox(t *testing.T, conn net.Conn) *mailbox {
-	m := &mailbox{conn, make(chan []byte, 100)}
+func newMailbox(t *testing.T, conn net.Conn) *bufferedPipe {
+	m := &bufferedPipe{conn, make(chan []byte, 100)}
 	t.Cleanup(func() { close(m.written) })
 	go func() {
 		for b := range m.written {
@@ -63,7 +63,7 @@ func newMailbox(t *testing.T, conn net.Conn) *mailbox {
 	return m
 }
 
-func (m *mailbox) Write(b []byte) (int, error) {
+func (m *bufferedPipe) Write(b []byte) (int, error) {
 	m.written <- bytes.Clone(b)
 	return len(b), nil
 }

@@ -44,17 +44,17 @@ func (l *leader) liveLocked(j *cluster.Job) *live {
 	return p
 }
 
-// sight identifies what users see of a job: it changes whenever that does.
-type sight struct {
+// jobVersion identifies what users see of a job: it changes whenever that does.
+type jobVersion struct {
 	job     *cluster.Job
 	reports int
 }
 
-func (l *leader) sight(id string) sight {
+func (l *leader) jobVersion(id string) jobVersion {
 	j, _ := l.c.fsm.job(id)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := sight{job: j}
+	s := jobVersion{job: j}
 	if p := l.live[id]; p != nil {
 		s.reports = p.reports
 	}

@@ -10,23 +10,23 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// Patience with a connection on which nothing moves.
+// Timeouts of an idle connection.
 const (
-	idle   = 10 * time.Second // before the other side is pinged
-	answer = 5 * time.Second  // for its answer
+	keepaliveTime    = 10 * time.Second // before the other side is pinged
+	keepaliveTimeout = 5 * time.Second  // for its answer
 )
 
 // errSilent means that the other side is gone or stands still.
 var errSilent = errors.New("no sign of life for 15 s")
 
-// pulse closes a connection whose other side is gone or stands still, although
+// keepalive closes a connection whose other side is gone or stands still, although
 // the network does not say so:
 //
-//	          nothing for idle           nothing for answer
+//	          keepaliveTime              keepaliveTimeout
 //	alive ----------------------> asked --------------------> silent
 //	  ^                            |
 //	  +---- something has moved ---+
-type pulse struct {
+type keepalive struct {
 	ping   func()
 	conn   net.Conn
 	moved  atomic.Uint64 // reads and writes that moved something
@@ -39,13 +39,13 @@ type pulse struct {
 	stopped bool
 }
 
-func (p *pulse) start() {
+func (p *keepalive) start() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.timer = time.AfterFunc(idle, p.look)
+	p.timer = time.AfterFunc(keepaliveTime, p.check)
 }
 
-func (p *pulse) stop() {
+func (p *keepalive) stop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stopped = true
@@ -54,14 +54,14 @@ func (p *pulse) stop() {
 	}
 }
 
-// look asks for a sign of life if nothing has moved since it last ran.
-func (p *pulse) look() {
-	if p.mustAsk() {
+// check pings if nothing has moved since it last ran.
+func (p *keepalive) check() {
+	if p.needsPing() {
 		p.ping() // may be stuck until the connection is closed
 	}
 }
 
-func (p *pulse) mustAsk() bool {
+func (p *keepalive) needsPing() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	moved := p.moved.Load()
@@ -69,10 +69,10 @@ func (p *pulse) mustAsk() bool {
 	case p.stopped:
 	case moved != p.seen:
 		p.seen, p.asked = moved, false
-		p.timer.Reset(idle)
+		p.timer.Reset(keepaliveTime)
 	case !p.asked:
 		p.asked = true
-		p.timer.Reset(answer)
+		p.timer.Reset(keepaliveTimeout)
 		return true
 	default:
 		p.silent.Store(true)
@@ -82,7 +82,7 @@ func (p *pulse) mustAsk() bool {
 }
 
 // Read implements io.Reader: it reads from the connection.
-func (p *pulse) Read(b []byte) (int, error) {
+func (p *keepalive) Read(b []byte) (int, error) {
 	n, err := p.conn.Read(b)
 	if n > 0 {
 		p.moved.Add(1)

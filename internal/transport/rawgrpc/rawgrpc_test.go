@@ -70,7 +70,7 @@ func readAll(r *Request) ([][]byte, error) {
 
 // messages are some of random bytes and awkward lengths.
 func messages(r *rand.Rand) [][]byte {
-	lengths := []int{0, 1, 47, oldFrame - prefixSize, oldFrame, oldWindow, maxFrame + 1, r.IntN(3 << 20)}
+	lengths := []int{0, 1, 47, defaultFrame - prefixSize, defaultFrame, defaultWindow, maxFrame + 1, r.IntN(3 << 20)}
 	all := make([][]byte, len(lengths))
 	for i, n := range lengths {
 		all[i] = make([]byte, n)

@@ -11,27 +11,27 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
-// dataNotes says of which versions of data sets this node may have files. It is a folder with a
+// datasetMarkers says of which versions of datasets this node may have files. It is a folder with a
 // file for each, which is named as cluster.DataRef does and has the data root. So a node that was
 // down while a version was removed knows what to delete. Only one goroutine uses it.
-type dataNotes struct {
+type datasetMarkers struct {
 	dir   string
 	roots map[string]string // by DataRef
 }
 
-func openDataNotes(dir string) (*dataNotes, error) {
-	n := &dataNotes{dir: dir, roots: map[string]string{}}
+func openDatasetMarkers(dir string) (*datasetMarkers, error) {
+	n := &datasetMarkers{dir: dir, roots: map[string]string{}}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("notes of data sets: %w", err)
+		return nil, fmt.Errorf("notes of datasets: %w", err)
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("notes of data sets: %w", err)
+		return nil, fmt.Errorf("notes of datasets: %w", err)
 	}
 	for _, e := range entries {
 		root, err := os.ReadFile(filepath.Join(dir, e.Name()))
 		if err != nil {
-			return nil, fmt.Errorf("notes of data sets: %w", err)
+			return nil, fmt.Errorf("notes of datasets: %w", err)
 		}
 		if blobstore.IsID(string(root)) { // otherwise the disk was full, and add writes it again
 			n.roots[e.Name()] = string(root)
@@ -41,7 +41,7 @@ func openDataNotes(dir string) (*dataNotes, error) {
 }
 
 // add notes a version before its files are copied.
-func (n *dataNotes) add(ref, root string) error {
+func (n *datasetMarkers) add(ref, root string) error {
 	if n.roots[ref] == root {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (n *dataNotes) add(ref, root string) error {
 
 // removed returns the versions that the register no longer has, unless another one that it has, or
 // does not know yet, has the same files.
-func (n *dataNotes) removed(state *cluster.State) (refs []string) {
+func (n *datasetMarkers) removed(state *cluster.State) (refs []string) {
 	needed := map[string]bool{}
 	for ref, root := range n.roots {
 		if !state.DataRemoved(ref) {
@@ -67,7 +67,7 @@ func (n *dataNotes) removed(state *cluster.State) (refs []string) {
 }
 
 // forget ends a note after the files were deleted.
-func (n *dataNotes) forget(ref string) error {
+func (n *datasetMarkers) forget(ref string) error {
 	delete(n.roots, ref)
 	if err := os.Remove(filepath.Join(n.dir, ref)); !errors.Is(err, fs.ErrNotExist) {
 		return err

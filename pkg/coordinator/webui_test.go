@@ -10,7 +10,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Every node serves the page on its own port, and what users ask there reaches the leader.
+// Every node serves the web UI on its own port, and what users ask there reaches the leader.
 func TestPageOfAnyNode(t *testing.T) {
 	g := newGroup(t, 3)
 	node := g.follower()
@@ -34,7 +34,7 @@ func TestPageOfAnyNode(t *testing.T) {
 		return answer.StatusCode, string(text)
 	}
 	if code, text := ask("GET", "/", ""); code != http.StatusOK || !strings.Contains(text, "<title>lockstep</title>") {
-		t.Errorf("the page is %d %s", code, text)
+		t.Errorf("the web UI is %d %s", code, text)
 	}
 	if code, text := ask("POST", "/api/jobs", `{"file":""}`); code != http.StatusUnprocessableEntity || !strings.Contains(text, `"job.yaml:1:1: no name"`) {
 		t.Errorf("an empty job file gets %d %s", code, text)
@@ -44,7 +44,7 @@ func TestPageOfAnyNode(t *testing.T) {
 	if err := json.Unmarshal([]byte(text), &made); err != nil || code != http.StatusOK {
 		t.Fatalf("submit: %d %s", code, text)
 	}
-	g.eventually("reason on the page", func() bool {
+	g.eventually("reason on the web UI", func() bool {
 		_, text := ask("GET", "/api/runs", "")
 		return strings.Contains(text, made.ID) && strings.Contains(text, "waiting for workers")
 	})

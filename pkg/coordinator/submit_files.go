@@ -18,7 +18,7 @@ import (
 )
 
 // receive checks a submitted job on the files that it names: those that were sent with it or
-// for a named data set, or those of this machine that jobs may read.
+// for a named dataset, or those of this machine that jobs may read.
 func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
 	if r.DataRoot == blobstore.Unsent {
 		return nil, errUnsent
@@ -55,7 +55,7 @@ func (c *Coordinator) scopeFor(role secure.Role) (*pathscope.Scope, error) {
 
 // receiveSent checks a job on files that were sent.
 func (c *Coordinator) receiveSent(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
-	if err := c.data.store.Fetch(ctx, r.DataRoot, c.data.sources(nil), c.data.patience); err != nil {
+	if err := c.data.store.Fetch(ctx, r.DataRoot, c.data.sources(nil), c.data.timeout); err != nil {
 		if errors.Is(err, blobstore.ErrAbsent) {
 			err = missingData{err}
 		}

@@ -10,13 +10,13 @@ import (
 )
 
 const (
-	// worthMoving is the speed-up of a step that is worth moving lanes for. Every move
+	// minRebalanceSpeedup is the speed-up of a step that is worth moving lanes for. Every move
 	// costs the job a few tenths of a second.
-	worthMoving = 1.25
-	// moveAfter is the minimum age of a generation before its lanes move. It doubles with
-	// every generation in a row that was started to move lanes, up to moveAfterMost.
-	moveAfter     = 10 * time.Second
-	moveAfterMost = 10 * time.Minute
+	minRebalanceSpeedup = 1.25
+	// rebalanceAfter is the minimum age of a generation before its lanes move. It doubles with
+	// every generation in a row that was started to move lanes, up to maxRebalanceAfter.
+	rebalanceAfter    = 10 * time.Second
+	maxRebalanceAfter = 10 * time.Minute
 )
 
 // Pace is the speed at which a worker computes its lanes of a job, not counting the time
@@ -27,8 +27,8 @@ type Pace struct {
 	Records    float64 // records per second
 }
 
-// paces returns the records per second of each worker in job j, or 0 if unknown.
-func paces(j *Job, workers []Worker) []float64 {
+// throughputs returns the records per second of each worker in job j, or 0 if unknown.
+func throughputs(j *Job, workers []Worker) []float64 {
 	out := make([]float64, len(workers))
 	for i, w := range workers {
 		if w.Pace.Job == j.ID {
@@ -40,18 +40,18 @@ func paces(j *Job, workers []Worker) []float64 {
 
 // stepTime returns how long a step takes the slowest worker if the workers have these
 // lanes. The unit depends only on the job.
-func stepTime(lanes [][]int, paces []float64) (longest float64) {
+func stepTime(lanes [][]int, throughputs []float64) (longest float64) {
 	for i, own := range lanes {
-		longest = max(longest, float64(len(own))/paces[i])
+		longest = max(longest, float64(len(own))/throughputs[i])
 	}
 	return longest
 }
 
-// withoutSlow leaves out workers that are so slow that steps are faster without them. It
+// withoutStragglers leaves out workers that are so slow that steps are faster without them. It
 // keeps the minimum number of workers, and one that holds the state of the job.
-func (p *planner) withoutSlow(j *Job, workers []Worker) []Worker {
+func (p *planner) withoutStragglers(j *Job, workers []Worker) []Worker {
 	for len(workers) > j.MinWorkers {
-		known := paces(j, workers)
+		known := throughputs(j, workers)
 		if slices.Min(known) == 0 {
 			return workers
 		}
@@ -60,7 +60,7 @@ func (p *planner) withoutSlow(j *Job, workers []Worker) []Worker {
 		others := slices.Delete(slices.Clone(known), i, i+1)
 		with := stepTime(shard.AssignLanes(j.Lanes, len(workers), known), known)
 		without := stepTime(shard.AssignLanes(j.Lanes, len(rest), others), others)
-		if with < worthMoving*without || j.Floor() != nil && !slices.ContainsFunc(rest, func(w Worker) bool { return p.holds(j, w) }) {
+		if with < minRebalanceSpeedup*without || j.Floor() != nil && !slices.ContainsFunc(rest, func(w Worker) bool { return p.holds(j, w) }) {
 			return workers
 		}
 		workers = rest
@@ -70,7 +70,7 @@ func (p *planner) withoutSlow(j *Job, workers []Worker) []Worker {
 
 // balance moves lanes of a running job from slow workers to fast ones, if that pays off.
 func (p *planner) balance(j *Job) {
-	wait := min(moveAfter<<min(j.Balanced, 16), moveAfterMost)
+	wait := min(rebalanceAfter<<min(j.Balanced, 16), maxRebalanceAfter)
 	if len(j.Members) < 2 || p.since(j.GenerationAt) < wait || !p.due(j) {
 		return
 	}
@@ -82,9 +82,9 @@ func (p *planner) balance(j *Job) {
 			return
 		}
 	}
-	chosen := p.withoutSlow(j, members)
-	known := paces(j, chosen)
-	if stepTime(lanes, paces(j, members)) < worthMoving*stepTime(shard.AssignLanes(j.Lanes, len(chosen), known), known) {
+	chosen := p.withoutStragglers(j, members)
+	known := throughputs(j, chosen)
+	if stepTime(lanes, throughputs(j, members)) < minRebalanceSpeedup*stepTime(shard.AssignLanes(j.Lanes, len(chosen), known), known) {
 		return
 	}
 	p.start(j, chosen, nil, unbalanced(j, members, chosen))

@@ -1,5 +1,5 @@
-// Package detmath computes elementary functions with the same bits on every
-// machine. Those of package math differ in their last bits from one processor to
+// Package detmath computes elementary functions deterministically: results are bit-identical
+// on every machine. Those of package math differ in their last bits from one CPU to
 // another, so a model that depended on them would, too.
 //
 // The functions use only operations that IEEE 754 rounds alike everywhere, and

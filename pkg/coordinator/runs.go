@@ -26,7 +26,7 @@ const runsDir = "runs"
 type records struct {
 	c     *Coordinator
 	store runs.Store
-	index *runs.Index // lists them on the page
+	index *runs.Index // lists them on the web UI
 
 	mu   sync.Mutex      // guards busy
 	busy map[string]bool // jobs that are being recorded
@@ -42,7 +42,7 @@ func newRecords(c *Coordinator) *records {
 // run records jobs until ctx ends, and returns when all their files are written.
 func (r *records) run(ctx context.Context) {
 	defer r.following.Wait()
-	r.following.Go(func() { _, _ = r.index.List() }) // so that the page opens quickly the first time
+	r.following.Go(func() { _, _ = r.index.List() }) // so that the web UI opens quickly the first time
 	for pause(ctx, recordEvery) == nil {
 		for _, j := range r.c.fsm.jobs() {
 			if r.begin(j) {
@@ -86,7 +86,7 @@ func (r *records) follow(ctx context.Context, id string) {
 
 // copy watches a job until it has ended, and passes all updates to its recorder.
 func (r *records) copy(ctx context.Context, run *runs.Recorder) error {
-	conn, err := r.c.dials.to(r.c.conf.Advertise)
+	conn, err := r.c.conns.get(r.c.conf.Advertise)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (r *records) describe(ctx context.Context, run *runs.Recorder) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	conn, err := r.c.dials.to(r.c.conf.Advertise)
+	conn, err := r.c.conns.get(r.c.conf.Advertise)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func TestLeaderWaitsWhileWorkersArrive(t *testing.T) {
 		settled        bool
 	}{
 		{ttl - 1, 0, false}, {ttl, 0, true}, {ttl, ttl - time.Millisecond, false}, {2 * ttl, 2*ttl - time.Millisecond, false},
-		{2 * ttl, 2*ttl - conf.ReconnectGrace, true}, {settleMost * ttl, settleMost * ttl, true},
+		{2 * ttl, 2*ttl - conf.ReconnectGrace, true}, {maxSettleFactor * ttl, maxSettleFactor * ttl, true},
 	} {
 		l := &leader{c: &Coordinator{fsm: f, conf: conf}, since: began, arrived: began.Add(c.arrived)}
 		if got := l.view(began.Add(c.after)).Settled; got != c.settled {

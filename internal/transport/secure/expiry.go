@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// announced is how long before its end a certificate should be renewed.
-	announced = 30 * 24 * time.Hour
-	// announceAgain is the interval between equal warnings about a certificate.
-	announceAgain = 12 * time.Hour
-	// lookAgain is the interval in which a process looks whether its files are still in order.
-	lookAgain = time.Minute
+	// expiryNotice is how long before its end a certificate should be renewed.
+	expiryNotice = 30 * 24 * time.Hour
+	// warnInterval is the interval between equal warnings about a certificate.
+	warnInterval = 12 * time.Hour
+	// checkInterval is the interval in which a process looks whether its files are still in order.
+	checkInterval = time.Minute
 )
 
 // Unusable is the end of a certificate whose files do not work, for example because only one of them
@@ -60,11 +60,11 @@ func ReadCertificate(path string) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// Soon says how soon a certificate ends if it should be renewed now; otherwise it returns "".
-func Soon(ends, now time.Time) string {
+// ExpiryWarning says how soon a certificate ends if it should be renewed now; otherwise it returns "".
+func ExpiryWarning(ends, now time.Time) string {
 	left := ends.Sub(now)
 	switch {
-	case ends.IsZero() || left > announced:
+	case ends.IsZero() || left > expiryNotice:
 		return ""
 	case ends.Equal(Unusable):
 		return "cannot be used"
@@ -77,12 +77,12 @@ func Soon(ends, now time.Time) string {
 // Announce calls warn while the certificate of this process should be renewed or its files do not
 // work: at once, when the reason changes, and twice a day, until ctx ends.
 func (c Config) Announce(ctx context.Context, warn func(problem string)) {
-	look := time.NewTicker(lookAgain)
+	look := time.NewTicker(checkInterval)
 	defer look.Stop()
 	var said string
 	var at time.Time
 	for c.Enabled() {
-		if problem := c.problem(time.Now()); problem != said || time.Since(at) >= announceAgain {
+		if problem := c.problem(time.Now()); problem != said || time.Since(at) >= warnInterval {
 			if said, at = problem, time.Now(); problem != "" {
 				warn(problem)
 			}
@@ -102,8 +102,8 @@ func (c Config) problem(now time.Time) string {
 		return fmt.Sprintf("the certificate's files cannot be used, so the former ones count until this process restarts: "+
 			"copy --tls-cert and --tls-key together, readable for this process: %v", err)
 	}
-	if soon := Soon(ends, now); soon != "" {
-		return "the certificate " + soon + ": create a new one with `lockstep certs` and replace the files; no restart is needed"
+	if warning := ExpiryWarning(ends, now); warning != "" {
+		return "the certificate " + warning + ": create a new one with `lockstep certs` and replace the files; no restart is needed"
 	}
 	return ""
 }

@@ -6,32 +6,32 @@ import (
 	"time"
 )
 
-// ways chooses how each vector of integers is summed. Besides the plain ring there is one
+// selector chooses how each vector of integers is summed. Besides the plain ring there is one
 // alternative for short vectors (shortcuts.go) and one for long vectors (stripes.go). The ranks
-// time both ways with the first vectors of each length, and all keep the alternative if it saves
+// time both algorithms with the first vectors of each length, and all keep the alternative if it saves
 // at least 5 %. Sums of integers do not depend on their order, so the choice changes no bit.
-type ways struct {
+type selector struct {
 	conn        *Conn // of the ring
 	short, long alternative
 	trials      map[int]*trial // by the length of the vector
 }
 
-// alternative is a way to sum that needs further connections.
+// alternative is an algorithm that needs further connections.
 type alternative struct {
 	asked bool // the ranks have decided whether to connect it
 	// sum is nil unless all ranks are connected.
 	sum func(ctx context.Context, r *Ring, v []int32) error
 }
 
-// trial compares both ways for vectors of one length.
+// trial compares both algorithms for vectors of one length.
 type trial struct {
-	sums int              // that were timed; the two ways take turns
-	best [2]time.Duration // by way
-	over bool
-	way  int // the result
+	sums      int              // that were timed; the two algorithms take turns
+	best      [2]time.Duration // by algorithm
+	over      bool
+	algorithm int // the result
 }
 
-// The ways of a trial.
+// The algorithms of a trial.
 const (
 	byRing = iota
 	byAlternative
@@ -41,15 +41,15 @@ const (
 const trials = 6
 
 // alternativeFor returns the alternative for vectors of n numbers.
-func (w *ways) alternativeFor(n int) *alternative {
-	if n > mostHalved {
+func (w *selector) alternativeFor(n int) *alternative {
+	if n > maxHalvingLen {
 		return &w.long
 	}
 	return &w.short
 }
 
 // sum is Ring.SumInt32.
-func (w *ways) sum(ctx context.Context, r *Ring, v []int32) error {
+func (w *selector) sum(ctx context.Context, r *Ring, v []int32) error {
 	a := w.alternativeFor(len(v))
 	if !a.asked {
 		a.asked = true
@@ -69,31 +69,31 @@ func (w *ways) sum(ctx context.Context, r *Ring, v []int32) error {
 		}
 	}
 	if t.over {
-		return a.by(ctx, r, v, t.way)
+		return a.by(ctx, r, v, t.algorithm)
 	}
-	way, began := t.sums%2, time.Now()
-	err := a.by(ctx, r, v, way)
-	t.best[way] = min(t.best[way], time.Since(began))
+	algorithm, began := t.sums%2, time.Now()
+	err := a.by(ctx, r, v, algorithm)
+	t.best[algorithm] = min(t.best[algorithm], time.Since(began))
 	t.sums++
 	return err
 }
 
 // first sums the first short or long vector round the ring, and then connects its alternative.
-func (w *ways) first(ctx context.Context, r *Ring, v []int32) error {
+func (w *selector) first(ctx context.Context, r *Ring, v []int32) error {
 	began, before := time.Now(), r.sent
 	if err := sum(ctx, r, v, Int32); err != nil {
 		return err
 	}
-	if len(v) <= mostHalved {
+	if len(v) <= maxHalvingLen {
 		return w.connectShortcuts(ctx, r)
 	}
 	segments := max(1, (r.sent-before)/int64(r.opts.SegmentBytes))
 	return w.connectStripes(ctx, r, time.Since(began)/time.Duration(segments))
 }
 
-// by sums v in one of the two ways.
-func (a *alternative) by(ctx context.Context, r *Ring, v []int32, way int) error {
-	if way == byRing {
+// by sums v in one of the two algorithms.
+func (a *alternative) by(ctx context.Context, r *Ring, v []int32, algorithm int) error {
+	if algorithm == byRing {
 		return sum(ctx, r, v, Int32)
 	}
 	if r.broken = a.sum(ctx, r, v); r.broken == nil {
@@ -109,9 +109,9 @@ func (t *trial) decide(ctx context.Context, r *Ring) error {
 		times[i] = int32(min(d.Microseconds(), int64(math.MaxInt32/r.size)))
 	}
 	err := sum(ctx, r, times, Int32)
-	t.over, t.way = true, byRing
+	t.over, t.algorithm = true, byRing
 	if times[byAlternative] < times[byRing]-times[byRing]/20 {
-		t.way = byAlternative
+		t.algorithm = byAlternative
 	}
 	return err
 }
