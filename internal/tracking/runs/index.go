@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"runtime"
 	"slices"
@@ -20,9 +19,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
-// Index lists the runs of a store again and again. It keeps what it has read, and reads only
-// the runs that have changed since: a list of 10,000 runs takes about 50 ms. The store has a file
-// with what an index knew, which makes the first list as quick. It may be used concurrently.
+// Index lists the runs of a store. It caches what it has read, in memory and in a file that all
+// processes share, and reads only the runs that have changed since. It is safe for concurrent use.
 type Index struct {
 	store Store
 
@@ -30,8 +28,8 @@ type Index struct {
 
 	mu       sync.Mutex // guards what follows
 	known    map[string]*Row
-	unsaved  int   // rows that the file in the store lacks
-	revision int64 // grows with each change that is noticed
+	unsaved  map[string]bool // IDs whose rows in the index file are outdated
+	revision int64           // grows with each change that is noticed
 }
 
 // Listing holds the runs that an Index found.
@@ -46,7 +44,7 @@ type Row struct {
 	ID    string
 	Begun int64  // when its job was submitted, in microseconds since 1970
 	Ended bool   // its training is over, whatever its outcome
-	Text  []byte // its Summary as JSON; nil if the folder is no run
+	Text  []byte // its Summary as JSON; nil if the folder is not a run
 
 	// Changed and Size are those of the file that the row is of.
 	Changed, Size int64
@@ -64,7 +62,7 @@ func (r *Row) Summary() (s Summary) {
 
 // NewIndex returns an index of the store.
 func NewIndex(s Store) *Index {
-	x := &Index{store: s, name: rand.Text(), known: map[string]*Row{}}
+	x := &Index{store: s, name: rand.Text(), known: map[string]*Row{}, unsaved: map[string]bool{}}
 	x.load()
 	return x
 }
@@ -95,7 +93,7 @@ func (x *Index) List() (Listing, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.forget(files)
-	if x.unsaved > maxUnsaved {
+	if len(x.unsaved) > maxUnsaved {
 		x.save()
 	}
 	all := x.rows(files)
@@ -104,16 +102,19 @@ func (x *Index) List() (Listing, error) {
 
 // forget leaves out the runs that are known but have no file any more.
 func (x *Index) forget(files []file) {
-	gone := len(x.known) - len(files)
-	if gone <= 0 {
+	if len(x.known) <= len(files) {
 		return
 	}
 	there := make(map[string]bool, len(files))
 	for _, f := range files {
 		there[f.id] = true
 	}
-	maps.DeleteFunc(x.known, func(id string, _ *Row) bool { return !there[id] })
-	x.unsaved += gone
+	for id := range x.known {
+		if !there[id] {
+			delete(x.known, id)
+			x.unsaved[id] = true
+		}
+	}
 }
 
 func (x *Index) listing(rows []*Row, total int) Listing {
@@ -188,7 +189,7 @@ func newestFirst(a, b *Row) int {
 // read brings what is known of these files up to date. It reads only those that have changed.
 func (x *Index) read(files []file) {
 	found := make([]*Row, len(files))
-	parallel(len(files), func(i int) { found[i] = x.look(files[i]) })
+	parallel(len(files), func(i int) { found[i] = x.row(files[i]) })
 	for _, r := range found {
 		if x.known[r.ID] == r {
 			continue
@@ -197,7 +198,7 @@ func (x *Index) read(files []file) {
 		r.revision = x.revision
 		x.known[r.ID] = r
 		if r.Ended { // others change soon
-			x.unsaved++
+			x.unsaved[r.ID] = true
 		}
 	}
 }
@@ -230,9 +231,9 @@ func parallel(n int, do func(int)) {
 	_ = g.Wait() // none returns an error
 }
 
-// look returns the run of a file: the row that is known, or another if that has changed. The caller
-// holds the lock, and writes to known only after all calls of look.
-func (x *Index) look(f file) *Row {
+// row returns the run of a file: the row that is known, or another if that has changed. The caller
+// holds the lock, and writes to known only after all calls of row.
+func (x *Index) row(f file) *Row {
 	old := x.known[f.id]
 	if old != nil && old.Changed == f.changed && old.Size == f.size && (old.Text == nil || old.Ended && !old.Lost || old.Lost != x.store.recording(f.id)) {
 		return old

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	bolt "go.etcd.io/bbolt"
+
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
 
@@ -79,7 +81,7 @@ func TestIndexIsKept(t *testing.T) {
 	}
 }
 
-// An index file that is damaged, outdated or missing is made anew.
+// An index file that is damaged, outdated or missing is rebuilt.
 func TestIndexIsRebuilt(t *testing.T) {
 	s := Store{t.TempDir()}
 	const n = maxUnsaved + 10
@@ -91,29 +93,67 @@ func TestIndexIsRebuilt(t *testing.T) {
 		t.Fatal(err)
 	}
 	forge(t, s, "run-00003")
-	outdated := bytes.Replace(good, []byte(" StepsPerEpoch"), []byte(" StepsPerPhase"), 1)
-	sum(outdated)
-	flipped := bytes.Clone(good)
-	flipped[len(flipped)/2]++
-	for name, text := range map[string][]byte{"missing": nil, "empty": {}, "short": good[:len(good)/2], "flipped": flipped, "outdated": outdated, "foreign": []byte("not an index")} {
-		if err := os.WriteFile(path, text, 0o644); err != nil {
-			t.Fatal(err)
+	meta := 2 * os.Getpagesize()
+	for name, text := range map[string][]byte{
+		"missing": nil, "empty": {}, "foreign": []byte("not an index"),
+		"truncated":     good[:meta],
+		"zeroed pages":  append(bytes.Clone(good[:meta]), make([]byte, len(good)-meta)...),
+		"garbled pages": append(bytes.Clone(good[:meta]), bytes.Repeat([]byte{0xff}, len(good)-meta)...),
+		"changed value": bytes.ReplaceAll(good, []byte("succeeded"), []byte("succeedee")),
+		"changed key":   bytes.ReplaceAll(good, []byte("run-00007"), []byte("run-00003")),
+		"outdated":      bytes.ReplaceAll(good, []byte(" StepsPerEpoch"), []byte(" StepsPerPhase")),
+	} {
+		err := os.Remove(path)
+		if text != nil {
+			err = errors.Join(err, os.WriteFile(path, text, 0o600))
 		}
-		if text == nil {
-			if err := os.Remove(path); err != nil {
-				t.Fatal(err)
-			}
+		if err != nil {
+			t.Fatal(err)
 		}
 		if got := states(t, s); got["succeeded"] != n-1 || got["cancelled"] != 1 {
 			t.Errorf("%s: %v", name, got)
 		}
-		if now, err := os.ReadFile(path); err != nil || len(now) < len(good)*9/10 || bytes.Equal(now, text) {
-			t.Errorf("%s: %d bytes were written, %v", name, len(now), err)
+		if rows := len(NewIndex(s).known); rows != n {
+			t.Errorf("%s: the rebuilt file has %d rows, want %d", name, rows, n)
 		}
 	}
 }
 
-// Several processes may write the file at once, and leave no other.
+// While another process holds the file, as one that is suspended would, lists are complete. The
+// rows are saved once it is free.
+func TestIndexIsLocked(t *testing.T) {
+	s := Store{t.TempDir()}
+	const n = maxUnsaved + 10
+	many(t, s, n)
+	other, err := bolt.Open(filepath.Join(s.Dir, indexFile), 0o600, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	x := NewIndex(s)
+	all, err := x.List()
+	if err := errors.Join(err, other.Close()); err != nil || all.Total != n {
+		t.Fatalf("%d runs, %v", all.Total, err)
+	}
+	if _, err := x.List(); err != nil || len(NewIndex(s).known) != n {
+		t.Errorf("the file has %d rows, %v; want %d", len(NewIndex(s).known), err, n)
+	}
+}
+
+// Deleted runs leave the file.
+func TestIndexForgets(t *testing.T) {
+	s := Store{t.TempDir()}
+	many(t, s, maxUnsaved+10)
+	states(t, s)
+	if err := s.Prune(3, func(string) bool { return false }); err != nil {
+		t.Fatal(err)
+	}
+	if got, rows := states(t, s), len(NewIndex(s).known); got["succeeded"] != 3 || rows != 3 {
+		t.Errorf("listed %v; the file has %d rows, want 3", got, rows)
+	}
+}
+
+// Several indexes use the file at once. Its lock belongs to the open file, so they exclude each
+// other as processes do.
 func TestIndexIsShared(t *testing.T) {
 	s := Store{t.TempDir()}
 	const n = maxUnsaved + 10
@@ -131,7 +171,8 @@ func TestIndexIsShared(t *testing.T) {
 		})
 	}
 	at.Wait()
-	if entries, err := os.ReadDir(s.Dir); err != nil || len(entries) != n+1 {
-		t.Errorf("%d files, %v; want %d", len(entries), err, n+1)
+	states(t, s)
+	if entries, err := os.ReadDir(s.Dir); err != nil || len(entries) != n+1 || len(NewIndex(s).known) != n {
+		t.Errorf("%d files, %v; want %d, and an index of all runs", len(entries), err, n+1)
 	}
 }

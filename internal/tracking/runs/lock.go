@@ -15,12 +15,12 @@ import (
 // recorder was killed.
 const lockFile = "lock"
 
-// lockPatience bounds the wait for the lock, which readers hold for a moment.
-const lockPatience = time.Second
+// recorderLockTimeout bounds the wait for the lock, which readers hold for a moment.
+const recorderLockTimeout = time.Second
 
 // lock marks the run as being recorded until the result is closed.
 func (s Store) lock(id string) (io.Closer, error) {
-	for began := time.Now(); time.Since(began) <= lockPatience; time.Sleep(time.Millisecond) {
+	for began := time.Now(); time.Since(began) <= recorderLockTimeout; time.Sleep(time.Millisecond) {
 		lock, err := filelock.TryLock(s.file(id, lockFile))
 		switch {
 		case err == nil:

@@ -49,7 +49,7 @@ type Recorder struct {
 // interrupted is the state of a run whose recorder was closed, or killed, before the job ended.
 const interrupted = "interrupted"
 
-// Continue goes on with the run of that name, or begins it.
+// Continue resumes the run of that name, or begins it.
 func (s Store) Continue(id string) (*Recorder, error) {
 	r, err := s.open(id)
 	var steps []jobjson.Point
@@ -127,11 +127,11 @@ func (rec *Recorder) Update(job *pb.Job, steps []*pb.StepPoint) error {
 	}
 	for _, p := range steps {
 		if rec.steps.Add(p) {
-			rec.board1(now, p)
+			rec.boardStep(now, p)
 		}
 	}
 	// What the job waits for must not wait itself: the next update may be hours away.
-	soon := job != nil && (job.GetState() != rec.job.GetState() || job.GetReason() != rec.job.GetReason() || !slices.Equal(job.GetWarnings(), rec.job.GetWarnings()))
+	urgent := job != nil && (job.GetState() != rec.job.GetState() || job.GetReason() != rec.job.GetReason() || !slices.Equal(job.GetWarnings(), rec.job.GetWarnings()))
 	if job != nil {
 		rec.job = job
 	}
@@ -139,7 +139,7 @@ func (rec *Recorder) Update(job *pb.Job, steps []*pb.StepPoint) error {
 		rec.boardEpoch(now, e)
 		rec.epochs = int(e.GetEpoch()) + 1
 	}
-	if !soon && now.Sub(rec.written) < writeEvery {
+	if !urgent && now.Sub(rec.written) < writeEvery {
 		return nil
 	}
 	return rec.write(now)
@@ -177,8 +177,8 @@ func (rec *Recorder) Close(events []*pb.Event, model string) error {
 	return errors.Join(rec.write(now), rec.scalars.err, rec.board.Close(), rec.lock.Close())
 }
 
-// board1 writes a step for TensorBoard.
-func (rec *Recorder) board1(now time.Time, p *pb.StepPoint) {
+// boardStep writes a step for TensorBoard.
+func (rec *Recorder) boardStep(now time.Time, p *pb.StepPoint) {
 	rec.boardValues(now, p.GetGlobalStep(), "train", &p.Loss, p.GetMetrics())
 	rec.scalars.add(now, p.GetGlobalStep(), "learning_rate", p.GetLearningRate())
 	if norm := p.GetGradientNorm(); norm != 0 {

@@ -109,7 +109,7 @@ func (s Store) Find(id string) (string, error) {
 	}
 	var names, begin []string
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), indexFile) {
+		if strings.HasPrefix(e.Name(), indexPrefix) {
 			continue
 		}
 		names = append(names, e.Name())
@@ -155,13 +155,13 @@ func (s Store) Has(id string) bool {
 
 // Prune deletes the oldest runs that have ended, until at most the given number is left. It keeps
 // those in use.
-func (s Store) Prune(most int, used func(id string) bool) error {
+func (s Store) Prune(limit int, used func(id string) bool) error {
 	entries, err := os.ReadDir(s.Dir)
-	if err != nil || len(entries) <= most {
+	if err != nil || len(entries) <= limit {
 		return err
 	}
 	all, err := NewIndex(s).List()
-	for i := len(all.Rows) - 1; i >= most; i-- {
+	for i := len(all.Rows) - 1; i >= limit; i-- {
 		if r := all.Rows[i]; r.Ended && !used(r.ID) {
 			err = errors.Join(err, s.Delete(r.ID))
 		}
