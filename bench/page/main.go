@@ -1,4 +1,4 @@
-// Page measures how quickly the web page of a coordinator shows many runs, and the memory that
+// Page measures how quickly the web UI of a coordinator shows many runs, and the memory that
 // the coordinator takes for them:
 //
 //	go run ./bench/page --lockstep PROGRAM > bench/results/page.md
@@ -32,7 +32,7 @@ func main() {
 	program := flag.String("lockstep", "lockstep", "the program")
 	chromium := flag.String("browser", "/usr/bin/chromium", "path of Chromium")
 	count := flag.Int("runs", 10000, "number of runs")
-	opens := flag.Int("opens", 5, "how often to open the page")
+	opens := flag.Int("opens", 5, "how often to open the web UI")
 	dir := flag.String("dir", "", "folder that keeps the runs for the next measurement (default: a temporary one)")
 	flag.Parse()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
@@ -61,10 +61,10 @@ func measure(ctx context.Context, program, chromium, dir string, count, opens in
 	if err != nil {
 		return err
 	}
-	if err := os.RemoveAll(filepath.Join(store.Dir, ".index")); err != nil { // of an earlier measurement
+	if err := os.RemoveAll(filepath.Join(store.Dir, ".index.db")); err != nil { // of an earlier measurement
 		return err
 	}
-	fmt.Printf("# The web page with many runs\n\n%d cores, %s, %s. A coordinator with %d runs of %d steps each; Chromium on the same machine.\n\n", runtime.NumCPU(), runtime.Version(),
+	fmt.Printf("# The web UI with many runs\n\n%d cores, %s, %s. A coordinator with %d runs of %d steps each; Chromium on the same machine.\n\n", runtime.NumCPU(), runtime.Version(),
 		time.Now().Format(time.DateOnly), count, len(steps))
 	fmt.Println("| | newest runs shown, ms | all runs in the table, ms |\n|---|---:|---:|")
 	conf := localcluster.Config{Program: program, Coordinators: 1, Dir: dir, Ready: answers}
@@ -92,7 +92,7 @@ type times struct {
 	peak         int64     // memory of the coordinator, in bytes
 }
 
-// visit starts a coordinator and a browser, and opens the page some times.
+// visit starts a coordinator and a browser, and opens the web UI some times.
 func visit(ctx context.Context, conf localcluster.Config, chromium string, count, opens int) (t times, err error) {
 	c, err := localcluster.Start(ctx, conf)
 	if err != nil {
@@ -104,12 +104,11 @@ func visit(ctx context.Context, conf localcluster.Config, chromium string, count
 		return t, err
 	}
 	defer page.Close()
-	script := map[string]any{"source": fmt.Sprintf(watch, count)}
-	if err := page.Call(ctx, "Page.addScriptToEvaluateOnNewDocument", script, nil); err != nil {
+	if err := page.Preload(fmt.Sprintf(watch, count)); err != nil {
 		return t, err
 	}
 	for range opens {
-		first, whole, err := open(ctx, page, "http://"+c.Coordinators()[0])
+		first, whole, err := open(page, "http://"+c.Coordinators()[0])
 		if err != nil {
 			return t, err
 		}
@@ -135,7 +134,7 @@ func fill(ctx context.Context, program, dir, to string, count int) error {
 	if err != nil {
 		return err
 	}
-	for _, path := range forTensorBoard { // most of the bytes, and the page does not read them
+	for _, path := range forTensorBoard { // most of the bytes, and the web UI does not read them
 		if err := os.Remove(path); err != nil {
 			return err
 		}
@@ -167,18 +166,19 @@ func answers(ctx context.Context, coordinators []string, _ int) error {
 	return conn.Close()
 }
 
-// watch notes when the page shows runs, in milliseconds after it was asked for.
+// watch notes when the web UI shows runs, in milliseconds after it was asked for.
 const watch = `new MutationObserver(() => {
 	if (!window.first && document.querySelector('td.name a')) requestAnimationFrame(() => setTimeout(() => { window.first ??= performance.now(); }));
 	if (!window.whole && document.querySelector('.runs')?.textContent.includes('%d runs')) requestAnimationFrame(() => setTimeout(() => { window.whole ??= performance.now(); }));
 }).observe(document, { childList: true, subtree: true, characterData: true });`
 
-// open opens the page anew, and returns when the first rows were painted, and when all were there.
-func open(ctx context.Context, page *browser.Page, address string) (first, whole float64, err error) {
-	if err := errors.Join(page.Go(ctx, "about:blank"), page.Go(ctx, address), page.Wait(ctx, "window.first && window.whole")); err != nil {
+// open loads the web UI, and returns when the first rows were painted, and when all were there.
+func open(page *browser.Page, url string) (first, whole float64, err error) {
+	if err := errors.Join(page.Navigate("about:blank"), page.Navigate(url), page.Wait("window.first && window.whole")); err != nil {
 		return 0, 0, err
 	}
-	return first, whole, errors.Join(page.Run(ctx, "window.first", &first), page.Run(ctx, "window.whole", &whole))
+	at, err := browser.Evaluate[[2]float64](page, "[window.first, window.whole]")
+	return at[0], at[1], err
 }
 
 // peakMemory returns the most memory that a process has had, in bytes. It needs Linux.

@@ -22,7 +22,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// Access says who may use a page that other machines can reach: whoever has a certificate of the
+// Access says who may use a web UI that other machines can reach: whoever has a certificate of the
 // cluster, which the server marks with Trusted, or the token. A browser shows the token as a cookie,
 // which it gets for the token in the sign-in form, and a program as `Authorization: Bearer TOKEN`.
 type Access struct {
@@ -86,7 +86,7 @@ func Trusted(ctx context.Context) context.Context { return context.WithValue(ctx
 // free lists what the sign-in form needs itself.
 var free = map[string]bool{"/style.css": true, "/icon.svg": true}
 
-// admit lets only those pass who may use the page. Others get the sign-in form.
+// admit lets only those pass who may use the web UI. Others get the sign-in form.
 func (a *Access) admit(next http.Handler) http.Handler {
 	if a == nil {
 		return next

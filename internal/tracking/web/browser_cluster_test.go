@@ -35,7 +35,7 @@ func TestBrowserCancelsAJob(t *testing.T) {
 	b.wait(`![...document.querySelectorAll('.buttons button')].some((e) => e.textContent === 'Cancel')`)
 }
 
-// The page of the cluster says what a worker does, and to whom it sends in the ring.
+// The web UI of the cluster says what a worker does, and to whom it sends in the ring.
 func TestBrowserShowsTheCluster(t *testing.T) {
 	s := runs.Store{Dir: t.TempDir()}
 	r, err := s.Begin(runs.Run{ID: "a"})
@@ -77,6 +77,7 @@ func TestBrowserMarksMistakes(t *testing.T) {
 	b := open(t, Config{Runs: runs.Store{Dir: t.TempDir()}, Cluster: cluster{nil}})
 	b.wait(`document.querySelector('nav a[href="#/submit"]')`)
 	b.run(`document.querySelector('nav a[href="#/submit"]').click()`)
+	b.wait(`document.querySelector('textarea')`)
 	b.run(`const file = document.querySelector('textarea'); file.value = 'name: a\nepoch: 1\n'; file.dispatchEvent(new Event('input')); document.querySelector('button.main').click()`)
 	b.wait(`document.querySelector('.lines .wrong')?.textContent === '2' && document.querySelector('.problem').textContent.includes('unknown field')`)
 	b.run(`document.querySelector('.problem').click()`)

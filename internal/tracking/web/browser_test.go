@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp/kb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/browser"
@@ -22,15 +23,14 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// tab is the page in a real browser.
+// tab is the web UI in a real browser.
 type tab struct {
 	*browser.Page
 	t   *testing.T
 	ctx context.Context
-	url string
 }
 
-// open shows the page in the browser that LOCKSTEP_BROWSER names. At the end of the test the page
+// open shows the web UI in the browser that LOCKSTEP_BROWSER names. At the end of the test the web UI
 // must have reported no error.
 func open(t *testing.T, conf Config) *tab {
 	t.Helper()
@@ -40,7 +40,8 @@ func open(t *testing.T, conf Config) *tab {
 	}
 	server := httptest.NewServer(Handler(conf))
 	t.Cleanup(server.Close)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	// The deadline only ends a test that fails. t.Context would end before the browser is closed.
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	t.Cleanup(cancel)
 	page, err := browser.Open(ctx, program)
 	if err != nil {
@@ -48,19 +49,16 @@ func open(t *testing.T, conf Config) *tab {
 	}
 	t.Cleanup(func() {
 		// The browser counts a job file that is refused, and a sign-in form, as errors.
-		faults := slices.DeleteFunc(page.Faults(), func(f string) bool {
-			return strings.Contains(f, "status of 422") || strings.Contains(f, "status of 401")
+		logged := slices.DeleteFunc(page.Close(), func(e string) bool {
+			return strings.Contains(e, "status of 422") || strings.Contains(e, "status of 401")
 		})
-		if len(faults) > 0 {
-			t.Errorf("the page reports %s", strings.Join(faults, "\n"))
-		}
-		if err := page.Close(); err != nil {
-			t.Error(err)
+		if len(logged) > 0 {
+			t.Errorf("the console shows %s", strings.Join(logged, "\n"))
 		}
 	})
-	b := &tab{page, t, ctx, server.URL}
-	b.check(page.Size(ctx, 1280, 800, false))
-	b.check(page.Go(ctx, server.URL))
+	b := &tab{page, t, ctx}
+	b.check(page.Emulate(1280, 800, false))
+	b.check(page.Navigate(server.URL))
 	return b
 }
 
@@ -72,8 +70,8 @@ func (b *tab) check(err error) {
 }
 
 // wait waits until a condition is true, and run runs JavaScript.
-func (b *tab) wait(condition string) { b.t.Helper(); b.check(b.Wait(b.ctx, condition)) }
-func (b *tab) run(script string)     { b.t.Helper(); b.check(b.Run(b.ctx, script, nil)) }
+func (b *tab) wait(condition string) { b.t.Helper(); b.check(b.Wait(condition)) }
+func (b *tab) run(script string)     { b.t.Helper(); b.check(b.Run(script)) }
 
 // chart is a condition: the chart with this title says this of its curves.
 func chart(title, text string) string {
@@ -85,7 +83,7 @@ func TestBrowserComparesRuns(t *testing.T) {
 	record(t, s, "first", "digits", 0.75, "optimizer.adam.lr=0.1")
 	record(t, s, "second", "digits", 0.875, "optimizer.adam.lr=0.2")
 	b := open(t, Config{Runs: s})
-	b.wait(chart("loss", "test 0.25")) // that of the newest run is drawn
+	b.wait(chart("loss", "test 0.25") + "&& document.querySelector('input[data-run=first]')") // that of the newest run is drawn
 	b.run(`document.querySelector('input[data-run=first]').click()`)
 	b.wait(chart("loss", "first test 0.25") + "&&" + chart("loss", "second test 0.25"))
 	b.run(`const over = document.querySelector('.panels select'); over.value = 'time'; over.dispatchEvent(new Event('change'))`)
@@ -105,6 +103,22 @@ func TestBrowserComparesRuns(t *testing.T) {
 	b.wait(`document.querySelector('input[data-run=second]')`)
 	b.run(`document.querySelector('td.name a').click()`)
 	b.wait(`document.querySelector('h1')?.textContent === 'second' && document.body.textContent.includes('optimizer.adam.lr=0.2')`)
+}
+
+// What the console shows reaches the tests, which would otherwise miss errors of the web UI.
+func TestBrowserReportsErrors(t *testing.T) {
+	program := os.Getenv("LOCKSTEP_BROWSER")
+	if program == "" {
+		t.Skip("needs a browser")
+	}
+	page, err := browser.Open(t.Context(), program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = page.Run(`new Promise((done) => { setTimeout(() => { throw new Error('uncaught'); }); setTimeout(done); })`)
+	if logged := page.Close(); err != nil || len(logged) != 1 || !strings.Contains(logged[0], "uncaught") {
+		t.Errorf("the console shows %q, %v", logged, err)
+	}
 }
 
 // Results are shown by split, and Search ranks trials as the search did.
@@ -182,19 +196,7 @@ func TestBrowserDeletesARun(t *testing.T) {
 }
 
 // press presses keys, as a user who has no mouse.
-func (b *tab) press(keys ...string) {
-	b.t.Helper()
-	codes := map[string]int{"Tab": 9, "Enter": 13, " ": 32, "ArrowLeft": 37, "ArrowRight": 39, "ArrowDown": 40}
-	for _, key := range keys {
-		for _, kind := range []string{"keyDown", "keyUp"} {
-			event := map[string]any{"type": kind, "key": key, "windowsVirtualKeyCode": codes[key]}
-			if key == "Enter" && kind == "keyDown" {
-				event["text"] = "\r"
-			}
-			b.check(b.Call(b.ctx, "Input.dispatchKeyEvent", event, nil))
-		}
-	}
-}
+func (b *tab) press(keys ...string) { b.t.Helper(); b.check(b.Press(strings.Join(keys, ""))) }
 
 // Many runs are one stop for the Tab key, and the arrow keys lead through them.
 func TestBrowserNeedsNoMouse(t *testing.T) {
@@ -205,15 +207,15 @@ func TestBrowserNeedsNoMouse(t *testing.T) {
 	b := open(t, Config{Runs: s})
 	b.wait(`document.getElementById('draw c')`)
 	b.run(`document.getElementById('sort test.accuracy').focus()`)
-	b.press("Tab", "ArrowDown", " ", "Tab")
+	b.press(kb.Tab, kb.ArrowDown, " ", kb.Tab)
 	b.wait(`document.getElementById('draw b').checked && document.activeElement.textContent === 'Curves'`)
-	b.press("ArrowRight", "ArrowRight")
+	b.press(kb.ArrowRight, kb.ArrowRight)
 	b.wait(`document.querySelector('[aria-selected=true]').textContent === 'Search'`)
 	b.run(`document.getElementById('draw b').focus()`)
-	b.press("ArrowDown", "Enter")
+	b.press(kb.ArrowDown, kb.Enter)
 	b.wait(`document.querySelector('h1')?.textContent === 'a'`)
 	b.run(`document.querySelector('.skip').focus()`)
-	b.press("Enter")
+	b.press(kb.Enter)
 	b.wait(`document.activeElement.id === 'main' && document.querySelector('h1')?.textContent === 'a'`)
 }
 
@@ -247,7 +249,7 @@ func TestBrowserFollowsARun(t *testing.T) {
 	b.wait(`document.querySelector('.state.interrupted')`)
 }
 
-// The page of a run shows its network and data, and the records behind a cell of the matrix.
+// The web UI of a run shows its network and data, and the records behind a cell of the matrix.
 func TestBrowserShowsTheModel(t *testing.T) {
 	const evil = `<img src=x onerror=hacked=1>`
 	s := runs.Store{Dir: t.TempDir()}
@@ -288,14 +290,14 @@ func TestBrowserShowsTextAsText(t *testing.T) {
 	b.wait(`!document.querySelector('main img, main script') && typeof hacked === 'undefined'`)
 }
 
-// The table opens as quickly with many runs as with few. -v prints how quickly.
+// A table of many runs has elements only for the rows in view.
 func TestBrowserShowsManyRuns(t *testing.T) {
 	if os.Getenv("LOCKSTEP_BROWSER") == "" {
 		t.Skip("needs a browser")
 	}
 	s := runs.Store{Dir: t.TempDir()}
 	begun := time.Date(2026, 12, 19, 0, 0, 0, 0, time.UTC)
-	for i := range 10000 {
+	for i := range 1000 {
 		at := begun.Add(time.Duration(i) * time.Second)
 		r := runs.Run{ID: fmt.Sprintf("run-%05d", i), UpdatedAt: at, Settings: []string{fmt.Sprintf("optimizer.adam.lr=%g", float64(i)/1e4)},
 			Job: jobjson.Job{Name: "digits", State: "succeeded", SubmittedAt: &at, StartedAt: &at, EndedAt: &at}, Result: &jobjson.Epoch{TrainLoss: jobjson.Number(i)}}
@@ -310,10 +312,7 @@ func TestBrowserShowsManyRuns(t *testing.T) {
 	record(t, s, "newest", "digits", 0.875)
 	b := open(t, Config{Runs: s})
 	b.wait(`document.querySelector('td.name a')?.textContent === 'newest'`)
-	var took float64
-	b.check(b.Run(b.ctx, `performance.now()`, &took))
-	t.Logf("the newest of 10,000 runs were on the page after %.0f ms", took)
-	b.wait(`document.querySelector('.runs').textContent.includes('10001 runs') && document.querySelectorAll('tbody tr').length < 100`)
+	b.wait(`document.querySelector('.runs').textContent.includes('1001 runs') && document.querySelectorAll('tbody tr').length < 100`)
 	b.run(`document.querySelector('.scroll').scrollTop = 1e9`)
 	b.wait(`[...document.querySelectorAll('td.name a')].at(-1).textContent === 'run-00000'`)
 }

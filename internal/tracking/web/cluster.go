@@ -59,7 +59,7 @@ func (s *server) users() []jobjson.User {
 	return jobjson.UsersOf(s.conf.Users())
 }
 
-// submission is a job file that a user wrote on the page.
+// submission is a job file that a user wrote in the web UI.
 type submission struct {
 	File     string `json:"file"`
 	DataRoot string `json:"data_root"` // for relative paths, as the machines of the cluster see it

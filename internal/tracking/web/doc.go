@@ -1,6 +1,6 @@
-// Package web serves the page that shows runs in a browser: curves, tables and the cluster.
+// Package web serves the web UI that shows runs in a browser: curves, tables and the cluster.
 //
-// The page is plain HTML, CSS and JavaScript in the folder static, embedded in the program, and
+// The web UI is plain HTML, CSS and JavaScript in the folder static, embedded in the program, and
 // loads nothing from elsewhere. It reads JSON:
 //
 //	GET  /api/runs                 a runs.Summary of each run, the newest first
@@ -11,7 +11,7 @@
 //	GET  /api/runs/ID/steps.csv    the same as the run's file has them
 //	GET  /api/runs/ID/model        its network, its data, and how its model behaves
 //	GET  /api/compare?run=ID&run=ID      the settings in which runs differ
-//	GET  /api/importance?of=JSON   how much each setting mattered for the results
+//	GET  /api/importance?of=JSON   the importance of each hyperparameter
 //	POST /api/runs/ID/delete       deletes it; only without a cluster
 //
 // and on a cluster
@@ -23,5 +23,5 @@
 //	POST /api/jobs/ID/cancel, /api/jobs/ID/resume
 //
 // A browser runs code of any site the user visits, so the server checks that requests come from
-// its own page: guard.go says how. Who may use a page that other machines can reach, access.go says.
+// the same origin (guard.go). access.go decides who may use a web UI that other machines can reach.
 package web

@@ -7,12 +7,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-// policy lets the page load nothing but files of this server, and run no code but theirs.
+// policy lets the web UI load nothing but files of this server, and run no code but theirs.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
 
-// guard protects the page against other sites in the user's browser. Text that got into the page
-// must not run as code, and no site may frame the page. For the rest see own.
+// guard protects the web UI against other sites in the user's browser. Text that got into the web UI
+// must not run as code, and no site may frame the web UI. For the rest see own.
 func guard(hosts []string, next http.Handler) http.Handler {
 	next = own(hosts, next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

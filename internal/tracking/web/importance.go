@@ -23,7 +23,7 @@ type search struct {
 	Results []float64   `json:"results"`
 }
 
-// importance answers with how much each setting mattered for the results of some runs.
+// importance answers with the importance of each hyperparameter for the results of some runs.
 func importance(w http.ResponseWriter, r *http.Request) {
 	var of search
 	err := json.Unmarshal([]byte(r.FormValue("of")), &of)

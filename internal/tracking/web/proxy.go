@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// Proxy returns the page of a cluster whose coordinators have these addresses, host:port. So a
+// Proxy returns the web UI of a cluster whose coordinators have these addresses, host:port. So a
 // browser on this machine needs no certificate: requests carry that of conf, nil without TLS. When
 // a coordinator does not answer, the next request goes to another. through chooses the proxy on the
 // way to them, as http.Transport has it; nil means none.

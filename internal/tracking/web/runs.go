@@ -16,7 +16,7 @@ import (
 )
 
 // list answers with all runs, those that have changed since another answer, or a number of the
-// newest. Total tells the page whether it knows all of them, and no others.
+// newest. Total tells the web UI whether it knows all of them, and no others.
 func (s *server) list(w http.ResponseWriter, r *http.Request) {
 	limit, err := strconv.Atoi(cmp.Or(r.FormValue("limit"), "0"))
 	if err != nil || limit < 0 {

@@ -16,7 +16,7 @@ import (
 //go:embed static
 var static embed.FS
 
-// Config says what the page shows.
+// Config says what the web UI shows.
 type Config struct {
 	// Runs is the folder of the runs.
 	Runs runs.Store
@@ -25,11 +25,11 @@ type Config struct {
 	// Hosts lists the names by which browsers may reach the server, besides IP addresses and
 	// localhost.
 	Hosts []string
-	// Access says who may use the page; nil lets in everybody who reaches it.
+	// Access says who may use the web UI; nil lets in everybody who reaches it.
 	Access *Access
 	// Metrics answers Prometheus at /metrics; nil if there are none.
 	Metrics http.Handler
-	// Cluster trains the runs; nil if the page only shows them.
+	// Cluster trains the runs; nil if the web UI only shows them.
 	Cluster Cluster
 	// Model sends the model of a job of the cluster. It calls begin once, with the size in bytes.
 	Model func(ctx context.Context, job string, begin func(size int64) io.Writer) error
@@ -39,7 +39,7 @@ type Config struct {
 	Data func() []*pb.DataVersion
 }
 
-// Cluster answers the questions of the page and carries out its orders. Errors are texts for the user.
+// Cluster serves the requests of the web UI that need a cluster. Errors are texts for the user.
 type Cluster interface {
 	Nodes(context.Context) (*pb.NodesResponse, error)
 	Submit(context.Context, *pb.SubmitRequest) (*pb.SubmitResponse, error)
@@ -47,13 +47,13 @@ type Cluster interface {
 	Steer(ctx context.Context, job string, resume bool) error
 }
 
-// server answers the requests of the page.
+// server answers the requests of the web UI.
 type server struct {
 	conf  Config
 	index *runs.Index
 }
 
-// Handler returns the page and what it reads.
+// Handler returns the web UI and what it reads.
 func Handler(conf Config) http.Handler {
 	s := &server{conf: conf, index: conf.Index}
 	if s.index == nil {
@@ -90,9 +90,9 @@ func Handler(conf Config) http.Handler {
 	return guard(conf.Hosts, conf.Access.admit(mux))
 }
 
-// Server returns an HTTP server for a page, with deadlines for slow clients.
-func Server(page http.Handler) *http.Server {
-	return &http.Server{Handler: page, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
+// Server returns an HTTP server for a web UI, with deadlines for slow clients.
+func Server(handler http.Handler) *http.Server {
+	return &http.Server{Handler: handler, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute}
 }
 
 // answer writes v as JSON.

@@ -48,7 +48,7 @@ func record(t *testing.T, s runs.Store, id, name string, accuracy float64, setti
 	}
 }
 
-// get reads a path of the page's server, and its JSON into v unless that is nil.
+// get reads a path of the web UI's server, and its JSON into v unless that is nil.
 func get(t *testing.T, h http.Handler, path string, v any) *http.Response {
 	t.Helper()
 	r := httptest.NewRequest("GET", path, nil)
@@ -129,7 +129,7 @@ func TestSettingsAreCompared(t *testing.T) {
 	}
 }
 
-// The page names its modules, so that the browser need not find one after the other.
+// The web UI names its modules, so that the browser need not find one after the other.
 func TestModulesArePreloaded(t *testing.T) {
 	page, err := static.ReadFile("static/index.html")
 	if err != nil {
@@ -188,7 +188,7 @@ func TestOnlyKnownHosts(t *testing.T) {
 	}
 }
 
-// The page of a cluster is shown by the next coordinator when one is gone.
+// The web UI of a cluster is shown by the next coordinator when one is gone.
 func TestProxyFindsACoordinator(t *testing.T) {
 	s := runs.Store{Dir: t.TempDir()}
 	record(t, s, "one", "digits", 0.875)

@@ -1,8 +1,8 @@
-// Command shoot writes what a browser shows at an address to a picture, for the documentation:
+// Command shoot takes a screenshot of a URL, for the documentation:
 //
 //	shoot -o runs.webp -wait "document.querySelector('canvas')" http://127.0.0.1:7480
 //
-// -wait is a condition in JavaScript. Arguments after the address are JavaScript that runs then,
+// -wait is a condition in JavaScript. Arguments after the URL are JavaScript that runs then,
 // each once the one before has had its effect.
 package main
 
@@ -27,17 +27,18 @@ func main() {
 	out := flag.String("o", "page.webp", "file to write: .webp or .png")
 	width, height := flag.Int("width", 1280, "of the window"), flag.Int("height", 720, "of the window")
 	ready := flag.String("wait", "true", "condition in JavaScript for which to wait")
-	dark := flag.Bool("dark", false, "prefer dark colours")
+	dark := flag.Bool("dark", false, "prefer a dark theme")
 	flag.Parse()
 	if flag.NArg() == 0 {
-		fmt.Fprintln(os.Stderr, "shoot: give an address")
+		fmt.Fprintln(os.Stderr, "shoot: give a URL")
 		os.Exit(2)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	page, err := browser.Open(ctx, *program)
 	if err == nil {
-		err = errors.Join(page.Size(ctx, *width, *height, *dark), shoot(ctx, page, *out, *ready, flag.Args()), page.Close())
+		err = errors.Join(page.Emulate(*width, *height, *dark), shoot(page, *out, *ready, flag.Args()))
+		page.Close()
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "shoot:", err)
@@ -45,20 +46,20 @@ func main() {
 	}
 }
 
-func shoot(ctx context.Context, page *browser.Page, out, ready string, args []string) error {
-	if err := errors.Join(page.Go(ctx, args[0]), page.Wait(ctx, ready)); err != nil {
+func shoot(page *browser.Page, out, ready string, args []string) error {
+	if err := errors.Join(page.Navigate(args[0]), page.Wait(ready)); err != nil {
 		return err
 	}
 	time.Sleep(settle)
 	for _, script := range args[1:] {
-		if err := page.Run(ctx, script, nil); err != nil {
+		if err := page.Run(script); err != nil {
 			return err
 		}
 		time.Sleep(settle)
 	}
-	picture, err := page.Picture(ctx, strings.TrimPrefix(filepath.Ext(out), "."))
+	image, err := page.Screenshot(strings.TrimPrefix(filepath.Ext(out), "."))
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(out, picture, 0o644)
+	return os.WriteFile(out, image, 0o644)
 }
