@@ -2,7 +2,7 @@ package nn
 
 import (
 	"crypto/sha256"
-	bin "encoding/binary"
+	"encoding/binary"
 	"flag"
 	"fmt"
 	"maps"
@@ -88,10 +88,10 @@ func digests(t *testing.T, isa string) string {
 		}
 		sum := sha256.New()
 		for _, s := range tr.State() {
-			if err := bin.Write(sum, bin.LittleEndian, s.F32); err != nil {
+			if err := binary.Write(sum, binary.LittleEndian, s.F32); err != nil {
 				t.Fatal(err)
 			}
-			if err := bin.Write(sum, bin.LittleEndian, s.I32); err != nil {
+			if err := binary.Write(sum, binary.LittleEndian, s.I32); err != nil {
 				t.Fatal(err)
 			}
 		}

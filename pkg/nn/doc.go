@@ -7,11 +7,27 @@
 //	         what the loss compares
 //	node     one entry of a job's model: a layer with its fields and its inputs
 //	value    the data on one edge of the graph; its shape is that of one record
-//	plan     a network with known shapes, parameters and buffers; plain data
-//	trainer  a plan with memory: parameters, activations, gradients, optimiser slots
+//	feature  a named input of a record
 //	lane     one of V fixed slices of every batch; a trainer computes some of them
 //	bucket   a part of the flat gradient that is handed to the ring at once
 //	stats    the small numbers of a step (losses, maxima, counts), V x K words
+//
+// # Types
+//
+//	Plan        a network with known shapes, fitted to its data; plain data
+//	Parameters  the named tensors of a model; layers refer to them, so they can be tied
+//	Executor    activations; runs a Plan on Parameters, which many executors may share
+//	Evaluator   the loss and metrics of a dataset, computed by an Executor
+//	Trainer     connects these with a gradient and an optimizer
+//
+// Inference needs only Parameters and an Executor.
+//
+// # Records
+//
+// A record has named features and targets, each a Column of a Batch. A feature of variable length
+// is packed, so padding costs no computation and no result depends on the maximum length: see
+// SequenceMode. Every Output has a loss that is divided by its number of terms in the global
+// batch. spec_unnamed.go adapts records with a single, unnamed input and target.
 //
 // # A step
 //
@@ -50,10 +66,10 @@
 //
 // # Cost
 //
-// For P parameters and A activations per record, a trainer holds P parameters, P
-// for each slot of the optimiser, P for the best evaluation if the job restores it,
-// 2P of gradients (integers and floats; P in fast arithmetic), and about 2A floats
-// for each row of its largest batch. A step allocates nothing.
+// An executor holds A activations for each row of its largest batch. For P trained parameters a
+// trainer adds P for each slot of the optimizer, P for a moving average, P for the best evaluation
+// if the job restores it, 2P of gradients (integers and floats; P in fast arithmetic), and up to A
+// per row for their gradients. A frozen parameter costs only itself. A step allocates nothing.
 //
 // # Files
 //
@@ -61,10 +77,10 @@
 //	layer_…      the layers, and their view of a batch: Pass
 //	loss_…, metric_…, optimizer_…, schedule_…, recipe_…
 //	             the rest of the catalogue; Step and Network are the view of recipes
-//	plan_…       from a Spec to a Plan: shapes, fused layers, memory for gradients
-//	train_…      the Trainer: gradients, exact sums, updates, evaluations, state
-//	use_…        trained models: predictions, samples, text
+//	plan_…       from a Spec to a Plan: shapes, outputs, fused layers, memory for gradients
+//	exec_…       the Executor: forward and backward passes, evaluation, sampling, text
+//	train_…      the Trainer: exact gradients, the optimizer, local steps, state
 //
-// A new layer, loss, optimiser, schedule, metric or recipe needs a function that
+// A new layer, loss, optimizer, schedule, metric or recipe needs a function that
 // returns its kind, and a line in spec_catalogue.go.
 package nn

@@ -93,7 +93,7 @@ func (g *golden) plan(t *testing.T, exact bool) *Plan {
 
 func fillGolden(tr *Trainer) {
 	for j, prm := range tr.plan.params {
-		p := prm.view("", tr.w)
+		p := prm.tensor("", tr.params.flat[prm.offset:])
 		v := noise(1000+j, len(p.F32))
 		for i := range v {
 			switch {
@@ -219,7 +219,7 @@ func TestGolden(t *testing.T) {
 func (g *golden) step(tr *Trainer, s int) (exponents []int32, o Outcome, err error) {
 	for o.Repeat = true; o.Repeat && err == nil; {
 		if err = tr.Gradient(g.batch(s), nil); err == nil {
-			exponents = slices.Clone(tr.exponents)
+			exponents = slices.Clone(tr.grad.exponents)
 			o, err = tr.Commit()
 		}
 	}
@@ -229,12 +229,12 @@ func (g *golden) step(tr *Trainer, s int) (exponents []int32, o Outcome, err err
 // lastGradient returns the mean gradient with respect to parameter j in the last step.
 func lastGradient(tr *Trainer, j int, exponents []int32) []float32 {
 	p := tr.plan.params[j]
-	g := slices.Clone(tr.floats[p.offset:][:p.Size()])
+	g := slices.Clone(tr.grad.floats[p.offset:][:p.Size()])
 	if tr.plan.spec.Exact {
-		now := tr.exponents
-		tr.exponents = exponents
-		tr.meanExact(g, j, 0)
-		tr.exponents = now
+		now := tr.grad.exponents
+		tr.grad.exponents = exponents
+		tr.grad.dequantize(g, j, 0)
+		tr.grad.exponents = now
 	}
 	return g
 }
@@ -243,7 +243,7 @@ func (g *golden) compare(t *testing.T, exact bool) {
 	tr := newTrainer(t, g.plan(t, exact), g.Batch, g.Lanes)
 	fillGolden(tr)
 	for s := range g.Steps {
-		if g.Curve && s == 2 && (testing.Short() || tr.eng.ISA() == "portable") {
+		if g.Curve && s == 2 && (testing.Short() || tr.grad.eng.ISA() == "portable") {
 			return // the large networks take too long without SIMD
 		}
 		exponents, o, err := g.step(tr, s)
@@ -270,10 +270,10 @@ func (g *golden) compare(t *testing.T, exact bool) {
 		return
 	}
 	for j, p := range tr.plan.params {
-		near(t, p.name, p.view("", tr.w).F32, g.Parameters[j], 1e-3)
+		near(t, p.name, p.tensor("", tr.params.flat[p.offset:]).F32, g.Parameters[j], 1e-3)
 	}
 	for j := range tr.plan.buffers {
-		near(t, tr.plan.buffers[j].name, tr.buffer(j), g.Buffers[j], 1e-4)
+		near(t, tr.plan.buffers[j].name, tr.params.buffers[j], g.Buffers[j], 1e-4)
 	}
 }
 

@@ -182,8 +182,8 @@ func lossOf(t *testing.T, tr *Trainer, b *Batch, net int) float64 {
 	if err := tr.Gradient(b, nil); err != nil {
 		t.Fatal(err)
 	}
-	tr.combine(tr.stats, tr.layout.words)
-	return tr.total[1+2*net]
+	tr.stats.combine(tr.stats.words, tr.plan.layout.words)
+	return tr.stats.total[1+2*net]
 }
 
 // The gradient of every network equals central differences of its twin, which computes in
@@ -206,7 +206,7 @@ func TestGradients(t *testing.T) {
 			}
 			for range max(1, len(tr.plan.recipe.Alternation)) {
 				compareGradient(t, tr, b)
-				tr.updates[0]++
+				tr.opt.updates[0]++
 			}
 		})
 	}
@@ -219,14 +219,14 @@ func compareGradient(t *testing.T, tr *Trainer, b *Batch) {
 	lossAt(t, tr, b)
 	twin := newTwin(tr, b)
 	for net := range tr.plan.nets {
-		if got, want := tr.total[1+2*net], twin.loss(net); math.Abs(got-want) > 1e-5*(1+math.Abs(want)) {
+		if got, want := tr.stats.total[1+2*net], twin.loss(net); math.Abs(got-want) > 1e-5*(1+math.Abs(want)) {
 			t.Errorf("loss %d is %.9g, that of the twin %.9g", net, got, want)
 		}
 	}
 	most := make([]float64, len(tr.plan.nets))
 	for _, j := range tr.plan.order {
 		p := tr.plan.params[j]
-		for _, g := range tr.floats[p.offset:][:p.Size()] {
+		for _, g := range tr.grad.floats[p.offset:][:p.Size()] {
 			most[tr.plan.nodes[p.node].net] = max(most[tr.plan.nodes[p.node].net], math.Abs(float64(g)))
 		}
 	}
@@ -234,13 +234,13 @@ func compareGradient(t *testing.T, tr *Trainer, b *Batch) {
 		p := tr.plan.params[j]
 		net := tr.plan.nodes[p.node].net
 		for i := 0; i < p.Size(); i += 1 + p.Size()/48 {
-			got := float64(tr.floats[p.offset+i])
+			got := float64(tr.grad.floats[p.offset+i])
 			w := &twin.w[p.offset+i]
 			at := func(x float64) float64 { *w = x; return twin.loss(net) }
 			was := *w
 			want := (at(was+h) - at(was-h)) / (2 * h)
 			*w = was
-			if !tr.due(net) {
+			if !tr.opt.due(net) {
 				want = 0
 			}
 			if math.Abs(got-want) > most[net]/(1<<16) {

@@ -18,6 +18,8 @@ type Value struct {
 	Shape []int
 	// Tokens is the size of the vocabulary if the value is tokens, else 0.
 	Tokens int
+	// Variable means that records differ in the length of the first axis; Shape[0] is the maximum.
+	Variable bool
 }
 
 // Fitted lists what a layer needs at its place in a network.
@@ -61,6 +63,8 @@ type Fitted struct {
 	// MACs is the number of multiply-adds per record in the forward pass, for layers that
 	// multiply matrices.
 	MACs int
+	// Sequence says how the layer treats inputs of variable length.
+	Sequence SequenceMode
 }
 
 // Param is one tensor that is trained.
@@ -98,11 +102,15 @@ type Site struct {
 	// In describes the inputs, at least one.
 	In []Value
 
-	input   Value // of the network
-	inTurns bool  // Spec.InTurns
-	local   bool  // Spec.LocalSteps is set
-	path    string
-	errs    *Errors
+	input Value // of the network; the zero Value if it has named features
+	// positions is the maximum length if the layer is fitted to one position of sequences, else 0.
+	positions int
+	// outputSize is the size that the target asks of this layer, or 0: see Plan.outputSize.
+	outputSize func() (n int, byRow bool)
+	inTurns    bool // Spec.InTurns
+	local      bool // Spec.LocalSteps is set
+	path       string
+	errs       *Errors
 }
 
 // Fail reports why the layer does not fit. field may be empty.
@@ -164,7 +172,9 @@ func paddingField() Field {
 // have a token for every position.
 func (s *Site) padding(steps int) int {
 	pad := s.Int("padding")
-	if pad >= 0 && (s.input.Tokens <= pad || size(s.input.Shape) != steps) {
+	if pad >= 0 && s.input.Shape == nil {
+		s.Fail("padding", "is not needed: named inputs carry their lengths; remove it")
+	} else if pad >= 0 && (s.input.Tokens <= pad || size(s.input.Shape) != steps) {
 		s.Fail("padding", "is token %d in sequences of %d positions, but the records are %s with a vocabulary of %d", pad, steps, shapeString(s.input.Shape), s.input.Tokens)
 	}
 	return pad

@@ -231,7 +231,7 @@ func (l batchNorm) backwardLanes(p *Pass) {
 // respect to x depends on them.
 func (l batchNorm) backwardBatch(p *Pass) {
 	shared := p.sharedWords()
-	dw, db := p.t.scratch[:l.channels], p.t.scratch[l.channels:2*l.channels]
+	dw, db := p.e.mem.scratch[:l.channels], p.e.mem.scratch[l.channels:2*l.channels]
 	for i := p.LaneCount() - 1; i >= 0; i-- { // the last lane is in the cache
 		from, to := p.Lane(i)
 		if from == to {

@@ -20,7 +20,7 @@ func denseKind() LayerKind {
 		Entry: Entry{Name: "dense", Class: classLayer, Shapes: "(…, n) -> (…, units)",
 			Summary: "a fully connected layer over the last axis: each output is a weighted sum of all inputs",
 			Fields: []Field{
-				integer("units", 0, "number of outputs").required().min(1).max(1 << 24).short(),
+				Field{Name: "units", Type: TypeInteger, Summary: "number of outputs; in the last layer it follows from the target"}.min(1).max(1 << 24).short(),
 				boolean("bias", true, "adds a trained bias to each output"),
 				initField("uniform_fan_in"),
 			}},
@@ -42,6 +42,9 @@ func fitDense(s *Site) Fitted {
 	}
 	last := len(in) - 1
 	d := dense{in: in[last], out: s.Int("units"), each: size(in[:last]), bias: s.Bool("bias")}
+	if !s.Has("units") {
+		d.out = s.inferUnits(d.each)
+	}
 	w := Init{Kind: s.Text("init"), FanIn: d.in, FanOut: d.out}
 	params := []Param{{Name: "weight", Shape: []int{d.out, d.in}, Init: w}}
 	if d.bias {
@@ -49,6 +52,20 @@ func fitDense(s *Site) Fitted {
 	}
 	out := append(append([]int(nil), in[:last]...), d.out)
 	return Fitted{Layer: d, Out: out, Params: params, MACs: d.each * d.in * d.out}
+}
+
+// inferUnits sets the field units to the size that the target asks of a layer with a number of
+// rows per record.
+func (s *Site) inferUnits(rows int) int {
+	n, byRow := s.outputSize()
+	if rows *= max(s.positions, 1); !byRow && n%rows == 0 {
+		n /= rows
+	}
+	if n == 0 {
+		s.Fail("units", "is missing; only a layer that predicts a target takes its size from the target")
+	}
+	s.Args["units"] = n
+	return n
 }
 
 func (d dense) fuse(a activation) Layer { d.act = a; return d }

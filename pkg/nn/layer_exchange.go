@@ -26,7 +26,7 @@ func (s sharedWords) Words(lane int) []int32 { return s.words[lane*s.each:][:s.e
 // sharedWords returns zeroed words. The layer fills in those of the local lanes and then
 // calls exchange. They are valid until the next call.
 func (p *Pass) sharedWords() sharedWords {
-	s := sharedWords{p.t.shared[:p.t.plan.spec.Lanes*p.n.shared], p.n.shared}
+	s := sharedWords{p.e.back.shared[:p.e.plan.spec.Lanes*p.n.shared], p.n.shared}
 	clear(s.words)
 	return s
 }
@@ -37,7 +37,7 @@ func (s sharedWords) local(p *Pass, i int) []int32 { return s.Words(p.batch.Lane
 // exchange fills in the words of the other ranks. After an error the step is discarded,
 // whatever the layers still compute.
 func (p *Pass) exchange(s sharedWords) {
-	if step := &p.t.step; p.t.share != nil && step.err == nil {
-		step.err = p.t.share(s.words)
+	if step := &p.e.step; p.e.back.share != nil && step.err == nil {
+		step.err = p.e.back.share(s.words)
 	}
 }

@@ -124,10 +124,7 @@ func concatKind() LayerKind {
 
 func fitConcat(s *Site) Fitted {
 	first := s.In[0].Shape
-	axis := s.Int("axis")
-	if axis < 0 {
-		axis = len(first) - 1
-	}
+	axis := s.axis("concat", len(first))
 	if !s.floats("concat") {
 		return Fitted{}
 	}

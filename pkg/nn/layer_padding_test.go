@@ -34,7 +34,7 @@ func TestAttentionDoesNotLook(t *testing.T) {
 	if _, err := tr.Predict(&Batch{Tokens: []int32{3, 0, 5, 0, 2, 0, 0, 1, 1, 1}}, 2); err != nil {
 		t.Fatal(err)
 	}
-	for i, w := range tr.units[1].keep[1] {
+	for i, w := range tr.exec.mem.units[1].keep[1] {
 		record, query, key := i/50, i/5%5, i%5
 		token := [][]int{{3, 0, 5, 0, 2}, {0, 0, 1, 1, 1}}[record][key]
 		hidden := key > query || token == 0 && key != query

@@ -6,24 +6,70 @@ import (
 )
 
 // Pass is a layer's view of a batch: its inputs, outputs, parameters and gradients for
-// Rows() records, and the lanes that these belong to. The slices belong to the trainer
+// Rows() records, and the lanes that these belong to. The slices belong to the executor
 // and are valid until the next step.
 type Pass struct {
-	t     *Trainer
-	net   *Network
-	n     *planNode
-	unit  *nodeMemory
-	batch *Batch
-	train bool
-	rows  int
-	w     []float32 // the parameters in use
-	draws bool      // see Drawing
-	nth   int       // number of earlier passes of the network in this step
-	fixed bool      // Backward must not change the parameters' gradients
+	e      *Executor
+	net    *Network
+	params *Parameters
+	batch  *Batch
+	train  bool
+	draws  bool // see Drawing
+	nth    int  // number of earlier passes of the network in this step
+	fixed  bool // Backward must not change the parameters' gradients
+
+	n      *planNode
+	unit   *nodeMemory
+	rows   int   // records, or positions for a layer that is applied to each
+	bounds []int // Batch.Rows, in the same unit
+}
+
+// enter makes the pass that of node i.
+func (p *Pass) enter(i int) {
+	p.n, p.unit = &p.e.plan.nodes[i], &p.e.mem.units[i]
+	if p.rows, p.bounds = p.batch.Len(), p.batch.Rows; p.n.Sequence == PerPosition {
+		p.over(&p.e.plan.values[p.n.out])
+	}
+}
+
+// over makes the rows those of a value: its positions if it has a variable length.
+func (p *Pass) over(v *planValue) {
+	if p.bounds = p.batch.Rows; v.Variable {
+		p.bounds = p.positions(v.feature)
+	}
+	p.rows = p.bounds[len(p.bounds)-1]
+}
+
+// positions returns Batch.Rows, counted in the positions of a feature.
+func (p *Pass) positions(feature int) []int {
+	bounds := p.e.part.bounds[feature][:len(p.batch.Rows)]
+	for i, r := range p.batch.Rows {
+		bounds[i] = p.batch.Inputs[feature].Offsets[r]
+	}
+	return bounds
+}
+
+// Offsets separates the records of a first input of variable length, as in Column. It is nil if
+// the length is fixed.
+func (p *Pass) Offsets() []int {
+	if v := &p.e.plan.values[p.n.in[0]]; v.Variable {
+		return p.batch.Inputs[v.feature].Offsets
+	}
+	return nil
+}
+
+// LanePositions returns Batch.Rows, counted in the positions of the first input, a sequence of
+// fixed or variable length. It is valid until the next call of it or of LaneRows.
+func (p *Pass) LanePositions() []int {
+	v := &p.e.plan.values[p.n.in[0]]
+	if v.Variable {
+		return p.positions(v.feature)
+	}
+	return p.LaneRows(v.Shape[0])
 }
 
 // Engine returns the engine that computes.
-func (p *Pass) Engine() *tensor.Engine { return p.t.eng }
+func (p *Pass) Engine() *tensor.Engine { return p.e.eng }
 
 // Rows returns the number of records in the batch.
 func (p *Pass) Rows() int { return p.rows }
@@ -53,31 +99,29 @@ func (p *Pass) AddLoss(row int, loss float32) { p.net.layerLoss[row] += loss }
 func (p *Pass) Inputs() int { return len(p.n.in) }
 
 // X returns input i, (rows, its shape).
-func (p *Pass) X(i int) []float32 { return p.t.activation(p.n.in[i], p.rows) }
+func (p *Pass) X(i int) []float32 { return p.e.activation(p.n.in[i], p.batch) }
 
 // Tokens returns input 0 if it consists of tokens.
-func (p *Pass) Tokens() []int32 { return p.batch.Tokens }
+func (p *Pass) Tokens() []int32 { return p.batch.Inputs[p.e.plan.values[p.n.in[0]].feature].I32 }
 
 // Y returns the output.
-func (p *Pass) Y() []float32 { return p.t.activation(p.n.out, p.rows) }
+func (p *Pass) Y() []float32 { return p.e.activation(p.n.out, p.batch) }
 
 // DY returns the gradient with respect to the output. The layer may change it.
-func (p *Pass) DY() []float32 { return p.t.gradient(p.n.out, p.rows) }
+func (p *Pass) DY() []float32 { return p.e.gradient(p.n.out, p.batch) }
 
 // DX returns the buffer for the gradient with respect to input i, or nil if nothing needs
 // that gradient.
 func (p *Pass) DX(i int) []float32 {
-	switch d := p.unit.dx[i]; {
-	case d.buf == nil:
-		return nil
-	default:
-		return d.buf[:p.rows*p.t.plan.values[p.n.in[i]].size]
+	if buf := p.e.back.sinks[p.n.number][i].buf; buf != nil {
+		return buf[:p.e.plan.values[p.n.in[i]].elements(p.batch)]
 	}
+	return nil
 }
 
 // adds reports whether DX(i) already holds a gradient, to which the layer must add. Only
 // adders see that case.
-func (p *Pass) adds(i int) bool { return p.unit.dx[i].add }
+func (p *Pass) adds(i int) bool { return p.e.back.sinks[p.n.number][i].add }
 
 // addDY sets the gradient with respect to input i to DY, or adds DY to it, unless both
 // share their memory.
@@ -92,17 +136,16 @@ func (p *Pass) addDY(i int) {
 }
 
 // Param returns parameter j.
-func (p *Pass) Param(j int) []float32 {
-	prm := &p.t.plan.params[p.n.params[j]]
-	return p.w[prm.offset:][:prm.Size()]
-}
+func (p *Pass) Param(j int) []float32 { return p.params.values[p.n.params[j]] }
 
-// Grad returns the sum to which the layer adds the gradient of parameter j, lane by lane.
+// Grad returns the sum to which the layer adds the gradient of parameter j, lane by lane. That of
+// a frozen parameter is empty, and the engine's operations skip it.
 func (p *Pass) Grad(j int) *tensor.Grad {
+	g := p.e.back.grad
 	if p.fixed {
-		return &p.t.noGrad
+		return &g.none
 	}
-	return &p.t.grads[p.n.params[j]]
+	return &g.views[p.n.params[j]]
 }
 
 // Keep returns buffer i of Fitted.Keep.
@@ -118,33 +161,36 @@ func (p *Pass) KeepLane(i, l int) []float32 {
 }
 
 // Buffer returns buffer i of Fitted.Buffers. The layer must not change it here.
-func (p *Pass) Buffer(i int) []float32 { return p.t.buffer(p.n.buffers[i]) }
+func (p *Pass) Buffer(i int) []float32 { return p.params.buffers[p.n.buffers[i]] }
 
 // Words returns the layer's words in the stats of local lane l, initially zero.
 func (p *Pass) Words(l int) []int32 {
-	return p.t.layerWords(p.t.stats, p.n, p.batch.Lanes[l], p.nth)
+	if !p.train {
+		return p.e.mem.words[:p.n.Words]
+	}
+	return p.e.back.stats.layerWords(p.n, p.batch.Lanes[l], p.nth)
 }
 
 // Scratch returns the buffer of Fitted.Scratch, which the layers share.
-func (p *Pass) Scratch() []float32 { return p.t.scratch[:p.rows*p.n.Scratch] }
+func (p *Pass) Scratch() []float32 { return p.e.mem.scratch[:p.rows*p.n.Scratch] }
 
 // Packed returns memory for one packed operand, valid during one call.
-func (p *Pass) Packed() *tensor.Packed { return &p.t.packed }
+func (p *Pass) Packed() *tensor.Packed { return &p.e.mem.packed }
 
 // LaneCount returns the number of lanes in the batch.
 func (p *Pass) LaneCount() int { return len(p.batch.Lanes) }
 
 // Lane returns the range of the records of lane i: from to to, exclusive.
-func (p *Pass) Lane(i int) (from, to int) { return p.batch.Rows[i], p.batch.Rows[i+1] }
+func (p *Pass) Lane(i int) (from, to int) { return p.bounds[i], p.bounds[i+1] }
 
 // LaneRows returns Batch.Rows for layers with `each` rows per record. It is valid until the
 // next call.
 func (p *Pass) LaneRows(each int) []int {
 	if each == 1 {
-		return p.batch.Rows
+		return p.bounds
 	}
-	rows := p.t.laneRows[:len(p.batch.Rows)]
-	for i, r := range p.batch.Rows {
+	rows := p.e.mem.laneRows[:len(p.bounds)]
+	for i, r := range p.bounds {
 		rows[i] = r * each
 	}
 	return rows
@@ -154,5 +200,5 @@ func (p *Pass) LaneRows(each int) []int {
 // a network is applied in a step it gets other numbers.
 func (p *Pass) Stream(i int) philox.Stream {
 	purpose := philox.Dropout + philox.Purpose(p.n.number) + philox.Purpose(p.nth)<<24
-	return philox.New(p.t.plan.spec.Seed, purpose, p.batch.Epoch, p.batch.Step, p.batch.Lanes[i])
+	return philox.New(p.e.plan.spec.Seed, purpose, p.batch.Epoch, p.batch.Step, p.batch.Lanes[i])
 }

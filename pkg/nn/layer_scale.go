@@ -27,10 +27,7 @@ func fitScale(s *Site) Fitted {
 	if !ok {
 		return Fitted{}
 	}
-	axis := s.Int("axis")
-	if axis < 0 {
-		axis = len(in) - 1
-	}
+	axis := s.axis("scale", len(in))
 	if axis < 0 || axis >= len(in) {
 		s.Fail("axis", "the input %s has no axis %d", shapeString(in), axis)
 		return Fitted{}

@@ -33,6 +33,11 @@ type LossPass struct {
 	Work    []float64
 }
 
+// classWeigher is a loss that multiplies the weight of a row by that of its class.
+type classWeigher interface {
+	weigh(class int32) float32
+}
+
 // worker is a loss that needs LossPass.Work.
 type worker interface {
 	work() int

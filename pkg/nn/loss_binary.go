@@ -2,11 +2,11 @@ package nn
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// binary computes the cross-entropy of sigmoid(x) against targets y between 0 and 1, in
+// binaryCrossEntropy computes the cross-entropy of sigmoid(x) against targets y between 0 and 1, in
 // which the positive class has a weight p:
 //
 //	(1 + (p-1)*y) * softplus(x) - p*y*x
-type binary struct {
+type binaryCrossEntropy struct {
 	rows     int     // per record
 	size     int     // elements per row
 	positive float32 // weight of the positive class
@@ -26,7 +26,7 @@ func binaryKind() lossKind {
 }
 
 func fitBinary(s *LossSite) Loss {
-	l := binary{rows: 1, positive: float32(s.Float("positive_weight"))}
+	l := binaryCrossEntropy{rows: 1, positive: float32(s.Float("positive_weight"))}
 	if s.Target.Kind != TargetClass {
 		n, ok := s.numbers("binary_cross_entropy")
 		l.size = n
@@ -52,10 +52,10 @@ func fitBinary(s *LossSite) Loss {
 	return l
 }
 
-func (l binary) Rows() int  { return l.rows }
-func (l binary) Count() int { return l.size }
+func (l binaryCrossEntropy) Rows() int  { return l.rows }
+func (l binaryCrossEntropy) Count() int { return l.size }
 
-func (l binary) Compute(p *LossPass) {
+func (l binaryCrossEntropy) Compute(p *LossPass) {
 	soft := p.Scratch
 	p.Engine().ActForward(soft, p.X, tensor.ActSoftplus)
 	if p.DX != nil {
@@ -76,7 +76,7 @@ func (l binary) Compute(p *LossPass) {
 	}
 }
 
-func (l binary) target(p *LossPass, i int) float32 {
+func (l binaryCrossEntropy) target(p *LossPass, i int) float32 {
 	if l.class && p.Shares != nil {
 		share := p.Shares[i/l.rows]
 		return float32(share*float32(p.Classes[i])) + float32((1-share)*float32(p.Others[i]))

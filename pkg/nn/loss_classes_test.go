@@ -13,7 +13,7 @@ func TestClassWeightsByName(t *testing.T) {
 	in.Target.Names = []string{"ham", "spam", "virus"}
 	spec := classSpec(1, layers(l("dense", "units", 3)))
 	spec.Loss = makeNode("cross_entropy", "class_weights", map[string]any{"virus": 5, "ham": 0.5})
-	if diff := cmp.Diff([]float32{0.5, 1, 5}, mustPlan(t, spec, in).loss.(crossEntropy).weights); diff != "" {
+	if diff := cmp.Diff([]float32{0.5, 1, 5}, mustPlan(t, spec, in).heads[0].loss.(crossEntropy).weights); diff != "" {
 		t.Errorf("weights (-want +got):\n%s", diff)
 	}
 	spec.Loss = makeNode("cross_entropy", "class_weights", map[string]any{"span": 5})

@@ -116,12 +116,20 @@ func (l crossEntropy) Compute(p *LossPass) {
 		l.mix(p, classes)
 	}
 	for r, c := range classes {
-		if int(c) == l.ignore {
-			p.Weight[r], p.Counts[r] = 0, 0
-		} else if l.weights != nil {
-			p.Weight[r] *= l.weights[c]
+		if p.Weight[r] *= l.weigh(c); int(c) == l.ignore {
+			p.Counts[r] = 0
 		}
 	}
+}
+
+func (l crossEntropy) weigh(class int32) float32 {
+	switch {
+	case int(class) == l.ignore:
+		return 0
+	case l.weights != nil:
+		return l.weights[class]
+	}
+	return 1
 }
 
 // smooth adds s*(x[class] - mean(x)) to the loss. That equals spreading the target,

@@ -50,6 +50,7 @@ type metricKind struct {
 // HigherIsBetter reports whether a larger value of a metric means a better model. name is that
 // of Plan.MetricNames, such as top_k_5; the loss and unknown names are better when lower.
 func HigherIsBetter(name string) bool {
+	name = name[strings.LastIndexByte(name, '/')+1:]
 	for _, k := range metricKinds() {
 		if k.higher && (name == k.Name || strings.HasPrefix(name, k.Name+"_")) {
 			return true
@@ -60,12 +61,23 @@ func HigherIsBetter(name string) bool {
 
 // MetricNames returns the names of the job's metrics. If a metric appears more than once, its
 // name includes the number that distinguishes it: f1_0, top_k_5.
+// Those of Outputs follow the name of their layer: rating/loss, rating/rmse.
 func (s *Spec) MetricNames() []string {
-	names := make([]string, len(s.Metrics))
-	for i, n := range s.Metrics {
+	names := metricNames(s.Metrics)
+	for _, o := range s.Outputs {
+		for _, name := range append([]string{"loss"}, metricNames(o.Metrics)...) {
+			names = append(names, o.From+"/"+name)
+		}
+	}
+	return names
+}
+
+func metricNames(metrics []Node) []string {
+	names := make([]string, len(metrics))
+	for i, n := range metrics {
 		names[i] = n.Kind
 		alike := func(o Node) bool { return o.Kind == n.Kind }
-		if slices.IndexFunc(s.Metrics, alike) < i || slices.ContainsFunc(s.Metrics[i+1:], alike) {
+		if slices.IndexFunc(metrics, alike) < i || slices.ContainsFunc(metrics[i+1:], alike) {
 			names[i] += metricSuffix(n)
 		}
 	}

@@ -94,7 +94,7 @@ func TestROCAUCOfAnyRanks(t *testing.T) {
 			addTo(sum, r.EvalStats())
 		}
 		for _, r := range ranks {
-			copy(r.evalOut, sum)
+			copy(r.eval.out, sum)
 		}
 		found := make([]float64, len(ranks))
 		if err := together(ranks, func(i int) error {

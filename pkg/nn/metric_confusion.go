@@ -1,7 +1,7 @@
 package nn
 
-// mostConfused is the largest number of classes for a Confusion.
-const mostConfused = 1000
+// maxConfused is the largest number of classes for a Confusion.
+const maxConfused = 1000
 
 // Confusion counts, for every pair of classes, how often an evaluation took one for the
 // other.
@@ -14,21 +14,22 @@ type Confusion struct {
 	Weights []float64
 }
 
-// CountClasses makes the following evaluations add to the Confusion that it returns,
-// which belongs to the caller. It returns nil if the network does not predict one of at
-// most 1000 classes for each target.
-func (t *Trainer) CountClasses() *Confusion {
-	p := t.plan
-	target := p.recipe.Target
-	if target.Kind != TargetClass || target.Classes > mostConfused || p.loss.Rows() != target.Size() {
+// CountClasses makes the following batches add to the Confusion that it returns, which belongs to
+// the caller. It returns nil if the first output does not predict one of at most 1000 classes for
+// each target.
+func (v *Evaluator) CountClasses() *Confusion {
+	p := v.exec.plan
+	h := &p.heads[0]
+	out, classes := &p.values[h.output], h.target.Classes
+	rows := out.maxRows() * h.loss.Rows()
+	if h.target.Kind != TargetClass || classes > maxConfused || rows != h.target.Size() {
 		return nil
 	}
-	cols := p.values[p.judged().output].size / p.loss.Rows()
-	if cols != target.Classes && (cols != 1 || target.Classes != 2) {
+	if cols := out.size / rows; cols != classes && (cols != 1 || classes != 2) {
 		return nil
 	}
-	t.confusion = &Confusion{Classes: target.Classes, Weights: make([]float64, target.Classes*target.Classes)}
-	return t.confusion
+	v.sums.confusion = &Confusion{Classes: classes, Weights: make([]float64, classes*classes)}
+	return v.sums.confusion
 }
 
 // add counts rows from to to, exclusive, of m.

@@ -4,9 +4,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// optimizer turns a gradient into new parameters. Its memory is in slots, which are part
+// updateRule turns a gradient into new parameters. Its memory is in slots, which are part
 // of the replicated state.
-type optimizer interface {
+type updateRule interface {
 	// slots names the arrays that it keeps, each as large as the parameters.
 	slots() []string
 	// update changes the parameter tensor u.w.
@@ -17,7 +17,7 @@ type optimizer interface {
 type update struct {
 	eng   *tensor.Engine
 	w, g  []float32   // the parameters, and the mean gradient, which update may overwrite
-	slots [][]float32 // in the order of optimizer.slots
+	slots [][]float32 // in the order of updateRule.slots
 	t     int         // number of the update, from 1
 	lr    float32
 	decay float64 // factor of the weight decay
@@ -28,7 +28,7 @@ func (u *update) share(decay float32) float32 { return float32(float64(decay) * 
 
 type optimizerKind struct {
 	Entry
-	fit func(a Args) optimizer
+	fit func(a Args) updateRule
 }
 
 // training holds the settings that all optimisers have.

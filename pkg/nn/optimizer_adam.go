@@ -37,7 +37,7 @@ func adamKind() optimizerKind {
 	decay := number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)
 	return optimizerKind{
 		Entry: optimizerEntry("adam", "adapts the rate of each parameter to the running mean and variance of its gradient", 0.001, adamFields(decay)...),
-		fit:   func(a Args) optimizer { return newAdam(a, false) },
+		fit:   func(a Args) updateRule { return newAdam(a, false) },
 	}
 }
 
@@ -45,7 +45,7 @@ func adamWKind() optimizerKind {
 	decay := number("weight_decay", 0.01, "decoupled: every update subtracts lr*weight_decay*w").min(0)
 	return optimizerKind{
 		Entry: optimizerEntry("adamw", "adam with decoupled weight decay", 0.001, adamFields(decay)...),
-		fit:   func(a Args) optimizer { return newAdam(a, true) },
+		fit:   func(a Args) updateRule { return newAdam(a, true) },
 	}
 }
 

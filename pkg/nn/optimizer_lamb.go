@@ -16,7 +16,7 @@ func lambKind() optimizerKind {
 	decay := number("weight_decay", 0.01, "adds weight_decay*w to the update before it is scaled").min(0)
 	return optimizerKind{
 		Entry: optimizerEntry("lamb", "adam with an adaptive rate for each tensor, for very large batches", 0.001, adamFields(decay)...),
-		fit:   func(a Args) optimizer { return lamb{newAdam(a, true)} },
+		fit:   func(a Args) updateRule { return lamb{newAdam(a, true)} },
 	}
 }
 

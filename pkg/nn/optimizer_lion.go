@@ -15,7 +15,7 @@ func lionKind() optimizerKind {
 			number("beta1", 0.9, "weight of the running mean in an update; the gradient has the remaining weight").min(0).below(1),
 			number("beta2", 0.99, "decay of the running mean").min(0).below(1),
 			number("weight_decay", 0, "decoupled: every update subtracts lr*weight_decay*w").min(0)),
-		fit: func(a Args) optimizer {
+		fit: func(a Args) updateRule {
 			b1, b2 := a.Float("beta1"), a.Float("beta2")
 			return lion{beta1: float32(b1), rest1: float32(1 - b1), beta2: float32(b2), rest2: float32(1 - b2), decay: float32(a.Float("weight_decay"))}
 		},

@@ -26,7 +26,7 @@ func rmspropKind() optimizerKind {
 			number("epsilon", 1e-8, "added to the denominator to avoid a division by zero").above(0),
 			boolean("centred", false, "divides by the root of the running variance instead of the mean square"),
 			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
-		fit: func(a Args) optimizer {
+		fit: func(a Args) updateRule {
 			rho := a.Float("rho")
 			return rmsprop{rho: float32(rho), rest: float32(1 - rho), momentum: float32(a.Float("momentum")),
 				epsilon: float32(a.Float("epsilon")), decay: float32(a.Float("weight_decay")), centred: a.Bool("centred")}
@@ -41,7 +41,7 @@ func adagradKind() optimizerKind {
 			number("initial", 0, "initial value of the sum of squares").min(0),
 			number("lr_decay", 0, "the learning rate of update t is lr/(1 + lr_decay*(t-1))").min(0),
 			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
-		fit: func(a Args) optimizer {
+		fit: func(a Args) updateRule {
 			return rmsprop{rho: 1, rest: 1, epsilon: float32(a.Float("epsilon")), decay: float32(a.Float("weight_decay")),
 				initial: float32(a.Float("initial")), slowing: float32(a.Float("lr_decay"))}
 		},

@@ -18,7 +18,7 @@ func sgdKind() optimizerKind {
 			number("momentum", 0, "fraction of the previous update that is added to the next").min(0).below(1),
 			boolean("nesterov", false, "Nesterov momentum"),
 			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
-		fit: func(a Args) optimizer {
+		fit: func(a Args) updateRule {
 			return sgd{momentum: float32(a.Float("momentum")), decay: float32(a.Float("weight_decay")), nesterov: a.Bool("nesterov")}
 		},
 	}

@@ -10,9 +10,11 @@ import (
 type Plan struct {
 	spec        Spec
 	in          Input
+	features    []Feature // of in, named or not
+	targets     []Target
 	recipe      FittedRecipe
 	nets        []planNetwork // the model, then the networks of the recipe
-	values      []planValue   // network by network; each begins with its input
+	values      []planValue   // network by network; each begins with its inputs
 	nodes       []planNode    // in order of computation
 	params      []planParam   // in order of the model
 	buffers     []planBuffer
@@ -20,18 +22,18 @@ type Plan struct {
 	size        int   // elements of all params
 	trained     int   // elements of the trained params, which come first
 	bufferSize  int   // elements of all buffers
-	loss        Loss
+	heads       []planHead
 	sched       schedule
 	plateau     plateau // if slow is not nil
 	slow, stop  *watch  // what lowers the learning rate, and what ends training; may be nil
 	keepBest    bool    // keep the parameters with the best evaluation
 	local       localSteps
-	metrics     []metric
+	metrics     []planMetric
+	layout      layout
 	start       map[string][]float32 // initial values that are not drawn, by name of the tensor
 	fixed       []bool               // per node of the model: computes the same in every epoch
 	edges       []int                // roots of the values that other nodes read from fixed ones
 	featureSize int                  // elements of the edges
-	whole       bool                 // metrics read the output behind an activation that is part of the loss
 }
 
 // planValue is one edge of the graph. Values that share memory have the same root.
@@ -43,6 +45,25 @@ type planValue struct {
 	grad  bool
 	users int // if it is a root: the number of nodes that read it or an alias
 	named string
+	// feature is the input of the record that has the tokens or the lengths of this value.
+	feature int
+}
+
+// maxRows returns how many rows a record can have for layers and losses that treat positions as
+// records.
+func (v *planValue) maxRows() int {
+	if v.Variable {
+		return v.Shape[0]
+	}
+	return 1
+}
+
+// elements returns the size of the value for the records of a window.
+func (v *planValue) elements(b *Batch) int {
+	if v.Variable {
+		return b.Inputs[v.feature].Offsets[b.Len()] * (v.size / v.Shape[0])
+	}
+	return b.Len() * v.size
 }
 
 // planNode is one layer with its edges.
@@ -61,6 +82,8 @@ type planNode struct {
 	buffers []int
 	args    Args
 	factor  float64 // of the learning rate: the highest of its parameters; 0 is frozen
+	each    int     // the most rows of its Pass per record
+	inLoss  bool    // an activation that only a loss reads, and which that contains
 }
 
 // planParam is one parameter with its place in the flat buffers.
@@ -68,9 +91,14 @@ type planParam struct {
 	Param
 	name   string  // "0.weight"
 	offset int     // in the flat buffers
-	node   int     // the node that it belongs to
+	node   int     // the first node that uses it
 	factor float64 // of the learning rate; 0 is frozen
 	decay  float64 // factor of the weight decay
+}
+
+// tensor returns the parameter as a tensor with the first elements of data.
+func (p *planParam) tensor(prefix string, data []float32) Tensor {
+	return Tensor{Name: prefix + p.name, Shape: slices.Clone(p.Shape), F32: data[:p.Size()]}
 }
 
 // planBuffer is one tensor that is not trained, with its place in the flat buffers.
@@ -84,17 +112,19 @@ type planBuffer struct {
 // NewPlan fits a network to the records of a data set. It reports all mistakes at once as
 // Errors; each names the path of the node in the job.
 func NewPlan(spec Spec, in Input) (*Plan, error) {
-	p := &Plan{spec: spec, in: in}
+	p := &Plan{spec: spec, in: in, features: in.AllFeatures(), targets: in.AllTargets()}
 	var errs Errors
 	p.checkInput(&errs)
-	p.fitRecipe(&errs)
+	if p.fitRecipe(&errs); len(errs) == 0 {
+		p.findTargets(&errs)
+	}
 	if len(errs) > 0 {
 		return nil, errs
 	}
 	p.fitNetworks(&errs)
 	if len(errs) == 0 {
 		p.applyGroups(&errs)
-		p.fitLoss(&errs)
+		p.fitLosses(&errs)
 	}
 	p.fitTraining(&errs)
 	p.checkNarrow(&errs)
@@ -105,6 +135,7 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 	p.markGradients()
 	p.findFixed()
 	p.placeParams()
+	p.layout = p.newLayout()
 	return p, nil
 }
 
@@ -115,10 +146,19 @@ func (p *Plan) checkInput(errs *Errors) {
 	if p.spec.Lanes < 1 {
 		errs.addf("lanes", "is %d; expected at least 1", p.spec.Lanes)
 	}
-	for _, d := range p.in.Shape {
-		if d < 1 {
-			errs.addf("data", "the records have shape %s; every axis must be at least 1", shapeString(p.in.Shape))
-			return
+	for i, f := range p.features {
+		switch {
+		case slices.ContainsFunc(f.Shape, func(d int) bool { return d < 1 }):
+			errs.addf("data", "the records have shape %s; every axis must be at least 1", shapeString(f.Shape))
+		case f.Name == "" || slices.ContainsFunc(p.features[:i], func(o Feature) bool { return o.Name == f.Name }):
+			errs.addf("data", "input %q needs a name of its own", f.Name)
+		case f.Variable && (len(f.Shape) == 0 || len(f.Shape) == 1 && f.Tokens == 0):
+			errs.addf("data", "input %s has a variable length, so it needs the shape (positions, features), or (positions) for tokens", f.Name)
+		}
+	}
+	for i, t := range p.targets {
+		if f := p.lengthsOf(i); t.Along != "" && (f < 0 || len(t.Shape) == 0 || t.Shape[0] != p.features[f].Shape[0]) {
+			errs.addf("data", "target %s runs along %q, which must be an input of variable length with the same maximum", t.Name, t.Along)
 		}
 	}
 }
@@ -167,7 +207,7 @@ func (p *Plan) placeParams() {
 // placeNode places either the frozen parameters of n or the others.
 func (p *Plan) placeNode(n planNode, frozen bool) {
 	for _, j := range n.params {
-		if (p.params[j].factor == 0) != frozen {
+		if p.params[j].node != n.number || (p.params[j].factor == 0) != frozen {
 			continue
 		}
 		p.params[j].offset = p.size
@@ -193,7 +233,9 @@ func (p *Plan) Table() []Row {
 	for i, n := range p.nodes {
 		rows[i] = Row{Name: p.nets[n.net].prefix() + n.ownName(), Kind: n.kind, Output: slices.Clone(p.values[n.out].Shape)}
 		for _, j := range n.params {
-			rows[i].Params += p.params[j].Size()
+			if p.params[j].node == i { // a tied parameter counts once
+				rows[i].Params += p.params[j].Size()
+			}
 		}
 	}
 	return rows
@@ -206,18 +248,19 @@ func (p *Plan) Parameters() int { return p.size }
 func (p *Plan) Trained() int { return p.trained }
 
 // Flops returns the number of floating-point operations per record and step: two for each
-// multiply-add in the forward pass, in the gradient with respect to the weights, and in
-// the gradient with respect to the input where that is needed.
+// multiply-add in the forward pass, and in the gradients with respect to the weights and the
+// input where they are needed. Sequences count with their maximum length.
 func (p *Plan) Flops() int {
 	sum := 0
 	for _, n := range p.nodes {
-		passes := 2
-		for _, v := range n.in {
-			if p.values[p.values[v].root].grad {
-				passes = 3
-			}
+		passes := 1
+		if n.factor > 0 {
+			passes++
 		}
-		sum += 2 * passes * n.MACs * p.nets[n.net].passes()
+		if slices.ContainsFunc(n.in, func(v int) bool { return p.values[p.values[v].root].grad }) {
+			passes++
+		}
+		sum += 2 * passes * n.each * n.MACs * p.nets[n.net].passes()
 	}
 	return sum
 }
@@ -228,7 +271,7 @@ func (p *Plan) Lanes() int { return p.spec.Lanes }
 // Input returns the description of the records that the plan was made for.
 func (p *Plan) Input() Input { return p.in }
 
-// Output returns the shape of the model's output for one record.
+// Output returns the shape of the model's first output for one record.
 func (p *Plan) Output() []int { return slices.Clone(p.values[p.nets[0].output].Shape) }
 
 // MetricNames returns the names of the metrics in the order of Outcome.Metrics: those of

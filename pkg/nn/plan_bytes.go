@@ -12,8 +12,8 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 // stateValues counts the numbers that do not depend on the batch: parameters, gradients and
 // what optimisers keep.
 func (p *Plan) stateValues() float64 {
-	size := float64(p.size)
-	total := size + size + float64(p.bufferSize) // parameters and their gradients
+	size := float64(p.trained)
+	total := float64(p.size) + size + float64(p.bufferSize) // parameters and their gradients
 	if p.spec.Exact {
 		total += size
 	}
@@ -25,14 +25,14 @@ func (p *Plan) stateValues() float64 {
 	}
 	averaged := false
 	for _, net := range p.nets {
-		total += float64(float64(len(net.opt.slots())) * float64(net.end-net.begin))
+		total += float64(float64(len(net.rule.slots())) * float64(net.end-net.begin))
 		averaged = averaged || net.training.ema > 0
 	}
 	if averaged {
 		total += size
 	}
 	if p.local.steps > 0 {
-		total += size + float64(p.bufferSize) + float64(p.trained) + float64(2.25*p.carriedValues())
+		total += size + float64(p.bufferSize) + size + float64(2.25*p.carriedValues())
 	}
 	return total
 }
@@ -50,11 +50,12 @@ func (p *Plan) batchValues() (perRow, perLane float64) {
 	}
 	scratch := 0
 	for _, n := range p.nodes {
-		perRow += total64(n.Keep) + total64(n.KeepInts)
+		perRow += float64(float64(n.each) * (total64(n.Keep) + total64(n.KeepInts)))
 		perLane += total64(n.KeepLanes)
-		scratch = max(scratch, n.Scratch)
+		scratch = max(scratch, n.each*n.Scratch)
 	}
-	perRow += float64(scratch + p.values[p.judged().logits].size + 3*p.loss.Rows())
+	logits, rows, _ := p.lossSizes()
+	perRow += float64(scratch + logits + 3*rows)
 	if p.local.steps > 0 {
 		perLane += float64(p.trained) + p.carriedValues()
 	}
@@ -71,7 +72,7 @@ func total64(sizes []int) (sum float64) {
 // carriedValues counts the running means that optimisers carry from round to round.
 func (p *Plan) carriedValues() (sum float64) {
 	for _, net := range p.nets {
-		for _, name := range net.opt.slots() {
+		for _, name := range net.rule.slots() {
 			if !squares(name) {
 				sum += float64(net.end - net.begin)
 			}

@@ -15,7 +15,9 @@ func (p *Plan) Ends() (input, output []string) {
 		return names
 	}
 	plain := make([]bool, len(p.values)) // made of the input without parameters
-	plain[net.input] = true
+	for v := range p.features {
+		plain[v] = true
+	}
 	for _, n := range p.nodes[net.from:net.to] {
 		reads := false
 		for _, v := range n.in {
@@ -28,7 +30,9 @@ func (p *Plan) Ends() (input, output []string) {
 		}
 	}
 	open := make([]bool, len(p.values)) // becomes the output without parameters
-	open[net.output] = true
+	for i := range p.heads {
+		open[p.outputValue(i)] = true
+	}
 	for i := net.to - 1; i >= net.from; i-- {
 		n := p.nodes[i]
 		if own := names(n); open[n.out] && len(own) > 0 {

@@ -24,30 +24,6 @@ func (p *Plan) fitRecipe(errs *Errors) {
 	}
 }
 
-// fitLoss finds the loss and the value that it reads: the output of the last network.
-func (p *Plan) fitLoss(errs *Errors) {
-	n := p.spec.Loss
-	kind, ok := lookup(lossKinds(), n, "loss", errs)
-	if !ok {
-		return
-	}
-	net := p.judged()
-	last := p.nodes[net.to-1]
-	if kind.contains != nil && kind.contains(last.Layer) {
-		net.logits = last.in[0]
-	}
-	p.values[p.values[net.logits].root].users++
-	if p.recipe.Target.Mixed && p.recipe.Target.Kind == TargetClass && !kind.mixes {
-		errs.addf(n.Path, "%s does not support records that mixup makes of two classes; use cross_entropy, or remove mixup", n.Kind)
-	}
-	before := len(*errs)
-	site := &LossSite{Args: kind.args(n, errs), Out: p.values[net.logits].Shape, Target: p.recipe.Target,
-		path: n.Path, last: last.path, errs: errs}
-	if len(*errs) == before {
-		p.loss = kind.fit(site)
-	}
-}
-
 // judged returns the network whose output the loss reads.
 func (p *Plan) judged() *planNetwork { return &p.nets[len(p.nets)-1] }
 
@@ -59,30 +35,7 @@ func (p *Plan) fitTraining(errs *Errors) {
 	p.fitSchedule(errs)
 	p.fitEarlyStop(errs)
 	p.fitLocalSteps(errs)
-	if p.loss == nil {
-		return
-	}
-	net := p.judged()
-	p.whole = net.logits != net.output && p.recipe.Target.Kind == TargetValue && len(p.spec.Metrics) > 0
-	names := p.MetricNames()
-	for i, n := range p.spec.Metrics {
-		if slices.Index(names, names[i]) < i {
-			errs.addf(n.Path, "%s is listed twice; remove one", names[i])
-		}
-		kind, ok := lookup(metricKinds(), n, "metric", errs)
-		if !ok {
-			continue
-		}
-		before := len(*errs)
-		if p.recipe.Target.Kind == TargetClass && p.loss.Rows() != p.recipe.Target.Size() {
-			errs.addf(n.Path, "%s compares classes position by position, but %s does not assign classes to positions; remove the metric", n.Kind, p.spec.Loss.Kind)
-		}
-		site := &LossSite{Args: kind.args(n, errs), Out: p.values[net.output].Shape, Target: p.recipe.Target,
-			path: n.Path, errs: errs}
-		if len(*errs) == before {
-			p.metrics = append(p.metrics, kind.fit(site))
-		}
-	}
+	p.fitMetrics(errs)
 }
 
 func (n *planNetwork) fitOptimizer(errs *Errors) {
@@ -93,7 +46,7 @@ func (n *planNetwork) fitOptimizer(errs *Errors) {
 	before := len(*errs)
 	a := kind.args(n.Optimizer, errs)
 	if len(*errs) == before {
-		n.opt = kind.fit(a)
+		n.rule = kind.fit(a)
 		n.training = training{lr: a.Float("lr"), l1: float32(a.Float("l1")),
 			clipNorm: a.Float("clip_norm"), clipValue: a.Float("clip_value"), ema: a.Float("ema"), maxNorm: a.Float("max_norm")}
 	}
@@ -152,9 +105,7 @@ func (p *Plan) fitWatch(a Args, path string, errs *Errors) *watch {
 		errs.addf(path+".metric", "is %q, which the job does not compute; expected one of %s%s", w.name, strings.Join(names, ", "), suggest.DidYouMean(w.name, names))
 		return w
 	}
-	for _, k := range metricKinds() {
-		w.higher = w.higher || w.metric < len(p.spec.Metrics) && k.Name == p.spec.Metrics[w.metric].Kind && k.higher
-	}
+	w.higher = w.metric < len(names)-len(p.recipe.Numbers) && HigherIsBetter(w.name)
 	return w
 }
 

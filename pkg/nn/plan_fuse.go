@@ -31,7 +31,7 @@ func (p *Plan) fuse() {
 // fuseActivation merges an activation into the layer before it if nothing else reads that
 // layer's output.
 func (p *Plan) fuseActivation(n *planNode, act activation) {
-	producer := p.only(n, n.in[0])
+	producer := p.only(n.in[0])
 	if producer == nil {
 		return
 	}
@@ -45,7 +45,7 @@ func (p *Plan) fuseActivation(n *planNode, act activation) {
 // is computed earlier.
 func (p *Plan) fuseAdd(n *planNode, sum add) {
 	for i, v := range n.in {
-		producer, other := p.only(n, v), n.in[1-i]
+		producer, other := p.only(v), n.in[1-i]
 		if producer == nil || p.values[p.values[other].root].node >= producer.number {
 			continue
 		}
@@ -62,10 +62,10 @@ func (p *Plan) fuseAdd(n *planNode, sum add) {
 	}
 }
 
-// only returns the node that computes v if n alone reads it, otherwise nil.
-func (p *Plan) only(n *planNode, v int) *planNode {
+// only returns the node that computes v if it has a single reader, otherwise nil.
+func (p *Plan) only(v int) *planNode {
 	source := p.values[v]
-	if source.root != v || source.users != 1 || source.node < 0 || v == p.nets[n.net].logits {
+	if source.root != v || source.users != 1 || source.node < 0 {
 		return nil
 	}
 	return &p.nodes[source.node]

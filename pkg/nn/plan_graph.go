@@ -19,20 +19,26 @@ type GraphNode struct {
 	// Params and Buffers are the layer's tensors.
 	Params  []Param
 	Buffers []Buffer
+	// ParamNames are the names of Params in a model file. Those of tied parameters begin with
+	// the name of an earlier layer.
+	ParamNames []string
 }
 
 // Graph returns the values and the layers of the model, in order of computation. The
-// first value is the input, the last the output. Further networks of a recipe are not
-// included.
+// first values are the inputs, in the order of Input.AllFeatures. The last is the output, unless
+// Outputs names other layers. Further networks of a recipe are not included.
 func (p *Plan) Graph() ([]Value, []GraphNode) {
 	model := &p.nets[0] // whose input is value 0
-	values := make([]Value, model.output+1)
+	values := make([]Value, p.nodes[model.to-1].out+1)
 	for i := range values {
 		values[i] = p.values[i].Value
 	}
 	nodes := make([]GraphNode, model.to)
 	for i, n := range p.nodes[:model.to] {
 		nodes[i] = GraphNode{Name: n.ownName(), Kind: n.kind, Args: n.args, In: slices.Clone(n.in[:len(n.in)-n.extra]), Out: n.out, Params: n.Params, Buffers: n.Buffers}
+		for _, j := range n.params {
+			nodes[i].ParamNames = append(nodes[i].ParamNames, p.params[j].name)
+		}
 	}
 	return values, nodes
 }
@@ -54,7 +60,7 @@ func FitLayer(n Node, input Value, in ...Value) (Args, Fitted, error) {
 	if !ok {
 		return nil, Fitted{}, errs
 	}
-	site := &Site{Args: kind.args(n, &errs), In: in, path: n.Path, errs: &errs, input: input}
+	site := &Site{Args: kind.args(n, &errs), In: in, path: n.Path, errs: &errs, input: input, outputSize: func() (int, bool) { return 0, false }}
 	if len(errs) > 0 {
 		return nil, Fitted{}, errs
 	}

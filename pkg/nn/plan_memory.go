@@ -86,8 +86,14 @@ func (p *Plan) placeGradients() placement {
 // copy gradients between them.
 func (pl *placement) place(p *Plan, net *planNetwork) {
 	pl.slots.free = nil
-	if root := p.values[net.logits].root; p.values[root].grad {
-		pl.hold(root, pl.slots.take(p.values[root].size))
+	outputs := []int{net.logits}
+	for _, h := range p.heads[1:] {
+		outputs = append(outputs, h.logits)
+	}
+	for _, v := range outputs {
+		if root := p.values[v].root; p.values[root].grad {
+			pl.hold(root, pl.slots.take(p.values[root].size))
+		}
 	}
 	kept := -1 // the slot that postponed work reads
 	for i := net.to - 1; i >= net.from; i-- {
@@ -205,6 +211,5 @@ func (p *Plan) apart(n *planNode, a, b int) bool {
 // backward reports whether node i takes part in the backward pass: its output has a
 // gradient, and it is not an activation behind the logits.
 func (p *Plan) backward(i int) bool {
-	out, net := p.nodes[i].out, &p.nets[p.nodes[i].net]
-	return p.values[p.values[out].root].grad && (net.logits == net.output || out != net.output)
+	return p.values[p.values[p.nodes[i].out].root].grad && !p.nodes[i].inLoss
 }

@@ -3,6 +3,7 @@ package nn
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
@@ -11,12 +12,12 @@ import (
 // another network of its recipe. Its parameters are adjacent in the flat buffers.
 type planNetwork struct {
 	NetworkSpec
-	input      int // the value that it reads
+	input      int // the first value that it reads
 	from, to   int // its nodes
-	output     int // the value that it returns
-	logits     int // the value that the loss reads
+	output     int // the value that it returns: its first output
+	logits     int // the value that the loss of that output reads
 	begin, end int // range of its trained parameters in the flat buffers
-	opt        optimizer
+	rule       updateRule
 	training   training
 }
 
@@ -51,8 +52,13 @@ func (p *Plan) fitNetworks(errs *Errors) {
 // fit, because later errors would only follow from it.
 func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
 	net := planNetwork{NetworkSpec: spec, input: len(p.values), from: len(p.nodes)}
-	in := spec.Input
-	p.values = append(p.values, planValue{Value: in, size: size(in.Shape), root: net.input, node: -1, named: "input"})
+	inputs := []Feature{{Name: inputName, Value: spec.Input}}
+	if len(p.nets) == 0 && len(p.in.Features) > 0 {
+		inputs, net.Input = p.features, Value{}
+	}
+	for i, f := range inputs {
+		p.values = append(p.values, planValue{Value: f.Value, size: size(f.Shape), root: len(p.values), node: -1, named: f.Name, feature: i})
+	}
 	p.nets = append(p.nets, net)
 	kinds := slices.Concat(p.spec.Custom.Layers, layerKinds())
 	for i, n := range spec.Model {
@@ -63,7 +69,13 @@ func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
 	last := &p.nets[len(p.nets)-1]
 	last.to, last.output = len(p.nodes), len(p.values)-1
 	last.logits = last.output
-	p.checkUsed(last, errs)
+	before := len(*errs)
+	if len(p.nets) > len(p.recipe.Networks) {
+		p.findOutputs(last, errs)
+	}
+	if len(*errs) == before {
+		p.checkUsed(last, errs)
+	}
 }
 
 // fitNode fits layer i of the last network.
@@ -76,6 +88,7 @@ func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 	net := &p.nets[len(p.nets)-1]
 	ins := p.inputs(net, n, errs)
 	site := &Site{Args: kind.args(n, errs), path: n.Path, errs: errs, input: net.Input, inTurns: p.spec.InTurns, local: p.spec.LocalSteps != nil}
+	site.outputSize = func() (int, bool) { return p.outputSize(i) }
 	for _, v := range ins {
 		site.In = append(site.In, p.values[v].Value)
 	}
@@ -86,37 +99,63 @@ func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 	if len(*errs) > before {
 		return false
 	}
-	factor := 1.0
-	if v, ok := site.Args[lrFactor].(float64); ok {
-		factor = v
+	p.checkSequence(site, n.Kind, ins, &fitted)
+	tied := p.tiedParams(site, n, fitted)
+	if len(*errs) > before {
+		return false
 	}
-	p.addNode(i, n, ins, site.Args, fitted, factor)
+	p.addNode(i, n, ins, site.Args, fitted, tied)
 	return true
+}
+
+// checkSequence checks that a layer supports the lengths of its inputs.
+func (p *Plan) checkSequence(s *Site, kind string, ins []int, f *Fitted) {
+	switch {
+	case !s.variable():
+		f.Sequence = FixedLength
+	case f.Sequence == FixedLength || !s.In[0].Variable:
+		s.Fail("", "%s needs an input of fixed size, but gets a sequence of variable length; pool it with sequence_pool first", kind)
+	case slices.ContainsFunc(ins, func(v int) bool { return p.values[v].Variable && p.values[v].feature != p.values[ins[0]].feature }):
+		s.Fail("from", "%s cannot combine sequences of different inputs, whose lengths differ; pool each with sequence_pool first", kind)
+	}
 }
 
 // inputs finds the values that a node reads.
 func (p *Plan) inputs(net *planNetwork, n Node, errs *Errors) []int {
-	values := p.values[net.input:]
-	checkName(values, n, errs)
+	checkName(p.values[net.input:], n, errs)
 	if len(n.From) == 0 {
+		if len(p.nodes) == net.from && len(p.values) > net.input+1 {
+			errs.addf(n.Path, "the records have the inputs %s; choose one with from", strings.Join(p.names(net), ", "))
+		}
 		return []int{len(p.values) - 1}
 	}
 	var ins []int
-	var names []string
-	for _, v := range values {
+	for _, from := range n.From {
+		if v := p.named(net, from, n.Path+".from", errs); v >= 0 {
+			ins = append(ins, v)
+		}
+	}
+	return ins
+}
+
+// names returns the names of the values of the last network.
+func (p *Plan) names(net *planNetwork) (names []string) {
+	for _, v := range p.values[net.input:] {
 		if v.named != "" {
 			names = append(names, v.named)
 		}
 	}
-	for _, from := range n.From {
-		i := slices.IndexFunc(values, func(v planValue) bool { return v.named == from && from != "" })
-		if i < 0 {
-			errs.addf(n.Path+".from", "there is no layer named %q before this one%s", from, suggest.DidYouMean(from, names))
-			continue
-		}
-		ins = append(ins, net.input+i)
+	return names
+}
+
+// named finds a value of the last network by its name, or reports a mistake and returns -1.
+func (p *Plan) named(net *planNetwork, name, path string, errs *Errors) int {
+	i := slices.IndexFunc(p.values[net.input:], func(v planValue) bool { return v.named == name && name != "" })
+	if i < 0 {
+		errs.addf(path, "there is no input or earlier layer named %q%s", name, suggest.DidYouMean(name, p.names(net)))
+		return -1
 	}
-	return ins
+	return net.input + i
 }
 
 func checkName(values []planValue, n Node, errs *Errors) {
@@ -135,19 +174,35 @@ func checkName(values []planValue, n Node, errs *Errors) {
 }
 
 // addNode adds layer index to the last network.
-func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, factor float64) {
+func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied []int) {
 	net := &p.nets[len(p.nets)-1]
 	number := len(p.nodes)
 	out := planValue{Value: Value{Shape: f.Out}, size: size(f.Out), root: len(p.values), node: number, named: n.Name}
+	if f.Sequence == PerPosition || f.Sequence == KeepsLength {
+		out.Variable, out.feature = true, p.values[ins[0]].feature
+	}
+	factor, ok := args[lrFactor].(float64)
+	if !ok {
+		factor = 1
+	}
 	if f.Alias {
+		out.feature = p.values[ins[0]].feature
 		out.root = p.values[ins[0]].root
 		out.Tokens = p.values[ins[0]].Tokens
 	}
 	nd := planNode{Fitted: f, number: number, net: len(p.nets) - 1, index: index, name: n.Name, kind: n.Kind, path: n.Path,
-		in: ins, out: len(p.values), args: args, factor: factor}
+		in: ins, out: len(p.values), args: args, factor: factor, each: 1}
+	if f.Sequence == PerPosition {
+		nd.each = out.maxRows()
+	}
 	prefix := net.prefix() + nd.ownName()
-	for _, prm := range f.Params {
+	for i, prm := range f.Params {
 		prm.Uses = max(prm.Uses, 1) * net.passes()
+		if j := tied[i]; j >= 0 {
+			nd.params = append(nd.params, j)
+			p.params[j].Uses += prm.Uses
+			continue
+		}
 		nd.params = append(nd.params, len(p.params))
 		p.params = append(p.params, planParam{Param: prm, name: prefix + "." + prm.Name, node: number, factor: factor, decay: 1})
 	}
@@ -169,6 +224,9 @@ func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, factor
 func (p *Plan) checkUsed(net *planNetwork, errs *Errors) {
 	read := make([]bool, len(p.values))
 	read[net.output] = true
+	for _, h := range p.heads {
+		read[h.output] = true
+	}
 	nodes := p.nodes[net.from:net.to]
 	for _, n := range nodes {
 		for _, v := range n.in {
@@ -178,6 +236,11 @@ func (p *Plan) checkUsed(net *planNetwork, errs *Errors) {
 	for _, n := range nodes {
 		if !read[n.out] {
 			errs.addf(n.path, "nothing reads the output of this layer; name it in the from of a later one, or remove it")
+		}
+	}
+	for v := net.input; p.values[v].node < 0; v++ {
+		if !read[v] && p.values[v].named != inputName {
+			errs.addf("model", "no layer reads the input %s; name it in the from of a layer, or remove it from the data", p.values[v].named)
 		}
 	}
 }

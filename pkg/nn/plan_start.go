@@ -9,21 +9,23 @@ import (
 // the order of the model. Their data are nil.
 func (p *Plan) Tensors() []Tensor {
 	var all []Tensor
-	p.eachTensor(func(p *planParam) { all = append(all, Tensor{Name: p.name, Shape: slices.Clone(p.Shape)}) },
-		func(b *planBuffer) { all = append(all, Tensor{Name: b.name, Shape: slices.Clone(b.Shape)}) })
+	p.eachTensor(func(j int) { all = append(all, Tensor{Name: p.params[j].name, Shape: slices.Clone(p.params[j].Shape)}) },
+		func(j int) {
+			all = append(all, Tensor{Name: p.buffers[j].name, Shape: slices.Clone(p.buffers[j].Shape)})
+		})
 	return all
 }
 
 // eachTensor calls one of the functions for every tensor of a model file, in the order of
 // the model.
-func (p *Plan) eachTensor(ofParam func(*planParam), ofBuffer func(*planBuffer)) {
+func (p *Plan) eachTensor(ofParam, ofBuffer func(index int)) {
 	i, j := 0, 0
 	for n := range p.nodes {
 		for ; i < len(p.params) && p.params[i].node == n; i++ {
-			ofParam(&p.params[i])
+			ofParam(i)
 		}
 		for ; j < len(p.buffers) && p.buffers[j].node == n; j++ {
-			ofBuffer(&p.buffers[j])
+			ofBuffer(j)
 		}
 	}
 }

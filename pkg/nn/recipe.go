@@ -70,14 +70,17 @@ func (s *RecipeSite) numbers(kind string) bool {
 	if s.Data.Tokens > 0 {
 		s.Fail("", "%s needs records of numbers, but the data are tokens", kind)
 	}
-	return s.Data.Tokens == 0
+	if len(s.Data.Features) > 0 {
+		s.Fail("", "%s needs records with a single input; remove the named inputs", kind)
+	}
+	return s.Data.Tokens == 0 && len(s.Data.Features) == 0
 }
 
 // FittedRecipe lists what a recipe needs.
 type FittedRecipe struct {
 	Recipe Recipe
 	// Input describes what the model reads, Target what the loss and the metrics compare
-	// its output with.
+	// its output with. If the data has named features, the model reads those instead.
 	Input  Value
 	Target Target
 	// Drawn means that the model reads normal random numbers instead of records.

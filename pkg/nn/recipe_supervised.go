@@ -11,7 +11,7 @@ func supervisedKind() RecipeKind {
 		Entry: Entry{Name: supervisedName, Class: classRecipe,
 			Summary: "the loss compares the model's output with the target of the record"},
 		Fit: func(s *RecipeSite) FittedRecipe {
-			return FittedRecipe{Recipe: supervised{}, Input: Value{Shape: s.Data.Shape, Tokens: s.Data.Tokens}, Target: s.Data.Target}
+			return FittedRecipe{Recipe: supervised{}, Input: Value{Shape: s.Data.Shape, Tokens: s.Data.Tokens}, Target: s.Data.AllTargets()[0]}
 		},
 	}
 }
@@ -19,6 +19,8 @@ func supervisedKind() RecipeKind {
 func (supervised) Step(s *Step) {
 	model := s.Network(0)
 	model.Forward(s.X())
-	model.Loss(s.Target())
+	for i := range s.e.plan.heads {
+		model.score(i, s.target(s.e.plan.heads[i].column), i, model.layerLoss)
+	}
 	model.Backward()
 }

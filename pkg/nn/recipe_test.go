@@ -13,13 +13,13 @@ import (
 func TestGANUpdatesBoth(t *testing.T) {
 	in := classInput(3, 1, 4, 4)
 	tr := newTrainer(t, mustPlan(t, ganSpec("binary_cross_entropy", 0), in), 8, 2)
-	before := slices.Clone(tr.w)
+	before := slices.Clone(tr.params.flat)
 	o, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, 0, 4, 3)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range tr.plan.params {
-		if slices.Equal(before[p.offset:][:p.Size()], tr.w[p.offset:][:p.Size()]) {
+		if slices.Equal(before[p.offset:][:p.Size()], tr.params.flat[p.offset:][:p.Size()]) {
 			t.Errorf("%s did not change", p.name)
 		}
 	}
@@ -50,7 +50,7 @@ func TestGANAlternates(t *testing.T) {
 	spec.Optimizer = makeNode("adam", "lr", 0.001)
 	tr := newTrainer(t, mustPlan(t, spec, in), 8, 2)
 	for s, want := range []int{discriminatorNet, discriminatorNet, generatorNet, discriminatorNet, discriminatorNet, generatorNet} {
-		before := slices.Clone(tr.w)
+		before := slices.Clone(tr.params.flat)
 		o, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, s, 4, 3)})
 		if err != nil {
 			t.Fatal(err)
@@ -61,7 +61,7 @@ func TestGANAlternates(t *testing.T) {
 			}
 		}
 		for _, p := range tr.plan.params {
-			was, is := before[p.offset:][:p.Size()], tr.w[p.offset:][:p.Size()]
+			was, is := before[p.offset:][:p.Size()], tr.params.flat[p.offset:][:p.Size()]
 			if got := !slices.Equal(was, is); got != (tr.plan.nodes[p.node].net == want) {
 				t.Errorf("step %d: %s changed: %v", s, p.name, got)
 			}
@@ -111,11 +111,11 @@ func TestStatisticsOfEachPass(t *testing.T) {
 		if n.kind != "batch_norm" {
 			continue
 		}
-		first := word32((&CommitPass{t: tr, n: &plan.nodes[n.number]}).Words(0)[0])
+		first := word32((&CommitPass{stats: tr.stats, n: &plan.nodes[n.number]}).Words(0)[0])
 		if n.net == 0 {
 			continue
 		}
-		if second := word32((&CommitPass{t: tr, n: &plan.nodes[n.number], nth: 1}).Words(0)[0]); first == second || second == 0 {
+		if second := word32((&CommitPass{stats: tr.stats, n: &plan.nodes[n.number], nth: 1}).Words(0)[0]); first == second || second == 0 {
 			t.Errorf("mean %v of real records, %v of generated ones", first, second)
 		}
 	}
@@ -242,7 +242,7 @@ func TestMetricsReadTheOutput(t *testing.T) {
 	spec := classSpec(1, layers(l("dense", "units", 2), l("sigmoid")))
 	spec.Recipe, spec.Loss, spec.Metrics = makeNode("autoencoder"), makeNode("binary_cross_entropy"), []Node{makeNode("mae")}
 	tr := newTrainer(t, mustPlan(t, spec, in), 2, 1)
-	clear(tr.w)
+	clear(tr.params.flat)
 	o, _, err := step([]*Trainer{tr}, []*Batch{{Lanes: []int{0}, Rows: []int{0, 2}, X: []float32{0, 1, 1, 1}}})
 	if err != nil || o.Metrics[0] != 0.5 {
 		t.Errorf("mae of 0.5 from 0 and 1 is %v, %v", o.Metrics, err)
@@ -260,11 +260,11 @@ func TestBackwardTwice(t *testing.T) {
 		tr := newTrainer(t, mustPlan(t, n.spec, n.in), 7, 2)
 		b := makeBatch(n.in, 1, 4, 3)
 		lossAt(t, tr, b)
-		once := slices.Clone(tr.floats)
-		model := &tr.step.nets[0]
-		model.compute(tr.step.Target())
+		once := slices.Clone(tr.grad.floats)
+		model := &tr.exec.step.nets[0]
+		model.compute(0, tr.exec.step.Target())
 		model.backward(true)
-		for i, g := range tr.floats {
+		for i, g := range tr.grad.floats {
 			if d := g - 2*once[i]; d > 1e-5 || d < -1e-5 {
 				t.Errorf("%s: element %d is %v after one pass and %v after two", name, i, once[i], g)
 				break

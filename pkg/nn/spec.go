@@ -7,8 +7,8 @@ type Node struct {
 	Kind string
 	// Name lets other nodes refer to this one. It may be empty.
 	Name string
-	// From names the inputs of a layer; "input" is the record. If it is empty, the layer
-	// reads the one before it.
+	// From names the inputs of a layer: earlier layers, or features of the record, where
+	// "input" is the only one. If it is empty, the layer reads the one before it.
 	From []string
 	// Fields holds the fields that were given: int64, float64, bool, string, or []any of
 	// these; a Node or []Node for fields that name other entries.
@@ -26,7 +26,7 @@ type Spec struct {
 	// Custom adds kinds to those of the Catalogue. A kind with the name of a built-in one
 	// replaces it.
 	Custom Kinds
-	// Loss and Optimizer are required. A Schedule without a kind keeps the learning rate
+	// Loss, or else Outputs, and Optimizer are required. A Schedule without a kind keeps the learning rate
 	// constant.
 	Loss, Optimizer, Schedule Node
 	// Metrics are computed in addition to the loss.
@@ -59,6 +59,22 @@ type Spec struct {
 	// GradientBits is the number of bits of each sum that ranks exchange in exact
 	// arithmetic: 32, 16, 8, or 4 with local steps. 0 stands for 32.
 	GradientBits int
+	// Outputs replace Loss and Metrics for a model with several outputs. Training minimizes the
+	// weighted sum of their mean losses.
+	Outputs []Output
+}
+
+// Output connects a layer with a target, a loss and metrics.
+type Output struct {
+	// From names the layer, and Target one of Input.Targets. Target may be empty if there is only one.
+	From, Target string
+	Loss         Node
+	// Weight multiplies the mean loss; 0 stands for 1.
+	Weight float64
+	// Metrics are reported as "FROM/accuracy", after "FROM/loss".
+	Metrics []Node
+	// Path is the output's place in the job, for errors: "outputs[1]".
+	Path string
 }
 
 // total returns the number of updates.

@@ -41,15 +41,15 @@ type LayerKind struct {
 // layerKinds lists the layers and activations.
 func layerKinds() []LayerKind {
 	return slices.Concat(
-		trained(denseKind(), conv2dKind(), conv1dKind(), convTransposeKind()),
+		trained(Positionwise(denseKind()), conv2dKind(), conv1dKind(), convTransposeKind()),
 		[]LayerKind{maxPoolKind(), avgPoolKind(), globalAvgPoolKind(), globalMaxPoolKind(), upsampleKind()},
 		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), padKind(), sliceKind(), shuffleKind()},
-		[]LayerKind{dropoutKind(), spatialDropoutKind(), noiseKind(), sampleKind()},
-		[]LayerKind{addKind(), multiplyKind(), dotKind(), concatKind()},
-		trained(batchNormKind(), layerNormKind(), groupNormKind(), scaleKind()),
-		trained(embeddingKind(), positionsKind(), attentionKind()),
+		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},
+		positionwise(addKind(), multiplyKind(), dotKind(), concatKind()),
+		trained(batchNormKind(), Positionwise(layerNormKind()), groupNormKind(), Positionwise(scaleKind())),
+		trained(Positionwise(embeddingKind()), positionsKind(), attentionKind()),
 		trained(recurrentKinds()...),
-		activationKinds(),
+		positionwise(activationKinds()...),
 	)
 }
 
@@ -60,7 +60,8 @@ const lrFactor = "lr_factor"
 func trained(kinds ...LayerKind) []LayerKind {
 	for i := range kinds {
 		kinds[i].Fields = append(kinds[i].Fields, number(lrFactor, 1,
-			"factor of the learning rate; 0 freezes the layer, which then works as in inference").min(0))
+			"factor of the learning rate; 0 freezes the layer, which then works as in inference").min(0),
+			Field{Name: tieField, Type: TypeText, Summary: "weight tying: the name of an earlier layer whose parameters this layer uses"})
 	}
 	return kinds
 }

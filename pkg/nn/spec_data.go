@@ -5,7 +5,9 @@ import (
 	"strings"
 )
 
-// Input describes the records of a data set as a network reads them.
+// Input describes the records of a dataset as a network reads them. A record has named Features
+// and Targets. If it has a single input or target, Shape and Tokens or Target can describe
+// that instead.
 type Input struct {
 	// Shape is the shape of one record: (F), (C, H, W) or (T, F); for tokens (T).
 	Shape []int
@@ -13,6 +15,32 @@ type Input struct {
 	Tokens int
 	// Target describes what the network predicts.
 	Target Target
+
+	// Features replace Shape and Tokens. Their data are in Batch.Inputs.
+	Features []Feature
+	// Targets replace Target. Their data are in Batch.Targets.
+	Targets []Target
+}
+
+// Feature is a named input of a record. Layers read it with from.
+type Feature struct {
+	Name string
+	Value
+}
+
+// Column holds one input or target for all records of a batch: (rows, shape of a record), or
+// (positions of all records, shape of a position) if its length is variable.
+type Column struct {
+	// F32 holds numbers, I32 tokens or classes.
+	F32 []float32
+	I32 []int32
+	// Offsets separates the records of an input of variable length: record r has positions
+	// Offsets[r] to Offsets[r+1], exclusive. Offsets[0] is 0.
+	Offsets []int
+	// Mask holds the weights of a target in its loss and metrics, one for each record or, with
+	// Target.Along, for each position. 0 leaves a target out; it must still be finite and a valid
+	// class. nil means 1 for each.
+	Mask []float32
 }
 
 // TargetKind tells classes from numbers.
@@ -43,6 +71,12 @@ type Target struct {
 	// Low and High are the smallest and the largest number, as the network sees them;
 	// both are 0 if they are unknown.
 	Low, High float64
+
+	// Name identifies one of Input.Targets.
+	Name string
+	// Along names a feature of variable length if the target has a value for each of its
+	// positions. Shape then begins with the maximum length, as that of the feature does.
+	Along string
 }
 
 // unit returns Scale or its default.
@@ -86,6 +120,9 @@ type Batch struct {
 	// Records holds the record ids, for audits and for KeepFeatures. The network does not
 	// read them.
 	Records []int64
+
+	// Inputs holds the columns of Input.Features, Targets those of Input.Targets.
+	Inputs, Targets []Column
 }
 
 // Len returns the number of records in the batch.

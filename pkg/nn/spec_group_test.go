@@ -65,7 +65,7 @@ func TestGroupWithoutDecay(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			return slices.Clone(tr.w)
+			return slices.Clone(tr.params.flat)
 		}
 		none, some := run(0), run(0.3)
 		if got := run(0.3, group(".*", 1, 0)); !slices.Equal(got, none) || slices.Equal(got, some) {

@@ -24,9 +24,9 @@ type briefStats struct {
 	shift       int // what Plan.shift is for a gradient
 }
 
-// allocateBrief returns nil if ranks exchange the full statistics.
-func (t *Trainer) allocateBrief() *briefStats {
-	p, l := t.plan, &t.layout
+// newBriefStats returns nil if ranks exchange the full statistics.
+func newBriefStats(p *Plan) *briefStats {
+	l := &p.layout
 	if !p.narrowSteps() || p.spec.GradientBits > 8 {
 		return nil
 	}
@@ -147,7 +147,7 @@ func (b *briefStats) read(stats []int32, lanes int) (repeat bool) {
 	return repeat
 }
 
-// follow adjusts the exponents to the tally of a step, as followMaxima does.
+// follow adjusts the exponents to the tally of a step, as gradient.follow does.
 func (b *briefStats) follow(lanes int) {
 	for k, e := range b.exponents {
 		if largest := b.largest(k, lanes); largest > 0 && !math.IsInf(largest, 1) {

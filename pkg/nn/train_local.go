@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // Replicas trains every lane as a replica of its own for a round of steps, and then
@@ -40,34 +41,31 @@ type Replicas struct {
 	share    func(words []int32) error
 }
 
-func newReplicas(t *Trainer) *Replicas {
+func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 	p := t.plan
-	r := &Replicas{t: t, exponents: make([]int32, len(p.params)), streams: make([]philox.Stream, t.maxLanes),
-		weights: t.mem.Float32(p.size), buffers: t.mem.Float32(p.bufferSize), velocity: t.mem.Float32(p.trained),
-		tallies: make([]float64, p.spec.Lanes*t.layout.tally), carried: newCarried(t)}
-	for range t.maxLanes {
-		r.moves = append(r.moves, t.mem.Float32(p.trained))
+	r := &Replicas{t: t, exponents: make([]int32, len(p.params)), streams: make([]philox.Stream, t.grad.maxLanes),
+		weights: mem.Float32(p.trained), buffers: mem.Float32(p.bufferSize), velocity: mem.Float32(p.trained),
+		tallies: make([]float64, p.spec.Lanes*t.plan.layout.tally), carried: newCarried(t, mem)}
+	for range t.grad.maxLanes {
+		r.moves = append(r.moves, mem.Float32(p.trained))
 	}
 	r.largest = make([]int32, p.spec.Lanes*(len(p.params)+len(r.carried.parts)))
 	r.stats = make([]int32, p.spec.Lanes*r.words()+len(r.carried.means)-len(r.carried.ints))
 	return r
 }
 
-// Replicas returns the replicas of the trainer, or nil if the job has no local steps.
-func (t *Trainer) Replicas() *Replicas { return t.replicas }
-
 // words returns the number of words of a lane in Stats: its tally, the records that it
 // ranked in its last step, the exponents and the buffers.
 func (r *Replicas) words() int {
-	return 2*r.t.layout.tally + r.ranked() + len(r.exponents) + len(r.buffers)
+	return 2*r.t.plan.layout.tally + r.ranked() + len(r.exponents) + len(r.buffers)
 }
 
-func (r *Replicas) ranked() int { return r.t.layout.words - r.t.layout.ranked }
+func (r *Replicas) ranked() int { return r.t.plan.layout.words - r.t.plan.layout.ranked }
 
 // lane returns the parts of the words of a lane.
 func (r *Replicas) lane(lane int) (tally, ranked, exponents, buffers []int32) {
 	w := r.stats[lane*r.words():][:r.words()]
-	a := 2 * r.t.layout.tally
+	a := 2 * r.t.plan.layout.tally
 	b := a + r.ranked()
 	c := b + len(r.exponents)
 	return w[:a], w[a:b], w[b:c], w[c:]
@@ -86,7 +84,7 @@ func (r *Replicas) Step(b *Batch) error {
 		}
 	}
 	if b.Len() == 0 { // the end of an epoch may have records for some lanes only
-		t.updates[0]++
+		t.opt.updates[0]++
 		return nil
 	}
 	for repeat := true; repeat; {
@@ -99,11 +97,11 @@ func (r *Replicas) Step(b *Batch) error {
 		}
 		repeat = done.Repeat
 	}
-	for i, v := range t.tallies[lane*t.layout.tally:][:t.layout.tally] {
-		r.tallies[lane*t.layout.tally+i] += v
+	for i, v := range t.stats.tallies[lane*t.plan.layout.tally:][:t.plan.layout.tally] {
+		r.tallies[lane*t.plan.layout.tally+i] += v
 	}
 	_, ranked, _, _ := r.lane(lane)
-	copy(ranked, t.stats[lane*t.layout.words+t.layout.ranked:])
+	copy(ranked, t.stats.words[lane*t.plan.layout.words+t.plan.layout.ranked:])
 	return nil
 }
 
@@ -112,8 +110,8 @@ func (r *Replicas) next(lane int) error {
 	switch {
 	case !r.open:
 		r.begin()
-	case len(r.lanes) == r.t.maxLanes:
-		return fmt.Errorf("nn: a round has more lanes than the trainer was made for, %d", r.t.maxLanes)
+	case len(r.lanes) == r.t.grad.maxLanes:
+		return fmt.Errorf("nn: a round has more lanes than the trainer was made for, %d", r.t.grad.maxLanes)
 	default:
 		r.finish()
 		r.reset()
@@ -125,10 +123,10 @@ func (r *Replicas) next(lane int) error {
 // begin starts a round.
 func (r *Replicas) begin() {
 	t := r.t
-	r.open, r.updates, r.lanes = true, t.updates[0], r.lanes[:0]
-	copy(r.weights, t.w)
-	copy(r.buffers, t.buffers)
-	copy(r.exponents, t.exponents)
+	r.open, r.updates, r.lanes = true, t.opt.updates[0], r.lanes[:0]
+	copy(r.weights, t.params.flat)
+	copy(r.buffers, t.params.flatBuffers)
+	copy(r.exponents, t.grad.exponents)
 	clear(r.largest)
 	clear(r.stats)
 	clear(r.tallies)
@@ -138,10 +136,10 @@ func (r *Replicas) begin() {
 // reset returns the trainer to the start of the round.
 func (r *Replicas) reset() {
 	t := r.t
-	copy(t.w, r.weights)
-	copy(t.buffers, r.buffers)
-	copy(t.exponents, r.exponents)
-	t.updates[0] = r.updates
+	copy(t.params.flat, r.weights)
+	copy(t.params.flatBuffers, r.buffers)
+	copy(t.grad.exponents, r.exponents)
+	t.opt.updates[0] = r.updates
 	r.carried.begin()
 }
 
@@ -150,20 +148,20 @@ func (r *Replicas) finish() {
 	t, i := r.t, len(r.lanes)-1
 	lane := r.lanes[i]
 	move := r.moves[i]
-	t.eng.Sub(move, r.weights[:len(move)], t.w[:len(move)])
+	t.grad.eng.Sub(move, r.weights[:len(move)], t.params.flat[:len(move)])
 	for _, j := range t.plan.order {
 		p := &t.plan.params[j]
-		top := t.eng.MaxAbs(move[p.offset:][:p.Size()])
-		if t.outer != nil {
-			top = t.reach(move[p.offset:][:p.Size()], t.outer.rounding[j].Limit)
+		top := t.grad.eng.MaxAbs(move[p.offset:][:p.Size()])
+		if t.grad.outer != nil {
+			top = t.grad.reach(move[p.offset:][:p.Size()], t.grad.outer.rounding[j].Limit)
 		}
 		r.largestOf(lane)[j] = int32(math.Float32bits(top))
 	}
 	r.carried.end(i, r.largestOf(lane)[len(r.exponents):])
 	tally, _, exponents, buffers := r.lane(lane)
-	putFloats(tally, r.tallies[lane*t.layout.tally:][:t.layout.tally])
-	copy(exponents, t.exponents)
-	for k, v := range t.buffers {
+	putFloats(tally, r.tallies[lane*t.plan.layout.tally:][:t.plan.layout.tally])
+	copy(exponents, t.grad.exponents)
+	for k, v := range t.params.flatBuffers {
 		buffers[k] = int32(math.Float32bits(v))
 	}
 }
@@ -186,7 +184,7 @@ func (r *Replicas) forget() {
 // tensors returns the part of the trainer's State that the outer optimiser keeps.
 func (r *Replicas) tensors() (all []Tensor) {
 	for _, j := range r.t.plan.order {
-		all = append(all, r.t.plan.params[j].view("outer.momentum.", r.velocity))
+		all = append(all, r.t.plan.params[j].tensor("outer.momentum.", r.velocity[r.t.plan.params[j].offset:]))
 	}
 	return append(all, r.carried.tensors()...)
 }

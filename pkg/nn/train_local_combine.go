@@ -27,7 +27,7 @@ func (r *Replicas) most(i int) (float64, error) {
 		if i >= len(r.exponents) {
 			i = r.carried.parts[i-len(r.exponents)].param
 		}
-		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.cursor[0], r.t.cursor[1], r.t.plan.params[i].name, ErrNotFinite)
+		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.stats.epoch, r.t.stats.step, r.t.plan.params[i].name, ErrNotFinite)
 	}
 	return max(top, math.Ldexp(1, lowestExponent)), nil
 }
@@ -41,14 +41,14 @@ func (r *Replicas) unit(top float64) float64 {
 // step returns what 1 stands for in the sum of the moves of parameter j.
 func (r *Replicas) step(j int) (float64, error) {
 	top, err := r.most(j)
-	if r.t.outer != nil {
-		return top / float64(r.t.outer.rounding[j].Limit), err
+	if r.t.grad.outer != nil {
+		return top / float64(r.t.grad.outer.rounding[j].Limit), err
 	}
 	return r.unit(top), err
 }
 
 // Buckets returns the parts of the outer gradient and then of what the optimisers keep.
-func (r *Replicas) Buckets() []Bucket { return slices.Concat(r.t.buckets, r.carried.buckets) }
+func (r *Replicas) Buckets() []Bucket { return slices.Concat(r.t.grad.buckets, r.carried.buckets) }
 
 // squares returns the words of Stats that follow those of the lanes.
 func (r *Replicas) squares() []int32 { return r.stats[r.t.plan.spec.Lanes*r.words():] }
@@ -76,8 +76,8 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 			return err
 		}
 		prm := &p.params[j]
-		for ; announced < len(t.ends) && t.ends[announced] <= prm.offset+prm.Size(); announced++ {
-			t.outer.pack(t, announced)
+		for ; announced < len(t.grad.ends) && t.grad.ends[announced] <= prm.offset+prm.Size(); announced++ {
+			t.grad.outer.pack(t.grad, announced)
 			if ready != nil {
 				ready(announced)
 			}
@@ -88,7 +88,7 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 	}
 	for i := range r.carried.buckets {
 		if ready != nil {
-			ready(len(t.buckets) + i)
+			ready(len(t.grad.buckets) + i)
 		}
 	}
 	return nil
@@ -101,8 +101,8 @@ func (r *Replicas) add(j int) error {
 		return err
 	}
 	t, prm := r.t, &r.t.plan.params[j]
-	sum := tensor.Grad{Float: t.grads[j].Float, Int: t.grads[j].Int, Scale: float32(1 / step), Max: t.maxima[:len(r.lanes)]}
-	if s := t.outer; s != nil {
+	sum := tensor.Grad{Float: t.grad.views[j].Float, Int: t.grad.views[j].Int, Scale: float32(1 / step), Max: t.grad.maxima[:len(r.lanes)]}
+	if s := t.grad.outer; s != nil {
 		sum.Scale *= 1 << tensor.RoundingBits
 		sum.Round = &s.rounding[j]
 		sum.Round.Streams = r.streams[:len(r.lanes)]
@@ -110,7 +110,7 @@ func (r *Replicas) add(j int) error {
 	clear(sum.Float)
 	clear(sum.Int)
 	for i := range r.lanes {
-		t.eng.AddLane(&sum, i, r.moves[i][prm.offset:][:prm.Size()])
+		t.grad.eng.AddLane(&sum, i, r.moves[i][prm.offset:][:prm.Size()])
 	}
 	return nil
 }
@@ -119,21 +119,21 @@ func (r *Replicas) add(j int) error {
 // over all ranks. The outcome covers the whole round.
 func (r *Replicas) Commit() (Outcome, error) {
 	t, p := r.t, r.t.plan
-	done := t.updates[0]
+	done := t.opt.updates[0]
 	r.Rewind()
-	t.outer.unpack(t)
+	t.grad.outer.unpack(t.grad)
 	if err := r.update(); err != nil {
 		return Outcome{}, err
 	}
 	if err := r.carried.merge(r, r.squares()); err != nil {
 		return Outcome{}, err
 	}
-	t.updates[0] = done
+	t.opt.updates[0] = done
 	r.merge()
-	t.combine(r.stats, r.words())
-	loss, metrics := t.results()
-	lr := p.nets[0].training.lr * p.sched.factor(int(done)-1, p.spec.total()) * t.slowdown()
-	return Outcome{Loss: loss, Metrics: metrics, LR: lr, Records: int(t.total[0])}, nil
+	t.stats.combine(r.stats, r.words())
+	loss, metrics := t.stats.results()
+	lr := p.nets[0].training.lr * p.sched.factor(int(done)-1, p.spec.total()) * t.monitor.slowdown()
+	return Outcome{Loss: loss, Metrics: metrics, LR: lr, Records: int(t.stats.total[0])}, nil
 }
 
 // update makes the outer step.
@@ -143,18 +143,18 @@ func (r *Replicas) update() error {
 	each := 1 / float64(p.spec.Lanes)
 	for _, j := range p.order {
 		prm := &p.params[j]
-		g, w := t.floats[prm.offset:][:prm.Size()], t.w[prm.offset:][:prm.Size()]
+		g, w := t.grad.floats[prm.offset:][:prm.Size()], t.params.flat[prm.offset:][:prm.Size()]
 		if p.spec.Exact {
 			step, err := r.step(j)
 			if err != nil {
 				return err
 			}
-			t.eng.Dequantise(g, t.grads[j].Int, float32(each*step))
+			t.grad.eng.Dequantise(g, t.grad.views[j].Int, float32(each*step))
 		} else {
-			t.eng.Scale(g, float32(each))
+			t.grad.eng.Scale(g, float32(each))
 		}
-		t.eng.SGD(w, r.velocity[prm.offset:][:prm.Size()], g, step)
-		t.limitNorms(w, prm.Shape, p.nets[p.nodes[prm.node].net].training.maxNorm)
+		t.grad.eng.SGD(w, r.velocity[prm.offset:][:prm.Size()], g, step)
+		t.opt.limitNorms(j)
 	}
 	return nil
 }
@@ -164,21 +164,23 @@ func (r *Replicas) update() error {
 func (r *Replicas) merge() {
 	t := r.t
 	sums := make([]float64, len(r.buffers))
-	for i := range t.exponents {
-		t.exponents[i] = lowestExponent
+	for i := range t.grad.exponents {
+		t.grad.exponents[i] = lowestExponent
 	}
-	t.ranking.all = t.ranking.all[:0]
+	t.stats.takeRanked(func(lane int) []int32 {
+		_, ranked, _, _ := r.lane(lane)
+		return ranked
+	})
 	for lane := range t.plan.spec.Lanes {
-		_, ranked, exponents, buffers := r.lane(lane)
-		t.ranking.take(ranked)
+		_, _, exponents, buffers := r.lane(lane)
 		for i, e := range exponents {
-			t.exponents[i] = max(t.exponents[i], e)
+			t.grad.exponents[i] = max(t.grad.exponents[i], e)
 		}
 		for i, v := range buffers {
 			sums[i] += word32(v)
 		}
 	}
 	for i, v := range sums {
-		t.buffers[i] = float32(v / float64(t.plan.spec.Lanes))
+		t.params.flatBuffers[i] = float32(v / float64(t.plan.spec.Lanes))
 	}
 }

@@ -43,13 +43,13 @@ func squares(slot string) bool { return slot == "variance" || slot == "square" }
 
 func (p *carriedPart) size() int { return p.rows + p.columns }
 
-func newCarried(t *Trainer) *carried {
+func newCarried(t *Trainer, mem *tensor.Arena) *carried {
 	c := &carried{t: t, bits: 8}
 	size, narrow := 0, 0
 	for _, square := range []bool{false, true} {
 		for _, j := range t.plan.order {
 			p := &t.plan.params[j]
-			for s, name := range t.plan.nets[t.plan.nodes[p.node].net].opt.slots() {
+			for s, name := range t.plan.nets[t.plan.nodes[p.node].net].rule.slots() {
 				if squares(name) != square {
 					continue
 				}
@@ -65,9 +65,9 @@ func newCarried(t *Trainer) *carried {
 			narrow = size
 		}
 	}
-	c.means = t.mem.Float32(size)
-	for range t.maxLanes {
-		c.own = append(c.own, t.mem.Float32(size))
+	c.means = mem.Float32(size)
+	for range t.grad.maxLanes {
+		c.own = append(c.own, mem.Float32(size))
 	}
 	if t.plan.spec.GradientBits == 4 {
 		c.bits = 4
@@ -75,7 +75,7 @@ func newCarried(t *Trainer) *carried {
 		c.bits = 16
 	}
 	c.rounding.Limit = (1<<(c.bits-1) - 1) / t.plan.spec.Lanes
-	c.ints, c.words = t.mem.Int32(narrow), t.mem.Int32(packedLen(narrow, c.bits))
+	c.ints, c.words = mem.Int32(narrow), mem.Int32(packedLen(narrow, c.bits))
 	for from := 0; from < narrow; from += bucketSize {
 		c.buckets = append(c.buckets, Bucket{Int: c.words[from*c.bits/32:][:packedLen(min(bucketSize, narrow-from), c.bits)]})
 	}
@@ -86,7 +86,7 @@ func newCarried(t *Trainer) *carried {
 func (c *carried) slot(p *carriedPart) []float32 {
 	prm := &c.t.plan.params[p.param]
 	n := c.t.plan.nodes[prm.node].net
-	return c.t.slots[n][p.slot][prm.offset-c.t.plan.nets[n].begin:][:prm.Size()]
+	return c.t.opt.slots[n][p.slot][prm.offset-c.t.plan.nets[n].begin:][:prm.Size()]
 }
 
 // begin lets the optimiser of a lane begin a round.
@@ -104,9 +104,9 @@ func (c *carried) end(i int, largest []int32) {
 		p := &c.parts[k]
 		own := c.own[i][p.at:][:p.size()]
 		p.reduce(own, c.slot(p))
-		top := c.t.eng.MaxAbs(own)
+		top := c.t.grad.eng.MaxAbs(own)
 		if !p.square {
-			top = c.t.reach(own, c.rounding.Limit)
+			top = c.t.grad.reach(own, c.rounding.Limit)
 		}
 		largest[k] = int32(math.Float32bits(top))
 	}
@@ -175,14 +175,14 @@ func (c *carried) add(r *Replicas, squares []int32) error {
 		}
 		c.rounding.Streams, c.rounding.Base = r.streams[:len(r.lanes)], uint64(len(r.exponents)+k)<<32
 		sum := tensor.Grad{Int: c.ints[p.at:][:p.size()], Scale: float32(float64(c.rounding.Limit<<tensor.RoundingBits) / top),
-			Max: c.t.maxima[:len(r.lanes)], Round: &c.rounding}
+			Max: c.t.grad.maxima[:len(r.lanes)], Round: &c.rounding}
 		for i := range r.lanes {
-			c.t.eng.AddLane(&sum, i, c.own[i][p.at:][:p.size()])
+			c.t.grad.eng.AddLane(&sum, i, c.own[i][p.at:][:p.size()])
 		}
 	}
 	for i, b := range c.buckets {
 		from := i * bucketSize
-		c.t.pack(b.Int, c.ints[from:min(from+bucketSize, len(c.ints))], c.bits)
+		c.t.grad.pack(b.Int, c.ints[from:min(from+bucketSize, len(c.ints))], c.bits)
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func (c *carried) add(r *Replicas, squares []int32) error {
 func (c *carried) merge(r *Replicas, squares []int32) error {
 	for i, b := range c.buckets {
 		from := i * bucketSize
-		c.t.unpack(c.ints[from:min(from+bucketSize, len(c.ints))], b.Int, c.bits)
+		c.t.grad.unpack(c.ints[from:min(from+bucketSize, len(c.ints))], b.Int, c.bits)
 	}
 	for k := range c.parts {
 		p := &c.parts[k]
@@ -204,7 +204,7 @@ func (c *carried) merge(r *Replicas, squares []int32) error {
 		if p.square {
 			sums, unit, at = squares, r.unit(top), at-len(c.ints)
 		}
-		c.t.eng.Dequantise(c.means[p.at:][:p.size()], sums[at:][:p.size()], float32(unit/float64(r.t.plan.spec.Lanes)))
+		c.t.grad.eng.Dequantise(c.means[p.at:][:p.size()], sums[at:][:p.size()], float32(unit/float64(r.t.plan.spec.Lanes)))
 	}
 	return nil
 }

@@ -21,7 +21,7 @@ func trainRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, steps [
 	t.Helper()
 	err := together(ranks, func(rank int) error {
 		r := ranks[rank].Replicas()
-		r.ShareWith(ranks[rank].share)
+		r.ShareWith(ranks[rank].exec.back.share)
 		for _, lane := range lanes[rank] {
 			for _, b := range steps {
 				if err := r.Step(pick(in, b, lane)); err != nil {
@@ -108,22 +108,22 @@ func TestRoundFollowsTheMeanOfTheLanes(t *testing.T) {
 	const lr, momentum = 0.5, 0.8
 	tr := newTrainer(t, mustPlan(t, localSpec(spec, "outer_lr", lr, "outer_momentum", momentum), in), 8, 2)
 	alone := newTrainer(t, mustPlan(t, spec, in), 8, 2)
-	want, velocity := slices.Clone(tr.w), make([]float64, len(tr.w))
+	want, velocity := slices.Clone(tr.params.flat), make([]float64, len(tr.params.flat))
 	for round := range 3 {
 		var steps []*Batch
 		for s := range 3 {
 			steps = append(steps, makeBatch(in, 3*round+s, 4, 3))
 		}
-		start, mean := slices.Clone(tr.w), make([]float64, len(tr.w))
+		start, mean := slices.Clone(tr.params.flat), make([]float64, len(tr.params.flat))
 		for lane := range 2 {
 			alone.Init()
-			copy(alone.w, start)
+			copy(alone.params.flat, start)
 			for _, b := range steps {
 				if _, _, err := step([]*Trainer{alone}, []*Batch{pick(in, b, lane)}); err != nil {
 					t.Fatal(err)
 				}
 			}
-			for i, w := range alone.w {
+			for i, w := range alone.params.flat {
 				mean[i] += float64(start[i]-w) / 2
 			}
 		}
@@ -132,12 +132,12 @@ func TestRoundFollowsTheMeanOfTheLanes(t *testing.T) {
 			want[i] -= float32(lr * (d + momentum*velocity[i]))
 		}
 		trainRound(t, in, []*Trainer{tr}, [][]int{{0, 1}}, steps)
-		for i, w := range tr.w {
+		for i, w := range tr.params.flat {
 			if math.Abs(float64(w-want[i])) > 1e-5 {
 				t.Fatalf("round %d: parameter %d is %v, want %v", round, i, w, want[i])
 			}
 		}
-		if got := int(tr.updates[0]); got != 3*(round+1) {
+		if got := int(tr.opt.updates[0]); got != 3*(round+1) {
 			t.Errorf("%d updates after round %d", got, round)
 		}
 	}
@@ -164,9 +164,9 @@ func TestRoundsKeepTheOptimizer(t *testing.T) {
 			}
 			trainRound(t, in, []*Trainer{local}, [][]int{{0}}, steps)
 		}
-		for i, w := range local.w {
-			if math.Abs(float64(w-plain.w[i])) > 1e-3 {
-				t.Errorf("%s: parameter %d is %v after rounds, %v after steps", optimizer.Kind, i, w, plain.w[i])
+		for i, w := range local.params.flat {
+			if math.Abs(float64(w-plain.params.flat[i])) > 1e-3 {
+				t.Errorf("%s: parameter %d is %v after rounds, %v after steps", optimizer.Kind, i, w, plain.params.flat[i])
 			}
 		}
 	}

@@ -23,27 +23,27 @@ type narrowSums struct {
 }
 
 // allocateNarrow makes the sums of a step or of a round. It returns nil if they have 32 bits.
-func (t *Trainer) allocateNarrow() *narrowSums {
-	p := t.plan
+func (g *gradient) allocateNarrow(mem *tensor.Arena) *narrowSums {
+	p := g.plan
 	if !p.spec.narrow() {
 		return nil
 	}
 	s := &narrowSums{
 		bits:     p.spec.GradientBits,
-		words:    t.mem.Int32(packedLen(p.trained, p.spec.GradientBits)),
+		words:    mem.Int32(packedLen(p.trained, p.spec.GradientBits)),
 		rounding: make([]tensor.Rounding, len(p.params)),
-		streams:  make([]philox.Stream, t.maxLanes),
+		streams:  make([]philox.Stream, g.maxLanes),
 	}
 	for i := range s.rounding {
 		s.rounding[i] = tensor.Rounding{Limit: p.limit(i), Base: uint64(i) << 32}
 		if p.narrowSteps() {
-			t.grads[i].Round = &s.rounding[i]
+			g.views[i].Round = &s.rounding[i]
 		}
 	}
 	if p.narrowSteps() {
-		t.narrow = s
+		g.narrow = s
 	} else {
-		t.outer = s
+		g.outer = s
 	}
 	return s
 }
@@ -62,17 +62,17 @@ func (s *narrowSums) bucket(from, to int) []int32 {
 
 // pack fills bucket i with the sums of the local lanes. Without narrow sums, s is nil, and the
 // bucket already holds them.
-func (s *narrowSums) pack(t *Trainer, i int) {
+func (s *narrowSums) pack(g *gradient, i int) {
 	if s != nil {
-		t.pack(t.buckets[i].Int, t.ints[i*bucketSize:t.ends[i]], s.bits)
+		g.pack(g.buckets[i].Int, g.ints[i*bucketSize:g.ends[i]], s.bits)
 	}
 }
 
 // unpack sets the gradient to the sums in the buckets, if s is not nil.
-func (s *narrowSums) unpack(t *Trainer) {
-	for i := range t.buckets {
+func (s *narrowSums) unpack(g *gradient) {
+	for i := range g.buckets {
 		if s != nil {
-			t.unpack(t.ints[i*bucketSize:t.ends[i]], t.buckets[i].Int, s.bits)
+			g.unpack(g.ints[i*bucketSize:g.ends[i]], g.buckets[i].Int, s.bits)
 		}
 	}
 }
@@ -87,7 +87,7 @@ func packedLen(n, bits int) int {
 
 // pack packs sums, which it may change. Two of 4 bits share a byte as a + 16*b, which ranks can
 // add as well as a and b.
-func (t *Trainer) pack(dst, sums []int32, bits int) {
+func (g *gradient) pack(dst, sums []int32, bits int) {
 	if bits == 4 {
 		half := (len(sums) + 1) / 2
 		for i, b := range sums[half:] {
@@ -95,17 +95,17 @@ func (t *Trainer) pack(dst, sums []int32, bits int) {
 		}
 		sums, bits = sums[:half], 8
 	}
-	t.eng.PackInts(dst, sums, bits)
+	g.eng.PackInts(dst, sums, bits)
 }
 
 // unpack does the opposite of pack.
-func (t *Trainer) unpack(sums, from []int32, bits int) {
+func (g *gradient) unpack(sums, from []int32, bits int) {
 	if bits != 4 {
-		t.eng.UnpackInts(sums, from, bits)
+		g.eng.UnpackInts(sums, from, bits)
 		return
 	}
 	half := (len(sums) + 1) / 2
-	t.eng.UnpackInts(sums[:half], from, 8)
+	g.eng.UnpackInts(sums[:half], from, 8)
 	for i := range sums[half:] {
 		a := (sums[i]+8)&15 - 8
 		sums[i], sums[half+i] = a, (sums[i]-a)>>4
@@ -115,8 +115,8 @@ func (t *Trainer) unpack(sums, from []int32, bits int) {
 // reach returns the largest number that a lane adds of x, when numbers are rounded to limit
 // steps. If there are few, larger numbers are cut, so that a step is no longer than the standard
 // deviation of the numbers that are not 0, if they are normally distributed.
-func (t *Trainer) reach(x []float32, limit int) float32 {
-	top := t.eng.MaxAbs(x)
+func (g *gradient) reach(x []float32, limit int) float32 {
+	top := g.eng.MaxAbs(x)
 	if top == 0 {
 		return 0
 	}

@@ -71,16 +71,16 @@ func TestNarrowSumsAreRightOnAverage(t *testing.T) {
 			if err := tr.Gradient(b, nil); err != nil {
 				t.Fatal(err)
 			}
-			if repeat, err := tr.checkMaxima(); err != nil || repeat != (b.Step == 0) {
+			if repeat, err := tr.grad.overflowed(tr.stats), tr.stats.checkFinite(); err != nil || repeat != (b.Step == 0) {
 				t.Fatal(b.Step, repeat, err)
 			}
 			if b.Step == 0 {
 				continue
 			}
-			tr.narrow.unpack(tr)
+			tr.grad.narrow.unpack(tr.grad)
 			for j, p := range tr.plan.params {
-				for i, q := range tr.ints[p.offset:][:p.Size()] {
-					mean[p.offset+i] += math.Ldexp(float64(q), int(tr.exponents[j])-tr.plan.shift(j)) / draws
+				for i, q := range tr.grad.ints[p.offset:][:p.Size()] {
+					mean[p.offset+i] += math.Ldexp(float64(q), int(tr.grad.exponents[j])-tr.plan.shift(j)) / draws
 				}
 			}
 		}
@@ -95,7 +95,7 @@ func TestNarrowSumsAreRightOnAverage(t *testing.T) {
 		}
 		got := settle(tr)
 		for j, p := range tr.plan.params {
-			unit := math.Ldexp(1, int(tr.exponents[j])-tr.plan.shift(j))
+			unit := math.Ldexp(1, int(tr.grad.exponents[j])-tr.plan.shift(j))
 			for i := p.offset; i < p.offset+p.Size(); i++ {
 				if math.Abs(got[i]-want[i]) > 0.25*unit { // five standard deviations, for four lanes
 					t.Fatalf("%d bits: gradient %d of %s is %g on average, want %g; the sums count %g", bits, i-p.offset, p.name, got[i], want[i], unit)
@@ -113,7 +113,7 @@ func TestBriefStatistics(t *testing.T) {
 		full := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 5)
 		n.spec.GradientBits = 8
 		brief := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 5)
-		own := len(full.Stats()) - 5*(2*full.layout.tally+len(full.plan.params)) // of layers and metrics
+		own := len(full.Stats()) - 5*(2*full.plan.layout.tally+len(full.plan.params)) // of layers and metrics
 		if got, usual := len(brief.Stats()), len(full.Stats())-own; own == 0 && 4*got > usual || got > usual/3+own+5 {
 			t.Errorf("%s: %d words, usually %d, of which %d cannot be shorter", name, got, usual+own, own)
 		}
@@ -166,14 +166,14 @@ func TestSumsOfFourBits(t *testing.T) {
 			for i := range mine {
 				mine[i] = int32((i*5+rank*n)%7 - 3)
 			}
-			tr.pack(packed, mine, 4)
+			tr.grad.pack(packed, mine, 4)
 			addTo(words, packed)
 		}
 		for i := range n {
 			want = append(want, int32((i*5)%7-3+(i*5+n)%7-3))
 		}
 		got := make([]int32, n)
-		if tr.unpack(got, words, 4); !slices.Equal(got, want) {
+		if tr.grad.unpack(got, words, 4); !slices.Equal(got, want) {
 			t.Errorf("sums %v, want %v", got, want)
 		}
 	}

@@ -28,7 +28,7 @@ func TestGradientNorm(t *testing.T) {
 				}
 				tr.Init()
 				for i := range normEvery {
-					before := append([]float32{}, tr.w...)
+					before := append([]float32{}, tr.params.flat...)
 					o, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, i, 4, 4)})
 					if err != nil {
 						t.Fatal(err)
@@ -40,7 +40,7 @@ func TestGradientNorm(t *testing.T) {
 						continue
 					}
 					sum := 0.0
-					for j, w := range tr.w {
+					for j, w := range tr.params.flat {
 						sum += math.Pow(float64(w-before[j])/lr, 2)
 					}
 					way := math.Sqrt(sum)

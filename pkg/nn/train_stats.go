@@ -1,34 +1,33 @@
 package nn
 
 import (
+	"fmt"
 	"math"
 	"slices"
 )
 
-// layout says where the numbers of one lane are in Stats: first the tally, as float64s of
-// two words each, then the largest |gradient| of every parameter, then the words of the
-// layers, then the records that are ranked.
-//
-//	tally[0]       records
-//	tally[1+2n]    weighted sum of the loss of network n
-//	tally[2+2n]    weighted number of terms in that loss
-//	tally[numbers…] weight and weighted sum of each number of the recipe
-//	tally[metric…] sums of the metrics, one metric after the other
+// layout says where the numbers of one lane are in Stats: first the tally of an accumulator, as
+// float64s of two words each, then the largest |gradient| of every parameter, then the words of
+// the layers, then the records that are ranked.
 type layout struct {
 	tally   int
 	numbers int
 	metric  []int // index of each metric's first sum
+	ranking []int // the metrics that rank records
 	layer   []int // index of each node's first word
-	ranked  int   // index of the first ranked record, if a metric ranks them
+	ranked  int   // index of the first ranked record
 	words   int
 }
 
 func (p *Plan) newLayout() layout {
-	l := layout{numbers: 1 + 2*len(p.nets)}
+	l := layout{numbers: 1 + 2*p.losses()}
 	l.tally = l.numbers + 2*len(p.recipe.Numbers)
-	for _, m := range p.metrics {
+	for j, m := range p.metrics {
 		l.metric = append(l.metric, l.tally)
 		l.tally += m.sums()
+		if m.metric == metric(rocAUC{}) {
+			l.ranking = append(l.ranking, j)
+		}
 	}
 	l.words = 2*l.tally + len(p.params)
 	for _, n := range p.nodes {
@@ -36,133 +35,121 @@ func (p *Plan) newLayout() layout {
 		l.words += n.Words * p.nets[n.net].passes()
 	}
 	l.ranked = l.words
-	if p.ranks() >= 0 {
-		l.words += 2 * rankedInTraining
-	}
+	l.words += 2 * rankedInTraining * len(l.ranking)
 	return l
 }
 
-// ranks returns the first metric that ranks records, or -1.
-func (p *Plan) ranks() int {
-	return slices.IndexFunc(p.metrics, func(m metric) bool { return m == metric(rocAUC{}) })
+// stepStats holds the small numbers of a step, which ranks exchange beside the gradient. Every
+// lane has words of its own, so their sum over the ranks is an all-gather.
+type stepStats struct {
+	accumulator
+	words       []int32     // (V, layout.words)
+	brief       *briefStats // nil if ranks exchange the words in full
+	epoch, step int
 }
 
-// writeStats fills in the words of the local lanes.
-func (t *Trainer) writeStats(b *Batch) {
-	if t.brief != nil {
-		clear(t.brief.words)
+func newStepStats(p *Plan) *stepStats {
+	return &stepStats{accumulator: newAccumulator(p), words: make([]int32, p.spec.Lanes*p.layout.words), brief: newBriefStats(p)}
+}
+
+// begin starts the step of a batch.
+func (s *stepStats) begin(b *Batch) {
+	s.epoch, s.step = b.Epoch, b.Step
+	s.clear()
+	s.count(b)
+	clear(s.words)
+}
+
+// laneWords returns the words of a lane.
+func (s *stepStats) laneWords(lane int) []int32 {
+	return s.words[lane*s.plan.layout.words:][:s.plan.layout.words]
+}
+
+// layerWords returns the words of node n in a lane, from pass nth of its network, counted from 0.
+func (s *stepStats) layerWords(n *planNode, lane, nth int) []int32 {
+	return s.laneWords(lane)[s.plan.layout.layer[n.number]+nth*n.Words:][:n.Words]
+}
+
+// write fills in the words of the local lanes.
+func (s *stepStats) write(b *Batch, g *gradient) {
+	l := &s.plan.layout
+	if s.brief != nil {
+		clear(s.brief.words)
 	}
 	for i, lane := range b.Lanes {
-		t.tallies[lane*t.layout.tally] = float64(b.Rows[i+1] - b.Rows[i])
-		words := t.stats[lane*t.layout.words:][:t.layout.words]
-		putFloats(words, t.tallies[lane*t.layout.tally:][:t.layout.tally])
-		for _, j := range t.plan.order {
-			words[2*t.layout.tally+j] = int32(math.Float32bits(t.maxima[j*t.maxLanes+i]))
+		words := s.laneWords(lane)
+		putFloats(words, s.lane(lane))
+		for _, j := range s.plan.order {
+			words[2*l.tally+j] = int32(math.Float32bits(g.maxima[j*g.maxLanes+i]))
 		}
-		if t.ranking.lanes != nil {
-			t.ranking.put(words[t.layout.ranked:], lane)
+		for r := range s.rankings {
+			s.rankings[r].put(words[l.ranked+2*rankedInTraining*r:], lane)
 		}
-		if t.brief != nil {
-			t.brief.write(lane, t.tallies[lane*t.layout.tally:][:t.layout.tally], words)
+		if s.brief != nil {
+			s.brief.write(lane, s.lane(lane), words)
 		}
 	}
 }
 
-// putFloats stores float64s as pairs of words, the low one first.
+// exchanged returns the words that ranks sum.
+func (s *stepStats) exchanged() []int32 {
+	if s.brief != nil {
+		return s.brief.words
+	}
+	return s.words
+}
+
+// largest returns the largest |gradient| of parameter j over all lanes, and its lane. It
+// compares bits as integers: for floats of at least 0 that gives the same order, with
+// infinity and NaN above all numbers.
+func (s *stepStats) largest(j int) (value float32, lane int) {
+	var bits int32
+	for l := range s.plan.spec.Lanes {
+		if w := s.laneWords(l)[2*s.plan.layout.tally+j]; w > bits {
+			bits, lane = w, l
+		}
+	}
+	return math.Float32frombits(uint32(bits)), lane
+}
+
+// checkFinite looks for losses and gradients that are not finite.
+func (s *stepStats) checkFinite() error {
+	p := s.plan
+	for lane := range p.spec.Lanes {
+		for n := range p.losses() {
+			if loss := getFloat(s.laneWords(lane), 1+2*n); !finite(loss) {
+				return fmt.Errorf("epoch %d step %d lane %d: loss is %v: %w", s.epoch, s.step, lane, loss, ErrNotFinite)
+			}
+		}
+	}
+	for j, prm := range p.params {
+		if largest, lane := s.largest(j); p.spec.Exact && !finite(largest) {
+			return fmt.Errorf("epoch %d step %d lane %d: parameter %s: %w", s.epoch, s.step, lane, prm.name, ErrNotFinite)
+		}
+	}
+	return nil
+}
+
+func finite[T float32 | float64](v T) bool {
+	return !math.IsNaN(float64(v)) && !math.IsInf(float64(v), 0)
+}
+
+func allFinite[T float32 | float64](values []T) bool {
+	return !slices.ContainsFunc(values, func(v T) bool { return !finite(v) })
+}
+
+// putFloat stores a float64 as pair i of words, the low word first.
+func putFloat(words []int32, i int, v float64) {
+	b := math.Float64bits(v)
+	words[2*i], words[2*i+1] = int32(uint32(b)), int32(uint32(b>>32))
+}
+
 func putFloats(words []int32, x []float64) {
 	for i, v := range x {
-		b := math.Float64bits(v)
-		words[2*i], words[2*i+1] = int32(uint32(b)), int32(uint32(b>>32))
+		putFloat(words, i, v)
 	}
 }
 
 func getFloat(words []int32, i int) float64 {
 	return math.Float64frombits(uint64(uint32(words[2*i])) | uint64(uint32(words[2*i+1]))<<32)
-}
-
-// combine adds the tallies of all lanes in the order of the lanes. words is the distance
-// between the words of two lanes.
-func (t *Trainer) combine(stats []int32, words int) {
-	clear(t.total)
-	for lane := range t.plan.spec.Lanes {
-		for i := range t.total {
-			t.total[i] += getFloat(stats[lane*words:], i)
-		}
-	}
-}
-
-// results turns the combined tally into the mean loss and the metrics. The slice belongs
-// to the trainer.
-func (t *Trainer) results() (loss float64, metrics []float64) {
-	for n := range t.plan.nets {
-		loss += t.total[1+2*n] / t.total[2+2*n]
-	}
-	for j, m := range t.plan.metrics {
-		if m == metric(rocAUC{}) {
-			t.metrics[j] = t.ranking.area()
-			continue
-		}
-		t.metrics[j] = m.value(t.total[t.layout.metric[j]:][:m.sums()])
-	}
-	for j := range t.plan.recipe.Numbers {
-		sums := t.total[t.layout.numbers+2*j:]
-		t.metrics[len(t.plan.metrics)+j] = sums[1] / sums[0]
-	}
-	return loss, t.metrics
-}
-
-// terms returns the number of terms in the loss of a row.
-func (p *Plan) terms() float64 {
-	if p.recipe.PerRecord {
-		return 1
-	}
-	return float64(p.loss.Count())
-}
-
-// layerWords returns the words of node n in the stats of a lane, from pass nth of its
-// network, counted from 0.
-func (t *Trainer) layerWords(stats []int32, n *planNode, lane, nth int) []int32 {
-	return stats[lane*t.layout.words+t.layout.layer[n.number]+nth*n.Words:][:n.Words]
-}
-
-// buffer returns buffer i of the plan.
-func (t *Trainer) buffer(i int) []float32 {
-	b := &t.plan.buffers[i]
-	return t.buffers[b.offset:][:size(b.Shape)]
-}
-
-// CommitPass is a Committer's view of a step.
-type CommitPass struct {
-	t   *Trainer
-	n   *planNode
-	nth int
-}
-
-// Lanes returns the number of lanes, local and remote.
-func (c *CommitPass) Lanes() int { return c.t.plan.spec.Lanes }
-
-// Records returns the number of records in a lane.
-func (c *CommitPass) Records(lane int) int {
-	return int(getFloat(c.t.stats[lane*c.t.layout.words:], 0))
-}
-
-// Words returns the words that the layer left in the stats of a lane.
-func (c *CommitPass) Words(lane int) []int32 { return c.t.layerWords(c.t.stats, c.n, lane, c.nth) }
-
-// Buffer returns buffer i of Fitted.Buffers.
-func (c *CommitPass) Buffer(i int) []float32 { return c.t.buffer(c.n.buffers[i]) }
-
-// commitLayers lets layers update their state.
-func (t *Trainer) commitLayers() {
-	for i := range t.plan.nodes {
-		n := &t.plan.nodes[i]
-		l, ok := n.Layer.(Committer)
-		if !ok || n.factor == 0 {
-			continue
-		}
-		for nth := range t.plan.nets[n.net].passes() {
-			t.commit = CommitPass{t: t, n: n, nth: nth}
-			l.Commit(&t.commit)
-		}
-	}
 }

@@ -165,7 +165,7 @@ func (l *layer64) pool(f pool) {
 }
 
 func (l *layer64) random(f Layer) {
-	x, eng := l.x[0], l.tr.eng
+	x, eng := l.x[0], l.tr.grad.eng
 	switch f := f.(type) {
 	case dropout:
 		mask := l.draws(f.size/f.each, func(p *Pass, i int, to []float32) { eng.DropoutMask(to, f.keep, p.Stream(i), 0) })
@@ -218,7 +218,7 @@ func (l *layer64) normalise(f Layer) {
 				case l.n.factor > 0:
 					standardise(l.y, l.x[0], at, float64(f.epsilon))
 				default:
-					mean, variance := l.tr.buffer(l.n.buffers[0])[c], l.tr.buffer(l.n.buffers[1])[c]
+					mean, variance := l.tr.params.buffers[l.n.buffers[0]][c], l.tr.params.buffers[l.n.buffers[1]][c]
 					for _, i := range at {
 						l.y[i] = (l.x[0][i] - float64(mean)) / math.Sqrt(float64(variance)+float64(f.epsilon))
 					}

@@ -18,7 +18,7 @@ type twin struct {
 }
 
 func newTwin(tr *Trainer, b *Batch) *twin {
-	return &twin{tr: tr, b: b, w: doubles(tr.w)}
+	return &twin{tr: tr, b: b, w: doubles(tr.params.flat)}
 }
 
 func doubles(x []float32) []float64 {
@@ -47,13 +47,13 @@ func (t *twin) loss(net int) float64 {
 	case autoencoder:
 		target := x
 		if r != (autoencoder{}) {
-			x = doubles(t.tr.step.Keep(0)) // the records with noise
+			x = doubles(t.tr.exec.step.Keep(0)) // the records with noise
 		}
 		return t.sum(t.forward(0, x, 0), target)
 	case variational:
 		return t.sum(t.forward(0, x, 0), x) + t.extra
 	case gan:
-		made := t.forward(generatorNet, doubles(t.tr.step.Keep(latentKeep)), 0)
+		made := t.forward(generatorNet, doubles(t.tr.exec.step.Keep(latentKeep)), 0)
 		if net == generatorNet {
 			return t.sum(t.forward(discriminatorNet, made, 1), t.all(1))
 		}
@@ -103,7 +103,7 @@ func (t *twin) weight(r int) float64 {
 
 // pass returns a Pass with the random streams of the layer.
 func (l *layer64) pass() *Pass {
-	return &Pass{t: l.tr, n: l.n, batch: l.b, rows: l.b.Len(), nth: l.nth}
+	return &Pass{e: l.tr.exec, n: l.n, batch: l.b, rows: l.b.Len(), bounds: l.b.Rows, nth: l.nth}
 }
 
 // draws fills each elements per record with random numbers, lane by lane.
@@ -120,7 +120,7 @@ func (l *layer64) draws(each int, fill func(p *Pass, lane int, to []float32)) []
 // sum returns the loss of the output x. The target is y or, if that is nil, the classes
 // of the batch.
 func (t *twin) sum(x, y []float64) float64 {
-	loss, total := t.tr.plan.loss, 0.0
+	loss, total := t.tr.plan.heads[0].loss, 0.0
 	rows := t.b.Len() * loss.Rows()
 	cols := len(x) / rows
 	for r := range rows {
@@ -129,7 +129,7 @@ func (t *twin) sum(x, y []float64) float64 {
 		switch l := loss.(type) {
 		case crossEntropy:
 			total += w * t.crossEntropy(l, row, r)
-		case binary:
+		case binaryCrossEntropy:
 			for i, v := range row {
 				target := 0.0
 				switch {

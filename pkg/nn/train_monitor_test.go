@@ -94,7 +94,7 @@ func TestRestoreBest(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tr := range []*Trainer{tr, other} {
-		if !slices.Equal(tr.w, free.w) || !slices.Equal(tr.buffers, free.buffers) {
+		if !slices.Equal(tr.params.flat, free.params.flat) || !slices.Equal(tr.params.flatBuffers, free.params.flatBuffers) {
 			t.Error("keeping the best changes training")
 		}
 		for i, p := range tr.ParamTensors() {
@@ -103,14 +103,14 @@ func TestRestoreBest(t *testing.T) {
 			}
 		}
 		err := tr.OnModel(func() error {
-			for i, p := range tr.model(tr.final(), tr.buffers) {
+			for i, p := range tr.opt.model().Tensors() {
 				if !slices.Equal(p.F32, best[i].F32) {
 					t.Errorf("evaluations of the model use another %s", p.Name)
 				}
 			}
 			return nil
 		})
-		if err != nil || !slices.Equal(tr.w, free.w) || !slices.Equal(tr.buffers, free.buffers) {
+		if err != nil || !slices.Equal(tr.params.flat, free.params.flat) || !slices.Equal(tr.params.flatBuffers, free.params.flatBuffers) {
 			t.Errorf("OnModel leaves another state, or %v", err)
 		}
 	}

@@ -3,9 +3,11 @@ package nn
 import (
 	"fmt"
 	"math"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// watch follows one figure of the evaluations and notices when it stops improving. All
+// watch follows one metric of the evaluations and notices when it stops improving. All
 // ranks see the same sums over the lanes, so they reach the same conclusion in the same
 // step.
 type watch struct {
@@ -18,7 +20,7 @@ type watch struct {
 
 // These are the indices in a watch's state, which is part of the replicated state.
 const (
-	watchBest  = 0 // the best figure, two words
+	watchBest  = 0 // the best metric, two words
 	watchSince = 2 // evaluations since the best one, or since the last drop of the learning rate
 	watchSeen  = 3 // all evaluations
 	watchDrops = 4 // drops of the learning rate
@@ -28,7 +30,7 @@ const (
 // watchFields returns the fields of a watch.
 func watchFields(patience int, then string) []Field {
 	return []Field{
-		{Name: "metric", Type: TypeText, Default: "loss", Summary: "the figure to watch: the loss or one of the job's metrics, on the validation data or, without them, on the test data"},
+		{Name: "metric", Type: TypeText, Default: "loss", Summary: "the metric to watch: the loss or one of the job's metrics, on the validation data or, without them, on the test data"},
 		integer("patience", patience, "the number of evaluations in a row without improvement that "+then).min(1),
 		number("min_delta", 0, "a smaller improvement than this does not count").min(0),
 	}
@@ -56,8 +58,8 @@ func (w *watch) see(state []int32, loss float64, metrics []float64) bool {
 	return better
 }
 
-// tired reports whether patience has run out.
-func (w *watch) tired(state []int32) bool { return int(state[watchSince]) >= w.patience }
+// exhausted reports whether patience has run out.
+func (w *watch) exhausted(state []int32) bool { return int(state[watchSince]) >= w.patience }
 
 // explain says why patience has run out.
 func (w *watch) explain(state []int32) string {
@@ -88,67 +90,87 @@ type Verdict struct {
 	Stop string
 }
 
-// Evaluated records the result of the evaluation after an epoch, for early stopping and
-// for schedules that depend on it. All ranks call it at the same point with the same
-// numbers, those of EvalResult. It changes the State.
-func (t *Trainer) Evaluated(loss float64, metrics []float64) (v Verdict) {
-	if w := t.plan.slow; w != nil {
-		w.see(t.slowing, loss, metrics)
-		if w.tired(t.slowing) {
-			t.slowing[watchSince] = 0
-			t.slowing[watchDrops]++
+// monitor follows the evaluations of a training, for early stopping and for the plateau schedule.
+// All that it holds is part of the replicated state.
+type monitor struct {
+	plan              *Plan
+	slowing, stopping []int32     // the states of Plan.slow and Plan.stop; may be nil
+	best              *Parameters // of the best evaluation; may be nil
+}
+
+func newMonitor(params *Parameters, mem *tensor.Arena) *monitor {
+	p := params.plan
+	m := &monitor{plan: p}
+	if p.slow != nil {
+		m.slowing = make([]int32, watchWords)
+	}
+	if p.stop != nil {
+		m.stopping = make([]int32, watchWords)
+	}
+	if p.keepBest {
+		m.best = params.variant(mem, mem.Float32(p.bufferSize))
+	}
+	return m
+}
+
+func (m *monitor) reset() {
+	clear(m.slowing)
+	clear(m.stopping)
+	if m.best != nil {
+		clear(m.best.flat)
+		clear(m.best.flatBuffers)
+	}
+}
+
+// record takes note of an evaluation of a model.
+func (m *monitor) record(loss float64, metrics []float64, model *Parameters) (v Verdict) {
+	if w := m.plan.slow; w != nil {
+		w.see(m.slowing, loss, metrics)
+		if w.exhausted(m.slowing) {
+			m.slowing[watchSince] = 0
+			m.slowing[watchDrops]++
 		}
 	}
-	w := t.plan.stop
+	w := m.plan.stop
 	if w == nil {
 		return v
 	}
-	if w.see(t.stopping, loss, metrics) && t.best != nil {
-		copy(t.best, t.final())
-		copy(t.best[len(t.w):], t.buffers)
+	if w.see(m.stopping, loss, metrics) && m.best != nil {
+		m.best.copyFrom(model)
 		v.Kept = true
 	}
-	if w.tired(t.stopping) {
-		v.Stop = w.explain(t.stopping)
+	if w.exhausted(m.stopping) {
+		v.Stop = w.explain(m.stopping)
 	}
 	return v
 }
 
-// allocateWatches allocates the state of the watches.
-func (t *Trainer) allocateWatches() {
-	if t.plan.slow != nil {
-		t.slowing = make([]int32, watchWords)
+// restored returns the best parameters if the job restores them and there are some, otherwise nil.
+func (m *monitor) restored() *Parameters {
+	if m.best != nil && m.stopping[watchSeen] > 0 {
+		return m.best
 	}
-	if t.plan.stop != nil {
-		t.stopping = make([]int32, watchWords)
-	}
-	if t.plan.keepBest {
-		t.best = make([]float32, t.plan.size+t.plan.bufferSize)
-	}
+	return nil
 }
 
 // slowdown returns the factor by which evaluations have lowered the learning rate.
-func (t *Trainer) slowdown() float64 {
-	if t.slowing == nil {
+func (m *monitor) slowdown() float64 {
+	if m.slowing == nil {
 		return 1
 	}
-	return t.plan.plateau.afterDrops(int(t.slowing[watchDrops]))
+	return m.plan.plateau.afterDrops(int(m.slowing[watchDrops]))
 }
 
-// watchTensors returns the part of State that depends on evaluations.
-func (t *Trainer) watchTensors() []Tensor {
-	var all []Tensor
-	if t.slowing != nil {
-		all = append(all, Tensor{Name: "schedule.plateau", Shape: []int{watchWords}, I32: t.slowing})
+// tensors returns the monitor's part of the state, with or without frozen parameters.
+func (m *monitor) tensors(frozen bool) (all []Tensor) {
+	if m.slowing != nil {
+		all = append(all, Tensor{Name: "schedule.plateau", Shape: []int{watchWords}, I32: m.slowing})
 	}
-	if t.stopping != nil {
-		all = append(all, Tensor{Name: "early_stop", Shape: []int{watchWords}, I32: t.stopping})
+	if m.stopping != nil {
+		all = append(all, Tensor{Name: "early_stop", Shape: []int{watchWords}, I32: m.stopping})
 	}
-	if t.best != nil {
-		for _, p := range t.model(t.best[:len(t.w)], t.best[len(t.w):]) {
-			p.Name = "best." + p.Name
-			all = append(all, p)
-		}
+	if m.best != nil {
+		all = append(all, m.best.named("best.", frozen)...)
 	}
 	return all
 }

@@ -77,8 +77,8 @@ func TestFeaturesAreKept(t *testing.T) {
 						t.Fatalf("step %d: the evaluation differs", s)
 					}
 				}
-				for _, p := range plan.params {
-					if p.factor == 0 && !slices.Equal(p.view("", keeping.ema).F32, p.view("", keeping.w).F32) {
+				for j, p := range plan.params {
+					if p.factor == 0 && !slices.Equal(keeping.opt.ema.values[j], keeping.params.values[j]) {
 						t.Errorf("%s: the running mean of what is frozen has moved", p.name)
 					}
 				}

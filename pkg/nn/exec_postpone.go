@@ -40,18 +40,17 @@ func (n *planNode) postpones() bool {
 // postpone reports whether the trainer will call the layer's backwardWeights later. Otherwise the
 // layer calls it now, as a frozen one does while the work of another is pending.
 func (p *Pass) postpone() bool {
-	if !p.unit.pending || !p.n.postpones() || p.t.share == nil {
+	k := p.e.back
+	if !k.pending[p.n.number] || !p.n.postpones() || k.share == nil {
 		return false
 	}
-	p.t.postponed = *p
+	k.postponed = *p
 	return true
 }
 
-// CatchUp does the work that the backward pass has postponed, if there is any. The function given
-// to ShareWith may call it, on the goroutine of Gradient, while it waits for other ranks.
-// Otherwise the work is done after the exchange.
-func (t *Trainer) CatchUp() {
-	if p := &t.postponed; p.n != nil {
+// catchUp does the postponed work, if there is any.
+func (k *backprop) catchUp() {
+	if p := &k.postponed; p.n != nil {
 		p.n.Layer.(postponer).backwardWeights(p)
 		p.n = nil
 	}

@@ -204,8 +204,8 @@ func TestGeneratorOfRuinedWeights(t *testing.T) {
 			t.Errorf("token %d of %v", token, y)
 		}
 	}
-	for i := range tr.w {
-		tr.w[i] = nan
+	for i := range tr.params.flat {
+		tr.params.flat[i] = nan
 	}
 	if token, err := g.Next(); err == nil {
 		t.Errorf("token %d of nothing but NaN", token)

@@ -42,7 +42,7 @@ func TestPostponingChangesNoBit(t *testing.T) {
 		plan := mustPlan(t, n.spec, n.in)
 		prompt, late := newTrainer(t, plan, 5, 2), newTrainer(t, plan, 5, 2)
 		late.ShareWith(func([]int32) error {
-			if late.postponed.n != nil {
+			if late.exec.back.postponed.n != nil {
 				postponed++
 			}
 			if seed%5 < 3 {

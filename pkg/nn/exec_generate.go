@@ -28,20 +28,25 @@ type Choice struct {
 // every position of a window. Each token costs a forward pass of the window. The result
 // depends only on the model, the text and the choice.
 type Generator struct {
-	trainer *Trainer
-	choice  Choice
-	batch   Batch  // the window: the end of the text, followed by arbitrary tokens
-	known   int    // number of tokens of the text in the window
-	drawn   uint64 // number of tokens drawn
+	exec   *Executor
+	choice Choice
+	batch  Batch  // the window: the end of the text, followed by arbitrary tokens
+	known  int    // number of tokens of the text in the window
+	drawn  uint64 // number of tokens drawn
 
 	order   []int32 // scratch
 	weights []float64
 }
 
-// NewGenerator starts after a text of at least one token. It refuses models that cannot
-// continue a text. While the generator is in use, the trainer must not be used otherwise.
+// NewGenerator calls Executor.Generate.
 func NewGenerator(t *Trainer, c Choice, text []int32) (*Generator, error) {
-	in, out := t.plan.in, t.plan.Output()
+	return t.exec.Generate(c, text)
+}
+
+// Generate starts after a text of at least one token. It refuses models that cannot continue a
+// text. While the generator is in use, the executor must not be used otherwise.
+func (e *Executor) Generate(c Choice, text []int32) (*Generator, error) {
+	in, out := e.plan.in, e.plan.Output()
 	switch {
 	case in.Tokens == 0 || len(in.Shape) != 1:
 		return nil, errors.New("the model does not read text")
@@ -53,7 +58,7 @@ func NewGenerator(t *Trainer, c Choice, text []int32) (*Generator, error) {
 	case len(text) == 0 || slices.Min(text) < 0 || int(slices.Max(text)) >= in.Tokens:
 		return nil, fmt.Errorf("nn: the text to continue needs at least one token, all from 0 to %d", in.Tokens-1)
 	}
-	g := &Generator{trainer: t, choice: c, batch: Batch{Tokens: make([]int32, in.Shape[0])}}
+	g := &Generator{exec: e, choice: c, batch: Batch{Tokens: make([]int32, in.Shape[0])}}
 	if err := g.tryOrder(); err != nil {
 		return nil, err
 	}
@@ -64,12 +69,12 @@ func NewGenerator(t *Trainer, c Choice, text []int32) (*Generator, error) {
 // tryOrder refuses a model that looks ahead: one whose output at some position changes
 // with later tokens. It tries that out, so it works for layers of any kind.
 func (g *Generator) tryOrder() error {
-	window, n := g.batch.Tokens, int32(g.trainer.plan.in.Tokens)
+	window, n := g.batch.Tokens, int32(g.exec.plan.in.Tokens)
 	draws := philox.New(0, philox.Tokens+1, 0, 0, 0)
 	for i := range window {
 		window[i] = int32(draws.Uint32(uint64(i)) % uint32(n))
 	}
-	y, err := g.trainer.Predict(&g.batch, 1)
+	y, err := g.exec.Predict(&g.batch, 1)
 	if err != nil {
 		return err
 	}
@@ -79,7 +84,7 @@ func (g *Generator) tryOrder() error {
 		for i := range kept {
 			window[cut+i] = (kept[i] + 1) % n
 		}
-		if y, err = g.trainer.Predict(&g.batch, 1); err != nil {
+		if y, err = g.exec.Predict(&g.batch, 1); err != nil {
 			return err
 		}
 		copy(window[cut:], kept)
@@ -93,11 +98,11 @@ func (g *Generator) tryOrder() error {
 
 // Next chooses the token that follows the text, and appends it.
 func (g *Generator) Next() (int32, error) {
-	y, err := g.trainer.Predict(&g.batch, 1)
+	y, err := g.exec.Predict(&g.batch, 1)
 	if err != nil {
 		return 0, err
 	}
-	n := g.trainer.plan.in.Tokens
+	n := g.exec.plan.in.Tokens
 	token, err := g.choose(y[(g.known-1)*n:][:n])
 	if err != nil {
 		return 0, err
@@ -150,7 +155,7 @@ func (g *Generator) choose(y []float32) (int32, error) {
 // log returns the logarithm of a token's probability, up to a constant, from the model's
 // output y.
 func (g *Generator) log(y float32) float64 {
-	p := g.trainer.plan
+	p := g.exec.plan
 	switch {
 	case !isSoftmax(p.nodes[p.nets[0].to-1].Layer):
 		return float64(y)

@@ -1,0 +1,121 @@
+package nn
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Executor runs a network on batches. It owns the activations and reads a store of Parameters,
+// so inference needs no gradients and no optimizer. Only one goroutine at a time may use an
+// executor and its engine; to compute in parallel, give each its own executor on the same store.
+type Executor struct {
+	eng    *tensor.Engine
+	plan   *Plan
+	params *Parameters
+	mem    workspace
+	part   window // the lanes that are computed now
+	step   Step
+	cache  featureCache
+	back   *backprop // nil unless the executor belongs to a Trainer
+}
+
+// NewExecutor allocates an executor for batches of at most maxLanes lanes. It computes at most
+// maxRows records at once, so no lane may have more.
+func NewExecutor(eng *tensor.Engine, params *Parameters, maxRows, maxLanes int) (*Executor, error) {
+	return newExecutor(eng, params, new(tensor.Arena), maxRows, maxLanes)
+}
+
+func newExecutor(eng *tensor.Engine, params *Parameters, arena *tensor.Arena, maxRows, maxLanes int) (*Executor, error) {
+	plan := params.plan
+	if maxRows < 1 || maxLanes < 1 || maxLanes > plan.spec.Lanes {
+		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes", maxRows, maxLanes, plan.spec.Lanes)
+	}
+	e := &Executor{eng: eng, plan: plan, params: params, mem: workspace{arena: arena}}
+	e.mem.allocate(plan, maxRows, maxLanes)
+	e.part.allocate(plan, maxRows, maxLanes)
+	e.step.allocate(e)
+	return e, nil
+}
+
+// Predict applies the model to a number of records, at most as many as the executor was made
+// for. It reads only the inputs of b. It returns the first output, (rows, Plan.Output); Output
+// returns the others. Results belong to the executor and are valid until it computes again.
+func (e *Executor) Predict(b *Batch, rows int) ([]float32, error) {
+	if e.plan.recipe.Drawn {
+		return nil, errors.New("nn: the model generates records and reads none; use Sample")
+	}
+	if rows < 0 || rows > e.mem.maxRows {
+		return nil, fmt.Errorf("nn: cannot predict %d rows; at most %d rows at once", rows, e.mem.maxRows)
+	}
+	if err := e.plan.checkInputs(b, rows); err != nil {
+		return nil, err
+	}
+	e.part.whole(rows)
+	e.part.cutInputs(e.plan, b, 0, rows)
+	e.bind(&e.part.Batch)
+	return e.infer(0), nil
+}
+
+// Output returns output i of Plan.Outputs for the records of the last Predict.
+func (e *Executor) Output(i int) Column {
+	v := e.plan.outputValue(i)
+	c := Column{F32: e.activation(v, &e.part.Batch)}
+	if value := &e.plan.values[v]; value.Variable {
+		c.Offsets = e.part.Inputs[value.feature].Offsets
+	}
+	return c
+}
+
+// infer runs the model from a node on, without randomness, and returns its first output.
+func (e *Executor) infer(from int) []float32 {
+	model := &e.step.nets[0]
+	model.pass = Pass{e: e, net: model, batch: &e.part.Batch, params: e.params}
+	clear(model.layerLoss)
+	model.apply(from, true, allLayers)
+	return e.activation(e.plan.nets[0].output, &e.part.Batch)
+}
+
+// bind makes the inputs of a batch those of the model.
+func (e *Executor) bind(b *Batch) {
+	for i, c := range b.Inputs {
+		e.mem.acts[i] = c.F32
+	}
+}
+
+// run applies the recipe to a batch, and adds losses and metrics to sums. If the batch has more
+// rows than the executor was made for, some lanes are computed after the others. That changes no
+// bit, because sums over rows are computed lane by lane anyway.
+func (e *Executor) run(b *Batch, sums *accumulator, train bool) error {
+	for from, to := 0, 0; from < len(b.Lanes); from = to {
+		for to = from + 1; to < len(b.Lanes) && b.Rows[to+1]-b.Rows[from] <= e.mem.maxRows; {
+			to++
+		}
+		if train {
+			if err := e.back.turn(b, from, to); err != nil {
+				return err
+			}
+		}
+		e.part.cut(e.plan, b, from, to)
+		if err := e.step.run(sums, train); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// activation returns value v for the records of a batch.
+func (e *Executor) activation(v int, b *Batch) []float32 {
+	value := &e.plan.values[v]
+	return e.mem.acts[value.root][:value.elements(b)]
+}
+
+// gradient returns the gradient with respect to value v, or nil if there is none.
+func (e *Executor) gradient(v int, b *Batch) []float32 {
+	value := &e.plan.values[v]
+	if e.back == nil || e.back.dacts[value.root] == nil {
+		return nil
+	}
+	return e.back.dacts[value.root][:value.elements(b)]
+}

@@ -1,0 +1,161 @@
+package nn
+
+import "fmt"
+
+// window is a view of some lanes of a Batch. Whatever form the batch has, the window has its
+// data in Inputs and Targets, with offsets that begin at 0.
+type window struct {
+	Batch
+	offsets [][]int // per input: memory for Column.Offsets
+	bounds  [][]int // per input: Batch.Rows, counted in positions
+	lane    [1]int  // the only lane of a batch that has none
+}
+
+func (w *window) allocate(p *Plan, rows, lanes int) {
+	w.Inputs, w.Targets, w.Rows = make([]Column, len(p.features)), make([]Column, len(p.targets)), make([]int, 0, lanes+1)
+	w.offsets, w.bounds = make([][]int, len(p.features)), make([][]int, len(p.features))
+	for i, f := range p.features {
+		if f.Variable {
+			w.offsets[i], w.bounds[i] = make([]int, rows+1), make([]int, lanes+1)
+		}
+	}
+}
+
+// whole makes the window one lane of records without weights or ids.
+func (w *window) whole(rows int) {
+	w.Batch = Batch{Lanes: w.lane[:], Rows: append(w.Rows[:0], 0, rows), Inputs: w.Inputs, Targets: w.Targets}
+}
+
+// cut makes the window show lanes from to to, exclusive, of b.
+func (w *window) cut(p *Plan, b *Batch, from, to int) {
+	first, end := b.Rows[from], b.Rows[to]
+	rows := append(w.Rows[:0], b.Rows[from:to+1]...)
+	for i := range rows {
+		rows[i] -= first
+	}
+	w.Batch = Batch{Epoch: b.Epoch, Step: b.Step, Lanes: b.Lanes[from:to], Rows: rows, Inputs: w.Inputs, Targets: w.Targets,
+		Weights: after(b.Weights, first), Records: after(b.Records, first), Shares: after(b.Shares, first), Others: after(b.Others, first*p.targets[0].Size())}
+	w.cutInputs(p, b, first, end)
+	for i := range p.targets {
+		c, row, width := p.target(b, i), first, p.targets[i].Size()
+		if f := p.lengthsOf(i); f >= 0 {
+			row, width = p.input(b, f).Offsets[first], size(p.targets[i].Shape[1:])
+		}
+		w.Targets[i] = Column{F32: after(c.F32, row*width), I32: after(c.I32, row*width), Mask: after(c.Mask, row)}
+	}
+}
+
+// cutInputs makes the window show the inputs of records first to end, exclusive, of b.
+func (w *window) cutInputs(p *Plan, b *Batch, first, end int) {
+	for i, f := range p.features {
+		c, at := p.input(b, i), first*size(f.Shape)
+		var offsets []int
+		if f.Variable {
+			at, offsets = c.Offsets[first]*size(f.Shape[1:]), w.offsets[i][:end-first+1]
+			for r := range offsets {
+				offsets[r] = c.Offsets[first+r] - c.Offsets[first]
+			}
+		}
+		w.Inputs[i] = Column{F32: after(c.F32, at), I32: after(c.I32, at), Offsets: offsets}
+	}
+}
+
+// after returns x from element n on, or nil if x is shorter.
+func after[T any](x []T, n int) []T {
+	if n > len(x) {
+		return nil
+	}
+	return x[n:]
+}
+
+// checkLanes checks a batch, but not its targets, before anything is computed.
+func (e *Executor) checkLanes(b *Batch) error {
+	if len(b.Rows) != len(b.Lanes)+1 || len(b.Lanes) > e.mem.maxLanes {
+		return fmt.Errorf("nn: a batch of %d lanes with %d bounds does not fit a trainer for %d lanes", len(b.Lanes), len(b.Rows), e.mem.maxLanes)
+	}
+	for i, lane := range b.Lanes {
+		if b.Rows[i+1]-b.Rows[i] > e.mem.maxRows {
+			return fmt.Errorf("nn: a batch of %d rows in lane %d does not fit a trainer for %d rows", b.Rows[i+1]-b.Rows[i], lane, e.mem.maxRows)
+		}
+		if lane < 0 || lane >= e.plan.spec.Lanes || b.Rows[i+1] < b.Rows[i] || b.Rows[0] != 0 {
+			return fmt.Errorf("nn: a batch has lane %d of %d, with rows %v", lane, e.plan.spec.Lanes, b.Rows)
+		}
+	}
+	return e.plan.checkInputs(b, b.Len())
+}
+
+// check checks a batch with its targets.
+func (e *Executor) check(b *Batch) error {
+	if err := e.checkLanes(b); err != nil {
+		return err
+	}
+	p, rows := e.plan, b.Len()
+	if len(p.in.Targets) != len(b.Targets) {
+		return fmt.Errorf("nn: a batch has %d named targets; the network needs %d", len(b.Targets), len(p.in.Targets))
+	}
+	if b.Shares != nil && (len(b.Shares) < rows || len(b.Others) < rows*p.targets[0].Size()) {
+		return fmt.Errorf("nn: a batch of %d mixed rows has too few shares or targets", rows)
+	}
+	for i, t := range p.targets {
+		c, units, width := p.target(b, i), rows, t.Size()
+		if f := p.lengthsOf(i); f >= 0 {
+			units, width = p.input(b, f).Offsets[rows], size(t.Shape[1:])
+		}
+		if n := units * width; t.Kind == TargetClass && len(c.I32) < n || t.Kind == TargetValue && len(c.F32) < n ||
+			c.Mask != nil && len(c.Mask) < units || b.Weights != nil && len(b.Weights) < rows {
+			return fmt.Errorf("nn: a batch of %d rows has too few targets or weights", rows)
+		}
+		if class, ok := outside(c.I32, t.Classes); ok {
+			return fmt.Errorf("nn: class %d is not one of %d", class, t.Classes)
+		}
+	}
+	if class, ok := outside(b.Others, p.targets[0].Classes); ok {
+		return fmt.Errorf("nn: class %d is not one of %d", class, p.targets[0].Classes)
+	}
+	return nil
+}
+
+// checkInputs checks the inputs of the first rows of a batch.
+func (p *Plan) checkInputs(b *Batch, rows int) error {
+	if len(p.in.Features) != len(b.Inputs) {
+		return fmt.Errorf("nn: a batch has %d named inputs; the network needs %d", len(b.Inputs), len(p.in.Features))
+	}
+	for i, f := range p.features {
+		c, n := p.input(b, i), rows*size(f.Shape)
+		if f.Variable {
+			if err := checkOffsets(c.Offsets, rows, f.Shape[0]); err != nil {
+				return fmt.Errorf("nn: input %s: %w", f.Name, err)
+			}
+			n = c.Offsets[rows] * size(f.Shape[1:])
+		}
+		if f.Tokens > 0 && len(c.I32) < n || f.Tokens == 0 && len(c.F32) < n {
+			return fmt.Errorf("nn: a batch of %d rows has too few inputs of shape %s", rows, shapeString(f.Shape))
+		}
+		if token, ok := outside(c.I32[:min(n, len(c.I32))], f.Tokens); ok {
+			return fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, f.Tokens)
+		}
+	}
+	return nil
+}
+
+func checkOffsets(offsets []int, rows, maxLength int) error {
+	if len(offsets) <= rows || offsets[0] != 0 {
+		return fmt.Errorf("%d rows need %d offsets that begin at 0", rows, rows+1)
+	}
+	for r := range rows {
+		if n := offsets[r+1] - offsets[r]; n < 0 || n > maxLength {
+			return fmt.Errorf("row %d has length %d; expected 0 to %d", r, n, maxLength)
+		}
+	}
+	return nil
+}
+
+// outside returns the first id that is not in [0, n).
+func outside(ids []int32, n int) (id int32, found bool) {
+	for _, id := range ids {
+		if id < 0 || int(id) >= n {
+			return id, true
+		}
+	}
+	return 0, false
+}

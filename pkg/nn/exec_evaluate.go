@@ -1,0 +1,58 @@
+package nn
+
+import "errors"
+
+// ErrNoRecords means that no record of an evaluation had a weight in the loss.
+var ErrNoRecords = errors.New("no records to evaluate: all have weight 0 in the loss")
+
+// Evaluator computes the loss and the metrics of a dataset with an Executor. Call Add for every
+// batch, sum Stats over the ranks, and call Result.
+type Evaluator struct {
+	exec *Executor
+	sums accumulator
+	out  []int32                   // (V, layout.tally), float64s
+	sum  func(words []int32) error // over the ranks; nil if there is one
+}
+
+// NewEvaluator starts an evaluation.
+func NewEvaluator(e *Executor) *Evaluator {
+	return &Evaluator{exec: e, sums: newAccumulator(e.plan), out: make([]int32, e.plan.spec.Lanes*2*e.plan.layout.tally)}
+}
+
+// Reset starts another evaluation.
+func (v *Evaluator) Reset() { v.sums.clear() }
+
+// Add applies the network to a batch and adds its loss and metrics to those of the lanes. The
+// batches of a lane must come in order. How a lane is cut into batches, and which rank computes
+// it, does not matter.
+func (v *Evaluator) Add(b *Batch) error {
+	if err := v.exec.check(b); err != nil {
+		return err
+	}
+	v.sums.count(b)
+	return v.exec.run(b, &v.sums, false)
+}
+
+// Stats returns the words of the local lanes. Result needs their sum over the ranks, in the
+// same slice.
+func (v *Evaluator) Stats() []int32 {
+	putFloats(v.out, v.sums.tallies)
+	return v.out
+}
+
+// Result returns the mean loss and the metrics over all lanes, in the order of Plan.MetricNames.
+// The slice belongs to the evaluator.
+func (v *Evaluator) Result() (loss float64, metrics []float64, err error) {
+	a, l := &v.sums, &v.exec.plan.layout
+	if a.combine(v.out, 2*l.tally); a.empty() {
+		return 0, nil, ErrNoRecords
+	}
+	for i, at := range l.ranking {
+		count := func(lane int) int { return int(getFloat(v.out[lane*2*l.tally:], l.metric[at])) }
+		if err := a.rankings[i].exchange(count, v.sum); err != nil {
+			return 0, nil, err
+		}
+	}
+	loss, metrics = a.results()
+	return loss, metrics, nil
+}

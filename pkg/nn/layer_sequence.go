@@ -1,0 +1,71 @@
+package nn
+
+import "slices"
+
+// SequenceMode says how a layer treats inputs of variable length. Such values are packed: the
+// positions of all records follow each other without padding, and Pass.Offsets separates them.
+type SequenceMode int
+
+const (
+	// FixedLength layers refuse inputs of variable length.
+	FixedLength SequenceMode = iota
+	// PerPosition layers treat every position as a record of its own: Pass.Rows and Pass.Lane
+	// count positions, and the sizes in Fitted, except Out, are per position.
+	PerPosition
+	// KeepsLength layers read whole sequences and return sequences of the same lengths.
+	KeepsLength
+	// PoolsLength layers read whole sequences and return a value of fixed size.
+	PoolsLength
+)
+
+// Positionwise returns a kind that also accepts inputs of variable length, by applying the layer
+// to every position as if that were a record. It suits layers that never mix positions.
+func Positionwise(k LayerKind) LayerKind {
+	fit := k.Fit
+	k.Fit = func(s *Site) Fitted {
+		if !s.variable() {
+			return fit(s)
+		}
+		position := *s
+		if position.In = nil; slices.ContainsFunc(s.In, func(v Value) bool { return !v.Variable }) {
+			s.Fail("from", "%s cannot combine a sequence of variable length with a value of fixed size; pool the sequence with sequence_pool", k.Name)
+			return Fitted{}
+		}
+		for _, v := range s.In {
+			position.In = append(position.In, Value{Shape: v.Shape[1:], Tokens: v.Tokens})
+		}
+		position.positions = s.In[0].Shape[0]
+		f := fit(&position)
+		f.Out, f.Sequence = slices.Concat(s.In[0].Shape[:1], f.Out), PerPosition
+		return f
+	}
+	return k
+}
+
+func positionwise(kinds ...LayerKind) []LayerKind {
+	for i, k := range kinds {
+		kinds[i] = Positionwise(k)
+	}
+	return kinds
+}
+
+// variable reports whether an input has a variable length.
+func (s *Site) variable() bool {
+	return slices.ContainsFunc(s.In, func(v Value) bool { return v.Variable })
+}
+
+// axis reads the field of a layer that works along one axis of inputs with a number of axes.
+// Where the layer is fitted to single positions, it does not see the first axis.
+func (s *Site) axis(kind string, axes int) int {
+	axis := s.Int("axis")
+	switch {
+	case axis < 0:
+		return axes - 1
+	case s.positions == 0:
+		return axis
+	case axis == 0:
+		s.Fail("axis", "is 0, but %s cannot work along a variable length; use axis -1 for the features", kind)
+		return 0
+	}
+	return axis - 1
+}

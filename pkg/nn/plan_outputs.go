@@ -1,0 +1,267 @@
+package nn
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+)
+
+// planHead is an output of the last network with its loss.
+type planHead struct {
+	Output
+	output int // the value that is predicted
+	logits int // the value that the loss reads: the output, or the input of its activation
+	column int // of Plan.targets
+	target Target
+	loss   Loss
+	weight float64
+	whole  bool // metrics read the output behind an activation that is part of the loss
+}
+
+// planMetric is a metric of an output.
+type planMetric struct {
+	metric
+	head int
+}
+
+// multiOutput reports whether the job lists its outputs. Each loss is then divided by its number
+// of terms before the backward pass; a single loss is divided afterwards.
+func (p *Plan) multiOutput() bool { return len(p.spec.Outputs) > 0 }
+
+// losses returns the number of losses that are accumulated apart.
+func (p *Plan) losses() int { return max(len(p.nets), len(p.heads)) }
+
+// findTargets makes a head for every output, and finds its target.
+func (p *Plan) findTargets(errs *Errors) {
+	s := &p.spec
+	var names []string
+	for _, t := range p.targets {
+		names = append(names, t.Name)
+	}
+	if !p.multiOutput() {
+		if len(names) > 1 && p.recipe.Recipe == Recipe(supervised{}) {
+			errs.addf("loss", "compares one target, but the data has %s; give each a loss in outputs", strings.Join(names, ", "))
+		}
+		p.heads = []planHead{{Output: Output{Loss: s.Loss, Metrics: s.Metrics}, target: p.recipe.Target, weight: 1}}
+		return
+	}
+	if s.Loss.Kind != "" || len(s.Metrics) > 0 {
+		errs.addf("outputs", "have their own loss and metrics; move loss and metrics into them")
+	}
+	if p.recipe.Recipe != Recipe(supervised{}) {
+		errs.addf("outputs", "need the supervised recipe; remove the recipe, or use loss")
+	}
+	for _, o := range s.Outputs {
+		h := planHead{Output: o, column: slices.Index(names, o.Target), weight: o.Weight}
+		switch {
+		case len(names) == 1 && (o.Target == "" || names[0] == ""):
+			h.column = 0
+		case h.column < 0:
+			errs.addf(o.Path+".target", "is %q; expected one of %s%s", o.Target, strings.Join(names, ", "), suggest.DidYouMean(o.Target, names))
+			continue
+		}
+		if h.target = p.targets[h.column]; o.Weight == 0 {
+			h.weight = 1
+		}
+		if !(h.weight > 0) || !finite(h.weight) {
+			errs.addf(o.Path+".weight", "is %v; expected a number above 0", o.Weight)
+		}
+		p.heads = append(p.heads, h)
+	}
+}
+
+// findOutputs finds the value of every head in the last network.
+func (p *Plan) findOutputs(net *planNetwork, errs *Errors) {
+	for i := range p.heads {
+		h := &p.heads[i]
+		if h.output = net.output; p.multiOutput() {
+			h.output = p.named(net, h.From, h.Path+".from", errs)
+		}
+		if h.output >= 0 && p.values[p.values[h.output].root].node < 0 && p.multiOutput() {
+			errs.addf(h.Path+".from", "%q is an input; name the layer that predicts the target", h.From)
+		}
+		h.logits = h.output
+	}
+	net.output, net.logits = p.heads[0].output, p.heads[0].output
+}
+
+// fitLosses fits the loss of every output.
+func (p *Plan) fitLosses(errs *Errors) {
+	for i := range p.heads {
+		h := &p.heads[i]
+		p.fitLoss(h, errs)
+		if slices.ContainsFunc(p.heads[:i], func(o planHead) bool { return p.values[o.logits].root == p.values[h.logits].root }) {
+			errs.addf(h.Path+".from", "%q already has a loss; give this output a layer of its own", h.From)
+		}
+		if _, ok := h.loss.(ctc); ok && p.multiOutput() {
+			errs.addf(h.Loss.Path, "ctc must be the only loss of a job; use loss instead of outputs")
+		}
+	}
+	p.judged().logits = p.heads[0].logits
+	for _, n := range p.nodes {
+		if n.Loss && p.multiOutput() {
+			errs.addf(n.path, "%s adds a loss of its own, which outputs do not support; use loss", n.kind)
+		}
+	}
+}
+
+func (p *Plan) fitLoss(h *planHead, errs *Errors) {
+	n := h.Loss
+	kind, ok := lookup(lossKinds(), n, "loss", errs)
+	if !ok {
+		return
+	}
+	last := &p.nodes[p.values[h.output].node]
+	if kind.contains != nil && kind.contains(last.Layer) {
+		h.logits, last.inLoss = last.in[0], !p.isRead(h.output)
+	}
+	p.values[p.values[h.logits].root].users++
+	h.whole = h.logits != h.output && h.target.Kind == TargetValue && len(h.Metrics) > 0
+	if h.target.Mixed && h.target.Kind == TargetClass && !kind.mixes {
+		errs.addf(n.Path, "%s does not support records that mixup makes of two classes; use cross_entropy, or remove mixup", n.Kind)
+	}
+	before := len(*errs)
+	p.checkLengths(h, last.path, errs)
+	if site := p.lossSite(h, kind.args(n, errs), n.Path, errs); len(*errs) == before {
+		h.loss = kind.fit(site)
+	}
+}
+
+// isRead reports whether a layer reads value v.
+func (p *Plan) isRead(v int) bool {
+	return slices.ContainsFunc(p.nodes, func(n planNode) bool { return slices.Contains(n.in, v) })
+}
+
+// checkLengths checks that an output has a variable length just if its target has the same.
+func (p *Plan) checkLengths(h *planHead, path string, errs *Errors) {
+	switch v := &p.values[h.output]; {
+	case v.Variable && h.target.Along == "":
+		errs.addf(path, "the output has a variable length, but the target has not; pool the positions with sequence_pool")
+	case h.target.Along != "" && (!v.Variable || p.features[v.feature].Name != h.target.Along):
+		errs.addf(path, "the target has a value for every position of %s, but the output has not", h.target.Along)
+	}
+}
+
+// lossSite returns the place of a loss or a metric. Those of variable-length outputs treat
+// every position as a record.
+func (p *Plan) lossSite(h *planHead, a Args, path string, errs *Errors) *LossSite {
+	v := &p.values[h.output]
+	s := &LossSite{Args: a, Out: v.Shape, Target: h.target, path: path, last: p.nodes[v.node].path, errs: errs}
+	if v.Variable && len(s.Target.Shape) > 0 {
+		s.Out, s.Target.Shape = s.Out[1:], s.Target.Shape[1:]
+	}
+	return s
+}
+
+// lengthsOf returns the feature whose offsets target i has, or -1 if it has a fixed size.
+func (p *Plan) lengthsOf(i int) int {
+	return slices.IndexFunc(p.features, func(f Feature) bool { return f.Variable && f.Name == p.targets[i].Along })
+}
+
+// fitMetrics fits the metrics in the order of MetricNames.
+func (p *Plan) fitMetrics(errs *Errors) {
+	for i := range p.heads {
+		h := &p.heads[i]
+		if h.loss == nil {
+			continue
+		}
+		if p.multiOutput() {
+			p.metrics = append(p.metrics, planMetric{outputLoss{}, i})
+		}
+		names := metricNames(h.Metrics)
+		for j, n := range h.Metrics {
+			if slices.Index(names, names[j]) < j {
+				errs.addf(n.Path, "%s is listed twice; remove one", names[j])
+			}
+			kind, ok := lookup(metricKinds(), n, "metric", errs)
+			if !ok {
+				continue
+			}
+			before := len(*errs)
+			site := p.lossSite(h, kind.args(n, errs), n.Path, errs)
+			if site.Target.Kind == TargetClass && h.loss.Rows() != site.Target.Size() {
+				errs.addf(n.Path, "%s compares classes position by position, but %s does not assign classes to positions; remove the metric", n.Kind, h.Loss.Kind)
+			}
+			if len(*errs) == before {
+				p.metrics = append(p.metrics, planMetric{kind.fit(site), i})
+			}
+		}
+	}
+}
+
+// outputSize returns how many numbers layer i of the last network so far must compute for the
+// target, or 0 if it does not make an output. byRow says that the number is that of the last axis.
+func (p *Plan) outputSize(i int) (n int, byRow bool) {
+	net := &p.nets[len(p.nets)-1]
+	if len(p.nets) <= len(p.recipe.Networks) {
+		if len(p.nets) == 1 && p.recipe.Output != nil && makesOutput(net.Model, i, "") {
+			return size(p.recipe.Output), false
+		}
+		return 0, false
+	}
+	for _, h := range p.heads {
+		switch t := h.target; {
+		case !makesOutput(net.Model, i, h.From):
+		case t.Kind == TargetClass && h.Loss.Kind != binaryKind().Name:
+			return t.Classes, true
+		default:
+			return t.Size(), false
+		}
+	}
+	return 0, false
+}
+
+// makesOutput reports whether only activations and changes of shape lie between layer i and the
+// layer with a name, or the last one.
+func makesOutput(model []Node, i int, name string) bool {
+	at := len(model) - 1
+	named := func(name string) int {
+		return slices.IndexFunc(model[:at+1], func(n Node) bool { return n.Name == name })
+	}
+	if name != "" {
+		at = named(name)
+	}
+	for at > i {
+		n := model[at]
+		if n.Kind != "reshape" && n.Kind != "flatten" && !slices.ContainsFunc(activationKinds(), func(k LayerKind) bool { return k.Name == n.Kind }) {
+			return false
+		}
+		if at--; len(n.From) > 0 {
+			at = named(n.From[0])
+		}
+	}
+	return at == i
+}
+
+// ModelOutput describes one output of a model.
+type ModelOutput struct {
+	// Name is that of the layer in Output.From; it is empty if the job lists no outputs.
+	Name string
+	Value
+	// Kind is the kind of that layer, such as dense or softmax. Loss is the kind of the loss.
+	Kind, Loss string
+	// Target describes what the output predicts; it is the zero Target if the model generates records.
+	Target Target
+}
+
+// Outputs describes the outputs of the model, at least one, in the order of the job.
+func (p *Plan) Outputs() []ModelOutput {
+	all := make([]ModelOutput, len(p.heads))
+	for i, h := range p.heads {
+		v := &p.values[p.outputValue(i)]
+		all[i] = ModelOutput{Name: h.From, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: h.Loss.Kind}
+		if len(p.nets) == 1 {
+			all[i].Target = h.target
+		}
+	}
+	return all
+}
+
+// outputValue returns the value of output i of the model.
+func (p *Plan) outputValue(i int) int {
+	if i == 0 {
+		return p.nets[0].output
+	}
+	return p.heads[i].output
+}

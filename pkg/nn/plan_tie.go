@@ -1,0 +1,50 @@
+package nn
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+)
+
+// tieField is a field of every layer that has parameters.
+const tieField = "tie"
+
+// tiedParams returns, for each parameter of a layer, the parameter of an earlier layer that it
+// uses instead of its own, or -1.
+func (p *Plan) tiedParams(s *Site, n Node, f Fitted) []int {
+	tied := slices.Repeat([]int{-1}, len(f.Params))
+	name := s.Text(tieField)
+	if name == "" {
+		return tied
+	}
+	earlier := p.nodes[p.nets[len(p.nets)-1].from:]
+	i := slices.IndexFunc(earlier, func(o planNode) bool { return o.name == name })
+	if i < 0 {
+		var names []string
+		for _, o := range earlier {
+			names = append(names, o.name)
+		}
+		s.Fail(tieField, "there is no layer named %q before this one%s", name, suggest.DidYouMean(name, names))
+		return tied
+	}
+	owner := &earlier[i]
+	for j, prm := range f.Params {
+		k := slices.IndexFunc(owner.Params, func(o Param) bool { return o.Name == prm.Name })
+		if k < 0 {
+			continue
+		}
+		if tied[j] = owner.params[k]; !slices.Equal(prm.Shape, owner.Params[k].Shape) {
+			s.Fail(tieField, "%s.%s has shape %s, but this layer needs %s", name, prm.Name, shapeString(owner.Params[k].Shape), shapeString(prm.Shape))
+		}
+	}
+	_, ownFactor := n.Fields[lrFactor]
+	switch {
+	case !slices.ContainsFunc(tied, func(j int) bool { return j >= 0 }):
+		s.Fail(tieField, "layer %s (%s) has none of this layer's parameters; tie layers of the same kind, or dense to embedding", name, owner.kind)
+	case len(f.Buffers) > 0:
+		s.Fail(tieField, "%s has running statistics, which cannot be tied; use layer_norm or group_norm", n.Kind)
+	case ownFactor && s.Float(lrFactor) != owner.factor:
+		s.Fail(lrFactor, "differs from that of %s, whose parameters this layer uses; set it there", name)
+	}
+	return tied
+}

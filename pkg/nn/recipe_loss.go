@@ -1,0 +1,126 @@
+package nn
+
+// Loss compares the output with y, which holds one target per record, by the job's loss.
+// It adds the result to the loss of the network and, in training, leaves the gradient
+// with respect to the output for Backward. Only the last network of a recipe has a loss.
+func (n *Network) Loss(y Targets) { n.LossFor(n, y) }
+
+// LossFor works like Loss, but adds the result to the loss of another network.
+func (n *Network) LossFor(of *Network, y Targets) {
+	if n.number != len(n.s.nets)-1 {
+		n.s.fail("network %d has a loss, but the job's loss reads the output of the last network, %d", n.number, len(n.s.nets)-1)
+		return
+	}
+	n.score(0, y, of.number, of.layerLoss)
+}
+
+// Losses returns the losses of the rows, without weights, from the last Loss.
+func (n *Network) Losses() []float32 { return n.loss.Loss }
+
+// LayerLosses returns what layers added to the loss of every record in the last Forward,
+// or nil if no layer does so.
+func (n *Network) LayerLosses() []float32 { return n.layerLoss }
+
+// score computes the loss and the metrics of an output, and adds them to loss `to` of the
+// accumulator, together with the losses of layers, which may be nil.
+func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
+	e, p := n.s.e, &n.pass
+	h := &e.plan.heads[head]
+	if p.over(&e.plan.values[h.logits]); p.rows == 0 {
+		return
+	}
+	n.compute(head, y)
+	m := &n.metric
+	*m = metricPass{x: n.loss.X, out: n.loss.X, cols: len(n.loss.X) / len(n.loss.Loss), classes: y.Classes, y: y.Y, weight: n.loss.Counts, loss: n.loss.Loss}
+	if h.whole {
+		m.out = e.activation(h.output, p.batch)
+	}
+	// Rows are added one by one, so that the result does not depend on how a lane is cut into batches.
+	terms, each := e.plan.terms(h), h.loss.Rows()
+	for i, lane := range p.batch.Lanes {
+		from, end := p.Lane(i)
+		sums := n.s.sums.lane(lane)[1+2*to:]
+		for r := from * each; r < end*each; r++ {
+			w := float64(n.loss.Weight[r])
+			sums[0] += float64(w * float64(n.loss.Loss[r]))
+			sums[1] += float64(w * terms)
+		}
+		for r := p.batch.Rows[i]; layerLoss != nil && r < p.batch.Rows[i+1]; r++ {
+			sums[0] += float64(float64(p.Weight(r)) * float64(layerLoss[r]))
+		}
+		n.s.sums.addMetrics(lane, head, m, from*each, end*each, n.s.train)
+	}
+}
+
+// compute computes the loss of every row of an output and, in training, its weighted gradient.
+func (n *Network) compute(head int, y Targets) {
+	e, b, p := n.s.e, n.s.batch, &n.loss
+	h, mem := &e.plan.heads[head], &e.mem.loss
+	weights := e.rowWeights(h, y.Mask)
+	*p = LossPass{Pass: &n.pass, X: e.activation(h.logits, b), Classes: y.Classes, Y: y.Y, Shares: y.Shares, Others: y.Others,
+		Loss: mem.loss[:len(weights)], Weight: weights, Counts: mem.counts[:len(weights)], Work: mem.work}
+	if n.s.train {
+		p.DX = e.gradient(h.logits, b)
+	}
+	copy(p.Counts, p.Weight)
+	p.Scratch = mem.scratch[:len(p.X)]
+	if h.loss.Compute(p); p.DX == nil {
+		return
+	}
+	cols := len(p.DX) / len(weights)
+	for r, w := range p.Weight {
+		if w != 1 {
+			e.eng.Scale(p.DX[r*cols:][:cols], w)
+		}
+	}
+	if e.plan.multiOutput() {
+		e.eng.Scale(p.DX, e.back.scales[head])
+	}
+}
+
+// rowWeights returns the weight of every row of a loss in the current lanes: that of its record,
+// times the mask, which may be nil.
+func (e *Executor) rowWeights(h *planHead, mask []float32) []float32 {
+	b, v, weights := &e.part.Batch, &e.plan.values[h.logits], e.mem.loss.weight[:0]
+	for r := range b.Len() {
+		from, to, weight := r, r+1, float32(1)
+		if v.Variable {
+			from, to = b.Inputs[v.feature].Offsets[r], b.Inputs[v.feature].Offsets[r+1]
+		}
+		if b.Weights != nil {
+			weight = b.Weights[r]
+		}
+		for i := from; i < to; i++ {
+			w := weight
+			if mask != nil {
+				w *= mask[i]
+			}
+			for range h.loss.Rows() {
+				weights = append(weights, w)
+			}
+		}
+	}
+	return weights
+}
+
+// countTerms returns the weighted number of terms of a loss in the current lanes. It needs no
+// forward pass.
+func (e *Executor) countTerms(h *planHead) (sum float64) {
+	y := e.part.Targets[h.column]
+	weigher, byClass := h.loss.(classWeigher)
+	for r, w := range e.rowWeights(h, y.Mask) {
+		if byClass {
+			w *= weigher.weigh(y.I32[r])
+		}
+		sum += float64(w)
+	}
+	return sum * e.plan.terms(h)
+}
+
+// terms returns the number of terms in the loss of a row.
+func (p *Plan) terms(h *planHead) float64 {
+	if p.recipe.PerRecord {
+		return 1
+	}
+	return float64(h.loss.Count())
+}
