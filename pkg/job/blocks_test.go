@@ -88,7 +88,7 @@ func TestBlockErrors(t *testing.T) {
 		{staged("{}", "dense: $n"), 7, `"units" is missing`},
 		{staged("{n: 4}", "dense: {units: $n, bais: true}"), 7, `did you mean "bias"`},
 		{staged("{n: 5}", "residual: [{dense: $n}]"), 7, "residual (in repeat.1)"},
-		{staged("{n: 4}", "dense:\n          units: $n\n          from: x"), 9, `there is no layer named "x"`},
+		{staged("{n: 4}", "dense:\n          units: $n\n          from: x"), 9, `there is no input or earlier layer named "x"`},
 		{"- relu: {name: a}\n- repeat: {name: a, layers: [relu]}", 3, `"a" is taken`},
 		{"- relu\n- residual: {from: [input, input], layers: [relu]}", 3, "a block has one input"},
 		{"- residual: []", 2, "expected a list of layers"},

@@ -91,6 +91,7 @@ func (d *decoder) spec() *Spec {
 	s.Net = nn.Spec{
 		Model: d.Nodes("model"), Recipe: d.Node("recipe"), Groups: d.groups(), Loss: d.Node("loss"), Optimizer: d.Node("optimizer"),
 		Schedule: d.Node("schedule"), Metrics: d.Nodes("metrics"), Seed: s.Seed, Lanes: s.Lanes, InTurns: s.Workers.Records > 0, Exact: s.Exact,
+		Outputs:      d.outputs(),
 		GradientBits: map[string]int{"int16": 16, "int8": 8, "int4": 4}[d.Text("gradients")],
 	}
 	if stop := d.Mapping("early_stop"); stop != nil {
@@ -121,6 +122,15 @@ func (d *decoder) data() dataset.Spec {
 	return spec
 }
 
+func (d *decoder) outputs() []nn.Output {
+	var outputs []nn.Output
+	for i, o := range d.Mappings("outputs") {
+		outputs = append(outputs, nn.Output{Path: fmt.Sprintf("outputs[%d]", i), From: o.Text("from"), Target: o.Text("target"),
+			Loss: o.Node("loss"), Weight: o.Float("weight"), Metrics: o.Nodes("metrics")})
+	}
+	return outputs
+}
+
 // groups returns the parameter groups.
 func (d *decoder) groups() []nn.Group {
 	var groups []nn.Group
@@ -137,6 +147,9 @@ func (d *decoder) groups() []nn.Group {
 func (d *decoder) check(s *Spec) {
 	if d.Has("name") && d.Args["name"] != nil && !validName(s.Name) {
 		d.fail("name", "%q is not a valid name; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", s.Name)
+	}
+	if !d.Has("loss") && !d.Has("outputs") {
+		d.problems.add(wholeFile(), `"loss" is missing: the function that training minimizes; expected a loss such as cross_entropy or mse, or outputs`)
 	}
 	if !d.Has("epochs") && !d.Has("steps") {
 		d.problems.add(wholeFile(), `"epochs" or "steps" is missing: the length of the training; expected an integer of at least 1`)

@@ -36,7 +36,9 @@ func Schema() []nn.Field {
 		{Name: "recipe", Type: nn.TypeRecipe, Summary: "the computation of a training step; supervised learning by default"},
 		{Name: "groups", Type: nn.TypeMappings, Fields: nn.GroupFields(),
 			Summary: "parameter groups with a learning rate and weight decay of their own, or frozen"},
-		{Name: "loss", Type: nn.TypeLoss, Required: true, Summary: "the function that training minimizes"},
+		{Name: "loss", Type: nn.TypeLoss, Summary: "the function that training minimizes"},
+		{Name: "outputs", Type: nn.TypeMappings, Fields: outputFields(),
+			Summary: "replaces `loss` and `metrics` in a model with several outputs; training minimizes the weighted sum of their mean losses"},
 		{Name: "optimizer", Type: nn.TypeOptimizer, Required: true, Summary: "the rule that updates the parameters from their gradients"},
 		{Name: "schedule", Type: nn.TypeSchedule, Summary: "the learning rate over time; constant by default"},
 		{Name: "local_steps", Type: nn.TypeMapping, Fields: nn.LocalStepsFields(),
@@ -48,6 +50,16 @@ func Schema() []nn.Field {
 			Summary: "the number of workers, and their use of memory"},
 		{Name: "checkpoint", Type: nn.TypeMapping, Fields: checkpointFields(), Default: map[string]any{},
 			Summary: "when the training state is saved; it always is at the end of the job"},
+	}
+}
+
+func outputFields() []nn.Field {
+	return []nn.Field{
+		{Name: "from", Type: nn.TypeText, Required: true, Summary: "the name of the layer that predicts the target"},
+		{Name: "target", Type: nn.TypeText, Summary: "the target to predict, if the data has several"},
+		{Name: "loss", Type: nn.TypeLoss, Required: true, Summary: "compares the layer's output with the target"},
+		{Name: "weight", Type: nn.TypeNumber, Default: 1.0, Above: bound(0), Summary: "multiplies the mean loss"},
+		{Name: "metrics", Type: nn.TypeMetrics, Summary: "reported under the layer's name, as in `rating/rmse`"},
 	}
 }
 

@@ -147,12 +147,12 @@ func TestExecutorsShareParameters(t *testing.T) {
 func TestMistakesInNamedNetworks(t *testing.T) {
 	for want, change := range map[string]func(s *Spec){
 		"choose one with from":          func(s *Spec) { s.Model[0].From = nil },
-		"no input or earlier layer":     func(s *Spec) { s.Outputs[1].From = "scor" },
+		`did you mean "score"`:          func(s *Spec) { s.Outputs[1].From = "scor" },
 		"expected one of tags, score":   func(s *Spec) { s.Outputs[0].Target = "" },
 		"give each a loss in outputs":   func(s *Spec) { s.Outputs, s.Loss = nil, makeNode("mse") },
 		"pool it with sequence_pool":    func(s *Spec) { s.Model[1] = makeNode("flatten") },
 		"with a value of fixed size":    func(s *Spec) { s.Model[1] = makeNode("add", "from", from("table", "numbers")) },
-		"but the target has not":        func(s *Spec) { s.Outputs[0].Target = "score" },
+		"but the target has not":        func(s *Spec) { s.Outputs[0].Target, s.Model[5].Fields["units"] = "score", 6 },
 		"table.weight has shape (6, 4)": func(s *Spec) { s.Model[3].Fields["units"] = 5 },
 		"only a layer that predicts":    func(s *Spec) { delete(s.Model[7].Fields, "units") },
 		"no layer reads the input":      func(s *Spec) { s.Model, s.Outputs = s.Model[:7], s.Outputs[:1] },

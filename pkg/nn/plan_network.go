@@ -69,13 +69,10 @@ func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
 	last := &p.nets[len(p.nets)-1]
 	last.to, last.output = len(p.nodes), len(p.values)-1
 	last.logits = last.output
-	before := len(*errs)
 	if len(p.nets) > len(p.recipe.Networks) {
-		p.findOutputs(last, errs)
+		p.findOutputs(last)
 	}
-	if len(*errs) == before {
-		p.checkUsed(last, errs)
-	}
+	p.checkUsed(last, errs)
 }
 
 // fitNode fits layer i of the last network.

@@ -52,7 +52,16 @@ func (p *Plan) findTargets(errs *Errors) {
 	if p.recipe.Recipe != Recipe(supervised{}) {
 		errs.addf("outputs", "need the supervised recipe; remove the recipe, or use loss")
 	}
+	var layers []string
+	for _, n := range s.Model {
+		if n.Name != "" {
+			layers = append(layers, n.Name)
+		}
+	}
 	for _, o := range s.Outputs {
+		if !slices.Contains(layers, o.From) {
+			errs.addf(o.Path+".from", "there is no layer named %q%s", o.From, suggest.DidYouMean(o.From, layers))
+		}
 		h := planHead{Output: o, column: slices.Index(names, o.Target), weight: o.Weight}
 		switch {
 		case len(names) == 1 && (o.Target == "" || names[0] == ""):
@@ -72,14 +81,11 @@ func (p *Plan) findTargets(errs *Errors) {
 }
 
 // findOutputs finds the value of every head in the last network.
-func (p *Plan) findOutputs(net *planNetwork, errs *Errors) {
+func (p *Plan) findOutputs(net *planNetwork) {
 	for i := range p.heads {
 		h := &p.heads[i]
 		if h.output = net.output; p.multiOutput() {
-			h.output = p.named(net, h.From, h.Path+".from", errs)
-		}
-		if h.output >= 0 && p.values[p.values[h.output].root].node < 0 && p.multiOutput() {
-			errs.addf(h.Path+".from", "%q is an input; name the layer that predicts the target", h.From)
+			h.output = slices.IndexFunc(p.values, func(v planValue) bool { return v.named == h.From })
 		}
 		h.logits = h.output
 	}

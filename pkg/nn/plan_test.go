@@ -51,8 +51,8 @@ func TestPlanErrors(t *testing.T) {
 			`model[0].flaten: unknown layer "flaten"; did you mean "flatten"?`},
 		{"unknown field", image, func(s *Spec) { s.Model = layers(l("flatten"), l("dense", "units", 10, "unit", 3)) },
 			`model[1].dense: unknown field "unit"; did you mean "units"?`},
-		{"missing field", image, func(s *Spec) { s.Model = layers(l("flatten"), l("dense")) },
-			`model[1].dense: "units" is missing: number of outputs; expected an integer from 1 to 16777216`},
+		{"missing field", image, func(s *Spec) { s.Model = layers(l("flatten"), l("dense"), l("dense")) },
+			`model[1].dense.units: is missing; only a layer that predicts a target takes its size from the target`},
 		{"wrong type", image, func(s *Spec) { s.Model = dense("ten") },
 			`model[1].dense.units: expected an integer from 1 to 16777216, got "ten"`},
 		{"out of bounds", image, func(s *Spec) { s.Model = dense(0) },
@@ -69,7 +69,7 @@ func TestPlanErrors(t *testing.T) {
 			`mse: mse needs numbers as target, but the data set has classes; use cross_entropy`},
 		{"unknown input", image, func(s *Spec) {
 			s.Model = layers(l("flatten", "name", "flat"), l("dense", "units", 10, "from", []string{"fat"}))
-		}, `model[1].dense.from: there is no layer named "fat" before this one; did you mean "flat"?`},
+		}, `model[1].dense.from: there is no input or earlier layer named "fat"; did you mean "flat"?`},
 		{"unused layer", image, func(s *Spec) {
 			s.Model = layers(l("flatten", "name", "f"), l("relu"), l("dense", "units", 10, "from", []string{"f"}))
 		}, `model[1].relu: nothing reads the output of this layer; name it in the from of a later one, or remove it`},

@@ -14,6 +14,7 @@ import (
 func (t *Trainer) Init() {
 	t.params.init(t.exec.eng)
 	t.loaded()
+	t.frozen.initial = true
 	t.opt.reset()
 	t.grad.reset()
 	t.monitor.reset()
@@ -28,7 +29,7 @@ func (t *Trainer) Init() {
 // loaded must be called when frozen parameters may have changed.
 func (t *Trainer) loaded() {
 	t.exec.cache.clear()
-	t.frozen = frozenHash{loaded: true}
+	t.frozen = frozenHash{}
 }
 
 // model returns the store of ParamTensors.
@@ -62,13 +63,13 @@ func (t *Trainer) SetParams(from []Tensor) error {
 func (t *Trainer) State() []Tensor { return t.state(true) }
 
 // Checkpoint returns State without the frozen parameters. One tensor, "frozen.sha256", stands for
-// them: they are the plan's initial values, which every trainer has.
+// them: they are the plan's initial values, which every trainer can restore. If they came from
+// SetParams or from a State instead, they stay in the result.
 func (t *Trainer) Checkpoint() []Tensor {
-	all := t.state(false)
-	if t.plan.trained < t.plan.size {
-		all = append(all, Tensor{Name: frozenName, Shape: []int{sha256.Size / 4}, I32: t.frozen.of(t.params)})
+	if !t.frozen.initial || t.plan.trained == t.plan.size {
+		return t.State()
 	}
-	return all
+	return append(t.state(false), Tensor{Name: frozenName, Shape: []int{sha256.Size / 4}, I32: t.frozen.of(t.params)})
 }
 
 func (t *Trainer) state(frozen bool) []Tensor {
@@ -102,21 +103,25 @@ func (t *Trainer) SetState(from []Tensor) error {
 		slices.Reverse(to)
 		return setTensors(to, from)
 	}
-	if !t.frozen.loaded {
+	to, rest := t.state(false), slices.Delete(slices.Clone(from), i, i+1)
+	if _, err := matchTensors(to, rest); err != nil {
+		return err
+	}
+	if !t.frozen.initial {
 		t.Init()
 	}
 	if !slices.Equal(from[i].I32, t.frozen.of(t.params)) {
 		return errors.New("nn: the checkpoint was trained with other frozen weights; restore the weights that the job started from")
 	}
-	return setTensors(t.state(false), slices.Delete(slices.Clone(from), i, i+1))
+	return setTensors(to, rest)
 }
 
 const frozenName = "frozen.sha256"
 
 // frozenHash caches the SHA-256 of the frozen parameters of a trainer.
 type frozenHash struct {
-	loaded bool    // the parameters have values
-	words  []int32 // nil until it is needed
+	initial bool    // they have the values of Init
+	words   []int32 // nil until it is needed
 }
 
 func (f *frozenHash) of(s *Parameters) []int32 {

@@ -188,7 +188,7 @@ func (r *replica) describe() (string, error) {
 
 // adopt copies the state of from, whose learner computes other lanes.
 func (r *replica) adopt(from *replica) error {
-	if err := r.learner.SetState(from.learner.State()); err != nil {
+	if err := r.learner.SetState(from.learner.Checkpoint()); err != nil {
 		return err
 	}
 	r.held, r.at, r.sums, r.history, r.stopped = from.held, from.at, from.sums, from.history, from.stopped

@@ -23,7 +23,7 @@ func (r *replica) snapshot(t *task, s *checkpoint.State) error {
 	}
 	s.Cursor = checkpoint.Cursor{Epoch: r.at.Epoch, Step: r.at.Step}
 	s.Job, s.Meta = t.digest, map[string]string{metaReplica: text}
-	views := r.learner.State()
+	views := r.learner.Checkpoint()
 	if len(s.Tensors) != len(views) {
 		s.Tensors = make([]checkpoint.Tensor, len(views))
 	}
@@ -44,7 +44,7 @@ func (r *replica) view(t *task) (*checkpoint.State, error) {
 	s := &checkpoint.State{
 		Cursor: checkpoint.Cursor{Epoch: r.at.Epoch, Step: r.at.Step},
 		Job:    t.digest, Meta: map[string]string{metaReplica: text},
-		Tensors: tensorsOf(r.learner.State()),
+		Tensors: tensorsOf(r.learner.Checkpoint()),
 	}
 	return s, nil
 }
@@ -115,7 +115,7 @@ func (r *replica) digest() (uint64, error) {
 	for _, c := range []byte(text) {
 		h = mix(h, uint64(c))
 	}
-	for _, v := range r.learner.State() {
+	for _, v := range r.learner.Checkpoint() {
 		h = mix(h, uint64(len(v.F32)))
 		for _, f := range v.F32 {
 			h = mix(h, uint64(canonicalBits(f)))

@@ -43,9 +43,10 @@ type learner interface {
 	// OnModel calls do. During the call, evaluations measure the finished model.
 	OnModel(do func() error) error
 
-	// State returns views of the whole training state. SetState copies a state, or returns an
-	// error and changes nothing. ParamTensors returns the contents of the model file.
-	State() []nn.Tensor
+	// Checkpoint returns views of the training state, with a hash for the frozen parameters.
+	// SetState copies a state, or returns an error and changes nothing. ParamTensors returns the
+	// contents of the model file.
+	Checkpoint() []nn.Tensor
 	SetState(from []nn.Tensor) error
 	ParamTensors() []nn.Tensor
 }

@@ -192,7 +192,7 @@ func (t *toy) Evaluated(loss float64, metrics []float64) (v nn.Verdict) {
 
 func (t *toy) OnModel(do func() error) error { return do() }
 
-func (t *toy) State() []nn.Tensor {
+func (t *toy) Checkpoint() []nn.Tensor {
 	return append(t.ParamTensors(),
 		nn.Tensor{Name: "slot", Shape: []int{len(t.slot)}, F32: t.slot},
 		nn.Tensor{Name: "exponents", Shape: []int{len(t.exponents)}, I32: t.exponents},
@@ -204,7 +204,7 @@ func (t *toy) ParamTensors() []nn.Tensor {
 }
 
 func (t *toy) SetState(from []nn.Tensor) error {
-	for i, to := range t.State() {
+	for i, to := range t.Checkpoint() {
 		copy(to.F32, from[i].F32)
 		copy(to.I32, from[i].I32)
 	}

@@ -28,7 +28,7 @@ func (r *toyReplicas) Step(b *nn.Batch) error {
 	lane := b.Lanes[0]
 	if !r.open {
 		r.open, r.start = true, nil
-		for _, s := range r.t.State() {
+		for _, s := range r.t.Checkpoint() {
 			s.F32, s.I32 = slices.Clone(s.F32), slices.Clone(s.I32)
 			r.start = append(r.start, s)
 		}
