@@ -38,8 +38,8 @@ func seriesFormat() format {
 	fields := append(filesFields("path"), csvFields(colNumber, colCategory, colIgnore)...)
 	missing := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "missing" })
 	fields[missing].Values = []string{"error", "drop", "last", "mean", "zero"}
-	fields[missing].Summary = "what a missing value or point in time becomes: an error, no record that contains it, the last value before it, " +
-		"the training mean, or 0. Records whose target is missing are left out"
+	fields[missing].Summary = "how to handle a missing value or time step: fail, drop the windows that contain it, forward-fill, " +
+		"or impute the training mean or 0. Records whose target is missing are left out"
 	return format{
 		Entry: nn.Entry{
 			Name:    "series",

@@ -34,8 +34,8 @@ func batchNormKind() LayerKind {
 			Fields: []Field{
 				number("epsilon", 1e-5, "added to the variance").above(0),
 				number("momentum", 0.1, "weight of a step in the running statistics, which are used in inference").above(0).max(1),
-				{Name: "over", Type: TypeText, Values: []string{"batch", "lane"}, Summary: "the records that the statistics cover: `batch` is the whole global batch, for which workers exchange " +
-					"a few numbers per layer and step; `lane` is each lane by itself and needs no exchange. The default is `batch`, or `lane` with `workers.records` or `local_steps`"},
+				{Name: "over", Type: TypeText, Values: []string{"batch", "lane"}, Summary: "the records that the statistics cover: `batch` is the whole global batch, synchronized by a small " +
+					"all-reduce per layer and step; `lane` is each lane by itself and needs none. The default is `batch`, or `lane` with `workers.records` or `local_steps`"},
 			}},
 		Fit: fitBatchNorm,
 	}
