@@ -29,8 +29,8 @@ func newRuns() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "runs",
 		Short: "List, compare and delete training runs on this machine",
-		Long: `List the runs of ` + "`lockstep train`, `demo` and `tune`" + `, the newest first, with their
-validation and test results. In a narrow terminal a run takes several lines.
+		Long: `List the runs of ` + "`lockstep train`, `demo` and `tune`" + `, the newest first, with
+their validation and test results. In a narrow terminal a run takes several lines.
 
 Each run has a folder with its job file and the metrics of each epoch and step
 (epochs.json, steps.csv), also in TensorBoard's format: pass the folder of all
@@ -48,7 +48,10 @@ runs to tensorboard --logdir.`,
 			}
 			var all []runs.Summary
 			for _, r := range found.Rows {
-				if s := r.Summary(); strings.Contains(s.Name, name) && (limit <= 0 || len(all) < limit) {
+				if limit > 0 && len(all) == limit {
+					break
+				}
+				if s := r.Summary(); strings.Contains(s.Name, name) {
 					all = append(all, s)
 				}
 			}
@@ -228,7 +231,7 @@ func resultRows(all []*runs.Run) (rows [][]string) {
 func (k *keptRuns) newDelete() *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete RUN…",
-		Short: "Delete runs with their copies of the models; the files that --out named stay",
+		Short: "Delete runs and their model copies, but not the --out files",
 		Args:  cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := k.store()

@@ -13,8 +13,9 @@ func (k *keptRuns) newExport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export --mlflow DIR [RUN…]",
 		Short: "Copy runs to a folder that MLflow reads",
-		Long: `Copy runs to a folder in the layout of MLflow's file store, all if none is named. Each
-job name becomes an experiment. A run that is exported again replaces its old copy.`,
+		Long: `Copy runs to a folder in the layout of MLflow's FileStore, all if none is named.
+Each job name becomes an experiment. A run that is exported again replaces its
+old copy.`,
 		Example: "  lockstep runs export --mlflow mlruns\n  MLFLOW_ALLOW_FILE_STORE=true mlflow ui --backend-store-uri mlruns",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := k.store()

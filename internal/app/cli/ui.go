@@ -37,8 +37,8 @@ needs no internet.
 ` + "`lockstep train`, `demo` and `tune`" + ` serve the same web UI while they run.
 
 Every coordinator serves the web UI of its cluster on its own address.
---coordinators proxies it here with your certificate, which the browser then does
-not need.`,
+--coordinators proxies it here with your certificate, which the browser then
+does not need.`,
 		Example: "  lockstep ui\n  lockstep ui -c 10.0.0.1:7400 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

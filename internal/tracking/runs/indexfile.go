@@ -74,6 +74,7 @@ func (x *Index) save() {
 		if err != nil {
 			return err
 		}
+		rows.FillPercent = 1                                     // rows rarely change
 		for _, id := range slices.Sorted(maps.Keys(x.unsaved)) { // bbolt inserts fastest in order
 			if r := x.known[id]; r == nil {
 				err = rows.Delete([]byte(id))

@@ -69,7 +69,7 @@ export class Table {
   constructor(chosen, changed) {
     this.chosen = chosen;
     this.changed = changed;
-    this.filter = h('input', { type: 'search', placeholder: 'Filter: name, test.accuracy>0.9…', 'aria-label': 'Filter runs', oninput: () => { this.set(this.all); this.changed(); } });
+    this.filter = h('input', { type: 'search', placeholder: 'Filter: test.accuracy>0.9', 'aria-label': 'Filter runs', oninput: () => { this.set(this.all); this.changed(); } });
     const wide = h('button', { type: 'button', className: 'quiet', title: 'All columns', 'aria-label': 'All columns', onclick: () => this.element.parentElement.classList.toggle('wide-table') }, '⤢');
     this.count = h('span', { className: 'dim' });
     this.head = h('thead');
