@@ -42,8 +42,12 @@ func LoadModel(path string) ([]Tensor, map[string]string, Entry, error) {
 		return nil, nil, Entry{}, fmt.Errorf("model: %w", err)
 	}
 	defer f.Close() // opened for reading, so no data can be lost
+	info, err := f.Stat()
+	if err != nil {
+		return nil, nil, Entry{}, fmt.Errorf("model: %w", err)
+	}
 	h := &hashWriter{w: io.Discard, hash: sha256.New()}
-	tensors, metadata, err := safetensors.Read(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h))
+	tensors, metadata, err := safetensors.ReadSized(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h), info.Size())
 	if err != nil {
 		return nil, nil, Entry{}, fmt.Errorf("model %s: %w", path, err)
 	}

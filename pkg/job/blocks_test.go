@@ -85,7 +85,7 @@ func TestBlockErrors(t *testing.T) {
 		{staged("4", "dense: $n"), 5, "expected a mapping with name, times or variables"},
 		{staged("{n: 4, times: 0}", "dense: $n"), 5, "times: expected an integer from 1"},
 		{staged("{n: 4}", "dense: {units: $n, bias: $b}"), 7, `no stage sets the variable "b"`},
-		{staged("{}", "dense: $n"), 7, `"units" is missing`},
+		{staged("{}", "embedding: $n"), 7, `"dim" is missing`},
 		{staged("{n: 4}", "dense: {units: $n, bais: true}"), 7, `did you mean "bias"`},
 		{staged("{n: 5}", "residual: [{dense: $n}]"), 7, "residual (in repeat.1)"},
 		{staged("{n: 4}", "dense:\n          units: $n\n          from: x"), 9, `there is no input or earlier layer named "x"`},

@@ -46,42 +46,40 @@ func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation,
 	if err != nil {
 		return nil, err
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err := m.grow(dealer.MaxLaneCount()*spec.Lanes, spec.Lanes); err != nil {
-		return nil, err
-	}
 	lanes := make([]int, spec.Lanes)
 	for i := range lanes {
 		lanes[i] = i
 	}
 	loader := set.Loader(ctx, dealer, lanes, 0, 0, 2)
 	defer loader.Close()
-	m.trainer.ResetEval()
-	e := &Evaluation{Records: set.Manifest().Records, Skipped: set.Skipped(), Warnings: set.Warnings(), Naive: set.Manifest().Naive, Confusion: m.trainer.CountClasses()}
-	for {
-		b, err := loader.Next(ctx)
-		if errors.Is(err, io.EOF) {
-			break
+	e := &Evaluation{Records: set.Manifest().Records, Skipped: set.Skipped(), Warnings: set.Warnings(), Naive: set.Manifest().Naive}
+	err = m.pool.run(dealer.MaxLaneCount()*spec.Lanes, spec.Lanes, func(exec *nn.Executor) error {
+		v := nn.NewEvaluator(exec)
+		e.Confusion = v.CountClasses()
+		for {
+			b, err := loader.Next(ctx)
+			if errors.Is(err, io.EOF) {
+				e.Loss, e.Metrics, err = m.results(v)
+				return err
+			}
+			if err == nil {
+				err = v.Add(b)
+			}
+			if err != nil {
+				return err
+			}
 		}
-		if err == nil {
-			err = m.trainer.Evaluate(b)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	if e.Loss, e.Metrics, err = m.evaluated(); err != nil {
+	})
+	if err != nil {
 		return nil, err
 	}
 	return e, nil
 }
 
-// evaluated returns the loss and the metrics, by name, of the batches since ResetEval. It is
-// called with the lock held.
-func (m *Model) evaluated() (loss float64, byName map[string]float64, err error) {
-	m.trainer.EvalStats() // of one rank, so already the sum
-	loss, metrics, err := m.trainer.EvalResult()
+// results returns the loss and the metrics, by name, of an evaluation.
+func (m *Model) results(v *nn.Evaluator) (loss float64, byName map[string]float64, err error) {
+	v.Stats() // of one rank, so already the sum
+	loss, metrics, err := v.Result()
 	if err != nil {
 		return 0, nil, err
 	}

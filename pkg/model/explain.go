@@ -99,18 +99,17 @@ func (m *Model) explainer(class string) (*explainer, error) {
 	} else if class != "" {
 		return nil, fmt.Errorf("%s predicts numbers, not classes", m.parts.Name)
 	}
-	m.mu.Lock()
-	weights := m.trainer.ParamTensors()
-	m.mu.Unlock()
+	defer m.pool.lock()()
+	weights := m.pool.params.Tensors()
 	place := explain.Input
 	if _, err := m.Picture(); err == nil {
 		place, e.maps, e.cam = explain.Pictures, true, true
 	}
 	in := dataset.InputOf(m.parts.Data)
 	var err error
-	if e.Explainer, err = explain.New(m.engine, m.parts.Job.Network(1), in, weights, place); err != nil && e.maps {
+	if e.Explainer, err = explain.New(m.pool.wide.engine, m.parts.Job.Network(1), in, weights, place); err != nil && e.maps {
 		e.cam = false
-		e.Explainer, err = explain.New(m.engine, m.parts.Job.Network(1), in, weights, explain.Input) // no convolutions
+		e.Explainer, err = explain.New(m.pool.wide.engine, m.parts.Job.Network(1), in, weights, explain.Input) // no convolutions
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
@@ -146,6 +145,7 @@ func (e *explainer) explain(x *Explanation, s *dataset.Stream, r *dataset.Record
 }
 
 func (e *explainer) effects(x *Explanation, b *nn.Batch, cells []dataset.Cell, output int, sign float64) error {
+	defer e.m.pool.lock()()
 	shape := e.Shape()
 	if e.cam {
 		sizes, err := e.Map(b.X, output)

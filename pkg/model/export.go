@@ -27,10 +27,8 @@ func (m *Model) WriteONNX(w io.Writer) error {
 
 // contents returns the weights and what a file says beside them.
 func (m *Model) contents() ([]safetensors.Tensor, map[string]string, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	var tensors []safetensors.Tensor
-	for _, t := range m.trainer.ParamTensors() {
+	for _, t := range m.pool.params.Tensors() {
 		tensors = append(tensors, safetensors.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32})
 	}
 	metadata, err := Metadata(m.parts.Job, m.parts.Data)

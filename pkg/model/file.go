@@ -105,7 +105,7 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 }
 
 // described are the fields of a job that say what its network computes and how well.
-var described = []string{"seed", "data", "model", "recipe", "loss", "metrics", "global_batch", "lanes"}
+var described = []string{"seed", "data", "model", "recipe", "loss", "metrics", "outputs", "global_batch", "lanes"}
 
 // describe returns a job file with the described fields of a job. Others that a job file
 // must have get a value that decides nothing.

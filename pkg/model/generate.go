@@ -57,10 +57,13 @@ func (m *Model) Continue(prompt string, c Choice) (*Continuation, error) {
 	if len(tokens) == 0 {
 		tokens = []int32{coder.Beginning()}
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	defer m.pool.lock()()
+	exec, err := nn.NewExecutor(m.pool.wide.engine, m.pool.params, 1, 1)
+	if err != nil {
+		return nil, err
+	}
 	choice := nn.Choice{Temperature: c.Temperature, TopK: c.TopK, Seed: c.Seed, First: dataset.FirstText}
-	g, err := nn.NewGenerator(m.trainer, choice, tokens)
+	g, err := exec.Generate(choice, tokens)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
 	}
@@ -69,8 +72,7 @@ func (m *Model) Continue(prompt string, c Choice) (*Continuation, error) {
 
 // Next returns what follows: one token, and a space before it where words need one.
 func (c *Continuation) Next() (string, error) {
-	c.model.mu.Lock()
-	defer c.model.mu.Unlock()
+	defer c.model.pool.lock()()
 	token, err := c.generator.Next()
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", c.model.parts.Name, err)

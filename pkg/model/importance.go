@@ -72,18 +72,13 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importan
 }
 
 // measure evaluates the model on a batch of one lane.
-func (m *Model) measure(b *nn.Batch) (Importance, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var out Importance
-	if err := m.grow(b.Len(), 1); err != nil {
-		return out, err
-	}
-	m.trainer.ResetEval()
-	if err := m.trainer.Evaluate(b); err != nil {
-		return out, err
-	}
-	var err error
-	out.Loss, out.Metrics, err = m.evaluated()
+func (m *Model) measure(b *nn.Batch) (out Importance, err error) {
+	err = m.pool.run(b.Len(), 1, func(e *nn.Executor) (err error) {
+		v := nn.NewEvaluator(e)
+		if err = v.Add(b); err == nil {
+			out.Loss, out.Metrics, err = m.results(v)
+		}
+		return err
+	})
 	return out, err
 }

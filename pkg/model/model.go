@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
+	"slices"
 	"strings"
 	"sync"
 
@@ -31,20 +31,13 @@ type Options struct {
 	ISA string
 }
 
-// Model is a trained network that is ready for use. It may be used by several goroutines,
-// which then compute one after the other.
+// Model is a trained network that is ready for use. Several goroutines may use it at once: they
+// compute in parallel, on one copy of the weights.
 type Model struct {
 	parts  Parts
 	ending string // the kind of the last layer
-	engine *tensor.Engine
-
-	mu      sync.Mutex  // guards what follows
-	trainer *nn.Trainer // for at most rows records in lanes lanes
-	rows    int
-	lanes   int
-
-	coding sync.Mutex      // guards values; it is locked before mu
-	values *dataset.Values // nil until first needed
+	pool   *pool
+	values sync.Pool // of *dataset.Values
 }
 
 // Parts are what a Model is made of, for programs that do not get them from one file.
@@ -61,6 +54,9 @@ type Parts struct {
 	Weights []nn.Tensor
 	// SHA256 (hex) is that of the file that the weights are from.
 	SHA256 string
+	// ShareWeights makes the model use the data of Weights instead of a copy. They must not
+	// change afterwards.
+	ShareWeights bool
 }
 
 // ErrMisfit means that the weights are not those of the network. Give the job that they
@@ -90,7 +86,7 @@ func Open(path string, o Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	return New(Parts{Name: NameOf(path), Job: spec, Data: data, Weights: f.Weights, SHA256: f.SHA256}, o)
+	return New(Parts{Name: NameOf(path), Job: spec, Data: data, Weights: f.Weights, SHA256: f.SHA256, ShareWeights: true}, o)
 }
 
 // NameOf returns the name of a file without folder and ending.
@@ -108,58 +104,39 @@ func New(p Parts, o Options) (*Model, error) {
 			return nil, err
 		}
 	}
-	threads := o.Threads
-	if threads == 0 {
-		threads = runtime.NumCPU()
-	}
-	engine, err := tensor.New(tensor.Config{ISA: o.ISA, Threads: threads})
+	pool, err := newPool(tensor.Config{ISA: o.ISA, Threads: o.Threads})
 	if err != nil {
 		return nil, err
 	}
-	table := p.Plan.Table()
-	m := &Model{parts: p, ending: table[len(table)-1].Kind, engine: engine}
-	if err := m.start(); err != nil {
-		return nil, errors.Join(err, m.Close())
+	if pool.params, err = p.parameters(pool.wide.engine); err != nil {
+		pool.close()
+		return nil, err
 	}
-	return m, nil
+	p.Weights = nil // the store has them
+	return &Model{parts: p, ending: p.Plan.Outputs()[0].Kind, pool: pool}, nil
 }
 
-// start makes the network for one record, with its weights.
-func (m *Model) start() (err error) {
-	m.rows, m.lanes = 1, 1
-	if m.trainer, err = nn.NewTrainer(m.engine, m.parts.Plan, 1, 1); err != nil {
-		return err
+// parameters returns the store of the weights.
+func (p Parts) parameters(engine *tensor.Engine) (*nn.Parameters, error) {
+	if p.Weights == nil {
+		return nn.InitialParameters(engine, p.Plan), nil
 	}
-	m.trainer.Init()
-	if m.parts.Weights != nil {
-		if err := m.trainer.SetParams(m.parts.Weights); err != nil {
-			return fmt.Errorf("%s: %w: %w", m.parts.Name, ErrMisfit, err)
+	weights := slices.Clone(p.Weights)
+	for i := range weights {
+		if !p.ShareWeights {
+			weights[i].F32 = slices.Clone(weights[i].F32)
 		}
-		m.parts.Weights = nil // the trainer has them
 	}
-	return nil
-}
-
-// grow makes room for the given numbers of records and lanes. It is called with the lock held.
-func (m *Model) grow(rows, lanes int) error {
-	if rows <= m.rows && lanes <= m.lanes {
-		return nil
-	}
-	rows, lanes = max(rows, m.rows), max(lanes, m.lanes)
-	t, err := nn.NewTrainer(m.engine, m.parts.Plan, rows, lanes)
-	if err == nil {
-		err = t.SetParams(m.trainer.ParamTensors())
-	}
+	params, err := nn.NewParameters(p.Plan, weights)
 	if err != nil {
-		return err
+		return nil, fmt.Errorf("%s: %w: %w", p.Name, ErrMisfit, err)
 	}
-	m.trainer, m.rows, m.lanes = t, rows, lanes
-	return nil
+	return params, nil
 }
 
 // Close frees what the model holds. It must not be used afterwards.
 func (m *Model) Close() error {
-	m.engine.Close()
+	m.pool.close()
 	return nil
 }
 

@@ -29,18 +29,17 @@ var errEnough = errors.New("enough records")
 // Predict applies the model to records that are Go values; dataset.NewValues lists the
 // types. It stops at the first bad record; the error is then a *RecordError.
 func (m *Model) Predict(records ...any) ([]Prediction, error) {
-	m.coding.Lock()
-	defer m.coding.Unlock()
-	if m.values == nil {
-		v, err := dataset.NewValues(m.parts.Job.Data, m.parts.Data)
-		if err != nil {
+	values, ok := m.values.Get().(*dataset.Values)
+	if !ok {
+		var err error
+		if values, err = dataset.NewValues(m.parts.Job.Data, m.parts.Data); err != nil {
 			return nil, err
 		}
-		m.values = v
 	}
+	defer m.values.Put(values)
 	out := make([]Prediction, 0, len(records))
 	var bad error
-	err := m.each(context.Background(), m.values.Stream(records...), len(records), func(p Prediction, err error) bool {
+	err := m.each(context.Background(), values.Stream(records...), len(records), func(p Prediction, err error) bool {
 		if bad = err; err == nil {
 			out = append(out, p)
 		}
@@ -143,20 +142,17 @@ func (m *Model) fill(answers []answer, b *nn.Batch, rows int) error {
 	if rows == 0 {
 		return nil
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err := m.grow(rows, 1); err != nil {
-		return err
-	}
-	y, err := m.trainer.Predict(b, rows)
-	if err != nil {
-		return err
-	}
-	width := len(y) / rows
-	for i := range answers {
-		if a := &answers[i]; a.err == nil {
-			m.interpret(&a.Prediction, y[a.row*width:][:width], b, a.row)
+	return m.pool.run(rows, 1, func(e *nn.Executor) error {
+		y, err := e.Predict(b, rows)
+		if err != nil {
+			return err
 		}
-	}
-	return nil
+		width := len(y) / rows
+		for i := range answers {
+			if a := &answers[i]; a.err == nil {
+				m.interpret(&a.Prediction, y[a.row*width:][:width], b, a.row)
+			}
+		}
+		return nil
+	})
 }

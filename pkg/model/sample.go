@@ -31,20 +31,18 @@ func (m *Model) Sample(seed uint64, first, count int) ([]Picture, error) {
 	if m.parts.Plan.Latent() == 0 {
 		return nil, fmt.Errorf("%s %w", m.parts.Name, ErrMakesNothing)
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	var out []Picture
 	for len(out) < count {
 		n := min(count-len(out), m.parts.Job.GlobalBatch, mostRows)
-		if err := m.grow(n, 1); err != nil {
-			return nil, err
-		}
-		y, err := m.trainer.Sample(seed, first+len(out), n)
+		err := m.pool.run(n, 1, func(e *nn.Executor) error {
+			y, err := e.Sample(seed, first+len(out), n)
+			for i := 0; i < n && err == nil; i++ {
+				out = append(out, size.draw(m.outputs(y[i*len(y)/n:][:len(y)/n]), m.parts.Data.Fit.Columns))
+			}
+			return err
+		})
 		if err != nil {
 			return nil, err
-		}
-		for i := range n {
-			out = append(out, size.draw(m.outputs(y[i*len(y)/n:][:len(y)/n]), m.parts.Data.Fit.Columns))
 		}
 	}
 	return out, nil
@@ -79,7 +77,11 @@ func (m *Model) reconstruct(ctx context.Context, s *dataset.Stream, f func(Recon
 	}
 	b := s.NewBatch(max(m.parts.Job.GlobalBatch, 1))
 	flush := func() error {
-		all, err := m.remake(b, size)
+		var all []Reconstruction
+		err := m.pool.run(b.Len(), 1, func(e *nn.Executor) (err error) {
+			all, err = m.remake(e, b, size)
+			return err
+		})
 		for _, r := range all {
 			if !f(r, nil) {
 				return errEnough
@@ -111,14 +113,9 @@ func (m *Model) reconstruct(ctx context.Context, s *dataset.Stream, f func(Recon
 }
 
 // remake applies the model to the records of a batch.
-func (m *Model) remake(b *nn.Batch, size Picture) ([]Reconstruction, error) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (m *Model) remake(e *nn.Executor, b *nn.Batch, size Picture) ([]Reconstruction, error) {
 	n := b.Len()
-	if err := m.grow(n, 1); err != nil {
-		return nil, err
-	}
-	seen, made, err := m.trainer.Reconstruct(b)
+	seen, made, err := e.Reconstruct(b)
 	if err != nil {
 		return nil, err
 	}

@@ -93,7 +93,7 @@ type opened struct {
 // with other classes, columns or statistics the predictions would be wrong.
 func (u *modelUse) open(ctx context.Context) (*opened, error) {
 	o := &opened{use: u}
-	parts := model.Parts{Name: model.NameOf(u.path)}
+	parts := model.Parts{Name: model.NameOf(u.path), ShareWeights: true}
 	var err error
 	if u.path != "" {
 		if o.file, err = model.ReadFile(u.path); err != nil {

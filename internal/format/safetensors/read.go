@@ -19,14 +19,18 @@ const maxHeader = 100_000_000
 // wraps ErrFormat if the bytes are not exactly one file: a part missing, bytes
 // left over, overlaps, gaps, names given twice, sizes that do not agree. Errors
 // of r are returned wrapped.
-func Read(r io.Reader) ([]Tensor, map[string]string, error) {
+func Read(r io.Reader) ([]Tensor, map[string]string, error) { return ReadSized(r, 0) }
+
+// ReadSized is Read for a reader that is known to hold at least size bytes. Tensors within them
+// get their memory at once, so that reading takes no more than the tensors do.
+func ReadSized(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 	infos, metadata, err := readHeader(r)
 	if err != nil {
 		return nil, nil, err
 	}
 	tensors := make([]Tensor, len(infos))
 	for i, info := range infos {
-		if tensors[i], err = info.read(r); err != nil {
+		if tensors[i], err = info.read(r, info.end <= size); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -40,15 +40,18 @@ func (t DType) size() int {
 	return 0
 }
 
-// read reads the elements. Memory is taken as data arrives.
-func (in info) read(r io.Reader) (Tensor, error) {
+// read reads the elements. Unless they are known to be present, memory is taken as data arrives.
+func (in info) read(r io.Reader, present bool) (Tensor, error) {
 	t := Tensor{Name: in.name, Shape: in.shape}
 	if in.dtype.size() == 0 {
 		t.Other = in.dtype
 		return t, in.skip(r)
 	}
 	n := int(in.end-in.begin) / in.dtype.size()
-	first := min(n, growElements)
+	first := n
+	if !present {
+		first = min(n, growElements)
+	}
 	switch in.dtype {
 	case I32:
 		t.I32 = make([]int32, 0, first)
