@@ -1,12 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"io"
-	"os"
 	"strings"
 	"unicode/utf8"
-
-	"golang.org/x/term"
 )
 
 // page lays out text that is wrapped to the width of the terminal, or to 80 columns.
@@ -17,13 +15,7 @@ type page struct {
 }
 
 func newPage(out io.Writer) *page {
-	p := &page{out: out, width: 80}
-	if f, ok := out.(*os.File); ok {
-		if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
-			p.width = width
-		}
-	}
-	return p
+	return &page{out: out, width: cmp.Or(terminalWidth(out), 80)}
 }
 
 // heading adds a line, after an empty one unless it is the first.

@@ -3,14 +3,11 @@ package cli
 import (
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
-
-	"golang.org/x/term"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
@@ -53,17 +50,7 @@ const (
 )
 
 func newProgress(r job.Reader, out io.Writer) *progress {
-	p := &progress{reader: r, out: out, width: func() int { return 0 }, now: time.Now}
-	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		p.width = func() int {
-			w, _, err := term.GetSize(int(f.Fd()))
-			if err != nil || w <= 0 {
-				return 80
-			}
-			return w
-		}
-	}
-	return p
+	return &progress{reader: r, out: out, width: func() int { return terminalWidth(out) }, now: time.Now}
 }
 
 // update prints what is new. j is the current job, points are the new ones.
