@@ -2,6 +2,7 @@ package tune
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 )
@@ -13,7 +14,7 @@ func (s *Search) Check(format string) (warnings []string, err error) {
 	for _, f := range s.Fields {
 		names := f.names()
 		switch {
-		case s.Metric == "loss" && changesLoss(names):
+		case path.Base(s.Metric) == "loss" && changesLoss(names), s.Metric == "loss" && names[0] == "outputs" && containsAny(names, "weight"):
 			return nil, fmt.Errorf("search.fields: %s changes the loss function, so the losses of the trials are not comparable; "+
 				"set search.metric to one of the job's metrics, such as rmse or accuracy", f.Path)
 		case changesEvaluation(names, format):
@@ -59,11 +60,10 @@ func differingKeys(a, b any) (keys []string) {
 	return keys
 }
 
-// changesLoss reports whether a field is a part of the loss function: the loss itself, the weights
-// of its terms, or the scale of its target.
+// changesLoss reports whether a field is a part of the loss of an output: the function itself, a
+// regularization term, or the scale of its target.
 func changesLoss(names []string) bool {
 	return containsAny(names, "loss", "normalise_target", "gaussian_sample") ||
-		names[0] == "outputs" && containsAny(names, "weight") ||
 		names[0] == "recipe" && (len(names) == 1 || containsAny(names, "smoothing"))
 }
 
@@ -73,6 +73,8 @@ func changesEvaluation(names []string, format string) bool {
 	switch names[0] {
 	case "metrics":
 		return true
+	case "outputs":
+		return containsAny(names, "metrics", "target")
 	case "recipe":
 		return containsAny(names, "noise", "mask", "discriminator")
 	case "data":

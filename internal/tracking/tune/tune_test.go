@@ -158,18 +158,21 @@ func TestIncomparableTrials(t *testing.T) {
 		"'model[3].gaussian_sample.beta': [1, 4]":                  "error",
 		"'model[3]': [{gaussian_sample: 1}, {gaussian_sample: 4}]": "error",
 		"data: [{normalise_target: none}, {missing: mean}]":        "error",
+		"'outputs[0].weight': [1, 2]":                              "total",
+		"'outputs[0].target': [a, b]":                              "warning",
 		"data.validation.fraction: [0.1, 0.2]":                     "warning",
 		"data.vocabulary: [100, 1000]":                             "warning",
 		"data: [{target: y, length: 8}, {target: y, length: 9}]":   "",
 		"optimizer.adam.lr: [0.1, 0.2]":                            "",
 	} {
-		for _, metric := range []string{"loss", "rmse"} {
+		for _, metric := range []string{"loss", "rating/loss", "rmse"} {
 			s, err := Parse(fmt.Appendf(nil, "search: {metric: %s, fields: {%s}}", metric, field), 0, "")
 			if err != nil {
 				t.Fatal(err)
 			}
 			warnings, err := s.Check("text")
-			if (err != nil) != (want == "error" && metric == "loss") || (len(warnings) > 0) != (want == "warning") {
+			refused := want == "error" && metric != "rmse" || want == "total" && metric == "loss"
+			if (err != nil) != refused || (len(warnings) > 0) != (want == "warning") {
 				t.Errorf("%s by %s: warnings %q, error %v", field, metric, warnings, err)
 			}
 		}
