@@ -73,6 +73,6 @@ kind: PodDisruptionBudget
 metadata:
   name: lockstep
 spec:
-  maxUnavailable: 1 # two of three are a majority
+  maxUnavailable: 1 # two of three are a quorum
   selector:
     matchLabels: {app.kubernetes.io/name: lockstep, app.kubernetes.io/component: coordinator}

@@ -35,7 +35,7 @@ spec:
           ports: [{name: grpc, containerPort: 7500}]
           readinessProbe: {grpc: {port: 7500, service: session}, periodSeconds: 2} # an update pauses while there is no leader
           livenessProbe: {grpc: {port: 7500}, initialDelaySeconds: 30, failureThreshold: 6}
-          resources: # a worker has a thread for each processor of its limit
+          resources: # a worker has a thread for each CPU of its limit
             requests: {cpu: "4", memory: 4Gi}
             limits: {cpu: "4", memory: 4Gi}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}

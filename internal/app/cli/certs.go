@@ -19,7 +19,7 @@ func newCerts() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "certs NAME[=HOST,…]…",
 		Short: "Create certificates for mutual TLS between machines",
-		Long: `Create the files for mutual TLS in --dir: an authority, if there is none yet, and
+		Long: `Create the files for mutual TLS in --dir: a CA, if there is none yet, and
 a certificate and private key for each NAME. Each HOST is a host name or IP
 address at which others reach that process; NAME itself and loopback are always
 included.

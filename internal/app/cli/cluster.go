@@ -29,15 +29,15 @@ const manageTimeout = 2 * time.Minute
 func newCluster() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Change the coordinators of a running cluster, back up their jobs, limit users, revoke certificates",
+		Short: "Change the coordinators of a running cluster, back it up, limit users, revoke certificates",
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 		Args:  cobra.NoArgs,
 	}
 	cmd.AddCommand(
 		managing("add NAME=HOST:PORT", "Add a coordinator to the running group", `Add a coordinator to the running group. Start it first, with --join, a new --data-dir,
-and --peers with the present coordinators and itself.`, 1, addCoordinator),
+and --peers with the current coordinators and itself.`, 1, addCoordinator),
 		managing("remove NAME", "Remove a coordinator from the running group", `Remove a coordinator from the running group, then stop it. It may be lost already, as
-long as a majority of the others is alive.`, 1, removeCoordinator),
+long as a quorum of the others is alive and has all uploads, checkpoints and models.`, 1, removeCoordinator),
 		managing("replace OLD NEW=HOST:PORT", "Replace a coordinator by another", "Add the coordinator NEW to the running group, then remove OLD, which may be lost.", 2,
 			func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 				if err := addCoordinator(ctx, c, out, args[1:]); err != nil {
@@ -87,7 +87,7 @@ func removeCoordinator(ctx context.Context, c *client.Client, out io.Writer, arg
 	if err := c.RemoveCoordinator(ctx, args[0]); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "%s is no coordinator of the cluster any more; stop it if it runs\n", args[0])
+	_, err := fmt.Fprintf(out, "%s is no longer a coordinator of the cluster; stop it if it runs\n", args[0])
 	return err
 }
 

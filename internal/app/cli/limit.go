@@ -28,8 +28,8 @@ func newLimit() *cobra.Command {
 	var l limits
 	cmd := &cobra.Command{
 		Use:   "limit [USER]",
-		Short: "Limit what the jobs of a user may take together, or list all limits",
-		Long: `List what the jobs of each user take and may take together, or change the limits, which
+		Short: "Set a user's quota of workers and jobs, or list all quotas",
+		Long: `List each user's usage and quota of workers and jobs, or change the limits, which
 only administrators may do. Without USER, a change is for everybody who has no limits
 of their own. USER is the name in the certificate; a cluster without certificates has
 no users, and limits do nothing there.
@@ -50,8 +50,8 @@ above --max-jobs is refused.`,
 	}
 	l.addFlags(cmd.Flags())
 	f := cmd.Flags()
-	f.Var(most{&l.change.Workers}, "max-workers", "most workers that train the user's jobs at once; none lifts this limit")
-	f.Var(most{&l.change.Jobs}, "max-jobs", "most jobs of the user that wait or run; none lifts this limit")
+	f.Var(most{&l.change.Workers}, "max-workers", "maximum number of workers that train the user's jobs at once; none lifts this limit")
+	f.Var(most{&l.change.Jobs}, "max-jobs", "maximum number of jobs of the user that wait or run; none lifts this limit")
 	f.BoolVar(&l.change.Remove, "remove", false, "forget the limits of the user")
 	addJSON(cmd, &l.asJSON)
 	return cmd

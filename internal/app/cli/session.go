@@ -92,7 +92,7 @@ func explain(err error) error {
 		return hint{err, reachHint(err.Error())}
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return hint{errors.New("the cluster did not answer in time"), "it may have lost the majority of its coordinators; the log of each says what keeps it from the others"}
+		return hint{errors.New("the cluster did not answer in time"), "it may have lost the quorum of its coordinators; the log of each says what keeps it from the others"}
 	}
 	var refusal *client.Error
 	if !errors.As(err, &refusal) {

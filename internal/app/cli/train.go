@@ -237,7 +237,7 @@ func guard(ctx context.Context, cluster *localcluster.Cluster, config localclust
 			fmt.Fprintln(warn, "lockstep: warning:", exit)
 			coordinators, workers := cluster.Alive()
 			if coordinators <= config.Coordinators/2 {
-				giveUp(fmt.Errorf("only %d of %d coordinators are left, which is no majority: %w", coordinators, config.Coordinators, exit))
+				giveUp(fmt.Errorf("only %d of %d coordinators are left, which is not a quorum: %w", coordinators, config.Coordinators, exit))
 			}
 			if workers == 0 && config.Workers > 0 {
 				giveUp(fmt.Errorf("no worker is left: %w", exit))

@@ -23,9 +23,9 @@ func Coordinator(kinds nn.Kinds) *cobra.Command {
 		Short: "Manage the jobs of a cluster and assign them to workers",
 		Long: `Run a coordinator until Ctrl-C or SIGTERM.
 
-One coordinator is enough for a cluster; a group of three survives the loss of
-any one. Start every coordinator of a group with the same --peers, which lists
-them all.`,
+Coordinators schedule jobs, and store uploads, checkpoints and models. One is
+enough for a cluster; a group of three keeps its quorum after the loss of any
+one. Start every coordinator of a group with the same --peers.`,
 		Example: "  coordinator --id c1 --data-dir /var/lib/lockstep\n" +
 			"  coordinator --id c1 --listen 10.0.0.1:7400 --peers c1=10.0.0.1:7400,c2=10.0.0.2:7400,c3=10.0.0.3:7400 \\\n" +
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert c1.pem --tls-key c1-key.pem",
@@ -52,16 +52,16 @@ them all.`,
 	f.StringVar(&conf.Advertise, "advertise", "", "address at which others reach this coordinator (default: as in --peers, else --listen)")
 	f.StringToStringVar(&conf.Peers, "peers", nil, "all coordinators, including this one, the same on each of them: c1=host:port,c2=host:port,… (default: only this one)")
 	f.BoolVar(&conf.Join, "join", false, "join the running group in --peers, when 'lockstep cluster add' names this coordinator, instead of bootstrapping one")
-	f.BoolVar(&forgetOthers, "forget-others", false, "after the quorum of a group was lost for good, make this coordinator its only member, and end")
-	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the log, snapshots and data that users send")
+	f.BoolVar(&forgetOthers, "forget-others", false, "after the quorum of a group was lost for good, make this coordinator its only member, and exit")
+	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the Raft log and the blob store with uploads, checkpoints and models")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
-	f.Var(gibibytes{&conf.SentData}, "sent-data", "most disk space for uploads, checkpoints and models, in GiB; 0 keeps the default but refuses uploads")
-	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; made if there is none")
+	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, checkpoints and models, in GiB; 0 keeps the default but refuses uploads")
+	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; created if missing")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
-	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose measurements are kept for the web UI")
+	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose metrics are kept for the web UI")
 	f.Var((*age)(&conf.KeepFor), "keep-for", "how long jobs that have ended are kept, with their checkpoints and models, such as 30d or 12h, counted from when this was first set (default: the last 1000 jobs)")
-	f.DurationVar(&conf.WorkerTTL, "worker-ttl", 3*time.Second, "how long a worker may be silent before it counts as lost")
-	f.DurationVar(&conf.StallTimeout, "stall-timeout", 2*time.Minute, "how long a running job may report no progress before its workers connect anew")
+	f.DurationVar(&conf.WorkerTTL, "worker-ttl", 3*time.Second, "time without a heartbeat after which a worker counts as lost")
+	f.DurationVar(&conf.StallTimeout, "stall-timeout", 2*time.Minute, "how long a running job may report no progress before its workers reconnect")
 	conf.Security.AddFlags(f)
 	c.addFlags(f)
 	return cmd

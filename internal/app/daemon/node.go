@@ -32,7 +32,7 @@ type common struct {
 }
 
 func (c *common) addFlags(f *pflag.FlagSet) {
-	f.StringVar(&c.logLevel, "log-level", "info", "least important message to log: debug, info, warn or error")
+	f.StringVar(&c.logLevel, "log-level", "info", "minimum log level: debug, info, warn or error")
 	f.StringVar(&c.logFormat, "log-format", "auto", "json, text, or auto: text if standard error is a terminal")
 	f.BoolVar(&c.untilEOF, "until-eof", false, "stop when standard input ends")
 }

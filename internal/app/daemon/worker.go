@@ -20,9 +20,10 @@ func Worker(kinds nn.Kinds) *cobra.Command {
 		Short: "Train the jobs that the coordinators assign to this machine",
 		Long: `Run a worker until Ctrl-C or SIGTERM.
 
-A worker may join and leave at any time. It reads the data of its jobs from this
-machine, or gets what users sent with them from the others. It keeps that,
-checkpoints and models in --data-dir.`,
+A worker may join and leave at any time. It reads a job's data from this
+machine, or fetches the upload from the cluster. --data-dir is only a cache: the
+coordinators store checkpoints and models. On SIGTERM the worker drains, which
+takes up to 90 seconds: it finishes its step and hands its state to them.`,
 		Example: "  worker --data-dir /var/lib/lockstep\n" +
 			"  worker --id w1 --listen 10.0.1.1:7500 --coordinators 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 \\\n" +
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert w1.pem --tls-key w1-key.pem",
@@ -42,10 +43,10 @@ checkpoints and models in --data-dir.`,
 	f.StringVar(&conf.Advertise, "advertise", "", "address at which others reach this worker (default: --listen)")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which Prometheus may reach --metrics-listen: NAME,NAME,…")
 	f.StringVar(&conf.Metrics, "metrics-listen", "", "address at which to serve metrics for Prometheus, host:port (default: none)")
-	f.StringVar(&conf.DataDir, "data-dir", "", "directory for checkpoints and models; each worker needs its own")
+	f.StringVar(&conf.DataDir, "data-dir", "", "cache directory for uploads, checkpoints and models; each worker needs its own")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys)")
-	f.Var(gibibytes{&conf.SentData}, "sent-data", "most disk space for data that users send with their jobs, in GiB; 0 accepts none")
-	f.StringVar(&conf.CopyCheckpoints, "copy-checkpoints", "", "folder in S3 to which checkpoints are copied, so that jobs survive the loss of all workers' disks, the same on all workers: s3://BUCKET/FOLDER")
+	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the cache of uploads, in GiB; 0 accepts none")
+	f.StringVar(&conf.CopyCheckpoints, "copy-checkpoints", "", "folder in S3 for further copies of checkpoints and models, the same on all workers: s3://BUCKET/FOLDER")
 	f.IntVar(&conf.Threads, "threads", 0, "threads for arithmetic (default: all cores)")
 	f.StringVar(&conf.ISA, "isa", "", "kernels to use: avx512, avx2, neon or portable (default: the fastest that this machine supports)")
 	f.StringVar(&conf.Audit, "audit", "", "file to which the worker appends the records of every step, as JSON lines")

@@ -79,7 +79,7 @@ func TestOperationsAsDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"c2 is no coordinator", "the cluster has 1 job of", "the job goes on"} {
+	for _, want := range []string{"c2 is no longer a coordinator", "the cluster has 1 job of", "the job goes on"} {
 		if !strings.Contains(string(out), want) {
 			t.Errorf("the output lacks %q", want)
 		}
