@@ -15,6 +15,7 @@ import (
 type storedFile struct {
 	sub, name string
 	size      int64
+	pending   int64 // bytes that are reserved for the rest of a part
 	used      time.Time
 }
 
@@ -33,15 +34,15 @@ func (s *Store) expect(ctx context.Context, files []File) ([]File, error) {
 	if len(missing) == 0 {
 		return nil, nil
 	}
-	if err := s.makeRoom(files); err != nil {
-		return nil, err
-	}
-	return missing, s.announce(missing)
-}
-
-func (s *Store) makeRoom(files []File) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.makeRoomLocked(files); err != nil {
+		return nil, err
+	}
+	return missing, s.reserveLocked(missing)
+}
+
+func (s *Store) makeRoomLocked(files []File) error {
 	keep := s.keep()
 	var need int64
 	for _, f := range files {
@@ -49,6 +50,7 @@ func (s *Store) makeRoom(files []File) error {
 			return s.full(f.Size, 0)
 		}
 		keep[f.SHA256] = true
+		delete(s.reserved, f.SHA256) // need counts it
 		if !s.HasFile(f) {
 			need += f.Size - min(s.arrived(f), f.Size)
 		}
@@ -65,20 +67,20 @@ const maxReserve = 256 << 20
 // evictLocked removes the least recently used files until need more bytes fit into the limit and
 // onto the disk. If that is impossible, it removes none.
 func (s *Store) evictLocked(need int64, keep map[string]bool) error {
-	all, err := s.all()
+	all, err := s.allocatedLocked()
 	if err != nil {
 		return err
 	}
 	var short int64
-	used, spare := usage(all, keep)
+	used, spare, pending := usage(all, keep)
 	if used-spare+need > s.limit {
 		return s.full(used-spare+need, len(keep))
 	}
 	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
 		reserve := min(total/20, maxReserve)
-		if short = need + reserve - free; short > spare {
+		if short = need + pending + reserve - free; short > spare {
 			return fmt.Errorf("%w: they take %s, and the disk has %s left, of which %s must stay free; free space on the disk of this machine",
-				ErrFull, Bytes(need), Bytes(free), Bytes(reserve))
+				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve))
 		}
 	}
 	short = max(short, used+need-s.limit)
@@ -88,38 +90,54 @@ func (s *Store) evictLocked(need int64, keep map[string]bool) error {
 			if err := os.Remove(s.path(k.sub, k.name)); err != nil {
 				return err
 			}
-			short -= k.size
+			short -= k.size + k.pending
 		}
 	}
 	return nil
 }
 
-// usage returns the bytes of all files, and of those that may be evicted.
-func usage(all []storedFile, keep map[string]bool) (used, spare int64) {
-	for _, k := range all {
-		if used += k.size; !keep[k.name] {
-			spare += k.size
+// allocatedLocked is all with the reservations of the parts. It forgets those of parts that are gone.
+func (s *Store) allocatedLocked() ([]storedFile, error) {
+	all, err := s.all()
+	if err != nil {
+		return nil, err
+	}
+	reserved := map[string]int64{}
+	for i, k := range all {
+		if size := s.reserved[k.name]; k.sub == "parts" && size > k.size {
+			reserved[k.name], all[i].pending = size, size-k.size
 		}
 	}
-	return used, spare
+	s.reserved = reserved
+	return all, nil
+}
+
+// usage returns the bytes of all files and of those that may be evicted, with their reservations,
+// and the reserved bytes that are not on the disk yet.
+func usage(all []storedFile, keep map[string]bool) (used, spare, pending int64) {
+	for _, k := range all {
+		used, pending = used+k.size+k.pending, pending+k.pending
+		if !keep[k.name] {
+			spare += k.size + k.pending
+		}
+	}
+	return used, spare, pending
 }
 
 // Room returns how many more bytes fit after eviction. It is negative if the store is overfull.
 func (s *Store) Room() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	all, _ := s.all() // without the files that cannot be read
-	used, spare := usage(all, s.keep())
+	all, _ := s.allocatedLocked() // without the files that cannot be read
+	used, spare, pending := usage(all, s.keep())
 	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
-		return spare + min(s.limit-used, free-min(total/20, maxReserve))
+		return spare + min(s.limit-used, free-pending-min(total/20, maxReserve))
 	}
 	return spare + s.limit - used
 }
 
-// announce creates the parts of missing files, to which write adds.
-func (s *Store) announce(missing []File) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// reserveLocked creates the parts of missing files, to which write adds, and reserves their full size.
+func (s *Store) reserveLocked(missing []File) error {
 	for _, f := range missing {
 		if s.HasFile(f) { // since it was missing
 			continue
@@ -128,11 +146,21 @@ func (s *Store) announce(missing []File) error {
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrFull, err)
 		}
+		s.reserved[f.SHA256] = f.Size
 		if err := part.Close(); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// release ends the reservations of files whose transfer has ended.
+func (s *Store) release(files []File) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range files {
+		delete(s.reserved, f.SHA256)
+	}
 }
 
 // keep returns the hashes of the files that are in use.
@@ -173,7 +201,7 @@ func (s *Store) all() (all []storedFile, err error) {
 			if err != nil {
 				return nil, err
 			}
-			all = append(all, storedFile{sub, e.Name(), info.Size(), info.ModTime()})
+			all = append(all, storedFile{sub: sub, name: e.Name(), size: info.Size(), used: info.ModTime()})
 		}
 	}
 	return all, nil

@@ -71,6 +71,7 @@ func (f *fetcher) all(ctx context.Context, files []File) error {
 	if err != nil {
 		return err
 	}
+	defer f.store.release(files)
 	rand.Shuffle(len(missing), func(i, j int) { missing[i], missing[j] = missing[j], missing[i] })
 	worked := time.Now()
 	for len(missing) > 0 {

@@ -59,10 +59,11 @@ type Store struct {
 	inUse     func() []string // the ids of further lists to keep, or nil
 	hash      func(ctx context.Context, path string, read func(n int)) (sum string, size int64, err error)
 
-	mu      sync.Mutex         // guards what follows, and which files are whole
-	pins    map[string]bool    // by hash
-	open    map[string]int     // id -> the number of trees
-	writers map[string]*writer // hash -> those who write this file now
+	mu       sync.Mutex         // guards what follows, and which files are whole
+	pins     map[string]bool    // by hash
+	reserved map[string]int64   // hash of a part -> the size of its file, so that concurrent transfers fit together
+	open     map[string]int     // id -> the number of trees
+	writers  map[string]*writer // hash -> those who write this file now
 }
 
 // writer is held by whoever writes a file. The others wait for it.
@@ -76,7 +77,7 @@ type writer struct {
 // ids of lists whose files must be kept; it may be nil.
 func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
 	s := &Store{dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
-		pins: map[string]bool{}, open: map[string]int{}, writers: map[string]*writer{}}
+		pins: map[string]bool{}, reserved: map[string]int64{}, open: map[string]int{}, writers: map[string]*writer{}}
 	err := os.RemoveAll(s.path("trees", "")) // of a process that was killed
 	for _, sub := range []string{"files", "parts", "pins", "trees"} {
 		err = errors.Join(err, os.MkdirAll(s.path(sub, ""), 0o700))

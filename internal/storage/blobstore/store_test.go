@@ -1,7 +1,9 @@
 package blobstore
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -361,5 +363,37 @@ func TestAbsent(t *testing.T) {
 		if err := s.Fetch(t.Context(), id, nil, 0); err == nil || errors.Is(err, ErrAbsent) {
 			t.Errorf("%q: %v", id, err)
 		}
+	}
+}
+
+// Uploads that are admitted at the same time fit into the limit together.
+func TestConcurrentUploadsKeepTheLimit(t *testing.T) {
+	const limit = 1000
+	s := newStore(t, limit)
+	file := func(letter string) (File, []byte) {
+		data := []byte(strings.Repeat(letter, 400))
+		return File{fmt.Sprintf("%x", sha256.Sum256(data)), 400}, data
+	}
+	old, data := file("a")
+	if err := s.Put(t.Context(), old, bytes.NewReader(data)); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chtimes(s.path("files", old.SHA256), time.Unix(1, 0), time.Unix(1, 0)); err != nil {
+		t.Fatal(err)
+	}
+	for _, letter := range []string{"b", "b", "c"} { // asking twice reserves once
+		f, _ := file(letter)
+		if _, err := s.expect(t.Context(), []File{f}); err != nil || s.HasFile(old) != (letter == "b") {
+			t.Fatalf("%s: %v; the old file is kept: %t", letter, err, s.HasFile(old))
+		}
+	}
+	for _, letter := range []string{"b", "c"} {
+		f, data := file(letter)
+		if err := s.write(t.Context(), f, 0, data); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if used := s.Used(); used > limit || s.Room() != limit {
+		t.Errorf("%d of %d bytes are used, with room for %d after eviction", used, limit, s.Room())
 	}
 }
