@@ -138,7 +138,8 @@ func (s stored) cluster(t *testing.T, source string) *cluster {
 	return c
 }
 
-// jobs finishes the interrupted, queued and cancelled jobs, and downloads the finished model.
+// jobs finishes the interrupted, queued and cancelled jobs, and downloads the finished model without
+// the worker on which the release left it.
 func (s stored) jobs(c *cluster) {
 	t, at := c.t, "--coordinators="+c.addresses[0]
 	history := c.finish("interrupted-2").GetHistory()
@@ -154,7 +155,13 @@ func (s stored) jobs(c *cluster) {
 	}
 	s.compare(t, "want/succeeded-1.json", lockstep(t, "jobs", "succeeded-1", "--json", at))
 	model := filepath.Join(t.TempDir(), "model.safetensors")
+	c.until("the adoption of the model", func() bool {
+		j, err := c.client.Job(c.context(), "succeeded-1")
+		return err == nil && len(j.GetWarnings()) == 0
+	})
+	c.kill("w1")
 	lockstep(t, "download", "succeeded-1", "--out", model, at)
+	c.startWorker("w1")
 	if readFile(t, model) != readFile(t, s.path("want/succeeded-1.safetensors")) {
 		t.Error("the downloaded model differs from the one that the release delivered")
 	}
