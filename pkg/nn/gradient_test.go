@@ -132,9 +132,19 @@ func networks() map[string]checkedNetwork {
 	for _, act := range []string{"log_softmax", "relu", "sigmoid", "tanh", "leaky_relu", "elu", "gelu", "silu", "softplus"} {
 		all[act] = network{regression(layers(l("dense", "units", 8), l(act), l("dense", "units", 3))), value(5)}
 	}
+	all["sequence pools"] = network{classSpec(2, layers(slices.Concat([][]any{l("dense", "units", 4, "name", "x")}, allPools("x"))...)), classInput(3, 5, 2)}
 	maps.Copy(all, sumNetworks())
 	maps.Copy(all, mobileNetworks())
 	return all
+}
+
+// allPools returns layers that pool the sequence x in every way, and predict three classes.
+func allPools(x string) (pools [][]any) {
+	kinds := []string{"mean", "max", "first", "last"}
+	for _, kind := range kinds {
+		pools = append(pools, l("sequence_pool", "kind", kind, "from", from(x), "name", kind))
+	}
+	return append(pools, l("concat", "from", kinds), l("dense", "units", 3))
 }
 
 // mobileNetworks returns networks with the layers of MobileNet v3, ShuffleNet and the

@@ -69,3 +69,16 @@ func (s *Site) axis(kind string, axes int) int {
 	}
 	return axis - 1
 }
+
+// extent locates the sequences in the first input of a layer.
+type extent struct {
+	steps int // the fixed or the maximum length
+}
+
+// span returns the first position of record r in the batch, and the length of the record.
+func (e extent) span(p *Pass, r int) (start, n int) {
+	if offsets := p.Offsets(); offsets != nil {
+		return offsets[r], offsets[r+1] - offsets[r]
+	}
+	return r * e.steps, e.steps
+}

@@ -42,7 +42,7 @@ type LayerKind struct {
 func layerKinds() []LayerKind {
 	return slices.Concat(
 		trained(Positionwise(denseKind()), conv2dKind(), conv1dKind(), convTransposeKind()),
-		[]LayerKind{maxPoolKind(), avgPoolKind(), globalAvgPoolKind(), globalMaxPoolKind(), upsampleKind()},
+		[]LayerKind{maxPoolKind(), avgPoolKind(), globalAvgPoolKind(), globalMaxPoolKind(), sequencePoolKind(), upsampleKind()},
 		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), padKind(), sliceKind(), shuffleKind()},
 		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},
 		positionwise(addKind(), multiplyKind(), dotKind(), concatKind()),

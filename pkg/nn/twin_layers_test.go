@@ -59,6 +59,8 @@ func (l *layer64) forward() {
 		l.conv(f.c, l.x[0], l.y, true)
 	case pool:
 		l.pool(f)
+	case sequencePool:
+		l.sequencePool(f)
 	case dropout, gaussianNoise, sample:
 		l.random(f)
 	case batchNorm, layerNorm, groupNorm:
@@ -160,6 +162,21 @@ func (l *layer64) pool(f pool) {
 		l.y[at] = sum / float64(counted)
 		if f.max {
 			l.y[at] = top
+		}
+	}
+}
+
+func (l *layer64) sequencePool(f sequencePool) {
+	for at := range l.y {
+		r, j := at/f.dim, at%f.dim
+		var x []float64
+		sum := 0.0
+		for i := range f.steps {
+			x = append(x, l.x[0][r*f.steps*f.dim+i*f.position+j*f.feature])
+			sum += x[i]
+		}
+		if len(x) > 0 {
+			l.y[at] = map[string]float64{"mean": sum / float64(len(x)), "max": slices.Max(x), "first": x[0], "last": x[len(x)-1]}[f.kind]
 		}
 	}
 }

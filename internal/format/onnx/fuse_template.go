@@ -207,6 +207,10 @@ func (im *importer) guesses(i int) []guess {
 		if im.m.ours { // for others it is a slice
 			return plain("gaussian_sample", in[0])
 		}
+	case "ReduceMean", "ReduceMax", "Gather":
+		if im.m.ours { // others reduce and gather along any axis
+			return guessSequencePool(in[0])
+		}
 	case "Reshape":
 		return im.guessGroupNorm(i)
 	case "Transpose":
@@ -244,6 +248,13 @@ func attributeOf(n *pb.NodeProto, name string) *pb.AttributeProto {
 		}
 	}
 	return nil
+}
+
+func guessSequencePool(x string) (out []guess) {
+	for _, kind := range []string{"mean", "max", "first", "last"} {
+		out = append(out, guess{nn.Node{Kind: "sequence_pool", Fields: map[string]any{"kind": kind}}, []string{x}})
+	}
+	return out
 }
 
 func (im *importer) guessGroupNorm(i int) []guess {

@@ -120,6 +120,9 @@ func sequenceNetworks() []network {
 			l("add", "from", []string{"x", "seen"}, "name", "y"), l("layer_norm"), l("dense", "units", 16), l("gelu"), l("dense", "units", 8, "name", "mlp"),
 			l("add", "from", []string{"y", "mlp"}), l("dense", "units", 11, "bias", false)}},
 	}
+	for _, kind := range []string{"mean", "max", "first", "last"} {
+		list = append(list, network{"sequence pool " + kind, numbers(5, 4), []nn.Node{l("sequence_pool", "kind", kind)}})
+	}
 	for _, kind := range []string{"rnn", "lstm", "gru"} {
 		for _, output := range []string{"all", "last"} {
 			for _, both := range []bool{false, true} {

@@ -17,6 +17,7 @@ func operators() map[string]func(*layer) {
 		"avg_pool":        func(l *layer) { l.pool("AveragePool", attrInt("count_include_pad", flag(l.Bool("count_include_pad")))) },
 		"global_avg_pool": func(l *layer) { l.globalPool("GlobalAveragePool") },
 		"global_max_pool": func(l *layer) { l.globalPool("GlobalMaxPool") },
+		"sequence_pool":   (*layer).sequencePool,
 		"upsample":        (*layer).upsample,
 		"flatten":         func(l *layer) { l.last("Flatten", l.in, attrInt("axis", 1)) },
 		"reshape":         func(l *layer) { l.reshape(l.in[0], l.out, l.shape) },

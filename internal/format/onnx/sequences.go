@@ -35,6 +35,18 @@ func (l *layer) attention() {
 	l.matMul("out_proj.weight", "out_proj.bias", y, l.out, true)
 }
 
+// sequencePool reduces the axis of the positions.
+func (l *layer) sequencePool() {
+	switch kind := l.Text("kind"); kind {
+	case "mean":
+		l.last("ReduceMean", l.in, attrInts("axes", 1), attrInt("keepdims", 0))
+	case "max":
+		l.last("ReduceMax", l.in, attrInts("axes", 1), attrInt("keepdims", 0))
+	default:
+		l.last("Gather", []string{l.in[0], l.scalar("position", -flag(kind == "last"))}, attrInt("axis", 1))
+	}
+}
+
 // hide excludes scores from the softmax.
 func (l *layer) hide(name, scores, where string) string {
 	return l.step("Where", name, []string{where, l.number("never", float32(math.Inf(-1))), scores})

@@ -428,6 +428,16 @@ for mask in (False, True):
         return Sequence(first, nn.MultiheadAttention(6, 1, batch_first=True), nn.Linear(6, 7)), positionwise(7), sgd()
 
 
+POOLS = ["mean", "max", "first", "last"]
+
+
+@case("sequence_pool", [dense(4, name="x"), *[["sequence_pool", {"kind": k, "from": ["x"], "name": k}] for k in POOLS], ["concat", {"from": POOLS}], dense(3)],
+      (5, 2), classes(3), CE, SGD)
+def sequence_pool() -> tuple:
+    pools = Lambda(lambda x: torch.cat([x.mean(1), x.amax(1), x[:, 0], x[:, -1]], 1))
+    return nn.Sequential(nn.Linear(2, 4), pools, nn.Linear(16, 3)), F.cross_entropy, sgd()
+
+
 # Losses
 
 def loss(name, ours, theirs, target, width, shape=(6,), logits=None):
