@@ -131,7 +131,7 @@ func (p *Plan) checkInputs(b *Batch, rows int) error {
 		if f.Tokens > 0 && len(c.I32) < n || f.Tokens == 0 && len(c.F32) < n {
 			return fmt.Errorf("nn: a batch of %d rows has too few inputs of shape %s", rows, shapeString(f.Shape))
 		}
-		if token, ok := outside(c.I32[:min(n, len(c.I32))], f.Tokens); ok {
+		if token, ok := outside(c.I32[:min(n, len(c.I32))], f.Tokens); ok && f.Tokens > 0 {
 			return fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, f.Tokens)
 		}
 	}
