@@ -3,7 +3,7 @@ package model
 import (
 	"io"
 
-	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
@@ -22,7 +22,7 @@ func (m *Model) WriteONNX(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return onnx.Write(w, m.parts.Plan, tensors, metadata)
+	return exporter.Write(w, m.parts.Plan, tensors, metadata)
 }
 
 // contents returns the weights and what a file says beside them.

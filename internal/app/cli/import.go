@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -35,11 +36,11 @@ the model and start sections of a job, and NAME.safetensors with the weights. Ad
 data, loss and optimizer to the job, and you can continue to train the network,
 evaluate it with eval and apply it with predict, both without MODEL.
 
-An ONNX file does not say how pictures and tables become numbers. Say it with --mean, --std
-or --scale for pictures, or --columns for tables, and NAME.safetensors is a complete model
+An ONNX file does not say how images and tables become numbers. Say it with --mean, --std
+or --scale for images, or --columns for tables, and NAME.safetensors is a complete model
 that predict applies without a job file.
 
-If the network accepts pictures or texts of any size, give the size of a record with
+If the network accepts images or texts of any size, give the size of a record with
 --input. If an operator does not correspond to any layer, the error names its node.`,
 		Example: `  lockstep import resnet20.onnx --out nets/resnet20
   lockstep import resnet50.onnx --mean 0.485,0.456,0.406 --std 0.229,0.224,0.225 --classes imagenet.txt
@@ -88,7 +89,7 @@ func parseShape(text string) (dims []int, err error) {
 }
 
 // read reads the network of an ONNX file.
-func (i *importing) read(path string) (*onnx.Network, error) {
+func (i *importing) read(path string) (*importer.Network, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, usageError{err}
@@ -97,9 +98,9 @@ func (i *importing) read(path string) (*onnx.Network, error) {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return nil, usageError{fmt.Errorf("%s: %w", path, err)}
 	}
-	n, err := m.Network(i.input)
+	n, err := importer.Import(m, i.input)
 	switch {
-	case errors.Is(err, onnx.ErrOpen):
+	case errors.Is(err, importer.ErrDynamicShape):
 		return nil, usageError{hint{fmt.Errorf("%s: %w", path, err), "pass the shape with numbers in place of the question marks, such as --input 3x224x224"}}
 	case err != nil && len(m.Tensors()) == 0:
 		return nil, usageError{fmt.Errorf("%s: %w", path, err)}
@@ -143,7 +144,7 @@ func (i *importing) run(out io.Writer, path string) error {
 }
 
 // trainingNotes says where training the imported network may differ from training the original.
-func trainingNotes(n *onnx.Network) string {
+func trainingNotes(n *importer.Network) string {
 	var b strings.Builder
 	if len(n.Frozen) > 0 {
 		const maxNames = 5

@@ -42,7 +42,7 @@ func TestImport(t *testing.T) {
 	}
 }
 
-// Networks for pictures of any size need the size of theirs.
+// Networks for images of any size need the size of theirs.
 func TestImportOfAnySize(t *testing.T) {
 	file, to := filepath.Join("..", "..", "format", "onnx", "testdata", "programs", "keras_any_size.onnx"), filepath.Join(t.TempDir(), "any")
 	out, err := typed(t, "import", file, "--out", to, "--input", "9x10x1")

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -22,7 +22,7 @@ import (
 // records holds the flags that say how records become what an imported network reads. An
 // ONNX file does not say it.
 type records struct {
-	mean, std []float64 // of pictures, as the fields of the data section
+	mean, std []float64 // of images, as the fields of the data section
 	scale     string
 	columns   []string // of tables
 	classes   string   // a file with their names
@@ -42,7 +42,7 @@ func (r *records) check() error {
 // describe returns the metadata of a model file, with which predict can apply the network.
 // They are nil if more must be known of its records than the flags say: then it needs a job
 // file.
-func (r *records) describe(n *onnx.Network) (map[string]string, error) {
+func (r *records) describe(n *importer.Network) (map[string]string, error) {
 	if len(r.columns) == 0 {
 		r.columns = n.Columns
 	}
@@ -51,7 +51,7 @@ func (r *records) describe(n *onnx.Network) (map[string]string, error) {
 		return nil, err
 	}
 	if data == "" && r.classes != "" {
-		return nil, usageError{errors.New("--classes is for predict, which must also know the records: give --columns for a table, or --mean, --std or --scale for pictures")}
+		return nil, usageError{errors.New("--classes is for predict, which must also know the records: give --columns for a table, or --mean, --std or --scale for images")}
 	}
 	if data == "" {
 		return nil, nil
@@ -87,16 +87,16 @@ func (r *records) describe(n *onnx.Network) (map[string]string, error) {
 }
 
 // advice says how the file is used, or what else must be known for that.
-func (r *records) advice(n *onnx.Network, file string, described bool) string {
+func (r *records) advice(n *importer.Network, file string, described bool) string {
 	switch {
-	case !described && isPicture(n.Input):
-		return "to apply it to pictures, say which numbers their pixels become: --mean and --std, or --scale\n"
+	case !described && isImage(n.Input):
+		return "to apply it to images, say which numbers their pixels become: --mean and --std, or --scale\n"
 	case !described:
 		return ""
 	case len(r.columns) > 0:
 		return fmt.Sprintf("apply it to a table: lockstep predict %s --records new.csv\n", file)
 	}
-	return fmt.Sprintf("apply it to pictures: lockstep predict %s --records FOLDER\n", file)
+	return fmt.Sprintf("apply it to images: lockstep predict %s --records FOLDER\n", file)
 }
 
 // section returns the data section for the records, or "" if the flags do not describe them.
@@ -104,8 +104,8 @@ func (r *records) section(in nn.Value) (string, error) {
 	s, given := in.Shape, len(r.mean)+len(r.std) > 0 || r.scale != ""
 	fits := func(v []float64) bool { return len(v) < 2 || len(v) == s[0] }
 	switch {
-	case !isPicture(in) && given:
-		return "", usageError{fmt.Errorf("--mean, --std and --scale are for pictures, but the network reads %s%s", batchShape(s), tokensOf(in.Tokens))}
+	case !isImage(in) && given:
+		return "", usageError{fmt.Errorf("--mean, --std and --scale are for images, but the network reads %s%s", batchShape(s), tokensOf(in.Tokens))}
 	case len(r.columns) > 0 && (in.Tokens > 0 || !slices.Equal(s, []int{len(r.columns)})):
 		return "", usageError{fmt.Errorf("--columns names %s, but the network reads %s%s", plural(len(r.columns), "column"), batchShape(s), tokensOf(in.Tokens))}
 	case given && !(fits(r.mean) && fits(r.std)):
@@ -123,7 +123,7 @@ func (r *records) section(in nn.Value) (string, error) {
 	return "", nil
 }
 
-func isPicture(in nn.Value) bool {
+func isImage(in nn.Value) bool {
 	return in.Tokens == 0 && len(in.Shape) == 3 && (in.Shape[0] == 1 || in.Shape[0] == 3)
 }
 
@@ -140,9 +140,9 @@ func numbersField(name string, v []float64) string {
 }
 
 // targetOf says what the output of a network means: classes if they have names, if their
-// probabilities are given, or for a picture with several numbers. Several numbers of sigmoid
+// probabilities are given, or for an image with several numbers. Several numbers of sigmoid
 // are not: any of them may hold for a record.
-func targetOf(n *onnx.Network, names []string) (target shard.Target, loss string) {
+func targetOf(n *importer.Network, names []string) (target shard.Target, loss string) {
 	output, ending := n.Output, n.Model[len(n.Model)-1].Kind
 	classes := len(names) > 0 || len(n.Input.Shape) == 3 || ending == "softmax" || ending == "log_softmax"
 	switch {

@@ -62,23 +62,23 @@ func (p predicted) probability(class string) float64 {
 	return math.NaN()
 }
 
-// An imported network says of a folder of pictures, without folders of classes, what
+// An imported network says of a folder of images, without folders of classes, what
 // onnxruntime says.
 func TestImportedNetworkReadsPictures(t *testing.T) {
 	var outputs map[string][][]float64
 	golden(t, "networks/outputs.json", &outputs)
 	dir := t.TempDir()
-	pictures, classes, to := filepath.Join(dir, "pictures"), filepath.Join(dir, "classes.txt"), filepath.Join(dir, "net")
+	images, classes, to := filepath.Join(dir, "images"), filepath.Join(dir, "classes.txt"), filepath.Join(dir, "net")
 	want := outputs["resnet18-dynamo.onnx"]
-	splitStrip(t, filepath.Join(foreignNetworks, "networks", "pictures.png"), pictures, len(want))
+	splitStrip(t, filepath.Join(foreignNetworks, "networks", "pictures.png"), images, len(want))
 	write(t, classes, "\ufeffant\r\nbee\r\ncat\r\ndog\r\neel\r\nfox\r\ngnu\r\nhen\r\nibis\r\njay\r\n")
 	const half = "0.5019607843137255" // 128/255: the outputs are for pixels v/128 - 1
 	said, err := typed(t, "import", filepath.Join(foreignNetworks, "networks", "resnet18-dynamo.onnx"), "--out", to, "--mean", half, "--std", half, "--classes", classes)
-	if err != nil || !strings.HasSuffix(said, "apply it to pictures: lockstep predict "+to+".safetensors --records FOLDER\n") {
+	if err != nil || !strings.HasSuffix(said, "apply it to images: lockstep predict "+to+".safetensors --records FOLDER\n") {
 		t.Fatalf("%v\n%s", err, said)
 	}
 	names := strings.Fields("ant bee cat dog eel fox gnu hen ibis jay")
-	for i, got := range predictions(t, to+".safetensors", "--records", pictures) {
+	for i, got := range predictions(t, to+".safetensors", "--records", images) {
 		y := want[i]
 		best := slices.Index(y, slices.Max(y))
 		sum := 0.0
@@ -91,7 +91,7 @@ func TestImportedNetworkReadsPictures(t *testing.T) {
 	}
 }
 
-// splitStrip writes the squares of a picture, one below the other, as files.
+// splitStrip writes the squares of an image, one below the other, as files.
 func splitStrip(t *testing.T, strip, dir string, want int) {
 	t.Helper()
 	f, err := os.Open(strip)
@@ -189,18 +189,18 @@ func TestImportSaysWhatPredictNeeds(t *testing.T) {
 }
 
 func TestImportRefusesRecords(t *testing.T) {
-	table, picture := filepath.Join(foreignNetworks, "programs", "pipeline.onnx"), filepath.Join(foreignNetworks, "networks", "resnet18-dynamo.onnx")
+	table, image := filepath.Join(foreignNetworks, "programs", "pipeline.onnx"), filepath.Join(foreignNetworks, "networks", "resnet18-dynamo.onnx")
 	to := filepath.Join(t.TempDir(), "net")
 	write(t, to+".txt", "one\ntwo\n")
 	for _, c := range []struct{ file, flags, want string }{
-		{table, "--mean 0.5", "--mean, --std and --scale are for pictures, but the network reads Nx4"},
+		{table, "--mean 0.5", "--mean, --std and --scale are for images, but the network reads Nx4"},
 		{table, "--columns a,b", "--columns names 2 columns, but the network reads Nx4"},
 		{table, "--classes " + to + ".txt", "give --columns for a table"},
 		{table, "--columns a,b,c,d --classes " + to + ".txt", "has 2 names, but the network does not give one of that many classes: its output is Nx3, by softmax"},
-		{picture, "--mean 0.4,0.5", "--mean and --std: expected one number, or one for each of 3 channels"},
-		{picture, "--std 0", "--std [0]: expected numbers above 0"},
-		{picture, "--scale big", "--scale big: expected unit"},
-		{picture, "--scale unit --classes none.txt", "none.txt: no such file"},
+		{image, "--mean 0.4,0.5", "--mean and --std: expected one number, or one for each of 3 channels"},
+		{image, "--std 0", "--std [0]: expected numbers above 0"},
+		{image, "--scale big", "--scale big: expected unit"},
+		{image, "--scale unit --classes none.txt", "none.txt: no such file"},
 	} {
 		_, err := typed(t, append([]string{"import", c.file, "--out", to}, strings.Fields(c.flags)...)...)
 		if err == nil || !strings.Contains(err.Error(), c.want) {

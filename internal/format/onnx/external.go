@@ -21,17 +21,17 @@ func Beside(path string) Open {
 	return func(name string) (io.ReadCloser, error) { return os.Open(filepath.Join(filepath.Dir(path), name)) }
 }
 
-// place says where in another file the data of a tensor is.
-type place struct {
+// location says where in another file the data of a tensor is.
+type location struct {
 	tensor     *pb.TensorProto
 	file       string
 	begin, end int64 // end is -1 for the end of the file
 }
 
-// fetch reads the data of tensors that is in other files. It reads each file once, in the
+// loadExternal reads the data of tensors that is in other files. It reads each file once, in the
 // order of the tensors, up to the last byte that one of them needs.
-func fetch(tensors []*pb.TensorProto, open Open) error {
-	var places []place
+func loadExternal(tensors []*pb.TensorProto, open Open) error {
+	var locations []location
 	for _, t := range tensors {
 		if t.GetDataLocation() != pb.TensorProto_EXTERNAL {
 			continue
@@ -40,13 +40,13 @@ func fetch(tensors []*pb.TensorProto, open Open) error {
 		if err != nil {
 			return err
 		}
-		places = append(places, p)
+		locations = append(locations, p)
 	}
-	for len(places) > 0 {
-		name := places[0].file
-		here := slices.Clone(places)
-		here = slices.DeleteFunc(here, func(p place) bool { return p.file != name })
-		places = slices.DeleteFunc(places, func(p place) bool { return p.file == name })
+	for len(locations) > 0 {
+		name := locations[0].file
+		here := slices.Clone(locations)
+		here = slices.DeleteFunc(here, func(p location) bool { return p.file != name })
+		locations = slices.DeleteFunc(locations, func(p location) bool { return p.file == name })
 		if err := load(name, here, open); err != nil {
 			return err
 		}
@@ -54,9 +54,9 @@ func fetch(tensors []*pb.TensorProto, open Open) error {
 	return nil
 }
 
-// locate returns the place of a tensor's data.
-func locate(t *pb.TensorProto) (place, error) {
-	p := place{tensor: t, end: -1}
+// locate returns the location of a tensor's data.
+func locate(t *pb.TensorProto) (location, error) {
+	p := location{tensor: t, end: -1}
 	length := int64(-1)
 	for _, e := range t.GetExternalData() {
 		var err error
@@ -71,29 +71,29 @@ func locate(t *pb.TensorProto) (place, error) {
 			}
 		}
 		if err != nil {
-			return p, malformed("tensor %q: its %s in another file is %q", t.GetName(), e.GetKey(), e.GetValue())
+			return p, Malformed("tensor %q: its %s in another file is %q", t.GetName(), e.GetKey(), e.GetValue())
 		}
 	}
 	if !filepath.IsLocal(p.file) {
-		return p, malformed("tensor %q is kept in %q; only files in the folder of the ONNX file are read", t.GetName(), p.file)
+		return p, Malformed("tensor %q is kept in %q; only files in the folder of the ONNX file are read", t.GetName(), p.file)
 	}
 	if length >= 0 {
 		p.end = p.begin + length
 	}
 	if p.begin < 0 || p.end < p.begin && length >= 0 {
-		return p, malformed("tensor %q begins at byte %d of %s and has %d", t.GetName(), p.begin, p.file, length)
+		return p, Malformed("tensor %q begins at byte %d of %s and has %d", t.GetName(), p.begin, p.file, length)
 	}
 	return p, nil
 }
 
 // load reads a file and gives each tensor its part.
-func load(name string, places []place, open Open) error {
+func load(name string, locations []location, open Open) error {
 	f, err := open(name)
 	if err != nil {
-		return malformed("tensor %q is kept in another file, which must lie beside this one: %v", places[0].tensor.GetName(), err)
+		return Malformed("tensor %q is kept in another file, which must lie beside this one: %v", locations[0].tensor.GetName(), err)
 	}
 	last := int64(0)
-	for _, p := range places {
+	for _, p := range locations {
 		if p.end < 0 {
 			last = 1<<63 - 1
 		}
@@ -103,13 +103,13 @@ func load(name string, places []place, open Open) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("reading %s: %w", name, err)
 	}
-	for _, p := range places {
+	for _, p := range locations {
 		end := p.end
 		if end < 0 {
 			end = int64(len(data))
 		}
 		if end > int64(len(data)) || p.begin > end {
-			return malformed("tensor %q ends at byte %d of %s, which has only %d", p.tensor.GetName(), end, name, len(data))
+			return Malformed("tensor %q ends at byte %d of %s, which has only %d", p.tensor.GetName(), end, name, len(data))
 		}
 		p.tensor.RawData, p.tensor.DataLocation = data[p.begin:end], pb.TensorProto_DEFAULT
 	}

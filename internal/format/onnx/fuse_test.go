@@ -1,4 +1,4 @@
-package onnx
+package onnx_test
 
 import (
 	"bytes"
@@ -9,38 +9,40 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-func graphOf(in nn.Input, constants []Tensor, nodes ...*pb.NodeProto) foreign {
+func graphOf(in nn.Input, constants []onnx.Tensor, nodes ...*pb.NodeProto) foreign {
 	return foreign{in: in, constants: constants, nodes: nodes}
 }
 
-func matrix(name string, rows int, values ...float32) Tensor {
-	return Tensor{Name: name, Shape: []int{rows, len(values) / rows}, F32: values}
+func matrix(name string, rows int, values ...float32) onnx.Tensor {
+	return onnx.Tensor{Name: name, Shape: []int{rows, len(values) / rows}, F32: values}
 }
 
 // Each graph resembles a pattern that the importer fuses or folds, but must keep its own result.
 func TestFusionsKeepResults(t *testing.T) {
-	eye, bias := matrix("eye", 2, 1, 0, 0, 1), Tensor{Name: "b", Shape: []int{2}, F32: []float32{1, 2}}
+	eye, bias := matrix("eye", 2, 1, 0, 0, 1), onnx.Tensor{Name: "b", Shape: []int{2}, F32: []float32{1, 2}}
 	for name, c := range map[string]struct {
 		graph   foreign
 		x, want []float32
 	}{
-		"Clip after Softplus": {graphOf(numbers(2), []Tensor{number("lo", 1e-4), number("hi", 20)}, op("Softplus", "x", "s"), op("Clip", "s lo hi", "y")),
+		"Clip after Softplus": {graphOf(numbers(2), []onnx.Tensor{number("lo", 1e-4), number("hi", 20)}, op("Softplus", "x", "s"), op("Clip", "s lo hi", "y")),
 			[]float32{50, -30}, []float32{20, 1e-4}},
-		"Clip after SiLU": {graphOf(numbers(2), []Tensor{number("lo", -10), number("hi", 10)}, op("Sigmoid", "x", "s"), op("Mul", "x s", "m"), op("Clip", "m lo hi", "y")),
+		"Clip after SiLU": {graphOf(numbers(2), []onnx.Tensor{number("lo", -10), number("hi", 10)}, op("Sigmoid", "x", "s"), op("Mul", "x s", "m"), op("Clip", "m lo hi", "y")),
 			[]float32{50, 0}, []float32{10, 0}},
-		"Clip before SiLU": {graphOf(numbers(2), []Tensor{number("lo", -10), number("hi", 40)}, op("Clip", "x lo hi", "c"), op("Sigmoid", "x", "s"), op("Mul", "c s", "y")),
+		"Clip before SiLU": {graphOf(numbers(2), []onnx.Tensor{number("lo", -10), number("hi", 40)}, op("Clip", "x lo hi", "c"), op("Sigmoid", "x", "s"), op("Mul", "c s", "y")),
 			[]float32{50, 0}, []float32{40, 0}},
-		"product read under another name": {graphOf(numbers(2), []Tensor{eye, bias}, op("MatMul", "x eye", "p"), op("Identity", "p", "q"), op("Add", "q b", "r"), op("Mul", "r p", "y")),
+		"product read under another name": {graphOf(numbers(2), []onnx.Tensor{eye, bias}, op("MatMul", "x eye", "p"), op("Identity", "p", "q"), op("Add", "q b", "r"), op("Mul", "r p", "y")),
 			[]float32{3, 4}, []float32{12, 24}},
-		"product of a dot read again": {graphOf(numbers(2), []Tensor{list("last", -1)}, op("Mul", "x x", "p"), op("ReduceSum", "p last", "s", attrInt("keepdims", 1)), op("Mul", "p s", "y")),
+		"product of a dot read again": {graphOf(numbers(2), []onnx.Tensor{list("last", -1)}, op("Mul", "x x", "p"), op("ReduceSum", "p last", "s", onnx.AttrInt("keepdims", 1)), op("Mul", "p s", "y")),
 			[]float32{1, 2}, []float32{5, 20}},
 		"value read only for its shape": {graphOf(numbers(2), nil, op("Tanh", "x", "t"), op("Relu", "x", "r"), op("Shape", "t", "s"), op("Reshape", "r s", "y")),
 			[]float32{-1, 2}, []float32{0, 2}},
-		"squeezed batch of one": {graphOf(numbers(2), []Tensor{eye, bias, list("0", 0)}, op("Relu", "x", "r"), op("Squeeze", "r 0", "s"), op("MatMul", "s eye", "p"), op("Add", "p b", "y")),
+		"squeezed batch of one": {graphOf(numbers(2), []onnx.Tensor{eye, bias, list("0", 0)}, op("Relu", "x", "r"), op("Squeeze", "r 0", "s"), op("MatMul", "s eye", "p"), op("Add", "p b", "y")),
 			[]float32{3, 4}, []float32{4, 6}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -56,27 +58,27 @@ func TestFusionsKeepResults(t *testing.T) {
 // What holds only for some inputs or batch sizes is refused.
 func TestFusionsRefuse(t *testing.T) {
 	batch := []*pb.NodeProto{op("Shape", "x", "s"), op("Gather", "s 0", "n")}
-	lists := []Tensor{list("0", 0), list("1", 1), list("2", 2), list("100", 100), list("fixed", symbolicBatch, -1), w("table", 1, 3), number("two", 2), w("g", 4)}
+	lists := []onnx.Tensor{list("0", 0), list("1", 1), list("2", 2), list("100", 100), list("fixed", 31, -1), w("table", 1, 3), number("two", 2), w("g", 4)}
 	for want, f := range map[string]foreign{
-		`"y" (Div): input 1 depends on the batch size`:   graphOf(numbers(4), lists, append(batch, op("Cast", "n", "f", attrInt("to", 1)), op("Div", "x f", "y"))...),
+		`"y" (Div): input 1 depends on the batch size`:   graphOf(numbers(4), lists, append(batch, op("Cast", "n", "f", onnx.AttrInt("to", 1)), op("Div", "x f", "y"))...),
 		`"y" (Slice): its bounds depend on the batch`:    graphOf(numbers(4), lists, append(batch, op("Slice", "x 0 n 1", "y"))...),
 		`"y" (Slice): it takes some of the records`:      graphOf(numbers(4), lists, op("Relu", "x", "r"), op("Slice", "r 0 100 0", "y")),
 		`"y" (Slice): it takes no elements`:              graphOf(numbers(4), lists, op("Slice", "x 0 0 1", "y")),
-		`"y" (Reshape): its shape [31 -1] does not fit`:  graphOf(numbers(symbolicBatch), lists, op("Relu", "x", "r"), op("Reshape", "r fixed", "y")),
+		`"y" (Reshape): its shape [31 -1] does not fit`:  graphOf(numbers(31), lists, op("Relu", "x", "r"), op("Reshape", "r fixed", "y")),
 		`"y" (Squeeze): it removes the batch axis`:       graphOf(numbers(4), lists, op("Relu", "x", "r"), op("Squeeze", "r 0", "y")),
 		`"y" (Transpose): the first axis of the output`:  graphOf(numbers(4), nil, op("Relu", "x", "r"), op("Transpose", "r", "y")),
 		`"y" (Softmax): its axis is -1; only the last`:   graphOf(numbers(), nil, op("Softmax", "x", "y")),
-		`"y" (Div): it divides by zero`:                  graphOf(numbers(4), []Tensor{number("z", 0)}, op("Div", "x z", "y")),
+		`"y" (Div): it divides by zero`:                  graphOf(numbers(4), []onnx.Tensor{number("z", 0)}, op("Div", "x z", "y")),
 		`"y" (Relu): its output "y" is already defined`:  graphOf(numbers(4), nil, op("Tanh", "x", "y"), op("Relu", "y", "y")),
 		`"half" (Div): its constant of shape [1] does n`: graphOf(tokens(1, 3), lists, op("Div", "x 2", "half"), op("Gather", "table half", "y")),
-		`"d" (Sub): input 1 is not a constant`: graphOf(numbers(4), lists, op("ReduceMean", "x", "r", attrInts("axes", -1)), op("Sub", "x r", "d"), op("Pow", "two d", "p"),
-			op("ReduceMean", "p", "v", attrInts("axes", -1)), op("Add", "v two", "a"), op("Sqrt", "a", "s"), op("Div", "d s", "q"), op("Mul", "q g", "m"), op("Add", "m g", "y")),
+		`"d" (Sub): input 1 is not a constant`: graphOf(numbers(4), lists, op("ReduceMean", "x", "r", onnx.AttrInts("axes", -1)), op("Sub", "x r", "d"), op("Pow", "two d", "p"),
+			op("ReduceMean", "p", "v", onnx.AttrInts("axes", -1)), op("Add", "v two", "a"), op("Sqrt", "a", "s"), op("Div", "d s", "q"), op("Mul", "q g", "m"), op("Add", "m g", "y")),
 	} {
-		m, err := Read(bytes.NewReader(f.file(t)), nothing)
+		m, err := onnx.Read(bytes.NewReader(f.file(t)), onnx.Beside("testdata/none"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := m.Network(nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := importer.Import(m, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
 		}
 	}
@@ -88,7 +90,7 @@ func TestScalerWithLargeOffset(t *testing.T) {
 		return &pb.AttributeProto{Name: name, Type: pb.AttributeProto_FLOATS, Floats: []float32{v}}
 	}
 	scaler := op("Scaler", "x", "y", floats("offset", 1e7), floats("scale", 0.3))
-	scaler.Domain = classicDomain
+	scaler.Domain = "ai.onnx.ml"
 	_, b := imported(t, graphOf(numbers(1), nil, scaler).file(t))
 	if y, err := b.trainer.Predict(&nn.Batch{X: []float32{1e7 + 1}}, 1); err != nil || math.Abs(float64(y[0])-0.3) > 1e-6 {
 		t.Errorf("gives %v, %v; want 0.3", y, err)
@@ -97,7 +99,7 @@ func TestScalerWithLargeOffset(t *testing.T) {
 
 // Buffers stay fixed in training; parameters are trained.
 func TestOnlyParametersAreTrained(t *testing.T) {
-	f := graphOf(numbers(2), []Tensor{w("mean", 2), w("std", 2), w("a.weight", 2, 2), w("a.bias", 2), w("block.layer_scale", 2), w("shift", 2), w("o.weight", 2, 3), w("y_mean", 3)},
+	f := graphOf(numbers(2), []onnx.Tensor{w("mean", 2), w("std", 2), w("a.weight", 2, 2), w("a.bias", 2), w("block.layer_scale", 2), w("shift", 2), w("o.weight", 2, 3), w("y_mean", 3)},
 		op("Sub", "x mean", "centered"), op("Div", "centered std", "normalized"), op("MatMul", "normalized a.weight", "p"), op("Add", "p a.bias", "hidden"),
 		op("Mul", "hidden block.layer_scale", "scaled"), op("Add", "scaled shift", "shifted"), op("MatMul", "shifted o.weight", "q"), op("Add", "q y_mean", "y"))
 	n, _ := imported(t, f.fileFor(t, 0, "pytorch"))

@@ -1,4 +1,4 @@
-package onnx
+package onnx_test
 
 import (
 	"bytes"
@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -142,7 +144,7 @@ func sequenceNetworks() []network {
 type built struct {
 	plan    *nn.Plan
 	trainer *nn.Trainer
-	tensors []Tensor
+	tensors []onnx.Tensor
 }
 
 // build makes the network with random weights.
@@ -163,10 +165,10 @@ func (n network) build(t testing.TB) built {
 }
 
 // modelTensors are copies of what a model file holds.
-func modelTensors(t *nn.Trainer) []Tensor {
-	var out []Tensor
+func modelTensors(t *nn.Trainer) []onnx.Tensor {
+	var out []onnx.Tensor
 	for _, p := range t.ParamTensors() {
-		out = append(out, Tensor{Name: p.Name, Shape: p.Shape, F32: slices.Clone(p.F32)})
+		out = append(out, onnx.Tensor{Name: p.Name, Shape: p.Shape, F32: slices.Clone(p.F32)})
 	}
 	return out
 }
@@ -242,8 +244,34 @@ func (n network) predict(t testing.TB, b built) []float32 {
 func (b built) write(t testing.TB) []byte {
 	t.Helper()
 	var out bytes.Buffer
-	if err := Write(&out, b.plan, b.tensors, nil); err != nil {
+	if err := exporter.Write(&out, b.plan, b.tensors, nil); err != nil {
 		t.Fatal(err)
 	}
 	return out.Bytes()
+}
+
+// size returns the number of elements of a shape.
+func size(shape []int) int {
+	n := 1
+	for _, d := range shape {
+		n *= d
+	}
+	return n
+}
+
+// fill returns a slice whose element i is at(i).
+func fill[T any](n int, at func(int) T) []T {
+	s := make([]T, n)
+	for i := range s {
+		s[i] = at(i)
+	}
+	return s
+}
+
+// flag returns 1 for true and 0 for false.
+func flag(on bool) int {
+	if on {
+		return 1
+	}
+	return 0
 }

@@ -1,4 +1,4 @@
-package onnx
+package onnx_test
 
 import (
 	"encoding/json"
@@ -9,11 +9,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// said holds the outputs of onnxruntime for some records. Their shape is that in the file.
-type said struct {
+// reference holds the outputs of onnxruntime for some records. Their shape is that in the file.
+type reference struct {
 	Shape         []int
 	Input, Output []float32
 	Classes       []string
@@ -30,7 +32,7 @@ func TestPrograms(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var outputs map[string]said
+		var outputs map[string]reference
 		if err := json.Unmarshal(text, &outputs); err != nil || len(outputs) == 0 {
 			t.Fatalf("%s: %d networks: %v", family, len(outputs), err)
 		}
@@ -38,7 +40,7 @@ func TestPrograms(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				n, err := readNetwork(t, filepath.Join(dir, name+".onnx"), want.Shape)
 				if reason := refused[name]; reason != "" {
-					if !errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), reason) {
+					if !errors.Is(err, onnx.ErrFormat) || !strings.Contains(err.Error(), reason) {
 						t.Errorf("error %v, want ErrFormat with %q", err, reason)
 					}
 					return
@@ -46,7 +48,7 @@ func TestPrograms(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if d := relative([][]float32{want.asks(t, n)}, [][]float32{want.Output}); !(d <= 1e-5) {
+				if d := relative([][]float32{want.predict(t, n)}, [][]float32{want.Output}); !(d <= 1e-5) {
 					t.Errorf("differs by %.2g of the largest output", d)
 				}
 				if !slices.Equal(n.Classes, want.Classes) || !slices.Equal(n.Columns, want.Columns) {
@@ -57,30 +59,30 @@ func TestPrograms(t *testing.T) {
 	}
 }
 
-// asks returns what a network says of the records.
-func (s said) asks(t *testing.T, n *Network) (out []float32) {
+// predict returns what a network says of the records.
+func (s reference) predict(t *testing.T, n *importer.Network) (out []float32) {
 	t.Helper()
-	b := n.build(t, "", 1)
+	b := buildImported(t, n, "", 1)
 	each := size(s.Shape)
 	for x := range slices.Chunk(s.Input, each) {
 		batch := &nn.Batch{X: x, Tokens: fill(each, func(i int) int32 { return int32(x[i]) })}
 		if !slices.Equal(n.Input.Shape, s.Shape) { // the file has the channels last
-			batch.X = turned(x, each/n.Input.Shape[0])
+			batch.X = transposed(x, each/n.Input.Shape[0])
 		}
 		y, err := b.trainer.Predict(batch, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if len(n.Output) == 3 {
-			y = turned(y, n.Output[0])
+			y = transposed(y, n.Output[0])
 		}
 		out = append(out, y...)
 	}
 	return out
 }
 
-// turned returns a matrix of the given number of rows with its axes swapped.
-func turned(x []float32, rows int) []float32 {
+// transposed returns a matrix of the given number of rows with its axes swapped.
+func transposed(x []float32, rows int) []float32 {
 	columns := len(x) / rows
 	return fill(len(x), func(i int) float32 { return x[i%rows*columns+i/rows] })
 }

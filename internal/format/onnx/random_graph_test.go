@@ -1,4 +1,4 @@
-package onnx
+package onnx_test
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
@@ -53,7 +55,7 @@ func randomGraph(seed uint64) *generator {
 		if a, b := g.last(), choice(g, g.values...); len(a.shape) > 0 && len(b.shape) > 0 && a.shape[0] == g.rows && b.shape[0] == g.rows {
 			a = g.emit("Flatten", []int{g.rows, size(a.shape[1:])}, []string{a.name})
 			b = g.emit("Flatten", []int{g.rows, size(b.shape[1:])}, []string{b.name})
-			g.emit("Concat", []int{g.rows, a.shape[1] + b.shape[1]}, []string{a.name, b.name}, attrInt("axis", 1))
+			g.emit("Concat", []int{g.rows, a.shape[1] + b.shape[1]}, []string{a.name, b.name}, onnx.AttrInt("axis", 1))
 		}
 	}
 	return g
@@ -92,7 +94,7 @@ func (g *generator) apply(op string, x value, more ...string) value {
 	return g.emit(op, x.shape, append([]string{x.name}, more...))
 }
 
-func (g *generator) add(t Tensor) string {
+func (g *generator) add(t onnx.Tensor) string {
 	t.Name = fmt.Sprint("c", len(g.constants), t.Name)
 	g.constants = append(g.constants, t)
 	return t.Name
@@ -112,7 +114,7 @@ func (g *generator) weight(shape ...int) string {
 		}
 	}
 	values := fill(size(shape), func(int) float32 { return choice[float32](g, -1, 1) * (0.1 + g.Float32()) })
-	return g.add(Tensor{Name: choice(g, "", ".weight", ".bias"), Shape: shape, F32: values})
+	return g.add(onnx.Tensor{Name: choice(g, "", ".weight", ".bias"), Shape: shape, F32: values})
 }
 
 // axis returns an axis of x, rarely the first.
@@ -132,9 +134,9 @@ func (g *generator) activation(x value) {
 	case "Clip":
 		g.apply(op, x, g.number(choice[float32](g, 0, -10, 1e-4, -500)), g.number(choice[float32](g, 6, 10, 20, 500)))
 	case "LeakyRelu", "Elu", "HardSigmoid":
-		g.emit(op, x.shape, []string{x.name}, attrFloat("alpha", choice(g, 0.1, 0.2, 1.5)))
+		g.emit(op, x.shape, []string{x.name}, onnx.AttrFloat("alpha", choice(g, 0.1, 0.2, 1.5)))
 	case "Softmax", "LogSoftmax":
-		g.emit(op, x.shape, []string{x.name}, attrInt("axis", choice(g, -1, -1, g.axis(x))))
+		g.emit(op, x.shape, []string{x.name}, onnx.AttrInt("axis", choice(g, -1, -1, g.axis(x))))
 	default:
 		g.apply(op, x)
 	}
@@ -164,7 +166,7 @@ func (g *generator) pattern(x value) {
 func (g *generator) twoClasses(x value) {
 	p, axis := g.apply("Sigmoid", x), g.axis(x)
 	q := g.emit("Sub", x.shape, []string{g.number(1), p.name})
-	g.emit("Concat", with(x.shape, axis, 2*x.shape[axis]), []string{q.name, p.name}, attrInt("axis", axis))
+	g.emit("Concat", with(x.shape, axis, 2*x.shape[axis]), []string{q.name, p.name}, onnx.AttrInt("axis", axis))
 }
 
 func (g *generator) arithmetic(x value) {
@@ -172,7 +174,7 @@ func (g *generator) arithmetic(x value) {
 	if axis := g.axis(x); x.shape[axis]%7 != 0 && g.IntN(3) > 0 {
 		shape = with(slices.Repeat([]int{1}, len(x.shape)), axis, x.shape[axis])[g.IntN(axis+1):]
 	}
-	out, _ := broadcast(x.shape, shape)
+	out := append(slices.Repeat([]int{1}, max(len(shape)-len(x.shape), 0)), x.shape...)
 	op, in := choice(g, "Add", "Add", "Sub", "Mul", "Div"), []string{x.name, g.weight(shape...)}
 	if g.IntN(5) == 0 {
 		in[1] = g.node(choice(g, "Mul", "Add"), []string{in[1], g.number(3)})
@@ -189,7 +191,7 @@ func (g *generator) dense(x value) {
 	switch {
 	case n%7 == 0:
 	case last == 1 && g.IntN(3) == 0:
-		g.emit("Gemm", out, []string{x.name, g.weight(units, n), g.weight(units)}, attrInt("transB", 1))
+		g.emit("Gemm", out, []string{x.name, g.weight(units, n), g.weight(units)}, onnx.AttrInt("transB", 1))
 	default:
 		y := g.emit("MatMul", out, []string{x.name, g.weight(n, units)})
 		if g.IntN(2) == 0 {
@@ -211,12 +213,12 @@ func (g *generator) merge(x value) {
 		return
 	}
 	axis := g.axis(x)
-	g.emit("Concat", with(x.shape, axis, 2*x.shape[axis]), []string{x.name, other.name}, attrInt("axis", axis))
+	g.emit("Concat", with(x.shape, axis, 2*x.shape[axis]), []string{x.name, other.name}, onnx.AttrInt("axis", axis))
 }
 
 func (g *generator) alias(x value) {
 	if g.IntN(2) == 0 {
-		g.emit("Cast", x.shape, []string{x.name}, attrInt("to", int(pb.TensorProto_FLOAT)))
+		g.emit("Cast", x.shape, []string{x.name}, onnx.AttrInt("to", int(pb.TensorProto_FLOAT)))
 		return
 	}
 	g.apply(choice(g, "Identity", "Dropout"), x)
@@ -234,7 +236,7 @@ func (g *generator) reshape(x value) {
 		g.emit("Reshape", []int{size(x.shape)}, []string{x.name, g.ints(-1)})
 	case g.IntN(2) == 0:
 		rows := g.node("Gather", []string{g.node("Shape", []string{"x"}), g.ints(0)})
-		g.emit("Reshape", append([]int{g.rows}, record...), []string{x.name, g.node("Concat", []string{rows, g.ints(record...)}, attrInt("axis", 0))})
+		g.emit("Reshape", append([]int{g.rows}, record...), []string{x.name, g.node("Concat", []string{rows, g.ints(record...)}, onnx.AttrInt("axis", 0))})
 	default:
 		g.emit("Reshape", append([]int{g.rows}, record...), []string{x.name, g.ints(append([]int{-1}, record...)...)})
 	}
@@ -245,7 +247,7 @@ func (g *generator) transpose(x value) {
 	if g.IntN(5) > 0 {
 		perm = append([]int{0}, slices.DeleteFunc(perm, func(axis int) bool { return axis == 0 })...)
 	}
-	g.emit("Transpose", fill(len(perm), func(i int) int { return x.shape[perm[i]] }), []string{x.name}, attrInts("perm", perm...))
+	g.emit("Transpose", fill(len(perm), func(i int) int { return x.shape[perm[i]] }), []string{x.name}, onnx.AttrInts("perm", perm...))
 }
 
 func (g *generator) squeeze(x value) {
@@ -271,10 +273,10 @@ func (g *generator) reduce(x value) {
 		}
 	}
 	if op := choice(g, "ReduceSum", "ReduceMean", "ReduceMax"); op != "ReduceSum" {
-		g.emit(op, out, []string{x.name}, attrInts("axes", axes...), attrInt("keepdims", keep))
+		g.emit(op, out, []string{x.name}, onnx.AttrInts("axes", axes...), onnx.AttrInt("keepdims", keep))
 		return
 	}
-	g.emit("ReduceSum", out, []string{x.name, g.ints(axes...)}, attrInt("keepdims", keep))
+	g.emit("ReduceSum", out, []string{x.name, g.ints(axes...)}, onnx.AttrInt("keepdims", keep))
 }
 
 func (g *generator) slice(x value) {
@@ -284,8 +286,8 @@ func (g *generator) slice(x value) {
 	to := from + 1 + g.IntN(n-from)
 	switch g.IntN(4) {
 	case 0:
-		index := g.add(Tensor{Shape: []int{}, I64: []int64{int64(choice(g, from, -1))}})
-		g.emit("Gather", slices.Delete(slices.Clone(x.shape), axis, axis+1), []string{x.name, index}, attrInt("axis", axis))
+		index := g.add(onnx.Tensor{Shape: []int{}, I64: []int64{int64(choice(g, from, -1))}})
+		g.emit("Gather", slices.Delete(slices.Clone(x.shape), axis, axis+1), []string{x.name, index}, onnx.AttrInt("axis", axis))
 	case 1:
 		pads := with(make([]int, 2*len(x.shape)), axis+g.IntN(2)*len(x.shape), 1)
 		g.emit("Pad", with(x.shape, axis, n+1), []string{x.name, g.ints(pads...)})
@@ -297,7 +299,7 @@ func (g *generator) slice(x value) {
 func (g *generator) split(x value) {
 	axis := g.axis(x)
 	if n := x.shape[axis]; n > 1 {
-		first := g.emit("Split", with(x.shape, axis, n-1), []string{x.name, g.ints(n-1, 1)}, attrInt("axis", axis))
+		first := g.emit("Split", with(x.shape, axis, n-1), []string{x.name, g.ints(n-1, 1)}, onnx.AttrInt("axis", axis))
 		g.nodes[len(g.nodes)-1].Output = []string{first.name, first.name + "b"}
 		g.values = append(g.values, value{first.name + "b", with(x.shape, axis, 1)})
 		g.activation(choice(g, first, g.last()))
@@ -318,16 +320,16 @@ func (g *generator) window(x value) {
 		n := (out[i+2]+pads[i]+pads[axes+i]-kernel[i]+ceil*(strides[i]-1))/strides[i] + 1
 		out[i+2] = n - ceil*flag((n-1)*strides[i] >= out[i+2]+pads[i]) // no window starts in the padding
 	}
-	in, attributes := []string{x.name}, []*pb.AttributeProto{attrInts("kernel_shape", kernel...), attrInts("strides", strides...), attrInts("pads", pads...)}
+	in, attributes := []string{x.name}, []*pb.AttributeProto{onnx.AttrInts("kernel_shape", kernel...), onnx.AttrInts("strides", strides...), onnx.AttrInts("pads", pads...)}
 	if ceil == 1 {
-		attributes = append(attributes, attrInt("ceil_mode", 1))
+		attributes = append(attributes, onnx.AttrInt("ceil_mode", 1))
 	}
 	switch op {
 	case "Conv":
 		out[1] = 2
 		in = append(in, g.weight(append([]int{2, x.shape[1]}, kernel...)...))
 	case "AveragePool":
-		attributes = append(attributes, attrInt("count_include_pad", g.IntN(2)))
+		attributes = append(attributes, onnx.AttrInt("count_include_pad", g.IntN(2)))
 	}
 	g.emit(op, out, in, attributes...)
 }
@@ -340,9 +342,9 @@ func (g *generator) normalize(x value) {
 		mean := g.weight(c)
 		g.apply("BatchNormalization", x, g.weight(c), g.weight(c), mean, g.node("Mul", []string{mean, mean}))
 	case g.IntN(2) == 0:
-		g.emit("LayerNormalization", x.shape, []string{x.name, g.weight(n), g.weight(n)}, attrFloat("epsilon", 0.1))
+		g.emit("LayerNormalization", x.shape, []string{x.name, g.weight(n), g.weight(n)}, onnx.AttrFloat("epsilon", 0.1))
 	default:
-		mean := func(v value) string { return g.node("ReduceMean", []string{v.name}, attrInts("axes", -1)) }
+		mean := func(v value) string { return g.node("ReduceMean", []string{v.name}, onnx.AttrInts("axes", -1)) }
 		d := g.apply("Sub", x, mean(x))
 		deviation := g.node("Sqrt", []string{g.node("Add", []string{mean(g.apply("Pow", d, g.number(2))), g.number(0.1)})})
 		g.apply("Add", g.apply("Mul", g.apply("Div", d, deviation), g.weight(n)), g.weight(n))
@@ -354,17 +356,17 @@ func (g *generator) recurrent(x value) {
 		return
 	}
 	const units = 2
-	c, n, steps := cells()[choice(g, "rnn", "gru", "lstm")], x.shape[0], x.shape[1]
-	rows := len(c.order) * units
-	t := g.emit("Transpose", []int{steps, n, x.shape[2]}, []string{x.name}, attrInts("perm", 1, 0, 2))
-	y := g.node(c.op, []string{t.name, g.weight(1, rows, x.shape[2]), g.weight(1, rows, units)}, append(c.extra, attrInt("hidden_size", units))...)
+	c, n, steps := exporter.Cells()[choice(g, "rnn", "gru", "lstm")], x.shape[0], x.shape[1]
+	rows := len(c.GateOrder) * units
+	t := g.emit("Transpose", []int{steps, n, x.shape[2]}, []string{x.name}, onnx.AttrInts("perm", 1, 0, 2))
+	y := g.node(c.Op, []string{t.name, g.weight(1, rows, x.shape[2]), g.weight(1, rows, units)}, append(c.Attributes, onnx.AttrInt("hidden_size", units))...)
 	states := g.emit("Squeeze", []int{steps, n, units}, []string{y, g.ints(1)})
-	all := g.emit("Transpose", []int{n, steps, units}, []string{states.name}, attrInts("perm", 1, 0, 2))
+	all := g.emit("Transpose", []int{n, steps, units}, []string{states.name}, onnx.AttrInts("perm", 1, 0, 2))
 	choice(g, g.split, g.slice, g.alias)(all)
 }
 
 // batchSize divides by the length of an axis, which may be the batch axis.
 func (g *generator) batchSize(x value) {
 	length := g.node("Gather", []string{g.node("Shape", []string{x.name}), g.ints(g.IntN(len(x.shape)))})
-	g.apply("Div", choice(g, x, g.values[0]), g.node("Cast", []string{length}, attrInt("to", int(pb.TensorProto_FLOAT))))
+	g.apply("Div", choice(g, x, g.values[0]), g.node("Cast", []string{length}, onnx.AttrInt("to", int(pb.TensorProto_FLOAT))))
 }

@@ -1,14 +1,15 @@
-package onnx
+package onnx_test
 
 import (
 	"bytes"
 	"errors"
-	"maps"
 	"math"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
@@ -17,14 +18,14 @@ import (
 const randomGraphs = 600
 
 // tryImport returns the network of a graph, or nil if it is refused with the name of a node.
-func (g *generator) tryImport(t *testing.T) *Network {
+func (g *generator) tryImport(t *testing.T) *importer.Network {
 	t.Helper()
-	m, err := Read(bytes.NewReader(g.file(t)), nothing)
+	m, err := onnx.Read(bytes.NewReader(g.file(t)), onnx.Beside("testdata/none"))
 	if err != nil {
 		t.Fatalf("%s: %v", g.name, err)
 	}
-	n, err := m.Network(nil)
-	if err != nil && (!errors.Is(err, ErrFormat) || !strings.Contains(err.Error(), "node ")) {
+	n, err := importer.Import(m, nil)
+	if err != nil && (!errors.Is(err, onnx.ErrFormat) || !strings.Contains(err.Error(), "node ")) {
 		t.Errorf("%s: the error names no node: %v", g.name, err)
 	}
 	return n
@@ -40,9 +41,9 @@ func (g *generator) inputs() (x []float32) {
 }
 
 // predict returns the outputs for x, and how far each moves if x changes by a few rounding errors.
-func (g *generator) predict(t *testing.T, n *Network, x []float32) (y, sensitivity []float32) {
+func (g *generator) predict(t *testing.T, n *importer.Network, x []float32) (y, sensitivity []float32) {
 	t.Helper()
-	b := n.build(t, "", g.rows)
+	b := buildImported(t, n, "", g.rows)
 	run := func(x []float32) []float32 {
 		y, err := b.trainer.Predict(&nn.Batch{X: x}, g.rows)
 		if err != nil {
@@ -107,9 +108,9 @@ func TestRandomGraphsAreImported(t *testing.T) {
 
 // damage changes an operator, an edge, an attribute or a constant of the graph.
 func (g *generator) damage(ops []string) {
-	n, odd := choice(g, g.nodes...), choice[int64](g, 0, 1, -1, 2, -3, 5, symbolicBatch, 1<<40, math.MaxInt64, math.MinInt64)
+	n, odd := choice(g, g.nodes...), choice[int64](g, 0, 1, -1, 2, -3, 5, 31, 1<<40, math.MaxInt64, math.MinInt64)
 	names := []string{"", "x", choice(g, g.nodes...).GetName()}
-	c := &Tensor{}
+	c := &onnx.Tensor{}
 	if len(g.constants) > 0 {
 		c = &g.constants[g.IntN(len(g.constants))]
 		names = append(names, c.Name, c.Name)
@@ -143,19 +144,19 @@ func (g *generator) damage(ops []string) {
 
 // Invalid graphs are refused, or imported as networks that run. None causes a panic.
 func TestDamagedGraphs(t *testing.T) {
-	ops := slices.Concat(slices.Sorted(maps.Keys(readers())), slices.Sorted(maps.Keys(folders())))
+	ops := append(documentedOperators(t), "Constant", "ConstantOfShape", "Range", "Expand", "Equal", "Sqrt", "Floor", "Normalizer")
 	for seed := range uint64(3 * randomGraphs) {
 		g := randomGraph(seed)
 		for range 1 + g.IntN(3) {
 			g.damage(ops)
 		}
-		m, err := Read(bytes.NewReader(g.file(t)), nothing)
+		m, err := onnx.Read(bytes.NewReader(g.file(t)), onnx.Beside("testdata/none"))
 		if err != nil {
 			t.Fatalf("%s: %v", g.name, err)
 		}
-		if n, err := m.Network(nil); err == nil {
-			n.build(t, "", 1)
-		} else if !errors.Is(err, ErrFormat) {
+		if n, err := importer.Import(m, nil); err == nil {
+			buildImported(t, n, "", 1)
+		} else if !errors.Is(err, onnx.ErrFormat) {
 			t.Errorf("%s: error %v is not ErrFormat", g.name, err)
 		}
 	}

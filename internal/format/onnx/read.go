@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,7 +15,8 @@ import (
 // supported. The caller must not use any part of it.
 var ErrFormat = errors.New("not a usable ONNX file")
 
-func malformed(format string, args ...any) error {
+// Malformed returns an error that wraps ErrFormat.
+func Malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrFormat, fmt.Sprintf(format, args...))
 }
 
@@ -28,13 +28,12 @@ type Tensor = safetensors.Tensor
 
 // Model is the content of a file.
 type Model struct {
-	graph *pb.GraphProto
-	opset int64
-	ours  bool // written by Write
-	// tensorFlow tells that TensorFlow made it, whose pictures are (height, width, channels).
-	tensorFlow bool
-	pyTorch    bool // its parameters keep their names
-	tensors    []Tensor
+	Graph *pb.GraphProto
+	// Opset is the version of the standard operator set.
+	Opset int64
+	// Producer names the program that wrote the file.
+	Producer string
+	tensors  []Tensor
 }
 
 // Read reads a file. It calls open for the files beside it that hold some of the tensors.
@@ -45,35 +44,34 @@ func Read(r io.Reader, open Open) (*Model, error) {
 		return nil, fmt.Errorf("reading ONNX: %w", err)
 	}
 	if len(data) > MaxBytes {
-		return nil, malformed("it is larger than %d bytes", MaxBytes)
+		return nil, Malformed("it is larger than %d bytes", MaxBytes)
 	}
 	var file pb.ModelProto
 	if err := (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, &file); err != nil {
-		return nil, malformed("%v", err)
+		return nil, Malformed("%v", err)
 	}
-	m := &Model{graph: file.GetGraph(), ours: file.GetProducerName() == producer, pyTorch: file.GetProducerName() == "pytorch",
-		tensorFlow: slices.Contains([]string{"tf2onnx", "keras2onnx"}, file.GetProducerName())}
+	m := &Model{Graph: file.GetGraph(), Producer: file.GetProducerName()}
 	for _, set := range file.GetOpsetImport() {
 		if set.GetDomain() == "" || set.GetDomain() == "ai.onnx" {
-			m.opset = set.GetVersion()
+			m.Opset = set.GetVersion()
 		}
 	}
 	switch {
-	case m.graph == nil:
-		return nil, malformed("it holds no graph")
-	case m.opset < 1:
-		return nil, malformed("it does not say of which version its operators are")
+	case m.Graph == nil:
+		return nil, Malformed("it holds no graph")
+	case m.Opset < 1:
+		return nil, Malformed("it does not say of which version its operators are")
 	}
-	if err := fetch(m.graph.GetInitializer(), open); err != nil {
+	if err := loadExternal(m.Graph.GetInitializer(), open); err != nil {
 		return nil, err
 	}
 	seen := map[string]bool{}
-	for _, t := range m.graph.GetInitializer() {
+	for _, t := range m.Graph.GetInitializer() {
 		if seen[t.GetName()] {
-			return nil, malformed("two initializers are named %q", t.GetName())
+			return nil, Malformed("two initializers are named %q", t.GetName())
 		}
 		seen[t.GetName()] = true
-		tensor, err := decode(t)
+		tensor, err := Decode(t)
 		if err != nil {
 			return nil, err
 		}
@@ -84,6 +82,6 @@ func Read(r io.Reader, open Open) (*Model, error) {
 
 // Tensors returns the initializers with the names, shapes and order of the file. Weights
 // have the layout of their operator. It is that of lockstep's layers for Conv, ConvTranspose,
-// Gemm with transB, embeddings (Gather) and normalisations, but (inputs, outputs) for MatMul.
+// Gemm with transB, embeddings (Gather) and normalizations, but (inputs, outputs) for MatMul.
 // The caller must not change the slices.
 func (m *Model) Tensors() []Tensor { return m.tensors }

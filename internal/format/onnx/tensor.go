@@ -24,17 +24,17 @@ func width(t pb.TensorProto_DataType) int {
 	return 0
 }
 
-// decode checks a tensor and converts its elements to a type of Tensor.
-func decode(t *pb.TensorProto) (Tensor, error) {
+// Decode checks a tensor and converts its elements to a type of Tensor.
+func Decode(t *pb.TensorProto) (Tensor, error) {
 	kind := pb.TensorProto_DataType(t.GetDataType())
 	out := Tensor{Name: t.GetName(), Shape: []int{}}
 	if t.GetDataLocation() == pb.TensorProto_EXTERNAL {
-		return out, malformed("tensor %q is kept in another file; save the model as one file", out.Name)
+		return out, Malformed("tensor %q is kept in another file; save the model as one file", out.Name)
 	}
 	n := 1
 	for _, d := range t.GetDims() {
 		if d < 0 || d > 0 && int64(n) > MaxBytes/d {
-			return out, malformed("tensor %q has shape %v", out.Name, t.GetDims())
+			return out, Malformed("tensor %q has shape %v", out.Name, t.GetDims())
 		}
 		n *= int(d)
 		out.Shape = append(out.Shape, int(d))
@@ -45,13 +45,13 @@ func decode(t *pb.TensorProto) (Tensor, error) {
 	}
 	if raw := t.GetRawData(); len(raw) > 0 {
 		if len(raw) != n*width(kind) {
-			return out, malformed("tensor %q has shape %v of %v, but %d bytes", out.Name, t.GetDims(), kind, len(raw))
+			return out, Malformed("tensor %q has shape %v of %v, but %d bytes", out.Name, t.GetDims(), kind, len(raw))
 		}
 		fromRaw(&out, kind, raw, n)
 		return out, nil
 	}
 	if got := fromFields(&out, kind, t); got != n {
-		return out, malformed("tensor %q has shape %v, %d elements, but %d values", out.Name, t.GetDims(), n, got)
+		return out, Malformed("tensor %q has shape %v, %d elements, but %d values", out.Name, t.GetDims(), n, got)
 	}
 	return out, nil
 }
@@ -110,4 +110,25 @@ func fill[T any](n int, at func(int) T) []T {
 		s[i] = at(i)
 	}
 	return s
+}
+
+// Encode returns the tensor as it is written. Bytes become booleans.
+func Encode(t Tensor) *pb.TensorProto {
+	out := &pb.TensorProto{Name: t.Name, Dims: fill(len(t.Shape), func(i int) int64 { return int64(t.Shape[i]) })}
+	le := binary.LittleEndian
+	switch {
+	case t.I64 != nil:
+		out.DataType = int32(pb.TensorProto_INT64)
+		for _, v := range t.I64 {
+			out.RawData = le.AppendUint64(out.RawData, uint64(v))
+		}
+	case t.U8 != nil:
+		out.DataType, out.RawData = int32(pb.TensorProto_BOOL), t.U8
+	default:
+		out.DataType, out.RawData = int32(pb.TensorProto_FLOAT), make([]byte, 0, 4*len(t.F32))
+		for _, v := range t.F32 {
+			out.RawData = le.AppendUint32(out.RawData, math.Float32bits(v))
+		}
+	}
+	return out
 }

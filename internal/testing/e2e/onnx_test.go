@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -87,7 +87,7 @@ func exportExample(t *testing.T, runtime *onnxtest.Runtime, name, file string) [
 		tensors = append(tensors, checkpoint.Tensor{Name: p.Name, Shape: p.Shape, F32: p.F32})
 	}
 	var out bytes.Buffer
-	if err := onnx.Write(&out, plan, tensors, nil); err != nil {
+	if err := exporter.Write(&out, plan, tensors, nil); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
 	values, _ := plan.Graph()

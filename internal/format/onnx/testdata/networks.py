@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Exports networks of torchvision with random weights, by both exporters of PyTorch,
-and writes what onnxruntime says of real pictures. pictures_test.go reads the same
+and writes what onnxruntime says of real pictures. torchvision_test.go reads the same
 files and compares.
 
     networks.py PHOTOS            narrow networks, to networks/ beside this file

@@ -1,0 +1,310 @@
+package exporter
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// operators maps each kind of layer to the method that writes it.
+func operators() map[string]func(*layer) {
+	return map[string]func(*layer){
+		"dense": (*layer).dense, "conv1d": (*layer).conv, "conv2d": (*layer).conv, "conv_transpose2d": (*layer).convTranspose,
+		"max_pool": func(l *layer) { l.pool("MaxPool") },
+		"avg_pool": func(l *layer) {
+			l.pool("AveragePool", onnx.AttrInt("count_include_pad", flag(l.Bool("count_include_pad"))))
+		},
+		"global_avg_pool": func(l *layer) { l.globalPool("GlobalAveragePool") },
+		"global_max_pool": func(l *layer) { l.globalPool("GlobalMaxPool") },
+		"sequence_pool":   (*layer).sequencePool,
+		"upsample":        (*layer).upsample,
+		"flatten":         func(l *layer) { l.last("Flatten", l.in, onnx.AttrInt("axis", 1)) },
+		"reshape":         func(l *layer) { l.reshape(l.in[0], l.out, l.shape) },
+		"transpose":       func(l *layer) { l.last("Transpose", l.in, onnx.AttrInts("perm", 0, 2, 1)) },
+		"pad":             (*layer).pad, "slice": (*layer).slice, "channel_shuffle": (*layer).shuffle, "scale": (*layer).scale,
+
+		"dropout":         func(l *layer) { l.last("Dropout", []string{l.in[0], l.number("rate", float32(l.Float("rate")))}) },
+		"spatial_dropout": func(l *layer) { l.last("Identity", l.in) },
+		"gaussian_noise":  func(l *layer) { l.last("Identity", l.in) },
+		"gaussian_sample": (*layer).sample,
+
+		"add": (*layer).add, "multiply": func(l *layer) { l.last("Mul", l.in) }, "dot": (*layer).dot, "concat": (*layer).concat,
+
+		"batch_norm": (*layer).batchNorm, "layer_norm": (*layer).layerNorm, "group_norm": (*layer).groupNorm,
+		"embedding": (*layer).embedding, "positions": (*layer).positions, "attention": (*layer).attention,
+		"rnn": (*layer).recurrent, "lstm": (*layer).recurrent, "gru": (*layer).recurrent,
+
+		"softmax":     func(l *layer) { l.last("Softmax", l.in, onnx.AttrInt("axis", -1)) },
+		"log_softmax": func(l *layer) { l.last("LogSoftmax", l.in, onnx.AttrInt("axis", -1)) },
+		"relu":        func(l *layer) { l.last("Relu", l.in) },
+		"sigmoid":     func(l *layer) { l.last("Sigmoid", l.in) },
+		"tanh":        func(l *layer) { l.last("Tanh", l.in) },
+		"softplus":    func(l *layer) { l.last("Softplus", l.in) },
+		"leaky_relu":  func(l *layer) { l.last("LeakyRelu", l.in, onnx.AttrFloat("alpha", l.Float("slope"))) },
+		"elu":         func(l *layer) { l.last("Elu", l.in, onnx.AttrFloat("alpha", l.Float("alpha"))) },
+		"clip": func(l *layer) {
+			l.last("Clip", []string{l.in[0], l.number("min", float32(l.Float("min"))), l.number("max", float32(l.Float("max")))})
+		},
+		"hard_sigmoid": func(l *layer) {
+			l.last("HardSigmoid", l.in, onnx.AttrFloat("alpha", l.Float("slope")), onnx.AttrFloat("beta", 0.5))
+		},
+		"hard_swish": func(l *layer) { l.last("HardSwish", l.in) },
+		"gelu":       (*layer).gelu,
+		"silu":       func(l *layer) { l.last("Mul", []string{l.in[0], l.step("Sigmoid", "gate", l.in)}) },
+	}
+}
+
+// pair returns height and width from a field that has one number for both or two.
+func pair(a nn.Args, name string) (h, w int) {
+	v := a.Ints(name)
+	return v[0], v[len(v)-1]
+}
+
+// reshape gives every record a shape.
+func (l *layer) reshape(x, out string, record []int) string {
+	return l.op("Reshape", out, []string{x, l.ints(fmt.Sprint("shape ", record), append([]int{-1}, record...)...)})
+}
+
+// dense writes a Gemm for vectors, and a MatMul, whose weights are transposed, for sequences
+// of vectors.
+func (l *layer) dense() {
+	x := l.in[0]
+	if len(l.inValues[0].Shape) == 2 {
+		l.matMul("weight", "bias", x, l.out, l.Bool("bias"))
+		return
+	}
+	if len(l.inValues[0].Shape) == 0 {
+		x = l.reshape(x, l.inner("x"), []int{1})
+	}
+	inputs := []string{x, l.weight("weight")}
+	if l.Bool("bias") {
+		inputs = append(inputs, l.weight("bias"))
+	}
+	l.last("Gemm", inputs, onnx.AttrInt("transB", 1))
+}
+
+// matMul writes out = x weightᵀ + bias, over the last axis of x.
+func (l *layer) matMul(weight, bias, x, out string, biased bool) string {
+	inputs := []string{x, l.step("Transpose", weight+"T", []string{l.weight(weight)}, onnx.AttrInts("perm", 1, 0))}
+	if !biased {
+		return l.op("MatMul", out, inputs)
+	}
+	return l.op("Add", out, []string{l.step("MatMul", weight+" x", inputs), l.weight(bias)})
+}
+
+// conv writes a convolution over one or two axes.
+func (l *layer) conv() {
+	inputs := []string{l.in[0], l.weight("weight")}
+	if l.Bool("bias") {
+		inputs = append(inputs, l.weight("bias"))
+	}
+	if l.kind == "conv1d" {
+		p := l.Int("padding")
+		if l.Bool("same") {
+			p = l.Int("dilation") * (l.Int("kernel") - 1) / 2
+		}
+		l.last("Conv", inputs, onnx.AttrInts("kernel_shape", l.Int("kernel")), onnx.AttrInts("strides", l.Int("stride")), onnx.AttrInts("pads", p, p),
+			onnx.AttrInts("dilations", l.Int("dilation")), onnx.AttrInt("group", l.Int("groups")))
+		return
+	}
+	kh, kw := pair(l.Args, "kernel")
+	dh, dw := pair(l.Args, "dilation")
+	ph, pw := pair(l.Args, "padding")
+	if l.Bool("same") {
+		ph, pw = dh*(kh-1)/2, dw*(kw-1)/2
+	}
+	sh, sw := pair(l.Args, "stride")
+	l.last("Conv", inputs, onnx.AttrInts("kernel_shape", kh, kw), onnx.AttrInts("strides", sh, sw), onnx.AttrInts("pads", ph, pw, ph, pw),
+		onnx.AttrInts("dilations", dh, dw), onnx.AttrInt("group", l.Int("groups")))
+}
+
+func (l *layer) convTranspose() {
+	inputs := []string{l.in[0], l.weight("weight")}
+	if l.Bool("bias") {
+		inputs = append(inputs, l.weight("bias"))
+	}
+	kh, kw := pair(l.Args, "kernel")
+	sh, sw := pair(l.Args, "stride")
+	ph, pw := pair(l.Args, "padding")
+	dh, dw := pair(l.Args, "dilation")
+	ah, aw := pair(l.Args, "output_padding")
+	l.last("ConvTranspose", inputs, onnx.AttrInts("kernel_shape", kh, kw), onnx.AttrInts("strides", sh, sw), onnx.AttrInts("pads", ph, pw, ph, pw),
+		onnx.AttrInts("dilations", dh, dw), onnx.AttrInts("output_padding", ah, aw), onnx.AttrInt("group", l.Int("groups")))
+}
+
+func (l *layer) pool(kind string, more ...*pb.AttributeProto) {
+	kh, kw := pair(l.Args, "size")
+	sh, sw := pair(l.Args, "stride")
+	if sh == 0 {
+		sh = kh
+	}
+	if sw == 0 {
+		sw = kw
+	}
+	ph, pw := pair(l.Args, "padding")
+	if l.Bool("ceil_mode") {
+		more = append(more, onnx.AttrInt("ceil_mode", 1))
+	}
+	l.last(kind, l.in, append(more, onnx.AttrInts("kernel_shape", kh, kw), onnx.AttrInts("strides", sh, sw), onnx.AttrInts("pads", ph, pw, ph, pw))...)
+}
+
+func (l *layer) globalPool(kind string) {
+	l.last("Flatten", []string{l.step(kind, "pool", l.in)}, onnx.AttrInt("axis", 1))
+}
+
+func (l *layer) upsample() {
+	f := float32(l.Int("factor"))
+	scales := l.numbers("scales", []int{4}, []float32{1, 1, f, f})
+	l.last("Resize", []string{l.in[0], "", scales}, onnx.AttrText("mode", "nearest"),
+		onnx.AttrText("coordinate_transformation_mode", "asymmetric"), onnx.AttrText("nearest_mode", "floor"))
+}
+
+// pad lists the zeros before each axis of a batch, then those after each.
+func (l *layer) pad() {
+	axis, rank := l.Int("axis")+1, len(l.shape)+1
+	if axis == 0 {
+		axis = rank - 1
+	}
+	pads := make([]int, 2*rank)
+	pads[axis], pads[rank+axis] = l.Int("before"), l.Int("after")
+	l.last("Pad", []string{l.in[0], l.ints("pads", pads...)})
+}
+
+// slice writes the step although it is 1, by which the reader tells slice from sample.
+func (l *layer) slice() {
+	axis, end := l.Int("axis"), l.Int("end")
+	if axis < 0 {
+		axis = len(l.shape) - 1
+	}
+	if end == 0 {
+		end = l.inValues[0].Shape[axis]
+	}
+	l.last("Slice", []string{l.in[0], l.ints("from", l.Int("start")), l.ints("to", end), l.ints("axes", axis+1), l.ints("step", 1)})
+}
+
+// shuffle swaps the axis of the groups and that of their channels.
+func (l *layer) shuffle() {
+	groups, rest := l.Int("groups"), size(l.shape[1:])
+	x := l.reshape(l.in[0], l.inner("groups"), []int{groups, l.shape[0] / groups, rest})
+	l.reshape(l.step("Transpose", "dealt", []string{x}, onnx.AttrInts("perm", 0, 2, 1, 3)), l.out, l.shape)
+}
+
+// scale multiplies each channel by a number.
+func (l *layer) scale() {
+	axis := (l.Int("axis") + len(l.shape)) % len(l.shape)
+	each := slices.Repeat([]int{1}, len(l.shape)) // (C, 1, 1)
+	each[axis] = l.shape[axis]
+	of := func(weight string) string {
+		return l.step("Reshape", weight+" of channels", []string{l.weight(weight), l.ints("each", each...)})
+	}
+	if !l.Bool("bias") {
+		l.last("Mul", []string{l.in[0], of("weight")})
+		return
+	}
+	l.last("Add", []string{l.step("Mul", "scaled", []string{l.in[0], of("weight")}), of("bias")})
+}
+
+// sample returns the means, which are the first half.
+func (l *layer) sample() {
+	l.last("Slice", []string{l.in[0], l.ints("from", 0), l.ints("to", l.shape[0]), l.ints("axes", 1)})
+}
+
+// add adds the inputs in their order.
+func (l *layer) add() {
+	sum := l.in[0]
+	for i, x := range l.in[1:] {
+		out := l.inner(fmt.Sprint("sum", i))
+		if i == len(l.in)-2 {
+			out = l.out
+		}
+		sum = l.op("Add", out, []string{sum, x})
+	}
+}
+
+func (l *layer) dot() {
+	l.last("ReduceSum", []string{l.step("Mul", "product", l.in), l.ints("axes", -1)}, onnx.AttrInt("keepdims", 1))
+}
+
+func (l *layer) concat() {
+	axis := l.Int("axis")
+	if axis >= 0 {
+		axis++ // the batch axis
+	}
+	l.last("Concat", l.in, onnx.AttrInt("axis", axis))
+}
+
+func (l *layer) batchNorm() {
+	l.last("BatchNormalization", []string{l.in[0], l.weight("weight"), l.weight("bias"), l.weight("running_mean"), l.weight("running_var")},
+		onnx.AttrFloat("epsilon", l.Float("epsilon")))
+}
+
+func (l *layer) layerNorm() {
+	l.last("LayerNormalization", []string{l.in[0], l.weight("weight"), l.weight("bias")},
+		onnx.AttrInt("axis", -1), onnx.AttrFloat("epsilon", l.Float("epsilon")))
+}
+
+// groupNorm normalizes the groups as if they were channels, then scales and
+// shifts the channels.
+func (l *layer) groupNorm() {
+	groups, channels := l.Int("groups"), l.shape[0]
+	one := make([]float32, groups)
+	for i := range one {
+		one[i] = 1
+	}
+	x := l.reshape(l.in[0], l.inner("groups"), []int{groups, size(l.shape) / groups})
+	x = l.step("InstanceNormalization", "hat", []string{x, l.numbers("one", []int{groups}, one), l.numbers("zero", []int{groups}, make([]float32, groups))},
+		onnx.AttrFloat("epsilon", l.Float("epsilon")))
+	x = l.reshape(x, l.inner("channels"), l.shape)
+	each := slices.Repeat([]int{1}, len(l.shape)) // (C, 1, 1)
+	each[0] = channels
+	by := l.ints("each", each...)
+	x = l.step("Mul", "scaled", []string{x, l.step("Reshape", "scale", []string{l.weight("weight"), by})})
+	l.last("Add", []string{x, l.step("Reshape", "shift", []string{l.weight("bias"), by})})
+}
+
+func (l *layer) embedding() {
+	tokens := l.in[0]
+	if c := l.Int("column"); c >= 0 {
+		tokens = l.step("Gather", "tokens", []string{tokens, l.scalar("column", c)}, onnx.AttrInt("axis", 1))
+	}
+	l.last("Gather", []string{l.weight("weight"), tokens}, onnx.AttrInt("axis", 0))
+}
+
+func (l *layer) positions() {
+	table := ""
+	if l.Text("kind") == "sinusoidal" {
+		table = l.numbers("table", l.shape, nn.Sinusoids(l.shape[0], l.shape[1]))
+	} else {
+		table = l.weight("weight")
+	}
+	l.last("Add", []string{l.in[0], table})
+}
+
+// gelu writes x/2 (1 + erf(x/sqrt 2)).
+func (l *layer) gelu() {
+	x := l.in[0]
+	erf := l.step("Erf", "erf", []string{l.step("Div", "scaled", []string{x, l.number("root", math.Sqrt2)})})
+	twice := l.step("Mul", "twice", []string{x, l.step("Add", "weight", []string{erf, l.number("one", 1)})})
+	l.last("Mul", []string{twice, l.number("half", 0.5)})
+}
+
+// size returns the number of elements of a shape.
+func size(shape []int) int {
+	n := 1
+	for _, d := range shape {
+		n *= d
+	}
+	return n
+}
+
+// flag returns 1 for true and 0 for false.
+func flag(on bool) int {
+	if on {
+		return 1
+	}
+	return 0
+}

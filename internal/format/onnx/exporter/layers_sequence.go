@@ -1,0 +1,151 @@
+package exporter
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// attention writes the definition: for each head, a softmax of the products of all pairs of
+// positions.
+func (l *layer) attention() {
+	steps, dim, heads := l.shape[0], l.shape[1], l.Int("heads")
+	width := dim / heads
+	x := l.matMul("in_proj_weight", "in_proj_bias", l.in[0], l.inner("qkv"), true)
+	x = l.reshape(x, l.inner("split"), []int{steps, 3, heads, width})
+	x = l.step("Transpose", "heads", []string{x}, onnx.AttrInts("perm", 2, 0, 3, 1, 4)) // (3, N, heads, T, width)
+	part := func(name string, i int) string {
+		return l.step("Gather", name, []string{x, l.scalar("number of "+name, i)}, onnx.AttrInt("axis", 0))
+	}
+	q, k, v := part("q", 0), part("k", 1), part("v", 2)
+	scores := l.step("MatMul", "scores", []string{q, l.step("Transpose", "kT", []string{k}, onnx.AttrInts("perm", 0, 1, 3, 2))})
+	scores = l.step("Mul", "scaled", []string{scores, l.number("scale", float32(1/math.Sqrt(float64(width))))})
+	if l.Bool("causal") {
+		scores = l.mask("later", scores, l.bools("is later", []int{steps, steps}, pairs(steps, func(i, j int) bool { return j > i })))
+	}
+	if pad := l.Int("padding"); pad >= 0 {
+		isPadding := l.reshape(l.paddingMask(), l.inner("filling of heads"), []int{1, 1, steps})
+		others := l.bools("is other", []int{steps, steps}, pairs(steps, func(i, j int) bool { return i != j }))
+		scores = l.mask("seen", scores, l.step("And", "is unseen", []string{isPadding, others}))
+	}
+	weights := l.step("Softmax", "weights", []string{scores}, onnx.AttrInt("axis", -1))
+	y := l.step("MatMul", "mixed", []string{weights, v})
+	y = l.step("Transpose", "positions", []string{y}, onnx.AttrInts("perm", 0, 2, 1, 3))
+	y = l.reshape(y, l.inner("joined"), []int{steps, dim})
+	l.matMul("out_proj.weight", "out_proj.bias", y, l.out, true)
+}
+
+// sequencePool reduces the axis of the positions.
+func (l *layer) sequencePool() {
+	switch kind := l.Text("kind"); kind {
+	case "mean":
+		l.last("ReduceMean", l.in, onnx.AttrInts("axes", 1), onnx.AttrInt("keepdims", 0))
+	case "max":
+		l.last("ReduceMax", l.in, onnx.AttrInts("axes", 1), onnx.AttrInt("keepdims", 0))
+	default:
+		l.last("Gather", []string{l.in[0], l.scalar("position", -flag(kind == "last"))}, onnx.AttrInt("axis", 1))
+	}
+}
+
+// mask excludes scores from the softmax.
+func (l *layer) mask(name, scores, where string) string {
+	return l.step("Where", name, []string{where, l.number("never", float32(math.Inf(-1))), scores})
+}
+
+// pairs returns a square boolean matrix.
+func pairs(n int, is func(i, j int) bool) []byte {
+	m := make([]byte, n*n)
+	for at := range m {
+		m[at] = byte(flag(is(at/n, at%n)))
+	}
+	return m
+}
+
+// paddingMask computes whether the token at each position (N, T) is padding.
+func (l *layer) paddingMask() string {
+	return l.step("Equal", "filling", []string{l.tokens, l.scalar("padding", l.Int("padding"))})
+}
+
+// Cell describes the operator of a recurrent layer.
+type Cell struct {
+	Op         string
+	GateOrder  []int // the gates of the layer in the order of the operator
+	Attributes []*pb.AttributeProto
+}
+
+// Cells returns the operator of each kind of recurrent layer.
+func Cells() map[string]Cell {
+	return map[string]Cell{
+		"rnn":  {Op: "RNN", GateOrder: []int{0}},
+		"lstm": {Op: "LSTM", GateOrder: []int{0, 3, 1, 2}},                                                                       // ours are i, f, g, o
+		"gru":  {Op: "GRU", GateOrder: []int{1, 0, 2}, Attributes: []*pb.AttributeProto{onnx.AttrInt("linear_before_reset", 1)}}, // r, z, n
+	}
+}
+
+// recurrent writes the operator of the cell between two Transposes, because its first axis is
+// time.
+func (l *layer) recurrent() {
+	hidden, dirs := l.Int("units"), 1
+	c := Cells()[l.kind]
+	direction := "forward"
+	if l.Bool("bidirectional") {
+		dirs, direction = 2, "bidirectional"
+	}
+	in := l.inValues[0].Shape[1]
+	gates := len(c.GateOrder)
+	inputs := []string{l.step("Transpose", "steps", l.in, onnx.AttrInts("perm", 1, 0, 2)),
+		l.gates("W", []int{dirs, gates * hidden, in}, c.GateOrder, "weight_ih"),
+		l.gates("R", []int{dirs, gates * hidden, hidden}, c.GateOrder, "weight_hh"),
+		l.gates("B", []int{dirs, 2 * gates * hidden}, c.GateOrder, "bias_ih", "bias_hh")}
+	padded := l.Int("padding") >= 0
+	isPadding := ""
+	if padded {
+		isPadding = l.paddingMask()
+		used := l.step("Cast", "used", []string{l.step("Not", "is used", []string{isPadding})}, onnx.AttrInt("to", 6)) // int32
+		inputs = append(inputs, l.step("ReduceSum", "lengths", []string{used, l.ints("axes", 1)}, onnx.AttrInt("keepdims", 0)))
+	}
+	attributes := append(c.Attributes, onnx.AttrInt("hidden_size", hidden), onnx.AttrText("direction", direction))
+	all, final := l.inner("all"), l.inner("final")
+	l.op(c.Op, all, inputs, attributes...)
+	last := l.g.nodes[len(l.g.nodes)-1]
+	switch {
+	case l.Text("output") == "last":
+		last.Output = []string{"", final}
+		l.reshape(l.step("Transpose", "states", []string{final}, onnx.AttrInts("perm", 1, 0, 2)), l.out, l.shape)
+	default:
+		y := l.step("Transpose", "records", []string{all}, onnx.AttrInts("perm", 2, 0, 1, 3)) // (N, T, dirs, H)
+		if padded {
+			last.Output = []string{all, final}
+			y = l.holdLastState(y, isPadding, final, dirs)
+		}
+		l.reshape(y, l.out, l.shape)
+	}
+}
+
+// holdLastState repeats the last state at padded positions, where the operator returns zeros. The
+// backward direction has not started there, so its state stays zero.
+func (l *layer) holdLastState(y, isPadding, final string, dirs int) string {
+	steps, hidden := l.shape[0], l.Int("units")
+	state := l.step("Transpose", "states", []string{final}, onnx.AttrInts("perm", 1, 0, 2))
+	state = l.reshape(state, l.inner("held"), []int{1, dirs, hidden})
+	if dirs == 2 {
+		state = l.step("Mul", "begun", []string{state, l.numbers("forward", []int{2, 1}, []float32{1, 0})})
+	}
+	return l.step("Where", "kept", []string{l.reshape(isPadding, l.inner("where"), []int{steps, 1, 1}), state, y})
+}
+
+// gates joins the tensors of both directions and puts the gates in the order of the operator.
+func (l *layer) gates(name string, shape, order []int, tensors ...string) string {
+	t := onnx.Tensor{Name: l.name + "." + name, Shape: shape}
+	for dir := range shape[0] {
+		for _, tensor := range tensors {
+			ours := l.tensor(tensor + []string{"_l0", "_l0_reverse"}[dir]).F32 // none in a template
+			n := len(ours) / len(order)
+			for _, g := range order {
+				t.F32 = append(t.F32, ours[g*n:][:n]...)
+			}
+		}
+	}
+	return l.g.constant(t)
+}

@@ -1,0 +1,68 @@
+package importer
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+)
+
+// A dynamic batch axis has the length symbolicBatch while shapes are folded. That number must
+// never become part of the network, so the importer marks every element of a constant that is
+// computed from it. Only a shape or a bound of the batch axis may use a marked element.
+
+// symbolicBatch stands for the length of a dynamic batch axis. It is prime.
+const symbolicBatch = 31
+
+// markDynamic records which elements of a constant depend on the batch size.
+func (im *importer) markDynamic(name string, marks []bool) {
+	if slices.Contains(marks, true) {
+		im.dynamic[name] = marks
+	}
+}
+
+// isDynamic reports whether element at of input i depends on the batch size.
+func (o *operator) isDynamic(i, at int) bool {
+	if !o.has(i) {
+		return false
+	}
+	marks := o.im.dynamic[o.node.GetInput()[i]]
+	return at < len(marks) && marks[at]
+}
+
+// propagateDynamic marks the elements of a folded constant that come from marked elements.
+func (o *operator) propagateDynamic(out onnx.Tensor) {
+	inputs := o.node.GetInput()
+	marked := func(name string) bool { return o.im.dynamic[name] != nil }
+	if !slices.ContainsFunc(inputs, marked) {
+		return
+	}
+	marks := slices.Repeat([]bool{true}, size(out.Shape))
+	switch op := o.node.GetOpType(); op {
+	case "Identity", "Cast", "Add", "Sub", "Mul", "Div", "Equal", "Where", "Sqrt", "Floor":
+		for at := range marks {
+			marks[at] = slices.ContainsFunc(inputs, func(name string) bool {
+				return marked(name) && o.im.dynamic[name][broadcastIndex(out.Shape, o.im.constant[name].Shape)(at)]
+			})
+		}
+	case "Concat":
+		marks = o.moveMarks(len(inputs))
+	case "Gather", "Slice", "Reshape", "Squeeze", "Unsqueeze", "Transpose":
+		if !slices.ContainsFunc(inputs[1:], marked) {
+			marks = o.moveMarks(1)
+		}
+	}
+	o.im.markDynamic(o.node.GetOutput()[0], marks)
+}
+
+// moveMarks folds an operator that only moves elements once more, with the marks of its first
+// count inputs in place of their values.
+func (o *operator) moveMarks(count int) []bool {
+	again := &operator{im: o.im, node: o.node, allowDynamic: true}
+	for i, name := range o.node.GetInput()[:count] {
+		shape := o.im.constant[name].Shape
+		again.overrides = append(again.overrides, onnx.Tensor{Shape: shape, I64: fill(size(shape), func(at int) int64 { return int64(flag(o.isDynamic(i, at))) })})
+	}
+	again.readAttributes()
+	moved := folders()[o.node.GetOpType()](again).I64
+	return fill(len(moved), func(at int) bool { return moved[at] != 0 })
+}

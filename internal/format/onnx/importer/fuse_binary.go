@@ -1,0 +1,86 @@
+package importer
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// scikit-learn computes the probabilities of two classes from one number x in several ways,
+// which all equal the softmax of (0, x):
+//
+//	(1 - sigmoid(x), sigmoid(x))                   MLPClassifier
+//	sigmoid((-x, x))                               LogisticRegression
+//	s / sum(|s|) with s = sigmoid((-x, x))         LogisticRegression of float64
+//
+// One node replaces the first and the last before the graph is read.
+
+// twoClasses is the operator of that node. It reads x or (-x, x), the output of a dense layer;
+// its attribute width says which.
+const twoClasses = "two classes"
+
+// joinTwoClasses replaces the nodes that compute the scores in one of these ways.
+func (im *importer) joinTwoClasses(producers map[string]*pb.NodeProto, scores string) {
+	last := producers[scores]
+	in := last.GetInput()
+	if len(in) != 2 {
+		return
+	}
+	first, second := producers[in[0]], producers[in[1]]
+	var sigmoid *pb.NodeProto
+	width := 1
+	switch {
+	case isOp(last, "Concat", 2, "axis") && onFeatureAxis(last) && isOp(first, "Sub", 2) && first.GetInput()[1] == in[1]:
+		if one, _ := im.scalar(first.GetInput()[0], 2); one == 1 {
+			sigmoid = second
+		}
+	case isOp(last, "Div", 2) && im.reducesAxis(second, "ReduceSum", 1, -1):
+		if abs := producers[second.GetInput()[0]]; isOp(abs, "Abs", 1) && abs.GetInput()[0] == in[0] {
+			sigmoid, width = first, 2
+		}
+	}
+	if !isOp(sigmoid, "Sigmoid", 1) {
+		return
+	}
+	im.nodes[slices.Index(im.nodes, last)] = &pb.NodeProto{OpType: twoClasses, Name: last.GetName(), Input: sigmoid.GetInput(), Output: last.GetOutput(),
+		Attribute: []*pb.AttributeProto{onnx.AttrInt("width", width)}}
+}
+
+// twoClasses makes the dense layer that returns x return (0, x), and adds the softmax.
+func (o *operator) twoClasses() {
+	x, width := o.variable(0), []int{o.int("width", 1)}
+	if o.err != nil {
+		return
+	}
+	if !x.exclusive || o.im.layers[x.layer].Kind != "dense" || !slices.Equal(x.layerShape, width) || !slices.Equal(x.value.Shape, width) {
+		o.failf("it makes the probabilities of two classes of something else than the output of a dense layer")
+		return
+	}
+	for i, t := range o.im.layers[x.layer].tensors {
+		if x.layerShape[0] == 1 {
+			t.Shape = slices.Clone(t.Shape)
+			t.Shape[0], t.F32 = 2, append(make([]float32, len(t.F32)), t.F32...)
+		} else if !opposite(t) {
+			o.failf("its two scores are not opposite")
+			return
+		}
+		o.im.layers[x.layer].tensors[i] = secondOnly(t)
+	}
+	o.im.layers[x.layer].Fields["units"] = int64(2)
+	x.layerShape, x.value.Shape = []int{2}, []int{2}
+	o.emit("softmax", nil, nil, x)
+}
+
+// opposite reports whether the two rows of a weight or bias differ only in sign.
+func opposite(t onnx.Tensor) bool {
+	n := len(t.F32) / 2
+	return len(t.Shape) > 0 && t.Shape[0] == 2 && slices.EqualFunc(t.F32[:n], t.F32[n:], func(a, b float32) bool { return a == -b })
+}
+
+// secondOnly returns a weight or bias of two rows with zeros in the first one.
+func secondOnly(t onnx.Tensor) onnx.Tensor {
+	n := len(t.F32) / 2
+	t.F32 = append(make([]float32, n), t.F32[n:]...)
+	return t
+}

@@ -1,0 +1,309 @@
+package importer
+
+import (
+	"bytes"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// To recognize a layer that takes several operators, the importer guesses it from the first
+// ones, writes that layer itself and compares the result with the file.
+
+// candidate is a layer that may start at an operator, with the names of its inputs.
+type candidate struct {
+	node nn.Node
+	in   []string
+}
+
+// matchTemplate reads the operators from i on if several of them make up one layer. It returns
+// their number, or 0.
+func (im *importer) matchTemplate(i int) (int, error) {
+	for _, g := range im.candidates(i) {
+		variables := make([]variable, len(g.in))
+		values := make([]nn.Value, len(g.in))
+		known := true
+		for j, name := range g.in {
+			f, ok := im.variables[name]
+			known = known && ok && f.column < 0 && f.batchFirst()
+			variables[j], values[j] = f, f.value
+		}
+		if !known {
+			continue
+		}
+		args, fitted, err := nn.FitLayer(g.node, im.net.Input, values...)
+		if err != nil {
+			continue
+		}
+		t := &template{Template: exporter.NewTemplate(g.node.Kind, args, fitted, values), kind: g.node.Kind, bound: map[string]string{}}
+		if !t.matches(im, im.nodes[i:], g.in) || !im.closed(fill(len(t.Nodes), func(at int) int { return i + at })) {
+			continue
+		}
+		for j := range variables {
+			if variables[j], err = im.ordered(variables[j]); err != nil {
+				return 0, im.fail(im.nodes[i], "%v", err)
+			}
+		}
+		tensors, sources := t.tensors(im)
+		out, err := im.add(t.title, g.node, tensors, sources, variables...)
+		if err != nil {
+			return 0, im.fail(im.nodes[i], "%v", err)
+		}
+		im.define(t.bound[t.Output], out)
+		return len(t.Nodes), nil
+	}
+	return 0, nil
+}
+
+// template is a guessed layer as the exporter writes it, with placeholder names.
+type template struct {
+	exporter.Template
+	kind  string
+	bound map[string]string // from names in the template to names in the file
+	title string
+}
+
+// matches reports whether the nodes begin with the template, and binds its names to theirs.
+func (t *template) matches(im *importer, nodes []*pb.NodeProto, in []string) bool {
+	written := t.Nodes
+	if len(nodes) < len(written) {
+		return false
+	}
+	t.bound[t.Tokens] = im.input
+	for i, name := range in {
+		t.bound[t.Inputs[i]] = name
+	}
+	for i, want := range written {
+		got := nodes[i]
+		if got.GetOpType() != want.GetOpType() || got.GetDomain() != "" || len(got.GetInput()) != len(want.GetInput()) ||
+			len(got.GetOutput()) != len(want.GetOutput()) || !equalAttributes(got.GetAttribute(), want.GetAttribute()) {
+			return false
+		}
+		for j, name := range want.GetInput() {
+			if !t.same(im, name, got.GetInput()[j]) {
+				return false
+			}
+		}
+		for j, name := range want.GetOutput() {
+			if (name == "") != (got.GetOutput()[j] == "") {
+				return false
+			}
+			t.bound[name] = got.GetOutput()[j]
+		}
+		t.title = got.GetName()
+	}
+	return true
+}
+
+// same reports whether an input in the template can be the given one in the file.
+func (t *template) same(im *importer, want, got string) bool {
+	if bound, ok := t.bound[want]; ok {
+		return bound == got
+	}
+	i := slices.IndexFunc(t.Constants, func(c onnx.Tensor) bool { return c.Name == want })
+	c, ok := im.constant[got]
+	if i < 0 || !ok || im.dynamic[got] != nil {
+		return want == "" && got == ""
+	}
+	t.bound[want] = got
+	ours := t.Constants[i]
+	_, isWeight := exporter.WeightName(ours)
+	return slices.Equal(ours.Shape, c.Shape) && (isWeight || bytes.Equal(onnx.Encode(ours).GetRawData(), onnx.Encode(c).GetRawData()))
+}
+
+func equalAttributes(a, b []*pb.AttributeProto) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for _, x := range a {
+		if !slices.ContainsFunc(b, func(y *pb.AttributeProto) bool { return proto.Equal(x, y) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// tensors returns the weights in the file under the names of the layer, and as they are.
+func (t *template) tensors(im *importer) (out, sources []onnx.Tensor) {
+	c, recurrent := exporter.Cells()[t.kind]
+	for _, ours := range t.Constants {
+		if name, ok := exporter.WeightName(ours); ok {
+			w := im.constant[t.bound[ours.Name]]
+			sources = append(sources, w)
+			w.Name = name
+			out = append(out, w)
+		}
+	}
+	if recurrent {
+		return splitGates(c, out), sources
+	}
+	return out, sources
+}
+
+// splitGates converts the tensors of a recurrent operator to those of its layer.
+func splitGates(c exporter.Cell, joined []onnx.Tensor) []onnx.Tensor {
+	parts := map[string][]string{"W": {"weight_ih"}, "R": {"weight_hh"}, "B": {"bias_ih", "bias_hh"}}
+	var out []onnx.Tensor
+	for _, t := range joined {
+		names := parts[t.Name]
+		each := len(t.F32) / t.Shape[0] / len(names)
+		shape := slices.Clone(t.Shape[1:])
+		shape[0] /= len(names)
+		for i := range t.Shape[0] * len(names) {
+			theirs := t.F32[i*each:][:each]
+			ours := make([]float32, each)
+			n := each / len(c.GateOrder)
+			for at, g := range c.GateOrder {
+				copy(ours[g*n:][:n], theirs[at*n:][:n])
+			}
+			out = append(out, onnx.Tensor{Name: names[i%len(names)] + []string{"_l0", "_l0_reverse"}[i/len(names)], Shape: shape, F32: ours})
+		}
+	}
+	return out
+}
+
+// candidates returns the layers that may start at operator i.
+func (im *importer) candidates(i int) []candidate {
+	n := im.nodes[i]
+	in := n.GetInput()
+	if len(in) == 0 {
+		return nil
+	}
+	plain := func(kind string, names ...string) []candidate { return []candidate{{nn.Node{Kind: kind}, names}} }
+	switch n.GetOpType() {
+	case "Mul":
+		return plain("dot", in...)
+	case "Slice":
+		if im.m.Producer == exporter.Producer { // for others it is a slice
+			return plain("gaussian_sample", in[0])
+		}
+	case "ReduceMean", "ReduceMax", "Gather":
+		if im.m.Producer == exporter.Producer { // others reduce and gather along any axis
+			return sequencePoolCandidates(in[0])
+		}
+	case "Reshape":
+		return im.groupNormCandidates(i)
+	case "Transpose":
+		return append(im.attentionCandidates(i), im.recurrentCandidates(i)...)
+	}
+	return nil
+}
+
+// findAhead returns the first operator of one of the kinds within the lookahead of i, or nil.
+func (im *importer) findAhead(i int, kinds ...string) *pb.NodeProto {
+	for _, n := range im.nodes[i:min(i+lookahead, len(im.nodes))] {
+		if slices.Contains(kinds, n.GetOpType()) {
+			return n
+		}
+	}
+	return nil
+}
+
+// paddings returns the padding tokens that a layer may ignore: none (-1), and the one that an
+// Equal within the lookahead compares with.
+func (im *importer) paddings(i int) []int64 {
+	out := []int64{-1}
+	if n := im.findAhead(i, "Equal"); n != nil && len(n.GetInput()) == 2 {
+		if t := im.constant[n.GetInput()[1]]; len(t.I64) == 1 {
+			out = append(out, t.I64[0])
+		}
+	}
+	return out
+}
+
+func attributeOf(n *pb.NodeProto, name string) *pb.AttributeProto {
+	for _, a := range n.GetAttribute() {
+		if a.GetName() == name {
+			return a
+		}
+	}
+	return nil
+}
+
+func sequencePoolCandidates(x string) (out []candidate) {
+	for _, kind := range []string{"mean", "max", "first", "last"} {
+		out = append(out, candidate{nn.Node{Kind: "sequence_pool", Fields: map[string]any{"kind": kind}}, []string{x}})
+	}
+	return out
+}
+
+func (im *importer) groupNormCandidates(i int) []candidate {
+	n := im.findAhead(i, "InstanceNormalization")
+	if n == nil || len(n.GetInput()) != 3 {
+		return nil
+	}
+	fields := map[string]any{"groups": int64(len(im.constant[n.GetInput()[1]].F32))}
+	if a := attributeOf(n, "epsilon"); a != nil {
+		fields["epsilon"] = decimal(a.GetF())
+	}
+	return []candidate{{nn.Node{Kind: "group_norm", Fields: fields}, im.nodes[i].GetInput()[:1]}}
+}
+
+// attentionCandidates reads the number of heads from the shape of q, k and v. It guesses a mask
+// only if the file has one: masks grow with the square of the steps.
+func (im *importer) attentionCandidates(i int) []candidate {
+	if i+1 >= len(im.nodes) || im.nodes[i+1].GetOpType() != "MatMul" {
+		return nil
+	}
+	shape := im.findAhead(i, "Reshape")
+	if shape == nil || len(shape.GetInput()) != 2 {
+		return nil
+	}
+	dims := im.constant[shape.GetInput()[1]].I64
+	if len(dims) != 5 || dims[3] < 1 || dims[1] < 1 || dims[1] > 1<<15 {
+		return nil
+	}
+	masked := slices.ContainsFunc(im.nodes[i:min(i+lookahead, len(im.nodes))], func(n *pb.NodeProto) bool {
+		return slices.ContainsFunc(n.GetInput(), func(name string) bool { return len(im.constant[name].U8) == int(dims[1]*dims[1]) })
+	})
+	var out []candidate
+	for _, causal := range []bool{false, true} {
+		for _, padding := range im.paddings(i) {
+			fields := map[string]any{"heads": dims[3]}
+			if causal {
+				fields["causal"] = true
+			}
+			if padding >= 0 {
+				fields["padding"] = padding
+			}
+			if masked || !causal && padding < 0 {
+				out = append(out, candidate{nn.Node{Kind: "attention", Fields: fields}, im.nodes[i+1].GetInput()[:1]})
+			}
+		}
+	}
+	return out
+}
+
+func (im *importer) recurrentCandidates(i int) []candidate {
+	n := im.findAhead(i, "RNN", "LSTM", "GRU")
+	if n == nil {
+		return nil
+	}
+	var out []candidate
+	for kind, c := range exporter.Cells() {
+		if c.Op != n.GetOpType() {
+			continue
+		}
+		for _, output := range []string{"all", "last"} {
+			for _, padding := range im.paddings(i) {
+				fields := map[string]any{"units": attributeOf(n, "hidden_size").GetI()}
+				if output == "last" {
+					fields["output"] = output
+				}
+				if string(attributeOf(n, "direction").GetS()) == "bidirectional" {
+					fields["bidirectional"] = true
+				}
+				if padding >= 0 {
+					fields["padding"] = padding
+				}
+				out = append(out, candidate{nn.Node{Kind: kind, Fields: fields}, im.nodes[i].GetInput()[:1]})
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,167 @@
+package importer
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// ErrDynamicShape means that a file leaves the shape of a record open, as for images of any size.
+// Pass the shape to Import.
+var ErrDynamicShape = errors.New("the file leaves the size of a record open")
+
+// findInput finds the input of the network, and the shape and type of its records.
+func (im *importer) findInput(record []int) error {
+	var inputs []*pb.ValueInfoProto
+	for _, in := range im.m.Graph.GetInput() {
+		if _, known := im.constant[in.GetName()]; !known {
+			inputs = append(inputs, in)
+		}
+	}
+	if len(inputs) > 1 {
+		return im.joinColumns(inputs)
+	}
+	if len(inputs) != 1 {
+		return onnx.Malformed("it has no input")
+	}
+	im.input = inputs[0].GetName()
+	tensor := inputs[0].GetType().GetTensorType()
+	dims := tensor.GetShape().GetDim()
+	im.batchSize, im.dynamicBatch = symbolicBatch, true
+	if len(dims) > 0 && dims[0].GetDimValue() > 0 && dims[0].GetDimValue() <= maxRecord {
+		im.batchSize, im.dynamicBatch = int(dims[0].GetDimValue()), false
+	}
+	shape, err := im.recordShape(dims, record)
+	if err != nil {
+		return err
+	}
+	im.simplifyLookups()
+	v := nn.Value{Shape: shape}
+	if v.Tokens, err = im.vocabulary(pb.TensorProto_DataType(tensor.GetElemType())); err != nil {
+		return err
+	}
+	f := variable{layer: -1, value: v, layerShape: v.Shape, column: -1}
+	if im.isImage(shape) {
+		f.channelsLast = true
+		v.Shape = f.channelsFirst().value.Shape
+		f.layerShape = v.Shape
+	}
+	im.net.Input, im.variables[im.input] = v, f
+	return nil
+}
+
+// joinColumns finds the input of a network that has one input for each column of a table, as
+// scikit-learn writes pipelines with named columns. The first node joins them into records.
+func (im *importer) joinColumns(inputs []*pb.ValueInfoProto) error {
+	names := fill(len(inputs), func(i int) string { return inputs[i].GetName() })
+	at := slices.IndexFunc(im.nodes, func(n *pb.NodeProto) bool {
+		joins := n.GetOpType() == "Concat" && onFeatureAxis(n) || n.GetOpType() == "FeatureVectorizer"
+		return joins && slices.Equal(slices.Sorted(slices.Values(n.GetInput())), slices.Sorted(slices.Values(names)))
+	})
+	for _, in := range inputs {
+		tensor := in.GetType().GetTensorType()
+		dims, kind := tensor.GetShape().GetDim(), pb.TensorProto_DataType(tensor.GetElemType())
+		if number := kind == pb.TensorProto_FLOAT || kind == pb.TensorProto_DOUBLE || kind == pb.TensorProto_INT64; at < 0 || len(dims) != 2 || dims[1].GetDimValue() != 1 || !number {
+			return onnx.Malformed("it has %d inputs, %s; a network has one, or columns of numbers that it joins first", len(inputs), strings.Join(names, ", "))
+		}
+	}
+	im.net.Columns = im.nodes[at].GetInput()
+	im.input, im.batchSize, im.dynamicBatch = im.nodes[at].GetOutput()[0], symbolicBatch, true
+	im.nodes = slices.Delete(slices.Clone(im.nodes), at, at+1)
+	im.net.Input = nn.Value{Shape: []int{len(inputs)}}
+	im.variables[im.input] = variable{layer: -1, value: im.net.Input, layerShape: im.net.Input.Shape, column: -1}
+	return nil
+}
+
+// recordShape returns the shape of a record: that of the file, or the given one where the
+// file leaves it open.
+func (im *importer) recordShape(dims []*pb.TensorShapeProto_Dimension, given []int) ([]int, error) {
+	if len(dims) == 0 && given == nil {
+		return nil, onnx.Malformed("input %q has no batch axis", im.input)
+	}
+	if len(dims) == 0 {
+		dims = make([]*pb.TensorShapeProto_Dimension, len(given)+1)
+	}
+	words, fits, open := []string{}, given == nil || len(given) == len(dims)-1, false
+	shape := make([]int, len(dims)-1)
+	for i, d := range dims[1:] {
+		n := d.GetDimValue()
+		switch {
+		case n < 1:
+			words, open = append(words, "?"), true
+		default:
+			words = append(words, fmt.Sprint(n))
+		}
+		if fits && given != nil && (n < 1 || n == int64(given[i])) {
+			n = int64(given[i])
+		} else if given != nil {
+			fits = false
+		}
+		shape[i] = int(min(n, maxRecord+1))
+	}
+	switch {
+	case !fits:
+		return nil, onnx.Malformed("input %q reads records of %s, not of %v", im.input, strings.Join(words, "x"), given)
+	case open && given == nil:
+		return nil, fmt.Errorf("%w: input %q reads records of %s: %w", onnx.ErrFormat, im.input, strings.Join(words, "x"), ErrDynamicShape)
+	case slices.ContainsFunc(shape, func(d int) bool { return d < 1 || d > maxRecord }) || !bounded(shape):
+		return nil, onnx.Malformed("input %q has records of shape %v; expected 1 to %d numbers", im.input, shape, maxRecord)
+	}
+	return shape, nil
+}
+
+// bounded reports whether a record of positive axes has at most maxRecord numbers.
+func bounded(shape []int) bool {
+	n := 1
+	for _, d := range shape {
+		if n > maxRecord/d {
+			return false
+		}
+		n *= d
+	}
+	return true
+}
+
+// vocabulary returns the number of tokens that the input can be, or 0 if it is numbers. An
+// input is tokens if it selects rows of a table of vectors, whatever its type.
+func (im *importer) vocabulary(kind pb.TensorProto_DataType) (int, error) {
+	rows, only := 0, true
+	number := false // the input is integers that the file takes for numbers
+	for _, n := range im.nodes {
+		if table := im.table(n); table.F32 != nil && rows == 0 {
+			rows = table.Shape[0]
+		} else if slices.Contains(n.GetInput(), im.input) && (table.F32 == nil || n.GetInput()[1] != im.input) {
+			only = false
+			number = number || n.GetOpType() == "Cast" || n.GetDomain() == mlDomain
+		}
+	}
+	switch kind {
+	case pb.TensorProto_FLOAT, pb.TensorProto_DOUBLE:
+		if only {
+			return rows, nil
+		}
+		return 0, nil
+	case pb.TensorProto_INT64, pb.TensorProto_INT32:
+		if rows == 0 && !number {
+			return 0, onnx.Malformed("input %q is integers, but no Gather reads a table of vectors by them", im.input)
+		}
+		return rows, nil
+	}
+	return 0, onnx.Malformed("input %q is of type %v; networks read numbers or tokens", im.input, kind)
+}
+
+// table returns the constant table of vectors that a Gather reads, or an empty tensor.
+func (im *importer) table(n *pb.NodeProto) onnx.Tensor {
+	if n.GetOpType() != "Gather" || len(n.GetInput()) != 2 {
+		return onnx.Tensor{}
+	}
+	if t := im.constant[n.GetInput()[0]]; len(t.Shape) == 2 {
+		return t
+	}
+	return onnx.Tensor{}
+}

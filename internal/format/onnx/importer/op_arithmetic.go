@@ -1,0 +1,246 @@
+package importer
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// constantInput returns which of the two inputs is a constant, or -1.
+func (o *operator) constantInput() int {
+	o.int("broadcast", 0) // of version 6; later ones decide by the shapes
+	if len(o.node.GetInput()) != 2 {
+		o.failf("it has %d inputs", len(o.node.GetInput()))
+		return -1
+	}
+	return slices.IndexFunc(o.node.GetInput(), func(name string) bool { _, ok := o.im.constant[name]; return ok })
+}
+
+// operands returns input i and the constant that it is combined with. Before version 7 the
+// attribute axis said which axis of x the first one of the constant belongs to.
+func (o *operator) operands(i, constant int) (x variable, t onnx.Tensor) {
+	x, t = o.input(i), o.constant(constant)
+	o.sources = append(o.sources, t)
+	for axis := o.int("axis", -1); axis >= 0 && len(t.Shape) <= len(x.value.Shape)-axis; {
+		t.Shape = append(slices.Clone(t.Shape), 1)
+	}
+	if len(t.Shape) > len(o.im.batchShape(x)) {
+		o.failf("its constant of shape %v adds axes to %s", t.Shape, o.im.formatShape(o.im.batchShape(x)))
+	}
+	// Channels may stay the last axis if the constant is one number, or one for each.
+	if axis, ok := channels(x.value.Shape, t.Shape); !x.channelsLast || !x.batchFirst() || !ok || len(t.F32) != 1 && axis != len(x.value.Shape)-1 {
+		x = o.variable(i)
+	}
+	return x, t
+}
+
+// add adds two values, a bias to the layer before, positions, or a constant to each channel.
+func (o *operator) add() {
+	known := o.constantInput()
+	if o.err != nil || known < 0 {
+		o.emit("add", nil, nil, o.variable(0), o.variable(1))
+		return
+	}
+	x, t := o.operands(1-known, known)
+	if o.err != nil || o.addBias(x, t) {
+		return
+	}
+	if shape := x.value.Shape; len(shape) == 2 && len(t.Shape) >= 2 && slices.Equal(t.Shape[len(t.Shape)-2:], shape) && size(t.Shape) == size(shape) {
+		fields := map[string]any{}
+		if !isParameter(t) {
+			freeze(fields)
+		}
+		t.Name, t.Shape = "weight", shape
+		o.emit("positions", fields, []onnx.Tensor{t}, o.variable(1-known))
+		return
+	}
+	o.setOutput(o.scale(x, false, scalarTensor(1), t))
+}
+
+func (o *operator) sum() { o.emit("add", nil, nil, fill(len(o.node.GetInput()), o.variable)...) }
+
+// sub subtracts a constant, or subtracts from one.
+func (o *operator) sub() {
+	known := o.constantInput()
+	if o.err == nil && known == 0 {
+		x, t := o.operands(1, 0)
+		o.setOutput(o.scale(x, false, scalarTensor(-1), t))
+		return
+	}
+	x, t := o.operands(0, 1)
+	o.setOutput(o.scale(x, false, scalarTensor(1), scaled(t, func(v float32) float32 { return -v })))
+}
+
+func (o *operator) mul() {
+	known := o.constantInput()
+	if o.err != nil || known < 0 {
+		o.emit("multiply", nil, nil, o.variable(0), o.variable(1))
+		return
+	}
+	x, t := o.operands(1-known, known)
+	o.setOutput(o.scale(x, isParameter(t), t))
+}
+
+// div divides by a constant.
+func (o *operator) div() {
+	o.constantInput()
+	x, t := o.operands(0, 1)
+	if slices.ContainsFunc(t.F32, func(v float32) bool { return math.IsInf(float64(1/v), 0) }) {
+		o.failf("it divides by zero, or by a number too small to have a reciprocal")
+	}
+	o.setOutput(o.scale(x, false, scaled(t, func(v float32) float32 { return 1 / v })))
+}
+
+func scalarTensor(v float32) onnx.Tensor { return onnx.Tensor{Shape: []int{}, F32: []float32{v}} }
+
+func scaled(t onnx.Tensor, f func(float32) float32) onnx.Tensor {
+	if t.F32 != nil {
+		t.F32 = fill(len(t.F32), func(i int) float32 { return f(t.F32[i]) })
+	}
+	return t
+}
+
+// addBias gives the layer before a bias, if it has none and nothing else reads its output.
+func (o *operator) addBias(x variable, t onnx.Tensor) bool {
+	if !x.exclusive || x.channelsLast || t.F32 == nil {
+		return false
+	}
+	before := o.im.layers[x.layer]
+	biased, given := before.Fields["bias"].(bool)
+	if before.Kind != "scale" && !given || biased {
+		return false
+	}
+	// Only PyTorch names the bias of a dense layer or a convolution reliably.
+	if trained := isParameter(t) || before.Kind != "scale" && !o.im.fromPyTorch(); trained == before.frozen() {
+		return false
+	}
+	axis, ok := channels(x.value.Shape, t.Shape)
+	own := 0 // the axis of the channels in what the layer gives
+	switch before.Kind {
+	case "dense":
+		own = len(x.layerShape) - 1
+	case "scale":
+		axis, _ := before.Fields["axis"].(int64)
+		own = int(axis)
+	}
+	n := x.layerShape[own]
+	// The same elements are meant if as many follow the axis as follow it in the layer.
+	if !ok || len(t.F32) != n || x.value.Shape[axis] != n || size(x.value.Shape[axis+1:]) != size(x.layerShape[own+1:]) {
+		return false
+	}
+	delete(before.Fields, "bias")
+	if before.Kind == "scale" {
+		before.Fields["bias"] = true
+	}
+	if o.module = module(t.Name); o.module != "" && o.title() == o.module { // more telling than the name of a product
+		delete(o.im.named, before.Name)
+		before.Name = o.im.uniqueName(o.module)
+	}
+	before.sources = append(before.sources, t)
+	before.params = append(before.params, nn.Param{Name: "bias"})
+	before.tensors = append(before.tensors, onnx.Tensor{Name: "bias", Shape: []int{n}, F32: t.F32})
+	o.setOutput(x)
+	return true
+}
+
+// channels returns the axis of a record along which a constant varies. All its other axes
+// must have length 1 or be missing at the front.
+func channels(record, constant []int) (axis int, ok bool) {
+	for len(constant) > len(record) && constant[0] == 1 {
+		constant = constant[1:]
+	}
+	if len(constant) > len(record) {
+		return 0, false
+	}
+	ahead := len(record) - len(constant)
+	axis = -1
+	for i, d := range constant {
+		switch {
+		case d == 1:
+		case axis >= 0 || d != record[ahead+i]:
+			return 0, false
+		default:
+			axis = ahead + i
+		}
+	}
+	return max(axis, 0), len(record) > 0
+}
+
+// scale multiplies each channel by a constant and may add another. The layer is frozen unless
+// trained is set and the weight has one element for each channel.
+func (o *operator) scale(x variable, trained bool, weight onnx.Tensor, bias ...onnx.Tensor) variable {
+	if o.err != nil {
+		return variable{}
+	}
+	shape, last := x.value.Shape, x.channelsLast
+	if len(shape) == 0 {
+		x.value.Shape = []int{1}
+	}
+	axis, tensors := 0, append([]onnx.Tensor{weight}, bias...)
+	for i, t := range tensors {
+		at, ok := channels(x.value.Shape, t.Shape)
+		if !ok || t.F32 == nil {
+			o.failf("its constant of shape %v does not belong to an axis of the records, %v", t.Shape, shape)
+			return variable{}
+		}
+		if len(t.F32) > 1 {
+			axis = at
+		}
+		tensors[i].Name = []string{"weight", "bias"}[i]
+	}
+	if x.channelsLast {
+		x, axis = x.channelsFirst(), 0
+	}
+	n := x.value.Shape[axis]
+	if axis == 0 && len(x.layerShape) > 0 && x.layerShape[0] == n {
+		x.value.Shape = x.layerShape
+	}
+	for i, t := range tensors {
+		if len(t.F32) == 1 {
+			tensors[i].F32 = slices.Repeat(t.F32, n)
+		}
+		tensors[i].Shape = []int{n}
+	}
+	fields := map[string]any{}
+	setUnless(fields, "axis", int64(axis), int64(0))
+	setUnless(fields, "bias", len(bias) > 0, false)
+	if !trained || len(weight.F32) != n {
+		freeze(fields)
+	}
+	f := o.layer("scale", fields, tensors, x)
+	f.value.Shape, f.channelsLast = shape, last
+	return f
+}
+
+// scope returns the PyTorch name of the layer that a node belongs to: layer1.0.conv1 for the
+// node /layer1/layer1.0/conv1/Conv, because PyTorch repeats the name of a list in those of its
+// layers. It returns other names unchanged.
+func scope(node string) string {
+	steps := strings.Split(node, "/")
+	if steps[0] != "" || len(steps) < 3 {
+		return node
+	}
+	var names []string
+	for _, step := range steps[1 : len(steps)-1] {
+		if n := len(names); n > 0 && strings.HasPrefix(step, names[n-1]+".") {
+			names[n-1] = step
+		} else {
+			names = append(names, step)
+		}
+	}
+	return strings.Join(names, ".")
+}
+
+// module returns the PyTorch name of the layer that a weight or bias belongs to, or "" for
+// other constants.
+func module(constant string) string {
+	for _, of := range []string{".weight", ".bias"} {
+		if name, ok := strings.CutSuffix(constant, of); ok {
+			return name
+		}
+	}
+	return ""
+}

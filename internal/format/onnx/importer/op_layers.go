@@ -1,0 +1,269 @@
+package importer
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+)
+
+// readers maps each operator to the method that turns it into a layer.
+func readers() map[string]func(*operator) {
+	same := func(kind string) func(*operator) {
+		return func(o *operator) { o.elementwise(kind, nil) }
+	}
+	return map[string]func(*operator){
+		"Conv": (*operator).conv, "ConvTranspose": (*operator).convTranspose,
+		"Gemm": (*operator).gemm, "MatMul": (*operator).matMul,
+		"Add": (*operator).add, "Sum": (*operator).sum, "Sub": (*operator).sub, "Mul": (*operator).mul, "Div": (*operator).div,
+		"BatchNormalization": (*operator).batchNorm, "LayerNormalization": (*operator).layerNorm, "InstanceNormalization": (*operator).instanceNorm,
+		"MaxPool":           func(o *operator) { o.pool("max_pool") },
+		"AveragePool":       func(o *operator) { o.pool("avg_pool") },
+		"GlobalAveragePool": func(o *operator) { o.globalPool("global_avg_pool") },
+		"GlobalMaxPool":     func(o *operator) { o.globalPool("global_max_pool") },
+		"ReduceMean":        (*operator).reduce, "ReduceMax": (*operator).reduce, "ReduceSum": (*operator).reduce,
+		"Resize": (*operator).resize, "Upsample": (*operator).resize,
+		"Shape": (*operator).shape, "Flatten": (*operator).flatten, "Reshape": (*operator).reshape,
+		"Squeeze":   func(o *operator) { o.squeeze(false) },
+		"Unsqueeze": func(o *operator) { o.squeeze(true) },
+		"Transpose": (*operator).transpose, "Pad": (*operator).pad, "Gather": (*operator).gather,
+		"Concat": (*operator).concat, "Tile": (*operator).tile, "Slice": (*operator).slice, "Split": (*operator).split,
+		"SplitToSequence": (*operator).splitToSequence, "SequenceAt": (*operator).sequenceAt,
+		"Dropout": (*operator).dropout, "Identity": func(o *operator) { o.setOutput(o.input(0)) }, "Cast": (*operator).cast,
+		"LSTM": (*operator).recurrent, "GRU": (*operator).recurrent, "RNN": (*operator).recurrent,
+		"LinearClassifier": (*operator).linearClassifier, "LinearRegressor": (*operator).linearRegressor,
+		"Scaler": (*operator).scaler, "ArrayFeatureExtractor": (*operator).selectFeatures, "Normalizer": (*operator).normalizer, twoClasses: (*operator).twoClasses,
+		"Softmax": func(o *operator) { o.softmax("softmax") }, "LogSoftmax": func(o *operator) { o.softmax("log_softmax") }, "Clip": (*operator).clip,
+		"Relu": same("relu"), "Sigmoid": same("sigmoid"), "Tanh": same("tanh"), "Softplus": same("softplus"), "HardSwish": same("hard_swish"),
+		"Swish": (*operator).swish, "CastLike": (*operator).castLike,
+		"HardSigmoid": (*operator).hardSigmoid, "Gelu": (*operator).gelu,
+		"LeakyRelu": func(o *operator) { o.slope("leaky_relu", "slope", 0.01) },
+		"Elu":       func(o *operator) { o.slope("elu", "alpha", 1) },
+	}
+}
+
+// elementwise adds a layer that works with any shape and order of axes. It reads the output
+// of the layer before as it is; the next operator still sees the shape of the file.
+func (o *operator) elementwise(kind string, fields map[string]any) {
+	x := o.input(0)
+	y := x
+	x.value.Shape, x.channelsLast = x.layerShape, false
+	if f := o.layer(kind, fields, nil, x); o.err == nil {
+		y.layer, y.value.Tokens, y.layerShape, y.states, y.exclusive = f.layer, f.value.Tokens, f.layerShape, false, true
+		o.setOutput(y)
+	}
+}
+
+func (o *operator) hardSigmoid() {
+	alpha, fields := o.float("alpha", 0.2), map[string]any{}
+	if beta := o.float("beta", 0.5); beta != 0.5 {
+		o.failf("its beta is %v; only 0.5 is supported", beta)
+	}
+	setUnless(fields, "slope", decimal(alpha), decimal(1./6))
+	o.elementwise("hard_sigmoid", fields)
+}
+
+func (o *operator) swish() {
+	if alpha := o.float("alpha", 1); alpha != 1 {
+		o.failf("its alpha is %v; only 1 is supported", alpha)
+	}
+	o.elementwise("silu", nil)
+}
+
+// castLike converts a constant or a value to the type of another, which must be a float.
+func (o *operator) castLike() {
+	if len(o.node.GetInput()) != 2 {
+		o.failf("it needs two inputs")
+		return
+	}
+	in := o.node.GetInput()
+	if like, ok := o.im.variables[in[1]]; like.value.Tokens > 0 || !ok && o.im.constant[in[1]].F32 == nil {
+		o.failf("it converts to a type other than float")
+	}
+	if _, known := o.im.constant[in[0]]; !known {
+		o.setOutput(o.input(0))
+		return
+	}
+	o.im.constant[o.node.GetOutput()[0]] = floats32(o.constant(0))
+}
+
+func (o *operator) gelu() {
+	if how := o.string("approximate", "none"); how != "none" {
+		o.failf("it is the approximation %q; only the exact function is supported", how)
+	}
+	o.elementwise("gelu", nil)
+}
+
+// slope adds an activation whose attribute alpha is a field of the layer.
+func (o *operator) slope(kind, field string, fallback float32) {
+	alpha, fields := o.float("alpha", fallback), map[string]any{}
+	if alpha < 0 {
+		o.failf("its alpha is %v; a negative one is not supported", alpha)
+	}
+	setUnless(fields, field, decimal(alpha), decimal(fallback))
+	o.elementwise(kind, fields)
+}
+
+// rows returns x as a matrix whose rows are its last axis, or as a vector.
+func (o *operator) rows(x variable) variable {
+	shape := x.value.Shape
+	if len(shape) < 2 {
+		return x
+	}
+	n := shape[len(shape)-1]
+	if g := x.layerShape; len(g) == 2 && g[1] == n {
+		x.value.Shape = g
+	} else if len(shape) > 2 {
+		x.value.Shape = []int{size(shape) / n, n}
+	}
+	return x
+}
+
+func (o *operator) dense(w onnx.Tensor, bias ...onnx.Tensor) {
+	x := o.variable(0)
+	if o.err != nil {
+		return
+	}
+	if len(w.Shape) != 2 || len(x.value.Shape) == 0 {
+		o.failf("it multiplies %s by weights of shape %v", o.im.formatShape(o.im.batchShape(x)), w.Shape)
+		return
+	}
+	shape := slices.Clone(x.value.Shape)
+	fields := map[string]any{"units": int64(w.Shape[0])}
+	setUnless(fields, "bias", len(bias) > 0, true)
+	if f := o.layer("dense", fields, append([]onnx.Tensor{w}, bias...), o.rows(x)); o.err == nil {
+		shape[len(shape)-1] = w.Shape[0]
+		o.setOutputShape(f, shape)
+	}
+}
+
+// wantLastAxis refuses any attribute axis but the last axis of a record.
+func (o *operator) wantLastAxis(x variable, fallback int) {
+	if axis, last := o.int("axis", fallback), len(x.value.Shape); last == 0 || axis != -1 && axis != last {
+		o.failf("its axis is %d; only the last axis of a record is supported", axis)
+	}
+}
+
+// layerNorm normalizes over the last axis.
+func (o *operator) layerNorm() {
+	x := o.variable(0)
+	o.wantLastAxis(x, -1)
+	o.want("stash_type", 1)
+	weight := o.weight(1, "weight")
+	bias := onnx.Tensor{Name: "bias", Shape: weight.Shape, F32: make([]float32, len(weight.F32))}
+	if o.has(2) {
+		bias = o.weight(2, "bias")
+	}
+	if f := o.layer("layer_norm", o.epsilon(), []onnx.Tensor{weight, bias}, o.rows(x)); o.err == nil {
+		o.setOutputShape(f, x.value.Shape)
+	}
+}
+
+// gemm reads a dense layer for vectors.
+func (o *operator) gemm() {
+	o.want("transA", 0)
+	o.int("broadcast", 1) // of version 6; later ones always broadcast the bias
+	if o.float("alpha", 1) != 1 || o.float("beta", 1) != 1 {
+		o.failf("its alpha and beta must be 1")
+	}
+	w := o.weight(1, "weight")
+	if o.int("transB", 0) == 0 {
+		w = o.transposed(w)
+	}
+	if o.has(2) {
+		o.dense(w, o.vector(2, w))
+		return
+	}
+	o.dense(w)
+}
+
+// vector returns constant input i, which must have one number for each row of w.
+func (o *operator) vector(i int, w onnx.Tensor) onnx.Tensor {
+	b := o.weight(i, "bias")
+	if len(w.Shape) == 0 || size(b.Shape) != w.Shape[0] || len(b.Shape) > 1 && b.Shape[0] != 1 {
+		o.failf("its bias has shape %v", b.Shape)
+	}
+	b.Shape = []int{size(b.Shape)}
+	return b
+}
+
+func (o *operator) matMul() { o.dense(o.transposed(o.weight(1, "weight"))) }
+
+func (o *operator) batchNorm() {
+	o.float("momentum", 0) // of a training that is over
+	o.want("spatial", 1)
+	o.want("training_mode", 0)
+	o.int("is_test", 1) // of version 6
+	o.emit("batch_norm", o.epsilon(), []onnx.Tensor{o.weight(1, "weight"), o.weight(2, "bias"), o.weight(3, "running_mean"), o.weight(4, "running_var")}, o.variable(0))
+}
+
+// epsilon returns the field epsilon, as the shortest decimal that gives the file's float32.
+func (o *operator) epsilon() map[string]any {
+	fields := map[string]any{}
+	if e := o.float("epsilon", 1e-5); e != float32(1e-5) {
+		fields["epsilon"] = decimal(e)
+	}
+	return fields
+}
+
+// instanceNorm becomes group_norm with one group per channel.
+func (o *operator) instanceNorm() {
+	fields := o.epsilon()
+	w := o.weight(1, "weight")
+	fields["groups"] = int64(size(w.Shape))
+	o.emit("group_norm", fields, []onnx.Tensor{w, o.weight(2, "bias")}, o.variable(0))
+}
+
+func (o *operator) dropout() {
+	rate := o.float("ratio", 0.5)
+	if o.has(1) {
+		if t := o.constant(1); len(t.F32) == 1 {
+			rate = t.F32[0]
+		}
+	}
+	o.int("seed", 0) // of a training that is over
+	if o.has(2) && !slices.Equal(o.constant(2).U8, []byte{0}) {
+		o.failf("it works in training mode")
+	}
+	o.elementwise("dropout", map[string]any{"rate": decimal(rate)})
+}
+
+// softmax works on the last axis. Before version 13 it treated all axes from the given one on
+// as one.
+func (o *operator) softmax(kind string) {
+	x, fallback := o.variable(0), -1
+	if o.im.m.Opset < 13 {
+		fallback = 1
+	}
+	o.wantLastAxis(x, fallback)
+	o.emit(kind, nil, nil, x)
+}
+
+// clip becomes relu if it has no upper bound.
+func (o *operator) clip() {
+	low, high := o.bound("min", 1, float32(math.Inf(-1))), o.bound("max", 2, float32(math.Inf(1)))
+	switch {
+	case low == 0 && high >= math.MaxFloat32:
+		o.elementwise("relu", nil)
+	case low > -math.MaxFloat32 && high < math.MaxFloat32:
+		fields := map[string]any{}
+		setUnless(fields, "min", decimal(low), 0.0)
+		setUnless(fields, "max", decimal(high), 6.0)
+		o.elementwise("clip", fields)
+	default:
+		o.failf("it has one bound, %v to %v; two are needed, or 0 as the lower one", low, high)
+	}
+}
+
+// bound returns a bound of Clip: an attribute in older versions, an input in newer ones.
+func (o *operator) bound(name string, input int, fallback float32) float32 {
+	if !o.has(input) {
+		return o.float(name, fallback)
+	}
+	t := o.constant(input)
+	if len(t.F32) != 1 {
+		o.failf("its %s is not one number", name)
+		return fallback
+	}
+	return t.F32[0]
+}

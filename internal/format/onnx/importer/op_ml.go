@@ -1,0 +1,164 @@
+package importer
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// mlDomain is the domain of operators for models other than neural networks. Linear
+// models among them become layers.
+const mlDomain = "ai.onnx.ml"
+
+// unsupportedModel describes a node that belongs to another kind of model, or returns "". That helps more
+// than the name of the first operator that has no layer.
+func unsupportedModel(n *pb.NodeProto) string {
+	has := func(parts ...string) bool {
+		return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(n.GetOpType(), part) })
+	}
+	switch {
+	case has("Loop", "Scan"):
+		return "it repeats a part of the graph, which no layer does; TensorFlow writes GRU and SimpleRNN so, but LSTM as an operator that is read"
+	case n.GetDomain() != mlDomain:
+		return ""
+	case has("TreeEnsemble"):
+		return "it is decision trees, say of a random forest or gradient boosting; only neural networks and linear models are read"
+	case has("SVM"):
+		return "it is a support vector machine; only neural networks and linear models are read"
+	case has("Imputer", "OneHot", "Label", "DictVectorizer", "CategoryMapper", "Binarizer"):
+		return "it prepares columns; export the network without this step, and let the data section of the job prepare them"
+	}
+	return ""
+}
+
+// refuseOtherModels reports the first node of another kind of model.
+func (im *importer) refuseOtherModels() error {
+	for _, n := range im.nodes {
+		if what := unsupportedModel(n); what != "" {
+			return im.fail(n, "%s", what)
+		}
+	}
+	return nil
+}
+
+// wantVector refuses records that are not vectors.
+func (o *operator) wantVector(x variable) {
+	if len(x.value.Shape) != 1 {
+		o.failf("its input is %s; expected a matrix", o.im.formatShape(o.im.batchShape(x)))
+	}
+}
+
+// matrix returns the coefficients of a linear model, with a row for each output, and the
+// intercepts.
+func (o *operator) matrix(x variable) (weight, bias onnx.Tensor) {
+	coefficients, intercepts := o.floats("coefficients"), o.floats("intercepts")
+	if o.wantVector(x); o.err != nil {
+		return weight, bias
+	}
+	features := size(x.value.Shape)
+	rows := len(coefficients) / features
+	if intercepts == nil {
+		intercepts = make([]float32, rows)
+	}
+	if rows < 1 || len(coefficients) != rows*features || len(intercepts) != rows {
+		o.failf("it has %d coefficients and %d intercepts for records of %v", len(coefficients), len(intercepts), x.value.Shape)
+	}
+	return onnx.Tensor{Name: "weight", Shape: []int{rows, features}, F32: coefficients}, onnx.Tensor{Name: "bias", Shape: []int{rows}, F32: intercepts}
+}
+
+func (o *operator) linearRegressor() {
+	o.int("targets", 1)
+	if after := o.string("post_transform", "NONE"); after != "NONE" {
+		o.failf("its post_transform is %s", after)
+	}
+	o.dense(o.matrix(o.variable(0)))
+}
+
+// linearClassifier sets the second output, the scores. The first one, the class, is not needed.
+func (o *operator) linearClassifier() {
+	weight, bias := o.matrix(o.variable(0))
+	for _, name := range []string{"classlabels_ints", "classlabels_strings", "multi_class"} {
+		delete(o.attributes, name)
+	}
+	if o.reads(0) || len(bias.F32) == 1 {
+		o.failf("only its scores are supported, with one row of coefficients for each class")
+	}
+	after := o.string("post_transform", "NONE")
+	if after == "LOGISTIC" && o.err == nil && opposite(weight) && opposite(bias) {
+		weight, bias, after = secondOnly(weight), secondOnly(bias), "SOFTMAX"
+	}
+	o.dense(weight, bias)
+	if o.err != nil {
+		return
+	}
+	scores := o.im.variables[o.node.GetOutput()[0]]
+	switch after {
+	case "NONE":
+	case "SOFTMAX":
+		scores = o.layer("softmax", nil, nil, scores)
+	case "LOGISTIC":
+		scores = o.layer("sigmoid", nil, nil, scores)
+	default:
+		o.failf("its post_transform is %s", after)
+	}
+	if len(o.node.GetOutput()) == 2 {
+		o.im.define(o.node.GetOutput()[1], scores)
+	}
+}
+
+// scaler computes (x - offset) * scale. Both describe the data, so training leaves them alone.
+// It takes two layers: x*scale - offset*scale would cancel badly if the offset is large.
+func (o *operator) scaler() {
+	x, offset, factor := o.variable(0), o.floats("offset"), o.floats("scale")
+	if o.wantVector(x); o.err != nil {
+		return
+	}
+	if len(offset) != len(factor) || len(offset) == 0 {
+		o.failf("it has %d offsets and %d scales", len(offset), len(factor))
+		return
+	}
+	shape := []int{len(offset)}
+	x = o.scale(x, false, scalarTensor(1), onnx.Tensor{Shape: shape, F32: fill(len(offset), func(i int) float32 { return -offset[i] })})
+	o.setOutput(o.scale(x, false, onnx.Tensor{Shape: shape, F32: factor}))
+}
+
+// selectFeatures selects numbers of a record, by a dense layer with fixed weights of 0 and 1.
+func (o *operator) selectFeatures() {
+	x, indices := o.variable(0), o.intsInput(1)
+	if o.err == nil && (len(x.value.Shape) != 1 || len(indices) == 0 || slices.Min(indices) < 0 || slices.Max(indices) >= size(x.value.Shape) || len(indices) > maxRecord/size(x.value.Shape)) {
+		o.failf("it chooses numbers %v of records of %v", indices, x.value.Shape)
+	}
+	if o.err != nil {
+		return
+	}
+	n := x.value.Shape[0]
+	weight := onnx.Tensor{Name: "weight", Shape: []int{len(indices), n}, F32: make([]float32, len(indices)*n)}
+	for i, at := range indices {
+		weight.F32[i*n+at] = 1
+	}
+	o.emit("dense", map[string]any{"units": int64(len(indices)), "bias": false, "lr_factor": int64(0)}, []onnx.Tensor{weight}, x)
+}
+
+// normalizer accepts a division by the sum after softmax, where the sum is 1.
+func (o *operator) normalizer() {
+	x := o.variable(0)
+	if norm := o.string("norm", "MAX"); o.err == nil && (norm != "L1" || x.layer < 0 || o.im.layers[x.layer].Kind != "softmax" || len(x.layerShape) != 1 || len(x.value.Shape) != 1) {
+		o.failf("it divides a record by its %s norm; lockstep has no such layer", norm)
+	}
+	o.setOutput(x)
+}
+
+// cast accepts conversions that leave numbers or tokens as they are.
+func (o *operator) cast() {
+	x, to := o.input(0), pb.TensorProto_DataType(o.int("to", 0))
+	kept := []pb.TensorProto_DataType{pb.TensorProto_FLOAT, pb.TensorProto_DOUBLE}
+	if x.value.Tokens > 0 {
+		kept = []pb.TensorProto_DataType{pb.TensorProto_INT32, pb.TensorProto_INT64}
+	}
+	if !slices.Contains(kept, to) {
+		o.failf("it makes values of type %v; only %v are supported here", to, kept)
+	}
+	o.setOutput(x)
+}

@@ -1,0 +1,143 @@
+package importer
+
+import (
+	"math"
+	"slices"
+)
+
+// slice cuts one axis after the other. Steps of more than 1 become a pool with windows of one
+// pixel.
+func (o *operator) slice() {
+	x := o.orderedInput(0)
+	if x.merged != nil {
+		x = o.variable(0) // which says what is wrong
+	}
+	batch := o.im.batchShape(x)
+	step := []int{1, 1}
+	o.allowDynamic = true // checked for each axis below
+	starts, ends := o.list("starts", 1), o.list("ends", 2)
+	for i, c := range o.sliceRanges(batch, starts, ends) {
+		whole := c.from == 0 && c.to == batch[c.axis]
+		if c.axis == x.batchAxis && o.im.dynamicBatch {
+			whole = whole && starts[i] == 0 && (ends[i] >= math.MaxInt32 || o.isDynamic(2, i))
+		}
+		switch {
+		case o.isDynamic(1, i) || o.isDynamic(2, i) && c.axis != x.batchAxis || o.isDynamic(3, i) || o.isDynamic(4, i):
+			o.failf("its bounds depend on the batch size")
+		case c.from >= c.to:
+			o.failf("it takes no elements of axis %d", c.axis)
+		case whole && c.step == 1:
+		case c.axis == x.batchAxis:
+			o.failf("it takes some of the records")
+		default:
+			if !whole {
+				x = o.sliceAxis(x, o.im.recordAxis(x, c.axis), c.from, c.to)
+			}
+			if c.step > 1 && (len(batch) != 4 || c.axis < 2 || x.batchAxis != 0) {
+				o.failf("it takes a step of %d along axis %d; steps are supported only for the height and width of images", c.step, c.axis)
+			} else if c.step > 1 {
+				step[c.axis-2] = c.step
+			}
+		}
+	}
+	if !slices.Equal(step, []int{1, 1}) {
+		x = o.layer("max_pool", map[string]any{"size": int64(1), "stride": pairField(step)}, nil, x)
+	}
+	if o.err == nil {
+		o.setOutput(x)
+	}
+}
+
+// sliceAxis takes a part of one axis of a record.
+func (o *operator) sliceAxis(x variable, axis, from, to int) variable {
+	if x.states && x.exclusive && !x.channelsLast && axis == 0 && x.value.Shape[0] == x.layerShape[0] && from == x.layerShape[0]-1 {
+		return o.lastState(x)
+	}
+	fields := map[string]any{}
+	setUnless(fields, "start", int64(from), int64(0))
+	if o.err == nil && to < x.value.Shape[axis] {
+		fields["end"] = int64(to)
+	}
+	setUnless(fields, "axis", int64(axis), int64(0))
+	out := o.layer("slice", fields, nil, x)
+	out.batchAxis = x.batchAxis
+	return out
+}
+
+// pieces is a value that is split along an axis into parts of the given sizes.
+type pieces struct {
+	x     variable
+	axis  int
+	sizes []int
+}
+
+// split takes the parts of an axis that are read.
+func (o *operator) split() {
+	outputs := o.node.GetOutput()
+	o.want("num_outputs", len(outputs))
+	p := o.pieces(o.list("split", 1), len(outputs))
+	for i, name := range outputs {
+		if o.err == nil && o.im.uses[name] > 0 {
+			o.im.define(name, o.part(p, i))
+		}
+	}
+}
+
+// splitToSequence keeps the pieces for the SequenceAt nodes that take them.
+func (o *operator) splitToSequence() {
+	o.want("keepdims", 1)
+	sizes := o.intsInput(1)
+	if o.err == nil && len(o.constant(1).Shape) == 0 { // all pieces but the last have this size
+		x := o.variable(0)
+		axis := o.axis(int(o.attributes["axis"].GetI()), x)
+		if o.err != nil || sizes[0] < 1 {
+			o.failf("it splits %s into pieces of %v", o.im.formatShape(o.im.batchShape(x)), sizes)
+			return
+		}
+		n := x.value.Shape[axis]
+		sizes = fill((n-1)/sizes[0]+1, func(i int) int { return min(sizes[0], n-i*sizes[0]) })
+	}
+	o.im.sequences[o.node.GetOutput()[0]] = o.pieces(sizes, len(sizes))
+}
+
+func (o *operator) sequenceAt() {
+	p, ok := o.im.sequences[o.node.GetInput()[0]]
+	i := o.intInput(1)
+	if o.err == nil && (!ok || i < 0 || i >= len(p.sizes)) {
+		o.failf("it takes piece %d of %v", i, p.sizes)
+	}
+	if o.err == nil {
+		o.setOutput(o.part(p, i))
+	}
+}
+
+// pieces splits input 0 into count parts, which are equal if sizes is nil.
+func (o *operator) pieces(sizes []int, count int) pieces {
+	x := o.variable(0)
+	x.exclusive = false // every part reads it
+	p := pieces{x: x, axis: o.axis(o.int("axis", 0), x), sizes: sizes}
+	if o.err != nil {
+		return p
+	}
+	n, sum := x.value.Shape[p.axis], 0
+	if sizes == nil {
+		each := (n + count - 1) / count
+		p.sizes = fill(count, func(i int) int { return min(each, n-i*each) })
+	}
+	for _, size := range p.sizes {
+		sum += max(size, 0)
+	}
+	if len(p.sizes) != count || sum != n || slices.Min(p.sizes) < 1 {
+		o.failf("it splits %d elements into %v", n, p.sizes)
+	}
+	return p
+}
+
+// part adds a layer for part i.
+func (o *operator) part(p pieces, i int) variable {
+	from := 0
+	for _, size := range p.sizes[:i] {
+		from += size
+	}
+	return o.sliceAxis(p.x, p.axis, from, from+p.sizes[i])
+}

@@ -1,0 +1,53 @@
+package importer
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+)
+
+// ONNX does not distinguish trained parameters from fixed buffers. The weights of operators such
+// as Conv and Gemm are taken for parameters. An operand of Add, Sub or Mul is one only if its
+// name says so: training a buffer, such as the mean of the data, can ruin a network.
+
+// isParameter reports whether the name of a constant is that of a trained parameter.
+func isParameter(t onnx.Tensor) bool {
+	name := t.Name[strings.LastIndex(t.Name, ".")+1:]
+	return slices.Contains([]string{"weight", "bias", "gamma", "beta", "layer_scale", "pos_embed", "pos_embedding", "positional_embedding"}, name)
+}
+
+// freeze excludes a layer with these fields from training.
+func freeze(fields map[string]any) { fields["lr_factor"] = int64(0) }
+
+func (l *importedLayer) frozen() bool { return l.Fields["lr_factor"] == int64(0) }
+
+// tieSharedWeights ties each trained layer to the first one that reads the same constants. If
+// the two cannot be tied, each keeps a copy, and Network.Untied says so.
+func (im *importer) tieSharedWeights(layers []*importedLayer) {
+	owners := map[string]int{} // the first trained layer that reads each constant
+	for i, l := range layers {
+		if l.frozen() {
+			continue
+		}
+		for _, t := range l.sources {
+			if isDefault(t) {
+				continue
+			}
+			owner, shared := owners[t.Name]
+			if !shared || owner == i {
+				owners[t.Name] = i
+				continue
+			}
+			im.net.Untied = append(im.net.Untied, Untied{Tensor: t.Name, Layers: [2]string{layers[owner].label(owner), l.label(i)}})
+			break
+		}
+	}
+}
+
+// isDefault reports whether a tensor is all zeros or all ones. Exporters merge equal
+// initializers, so layers that have such a tensor in common need not share a parameter.
+func isDefault(t onnx.Tensor) bool {
+	all := func(want float32) bool { return !slices.ContainsFunc(t.F32, func(v float32) bool { return v != want }) }
+	return all(0) || all(1)
+}
