@@ -88,3 +88,22 @@ func TestWriteRefusesSeveralInputs(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+// Tied layers read one initializer.
+func TestTiedWeightsAreWrittenOnce(t *testing.T) {
+	n := network{"tied", numbers(3, 2), []nn.Node{l("rnn", "units", 2, "output", "all", "name", "cell"), l("dense", "units", 2, "name", "mix"),
+		l("rnn", "units", 2, "output", "all", "tie", "cell"), l("dense", "units", 2, "tie", "mix")}}
+	m, err := onnx.Read(bytes.NewReader(n.build(t).write(t)), onnx.Beside("testdata/none"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, tensor := range m.Tensors() {
+		if tensor.F32 != nil {
+			got = append(got, tensor.Name)
+		}
+	}
+	if want := []string{"cell.W", "cell.R", "cell.B", "mix.weight", "mix.bias"}; !slices.Equal(got, want) {
+		t.Errorf("weights %v, want %v", got, want)
+	}
+}

@@ -113,3 +113,26 @@ func TestOnlyParametersAreTrained(t *testing.T) {
 		t.Errorf("trained and frozen layers (-want +got):\n%s", diff)
 	}
 }
+
+// Layers that read the same weights are tied; what cannot be tied is reported.
+func TestSharedWeights(t *testing.T) {
+	zeros := onnx.Tensor{Name: "zeros", Shape: []int{2}, F32: []float32{0, 0}}
+	constants := []onnx.Tensor{w("m", 2, 2), w("other", 2, 2), w("b", 2), w("bias", 2), zeros}
+	for name, c := range map[string]struct {
+		first, second string
+		tie           any
+		untied        int
+	}{
+		"the same layer":           {"x m b", "a m b", "a", 0},
+		"a bias of its own":        {"x m", "a m b", "a", 0},
+		"different biases":         {"x m b", "a m bias", nil, 1},
+		"transposed":               {"x m", "a mT", nil, 1},
+		"merged initial values":    {"x m zeros", "a other zeros", nil, 0},
+		"equal values, by PyTorch": {"x m", "a copy", nil, 0},
+	} {
+		f := graphOf(numbers(2), constants, op("Transpose", "m", "mT"), op("Identity", "m", "copy"), op("Gemm", c.first, "a"), op("Gemm", c.second, "y"))
+		if n, _ := imported(t, f.fileFor(t, 0, "pytorch")); n.Model[1].Fields["tie"] != c.tie || len(n.Untied) != c.untied {
+			t.Errorf("%s: tied to %v, not tied %v; want %v and %d", name, n.Model[1].Fields["tie"], n.Untied, c.tie, c.untied)
+		}
+	}
+}

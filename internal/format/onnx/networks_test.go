@@ -58,6 +58,7 @@ func plainNetworks() []network {
 		{"dense of one number", numbers(), []nn.Node{l("dense", "units", 5)}},
 		{"dense without bias", numbers(7), []nn.Node{l("dense", "units", 5, "bias", false), l("relu"), l("dense", "units", 3)}},
 		{"dense along a sequence", numbers(4, 6), []nn.Node{l("dense", "units", 5), l("dense", "units", 3, "bias", false)}},
+		{"tied", numbers(4), []nn.Node{l("dense", "units", 4, "name", "first"), l("tanh"), l("dense", "units", 4, "tie", "first")}},
 		{"named", numbers(6), []nn.Node{l("dense", "units", 4, "name", "first"), l("relu"), l("dense", "units", 2, "name", "head.out")}},
 		{"transpose at the end", numbers(2, 6), []nn.Node{l("tanh"), l("transpose")}},
 		{"shapes", numbers(2, 6), []nn.Node{l("transpose"), l("reshape", "shape", []any{3, -1}), l("flatten"), l("dense", "units", 3)}},
@@ -112,6 +113,9 @@ func imageNetworks() []network {
 func sequenceNetworks() []network {
 	list := []network{
 		{"embedding", tokens(9, 5), []nn.Node{l("embedding", "dim", 4), l("positions"), l("positions", "kind", "sinusoidal")}},
+		{"tied embedding", tokens(9, 5), []nn.Node{l("embedding", "dim", 4, "name", "table"), l("dense", "units", 9, "tie", "table")}},
+		{"tied blocks", numbers(5, 4), []nn.Node{l("gru", "units", 4, "output", "all", "name", "cell"), l("attention", "heads", 2, "name", "mix"),
+			l("gru", "units", 4, "output", "all", "tie", "cell"), l("attention", "heads", 2, "tie", "mix")}},
 		{"columns", tokens(9, 2), []nn.Node{l("embedding", "dim", 4, "column", 0, "name", "a"), l("embedding", "dim", 4, "column", 1, "from", []string{"input"}, "name", "b"),
 			l("dot", "from", []string{"a", "b"})}},
 		{"attention", numbers(5, 6), []nn.Node{l("attention", "heads", 3), l("attention", "heads", 2, "causal", true)}},
@@ -220,9 +224,12 @@ func (n network) batch() *nn.Batch {
 	each := size(n.in.Shape)
 	for i := range rows * each {
 		word := randoms.Uint32(uint64(i))
-		b.X = append(b.X, float32(float64(word)/(1<<31)-1))
+		if n.in.Tokens == 0 {
+			b.X = append(b.X, float32(float64(word)/(1<<31)-1))
+			continue
+		}
 		token := int32(0)
-		if row, at := i/each, i%each; n.in.Tokens > 0 && at < each-row*each/(rows-1) {
+		if row, at := i/each, i%each; at < each-row*each/(rows-1) {
 			token = 1 + int32(word%uint32(n.in.Tokens-1))
 		}
 		b.Tokens = append(b.Tokens, token)

@@ -65,7 +65,10 @@ func (s reference) predict(t *testing.T, n *importer.Network) (out []float32) {
 	b := buildImported(t, n, "", 1)
 	each := size(s.Shape)
 	for x := range slices.Chunk(s.Input, each) {
-		batch := &nn.Batch{X: x, Tokens: fill(each, func(i int) int32 { return int32(x[i]) })}
+		batch := &nn.Batch{X: x}
+		if n.Input.Tokens > 0 {
+			batch = &nn.Batch{Tokens: fill(each, func(i int) int32 { return int32(x[i]) })}
+		}
 		if !slices.Equal(n.Input.Shape, s.Shape) { // the file has the channels last
 			batch.X = transposed(x, each/n.Input.Shape[0])
 		}

@@ -3,6 +3,7 @@ package onnx_test
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
@@ -43,7 +44,10 @@ func TestRoundTrip(t *testing.T) {
 	for _, n := range networks() {
 		t.Run(n.name, func(t *testing.T) {
 			b := n.build(t)
-			_, again := imported(t, b.write(t))
+			net, again := imported(t, b.write(t))
+			if got, want := again.plan.Parameters(), b.plan.Parameters(); strings.HasPrefix(n.name, "tied") && got != want || net.Untied != nil {
+				t.Errorf("has %d parameters, want %d; not tied: %v", got, want, net.Untied)
+			}
 			if want, got := n.predict(t, b), n.predict(t, again); !slices.Equal(want, got) {
 				t.Errorf("gives %v, written and read %v", want, got)
 			}

@@ -138,14 +138,20 @@ func (l *layer) holdLastState(y, isPadding, final string, dirs int) string {
 // gates joins the tensors of both directions and puts the gates in the order of the operator.
 func (l *layer) gates(name string, shape, order []int, tensors ...string) string {
 	t := onnx.Tensor{Name: l.name + "." + name, Shape: shape}
+	sources := ""
 	for dir := range shape[0] {
 		for _, tensor := range tensors {
-			ours := l.tensor(tensor + []string{"_l0", "_l0_reverse"}[dir]).F32 // none in a template
+			source := l.tensor(tensor + []string{"_l0", "_l0_reverse"}[dir])
+			sources += source.Name + " "
+			ours := source.F32 // none in a template
 			n := len(ours) / len(order)
 			for _, g := range order {
 				t.F32 = append(t.F32, ours[g*n:][:n]...)
 			}
 		}
 	}
-	return l.g.constant(t)
+	if l.g.packed[sources] == "" { // else the layer is tied to an earlier one
+		l.g.packed[sources] = l.g.constant(t)
+	}
+	return l.g.packed[sources]
 }

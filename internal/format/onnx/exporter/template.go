@@ -27,7 +27,7 @@ const templateName = "layer"
 // NewTemplate returns the template of a layer that nn.FitLayer has fitted to its inputs. The kind
 // must be one that Write supports.
 func NewTemplate(kind string, args nn.Args, f nn.Fitted, in []nn.Value) Template {
-	l := &layer{Args: args, g: &graph{known: map[string]bool{}}, name: templateName, kind: kind, inValues: in, out: "out", shape: f.Out, tokens: "tokens"}
+	l := &layer{Args: args, g: newGraph(), name: templateName, kind: kind, inValues: in, out: "out", shape: f.Out, tokens: "tokens"}
 	l.tensor = func(name string) onnx.Tensor {
 		for _, p := range f.Params {
 			if p.Name == name {

@@ -1,6 +1,7 @@
 package exporter
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -61,7 +62,11 @@ type graph struct {
 	nodes     []*pb.NodeProto
 	constants []onnx.Tensor
 	known     map[string]bool // names of constants
+	// packed maps the names of recurrent weights to the constant that holds them together.
+	packed map[string]string
 }
+
+func newGraph() *graph { return &graph{known: map[string]bool{}, packed: map[string]string{}} }
 
 // layer is a layer while its operators are written. Names inside it begin with its own name
 // and a slash.
@@ -88,14 +93,14 @@ func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 	values, nodes := plan.Graph()
 	names := make([]string, len(values))
 	names[0] = inputName
-	g := &graph{known: map[string]bool{}}
+	g := newGraph()
 	for _, n := range nodes {
 		names[n.Out] = n.Name + "/y"
 		if n.Out == len(values)-1 {
 			names[n.Out] = outputName
 		}
 		l := &layer{Args: n.Args, g: g, name: n.Name, kind: n.Kind, out: names[n.Out], shape: values[n.Out].Shape, tokens: inputName,
-			tensor: func(name string) onnx.Tensor { return byName[n.Name+"."+name] }}
+			tensor: func(name string) onnx.Tensor { return byName[tensorName(n, name)] }}
 		for _, v := range n.In {
 			l.in, l.inValues = append(l.in, names[v]), append(l.inValues, values[v])
 		}
@@ -119,6 +124,15 @@ func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 	return file, nil
 }
 
+// tensorName returns the name that a tensor of the layer has in a model file. A tied parameter
+// has the name of its owner's.
+func tensorName(n nn.GraphNode, name string) string {
+	if i := slices.IndexFunc(n.Params, func(p nn.Param) bool { return p.Name == name }); i >= 0 {
+		return n.ParamNames[i]
+	}
+	return n.Name + "." + name
+}
+
 // check returns the tensors by name, if they are those that the plan needs.
 func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error) {
 	byName := make(map[string]onnx.Tensor, len(tensors))
@@ -126,6 +140,9 @@ func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error)
 		byName[t.Name] = t
 	}
 	_, nodes := plan.Graph()
+	if outputs := plan.Outputs(); len(plan.Input().AllFeatures()) > 1 || len(outputs) > 1 || outputs[0].Name != "" && outputs[0].Name != nodes[len(nodes)-1].Name {
+		return nil, errors.New("onnx: only a network with one input, whose only output is its last layer, can be exported")
+	}
 	need := func(name string, shape []int) error {
 		t, ok := byName[name]
 		n := 1
@@ -142,7 +159,7 @@ func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error)
 	}
 	for _, n := range nodes {
 		for _, p := range n.Params {
-			if err := need(n.Name+"."+p.Name, p.Shape); err != nil {
+			if err := need(tensorName(n, p.Name), p.Shape); err != nil {
 				return nil, err
 			}
 		}
@@ -198,9 +215,7 @@ func (l *layer) last(kind string, inputs []string, attributes ...*pb.AttributePr
 
 // weight writes a tensor of the layer unchanged.
 func (l *layer) weight(name string) string {
-	t := l.tensor(name)
-	t.Name = l.name + "." + name
-	return l.g.constant(t)
+	return l.g.constant(l.tensor(name))
 }
 
 // ints writes a list of integers, such as a shape; scalar writes a single one.

@@ -12,10 +12,10 @@ import (
 // importedLayer is a layer of the network under construction.
 type importedLayer struct {
 	nn.Node
-	inputs  []int         // indices of layers; -1 is the input of the network
-	tensors []onnx.Tensor // under their names within the layer
-	params  []nn.Param
-	sources []onnx.Tensor // the constants of the file that the tensors were made from
+	inputs     []int         // indices of layers; -1 is the input of the network
+	tensors    []onnx.Tensor // under their names within the layer
+	hasBuffers bool
+	sources    []onnx.Tensor // the constants of the file that the tensors were made from
 }
 
 // assemble builds the network from the layers that the output depends on. Others were only

@@ -13,7 +13,7 @@ func (o *operator) shapeOf(shape []int) onnx.Tensor {
 	return onnx.Tensor{Shape: []int{len(shape)}, I64: fill(len(shape), func(i int) int64 { return int64(shape[i]) })}
 }
 
-// clamp limits a place to an axis of length n. Negative indices count from its end.
+// clamp limits an index to an axis of length n. Negative indices count from its end.
 func clamp(at, n int) int {
 	if at < 0 {
 		at += n
@@ -67,7 +67,7 @@ func (o *operator) foldExpand() onnx.Tensor {
 	return o.gatherElements(t, shape, broadcastIndex(shape, t.Shape))
 }
 
-// constantAxis checks an axis of a constant. It also returns the number of elements at each place of
+// constantAxis checks an axis of a constant. It also returns the number of elements at each index of
 // the axis.
 func (o *operator) constantAxis(t onnx.Tensor, axis int) (at, inner int) {
 	if axis < 0 {

@@ -44,17 +44,17 @@ const maxRecord = 1 << 27
 
 // variable is a value of the graph that depends on the input.
 type variable struct {
-	layer        int      // that gives it, -1 for the input
+	layer        int      // the index of its layer, -1 for the input
 	value        nn.Value // as the next layer sees it
-	layerShape   []int    // the shape that the layer gives
-	column       int      // of the tokens, -1 for all
+	layerShape   []int    // the output shape of that layer
+	column       int      // the selected column of the tokens, -1 for all
 	batchAxis    int      // the batch axis in the file: 1 for (steps, N, numbers)
 	channelsLast bool     // the file has the channels last, the layer has them first
-	states       bool     // of a recurrent layer in one direction
+	states       bool     // it holds all states of a unidirectional recurrent layer
 	// exclusive is set if nothing else reads the output of the layer, under any name. Only then
 	// may the reader change the layer.
 	exclusive bool
-	merged    []int // the shape of the batch if the records share an axis with something else, else nil
+	merged    []int // the shape in the file if the batch axis was merged or squeezed, else nil
 }
 
 // importer turns the operators of a graph into layers, one after the other.
@@ -231,7 +231,7 @@ func (im *importer) add(title string, n nn.Node, tensors, sources []onnx.Tensor,
 	if err := fits(fitted, tensors); err != nil {
 		return variable{}, err
 	}
-	l := &importedLayer{Node: n, inputs: fill(len(in), func(i int) int { return in[i].layer }), tensors: tensors, params: fitted.Params}
+	l := &importedLayer{Node: n, inputs: fill(len(in), func(i int) int { return in[i].layer }), tensors: tensors, hasBuffers: len(fitted.Buffers) > 0}
 	if len(tensors) > 0 {
 		l.Name, l.sources = im.uniqueName(title), sources
 	}

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // constantInput returns which of the two inputs is a constant, or -1.
@@ -140,7 +139,6 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 		before.Name = o.im.uniqueName(o.module)
 	}
 	before.sources = append(before.sources, t)
-	before.params = append(before.params, nn.Param{Name: "bias"})
 	before.tensors = append(before.tensors, onnx.Tensor{Name: "bias", Shape: []int{n}, F32: t.F32})
 	o.setOutput(x)
 	return true

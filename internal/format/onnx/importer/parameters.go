@@ -30,6 +30,7 @@ func (im *importer) tieSharedWeights(layers []*importedLayer) {
 		if l.frozen() {
 			continue
 		}
+		handled := false
 		for _, t := range l.sources {
 			if isDefault(t) {
 				continue
@@ -39,10 +40,51 @@ func (im *importer) tieSharedWeights(layers []*importedLayer) {
 				owners[t.Name] = i
 				continue
 			}
-			im.net.Untied = append(im.net.Untied, Untied{Tensor: t.Name, Layers: [2]string{layers[owner].label(owner), l.label(i)}})
-			break
+			if handled {
+				continue
+			}
+			if handled = true; l.canTie(layers[owner]) {
+				l.tie(layers[owner], im.nameOf(layers, owner))
+			} else {
+				im.net.Untied = append(im.net.Untied, Untied{Tensor: t.Name, Layers: [2]string{im.nameOf(layers, owner), im.nameOf(layers, i)}})
+			}
 		}
 	}
+}
+
+// canTie reports whether a tie to owner shares exactly what the file shares. A tie covers all
+// parameters of the same name, so the constants of one layer must all be read by the other, in
+// the same layout.
+func (l *importedLayer) canTie(owner *importedLayer) bool {
+	common := 0
+	for _, t := range l.tensors {
+		if theirs, ok := find(owner.tensors, t.Name); ok {
+			if !slices.Equal(t.Shape, theirs.Shape) || !slices.Equal(t.F32, theirs.F32) {
+				return false
+			}
+			common++
+		}
+	}
+	within := func(some, all []onnx.Tensor) bool {
+		return !slices.ContainsFunc(some, func(t onnx.Tensor) bool { _, ok := find(all, t.Name); return !ok })
+	}
+	return common > 0 && !l.hasBuffers && owner.Fields["tie"] == nil && (within(l.sources, owner.sources) || within(owner.sources, l.sources))
+}
+
+// tie makes the layer use the parameters of owner, which has the given name.
+func (l *importedLayer) tie(owner *importedLayer, name string) {
+	if l.Fields == nil {
+		l.Fields = map[string]any{}
+	}
+	l.Fields["tie"] = name
+	l.tensors = slices.DeleteFunc(l.tensors, func(t onnx.Tensor) bool { _, ok := find(owner.tensors, t.Name); return ok })
+}
+
+func find(tensors []onnx.Tensor, name string) (t onnx.Tensor, ok bool) {
+	if i := slices.IndexFunc(tensors, func(t onnx.Tensor) bool { return t.Name == name }); i >= 0 {
+		return tensors[i], true
+	}
+	return t, false
 }
 
 // isDefault reports whether a tensor is all zeros or all ones. Exporters merge equal
