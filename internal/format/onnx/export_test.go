@@ -76,16 +76,24 @@ func TestWrittenWeightsAreRead(t *testing.T) {
 	}
 }
 
-// A graph has one input and one output, so a network with more is refused.
-func TestWriteRefusesSeveralInputs(t *testing.T) {
-	in := nn.Input{Features: []nn.Feature{{Name: "a", Shape: []int{2}}, {Name: "b", Shape: []int{2}}}, Target: nn.Target{Kind: nn.TargetValue, Shape: []int{2}}}
-	plan, err := nn.NewPlan(nn.Spec{Model: []nn.Node{l("add", "from", []string{"a", "b"}), l("dense", "units", 2)}, Loss: l("mse"), Optimizer: l("sgd"),
-		Epochs: 1, StepsPerEpoch: 1, Lanes: 1}, in)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := exporter.Write(&bytes.Buffer{}, plan, nil, nil); err == nil || !strings.Contains(err.Error(), "only a network with one input") {
-		t.Errorf("error %v", err)
+// A graph has one input of a fixed shape, so other networks are refused.
+func TestWriteRefusesInputs(t *testing.T) {
+	vector, sequence := nn.Value{Shape: []int{2}}, nn.Value{Shape: []int{5, 2}, Variable: true}
+	for want, c := range map[string]struct {
+		features []nn.Feature
+		first    nn.Node
+	}{
+		"only a network with one input": {[]nn.Feature{{Name: "a", Value: vector}, {Name: "b", Value: vector}}, l("add", "from", []string{"a", "b"})},
+		"has a variable length":         {[]nn.Feature{{Name: "a", Value: sequence}}, l("sequence_pool", "from", []string{"a"})},
+	} {
+		plan, err := nn.NewPlan(nn.Spec{Model: []nn.Node{c.first, l("dense", "units", 2)}, Loss: l("mse"), Optimizer: l("sgd"), Epochs: 1, StepsPerEpoch: 1, Lanes: 1},
+			nn.Input{Features: c.features, Target: nn.Target{Kind: nn.TargetValue, Shape: []int{2}}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := exporter.Write(&bytes.Buffer{}, plan, nil, nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("error %v, want %q", err, want)
+		}
 	}
 }
 

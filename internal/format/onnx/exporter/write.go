@@ -143,6 +143,9 @@ func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error)
 	if outputs := plan.Outputs(); len(plan.Input().AllFeatures()) > 1 || len(outputs) > 1 || outputs[0].Name != "" && outputs[0].Name != nodes[len(nodes)-1].Name {
 		return nil, errors.New("onnx: only a network with one input, whose only output is its last layer, can be exported")
 	}
+	if in := plan.Input().AllFeatures()[0]; in.Variable {
+		return nil, fmt.Errorf("onnx: input %q has a variable length; only inputs of a fixed shape can be exported", in.Name)
+	}
 	need := func(name string, shape []int) error {
 		t, ok := byName[name]
 		n := 1
