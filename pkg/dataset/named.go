@@ -54,7 +54,7 @@ func checkName(s Spec, bad reporter) {
 	}
 	for field, name := range s.Fields() {
 		if strings.Contains(name, "://") || pathscope.IsAbs(name) || !filepath.IsLocal(pathscope.ToSlash(name)) {
-			bad(strings.TrimPrefix(field, "data."), "%s is not in the data set %s; give a path within it, such as train.csv", name, s.Name)
+			bad(strings.TrimPrefix(field, "data."), "%s is not in the dataset %s; give a path within it, such as train.csv", name, s.Name)
 		}
 	}
 }
