@@ -20,7 +20,7 @@ func TestCatch(t *testing.T) {
 	}
 	var e *Error
 	first := caught(explode)
-	if !errors.As(first, &e) || e.Value != "boom" || e.Error() != "panic: boom" || !strings.Contains(string(e.Stack), "rescue.explode") {
+	if !errors.As(first, &e) || e.Value != "boom" || e.Error() != "panic: boom" || !strings.Contains(string(e.Stack), "panics.explode") {
 		t.Fatalf("caught %v", first)
 	}
 	// A panic that is passed on keeps the stack of its origin.
