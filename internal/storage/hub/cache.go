@@ -1,0 +1,117 @@
+package hub
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+)
+
+// repoCache is the part of the cache that belongs to one model.
+type repoCache struct{ dir, locks string }
+
+func newRepoCache(root, repo string) repoCache {
+	folder := "models--" + strings.ReplaceAll(repo, "/", "--")
+	return repoCache{dir: filepath.Join(root, folder), locks: filepath.Join(root, ".locks", folder)}
+}
+
+func (r repoCache) snapshot(commit string) string { return filepath.Join(r.dir, "snapshots", commit) }
+func (r repoCache) blob(checksum string) string   { return filepath.Join(r.dir, "blobs", checksum) }
+func (r repoCache) ref(revision string) string    { return filepath.Join(r.dir, "refs", revision) }
+
+func (r repoCache) absent(commit, name string) string {
+	return filepath.Join(r.dir, ".no_exist", commit, name)
+}
+
+// commit returns the commit of a revision, and whether it has a snapshot folder.
+func (r repoCache) commit(revision string) (string, bool) {
+	if !commitPattern.MatchString(revision) {
+		stored, _ := os.ReadFile(r.ref(revision)) // unreadable is as good as absent
+		revision = strings.TrimSpace(string(stored))
+	}
+	_, err := os.Stat(r.snapshot(revision))
+	return revision, err == nil && commitPattern.MatchString(revision)
+}
+
+// setCommit creates the snapshot folder and points the revision to it. It writes nothing if the
+// cache is up to date, so that may be read-only.
+func (r repoCache) setCommit(revision, commit string) error {
+	if err := os.MkdirAll(r.snapshot(commit), 0o777); err != nil {
+		return err
+	}
+	if stored, _ := r.commit(revision); stored == commit {
+		return nil
+	}
+	return replaceFile(r.ref(revision), []byte(commit))
+}
+
+// lock waits for the lock of a blob, and calls waiting once if somebody else holds it.
+func (r repoCache) lock(ctx context.Context, checksum string, waiting func()) (io.Closer, error) {
+	if err := os.MkdirAll(r.locks, 0o777); err != nil {
+		return nil, err
+	}
+	for first := true; ; first = false {
+		lock, err := filelock.TryLock(filepath.Join(r.locks, checksum+".lock"))
+		if !errors.Is(err, filelock.ErrLocked) {
+			return lock, err
+		}
+		if first {
+			waiting()
+		}
+		if err := sleep(ctx, 50*time.Millisecond); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// link makes a blob appear at path. Where symlinks are unavailable it moves a fresh blob, and
+// copies one that other snapshots may link to.
+func (c *Client) link(blob, path string, fresh bool) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return err
+	}
+	target, err := filepath.Rel(filepath.Dir(path), blob)
+	if err != nil {
+		return err
+	}
+	_ = os.Remove(path) // a dangling link, if anything
+	if c.symlink(target, path) == nil {
+		return nil
+	}
+	if fresh {
+		return atomicfile.Rename(blob, path)
+	}
+	source, err := os.Open(blob)
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	return atomicfile.Write(path, func(w io.Writer) error {
+		_, err := io.Copy(w, source)
+		return err
+	})
+}
+
+// replaceFile writes a small file atomically, even if other processes write it at the same time.
+func replaceFile(path string, data []byte) error {
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return err
+	}
+	tmp, err := os.CreateTemp(filepath.Dir(path), ".*"+atomicfile.TempSuffix)
+	if err != nil {
+		return err
+	}
+	_ = tmp.Chmod(0o644) // for shared caches; not every file system has modes
+	return atomicfile.WriteVia(tmp, path, atomicfile.Bytes(data))
+}
+
+func isFile(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}

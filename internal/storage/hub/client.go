@@ -1,0 +1,154 @@
+package hub
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+)
+
+var (
+	// ErrUnavailable means that something is not cached and the hub cannot be reached, or that the
+	// client is offline. Try again with a connection.
+	ErrUnavailable = errors.New("the hub is unavailable")
+	// ErrAccess means that the model is gated or private, or that the token is invalid. Supply a
+	// token that has access.
+	ErrAccess = errors.New("access denied")
+	// ErrNotFound means that the model or the revision does not exist. Correct the name.
+	ErrNotFound = errors.New("not found")
+)
+
+// Client downloads from one hub into one cache. It is safe for concurrent use.
+type Client struct {
+	cfg      Config
+	endpoint *url.URL
+	symlink  func(target, name string) error
+}
+
+// New returns a client. It touches neither the network nor the disk.
+func New(cfg Config) (*Client, error) {
+	cfg = cfg.withDefaults()
+	if cfg.CacheDir == "" {
+		return nil, errors.New("there is no home folder for the model cache: set HF_HOME")
+	}
+	endpoint, err := url.Parse(cfg.Endpoint)
+	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
+		return nil, errors.New("HF_ENDPOINT must be a URL such as https://huggingface.co")
+	}
+	return &Client{cfg: cfg, endpoint: endpoint, symlink: os.Symlink}, nil
+}
+
+// Snapshot is a model at one commit. Client.Resolve returns it.
+type Snapshot struct {
+	Repo   string // "owner/name"
+	Commit string // 40 hex digits
+	Dir    string // the folder in which fetched files appear
+
+	client *Client
+	cache  repoCache
+}
+
+// Ref returns the reference that is pinned to the snapshot's commit.
+func (s Snapshot) Ref() Ref { return Ref{Repo: s.Repo, Revision: s.Commit} }
+
+// Resolve pins ref to a commit. A cached commit needs no network. If the hub is unreachable, a
+// branch or tag resolves to the commit that it last pointed to, with a notice.
+func (c *Client) Resolve(ctx context.Context, ref Ref) (Snapshot, error) {
+	if !ref.valid() {
+		return Snapshot{}, invalidRef(ref.String())
+	}
+	cache, revision := newRepoCache(c.cfg.CacheDir, ref.Repo), cmp.Or(ref.Revision, "main")
+	at := func(commit string) Snapshot {
+		return Snapshot{Repo: ref.Repo, Commit: commit, Dir: cache.snapshot(commit), client: c, cache: cache}
+	}
+	cached, ok := cache.commit(revision)
+	if ok && (c.cfg.Offline || cached == revision) {
+		return at(cached), nil
+	}
+	if c.cfg.Offline {
+		return Snapshot{}, fmt.Errorf("%s: %w", ref, c.offline())
+	}
+	attempts := c.cfg.Attempts
+	if ok {
+		attempts = min(attempts, 2) // the fallback is at hand
+	}
+	meta, err := c.head(ctx, attempts, ref.Repo, revision, "config.json")
+	switch {
+	case ok && errors.Is(err, ErrUnavailable):
+		c.cfg.Notice(fmt.Sprintf("%s: using the cached commit %s, because %v", ref, cached, err))
+		return at(cached), nil
+	case errors.Is(err, errNoFile) && meta.commit == "":
+		return Snapshot{}, fmt.Errorf("%s: %w: there is no such model or revision, or it has no config.json; check the name", ref, ErrNotFound)
+	case err != nil && !errors.Is(err, errNoFile):
+		return Snapshot{}, fmt.Errorf("%s: %w", ref, err)
+	}
+	if err := cache.setCommit(revision, meta.commit); err != nil {
+		return Snapshot{}, fmt.Errorf("%s: cannot write to the model cache (HF_HOME selects another one): %w", ref, err)
+	}
+	return at(meta.commit), nil
+}
+
+func (c *Client) offline() error {
+	return fmt.Errorf("%w: HF_HUB_OFFLINE is set and the cache %s lacks it; unset the variable to download it", ErrUnavailable, c.cfg.CacheDir)
+}
+
+// Fetch returns the path of a file of the snapshot, and downloads the file unless it is cached.
+// The name is slash-separated and cannot leave the snapshot.
+//
+// The error matches fs.ErrNotExist if the commit has no such file; the cache remembers that. An
+// offline client takes the cache for complete, as transformers does, so there the error for any
+// other missing file matches both fs.ErrNotExist and ErrUnavailable.
+func (s Snapshot) Fetch(ctx context.Context, name string) (string, error) {
+	if !localName(name) {
+		return "", fmt.Errorf("%s: the file name %q is not a path inside the model's folder", s.Ref(), name)
+	}
+	path := filepath.Join(s.Dir, name)
+	if err := s.fetch(ctx, name, path); err != nil {
+		return "", fmt.Errorf("%s: %s: %w", s.Ref(), name, err)
+	}
+	return path, nil
+}
+
+func (s Snapshot) fetch(ctx context.Context, name, path string) error {
+	c := s.client
+	switch {
+	case isFile(path):
+		return nil
+	case isFile(s.cache.absent(s.Commit, name)):
+		return fs.ErrNotExist
+	case c.cfg.Offline:
+		return fmt.Errorf("%w: %w", fs.ErrNotExist, c.offline())
+	}
+	meta, err := c.head(ctx, c.cfg.Attempts, s.Repo, s.Commit, name)
+	if errors.Is(err, errNoFile) {
+		_ = replaceFile(s.cache.absent(s.Commit, name), nil) // a read-only cache only costs this request again
+		return fs.ErrNotExist
+	}
+	if err != nil {
+		return err
+	}
+	err = s.store(ctx, name, path, meta)
+	if errors.Is(err, fs.ErrNotExist) { // a local path vanished; the caller must not skip an optional file
+		return fmt.Errorf("the cache changed during the download; try again: %v", err)
+	}
+	return err
+}
+
+// FetchAll fetches the required files, and those of the optional files that exist, into Dir.
+func (s Snapshot) FetchAll(ctx context.Context, required, optional []string) error {
+	for _, name := range required {
+		if _, err := s.Fetch(ctx, name); err != nil {
+			return err
+		}
+	}
+	for _, name := range optional {
+		if _, err := s.Fetch(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,163 @@
+package hub
+
+import (
+	"context"
+	"crypto/sha1"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+)
+
+var errChecksum = errors.New("the download does not match its checksum; try again, and check HF_ENDPOINT and your proxy")
+
+// store downloads the blob of a file, unless the cache has it, and links it to path.
+func (s Snapshot) store(ctx context.Context, name, path string, meta metadata) error {
+	lock, err := s.cache.lock(ctx, meta.checksum, func() {
+		s.client.cfg.Notice(fmt.Sprintf("waiting for another download of %s of %s", name, s.Repo))
+	})
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if isFile(path) {
+		return nil
+	}
+	blob := s.cache.blob(meta.checksum)
+	fresh := !isFile(blob)
+	if fresh {
+		d := download{Snapshot: s, name: name, meta: meta}
+		if err := d.run(ctx, blob); err != nil {
+			return err
+		}
+	}
+	return s.client.link(blob, path, fresh)
+}
+
+// download is the transfer of one blob, whose lock the caller holds.
+type download struct {
+	Snapshot
+	name string
+	meta metadata
+	file *os.File
+	done int64 // the length of file
+}
+
+// run continues the incomplete file of the blob, verifies it and renames it.
+func (d *download) run(ctx context.Context, blob string) (err error) {
+	if err := os.MkdirAll(filepath.Dir(blob), 0o777); err != nil {
+		return err
+	}
+	if d.file, err = os.OpenFile(blob+".incomplete", os.O_RDWR|os.O_CREATE, 0o666); err != nil {
+		return err
+	}
+	if d.done, err = d.file.Seek(0, io.SeekEnd); err == nil {
+		err = d.complete(ctx)
+	}
+	if errors.Is(err, errChecksum) { // the part from an earlier run may have been damaged
+		if err = d.reset(); err == nil {
+			err = d.complete(ctx)
+		}
+	}
+	if err = errors.Join(err, d.file.Sync(), d.file.Close()); err != nil {
+		if errors.Is(err, errChecksum) {
+			_ = os.Remove(d.file.Name()) // the next run would discard it too
+		}
+		return err
+	}
+	return atomicfile.Rename(d.file.Name(), blob)
+}
+
+func (d *download) reset() error {
+	d.done = 0
+	return d.file.Truncate(0)
+}
+
+func (d *download) complete(ctx context.Context) error {
+	furthest := d.done
+	err := d.client.retry(ctx, d.client.cfg.Attempts, func() (bool, error) {
+		err := d.get(ctx)
+		progress := d.done > furthest
+		furthest = max(furthest, d.done)
+		return progress, err
+	})
+	if err != nil {
+		return err
+	}
+	return d.verify()
+}
+
+// get requests the missing bytes once.
+func (d *download) get(ctx context.Context) error {
+	c := d.client
+	if d.meta.size >= 0 && d.done >= d.meta.size {
+		return nil
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(c.cfg.StallTimeout, func() { cancel(fmt.Errorf("no data for %v", c.cfg.StallTimeout)) })
+	defer stall.Stop()
+	resp, err := c.request(ctx, http.MethodGet, c.fileURL(d.Repo, d.Commit, d.name), d.done)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	switch resp.StatusCode {
+	case http.StatusPartialContent:
+	case http.StatusOK: // the server ignores ranges
+		if err := d.reset(); err != nil {
+			return err
+		}
+	case http.StatusRequestedRangeNotSatisfiable:
+		return nil // nothing is missing; the checksum decides
+	default:
+		return c.statusError(resp, d.Repo)
+	}
+	return d.receive(resp.Body, stall)
+}
+
+// receive appends body to the file, and restarts the stall timer whenever data arrives.
+func (d *download) receive(body io.Reader, stall *time.Timer) error {
+	buffer := make([]byte, 256<<10)
+	for {
+		stall.Reset(d.client.cfg.StallTimeout)
+		n, err := body.Read(buffer)
+		stall.Stop()
+		if d.meta.size >= 0 && d.done+int64(n) > d.meta.size {
+			return errChecksum
+		}
+		if _, err := d.file.WriteAt(buffer[:n], d.done); err != nil {
+			return err
+		}
+		d.done += int64(n)
+		d.client.cfg.Progress(Progress{Repo: d.Repo, File: d.name, Done: d.done, Total: d.meta.size})
+		if errors.Is(err, io.EOF) && d.done >= d.meta.size {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("%w: the download stopped after %d bytes (%v); run again to resume it", ErrUnavailable, d.done, err)
+		}
+	}
+}
+
+func (d *download) verify() error {
+	hash := sha256.New()
+	if len(d.meta.checksum) == 2*sha1.Size {
+		hash = sha1.New()
+		fmt.Fprintf(hash, "blob %d\x00", d.done)
+	}
+	if _, err := io.Copy(hash, io.NewSectionReader(d.file, 0, d.done)); err != nil {
+		return err
+	}
+	if hex.EncodeToString(hash.Sum(nil)) != d.meta.checksum {
+		return errChecksum
+	}
+	return nil
+}

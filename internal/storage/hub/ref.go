@@ -1,0 +1,58 @@
+package hub
+
+import (
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// Scheme starts every reference to a model on the hub.
+const Scheme = "hf://"
+
+var (
+	repoPattern     = regexp.MustCompile(`^(\w[\w.-]{0,95}/)?\w[\w.-]{0,95}$`)
+	commitPattern   = regexp.MustCompile(`^[0-9a-f]{40}$`)
+	checksumPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+)
+
+// Ref names a model on the hub.
+type Ref struct {
+	Repo     string // "owner/name"; a few old models have no owner
+	Revision string // a branch, tag or commit; empty means "main"
+}
+
+// IsRef reports whether s is meant as a reference to the hub, valid or not.
+func IsRef(s string) bool { return strings.HasPrefix(s, Scheme) }
+
+// ParseRef parses hf://owner/name[@revision].
+func ParseRef(s string) (Ref, error) {
+	repo, revision, pinned := strings.Cut(strings.TrimPrefix(s, Scheme), "@")
+	ref := Ref{Repo: repo, Revision: revision}
+	if !IsRef(s) || pinned && revision == "" || !ref.valid() {
+		return Ref{}, invalidRef(s)
+	}
+	return ref, nil
+}
+
+func invalidRef(s string) error {
+	return fmt.Errorf("%q is not a valid model name: write hf://owner/name or hf://owner/name@revision", s)
+}
+
+func (r Ref) String() string {
+	if r.Revision == "" {
+		return Scheme + r.Repo
+	}
+	return Scheme + r.Repo + "@" + r.Revision
+}
+
+func (r Ref) valid() bool {
+	return repoPattern.MatchString(r.Repo) && !strings.Contains(r.Repo, "--") && !strings.Contains(r.Repo, "..") &&
+		(r.Revision == "" || localName(r.Revision))
+}
+
+// localName reports whether a slash-separated name stays inside its folder on every system.
+func localName(name string) bool {
+	return fs.ValidPath(name) && name != "." && !strings.ContainsAny(name, "\\:\x00") && filepath.IsLocal(name)
+}

@@ -1,0 +1,152 @@
+package hub
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// errNoFile means that the hub has no file of that name.
+var errNoFile = errors.New("the hub has no such file")
+
+// metadata is what a HEAD request tells about a file.
+type metadata struct {
+	commit, checksum string
+	size             int64 // -1 if unknown
+}
+
+// head asks for the metadata of a file. With errNoFile it still returns the commit, if the hub gives it.
+func (c *Client) head(ctx context.Context, attempts int, repo, revision, name string) (meta metadata, err error) {
+	err = c.retry(ctx, attempts, func() (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, c.cfg.MetadataTimeout)
+		defer cancel()
+		resp, err := c.request(ctx, http.MethodHead, c.fileURL(repo, revision, name), 0)
+		if err != nil {
+			return false, err
+		}
+		defer resp.Body.Close()
+		meta = parseMetadata(resp)
+		if resp.StatusCode >= 400 {
+			return false, c.statusError(resp, repo)
+		}
+		if meta.commit == "" || !checksumPattern.MatchString(meta.checksum) {
+			return false, fmt.Errorf("%w: %s answered without a commit and a checksum; check HF_ENDPOINT and your proxy", ErrUnavailable, c.endpoint.Host)
+		}
+		return false, nil
+	})
+	return meta, err
+}
+
+func parseMetadata(resp *http.Response) metadata {
+	etag := cmp.Or(resp.Header.Get("X-Linked-Etag"), resp.Header.Get("Etag"))
+	meta := metadata{checksum: strings.Trim(strings.TrimPrefix(etag, "W/"), `"`), size: -1}
+	if commit := resp.Header.Get("X-Repo-Commit"); commitPattern.MatchString(commit) {
+		meta.commit = commit
+	}
+	if size, err := strconv.ParseInt(resp.Header.Get("X-Linked-Size"), 10, 64); err == nil && size >= 0 {
+		meta.size = size
+	} else if resp.StatusCode == http.StatusOK {
+		meta.size = resp.ContentLength
+	}
+	return meta
+}
+
+func (c *Client) fileURL(repo, revision, name string) string {
+	return c.cfg.Endpoint + "/" + repo + "/resolve/" + url.PathEscape(revision) + "/" + (&url.URL{Path: name}).EscapedPath()
+}
+
+// request sends one request for the bytes from offset on.
+func (c *Client) request(ctx context.Context, method, target string, offset int64) (*http.Response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, target, nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("User-Agent", "lockstep")
+	req.Header.Set("Accept-Encoding", "identity") // sizes and ranges must be those of the file
+	if c.cfg.Token != "" {
+		req.Header.Set("Authorization", "Bearer "+c.cfg.Token)
+	}
+	if offset > 0 {
+		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", offset))
+	}
+	resp, err := (&http.Client{Transport: c.cfg.Transport, CheckRedirect: c.checkRedirect}).Do(req)
+	if e, ok := errors.AsType[*url.Error](err); ok { // its URL may be a signed one
+		return nil, fmt.Errorf("%w: %s: %v", ErrUnavailable, c.endpoint.Host, e.Err)
+	}
+	return resp, err
+}
+
+// checkRedirect keeps the token on the hub: net/http alone would pass it to subdomains and other
+// ports. A HEAD request stops at a redirect to another host, because that redirect has the metadata.
+func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
+	if len(via) >= 10 {
+		return errors.New("too many redirects")
+	}
+	if req.URL.Scheme == c.endpoint.Scheme && req.URL.Host == c.endpoint.Host {
+		return nil
+	}
+	if req.Method == http.MethodHead && req.Response.Header.Get("X-Repo-Commit") != "" {
+		return http.ErrUseLastResponse
+	}
+	req.Header.Del("Authorization")
+	return nil
+}
+
+// statusError explains an error response.
+func (c *Client) statusError(resp *http.Response, repo string) error {
+	status, code := resp.StatusCode, resp.Header.Get("X-Error-Code")
+	remedy := "set HF_TOKEN to a token that has access"
+	if c.cfg.Token != "" {
+		remedy = "check that your token (HF_TOKEN) is valid and has access"
+	}
+	switch {
+	case code == "GatedRepo":
+		return fmt.Errorf("%w: the model is gated; accept its terms at %s/%s, and %s", ErrAccess, c.endpoint.Redacted(), repo, remedy)
+	case code == "RevisionNotFound":
+		return fmt.Errorf("%w: the model has no such branch, tag or commit; check the revision after the @", ErrNotFound)
+	case code == "RepoNotFound":
+		return fmt.Errorf("%w: the model does not exist or is private; check the name, or %s", ErrNotFound, remedy)
+	case status == http.StatusUnauthorized, status == http.StatusForbidden:
+		return fmt.Errorf("%w (%s): the model is private or does not exist; check the name, or %s", ErrAccess, resp.Status, remedy)
+	case status == http.StatusNotFound:
+		return errNoFile
+	case status >= 500, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout:
+		return fmt.Errorf("%w: %s answered %s", ErrUnavailable, resp.Request.URL.Host, resp.Status)
+	}
+	return fmt.Errorf("%s answered %s", resp.Request.URL.Host, resp.Status)
+}
+
+// retry repeats try with exponential backoff while it fails with ErrUnavailable. An attempt that
+// made progress resets the count.
+func (c *Client) retry(ctx context.Context, attempts int, try func() (progress bool, err error)) error {
+	for failures := 0; ; {
+		progress, err := try()
+		if err != nil && ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if progress {
+			failures = 0
+		}
+		if failures++; !errors.Is(err, ErrUnavailable) || failures >= attempts {
+			return err
+		}
+		if err := sleep(ctx, c.cfg.Backoff<<min(failures-1, 6)); err != nil {
+			return err
+		}
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
+}
