@@ -27,6 +27,7 @@ type Engine struct {
 	laneProduct laneProduct
 	batchJob    batchJob
 	lane        []float32 // the gradient of one lane
+	keys        []uint64  // ScatterAddLanes: the rows of one lane, by id
 	spare       []float32
 	eachJob     eachJob
 	rowJob      rowJob

@@ -19,15 +19,19 @@ func TestNothingAllocates(t *testing.T) {
 		rows := []int{0, 2, 4}
 		rounded := &Grad{Int: q.Int, Max: q.Max, Scale: 1, Round: &Rounding{Limit: 15, Streams: make([]philox.Stream, 2)}}
 		for name, f := range map[string]func(){
-			"Gemm":                    func() { e.Gemm(x, y, z, Gemm{M: 32, N: 32, K: 32, TransB: true, Act: ActTanh}) },
-			"Gemm of few rows":        func() { e.Gemm(x, y, z, Gemm{M: 5, N: 60, K: 50, TransB: true}) },
-			"Gemm of few columns":     func() { e.Gemm(x, y, z, Gemm{M: 70, N: 6, K: 50, TransB: true}) },
-			"Gemm of blocks":          func() { e.Gemm(x, y, z, Gemm{M: 200, N: 16, K: 12, TransA: true}) },
-			"Gemm of panels":          func() { e.Gemm(x, y, z, Gemm{M: 200, N: 18, K: 12, TransA: true}) },
-			"GemmBatch":               func() { e.GemmBatch(x, y, z, Gemm{M: 16, N: 40, K: 20, TransB: true}, 4, 640, 320, 800) },
-			"GemmLanes":               func() { e.GemmLanes(q, x, y, 20, 30, rows) },
-			"rounded GemmLanes":       func() { e.GemmLanes(rounded, x, y, 20, 30, rows) },
-			"rounded ColSumLanes":     func() { e.ColSumLanes(rounded, x, 30, rows) },
+			"Gemm":                func() { e.Gemm(x, y, z, Gemm{M: 32, N: 32, K: 32, TransB: true, Act: ActTanh}) },
+			"Gemm of few rows":    func() { e.Gemm(x, y, z, Gemm{M: 5, N: 60, K: 50, TransB: true}) },
+			"Gemm of few columns": func() { e.Gemm(x, y, z, Gemm{M: 70, N: 6, K: 50, TransB: true}) },
+			"Gemm of blocks":      func() { e.Gemm(x, y, z, Gemm{M: 200, N: 16, K: 12, TransA: true}) },
+			"Gemm of panels":      func() { e.Gemm(x, y, z, Gemm{M: 200, N: 18, K: 12, TransA: true}) },
+			"GemmBatch":           func() { e.GemmBatch(x, y, z, Gemm{M: 16, N: 40, K: 20, TransB: true}, 4, 640, 320, 800) },
+			"GemmLanes":           func() { e.GemmLanes(q, x, y, 20, 30, rows) },
+			"rounded GemmLanes":   func() { e.GemmLanes(rounded, x, y, 20, 30, rows) },
+			"rounded ColSumLanes": func() { e.ColSumLanes(rounded, x, 30, rows) },
+			"ScatterAddLanes": func() {
+				e.ScatterAddLanes(q, x, classes, 30, 900, rows)
+				e.ScatterAddLanes(rounded, x, classes, 30, 900, rows)
+			},
 			"PackInts":                func() { e.PackInts(where, q.Int, 8); e.UnpackInts(q.Int, where, 8) },
 			"ColSumLanes":             func() { e.ColSumLanes(q, x, 30, rows) },
 			"ConvForward":             func() { e.ConvForward(y, x, z, nil, c, ActReLU) },

@@ -36,7 +36,7 @@ type rounder struct {
 	fine  []int32
 	lane  Grad // what operations add the gradient of the lane to
 	dst   *Grad
-	from  philox.Stream
+	index int // of the lane
 	n     int
 	step  int // elements of a part
 }
@@ -58,7 +58,7 @@ func (e *Engine) apart(dst *Grad, n, i int) *Grad {
 
 func (e *Engine) addRounded(dst *Grad, n, i int) {
 	r := &e.rounder
-	r.dst, r.n, r.from = dst, n, dst.Round.Streams[i]
+	r.dst, r.n, r.index = dst, n, i
 	parts := partsOf(n, e.k.eachPart, e.threads)
 	r.step = (n/parts + roundRun) / roundRun * roundRun
 	e.pool.run(r, (n+r.step-1)/r.step)
@@ -66,13 +66,20 @@ func (e *Engine) addRounded(dst *Grad, n, i int) {
 }
 
 func (r *rounder) part(w *worker, i int) {
-	for at := i * r.step; at < min((i+1)*r.step, r.n); at += roundRun {
-		random := r.from.Block(r.dst.Round.Base + uint64(at/roundRun))
-		v := w.aimVec(min(roundRun, r.n-at))
-		v.p, v.x, v.q, v.y = start(r.dst.Int[at:]), start(r.dst.Int[at:]), start(r.fine[at:]), start(r.fine[at:])
-		v.z, v.s0 = start(r.table[random[0]%roundTable:]), uint64(random[1])
-		limit := float32(r.dst.Round.Limit)
+	r.round(w, r.dst, r.index, i*r.step, r.fine[i*r.step:min((i+1)*r.step, r.n)])
+}
+
+// round adds fine, the gradient of a lane from element at on, to dst, and clears it.
+func (r *rounder) round(w *worker, dst *Grad, lane, at int, fine []int32) {
+	for len(fine) > 0 {
+		random := dst.Round.Streams[lane].Block(dst.Round.Base + uint64(at/roundRun))
+		n := min(roundRun-at%roundRun, len(fine))
+		v := w.aimVec(n)
+		v.p, v.x, v.q, v.y = start(dst.Int[at:]), start(dst.Int[at:]), start(fine), start(fine)
+		v.z, v.s0 = start(r.table[int(random[0]%roundTable)+at%roundRun:]), uint64(random[1])
+		limit := float32(dst.Round.Limit)
 		v.s1, v.s2 = uint64(math.Float32bits(limit)), uint64(math.Float32bits(-limit))
 		w.k.opRound(v)
+		at, fine = at+n, fine[n:]
 	}
 }

@@ -1,5 +1,10 @@
 package tensor
 
+import (
+	"math"
+	"slices"
+)
+
 // Gather sets row i of dst to row ids[i] of table (V, dim).
 func (e *Engine) Gather(dst, table []float32, ids []int32, dim int) {
 	n := volume("Gather", len(ids), dim)
@@ -11,19 +16,64 @@ func (e *Engine) Gather(dst, table []float32, ids []int32, dim int) {
 }
 
 // ScatterAddLanes adds row i of dy to row ids[i] of the gradient of a table with size
-// elements. It does so for each lane over its rows, ascending.
+// elements. It does so for each lane over its rows, ascending. Its cost grows with the
+// rows of dy, not with the table.
 func (e *Engine) ScatterAddLanes(dst *Grad, dy []float32, ids []int32, dim, size int, rows []int) {
 	last := laneRows("ScatterAddLanes", rows)
 	n := volume("ScatterAddLanes", last, dim)
 	need("ScatterAddLanes", "dy", len(dy), n)
 	need("ScatterAddLanes", "ids", len(ids), last)
 	dst.check("ScatterAddLanes", volume("ScatterAddLanes", size), len(rows)-1, dy[:n])
-	w := e.pool.workers[0]
-	for i := range e.laneCount(dst, rows) {
-		g, from, to := e.laneBuffer(dst, size, rows, i)
-		for r := from; r < to; r++ {
-			w.add(g[int(ids[r])*dim:][:dim], dy[r*dim:][:dim])
+	for _, id := range ids[rows[0]:last] {
+		if id < 0 || (int(id)+1)*dim > size {
+			fail("ScatterAddLanes", "the table has no row %d", id)
 		}
-		e.endLane(dst, i, g)
+	}
+	switch {
+	case dst.Float != nil:
+		for r := rows[0]; r < last; r++ {
+			e.pool.workers[0].add(dst.Float[int(ids[r])*dim:][:dim], dy[r*dim:][:dim])
+		}
+	case dst.Int != nil:
+		for lane := range len(rows) - 1 {
+			e.scatterLane(dst, lane, dy, e.sortByID(ids, rows[lane], rows[lane+1]), dim)
+		}
+	}
+}
+
+// sortByID returns id<<32 | row for the rows from to to, ascending.
+func (e *Engine) sortByID(ids []int32, from, to int) []uint64 {
+	e.keys = e.keys[:0]
+	for r := from; r < to; r++ {
+		e.keys = append(e.keys, uint64(ids[r])<<32|uint64(r))
+	}
+	slices.Sort(e.keys)
+	return e.keys
+}
+
+// scatterLane sums the rows of dy that share an id, and quantizes each sum. All other rows of
+// the lane's gradient are zero, which changes neither the integers nor the maximum.
+func (e *Engine) scatterLane(dst *Grad, lane int, dy []float32, keys []uint64, dim int) {
+	w := e.pool.workers[0]
+	e.lane = grow(e.lane, dim)
+	for sum := e.lane[:dim]; len(keys) > 0; {
+		clear(sum)
+		id := keys[0] >> 32
+		for ; len(keys) > 0 && keys[0]>>32 == id; keys = keys[1:] {
+			w.add(sum, dy[int(uint32(keys[0]))*dim:][:dim])
+		}
+		e.addLaneAt(dst, lane, int(id)*dim, sum)
+	}
+}
+
+// addLaneAt quantizes g, the gradient of a lane from element at on, and adds it to dst.Int.
+func (e *Engine) addLaneAt(dst *Grad, lane, at int, g []float32) {
+	w, q := e.pool.workers[0], dst.Int[at:][:len(g)]
+	if dst.Round != nil {
+		q = e.apart(dst, len(g), lane).Int
+	}
+	dst.Max[lane] = math.Float32frombits(w.quantise(q, g, dst.Scale, math.Float32bits(dst.Max[lane])))
+	if dst.Round != nil {
+		e.rounder.round(w, dst, lane, at, q)
 	}
 }
