@@ -92,7 +92,7 @@ func (s *Spec) Length(stepsPerEpoch int) (steps, epochs int) {
 func (s *Spec) Network(stepsPerEpoch int) nn.Spec {
 	net := s.Net
 	net.Steps, net.Epochs = s.Length(stepsPerEpoch)
-	net.StepsPerEpoch = stepsPerEpoch
+	net.StepsPerEpoch, net.GlobalBatch = stepsPerEpoch, s.GlobalBatch
 	net.Tested = !s.Data.Test.IsZero() || !s.Data.Validation.IsZero()
 	return net
 }

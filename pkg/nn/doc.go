@@ -57,6 +57,11 @@
 // 32767/V or 127/V, and lanes round at random, so that small gradients count on average:
 // see Spec.GradientBits.
 //
+// # Metrics
+//
+// Package internal/metric defines the metrics by their statistics. Commit returns the metrics of
+// its step and adds the statistics to those of the epoch: see EpochResult.
+//
 // # Evaluations
 //
 // To measure the model, call ResetEval, then Evaluate for every batch, sum EvalStats

@@ -47,8 +47,8 @@ func (v *Evaluator) Result() (loss float64, metrics []float64, err error) {
 	if a.combine(v.out, 2*l.tally); a.empty() {
 		return 0, nil, ErrNoRecords
 	}
-	for i, at := range l.ranking {
-		count := func(lane int) int { return int(getFloat(v.out[lane*2*l.tally:], l.metric[at])) }
+	for i, slot := range l.ranking {
+		count := func(lane int) int { return int(getFloat(v.out[lane*2*l.tally:], l.metric[slot.metric])) }
 		if err := a.rankings[i].exchange(count, v.sum); err != nil {
 			return 0, nil, err
 		}

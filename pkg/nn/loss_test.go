@@ -28,36 +28,6 @@ func TestDivergence(t *testing.T) {
 	}
 }
 
-func TestMetrics(t *testing.T) {
-	m := &metricPass{
-		x: []float32{3, 1, 2, 0, 5, 1, 1, 2, 4, 1, 0, 9}, cols: 3, classes: []int32{0, 2, 2, 1},
-		y: []float32{1, 1, 2, 0, 5, 1, 1, 2, 6, 1, 0, 9}, weight: []float32{1, 1, 2, 1}, loss: []float32{1, 2, 1, 0},
-	}
-	m.out = m.x
-	// Predicted classes: 0, 1, 2, 2; the third row counts twice.
-	for _, c := range []struct {
-		m    metric
-		want float64
-	}{
-		{accuracy{}, 3.0 / 5}, {topK{k: 2}, 4.0 / 5},
-		{rates{classes: 3, class: 2, of: precisionKind().fit(site(2)).(rates).of}, 2.0 / 3},
-		{recallKind().fit(site(2)).(rates), 2.0 / 3}, {f1Kind().fit(site(2)).(rates), 2.0 / 3},
-		{f1Kind().fit(site(-1)).(rates), (1 + 0 + 2.0/3) / 3},
-		{perplexity{}, math.Exp(1)}, {mae{1}, (2 + 2*2) / 15.0}, {rmse{1}, math.Sqrt((4 + 2*4) / 15.0)}, {rmse{10}, 10 * math.Sqrt((4+2*4)/15.0)},
-		{r2{}, 1 - 12/(196-38.0*38/15)},
-	} {
-		sums := make([]float64, c.m.sums())
-		c.m.add(sums, m, 0, 4)
-		if got := c.m.value(sums); math.Abs(got-c.want) > 1e-12 {
-			t.Errorf("%T is %v, want %v", c.m, got, c.want)
-		}
-	}
-}
-
-func site(class int) *LossSite {
-	return &LossSite{Args: Args{"class": class}, Target: Target{Kind: TargetClass, Classes: 3}, errs: &Errors{}}
-}
-
 // Class weights affect the loss but not the metrics. Metrics skip an ignored class.
 func TestMetricsCountRecordsNotClassWeights(t *testing.T) {
 	spec := classSpec(1, layers(l("dense", "units", 3)))

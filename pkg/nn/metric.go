@@ -2,49 +2,16 @@ package nn
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
-
-// metric computes a number from sums that can be added over records and lanes.
-type metric interface {
-	// sums returns the number of sums.
-	sums() int
-	// add adds rows from to to, exclusive, of m to the sums.
-	add(sums []float64, m *metricPass, from, to int)
-	// value computes the metric from the sums.
-	value(sums []float64) float64
-}
-
-// metricPass is a metric's view of a batch: rows of outputs and their targets.
-type metricPass struct {
-	x       []float32 // (rows, cols), the values that the loss reads
-	out     []float32 // (rows, cols), the output of the network
-	cols    int
-	classes []int32   // (rows)
-	y       []float32 // (rows, cols)
-	weight  []float32 // (rows), of the records
-	loss    []float32 // (rows)
-}
-
-// predicted returns the class with the largest output of a row. If there is a single
-// output, it returns 1 for positive outputs, otherwise 0.
-func (m *metricPass) predicted(row int) int {
-	x := m.x[row*m.cols:][:m.cols]
-	if len(x) == 1 {
-		if x[0] > 0 {
-			return 1
-		}
-		return 0
-	}
-	return argMax(x)
-}
 
 type metricKind struct {
 	Entry
 	higher bool // higher is better
-	fit    func(s *LossSite) metric
+	fit    func(s *LossSite, loss Loss) metric.Metric
 }
 
 // HigherIsBetter reports whether a larger value of a metric means a better model. name is that
@@ -112,31 +79,6 @@ func (s *LossSite) needClasses(name string) {
 	}
 }
 
-func accuracyKind() metricKind {
-	return metricKind{
-		higher: true,
-		Entry:  metricEntry("accuracy", "share of targets whose class has the largest output"),
-		fit: func(s *LossSite) metric {
-			s.needClasses("accuracy")
-			return accuracy{}
-		},
-	}
-}
-
-func maeKind() metricKind {
-	return metricKind{
-		Entry: metricEntry("mae", "mean absolute error, in the units of the data"),
-		fit:   func(s *LossSite) metric { s.needNumbers("mae"); return mae{s.Target.unit()} },
-	}
-}
-
-func rmseKind() metricKind {
-	return metricKind{
-		Entry: metricEntry("rmse", "root of the mean squared error, in the units of the data"),
-		fit:   func(s *LossSite) metric { s.needNumbers("rmse"); return rmse{s.Target.unit()} },
-	}
-}
-
 func (s *LossSite) needNumbers(name string) {
 	switch s.Target.Kind {
 	case TargetClass:
@@ -146,96 +88,108 @@ func (s *LossSite) needNumbers(name string) {
 	}
 }
 
+func accuracyKind() metricKind {
+	return metricKind{
+		higher: true,
+		Entry:  metricEntry("accuracy", "fraction of targets whose class has the largest output"),
+		fit:    func(s *LossSite, _ Loss) metric.Metric { s.needClasses("accuracy"); return metric.Accuracy{} },
+	}
+}
+
+func topKKind() metricKind {
+	return metricKind{
+		higher: true,
+		Entry: metricEntry("top_k", "fraction of targets whose class is among the k largest outputs",
+			integer("k", 5, "number of outputs that count").min(1).short()),
+		fit: func(s *LossSite, _ Loss) metric.Metric {
+			s.needClasses("top_k")
+			if want := s.Target.Size() * s.Target.Classes; s.Target.Kind == TargetClass && size(s.Out) != want {
+				s.Fail("top_k needs an output for each class, but the network has one for both; use accuracy")
+			}
+			return metric.TopK{K: s.Int("k")}
+		},
+	}
+}
+
+func classScoreKind(name, summary string, of func(metric.Counts) float64) metricKind {
+	return metricKind{
+		higher: true,
+		Entry:  metricEntry(name, summary, integer("class", -1, "the class to measure; -1 gives the macro average").min(-1).short()),
+		fit: func(s *LossSite, _ Loss) metric.Metric {
+			s.needClasses(name)
+			class := s.Int("class")
+			if class >= s.Target.Classes {
+				s.Fail("class is %d, but there are classes 0 to %d", class, s.Target.Classes-1)
+			}
+			return metric.ClassScore{Classes: s.Target.Classes, Class: class, Of: of}
+		},
+	}
+}
+
+func precisionKind() metricKind {
+	return classScoreKind("precision", "fraction of the predictions of a class that are correct", metric.Counts.Precision)
+}
+
+func recallKind() metricKind {
+	return classScoreKind("recall", "fraction of the records of a class that are predicted as such", metric.Counts.Recall)
+}
+
+func f1Kind() metricKind {
+	return classScoreKind("f1", "harmonic mean of precision and recall", metric.Counts.F1)
+}
+
+func rocAUCKind() metricKind {
+	return metricKind{
+		higher: true,
+		Entry:  metricEntry("roc_auc", "area under the ROC curve: the probability that a record of class 1 scores higher than one of class 0"),
+		fit: func(s *LossSite, _ Loss) metric.Metric {
+			s.needClasses("roc_auc")
+			if s.Target.Kind == TargetClass && s.Target.Classes != 2 {
+				s.Fail("roc_auc needs two classes, but the data set has %d", s.Target.Classes)
+			}
+			return rocAUC{}
+		},
+	}
+}
+
+func perplexityKind() metricKind {
+	return metricKind{
+		Entry: metricEntry("perplexity", "exp of the mean negative log-likelihood, without label smoothing and class weights"),
+		fit: func(s *LossSite, loss Loss) metric.Metric {
+			s.needClasses("perplexity")
+			l, ok := loss.(crossEntropy)
+			return metric.Perplexity{CrossEntropy: ok, Smoothing: float64(l.smoothing)}
+		},
+	}
+}
+
+func maeKind() metricKind {
+	return metricKind{
+		Entry: metricEntry("mae", "mean absolute error, in the units of the data"),
+		fit: func(s *LossSite, _ Loss) metric.Metric {
+			s.needNumbers("mae")
+			return metric.MAE{Unit: s.Target.unit()}
+		},
+	}
+}
+
+func rmseKind() metricKind {
+	return metricKind{
+		Entry: metricEntry("rmse", "root of the mean squared error, in the units of the data"),
+		fit: func(s *LossSite, _ Loss) metric.Metric {
+			s.needNumbers("rmse")
+			return metric.RMSE{Unit: s.Target.unit()}
+		},
+	}
+}
+
 func r2Kind() metricKind {
 	return metricKind{
 		higher: true,
-		Entry:  metricEntry("r2", "coefficient of determination: share of the target's variance that the network explains"),
-		fit:    func(s *LossSite) metric { s.needNumbers("r2"); return r2{} },
+		Entry:  metricEntry("r2", "coefficient of determination: fraction of the target's variance that the network explains"),
+		fit: func(s *LossSite, loss Loss) metric.Metric {
+			s.needNumbers("r2")
+			return metric.R2{Cols: size(s.Out) / loss.Rows()}
+		},
 	}
-}
-
-// accuracy sums the weights of all rows and of the correct ones.
-type accuracy struct{}
-
-func (accuracy) sums() int { return 2 }
-
-func (accuracy) add(sums []float64, m *metricPass, from, to int) {
-	for r := from; r < to; r++ {
-		sums[0] += float64(m.weight[r])
-		if m.predicted(r) == int(m.classes[r]) {
-			sums[1] += float64(m.weight[r])
-		}
-	}
-}
-
-func (accuracy) value(sums []float64) float64 { return sums[1] / sums[0] }
-
-// argMax returns the first index of the largest number.
-func argMax(x []float32) int {
-	best := 0
-	for i, v := range x {
-		if v > x[best] {
-			best = i
-		}
-	}
-	return best
-}
-
-// mae sums the weights of all elements and their absolute errors.
-type mae struct{ unit float64 }
-
-func (mae) sums() int { return 2 }
-
-func (mae) add(sums []float64, m *metricPass, from, to int) {
-	for r := from; r < to; r++ {
-		w := float64(m.weight[r])
-		for i := r * m.cols; i < (r+1)*m.cols; i++ {
-			sums[0] += w
-			sums[1] += float64(w * math.Abs(float64(m.out[i])-float64(m.y[i])))
-		}
-	}
-}
-
-func (m mae) value(sums []float64) float64 { return m.unit * (sums[1] / sums[0]) }
-
-// rmse sums the weights of all elements and their squared errors.
-type rmse struct{ unit float64 }
-
-func (rmse) sums() int { return 2 }
-
-func (rmse) add(sums []float64, m *metricPass, from, to int) {
-	for r := from; r < to; r++ {
-		w := float64(m.weight[r])
-		for i := r * m.cols; i < (r+1)*m.cols; i++ {
-			d := float64(m.out[i]) - float64(m.y[i])
-			sums[0] += w
-			sums[1] += float64(w * float64(d*d))
-		}
-	}
-}
-
-func (m rmse) value(sums []float64) float64 { return m.unit * math.Sqrt(sums[1]/sums[0]) }
-
-// r2 sums the weights of all elements, the targets, their squares, and the squared
-// errors.
-type r2 struct{}
-
-func (r2) sums() int { return 4 }
-
-func (r2) add(sums []float64, m *metricPass, from, to int) {
-	for r := from; r < to; r++ {
-		w := float64(m.weight[r])
-		for i := r * m.cols; i < (r+1)*m.cols; i++ {
-			y := float64(m.y[i])
-			d := float64(m.out[i]) - y
-			sums[0] += w
-			sums[1] += float64(w * y)
-			sums[2] += float64(w * float64(y*y))
-			sums[3] += float64(w * float64(d*d))
-		}
-	}
-}
-
-func (r2) value(sums []float64) float64 {
-	return 1 - sums[3]/(sums[2]-sums[1]*sums[1]/sums[0])
 }

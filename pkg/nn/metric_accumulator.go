@@ -3,6 +3,8 @@ package nn
 import (
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
 // accumulator sums losses and metrics lane by lane. The tally of a lane consists of
@@ -11,21 +13,22 @@ import (
 //	tally[1+2n]     weighted sum of loss n: that of a network or, if the job lists outputs, of an output
 //	tally[2+2n]     weighted number of terms in that loss
 //	tally[numbers…] weight and weighted sum of each number of the recipe
-//	tally[metric…]  sums of the metrics, one metric after the other
+//	tally[metric…]  statistics of the metrics; those of r2, which are not sums, come last
 type accumulator struct {
 	plan      *Plan
 	tallies   []float64 // (V, layout.tally); those of other ranks are 0
 	rankings  []ranking // per layout.ranking
 	confusion *Confusion
 	total     []float64 // the tally of all lanes, after combine
+	decoded   []float64 // the tally of one lane, in combine
 	metrics   []float64
 }
 
 func newAccumulator(p *Plan) accumulator {
 	a := accumulator{plan: p, tallies: make([]float64, p.spec.Lanes*p.layout.tally), total: make([]float64, p.layout.tally),
-		metrics: make([]float64, len(p.metrics)+len(p.recipe.Numbers))}
+		decoded: make([]float64, p.layout.tally), metrics: make([]float64, len(p.metrics)+len(p.recipe.Numbers))}
 	for range p.layout.ranking {
-		a.rankings = append(a.rankings, ranking{lanes: make([][]uint64, p.spec.Lanes)})
+		a.rankings = append(a.rankings, ranking{lanes: make([]metric.Ranking, p.spec.Lanes)})
 	}
 	return a
 }
@@ -48,25 +51,37 @@ func (a *accumulator) count(b *Batch) {
 }
 
 // addMetrics adds rows from to to, exclusive, of an output to the metrics of a lane.
-func (a *accumulator) addMetrics(lane, head int, m *metricPass, from, to int, train bool) {
+func (a *accumulator) addMetrics(lane, head int, b *metric.Batch, from, to int, train bool) {
 	p := a.plan
-	for j, metric := range p.metrics {
-		if metric.head == head {
-			metric.add(a.lane(lane)[p.layout.metric[j]:][:metric.sums()], m, from, to)
+	for j, m := range p.metrics {
+		if m.head == head {
+			m.Add(a.lane(lane)[p.layout.metric[j]:][:m.Size()], b, from, to)
 		}
 	}
-	for i, j := range p.layout.ranking {
-		if p.metrics[j].head != head {
+	for i, r := range p.layout.ranking {
+		if p.metrics[r.metric].head != head {
 			continue
 		}
 		limit := math.MaxInt
 		if train {
-			limit = rankedInTraining
+			limit = r.samples
 		}
-		a.rankings[i].add(lane, limit, m, from, to)
+		a.rankings[i].lanes[lane].Add(b, from, to, limit)
 	}
 	if a.confusion != nil && head == 0 {
-		a.confusion.add(m, from, to)
+		a.confusion.add(b, from, to)
+	}
+}
+
+// merge adds the tally of other records to a tally.
+func (p *Plan) merge(tally, other []float64) {
+	for i, v := range other[:p.layout.sums] {
+		tally[i] += v
+	}
+	for j, m := range p.metrics {
+		if r2, ok := m.Metric.(metric.R2); ok {
+			r2.Merge(tally[p.layout.metric[j]:], other[p.layout.metric[j]:])
+		}
 	}
 }
 
@@ -75,19 +90,22 @@ func (a *accumulator) addMetrics(lane, head int, m *metricPass, from, to int, tr
 func (a *accumulator) combine(words []int32, stride int) {
 	clear(a.total)
 	for lane := range a.plan.spec.Lanes {
-		for i := range a.total {
-			a.total[i] += getFloat(words[lane*stride:], i)
-		}
+		getFloats(a.decoded, words[lane*stride:])
+		a.plan.merge(a.total, a.decoded)
 	}
 }
 
-// takeRanked sets the rankings to the records in the words of all lanes of a step.
+// takeRanked sets the rankings to the samples of all lanes. words returns the samples of a lane
+// in one or more steps, laid out as the words from layout.ranked on.
 func (a *accumulator) takeRanked(words func(lane int) []int32) {
-	for i := range a.rankings {
+	l := &a.plan.layout
+	for i, slot := range l.ranking {
 		r := &a.rankings[i]
 		r.all = r.all[:0]
 		for lane := range r.lanes {
-			r.take(words(lane)[2*rankedInTraining*i:][:2*rankedInTraining])
+			for w := words(lane); len(w) > 0; w = w[l.words-l.ranked:] {
+				r.all.Take(w[slot.offset:][:2*slot.samples])
+			}
 		}
 	}
 }
@@ -110,34 +128,40 @@ func (a *accumulator) empty() bool {
 // results turns the combined tally into the mean loss and the metrics. The slice belongs
 // to the accumulator.
 func (a *accumulator) results() (loss float64, metrics []float64) {
-	p := a.plan
+	return a.plan.results(a.metrics, a.total, func(i int) float64 { return a.rankings[i].all.AUC() }), a.metrics
+}
+
+// results computes the metrics of a tally and returns its mean loss. auc returns the value of
+// entry i of layout.ranking.
+func (p *Plan) results(metrics, tally []float64, auc func(i int) float64) (loss float64) {
+	meanLoss := func(n int) float64 { return tally[1+2*n] / tally[2+2*n] }
 	for n := range p.losses() {
-		if mean := a.total[1+2*n] / a.terms(n); !p.multiOutput() {
-			loss += mean
-		} else if a.terms(n) > 0 {
-			loss += float64(p.heads[n].weight * mean)
+		if !p.multiOutput() {
+			loss += meanLoss(n)
+		} else if tally[2+2*n] > 0 {
+			loss += float64(p.heads[n].weight * meanLoss(n))
 		}
 	}
 	for j, m := range p.metrics {
-		switch i := slices.Index(p.layout.ranking, j); {
-		case i >= 0:
-			a.metrics[j] = a.rankings[i].area()
-		case m.metric == metric(outputLoss{}):
-			a.metrics[j] = a.total[1+2*m.head] / a.terms(m.head)
+		switch m.Metric.(type) {
+		case rocAUC:
+			metrics[j] = auc(slices.IndexFunc(p.layout.ranking, func(r rankingSlot) bool { return r.metric == j }))
+		case outputLoss:
+			metrics[j] = meanLoss(m.head)
 		default:
-			a.metrics[j] = m.value(a.total[p.layout.metric[j]:][:m.sums()])
+			metrics[j] = m.Value(tally[p.layout.metric[j]:][:m.Size()])
 		}
 	}
 	for j := range p.recipe.Numbers {
-		sums := a.total[p.layout.numbers+2*j:]
-		a.metrics[len(p.metrics)+j] = sums[1] / sums[0]
+		sums := tally[p.layout.numbers+2*j:]
+		metrics[len(p.metrics)+j] = sums[1] / sums[0]
 	}
-	return loss, a.metrics
+	return loss
 }
 
 // outputLoss reports the loss of one of several outputs, whose sums the tally already has.
 type outputLoss struct{}
 
-func (outputLoss) sums() int                            { return 0 }
-func (outputLoss) add([]float64, *metricPass, int, int) {}
-func (outputLoss) value([]float64) float64              { return 0 }
+func (outputLoss) Size() int                              { return 0 }
+func (outputLoss) Add([]float64, *metric.Batch, int, int) {}
+func (outputLoss) Value([]float64) float64                { return math.NaN() }

@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+
 // maxConfused is the largest number of classes for a Confusion.
 const maxConfused = 1000
 
@@ -32,10 +34,10 @@ func (v *Evaluator) CountClasses() *Confusion {
 	return v.sums.confusion
 }
 
-// add counts rows from to to, exclusive, of m.
-func (c *Confusion) add(m *metricPass, from, to int) {
+// add counts rows from to to, exclusive, of b.
+func (c *Confusion) add(b *metric.Batch, from, to int) {
 	for r := from; r < to; r++ {
-		c.Weights[int(m.classes[r])*c.Classes+m.predicted(r)] += float64(m.weight[r])
+		c.Weights[int(b.Classes[r])*c.Classes+b.Predicted(r)] += float64(b.Weight[r])
 	}
 }
 
@@ -43,19 +45,17 @@ func (c *Confusion) add(m *metricPass, from, to int) {
 type ClassRates struct {
 	// Weight is the total weight of the records of the class.
 	Weight float64
-	// Precision is the share of the predictions of this class that are right, Recall the
-	// share of its records that were recognised, F1 their harmonic mean. A share of
-	// nothing is 0.
+	// Precision is NaN if the class is never predicted, Recall if it has no records, and F1 if
+	// both hold.
 	Precision, Recall, F1 float64
 }
 
 // Rates returns the rates of a class.
 func (c *Confusion) Rates(class int) ClassRates {
-	var is, predicted float64
+	n := metric.Counts{Correct: c.Weights[class*c.Classes+class]}
 	for i := range c.Classes {
-		is += c.Weights[class*c.Classes+i]
-		predicted += c.Weights[i*c.Classes+class]
+		n.Actual += c.Weights[class*c.Classes+i]
+		n.Predicted += c.Weights[i*c.Classes+class]
 	}
-	both := c.Weights[class*c.Classes+class]
-	return ClassRates{Weight: is, Precision: share(both, predicted), Recall: share(both, is), F1: share(2*both, is+predicted)}
+	return ClassRates{Weight: n.Actual, Precision: n.Precision(), Recall: n.Recall(), F1: n.F1()}
 }

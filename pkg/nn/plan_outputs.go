@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
 // planHead is an output of the last network with its loss.
@@ -21,7 +22,7 @@ type planHead struct {
 
 // planMetric is a metric of an output.
 type planMetric struct {
-	metric
+	metric.Metric
 	head int
 }
 
@@ -190,7 +191,7 @@ func (p *Plan) fitMetrics(errs *Errors) {
 				errs.addf(n.Path, "%s compares classes position by position, but %s does not assign classes to positions; remove the metric", n.Kind, h.Loss.Kind)
 			}
 			if len(*errs) == before {
-				p.metrics = append(p.metrics, planMetric{kind.fit(site), i})
+				p.metrics = append(p.metrics, planMetric{kind.fit(site, h.loss), i})
 			}
 		}
 	}

@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+
 // Loss compares the output with y, which holds one target per record, by the job's loss.
 // It adds the result to the loss of the network and, in training, leaves the gradient
 // with respect to the output for Backward. Only the last network of a recipe has a loss.
@@ -31,9 +33,9 @@ func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
 	}
 	n.compute(head, y)
 	m := &n.metric
-	*m = metricPass{x: n.loss.X, out: n.loss.X, cols: len(n.loss.X) / len(n.loss.Loss), classes: y.Classes, y: y.Y, weight: n.loss.Counts, loss: n.loss.Loss}
+	*m = metric.Batch{Logits: n.loss.X, Output: n.loss.X, Cols: len(n.loss.X) / len(n.loss.Loss), Classes: y.Classes, Y: y.Y, Weight: n.loss.Counts, Loss: n.loss.Loss}
 	if h.whole {
-		m.out = e.activation(h.output, p.batch)
+		m.Output = e.activation(h.output, p.batch)
 	}
 	// Rows are added one by one, so that the result does not depend on how a lane is cut into batches.
 	terms, each := e.plan.terms(h), h.loss.Rows()

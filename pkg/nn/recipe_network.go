@@ -1,6 +1,10 @@
 package nn
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+)
 
 // Network is one of a recipe's networks during a step.
 type Network struct {
@@ -10,7 +14,7 @@ type Network struct {
 	spent               bool // a backward pass has destroyed what the last forward pass kept
 	pass                Pass
 	loss                LossPass
-	metric              metricPass
+	metric              metric.Batch
 	layerLoss           []float32 // losses from layers, per record; nil without
 	part                layerPart // the layers that the last forward pass ran
 }

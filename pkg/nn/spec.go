@@ -62,6 +62,9 @@ type Spec struct {
 	// Outputs replace Loss and Metrics for a model with several outputs. Training minimizes the
 	// weighted sum of their mean losses.
 	Outputs []Output
+	// GlobalBatch is the largest number of records in a step, which the lanes share evenly. It
+	// sizes the exchange of scores for roc_auc in training. 0 stands for 64 records per lane.
+	GlobalBatch int
 }
 
 // Output connects a layer with a target, a loss and metrics.

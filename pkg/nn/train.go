@@ -18,6 +18,7 @@ type Trainer struct {
 	exec     *Executor
 	grad     *gradient
 	stats    *stepStats
+	epoch    *epochStats
 	opt      *optimizer
 	layers   CommitPass
 	eval     *Evaluator
@@ -31,7 +32,7 @@ type Trainer struct {
 // Init or SetState.
 func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer, error) {
 	mem := new(tensor.Arena)
-	t := &Trainer{plan: plan, params: allocateParameters(plan, mem), stats: newStepStats(plan)}
+	t := &Trainer{plan: plan, params: allocateParameters(plan, mem), stats: newStepStats(plan), epoch: newEpochStats(plan)}
 	t.opt = newOptimizer(eng, t.params, mem)
 	var err error
 	if t.exec, err = newExecutor(eng, t.opt.model(), mem, maxRows, maxLanes); err != nil {
@@ -102,7 +103,7 @@ type Outcome struct {
 	Repeat bool
 	// Loss is the mean over the records of all lanes. Metrics are in the order of
 	// Plan.MetricNames and are valid until the next call. Both were measured before the
-	// update.
+	// update. An undefined metric is NaN.
 	Loss    float64
 	Metrics []float64
 	// LR is the learning rate of the model's update.
@@ -139,6 +140,9 @@ func (t *Trainer) Commit() (Outcome, error) {
 		s.brief.follow(p.spec.Lanes)
 	}
 	s.takeRanked(func(lane int) []int32 { return s.laneWords(lane)[p.layout.ranked:] })
+	if t.replicas == nil { // otherwise Replicas.Commit adds the whole round
+		t.epoch.add(&s.accumulator)
+	}
 	loss, metrics := s.results()
 	return Outcome{Loss: loss, Metrics: metrics, LR: p.nets[0].training.lr * factor, GradientNorm: norm, Records: int(s.total[0])}, nil
 }

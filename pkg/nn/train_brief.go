@@ -3,23 +3,27 @@ package nn
 import (
 	"math"
 	"math/bits"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
 // briefStats holds the statistics of a step in few words. Beside sums of 8 bits, the full ones
 // of every lane would count. Ranks exchange instead
 //
 //	marks   for each lane, a byte per number: the power of two that the number is below.
-//	        The numbers are the largest |gradient| of every parameter, and the tally
-//	sums    the tally of all lanes. Like a gradient it consists of integers with an exponent
+//	        The numbers are the largest |gradient| of every parameter, and the tally's sums
+//	sums    those sums over all lanes. Like a gradient they consist of integers with an exponent
 //	        that all lanes share, so the order does not matter
 //	rest    for each lane, if layers or metrics need words of their own: its number of
-//	        records, and these words
+//	        records, the statistics of r2, and these words
 type briefStats struct {
 	exponents   []int32 // of the sums, part of the replicated state
 	words       []int32 // all of it, in this order:
 	marks, sums []int32
 	rest        []int32
 	params      int // marks of a lane before those of the tally
+	merged      int // words of the tally that are not sums
 	each        int // words of a lane in rest
 	shift       int // what Plan.shift is for a gradient
 }
@@ -30,13 +34,13 @@ func newBriefStats(p *Plan) *briefStats {
 	if !p.narrowSteps() || p.spec.GradientBits > 8 {
 		return nil
 	}
-	b := &briefStats{exponents: make([]int32, l.tally), params: len(p.params), shift: 30 - bits.Len(uint(p.spec.Lanes-1))}
-	if own := l.words - 2*l.tally - b.params; own > 0 {
+	b := &briefStats{exponents: make([]int32, l.sums), params: len(p.params), merged: 2 * (l.tally - l.sums), shift: 30 - bits.Len(uint(p.spec.Lanes-1))}
+	if own := l.words - 2*l.sums - b.params; own > 0 {
 		b.each = 1 + own
 	}
-	marks := (p.spec.Lanes*(b.params+l.tally) + 3) / 4
-	b.words = make([]int32, marks+l.tally+p.spec.Lanes*b.each)
-	b.marks, b.sums, b.rest = b.words[:marks], b.words[marks:][:l.tally], b.words[marks+l.tally:]
+	marks := (p.spec.Lanes*(b.params+l.sums) + 3) / 4
+	b.words = make([]int32, marks+l.sums+p.spec.Lanes*b.each)
+	b.marks, b.sums, b.rest = b.words[:marks], b.words[marks:][:l.sums], b.words[marks+l.sums:]
 	b.forget()
 	return b
 }
@@ -51,12 +55,29 @@ func (b *briefStats) forget() {
 	}
 }
 
+// exponentsName is the name of the tensor that holds the exponents in a state.
+const exponentsName = "statistics.exponents"
+
+// upgrade converts the exponents of a state from a release in which r2 had four sums.
+func (b *briefStats) upgrade(p *Plan, t Tensor) Tensor {
+	at, exponents := p.layout.numbers+2*len(p.recipe.Numbers), t.I32
+	for _, m := range p.metrics {
+		if _, r2 := m.Metric.(metric.R2); !r2 {
+			at += m.Size()
+		} else if len(exponents) >= len(b.exponents)+4 {
+			exponents = slices.Concat(exponents[:at], exponents[at+4:])
+			t.Shape, t.I32 = []int{len(exponents)}, exponents
+		}
+	}
+	return t
+}
+
 // write adds a local lane, whose full statistics are given.
 func (b *briefStats) write(lane int, tally []float64, full []int32) {
 	for j, w := range full[2*len(tally):][:b.params] {
 		b.mark(lane, j, float64(math.Float32frombits(uint32(w))))
 	}
-	for k, x := range tally {
+	for k, x := range tally[:len(b.exponents)] {
 		b.mark(lane, b.params+k, math.Abs(x))
 		if e := int(b.exponents[k]); math.Abs(x) < math.Ldexp(1, e) {
 			b.sums[k] += int32(math.RoundToEven(math.Ldexp(x, b.shift-e)))
@@ -65,7 +86,8 @@ func (b *briefStats) write(lane int, tally []float64, full []int32) {
 	if b.each > 0 {
 		own := b.rest[lane*b.each:][:b.each]
 		own[0] = int32(tally[0])
-		copy(own[1:], full[2*len(tally)+b.params:])
+		copy(own[1:], full[2*len(b.exponents):][:b.merged])
+		copy(own[1+b.merged:], full[2*len(tally)+b.params:])
 	}
 }
 
@@ -116,14 +138,14 @@ func (b *briefStats) largest(k, lanes int) float64 {
 // of all. read reports whether a tally did not fit its exponent, which is larger then: the step
 // must be repeated.
 func (b *briefStats) read(stats []int32, lanes int) (repeat bool) {
-	tally, words := len(b.exponents), len(stats)/lanes
+	tally, words := len(b.exponents)+b.merged/2, len(stats)/lanes
 	for lane := range lanes {
 		full := stats[lane*words:][:words]
 		clear(full)
 		for j := range b.params {
 			full[2*tally+j] = int32(math.Float32bits(float32(b.marked(lane, j))))
 		}
-		for k := range tally {
+		for k := range b.exponents {
 			if x := b.marked(lane, b.params+k); math.IsInf(x, 1) {
 				putFloats(full[2*k:], []float64{x})
 			}
@@ -131,7 +153,8 @@ func (b *briefStats) read(stats []int32, lanes int) (repeat bool) {
 		if b.each > 0 {
 			own := b.rest[lane*b.each:][:b.each]
 			putFloats(full, []float64{float64(own[0])})
-			copy(full[2*tally+b.params:], own[1:])
+			copy(full[2*len(b.exponents):], own[1:][:b.merged])
+			copy(full[2*tally+b.params:], own[1+b.merged:])
 		}
 	}
 	for k, e := range b.exponents {

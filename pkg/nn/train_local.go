@@ -29,6 +29,7 @@ type Replicas struct {
 	weights, buffers []float32
 	exponents        []int32
 	updates          int32
+	steps            int // that the current lane has taken with records
 
 	velocity []float32   // of the outer optimiser
 	lanes    []int       // that have trained in this round
@@ -55,12 +56,15 @@ func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 }
 
 // words returns the number of words of a lane in Stats: its tally, the records that it
-// ranked in its last step, the exponents and the buffers.
+// ranked in each step, the exponents and the buffers.
 func (r *Replicas) words() int {
 	return 2*r.t.plan.layout.tally + r.ranked() + len(r.exponents) + len(r.buffers)
 }
 
-func (r *Replicas) ranked() int { return r.t.plan.layout.words - r.t.plan.layout.ranked }
+func (r *Replicas) ranked() int {
+	p := r.t.plan
+	return (p.layout.words - p.layout.ranked) * max(min(p.local.steps, p.spec.StepsPerEpoch), 1)
+}
 
 // lane returns the parts of the words of a lane.
 func (r *Replicas) lane(lane int) (tally, ranked, exponents, buffers []int32) {
@@ -97,11 +101,11 @@ func (r *Replicas) Step(b *Batch) error {
 		}
 		repeat = done.Repeat
 	}
-	for i, v := range t.stats.tallies[lane*t.plan.layout.tally:][:t.plan.layout.tally] {
-		r.tallies[lane*t.plan.layout.tally+i] += v
-	}
+	t.plan.merge(r.tallies[lane*t.plan.layout.tally:], t.stats.lane(lane))
 	_, ranked, _, _ := r.lane(lane)
-	copy(ranked, t.stats.words[lane*t.plan.layout.words+t.plan.layout.ranked:])
+	samples := t.stats.laneWords(lane)[t.plan.layout.ranked:]
+	copy(ranked[min(r.steps*len(samples), len(ranked)):], samples)
+	r.steps++
 	return nil
 }
 
@@ -116,7 +120,7 @@ func (r *Replicas) next(lane int) error {
 		r.finish()
 		r.reset()
 	}
-	r.lanes = append(r.lanes, lane)
+	r.lanes, r.steps = append(r.lanes, lane), 0
 	return nil
 }
 

@@ -131,6 +131,7 @@ func (r *Replicas) Commit() (Outcome, error) {
 	t.opt.updates[0] = done
 	r.merge()
 	t.stats.combine(r.stats, r.words())
+	t.epoch.add(&t.stats.accumulator)
 	loss, metrics := t.stats.results()
 	lr := p.nets[0].training.lr * p.sched.factor(int(done)-1, p.spec.total()) * t.monitor.slowdown()
 	return Outcome{Loss: loss, Metrics: metrics, LR: lr, Records: int(t.stats.total[0])}, nil

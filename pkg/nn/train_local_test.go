@@ -58,7 +58,7 @@ func trainRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, steps [
 		o.Metrics = slices.Clone(o.Metrics)
 		if rank == 0 {
 			first = o
-		} else if o.Loss != first.Loss || o.Records != first.Records || !slices.Equal(o.Metrics, first.Metrics) {
+		} else if o.Loss != first.Loss || o.Records != first.Records || slices.Compare(o.Metrics, first.Metrics) != 0 {
 			t.Fatalf("rank %d: %+v, rank 0: %+v", rank, o, first)
 		}
 	}

@@ -22,7 +22,7 @@ type watch struct {
 const (
 	watchBest  = 0 // the best metric, two words
 	watchSince = 2 // evaluations since the best one, or since the last drop of the learning rate
-	watchSeen  = 3 // all evaluations
+	watchSeen  = 3 // all evaluations that counted
 	watchDrops = 4 // drops of the learning rate
 	watchWords = 5
 )
@@ -36,11 +36,15 @@ func watchFields(patience int, then string) []Field {
 	}
 }
 
-// see records an evaluation and reports whether it is the best so far.
+// see records an evaluation and reports whether it is the best so far. An undefined metric is no
+// improvement, and does not count at all until the metric has had a value.
 func (w *watch) see(state []int32, loss float64, metrics []float64) bool {
 	now, best := loss, getFloat(state[watchBest:], 0)
 	if w.metric >= 0 {
 		now = metrics[w.metric]
+	}
+	if math.IsNaN(now) && state[watchSeen] == 0 {
+		return false
 	}
 	better := now < best-w.delta
 	if w.higher {

@@ -28,7 +28,7 @@ func TestEarlyStop(t *testing.T) {
 		"loss":     {map[string]any{"patience": 2}, []float64{3, 2, 2, 1, 5, 1, 0}, "bb-b-sb"},
 		"delta":    {map[string]any{"patience": 2, "min_delta": 0.5}, []float64{3, 2.75, 2.4, 2, 1.9}, "b-b-s"},
 		"accuracy": {map[string]any{"patience": 1, "metric": "accuracy"}, []float64{0.5, 0.6, 0.6}, "bbs"},
-		"nan":      {map[string]any{"patience": 3}, []float64{nan, 2, nan, nan, nan}, "bb--s"},
+		"nan":      {map[string]any{"patience": 3}, []float64{nan, 2, nan, nan, nan}, "-b--s"},
 	} {
 		tr := newTrainer(t, mustPlan(t, watched(c.fields, Node{}), in), 8, 2)
 		var got strings.Builder

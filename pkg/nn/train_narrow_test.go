@@ -113,7 +113,7 @@ func TestBriefStatistics(t *testing.T) {
 		full := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 5)
 		n.spec.GradientBits = 8
 		brief := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 5)
-		own := len(full.Stats()) - 5*(2*full.plan.layout.tally+len(full.plan.params)) // of layers and metrics
+		own := len(full.Stats()) - 5*(2*full.plan.layout.sums+len(full.plan.params)) // of layers and metrics
 		if got, usual := len(brief.Stats()), len(full.Stats())-own; own == 0 && 4*got > usual || got > usual/3+own+5 {
 			t.Errorf("%s: %d words, usually %d, of which %d cannot be shorter", name, got, usual+own, own)
 		}

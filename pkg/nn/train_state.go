@@ -18,6 +18,7 @@ func (t *Trainer) Init() {
 	t.opt.reset()
 	t.grad.reset()
 	t.monitor.reset()
+	t.epoch.reset()
 	if t.replicas != nil {
 		t.replicas.forget()
 	}
@@ -64,12 +65,14 @@ func (t *Trainer) State() []Tensor { return t.state(true) }
 
 // Checkpoint returns State without the frozen parameters. One tensor, "frozen.sha256", stands for
 // them: they are the plan's initial values, which every trainer can restore. If they came from
-// SetParams or from a State instead, they stay in the result.
+// SetParams or from a State instead, they stay in the result. In the middle of an epoch, one more
+// tensor holds a copy of the statistics of EpochResult.
 func (t *Trainer) Checkpoint() []Tensor {
 	if !t.frozen.initial || t.plan.trained == t.plan.size {
-		return t.State()
+		return append(t.State(), t.epoch.tensors()...)
 	}
-	return append(t.state(false), Tensor{Name: frozenName, Shape: []int{sha256.Size / 4}, I32: t.frozen.of(t.params)})
+	frozen := Tensor{Name: frozenName, Shape: []int{sha256.Size / 4}, I32: t.frozen.of(t.params)}
+	return append(append(t.state(false), frozen), t.epoch.tensors()...)
 }
 
 func (t *Trainer) state(frozen bool) []Tensor {
@@ -84,7 +87,7 @@ func (t *Trainer) state(frozen bool) []Tensor {
 		all = append(all, Tensor{Name: "exponents", Shape: []int{len(e)}, I32: e})
 	}
 	if b := t.stats.brief; b != nil {
-		all = append(all, Tensor{Name: "statistics.exponents", Shape: []int{len(b.exponents)}, I32: b.exponents})
+		all = append(all, Tensor{Name: exponentsName, Shape: []int{len(b.exponents)}, I32: b.exponents})
 	}
 	return append(all, t.monitor.tensors(frozen)...)
 }
@@ -92,6 +95,28 @@ func (t *Trainer) state(frozen bool) []Tensor {
 // SetState copies the State or the Checkpoint of a trainer of the same plan. The names and
 // shapes must be exactly those of either; otherwise nothing changes.
 func (t *Trainer) SetState(from []Tensor) error {
+	epoch, rest := newEpochStats(t.plan), make([]Tensor, 0, len(from))
+	for _, f := range from {
+		switch {
+		case f.Name == epochName:
+			if err := epoch.decode(f.I32); err != nil {
+				return err
+			}
+		case f.Name == exponentsName && t.stats.brief != nil:
+			rest = append(rest, t.stats.brief.upgrade(t.plan, f))
+		default:
+			rest = append(rest, f)
+		}
+	}
+	err := t.setState(rest)
+	if err == nil {
+		t.epoch = epoch
+	}
+	return err
+}
+
+// setState copies the tensors of State, or those without the frozen parameters and their hash.
+func (t *Trainer) setState(from []Tensor) error {
 	i := slices.IndexFunc(from, func(f Tensor) bool { return f.Name == frozenName })
 	if i < 0 {
 		to := t.State()

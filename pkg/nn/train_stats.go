@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
 // layout says where the numbers of one lane are in Stats: first the tally of an accumulator, as
@@ -11,22 +13,33 @@ import (
 // the layers, then the records that are ranked.
 type layout struct {
 	tally   int
+	sums    int // the leading entries of the tally that are combined by addition
 	numbers int
 	metric  []int // index of each metric's first sum
-	ranking []int // the metrics that rank records
+	ranking []rankingSlot
 	layer   []int // index of each node's first word
 	ranked  int   // index of the first ranked record
 	words   int
 }
 
+// rankingSlot is the place of the samples of a roc_auc in the words of a lane.
+type rankingSlot struct {
+	metric  int // of Plan.metrics
+	offset  int // from layout.ranked
+	samples int // of two words each
+}
+
 func (p *Plan) newLayout() layout {
 	l := layout{numbers: 1 + 2*p.losses()}
 	l.tally = l.numbers + 2*len(p.recipe.Numbers)
-	for j, m := range p.metrics {
-		l.metric = append(l.metric, l.tally)
-		l.tally += m.sums()
-		if m.metric == metric(rocAUC{}) {
-			l.ranking = append(l.ranking, j)
+	l.metric = make([]int, len(p.metrics))
+	for _, merged := range []bool{false, true} {
+		l.sums = l.tally
+		for j, m := range p.metrics {
+			if _, r2 := m.Metric.(metric.R2); r2 == merged {
+				l.metric[j] = l.tally
+				l.tally += m.Size()
+			}
 		}
 	}
 	l.words = 2*l.tally + len(p.params)
@@ -35,7 +48,13 @@ func (p *Plan) newLayout() layout {
 		l.words += n.Words * p.nets[n.net].passes()
 	}
 	l.ranked = l.words
-	l.words += 2 * rankedInTraining * len(l.ranking)
+	for j, m := range p.metrics {
+		if _, ok := m.Metric.(rocAUC); ok {
+			slot := rankingSlot{metric: j, offset: l.words - l.ranked, samples: p.laneSamples(&p.heads[m.head])}
+			l.ranking = append(l.ranking, slot)
+			l.words += 2 * slot.samples
+		}
+	}
 	return l
 }
 
@@ -82,8 +101,8 @@ func (s *stepStats) write(b *Batch, g *gradient) {
 		for _, j := range s.plan.order {
 			words[2*l.tally+j] = int32(math.Float32bits(g.maxima[j*g.maxLanes+i]))
 		}
-		for r := range s.rankings {
-			s.rankings[r].put(words[l.ranked+2*rankedInTraining*r:], lane)
+		for r, slot := range l.ranking {
+			s.rankings[r].lanes[lane].Put(words[l.ranked+slot.offset:])
 		}
 		if s.brief != nil {
 			s.brief.write(lane, s.lane(lane), words)
@@ -147,6 +166,12 @@ func putFloat(words []int32, i int, v float64) {
 func putFloats(words []int32, x []float64) {
 	for i, v := range x {
 		putFloat(words, i, v)
+	}
+}
+
+func getFloats(x []float64, words []int32) {
+	for i := range x {
+		x[i] = getFloat(words, i)
 	}
 }
 

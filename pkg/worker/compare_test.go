@@ -24,7 +24,7 @@ func TestDigestSeesEveryBit(t *testing.T) {
 		l := newToy(2, func(string) {})
 		r := &replica{learner: l}
 		r.start()
-		r.commit(5, 0.5, []float64{1})
+		r.commit()
 		r.endEpoch(epochResult{TrainLoss: 1}, span{Epochs: 9})
 		return r
 	}
@@ -46,7 +46,7 @@ func TestDigestSeesEveryBit(t *testing.T) {
 		"step":      func(r *replica) { r.at.Step++ },
 		"attempt":   func(r *replica) { r.at.Attempt++ },
 		"edition":   func(r *replica) { r.at.Edition++ },
-		"sum":       func(r *replica) { r.sums.Loss += 1e-12 },
+		"sum":       func(r *replica) { r.legacy = &legacySums{Records: 1} },
 		"history":   func(r *replica) { r.history[0].TrainLoss += 1e-12 },
 	} {
 		r := fresh()

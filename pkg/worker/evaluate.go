@@ -13,23 +13,15 @@ import (
 // after the evaluation, so an interrupted endEpoch can be repeated with the same result.
 func (g *generation) endEpoch(ctx context.Context) error {
 	r := g.replica
-	n := exactFloat(r.sums.Records)
-	result := epochResult{
-		Epoch: r.at.Epoch, GlobalStep: g.task.span.globalStep(r.at),
-		TrainLoss: r.sums.Loss / n, TrainMetrics: make([]exactFloat, len(r.sums.Metrics)),
-	}
-	for i, m := range r.sums.Metrics {
-		result.TrainMetrics[i] = m / n
-	}
+	result := epochResult{Epoch: r.at.Epoch, GlobalStep: g.task.span.globalStep(r.at)}
+	result.TrainLoss, result.TrainMetrics = r.trainResult()
 	if g.task.epochEnd != nil {
 		loss, metrics, err := g.evaluate(ctx, g.task.epochEnd)
 		if err != nil {
 			return err
 		}
-		result.Tested, result.Validated, result.TestLoss = true, g.task.epochEnd.validation, exactFloat(loss)
-		for _, m := range metrics {
-			result.TestMetrics = append(result.TestMetrics, exactFloat(m))
-		}
+		result.Tested, result.Validated = true, g.task.epochEnd.validation
+		result.TestLoss, result.TestMetrics = exactFloat(loss), exactFloats(metrics)
 	}
 	if !g.epochBegan.IsZero() {
 		result.seconds = time.Since(g.epochBegan).Seconds()

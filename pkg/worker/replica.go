@@ -20,32 +20,37 @@ type replica struct {
 	// held is false until the replica has a state: started, copied or restored.
 	held    bool
 	at      position
-	sums    epochSums
+	legacy  *legacySums // of the current epoch; usually nil
 	history []epochResult
 	stopped string // why the job stopped before its last epoch
 }
 
-// epochSums sums the measurements of the current epoch, in the order of the steps.
-type epochSums struct {
+// legacySums is what the checkpoints of earlier releases have in place of the statistics of an
+// unfinished epoch: the results of its steps, each times its number of records.
+type legacySums struct {
 	Records int          `json:"records"`
 	Loss    exactFloat   `json:"loss"`
 	Metrics []exactFloat `json:"metrics"`
 }
 
-func (s *epochSums) add(records int, loss float64, metrics []float64) {
-	s.Records += records
-	s.Loss += exactFloat(loss * float64(records))
-	for len(s.Metrics) < len(metrics) {
-		s.Metrics = append(s.Metrics, 0)
+// trainResult returns the training loss and metrics of the current epoch. If an earlier release
+// began it, they are the means of its two parts, weighted by their records.
+func (r *replica) trainResult() (loss exactFloat, metrics []exactFloat) {
+	o := r.learner.EpochResult()
+	loss, metrics = exactFloat(o.Loss), exactFloats(o.Metrics)
+	if s := r.legacy; s != nil && s.Records > 0 {
+		mean := func(sum, rest exactFloat) exactFloat {
+			if o.Records > 0 {
+				sum += exactFloat(rest * exactFloat(o.Records))
+			}
+			return sum / exactFloat(s.Records+o.Records)
+		}
+		loss = mean(s.Loss, loss)
+		for i := range min(len(metrics), len(s.Metrics)) {
+			metrics[i] = mean(s.Metrics[i], metrics[i])
+		}
 	}
-	for i, m := range metrics {
-		s.Metrics[i] += exactFloat(m * float64(records))
-	}
-}
-
-func (s *epochSums) reset() {
-	s.Records, s.Loss = 0, 0
-	clear(s.Metrics)
+	return loss, metrics
 }
 
 // epochResult holds the measurements of one finished epoch.
@@ -115,6 +120,13 @@ func named[T ~float64](names []string, values []T) map[string]float64 {
 // exactFloat is a float64 whose text form preserves every bit, and NaN and infinities.
 type exactFloat float64
 
+func exactFloats(values []float64) (out []exactFloat) {
+	for _, v := range values {
+		out = append(out, exactFloat(v))
+	}
+	return out
+}
+
 // MarshalText writes hexadecimal floating point.
 func (f exactFloat) MarshalText() ([]byte, error) {
 	return strconv.AppendFloat(nil, float64(f), 'x', -1, 64), nil
@@ -130,12 +142,11 @@ func (f *exactFloat) UnmarshalText(text []byte) error {
 // start gives the replica the job's initial state.
 func (r *replica) start() {
 	r.learner.Init()
-	r.held, r.at, r.sums, r.history, r.stopped = true, position{Edition: buildinfo.Edition}, epochSums{}, nil, ""
+	r.held, r.at, r.legacy, r.history, r.stopped = true, position{Edition: buildinfo.Edition}, nil, nil, ""
 }
 
 // commit moves the replica to the next step, after the learner has committed the step.
-func (r *replica) commit(records int, loss float64, metrics []float64) {
-	r.sums.add(records, loss, metrics)
+func (r *replica) commit() {
 	r.at = position{Epoch: r.at.Epoch, Step: r.at.Step + 1, Edition: r.at.lineage()}
 }
 
@@ -164,7 +175,8 @@ func (r *replica) endEpoch(result epochResult, s span) {
 	if r.history = append(r.history, result); len(r.history) > 2*downsample.MaxEpochs {
 		r.history = shorten(r.history)
 	}
-	r.sums.reset()
+	r.learner.ResetEpoch()
+	r.legacy = nil
 	r.at = position{Epoch: next, Edition: r.at.lineage()}
 }
 
@@ -172,14 +184,14 @@ func (r *replica) endEpoch(result epochResult, s span) {
 type record struct {
 	Attempt int           `json:"attempt"`
 	Edition int           `json:"edition"`
-	Sums    epochSums     `json:"sums"`
+	Sums    *legacySums   `json:"sums,omitempty"`
 	History []epochResult `json:"history"`
 	Stopped string        `json:"stopped,omitempty"`
 }
 
 // describe returns the record of r as JSON. Equal replicas give equal text.
 func (r *replica) describe() (string, error) {
-	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Sums: r.sums, History: r.history, Stopped: r.stopped})
+	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Sums: r.legacy, History: r.history, Stopped: r.stopped})
 	if err != nil {
 		return "", fmt.Errorf("training state: %w", err)
 	}
@@ -191,6 +203,6 @@ func (r *replica) adopt(from *replica) error {
 	if err := r.learner.SetState(from.learner.Checkpoint()); err != nil {
 		return err
 	}
-	r.held, r.at, r.sums, r.history, r.stopped = from.held, from.at, from.sums, from.history, from.stopped
+	r.held, r.at, r.legacy, r.history, r.stopped = from.held, from.at, from.legacy, from.history, from.stopped
 	return nil
 }

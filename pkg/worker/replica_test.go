@@ -15,9 +15,9 @@ func TestReplicaTravels(t *testing.T) {
 	job := &task{digest: "d"}
 	r := &replica{learner: newToy(2, func(string) {})}
 	r.start()
-	r.commit(5, 0.1, []float64{1.0 / 3})
+	r.commit()
 	r.endEpoch(epochResult{GlobalStep: 1, TrainLoss: 0.1, TestLoss: exactFloat(math.NaN()), TestMetrics: []exactFloat{exactFloat(math.Inf(1))}}, span{Epochs: 9})
-	r.commit(3, 1e-300, []float64{2})
+	r.commit()
 	r.overflow()
 	data, err := r.encode(job)
 	if err != nil {
@@ -53,18 +53,28 @@ func TestReplicaTravels(t *testing.T) {
 	}
 }
 
-func TestEpochMeans(t *testing.T) {
-	var s epochSums
-	s.add(3, 2, []float64{1, 0})
-	s.add(1, 6, []float64{0, 1})
-	want := epochSums{Records: 4, Loss: 12, Metrics: []exactFloat{3, 1}}
-	if diff := cmp.Diff(want, s); diff != "" {
-		t.Errorf("sums (-want +got):\n%s", diff)
+// An epoch that an earlier release began covers the steps of both, and the next one only its own.
+func TestEpochOfAnEarlierRelease(t *testing.T) {
+	job, l := &task{digest: "d"}, newToy(2, func(string) {})
+	r := &replica{learner: l}
+	err := r.restore(job, &checkpoint.State{Job: "d", Tensors: tensorsOf(l.Checkpoint()),
+		Meta: map[string]string{metaReplica: `{"sums":{"records":3,"loss":"0x1.8p+02","metrics":["0x1.8p+01"]}}`}})
+	if err != nil {
+		t.Fatal(err)
 	}
-	s.reset()
-	if diff := cmp.Diff(epochSums{Metrics: []exactFloat{0, 0}}, s); diff != "" {
-		t.Errorf("after reset (-want +got):\n%s", diff)
+	check := func(want ...exactFloat) {
+		t.Helper()
+		loss, metrics := r.trainResult()
+		if diff := cmp.Diff(want, append([]exactFloat{loss}, metrics...)); diff != "" {
+			t.Errorf("loss and metrics (-want +got):\n%s", diff)
+		}
 	}
+	check(2, 1)
+	l.outcome(1, 6)
+	check(3, 2.25)
+	r.endEpoch(epochResult{}, span{Epochs: 9})
+	l.outcome(2, 8)
+	check(4, 4)
 }
 
 func TestSpan(t *testing.T) {

@@ -93,7 +93,7 @@ func (r *rounds) step(ctx context.Context) error {
 			return &localError{err: err}
 		}
 	}
-	r.replica.commit(outcome.Records, outcome.Loss, outcome.Metrics)
+	r.replica.commit()
 	r.replica.at.Step += steps - 1
 	r.reporter.step(r.replica.at, &outcome)
 	return r.afterStep(ctx, steps)

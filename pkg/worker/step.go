@@ -129,7 +129,7 @@ func (g *generation) step(ctx context.Context, source batches, sum func(*nn.Batc
 	}
 	g.times.Stepped(1, batch.Len())
 	attempt := r.at
-	r.commit(outcome.Records, outcome.Loss, outcome.Metrics)
+	r.commit()
 	if err := g.audit.committed(g.task.job, g.assignment.Generation, attempt); err != nil {
 		return &localError{err: err}
 	}

@@ -58,13 +58,13 @@ func TestAgreementOverRealRings(t *testing.T) {
 		"one is ahead": {func(rank int, r *replica) {
 			if rank == 1 {
 				r.start()
-				r.commit(3, 1, []float64{1})
+				r.commit()
 				r.overflow()
 			}
 		}, position{0, 1, 1, buildinfo.Edition}},
 		"one has the checkpoint of an earlier build": {func(rank int, r *replica) {
 			r.start()
-			r.commit(3, 1, []float64{1})
+			r.commit()
 			if rank == 0 {
 				r.at.Edition--
 				r.learner.(*toy).w[0]++
@@ -76,7 +76,7 @@ func TestAgreementOverRealRings(t *testing.T) {
 				if step == rank {
 					r.at.Edition--
 				}
-				r.commit(3, 1, []float64{1})
+				r.commit()
 			}
 			r.learner.(*toy).w[0] += float32(rank)
 		}, position{0, 2, 0, max(position{0, 0, 0, buildinfo.Edition - 1}.lineage(), position{0, 1, 0, buildinfo.Edition - 1}.lineage())}},

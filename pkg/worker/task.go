@@ -30,6 +30,10 @@ type learner interface {
 	// Commit updates the parameters, or requires another Gradient for the same step
 	// (Outcome.Repeat).
 	Commit() (nn.Outcome, error)
+	// EpochResult returns the loss and metrics of all steps since ResetEpoch. Their statistics are
+	// part of Checkpoint.
+	EpochResult() nn.Outcome
+	ResetEpoch()
 
 	// To evaluate, call ResetEval, then Evaluate for each batch, sum EvalStats over the
 	// ranks, and call EvalResult.

@@ -26,6 +26,7 @@ type toy struct {
 	evaluated []int32 // the number of evaluations, and a digest of their losses
 	stopAfter int     // the number of evaluations after which to stop; 0 means never
 	metrics   [1]float64
+	epoch     [2]float32 // the records and the sum of the losses since ResetEpoch
 	hook      func(point string)
 }
 
@@ -52,6 +53,7 @@ func (t *toy) Init() {
 		t.exponents[i] = -20
 	}
 	clear(t.evaluated)
+	t.ResetEpoch()
 }
 
 // draw returns a number in [-1, 1) that depends on all its arguments.
@@ -143,8 +145,22 @@ func (t *toy) Commit() (nn.Outcome, error) {
 		t.exponents[k]--
 	}
 	t.metrics[0] = float64(t.w[0])
-	return nn.Outcome{Loss: loss / float64(rows), Metrics: t.metrics[:], LR: 0.05, Records: rows}, nil
+	return t.outcome(rows, loss), nil
 }
+
+// outcome adds a step to the epoch.
+func (t *toy) outcome(rows int, loss float64) nn.Outcome {
+	t.epoch[0] += float32(rows)
+	t.epoch[1] += float32(loss)
+	return nn.Outcome{Loss: loss / float64(rows), Metrics: t.metrics[:], LR: 0.05, Records: rows}
+}
+
+func (t *toy) EpochResult() nn.Outcome {
+	loss := float64(t.epoch[1] / t.epoch[0])
+	return nn.Outcome{Loss: loss, Metrics: []float64{loss}, Records: int(t.epoch[0])}
+}
+
+func (t *toy) ResetEpoch() { clear(t.epoch[:]) }
 
 // total sums the rows and losses of the lanes, in their order.
 func total(words []int32, lanes, stride int) (rows int, loss float64) {
@@ -196,6 +212,7 @@ func (t *toy) Checkpoint() []nn.Tensor {
 	return append(t.ParamTensors(),
 		nn.Tensor{Name: "slot", Shape: []int{len(t.slot)}, F32: t.slot},
 		nn.Tensor{Name: "exponents", Shape: []int{len(t.exponents)}, I32: t.exponents},
+		nn.Tensor{Name: "epoch", Shape: []int{len(t.epoch)}, F32: t.epoch[:]},
 		nn.Tensor{Name: "evaluated", Shape: []int{len(t.evaluated)}, I32: t.evaluated})
 }
 

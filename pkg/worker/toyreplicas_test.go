@@ -102,5 +102,5 @@ func (r *toyReplicas) Commit() (nn.Outcome, error) {
 	}
 	rows, loss := total(r.stats, r.t.lanes, 3)
 	r.t.metrics[0] = float64(r.seen[r.t.lanes-1])
-	return nn.Outcome{Loss: loss / float64(rows), Metrics: r.t.metrics[:], LR: 0.05, Records: rows}, nil
+	return r.t.outcome(rows, loss), nil
 }

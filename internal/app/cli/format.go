@@ -14,10 +14,12 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// number formats a loss or metric with about four significant digits.
+// number formats a loss or metric with about four significant digits. NaN means undefined.
 func number(v float64) string {
 	switch a := math.Abs(v); {
-	case math.IsNaN(v) || math.IsInf(v, 0):
+	case math.IsNaN(v):
+		return "undefined"
+	case math.IsInf(v, 0):
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	case a != 0 && a < 1e-3 || a >= 1e6:
 		return strconv.FormatFloat(v, 'e', 3, 64)

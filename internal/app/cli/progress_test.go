@@ -47,7 +47,7 @@ func scene(width int) string {
 	}}
 	p.update(j, []*pb.StepPoint{pointAt(30, 0.00012)})
 	now = now.Add(10 * time.Second)
-	p.update(j, []*pb.StepPoint{pointAt(50, math.NaN())})
+	p.update(j, []*pb.StepPoint{pointAt(50, math.Inf(1))})
 	j.Generation, j.Members = 2, j.Members[:1]
 	p.update(j, nil)
 	j.State, j.Reason = pb.JobState_JOB_STATE_SUCCEEDED, "succeeded"
@@ -61,12 +61,19 @@ func TestPlainLines(t *testing.T) {
 digits-1  running  generation 1: w1 (2 lanes), w2 (1 lane)
 epoch 1/10    5%  loss 1.5000  accuracy 0.5000  12,345 records/s
 epoch  1/10  loss 1.2000  accuracy 0.6100  test: loss 0.2000  accuracy 0.9000  1.2 s
-epoch 3/10   25%  loss NaN  accuracy 0.5000  12,345 records/s  ETA 1m15s
+epoch 3/10   25%  loss +Inf  accuracy 0.5000  12,345 records/s  ETA 1m15s
 digits-1  running  generation 2: w1 (2 lanes)
 digits-1  succeeded
 `
 	if diff := cmp.Diff(want, scene(0)); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
+	}
+}
+
+func TestUndefinedMetricInEpochLine(t *testing.T) {
+	got := epochLine(&pb.EpochResult{TrainLoss: 1, TrainMetrics: map[string]float64{"roc_auc": math.NaN()}}, 1, 0)
+	if want := "epoch 1/1  loss 1.0000  roc_auc undefined"; got != want {
+		t.Errorf("%q, want %q", got, want)
 	}
 }
 
@@ -79,7 +86,7 @@ func TestBarIsRedrawnInPlace(t *testing.T) {
 			}
 		}
 	}
-	if !strings.Contains(got, "\r[###.........]   25%  loss NaN  12,345 records/s  ETA 1m15s\x1b[K") {
+	if !strings.Contains(got, "\r[##.........]   25%  loss +Inf  12,345 records/s  ETA 1m15s\x1b[K") {
 		t.Errorf("no bar in %q", got)
 	}
 	if !strings.HasSuffix(got, "\r\x1b[Kdigits-1  succeeded\n") && !strings.HasSuffix(got, "\ndigits-1  succeeded\n") {
@@ -91,7 +98,7 @@ func TestBarIsRedrawnInPlace(t *testing.T) {
 func TestEightyColumns(t *testing.T) {
 	got := scene(80)
 	for _, want := range []string{
-		"\r[###............]   25%  loss NaN  accuracy 0.5000  12,345 records/s  ETA 1m15s\x1b[K",
+		"\r[###...........]   25%  loss +Inf  accuracy 0.5000  12,345 records/s  ETA 1m15s\x1b[K",
 		"\repoch  1/10  loss 1.2000  accuracy 0.6100  test: loss 0.2000  accuracy 0.9000\n",
 	} {
 		if !strings.Contains(strings.ReplaceAll(got, "\r\x1b[K", "\r"), want) {

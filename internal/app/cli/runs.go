@@ -218,7 +218,7 @@ func resultRows(all []*runs.Run) (rows [][]string) {
 			for _, metrics := range results {
 				cell := "-"
 				if v, ok := metrics[name]; ok {
-					cell = metricText(v)
+					cell = number(float64(v))
 				}
 				row = append(row, cell)
 			}

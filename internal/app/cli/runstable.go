@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"os"
 	"slices"
 	"strings"
@@ -89,7 +88,7 @@ func resultTexts(e *jobjson.Epoch) []string {
 // splitTexts formats the results on one split: "test loss 0.25", "accuracy 0.9".
 func splitTexts(split string, results jobjson.Metrics) (texts []string) {
 	for _, name := range lossFirst(results) {
-		texts = append(texts, name+" "+metricText(results[name]))
+		texts = append(texts, name+" "+number(float64(results[name])))
 	}
 	if texts != nil {
 		texts[0] = split + " " + texts[0]
@@ -104,14 +103,6 @@ func lossFirst(results jobjson.Metrics) []string {
 		names = slices.Insert(slices.Delete(names, i, i+1), 0, "loss")
 	}
 	return names
-}
-
-// metricText formats a loss or metric that may be undefined.
-func metricText(v jobjson.Number) string {
-	if math.IsNaN(float64(v)) {
-		return "undefined"
-	}
-	return number(float64(v))
 }
 
 // alignedLines formats the first columns of rows as a table, without those that have only a heading.

@@ -47,7 +47,7 @@ func (t *tuning) line(trial tune.Trial) string {
 
 // resultText formats the result of a trial: validation loss 0.25.
 func (t *tuning) resultText(trial *tune.Trial) string {
-	return t.split() + " " + t.plan.Metric + " " + metricText(t.signed(trial.Result))
+	return t.split() + " " + t.plan.Metric + " " + number(float64(t.signed(trial.Result)))
 }
 
 // winner returns the best training of a search, or why there is none.

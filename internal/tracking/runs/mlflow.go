@@ -194,6 +194,7 @@ func (r *Run) flowMetrics(steps []jobjson.Point) map[string]string {
 		}
 	}
 	for _, e := range r.Job.History {
+		of("train_epoch", &e.TrainLoss, e.TrainMetrics, e.GlobalStep)
 		of("validation", e.ValidationLoss, e.ValidationMetrics, e.GlobalStep)
 		of("test", e.TestLoss, e.TestMetrics, e.GlobalStep)
 	}

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,7 +20,7 @@ func TestMLflow(t *testing.T) {
 	loss := 0.25
 	job := &pb.Job{Id: "digits-1", Name: "digits", SpecYaml: []byte("name: digits\nmodel: [{dense: 8}]\ndata: {columns: {a/b: \"x\\ny\"}}\n"),
 		State: pb.JobState_JOB_STATE_FAILED, SubmittedAt: timestamppb.New(time.Unix(1e9, 0)), EndedAt: timestamppb.New(time.Unix(1e9+60, 0)),
-		History: []*pb.EpochResult{{TrainLoss: 2, TestLoss: &loss, GlobalStep: 2}}}
+		History: []*pb.EpochResult{{TrainLoss: 2, TrainMetrics: map[string]float64{"rating/r2": math.NaN()}, TestLoss: &loss, GlobalStep: 2}}}
 	for _, id := range []string{"digits-1", "digits-2"} {
 		continued(t, s, id, job, 1, 2)
 	}
@@ -63,7 +64,7 @@ func TestMLflow(t *testing.T) {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
 	}
-	for name, want := range map[string]string{"train/loss": " 1 1\n", "train/accuracy": " 0.5 2\n", "test/loss": " 0.25 2\n"} {
+	for name, want := range map[string]string{"train/loss": " 1 1\n", "train/accuracy": " 0.5 2\n", "test/loss": " 0.25 2\n", "train_epoch/rating/r2": " NaN 2\n"} {
 		if got := read("metrics/" + name); !strings.Contains(got, want) {
 			t.Errorf("%s is %q, want a line with%q", name, got, want)
 		}

@@ -187,8 +187,9 @@ func (rec *Recorder) boardStep(now time.Time, p *pb.StepPoint) {
 	rec.scalars.add(now, p.GetGlobalStep(), "records_per_second", p.GetRecordsPerSecond())
 }
 
-// boardEpoch writes the evaluations after an epoch.
+// boardEpoch writes the results of an epoch.
 func (rec *Recorder) boardEpoch(now time.Time, e *pb.EpochResult) {
+	rec.boardValues(now, e.GetGlobalStep(), "train_epoch", &e.TrainLoss, e.GetTrainMetrics())
 	rec.boardValues(now, e.GetGlobalStep(), "validation", e.ValidationLoss, e.GetValidationMetrics())
 	rec.boardValues(now, e.GetGlobalStep(), "test", e.TestLoss, e.GetTestMetrics())
 }

@@ -310,7 +310,7 @@ type EpochResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Counts from 0.
 	Epoch int32 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	// Means over the training records, measured during the epoch.
+	// Over all training records, measured during the epoch. An undefined value is NaN.
 	TrainLoss    float64            `protobuf:"fixed64,2,opt,name=train_loss,json=trainLoss,proto3" json:"train_loss,omitempty"`
 	TrainMetrics map[string]float64 `protobuf:"bytes,3,rep,name=train_metrics,json=trainMetrics,proto3" json:"train_metrics,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	// Means over the test records after the epoch; absent if the job has none. If the job

@@ -1,0 +1,159 @@
+package metric
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+)
+
+// mean has the statistics of a weighted mean: the sum of the weights, and the weighted sum.
+type mean struct{}
+
+// Size returns 2.
+func (mean) Size() int { return 2 }
+
+// Value returns the mean.
+func (mean) Value(stats []float64) float64 { return stats[1] / stats[0] }
+
+// Accuracy is the fraction of rows whose class is predicted.
+type Accuracy struct{ mean }
+
+// Add implements Metric.
+func (Accuracy) Add(stats []float64, b *Batch, from, to int) {
+	for r := from; r < to; r++ {
+		stats[0] += float64(b.Weight[r])
+		if b.Predicted(r) == int(b.Classes[r]) {
+			stats[1] += float64(b.Weight[r])
+		}
+	}
+}
+
+// TopK is the fraction of rows whose class is among the K largest logits. Of equal logits the
+// first ranks highest, as in Predicted.
+type TopK struct {
+	mean
+	K int
+}
+
+// Add implements Metric.
+func (t TopK) Add(stats []float64, b *Batch, from, to int) {
+	for r := from; r < to; r++ {
+		x, c := b.logits(r), int(b.Classes[r])
+		ahead := 0
+		for i, v := range x {
+			if v > x[c] || v == x[c] && i < c {
+				ahead++
+			}
+		}
+		stats[0] += float64(b.Weight[r])
+		if ahead < t.K && !math.IsNaN(float64(x[c])) {
+			stats[1] += float64(b.Weight[r])
+		}
+	}
+}
+
+// Counts holds the total weights of the rows that are of a class, that are predicted to be, and both.
+type Counts struct{ Actual, Predicted, Correct float64 }
+
+// Precision is NaN if the class is never predicted.
+func (c Counts) Precision() float64 { return c.Correct / c.Predicted }
+
+// Recall is NaN if no row is of the class.
+func (c Counts) Recall() float64 { return c.Correct / c.Actual }
+
+// F1 is NaN if the class neither occurs nor is predicted.
+func (c Counts) F1() float64 { return 2 * c.Correct / (c.Actual + c.Predicted) }
+
+// ClassScore is the precision, recall or F1 of one class, or their macro average. That covers the
+// classes that occur or are predicted, and counts an undefined score among them as 0. The
+// statistics are the Counts of every class.
+type ClassScore struct {
+	Classes int
+	Class   int // -1 for the macro average
+	Of      func(Counts) float64
+}
+
+// Size implements Metric.
+func (m ClassScore) Size() int { return 3 * m.Classes }
+
+// Add implements Metric.
+func (ClassScore) Add(stats []float64, b *Batch, from, to int) {
+	for r := from; r < to; r++ {
+		w, actual, predicted := float64(b.Weight[r]), int(b.Classes[r]), b.Predicted(r)
+		stats[3*actual] += w
+		stats[3*predicted+1] += w
+		if actual == predicted {
+			stats[3*actual+2] += w
+		}
+	}
+}
+
+// Value implements Metric.
+func (m ClassScore) Value(stats []float64) float64 {
+	counts := func(c int) Counts { return Counts{stats[3*c], stats[3*c+1], stats[3*c+2]} }
+	if m.Class >= 0 {
+		return m.Of(counts(m.Class))
+	}
+	var sum, present float64
+	for class := range m.Classes {
+		c := counts(class)
+		if c.Actual+c.Predicted > 0 {
+			present++
+		}
+		if c.Correct > 0 {
+			sum += m.Of(c)
+		}
+	}
+	return sum / present
+}
+
+// Perplexity is exp of the mean negative log-likelihood of the classes.
+type Perplexity struct {
+	mean
+	// CrossEntropy says that Batch.Loss is the softmax cross-entropy with label smoothing
+	// Smoothing, which saves computing the softmax again.
+	CrossEntropy bool
+	Smoothing    float64
+}
+
+// Add implements Metric.
+func (p Perplexity) Add(stats []float64, b *Batch, from, to int) {
+	for r := from; r < to; r++ {
+		if w := float64(b.Weight[r]); w > 0 {
+			stats[0] += w
+			stats[1] += float64(w * p.negativeLogLikelihood(b, r))
+		}
+	}
+}
+
+func (p Perplexity) negativeLogLikelihood(b *Batch, row int) float64 {
+	x, c := b.logits(row), b.Classes[row]
+	switch {
+	case !p.CrossEntropy && len(x) == 1:
+		return logSumExp([]float32{0, x[0] * float32(1-2*c)})
+	case !p.CrossEntropy:
+		return logSumExp(x) - float64(x[c])
+	case p.Smoothing == 0:
+		return float64(b.Loss[row])
+	}
+	sum := 0.0
+	for _, v := range x {
+		sum += float64(v)
+	}
+	return float64(b.Loss[row]) - float64(p.Smoothing*(float64(x[c])-sum/float64(len(x))))
+}
+
+func logSumExp(x []float32) float64 {
+	top, sum := float64(slices.Max(x)), 0.0
+	for _, v := range x {
+		sum += detmath.Exp(float64(v) - top)
+	}
+	if math.IsNaN(sum) {
+		return sum
+	}
+	return top + detmath.Log(sum)
+}
+
+// Value implements Metric.
+func (p Perplexity) Value(stats []float64) float64 { return detmath.Exp(p.mean.Value(stats)) }

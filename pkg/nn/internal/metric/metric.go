@@ -1,0 +1,39 @@
+package metric
+
+// Metric computes a number from the statistics of rows.
+type Metric interface {
+	// Size returns the number of statistics. All are 0 for no rows.
+	Size() int
+	// Add adds rows from to to, exclusive, of b to the statistics.
+	Add(stats []float64, b *Batch, from, to int)
+	// Value computes the metric, or NaN if it is undefined.
+	Value(stats []float64) float64
+}
+
+// Batch holds rows of outputs and their targets.
+type Batch struct {
+	Cols    int
+	Logits  []float32 // (rows, Cols), the values that the loss reads
+	Output  []float32 // (rows, Cols), the output of the network
+	Classes []int32   // (rows), the targets of classification
+	Y       []float32 // (rows, Cols), the targets of regression
+	Weight  []float32 // (rows), 0 for rows that are masked
+	Loss    []float32 // (rows), not weighted
+}
+
+func (b *Batch) logits(row int) []float32 { return b.Logits[row*b.Cols:][:b.Cols] }
+
+// Predicted returns the first class with the largest logit of a row. A single logit predicts
+// class 1 if it is positive.
+func (b *Batch) Predicted(row int) int {
+	x, best := b.logits(row), 0
+	if len(x) == 1 && x[0] > 0 {
+		return 1
+	}
+	for i, v := range x {
+		if v > x[best] {
+			best = i
+		}
+	}
+	return best
+}

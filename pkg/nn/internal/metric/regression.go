@@ -1,0 +1,98 @@
+package metric
+
+import "math"
+
+// MAE is the mean absolute error over all columns, times Unit.
+type MAE struct {
+	mean
+	Unit float64
+}
+
+// Add implements Metric.
+func (MAE) Add(stats []float64, b *Batch, from, to int) {
+	for r := from; r < to; r++ {
+		w := float64(b.Weight[r])
+		for i := r * b.Cols; w > 0 && i < (r+1)*b.Cols; i++ {
+			stats[0] += w
+			stats[1] += float64(w * math.Abs(float64(b.Output[i])-float64(b.Y[i])))
+		}
+	}
+}
+
+// Value implements Metric.
+func (m MAE) Value(stats []float64) float64 { return m.Unit * m.mean.Value(stats) }
+
+// RMSE is the root of the mean squared error over all columns, times Unit.
+type RMSE struct {
+	mean
+	Unit float64
+}
+
+// Add implements Metric.
+func (RMSE) Add(stats []float64, b *Batch, from, to int) {
+	for r := from; r < to; r++ {
+		w := float64(b.Weight[r])
+		for i := r * b.Cols; w > 0 && i < (r+1)*b.Cols; i++ {
+			d := float64(b.Output[i]) - float64(b.Y[i])
+			stats[0] += w
+			stats[1] += float64(w * float64(d*d))
+		}
+	}
+}
+
+// Value implements Metric.
+func (m RMSE) Value(stats []float64) float64 { return m.Unit * math.Sqrt(m.mean.Value(stats)) }
+
+// R2 is the coefficient of determination, averaged over the columns whose target varies.
+//
+// Its statistics are the total weight and, for every column, the target's mean, its sum of squared
+// deviations, and the sum of squared errors. Unlike a sum of squares, these lose no digits when
+// the mean is large, and the deviations of a constant are exactly 0.
+type R2 struct{ Cols int }
+
+// Size implements Metric.
+func (m R2) Size() int { return 1 + 3*m.Cols }
+
+// Add implements Metric.
+func (m R2) Add(stats []float64, b *Batch, from, to int) {
+	for r := from; r < to; r++ {
+		w := float64(b.Weight[r])
+		for c := 0; w > 0 && c < m.Cols; c++ {
+			y := float64(b.Y[r*m.Cols+c])
+			d := float64(b.Output[r*m.Cols+c]) - y
+			mergeColumn(stats[1+3*c:], stats[0], w, y, 0, float64(w*float64(d*d)))
+		}
+		stats[0] += w
+	}
+}
+
+// Merge adds the statistics of other rows to stats.
+func (m R2) Merge(stats, other []float64) {
+	for c := 0; other[0] > 0 && c < m.Cols; c++ {
+		o := other[1+3*c:]
+		mergeColumn(stats[1+3*c:], stats[0], other[0], o[0], o[1], o[2])
+	}
+	stats[0] += other[0]
+}
+
+// mergeColumn is the pairwise update of a variance. column covers rows of total weight had, and
+// the other arguments describe rows of total weight w, which is above 0.
+func mergeColumn(column []float64, had, w, mean, deviations, errors float64) {
+	delta := mean - column[0]
+	shift := float64(delta * (w / (had + w)))
+	column[0] += shift
+	column[1] += deviations + float64(float64(delta*shift)*had)
+	column[2] += errors
+}
+
+// Value implements Metric.
+func (m R2) Value(stats []float64) float64 {
+	var sum, varying float64
+	for c := range m.Cols {
+		if column := stats[1+3*c:]; column[1] > 0 {
+			sum += 1 - column[2]/column[1]
+			varying++
+		}
+	}
+	return sum / varying
+}
