@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -16,7 +17,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-func TestAnyNodeAnswers(t *testing.T) {
+func TestAnyNodeAnswers(t *testing.T) { synctest.Test(t, testAnyNodeAnswers) }
+
+func testAnyNodeAnswers(t *testing.T) {
 	g := newGroup(t, 3)
 	g.leader()
 	var want []string
@@ -53,7 +56,9 @@ func TestAnyNodeAnswers(t *testing.T) {
 	}
 }
 
-func TestRefusalsHaveCodes(t *testing.T) {
+func TestRefusalsHaveCodes(t *testing.T) { synctest.Test(t, testRefusalsHaveCodes) }
+
+func testRefusalsHaveCodes(t *testing.T) {
 	g := newGroup(t, 3)
 	follower := g.follower()
 	jobs, history := g.jobs(follower), g.history(follower)
@@ -90,7 +95,9 @@ func TestRefusalsHaveCodes(t *testing.T) {
 }
 
 // Users and workers must have a new leader within three seconds.
-func TestLeaderIsReplaced(t *testing.T) {
+func TestLeaderIsReplaced(t *testing.T) { synctest.Test(t, testLeaderIsReplaced) }
+
+func testLeaderIsReplaced(t *testing.T) {
 	g := newGroup(t, 3)
 	id := g.submit(g.leader(), "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
@@ -118,7 +125,9 @@ func TestLeaderIsReplaced(t *testing.T) {
 }
 
 // A new leader does not say that the workers are lost before they had time to find it.
-func TestDownloadFromANewLeader(t *testing.T) {
+func TestDownloadFromANewLeader(t *testing.T) { synctest.Test(t, testDownloadFromANewLeader) }
+
+func testDownloadFromANewLeader(t *testing.T) {
 	g := newGroup(t, 3)
 	id := g.submit(g.leader(), "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
@@ -137,7 +146,9 @@ func TestDownloadFromANewLeader(t *testing.T) {
 	}
 }
 
-func TestRestartOfAll(t *testing.T) {
+func TestRestartOfAll(t *testing.T) { synctest.Test(t, testRestartOfAll) }
+
+func testRestartOfAll(t *testing.T) {
 	g := newGroup(t, 3)
 	id := g.submit(g.leader(), "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
@@ -174,7 +185,9 @@ func TestRestartOfAll(t *testing.T) {
 
 // Coordinators with a new data directory give the same ids again. Workers that served the
 // old ones must neither continue the old job in place of the new one, nor use its states.
-func TestWorkersOfAnotherCluster(t *testing.T) {
+func TestWorkersOfAnotherCluster(t *testing.T) { synctest.Test(t, testWorkersOfAnotherCluster) }
+
+func testWorkersOfAnotherCluster(t *testing.T) {
 	g := newGroup(t, 1)
 	submit := func(token string) *pb.Assignment {
 		t.Helper()
@@ -207,7 +220,9 @@ func TestWorkersOfAnotherCluster(t *testing.T) {
 	}
 }
 
-func TestGracefulStopHandsOver(t *testing.T) {
+func TestGracefulStopHandsOver(t *testing.T) { synctest.Test(t, testGracefulStopHandsOver) }
+
+func testGracefulStopHandsOver(t *testing.T) {
 	g := newGroup(t, 3)
 	old := g.leader()
 	ask := g.follower()
@@ -220,7 +235,9 @@ func TestGracefulStopHandsOver(t *testing.T) {
 	}
 }
 
-func TestWatchAndLogs(t *testing.T) {
+func TestWatchAndLogs(t *testing.T) { synctest.Test(t, testWatchAndLogs) }
+
+func testWatchAndLogs(t *testing.T) {
 	g := newGroup(t, 3)
 	id := g.submit(g.leader(), "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
@@ -289,6 +306,10 @@ func TestWatchAndLogs(t *testing.T) {
 
 // A node that was down while the others truncated the log gets the state as a snapshot.
 func TestSnapshotReachesANodeThatWasDown(t *testing.T) {
+	synctest.Test(t, testSnapshotReachesANodeThatWasDown)
+}
+
+func testSnapshotReachesANodeThatWasDown(t *testing.T) {
 	g := newGroup(t, 3)
 	away := g.follower()
 	g.crash(away)
@@ -309,7 +330,7 @@ func TestSnapshotReachesANodeThatWasDown(t *testing.T) {
 
 // If opening fails, nothing stays open, so that a second attempt can succeed.
 func TestOpenFailsCleanly(t *testing.T) {
-	g := newGroup(t, 1)
+	g := newSocketGroup(t, 1)
 	dir := t.TempDir()
 	conf := Config{ID: "c1", Listen: g.peers["c1"], DataDir: dir}
 	if err := Run(g.ctx(), conf); err == nil || !strings.Contains(err.Error(), "address already in use") {
@@ -329,7 +350,9 @@ func TestOpenFailsCleanly(t *testing.T) {
 	}
 }
 
-func TestOldJobsAreDeleted(t *testing.T) {
+func TestOldJobsAreDeleted(t *testing.T) { synctest.Test(t, testOldJobsAreDeleted) }
+
+func testOldJobsAreDeleted(t *testing.T) {
 	g := newGroup(t, 1, func(c *Config) { c.KeepFor = 50 * time.Millisecond })
 	c1 := g.leader()
 	old, present := g.submit(c1, "old"), g.submit(c1, "present")

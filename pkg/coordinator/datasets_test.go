@@ -5,12 +5,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -98,7 +98,9 @@ func (g *group) everywhere(versions ...*blobstore.Upload) bool {
 	return true
 }
 
-func TestDataSets(t *testing.T) {
+func TestDataSets(t *testing.T) { synctest.Test(t, testDataSets) }
+
+func testDataSets(t *testing.T) {
 	g := newGroup(t, 3)
 	leader, follower := g.leader(), g.follower()
 	sets := pb.NewDataSetsClient(g.dial(follower))
@@ -155,7 +157,9 @@ func TestDataSets(t *testing.T) {
 
 // The files of a removed dataset go from all disks, also if a job used them until then, and if a
 // node was down.
-func TestRemovedWhileDown(t *testing.T) {
+func TestRemovedWhileDown(t *testing.T) { synctest.Test(t, testRemovedWhileDown) }
+
+func testRemovedWhileDown(t *testing.T) {
 	g := newGroup(t, 3)
 	leader, down := g.leader(), g.follower()
 	first, second := flatsUpload(t, ""), flatsUpload(t, "50,510\n")
@@ -183,7 +187,9 @@ func TestRemovedWhileDown(t *testing.T) {
 }
 
 // Two users who add other files to one name get a version each.
-func TestDataSetOfTwoUsers(t *testing.T) {
+func TestDataSetOfTwoUsers(t *testing.T) { synctest.Test(t, testDataSetOfTwoUsers) }
+
+func testDataSetOfTwoUsers(t *testing.T) {
 	g := newGroup(t, 1)
 	leader := g.leader()
 	sets := pb.NewDataSetsClient(g.dial(leader))
@@ -207,7 +213,9 @@ func TestDataSetOfTwoUsers(t *testing.T) {
 }
 
 // If every copy is lost, the error names the dataset, and adding the same files again helps.
-func TestLostDataSet(t *testing.T) {
+func TestLostDataSet(t *testing.T) { synctest.Test(t, testLostDataSet) }
+
+func testLostDataSet(t *testing.T) {
 	g := newGroup(t, 1)
 	leader := g.leader()
 	p := flatsUpload(t, "")
@@ -236,7 +244,9 @@ func TestLostDataSet(t *testing.T) {
 }
 
 // Weights to start from are the user's own, and come with the job.
-func TestNamedDataWithWeights(t *testing.T) {
+func TestNamedDataWithWeights(t *testing.T) { synctest.Test(t, testNamedDataWithWeights) }
+
+func testNamedDataWithWeights(t *testing.T) {
 	g := newGroup(t, 1)
 	leader := g.leader()
 	g.add(leader, leader, flatsUpload(t, ""))
@@ -271,7 +281,9 @@ func TestNamedDataWithWeights(t *testing.T) {
 }
 
 // An interrupted transfer registers nothing, and the next one sends the rest.
-func TestInterruptedDataSet(t *testing.T) {
+func TestInterruptedDataSet(t *testing.T) { synctest.Test(t, testInterruptedDataSet) }
+
+func testInterruptedDataSet(t *testing.T) {
 	g := newGroup(t, 1)
 	leader := g.leader()
 	p := flatsUpload(t, strings.Repeat("50,510\n", 600_000)) // 4 MB
@@ -298,7 +310,9 @@ func TestInterruptedDataSet(t *testing.T) {
 	}
 }
 
-func TestDataSetWithoutRoom(t *testing.T) {
+func TestDataSetWithoutRoom(t *testing.T) { synctest.Test(t, testDataSetWithoutRoom) }
+
+func testDataSetWithoutRoom(t *testing.T) {
 	g := newGroup(t, 1, func(c *Config) { c.SentData = 100 })
 	_, err := flatsUpload(t, flats+flats).Send(g.ctx(), g.dial(g.leader()), func(int64, int64) {})
 	if status.Code(err) != codes.ResourceExhausted || !strings.Contains(err.Error(), "at most 100 bytes (flag --sent-data)") {
@@ -314,7 +328,7 @@ func TestDataSetsAfterRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	var saved [][]byte
-	t.Run("save", func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		old := newGroup(t, 1)
 		leader := old.leader()
 		old.add(leader, leader, p)
@@ -327,10 +341,12 @@ func TestDataSetsAfterRestore(t *testing.T) {
 			t.Errorf("restoring over datasets: %v", err)
 		}
 	})
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) { restoreDataSets(t, saved, store, p) })
+}
+
+func restoreDataSets(t *testing.T, saved [][]byte, store *blobstore.Store, p *blobstore.Upload) {
+	fresh := newGroup(t, 2)
+	l := fresh.listen("")
 	files := grpc.NewServer()
 	pb.RegisterFilesServer(files, &blobstore.Server{Store: store})
 	served := make(chan error, 1)
@@ -341,7 +357,6 @@ func TestDataSetsAfterRestore(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	fresh := newGroup(t, 2)
 	fresh.connect(&pb.Hello{WorkerId: "w1", Address: l.Addr().String()})
 	if _, err := restore(t, pb.NewGroupClient(fresh.dial(fresh.leader())), saved...); err != nil {
 		t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -18,7 +19,9 @@ import (
 )
 
 // The data directory of one group cannot be used for another by mistake.
-func TestDataDirectoryOfAnotherGroup(t *testing.T) {
+func TestDataDirectoryOfAnotherGroup(t *testing.T) { synctest.Test(t, testDataDirectoryOfAnotherGroup) }
+
+func testDataDirectoryOfAnotherGroup(t *testing.T) {
 	g := newGroup(t, 1)
 	g.leader()
 	g.stop("c1")
@@ -37,6 +40,10 @@ func TestDataDirectoryOfAnotherGroup(t *testing.T) {
 
 // A forwarded call does not wait for a leader that hangs once there is another.
 func TestForwardedCallEndsWithTheLeadership(t *testing.T) {
+	synctest.Test(t, testForwardedCallEndsWithTheLeadership)
+}
+
+func testForwardedCallEndsWithTheLeadership(t *testing.T) {
 	g := newGroup(t, 1)
 	g.leader()
 	c := g.nodes["c1"].c
@@ -94,13 +101,19 @@ func TestSubmissionRefusesRelativeRoots(t *testing.T) {
 
 // A worker gets heartbeats from its coordinator even if there are no orders.
 func TestCoordinatorShowsThatItIsAlive(t *testing.T) {
+	synctest.Test(t, testCoordinatorShowsThatItIsAlive)
+}
+
+func testCoordinatorShowsThatItIsAlive(t *testing.T) {
 	g := newGroup(t, 1)
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
 	g.eventually("heartbeats", func() bool { return w.beats.Load() >= 3 })
 }
 
 // The start fails if a newer program wrote the log, instead of a panic later.
-func TestLogOfANewerProgram(t *testing.T) {
+func TestLogOfANewerProgram(t *testing.T) { synctest.Test(t, testLogOfANewerProgram) }
+
+func testLogOfANewerProgram(t *testing.T) {
 	g := newGroup(t, 1)
 	g.submit("c1", "a")
 	g.stop("c1")
@@ -113,7 +126,7 @@ func TestLogOfANewerProgram(t *testing.T) {
 	if err := errors.Join(err, s.StoreLog(&raft.Log{Index: last + 1, Term: 9, Data: []byte(`{"v":1,"kind":"start","op":{"hue":3}}`)}), n.Close()); err != nil {
 		t.Fatal(err)
 	}
-	err = Run(g.ctx(), Config{ID: "c1", Peers: g.peers, Listen: g.peers["c1"], DataDir: g.dirs["c1"]})
+	err = Run(g.ctx(), Config{ID: "c1", Peers: g.peers, Listen: "127.0.0.1:0", DataDir: g.dirs["c1"]})
 	for _, want := range []string{g.dirs["c1"], "newer version", "start that version", `"hue"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q in it", err, want)

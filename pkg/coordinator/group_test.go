@@ -17,10 +17,11 @@ import (
 	"go.uber.org/zap/zaptest"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -28,9 +29,11 @@ import (
 // patient bounds every wait in the tests. It is far longer than any wait should take.
 const patient = 30 * time.Second
 
-// group runs several coordinators in this process, connected over loopback.
+// group runs several coordinators in this process.
 type group struct {
 	t     *testing.T
+	port  *simnet.Port // nil for real sockets
+	ports int          // the number of addresses given out on port
 	peers map[string]string
 	dirs  map[string]string
 	nodes map[string]*node
@@ -44,19 +47,29 @@ type node struct {
 	done chan error
 }
 
-// newGroup starts size coordinators, with configurations that adapt may change. At the end of the
-// test it stops them and checks that no goroutine is left.
+// newGroup starts size coordinators on an in-memory network, with configurations that adapt may change.
+// Call it inside synctest.Test: under fake time, waiting is free, and a busy machine causes no timeout.
 func newGroup(t *testing.T, size int, adapt ...func(*Config)) *group {
 	t.Helper()
+	return startGroup(t, simnet.New(100*time.Microsecond).Port("127.0.0.1"), size, adapt...)
+}
+
+// newSocketGroup starts size coordinators on loopback sockets, in real time.
+func newSocketGroup(t *testing.T, size int) *group {
+	t.Helper()
+	return startGroup(t, nil, size, func(c *Config) { c.ElectionTimeout = time.Second })
+}
+
+// startGroup starts the coordinators. At the end of the test it stops them and checks that no
+// goroutine is left.
+func startGroup(t *testing.T, port *simnet.Port, size int, adapt ...func(*Config)) *group {
+	t.Helper()
 	ignore := goleak.IgnoreCurrent()
-	g := &group{t: t, peers: map[string]string{}, dirs: map[string]string{}, nodes: map[string]*node{}, adapt: adapt}
+	g := &group{t: t, port: port, peers: map[string]string{}, dirs: map[string]string{}, nodes: map[string]*node{}, adapt: adapt}
 	listeners := map[string]net.Listener{}
 	for i := range size {
 		id := fmt.Sprintf("c%d", i+1)
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := g.listen("")
 		listeners[id], g.peers[id], g.dirs[id] = l, l.Addr().String(), filepath.Join(t.TempDir(), id)
 	}
 	for id, l := range listeners {
@@ -66,20 +79,42 @@ func newGroup(t *testing.T, size int, adapt ...func(*Config)) *group {
 		for id := range g.nodes {
 			g.stop(id)
 		}
+		if port != nil {
+			time.Sleep(patient) // fake time stops with the test, so let pending timeouts expire
+		}
 		goleak.VerifyNone(t, ignore, goleak.IgnoreAnyFunction("github.com/hashicorp/raft.(*saturationMetric).report"),
 			goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*deferError).Error")) // of a proposal that a crash left unanswered
 	})
 	return g
 }
 
+// listen listens at an address, or at a new one if it is "".
+func (g *group) listen(address string) net.Listener {
+	g.t.Helper()
+	if g.port != nil {
+		g.ports++
+		return g.port.Listen(cmp.Or(address, fmt.Sprintf("127.0.0.1:%d", 100+g.ports)))
+	}
+	l, err := net.Listen("tcp", cmp.Or(address, "127.0.0.1:0"))
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	return l
+}
+
+// through returns security settings that dial on the group's network.
+func (g *group) through(c secure.Config) secure.Config {
+	if g.port != nil {
+		c.Dialer = g.port
+	}
+	return c
+}
+
 // start starts a node; l may be nil if its port is free.
 func (g *group) start(id string, l net.Listener) {
 	g.t.Helper()
 	if l == nil {
-		var err error
-		if l, err = net.Listen("tcp", g.peers[id]); err != nil {
-			g.t.Fatal(err)
-		}
+		l = g.listen(g.peers[id])
 	}
 	log := zap.NewNop()
 	if testing.Verbose() {
@@ -93,6 +128,7 @@ func (g *group) start(id string, l net.Listener) {
 	for _, f := range g.adapt {
 		f(&conf)
 	}
+	conf.Security = g.through(conf.Security)
 	c, err := open(conf)
 	if err != nil {
 		g.t.Fatal(err)
@@ -179,7 +215,16 @@ func (g *group) eventually(what string, ok func() bool) {
 // dial connects to a node.
 func (g *group) dial(id string) *grpc.ClientConn {
 	g.t.Helper()
-	conn, err := grpc.NewClient(g.peers[id], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	return g.dialWith(secure.Config{}, id)
+}
+
+func (g *group) dialWith(security secure.Config, id string) *grpc.ClientConn {
+	g.t.Helper()
+	options, err := secure.DialOptions(g.through(security))
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	conn, err := grpc.NewClient(g.peers[id], options...)
 	if err != nil {
 		g.t.Fatal(err)
 	}

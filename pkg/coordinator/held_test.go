@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -20,43 +21,45 @@ func TestReleasedWorkerHoldsWhatItSaved(t *testing.T) {
 		{"a new checkpoint", 2, 0, 4, 4},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			g := newGroup(t, 1)
-			id := g.submit("c1", "a")
-			j, err := g.nodes["c1"].c.fsm.job(id)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if _, err := g.nodes["c1"].c.propose(&cluster.Saved{Job: id, Worker: "w1", Cursor: cluster.Cursor{Step: 4}, SHA256: "f00"}); err != nil {
-				t.Fatal(err)
-			}
-			hello := &pb.Hello{WorkerId: "w1"}
-			if c.disk > 0 {
-				hello.Held = append(hello.Held, &pb.Held{JobId: j.Key, Cursor: &pb.Cursor{Step: c.disk}})
-			}
-			if c.memory > 0 {
-				hello.Held = append(hello.Held, &pb.Held{JobId: j.Key, Cursor: &pb.Cursor{Step: c.memory}, Generation: 1})
-			}
-			w := g.connect(hello)
-			w.assignment()
-			held := func() int64 {
-				l := g.nodes["c1"].c.leading.Load()
-				l.mu.Lock()
-				defer l.mu.Unlock()
-				return l.sessions["w1"].held[j.Key].Step
-			}
-			if c.save > 0 {
-				w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_CheckpointSaved{CheckpointSaved: &pb.CheckpointSaved{
-					JobId: j.Key, Cursor: &pb.Cursor{Step: c.save}, Sha256: "f00",
-				}}})
-				g.eventually("the report", func() bool { return held() == c.save })
-			}
-			if _, err := g.jobs("c1").Cancel(g.ctx(), &pb.CancelRequest{JobId: id}); err != nil {
-				t.Fatal(err)
-			}
-			w.release()
-			if got := held(); got != c.want {
-				t.Errorf("holds step %d, want %d", got, c.want)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				g := newGroup(t, 1)
+				id := g.submit("c1", "a")
+				j, err := g.nodes["c1"].c.fsm.job(id)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if _, err := g.nodes["c1"].c.propose(&cluster.Saved{Job: id, Worker: "w1", Cursor: cluster.Cursor{Step: 4}, SHA256: "f00"}); err != nil {
+					t.Fatal(err)
+				}
+				hello := &pb.Hello{WorkerId: "w1"}
+				if c.disk > 0 {
+					hello.Held = append(hello.Held, &pb.Held{JobId: j.Key, Cursor: &pb.Cursor{Step: c.disk}})
+				}
+				if c.memory > 0 {
+					hello.Held = append(hello.Held, &pb.Held{JobId: j.Key, Cursor: &pb.Cursor{Step: c.memory}, Generation: 1})
+				}
+				w := g.connect(hello)
+				w.assignment()
+				held := func() int64 {
+					l := g.nodes["c1"].c.leading.Load()
+					l.mu.Lock()
+					defer l.mu.Unlock()
+					return l.sessions["w1"].held[j.Key].Step
+				}
+				if c.save > 0 {
+					w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_CheckpointSaved{CheckpointSaved: &pb.CheckpointSaved{
+						JobId: j.Key, Cursor: &pb.Cursor{Step: c.save}, Sha256: "f00",
+					}}})
+					g.eventually("the report", func() bool { return held() == c.save })
+				}
+				if _, err := g.jobs("c1").Cancel(g.ctx(), &pb.CancelRequest{JobId: id}); err != nil {
+					t.Fatal(err)
+				}
+				w.release()
+				if got := held(); got != c.want {
+					t.Errorf("holds step %d, want %d", got, c.want)
+				}
+			})
 		})
 	}
 }
@@ -64,6 +67,10 @@ func TestReleasedWorkerHoldsWhatItSaved(t *testing.T) {
 // Workers report their last checkpoint of each job again to every new leader. What the state has already
 // takes no entry in the log.
 func TestKnownCheckpointIsNotCommittedAgain(t *testing.T) {
+	synctest.Test(t, testKnownCheckpointIsNotCommittedAgain)
+}
+
+func testKnownCheckpointIsNotCommittedAgain(t *testing.T) {
 	g := newGroup(t, 1)
 	id := g.submit("c1", "a")
 	c := g.nodes["c1"].c

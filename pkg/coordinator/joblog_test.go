@@ -3,6 +3,7 @@ package coordinator
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -12,7 +13,9 @@ import (
 )
 
 // The log of the leader says which jobs came and how they ended.
-func TestLogNamesJobs(t *testing.T) {
+func TestLogNamesJobs(t *testing.T) { synctest.Test(t, testLogNamesJobs) }
+
+func testLogNamesJobs(t *testing.T) {
 	core, seen := observer.New(zapcore.InfoLevel)
 	g := newGroup(t, 1, func(c *Config) { c.Log = zap.New(core) })
 	leader := g.leader()

@@ -2,13 +2,16 @@ package coordinator
 
 import (
 	"testing"
+	"testing/synctest"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // A worker that stops gets no job, and its job goes on without it. The copy of a checkpoint that it
 // finishes meanwhile counts, but the job does not wait for what is only on its disk.
-func TestLeavingWorker(t *testing.T) {
+func TestLeavingWorker(t *testing.T) { synctest.Test(t, testLeavingWorker) }
+
+func testLeavingWorker(t *testing.T) {
 	g := newGroup(t, 1)
 	leaving := &pb.ConnectRequest{Message: &pb.ConnectRequest_Leaving{Leaving: &pb.Leaving{}}}
 	idle, busy := g.connect(&pb.Hello{WorkerId: "w1"}), g.connect(&pb.Hello{WorkerId: "w2"})

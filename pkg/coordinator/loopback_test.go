@@ -4,6 +4,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
@@ -14,6 +15,10 @@ import (
 )
 
 func TestRemoteWorkerCannotAdvertiseLoopback(t *testing.T) {
+	synctest.Test(t, testRemoteWorkerCannotAdvertiseLoopback)
+}
+
+func testRemoteWorkerCannotAdvertiseLoopback(t *testing.T) {
 	g := newGroup(t, 1)
 	l := g.nodes[g.leader()].c.leading.Load()
 	for _, c := range []struct {

@@ -8,10 +8,11 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,10 +25,7 @@ import (
 // joining starts a coordinator that waits to join the group.
 func (g *group) joining(id string) {
 	g.t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	l := g.listen("")
 	g.peers = cloneWith(g.peers, id, l.Addr().String())
 	g.dirs[id] = filepath.Join(g.t.TempDir(), id)
 	g.join = true
@@ -52,7 +50,9 @@ func (g *group) admin(id string) (pb.GroupClient, pb.JobsClient) {
 
 // A group can be renewed member by member without losing a job. Nodes that restart with the
 // --peers of the beginning still find the present members.
-func TestMembersChange(t *testing.T) {
+func TestMembersChange(t *testing.T) { synctest.Test(t, testMembersChange) }
+
+func testMembersChange(t *testing.T) {
 	g := newGroup(t, 3)
 	first := g.follower()
 	group, jobs := g.admin(first)
@@ -118,7 +118,9 @@ func TestMembersChange(t *testing.T) {
 }
 
 // A removal that would leave no quorum is refused.
-func TestRemoveKeepsMajority(t *testing.T) {
+func TestRemoveKeepsMajority(t *testing.T) { synctest.Test(t, testRemoveKeepsMajority) }
+
+func testRemoveKeepsMajority(t *testing.T) {
 	g := newGroup(t, 3)
 	leader := g.leader()
 	var others []string
@@ -139,21 +141,29 @@ func TestRemoveKeepsMajority(t *testing.T) {
 
 // A coordinator that answers but cannot write, as with a broken disk, does not count towards the quorum, and
 // `lockstep nodes` says so.
-func TestCoordinatorThatCannotWrite(t *testing.T) {
-	g := newGroup(t, 3)
+func TestCoordinatorThatCannotWrite(t *testing.T) { synctest.Test(t, testCoordinatorThatCannotWrite) }
+
+func testCoordinatorThatCannotWrite(t *testing.T) {
+	var brokenDisks sync.Map
+	g := newGroup(t, 3, func(c *Config) {
+		c.Faults.Disk = func() time.Duration {
+			if _, broken := brokenDisks.Load(c.ID); broken {
+				return patient / 2
+			}
+			return 0
+		}
+	})
 	leader := g.leader()
 	group, jobs := g.admin(leader)
-	stuck := g.follower()
-	full := errors.New("no space left on device")
-	resume, err := g.nodes[stuck].c.raft.StallWrites(full)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = resume() }()
+	stuck, full := g.follower(), errors.New("no space left on device")
+	brokenDisks.Store(stuck, true)
+	g.submit(leader, "a")
+	time.Sleep(time.Second) // the follower is stuck in the write of this entry
+	defer brokenDisks.Clear()
+	g.nodes[stuck].c.raft.SetWriteError(full)
 	if m := g.nodes[stuck].c.leaderless(); !strings.Contains(m, "free space in "+g.dirs[stuck]) {
 		t.Errorf("without a leader, users see: %s", m)
 	}
-	g.submit(leader, "a")
 	nodes, err := jobs.Nodes(g.ctx(), &pb.NodesRequest{})
 	if err != nil {
 		t.Fatal(err)
@@ -206,7 +216,7 @@ func restore(t *testing.T, to pb.GroupClient, parts ...[]byte) (int64, error) {
 // message.
 func TestBackupAndRestore(t *testing.T) {
 	var parts [][]byte
-	t.Run("save", func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		old := newGroup(t, 1)
 		old.leader()
 		from, jobs := old.admin("c1")
@@ -228,7 +238,10 @@ func TestBackupAndRestore(t *testing.T) {
 	if parts == nil {
 		t.FailNow()
 	}
+	synctest.Test(t, func(t *testing.T) { restoreOnNewGroup(t, parts) })
+}
 
+func restoreOnNewGroup(t *testing.T, parts [][]byte) {
 	fresh := newGroup(t, 3)
 	to, jobs := fresh.admin(fresh.follower())
 	damaged := bytes.Join(parts, nil)
@@ -251,6 +264,10 @@ func TestBackupAndRestore(t *testing.T) {
 
 // An interrupted Add leaves a member without a vote.
 func TestNonVotersDoNotCountTowardsAQuorum(t *testing.T) {
+	synctest.Test(t, testNonVotersDoNotCountTowardsAQuorum)
+}
+
+func testNonVotersDoNotCountTowardsAQuorum(t *testing.T) {
 	g := newGroup(t, 3)
 	lost := g.follower()
 	g.stop(lost)

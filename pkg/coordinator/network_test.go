@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -11,7 +12,9 @@ import (
 )
 
 // The leader plans with what workers report about the network.
-func TestReportsAboutTheNetwork(t *testing.T) {
+func TestReportsAboutTheNetwork(t *testing.T) { synctest.Test(t, testReportsAboutTheNetwork) }
+
+func testReportsAboutTheNetwork(t *testing.T) {
 	g := newGroup(t, 1)
 	id := g.submit(g.leader(), "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -35,21 +36,14 @@ func newTLSGroup(t *testing.T, users map[string]secure.Role) (g *group, dir stri
 // as connects to a node with a certificate.
 func (g *group) as(dir, name, node string) *grpc.ClientConn {
 	g.t.Helper()
-	options, err := secure.DialOptions(secure.Files(dir, name))
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	conn, err := grpc.NewClient(g.peers[node], options...)
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	g.t.Cleanup(func() { conn.Close() })
-	return conn
+	return g.dialWith(secure.Files(dir, name), node)
 }
 
 // Users may look at all jobs, but change only their own, whichever coordinator they ask, and also
 // on the web UI. Administrators and machines may change all.
-func TestOwnersOfJobs(t *testing.T) {
+func TestOwnersOfJobs(t *testing.T) { synctest.Test(t, testOwnersOfJobs) }
+
+func testOwnersOfJobs(t *testing.T) {
 	g, dir := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "ben": secure.Submit, "ada": secure.Admin})
 	for _, node := range []string{g.follower(), g.leader()} {
 		sue, ben := pb.NewJobsClient(g.as(dir, "sue", node)), pb.NewJobsClient(g.as(dir, "ben", node))
@@ -95,7 +89,9 @@ func TestOwnersOfJobs(t *testing.T) {
 }
 
 // Everybody may see and use datasets, and only their owners and administrators change them.
-func TestOwnersOfDataSets(t *testing.T) {
+func TestOwnersOfDataSets(t *testing.T) { synctest.Test(t, testOwnersOfDataSets) }
+
+func testOwnersOfDataSets(t *testing.T) {
 	g, dir := newTLSGroup(t, map[string]secure.Role{"eve": secure.View, "sue": secure.Submit, "ben": secure.Submit, "ada": secure.Admin})
 	node := g.follower()
 	p := flatsUpload(t, "")
@@ -140,7 +136,9 @@ func TestOwnersOfDataSets(t *testing.T) {
 }
 
 // Administrators limit what users may have, at once and for all coordinators.
-func TestLimitsOfUsers(t *testing.T) {
+func TestLimitsOfUsers(t *testing.T) { synctest.Test(t, testLimitsOfUsers) }
+
+func testLimitsOfUsers(t *testing.T) {
 	g, dir := newTLSGroup(t, map[string]secure.Role{"sue": secure.Submit, "ada": secure.Admin})
 	node := g.follower()
 	ada, sue := pb.NewGroupClient(g.as(dir, "ada", node)), g.as(dir, "sue", node)
@@ -211,7 +209,7 @@ func (g *group) post(dir, name, node, path, body string) string {
 	if err != nil {
 		g.t.Fatal(err)
 	}
-	browser := http.Client{Transport: &http.Transport{TLSClientConfig: conf()}, Timeout: patient}
+	browser := http.Client{Transport: &http.Transport{TLSClientConfig: conf(), DialContext: g.port.DialContext}, Timeout: patient}
 	defer browser.CloseIdleConnections()
 	answer, err := browser.Post("https://"+g.peers[node]+path, "application/json", strings.NewReader(body))
 	if err != nil {

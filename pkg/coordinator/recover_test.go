@@ -11,7 +11,7 @@ import (
 // After two of three coordinators are lost with their disks, the last one keeps all jobs, and others
 // can join it.
 func TestSurvivorContinues(t *testing.T) {
-	g := newGroup(t, 3)
+	g := newSocketGroup(t, 3)
 	id := g.submit(g.leader(), "a")
 	g.eventually("all have the job", func() bool {
 		for _, n := range g.nodes {

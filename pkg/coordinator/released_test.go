@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -15,7 +16,9 @@ import (
 // testdata/released.zip is the data directory of a coordinator of the first version, with a snapshot
 // and a log entry after it. It was stopped while one job ran, one waited, one had succeeded and one
 // was cancelled.
-func TestReleasedDirectoryOpens(t *testing.T) {
+func TestReleasedDirectoryOpens(t *testing.T) { synctest.Test(t, testReleasedDirectoryOpens) }
+
+func testReleasedDirectoryOpens(t *testing.T) {
 	g := newGroup(t, 1)
 	g.stop("c1")
 	g.dirs["c1"] = t.TempDir()

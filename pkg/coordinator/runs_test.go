@@ -4,12 +4,15 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // The measurements of a job survive the loss of the coordinator that received them.
-func TestMeasurementsSurvive(t *testing.T) {
+func TestMeasurementsSurvive(t *testing.T) { synctest.Test(t, testMeasurementsSurvive) }
+
+func testMeasurementsSurvive(t *testing.T) {
 	g := newGroup(t, 3)
 	id := g.submit(g.leader(), "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})

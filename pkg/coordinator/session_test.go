@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -15,7 +17,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-func TestFollowerNamesTheLeader(t *testing.T) {
+func TestFollowerNamesTheLeader(t *testing.T) { synctest.Test(t, testFollowerNamesTheLeader) }
+
+func testFollowerNamesTheLeader(t *testing.T) {
 	g := newGroup(t, 3)
 	leader := g.leader()
 	stream, err := pb.NewSessionsClient(g.dial(g.follower())).Connect(g.ctx())
@@ -32,7 +36,9 @@ func TestFollowerNamesTheLeader(t *testing.T) {
 	}
 }
 
-func TestFirstMessageMustBeHello(t *testing.T) {
+func TestFirstMessageMustBeHello(t *testing.T) { synctest.Test(t, testFirstMessageMustBeHello) }
+
+func testFirstMessageMustBeHello(t *testing.T) {
 	g := newGroup(t, 1)
 	for _, m := range []*pb.ConnectRequest{
 		{Message: &pb.ConnectRequest_Heartbeat{}}, {}, {Message: &pb.ConnectRequest_Hello{Hello: &pb.Hello{WorkerId: "w"}}},
@@ -68,7 +74,9 @@ func checkMembers(t *testing.T, a *pb.Assignment, generation uint64, want ...str
 }
 
 // A second worker joins and dies again; the first continues alone.
-func TestMembersComeAndGo(t *testing.T) {
+func TestMembersComeAndGo(t *testing.T) { synctest.Test(t, testMembersComeAndGo) }
+
+func testMembersComeAndGo(t *testing.T) {
 	g := newGroup(t, 1)
 	id := g.submit("c1", "a")
 	w1 := g.connect(&pb.Hello{WorkerId: "w1"})
@@ -94,7 +102,9 @@ func TestMembersComeAndGo(t *testing.T) {
 	}
 }
 
-func TestNewIncarnationSupersedes(t *testing.T) {
+func TestNewIncarnationSupersedes(t *testing.T) { synctest.Test(t, testNewIncarnationSupersedes) }
+
+func testNewIncarnationSupersedes(t *testing.T) {
 	g := newGroup(t, 1)
 	g.submit("c1", "a")
 	old := g.connect(&pb.Hello{WorkerId: "w1"})
@@ -112,7 +122,9 @@ func TestNewIncarnationSupersedes(t *testing.T) {
 }
 
 // If two workers have the same id, the second gets an error and the first is not disturbed.
-func TestDuplicateWorkerIDIsRefused(t *testing.T) {
+func TestDuplicateWorkerIDIsRefused(t *testing.T) { synctest.Test(t, testDuplicateWorkerIDIsRefused) }
+
+func testDuplicateWorkerIDIsRefused(t *testing.T) {
 	g := newGroup(t, 1)
 	id := g.submit("c1", "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
@@ -136,6 +148,10 @@ func TestDuplicateWorkerIDIsRefused(t *testing.T) {
 // A worker of another edition, or from before there were editions, gets a permanent error
 // that says what to do.
 func TestWorkerOfAnotherEditionIsRefused(t *testing.T) {
+	synctest.Test(t, testWorkerOfAnotherEditionIsRefused)
+}
+
+func testWorkerOfAnotherEditionIsRefused(t *testing.T) {
 	g := newGroup(t, 1)
 	g.submit("c1", "a")
 	for _, edition := range []uint32{0, buildinfo.Edition + 1} {
@@ -164,7 +180,9 @@ func TestWorkerOfAnotherEditionIsRefused(t *testing.T) {
 
 // If a stream breaks for a moment, the generation continues and the worker gets its
 // assignment again.
-func TestReconnectWithinGrace(t *testing.T) {
+func TestReconnectWithinGrace(t *testing.T) { synctest.Test(t, testReconnectWithinGrace) }
+
+func testReconnectWithinGrace(t *testing.T) {
 	g := newGroup(t, 1)
 	g.submit("c1", "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
@@ -174,7 +192,9 @@ func TestReconnectWithinGrace(t *testing.T) {
 	checkMembers(t, w.assignment(), 1, "w1")
 }
 
-func TestSilentWorkerIsLost(t *testing.T) {
+func TestSilentWorkerIsLost(t *testing.T) { synctest.Test(t, testSilentWorkerIsLost) }
+
+func testSilentWorkerIsLost(t *testing.T) {
 	g := newGroup(t, 1)
 	id := g.submit("c1", "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
@@ -187,15 +207,15 @@ func TestSilentWorkerIsLost(t *testing.T) {
 
 // While the coordinators cannot commit anything, as with full disks, workers are not taken for lost,
 // and the job trains on.
-func TestWorkersOutliveAStuckLog(t *testing.T) {
-	g := newGroup(t, 1)
+func TestWorkersOutliveAStuckLog(t *testing.T) { synctest.Test(t, testWorkersOutliveAStuckLog) }
+
+func testWorkersOutliveAStuckLog(t *testing.T) {
+	var writeTime atomic.Int64
+	g := newGroup(t, 1, func(c *Config) { c.Faults.Disk = func() time.Duration { return time.Duration(writeTime.Load()) } })
 	id := g.submit("c1", "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1"})
 	w.assignment()
-	resume, err := g.nodes["c1"].c.raft.StallWrites(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	writeTime.Store(int64(2 * time.Second))
 	w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_CheckpointSaved{CheckpointSaved: &pb.CheckpointSaved{
 		JobId: id, Cursor: &pb.Cursor{Epoch: 1}, Sha256: "f00",
 	}}})
@@ -204,9 +224,7 @@ func TestWorkersOutliveAStuckLog(t *testing.T) {
 		t.Errorf("order %v, session open: %t", m, open)
 	case <-time.After(1500 * time.Millisecond): // longer than WorkerTTL
 	}
-	if err := resume(); err != nil {
-		t.Fatal(err)
-	}
+	writeTime.Store(0)
 	g.eventually("the checkpoint is known", func() bool { return len(g.get("c1", id).Checkpoints) == 1 })
 	if j := g.get("c1", id); j.Generation != 1 {
 		t.Errorf("generation %d: %s", j.Generation, j.Reason)
@@ -214,6 +232,10 @@ func TestWorkersOutliveAStuckLog(t *testing.T) {
 }
 
 func TestBrokenRingGetsANewGeneration(t *testing.T) {
+	synctest.Test(t, testBrokenRingGetsANewGeneration)
+}
+
+func testBrokenRingGetsANewGeneration(t *testing.T) {
 	g := newGroup(t, 1)
 	w1, w2 := g.connect(&pb.Hello{WorkerId: "w1"}), g.connect(&pb.Hello{WorkerId: "w2"})
 	g.submit("c1", "a")
@@ -242,7 +264,9 @@ func TestBrokenRingGetsANewGeneration(t *testing.T) {
 }
 
 // The only worker with the newest state may have got it a moment ago, before any progress.
-func TestStateThatWasJustCopied(t *testing.T) {
+func TestStateThatWasJustCopied(t *testing.T) { synctest.Test(t, testStateThatWasJustCopied) }
+
+func testStateThatWasJustCopied(t *testing.T) {
 	g := newGroup(t, 1)
 	w1, w2 := g.connect(&pb.Hello{WorkerId: "w1"}), g.connect(&pb.Hello{WorkerId: "w2"})
 	id := g.submit("c1", "a")
@@ -261,7 +285,9 @@ func TestStateThatWasJustCopied(t *testing.T) {
 	checkMembers(t, w3.assignment(), a.Generation+1, "w3")
 }
 
-func TestJobThatFitsNoWorker(t *testing.T) {
+func TestJobThatFitsNoWorker(t *testing.T) { synctest.Test(t, testJobThatFitsNoWorker) }
+
+func testJobThatFitsNoWorker(t *testing.T) {
 	g := newGroup(t, 1)
 	submit := func() error {
 		_, err := g.jobs("c1").Submit(g.ctx(), &pb.SubmitRequest{JobYaml: []byte("a"), DataRoot: "123456789"})
@@ -280,7 +306,9 @@ func TestJobThatFitsNoWorker(t *testing.T) {
 	}
 }
 
-func TestCancelReleases(t *testing.T) {
+func TestCancelReleases(t *testing.T) { synctest.Test(t, testCancelReleases) }
+
+func testCancelReleases(t *testing.T) {
 	g := newGroup(t, 1)
 	id := g.submit("c1", "a")
 	w := g.connect(&pb.Hello{WorkerId: "w1", Held: []*pb.Held{{JobId: "gone-9"}}})
@@ -297,7 +325,9 @@ func TestCancelReleases(t *testing.T) {
 }
 
 // Workers delete the files of deleted jobs, now or when they return, but not those of other clusters.
-func TestDeletedJobs(t *testing.T) {
+func TestDeletedJobs(t *testing.T) { synctest.Test(t, testDeletedJobs) }
+
+func testDeletedJobs(t *testing.T) {
 	g := newGroup(t, 1)
 	id := g.submit("c1", "a")
 	key, err := g.nodes["c1"].c.fsm.job(id)
@@ -357,7 +387,9 @@ func TestDeletedJobs(t *testing.T) {
 }
 
 // The list of jobs comes in pages, because all histories together may exceed a message.
-func TestPagesOfJobs(t *testing.T) {
+func TestPagesOfJobs(t *testing.T) { synctest.Test(t, testPagesOfJobs) }
+
+func testPagesOfJobs(t *testing.T) {
 	g := newGroup(t, 1)
 	g.leader()
 	for range 3 {
@@ -385,7 +417,9 @@ func TestPagesOfJobs(t *testing.T) {
 }
 
 // A worker that accepts no orders is dropped and does not block the leader.
-func TestSlowWorkerIsDropped(t *testing.T) {
+func TestSlowWorkerIsDropped(t *testing.T) { synctest.Test(t, testSlowWorkerIsDropped) }
+
+func testSlowWorkerIsDropped(t *testing.T) {
 	g := newGroup(t, 1)
 	g.leader()
 	l := g.nodes["c1"].c.leading.Load()

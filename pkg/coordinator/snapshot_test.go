@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 // snapshot makes the node save its state and shorten its log as much as it ever does.
@@ -39,7 +40,9 @@ func (g *group) spoil(id string) {
 
 // A damaged snapshot costs nothing: the older one and the log still have the whole state. Before
 // there is an older one, the log alone has it.
-func TestDamagedSnapshot(t *testing.T) {
+func TestDamagedSnapshot(t *testing.T) { synctest.Test(t, testDamagedSnapshot) }
+
+func testDamagedSnapshot(t *testing.T) {
 	g := newGroup(t, 1)
 	want := 0
 	for range 4 {
@@ -66,7 +69,9 @@ func TestDamagedSnapshot(t *testing.T) {
 }
 
 // If no snapshot reaches the log, the operator learns what to do.
-func TestAllSnapshotsDamaged(t *testing.T) {
+func TestAllSnapshotsDamaged(t *testing.T) { synctest.Test(t, testAllSnapshotsDamaged) }
+
+func testAllSnapshotsDamaged(t *testing.T) {
 	g := newGroup(t, 1)
 	for range 3 {
 		g.submit("c1", "a")

@@ -6,15 +6,18 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // Every node serves the web UI on its own port, and what users ask there reaches the leader.
-func TestPageOfAnyNode(t *testing.T) {
+func TestPageOfAnyNode(t *testing.T) { synctest.Test(t, testPageOfAnyNode) }
+
+func testPageOfAnyNode(t *testing.T) {
 	g := newGroup(t, 3)
 	node := g.follower()
-	browser := http.Client{Transport: &http.Transport{}}
+	browser := http.Client{Transport: &http.Transport{DialContext: g.port.DialContext}}
 	defer browser.CloseIdleConnections()
 	ask := func(method, path, body string) (int, string) {
 		t.Helper()

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	machines "github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
@@ -28,7 +29,7 @@ import (
 // cluster is a simulated cluster: one process on each machine.
 type cluster struct {
 	t        *testing.T
-	net      *network
+	net      *simnet.Network
 	log      *zap.Logger
 	machines map[string]*machine
 	peers    map[string]string // the addresses of the first coordinators by id
@@ -58,7 +59,7 @@ type machine struct {
 
 // process is one run of a coordinator or worker.
 type process struct {
-	port *port
+	port *simnet.Port
 	stop context.CancelFunc
 	done chan error
 }
@@ -66,7 +67,7 @@ type process struct {
 // newCluster starts coordinators c1, c2 … and workers w1, w2 … One more coordinator is there, but
 // does not run.
 func newCluster(t *testing.T, log *zap.Logger, dir string, coordinators, workers int) *cluster {
-	c := &cluster{t: t, net: newNetwork(time.Millisecond), log: log, machines: map[string]*machine{}, peers: map[string]string{}}
+	c := &cluster{t: t, net: simnet.New(time.Millisecond), log: log, machines: map[string]*machine{}, peers: map[string]string{}}
 	add := func(id, host string, isWorker bool) {
 		m := &machine{id: id, address: host + ":7400", worker: isWorker, disk: filepath.Join(dir, id)}
 		if err := os.MkdirAll(m.disk, 0o755); err != nil {
@@ -96,7 +97,7 @@ func (m *machine) host() string { return m.address[:len(m.address)-len(":7400")]
 // start starts a process with what is on the machine's disk.
 func (c *cluster) start(m *machine) {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &process{port: c.net.port(m.host()), stop: stop, done: make(chan error, 1)}
+	p := &process{port: c.net.Port(m.host()), stop: stop, done: make(chan error, 1)}
 	m.now = p
 	start := c.coordinator
 	if m.worker {
@@ -105,7 +106,7 @@ func (c *cluster) start(m *machine) {
 	run := start(m, p)
 	go func() {
 		err := run(ctx)
-		p.port.close() // as the operating system does
+		p.port.Close() // as the operating system does
 		p.done <- err
 	}()
 }
@@ -114,7 +115,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 	peers := maps.Clone(c.peers)
 	peers[m.id] = m.address
 	conf := coordinator.Config{
-		ID: m.id, Listener: p.port.listen(m.address), Peers: peers, Join: m == c.spare, DataDir: filepath.Join(m.disk, "data"),
+		ID: m.id, Listener: p.port.Listen(m.address), Peers: peers, Join: m == c.spare, DataDir: filepath.Join(m.disk, "data"),
 		Security: secure.Config{Insecure: true, Dialer: p.port}, SentData: m.store, Log: c.log, Kinds: kinds(m),
 		Faults: machines.Faults{
 			Full:  m.full.Load,
@@ -127,7 +128,7 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 
 func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
-		ID: m.id, Listen: m.address, Listener: p.port.listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1,
+		ID: m.id, Listen: m.address, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1,
 		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m),
 		Faults: machines.Faults{Full: m.full.Load},
 	}
@@ -141,7 +142,7 @@ func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 
 // user returns a client of the cluster, on a machine of its own.
 func (c *cluster) user() *client.Client {
-	conf := client.Config{Security: secure.Config{Dialer: c.net.port("10.0.3.1")}, Patience: time.Minute}
+	conf := client.Config{Security: secure.Config{Dialer: c.net.Port("10.0.3.1")}, Patience: time.Minute}
 	for _, a := range c.peers {
 		conf.Coordinators = append(conf.Coordinators, a)
 	}
@@ -181,8 +182,8 @@ func (c *cluster) audits() (files []string) {
 
 // agree fails the test unless all coordinators soon have the same state.
 func (c *cluster) agree() {
-	port := c.net.port("10.0.3.2")
-	defer port.close()
+	port := c.net.Port("10.0.3.2")
+	defer port.Close()
 	options, err := secure.DialOptions(secure.Config{Dialer: port})
 	if err != nil {
 		c.t.Fatal(err)

@@ -22,7 +22,7 @@
 //
 // # What is simulated
 //
-// The network is a stand-in for TCP: bytes arrive in order and late, and while a link is cut they are
+// The network (simnet) stands in for TCP: bytes arrive in order and late, and while a link is cut they are
 // sent again with growing pauses. It has no shared memory, so neighbours in a ring exchange everything
 // over it. Time comes from testing/synctest: it passes only while all goroutines wait, so arithmetic
 // takes none, and a layer of the job pauses instead. Processes die only at such moments; the tests of

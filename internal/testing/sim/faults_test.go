@@ -59,7 +59,7 @@ func (c *cluster) kill(f fault) {
 	if err := os.CopyFS(m.disk, os.DirFS(left)); err != nil {
 		c.t.Error(err)
 	}
-	m.now.port.close()
+	m.now.port.Close()
 	m.now.stop()
 	c.dead = append(c.dead, m.now)
 	m.now = nil
@@ -93,7 +93,7 @@ func (c *cluster) terminate(f fault) {
 	select {
 	case err := <-m.now.done:
 		m.now.done <- err
-		m.now.port.close()
+		m.now.port.Close()
 		c.dead = append(c.dead, m.now)
 		m.now = nil
 	case <-time.After(100 * time.Second):
@@ -102,11 +102,11 @@ func (c *cluster) terminate(f fault) {
 }
 
 func (c *cluster) mute(f fault) {
-	c.net.cut(c.machines[f.who].host(), c.machines[f.whom].host())
+	c.net.Cut(c.machines[f.who].host(), c.machines[f.whom].host())
 }
 
 func (c *cluster) unmute(f fault) {
-	c.net.heal(c.machines[f.who].host(), c.machines[f.whom].host())
+	c.net.Heal(c.machines[f.who].host(), c.machines[f.whom].host())
 }
 
 func (c *cluster) part(f fault) {
@@ -136,19 +136,19 @@ func (c *cluster) reconnect(f fault) {
 }
 
 func (c *cluster) slow(f fault) {
-	c.net.slow(c.machines[f.who].host(), c.machines[f.whom].host(), 100*time.Millisecond)
+	c.net.Slow(c.machines[f.who].host(), c.machines[f.whom].host(), 100*time.Millisecond)
 }
 
 func (c *cluster) hurry(f fault) {
-	c.net.slow(c.machines[f.who].host(), c.machines[f.whom].host(), 0)
+	c.net.Slow(c.machines[f.who].host(), c.machines[f.whom].host(), 0)
 }
 
 func (c *cluster) lose(f fault) {
-	c.net.lose(c.machines[f.who].host(), c.machines[f.whom].host(), true)
+	c.net.Lose(c.machines[f.who].host(), c.machines[f.whom].host(), true)
 }
 
 func (c *cluster) deliver(f fault) {
-	c.net.lose(c.machines[f.who].host(), c.machines[f.whom].host(), false)
+	c.net.Lose(c.machines[f.who].host(), c.machines[f.whom].host(), false)
 }
 
 // killAll kills all machines whose ids begin with one of the letters.

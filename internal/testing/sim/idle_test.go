@@ -15,10 +15,10 @@ func TestIdleCoordinators(t *testing.T) {
 		c := newCluster(t, zap.NewNop(), dir, 3, 0)
 		defer c.stop()
 		time.Sleep(5 * time.Second)
-		before := c.net.parcels()
+		before := c.net.Packets()
 		time.Sleep(time.Minute)
 		// Each of two followers hears from the leader 12 to 25 times per second, and answers.
-		if n := (c.net.parcels() - before) / 60; n > 130 {
+		if n := (c.net.Packets() - before) / 60; n > 130 {
 			t.Errorf("%d parcels per second, want at most 130", n)
 		}
 		if err := c.client.Close(); err != nil {

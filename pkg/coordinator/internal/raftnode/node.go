@@ -134,16 +134,8 @@ func (n *Node) Log() raft.LogStore { return n.store }
 // WriteError returns the error of the last write to the log, or nil if it succeeded.
 func (n *Node) WriteError() error { return n.store.failure() }
 
-// StallWrites blocks all writes to the log until resume is called, as a broken disk does, and makes
-// WriteError return cause meanwhile. It is for tests.
-func (n *Node) StallWrites(cause error) (resume func() error, err error) {
-	tx, err := n.store.db.Begin(true)
-	if err != nil {
-		return nil, err
-	}
-	n.store.failed.Store(&cause)
-	return tx.Rollback, nil
-}
+// SetWriteError makes WriteError return cause until the next write ends. It is for tests.
+func (n *Node) SetWriteError(cause error) { n.store.failed.Store(&cause) }
 
 // StopWrites makes all writes return at once, so that Shutdown does not wait for a full disk.
 func (n *Node) StopWrites() { n.store.stop() }

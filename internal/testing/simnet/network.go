@@ -1,4 +1,6 @@
-package sim
+// Package simnet is an in-memory network for tests. It blocks only in ways that testing/synctest
+// recognizes, so servers and clients on it run under fake time.
+package simnet
 
 import (
 	"context"
@@ -9,12 +11,12 @@ import (
 	"time"
 )
 
-// network connects the processes of a simulation, as TCP does: bytes arrive in order, after the
+// Network connects the processes of a simulation, as TCP does: bytes arrive in order, after the
 // latency of their link. While a link is cut they are sent again and again, with growing pauses,
 // and arrive some time after it has healed.
 //
 // Machines are known by the host part of their addresses.
-type network struct {
+type Network struct {
 	latency time.Duration // one way
 
 	mu        sync.Mutex // guards what follows, and all conns
@@ -27,8 +29,8 @@ type link struct {
 	cuts  int
 	since time.Time     // when it was cut
 	more  time.Duration // latency beside that of the network
-	lossy bool          // it loses every fifth parcel
-	sent  int           // parcels
+	lossy bool          // it loses every fifth packet
+	sent  int           // packets
 	conns map[*conn]struct{}
 }
 
@@ -36,11 +38,12 @@ type link struct {
 // as the one before.
 const resendFirst = 200 * time.Millisecond
 
-func newNetwork(latency time.Duration) *network {
-	return &network{latency: latency, links: map[[2]string]*link{}, listeners: map[string]*listener{}}
+// New returns a network with the given one-way latency.
+func New(latency time.Duration) *Network {
+	return &Network{latency: latency, links: map[[2]string]*link{}, listeners: map[string]*listener{}}
 }
 
-func (n *network) linkLocked(from, to string) *link {
+func (n *Network) linkLocked(from, to string) *link {
 	l := n.links[[2]string{from, to}]
 	if l == nil {
 		l = &link{conns: map[*conn]struct{}{}}
@@ -49,8 +52,8 @@ func (n *network) linkLocked(from, to string) *link {
 	return l
 }
 
-// cut loses all that from sends to to, until heal.
-func (n *network) cut(from, to string) {
+// Cut loses all that from sends to to, until heal.
+func (n *Network) Cut(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.linkLocked(from, to)
@@ -59,8 +62,8 @@ func (n *network) cut(from, to string) {
 	}
 }
 
-// heal ends one cut.
-func (n *network) heal(from, to string) {
+// Heal ends one cut.
+func (n *Network) Heal(from, to string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.linkLocked(from, to)
@@ -72,31 +75,31 @@ func (n *network) heal(from, to string) {
 		again = again.Add(pause)
 	}
 	for c := range l.conns {
-		for i, p := range c.parcels {
+		for i, p := range c.packets {
 			if p.due.After(l.since) && p.due.Before(again) {
-				c.parcels[i].due = again
+				c.packets[i].due = again
 			}
 		}
 		c.changed.Broadcast()
 	}
 }
 
-// slow changes the latency between two machines, in both directions.
-func (n *network) slow(a, b string, more time.Duration) {
+// Slow changes the latency between two machines, in both directions.
+func (n *Network) Slow(a, b string, more time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.linkLocked(a, b).more, n.linkLocked(b, a).more = more, more
 }
 
-// lose makes the links between two machines lose every fifth parcel, or stops that.
-func (n *network) lose(a, b string, lossy bool) {
+// Lose makes the links between two machines lose every fifth packet, or stops that.
+func (n *Network) Lose(a, b string, lossy bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.linkLocked(a, b).lossy, n.linkLocked(b, a).lossy = lossy, lossy
 }
 
-// parcels returns how many have been sent.
-func (n *network) parcels() (sent int) {
+// Packets returns the number of packets sent so far.
+func (n *Network) Packets() (sent int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, l := range n.links {
@@ -105,22 +108,23 @@ func (n *network) parcels() (sent int) {
 	return sent
 }
 
-// port is the place of one process in the network. When the process dies, its connections end
+// Port is the place of one process in the network. When the process dies, its connections end
 // there, and nothing that its goroutines still do reaches anybody.
-type port struct {
-	net  *network
+type Port struct {
+	net  *Network
 	host string
 
 	closed bool // guarded by the network's lock
 	conns  map[*conn]struct{}
 }
 
-func (n *network) port(host string) *port {
-	return &port{net: n, host: host, conns: map[*conn]struct{}{}}
+// Port attaches a new process on the given host.
+func (n *Network) Port(host string) *Port {
+	return &Port{net: n, host: host, conns: map[*conn]struct{}{}}
 }
 
-// close ends all connections of the process, as the operating system does for a dead one.
-func (p *port) close() {
+// Close ends all connections of the process, as the operating system does for a dead one.
+func (p *Port) Close() {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
 	p.closed = true
@@ -137,7 +141,7 @@ func (p *port) close() {
 
 // DialContext connects to the listener at an address. Like TCP, it calls again while nobody
 // answers, and fails at once if the machine answers that nobody listens.
-func (p *port) DialContext(ctx context.Context, _, to string) (net.Conn, error) {
+func (p *Port) DialContext(ctx context.Context, _, to string) (net.Conn, error) {
 	host, _, err := net.SplitHostPort(to)
 	if err != nil {
 		return nil, err
@@ -169,14 +173,14 @@ func (p *port) DialContext(ctx context.Context, _, to string) (net.Conn, error) 
 }
 
 // trip returns the time there and back, and whether both directions work.
-func (n *network) trip(a, b string) (time.Duration, bool) {
+func (n *Network) trip(a, b string) (time.Duration, bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	there, back := n.linkLocked(a, b), n.linkLocked(b, a)
 	return 2*n.latency + there.more + back.more, there.cuts == 0 && back.cuts == 0
 }
 
-func (p *port) connect(to, host string) (net.Conn, error) {
+func (p *Port) connect(to, host string) (net.Conn, error) {
 	n := p.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -194,13 +198,14 @@ func (p *port) connect(to, host string) (net.Conn, error) {
 
 // listener implements net.Listener.
 type listener struct {
-	port    *port
+	port    *Port
 	address address
 	waiting []*conn
 	changed *sync.Cond
 }
 
-func (p *port) listen(to string) *listener {
+// Listen listens at host:port. It panics if the address is in use.
+func (p *Port) Listen(to string) net.Listener {
 	p.net.mu.Lock()
 	defer p.net.mu.Unlock()
 	if p.net.listeners[to] != nil {

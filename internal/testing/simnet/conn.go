@@ -1,4 +1,4 @@
-package sim
+package simnet
 
 import (
 	"io"
@@ -14,8 +14,8 @@ const window = 256 << 10
 
 // conn is one end of a connection. It holds what the other end has sent.
 type conn struct {
-	net         *network
-	port        *port
+	net         *Network
+	port        *Port
 	from        *link // from the other machine to this one
 	here, there address
 	peer        *conn
@@ -23,8 +23,8 @@ type conn struct {
 	// The lock of the network guards what follows.
 	changed  *sync.Cond
 	alarm    *time.Timer // wakes whoever waits for the clock
-	parcels  []parcel    // that this end has not read
-	size     int         // of parcels
+	packets  []packet    // that this end has not read
+	size     int         // of packets
 	closed   bool
 	closedAt time.Time
 	reset    bool      // this end knows that the other one is gone
@@ -32,13 +32,13 @@ type conn struct {
 	writeBy  time.Time
 }
 
-// parcel holds bytes that travel together. One without data is the end of the stream.
-type parcel struct {
+// packet holds bytes that travel together. One without data is the end of the stream.
+type packet struct {
 	data []byte
 	due  time.Time // when it arrives, unless the link is cut
 }
 
-func newConn(n *network, p *port, from *link, here, there address) *conn {
+func newConn(n *Network, p *Port, from *link, here, there address) *conn {
 	c := &conn{net: n, port: p, from: from, here: here, there: there, changed: sync.NewCond(&n.mu)}
 	p.conns[c], from.conns[c] = struct{}{}, struct{}{}
 	return c
@@ -89,8 +89,8 @@ func (c *conn) Read(b []byte) (int, error) {
 			return 0, err
 		}
 		var due time.Time
-		if c.from.cuts == 0 && len(c.parcels) > 0 {
-			p := &c.parcels[0]
+		if c.from.cuts == 0 && len(c.packets) > 0 {
+			p := &c.packets[0]
 			if due = p.due; past(due) {
 				if p.data == nil {
 					return 0, io.EOF
@@ -102,12 +102,12 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-// takeLocked moves bytes of the first parcel to b.
+// takeLocked moves bytes of the first packet to b.
 func (c *conn) takeLocked(b []byte) int {
-	p := &c.parcels[0]
+	p := &c.packets[0]
 	n := copy(b, p.data)
 	if p.data = p.data[n:]; len(p.data) == 0 {
-		c.parcels = c.parcels[1:]
+		c.packets = c.packets[1:]
 	}
 	if c.size >= window && c.size-n < window {
 		c.peer.changed.Broadcast()
@@ -137,17 +137,17 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
-// sendLocked sends a parcel to the other end.
+// sendLocked sends a packet to the other end.
 func (c *conn) sendLocked(data []byte) {
 	to := c.peer
 	due := time.Now().Add(c.net.latency + to.from.more)
 	if to.from.sent++; to.from.lossy && to.from.sent%5 == 0 {
 		due = due.Add(resendFirst)
 	}
-	if n := len(to.parcels); n > 0 && due.Before(to.parcels[n-1].due) {
-		due = to.parcels[n-1].due
+	if n := len(to.packets); n > 0 && due.Before(to.packets[n-1].due) {
+		due = to.packets[n-1].due
 	}
-	to.parcels = append(to.parcels, parcel{data, due})
+	to.packets = append(to.packets, packet{data, due})
 	to.size += len(data)
 	to.changed.Broadcast()
 }
@@ -171,7 +171,7 @@ func (c *conn) closeLocked() {
 		c.alarm.Stop()
 	}
 	c.sendLocked(nil)
-	c.parcels, c.size = nil, 0
+	c.packets, c.size = nil, 0
 	c.changed.Broadcast()
 }
 

@@ -1,4 +1,4 @@
-package sim
+package simnet
 
 import (
 	"bytes"
@@ -16,10 +16,10 @@ import (
 )
 
 // pair returns both ends of a connection between the machines a and b.
-func pair(t *testing.T, n *network) (near, far net.Conn) {
+func pair(t *testing.T, n *Network) (near, far net.Conn) {
 	t.Helper()
-	l := n.port("b").listen("b:1")
-	near, err := n.port("a").DialContext(context.Background(), "tcp", "b:1")
+	l := n.Port("b").Listen("b:1")
+	near, err := n.Port("a").DialContext(context.Background(), "tcp", "b:1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func pair(t *testing.T, n *network) (near, far net.Conn) {
 
 func TestConnectionsBehaveAsOthers(t *testing.T) {
 	nettest.TestConn(t, func() (c1, c2 net.Conn, stop func(), err error) {
-		c1, c2 = pair(t, newNetwork(0))
+		c1, c2 = pair(t, New(0))
 		return c1, c2, func() { c1.Close(); c2.Close() }, nil
 	})
 }
@@ -42,10 +42,10 @@ func TestConnectionsBehaveAsOthers(t *testing.T) {
 // What is sent while a link is cut arrives in order when it has healed. The other direction works.
 func TestCutLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(time.Millisecond)
+		n := New(time.Millisecond)
 		near, far := pair(t, n)
 		began := time.Now()
-		n.cut("a", "b")
+		n.Cut("a", "b")
 		near.Write([]byte("one "))
 		far.Write([]byte("back"))
 		b := make([]byte, 8)
@@ -57,7 +57,7 @@ func TestCutLink(t *testing.T) {
 			t.Errorf("read through a cut link: %v", err)
 		}
 		far.SetReadDeadline(time.Time{})
-		n.heal("a", "b")
+		n.Heal("a", "b")
 		near.Write([]byte("two "))
 		if _, err := io.ReadFull(far, b); err != nil || !bytes.Equal(b, []byte("one two ")) {
 			t.Errorf("%q, %v", b, err)
@@ -71,9 +71,9 @@ func TestCutLink(t *testing.T) {
 // The connections of a dead process end, and its machine refuses new ones.
 func TestDeadProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(time.Millisecond)
+		n := New(time.Millisecond)
 		near, far := pair(t, n)
-		far.(*conn).port.close()
+		far.(*conn).port.Close()
 		if _, err := near.Read(make([]byte, 1)); err != io.EOF {
 			t.Errorf("read: %v", err)
 		}
@@ -83,7 +83,7 @@ func TestDeadProcess(t *testing.T) {
 		if _, err := far.Write([]byte("x")); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("write of the dead: %v", err)
 		}
-		if _, err := n.port("a").DialContext(context.Background(), "tcp", "b:1"); !errors.Is(err, syscall.ECONNREFUSED) {
+		if _, err := n.Port("a").DialContext(context.Background(), "tcp", "b:1"); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("dial: %v", err)
 		}
 	})
@@ -93,13 +93,13 @@ func TestDeadProcess(t *testing.T) {
 // still on its way. gRPC would otherwise try to write again and again until the reader knows it.
 func TestReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork(time.Millisecond)
+		n := New(time.Millisecond)
 		near, far := pair(t, n)
-		n.lose("a", "b", true)
+		n.Lose("a", "b", true)
 		for range 4 {
 			far.Write([]byte("x"))
 		}
-		far.Close() // the fifth parcel, which is lost
+		far.Close() // the fifth packet, which is lost
 		if _, err := io.ReadFull(near, make([]byte, 4)); err != nil {
 			t.Fatal(err)
 		}
