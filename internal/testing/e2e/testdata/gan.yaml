@@ -4,7 +4,7 @@ name: gan
 seed: 7
 data:
   format: idx
-  train: {images: ../../../examples/digits/data/train-images-idx3-ubyte.gz, labels: ../../../examples/digits/data/train-labels-idx1-ubyte.gz}
+  train: {images: ../../../../examples/digits/data/train-images-idx3-ubyte.gz, labels: ../../../../examples/digits/data/train-labels-idx1-ubyte.gz}
 model:
   - dense: {units: 196, bias: false}
   - reshape: [4, 7, 7]

@@ -3,8 +3,8 @@ name: int4
 seed: 5
 data:
   format: idx
-  train: {images: ../../../examples/digits/data/train-images-idx3-ubyte.gz, labels: ../../../examples/digits/data/train-labels-idx1-ubyte.gz}
-  test: {images: ../../../examples/digits/data/t10k-images-idx3-ubyte.gz, labels: ../../../examples/digits/data/t10k-labels-idx1-ubyte.gz}
+  train: {images: ../../../../examples/digits/data/train-images-idx3-ubyte.gz, labels: ../../../../examples/digits/data/train-labels-idx1-ubyte.gz}
+  test: {images: ../../../../examples/digits/data/t10k-images-idx3-ubyte.gz, labels: ../../../../examples/digits/data/t10k-labels-idx1-ubyte.gz}
 model:
   - flatten
   - dense: 64

@@ -4,8 +4,8 @@ name: local
 seed: 4
 data:
   format: idx
-  train: {images: ../../../examples/digits/data/train-images-idx3-ubyte.gz, labels: ../../../examples/digits/data/train-labels-idx1-ubyte.gz}
-  test: {images: ../../../examples/digits/data/t10k-images-idx3-ubyte.gz, labels: ../../../examples/digits/data/t10k-labels-idx1-ubyte.gz}
+  train: {images: ../../../../examples/digits/data/train-images-idx3-ubyte.gz, labels: ../../../../examples/digits/data/train-labels-idx1-ubyte.gz}
+  test: {images: ../../../../examples/digits/data/t10k-images-idx3-ubyte.gz, labels: ../../../../examples/digits/data/t10k-labels-idx1-ubyte.gz}
 model:
   - conv2d: {filters: 8, kernel: 3}
   - batch_norm
