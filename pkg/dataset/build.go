@@ -249,6 +249,7 @@ func InputOf(m *shard.Manifest) nn.Input {
 	in := nn.Input{
 		Shape:  m.Input.Shape,
 		Tokens: m.Input.Tokens,
+		Padded: m.Fit.Padded,
 		Target: nn.Target{
 			Kind:    nn.TargetKind(m.Input.Target.Kind),
 			Classes: m.Input.Target.Classes,

@@ -22,6 +22,7 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 		m.Fit.Vocabulary = s.joinVocabulary(old.Fit.Vocabulary, m.Fit.Vocabulary)
 	}
 	if inputs && len(old.Fit.Columns) > 0 {
+		m.Fit.Padded = m.Fit.Padded && old.Fit.Padded // the weights expect what they were trained with
 		if err := s.continueColumns(&m.Fit, old.Fit.Columns); err != nil {
 			return err
 		}

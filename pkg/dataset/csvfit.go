@@ -220,6 +220,7 @@ func (o *CSV) conclude(rows *csvRows, learners []*learner, m *shard.Manifest) er
 		m.Fit.Columns = append(m.Fit.Columns, l.column(rows))
 		if l.kind == colText {
 			m.Fit.Vocabulary, m.Fit.Tokenizer = l.text.vocabulary(), l.text.tokens.Version
+			m.Fit.Padded = true
 		}
 	}
 	if len(m.Fit.Columns) == 0 {

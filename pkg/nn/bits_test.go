@@ -67,6 +67,9 @@ func digests(t *testing.T, isa string) string {
 		n.spec.GradientBits = 4
 		all[name+" local int4"] = n
 	}
+	for name, spec := range taggerSpecs(2) {
+		all["named "+name] = checkedNetwork{spec, taggerInput(4)}
+	}
 	var got strings.Builder
 	fmt.Fprintf(&got, "%-24s %d\n", edition, buildinfo.Edition)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
@@ -77,6 +80,9 @@ func digests(t *testing.T, isa string) string {
 		}
 		tr.Init()
 		steps := []*Batch{makeBatch(n.in, 0, 5, 3), makeBatch(n.in, 1, 5, 3), makeBatch(n.in, 2, 5, 3)}
+		if n.in.Features != nil {
+			steps = []*Batch{taggerBatch(0, 0, 1), taggerBatch(1, 0, 1), taggerBatch(2, 0, 1)}
+		}
 		if n.spec.LocalSteps != nil {
 			trainRound(t, n.in, []*Trainer{tr}, [][]int{{0, 1}}, steps)
 			steps = nil

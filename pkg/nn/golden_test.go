@@ -10,8 +10,7 @@ import (
 	"testing"
 )
 
-// golden is a network trained by PyTorch. testdata/golden.py and golden_recipes.py write
-// it.
+// golden is a network trained by PyTorch. The scripts in testdata write it.
 type golden struct {
 	Name   string
 	Model  [][2]any
@@ -28,9 +27,12 @@ type golden struct {
 	Recipe                    *[2]any
 	Batch, Steps, Lanes       int
 	Epoch                     int // steps of an epoch, 0 is all
-	Curve, Chain              bool
-	Losses                    []float64
-	Numbers                   [][]float64 // of the recipe, in every step
+	// Ragged lists the layouts in which the test gives sequences of different lengths: padded, packed.
+	Ragged       []string
+	layout       string
+	Curve, Chain bool
+	Losses       []float64
+	Numbers      [][]float64 // of the recipe, in every step
 	// Gradients, Parameters and Buffers are in the order of the model.
 	Gradients, Parameters, Buffers [][]float64
 }
@@ -87,8 +89,12 @@ func (g *golden) plan(t *testing.T, exact bool) *Plan {
 	for _, n := range g.Model {
 		spec.Model = append(spec.Model, goldenNode(n))
 	}
-	return mustPlan(t, spec, Input{Shape: g.Input, Tokens: g.Tokens,
-		Target: Target{Kind: TargetKind(g.Target.Kind), Classes: g.Target.Classes, Shape: g.Target.Shape, Mixed: g.Target.Mixed}})
+	in := Input{Shape: g.Input, Tokens: g.Tokens, Padded: g.layout == "padded",
+		Target: Target{Kind: TargetKind(g.Target.Kind), Classes: g.Target.Classes, Shape: g.Target.Shape, Mixed: g.Target.Mixed}}
+	if g.layout == "packed" {
+		in.Features = []Feature{{"words", Value{Shape: g.Input, Tokens: g.Tokens, Variable: true}}}
+	}
+	return mustPlan(t, spec, in)
 }
 
 func fillGolden(tr *Trainer) {
@@ -153,8 +159,27 @@ func (g *golden) batch(step int) *Batch {
 			shares(row)
 		}
 	}
-	b.X = x
+	if b.X = x; g.layout != "" {
+		g.shorten(b)
+	}
 	return b
+}
+
+// shorten gives the records the lengths that golden_sequences.py gives them.
+func (g *golden) shorten(b *Batch) {
+	steps, words := g.Input[0], Column{Offsets: []int{0}}
+	for r := range g.Batch {
+		tokens, n := b.Tokens[r*steps:][:steps], steps-(r*r*3+r*b.Step)%steps
+		for i := range n {
+			tokens[i] = max(tokens[i], 1)
+		}
+		clear(tokens[n:])
+		words.I32 = append(words.I32, tokens[:n]...)
+		words.Offsets = append(words.Offsets, len(words.I32))
+	}
+	if g.layout == "packed" {
+		b.Inputs, b.Tokens = []Column{words}, nil
+	}
 }
 
 // shares scales numbers of at least 0 so that they sum to 1.
@@ -209,8 +234,14 @@ func TestGolden(t *testing.T) {
 			if err := json.Unmarshal(data, &g); err != nil {
 				t.Fatal(err)
 			}
-			g.compare(t, true)
-			g.compare(t, false)
+			if g.Ragged == nil {
+				g.Ragged = []string{""}
+			}
+			for _, g.layout = range g.Ragged {
+				t.Log(g.layout)
+				g.compare(t, true)
+				g.compare(t, false)
+			}
 		})
 	}
 }

@@ -133,6 +133,9 @@ func networks() map[string]checkedNetwork {
 		all[act] = network{regression(layers(l("dense", "units", 8), l(act), l("dense", "units", 3))), value(5)}
 	}
 	all["sequence pools"] = network{classSpec(2, layers(slices.Concat([][]any{l("dense", "units", 4, "name", "x")}, allPools("x"))...)), classInput(3, 5, 2)}
+	for name, model := range textModels() {
+		all["padded "+name] = network{classSpec(2, model), paddedInput(7)}
+	}
 	maps.Copy(all, sumNetworks())
 	maps.Copy(all, mobileNetworks())
 	return all

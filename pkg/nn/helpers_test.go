@@ -95,6 +95,11 @@ func makeBatch(in Input, step int, rows ...int) *Batch {
 				b.X = append(b.X, 2*s.Float32(uint64(i))-1)
 			}
 		}
+		for r := b.Len() - n; r < b.Len() && in.Padded; r++ { // the first 0 ends a text
+			if tokens := b.Tokens[r*in.Shape[0]:][:in.Shape[0]]; slices.Contains(tokens, 0) {
+				clear(tokens[slices.Index(tokens, 0):])
+			}
+		}
 		for i := range n * in.Target.Size() {
 			word := uint64(1<<40 + i)
 			if in.Target.Kind == TargetClass {

@@ -20,6 +20,8 @@ type Value struct {
 	Tokens int
 	// Variable means that records differ in the length of the first axis; Shape[0] is the maximum.
 	Variable bool
+	// Padding is set if the value derives from padded records.
+	Padding *Padding
 }
 
 // Fitted lists what a layer needs at its place in a network.
@@ -65,6 +67,8 @@ type Fitted struct {
 	MACs int
 	// Sequence says how the layer treats inputs of variable length.
 	Sequence SequenceMode
+	// Padding is that of the output. If the layer leaves it nil, it follows from the inputs.
+	Padding *Padding
 }
 
 // Param is one tensor that is trained.
@@ -111,6 +115,7 @@ type Site struct {
 	local      bool // Spec.LocalSteps is set
 	path       string
 	errs       *Errors
+	warnings   *Errors // may be nil
 }
 
 // Fail reports why the layer does not fit. field may be empty.
@@ -161,23 +166,6 @@ func imageHint(in []int) string {
 		return fmt.Sprintf("; reshape it to [1, %d, %d] first, or to [%[1]d, 1, %[2]d] if its rows are channels", in[0], in[1])
 	}
 	return ""
-}
-
-// paddingField returns the field of layers that can skip padding.
-func paddingField() Field {
-	return integer("padding", -1, "the padding token of the input, whose positions are skipped; -1 if there is none").min(-1)
-}
-
-// padding reads the field of a layer over steps positions. The input of the network must
-// have a token for every position.
-func (s *Site) padding(steps int) int {
-	pad := s.Int("padding")
-	if pad >= 0 && s.input.Shape == nil {
-		s.Fail("padding", "is not needed: named inputs carry their lengths; remove it")
-	} else if pad >= 0 && (s.input.Tokens <= pad || size(s.input.Shape) != steps) {
-		s.Fail("padding", "is token %d in sequences of %d positions, but the records are %s with a vocabulary of %d", pad, steps, shapeString(s.input.Shape), s.input.Tokens)
-	}
-	return pad
 }
 
 // pair reads an integers field that holds one number for both axes, or (height, width).

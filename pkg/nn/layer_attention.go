@@ -13,9 +13,9 @@ import (
 // in_proj makes q, k and v from x, each head computes softmax((q / sqrt(D/heads)) kᵀ) v,
 // and out_proj mixes the heads.
 type attention struct {
-	steps, dim, heads int
-	causal            bool
-	padding           int // the token of positions to ignore, -1 if there is none
+	mask
+	dim, heads int
+	causal     bool
 }
 
 func attentionKind() LayerKind {
@@ -35,14 +35,14 @@ func fitAttention(s *Site) Fitted {
 	if !ok {
 		return Fitted{}
 	}
-	l := attention{steps: in[0], dim: in[1], heads: s.Int("heads"), causal: s.Bool("causal"), padding: s.padding(in[0])}
+	l := attention{mask: s.mask(in[0]), dim: in[1], heads: s.Int("heads"), causal: s.Bool("causal")}
 	if l.dim%l.heads != 0 {
 		s.Fail("heads", "is %d; it must divide the %d features", l.heads, l.dim)
 		return Fitted{}
 	}
 	zeros := Init{Kind: "zeros"}
 	n := l.steps * l.dim
-	return Fitted{Layer: l, Out: in,
+	f := Fitted{Layer: l, Out: in, Sequence: KeepsLength, KeepInts: []int{l.flags()},
 		Params: []Param{
 			{Name: "in_proj_weight", Shape: []int{3 * l.dim, l.dim}, Init: Init{Kind: "glorot_uniform", FanIn: l.dim, FanOut: 3 * l.dim}},
 			{Name: "in_proj_bias", Shape: []int{3 * l.dim}, Init: zeros},
@@ -53,17 +53,32 @@ func fitAttention(s *Site) Fitted {
 		Scratch: 3*n + n + l.steps*l.steps,                    // dqkv, dheads, dweights of one head
 		MACs:    4*n*l.dim + 2*l.steps*n,
 	}
+	if s.variable() {
+		f.Keep[1], f.Scratch = 0, 4*n+2*min(queryBlock, l.steps)*l.steps
+	}
+	return f
 }
 
 // width returns the number of features per head.
 func (l attention) width() int { return l.dim / l.heads }
 
 func (l attention) Forward(p *Pass) {
-	t, d, w := l.steps, l.dim, l.width()
-	eng, rows := p.Engine(), p.Rows()
-	qkv, weights, heads := p.Keep(0), p.Keep(1), p.Keep(2)
-	eng.Gemm(qkv, p.X(0), p.Param(0), tensor.Gemm{M: rows * t, N: 3 * d, K: d, TransB: true, Bias: p.Param(1)})
+	d, eng, positions := l.dim, p.Engine(), l.positions(p)
+	qkv, heads := p.Keep(0)[:positions*3*d], p.Keep(2)
+	eng.Gemm(qkv, p.X(0), p.Param(0), tensor.Gemm{M: positions, N: 3 * d, K: d, TransB: true, Bias: p.Param(1)})
 	l.scaleQueries(eng, qkv)
+	if p.Offsets() != nil {
+		l.attendPacked(p, heads)
+	} else {
+		l.attend(p, heads)
+	}
+	eng.Gemm(p.Y(), heads, p.Param(2), tensor.Gemm{M: positions, N: d, K: d, TransB: true, Bias: p.Param(3)})
+}
+
+// attend computes the heads from qkv for sequences of fixed length, and keeps the weights.
+func (l attention) attend(p *Pass, heads []float32) {
+	t, d, w := l.steps, l.dim, l.width()
+	eng, rows, qkv, weights := p.Engine(), p.Rows(), p.Keep(0), p.Keep(1)
 	all := l.heads * t * t
 	for h := range l.heads {
 		l.blocks(func(from, to, seen, _ int) {
@@ -71,8 +86,9 @@ func (l attention) Forward(p *Pass) {
 			eng.GemmBatch(weights[h*t*t+from*t:], qkv[h*w+from*3*d:], qkv[d+h*w:], scores, rows, all, 3*t*d, 3*t*d)
 		})
 	}
-	if l.padding >= 0 {
-		l.hidePadding(weights, p.Tokens())
+	if l.any() {
+		l.mark(p)
+		l.hidePadding(weights, p.KeepInts(0))
 	}
 	if l.causal {
 		eng.RowSoftmaxCausal(weights, weights, rows*l.heads, t)
@@ -85,7 +101,6 @@ func (l attention) Forward(p *Pass) {
 			eng.GemmBatch(heads[h*w+from*d:], weights[h*t*t+from*t:], qkv[2*d+h*w:], mix, rows, t*d, all, 3*t*d)
 		})
 	}
-	eng.Gemm(p.Y(), heads, p.Param(2), tensor.Gemm{M: rows * t, N: d, K: d, TransB: true, Bias: p.Param(3)})
 }
 
 // causalBlock is the number of positions that causal attention computes together. It
@@ -109,14 +124,14 @@ func (l attention) blocks(f func(from, to, seen, by int)) {
 }
 
 // hidePadding excludes padding from the scores. Every position still sees itself.
-func (l attention) hidePadding(scores []float32, tokens []int32) {
+func (l attention) hidePadding(scores []float32, flags []int32) {
 	never, each := float32(math.Inf(-1)), l.steps*l.steps
 	for at := 0; at < len(scores); at += each {
-		tokens := tokens[at/each/l.heads*l.steps:][:l.steps]
+		flags := flags[at/each/l.heads*l.steps:][:l.steps]
 		for i := range l.steps {
 			row := scores[at+i*l.steps:][:l.steps]
-			for j, token := range tokens {
-				if j != i && int(token) == l.padding {
+			for j, flag := range flags {
+				if j != i && flag == skipped {
 					row[j] = never
 				}
 			}
@@ -133,22 +148,25 @@ func (l attention) scaleQueries(eng *tensor.Engine, qkv []float32) {
 func (attention) keepsDY() bool { return true }
 
 func (l attention) Backward(p *Pass) {
-	t, d := l.steps, l.dim
-	eng, rows, dy := p.Engine(), p.Rows(), p.DY()
-	n := rows * t * d
+	d, eng, positions, dy := l.dim, p.Engine(), l.positions(p), p.DY()
+	n := positions * d
 	dqkv, dheads := p.Scratch()[:3*n], p.Scratch()[3*n:4*n]
-	lanes := p.LaneRows(t)
+	lanes := p.LanePositions()
 	eng.ColSumLanes(p.Grad(3), dy, d, lanes)
 	eng.GemmLanes(p.Grad(2), dy, p.Keep(2), d, d, lanes)
-	eng.Gemm(dheads, dy, p.Param(2), tensor.Gemm{M: rows * t, N: d, K: d})
-	for h := range l.heads {
-		l.backwardHead(p, h, dqkv, dheads, p.Scratch()[4*n:])
+	eng.Gemm(dheads, dy, p.Param(2), tensor.Gemm{M: positions, N: d, K: d})
+	if rest := p.Scratch()[4*n:]; p.Offsets() != nil {
+		l.backwardPacked(p, dqkv, dheads, rest)
+	} else {
+		for h := range l.heads {
+			l.backwardHead(p, h, dqkv, dheads, rest)
+		}
 	}
 	l.scaleQueries(eng, dqkv)
 	eng.ColSumLanes(p.Grad(1), dqkv, 3*d, lanes)
 	eng.GemmLanes(p.Grad(0), dqkv, p.X(0), 3*d, d, lanes)
 	if dx := p.DX(0); dx != nil {
-		eng.Gemm(dx, dqkv, p.Param(0), tensor.Gemm{M: rows * t, N: d, K: 3 * d})
+		eng.Gemm(dx, dqkv, p.Param(0), tensor.Gemm{M: positions, N: d, K: 3 * d})
 	}
 }
 

@@ -10,6 +10,8 @@ type conv struct {
 	c    tensor.Conv // each pass sets N
 	bias bool
 	act  activation
+	// text is the extent of a padded sequence, whose padding is read as zeros.
+	text extent
 }
 
 func conv2dKind() LayerKind {
@@ -34,7 +36,7 @@ func conv2dKind() LayerKind {
 func conv1dKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "conv1d", Class: classLayer, Shapes: "(c, n) -> (filters, n') with n' = (n + 2 padding - dilation (kernel-1) - 1)/stride + 1",
-			Summary: "1-D convolution along a sequence (channels, length)",
+			Summary: "1-D convolution along a sequence (channels, length), whose padding it reads as zeros; a sequence of variable length is (positions, channels) and needs same: true",
 			Fields: []Field{
 				integer("filters", 0, "number of output channels").required().min(1).max(1 << 20).short(),
 				integer("kernel", 3, "length of the filters").min(1).max(1 << 12),
@@ -60,6 +62,9 @@ func fitConv1d(s *Site) Fitted {
 		s.Fail("", "conv1d works on (channels, length), but its input is %s", shapeString(in))
 		return Fitted{}
 	}
+	if s.variable() {
+		in = []int{in[1], in[0]}
+	}
 	c := tensor.Conv{N: 1, InC: in[0], H: 1, W: in[1], OutC: s.Int("filters"), Groups: s.Int("groups"),
 		KH: 1, KW: s.Int("kernel"), StrideH: 1, StrideW: s.Int("stride"), PadW: s.Int("padding"), DilH: 1, DilW: s.Int("dilation")}
 	if s.Bool("same") && !s.same(&c) {
@@ -71,7 +76,25 @@ func fitConv1d(s *Site) Fitted {
 	}
 	f.Out = []int{f.Out[0], f.Out[2]}
 	f.Params[0].Shape = []int{c.OutC, c.InC / c.Groups, c.KW}
+	if s.variable() {
+		return s.fitPackedConv(c, f)
+	}
+	if text := s.extent(1); text.lengths != nil {
+		f.Layer, f.Keep, f.Padding = conv{c: c, bias: s.Bool("bias"), text: text}, []int{size(in)}, convolvedPadding(c, text.lengths)
+	}
 	return f
+}
+
+// convolvedPadding returns the padding behind a convolution: each sequence has the outputs that it
+// would have alone. One that is shorter than the kernel is filled with zeros and has one.
+func convolvedPadding(c tensor.Conv, lengths []int) *Padding {
+	out := &Padding{Axis: 1, Lengths: make([]int, len(lengths))}
+	for i, n := range lengths {
+		if n > 0 {
+			out.Lengths[i] = max(n+2*c.PadW-c.DilW*(c.KW-1)-1, 0)/c.StrideW + 1
+		}
+	}
+	return out
 }
 
 func fitConv2d(s *Site) Fitted {
@@ -131,12 +154,34 @@ func (l conv) at(p *Pass) tensor.Conv {
 	return c
 }
 
+// input returns x or, if it has padding, the copy in which that is zero.
+func (l conv) input(p *Pass) []float32 {
+	if l.text.lengths != nil {
+		return p.Keep(0)
+	}
+	return p.X(0)
+}
+
+// clearPadding sets the padding in x, or in its gradient, to zero.
+func (l conv) clearPadding(p *Pass, x []float32) {
+	for r := 0; r < p.Rows() && l.text.lengths != nil; r++ {
+		_, n := l.text.span(p, r)
+		for c := range l.c.InC {
+			clear(x[(r*l.c.InC+c)*l.c.W:][n:l.c.W])
+		}
+	}
+}
+
 func (l conv) Forward(p *Pass) {
+	if l.text.lengths != nil {
+		copy(l.input(p), p.X(0))
+		l.clearPadding(p, l.input(p))
+	}
 	var bias []float32
 	if l.bias {
 		bias = p.Param(1)
 	}
-	p.Engine().ConvForward(p.Y(), p.X(0), p.Param(0), bias, l.at(p), l.act.act)
+	p.Engine().ConvForward(p.Y(), l.input(p), p.Param(0), bias, l.at(p), l.act.act)
 }
 
 func (l conv) Backward(p *Pass) {
@@ -150,9 +195,10 @@ func (l conv) Backward(p *Pass) {
 	}
 	if dx := p.DX(0); dx != nil {
 		p.Engine().ConvBackwardInput(dx, dy, p.Param(0), c)
+		l.clearPadding(p, dx)
 	}
 }
 
 func (l conv) backwardWeights(p *Pass) {
-	p.Engine().ConvBackwardWeightLanes(p.Grad(0), p.X(0), p.DY(), l.at(p), p.LaneRows(1))
+	p.Engine().ConvBackwardWeightLanes(p.Grad(0), l.input(p), p.DY(), l.at(p), p.LaneRows(1))
 }

@@ -3,6 +3,7 @@ package nn
 import (
 	"math"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -40,6 +41,95 @@ func TestAttentionDoesNotLook(t *testing.T) {
 		hidden := key > query || token == 0 && key != query
 		if hidden != (w == 0) || math.IsNaN(float64(w)) {
 			t.Errorf("record %d: position %d gives %d the weight %v", record, query, key, w)
+		}
+	}
+}
+
+func paddedInput(length int) Input {
+	return Input{Shape: []int{length}, Tokens: 8, Padded: true, Target: Target{Kind: TargetClass, Classes: 3}}
+}
+
+// textModels returns classifiers whose layers do not name the padding of their input.
+func textModels() map[string][]Node {
+	model := func(body ...[]any) []Node {
+		return layers(slices.Concat([][]any{l("embedding", "dim", 4)}, body, [][]any{l("dense", "units", 3)})...)
+	}
+	return map[string][]Node{
+		"average":   model(l("transpose"), l("global_avg_pool")),
+		"attention": model(slices.Concat([][]any{l("positions", "kind", "sinusoidal"), l("attention", "heads", 2), l("layer_norm", "name", "x")}, allPools("x"))...),
+		"lstm":      model(l("lstm", "units", 3, "bidirectional", true), l("tanh"), l("transpose"), l("global_max_pool")),
+		"conv1d":    model(l("transpose"), l("conv1d", "filters", 3, "same", true), l("tanh"), l("conv1d", "filters", 3, "kernel", 4), l("global_avg_pool")),
+		"strided":   model(l("transpose"), l("conv1d", "filters", 4, "stride", 2), l("transpose"), l("attention"), l("gru", "units", 3, "output", "last")),
+	}
+}
+
+// trainPadded trains for three steps on texts of 0 to 7 tokens, padded to a length.
+func trainPadded(t *testing.T, model []Node, length int) *Trainer {
+	tr := newTrainer(t, mustPlan(t, classSpec(2, model), paddedInput(length)), 16, 2)
+	var b *Batch
+	for s := range 3 {
+		b = makeBatch(paddedInput(7), s, 9, 7)
+		short := b.Tokens
+		b.Tokens = make([]int32, b.Len()*length)
+		for r := range b.Len() {
+			copy(b.Tokens[r*length:], short[r*7:][:7])
+		}
+		if _, _, err := step([]*Trainer{tr}, []*Batch{b}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n := testing.AllocsPerRun(1, func() { _ = tr.Gradient(b, nil) }); n > 0 {
+		t.Errorf("a step allocates %v times", n)
+	}
+	return tr
+}
+
+func TestPaddedLengthDoesNotMatter(t *testing.T) {
+	models := textModels()
+	models["truncated"] = layers(l("embedding", "dim", 4), l("gru", "units", 3, "truncate", 2), l("lstm", "units", 3, "bidirectional", true, "truncate", 3, "output", "last"), l("dense", "units", 3))
+	for name, model := range models {
+		short, long := trainPadded(t, model, 7), trainPadded(t, model, 20)
+		for i, want := range short.ParamTensors() {
+			near(t, name+": "+want.Name, long.ParamTensors()[i].F32, doubles(want.F32), 1e-5)
+		}
+		if w := long.plan.Warnings(); len(w) > 0 {
+			t.Errorf("%s: %v", name, w)
+		}
+	}
+}
+
+// A limit that no text reaches truncates nothing, however much padding follows.
+func TestTruncateDoesNotCountPadding(t *testing.T) {
+	model := func(truncate int) []Node {
+		return layers(l("embedding", "dim", 4), l("lstm", "units", 3, "padding", 0, "bidirectional", true, "truncate", truncate, "output", "last"), l("dense", "units", 3))
+	}
+	sameState(t, trainPadded(t, model(0), 20), trainPadded(t, model(8), 20))
+}
+
+// Models whose data were not marked as padded keep averaging the padding.
+func TestUnmarkedPaddingIsPooled(t *testing.T) {
+	for padded, want := range map[bool]float32{true: 4, false: 2.5} {
+		in := Input{Shape: []int{2}, Tokens: 2, Padded: padded, Target: Target{Kind: TargetValue}}
+		spec := classSpec(1, layers(l("embedding", "dim", 1), l("transpose"), l("global_avg_pool")))
+		spec.Loss, spec.Metrics = makeNode("mse"), nil
+		tr := newTrainer(t, mustPlan(t, spec, in), 1, 1)
+		copy(tr.params.flat, []float32{1, 4})
+		if got, err := tr.Predict(&Batch{Tokens: []int32{1, 0}}, 1); err != nil || got[0] != want {
+			t.Errorf("padded %v: %v (%v), want %v", padded, got, err, want)
+		}
+	}
+}
+
+func TestPaddingThatCountsIsReported(t *testing.T) {
+	for want, body := range map[string][][]any{
+		"model[2].batch_norm: batch_norm includes the padding": {l("transpose"), l("batch_norm"), l("global_avg_pool")},
+		"global_avg_pool cannot exclude the padding":           {l("transpose"), l("group_norm", "groups", 2), l("relu"), l("global_avg_pool")},
+		"global_max_pool cannot exclude the padding":           {l("reshape", "shape", []any{1, 7, 4}), l("conv2d", "filters", 2), l("global_max_pool")},
+		"sequence_pool cannot exclude the padding":             {l("transpose"), l("dense", "units", 7), l("transpose"), l("sequence_pool")},
+	} {
+		plan := mustPlan(t, classSpec(1, layers(slices.Concat([][]any{l("embedding", "dim", 4)}, body, [][]any{l("dense", "units", 3)})...)), paddedInput(7))
+		if w := plan.Warnings(); len(w) != 1 || !strings.Contains(w[0].Error(), want) {
+			t.Errorf("warnings %v, want %q", w, want)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func avgPoolKind() LayerKind {
 func globalAvgPoolKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "global_avg_pool", Class: classLayer, Shapes: "(c, …) -> (c)",
-			Summary: "the mean of each channel (axis 0 of a record)"},
+			Summary: "the mean of each channel (axis 0 of a record), without the padding of a text"},
 		Fit: func(s *Site) Fitted { return fitGlobalPool(s, "global_avg_pool", false) },
 	}
 }
@@ -51,7 +51,7 @@ func globalAvgPoolKind() LayerKind {
 func globalMaxPoolKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "global_max_pool", Class: classLayer, Shapes: "(c, …) -> (c)",
-			Summary: "the maximum of each channel (axis 0 of a record)"},
+			Summary: "the maximum of each channel (axis 0 of a record), without the padding of a text"},
 		Fit: func(s *Site) Fitted { return fitGlobalPool(s, "global_max_pool", true) },
 	}
 }
@@ -65,6 +65,14 @@ func fitGlobalPool(s *Site, kind string, takeMax bool) Fitted {
 	if len(in) < 2 {
 		s.Fail("", "%s works on channels of more than one number, but its input is %s", kind, shapeString(in))
 		return Fitted{}
+	}
+	s.pools(kind)
+	if e := s.extent(1); e.lengths != nil {
+		l := sequencePool{extent: e, kind: "mean", dim: in[0], position: 1, feature: in[1]}
+		if takeMax {
+			l.kind = "max"
+		}
+		return l.fitted()
 	}
 	n := size(in[1:])
 	c := tensor.Pool{N: 1, C: in[0], H: 1, W: n, KH: 1, KW: n, StrideH: 1, StrideW: n}

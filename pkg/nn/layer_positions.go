@@ -8,9 +8,10 @@ import (
 
 // positions adds a vector to every position of a sequence: y = x + table, with
 //
-//	x, y  (B, T, Dim)      table  (T, Dim)
+//	x, y  (B, T, Dim), or packed      table  (T, Dim)
 type positions struct {
-	n     int
+	extent
+	dim   int
 	fixed []float32 // the sinusoids; nil if the table is trained
 }
 
@@ -26,12 +27,16 @@ func positionsKind() LayerKind {
 			if !ok {
 				return Fitted{}
 			}
-			l := positions{n: size(in)}
+			l := positions{extent: extent{steps: in[0]}, dim: in[1]}
 			if s.Text("kind") == "sinusoidal" {
 				l.fixed = Sinusoids(in[0], in[1])
-				return Fitted{Layer: l, Out: in}
+				return Fitted{Layer: l, Out: in, Sequence: KeepsLength}
 			}
-			return Fitted{Layer: l, Out: in, Params: []Param{{Name: "weight", Shape: in, Init: Init{Kind: "normal", Deviation: s.Float("deviation")}}}}
+			f := Fitted{Layer: l, Out: in, Sequence: KeepsLength, Params: []Param{{Name: "weight", Shape: in, Init: Init{Kind: "normal", Deviation: s.Float("deviation")}}}}
+			if s.variable() {
+				f.KeepInts = []int{in[0]} // the row of the table for each position
+			}
+			return f
 		},
 	}
 }
@@ -105,13 +110,25 @@ func (l positions) Forward(p *Pass) {
 	}
 	x, y := p.X(0), p.Y()
 	for r := range p.Rows() {
-		p.Engine().Add(y[r*l.n:][:l.n], x[r*l.n:][:l.n], table)
+		start, n := l.span(p, r)
+		p.Engine().Add(y[start*l.dim:][:n*l.dim], x[start*l.dim:][:n*l.dim], table[:n*l.dim])
 	}
 }
 
 func (l positions) Backward(p *Pass) {
-	if l.fixed == nil {
-		p.Engine().ColSumLanes(p.Grad(0), p.DY(), l.n, p.LaneRows(1))
+	switch {
+	case l.fixed != nil:
+	case p.Offsets() == nil:
+		p.Engine().ColSumLanes(p.Grad(0), p.DY(), l.steps*l.dim, p.LaneRows(1))
+	default:
+		rows := p.KeepInts(0)
+		for r := range p.Rows() {
+			start, n := l.span(p, r)
+			for i := range n {
+				rows[start+i] = int32(i)
+			}
+		}
+		p.Engine().ScatterAddLanes(p.Grad(0), p.DY(), rows, l.dim, l.steps*l.dim, p.LanePositions())
 	}
 	p.addDY(0)
 }

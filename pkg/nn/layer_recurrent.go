@@ -12,11 +12,11 @@ import "github.com/lockstep-ml/lockstep/pkg/tensor"
 type recurrent struct {
 	cell cell
 	cellShape
-	steps, in, hidden int
-	dirs              int
-	last              bool
-	padding           int // the token of positions to skip, -1 if there is none
-	truncate          int // number of steps after which gradients stop, 0 for never
+	mask
+	in, hidden int
+	dirs       int
+	last       bool
+	truncate   int // number of steps, skipped ones aside, after which gradients stop; 0 for never
 }
 
 // cell computes one step of some records.
@@ -64,7 +64,7 @@ func recurrentKind(name, summary string, c cell) LayerKind {
 				word("output", "all", []string{"all", "last"}, "the output at all positions, or at the last one only"),
 				boolean("bidirectional", false, "a second state runs backwards; the two outputs are concatenated"),
 				paddingField(),
-				integer("truncate", 0, "truncated backpropagation: gradients flow back over at most this many positions, while the state continues; 0 does not truncate").min(0),
+				integer("truncate", 0, "truncated backpropagation: gradients flow back over at most this many positions, not counting padding, while the state continues; 0 does not truncate").min(0),
 				word("init", "uniform_fan_in", initNames(), "initial weights of the input; uniform_fan_in is uniform within 1/sqrt(units), also for the bias, which otherwise starts at 0"),
 				word("state_init", "uniform_fan_in", initNames(), "the same for the recurrent weights, often orthogonal"),
 			}},
@@ -77,13 +77,14 @@ func fitRecurrent(s *Site, name string, c cell) Fitted {
 	if !ok {
 		return Fitted{}
 	}
-	l := recurrent{cell: c, cellShape: c.shape(), steps: in[0], in: in[1], hidden: s.Int("units"), dirs: 1, last: s.Text("output") == "last", padding: s.padding(in[0]), truncate: s.Int("truncate")}
+	l := recurrent{cell: c, cellShape: c.shape(), mask: s.mask(in[0]), in: in[1], hidden: s.Int("units"), dirs: 1, last: s.Text("output") == "last", truncate: s.Int("truncate")}
 	if s.Bool("bidirectional") {
 		l.dirs = 2
 	}
-	f := Fitted{Layer: l, Out: []int{l.steps, l.dirs * l.hidden}, Spends: true}
+	f := Fitted{Layer: l, Out: []int{l.steps, l.dirs * l.hidden}, Spends: true, Sequence: KeepsLength, KeepInts: []int{l.flags()}}
 	if l.last {
-		f.Out = f.Out[1:]
+		f.Out, f.Sequence = f.Out[1:], PoolsLength
+		s.pools(name)
 	}
 	n, h := l.gates*l.hidden, l.hidden
 	ofInput, ofState := Init{Kind: s.Text("init"), FanIn: l.in, FanOut: n}, Init{Kind: s.Text("state_init"), FanIn: h, FanOut: n}
@@ -108,6 +109,9 @@ func fitRecurrent(s *Site, name string, c cell) Fitted {
 	}
 	f.Scratch = l.steps*h + h + h*l.states + h*max(l.states, 1) // outputs before, dh, dstate, zeros
 	f.MACs = l.dirs * l.steps * n * (l.in + h)
+	if packed := (packedRecurrent{l}); s.variable() {
+		f.Layer, f.Scratch = packed, packed.scratch()
+	}
 	return f
 }
 
@@ -163,18 +167,33 @@ func (l recurrent) at(d direction, i int) (now, before int) {
 	return now, before
 }
 
+// project computes the products with x of all positions, and packs weight_hh.
+func (l recurrent) project(p *Pass, d direction) {
+	n := l.gates * l.hidden
+	p.Engine().Gemm(d.a, p.X(0), d.weightIH, tensor.Gemm{M: l.positions(p), N: n, K: l.in, TransB: true, Bias: d.biasIH})
+	p.Engine().Pack(p.Packed(), d.weightHH, tensor.Gemm{N: n, K: l.hidden, TransB: true})
+}
+
+// recurrentGates returns the buffer of the products with weight_hh, or of their gradients.
+func (l recurrent) recurrentGates(d direction) []float32 {
+	if l.apart {
+		return d.b
+	}
+	return d.a
+}
+
 func (l recurrent) Forward(p *Pass) {
-	zeros, eng, n := l.zeros(p), p.Engine(), l.gates*l.hidden
+	zeros, eng := l.zeros(p), p.Engine()
+	l.mark(p)
 	for k := range l.dirs {
 		d := l.direction(p, k)
-		eng.Gemm(d.a, p.X(0), d.weightIH, tensor.Gemm{M: p.Rows() * l.steps, N: n, K: l.in, TransB: true, Bias: d.biasIH})
-		eng.Pack(p.Packed(), d.weightHH, tensor.Gemm{N: n, K: l.hidden, TransB: true})
+		l.project(p, d)
 		for i := range l.steps {
 			now, before := l.at(d, i)
 			l.recur(p, d, now, before)
 			for from, to := 0, 0; from < p.Rows(); from = to {
-				var skips bool
-				to, skips = l.run(p, from, now)
+				to = l.run(p, from, now)
+				skips := l.flag(p, from, now) == skipped
 				s := l.step(d, from, to, now, before, zeros)
 				if !skips {
 					l.cell.forward(eng, s)
@@ -203,10 +222,7 @@ func (l recurrent) zeros(p *Pass) []float32 {
 
 // recur adds bias_hh and the product of the previous state with the packed weight_hh.
 func (l recurrent) recur(p *Pass, d direction, now, before int) {
-	n, into := l.gates*l.hidden, d.a
-	if l.apart {
-		into = d.b
-	}
+	n, into := l.gates*l.hidden, l.recurrentGates(d)
 	if before >= 0 {
 		p.Engine().GemmPacked(into[now*n:], d.h.x[before*d.h.position:], p.Packed(), tensor.Gemm{M: p.Rows(),
 			Accumulate: !l.apart, Bias: d.biasHH, Lda: d.h.record, Ldc: l.steps * n})
@@ -239,119 +255,23 @@ func (l recurrent) step(d direction, from, to, now, before int, zeros []float32)
 	return s
 }
 
-// run returns the end of the run of records that starts at from and in which position now
-// is padding either for all or for none; skips is true if it is padding.
-func (l recurrent) run(p *Pass, from, now int) (to int, skips bool) {
-	if l.padding < 0 {
-		return p.Rows(), false
+// flag returns the flag of record r at a position.
+func (l recurrent) flag(p *Pass, r, now int) int32 {
+	if !l.any() {
+		return 0
 	}
-	filling := func(r int) bool { return int(p.Tokens()[r*l.steps+now]) == l.padding }
-	for to, skips = from+1, filling(from); to < p.Rows() && filling(to) == skips; to++ {
-	}
-	return to, skips
+	return p.KeepInts(0)[r*l.steps+now]
 }
 
-func (l recurrent) Backward(p *Pass) {
-	for k := range l.dirs {
-		l.backwardDirection(p, k)
+// run returns the end of the run of records that starts at from and has one flag at position now.
+func (l recurrent) run(p *Pass, from, now int) (to int) {
+	if !l.any() {
+		return p.Rows()
 	}
-}
-
-func (l recurrent) backwardDirection(p *Pass, k int) {
-	d := l.direction(p, k)
-	rows, n, h, eng := p.Rows(), l.gates*l.hidden, l.hidden, p.Engine()
-	db := d.a
-	if l.apart {
-		db = d.b
+	flags := p.KeepInts(0)[now:]
+	for to = from + 1; to < p.Rows() && flags[to*l.steps] == flags[from*l.steps]; to++ {
 	}
-	l.backwardSteps(p, d, db, l.gradients(p, k))
-	befores := p.Scratch()[:rows*l.steps*h]
-	l.shift(befores, d, rows)
-	lanes := p.LaneRows(l.steps)
-	eng.ColSumLanes(p.Grad(4*k+3), db, n, lanes)
-	eng.ColSumLanes(p.Grad(4*k+2), d.a, n, lanes)
-	eng.GemmLanes(p.Grad(4*k+1), db, befores, n, h, lanes)
-	eng.GemmLanes(p.Grad(4*k), d.a, p.X(0), n, l.in, lanes)
-	if dx := p.DX(0); dx != nil {
-		eng.Gemm(dx, d.a, d.weightIH, tensor.Gemm{M: rows * l.steps, N: l.in, K: n, Accumulate: k > 0})
-	}
-}
-
-// gradients returns where the gradients with respect to the outputs of direction k are
-// added up: in the gradient of the layer's output or, if only the last step is output, in
-// one vector per record.
-func (l recurrent) gradients(p *Pass, k int) track {
-	if !l.last {
-		return l.outputs(p.DY(), k)
-	}
-	rows, h := p.Rows(), l.hidden
-	dh := track{x: p.Scratch()[rows*l.steps*h:][:rows*h], record: h}
-	for r := range rows {
-		copy(dh.at(r, 0, h), p.DY()[(r*l.dirs+k)*h:])
-	}
-	return dh
-}
-
-// backwardSteps computes the gradients step by step, from the last to the first. db holds
-// the products with weight_hh.
-func (l recurrent) backwardSteps(p *Pass, d direction, db []float32, dh track) {
-	rows, n, h, eng := p.Rows(), l.gates*l.hidden, l.hidden, p.Engine()
-	zeros := l.zeros(p)
-	dstate := p.Scratch()[rows*(l.steps+1)*h:][:rows*h*l.states]
-	clear(dstate)
-	eng.Pack(p.Packed(), d.weightHH, tensor.Gemm{N: h, K: n})
-	for i := l.steps - 1; i >= 0; i-- {
-		now, before := l.at(d, i)
-		stops := l.truncate > 0 && i%l.truncate == 0
-		for from, to := 0, 0; from < rows; from = to {
-			var skips bool
-			to, skips = l.run(p, from, now)
-			s := l.step(d, from, to, now, before, zeros)
-			s.dh, s.dstate = dh.all(from, now), tensor.Strided{X: dstate[from*h*l.states:], Step: h * l.states}
-			if !skips {
-				l.cell.backward(eng, s)
-			}
-			for r := 0; r < s.rows && skips; r++ { // the gradient passes unchanged
-				clear(s.row(s.a, r, l.gates))
-				if l.apart {
-					clear(s.row(s.b, r, l.gates))
-				}
-			}
-			if before >= 0 && !stops && dh.position > 0 && (skips || l.direct) {
-				eng.AddStrided(dh.all(from, before), s.dh, s.rows, h)
-			}
-		}
-		if stops {
-			l.stop(dh, dstate, rows)
-		} else if before >= 0 {
-			eng.GemmPacked(dh.x[before*dh.position:], db[now*n:], p.Packed(), tensor.Gemm{M: rows, Accumulate: true, Lda: l.steps * n, Ldc: dh.record})
-		}
-	}
-}
-
-// stop clears the gradients with respect to the state before a step. Those with respect
-// to earlier outputs stay, unless only the last step is output.
-func (l recurrent) stop(dh track, dstate []float32, rows int) {
-	clear(dstate)
-	for r := 0; r < rows && dh.position == 0; r++ {
-		clear(dh.at(r, 0, l.hidden))
-	}
-}
-
-// shift sets befores (B, T, H) to the previous output of each step.
-func (l recurrent) shift(befores []float32, d direction, rows int) {
-	h := l.hidden
-	for r := range rows {
-		for i := range l.steps {
-			now, before := l.at(d, i)
-			to := befores[(r*l.steps+now)*h:][:h]
-			if before < 0 {
-				clear(to)
-			} else {
-				copy(to, d.h.at(r, before, h))
-			}
-		}
-	}
+	return to
 }
 
 // recurrentKinds lists the recurrent layers.

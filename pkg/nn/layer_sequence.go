@@ -72,13 +72,36 @@ func (s *Site) axis(kind string, axes int) int {
 
 // extent locates the sequences in the first input of a layer.
 type extent struct {
-	steps int // the fixed or the maximum length
+	steps   int   // the fixed or the maximum length
+	lengths []int // Padding.Lengths, nil without padding
 }
 
-// span returns the first position of record r in the batch, and the length of the record.
+// extent returns the extent of the first input, whose positions run along an axis.
+func (s *Site) extent(axis int) extent {
+	return extent{steps: s.In[0].Shape[axis], lengths: s.In[0].Padding.Along(axis)}
+}
+
+// span returns the first position of record r in the batch, and its length without padding.
 func (e extent) span(p *Pass, r int) (start, n int) {
 	if offsets := p.Offsets(); offsets != nil {
 		return offsets[r], offsets[r+1] - offsets[r]
 	}
-	return r * e.steps, e.steps
+	if e.lengths == nil {
+		return r * e.steps, e.steps
+	}
+	tokens := len(e.lengths) - 1
+	for _, token := range p.Tokens()[r*tokens:][:tokens] {
+		if token != 0 {
+			n++
+		}
+	}
+	return r * e.steps, e.lengths[n]
+}
+
+// positions returns the number of positions in the batch, padding included.
+func (e extent) positions(p *Pass) int {
+	if offsets := p.Offsets(); offsets != nil {
+		return offsets[p.Rows()]
+	}
+	return p.Rows() * e.steps
 }

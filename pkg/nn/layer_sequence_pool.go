@@ -14,14 +14,15 @@ type sequencePool struct {
 func sequencePoolKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "sequence_pool", Class: classLayer, Shapes: "(t, n) -> (n)",
-			Summary: "pools the positions of a sequence (positions, features) into one vector; an empty sequence gives zeros",
+			Summary: "pools the positions of a sequence (positions, features) into one vector, without its padding; an empty sequence gives zeros",
 			Fields:  []Field{word("kind", "mean", []string{"mean", "max", "first", "last"}, "the mean or the maximum of each feature, or the first or the last position").short()}},
 		Fit: func(s *Site) Fitted {
 			in, ok := s.sequence("sequence_pool")
 			if !ok {
 				return Fitted{}
 			}
-			return sequencePool{extent: extent{steps: in[0]}, kind: s.Text("kind"), dim: in[1], position: in[1], feature: 1}.fitted()
+			s.pools("sequence_pool")
+			return sequencePool{extent: s.extent(0), kind: s.Text("kind"), dim: in[1], position: in[1], feature: 1}.fitted()
 		},
 	}
 }

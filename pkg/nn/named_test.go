@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 func from(names ...string) []string { return names }
@@ -33,6 +34,25 @@ func taggerSpec(lanes int) Spec {
 	return s
 }
 
+// taggerSpecs returns taggerSpec, and variants with layers that read whole sequences: between the
+// embedding and the tags, and pooled for the score.
+func taggerSpecs(lanes int) map[string]Spec {
+	all := map[string]Spec{"tied": taggerSpec(lanes)}
+	for name, body := range map[string][][]any{
+		"attention": {l("positions"), l("attention", "heads", 2), l("positions", "kind", "sinusoidal"), l("attention", "causal", true), l("sequence_pool")},
+		"recurrent": {l("lstm", "units", 2, "bidirectional", true), l("rnn", "units", 3), l("gru", "units", 4), l("gru", "units", 2, "bidirectional", true, "output", "last")},
+		"conv1d":    {l("conv1d", "filters", 3, "same", true), l("tanh"), l("conv1d", "filters", 4, "same", true, "dilation", 2), l("sequence_pool", "kind", "last")},
+	} {
+		last := len(body) - 1
+		body[last-1], body[last] = append(body[last-1], "name", "body"), append(body[last], "name", "pooled")
+		s := taggerSpec(lanes)
+		s.Model = layers(slices.Concat([][]any{l("embedding", "dim", 4, "from", from("words"), "name", "table")}, body, [][]any{
+			l("dense", "tie", "table", "from", from("body")), l("softmax", "name", "tag"), l("concat", "from", from("pooled", "numbers")), l("dense", "name", "score")})...)
+		all[name] = s
+	}
+	return all
+}
+
 // taggerBatch returns three records of 0 to 4 words in each of some lanes.
 func taggerBatch(step int, lanes ...int) *Batch {
 	b := &Batch{Step: step, Lanes: lanes, Rows: []int{0}, Inputs: []Column{{Offsets: []int{0}}, {}}, Targets: make([]Column, 2)}
@@ -56,7 +76,12 @@ func taggerBatch(step int, lanes ...int) *Batch {
 
 // The update of plain SGD is the gradient of the reported loss, by finite differences.
 func TestOutputsFollowTheGradientOfTheirWeightedLoss(t *testing.T) {
-	spec := taggerSpec(3)
+	for name, spec := range taggerSpecs(3) {
+		t.Run(name, func(t *testing.T) { followsGradient(t, spec) })
+	}
+}
+
+func followsGradient(t *testing.T, spec Spec) {
 	spec.Optimizer = makeNode("sgd", "lr", 1.0)
 	tr, b := newTrainer(t, mustPlan(t, spec, taggerInput(4)), 9, 3), taggerBatch(0, 0, 1, 2)
 	lossAt := func(i int, delta float32) float64 {
@@ -82,11 +107,22 @@ func TestOutputsFollowTheGradientOfTheirWeightedLoss(t *testing.T) {
 }
 
 func TestNamedRecordsGiveTheSameBitsOnAnyRanksAndMaximumLength(t *testing.T) {
+	for name, spec := range taggerSpecs(4) {
+		t.Run(name, func(t *testing.T) { sameBitsAnywhere(t, spec) })
+	}
+}
+
+func sameBitsAnywhere(t *testing.T, spec Spec) {
 	train := func(maxLength, rows int, lanes ...[]int) *Trainer {
-		plan := mustPlan(t, taggerSpec(4), taggerInput(maxLength))
+		plan := mustPlan(t, spec, taggerInput(maxLength))
 		var ranks []*Trainer
 		for range lanes {
-			ranks = append(ranks, newTrainer(t, plan, rows, 4))
+			tr, err := NewTrainer(newEngineOf(t, tensor.Config{Threads: len(lanes)}), plan, rows, 4)
+			if err != nil {
+				t.Fatal(err)
+			}
+			tr.Init()
+			ranks = append(ranks, tr)
 		}
 		for s := range 5 {
 			var parts []*Batch
@@ -102,7 +138,11 @@ func TestNamedRecordsGiveTheSameBitsOnAnyRanksAndMaximumLength(t *testing.T) {
 	one := train(4, 12, []int{0, 1, 2, 3})
 	sameState(t, one, train(4, 12, []int{0, 3}, []int{1}, []int{2}))
 	sameState(t, one, train(4, 3, []int{0, 1, 2}, []int{3}))
-	sameState(t, one, train(100, 12, []int{0, 1, 2, 3}))
+	for i, long := range train(100, 12, []int{0, 1, 2, 3}).ParamTensors() { // a table of positions has more rows
+		if short := one.ParamTensors()[i].F32; !slices.Equal(short, long.F32[:len(short)]) {
+			t.Errorf("%s depends on the maximum length", long.Name)
+		}
+	}
 	b := taggerBatch(9, 0, 1, 2, 3)
 	if n := testing.AllocsPerRun(3, func() { _ = one.Gradient(b, nil); _, _ = one.Commit() }); n > 0 {
 		t.Errorf("a step allocates %v times", n)
@@ -151,6 +191,8 @@ func TestMistakesInNamedNetworks(t *testing.T) {
 		"expected one of tags, score":   func(s *Spec) { s.Outputs[0].Target = "" },
 		"give each a loss in outputs":   func(s *Spec) { s.Outputs, s.Loss = nil, makeNode("mse") },
 		"pool it with sequence_pool":    func(s *Spec) { s.Model[1] = makeNode("flatten") },
+		"must keep a variable length":   func(s *Spec) { s.Model[1] = makeNode("conv1d", "filters", 4) },
+		"cannot move a variable length": func(s *Spec) { s.Model[1] = makeNode("transpose") },
 		"with a value of fixed size":    func(s *Spec) { s.Model[1] = makeNode("add", "from", from("table", "numbers")) },
 		"but the target has not":        func(s *Spec) { s.Outputs[0].Target, s.Model[5].Fields["units"] = "score", 6 },
 		"table.weight has shape (6, 4)": func(s *Spec) { s.Model[3].Fields["units"] = 5 },

@@ -23,6 +23,7 @@ type Plan struct {
 	trained     int   // elements of the trained params, which come first
 	bufferSize  int   // elements of all buffers
 	heads       []planHead
+	warnings    Errors
 	sched       schedule
 	plateau     plateau // if slow is not nil
 	slow, stop  *watch  // what lowers the learning rate, and what ends training; may be nil

@@ -64,7 +64,7 @@ func FitLayer(n Node, input Value, in ...Value) (Args, Fitted, error) {
 	if len(errs) > 0 {
 		return nil, Fitted{}, errs
 	}
-	f := kind.Fit(site)
+	f := site.fit(kind)
 	if len(errs) > 0 {
 		return nil, Fitted{}, errs
 	}

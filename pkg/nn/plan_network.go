@@ -55,6 +55,8 @@ func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
 	inputs := []Feature{{Name: inputName, Value: spec.Input}}
 	if len(p.nets) == 0 && len(p.in.Features) > 0 {
 		inputs, net.Input = p.features, Value{}
+	} else if len(p.nets) == 0 && p.in.Padded && spec.Input.Tokens > 0 && len(spec.Input.Shape) == 1 {
+		inputs[0].Padding = PaddedTokens(spec.Input.Shape[0])
 	}
 	for i, f := range inputs {
 		p.values = append(p.values, planValue{Value: f.Value, size: size(f.Shape), root: len(p.values), node: -1, named: f.Name, feature: i})
@@ -84,7 +86,7 @@ func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 	}
 	net := &p.nets[len(p.nets)-1]
 	ins := p.inputs(net, n, errs)
-	site := &Site{Args: kind.args(n, errs), path: n.Path, errs: errs, input: net.Input, inTurns: p.spec.InTurns, local: p.spec.LocalSteps != nil}
+	site := &Site{Args: kind.args(n, errs), path: n.Path, errs: errs, warnings: &p.warnings, input: net.Input, inTurns: p.spec.InTurns, local: p.spec.LocalSteps != nil}
 	site.outputSize = func() (int, bool) { return p.outputSize(i) }
 	for _, v := range ins {
 		site.In = append(site.In, p.values[v].Value)
@@ -92,7 +94,7 @@ func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 	if len(*errs) > before {
 		return false
 	}
-	fitted := kind.Fit(site)
+	fitted := site.fit(kind)
 	if len(*errs) > before {
 		return false
 	}
@@ -174,7 +176,7 @@ func checkName(values []planValue, n Node, errs *Errors) {
 func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied []int) {
 	net := &p.nets[len(p.nets)-1]
 	number := len(p.nodes)
-	out := planValue{Value: Value{Shape: f.Out}, size: size(f.Out), root: len(p.values), node: number, named: n.Name}
+	out := planValue{Value: Value{Shape: f.Out, Padding: f.Padding}, size: size(f.Out), root: len(p.values), node: number, named: n.Name}
 	if f.Sequence == PerPosition || f.Sequence == KeepsLength {
 		out.Variable, out.feature = true, p.values[ins[0]].feature
 	}

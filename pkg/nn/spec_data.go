@@ -13,6 +13,9 @@ type Input struct {
 	Shape []int
 	// Tokens is the size of the vocabulary, 0 if the input is float32.
 	Tokens int
+	// Padded means that records shorter than Shape end in tokens 0. Pooling, attention, recurrent
+	// layers and conv1d then leave those positions out.
+	Padded bool
 	// Target describes what the network predicts.
 	Target Target
 

@@ -54,7 +54,13 @@ func (l *layer64) forward() {
 			addRows(l.y, l.p[1])
 		}
 	case conv:
-		l.conv(f.c, l.x[0], l.y, false)
+		x := slices.Clone(l.x[0])
+		for i := range x {
+			if f.text.lengths != nil && i%f.c.W >= l.length(f.text, i/f.c.W/f.c.InC) {
+				x[i] = 0
+			}
+		}
+		l.conv(f.c, x, l.y, false)
 	case convTranspose:
 		l.conv(f.c, l.x[0], l.y, true)
 	case pool:
@@ -166,12 +172,25 @@ func (l *layer64) pool(f pool) {
 	}
 }
 
+// length returns the length of record r without its padding.
+func (l *layer64) length(e extent, r int) int {
+	if e.lengths == nil {
+		return e.steps
+	}
+	n := len(e.lengths) - 1
+	return e.lengths[slices.Index(append(slices.Clone(l.b.Tokens[r*n:][:n]), 0), 0)]
+}
+
+func (l *layer64) skips(m mask, r, i int) bool {
+	return i >= l.length(m.extent, r) || m.token >= 0 && int(l.b.Tokens[r*m.steps+i]) == m.token
+}
+
 func (l *layer64) sequencePool(f sequencePool) {
 	for at := range l.y {
 		r, j := at/f.dim, at%f.dim
 		var x []float64
 		sum := 0.0
-		for i := range f.steps {
+		for i := range l.length(f.extent, r) {
 			x = append(x, l.x[0][r*f.steps*f.dim+i*f.position+j*f.feature])
 			sum += x[i]
 		}
@@ -289,7 +308,7 @@ func (l *layer64) attention(f attention) {
 		of := func(step, part int) []float64 { return qkv[(r*t+step)*3*d+part*d+h*w:][:w] }
 		scores := make([]float64, t)
 		for j := range scores {
-			if f.causal && j > i || f.padding >= 0 && j != i && int(l.b.Tokens[r*t+j]) == f.padding {
+			if f.causal && j > i || j != i && l.skips(f.mask, r, j) {
 				scores[j] = math.Inf(-1)
 				continue
 			}
@@ -317,7 +336,7 @@ func (l *layer64) recurrent(f recurrent, k int) {
 			if k == 1 {
 				now = f.steps - 1 - i
 			}
-			if f.padding < 0 || int(l.b.Tokens[r*f.steps+now]) != f.padding {
+			if !l.skips(f.mask, r, now) {
 				a, b := slices.Clone(bi), slices.Clone(bh)
 				l.dense(a, l.x[0][(r*f.steps+now)*f.in:][:f.in], wi, f.in, n)
 				l.dense(b, state, wh, h, n)

@@ -23,6 +23,9 @@ func (j *Job) Warnings() []dataset.Warning {
 	if msg := j.Start.Warning(); msg != "" {
 		warnings = append(warnings, dataset.Warning{Field: "start.weights", Message: msg})
 	}
+	for _, w := range j.Plan.Warnings() {
+		warnings = append(warnings, dataset.Warning{Field: w.Path, Message: w.Msg})
+	}
 	_, layers := j.Plan.Graph()
 	for _, l := range layers {
 		if l.Kind != "batch_norm" {

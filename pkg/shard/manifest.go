@@ -145,6 +145,9 @@ type Fit struct {
 	// Tokenizer is the version of the rules that cut text into tokens. 0 means 1: older
 	// fits have no version.
 	Tokenizer int `json:"tokenizer,omitempty"`
+	// Padded means that networks leave the padding of texts out. Older fits lack it, and their
+	// models keep counting the padding.
+	Padded bool `json:"padded,omitempty"`
 	// Decoder is the version of the rules that turn files into pictures; 0 is 1, of a fit that
 	// was made before there was another.
 	Decoder int `json:"decoder,omitempty"`
@@ -209,6 +212,7 @@ func (f Fit) coded() Fit {
 		return columns
 	}
 	f.Columns, f.Target, f.Time, f.Separator = plain(f.Columns), plain(f.Target), nil, ""
+	f.Padded = false
 	if f.Tokenizer == 1 {
 		f.Tokenizer = 0
 	}

@@ -43,7 +43,7 @@ func tokens(vocabulary int, shape ...int) nn.Input { return nn.Input{Shape: shap
 
 // networks has every kind of the catalogue that can be exported.
 func networks() []network {
-	list := slices.Concat(plainNetworks(), imageNetworks(), sequenceNetworks())
+	list := slices.Concat(plainNetworks(), imageNetworks(), sequenceNetworks(), paddedNetworks())
 	for _, e := range nn.Catalogue() {
 		if e.Class == "activation" {
 			list = append(list, network{e.Name, numbers(3, 5), []nn.Node{l(e.Name)}})
@@ -141,6 +141,20 @@ func sequenceNetworks() []network {
 			}
 		}
 	}
+	return list
+}
+
+// paddedNetworks returns networks whose input says that it is padded.
+func paddedNetworks() (list []network) {
+	add := func(name string, model ...nn.Node) {
+		list = append(list, network{"padded " + name, nn.Input{Shape: []int{9}, Tokens: 6, Padded: true}, append([]nn.Node{l("embedding", "dim", 4)}, model...)})
+	}
+	for _, kind := range []string{"mean", "max", "first", "last"} {
+		add(kind, l("attention", "heads", 2, "causal", kind == "last"), l("sequence_pool", "kind", kind))
+	}
+	add("average", l("lstm", "units", 3, "bidirectional", true), l("transpose"), l("global_avg_pool"))
+	add("convolution", l("transpose"), l("conv1d", "filters", 3, "same", true), l("relu"), l("conv1d", "filters", 3, "kernel", 6, "bias", false), l("global_max_pool"))
+	add("shortened", l("transpose"), l("conv1d", "filters", 4, "stride", 2), l("transpose"), l("attention"), l("gru", "units", 3, "output", "last"))
 	return list
 }
 

@@ -28,7 +28,7 @@ func imported(t *testing.T, file []byte) (*importer.Network, built) {
 // buildImported makes a network that can be applied to the given number of rows at once.
 func buildImported(t *testing.T, n *importer.Network, isa string, rows int) built {
 	t.Helper()
-	b := buildPlan(t, isa, rows, nn.Input{Shape: n.Input.Shape, Tokens: n.Input.Tokens}, n.Model)
+	b := buildPlan(t, isa, rows, nn.Input{Shape: n.Input.Shape, Tokens: n.Input.Tokens, Padded: n.Input.Padding != nil}, n.Model)
 	var params []nn.Tensor
 	for _, p := range n.Tensors {
 		params = append(params, nn.Tensor{Name: p.Name, Shape: p.Shape, F32: p.F32})

@@ -18,8 +18,8 @@ func operators() map[string]func(*layer) {
 		"avg_pool": func(l *layer) {
 			l.pool("AveragePool", onnx.AttrInt("count_include_pad", flag(l.Bool("count_include_pad"))))
 		},
-		"global_avg_pool": func(l *layer) { l.globalPool("GlobalAveragePool") },
-		"global_max_pool": func(l *layer) { l.globalPool("GlobalMaxPool") },
+		"global_avg_pool": func(l *layer) { l.globalPool("GlobalAveragePool", "mean") },
+		"global_max_pool": func(l *layer) { l.globalPool("GlobalMaxPool", "max") },
 		"sequence_pool":   (*layer).sequencePool,
 		"upsample":        (*layer).upsample,
 		"flatten":         func(l *layer) { l.last("Flatten", l.in, onnx.AttrInt("axis", 1)) },
@@ -103,6 +103,9 @@ func (l *layer) conv() {
 		inputs = append(inputs, l.weight("bias"))
 	}
 	if l.kind == "conv1d" {
+		if l.padded(1) {
+			inputs[0] = l.fillPadding(l.lengths(1), 1, 0)
+		}
 		p := l.Int("padding")
 		if l.Bool("same") {
 			p = l.Int("dilation") * (l.Int("kernel") - 1) / 2
@@ -152,8 +155,12 @@ func (l *layer) pool(kind string, more ...*pb.AttributeProto) {
 	l.last(kind, l.in, append(more, onnx.AttrInts("kernel_shape", kh, kw), onnx.AttrInts("strides", sh, sw), onnx.AttrInts("pads", ph, pw, ph, pw))...)
 }
 
-func (l *layer) globalPool(kind string) {
-	l.last("Flatten", []string{l.step(kind, "pool", l.in)}, onnx.AttrInt("axis", 1))
+func (l *layer) globalPool(op, kind string) {
+	if l.padded(1) {
+		l.poolPadded(kind, 1)
+		return
+	}
+	l.last("Flatten", []string{l.step(op, "pool", l.in)}, onnx.AttrInt("axis", 1))
 }
 
 func (l *layer) upsample() {

@@ -24,7 +24,7 @@ func (l *layer) attention() {
 	if l.Bool("causal") {
 		scores = l.mask("later", scores, l.bools("is later", []int{steps, steps}, pairs(steps, func(i, j int) bool { return j > i })))
 	}
-	if pad := l.Int("padding"); pad >= 0 {
+	if l.skips() {
 		isPadding := l.reshape(l.paddingMask(), l.inner("filling of heads"), []int{1, 1, steps})
 		others := l.bools("is other", []int{steps, steps}, pairs(steps, func(i, j int) bool { return i != j }))
 		scores = l.mask("seen", scores, l.step("And", "is unseen", []string{isPadding, others}))
@@ -38,10 +38,12 @@ func (l *layer) attention() {
 
 // sequencePool reduces the axis of the positions.
 func (l *layer) sequencePool() {
-	switch kind := l.Text("kind"); kind {
-	case "mean":
+	switch kind := l.Text("kind"); {
+	case l.padded(0):
+		l.poolPadded(kind, 0)
+	case kind == "mean":
 		l.last("ReduceMean", l.in, onnx.AttrInts("axes", 1), onnx.AttrInt("keepdims", 0))
-	case "max":
+	case kind == "max":
 		l.last("ReduceMax", l.in, onnx.AttrInts("axes", 1), onnx.AttrInt("keepdims", 0))
 	default:
 		l.last("Gather", []string{l.in[0], l.scalar("position", -flag(kind == "last"))}, onnx.AttrInt("axis", 1))
@@ -60,11 +62,6 @@ func pairs(n int, is func(i, j int) bool) []byte {
 		m[at] = byte(flag(is(at/n, at%n)))
 	}
 	return m
-}
-
-// paddingMask computes whether the token at each position (N, T) is padding.
-func (l *layer) paddingMask() string {
-	return l.step("Equal", "filling", []string{l.tokens, l.scalar("padding", l.Int("padding"))})
 }
 
 // Cell describes the operator of a recurrent layer.
@@ -98,7 +95,7 @@ func (l *layer) recurrent() {
 		l.gates("W", []int{dirs, gates * hidden, in}, c.GateOrder, "weight_ih"),
 		l.gates("R", []int{dirs, gates * hidden, hidden}, c.GateOrder, "weight_hh"),
 		l.gates("B", []int{dirs, 2 * gates * hidden}, c.GateOrder, "bias_ih", "bias_hh")}
-	padded := l.Int("padding") >= 0
+	padded := l.skips()
 	isPadding := ""
 	if padded {
 		isPadding = l.paddingMask()

@@ -236,7 +236,7 @@ func (im *importer) add(title string, n nn.Node, tensors, sources []onnx.Tensor,
 		l.Name, l.sources = im.uniqueName(title), sources
 	}
 	im.layers = append(im.layers, l)
-	out := variable{layer: len(im.layers) - 1, exclusive: true, value: nn.Value{Shape: fitted.Out}, layerShape: fitted.Out, column: -1}
+	out := variable{layer: len(im.layers) - 1, exclusive: true, value: nn.Value{Shape: fitted.Out, Padding: fitted.Padding}, layerShape: fitted.Out, column: -1}
 	if fitted.Alias {
 		out.value.Tokens = values[0].Tokens
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
@@ -44,6 +45,9 @@ func (im *importer) findInput(record []int) error {
 	v := nn.Value{Shape: shape}
 	if v.Tokens, err = im.vocabulary(pb.TensorProto_DataType(tensor.GetElemType())); err != nil {
 		return err
+	}
+	if _, padded := im.constant[exporter.PaddingConstant]; padded && v.Tokens > 0 && len(shape) == 1 {
+		v.Padding = nn.PaddedTokens(shape[0])
 	}
 	f := variable{layer: -1, value: v, layerShape: v.Shape, column: -1}
 	if im.isImage(shape) {

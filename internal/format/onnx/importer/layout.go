@@ -142,6 +142,8 @@ func (o *operator) transpose() {
 	last := len(moved) - 1
 	switch {
 	case slices.IsSorted(moved):
+	case x.value.Padding != nil && len(moved) == 2: // only a layer moves the padding to the other axis
+		x = o.layer("transpose", nil, nil, o.variable(0))
 	case x.channelsLast && slices.Equal(moved, append([]int{last}, fill(last, func(i int) int { return i })...)):
 		x = x.channelsFirst()
 	case !x.channelsLast && slices.Equal(moved, append(fill(last, func(i int) int { return i + 1 }), 0)):

@@ -1,0 +1,82 @@
+package exporter
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// PaddingConstant names the padding token in a file whose layers rely on nn.Input.Padded.
+const PaddingConstant = inputName + "/padding"
+
+// padded reports whether the layer's input has padding along an axis of a record.
+func (l *layer) padded(axis int) bool { return l.inValues[0].Padding.Along(axis) != nil }
+
+// skips reports whether a layer with the field padding skips positions.
+func (l *layer) skips() bool { return l.Int("padding") >= 0 || l.padded(0) }
+
+// paddingMask computes whether such a layer skips each position (N, T).
+func (l *layer) paddingMask() string {
+	if token := l.Int("padding"); token >= 0 {
+		return l.step("Equal", "filling", []string{l.tokens, l.scalar("padding", token)})
+	}
+	return l.isPadding(l.lengths(0), 0, l.inValues[0].Shape[:1])
+}
+
+// lengths computes the number of real positions along an axis of each record, (N, 1).
+func (l *layer) lengths(axis int) string {
+	token := l.g.constant(onnx.Tensor{Name: PaddingConstant, Shape: []int{}, I64: []int64{0}})
+	words := l.step("Not", "is word", []string{l.step("Equal", "is padding token", []string{l.tokens, token})})
+	words = l.step("Cast", "word", []string{words}, onnx.AttrInt("to", int(pb.TensorProto_INT64)))
+	words = l.step("ReduceSum", "words", []string{words, l.ints("axis of words", 1)}, onnx.AttrInt("keepdims", 1))
+	return l.step("Gather", "length", []string{l.ints("length by words", l.inValues[0].Padding.Along(axis)...), words}, onnx.AttrInt("axis", 0))
+}
+
+// compare compares the index of each position along an axis with a number per record, (N, 1), and
+// gives the result a shape for broadcasting.
+func (l *layer) compare(op, name, with string, axis int, shape []int) string {
+	indices := make([]int, l.inValues[0].Shape[axis])
+	for i := range indices {
+		indices[i] = i
+	}
+	return l.reshape(l.step(op, name, []string{l.ints("indices", indices...), with}), l.inner(name+" of record"), shape)
+}
+
+func (l *layer) isPadding(lengths string, axis int, shape []int) string {
+	return l.compare("GreaterOrEqual", "is padding", lengths, axis, shape)
+}
+
+// broadcast returns the shape in which flags of the positions along an axis apply to the input.
+func (l *layer) broadcast(axis int) []int {
+	shape := []int{1, 1}
+	shape[axis] = l.inValues[0].Shape[axis]
+	return shape
+}
+
+// fillPadding replaces the padding in the input by a number.
+func (l *layer) fillPadding(lengths string, axis int, with float64) string {
+	return l.step("Where", "filled", []string{l.isPadding(lengths, axis, l.broadcast(axis)), l.number("fill", float32(with)), l.in[0]})
+}
+
+// poolPadded pools the real positions along an axis, as a kind of sequence_pool does.
+func (l *layer) poolPadded(kind string, axis int) {
+	n := l.lengths(axis)
+	sum := func(x, out string) string {
+		return l.op("ReduceSum", out, []string{x, l.ints("axes", axis+1)}, onnx.AttrInt("keepdims", 0))
+	}
+	switch kind {
+	case "mean":
+		count := l.step("Cast", "count", []string{l.step("Max", "at least one", []string{n, l.scalar("one", 1)})}, onnx.AttrInt("to", int(pb.TensorProto_FLOAT)))
+		l.last("Div", []string{sum(l.fillPadding(n, axis, 0), l.inner("sum")), count})
+	case "max":
+		y := l.step("ReduceMax", "max", []string{l.fillPadding(n, axis, math.Inf(-1))}, onnx.AttrInts("axes", axis+1), onnx.AttrInt("keepdims", 0))
+		l.last("Where", []string{l.step("Equal", "is empty", []string{n, l.scalar("none", 0)}), l.number("zero", 0), y})
+	default:
+		if kind == "first" {
+			n = l.step("Min", "at most one", []string{n, l.scalar("one", 1)})
+		}
+		chosen := l.compare("Equal", "is chosen", l.step("Sub", "position", []string{n, l.scalar("one", 1)}), axis, l.broadcast(axis))
+		sum(l.step("Where", "chosen", []string{chosen, l.in[0], l.number("zero", 0)}), l.out)
+	}
+}

@@ -1,0 +1,31 @@
+package importer
+
+import "github.com/lockstep-ml/lockstep/pkg/nn"
+
+// paddedCandidates returns the layers that may start at operator i by counting the words of a padded input. They read the first
+// value that a later operator takes from an earlier layer.
+func (im *importer) paddedCandidates(i int) []candidate {
+	var in []string
+	for _, n := range im.nodes[i:min(i+lookahead, len(im.nodes))] {
+		for _, name := range n.GetInput() {
+			if _, ok := im.variables[name]; ok && in == nil && name != im.input {
+				in = []string{name}
+			}
+		}
+	}
+	if in == nil || im.net.Input.Padding == nil {
+		return nil
+	}
+	out := append(sequencePoolCandidates(in[0]), candidate{nn.Node{Kind: "global_avg_pool"}, in}, candidate{nn.Node{Kind: "global_max_pool"}, in})
+	conv := im.findAhead(i, "Conv")
+	if len(conv.GetInput()) < 2 || len(im.constant[conv.GetInput()[1]].Shape) != 3 {
+		return out
+	}
+	fields := map[string]any{"filters": int64(im.constant[conv.GetInput()[1]].Shape[0]), "bias": len(conv.GetInput()) > 2, "groups": attributeOf(conv, "group").GetI()}
+	for field, name := range map[string]string{"kernel": "kernel_shape", "stride": "strides", "padding": "pads", "dilation": "dilations"} {
+		if v := attributeOf(conv, name).GetInts(); len(v) > 0 {
+			fields[field] = v[0]
+		}
+	}
+	return append(out, candidate{nn.Node{Kind: "conv1d", Fields: fields}, in})
+}

@@ -1,0 +1,151 @@
+package nn
+
+import "slices"
+
+// Padding says which positions of a value of fixed size are real, if the records are padded: see
+// Input.Padded. The real positions come first.
+type Padding struct {
+	// Axis is the axis of the positions. It is -1 if a layer has mixed padding with real positions.
+	Axis int
+	// Lengths[n] is the number of real positions for a record with n tokens besides padding.
+	// Convolutions make it differ from n.
+	Lengths []int
+}
+
+// PaddedTokens returns the Padding of an input of so many tokens.
+func PaddedTokens(steps int) *Padding {
+	p := &Padding{Lengths: make([]int, steps+1)}
+	for n := range p.Lengths {
+		p.Lengths[n] = n
+	}
+	return p
+}
+
+// Along returns Lengths if the positions run along an axis, otherwise nil. p may be nil.
+func (p *Padding) Along(axis int) []int {
+	if p == nil || p.Axis != axis {
+		return nil
+	}
+	return p.Lengths
+}
+
+// fit fits a layer and tracks the padding through it.
+func (s *Site) fit(k LayerKind) Fitted {
+	before := len(*s.errs)
+	f := k.Fit(s)
+	if len(*s.errs) == before && f.Padding == nil {
+		f.Padding = s.paddingAfter(k.Name, f)
+	}
+	return f
+}
+
+// paddingAfter returns the padding of a layer's output. Unless it is named here, a layer that
+// keeps the size of the axis of the positions is taken to keep them apart.
+func (s *Site) paddingAfter(kind string, f Fitted) *Padding {
+	i := slices.IndexFunc(s.In, func(v Value) bool { return v.Padding != nil })
+	if i < 0 || f.Sequence == PoolsLength {
+		return nil
+	}
+	in, mixed := s.In[i], &Padding{Axis: -1}
+	axis := in.Padding.Axis
+	differs := func(v Value) bool {
+		return v.Padding != nil && !slices.Equal(v.Padding.Along(axis), in.Padding.Lengths)
+	}
+	if axis < 0 || axis >= len(in.Shape) || len(f.Out) != 2 || slices.ContainsFunc(s.In, differs) {
+		return mixed
+	}
+	switch kind {
+	case "transpose":
+		return &Padding{Axis: 1 - axis, Lengths: in.Padding.Lengths}
+	case "batch_norm":
+		s.warn("batch_norm includes the padding of texts in its statistics, so results depend on data.length; use layer_norm on (positions, features), or pool first")
+	case "conv1d", "group_norm", "channel_shuffle":
+		if axis == 0 || kind == "group_norm" {
+			return mixed
+		}
+	case "dense", "layer_norm", "softmax", "log_softmax", "dot", "attention", "rnn", "lstm", "gru":
+		if axis == 1 {
+			return mixed
+		}
+	}
+	if f.Out[axis] != in.Shape[axis] {
+		return mixed
+	}
+	return in.Padding
+}
+
+// warn reports a network that fits, but probably does not do what the user expects.
+func (s *Site) warn(msg string) {
+	if s.warnings != nil {
+		s.warnings.addf(s.path, "%s", msg)
+	}
+}
+
+// pools warns if a layer that pools its input cannot leave the padding out.
+func (s *Site) pools(kind string) {
+	if p := s.In[0].Padding; p != nil && p.Axis < 0 && len(s.In[0].Shape) > 1 {
+		s.warn(kind + " cannot exclude the padding of texts, because an earlier layer, such as reshape or group_norm, mixes it with the words; " +
+			"predictions depend on data.length; pool before that layer, or remove it")
+	}
+}
+
+// Warnings lists the layers that fit, but let padding affect their results.
+func (p *Plan) Warnings() Errors { return slices.Clone(p.warnings) }
+
+// paddingField returns the field of layers that can skip padding.
+func paddingField() Field {
+	return integer("padding", -1, "the padding token of the input, whose positions are skipped; -1 skips what the data mark as padding, as text columns do").min(-1)
+}
+
+// mask tells which positions of a sequence of fixed length a layer skips. Such a layer keeps one
+// flag per position in its first buffer of KeepInts.
+type mask struct {
+	extent
+	token int // the token of positions to skip, or -1 if extent decides
+}
+
+// The flags of a position besides 0.
+const (
+	skipped   = 1 // it is padding
+	truncated = 2 // no gradient of a recurrent layer flows back from it
+)
+
+// mask reads the field padding of a layer over steps positions. If it is given, the input of the
+// network must have a token for every position.
+func (s *Site) mask(steps int) mask {
+	m := mask{extent: extent{steps: steps}, token: s.Int("padding")}
+	switch {
+	case m.token < 0:
+		m.extent = s.extent(0)
+	case s.input.Shape == nil:
+		s.Fail("padding", "is not needed: named inputs carry their lengths; remove it")
+	case s.input.Tokens <= m.token || size(s.input.Shape) != steps:
+		s.Fail("padding", "is token %d in sequences of %d positions, but the records are %s with a vocabulary of %d", m.token, steps, shapeString(s.input.Shape), s.input.Tokens)
+	}
+	return m
+}
+
+// any reports whether positions may be skipped.
+func (m mask) any() bool { return m.token >= 0 || m.lengths != nil }
+
+// flags returns the number of flags per record.
+func (m mask) flags() int {
+	if m.any() {
+		return m.steps
+	}
+	return 0
+}
+
+// mark sets the flags, (B, T), to skipped or 0.
+func (m mask) mark(p *Pass) {
+	flags := p.KeepInts(0)
+	clear(flags)
+	for r := 0; r < p.Rows() && m.any(); r++ {
+		start, n := m.span(p, r)
+		for i := range m.steps {
+			if i >= n || m.token >= 0 && int(p.Tokens()[start+i]) == m.token {
+				flags[start+i] = skipped
+			}
+		}
+	}
+}
