@@ -113,7 +113,9 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 			errs = append(errs, site.errs...)
 			continue
 		}
-		if site.Args, site.errs = kinds[i].Args(n); len(site.errs) == 0 {
+		if len(in.Features) > 0 || len(in.Targets) > 0 && n.Kind == mixupName {
+			site.fail("", "%s does not support named inputs or targets; remove it, or remove data.inputs and outputs", n.Kind)
+		} else if site.Args, site.errs = kinds[i].Args(n); len(site.errs) == 0 {
 			fitted = append(fitted, kinds[i].fit(site))
 		}
 		if n.Kind == mixupName && slices.ContainsFunc(fitted[:max(len(fitted)-1, 0)], mixes) {

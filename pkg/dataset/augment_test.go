@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -139,8 +140,8 @@ func TestAugmentBits(t *testing.T) {
 // A step with all augmentations allocates nothing.
 func TestAugmentDoesNotAllocate(t *testing.T) {
 	set := augmented(t, imageSet(t, 100, 3, 8, 6), every()...)
-	b := newBatch(set.m, 40, 2)
-	resize(b, set.m, 40)
+	b := newBatcher(set.m).newBatch(40, 2)
+	newBatcher(set.m).resize(b, 40)
 	set.augment.extend(b)
 	b.Lanes, b.Rows, b.Records = []int{0, 3}, []int{0, 17, 40}, make([]int64, 40)
 	m := &microBatch{spare: make([]float32, 3*8*6)}

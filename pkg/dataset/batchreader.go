@@ -28,7 +28,7 @@ func (r *BatchReader) Read(lanes []int, epoch, step int) (*nn.Batch, error) {
 		return nil, err
 	}
 	if r.batch == nil || len(lanes) > r.width {
-		r.batch, r.width = newBatch(set.m, f.dealer.MaxLaneCount()*len(lanes), len(lanes)), len(lanes)
+		r.batch, r.width = f.reader.newBatch(f.dealer.MaxLaneCount()*len(lanes), len(lanes)), len(lanes)
 		set.augment.extend(r.batch)
 	}
 	return r.batch, f.fill(r.batch)

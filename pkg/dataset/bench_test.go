@@ -11,8 +11,8 @@ import (
 func BenchmarkReadPixels(b *testing.B) {
 	set := memorySet(b, 10000, 784)
 	r := set.newReader()
-	batch := newBatch(set.m, 1, 1)
-	resize(batch, set.m, 1)
+	batch := newBatcher(set.m).newBatch(1, 1)
+	newBatcher(set.m).resize(batch, 1)
 	b.SetBytes(4 * 784)
 	for i := 0; b.Loop(); i++ {
 		if err := r.read(batch, 0, int64(i*7919%10000)); err != nil {
@@ -69,8 +69,8 @@ func BenchmarkAugment(b *testing.B) {
 	for i, n := range every() {
 		b.Run(fmt.Sprintf("%s%d", n.Kind, i), func(b *testing.B) {
 			set := augmented(b, imageSet(b, 64, 3, 32, 32), n)
-			batch := newBatch(set.m, 64, 1)
-			resize(batch, set.m, 64)
+			batch := newBatcher(set.m).newBatch(64, 1)
+			newBatcher(set.m).resize(batch, 64)
 			set.augment.extend(batch)
 			batch.Lanes, batch.Rows, batch.Records = []int{0}, []int{0, 64}, make([]int64, 64)
 			m := &microBatch{spare: make([]float32, 3*32*32)}

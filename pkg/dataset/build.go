@@ -2,14 +2,11 @@ package dataset
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -116,7 +113,12 @@ func seal(ctx context.Context, s split, t *table, m *shard.Manifest) (err error)
 	if t.records == 0 {
 		return &Error{Path: s.path, File: s.files.main(), Msg: "has no records for this set; check skip, take and fraction"}
 	}
-	m.Records, m.Naive = t.records, t.naive
+	m.Records, m.Naive, m.Planes = t.records, t.naive, slices.Clone(m.Planes)
+	for i := range m.Planes {
+		if p, stored := &m.Planes[i], t.planes[i]; p.Variable {
+			p.Total, p.Longest = stored.size/int64(p.Type.Size()), stored.longest/p.Type.Size()
+		}
+	}
 	m.Shards = shard.Cut(m.Records, m.RecordBytes())
 	m.Window = shard.WindowFor(m.RecordBytes())
 	var scratch []byte
@@ -132,33 +134,6 @@ func seal(ctx context.Context, s split, t *table, m *shard.Manifest) (err error)
 		return &Error{Path: s.path, File: s.files.main(), Msg: err.Error(), Err: err}
 	}
 	return nil
-}
-
-// checksumRun is the number of bytes of a shard that are read at a time.
-const checksumRun = 1 << 18
-
-// checksum returns the SHA-256 of a shard's records, hex, and the scratch space it
-// used.
-func (t *table) checksum(s shard.Shard, scratch []byte) (string, []byte, error) {
-	h := sha256.New()
-	for i := range t.planes {
-		p := &t.planes[i]
-		run := max(checksumRun/p.stride, 1)
-		if need := run * p.stride; p.f != nil && int64(len(scratch)) < need {
-			scratch = make([]byte, need)
-		}
-		for first := s.First; first < s.First+s.Records; first += run {
-			b, err := p.view(scratch, first, min(run, s.First+s.Records-first))
-			if err != nil {
-				return "", scratch, err
-			}
-			h.Write(b)
-			if t.watch != nil {
-				t.watch(i, b)
-			}
-		}
-	}
-	return hex.EncodeToString(h.Sum(nil)), scratch, nil
 }
 
 // Open makes the records of a manifest that Build returned readable at random.
@@ -242,27 +217,4 @@ func checkPlanes(m *shard.Manifest) error {
 		}
 	}
 	return nil
-}
-
-// InputOf returns what a network needs to know of the records of a manifest.
-func InputOf(m *shard.Manifest) nn.Input {
-	in := nn.Input{
-		Shape:  m.Input.Shape,
-		Tokens: m.Input.Tokens,
-		Padded: m.Fit.Padded,
-		Target: nn.Target{
-			Kind:    nn.TargetKind(m.Input.Target.Kind),
-			Classes: m.Input.Target.Classes,
-			Names:   m.Fit.Classes,
-			Shape:   m.Input.Target.Shape,
-		},
-	}
-	if len(m.Fit.Target) == 1 {
-		c := m.Fit.Target[0]
-		in.Target.Scale = c.Scale
-		if c.Low != c.High {
-			in.Target.Low, in.Target.High = (c.Low-c.Shift)/c.Scale, (c.High-c.Shift)/c.Scale
-		}
-	}
-	return in
 }

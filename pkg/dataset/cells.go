@@ -51,7 +51,7 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 		case len(row) == 0:
 			cells = append(cells, Cell{Missing: true})
 		case c.Type == colText:
-			table.Text.of(s.m.Fit).each(row[i], func(token string) bool {
+			table.Text.of(s.m.Fit).splitter().Each(row[i], func(token string) bool {
 				cells = append(cells, Cell{Text: token})
 				return len(cells) < table.Text.Length
 			})

@@ -4,20 +4,16 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // FirstText is the first token of a vocabulary that stands for text.
-const FirstText = tokenUnknown + 1
+const FirstText = encoder.UnknownToken + 1
 
 // Coder turns text into tokens and tokens into text, as a fit's vocabulary says.
-type Coder struct {
-	encoder    *encoder
-	vocabulary []string
-}
+type Coder struct{ vocabulary *encoder.Vocabulary }
 
 // Coder returns the coder for a manifest, of which it reads Input and Fit. These
 // must be of text that is cut as o says.
@@ -26,21 +22,21 @@ func (o *Text) Coder(m *shard.Manifest) (*Coder, error) {
 	if !slices.Equal(m.Input.Shape, []int{t.Length}) || m.Input.Tokens != len(words) || len(words) <= FirstText {
 		return nil, fmt.Errorf("records of shape %v of %d tokens, of which %d have a name; expected %d tokens a record", m.Input.Shape, m.Input.Tokens, len(words), t.Length)
 	}
-	return &Coder{newEncoder(t, m.Fit), words}, nil
+	return &Coder{t.vocabulary(m.Fit)}, nil
 }
 
 // Encode returns the tokens of a text. One that the vocabulary lacks is an error.
 func (c *Coder) Encode(text string) ([]int32, error) {
 	var tokens []int32
 	var err error
-	if c.encoder.tokens.Version != firstTokens {
+	if c.vocabulary.Version != encoder.FirstSplitter {
 		text = strings.ReplaceAll(text, "\r\n", "\n") // as in the training text
 	}
-	c.encoder.tokens.each(text, func(word string) bool {
-		n := c.encoder.token(word)
-		if n == tokenUnknown {
+	c.vocabulary.Each(text, func(word string) bool {
+		n := c.vocabulary.ID(word)
+		if n == encoder.UnknownToken {
 			kind := "word"
-			if character(word) == len(word) {
+			if encoder.IsCharacter(word) {
 				kind = "character"
 			}
 			err = fmt.Errorf("the vocabulary of the training text has no %s %q", kind, word)
@@ -55,7 +51,7 @@ func (c *Coder) Encode(text string) ([]int32, error) {
 // line or a sentence, or else the most frequent token.
 func (c *Coder) Beginning() int32 {
 	for _, end := range []string{"\n", "."} {
-		if n := c.encoder.token(end); n != tokenUnknown {
+		if n := c.vocabulary.ID(end); n != encoder.UnknownToken {
 			return n
 		}
 	}
@@ -65,11 +61,5 @@ func (c *Coder) Beginning() int32 {
 // Text returns what a token adds to a text that ends in before: what it stands for, and
 // between words a space.
 func (c *Coder) Text(before string, token int32) string {
-	word := c.vocabulary[token]
-	begins, _ := utf8.DecodeRuneInString(word)
-	ends, _ := utf8.DecodeLastRuneInString(before)
-	if c.encoder.tokens.By == "word" && inWord(begins) && !spaceless(begins) && before != "" && !unicode.IsSpace(ends) {
-		return " " + word
-	}
-	return word
+	return c.vocabulary.Decode(before, token)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -16,7 +17,7 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 	m.Fit.Target, m.Planes = slices.Clone(m.Fit.Target), slices.Clone(m.Planes)
 	running := len(m.Input.Target.Shape) > 0 // each token is a target, too
 	if len(old.Fit.Vocabulary) > 0 && len(m.Fit.Vocabulary) > 0 && (inputs || running && targets) {
-		if before, now := max(old.Fit.Tokenizer, firstTokens), max(m.Fit.Tokenizer, firstTokens); before != now {
+		if before, now := max(old.Fit.Tokenizer, encoder.FirstSplitter), max(m.Fit.Tokenizer, encoder.FirstSplitter); before != now {
 			return &Error{Path: "data.tokenizer", Msg: fmt.Sprintf("is %d, but the text of the start weights was cut by version %d; set tokenizer: %d", now, before, before)}
 		}
 		m.Fit.Vocabulary = s.joinVocabulary(old.Fit.Vocabulary, m.Fit.Vocabulary)
@@ -42,7 +43,9 @@ func (s Spec) joinVocabulary(old, now []string) []string {
 	case *Text:
 		most = o.Tokens.withDefaults("char", 128).Vocabulary
 	case *CSV:
-		most = o.withDefaults().Text.Vocabulary
+		if len(o.Inputs) == 0 { // the embeddings of named inputs do not grow
+			most = o.withDefaults().Text.Vocabulary
+		}
 	}
 	all := join(old, now, func(token string) string { return token })
 	return all[:min(len(all), max(len(old), most))]
@@ -97,7 +100,7 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 		if columns[i].Fill != nil && c.Fill != nil {
 			columns[i].Fill = c.Fill
 		}
-		columns[i].Categories = join(c.Categories, columns[i].Categories, plainWord)
+		columns[i].Categories = join(c.Categories, columns[i].Categories, encoder.Canonical)
 	}
 	fit.Columns = columns
 	return nil
@@ -105,13 +108,22 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 
 // continueTarget gives the classes the order that they had, or numbers their scale.
 func (s Spec) continueTarget(m, old *shard.Manifest) error {
-	if len(m.Fit.Target) == 1 && len(old.Fit.Target) == 1 {
-		m.Fit.Target[0].Shift, m.Fit.Target[0].Scale = old.Fit.Target[0].Shift, old.Fit.Target[0].Scale
+	m.Input.Targets = slices.Clone(m.Input.Targets)
+	single := len(m.Fit.Target) == 1 && len(old.Fit.Target) == 1
+	for i := range m.Fit.Target {
+		for _, then := range old.Fit.Target {
+			if c := &m.Fit.Target[i]; c.Type == then.Type && (single || c.Name == then.Name) {
+				c.Shift, c.Scale, c.Categories = then.Shift, then.Scale, join(then.Categories, c.Categories, encoder.Canonical)
+			}
+		}
+		if i < len(m.Input.Targets) {
+			m.Input.Targets[i].Classes = len(m.Fit.Target[i].Categories)
+		}
 	}
 	if len(m.Fit.Classes) == 0 || len(old.Fit.Classes) == 0 {
 		return nil
 	}
-	m.Fit.Classes = join(old.Fit.Classes, m.Fit.Classes, plainWord)
+	m.Fit.Classes = join(old.Fit.Classes, m.Fit.Classes, encoder.Canonical)
 	m.Input.Target.Classes = len(m.Fit.Classes)
 	if o, ok := s.Options.(*CSV); ok && o.Positive != "" && m.Fit.Classes[len(m.Fit.Classes)-1] != o.Positive {
 		return &Error{Path: "data.positive", Msg: fmt.Sprintf("is %q, but the start weights count %q as yes; remove positive, or add the last layer to start.skip",
@@ -129,10 +141,7 @@ func (s Spec) reshape(m *shard.Manifest) error {
 		m.Input.Tokens, m.Input.Target.Classes = n, n
 		m.Planes, err = o.planes(m, true)
 	case *CSV:
-		var in shard.Input
-		if m.Planes[0], in, err = o.withDefaults().inputOf(m.Fit); err == nil {
-			m.Input.Shape, m.Input.Tokens = in.Shape, in.Tokens
-		}
+		err = o.withDefaults().layOut(m)
 	case *Series:
 		m.Input.Shape = []int{o.Window, rowWidth(m.Fit.Columns, 0)}
 		m.Planes[0].Count = product(m.Input.Shape)

@@ -16,6 +16,14 @@ type CSV struct {
 	// Target is the column to predict. A column of type category gives classes, a
 	// number gives values.
 	Target string
+	// Targets lists the columns to predict if there are several; Target is then the first. Without
+	// Outputs they must be numbers, and form one vector.
+	Targets []string
+	// Outputs, if not empty, makes each target column a named target, whose missing values are masked.
+	Outputs []Output
+	// Inputs names the inputs and their columns: one text, ids, or numbers and categories. Texts
+	// are not padded, and columns that are not listed are ignored. Without it, all columns form one input.
+	Inputs map[string][]string
 	// Columns gives columns their type: number (which is what unlisted ones are),
 	// category, id, text or ignore. Inputs are numbers and categories, which make
 	// one input each or one a word; or ids, which make one token each; or one text,
@@ -74,12 +82,17 @@ const (
 // csvFormat returns the catalogue's entry.
 func csvFormat() format {
 	fields := append(filesFields("path", "stratify", "group"), csvFields(colNumber, colCategory, colID, colText, colIgnore)...)
+	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
+	fields[target].Type = nn.TypeTexts
+	fields[target].Summary += ". Several columns are separate targets of `outputs`; with `loss` they must be numbers, and form one vector"
 	fields = append(fields,
+		nn.Field{Name: "inputs", Type: nn.TypeTextsMap,
+			Summary: "named inputs, which layers read with `from`. Each is one text column (of variable length), id columns, or numeric and categorical columns. Other columns are ignored"},
 		nn.Field{Name: "weight", Type: nn.TypeText, Summary: "a column with the weight of each record in the loss"})
 	return format{
 		Entry: nn.Entry{
 			Name:    "csv",
-			Summary: "a CSV or JSON table with one record per row: numeric and categorical columns, or id columns, or one text column; optionally gzipped",
+			Summary: "a CSV or JSON table with one record per row: numeric, categorical, id and text columns; optionally gzipped",
 			Fields:  append(fields, tokenFields("word", 64)...),
 		},
 		decode: func(a nn.Args, bad reporter) Options {
@@ -131,6 +144,7 @@ func checkEncoding(name string, bad reporter) {
 func decodeCSV(a nn.Args, bad reporter) *CSV {
 	o := &CSV{
 		Target:          a.Text("target"),
+		Inputs:          a.TextsMap("inputs"),
 		Columns:         a.Map("columns"),
 		Header:          a.Bool("header"),
 		Names:           a.Texts("names"),
@@ -146,6 +160,13 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 		Weight:          a.Text("weight"),
 		Text:            decodeTokens(a),
 	}
+	if targets := a.Texts("target"); len(targets) > 0 {
+		if o.Target = targets[0]; len(targets) > 1 {
+			o.Targets = targets
+		}
+	} else if targets != nil {
+		bad("target", "is empty; name the column to predict")
+	}
 	sep := a.Text("separator")
 	r, n := utf8.DecodeRuneInString(sep)
 	if n == 0 || n != len(sep) || r == utf8.RuneError || r == '"' || r == '\n' || r == '\r' {
@@ -156,29 +177,34 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 	if o.Header && len(o.Names) > 0 {
 		bad("names", "the header names the columns; set header: false if there is none")
 	}
-	if k := o.kind(o.Target); k != colNumber && k != colCategory {
-		bad("columns."+o.Target, "a target cannot be of type %s; expected number or category", k)
-	}
-	if a.Mapping("test").Bool("stratify") && o.kind(o.Target) != colCategory {
+	o.checkTargets(bad)
+	if a.Mapping("test").Bool("stratify") && o.kind(o.classTarget()) != colCategory {
 		bad("test.stratify", "needs classes, but the target is a number")
 	}
-	if group := cmp.Or(a.Mapping("test").Text("group"), a.Mapping("validation").Text("group")); group == o.Target && group != "" {
+	if group := cmp.Or(a.Mapping("test").Text("group"), a.Mapping("validation").Text("group")); o.isTarget(group) && group != "" {
 		bad("target", "column %q is also the group of the split, so that no test class would be trained; name another column as group", group)
 	} else if group != "" && o.Columns[group] == "" {
 		columns := map[string]string{group: colIgnore}
 		maps.Copy(columns, o.Columns)
 		o.Columns = columns
 	}
-	if o.Weight != "" && (o.Weight == o.Target || o.kind(o.Weight) != colNumber) {
+	if o.Weight != "" && (o.isTarget(o.Weight) || o.kind(o.Weight) != colNumber) {
 		bad("weight", "column %q must be a number other than the target", o.Weight)
 	}
+	o.checkInputs(bad)
 	return o
 }
 
 // kind returns the type of a column.
 func (o *CSV) kind(name string) string {
+	if len(o.Inputs) > 0 && o.inputOfColumn(name) == "" && !o.isTarget(name) && name != o.Weight {
+		return colIgnore
+	}
 	if k := o.Columns[name]; k != "" {
 		return k
+	}
+	if len(o.Inputs) == 0 && o.isMask(name) && !o.isTarget(name) && name != o.Weight {
+		return colIgnore
 	}
 	return colNumber
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -159,7 +161,7 @@ func TestSortedWords(t *testing.T) {
 		for _, w := range strings.Fields(c.in) {
 			words[w] = true
 		}
-		if got := strings.Join(sortedWords(words), " "); got != c.want {
+		if got := strings.Join(encoder.Sorted(words), " "); got != c.want {
 			t.Errorf("%q sorted: %q, want %q", c.in, got, c.want)
 		}
 	}

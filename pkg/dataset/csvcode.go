@@ -1,25 +1,26 @@
 package dataset
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"io"
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // csvCoder turns rows into planes. All numbers of its planes take 4 bytes.
 type csvCoder struct {
-	opts   *CSV
-	rows   *csvRows
-	text   *encoder
-	inputs []csvColumn
-	target csvColumn
-	weight *csvColumn
-	class  bool
-	planes [][]byte // of one record, coded: input, target, weight
+	opts    *CSV
+	rows    *csvRows
+	inputs  []csvColumn
+	targets []csvColumn
+	weight  *csvColumn
+	masked  bool     // the targets are named, and each is followed by its mask
+	planes  [][]byte // of one record, encoded: inputs, targets, weight
 
 	training    bool      // the rows are those of the training set
 	rowWarnings []Warning // of the current row
@@ -71,6 +72,9 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 		r.Number, r.Line, r.Kept = rows.number, rows.line, rows.take(kept)
 		if r.Warnings = nil; r.Err == nil {
 			r.Warnings = c.rowWarnings
+			if n := len(m.Input.Features); n > 0 && s.seen != nil {
+				s.seen.inputs.add(fingerprint(bytes.Join(c.planes[:n], nil)))
+			}
 		}
 		if err := f(r); err != nil {
 			return err
@@ -99,13 +103,10 @@ func (c *csvCoder) code() (keep bool, err error) {
 			return false, nil
 		}
 	}
-	clear(c.planes[0])
-	x := c.planes[0]
 	for i := range c.inputs {
-		if err := c.input(x, &c.inputs[i]); err != nil {
+		if err := c.input(&c.inputs[i]); err != nil {
 			return false, err
 		}
-		x = x[4*c.inputs[i].width:]
 	}
 	if c.opts.unlabelled {
 		return true, nil
@@ -115,7 +116,12 @@ func (c *csvCoder) code() (keep bool, err error) {
 			return false, err
 		}
 	}
-	return true, c.codeTarget()
+	for i := range c.targets {
+		if err := c.codeTarget(&c.targets[i]); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // incomplete reports whether a column has no value in the row.
@@ -132,11 +138,16 @@ func (c *csvCoder) incomplete() bool {
 			return true
 		}
 	}
-	return missing(&c.target) || c.weight != nil && missing(c.weight)
+	for i := range c.targets {
+		if !c.masked && missing(&c.targets[i]) {
+			return true
+		}
+	}
+	return c.weight != nil && missing(c.weight)
 }
 
-// input codes one column into the beginning of x, which is zero.
-func (c *csvCoder) input(x []byte, col *csvColumn) error {
+// input encodes one input column.
+func (c *csvCoder) input(col *csvColumn) error {
 	field := c.rows.field(col.at)
 	missing := c.rows.missing(col.at, field)
 	if missing {
@@ -146,107 +157,112 @@ func (c *csvCoder) input(x []byte, col *csvColumn) error {
 		}
 	}
 	switch {
+	case col.Type == colText && missing && col.slot == nil:
+		c.codeText(col, "")
 	case col.Type == colText:
-		c.codeText(x, col, field)
+		c.codeText(col, field)
 		return c.rows.checkText(col.Name, field)
 	case col.Type == colCategory || col.Type == colID:
-		return c.codeWord(x, col, field, missing)
-	case missing && c.opts.echo && c.opts.Missing == "drop": // no window has the row
-		return nil
-	case missing && col.Fill == nil:
+		return c.codeWord(col, field, missing)
+	case !missing:
+		return c.codeNumber(col, field)
+	case c.opts.echo && c.opts.Missing == "drop": // no window has the row
+		clear(col.slot)
+	case col.Fill == nil:
 		return c.rows.src.badLine(c.rows.line, "column %q is missing (%q); fill it in: the training set has nothing in its place", col.Name, field)
-	case missing:
-		putFloat(x, code(*col.Fill, col.Column))
-		return nil
+	default:
+		c.encode(col, encoder.Value{Number: *col.Fill})
 	}
-	return c.codeNumber(x, col, field)
+	return nil
 }
 
-// codeText codes the first tokens of a text; shorter texts end in padding.
-func (c *csvCoder) codeText(x []byte, col *csvColumn, text string) {
-	i, n, unknownBefore := 0, col.width, c.read.Unknown
-	c.text.tokens.each(text, func(tok string) bool {
-		if i < n {
-			token := c.text.token(tok)
-			binary.LittleEndian.PutUint32(x[4*i:], uint32(token))
-			c.tokens[token]++
-			if token == tokenUnknown {
-				c.read.Unknown++
-			}
-		}
-		i++
-		return i < n || c.seen != nil // the rest is only counted
-	})
-	if message := mostlyUnknown(c.read.Unknown-unknownBefore, int64(min(i, n))); message != "" {
+// encode writes a value to the place of its column in the record.
+func (c *csvCoder) encode(col *csvColumn, v encoder.Value) (r encoder.Result) {
+	if col.slot == nil {
+		c.planes[col.plane], r = col.Encode(c.planes[col.plane][:0], v)
+	} else {
+		_, r = col.Encode(col.slot[:0], v)
+	}
+	return r
+}
+
+func (c *csvCoder) codeText(col *csvColumn, text string) {
+	r := c.encode(col, encoder.Value{Text: text})
+	unknownBefore := c.tokens[encoder.UnknownToken]
+	for _, token := range r.Tokens {
+		c.tokens[token]++
+	}
+	if message := mostlyUnknown(c.tokens[encoder.UnknownToken]-unknownBefore, int64(len(r.Tokens))); message != "" {
 		c.warnRow(col, "%s", message)
 	}
 	c.read.Texts++
-	c.read.Tokens += int64(i)
-	if c.read.Longest = max(c.read.Longest, i); i > n {
+	c.read.Unknown = c.tokens[encoder.UnknownToken]
+	c.read.Tokens += int64(r.Length)
+	if c.read.Longest = max(c.read.Longest, r.Length); r.Length > len(r.Tokens) {
 		c.read.Cut++
 	}
 }
 
-// codeWord sets the input of a category, or codes an id.
-func (c *csvCoder) codeWord(x []byte, col *csvColumn, field string, missing bool) error {
-	i, known := col.number(field)
+// codeWord encodes a category or an id.
+func (c *csvCoder) codeWord(col *csvColumn, field string, missing bool) error {
+	r := c.encode(col, encoder.Value{Text: field})
 	col.now = -1
 	switch {
-	case !known && !missing && c.opts.Unknown == "error":
+	case !r.Invalid:
+		col.tally.word(r.Index)
+	case missing:
+	case c.opts.Unknown == "error":
 		return c.rows.src.badLine(c.rows.line, "column %q: %s %q is not in the training set%s; correct it, or set unknown: zero",
 			col.Name, col.Type, clip(field), suggest.DidYouMean(field, col.Categories))
-	case !known:
-		if !missing {
-			col.unknown++
-			c.warnRow(col, "%s %q is not in the training set, so the model ignores it", col.Type, clip(field))
-		}
-		return nil
-	case col.Type == colID:
-		binary.LittleEndian.PutUint32(x, uint32(i))
 	default:
-		putFloat(x[4*i:], 1)
+		col.unknown++
+		c.warnRow(col, "%s %q is not in the training set, so the model ignores it", col.Type, clip(field))
 	}
-	col.tally.word(i - col.first)
 	return nil
 }
 
-// codeNumber codes a number that is there.
-func (c *csvCoder) codeNumber(x []byte, col *csvColumn, field string) error {
+// codeNumber encodes a number that is not missing.
+func (c *csvCoder) codeNumber(col *csvColumn, field string) error {
 	v, err := c.rows.parse(col.at, field)
 	if err != nil {
 		return err
 	}
 	col.tally.number(v, c.rows.number)
-	f := code(v, col.Column)
-	if !finite(float64(f)) {
+	if c.encode(col, encoder.Value{Number: v}).Invalid {
 		return c.rows.src.badLine(c.rows.line, "column %q: %v is too far from the training set's values (%v ± %v); correct it",
 			col.Name, v, col.Shift, col.Scale)
 	}
-	if !c.opts.echo || col != &c.target { // in a series the target is an input too
+	if !c.opts.echo || col.plane != 1 { // in a series the target is an input too
 		c.checkNumber(col, field, v)
 	}
-	putFloat(x, f)
 	return nil
 }
 
-// codeTarget codes the target into its plane.
-func (c *csvCoder) codeTarget() error {
-	field := c.rows.field(c.target.at)
-	if c.rows.missing(c.target.at, field) {
-		return c.opts.checkMissing(c.rows, c.opts.Target, field)
+// codeTarget encodes a target, and its mask if it has one.
+func (c *csvCoder) codeTarget(col *csvColumn) error {
+	field := c.rows.field(col.at)
+	if c.masked {
+		weight, err := c.rows.targetWeight(col.at, col.mask)
+		binary.LittleEndian.PutUint32(c.planes[col.plane+1], math.Float32bits(float32(weight)))
+		if weight == 0 {
+			col.missing++
+			clear(col.slot)
+			return err
+		}
+	} else if c.rows.missing(col.at, field) {
+		return c.opts.checkMissing(c.rows, col.Name, field)
 	}
-	if !c.class {
-		c.compare(-1)
-		return c.codeNumber(c.planes[1], &c.target, field)
+	if col.Type == colNumber {
+		c.compare(col, -1)
+		return c.codeNumber(col, field)
 	}
-	i, ok := c.target.number(field)
-	if !ok {
+	r := c.encode(col, encoder.Value{Text: field})
+	if r.Invalid {
 		return c.rows.src.badLine(c.rows.line, "target %q: class %q is not in the training set%s; correct it, or add records of it there",
-			c.target.Name, clip(field), suggest.DidYouMean(field, c.target.Categories))
+			col.Name, clip(field), suggest.DidYouMean(field, col.Categories))
 	}
-	c.target.tally.word(i)
-	c.compare(i)
-	binary.LittleEndian.PutUint32(c.planes[1], uint32(i))
+	col.tally.word(r.Index)
+	c.compare(col, r.Index)
 	return nil
 }
 
@@ -259,12 +275,5 @@ func (c *csvCoder) codeWeight() error {
 	if v, err := c.rows.parse(c.weight.at, field); err == nil && v < 0 {
 		return c.rows.src.badLine(c.rows.line, "weight %q: %s is negative; correct it", c.opts.Weight, clip(field))
 	}
-	return c.codeNumber(c.planes[2], c.weight, field)
-}
-
-// code returns a number as the network sees it.
-func code(v float64, c shard.Column) float32 { return float32((v - c.Shift) / c.Scale) }
-
-func putFloat(b []byte, v float32) {
-	binary.LittleEndian.PutUint32(b, math.Float32bits(v))
+	return c.codeNumber(c.weight, field)
 }

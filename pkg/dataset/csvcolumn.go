@@ -6,16 +6,19 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// csvColumn is a fitted column of an open file.
+// csvColumn is a fitted column of an open file, with its encoder.
 type csvColumn struct {
 	shard.Column
-	at    int              // field of a row
-	width int              // inputs
-	word  map[string]int32 // input or token of each category
-	first int32            // the least of them
+	encoder.Encoder
+	at    int    // field of a row
+	width int    // numbers that encode it
+	plane int    // the stored column that has them
+	slot  []byte // their place in it; nil if their number is variable
+	mask  int    // the field that masks a named target, or -1
 	tally
 }
 
@@ -25,59 +28,124 @@ func (o *CSV) trained(m *shard.Manifest) []shard.Column {
 	if o.unlabelled {
 		return columns
 	}
-	columns = append(columns, o.targetOf(m))
+	columns = append(columns, o.targetsOf(m)...)
 	if o.Weight != "" {
-		columns = append(columns, o.weightOf())
+		columns = append(columns, unfitted(o.Weight))
+	}
+	for _, name := range o.masks() {
+		if o.kind(name) == colIgnore {
+			columns = append(columns, unfitted(name))
+		}
 	}
 	return columns
 }
 
-// targetOf returns what the training set has as the target.
-func (o *CSV) targetOf(m *shard.Manifest) shard.Column {
+// targetsOf returns the fitted target columns.
+func (o *CSV) targetsOf(m *shard.Manifest) []shard.Column {
 	if len(m.Fit.Target) > 0 {
-		return m.Fit.Target[0]
+		return m.Fit.Target
 	}
-	return shard.Column{Name: o.Target, Type: colCategory, Categories: m.Fit.Classes}
+	return []shard.Column{{Name: o.Target, Type: colCategory, Categories: m.Fit.Classes}}
 }
 
-// weightOf returns the column of weights, of which nothing is fitted.
-func (o *CSV) weightOf() shard.Column {
-	return shard.Column{Name: o.Weight, Type: colNumber, Scale: 1, Decimal: textfile.NoDecimals}
+// unfitted returns a column of weights, of which nothing is fitted.
+func unfitted(name string) shard.Column {
+	return shard.Column{Name: name, Type: colNumber, Scale: 1, Decimal: textfile.NoDecimals}
 }
 
 // coder finds the fitted columns in a file, which may have them in another order.
 func (o *CSV) coder(rows *csvRows, m *shard.Manifest) (*csvCoder, error) {
-	c := &csvCoder{opts: o, rows: rows, text: newEncoder(o.Text, m.Fit), class: len(m.Fit.Target) == 0, training: m.Split == shard.Train,
+	for _, col := range o.trained(m) {
+		if !slices.Contains(rows.names, col.Name) {
+			return nil, rows.src.bad("has no column %q, but the training set has; its columns are %s", col.Name, strings.Join(rows.names, ", "))
+		}
+	}
+	c := &csvCoder{opts: o, rows: rows, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,
 		vocabulary: m.Fit.Vocabulary, tokens: make([]int64, max(len(m.Fit.Vocabulary), FirstText))}
-	var err error
-	if c.inputs, err = c.find(m.Fit.Columns); err != nil {
-		return nil, err
-	}
-	c.planes = [][]byte{make([]byte, 4*rowWidth(m.Fit.Columns, o.Text.Length))}
-	if o.unlabelled {
-		return c, nil
-	}
-	others, err := c.find(o.trained(m)[len(m.Fit.Columns):])
+	features, err := o.features(m.Fit)
 	if err != nil {
 		return nil, err
 	}
-	c.target = others[0]
-	c.planes = append(c.planes, make([]byte, 4))
-	if len(others) > 1 {
-		c.weight = &others[1]
-		c.planes = append(c.planes, make([]byte, 4))
+	tokenizer := o.Text.vocabulary(m.Fit)
+	for _, f := range features {
+		columns := slices.DeleteFunc(slices.Clone(m.Fit.Columns), func(col shard.Column) bool { return !slices.Contains(f.Columns, col.Name) })
+		c.inputs = append(c.inputs, c.addPlane(o.inputEncoders(columns, tokenizer, f.Variable), f.Variable)...)
+	}
+	if o.unlabelled {
+		return c, nil
+	}
+	var targets []csvColumn
+	for _, t := range o.targetsOf(m) {
+		col := csvColumn{Column: t, Encoder: encoder.NewNumber(t), width: 1, mask: o.maskField(rows, t.Name)}
+		if t.Type == colCategory {
+			col.Encoder = encoder.Index{Categories: encoder.NewCategories(t.Categories)}
+		}
+		if targets = append(targets, col); c.masked {
+			c.targets = append(c.targets, c.addPlane([]csvColumn{col}, false)...)
+			c.planes = append(c.planes, make([]byte, 4))
+		}
+	}
+	if !c.masked {
+		c.targets = c.addPlane(targets, false)
+	}
+	if o.Weight != "" {
+		c.weight = &c.addPlane([]csvColumn{{Column: unfitted(o.Weight), Encoder: encoder.Number{Scale: 1}, width: 1}}, false)[0]
 	}
 	return c, nil
+}
+
+// inputEncoders returns the columns of one input with their encoders.
+func (o *CSV) inputEncoders(columns []shard.Column, tokenizer encoder.Tokenizer, variable bool) []csvColumn {
+	out := make([]csvColumn, len(columns))
+	nextID := int32(1) // 0 is unknown
+	for i, col := range columns {
+		out[i] = csvColumn{Column: col, width: colWidth(col, o.Text.Length)}
+		switch col.Type {
+		case colText:
+			out[i].Encoder = &encoder.Text{Tokenizer: tokenizer, MaxLength: o.Text.Length, Padded: !variable}
+		case colCategory:
+			out[i].Encoder = encoder.OneHot{Categories: encoder.NewCategories(col.Categories)}
+		case colID:
+			out[i].Encoder = encoder.Index{Categories: encoder.NewCategories(col.Categories), First: nextID}
+			nextID += int32(len(col.Categories))
+		default:
+			out[i].Encoder = encoder.NewNumber(col)
+		}
+	}
+	return out
+}
+
+// addPlane places columns side by side in a new stored column, and returns them.
+func (c *csvCoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
+	var plane []byte
+	if !variable {
+		width := 0
+		for _, col := range columns {
+			width += col.width
+		}
+		plane = make([]byte, 4*width)
+	}
+	rest := plane
+	for i := range columns {
+		col := &columns[i]
+		col.at, col.plane = slices.Index(c.rows.names, col.Name), len(c.planes)
+		col.counts, col.says = make([]int64, len(col.Categories)), slices.Repeat([]int32{-1}, len(col.Categories))
+		if !variable {
+			col.slot, rest = rest[:4*col.width], rest[4*col.width:]
+		}
+	}
+	c.planes = append(c.planes, plane)
+	return columns
 }
 
 // nameAll names the columns of a file of new records that has no line of names: it has
 // those of the training set, all of which the fit and the job name.
 func (o *CSV) nameAll(m *shard.Manifest) {
-	if o.Header || len(o.Names) > 0 {
+	if o.Header || len(o.Names) > 0 || len(o.Inputs) > 0 {
 		return
 	}
-	known := map[string]bool{o.Target: true}
-	for name := range o.Columns {
+	known := map[string]bool{}
+	for _, name := range slices.Concat(sortedKeys(o.Columns), o.targetNames(), o.masks()) {
 		known[name] = true
 	}
 	if o.Weight != "" {
@@ -89,56 +157,4 @@ func (o *CSV) nameAll(m *shard.Manifest) {
 	for i := range len(known) {
 		o.Names = append(o.Names, fmt.Sprintf("c%d", i+1))
 	}
-}
-
-// find looks up columns by name.
-func (c *csvCoder) find(columns []shard.Column) ([]csvColumn, error) {
-	out := make([]csvColumn, len(columns))
-	next := int32(1) // token; 0 is unknown
-	for i, col := range columns {
-		at := slices.Index(c.rows.names, col.Name)
-		if at < 0 {
-			return nil, c.rows.src.bad("has no column %q, but the training set has; its columns are %s",
-				col.Name, strings.Join(c.rows.names, ", "))
-		}
-		out[i] = csvColumn{Column: col, at: at, width: colWidth(col, c.opts.Text.Length), word: map[string]int32{}}
-		out[i].counts = make([]int64, len(col.Categories))
-		out[i].says = slices.Repeat([]int32{-1}, len(col.Categories))
-		if col.Type == colID {
-			out[i].first = next
-			next += int32(len(col.Categories))
-		}
-		for k, w := range col.Categories {
-			out[i].word[w] = out[i].first + int32(k)
-		}
-		for _, w := range col.Categories { // after all, so that 1 stays what it is beside 1.0
-			for _, other := range spellings(w) {
-				if _, known := out[i].word[other]; !known {
-					out[i].word[other] = out[i].word[w]
-				}
-			}
-		}
-	}
-	return out, nil
-}
-
-// number returns the number of a word, also if the training set writes it otherwise: 1 as
-// 1.0, or without a full stop at its end, as in the census data of the UCI.
-func (c *csvColumn) number(word string) (int32, bool) {
-	if i, known := c.word[word]; known {
-		return i, true
-	}
-	for _, other := range spellings(word) {
-		if i, known := c.word[other]; known {
-			return i, true
-		}
-	}
-	return 0, false
-}
-
-// spellings returns what another file may write for a word: the plain word, and that without
-// the point that some files put behind each label.
-func spellings(word string) [2]string {
-	plain := plainWord(word)
-	return [2]string{plain, strings.TrimSuffix(plain, ".")}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -131,9 +132,9 @@ func (o *CSV) plausible(name, field string) bool {
 	if o.fitted == nil {
 		return true
 	}
-	for _, c := range append(slices.Clone(o.fitted.Fit.Columns), o.targetOf(o.fitted)) {
+	for _, c := range slices.Concat(o.fitted.Fit.Columns, o.targetsOf(o.fitted)) {
 		if c.Name == name && len(c.Categories) > 0 {
-			return slices.Contains(c.Categories, field) || slices.Contains(c.Categories, plainWord(field))
+			return slices.Contains(c.Categories, field) || slices.Contains(c.Categories, encoder.Canonical(field))
 		}
 	}
 	return true
@@ -151,8 +152,8 @@ func (r *csvRows) enough(columns int, wanted []shard.Column) bool {
 // givenNames returns the job's names for a headerless table with that many columns. New
 // records may lack the target.
 func (o *CSV) givenNames(columns int) []string {
-	if o.unlabelled && len(o.Names) == columns+1 {
-		return slices.DeleteFunc(slices.Clone(o.Names), func(name string) bool { return name == o.Target })
+	if o.unlabelled && len(o.Names) == columns+len(o.targetNames()) {
+		return slices.DeleteFunc(slices.Clone(o.Names), o.isTarget)
 	}
 	return o.Names
 }

@@ -1,16 +1,11 @@
 package dataset
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"golang.org/x/text/unicode/norm"
-	"golang.org/x/text/width"
 )
 
 // defaultMissing are the words that mean missing in every column, unless the job says
@@ -50,11 +45,13 @@ func (r *csvRows) checkText(name, field string) error {
 func (o *CSV) checkMissing(rows *csvRows, name, field string) error {
 	what, others := "column", "mean, zero or drop"
 	switch {
+	case len(o.Inputs) > 0 && o.kind(name) == colText: // a text of no tokens
+		return nil
 	case o.Missing == "error" && rows.noRecord() != "":
 		return rows.src.badLine(rows.line, "column %q is missing (%q); remove the line if it %s", name, field, rows.noRecord())
 	case o.unlabelled && (o.Missing == "error" || o.Missing == "drop"):
 		return rows.src.badLine(rows.line, "column %q is missing (%q); fill it in: the model knows no records without it", name, field)
-	case name == o.Target && !o.echo:
+	case o.isTarget(name) && !o.echo:
 		what, others = "target", "drop"
 	case name == o.Weight:
 		what, others = "weight", "drop"
@@ -68,42 +65,6 @@ func (o *CSV) checkMissing(rows *csvRows, name, field string) error {
 		others += fmt.Sprintf(`; if %q is a value, set missing_words: [""]`, field)
 	}
 	return rows.src.badLine(rows.line, "%s %q is missing (%q); fill it in, or set missing: %s", what, name, field, others)
-}
-
-// plainWord returns what a word is compared by: 1.0 means 1, as in a column of numbers, an accent
-// may be stored with its letter or by itself, and letters may be as wide as Chinese ones.
-func plainWord(word string) string {
-	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) >= 0 {
-		word = norm.NFC.String(width.Fold.String(strings.ReplaceAll(word, "\u00a0", " ")))
-	}
-	whole, zeros, ok := strings.Cut(word, ".")
-	if ok && zeros != "" && strings.Trim(zeros, "0") == "" && whole != "" && strings.Trim(whole, "0123456789") == "" {
-		return whole
-	}
-	return word
-}
-
-// sortedWords returns words as numbers ascend if all are numbers, else by letter. Of
-// words that differ only in how they are written one stays.
-func sortedWords(words map[string]bool) []string {
-	out := sortedKeys(words)
-	kept := make(map[string]bool, len(out))
-	out = slices.DeleteFunc(out, func(w string) bool {
-		plain := plainWord(w)
-		again := kept[plain] || w != plain && words[plain]
-		kept[plain] = kept[plain] || !again
-		return again
-	})
-	value := make(map[string]float64, len(out))
-	for _, w := range out {
-		v, err := strconv.ParseFloat(w, 64)
-		if err != nil || math.IsNaN(v) {
-			return out
-		}
-		value[w] = v
-	}
-	slices.SortStableFunc(out, func(a, b string) int { return cmp.Compare(value[a], value[b]) })
-	return out
 }
 
 // clipList lists names for a message, the first ones if they are many.

@@ -1,16 +1,16 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -25,7 +25,7 @@ const (
 func (o *CSV) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
 	o = o.withDefaults()
 	var draws *classDraws
-	if (s.part.fraction > 0 || s.part.held.fraction > 0) && o.kind(o.Target) == colCategory && !o.echo && s.part.group == "" {
+	if (s.part.fraction > 0 || s.part.held.fraction > 0) && o.kind(o.classTarget()) == colCategory && !o.echo && s.part.group == "" {
 		draws = &classDraws{part: s.part, stratify: s.part.stratify}
 	}
 	err := o.learn(ctx, e, s, m, draws)
@@ -51,12 +51,7 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 		return err
 	}
 	rows.all = draws != nil
-	var learners []*learner
-	for at, name := range rows.names {
-		if kind := o.kind(name); kind != colIgnore && name != "" {
-			learners = append(learners, &learner{opts: o, at: at, name: name, kind: kind, text: counter{tokens: o.Text}})
-		}
-	}
+	learners := o.learners(rows)
 	for {
 		err := rows.next()
 		if err == io.EOF {
@@ -65,7 +60,7 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 		if err != nil {
 			return err
 		}
-		missing := func(l *learner) bool { return rows.missing(l.at, rows.field(l.at)) }
+		missing := func(l *learner) bool { return !l.masked && rows.missing(l.at, rows.field(l.at)) }
 		if o.Missing == "drop" && !o.echo && slices.ContainsFunc(learners, missing) {
 			continue
 		}
@@ -86,7 +81,7 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 // named returns the columns that the job names. How their numbers are written is not
 // known yet.
 func (o *CSV) named() []shard.Column {
-	names := append(sortedKeys(o.Columns), o.Target)
+	names := slices.Concat(sortedKeys(o.Columns), o.targetNames(), o.inputColumns(), o.masks())
 	if o.Weight != "" {
 		names = append(names, o.Weight)
 	}
@@ -110,7 +105,17 @@ func (o *CSV) checkNames(rows *csvRows, s split) error {
 		}
 		errs = append(errs, e)
 	}
-	unknown("data.target", o.Target)
+	for _, name := range o.targetNames() {
+		unknown("data.target", name)
+	}
+	for _, name := range o.inputColumns() {
+		unknown("data.inputs."+o.inputOfColumn(name), name)
+	}
+	for i, out := range o.Outputs {
+		if out.Mask != "" {
+			unknown(fmt.Sprintf("outputs[%d].mask", i), out.Mask)
+		}
+	}
 	if o.Weight != "" {
 		unknown("data.weight", o.Weight)
 	}
@@ -123,78 +128,85 @@ func (o *CSV) checkNames(rows *csvRows, s split) error {
 	return nil
 }
 
-// learner collects what a column's fit needs.
+// learner feeds the values of a column to its fitter.
 type learner struct {
-	opts      *CSV
-	at        int
-	name      string
-	kind      string
-	n         int64
-	mean, m2  float64 // Welford: m2 is the sum of squared differences from the mean
-	low, high float64
-	words     map[string]bool
-	text      counter
+	encoder.Fitter
+	opts       *CSV
+	at         int
+	name, kind string
+	masked     bool // a named target
+	mask       int  // the field of its mask, or -1
+	values     int64
+}
+
+// learners returns a learner for each column that is read: in the order of the named inputs, or
+// else of the file.
+func (o *CSV) learners(rows *csvRows) []*learner {
+	var all []*learner
+	text := o.Text.fitter() // all texts share a vocabulary
+	for at, name := range rows.names {
+		l := &learner{opts: o, at: at, name: name, kind: o.kind(name), masked: o.output(name).Target != "", mask: o.maskField(rows, name)}
+		switch {
+		case l.kind == colIgnore || name == "":
+			continue
+		case l.kind == colText:
+			l.Fitter = text
+		case l.kind == colID:
+			l.Fitter = &encoder.CategoryFitter{Max: mostIDs}
+		case l.kind == colCategory && o.isTarget(name):
+			l.Fitter = &encoder.CategoryFitter{Max: mostClasses}
+		case l.kind == colCategory:
+			l.Fitter = &encoder.CategoryFitter{Max: mostCategories}
+		default:
+			l.Fitter = o.numberFitter(name)
+		}
+		all = append(all, l)
+	}
+	order := o.inputColumns()
+	slices.SortStableFunc(all, func(a, b *learner) int { return slices.Index(order, a.name) - slices.Index(order, b.name) })
+	return all
+}
+
+func (o *CSV) numberFitter(name string) *encoder.NumberFitter {
+	f := &encoder.NumberFitter{Normalize: o.Normalise, Impute: o.Missing}
+	if o.Missing == "last" { // the first row of a series has none before it
+		f.Impute = "mean"
+	}
+	if o.output(name).Unscaled {
+		f.Normalize = "none"
+	} else if o.isTarget(name) {
+		f.Normalize = o.NormaliseTarget
+	}
+	return f
 }
 
 // see takes the column's field of a row.
-func (l *learner) see(rows *csvRows) error {
-	field := rows.field(l.at)
-	if rows.missing(l.at, field) {
-		return l.opts.checkMissing(rows, l.name, field)
-	}
-	switch l.kind {
-	case colCategory, colID:
-		return l.seeWord(rows, field)
-	case colText:
-		l.n++
-		if err := rows.checkText(l.name, field); err != nil {
+func (l *learner) see(rows *csvRows) (err error) {
+	v := encoder.Value{Text: rows.field(l.at)}
+	if l.masked {
+		if weight, err := rows.targetWeight(l.at, l.mask); weight == 0 {
 			return err
 		}
-		if err := l.text.add(field); err != nil {
-			return rows.src.badLine(rows.line, "column %q %v", l.name, err)
-		}
-		return nil
+	} else if rows.missing(l.at, v.Text) {
+		return l.opts.checkMissing(rows, l.name, v.Text)
 	}
-	v, err := rows.parse(l.at, field)
-	if err != nil {
+	if l.kind == colNumber {
+		v.Number, err = rows.parse(l.at, v.Text)
+	} else {
+		err = rows.checkText(l.name, v.Text)
+	}
+	if l.values++; err != nil || l.Add(v) == nil {
 		return err
 	}
-	l.seeNumber(v)
-	return nil
-}
-
-func (l *learner) seeNumber(v float64) {
-	if l.n == 0 {
-		l.low, l.high = v, v
-	}
-	l.n++
-	l.low, l.high = min(l.low, v), max(l.high, v)
-	// float64() keeps the compiler from fusing: the fit is the same on every CPU.
-	d := v - l.mean
-	l.mean += d / float64(l.n)
-	l.m2 += float64(d * (v - l.mean))
-}
-
-func (l *learner) seeWord(rows *csvRows, field string) error {
-	if l.words == nil {
-		l.words = map[string]bool{}
-	}
-	if l.words[field] {
-		return nil
-	}
-	if err := rows.checkText(l.name, field); err != nil {
-		return err
-	}
-	l.words[strings.Clone(field)] = true
-	switch n := len(l.words); {
-	case l.name == l.opts.Target && n > mostClasses:
-		return rows.src.badLine(rows.line, "target %q has more than %d classes; is it a number?", l.name, mostClasses)
-	case l.name != l.opts.Target && l.kind == colCategory && n > mostCategories:
-		return rows.src.badLine(rows.line, "column %q has more than %d categories; set columns.%s: ignore (or id)", l.name, mostCategories, l.name)
-	case l.kind == colID && n > mostIDs:
+	switch {
+	case l.kind == colText:
+		return rows.src.badLine(rows.line, "column %q has more than %d different tokens; set tokens: char", l.name, encoder.MaxDistinctTokens)
+	case l.kind == colID:
 		return rows.src.badLine(rows.line, "column %q has more than %d ids; set columns.%s: ignore", l.name, mostIDs, l.name)
+	case l.opts.isTarget(l.name):
+		return rows.src.badLine(rows.line, "target %q has more than %d classes; is it a number?", l.name, mostClasses)
 	}
-	return nil
+	return rows.src.badLine(rows.line, "column %q has more than %d categories; set columns.%s: ignore (or id)", l.name, mostCategories, l.name)
 }
 
 // conclude turns what was learned into the manifest's fit.
@@ -202,26 +214,33 @@ func (o *CSV) conclude(rows *csvRows, learners []*learner, m *shard.Manifest) er
 	if rows.number < 0 {
 		return rows.src.bad("has a header but no records")
 	}
+	names := o.targetNames()
+	targets := make([]shard.Column, len(names))
 	for _, l := range learners {
-		if l.n == 0 && len(l.words) == 0 {
+		if l.values == 0 && l.masked {
+			return rows.src.bad("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
+		} else if l.values == 0 {
 			return rows.src.bad("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)
 		}
-		if l.name == o.Weight && l.high <= 0 {
+		c := shard.Column{Name: l.name, Type: l.kind}
+		if l.Fit(&c, &m.Fit); l.kind == colNumber {
+			c.Decimal, c.Unit = rows.columns[l.at].Decimal(), rows.columns[l.at].Unit
+		}
+		m.Fit.Padded = m.Fit.Padded || l.kind == colText && len(o.Inputs) == 0
+		if l.name == o.Weight && c.High <= 0 {
 			return rows.src.bad("weight %q is positive in no record; correct it, or leave out weight", l.name)
 		}
-		if l.name == o.Target {
-			if err := o.concludeTarget(rows, l, m); err != nil {
-				return err
-			}
+		i := slices.Index(names, l.name)
+		if i >= 0 {
+			targets[i] = c
+			targets[i].Fill = nil // an imputed value is not a truth
 		}
-		if l.name == o.Target && !o.echo || l.name == o.Weight {
-			continue
+		if (i < 0 || o.echo) && l.name != o.Weight {
+			m.Fit.Columns = append(m.Fit.Columns, c)
 		}
-		m.Fit.Columns = append(m.Fit.Columns, l.column(rows))
-		if l.kind == colText {
-			m.Fit.Vocabulary, m.Fit.Tokenizer = l.text.vocabulary(), l.text.tokens.Version
-			m.Fit.Padded = true
-		}
+	}
+	if err := o.orderClasses(targets); err != nil {
+		return err
 	}
 	if len(m.Fit.Columns) == 0 {
 		return rows.src.bad("has no column to learn from besides the target %q", o.Target)
@@ -229,152 +248,83 @@ func (o *CSV) conclude(rows *csvRows, learners []*learner, m *shard.Manifest) er
 	if o.Decimal != "" {
 		m.Fit.Separator = string(rows.in.Format().Separator)
 	}
-	x, in, err := o.inputOf(m.Fit)
-	if err != nil {
-		return err
-	}
-	m.Input.Shape, m.Input.Tokens = in.Shape, in.Tokens
-	m.Planes = append([]shard.Plane{x}, m.Planes...)
-	if o.Weight != "" {
-		m.Planes = append(m.Planes, shard.Plane{Role: shard.RoleWeight, Type: shard.F32, Count: 1})
-	}
-	return nil
+	o.setTargets(m, targets)
+	return o.layOut(m)
 }
 
-func (o *CSV) concludeTarget(rows *csvRows, l *learner, m *shard.Manifest) error {
-	if l.kind == colNumber {
-		c := l.column(rows)
-		c.Fill = nil // what is filled in is no truth
-		m.Fit.Target = []shard.Column{c}
-		m.Input.Target = shard.Target{Kind: shard.Value}
-		m.Planes = []shard.Plane{{Role: shard.RoleY, Type: shard.F32, Count: 1}}
-		if o.Positive != "" {
-			return &Error{Path: "data.positive", Msg: fmt.Sprintf("names a class, but the target %q is a number; set columns.%[1]s: category", o.Target)}
-		}
-		return nil
-	}
-	m.Fit.Classes = sortedWords(l.words)
-	if o.Positive != "" {
-		if len(m.Fit.Classes) != 2 || !slices.Contains(m.Fit.Classes, o.Positive) {
-			return &Error{Path: "data.positive", Msg: fmt.Sprintf("%q is not one of two classes; the target %q has %s", o.Positive, o.Target, strings.Join(m.Fit.Classes, ", "))}
-		}
-		if m.Fit.Classes[0] == o.Positive {
-			slices.Reverse(m.Fit.Classes)
+// orderClasses makes Positive the second class of every target of two classes that has it.
+func (o *CSV) orderClasses(targets []shard.Column) error {
+	found := o.Positive == ""
+	for i, t := range targets {
+		if len(t.Categories) == 2 && slices.Contains(t.Categories, o.Positive) && o.Positive != "" {
+			if found = true; t.Categories[0] == o.Positive {
+				targets[i].Categories = []string{t.Categories[1], t.Categories[0]}
+			}
 		}
 	}
-	m.Input.Target = shard.Target{Kind: shard.Class, Classes: len(m.Fit.Classes)}
-	m.Planes = []shard.Plane{{Role: shard.RoleClass, Type: shard.I32, Count: 1}}
-	return nil
-}
-
-// inputOf returns what columns that were so fitted make of a row.
-func (o *CSV) inputOf(fit shard.Fit) (x shard.Plane, in shard.Input, err error) {
-	kinds := map[string]int{}
-	for _, c := range fit.Columns {
-		kinds[c.Type]++
-	}
-	numbers := kinds[colNumber] + kinds[colCategory]
+	t := targets[slices.Index(o.targetNames(), o.classTarget())]
 	switch {
-	case numbers == len(fit.Columns):
-		in.Shape = []int{rowWidth(fit.Columns, 0)}
-		return shard.Plane{Role: shard.RoleX, Type: shard.F32, Count: in.Shape[0]}, in, nil
-	case kinds[colID] == len(fit.Columns):
-		in.Tokens = 1 // 0 is unknown
-		for _, c := range fit.Columns {
-			in.Tokens += len(c.Categories)
-		}
-	case kinds[colText] == 1 && len(fit.Columns) == 1:
-		in.Tokens = len(fit.Vocabulary)
-	default:
-		return x, in, &Error{Path: "data.columns", Msg: fmt.Sprintf(
-			"inputs are %d numbers or categories, %d ids and %d texts; expected only numbers and categories, only ids, or one text: set the others to ignore",
-			numbers, kinds[colID], kinds[colText])}
-	}
-	in.Shape = []int{rowWidth(fit.Columns, o.Text.Length)}
-	return shard.Plane{Role: shard.RoleTokens, Type: shard.I32, Count: in.Shape[0]}, in, nil
-}
-
-func (o *CSV) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
-	x, in, err := o.withDefaults().inputOf(m.Fit)
-	planes := []shard.Plane{x}
-	if labelled {
-		planes = append(planes, o.targets(m)...)
-	}
-	return planes, errors.Join(err, sameInput(m, in.Shape, in.Tokens))
-}
-
-// targets returns the planes of the target and the weight.
-func (o *CSV) targets(m *shard.Manifest) []shard.Plane {
-	planes := []shard.Plane{{Role: shard.RoleClass, Type: shard.I32, Count: 1}}
-	if m.Input.Target.Kind == shard.Value {
-		planes[0] = shard.Plane{Role: shard.RoleY, Type: shard.F32, Count: 1}
-	}
-	if o.Weight != "" {
-		planes = append(planes, shard.Plane{Role: shard.RoleWeight, Type: shard.F32, Count: 1})
-	}
-	return planes
-}
-
-// column returns the fit of a column.
-func (l *learner) column(rows *csvRows) shard.Column {
-	c := shard.Column{Name: l.name, Type: l.kind}
-	normalise := l.opts.Normalise
-	switch {
-	case l.kind == colCategory || l.kind == colID:
-		c.Categories = sortedWords(l.words)
-		return c
-	case l.kind == colText:
-		return c
-	case l.name == l.opts.Target:
-		normalise = l.opts.NormaliseTarget
-	}
-	if l.name != l.opts.Target || l.opts.echo {
-		c.Fill = l.fill()
-	}
-	written := &rows.columns[l.at]
-	c.Decimal, c.Unit = written.Decimal(), written.Unit
-	c.Low, c.High, c.Scale = l.low, l.high, 1
-	switch normalise {
-	case "standard":
-		c.Shift, c.Scale = l.mean, math.Sqrt(l.m2/float64(max(l.n, 1)))
-	case "minmax":
-		c.Shift, c.Scale = l.low, l.high-l.low
-	}
-	if c.Scale <= 1e-12*math.Abs(c.Shift) || c.Scale == 0 { // constant
-		c.Scale = 1
-	}
-	return c
-}
-
-// fill returns what a missing number becomes, nil if it must not be missing.
-func (l *learner) fill() *float64 {
-	var v float64
-	switch l.opts.Missing {
-	case "mean", "last": // the first row of a series has none before it
-		v = l.mean
-	case "zero":
-	default:
+	case found:
 		return nil
+	case t.Type == colNumber:
+		return &Error{Path: "data.positive", Msg: fmt.Sprintf("names a class, but the target %q is a number; set columns.%[1]s: category", t.Name)}
 	}
-	return &v
+	return &Error{Path: "data.positive", Msg: fmt.Sprintf("%q is not one of two classes; the target %q has %s", o.Positive, t.Name, strings.Join(t.Categories, ", "))}
 }
 
-// colWidth returns how many inputs a column makes; text makes length.
-func colWidth(c shard.Column, length int) int {
-	switch c.Type {
-	case colCategory:
-		return len(c.Categories)
-	case colText:
-		return length
+// setTargets describes the fitted target columns in m.
+func (o *CSV) setTargets(m *shard.Manifest, columns []shard.Column) {
+	describe := func(c shard.Column, name string) shard.Target {
+		if c.Type == colCategory {
+			return shard.Target{Name: name, Kind: shard.Class, Classes: len(c.Categories)}
+		}
+		return shard.Target{Name: name, Kind: shard.Value}
 	}
-	return 1
+	switch m.Fit.Target = columns; {
+	case len(o.Outputs) > 0:
+		m.Input.Targets = nil
+		for _, c := range columns {
+			m.Input.Targets = append(m.Input.Targets, describe(c, c.Name))
+		}
+	case len(columns) > 1: // one scale, so that distances between vectors have the units of the data
+		scale := 0.0
+		for _, c := range columns {
+			if c.Low != c.High {
+				scale = max(scale, c.Scale)
+			}
+		}
+		for i := range columns {
+			columns[i].Scale = cmp.Or(scale, 1)
+		}
+		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{len(columns)}}
+	default:
+		if m.Input.Target = describe(columns[0], ""); columns[0].Type == colCategory {
+			m.Fit.Target, m.Fit.Classes = nil, columns[0].Categories
+		}
+	}
 }
 
-// rowWidth returns how many inputs columns make.
-func rowWidth(columns []shard.Column, length int) int {
-	n := 0
-	for _, c := range columns {
-		n += colWidth(c, length)
+// maskField returns the field of a row that masks a target, or -1.
+func (o *CSV) maskField(rows *csvRows, target string) int {
+	if mask := o.output(target).Mask; mask != "" {
+		return slices.Index(rows.names, mask)
 	}
-	return n
+	return -1
+}
+
+// targetWeight returns the weight of a named target in the row: 0 if it is missing, else the value
+// of its mask, which is field mask or -1.
+func (r *csvRows) targetWeight(target, mask int) (float64, error) {
+	switch {
+	case r.missing(target, r.field(target)):
+		return 0, nil
+	case mask < 0:
+		return 1, nil
+	}
+	field := r.field(mask)
+	v, err := r.parse(mask, field)
+	if err != nil || v < 0 {
+		return 0, r.src.badLine(r.line, "mask %q is %q; expected 0, 1 or another weight that is not negative", r.names[mask], clip(field))
+	}
+	return v, nil
 }

@@ -50,9 +50,9 @@ func (r *csvRows) begin(wanted []shard.Column) error {
 		}
 	}
 	for at, name := range r.names {
-		r.columns[at].isNumber = r.opts.kind(name) == colNumber && name != ""
+		r.columns[at].isNumber = r.opts.isNumeric(name)
 	}
-	r.target = slices.Index(r.names, r.opts.Target)
+	r.target = slices.Index(r.names, r.opts.classTarget())
 	return r.survey(early, r.whole)
 }
 

@@ -47,9 +47,9 @@ func (r *csvRows) beginJSON(wanted []shard.Column) error {
 			r.names[at] = want.Name
 		}
 	}
-	r.target = slices.Index(r.names, r.opts.Target)
+	r.target = slices.Index(r.names, r.opts.classTarget())
 	for _, name := range r.names {
-		r.columns = append(r.columns, csvNumbers{Numbers: textfile.Numbers{Fixed: true}, isNumber: r.opts.kind(name) == colNumber && name != ""})
+		r.columns = append(r.columns, csvNumbers{Numbers: textfile.Numbers{Fixed: true}, isNumber: r.opts.isNumeric(name)})
 	}
 	return nil
 }

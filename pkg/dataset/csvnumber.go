@@ -135,7 +135,7 @@ func (r *csvRows) parse(at int, field string) (float64, error) {
 		return v, nil
 	case errors.Is(err, textfile.ErrDoubt):
 		return 0, r.ambiguous(name, field)
-	case name == r.opts.Target:
+	case r.opts.isTarget(name):
 		return 0, r.src.badLine(r.line, "target %q: %q %s", name, clip(field), r.explain(at, field, err))
 	}
 	return 0, r.src.badLine(r.line, "column %q: %q %s", name, clip(field), r.explain(at, field, err))
@@ -163,9 +163,9 @@ func (r *csvRows) explain(at int, field string, err error) string {
 		return "is not a number; remove the line if it " + r.noRecord()
 	case r.opts.unlabelled:
 		return "is not a number; correct it"
-	case someDate.MatchString(field) && r.opts.echo && name != r.opts.Target:
+	case someDate.MatchString(field) && r.opts.echo && !r.opts.isTarget(name):
 		return "is a date; set time: " + name
-	case someDate.MatchString(field) && name != r.opts.Target:
+	case someDate.MatchString(field) && !r.opts.isTarget(name):
 		return "is a date; set columns." + name + ": ignore"
 	case separator >= 0:
 		return "is not a number; set separator: " + strconv.Quote(field[separator:separator+1]) + " if that is between the fields"
@@ -175,7 +175,7 @@ func (r *csvRows) explain(at int, field string, err error) string {
 		return "is a number with " + strconv.Quote(withUnit.FindStringSubmatch(field)[1]) + " behind it; write the number alone"
 	case r.columns[at].Any() || someDigit.MatchString(field):
 		return "is not a number; correct it, or add it to missing_words"
-	case name == r.opts.Target:
+	case r.opts.isTarget(name):
 		return "is not a number; if it names classes set columns." + name + ": category"
 	}
 	return "is not a number; if it is a word set columns." + name + ": category (or ignore)"

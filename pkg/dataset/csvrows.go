@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -216,7 +217,7 @@ func (r *csvRows) fit() error {
 }
 
 // class returns the class of the row, as classDraws know it.
-func (r *csvRows) class() string { return plainWord(r.field(r.target)) }
+func (r *csvRows) class() string { return encoder.Canonical(r.field(r.target)) }
 
 // field returns column at of the row, without space around it and the zeros that fill
 // fields of fixed width.

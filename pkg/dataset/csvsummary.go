@@ -75,12 +75,12 @@ func (t *tally) word(i int32) {
 	t.now = i
 }
 
-// compare takes note of how the inputs of a row go with its target, of the class or -1.
-func (c *csvCoder) compare(class int32) {
-	if c.seen == nil {
+// compare takes note of how the inputs of a row go with its first target, of the class or -1.
+func (c *csvCoder) compare(t *csvColumn, class int32) {
+	if c.seen == nil || t != &c.targets[0] {
 		return
 	}
-	target := c.rows.field(c.target.at)
+	target := c.rows.field(t.at)
 	for i := range c.inputs {
 		col := &c.inputs[i]
 		col.differs = col.differs || c.rows.field(col.at) != target
@@ -110,8 +110,8 @@ func (c *csvCoder) describe(p *Part) {
 		p.Text = &c.read
 	}
 	columns := slices.Clone(c.inputs)
-	if !slices.ContainsFunc(columns, func(col csvColumn) bool { return col.Name == c.target.Name }) {
-		columns = append(columns, c.target)
+	if !c.opts.echo {
+		columns = append(columns, c.targets...)
 	}
 	if c.weight != nil {
 		columns = append(columns, *c.weight)
@@ -124,6 +124,10 @@ func (c *csvCoder) describe(p *Part) {
 	}
 	for at, name := range r.names {
 		i := slices.IndexFunc(columns, func(col csvColumn) bool { return col.at == at })
+		if i < 0 && c.opts.isMask(name) {
+			p.Columns = append(p.Columns, PartColumn{Name: name, Type: colNumber, Role: "mask"})
+			continue
+		}
 		if i < 0 {
 			p.Columns = append(p.Columns, PartColumn{Name: name, Type: colIgnore})
 			continue
@@ -135,11 +139,11 @@ func (c *csvCoder) describe(p *Part) {
 }
 
 func (c *csvCoder) describeColumn(col *csvColumn) PartColumn {
-	d := PartColumn{Name: col.Name, Type: col.Type, Missing: col.missing}
-	switch col.Name {
-	case c.opts.Target:
+	d := PartColumn{Name: col.Name, Type: col.Type, Missing: col.missing, Input: c.opts.inputOfColumn(col.Name)}
+	switch {
+	case c.opts.isTarget(col.Name):
 		d.Role = "target"
-	case c.opts.Weight:
+	case col.Name == c.opts.Weight:
 		d.Role = "weight"
 	}
 	switch {

@@ -52,7 +52,7 @@ func (c *csvCoder) warnings(p *Part, columns []csvColumn) []Warning {
 		}
 		w.warnWords(col)
 		w.warnValues(col)
-		if col.Name != c.opts.Target && col.Name != c.opts.Weight && col.present+col.missing >= leastRows {
+		if !c.opts.isTarget(col.Name) && col.Name != c.opts.Weight && col.present+col.missing >= leastRows {
 			w.warnInput(col)
 		}
 	}
@@ -133,7 +133,7 @@ func (w *warner) warnInput(col *csvColumn) {
 		w.constant = append(w.constant, col.Name)
 	case !col.differs && !w.opts.echo:
 		w.warn(field, "is the target %q in every row; set %s: ignore", w.opts.Target, field)
-	case len(w.target.Categories) > 1 && col.Type == colCategory && col.says != nil && col.present >= int64(leastRows*max(words, 2)):
+	case len(w.targets[0].Categories) > 1 && col.Type == colCategory && col.says != nil && col.present >= int64(leastRows*max(words, 2)):
 		w.warn(field, "tells the target %q in every row; set %s: ignore if it is not known before", w.opts.Target, field)
 	case number && !col.uneven:
 		w.warn(field, "counts the rows, which tells nothing about new ones; set %s: ignore", field)

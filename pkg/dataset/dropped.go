@@ -4,15 +4,18 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 )
 
 // dropClass counts the current row, which is dropped, for its class.
 func (c *csvCoder) dropClass() {
-	class := c.rows.field(c.target.at)
-	if c.seen == nil || !c.class || class == "" || len(c.droppedClasses) > mostClasses {
+	target := &c.targets[0]
+	class := c.rows.field(target.at)
+	if c.seen == nil || c.masked || target.Type != colCategory || class == "" || len(c.droppedClasses) > mostClasses {
 		return
 	}
-	if _, known := c.target.number(class); known {
+	if !c.encode(target, encoder.Value{Text: class}).Invalid {
 		return
 	}
 	if c.droppedClasses == nil {
@@ -61,7 +64,7 @@ func (s *Summary) warnDropped(spec Spec) {
 func (s *Summary) warnDroppedRows(o *CSV, file string, columns map[string]int64, dropped, rows int64) {
 	worst := byCount(columns)
 	remedy := fmt.Sprintf("set missing: mean, or columns.%s: ignore", worst[0].Name)
-	if worst[0].Name == o.Target || worst[0].Name == o.Weight {
+	if o.isTarget(worst[0].Name) || worst[0].Name == o.Weight {
 		remedy = "fill in the values to use these rows"
 	}
 	cause := fmt.Sprintf("column %q has no value", worst[0].Name)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -18,7 +19,7 @@ type groups struct {
 }
 
 // has reports whether the current row is in one of the groups.
-func (g *groups) has(r *csvRows) bool { return g.values[plainWord(r.field(g.at))] }
+func (g *groups) has(r *csvRows) bool { return g.values[encoder.Canonical(r.field(g.at))] }
 
 // splitGroups reads the group column and returns the groups of a split. They depend on the set of
 // values and on the seeds, not on the order of the rows.
@@ -44,7 +45,7 @@ func (o *CSV) splitGroups(ctx context.Context, e *env, s split, wanted []shard.C
 		if err != nil {
 			return nil, err
 		}
-		if value := plainWord(rows.field(at)); !all[value] {
+		if value := encoder.Canonical(rows.field(at)); !all[value] {
 			all[strings.Clone(value)] = true
 		}
 	}

@@ -98,9 +98,9 @@ func open(tb testing.TB, spec Spec, root string, m *shard.Manifest, cache string
 func all(tb testing.TB, set *Set) *nn.Batch {
 	tb.Helper()
 	n := int(set.m.Records)
-	b := newBatch(set.m, n, 1)
-	resize(b, set.m, n)
 	r := set.newReader()
+	b := r.newBatch(n, 1)
+	r.resize(b, n)
 	for i := range n {
 		if err := r.read(b, i, int64(i)); err != nil {
 			tb.Fatal(err)

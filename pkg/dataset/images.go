@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -94,7 +95,7 @@ func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 		return nil, o.noFiles(ctx, e, s)
 	}
 	dims := []int{o.channelCount(), o.Height, o.Width}
-	m.Fit.Classes, m.Fit.Decoder = sortedWords(classes), cmp.Or(o.Decoder, newestDecoder)
+	m.Fit.Classes, m.Fit.Decoder = encoder.Sorted(classes), cmp.Or(o.Decoder, newestDecoder)
 	m.Input = shard.Input{Shape: dims, Target: shard.Target{Kind: shard.Class, Classes: len(classes)}}
 	m.Planes = []shard.Plane{
 		{Role: shard.RoleX, Type: shard.U8, Count: product(dims)},
@@ -162,7 +163,7 @@ func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f
 			r.Err = file.bad(s, errBroken, "%v", err)
 		} else {
 			s.seen.picture(p)
-			o.shape(out, p)
+			o.encoder().Encode(out, p)
 			binary.LittleEndian.PutUint16(class, uint16(max(i, 0)))
 		}
 		return f(&r)
@@ -201,40 +202,6 @@ func (o *Images) rules() imagefile.Rules {
 	return r
 }
 
-// shape writes a picture of any size as (channels, height, width) into out.
-func (o *Images) shape(out []byte, p *imagefile.Picture) {
-	rgb, w, h := p.RGB, p.Width, p.Height
-	x0, y0, x1, y1 := 0, 0, w, h
-	if !o.Stretch {
-		x0, y0, x1, y1 = middle(w, h, o.Width, o.Height)
-	}
-	size := o.Width * o.Height
-	if o.Grey {
-		grey(rgb[0], rgb[1], rgb[2])
-		rgb = [3][]byte{rgb[0]}
-	}
-	for c := range o.channelCount() {
-		resize := resizer{src: rgb[c], stride: w, x0: x0, y0: y0, w: x1 - x0, h: y1 - y0}
-		resize.to(out[c*size:(c+1)*size], o.Width, o.Height)
-	}
-}
-
-// middle returns the largest box in the middle of w x h with the proportions of
-// tw x th.
-func middle(w, h, tw, th int) (x0, y0, x1, y1 int) {
-	bw, bh := w, h
-	if w*th > h*tw {
-		bw = max(1, (h*tw+th/2)/th)
-	} else {
-		bh = max(1, (w*th+tw/2)/tw)
-	}
-	x0, y0 = (w-bw)/2, (h-bh)/2
-	return x0, y0, x0 + bw, y0 + bh
-}
-
-// grey puts the brightness into r, by the weights of BT.601.
-func grey(r, g, b []byte) {
-	for i := range r {
-		r[i] = byte((19595*uint32(r[i]) + 38470*uint32(g[i]) + 7471*uint32(b[i]) + 1<<15) >> 16)
-	}
+func (o *Images) encoder() encoder.Image {
+	return encoder.Image{Channels: o.channelCount(), Height: o.Height, Width: o.Width, Stretch: o.Stretch}
 }

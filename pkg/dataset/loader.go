@@ -56,7 +56,7 @@ func (s *Set) Loader(ctx context.Context, dealer *shard.Dealer, lanes []int, epo
 	}
 	rows := dealer.MaxLaneCount() * len(lanes)
 	for range cap(l.free) {
-		b := newBatch(s.m, rows, len(lanes))
+		b := f.reader.newBatch(rows, len(lanes))
 		s.augment.extend(b)
 		l.free <- b
 	}
@@ -150,7 +150,7 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 		b.Records = append(b.Records, f.ids...)
 		b.Rows = append(b.Rows, len(b.Records))
 	}
-	resize(b, f.reader.set.m, len(b.Records))
+	f.reader.resize(b, len(b.Records))
 	for row, id := range b.Records {
 		if err := f.reader.read(b, row, id); err != nil {
 			return fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, err)

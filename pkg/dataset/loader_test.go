@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"go.uber.org/goleak"
+
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -347,7 +348,7 @@ func TestReusedTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	set := open(t, spec, root, m, cache)
-	err = set.newReader().read(newBatch(m, 1, 1), 0, 7)
+	err = set.newReader().read(newBatcher(m).newBatch(1, 1), 0, 7)
 	if err == nil || !strings.Contains(err.Error(), file) {
 		t.Errorf("a damaged table: %v, want an error that names %s", err, file)
 	}

@@ -1,8 +1,7 @@
 package dataset
 
 import (
-	"math"
-
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -62,36 +61,7 @@ func (o Pixels) channels(t *table, dims []int) ([]shard.Column, error) {
 	if !o.Normalise {
 		return cols, nil
 	}
-	return cols, measure(t, product(dims)/n, cols)
-}
-
-// measure sets Shift and Scale to the mean and the deviation of each channel of
-// size pixels. The sums are of integers, so they are exact.
-func measure(t *table, size int, cols []shard.Column) error {
-	counts := make([][256]uint64, len(cols))
-	stride := int(t.planes[0].stride)
-	err := t.planes[0].scan(t.records, func(_ int64, b []byte) {
-		for ; len(b) >= stride; b = b[stride:] {
-			for c := range counts {
-				for _, v := range b[c*size : (c+1)*size] {
-					counts[c][v]++
-				}
-			}
-		}
+	return cols, encoder.FitChannels(cols, product(dims)/n, func(f func([]byte)) error {
+		return t.planes[0].scan(t.records, func(_ int64, b []byte) { f(b) })
 	})
-	for c := range cols {
-		var n, sum, squares uint64
-		for v, k := range counts[c] {
-			n += k
-			sum += k * uint64(v)
-			squares += k * uint64(v*v)
-		}
-		mean := float64(sum) / float64(max(n, 1))
-		variance := float64(squares)/float64(max(n, 1)) - float64(mean*mean)
-		cols[c].Shift, cols[c].Scale = mean, math.Sqrt(max(variance, 0))
-		if cols[c].Scale < 1e-6 { // one colour only
-			cols[c].Scale = 1
-		}
-	}
-	return err
 }

@@ -4,6 +4,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -85,7 +86,7 @@ func (c *csvCoder) empty(row []byte) {
 	clear(row)
 	for _, col := range c.inputs {
 		if col.Fill != nil {
-			putFloat(row, code(*col.Fill, col.Column))
+			col.Encode(row[:0], encoder.Value{Number: *col.Fill})
 		}
 		row = row[4*col.width:]
 	}

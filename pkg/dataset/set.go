@@ -65,18 +65,20 @@ func newChecks(m *shard.Manifest) *checks {
 
 // reader reads records of a set into batches. It is used by one goroutine.
 type reader struct {
-	set     *Set
-	decodes []decode
+	set *Set
+	*batcher
 	scratch []byte // one record of the largest plane
 	bulk    []byte // for checksums
 }
 
 func (s *Set) newReader() *reader {
-	r := &reader{set: s}
+	r := &reader{set: s, batcher: newBatcher(s.m)}
 	var most int
 	for _, p := range s.m.Planes {
-		r.decodes = append(r.decodes, newDecode(s.m, p))
-		most = max(most, p.Bytes())
+		if p.Variable {
+			p.Count = p.Longest
+		}
+		most = max(most, p.Bytes(), shard.IndexBytes)
 	}
 	r.scratch = make([]byte, most)
 	return r
@@ -91,7 +93,7 @@ func (r *reader) read(b *nn.Batch, row int, id int64) error {
 		return err
 	}
 	for i := range r.decodes {
-		raw, err := r.set.t.planes[i].view(r.scratch, id, 1)
+		raw, err := r.set.t.planes[i].record(r.scratch, id)
 		if err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ type Stream struct {
 	Keep []string
 
 	m       *shard.Manifest
-	decodes []decode
+	batcher *batcher
 	each    each
 }
 
@@ -118,11 +118,7 @@ func spool(ctx context.Context, r io.Reader) (string, error) {
 type each = func(ctx context.Context, keep []string, f func(*Record) error) error
 
 func newStream(m *shard.Manifest, records each) *Stream {
-	s := &Stream{m: m, each: records}
-	for _, p := range m.Planes {
-		s.decodes = append(s.decodes, newDecode(m, p))
-	}
-	return s
+	return &Stream{m: m, batcher: newBatcher(m), each: records}
 }
 
 func fromFiles(spec Spec, root string, from split, m *shard.Manifest) each {
@@ -140,14 +136,14 @@ func (s *Stream) Each(ctx context.Context, f func(*Record) error) error {
 
 // NewBatch returns a batch with room for rows records.
 func (s *Stream) NewBatch(rows int) *nn.Batch {
-	b := newBatch(s.m, rows, 1)
+	b := s.batcher.newBatch(rows, 1)
 	b.Lanes, b.Rows = append(b.Lanes, 0), append(b.Rows, 0, 0)
 	return b
 }
 
-// Put decodes a record into a row of a batch of NewBatch.
+// Put decodes a record into a row of a batch of NewBatch. Rows must be put in order, from 0.
 func (s *Stream) Put(b *nn.Batch, row int, r *Record) {
-	for i, decode := range s.decodes {
+	for i, decode := range s.batcher.decodes {
 		decode(b, row, r.planes[i])
 	}
 }

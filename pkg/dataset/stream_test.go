@@ -32,7 +32,7 @@ func streamed(t *testing.T, s *Stream) (lines []string, b *nn.Batch) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	resize(b, s.m, rows)
+	newBatcher(s.m).resize(b, rows)
 	return lines, b
 }
 

@@ -83,8 +83,9 @@ type PartColumn struct {
 	// Type is number, category, id, text or ignore, which is also that of columns without
 	// a name and of those that the training set lacks.
 	Type string `json:"type"`
-	// Role is target or weight, or "" for others.
+	// Role is target, weight or mask, or "" for others. Input is the named input that has the column.
 	Role    string `json:"role,omitempty"`
+	Input   string `json:"input,omitempty"`
 	Missing int64  `json:"missing"`
 	// Low, High, Mean and Deviation are those of the numbers, nil without any. Unit is what
 	// stands beside them, Decimal what is before their decimals: ".", "," or "none".

@@ -2,11 +2,15 @@ package dataset
 
 import (
 	"bufio"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
@@ -50,6 +54,42 @@ type tablePlane struct {
 	base   int64
 	remove string // the file to remove when the table is closed, or ""
 	kept   string // the file that later runs use again, or ""
+
+	// A column of variable length is an index into values, which holds the bytes of all records.
+	values  *tablePlane
+	size    int64 // bytes of values
+	longest int   // bytes of the longest record, if the table was filled
+}
+
+// record returns the bytes of record i, as view does.
+func (p *tablePlane) record(scratch []byte, i int64) ([]byte, error) {
+	b, err := p.view(scratch, i, 1)
+	if err != nil || p.values == nil {
+		return b, err
+	}
+	begin, end := p.span(b)
+	if end-begin > int64(len(scratch)) && p.values.f != nil {
+		return nil, &Error{File: p.name, Record: i, HasRecord: true, Msg: "is longer than the manifest allows; restore the file or submit the job again"}
+	}
+	return p.values.view(scratch, begin, end-begin)
+}
+
+// span returns the range of values that entries of an index cover. It is within bounds even if
+// the index is damaged, which the checksum reveals.
+func (p *tablePlane) span(entries []byte) (begin, end int64) {
+	last := min(binary.LittleEndian.Uint64(entries[len(entries)-8:]), uint64(p.size))
+	return int64(min(binary.LittleEndian.Uint64(entries), last)), int64(last)
+}
+
+// files returns the columns, and the values of those of variable length.
+func (t *table) files() []tablePlane {
+	all := slices.Clone(t.planes)
+	for _, p := range t.planes {
+		if p.values != nil {
+			all = append(all, *p.values)
+		}
+	}
+	return all
 }
 
 // view returns the bytes of n records from first. It reads into scratch, which
@@ -72,7 +112,7 @@ func (p *tablePlane) view(scratch []byte, first, n int64) ([]byte, error) {
 // Close closes the table's files, and removes those that are not kept.
 func (t *table) Close() error {
 	var errs []error
-	for _, p := range t.planes {
+	for _, p := range t.files() {
 		if p.f != nil {
 			errs = append(errs, p.f.Close())
 		}
@@ -86,7 +126,7 @@ func (t *table) Close() error {
 // forget removes what later runs would use again, and reports whether anything was.
 func (t *table) forget() bool {
 	kept := false
-	for _, p := range t.planes {
+	for _, p := range t.files() {
 		kept = kept || p.kept != "" && os.Remove(p.kept) == nil
 	}
 	return kept
@@ -103,10 +143,38 @@ type sink struct {
 	f      *os.File
 	w      *bufio.Writer
 	n      int64
+
+	values  *sink // of a column of variable length
+	longest int
 }
 
 func (e *env) newSink(name string, number int, p shard.Plane) *sink {
-	return &sink{env: e, name: name, number: number, stride: int64(p.Bytes())}
+	s := &sink{env: e, name: name, number: number, stride: int64(p.Bytes())}
+	if p.Variable {
+		s.stride, s.values = shard.IndexBytes, &sink{env: e, name: name, number: valuesOf(number), stride: 1}
+	}
+	return s
+}
+
+// valuesOf returns the number of the file with the values of a variable column.
+func valuesOf(column int) int { return -1 - column }
+
+// put takes the next record.
+func (s *sink) put(b []byte) error {
+	if s.values != nil {
+		var entry [shard.IndexBytes]byte
+		binary.LittleEndian.PutUint64(entry[:], uint64(s.values.n))
+		binary.LittleEndian.PutUint64(entry[8:], uint64(s.values.n)+uint64(len(b)))
+		if _, err := s.values.Write(b); err != nil {
+			return err
+		}
+		s.longest, b = max(s.longest, len(b)), entry[:]
+	}
+	if int64(len(b)) != s.stride {
+		return fmt.Errorf("data set: plane %d of %s has %d bytes a record, the manifest says %d", s.number, s.name, len(b), s.stride)
+	}
+	_, err := s.Write(b)
+	return err
 }
 
 // Write takes the next bytes of the plane.
@@ -183,6 +251,9 @@ func (s *sink) finish() (tablePlane, error) {
 
 // drop throws an unfinished plane away.
 func (s *sink) drop() {
+	if s.values != nil {
+		s.values.drop()
+	}
 	if s.f != nil {
 		_ = s.f.Close() // nobody will read it
 		_ = os.Remove(s.f.Name())
@@ -223,19 +294,29 @@ func (e *env) kept(number int, size int64) bool {
 
 // reuse opens the table that an earlier run kept for m, or returns nil.
 func (e *env) reuse(m *shard.Manifest) *table {
+	complete := true
+	open := func(number int, stride, n int64) tablePlane {
+		p := tablePlane{name: e.tableFile(number), stride: stride, kept: e.tableFile(number)}
+		if complete = complete && e.kept(number, stride*n); complete {
+			var err error
+			p.f, err = os.Open(p.kept)
+			complete = err == nil
+		}
+		return p
+	}
 	t := &table{records: m.Records}
 	for i, p := range m.Planes {
-		stride := int64(p.Bytes())
-		if !e.kept(i, stride*m.Records) {
-			break
+		if !p.Variable {
+			t.planes = append(t.planes, open(i, int64(p.Bytes()), m.Records))
+			continue
 		}
-		f, err := os.Open(e.tableFile(i))
-		if err != nil {
-			break
-		}
-		t.planes = append(t.planes, tablePlane{name: e.tableFile(i), stride: stride, f: f, kept: e.tableFile(i)})
+		index := open(i, shard.IndexBytes, m.Records)
+		index.size = p.Total * int64(p.Type.Size())
+		values := open(valuesOf(i), 1, index.size)
+		index.values = &values
+		t.planes = append(t.planes, index)
 	}
-	if len(t.planes) < len(m.Planes) {
+	if !complete {
 		_ = t.Close() // opened for reading only
 		return nil
 	}
@@ -256,10 +337,7 @@ func (e *env) fill(name string, m *shard.Manifest, produce func(put func(planes 
 			return fmt.Errorf("data set: %s makes %d planes, the manifest has %d", name, len(planes), len(sinks))
 		}
 		for i, b := range planes {
-			if int64(len(b)) != sinks[i].stride {
-				return fmt.Errorf("data set: plane %d of %s has %d bytes a record, the manifest says %d", i, name, len(b), sinks[i].stride)
-			}
-			if _, err := sinks[i].Write(b); err != nil {
+			if err := sinks[i].put(b); err != nil {
 				return err
 			}
 		}
@@ -274,6 +352,57 @@ func (e *env) fill(name string, m *shard.Manifest, produce func(put func(planes 
 			return nil, errors.Join(err, t.Close())
 		}
 		t.planes = append(t.planes, p)
+		if s.values != nil {
+			values, err := s.values.finish()
+			if err != nil {
+				return nil, errors.Join(err, t.Close())
+			}
+			last := &t.planes[len(t.planes)-1]
+			last.values, last.size, last.longest = &values, s.values.n, s.longest
+		}
 	}
 	return t, nil
+}
+
+// checksumRun is the number of bytes of a shard that are read at a time.
+const checksumRun = 1 << 18
+
+// checksum returns the hex SHA-256 of a shard's records, and the scratch space it used. It covers
+// each column in turn; of one with variable length first the index, then the values.
+func (t *table) checksum(s shard.Shard, scratch []byte) (string, []byte, error) {
+	h := sha256.New()
+	hash := func(p *tablePlane, first, end int64, seen func([]byte)) error {
+		run := max(checksumRun/p.stride, 1)
+		if need := run * p.stride; p.f != nil && int64(len(scratch)) < need {
+			scratch = make([]byte, need)
+		}
+		for ; first < end; first += run {
+			b, err := p.view(scratch, first, min(run, end-first))
+			if err != nil {
+				return err
+			}
+			h.Write(b)
+			seen(b)
+		}
+		return nil
+	}
+	for i := range t.planes {
+		p := &t.planes[i]
+		begin, end := p.size, int64(0)
+		err := hash(p, s.First, s.First+s.Records, func(b []byte) {
+			if p.values != nil {
+				from, to := p.span(b)
+				begin, end = min(begin, from), max(end, to)
+			} else if t.watch != nil {
+				t.watch(i, b)
+			}
+		})
+		if err == nil && p.values != nil {
+			err = hash(p.values, begin, end, func([]byte) {})
+		}
+		if err != nil {
+			return "", scratch, err
+		}
+	}
+	return hex.EncodeToString(h.Sum(nil)), scratch, nil
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -39,17 +40,17 @@ func textFormat() format {
 
 func (o *Text) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
 	t := o.Tokens.withDefaults("char", 128)
-	c := &counter{tokens: t}
+	fitter := t.fitter()
 	err := o.scan(ctx, e, s, t, func(run string, src *source) error {
-		if err := c.add(run); err != nil {
-			return src.bad("%v", err)
+		if fitter.Add(encoder.Value{Text: run}) != nil {
+			return src.bad("has more than %d different tokens; set tokens: char", encoder.MaxDistinctTokens)
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	m.Fit.Vocabulary, m.Fit.Tokenizer = c.vocabulary(), t.Version
+	fitter.Fit(nil, &m.Fit)
 	n := len(m.Fit.Vocabulary)
 	shape := []int{t.Length}
 	m.Input = shard.Input{Shape: shape, Tokens: n, Target: shard.Target{Kind: shard.Class, Classes: n, Shape: shape}}
@@ -74,8 +75,8 @@ func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*t
 	if stride == 0 {
 		stride = t.Length
 	}
-	enc := newEncoder(t, m.Fit)
-	t = enc.tokens
+	t = t.of(m.Fit)
+	vocabulary := t.vocabulary(m.Fit)
 	size := m.Planes[0].Type.Size()
 	var window []byte // coded tokens from the beginning of the next record
 	skip := 0         // tokens to leave out before it
@@ -86,8 +87,8 @@ func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*t
 	filled, err := e.fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
 		return o.scan(ctx, e, s, t, func(run string, _ *source) error {
 			var err error
-			t.each(run, func(tok string) bool {
-				token := enc.token(tok)
+			vocabulary.Each(run, func(tok string) bool {
+				token := vocabulary.ID(tok)
 				counts[token]++
 				if skip > 0 {
 					skip--
@@ -116,7 +117,7 @@ func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*t
 
 // describeText describes a running text by how often it has each token.
 func describeText(vocabulary []string, counts []int64) *PartText {
-	t := &PartText{Texts: 1, Unknown: counts[tokenUnknown], Words: frequent(vocabulary[FirstText:], counts[FirstText:])}
+	t := &PartText{Texts: 1, Unknown: counts[encoder.UnknownToken], Words: frequent(vocabulary[FirstText:], counts[FirstText:])}
 	for _, n := range counts {
 		t.Tokens += n
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 )
 
 // textRun is the least number of bytes of text that are cut into tokens at a time.
@@ -60,7 +61,7 @@ func (o *Text) text(ctx context.Context, src *source, t Tokens, training bool) (
 	switch {
 	case err != nil:
 		return nil, err
-	case t.Version == firstTokens:
+	case t.Version == encoder.FirstSplitter:
 		return text.Reader, nil
 	}
 	return bufio.NewReaderSize(norm.NFC.Reader(textfile.Lines(text)), textRun), nil

@@ -16,7 +16,7 @@ func Tidy(cacheDir string, limit int64, now time.Time, inUse ...*Set) error {
 	var errs []error
 	used := map[string]bool{}
 	for _, s := range inUse {
-		for _, p := range s.t.planes {
+		for _, p := range s.t.files() {
 			if used[p.kept] = true; p.kept != "" {
 				errs = append(errs, os.Chtimes(p.kept, now, now))
 			}

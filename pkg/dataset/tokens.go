@@ -1,13 +1,7 @@
 package dataset
 
 import (
-	"cmp"
-	"fmt"
-	"slices"
-	"strings"
-	"unicode"
-	"unicode/utf8"
-
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -28,27 +22,18 @@ type Tokens struct {
 	Version int
 }
 
-// The tokens of every vocabulary that stand for no text.
-const (
-	tokenPad     = 0
-	tokenUnknown = 1
-)
-
-// The bounds of a vocabulary: it travels in the manifest.
-const (
-	mostVocabulary = 100_000
-	mostCounted    = 4_000_000
-)
+// maxVocabulary bounds a vocabulary: it travels in the manifest.
+const maxVocabulary = 100_000
 
 // tokenFields returns the fields of the formats that read text.
 func tokenFields(by string, length int) []nn.Field {
 	return []nn.Field{
 		{Name: "tokens", Type: nn.TypeText, Default: by, Values: []string{"word", "char"}, Summary: "tokenizes text into words or characters"},
 		{Name: "lower", Type: nn.TypeBoolean, Default: by == "word", Summary: "converts text to lower case first"},
-		{Name: "vocabulary", Type: nn.TypeInteger, Default: 10_000, Min: bound(3), Max: bound(mostVocabulary),
+		{Name: "vocabulary", Type: nn.TypeInteger, Default: 10_000, Min: bound(3), Max: bound(maxVocabulary),
 			Summary: "size of the vocabulary: the most frequent tokens of the training text; token 0 is padding, 1 any other word"},
-		{Name: "length", Type: nn.TypeInteger, Default: length, Min: bound(1), Max: bound(1 << 16), Summary: "number of tokens per record; longer texts are truncated, shorter ones padded"},
-		{Name: "tokenizer", Type: nn.TypeInteger, Default: newestTokens, Min: bound(firstTokens), Max: bound(newestTokens),
+		{Name: "length", Type: nn.TypeInteger, Default: length, Min: bound(1), Max: bound(1 << 16), Summary: "maximum number of tokens per text; longer texts are truncated. Shorter ones are padded, unless the job names its `inputs`"},
+		{Name: "tokenizer", Type: nn.TypeInteger, Default: encoder.NewestSplitter, Min: bound(encoder.FirstSplitter), Max: bound(encoder.NewestSplitter),
 			Summary: "version of the tokenizer. 2: accents, vowel signs and typographic apostrophes are parts of words, an emoji is one token; " +
 				"1: as in the first version"},
 	}
@@ -70,14 +55,14 @@ func (t Tokens) withDefaults(by string, length int) Tokens {
 		t.Length = length
 	}
 	if t.Version == 0 {
-		t.Version = newestTokens
+		t.Version = encoder.NewestSplitter
 	}
 	return t
 }
 
 // of returns t with the version of the rules that the training text was cut by.
 func (t Tokens) of(fit shard.Fit) Tokens {
-	t.Version = max(fit.Tokenizer, firstTokens)
+	t.Version = max(fit.Tokenizer, encoder.FirstSplitter)
 	return t
 }
 
@@ -99,103 +84,23 @@ func (s Spec) As(fit shard.Fit) Spec {
 	return s
 }
 
-// each calls f with the tokens of s, until f returns false.
-func (t Tokens) each(s string, f func(token string) bool) {
-	if t.Lower {
-		s = strings.ToLower(s)
-	}
-	if t.Version != firstTokens {
-		s = tidyText(s)
-	}
-	for s != "" {
-		n := t.first(s)
-		if tok := s[:n]; (t.By == "char" || strings.TrimSpace(tok) != "") && !f(tok) {
-			return
-		}
-		s = s[n:]
-	}
-}
-
-// first returns the length of the first token of s.
-func (t Tokens) first(s string) int {
-	if t.Version != firstTokens {
-		if n := word(s); n > 0 && t.By != "char" {
-			return n
-		}
-		return character(s)
-	}
-	r, n := utf8.DecodeRuneInString(s)
-	if t.By == "char" || !inWord(r) {
-		return n
-	}
-	if i := strings.IndexFunc(s, func(r rune) bool { return !inWord(r) }); i > 0 {
-		return i
-	}
-	return len(s)
-}
-
-func inWord(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '\'' }
-
-// counter counts the tokens of the training text.
-type counter struct {
-	tokens Tokens
-	count  map[string]int64
-}
-
-// add counts the tokens of s.
-func (c *counter) add(s string) error {
-	if c.count == nil {
-		c.count = map[string]int64{}
-	}
-	c.tokens.each(s, func(tok string) bool {
-		if _, known := c.count[tok]; !known {
-			tok = strings.Clone(tok)
-		}
-		c.count[tok]++
-		return len(c.count) <= mostCounted
-	})
-	if len(c.count) > mostCounted {
-		return fmt.Errorf("has more than %d different tokens; set tokens: char", mostCounted)
-	}
-	return nil
-}
-
-// vocabulary returns the tokens by frequency, then by letter.
-func (c *counter) vocabulary() []string {
-	words := sortedKeys(c.count)
-	slices.SortStableFunc(words, func(a, b string) int { return cmp.Compare(c.count[b], c.count[a]) })
-	words = words[:min(len(words), c.tokens.Vocabulary-2)]
-	return append([]string{"<pad>", "<unknown>"}, words...)
-}
-
-// encoder turns text into tokens.
-type encoder struct {
-	tokens Tokens
-	number map[string]int32
-}
-
-func newEncoder(t Tokens, fit shard.Fit) *encoder {
-	e := &encoder{tokens: t.of(fit), number: make(map[string]int32, len(fit.Vocabulary))}
-	for i, w := range fit.Vocabulary {
-		if i > tokenUnknown {
-			e.number[w] = int32(i)
-		}
-	}
-	return e
-}
-
-// token returns the number of a token.
-func (e *encoder) token(tok string) int32 {
-	if n, ok := e.number[tok]; ok {
-		return n
-	}
-	return tokenUnknown
-}
-
 // tokenType returns the type that holds a vocabulary of n.
 func tokenType(n int) shard.Type {
 	if n <= 1<<16 {
 		return shard.U16
 	}
 	return shard.I32
+}
+
+func (t Tokens) splitter() encoder.Splitter {
+	return encoder.Splitter{Chars: t.By == "char", Lower: t.Lower, Version: t.Version}
+}
+
+func (t Tokens) fitter() *encoder.TextFitter {
+	return &encoder.TextFitter{Splitter: t.splitter(), Size: t.Vocabulary}
+}
+
+// vocabulary returns the tokenizer that was fitted to the training text.
+func (t Tokens) vocabulary(fit shard.Fit) *encoder.Vocabulary {
+	return encoder.NewVocabulary(t.of(fit).splitter(), fit.Vocabulary)
 }

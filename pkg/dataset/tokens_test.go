@@ -12,6 +12,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -19,13 +20,13 @@ import (
 // cut returns the tokens of a text.
 func cut(t Tokens, text string) string {
 	var got []string
-	t.each(text, func(tok string) bool { got = append(got, tok); return true })
+	t.splitter().Each(text, func(tok string) bool { got = append(got, tok); return true })
 	return strings.Join(got, "|")
 }
 
 func TestTokens(t *testing.T) {
 	words, chars, lower := Tokens{By: "word"}, Tokens{By: "char"}, Tokens{By: "word", Lower: true}
-	first := Tokens{By: "word", Version: firstTokens}
+	first := Tokens{By: "word", Version: encoder.FirstSplitter}
 	for _, c := range []struct {
 		tokens Tokens
 		text   string
@@ -62,9 +63,9 @@ func TestTokensOfTheFirstVersion(t *testing.T) {
 		for i := range text {
 			text[i] = byte(random.IntN(128))
 		}
-		old := Tokens{By: []string{"word", "char"}[random.IntN(2)], Lower: random.IntN(2) == 0, Version: firstTokens}
+		old := Tokens{By: []string{"word", "char"}[random.IntN(2)], Lower: random.IntN(2) == 0, Version: encoder.FirstSplitter}
 		now := old
-		now.Version = newestTokens
+		now.Version = encoder.NewestSplitter
 		if was, is := cut(old, string(text)), cut(now, string(text)); was != is {
 			t.Fatalf("%q was cut into %q, now into %q", text, was, is)
 		}
@@ -229,7 +230,7 @@ func TestTextAsSaved(t *testing.T) {
 		t.Errorf("tokenizer %d in the fit, want 1", m.Fit.Tokenizer)
 	}
 	m.Fit.Tokenizer = 0 // as the first version left it
-	spec.Options.(*Text).Version = newestTokens
+	spec.Options.(*Text).Version = encoder.NewestSplitter
 	if got := decoded(m, all(t, open(t, spec, root, m, "")).Classes); got != "\r \n b \r \n" {
 		t.Errorf("read by the first rules: %q", got)
 	}

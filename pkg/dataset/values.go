@@ -169,7 +169,7 @@ func (o *CSV) write(v any) (string, error) {
 func (o *Images) values(m *shard.Manifest) (valueEncoder, error) {
 	o = o.of(m.Fit)
 	return pictureValues(m, func(out []byte, img image.Image) error {
-		o.shape(out, imagefile.Of(img, o.rules()))
+		o.encoder().Encode(out, imagefile.Of(img, o.rules()))
 		return nil
 	}), nil
 }
@@ -182,7 +182,7 @@ func (o *IDX) values(m *shard.Manifest) (valueEncoder, error) {
 			return fmt.Errorf("is a picture of %d x %d pixels, but the model reads records of shape %s", size.Y, size.X, shape(dims))
 		}
 		pixels := &Images{Height: dims[1], Width: dims[2], Grey: dims[0] == 1}
-		pixels.shape(out, imagefile.Of(img, pixels.rules()))
+		pixels.encoder().Encode(out, imagefile.Of(img, pixels.rules()))
 		return nil
 	}), nil
 }

@@ -28,7 +28,7 @@ func (s *Summary) conclude(spec Spec, m *shard.Manifest) {
 	}
 	s.warnDropped(spec)
 	splitFolders := s.warnSplitFolders(spec)
-	s.warnText(product(m.Input.Shape))
+	s.warnText(m.Planes[max(slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Variable }), 0)].Count)
 	s.warnClasses()
 	s.warnFew()
 	for name, p := range s.Parts() {

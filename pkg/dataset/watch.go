@@ -14,7 +14,7 @@ func (p *Part) watch(t *table, m *shard.Manifest) {
 	if d := m.Input.Shape; m.Format == idxFormat().Name && len(d) == 3 {
 		p.Pictures = &PartPictures{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}} // all are alike
 	}
-	class := slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleClass && p.Count == 1 })
+	class := slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleClass && p.Count == 1 && p.Name == "" })
 	if class >= 0 && len(m.Input.Target.Shape) == 0 {
 		p.Classes = make([]Count, m.Input.Target.Classes)
 		for c := range p.Classes {
@@ -27,7 +27,7 @@ func (p *Part) watch(t *table, m *shard.Manifest) {
 	t.watch = func(plane int, b []byte) {
 		size := int(t.planes[plane].stride)
 		switch {
-		case plane == 0:
+		case plane == 0 && len(m.Input.Features) == 0: // CSV.each adds named inputs
 			for ; len(b) >= size; b = b[size:] {
 				p.inputs.add(fingerprint(b[:size]))
 			}

@@ -113,13 +113,26 @@ func (d *decoder) data() dataset.Spec {
 		return dataset.Spec{}
 	}
 	const field = "normalise_target"
-	if given := section.Fields[field]; given == nil && d.Node("loss").Kind == "binary_cross_entropy" && dataset.Has(section.Kind, field) {
-		section.Fields = maps.Clone(section.Fields) // probabilities stay as they are
+	automatic := section.Fields[field] == nil && dataset.Has(section.Kind, field)
+	if automatic && needsProbabilities(d.Node("loss")) {
+		section.Fields = maps.Clone(section.Fields)
 		section.Fields[field] = "none"
 	}
 	spec, err := dataset.NewSpec(section)
+	if err == nil {
+		var outputs []dataset.Output
+		for _, o := range d.Mappings("outputs") {
+			outputs = append(outputs, dataset.Output{Target: o.Text("target"), Mask: o.Text("mask"), Unscaled: automatic && needsProbabilities(o.Node("loss"))})
+		}
+		spec, err = spec.WithOutputs(outputs)
+	}
 	explain(err, d.root, d.problems)
 	return spec
+}
+
+// needsProbabilities reports whether the numeric targets of a loss must not be normalized.
+func needsProbabilities(loss nn.Node) bool {
+	return loss.Kind == "binary_cross_entropy" || loss.Kind == "kl_divergence"
 }
 
 func (d *decoder) outputs() []nn.Output {

@@ -56,9 +56,10 @@ func Schema() []nn.Field {
 func outputFields() []nn.Field {
 	return []nn.Field{
 		{Name: "from", Type: nn.TypeText, Required: true, Summary: "the name of the layer that predicts the target"},
-		{Name: "target", Type: nn.TypeText, Summary: "the target to predict, if the data has several"},
+		{Name: "target", Type: nn.TypeText, Summary: "the column of `data.target` to predict, if there are several"},
 		{Name: "loss", Type: nn.TypeLoss, Required: true, Summary: "compares the layer's output with the target"},
 		{Name: "weight", Type: nn.TypeNumber, Default: 1.0, Above: bound(0), Summary: "multiplies the mean loss"},
+		{Name: "mask", Type: nn.TypeText, Summary: "a column with the weight of the target in each row; 0 leaves it out of this output's loss and metrics, as a missing target does"},
 		{Name: "metrics", Type: nn.TypeMetrics, Summary: "reported under the layer's name, as in `rating/rmse`"},
 	}
 }

@@ -46,6 +46,12 @@ func (a Args) Texts(name string) []string { v, _ := a[name].([]string); return v
 // Map returns a map field.
 func (a Args) Map(name string) map[string]string { v, _ := a[name].(map[string]string); return v }
 
+// TextsMap returns a field of TypeTextsMap.
+func (a Args) TextsMap(name string) map[string][]string {
+	v, _ := a[name].(map[string][]string)
+	return v
+}
+
 // Mapping returns the fields of a mapping, nil if it is not given.
 func (a Args) Mapping(name string) Args { v, _ := a[name].(Args); return v }
 

@@ -131,6 +131,8 @@ func (c *checker) value(path string, v any, f Field) any {
 		return list[float64](c, path, v, f)
 	case TypeMap:
 		return byName[string](c, path, v, f)
+	case TypeTextsMap:
+		return c.textsMap(path, v, f)
 	case TypeMapping:
 		return c.parts(path, v, f)
 	case TypeMappings:
@@ -220,6 +222,19 @@ func byName[T any](c *checker, path string, v any, f Field) any {
 		} else {
 			c.mismatch(joinPath(path, key), m[key], f, Field.expectedOne)
 		}
+	}
+	return out
+}
+
+// textsMap reads a mapping from names to one text or a list.
+func (c *checker) textsMap(path string, v any, f Field) any {
+	m, ok := v.(map[string]any)
+	if !ok {
+		return c.mismatch(path, v, f, Field.expected)
+	}
+	out := make(map[string][]string, len(m))
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		out[key], _ = list[string](c, joinPath(path, key), m[key], Field{Type: TypeTexts}).([]string)
 	}
 	return out
 }

@@ -14,13 +14,14 @@ const (
 	TypeNumber   = "number"
 	TypeBoolean  = "boolean"
 	TypeText     = "text"
-	TypeIntegers = "integers" // one integer or a list
-	TypeNumbers  = "numbers"  // one number or a list
-	TypeTexts    = "texts"    // one text or a list
-	TypeWeights  = "weights"  // a list of numbers, or a number for each name
-	TypeMap      = "map"      // a text for each key, whatever the keys are
-	TypeMapping  = "mapping"  // a mapping with the keys of Field.Fields
-	TypeMappings = "mappings" // a list of such mappings
+	TypeIntegers = "integers"     // one integer or a list
+	TypeNumbers  = "numbers"      // one number or a list
+	TypeTexts    = "texts"        // one text or a list
+	TypeWeights  = "weights"      // a list of numbers, or a number for each name
+	TypeMap      = "map"          // a text for each key, whatever the keys are
+	TypeTextsMap = "map of texts" // one text or a list for each key
+	TypeMapping  = "mapping"      // a mapping with the keys of Field.Fields
+	TypeMappings = "mappings"     // a list of such mappings
 
 	// Fields of these types name entries of the catalogue.
 	TypeFormat        = "format" // a mapping: the key format names the entry, the others are its fields
@@ -161,6 +162,8 @@ func (f Field) expected() string {
 		return "a list of numbers, or a mapping from names to " + f.expectedOne()
 	case TypeMap:
 		return "a mapping from names to " + f.expectedOne()
+	case TypeTextsMap:
+		return "a mapping from names to text, or to lists of texts"
 	case TypeMapping:
 		return expectedMapping(f.Fields)
 	case TypeMappings:

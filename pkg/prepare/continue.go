@@ -19,6 +19,9 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 		return nil
 	}
 	if spec.Start.Vocabulary != "" {
+		if len(m.Input.Features) > 0 {
+			return &weights.Error{Path: "start.vocabulary", Msg: "does not support named inputs; remove it, or remove data.inputs"}
+		}
 		if len(m.Fit.Vocabulary) == 0 {
 			return &weights.Error{Path: "start.vocabulary", Msg: "needs text, but the data has none; give a column the type text, or remove the field"}
 		}

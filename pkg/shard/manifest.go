@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 )
 
 // Version is the version of the manifest's format.
@@ -59,23 +58,35 @@ type Shard struct {
 	SHA256 string `json:"sha256"`
 }
 
-// Plane is a part of fixed size that every record has. Numbers are little-endian.
+// Plane is a stored column: a part that every record has. Numbers are little-endian.
 type Plane struct {
 	Role  Role `json:"role"`
 	Type  Type `json:"type"`
-	Count int  `json:"count"` // numbers per record
+	Count int  `json:"count"` // numbers per record; the maximum if the length is variable
+	// Name is that of one of Input.Features or Input.Targets, or "" for an unnamed input or target.
+	Name string `json:"name,omitempty"`
+	// Variable columns are stored without padding, behind an index of IndexBytes per record. Total
+	// counts the numbers of all records, Longest those of the longest.
+	Variable bool  `json:"variable,omitempty"`
+	Total    int64 `json:"total,omitempty"`
+	Longest  int   `json:"longest,omitempty"`
 }
+
+// IndexBytes is the size of an entry in the index of a variable column: the offsets, in bytes,
+// at which the record begins and ends, each a uint64.
+const IndexBytes = 16
 
 // Role says what a plane becomes in a batch.
 type Role string
 
-// These are the roles. A data set has at most one plane of each.
+// These are the roles. A data set has at most one column of each role and name.
 const (
 	RoleX      Role = "x"      // the input, numbers
 	RoleTokens Role = "tokens" // the input, integers for an embedding
 	RoleClass  Role = "class"  // the target, one or more classes
 	RoleY      Role = "y"      // the target, numbers
 	RoleWeight Role = "weight" // the weight of the record in the loss
+	RoleMask   Role = "mask"   // the weight of a named target in its loss; 0 if it is missing
 )
 
 // Type says how a number is stored.
@@ -102,7 +113,7 @@ func (t Type) Size() int {
 	return 0
 }
 
-// Bytes returns the size of the plane in one record.
+// Bytes returns the size of the column in one record; the maximum if it is variable.
 func (p Plane) Bytes() int { return p.Count * p.Type.Size() }
 
 // Input describes one record as a network sees it.
@@ -112,6 +123,20 @@ type Input struct {
 	// Tokens is the size of the vocabulary; 0 means that the input consists of numbers.
 	Tokens int    `json:"tokens,omitempty"`
 	Target Target `json:"target"`
+	// Features replace Shape and Tokens if the inputs are named, and Targets replace Target.
+	Features []Feature `json:"features,omitempty"`
+	Targets  []Target  `json:"targets,omitempty"`
+}
+
+// Feature is a named input.
+type Feature struct {
+	Name string `json:"name"`
+	// Columns names the columns of Fit.Columns that it encodes, in order.
+	Columns []string `json:"columns"`
+	// Shape and Tokens are as in Input. If Variable is set, Shape[0] is the maximum length.
+	Shape    []int `json:"shape"`
+	Tokens   int   `json:"tokens,omitempty"`
+	Variable bool  `json:"variable,omitempty"`
 }
 
 // Target describes what the network predicts.
@@ -121,6 +146,8 @@ type Target struct {
 	Classes int    `json:"classes,omitempty"`
 	// Shape is the shape of one record's target; it is empty for a single class.
 	Shape []int `json:"shape,omitempty"`
+	// Name identifies one of Input.Targets. It is the name of its column in Fit.Target.
+	Name string `json:"name,omitempty"`
 }
 
 // These are the kinds of targets.
@@ -129,104 +156,15 @@ const (
 	Value = "value"
 )
 
-// Fit holds what was learned from the training files before training. It is applied
-// unchanged to test files and to later predictions.
-type Fit struct {
-	// Columns describes the inputs in the order of the record: the columns of a
-	// table, or the channels of an image.
-	Columns []Column `json:"columns,omitempty"`
-	// Target describes a target of numbers: an output p of the network means p*Scale +
-	// Shift in the units of the file.
-	Target []Column `json:"target,omitempty"`
-	// Classes names the classes; class i is Classes[i].
-	Classes []string `json:"classes,omitempty"`
-	// Vocabulary lists the tokens; token i is Vocabulary[i].
-	Vocabulary []string `json:"vocabulary,omitempty"`
-	// Tokenizer is the version of the rules that cut text into tokens. 0 means 1: older
-	// fits have no version.
-	Tokenizer int `json:"tokenizer,omitempty"`
-	// Padded means that networks leave the padding of texts out. Older fits lack it, and their
-	// models keep counting the padding.
-	Padded bool `json:"padded,omitempty"`
-	// Decoder is the version of the rules that turn files into pictures; 0 is 1, of a fit that
-	// was made before there was another.
-	Decoder int `json:"decoder,omitempty"`
-	// Separator is the field separator of the training table if the job sets data.decimal,
-	// which describes files of that dialect. Otherwise it is "".
-	Separator string `json:"separator,omitempty"`
-	// Time describes the times of a series; nil if none are read.
-	Time *Time `json:"time,omitempty"`
-}
-
-// Time says how the rows of a series follow each other.
-type Time struct {
-	// Order is the order of day and month in the file, "dmy" or "mdy", or "" if it does
-	// not matter.
-	Order string `json:"order,omitempty"`
-	// Step is the distance between neighbouring rows, in seconds or in the unit of a
-	// column of numbers. 0 means that all rows are neighbours, whatever their times.
-	Step float64 `json:"step,omitempty"`
-	// Workdays means that Saturdays and Sundays do not count.
-	Workdays bool `json:"workdays,omitempty"`
-}
-
-// Column describes a number or category of a record. A number v of the file enters the
-// network as (v - Shift) / Scale.
-type Column struct {
-	Name  string  `json:"name"`
-	Type  string  `json:"type"` // "number", "category", "text" or "id"
-	Shift float64 `json:"shift,omitempty"`
-	Scale float64 `json:"scale,omitempty"`
-	// Fill replaces a missing number, in the units of the file. If it is nil, a missing
-	// number is an error.
-	Fill *float64 `json:"fill,omitempty"`
-	// Decimal is the decimal separator of the numbers in the file: ".", "," or "none" if
-	// all are whole, or "" if it is unknown. Unit is the text beside them, such as "%" or
-	// "€".
-	Decimal string `json:"decimal,omitempty"`
-	Unit    string `json:"unit,omitempty"`
-	// Low and High are the smallest and the largest number in the training set. Both
-	// are 0 if they are unknown.
-	Low  float64 `json:"low,omitempty"`
-	High float64 `json:"high,omitempty"`
-	// Categories lists the words of a category column, which has an input for each: word
-	// i sets input i to 1 and the others to 0.
-	Categories []string `json:"categories,omitempty"`
-}
-
-// Same reports whether records coded by f and by g mean the same to a network. How the
-// files write numbers does not matter.
-func (f Fit) Same(g Fit) bool {
-	a, err := json.Marshal(f.coded())
-	b, err2 := json.Marshal(g.coded())
-	return err == nil && err2 == nil && bytes.Equal(a, b)
-}
-
-// coded returns f without the fields that do not affect how records are coded.
-func (f Fit) coded() Fit {
-	plain := func(columns []Column) []Column {
-		columns = slices.Clone(columns)
-		for i := range columns {
-			columns[i].Decimal, columns[i].Unit, columns[i].Low, columns[i].High = "", "", 0, 0
-		}
-		return columns
-	}
-	f.Columns, f.Target, f.Time, f.Separator = plain(f.Columns), plain(f.Target), nil, ""
-	f.Padded = false
-	if f.Tokenizer == 1 {
-		f.Tokenizer = 0
-	}
-	if f.Decoder == 1 {
-		f.Decoder = 0
-	}
-	return f
-}
-
-// RecordBytes returns the stored size of one record.
+// RecordBytes returns the stored size of one record; the mean if it is variable.
 func (m *Manifest) RecordBytes() int64 {
 	var n int64
 	for _, p := range m.Planes {
-		n += int64(p.Bytes())
+		if p.Variable {
+			n += IndexBytes + p.Total*int64(p.Type.Size())/max(m.Records, 1)
+		} else {
+			n += int64(p.Bytes())
+		}
 	}
 	return n
 }
@@ -287,14 +225,18 @@ func (m *Manifest) Validate() error {
 	if next != m.Records && len(errs) == 0 {
 		bad("shards hold %d records of %d", next, m.Records)
 	}
-	seen := map[Role]bool{}
+	seen, input := map[Plane]bool{}, false
 	for i, p := range m.Planes {
-		if p.Type.Size() == 0 || p.Count <= 0 || p.Count > math.MaxInt32/4 || seen[p.Role] {
+		key := Plane{Role: p.Role, Name: p.Name}
+		if p.Type.Size() == 0 || p.Count <= 0 || p.Count > math.MaxInt32/4 || seen[key] {
 			bad("plane %d: %q of %d %q: the type is unknown, the size is 0, or another plane has the same role", i, p.Role, p.Count, p.Type)
 		}
-		seen[p.Role] = true
+		if p.Total < 0 || p.Longest < 0 || p.Longest > p.Count {
+			bad("plane %d: %d numbers, at most %d in a record: expected 0 to %d in a record", i, p.Total, p.Longest, p.Count)
+		}
+		seen[key], input = true, input || p.Role == RoleX || p.Role == RoleTokens
 	}
-	if !seen[RoleX] && !seen[RoleTokens] {
+	if !input {
 		bad("no plane %q or %q: records have no input", RoleX, RoleTokens)
 	}
 	for _, c := range append(append([]Column(nil), m.Fit.Columns...), m.Fit.Target...) {

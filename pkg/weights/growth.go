@@ -82,7 +82,7 @@ func newGrowth(plan *nn.Plan, metadata map[string]string, vocabulary []string, d
 	if vocabulary != nil && data != nil {
 		then = &shard.Manifest{Input: data.Input, Fit: shard.Fit{Vocabulary: vocabulary}}
 	}
-	if then == nil || data == nil || err != nil {
+	if then == nil || data == nil || err != nil || len(data.Input.Features) > 0 { // named inputs keep their sizes
 		return nil, err
 	}
 	g := &growth{inputs: data.InputNames(), oldInputs: then.InputNames(), classes: data.ClassNames(), oldClasses: then.ClassNames(), unknown: -1}

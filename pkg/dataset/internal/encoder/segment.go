@@ -1,4 +1,4 @@
-package dataset
+package encoder
 
 import (
 	"strings"
@@ -8,15 +8,59 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// The versions of the rules that cut text into tokens. A model is applied with those that
-// its training text was cut by.
+// The versions of the rules that split text into tokens. A model is applied with those that
+// its training text was split by.
 const (
-	// firstTokens is what models have that do not say it: any letter, digit and
+	// FirstSplitter is what models have that do not say it: any letter, digit and
 	// apostrophe is part of a word, whatever else is a token of its own.
-	firstTokens = 1
-	// newestTokens reads text as Unicode means it. For ASCII it is the same.
-	newestTokens = 2
+	FirstSplitter = 1
+	// NewestSplitter reads text as Unicode means it. For ASCII it is the same.
+	NewestSplitter = 2
 )
+
+// Splitter splits text into words or characters. A word is a run of letters, digits and
+// apostrophes; any other character that is not space is a token of its own.
+type Splitter struct {
+	Chars, Lower bool
+	Version      int
+}
+
+// Each calls f with the tokens of s, until f returns false.
+func (t Splitter) Each(s string, f func(token string) bool) {
+	if t.Lower {
+		s = strings.ToLower(s)
+	}
+	if t.Version != FirstSplitter {
+		s = normalize(s)
+	}
+	for s != "" {
+		n := t.first(s)
+		if tok := s[:n]; (t.Chars || strings.TrimSpace(tok) != "") && !f(tok) {
+			return
+		}
+		s = s[n:]
+	}
+}
+
+// first returns the length of the first token of s.
+func (t Splitter) first(s string) int {
+	if t.Version != FirstSplitter {
+		if n := word(s); n > 0 && !t.Chars {
+			return n
+		}
+		return character(s)
+	}
+	r, n := utf8.DecodeRuneInString(s)
+	if t.Chars || !inWord(r) {
+		return n
+	}
+	if i := strings.IndexFunc(s, func(r rune) bool { return !inWord(r) }); i > 0 {
+		return i
+	}
+	return len(s)
+}
+
+func inWord(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '\'' }
 
 // spaceless are the scripts that write words without space between them. Each character
 // is a token, as by the rules of Unicode where no dictionary is at hand.
@@ -24,10 +68,10 @@ func spaceless(r rune) bool {
 	return r >= 0x0e00 && unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar)
 }
 
-// tidyText gives characters that can be stored in several ways one form: an accent is one
+// normalize gives characters that can be stored in several ways one form: an accent is one
 // with its letter, a typographic apostrophe within a word is an apostrophe, and a space at
 // which no line breaks is a space.
-func tidyText(s string) string {
+func normalize(s string) string {
 	i := strings.IndexFunc(s, func(r rune) bool { return r >= utf8.RuneSelf })
 	if i < 0 {
 		return s

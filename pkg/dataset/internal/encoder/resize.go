@@ -1,10 +1,10 @@
-package dataset
+package encoder
 
 import "math"
 
-// resizer brings a box of a plane of bytes to another size: each new pixel is the
+// resizer brings a box of a channel to another size: each new pixel is the
 // mean of the old ones around its place, weighted by a triangle as wide as two new
-// pixels (two old ones where the picture grows). First rows, then columns are
+// pixels (two old ones where the image grows). First rows, then columns are
 // resized; weights are integers, so the result is the same on every machine.
 type resizer struct {
 	src          []byte

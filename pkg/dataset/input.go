@@ -1,0 +1,81 @@
+package dataset
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// InputOf returns what a network needs to know of the records of a manifest.
+func InputOf(m *shard.Manifest) nn.Input {
+	in := nn.Input{Shape: m.Input.Shape, Tokens: m.Input.Tokens, Padded: m.Fit.Padded, Target: networkTarget(m, m.Input.Target)}
+	for _, f := range m.Input.Features {
+		in.Features = append(in.Features, nn.Feature{Name: f.Name, Value: nn.Value{Shape: f.Shape, Tokens: f.Tokens, Variable: f.Variable}})
+	}
+	for _, t := range m.Input.Targets {
+		in.Targets = append(in.Targets, networkTarget(m, t))
+	}
+	return in
+}
+
+// targetFit returns the numeric columns of a target, or the names of its classes.
+func targetFit(m *shard.Manifest, name string) (numbers []shard.Column, classes []string) {
+	if len(m.Input.Targets) == 0 {
+		return m.Fit.Target, m.Fit.Classes
+	}
+	for _, c := range m.Fit.Target {
+		if c.Name == name && c.Type == colCategory {
+			return nil, c.Categories
+		} else if c.Name == name {
+			return []shard.Column{c}, nil
+		}
+	}
+	return nil, nil
+}
+
+func networkTarget(m *shard.Manifest, t shard.Target) nn.Target {
+	numbers, classes := targetFit(m, t.Name)
+	out := nn.Target{Name: t.Name, Kind: nn.TargetKind(t.Kind), Classes: t.Classes, Names: classes, Shape: t.Shape}
+	low, high := math.Inf(1), math.Inf(-1)
+	for _, c := range numbers { // they share their scale
+		out.Scale = c.Scale
+		low, high = min(low, (c.Low-c.Shift)/c.Scale), max(high, (c.High-c.Shift)/c.Scale)
+	}
+	if low < high {
+		out.Low, out.High = low, high
+	}
+	return out
+}
+
+// TargetDecoder turns the numbers of a network into the class names and units of one target.
+type TargetDecoder struct {
+	classes encoder.Categories
+	numbers []shard.Column
+}
+
+// NewTargetDecoder returns the decoder of the target with a name, or of the only, unnamed one.
+func NewTargetDecoder(m *shard.Manifest, name string) TargetDecoder {
+	numbers, classes := targetFit(m, name)
+	if len(classes) == 0 && len(numbers) == 0 {
+		classes = m.Fit.Vocabulary // the next token
+	}
+	return TargetDecoder{encoder.NewCategories(classes), numbers}
+}
+
+// Class returns the name of class i. A class without a name is called by its number.
+func (d TargetDecoder) Class(i int) string { return d.classes.Decode(i) }
+
+// Values returns y in the units of the data. The zero TargetDecoder does not scale them.
+func (d TargetDecoder) Values(y []float32) []float64 {
+	out := make([]float64, len(y))
+	for i, v := range y {
+		var scale encoder.Number
+		if i < len(d.numbers) {
+			scale = encoder.NewNumber(d.numbers[i])
+		}
+		out[i] = scale.Decode(v)
+	}
+	return out
+}

@@ -1,0 +1,155 @@
+package encoder
+
+import (
+	"cmp"
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/width"
+
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Categories maps the words of a column to their positions.
+type Categories struct {
+	words []string
+	index map[string]int32
+}
+
+// NewCategories indexes words, and their other spellings.
+func NewCategories(words []string) Categories {
+	c := Categories{words, make(map[string]int32, len(words))}
+	for i, w := range words {
+		c.index[w] = int32(i)
+	}
+	for _, w := range words { // after all, so that 1 stays what it is beside 1.0
+		for _, other := range spellings(w) {
+			if _, known := c.index[other]; !known {
+				c.index[other] = c.index[w]
+			}
+		}
+	}
+	return c
+}
+
+// Find returns the position of a word, also if the training set writes it otherwise: 1 as
+// 1.0, or without a full stop at its end, as in the census data of the UCI.
+func (c Categories) Find(word string) (int32, bool) {
+	if i, known := c.index[word]; known {
+		return i, true
+	}
+	for _, other := range spellings(word) {
+		if i, known := c.index[other]; known {
+			return i, true
+		}
+	}
+	return 0, false
+}
+
+// Decode returns word i, or the number if it has no word.
+func (c Categories) Decode(i int) string {
+	if i < len(c.words) {
+		return c.words[i]
+	}
+	return strconv.Itoa(i)
+}
+
+// OneHot encodes a category as a 1 among zeros.
+type OneHot struct{ Categories }
+
+// Encode implements Encoder.
+func (e OneHot) Encode(dst []byte, v Value) ([]byte, Result) {
+	out := appendZeros(dst, len(e.words))
+	i, known := e.Find(v.Text)
+	if known {
+		binary.LittleEndian.PutUint32(out[len(dst)+4*int(i):], math.Float32bits(1))
+	}
+	return out, Result{Invalid: !known, Index: i}
+}
+
+// Index encodes an id or a class as First plus its position.
+type Index struct {
+	Categories
+	First int32
+}
+
+// Encode implements Encoder.
+func (e Index) Encode(dst []byte, v Value) ([]byte, Result) {
+	i, known := e.Find(v.Text)
+	if !known {
+		return appendZeros(dst, 1), Result{Invalid: true}
+	}
+	return binary.LittleEndian.AppendUint32(dst, uint32(e.First+i)), Result{Index: i}
+}
+
+// CategoryFitter collects at most Max distinct words.
+type CategoryFitter struct {
+	Max   int
+	words map[string]bool
+}
+
+// Add implements Fitter.
+func (f *CategoryFitter) Add(v Value) error {
+	if f.words[v.Text] {
+		return nil
+	}
+	if f.words == nil {
+		f.words = map[string]bool{}
+	}
+	if f.words[strings.Clone(v.Text)] = true; len(f.words) > f.Max {
+		return ErrTooMany
+	}
+	return nil
+}
+
+// Fit implements Fitter.
+func (f *CategoryFitter) Fit(c *shard.Column, _ *shard.Fit) { c.Categories = Sorted(f.words) }
+
+// Canonical returns what a word is compared by: 1.0 means 1, as in a column of numbers, an accent
+// may be stored with its letter or by itself, and letters may be as wide as Chinese ones.
+func Canonical(word string) string {
+	if strings.IndexFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) >= 0 {
+		word = norm.NFC.String(width.Fold.String(strings.ReplaceAll(word, "\u00a0", " ")))
+	}
+	whole, zeros, ok := strings.Cut(word, ".")
+	if ok && zeros != "" && strings.Trim(zeros, "0") == "" && whole != "" && strings.Trim(whole, "0123456789") == "" {
+		return whole
+	}
+	return word
+}
+
+// Sorted returns words as numbers ascend if all are numbers, else by letter. Of
+// words that differ only in how they are written one stays.
+func Sorted(words map[string]bool) []string {
+	out := slices.Sorted(maps.Keys(words))
+	kept := make(map[string]bool, len(out))
+	out = slices.DeleteFunc(out, func(w string) bool {
+		plain := Canonical(w)
+		again := kept[plain] || w != plain && words[plain]
+		kept[plain] = kept[plain] || !again
+		return again
+	})
+	value := make(map[string]float64, len(out))
+	for _, w := range out {
+		v, err := strconv.ParseFloat(w, 64)
+		if err != nil || math.IsNaN(v) {
+			return out
+		}
+		value[w] = v
+	}
+	slices.SortStableFunc(out, func(a, b string) int { return cmp.Compare(value[a], value[b]) })
+	return out
+}
+
+// spellings returns what another file may write for a word: the plain word, and that without
+// the point that some files put behind each label.
+func spellings(word string) [2]string {
+	plain := Canonical(word)
+	return [2]string{plain, strings.TrimSuffix(plain, ".")}
+}

@@ -1,0 +1,62 @@
+// Package encoder turns the values that readers find in files into the numbers of a record. There
+// is one encoder for each type of feature:
+//
+//	type      fitted by       encoder   a value becomes
+//	number    NumberFitter    Number    one scaled float32
+//	category  CategoryFitter  OneHot    a float32 for each category
+//	id        CategoryFitter  Index     one int32; classes are encoded the same way
+//	text      TextFitter      Text      the int32 ids of a Tokenizer
+//	image     FitChannels     Image     bytes (channels, height, width); Pixels scales them
+//
+// A fitter sees the training values once. Its result is plain data, a shard.Fit, from which every
+// worker and every later prediction builds the same encoder. Encoders know nothing of files.
+package encoder
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Value is the content of one column of a row, as a reader parsed it.
+type Value struct {
+	Text   string
+	Number float64 // of a numeric column
+}
+
+// Fitter learns how to encode a column from its training values.
+type Fitter interface {
+	// Add takes a value. Its only error is ErrTooMany.
+	Add(v Value) error
+	// Fit writes what was learned to the column, or to fit if columns share it.
+	Fit(c *shard.Column, fit *shard.Fit)
+}
+
+// ErrTooMany means that a column has more distinct values than its type allows. Give it another type.
+var ErrTooMany = errors.New("too many distinct values")
+
+// Encoder encodes the values of a column.
+type Encoder interface {
+	// Encode appends the little-endian encoding of v to dst.
+	Encode(dst []byte, v Value) ([]byte, Result)
+}
+
+// Result describes an encoded value, for statistics and warnings.
+type Result struct {
+	// Invalid marks an unknown category or id, or a number that overflows. It is encoded as zeros.
+	Invalid bool
+	// Index is the position of a category or id among those of its column.
+	Index int32
+	// Tokens are the ids of a text, valid until the next call. Length counts them before truncation.
+	Tokens []int32
+	Length int
+}
+
+// appendZeros appends n numbers of 4 bytes.
+func appendZeros(dst []byte, n int) []byte {
+	end := len(dst)
+	dst = slices.Grow(dst, 4*n)[:end+4*n]
+	clear(dst[end:])
+	return dst
+}

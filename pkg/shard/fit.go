@@ -1,0 +1,100 @@
+package shard
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+)
+
+// Fit holds what was learned from the training files before training. It is applied
+// unchanged to test files and to later predictions.
+type Fit struct {
+	// Columns describes the inputs in the order of the record: the columns of a
+	// table, or the channels of an image.
+	Columns []Column `json:"columns,omitempty"`
+	// Target describes a target of numbers: an output p of the network means p*Scale +
+	// Shift in the units of the file. If the targets are named, it has a column for each, also for classes.
+	Target []Column `json:"target,omitempty"`
+	// Classes names the classes; class i is Classes[i].
+	Classes []string `json:"classes,omitempty"`
+	// Vocabulary lists the tokens; token i is Vocabulary[i].
+	Vocabulary []string `json:"vocabulary,omitempty"`
+	// Tokenizer is the version of the rules that cut text into tokens. 0 means 1: older
+	// fits have no version.
+	Tokenizer int `json:"tokenizer,omitempty"`
+	// Padded means that networks leave the padding of texts out. Older fits lack it, and their
+	// models keep counting the padding.
+	Padded bool `json:"padded,omitempty"`
+	// Decoder is the version of the rules that turn files into pictures; 0 is 1, of a fit that
+	// was made before there was another.
+	Decoder int `json:"decoder,omitempty"`
+	// Separator is the field separator of the training table if the job sets data.decimal,
+	// which describes files of that dialect. Otherwise it is "".
+	Separator string `json:"separator,omitempty"`
+	// Time describes the times of a series; nil if none are read.
+	Time *Time `json:"time,omitempty"`
+}
+
+// Time says how the rows of a series follow each other.
+type Time struct {
+	// Order is the order of day and month in the file, "dmy" or "mdy", or "" if it does
+	// not matter.
+	Order string `json:"order,omitempty"`
+	// Step is the distance between neighbouring rows, in seconds or in the unit of a
+	// column of numbers. 0 means that all rows are neighbours, whatever their times.
+	Step float64 `json:"step,omitempty"`
+	// Workdays means that Saturdays and Sundays do not count.
+	Workdays bool `json:"workdays,omitempty"`
+}
+
+// Column describes a number or category of a record. A number v of the file enters the
+// network as (v - Shift) / Scale.
+type Column struct {
+	Name  string  `json:"name"`
+	Type  string  `json:"type"` // "number", "category", "text" or "id"
+	Shift float64 `json:"shift,omitempty"`
+	Scale float64 `json:"scale,omitempty"`
+	// Fill replaces a missing number, in the units of the file. If it is nil, a missing
+	// number is an error.
+	Fill *float64 `json:"fill,omitempty"`
+	// Decimal is the decimal separator of the numbers in the file: ".", "," or "none" if
+	// all are whole, or "" if it is unknown. Unit is the text beside them, such as "%" or
+	// "€".
+	Decimal string `json:"decimal,omitempty"`
+	Unit    string `json:"unit,omitempty"`
+	// Low and High are the smallest and the largest number in the training set. Both
+	// are 0 if they are unknown.
+	Low  float64 `json:"low,omitempty"`
+	High float64 `json:"high,omitempty"`
+	// Categories lists the words of a category column, which has an input for each: word
+	// i sets input i to 1 and the others to 0.
+	Categories []string `json:"categories,omitempty"`
+}
+
+// Same reports whether records coded by f and by g mean the same to a network. How the
+// files write numbers does not matter.
+func (f Fit) Same(g Fit) bool {
+	a, err := json.Marshal(f.coded())
+	b, err2 := json.Marshal(g.coded())
+	return err == nil && err2 == nil && bytes.Equal(a, b)
+}
+
+// coded returns f without the fields that do not affect how records are coded.
+func (f Fit) coded() Fit {
+	plain := func(columns []Column) []Column {
+		columns = slices.Clone(columns)
+		for i := range columns {
+			columns[i].Decimal, columns[i].Unit, columns[i].Low, columns[i].High = "", "", 0, 0
+		}
+		return columns
+	}
+	f.Columns, f.Target, f.Time, f.Separator = plain(f.Columns), plain(f.Target), nil, ""
+	f.Padded = false
+	if f.Tokenizer == 1 {
+		f.Tokenizer = 0
+	}
+	if f.Decoder == 1 {
+		f.Decoder = 0
+	}
+	return f
+}
