@@ -16,6 +16,8 @@ type Baseline struct {
 	// Answer is the constant prediction, or LastValue. Data is the split that Value is of.
 	Answer string `json:"answer"`
 	Data   string `json:"data"`
+	// Target is the column, in Summary.Baselines.
+	Target string `json:"target,omitempty"`
 }
 
 // LastValue is the Answer for a series: that the target stays as it was last.
@@ -26,6 +28,9 @@ func (b *Baseline) String() string {
 	answer := b.Answer
 	if b.Metric == "accuracy" && answer != LastValue {
 		answer = fmt.Sprintf("%q", answer)
+	}
+	if b.Target != "" {
+		answer += " for " + b.Target
 	}
 	return fmt.Sprintf("to beat: always predicting %s has %s %.6g on the %s data", answer, b.Metric, b.Value, b.Data)
 }
@@ -55,13 +60,40 @@ func (s *Summary) baseline() *Baseline {
 		b.Value = float64(last.Classes[most].Count) / float64(last.Records)
 		return b
 	}
-	train, test := s.Train.target(), last.target()
-	if train == nil || test == nil || train.Mean == nil || test.Mean == nil {
-		return nil
+	if all := s.columnBaselines(); len(all) == 1 {
+		all[0].Target = ""
+		return all[0]
 	}
-	b.Metric, b.Answer = "rmse", fmt.Sprintf("%.6g", *train.Mean)
-	b.Value = math.Hypot(*test.Deviation, *test.Mean-*train.Mean)
-	return b
+	return nil
+}
+
+// columnBaselines returns a Baseline for each target column, on the rows of the last split that have
+// the target. It has none for a class that is too rare there to be listed.
+func (s *Summary) columnBaselines() (all []*Baseline) {
+	var data string
+	var last *Part
+	for data, last = range s.Parts() {
+	}
+	for _, train := range s.Train.Columns {
+		i := slices.IndexFunc(last.Columns, func(c PartColumn) bool { return c.Name == train.Name })
+		if train.Role != "target" || i < 0 {
+			continue
+		}
+		b, test := &Baseline{Data: data, Target: train.Name}, last.Columns[i]
+		if train.Mean != nil && test.Mean != nil {
+			b.Metric, b.Answer = "rmse", fmt.Sprintf("%.6g", *train.Mean)
+			b.Value = math.Hypot(*test.Deviation, *test.Mean-*train.Mean)
+		}
+		for _, class := range test.Words {
+			if len(train.Words) > 0 && class.Name == train.Words[0].Name {
+				b.Metric, b.Answer, b.Value = "accuracy", class.Name, float64(class.Count)/float64(last.Records-test.Missing)
+			}
+		}
+		if b.Metric != "" {
+			all = append(all, b)
+		}
+	}
+	return all
 }
 
 // target returns the column of the target, or nil.

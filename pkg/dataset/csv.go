@@ -84,7 +84,7 @@ func csvFormat() format {
 	fields := append(filesFields("path", "stratify", "group"), csvFields(colNumber, colCategory, colID, colText, colIgnore)...)
 	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
 	fields[target].Type = nn.TypeTexts
-	fields[target].Summary += ". Several columns are separate targets of `outputs`; with `loss` they must be numbers, and form one vector"
+	fields[target].Summary += ". Several are the targets of `outputs` or, with `loss`, one vector of numbers"
 	fields = append(fields,
 		nn.Field{Name: "inputs", Type: nn.TypeTextsMap,
 			Summary: "named inputs, which layers read with `from`. Each is one text column (of variable length), id columns, or numeric and categorical columns. Other columns are ignored"},

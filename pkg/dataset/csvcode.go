@@ -155,6 +155,8 @@ func (c *csvCoder) input(col *csvColumn) error {
 		if err := c.opts.checkMissing(c.rows, col.Name, field); err != nil {
 			return err
 		}
+	} else if col.Type == colText {
+		col.present++
 	}
 	switch {
 	case col.Type == colText && missing && col.slot == nil:

@@ -15,6 +15,8 @@ type Summary struct {
 	Test       *Part `json:"test,omitempty"`
 	// Baseline is the result that a model has to beat, or nil.
 	Baseline *Baseline `json:"baseline,omitempty"`
+	// Baselines replace it if the targets are named or several: one for each column.
+	Baselines []*Baseline `json:"baselines,omitempty"`
 	// Warnings name what is suspicious, each with a remedy.
 	Warnings []Warning `json:"warnings"`
 }

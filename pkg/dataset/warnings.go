@@ -17,7 +17,11 @@ const (
 // conclude completes a summary: what a model has to beat, and what is suspicious in each
 // split and between them.
 func (s *Summary) conclude(spec Spec, m *shard.Manifest) {
-	s.Baseline = s.baseline()
+	if len(m.Input.Targets) > 0 || len(m.Fit.Target) > 1 {
+		s.Baselines = s.columnBaselines()
+	} else {
+		s.Baseline = s.baseline()
+	}
 	s.Warnings = []Warning{}
 	for _, p := range s.Parts() {
 		for _, w := range p.warnings {

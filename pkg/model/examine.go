@@ -30,6 +30,8 @@ const (
 type Examination struct {
 	// Data names the records: test, validation or training.
 	Data string `json:"data,omitempty"`
+	// Output names the output that is examined, the first, if the job lists outputs.
+	Output string `json:"output,omitempty"`
 	// Records is the number of records that were examined, Of the number in the data.
 	Records int64 `json:"records"`
 	Of      int64 `json:"of"`
@@ -82,7 +84,7 @@ type Field struct {
 // it generate samples if it can. It stops when the time is over, with what it has found by then.
 func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, until time.Time) (*Examination, error) {
 	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+mostExamined-1)/mostExamined)}
-	x.found.Of = records
+	x.found.Of, x.found.Output = records, m.heads[0].Name
 	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() {
 		return &x.found, err
 	}
@@ -164,6 +166,9 @@ func (x *examiner) flush() error {
 
 // judge takes in one prediction.
 func (x *examiner) judge(a *answer) {
+	if a.TargetClass == "" && a.TargetValues == nil && len(a.Outputs) > 0 {
+		return // masked
+	}
 	x.found.Records++
 	c := Case{Record: a.Record, Line: a.Line, File: a.File}
 	if a.TargetClass != "" {
@@ -197,9 +202,10 @@ func (x *examiner) judge(a *answer) {
 // training data. A prediction that is not finite is infinitely far.
 func (x *examiner) distance(a *answer) float64 {
 	sum := 0.0
+	fit := x.m.parts.Data.Fit.Target[max(x.m.heads[0].target, 0):]
 	for i, t := range a.TargetValues {
 		d := a.Values[i] - t
-		if fit := x.m.parts.Data.Fit.Target; i < len(fit) && fit[i].Scale != 0 {
+		if i < len(fit) && fit[i].Scale != 0 {
 			d /= fit[i].Scale
 		}
 		sum += float64(d * d)

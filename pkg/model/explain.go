@@ -84,6 +84,9 @@ type explainer struct {
 }
 
 func (m *Model) explainer(class string) (*explainer, error) {
+	if err := m.checkUnnamed(); err != nil {
+		return nil, err
+	}
 	if m.parts.Plan.Drawn() || m.parts.Plan.OwnTarget() {
 		return nil, fmt.Errorf("%s has no prediction to explain", m.parts.Name)
 	}
@@ -242,3 +245,11 @@ func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, si
 
 // inputs returns the number of features that encode a column.
 func inputs(c shard.Column) int { return max(len(c.Categories), 1) }
+
+// checkUnnamed refuses the models that explanations do not support.
+func (m *Model) checkUnnamed() error {
+	if len(m.parts.Data.Input.Features) > 0 || m.heads[0].Name != "" {
+		return fmt.Errorf("%s has named inputs or outputs, which cannot be explained; train a model without data.inputs and outputs to explain it", m.parts.Name)
+	}
+	return nil
+}

@@ -25,6 +25,9 @@ type Importance struct {
 // Importances measures the model on labelled records of a table as they are, and then with each
 // column shuffled. It looks at the first 4096 records.
 func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importance, columns []Importance, err error) {
+	if err := m.checkUnnamed(); err != nil {
+		return as, nil, err
+	}
 	fit := m.parts.Data.Fit.Columns
 	if len(fit) == 0 || len(m.parts.Data.Input.Shape) != 1 || m.parts.Data.Input.Tokens > 0 || m.parts.Plan.OwnTarget() {
 		return as, nil, fmt.Errorf("%s was not trained on single rows of a table, whose columns can be shuffled; explain its predictions for some records instead", m.parts.Name)

@@ -35,7 +35,7 @@ type Options struct {
 // compute in parallel, on one copy of the weights.
 type Model struct {
 	parts  Parts
-	ending string // the kind of the last layer
+	heads  []head
 	pool   *pool
 	values sync.Pool // of *dataset.Values
 }
@@ -113,7 +113,7 @@ func New(p Parts, o Options) (*Model, error) {
 		return nil, err
 	}
 	p.Weights = nil // the store has them
-	return &Model{parts: p, ending: p.Plan.Outputs()[0].Kind, pool: pool}, nil
+	return &Model{parts: p, heads: newHeads(p.Plan, p.Data), pool: pool}, nil
 }
 
 // parameters returns the store of the weights.

@@ -143,14 +143,16 @@ func (m *Model) fill(answers []answer, b *nn.Batch, rows int) error {
 		return nil
 	}
 	return m.pool.run(rows, 1, func(e *nn.Executor) error {
-		y, err := e.Predict(b, rows)
-		if err != nil {
+		if _, err := e.Predict(b, rows); err != nil {
 			return err
 		}
-		width := len(y) / rows
-		for i := range answers {
-			if a := &answers[i]; a.err == nil {
-				m.interpret(&a.Prediction, y[a.row*width:][:width], b, a.row)
+		for k := range m.heads {
+			y := e.Output(k).F32
+			width := len(y) / rows
+			for i := range answers {
+				if a := &answers[i]; a.err == nil {
+					a.add(m.decode(&m.heads[k], y[a.row*width:][:width], b, a.row))
+				}
 			}
 		}
 		return nil

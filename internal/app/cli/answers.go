@@ -20,20 +20,29 @@ const (
 
 func formats() []string { return []string{formatText, formatCSV, formatJSON, formatLines} }
 
-// answer is the JSON form of a prediction. It has a class, values or an error.
+// answer is the JSON form of a prediction. It has a class, values, outputs or an error.
 type answer struct {
-	Record      int64             `json:"record"`         // the record's number in the file, from 0
-	Line        int               `json:"line,omitempty"` // for tables
-	File        string            `json:"file,omitempty"` // for pictures
-	Kept        map[string]string `json:"kept,omitempty"` // the columns of --keep
-	Class       string            `json:"class,omitempty"`
-	Probability *jobjson.Number   `json:"probability,omitempty"`
-	Classes     []likely          `json:"classes,omitempty"` // the classes of --top, likeliest first
-	Values      []jobjson.Number  `json:"values,omitempty"`
-	Target      any               `json:"target,omitempty"`
-	Error       string            `json:"error,omitempty"`
+	Record int64             `json:"record"`         // the record's number in the file, from 0
+	Line   int               `json:"line,omitempty"` // for tables
+	File   string            `json:"file,omitempty"` // for images
+	Kept   map[string]string `json:"kept,omitempty"` // the columns of --keep
+	predicted
+	Outputs map[string]predicted `json:"outputs,omitempty"` // if the job lists outputs
+	Error   string               `json:"error,omitempty"`
 
-	fields []string // the values of Kept, in the order of --keep
+	fields []string    // the values of Kept, in the order of --keep
+	all    []predicted // in the order of the model's outputs
+}
+
+// predicted is the JSON form of what one output predicts.
+type predicted struct {
+	Class       string           `json:"class,omitempty"`
+	Probability *jobjson.Number  `json:"probability,omitempty"`
+	Classes     []likely         `json:"classes,omitempty"` // the classes of --top, likeliest first
+	Values      []jobjson.Number `json:"values,omitempty"`
+	Target      any              `json:"target,omitempty"`
+
+	name string
 }
 
 // likely is a class with its probability.
@@ -55,6 +64,23 @@ func newAnswer(p model.Prediction, err error, keep []string, top int) answer {
 	switch {
 	case err != nil:
 		a.Error = err.Error()
+	case p.Outputs == nil:
+		only, _ := p.Output("")
+		a.predicted = newPredicted(only, top)
+		a.all = []predicted{a.predicted}
+	default:
+		a.Outputs = map[string]predicted{}
+		for _, o := range p.Outputs {
+			a.Outputs[o.Name] = newPredicted(o, top)
+			a.all = append(a.all, a.Outputs[o.Name])
+		}
+	}
+	return a
+}
+
+func newPredicted(p model.OutputPrediction, top int) predicted {
+	a := predicted{name: p.Name}
+	switch {
 	case p.Classes != nil:
 		probability := jobjson.Number(p.Probability)
 		a.Class, a.Probability = p.Class, &probability
@@ -91,10 +117,21 @@ func (a answer) text() string {
 		words[0] = fmt.Sprintf("line %d", a.Line)
 	}
 	words = append(words, a.fields...)
+	if a.Error != "" {
+		words = append(words, "error: "+a.Error)
+	}
+	for _, p := range a.all {
+		words = append(words, p.words()...)
+	}
+	return strings.Join(words, gap)
+}
+
+func (a predicted) words() (words []string) {
+	if a.name != "" {
+		words = append(words, a.name+":")
+	}
 	percent := func(p jobjson.Number) string { return fmt.Sprintf("(%.1f %%)", 100*float64(p)) }
 	switch {
-	case a.Error != "":
-		return strings.Join(append(words, "error: "+a.Error), gap)
 	case a.Classes != nil:
 		for _, c := range a.Classes {
 			words = append(words, c.Class, percent(c.Probability))
@@ -115,7 +152,7 @@ func (a answer) text() string {
 			words = append(words, "is "+number(float64(target[0])))
 		}
 	}
-	return strings.Join(words, gap)
+	return words
 }
 
 // answers writes predictions in one of the formats.

@@ -7,52 +7,70 @@ import (
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
 // answerTable writes answers as a CSV table.
 type answerTable struct {
 	place    string   // the column that locates a record: line, file or record
 	keep     []string // the columns of --keep
-	classes  []string // all classes; nil if the model predicts values
-	top      int      // classes per row
-	values   int      // values per row
-	targets  bool     // the targets are known
-	verbatim bool     // cells that look like formulas are not escaped
+	outputs  []model.Output
+	top      int  // classes per output, at most
+	targets  bool // the targets are known
+	verbatim bool // cells that look like formulas are not escaped
 
 	csv     *csv.Writer // nil before the first row
 	escaped int         // number of cells that were escaped
 }
 
-// names returns the names of the columns. The likeliest class is followed by the next ones or,
-// if the user asked for all, by one probability per class in the order of the classes.
+// names returns the names of the columns. Those of a named output begin with its name.
 func (t *answerTable) names() []string {
 	names := append([]string{t.place}, t.keep...)
-	switch {
-	case t.classes == nil && t.values == 1:
-		names = append(names, "value")
-	case t.classes == nil:
-		for i := range t.values {
-			names = append(names, fmt.Sprintf("value_%d", i+1))
-		}
-	default:
-		names = append(names, "class", "probability")
-		if t.all() {
-			for _, class := range t.classes {
-				names = append(names, "probability_"+class)
+	for _, o := range t.outputs {
+		for _, name := range t.outputNames(o) {
+			if o.Name != "" {
+				name = o.Name + "_" + name
 			}
-			break
+			names = append(names, name)
 		}
+	}
+	return append(names, "error")
+}
+
+// outputNames returns the columns of one output. The likeliest class is followed by the next ones
+// or, if the user asked for all, by one probability per class in the order of the classes.
+func (t *answerTable) outputNames(o model.Output) (names []string) {
+	each := func(prefix string, suffixes []string) {
+		for _, s := range suffixes {
+			names = append(names, prefix+s)
+		}
+	}
+	switch {
+	case o.Classes != nil && t.top >= len(o.Classes):
+		names = []string{"class", "probability"}
+		each("probability_", o.Classes)
+	case o.Classes != nil:
+		names = []string{"class", "probability"}
 		for i := 2; i <= t.top; i++ {
 			names = append(names, fmt.Sprintf("class_%d", i), fmt.Sprintf("probability_%d", i))
+		}
+	case o.Size == 1:
+		names = []string{"value"}
+	case o.Size == len(o.Columns):
+		if each("value_", o.Columns); t.targets {
+			each("target_", o.Columns)
+		}
+		return names
+	default:
+		for i := range o.Size {
+			names = append(names, fmt.Sprintf("value_%d", i+1))
 		}
 	}
 	if t.targets {
 		names = append(names, "target")
 	}
-	return append(names, "error")
+	return names
 }
-
-func (t *answerTable) all() bool { return t.top == len(t.classes) }
 
 // begin writes the names of the columns, if they are not written yet.
 func (t *answerTable) begin(out io.Writer) error {
@@ -91,8 +109,8 @@ func (t *answerTable) write(out io.Writer, a answer) error {
 	}
 	row := []string{map[string]string{"line": strconv.Itoa(a.Line), "file": a.File, "record": strconv.FormatInt(a.Record, 10)}[t.place]}
 	row = append(row, a.fields...)
-	if a.Error == "" {
-		row = append(row, t.cells(a)...)
+	for i, p := range a.all {
+		row = append(row, t.cells(t.outputs[i], p)...)
 	}
 	for n := len(t.names()) - 1; len(row) < n; {
 		row = append(row, "")
@@ -108,8 +126,8 @@ func (t *answerTable) close(out io.Writer) error {
 	return t.csv.Error()
 }
 
-// cells returns the cells with the prediction and the target.
-func (t *answerTable) cells(a answer) []string {
+// cells returns the cells of one output: its prediction and its target.
+func (t *answerTable) cells(o model.Output, a predicted) []string {
 	exact := func(v jobjson.Number) string { return strconv.FormatFloat(float64(v), 'g', -1, 64) }
 	var row []string
 	for _, v := range a.Values {
@@ -117,12 +135,12 @@ func (t *answerTable) cells(a answer) []string {
 	}
 	if a.Probability != nil {
 		row = append(row, a.Class, exact(*a.Probability))
-		if t.all() {
+		if t.top >= len(o.Classes) {
 			probabilities := map[string]jobjson.Number{}
 			for _, c := range a.Classes {
 				probabilities[c.Class] = c.Probability
 			}
-			for _, class := range t.classes {
+			for _, class := range o.Classes {
 				row = append(row, exact(probabilities[class]))
 			}
 		} else if t.top > 1 {
@@ -135,9 +153,11 @@ func (t *answerTable) cells(a answer) []string {
 	case string:
 		row = append(row, target)
 	case []jobjson.Number:
-		if len(target) == 1 {
-			row = append(row, exact(target[0]))
+		if len(target) == 1 || len(target) == len(o.Columns) {
+			for _, v := range target {
+				row = append(row, exact(v))
+			}
 		}
 	}
-	return row
+	return append(row, make([]string, max(len(t.outputNames(o))-len(row), 0))...)
 }

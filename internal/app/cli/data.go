@@ -67,6 +67,9 @@ func printData(out io.Writer, seen *dataset.Summary) error {
 	if err := printCounts(out, seen); err != nil {
 		return err
 	}
+	for _, b := range seen.Baselines {
+		fmt.Fprintln(out, b)
+	}
 	if seen.Baseline != nil {
 		fmt.Fprintln(out, seen.Baseline)
 	}
@@ -108,7 +111,7 @@ func printPart(out io.Writer, name string, p *dataset.Part) error {
 	if len(p.Columns) > 0 {
 		rows := [][]string{{"COLUMN", "TYPE", "MISSING", "VALUES"}}
 		for _, c := range p.Columns {
-			rows = append(rows, []string{dash(c.Name), c.Type, thousands(c.Missing), dash(valuesOf(c))})
+			rows = append(rows, []string{dash(c.Name), typeOf(c), thousands(c.Missing), dash(valuesOf(c))})
 		}
 		if err := table(out, rows); err != nil {
 			return err
@@ -116,6 +119,17 @@ func printPart(out io.Writer, name string, p *dataset.Part) error {
 	}
 	_, err := fmt.Fprintln(out)
 	return err
+}
+
+// typeOf returns the type of a column, with the named input that has it.
+func typeOf(c dataset.PartColumn) string {
+	switch {
+	case c.Input != "":
+		return c.Type + " in " + c.Input
+	case c.Role == "mask":
+		return c.Role
+	}
+	return c.Type
 }
 
 func countRecords(n int64) string {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -37,6 +38,9 @@ Lines begin with the place of the record: its line in a table, its file, or its 
 from 0), line or file, kept (the columns of --keep), class and probability, classes (for
 --top), values, target (if the data have one) and error. With --tally --json, one object
 is printed: records, and classes with class, records and mean probability.
+
+A model with several outputs makes one prediction for each. In JSON they are in outputs,
+by name; in CSV their columns begin with the name, as in rating_value.
 
 For an autoencoder, --out FILE.png draws the records in rows, and below each row what the
 model made of them.`
@@ -137,7 +141,7 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 		return usageError{hint{fmt.Errorf("%s %w", m.Name(), model.ErrReadsNothing), "`lockstep sample` generates records with it"}}
 	case p.columns > 0:
 		return reconstruct(ctx, warn, m, p.out, p.columns, p.rows)
-	case p.top != "" && !m.Classifies():
+	case p.top != "" && !slices.ContainsFunc(m.Outputs(), func(o model.Output) bool { return o.Classes != nil }):
 		return usageError{fmt.Errorf("--top prints classes, but %s does not predict one per record", m.Name())}
 	case p.out != "":
 		return replaceFile(p.out, func(w io.Writer) error { return p.print(ctx, w, warn, m) })
@@ -174,17 +178,8 @@ func (p *predicting) answers(out io.Writer, m *opened) *answers {
 	case "images":
 		w.table.place = "file"
 	}
-	if m.Classifies() {
-		w.table.classes = m.Classes()
-	} else {
-		w.table.values = 1
-		for _, n := range m.Plan().Output() {
-			w.table.values *= n
-		}
-	}
-	if w.table.top = len(w.table.classes); p.top != "all" {
-		n, _ := strconv.Atoi(p.top) // check has validated it
-		w.table.top = min(n, w.table.top)
+	if w.table.outputs, w.table.top = m.Outputs(), math.MaxInt; p.top != "all" {
+		w.table.top, _ = strconv.Atoi(p.top) // check has validated it
 	}
 	return w
 }

@@ -26,6 +26,9 @@ type classCount struct {
 
 // newTally returns an empty tally for a model that predicts one class per record.
 func newTally(m *model.Model) (*tally, error) {
+	if n := len(m.Outputs()); n > 1 {
+		return nil, usageError{fmt.Errorf("--tally counts the classes of one output, but %s has %d; use --format csv instead", m.Name(), n)}
+	}
 	if !m.Classifies() {
 		return nil, usageError{fmt.Errorf("--tally counts classes, but %s does not predict one per record", m.Name())}
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -122,8 +123,66 @@ type checkedView struct {
 	GlobalBatch   int      `json:"global_batch"`
 	Lanes         int      `json:"lanes"`
 
+	// Inputs and Outputs are absent unless the job names them.
+	Inputs  []shard.Feature `json:"inputs,omitempty"`
+	Outputs []outputView    `json:"outputs,omitempty"`
+
 	Start    *weights.Report   `json:"start,omitempty"`
 	Warnings []dataset.Warning `json:"warnings"`
+}
+
+// outputView describes one of the outputs of a job.
+type outputView struct {
+	From    string   `json:"from"`
+	Target  string   `json:"target"`
+	Loss    string   `json:"loss"`
+	Classes []string `json:"classes,omitempty"`
+}
+
+func (c *checked) outputs() (all []outputView) {
+	for _, o := range c.plan.Outputs() {
+		if o.Name != "" {
+			all = append(all, outputView{From: o.Name, Target: o.Target.Name, Loss: o.Loss, Classes: o.Target.Names})
+		}
+	}
+	return all
+}
+
+// inputRows returns the first rows of the table of layers.
+func (v checkedView) inputRows() [][]string {
+	if len(v.Inputs) == 0 {
+		return [][]string{{"-", "input", shape(v.Input), "-"}}
+	}
+	var rows [][]string
+	for _, in := range v.Inputs {
+		size := shape(in.Shape)
+		if in.Variable {
+			size = "up to " + size
+		}
+		rows = append(rows, []string{in.Name, "input", size, "-"})
+	}
+	return rows
+}
+
+// printNamed lists the columns of named inputs and the targets of outputs.
+func (v checkedView) printNamed(out io.Writer) {
+	if len(v.Inputs)+len(v.Outputs) > 0 {
+		fmt.Fprintln(out)
+	}
+	for _, in := range v.Inputs {
+		line := fmt.Sprintf("input %s: %s", in.Name, strings.Join(in.Columns, ", "))
+		if in.Tokens > 0 {
+			line += fmt.Sprintf("; a vocabulary of %s tokens", thousands(int64(in.Tokens)))
+		}
+		fmt.Fprintln(out, line)
+	}
+	for _, o := range v.Outputs {
+		line := fmt.Sprintf("output %s: %s, by %s", o.From, cmp.Or(o.Target, "the target"), o.Loss)
+		if len(o.Classes) > 0 {
+			line += "; " + classLine(o.Classes)
+		}
+		fmt.Fprintln(out, line)
+	}
 }
 
 func (c *checked) view() checkedView {
@@ -136,13 +195,14 @@ func (c *checked) view() checkedView {
 	}
 	return checkedView{
 		Name: c.spec.Name, Records: c.train.Records, TestRecords: count(c.test), Validation: count(c.valid), Input: c.plan.Input().Shape, Classes: c.train.Fit.Classes, Layers: c.plan.Table(), Parameters: c.plan.Parameters(),
+		Inputs: c.train.Input.Features, Outputs: c.outputs(),
 		Trained: c.plan.Trained(), Features: c.plan.Features(), Start: c.start, Warnings: c.warnings, StepsPerEpoch: c.steps, Steps: steps, Epochs: epochs, GlobalBatch: c.spec.GlobalBatch, Lanes: c.spec.Lanes,
 	}
 }
 
 func (c *checked) print(out io.Writer) error {
 	v := c.view()
-	rows := [][]string{{"LAYER", "KIND", "OUTPUT", "PARAMETERS"}, {"-", "input", shape(v.Input), "-"}}
+	rows := append([][]string{{"LAYER", "KIND", "OUTPUT", "PARAMETERS"}}, v.inputRows()...)
 	if c.plan.Drawn() {
 		rows[1] = []string{"-", "normal numbers", shape([]int{c.plan.Latent()}), "-"}
 	}
@@ -156,6 +216,7 @@ func (c *checked) print(out io.Writer) error {
 	if err := table(out, rows); err != nil {
 		return err
 	}
+	v.printNamed(out)
 	if v.Features > 0 {
 		fmt.Fprintln(out, "\n"+c.kept(v.Features))
 	}

@@ -38,6 +38,7 @@ func shortForms() []short {
 		{example: "ratings", set: []string{"epochs=3"}, figure: "rmse", most: 0.88},
 		{example: "ratings-neural", set: []string{"epochs=5"}, figure: "rmse", most: 0.872},
 		{example: "spam", set: []string{"epochs=4"}, figure: "f1", least: 0.90},
+		{example: "reviews", figure: "rating/rmse", most: 0.88},
 		{example: "banking77", set: []string{"epochs=6"}, figure: "accuracy", least: 0.825},
 		{example: "cifar10-resnet20", eval: true, figure: "accuracy", least: 0.8110},
 		{example: "clothes", set: []string{"epochs=1"}, figure: "accuracy", least: 0.65},

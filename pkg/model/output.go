@@ -1,0 +1,175 @@
+package model
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Output describes one output of a model.
+type Output struct {
+	// Name is that of its layer, or "" if the job lists no outputs.
+	Name string
+	// Columns names the target columns of a table that it predicts, if the model file has them.
+	Columns []string
+	// Classes names the classes if it predicts one per record; otherwise it predicts Size numbers.
+	Classes []string
+	Size    int
+}
+
+// head decodes the numbers of one output.
+type head struct {
+	Output
+	decoder      dataset.TargetDecoder
+	ending, loss string // the kinds of its layer and its loss
+	target       int    // index in Batch.Targets, or -1 if the target has no name
+}
+
+func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
+	if data == nil { // Parts with a plan need none
+		data = &shard.Manifest{}
+	}
+	var heads []head
+	for _, o := range plan.Outputs() {
+		h := head{Output: Output{Name: o.Name, Size: size(o.Shape)}, ending: o.Kind, loss: o.Loss}
+		h.target = slices.IndexFunc(data.Input.Targets, func(t shard.Target) bool { return t.Name == o.Target.Name })
+		t := data.Input.Target
+		if h.target >= 0 {
+			t = data.Input.Targets[h.target]
+		}
+		if !plan.OwnTarget() { // an autoencoder gives numbers as the network reads them
+			h.decoder = dataset.NewTargetDecoder(data, t.Name)
+			if t.Kind == shard.Class && len(t.Shape) == 0 {
+				h.Classes = classNames(h.decoder, t.Classes)
+			}
+			for _, c := range data.Fit.Target {
+				if t.Name == "" || c.Name == t.Name {
+					h.Columns = append(h.Columns, c.Name)
+				}
+			}
+		}
+		heads = append(heads, h)
+	}
+	return heads
+}
+
+func classNames(d dataset.TargetDecoder, n int) []string {
+	names := make([]string, n)
+	for i := range names {
+		names[i] = d.Class(i)
+	}
+	return names
+}
+
+// Outputs describes the outputs of the model, at least one, in the order of the job.
+func (m *Model) Outputs() []Output {
+	all := make([]Output, len(m.heads))
+	for i, h := range m.heads {
+		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size}
+	}
+	return all
+}
+
+// Classifies reports whether the model's first output gives one class for each record.
+func (m *Model) Classifies() bool { return m.heads[0].Classes != nil }
+
+// Classes returns the names of the classes of the first output, in order; those without a name
+// in the data are called by their number.
+func (m *Model) Classes() []string {
+	if m.Classifies() {
+		return slices.Clone(m.heads[0].Classes)
+	}
+	return classNames(dataset.NewTargetDecoder(m.parts.Data, ""), m.parts.Data.Input.Target.Classes)
+}
+
+// decode returns the prediction for a row of b, of which the network computed y.
+func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPrediction {
+	p := OutputPrediction{Name: h.Name}
+	target := nn.Column{F32: b.Y, I32: b.Classes}
+	if h.target >= 0 {
+		if target = b.Targets[h.target]; row >= len(target.Mask) || target.Mask[row] == 0 {
+			target = nn.Column{}
+		}
+	}
+	if h.Classes == nil {
+		p.Values = h.decoder.Values(m.activate(h, y))
+		if n := len(y); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
+			p.TargetValues = h.decoder.Values(target.F32[row*n:][:n])
+		}
+		return p
+	}
+	best, probabilities := h.probabilities(y)
+	p.Classes = make([]Class, len(probabilities))
+	for i, v := range probabilities {
+		p.Classes[i] = Class{h.decoder.Class(i), v}
+	}
+	p.Class, p.Probability = p.Classes[best].Name, p.Classes[best].Probability
+	if row < len(target.I32) {
+		p.TargetClass = h.decoder.Class(int(target.I32[row]))
+	}
+	return p
+}
+
+// activate returns the numbers that an output predicts. A network without the sigmoid or softmax
+// that its loss contains gives their logits.
+func (m *Model) activate(h *head, y []float32) []float32 {
+	var out []float32
+	switch {
+	case m.parts.Plan.Drawn():
+		return y
+	case h.loss == "binary_cross_entropy" && h.ending != "sigmoid":
+		for _, v := range y {
+			out = append(out, float32(sigmoid(float64(v))))
+		}
+	case h.loss == "kl_divergence" && len(h.Columns) > 1:
+		_, probabilities := h.probabilities(y)
+		for _, p := range probabilities {
+			out = append(out, float32(p))
+		}
+	default:
+		return y
+	}
+	return out
+}
+
+// probabilities reads y as one number for each class, or as one number for the second of
+// two. best is the likeliest class. A network that ends in softmax or sigmoid gives
+// probabilities; any other gives their logarithms, up to a constant, or their logit.
+func (h *head) probabilities(y []float32) (best int, p []float64) {
+	if len(y) == 1 {
+		second := float64(y[0])
+		if h.ending != "sigmoid" {
+			second = sigmoid(second)
+		}
+		if second > 0.5 {
+			best = 1
+		}
+		return best, []float64{1 - second, second}
+	}
+	for i, v := range y {
+		if v > y[best] {
+			best = i
+		}
+	}
+	p = make([]float64, len(y))
+	if h.ending == "softmax" {
+		for i, v := range y {
+			p[i] = float64(v)
+		}
+		return best, p
+	}
+	sum := 0.0
+	for i, v := range y {
+		p[i] = math.Exp(float64(v - y[best]))
+		sum += p[i]
+	}
+	for i := range p {
+		p[i] /= sum
+	}
+	return best, p
+}
+
+func sigmoid(x float64) float64 { return 1 / (1 + math.Exp(-x)) }
