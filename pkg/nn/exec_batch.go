@@ -93,7 +93,7 @@ func (e *Executor) check(b *Batch) error {
 	if len(p.in.Targets) != len(b.Targets) {
 		return fmt.Errorf("nn: a batch has %d named targets; the network needs %d", len(b.Targets), len(p.in.Targets))
 	}
-	if b.Shares != nil && (len(b.Shares) < rows || len(b.Others) < rows*p.targets[0].Size()) {
+	if b.Shares != nil && (len(b.Shares) < rows || p.targets[0].Kind == TargetClass && len(b.Others) < rows*p.targets[0].Size()) {
 		return fmt.Errorf("nn: a batch of %d mixed rows has too few shares or targets", rows)
 	}
 	for i, t := range p.targets {
