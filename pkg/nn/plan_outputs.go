@@ -98,7 +98,9 @@ func (p *Plan) fitLosses(errs *Errors) {
 	for i := range p.heads {
 		h := &p.heads[i]
 		p.fitLoss(h, errs)
-		if slices.ContainsFunc(p.heads[:i], func(o planHead) bool { return p.values[o.logits].root == p.values[h.logits].root }) {
+		if slices.ContainsFunc(p.heads[:i], func(o planHead) bool {
+			return o.output == h.output || p.values[o.logits].root == p.values[h.logits].root
+		}) {
 			errs.addf(h.Path+".from", "%q already has a loss; give this output a layer of its own", h.From)
 		}
 		if _, ok := h.loss.(ctc); ok && p.multiOutput() {
