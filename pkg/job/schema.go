@@ -55,7 +55,7 @@ func Schema() []nn.Field {
 
 func outputFields() []nn.Field {
 	return []nn.Field{
-		{Name: "from", Type: nn.TypeText, Required: true, Summary: "the name of the layer that predicts the target"},
+		{Name: "from", Type: nn.TypeText, Required: true, Summary: "the name of the layer or block that predicts the target"},
 		{Name: "target", Type: nn.TypeText, Summary: "the column of `data.target` to predict, if there are several"},
 		{Name: "loss", Type: nn.TypeLoss, Required: true, Summary: "compares the layer's output with the target"},
 		{Name: "weight", Type: nn.TypeNumber, Default: 1.0, Above: bound(0), Summary: "multiplies the mean loss"},

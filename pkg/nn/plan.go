@@ -115,6 +115,9 @@ type planBuffer struct {
 func NewPlan(spec Spec, in Input) (*Plan, error) {
 	p := &Plan{spec: spec, in: in, features: in.AllFeatures(), targets: in.AllTargets()}
 	var errs Errors
+	if p.spec.Model, errs = expand(spec.Model); len(errs) > 0 {
+		return nil, errs
+	}
 	p.checkInput(&errs)
 	if p.fitRecipe(&errs); len(errs) == 0 {
 		p.findTargets(&errs)

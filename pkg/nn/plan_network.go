@@ -42,7 +42,9 @@ func (p *Plan) fitNetworks(errs *Errors) {
 		}
 	}
 	for _, net := range p.recipe.Networks {
-		if len(*errs) == before {
+		var wrong Errors
+		net.Model, wrong = expand(net.Model)
+		if *errs = append(*errs, wrong...); len(*errs) == before {
 			p.fitNetwork(net, errs)
 		}
 	}

@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,9 +12,10 @@ import (
 // planHead is an output of the last network with its loss.
 type planHead struct {
 	Output
-	output int // the value that is predicted
-	logits int // the value that the loss reads: the output, or the input of its activation
-	column int // of Plan.targets
+	layer  string // the layer that From names, or that computes the output of that block
+	output int    // the value that is predicted
+	logits int    // the value that the loss reads: the output, or the input of its activation
+	column int    // of Plan.targets
 	target Target
 	loss   Loss
 	weight float64
@@ -53,17 +55,18 @@ func (p *Plan) findTargets(errs *Errors) {
 	if p.recipe.Recipe != Recipe(supervised{}) {
 		errs.addf("outputs", "need the supervised recipe; remove the recipe, or use loss")
 	}
-	var layers []string
+	layers := map[string]string{}
 	for _, n := range s.Model {
-		if n.Name != "" {
-			layers = append(layers, n.Name)
+		for _, name := range append([]string{n.Name}, n.Blocks...) {
+			layers[name] = n.Name
 		}
 	}
+	delete(layers, "")
 	for _, o := range s.Outputs {
-		if !slices.Contains(layers, o.From) {
-			errs.addf(o.Path+".from", "there is no layer named %q%s", o.From, suggest.DidYouMean(o.From, layers))
+		if layers[o.From] == "" {
+			errs.addf(o.Path+".from", "there is no layer or block named %q%s", o.From, suggest.DidYouMean(o.From, slices.Sorted(maps.Keys(layers))))
 		}
-		h := planHead{Output: o, column: slices.Index(names, o.Target), weight: o.Weight}
+		h := planHead{Output: o, layer: layers[o.From], column: slices.Index(names, o.Target), weight: o.Weight}
 		switch {
 		case len(names) == 1 && (o.Target == "" || names[0] == ""):
 			h.column = 0
@@ -86,7 +89,7 @@ func (p *Plan) findOutputs(net *planNetwork) {
 	for i := range p.heads {
 		h := &p.heads[i]
 		if h.output = net.output; p.multiOutput() {
-			h.output = slices.IndexFunc(p.values, func(v planValue) bool { return v.named == h.From })
+			h.output = slices.IndexFunc(p.values, func(v planValue) bool { return v.named == h.layer })
 		}
 		h.logits = h.output
 	}
@@ -211,7 +214,7 @@ func (p *Plan) outputSize(i int) (n int, byRow bool) {
 	}
 	for _, h := range p.heads {
 		switch t := h.target; {
-		case !makesOutput(net.Model, i, h.From):
+		case !makesOutput(net.Model, i, h.layer):
 		case t.Kind == TargetClass && h.Loss.Kind != binaryKind().Name:
 			return t.Classes, true
 		default:
@@ -245,8 +248,9 @@ func makesOutput(model []Node, i int, name string) bool {
 
 // ModelOutput describes one output of a model.
 type ModelOutput struct {
-	// Name is that of the layer in Output.From; it is empty if the job lists no outputs.
-	Name string
+	// Name is Output.From, and Layer the name of the layer that computes the output. They differ
+	// if From names a block, and are empty if the job lists no outputs.
+	Name, Layer string
 	Value
 	// Kind is the kind of that layer, such as dense or softmax. Loss is the kind of the loss.
 	Kind, Loss string
@@ -259,7 +263,7 @@ func (p *Plan) Outputs() []ModelOutput {
 	all := make([]ModelOutput, len(p.heads))
 	for i, h := range p.heads {
 		v := &p.values[p.outputValue(i)]
-		all[i] = ModelOutput{Name: h.From, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: h.Loss.Kind}
+		all[i] = ModelOutput{Name: h.From, Layer: h.layer, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: h.Loss.Kind}
 		if len(p.nets) == 1 {
 			all[i].Target = h.target
 		}

@@ -15,11 +15,13 @@ type Node struct {
 	Fields map[string]any
 	// Path is the node's place in the job, for errors: "model[3]", "loss".
 	Path string
+	// Blocks names the blocks whose output this layer computes. Expand sets it.
+	Blocks []string
 }
 
 // Spec holds what a job says about its network and its training.
 type Spec struct {
-	// Model lists the layers in order of computation.
+	// Model lists the layers and blocks in order of computation.
 	Model []Node
 	// Recipe says what a step does with a batch. Without a kind it is supervised.
 	Recipe Node
@@ -69,7 +71,7 @@ type Spec struct {
 
 // Output connects a layer with a target, a loss and metrics.
 type Output struct {
-	// From names the layer, and Target one of Input.Targets. Target may be empty if there is only one.
+	// From names a layer or a block, and Target one of Input.Targets. Target may be empty if there is only one.
 	From, Target string
 	Loss         Node
 	// Weight multiplies the mean loss; 0 stands for 1.

@@ -22,7 +22,7 @@ const (
 )
 
 // Blocks lists the blocks: entries of a model that stand for several layers. They are not
-// part of the Catalogue, because Expand replaces them before a plan is made.
+// part of the Catalogue, because they are expanded before layers are fitted.
 func Blocks() []Entry {
 	return []Entry{
 		{Name: kindResidual, Class: classBlock, Summary: "residual connection: adds the block's input to the output of its layers", Fields: []Field{
@@ -59,7 +59,7 @@ func (n Node) isBlock() bool {
 	return ok && (n.Kind == kindResidual || n.Kind == kindRepeat)
 }
 
-// Expand replaces the blocks of a model by plain layers, for NewPlan. A model without blocks
+// Expand replaces the blocks of a model by plain layers, as NewPlan does. A model without blocks
 // is returned as it is. Errors are of type Errors.
 //
 // Every layer of the result has a name: its own, or its kind with a count, as in dense and
@@ -80,6 +80,11 @@ func expand(model []Node) ([]Node, Errors) {
 	}
 	e := expander{outputs: map[string]string{}}
 	e.sequence(newScope(nil, "", model), model, "")
+	for _, name := range slices.Sorted(maps.Keys(e.outputs)) {
+		if i := slices.IndexFunc(e.layers, func(n Node) bool { return n.Name == e.outputs[name] }); i >= 0 && e.layers[i].Name != name {
+			e.layers[i].Blocks = append(slices.Clip(e.layers[i].Blocks), name)
+		}
+	}
 	return e.layers, e.errs
 }
 

@@ -140,7 +140,7 @@ func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error)
 		byName[t.Name] = t
 	}
 	_, nodes := plan.Graph()
-	if outputs := plan.Outputs(); len(plan.Input().AllFeatures()) > 1 || len(outputs) > 1 || outputs[0].Name != "" && outputs[0].Name != nodes[len(nodes)-1].Name {
+	if outputs := plan.Outputs(); len(plan.Input().AllFeatures()) > 1 || len(outputs) > 1 || outputs[0].Layer != "" && outputs[0].Layer != nodes[len(nodes)-1].Name {
 		return nil, errors.New("onnx: only a network with one input, whose only output is its last layer, can be exported")
 	}
 	if in := plan.Input().AllFeatures()[0]; in.Variable {
