@@ -1,0 +1,98 @@
+package tokenizer
+
+import (
+	"encoding/binary"
+	"errors"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// charsmap is SentencePiece's precompiled normalizer: a double-array trie (Darts-clone) whose
+// values are offsets of NUL-terminated replacements.
+type charsmap struct {
+	units        []uint32
+	replacements string
+}
+
+// newCharsmap reads the size of the trie in bytes, the trie and the replacements.
+func newCharsmap(data []byte) (normalizer, error) {
+	if len(data) == 0 {
+		return chain(), nil
+	}
+	damaged := errors.New("the precompiled_charsmap of the normalizer is damaged")
+	if len(data) < 8 {
+		return nil, damaged
+	}
+	size, data := uint64(binary.LittleEndian.Uint32(data)), data[4:]
+	if size < 4 || size > uint64(len(data)) || !utf8.Valid(data[size:]) {
+		return nil, damaged
+	}
+	m := charsmap{units: make([]uint32, size/4), replacements: string(data[size:])}
+	for i := range m.units {
+		m.units[i] = binary.LittleEndian.Uint32(data[4*i:])
+	}
+	return m.normalize, nil
+}
+
+// normalize follows the tokenizers library, not SentencePiece: a grapheme cluster of fewer than six
+// bytes is replaced as a whole if any prefix of it has a replacement; others go rune by rune.
+func (m charsmap) normalize(t text) text {
+	b := newBuilder(len(t.s))
+	for i := 0; i < len(t.s); {
+		end := i + grapheme(t.s[i:])
+		if s, ok := m.lookup(t.s[i:end]); ok && end-i < 6 {
+			b.add(s, t.span(i, end))
+			i = end
+		}
+		for i < end {
+			next := i + runePrefix(t.s[i:], 1)
+			s, _ := m.lookup(t.s[i:next])
+			b.add(s, t.spans[i])
+			i = next
+		}
+	}
+	return b.text()
+}
+
+// lookup returns the replacement of the shortest prefix of key that has one, or else key.
+func (m charsmap) lookup(key string) (string, bool) {
+	offset := func(unit uint32) uint32 { return unit >> 10 << (unit & (1 << 9) >> 6) }
+	size, node := uint32(len(m.units)), offset(m.units[0])
+	for i := 0; i < len(key) && key[i] != 0; i++ {
+		node ^= uint32(key[i])
+		if node >= size || m.units[node]&(1<<31|0xFF) != uint32(key[i]) {
+			break
+		}
+		hasLeaf := m.units[node]&(1<<8) != 0
+		if node ^= offset(m.units[node]); hasLeaf && node < size {
+			at := int(m.units[node] &^ (1 << 31))
+			if at >= len(m.replacements) || !utf8.RuneStart(m.replacements[at]) {
+				break
+			}
+			s, _, _ := strings.Cut(m.replacements[at:], "\x00")
+			return s, true
+		}
+	}
+	return key, false
+}
+
+// grapheme returns the length of the grapheme cluster at the start of s. It leaves out the rules of
+// UAX #29 for Hangul, flags and emoji sequences, which only join clusters of six bytes or more.
+func grapheme(s string) int {
+	if strings.HasPrefix(s, "\r\n") {
+		return 2
+	}
+	r, n := utf8.DecodeRuneInString(s)
+	if unicode.IsControl(r) || r > unicode.MaxASCII && !extends(r) && unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp) {
+		return n
+	}
+	return n + run(s[n:], extends)
+}
+
+// extends reports whether r belongs to the grapheme cluster before it.
+func extends(r rune) bool {
+	const zeroWidthJoiner, thaiAm, laoAm, firstSkinTone, lastSkinTone = 0x200D, 0xE33, 0xEB3, 0x1F3FB, 0x1F3FF
+	return r >= 0x300 && (unicode.In(r, unicode.M, unicode.Other_Grapheme_Extend) ||
+		r == zeroWidthJoiner || r == thaiAm || r == laoAm || firstSkinTone <= r && r <= lastSkinTone)
+}

@@ -1,0 +1,121 @@
+package tokenizer
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"strings"
+)
+
+// File is the file that Load requires.
+const File = "tokenizer.json"
+
+const (
+	configFile   = "tokenizer_config.json"
+	specialFile  = "special_tokens_map.json"
+	templateFile = "chat_template.jinja"
+)
+
+// OptionalFiles returns the other files that Load reads if they exist.
+func OptionalFiles() []string { return []string{configFile, specialFile, templateFile} }
+
+// config is what the optional files say.
+type config struct {
+	names     map[string]string // such as "eos_token": "</s>"; "" if the file says null
+	maxLength int
+	template  string
+}
+
+// Load reads the tokenizer of a model folder, such as os.DirFS(dir): File and OptionalFiles.
+func Load(folder fs.FS) (*Tokenizer, error) {
+	data, err := fs.ReadFile(folder, File)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w; transformers writes it with AutoTokenizer.from_pretrained(model).save_pretrained(folder)", err)
+	} else if err != nil {
+		return nil, err
+	}
+	t, err := Parse(data)
+	if err != nil {
+		return nil, err
+	}
+	t.config.names = map[string]string{}
+	for _, name := range OptionalFiles() {
+		data, err := fs.ReadFile(folder, name)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return nil, err
+		case name == templateFile:
+			t.config.template = string(data)
+		default:
+			if err := t.config.read(data); err != nil {
+				return nil, fmt.Errorf("%s: %w", name, err)
+			}
+		}
+	}
+	return t, nil
+}
+
+// read adds the settings of a JSON file. Tokens that an earlier file named stay.
+func (c *config) read(data []byte) error {
+	var fields map[string]any
+	if err := json.Unmarshal(data, &fields); err != nil {
+		return err
+	}
+	for key, value := range fields {
+		if object, ok := value.(map[string]any); ok {
+			value = object["content"]
+		}
+		if token, ok := value.(string); (ok || value == nil) && strings.HasSuffix(key, "_token") && c.names[key] == "" {
+			c.names[key] = token
+		}
+	}
+	if n, ok := fields["model_max_length"].(float64); ok && n > 0 && n <= math.MaxInt32 { // 1e30 means no limit
+		c.maxLength = int(n)
+	}
+	switch template := fields["chat_template"].(type) {
+	case string:
+		c.template = template
+	case []any:
+		for _, item := range template {
+			if named, _ := item.(map[string]any); named["name"] == "default" {
+				c.template, _ = named["template"].(string)
+			}
+		}
+	}
+	return nil
+}
+
+// Special has the ids of the tokens with a role, or -1 where the tokenizer has none. Pad may equal
+// EOS, so never recognize padding by its id.
+type Special struct{ BOS, EOS, Pad, Unknown, Mask int32 }
+
+// Special returns the tokens that the configuration names. Where that is silent, as it is for BERT,
+// RoBERTa and GPT-2, special tokens with the conventional spellings take the roles.
+func (t *Tokenizer) Special() Special {
+	return Special{
+		BOS:     t.role("bos_token", "<s>", "<|endoftext|>"),
+		EOS:     t.role("eos_token", "</s>", "<|endoftext|>"),
+		Pad:     t.role("pad_token", "[PAD]", "<pad>"),
+		Unknown: t.role("unk_token", "[UNK]", "<unk>", "<|endoftext|>"),
+		Mask:    t.role("mask_token", "[MASK]", "<mask>"),
+	}
+}
+
+func (t *Tokenizer) role(key string, conventional ...string) int32 {
+	token, named := t.config.names[key]
+	if named {
+		conventional = []string{token}
+	}
+	for _, token := range conventional {
+		if id, ok := t.ID(token); ok && token != "" && (named || t.IsSpecial(id)) {
+			return id
+		}
+	}
+	return none
+}
+
+// MaxLength returns model_max_length of the configuration, in tokens, or 0 if it sets no limit.
+func (t *Tokenizer) MaxLength() int { return t.config.maxLength }

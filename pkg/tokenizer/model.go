@@ -1,0 +1,154 @@
+package tokenizer
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sort"
+	"strings"
+)
+
+// none is the id of a token that the vocabulary lacks.
+const none = -1
+
+// piece is a token and the bytes of its word that it covers.
+type piece struct {
+	id         int32
+	start, end int
+}
+
+// model appends the tokens of a word to pieces. It is safe for concurrent use.
+type model func(pieces []piece, word string) []piece
+
+type modelSpec struct {
+	Type         string
+	Vocab        json.RawMessage
+	Merges       []mergeSpec
+	UnkToken     *string `json:"unk_token"`
+	UnkID        *int32  `json:"unk_id"`
+	Prefix       *string `json:"continuing_subword_prefix"`
+	Suffix       string  `json:"end_of_word_suffix"`
+	MaxChars     *int    `json:"max_input_chars_per_word"`
+	Dropout      float64
+	FuseUnk      bool `json:"fuse_unk"`
+	ByteFallback bool `json:"byte_fallback"`
+	IgnoreMerges bool `json:"ignore_merges"`
+}
+
+// kind returns the type of the model, which older files leave to be inferred.
+func (m *modelSpec) kind() string {
+	switch {
+	case m.Type != "":
+		return m.Type
+	case m.Merges != nil:
+		return "BPE"
+	case m.MaxChars != nil:
+		return "WordPiece"
+	case len(m.Vocab) > 0 && m.Vocab[0] == '[':
+		return "Unigram"
+	}
+	return "WordLevel"
+}
+
+// build also enters the token of each id into tokens.
+func (m *modelSpec) build(tokens map[int32]string) (model, vocabulary, error) {
+	build := newBPE
+	switch m.kind() {
+	case "BPE":
+	case "WordPiece":
+		build = newWordPiece
+	case "Unigram":
+		return newUnigram(m, tokens)
+	default:
+		return nil, nil, fmt.Errorf("the model %q is not supported", m.kind())
+	}
+	var vocab vocabulary
+	if err := json.Unmarshal(m.Vocab, &vocab); err != nil {
+		return nil, nil, fmt.Errorf("vocab: %w", err)
+	}
+	for token, id := range vocab {
+		tokens[id] = max(tokens[id], token) // tokens that share an id must not depend on map order
+	}
+	model, err := build(m, vocab)
+	return model, vocab, err
+}
+
+// vocabulary maps tokens to their ids.
+type vocabulary map[string]int32
+
+func (v vocabulary) id(token string) int32 {
+	if id, ok := v[token]; ok {
+		return id
+	}
+	return none
+}
+
+// byteTokens are the ids of <0x00> to <0xFF>, which spell out what is not in the vocabulary.
+type byteTokens []int32
+
+// newByteTokens returns nil if the model has no byte fallback.
+func newByteTokens(m *modelSpec, vocab vocabulary) (ids byteTokens) {
+	for b := 0; m.ByteFallback && b < 256; b++ {
+		ids = append(ids, vocab.id(fmt.Sprintf("<0x%02X>", b)))
+	}
+	return ids
+}
+
+// spell appends a token for each byte of word[start:end], if all of them have one.
+func (ids byteTokens) spell(pieces []piece, word string, start, end int) ([]piece, bool) {
+	before := len(pieces)
+	for i := start; i < end; i++ {
+		if ids == nil || ids[word[i]] == none {
+			return pieces[:before], false
+		}
+		pieces = append(pieces, piece{ids[word[i]], i, i + 1})
+	}
+	return pieces, true
+}
+
+// prefixIndex finds the tokens that start a string, by binary search in the sorted tokens.
+type prefixIndex struct {
+	entries []indexEntry
+	first   [257]int // entries[first[b]:first[b+1]] start with the byte b
+}
+
+type indexEntry struct {
+	token string
+	id    int32
+}
+
+func newPrefixIndex(vocab vocabulary) *prefixIndex {
+	x := &prefixIndex{entries: make([]indexEntry, 0, len(vocab))}
+	for token, id := range vocab {
+		if token != "" {
+			x.entries = append(x.entries, indexEntry{token, id})
+		}
+	}
+	slices.SortFunc(x.entries, func(a, b indexEntry) int { return strings.Compare(a.token, b.token) })
+	for b := range x.first {
+		x.first[b] = sort.Search(len(x.entries), func(i int) bool { return int(x.entries[i].token[0]) >= b })
+	}
+	return x
+}
+
+// prefixes reports the tokens that start s, shortest first. s is not empty.
+func (x *prefixIndex) prefixes(s string, found func(id int32, length int)) {
+	entries := x.entries[x.first[s[0]]:x.first[int(s[0])+1]] // those that start with s[:n]
+	for n := 1; len(entries) > 0; n++ {
+		if len(entries[0].token) == n {
+			found(entries[0].id, n)
+			entries = entries[1:]
+		}
+		if n == len(s) {
+			return
+		}
+		entries = entries[sort.Search(len(entries), func(i int) bool { return entries[i].token[n] >= s[n] }):]
+		entries = entries[:sort.Search(len(entries), func(i int) bool { return entries[i].token[n] > s[n] })]
+	}
+}
+
+// longest returns the longest token that starts s; its length is 0 if there is none.
+func (x *prefixIndex) longest(s string) (id int32, length int) {
+	x.prefixes(s, func(i int32, n int) { id, length = i, n })
+	return id, length
+}

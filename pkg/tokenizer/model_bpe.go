@@ -1,0 +1,183 @@
+package tokenizer
+
+import (
+	"container/heap"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"unicode/utf8"
+)
+
+// The cache holds the first maxCachedWords words of at most maxCachedBytes.
+const (
+	maxCachedWords = 1 << 16
+	maxCachedBytes = 64
+)
+
+// mergeSpec is a pair of tokens, written "a b" or ["a", "b"].
+type mergeSpec [2]string
+
+func (m *mergeSpec) UnmarshalJSON(data []byte) error {
+	if data[0] == '[' {
+		return json.Unmarshal(data, (*[2]string)(m))
+	}
+	var line string
+	err := json.Unmarshal(data, &line)
+	m[0], m[1], _ = strings.Cut(line, " ")
+	return err
+}
+
+// merge is the rule for one pair of ids. Lower ranks are applied first.
+type merge struct{ rank, id int32 }
+
+// bpe is byte-pair encoding: a word starts as single runes, and neighbours are merged by rank.
+type bpe struct {
+	vocab                 vocabulary
+	merges                map[[2]int32]merge
+	prefix, suffix        string
+	unk                   int32
+	fuseUnk, ignoreMerges bool
+	bytes                 byteTokens
+
+	mu    sync.RWMutex
+	cache map[string][]piece
+}
+
+func newBPE(m *modelSpec, vocab vocabulary) (model, error) {
+	if m.Dropout != 0 {
+		return nil, errors.New("BPE dropout is not supported: set it to null")
+	}
+	b := &bpe{
+		vocab: vocab, merges: make(map[[2]int32]merge, len(m.Merges)), prefix: valueOr(m.Prefix, ""), suffix: m.Suffix,
+		unk: none, fuseUnk: m.FuseUnk, ignoreMerges: m.IgnoreMerges, bytes: newByteTokens(m, vocab), cache: map[string][]piece{},
+	}
+	if m.UnkToken != nil {
+		b.unk = vocab.id(*m.UnkToken)
+	}
+	for rank, pair := range m.Merges {
+		left, right, both := vocab.id(pair[0]), vocab.id(pair[1]), vocab.id(pair[0]+strings.TrimPrefix(pair[1], b.prefix))
+		if left == none || right == none || both == none {
+			return nil, fmt.Errorf("the merge of %q and %q needs a token that is not in the vocabulary", pair[0], pair[1])
+		}
+		b.merges[[2]int32{left, right}] = merge{int32(rank), both}
+	}
+	return b.tokenize, nil
+}
+
+func (b *bpe) tokenize(pieces []piece, word string) []piece {
+	if b.ignoreMerges {
+		if id, ok := b.vocab[word]; ok {
+			return append(pieces, piece{id, 0, len(word)})
+		}
+	}
+	b.mu.RLock()
+	merged, cached := b.cache[word]
+	room := len(b.cache) < maxCachedWords
+	b.mu.RUnlock()
+	if !cached {
+		merged = b.merge(b.symbols(word))
+		if room && len(word) <= maxCachedBytes {
+			b.mu.Lock()
+			b.cache[strings.Clone(word)] = merged
+			b.mu.Unlock()
+		}
+	}
+	return append(pieces, merged...)
+}
+
+// symbols returns the tokens of single runes. Without byte fallback and unk_token, unknown runes are dropped.
+func (b *bpe) symbols(word string) []piece {
+	symbols := make([]piece, 0, len(word))
+	afterUnknown := false
+	for start, r := range word {
+		end := start + utf8.RuneLen(r)
+		token := word[start:end]
+		if start > 0 {
+			token = b.prefix + token
+		}
+		if end == len(word) {
+			token += b.suffix
+		}
+		id, known := b.vocab[token]
+		if known {
+			symbols = append(symbols, piece{id, start, end})
+		} else {
+			symbols, known = b.bytes.spell(symbols, word, start, end)
+		}
+		switch {
+		case known || b.unk == none:
+		case afterUnknown && b.fuseUnk:
+			symbols[len(symbols)-1].end = end
+		default:
+			symbols = append(symbols, piece{b.unk, start, end})
+		}
+		afterUnknown = !known
+	}
+	return symbols
+}
+
+// merge applies the merges, lowest rank and leftmost first. The symbols form a linked list, in which
+// the right one of a merged pair gets the id none.
+func (b *bpe) merge(symbols []piece) []piece {
+	n := len(symbols)
+	previous, next := make([]int, n+1), make([]int, n)
+	for i := range n {
+		previous[i], next[i] = i-1, i+1
+	}
+	rule := func(left int) (merge, bool) {
+		if left < 0 || next[left] == n {
+			return merge{}, false
+		}
+		m, ok := b.merges[[2]int32{symbols[left].id, symbols[next[left]].id}]
+		return m, ok
+	}
+	var queue candidates
+	offer := func(left int) {
+		if m, ok := rule(left); ok {
+			heap.Push(&queue, candidate{m, left})
+		}
+	}
+	for i := range n {
+		offer(i)
+	}
+	for len(queue) > 0 {
+		c := heap.Pop(&queue).(candidate)
+		if m, ok := rule(c.left); !ok || m.id != c.id {
+			continue // one of the pair has been merged since
+		}
+		right := next[c.left]
+		symbols[c.left].id, symbols[c.left].end, symbols[right].id = c.id, symbols[right].end, none
+		next[c.left], previous[next[right]] = next[right], c.left
+		offer(previous[c.left])
+		offer(c.left)
+	}
+	var merged []piece
+	for i := 0; i < n; i = next[i] {
+		merged = append(merged, symbols[i])
+	}
+	return merged
+}
+
+type candidate struct {
+	merge
+	left int
+}
+
+// candidates is a heap.
+type candidates []candidate
+
+func (q candidates) Len() int      { return len(q) }
+func (q candidates) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
+func (q *candidates) Push(c any)   { *q = append(*q, c.(candidate)) }
+
+func (q candidates) Less(i, j int) bool {
+	return q[i].rank < q[j].rank || q[i].rank == q[j].rank && q[i].left < q[j].left
+}
+
+func (q *candidates) Pop() any {
+	last := (*q)[len(*q)-1]
+	*q = (*q)[:len(*q)-1]
+	return last
+}

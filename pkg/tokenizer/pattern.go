@@ -1,0 +1,155 @@
+package tokenizer
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// pattern reports its matches in s from left to right. They are not empty and do not overlap.
+type pattern func(s string, match func(start, end int))
+
+// These expressions need lookahead, which package regexp lacks, so they have scanners of their own.
+const (
+	gpt2Regex   = `'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+`
+	llama3Regex = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}{1,3}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
+	qwen2Regex  = `(?i:'s|'t|'re|'ve|'m|'ll|'d)|[^\r\n\p{L}\p{N}]?\p{L}+|\p{N}| ?[^\s\p{L}\p{N}]+[\r\n]*|\s*[\r\n]+|\s+(?!\S)|\s+`
+)
+
+// unportable finds the syntax that means something else to Oniguruma than to package regexp.
+var unportable = regexp.MustCompile(`\\[sSwWdDbB]|(^|[^[\\])[$^]|\[:|&&|\(\?[a-z]`)
+
+// patternSpec is a pattern in tokenizer.json.
+type patternSpec struct{ String, Regex string }
+
+func (p patternSpec) compile() (pattern, error) {
+	switch {
+	case p.String != "":
+		return literal(p.String), nil
+	case p.Regex == gpt2Regex:
+		return scanner(gpt2Word), nil
+	case p.Regex == llama3Regex:
+		return scanner(func(s string) int { return llama3Word(s, 3) }), nil
+	case p.Regex == qwen2Regex:
+		return scanner(func(s string) int { return llama3Word(s, 1) }), nil
+	}
+	re, err := regexp.Compile(p.Regex)
+	if err != nil || unportable.MatchString(p.Regex) || re.MatchString("") {
+		return nil, fmt.Errorf("the regular expression `%s` is not supported", p.Regex)
+	}
+	return func(s string, match func(start, end int)) {
+		for _, m := range re.FindAllStringIndex(s, -1) {
+			if m[0] < m[1] {
+				match(m[0], m[1])
+			}
+		}
+	}, nil
+}
+
+// scanner makes a pattern of a function that returns the length of the match at the start of s, or 0.
+func scanner(length func(s string) int) pattern {
+	return func(s string, match func(start, end int)) {
+		for i := 0; i < len(s); {
+			n := length(s[i:])
+			if n > 0 {
+				match(i, i+n)
+			} else {
+				_, n = utf8.DecodeRuneInString(s[i:])
+			}
+			i += n
+		}
+	}
+}
+
+func literal(want string) pattern {
+	return scanner(func(s string) int { return len(s) - len(strings.TrimPrefix(s, want)) })
+}
+
+// eachRune matches single runes of a class.
+func eachRune(class func(rune) bool) pattern {
+	return scanner(func(s string) int {
+		if r, n := utf8.DecodeRuneInString(s); class(r) {
+			return n
+		}
+		return 0
+	})
+}
+
+// wordOrSymbols scans \w+|[^\w\s]+.
+func wordOrSymbols(s string) int {
+	return max(run(s, isWord), run(s, func(r rune) bool { return !isWord(r) && !unicode.IsSpace(r) }))
+}
+
+func isSymbol(r rune) bool {
+	return !unicode.IsLetter(r) && !unicode.IsNumber(r) && !unicode.IsSpace(r)
+}
+func isNewline(r rune) bool { return r == '\r' || r == '\n' }
+
+// gpt2Word scans gpt2Regex.
+func gpt2Word(s string) int {
+	if n := contraction(s, func(a, b string) bool { return a == b }); n > 0 {
+		return n
+	}
+	rest := strings.TrimPrefix(s, " ")
+	if n := max(run(rest, unicode.IsLetter), run(rest, unicode.IsNumber), run(rest, isSymbol)); n > 0 {
+		return len(s) - len(rest) + n
+	}
+	return spaces(s)
+}
+
+// llama3Word scans llama3Regex, with numbers of at most maxDigits.
+func llama3Word(s string, maxDigits int) int {
+	if n := contraction(s, strings.EqualFold); n > 0 {
+		return n
+	}
+	first, size := utf8.DecodeRuneInString(s)
+	if unicode.IsNumber(first) {
+		return run(s[:runePrefix(s, maxDigits)], unicode.IsNumber)
+	}
+	if !isNewline(first) {
+		if n := run(s[size:], unicode.IsLetter); n > 0 || unicode.IsLetter(first) {
+			return size + n
+		}
+	}
+	rest := strings.TrimPrefix(s, " ")
+	if n := run(rest, isSymbol); n > 0 {
+		return len(s) - len(rest) + n + run(rest[n:], isNewline)
+	}
+	if last := strings.LastIndexAny(s[:run(s, unicode.IsSpace)], "\r\n"); last >= 0 {
+		return last + 1
+	}
+	return spaces(s)
+}
+
+func contraction(s string, equal func(a, b string) bool) int {
+	if s[0] != '\'' {
+		return 0
+	}
+	for _, c := range [...]string{"'s", "'t", "'re", "'ve", "'m", "'ll", "'d"} {
+		if n := runePrefix(s, len(c)); equal(s[:n], c) {
+			return n
+		}
+	}
+	return 0
+}
+
+// spaces scans \s+(?!\S)|\s+: the last space of a run is left for the next word.
+func spaces(s string) int {
+	n := run(s, unicode.IsSpace)
+	if _, last := utf8.DecodeLastRuneInString(s[:n]); last < n && n < len(s) {
+		return n - last
+	}
+	return n
+}
+
+// runePrefix returns the length in bytes of the first n runes of s.
+func runePrefix(s string, n int) int {
+	for i := range s {
+		if n--; n < 0 {
+			return i
+		}
+	}
+	return len(s)
+}

@@ -1,0 +1,86 @@
+package tokenizer
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+)
+
+// slot is one place in the output: a special token, or all tokens of one input text.
+type slot struct {
+	sequence int // 0 or 1 for an input text, or none
+	id       int32
+	typeID   int32
+}
+
+// layout has the slots for a single text and those for a pair.
+type layout [2][]slot
+
+type postProcessorSpec struct {
+	Type          string
+	Processors    []*postProcessorSpec
+	CLS, SEP      [2]json.RawMessage // token and id
+	Single, Pair  []slotSpec
+	SpecialTokens map[string]struct{ IDs []int32 } `json:"special_tokens"`
+}
+
+type slotSpec struct {
+	Sequence, SpecialToken *struct {
+		ID     string
+		TypeID int32 `json:"type_id"`
+	}
+}
+
+// build returns nil if the post-processor changes no ids.
+func (p *postProcessorSpec) build() (*layout, error) {
+	if p == nil {
+		return nil, nil
+	}
+	switch p.Type {
+	case "ByteLevel":
+		return nil, nil
+	case "Sequence":
+		all, err := buildAll(p.Processors, (*postProcessorSpec).build)
+		var only *layout
+		for _, l := range all {
+			if l != nil && only != nil {
+				return nil, errors.New("a Sequence of several post-processors that add tokens is not supported")
+			} else if l != nil {
+				only = l
+			}
+		}
+		return only, err
+	case "BertProcessing", "RobertaProcessing":
+		a, cls, sep := slot{}, slot{sequence: none}, slot{sequence: none}
+		if err := errors.Join(json.Unmarshal(p.CLS[1], &cls.id), json.Unmarshal(p.SEP[1], &sep.id)); err != nil {
+			return nil, fmt.Errorf("%s needs the ids of cls and sep: %w", p.Type, err)
+		}
+		if p.Type == "BertProcessing" {
+			return &layout{{cls, a, sep}, {cls, a, sep, {sequence: 1, typeID: 1}, {none, sep.id, 1}}}, nil
+		}
+		return &layout{{cls, a, sep}, {cls, a, sep, sep, {sequence: 1}, sep}}, nil
+	case "TemplateProcessing":
+		single, err1 := p.slots(p.Single, 1)
+		pair, err2 := p.slots(p.Pair, 2)
+		return &layout{single, pair}, errors.Join(err1, err2)
+	}
+	return nil, fmt.Errorf("the post-processor %q is not supported", p.Type)
+}
+
+func (p *postProcessorSpec) slots(specs []slotSpec, texts int) (slots []slot, err error) {
+	for i, s := range specs {
+		switch {
+		case s.Sequence != nil && s.Sequence.ID == "A":
+			slots = append(slots, slot{sequence: 0, typeID: s.Sequence.TypeID})
+		case s.Sequence != nil && s.Sequence.ID == "B" && texts == 2:
+			slots = append(slots, slot{sequence: 1, typeID: s.Sequence.TypeID})
+		case s.SpecialToken != nil && p.SpecialTokens[s.SpecialToken.ID].IDs != nil:
+			for _, id := range p.SpecialTokens[s.SpecialToken.ID].IDs {
+				slots = append(slots, slot{none, id, s.SpecialToken.TypeID})
+			}
+		default:
+			return nil, fmt.Errorf("item %d of the post-processor's template is neither a text nor a known special token", i+1)
+		}
+	}
+	return slots, nil
+}

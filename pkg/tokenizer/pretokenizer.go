@@ -1,0 +1,196 @@
+package tokenizer
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// preTokenizer appends the words of t to words. Neither t nor any word is empty.
+type preTokenizer func(words []text, t text) []text
+
+type preTokenizerSpec struct {
+	Type             string
+	PreTokenizers    []*preTokenizerSpec
+	Pattern          patternSpec
+	Behavior         string
+	Invert           bool
+	IndividualDigits bool  `json:"individual_digits"`
+	UseRegex         *bool `json:"use_regex"`
+	Split            *bool
+	spaceSpec
+}
+
+// spaceSpec has the settings that say how spaces are written.
+type spaceSpec struct {
+	Replacement    string
+	AddPrefixSpace *bool  `json:"add_prefix_space"`
+	PrependScheme  string `json:"prepend_scheme"`
+}
+
+// metaspace returns the prepend scheme of Metaspace, which older files give as add_prefix_space.
+func (s spaceSpec) metaspace() (string, error) {
+	scheme := cmp.Or(s.PrependScheme, "always")
+	if !valueOr(s.AddPrefixSpace, true) {
+		scheme = "never"
+	}
+	if utf8.RuneCountInString(s.Replacement) != 1 || scheme != "always" && scheme != "first" && scheme != "never" {
+		return "", fmt.Errorf("the replacement %q with the prepend_scheme %q is not supported in Metaspace", s.Replacement, scheme)
+	}
+	return scheme, nil
+}
+
+// behavior says what becomes of the matches of a pattern when a text is split.
+type behavior string
+
+const (
+	removed            behavior = "Removed"
+	isolated           behavior = "Isolated"
+	contiguous         behavior = "Contiguous"
+	mergedWithPrevious behavior = "MergedWithPrevious"
+	mergedWithNext     behavior = "MergedWithNext"
+)
+
+func (p *preTokenizerSpec) build() (preTokenizer, error) {
+	if p == nil {
+		return refine(), nil
+	}
+	how := behavior(cmp.Or(p.Behavior, string(isolated)))
+	if how != removed && how != isolated && how != contiguous && how != mergedWithPrevious && how != mergedWithNext {
+		return nil, fmt.Errorf("the split behavior %q is not supported", how)
+	}
+	switch p.Type {
+	case "Sequence":
+		steps, err := buildAll(p.PreTokenizers, (*preTokenizerSpec).build)
+		return refine(steps...), err
+	case "BertPreTokenizer":
+		return refine(split(eachRune(unicode.IsSpace), removed, false), split(eachRune(isPunctuation), isolated, false)), nil
+	case "Whitespace":
+		return split(scanner(wordOrSymbols), removed, true), nil
+	case "WhitespaceSplit":
+		return split(eachRune(unicode.IsSpace), removed, false), nil
+	case "Punctuation":
+		return split(eachRune(isPunctuation), how, false), nil
+	case "Digits":
+		if !p.IndividualDigits {
+			how = contiguous
+		}
+		return split(eachRune(unicode.IsNumber), how, false), nil
+	case "Split":
+		pattern, err := p.Pattern.compile()
+		return split(pattern, how, p.Invert), err
+	case "ByteLevel":
+		return p.byteLevel, nil
+	case "Metaspace":
+		return p.buildMetaspace()
+	}
+	return nil, fmt.Errorf("the pre-tokenizer %q is not supported", p.Type)
+}
+
+// refine lets each step split the words of the step before it.
+func refine(steps ...preTokenizer) preTokenizer {
+	return func(out []text, t text) []text {
+		words := []text{t}
+		for _, step := range steps {
+			next := make([]text, 0, len(words))
+			for _, word := range words {
+				next = step(next, word)
+			}
+			words = next
+		}
+		return append(out, words...)
+	}
+}
+
+func split(p pattern, how behavior, invert bool) preTokenizer {
+	return func(words []text, t text) []text {
+		var start, done int // the last word starts at start; all before done is handled
+		var previous bool   // whether the part before done is a match
+		part := func(end int, match bool) {
+			if end == done {
+				return
+			}
+			switch {
+			case how == removed && match:
+			case done > 0 && (how == contiguous && match == previous ||
+				how == mergedWithPrevious && match && !previous || how == mergedWithNext && previous && !match):
+				words[len(words)-1] = t.slice(start, end)
+			default:
+				words, start = append(words, t.slice(done, end)), done
+			}
+			done, previous = end, match
+		}
+		p(t.s, func(from, to int) {
+			part(from, invert)
+			part(to, !invert)
+		})
+		part(len(t.s), invert)
+		return words
+	}
+}
+
+func (p *preTokenizerSpec) buildMetaspace() (preTokenizer, error) {
+	scheme, err := p.metaspace()
+	space, cut := literal(" "), split(literal(p.Replacement), mergedWithNext, false)
+	return func(words []text, t text) []text {
+		if strings.Contains(t.s, " ") {
+			t = t.replace(space, p.Replacement)
+		}
+		if !strings.HasPrefix(t.s, p.Replacement) && (scheme == "always" || scheme == "first" && t.spans[0].Start == 0) {
+			t = t.prepend(p.Replacement)
+		}
+		if valueOr(p.Split, true) {
+			return cut(words, t)
+		}
+		return append(words, t)
+	}, err
+}
+
+// byteLevel splits as GPT-2 does and writes each byte as a printable rune.
+func (p *preTokenizerSpec) byteLevel(words []text, t text) []text {
+	if valueOr(p.AddPrefixSpace, true) && t.s[0] != ' ' {
+		t = t.prepend(" ")
+	}
+	b := newBuilder(len(t.s) + len(t.s)/4)
+	for i := range len(t.s) {
+		b.addRune(byteRune(t.s[i]), t.spans[i])
+	}
+	mapped := b.text()
+	if !valueOr(p.UseRegex, true) {
+		return append(words, mapped)
+	}
+	for rest := t.s; rest != ""; {
+		n := gpt2Word(rest)
+		end := runePrefix(mapped.s, n)
+		words = append(words, mapped.slice(0, end))
+		rest, mapped = rest[n:], mapped.slice(end, len(mapped.s))
+	}
+	return words
+}
+
+// byteRune is GPT-2's alphabet: printable bytes stand for themselves, and the others are numbered from U+0100.
+func byteRune(b byte) rune {
+	switch {
+	case b <= ' ':
+		return 0x100 + rune(b)
+	case 0x7F <= b && b <= 0xA0:
+		return 0x121 + rune(b-0x7F)
+	case b == 0xAD:
+		return 0x143
+	}
+	return rune(b)
+}
+
+// runeByte is the inverse of byteRune.
+func runeByte(r rune) (byte, bool) {
+	b := byte(r)
+	switch {
+	case r == 0x143:
+		b = 0xAD
+	case r >= 0x121:
+		b = byte(r - 0x121 + 0x7F)
+	}
+	return b, byteRune(b) == r
+}

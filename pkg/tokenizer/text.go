@@ -1,0 +1,105 @@
+package tokenizer
+
+import (
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Span is the range of bytes [Start, End) of the input that a token stands for.
+type Span struct{ Start, End int }
+
+// text is valid UTF-8 on its way through the pipeline, with the origin of each byte.
+type text struct {
+	s     string
+	spans []Span
+}
+
+// newText replaces each byte that is not valid UTF-8 with U+FFFD.
+func newText(s string) text {
+	b := newBuilder(len(s))
+	for i := 0; i < len(s); {
+		r, n := utf8.DecodeRuneInString(s[i:])
+		b.addRune(r, Span{i, i + n})
+		i += n
+	}
+	return b.text()
+}
+
+func (t text) slice(start, end int) text { return text{t.s[start:end], t.spans[start:end]} }
+
+// span returns the origin of a range of bytes that is not empty.
+func (t text) span(start, end int) Span { return Span{t.spans[start].Start, t.spans[end-1].End} }
+
+// mapRunes replaces each rune with what f adds to the builder.
+func (t text) mapRunes(f func(b *builder, r rune, from Span)) text {
+	b := newBuilder(len(t.s))
+	for i, r := range t.s {
+		f(b, r, t.spans[i])
+	}
+	return b.text()
+}
+
+// prepend puts a prefix before a text that is not empty.
+func (t text) prepend(prefix string) text {
+	if t.s == "" {
+		return t
+	}
+	b := newBuilder(len(prefix) + len(t.s))
+	b.add(prefix, t.spans[0])
+	b.addText(t)
+	return b.text()
+}
+
+func (t text) replace(p pattern, content string) text {
+	b, done := newBuilder(len(t.s)), 0
+	p(t.s, func(start, end int) {
+		b.addText(t.slice(done, start))
+		b.add(content, t.span(start, end))
+		done = end
+	})
+	b.addText(t.slice(done, len(t.s)))
+	return b.text()
+}
+
+type builder struct {
+	bytes []byte
+	spans []Span
+}
+
+func newBuilder(size int) *builder { return &builder{make([]byte, 0, size), make([]Span, 0, size)} }
+
+func (b *builder) text() text { return text{string(b.bytes), b.spans} }
+
+func (b *builder) add(s string, from Span) {
+	b.bytes = append(b.bytes, s...)
+	b.align(from)
+}
+
+func (b *builder) addRune(r rune, from Span) {
+	b.bytes = utf8.AppendRune(b.bytes, r)
+	b.align(from)
+}
+
+func (b *builder) addText(t text) {
+	b.bytes, b.spans = append(b.bytes, t.s...), append(b.spans, t.spans...)
+}
+
+func (b *builder) align(from Span) {
+	for len(b.spans) < len(b.bytes) {
+		b.spans = append(b.spans, from)
+	}
+}
+
+// run returns the length of the longest prefix of s whose runes are all in a class.
+func run(s string, class func(rune) bool) int { return len(s) - len(strings.TrimLeftFunc(s, class)) }
+
+// isWord is \w of Unicode regular expressions.
+func isWord(r rune) bool {
+	return unicode.IsLetter(r) || unicode.In(r, unicode.Nd, unicode.M, unicode.Pc, unicode.Nl, unicode.Other_Alphabetic, unicode.Join_Control)
+}
+
+// isPunctuation includes all ASCII symbols, as in BERT.
+func isPunctuation(r rune) bool {
+	return unicode.IsPunct(r) || r < utf8.RuneSelf && unicode.IsSymbol(r)
+}
