@@ -3,6 +3,7 @@ package allreduce_test
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +15,6 @@ import (
 // TestNetworkFaults breaks the edge from rank 0 to rank 1 in the middle of sums.
 func TestNetworkFaults(t *testing.T) {
 	const step = 500 * time.Millisecond
-	const generous = 10 * time.Second // for a busy machine; StepTimeout is the point
 	for _, c := range []struct {
 		name  string
 		fault func(*proxy)
@@ -24,18 +24,17 @@ func TestNetworkFaults(t *testing.T) {
 		{"half-open", (*proxy).hold, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			peers := newPeers(t, 3, allreduce.HubOptions{Linger: time.Second}, plain)
+			peers := newPeers(t, 3, allreduce.HubOptions{Linger: patient}, plain)
 			through := newProxy(t, peers[1].address)
 			conns := connectVia(t, peers, through)
-			timeout := generous
+			timeout := patient
 			if c.waits {
 				timeout = step
 			}
-			begin := time.Now()
 			time.AfterFunc(50*time.Millisecond, func() { c.fault(through) })
 			errs := sumUntilError(t, conns, allreduce.Options{StepTimeout: timeout})
-			if d := time.Since(begin); d > generous/2 {
-				t.Errorf("all ranks had their error after %s", d)
+			if all := errors.Join(errs...); c.waits && !strings.Contains(all.Error(), step.String()) {
+				t.Errorf("%v, want a timeout after %s", all, step)
 			}
 			if got := errors.Is(errors.Join(errs...), allreduce.ErrTimeout); got != c.waits {
 				t.Errorf("some rank ran into its deadline: %v, want %v: %v", got, c.waits, errs)
@@ -45,10 +44,10 @@ func TestNetworkFaults(t *testing.T) {
 					t.Errorf("rank %d: %v, want a neighbour named", rank, err)
 				}
 			}
-			begin = time.Now()
+			begin := time.Now()
 			closeConns(t, conns)
-			if d := time.Since(begin); d > generous/2 {
-				t.Errorf("Close took %s", d)
+			if d := time.Since(begin); d > patient/2 {
+				t.Errorf("Close took %s: it lingers on a broken connection", d)
 			}
 		})
 	}
@@ -94,7 +93,7 @@ func sumUntilError(t *testing.T, conns []*allreduce.Conn, opts allreduce.Options
 
 // TestLostProcess: a server that stops at once is an error, not an orderly end.
 func TestLostProcess(t *testing.T) {
-	peers := newPeers(t, 3, allreduce.HubOptions{Linger: time.Second}, plain)
+	peers := newPeers(t, 3, allreduce.HubOptions{Linger: patient}, plain)
 	conns := connect(t, peers, 1, plain)
 	peers[1].stop()
 	errs := sumUntilError(t, conns, allreduce.Options{})

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
 	lockstepv1 "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -28,7 +29,15 @@ type peer struct {
 	lockstepv1.UnimplementedPeerServer
 	hub     *allreduce.Hub
 	address string
+	dialer  allreduce.Dialer
 	server  *grpc.Server
+}
+
+// client connects to a peer on an in-memory network.
+func (p *peer) client() (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:///"+p.address, append(dial(plain), grpc.WithContextDialer(func(ctx context.Context, to string) (net.Conn, error) {
+		return p.dialer.DialContext(ctx, "tcp", to)
+	}))...)
 }
 
 // stop ends the process, as far as others can tell.
@@ -41,23 +50,51 @@ func (p *peer) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Fram
 	return p.hub.ServeRing(s)
 }
 
-// newPeer serves a hub on a loopback port until the test ends.
-func newPeer(t testing.TB, opts allreduce.HubOptions, creds credentials.TransportCredentials) *peer {
-	hub := allreduce.NewHub(opts)
-	t.Cleanup(hub.Stop)
-	p := serve(t, &peer{hub: hub}, hub.ServerCredentials(creds))
-	p.hub = hub
-	return p
+// patient bounds waits that only a hang can exhaust.
+const patient = time.Minute
+
+// memoryNetwork is a Dialer whose peers also listen in memory.
+type memoryNetwork struct {
+	*simnet.Port
+	ports int
 }
 
-// serve serves any Peer on a loopback port until the test ends.
-func serve(t testing.TB, service lockstepv1.PeerServer, creds credentials.TransportCredentials) *peer {
+// inMemory returns options for peers on an in-memory network. Tests in which timeouts matter use it inside
+// synctest.Test, where a busy machine causes none.
+func inMemory(t *testing.T, opts allreduce.HubOptions) allreduce.HubOptions {
+	t.Cleanup(func() { time.Sleep(patient) }) // fake time stops with the test, so let pending timeouts expire
+	opts.Dialer, opts.NoSharedMemory = &memoryNetwork{Port: simnet.New(100 * time.Microsecond).Port("host")}, true
+	return opts
+}
+
+// listen listens at a new address that the dialer reaches.
+func listen(t testing.TB, dialer allreduce.Dialer) net.Listener {
 	t.Helper()
+	if d, ok := dialer.(*memoryNetwork); ok {
+		d.ports++
+		return d.Listen(fmt.Sprint("host:", d.ports))
+	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &peer{address: l.Addr().String()}
+	return l
+}
+
+// newPeer serves a hub until the test ends.
+func newPeer(t testing.TB, opts allreduce.HubOptions, creds credentials.TransportCredentials) *peer {
+	hub := allreduce.NewHub(opts)
+	t.Cleanup(hub.Stop)
+	p := serve(t, opts.Dialer, &peer{hub: hub}, hub.ServerCredentials(creds))
+	p.hub = hub
+	return p
+}
+
+// serve serves any Peer, where the dialer reaches it, until the test ends.
+func serve(t testing.TB, dialer allreduce.Dialer, service lockstepv1.PeerServer, creds credentials.TransportCredentials) *peer {
+	t.Helper()
+	l := listen(t, dialer)
+	p := &peer{address: l.Addr().String(), dialer: dialer}
 	p.server = grpc.NewServer(append(allreduce.ServerOptions(), grpc.Creds(creds))...)
 	lockstepv1.RegisterPeerServer(p.server, service)
 	served := make(chan error, 1)
@@ -147,7 +184,7 @@ func TestConnLink(t *testing.T) {
 						creds = hub.ServerCredentials(creds)
 					}
 					t.Cleanup(hub.Stop)
-					peers[i] = serve(t, &peer{hub: hub}, creds)
+					peers[i] = serve(t, nil, &peer{hub: hub}, creds)
 					peers[i].hub = hub
 				}
 				links := make([]linktest.Link, size)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -43,7 +44,7 @@ func names(err error, worker string) bool {
 // TestGenerationsReplaceEachOther: a new generation of the same processes ends
 // the old one, and its ring works.
 func TestGenerationsReplaceEachOther(t *testing.T) {
-	peers := newPeers(t, 3, allreduce.HubOptions{Linger: time.Second}, plain)
+	peers := newPeers(t, 3, allreduce.HubOptions{Linger: patient}, plain)
 	old := connect(t, peers, 1, plain)
 	next := connect(t, peers, 2, plain)
 	for _, err := range sumAll(t, old, 10, allreduce.Options{}) {
@@ -64,7 +65,11 @@ func TestGenerationsReplaceEachOther(t *testing.T) {
 // TestNeighbourOfAnotherGeneration: old ones are refused at once, early ones
 // wait for their generation to begin, but not for ever.
 func TestNeighbourOfAnotherGeneration(t *testing.T) {
-	peers := newPeers(t, 2, allreduce.HubOptions{ConnectTimeout: 300 * time.Millisecond, Linger: time.Second}, plain)
+	synctest.Test(t, testNeighbourOfAnotherGeneration)
+}
+
+func testNeighbourOfAnotherGeneration(t *testing.T) {
+	peers := newPeers(t, 2, inMemory(t, allreduce.HubOptions{ConnectTimeout: 300 * time.Millisecond, Linger: time.Second}), plain)
 	conns := connect(t, peers, 5, plain)
 	defer closeConns(t, conns)
 	for _, c := range []struct {
@@ -80,7 +85,7 @@ func TestNeighbourOfAnotherGeneration(t *testing.T) {
 		{"x", "1", "2", codes.InvalidArgument, "metadata lockstep-generation"},
 		{"", "-1", "99999999999", codes.InvalidArgument, "want one value"},
 	} {
-		err := callRing(t, peers[0].address, metadata.Pairs("lockstep-job", "digits-1",
+		err := callRing(t, peers[0], metadata.Pairs("lockstep-job", "digits-1",
 			"lockstep-generation", c.generation, "lockstep-rank", c.rank, "lockstep-size", c.size))
 		if status.Code(err) != c.code || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("generation %q rank %s of %s: %v, want %v %q", c.generation, c.rank, c.size, err, c.code, c.want)
@@ -92,9 +97,9 @@ func TestNeighbourOfAnotherGeneration(t *testing.T) {
 }
 
 // callRing opens a ring stream by hand and returns how it ends.
-func callRing(t *testing.T, address string, md metadata.MD) error {
+func callRing(t *testing.T, to *peer, md metadata.MD) error {
 	t.Helper()
-	cc, err := grpc.NewClient(address, dial(plain)...)
+	cc, err := to.client()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,8 +136,10 @@ func TestNeighboursComeInAnyOrder(t *testing.T) {
 
 // TestSlowNeighbourIsWaitedFor: one that is there but still reads its data has
 // more time than one that can not be reached.
-func TestSlowNeighbourIsWaitedFor(t *testing.T) {
-	opts := allreduce.HubOptions{ConnectTimeout: 200 * time.Millisecond, BeginTimeout: 20 * time.Second, Linger: time.Second}
+func TestSlowNeighbourIsWaitedFor(t *testing.T) { synctest.Test(t, testSlowNeighbourIsWaitedFor) }
+
+func testSlowNeighbourIsWaitedFor(t *testing.T) {
+	opts := inMemory(t, allreduce.HubOptions{ConnectTimeout: 200 * time.Millisecond, BeginTimeout: 20 * time.Second, Linger: time.Second})
 	peers := newPeers(t, 2, opts, plain)
 	conns := make([]*allreduce.Conn, 2)
 	var g errgroup.Group
@@ -154,8 +161,10 @@ func TestSlowNeighbourIsWaitedFor(t *testing.T) {
 	}
 }
 
-func TestConnectNamesWhoIsMissing(t *testing.T) {
-	opts := allreduce.HubOptions{ConnectTimeout: 200 * time.Millisecond}
+func TestConnectNamesWhoIsMissing(t *testing.T) { synctest.Test(t, testConnectNamesWhoIsMissing) }
+
+func testConnectNamesWhoIsMissing(t *testing.T) {
+	opts := inMemory(t, allreduce.HubOptions{ConnectTimeout: 200 * time.Millisecond})
 	peers := newPeers(t, 3, opts, plain)
 	errs := make([]error, 2)
 	var g errgroup.Group
@@ -229,8 +238,10 @@ func TestCloseKeepsWhatWasSent(t *testing.T) {
 
 // TestLeavingIsNotDying: the neighbours of a rank that gives up hear that it
 // left, so that nobody takes it for dead.
-func TestLeavingIsNotDying(t *testing.T) {
-	peers := newPeers(t, 3, allreduce.HubOptions{Linger: time.Second}, plain)
+func TestLeavingIsNotDying(t *testing.T) { synctest.Test(t, testLeavingIsNotDying) }
+
+func testLeavingIsNotDying(t *testing.T) {
+	peers := newPeers(t, 3, inMemory(t, allreduce.HubOptions{Linger: time.Second}), plain)
 	conns := connect(t, peers, 1, plain)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -263,11 +274,13 @@ func (fakeNeighbor) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1
 
 // TestGarbageOnTheStream: bytes that are no frame break the ring with an error
 // that says so and names who sent them.
-func TestGarbageOnTheStream(t *testing.T) {
-	peers := newPeers(t, 1, allreduce.HubOptions{Linger: 50 * time.Millisecond}, plain)
-	peers = append(peers, serve(t, fakeNeighbor{}, plain))
+func TestGarbageOnTheStream(t *testing.T) { synctest.Test(t, testGarbageOnTheStream) }
+
+func testGarbageOnTheStream(t *testing.T) {
+	peers := newPeers(t, 1, inMemory(t, allreduce.HubOptions{Linger: 50 * time.Millisecond}), plain)
+	peers = append(peers, serve(t, peers[0].dialer, fakeNeighbor{}, plain))
 	g := make(chan error, 1)
-	go func() { g <- sendEmptyFrame(t, peers[0].address) }()
+	go func() { g <- sendEmptyFrame(t, peers[0]) }()
 	c, err := peers[0].hub.Join(t.Context(), membership(peers, 1, 0), plain)
 	if err == nil { // the garbage may also have come before Connect was done
 		err = errors.Join(sumAll(t, []*allreduce.Conn{c}, 10, allreduce.Options{})...)
@@ -283,8 +296,8 @@ func TestGarbageOnTheStream(t *testing.T) {
 
 // sendEmptyFrame takes the place of the left neighbour of rank 0 of 2, and sends
 // an empty protobuf message, which is a frame without a header.
-func sendEmptyFrame(t *testing.T, address string) error {
-	cc, err := grpc.NewClient(address, dial(plain)...)
+func sendEmptyFrame(t *testing.T, to *peer) error {
+	cc, err := to.client()
 	if err != nil {
 		return err
 	}
@@ -304,15 +317,15 @@ func sendEmptyFrame(t *testing.T, address string) error {
 // TestCloseGivesMemoryBack: what nobody took of a broken ring does not stay in
 // memory for as long as the hub remembers the job.
 func TestCloseGivesMemoryBack(t *testing.T) {
-	peers := newPeers(t, 2, allreduce.HubOptions{Linger: time.Second}, plain)
+	peers := newPeers(t, 2, allreduce.HubOptions{Linger: patient}, plain)
 	conns := connect(t, peers, 1, plain)
 	h := allreduce.Header{Generation: 1, Kind: allreduce.Int32, Elements: 1, Bytes: 4}
 	for range 3 {
-		if err := conns[0].Send(t.Context(), time.Second, h, make([]byte, 4)); err != nil {
+		if err := conns[0].Send(t.Context(), patient, h, make([]byte, 4)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if s, err := conns[1].Recv(t.Context(), 5*time.Second); err != nil {
+	if s, err := conns[1].Recv(t.Context(), patient); err != nil {
 		t.Fatal(err)
 	} else {
 		s.Free()

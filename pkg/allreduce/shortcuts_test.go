@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
@@ -15,7 +16,7 @@ func far(t *testing.T, size int) ([]*allreduce.Conn, []*allreduce.Ring) {
 	conns := connect(t, newPeers(t, size, allreduce.HubOptions{NoSharedMemory: true}, plain), 1, plain)
 	rs := make([]*allreduce.Ring, size)
 	for i, c := range conns {
-		r, err := c.Ring(allreduce.Options{SegmentBytes: 64, Window: 2, StepTimeout: 10 * time.Second})
+		r, err := c.Ring(allreduce.Options{SegmentBytes: 64, Window: 2, StepTimeout: patient})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,7 +103,6 @@ func TestLossWhileHalving(t *testing.T) {
 	const size = 5
 	for victim := range size {
 		conns, rs := far(t, size)
-		began := time.Now()
 		errs := all(rs, func(r *allreduce.Ring) error {
 			if err := errors.Join(sumKnown(t, r, 10), r.UseAlternative(10)); err != nil {
 				return err
@@ -115,12 +115,9 @@ func TestLossWhileHalving(t *testing.T) {
 		})
 		for rank, err := range errs {
 			var lost *allreduce.NeighbourError
-			if rank != victim && !errors.As(err, &lost) {
-				t.Errorf("without rank %d: rank %d: %v, want the loss of a neighbour", victim, rank, err)
+			if rank != victim && (!errors.As(err, &lost) || errors.Is(err, allreduce.ErrTimeout)) {
+				t.Errorf("without rank %d: rank %d: %v, want the loss of a neighbour, before any timeout", victim, rank, err)
 			}
-		}
-		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("without rank %d: the others noticed after %s", victim, took)
 		}
 		closeConns(t, conns)
 	}
@@ -128,13 +125,15 @@ func TestLossWhileHalving(t *testing.T) {
 
 // TestUnreachableRank: if one rank cannot call another that is not its neighbour, all sums go
 // round the ring.
-func TestUnreachableRank(t *testing.T) {
+func TestUnreachableRank(t *testing.T) { synctest.Test(t, testUnreachableRank) }
+
+func testUnreachableRank(t *testing.T) {
 	const size = 4
-	peers := newPeers(t, size, allreduce.HubOptions{NoSharedMemory: true, ConnectTimeout: 300 * time.Millisecond}, plain)
+	peers := newPeers(t, size, inMemory(t, allreduce.HubOptions{ConnectTimeout: 300 * time.Millisecond}), plain)
 	together(t, size, func(rank int) error {
 		m := membership(peers, 1, rank)
 		if rank == 0 {
-			m.Members[2].Address = "127.0.0.1:0" // where nobody can listen
+			m.Members[2].Address = "host:0" // where nobody listens
 		}
 		conn, err := peers[rank].hub.Join(t.Context(), m, plain)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
@@ -68,7 +69,11 @@ func (l *line) Close() error {
 func ringsOver(t *testing.T, size int, first allreduce.HubOptions, opts allreduce.Options) []*allreduce.Ring {
 	t.Helper()
 	first.NoSharedMemory = true
-	peers := append(newPeers(t, 1, first, plain), newPeers(t, size-1, allreduce.HubOptions{NoSharedMemory: true}, plain)...)
+	others := allreduce.HubOptions{NoSharedMemory: true}
+	if network, ok := first.Dialer.(*memoryNetwork); ok {
+		others.Dialer = network
+	}
+	peers := append(newPeers(t, 1, first, plain), newPeers(t, size-1, others, plain)...)
 	conns := connect(t, peers, 1, plain)
 	t.Cleanup(func() { closeConns(t, conns) })
 	rs := make([]*allreduce.Ring, size)
@@ -163,9 +168,10 @@ func TestNoStripesIfOneCannotConnect(t *testing.T) {
 	together(t, len(rs), func(rank int) error { return withoutStripes(t, rs[rank]) })
 }
 
-func TestNoStripesCloseToTheTimeout(t *testing.T) {
-	t.Parallel()
-	rs := ringsOver(t, 2, allreduce.HubOptions{}, allreduce.Options{SegmentBytes: allreduce.MaxSegmentBytes, StepTimeout: 8 * time.Second})
+func TestNoStripesCloseToTheTimeout(t *testing.T) { synctest.Test(t, testNoStripesCloseToTheTimeout) }
+
+func testNoStripesCloseToTheTimeout(t *testing.T) {
+	rs := ringsOver(t, 2, inMemory(t, allreduce.HubOptions{}), allreduce.Options{SegmentBytes: allreduce.MaxSegmentBytes, StepTimeout: 8 * time.Second})
 	together(t, len(rs), func(rank int) error {
 		time.Sleep(time.Duration(rank) * 2 * time.Second) // to rank 0, the link seems slow
 		return withoutStripes(t, rs[rank])

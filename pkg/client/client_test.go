@@ -129,7 +129,7 @@ func cluster(t *testing.T, failures ...error) (*Client, *script) {
 	for range 2 {
 		addresses = append(addresses, serve(t, s))
 	}
-	c, err := New(Config{Coordinators: addresses, Patience: 5 * time.Second})
+	c, err := New(Config{Coordinators: addresses, Patience: 30 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +158,7 @@ func serve(t *testing.T, s *script, options ...grpc.ServerOption) string {
 }
 
 func testContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -186,7 +186,9 @@ func TestRefusalsAreNotRepeated(t *testing.T) {
 	}
 }
 
-func TestPatienceEnds(t *testing.T) {
+func TestPatienceEnds(t *testing.T) { synctest.Test(t, testPatienceEnds) }
+
+func testPatienceEnds(t *testing.T) {
 	c, err := New(Config{Coordinators: []string{"127.0.0.1:1"}, Patience: 200 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)

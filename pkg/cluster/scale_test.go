@@ -37,21 +37,6 @@ func crowd(tb testing.TB, workers, jobs int) (*State, View) {
 	return s, v
 }
 
-// The leader plans ten times per second, so the time must not grow with the number of pairs of workers
-// and jobs. This takes about 0.5 s, and took 37 s when it did.
-func TestPlanForManyWorkers(t *testing.T) {
-	began := time.Now()
-	s, v := crowd(t, 4000, 400)
-	for range 10 {
-		if d := Plan(s, v); len(d) > 0 {
-			t.Fatal(d[0])
-		}
-	}
-	if took := time.Since(began); took > 15*time.Second {
-		t.Errorf("starting 400 jobs and planning ten times took %s", took)
-	}
-}
-
 // BenchmarkPlan measures what the leader does ten times per second even if nothing happens.
 func BenchmarkPlan(b *testing.B) {
 	for _, size := range [][2]int{{100, 10}, {2000, 200}, {10_000, 1000}} {

@@ -151,9 +151,9 @@ func examineModel(t *testing.T, address string, a *pb.Assignment, accuracy float
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	answer, err := pb.NewInspectionClient(conn).Examine(ctx, &pb.ExamineRequest{Job: a, BudgetMs: 5000})
+	answer, err := pb.NewInspectionClient(conn).Examine(ctx, &pb.ExamineRequest{Job: a, BudgetMs: 30_000})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func fetchModel(t *testing.T, address string, dirs []string) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	get := func(job string) ([]byte, error) {
 		stream, err := pb.NewPeerClient(conn).FetchModel(ctx, &pb.FetchModelRequest{JobId: job})

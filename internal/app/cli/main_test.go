@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -276,18 +277,19 @@ func TestNoClusterThere(t *testing.T) {
 	digits := filepath.Join("..", "..", "..", "examples", "digits", "job.yaml")
 	for _, args := range []string{"nodes", "submit " + digits} {
 		t.Run(args, func(t *testing.T) {
-			t.Parallel() // each takes a few seconds
-			began := time.Now()
-			_, err := typed(t, append(strings.Fields(args), "--coordinators", nobody)...)
-			took := time.Since(began)
-			for _, want := range []string{"no coordinator answers: tried " + nobody + " for 3s", "lockstep up", "--coordinators"} {
-				if err == nil || !strings.Contains(err.Error(), want) {
-					t.Errorf("error %v, want %q", err, want)
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				_, err := typed(t, append(strings.Fields(args), "--coordinators", nobody)...)
+				took := time.Since(began)
+				for _, want := range []string{"no coordinator answers: tried " + nobody + " for 3s", "lockstep up", "--coordinators"} {
+					if err == nil || !strings.Contains(err.Error(), want) {
+						t.Errorf("error %v, want %q", err, want)
+					}
 				}
-			}
-			if took > 8*time.Second {
-				t.Errorf("it took %s", took)
-			}
+				if took > 8*time.Second {
+					t.Errorf("it took %s", took)
+				}
+			})
 		})
 	}
 }

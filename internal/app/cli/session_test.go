@@ -3,6 +3,7 @@ package cli
 import (
 	"net"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,7 +32,20 @@ func coordinate(t *testing.T, flags ...string) (address string) {
 			t.Error(err)
 		}
 	})
-	return address
+	if i := slices.Index(flags, "--listen"); i >= 0 {
+		address = flags[i+1]
+	}
+	// Commands look for a coordinator only briefly, and a busy machine may take longer to start one.
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+		conn, err := net.Dial("tcp", address)
+		if err == nil {
+			conn.Close()
+			return address
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
 }
 
 // The error names the cause if the user has no certificates, the wrong ones, or needs none.

@@ -61,7 +61,7 @@ func scrape(t *testing.T, address string) string {
 func TestMetricsAreDocumented(t *testing.T) {
 	_, job, addresses := train(t)
 	training := regexp.MustCompile(`lockstep_job_steps\{job_id="` + job + `"\} [1-9]`)
-	for deadline := time.Now().Add(20 * time.Second); !training.MatchString(scrape(t, addresses[0])); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !training.MatchString(scrape(t, addresses[0])); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the job does not train")
 		}

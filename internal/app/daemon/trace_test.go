@@ -10,7 +10,7 @@ func TestTraceOfARunningJob(t *testing.T) {
 	c, job, _ := train(t)
 	for _, worker := range []string{"w1", "w2"} {
 		phases := map[string]int{}
-		for deadline := time.Now().Add(20 * time.Second); min(phases["forward"], phases["waiting"], phases["ring"]) < 2; time.Sleep(50 * time.Millisecond) {
+		for deadline := time.Now().Add(time.Minute); min(phases["forward"], phases["waiting"], phases["ring"]) < 2; time.Sleep(50 * time.Millisecond) {
 			trace, err := c.Trace(t.Context(), job, worker)
 			if time.Now().After(deadline) {
 				t.Fatalf("%s: %v, %v", worker, phases, err)

@@ -114,13 +114,13 @@ func TestStartStop(t *testing.T) {
 		if !strings.Contains(err.Error(), "w2 stopped unexpectedly") {
 			t.Errorf("exit: %v", err)
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("the death of w2 was not reported")
 	}
 	if err := c.Restart("w2"); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(10 * time.Second); !listens(c.Process("w2").Address); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); !listens(c.Process("w2").Address); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("w2 does not listen after its restart")
 		}
@@ -231,7 +231,7 @@ func TestProcessesDieWithTheirParent(t *testing.T) {
 	}
 	_, _ = io.Copy(io.Discard, out)
 	_ = parent.Wait()
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for _, a := range addresses {
 		for listens(a) {
 			if time.Now().After(deadline) {

@@ -2,24 +2,23 @@ package netem_test
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
+	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 )
 
 // pair connects two ends over a link.
-func pair(t *testing.T, l netem.Link) (caller, callee net.Conn) {
+func pair(t *testing.T, l netem.Link, inner net.Listener, dial func(context.Context, string, string) (net.Conn, error)) (caller, callee net.Conn) {
 	t.Helper()
-	inner, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	listener := l.Listen(inner)
 	defer listener.Close()
-	caller, err = net.Dial("tcp", inner.Addr().String())
+	caller, err := dial(t.Context(), "tcp", inner.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +44,9 @@ func pass(t *testing.T, from, to net.Conn, data []byte) time.Duration {
 	return time.Since(began)
 }
 
-func TestLink(t *testing.T) {
+func TestLink(t *testing.T) { synctest.Test(t, testLink) }
+
+func testLink(t *testing.T) {
 	data := make([]byte, 1<<20)
 	for i := range data {
 		data[i] = byte(i * i >> 8)
@@ -59,9 +60,10 @@ func TestLink(t *testing.T) {
 		{netem.Link{Rate: 400e6}, len(data), 20 * time.Millisecond},
 		{netem.Link{Rate: 400e6, Latency: 10 * time.Millisecond}, len(data), 30 * time.Millisecond},
 	} {
-		caller, callee := pair(t, c.link)
+		port := simnet.New(0).Port("host")
+		caller, callee := pair(t, c.link, port.Listen("host:1"), port.DialContext)
 		for _, way := range [][2]net.Conn{{caller, callee}, {callee, caller}} {
-			if took := pass(t, way[0], way[1], data[:c.bytes]); took < c.least || took > c.least+time.Second {
+			if took := pass(t, way[0], way[1], data[:c.bytes]); took < c.least || took > c.least*3/2 {
 				t.Errorf("%+v: %d bytes took %s, want about %s", c.link, c.bytes, took, c.least)
 			}
 		}
@@ -69,7 +71,11 @@ func TestLink(t *testing.T) {
 }
 
 func TestConnections(t *testing.T) {
-	caller, callee := pair(t, netem.Link{Latency: time.Millisecond})
+	inner, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	caller, callee := pair(t, netem.Link{Latency: time.Millisecond}, inner, new(net.Dialer).DialContext)
 	if callee.RemoteAddr().String() != caller.LocalAddr().String() {
 		t.Errorf("the caller is %s, want %s", callee.RemoteAddr(), caller.LocalAddr())
 	}

@@ -20,7 +20,7 @@ func TestReadTogether(t *testing.T) {
 	if err := errors.Join(syscall.Mkfifo(first, 0o600), syscall.Mkfifo(second, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	late := time.AfterFunc(10*time.Second, func() {
+	late := time.AfterFunc(time.Minute, func() {
 		t.Error("the files are read one after the other")
 		_ = os.WriteFile(first, nil, 0) // ends the wait for it
 	})

@@ -23,7 +23,7 @@ import (
 
 func newSession(coordinators []string, out *Outbox, orders chan Order) *Session {
 	return &Session{
-		Coordinators: coordinators, Dial: sessiontest.Plain(), Timeout: 5 * time.Second,
+		Coordinators: coordinators, Dial: sessiontest.Plain(), Timeout: time.Minute,
 		Hello:     func() *pb.Hello { return &pb.Hello{WorkerId: "w1"} },
 		Heartbeat: func() *pb.Heartbeat { return &pb.Heartbeat{} },
 		Progress:  func(again bool) *pb.Progress { return nil },
@@ -165,12 +165,17 @@ func doneFact(job string) *pb.ConnectRequest {
 func TestSessionNeedsAWelcome(t *testing.T) {
 	s := newSession(nil, NewOutbox(), nil)
 	s.Timeout = 50 * time.Millisecond
-	silent := sessiontest.Start(t, nil)
-	s.Hello = func() *pb.Hello {
-		time.Sleep(2 * s.Timeout) // the coordinator waits for Hello, so it cannot answer
-		return &pb.Hello{}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
 	}
-	welcomed, err := s.attempt(t.Context(), silent.Address)
+	silent := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		<-stream.Context().Done()
+		return nil
+	}))
+	go silent.Serve(l)
+	defer silent.Stop()
+	welcomed, err := s.attempt(t.Context(), l.Addr().String())
 	if welcomed || err == nil || !strings.Contains(err.Error(), "no welcome within 50ms") {
 		t.Errorf("welcomed %v, error %v; want none and the timeout", welcomed, err)
 	}
@@ -242,9 +247,8 @@ func TestSessionFinishes(t *testing.T) {
 		out.Note(&pb.ConnectRequest{Message: &pb.ConnectRequest_Note{Note: &pb.Note{JobId: "j"}}})
 	}
 	close(finish)
-	began := time.Now()
-	if err := sessiontest.Within(t, "end of the session", done); err != nil || time.Since(began) > s.Timeout {
-		t.Errorf("ended with %v after %s", err, time.Since(began))
+	if err := sessiontest.Within(t, "end of the session", done); err != nil { // gives up before s.Timeout
+		t.Errorf("ended with %v", err)
 	}
 	if n := sessiontest.Within(t, "end of the stream", heard); n != 100 {
 		t.Errorf("the coordinator received %d reports of 100", n)

@@ -40,7 +40,7 @@ func Run(t *testing.T, connect func(t *testing.T, size int) []Link) {
 }
 
 // timeout is far longer than anything here takes.
-const timeout = 20 * time.Second
+const timeout = time.Minute
 
 func closeAll(t *testing.T, links []Link) {
 	var g errgroup.Group
