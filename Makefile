@@ -11,7 +11,7 @@ CHROMIUM ?= chromium
 RACE := ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app/localcluster ./internal/tracking/metrics ./internal/transport/overlap ./internal/storage/remote ./internal/tracking/runs ./internal/transport/secure \
 	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset
 
-.PHONY: help build dist test race e2e simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help build dist test race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -30,7 +30,15 @@ race: ## test the concurrent packages under the race detector
 	go test -race -short ./pkg/tensor
 
 e2e: ## test whole clusters of real processes, with faults
-	LOCKSTEP_E2E=1 go test -count=1 -timeout 30m ./internal/testing/e2e/...
+	LOCKSTEP_E2E=1 go test -count=1 -timeout 60m ./internal/testing/e2e/...
+
+e2e-short: ## the same with a sample of the long matrices and of the examples on real data
+	LOCKSTEP_E2E=1 go test -count=1 -timeout 30m -short ./internal/testing/e2e/...
+
+soak: ## run in full what CI samples: e2e, simulate and chaos, one after the other (root)
+	$(MAKE) e2e
+	$(MAKE) simulate
+	$(MAKE) chaos
 
 # A process per core is faster than one for all: no goroutine waits for another core to wake up.
 simulate: ## run clusters through the faults of SEEDS=2000 schedules, under fake time
@@ -111,18 +119,15 @@ bench-slow: ## measure what one slow worker among four costs (root; Debian: jq)
 bench-arm64: ## estimate the speed of the arm64 kernels with llvm-mca (Debian: llvm-22)
 	@bench/neon.sh
 
+TEST_ARM64 := CGO_ENABLED=0 GOARCH=arm64 go test -count=1 -timeout 30m -exec qemu-aarch64
+
 test-arm64: ## check in an emulator that arm64 computes the same bits (Debian: qemu-user)
 	go test ./internal/testing/arch -run Fused -arm64
 	@command -v qemu-aarch64 >/dev/null || { echo 'install it: apt-get install qemu-user'; exit 1; }
-	mkdir -p dist
-	CGO_ENABLED=0 GOARCH=arm64 go test -c -o dist/tensor.test ./pkg/tensor
-	CGO_ENABLED=0 GOARCH=arm64 go test -c -o dist/nn.test ./pkg/nn
-	CGO_ENABLED=0 GOARCH=arm64 go test -c -o dist/dataset.test ./pkg/dataset
-	CGO_ENABLED=0 GOARCH=arm64 go test -c -o dist/picture.test ./internal/format/imagefile
-	cd pkg/tensor && qemu-aarch64 ../../dist/tensor.test -test.short
-	cd pkg/nn && qemu-aarch64 ../../dist/nn.test -test.run BitsAre
-	cd pkg/dataset && qemu-aarch64 ../../dist/dataset.test -test.run 'Bits|Elementary|Pictures'
-	cd internal/format/imagefile && qemu-aarch64 ../../dist/picture.test
+	$(TEST_ARM64) ./pkg/tensor -short
+	$(TEST_ARM64) ./pkg/nn -run BitsAre
+	$(TEST_ARM64) ./pkg/dataset -run 'Bits|Elementary|Pictures'
+	$(TEST_ARM64) ./internal/format/imagefile
 
 test-avx512: ## check in an emulator that AVX-512 computes the same bits (Debian: bochs)
 	internal/gen/asmgen/emulate/run.sh

@@ -62,6 +62,22 @@ func needsE2E(t *testing.T) {
 	}
 }
 
+// soakOnly skips a case that is not in the sample that -short runs.
+func soakOnly(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("not in the sample of -short; run make e2e")
+	}
+}
+
+// sample returns all cases, or with -short only those given after them.
+func sample[T any](all []T, short ...T) []T {
+	if testing.Short() {
+		return short
+	}
+	return all
+}
+
 // cluster is a set of separately started processes, as on several machines.
 type cluster struct {
 	t         *testing.T

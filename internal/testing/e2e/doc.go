@@ -5,6 +5,9 @@
 // (make e2e). Tests with faults read a worker's audit to decide when to cause one, and
 // fail if the fault came too late to affect the job.
 //
+// With -short (make e2e-short, which CI runs), the long matrices shrink to a fixed sample that
+// keeps every kind of fault and check.
+//
 // Tests that train the examples on their own data run when LOCKSTEP_E2E_DATA names a
 // directory that contains them. The others generate data.
 package e2e

@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// TestExamples trains the first 20 steps of every example on clusters with different
+// TestExamples trains the first steps of every example on clusters with different
 // numbers of workers and different instruction sets, and compares the models. The
 // network, loss, recipe and optimiser are those of the example; the data and any initial
 // weights are random, and the batches small.
@@ -21,14 +21,25 @@ func TestExamples(t *testing.T) {
 		t.Fatalf("no examples: %v", err)
 	}
 	for _, file := range files {
-		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) { oneHashOf(t, file) })
+		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
+			t.Parallel() // much of the time goes into starting clusters
+			oneHashOf(t, file)
+		})
 	}
+}
+
+// exampleSteps returns the number of steps that each example trains.
+func exampleSteps() int {
+	if testing.Short() {
+		return 4
+	}
+	return 20
 }
 
 // shortened returns an example with small batches, and the overrides for that. In plain
 // Go, long texts, large images and test data would take minutes.
 func shortened(t *testing.T, file string, text []byte) (*job.Spec, []string) {
-	overrides := []string{"epochs=20", "steps=20", "lanes=3", "global_batch=6", "workers={min: 1, max: 3}"}
+	overrides := []string{"epochs=20", fmt.Sprint("steps=", exampleSteps()), "lanes=3", "global_batch=6", "workers={min: 1, max: 3}"}
 	spec, err := job.Decode(file, text, overrides)
 	if err != nil {
 		t.Fatal(err)
@@ -69,11 +80,15 @@ func oneHashOf(t *testing.T, file string) {
 	}
 	isas := tensor.ISAs()
 	want := ""
-	for i := range max(3, len(isas)) {
+	clusters := max(3, len(isas))
+	if testing.Short() {
+		isas, clusters = []string{isas[0], isas[len(isas)-1]}, 2
+	}
+	for i := range clusters {
 		isa, workers := isas[i%len(isas)], 3-i%3 // the slowest instruction set has the most workers
 		got := trainFile(t, file, []string{"LOCKSTEP_ISA=" + isa}, append(args, "--workers", fmt.Sprint(workers))...)
-		if got.Steps != 20 {
-			t.Fatalf("%d steps, want 20", got.Steps)
+		if got.Steps != exampleSteps() {
+			t.Fatalf("%d steps, want %d", got.Steps, exampleSteps())
 		}
 		if want == "" {
 			want = got.WeightsSHA256

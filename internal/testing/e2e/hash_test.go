@@ -90,7 +90,7 @@ func TestOneHash(t *testing.T) {
 	if reference.Steps != steps {
 		t.Fatalf("%d steps, want %d", reference.Steps, steps)
 	}
-	for _, n := range []int{2, 3, 5} {
+	for _, n := range sample([]int{2, 3, 5}, 5) {
 		t.Run(fmt.Sprintf("workers=%d", n), func(t *testing.T) {
 			if got := train(t, nil, "--workers", strconv.Itoa(n)); got != reference {
 				t.Errorf("%+v, want %+v", got, reference)
@@ -122,28 +122,20 @@ func TestOneHash(t *testing.T) {
 // TestOneHashThroughFaults causes faults in clusters that train one job.
 func TestOneHashThroughFaults(t *testing.T) {
 	needsE2E(t)
-	throughFaults(t, jobFile, map[string]func(*testing.T, string) string{
-		"worker killed":       workerKilled,
-		"worker added":        workerAdded,
-		"leader killed":       leaderKilled,
-		"all killed, resumed": allKilled,
-	})
+	throughFaults(t, jobFile, "worker killed", "worker added", "leader killed", "all killed")
 }
 
 // TestGANThroughFaults does the same with two networks that take turns.
 func TestGANThroughFaults(t *testing.T) {
 	needsE2E(t)
-	throughFaults(t, "testdata/gan.yaml", map[string]func(*testing.T, string) string{
-		"worker killed":       workerKilled,
-		"all killed, resumed": allKilled,
-	})
+	throughFaults(t, "testdata/gan.yaml", sample([]string{"worker killed", "all killed"}, "all killed")...)
 }
 
 // TestOneHashWithFewerBytes does all of this with the settings for slow networks. Each number
 // of workers uses another instruction set of this machine.
 func TestOneHashWithFewerBytes(t *testing.T) {
 	needsE2E(t)
-	for _, file := range []string{"testdata/int8.yaml", "testdata/local.yaml"} {
+	for file, sampled := range map[string]string{"testdata/int8.yaml": "worker killed", "testdata/local.yaml": "all killed"} {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			short := func(workers int, env ...string) trained {
 				return trainFile(t, file, env, "--set", "steps=50", "--workers", strconv.Itoa(workers))
@@ -157,20 +149,24 @@ func TestOneHashWithFewerBytes(t *testing.T) {
 					}
 				})
 			}
-			throughFaults(t, file, map[string]func(*testing.T, string) string{"worker killed": workerKilled, "all killed, resumed": allKilled})
+			throughFaults(t, file, sample([]string{"worker killed", "all killed"}, sampled)...)
 		})
 	}
 	t.Run("int4.yaml", func(t *testing.T) { // for two workers
-		throughFaults(t, "testdata/int4.yaml", map[string]func(*testing.T, string) string{"all killed, resumed": allKilled})
+		soakOnly(t)
+		throughFaults(t, "testdata/int4.yaml", "all killed")
 	})
 }
 
 // throughFaults compares the models of jobs with faults with that of a job without any.
-func throughFaults(t *testing.T, file string, faults map[string]func(*testing.T, string) string) {
+func throughFaults(t *testing.T, file string, names ...string) {
+	faults := map[string]func(*testing.T, string) string{
+		"worker killed": workerKilled, "worker added": workerAdded, "leader killed": leaderKilled, "all killed": allKilled,
+	}
 	reference := trainFile(t, file, nil, "--workers", "1", "--set", long)
-	for name, fault := range faults {
+	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
-			if got := fault(t, file); got != reference.WeightsSHA256 {
+			if got := faults[name](t, file); got != reference.WeightsSHA256 {
 				t.Errorf("weights %s, want %s", got, reference.WeightsSHA256)
 			}
 		})

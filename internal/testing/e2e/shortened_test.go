@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -59,8 +60,15 @@ func shortForms() []short {
 func TestShortenedExamples(t *testing.T) {
 	needsE2E(t)
 	found := filesBelow(t)
+	sampled := []string{"wind", "housing", "ratings", "spam", "fashion-vae", "mnist", "shakespeare-gpt"} // one for each kind of task
 	for _, s := range shortForms() {
-		t.Run(s.example, func(t *testing.T) { s.run(t, gather(t, s.example, found)) })
+		t.Run(s.example, func(t *testing.T) {
+			if !slices.Contains(sampled, s.example) {
+				soakOnly(t)
+			}
+			t.Parallel()
+			s.run(t, gather(t, s.example, found))
+		})
 	}
 }
 
