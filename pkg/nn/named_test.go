@@ -234,7 +234,16 @@ func TestFrozenParametersAreFree(t *testing.T) {
 		sameState(t, a, b)
 	}
 	spec.Seed++
-	if err := newTrainer(t, mustPlan(t, spec, in), 4, 2).SetState(a.Checkpoint()); err == nil || !strings.Contains(err.Error(), "other frozen weights") {
-		t.Errorf("a checkpoint with other frozen weights: %v", err)
+	other := newTrainer(t, mustPlan(t, spec, in), 4, 2)
+	for range 2 { // with its initial weights, then with a loaded state
+		if err := other.SetState(a.Checkpoint()); err == nil || !strings.Contains(err.Error(), "other frozen weights") {
+			t.Errorf("a checkpoint with other frozen weights: %v", err)
+		}
+		if other.frozen.initial {
+			if err := other.SetState(a.State()); err != nil {
+				t.Fatal(err)
+			}
+		}
 	}
+	sameState(t, a, other) // the refused checkpoint has changed nothing
 }

@@ -91,16 +91,21 @@ func (s *Parameters) copyFrom(from *Parameters) {
 // init sets the initial values. They come from the tensors of Plan.StartFrom; the others
 // depend only on the seed and the parameter's place in the model.
 func (s *Parameters) init(eng *tensor.Engine) {
-	for j, p := range s.plan.params {
-		if start := s.plan.start[p.name]; start != nil {
-			copy(s.values[j], start)
-		} else {
-			p.Init.fill(eng, s.values[j], p.Shape, philox.New(s.plan.spec.Seed, philox.Init+philox.Purpose(j), 0, 0, 0))
-		}
+	for j := range s.plan.params {
+		s.plan.initParam(eng, j, s.values[j])
 	}
 	for j, b := range s.plan.buffers {
 		eng.Fill(s.buffers[j], b.Value)
 		copy(s.buffers[j], s.plan.start[b.name])
+	}
+}
+
+// initParam writes the initial value of parameter j to dst.
+func (p *Plan) initParam(eng *tensor.Engine, j int, dst []float32) {
+	if prm := &p.params[j]; p.start[prm.name] != nil {
+		copy(dst, p.start[prm.name])
+	} else {
+		prm.Init.fill(eng, dst, prm.Shape, philox.New(p.spec.Seed, philox.Init+philox.Purpose(j), 0, 0, 0))
 	}
 }
 

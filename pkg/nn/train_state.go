@@ -71,7 +71,7 @@ func (t *Trainer) Checkpoint() []Tensor {
 	if !t.frozen.initial || t.plan.trained == t.plan.size {
 		return append(t.State(), t.epoch.tensors()...)
 	}
-	frozen := Tensor{Name: frozenName, Shape: []int{sha256.Size / 4}, I32: t.frozen.of(t.params)}
+	frozen := Tensor{Name: frozenName, Shape: []int{sha256.Size / 4}, I32: t.initialHash()}
 	return append(append(t.state(false), frozen), t.epoch.tensors()...)
 }
 
@@ -132,38 +132,52 @@ func (t *Trainer) setState(from []Tensor) error {
 	if _, err := matchTensors(to, rest); err != nil {
 		return err
 	}
+	hash := t.initialHash()
+	if !slices.Equal(from[i].I32, hash) {
+		return errors.New("nn: the checkpoint was trained with other frozen weights; restore the weights that the job started from")
+	}
 	if !t.frozen.initial {
 		t.Init()
-	}
-	if !slices.Equal(from[i].I32, t.frozen.of(t.params)) {
-		return errors.New("nn: the checkpoint was trained with other frozen weights; restore the weights that the job started from")
+		t.frozen.words = hash
 	}
 	return setTensors(to, rest)
 }
 
 const frozenName = "frozen.sha256"
 
-// frozenHash caches the SHA-256 of the frozen parameters of a trainer.
+// frozenHash caches the SHA-256 of the initial frozen parameters of a trainer.
 type frozenHash struct {
 	initial bool    // they have the values of Init
 	words   []int32 // nil until it is needed
 }
 
-func (f *frozenHash) of(s *Parameters) []int32 {
-	if f.words != nil {
-		return f.words
+// initialHash returns the SHA-256 of the frozen parameters after Init, without changing the state.
+func (t *Trainer) initialHash() []int32 {
+	if t.frozen.words != nil {
+		return t.frozen.words
 	}
 	h := sha256.New()
 	var bytes []byte
-	for piece := range slices.Chunk(s.flat[s.plan.trained:], 1<<12) {
-		bytes = bytes[:0]
-		for _, v := range piece {
-			bytes = binary.LittleEndian.AppendUint32(bytes, math.Float32bits(v))
+	var scratch []float32
+	for j, values := range t.params.values {
+		if t.plan.params[j].factor > 0 {
+			continue
 		}
-		h.Write(bytes)
+		if !t.frozen.initial {
+			scratch = slices.Grow(scratch[:0], len(values))[:len(values)]
+			t.plan.initParam(t.exec.eng, j, scratch)
+			values = scratch
+		}
+		for piece := range slices.Chunk(values, 1<<12) {
+			bytes = bytes[:0]
+			for _, v := range piece {
+				bytes = binary.LittleEndian.AppendUint32(bytes, math.Float32bits(v))
+			}
+			h.Write(bytes)
+		}
 	}
 	for word := range slices.Chunk(h.Sum(nil), 4) {
-		f.words = append(f.words, int32(binary.LittleEndian.Uint32(word)))
+		t.frozen.words = append(t.frozen.words, int32(binary.LittleEndian.Uint32(word)))
 	}
-	return f.words
+	return t.frozen.words
 }
