@@ -130,6 +130,9 @@ func (e *Explainer) still(spec nn.Spec) nn.Spec {
 	spec.Recipe = nn.Node{Kind: recipeKind}
 	spec.Custom.Recipes = append(slices.Clone(spec.Custom.Recipes), e.seed.kind())
 	spec.Groups = []nn.Group{{Match: []*regexp.Regexp{regexp.MustCompile(tapPrefix + `\d+\..*`)}, LRFactor: 1}, {Match: []*regexp.Regexp{regexp.MustCompile(".*")}}}
+	if len(spec.Outputs) == 1 { // it is the last layer, since every layer must be read
+		spec.Loss, spec.Outputs = spec.Outputs[0].Loss, nil
+	}
 	spec.Metrics, spec.EarlyStop, spec.Schedule = nil, nil, nn.Node{}
 	spec.Lanes, spec.Exact, spec.InTurns = 1, false, false
 	return spec

@@ -119,3 +119,16 @@ func TestWhatCannotBeExplained(t *testing.T) {
 		t.Error("a map of a network without pictures")
 	}
 }
+
+func TestAJobThatListsItsOnlyOutput(t *testing.T) {
+	s := spec(nn.Node{Kind: "dense", Name: "class", Fields: map[string]any{"bias": false}})
+	s.Loss, s.Outputs = nn.Node{}, []nn.Output{{From: "class", Loss: s.Loss}}
+	in := nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}
+	e, err := New(engine(t), s, in, []nn.Tensor{{Shape: []int{2, 2}, F32: []float32{0, 0, 3, 0}}}, Input)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := e.Effects([]float32{1, 1}, nil, 1); err != nil || got[0] <= 0 || got[1] != 0 {
+		t.Errorf("effects %v, %v; want one of the first input alone", got, err)
+	}
+}
