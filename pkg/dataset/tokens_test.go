@@ -89,7 +89,7 @@ func TestCSVText(t *testing.T) {
 	section := map[string]any{"format": "csv", "train": "train.csv", "test": "test.csv", "target": "kind",
 		"columns": map[string]any{"text": "text", "kind": "category"}, "length": 5, "vocabulary": 6}
 	spec, m, test := build(t, section, root)
-	want := nn.Input{Shape: []int{5}, Tokens: 6, Target: nn.Target{Kind: nn.TargetClass, Classes: 2, Names: []string{"animal", "bank"}}}
+	want := nn.Input{Shape: []int{5}, Tokens: 6, Padded: true, Target: nn.Target{Kind: nn.TargetClass, Classes: 2, Names: []string{"animal", "bank"}}}
 	if diff := cmp.Diff(want, InputOf(m)); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}

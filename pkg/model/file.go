@@ -85,6 +85,17 @@ func (f *File) CodedAs(m *shard.Manifest) bool {
 	return err == nil && f.metadata[shard.MetaInput] == string(input) && then.Fit.Same(m.Fit)
 }
 
+// MetaPadded is set in the metadata of an imported network that leaves out the padding of texts.
+const MetaPadded = "lockstep.padded"
+
+// Padded reports whether the network was trained without the padding of texts: see shard.Fit.Padded.
+func (f *File) Padded() bool {
+	if m, err := f.Data(); err == nil {
+		return m.Fit.Padded
+	}
+	return f.metadata[MetaPadded] != ""
+}
+
 // Metadata returns what a model file says beside its weights, so that it can be used
 // without the job file and the training data. It depends on nothing but what the weights
 // depend on, so that equal trainings give equal files.

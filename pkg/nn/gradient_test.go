@@ -132,12 +132,19 @@ func networks() map[string]checkedNetwork {
 	for _, act := range []string{"log_softmax", "relu", "sigmoid", "tanh", "leaky_relu", "elu", "gelu", "silu", "softplus"} {
 		all[act] = network{regression(layers(l("dense", "units", 8), l(act), l("dense", "units", 3))), value(5)}
 	}
-	all["sequence pools"] = network{classSpec(2, layers(slices.Concat([][]any{l("dense", "units", 4, "name", "x")}, allPools("x"))...)), classInput(3, 5, 2)}
-	for name, model := range textModels() {
-		all["padded "+name] = network{classSpec(2, model), paddedInput(7)}
-	}
+	maps.Copy(all, pooledNetworks())
 	maps.Copy(all, sumNetworks())
 	maps.Copy(all, mobileNetworks())
+	return all
+}
+
+// pooledNetworks returns networks that pool sequences, with and without padding.
+func pooledNetworks() map[string]checkedNetwork {
+	pools := layers(slices.Concat([][]any{l("dense", "units", 4, "name", "x")}, allPools("x"))...)
+	all := map[string]checkedNetwork{"sequence pools": {classSpec(2, pools), classInput(3, 5, 2)}}
+	for name, model := range textModels() {
+		all["padded "+name] = checkedNetwork{classSpec(2, model), paddedInput(7)}
+	}
 	return all
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
 // importing holds the flags of import.
@@ -120,6 +121,10 @@ func (i *importing) run(out io.Writer, path string) error {
 	if err != nil {
 		return err
 	}
+	described := metadata != nil
+	if n.Input.Padding != nil { // tokens are never described
+		metadata = map[string]string{model.MetaPadded: "true"}
+	}
 	text, weights := filepath.FromSlash(i.to)+".yaml", filepath.FromSlash(i.to)+".safetensors"
 	if err := replaceFile(text, func(w io.Writer) error {
 		_, err := fmt.Fprintf(w, "# The network of %s. Each record is %s%s.\n# The job still needs data, loss, optimizer, epochs and global_batch.\nname: %s\n%sstart: {weights: %s}\n",
@@ -138,7 +143,7 @@ func (i *importing) run(out io.Writer, path string) error {
 	_, err = fmt.Fprintf(out, "%s: %s, input %s%s\n%s: %s\n", text, plural(len(n.Model), "layer"), batchShape(n.Input.Shape), tokensOf(n.Input.Tokens),
 		weights, plural(len(tensors), "tensor"))
 	if err == nil {
-		_, err = fmt.Fprint(out, trainingNotes(n), i.advice(n, weights, metadata != nil))
+		_, err = fmt.Fprint(out, trainingNotes(n), i.advice(n, weights, described))
 	}
 	return err
 }

@@ -122,6 +122,11 @@ func (u *modelUse) open(ctx context.Context) (*opened, error) {
 		if o.file != nil && !o.file.CodedAs(parts.Data) {
 			return nil, u.otherData(errors.New("its classes, columns or statistics differ"))
 		}
+		if o.file != nil && parts.Data.Fit.Padded && !o.file.Padded() { // the model counts the padding
+			data := *parts.Data
+			data.Fit.Padded = false
+			parts.Data, parts.Plan = &data, nil
+		}
 	}
 	if o.Model, err = model.New(parts, model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA")}); err != nil {
 		if errors.Is(err, model.ErrMisfit) {
