@@ -27,8 +27,8 @@ func golden(t *testing.T, name string, into any) {
 	}
 }
 
-// predicted is a line of predict --json --top all.
-type predicted struct {
+// predictedLine is a line of predict --json --top all.
+type predictedLine struct {
 	File, Class string
 	Classes     []struct {
 		Class       string
@@ -36,14 +36,14 @@ type predicted struct {
 	}
 }
 
-func predictions(t *testing.T, args ...string) (all []predicted) {
+func predictions(t *testing.T, args ...string) (all []predictedLine) {
 	t.Helper()
 	out, err := typed(t, append([]string{"predict", "--json", "--top", "all"}, args...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(out) {
-		var p predicted
+		var p predictedLine
 		if err := json.Unmarshal([]byte(line), &p); err != nil {
 			t.Fatal(err)
 		}
@@ -53,7 +53,7 @@ func predictions(t *testing.T, args ...string) (all []predicted) {
 }
 
 // probability returns what the model gives a class.
-func (p predicted) probability(class string) float64 {
+func (p predictedLine) probability(class string) float64 {
 	for _, c := range p.Classes {
 		if c.Class == class {
 			return c.Probability
