@@ -27,7 +27,8 @@
 // A record has named features and targets, each a Column of a Batch. A feature of variable length
 // is packed, so padding costs no computation and no result depends on the maximum length: see
 // SequenceMode. Every Output has a loss that is divided by its number of terms in the global
-// batch. spec_unnamed.go adapts records with a single, unnamed input and target.
+// batch. spec_unnamed.go adapts records with a single, unnamed input and target. Such an input has a
+// fixed size; if it is a padded text, Padding tracks its real positions through the layers.
 //
 // # A step
 //

@@ -59,6 +59,10 @@ func (s *Site) paddingAfter(kind string, f Fitted) *Padding {
 		return &Padding{Axis: 1 - axis, Lengths: in.Padding.Lengths}
 	case "batch_norm":
 		s.warn("batch_norm includes the padding of texts in its statistics, so results depend on data.length; use layer_norm on (positions, features), or pool first")
+	case "slice":
+		if f.Out[axis] != in.Shape[axis] && s.Int("start") > 0 {
+			s.warn("slice takes fixed positions, which are padding in short texts; for the last word, use sequence_pool: last")
+		}
 	case "conv1d", "group_norm", "channel_shuffle":
 		if axis == 0 || kind == "group_norm" {
 			return mixed

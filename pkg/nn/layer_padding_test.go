@@ -123,6 +123,7 @@ func TestUnmarkedPaddingIsPooled(t *testing.T) {
 func TestPaddingThatCountsIsReported(t *testing.T) {
 	for want, body := range map[string][][]any{
 		"model[2].batch_norm: batch_norm includes the padding": {l("transpose"), l("batch_norm"), l("global_avg_pool")},
+		"slice takes fixed positions":                          {l("lstm", "units", 2), l("slice", "start", 6), l("flatten")},
 		"global_avg_pool cannot exclude the padding":           {l("transpose"), l("group_norm", "groups", 2), l("relu"), l("global_avg_pool")},
 		"global_max_pool cannot exclude the padding":           {l("reshape", "shape", []any{1, 7, 4}), l("conv2d", "filters", 2), l("global_max_pool")},
 		"sequence_pool cannot exclude the padding":             {l("transpose"), l("dense", "units", 7), l("transpose"), l("sequence_pool")},
