@@ -55,8 +55,8 @@
 // previous step. When a gradient reaches 2^e, all ranks repeat the step with a higher e.
 //
 // Ranks may exchange sums of 16 or 8 bits instead. The largest gradient of a lane is then
-// 32767/V or 127/V, and lanes round at random, so that small gradients count on average:
-// see Spec.GradientBits.
+// 32767/V or 127/V, and lanes use stochastic rounding, which is unbiased: see Spec.GradientBits
+// and quantizer.
 //
 // # Metrics
 //
@@ -86,6 +86,8 @@
 //	plan_…       from a Spec to a Plan: shapes, outputs, fused layers, memory for gradients
 //	exec_…       the Executor: forward and backward passes, evaluation, sampling, text
 //	train_…      the Trainer: exact gradients, the optimizer, local steps, state
+//	internal/optim   the update rules of the optimizers
+//	internal/quant   quantization and packing of sums
 //
 // A new layer, loss, optimizer, schedule, metric or recipe needs a function that
 // returns its kind, and a line in spec_catalogue.go.

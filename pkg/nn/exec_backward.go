@@ -86,8 +86,7 @@ func (e *Executor) backpropagate(b *Batch, ready func(bucket int)) error {
 	if err := e.run(b, &k.stats.accumulator, true); err != nil {
 		return err
 	}
-	k.flush(e.plan.trained)
-	return nil
+	return k.flush(e.plan.trained)
 }
 
 // scaleOutputs counts the terms of every loss over the global batch, which takes an exchange
@@ -155,15 +154,22 @@ func (k *backprop) announce(s *Step, net, i int) {
 		}
 		k.elements += prm.Size()
 	}
-	k.flush(k.elements)
+	if s.err == nil {
+		s.err = k.flush(k.elements)
+	}
 }
 
 // flush hands over the buckets within the first elements of the gradient.
-func (k *backprop) flush(elements int) {
+func (k *backprop) flush(elements int) error {
 	for ; k.buckets < len(k.grad.ends) && k.grad.ends[k.buckets] <= elements; k.buckets++ {
-		k.grad.narrow.pack(k.grad, k.buckets)
+		if q := k.grad.quantizer; q != nil {
+			if err := q.pack(k.buckets, k.share); err != nil {
+				return err
+			}
+		}
 		if k.ready != nil {
 			k.ready(k.buckets)
 		}
 	}
+	return nil
 }

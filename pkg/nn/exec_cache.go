@@ -68,7 +68,7 @@ func (c *featureCache) clear() {
 // the network reads other data than the batch.
 func (n *Network) cached(x []float32) *featureStore {
 	b, s := n.s.batch, n.s.e.cache.train
-	if !n.s.train {
+	if !n.pass.train {
 		s = n.s.e.cache.test
 	}
 	own := n.readsBatch() || len(x) > 0 && len(b.Inputs[0].F32) > 0 && &x[0] == &b.Inputs[0].F32[0]

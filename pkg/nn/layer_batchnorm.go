@@ -285,15 +285,15 @@ func (l batchNorm) backwardApplied(p *Pass) {
 // Commit moves the running statistics towards the mean and the unbiased variance of the
 // batch.
 func (l batchNorm) Commit(c *CommitPass) {
-	mean, variance := c.Buffer(0), c.Buffer(1)
+	mean, variance, momentum := c.Buffer(0), c.Buffer(1), c.momentum(l.momentum)
 	for ch := range mean {
 		m, v, count := poolMoments(c, l.channels, ch)
 		if count == 0 {
 			return
 		}
 		v = float64(v * (count / max(count-1, 1)))
-		mean[ch] += float32(l.momentum * (m - float64(mean[ch])))
-		variance[ch] += float32(l.momentum * (v - float64(variance[ch])))
+		mean[ch] += float32(momentum * (m - float64(mean[ch])))
+		variance[ch] += float32(momentum * (v - float64(variance[ch])))
 	}
 }
 

@@ -168,7 +168,11 @@ func (p *Pass) Words(l int) []int32 {
 	if !p.train {
 		return p.e.mem.words[:p.n.Words]
 	}
-	return p.e.back.stats.layerWords(p.n, p.batch.Lanes[l], p.nth)
+	nth := p.nth
+	if p.e.step.calibrating {
+		nth += p.net.plan().passes()
+	}
+	return p.e.back.stats.layerWords(p.n, p.batch.Lanes[l], nth)
 }
 
 // Scratch returns the buffer of Fitted.Scratch, which the layers share.

@@ -116,3 +116,27 @@ func TestMetricNames(t *testing.T) {
 		t.Errorf("error %v", err)
 	}
 }
+
+func TestDivergenceNeedsDistributions(t *testing.T) {
+	spec := classSpec(1, layers(l("dense", "units", 1)))
+	spec.Loss, spec.Metrics = makeNode("kl_divergence"), nil
+	in := Input{Shape: []int{1}, Target: Target{Kind: TargetValue}}
+	if _, err := NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), "there is one output") {
+		t.Errorf("one output: %v", err)
+	}
+	spec.Model, in.Target.Shape = layers(l("dense", "units", 2)), []int{2}
+	plan := mustPlan(t, spec, in)
+	for _, c := range []struct {
+		y  []float32
+		ok bool
+	}{{[]float32{0.33, 0.66}, true}, {[]float32{0.5, 0.2}, false}, {[]float32{1.5, -0.5}, false}, {[]float32{0, 0}, false}} {
+		row, err := plan.CheckTargets(&Batch{Lanes: []int{0}, Rows: []int{0, 2}, Y: append([]float32{0, 1}, c.y...)})
+		if (err == nil) != c.ok || err != nil && row != 1 {
+			t.Errorf("%v: row %d, %v", c.y, row, err)
+		}
+	}
+	in.Target.Low, in.Target.High = -1.2, 1.7
+	if _, err := NewPlan(spec, in); err == nil || !strings.Contains(err.Error(), "normalise_target: none") {
+		t.Errorf("standardized targets: %v", err)
+	}
+}

@@ -1,37 +1,14 @@
 package nn
 
-import (
-	"github.com/lockstep-ml/lockstep/pkg/tensor"
-)
+import "github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 
-// updateRule turns a gradient into new parameters. Its memory is in slots, which are part
-// of the replicated state.
-type updateRule interface {
-	// slots names the arrays that it keeps, each as large as the parameters.
-	slots() []string
-	// update changes the parameter tensor u.w.
-	update(u *update)
-}
-
-// update is one optimiser step of one parameter tensor.
-type update struct {
-	eng   *tensor.Engine
-	w, g  []float32   // the parameters, and the mean gradient, which update may overwrite
-	slots [][]float32 // in the order of updateRule.slots
-	t     int         // number of the update, from 1
-	lr    float32
-	decay float64 // factor of the weight decay
-}
-
-// share returns the weight decay for this tensor.
-func (u *update) share(decay float32) float32 { return float32(float64(decay) * u.decay) }
-
+// optimizerKind describes an optimizer in job files, and makes its rule.
 type optimizerKind struct {
 	Entry
-	fit func(a Args) updateRule
+	fit func(a Args) optim.Rule
 }
 
-// training holds the settings that all optimisers have.
+// training holds the settings that all optimizers have.
 type training struct {
 	lr                  float64
 	l1                  float32
@@ -40,7 +17,7 @@ type training struct {
 	maxNorm             float64
 }
 
-// optimizerEntry returns an entry with the fields that all optimisers have.
+// optimizerEntry returns an entry with the fields that all optimizers have.
 func optimizerEntry(name, summary string, lr float64, fields ...Field) Entry {
 	all := []Field{number("lr", lr, "learning rate").min(0).short()}
 	all = append(all, fields...)
@@ -51,4 +28,97 @@ func optimizerEntry(name, summary string, lr float64, fields ...Field) Entry {
 		number("max_norm", 0, "scales the weights of each output down to this norm after every update; 0 disables it").min(0),
 		number("ema", 0, "decay of an exponential moving average of the parameters, which becomes the model; 0 disables it").min(0).below(1))
 	return Entry{Name: name, Class: classOptimizer, Summary: summary, Fields: all}
+}
+
+func sgdKind() optimizerKind {
+	return optimizerKind{
+		Entry: optimizerEntry("sgd", "stochastic gradient descent, with optional momentum", 0.01,
+			number("momentum", 0, "fraction of the previous update that is added to the next").min(0).below(1),
+			boolean("nesterov", false, "Nesterov momentum"),
+			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
+		fit: func(a Args) optim.Rule {
+			return optim.SGD{Momentum: float32(a.Float("momentum")), Decay: float32(a.Float("weight_decay")), Nesterov: a.Bool("nesterov")}
+		},
+	}
+}
+
+func adamFields(decay Field) []Field {
+	return []Field{
+		number("beta1", 0.9, "decay of the running mean of the gradient").min(0).below(1),
+		number("beta2", 0.999, "decay of the running mean of its square").min(0).below(1),
+		number("epsilon", 1e-8, "added to the denominator to avoid a division by zero").above(0),
+		decay,
+	}
+}
+
+func newAdam(a Args, decoupled bool) optim.Adam {
+	return optim.Adam{Beta1: a.Float("beta1"), Beta2: a.Float("beta2"), Epsilon: a.Float("epsilon"),
+		Decay: a.Float("weight_decay"), Decoupled: decoupled}
+}
+
+func adamKind() optimizerKind {
+	decay := number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)
+	return optimizerKind{
+		Entry: optimizerEntry("adam", "adapts the rate of each parameter to the running mean and variance of its gradient", 0.001, adamFields(decay)...),
+		fit:   func(a Args) optim.Rule { return newAdam(a, false) },
+	}
+}
+
+func adamWKind() optimizerKind {
+	decay := number("weight_decay", 0.01, "decoupled: every update subtracts lr*weight_decay*w").min(0)
+	return optimizerKind{
+		Entry: optimizerEntry("adamw", "adam with decoupled weight decay", 0.001, adamFields(decay)...),
+		fit:   func(a Args) optim.Rule { return newAdam(a, true) },
+	}
+}
+
+func lambKind() optimizerKind {
+	decay := number("weight_decay", 0.01, "adds weight_decay*w to the update before it is scaled").min(0)
+	return optimizerKind{
+		Entry: optimizerEntry("lamb", "adam with an adaptive rate for each tensor, for very large batches", 0.001, adamFields(decay)...),
+		fit:   func(a Args) optim.Rule { return optim.LAMB{Adam: newAdam(a, true)} },
+	}
+}
+
+func lionKind() optimizerKind {
+	return optimizerKind{
+		Entry: optimizerEntry("lion", "updates by the sign of a running mean of the gradient", 0.0001,
+			number("beta1", 0.9, "weight of the running mean in an update; the gradient has the remaining weight").min(0).below(1),
+			number("beta2", 0.99, "decay of the running mean").min(0).below(1),
+			number("weight_decay", 0, "decoupled: every update subtracts lr*weight_decay*w").min(0)),
+		fit: func(a Args) optim.Rule {
+			b1, b2 := a.Float("beta1"), a.Float("beta2")
+			return optim.Lion{Beta1: float32(b1), Rest1: float32(1 - b1), Beta2: float32(b2), Rest2: float32(1 - b2), Decay: float32(a.Float("weight_decay"))}
+		},
+	}
+}
+
+func rmspropKind() optimizerKind {
+	return optimizerKind{
+		Entry: optimizerEntry("rmsprop", "divides the gradient by the root of its running mean square", 0.01,
+			number("rho", 0.99, "decay of the running mean square").min(0).below(1),
+			number("momentum", 0, "fraction of the previous update that is added to the next").min(0).below(1),
+			number("epsilon", 1e-8, "added to the denominator to avoid a division by zero").above(0),
+			boolean("centred", false, "divides by the root of the running variance instead of the mean square"),
+			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
+		fit: func(a Args) optim.Rule {
+			rho := a.Float("rho")
+			return optim.RMSProp{Rho: float32(rho), Rest: float32(1 - rho), Momentum: float32(a.Float("momentum")),
+				Epsilon: float32(a.Float("epsilon")), Decay: float32(a.Float("weight_decay")), Centred: a.Bool("centred")}
+		},
+	}
+}
+
+func adagradKind() optimizerKind {
+	return optimizerKind{
+		Entry: optimizerEntry("adagrad", "divides the gradient by the root of the sum of its squares", 0.01,
+			number("epsilon", 1e-10, "added to the denominator to avoid a division by zero").above(0),
+			number("initial", 0, "initial value of the sum of squares").min(0),
+			number("lr_decay", 0, "the learning rate of update t is lr/(1 + lr_decay*(t-1))").min(0),
+			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
+		fit: func(a Args) optim.Rule {
+			return optim.RMSProp{Rho: 1, Rest: 1, Epsilon: float32(a.Float("epsilon")), Decay: float32(a.Float("weight_decay")),
+				Initial: float32(a.Float("initial")), LRDecay: float32(a.Float("lr_decay"))}
+		},
+	}
 }

@@ -131,7 +131,7 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 		p.fitLosses(&errs)
 	}
 	p.fitTraining(&errs)
-	p.checkNarrow(&errs)
+	p.checkQuantized(&errs)
 	if len(errs) > 0 {
 		return nil, errs
 	}

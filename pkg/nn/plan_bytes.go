@@ -17,22 +17,26 @@ func (p *Plan) stateValues() float64 {
 	if p.spec.Exact {
 		total += size
 	}
-	if p.spec.narrow() {
+	if p.spec.quantized() {
 		total += float64(size * float64(p.spec.GradientBits) / 32)
 	}
 	if p.keepBest {
 		total += size + float64(p.bufferSize)
 	}
-	averaged := false
+	averaged, slots := false, 0.0
 	for _, net := range p.nets {
-		total += float64(float64(len(net.rule.slots())) * float64(net.end-net.begin))
+		slots += float64(float64(len(net.rule.Slots())) * float64(net.end-net.begin))
 		averaged = averaged || net.training.ema > 0
 	}
-	if averaged {
+	if total += slots; averaged {
 		total += size
 	}
 	if p.local.steps > 0 {
-		total += size + float64(p.bufferSize) + size + float64(2.25*p.carriedValues())
+		moments, roots := p.exchangedState()
+		total += size + float64(p.bufferSize) + size + slots + float64(moments) + float64(roots)
+		if p.spec.quantized() {
+			total += float64(float64(moments) * float64(p.spec.GradientBits) / 32)
+		}
 	}
 	return total
 }
@@ -57,7 +61,13 @@ func (p *Plan) batchValues() (perRow, perLane float64) {
 	logits, rows, _ := p.lossSizes()
 	perRow += float64(scratch + logits + 3*rows)
 	if p.local.steps > 0 {
-		perLane += float64(p.trained) + p.carriedValues()
+		moments, roots := p.exchangedState()
+		perLane += float64(p.trained) + float64(moments) + float64(roots)
+	}
+	for _, j := range p.order {
+		if p.rowScaled(j) {
+			perLane += float64(p.params[j].Size())
+		}
 	}
 	return perRow, perLane + float64(len(p.params))
 }
@@ -65,18 +75,6 @@ func (p *Plan) batchValues() (perRow, perLane float64) {
 func total64(sizes []int) (sum float64) {
 	for _, n := range sizes {
 		sum += float64(n)
-	}
-	return sum
-}
-
-// carriedValues counts the running means that optimisers carry from round to round.
-func (p *Plan) carriedValues() (sum float64) {
-	for _, net := range p.nets {
-		for _, name := range net.rule.slots() {
-			if !squares(name) {
-				sum += float64(net.end - net.begin)
-			}
-		}
 	}
 	return sum
 }

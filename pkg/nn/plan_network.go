@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 )
 
 // planNetwork is a run of nodes that are computed together: the model of the job, or
@@ -17,7 +18,7 @@ type planNetwork struct {
 	output     int // the value that it returns: its first output
 	logits     int // the value that the loss of that output reads
 	begin, end int // range of its trained parameters in the flat buffers
-	rule       updateRule
+	rule       optim.Rule
 	training   training
 }
 

@@ -38,7 +38,7 @@ func (n *Network) Forward(x []float32) []float32 {
 		s.fail("network %d got %d numbers, but %d records of %s have %d", n.number, len(x), rows,
 			shapeString(net.Input.Shape), rows*size(net.Input.Shape))
 	default:
-		n.pass = Pass{e: e, net: n, batch: s.batch, train: s.train, draws: true, params: e.params, nth: n.forwards}
+		n.pass = Pass{e: e, net: n, batch: s.batch, train: s.train || s.calibrating, draws: true, params: e.params, nth: n.forwards}
 		if s.train {
 			n.pass.params = e.back.opt.params
 		}

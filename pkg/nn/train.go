@@ -25,6 +25,8 @@ type Trainer struct {
 	monitor  *monitor
 	frozen   frozenHash
 	replicas *Replicas // nil without local steps
+
+	calibration *calibration // nil unless the moving average has running statistics
 }
 
 // NewTrainer allocates a trainer for batches of at most maxLanes lanes. It computes at
@@ -41,6 +43,9 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 	t.grad = newGradient(eng, plan, mem, maxLanes)
 	t.exec.back = newBackprop(t.opt, t.grad, t.stats, mem, maxRows)
 	t.layers = CommitPass{stats: t.stats, params: t.params}
+	if plan.calibrates() {
+		t.calibration = newCalibration(t)
+	}
 	t.eval, t.monitor = NewEvaluator(t.exec), newMonitor(t.params, mem)
 	if plan.local.steps > 0 {
 		t.replicas = newReplicas(t, mem)
@@ -62,6 +67,11 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 	}
 	t.stats.begin(b)
 	t.grad.begin(b)
+	if t.calibration != nil {
+		if err := t.calibration.measure(b); err != nil {
+			return err
+		}
+	}
 	if err := t.exec.backpropagate(b, ready); err != nil {
 		return err
 	}
@@ -82,7 +92,7 @@ func (t *Trainer) Stats() []int32 { return t.stats.exchanged() }
 func (t *Trainer) Finite() bool { return allFinite(t.stats.tallies) && allFinite(t.grad.maxima) }
 
 // ShareWith sets the function that sums words over all ranks in the middle of a step, which
-// batch_norm and Spec.Outputs need, and in EvalResult, which roc_auc needs. Every rank calls it
+// batch_norm, Spec.Outputs and 8-bit gradients need, and in EvalResult, which roc_auc needs. Every rank calls it
 // equally often in a step, in the same order relative to the ready calls of Gradient. A trainer
 // that computes all lanes needs none.
 func (t *Trainer) ShareWith(sum func(words []int32) error) { t.exec.back.share, t.eval.sum = sum, sum }
@@ -127,7 +137,9 @@ func (t *Trainer) Commit() (Outcome, error) {
 	if t.grad.overflowed(s) || late {
 		return Outcome{Repeat: true}, nil
 	}
-	t.grad.narrow.unpack(t.grad)
+	if t.grad.quantizer != nil {
+		t.grad.quantizer.unpack()
+	}
 	s.combine(s.words, p.layout.words)
 	factor := p.sched.factor(int(t.opt.updates[0]), p.spec.total()) * t.monitor.slowdown()
 	norm, err := t.opt.step(t.grad, s, factor)
@@ -135,6 +147,9 @@ func (t *Trainer) Commit() (Outcome, error) {
 		return Outcome{}, err
 	}
 	t.layers.run()
+	if t.calibration != nil {
+		t.calibration.commit(int(t.opt.updates[0]))
+	}
 	t.grad.follow(s)
 	if s.brief != nil {
 		s.brief.follow(p.spec.Lanes)

@@ -31,7 +31,7 @@ type briefStats struct {
 // newBriefStats returns nil if ranks exchange the full statistics.
 func newBriefStats(p *Plan) *briefStats {
 	l := &p.layout
-	if !p.narrowSteps() || p.spec.GradientBits > 8 {
+	if !p.quantizedSteps() || p.spec.GradientBits > 8 {
 		return nil
 	}
 	b := &briefStats{exponents: make([]int32, l.sums), params: len(p.params), merged: 2 * (l.tally - l.sums), shift: 30 - bits.Len(uint(p.spec.Lanes-1))}

@@ -6,12 +6,9 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
-
-// bucketSize is the number of elements in a bucket, which is then 1 MiB, or less for sums of
-// fewer than 32 bits.
-const bucketSize = 1 << 18
 
 // lowestExponent is the exponent that all parameters start with. Gradients below 2^-64
 // count as zero.
@@ -37,16 +34,16 @@ type gradient struct {
 
 	exponents []int32 // e for each parameter; part of the replicated state
 
-	ints    []int32
-	floats  []float32
-	views   []tensor.Grad // per parameter; those of frozen ones are empty
-	none    tensor.Grad   // kernels skip it
-	maxima  []float32     // (params, maxLanes)
-	each    []float64     // per network: the weight of one term in the mean
-	buckets []Bucket
-	ends    []int       // where each bucket ends in the flat buffer
-	narrow  *narrowSums // nil if the sums of a step have 32 bits
-	outer   *narrowSums // nil if the sums of a round have 32 bits
+	ints      []int32
+	floats    []float32
+	views     []tensor.Grad // per parameter; those of frozen ones are empty
+	none      tensor.Grad   // kernels skip it
+	maxima    []float32     // (params, maxLanes)
+	each      []float64     // per network: the weight of one term in the mean
+	buckets   []Bucket
+	ends      []int         // where each bucket ends in the flat buffer
+	sum       *quant.Vector // ints, and its packed form in the buckets; nil in fast arithmetic
+	quantizer *quantizer    // nil if the sums of a step have 32 bits
 }
 
 func newGradient(eng *tensor.Engine, p *Plan, mem *tensor.Arena, maxLanes int) *gradient {
@@ -54,7 +51,8 @@ func newGradient(eng *tensor.Engine, p *Plan, mem *tensor.Arena, maxLanes int) *
 		views: make([]tensor.Grad, len(p.params)), maxima: mem.Float32(len(p.params) * maxLanes), each: make([]float64, len(p.nets))}
 	g.reset()
 	if p.spec.Exact {
-		g.ints = mem.Int32(p.trained)
+		g.sum = quant.NewVector(eng, mem, p.trained, p.spec.sumBits())
+		g.ints = g.sum.Ints
 	}
 	for _, j := range p.order {
 		if prm := &p.params[j]; p.spec.Exact {
@@ -63,16 +61,14 @@ func newGradient(eng *tensor.Engine, p *Plan, mem *tensor.Arena, maxLanes int) *
 			g.views[j].Float = g.floats[prm.offset:][:prm.Size()]
 		}
 	}
-	sums := g.allocateNarrow(mem)
-	for from := 0; from < p.trained; from += bucketSize {
-		to := min(from+bucketSize, p.trained)
-		b := Bucket{}
-		if sums != nil {
-			b.Int = sums.bucket(from, to)
-		} else if p.spec.Exact {
-			b.Int = g.ints[from:to]
-		} else {
-			b.Float = g.floats[from:to]
+	if p.quantizedSteps() {
+		g.quantizer = newQuantizer(g, mem)
+	}
+	for from := 0; from < p.trained; from += quant.BucketSize {
+		to := min(from+quant.BucketSize, p.trained)
+		b := Bucket{Float: g.floats[from:to]}
+		if p.spec.Exact {
+			b = Bucket{Int: g.sum.Buckets[len(g.buckets)]}
 		}
 		g.buckets, g.ends = append(g.buckets, b), append(g.ends, to)
 	}
@@ -96,12 +92,9 @@ func (g *gradient) begin(b *Batch) {
 	g.eng.ClearInt(g.ints)
 	for _, j := range g.plan.order {
 		g.views[j].Scale = float32(math.Ldexp(1, g.plan.shift(j)-int(g.exponents[j])))
-		if g.narrow != nil {
-			g.views[j].Scale *= 1 << tensor.RoundingBits
-		}
 	}
-	if g.narrow != nil {
-		g.narrow.draw(g.plan.spec.Seed, b)
+	if g.quantizer != nil {
+		g.quantizer.begin(b)
 	}
 }
 
@@ -109,17 +102,17 @@ func (g *gradient) begin(b *Batch) {
 func (g *gradient) direct(from, to int) {
 	for _, j := range g.plan.order {
 		g.views[j].Max = g.maxima[j*g.maxLanes+from : j*g.maxLanes+to]
-		if g.narrow != nil {
-			g.narrow.rounding[j].Streams = g.narrow.streams[from:to]
-		}
+	}
+	if g.quantizer != nil {
+		g.quantizer.direct(from, to)
 	}
 }
 
 // shift returns k+e for parameter i: the number of bits that a gradient may have so that
 // the sum over all lanes and uses fits an int32.
 func (p *Plan) shift(i int) int {
-	if p.narrowSteps() {
-		return p.narrowShift(i)
+	if p.tensorScaled(i) {
+		return p.quantizedShift(i)
 	}
 	terms := p.spec.Lanes * max(p.params[i].Uses, 1)
 	return 30 - bits.Len(uint(terms-1))

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -16,7 +17,7 @@ import (
 //	w -= lr*(d + momentum*v)
 //
 // A rank trains its lanes one after the other, so that it needs the memory of one
-// optimiser. The optimisers of all replicas begin a round with the same state: see carried.
+// optimizer. The optimizers of all replicas begin a round with the same state: see meanState.
 // So what the ranks share between rounds is all there is, and lanes can move to other ranks
 // then.
 //
@@ -31,13 +32,13 @@ type Replicas struct {
 	updates          int32
 	steps            int // that the current lane has taken with records
 
-	velocity []float32   // of the outer optimiser
+	velocity []float32   // of the outer optimizer
 	lanes    []int       // that have trained in this round
 	moves    [][]float32 // for each of them, how far its parameters went from weights
-	carried  *carried
+	state    *meanState
 	streams  []philox.Stream // of the local lanes, for rounding
-	largest  []int32         // (V, params and parts of carried): the largest |move| and number, as bits
-	stats    []int32         // (V, words), then the sums of the squares in carried
+	largest  []int32         // (V, params and parts of state): the range of every lane, as bits
+	stats    []int32         // (V, words)
 	tallies  []float64       // (V, layout.tally)
 	share    func(words []int32) error
 }
@@ -46,12 +47,12 @@ func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 	p := t.plan
 	r := &Replicas{t: t, exponents: make([]int32, len(p.params)), streams: make([]philox.Stream, t.grad.maxLanes),
 		weights: mem.Float32(p.trained), buffers: mem.Float32(p.bufferSize), velocity: mem.Float32(p.trained),
-		tallies: make([]float64, p.spec.Lanes*t.plan.layout.tally), carried: newCarried(t, mem)}
+		tallies: make([]float64, p.spec.Lanes*t.plan.layout.tally), state: newMeanState(t, mem)}
 	for range t.grad.maxLanes {
 		r.moves = append(r.moves, mem.Float32(p.trained))
 	}
-	r.largest = make([]int32, p.spec.Lanes*(len(p.params)+len(r.carried.parts)))
-	r.stats = make([]int32, p.spec.Lanes*r.words()+len(r.carried.means)-len(r.carried.ints))
+	r.largest = make([]int32, p.spec.Lanes*(len(p.params)+len(r.state.parts)))
+	r.stats = make([]int32, p.spec.Lanes*r.words())
 	return r
 }
 
@@ -134,7 +135,7 @@ func (r *Replicas) begin() {
 	clear(r.largest)
 	clear(r.stats)
 	clear(r.tallies)
-	r.reset()
+	r.state.save()
 }
 
 // reset returns the trainer to the start of the round.
@@ -144,7 +145,7 @@ func (r *Replicas) reset() {
 	copy(t.params.flatBuffers, r.buffers)
 	copy(t.grad.exponents, r.exponents)
 	t.opt.updates[0] = r.updates
-	r.carried.begin()
+	r.state.restore()
 }
 
 // finish keeps what the current lane has learnt.
@@ -155,13 +156,10 @@ func (r *Replicas) finish() {
 	t.grad.eng.Sub(move, r.weights[:len(move)], t.params.flat[:len(move)])
 	for _, j := range t.plan.order {
 		p := &t.plan.params[j]
-		top := t.grad.eng.MaxAbs(move[p.offset:][:p.Size()])
-		if t.grad.outer != nil {
-			top = t.grad.reach(move[p.offset:][:p.Size()], t.grad.outer.rounding[j].Limit)
-		}
+		top := quant.Range(t.grad.eng, move[p.offset:][:p.Size()], t.plan.spec.sumBits(), t.plan.spec.Lanes)
 		r.largestOf(lane)[j] = int32(math.Float32bits(top))
 	}
-	r.carried.end(i, r.largestOf(lane)[len(r.exponents):])
+	r.state.keep(i, r.largestOf(lane)[len(r.exponents):])
 	tally, _, exponents, buffers := r.lane(lane)
 	putFloats(tally, r.tallies[lane*t.plan.layout.tally:][:t.plan.layout.tally])
 	copy(exponents, t.grad.exponents)
@@ -178,19 +176,18 @@ func (r *Replicas) Rewind() {
 	}
 }
 
-// forget returns the outer optimiser to its start.
+// forget returns the outer optimizer to its start.
 func (r *Replicas) forget() {
 	clear(r.velocity)
-	r.carried.forget()
 	r.open = false
 }
 
-// tensors returns the part of the trainer's State that the outer optimiser keeps.
+// tensors returns the part of the trainer's State that the outer optimizer keeps.
 func (r *Replicas) tensors() (all []Tensor) {
 	for _, j := range r.t.plan.order {
 		all = append(all, r.t.plan.params[j].tensor("outer.momentum.", r.velocity[r.t.plan.params[j].offset:]))
 	}
-	return append(all, r.carried.tensors()...)
+	return all
 }
 
 // ShareWith sets the function that sums words over all ranks, as in a Trainer.

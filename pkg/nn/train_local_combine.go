@@ -3,55 +3,67 @@ package nn
 import (
 	"fmt"
 	"math"
-	"math/bits"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// largestOf returns the largest numbers of a lane.
+// largestOf returns the ranges of a lane: those of its moves by parameter, then those of the parts
+// of the optimizer's state.
 func (r *Replicas) largestOf(lane int) []int32 {
 	n := len(r.largest) / r.t.plan.spec.Lanes
 	return r.largest[lane*n:][:n]
 }
 
-// most returns the largest number over all lanes, by its place in largestOf. It is above 0.
-func (r *Replicas) most(i int) (float64, error) {
-	var most int32
+// unit returns what 1 stands for in a sum over all lanes, by its index in largestOf.
+func (r *Replicas) unit(i, bits int) (float64, error) {
+	var largest int32
 	for lane := range r.t.plan.spec.Lanes {
-		most = max(most, r.largestOf(lane)[i])
+		largest = max(largest, r.largestOf(lane)[i])
 	}
-	top := float64(math.Float32frombits(uint32(most)))
-	if math.IsNaN(top) || math.IsInf(top, 0) {
+	top := math.Float32frombits(uint32(largest))
+	if !finite(top) {
 		if i >= len(r.exponents) {
-			i = r.carried.parts[i-len(r.exponents)].param
+			i = r.state.parts[i-len(r.exponents)].param
 		}
 		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.stats.epoch, r.t.stats.step, r.t.plan.params[i].name, ErrNotFinite)
 	}
-	return max(top, math.Ldexp(1, lowestExponent)), nil
+	return quant.Unit(max(float64(top), math.Ldexp(1, lowestExponent)), bits, r.t.plan.spec.Lanes), nil
 }
 
-// unit returns what 1 stands for in sums of 32 bits over all lanes: the smallest power of two
-// with which they fit, if no lane adds more than top.
-func (r *Replicas) unit(top float64) float64 {
-	return math.Ldexp(1, exponent(float32(top))+bits.Len(uint(r.t.plan.spec.Lanes-1))-30)
-}
-
-// step returns what 1 stands for in the sum of the moves of parameter j.
-func (r *Replicas) step(j int) (float64, error) {
-	top, err := r.most(j)
-	if r.t.grad.outer != nil {
-		return top / float64(r.t.grad.outer.rounding[j].Limit), err
+// add sets sum to the sum of the local lanes' vectors from element `from` on. i is the index of
+// their range in largestOf.
+func (r *Replicas) add(sum tensor.Grad, i, bits int, lanes [][]float32, from int) error {
+	unit, err := r.unit(i, bits)
+	if err != nil {
+		return err
 	}
-	return r.unit(top), err
+	sum.Scale, sum.Max = float32(1/unit), r.t.grad.maxima[:len(r.lanes)]
+	if bits < 32 {
+		sum.Scale *= 1 << tensor.RoundingBits
+		sum.Round = &tensor.Rounding{Limit: quant.Limit(bits, r.t.plan.spec.Lanes), Streams: r.streams, Base: uint64(i) << 32}
+	}
+	clear(sum.Float)
+	clear(sum.Int)
+	for lane := range r.lanes {
+		r.t.grad.eng.AddLane(&sum, lane, lanes[lane][from:][:len(sum.Float)+len(sum.Int)])
+	}
+	return nil
 }
 
-// Buckets returns the parts of the outer gradient and then of what the optimisers keep.
-func (r *Replicas) Buckets() []Bucket { return slices.Concat(r.t.grad.buckets, r.carried.buckets) }
+// mean sets dst to the mean over all lanes, given the result of add summed over the ranks.
+func (r *Replicas) mean(dst []float32, sums []int32, i, bits int) error {
+	unit, err := r.unit(i, bits)
+	if err == nil {
+		r.t.grad.eng.Dequantise(dst, sums, float32(unit/float64(r.t.plan.spec.Lanes)))
+	}
+	return err
+}
 
-// squares returns the words of Stats that follow those of the lanes.
-func (r *Replicas) squares() []int32 { return r.stats[r.t.plan.spec.Lanes*r.words():] }
+// Buckets returns the parts of the outer gradient and then of the optimizers' state.
+func (r *Replicas) Buckets() []Bucket { return slices.Concat(r.t.grad.buckets, r.state.buckets) }
 
 // Stats returns the words of the round, as in a Trainer.
 func (r *Replicas) Stats() []int32 { return r.stats }
@@ -72,45 +84,26 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 	}
 	announced := 0
 	for _, j := range p.order {
-		if err := r.add(j); err != nil {
+		prm := &p.params[j]
+		if err := r.add(t.grad.views[j], j, p.spec.sumBits(), r.moves, prm.offset); err != nil {
 			return err
 		}
-		prm := &p.params[j]
 		for ; announced < len(t.grad.ends) && t.grad.ends[announced] <= prm.offset+prm.Size(); announced++ {
-			t.grad.outer.pack(t.grad, announced)
+			if p.spec.Exact {
+				t.grad.sum.Pack(announced)
+			}
 			if ready != nil {
 				ready(announced)
 			}
 		}
 	}
-	if err := r.carried.add(r, r.squares()); err != nil {
+	if err := r.state.add(r); err != nil {
 		return err
 	}
-	for i := range r.carried.buckets {
+	for i := range r.state.buckets {
 		if ready != nil {
 			ready(len(t.grad.buckets) + i)
 		}
-	}
-	return nil
-}
-
-// add sums the moves of the local lanes in parameter j.
-func (r *Replicas) add(j int) error {
-	step, err := r.step(j)
-	if err != nil {
-		return err
-	}
-	t, prm := r.t, &r.t.plan.params[j]
-	sum := tensor.Grad{Float: t.grad.views[j].Float, Int: t.grad.views[j].Int, Scale: float32(1 / step), Max: t.grad.maxima[:len(r.lanes)]}
-	if s := t.grad.outer; s != nil {
-		sum.Scale *= 1 << tensor.RoundingBits
-		sum.Round = &s.rounding[j]
-		sum.Round.Streams = r.streams[:len(r.lanes)]
-	}
-	clear(sum.Float)
-	clear(sum.Int)
-	for i := range r.lanes {
-		t.grad.eng.AddLane(&sum, i, r.moves[i][prm.offset:][:prm.Size()])
 	}
 	return nil
 }
@@ -121,11 +114,13 @@ func (r *Replicas) Commit() (Outcome, error) {
 	t, p := r.t, r.t.plan
 	done := t.opt.updates[0]
 	r.Rewind()
-	t.grad.outer.unpack(t.grad)
+	if p.spec.Exact {
+		t.grad.sum.Unpack()
+	}
 	if err := r.update(); err != nil {
 		return Outcome{}, err
 	}
-	if err := r.carried.merge(r, r.squares()); err != nil {
+	if err := r.state.merge(r); err != nil {
 		return Outcome{}, err
 	}
 	t.opt.updates[0] = done
@@ -141,18 +136,15 @@ func (r *Replicas) Commit() (Outcome, error) {
 func (r *Replicas) update() error {
 	t, p := r.t, r.t.plan
 	step := tensor.SGDStep{LR: float32(p.local.lr), Momentum: float32(p.local.momentum), Nesterov: p.local.momentum > 0}
-	each := 1 / float64(p.spec.Lanes)
 	for _, j := range p.order {
 		prm := &p.params[j]
 		g, w := t.grad.floats[prm.offset:][:prm.Size()], t.params.flat[prm.offset:][:prm.Size()]
 		if p.spec.Exact {
-			step, err := r.step(j)
-			if err != nil {
+			if err := r.mean(g, t.grad.views[j].Int, j, p.spec.sumBits()); err != nil {
 				return err
 			}
-			t.grad.eng.Dequantise(g, t.grad.views[j].Int, float32(each*step))
 		} else {
-			t.grad.eng.Scale(g, float32(each))
+			t.grad.eng.Scale(g, float32(1/float64(p.spec.Lanes)))
 		}
 		t.grad.eng.SGD(w, r.velocity[prm.offset:][:prm.Size()], g, step)
 		t.opt.limitNorms(j)

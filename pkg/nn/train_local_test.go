@@ -143,13 +143,14 @@ func TestRoundFollowsTheMeanOfTheLanes(t *testing.T) {
 	}
 }
 
-// The optimiser of a lane goes on with what the last round has taught it: rounds of one lane are
-// ordinary steps, but for the rounding of running means.
+// The optimizer of a lane goes on with what the last round has taught it: rounds of one lane are
+// ordinary steps.
 func TestRoundsKeepTheOptimizer(t *testing.T) {
 	in := Input{Shape: []int{6}, Target: Target{Kind: TargetValue}}
 	spec := classSpec(1, layers(l("dense", "units", 1)))
 	spec.Loss, spec.Metrics = makeNode("mse"), nil
-	for _, optimizer := range []Node{makeNode("adam", "lr", 0.01), makeNode("lamb", "lr", 0.01), makeNode("sgd", "momentum", 0.9), makeNode("rmsprop", "centred", true), makeNode("adagrad", "lr_decay", 0.1)} {
+	for _, optimizer := range []Node{makeNode("adam", "lr", 0.01), makeNode("lamb", "lr", 0.01), makeNode("sgd", "momentum", 0.9), makeNode("rmsprop", "centred", true), makeNode("adagrad", "lr_decay", 0.1),
+		makeNode("lion"), makeNode("rmsprop", "momentum", 0.9)} {
 		spec.Optimizer = optimizer
 		plain := newTrainer(t, mustPlan(t, spec, in), 8, 1)
 		local := newTrainer(t, mustPlan(t, localSpec(spec, "outer_lr", 1, "outer_momentum", 0), in), 8, 1)
@@ -165,39 +166,9 @@ func TestRoundsKeepTheOptimizer(t *testing.T) {
 			trainRound(t, in, []*Trainer{local}, [][]int{{0}}, steps)
 		}
 		for i, w := range local.params.flat {
-			if math.Abs(float64(w-plain.params.flat[i])) > 1e-3 {
+			if math.Abs(float64(w-plain.params.flat[i])) > 1e-5 {
 				t.Errorf("%s: parameter %d is %v after rounds, %v after steps", optimizer.Kind, i, w, plain.params.flat[i])
 			}
-		}
-	}
-}
-
-// Of the squares for a matrix, only the means of rows and columns go round. The whole is restored
-// from them if it is their product.
-func TestSquaresOfMatrices(t *testing.T) {
-	spec := classSpec(2, layers(l("dense", "units", 5)))
-	spec.Optimizer = makeNode("adam")
-	tr := newTrainer(t, mustPlan(t, localSpec(spec), classInput(5, 7)), 4, 2)
-	c := tr.Replicas().carried
-	if narrow, all := 5*7+5, 5*7+5+5+7+5; len(c.ints) != narrow || len(c.means) != all {
-		t.Fatalf("%d numbers go round, of which %d are no squares; want %d and %d", len(c.means), len(c.ints), all, narrow)
-	}
-	p := c.parts[slices.IndexFunc(c.parts, func(p carriedPart) bool { return p.columns > 0 })]
-	var want []float32
-	for i := range 5 {
-		for k := range 7 {
-			want = append(want, float32((i+1)*(k+2)))
-		}
-	}
-	got, means := make([]float32, len(want)), make([]float32, p.size())
-	p.reduce(means, want)
-	if means[4] != 5*5 || means[5+6] != 8*3 {
-		t.Errorf("means %v; want 25 for the last row and 24 for the last column", means)
-	}
-	p.restore(got, means)
-	for i, v := range got {
-		if math.Abs(float64(v-want[i])) > 1e-4 {
-			t.Errorf("element %d is %v, want %v", i, v, want[i])
 		}
 	}
 }
@@ -267,5 +238,38 @@ func TestWhatLocalStepsRefuse(t *testing.T) {
 	}
 	if tr := newTrainer(t, mustPlan(t, good, in), 1, 1); tr.Replicas() != nil {
 		t.Error("a job without local steps has replicas")
+	}
+}
+
+// No optimizer makes a weight jump, in any width, although the gradients within a tensor span more
+// orders of magnitude than its sums can hold.
+func TestRoundsBoundTheUpdates(t *testing.T) {
+	const lr, columns = 0.001, 40
+	in := Input{Shape: []int{columns}, Target: Target{Kind: TargetValue, Shape: []int{8}}}
+	spec := classSpec(2, layers(l("dense", "units", 8)))
+	spec.Loss, spec.Metrics = makeNode("mse"), nil
+	for _, optimizer := range [][]any{{"adam"}, {"adam", "weight_decay", 1e-6}, {"adam", "beta2", 0.9}, {"adamw"}, {"lamb"}, {"lion"}, {"adagrad"},
+		{"rmsprop"}, {"rmsprop", "centred", true}, {"rmsprop", "centred", true, "momentum", 0.5}, {"sgd", "momentum", 0.9}} {
+		for _, spec.GradientBits = range []int{32, 16, 8, 4} {
+			spec.Optimizer = makeNode(append(optimizer, "lr", lr)...)
+			tr := newTrainer(t, mustPlan(t, localSpec(spec), in), 4, 2)
+			jump := 0.0
+			for round := range 40 {
+				steps := []*Batch{makeBatch(in, 2*round, 4, 4), makeBatch(in, 2*round+1, 4, 4)}
+				for _, b := range steps {
+					for i := range b.X {
+						b.X[i] = float32(math.Ldexp(float64(b.X[i]), -i%columns/2))
+					}
+				}
+				before := slices.Clone(tr.params.flat)
+				trainRound(t, in, []*Trainer{tr}, [][]int{{0, 1}}, steps)
+				for i, w := range tr.params.flat {
+					jump = max(jump, math.Abs(float64(w-before[i])))
+				}
+			}
+			if jump > 30*lr { // the first two steps of rmsprop with momentum can move a weight by 25 times the rate
+				t.Errorf("%v, %d bits: a weight moved by %.0f times the learning rate in two steps", optimizer, spec.GradientBits, jump/lr)
+			}
+		}
 	}
 }

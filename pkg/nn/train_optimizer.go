@@ -2,7 +2,9 @@ package nn
 
 import (
 	"math"
+	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -15,19 +17,23 @@ type optimizer struct {
 	ema     *Parameters   // exponential moving average of params; may be nil
 	slots   [][][]float32 // per network, those of its rule, each as large as its trained parameters
 	updates []int32       // one element: the number of updates so far
-	current update
+	current optim.Update
 }
 
 func newOptimizer(eng *tensor.Engine, params *Parameters, mem *tensor.Arena) *optimizer {
 	o := &optimizer{eng: eng, plan: params.plan, params: params, updates: make([]int32, 1), slots: make([][][]float32, len(params.plan.nets))}
 	for i, net := range o.plan.nets {
 		if net.training.ema > 0 && o.ema == nil {
-			o.ema = params.variant(mem, params.flatBuffers)
+			buffers := params.flatBuffers
+			if o.plan.calibrates() {
+				buffers = mem.Float32(len(buffers))
+			}
+			o.ema = params.variant(mem, buffers)
 		}
-		for range net.rule.slots() {
+		for range net.rule.Slots() {
 			o.slots[i] = append(o.slots[i], mem.Float32(net.end-net.begin))
 		}
-		o.current.slots = make([][]float32, max(len(o.current.slots), len(o.slots[i])))
+		o.current.Slots = make([][]float32, max(len(o.current.Slots), len(o.slots[i])))
 	}
 	return o
 }
@@ -115,7 +121,7 @@ func (o *optimizer) step(g *gradient, s *stepStats, factor float64) (norm float6
 // a tensor, at once.
 func (n *planNetwork) whole() bool {
 	s := n.training
-	_, byTensor := n.rule.(lamb)
+	_, byTensor := n.rule.(optim.LAMB)
 	return byTensor || s.clipValue > 0 || s.clipNorm > 0 || s.l1 > 0
 }
 
@@ -162,19 +168,19 @@ const updatePiece = 1 << 13
 // update applies the rule of network n to parameter j, piece by piece if that gives the same result.
 func (o *optimizer) update(g *gradient, n, j int, factor float64) {
 	net, prm, w, u := &o.plan.nets[n], &o.plan.params[j], o.params.values[j], &o.current
-	u.eng, u.t = o.eng, o.updatesOf(n)+1
-	u.lr, u.decay = float32(net.training.lr*factor*prm.factor), prm.decay
+	u.Engine, u.T = o.eng, o.updatesOf(n)+1
+	u.LR, u.Decay = float32(net.training.lr*factor*prm.factor), prm.decay
 	piece := len(w)
 	if !net.whole() {
 		piece = updatePiece * o.eng.Threads()
 	}
 	for from := 0; from < len(w); from += piece {
 		size := min(piece, len(w)-from)
-		u.w, u.g = w[from:][:size], g.mean(j, from, size)
+		u.W, u.G = w[from:][:size], g.mean(j, from, size)
 		for s, slot := range o.slots[n] {
-			u.slots[s] = slot[prm.offset+from-net.begin:][:size]
+			u.Slots[s] = slot[prm.offset+from-net.begin:][:size]
 		}
-		net.rule.update(u)
+		net.rule.Update(u)
 	}
 	o.limitNorms(j)
 }
@@ -207,20 +213,36 @@ func (o *optimizer) average(n, j int) {
 	}
 }
 
-// averageTensors returns the moving averages, with or without those of frozen parameters.
+// averageTensors returns the moving averages, with or without those of frozen parameters, and
+// their running statistics.
 func (o *optimizer) averageTensors(frozen bool) (all []Tensor) {
 	for j, p := range o.plan.params {
 		if o.ema != nil && (frozen || p.factor > 0) {
 			all = append(all, p.tensor("mean.", o.ema.values[j]))
 		}
 	}
+	for j, b := range o.plan.buffers {
+		if o.plan.calibrates() {
+			all = append(all, Tensor{Name: "mean." + b.name, Shape: slices.Clone(b.Shape), F32: o.ema.buffers[j]})
+		}
+	}
 	return all
+}
+
+// slotsOf appends the state that the rule keeps for parameter j to slots.
+func (o *optimizer) slotsOf(slots [][]float32, j int) [][]float32 {
+	prm := &o.plan.params[j]
+	n := o.plan.nodes[prm.node].net
+	for _, s := range o.slots[n] {
+		slots = append(slots, s[prm.offset-o.plan.nets[n].begin:][:prm.Size()])
+	}
+	return slots
 }
 
 // slotTensors returns the state of the rules.
 func (o *optimizer) slotTensors() (all []Tensor) {
 	for n, net := range o.plan.nets {
-		for i, name := range net.rule.slots() {
+		for i, name := range net.rule.Slots() {
 			for _, p := range o.plan.params {
 				if p.factor > 0 && o.plan.nodes[p.node].net == n {
 					all = append(all, p.tensor("optimizer."+name+".", o.slots[n][i][p.offset-net.begin:]))

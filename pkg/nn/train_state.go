@@ -79,9 +79,8 @@ func (t *Trainer) state(frozen bool) []Tensor {
 	all := append(t.params.named("", frozen), t.opt.averageTensors(frozen)...)
 	if t.replicas != nil {
 		all = append(all, t.replicas.tensors()...)
-	} else {
-		all = append(all, t.opt.slotTensors()...)
 	}
+	all = append(all, t.opt.slotTensors()...)
 	all = append(all, Tensor{Name: "optimizer.updates", Shape: []int{1}, I32: t.opt.updates})
 	if e := t.grad.exponents; len(e) > 0 {
 		all = append(all, Tensor{Name: "exponents", Shape: []int{len(e)}, I32: e})
@@ -108,7 +107,7 @@ func (t *Trainer) SetState(from []Tensor) error {
 			rest = append(rest, f)
 		}
 	}
-	err := t.setState(rest)
+	err := t.setState(t.migrate(rest))
 	if err == nil {
 		t.epoch = epoch
 	}

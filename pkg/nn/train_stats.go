@@ -45,7 +45,7 @@ func (p *Plan) newLayout() layout {
 	l.words = 2*l.tally + len(p.params)
 	for _, n := range p.nodes {
 		l.layer = append(l.layer, l.words)
-		l.words += n.Words * p.nets[n.net].passes()
+		l.words += n.Words * p.nets[n.net].passes() * p.parameterSets()
 	}
 	l.ranked = l.words
 	for j, m := range p.metrics {

@@ -68,6 +68,9 @@ func New(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	if err != nil {
 		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
 	}
+	if err := j.checkTargets(ctx); err != nil {
+		return nil, err
+	}
 	j.Data = seen
 	return j, nil
 }

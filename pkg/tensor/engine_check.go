@@ -116,6 +116,9 @@ func (g *Grad) check(op string, n, lanes int, operands ...[]float32) {
 		need(op, "dst.Max", len(g.Max), lanes)
 		if g.Round != nil {
 			need(op, "dst.Round.Streams", len(g.Round.Streams), lanes)
+			if g.Round.Deferred != nil {
+				need(op, "dst.Round.Deferred", len(g.Round.Deferred), lanes)
+			}
 		}
 	}
 }

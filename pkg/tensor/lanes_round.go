@@ -6,10 +6,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 )
 
-// Rounding rounds the gradient of each lane to whole numbers of few bits, at random, so that
-// on average nothing is lost:
+// Rounding quantizes the gradient of each lane with stochastic rounding, which is unbiased:
 //
-//	Int += (round(g*Scale) + r) >> RoundingBits, cut to [-Limit, Limit]
+//	Int += (round(g*Scale) + r) >> RoundingBits, clipped to [-Limit, Limit]
 //
 // r is random, 0 <= r < 1<<RoundingBits. It depends on the stream of the lane, on Base and on
 // the place of the element, so it does not matter who owns which lane.
@@ -17,6 +16,9 @@ type Rounding struct {
 	Limit   int             // at most 1<<15
 	Streams []philox.Stream // one per local lane
 	Base    uint64          // the first block in the streams; there is one for 4096 elements
+	// Deferred, if it is not nil, has a buffer per local lane. Operations then add round(g*Scale)
+	// to that buffer and leave Int alone, for callers that choose the scale after seeing all lanes.
+	Deferred [][]int32
 }
 
 // RoundingBits is the number of bits that Rounding drops.
@@ -42,9 +44,13 @@ type rounder struct {
 }
 
 // apart returns a Grad for local lane i alone, whose n elements are zero. addRounded adds them
-// to dst.
+// to dst. With Rounding.Deferred they are the lane's buffer, and stay there.
 func (e *Engine) apart(dst *Grad, n, i int) *Grad {
 	r := &e.rounder
+	if lanes := dst.Round.Deferred; lanes != nil {
+		r.lane = Grad{Int: lanes[i][:n], Scale: dst.Scale, Max: dst.Max[i : i+1]}
+		return &r.lane
+	}
 	if r.table == nil {
 		r.table = make([]uint32, roundTable+roundRun)
 		copy(r.table, e.pool.workers[0].words(len(r.table), philox.New(0, philox.Round+1, 0, 0, 0), 0))
@@ -57,6 +63,9 @@ func (e *Engine) apart(dst *Grad, n, i int) *Grad {
 }
 
 func (e *Engine) addRounded(dst *Grad, n, i int) {
+	if dst.Round.Deferred != nil {
+		return
+	}
 	r := &e.rounder
 	r.dst, r.n, r.index = dst, n, i
 	parts := partsOf(n, e.k.eachPart, e.threads)

@@ -69,11 +69,14 @@ func (e *Engine) scatterLane(dst *Grad, lane int, dy []float32, keys []uint64, d
 // addLaneAt quantizes g, the gradient of a lane from element at on, and adds it to dst.Int.
 func (e *Engine) addLaneAt(dst *Grad, lane, at int, g []float32) {
 	w, q := e.pool.workers[0], dst.Int[at:][:len(g)]
-	if dst.Round != nil {
+	rounds := dst.Round != nil && dst.Round.Deferred == nil
+	if rounds {
 		q = e.apart(dst, len(g), lane).Int
+	} else if dst.Round != nil {
+		q = dst.Round.Deferred[lane][at:][:len(g)]
 	}
 	dst.Max[lane] = math.Float32frombits(w.quantise(q, g, dst.Scale, math.Float32bits(dst.Max[lane])))
-	if dst.Round != nil {
+	if rounds {
 		e.rounder.round(w, dst, lane, at, q)
 	}
 }

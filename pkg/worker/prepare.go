@@ -81,6 +81,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		return l, err
 	}
 	t.replicas = func(l learner) replicas { return l.(*nn.Trainer).Replicas() }
+	t.underflow = func(l learner, b *nn.Batch) (string, error) { return l.(*nn.Trainer).Underflow(b) }
 	data.train.feed(t)
 	t.epochEnd, t.jobEnd = data.test.measured(), nil
 	if data.validation != nil {

@@ -116,6 +116,9 @@ func (r *rounds) localStep(ctx context.Context, source batches, at position) (in
 	if err := r.audit.computed(r.task.job, r.assignment.Generation, r.replica.at.Attempt, batch); err != nil {
 		return 0, &localError{err: err}
 	}
+	if err := r.checkUnderflow(batch, at); err != nil {
+		return 0, err
+	}
 	r.reporter.working()
 	r.times.Enter(timeline.Forward)
 	return batch.Len(), r.replicas.Step(batch)
@@ -166,10 +169,10 @@ func (r *rounds) recompute(ctx context.Context, lanes []int, steps int) error {
 }
 
 // round returns the number of steps from p, where a round starts, to the next round. An epoch
-// has as few rounds of at most the given number of steps as possible, of nearly equal length.
-func (s span) round(p position, most int) int {
+// has as few rounds of at most maxSteps steps as possible, of nearly equal length.
+func (s span) round(p position, maxSteps int) int {
 	steps := s.stepsIn(p.Epoch)
-	rounds := (steps + most - 1) / most
+	rounds := (steps + maxSteps - 1) / maxSteps
 	number := ((p.Step+1)*rounds + steps - 1) / steps
 	return steps*number/rounds - p.Step
 }

@@ -115,6 +115,9 @@ func (g *generation) step(ctx context.Context, source batches, sum func(*nn.Batc
 	if batch.Epoch != r.at.Epoch || batch.Step != r.at.Step {
 		return fmt.Errorf("the loader returned epoch %d step %d, want %s", batch.Epoch, batch.Step, r.at)
 	}
+	if err := g.checkUnderflow(batch, r.at); err != nil {
+		return err
+	}
 	verify := g.verifies(1)
 	outcome, err := g.attempts(ctx, batch, sum, verify)
 	if errors.Is(err, nn.ErrNotFinite) && !verify && g.task.verify > 0 { // the job may be innocent

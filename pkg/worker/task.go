@@ -108,6 +108,8 @@ type task struct {
 	newLearner func(lanes []int) (learner, error)
 	// replicas returns those of a learner; it is needed if there are localSteps.
 	replicas func(l learner) replicas
+	// underflow is nn.Trainer.Underflow; it may be nil.
+	underflow func(l learner, b *nn.Batch) (string, error)
 	// train returns the training batches from a position on, across epochs.
 	train func(ctx context.Context, lanes []int, from position) (batches, error)
 	// batch returns one training batch, which is valid until the next call.

@@ -1,9 +1,11 @@
 package worker
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // warning shows a problem on jobs from when it begins until it ends, however often it recurs in between.
@@ -41,4 +43,22 @@ func (w *warning) tell(job, text string) {
 	m := note(job, text)
 	m.GetNote().Topic = w.topic
 	w.outbox.Fact(job, w.topic, m)
+}
+
+// underflowStep is the second step at which gradients are checked for underflow, counted from 0. The
+// first step shows badly scaled inputs, this one the gradients of a network that has begun to learn.
+const underflowStep = 256
+
+// checkUnderflow warns if much of the gradient underflows. The worker with lane 0 checks two steps
+// of a job, at the cost of computing them once more.
+func (g *generation) checkUnderflow(b *nn.Batch, at position) error {
+	step := g.task.span.globalStep(at)
+	if step != 0 && step != underflowStep || g.task.underflow == nil || !slices.Contains(b.Lanes, 0) {
+		return nil
+	}
+	text, err := g.task.underflow(g.replica.learner, b)
+	if text != "" {
+		newWarning("summing gradients", g.outbox).raise(g.task.job, text)
+	}
+	return err
 }

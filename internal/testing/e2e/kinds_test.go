@@ -13,6 +13,7 @@ const (
 	onImages = "data: {format: idx, train: {images: i, labels: l}}\nmodel: [flatten, {dense: 10}]\nloss: cross_entropy\n"
 	onTwo    = "data: {format: csv, train: t.csv, target: y, columns: {y: category}}\nmodel: [{dense: 2}]\nloss: cross_entropy\n"
 	onValues = "data: {format: csv, train: t.csv, target: y}\nmodel: [{dense: 1}]\nloss: mse\n"
+	onVector = "data: {format: csv, train: t.csv, target: [y, z], columns: {y: number, z: number}, normalise_target: minmax}\nmodel: [{dense: 2}]\nloss: mse\n"
 	onWords  = "data: {format: csv, train: t.csv, target: y, columns: {y: category, x: text}, length: 9}\nmodel: [{embedding: 8}, {rnn: {units: 4, output: last}}, {dense: 4}]\nloss: cross_entropy\n"
 	onText   = "data: {format: text, train: t.txt, length: 6}\nmodel: [{embedding: 4}, {dense: 12}]\nloss: cross_entropy\n"
 )
@@ -33,7 +34,7 @@ func smallJobs() [][2]string {
 			" {lstm: {units: 8, truncate: 4, output: last, init: glorot_uniform}}, {dense: 4}]"},
 		{onWords, "model=[{embedding: 8}, {sequence_pool: max}, {dense: 4}]"},
 		{onImages, "loss={cross_entropy: {label_smoothing: 0.1}}"}, {onTwo, "loss={cross_entropy: {class_weights: [1, 3], ignore: 1}}"}, {onImages, "loss={hinge: 0.5}"},
-		{onValues, "loss=binary_cross_entropy"}, {onValues, "loss=mae"}, {onValues, "loss={huber: 0.5}"}, {onValues, "loss=kl_divergence"}, {onText, "loss=ctc"},
+		{onValues, "loss=binary_cross_entropy"}, {onValues, "loss=mae"}, {onValues, "loss={huber: 0.5}"}, {onVector, "loss=kl_divergence"}, {onText, "loss=ctc"},
 		{onImages, "metrics=[accuracy, {top_k: 3}, precision, {recall: 1}, f1, perplexity]"}, {onTwo, "metrics=[roc_auc]"}, {onValues, "metrics=[mae, rmse, r2]"},
 		{onImages, "augment=[{crop: 2}, {resize_crop: 0.5}, flip, {rotation: 10}, {colour: {brightness: 0.2, contrast: 0.2}}, erase, {noise: 0.1}, mixup]"},
 		{onImages, "early_stop={metric: accuracy}"}, {onImages, "recipe=supervised"}, {onImages, "groups=[{match: .*bias, decay_factor: 0}, {match: '1.*', lr_factor: 0.1}]"},

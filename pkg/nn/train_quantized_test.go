@@ -12,11 +12,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Narrow sums have the same bits for one rank, for several, in turns and on every
+// Quantized sums have the same bits for one rank, for several, in turns and on every
 // instruction set, in every network. A step allocates nothing.
-func TestRanksDoNotMatterToNarrowSums(t *testing.T) {
+func TestRanksDoNotMatterToQuantizedSums(t *testing.T) {
 	slowest := newEngineOf(t, tensor.Config{ISA: tensor.ISAs()[0], Threads: 2})
-	for name, n := range networks() {
+	all := networks()
+	words := all["gpt"]
+	words.in = Input{Shape: []int{3}, Tokens: 300, Target: Target{Kind: TargetClass, Classes: 300, Shape: []int{3}}}
+	words.spec = classSpec(5, layers(l("embedding", "dim", 6), l("dense", "units", 300)))
+	all["row scales"] = words
+	words.spec = classSpec(5, layers(l("embedding", "dim", 6, "name", "e"), l("batch_norm"), l("dense", "units", 300, "tie", "e")))
+	all["tied row scale"] = words
+	for name, n := range all {
 		n.spec.Lanes, n.spec.GradientBits = 5, 8<<(len(name)%2)
 		plan := mustPlan(t, n.spec, n.in)
 		whole := newTrainer(t, plan, 12, 5)
@@ -57,8 +64,8 @@ func TestRanksDoNotMatterToNarrowSums(t *testing.T) {
 	}
 }
 
-// Narrow sums take a quarter and a half of the words, and are right on average.
-func TestNarrowSumsAreRightOnAverage(t *testing.T) {
+// Quantized sums take a quarter and a half of the words, and are unbiased.
+func TestQuantizedSumsAreUnbiased(t *testing.T) {
 	in := classInput(5, 30)
 	spec := classSpec(4, layers(l("dense", "units", 40), l("tanh"), l("dense", "units", 5)))
 	exact := newTrainer(t, mustPlan(t, spec, in), 16, 4)
@@ -77,7 +84,9 @@ func TestNarrowSumsAreRightOnAverage(t *testing.T) {
 			if b.Step == 0 {
 				continue
 			}
-			tr.grad.narrow.unpack(tr.grad)
+			if q := tr.grad.quantizer; q != nil {
+				q.unpack()
+			}
 			for j, p := range tr.plan.params {
 				for i, q := range tr.grad.ints[p.offset:][:p.Size()] {
 					mean[p.offset+i] += math.Ldexp(float64(q), int(tr.grad.exponents[j])-tr.plan.shift(j)) / draws
@@ -155,31 +164,7 @@ func TestBriefStatisticsOfADivergedLane(t *testing.T) {
 	}
 }
 
-// Sums of 4 bits share bytes, in which ranks add them.
-func TestSumsOfFourBits(t *testing.T) {
-	tr := newTrainer(t, mustPlan(t, classSpec(2, layers(l("dense", "units", 3))), classInput(3, 4)), 1, 1)
-	for n := 1; n <= 9; n++ {
-		var want []int32
-		words := make([]int32, packedLen(n, 4))
-		for rank := range 2 {
-			mine, packed := make([]int32, n), make([]int32, len(words))
-			for i := range mine {
-				mine[i] = int32((i*5+rank*n)%7 - 3)
-			}
-			tr.grad.pack(packed, mine, 4)
-			addTo(words, packed)
-		}
-		for i := range n {
-			want = append(want, int32((i*5)%7-3+(i*5+n)%7-3))
-		}
-		got := make([]int32, n)
-		if tr.grad.unpack(got, words, 4); !slices.Equal(got, want) {
-			t.Errorf("sums %v, want %v", got, want)
-		}
-	}
-}
-
-func TestNarrowSumsAreChecked(t *testing.T) {
+func TestQuantizedSumsAreChecked(t *testing.T) {
 	in := classInput(5, 4)
 	for _, c := range []struct {
 		bits, lanes int
@@ -200,5 +185,65 @@ func TestNarrowSumsAreChecked(t *testing.T) {
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%d bits, %d lanes, fast %t: %v, want %q", c.bits, c.lanes, c.fast, err, c.want)
 		}
+	}
+}
+
+// With a unit per row, the gradient of a rare token is as precise as that of a frequent one.
+func TestRowsHaveTheirOwnScale(t *testing.T) {
+	in := Input{Shape: []int{1}, Tokens: 300, Target: Target{Kind: TargetClass, Classes: 300}}
+	spec := classSpec(4, layers(l("embedding", "dim", 32), l("flatten"), l("dense", "units", 300)))
+	spec.Optimizer = makeNode("sgd", "lr", 0)
+	var sums [2]*Trainer
+	for i, bits := range []int{32, 8} {
+		spec.GradientBits = bits
+		sums[i] = newTrainer(t, mustPlan(t, spec, in), 16, 4)
+		if _, _, err := step(sums[i:i+1], []*Batch{makeBatch(in, 0, 4, 4, 4, 4)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, j := range []int{0, 1} { // both weights
+		for row := range 300 {
+			want, got := sums[0].grad.mean(j, 32*row, 32), sums[1].grad.mean(j, 32*row, 32)
+			top := sums[0].grad.eng.MaxAbs(want)
+			for k := range want {
+				if math.Abs(float64(got[k]-want[k])) > 0.1*float64(top) {
+					t.Fatalf("%s, row %d: gradient %g, want %g; the row's largest is %g", sums[0].plan.params[j].name, row, got[k], want[k], top)
+				}
+			}
+		}
+	}
+}
+
+func TestUnderflow(t *testing.T) {
+	in := Input{Shape: []int{4}, Target: Target{Kind: TargetValue}}
+	for _, c := range []struct {
+		bits  int
+		fast  bool
+		first float32 // factor of the first column
+		want  string
+	}{
+		{32, false, 1e4, ""},
+		{32, false, 1e10, "75 % of the gradient of 0.weight underflows in int32"},
+		{32, true, 1e10, ""},
+		{8, false, 1, ""},
+		{8, false, 1e4, "75 % of the gradient of 0.weight underflows in int8"},
+		{16, false, 1e3, ""},
+	} {
+		spec := classSpec(2, layers(l("dense", "units", 1)))
+		spec.Loss, spec.Metrics, spec.GradientBits, spec.Exact = makeNode("mse"), nil, c.bits, !c.fast
+		plan := mustPlan(t, spec, in)
+		tr, other, b := newTrainer(t, plan, 16, 2), newTrainer(t, plan, 16, 2), makeBatch(in, 0, 8, 8)
+		for i := 0; i < len(b.X); i += 4 {
+			b.X[i] *= c.first
+		}
+		if got, err := tr.Underflow(b); err != nil || (got == "") != (c.want == "") || !strings.HasPrefix(got, c.want) {
+			t.Errorf("%+v: %q, %v", c, got, err)
+		}
+		for _, x := range []*Trainer{tr, other} {
+			if _, _, err := step([]*Trainer{x}, []*Batch{b}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		sameState(t, tr, other)
 	}
 }

@@ -1,0 +1,38 @@
+package optim
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Adam updates parameters as follows:
+//
+//	g += decay*w                       (coupled decay)
+//	m  = beta1*m + (1-beta1)*g
+//	v  = beta2*v + (1-beta2)*g²
+//	w -= lr*decay*w                    (decoupled decay)
+//	w -= lr/(1-beta1^t) * m / (sqrt(v/(1-beta2^t)) + epsilon)
+type Adam struct {
+	Beta1, Beta2, Epsilon, Decay float64
+	Decoupled                    bool
+}
+
+// Slots implements Rule.
+func (Adam) Slots() []string { return []string{"mean", "variance"} }
+
+// Moments implements Rule.
+func (Adam) Moments() Moments { return Moments{First: 0, Second: 1} }
+
+// Update implements Rule.
+func (o Adam) Update(u *Update) {
+	s := tensor.AdamStep{Decay: float32(o.Decay * u.Decay), Shrink: 1, Epsilon: float32(o.Epsilon),
+		Beta1: float32(o.Beta1), Rest1: float32(1 - o.Beta1), Beta2: float32(o.Beta2), Rest2: float32(1 - o.Beta2),
+		Step: float32(float64(u.LR) / (1 - detmath.Power(o.Beta1, u.T))),
+		Root: float32(1 / math.Sqrt(1-detmath.Power(o.Beta2, u.T)))}
+	if o.Decoupled {
+		s.Decay, s.Shrink = 0, 1-float32(u.LR*s.Decay)
+	}
+	u.Engine.Adam(u.W, u.Slots[0], u.Slots[1], u.G, s)
+}

@@ -1,0 +1,33 @@
+package optim
+
+import "github.com/lockstep-ml/lockstep/pkg/tensor"
+
+// SGD is stochastic gradient descent with momentum:
+//
+//	g += decay*w
+//	v  = momentum*v + g
+//	w -= lr*v          (nesterov: lr*(g + momentum*v))
+type SGD struct {
+	Momentum, Decay float32
+	Nesterov        bool
+}
+
+// Slots implements Rule.
+func (o SGD) Slots() []string {
+	if o.Momentum == 0 {
+		return nil
+	}
+	return []string{"momentum"}
+}
+
+// Moments implements Rule.
+func (SGD) Moments() Moments { return Moments{First: -1, Second: -1} }
+
+// Update implements Rule.
+func (o SGD) Update(u *Update) {
+	var v []float32
+	if o.Momentum > 0 {
+		v = u.Slots[0]
+	}
+	u.Engine.SGD(u.W, v, u.G, tensor.SGDStep{LR: u.LR, Momentum: o.Momentum, Decay: u.decay(o.Decay), Nesterov: o.Nesterov})
+}

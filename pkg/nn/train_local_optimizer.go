@@ -1,0 +1,154 @@
+package nn
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// meanState averages the state of the lanes' optimizers at the end of a round; all lanes begin the
+// next round with the mean. An optimizer that starts afresh needs many steps to estimate the moments
+// of the gradient, and rounds are short.
+//
+// The state is averaged in the normalized form of optim.Moments, so that no rounding error can
+// enlarge an update without bound. Roots are summed in 32 bits, everything else in the job's width.
+// If that is below 32, only the optim.Factors of the roots are exchanged.
+type meanState struct {
+	t       *Trainer
+	parts   []statePart
+	start   [][]float32 // the optimizer's slots at the start of the round
+	lanes   [][]float32 // per local lane, all parts at the end of its round
+	vectors []*quant.Vector
+	buckets []Bucket
+	slots   [][]float32 // of the current parameter
+}
+
+// statePart is what lanes exchange of one slot of one parameter.
+type statePart struct {
+	param, slot int
+	factors     optim.Factors // the slot as it is, unless it holds roots
+	at          int           // in meanState.lanes
+	sums        []int32
+	width       int
+}
+
+// rule returns the update rule of parameter j.
+func (p *Plan) rule(j int) optim.Rule { return p.nets[p.nodes[p.params[j].node].net].rule }
+
+// stateParts lists the slots that hold second moments, or all others. It also returns their size.
+func (p *Plan) stateParts(second, factored bool) (parts []statePart, size int) {
+	for _, j := range p.order {
+		prm, rule := &p.params[j], p.rule(j)
+		for slot := range rule.Slots() {
+			if (slot == rule.Moments().Second) != second {
+				continue
+			}
+			part := statePart{param: j, slot: slot, at: size, factors: optim.Factors{Rows: prm.Size()}}
+			if second && factored {
+				part.factors = optim.NewFactors(prm.Shape[0], prm.Size())
+			}
+			parts, size = append(parts, part), size+part.factors.Size()
+		}
+	}
+	return parts, size
+}
+
+// exchangedState counts the numbers of the optimizer's state that lanes exchange in a round.
+func (p *Plan) exchangedState() (moments, roots int) {
+	_, moments = p.stateParts(false, false)
+	_, roots = p.stateParts(true, p.spec.quantized())
+	return moments, roots
+}
+
+func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
+	m, spec, total := &meanState{t: t}, &t.plan.spec, 0
+	for i, width := range []int{spec.sumBits(), 32} {
+		parts, size := t.plan.stateParts(i == 1, spec.quantized())
+		v := quant.NewVector(t.grad.eng, mem, size, width)
+		for _, p := range parts {
+			p.sums, p.width, p.at = v.Ints[p.at:][:p.factors.Size()], width, total+p.at
+			m.parts = append(m.parts, p)
+		}
+		for _, words := range v.Buckets {
+			m.buckets = append(m.buckets, Bucket{Int: words})
+		}
+		m.vectors, total = append(m.vectors, v), total+size
+	}
+	for _, slot := range slices.Concat(t.opt.slots...) {
+		m.start = append(m.start, mem.Float32(len(slot)))
+	}
+	for range t.grad.maxLanes {
+		m.lanes = append(m.lanes, mem.Float32(total))
+	}
+	return m
+}
+
+// save keeps the optimizer's state at the start of a round.
+func (m *meanState) save() {
+	for i, slot := range slices.Concat(m.t.opt.slots...) {
+		copy(m.start[i], slot)
+	}
+}
+
+// restore returns the optimizer to the start of the round.
+func (m *meanState) restore() {
+	for i, slot := range slices.Concat(m.t.opt.slots...) {
+		copy(slot, m.start[i])
+	}
+}
+
+// slotsOf returns the optimizer's slots for parameter j. They are valid until the next call.
+func (m *meanState) slotsOf(j int) [][]float32 {
+	m.slots = m.t.opt.slotsOf(m.slots[:0], j)
+	return m.slots
+}
+
+// keep stores the optimizer's state as that of local lane i, and writes the range of every part
+// to ranges, as bits. The optimizer must be restored afterwards.
+func (m *meanState) keep(i int, ranges []int32) {
+	plan := m.t.plan
+	for _, j := range plan.order {
+		plan.rule(j).Moments().Normalize(m.slotsOf(j))
+	}
+	for k, p := range m.parts {
+		own := m.lanes[i][p.at:][:len(p.sums)]
+		p.factors.Reduce(own, m.slotsOf(p.param)[p.slot])
+		ranges[k] = int32(math.Float32bits(quant.Range(m.t.grad.eng, own, p.width, plan.spec.Lanes)))
+	}
+}
+
+// add fills the buckets with the sums of the local lanes.
+func (m *meanState) add(r *Replicas) error {
+	for k, p := range m.parts {
+		if err := r.add(tensor.Grad{Int: p.sums}, len(r.exponents)+k, p.width, m.lanes, p.at); err != nil {
+			return err
+		}
+	}
+	for _, v := range m.vectors {
+		for i := range v.Buckets {
+			v.Pack(i)
+		}
+	}
+	return nil
+}
+
+// merge sets the optimizer's state to the mean over all lanes, from the sums in the buckets.
+func (m *meanState) merge(r *Replicas) error {
+	for _, v := range m.vectors {
+		v.Unpack()
+	}
+	for k, p := range m.parts {
+		mean := m.lanes[0][p.at:][:len(p.sums)] // no longer needed
+		if err := r.mean(mean, p.sums, len(r.exponents)+k, p.width); err != nil {
+			return err
+		}
+		p.factors.Expand(m.slotsOf(p.param)[p.slot], mean)
+	}
+	for _, j := range m.t.plan.order {
+		m.t.plan.rule(j).Moments().Denormalize(m.slotsOf(j))
+	}
+	return nil
+}

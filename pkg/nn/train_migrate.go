@@ -1,0 +1,62 @@
+package nn
+
+import (
+	"math"
+	"slices"
+)
+
+// migrate converts a state of edition 4 or earlier. It does not change the caller's tensors, and
+// leaves what it does not recognize for SetState to report.
+func (t *Trainer) migrate(from []Tensor) []Tensor {
+	find := func(name string) int { return slices.IndexFunc(from, func(f Tensor) bool { return f.Name == name }) }
+	if i := find("outer.optimizer"); i >= 0 && t.replicas != nil {
+		if slots := t.plan.expandSlots(from[i].F32); slots != nil {
+			from = slices.Concat(from[:i], slots, from[i+1:])
+		}
+	}
+	if t.calibration == nil {
+		return from
+	}
+	for _, b := range t.plan.buffers { // the moving average had no running statistics of its own
+		if i := find(b.name); i >= 0 && find("mean."+b.name) < 0 {
+			from = append(slices.Clip(from), Tensor{Name: "mean." + b.name, Shape: from[i].Shape, F32: from[i].F32})
+		}
+	}
+	return from
+}
+
+// expandSlots returns the optimizer's slots from the single tensor in which jobs with local steps
+// stored them: all but the second moments, then the squares of the factors of those. It returns nil
+// if the tensor has another size.
+func (p *Plan) expandSlots(stored []float32) (all []Tensor) {
+	others, size := p.stateParts(false, false)
+	seconds, rest := p.stateParts(true, true)
+	if len(stored) != size+rest {
+		return nil
+	}
+	slots := make([][][]float32, len(p.params))
+	for _, j := range p.order {
+		for _, name := range p.rule(j).Slots() {
+			slot := p.params[j].tensor("optimizer."+name+".", make([]float32, p.params[j].Size()))
+			all, slots[j] = append(all, slot), append(slots[j], slot.F32)
+		}
+	}
+	for _, part := range others {
+		copy(slots[part.param][part.slot], stored[part.at:])
+	}
+	for _, part := range seconds {
+		factors, slot := slices.Clone(stored[size+part.at:][:part.factors.Size()]), slots[part.param][part.slot]
+		for i, v := range factors {
+			factors[i] = float32(math.Sqrt(float64(v)))
+		}
+		part.factors.Expand(slot, factors)
+		for i, root := range slot {
+			slot[i] = root * root
+		}
+		// The moments were rounded independently. This clips their ratio.
+		moments := p.rule(part.param).Moments()
+		moments.Normalize(slots[part.param])
+		moments.Denormalize(slots[part.param])
+	}
+	return all
+}

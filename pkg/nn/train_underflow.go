@@ -1,0 +1,73 @@
+package nn
+
+import (
+	"fmt"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// maxUnderflow is the fraction of a gradient from which on underflow is reported. A third of the
+// bias of attention has a gradient of 0, up to rounding errors.
+const maxUnderflow = 0.5
+
+// Underflow returns a warning if much of a parameter's gradient on a batch is too small for the
+// integers in which gradients are summed, and otherwise "". It computes the gradient in floats,
+// which takes as long as Gradient, but needs no other rank and does not change the State. Do not call it
+// between Gradient and Commit.
+func (t *Trainer) Underflow(b *Batch) (string, error) {
+	if !t.plan.spec.Exact {
+		return "", nil
+	}
+	if err := t.floatGradient(b); err != nil {
+		return "", err
+	}
+	p := t.plan
+	worst, fraction := 0, 0.0
+	for _, j := range p.order {
+		g := t.grad.floats[p.params[j].offset:][:p.params[j].Size()]
+		top := t.grad.eng.MaxAbs(g)
+		if !finite(top) {
+			return "", nil // Commit reports it
+		}
+		// Rounding to nearest loses what is below half a unit in each lane. Stochastic rounding keeps it on
+		// average, but what is rounded to 0 in 63 of 64 steps is mostly noise.
+		threshold := math.Ldexp(0.5, exponent(top)+margin-p.shift(j))
+		if p.tensorScaled(j) {
+			threshold /= 32
+		} else {
+			threshold *= float64(len(b.Lanes))
+		}
+		if f := quant.Underflow(g, float32(threshold)); f > fraction {
+			worst, fraction = j, f
+		}
+	}
+	if fraction < maxUnderflow {
+		return "", nil
+	}
+	width, remedy := 32, "set arithmetic: fast"
+	if p.tensorScaled(worst) {
+		width, remedy = p.spec.GradientBits, "use gradients of more bits"
+	}
+	return fmt.Sprintf("%.0f %% of the gradient of %s underflows in int%d, because other elements are far larger, so these weights hardly learn; "+
+		"normalize the inputs, or %s", 100*fraction, p.params[worst].name, width, remedy), nil
+}
+
+// floatGradient leaves the gradient of the sum of the loss over b in the floats of t.grad.
+func (t *Trainer) floatGradient(b *Batch) error {
+	if err := t.exec.check(b); err != nil {
+		return err
+	}
+	k, g := t.exec.back, t.grad
+	floats := &gradient{eng: g.eng, plan: g.plan, maxLanes: g.maxLanes, maxima: g.maxima, views: make([]tensor.Grad, len(g.views))}
+	for _, j := range t.plan.order {
+		floats.views[j].Float = g.floats[t.plan.params[j].offset:][:t.plan.params[j].Size()]
+	}
+	clear(g.floats)
+	share, watch := k.share, k.watch
+	k.grad, k.share, k.watch = floats, nil, nil
+	defer func() { k.grad, k.share, k.watch = g, share, watch }()
+	t.stats.begin(b)
+	return t.exec.backpropagate(b, nil)
+}

@@ -1,0 +1,32 @@
+package prepare
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+func TestTargetsMustBeDistributions(t *testing.T) {
+	for _, c := range []struct{ last, normalise, want string }{
+		{"0.1,0.9", "none", ""},
+		{"0.1,0.5", "none", "record 5: kl_divergence needs targets that are at least 0 and sum to 1, but these sum to 0.6"},
+		{"0.1,0.9", "standard", "normalise_target: none"},
+	} {
+		root := t.TempDir()
+		if err := os.WriteFile(filepath.Join(root, "t.csv"), []byte("x,a,b\n1,1,0\n2,0.5,0.5\n3,0.2,0.8\n4,0,1\n5,"+c.last+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		spec, err := job.Decode("job.yaml", []byte("name: kl\ndata: {format: csv, train: t.csv, target: [a, b], normalise_target: "+c.normalise+
+			"}\nmodel: [{dense: 2}]\nloss: kl_divergence\noptimizer: sgd\nepochs: 1\nglobal_batch: 2\nlanes: 1\n"), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := New(t.Context(), spec, root); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
