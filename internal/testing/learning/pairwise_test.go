@@ -1,0 +1,205 @@
+package learning
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var seed = flag.Uint64("seed", 1, "chooses the jobs and their initial weights")
+
+// A model turns the records of a task into 8 features. Its first layer with parameters is named first.
+var models = []struct{ name, task, layers string }{
+	{"mlp", "numbers", "{dense: {units: 8, name: first}}, relu, {dropout: 0.1}"},
+	{"batch norm", "numbers", "{dense: {units: 8, bias: false, name: first}}, batch_norm, relu, {dense: {units: 8, bias: false}}, batch_norm"},
+	{"residual", "numbers", "{dense: {units: 8, name: first}}, {residual: [layer_norm, {dense: 8}, gelu]}"},
+	{"ids", "ids", "{embedding: {dim: 4, deviation: 0.3, name: first}}, flatten"},
+	{"mean pool", "words", "{embedding: {dim: 8, name: first}}, transpose, global_avg_pool"},
+	{"conv", "words", "{embedding: {dim: 8, name: first}}, transpose, {conv1d: {filters: 8, kernel: 3, same: true}}, relu, global_max_pool"},
+	{"attention", "words", "{embedding: {dim: 8, name: first}}, positions, {attention: {heads: 1, padding: 0}}, sequence_pool"},
+	{"lstm", "words", "{embedding: {dim: 8, name: first}}, {lstm: {units: 8, padding: 0, output: last, truncate: 4}}"},
+	{"gru", "words", "{embedding: {dim: 8, name: first}}, {gru: {units: 4, padding: 0, bidirectional: true}}, {sequence_pool: max}"},
+}
+
+// The factors of a job, in the order of factors.
+const (
+	model = iota
+	length
+	optimizer
+	option
+	ema
+	gradients
+	localSteps
+	weights
+	frozen
+	head
+)
+
+var factors = [...][]string{
+	model:  modelNames(),
+	length: {"4", "16"}, // of padded texts, which have 2 to 4 words
+	optimizer: {"sgd: {lr: 0.3", "sgd: {lr: 0.05, momentum: 0.9, weight_decay: 0.0001", "sgd: {lr: 0.05, momentum: 0.9, nesterov: true",
+		"adam: {lr: 0.02", "adam: {lr: 0.02, beta1: 0.8, beta2: 0.95, weight_decay: 0.0001", "adamw: {lr: 0.02", "lamb: {lr: 0.04", "lion: {lr: 0.006, weight_decay: 0.1",
+		"rmsprop: {lr: 0.01", "rmsprop: {lr: 0.01, centred: true", "rmsprop: {lr: 0.004, momentum: 0.7", "adagrad: {lr: 0.2, initial: 0.001, lr_decay: 0.001"},
+	option:     {"", ", clip_norm: 1", ", clip_value: 0.2", ", l1: 0.00001", ", max_norm: 3"},
+	ema:        {"", ", ema: 0.97"},
+	gradients:  {"int32", "int16", "int8", "int4"},
+	localSteps: {"", "local_steps: 5", "local_steps: {steps: 3, outer_lr: 0.7, outer_momentum: 0.5}"},
+	weights:    {"", "weighted"},
+	frozen:     {"", "mix.*", "first.weight"},
+	head:       {"plain", "tied", "two outputs"},
+}
+
+func modelNames() (names []string) {
+	for _, m := range models {
+		names = append(names, m.name)
+	}
+	return names
+}
+
+// choice holds the index of a value for each factor.
+type choice [len(factors)]int
+
+func (c choice) value(factor int) string { return factors[factor][c[factor]] }
+
+// refusal returns a part of the error with which the job must be refused, or "".
+func (c choice) refusal() string {
+	switch local := c[localSteps] > 0; {
+	case local && c[ema] > 0:
+		return "does not work with local_steps"
+	case !local && c.value(gradients) == "int4":
+		return "int4 needs local_steps"
+	}
+	return ""
+}
+
+// jobFile returns the text of the job.
+func (c choice) jobFile() string {
+	m := models[c[model]]
+	data := fmt.Sprintf("train: %s%s.csv, test: %[1]s-test.csv, ", m.task, c.value(weights))
+	data += map[string]string{"numbers": "normalise: none, columns: {", "ids": "columns: {user: id, item: id, ", "words": "length: " + c.value(length) + ", columns: {text: text, "}[m.task]
+	if c[weights] > 0 {
+		data += "y: category}, weight: w"
+	} else {
+		data += "y: category, w: ignore}"
+	}
+	layers, loss := m.layers+", {dense: {units: 8, init: orthogonal, name: mix}}, {tanh: {name: features}}", "loss: cross_entropy\nmetrics: [accuracy]"
+	switch c.value(head) {
+	case "tied":
+		layers += ", {dense: {units: 8, tie: mix}}"
+	case "two outputs":
+		layers += ", {dense: {units: 2, name: other}}, {dense: {units: 8, from: features}}"
+		loss = "outputs: [{from: out, loss: cross_entropy, metrics: [accuracy]}, {from: other, loss: hinge, weight: 0.5, metrics: [accuracy]}]"
+	}
+	text := fmt.Sprintf("name: pair\nseed: %d\ndata: {format: csv, target: y, %s}\nmodel: [%s, {dense: {units: 2, name: out}}]\n%s\n", *seed, data, layers, loss)
+	if c[frozen] > 0 {
+		text += fmt.Sprintf("groups: [{match: '%s', lr_factor: 0}]\n", c.value(frozen))
+	}
+	return text + fmt.Sprintf("optimizer: {%s%s%s}}\ngradients: %s\n%s\nschedule: {cosine: {warmup: 10}}\nepochs: 10\nglobal_batch: 32\nlanes: 2\n",
+		c.value(optimizer), c.value(option), c.value(ema), c.value(gradients), c.value(localSteps))
+}
+
+// pair is two factors, each with a value.
+type pair [4]int
+
+func (c choice) pairs() (all []pair) {
+	for a := range c {
+		for b := range a {
+			all = append(all, pair{a, c[a], b, c[b]})
+		}
+	}
+	return all
+}
+
+// allPairs returns jobs in which every pair of values occurs: in a job that trains, if there is
+// one. Each is the random candidate that adds the most pairs.
+func allPairs(random *rand.Rand) (jobs []choice) {
+	seen := map[pair]bool{}
+	cover := func(p pair, refused bool) {
+		var best choice
+		gain := 0
+		for range 30 {
+			var c choice
+			for f := range c {
+				c[f] = random.IntN(len(factors[f]))
+			}
+			c[p[0]], c[p[2]] = p[1], p[3]
+			if n := len(slices.DeleteFunc(c.pairs(), func(p pair) bool { return seen[p] })); n > gain && (refused || c.refusal() == "") {
+				best, gain = c, n
+			}
+		}
+		if gain > 0 {
+			jobs = append(jobs, best)
+			for _, p := range best.pairs() {
+				seen[p] = true
+			}
+		}
+	}
+	for _, refused := range []bool{false, false, true} {
+		for _, p := range everyPair() {
+			if !seen[p] {
+				cover(p, refused)
+			}
+		}
+	}
+	return jobs
+}
+
+// everyPair lists all pairs, first those of the factors with the most values.
+func everyPair() (all []pair) {
+	for a := range factors {
+		for b := range a {
+			for i := range len(factors[a]) * len(factors[b]) {
+				all = append(all, pair{a, i % len(factors[a]), b, i / len(factors[a])})
+			}
+		}
+	}
+	size := func(p pair) int { return len(factors[p[0]]) * len(factors[p[2]]) }
+	slices.SortStableFunc(all, func(p, q pair) int { return size(q) - size(p) })
+	return all
+}
+
+const (
+	minAccuracy = 0.85 // on the test data; guessing gives 0.5
+	maxWeight   = 10.0
+)
+
+func TestEveryPairOfFeaturesLearns(t *testing.T) {
+	root := writeTasks(t)
+	for i, c := range allPairs(rand.New(rand.NewPCG(*seed, 0))) {
+		t.Run(fmt.Sprint(i, " ", c.value(model)), func(t *testing.T) {
+			defer func() {
+				if t.Failed() {
+					t.Log(c.jobFile())
+				}
+			}()
+			job, err := prepareJob(t, root, c.jobFile())
+			if want := c.refusal(); (err == nil) != (want == "") || !strings.Contains(fmt.Sprint(err), want) {
+				t.Fatalf("error %v, want %q", err, want)
+			}
+			if err == nil {
+				c.check(t, train(t, job))
+			}
+		})
+	}
+}
+
+func (c choice) check(t *testing.T, r result) {
+	t.Logf("accuracy %.3f, largest weight %.2f", r.accuracy, r.largest)
+	if len(r.accuracy) == 0 || !(slices.Min(r.accuracy) >= minAccuracy) {
+		t.Errorf("accuracy %.3f, want at least %v", r.accuracy, minAccuracy)
+	}
+	if r.largest > maxWeight || math.IsNaN(r.largest) {
+		t.Errorf("a weight reached %.3g", r.largest)
+	}
+	for i, before := range r.initial {
+		isFrozen := c[frozen] > 0 && strings.HasPrefix(before.Name, strings.TrimSuffix(c.value(frozen), "*"))
+		if moved := distance(before.F32, r.final[i].F32); isFrozen && moved != 0 || !isFrozen && moved < 1e-4 {
+			t.Errorf("%s (frozen: %t) moved by %g", before.Name, isFrozen, moved)
+		}
+	}
+}
