@@ -65,6 +65,8 @@ func (m *mock) serveHub(w http.ResponseWriter, r *http.Request) {
 		fail(401, "GatedRepo")
 	case repo == "a/private":
 		fail(401, "")
+	case repo == "a/latest": // a mirror that ignores revisions
+		w.Header().Set("X-Repo-Commit", commit)
 	case repo == "a/mirrored":
 		fail(404, "")
 	case repo != "a/b" && repo != "a/gated":
@@ -230,6 +232,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		{Ref{Repo: "a/private"}, ErrAccess, "HF_TOKEN"},
 		{Ref{Repo: "a/typo"}, ErrNotFound, "check the name"},
 		{Ref{Repo: "a/mirrored"}, ErrNotFound, "check the name"},
+		{Ref{"a/latest", strings.Repeat("f", 40)}, ErrNotFound, "instead"},
 		{Ref{"a/b", "v9"}, ErrNotFound, "check the revision"},
 	} {
 		if _, err := m.client(t, Config{}).Resolve(t.Context(), c.ref); !errors.Is(err, c.want) || !strings.Contains(err.Error(), c.text) {

@@ -32,6 +32,9 @@ func (c *Client) head(ctx context.Context, attempts int, repo, revision, name st
 		}
 		defer resp.Body.Close()
 		meta = parseMetadata(resp)
+		if meta.commit != "" && meta.commit != revision && commitPattern.MatchString(revision) {
+			return false, fmt.Errorf("%w: %s answered with the commit %s instead; check HF_ENDPOINT", ErrNotFound, c.endpoint.Host, meta.commit)
+		}
 		if resp.StatusCode >= 400 {
 			return false, c.statusError(resp, repo)
 		}
