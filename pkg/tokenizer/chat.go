@@ -21,7 +21,8 @@ type Message struct {
 // Chat formats conversations with a Jinja chat template. It is safe for concurrent use.
 //
 // A template that asks for today's date gets 26 July 2024, Llama 3's own default, so that the same
-// conversation always has the same tokens.
+// conversation always has the same tokens. A template is a program whose time, memory and recursion
+// are not limited: use those of models that you trust.
 type Chat struct {
 	tokenizer *Tokenizer
 	template  *jinja.Template

@@ -39,7 +39,18 @@ FRAGMENTS = [
     *"\u0301\u0323\u0308\ufe0f\u093f\u0e33\uff9e\u1100\u1161\u11a8",
     *"aeAÉéİıßſΣςǅﬁ½²Ⅷ①٣ｶＡ™…中한क😀🏽▁Ġ_$^-.,!?'’",
     *["  ", "   ", "\r\n", "\n\n", " ", " ", "'s", "'LL", "'Re", "n't", "do not"],
-    *["1", "2024", "1234567", "card", " the", "Top", "##", "👩\u200d💻", "🇩🇪", "a" * 101],
+    *[
+        "1",
+        "2024",
+        "1234567",
+        "card",
+        " the",
+        "Top",
+        "##",
+        "👩\u200d💻",
+        "🇩🇪",
+        "a" * 101,
+    ],
     *["<s>", "</s>", "<mask>", "[MASK]", "<|im_end|>", "<|endoftext|>", "<unk>"],
     *["<r>", "pin", "Café", "<0x41>", "<|im"],
 ]
@@ -129,6 +140,7 @@ def train(model: Any, normalizer: Any, splitter: Any, **options: Any) -> Any:
     t = Tokenizer(model)
     t.normalizer, t.pre_tokenizer = normalizer, splitter
     options |= {"vocab_size": 600, "special_tokens": SPECIAL, "show_progress": False}
+    trainer: Any
     if isinstance(model, models.Unigram):
         trainer = trainers.UnigramTrainer(unk_token="<unk>", **options)
     elif isinstance(model, models.WordPiece):
@@ -190,7 +202,9 @@ def tiny() -> dict[str, dict[str, Any]]:
         norm.BertNormalizer(),
         pre.BertPreTokenizer(),
     )
-    llama2 = train(models.BPE(unk_token="<unk>"), spaces, pre.Split("▁", "merged_with_next"))
+    llama2 = train(
+        models.BPE(unk_token="<unk>"), spaces, pre.Split("▁", "merged_with_next")
+    )
     llama2.pre_tokenizer = None
     xlmr = train(
         models.Unigram(),
@@ -217,7 +231,9 @@ def tiny() -> dict[str, dict[str, Any]]:
         "gpt2": byte_level(None, regex(GPT2), post.ByteLevel()),
         "smollm": byte_level(None, digits, None),
         "qwen2": byte_level(norm.NFC(), regex(LLAMA3.replace("{1,3}", "")), None),
-        "llama3": byte_level(None, regex(LLAMA3), post.Sequence([post.ByteLevel(), start])),
+        "llama3": byte_level(
+            None, regex(LLAMA3), post.Sequence([post.ByteLevel(), start])
+        ),
         "llama2": with_bytes(finish(llama2, start, unspace)),
         "xlmr": finish(xlmr, start, dec.Metaspace()),
         "unigram-bytes": with_bytes(finish(first, None, unspace)),
@@ -282,6 +298,7 @@ def main() -> None:
         "llama3": (LLAMA3_TEMPLATE, "<|eot_id|>"),
         "llama2": (LLAMA2_TEMPLATE, "</s>"),
     }
+    case: dict[str, Any]
     for name, spec in tiny().items():
         write(f"tiny/{name}.json.gz", spec)
         case = golden["tiny"][name] = {}
