@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -23,8 +24,8 @@ func imageSet(tb testing.TB, n int64, dims ...int) *Set {
 	for c := range dims[0] {
 		set.m.Fit.Columns = append(set.m.Fit.Columns, shard.Column{Name: channelName(c, dims[0]), Type: "number", Shift: 40 + float64(c), Scale: 60})
 	}
-	for i := range set.t.planes[1].mem {
-		set.t.planes[1].mem[i] = byte(i % 10)
+	for i := range set.t.Columns[1].Mem {
+		set.t.Columns[1].Mem[i] = byte(i % 10)
 	}
 	set.checked.left.Store(0) // the checksums are of other labels
 	return set
@@ -96,8 +97,8 @@ func TestAugmentIsPure(t *testing.T) {
 	}
 	// The same records at another place are varied in another way.
 	same := augmented(t, imageSet(t, 300, 1, 4, 4), augmentNode("noise", "deviation", 1))
-	for i := range same.t.planes[0].mem {
-		same.t.planes[0].mem[i] = 9
+	for i := range same.t.Columns[0].Mem {
+		same.t.Columns[0].Mem[i] = 9
 	}
 	seen := map[float32]bool{}
 	for epoch := range 3 {
@@ -142,10 +143,10 @@ func TestAugmentDoesNotAllocate(t *testing.T) {
 	set := augmented(t, imageSet(t, 100, 3, 8, 6), every()...)
 	b := newBatcher(set.m).newBatch(40, 2)
 	newBatcher(set.m).resize(b, 40)
-	set.augment.extend(b)
+	set.augment.Extend(b)
 	b.Lanes, b.Rows, b.Records = []int{0, 3}, []int{0, 17, 40}, make([]int64, 40)
-	m := &microBatch{spare: make([]float32, 3*8*6)}
-	if n := testing.AllocsPerRun(10, func() { set.augment.vary(b, m) }); n != 0 {
+	m := augment.NewWorkspace(3 * 8 * 6)
+	if n := testing.AllocsPerRun(10, func() { set.augment.Apply(b, m) }); n != 0 {
 		t.Errorf("%v allocations a step", n)
 	}
 }
@@ -188,8 +189,8 @@ func TestAugmentDistribution(t *testing.T) {
 	}
 	flat := func(value byte, nodes ...nn.Node) *Set { // images of one value
 		set := imageSet(t, 1000, 1, 4, 6)
-		for i := range set.t.planes[0].mem {
-			set.t.planes[0].mem[i] = value
+		for i := range set.t.Columns[0].Mem {
+			set.t.Columns[0].Mem[i] = value
 		}
 		return augmented(t, set, nodes...)
 	}
@@ -203,8 +204,8 @@ func TestAugmentDistribution(t *testing.T) {
 
 	lines := func(nodes ...nn.Node) *Set { // white in the left column, else black
 		set := flat(0, nodes...)
-		for i := 0; i < len(set.t.planes[0].mem); i += 6 {
-			set.t.planes[0].mem[i] = 255
+		for i := 0; i < len(set.t.Columns[0].Mem); i += 6 {
+			set.t.Columns[0].Mem[i] = 255
 		}
 		return set
 	}
@@ -270,7 +271,7 @@ func TestCheckAugment(t *testing.T) {
 	if _, err := CheckAugment([]nn.Node{augmentNode("mixup"), augmentNode("mixup")}, images); err == nil {
 		t.Error("mixup twice: accepted")
 	}
-	if diff := cmp.Diff(len(augmentKinds()), len(Augmentations())); diff != "" {
+	if diff := cmp.Diff(len(augment.AugmentKinds()), len(Augmentations())); diff != "" {
 		t.Error(diff)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -54,10 +56,10 @@ func memorySet(tb testing.TB, n int64, size int) *Set {
 		Shards: shard.Cut(n, int64(size)),
 		Planes: []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: size}, {Role: shard.RoleClass, Type: shard.U8, Count: 1}},
 		Fit:    shard.Fit{Columns: []shard.Column{{Name: "grey", Type: "number", Scale: 255}}}}
-	t := &table{records: n, planes: []tablePlane{{stride: int64(size), mem: mem}, {stride: 1, mem: labels}}}
+	t := &table{Table: &store.Table{Records: n, Columns: []store.Column{{Stride: int64(size), Mem: mem}, {Stride: 1, Mem: labels}}}}
 	var err error
 	for i := range m.Shards {
-		if m.Shards[i].SHA256, _, err = t.checksum(m.Shards[i], nil); err != nil {
+		if m.Shards[i].SHA256, _, err = t.Checksum(m.Shards[i], nil); err != nil {
 			tb.Fatal(err)
 		}
 	}
@@ -71,11 +73,11 @@ func BenchmarkAugment(b *testing.B) {
 			set := augmented(b, imageSet(b, 64, 3, 32, 32), n)
 			batch := newBatcher(set.m).newBatch(64, 1)
 			newBatcher(set.m).resize(batch, 64)
-			set.augment.extend(batch)
+			set.augment.Extend(batch)
 			batch.Lanes, batch.Rows, batch.Records = []int{0}, []int{0, 64}, make([]int64, 64)
-			m := &microBatch{spare: make([]float32, 3*32*32)}
+			m := augment.NewWorkspace(3 * 32 * 32)
 			for b.Loop() {
-				set.augment.vary(batch, m)
+				set.augment.Apply(batch, m)
 			}
 			b.ReportMetric(b.Elapsed().Seconds()*1e9/float64(64*b.N), "ns/record")
 		})

@@ -7,10 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Manifests describe the records of a data set. Test and Validation are nil if the spec
+// Manifests describe the records of a dataset. Test and Validation are nil if the spec
 // names no such set.
 type Manifests struct{ Train, Test, Validation *shard.Manifest }
 
@@ -20,7 +22,7 @@ func Build(ctx context.Context, spec Spec, root string) (train, test *shard.Mani
 	return all.Train, all.Test, err
 }
 
-// BuildAll reads all files of a data set below root, checks every record, fits on the
+// BuildAll reads all files of a dataset below root, checks every record, fits on the
 // training split and returns the manifests. What is wrong with the data is an *Error, which
 // names the file, the record or line, and what to do.
 func BuildAll(ctx context.Context, spec Spec, root string) (Manifests, error) {
@@ -29,9 +31,10 @@ func BuildAll(ctx context.Context, spec Spec, root string) (Manifests, error) {
 }
 
 // Inspect is BuildAll, and also says what was read. The Summary is nil if there is an error.
-// Before records are coded, the functions of adapt are called with the fit of the training
+// Before records are encoded, the functions of adapt are called with the fit of the training
 // split. They may change it as Spec.Continue does.
 func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *shard.Manifest) error) (all Manifests, seen *Summary, err error) {
+	defer func() { err = public(err) }()
 	if spec.Options == nil {
 		return all, nil, &Error{Path: "data.format", Msg: "the spec has no format"}
 	}
@@ -43,7 +46,7 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	seen = &Summary{Format: spec.Format, Train: &Part{File: train.files.main(), trained: true}}
 	train.seen = seen.Train
 	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train}
-	t, err := spec.Options.fit(ctx, &env{root: root, scope: spec.Scope, limit: memoryLimit}, train, all.Train)
+	t, err := spec.Options.fit(ctx, newEnv(root, spec.Scope), train, all.Train)
 	if err != nil {
 		return all, nil, err
 	}
@@ -90,7 +93,7 @@ func adapted(t *table, fitted *shard.Manifest, adapt []func(*shard.Manifest) err
 // complete completes the manifest of a split. Its table is made if there is none yet.
 func (s *Spec) complete(ctx context.Context, root string, from split, t *table, m *shard.Manifest) (err error) {
 	if t == nil {
-		if t, err = s.Options.load(ctx, &env{root: root, scope: s.Scope, limit: memoryLimit}, from, m); err != nil {
+		if t, err = s.Options.load(ctx, newEnv(root, s.Scope), from, m); err != nil {
 			return err
 		}
 	}
@@ -102,21 +105,21 @@ func (s *Spec) complete(ctx context.Context, root string, from split, t *table, 
 
 // seal completes the manifest of a table: counts, shards, checksums.
 func seal(ctx context.Context, s split, t *table, m *shard.Manifest) (err error) {
-	if t.records == 0 && s.part.held.fraction > 0 {
+	if t.Records == 0 && s.part.Validation.Fraction > 0 {
 		return &Error{Path: "data.validation.fraction", File: s.files.main(), Msg: fmt.Sprintf(
-			"%v leaves no records for the %s set; give another fraction, or more records", s.part.held.fraction, m.Split)}
+			"%v leaves no records for the %s set; give another fraction, or more records", s.part.Validation.Fraction, m.Split)}
 	}
-	if t.records == 0 && s.part.fraction > 0 {
+	if t.Records == 0 && s.part.Fraction > 0 {
 		return &Error{Path: "data.test.fraction", File: s.files.main(), Msg: fmt.Sprintf(
-			"%v leaves no records for the %s set; give another fraction, or more records", s.part.fraction, m.Split)}
+			"%v leaves no records for the %s set; give another fraction, or more records", s.part.Fraction, m.Split)}
 	}
-	if t.records == 0 {
+	if t.Records == 0 {
 		return &Error{Path: s.path, File: s.files.main(), Msg: "has no records for this set; check skip, take and fraction"}
 	}
-	m.Records, m.Naive, m.Planes = t.records, t.naive, slices.Clone(m.Planes)
+	m.Records, m.Naive, m.Planes = t.Records, t.naive, slices.Clone(m.Planes)
 	for i := range m.Planes {
-		if p, stored := &m.Planes[i], t.planes[i]; p.Variable {
-			p.Total, p.Longest = stored.size/int64(p.Type.Size()), stored.longest/p.Type.Size()
+		if p, stored := &m.Planes[i], t.Columns[i]; p.Variable {
+			p.Total, p.Longest = stored.Size/int64(p.Type.Size()), stored.Longest/p.Type.Size()
 		}
 	}
 	m.Shards = shard.Cut(m.Records, m.RecordBytes())
@@ -126,7 +129,7 @@ func seal(ctx context.Context, s split, t *table, m *shard.Manifest) (err error)
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if m.Shards[i].SHA256, scratch, err = t.checksum(m.Shards[i], scratch); err != nil {
+		if m.Shards[i].SHA256, scratch, err = t.Checksum(m.Shards[i], scratch); err != nil {
 			return err
 		}
 	}
@@ -145,19 +148,22 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 		return nil, err
 	}
 	s := &Set{m: m, checked: newChecks(m)}
-	e := &env{root: root, scope: spec.Scope, cache: cacheDir, key: m.Digest()[:32], limit: memoryLimit}
-	if m.Records*m.RecordBytes() > memoryLimit {
-		e.limit = 0 // all planes go to files, so that all can be used again
+	e := newEnv(root, spec.Scope)
+	e.Cache, e.Key = cacheDir, m.Digest()[:32]
+	if m.Records*m.RecordBytes() > store.MemoryLimit {
+		e.Limit = 0 // all columns go to files, so that all can be used again
 	}
 	if cacheDir != "" {
-		e.sweep(time.Now())
+		e.Sweep(time.Now())
 	}
 	var err error
-	if s.t = e.reuse(m); s.t == nil {
+	if cached := e.Reuse(m); cached != nil {
+		s.t = &table{Table: cached}
+	} else {
 		s.t, err = s.load(ctx, e, spec)
 	}
 	if err != nil {
-		return nil, errors.Join(err, s.Close())
+		return nil, errors.Join(public(err), s.Close())
 	}
 	return s, nil
 }
@@ -172,49 +178,65 @@ func (s *Set) load(ctx context.Context, e *env, spec Spec) (*table, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.records != s.m.Records {
+	if t.Records != s.m.Records {
 		err := &Error{Path: which.path, File: which.files.main(), Msg: fmt.Sprintf(
-			"has %d records, but had %d when the job was submitted; restore it or submit the job again", t.records, s.m.Records)}
+			"has %d records, but had %d when the job was submitted; restore it or submit the job again", t.Records, s.m.Records)}
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
 }
 
-// splitOf returns the split that a manifest is of.
-func (s *Spec) splitOf(m *shard.Manifest) (split, error) {
-	train, test, hasTest := s.splits()
-	switch {
-	case m.Split == shard.Validation:
-		v, ok := s.validation()
-		if !ok {
-			return v, errors.New("data set: the manifest is of a validation set, but the job names none")
-		}
-		return v, nil
-	case m.Split != shard.Test:
-		return train, nil
-	case !hasTest:
-		return test, errors.New("data set: the manifest is of a test set, but the job names none")
-	}
-	return test, nil
-}
-
 // checkManifest refuses a manifest that the loader could not decode.
 func checkManifest(spec Spec, m *shard.Manifest) error {
 	if err := m.Validate(); err != nil {
-		return fmt.Errorf("data set: %w", err)
+		return fmt.Errorf("dataset: %w", err)
 	}
 	if spec.Options == nil || m.Format != spec.Format {
-		return fmt.Errorf("data set: the manifest is of format %q, the job of format %q", m.Format, spec.Format)
+		return fmt.Errorf("dataset: the manifest is of format %q, the job of format %q", m.Format, spec.Format)
 	}
 	return checkPlanes(m)
 }
 
-// checkPlanes refuses planes that a batch has no place for.
+// checkPlanes refuses columns that a batch has no place for.
 func checkPlanes(m *shard.Manifest) error {
 	for _, p := range m.Planes {
 		if newDecode(m, p) == nil {
-			return fmt.Errorf("data set: plane %q of %d %q cannot be decoded by this version", p.Role, p.Count, p.Type)
+			return fmt.Errorf("dataset: plane %q of %d %q cannot be decoded by this version", p.Role, p.Count, p.Type)
 		}
 	}
 	return nil
+}
+
+// watch describes the records of a table in a split while their checksums are made: how many
+// each class has, and which inputs are there.
+func (p *Part) watch(t *table, m *shard.Manifest) {
+	if d := m.Input.Shape; m.Format == idxFormat().Name && len(d) == 3 {
+		p.Pictures = &PartPictures{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}} // all are alike
+	}
+	class := slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleClass && p.Count == 1 && p.Name == "" })
+	if class >= 0 && len(m.Input.Target.Shape) == 0 {
+		p.Classes = make([]Count, m.Input.Target.Classes)
+		for c := range p.Classes {
+			if p.Classes[c].Name = fmt.Sprint(c); c < len(m.Fit.Classes) {
+				p.Classes[c].Name = m.Fit.Classes[c]
+			}
+		}
+	}
+	classes := make([]int32, 1)
+	t.Watch = func(plane int, b []byte) {
+		size := int(t.Columns[plane].Stride)
+		switch {
+		case plane == 0 && len(m.Input.Features) == 0: // CSV.each adds named inputs
+			for ; len(b) >= size; b = b[size:] {
+				p.inputs.Add(stats.Fingerprint(b[:size]))
+			}
+		case plane == class && p.Classes != nil:
+			decode := integers(m.Planes[class].Type)
+			for ; len(b) >= size; b = b[size:] {
+				if decode(classes, b[:size]); int(classes[0]) < len(p.Classes) {
+					p.Classes[classes[0]].Count++
+				}
+			}
+		}
+	}
 }

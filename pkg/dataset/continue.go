@@ -1,16 +1,18 @@
 package dataset
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Continue codes the data of m, the manifest of a training split, as those of an earlier
+// Continue encodes the data of m, the manifest of a training split, as those of an earlier
 // training were, so that its weights keep their meaning. Words and classes that are new come
-// after the old ones. If inputs is false the new data alone say how inputs are coded, if
+// after the old ones. If inputs is false the new data alone say how inputs are encoded, if
 // targets is false how targets are. Where the old coding does not fit the data, the error
 // says why.
 func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
@@ -87,7 +89,7 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 	before, now := names(old), names(fit.Columns)
 	if !slices.Equal(slices.Sorted(slices.Values(before)), slices.Sorted(slices.Values(now))) {
 		return &Error{Path: "data.columns", Msg: fmt.Sprintf("the start weights are for the inputs %s, but the data have %s; correct columns, or add the first layer to start.skip",
-			clipList(before), clipList(now))}
+			wording.ClipList(before), wording.ClipList(now))}
 	}
 	columns := make([]shard.Column, len(old))
 	for i, c := range old {
@@ -132,7 +134,7 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 	return nil
 }
 
-// reshape sets the shape of records and their planes to what the fit makes of them.
+// reshape sets the shape of records and their columns to what the fit makes of them.
 func (s Spec) reshape(m *shard.Manifest) error {
 	var err error
 	switch o := s.Options.(type) {
@@ -147,4 +149,30 @@ func (s Spec) reshape(m *shard.Manifest) error {
 		m.Planes[0].Count = product(m.Input.Shape)
 	}
 	return err
+}
+
+// Given returns how records are encoded if the spec alone says so and nothing is learned from
+// training data, as for a network that another program trained: a manifest with the inputs
+// in Input and Fit alone. Records are images (format images), or rows of a table with
+// these columns of numbers (format csv).
+func (s Spec) Given(columns []string) (*shard.Manifest, error) {
+	m := &shard.Manifest{}
+	switch o := s.Options.(type) {
+	case *Images:
+		if o.Normalise {
+			return nil, &Error{Path: "data.normalise", Msg: "needs training pictures; give mean and std instead"}
+		}
+		var err error
+		m.Input.Shape = []int{o.channelCount(), o.Height, o.Width}
+		m.Fit.Decoder = cmp.Or(o.Decoder, newestDecoder)
+		m.Fit.Columns, err = o.channels(nil, m.Input.Shape)
+		return m, err
+	case *CSV:
+		m.Input.Shape = []int{len(columns)}
+		for _, name := range columns {
+			m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: colNumber, Scale: 1})
+		}
+		return m, nil
+	}
+	return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("records of format %s need training data", s.Format)}
 }

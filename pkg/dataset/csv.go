@@ -2,11 +2,13 @@ package dataset
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -117,7 +119,7 @@ func csvFields(types ...string) []nn.Field {
 		{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator, for ambiguous numbers such as 3.527 beside 812"},
 		{Name: "missing", Type: nn.TypeText, Default: "error", Values: []string{"error", "drop", "mean", "zero"},
 			Summary: "how to handle missing values: fail, drop the row, or impute the training mean or 0"},
-		{Name: "missing_words", Type: nn.TypeTexts, Default: defaultMissing(), Summary: "the markers of a missing value; by default, numeric columns also accept N/A, NULL, None, ? and -"},
+		{Name: "missing_words", Type: nn.TypeTexts, Default: tabular.DefaultMissing(), Summary: "the markers of a missing value; by default, numeric columns also accept N/A, NULL, None, ? and -"},
 		{Name: "unknown", Type: nn.TypeText, Default: "error", Values: []string{"error", "zero"},
 			Summary: "how to handle a category or id that the training set lacks: fail, or encode it as all zeros or token 0"},
 		{Name: "normalise", Type: nn.TypeText, Default: "standard", Values: normal,
@@ -224,9 +226,25 @@ func (o *CSV) withDefaults() *CSV {
 		c.Separator = ','
 	}
 	if c.MissingWords == nil {
-		c.MissingWords = defaultMissing()
+		c.MissingWords = tabular.DefaultMissing()
 	}
-	c.usualMissing = slices.Equal(c.MissingWords, defaultMissing())
+	c.usualMissing = slices.Equal(c.MissingWords, tabular.DefaultMissing())
 	c.Text = c.Text.withDefaults("word", 64)
 	return &c
+}
+
+// rows opens a split and reads its header. The wanted columns must be there.
+func (o *CSV) rows(ctx context.Context, e *env, s split, wanted []shard.Column) (*tabular.Rows, error) {
+	file := tabular.File{Field: s.path, Name: s.files.Path, Part: s.part, Training: s.fitted, Skips: s.files.Skip > 0}
+	return tabular.Open(ctx, e.Dir, file, o.readOptions(), wanted)
+}
+
+func (o *CSV) readOptions() *tabular.Options {
+	r := &tabular.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal,
+		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: o.targetNames(), ClassTarget: o.classTarget(),
+		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed}
+	if m := o.fitted; m != nil {
+		r.Trained, r.TrainedSeparator = slices.Concat(m.Fit.Columns, o.targetsOf(m)), m.Fit.Separator
+	}
+	return r
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -19,7 +21,7 @@ type csvColumn struct {
 	plane int    // the stored column that has them
 	slot  []byte // their place in it; nil if their number is variable
 	mask  int    // the field that masks a named target, or -1
-	tally
+	stats.Accumulator
 }
 
 // trained returns the columns that the training set has, and which the rows must have.
@@ -53,14 +55,14 @@ func unfitted(name string) shard.Column {
 	return shard.Column{Name: name, Type: colNumber, Scale: 1, Decimal: textfile.NoDecimals}
 }
 
-// coder finds the fitted columns in a file, which may have them in another order.
-func (o *CSV) coder(rows *csvRows, m *shard.Manifest) (*csvCoder, error) {
+// newRowEncoder finds the fitted columns in a file, which may have them in another order.
+func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder, error) {
 	for _, col := range o.trained(m) {
-		if !slices.Contains(rows.names, col.Name) {
-			return nil, rows.src.bad("has no column %q, but the training set has; its columns are %s", col.Name, strings.Join(rows.names, ", "))
+		if !slices.Contains(rows.Names, col.Name) {
+			return nil, rows.Source.Errorf("has no column %q, but the training set has; its columns are %s", col.Name, strings.Join(rows.Names, ", "))
 		}
 	}
-	c := &csvCoder{opts: o, rows: rows, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,
+	c := &rowEncoder{opts: o, rows: rows, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,
 		vocabulary: m.Fit.Vocabulary, tokens: make([]int64, max(len(m.Fit.Vocabulary), FirstText))}
 	features, err := o.features(m.Fit)
 	if err != nil {
@@ -116,7 +118,7 @@ func (o *CSV) inputEncoders(columns []shard.Column, tokenizer encoder.Tokenizer,
 }
 
 // addPlane places columns side by side in a new stored column, and returns them.
-func (c *csvCoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
+func (c *rowEncoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 	var plane []byte
 	if !variable {
 		width := 0
@@ -128,8 +130,8 @@ func (c *csvCoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 	rest := plane
 	for i := range columns {
 		col := &columns[i]
-		col.at, col.plane = slices.Index(c.rows.names, col.Name), len(c.planes)
-		col.counts, col.says = make([]int64, len(col.Categories)), slices.Repeat([]int32{-1}, len(col.Categories))
+		col.at, col.plane = slices.Index(c.rows.Names, col.Name), len(c.planes)
+		col.Counts, col.ClassOf = make([]int64, len(col.Categories)), slices.Repeat([]int32{-1}, len(col.Categories))
 		if !variable {
 			col.slot, rest = rest[:4*col.width], rest[4*col.width:]
 		}

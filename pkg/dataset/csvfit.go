@@ -11,37 +11,40 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // The bounds on words: beyond them a column is no category. Words travel in the
 // manifest.
 const (
-	mostCategories = 10_000
-	mostClasses    = 1 << 16
-	mostIDs        = 200_000
+	maxCategories = 10_000
+	maxClasses    = 1 << 16
+	maxIDs        = 200_000
 )
 
 func (o *CSV) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
 	o = o.withDefaults()
-	var draws *classDraws
-	if (s.part.fraction > 0 || s.part.held.fraction > 0) && o.kind(o.classTarget()) == colCategory && !o.echo && s.part.group == "" {
-		draws = &classDraws{part: s.part, stratify: s.part.stratify}
+	var draws *partition.Stratifier
+	if (s.part.Fraction > 0 || s.part.Validation.Fraction > 0) && o.kind(o.classTarget()) == colCategory && !o.echo && s.part.Group == "" {
+		draws = &partition.Stratifier{Part: s.part, Stratify: s.part.Stratify}
 	}
 	err := o.learn(ctx, e, s, m, draws)
 	if draws == nil || err != nil {
 		return nil, err
 	}
-	s.part.borders, s.part.held.borders = draws.borders()
-	if len(s.part.borders)+len(s.part.held.borders) == 0 {
+	s.part.Thresholds, s.part.Validation.Thresholds = draws.Thresholds()
+	if len(s.part.Thresholds)+len(s.part.Validation.Thresholds) == 0 {
 		return nil, nil
 	}
-	*m = shard.Manifest{Version: m.Version, Format: m.Format, Split: m.Split, Borders: s.part.borders, HeldBorders: s.part.held.borders}
+	*m = shard.Manifest{Version: m.Version, Format: m.Format, Split: m.Split, Borders: s.part.Thresholds, HeldBorders: s.part.Validation.Thresholds}
 	return nil, o.learn(ctx, e, s, m, nil)
 }
 
 // learn reads a split and makes the fit. It adds all records to draws, if there are any.
-func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, draws *classDraws) error {
+func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, draws *partition.Stratifier) error {
 	rows, err := o.rows(ctx, e, s, o.named())
 	if err != nil {
 		return err
@@ -50,25 +53,25 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 	if err := o.checkNames(rows, s); err != nil {
 		return err
 	}
-	rows.all = draws != nil
+	rows.IncludeHeldOut = draws != nil
 	learners := o.learners(rows)
 	for {
-		err := rows.next()
+		err := rows.Next()
 		if err == io.EOF {
 			return o.conclude(rows, learners, m)
 		}
 		if err != nil {
 			return err
 		}
-		missing := func(l *learner) bool { return !l.masked && rows.missing(l.at, rows.field(l.at)) }
+		missing := func(l *learner) bool { return !l.masked && rows.Missing(l.at, rows.Field(l.at)) }
 		if o.Missing == "drop" && !o.echo && slices.ContainsFunc(learners, missing) {
 			continue
 		}
 		if draws != nil {
-			draws.add(rows.number, rows.class())
+			draws.Add(rows.Number, rows.Class())
 		}
 		for _, l := range learners {
-			if !rows.kept {
+			if !rows.Kept {
 				break
 			}
 			if err := l.see(rows); err != nil {
@@ -93,15 +96,15 @@ func (o *CSV) named() []shard.Column {
 }
 
 // checkNames compares the columns that the job names with those of the file.
-func (o *CSV) checkNames(rows *csvRows, s split) error {
+func (o *CSV) checkNames(rows *tabular.Rows, s split) error {
 	var errs Errors
 	unknown := func(path, name string) {
-		if slices.Contains(rows.names, name) {
+		if slices.Contains(rows.Names, name) {
 			return
 		}
-		e := &Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s", s.files.Path, name, suggest.DidYouMean(name, rows.names))}
+		e := &Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s", s.files.Path, name, suggest.DidYouMean(name, rows.Names))}
 		if len(errs) == 0 {
-			e.Msg += "; its columns are " + clipList(rows.names)
+			e.Msg += "; its columns are " + wording.ClipList(rows.Names)
 		}
 		errs = append(errs, e)
 	}
@@ -141,10 +144,10 @@ type learner struct {
 
 // learners returns a learner for each column that is read: in the order of the named inputs, or
 // else of the file.
-func (o *CSV) learners(rows *csvRows) []*learner {
+func (o *CSV) learners(rows *tabular.Rows) []*learner {
 	var all []*learner
 	text := o.Text.fitter() // all texts share a vocabulary
-	for at, name := range rows.names {
+	for at, name := range rows.Names {
 		l := &learner{opts: o, at: at, name: name, kind: o.kind(name), masked: o.output(name).Target != "", mask: o.maskField(rows, name)}
 		switch {
 		case l.kind == colIgnore || name == "":
@@ -152,11 +155,11 @@ func (o *CSV) learners(rows *csvRows) []*learner {
 		case l.kind == colText:
 			l.Fitter = text
 		case l.kind == colID:
-			l.Fitter = &encoder.CategoryFitter{Max: mostIDs}
+			l.Fitter = &encoder.CategoryFitter{Max: maxIDs}
 		case l.kind == colCategory && o.isTarget(name):
-			l.Fitter = &encoder.CategoryFitter{Max: mostClasses}
+			l.Fitter = &encoder.CategoryFitter{Max: maxClasses}
 		case l.kind == colCategory:
-			l.Fitter = &encoder.CategoryFitter{Max: mostCategories}
+			l.Fitter = &encoder.CategoryFitter{Max: maxCategories}
 		default:
 			l.Fitter = o.numberFitter(name)
 		}
@@ -181,54 +184,54 @@ func (o *CSV) numberFitter(name string) *encoder.NumberFitter {
 }
 
 // see takes the column's field of a row.
-func (l *learner) see(rows *csvRows) (err error) {
-	v := encoder.Value{Text: rows.field(l.at)}
+func (l *learner) see(rows *tabular.Rows) (err error) {
+	v := encoder.Value{Text: rows.Field(l.at)}
 	if l.masked {
-		if weight, err := rows.targetWeight(l.at, l.mask); weight == 0 {
+		if weight, err := rows.TargetWeight(l.at, l.mask); weight == 0 {
 			return err
 		}
-	} else if rows.missing(l.at, v.Text) {
+	} else if rows.Missing(l.at, v.Text) {
 		return l.opts.checkMissing(rows, l.name, v.Text)
 	}
 	if l.kind == colNumber {
-		v.Number, err = rows.parse(l.at, v.Text)
+		v.Number, err = rows.Parse(l.at, v.Text)
 	} else {
-		err = rows.checkText(l.name, v.Text)
+		err = rows.CheckText(l.name, v.Text)
 	}
 	if l.values++; err != nil || l.Add(v) == nil {
 		return err
 	}
 	switch {
 	case l.kind == colText:
-		return rows.src.badLine(rows.line, "column %q has more than %d different tokens; set tokens: char", l.name, encoder.MaxDistinctTokens)
+		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d different tokens; set tokens: char", l.name, encoder.MaxDistinctTokens)
 	case l.kind == colID:
-		return rows.src.badLine(rows.line, "column %q has more than %d ids; set columns.%s: ignore", l.name, mostIDs, l.name)
+		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d ids; set columns.%s: ignore", l.name, maxIDs, l.name)
 	case l.opts.isTarget(l.name):
-		return rows.src.badLine(rows.line, "target %q has more than %d classes; is it a number?", l.name, mostClasses)
+		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d classes; is it a number?", l.name, maxClasses)
 	}
-	return rows.src.badLine(rows.line, "column %q has more than %d categories; set columns.%s: ignore (or id)", l.name, mostCategories, l.name)
+	return rows.Source.LineErrorf(rows.Line, "column %q has more than %d categories; set columns.%s: ignore (or id)", l.name, maxCategories, l.name)
 }
 
 // conclude turns what was learned into the manifest's fit.
-func (o *CSV) conclude(rows *csvRows, learners []*learner, m *shard.Manifest) error {
-	if rows.number < 0 {
-		return rows.src.bad("has a header but no records")
+func (o *CSV) conclude(rows *tabular.Rows, learners []*learner, m *shard.Manifest) error {
+	if rows.Number < 0 {
+		return rows.Source.Errorf("has a header but no records")
 	}
 	names := o.targetNames()
 	targets := make([]shard.Column, len(names))
 	for _, l := range learners {
 		if l.values == 0 && l.masked {
-			return rows.src.bad("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
+			return rows.Source.Errorf("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
 		} else if l.values == 0 {
-			return rows.src.bad("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)
+			return rows.Source.Errorf("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)
 		}
 		c := shard.Column{Name: l.name, Type: l.kind}
 		if l.Fit(&c, &m.Fit); l.kind == colNumber {
-			c.Decimal, c.Unit = rows.columns[l.at].Decimal(), rows.columns[l.at].Unit
+			c.Decimal, c.Unit = rows.Columns[l.at].Decimal(), rows.Columns[l.at].Unit
 		}
 		m.Fit.Padded = m.Fit.Padded || l.kind == colText && len(o.Inputs) == 0
 		if l.name == o.Weight && c.High <= 0 {
-			return rows.src.bad("weight %q is positive in no record; correct it, or leave out weight", l.name)
+			return rows.Source.Errorf("weight %q is positive in no record; correct it, or leave out weight", l.name)
 		}
 		i := slices.Index(names, l.name)
 		if i >= 0 {
@@ -243,10 +246,10 @@ func (o *CSV) conclude(rows *csvRows, learners []*learner, m *shard.Manifest) er
 		return err
 	}
 	if len(m.Fit.Columns) == 0 {
-		return rows.src.bad("has no column to learn from besides the target %q", o.Target)
+		return rows.Source.Errorf("has no column to learn from besides the target %q", o.Target)
 	}
 	if o.Decimal != "" {
-		m.Fit.Separator = string(rows.in.Format().Separator)
+		m.Fit.Separator = string(rows.Reader.Format().Separator)
 	}
 	o.setTargets(m, targets)
 	return o.layOut(m)
@@ -305,26 +308,9 @@ func (o *CSV) setTargets(m *shard.Manifest, columns []shard.Column) {
 }
 
 // maskField returns the field of a row that masks a target, or -1.
-func (o *CSV) maskField(rows *csvRows, target string) int {
+func (o *CSV) maskField(rows *tabular.Rows, target string) int {
 	if mask := o.output(target).Mask; mask != "" {
-		return slices.Index(rows.names, mask)
+		return slices.Index(rows.Names, mask)
 	}
 	return -1
-}
-
-// targetWeight returns the weight of a named target in the row: 0 if it is missing, else the value
-// of its mask, which is field mask or -1.
-func (r *csvRows) targetWeight(target, mask int) (float64, error) {
-	switch {
-	case r.missing(target, r.field(target)):
-		return 0, nil
-	case mask < 0:
-		return 1, nil
-	}
-	field := r.field(mask)
-	v, err := r.parse(mask, field)
-	if err != nil || v < 0 {
-		return 0, r.src.badLine(r.line, "mask %q is %q; expected 0, 1 or another weight that is not negative", r.names[mask], clip(field))
-	}
-	return v, nil
 }

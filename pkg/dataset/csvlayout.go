@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -50,7 +51,7 @@ func (o *CSV) setOutputs(outputs []Output, bad reporter) {
 			out.Target = o.Target
 		}
 		if !o.isTarget(out.Target) {
-			bad(path+".target", "is %q; expected one of data.target: %s%s", out.Target, clipList(targets), suggest.DidYouMean(out.Target, targets))
+			bad(path+".target", "is %q; expected one of data.target: %s%s", out.Target, wording.ClipList(targets), suggest.DidYouMean(out.Target, targets))
 			complete = false
 		} else if first := o.output(out.Target); first != *out {
 			bad(path, "another output has the target %q with another mask or scaling; give both the same mask, and set data.normalise_target", out.Target)
@@ -100,7 +101,7 @@ func (o *CSV) isNumeric(name string) bool {
 	return name != "" && (kind == colNumber || kind == colIgnore && o.isMask(name))
 }
 
-// classTarget returns the target by which splits are stratified: the first with classes, if any has.
+// ClassTarget returns the target by which splits are stratified: the first with classes, if any has.
 func (o *CSV) classTarget() string {
 	for _, name := range o.Targets {
 		if o.kind(name) == colCategory {

@@ -4,107 +4,44 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// tally counts what a column of the records holds.
-type tally struct {
-	present, missing int64
-	// Of the numbers: mean and m2 as in learner. lows and highs are how many are the least
-	// and the greatest, low2 and high2 the next ones.
-	mean, m2               float64
-	low, high, low2, high2 float64
-	lows, highs            int64
-	counts                 []int64 // of each category or id
-	unknown                int64   // words that the training set lacks
-	dropped                int64   // rows that are left out as the column has no value
-	droppedLine            int     // the first of them
-	offset                 float64 // of the numbers from those of their rows, while uneven is false
-	uneven, fraction       bool    // the column does not count the rows; it has other than whole numbers
-	differs                bool    // from the target, in some row
-	says                   []int32 // the class that comes with each word, -1 for none yet; nil if one comes with several
-	now                    int32   // the word of the row, or -1
-}
-
-// drop notes that a row is left out as the column has no value.
-func (t *tally) drop(line int) {
-	if t.dropped == 0 {
-		t.droppedLine = line
-	}
-	t.dropped++
-}
-
-// number takes a number of a row.
-func (t *tally) number(v float64, row int64) {
-	offset := v - float64(row)
-	if t.present == 0 {
-		t.low, t.high, t.offset = v, v, offset
-		t.low2, t.high2 = math.Inf(1), math.Inf(-1)
-	}
-	t.present++
-	d := v - t.mean
-	t.mean += d / float64(t.present)
-	t.m2 += float64(d * (v - t.mean))
-	t.uneven = t.uneven || offset != t.offset
-	t.fraction = t.fraction || v != math.Trunc(v)
-	switch {
-	case v < t.low:
-		t.low, t.low2, t.lows = v, t.low, 0
-	case v > t.low:
-		t.low2 = min(t.low2, v)
-	}
-	switch {
-	case v > t.high:
-		t.high, t.high2, t.highs = v, t.high, 0
-	case v < t.high:
-		t.high2 = max(t.high2, v)
-	}
-	if v == t.low {
-		t.lows++
-	}
-	if v == t.high {
-		t.highs++
-	}
-}
-
-// word takes a word, by its number among those of the column.
-func (t *tally) word(i int32) {
-	t.present++
-	t.counts[i]++
-	t.now = i
-}
-
 // compare takes note of how the inputs of a row go with its first target, of the class or -1.
-func (c *csvCoder) compare(t *csvColumn, class int32) {
+func (c *rowEncoder) compare(t *csvColumn, class int32) {
 	if c.seen == nil || t != &c.targets[0] {
 		return
 	}
-	target := c.rows.field(t.at)
+	target := c.rows.Field(t.at)
 	for i := range c.inputs {
 		col := &c.inputs[i]
-		col.differs = col.differs || c.rows.field(col.at) != target
-		if col.Type != colCategory || class < 0 || col.says == nil {
+		col.Differs = col.Differs || c.rows.Field(col.at) != target
+		if col.Type != colCategory || class < 0 || col.ClassOf == nil {
 			continue
 		}
 		switch {
-		case col.now < 0:
-		case col.says[col.now] == -1:
-			col.says[col.now] = class
-		case col.says[col.now] != class:
-			col.says = nil // the column alone does not tell
+		case col.Current < 0:
+		case col.ClassOf[col.Current] == -1:
+			col.ClassOf[col.Current] = class
+		case col.ClassOf[col.Current] != class:
+			col.ClassOf = nil // the column alone does not tell
 		}
 	}
 }
 
 // describe says what was read of a split, after its last row.
-func (c *csvCoder) describe(p *Part) {
+func (c *rowEncoder) describe(p *Part) {
 	r := c.rows
-	p.Encoding = r.text.Encoding()
-	if _, json := r.in.(*textfile.JSONRows); !json {
-		p.Separator = string(r.in.Format().Separator)
+	p.Encoding = r.Text.Encoding()
+	if _, json := r.Reader.(*textfile.JSONRows); !json {
+		p.Separator = string(r.Reader.Format().Separator)
 	}
-	p.Skipped = r.skipped()
+	p.Skipped = skippedRows(r)
 	if c.read.Texts > 0 {
 		c.read.Words = frequent(c.vocabulary[FirstText:], c.tokens[FirstText:])
 		p.Text = &c.read
@@ -117,12 +54,12 @@ func (c *csvCoder) describe(p *Part) {
 		columns = append(columns, *c.weight)
 	}
 	for _, col := range columns {
-		if col.dropped > 0 {
-			p.Skipped = append(p.Skipped, Skipped{Reason: fmt.Sprintf("without a value of %q", col.Name), Count: col.dropped, Line: col.droppedLine})
-			p.dropped = append(p.dropped, Count{col.Name, col.dropped})
+		if col.Dropped > 0 {
+			p.Skipped = append(p.Skipped, Skipped{Reason: fmt.Sprintf("without a value of %q", col.Name), Count: col.Dropped, Line: col.DroppedLine})
+			p.dropped = append(p.dropped, Count{col.Name, col.Dropped})
 		}
 	}
-	for at, name := range r.names {
+	for at, name := range r.Names {
 		i := slices.IndexFunc(columns, func(col csvColumn) bool { return col.at == at })
 		if i < 0 && c.opts.isMask(name) {
 			p.Columns = append(p.Columns, PartColumn{Name: name, Type: colNumber, Role: "mask"})
@@ -138,8 +75,8 @@ func (c *csvCoder) describe(p *Part) {
 	p.warnings = c.warnings(p, columns)
 }
 
-func (c *csvCoder) describeColumn(col *csvColumn) PartColumn {
-	d := PartColumn{Name: col.Name, Type: col.Type, Missing: col.missing, Input: c.opts.inputOfColumn(col.Name)}
+func (c *rowEncoder) describeColumn(col *csvColumn) PartColumn {
+	d := PartColumn{Name: col.Name, Type: col.Type, Missing: col.Missing, Input: c.opts.inputOfColumn(col.Name)}
 	switch {
 	case c.opts.isTarget(col.Name):
 		d.Role = "target"
@@ -148,29 +85,131 @@ func (c *csvCoder) describeColumn(col *csvColumn) PartColumn {
 	}
 	switch {
 	case col.Type == colCategory || col.Type == colID:
-		for _, n := range col.counts {
+		for _, n := range col.Counts {
 			if n > 0 {
 				d.Different++
 			}
 		}
-		d.Words = frequent(col.Categories, col.counts)
-	case col.Type == colNumber && col.present > 0:
-		low, high, mean, deviation := col.low, col.high, col.mean, math.Sqrt(col.m2/float64(col.present))
+		d.Words = frequent(col.Categories, col.Counts)
+	case col.Type == colNumber && col.Present > 0:
+		low, high, mean, deviation := col.Min, col.Max, col.Mean, math.Sqrt(col.M2/float64(col.Present))
 		d.Low, d.High, d.Mean, d.Deviation = &low, &high, &mean, &deviation
-		written := &c.rows.columns[col.at]
+		written := &c.rows.Columns[col.at]
 		d.Unit, d.Decimal = written.Unit, written.Decimal()
 	}
 	return d
 }
 
-// skipped lists the rows that are no records.
-func (r *csvRows) skipped() []Skipped {
+// skippedRows lists the rows that are no records.
+func skippedRows(r *tabular.Rows) []Skipped {
 	var out []Skipped
-	if r.above > 0 {
-		out = append(out, Skipped{Reason: "above the names of the columns", Count: int64(r.above), Line: 1})
+	if r.Above > 0 {
+		out = append(out, Skipped{Reason: "above the names of the columns", Count: int64(r.Above), Line: 1})
 	}
-	if r.empties > 0 {
-		out = append(out, Skipped{Reason: "empty", Count: r.empties, Line: r.firstEmpty})
+	if r.Empties > 0 {
+		out = append(out, Skipped{Reason: "empty", Count: r.Empties, Line: r.FirstEmpty})
 	}
 	return out
+}
+
+// dropClass counts the current row, which is dropped, for its class.
+func (c *rowEncoder) dropClass() {
+	target := &c.targets[0]
+	class := c.rows.Field(target.at)
+	if c.seen == nil || c.masked || target.Type != colCategory || class == "" || len(c.droppedClasses) > maxClasses {
+		return
+	}
+	if !c.encode(target, encoder.Value{Text: class}).Invalid {
+		return
+	}
+	if c.droppedClasses == nil {
+		c.droppedClasses = map[string]int64{}
+	}
+	c.droppedClasses[strings.Clone(class)]++
+}
+
+// warnDropped states, for each file, how many rows missing: drop leaves out of its splits, and
+// which classes are lost with them.
+func (s *Summary) warnDropped(spec Spec) {
+	o, ok := spec.Options.(*CSV)
+	if !ok {
+		return
+	}
+	var done []string
+	for _, first := range s.Parts() {
+		if slices.Contains(done, first.File) {
+			continue
+		}
+		done = append(done, first.File)
+		var kept, dropped int64
+		columns, classes := map[string]int64{}, map[string]int64{}
+		for _, p := range s.Parts() {
+			if p.File != first.File {
+				continue
+			}
+			kept += p.Records
+			for _, c := range p.dropped {
+				dropped += c.Count
+				columns[c.Name] += c.Count
+			}
+			for class, n := range p.droppedClasses {
+				classes[class] += n
+			}
+		}
+		if dropped > 0 {
+			s.warnDroppedRows(o, first.File, columns, dropped, kept+dropped)
+		}
+		if len(classes) > 0 {
+			s.warnDroppedClasses(o.withDefaults(), first.File, classes)
+		}
+	}
+}
+
+func (s *Summary) warnDroppedRows(o *CSV, file string, columns map[string]int64, dropped, rows int64) {
+	worst := byCount(columns)
+	remedy := fmt.Sprintf("set missing: mean, or columns.%s: ignore", worst[0].Name)
+	if o.isTarget(worst[0].Name) || worst[0].Name == o.Weight {
+		remedy = "fill in the values to use these rows"
+	}
+	cause := fmt.Sprintf("column %q has no value", worst[0].Name)
+	if len(worst) > 1 {
+		cause = "a column has no value: " + listCounts(worst)
+	}
+	s.add("missing", file, "%d of %d rows are left out as %s; %s", dropped, rows, cause, remedy)
+}
+
+func (s *Summary) warnDroppedClasses(o *CSV, file string, classes map[string]int64) {
+	var lost []Count
+	for _, c := range byCount(classes) {
+		if slices.Contains(o.MissingWords, c.Name) {
+			s.add("missing_words", file, `the target is %q in %s, which counts as missing; if it is a class, set missing_words: [""]`, c.Name, wording.Plural(int(c.Count), "row"))
+		} else {
+			lost = append(lost, c)
+		}
+	}
+	if len(lost) > 0 {
+		s.add("missing", file, "whole classes are left out, so the model never predicts them: %s; set missing: mean, or fill in their values", listCounts(lost))
+	}
+}
+
+// byCount returns the most frequent names, the most frequent first.
+func byCount(counts map[string]int64) []Count {
+	names := sortedKeys(counts)
+	numbers := make([]int64, len(names))
+	for i, name := range names {
+		numbers[i] = counts[name]
+	}
+	return frequent(names, numbers)
+}
+
+// listCounts lists names with their numbers of rows.
+func listCounts(counts []Count) string {
+	list := make([]string, len(counts))
+	for i, c := range counts {
+		list[i] = fmt.Sprintf("%q (%s)", wording.Clip(c.Name), wording.Plural(int(c.Count), "row"))
+	}
+	if len(list) == maxWords {
+		list = append(list, "…")
+	}
+	return strings.Join(list, ", ")
 }

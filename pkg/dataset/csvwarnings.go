@@ -9,42 +9,44 @@ import (
 	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
 // From these shares and counts on, something in a column is suspicious.
 const (
 	manyMissing = 0.2 // of the rows
-	// leastRows is the number of rows that show what a column is, and how many records of a class
+	// minRows is the number of rows that show what a column is, and how many records of a class
 	// are few.
-	leastRows = 10
+	minRows = 10
 	// rowsPerWord is the average number of rows per word of a column that is a category.
 	rowsPerWord = 2
 )
 
 // warner makes warnings of a table.
 type warner struct {
-	*csvCoder
+	*rowEncoder
 	out      []Warning
 	constant []string // columns with one value
 }
 
 func (w *warner) warn(field, format string, args ...any) {
-	w.out = append(w.out, Warning{Field: "data." + field, File: w.rows.src.name, Message: fmt.Sprintf(format, args...)})
+	w.out = append(w.out, Warning{Field: "data." + field, File: w.rows.Source.Name, Message: fmt.Sprintf(format, args...)})
 }
 
 // warnings lists what is suspicious in the rows of a table.
-func (c *csvCoder) warnings(p *Part, columns []csvColumn) []Warning {
-	w := &warner{csvCoder: c}
-	if c.opts.Encoding == "" && c.rows.text.Encoding() == textfile.Windows1252 {
+func (c *rowEncoder) warnings(p *Part, columns []csvColumn) []Warning {
+	w := &warner{rowEncoder: c}
+	if c.opts.Encoding == "" && c.rows.Text.Encoding() == textfile.Windows1252 {
 		w.warn("encoding", "is not UTF-8 and was read as windows-1252; set another encoding if letters are wrong")
 	}
-	if isTotal(c.rows.last) {
-		w.warn(strings.TrimPrefix(c.rows.src.path, "data."), "the last row begins with %q; remove it if it sums up the others", c.rows.last)
+	if tabular.IsTotal(c.rows.Last) {
+		w.warn(strings.TrimPrefix(c.rows.Source.Field, "data."), "the last row begins with %q; remove it if it sums up the others", c.rows.Last)
 	}
 	for i := range columns {
 		col := &columns[i]
-		written := &c.rows.columns[col.at]
-		if written.Assumed != "" && c.rows.in.Format().Separator != ',' {
+		written := &c.rows.Columns[col.at]
+		if written.Assumed != "" && c.rows.Reader.Format().Separator != ',' {
 			w.warn("decimal", `column %q: %q was read with decimals; set decimal: "," if the point separates thousands`, col.Name, written.Assumed)
 		}
 		if !p.trained {
@@ -52,7 +54,7 @@ func (c *csvCoder) warnings(p *Part, columns []csvColumn) []Warning {
 		}
 		w.warnWords(col)
 		w.warnValues(col)
-		if !c.opts.isTarget(col.Name) && col.Name != c.opts.Weight && col.present+col.missing >= leastRows {
+		if !c.opts.isTarget(col.Name) && col.Name != c.opts.Weight && col.Present+col.Missing >= minRows {
 			w.warnInput(col)
 		}
 	}
@@ -79,11 +81,11 @@ var cellError = regexp.MustCompile(`^#[A-Z0-9/]+[!?]$`)
 func (w *warner) warnWords(col *csvColumn) {
 	folded := map[string]string{}
 	for _, word := range col.Categories {
-		if missingNumber(word) && !slices.Contains(defaultMissing(), word) { // the job has removed those on purpose
+		if tabular.MissingNumber(word) && !slices.Contains(tabular.DefaultMissing(), word) { // the job has removed those on purpose
 			w.warn("missing_words", "column %q: %q is a %s of its own; add it to missing_words if it means that there is no value", col.Name, word, col.Type)
 		}
 		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
-			w.warn("columns."+col.Name, "%q is a %s of its own; correct it in the file", clip(word), col.Type)
+			w.warn("columns."+col.Name, "%q is a %s of its own; correct it in the file", wording.Clip(word), col.Type)
 		}
 		fold := strings.TrimRight(strings.ToLower(strings.Join(strings.Fields(word), " ")), ".")
 		if other, again := folded[fold]; again && col.Type == colCategory {
@@ -98,14 +100,14 @@ var nines = regexp.MustCompile(`^(-99+|999+)$`)
 
 // warnValues warns of numbers that mean that there is none.
 func (w *warner) warnValues(col *csvColumn) {
-	if col.Type != colNumber || col.present < leastRows {
+	if col.Type != colNumber || col.Present < minRows {
 		return
 	}
 	code := ""
-	switch low, high := fmt.Sprint(col.low), fmt.Sprint(col.high); {
-	case nines.MatchString(low) && col.low < 0 && col.lows > 1 && col.low2 >= 0 && !math.IsInf(col.low2, 0):
+	switch low, high := fmt.Sprint(col.Min), fmt.Sprint(col.Max); {
+	case nines.MatchString(low) && col.Min < 0 && col.MinCount > 1 && col.SecondMin >= 0 && !math.IsInf(col.SecondMin, 0):
 		code = low
-	case nines.MatchString(high) && col.high > 0 && col.highs > 1 && col.high2 < col.high/5 && !math.IsInf(col.high2, 0):
+	case nines.MatchString(high) && col.Max > 0 && col.MaxCount > 1 && col.SecondMax < col.Max/5 && !math.IsInf(col.SecondMax, 0):
 		code = high
 	}
 	if code != "" {
@@ -118,10 +120,10 @@ var idName = regexp.MustCompile(`(?i)^(.*[_ -])?(id|uuid|guid)$|[a-z]I[dD]$`)
 
 // warnInput warns of an input that cannot help, or that helps too much.
 func (w *warner) warnInput(col *csvColumn) {
-	rows := col.present + col.missing
+	rows := col.Present + col.Missing
 	field := "columns." + col.Name
 	words := 0
-	for _, n := range col.counts {
+	for _, n := range col.Counts {
 		if n > 0 {
 			words++
 		}
@@ -129,29 +131,20 @@ func (w *warner) warnInput(col *csvColumn) {
 	number := col.Type == colNumber
 	switch {
 	case w.opts.echo && col.Name == w.opts.Target:
-	case number && col.low == col.high || col.Type == colCategory && words == 1:
+	case number && col.Min == col.Max || col.Type == colCategory && words == 1:
 		w.constant = append(w.constant, col.Name)
-	case !col.differs && !w.opts.echo:
+	case !col.Differs && !w.opts.echo:
 		w.warn(field, "is the target %q in every row; set %s: ignore", w.opts.Target, field)
-	case len(w.targets[0].Categories) > 1 && col.Type == colCategory && col.says != nil && col.present >= int64(leastRows*max(words, 2)):
+	case len(w.targets[0].Categories) > 1 && col.Type == colCategory && col.ClassOf != nil && col.Present >= int64(minRows*max(words, 2)):
 		w.warn(field, "tells the target %q in every row; set %s: ignore if it is not known before", w.opts.Target, field)
-	case number && !col.uneven:
+	case number && !col.Uneven:
 		w.warn(field, "counts the rows, which tells nothing about new ones; set %s: ignore", field)
-	case number && !col.fraction && idName.MatchString(col.Name):
+	case number && !col.Fraction && idName.MatchString(col.Name):
 		w.warn(field, "looks like an id, of which the size means nothing; set %s: ignore", field)
-	case col.Type == colCategory && words > leastRows && col.present < int64(rowsPerWord*words):
-		w.warn(field, "has %d categories in %d rows, too many to learn from; set %s: ignore", words, col.present, field)
+	case col.Type == colCategory && words > minRows && col.Present < int64(rowsPerWord*words):
+		w.warn(field, "has %d categories in %d rows, too many to learn from; set %s: ignore", words, col.Present, field)
 	}
-	if float64(col.missing) > manyMissing*float64(rows) {
-		w.warn(field, "has no value in %d of %d rows; set %s: ignore if it tells little", col.missing, rows, field)
+	if float64(col.Missing) > manyMissing*float64(rows) {
+		w.warn(field, "has no value in %d of %d rows; set %s: ignore if it tells little", col.Missing, rows, field)
 	}
-}
-
-// isTotal reports whether a row that begins with a field looks like the sum of the others.
-func isTotal(field string) bool {
-	switch strings.ToLower(strings.Trim(field, " :.")) {
-	case "total", "totals", "grand total", "sum", "summe", "gesamt", "somme", "suma", "totale":
-		return true
-	}
-	return false
 }

@@ -6,20 +6,33 @@
 //	split    the training or the test records
 //	fit      what is learned from the training split before training: means,
 //	         deviations, categories, classes. It is applied unchanged to the rest
-//	plane    one part of every record, of a fixed size: pixels, a label, features
-//	table    all records of a split: for each plane, records at a fixed distance
+//	column   one stored part of every record (shard.Plane): an input, a target or a mask
+//	table    the columns of all records of a split
 //
-// # A data set's way
+// # Readers and encoders
+//
+// A reader turns files into named values; an encoder for each type of feature turns the values
+// into numbers. The formats of this package connect them. The machinery is in internal:
+//
+//	source      files, gzip, text encodings, folders and archives
+//	tabular     CSV and JSON rows; timeseries orders them in time
+//	partition   which record belongs to which split
+//	encoder     number, category, id, text and image; the Tokenizer interface
+//	store       tables in memory and in the cache, with columns of variable length
+//	augment     random changes to batches
+//	stats       column statistics and sketches for the Summary
+//
+// # From files to batches
 //
 // Build reads everything once, checks it, fits and makes the manifests. It runs
 // where a job is submitted. Inspect is Build that also returns a Summary of what it
 // read, with warnings. Open runs on each worker: it makes the same table readable
 // at random from the manifest's fit, without looking at the whole again
-// where the files allow that. A Loader then asks the dealer of pkg/shard which
+// where the files allow that. A Loader then asks the sampler of pkg/shard which
 // records come next, reads and decodes them ahead of use.
 //
 // The checksums of a manifest are over the records as the table holds them, not
-// over the files: a compressed copy of a file is the same data set. A shard's
+// over the files: a compressed copy of a file is the same dataset. A shard's
 // checksum is verified when one of its records is first read.
 //
 // To apply a model, records are read as a Stream instead: one after the other, each with
@@ -48,5 +61,5 @@
 //
 // Decoding a record of 784 pixels takes about a microsecond on one core; reading a
 // CSV file about a second for 100 MB. Shifting, mirroring and mixing images cost one
-// or two nanoseconds a number, resampling and colours some ten, noise some forty.
+// or two nanoseconds a number, resampling and colors some ten, noise some forty.
 package dataset

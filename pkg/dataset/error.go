@@ -1,13 +1,15 @@
 package dataset
 
 import (
-	"fmt"
+	"errors"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Error is one thing that is wrong with a data set: with what the job says about
+// Error is one thing that is wrong with a dataset: with what the job says about
 // it, or with a file.
 type Error struct {
 	// Path is the field of the job that is wrong or names the file:
@@ -27,35 +29,15 @@ type Error struct {
 }
 
 // Error joins the place and the message.
-func (e *Error) Error() string {
-	if e.File == "" && e.Path != "" {
-		return e.Path + ": " + e.Msg
-	}
-	return e.message()
-}
+func (e *Error) Error() string { return (*source.Error)(e).Error() }
 
 // FieldPath returns the field of the job and the message without it.
 func (e *Error) FieldPath() (path, message string) {
-	return e.Path, e.message()
+	return e.Path, (*source.Error)(e).Message()
 }
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.Err }
-
-func (e *Error) message() string {
-	var b strings.Builder
-	if e.File != "" {
-		b.WriteString(e.File + ": ")
-	}
-	if e.Line > 0 {
-		fmt.Fprintf(&b, "line %d: ", e.Line)
-	}
-	if e.HasRecord {
-		fmt.Fprintf(&b, "record %d: ", e.Record)
-	}
-	b.WriteString(e.Msg)
-	return b.String()
-}
 
 // Errors is all that is wrong with the data section of a job.
 type Errors []*Error
@@ -85,4 +67,31 @@ func errorsOf(errs nn.Errors) Errors {
 		out = append(out, &Error{Path: e.Path, Msg: e.Msg, Err: e})
 	}
 	return out
+}
+
+// public replaces the errors of the internal packages in err by *Error.
+func public(err error) error {
+	var internal *source.Error
+	if !errors.As(err, &internal) {
+		return err
+	}
+	switch e := err.(type) {
+	case *source.Error:
+		return (*Error)(e)
+	case interface{ Unwrap() []error }:
+		var all []error
+		for _, inner := range e.Unwrap() {
+			all = append(all, public(inner))
+		}
+		return errors.Join(all...)
+	}
+	return err
+}
+
+// ofRow tells an error of a row, after which the next one can be read, from others.
+func ofRow(err error) (row *Error, other error) {
+	if e := tabular.RowError(err); e != nil {
+		return (*Error)(e), nil
+	}
+	return nil, err
 }

@@ -2,18 +2,18 @@ package dataset
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"io"
-	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // IDX is the format of the MNIST family: one file of images, one of labels, as
-// bytes, packed by gzip or not.
+// bytes, gzipped or not.
 type IDX struct {
 	// Classes is the number of classes; 0 means the largest training label plus 1.
 	Classes int
@@ -42,13 +42,13 @@ func (o *IDX) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*tab
 	}
 	m.Input.Shape = dims
 	m.Planes = []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: product(dims)}}
-	if len(t.planes) > 1 {
+	if len(t.Columns) > 1 {
 		m.Planes = append(m.Planes, shard.Plane{Role: shard.RoleClass, Type: shard.U8, Count: 1})
 		m.Input.Target = shard.Target{Kind: shard.Class, Classes: o.Classes}
 	}
-	if o.Classes == 0 && len(t.planes) > 1 {
+	if o.Classes == 0 && len(t.Columns) > 1 {
 		var most int
-		most, _, err = mostLabel(t)
+		most, _, err = maxLabel(t)
 		m.Input.Target.Classes = most + 1
 	}
 	if err == nil {
@@ -89,32 +89,32 @@ func (o *IDX) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 // check compares a split with what was fitted.
 func (o *IDX) check(t *table, dims []int, s split, m *shard.Manifest) error {
 	if !slices.Equal(dims, m.Input.Shape) {
-		return &Error{Path: s.path + ".images", File: s.files.Images, Msg: "has images of shape " + shape(dims) +
-			", the training images have " + shape(m.Input.Shape)}
+		return &Error{Path: s.path + ".images", File: s.files.Images, Msg: "has images of shape " + wording.Shape(dims) +
+			", the training images have " + wording.Shape(m.Input.Shape)}
 	}
-	if len(t.planes) != len(m.Planes) {
+	if len(t.Columns) != len(m.Planes) {
 		return &Error{Path: s.path + ".labels", File: s.files.Images, Msg: "labels are given for one of train and test only; give both or none"}
 	}
-	if len(t.planes) < 2 {
+	if len(t.Columns) < 2 {
 		return nil
 	}
-	most, at, err := mostLabel(t)
+	most, at, err := maxLabel(t)
 	if err != nil || most < m.Input.Target.Classes {
 		return err
 	}
-	lo, _ := s.part.cut(t.records)
-	src := source{path: s.path + ".labels", name: s.files.Labels}
+	lo, _ := s.part.Range(t.Records)
+	src := source.File{Field: s.path + ".labels", Name: s.files.Labels}
 	if o.Classes > 0 {
-		return src.badRecord(lo+at, "label %d is out of range: data.classes is %d, so labels are 0 to %d", most, o.Classes, o.Classes-1)
+		return src.RecordErrorf(lo+at, "label %d is out of range: data.classes is %d, so labels are 0 to %d", most, o.Classes, o.Classes-1)
 	}
-	return src.badRecord(lo+at, "label %d is not in the training set, whose labels are 0 to %d; set data.classes if it is right",
+	return src.RecordErrorf(lo+at, "label %d is not in the training set, whose labels are 0 to %d; set data.classes if it is right",
 		most, m.Input.Target.Classes-1)
 }
 
-// mostLabel returns the largest label and the first record that has it.
-func mostLabel(t *table) (label int, at int64, err error) {
+// maxLabel returns the largest label and the first record that has it.
+func maxLabel(t *table) (label int, at int64, err error) {
 	label = -1
-	err = t.planes[1].scan(t.records, func(first int64, b []byte) {
+	err = t.Columns[1].Scan(t.Records, func(first int64, b []byte) {
 		for i, v := range b {
 			if int(v) > label {
 				label, at = int(v), first+int64(i)
@@ -124,65 +124,64 @@ func mostLabel(t *table) (label int, at int64, err error) {
 	return label, at, err
 }
 
-// idxHeader is the beginning of an IDX file.
-type idxHeader struct {
-	n     int64 // records
-	dims  []int // of a record
-	bytes int64 // length of the header
+// open returns the table of a split (images, then labels if there are any) and
+// the shape of an image: (C, H, W), or (F) if the file gives no height and width.
+func (o *IDX) open(ctx context.Context, e *env, s split) (*table, []int, error) {
+	images, h, err := openIDX(ctx, e, s, "images", s.files.Images, 2, 4, 0)
+	if err != nil {
+		return nil, nil, err
+	}
+	t := &table{Table: &store.Table{Columns: []store.Column{images}}}
+	lo, hi := s.part.Range(h.Records)
+	t.first, t.Records = lo, hi-lo
+	if s.files.Labels != "" {
+		labels, lh, err := openIDX(ctx, e, s, "labels", s.files.Labels, 1, 1, 1)
+		if err != nil {
+			return nil, nil, errors.Join(err, t.Close())
+		}
+		t.Columns = append(t.Columns, labels)
+		if lh.Records != h.Records {
+			err := &Error{Path: s.path + ".labels", File: s.files.Labels, Msg: "holds " + wording.Plural(int(lh.Records), "label") + ", but " +
+				s.files.Images + " holds " + wording.Plural(int(h.Records), "image") + "; give two files of the same set"}
+			return nil, nil, errors.Join(err, t.Close())
+		}
+	}
+	if len(h.Dims) == 2 {
+		return t, []int{1, h.Dims[0], h.Dims[1]}, nil
+	}
+	return t, h.Dims, nil
 }
 
-// record returns the bytes of one record.
-func (h idxHeader) record() int64 { return int64(product(h.dims)) }
-
-// The bounds on what a header may say; anything beyond is damage, not data.
-const (
-	mostRecords     = math.MaxInt32
-	mostRecordBytes = 1 << 27
-)
-
-// readHeader reads and checks a header of an IDX file whose dimensions number
-// least to most.
-func (s *source) readHeader(r io.Reader, what string, least, most int) (idxHeader, error) {
-	var h idxHeader
-	var b [4]byte
-	if _, err := io.ReadFull(r, b[:]); err != nil {
-		return h, s.headerError(err)
+// openIDX returns the part of an IDX file that belongs to the split as column
+// number. A file that is not packed is the column itself.
+func openIDX(ctx context.Context, e *env, s split, key, name string, least, most, number int) (store.Column, source.IDXHeader, error) {
+	src, err := e.Open(s.path+"."+key, name)
+	if err != nil {
+		return store.Column{}, source.IDXHeader{}, err
 	}
-	if b[0] != 0 || b[1] != 0 {
-		return h, s.bad("does not begin as an IDX file: its first bytes are % x, expected 00 00 08; give a file of the MNIST family", b[:])
+	r, err := src.Reader(ctx)
+	if err != nil {
+		return store.Column{}, source.IDXHeader{}, errors.Join(err, src.Close())
 	}
-	if b[2] != 8 {
-		return h, s.bad("holds numbers of IDX type 0x%02x; only bytes (0x08) can be read", b[2])
+	h, err := src.ReadIDXHeader(r, key, least, most)
+	if err != nil {
+		return store.Column{}, h, errors.Join(err, src.Close())
 	}
-	if n := int(b[3]); n < least || n > most {
-		return h, s.bad("has %s, %s have %d to %d; are images and labels exchanged?", plural(n, "dimension"), what, least, most)
-	}
-	size := int64(1)
-	for i := range int(b[3]) {
-		var d [4]byte
-		if _, err := io.ReadFull(r, d[:]); err != nil {
-			return h, s.headerError(err)
+	lo, hi := s.part.Range(h.Records)
+	if !src.Gzipped {
+		p := store.Column{Name: name, Stride: h.RecordBytes(), File: src.OS, Offset: h.Bytes + lo*h.RecordBytes()}
+		if err := src.CheckIDXSize(h); err != nil {
+			return store.Column{}, h, errors.Join(err, src.Close())
 		}
-		v := int64(binary.BigEndian.Uint32(d[:]))
-		if i == 0 {
-			h.n = v
-			continue
-		}
-		if size *= v; v == 0 || size > mostRecordBytes {
-			return h, s.bad("its header gives dimension %d as %d: the file is damaged; copy it again", i, v)
-		}
-		h.dims = append(h.dims, int(v))
+		return p, h, nil
 	}
-	if h.n == 0 || h.n > mostRecords {
-		return h, s.bad("its header gives %d records: the file is empty or damaged", h.n)
+	out := e.NewWriter(name, number, shard.Plane{Type: shard.U8, Count: int(h.RecordBytes())})
+	// Deflate packs at most 1:1032, so a damaged header cannot ask for more than that.
+	out.Expect = min((hi-lo)*h.RecordBytes(), 1032*src.Size)
+	defer out.Discard()
+	if err := src.CopyIDX(r, h, lo, hi, out); err != nil {
+		return store.Column{}, h, errors.Join(err, src.Close())
 	}
-	h.bytes = 4 + 4*int64(b[3])
-	return h, nil
-}
-
-func (s *source) headerError(err error) error {
-	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return s.bad("ends inside its header; copy it again")
-	}
-	return s.unreadable(err)
+	p, err := out.Finish()
+	return p, h, errors.Join(err, src.Close())
 }

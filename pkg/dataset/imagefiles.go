@@ -10,23 +10,25 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 )
 
-// The versions of the rules by which files become pictures. By the first, only files named
-// .jpg, .jpeg and .png are pictures, hidden ones too, and pixels are taken as they are stored.
+// The versions of the rules by which files become images. By the first, only files named
+// .jpg, .jpeg and .png are images, hidden ones too, and pixels are taken as they are stored.
 const (
 	firstDecoder  = 1
 	newestDecoder = 2
 )
 
-// imageFile is one picture of a folder or archive.
+// imageFile is one image of a folder or archive.
 type imageFile struct {
-	entry
-	number int64 // among the pictures under the folder, before skip, take and fraction
+	source.Entry
+	number int64 // among the images under the folder, before skip, take and fraction
 	class  string
 }
 
-// files calls f with the pictures of a split: in the order of their names in a folder, in the
+// files calls f with the images of a split: in the order of their names in a folder, in the
 // order of the archive otherwise.
 func (o *Images) files(ctx context.Context, e *env, s split, f func(imageFile) error) error {
 	belongs, err := o.sample(ctx, e, s)
@@ -57,21 +59,21 @@ func (o *Images) allFiles(ctx context.Context, e *env, s split, f func(imageFile
 		return hidden
 	}
 	var number int64
-	return e.walk(ctx, s, ignored, func(file entry) error {
-		rest, ok := nameUnder(file.name, s.files.Under)
+	return e.walk(ctx, s, ignored, func(file source.Entry) error {
+		rest, ok := nameUnder(file.Name, s.files.Under)
 		class, _, inFolder := strings.Cut(rest, "/")
 		switch {
 		case !ok && !s.unlabelled:
 			return nil
-		case !is.picture(file):
-			s.seen.skip("no pictures", file.name)
+		case !is.isImage(file):
+			s.seen.skip("no pictures", file.Name)
 			return nil
 		case !inFolder && !s.unlabelled:
-			s.seen.skip(outsideClass, file.name)
+			s.seen.skip(outsideClass, file.Name)
 			return nil
 		}
 		number++
-		return f(imageFile{entry: file, number: number - 1, class: class})
+		return f(imageFile{Entry: file, number: number - 1, class: class})
 	})
 }
 
@@ -86,7 +88,7 @@ func nameUnder(name, folder string) (rest string, ok bool) {
 	return name, !strings.HasPrefix(name, "../")
 }
 
-// rules say what counts as a picture: those of the first decoder or of the newest.
+// rules say what counts as an image: those of the first decoder or of the newest.
 type rules struct{ first bool }
 
 // hidden reports whether a file is, or lies in, something that programs keep for themselves:
@@ -104,25 +106,140 @@ func (r rules) hidden(name string) bool {
 	})
 }
 
-// picture reports whether a file is a picture, by its name or by its content.
-func (r rules) picture(file entry) bool {
+// isImage reports whether a file is an image, by its name or by its content.
+func (r rules) isImage(file source.Entry) bool {
 	if r.first {
-		return slices.Contains([]string{".jpg", ".jpeg", ".png"}, strings.ToLower(path.Ext(file.name)))
+		return slices.Contains([]string{".jpg", ".jpeg", ".png"}, strings.ToLower(path.Ext(file.Name)))
 	}
-	return imagefile.IsName(file.name) || imagefile.KindOf(file.head()) != ""
+	return imagefile.IsName(file.Name) || imagefile.KindOf(file.Head()) != ""
 }
 
-// noFiles says that a split has no pictures, and where some are.
+// noFiles says that a split has no images, and where some are.
 func (o *Images) noFiles(ctx context.Context, e *env, s split) error {
 	msg := fmt.Sprintf("has no picture in a folder of a class under %q; check path, under, skip and take", s.files.Under)
 	everywhere := s
 	everywhere.files.Under, everywhere.unlabelled = "", true
 	err := o.allFiles(ctx, e, everywhere, func(f imageFile) error {
-		msg += "; its first picture is " + f.name
+		msg += "; its first picture is " + f.Name
 		return io.EOF // enough
 	})
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
 	return &Error{Path: s.path, File: s.files.Path, Msg: msg}
+}
+
+// walk visits the files of a split: those of a folder in the order of their paths, those of
+// an archive in its order, or one image. It passes over names that are ignored.
+func (e *env) walk(ctx context.Context, s split, ignored func(name string) bool, visit func(source.Entry) error) error {
+	full := e.Resolve(s.files.Path)
+	info, err := e.Scope.Stat(full)
+	if err == nil && info.IsDir() {
+		folder, done, err := e.Scope.Folder(full)
+		if err != nil {
+			return err
+		}
+		return errors.Join(source.WalkFolder(ctx, s.folder(), folder, ignored, visit), done())
+	}
+	src, err := e.Open(s.path, s.files.Path) // says what is wrong with it
+	if err != nil {
+		return err
+	}
+	expected := "a folder of classes, or a .tar or .tar.gz of it"
+	if s.unlabelled {
+		expected = "a picture, or a folder, .tar or .tar.gz of pictures"
+		one := source.Entry{Name: s.files.Path, Open: func() (io.ReadCloser, error) { return e.Scope.Open(full) }}
+		if imagefile.IsName(one.Name) || imagefile.KindOf(one.Head()) != "" {
+			return errors.Join(visit(one), src.Close())
+		}
+	}
+	return errors.Join(src.WalkTar(ctx, expected, func(file source.Entry) error {
+		if ignored(file.Name) {
+			return nil
+		}
+		return visit(file)
+	}), src.Close())
+}
+
+// sample returns which images belong to a split: those that skip and take leave, without
+// those that fractions set aside, or these alone.
+func (o *Images) sample(ctx context.Context, e *env, s split) (func(imageFile) bool, error) {
+	p := s.part
+	if o.Decoder == firstDecoder || p.Skip+p.Take == 0 && p.Fraction+p.Validation.Fraction == 0 {
+		return func(f imageFile) bool { return p.Keep(f.number) }, nil
+	}
+	s.seen = nil
+	var classes []string // of all images
+	err := o.allFiles(ctx, e, s, func(f imageFile) error {
+		classes = append(classes, f.class)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	chosen := partition.SampleStratified(classes, p.Skip, p.Take)
+	p.Skip, p.Take = 0, 0
+	draws := partition.Stratifier{Part: p, Stratify: p.Stratify}
+	for i, class := range classes {
+		if chosen[i] {
+			draws.Add(int64(i), class)
+		}
+	}
+	p.Thresholds, p.Validation.Thresholds = draws.Thresholds()
+	return func(f imageFile) bool {
+		return f.number < int64(len(chosen)) && chosen[f.number] && p.KeepOf(f.number, f.class)
+	}, nil
+}
+
+// errBroken is of an image that cannot be read because of what is in its file.
+var errBroken = errors.New("broken picture")
+
+// leftOut counts the broken images of a split, and decides whether there are too many.
+type leftOut struct {
+	share  float64 // of all images that may be left out
+	broken int64
+	first  *Error
+	seen   *Part // gets a note of each
+}
+
+// add leaves a broken image out, unless none may be. Any other error is returned.
+func (l *leftOut) add(r *Record) error {
+	if !errors.Is(r.Err, errBroken) {
+		return r.Err
+	}
+	if l.first == nil {
+		l.first = r.Err
+	}
+	l.seen.skip(brokenImage, r.File)
+	if l.broken++; l.share == 0 {
+		return l.first
+	}
+	return nil
+}
+
+// check returns an error if too many were left out, given how many were read.
+func (l *leftOut) check(read int64) error {
+	all := read + l.broken
+	if l.broken == 0 || float64(l.broken) <= l.share*float64(all) {
+		return nil
+	}
+	return (*source.Error)(l.first).Append("; %d of %d pictures cannot be read, more than the share %v of data.broken", l.broken, all, l.share)
+}
+
+// explain completes the error of a split with a broken image: there may be more of its kind.
+func (o *Images) explain(ctx context.Context, e *env, s split, first *source.Error) error {
+	var all, unreadable int
+	err := o.files(ctx, e, s, func(f imageFile) error {
+		if all++; !imagefile.Readable(f.Head()) {
+			unreadable++
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if unreadable > 1 {
+		first = first.Append("; %d of %d pictures are no files that lockstep reads", unreadable, all)
+	}
+	return first.Append("; data.broken leaves out a share of such pictures")
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -97,7 +98,7 @@ func TestTakeIsOfAllClasses(t *testing.T) {
 		}
 		n := len(classes)
 		take := len(sizes) + source.IntN(n-len(sizes)+1)
-		first, rest := spread(classes, 0, int64(take)), spread(classes, int64(take), 0)
+		first, rest := partition.SampleStratified(classes, 0, int64(take)), partition.SampleStratified(classes, int64(take), 0)
 		counts := make([]int, len(sizes))
 		for i := range classes {
 			if first[i] == rest[i] {

@@ -13,11 +13,13 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Images is a folder of pictures, or a tar archive of one, packed by gzip or not. The folder
+// Images is a folder of images, or a tar archive of one, gzipped or not. The folder
 // has one folder for each class. Pictures are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
 type Images struct {
 	// Height and Width are what every image is brought to.
@@ -27,12 +29,12 @@ type Images struct {
 	// Stretch brings the whole image to the size; otherwise its middle of the right
 	// proportions is.
 	Stretch bool
-	// Black puts transparent pictures on black instead of white.
+	// Black puts transparent images on black instead of white.
 	Black bool
-	// Broken is the largest share of the pictures of a split that may be broken. They are left
-	// out; with 0, a broken picture is an error.
+	// Broken is the largest share of the images of a split that may be broken. They are left
+	// out; with 0, a broken image is an error.
 	Broken float64
-	// Decoder is the version of the rules by which files become pictures; 0 is the newest.
+	// Decoder is the version of the rules by which files become images; 0 is the newest.
 	Decoder int
 	Pixels
 }
@@ -44,7 +46,7 @@ func imagesFormat() format {
 			Name:    "images",
 			Summary: "a folder with one subfolder of images per class, or a .tar or .tar.gz of it; images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files",
 			Fields: append(append(filesFields("path", "under", "stratify"), pixelFields()...),
-				nn.Field{Name: "size", Type: nn.TypeIntegers, Required: true, Min: bound(1), Max: bound(mostSide), Summary: "height and width in pixels, or one number for both"},
+				nn.Field{Name: "size", Type: nn.TypeIntegers, Required: true, Min: bound(1), Max: bound(maxSide), Summary: "height and width in pixels, or one number for both"},
 				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grayscale: one channel instead of red, green and blue"},
 				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false, Summary: "resizes the whole image to the size, instead of a center crop that keeps the aspect ratio"},
 				nn.Field{Name: "background", Type: nn.TypeText, Default: "white", Values: []string{"white", "black"}, Summary: "the color behind transparent pixels"},
@@ -62,7 +64,7 @@ func decodeImages(a nn.Args, bad reporter) Options {
 		Broken: a.Float("broken"), Decoder: a.Int("decoder"), Pixels: decodePixels(a, bad)}
 	size := a.Ints("size")
 	if len(size) != 1 && len(size) != 2 {
-		bad("size", "has %s; expected height and width, or one number for both", plural(len(size), "number"))
+		bad("size", "has %s; expected height and width, or one number for both", wording.Plural(len(size), "number"))
 		return o
 	}
 	o.Height, o.Width = size[0], size[len(size)-1]
@@ -71,8 +73,8 @@ func decodeImages(a nn.Args, bad reporter) Options {
 
 // The bounds on images: on the sides of what they become, and on the file.
 const (
-	mostSide      = 4096
-	mostFileBytes = 256 << 20
+	maxSide      = 4096
+	maxFileBytes = 256 << 20
 )
 
 func (o *Images) channelCount() int {
@@ -120,7 +122,7 @@ func (o *Images) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
 	return planes, sameInput(m, dims, 0)
 }
 
-// of returns o with the version of the rules that the training pictures were read by.
+// of returns o with the version of the rules that the training images were read by.
 func (o *Images) of(fit shard.Fit) *Images {
 	c := *o
 	c.Decoder = max(fit.Decoder, firstDecoder)
@@ -132,15 +134,15 @@ func (o *Images) load(ctx context.Context, e *env, s split, m *shard.Manifest) (
 	left := leftOut{share: o.Broken, seen: s.seen}
 	t, err := tableOf(ctx, o, e, s, m, left.add)
 	if errors.Is(err, errBroken) {
-		return nil, o.explain(ctx, e, s, left.first)
+		return nil, o.explain(ctx, e, s, (*source.Error)(left.first))
 	}
 	if err != nil {
 		return nil, err
 	}
-	if err := left.check(t.records); err != nil {
+	if err := left.check(t.Records); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
-	s.seen.warnPictures(s.path)
+	s.seen.warnImages(s.path)
 	return t, nil
 }
 
@@ -151,7 +153,7 @@ func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f
 	r := Record{planes: [][]byte{out, class}[:len(m.Planes)]}
 	var buf bytes.Buffer
 	return o.files(ctx, e, s, func(file imageFile) error {
-		r.Number, r.File, r.Err = file.number, file.name, nil
+		r.Number, r.File, r.Err = file.number, file.Name, nil
 		i := slices.Index(m.Fit.Classes, file.class)
 		if i < 0 && !s.unlabelled {
 			r.Err = file.bad(s, nil, "class %q is not in the training set%s", file.class, suggest.DidYouMean(file.class, m.Fit.Classes))
@@ -162,7 +164,7 @@ func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f
 		} else if p, err := imagefile.Decode(buf.Bytes(), o.rules()); err != nil {
 			r.Err = file.bad(s, errBroken, "%v", err)
 		} else {
-			s.seen.picture(p)
+			s.seen.addImage(p)
 			o.encoder().Encode(out, p)
 			binary.LittleEndian.PutUint16(class, uint16(max(i, 0)))
 		}
@@ -170,25 +172,25 @@ func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f
 	})
 }
 
-// bad returns an Error about the picture.
+// bad returns an Error about the image.
 func (f imageFile) bad(s split, cause error, format string, args ...any) *Error {
 	e := &Error{Path: s.path, File: s.files.Path, Msg: fmt.Sprintf(format, args...), Err: cause}
-	if f.name != e.File {
-		e.Msg = f.name + ": " + e.Msg
+	if f.Name != e.File {
+		e.Msg = f.Name + ": " + e.Msg
 	}
 	return e
 }
 
 // read reads the whole file into buf.
 func (f imageFile) read(buf *bytes.Buffer) error {
-	r, err := f.open()
+	r, err := f.Open()
 	if err != nil {
 		return err
 	}
 	buf.Reset()
-	n, err := io.Copy(buf, io.LimitReader(r, mostFileBytes+1))
-	if err = errors.Join(err, r.Close()); err == nil && n > mostFileBytes {
-		err = fmt.Errorf("is larger than %d MiB; make it smaller", mostFileBytes>>20)
+	n, err := io.Copy(buf, io.LimitReader(r, maxFileBytes+1))
+	if err = errors.Join(err, r.Close()); err == nil && n > maxFileBytes {
+		err = fmt.Errorf("is larger than %d MiB; make it smaller", maxFileBytes>>20)
 	}
 	return err
 }
@@ -204,4 +206,83 @@ func (o *Images) rules() imagefile.Rules {
 
 func (o *Images) encoder() encoder.Image {
 	return encoder.Image{Channels: o.channelCount(), Height: o.Height, Width: o.Width, Stretch: o.Stretch}
+}
+
+// Pixels says how the bytes of images become numbers.
+type Pixels struct {
+	// Unit divides pixels by 255.
+	Unit bool
+	// Normalise subtracts the mean and divides by the deviation of the training
+	// images, for each channel.
+	Normalise bool
+	// Mean and Std are subtracted and divided by instead, one for all channels or
+	// one each, after Unit. Empty means 0 and 1.
+	Mean, Std []float64
+}
+
+// pixelFields returns the fields of the formats of images.
+func pixelFields() []nn.Field {
+	return []nn.Field{
+		{Name: "scale", Type: nn.TypeText, Default: "unit", Values: []string{"unit", "none"}, Summary: "unit: pixels are divided by 255"},
+		{Name: "normalise", Type: nn.TypeBoolean, Default: false, Summary: "subtracts the mean and divides by the standard deviation of the training images, per channel"},
+		{Name: "mean", Type: nn.TypeNumbers, Summary: "subtracted after scaling; one number, or one per channel"},
+		{Name: "std", Type: nn.TypeNumbers, Above: bound(0), Summary: "divisor after mean is subtracted; one number, or one per channel"},
+	}
+}
+
+func decodePixels(a nn.Args, bad reporter) Pixels {
+	p := Pixels{Unit: a.Text("scale") == "unit", Normalise: a.Bool("normalise"), Mean: a.Floats("mean"), Std: a.Floats("std")}
+	if p.Normalise && len(p.Mean)+len(p.Std) > 0 {
+		bad("normalise", "mean or std is given too; give them, or normalise: true to measure them")
+	}
+	return p
+}
+
+// channels returns how pixels become numbers.
+func (o Pixels) channels(t *table, dims []int) ([]shard.Column, error) {
+	n := 1
+	if len(dims) == 3 {
+		n = dims[0]
+	}
+	for _, f := range []struct {
+		name string
+		x    []float64
+	}{{"mean", o.Mean}, {"std", o.Std}} {
+		if len(f.x) > 1 && len(f.x) != n {
+			return nil, &Error{Path: "data." + f.name, Msg: wording.Plural(len(f.x), "number") + " for " + wording.Plural(n, "channel")}
+		}
+	}
+	unit := 1.0
+	if o.Unit {
+		unit = 255
+	}
+	cols := make([]shard.Column, n)
+	for c := range cols {
+		cols[c] = shard.Column{Name: channelName(c, n), Type: "number", Shift: unit * pick(o.Mean, c, 0), Scale: unit * pick(o.Std, c, 1)}
+	}
+	if !o.Normalise {
+		return cols, nil
+	}
+	return cols, encoder.FitChannels(cols, product(dims)/n, func(f func([]byte)) error {
+		return t.Columns[0].Scan(t.Records, func(_ int64, b []byte) { f(b) })
+	})
+}
+
+// pick returns x[i], or the only x for all i, or otherwise.
+func pick(x []float64, i int, otherwise float64) float64 {
+	switch {
+	case len(x) == 0:
+		return otherwise
+	case i < len(x):
+		return x[i]
+	}
+	return x[0]
+}
+
+// channelName names channel c of n for people.
+func channelName(c, n int) string {
+	if n == 3 {
+		return []string{"red", "green", "blue"}[c]
+	}
+	return fmt.Sprintf("channel %d", c)
 }

@@ -8,20 +8,21 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// PartPictures describes files of pictures.
+// PartPictures describes files of images.
 type PartPictures struct {
-	// Heights and Widths are the smallest and the largest, in pixels, of upright pictures.
+	// Heights and Widths are the smallest and the largest, in pixels, of upright images.
 	Heights [2]int `json:"heights"`
 	Widths  [2]int `json:"widths"`
-	// Turned are the pictures that were turned as the camera noted, Transparent those that
+	// Turned are the images that were turned as the camera noted, Transparent those that
 	// show the background.
 	Turned      int64 `json:"turned"`
 	Transparent int64 `json:"transparent"`
 }
 
-// String describes the pictures in a line.
+// String describes the images in a line.
 func (p *PartPictures) String() string {
 	span := func(s [2]int) string {
 		if s[0] == s[1] {
@@ -39,8 +40,8 @@ func (p *PartPictures) String() string {
 	return text
 }
 
-// picture takes note of a picture, if p is not nil.
-func (p *Part) picture(of *imagefile.Picture) {
+// addImage takes note of an image, if p is not nil.
+func (p *Part) addImage(of *imagefile.Picture) {
 	if p == nil {
 		return
 	}
@@ -71,18 +72,18 @@ func (p *Part) skip(reason, file string) {
 	p.Skipped[i].Count++
 }
 
-// The reasons to skip pictures that may well be meant.
+// The reasons to skip images that may well be meant.
 const (
-	outsideClass  = "in no folder of a class"
-	brokenPicture = "broken"
+	outsideClass = "in no folder of a class"
+	brokenImage  = "broken"
 )
 
-// warnPictures warns of pictures that are left out, if p is not nil.
-func (p *Part) warnPictures(field string) {
+// warnImages warns of images that are left out, if p is not nil.
+func (p *Part) warnImages(field string) {
 	if p == nil {
 		return
 	}
-	remedies := map[string]string{outsideClass: "move them into one", brokenPicture: "replace them"}
+	remedies := map[string]string{outsideClass: "move them into one", brokenImage: "replace them"}
 	for _, s := range p.Skipped {
 		if remedy, meant := remedies[s.Reason]; meant {
 			p.warnings = append(p.warnings, Warning{Field: field, File: p.File, Message: fmt.Sprintf("pictures are left out: %v; %s", s, remedy)})
@@ -114,7 +115,7 @@ func (s *Summary) warnSplitFolders(spec Spec) bool {
 	for _, c := range s.Train.Classes {
 		if field := splitOfFolder(c.Name); field != "" && !slices.Contains(fields, field) {
 			fields = append(fields, field)
-			folders = append(folders, fmt.Sprintf("%q (%s)", c.Name, plural(int(c.Count), "training image")))
+			folders = append(folders, fmt.Sprintf("%q (%s)", c.Name, wording.Plural(int(c.Count), "training image")))
 			settings = append(settings, fmt.Sprintf("%s: {path: %s, under: %s}", field, spec.Train.Path, path.Join(spec.Train.Under, c.Name)))
 		}
 	}

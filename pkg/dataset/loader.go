@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -25,22 +26,22 @@ type Loader struct {
 
 // feed holds the data of a Loader's goroutine.
 type feed struct {
-	loader *Loader
-	reader *reader
-	dealer *shard.Dealer
-	lanes  []int
-	epoch  int
-	step   int
-	ids    []int64
-	varied microBatch // what augmentation works on
+	loader  *Loader
+	reader  *reader
+	sampler *shard.Dealer
+	lanes   []int
+	epoch   int
+	step    int
+	ids     []int64
+	varied  *augment.Workspace // what augmentation works on
 }
 
 // Loader starts to read the micro-batches of lanes from (epoch, step) on: step
 // after step, epoch after epoch without end, or to the end of the one pass of a
-// sequential dealer. lanes must ascend; depth (at least 1) is how many batches
+// sequential sampler. lanes must ascend; depth (at least 1) is how many batches
 // are read ahead. The loader must be closed; the end of ctx stops it too.
 //
-// The dealer must be made from the manifest of the set.
+// The sampler must be made from the manifest of the set.
 func (s *Set) Loader(ctx context.Context, dealer *shard.Dealer, lanes []int, epoch, step, depth int) *Loader {
 	depth = max(depth, 1)
 	ctx, cancel := context.WithCancel(ctx)
@@ -49,7 +50,7 @@ func (s *Set) Loader(ctx context.Context, dealer *shard.Dealer, lanes []int, epo
 		free:   make(chan *nn.Batch, depth+1), // to send never waits
 		cancel: cancel,
 	}
-	f := &feed{loader: l, reader: s.newReader(), dealer: dealer, lanes: slices.Clone(lanes), epoch: epoch, step: step}
+	f := &feed{loader: l, reader: s.newReader(), sampler: dealer, lanes: slices.Clone(lanes), epoch: epoch, step: step}
 	if l.err = f.check(); l.err != nil {
 		close(l.ready)
 		return l
@@ -57,10 +58,10 @@ func (s *Set) Loader(ctx context.Context, dealer *shard.Dealer, lanes []int, epo
 	rows := dealer.MaxLaneCount() * len(lanes)
 	for range cap(l.free) {
 		b := f.reader.newBatch(rows, len(lanes))
-		s.augment.extend(b)
+		s.augment.Extend(b)
 		l.free <- b
 	}
-	f.varied.spare = make([]float32, s.m.RecordBytes())
+	f.varied = augment.NewWorkspace(s.m.RecordBytes())
 	l.done.Add(1)
 	go f.run(ctx)
 	return l
@@ -68,7 +69,7 @@ func (s *Set) Loader(ctx context.Context, dealer *shard.Dealer, lanes []int, epo
 
 // Next returns the batch of the next step; it is valid until Next or Close is
 // called. A batch may have no records if the last step of an epoch is short. Next
-// returns io.EOF after the last batch of a sequential dealer, and an error of
+// returns io.EOF after the last batch of a sequential sampler, and an error of
 // reading or of ctx otherwise.
 func (l *Loader) Next(ctx context.Context) (*nn.Batch, error) {
 	if l.last != nil {
@@ -100,16 +101,16 @@ func (l *Loader) Close() {
 
 // check refuses what cannot be read.
 func (f *feed) check() error {
-	if f.dealer.Records() != f.reader.set.m.Records {
-		return fmt.Errorf("data set: the dealer deals %d records, the set has %d", f.dealer.Records(), f.reader.set.m.Records)
+	if f.sampler.Records() != f.reader.set.m.Records {
+		return fmt.Errorf("dataset: the dealer deals %d records, the set has %d", f.sampler.Records(), f.reader.set.m.Records)
 	}
 	for i, lane := range f.lanes {
-		if lane < 0 || lane >= f.dealer.Lanes() || i > 0 && lane <= f.lanes[i-1] {
-			return fmt.Errorf("data set: lanes %v: must ascend below %d", f.lanes, f.dealer.Lanes())
+		if lane < 0 || lane >= f.sampler.Lanes() || i > 0 && lane <= f.lanes[i-1] {
+			return fmt.Errorf("dataset: lanes %v: must ascend below %d", f.lanes, f.sampler.Lanes())
 		}
 	}
-	if f.epoch < 0 || f.step < 0 || f.step > f.dealer.StepsPerEpoch() {
-		return fmt.Errorf("data set: no step %d of epoch %d", f.step, f.epoch)
+	if f.epoch < 0 || f.step < 0 || f.step > f.sampler.StepsPerEpoch() {
+		return fmt.Errorf("dataset: no step %d of epoch %d", f.step, f.epoch)
 	}
 	return nil
 }
@@ -135,8 +136,8 @@ func (f *feed) run(ctx context.Context) {
 // fill reads the batch at the cursor and moves the cursor.
 func (f *feed) fill(b *nn.Batch) (err error) {
 	defer panics.Catch(&err)
-	if f.step == f.dealer.StepsPerEpoch() {
-		if !f.dealer.Endless() {
+	if f.step == f.sampler.StepsPerEpoch() {
+		if !f.sampler.Endless() {
 			return io.EOF
 		}
 		f.epoch, f.step = f.epoch+1, 0
@@ -146,17 +147,46 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 	b.Rows = append(b.Rows[:0], 0)
 	b.Records = b.Records[:0]
 	for _, lane := range f.lanes {
-		f.ids = f.dealer.MicroBatch(f.ids, f.epoch, f.step, lane)
+		f.ids = f.sampler.MicroBatch(f.ids, f.epoch, f.step, lane)
 		b.Records = append(b.Records, f.ids...)
 		b.Rows = append(b.Rows, len(b.Records))
 	}
 	f.reader.resize(b, len(b.Records))
 	for row, id := range b.Records {
 		if err := f.reader.read(b, row, id); err != nil {
-			return fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, err)
+			return fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, public(err))
 		}
 	}
-	f.reader.set.augment.vary(b, &f.varied)
+	f.reader.set.augment.Apply(b, f.varied)
 	f.step++
 	return nil
+}
+
+// BatchReader reads the batches of any lanes and steps, without reading ahead. One goroutine at a
+// time may use it.
+type BatchReader struct {
+	feed  feed
+	batch *nn.Batch
+	width int // the number of lanes that batch has room for
+}
+
+// BatchReader returns a reader of the batches that a Loader with this sampler gives.
+func (s *Set) BatchReader(dealer *shard.Dealer) *BatchReader {
+	r := &BatchReader{feed: feed{reader: s.newReader(), sampler: dealer}}
+	r.feed.varied = augment.NewWorkspace(s.m.RecordBytes())
+	return r
+}
+
+// Read returns the batch of some lanes, which must ascend. It is valid until the next call.
+func (r *BatchReader) Read(lanes []int, epoch, step int) (*nn.Batch, error) {
+	f, set := &r.feed, r.feed.reader.set
+	f.lanes, f.epoch, f.step = lanes, epoch, step
+	if err := f.check(); err != nil {
+		return nil, err
+	}
+	if r.batch == nil || len(lanes) > r.width {
+		r.batch, r.width = f.reader.newBatch(f.sampler.MaxLaneCount()*len(lanes), len(lanes)), len(lanes)
+		set.augment.Extend(r.batch)
+	}
+	return r.batch, f.fill(r.batch)
 }

@@ -15,6 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -61,7 +63,7 @@ func TestLoaderBatches(t *testing.T) {
 			}
 		}
 		for row, id := range b.Records {
-			if want := float32(float64(set.t.planes[0].mem[id*12+3]) / 255); b.X[row*12+3] != want {
+			if want := float32(float64(set.t.Columns[0].Mem[id*12+3]) / 255); b.X[row*12+3] != want {
 				t.Fatalf("row %d is not record %d", row, id)
 			}
 		}
@@ -263,7 +265,7 @@ func TestTemporaryTables(t *testing.T) {
 	t.Setenv("TMP", tmp) // Windows
 	spec, m, root := changed(t, true)
 	train, _, _ := spec.splits()
-	table, err := spec.Options.load(t.Context(), &env{root: root}, train, m)
+	table, err := spec.Options.load(t.Context(), &env{Dir: source.Dir{Root: root}}, train, m)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -285,11 +287,11 @@ func TestTemporaryTables(t *testing.T) {
 	if err := os.WriteFile(left, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	e := &env{cache: cache}
-	if e.sweep(time.Now().Add(time.Hour)); files(cache) != 1 {
+	e := &env{Store: store.Store{Cache: cache}}
+	if e.Sweep(time.Now().Add(time.Hour)); files(cache) != 1 {
 		t.Error("a table that may be in the making was removed")
 	}
-	if e.sweep(time.Now().Add(25 * time.Hour)); files(cache) != 0 {
+	if e.Sweep(time.Now().Add(25 * time.Hour)); files(cache) != 0 {
 		t.Error("a table that nobody makes was left")
 	}
 }
@@ -299,7 +301,7 @@ func TestTemporaryTables(t *testing.T) {
 func TestSpilledTable(t *testing.T) {
 	spec, m, root := changed(t, true)
 	cache := t.TempDir()
-	e := &env{root: root, cache: cache, key: m.Digest()[:32], limit: 5000}
+	e := &env{Dir: source.Dir{Root: root}, Store: store.Store{Cache: cache, Key: m.Digest()[:32], Limit: 5000}}
 	train, _, _ := spec.splits()
 	table, err := spec.Options.load(t.Context(), e, train, m)
 	if err != nil {
@@ -312,7 +314,7 @@ func TestSpilledTable(t *testing.T) {
 	if err != nil || len(kept) != 1 || !strings.HasSuffix(kept[0], "-0.table") {
 		t.Fatalf("cache holds %v", kept)
 	}
-	e.limit = 5000
+	e.Limit = 5000
 	table, err = spec.Options.load(t.Context(), e, train, m) // again, over the kept file
 	if err != nil {
 		t.Fatal(err)
@@ -329,7 +331,7 @@ func TestSpilledTable(t *testing.T) {
 func TestReusedTable(t *testing.T) {
 	spec, m, root := changed(t, true)
 	cache := t.TempDir()
-	e := &env{root: root, cache: cache, key: m.Digest()[:32], limit: 0}
+	e := &env{Dir: source.Dir{Root: root}, Store: store.Store{Cache: cache, Key: m.Digest()[:32], Limit: 0}}
 	train, _, _ := spec.splits()
 	table, err := spec.Options.load(t.Context(), e, train, m)
 	if err != nil {
@@ -343,7 +345,7 @@ func TestReusedTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	all(t, open(t, spec, root, m, cache)) // needs the kept tables alone
-	file := e.tableFile(0)
+	file := e.TableFile(0)
 	if err := os.WriteFile(file, make([]byte, 28*3000), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -2,10 +2,15 @@ package dataset
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -96,11 +101,11 @@ func (o *Series) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 	if err != nil {
 		return nil, err
 	}
-	s.part = order.part()
+	s.part = order.Part()
 	if _, err := table.fit(ctx, e, s, m); err != nil {
 		return nil, err
 	}
-	m.Fit.Time = order.fit
+	m.Fit.Time = order.Fit
 	m.Input.Shape = []int{o.Window, m.Planes[0].Count}
 	m.Planes[0].Count *= o.Window
 	return nil, nil
@@ -133,18 +138,18 @@ func (o *Series) each(ctx context.Context, e *env, s split, m *shard.Manifest, f
 	if err != nil {
 		return err
 	}
-	s.part = order.part()
+	s.part = order.Part()
 	rows, err := table.rows(ctx, e, s, wanted)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
-	c, err := table.coder(rows, m)
+	c, err := table.newRowEncoder(rows, m)
 	if err != nil {
 		return err
 	}
 	c.seen = s.seen
-	kept, err := rows.find(s.keep)
+	kept, err := rows.Find(s.keep)
 	if err != nil {
 		return err
 	}
@@ -157,4 +162,88 @@ func (o *Series) each(ctx context.Context, e *env, s split, m *shard.Manifest, f
 		s.seen.warnings = append(s.seen.warnings, o.warnings(ctx, e, s, rows, order)...)
 	}
 	return o.windows(order, points, f)
+}
+
+// order puts the rows of a split in order. fitted is what the training set has, or nil.
+func (o *Series) order(ctx context.Context, e *env, s split, wanted []shard.Column, fitted *shard.Time) (*timeseries.Order, error) {
+	t, rows, err := o.readOrder(ctx, e, s, wanted)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	if len(o.Time) > 0 {
+		if err := t.Settle(o.timeOptions(), rows.Source, fitted); err != nil {
+			return nil, err
+		}
+		t.Sort(o.timeOptions(), fitted)
+		if err := t.Check(rows); err != nil {
+			return nil, err
+		}
+	}
+	found := len(t.Points)
+	if t.Split(s.part); len(t.Points) == 0 && found > 0 {
+		return nil, rows.Source.Errorf("has no rows for this set; check skip, take and fraction")
+	}
+	return t, nil
+}
+
+// readOrder reads the columns that order the rows. The rows must be closed if there is no
+// error.
+func (o *Series) readOrder(ctx context.Context, e *env, s split, wanted []shard.Column) (*timeseries.Order, *tabular.Rows, error) {
+	rows, err := o.table(s.unlabelled).rows(ctx, e, s, wanted)
+	if err != nil {
+		return nil, nil, err
+	}
+	rows.Part = partition.Part{Skip: s.part.Skip, Take: s.part.Take}
+	t := &timeseries.Order{}
+	if err := t.Read(o.timeOptions(), rows); err != nil {
+		return nil, nil, errors.Join(err, rows.Close())
+	}
+	return t, rows, nil
+}
+
+// warnings says where time does not go evenly from row to row.
+func (o *Series) warnings(ctx context.Context, e *env, s split, rows *tabular.Rows, t *timeseries.Order) []Warning {
+	warn := func(line int, format string, args ...any) Warning {
+		return Warning{Field: "data.time", File: rows.Source.Name, Line: line, Message: fmt.Sprintf(format, args...)}
+	}
+	var out []Warning
+	if t.Back > 0 {
+		out = append(out, warn(t.Back, "is earlier than the row before it; the rows were sorted"))
+	}
+	if t.Gaps > 0 {
+		gap := "a gap"
+		if t.Gaps > 1 {
+			gap = fmt.Sprintf("the first of %d gaps", t.Gaps)
+		}
+		out = append(out, warn(t.Gap.Line, "comes after %s in time; fill in what you can, missing: %s decides about the rest", gap, o.Missing))
+	}
+	if len(o.Time) > 0 {
+		return out
+	}
+	table := o.table(s.unlabelled)
+	for _, name := range rows.Names {
+		if name == "" || table.kind(name) != colIgnore || slices.Contains(o.By, name) {
+			continue
+		}
+		timed := *o
+		timed.Time, timed.Missing = []string{name}, "drop"
+		s.part = partition.Part{}
+		t, again, err := timed.readOrder(ctx, e, s, table.named())
+		if err != nil {
+			continue // no column of time
+		}
+		if err = again.Close(); err != nil || t.Times.Settle(o.Dates, textfile.DayFirst) != nil || !t.Times.Dates() && !t.IsCounter() {
+			continue
+		}
+		t.Sort(o.timeOptions(), nil)
+		if t.Back+t.Gaps+len(t.Same) > 0 {
+			return append(out, warn(0, "column %q shows gaps or steps back in time, but rows are taken as evenly spaced; set time: %s, and by if there are several series", name, name))
+		}
+	}
+	return out
+}
+
+func (o *Series) timeOptions() timeseries.Options {
+	return timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular}
 }

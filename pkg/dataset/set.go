@@ -4,19 +4,22 @@ import (
 	"fmt"
 	"sort"
 	"sync/atomic"
+	"time"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Set is an open data set: the records of one manifest, readable at random. It is
+// Set is an open dataset: the records of one manifest, readable at random. It is
 // safe for concurrent use by several Loaders.
 type Set struct {
 	m       *shard.Manifest
 	t       *table
 	checked *checks
-	seen    *Part         // what OpenLabelled read, or nil
-	augment *augmentation // nil: records are as they are
+	seen    *Part             // what OpenLabelled read, or nil
+	augment *augment.Pipeline // nil: records are as they are
 }
 
 // Manifest returns the manifest that the set was opened with.
@@ -67,7 +70,7 @@ func newChecks(m *shard.Manifest) *checks {
 type reader struct {
 	set *Set
 	*batcher
-	scratch []byte // one record of the largest plane
+	scratch []byte // one record of the largest column
 	bulk    []byte // for checksums
 }
 
@@ -87,13 +90,13 @@ func (s *Set) newReader() *reader {
 // read puts record number id into row of b.
 func (r *reader) read(b *nn.Batch, row int, id int64) error {
 	if id < 0 || id >= r.set.m.Records {
-		return fmt.Errorf("data set: record %d of %d asked for", id, r.set.m.Records)
+		return fmt.Errorf("dataset: record %d of %d asked for", id, r.set.m.Records)
 	}
 	if err := r.verify(id); err != nil {
 		return err
 	}
 	for i := range r.decodes {
-		raw, err := r.set.t.planes[i].record(r.scratch, id)
+		raw, err := r.set.t.Columns[i].Record(r.scratch, id)
 		if err != nil {
 			return err
 		}
@@ -115,15 +118,15 @@ func (r *reader) verify(id int64) error {
 	}
 	var sum string
 	var err error
-	if sum, r.bulk, err = r.set.t.checksum(shards[n], r.bulk); err != nil {
+	if sum, r.bulk, err = r.set.t.Checksum(shards[n], r.bulk); err != nil {
 		return err
 	}
 	if sum != shards[n].SHA256 {
 		todo := "restore the file or submit the job again"
-		if r.set.t.forget() {
+		if r.set.t.Forget() {
 			todo = "the copy kept of the data is removed; restore the data if they changed, then resume the job, or submit it again"
 		}
-		return &Error{File: r.set.t.planes[0].name, Msg: fmt.Sprintf(
+		return &Error{File: r.set.t.Columns[0].Name, Msg: fmt.Sprintf(
 			"shard %d (records %d to %d) differs from what was submitted: sha256 %.12s…, the manifest says %.12s…; %s",
 			n, shards[n].First, shards[n].First+shards[n].Records-1, sum, shards[n].SHA256, todo)}
 	}
@@ -131,4 +134,37 @@ func (r *reader) verify(id int64) error {
 		c.left.Add(-1)
 	}
 	return nil
+}
+
+// Tidy bounds what a cache directory keeps. The tables of the sets in use stay, and
+// count as used now. Of the others those go that were not used for longest, until
+// they take limit bytes at most. No other set of the directory may be open.
+func Tidy(cacheDir string, limit int64, now time.Time, inUse ...*Set) error {
+	tables := make([]*store.Table, len(inUse))
+	for i, s := range inUse {
+		tables[i] = s.t.Table
+	}
+	return store.Evict(cacheDir, limit, now, tables)
+}
+
+// Augmentations lists the ways in which a job can vary its training records, in the order of the
+// documentation.
+func Augmentations() []nn.Entry { return augment.Catalogue() }
+
+// CheckAugment reports what does not fit records of the form in, as nn.Errors, and whether
+// records become mixtures of two.
+func CheckAugment(nodes []nn.Node, in nn.Input) (mixed bool, err error) {
+	return augment.Check(nodes, in)
+}
+
+// Augment makes all Loaders that are opened from now on vary the records as nodes
+// say, one augmentation after the other. It is meant for the training set only.
+// seed is the job's; the same (seed, epoch, step, lane) always gives the same
+// records, whatever other lanes are loaded.
+func (s *Set) Augment(nodes []nn.Node, seed uint64) error {
+	a, err := augment.New(nodes, seed, InputOf(s.m), s.m.Fit.Columns)
+	if a != nil {
+		s.augment = a
+	}
+	return err
 }

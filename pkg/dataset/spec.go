@@ -3,6 +3,7 @@ package dataset
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -14,7 +15,7 @@ import (
 type Spec struct {
 	// Format is the name of a format of the Catalogue.
 	Format string
-	// Name refers to a named data set of a cluster, such as "clothes" or "clothes@2", within
+	// Name refers to a named dataset of a cluster, such as "clothes" or "clothes@2", within
 	// which the files lie. If it is empty, they are files of the user's own.
 	Name string
 	// Train and Test say where the records are. The zero Test means that there is
@@ -60,20 +61,20 @@ func (f Files) IsZero() bool { return f == Files{} }
 // Options are the settings of one format, and know how to read it. The formats of
 // this package implement it.
 type Options interface {
-	// fit reads the training split as far as it must and sets the planes, the
+	// fit reads the training split as far as it must and sets the columns, the
 	// input and the fit of m. It also returns the split's table if it has made it
 	// on the way, or nil.
 	fit(ctx context.Context, env *env, s split, m *shard.Manifest) (*table, error)
-	// planes returns the planes that fit made for the input and the fit of m, only that of
+	// planes returns the columns that fit made for the input and the fit of m, only that of
 	// the inputs if the records have no targets. It is an error if m is not of such options.
 	planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
-	// load makes the records of a split readable at random, coded as m says.
+	// load makes the records of a split readable at random, encoded as m says.
 	load(ctx context.Context, env *env, s split, m *shard.Manifest) (*table, error)
-	// each calls f with the records of a split, coded as m says, in their order. A bad
+	// each calls f with the records of a split, encoded as m says, in their order. A bad
 	// record does not end the pass; an error of f does, and is returned.
 	each(ctx context.Context, env *env, s split, m *shard.Manifest, f func(*Record) error) error
-	// values returns a function that codes a record given as a Go value, as m says. Its
-	// planes hold until the next call.
+	// values returns a function that encodes a record given as a Go value, as m says. Its
+	// columns hold until the next call.
 	values(m *shard.Manifest) (valueEncoder, error)
 }
 
@@ -159,3 +160,17 @@ func NewSpec(n nn.Node) (Spec, error) {
 	}
 	return spec, nil
 }
+
+func product(dims []int) int {
+	n := 1
+	for _, d := range dims {
+		n *= d
+	}
+	return n
+}
+
+// sortedKeys returns the keys of m in ascending order.
+func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys(m)) }
+
+// bound returns a bound of a field.
+func bound(v float64) *float64 { return &v }

@@ -6,7 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -19,7 +23,7 @@ type Record struct {
 	// Line is the line of a table on which the record begins, counted from 1; 0 if the
 	// file has no lines. That of a window is the line of its last row.
 	Line int
-	// File is the file of a picture, within the folder or archive.
+	// File is the file of an image, within the folder or archive.
 	File string
 	// Kept has the fields of the columns that the stream keeps, as the file has them.
 	Kept []string
@@ -29,9 +33,9 @@ type Record struct {
 	// range, unknown categories, texts of mostly unknown tokens.
 	Warnings []Warning
 
-	planes [][]byte   // coded, in the order of the manifest
+	planes [][]byte   // encoded, in the order of the manifest
 	window [][]string // Kept of each row of a window; nil for a gap
-	naive  []byte     // what the naive forecast of a series says, coded as the target; or nil
+	naive  []byte     // what the naive forecast of a series says, encoded as the target; or nil
 }
 
 // Stream reads records one after the other, in their order. Other than a Set it holds one
@@ -81,7 +85,9 @@ func StreamInput(spec Spec, r io.Reader, name string, fitted *shard.Manifest) (*
 		}
 		from := unlabelled(spec, name)
 		from.keep = keep
-		err = spec.Options.each(ctx, &env{copied: copied, limit: memoryLimit}, from, m, f)
+		e := newEnv("", nil)
+		e.Copied = copied
+		err = spec.Options.each(ctx, e, from, m, f)
 		return errors.Join(err, os.Remove(copied))
 	}), nil
 }
@@ -100,7 +106,7 @@ func spool(ctx context.Context, r io.Reader) (string, error) {
 			done <- result{"", err}
 			return
 		}
-		_, err = io.Copy(f, &stopReader{ctx: ctx, r: r})
+		_, err = io.Copy(f, source.WithContext(ctx, r))
 		if err = errors.Join(err, f.Close()); err != nil {
 			err = errors.Join(err, os.Remove(f.Name()))
 		}
@@ -118,13 +124,15 @@ func spool(ctx context.Context, r io.Reader) (string, error) {
 type each = func(ctx context.Context, keep []string, f func(*Record) error) error
 
 func newStream(m *shard.Manifest, records each) *Stream {
-	return &Stream{m: m, batcher: newBatcher(m), each: records}
+	return &Stream{m: m, batcher: newBatcher(m), each: func(ctx context.Context, keep []string, f func(*Record) error) error {
+		return public(records(ctx, keep, f))
+	}}
 }
 
 func fromFiles(spec Spec, root string, from split, m *shard.Manifest) each {
 	return func(ctx context.Context, keep []string, f func(*Record) error) error {
 		from.keep = keep
-		return spec.Options.each(ctx, &env{root: root, scope: spec.Scope, limit: memoryLimit}, from, m, f)
+		return spec.Options.each(ctx, newEnv(root, spec.Scope), from, m, f)
 	}
 }
 
@@ -154,7 +162,7 @@ func tableOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest,
 	var names []string
 	var log WarningLog
 	naive := forecast{m: m}
-	t, err := e.fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
+	t, err := e.Fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
 		return o.each(ctx, e, s, m, func(r *Record) error {
 			switch {
 			case r.Err != nil && bad != nil:
@@ -175,8 +183,7 @@ func tableOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest,
 	if err != nil {
 		return nil, err
 	}
-	t.names, t.naive, t.warnings = names, naive.metrics(), log.Warnings()
-	return t, nil
+	return &table{Table: t, names: names, naive: naive.metrics(), warnings: log.Warnings()}, nil
 }
 
 // eachOf calls f with the records of a table that load makes.
@@ -190,19 +197,19 @@ func eachOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest, 
 
 // each calls f with the records, in order.
 func (t *table) each(ctx context.Context, f func(*Record) error) error {
-	r := Record{planes: make([][]byte, len(t.planes))}
-	scratch := make([][]byte, len(t.planes))
-	for i, p := range t.planes {
-		scratch[i] = make([]byte, p.stride)
+	r := Record{planes: make([][]byte, len(t.Columns))}
+	scratch := make([][]byte, len(t.Columns))
+	for i, p := range t.Columns {
+		scratch[i] = make([]byte, p.Stride)
 	}
-	for n := range t.records {
+	for n := range t.Records {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		r.Number = t.first + n
-		for i := range t.planes {
+		for i := range t.Columns {
 			var err error
-			if r.planes[i], err = t.planes[i].view(scratch[i], n, 1); err != nil {
+			if r.planes[i], err = t.Columns[i].View(scratch[i], n, 1); err != nil {
 				return err
 			}
 		}
@@ -211,4 +218,79 @@ func (t *table) each(ctx context.Context, f func(*Record) error) error {
 		}
 	}
 	return nil
+}
+
+// OpenRecords makes new records readable, to apply a model to them. Their file has the
+// format of spec, and they are encoded as the records that the input and the fit of fitted
+// describe. Targets need not be in the file and are not read. The path is relative to the
+// working directory. The Set must be closed.
+func OpenRecords(ctx context.Context, spec Spec, file string, fitted *shard.Manifest) (*Set, error) {
+	return openNew(ctx, spec, unlabelled(spec, file), fitted)
+}
+
+// OpenLabelled makes new records and their targets readable, to evaluate a model on them.
+// It is otherwise like OpenRecords.
+func OpenLabelled(ctx context.Context, spec Spec, files Files, fitted *shard.Manifest) (*Set, error) {
+	return openNew(ctx, spec, split{path: source.NewRecords, files: files, part: partition.Part{Skip: files.Skip, Take: files.Take}}, fitted)
+}
+
+func openNew(ctx context.Context, spec Spec, s split, fitted *shard.Manifest) (*Set, error) {
+	m, err := newRecords(spec, fitted, !s.unlabelled)
+	if err != nil {
+		return nil, err
+	}
+	if !s.unlabelled {
+		s.seen = &Part{File: s.files.main()}
+	}
+	t, err := spec.Options.load(ctx, newEnv("", nil), s, m)
+	if err != nil {
+		return nil, public(err)
+	}
+	if t.Records == 0 {
+		err = &Error{Path: s.path, File: s.files.main(), Msg: "has no records"}
+	} else if err = seal(ctx, s, t, m); err == nil {
+		err = checkManifest(spec, m)
+	}
+	if err != nil {
+		return nil, errors.Join(public(err), t.Close())
+	}
+	return &Set{m: m, t: t, checked: newChecks(m), seen: s.seen}, nil
+}
+
+// newRecords returns the manifest, without records, of new ones that are encoded as those
+// of fitted.
+func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manifest, error) {
+	if spec.Options == nil {
+		return nil, &Error{Path: "data.format", Msg: "the spec has no format"}
+	}
+	planes, err := spec.Options.planes(fitted, labelled)
+	if err != nil {
+		return nil, err
+	}
+	m := &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Test, Planes: planes, Input: fitted.Input, Fit: fitted.Fit}
+	return m, checkPlanes(m)
+}
+
+// unlabelled returns the split of the new records in a file.
+func unlabelled(spec Spec, file string) split {
+	s := split{path: source.NewRecords, unlabelled: true, files: Files{Path: file}}
+	if spec.Format == idxFormat().Name {
+		s.files = Files{Images: file}
+	}
+	return s
+}
+
+// sameInput compares the input of a manifest with what the options make of a record.
+func sameInput(m *shard.Manifest, dims []int, tokens int) error {
+	if slices.Equal(m.Input.Shape, dims) && m.Input.Tokens == tokens {
+		return nil
+	}
+	text := func(dims []int, tokens int) string {
+		if tokens == 0 {
+			return "numbers of shape " + wording.Shape(dims)
+		}
+		return fmt.Sprintf("%d tokens of %d", product(dims), tokens)
+	}
+	return fmt.Errorf("the model was trained on records of %s, but the job makes %s of one; use the job that it was trained by",
+		text(m.Input.Shape, m.Input.Tokens), text(dims, tokens))
 }

@@ -2,11 +2,17 @@ package dataset
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
 	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
-// Summary describes a data set as it was read, for a person to check.
+// Summary describes a dataset as it was read, for a person to check.
 type Summary struct {
 	Format string `json:"format"`
 	Train  *Part  `json:"train"`
@@ -49,13 +55,13 @@ type Part struct {
 	Classes []Count `json:"classes,omitempty"`
 	// Text is nil if no text is read.
 	Text *PartText `json:"text,omitempty"`
-	// Pictures is nil if the records are no files of pictures.
+	// Pictures is nil if the records are no files of images.
 	Pictures *PartPictures `json:"pictures,omitempty"`
 
 	trained  bool // the training split
 	warnings []Warning
 	naive    map[string]float64 // of a series, as in its manifest
-	inputs   sketch
+	inputs   stats.Sketch
 	// Of a table: the rows that were dropped, by the column without a value and by their class, and
 	// an estimate of how many different rows its columns can express (0 for other data).
 	dropped        []Count
@@ -124,8 +130,8 @@ type Warning struct {
 	Message string `json:"message"`
 }
 
-// mostWords is the number of frequent words that a summary lists.
-const mostWords = 10
+// maxWords is the number of frequent words that a summary lists.
+const maxWords = 10
 
 // frequent returns the most frequent of the counted names, the most frequent first.
 func frequent(names []string, counts []int64) []Count {
@@ -136,5 +142,64 @@ func frequent(names []string, counts []int64) []Count {
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Count) int { return cmp.Compare(b.Count, a.Count) })
-	return slices.Clone(all[:min(len(all), mostWords)])
+	return slices.Clone(all[:min(len(all), maxWords)])
+}
+
+// String returns the warning as a line.
+func (w Warning) String() string {
+	e := source.Error{Path: w.Field, File: w.File, Line: w.Line, Msg: w.Message}
+	return w.Field + ": " + e.Message()
+}
+
+// FieldPath returns the field of the job and the message without it.
+func (w Warning) FieldPath() (path, message string) {
+	return w.Field, (&source.Error{File: w.File, Line: w.Line, Msg: w.Message}).Message()
+}
+
+// String says what was left out, and where the first is.
+func (s Skipped) String() string {
+	text := fmt.Sprintf("%d %s", s.Count, s.Reason)
+	switch {
+	case s.File != "" && s.Count > 1:
+		return text + ", the first is " + s.File
+	case s.File != "":
+		return text + ": " + s.File
+	case s.Line > 0 && s.Count > 1:
+		return fmt.Sprintf("%s, the first in line %d", text, s.Line)
+	case s.Line > 0:
+		return fmt.Sprintf("%s, in line %d", text, s.Line)
+	}
+	return text
+}
+
+// String describes the texts in a line.
+func (t *PartText) String() string {
+	text := wording.Plural(int(t.Tokens), "token")
+	if t.Texts > 1 {
+		text = fmt.Sprintf("%s of %s, the longest has %d", wording.Plural(int(t.Texts), "text"), text, t.Longest)
+	}
+	if t.Cut > 0 {
+		text += fmt.Sprintf("; %d cut", t.Cut)
+	}
+	if t.Unknown > 0 {
+		text += fmt.Sprintf("; %s not in the vocabulary", wording.Plural(int(t.Unknown), "token"))
+	}
+	return text + "; most frequent: " + Frequent(t.Words, len(t.Words))
+}
+
+// Frequent lists the first words with their counts. More may exist than are given.
+func Frequent(words []Count, exist int) string {
+	const most = 5
+	var list []string
+	for _, w := range words[:min(len(words), most)] {
+		name := wording.Clip(w.Name)
+		if strings.TrimSpace(name) != name || name == "" {
+			name = fmt.Sprintf("%q", name)
+		}
+		list = append(list, fmt.Sprintf("%s %d", name, w.Count))
+	}
+	if exist > most {
+		list = append(list, "…")
+	}
+	return strings.Join(list, ", ")
 }

@@ -1,11 +1,21 @@
 package dataset
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
 
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -41,9 +51,9 @@ func textFormat() format {
 func (o *Text) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
 	t := o.Tokens.withDefaults("char", 128)
 	fitter := t.fitter()
-	err := o.scan(ctx, e, s, t, func(run string, src *source) error {
+	err := o.scan(ctx, e, s, t, func(run string, src *source.File) error {
 		if fitter.Add(encoder.Value{Text: run}) != nil {
-			return src.bad("has more than %d different tokens; set tokens: char", encoder.MaxDistinctTokens)
+			return src.Errorf("has more than %d different tokens; set tokens: char", encoder.MaxDistinctTokens)
 		}
 		return nil
 	})
@@ -78,14 +88,14 @@ func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*t
 	t = t.of(m.Fit)
 	vocabulary := t.vocabulary(m.Fit)
 	size := m.Planes[0].Type.Size()
-	var window []byte // coded tokens from the beginning of the next record
+	var window []byte // encoded tokens from the beginning of the next record
 	skip := 0         // tokens to leave out before it
 	counts := make([]int64, len(m.Fit.Vocabulary))
 	if s.seen != nil {
 		defer func() { s.seen.Text = describeText(m.Fit.Vocabulary, counts) }()
 	}
-	filled, err := e.fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
-		return o.scan(ctx, e, s, t, func(run string, _ *source) error {
+	stored, err := e.Fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
+		return o.scan(ctx, e, s, t, func(run string, _ *source.File) error {
 			var err error
 			vocabulary.Each(run, func(tok string) bool {
 				token := vocabulary.ID(tok)
@@ -108,6 +118,7 @@ func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*t
 	if err != nil {
 		return nil, err
 	}
+	filled := &table{Table: stored}
 	read := describeText(m.Fit.Vocabulary, counts)
 	if message := mostlyUnknown(read.Unknown, read.Tokens); message != "" && m.Split != shard.Train {
 		filled.warnings = []Warning{{Field: "data.vocabulary", File: s.files.Path, Message: message}}
@@ -134,4 +145,110 @@ func appendToken(b []byte, size int, token int32) []byte {
 		return binary.LittleEndian.AppendUint16(b, uint16(token))
 	}
 	return binary.LittleEndian.AppendUint32(b, uint32(token))
+}
+
+// scan calls f with the text of a split, run after run; a run ends at white space
+// if there is any in it, so that no word is cut. A part counts characters.
+func (o *Text) scan(ctx context.Context, e *env, s split, t Tokens, f func(run string, src *source.File) error) error {
+	src, err := e.Open(s.path, s.files.Path)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	r, err := o.text(ctx, src, t, s.fitted)
+	if err != nil {
+		return err
+	}
+	n := int64(0)
+	if err = source.Characters(r, 1<<62, func(_ []byte, begun int64) error { n += begun; return nil }); err != nil {
+		return src.Unreadable(err)
+	}
+	lo, hi := s.part.Range(n)
+	if hi <= lo {
+		return src.Errorf("has no text for this set (%d characters); check skip, take and fraction", n)
+	}
+	if r, err = o.text(ctx, src, t, s.fitted); err != nil {
+		return err
+	}
+	line := 1
+	if err := source.Characters(r, lo, func(b []byte, _ int64) error { line += bytes.Count(b, []byte("\n")); return nil }); err != nil {
+		return src.Unreadable(err)
+	}
+	if s.seen != nil {
+		defer func() { s.seen.Encoding = src.Decoded.Encoding() }()
+	}
+	return source.Runs(r, hi-lo, func(run []byte) error {
+		if !utf8.Valid(run) {
+			return source.NotText(src, run, line)
+		}
+		line += bytes.Count(run, []byte("\n"))
+		return f(string(run), src)
+	})
+}
+
+// text returns the characters of a file. The first rules take them as they are stored.
+func (o *Text) text(ctx context.Context, src *source.File, t Tokens, training bool) (*bufio.Reader, error) {
+	text, err := src.Text(ctx, o.Encoding, training)
+	switch {
+	case err != nil:
+		return nil, err
+	case t.Version == encoder.FirstSplitter:
+		return text.Reader, nil
+	}
+	return bufio.NewReaderSize(norm.NFC.Reader(textfile.Lines(text)), source.TextRun), nil
+}
+
+// FirstText is the first token of a vocabulary that stands for text.
+const FirstText = encoder.UnknownToken + 1
+
+// Coder turns text into tokens and tokens into text, as a fit's vocabulary says.
+type Coder struct{ vocabulary *encoder.Vocabulary }
+
+// Coder returns the Coder for a manifest, of which it reads Input and Fit. These
+// must be of text that is cut as o says.
+func (o *Text) Coder(m *shard.Manifest) (*Coder, error) {
+	t, words := o.Tokens.withDefaults("char", 128), m.Fit.Vocabulary
+	if !slices.Equal(m.Input.Shape, []int{t.Length}) || m.Input.Tokens != len(words) || len(words) <= FirstText {
+		return nil, fmt.Errorf("records of shape %v of %d tokens, of which %d have a name; expected %d tokens a record", m.Input.Shape, m.Input.Tokens, len(words), t.Length)
+	}
+	return &Coder{t.vocabulary(m.Fit)}, nil
+}
+
+// Encode returns the tokens of a text. One that the vocabulary lacks is an error.
+func (c *Coder) Encode(text string) ([]int32, error) {
+	var tokens []int32
+	var err error
+	if c.vocabulary.Version != encoder.FirstSplitter {
+		text = strings.ReplaceAll(text, "\r\n", "\n") // as in the training text
+	}
+	c.vocabulary.Each(text, func(word string) bool {
+		n := c.vocabulary.ID(word)
+		if n == encoder.UnknownToken {
+			kind := "word"
+			if encoder.IsCharacter(word) {
+				kind = "character"
+			}
+			err = fmt.Errorf("the vocabulary of the training text has no %s %q", kind, word)
+		}
+		tokens = append(tokens, n)
+		return err == nil
+	})
+	return tokens, err
+}
+
+// Beginning returns the token after which a text most naturally begins: the end of a
+// line or a sentence, or else the most frequent token.
+func (c *Coder) Beginning() int32 {
+	for _, end := range []string{"\n", "."} {
+		if n := c.vocabulary.ID(end); n != encoder.UnknownToken {
+			return n
+		}
+	}
+	return FirstText
+}
+
+// Text returns what a token adds to a text that ends in before: what it stands for, and
+// between words a space.
+func (c *Coder) Text(before string, token int32) string {
+	return c.vocabulary.Decode(before, token)
 }

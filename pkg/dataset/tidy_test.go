@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 )
 
 // Of a cache's tables those in use stay, whatever their size and age; of the others
@@ -29,7 +31,7 @@ func TestTidy(t *testing.T) {
 		}
 		return names
 	}
-	train := &Set{t: &table{planes: []tablePlane{{kept: path("train-0.table")}, {mem: []byte{1}}}}}
+	train := &Set{t: &table{Table: &store.Table{Columns: []store.Column{{Cached: path("train-0.table")}, {Mem: []byte{1}}}}}}
 	if err := Tidy(cache, 200, now, train); err != nil {
 		t.Error(err)
 	}

@@ -66,7 +66,7 @@ func (t Tokens) of(fit shard.Fit) Tokens {
 	return t
 }
 
-// As returns s for data that are to be coded as those of a fit were: of the options that an
+// As returns s for data that are to be encoded as those of a fit were: of the options that an
 // earlier version lacked, it has those by which that version worked.
 func (s Spec) As(fit shard.Fit) Spec {
 	switch o := s.Options.(type) {

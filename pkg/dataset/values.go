@@ -12,18 +12,19 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Values codes records that are Go values as those of a file are coded. It is used by one
+// Values encodes records that are Go values as those of a file are encoded. It is used by one
 // goroutine at a time.
 type Values struct {
 	m    *shard.Manifest
 	code valueEncoder
 }
 
-// valueEncoder encodes a Go value as a record with planes and warnings.
+// valueEncoder encodes a Go value as a record with columns and warnings.
 type valueEncoder func(record any) (Record, error)
 
 // NewValues returns the Values for records like those that fitted is of. A record is
@@ -50,6 +51,7 @@ func (v *Values) Stream(records ...any) *Stream {
 				return err
 			}
 			r, err := v.code(record)
+			err = public(err)
 			if len(keep) > 0 {
 				r.keepValues(record, keep)
 			}
@@ -69,14 +71,14 @@ func (v *Values) Stream(records ...any) *Stream {
 }
 
 func (o *CSV) values(m *shard.Manifest) (valueEncoder, error) {
-	c, err := o.withDefaults().valueCoder(m)
+	c, err := o.withDefaults().valueRowEncoder(m)
 	if err != nil {
 		return nil, err
 	}
 	text := len(m.Fit.Columns) == 1 && m.Fit.Columns[0].Type == colText
 	return func(record any) (Record, error) {
 		if s, ok := record.(string); ok && text {
-			record = map[string]any{c.rows.names[0]: s}
+			record = map[string]any{c.rows.Names[0]: s}
 		}
 		err := c.value(record)
 		return Record{planes: c.planes, Warnings: c.rowWarnings}, err
@@ -84,7 +86,7 @@ func (o *CSV) values(m *shard.Manifest) (valueEncoder, error) {
 }
 
 func (o *Series) values(m *shard.Manifest) (valueEncoder, error) {
-	c, err := o.table(true).valueCoder(m)
+	c, err := o.table(true).valueRowEncoder(m)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +95,7 @@ func (o *Series) values(m *shard.Manifest) (valueEncoder, error) {
 	return func(record any) (Record, error) {
 		rows, ok := record.([]map[string]any)
 		if !ok || len(rows) != o.Window {
-			return Record{}, fmt.Errorf("is a %T; expected a []map[string]any of %s, the window that the model reads", record, plural(o.Window, "row"))
+			return Record{}, fmt.Errorf("is a %T; expected a []map[string]any of %s, the window that the model reads", record, wording.Plural(o.Window, "row"))
 		}
 		r := Record{planes: [][]byte{window}}
 		for i, row := range rows {
@@ -110,25 +112,20 @@ func (o *Series) values(m *shard.Manifest) (valueEncoder, error) {
 	}, nil
 }
 
-// valueCoder codes rows that are given as maps from column to value.
-func (o *CSV) valueCoder(m *shard.Manifest) (*csvCoder, error) {
+// valueRowEncoder encodes rows that are given as maps from column to value.
+func (o *CSV) valueRowEncoder(m *shard.Manifest) (*rowEncoder, error) {
 	o.unlabelled = true
-	rows := &csvRows{opts: o, src: &source{}, whole: true}
-	for _, c := range m.Fit.Columns {
-		rows.names = append(rows.names, c.Name)
-		rows.columns = append(rows.columns, csvNumbers{Numbers: textfile.Numbers{Fixed: true}, isNumber: c.Type == colNumber})
-	}
-	return o.coder(rows, m)
+	return o.newRowEncoder(tabular.InMemory(o.readOptions(), m.Fit.Columns), m)
 }
 
-// value codes one row.
-func (c *csvCoder) value(record any) error {
+// value encodes one row.
+func (c *rowEncoder) value(record any) error {
 	row, ok := record.(map[string]any)
 	if !ok {
-		return fmt.Errorf("is a %T; expected a map[string]any with the columns %s", record, strings.Join(c.rows.names, ", "))
+		return fmt.Errorf("is a %T; expected a map[string]any with the columns %s", record, strings.Join(c.rows.Names, ", "))
 	}
-	c.rows.fields = c.rows.fields[:0]
-	for _, name := range c.rows.names {
+	c.rows.Fields = c.rows.Fields[:0]
+	for _, name := range c.rows.Names {
 		v, given := row[name]
 		if !given {
 			has := slices.Sorted(maps.Keys(row))
@@ -138,9 +135,9 @@ func (c *csvCoder) value(record any) error {
 		if err != nil {
 			return fmt.Errorf("column %q %w", name, err)
 		}
-		c.rows.fields = append(c.rows.fields, field)
+		c.rows.Fields = append(c.rows.Fields, field)
 	}
-	_, err := c.code()
+	_, err := c.encodeRow()
 	return err
 }
 
@@ -168,7 +165,7 @@ func (o *CSV) write(v any) (string, error) {
 
 func (o *Images) values(m *shard.Manifest) (valueEncoder, error) {
 	o = o.of(m.Fit)
-	return pictureValues(m, func(out []byte, img image.Image) error {
+	return imageValues(m, func(out []byte, img image.Image) error {
 		o.encoder().Encode(out, imagefile.Of(img, o.rules()))
 		return nil
 	}), nil
@@ -176,10 +173,10 @@ func (o *Images) values(m *shard.Manifest) (valueEncoder, error) {
 
 func (o *IDX) values(m *shard.Manifest) (valueEncoder, error) {
 	dims := m.Input.Shape
-	return pictureValues(m, func(out []byte, img image.Image) error {
+	return imageValues(m, func(out []byte, img image.Image) error {
 		size := img.Bounds().Size()
 		if len(dims) != 3 || dims[0] != 1 && dims[0] != 3 || dims[1] != size.Y || dims[2] != size.X {
-			return fmt.Errorf("is a picture of %d x %d pixels, but the model reads records of shape %s", size.Y, size.X, shape(dims))
+			return fmt.Errorf("is a picture of %d x %d pixels, but the model reads records of shape %s", size.Y, size.X, wording.Shape(dims))
 		}
 		pixels := &Images{Height: dims[1], Width: dims[2], Grey: dims[0] == 1}
 		pixels.encoder().Encode(out, imagefile.Of(img, pixels.rules()))
@@ -187,8 +184,8 @@ func (o *IDX) values(m *shard.Manifest) (valueEncoder, error) {
 	}), nil
 }
 
-// pictureValues codes pixels as they are, and images by draw.
-func pictureValues(m *shard.Manifest, draw func(out []byte, img image.Image) error) valueEncoder {
+// imageValues encodes pixels as they are, and images by draw.
+func imageValues(m *shard.Manifest, draw func(out []byte, img image.Image) error) valueEncoder {
 	out := make([]byte, product(m.Input.Shape))
 	return func(record any) (Record, error) {
 		switch v := record.(type) {
@@ -196,7 +193,7 @@ func pictureValues(m *shard.Manifest, draw func(out []byte, img image.Image) err
 			return Record{planes: [][]byte{out}}, draw(out, v)
 		case []byte:
 			if len(v) != len(out) {
-				return Record{}, fmt.Errorf("has %s, but the model reads %d: %s", plural(len(v), "pixel"), len(out), shape(m.Input.Shape))
+				return Record{}, fmt.Errorf("has %s, but the model reads %d: %s", wording.Plural(len(v), "pixel"), len(out), wording.Shape(m.Input.Shape))
 			}
 			return Record{planes: [][]byte{v}}, nil
 		}
@@ -207,4 +204,83 @@ func pictureValues(m *shard.Manifest, draw func(out []byte, img image.Image) err
 func (o *Text) values(m *shard.Manifest) (valueEncoder, error) {
 	_, err := o.planes(m, false)
 	return nil, err
+}
+
+// Cell is one input of a table's record, as the file has it.
+type Cell struct {
+	Text string
+	// Missing reports that Text stands for a missing value, or that a series lacks the row.
+	Missing bool
+}
+
+// EachWithCells is Each for callers that show the inputs of a record: one cell per input
+// column, row by row for a window, or one per token of a text. Formats without columns have
+// no cells. spec must be that of the stream.
+func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, []Cell) error) error {
+	var table *CSV
+	switch o := spec.Options.(type) {
+	case *CSV:
+		table = o.withDefaults()
+	case *Series:
+		table = o.table(true)
+	default:
+		return s.Each(ctx, func(r *Record) error { return f(r, nil) })
+	}
+	keep := slices.Clone(s.Keep)
+	for _, c := range s.m.Fit.Columns {
+		keep = append(keep, c.Name)
+	}
+	return s.each(ctx, keep, func(r *Record) error {
+		rows := r.window
+		if rows == nil {
+			rows = [][]string{r.Kept}
+		}
+		var cells []Cell
+		for _, row := range rows {
+			cells = s.appendCells(cells, table, row[min(len(s.Keep), len(row)):])
+		}
+		r.Kept = r.Kept[:min(len(s.Keep), len(r.Kept))]
+		return f(r, cells)
+	})
+}
+
+// appendCells appends the cells of one row. The row is empty for a gap in a series.
+func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
+	for i, c := range s.m.Fit.Columns {
+		switch {
+		case len(row) == 0:
+			cells = append(cells, Cell{Missing: true})
+		case c.Type == colText:
+			table.Text.of(s.m.Fit).splitter().Each(row[i], func(token string) bool {
+				cells = append(cells, Cell{Text: token})
+				return len(cells) < table.Text.Length
+			})
+		default:
+			missing := slices.Contains(table.MissingWords, row[i]) || c.Type == colNumber && table.usualMissing && tabular.MissingNumber(row[i])
+			cells = append(cells, Cell{Text: row[i], Missing: missing})
+		}
+	}
+	return cells
+}
+
+// keepValues sets the kept fields of r from a record that is a Go value.
+func (r *Record) keepValues(record any, keep []string) {
+	var rows []map[string]any
+	switch v := record.(type) {
+	case string: // the only column
+		r.Kept = slices.Repeat([]string{v}, len(keep))
+	case map[string]any:
+		rows = append(rows, v)
+	case []map[string]any:
+		rows = v
+	}
+	for _, row := range rows {
+		r.Kept = make([]string, len(keep))
+		for i, name := range keep {
+			if v := row[name]; v != nil {
+				r.Kept[i] = fmt.Sprint(v)
+			}
+		}
+		r.window = append(r.window, r.Kept)
+	}
 }

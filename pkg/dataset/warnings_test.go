@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 )
 
 // lines returns a table of n rows under a header.
@@ -118,25 +120,25 @@ func TestSharedRecords(t *testing.T) {
 
 // A sketch of many records is a sample that still tells how many two splits share.
 func TestSketch(t *testing.T) {
-	var a, b sketch
+	var a, b stats.Sketch
 	record := make([]byte, 11)
-	for i := range 10 * mostPrints {
+	for i := range 10 * stats.MaxFingerprints {
 		record[0], record[1], record[2] = byte(i), byte(i>>8), byte(i>>16)
-		a.add(fingerprint(record))
+		a.Add(stats.Fingerprint(record))
 		if i%4 == 0 {
-			b.add(fingerprint(record))
+			b.Add(stats.Fingerprint(record))
 		}
 		record[10] = 1
-		b.add(fingerprint(record))
+		b.Add(stats.Fingerprint(record))
 		record[10] = 0
 	}
-	if len(a.counts) > mostPrints || len(a.counts) < mostPrints/4 {
-		t.Errorf("a sketch holds %d fingerprints", len(a.counts))
+	if len(a.Counts) > stats.MaxFingerprints || len(a.Counts) < stats.MaxFingerprints/4 {
+		t.Errorf("a sketch holds %d fingerprints", len(a.Counts))
 	}
-	if shared := b.in(&a); shared < 0.19 || shared > 0.21 {
+	if shared := b.Overlap(&a); shared < 0.19 || shared > 0.21 {
 		t.Errorf("share %v, want 0.2", shared)
 	}
-	if again := a.repeated(); again != 0 {
+	if again := a.Repeated(); again != 0 {
 		t.Errorf("%v of the fingerprints of different records repeat", again)
 	}
 }

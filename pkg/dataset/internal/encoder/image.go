@@ -76,7 +76,7 @@ func FitChannels(cols []shard.Column, size int, scan func(func(images []byte)) e
 		mean := float64(sum) / float64(max(n, 1))
 		variance := float64(squares)/float64(max(n, 1)) - float64(mean*mean)
 		cols[c].Shift, cols[c].Scale = mean, math.Sqrt(max(variance, 0))
-		if cols[c].Scale < 1e-6 { // one colour only
+		if cols[c].Scale < 1e-6 { // one color only
 			cols[c].Scale = 1
 		}
 	}

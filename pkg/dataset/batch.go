@@ -1,0 +1,177 @@
+package dataset
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// decode puts the bytes of one record's column into a row of a batch.
+type decode func(b *nn.Batch, row int, raw []byte)
+
+// newDecode returns the decoder of a column, or nil if there is none.
+func newDecode(m *shard.Manifest, p shard.Plane) decode {
+	n := p.Count
+	s, ok := slotOf(m, p)
+	switch {
+	case !ok || (s.i32 != nil) == (p.Type == shard.F32) && p.Type != shard.U8:
+		return nil
+	case p.Variable && (p.Role != shard.RoleTokens || p.Name == ""):
+		return nil
+	case p.Variable:
+		ints, size := integers(p.Type), p.Type.Size()
+		return func(b *nn.Batch, row int, raw []byte) {
+			c := &b.Inputs[s.index]
+			begin, length := c.Offsets[row], len(raw)/size
+			c.I32, c.Offsets[row+1] = slices.Grow(c.I32[:begin], length)[:begin+length], begin+length
+			ints(c.I32[begin:], raw)
+		}
+	case s.i32 != nil:
+		ints := integers(p.Type)
+		return func(b *nn.Batch, row int, raw []byte) { ints((*s.i32(b))[row*n:(row+1)*n], raw) }
+	case p.Type == shard.F32:
+		return func(b *nn.Batch, row int, raw []byte) { floats((*s.f32(b))[row*n:(row+1)*n], raw) }
+	case p.Role != shard.RoleX || len(m.Fit.Columns) == 0 || n%len(m.Fit.Columns) != 0:
+		return nil
+	}
+	pixels := encoder.NewPixels(m.Fit.Columns)
+	return func(b *nn.Batch, row int, raw []byte) { pixels.Decode((*s.f32(b))[row*n:(row+1)*n], raw) }
+}
+
+// slot is the place of a stored column in a batch: either numbers or integers.
+type slot struct {
+	f32   func(*nn.Batch) *[]float32
+	i32   func(*nn.Batch) *[]int32
+	index int // of a named input or target
+}
+
+// slotOf returns the slot of a column; ok is false if a batch has none.
+func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
+	if p.Name != "" {
+		return namedSlot(m, p)
+	}
+	switch p.Role {
+	case shard.RoleX:
+		s.f32 = func(b *nn.Batch) *[]float32 { return &b.X }
+	case shard.RoleTokens:
+		s.i32 = func(b *nn.Batch) *[]int32 { return &b.Tokens }
+	case shard.RoleClass:
+		s.i32 = func(b *nn.Batch) *[]int32 { return &b.Classes }
+	case shard.RoleY:
+		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Y }
+	case shard.RoleWeight:
+		return slot{f32: func(b *nn.Batch) *[]float32 { return &b.Weights }}, p.Count == 1
+	default:
+		return s, false
+	}
+	return s, true
+}
+
+func namedSlot(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
+	i := slices.IndexFunc(m.Input.Targets, func(t shard.Target) bool { return t.Name == p.Name })
+	if p.Role == shard.RoleX || p.Role == shard.RoleTokens {
+		i = slices.IndexFunc(m.Input.Features, func(f shard.Feature) bool { return f.Name == p.Name })
+	}
+	switch s.index = i; p.Role {
+	case shard.RoleX:
+		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Inputs[i].F32 }
+	case shard.RoleTokens:
+		s.i32 = func(b *nn.Batch) *[]int32 { return &b.Inputs[i].I32 }
+	case shard.RoleClass:
+		s.i32 = func(b *nn.Batch) *[]int32 { return &b.Targets[i].I32 }
+	case shard.RoleY:
+		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].F32 }
+	case shard.RoleMask:
+		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].Mask }
+	default:
+		return s, false
+	}
+	return s, i >= 0
+}
+
+func floats(dst []float32, raw []byte) {
+	for i := range dst {
+		dst[i] = math.Float32frombits(binary.LittleEndian.Uint32(raw[4*i:]))
+	}
+}
+
+// integers returns the decoder of a type of integer.
+func integers(t shard.Type) func(dst []int32, raw []byte) {
+	switch t {
+	case shard.U8:
+		return func(dst []int32, raw []byte) {
+			for i := range dst {
+				dst[i] = int32(raw[i])
+			}
+		}
+	case shard.U16:
+		return func(dst []int32, raw []byte) {
+			for i := range dst {
+				dst[i] = int32(binary.LittleEndian.Uint16(raw[2*i:]))
+			}
+		}
+	}
+	return func(dst []int32, raw []byte) {
+		for i := range dst {
+			dst[i] = int32(binary.LittleEndian.Uint32(raw[4*i:]))
+		}
+	}
+}
+
+// batcher decodes the stored columns of a manifest into batches. Rows must be decoded in order.
+type batcher struct {
+	m       *shard.Manifest
+	slots   []slot
+	decodes []decode
+}
+
+// newBatcher returns the batcher of a manifest that checkPlanes accepts.
+func newBatcher(m *shard.Manifest) *batcher {
+	d := &batcher{m: m}
+	for _, p := range m.Planes {
+		s, _ := slotOf(m, p)
+		d.slots, d.decodes = append(d.slots, s), append(d.decodes, newDecode(m, p))
+	}
+	return d
+}
+
+// newBatch returns a batch with room for rows records and lanes lanes.
+func (d *batcher) newBatch(rows, lanes int) *nn.Batch {
+	b := &nn.Batch{Lanes: make([]int, 0, lanes), Rows: make([]int, 0, lanes+1), Records: make([]int64, 0, rows)}
+	if n := len(d.m.Input.Features); n > 0 {
+		b.Inputs = make([]nn.Column, n)
+	}
+	if n := len(d.m.Input.Targets); n > 0 {
+		b.Targets = make([]nn.Column, n)
+	}
+	for i, p := range d.m.Planes {
+		switch s := d.slots[i]; {
+		case p.Variable:
+			b.Inputs[s.index] = nn.Column{I32: make([]int32, 0, rows*p.Longest), Offsets: make([]int, rows+1)}
+		case s.i32 != nil:
+			*s.i32(b) = make([]int32, rows*p.Count)
+		default:
+			*s.f32(b) = make([]float32, rows*p.Count)
+		}
+	}
+	return b
+}
+
+// resize prepares a batch of newBatch for rows records.
+func (d *batcher) resize(b *nn.Batch, rows int) {
+	for i, p := range d.m.Planes {
+		switch s := d.slots[i]; {
+		case p.Variable:
+			c := &b.Inputs[s.index]
+			c.I32, c.Offsets = c.I32[:0], c.Offsets[:rows+1]
+		case s.i32 != nil:
+			*s.i32(b) = (*s.i32(b))[:rows*p.Count]
+		default:
+			*s.f32(b) = (*s.f32(b))[:rows*p.Count]
+		}
+	}
+}

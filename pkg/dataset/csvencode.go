@@ -1,0 +1,342 @@
+package dataset
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// rowEncoder turns rows into columns. All numbers of its columns take 4 bytes.
+type rowEncoder struct {
+	opts    *CSV
+	rows    *tabular.Rows
+	inputs  []csvColumn
+	targets []csvColumn
+	weight  *csvColumn
+	masked  bool     // the targets are named, and each is followed by its mask
+	planes  [][]byte // of one record, encoded: inputs, targets, weight
+
+	training    bool      // the rows are those of the training set
+	rowWarnings []Warning // of the current row
+
+	seen           *Part // what is read is described there at the end, or nil
+	read           PartText
+	vocabulary     []string
+	tokens         []int64          // how often each was read
+	droppedClasses map[string]int64 // dropped rows by their class
+}
+
+func (o *CSV) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+	return tableOf(ctx, o, e, s, m, nil)
+}
+
+func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
+	o = o.withDefaults()
+	o.fitted = m
+	if o.unlabelled = s.unlabelled; o.unlabelled {
+		o.nameAll(m)
+	}
+	s.part.Thresholds, s.part.Validation.Thresholds = m.Borders, m.HeldBorders
+	rows, err := o.rows(ctx, e, s, o.trained(m))
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	c, err := o.newRowEncoder(rows, m)
+	if err != nil {
+		return err
+	}
+	c.seen = s.seen
+	kept, err := rows.Find(s.keep)
+	if err != nil {
+		return err
+	}
+	r := &Record{planes: c.planes}
+	for {
+		keep, err := c.next()
+		if err == io.EOF {
+			return nil
+		}
+		if r.Err, err = ofRow(err); err != nil {
+			return err
+		}
+		if r.Err == nil && !keep {
+			continue
+		}
+		r.Number, r.Line, r.Kept = rows.Number, rows.Line, rows.Take(kept)
+		if r.Warnings = nil; r.Err == nil {
+			r.Warnings = c.rowWarnings
+			if n := len(m.Input.Features); n > 0 && s.seen != nil {
+				s.seen.inputs.Add(stats.Fingerprint(bytes.Join(c.planes[:n], nil)))
+			}
+		}
+		if err := f(r); err != nil {
+			return err
+		}
+	}
+}
+
+// next reads the next row and encodes it. After the last it describes what was read.
+func (c *rowEncoder) next() (keep bool, err error) {
+	err = c.rows.Next()
+	if err == io.EOF && c.seen != nil {
+		c.describe(c.seen)
+	}
+	if err != nil {
+		return false, err
+	}
+	return c.encodeRow()
+}
+
+// encodeRow encodes the row into columns; keep is false if the row is dropped.
+func (c *rowEncoder) encodeRow() (keep bool, err error) {
+	c.rowWarnings = nil
+	if c.opts.Missing == "drop" && !c.opts.unlabelled && !c.opts.echo {
+		if c.incomplete() {
+			c.dropClass()
+			return false, nil
+		}
+	}
+	for i := range c.inputs {
+		if err := c.encodeInput(&c.inputs[i]); err != nil {
+			return false, err
+		}
+	}
+	if c.opts.unlabelled {
+		return true, nil
+	}
+	if c.weight != nil {
+		if err := c.encodeWeight(); err != nil {
+			return false, err
+		}
+	}
+	for i := range c.targets {
+		if err := c.encodeTarget(&c.targets[i]); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// incomplete reports whether a column has no value in the row.
+func (c *rowEncoder) incomplete() bool {
+	missing := func(col *csvColumn) bool {
+		if !c.rows.Missing(col.at, c.rows.Field(col.at)) {
+			return false
+		}
+		col.AddDropped(c.rows.Line)
+		return true
+	}
+	for i := range c.inputs {
+		if missing(&c.inputs[i]) {
+			return true
+		}
+	}
+	for i := range c.targets {
+		if !c.masked && missing(&c.targets[i]) {
+			return true
+		}
+	}
+	return c.weight != nil && missing(c.weight)
+}
+
+// encodeInput encodes one input column.
+func (c *rowEncoder) encodeInput(col *csvColumn) error {
+	field := c.rows.Field(col.at)
+	missing := c.rows.Missing(col.at, field)
+	if missing {
+		col.Missing++
+		if err := c.opts.checkMissing(c.rows, col.Name, field); err != nil {
+			return err
+		}
+	} else if col.Type == colText {
+		col.Present++
+	}
+	switch {
+	case col.Type == colText && missing && col.slot == nil:
+		c.encodeText(col, "")
+	case col.Type == colText:
+		c.encodeText(col, field)
+		return c.rows.CheckText(col.Name, field)
+	case col.Type == colCategory || col.Type == colID:
+		return c.encodeCategory(col, field, missing)
+	case !missing:
+		return c.encodeNumber(col, field)
+	case c.opts.echo && c.opts.Missing == "drop": // no window has the row
+		clear(col.slot)
+	case col.Fill == nil:
+		return c.rows.Source.LineErrorf(c.rows.Line, "column %q is missing (%q); fill it in: the training set has nothing in its place", col.Name, field)
+	default:
+		c.encode(col, encoder.Value{Number: *col.Fill})
+	}
+	return nil
+}
+
+// encode writes a value to the place of its column in the record.
+func (c *rowEncoder) encode(col *csvColumn, v encoder.Value) (r encoder.Result) {
+	if col.slot == nil {
+		c.planes[col.plane], r = col.Encode(c.planes[col.plane][:0], v)
+	} else {
+		_, r = col.Encode(col.slot[:0], v)
+	}
+	return r
+}
+
+func (c *rowEncoder) encodeText(col *csvColumn, text string) {
+	r := c.encode(col, encoder.Value{Text: text})
+	unknownBefore := c.tokens[encoder.UnknownToken]
+	for _, token := range r.Tokens {
+		c.tokens[token]++
+	}
+	if message := mostlyUnknown(c.tokens[encoder.UnknownToken]-unknownBefore, int64(len(r.Tokens))); message != "" {
+		c.warnRow(col, "%s", message)
+	}
+	c.read.Texts++
+	c.read.Unknown = c.tokens[encoder.UnknownToken]
+	c.read.Tokens += int64(r.Length)
+	if c.read.Longest = max(c.read.Longest, r.Length); r.Length > len(r.Tokens) {
+		c.read.Cut++
+	}
+}
+
+// encodeCategory encodes a category or an id.
+func (c *rowEncoder) encodeCategory(col *csvColumn, field string, missing bool) error {
+	r := c.encode(col, encoder.Value{Text: field})
+	col.Current = -1
+	switch {
+	case !r.Invalid:
+		col.Accumulator.AddCategory(r.Index)
+	case missing:
+	case c.opts.Unknown == "error":
+		return c.rows.Source.LineErrorf(c.rows.Line, "column %q: %s %q is not in the training set%s; correct it, or set unknown: zero",
+			col.Name, col.Type, wording.Clip(field), suggest.DidYouMean(field, col.Categories))
+	default:
+		col.Unknown++
+		c.warnRow(col, "%s %q is not in the training set, so the model ignores it", col.Type, wording.Clip(field))
+	}
+	return nil
+}
+
+// encodeNumber encodes a number that is not missing.
+func (c *rowEncoder) encodeNumber(col *csvColumn, field string) error {
+	v, err := c.rows.Parse(col.at, field)
+	if err != nil {
+		return err
+	}
+	col.Accumulator.AddNumber(v, c.rows.Number)
+	if c.encode(col, encoder.Value{Number: v}).Invalid {
+		return c.rows.Source.LineErrorf(c.rows.Line, "column %q: %v is too far from the training set's values (%v ± %v); correct it",
+			col.Name, v, col.Shift, col.Scale)
+	}
+	if !c.opts.echo || col.plane != 1 { // in a series the target is an input too
+		c.checkNumber(col, field, v)
+	}
+	return nil
+}
+
+// encodeTarget encodes a target, and its mask if it has one.
+func (c *rowEncoder) encodeTarget(col *csvColumn) error {
+	field := c.rows.Field(col.at)
+	if c.masked {
+		weight, err := c.rows.TargetWeight(col.at, col.mask)
+		binary.LittleEndian.PutUint32(c.planes[col.plane+1], math.Float32bits(float32(weight)))
+		if weight == 0 {
+			col.Missing++
+			clear(col.slot)
+			return err
+		}
+	} else if c.rows.Missing(col.at, field) {
+		return c.opts.checkMissing(c.rows, col.Name, field)
+	}
+	if col.Type == colNumber {
+		c.compare(col, -1)
+		return c.encodeNumber(col, field)
+	}
+	r := c.encode(col, encoder.Value{Text: field})
+	if r.Invalid {
+		return c.rows.Source.LineErrorf(c.rows.Line, "target %q: class %q is not in the training set%s; correct it, or add records of it there",
+			col.Name, wording.Clip(field), suggest.DidYouMean(field, col.Categories))
+	}
+	col.Accumulator.AddCategory(r.Index)
+	c.compare(col, r.Index)
+	return nil
+}
+
+// encodeWeight encodes the weight into its column.
+func (c *rowEncoder) encodeWeight() error {
+	field := c.rows.Field(c.weight.at)
+	if c.rows.Missing(c.weight.at, field) {
+		return c.opts.checkMissing(c.rows, c.opts.Weight, field)
+	}
+	if v, err := c.rows.Parse(c.weight.at, field); err == nil && v < 0 {
+		return c.rows.Source.LineErrorf(c.rows.Line, "weight %q: %s is negative; correct it", c.opts.Weight, wording.Clip(field))
+	}
+	return c.encodeNumber(c.weight, field)
+}
+
+// checkMissing refuses a missing value that must not be.
+func (o *CSV) checkMissing(rows *tabular.Rows, name, field string) error {
+	what, others := "column", "mean, zero or drop"
+	switch {
+	case len(o.Inputs) > 0 && o.kind(name) == colText: // a text of no tokens
+		return nil
+	case o.Missing == "error" && rows.NoRecord() != "":
+		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); remove the line if it %s", name, field, rows.NoRecord())
+	case o.unlabelled && (o.Missing == "error" || o.Missing == "drop"):
+		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); fill it in: the model knows no records without it", name, field)
+	case o.isTarget(name) && !o.echo:
+		what, others = "target", "drop"
+	case name == o.Weight:
+		what, others = "weight", "drop"
+	case o.Missing != "error":
+		return nil
+	}
+	if o.echo {
+		others = "drop, last, mean or zero"
+	}
+	if field != "" && o.kind(name) != colNumber {
+		others += fmt.Sprintf(`; if %q is a value, set missing_words: [""]`, field)
+	}
+	return rows.Source.LineErrorf(rows.Line, "%s %q is missing (%q); fill it in, or set missing: %s", what, name, field, others)
+}
+
+// warnRow adds a warning about a column of the current row. Training records get none: the fit
+// is made of them.
+func (c *rowEncoder) warnRow(col *csvColumn, format string, args ...any) {
+	if c.training {
+		return
+	}
+	w := Warning{Field: "data.columns." + col.Name, File: c.rows.Source.Name, Line: c.rows.Line}
+	w.Message = fmt.Sprintf("column %q: ", col.Name) + fmt.Sprintf(format, args...)
+	c.rowWarnings = append(c.rowWarnings, w)
+}
+
+// checkNumber warns of a number that is far outside the training range, or whose notation was
+// assumed. Models that do not store the range have 0 for both of its ends.
+func (c *rowEncoder) checkNumber(col *csvColumn, field string, v float64) {
+	if written := &c.rows.Columns[col.at]; written.Assumed == field && c.rows.Source.Field == source.NewRecords {
+		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", field)
+	}
+	margin := float64(rangeMargin * (col.High - col.Low))
+	if (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {
+		c.warnRow(col, "%s is outside the training range, %s to %s; check its unit and number format", plainNumber(v), plainNumber(col.Low), plainNumber(col.High))
+	}
+}
+
+// plainNumber formats a number without an exponent, unless it is extreme.
+func plainNumber(v float64) string { return fmt.Sprintf("%.12g", v) }
+
+// rangeMargin is how far a number may lie outside the training range without a warning, as a
+// fraction of that range: new data exceed the extremes of any sample a little.
+const rangeMargin = 0.25

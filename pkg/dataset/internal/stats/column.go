@@ -1,0 +1,73 @@
+// Package stats accumulates what the summary of a dataset reports and warns of: the statistics of
+// a column, and a sketch of the records that estimates the overlap between splits. Both take one
+// pass, and memory that does not grow with the number of records.
+package stats
+
+import "math"
+
+// Accumulator counts what a column of the records holds.
+type Accumulator struct {
+	Present, Missing int64
+	// Of the numbers: Mean and M2 as in Welford's algorithm, the extremes, the next values within
+	// them, and how often the extremes occur.
+	Mean, M2                       float64
+	Min, Max, SecondMin, SecondMax float64
+	MinCount, MaxCount             int64
+	Counts                         []int64 // of each category or id
+	Unknown                        int64   // words that the training set lacks
+	Dropped                        int64   // rows that are left out as the column has no value
+	DroppedLine                    int     // the first of them
+	offset                         float64 // of the numbers from those of their rows, while Uneven is false
+	Uneven, Fraction               bool    // the column does not count the rows; it has other than whole numbers
+	Differs                        bool    // from the target, in some row
+	ClassOf                        []int32 // the class that comes with each word, -1 for none yet; nil if one comes with several
+	Current                        int32   // the word of the row, or -1
+}
+
+// AddDropped notes that a row is left out as the column has no value.
+func (t *Accumulator) AddDropped(line int) {
+	if t.Dropped == 0 {
+		t.DroppedLine = line
+	}
+	t.Dropped++
+}
+
+// AddNumber takes a number of a row.
+func (t *Accumulator) AddNumber(v float64, row int64) {
+	offset := v - float64(row)
+	if t.Present == 0 {
+		t.Min, t.Max, t.offset = v, v, offset
+		t.SecondMin, t.SecondMax = math.Inf(1), math.Inf(-1)
+	}
+	t.Present++
+	d := v - t.Mean
+	t.Mean += d / float64(t.Present)
+	t.M2 += float64(d * (v - t.Mean))
+	t.Uneven = t.Uneven || offset != t.offset
+	t.Fraction = t.Fraction || v != math.Trunc(v)
+	switch {
+	case v < t.Min:
+		t.Min, t.SecondMin, t.MinCount = v, t.Min, 0
+	case v > t.Min:
+		t.SecondMin = min(t.SecondMin, v)
+	}
+	switch {
+	case v > t.Max:
+		t.Max, t.SecondMax, t.MaxCount = v, t.Max, 0
+	case v < t.Max:
+		t.SecondMax = max(t.SecondMax, v)
+	}
+	if v == t.Min {
+		t.MinCount++
+	}
+	if v == t.Max {
+		t.MaxCount++
+	}
+}
+
+// AddCategory takes a word, by its number among those of the column.
+func (t *Accumulator) AddCategory(i int32) {
+	t.Present++
+	t.Counts[i]++
+	t.Current = i
+}

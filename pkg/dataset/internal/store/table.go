@@ -1,0 +1,172 @@
+package store
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Table is all records of a split, readable at random.
+type Table struct {
+	Records int64
+	Columns []Column // in the manifest's order
+	// Watch is called with records of a column when checksums are made, or is nil.
+	Watch func(column int, records []byte)
+}
+
+// Column is one column of all records: record i at stride*i, in memory or in a
+// file.
+type Column struct {
+	Name   string // the file to blame
+	Stride int64
+	Mem    []byte
+	File   *os.File
+	Offset int64
+	remove string // the file to remove when the table is closed, or ""
+	Cached string // the file that later runs use again, or ""
+
+	// A column of variable length is an index into values, which holds the bytes of all records.
+	values  *Column
+	Size    int64 // bytes of values
+	Longest int   // bytes of the longest record, if the table was filled
+}
+
+// Record returns the bytes of record i, as view does.
+func (p *Column) Record(scratch []byte, i int64) ([]byte, error) {
+	b, err := p.View(scratch, i, 1)
+	if err != nil || p.values == nil {
+		return b, err
+	}
+	begin, end := p.span(b)
+	if end-begin > int64(len(scratch)) && p.values.File != nil {
+		return nil, &source.Error{File: p.Name, Record: i, HasRecord: true, Msg: "is longer than the manifest allows; restore the file or submit the job again"}
+	}
+	return p.values.View(scratch, begin, end-begin)
+}
+
+// span returns the range of values that entries of an index cover. It is within bounds even if
+// the index is damaged, which the checksum reveals.
+func (p *Column) span(entries []byte) (begin, end int64) {
+	last := min(binary.LittleEndian.Uint64(entries[len(entries)-8:]), uint64(p.Size))
+	return int64(min(binary.LittleEndian.Uint64(entries), last)), int64(last)
+}
+
+// files returns the columns, and the values of those of variable length.
+func (t *Table) files() []Column {
+	all := slices.Clone(t.Columns)
+	for _, p := range t.Columns {
+		if p.values != nil {
+			all = append(all, *p.values)
+		}
+	}
+	return all
+}
+
+// View returns the bytes of n records from first. It reads into scratch, which
+// must have room, unless they are in memory.
+func (p *Column) View(scratch []byte, first, n int64) ([]byte, error) {
+	if p.File == nil {
+		return p.Mem[first*p.Stride : (first+n)*p.Stride], nil
+	}
+	b := scratch[:n*p.Stride]
+	if _, err := p.File.ReadAt(b, p.Offset+first*p.Stride); err != nil {
+		if err == io.EOF {
+			err = errors.New("the file became shorter")
+		}
+		return nil, &source.Error{File: p.Name, Record: first, HasRecord: true, Err: err,
+			Msg: fmt.Sprintf("cannot be read: %v; restore the file or submit the job again", err)}
+	}
+	return b, nil
+}
+
+// Close closes the table's files, and removes those that are not kept.
+func (t *Table) Close() error {
+	var errs []error
+	for _, p := range t.files() {
+		if p.File != nil {
+			errs = append(errs, p.File.Close())
+		}
+		if p.remove != "" {
+			errs = append(errs, os.Remove(p.remove))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Forget removes what later runs would use again, and reports whether anything was.
+func (t *Table) Forget() bool {
+	kept := false
+	for _, p := range t.files() {
+		kept = kept || p.Cached != "" && os.Remove(p.Cached) == nil
+	}
+	return kept
+}
+
+// checksumRun is the number of bytes of a shard that are read at a time.
+const checksumRun = 1 << 18
+
+// Checksum returns the hex SHA-256 of a shard's records, and the scratch space it used. It covers
+// each column in turn; of one with variable length first the index, then the values.
+func (t *Table) Checksum(s shard.Shard, scratch []byte) (string, []byte, error) {
+	h := sha256.New()
+	hash := func(p *Column, first, end int64, seen func([]byte)) error {
+		run := max(checksumRun/p.Stride, 1)
+		if need := run * p.Stride; p.File != nil && int64(len(scratch)) < need {
+			scratch = make([]byte, need)
+		}
+		for ; first < end; first += run {
+			b, err := p.View(scratch, first, min(run, end-first))
+			if err != nil {
+				return err
+			}
+			h.Write(b)
+			seen(b)
+		}
+		return nil
+	}
+	for i := range t.Columns {
+		p := &t.Columns[i]
+		begin, end := p.Size, int64(0)
+		err := hash(p, s.First, s.First+s.Records, func(b []byte) {
+			if p.values != nil {
+				from, to := p.span(b)
+				begin, end = min(begin, from), max(end, to)
+			} else if t.Watch != nil {
+				t.Watch(i, b)
+			}
+		})
+		if err == nil && p.values != nil {
+			err = hash(p.values, begin, end, func([]byte) {})
+		}
+		if err != nil {
+			return "", scratch, err
+		}
+	}
+	return hex.EncodeToString(h.Sum(nil)), scratch, nil
+}
+
+// Scan calls f with runs of whole records, in order; first is the number of the
+// first of them. The bytes are valid until f returns.
+func (p *Column) Scan(records int64, f func(first int64, b []byte)) error {
+	run := max(checksumRun/p.Stride, 1)
+	var scratch []byte
+	if p.File != nil {
+		scratch = make([]byte, run*p.Stride)
+	}
+	for first := int64(0); first < records; first += run {
+		b, err := p.View(scratch, first, min(run, records-first))
+		if err != nil {
+			return err
+		}
+		f(first, b)
+	}
+	return nil
+}

@@ -1,0 +1,156 @@
+package tabular
+
+import (
+	"errors"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// layout detects the dialect of a table from its head, preferring f, and returns it with the
+// number of rows above the header. A file other than the training file may have a header or
+// quotes even if the job says that the training file has none.
+func (r *Rows) layout(f textfile.Format, head []byte, wanted []shard.Column) (textfile.Format, int) {
+	var candidates []textfile.Format
+	for _, separator := range []rune{f.Separator, ',', ';', '\t', '|'} {
+		candidates = append(candidates, textfile.Format{Separator: separator, Quotes: f.Quotes})
+	}
+	if !r.Options.Header && (r.fitted || r.skips) {
+		return r.headerless(candidates, head, wanted), 0
+	}
+	all := slices.Clone(candidates)
+	if !f.Quotes && !r.fitted {
+		for _, c := range candidates {
+			all = append(all, textfile.Format{Separator: c.Separator, Quotes: true})
+		}
+	}
+	for _, try := range all {
+		above, names := findHeader(headRows(head, try), wanted)
+		if names == nil || !r.Options.Header && above > 0 {
+			continue
+		}
+		named := *r.Options
+		named.Header = true
+		r.Options = &named
+		if try.Separator == ',' && len(names) == 1 && !r.fitted && r.Options.Numeric(wanted[0].Name) && decimalCommaLine.Match(head) {
+			try.Separator = '\t' // a single column has no separator, so its commas are part of the numbers
+		}
+		return try, above
+	}
+	if !r.Options.Header {
+		return r.headerless(candidates, head, wanted), 0
+	}
+	return f, 0
+}
+
+// decimalCommaLine matches a line that is one number with a comma.
+var decimalCommaLine = regexp.MustCompile(`(?m)^[-+]?[\d.]+,\d+\r?$`)
+
+// findHeader returns the header, or nil, and the number of rows above it. The header is the
+// first row that has all wanted columns and is longer than those above it, or as long if several
+// are wanted.
+func findHeader(rows *textfile.Rows, wanted []shard.Column) (above int, names []string) {
+	longest := 0
+	for above := range maxTitleRows {
+		fields, err := rows.Next()
+		if err != nil {
+			break
+		}
+		n := filled(fields)
+		missing := func(want shard.Column) bool { return findColumn(fields, want.Name) < 0 }
+		if (n > longest || n == longest && len(wanted) > 1) && !slices.ContainsFunc(wanted, missing) {
+			return above, fields
+		}
+		longest = max(longest, n)
+	}
+	return 0, nil
+}
+
+// filled counts the fields that are not blank.
+func filled(fields []string) (n int) {
+	for _, f := range fields {
+		if strings.TrimSpace(f) != "" {
+			n++
+		}
+	}
+	return n
+}
+
+// headerless returns the dialect under which the fewest rows contradict the types of the
+// columns. New records may lack the target, so for them more columns win a tie.
+func (r *Rows) headerless(candidates []textfile.Format, head []byte, wanted []shard.Column) textfile.Format {
+	best, minBad, maxColumns := candidates[0], maxTitleRows+1, 0
+	for _, try := range candidates {
+		first, err := headRows(head, try).Next()
+		if err != nil || !r.enough(len(first), wanted) {
+			continue
+		}
+		names := r.Options.namesOf(len(first), r.Options.givenNames(len(first)))
+		bad := r.badRows(headRows(head, try), names)
+		if bad < minBad || bad == minBad && r.Options.Unlabeled && len(names) > maxColumns {
+			best, minBad, maxColumns = try, bad, len(names)
+		}
+	}
+	return best
+}
+
+// badRows counts, among the first rows, those that cannot be records with these columns.
+func (r *Rows) badRows(rows *textfile.Rows, names []string) (bad int) {
+	for range maxTitleRows {
+		fields, err := rows.Next()
+		if err == io.EOF {
+			break
+		}
+		if err != nil {
+			return bad + 1
+		}
+		fits := len(fields) == len(names)
+		for i := 0; fits && i < len(names); i++ {
+			fits = r.Options.plausible(names[i], strings.TrimSpace(fields[i]))
+		}
+		if !fits && filled(fields) > 0 {
+			bad++
+		}
+	}
+	return bad
+}
+
+// plausible reports whether a field can be a value of a column.
+func (o *Options) plausible(name, field string) bool {
+	if MissingNumber(field) || slices.Contains(o.MissingWords, field) {
+		return true
+	}
+	if o.Numeric(name) {
+		_, err := new(textfile.Numbers).Read(field)
+		return !errors.Is(err, textfile.ErrNotNumber)
+	}
+	for _, c := range o.Trained {
+		if c.Name == name && len(c.Categories) > 0 {
+			return slices.Contains(c.Categories, field) || slices.Contains(c.Categories, encoder.Canonical(field))
+		}
+	}
+	return true
+}
+
+// enough reports whether that many columns without names can be those of the table.
+func (r *Rows) enough(columns int, wanted []shard.Column) bool {
+	if len(r.Options.Names) > 0 {
+		return columns == len(r.Options.givenNames(columns))
+	}
+	names := r.Options.namesOf(columns, nil)
+	return (columns > 1 || r.Options.Series) && !slices.ContainsFunc(wanted, func(want shard.Column) bool { return !slices.Contains(names, want.Name) })
+}
+
+// givenNames returns the job's names for a headerless table with that many columns. New
+// records may lack the target.
+func (o *Options) givenNames(columns int) []string {
+	if o.Unlabeled && len(o.Names) == columns+len(o.Targets) {
+		return slices.DeleteFunc(slices.Clone(o.Names), o.isTarget)
+	}
+	return o.Names
+}

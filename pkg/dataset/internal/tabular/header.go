@@ -1,0 +1,139 @@
+package tabular
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// maxTitleRows is the largest number of rows, such as a title, above the names of the columns.
+const maxTitleRows = 20
+
+// begin finds the names of the columns, and the separator if it is not the expected one.
+func (r *Rows) begin(wanted []shard.Column) error {
+	head, err := r.Text.Peek(r.Text.Size())
+	r.whole = err == io.EOF
+	if textfile.IsJSON(head) || len(head) > 0 && namedJSON(r.Source.Name) { // if it is not valid, the error says why
+		return r.beginJSON(wanted)
+	}
+	if end := bytes.LastIndexByte(head, '\n'); end >= 0 && !r.whole {
+		head = head[:end+1]
+	}
+	f := textfile.Format{Separator: r.Options.Separator, Quotes: r.Options.Quotes}
+	f, r.Above = r.layout(f, head, wanted)
+	early := headRows(head, f)
+	r.Reader = textfile.NewRows(r.Text.Reader, f)
+	for range r.Above {
+		_, _ = early.Next() // as the next line
+		if _, err := r.Reader.Next(); err != nil {
+			return r.Source.Unreadable(err)
+		}
+	}
+	if err := r.header(); err != nil {
+		return err
+	}
+	r.Columns = make([]Column, len(r.Names))
+	for _, want := range wanted {
+		if at := findColumn(r.Names, want.Name); at >= 0 {
+			r.Names[at] = want.Name
+			r.Columns[at].expect(want, r.fitted)
+		}
+	}
+	for at, name := range r.Names {
+		r.Columns[at].isNumber = r.Options.Numeric(name)
+	}
+	r.target = slices.Index(r.Names, r.Options.ClassTarget)
+	return r.survey(early, r.whole)
+}
+
+// headRows returns the rows of the beginning of a table.
+func headRows(head []byte, f textfile.Format) *textfile.Rows {
+	return textfile.NewRows(bufio.NewReaderSize(bytes.NewReader(head), len(head)+1), f)
+}
+
+// namesOf names the columns of a table without a header.
+func (o *Options) namesOf(columns int, given []string) []string {
+	names := make([]string, columns)
+	for i := range names {
+		names[i] = fmt.Sprintf("c%d", i+1)
+	}
+	copy(names, given)
+	return names
+}
+
+// findColumn returns the place of a name among the names of a file, or -1. Only one may
+// differ from it by the case of letters, and by how accents are stored.
+func findColumn(names []string, want string) int {
+	found := -1
+	for i, name := range names {
+		name = strings.TrimSpace(name)
+		if name == want {
+			return i
+		}
+		if strings.EqualFold(norm.NFC.String(name), norm.NFC.String(want)) {
+			if found >= 0 {
+				return -1
+			}
+			found = i
+		}
+	}
+	return found
+}
+
+// header reads or makes up the names of the columns.
+func (r *Rows) header() error {
+	if err := r.read(); err == io.EOF {
+		return r.Source.Errorf("is empty; expected a line of column names, then a line for each record")
+	} else if err != nil {
+		return err
+	}
+	numbers := 0
+	for _, f := range r.Fields {
+		name := strings.TrimSpace(strings.Clone(f))
+		if !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
+			return r.Source.LineErrorf(r.Line, "is not text in UTF-8; give a CSV file, or set encoding")
+		}
+		if _, err := strconv.ParseFloat(name, 64); err == nil {
+			numbers++
+		}
+		r.Names = append(r.Names, name)
+	}
+	if !r.Options.Header {
+		r.held = true
+		return r.nameColumns()
+	}
+	if numbers == len(r.Names) {
+		return r.Source.LineErrorf(r.Line, "holds numbers where the column names should be; set header: false and names")
+	}
+	seen := map[string]bool{"": false}
+	for _, name := range r.Names {
+		if seen[name] {
+			return r.Source.LineErrorf(r.Line, "column %q is there twice; rename one", name)
+		}
+		seen[name] = name != ""
+	}
+	return nil
+}
+
+// nameColumns gives the columns of a table without a header their names.
+func (r *Rows) nameColumns() error {
+	names := r.Options.givenNames(len(r.Names))
+	if given := len(names); given > 0 && given != len(r.Names) {
+		return &source.Error{Path: "data.names", Msg: fmt.Sprintf("gives %s, but %s has %s",
+			wording.Plural(given, "name"), r.Source.Name, wording.Plural(len(r.Names), "column"))}
+	}
+	r.Names = r.Options.namesOf(len(r.Names), names)
+	return nil
+}

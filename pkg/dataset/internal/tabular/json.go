@@ -1,0 +1,66 @@
+package tabular
+
+import (
+	"errors"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// namedJSON reports whether the name of a file is that of a JSON document.
+func namedJSON(name string) bool {
+	switch path.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz")) {
+	case ".json", ".jsonl", ".ndjson":
+		return true
+	}
+	return false
+}
+
+// beginJSON reads a JSON document as a table. Objects name the columns; lists are rows as a
+// text file has them.
+func (r *Rows) beginJSON(wanted []shard.Column) error {
+	rows, err := textfile.NewJSONRows(r.Text.Reader, strings.TrimPrefix(r.Source.Field, "data."))
+	var known *source.Error
+	switch {
+	case errors.As(err, &known):
+		return err
+	case err != nil:
+		return r.Source.Errorf("%v", err)
+	}
+	if len(r.Options.MissingWords) > 0 {
+		rows.Null = r.Options.MissingWords[0]
+	}
+	r.Reader, r.whole = rows, true
+	if !rows.Lines() {
+		r.Source.Record = &r.Number
+	}
+	if r.Names = rows.Names(); r.Names == nil {
+		if err := r.header(); err != nil {
+			return err
+		}
+	}
+	for _, want := range wanted {
+		if at := findColumn(r.Names, want.Name); at >= 0 {
+			r.Names[at] = want.Name
+		}
+	}
+	r.target = slices.Index(r.Names, r.Options.ClassTarget)
+	for _, name := range r.Names {
+		r.Columns = append(r.Columns, Column{Numbers: textfile.Numbers{Fixed: true}, isNumber: r.Options.Numeric(name)})
+	}
+	return nil
+}
+
+// InMemory returns rows without a file, whose caller sets the fields of these columns.
+func InMemory(o *Options, columns []shard.Column) *Rows {
+	r := &Rows{Options: o, Source: &source.File{}, whole: true}
+	for _, c := range columns {
+		r.Names = append(r.Names, c.Name)
+		r.Columns = append(r.Columns, Column{Numbers: textfile.Numbers{Fixed: true}, isNumber: o.Numeric(c.Name)})
+	}
+	return r
+}

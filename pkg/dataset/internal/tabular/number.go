@@ -1,0 +1,183 @@
+package tabular
+
+import (
+	"errors"
+	"io"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Column reads the numbers of a column, if it is one of numbers.
+type Column struct {
+	textfile.Numbers
+	isNumber bool
+	some     bool   // the beginning of the file has a number there
+	expected string // Decimal of the training set, or ""
+}
+
+// expect says what the training set has in a column, and whether that is this file.
+func (c *Column) expect(trained shard.Column, same bool) {
+	old := trained.Decimal == "" // fitted by a version that knew decimal points only
+	switch {
+	case same && old:
+		c.Comma, c.Fixed = false, true
+	case !same:
+		c.expected = trained.Decimal
+		if old {
+			c.expected = "."
+		}
+		c.Expect(trained.Unit)
+	}
+}
+
+// survey looks at the numbers of rows, to tell what those mean that could have two
+// meanings. If that is not the whole table, only columns where it is certain are settled.
+func (r *Rows) survey(rows *textfile.Rows, whole bool) error {
+	seen := make([]textfile.Numbers, len(r.Columns))
+	for first := r.Options.Header; ; first = false {
+		fields, err := rows.Next()
+		var bad *textfile.RowError
+		if err == io.EOF || errors.As(err, &bad) { // next reports it
+			break
+		}
+		if err != nil {
+			return r.Source.Unreadable(err)
+		}
+		for i := range min(len(fields), len(seen)) {
+			if r.Columns[i].isNumber && !first {
+				seen[i].See(strings.TrimSpace(fields[i]))
+			}
+		}
+	}
+	for i := range r.Columns {
+		c := &r.Columns[i]
+		c.some = c.some || seen[i].Any()
+		if n := seen[i]; !c.Fixed && (whole || n.Certain()) {
+			r.settle(&n, seen, c.expected)
+			c.Comma, c.Fixed, c.Assumed = n.Comma, n.Fixed, n.Assumed
+		}
+	}
+	return nil
+}
+
+// settle decides what the ambiguous numbers of a column mean. New records are read by their own
+// notation alone; the job's test and validation files fall back on that of the training file.
+func (r *Rows) settle(n *textfile.Numbers, table []textfile.Numbers, expected string) {
+	if !r.fitted {
+		decimal, confirms := r.Options.Decimal, expected
+		if r.otherDialect() {
+			decimal, confirms = "", r.Options.Decimal
+		}
+		if n.SettleOwn(r.Reader.Format().Separator, decimal, table, confirms); n.Fixed || r.Source.Field == source.NewRecords {
+			return
+		}
+	}
+	n.Settle(r.Options.Decimal, table, expected)
+}
+
+// otherDialect reports whether the job's decimal was given for a file with another separator.
+func (r *Rows) otherDialect() bool {
+	return r.Options.TrainedSeparator != "" && r.Options.TrainedSeparator != string(r.Reader.Format().Separator)
+}
+
+// ambiguous returns the error for a number with two meanings. Among new records it is that of
+// one line, so that the others can be read.
+func (r *Rows) ambiguous(name, field string) *source.Error {
+	point, comma := textfile.Meanings(field)
+	e := r.Source.Errorf(`column %q: %q may be %v or %v; `, name, field, point, comma)
+	switch {
+	case r.Source.Field != source.NewRecords:
+		return e.Append(`set decimal: "." for %v, decimal: "," for %v`, point, comma)
+	case r.otherDialect():
+		e = e.Append("write it with a fourth decimal, or without a thousands separator")
+	default:
+		e = e.Append(`give --set 'data.decimal="."' for %v, --set 'data.decimal=","' for %v`, point, comma)
+	}
+	e.Line = r.Line
+	return e
+}
+
+// surveyAll looks at the numbers of the whole table.
+func (r *Rows) surveyAll() error {
+	text, err := r.open()
+	if err != nil {
+		return err
+	}
+	rows := textfile.NewRows(text.Reader, r.Reader.Format())
+	for range r.Above {
+		if _, err := rows.Next(); err != nil {
+			return r.Source.Unreadable(err)
+		}
+	}
+	r.whole = true
+	return r.survey(rows, true)
+}
+
+// Parse reads a number of the row.
+func (r *Rows) Parse(at int, field string) (float64, error) {
+	c := &r.Columns[at]
+	v, err := c.Read(field)
+	if errors.Is(err, textfile.ErrDoubt) && !r.whole {
+		if err := r.surveyAll(); err != nil {
+			return 0, err
+		}
+		v, err = c.Read(field)
+	}
+	name := r.Names[at]
+	switch {
+	case err == nil && math.Abs(v) <= math.MaxFloat32:
+		return v, nil
+	case errors.Is(err, textfile.ErrDoubt):
+		return 0, r.ambiguous(name, field)
+	case r.Options.isTarget(name):
+		return 0, r.Source.LineErrorf(r.Line, "target %q: %q %s", name, wording.Clip(field), r.explain(at, field, err))
+	}
+	return 0, r.Source.LineErrorf(r.Line, "column %q: %q %s", name, wording.Clip(field), r.explain(at, field, err))
+}
+
+// What a field can be instead of a number.
+var (
+	someDigit = regexp.MustCompile(`\d`)
+	someDate  = regexp.MustCompile(`^\d{1,4}[-/.]\d{1,2}[-/.]\d{1,4}|^\d{1,2}:\d\d|^\d{1,2}\.? ?\p{L}{3,9}\.? \d{4}`)
+	withUnit  = regexp.MustCompile(`^[-+]?\d[\d.,' ]*(\p{L}\D*)$`)
+)
+
+// explain says why a field is no number that can be used, and what to do.
+func (r *Rows) explain(at int, field string, err error) string {
+	name := r.Names[at]
+	separator := strings.IndexAny(field, ";\t|")
+	switch {
+	case errors.Is(err, textfile.ErrRange):
+		return "is too large; correct it, or add it to missing_words"
+	case err == nil:
+		return "is not a finite number; correct it, or add it to missing_words"
+	case !errors.Is(err, textfile.ErrNotNumber):
+		return err.Error() + "; write all in one way"
+	case r.NoRecord() != "":
+		return "is not a number; remove the line if it " + r.NoRecord()
+	case r.Options.Unlabeled:
+		return "is not a number; correct it"
+	case someDate.MatchString(field) && r.Options.Series && !r.Options.isTarget(name):
+		return "is a date; set time: " + name
+	case someDate.MatchString(field) && !r.Options.isTarget(name):
+		return "is a date; set columns." + name + ": ignore"
+	case separator >= 0:
+		return "is not a number; set separator: " + strconv.Quote(field[separator:separator+1]) + " if that is between the fields"
+	case MissingNumber(field):
+		return "is not a number; if it means that there is none add it to missing_words"
+	case withUnit.MatchString(field):
+		return "is a number with " + strconv.Quote(withUnit.FindStringSubmatch(field)[1]) + " behind it; write the number alone"
+	case r.Columns[at].Any() || someDigit.MatchString(field):
+		return "is not a number; correct it, or add it to missing_words"
+	case r.Options.isTarget(name):
+		return "is not a number; if it names classes set columns." + name + ": category"
+	}
+	return "is not a number; if it is a word set columns." + name + ": category (or ignore)"
+}

@@ -1,0 +1,46 @@
+// Package tabular reads the rows of CSV and JSON tables as named values. It detects the dialect,
+// the header and the notation of numbers, recognizes missing values, and selects the rows of a
+// split. It knows nothing of how values are encoded.
+package tabular
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Options say how a table is read. Where they have the name of a field of dataset.CSV, they
+// have its meaning.
+type Options struct {
+	Header, Quotes    bool
+	Names             []string
+	Separator         rune
+	Encoding, Decimal string
+	Missing           string
+	MissingWords      []string
+
+	// Numeric reports whether a column holds numbers.
+	Numeric func(column string) bool
+	// Targets names the target columns, and ClassTarget the one that stratifies splits.
+	Targets     []string
+	ClassTarget string
+	// Trained and TrainedSeparator describe the training table; they are empty while it is fitted.
+	Trained          []shard.Column
+	TrainedSeparator string
+
+	UsualMissing bool // numeric columns accept more markers than MissingWords
+	Unlabeled    bool // the targets need not be there
+	Series       bool // rows are the points of a time series
+	Timed        bool // they have times, so an empty row is not a gap
+}
+
+func (o *Options) isTarget(name string) bool { return slices.Contains(o.Targets, name) }
+
+// File names the rows of a file that belong to a split.
+type File struct {
+	Field, Name string // the field of the job, and the file as it names it
+	Part        partition.Part
+	Training    bool // it is the training file
+	Skips       bool // the job skips its first rows
+}

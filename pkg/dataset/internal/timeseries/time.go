@@ -1,0 +1,144 @@
+package timeseries
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Settle decides what the times mean. fitted is what the training set has, or nil.
+func (t *Order) Settle(o Options, src *source.File, fitted *shard.Time) error {
+	expected := ""
+	if fitted != nil {
+		expected = fitted.Order
+	}
+	if t.Times.Settle(o.Dates, expected) == nil {
+		return nil
+	}
+	return &source.Error{Path: "data.dates", File: src.Name, Msg: fmt.Sprintf(
+		`dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s`, textfile.DayFirst, textfile.MonthFirst)}
+}
+
+// Sort puts each series into the order of time, and finds the gaps. fitted is what the
+// training set has, or nil.
+func (t *Order) Sort(o Options, fitted *shard.Time) {
+	for i := range t.Points {
+		p := &t.Points[i]
+		p.At = t.Times.Value(p.Parsed)
+		if i > 0 && p.Series == t.Points[i-1].Series && p.At < t.Points[i-1].At && t.Back == 0 {
+			t.Back = p.Line
+		}
+	}
+	slices.SortStableFunc(t.Points, func(a, b Point) int {
+		return cmp.Or(cmp.Compare(a.Series, b.Series), cmp.Compare(a.At, b.At))
+	})
+	if t.Fit = fitted; fitted == nil {
+		t.Fit = &shard.Time{Order: t.Times.Order()}
+		if !o.Irregular {
+			t.measure()
+		}
+	}
+	t.findGaps()
+}
+
+// between calls f with the neighbours of each series.
+func (t *Order) between(f func(a, b *Point)) {
+	for i := 1; i < len(t.Points); i++ {
+		if a, b := &t.Points[i-1], &t.Points[i]; a.Series == b.Series {
+			f(a, b)
+		}
+	}
+}
+
+// day is that of a daily series, in seconds.
+const day = 86400
+
+// measure finds the usual time between neighbours. Months differ in length, and clocks are
+// not exact, so it is the mean of all that are near the median.
+func (t *Order) measure() {
+	var all []float64
+	t.between(func(a, b *Point) {
+		if b.At > a.At {
+			all = append(all, b.At-a.At)
+		}
+	})
+	if len(all) == 0 {
+		return
+	}
+	slices.Sort(all)
+	median := all[len(all)/2]
+	sum, n := 0.0, 0
+	for _, d := range all {
+		if math.Abs(d-median) <= median/4 {
+			sum += d
+			n++
+		}
+	}
+	t.Fit.Step = sum / float64(n)
+	t.Fit.Workdays = t.Times.Dates() && t.Fit.Step == day &&
+		!slices.ContainsFunc(t.Points, func(p Point) bool { return weekday(p.At) > 4 })
+}
+
+// weekday returns 0 for a Monday.
+func weekday(at float64) int { return int(math.Mod(math.Mod(math.Floor(at/day)+3, 7)+7, 7)) }
+
+// steps returns how many points in time b is after a.
+func (t *Order) steps(a, b float64) int32 {
+	apart := b - a
+	if t.Fit.Workdays {
+		weeks := math.Floor(apart / (7 * day))
+		apart -= float64(weeks * 2 * day)
+		if weekday(b) < weekday(a) {
+			apart -= 2 * day
+		}
+	}
+	return int32(min(max(math.Round(apart/t.Fit.Step), 1), math.MaxInt32))
+}
+
+// findGaps counts the points in time from each row to the next.
+func (t *Order) findGaps() {
+	t.between(func(a, b *Point) {
+		if a.At == b.At && t.Fit.Step > 0 && t.Same == nil {
+			t.Same = []int{min(a.Line, b.Line), max(a.Line, b.Line)}
+		}
+		if t.Fit.Step == 0 {
+			return
+		}
+		if b.Steps = t.steps(a.At, b.At); b.Steps > 1 {
+			if t.Gaps++; t.Gap == nil {
+				t.Gap = b
+			}
+		}
+	})
+}
+
+// Check refuses rows of one time, and gaps if missing values are an error.
+func (t *Order) Check(rows *tabular.Rows) error {
+	switch {
+	case t.Same != nil:
+		return rows.Source.LineErrorf(t.Same[1], "has the same time as line %d; remove one, or name the columns that tell series apart in by", t.Same[0])
+	case t.Gaps > 0 && rows.Options.Missing == "error" && !rows.Options.Unlabeled:
+		return rows.Source.LineErrorf(t.Gap.Line, "%s missing before %s, and there are %s in all; set missing: drop, last, mean or zero, or regular: false if rows are not evenly spaced",
+			wording.Are(int(t.Gap.Steps-1), "point in time", "points in time"), t.Times.Write(t.Gap.At), wording.Plural(t.Gaps, "gap"))
+	}
+	return nil
+}
+
+// IsCounter reports whether the times are numbers that go up evenly, but for a few rows.
+func (t *Order) IsCounter() bool {
+	even := 0
+	for i := 2; i < len(t.Points); i++ {
+		a, b, c := t.Times.Value(t.Points[i-2].Parsed), t.Times.Value(t.Points[i-1].Parsed), t.Times.Value(t.Points[i].Parsed)
+		if b > a && c-b == b-a {
+			even++
+		}
+	}
+	return 10*even >= 9*len(t.Points)
+}

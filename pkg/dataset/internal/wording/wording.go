@@ -1,0 +1,51 @@
+// Package wording formats counts, shapes and lists for the errors and warnings of pkg/dataset, so
+// that its readers, encoders and summaries word them alike. All functions are pure, and their
+// results are short enough for one line.
+package wording
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Plural is "1 record", "2 records".
+func Plural(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// Shape is "(1, 28, 28)".
+func Shape(dims []int) string {
+	s := make([]string, len(dims))
+	for i, d := range dims {
+		s[i] = fmt.Sprint(d)
+	}
+	return "(" + strings.Join(s, ", ") + ")"
+}
+
+// ClipList lists names for a message, the first ones if they are many.
+func ClipList(names []string) string {
+	const most = 30
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+// Clip shortens a field for a message.
+func Clip(s string) string {
+	if len(s) > 40 {
+		return s[:37] + "..."
+	}
+	return s
+}
+
+// Are is "1 row is", "2 rows are".
+func Are(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one + " is"
+	}
+	return fmt.Sprintf("%d %s are", n, many)
+}

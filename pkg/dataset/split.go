@@ -1,0 +1,102 @@
+package dataset
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// split is one set of records: where they are and which of them count.
+type split struct {
+	path  string // the field of the job, for errors: "data.train"
+	files Files
+	part  partition.Part
+	// unlabelled records are to be predicted: of their columns only the inputs are
+	// read, and targets need not be there.
+	unlabelled bool
+	// keep names columns whose fields come along with each record.
+	keep []string
+	// fitted says that the fit is of the same file.
+	fitted bool
+	// seen gets a description of what is read, or is nil.
+	seen *Part
+}
+
+// validation returns the validation split of a spec; ok is false if it has none.
+func (s *Spec) validation() (v split, ok bool) {
+	f := s.Validation
+	if f.IsZero() {
+		return v, false
+	}
+	if f.Fraction == 0 {
+		return split{path: "data.validation", files: f, part: partition.Part{Skip: f.Skip, Take: f.Take}, fitted: f.Path == s.Train.Path}, true
+	}
+	v, _, _ = s.splits()
+	v.part.Validation.Only = true
+	return v, true
+}
+
+// splits returns the training and the test split of a spec; ok is false without a
+// test split.
+func (s *Spec) splits() (train, test split, ok bool) {
+	train = split{path: "data.train", files: s.Train, part: partition.Part{Skip: s.Train.Skip, Take: s.Train.Take}, fitted: true}
+	train.part.Group = cmp.Or(s.Test.Group, s.Validation.Group)
+	train.part.Validation = partition.Validation{Fraction: s.Validation.Fraction, Seed: s.Validation.Seed}
+	if s.Test.IsZero() {
+		return train, test, false
+	}
+	if s.Test.Fraction == 0 {
+		test = split{path: "data.test", files: s.Test, part: partition.Part{Skip: s.Test.Skip, Take: s.Test.Take}, fitted: s.Test.Path == s.Train.Path}
+		return train, test, true
+	}
+	train.part.Fraction, train.part.Seed, train.part.Stratify = s.Test.Fraction, s.Test.Seed, s.Test.Stratify
+	test = train
+	test.part.Test, test.part.Validation = true, partition.Validation{}
+	return train, test, true
+}
+
+// splitOf returns the split that a manifest is of.
+func (s *Spec) splitOf(m *shard.Manifest) (split, error) {
+	train, test, hasTest := s.splits()
+	switch {
+	case m.Split == shard.Validation:
+		v, ok := s.validation()
+		if !ok {
+			return v, errors.New("dataset: the manifest is of a validation set, but the job names none")
+		}
+		return v, nil
+	case m.Split != shard.Test:
+		return train, nil
+	case !hasTest:
+		return test, errors.New("dataset: the manifest is of a test set, but the job names none")
+	}
+	return test, nil
+}
+
+func (s split) folder() source.Folder {
+	return source.Folder{Field: s.path, Name: s.files.Path, Under: s.files.Under}
+}
+
+// env says where a format finds files and keeps tables.
+type env struct {
+	source.Dir
+	store.Store
+}
+
+func newEnv(root string, scope *pathscope.Scope) *env {
+	return &env{Dir: source.Dir{Root: root, Scope: scope}, Store: store.Store{Limit: store.MemoryLimit}}
+}
+
+// table is all records of a split, with what was noted while they were read.
+type table struct {
+	*store.Table
+	names    []string           // of the files of new records that have one each, or nil
+	first    int64              // the number of the first record in its file
+	naive    map[string]float64 // as shard.Manifest.Naive
+	warnings []Warning          // of the records, bounded by a WarningLog
+}
