@@ -298,10 +298,10 @@ def main() -> None:
         "llama3": (LLAMA3_TEMPLATE, "<|eot_id|>"),
         "llama2": (LLAMA2_TEMPLATE, "</s>"),
     }
-    case: dict[str, Any]
     for name, spec in tiny().items():
         write(f"tiny/{name}.json.gz", spec)
-        case = golden["tiny"][name] = {}
+        case: dict[str, Any] = {}
+        golden["tiny"][name] = case
         case["digests"] = expect(Tokenizer.from_str(json.dumps(spec)))
         if name in templates:
             template, eos = templates[name]
@@ -311,7 +311,8 @@ def main() -> None:
             case["chats"] = chats(PreTrainedTokenizerFast(tokenizer_object=t, **config))
     for repo in PUBLISHED:
         path = Path(hf_hub_download(repo, "tokenizer.json"))
-        case = golden["published"][f"hf://{repo}@{path.parent.name}"] = {}
+        case = {}
+        golden["published"][f"hf://{repo}@{path.parent.name}"] = case
         case["digests"] = expect(Tokenizer.from_file(str(path)))
         if "Instruct" in repo:
             case["chats"] = chats(AutoTokenizer.from_pretrained(repo))
