@@ -55,7 +55,7 @@ func (e *Executor) Predict(b *Batch, rows int) ([]float32, error) {
 	e.part.whole(rows)
 	e.part.cutInputs(e.plan, b, 0, rows)
 	e.bind(&e.part.Batch)
-	return e.infer(0), nil
+	return e.infer(0, nil), nil
 }
 
 // Output returns output i of Plan.Outputs for the records of the last Predict.
@@ -68,10 +68,11 @@ func (e *Executor) Output(i int) Column {
 	return c
 }
 
-// infer runs the model from a node on, without randomness, and returns its first output.
-func (e *Executor) infer(from int) []float32 {
+// infer runs the model from a node on, without randomness, and returns its first output. The
+// cache may be nil.
+func (e *Executor) infer(from int, cache *KVCache) []float32 {
 	model := &e.step.nets[0]
-	model.pass = Pass{e: e, net: model, batch: &e.part.Batch, params: e.params}
+	model.pass = Pass{e: e, net: model, batch: &e.part.Batch, params: e.params, cache: cache}
 	clear(model.layerLoss)
 	model.apply(from, true, allLayers)
 	return e.activation(e.plan.nets[0].output, &e.part.Batch)

@@ -8,13 +8,13 @@ type workspace struct {
 	arena             *tensor.Arena
 	maxRows, maxLanes int
 
-	acts     [][]float32 // per root value
-	units    []nodeMemory
-	scratch  []float32
-	packed   tensor.Packed
-	laneRows []int
-	words    []int32 // what layers write to Pass.Words outside of training
-	loss     lossMemory
+	acts          [][]float32 // per root value
+	units         []nodeMemory
+	scratch, work []float32
+	packed        tensor.Packed
+	laneRows      []int
+	words         []int32 // what layers write to Pass.Words outside of training
+	loss          lossMemory
 }
 
 // nodeMemory holds the buffers of one node.
@@ -44,6 +44,7 @@ func (m *workspace) allocate(p *Plan, rows, lanes int) {
 		scratch, words = max(scratch, n.each*n.Scratch), max(words, n.Words)
 	}
 	m.scratch, m.words, m.laneRows = m.arena.Float32(rows*scratch), make([]int32, words), make([]int, lanes+1)
+	m.work = m.arena.Float32(p.workSize())
 	logits, lossRows, work := p.lossSizes()
 	m.loss = lossMemory{scratch: m.arena.Float32(rows * logits), work: make([]float64, work),
 		loss: m.arena.Float32(rows * lossRows), weight: m.arena.Float32(rows * lossRows), counts: m.arena.Float32(rows * lossRows)}
@@ -60,6 +61,14 @@ func (m *workspace) newUnit(n planNode) (u nodeMemory) {
 		u.keepLanes = append(u.keepLanes, m.arena.Float32(m.maxLanes*size))
 	}
 	return u
+}
+
+// workSize returns the largest Fitted.Work.
+func (p *Plan) workSize() (n int) {
+	for _, node := range p.nodes {
+		n = max(n, node.Work)
+	}
+	return n
 }
 
 // lossSizes returns the most that any loss needs: logits and rows per record, and LossPass.Work.

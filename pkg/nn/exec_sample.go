@@ -86,7 +86,7 @@ func (e *Executor) Decode(z []float32, rows int) ([]float32, error) {
 	} else {
 		copy(e.activation(v, &e.part.Batch), z)
 	}
-	return e.infer(e.plan.values[v].node + 1), nil
+	return e.infer(e.plan.values[v].node+1, nil), nil
 }
 
 // Reconstruct applies the model of an autoencoder to a batch of records as an evaluation

@@ -69,6 +69,8 @@ type Fitted struct {
 	Sequence SequenceMode
 	// Padding is that of the output. If the layer leaves it nil, it follows from the inputs.
 	Padding *Padding
+	// Work is the size of Pass.Work, which lasts for one call and does not grow with the batch.
+	Work int
 }
 
 // Param is one tensor that is trained.
@@ -80,6 +82,8 @@ type Param struct {
 	Init Init
 	// Uses is the number of times that a backward pass adds to the gradient; 0 means once.
 	Uses int
+	// Frozen means that the parameter is never trained.
+	Frozen bool
 }
 
 // Buffer is a tensor of a network that has no gradient.

@@ -42,6 +42,7 @@ func activationKinds() []LayerKind {
 		kind("elu", tensor.ActELU, true, "x if x > 0, otherwise alpha times (exp(x) - 1)",
 			number("alpha", 1, "the output tends to -alpha for very negative x").min(0).short()),
 		kind("gelu", tensor.ActGELU, false, "x times the cumulative distribution function of the normal distribution"),
+		geluTanhKind(),
 		kind("silu", tensor.ActSiLU, false, "x times sigmoid(x)"),
 		hardSigmoidKind(),
 		hardSwishKind(),

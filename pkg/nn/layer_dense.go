@@ -19,11 +19,11 @@ func denseKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "dense", Class: classLayer, Shapes: "(…, n) -> (…, units)",
 			Summary: "a fully connected layer over the last axis: each output is a weighted sum of all inputs",
-			Fields: []Field{
+			Fields: append([]Field{
 				Field{Name: "units", Type: TypeInteger, Summary: "number of outputs; in the last layer it follows from the target"}.min(1).max(1 << 24).short(),
 				boolean("bias", true, "adds a trained bias to each output"),
 				initField("uniform_fan_in"),
-			}},
+			}, loraFields()...)},
 		Fit: fitDense,
 	}
 }
@@ -51,7 +51,7 @@ func fitDense(s *Site) Fitted {
 		params = append(params, Param{Name: "bias", Shape: []int{d.out}, Init: biasInit(w)})
 	}
 	out := append(append([]int(nil), in[:last]...), d.out)
-	return Fitted{Layer: d, Out: out, Params: params, MACs: d.each * d.in * d.out}
+	return withLoRA(s, d, Fitted{Layer: d, Out: out, Params: params, MACs: d.each * d.in * d.out})
 }
 
 // inferUnits sets the field units to the size that the target asks of a layer with a number of

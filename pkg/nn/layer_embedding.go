@@ -18,6 +18,7 @@ func embeddingKind() LayerKind {
 			Fields: []Field{
 				integer("dim", 0, "length of the vectors").required().min(1).max(1 << 20).short(),
 				integer("column", -1, "reads one column of the tokens, such as the user of (user, film); -1 reads all").min(-1),
+				integer("tokens", 0, "number of vectors, if that is more than the vocabulary has tokens").min(0).max(1 << 26),
 				Field{Name: "deviation", Type: TypeNumber, Summary: "standard deviation of the initial vectors; the default is 1 for up to 256 tokens, such as characters, " +
 					"and 0.1 for more, such as words, most of which are rare"}.above(0),
 			}},
@@ -31,6 +32,10 @@ func fitEmbedding(s *Site) Fitted {
 		return Fitted{}
 	}
 	in := s.In[0]
+	if n := s.Int("tokens"); n > 0 && n < in.Tokens {
+		s.Fail("tokens", "is %d, but the vocabulary has %d tokens", n, in.Tokens)
+	}
+	in.Tokens = max(in.Tokens, s.Int("tokens"))
 	l := embedding{dim: s.Int("dim"), each: size(in.Shape), column: s.Int("column"), columns: size(in.Shape)}
 	l.size = in.Tokens * l.dim
 	f := Fitted{Out: append(slices.Clone(in.Shape), l.dim)}
@@ -67,4 +72,46 @@ func (l embedding) Forward(p *Pass) {
 
 func (l embedding) Backward(p *Pass) {
 	p.Engine().ScatterAddLanes(p.Grad(0), p.DY(), p.KeepInts(0), l.dim, l.size, p.LaneRows(l.each))
+}
+
+// tokenTypes looks up a vector for the segment that each token belongs to:
+//
+//	x  (B, T, 2) tokens and their types, or (B, T) tokens of type 0      y  (B, T, Dim)
+type tokenTypes struct {
+	embedding
+	types int
+}
+
+func tokenTypesKind() LayerKind {
+	return LayerKind{
+		Entry: Entry{Name: "token_types", Class: classLayer, Shapes: "tokens (t, 2) or (t) -> (t, dim)",
+			Summary: "segment embeddings, as in BERT: a trained vector for the first and for the second text of a pair",
+			Fields: []Field{
+				integer("dim", 0, "length of the vectors").required().min(1).max(1 << 20).short(),
+				integer("types", 2, "number of vectors; higher types get the last").min(1).max(1 << 10),
+			}},
+		Fit: func(s *Site) Fitted {
+			in := s.In[0]
+			l := tokenTypes{embedding{dim: s.Int("dim"), each: 1, columns: 1}, s.Int("types")}
+			out, position := []int{l.dim}, in.Shape
+			if s.positions == 0 && len(position) > 0 {
+				l.each, out, position = position[0], []int{position[0], l.dim}, position[1:]
+			}
+			if l.columns, l.size = size(position), l.types*l.dim; len(s.In) != 1 || in.Tokens == 0 || l.columns > 2 {
+				s.Fail("", "token_types reads the tokens of a text or of a pair of texts; name them with from")
+			}
+			return Fitted{Layer: l, Out: out, KeepInts: []int{l.each},
+				Params: []Param{{Name: "weight", Shape: []int{l.types, l.dim}, Init: Init{Kind: "normal"}}}}
+		},
+	}
+}
+
+func (l tokenTypes) Forward(p *Pass) {
+	types, tokens := p.KeepInts(0), p.Tokens()
+	for i := range types {
+		if types[i] = 0; l.columns == 2 {
+			types[i] = min(tokens[2*i+1], int32(l.types-1))
+		}
+	}
+	p.Engine().Gather(p.Y(), p.Param(0), types, l.dim)
 }

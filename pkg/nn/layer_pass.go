@@ -13,6 +13,7 @@ type Pass struct {
 	net    *Network
 	params *Parameters
 	batch  *Batch
+	cache  *KVCache // may be nil
 	train  bool
 	draws  bool // see Drawing
 	nth    int  // number of earlier passes of the network in this step
@@ -177,6 +178,9 @@ func (p *Pass) Words(l int) []int32 {
 
 // Scratch returns the buffer of Fitted.Scratch, which the layers share.
 func (p *Pass) Scratch() []float32 { return p.e.mem.scratch[:p.rows*p.n.Scratch] }
+
+// Work returns the buffer of Fitted.Work, which the layers share.
+func (p *Pass) Work() []float32 { return p.e.mem.work[:p.n.Work] }
 
 // Packed returns memory for one packed operand, valid during one call.
 func (p *Pass) Packed() *tensor.Packed { return &p.e.mem.packed }

@@ -4,7 +4,7 @@ package nn
 // within a few percent. It allocates nothing itself, so it also answers for networks that no
 // machine can hold. The number is a float64 because it may exceed any integer.
 func (p *Plan) Memory(maxRows, maxLanes int) float64 {
-	values := p.stateValues()
+	values := p.stateValues() + float64(p.workSize())
 	perRow, perLane := p.batchValues()
 	return 4 * (values + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
 }

@@ -207,6 +207,9 @@ func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied [
 		}
 		nd.params = append(nd.params, len(p.params))
 		p.params = append(p.params, planParam{Param: prm, name: prefix + "." + prm.Name, node: number, factor: factor, decay: 1})
+		if prm.Frozen {
+			p.params[len(p.params)-1].factor = 0
+		}
 	}
 	for _, b := range f.Buffers {
 		nd.buffers = append(nd.buffers, len(p.buffers))

@@ -46,8 +46,9 @@ func layerKinds() []LayerKind {
 		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), padKind(), sliceKind(), shuffleKind()},
 		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},
 		positionwise(addKind(), multiplyKind(), dotKind(), concatKind()),
-		trained(batchNormKind(), Positionwise(layerNormKind()), groupNormKind(), Positionwise(scaleKind())),
-		trained(Positionwise(embeddingKind()), positionsKind(), attentionKind()),
+		trained(batchNormKind(), Positionwise(layerNormKind()), Positionwise(rmsNormKind()), groupNormKind(), Positionwise(scaleKind())),
+		trained(Positionwise(embeddingKind()), Positionwise(tokenTypesKind()), positionsKind(), attentionKind()),
+		[]LayerKind{sdpaKind()},
 		trained(recurrentKinds()...),
 		positionwise(activationKinds()...),
 	)

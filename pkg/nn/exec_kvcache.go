@@ -1,0 +1,81 @@
+package nn
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// KVCache holds the keys and values of the tokens that a causal language model has read, so that
+// a further token costs one position of a forward pass. The outputs have the same bits as those
+// of a pass over the whole text.
+type KVCache struct {
+	plan   *Plan
+	length int
+	layers [][]float32 // per node
+}
+
+// incremental is a layer over sequences that can continue one at Pass.past.
+type incremental interface {
+	// cacheSize returns the number of elements that the layer keeps of earlier positions.
+	cacheSize() int
+}
+
+// prefillChunk is the largest number of tokens that Extend computes at once. It bounds the memory
+// for logits, and changes no bit.
+const prefillChunk = 128
+
+// NewKVCache returns an empty cache. The model must read one sequence of tokens of variable length,
+// return one of the same length, and never look ahead.
+func NewKVCache(p *Plan) (*KVCache, error) {
+	if f := p.features[0]; len(p.features) > 1 || !f.Variable || f.Tokens == 0 || len(f.Shape) != 1 || !p.values[p.nets[0].output].Variable {
+		return nil, errors.New("nn: the model does not map a text to an output for each of its tokens")
+	}
+	c := &KVCache{plan: p, layers: make([][]float32, p.nets[0].to)}
+	for i, n := range p.nodes[:p.nets[0].to] {
+		l, ok := n.Layer.(incremental)
+		attention, attends := n.Layer.(sdpa)
+		switch {
+		case n.Sequence == PerPosition:
+		case !ok || attends && !attention.causal:
+			return nil, fmt.Errorf("nn: layer %s (%s) cannot continue a text token by token", n.ownName(), n.kind)
+		default:
+			c.layers[i] = make([]float32, l.cacheSize())
+		}
+	}
+	return c, nil
+}
+
+// Len returns the number of tokens in the cache.
+func (c *KVCache) Len() int { return c.length }
+
+// Cap returns the maximum length of the model's input.
+func (c *KVCache) Cap() int { return c.plan.features[0].Shape[0] }
+
+// Extend appends at least one token to the text in a cache, and returns the model's output for
+// the last. The result belongs to the executor and is valid until it computes again.
+func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
+	if c.plan != e.plan || len(tokens) == 0 || c.length+len(tokens) > c.Cap() {
+		return nil, fmt.Errorf("nn: cannot append %d tokens to %d of at most %d in this model", len(tokens), c.length, c.Cap())
+	}
+	if token, ok := outside(tokens, e.plan.features[0].Tokens); ok {
+		return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, e.plan.features[0].Tokens)
+	}
+	var last []float32
+	for chunk := range slices.Chunk(tokens, prefillChunk) {
+		e.part.whole(1)
+		e.part.Inputs[0] = Column{I32: chunk, Offsets: append(e.part.offsets[0][:0], 0, len(chunk))}
+		y := e.infer(0, c)
+		last = y[len(y)-len(y)/len(chunk):]
+		c.length += len(chunk)
+	}
+	return last, nil
+}
+
+// past returns the number of positions before the first of the pass: those in a KVCache.
+func (p *Pass) past() int {
+	if p.cache == nil {
+		return 0
+	}
+	return p.cache.length
+}
