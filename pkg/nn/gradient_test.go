@@ -134,6 +134,7 @@ func networks() map[string]checkedNetwork {
 	}
 	maps.Copy(all, pooledNetworks())
 	maps.Copy(all, sumNetworks())
+	maps.Copy(all, transformerNetworks())
 	maps.Copy(all, mobileNetworks())
 	return all
 }

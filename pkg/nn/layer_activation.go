@@ -34,6 +34,13 @@ func activationKinds() []LayerKind {
 		softmaxKind(),
 		logSoftmaxKind(),
 		clipKind(),
+		{Entry: Entry{Name: "identity", Class: classActivation, Shapes: sameShape, Summary: "returns its input, for example to give it another name; it costs nothing"},
+			Fit: func(s *Site) Fitted {
+				if len(s.In) != 1 {
+					s.Fail("", "identity reads one input, but from lists %d", len(s.In))
+				}
+				return Fitted{Alias: true, Out: s.In[0].Shape}
+			}},
 		kind("relu", tensor.ActReLU, true, "max(x, 0)"),
 		kind("sigmoid", tensor.ActSigmoid, true, "1 / (1 + exp(-x))"),
 		kind("tanh", tensor.ActTanh, true, "the hyperbolic tangent"),

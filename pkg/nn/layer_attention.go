@@ -54,9 +54,14 @@ func fitAttention(s *Site) Fitted {
 		MACs:    4*n*l.dim + 2*l.steps*n,
 	}
 	if s.variable() {
-		f.Keep[1], f.Scratch = 0, 4*n+2*min(queryBlock, l.steps)*l.steps
+		f.Keep[1], f.Scratch, f.Work = 0, 4*n, l.packed().workSize()
 	}
 	return f
+}
+
+// packed returns the attention between the projections for sequences of variable length.
+func (l attention) packed() sdpa {
+	return sdpa{heads: l.heads, kvHeads: l.heads, width: l.width(), steps: l.steps, causal: l.causal, fused: true, keep: 1}
 }
 
 // width returns the number of features per head.
@@ -66,10 +71,10 @@ func (l attention) Forward(p *Pass) {
 	d, eng, positions := l.dim, p.Engine(), l.positions(p)
 	qkv, heads := p.Keep(0)[:positions*3*d], p.Keep(2)
 	eng.Gemm(qkv, p.X(0), p.Param(0), tensor.Gemm{M: positions, N: 3 * d, K: d, TransB: true, Bias: p.Param(1)})
-	l.scaleQueries(eng, qkv)
 	if p.Offsets() != nil {
-		l.attendPacked(p, heads)
+		l.packed().each(p, sdpaTensors{x: [3][]float32{qkv}, y: heads}, sdpaRecord.forward)
 	} else {
+		l.scaleQueries(eng, qkv)
 		l.attend(p, heads)
 	}
 	eng.Gemm(p.Y(), heads, p.Param(2), tensor.Gemm{M: positions, N: d, K: d, TransB: true, Bias: p.Param(3)})
@@ -156,13 +161,13 @@ func (l attention) Backward(p *Pass) {
 	eng.GemmLanes(p.Grad(2), dy, p.Keep(2), d, d, lanes)
 	eng.Gemm(dheads, dy, p.Param(2), tensor.Gemm{M: positions, N: d, K: d})
 	if rest := p.Scratch()[4*n:]; p.Offsets() != nil {
-		l.backwardPacked(p, dqkv, dheads, rest)
+		l.packed().each(p, sdpaTensors{x: [3][]float32{p.Keep(0)}, dx: [3][]float32{dqkv}, dy: dheads}, sdpaRecord.backward)
 	} else {
 		for h := range l.heads {
 			l.backwardHead(p, h, dqkv, dheads, rest)
 		}
+		l.scaleQueries(eng, dqkv)
 	}
-	l.scaleQueries(eng, dqkv)
 	eng.ColSumLanes(p.Grad(1), dqkv, 3*d, lanes)
 	eng.GemmLanes(p.Grad(0), dqkv, p.X(0), 3*d, d, lanes)
 	if dx := p.DX(0); dx != nil {

@@ -63,11 +63,15 @@ func (s *Site) paddingAfter(kind string, f Fitted) *Padding {
 		if f.Out[axis] != in.Shape[axis] && s.Int("start") > 0 {
 			s.warn("slice takes fixed positions, which are padding in short texts; for the last word, use sequence_pool: last")
 		}
+	case "dot_product_attention":
+		if !s.Bool("causal") {
+			s.warn("dot_product_attention attends to the padding of texts; name the text in data.inputs, which has no padding")
+		}
 	case "conv1d", "group_norm", "channel_shuffle":
 		if axis == 0 || kind == "group_norm" {
 			return mixed
 		}
-	case "dense", "layer_norm", "softmax", "log_softmax", "dot", "attention", "rnn", "lstm", "gru":
+	case "dense", "layer_norm", "rms_norm", "l2_norm", "softmax", "log_softmax", "dot", "attention", "rnn", "lstm", "gru":
 		if axis == 1 {
 			return mixed
 		}

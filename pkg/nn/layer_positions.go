@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/detmath"
@@ -8,11 +9,11 @@ import (
 
 // positions adds a vector to every position of a sequence: y = x + table, with
 //
-//	x, y  (B, T, Dim), or packed      table  (T, Dim)
+//	x, y  (B, T, Dim), or packed      table  (Size, Dim), whose rows from offset on are used
 type positions struct {
 	extent
-	dim   int
-	fixed []float32 // the sinusoids; nil if the table is trained
+	dim, size, offset int
+	fixed             []float32 // the sinusoids; nil if the table is trained
 }
 
 func positionsKind() LayerKind {
@@ -21,24 +22,32 @@ func positionsKind() LayerKind {
 			Fields: []Field{
 				word("kind", "learned", []string{"learned", "sinusoidal"}, "learned trains the vectors; sinusoidal fixes them").short(),
 				deviationField(usualDeviation),
+				integer("size", 0, "number of vectors; by default just enough for the longest input").min(0).max(1 << 24),
+				integer("offset", 0, "the vector of the first position").min(0).max(1 << 24),
 			}},
-		Fit: func(s *Site) Fitted {
-			in, ok := s.sequence("positions")
-			if !ok {
-				return Fitted{}
-			}
-			l := positions{extent: extent{steps: in[0]}, dim: in[1]}
-			if s.Text("kind") == "sinusoidal" {
-				l.fixed = Sinusoids(in[0], in[1])
-				return Fitted{Layer: l, Out: in, Sequence: KeepsLength}
-			}
-			f := Fitted{Layer: l, Out: in, Sequence: KeepsLength, Params: []Param{{Name: "weight", Shape: in, Init: Init{Kind: "normal", Deviation: s.Float("deviation")}}}}
-			if s.variable() {
-				f.KeepInts = []int{in[0]} // the row of the table for each position
-			}
-			return f
-		},
+		Fit: fitPositions,
 	}
+}
+
+func fitPositions(s *Site) Fitted {
+	in, ok := s.sequence("positions")
+	if !ok {
+		return Fitted{}
+	}
+	l := positions{extent: extent{steps: in[0]}, dim: in[1], offset: s.Int("offset")}
+	if l.size = cmp.Or(s.Int("size"), l.offset+l.steps); l.size < l.offset+l.steps {
+		s.Fail("size", "has room for %d positions, but the input may have %d; lower the maximum length", l.size-l.offset, l.steps)
+		return Fitted{}
+	}
+	f := Fitted{Out: in, Sequence: KeepsLength}
+	if s.Text("kind") == "sinusoidal" {
+		l.fixed = Sinusoids(l.size, l.dim)
+	} else {
+		f.Params = []Param{{Name: "weight", Shape: []int{l.size, l.dim}, Init: Init{Kind: "normal", Deviation: s.Float("deviation")}}}
+		f.KeepInts = []int{l.steps} // the row of the table for each position
+	}
+	f.Layer = l
+	return f
 }
 
 // sequence checks that the layer has one input of shape (T, F).
@@ -108,7 +117,7 @@ func (l positions) Forward(p *Pass) {
 	if table == nil {
 		table = p.Param(0)
 	}
-	x, y := p.X(0), p.Y()
+	x, y, table := p.X(0), p.Y(), table[(l.offset+p.past())*l.dim:]
 	for r := range p.Rows() {
 		start, n := l.span(p, r)
 		p.Engine().Add(y[start*l.dim:][:n*l.dim], x[start*l.dim:][:n*l.dim], table[:n*l.dim])
@@ -118,21 +127,22 @@ func (l positions) Forward(p *Pass) {
 func (l positions) Backward(p *Pass) {
 	switch {
 	case l.fixed != nil:
-	case p.Offsets() == nil:
+	case p.Offsets() == nil && l.size == l.steps:
 		p.Engine().ColSumLanes(p.Grad(0), p.DY(), l.steps*l.dim, p.LaneRows(1))
 	default:
 		rows := p.KeepInts(0)
 		for r := range p.Rows() {
 			start, n := l.span(p, r)
 			for i := range n {
-				rows[start+i] = int32(i)
+				rows[start+i] = int32(l.offset + i)
 			}
 		}
-		p.Engine().ScatterAddLanes(p.Grad(0), p.DY(), rows, l.dim, l.steps*l.dim, p.LanePositions())
+		p.Engine().ScatterAddLanes(p.Grad(0), p.DY(), rows[:len(p.DY())/l.dim], l.dim, l.size*l.dim, p.LanePositions())
 	}
 	p.addDY(0)
 }
 
+func (positions) cacheSize() int  { return 0 }
 func (positions) keepsDY() bool   { return true }
 func (positions) passes(int) bool { return true }
 func (positions) adds() bool      { return true }

@@ -8,6 +8,8 @@ import "math"
 type rmsNorm struct {
 	each, cols int // rows per record, elements per row
 	epsilon    float32
+	terms      float32 // divides the sum of squares: cols, or 1 for the L2 norm
+	scaled     bool    // there is a weight
 }
 
 func rmsNormKind() LayerKind {
@@ -17,9 +19,28 @@ func rmsNormKind() LayerKind {
 			Fields:  []Field{number("epsilon", 1e-6, "added to the mean square").above(0)}},
 		Fit: func(s *Site) Fitted {
 			in, cols, each := s.lastAxis("rms_norm")
-			return Fitted{Layer: rmsNorm{each: each, cols: cols, epsilon: float32(s.Float("epsilon"))}, Out: in,
+			return Fitted{Layer: rmsNorm{each: each, cols: cols, epsilon: float32(s.Float("epsilon")), terms: float32(cols), scaled: true}, Out: in,
 				Params: normParams(cols)[:1], Keep: []int{each * cols, each}} // normalized x, 1/root
 		},
+	}
+}
+
+func l2NormKind() LayerKind {
+	return LayerKind{
+		Entry: Entry{Name: "l2_norm", Class: classLayer, Shapes: "(…, n) -> (…, n)", Summary: "scales the last axis to length 1, as for embeddings"},
+		Fit: func(s *Site) Fitted {
+			in, cols, each := s.lastAxis("l2_norm")
+			return Fitted{Layer: rmsNorm{each: each, cols: cols, epsilon: 1e-24, terms: 1}, Out: in, Keep: []int{each * cols, each}}
+		},
+	}
+}
+
+// weigh sets dst to x times the weight, if there is one.
+func (l rmsNorm) weigh(p *Pass, dst, x []float32) {
+	if l.scaled {
+		p.Engine().Mul(dst, x, p.Param(0))
+	} else {
+		copy(dst, x)
 	}
 }
 
@@ -27,23 +48,26 @@ func (l rmsNorm) Forward(p *Pass) {
 	eng, x, y, hat, roots := p.Engine(), p.X(0), p.Y(), p.Keep(0), p.Keep(1)
 	for r := range roots {
 		row, h := x[r*l.cols:][:l.cols], hat[r*l.cols:][:l.cols]
-		roots[r] = 1 / float32(math.Sqrt(float64(eng.Dot(row, row)/float32(l.cols)+l.epsilon)))
+		roots[r] = 1 / float32(math.Sqrt(float64(eng.Dot(row, row)/l.terms+l.epsilon)))
 		copy(h, row)
 		eng.Scale(h, roots[r])
-		eng.Mul(y[r*l.cols:][:l.cols], h, p.Param(0))
+		l.weigh(p, y[r*l.cols:][:l.cols], h)
 	}
 }
 
 // Backward computes dx = (g - hat*mean(g*hat)) / root, with g = dy*weight.
 func (l rmsNorm) Backward(p *Pass) {
 	eng, dy, dx, hat := p.Engine(), p.DY(), p.DX(0), p.Keep(0)
-	if eng.ColDotLanes(p.Grad(0), dy, hat, l.cols, p.LaneRows(l.each)); dx == nil {
+	if l.scaled {
+		eng.ColDotLanes(p.Grad(0), dy, hat, l.cols, p.LaneRows(l.each))
+	}
+	if dx == nil {
 		return
 	}
 	for r, root := range p.Keep(1) {
 		g, h := dx[r*l.cols:][:l.cols], hat[r*l.cols:][:l.cols]
-		eng.Mul(g, dy[r*l.cols:][:l.cols], p.Param(0))
-		eng.Axpy(g, -eng.Dot(g, h)/float32(l.cols), h)
+		l.weigh(p, g, dy[r*l.cols:][:l.cols])
+		eng.Axpy(g, -eng.Dot(g, h)/l.terms, h)
 		eng.Scale(g, root)
 	}
 }

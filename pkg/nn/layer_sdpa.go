@@ -74,9 +74,17 @@ func (l sdpa) kvDim() int  { return l.kvHeads * l.width }
 func (l sdpa) group() int  { return l.heads / l.kvHeads }
 func (sdpa) keepsDY() bool { return true }
 
+// sdpaTensors holds the inputs and the output of a batch, and their gradients. An input whose
+// gradient is not needed has none.
+type sdpaTensors struct {
+	x, dx [3][]float32
+	y, dy []float32
+}
+
 // sdpaRecord holds the buffers of one record, which are parts of Pass.Work.
 type sdpaRecord struct {
 	sdpa
+	sdpaTensors
 	p          *Pass
 	eng        *tensor.Engine
 	lane       int
@@ -97,7 +105,7 @@ func (l sdpa) workSize() int {
 }
 
 // each calls f for every record that has positions.
-func (l sdpa) each(p *Pass, f func(r sdpaRecord) (draws uint64)) {
+func (l sdpa) each(p *Pass, t sdpaTensors, f func(r sdpaRecord) (draws uint64)) {
 	offsets, longest := p.Offsets(), l.steps
 	if offsets != nil {
 		longest = 0
@@ -105,7 +113,7 @@ func (l sdpa) each(p *Pass, f func(r sdpaRecord) (draws uint64)) {
 			longest = max(longest, offsets[r+1]-offsets[r])
 		}
 	}
-	r, work := sdpaRecord{sdpa: l, p: p, eng: p.Engine(), past: p.past()}, p.Work()
+	r, work := sdpaRecord{sdpa: l, sdpaTensors: t, p: p, eng: p.Engine(), past: p.past()}, p.Work()
 	take := func(n int) []float32 {
 		part := work[:n]
 		work = work[n:]
@@ -148,7 +156,7 @@ func (l sdpa) scale() float32 { return float32(1 / math.Sqrt(float64(l.width))) 
 func (r *sdpaRecord) load() {
 	for i, to := range [...][]float32{r.q, r.k, r.v} {
 		input, stride, column, columns := r.operand(i)
-		x := r.p.X(input)[r.first*stride+column:]
+		x := r.x[input][r.first*stride+column:]
 		for t := range r.n {
 			copy(to[t*columns:][:columns], x[t*stride:])
 		}
@@ -199,11 +207,17 @@ func (r *sdpaRecord) weights(from, m, g int) (seen int, probs, mask []float32) {
 	return seen, probs, mask
 }
 
-func (l sdpa) Forward(p *Pass) { l.each(p, sdpaRecord.forward) }
+func (l sdpa) Forward(p *Pass) {
+	t := sdpaTensors{y: p.Y()}
+	for i := range p.Inputs() {
+		t.x[i] = p.X(i)
+	}
+	l.each(p, t, sdpaRecord.forward)
+}
 
 func (r sdpaRecord) forward() (draws uint64) {
 	r.load()
-	w, d, y := r.width, r.dim(), r.p.Y()[r.first*r.dim():]
+	w, d, y := r.width, r.dim(), r.y[r.first*r.dim():]
 	for from := 0; from < r.n; from += queryBlock {
 		m := min(queryBlock, r.n-from)
 		for g := range r.group() {
@@ -217,7 +231,13 @@ func (r sdpaRecord) forward() (draws uint64) {
 	return r.draws
 }
 
-func (l sdpa) Backward(p *Pass) { l.each(p, sdpaRecord.backward) }
+func (l sdpa) Backward(p *Pass) {
+	t := sdpaTensors{dy: p.DY()}
+	for i := range p.Inputs() {
+		t.x[i], t.dx[i] = p.X(i), p.DX(i)
+	}
+	l.each(p, t, sdpaRecord.backward)
+}
 
 func (r sdpaRecord) backward() (draws uint64) {
 	r.load()
@@ -234,7 +254,7 @@ func (r sdpaRecord) backward() (draws uint64) {
 	r.rope.rotate(dk, r.angles, r.kvHeads, -1)
 	for i, d := range [...][]float32{dq, dk, dv} {
 		input, stride, column, columns := r.operand(i)
-		for t, dx := 0, r.p.DX(input); dx != nil && t < r.n; t++ {
+		for t, dx := 0, r.dx[input]; dx != nil && t < r.n; t++ {
 			copy(dx[(r.first+t)*stride+column:][:columns], d[t*columns:])
 		}
 	}
@@ -248,7 +268,7 @@ func (r *sdpaRecord) backwardBlock(from, m, g int) {
 	seen, probs, mask := r.weights(from, m, g)
 	w, d, kv, step, each := r.width, r.dim(), r.kvDim(), r.group()*r.width, m*seen
 	at, dp := from*d+g*w, r.dprobs[:len(probs)]
-	dy := r.p.DY()[r.first*d+at:]
+	dy := r.dy[r.first*d+at:]
 	r.eng.GemmBatch(dp, dy, r.v, tensor.Gemm{M: m, N: seen, K: w, TransB: true, Lda: d, Ldb: kv}, r.kvHeads, each, step, w)
 	dropped := probs
 	if mask != nil {

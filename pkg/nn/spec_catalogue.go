@@ -48,7 +48,7 @@ func layerKinds() []LayerKind {
 		positionwise(addKind(), multiplyKind(), dotKind(), concatKind()),
 		trained(batchNormKind(), Positionwise(layerNormKind()), Positionwise(rmsNormKind()), groupNormKind(), Positionwise(scaleKind())),
 		trained(Positionwise(embeddingKind()), Positionwise(tokenTypesKind()), positionsKind(), attentionKind()),
-		[]LayerKind{sdpaKind()},
+		[]LayerKind{sdpaKind(), Positionwise(l2NormKind())},
 		trained(recurrentKinds()...),
 		positionwise(activationKinds()...),
 	)

@@ -74,6 +74,8 @@ func (l *layer64) forward() {
 	case scale:
 		copy(l.y, l.x[0])
 		l.affine(f.channels, f.plane)
+	case sdpa, rmsNorm, geluTanh, lora, tokenTypes:
+		l.transformer(f)
 	case attention:
 		l.attention(f)
 	case recurrent:
@@ -88,7 +90,7 @@ func (l *layer64) forward() {
 // refit returns the layer of a node as it was before fusing, or nil if the node only
 // reshapes.
 func (l *layer64) refit() Layer {
-	if slices.Contains([]string{"flatten", "reshape"}, l.n.kind) {
+	if slices.Contains([]string{"flatten", "reshape", "identity"}, l.n.kind) {
 		return nil
 	}
 	p := l.tr.plan
@@ -390,7 +392,7 @@ func (l *layer64) move(f Layer) {
 			table = l.p[0]
 		}
 		copy(l.y, l.x[0])
-		addRows(l.y, table)
+		addRows(l.y, table[f.offset*f.dim:][:f.steps*f.dim])
 	case add:
 		for _, x := range l.x {
 			addRows(l.y, x)

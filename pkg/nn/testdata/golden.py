@@ -428,6 +428,31 @@ for mask in (False, True):
         return Sequence(first, nn.MultiheadAttention(6, 1, batch_first=True), nn.Linear(6, 7)), positionwise(7), sgd()
 
 
+class Decoder(nn.Module):
+    """Grouped-query attention with rotary embeddings, and the small layers around it."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.words, self.types, self.norm = nn.Embedding(7, 6), nn.Embedding(2, 6), nn.RMSNorm(6, 1e-6)
+        self.qkv, self.out = nn.Linear(6, 16), nn.Linear(8, 7)
+
+    def forward(self, x: torch.Tensor) -> torch.Tensor:
+        h = self.qkv(self.norm(self.words(x) + self.types(torch.zeros_like(x))))
+        q, k, v = (t.unflatten(2, (-1, 4)).transpose(1, 2) for t in h.split([8, 4, 4], 2))
+        angle = (torch.arange(x.shape[1])[:, None] / 100 ** (torch.arange(2) / 2)).repeat(1, 2)
+        q, k = (t * angle.cos() + torch.cat([-t[..., 2:], t[..., :2]], 3) * angle.sin() for t in (q, k))
+        h = F.scaled_dot_product_attention(q, k, v, is_causal=True, enable_gqa=True).transpose(1, 2).flatten(2)
+        return self.out(F.normalize(F.gelu(h, approximate="tanh"), dim=2))
+
+
+@case("decoder", [["embedding", {"dim": 6, "name": "words"}], ["token_types", {"dim": 6, "from": ["input"], "name": "types"}],
+                  ["add", {"from": ["words", "types"]}], ["rms_norm", {}], dense(16),
+                  ["dot_product_attention", {"heads": 2, "kv_heads": 1, "causal": True, "rope_theta": 100}],
+                  ["gelu_tanh", {}], ["l2_norm", {}], ["identity", {}], dense(7)], (5,), classes(7, 5), CE, SGD, tokens=7)
+def decoder() -> tuple:
+    return Decoder(), positionwise(7), sgd()
+
+
 POOLS = ["mean", "max", "first", "last"]
 
 

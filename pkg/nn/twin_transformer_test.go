@@ -1,0 +1,83 @@
+package nn
+
+import "math"
+
+// transformerNetworks returns networks with the layers of pretrained transformers.
+func transformerNetworks() map[string]checkedNetwork {
+	text := func(steps int) Input { in := classInput(3, steps); in.Tokens = 7; return in }
+	return map[string]checkedNetwork{
+		"encoder": {classSpec(2, layers(l("embedding", "dim", 4, "tokens", 9, "name", "words"), l("token_types", "dim", 4, "from", from("input"), "name", "types"),
+			l("add", "from", from("words", "types")), l("positions", "size", 9, "offset", 2, "name", "x"),
+			l("dense", "units", 4, "name", "q"), l("dense", "units", 4, "from", from("x"), "name", "k"),
+			l("dot_product_attention", "heads", 2, "dropout", 0.3, "from", from("q", "k", "x")), l("gelu_tanh"), l("sequence_pool"), l("l2_norm"), l("identity"),
+			l("dense", "units", 3))), text(5)},
+		"decoder": {classSpec(2, layers(l("embedding", "dim", 3), l("rms_norm"), l("dense", "units", 16, "lora_rank", 2, "lora_alpha", 3),
+			l("dot_product_attention", "heads", 2, "kv_heads", 1, "causal", true, "rope_theta", 50, "rope_divisors", []any{1, 2}),
+			l("sequence_pool"), l("dense", "units", 3))), text(queryBlock + 2)},
+	}
+}
+
+func (l *layer64) transformer(layer Layer) {
+	switch f := layer.(type) {
+	case geluTanh:
+		for i, v := range l.x[0] {
+			l.y[i] = v / 2 * (1 + math.Tanh(math.Sqrt(2/math.Pi)*(v+0.044715*v*v*v)))
+		}
+	case tokenTypes:
+		addRows(l.y, l.p[0][:f.dim])
+	case rmsNorm:
+		for i, v := range l.x[0] {
+			row := l.x[0][i-i%f.cols:][:f.cols]
+			if l.y[i] = v / math.Sqrt(dot64(row, row)/float64(f.terms)+float64(f.epsilon)); f.scaled {
+				l.y[i] *= l.p[0][i%f.cols]
+			}
+		}
+	case lora:
+		h := make([]float64, len(l.y)/f.base.out*f.rank)
+		l.dense(h, l.x[0], l.p[2], f.base.in, f.rank)
+		for i := range h {
+			h[i] *= float64(f.scale)
+		}
+		l.dense(l.y, h, l.p[3], f.rank, f.base.out)
+		l.dense(l.y, l.x[0], l.p[0], f.base.in, f.base.out)
+		addRows(l.y, l.p[1])
+	case sdpa:
+		l.sdpa(f)
+	}
+}
+
+// sdpa supports dropout only without groups and within one block of queries.
+func (l *layer64) sdpa(f sdpa) {
+	t, w := f.steps, f.width
+	mask := l.draws(f.heads*t*t, func(p *Pass, lane int, to []float32) { p.Engine().DropoutMask(to, f.keep, p.Stream(lane), 0) })
+	head := func(part, record, step, h int) []float64 {
+		input, stride, column, _ := f.operand(part)
+		x := append([]float64(nil), l.x[input][(record*t+step)*stride+column+h*w:][:w]...)
+		for i := 0; i < len(f.rope) && part < 2; i++ {
+			sin, cos := math.Sincos(float64(step) * float64(f.rope[i]))
+			x[i], x[w/2+i] = x[i]*cos-x[w/2+i]*sin, x[w/2+i]*cos+x[i]*sin
+		}
+		return x
+	}
+	for r := range l.b.Len() {
+		for h := range f.heads {
+			var keys, values [][]float64
+			for j := range t {
+				keys, values = append(keys, head(1, r, j, h/f.group())), append(values, head(2, r, j, h/f.group()))
+			}
+			for i := range t {
+				var scores []float64
+				for j, q := 0, head(0, r, i, h); j < t && (j <= i || !f.causal); j++ {
+					scores = append(scores, dot64(q, keys[j])/math.Sqrt(float64(w)))
+				}
+				lse := logSumExp(scores)
+				for j, s := range scores {
+					weight := math.Exp(s-lse) * mask[((r*f.heads+h)*t+i)*t+j]
+					for k, v := range values[j] {
+						l.y[(r*t+i)*f.dim()+h*w+k] += weight * v
+					}
+				}
+			}
+		}
+	}
+}

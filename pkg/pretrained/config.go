@@ -1,0 +1,127 @@
+package pretrained
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Config is the content of a config.json.
+type Config map[string]any
+
+// ParseConfig reads a config.json.
+func ParseConfig(text []byte) (Config, error) {
+	var c Config
+	if err := json.Unmarshal(text, &c); err != nil || c == nil {
+		return nil, fmt.Errorf("config.json is not a JSON object: %v", err)
+	}
+	return c, nil
+}
+
+// Labels returns the names of the classes of the model's own classifier, in the order of its
+// outputs. It is nil if the configuration does not list them.
+func (c Config) Labels() []string {
+	names, _ := c["id2label"].(map[string]any)
+	var labels []string
+	for i := range len(names) {
+		label, ok := names[strconv.Itoa(i)].(string)
+		if !ok {
+			return nil
+		}
+		labels = append(labels, label)
+	}
+	return labels
+}
+
+// values reads a configuration, and collects what is wrong with it. A value that is null counts
+// as absent.
+type values struct {
+	config Config
+	errs   *[]error
+}
+
+func (v values) fail(format string, args ...any) {
+	*v.errs = append(*v.errs, fmt.Errorf("config.json: "+format, args...))
+}
+
+// Bounds of the sizes and of the depth of a network, which a damaged file could make huge.
+const (
+	maxSize  = 1 << 24
+	maxDepth = 256
+)
+
+// size returns a required positive integer. After an error it returns 1.
+func (v values) size(key string) int {
+	if v.config[key] == nil {
+		v.fail("%s is missing", key)
+	}
+	return v.sizeOr(key, 1)
+}
+
+func (v values) sizeOr(key string, def int) int {
+	x := v.number(key, float64(def))
+	if x != math.Trunc(x) || x < 1 || x > maxSize {
+		v.fail("%s is %v; expected an integer from 1 to %d", key, x, maxSize)
+		return 1
+	}
+	return int(x)
+}
+
+// depth returns a required number of layers.
+func (v values) depth(key string) int {
+	n := v.size(key)
+	if n > maxDepth {
+		v.fail("%s is %d; expected at most %d", key, n, maxDepth)
+		return 1
+	}
+	return n
+}
+
+func (v values) number(key string, def float64) float64 { return valueOf(v, key, def, "a number") }
+func (v values) flag(key string, def bool) bool         { return valueOf(v, key, def, "true or false") }
+func (v values) text(key, def string) string            { return valueOf(v, key, def, "a string") }
+
+// section returns a nested object, which is empty if it is absent.
+func (v values) section(key string) values {
+	return values{valueOf(v, key, map[string]any(nil), "an object"), v.errs}
+}
+
+func valueOf[T any](v values, key string, def T, expected string) T {
+	x, ok := v.config[key].(T)
+	if ok {
+		return x
+	}
+	if v.config[key] != nil {
+		v.fail("%s is %v; expected %s", key, v.config[key], expected)
+	}
+	return def
+}
+
+// only refuses a value other than those that are implemented. An absent value is accepted.
+func (v values) only(key string, implemented ...any) {
+	given := v.config[key]
+	if given == nil {
+		return
+	}
+	names := []string{}
+	for _, x := range implemented {
+		names = append(names, fmt.Sprint(x))
+	}
+	if !slices.Contains(names, fmt.Sprint(given)) {
+		v.fail("%s: %v is not implemented; lockstep supports %s", key, given, strings.Join(append(names, "its absence"), ", "))
+	}
+}
+
+// activation returns the kind of layer for the name of an activation function.
+func (v values) activation(key, def string) string {
+	name := v.text(key, def)
+	kind, ok := map[string]string{"gelu": "gelu", "gelu_new": "gelu_tanh", "gelu_pytorch_tanh": "gelu_tanh", "gelu_fast": "gelu_tanh",
+		"relu": "relu", "silu": "silu", "swish": "silu", "tanh": "tanh"}[name]
+	if !ok {
+		v.fail("%s: the activation %s is not implemented", key, name)
+	}
+	return kind
+}

@@ -1,0 +1,21 @@
+// Package pretrained builds the networks of Hugging Face models from their config.json, and loads
+// their weights.
+//
+// # Terms
+//
+//	family    an architecture, named by model_type: one file of this package
+//	backbone  the layers that turn tokens or pixels into hidden states
+//	head      the layers that turn hidden states into scores for classes or tokens
+//	folder    the files of a model, from the hub or on a disk
+//
+// Layers have the names that they have in transformers, without the prefix of the backbone, so
+// that tensors keep their names: "encoder.layer.0.attention.self.query.weight".
+//
+// Build is a pure function of a configuration and Options. Open reads a folder.
+//
+// # Adding a family
+//
+// Write a function that appends the layers to a builder, and add a line to families. Read every
+// value of the configuration that changes the result, and refuse those that are not implemented.
+// Then add the family to testdata/golden.py, which records what transformers computes.
+package pretrained

@@ -1,0 +1,54 @@
+package pretrained
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Kind says what a family reads and how it is usually used.
+type Kind int
+
+// The kinds of families.
+const (
+	TextEncoder   Kind = iota // reads a whole text or pair at once, like BERT
+	LanguageModel             // predicts the next token, like Llama
+	ImageModel                // reads an image
+)
+
+// family maps the configurations of one architecture to layers.
+type family struct {
+	name string // model_type
+	kind Kind
+	// prefix begins the names of the backbone's tensors in a file that also has a head.
+	prefix string
+	// backbone appends the layers up to the hidden states, and sets the sizes of the Network.
+	backbone func(b *builder)
+	// head appends the classification head that transformers has for the family.
+	head func(b *builder)
+}
+
+func families() []family {
+	return []family{bertFamily(), distilBERTFamily(), robertaFamily("roberta"), robertaFamily("xlm-roberta"),
+		gpt2Family(), llamaFamily(), qwen2Family()}
+}
+
+// findFamily returns the family of a configuration.
+func findFamily(c Config) (family, error) {
+	name, _ := c["model_type"].(string)
+	all := families()
+	if i := slices.IndexFunc(all, func(f family) bool { return f.name == name }); i >= 0 {
+		return all[i], nil
+	}
+	var names []string
+	for _, f := range all {
+		names = append(names, f.name)
+	}
+	return family{}, fmt.Errorf("config.json: the architecture %q is not supported; lockstep implements %s", name, strings.Join(names, ", "))
+}
+
+// KindOf returns the kind of a configuration's family, or an error if that is not supported.
+func KindOf(c Config) (Kind, error) {
+	f, err := findFamily(c)
+	return f.kind, err
+}

@@ -1,0 +1,131 @@
+package pretrained
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+)
+
+// Folder describes the files of a model.
+type Folder struct {
+	Config Config
+	// Pooling, Normalize and MaxLength are those of a sentence-transformers model; zero for others.
+	Pooling   string
+	Normalize bool
+	MaxLength int
+
+	files fs.FS
+}
+
+// Open reads the configuration of a model. It reads no weights.
+func Open(files fs.FS) (*Folder, error) {
+	f := &Folder{files: files}
+	if found, err := f.readJSON("config.json", &f.Config); err != nil {
+		return nil, err
+	} else if !found {
+		return nil, errors.New("config.json is missing; name the folder of a model that transformers or timm saved")
+	}
+	if _, err := findFamily(f.Config); err != nil {
+		return nil, err
+	}
+	return f, f.readModules()
+}
+
+// maxJSONBytes bounds the configuration files.
+const maxJSONBytes = 64 << 20
+
+// readJSON decodes a file, unless it does not exist.
+func (f *Folder) readJSON(name string, to any) (found bool, err error) {
+	file, err := f.files.Open(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	defer file.Close() // read only: nothing can be lost
+	if err := json.NewDecoder(io.LimitReader(file, maxJSONBytes)).Decode(to); err != nil {
+		return false, fmt.Errorf("%s cannot be read: %w", name, err)
+	}
+	return true, nil
+}
+
+// readModules reads what sentence-transformers does behind the backbone.
+func (f *Folder) readModules() error {
+	var modules []struct{ Path, Type string }
+	if found, err := f.readJSON("modules.json", &modules); !found {
+		return err
+	}
+	for _, m := range modules {
+		switch kind := m.Type[strings.LastIndexByte(m.Type, '.')+1:]; {
+		case kind == "Transformer" && m.Path == "":
+		case kind == "Normalize":
+			f.Normalize = true
+		case kind == "Pooling":
+			if err := f.readPooling(path.Join(m.Path, "config.json")); err != nil {
+				return err
+			}
+		default:
+			return fmt.Errorf("modules.json: the module %s in %q is not implemented; lockstep supports Transformer, Pooling and Normalize", m.Type, m.Path)
+		}
+	}
+	var settings Config
+	var errs []error
+	_, err := f.readJSON("sentence_bert_config.json", &settings)
+	v := values{settings, &errs}
+	v.only("do_lower_case", false)
+	f.MaxLength = int(v.number("max_seq_length", 0))
+	return errors.Join(append(errs, err)...)
+}
+
+func (f *Folder) readPooling(name string) error {
+	var settings map[string]any
+	if _, err := f.readJSON(name, &settings); err != nil {
+		return err
+	}
+	var modes []string
+	for key, value := range settings {
+		if mode, ok := strings.CutPrefix(key, "pooling_mode_"); ok && value == true {
+			modes = append(modes, strings.TrimSuffix(strings.TrimSuffix(mode, "_tokens"), "_token"))
+		}
+	}
+	if mode, ok := settings["pooling_mode"].(string); ok {
+		modes = []string{mode}
+	}
+	slices.Sort(modes)
+	f.Pooling = map[string]string{"mean": "mean", "max": "max", "cls": "first", "lasttoken": "last"}[strings.Join(modes, " ")]
+	if f.Pooling == "" {
+		return fmt.Errorf("%s: the pooling %v is not implemented; lockstep supports one of mean, max, cls and lasttoken", name, modes)
+	}
+	return nil
+}
+
+// WeightFiles returns the names of the safetensors files, which may be shards.
+func (f *Folder) WeightFiles() ([]string, error) {
+	const single = "model.safetensors"
+	_, err := fs.Stat(f.files, single)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return []string{single}, err
+	}
+	var index struct {
+		Shards map[string]string `json:"weight_map"`
+	}
+	if _, err := f.readJSON(single+".index.json", &index); err != nil {
+		return nil, err
+	}
+	shards := slices.Compact(slices.Sorted(maps.Values(index.Shards)))
+	if i := slices.IndexFunc(shards, func(name string) bool { return !fs.ValidPath(name) || path.Ext(name) != ".safetensors" }); i >= 0 {
+		return nil, fmt.Errorf("%s.index.json names %q, which is not a safetensors file of the model", single, shards[i])
+	}
+	if len(shards) == 0 {
+		return nil, errors.New("the model has no model.safetensors. Pickle files such as pytorch_model.bin can run code, and are refused; " +
+			"choose a revision with safetensors, or convert them with save_pretrained of transformers")
+	}
+	return shards, nil
+}

@@ -1,0 +1,220 @@
+package pretrained
+
+import (
+	"encoding/json"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+func textModels() []string {
+	return []string{"bert", "distilbert", "roberta", "xlm-roberta", "gpt2", "llama", "llama3", "qwen2"}
+}
+
+// golden holds what testdata/golden.py recorded of a model.
+type golden struct {
+	IDs    [][]int32 `json:"input_ids"`
+	Types  [][]int32 `json:"token_type_ids"`
+	Labels []int32
+	Logits []float32 // of a language model: at the last position
+	Modes  map[Mode]struct {
+		Losses []float64
+		Start  map[string][]float32
+	}
+	folder *Folder
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func readGolden(t *testing.T, name string) *golden {
+	t.Helper()
+	dir := filepath.Join("testdata", name)
+	g := &golden{folder: must(Open(os.DirFS(dir)))}
+	if err := json.Unmarshal(must(os.ReadFile(filepath.Join(dir, "golden.json"))), g); err != nil {
+		t.Fatal(err)
+	}
+	return g
+}
+
+// batch returns the records in two lanes of unequal numbers of tokens.
+func (g *golden) batch() *nn.Batch {
+	x, y := nn.Column{Offsets: []int{0}}, nn.Column{I32: g.Labels}
+	for r, ids := range g.IDs {
+		for i, id := range ids {
+			if x.I32 = append(x.I32, id); g.Types != nil {
+				x.I32 = append(x.I32, g.Types[r][i])
+			}
+			if g.Labels == nil {
+				y.I32, y.Mask = append(y.I32, ids[(i+1)%len(ids)]), append(y.Mask, 0)
+			}
+			if g.Labels == nil && i+1 < len(ids) && i+1 >= len(ids)/2 {
+				y.Mask[len(y.Mask)-1] = 1
+			}
+		}
+		x.Offsets = append(x.Offsets, x.Offsets[r]+len(ids))
+	}
+	return &nn.Batch{Lanes: []int{0, 1}, Rows: []int{0, 2, 4}, Inputs: []nn.Column{x}, Targets: []nn.Column{y}}
+}
+
+func (g *golden) trainer(t *testing.T, isa string, o Options) *nn.Trainer {
+	t.Helper()
+	o.Output, o.Rank, o.Alpha = Labels, 2, 4
+	target := nn.Target{Kind: nn.TargetClass, Classes: 3}
+	if g.Labels == nil {
+		o.Output = Tokens
+	}
+	n := must(Build(g.folder.Config, o))
+	text := nn.Feature{Name: "text", Value: nn.Value{Shape: []int{n.MaxLength}, Tokens: n.Vocabulary, Variable: true}}
+	if g.Types != nil {
+		text.Shape = append(text.Shape, 2)
+	}
+	if g.Labels == nil {
+		target = nn.Target{Kind: nn.TargetClass, Classes: n.Vocabulary, Shape: text.Shape, Along: "text"}
+	}
+	plan := must(nn.NewPlan(nn.Spec{Model: n.Layers, Loss: nn.Node{Kind: "cross_entropy"}, Lanes: 2, Exact: true, Steps: 10,
+		Optimizer: nn.Node{Kind: "adamw", Fields: fields{"lr": 0.01, "epsilon": 1e-6, "weight_decay": 0.0}}},
+		nn.Input{Features: []nn.Feature{text}, Targets: []nn.Target{target}}))
+	start, _, err := g.folder.Weights(n, plan.Tensors())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, w := range plan.Tensors() {
+		if w.F32 = g.Modes[o.Mode].Start[w.Name]; w.F32 != nil {
+			start = append(start, w)
+		}
+	}
+	engine := must(tensor.New(tensor.Config{Threads: 1, ISA: isa}))
+	t.Cleanup(engine.Close)
+	tr := must(nn.NewTrainer(engine, must(plan.StartFrom(start)), 4, 2))
+	tr.Init()
+	return tr
+}
+
+// step trains on a batch and returns its loss.
+func step(t *testing.T, tr *nn.Trainer, b *nn.Batch) float64 {
+	t.Helper()
+	for {
+		if err := tr.Gradient(b, nil); err != nil {
+			t.Fatal(err)
+		}
+		if o := must(tr.Commit()); !o.Repeat {
+			return o.Loss
+		}
+	}
+}
+
+func TestOutputsAreThoseOfTransformers(t *testing.T) {
+	for _, name := range textModels() {
+		g := readGolden(t, name)
+		b := g.batch()
+		got := must(g.trainer(t, "", Options{Name: "backbone", From: "text", Mode: Frozen, Dropout: true}).Predict(b, 4))
+		if width := len(g.Logits) / 4; g.Labels == nil {
+			var last []float32
+			for _, end := range b.Inputs[0].Offsets[1:] {
+				last = append(last, got[(end-1)*width:end*width]...)
+			}
+			got = last
+		}
+		if !slices.EqualFunc(got, g.Logits, func(a, b float32) bool { return math.Abs(float64(a-b)) < 1e-5 }) {
+			t.Errorf("%s: %v, want %v", name, got, g.Logits)
+		}
+	}
+}
+
+// The lanes have different numbers of answer tokens, so a mean per lane would give other losses.
+func TestTrainingFollowsPyTorch(t *testing.T) {
+	for _, name := range textModels() {
+		g := readGolden(t, name)
+		for mode, want := range g.Modes {
+			tr := g.trainer(t, "", Options{Mode: mode})
+			for i, loss := range want.Losses {
+				if got := step(t, tr, g.batch()); math.Abs(got-loss) > 1e-4*max(loss, 1) {
+					t.Errorf("%s, %s, step %d: loss %v, want %v", name, mode, i, got, loss)
+					break
+				}
+			}
+		}
+	}
+}
+
+func TestInstructionSetsAgreeAndStepsAllocateNothing(t *testing.T) {
+	for _, name := range []string{"bert", "gpt2", "qwen2"} {
+		g := readGolden(t, name)
+		for _, mode := range []Mode{Full, LoRA} {
+			var first []nn.Tensor
+			for _, isa := range tensor.ISAs() {
+				tr, b := g.trainer(t, isa, Options{Mode: mode, Dropout: true}), g.batch()
+				step(t, tr, b)
+				if n := testing.AllocsPerRun(1, func() { step(t, tr, b) }); n > 0 {
+					t.Errorf("%s, %s: a step allocates %v times", name, mode, n)
+				}
+				if first == nil {
+					first = tr.State()
+				}
+				if !slices.EqualFunc(first, tr.State(), func(a, b nn.Tensor) bool { return slices.Equal(a.F32, b.F32) }) {
+					t.Errorf("%s, %s: %s gives other bits", name, mode, isa)
+				}
+			}
+		}
+	}
+}
+
+func TestKVCacheGivesTheBitsOfAFullPass(t *testing.T) {
+	for _, name := range []string{"gpt2", "llama3", "qwen2"} {
+		g := readGolden(t, name)
+		tr, b := g.trainer(t, "", Options{Mode: Frozen}), g.batch()
+		const vocabulary = 40
+		want := slices.Clone(must(tr.Predict(b, 4))[b.Inputs[0].Offsets[2]*vocabulary:])
+		cache, text := must(nn.NewKVCache(tr.Plan())), g.IDs[2]
+		for _, n := range slices.Concat([]int{1, 1, 20}, slices.Repeat([]int{1}, 45), []int{3}) {
+			got := must(tr.Executor().Extend(cache, text[cache.Len():][:n]))
+			if !slices.Equal(got, want[(cache.Len()-1)*vocabulary:][:vocabulary]) {
+				t.Fatalf("%s: other scores after %d tokens", name, cache.Len())
+			}
+		}
+		if _, err := tr.Executor().Extend(cache, text); err == nil {
+			t.Errorf("%s: the cache took more than its capacity", name)
+		}
+	}
+}
+
+func TestRefusalsNameTheirCause(t *testing.T) {
+	llama := string(must(os.ReadFile("testdata/llama/config.json")))
+	with := func(setting string) fstest.MapFS {
+		return fstest.MapFS{"config.json": {Data: []byte(strings.TrimRight(llama, "}\n") + "," + setting + "}")}, "pytorch_model.bin": {}}
+	}
+	for want, files := range map[string]fstest.MapFS{
+		`"mamba" is not supported`:     with(`"model_type": "mamba"`),
+		"rope_type: yarn":              with(`"rope_scaling": {"type": "yarn"}`),
+		"the activation mish":          with(`"hidden_act": "mish"`),
+		"quantization_config":          with(`"quantization_config": {"bits": 4}`),
+		"hidden_size is missing":       with(`"hidden_size": null`),
+		"num_hidden_layers is 1000000": with(`"num_hidden_layers": 1000000`),
+		"use_sliding_window: true":     with(`"model_type": "qwen2", "use_sliding_window": true`),
+		"Pickle files":                 with(`"unknown": 1`),
+		"config.json is missing":       {},
+	} {
+		f, err := Open(files)
+		if err == nil {
+			_, err = Build(f.Config, Options{Output: Tokens, Mode: Full})
+		}
+		if err == nil {
+			_, err = f.WeightFiles()
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("error %v, want %q", err, want)
+		}
+	}
+}

@@ -1,0 +1,160 @@
+package pretrained
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Output says where the network ends.
+type Output string
+
+// The outputs.
+const (
+	Hidden    Output = "hidden"    // the hidden state of every position
+	Embedding Output = "embedding" // one vector per record
+	Head      Output = "head"      // a new head for classes or numbers; its size follows from the target
+	Labels    Output = "labels"    // the classifier that the model was published with
+	Tokens    Output = "tokens"    // a language model's scores for the next token, at every position
+)
+
+// Mode says what is trained besides the head.
+type Mode string
+
+// The modes.
+const (
+	Full   Mode = "full"   // all parameters
+	LoRA   Mode = "lora"   // adapters of low rank on the dense layers of the backbone
+	Frozen Mode = "frozen" // nothing
+)
+
+// Options say how a pretrained model becomes part of a network.
+type Options struct {
+	// Name names the last layer and is the prefix of all others. It may be empty.
+	Name string
+	// From names the input; "" is the preceding layer, or the only input of the record.
+	From string
+	// Path is the place in the job, for errors.
+	Path   string
+	Output Output
+	Mode   Mode
+	// Rank and Alpha are those of LoRA.
+	Rank  int
+	Alpha float64
+	// Dropout keeps the dropout of the configuration. A frozen backbone never has any.
+	Dropout bool
+	// Pooling makes one vector of the hidden states: mean, max, first or last. With Head, a linear
+	// layer follows it. Without it, Head is the family's own, and Embedding pools as suits the family.
+	Pooling string
+	// Normalize scales an Embedding to length 1.
+	Normalize bool
+	// Tie is the Name of an earlier network of the same model whose parameters this one shares.
+	Tie string
+}
+
+// Network holds the layers of a pretrained model.
+type Network struct {
+	Layers []nn.Node
+	// Family is the model_type, Kind its kind.
+	Family string
+	Kind   Kind
+	// Width is the size of a hidden state. For text, Vocabulary is the number of token embeddings, and
+	// MaxLength the largest number of tokens.
+	Width, Vocabulary, MaxLength int
+
+	prefix  string            // of the backbone in files with a head
+	sources map[string]Source // by the name of a layer
+}
+
+// Source says how a tensor of a network is stored in the files of a model.
+type Source struct {
+	// Name is the name in a file without a head. Prefix precedes it in a file with one.
+	Name, Prefix string
+	// Transposed means that a matrix is stored as (inputs, outputs).
+	Transposed bool
+	// New tensors are initialized at random: adapters and a new head. Optional ones are if the
+	// files lack them.
+	New, Optional bool
+}
+
+// Source returns the source of a tensor, by its name in the network. ok is false if the tensor
+// belongs to another part of the network.
+func (n *Network) Source(tensor string) (s Source, ok bool) {
+	layer, own := tensor, ""
+	for !ok {
+		i := strings.LastIndexByte(layer, '.')
+		if i < 0 {
+			return Source{}, false
+		}
+		layer, own = layer[:i], tensor[i+1:]
+		s, ok = n.sources[layer]
+	}
+	s.Name += "." + own
+	s.New = s.New || strings.HasPrefix(own, "lora_")
+	s.Transposed = s.Transposed && own == "weight"
+	return s, true
+}
+
+// Build returns the layers of a model. It refuses, by name, an unknown architecture and every
+// value of the configuration that is not implemented.
+func Build(c Config, o Options) (*Network, error) {
+	f, err := findFamily(c)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.check(f); err != nil {
+		return nil, err
+	}
+	var errs []error
+	b := &builder{values: values{c, &errs}, options: o, Network: &Network{Family: f.name, Kind: f.kind, prefix: f.prefix, sources: map[string]Source{}}}
+	b.only("quantization_config")
+	b.only("auto_map")
+	b.only("pruned_heads", map[string]any{})
+	b.input = b.layer("identity", "inputs", nil)
+	f.backbone(b)
+	b.finish(f)
+	if len(errs) > 0 {
+		return nil, errors.Join(errs...)
+	}
+	return b.Network, nil
+}
+
+func (o Options) check(f family) error {
+	switch {
+	case o.Mode != Full && o.Mode != LoRA && o.Mode != Frozen:
+		return fmt.Errorf("mode is %q; expected full, lora or frozen", o.Mode)
+	case o.Mode == LoRA && o.Rank < 1:
+		return fmt.Errorf("the rank of LoRA is %d; expected at least 1", o.Rank)
+	case o.Output == Tokens && f.kind != LanguageModel:
+		return fmt.Errorf("%s is not a language model, so it does not predict tokens; choose another output or model", f.name)
+	}
+	return nil
+}
+
+// finish appends the layers behind the backbone.
+func (b *builder) finish(f family) {
+	o := b.options
+	switch o.Output {
+	case Hidden:
+	case Tokens:
+		b.languageHead()
+	case Embedding:
+		if b.pool(o.Pooling); o.Normalize {
+			b.layer("l2_norm", "normalize", nil)
+		}
+	case Head, Labels:
+		if b.inHead = true; o.Pooling == "" {
+			f.head(b)
+		} else {
+			b.pool(o.Pooling)
+			b.classifier("classifier", fields{"init": "zeros"}) // a random head would first distort the features
+		}
+	default:
+		*b.errs = append(*b.errs, fmt.Errorf("output is %q; expected hidden, embedding, head, labels or tokens", o.Output))
+	}
+	if o.Name != "" {
+		b.Layers = append(b.Layers, nn.Node{Kind: "identity", Name: o.Name, Path: o.Path})
+	}
+}

@@ -1,0 +1,107 @@
+"""Writes tiny random models of every text family, and what transformers and PEFT compute with them.
+
+    python golden.py [NAME...]    needs torch, transformers and peft
+
+Each folder has config.json and model.safetensors as save_pretrained wrote them, and golden.json:
+a batch of token ids, the outputs, and the losses of ten steps of AdamW in every mode.
+"""
+
+import json
+import sys
+from pathlib import Path
+from typing import Any
+
+import peft
+import torch
+import transformers as tf
+
+HERE = Path(__file__).parent
+VOCABULARY, LABELS, RANK, ALPHA, STEPS, LR = 40, 3, 2, 4, 10, 0.01
+LENGTHS = [5, 1, 70, 9]  # one is longer than a block of queries
+
+BERT = {"hidden_size": 8, "intermediate_size": 12, "num_attention_heads": 2, "num_hidden_layers": 2, "max_position_embeddings": 74}
+LLAMA = {**BERT, "num_attention_heads": 4, "num_key_value_heads": 2, "hidden_size": 16}
+LLAMA3 = {"rope_type": "llama3", "rope_theta": 100.0, "factor": 8.0, "low_freq_factor": 1.0, "high_freq_factor": 4.0,
+          "original_max_position_embeddings": 32}
+MODELS: dict[str, tuple[str, dict[str, Any]]] = {
+    "bert": ("bert", BERT),
+    "distilbert": ("distilbert", {"dim": 8, "hidden_dim": 12, "n_heads": 2, "n_layers": 2, "max_position_embeddings": 72}),
+    "roberta": ("roberta", {**BERT, "type_vocab_size": 1}),
+    "xlm-roberta": ("xlm-roberta", {**BERT, "type_vocab_size": 1, "num_hidden_layers": 1}),
+    "gpt2": ("gpt2", {"n_embd": 8, "n_head": 2, "n_layer": 2, "n_positions": 80, "bos_token_id": 0, "eos_token_id": 0}),
+    "llama": ("llama", {**LLAMA, "tie_word_embeddings": True}),
+    "llama3": ("llama", {**LLAMA, "head_dim": 8, "num_hidden_layers": 1, "rope_parameters": LLAMA3}),
+    "qwen2": ("qwen2", LLAMA),
+}
+DECODERS = {"gpt2", "llama", "qwen2"}
+HEADS = ("classifier", "pooler")
+
+
+def make_batch(family: str) -> dict[str, torch.Tensor]:
+    """Returns a padded batch. Half of a decoder's tokens are a prompt, which has no loss."""
+    ids = torch.randint(2, VOCABULARY, (len(LENGTHS), max(LENGTHS)))
+    position, length = torch.arange(max(LENGTHS))[None], torch.tensor(LENGTHS)[:, None]
+    batch = {"input_ids": ids.masked_fill(position >= length, 1), "attention_mask": (position < length).long()}
+    if family == "bert":
+        batch["token_type_ids"] = (position >= length // 2).long()
+    if family in DECODERS:
+        batch["labels"] = ids.masked_fill((position >= length) | (position < length // 2), -100)
+    else:
+        batch["labels"] = torch.randint(LABELS, (len(LENGTHS),))
+    return batch
+
+
+def numbers(t: torch.Tensor) -> list[float]:
+    return [float(f"{x:.7g}") for x in t.flatten().tolist()]
+
+
+def train(model: Any, batch: dict[str, torch.Tensor], mode: str) -> dict[str, Any]:
+    """Returns the losses, and the initial adapters under lockstep's names."""
+    start = {}
+    if mode == "lora":
+        linear = (torch.nn.Linear, tf.pytorch_utils.Conv1D)
+        targets = [n for n, m in model.named_modules() if isinstance(m, linear) and not any(h in n for h in (*HEADS, "lm_head"))]
+        prefix = model.base_model_prefix + "."
+        config = peft.LoraConfig(r=RANK, lora_alpha=ALPHA, target_modules=targets, fan_in_fan_out=model.config.model_type == "gpt2")
+        model = peft.inject_adapter_in_model(config, model)
+        start = {n.removeprefix(prefix).replace(".default", ""): numbers(p) for n, p in model.named_parameters() if "lora_A" in n}
+    for name, p in model.named_parameters():
+        p.requires_grad_(mode == "full" or "lora_" in name or any(h in name for h in HEADS))
+    optimizer = torch.optim.AdamW([p for p in model.parameters() if p.requires_grad], lr=LR, eps=1e-6, weight_decay=0)
+    losses = []
+    for _ in range(STEPS):
+        optimizer.zero_grad()
+        loss = model.eval()(**batch).loss  # eval turns dropout off
+        loss.backward()
+        optimizer.step()
+        losses.append(loss.item())
+    return {"losses": losses, "start": start}
+
+
+def write(name: str) -> None:
+    family, settings = MODELS[name]
+    torch.manual_seed(1)
+    auto: Any = tf.AutoModelForCausalLM if family in DECODERS else tf.AutoModelForSequenceClassification
+    model = auto.from_config(tf.AutoConfig.for_model(family, vocab_size=VOCABULARY, num_labels=LABELS, **settings))
+    with torch.no_grad():
+        for p in model.parameters():
+            p.add_(torch.randn_like(p) * 0.2)
+    folder = HERE / name
+    model.save_pretrained(folder, max_shard_size="12KB" if name == "qwen2" else "1GB")
+    (folder / "generation_config.json").unlink(missing_ok=True)
+    batch = make_batch(family)
+    logits = model.eval()(**batch).logits
+    if family in DECODERS:
+        logits = torch.stack([row[n - 1] for row, n in zip(logits, LENGTHS, strict=True)])
+    golden: dict[str, Any] = {"logits": numbers(logits), "modes": {}}
+    for key in ("input_ids", "token_type_ids"):
+        golden[key] = [row[:n].tolist() for row, n in zip(batch[key], LENGTHS, strict=True)] if key in batch else None
+    golden["labels"] = None if family in DECODERS else batch["labels"].tolist()
+    for mode in ["full", "lora"] + ([] if family in DECODERS else ["frozen"]):
+        golden["modes"][mode] = train(auto.from_pretrained(folder), batch, mode)
+    (folder / "golden.json").write_text(json.dumps(golden, separators=(",", ":")) + "\n")
+
+
+if __name__ == "__main__":
+    for model_name in sys.argv[1:] or MODELS:
+        write(model_name)

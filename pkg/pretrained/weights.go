@@ -1,0 +1,98 @@
+package pretrained
+
+import (
+	"bufio"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Weights reads the initial values of a network's tensors. want lists the tensors of the plan that
+// the network is part of; the result has those that the files provide, for Plan.StartFrom. digest
+// is the hex SHA-256 of the files, one after the other.
+func (f *Folder) Weights(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
+	names, err := f.WeightFiles()
+	if err != nil {
+		return nil, "", err
+	}
+	hash, stored := sha256.New(), map[string]safetensors.Tensor{}
+	for _, name := range names {
+		if err := f.readTensors(name, hash, stored); err != nil {
+			return nil, "", fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	for _, w := range want {
+		s, ours := n.Source(w.Name)
+		if !ours || s.New {
+			continue
+		}
+		t, found := stored[s.Prefix+s.Name]
+		if !found {
+			t, found = stored[s.Name]
+		}
+		switch {
+		case found:
+			if w, err = convert(t, s, w); err != nil {
+				return nil, "", err
+			}
+			tensors = append(tensors, w)
+		case !s.Optional:
+			return nil, "", fmt.Errorf("the weights lack the tensor %s; they are not those of this configuration, or the model has no such head", s.Prefix+s.Name)
+		}
+	}
+	return tensors, hex.EncodeToString(hash.Sum(nil)), nil
+}
+
+// readTensors adds the tensors of a file to stored, and copies the file to hash.
+func (f *Folder) readTensors(name string, hash io.Writer, stored map[string]safetensors.Tensor) error {
+	file, err := f.files.Open(name)
+	if err != nil {
+		return err
+	}
+	defer file.Close() // read only: nothing can be lost
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	tensors, _, err := safetensors.ReadSized(io.TeeReader(bufio.NewReaderSize(file, 1<<16), hash), info.Size())
+	legacy := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
+	for _, t := range tensors {
+		stored[legacy.Replace(t.Name)] = t
+	}
+	return err
+}
+
+// convert returns a stored tensor in the form that the network wants.
+func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) {
+	if t.DType() != safetensors.F32 {
+		return want, fmt.Errorf("the tensor %s is of type %s; quantized weights are not supported", t.Name, t.DType())
+	}
+	shape := slices.Clone(want.Shape)
+	if s.Transposed {
+		slices.Reverse(shape)
+	}
+	if !slices.Equal(t.Shape, shape) {
+		return want, fmt.Errorf("the tensor %s has shape %v, but config.json implies %v", t.Name, t.Shape, shape)
+	}
+	if want.F32 = t.F32; s.Transposed {
+		want.F32 = Transpose(t.F32, shape[0], shape[1])
+	}
+	return want, nil
+}
+
+// Transpose returns the transposed matrix of x (rows, cols).
+func Transpose(x []float32, rows, cols int) []float32 {
+	y := make([]float32, len(x))
+	for r := range rows {
+		for c, v := range x[r*cols:][:cols] {
+			y[c*rows+r] = v
+		}
+	}
+	return y
+}
