@@ -68,7 +68,7 @@
 //	         operations choose another path
 //	kernels  the inner loops that an instruction set provides, and those in plain Go
 //	gemm     matrix products: gemm_product.go plans one, gemm_multiply.go chooses the path
-//	         for a part of it, and each path has a file
+//	         for a part of it, and each path has a file; gemm_bf16.go reads a B of bfloat16
 //	conv     convolutions and their gradients: conv_plan.go chooses the path
 //	channel  normalisation and pooling of images, channel by channel
 //	row      softmax, normalisation and sums of matrix rows and columns

@@ -16,7 +16,7 @@ func TestNothingAllocates(t *testing.T) {
 		x, y, z, u := make([]float32, 4096), make([]float32, 4096), make([]float32, 4096), make([]float32, 4096)
 		where, classes := make([]int32, 4096), make([]int32, 64)
 		q := &Grad{Int: make([]int32, 4096), Max: make([]float32, 2), Scale: 1}
-		rows := []int{0, 2, 4}
+		rows, half := []int{0, 2, 4}, make([]uint16, 4096)
 		rounded := &Grad{Int: q.Int, Max: q.Max, Scale: 1, Round: &Rounding{Limit: 15, Streams: make([]philox.Stream, 2)}}
 		for name, f := range map[string]func(){
 			"Gemm":                func() { e.Gemm(x, y, z, Gemm{M: 32, N: 32, K: 32, TransB: true, Act: ActTanh}) },
@@ -24,6 +24,11 @@ func TestNothingAllocates(t *testing.T) {
 			"Gemm of few columns": func() { e.Gemm(x, y, z, Gemm{M: 70, N: 6, K: 50, TransB: true}) },
 			"Gemm of blocks":      func() { e.Gemm(x, y, z, Gemm{M: 200, N: 16, K: 12, TransA: true}) },
 			"Gemm of panels":      func() { e.Gemm(x, y, z, Gemm{M: 200, N: 18, K: 12, TransA: true}) },
+			"GemmBF16": func() {
+				for _, g := range []Gemm{{M: 1, N: 60, K: 50, TransB: true}, {M: 40, N: 60, K: 50, TransB: true}, {M: 40, N: 60, K: 50}, {M: 9, N: 2, K: 50, TransB: true}} {
+					e.GemmBF16(x, y, half, g)
+				}
+			},
 			"GemmBatch":           func() { e.GemmBatch(x, y, z, Gemm{M: 16, N: 40, K: 20, TransB: true}, 4, 640, 320, 800) },
 			"GemmLanes":           func() { e.GemmLanes(q, x, y, 20, 30, rows) },
 			"rounded GemmLanes":   func() { e.GemmLanes(rounded, x, y, 20, 30, rows) },

@@ -35,6 +35,8 @@ func calls(e *Engine) map[string]call {
 	stream := philox.Stream{}
 	return map[string]call{
 		"Gemm":                     {args: []any{f32(6), f32(8), f32(12), product}},
+		"GemmBF16":                 {args: []any{f32(6), f32(8), u16(12), product}},
+		"GatherBF16":               {args: []any{f32(6), u16(9), i32(2), 3}, free: "12"},
 		"GemmBatch":                {args: []any{f32(12), f32(16), f32(24), product, 2, 6, 8, 12}},
 		"Pack":                     {args: []any{&Packed{}, f32(12), Gemm{N: 3, K: 4}}},
 		"GemmPacked":               {args: []any{f32(6), f32(8), packed, product}},

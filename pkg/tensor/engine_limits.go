@@ -45,6 +45,8 @@ type limits struct {
 	// multiplyShallow: the most steps of k of a product, or of one with a transposed B or
 	// at most shallowRows rows, and the fewest panels of B.
 	shallowDepth, shallowFew, shallowRows, shallowPanels int
+	// multiplyTurned: a B of at least streamB elements is taken to come from memory.
+	streamB int
 	// multiplyNarrow: this much of A stays in L1 while groups of columns pass by.
 	narrowA int
 
@@ -85,7 +87,7 @@ func usualLimits() limits {
 		pageApart: 1 << 10, crowdedDepth: 256, farApart: 1 << 12, farDepth: 16,
 		heldC: 1 << 13, heldDepth: 16,
 		shallowDepth: 128, shallowFew: 32, shallowRows: 4, shallowPanels: 4,
-		narrowA: 6 << 10, streamN: 512, skimmedDepth: 16,
+		streamB: 1 << 16, narrowA: 6 << 10, streamN: 512, skimmedDepth: 16,
 		laneDepth: 384, laneA: 1 << 16, laneB: 1 << 20,
 		directDepth: 320, directImage: 1 << 17, bandImages: 4,
 		weightBlock: 512, weightSmall: 128,

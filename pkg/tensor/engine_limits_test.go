@@ -154,6 +154,7 @@ var atLimit = map[string]func(c *trial, at int){
 	"shallowPanels": func(c *trial, at int) {
 		sweepGemm(c, Gemm{M: 9 + c.upTo(40), N: 16*at + c.r.IntN(3) - 1, K: 16 + c.upTo(16)})
 	},
+	"streamB": func(c *trial, at int) { sweepGemm(c, Gemm{M: 1, N: at/64 + c.r.IntN(2), K: 64, TransB: true}) },
 	"narrowA": func(c *trial, at int) {
 		sweepGemm(c, Gemm{M: 4 + c.upTo(40), N: c.upTo(15), K: at / c.upTo(9), TransB: true})
 	},

@@ -137,6 +137,9 @@ func packGather_avx2(p *pack)
 func turned1_avx2(p *tile)
 
 //go:noescape
+func turnedBF16x1_avx2(p *tile)
+
+//go:noescape
 func held1_avx2(p *tile)
 
 //go:noescape
@@ -245,8 +248,10 @@ func helds_avx2() [2][]func(*tile) {
 }
 
 // turneds_avx2 lists the kernels by rows.
-func turneds_avx2() []func(*tile) {
-	return []func(*tile){turned1_avx2}
+func turneds_avx2() (f32, bf16 []func(*tile)) {
+	f32 = []func(*tile){turned1_avx2}
+	bf16 = []func(*tile){turnedBF16x1_avx2}
+	return f32, bf16
 }
 
 // narrows_avx2 lists the kernels by rows and columns.

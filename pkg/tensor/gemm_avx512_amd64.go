@@ -188,37 +188,73 @@ func peak_avx512(p *pack)
 func turned1_avx512(p *tile)
 
 //go:noescape
+func turnedBF16x1_avx512(p *tile)
+
+//go:noescape
 func turned2_avx512(p *tile)
+
+//go:noescape
+func turnedBF16x2_avx512(p *tile)
 
 //go:noescape
 func turned3_avx512(p *tile)
 
 //go:noescape
+func turnedBF16x3_avx512(p *tile)
+
+//go:noescape
 func turned4_avx512(p *tile)
+
+//go:noescape
+func turnedBF16x4_avx512(p *tile)
 
 //go:noescape
 func turned5_avx512(p *tile)
 
 //go:noescape
+func turnedBF16x5_avx512(p *tile)
+
+//go:noescape
 func turned6_avx512(p *tile)
+
+//go:noescape
+func turnedBF16x6_avx512(p *tile)
 
 //go:noescape
 func turned7_avx512(p *tile)
 
 //go:noescape
+func turnedBF16x7_avx512(p *tile)
+
+//go:noescape
 func turned8_avx512(p *tile)
+
+//go:noescape
+func turnedBF16x8_avx512(p *tile)
 
 //go:noescape
 func turned9_avx512(p *tile)
 
 //go:noescape
+func turnedBF16x9_avx512(p *tile)
+
+//go:noescape
 func turned10_avx512(p *tile)
+
+//go:noescape
+func turnedBF16x10_avx512(p *tile)
 
 //go:noescape
 func turned11_avx512(p *tile)
 
 //go:noescape
+func turnedBF16x11_avx512(p *tile)
+
+//go:noescape
 func turned12_avx512(p *tile)
+
+//go:noescape
+func turnedBF16x12_avx512(p *tile)
 
 //go:noescape
 func held1_avx512(p *tile)
@@ -424,8 +460,10 @@ func helds_avx512() [2][]func(*tile) {
 }
 
 // turneds_avx512 lists the kernels by rows.
-func turneds_avx512() []func(*tile) {
-	return []func(*tile){turned1_avx512, turned2_avx512, turned3_avx512, turned4_avx512, turned5_avx512, turned6_avx512, turned7_avx512, turned8_avx512, turned9_avx512, turned10_avx512, turned11_avx512, turned12_avx512}
+func turneds_avx512() (f32, bf16 []func(*tile)) {
+	f32 = []func(*tile){turned1_avx512, turned2_avx512, turned3_avx512, turned4_avx512, turned5_avx512, turned6_avx512, turned7_avx512, turned8_avx512, turned9_avx512, turned10_avx512, turned11_avx512, turned12_avx512}
+	bf16 = []func(*tile){turnedBF16x1_avx512, turnedBF16x2_avx512, turnedBF16x3_avx512, turnedBF16x4_avx512, turnedBF16x5_avx512, turnedBF16x6_avx512, turnedBF16x7_avx512, turnedBF16x8_avx512, turnedBF16x9_avx512, turnedBF16x10_avx512, turnedBF16x11_avx512, turnedBF16x12_avx512}
+	return f32, bf16
 }
 
 // narrows_avx512 lists the kernels by rows and columns.

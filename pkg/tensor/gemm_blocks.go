@@ -91,6 +91,8 @@ func (w *worker) aheadB(p *product, b *blockOfB, j int) {
 		w.ahead(p.packed, j*p.k+b.k0*panel, kn, panel)
 	case b.made:
 		w.ahead(w.b, (j-b.j0)*kn, kn, panel)
+	case p.bf16 != nil:
+		w.aheadBF16(p, b.k0, j, n)
 	case p.bCol == 1:
 		w.ahead(p.b, b.k0*p.bRow+j, kn, p.bRow)
 	case p.bCol < 2*kn:

@@ -4,7 +4,7 @@ package tensor
 // while the rows of A pass by: for few steps of k, or for few rows and columns if B would
 // have to be turned. A single row is better off with wide tiles if B is not transposed.
 func (p *product) held(k *kernels, rows, cols int) bool {
-	if len(k.held[0]) == 0 || p.k == 0 || cols < k.width || p.aCol != 1 || p.rowBias != nil || p.taps != nil || p.packed != nil {
+	if len(k.held[0]) == 0 || p.k == 0 || cols < k.width || p.aCol != 1 || p.rowBias != nil || !p.stored() {
 		return false
 	}
 	if p.bCol == 1 {

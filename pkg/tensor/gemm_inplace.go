@@ -7,7 +7,7 @@ import "unsafe"
 // of the caches.
 func (p *product) direct(k *kernels, rows int) bool {
 	switch {
-	case p.bCol != 1 || p.taps != nil || p.packed != nil:
+	case p.bCol != 1 || !p.stored():
 		return false
 	case rows <= 2*k.rows || rows <= k.widePanels*len(k.wide) && !multiple(p.bRow, k.farApart):
 		return true

@@ -18,13 +18,15 @@ func (w *worker) multiply(p *product, i0, i1, j0, j1 int) {
 		w.multiplyNarrow(p, nil, i0, i1, j0, j1)
 	case p.held(w.k, rows, j1-j0):
 		w.multiplyHeld(p, i0, i1, j0, j1)
+	case p.turned(w.k, rows) && p.bf16 != nil:
+		w.multiplyTurnedBF16(p, i0, i1, j0, j1)
 	case p.turned(w.k, rows):
 		w.multiplyTurned(p, i0, i1, j0, j1)
 	case p.shallow(w.k, rows):
 		w.multiplyShallow(p, i0, i1, j0, j1)
 	case p.direct(w.k, rows) && j1-j0 >= w.k.panel():
 		w.multiplyInPlace(p, i0, i1, j0, j1)
-	case p.plain() && rows > w.k.fewRows:
+	case p.plain() && (rows > w.k.fewRows || p.bf16 != nil):
 		w.multiplyMany(p, i0, i1, j0, j1)
 	default:
 		w.multiplyBlocks(p, i0, i1, j0, j1)

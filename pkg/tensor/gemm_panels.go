@@ -78,6 +78,10 @@ func (w *worker) packB(p *product, k0, k1, j0, j1 int) {
 
 // packPanels copies rows k0 to k1 and columns j0 to j1 of B into panels in dst.
 func (w *worker) packPanels(p *product, dst []float32, k0, k1, j0, j1 int) {
+	if p.bf16 != nil {
+		w.packBF16(p, dst, k0, k1, j0, j1)
+		return
+	}
 	kn, panel, at := k1-k0, w.k.panel(), 0
 	if whole := (j1 - j0) / panel; whole > 1 && kn > 0 && p.taps == nil {
 		at = w.packWhole(p, dst, k0, kn, j0, whole)
@@ -114,6 +118,8 @@ func (w *worker) packPanel(p *product, dst []float32, k0, k1, j0, j1 int) {
 	case p.taps != nil:
 		w.packTaps(p, dst, k0, k1, j0, j1)
 	case kn == 0:
+	case p.bf16 != nil:
+		w.packBF16(p, dst, k0, k1, j0, j1)
 	case p.bCol == 1:
 		w.copyRows(dst, wide, p.b[k0*p.bRow+j0:], p.bRow, n, kn)
 	default:

@@ -66,6 +66,7 @@ type product struct {
 	filters    []float32 // for taps: A in panels across channels, see packFilters
 	banded     bool      // for taps: filters of bands may be used
 	packed     []float32 // not nil: all of B, in panels that hold all steps of k
+	bf16       []uint16  // not nil: B, in place of b; see gemm_bf16.go
 	narrow     bool      // strided sums in place of chains
 	far        bool      // narrow: A is in none of a core's caches, as a rule
 
@@ -74,12 +75,15 @@ type product struct {
 	step   int
 }
 
+// stored returns whether B is a matrix of float32 that kernels can read where it is.
+func (p *product) stored() bool { return p.taps == nil && p.packed == nil && p.bf16 == nil }
+
 // betterSwapped returns whether the transposed product is faster. Columns of C fill vectors
 // and rows do not, so a product of 64 by 10 wastes less as 10 by 64. Also, A is then turned
 // in place of a B that may be much larger. The gain must make up for C, which goes through
 // memory once more.
 func (p *product) betterSwapped(k *kernels) bool {
-	if p.load || p.taps != nil || p.packed != nil || p.narrow || p.m <= 2 {
+	if p.load || !p.stored() || p.narrow || p.m <= 2 {
 		return false
 	}
 	now, swapped := p.cost(k), p.swap(nil)
@@ -103,7 +107,7 @@ const turnCost = 3
 func (p *product) cost(k *kernels) int {
 	vecs := (p.n + k.width - 1) / k.width
 	if p.n >= turnedColumns && p.turned(k, p.m) {
-		return vecs * p.k * (p.m + 4) / 2
+		return vecs * p.k * (p.m + turnedRows) / 2
 	}
 	chains := min(p.m, k.rows) * min(vecs, 2)
 	if p.direct(k, p.m) && k.wide != nil {
@@ -124,9 +128,12 @@ func (p *product) cost(k *kernels) int {
 
 // parts cuts the product for threads and returns the number of parts.
 func (p *product) parts(k *kernels, threads int) int {
-	n := partsOf(p.m*p.n*p.k, k.workPart, threads)
+	rows, size, unit := p.m, p.n, k.panel()
+	if p.turned(k, p.m) {
+		rows, unit = rows+turnedRows, turnedColumns
+	}
+	n := partsOf(rows*p.n*p.k, k.workPart, threads)
 	p.byRows = p.m > p.n
-	size, unit := p.n, k.panel()
 	if p.byRows {
 		size, unit = p.m, k.rows
 	}

@@ -4,10 +4,21 @@ package tensor
 // compute at once: see kernels.turned.
 const turnedColumns = 32
 
+// turnedRows is what transposing B in registers costs, in rows of A.
+const turnedRows = 4
+
 // turned returns whether a transposed B is best turned in registers, because few rows are
 // not worth a copy.
 func (p *product) turned(k *kernels, rows int) bool {
-	return rows <= max(2, len(k.turned)) && len(k.turned) > 0 && p.k > k.width && p.rowBias == nil && p.aCol == 1 && p.bCol != 1 && p.bRow == 1 && p.taps == nil && p.packed == nil
+	kernels := p.turnedKernels(k)
+	return rows <= max(2, len(kernels)) && len(kernels) > 0 && p.k > k.width && p.rowBias == nil && p.aCol == 1 && p.bCol != 1 && p.bRow == 1 && p.taps == nil && p.packed == nil
+}
+
+func (p *product) turnedKernels(k *kernels) []func(*tile) {
+	if p.bf16 != nil {
+		return k.turnedBF16
+	}
+	return k.turned
 }
 
 // multiplyTurned computes few rows from a transposed B that is read where it is, 32 columns
@@ -15,7 +26,7 @@ func (p *product) turned(k *kernels, rows int) bool {
 // the chains, so multiplyHeld does the last steps. The last columns overlap those before
 // them, unless chains go on from C: multiplyBlocks then does what is left.
 func (w *worker) multiplyTurned(p *product, i0, i1, j0, j1 int) {
-	t, whole, last := &w.t, p.k/w.k.width*w.k.width, j1
+	whole, last := p.k/w.k.width*w.k.width, j1
 	if whole == p.k && (p.relu || p.colBias != nil) {
 		whole -= w.k.width
 	}
@@ -26,14 +37,29 @@ func (w *worker) multiplyTurned(p *product, i0, i1, j0, j1 int) {
 	rest.a, rest.b, rest.k, rest.load = p.a[min(whole, len(p.a)):], p.b[min(whole, len(p.b)):], p.k-whole, true
 	for at := j0; at < last; at += turnedColumns {
 		j := min(at, last-turnedColumns)
-		for i := i0; i < i1; i += len(w.k.turned) {
-			t.a, t.b, t.c = pointer(p.a, i*p.aRow), pointer(p.b, j*p.bCol), pointer(p.c, i*p.cRow+j)
-			t.aRow, t.bRow, t.k, t.load = uintptr(4*p.aRow), uintptr(4*p.bCol), whole, flag(p.load)
-			w.k.turned[min(i1-i, len(w.k.turned))-1](t)
-		}
+		w.turnedTiles(p, i0, i1, j, whole)
 		if rest.k > 0 {
 			w.multiplyHeld(&rest, i0, i1, j, j+turnedColumns)
 		}
 	}
 	w.multiplyBlocks(p, i0, i1, last, j1)
+}
+
+// turnedTiles computes 32 columns from j on, over the first steps of k. If B is large and its
+// rows are adjacent, the first tile prefetches the next 32.
+func (w *worker) turnedTiles(p *product, i0, i1, j, steps int) {
+	t, kernels, at, next := &w.t, p.turnedKernels(w.k), j*p.bCol, (j+turnedColumns)*p.bCol
+	t.b, t.aheadSoon, t.bRow = pointer(p.b, at), pointer(p.b, next), uintptr(4*p.bCol)
+	if p.bf16 != nil {
+		t.b, t.aheadSoon, t.bRow = pointer(p.bf16, at), pointer(p.bf16, next), uintptr(2*p.bCol)
+	}
+	if p.bCol != p.k || p.n*p.k < w.k.streamB {
+		t.aheadSoon = nil
+	}
+	t.aRow, t.k, t.load = uintptr(4*p.aRow), steps, flag(p.load)
+	for i := i0; i < i1; i += len(kernels) {
+		t.a, t.c = pointer(p.a, i*p.aRow), pointer(p.c, i*p.cRow+j)
+		kernels[min(i1-i, len(kernels))-1](t)
+		t.aheadSoon = nil
+	}
 }

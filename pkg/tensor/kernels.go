@@ -168,9 +168,10 @@ type kernels struct {
 	wide [][]wideTile
 
 	// turned[r-1] computes 32 columns of r rows from a B whose columns lie bRow apart, over
-	// a multiple of width of k. It reads only a, aRow, b, bRow, c, cRow, k and load. It may
-	// be nil.
-	turned []func(*tile)
+	// a multiple of width of k. It reads only a, aRow, b, bRow, c, cRow, k and load, and may
+	// prefetch as many bytes as it reads of B from aheadSoon on. turnedBF16 does the same
+	// for a B of bfloat16, over a multiple of 2*width of k. Both may be nil.
+	turned, turnedBF16 []func(*tile)
 
 	// held[t][n-1] computes panels that are one vector wide, over n steps of k; tile.k is
 	// the number of rows here. aCol is 4, and there is neither rowBias nor mask. For t = 1

@@ -15,6 +15,14 @@ func (e *Engine) Gather(dst, table []float32, ids []int32, dim int) {
 	}
 }
 
+// GatherBF16 does what Gather does with a table of bfloat16, which it widens.
+func (e *Engine) GatherBF16(dst []float32, table []uint16, ids []int32, dim int) {
+	need("GatherBF16", "dst", len(dst), volume("GatherBF16", len(ids), dim))
+	for i, id := range ids {
+		e.pool.workers[0].widen(dst[i*dim:][:dim], table[int(id)*dim:][:dim])
+	}
+}
+
 // ScatterAddLanes adds row i of dy to row ids[i] of the gradient of a table with size
 // elements. It does so for each lane over its rows, ascending. Its cost grows with the
 // rows of dy, not with the table.

@@ -32,6 +32,7 @@ func model512() *kernels {
 	}
 	for r := range k.turned {
 		k.turned[r] = func(t *tile) { t.modelTurned(r + 1) }
+		k.turnedBF16[r] = func(t *tile) { t.modelTurnedBF16(r + 1) }
 	}
 	for form := range k.held {
 		for i := range k.held[form] {
@@ -153,6 +154,16 @@ func (t *tile) modelTurned(rows int) {
 			*c = chained(s, unsafe.Add(t.a, r*t.aRow), unsafe.Add(t.b, j*t.bRow), 4, 4, t.k)
 		}
 	}
+}
+
+func (t *tile) modelTurnedBF16(rows int) {
+	var b []float32
+	for j := range uintptr(turnedColumns) {
+		b = append(b, widened(unsafe.Slice((*uint16)(unsafe.Add(t.b, j*t.bRow)), t.k))...)
+	}
+	wide := *t
+	wide.b, wide.bRow = start(b), uintptr(4*t.k)
+	wide.modelTurned(rows)
 }
 
 func (t *tile) modelHeld(steps int, turned bool) {

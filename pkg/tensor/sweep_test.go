@@ -19,7 +19,7 @@ type sweep struct {
 }
 
 func sweeps() []sweep {
-	return slices.Concat(productSweeps(), convSweeps(), rowSweeps(), elementSweeps(), trainingSweeps())
+	return slices.Concat(productSweeps(), convSweeps(), rowSweeps(), elementSweeps(), trainingSweeps(), bf16Sweeps())
 }
 
 // notSwept are the methods of Engine that compute nothing.

@@ -191,6 +191,9 @@ func vecSplit_avx2(p *vector)
 func vecJoin_avx2(p *vector)
 
 //go:noescape
+func vecWiden_avx2(p *vector)
+
+//go:noescape
 func vecLSTM_avx2(p *vector)
 
 //go:noescape
@@ -297,6 +300,7 @@ func vectors_avx2() vectors {
 		opAvgPool:       vecAvgPool_avx2,
 		opSplit:         vecSplit_avx2,
 		opJoin:          vecJoin_avx2,
+		opWiden:         vecWiden_avx2,
 		opLSTM:          vecLSTM_avx2,
 		opLSTMBack:      vecLSTMBack_avx2,
 		opGRU:           vecGRU_avx2,

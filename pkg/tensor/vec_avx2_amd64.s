@@ -6587,6 +6587,135 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecWiden_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, POPCNT
+TEXT ·vecWiden_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS    (BX)(DX*1), Y0
+	VPSLLD     $0x10, Y0, Y1
+	VPAND      constants_avx2<>+3392(SB), Y0, Y0
+	VUNPCKLPS  Y0, Y1, Y2
+	VUNPCKHPS  Y0, Y1, Y1
+	VPERM2F128 $0x20, Y1, Y2, Y0
+	VPERM2F128 $0x31, Y1, Y2, Y1
+	VMOVUPS    Y0, (SI)(DX*2)
+	VMOVUPS    Y1, 32(SI)(DX*2)
+	ADDQ       $0x00000020, DX
+	SUBQ       $0x08, CX
+	JGE        loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	MOVQ       CX, DI
+	SUBQ       $0x00, DI
+	XORQ       R8, R8
+	CMPQ       DI, $0x00
+	CMOVQLT    R8, DI
+	MOVQ       $0x00000008, R8
+	CMPQ       DI, R8
+	CMOVQGT    R8, DI
+	MOVQ       (AX)(DI*8), DI
+	VMOVUPS    (DI), Y0
+	MOVQ       CX, DI
+	ADDQ       DI, DI
+	SUBQ       $0x00, DI
+	XORQ       R8, R8
+	CMPQ       DI, $0x00
+	CMOVQLT    R8, DI
+	MOVQ       $0x00000008, R8
+	CMPQ       DI, R8
+	CMOVQGT    R8, DI
+	MOVQ       (AX)(DI*8), DI
+	VMOVUPS    (DI), Y1
+	ADDQ       CX, CX
+	SUBQ       $0x08, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y2
+	VMASKMOVPS (BX)(DX*1), Y0, Y0
+	VPSLLD     $0x10, Y0, Y3
+	VPAND      constants_avx2<>+3392(SB), Y0, Y0
+	VUNPCKLPS  Y0, Y3, Y4
+	VUNPCKHPS  Y0, Y3, Y3
+	VPERM2F128 $0x20, Y3, Y4, Y0
+	VPERM2F128 $0x31, Y3, Y4, Y3
+	VMOVMSKPS  Y1, AX
+	LEAQ       (SI)(DX*2), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part247Four
+	VMOVUPS    Y0, (CX)
+
+part247Four:
+	TESTL      $0x00000004, AX
+	JEQ        part247Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part247Two:
+	TESTL     $0x00000002, AX
+	JEQ       part247One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part247One:
+	TESTL  $0x00000001, AX
+	JEQ    part247None
+	VMOVSS X0, (CX)
+
+part247None:
+	VMOVMSKPS Y2, AX
+	LEAQ      32(SI)(DX*2), CX
+	VMOVAPS   Y3, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part248Four
+	VMOVUPS   Y0, (CX)
+
+part248Four:
+	TESTL      $0x00000004, AX
+	JEQ        part248Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part248Two:
+	TESTL     $0x00000002, AX
+	JEQ       part248One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part248One:
+	TESTL  $0x00000001, AX
+	JEQ    part248None
+	VMOVSS X0, (CX)
+
+part248None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecLSTM_avx2(p *vector)
 // Requires: AVX, AVX2, CMOV, FMA3, POPCNT
 TEXT ·vecLSTM_avx2(SB), $0-8
@@ -6972,64 +7101,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part247Four
+	JEQ         part249Four
 	VMOVUPS     Y1, (CX)
-
-part247Four:
-	TESTL      $0x00000004, AX
-	JEQ        part247Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part247Two:
-	TESTL     $0x00000002, AX
-	JEQ       part247One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part247One:
-	TESTL  $0x00000001, AX
-	JEQ    part247None
-	VMOVSS X1, (CX)
-
-part247None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part248Four
-	VMOVUPS   Y1, (CX)
-
-part248Four:
-	TESTL      $0x00000004, AX
-	JEQ        part248Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part248Two:
-	TESTL     $0x00000002, AX
-	JEQ       part248One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part248One:
-	TESTL  $0x00000001, AX
-	JEQ    part248None
-	VMOVSS X1, (CX)
-
-part248None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part249Four
-	VMOVUPS   Y1, (CX)
 
 part249Four:
 	TESTL      $0x00000004, AX
@@ -7052,8 +7125,8 @@ part249One:
 
 part249None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part250Four
@@ -7080,8 +7153,8 @@ part250One:
 
 part250None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y5, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part251Four
@@ -7108,8 +7181,8 @@ part251One:
 
 part251None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y6, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part252Four
@@ -7136,33 +7209,89 @@ part252One:
 
 part252None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y7, Y0
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y5, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part253Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part253Four:
 	TESTL      $0x00000004, AX
 	JEQ        part253Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part253Two:
 	TESTL     $0x00000002, AX
 	JEQ       part253One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part253One:
 	TESTL  $0x00000001, AX
 	JEQ    part253None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part253None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y6, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part254Four
+	VMOVUPS   Y1, (CX)
+
+part254Four:
+	TESTL      $0x00000004, AX
+	JEQ        part254Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part254Two:
+	TESTL     $0x00000002, AX
+	JEQ       part254One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part254One:
+	TESTL  $0x00000001, AX
+	JEQ    part254None
+	VMOVSS X1, (CX)
+
+part254None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y7, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part255Four
+	VMOVUPS   Y0, (CX)
+
+part255Four:
+	TESTL      $0x00000004, AX
+	JEQ        part255Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part255Two:
+	TESTL     $0x00000002, AX
+	JEQ       part255One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part255One:
+	TESTL  $0x00000001, AX
+	JEQ    part255None
+	VMOVSS X0, (CX)
+
+part255None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7286,64 +7415,8 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part254Four
+	JEQ        part256Four
 	VMOVUPS    Y3, (CX)
-
-part254Four:
-	TESTL      $0x00000004, AX
-	JEQ        part254Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part254Two:
-	TESTL     $0x00000002, AX
-	JEQ       part254One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part254One:
-	TESTL  $0x00000001, AX
-	JEQ    part254None
-	VMOVSS X3, (CX)
-
-part254None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part255Four
-	VMOVUPS   Y3, (CX)
-
-part255Four:
-	TESTL      $0x00000004, AX
-	JEQ        part255Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part255Two:
-	TESTL     $0x00000002, AX
-	JEQ       part255One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part255One:
-	TESTL  $0x00000001, AX
-	JEQ    part255None
-	VMOVSS X3, (CX)
-
-part255None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y5, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part256Four
-	VMOVUPS   Y3, (CX)
 
 part256Four:
 	TESTL      $0x00000004, AX
@@ -7366,90 +7439,146 @@ part256One:
 
 part256None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part257Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part257Four:
 	TESTL      $0x00000004, AX
 	JEQ        part257Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part257Two:
 	TESTL     $0x00000002, AX
 	JEQ       part257One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part257One:
 	TESTL  $0x00000001, AX
 	JEQ    part257None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part257None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y2, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y5, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part258Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part258Four:
 	TESTL      $0x00000004, AX
 	JEQ        part258Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part258Two:
 	TESTL     $0x00000002, AX
 	JEQ       part258One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part258One:
 	TESTL  $0x00000001, AX
 	JEQ    part258None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part258None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part259Four
+	VMOVUPS   Y1, (CX)
+
+part259Four:
+	TESTL      $0x00000004, AX
+	JEQ        part259Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part259Two:
+	TESTL     $0x00000002, AX
+	JEQ       part259One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part259One:
+	TESTL  $0x00000001, AX
+	JEQ    part259None
+	VMOVSS X1, (CX)
+
+part259None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part260Four
+	VMOVUPS   Y1, (CX)
+
+part260Four:
+	TESTL      $0x00000004, AX
+	JEQ        part260Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part260Two:
+	TESTL     $0x00000002, AX
+	JEQ       part260One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part260One:
+	TESTL  $0x00000001, AX
+	JEQ    part260None
+	VMOVSS X1, (CX)
+
+part260None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y1
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part259Four
+	JEQ       part261Four
 	VMOVUPS   Y0, (CX)
 
-part259Four:
+part261Four:
 	TESTL      $0x00000004, AX
-	JEQ        part259Two
+	JEQ        part261Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part259Two:
+part261Two:
 	TESTL     $0x00000002, AX
-	JEQ       part259One
+	JEQ       part261One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part259One:
+part261One:
 	TESTL  $0x00000001, AX
-	JEQ    part259None
+	JEQ    part261None
 	VMOVSS X0, (CX)
 
-part259None:
+part261None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7722,64 +7851,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part260Four
+	JEQ         part262Four
 	VMOVUPS     Y1, (CX)
-
-part260Four:
-	TESTL      $0x00000004, AX
-	JEQ        part260Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part260Two:
-	TESTL     $0x00000002, AX
-	JEQ       part260One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part260One:
-	TESTL  $0x00000001, AX
-	JEQ    part260None
-	VMOVSS X1, (CX)
-
-part260None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part261Four
-	VMOVUPS   Y1, (CX)
-
-part261Four:
-	TESTL      $0x00000004, AX
-	JEQ        part261Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part261Two:
-	TESTL     $0x00000002, AX
-	JEQ       part261One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part261One:
-	TESTL  $0x00000001, AX
-	JEQ    part261None
-	VMOVSS X1, (CX)
-
-part261None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part262Four
-	VMOVUPS   Y1, (CX)
 
 part262Four:
 	TESTL      $0x00000004, AX
@@ -7802,33 +7875,89 @@ part262One:
 
 part262None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y4, Y0
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part263Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part263Four:
 	TESTL      $0x00000004, AX
 	JEQ        part263Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part263Two:
 	TESTL     $0x00000002, AX
 	JEQ       part263One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part263One:
 	TESTL  $0x00000001, AX
 	JEQ    part263None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part263None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part264Four
+	VMOVUPS   Y1, (CX)
+
+part264Four:
+	TESTL      $0x00000004, AX
+	JEQ        part264Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part264Two:
+	TESTL     $0x00000002, AX
+	JEQ       part264One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part264One:
+	TESTL  $0x00000001, AX
+	JEQ    part264None
+	VMOVSS X1, (CX)
+
+part264None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part265Four
+	VMOVUPS   Y0, (CX)
+
+part265Four:
+	TESTL      $0x00000004, AX
+	JEQ        part265Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part265Two:
+	TESTL     $0x00000002, AX
+	JEQ       part265One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part265One:
+	TESTL  $0x00000001, AX
+	JEQ    part265None
+	VMOVSS X0, (CX)
+
+part265None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7930,64 +8059,8 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part264Four
+	JEQ        part266Four
 	VMOVUPS    Y5, (CX)
-
-part264Four:
-	TESTL      $0x00000004, AX
-	JEQ        part264Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part264Two:
-	TESTL     $0x00000002, AX
-	JEQ       part264One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part264One:
-	TESTL  $0x00000001, AX
-	JEQ    part264None
-	VMOVSS X5, (CX)
-
-part264None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y3, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part265Four
-	VMOVUPS   Y5, (CX)
-
-part265Four:
-	TESTL      $0x00000004, AX
-	JEQ        part265Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part265Two:
-	TESTL     $0x00000002, AX
-	JEQ       part265One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part265One:
-	TESTL  $0x00000001, AX
-	JEQ    part265None
-	VMOVSS X5, (CX)
-
-part265None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part266Four
-	VMOVUPS   Y5, (CX)
 
 part266Four:
 	TESTL      $0x00000004, AX
@@ -8010,64 +8083,64 @@ part266One:
 
 part266None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y3, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part267Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part267Four:
 	TESTL      $0x00000004, AX
 	JEQ        part267Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part267Two:
 	TESTL     $0x00000002, AX
 	JEQ       part267One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part267One:
 	TESTL  $0x00000001, AX
 	JEQ    part267None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part267None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part268Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part268Four:
 	TESTL      $0x00000004, AX
 	JEQ        part268Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part268Two:
 	TESTL     $0x00000002, AX
 	JEQ       part268One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part268One:
 	TESTL  $0x00000001, AX
 	JEQ    part268None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part268None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part269Four
@@ -8094,33 +8167,89 @@ part269One:
 
 part269None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y2, Y0
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part270Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part270Four:
 	TESTL      $0x00000004, AX
 	JEQ        part270Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part270Two:
 	TESTL     $0x00000002, AX
 	JEQ       part270One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part270One:
 	TESTL  $0x00000001, AX
 	JEQ    part270None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part270None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part271Four
+	VMOVUPS   Y1, (CX)
+
+part271Four:
+	TESTL      $0x00000004, AX
+	JEQ        part271Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part271Two:
+	TESTL     $0x00000002, AX
+	JEQ       part271One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part271One:
+	TESTL  $0x00000001, AX
+	JEQ    part271None
+	VMOVSS X1, (CX)
+
+part271None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part272Four
+	VMOVUPS   Y0, (CX)
+
+part272Four:
+	TESTL      $0x00000004, AX
+	JEQ        part272Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part272Two:
+	TESTL     $0x00000002, AX
+	JEQ       part272One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part272One:
+	TESTL  $0x00000001, AX
+	JEQ    part272None
+	VMOVSS X0, (CX)
+
+part272None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8194,58 +8323,58 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part271Four
+	JEQ        part273Four
 	VMOVUPS    Y0, (CX)
 
-part271Four:
+part273Four:
 	TESTL      $0x00000004, AX
-	JEQ        part271Two
+	JEQ        part273Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part271Two:
+part273Two:
 	TESTL     $0x00000002, AX
-	JEQ       part271One
+	JEQ       part273One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part271One:
+part273One:
 	TESTL  $0x00000001, AX
-	JEQ    part271None
+	JEQ    part273None
 	VMOVSS X0, (CX)
 
-part271None:
+part273None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y0
 	VMOVMSKPS Y3, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part272Four
+	JEQ       part274Four
 	VMOVUPS   Y0, (CX)
 
-part272Four:
+part274Four:
 	TESTL      $0x00000004, AX
-	JEQ        part272Two
+	JEQ        part274Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part272Two:
+part274Two:
 	TESTL     $0x00000002, AX
-	JEQ       part272One
+	JEQ       part274One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part272One:
+part274One:
 	TESTL  $0x00000001, AX
-	JEQ    part272None
+	JEQ    part274None
 	VMOVSS X0, (CX)
 
-part272None:
+part274None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8296,29 +8425,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part273Four
+	JEQ        part275Four
 	VMOVUPS    Y0, (CX)
 
-part273Four:
+part275Four:
 	TESTL      $0x00000004, AX
-	JEQ        part273Two
+	JEQ        part275Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part273Two:
+part275Two:
 	TESTL     $0x00000002, AX
-	JEQ       part273One
+	JEQ       part275One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part273One:
+part275One:
 	TESTL  $0x00000001, AX
-	JEQ    part273None
+	JEQ    part275None
 	VMOVSS X0, (CX)
 
-part273None:
+part275None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8372,57 +8501,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part274Four
+	JEQ        part276Four
 	VMOVUPS    Y2, (CX)
 
-part274Four:
+part276Four:
 	TESTL      $0x00000004, AX
-	JEQ        part274Two
+	JEQ        part276Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part274Two:
+part276Two:
 	TESTL     $0x00000002, AX
-	JEQ       part274One
+	JEQ       part276One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part274One:
+part276One:
 	TESTL  $0x00000001, AX
-	JEQ    part274None
+	JEQ    part276None
 	VMOVSS X2, (CX)
 
-part274None:
+part276None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part275Four
+	JEQ       part277Four
 	VMOVUPS   Y0, (CX)
 
-part275Four:
+part277Four:
 	TESTL      $0x00000004, AX
-	JEQ        part275Two
+	JEQ        part277Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part275Two:
+part277Two:
 	TESTL     $0x00000002, AX
-	JEQ       part275One
+	JEQ       part277One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part275One:
+part277One:
 	TESTL  $0x00000001, AX
-	JEQ    part275None
+	JEQ    part277None
 	VMOVSS X0, (CX)
 
-part275None:
+part277None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8473,29 +8602,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part276Four
+	JEQ        part278Four
 	VMOVUPS    Y0, (CX)
 
-part276Four:
+part278Four:
 	TESTL      $0x00000004, AX
-	JEQ        part276Two
+	JEQ        part278Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part276Two:
+part278Two:
 	TESTL     $0x00000002, AX
-	JEQ       part276One
+	JEQ       part278One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part276One:
+part278One:
 	TESTL  $0x00000001, AX
-	JEQ    part276None
+	JEQ    part278None
 	VMOVSS X0, (CX)
 
-part276None:
+part278None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8549,57 +8678,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part277Four
+	JEQ        part279Four
 	VMOVUPS    Y2, (CX)
 
-part277Four:
+part279Four:
 	TESTL      $0x00000004, AX
-	JEQ        part277Two
+	JEQ        part279Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part277Two:
+part279Two:
 	TESTL     $0x00000002, AX
-	JEQ       part277One
+	JEQ       part279One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part277One:
+part279One:
 	TESTL  $0x00000001, AX
-	JEQ    part277None
+	JEQ    part279None
 	VMOVSS X2, (CX)
 
-part277None:
+part279None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part278Four
+	JEQ       part280Four
 	VMOVUPS   Y0, (CX)
 
-part278Four:
+part280Four:
 	TESTL      $0x00000004, AX
-	JEQ        part278Two
+	JEQ        part280Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part278Two:
+part280Two:
 	TESTL     $0x00000002, AX
-	JEQ       part278One
+	JEQ       part280One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part278One:
+part280One:
 	TESTL  $0x00000001, AX
-	JEQ    part278None
+	JEQ    part280None
 	VMOVSS X0, (CX)
 
-part278None:
+part280None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8769,29 +8898,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part279Four
+	JEQ        part281Four
 	VMOVUPS    Y0, (CX)
 
-part279Four:
+part281Four:
 	TESTL      $0x00000004, AX
-	JEQ        part279Two
+	JEQ        part281Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part279Two:
+part281Two:
 	TESTL     $0x00000002, AX
-	JEQ       part279One
+	JEQ       part281One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part279One:
+part281One:
 	TESTL  $0x00000001, AX
-	JEQ    part279None
+	JEQ    part281None
 	VMOVSS X0, (CX)
 
-part279None:
+part281None:
 done:
 	VZEROUPPER
 	RET
@@ -8922,29 +9051,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part280Four
+	JEQ        part282Four
 	VMOVUPS    Y0, (CX)
 
-part280Four:
+part282Four:
 	TESTL      $0x00000004, AX
-	JEQ        part280Two
+	JEQ        part282Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part280Two:
+part282Two:
 	TESTL     $0x00000002, AX
-	JEQ       part280One
+	JEQ       part282One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part280One:
+part282One:
 	TESTL  $0x00000001, AX
-	JEQ    part280None
+	JEQ    part282None
 	VMOVSS X0, (CX)
 
-part280None:
+part282None:
 done:
 	VZEROUPPER
 	RET
@@ -8960,8 +9089,8 @@ TEXT ·philox_avx2(SB), $0-8
 	VPBROADCASTD 96(AX), Y1
 	VPBROADCASTD 112(AX), Y2
 	VPBROADCASTD 120(AX), Y3
-	VMOVDQU      constants_avx2<>+3392(SB), Y4
-	VMOVDQU      constants_avx2<>+3456(SB), Y5
+	VMOVDQU      constants_avx2<>+3456(SB), Y4
+	VMOVDQU      constants_avx2<>+3520(SB), Y5
 
 eight:
 	VMOVD        BX, X6
@@ -8993,8 +9122,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y9, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3520(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3584(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -9013,8 +9142,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y12, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3520(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3584(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -9033,8 +9162,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3520(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3584(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -9053,8 +9182,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3520(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3584(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -9073,8 +9202,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3520(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3584(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -9093,8 +9222,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3520(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3584(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -9113,8 +9242,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3520(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3584(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -9133,8 +9262,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3520(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3584(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -9153,8 +9282,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3520(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3584(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -10044,68 +10173,84 @@ DATA constants_avx2<>+3376(SB)/4, $0x3e800000
 DATA constants_avx2<>+3380(SB)/4, $0x3e800000
 DATA constants_avx2<>+3384(SB)/4, $0x3e800000
 DATA constants_avx2<>+3388(SB)/4, $0x3e800000
-DATA constants_avx2<>+3392(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3396(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3400(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3404(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3408(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3412(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3416(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3420(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3424(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3428(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3432(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3436(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3440(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3444(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3448(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3452(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3456(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3460(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3464(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3468(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3472(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3476(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3480(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3484(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3488(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3492(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3496(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3500(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3504(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3508(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3512(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3516(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3520(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3524(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3528(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3532(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3536(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3540(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3544(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3548(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3552(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3556(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3560(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3564(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3568(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3572(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3576(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3580(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3584(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3588(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3592(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3596(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3600(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3604(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3608(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3612(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3616(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3620(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3624(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3628(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3632(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3636(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3640(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3644(SB)/4, $0xbb67ae85
-GLOBL constants_avx2<>(SB), RODATA|NOPTR, $3648
+DATA constants_avx2<>+3392(SB)/4, $0xffff0000
+DATA constants_avx2<>+3396(SB)/4, $0xffff0000
+DATA constants_avx2<>+3400(SB)/4, $0xffff0000
+DATA constants_avx2<>+3404(SB)/4, $0xffff0000
+DATA constants_avx2<>+3408(SB)/4, $0xffff0000
+DATA constants_avx2<>+3412(SB)/4, $0xffff0000
+DATA constants_avx2<>+3416(SB)/4, $0xffff0000
+DATA constants_avx2<>+3420(SB)/4, $0xffff0000
+DATA constants_avx2<>+3424(SB)/4, $0xffff0000
+DATA constants_avx2<>+3428(SB)/4, $0xffff0000
+DATA constants_avx2<>+3432(SB)/4, $0xffff0000
+DATA constants_avx2<>+3436(SB)/4, $0xffff0000
+DATA constants_avx2<>+3440(SB)/4, $0xffff0000
+DATA constants_avx2<>+3444(SB)/4, $0xffff0000
+DATA constants_avx2<>+3448(SB)/4, $0xffff0000
+DATA constants_avx2<>+3452(SB)/4, $0xffff0000
+DATA constants_avx2<>+3456(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3460(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3464(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3468(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3472(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3476(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3480(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3484(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3488(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3492(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3496(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3500(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3504(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3508(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3512(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3516(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3520(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3524(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3528(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3532(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3536(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3540(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3544(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3548(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3552(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3556(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3560(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3564(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3568(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3572(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3576(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3580(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3584(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3588(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3592(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3596(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3600(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3604(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3608(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3612(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3616(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3620(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3624(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3628(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3632(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3636(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3640(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3644(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3648(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3652(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3656(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3660(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3664(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3668(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3672(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3676(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3680(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3684(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3688(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3692(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3696(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3700(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3704(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3708(SB)/4, $0xbb67ae85
+GLOBL constants_avx2<>(SB), RODATA|NOPTR, $3712

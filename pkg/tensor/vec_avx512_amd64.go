@@ -191,6 +191,9 @@ func vecSplit_avx512(p *vector)
 func vecJoin_avx512(p *vector)
 
 //go:noescape
+func vecWiden_avx512(p *vector)
+
+//go:noescape
 func vecLSTM_avx512(p *vector)
 
 //go:noescape
@@ -294,6 +297,7 @@ func vectors_avx512() vectors {
 		opAvgPool:       vecAvgPool_avx512,
 		opSplit:         vecSplit_avx512,
 		opJoin:          vecJoin_avx512,
+		opWiden:         vecWiden_avx512,
 		opLSTM:          vecLSTM_avx512,
 		opLSTMBack:      vecLSTMBack_avx512,
 		opGRU:           vecGRU_avx512,

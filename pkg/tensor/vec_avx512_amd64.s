@@ -6338,6 +6338,85 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecWiden_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecWiden_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Z0
+	VPSLLD      $0x10, Z0, Z1
+	VPANDD.BCST constants_avx512<>+3648(SB), Z0, Z0
+	VMOVUPS     constants_avx512<>+3456(SB), Z3
+	VMOVUPS     Z1, Z2
+	VPERMT2PS   Z0, Z3, Z2
+	VMOVUPS     constants_avx512<>+3520(SB), Z3
+	VMOVUPS     Z1, Z1
+	VPERMT2PS   Z0, Z3, Z1
+	VMOVUPS     Z2, (SI)(DX*2)
+	VMOVUPS     Z1, 64(SI)(DX*2)
+	ADDQ        $0x00000040, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	MOVQ        CX, DI
+	SUBQ        $0x00, DI
+	XORQ        R8, R8
+	CMPQ        DI, $0x00
+	CMOVQLT     R8, DI
+	MOVQ        $0x00000010, R8
+	CMPQ        DI, R8
+	CMOVQGT     R8, DI
+	MOVQ        (AX)(DI*8), DI
+	KMOVW       (DI), K1
+	MOVQ        CX, DI
+	ADDQ        DI, DI
+	SUBQ        $0x00, DI
+	XORQ        R8, R8
+	CMPQ        DI, $0x00
+	CMOVQLT     R8, DI
+	MOVQ        $0x00000010, R8
+	CMPQ        DI, R8
+	CMOVQGT     R8, DI
+	MOVQ        (AX)(DI*8), DI
+	KMOVW       (DI), K2
+	ADDQ        CX, CX
+	SUBQ        $0x10, CX
+	XORQ        DI, DI
+	CMPQ        CX, $0x00
+	CMOVQLT     DI, CX
+	MOVQ        $0x00000010, DI
+	CMPQ        CX, DI
+	CMOVQGT     DI, CX
+	MOVQ        (AX)(CX*8), CX
+	KMOVW       (CX), K3
+	VMOVUPS.Z   (BX)(DX*1), K1, Z0
+	VPSLLD      $0x10, Z0, Z1
+	VPANDD.BCST constants_avx512<>+3648(SB), Z0, Z0
+	VMOVUPS     constants_avx512<>+3456(SB), Z3
+	VMOVUPS     Z1, Z2
+	VPERMT2PS   Z0, Z3, Z2
+	VMOVUPS     constants_avx512<>+3520(SB), Z3
+	VMOVUPS     Z1, Z1
+	VPERMT2PS   Z0, Z3, Z1
+	VMOVUPS     Z2, K2, (SI)(DX*2)
+	VMOVUPS     Z1, K3, 64(SI)(DX*2)
+	ADDQ        $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecLSTM_avx512(p *vector)
 // Requires: AVX, AVX512F, CMOV
 TEXT ·vecLSTM_avx512(SB), $0-8
@@ -9662,4 +9741,20 @@ DATA constants_avx512<>+3632(SB)/4, $0x3e800000
 DATA constants_avx512<>+3636(SB)/4, $0x3e800000
 DATA constants_avx512<>+3640(SB)/4, $0x3e800000
 DATA constants_avx512<>+3644(SB)/4, $0x3e800000
-GLOBL constants_avx512<>(SB), RODATA|NOPTR, $3648
+DATA constants_avx512<>+3648(SB)/4, $0xffff0000
+DATA constants_avx512<>+3652(SB)/4, $0xffff0000
+DATA constants_avx512<>+3656(SB)/4, $0xffff0000
+DATA constants_avx512<>+3660(SB)/4, $0xffff0000
+DATA constants_avx512<>+3664(SB)/4, $0xffff0000
+DATA constants_avx512<>+3668(SB)/4, $0xffff0000
+DATA constants_avx512<>+3672(SB)/4, $0xffff0000
+DATA constants_avx512<>+3676(SB)/4, $0xffff0000
+DATA constants_avx512<>+3680(SB)/4, $0xffff0000
+DATA constants_avx512<>+3684(SB)/4, $0xffff0000
+DATA constants_avx512<>+3688(SB)/4, $0xffff0000
+DATA constants_avx512<>+3692(SB)/4, $0xffff0000
+DATA constants_avx512<>+3696(SB)/4, $0xffff0000
+DATA constants_avx512<>+3700(SB)/4, $0xffff0000
+DATA constants_avx512<>+3704(SB)/4, $0xffff0000
+DATA constants_avx512<>+3708(SB)/4, $0xffff0000
+GLOBL constants_avx512<>(SB), RODATA|NOPTR, $3712

@@ -13,8 +13,20 @@ func (e *Engine) ToBF16(dst []uint16, x []float32) {
 // FromBF16 widens bfloat16, exactly.
 func (e *Engine) FromBF16(dst []float32, x []uint16) {
 	need("FromBF16", "x", len(x), len(dst))
-	for i := range dst {
-		dst[i] = math.Float32frombits(uint32(x[i]) << 16)
+	e.pool.workers[0].widen(dst, x)
+}
+
+// widen sets dst to the bfloat16 in x. The kernel reads aligned pairs of them.
+func (w *worker) widen(dst []float32, x []uint16) {
+	if x = x[:len(dst)]; len(x) == 0 {
+		return
+	}
+	first, last := int(uintptr(start(x))/2%2), len(x)-1
+	dst[0], dst[last] = math.Float32frombits(uint32(x[0])<<16), math.Float32frombits(uint32(x[last])<<16)
+	if pairs := (len(x) - first) / 2; pairs > 0 {
+		v := w.aimVec(pairs)
+		v.p, v.x = start(dst[first:]), start(x[first:])
+		w.k.opWiden(v)
 	}
 }
 

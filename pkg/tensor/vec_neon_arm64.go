@@ -191,6 +191,9 @@ func vecSplit_neon(p *vector)
 func vecJoin_neon(p *vector)
 
 //go:noescape
+func vecWiden_neon(p *vector)
+
+//go:noescape
 func vecLSTM_neon(p *vector)
 
 //go:noescape
@@ -282,6 +285,7 @@ func vectors_neon() vectors {
 		opAvgPool:       vecAvgPool_neon,
 		opSplit:         vecSplit_neon,
 		opJoin:          vecJoin_neon,
+		opWiden:         vecWiden_neon,
 		opLSTM:          vecLSTM_neon,
 		opLSTMBack:      vecLSTMBack_neon,
 		opGRU:           vecGRU_neon,

@@ -9247,6 +9247,93 @@ one:
 done:
 	RET
 
+// func vecWiden_neon(p *vector)
+TEXT ·vecWiden_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 56(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	VSHL $16, V0.S4, V4.S4
+	VSHL $16, V1.S4, V5.S4
+	VSHL $16, V2.S4, V6.S4
+	VSHL $16, V3.S4, V7.S4
+	FMOVQ 880(R3), F8
+	VAND V8.B16, V0.B16, V0.B16
+	VAND V8.B16, V1.B16, V1.B16
+	VAND V8.B16, V2.B16, V2.B16
+	VAND V8.B16, V3.B16, V3.B16
+	VZIP1 V0.S4, V4.S4, V8.S4
+	FMOVQ F8, 0(R5)
+	VZIP2 V0.S4, V4.S4, V8.S4
+	FMOVQ F8, 16(R5)
+	VZIP1 V1.S4, V5.S4, V0.S4
+	FMOVQ F0, 32(R5)
+	VZIP2 V1.S4, V5.S4, V0.S4
+	FMOVQ F0, 48(R5)
+	VZIP1 V2.S4, V6.S4, V1.S4
+	FMOVQ F1, 64(R5)
+	VZIP2 V2.S4, V6.S4, V1.S4
+	FMOVQ F1, 80(R5)
+	VZIP1 V3.S4, V7.S4, V2.S4
+	FMOVQ F2, 96(R5)
+	VZIP2 V3.S4, V7.S4, V2.S4
+	FMOVQ F2, 112(R5)
+	ADD $64, R4
+	ADD $128, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F3
+	VSHL $16, V3.S4, V7.S4
+	FMOVQ 880(R3), F2
+	VAND V2.B16, V3.B16, V3.B16
+	VZIP1 V3.S4, V7.S4, V2.S4
+	FMOVQ F2, 0(R5)
+	VZIP2 V3.S4, V7.S4, V2.S4
+	FMOVQ F2, 16(R5)
+	ADD $16, R4
+	ADD $32, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F3
+	VSHL $16, V3.S4, V7.S4
+	FMOVQ 880(R3), F2
+	VAND V2.B16, V3.B16, V3.B16
+	FMOVS F7, 0(R5)
+	FMOVS F3, 4(R5)
+	ADD $4, R4
+	ADD $8, R5
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
 // func vecLSTM_neon(p *vector)
 TEXT ·vecLSTM_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
@@ -12044,4 +12131,6 @@ DATA constants_vec<>+848(SB)/8, $0x0000000100000001
 DATA constants_vec<>+856(SB)/8, $0x0000000100000001
 DATA constants_vec<>+864(SB)/8, $0x3e8000003e800000
 DATA constants_vec<>+872(SB)/8, $0x3e8000003e800000
-GLOBL constants_vec<>(SB), RODATA|NOPTR, $880
+DATA constants_vec<>+880(SB)/8, $0xffff0000ffff0000
+DATA constants_vec<>+888(SB)/8, $0xffff0000ffff0000
+GLOBL constants_vec<>(SB), RODATA|NOPTR, $896

@@ -1659,6 +1659,20 @@ func vecJoin(v *vector) {
 	}
 }
 
+// vecWiden is p[2i], p[2i+1] = the bfloat16 in the low and the high half of the word x.
+func vecWiden(v *vector) {
+	x := unsafe.Slice((*uint32)(v.x), v.n)
+	p := unsafe.Slice((*float32)(v.p), 2*v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := v0 << 16
+		v2 := math.Float32frombits(v1)
+		v4 := v0 & 0xffff0000
+		v5 := math.Float32frombits(v4)
+		p[2*i], p[2*i+1] = v2, v5
+	}
+}
+
 // vecLSTM is x, y, z, u = sigmoid, sigmoid, tanh, sigmoid of themselves (i, f, g, o); p = f*a + i*g, q = tanh(p), r = o*q.
 func vecLSTM(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
@@ -2421,6 +2435,7 @@ type vectors struct {
 	opAvgPool       func(v *vector) // p = ((x[2i] + x[2i+1]) + y[2i] + y[2i+1]) * 0.25
 	opSplit         func(v *vector) // p = x[2i], q = x[2i+1]
 	opJoin          func(v *vector) // p[2i] = x, p[2i+1] = y
+	opWiden         func(v *vector) // p[2i], p[2i+1] = the bfloat16 in the low and the high half of the word x
 	opLSTM          func(v *vector) // x, y, z, u = sigmoid, sigmoid, tanh, sigmoid of themselves (i, f, g, o); p = f*a + i*g, q = tanh(p), r = o*q
 	opLSTMBack      func(v *vector) // gradients by the gates replace x, y, z, u; a is c before, b tanh(c); p is dh, read and cleared, q dc, changed
 	opGRU           func(v *vector) // x = sigmoid(x + p), y = sigmoid(y + q), z = tanh(z + x*u); r = z + y*(a - z)
@@ -2497,6 +2512,7 @@ func vectors_portable() vectors {
 		opAvgPool:       vecAvgPool,
 		opSplit:         vecSplit,
 		opJoin:          vecJoin,
+		opWiden:         vecWiden,
 		opLSTM:          vecLSTM,
 		opLSTMBack:      vecLSTMBack,
 		opGRU:           vecGRU,

@@ -23,6 +23,7 @@
 //	turned.go  products of few rows and a B that is stored transposed
 //	held.go    products of very small depth, for which B stays in registers
 //	row.go     the same for one row and AVX2
+//	stream.go  how both read B: as float32 or bfloat16, with prefetching
 //	narrow*.go products of few columns and a B that is stored transposed
 //	ops.go     the list of element by element kernels, as expressions
 //	mathfn.go  exp, log, tanh, …, as expressions
@@ -75,7 +76,8 @@ func run(dir string) error {
 		peak(c, isa, fields["pack"])
 		if isa.name == "avx2" {
 			packs(c, isa, fields["pack"])
-			row(c, isa, fields["tile"])
+			row(c, isa, fields["tile"], formatOfB{})
+			row(c, isa, fields["tile"], formatOfB{bf16: true})
 		} else {
 			turneds(c, isa, fields["tile"])
 		}

@@ -276,6 +276,10 @@ func pairs(def define) {
 	def("vecJoin", "p[2i] = x, p[2i+1] = y", func(p *prog) {
 		p.outPair(0, p.in(0), p.in(1))
 	})
+	def("vecWiden", "p[2i], p[2i+1] = the bfloat16 in the low and the high half of the word x", func(p *prog) {
+		x := p.inWord(0)
+		p.outPair(0, p.float(p.shl(x, 16)), p.float(p.and(x, p.bits(0xffff0000))))
+	})
 }
 
 // cells defines the elementwise parts of recurrent cells.

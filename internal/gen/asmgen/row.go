@@ -13,9 +13,12 @@ const rowGroups = 4
 // row writes the product of one row of A and a B that is stored transposed:
 // blocks of 8 by 8 are transposed in registers and used right away. It is the one of
 // turneds that AVX2 has registers for.
-func row(c *build.Context, s isa, f layout) {
+func row(c *build.Context, s isa, f layout, format formatOfB) {
 	t := &tile{Context: c, isa: s, f: f}
-	t.t = function(c, "turned1_"+s.name, "tile")
+	t.t = function(c, format.kernel(1, s), "tile")
+	format.prepare(t)
+	ahead := t.AllocLocal(8)
+	t.MOVQ(t.load("aheadSoon"), ahead)
 	base := []reg.GPVirtual{t.load("b")}
 	odd := t.oddMultiples(t.load("bRow"), 8)
 	for g := 1; g < rowGroups; g++ {
@@ -41,20 +44,24 @@ func row(c *build.Context, s isa, f layout) {
 	t.Label("begun")
 	t.a, t.k = t.load("a"), t.load("k")
 	t.Label("block")
-	for half := range 2 {
-		for g := range acc {
-			for i, b := range turn.quarter(8*g, half, nil) {
-				v := t.vec(c)
-				t.VBROADCASTSS(operand.Mem{Base: t.a, Disp: 4 * (4*half + i)}, v)
-				t.VFMADD231PS(b, v, acc[g])
+	steps := format.steps()
+	for g := range acc {
+		t.prefetchLines(g, ahead, 4, t.GP64())
+		for half := range 2 {
+			for i, words := range turn.quarter(8*g, half, nil) {
+				for step := range steps {
+					v := t.vec(c)
+					t.VBROADCASTSS(operand.Mem{Base: t.a, Disp: 4 * (steps*(4*half+i) + step)}, v)
+					t.VFMADD231PS(format.widen(t, words, step), v, acc[g])
+				}
 			}
 		}
 	}
-	t.ADDQ(operand.Imm(32), t.a)
+	t.ADDQ(operand.Imm(uint64(32*steps)), t.a)
 	for _, p := range base {
 		t.ADDQ(operand.Imm(32), p)
 	}
-	t.SUBQ(operand.Imm(8), t.k)
+	t.SUBQ(operand.Imm(uint64(8*steps)), t.k)
 	t.JNE(operand.LabelRef("block"))
 	for g := range acc {
 		t.VMOVUPS(acc[g], operand.Mem{Base: out, Disp: g * t.bytes()})

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/mmcloughlin/avo/build"
 	"github.com/mmcloughlin/avo/operand"
@@ -18,11 +17,13 @@ import (
 // loads are not free either while both places are taken.
 func turneds(c *build.Context, s isa, f layout) {
 	for rows := 1; rows <= s.rows; rows++ {
-		t := &turned{tile: tile{Context: c, isa: s, f: f, rows: rows, vecs: 2}}
-		if rows > 7 { // enough chains to hide the time that one product takes
-			t.vecs = 1
+		for _, bf16 := range []bool{false, true} {
+			t := &turned{tile: tile{Context: c, isa: s, f: f, rows: rows, vecs: 2}, format: formatOfB{bf16: bf16}}
+			if rows > 7 || bf16 && rows > 4 { // enough chains to hide the time that one product takes
+				t.vecs = 1
+			}
+			t.write()
 		}
-		t.write()
 	}
 }
 
@@ -32,17 +33,22 @@ func turnedTable(s isa) string {
 	if s.wide() {
 		rows = s.rows
 	}
-	text := fmt.Sprintf("\n// turneds_%s lists the kernels by rows.\nfunc turneds_%[1]s() []func(*tile) {\n\treturn []func(*tile){", s.name)
-	for r := 1; r <= rows; r++ {
-		text += fmt.Sprintf("turned%d_%s, ", r, s.name)
+	text := fmt.Sprintf("\n// turneds_%s lists the kernels by rows.\nfunc turneds_%[1]s() (f32, bf16 []func(*tile)) {\n", s.name)
+	for _, name := range []string{"f32", "bf16"} {
+		text += name + " = []func(*tile){"
+		for r := 1; r <= rows; r++ {
+			text += formatOfB{bf16: name == "bf16"}.kernel(r, s) + ", "
+		}
+		text += "}\n"
 	}
-	return text + "}\n}\n"
+	return text + "return f32, bf16\n}\n"
 }
 
 // turned writes one kernel, for 32 columns. Its vectors of C are taken one after
 // the other if there are many rows.
 type turned struct {
 	tile
+	format  formatOfB
 	as      []reg.GPVirtual // the first rows of A
 	aHigh   reg.GPVirtual   // distance to the row of the second half
 	bs      []reg.GPVirtual // every eighth row of B
@@ -53,7 +59,8 @@ type turned struct {
 }
 
 func (t *turned) write() {
-	t.t = function(t.Context, fmt.Sprintf("turned%d_%s", t.rows, t.name), "tile")
+	t.t = function(t.Context, t.format.kernel(t.rows, t.isa), "tile")
+	t.format.prepare(&t.tile)
 	t.acc = make([][]reg.VecVirtual, t.rows)
 	for r := range t.acc {
 		for range t.vecs {
@@ -69,7 +76,8 @@ func (t *turned) write() {
 	if t.blends() {
 		t.second = t.bits(0xaaaa)
 	}
-	t.local = t.AllocLocal(8 * 4)
+	t.local = t.AllocLocal(8 * 5)
+	t.MOVQ(t.load("aheadSoon"), t.local.Offset(32))
 	for i, name := range []string{"b", "c"} {
 		t.MOVQ(t.load(name), t.local.Offset(8*i))
 	}
@@ -156,7 +164,7 @@ func (t *turned) eachC(f func(r, v int, at operand.Mem)) {
 	}
 }
 
-// blocks runs over k, 16 steps at a time: both blocks of one vector, then those of the
+// blocks runs over k, 16 words at a time: both blocks of one vector, then those of the
 // next. So each cache line is used up at once; of 32 rows that lie half a page apart, only
 // some fit into the first-level cache.
 func (t *turned) blocks() {
@@ -168,10 +176,13 @@ func (t *turned) blocks() {
 	for i := range last {
 		t.block(i, t.turning(i+1, 0))
 	}
-	t.SUBQ(operand.Imm(16), t.local.Offset(24))
+	t.SUBQ(operand.Imm(uint64(16*t.format.steps())), t.local.Offset(24))
 	t.JEQ(operand.LabelRef("last"))
 	t.block(last, t.turning(0, 16))
-	for _, p := range slices.Concat(t.as, t.bs) {
+	for _, p := range t.as {
+		t.ADDQ(operand.U32(4*16*t.format.steps()), p)
+	}
+	for _, p := range t.bs {
 		t.ADDQ(operand.Imm(4*16), p)
 	}
 	t.JMP(operand.LabelRef("blocks"))
@@ -186,14 +197,20 @@ func (t *turned) place(block int) int  { return block % 2 * 8 }
 // block adds the products of transposed columns. Between them it places the instructions
 // that transpose the next ones, because the processor looks ahead by less than a block.
 func (t *turned) block(block int, meanwhile []func()) {
-	now, done := t.columns[block%2], 0
+	t.prefetchLines(2*block+min(len(meanwhile), 1), t.local.Offset(32), 8, t.bOdd[7]) // no register is free
+	t.LEAQ(operand.Mem{Base: t.bOdd[5], Index: t.bOdd[1], Scale: 2}, t.bOdd[7])
+	now, done, products, steps := t.columns[block%2], 0, 0, t.format.steps()
 	for k := range 8 {
-		b, half := t.vec(t.Context), []uint64{0x88, 0xdd}[k/4] // steps 0 to 3, 4 to 7
-		t.VSHUFF64X2(operand.Imm(half), now[4+k%4], now[k%4], b)
-		for r := range t.rows {
-			t.VFMADD231PS_BCST(t.rowOfA(r).Offset(4*(t.place(block)+k)), b, t.acc[r][t.vector(block)])
-			for upTo := len(meanwhile) * (k*t.rows + r + 1) / (8 * t.rows); done < upTo; done++ {
-				meanwhile[done]()
+		words, half := t.vec(t.Context), []uint64{0x88, 0xdd}[k/4] // words 0 to 3, 4 to 7
+		t.VSHUFF64X2(operand.Imm(half), now[4+k%4], now[k%4], words)
+		for step := range steps {
+			b := t.format.widen(&t.tile, words, step)
+			for r := range t.rows {
+				t.VFMADD231PS_BCST(t.rowOfA(r).Offset(4*(steps*(t.place(block)+k)+step)), b, t.acc[r][t.vector(block)])
+				products++
+				for upTo := len(meanwhile) * products / (8 * steps * t.rows); done < upTo; done++ {
+					meanwhile[done]()
+				}
 			}
 		}
 	}
