@@ -35,8 +35,17 @@ func SaveModel(path string, tensors []Tensor, metadata map[string]string) (Entry
 }
 
 // LoadModel reads a safetensors file, written by SaveModel or by another program. The
-// entry contains the digest of the file.
+// entry contains the digest of the file. All floating-point types arrive as float32.
 func LoadModel(path string) ([]Tensor, map[string]string, Entry, error) {
+	return loadModel(path, safetensors.ReadSized)
+}
+
+// LoadModelBF16 is LoadModel, except that bfloat16 tensors arrive in Tensor.BF16 and are not widened.
+func LoadModelBF16(path string) ([]Tensor, map[string]string, Entry, error) {
+	return loadModel(path, safetensors.ReadBF16)
+}
+
+func loadModel(path string, read func(io.Reader, int64) ([]Tensor, map[string]string, error)) ([]Tensor, map[string]string, Entry, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, nil, Entry{}, fmt.Errorf("model: %w", err)
@@ -47,7 +56,7 @@ func LoadModel(path string) ([]Tensor, map[string]string, Entry, error) {
 		return nil, nil, Entry{}, fmt.Errorf("model: %w", err)
 	}
 	h := &hashWriter{w: io.Discard, hash: sha256.New()}
-	tensors, metadata, err := safetensors.ReadSized(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h), info.Size())
+	tensors, metadata, err := read(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h), info.Size())
 	if err != nil {
 		return nil, nil, Entry{}, fmt.Errorf("model %s: %w", path, err)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 )
 
-// Tensor is a named array of float32, int32, int64 or bytes.
+// Tensor is a named array of float32, bfloat16, int32, int64 or bytes.
 type Tensor = safetensors.Tensor
 
 // Cursor is the progress of a job: steps [0, Step) of Epoch are done.

@@ -9,7 +9,7 @@ import (
 
 // WriteSafetensors writes the model as a model file, as training does.
 func (m *Model) WriteSafetensors(w io.Writer) error {
-	tensors, metadata, err := m.contents()
+	tensors, metadata, err := m.contents(false)
 	if err != nil {
 		return err
 	}
@@ -18,18 +18,21 @@ func (m *Model) WriteSafetensors(w io.Writer) error {
 
 // WriteONNX writes the model for other programs; docs/onnx.md says what is in the file.
 func (m *Model) WriteONNX(w io.Writer) error {
-	tensors, metadata, err := m.contents()
+	tensors, metadata, err := m.contents(true)
 	if err != nil {
 		return err
 	}
 	return exporter.Write(w, m.parts.Plan, tensors, metadata)
 }
 
-// contents returns the weights and what a file says beside them.
-func (m *Model) contents() ([]safetensors.Tensor, map[string]string, error) {
+// contents returns the weights and what a file says beside them. If widen is set, all weights are float32.
+func (m *Model) contents(widen bool) ([]safetensors.Tensor, map[string]string, error) {
 	var tensors []safetensors.Tensor
 	for _, t := range m.pool.params.Tensors() {
-		tensors = append(tensors, safetensors.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32})
+		if widen {
+			t = t.Widen()
+		}
+		tensors = append(tensors, safetensors.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32, BF16: t.BF16})
 	}
 	metadata, err := Metadata(m.parts.Job, m.parts.Data)
 	return tensors, metadata, err

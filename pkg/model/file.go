@@ -37,15 +37,21 @@ type File struct {
 	metadata map[string]string
 }
 
-// ReadFile reads a safetensors file, of lockstep or another program.
-func ReadFile(path string) (*File, error) {
-	tensors, metadata, entry, err := checkpoint.LoadModel(path)
+// ReadFile reads a safetensors file, of lockstep or another program. All weights arrive as float32.
+func ReadFile(path string) (*File, error) { return readFile(path, checkpoint.LoadModel) }
+
+// ReadFileBF16 is ReadFile, except that bfloat16 weights are not widened. A Model keeps them so,
+// in half of the memory, and computes the same results.
+func ReadFileBF16(path string) (*File, error) { return readFile(path, checkpoint.LoadModelBF16) }
+
+func readFile(path string, load func(string) ([]checkpoint.Tensor, map[string]string, checkpoint.Entry, error)) (*File, error) {
+	tensors, metadata, entry, err := load(path)
 	if err != nil {
 		return nil, err
 	}
 	f := &File{Path: path, SHA256: entry.SHA256, metadata: metadata}
 	for _, t := range tensors {
-		f.Weights = append(f.Weights, nn.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32})
+		f.Weights = append(f.Weights, nn.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32, BF16: t.BF16})
 	}
 	return f, nil
 }

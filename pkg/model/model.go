@@ -65,7 +65,7 @@ var ErrMisfit = errors.New("the weights do not fit the network")
 
 // Open opens a model file. The Model must be closed.
 func Open(path string, o Options) (*Model, error) {
-	f, err := ReadFile(path)
+	f, err := ReadFileBF16(path)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +124,7 @@ func (p Parts) parameters(engine *tensor.Engine) (*nn.Parameters, error) {
 	weights := slices.Clone(p.Weights)
 	for i := range weights {
 		if !p.ShareWeights {
-			weights[i].F32 = slices.Clone(weights[i].F32)
+			weights[i].F32, weights[i].BF16 = slices.Clone(weights[i].F32), slices.Clone(weights[i].BF16)
 		}
 	}
 	params, err := nn.NewParameters(p.Plan, weights)

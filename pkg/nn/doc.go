@@ -75,7 +75,8 @@
 // An executor holds A activations for each row of its largest batch. For P trained parameters a
 // trainer adds P for each slot of the optimizer, P for a moving average, P for the best evaluation
 // if the job restores it, 2P of gradients (integers and floats; P in fast arithmetic), and up to A
-// per row for their gradients. A frozen parameter costs only itself. A step allocates nothing.
+// per row for their gradients. A frozen parameter costs only itself: trainers share those of
+// Plan.StartFrom, and bfloat16 weights stay 2 bytes each. A step allocates nothing.
 //
 // # Files
 //

@@ -84,6 +84,8 @@ type Param struct {
 	Uses int
 	// Frozen means that the parameter is never trained.
 	Frozen bool
+
+	bf16 bool // the layer can read it as bfloat16: it uses only Pass.gemm and Pass.gather
 }
 
 // Buffer is a tensor of a network that has no gradient.

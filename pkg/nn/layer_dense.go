@@ -46,7 +46,7 @@ func fitDense(s *Site) Fitted {
 		d.out = s.inferUnits(d.each)
 	}
 	w := Init{Kind: s.Text("init"), FanIn: d.in, FanOut: d.out}
-	params := []Param{{Name: "weight", Shape: []int{d.out, d.in}, Init: w}}
+	params := []Param{{Name: "weight", Shape: []int{d.out, d.in}, Init: w, bf16: true}}
 	if d.bias {
 		params = append(params, Param{Name: "bias", Shape: []int{d.out}, Init: biasInit(w)})
 	}
@@ -77,7 +77,7 @@ func (d dense) Forward(p *Pass) {
 	if d.bias {
 		g.Bias = p.Param(1)
 	}
-	p.Engine().Gemm(p.Y(), p.X(0), p.Param(0), g)
+	p.gemm(p.Y(), p.X(0), 0, g)
 }
 
 func (d dense) Backward(p *Pass) {
@@ -89,6 +89,6 @@ func (d dense) Backward(p *Pass) {
 	}
 	p.Engine().GemmLanes(p.Grad(0), dy, p.X(0), d.out, d.in, rows)
 	if dx := p.DX(0); dx != nil {
-		p.Engine().Gemm(dx, dy, p.Param(0), tensor.Gemm{M: p.Rows() * d.each, N: d.in, K: d.out})
+		p.gemm(dx, dy, 0, tensor.Gemm{M: p.Rows() * d.each, N: d.in, K: d.out})
 	}
 }

@@ -54,7 +54,7 @@ func fitEmbedding(s *Site) Fitted {
 		deviation = 0.1
 	}
 	f.Layer, f.KeepInts = l, []int{l.each}
-	f.Params = []Param{{Name: "weight", Shape: []int{in.Tokens, l.dim}, Init: Init{Kind: "normal", Deviation: deviation}}}
+	f.Params = []Param{{Name: "weight", Shape: []int{in.Tokens, l.dim}, Init: Init{Kind: "normal", Deviation: deviation}, bf16: true}}
 	return f
 }
 
@@ -67,7 +67,7 @@ func (l embedding) Forward(p *Pass) {
 			ids[i] = tokens[i*l.columns+l.column]
 		}
 	}
-	p.Engine().Gather(p.Y(), p.Param(0), ids, l.dim)
+	p.gather(p.Y(), 0, ids, l.dim)
 }
 
 func (l embedding) Backward(p *Pass) {

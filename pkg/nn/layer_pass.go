@@ -139,6 +139,24 @@ func (p *Pass) addDY(i int) {
 // Param returns parameter j.
 func (p *Pass) Param(j int) []float32 { return p.params.values[p.n.params[j]] }
 
+// gemm is Engine.Gemm with parameter j as B, which may be stored as bfloat16.
+func (p *Pass) gemm(c, a []float32, j int, g tensor.Gemm) {
+	if b := p.params.bf16[p.n.params[j]]; b != nil {
+		p.Engine().GemmBF16(c, a, b, g)
+	} else {
+		p.Engine().Gemm(c, a, p.Param(j), g)
+	}
+}
+
+// gather is Engine.Gather with parameter j as the table, which may be stored as bfloat16.
+func (p *Pass) gather(dst []float32, j int, ids []int32, dim int) {
+	if table := p.params.bf16[p.n.params[j]]; table != nil {
+		p.Engine().GatherBF16(dst, table, ids, dim)
+	} else {
+		p.Engine().Gather(dst, p.Param(j), ids, dim)
+	}
+}
+
 // Grad returns the sum to which the layer adds the gradient of parameter j, lane by lane. That of
 // a frozen parameter is empty, and the engine's operations skip it.
 func (p *Pass) Grad(j int) *tensor.Grad {

@@ -1,84 +1,134 @@
 package nn
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Tensor is a named view of parameters or of other training state. Exactly one of its
-// slices is set.
-type Tensor struct {
-	Name  string
-	Shape []int
-	F32   []float32
-	I32   []int32
-}
-
 // Parameters stores the named tensors of a model: its parameters, and buffers such as running
 // statistics. Layers refer to them by index, so several layers can use one tensor. Executors
 // only read the store; any number of them may share it.
 type Parameters struct {
 	plan    *Plan
-	values  [][]float32 // per Plan.params
+	values  [][]float32 // per Plan.params; nil if bf16 has the parameter
+	bf16    [][]uint16  // per Plan.params: those that are stored as bfloat16
 	buffers [][]float32 // per Plan.buffers
 
-	// The memory behind both, if a trainer allocated it. Trained parameters come first.
+	// The memory behind both, if a trainer allocated it. Trained parameters come first; shared
+	// ones are not in it.
 	flat, flatBuffers []float32
 }
 
 // NewParameters returns a store of the tensors of a model file, whose names and shapes must be
-// exactly those of Plan.Tensors. Their data are not copied.
+// exactly those of Plan.Tensors. Their data are not copied. A bfloat16 weight of dense and embedding
+// layers stays bfloat16; other tensors are widened.
 func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
 	found, err := matchTensors(plan.Tensors(), tensors)
 	if err != nil {
 		return nil, err
 	}
-	s := &Parameters{plan: plan}
-	for _, p := range plan.params {
-		s.values = append(s.values, found[p.name].F32)
+	s := emptyParameters(plan)
+	for j, p := range plan.params {
+		s.set(j, p.readable(found[p.name]))
 	}
-	for _, b := range plan.buffers {
-		s.buffers = append(s.buffers, found[b.name].F32)
+	for j, b := range plan.buffers {
+		s.buffers[j] = found[b.name].Widen().F32
 	}
 	return s, nil
 }
 
-// InitialParameters returns a store of the values with which training starts.
+// InitialParameters returns a store of the values with which training starts, for inference. It
+// uses the tensors of Plan.StartFrom as NewParameters would.
 func InitialParameters(eng *tensor.Engine, plan *Plan) *Parameters {
-	s := allocateParameters(plan, new(tensor.Arena))
-	s.init(eng)
+	s, mem := emptyParameters(plan), new(tensor.Arena)
+	for j, p := range plan.params {
+		if t, given := plan.start[p.name]; given {
+			s.set(j, p.readable(t))
+		} else {
+			s.values[j] = mem.Float32(p.Size())
+			plan.initParam(eng, j, s.values[j])
+		}
+	}
+	s.sliceBuffers(mem.Float32(plan.bufferSize))
+	s.initBuffers(eng)
 	return s
 }
 
-// allocateParameters returns a store of zeros.
+func emptyParameters(plan *Plan) *Parameters {
+	n := len(plan.params)
+	return &Parameters{plan: plan, values: make([][]float32, n), bf16: make([][]uint16, n), buffers: make([][]float32, len(plan.buffers))}
+}
+
+// allocateParameters returns a store of zeros, except for the shared parameters.
 func allocateParameters(plan *Plan, mem *tensor.Arena) *Parameters {
-	s := &Parameters{plan: plan, flat: mem.Float32(plan.size), flatBuffers: mem.Float32(plan.bufferSize)}
-	s.slice(nil)
+	s := emptyParameters(plan)
+	s.sliceParams(mem.Float32(plan.size - plan.shared))
+	s.sliceBuffers(mem.Float32(plan.bufferSize))
+	s.share(plan.start)
 	return s
 }
 
 // variant returns a store with trained parameters of its own and the given buffers. It shares
 // the frozen parameters of s.
 func (s *Parameters) variant(mem *tensor.Arena, buffers []float32) *Parameters {
-	v := &Parameters{plan: s.plan, flat: mem.Float32(s.plan.trained), flatBuffers: buffers}
-	v.slice(s)
+	v := emptyParameters(s.plan)
+	v.sliceParams(mem.Float32(s.plan.trained))
+	v.sliceBuffers(buffers)
+	v.useFrozen(s)
 	return v
 }
 
-// slice divides the flat memory into tensors. Those beyond its end come from base.
-func (s *Parameters) slice(base *Parameters) {
+// sliceParams divides memory among the parameters that lie within it.
+func (s *Parameters) sliceParams(flat []float32) {
+	s.flat = flat
 	for j, p := range s.plan.params {
-		if p.offset < len(s.flat) {
-			s.values = append(s.values, s.flat[p.offset:][:p.Size()])
-		} else {
-			s.values = append(s.values, base.values[j])
+		if p.offset < len(flat) {
+			s.values[j] = flat[p.offset:][:p.Size()]
 		}
 	}
-	for _, b := range s.plan.buffers {
-		s.buffers = append(s.buffers, s.flatBuffers[b.offset:][:size(b.Shape)])
+}
+
+func (s *Parameters) sliceBuffers(flat []float32) {
+	s.flatBuffers = flat
+	for j, b := range s.plan.buffers {
+		s.buffers[j] = flat[b.offset:][:size(b.Shape)]
+	}
+}
+
+// set makes the store read parameter j from t.
+func (s *Parameters) set(j int, t Tensor) { s.values[j], s.bf16[j] = t.F32, t.BF16 }
+
+// tensor returns a view of parameter j, with a prefix before its name.
+func (s *Parameters) tensor(prefix string, j int) Tensor {
+	p := &s.plan.params[j]
+	return Tensor{Name: prefix + p.name, Shape: slices.Clone(p.Shape), F32: s.values[j], BF16: s.bf16[j]}
+}
+
+// useFrozen makes the store read the frozen parameters of base.
+func (s *Parameters) useFrozen(base *Parameters) {
+	for j, p := range s.plan.params {
+		if p.factor == 0 {
+			s.values[j], s.bf16[j] = base.values[j], base.bf16[j]
+		}
+	}
+}
+
+// share gives the shared parameters the values of the named tensors. Their memory is never written:
+// the store reads the plan's tensor if that has these values, and otherwise a new float32 copy.
+func (s *Parameters) share(from map[string]Tensor) {
+	for j, p := range s.plan.params {
+		given, ok := from[p.name]
+		if !p.shared || !ok {
+			continue
+		}
+		t := s.plan.start[p.name]
+		if !t.sameNumbers(given) {
+			t = Tensor{F32: make([]float32, p.Size())}
+			given.copyTo(t.F32, 0)
+		}
+		s.set(j, t)
 	}
 }
 
@@ -91,22 +141,54 @@ func (s *Parameters) copyFrom(from *Parameters) {
 // init sets the initial values. They come from the tensors of Plan.StartFrom; the others
 // depend only on the seed and the parameter's place in the model.
 func (s *Parameters) init(eng *tensor.Engine) {
-	for j := range s.plan.params {
-		s.plan.initParam(eng, j, s.values[j])
+	for j, p := range s.plan.params {
+		if !p.shared {
+			s.plan.initParam(eng, j, s.values[j])
+		}
 	}
+	s.share(s.plan.start)
+	s.initBuffers(eng)
+}
+
+func (s *Parameters) initBuffers(eng *tensor.Engine) {
 	for j, b := range s.plan.buffers {
 		eng.Fill(s.buffers[j], b.Value)
-		copy(s.buffers[j], s.plan.start[b.name])
+		s.plan.start[b.name].copyTo(s.buffers[j], 0)
 	}
 }
 
 // initParam writes the initial value of parameter j to dst.
 func (p *Plan) initParam(eng *tensor.Engine, j int, dst []float32) {
-	if prm := &p.params[j]; p.start[prm.name] != nil {
-		copy(dst, p.start[prm.name])
+	prm := &p.params[j]
+	if t, given := p.start[prm.name]; given {
+		t.copyTo(dst, 0)
 	} else {
 		prm.Init.fill(eng, dst, prm.Shape, philox.New(p.spec.Seed, philox.Init+philox.Purpose(j), 0, 0, 0))
 	}
+}
+
+// load copies tensors into views with the same names and shapes, or changes nothing. Views of the
+// shared parameters are not written; the store reads those from other memory afterwards.
+func (s *Parameters) load(to, from []Tensor) error {
+	found, err := matchTensors(to, from)
+	if err != nil {
+		return err
+	}
+	shared := map[*float32]bool{}
+	for j, p := range s.plan.params {
+		if p.shared && len(s.values[j]) > 0 {
+			shared[&s.values[j][0]] = true
+		}
+	}
+	// Averaged and best parameters use the frozen ones too, which come first and must win.
+	for _, w := range slices.Backward(to) {
+		if len(w.F32) > 0 && !shared[&w.F32[0]] {
+			found[w.Name].copyTo(w.F32, 0)
+		}
+		copy(w.I32, found[w.Name].I32)
+	}
+	s.share(found)
+	return nil
 }
 
 // Plan returns the network that the tensors belong to.
@@ -119,49 +201,12 @@ func (s *Parameters) Tensors() []Tensor { return s.named("", true) }
 // named returns Tensors with a prefix before their names, with or without the frozen parameters.
 func (s *Parameters) named(prefix string, frozen bool) (all []Tensor) {
 	s.plan.eachTensor(func(j int) {
-		if p := &s.plan.params[j]; frozen || p.factor > 0 {
-			all = append(all, Tensor{Name: prefix + p.name, Shape: slices.Clone(p.Shape), F32: s.values[j]})
+		if frozen || s.plan.params[j].factor > 0 {
+			all = append(all, s.tensor(prefix, j))
 		}
 	}, func(j int) {
 		b := &s.plan.buffers[j]
 		all = append(all, Tensor{Name: prefix + b.name, Shape: slices.Clone(b.Shape), F32: s.buffers[j]})
 	})
 	return all
-}
-
-// matchTensors returns the tensors by name, if their names and shapes are exactly those of want.
-func matchTensors(want, tensors []Tensor) (map[string]Tensor, error) {
-	found, known := make(map[string]Tensor, len(tensors)), make(map[string]bool, len(want))
-	for _, f := range tensors {
-		found[f.Name] = f
-	}
-	for _, w := range want {
-		f, ok := found[w.Name]
-		switch {
-		case !ok:
-			return nil, fmt.Errorf("nn: tensor %q is missing", w.Name)
-		case !slices.Equal(f.Shape, w.Shape) || len(f.I32) != len(w.I32) || len(f.F32)+len(f.I32) != size(w.Shape):
-			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", w.Name, shapeString(f.Shape), shapeString(w.Shape))
-		}
-		known[w.Name] = true
-	}
-	for _, f := range tensors {
-		if !known[f.Name] {
-			return nil, fmt.Errorf("nn: tensor %q does not belong to this network", f.Name)
-		}
-	}
-	return found, nil
-}
-
-// setTensors copies tensors into views with the same names and shapes, or changes nothing.
-func setTensors(to, from []Tensor) error {
-	found, err := matchTensors(to, from)
-	if err != nil {
-		return err
-	}
-	for _, w := range to {
-		copy(w.F32, found[w.Name].F32)
-		copy(w.I32, found[w.Name].I32)
-	}
-	return nil
 }

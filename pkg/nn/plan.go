@@ -21,6 +21,7 @@ type Plan struct {
 	order       []int // trained params, in the order in which their gradients become final
 	size        int   // elements of all params
 	trained     int   // elements of the trained params, which come first
+	shared      int   // elements of the shared params, which come last
 	bufferSize  int   // elements of all buffers
 	heads       []planHead
 	warnings    Errors
@@ -31,10 +32,10 @@ type Plan struct {
 	local       localSteps
 	metrics     []planMetric
 	layout      layout
-	start       map[string][]float32 // initial values that are not drawn, by name of the tensor
-	fixed       []bool               // per node of the model: computes the same in every epoch
-	edges       []int                // roots of the values that other nodes read from fixed ones
-	featureSize int                  // elements of the edges
+	start       map[string]Tensor // initial values that are not drawn, by name of the tensor
+	fixed       []bool            // per node of the model: computes the same in every epoch
+	edges       []int             // roots of the values that other nodes read from fixed ones
+	featureSize int               // elements of the edges
 }
 
 // planValue is one edge of the graph. Values that share memory have the same root.
@@ -95,6 +96,7 @@ type planParam struct {
 	node   int     // the first node that uses it
 	factor float64 // of the learning rate; 0 is frozen
 	decay  float64 // factor of the weight decay
+	shared bool    // frozen and given to StartFrom: trainers read that tensor instead of a copy
 }
 
 // tensor returns the parameter as a tensor with the first elements of data.

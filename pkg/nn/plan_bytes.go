@@ -1,7 +1,7 @@
 package nn
 
 // Memory returns how many bytes a trainer for maxRows records in maxLanes lanes allocates, to
-// within a few percent. It allocates nothing itself, so it also answers for networks that no
+// within a few percent, including the frozen parameters that it shares with other trainers. It allocates nothing itself, so it also answers for networks that no
 // machine can hold. The number is a float64 because it may exceed any integer.
 func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 	values := p.stateValues() + float64(p.workSize())
@@ -14,6 +14,11 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 func (p *Plan) stateValues() float64 {
 	size := float64(p.trained)
 	total := float64(p.size) + size + float64(p.bufferSize) // parameters and their gradients
+	for _, prm := range p.params {
+		if prm.shared && p.start[prm.name].BF16 != nil {
+			total -= float64(float64(prm.Size()) / 2)
+		}
+	}
 	if p.spec.Exact {
 		total += size
 	}

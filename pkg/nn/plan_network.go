@@ -203,6 +203,7 @@ func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied [
 		if j := tied[i]; j >= 0 {
 			nd.params = append(nd.params, j)
 			p.params[j].Uses += prm.Uses
+			p.params[j].bf16 = p.params[j].bf16 && prm.bf16
 			continue
 		}
 		nd.params = append(nd.params, len(p.params))

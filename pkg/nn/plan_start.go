@@ -31,26 +31,56 @@ func (p *Plan) eachTensor(ofParam, ofBuffer func(index int)) {
 }
 
 // StartFrom returns a plan whose trainers start with the given tensors; Init draws the
-// others. Each must be one of Tensors and have its shape. Their data are not copied.
+// others. Each must be one of Tensors and have its shape. Their data are not copied, and must not
+// change afterwards: all trainers of the plan read frozen parameters from them. A frozen bfloat16
+// weight of dense and embedding layers stays bfloat16; other tensors are widened.
 func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) {
 	shapes := map[string][]int{}
 	for _, t := range p.Tensors() {
 		shapes[t.Name] = t.Shape
 	}
-	start := make(map[string][]float32, len(tensors))
+	start := make(map[string]Tensor, len(tensors))
 	for _, t := range tensors {
 		want, ok := shapes[t.Name]
 		switch {
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q does not belong to this network", t.Name)
-		case !slices.Equal(t.Shape, want) || len(t.F32) != size(want):
+		case !slices.Equal(t.Shape, want) || t.I32 != nil || !t.holds(size(want)):
 			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", t.Name, shapeString(t.Shape), shapeString(want))
-		case start[t.Name] != nil:
+		case start[t.Name].Name != "":
 			return nil, fmt.Errorf("nn: tensor %q is given twice", t.Name)
 		}
-		start[t.Name] = t.F32
+		start[t.Name] = t
 	}
 	out := *p
 	out.start = start
+	out.shareFrozen()
 	return &out, nil
+}
+
+// shareFrozen marks the frozen parameters that have an initial tensor, and places them after all others.
+func (p *Plan) shareFrozen() {
+	p.params, p.shared = slices.Clone(p.params), 0
+	offset := p.trained
+	for j := range p.params {
+		prm := &p.params[j]
+		t, given := p.start[prm.name]
+		switch prm.shared = given && prm.factor == 0; {
+		case prm.shared:
+			p.start[prm.name] = prm.readable(t)
+			p.shared += prm.Size()
+			prm.offset = p.size - p.shared
+		case prm.factor == 0:
+			prm.offset = offset
+			offset += prm.Size()
+		}
+	}
+}
+
+// readable returns t in a type that all layers which use the parameter can read.
+func (p *planParam) readable(t Tensor) Tensor {
+	if p.bf16 {
+		return t
+	}
+	return t.Widen()
 }

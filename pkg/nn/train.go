@@ -30,8 +30,8 @@ type Trainer struct {
 }
 
 // NewTrainer allocates a trainer for batches of at most maxLanes lanes. It computes at
-// most maxRows records at once, so no lane may have more. The parameters are zero until
-// Init or SetState.
+// most maxRows records at once, so no lane may have more. Call Init or SetState
+// before training.
 func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer, error) {
 	mem := new(tensor.Arena)
 	t := &Trainer{plan: plan, params: allocateParameters(plan, mem), stats: newStepStats(plan), epoch: newEpochStats(plan)}

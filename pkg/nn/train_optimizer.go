@@ -218,7 +218,7 @@ func (o *optimizer) average(n, j int) {
 func (o *optimizer) averageTensors(frozen bool) (all []Tensor) {
 	for j, p := range o.plan.params {
 		if o.ema != nil && (frozen || p.factor > 0) {
-			all = append(all, p.tensor("mean.", o.ema.values[j]))
+			all = append(all, o.ema.tensor("mean.", j))
 		}
 	}
 	for j, b := range o.plan.buffers {

@@ -31,6 +31,11 @@ func (t *Trainer) Init() {
 func (t *Trainer) loaded() {
 	t.exec.cache.clear()
 	t.frozen = frozenHash{}
+	for _, variant := range []*Parameters{t.opt.ema, t.monitor.best} {
+		if variant != nil {
+			variant.useFrozen(t.params)
+		}
+	}
 }
 
 // model returns the store of ParamTensors.
@@ -50,7 +55,7 @@ func (t *Trainer) ParamTensors() []Tensor { return t.model().Tensors() }
 // SetParams copies the tensors of a model file into the parameters. The names and shapes
 // must be exactly those of ParamTensors; otherwise nothing changes.
 func (t *Trainer) SetParams(from []Tensor) error {
-	err := setTensors(t.params.Tensors(), from)
+	err := t.params.load(t.params.Tensors(), from)
 	if err == nil {
 		t.loaded()
 		t.opt.restartAverage()
@@ -60,16 +65,21 @@ func (t *Trainer) SetParams(from []Tensor) error {
 
 // State returns everything that decides how training continues: parameters, optimizer
 // state, exponents, the number of updates, and the consequences of evaluations. The
-// tensors are views: writing to them changes the state.
+// tensors are views: writing to them changes the state. Those of frozen parameters from
+// Plan.StartFrom belong to the plan and must not be written.
 func (t *Trainer) State() []Tensor { return t.state(true) }
 
 // Checkpoint returns State without the frozen parameters. One tensor, "frozen.sha256", stands for
 // them: they are the plan's initial values, which every trainer can restore. If they came from
-// SetParams or from a State instead, they stay in the result. In the middle of an epoch, one more
+// SetParams or from a State instead, they stay in the result, as float32. In the middle of an epoch, one more
 // tensor holds a copy of the statistics of EpochResult.
 func (t *Trainer) Checkpoint() []Tensor {
 	if !t.frozen.initial || t.plan.trained == t.plan.size {
-		return append(t.State(), t.epoch.tensors()...)
+		all := t.State()
+		for i := range all {
+			all[i] = all[i].Widen()
+		}
+		return append(all, t.epoch.tensors()...)
 	}
 	frozen := Tensor{Name: frozenName, Shape: []int{sha256.Size / 4}, I32: t.initialHash()}
 	return append(append(t.state(false), frozen), t.epoch.tensors()...)
@@ -118,14 +128,11 @@ func (t *Trainer) SetState(from []Tensor) error {
 func (t *Trainer) setState(from []Tensor) error {
 	i := slices.IndexFunc(from, func(f Tensor) bool { return f.Name == frozenName })
 	if i < 0 {
-		to := t.State()
-		if _, err := matchTensors(to, from); err != nil {
-			return err
+		err := t.params.load(t.State(), from)
+		if err == nil {
+			t.loaded()
 		}
-		t.loaded()
-		// Averaged and best parameters share the frozen ones, which come first and must win.
-		slices.Reverse(to)
-		return setTensors(to, from)
+		return err
 	}
 	to, rest := t.state(false), slices.Delete(slices.Clone(from), i, i+1)
 	if _, err := matchTensors(to, rest); err != nil {
@@ -139,7 +146,7 @@ func (t *Trainer) setState(from []Tensor) error {
 		t.Init()
 		t.frozen.words = hash
 	}
-	return setTensors(to, rest)
+	return t.params.load(to, rest)
 }
 
 const frozenName = "frozen.sha256"
@@ -150,26 +157,23 @@ type frozenHash struct {
 	words   []int32 // nil until it is needed
 }
 
-// initialHash returns the SHA-256 of the frozen parameters after Init, without changing the state.
+// initialHash returns the SHA-256 of the frozen parameters after Init, as float32, without changing
+// the state.
 func (t *Trainer) initialHash() []int32 {
 	if t.frozen.words != nil {
 		return t.frozen.words
 	}
 	h := sha256.New()
 	var bytes []byte
-	var scratch []float32
-	for j, values := range t.params.values {
-		if t.plan.params[j].factor > 0 {
+	piece := make([]float32, 1<<12)
+	for j, p := range t.plan.params {
+		if p.factor > 0 {
 			continue
 		}
-		if !t.frozen.initial {
-			scratch = slices.Grow(scratch[:0], len(values))[:len(values)]
-			t.plan.initParam(t.exec.eng, j, scratch)
-			values = scratch
-		}
-		for piece := range slices.Chunk(values, 1<<12) {
+		initial := t.initialValue(j)
+		for at := 0; at < p.Size(); at += len(piece) {
 			bytes = bytes[:0]
-			for _, v := range piece {
+			for _, v := range piece[:initial.copyTo(piece, at)] {
 				bytes = binary.LittleEndian.AppendUint32(bytes, math.Float32bits(v))
 			}
 			h.Write(bytes)
@@ -179,4 +183,17 @@ func (t *Trainer) initialHash() []int32 {
 		t.frozen.words = append(t.frozen.words, int32(binary.LittleEndian.Uint32(word)))
 	}
 	return t.frozen.words
+}
+
+// initialValue returns frozen parameter j as it is after Init.
+func (t *Trainer) initialValue(j int) Tensor {
+	switch p := &t.plan.params[j]; {
+	case p.shared:
+		return t.plan.start[p.name]
+	case t.frozen.initial:
+		return t.params.tensor("", j)
+	}
+	drawn := make([]float32, t.plan.params[j].Size())
+	t.plan.initParam(t.exec.eng, j, drawn)
+	return Tensor{F32: drawn}
 }

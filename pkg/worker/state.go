@@ -65,7 +65,7 @@ func (r *replica) encode(t *task) ([]byte, error) {
 func tensorsOf(views []nn.Tensor) []checkpoint.Tensor {
 	out := make([]checkpoint.Tensor, len(views))
 	for i, v := range views {
-		out[i] = checkpoint.Tensor{Name: v.Name, Shape: v.Shape, F32: v.F32, I32: v.I32}
+		out[i] = checkpoint.Tensor{Name: v.Name, Shape: v.Shape, F32: v.F32, I32: v.I32, BF16: v.BF16}
 	}
 	return out
 }

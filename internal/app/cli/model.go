@@ -96,7 +96,7 @@ func (u *modelUse) open(ctx context.Context) (*opened, error) {
 	parts := model.Parts{Name: model.NameOf(u.path), ShareWeights: true}
 	var err error
 	if u.path != "" {
-		if o.file, err = model.ReadFile(u.path); err != nil {
+		if o.file, err = model.ReadFileBF16(u.path); err != nil {
 			return nil, u.unreadable(err)
 		}
 		parts.Weights, parts.SHA256 = o.file.Weights, o.file.SHA256

@@ -24,13 +24,22 @@ func Read(r io.Reader) ([]Tensor, map[string]string, error) { return ReadSized(r
 // ReadSized is Read for a reader that is known to hold at least size bytes. Tensors within them
 // get their memory at once, so that reading takes no more than the tensors do.
 func ReadSized(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
+	return read(r, size, false)
+}
+
+// ReadBF16 is ReadSized, except that bfloat16 tensors arrive in Tensor.BF16 and are not widened.
+func ReadBF16(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
+	return read(r, size, true)
+}
+
+func read(r io.Reader, size int64, keepBF16 bool) ([]Tensor, map[string]string, error) {
 	infos, metadata, err := readHeader(r)
 	if err != nil {
 		return nil, nil, err
 	}
 	tensors := make([]Tensor, len(infos))
 	for i, info := range infos {
-		if tensors[i], err = info.read(r, info.end <= size); err != nil {
+		if tensors[i], err = info.read(r, info.end <= size, keepBF16); err != nil {
 			return nil, nil, err
 		}
 	}

@@ -41,6 +41,8 @@ type Tensor struct {
 	I32 []int32
 	I64 []int64
 	U8  []byte
+	// BF16 holds bfloat16 numbers, the upper halves of float32. Only ReadBF16 sets it.
+	BF16 []uint16
 
 	// Other is the type of a tensor that was read without its elements, such as BOOL.
 	// It cannot be written.
@@ -58,13 +60,15 @@ func (t Tensor) DType() DType {
 		return I64
 	case t.U8 != nil:
 		return U8
+	case t.BF16 != nil:
+		return BF16
 	}
 	return F32
 }
 
 // length returns the number of elements.
 func (t Tensor) length() int {
-	return len(t.F32) + len(t.I32) + len(t.I64) + len(t.U8)
+	return len(t.F32) + len(t.I32) + len(t.I64) + len(t.U8) + len(t.BF16)
 }
 
 // check returns an error if the tensor cannot be written.
@@ -76,7 +80,7 @@ func (t Tensor) check() error {
 		return fmt.Errorf("tensor %q is of type %s, whose elements are not read", t.Name, t.Other)
 	}
 	kinds := 0
-	for _, set := range []bool{t.F32 != nil, t.I32 != nil, t.I64 != nil, t.U8 != nil} {
+	for _, set := range []bool{t.F32 != nil, t.I32 != nil, t.I64 != nil, t.U8 != nil, t.BF16 != nil} {
 		if set {
 			kinds++
 		}

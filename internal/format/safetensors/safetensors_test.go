@@ -254,3 +254,17 @@ func FuzzRead(f *testing.F) {
 		}
 	})
 }
+
+func TestBF16(t *testing.T) {
+	half := Tensor{Name: "half", Shape: []int{3}, BF16: []uint16{0x3f80, 0xc020, 1}}
+	full := Tensor{Name: "full", Shape: []int{1}, F32: []float32{2}}
+	data := encode(t, []Tensor{half, full}, nil)
+	kept, _, err := ReadBF16(bytes.NewReader(data), 0)
+	if diff := cmp.Diff([]Tensor{full, half}, kept); err != nil || diff != "" {
+		t.Errorf("ReadBF16: %v (-want +got)\n%s", err, diff)
+	}
+	wide, _, err := Read(bytes.NewReader(data))
+	if diff := cmp.Diff([]Tensor{full, {Name: "half", Shape: []int{3}, F32: []float32{1, -2.5, 0x1p-133}}}, wide); err != nil || diff != "" {
+		t.Errorf("Read: %v (-want +got)\n%s", err, diff)
+	}
+}

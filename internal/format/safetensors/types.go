@@ -12,7 +12,7 @@ import (
 type DType string
 
 // The types whose elements are read. F64 is rounded to float32; the narrower floating-point
-// types are widened, which is exact. Only F32, I32, I64 and U8 are written.
+// types are widened, which is exact. Only F32, BF16, I32, I64 and U8 are written.
 const (
 	F64    DType = "F64"
 	F32    DType = "F32"
@@ -41,7 +41,7 @@ func (t DType) size() int {
 }
 
 // read reads the elements. Unless they are known to be present, memory is taken as data arrives.
-func (in info) read(r io.Reader, present bool) (Tensor, error) {
+func (in info) read(r io.Reader, present, keepBF16 bool) (Tensor, error) {
 	t := Tensor{Name: in.name, Shape: in.shape}
 	if in.dtype.size() == 0 {
 		t.Other = in.dtype
@@ -52,12 +52,14 @@ func (in info) read(r io.Reader, present bool) (Tensor, error) {
 	if !present {
 		first = min(n, growElements)
 	}
-	switch in.dtype {
-	case I32:
+	switch {
+	case in.dtype == BF16 && keepBF16:
+		t.BF16 = make([]uint16, 0, first)
+	case in.dtype == I32:
 		t.I32 = make([]int32, 0, first)
-	case I64:
+	case in.dtype == I64:
 		t.I64 = make([]int64, 0, first)
-	case U8:
+	case in.dtype == U8:
 		t.U8 = make([]byte, 0, first)
 	default:
 		t.F32 = make([]float32, 0, first)
@@ -112,7 +114,11 @@ func (in info) append(t *Tensor, data []byte) {
 		}
 	case BF16:
 		for ; len(data) > 0; data = data[2:] {
-			t.F32 = append(t.F32, math.Float32frombits(uint32(le.Uint16(data))<<16))
+			if t.BF16 != nil {
+				t.BF16 = append(t.BF16, le.Uint16(data))
+			} else {
+				t.F32 = append(t.F32, math.Float32frombits(uint32(le.Uint16(data))<<16))
+			}
 		}
 	case F16:
 		for ; len(data) > 0; data = data[2:] {

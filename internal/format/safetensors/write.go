@@ -113,6 +113,8 @@ func WriteData(w io.Writer, t Tensor) error {
 			buf = binary.LittleEndian.AppendUint32(buf, math.Float32bits(t.F32[i]))
 		case t.I32 != nil:
 			buf = binary.LittleEndian.AppendUint32(buf, uint32(t.I32[i]))
+		case t.BF16 != nil:
+			buf = binary.LittleEndian.AppendUint16(buf, t.BF16[i])
 		default:
 			buf = binary.LittleEndian.AppendUint64(buf, uint64(t.I64[i]))
 		}

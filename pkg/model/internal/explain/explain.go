@@ -149,7 +149,7 @@ func (e *Explainer) load(weights []nn.Tensor) error {
 		if next == len(weights) || !slices.Equal(own[i].Shape, weights[next].Shape) {
 			return errors.New("explain: the weights are not those of the network")
 		}
-		own[i].F32 = weights[next].F32
+		own[i].F32, own[i].BF16 = weights[next].F32, weights[next].BF16
 		next++
 	}
 	return e.trainer.SetParams(own)
