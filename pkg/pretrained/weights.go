@@ -15,7 +15,7 @@ import (
 
 // Weights reads the initial values of a network's tensors. want lists the tensors of the plan that
 // the network is part of; the result has those that the files provide, for Plan.StartFrom. digest
-// is the hex SHA-256 of the files, one after the other.
+// is the hex SHA-256 of the files, one after the other. bfloat16 tensors are not widened.
 func (f *Folder) Weights(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
 	names, err := f.WeightFiles()
 	if err != nil {
@@ -60,7 +60,7 @@ func (f *Folder) readTensors(name string, hash io.Writer, stored map[string]safe
 	if err != nil {
 		return err
 	}
-	tensors, _, err := safetensors.ReadSized(io.TeeReader(bufio.NewReaderSize(file, 1<<16), hash), info.Size())
+	tensors, _, err := safetensors.ReadBF16(io.TeeReader(bufio.NewReaderSize(file, 1<<16), hash), info.Size())
 	legacy := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
 	for _, t := range tensors {
 		stored[legacy.Replace(t.Name)] = t
@@ -70,7 +70,7 @@ func (f *Folder) readTensors(name string, hash io.Writer, stored map[string]safe
 
 // convert returns a stored tensor in the form that the network wants.
 func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) {
-	if t.DType() != safetensors.F32 {
+	if t.DType() != safetensors.F32 && t.DType() != safetensors.BF16 {
 		return want, fmt.Errorf("the tensor %s is of type %s; quantized weights are not supported", t.Name, t.DType())
 	}
 	shape := slices.Clone(want.Shape)
@@ -80,8 +80,9 @@ func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) 
 	if !slices.Equal(t.Shape, shape) {
 		return want, fmt.Errorf("the tensor %s has shape %v, but config.json implies %v", t.Name, t.Shape, shape)
 	}
-	if want.F32 = t.F32; s.Transposed {
-		want.F32 = Transpose(t.F32, shape[0], shape[1])
+	if want.F32, want.BF16 = t.F32, t.BF16; s.Transposed {
+		want = want.Widen()
+		want.F32 = Transpose(want.F32, shape[0], shape[1])
 	}
 	return want, nil
 }
