@@ -38,7 +38,7 @@ func run(t *testing.T, args ...string) string {
 }
 
 func TestTheToolKnowsTheLayer(t *testing.T) {
-	if out := run(t, "layers", "prelu"); !strings.HasPrefix(out, "prelu (activation): max(x, 0)") {
+	if out := run(t, "layers", "prelu"); !strings.HasPrefix(out, "prelu (activation)\n  max(x, 0)") {
 		t.Errorf("layers: %s", out)
 	}
 	if out := run(t, "validate", "digits.yaml"); !strings.Contains(out, "bend") || !strings.HasSuffix(out, "digits-prelu: ok\n") {

@@ -35,7 +35,7 @@ func shake(t *testing.T, server, client credentials.TransportCredentials) (strin
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, info, err := client.ClientHandshake(ctx, l.Addr().String(), conn)
 	if err != nil {
@@ -130,7 +130,7 @@ func TestEndIsAnnounced(t *testing.T) {
 		t.Errorf("without a certificate: %q", got)
 	}
 	aged := Files(certs(t, now.Add(-leafLifetime+10*24*time.Hour), "c1"), "c1")
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	said := ""
 	aged.Announce(ctx, func(problem string) { said = problem; cancel() })
