@@ -29,7 +29,7 @@ type CSV struct {
 	// Columns gives columns their type: number (which is what unlisted ones are),
 	// category, id, text or ignore. Inputs are numbers and categories, which make
 	// one input each or one a word; or ids, which make one token each; or one text,
-	// which makes Text.Length tokens.
+	// which makes Text.Length tokens. Inputs lets a record have several of these.
 	Columns map[string]string
 	// Header says that the first line names the columns. Names names them if not;
 	// empty names are c1, c2, …

@@ -32,7 +32,7 @@ func tokenFields(by string, length int) []nn.Field {
 		{Name: "lower", Type: nn.TypeBoolean, Default: by == "word", Summary: "converts text to lower case first"},
 		{Name: "vocabulary", Type: nn.TypeInteger, Default: 10_000, Min: bound(3), Max: bound(maxVocabulary),
 			Summary: "size of the vocabulary: the most frequent tokens of the training text; token 0 is padding, 1 any other word"},
-		{Name: "length", Type: nn.TypeInteger, Default: length, Min: bound(1), Max: bound(1 << 16), Summary: "maximum number of tokens per text; longer texts are truncated. Shorter ones are padded, unless the job names its `inputs`"},
+		{Name: "length", Type: nn.TypeInteger, Default: length, Min: bound(1), Max: bound(1 << 16), Summary: "maximum number of tokens per record; longer texts are truncated"},
 		{Name: "tokenizer", Type: nn.TypeInteger, Default: encoder.NewestSplitter, Min: bound(encoder.FirstSplitter), Max: bound(encoder.NewestSplitter),
 			Summary: "version of the tokenizer. 2: accents, vowel signs and typographic apostrophes are parts of words, an emoji is one token; " +
 				"1: as in the first version"},

@@ -5,12 +5,14 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // About describes the network and the data of a job for a person. It travels with the job, so
 // long lists are cut.
 type About struct {
-	Input      []int            `json:"input"` // the shape of a record
+	Input      []int            `json:"input"`            // the shape of a record
+	Inputs     []shard.Feature  `json:"inputs,omitempty"` // instead, if they are named
 	Layers     []nn.Row         `json:"layers"`
 	Parameters int              `json:"parameters"`
 	Trained    int              `json:"trained"` // number of parameters that are trained
@@ -28,6 +30,10 @@ const (
 func (j *Job) About() *About {
 	a := &About{Input: j.Plan.Input().Shape, Layers: j.Plan.Table(), Parameters: j.Plan.Parameters(), Trained: j.Plan.Trained()}
 	a.Layers = a.Layers[:min(len(a.Layers), mostLayers)]
+	for _, f := range j.Train.Manifest.Input.Features {
+		f.Columns = f.Columns[:min(len(f.Columns), mostColumns)]
+		a.Inputs = append(a.Inputs, f)
+	}
 	data := *j.Data
 	for _, p := range []**dataset.Part{&data.Train, &data.Validation, &data.Test} {
 		if *p == nil {

@@ -8,12 +8,13 @@ export function about(a) {
     ...(a.data ? [h('section', {}, h('h2', {}, 'Data ', h('small', {}, a.data.format)), ...data(a.data))] : [])];
 }
 
-function network({ input, layers, parameters }) {
+function network({ input, inputs, layers, parameters }) {
   const shape = (s) => (s ?? []).join(' × ') || '–';
   const bar = (params) => { const i = h('i'); i.style.setProperty('--part', params / parameters); return i; };
   return h('div', { className: 'wide tall' }, h('table', { className: 'plain dense' },
     h('thead', {}, h('tr', {}, ...['Layer', 'Kind', 'Output'].map((t) => h('th', {}, t)), h('th', { className: 'number' }, 'Parameters'), h('th'))),
-    h('tbody', {}, h('tr', {}, h('td'), h('td', {}, 'input'), h('td', {}, shape(input)), h('td', { className: 'number' }, '–'), h('td')),
+    h('tbody', {}, ...(inputs ?? [{ name: '', shape: input }]).map((f) => h('tr', {}, h('td', {}, f.name), h('td', {}, 'input'),
+      h('td', {}, `${f.variable ? 'up to ' : ''}${shape(f.shape)}`), h('td', { className: 'number' }, '–'), h('td'))),
       ...layers.map((l) => h('tr', {}, h('td', {}, l.name), h('td', {}, l.kind), h('td', {}, shape(l.output)), h('td', { className: 'number' }, l.params ? count(l.params) : '–'),
         h('td', { className: 'bar' }, l.params ? bar(l.params) : null))))));
 }
@@ -23,7 +24,8 @@ function data(d) {
   const left = parts.flatMap(([name, p]) => (p.skipped ?? []).map((s) => `${name}: left out ${count(s.count)}: ${s.reason}`));
   return [
     h('table', { className: 'pairs' }, ...parts.map(([name, p]) => h('tr', {}, h('th', { scope: 'row' }, name), h('td', { className: 'number' }, count(p.records)), h('td', {}, p.file)))),
-    ...(d.baseline ? [h('p', { className: 'dim' }, `Always answering ${d.baseline.answer} gives ${d.baseline.metric} ${number(d.baseline.value)}.`)] : []),
+    ...(d.baselines ?? (d.baseline ? [d.baseline] : [])).map((b) => h('p', { className: 'dim' },
+      `Always answering ${b.answer}${b.target ? ` for ${b.target}` : ''} gives ${b.metric} ${number(b.value)}.`)),
     ...[...left, ...(d.warnings ?? []).map((w) => w.message)].map((text) => h('p', { className: 'warning' }, text)),
     d.train.classes && classes(parts),
     d.train.columns && columns(d.train.columns),

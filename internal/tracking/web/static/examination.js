@@ -10,13 +10,14 @@ const image = (png, text) => h('img', { src: `data:image/png;base64,${png}`, alt
 export function examination(found) {
   if (!found) return [];
   const of = found.records < found.of ? `${number(found.records)} of ${number(found.of)}` : number(found.records);
+  const records = `${found.data} records${found.output ? `, output ${found.output}` : ''}`;
   const cases = h('div', { className: 'cases' });
   const show = (pair) => cases.replaceChildren(...worst(found, pair));
   show();
   return [
-    found.confusion && h('section', { className: 'confusion' }, h('h2', {}, 'Confusion matrix ', h('small', {}, `${of} ${found.data} records`)), confusion(found, show)),
-    found.points?.length > 1 && h('section', {}, h('h2', {}, 'Predicted against actual ', h('small', {}, `${number(found.points.length)} ${found.data} records`)), scatter(found.points)),
-    found.worst && h('section', { className: 'worst' }, h('h2', {}, 'Worst predictions ', h('small', {}, `of ${of} ${found.data} records`)), cases),
+    found.confusion && h('section', { className: 'confusion' }, h('h2', {}, 'Confusion matrix ', h('small', {}, `${of} ${records}`)), confusion(found, show)),
+    found.points?.length > 1 && h('section', {}, h('h2', {}, 'Predicted against actual ', h('small', {}, `${number(found.points.length)} ${records}`)), scatter(found.points)),
+    found.worst && h('section', { className: 'worst' }, h('h2', {}, 'Worst predictions ', h('small', {}, `of ${of} ${records}`)), cases),
     found.texts && h('section', {}, h('h2', {}, 'Samples'), ...found.texts.map((text) => h('pre', { className: 'sample', tabIndex: 0 }, text))),
     found.pictures && h('section', {}, h('h2', {}, 'Samples'), h('div', { className: 'pictures' }, ...found.pictures.map((p, i) => image(p, `Sample ${i + 1}`)))),
     found.remade && h('section', {}, h('h2', {}, 'Images and their reconstructions'),
