@@ -140,9 +140,15 @@ func (s *standIn) table(name string, o *dataset.CSV, rows int) {
 			columns = append(columns, c)
 			numbers = numbers && kind != "id" && kind != "text"
 		}
+		for _, input := range o.Inputs {
+			columns = append(columns, input...)
+		}
 		sort.Strings(columns)
-		if !slices.Contains(columns, o.Target) {
-			columns = append(columns, o.Target)
+		columns = slices.Compact(columns)
+		for _, target := range append([]string{o.Target}, o.Targets...) {
+			if !slices.Contains(columns, target) {
+				columns = append(columns, target)
+			}
 		}
 		if numbers {
 			columns = append(columns, "number_1", "number_2", "number_3")
@@ -178,6 +184,8 @@ func (s *standIn) field(o *dataset.CSV, column string, i int) string {
 		return "here"
 	case s.share && kind == "":
 		return strconv.FormatFloat(s.random.Float64(), 'f', 4, 64)
+	case kind == "category" && slices.Contains(o.Targets, column):
+		return strconv.Itoa(i % 2)
 	case kind == "category" && column == o.Target:
 		return fmt.Sprintf("class%03d", i%s.classes)
 	case kind == "category":
