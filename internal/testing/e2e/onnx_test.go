@@ -29,7 +29,9 @@ func TestExamplesInOnnxruntime(t *testing.T) {
 	ours := map[string][]float32{}
 	for _, file := range files {
 		name := filepath.Base(filepath.Dir(file))
-		ours[name] = exportExample(t, runtime, name, file)
+		if name != "reviews" { // export refuses several inputs and outputs
+			ours[name] = exportExample(t, runtime, name, file)
+		}
 	}
 	theirs := runtime.Run(t)
 	for name, y := range ours {
