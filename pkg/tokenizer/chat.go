@@ -21,8 +21,8 @@ type Message struct {
 // Chat formats conversations with a Jinja chat template. It is safe for concurrent use.
 //
 // A template that asks for today's date gets 26 July 2024, Llama 3's own default, so that the same
-// conversation always has the same tokens. A template is a program whose time, memory and recursion
-// are not limited: use those of models that you trust.
+// conversation always has the same tokens. Runaway loops, recursion and variables are errors. That
+// is not a sandbox: a single expression can still ask for too much memory.
 type Chat struct {
 	tokenizer *Tokenizer
 	template  *jinja.Template
@@ -38,7 +38,10 @@ func (t *Tokenizer) NewChat(source string) (chat *Chat, err error) {
 	}
 	defer templateError(&err)
 	// Jinja normalizes line endings and drops the last one.
-	template, err := jinja.Compile(strings.TrimSuffix(strings.ReplaceAll(source, "\r\n", "\n"), "\n"))
+	if source, err = instrument(strings.TrimSuffix(strings.ReplaceAll(source, "\r\n", "\n"), "\n")); err != nil {
+		return nil, err
+	}
+	template, err := jinja.Compile(source)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +71,9 @@ func (c *Chat) Render(messages []Message, generationPrompt bool) (text string, e
 		list[i].AsDict().Set("role", jinja.NewString(m.Role))
 		list[i].AsDict().Set("content", jinja.NewString(m.Content))
 	}
+	var limits budget
 	values := map[string]jinja.Value{
+		spendName: jinja.NewCallable(spendName, limits.spend), "range": jinja.NewCallable("range", limits.numbers),
 		"messages": jinja.NewList(list), "add_generation_prompt": jinja.NewBool(generationPrompt),
 		"tools": jinja.None(), "documents": jinja.None(), "strftime_now": jinja.NewCallable("strftime_now", fixedDate),
 	}

@@ -77,12 +77,36 @@ func TestChatErrors(t *testing.T) {
 	}
 }
 
+func TestRunawayTemplatesAreErrors(t *testing.T) {
+	tok := tiny(t, "qwen2", nil)
+	for _, template := range []string{
+		"{% macro f() %}{{ f() }}{% endmacro %}{{ f() }}",
+		"{%- macro f(n) -%}{% if n %}{{ f(n-1) }}{{ f(n-1) }}{% endif %}{% endmacro %}{{ f(60) }}",
+		"{{ range(1000000000000) }}",
+		"{% for i in range(100000) %}{{ range(100000)|length }}{% endfor %}",
+		"{% set ns = namespace(s='%}') %}{% for i in range(64) %}{% set ns.s = ns.s ~ ns.s %}{% endfor %}",
+		"{% set ns = namespace(s=[1]) %}{% for i in range(64) %}{% set ns.s = ns.s + ns.s %}{% endfor %}",
+	} {
+		chat, err := tok.NewChat(template)
+		check(t, err)
+		if _, err := chat.Render([]Message{{"user", "a"}}, true); !errors.Is(err, errRunaway) {
+			t.Errorf("%s: %v", template, err)
+		}
+	}
+	chat, err := tok.NewChat("{# {% for #}{% for i in range(5, 0, -2) -%} \n {{ i }}{{ '{% set a = 1 %}' }}{% set b = i %} {% endfor %}")
+	check(t, err)
+	if text, err := chat.Render([]Message{{"user", "a"}}, true); text != "5{% set a = 1 %} 3{% set a = 1 %} 1{% set a = 1 %} " {
+		t.Errorf("the limits changed the text: %q, %v", text, err)
+	}
+}
+
 func TestConfigFiles(t *testing.T) {
 	folder := fstest.MapFS{
 		File: {Data: gunzip(t, "tiny/qwen2")},
 		configFile: {Data: []byte(`{"bos_token": null, "eos_token": {"content": "<|im_end|>"}, "model_max_length": 1e30, "add_bos_token": true,
 			"chat_template": [{"name": "tool_use", "template": "no"}, {"name": "default", "template": "{{ bos_token }}{{ eos_token }}"}]}`)},
-		specialFile: {Data: []byte(`{"pad_token": "</s>"}`)},
+		generationFile: {Data: []byte(`{"eos_token_id": [2, 7]}`)},
+		specialFile:    {Data: []byte(`{"pad_token": "</s>"}`)},
 	}
 	for _, want := range []string{"<|im_end|>", "26 Jul 2024"} {
 		tok, err := Load(folder)
@@ -94,6 +118,9 @@ func TestConfigFiles(t *testing.T) {
 		mask, _ := tok.ID("<mask>")
 		if text != want || tok.MaxLength() != 0 || tok.Special() != (Special{BOS: -1, EOS: 4, Pad: 2, Unknown: 0, Mask: mask}) {
 			t.Errorf("%q, %d, %+v", text, tok.MaxLength(), tok.Special())
+		}
+		if ends := tok.EndTokens(); !slices.Equal(ends, []int32{2, 7, 4}) {
+			t.Errorf("the end tokens are %v", ends)
 		}
 		folder[templateFile] = &fstest.MapFile{Data: []byte("{{ strftime_now('%d %b %Y') }}\n")}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -13,19 +14,21 @@ import (
 const File = "tokenizer.json"
 
 const (
-	configFile   = "tokenizer_config.json"
-	specialFile  = "special_tokens_map.json"
-	templateFile = "chat_template.jinja"
+	configFile     = "tokenizer_config.json"
+	specialFile    = "special_tokens_map.json"
+	templateFile   = "chat_template.jinja"
+	generationFile = "generation_config.json"
 )
 
 // OptionalFiles returns the other files that Load reads if they exist.
-func OptionalFiles() []string { return []string{configFile, specialFile, templateFile} }
+func OptionalFiles() []string { return []string{configFile, specialFile, templateFile, generationFile} }
 
 // config is what the optional files say.
 type config struct {
 	names     map[string]string // such as "eos_token": "</s>"; "" if the file says null
 	maxLength int
 	template  string
+	ends      []int32 // eos_token_id
 }
 
 // Load reads the tokenizer of a model folder, such as os.DirFS(dir): File and OptionalFiles.
@@ -75,6 +78,12 @@ func (c *config) read(data []byte) error {
 	if n, ok := fields["model_max_length"].(float64); ok && n > 0 && n <= math.MaxInt32 { // 1e30 means no limit
 		c.maxLength = int(n)
 	}
+	ends, _ := fields["eos_token_id"].([]any)
+	for _, end := range append(ends, fields["eos_token_id"]) {
+		if id, ok := end.(float64); ok && id >= 0 && id <= math.MaxInt32 {
+			c.ends = append(c.ends, int32(id))
+		}
+	}
 	switch template := fields["chat_template"].(type) {
 	case string:
 		c.template = template
@@ -115,6 +124,16 @@ func (t *Tokenizer) role(key string, conventional ...string) int32 {
 		}
 	}
 	return none
+}
+
+// EndTokens returns the ids at which generation stops: Special.EOS, and eos_token_id of
+// generation_config.json.
+func (t *Tokenizer) EndTokens() []int32 {
+	ends := slices.Clone(t.config.ends)
+	if eos := t.Special().EOS; eos != none && !slices.Contains(ends, eos) {
+		ends = append(ends, eos)
+	}
+	return ends
 }
 
 // MaxLength returns model_max_length of the configuration, in tokens, or 0 if it sets no limit.
