@@ -33,10 +33,14 @@ func newExecutor(eng *tensor.Engine, params *Parameters, arena *tensor.Arena, ma
 		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes", maxRows, maxLanes, plan.spec.Lanes)
 	}
 	e := &Executor{eng: eng, plan: plan, params: params, mem: workspace{arena: arena}}
-	e.mem.allocate(plan, maxRows, maxLanes)
-	e.part.allocate(plan, maxRows, maxLanes)
-	e.step.allocate(e)
+	e.allocate(maxRows, maxLanes)
 	return e, nil
+}
+
+func (e *Executor) allocate(rows, lanes int) {
+	e.mem.allocate(e.plan, rows, lanes)
+	e.part.allocate(e.plan, rows, lanes)
+	e.step.allocate(e)
 }
 
 // Predict applies the model to a number of records, at most as many as the executor was made
@@ -73,6 +77,9 @@ func (e *Executor) Output(i int) Column {
 func (e *Executor) infer(from int, cache *KVCache) []float32 {
 	model := &e.step.nets[0]
 	model.pass = Pass{e: e, net: model, batch: &e.part.Batch, params: e.params, cache: cache}
+	if cache != nil {
+		model.pass.mask = cache.wanted
+	}
 	clear(model.layerLoss)
 	model.apply(from, true, allLayers)
 	return e.activation(e.plan.nets[0].output, &e.part.Batch)

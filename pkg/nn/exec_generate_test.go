@@ -125,6 +125,9 @@ func TestGeneratorDrawsFairly(t *testing.T) {
 		{Choice{Temperature: 1, First: 4, TopK: 99}, []int{4, 5, 6}},
 		{Choice{Temperature: 1e-300, First: 1}, []int{3}},
 		{Choice{}, []int{0}},
+		{Choice{Temperature: 1, First: 1, TopP: 0.6}, []int{1, 3}}, // 0.52 and 0.19
+		{Choice{Temperature: 1, First: 1, TopP: 0.6, TopK: 2}, []int{3}},
+		{Choice{Temperature: 1, First: 1, TopP: 1e-9}, []int{3}},
 	} {
 		g, err := NewGenerator(tr, c.choice, []int32{0})
 		if err != nil {
@@ -137,12 +140,11 @@ func TestGeneratorDrawsFairly(t *testing.T) {
 		const draws = 20000
 		var count [writerTokens]float64
 		for range draws {
-			token, err := g.choose(y)
+			token, err := g.sampler.choose(y)
 			if err != nil {
 				t.Fatal(err)
 			}
 			count[token]++
-			g.drawn++
 		}
 		for i, n := range count {
 			want := 0.0
@@ -181,6 +183,7 @@ func TestGeneratorRefuses(t *testing.T) {
 		"no temperature":             {good, Choice{Temperature: math.NaN()}, []int32{1}, bad},
 		"an endless temperature":     {good, Choice{Temperature: math.Inf(1)}, []int32{1}, bad},
 		"a negative number of them":  {good, Choice{TopK: -1}, []int32{1}, bad},
+		"a probability above 1":      {good, Choice{TopP: 1.5}, []int32{1}, bad},
 		"nothing to choose":          {good, Choice{First: 7}, []int32{1}, bad},
 	} {
 		tr := newTrainer(t, mustPlan(t, c.network.spec, c.network.in), 1, 1)
@@ -200,7 +203,7 @@ func TestGeneratorOfRuinedWeights(t *testing.T) {
 	}
 	nan, inf := float32(math.NaN()), float32(math.Inf(1))
 	for _, y := range [][]float32{{0, nan, 2}, {nan, 1, 2}, {0, inf, 2}, {-inf, -inf, -inf}} {
-		if token, err := g.choose(y); err == nil {
+		if token, err := g.sampler.choose(y); err == nil {
 			t.Errorf("token %d of %v", token, y)
 		}
 	}

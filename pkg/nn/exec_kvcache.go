@@ -13,6 +13,7 @@ type KVCache struct {
 	plan   *Plan
 	length int
 	layers [][]float32 // per node
+	wanted []float32   // per position of a chunk: whether its output is needed
 }
 
 // incremental is a layer over sequences that can continue one at Pass.past.
@@ -22,8 +23,8 @@ type incremental interface {
 }
 
 // prefillChunk is the largest number of tokens that Extend computes at once. It bounds the memory
-// for logits, and changes no bit.
-const prefillChunk = 128
+// for activations, and changes no bit.
+const prefillChunk = 64
 
 // NewKVCache returns an empty cache. The model must read one sequence of tokens of variable length,
 // return one of the same length, and never look ahead.
@@ -62,9 +63,14 @@ func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 		return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, e.plan.features[0].Tokens)
 	}
 	var last []float32
+	end := c.length + len(tokens)
 	for chunk := range slices.Chunk(tokens, prefillChunk) {
 		e.part.whole(1)
 		e.part.Inputs[0] = Column{I32: chunk, Offsets: append(e.part.offsets[0][:0], 0, len(chunk))}
+		c.wanted = slices.Grow(c.wanted[:0], len(chunk))[:len(chunk)]
+		if clear(c.wanted); c.length+len(chunk) == end {
+			c.wanted[len(chunk)-1] = 1
+		}
 		y := e.infer(0, c)
 		last = y[len(y)-len(y)/len(chunk):]
 		c.length += len(chunk)

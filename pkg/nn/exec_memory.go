@@ -7,6 +7,7 @@ import "github.com/lockstep-ml/lockstep/pkg/tensor"
 type workspace struct {
 	arena             *tensor.Arena
 	maxRows, maxLanes int
+	chunk             int // if not 0, the workspace is only for Extend with at most that many positions at once
 
 	acts          [][]float32 // per root value
 	units         []nodeMemory
@@ -35,6 +36,9 @@ func (m *workspace) allocate(p *Plan, rows, lanes int) {
 	m.acts = make([][]float32, len(p.values))
 	for i, v := range p.values {
 		if v.root == i && v.node >= 0 {
+			if m.chunk > 0 && v.Variable {
+				v.size = v.size / v.Shape[0] * m.chunk
+			}
 			m.acts[i] = m.arena.Float32(rows * v.size)
 		}
 	}
@@ -45,6 +49,9 @@ func (m *workspace) allocate(p *Plan, rows, lanes int) {
 	}
 	m.scratch, m.words, m.laneRows = m.arena.Float32(rows*scratch), make([]int32, words), make([]int, lanes+1)
 	m.work = m.arena.Float32(p.workSize())
+	if m.chunk > 0 {
+		return
+	}
 	logits, lossRows, work := p.lossSizes()
 	m.loss = lossMemory{scratch: m.arena.Float32(rows * logits), work: make([]float64, work),
 		loss: m.arena.Float32(rows * lossRows), weight: m.arena.Float32(rows * lossRows), counts: m.arena.Float32(rows * lossRows)}

@@ -13,7 +13,8 @@ type Pass struct {
 	net    *Network
 	params *Parameters
 	batch  *Batch
-	cache  *KVCache // may be nil
+	cache  *KVCache  // may be nil
+	mask   []float32 // per position: 0 if the output of the network is not needed; may be nil
 	train  bool
 	draws  bool // see Drawing
 	nth    int  // number of earlier passes of the network in this step

@@ -85,6 +85,7 @@ type planNode struct {
 	args    Args
 	factor  float64 // of the learning rate: the highest of its parameters; 0 is frozen
 	each    int     // the most rows of its Pass per record
+	masked  bool    // skips the positions that Pass.mask leaves out
 	inLoss  bool    // an activation that only a loss reads, and which that contains
 }
 
@@ -140,6 +141,7 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 	p.fuse()
 	p.markGradients()
 	p.findFixed()
+	p.findMaskedLayer()
 	p.placeParams()
 	p.layout = p.newLayout()
 	return p, nil

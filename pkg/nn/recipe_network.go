@@ -39,6 +39,9 @@ func (n *Network) Forward(x []float32) []float32 {
 			shapeString(net.Input.Shape), rows*size(net.Input.Shape))
 	default:
 		n.pass = Pass{e: e, net: n, batch: s.batch, train: s.train || s.calibrating, draws: true, params: e.params, nth: n.forwards}
+		if h := &e.plan.heads[0]; h.target.Along != "" {
+			n.pass.mask = s.batch.Targets[h.column].Mask
+		}
 		if s.train {
 			n.pass.params = e.back.opt.params
 		}
@@ -66,7 +69,7 @@ func (n *Network) apply(from int, whole bool, part layerPart) {
 			continue
 		}
 		if n.pass.enter(i); !n.idle() {
-			node.Layer.Forward(&n.pass)
+			n.pass.forward()
 		}
 	}
 }
@@ -118,7 +121,7 @@ func (n *Network) backward(params bool) {
 	for i := net.to - 1; i >= net.from; i-- {
 		if node := &p.nodes[i]; !node.Alias && p.backward(i) {
 			if n.pass.enter(i); !n.idle() {
-				node.Layer.Backward(&n.pass)
+				n.pass.backward()
 				n.spent = n.spent || node.Spends
 				k.addInputs(&n.pass)
 			}

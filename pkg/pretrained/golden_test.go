@@ -190,6 +190,27 @@ func TestKVCacheGivesTheBitsOfAFullPass(t *testing.T) {
 	}
 }
 
+// A decoder reads its text in chunks, and chooses what full passes would.
+func TestDecoderFollowsFullPasses(t *testing.T) {
+	for _, name := range []string{"gpt2", "llama3", "qwen2"} {
+		g := readGolden(t, name)
+		tr, text := g.trainer(t, "", Options{Mode: Frozen}), slices.Clone(g.IDs[2][:66])
+		engine := must(tensor.New(tensor.Config{Threads: 1}))
+		defer engine.Close()
+		d := must(nn.NewDecoder(must(nn.NewParameters(tr.Plan(), tr.ParamTensors())), nn.Choice{}, text, 4))
+		for range 4 {
+			y := must(tr.Predict(&nn.Batch{Inputs: []nn.Column{{I32: text, Offsets: []int{0, len(text)}}}}, 1))
+			y = y[len(y)-len(y)/len(text):]
+			if text = append(text, must(d.Next(engine))); y[text[len(text)-1]] != slices.Max(y) {
+				t.Fatalf("%s: token %d is not the likeliest", name, len(text))
+			}
+		}
+		if _, err := d.Next(engine); err == nil {
+			t.Errorf("%s: the decoder has more room than it was asked for", name)
+		}
+	}
+}
+
 func TestRefusalsNameTheirCause(t *testing.T) {
 	llama := string(must(os.ReadFile("testdata/llama/config.json")))
 	with := func(setting string) fstest.MapFS {

@@ -1,0 +1,69 @@
+package nn
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Decoder continues a text token by token on a KVCache, with a model that NewKVCache accepts. The
+// result depends only on the model, the text and the choice. Any number of decoders may share a
+// store of parameters; each is for one goroutine at a time.
+type Decoder struct {
+	sampler sampler
+	exec    *Executor
+	cache   *KVCache
+	unread  []int32 // the end of the text, which the cache lacks
+}
+
+// NewDecoder starts after a text of at least one token, with room for a number of further tokens.
+// Its memory depends on that total, not on the length that the model was planned for.
+func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decoder, error) {
+	in := params.plan.in
+	if len(in.Features) != 1 || len(text) == 0 || tokens < 1 {
+		return nil, errors.New("nn: a decoder needs a model with one named input, a text, and room for a token")
+	}
+	if err := c.check(in.Features[0].Tokens); err != nil {
+		return nil, err
+	}
+	plan, err := NewPlan(params.plan.spec, in.withLength(len(text)+tokens-1))
+	if err != nil {
+		return nil, err
+	}
+	cache, err := NewKVCache(plan)
+	if err != nil {
+		return nil, err
+	}
+	if params, err = NewParameters(plan, params.Tensors()); err != nil {
+		return nil, err
+	}
+	e := &Executor{plan: plan, params: params, mem: workspace{arena: new(tensor.Arena), chunk: min(len(text), prefillChunk)}}
+	e.allocate(1, 1)
+	return &Decoder{sampler: newSampler(plan, c), exec: e, cache: cache, unread: slices.Clone(text)}, nil
+}
+
+// withLength returns the input with another maximum length of its only feature.
+func (in Input) withLength(n int) Input {
+	in.Features, in.Targets = slices.Clone(in.Features), slices.Clone(in.Targets)
+	in.Features[0].Shape = slices.Concat([]int{n}, in.Features[0].Shape[1:])
+	for i, t := range in.Targets {
+		if t.Along != "" {
+			in.Targets[i].Shape = slices.Concat([]int{n}, t.Shape[1:])
+		}
+	}
+	return in
+}
+
+// Next chooses the token that follows the text, and appends it. The first call reads the whole
+// text. Every call may use another engine of the same instruction set.
+func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
+	d.exec.eng = eng
+	y, err := d.exec.Extend(d.cache, d.unread)
+	if err != nil {
+		return 0, err
+	}
+	token, err := d.sampler.choose(y)
+	d.unread = append(d.unread[:0], token)
+	return token, err
+}
