@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -157,14 +158,16 @@ func TestInstructionSetsAgreeAndStepsAllocateNothing(t *testing.T) {
 			for _, isa := range tensor.ISAs() {
 				tr, b := g.trainer(t, isa, Options{Mode: mode, Dropout: true}), g.batch()
 				step(t, tr, b)
-				if n := testing.AllocsPerRun(1, func() { step(t, tr, b) }); n > 0 {
-					t.Errorf("%s, %s: a step allocates %v times", name, mode, n)
-				}
+				step(t, tr, b)
 				if first == nil {
 					first = tr.State()
 				}
 				if !slices.EqualFunc(first, tr.State(), func(a, b nn.Tensor) bool { return slices.Equal(a.F32, b.F32) }) {
 					t.Errorf("%s, %s: %s gives other bits", name, mode, isa)
+				}
+				other := g.trainer(t, isa, Options{Mode: mode, Dropout: true}) // the number of its steps varies
+				if n := alloctest.PerRun(2, func() { step(t, other, b) }); n > 0 {
+					t.Errorf("%s, %s: a step allocates %v times", name, mode, n)
 				}
 			}
 		}
