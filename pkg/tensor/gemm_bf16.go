@@ -26,8 +26,9 @@ func (w *worker) multiplyTurnedBF16(p *product, i0, i1, j0, j1 int) {
 	if whole == 0 {
 		last = j0
 	}
+	src := w.turnedA(p, i0, i1)
 	for j := j0; j < last; j += turnedColumns {
-		w.turnedTiles(p, i0, i1, j, whole)
+		w.turnedTiles(p, src, i0, i1, j, whole)
 	}
 	if whole < p.k || p.relu || p.colBias != nil {
 		rest := *p

@@ -58,6 +58,11 @@ func (w *worker) packA(p *product, i, rows, k0 int) source {
 	if p.aCol != 1 && p.skims(w.k, rows, kn) {
 		return source{a: p.a, at: at, row: p.aRow, col: p.aCol}
 	}
+	return w.copyA(p, at, rows, kn)
+}
+
+// copyA copies kn steps of k of rows of A, from element at on, to rows that share no sets of L1.
+func (w *worker) copyA(p *product, at, rows, kn int) source {
 	step := w.k.streamStep(kn)
 	w.a = grow(w.a, (rows+7)*step) // turns write up to 7 rows more
 	if p.aCol == 1 {

@@ -35,9 +35,10 @@ func (w *worker) multiplyTurned(p *product, i0, i1, j0, j1 int) {
 	}
 	rest := *p
 	rest.a, rest.b, rest.k, rest.load = p.a[min(whole, len(p.a)):], p.b[min(whole, len(p.b)):], p.k-whole, true
+	src := w.turnedA(p, i0, i1)
 	for at := j0; at < last; at += turnedColumns {
 		j := min(at, last-turnedColumns)
-		w.turnedTiles(p, i0, i1, j, whole)
+		w.turnedTiles(p, src, i0, i1, j, whole)
 		if rest.k > 0 {
 			w.multiplyHeld(&rest, i0, i1, j, j+turnedColumns)
 		}
@@ -45,9 +46,17 @@ func (w *worker) multiplyTurned(p *product, i0, i1, j0, j1 int) {
 	w.multiplyBlocks(p, i0, i1, last, j1)
 }
 
+// turnedA returns rows i0 to i1 of A. It copies them if they would evict each other from L1.
+func (w *worker) turnedA(p *product, i0, i1 int) source {
+	if i1-i0 > 2 && multiple(p.aRow, w.k.pageApart) {
+		return w.copyA(p, i0*p.aRow, i1-i0, p.k)
+	}
+	return source{a: p.a, at: i0 * p.aRow, row: p.aRow, col: 1}
+}
+
 // turnedTiles computes 32 columns from j on, over the first steps of k. If B is large and its
 // rows are adjacent, the first tile prefetches the next 32.
-func (w *worker) turnedTiles(p *product, i0, i1, j, steps int) {
+func (w *worker) turnedTiles(p *product, src source, i0, i1, j, steps int) {
 	t, kernels, at, next := &w.t, p.turnedKernels(w.k), j*p.bCol, (j+turnedColumns)*p.bCol
 	t.b, t.aheadSoon, t.bRow = pointer(p.b, at), pointer(p.b, next), uintptr(4*p.bCol)
 	if p.bf16 != nil {
@@ -56,9 +65,9 @@ func (w *worker) turnedTiles(p *product, i0, i1, j, steps int) {
 	if p.bCol != p.k || p.n*p.k < w.k.streamB {
 		t.aheadSoon = nil
 	}
-	t.aRow, t.k, t.load = uintptr(4*p.aRow), steps, flag(p.load)
+	t.aRow, t.k, t.load = uintptr(4*src.row), steps, flag(p.load)
 	for i := i0; i < i1; i += len(kernels) {
-		t.a, t.c = pointer(p.a, i*p.aRow), pointer(p.c, i*p.cRow+j)
+		t.a, t.c = pointer(src.a, src.at+(i-i0)*src.row), pointer(p.c, i*p.cRow+j)
 		kernels[min(i1-i, len(kernels))-1](t)
 		t.aheadSoon = nil
 	}
