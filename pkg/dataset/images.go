@@ -29,6 +29,12 @@ type Images struct {
 	// Stretch brings the whole image to the size; otherwise its middle of the right
 	// proportions is.
 	Stretch bool
+	// Bicubic resizes with the bicubic filter instead of the bilinear one.
+	Bicubic bool
+	// CropPct, unless it is 0, resizes to the size divided by CropPct, and then crops the center.
+	// CropDown rounds the offset of that crop down, not to the nearest even number.
+	CropPct  float64
+	CropDown bool
 	// Black puts transparent images on black instead of white.
 	Black bool
 	// Broken is the largest share of the images of a split that may be broken. They are left
@@ -49,6 +55,11 @@ func imagesFormat() format {
 				nn.Field{Name: "size", Type: nn.TypeIntegers, Required: true, Min: bound(1), Max: bound(maxSide), Summary: "height and width in pixels, or one number for both"},
 				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grayscale: one channel instead of red, green and blue"},
 				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false, Summary: "resizes the whole image to the size, instead of a center crop that keeps the aspect ratio"},
+				nn.Field{Name: "interpolation", Type: nn.TypeText, Default: "bilinear", Values: []string{"bilinear", "bicubic"}, Summary: "the resampling filter, antialiased as in Pillow"},
+				nn.Field{Name: "crop_pct", Type: nn.TypeNumber, Min: bound(0.1), Max: bound(1),
+					Summary: "resizes the image to size/crop_pct first and then crops the center, as timm does; without it, the largest center crop is resized"},
+				nn.Field{Name: "crop_rounding", Type: nn.TypeText, Default: "even", Values: []string{"even", "down"},
+					Summary: "with crop_pct, how an offset of half a pixel is rounded: even as in timm and torchvision, down as in transformers"},
 				nn.Field{Name: "background", Type: nn.TypeText, Default: "white", Values: []string{"white", "black"}, Summary: "the color behind transparent pixels"},
 				nn.Field{Name: "broken", Type: nn.TypeNumber, Default: 0.0, Min: bound(0), Max: bound(1),
 					Summary: "skips unreadable images if they are at most this fraction of a split; otherwise they are an error"},
@@ -61,6 +72,7 @@ func imagesFormat() format {
 
 func decodeImages(a nn.Args, bad reporter) Options {
 	o := &Images{Grey: a.Bool("grey"), Stretch: a.Bool("stretch"), Black: a.Text("background") == "black",
+		Bicubic: a.Text("interpolation") == "bicubic", CropPct: a.Float("crop_pct"), CropDown: a.Text("crop_rounding") == "down",
 		Broken: a.Float("broken"), Decoder: a.Int("decoder"), Pixels: decodePixels(a, bad)}
 	size := a.Ints("size")
 	if len(size) != 1 && len(size) != 2 {
@@ -205,7 +217,8 @@ func (o *Images) rules() imagefile.Rules {
 }
 
 func (o *Images) encoder() encoder.Image {
-	return encoder.Image{Channels: o.channelCount(), Height: o.Height, Width: o.Width, Stretch: o.Stretch}
+	return encoder.Image{Channels: o.channelCount(), Height: o.Height, Width: o.Width, Stretch: o.Stretch,
+		Bicubic: o.Bicubic, CropPct: o.CropPct, CropDown: o.CropDown}
 }
 
 // Pixels says how the bytes of images become numbers.

@@ -7,29 +7,50 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Image resizes images to one or three channels of Height x Width bytes. It crops the center,
-// unless Stretch is set.
+// Image resizes images to one or three channels of Height x Width bytes. It keeps the aspect ratio
+// and crops the center, unless Stretch is set.
 type Image struct {
 	Channels, Height, Width int
-	Stretch                 bool
+	Stretch, Bicubic        bool
+	// CropPct, unless it is 0, resizes the image to Height/CropPct x Width/CropPct before it is
+	// cropped. An odd margin is halved to the nearest even number, or rounded down with CropDown.
+	CropPct  float64
+	CropDown bool
 }
 
 // Encode writes an image of any size as (channels, height, width) into out.
 func (o Image) Encode(out []byte, p *imagefile.Picture) {
-	rgb, w, h := p.RGB, p.Width, p.Height
-	x0, y0, x1, y1 := 0, 0, w, h
-	if !o.Stretch {
-		x0, y0, x1, y1 = middle(w, h, o.Width, o.Height)
-	}
-	size := o.Width * o.Height
 	if o.Channels == 1 {
-		grey(rgb[0], rgb[1], rgb[2])
-		rgb = [3][]byte{rgb[0]}
+		grey(p.RGB[0], p.RGB[1], p.RGB[2])
 	}
+	across, down := o.resamplings(p.Width, p.Height)
+	size := o.Width * o.Height
 	for c := range o.Channels {
-		resize := resizer{src: rgb[c], stride: w, x0: x0, y0: y0, w: x1 - x0, h: y1 - y0}
-		resize.to(out[c*size:(c+1)*size], o.Width, o.Height)
+		o.resize(out[c*size:][:size], p.RGB[c], p.Width, across, down)
 	}
+}
+
+// resamplings returns what happens to the two axes of an image of w x h pixels.
+func (o Image) resamplings(w, h int) (across, down resampling) {
+	if o.CropPct == 0 {
+		x0, y0, x1, y1 := 0, 0, w, h
+		if !o.Stretch {
+			x0, y0, x1, y1 = middle(w, h, o.Width, o.Height)
+		}
+		return resampling{x0, x1 - x0, o.Width, 0, o.Width}, resampling{y0, y1 - y0, o.Height, 0, o.Height}
+	}
+	tw, th := int(float64(o.Width)/o.CropPct), int(float64(o.Height)/o.CropPct)
+	if !o.Stretch {
+		tw, th = max(tw, th*w/h), max(th, tw*h/w)
+	}
+	return resampling{0, w, tw, o.half(tw - o.Width), o.Width}, resampling{0, h, th, o.half(th - o.Height), o.Height}
+}
+
+func (o Image) half(margin int) int {
+	if o.CropDown {
+		return margin / 2
+	}
+	return int(math.RoundToEven(float64(margin) / 2))
 }
 
 // middle returns the largest box in the middle of w x h with the proportions of

@@ -2,14 +2,15 @@ package encoder
 
 import "math"
 
-// resizer brings a box of a channel to another size: each new pixel is the
-// mean of the old ones around its place, weighted by a triangle as wide as two new
-// pixels (two old ones where the image grows). First rows, then columns are
-// resized; weights are integers, so the result is the same on every machine.
-type resizer struct {
-	src          []byte
-	stride       int
-	x0, y0, w, h int // the box
+// resampling maps one axis of an image to the output: the length pixels from start on are resized
+// to resized pixels, of which count are kept, from skip on.
+//
+// As in Pillow, the filter widens when an image shrinks (antialiasing), weights are fixed-point
+// numbers, and one axis is resized and rounded before the other. Every machine computes the same bytes.
+type resampling struct {
+	start, length int
+	resized       int
+	skip, count   int
 }
 
 // weightBits is the precision of a weight; 8 more bits and the sum still fit 32.
@@ -21,27 +22,81 @@ type taps struct {
 	weight []int32
 }
 
-// to writes the box as tw x th pixels into dst.
-func (r resizer) to(dst []byte, tw, th int) {
-	if tw == r.w && th == r.h {
-		for y := range th {
-			at := (r.y0+y)*r.stride + r.x0
-			copy(dst[y*tw:(y+1)*tw], r.src[at:at+tw])
+// taps returns the weights of the pixels that are kept.
+func (r resampling) taps(bicubic bool) []taps {
+	filter, support := triangle, 1.0
+	if bicubic {
+		filter, support = cubic, 2.0
+	}
+	out := make([]taps, r.count)
+	scale := float64(r.length) / float64(r.resized)
+	reach := float64(max(scale, 1) * support)
+	for i := range out {
+		center := float64((float64(r.skip+i) + 0.5) * scale)
+		first := max(int(center-reach+0.5), 0)
+		raw := make([]float64, min(int(center+reach+0.5), r.length)-first)
+		total := 0.0
+		for k := range raw {
+			raw[k] = filter(math.Abs(float64(first+k)-center+0.5) / max(scale, 1))
+			total += raw[k]
+		}
+		out[i] = taps{first: r.start + first, weight: make([]int32, len(raw))}
+		for k, w := range raw {
+			out[i].weight[k] = int32(math.Round(w / total * (1 << weightBits)))
+		}
+	}
+	return out
+}
+
+// triangle is the bilinear filter at a distance d.
+func triangle(d float64) float64 { return max(0, 1-d) }
+
+// cubic is the bicubic filter of Keys, with a = -0.5, at a distance d.
+func cubic(d float64) float64 {
+	if d < 1 {
+		return float64((float64(1.5*d)-2.5)*d*d) + 1
+	}
+	rest := max(0, 2-d)
+	return float64(-0.5 * (d - 1) * rest * rest)
+}
+
+// resize writes one channel, whose rows in src are stride apart, to dst.
+func (o Image) resize(dst, src []byte, stride int, across, down resampling) {
+	w := across.count
+	if across.length == across.resized && down.length == down.resized {
+		for y := range down.count {
+			copy(dst[y*w:][:w], src[(down.start+down.skip+y)*stride+across.start+across.skip:])
 		}
 		return
 	}
-	across, down := triangle(r.w, tw), triangle(r.h, th)
-	narrow := make([]byte, r.h*tw)
-	for y := range r.h {
-		at := (r.y0+y)*r.stride + r.x0
-		row := r.src[at : at+r.w]
-		for x, t := range across {
-			narrow[y*tw+x] = t.sum(row[t.first:], 1)
+	x, y := axis{across.taps(o.Bicubic), 1, 1}, axis{down.taps(o.Bicubic), stride, w}
+	// The order changes rounding and clipping. Pillow 13 begins with the height if that shrinks
+	// much more than the width; without CropPct the width is always first.
+	if o.CropPct != 0 && down.length-down.resized > 2*max(across.length-across.resized, 0) {
+		x, y = y, x
+	}
+	resizeInOrder(dst, src, x, y)
+}
+
+// axis holds the taps of one axis, and its strides in the source and in the result.
+type axis struct {
+	taps     []taps
+	from, to int
+}
+
+// resizeInOrder resizes axis a of those lines that b needs, and then axis b.
+func resizeInOrder(dst, src []byte, a, b axis) {
+	n, first, last := len(a.taps), b.taps[0].first, b.taps[len(b.taps)-1]
+	lines := last.first + len(last.weight) - first
+	narrow := make([]byte, lines*n)
+	for line := range lines {
+		for i, t := range a.taps {
+			narrow[line*n+i] = t.sum(src[(first+line)*b.from+t.first*a.from:], a.from)
 		}
 	}
-	for y, t := range down {
-		for x := range tw {
-			dst[y*tw+x] = t.sum(narrow[t.first*tw+x:], tw)
+	for j, t := range b.taps {
+		for i := range n {
+			dst[j*b.to+i*a.to] = t.sum(narrow[(t.first-first)*n+i:], n)
 		}
 	}
 }
@@ -53,30 +108,4 @@ func (t taps) sum(b []byte, step int) byte {
 		sum += int64(w) * int64(b[i*step])
 	}
 	return byte(min(max(sum>>weightBits, 0), 255))
-}
-
-// triangle returns the taps that bring n pixels to m.
-func triangle(n, m int) []taps {
-	out := make([]taps, m)
-	scale := float64(n) / float64(m)
-	reach := max(scale, 1)
-	for i := range out {
-		center := float64((float64(i) + 0.5) * scale)
-		first := max(int(center-reach+0.5), 0)
-		last := min(int(center+reach+0.5), n)
-		raw := make([]float64, 0, last-first)
-		total := 0.0
-		for k := first; k < last; k++ {
-			d := math.Abs(float64(k) - center + 0.5)
-			w := max(0, 1-float64(d/reach))
-			raw = append(raw, w)
-			total += w
-		}
-		t := taps{first: first, weight: make([]int32, len(raw))}
-		for k, w := range raw {
-			t.weight[k] = int32(math.Round(w / total * (1 << weightBits)))
-		}
-		out[i] = t
-	}
-	return out
 }

@@ -2,29 +2,33 @@ package encoder
 
 import (
 	"bytes"
+	"encoding/json"
+	"os"
 	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
 func TestResize(t *testing.T) {
 	src := []byte{10, 20, 30, 40, 50, 60, 70, 80, 90, 100, 110, 120, 130, 140, 150, 160}
 	for _, c := range []struct {
 		name   string
-		box    resizer
+		box    [4]int // x, y, width, height
 		tw, th int
 		want   []byte
 	}{
-		{"same", resizer{src, 4, 0, 0, 4, 4}, 4, 4, src},
-		{"box", resizer{src, 4, 1, 2, 2, 2}, 2, 2, []byte{100, 110, 140, 150}},
+		{"same", [4]int{0, 0, 4, 4}, 4, 4, src},
+		{"box", [4]int{1, 2, 2, 2}, 2, 2, []byte{100, 110, 140, 150}},
 		// Weights 3, 3 and 1 sevenths of the nearest three pixels, both ways.
-		{"half", resizer{src, 4, 0, 0, 4, 4}, 2, 2, []byte{46, 62, 108, 124}},
-		{"one", resizer{src, 4, 0, 0, 4, 4}, 1, 1, []byte{85}},
-		{"double", resizer{src, 4, 0, 0, 2, 1}, 4, 1, []byte{10, 13, 18, 20}},
+		{"half", [4]int{0, 0, 4, 4}, 2, 2, []byte{46, 62, 108, 124}},
+		{"one", [4]int{0, 0, 4, 4}, 1, 1, []byte{85}},
+		{"double", [4]int{0, 0, 2, 1}, 4, 1, []byte{10, 13, 18, 20}},
 	} {
 		got := make([]byte, c.tw*c.th)
-		c.box.to(got, c.tw, c.th)
+		Image{}.resize(got, src, 4, resampling{c.box[0], c.box[2], c.tw, 0, c.tw}, resampling{c.box[1], c.box[3], c.th, 0, c.th})
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", c.name, diff)
 		}
@@ -32,10 +36,45 @@ func TestResize(t *testing.T) {
 	flat := bytes.Repeat([]byte{255}, 7*5)
 	for tw := 1; tw < 12; tw++ {
 		got := make([]byte, tw*3)
-		resizer{flat, 7, 0, 0, 7, 5}.to(got, tw, 3)
+		Image{Bicubic: tw%2 == 0}.resize(got, flat, 7, resampling{0, 7, tw, 0, tw}, resampling{0, 5, 3, 0, 3})
 		if slices.Min(got) != 255 {
 			t.Errorf("white becomes %d at width %d", slices.Min(got), tw)
 		}
+	}
+}
+
+func TestPixelsAreThoseOfPillow(t *testing.T) {
+	text, err := os.ReadFile("testdata/pillow.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var cases []struct {
+		Width, Height int
+		Options       Image
+		Pixels        []byte
+	}
+	if err := json.Unmarshal(text, &cases); err != nil || len(cases) == 0 {
+		t.Fatalf("%d cases: %v", len(cases), err)
+	}
+	for _, c := range cases {
+		src, got := make([]byte, c.Width*c.Height), make([]byte, len(c.Pixels))
+		for i := range src {
+			src[i] = byte(i*i*31 + i*7)
+		}
+		c.Options.Encode(got, &imagefile.Picture{Width: c.Width, Height: c.Height, RGB: [3][]byte{src, src, src}})
+		if !bytes.Equal(got, c.Pixels) {
+			t.Errorf("%d x %d, %+v:\n%v, want\n%v", c.Width, c.Height, c.Options, got, c.Pixels)
+		}
+	}
+}
+
+// Resizing the whole of such an image would take 15 GB.
+func TestOnlyTheCropOfAThinImageIsComputed(t *testing.T) {
+	src, got := bytes.Repeat([]byte{200}, 1<<18), make([]byte, 224*224)
+	o := Image{Channels: 1, Height: 224, Width: 224, Bicubic: true, CropPct: 0.95}
+	o.Encode(got, &imagefile.Picture{Width: 1, Height: len(src), RGB: [3][]byte{src, src, src}})
+	if !bytes.Equal(got, src[:len(got)]) {
+		t.Error("a plain image does not stay plain")
 	}
 }
 
