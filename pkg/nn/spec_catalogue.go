@@ -47,7 +47,7 @@ func layerKinds() []LayerKind {
 		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},
 		positionwise(addKind(), multiplyKind(), dotKind(), concatKind()),
 		trained(batchNormKind(), Positionwise(layerNormKind()), Positionwise(rmsNormKind()), groupNormKind(), Positionwise(scaleKind())),
-		trained(Positionwise(embeddingKind()), Positionwise(tokenTypesKind()), positionsKind(), attentionKind()),
+		trained(Positionwise(embeddingKind()), Positionwise(tokenTypesKind()), classTokenKind(), positionsKind(), attentionKind()),
 		[]LayerKind{sdpaKind(), Positionwise(l2NormKind())},
 		trained(recurrentKinds()...),
 		positionwise(activationKinds()...),

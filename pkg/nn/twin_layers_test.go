@@ -74,7 +74,7 @@ func (l *layer64) forward() {
 	case scale:
 		copy(l.y, l.x[0])
 		l.affine(f.channels, f.plane)
-	case sdpa, rmsNorm, geluTanh, lora, tokenTypes:
+	case sdpa, rmsNorm, geluTanh, lora, tokenTypes, classToken:
 		l.transformer(f)
 	case attention:
 		l.attention(f)

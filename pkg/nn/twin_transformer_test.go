@@ -11,6 +11,7 @@ func transformerNetworks() map[string]checkedNetwork {
 			l("dense", "units", 4, "name", "q"), l("dense", "units", 4, "from", from("x"), "name", "k"),
 			l("dot_product_attention", "heads", 2, "dropout", 0.3, "from", from("q", "k", "x")), l("gelu_tanh"), l("sequence_pool"), l("l2_norm"), l("identity"),
 			l("dense", "units", 3))), text(5)},
+		"class_token": {classSpec(2, layers(l("dense", "units", 4), l("class_token"), l("tanh"), l("flatten"), l("dense", "units", 3))), classInput(3, 5, 2)},
 		"decoder": {classSpec(2, layers(l("embedding", "dim", 3), l("rms_norm"), l("dense", "units", 16, "lora_rank", 2, "lora_alpha", 3),
 			l("dot_product_attention", "heads", 2, "kv_heads", 1, "causal", true, "rope_theta", 50, "rope_divisors", []any{1, 2}),
 			l("sequence_pool"), l("dense", "units", 3))), text(queryBlock + 2)},
@@ -25,6 +26,11 @@ func (l *layer64) transformer(layer Layer) {
 		}
 	case tokenTypes:
 		addRows(l.y, l.p[0][:f.dim])
+	case classToken:
+		for r := range l.b.Len() {
+			y := l.y[r*(f.before+f.inner):]
+			copy(y[copy(y, l.p[0]):], l.x[0][r*f.inner:][:f.inner])
+		}
 	case rmsNorm:
 		for i, v := range l.x[0] {
 			row := l.x[0][i-i%f.cols:][:f.cols]

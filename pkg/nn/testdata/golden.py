@@ -453,6 +453,20 @@ def decoder() -> tuple:
     return Decoder(), positionwise(7), sgd()
 
 
+class ClassToken(nn.Module):
+    def __init__(self, dim: int) -> None:
+        super().__init__()
+        self.weight = nn.Parameter(torch.zeros(1, dim))
+
+    def forward(self, x: torch.Tensor) -> torch.Tensor:
+        return torch.cat([self.weight.expand(len(x), 1, -1), x], 1)
+
+
+@case("class_token", [dense(4), ["class_token", {}], ["tanh", {}], ["flatten", {}], dense(3)], (5, 2), classes(3), CE, SGD)
+def class_token() -> tuple:
+    return nn.Sequential(nn.Linear(2, 4), ClassToken(4), nn.Tanh(), nn.Flatten(), nn.Linear(24, 3)), F.cross_entropy, sgd()
+
+
 POOLS = ["mean", "max", "first", "last"]
 
 
