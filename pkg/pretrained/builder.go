@@ -16,7 +16,8 @@ type fields = map[string]any
 type builder struct {
 	values
 	*Network
-	options Options
+	options       Options
+	convolutional bool // as in family
 
 	input      string // the layer that holds the tokens or pixels
 	tokenTable string // the layer with the embeddings of tokens
@@ -117,6 +118,10 @@ func (b *builder) residual(skip string) string { return b.layer("add", "", nil, 
 
 // pool appends the pooling of hidden states, by default as suits the family.
 func (b *builder) pool(kind string) {
+	if b.convolutional {
+		b.layer(map[string]string{"": "global_avg_pool", "mean": "global_avg_pool", "max": "global_max_pool"}[kind], "pooling", nil)
+		return
+	}
 	kind = cmp.Or(kind, map[Kind]string{TextEncoder: "mean", LanguageModel: "last", ImageModel: "first"}[b.Kind])
 	b.layer("sequence_pool", "pooling", fields{"kind": kind})
 }
@@ -160,4 +165,13 @@ func (b *builder) languageHead() {
 func decoderHead(b *builder) {
 	b.pool("last")
 	b.classifier("score", fields{"bias": false})
+}
+
+// imageHead returns a head that is one linear layer on the pooled features. A new one starts at
+// zero, because a random one would first distort the features.
+func imageHead(name string) func(b *builder) {
+	return func(b *builder) {
+		b.pool("")
+		b.classifier(name, fields{"init": "zeros"})
+	}
 }

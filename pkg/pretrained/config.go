@@ -25,6 +25,15 @@ func ParseConfig(text []byte) (Config, error) {
 // outputs. It is nil if the configuration does not list them.
 func (c Config) Labels() []string {
 	names, _ := c["id2label"].(map[string]any)
+	switch timm := c["label_names"].(type) {
+	case map[string]any:
+		names = timm
+	case []any:
+		names = map[string]any{}
+		for i, name := range timm {
+			names[strconv.Itoa(i)] = name
+		}
+	}
 	var labels []string
 	for i := range len(names) {
 		label, ok := names[strconv.Itoa(i)].(string)
@@ -39,12 +48,13 @@ func (c Config) Labels() []string {
 // values reads a configuration, and collects what is wrong with it. A value that is null counts
 // as absent.
 type values struct {
+	file   string
 	config Config
 	errs   *[]error
 }
 
 func (v values) fail(format string, args ...any) {
-	*v.errs = append(*v.errs, fmt.Errorf("config.json: "+format, args...))
+	*v.errs = append(*v.errs, fmt.Errorf("%s: %s", v.file, fmt.Sprintf(format, args...)))
 }
 
 // Bounds of the sizes and of the depth of a network, which a damaged file could make huge.
@@ -80,13 +90,38 @@ func (v values) depth(key string) int {
 	return n
 }
 
+// maxStages bounds the length of a list of sizes.
+const maxStages = 8
+
+// sizes returns a list of integers from 1 to limit. It is required if def is nil.
+func (v values) sizes(key string, limit int, def []int) []int {
+	if v.config[key] == nil && def != nil {
+		return def
+	}
+	list, _ := v.config[key].([]any)
+	var sizes []int
+	for _, element := range list {
+		if x, _ := element.(float64); x == math.Trunc(x) && x >= 1 && x <= float64(limit) {
+			sizes = append(sizes, int(x))
+		}
+	}
+	if len(sizes) == 0 || len(sizes) < len(list) || len(sizes) > maxStages {
+		v.fail("%s is %v; expected a list of 1 to %d integers from 1 to %d", key, v.config[key], maxStages, limit)
+		return nil
+	}
+	return sizes
+}
+
+// valueOr returns a value of any type, for a consumer that checks it.
+func (v values) valueOr(key string, def any) any { return valueOf(v, key, def, "a value") }
+
 func (v values) number(key string, def float64) float64 { return valueOf(v, key, def, "a number") }
 func (v values) flag(key string, def bool) bool         { return valueOf(v, key, def, "true or false") }
 func (v values) text(key, def string) string            { return valueOf(v, key, def, "a string") }
 
 // section returns a nested object, which is empty if it is absent.
 func (v values) section(key string) values {
-	return values{valueOf(v, key, map[string]any(nil), "an object"), v.errs}
+	return values{v.file, valueOf(v, key, map[string]any(nil), "an object"), v.errs}
 }
 
 func valueOf[T any](v values, key string, def T, expected string) T {

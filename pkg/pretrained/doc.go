@@ -3,7 +3,7 @@
 //
 // # Terms
 //
-//	family    an architecture, named by model_type: one file of this package
+//	family    an architecture, named by model_type or by timm's architecture: one file of this package
 //	backbone  the layers that turn tokens or pixels into hidden states
 //	head      the layers that turn hidden states into scores for classes or tokens
 //	folder    the files of a model, from the hub or on a disk
@@ -17,5 +17,6 @@
 //
 // Write a function that appends the layers to a builder, and add a line to families. Read every
 // value of the configuration that changes the result, and refuse those that are not implemented.
-// Then add the family to testdata/golden.py, which records what transformers computes.
+// Then add the family to testdata/golden.py or golden_images.py, which record what transformers
+// and timm compute.
 package pretrained

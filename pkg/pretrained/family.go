@@ -18,8 +18,11 @@ const (
 
 // family maps the configurations of one architecture to layers.
 type family struct {
-	name string // model_type
+	name string // model_type, or the architecture of a timm model
+	timm bool
 	kind Kind
+	// convolutional means that the hidden states are a feature map (channels, height, width).
+	convolutional bool
 	// prefix begins the names of the backbone's tensors in a file that also has a head.
 	prefix string
 	// backbone appends the layers up to the hidden states, and sets the sizes of the Network.
@@ -29,14 +32,18 @@ type family struct {
 }
 
 func families() []family {
-	return []family{bertFamily(), distilBERTFamily(), robertaFamily("roberta"), robertaFamily("xlm-roberta"),
-		gpt2Family(), llamaFamily(), qwen2Family()}
+	return append([]family{bertFamily(), distilBERTFamily(), robertaFamily("roberta"), robertaFamily("xlm-roberta"),
+		gpt2Family(), llamaFamily(), qwen2Family(), viTFamily(), resNetFamily()}, timmFamilies()...)
 }
 
 // findFamily returns the family of a configuration.
 func findFamily(c Config) (family, error) {
 	name, _ := c["model_type"].(string)
-	all := families()
+	architecture, timm := c["architecture"].(string)
+	if timm {
+		name = architecture
+	}
+	all := slices.DeleteFunc(families(), func(f family) bool { return f.timm != timm })
 	if i := slices.IndexFunc(all, func(f family) bool { return f.name == name }); i >= 0 {
 		return all[i], nil
 	}
@@ -44,7 +51,10 @@ func findFamily(c Config) (family, error) {
 	for _, f := range all {
 		names = append(names, f.name)
 	}
-	return family{}, fmt.Errorf("config.json: the architecture %q is not supported; lockstep implements %s", name, strings.Join(names, ", "))
+	if timm {
+		return family{}, fmt.Errorf("config.json: timm's architecture %q is not supported; of timm, lockstep implements %s", name, strings.Join(names, ", "))
+	}
+	return family{}, fmt.Errorf("config.json: the architecture %q is not supported; lockstep implements %s, and the ResNets of timm", name, strings.Join(names, ", "))
 }
 
 // KindOf returns the kind of a configuration's family, or an error if that is not supported.

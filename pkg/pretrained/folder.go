@@ -78,7 +78,7 @@ func (f *Folder) readModules() error {
 	var settings Config
 	var errs []error
 	_, err := f.readJSON("sentence_bert_config.json", &settings)
-	v := values{settings, &errs}
+	v := values{"sentence_bert_config.json", settings, &errs}
 	v.only("do_lower_case", false)
 	f.MaxLength = int(v.number("max_seq_length", 0))
 	return errors.Join(append(errs, err)...)

@@ -3,6 +3,7 @@ package pretrained
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -13,7 +14,7 @@ type Output string
 
 // The outputs.
 const (
-	Hidden    Output = "hidden"    // the hidden state of every position
+	Hidden    Output = "hidden"    // the hidden state of every position; a ResNet's feature map
 	Embedding Output = "embedding" // one vector per record
 	Head      Output = "head"      // a new head for classes or numbers; its size follows from the target
 	Labels    Output = "labels"    // the classifier that the model was published with
@@ -57,12 +58,14 @@ type Options struct {
 // Network holds the layers of a pretrained model.
 type Network struct {
 	Layers []nn.Node
-	// Family is the model_type, Kind its kind.
+	// Family is the model_type or timm's architecture, Kind its kind.
 	Family string
 	Kind   Kind
 	// Width is the size of a hidden state. For text, Vocabulary is the number of token embeddings, and
 	// MaxLength the largest number of tokens.
 	Width, Vocabulary, MaxLength int
+	// ImageSize is the height and width that an image must have; 0 if the model takes any.
+	ImageSize int
 
 	prefix  string            // of the backbone in files with a head
 	sources map[string]Source // by the name of a layer
@@ -74,9 +77,23 @@ type Source struct {
 	Name, Prefix string
 	// Transposed means that a matrix is stored as (inputs, outputs).
 	Transposed bool
+	// Bare means that the tensor is stored under the name of its layer, with a leading axis of size 1.
+	Bare bool
 	// New tensors are initialized at random: adapters and a new head. Optional ones are if the
 	// files lack them.
 	New, Optional bool
+}
+
+// Shape returns the shape in the files of a tensor that has the given shape in the network.
+func (s Source) Shape(shape []int) []int {
+	shape = slices.Clone(shape)
+	if s.Transposed {
+		slices.Reverse(shape)
+	}
+	if s.Bare {
+		return slices.Insert(shape, 0, 1)
+	}
+	return shape
 }
 
 // Source returns the source of a tensor, by its name in the network. ok is false if the tensor
@@ -91,7 +108,9 @@ func (n *Network) Source(tensor string) (s Source, ok bool) {
 		layer, own = layer[:i], tensor[i+1:]
 		s, ok = n.sources[layer]
 	}
-	s.Name += "." + own
+	if !s.Bare {
+		s.Name += "." + own
+	}
 	s.New = s.New || strings.HasPrefix(own, "lora_")
 	s.Transposed = s.Transposed && own == "weight"
 	return s, true
@@ -108,7 +127,8 @@ func Build(c Config, o Options) (*Network, error) {
 		return nil, err
 	}
 	var errs []error
-	b := &builder{values: values{c, &errs}, options: o, Network: &Network{Family: f.name, Kind: f.kind, prefix: f.prefix, sources: map[string]Source{}}}
+	b := &builder{values: values{"config.json", c, &errs}, options: o, convolutional: f.convolutional,
+		Network: &Network{Family: f.name, Kind: f.kind, prefix: f.prefix, sources: map[string]Source{}}}
 	b.only("quantization_config")
 	b.only("auto_map")
 	b.only("pruned_heads", map[string]any{})
@@ -127,6 +147,10 @@ func (o Options) check(f family) error {
 		return fmt.Errorf("mode is %q; expected full, lora or frozen", o.Mode)
 	case o.Mode == LoRA && o.Rank < 1:
 		return fmt.Errorf("the rank of LoRA is %d; expected at least 1", o.Rank)
+	case o.Mode == LoRA && f.convolutional:
+		return fmt.Errorf("LoRA adapts dense layers, but %s consists of convolutions; choose mode full or frozen", f.name)
+	case f.convolutional && o.Pooling != "" && o.Pooling != "mean" && o.Pooling != "max":
+		return fmt.Errorf("pooling is %q, but %s computes a feature map; choose mean or max", o.Pooling, f.name)
 	case o.Output == Tokens && f.kind != LanguageModel:
 		return fmt.Errorf("%s is not a language model, so it does not predict tokens; choose another output or model", f.name)
 	}

@@ -73,10 +73,7 @@ func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) 
 	if t.DType() != safetensors.F32 && t.DType() != safetensors.BF16 {
 		return want, fmt.Errorf("the tensor %s is of type %s; quantized weights are not supported", t.Name, t.DType())
 	}
-	shape := slices.Clone(want.Shape)
-	if s.Transposed {
-		slices.Reverse(shape)
-	}
+	shape := s.Shape(want.Shape)
 	if !slices.Equal(t.Shape, shape) {
 		return want, fmt.Errorf("the tensor %s has shape %v, but config.json implies %v", t.Name, t.Shape, shape)
 	}

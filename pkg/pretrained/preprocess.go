@@ -1,0 +1,82 @@
+package pretrained
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// Preprocessing returns the fields of the data format "images" that prepare an image as the model's
+// own library does for inference: from timm's pretrained_cfg, or from preprocessor_config.json.
+func (f *Folder) Preprocessing() (map[string]any, error) {
+	var errs []error
+	model := values{"config.json", f.Config, &errs}
+	if _, timm := f.Config["pretrained_cfg"]; timm {
+		data := timmPreprocessing(model.section("pretrained_cfg"))
+		return data, errors.Join(errs...)
+	}
+	v := values{file: "preprocessor_config.json", errs: &errs}
+	if found, err := f.readJSON(v.file, &v.config); err != nil {
+		return nil, err
+	} else if !found {
+		return nil, fmt.Errorf("%s is missing; save the model's image processor into its folder", v.file)
+	}
+	model.only("num_channels", 1, 3)
+	data := imageProcessor(v, map[string]string{"vit": "ViT", "resnet": "ConvNext"}[model.text("model_type", "")])
+	data["grey"] = model.sizeOr("num_channels", 3) == 1
+	return data, errors.Join(errs...)
+}
+
+func timmPreprocessing(v values) fields {
+	v.only("interpolation", "bilinear", "bicubic")
+	v.only("crop_mode", "center", "squash")
+	size := v.sizes("input_size", maxSize, []int{3, 224, 224})
+	if len(size) != 3 || size[0] != 1 && size[0] != 3 || size[1] != size[2] {
+		v.fail("input_size: %v is not implemented; lockstep supports square images of 1 or 3 channels", size)
+		return nil
+	}
+	return fields{"size": size[1], "grey": size[0] == 1, "stretch": v.text("crop_mode", "") == "squash",
+		"interpolation": v.text("interpolation", "bicubic"), "crop_pct": v.number("crop_pct", 0.875),
+		"mean": v.valueOr("mean", []any{0.485, 0.456, 0.406}), "std": v.valueOr("std", []any{0.229, 0.224, 0.225})}
+}
+
+// imageProcessor reads the settings of an image processor of transformers, which is of the
+// family's usual kind unless they name one.
+func imageProcessor(v values, usual string) fields {
+	const bilinear, bicubic = 2, 3 // as Pillow numbers them
+	v.only("resample", bilinear, bicubic)
+	v.only("do_resize", true)
+	v.only("do_center_crop", false)
+	v.only("do_pad", false)
+	v.only("rescale_factor", 1.0/255)
+	data, filter := fields{"stretch": true, "crop_pct": 1.0}, bilinear
+	switch kind := v.text("image_processor_type", v.text("feature_extractor_type", usual)); {
+	case kind == "ViT" || strings.HasPrefix(kind, "ViTImageProcessor") || kind == "ViTFeatureExtractor":
+		data["size"] = []any{imageSide(v, "height", 224), imageSide(v, "width", 224)}
+	case strings.HasPrefix(kind, "ConvNext"):
+		side := imageSide(v, "shortest_edge", 384)
+		if data["size"], filter = side, bicubic; side < 384 { // larger sizes are not cropped
+			data["stretch"], data["crop_pct"], data["crop_rounding"] = false, v.number("crop_pct", 0.875), "down"
+		}
+	default:
+		v.fail("the image processor %s is not implemented; lockstep supports those of ViT and ConvNeXt", kind)
+	}
+	if v.number("resample", float64(filter)) == bicubic {
+		data["interpolation"] = "bicubic"
+	}
+	if !v.flag("do_rescale", true) {
+		data["scale"] = "none"
+	}
+	if v.flag("do_normalize", true) {
+		data["mean"], data["std"] = v.valueOr("image_mean", 0.5), v.valueOr("image_std", 0.5)
+	}
+	return data
+}
+
+// imageSide reads one side from size, which is an object or, in older files, one number for all sides.
+func imageSide(v values, key string, def int) int {
+	if _, ok := v.config["size"].(map[string]any); ok {
+		return v.section("size").size(key)
+	}
+	return v.sizeOr("size", def)
+}

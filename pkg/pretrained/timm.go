@@ -1,0 +1,55 @@
+package pretrained
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// timmFamilies returns the plain ResNets of timm, whose config.json names an architecture and
+// leaves out its sizes. Variants with other stems or blocks, such as resnet50d, are not among them.
+func timmFamilies() []family {
+	d18, d50, d101 := []int{2, 2, 2, 2}, []int{3, 4, 6, 3}, []int{3, 4, 23, 3}
+	return []family{
+		timmFamily("resnet18", d18, 0, 1), timmFamily("resnet34", d50, 0, 1),
+		timmFamily("resnet26", d18, 64, 1), timmFamily("resnet50", d50, 64, 1), timmFamily("resnet101", d101, 64, 1), timmFamily("resnet152", []int{3, 8, 36, 3}, 64, 1),
+		timmFamily("wide_resnet50_2", d50, 128, 1), timmFamily("wide_resnet101_2", d101, 128, 1),
+		timmFamily("resnext50_32x4d", d50, 4, 32), timmFamily("resnext101_32x8d", d101, 8, 32), timmFamily("resnext101_64x4d", d101, 4, 64),
+	}
+}
+
+// timmFamily describes a ResNet with bottleneck blocks or, if baseWidth is 0, with basic ones.
+func timmFamily(name string, depths []int, baseWidth, groups int) family {
+	return family{name: name, kind: ImageModel, timm: true, convolutional: true, head: imageHead("fc"), backbone: func(b *builder) {
+		args := b.section("model_args")
+		b.only("global_pool", "avg")
+		args.only("global_pool", "avg")
+		for _, key := range slices.Sorted(maps.Keys(args.config)) {
+			if !slices.Contains([]string{"layers", "channels", "base_width", "cardinality", "in_chans", "global_pool", "num_classes"}, key) {
+				b.fail("model_args.%s is not implemented", key)
+			}
+		}
+		depths, widths := args.sizes("layers", maxDepth, depths), args.sizes("channels", maxSize, []int{64, 128, 256, 512})
+		if len(depths) != len(widths) {
+			b.fail("model_args: layers has %d stages, but channels has %d", len(depths), len(widths))
+			return
+		}
+
+		b.resNetStem("conv1", "bn1", 64, "relu")
+		for stage, width := range widths {
+			for i := range depths[stage] {
+				p, convs := fmt.Sprintf("layer%d.%d.", stage+1, i), basicBlock(width, stage, i)
+				if baseWidth > 0 {
+					groups := args.sizeOr("cardinality", groups)
+					convs = bottleneckBlock(width*args.sizeOr("base_width", baseWidth)/64*groups, 4*width, groups, stage, i)
+				}
+				b.resNetBlock(convs, "relu", func(j int) (string, string) {
+					if j == shortcut {
+						return p + "downsample.0", p + "downsample.1"
+					}
+					return fmt.Sprint(p, "conv", j+1), fmt.Sprint(p, "bn", j+1)
+				})
+			}
+		}
+	}}
+}
