@@ -15,7 +15,7 @@ var seed = flag.Uint64("seed", 1, "chooses the jobs and their initial weights")
 // A model turns the records of a task into 8 features. Its first layer with parameters is named first.
 var models = []struct{ name, task, layers string }{
 	{"mlp", "numbers", "{dense: {units: 8, name: first}}, relu, {dropout: 0.1}"},
-	{"batch norm", "numbers", "{dense: {units: 8, bias: false, name: first}}, batch_norm, relu, {dense: {units: 8, bias: false}}, batch_norm"},
+	{"batch norm", "offset", "{dense: {units: 8, bias: false, name: first}}, batch_norm, relu, {dense: {units: 8, bias: false}}, batch_norm"},
 	{"residual", "numbers", "{dense: {units: 8, name: first}}, {residual: [layer_norm, {dense: 8}, gelu]}"},
 	{"ids", "ids", "{embedding: {dim: 4, deviation: 0.3, name: first}}, flatten"},
 	{"mean pool", "words", "{embedding: {dim: 8, name: first}}, transpose, global_avg_pool"},
@@ -41,12 +41,12 @@ const (
 
 var factors = [...][]string{
 	model:  modelNames(),
-	length: {"4", "16"}, // of padded texts, which have 2 to 4 words
+	length: {"4", "48"}, // of padded texts, which have 2 to 4 words
 	optimizer: {"sgd: {lr: 0.3", "sgd: {lr: 0.05, momentum: 0.9, weight_decay: 0.0001", "sgd: {lr: 0.05, momentum: 0.9, nesterov: true",
-		"adam: {lr: 0.02", "adam: {lr: 0.02, beta1: 0.8, beta2: 0.95, weight_decay: 0.0001", "adamw: {lr: 0.02", "lamb: {lr: 0.04", "lion: {lr: 0.006, weight_decay: 0.1",
+		"adam: {lr: 0.02", "adam: {lr: 0.02, beta1: 0.8, beta2: 0.95, weight_decay: 0.0001", "adamw: {lr: 0.02", "lamb: {lr: 0.03", "lion: {lr: 0.006, weight_decay: 0.1",
 		"rmsprop: {lr: 0.01", "rmsprop: {lr: 0.01, centred: true", "rmsprop: {lr: 0.004, momentum: 0.7", "adagrad: {lr: 0.2, initial: 0.001, lr_decay: 0.001"},
 	option:     {"", ", clip_norm: 1", ", clip_value: 0.2", ", l1: 0.00001", ", max_norm: 3"},
-	ema:        {"", ", ema: 0.97"},
+	ema:        {"", ", ema: 0.99"},
 	gradients:  {"int32", "int16", "int8", "int4"},
 	localSteps: {"", "local_steps: 5", "local_steps: {steps: 3, outer_lr: 0.7, outer_momentum: 0.5}"},
 	weights:    {"", "weighted"},
@@ -81,7 +81,8 @@ func (c choice) refusal() string {
 func (c choice) jobFile() string {
 	m := models[c[model]]
 	data := fmt.Sprintf("train: %s%s.csv, test: %[1]s-test.csv, ", m.task, c.value(weights))
-	data += map[string]string{"numbers": "normalise: none, columns: {", "ids": "columns: {user: id, item: id, ", "words": "length: " + c.value(length) + ", columns: {text: text, "}[m.task]
+	data += map[string]string{"numbers": "normalise: none, columns: {", "offset": "normalise: none, columns: {",
+		"ids": "columns: {user: id, item: id, ", "words": "length: " + c.value(length) + ", columns: {text: text, "}[m.task]
 	if c[weights] > 0 {
 		data += "y: category}, weight: w"
 	} else {
@@ -170,7 +171,11 @@ const (
 
 func TestEveryPairOfFeaturesLearns(t *testing.T) {
 	root := writeTasks(t)
-	for i, c := range allPairs(rand.New(rand.NewPCG(*seed, 0))) {
+	jobs := allPairs(rand.New(rand.NewPCG(*seed, 0)))
+	for i := range factors[optimizer] { // how far a moving average is from the weights depends on the optimizer
+		jobs = append(jobs, choice{model: slices.Index(factors[model], "batch norm"), ema: 1, optimizer: i})
+	}
+	for i, c := range jobs {
 		t.Run(fmt.Sprint(i, " ", c.value(model)), func(t *testing.T) {
 			defer func() {
 				if t.Failed() {

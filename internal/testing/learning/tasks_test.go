@@ -19,6 +19,10 @@ var tasks = []struct {
 		return fmt.Sprintf("%.3f,%.3f,%.2e,%.2e,%.2e", float64(y)+r.NormFloat64()/5, 2-float64(y)+r.NormFloat64()/5,
 			r.NormFloat64()*1e-3, r.NormFloat64()*1e-4, r.NormFloat64()*1e-5)
 	}},
+	// The columns are far from 0, so batch_norm needs running means that fit its weights closely.
+	{"offset", "a,b,c", func(r *rand.Rand, y int) string {
+		return fmt.Sprintf("%.3f,%.3f,%.3f", 10+float64(y)+r.NormFloat64()/5, 10-float64(y)+r.NormFloat64()/5, 10+r.NormFloat64()/2)
+	}},
 	// The user tells the class.
 	{"ids", "user,item", func(r *rand.Rand, y int) string { return fmt.Sprintf("u%d,i%d", 2*r.IntN(2)+y, r.IntN(6)) }},
 	// Every second word tells the class.
