@@ -23,6 +23,7 @@ const minBlock = 32
 type Rows struct {
 	Lanes  [][]int32 // per local lane, its term; the sum of the magnitudes over all lanes is at most 2^30
 	bounds []int32   // per block
+	maxima [][]int32 // per local lane and block
 	block  int
 	levels int32
 	eng    *tensor.Engine
@@ -46,6 +47,7 @@ func NewRows(eng *tensor.Engine, mem *tensor.Arena, rows, size, localLanes, lane
 	r := &Rows{bounds: bounds, block: blockSize(rows, size), levels: int32(math.MaxInt8 - 1 - lanes), eng: eng, max: make([]float32, localLanes)}
 	for range localLanes {
 		r.Lanes = append(r.Lanes, mem.Int32(size))
+		r.maxima = append(r.maxima, make([]int32, len(bounds)))
 	}
 	return r
 }
@@ -55,13 +57,14 @@ func blockOf[T any](x []T, i, size int) []T { return x[i*size : min((i+1)*size, 
 // Measure sets the bounds to those of the first n local lanes.
 func (r *Rows) Measure(n int) {
 	clear(r.bounds)
-	for _, term := range r.Lanes[:n] {
+	for lane, term := range r.Lanes[:n] {
 		for i := range r.bounds {
 			var low, high int32
 			for _, v := range blockOf(term, i, r.block) {
 				low, high = min(low, v), max(high, v)
 			}
-			r.bounds[i] += max(high, -low)
+			r.maxima[lane][i] = max(high, -low)
+			r.bounds[i] += r.maxima[lane][i]
 		}
 	}
 }
@@ -71,8 +74,16 @@ func (r *Rows) Measure(n int) {
 func (r *Rows) Quantize(sums []int32, scratch []float32, rounding *tensor.Rounding) {
 	r.sum = tensor.Grad{Int: sums, Scale: 1 << tensor.RoundingBits, Max: r.max, Round: rounding}
 	for lane, term := range r.Lanes[:len(rounding.Streams)] {
+		clear(scratch)
 		for i, bound := range r.bounds {
-			r.eng.Dequantise(blockOf(scratch, i, r.block), blockOf(term, i, r.block), float32(r.levels)/float32(max(bound, 1)))
+			if r.maxima[lane][i] == 0 { // as most rows of an embedding are
+				continue
+			}
+			block, scale := blockOf(term, i, r.block), float32(r.levels)/float32(max(bound, 1))
+			scaled := scratch[i*r.block:][:len(block)]
+			for k, v := range block {
+				scaled[k] = float32(v) * scale
+			}
 		}
 		r.eng.AddLane(&r.sum, lane, scratch)
 	}
