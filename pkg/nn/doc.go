@@ -82,7 +82,7 @@
 //
 //	spec_…       what job files can say: fields and their check, records, errors
 //	layer_…      the layers, and their view of a batch: Pass
-//	loss_…, metric_…, optimizer_…, schedule_…, recipe_…
+//	loss_…, metric_…, optimizer, schedule_…, recipe_…
 //	             the rest of the catalogue; Step and Network are the view of recipes
 //	plan_…       from a Spec to a Plan: shapes, outputs, fused layers, memory for gradients
 //	exec_…       the Executor: forward and backward passes, evaluation, sampling, text

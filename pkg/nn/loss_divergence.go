@@ -13,7 +13,7 @@ type divergence struct{ size int }
 func divergenceKind() lossKind {
 	return lossKind{
 		Entry: Entry{Name: "kl_divergence", Class: classLoss,
-			Summary: "Kullback-Leibler divergence of softmax of the output from the target, numbers that sum to 1"},
+			Summary: "Kullback-Leibler divergence of softmax of the output from the target, two or more probabilities that sum to 1"},
 		contains: isSoftmax,
 		fit: func(s *LossSite) Loss {
 			n, ok := s.numbers("kl_divergence")
