@@ -55,6 +55,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 	if err != nil {
 		return nil, err
 	}
+	spec = j.Spec // resolved
 	_, epochs := j.Length()
 	op := &cluster.Submit{
 		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: j.Train.Manifest.Encode(),

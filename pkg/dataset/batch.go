@@ -23,11 +23,11 @@ func newDecode(m *shard.Manifest, p shard.Plane) decode {
 	case p.Variable && (p.Role != shard.RoleTokens || p.Name == ""):
 		return nil
 	case p.Variable:
-		ints, size := integers(p.Type), p.Type.Size()
+		ints, size, width := integers(p.Type), p.Type.Size(), positionSize(m, p)
 		return func(b *nn.Batch, row int, raw []byte) {
 			c := &b.Inputs[s.index]
-			begin, length := c.Offsets[row], len(raw)/size
-			c.I32, c.Offsets[row+1] = slices.Grow(c.I32[:begin], length)[:begin+length], begin+length
+			begin, length := c.Offsets[row]*width, len(raw)/size
+			c.I32, c.Offsets[row+1] = slices.Grow(c.I32[:begin], length)[:begin+length], (begin+length)/width
 			ints(c.I32[begin:], raw)
 		}
 	case s.i32 != nil:

@@ -46,6 +46,9 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	seen = &Summary{Format: spec.Format, Train: &Part{File: train.files.main(), trained: true}}
 	train.seen = seen.Train
 	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train}
+	if all.Train.Fit.Tokenizers, err = spec.LoadTokenizers(root, nil); err != nil {
+		return all, nil, err
+	}
 	t, err := spec.Options.fit(ctx, newEnv(root, spec.Scope), train, all.Train)
 	if err != nil {
 		return all, nil, err

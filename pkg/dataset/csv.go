@@ -63,6 +63,8 @@ type CSV struct {
 	Weight string
 	// Text says how a text column becomes tokens.
 	Text Tokens
+	// Tokenizers replace Text for the inputs that pretrained models read.
+	Tokenizers []Tokenizer
 
 	echo         bool // the target is an input too: see Series
 	timed        bool // rows have times, so an empty one is no gap
@@ -89,13 +91,13 @@ func csvFormat() format {
 	fields[target].Summary += ". Several are the targets of `outputs` or, with `loss`, one vector of numbers"
 	fields = append(fields,
 		nn.Field{Name: "inputs", Type: nn.TypeTextsMap,
-			Summary: "named inputs, which layers read with `from`. Each is one text column (of variable length), id columns, or numeric and categorical columns. Other columns are ignored"},
+			Summary: "named inputs, which layers read with `from`. Each is one text column (of variable length), a pair of them for a pretrained model, id columns, or numeric and categorical columns. Other columns are ignored"},
 		nn.Field{Name: "weight", Type: nn.TypeText, Summary: "a column with the weight of each record in the loss"})
 	return format{
 		Entry: nn.Entry{
 			Name:    "csv",
 			Summary: "a CSV or JSON table with one record per row: numeric, categorical, id and text columns; optionally gzipped",
-			Fields:  append(fields, tokenFields("word", 64)...),
+			Fields:  append(append(fields, tokenFields("word", 64)...), tokenizersField()),
 		},
 		decode: func(a nn.Args, bad reporter) Options {
 			return decodeCSV(a, bad)
@@ -161,6 +163,7 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 		Positive:        a.Text("positive"),
 		Weight:          a.Text("weight"),
 		Text:            decodeTokens(a),
+		Tokenizers:      decodeTokenizers(a),
 	}
 	if targets := a.Texts("target"); len(targets) > 0 {
 		if o.Target = targets[0]; len(targets) > 1 {
@@ -194,6 +197,7 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 		bad("weight", "column %q must be a number other than the target", o.Weight)
 	}
 	o.checkInputs(bad)
+	o.checkTokenizers(bad)
 	return o
 }
 

@@ -71,7 +71,11 @@ func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder,
 	tokenizer := o.Text.vocabulary(m.Fit)
 	for _, f := range features {
 		columns := slices.DeleteFunc(slices.Clone(m.Fit.Columns), func(col shard.Column) bool { return !slices.Contains(f.Columns, col.Name) })
-		c.inputs = append(c.inputs, c.addPlane(o.inputEncoders(columns, tokenizer, f.Variable), f.Variable)...)
+		if t := m.Fit.TokenizerOf(f.Name); t == nil {
+			c.inputs = append(c.inputs, c.addPlane(o.inputEncoders(columns, tokenizer, f.Variable), f.Variable)...)
+		} else if err := c.addPretrained(t, columns); err != nil {
+			return nil, err
+		}
 	}
 	if o.unlabelled {
 		return c, nil

@@ -19,13 +19,14 @@ import (
 
 // rowEncoder turns rows into columns. All numbers of its columns take 4 bytes.
 type rowEncoder struct {
-	opts    *CSV
-	rows    *tabular.Rows
-	inputs  []csvColumn
-	targets []csvColumn
-	weight  *csvColumn
-	masked  bool     // the targets are named, and each is followed by its mask
-	planes  [][]byte // of one record, encoded: inputs, targets, weight
+	opts       *CSV
+	rows       *tabular.Rows
+	inputs     []csvColumn
+	pretrained []pretrainedText // their columns are among inputs, without an Encoder
+	targets    []csvColumn
+	weight     *csvColumn
+	masked     bool     // the targets are named, and each is followed by its mask
+	planes     [][]byte // of one record, encoded: inputs, targets, weight
 
 	training    bool      // the rows are those of the training set
 	rowWarnings []Warning // of the current row
@@ -113,6 +114,9 @@ func (c *rowEncoder) encodeRow() (keep bool, err error) {
 			return false, err
 		}
 	}
+	for _, text := range c.pretrained {
+		c.encodePretrained(text)
+	}
 	if c.opts.unlabelled {
 		return true, nil
 	}
@@ -164,6 +168,8 @@ func (c *rowEncoder) encodeInput(col *csvColumn) error {
 		col.Present++
 	}
 	switch {
+	case col.Encoder == nil:
+		return c.rows.CheckText(col.Name, field)
 	case col.Type == colText && missing && col.slot == nil:
 		c.encodeText(col, "")
 	case col.Type == colText:

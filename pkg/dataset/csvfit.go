@@ -39,7 +39,8 @@ func (o *CSV) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*tab
 	if len(s.part.Thresholds)+len(s.part.Validation.Thresholds) == 0 {
 		return nil, nil
 	}
-	*m = shard.Manifest{Version: m.Version, Format: m.Format, Split: m.Split, Borders: s.part.Thresholds, HeldBorders: s.part.Validation.Thresholds}
+	*m = shard.Manifest{Version: m.Version, Format: m.Format, Split: m.Split, Fit: shard.Fit{Tokenizers: m.Fit.Tokenizers},
+		Borders: s.part.Thresholds, HeldBorders: s.part.Validation.Thresholds}
 	return nil, o.learn(ctx, e, s, m, nil)
 }
 
@@ -152,6 +153,8 @@ func (o *CSV) learners(rows *tabular.Rows) []*learner {
 		switch {
 		case l.kind == colIgnore || name == "":
 			continue
+		case l.kind == colText && o.isPretrained(o.inputOfColumn(name)):
+			l.Fitter = unfittedText{}
 		case l.kind == colText:
 			l.Fitter = text
 		case l.kind == colID:

@@ -161,7 +161,7 @@ func (o *CSV) checkInputs(bad reporter) {
 		}
 		if input == "" || len(o.Inputs[input]) == 0 {
 			bad(path, "an input needs a name and at least one column")
-		} else if mix := mixedTypes(columns); mix != "" {
+		} else if mix := mixedTypes(columns); mix != "" && !o.IsText(input) { // features refuses a pair without a tokenizer
 			bad(path, "has %s; expected one text, only ids, or numbers and categories: make several inputs of them", mix)
 		}
 	}
@@ -188,6 +188,13 @@ func (o *CSV) features(fit shard.Fit) ([]shard.Feature, error) {
 	}
 	var features []shard.Feature
 	for _, name := range names {
+		if t := fit.TokenizerOf(name); t != nil {
+			features = append(features, pretrainedFeature(t, o.Inputs[name]))
+			continue
+		}
+		if len(o.Inputs[name]) == 2 && o.IsText(name) {
+			return nil, &Error{Path: "data.inputs." + name, Msg: "has 2 texts, but only a pretrained model reads a pair; make two inputs of them"}
+		}
 		columns := slices.DeleteFunc(slices.Clone(fit.Columns), func(c shard.Column) bool { return o.inputOfColumn(c.Name) != name })
 		if mix := mixedTypes(columns); mix != "" {
 			return nil, &Error{Path: "data.columns", Msg: fmt.Sprintf(
@@ -211,7 +218,7 @@ func (o *CSV) features(fit shard.Fit) ([]shard.Feature, error) {
 func (o *CSV) inputsOf(fit shard.Fit) (planes []shard.Plane, in shard.Input, err error) {
 	features, err := o.features(fit)
 	for _, f := range features {
-		p := shard.Plane{Role: shard.RoleX, Type: shard.F32, Count: f.Shape[0], Name: f.Name, Variable: f.Variable}
+		p := shard.Plane{Role: shard.RoleX, Type: shard.F32, Count: product(f.Shape), Name: f.Name, Variable: f.Variable}
 		if f.Tokens > 0 {
 			p.Role, p.Type = shard.RoleTokens, shard.I32
 		}

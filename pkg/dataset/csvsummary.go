@@ -43,7 +43,7 @@ func (c *rowEncoder) describe(p *Part) {
 	}
 	p.Skipped = skippedRows(r)
 	if c.read.Texts > 0 {
-		c.read.Words = frequent(c.vocabulary[FirstText:], c.tokens[FirstText:])
+		c.read.Words = frequent(c.vocabulary[min(FirstText, len(c.vocabulary)):], c.tokens[FirstText:])
 		p.Text = &c.read
 	}
 	columns := slices.Clone(c.inputs)

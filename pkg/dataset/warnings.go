@@ -36,7 +36,7 @@ func (s *Summary) conclude(spec Spec, m *shard.Manifest) {
 	}
 	s.warnDropped(spec)
 	splitFolders := s.warnSplitFolders(spec)
-	s.warnText(m.Planes[max(slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Variable }), 0)].Count)
+	s.warnText(m.Planes[max(slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Variable }), 0)].Count, m.Fit.Tokenizers)
 	s.warnClasses()
 	s.warnFew()
 	for name, p := range s.Parts() {
@@ -55,7 +55,7 @@ func (s *Summary) add(field, file, format string, args ...any) {
 }
 
 // warnText warns of texts of which a network sees little.
-func (s *Summary) warnText(length int) {
+func (s *Summary) warnText(length int, pretrained []shard.Tokenizer) {
 	var all PartText
 	for _, p := range s.Parts() {
 		t := p.Text
@@ -67,7 +67,10 @@ func (s *Summary) warnText(length int) {
 			s.add("vocabulary", p.File, "%d of %d tokens are not in the vocabulary; raise vocabulary, or train on texts like these", t.Unknown, t.Tokens)
 		}
 	}
-	if float64(all.Cut) > manyCut*float64(all.Texts) {
+	if len(pretrained) > 0 && all.Cut > 0 {
+		s.add("length", s.Train.File, "%d of %d texts are truncated to %d tokens, the longest has %d; length sets the limit, up to the model's maximum",
+			all.Cut, all.Texts, pretrained[0].Length, all.Longest)
+	} else if float64(all.Cut) > manyCut*float64(all.Texts) {
 		s.add("length", s.Train.File, "%d of %d texts have more than %d tokens and are cut, the longest has %d; set length: %d to read all",
 			all.Cut, all.Texts, length, all.Longest, all.Longest)
 	}

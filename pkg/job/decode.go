@@ -1,8 +1,10 @@
 package job
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -42,10 +44,24 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 		return nil, ps.err()
 	}
 	root.remove("search") // what lockstep tune reads
+	r.openModel(root)
 	for _, set := range overrides {
 		override(root, set, ps)
+		r.openModel(root)
 	}
-	args, wrong := nn.Check("", plainMapping(root), Schema(), r.Catalogue())
+	listModel(root)
+	return source{file: file, text: text, root: root, reader: r}.decode(ps)
+}
+
+// decode checks the tree and builds its Spec.
+func (s source) decode(ps *problems) (*Spec, error) {
+	r, root, schema := s.reader, s.root, Schema()
+	for i, f := range schema {
+		if hasPretrained(root) && (f.Name == "optimizer" || f.Name == "global_batch") {
+			schema[i].Required = false
+		}
+	}
+	args, wrong := nn.Check("", plainMapping(root), schema, r.Catalogue())
 	explain(wrong, root, ps)
 	d := &decoder{Args: args, root: root, problems: ps}
 	spec := d.spec()
@@ -54,7 +70,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	}
 	spec.Net.Custom = r.Kinds
 	spec.Data.Scope, spec.Start.Scope = r.Scope, r.Scope
-	spec.source = &source{file: file, text: text, root: root}
+	spec.source = &s
 	return spec, nil
 }
 
@@ -89,10 +105,13 @@ func (d *decoder) spec() *Spec {
 		Checkpoint: Checkpoint{Every: checkpoint.Int("every"), Keep: checkpoint.Int("keep")},
 	}
 	s.Net = nn.Spec{
-		Model: d.Nodes("model"), Recipe: d.Node("recipe"), Groups: d.groups(), Loss: d.Node("loss"), Optimizer: d.Node("optimizer"),
+		Recipe: d.Node("recipe"), Groups: d.groups(), Loss: d.Node("loss"), Optimizer: d.Node("optimizer"),
 		Schedule: d.Node("schedule"), Metrics: d.Nodes("metrics"), Seed: s.Seed, Lanes: s.Lanes, InTurns: s.Workers.Records > 0, Exact: s.Exact,
 		Outputs:      d.outputs(),
 		GradientBits: map[string]int{"int16": 16, "int8": 8, "int4": 4}[d.Text("gradients")],
+	}
+	if s.Net.Model, s.Pretrained = d.model(); len(s.Pretrained) > 0 && d.root.field("lanes") == nil {
+		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt)) // until the job is resolved
 	}
 	if stop := d.Mapping("early_stop"); stop != nil {
 		s.Net.EarlyStop = &nn.Node{Kind: "early_stop", Path: "early_stop", Fields: stop}
@@ -161,10 +180,10 @@ func (d *decoder) check(s *Spec) {
 	if d.Has("name") && d.Args["name"] != nil && !validName(s.Name) {
 		d.fail("name", "%q is not a valid name; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", s.Name)
 	}
-	if !d.Has("loss") && !d.Has("outputs") {
+	if !d.Has("loss") && !d.Has("outputs") && !hasPretrained(d.root) {
 		d.problems.add(wholeFile(), `"loss" is missing: the function that training minimizes; expected a loss such as cross_entropy or mse, or outputs`)
 	}
-	if !d.Has("epochs") && !d.Has("steps") {
+	if !d.Has("epochs") && !d.Has("steps") && !hasPretrained(d.root) {
 		d.problems.add(wholeFile(), `"epochs" or "steps" is missing: the length of the training; expected an integer of at least 1`)
 	}
 	if s.GlobalBatch > 0 && s.Lanes > s.GlobalBatch {

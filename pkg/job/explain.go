@@ -11,9 +11,10 @@ import (
 // source holds the file that a Spec was read from. It gives line and column to errors
 // that are found later, for example when the network does not fit the data.
 type source struct {
-	file string
-	text []byte
-	root *node
+	file   string
+	text   []byte
+	root   *node
+	reader Reader
 }
 
 // FieldError is an error about a field of the job file.
@@ -38,6 +39,9 @@ func (s *Spec) Explain(err error) error {
 // CheckInput checks that the augmentations, the network and the loss fit the records. An
 // epoch of the data has stepsPerEpoch steps. It returns the plan, or Problems.
 func (s *Spec) CheckInput(in nn.Input, stepsPerEpoch int) (*nn.Plan, error) {
+	if !s.Pinned() {
+		return nil, s.Explain(nn.Error{Path: "model", Msg: "the pretrained model is not resolved; use the job that package prepare returns"})
+	}
 	mixed, err := dataset.CheckAugment(s.Augment, in)
 	in.Target.Mixed = mixed
 	plan, misfit := nn.NewPlan(s.Network(stepsPerEpoch), in)

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -47,6 +48,14 @@ func layerTree(l nn.Node) *node {
 // treeOf returns the tree of a field's value.
 func treeOf(v any) *node {
 	switch v := v.(type) {
+	case int:
+		return &node{value: int64(v)}
+	case map[string]any:
+		mapping := &node{kind: mappingKind}
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			mapping.entries = append(mapping.entries, entry{key: key, value: treeOf(v[key])})
+		}
+		return mapping
 	case []any:
 		list := &node{kind: listKind}
 		for _, item := range v {

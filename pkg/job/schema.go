@@ -31,7 +31,7 @@ func Schema() []nn.Field {
 			Summary: "the sums of gradients that workers exchange: int16 and int8 take a half and a quarter of the bytes; int4 is for two lanes with local_steps; needs exact arithmetic"},
 		{Name: "data", Type: nn.TypeFormat, Required: true, Summary: "the training and test records"},
 		{Name: "augment", Type: nn.TypeAugmentations, Summary: "random changes to the training records, drawn anew each time a record is used"},
-		{Name: "model", Type: nn.TypeLayers, Required: true, Summary: "the layers, in the order of computation"},
+		{Name: "model", Type: nn.TypeLayers, Required: true, Summary: "the layers, in the order of computation; or a pretrained model, hf://owner/name or a folder, which gives the required fields of training defaults"},
 		{Name: "start", Type: nn.TypeMapping, Fields: startFields(), Summary: "pretrained weights, for fine-tuning"},
 		{Name: "recipe", Type: nn.TypeRecipe, Summary: "the computation of a training step; supervised learning by default"},
 		{Name: "groups", Type: nn.TypeMappings, Fields: nn.GroupFields(),
@@ -93,7 +93,7 @@ func bound(v float64) *float64 { return &v }
 // Catalogue lists everything that a job file can name, in the order of the documentation:
 // the reader's own kinds, then the catalogues of packages nn and dataset.
 func (r Reader) Catalogue() []nn.Entry {
-	all := slices.Concat(r.Kinds.Entries(), nn.Catalogue(), nn.Blocks(), dataset.Catalogue())
+	all := slices.Concat(r.Kinds.Entries(), nn.Catalogue(), nn.Blocks(), []nn.Entry{pretrainedEntry()}, dataset.Catalogue())
 	for i := range all {
 		if all[i].Fields == nil {
 			all[i].Fields = []nn.Field{} // an empty list in JSON, not null

@@ -24,6 +24,11 @@ func override(root *node, set string, ps *problems) {
 	if value == nil {
 		return
 	}
+	assign(root, segs, at, value, ps)
+}
+
+// assign puts a value at a path.
+func assign(root *node, segs []seg, at place, value *node, ps *problems) {
 	n := root
 	for i, s := range segs {
 		if !n.open(s) {

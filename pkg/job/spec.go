@@ -20,6 +20,8 @@ type Spec struct {
 	// Net describes the network and its training. Its lengths (epochs, steps) depend on
 	// the data; Network fills them in.
 	Net nn.Spec
+	// Pretrained lists the pretrained entries of the model. Net has the layers of those that are pinned.
+	Pretrained []Pretrained
 	// Start names the weights that training starts from.
 	Start Start
 	// Epochs is the number of passes over the data; 0 if only Steps bounds the job.

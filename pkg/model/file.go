@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -118,7 +119,8 @@ func Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("model metadata: %w", err)
 	}
-	return map[string]string{metaJob: string(text), shard.MetaInput: string(input), shard.MetaFit: string(fit)}, nil
+	metadata := map[string]string{metaJob: string(text), shard.MetaInput: string(input), shard.MetaFit: string(fit)}
+	return metadata, data.Fit.StoreTokenizers(metadata)
 }
 
 // described are the fields of a job that say what its network computes and how well.
@@ -131,6 +133,11 @@ func describe(spec *job.Spec) ([]byte, error) {
 	for _, f := range job.Schema() {
 		if !slices.Contains(described, f.Name) && !slices.Contains([]string{"name", "epochs", "optimizer"}, f.Name) {
 			set = append(set, f.Name+"=null")
+		}
+	}
+	for field, name := range spec.Models() {
+		if !hub.IsRef(name) {
+			set = append(set, field+"=folder")
 		}
 	}
 	reader := job.Reader{Kinds: spec.Net.Custom}

@@ -3,7 +3,9 @@ package prepare
 import (
 	"context"
 	"errors"
+	"io/fs"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
@@ -30,6 +32,11 @@ func Digests(ctx context.Context, spec *job.Spec, root string) (map[string]strin
 	err = errors.Join(err, add("start.vocabulary", spec.Start.Vocabulary, func() ([]string, error) {
 		return []string{scope.Path(root, spec.Start.Vocabulary)}, nil
 	}))
+	for _, p := range spec.Pretrained { // the job itself has the checksums of their files
+		if _, absent := fs.Stat(hub.Locate(scope, root, p.Model), "config.json"); absent == nil {
+			digests[p.Path+": "+p.Model] = p.SHA256
+		}
+	}
 	for field, name := range spec.Data.Fields() {
 		err = errors.Join(err, add(field, name, func() ([]string, error) { return spec.Data.FilesOf(ctx, root, field, name) }))
 	}

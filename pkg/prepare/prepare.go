@@ -7,7 +7,13 @@
 //	      checksums and normalisation, and describes them in manifests
 //	Fit   workers: takes those manifests, which travel with the job
 //
-// Both end in the same plan, so what a coordinator accepted, workers can train.
+// # Resolving
+//
+// A job with pretrained models leaves most settings open. Pin downloads the models and fills in
+// what follows from their files. New pins, and then fills in what depends on the data. The
+// result, Job.Spec, is a complete job that gives the same bits when it is run again.
+//
+// New and Fit end in the same plan, so what a coordinator accepted, workers can train.
 // Errors that concern the job file are job.Problems, with line and column.
 //
 // # Cost
@@ -18,6 +24,7 @@ package prepare
 
 import (
 	"context"
+	"errors"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -38,6 +45,8 @@ type Job struct {
 	Test, Validation *Split
 	// Plan is the network, with the weights that it starts from.
 	Plan *nn.Plan
+	// Inference is the same network for new records. Plan has room for the job's own texts only.
+	Inference *nn.Plan
 	// Start says which tensors start from a file; nil if the job names none.
 	Start *weights.Report
 	// Data says what New read; nil from Fit.
@@ -50,8 +59,29 @@ type Split struct {
 	Dealer   *shard.Dealer
 }
 
-// New reads the data of a job, and fits the job to them.
+// New reads the data of a job, and fits the job to them. A job with pretrained models is resolved
+// first, so use Job.Spec afterwards.
 func New(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
+	j, err := Resolve(ctx, spec, root)
+	if err != nil {
+		return nil, err
+	}
+	if err := j.loadWeights(); err != nil {
+		return nil, err
+	}
+	if err := j.checkTargets(ctx); err != nil {
+		return nil, err
+	}
+	return j, nil
+}
+
+// Resolve is New without loading the weights to start from. The Spec of the result has every
+// setting that a job with pretrained models leaves open.
+func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
+	spec, err := Pin(ctx, spec, root, Downloads{})
+	if err != nil {
+		return nil, err
+	}
 	old, err := weights.OriginOf(&spec.Start, root)
 	if err != nil {
 		return nil, spec.Explain(err)
@@ -59,17 +89,17 @@ func New(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	var own int // classes of the data alone
 	data, seen, err := dataset.Inspect(ctx, spec.Data, root, func(m *shard.Manifest) error {
 		own = len(m.ClassNames())
-		return continueFrom(spec, old, m)
+		return errors.Join(usePublishedLabels(spec, m), continueFrom(spec, old, m))
 	})
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
-	j, err := Fit(spec, root, data)
+	if spec, err = withDefaults(spec, data); err != nil {
+		return nil, err
+	}
+	j, err := fit(spec, root, data)
 	if err != nil {
 		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
-	}
-	if err := j.checkTargets(ctx); err != nil {
-		return nil, err
 	}
 	j.Data = seen
 	return j, nil
@@ -88,6 +118,27 @@ func (j *Job) Naive() map[string]float64 {
 
 // Fit fits a job to the data that manifests describe.
 func Fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
+	tokenizers, err := spec.Data.LoadTokenizers(root, data.Train.Fit.Tokenizers)
+	if err != nil {
+		return nil, spec.Explain(err)
+	}
+	for _, m := range []*shard.Manifest{data.Train, data.Test, data.Validation} {
+		if m != nil && tokenizers != nil {
+			m.Fit.Tokenizers = tokenizers
+		}
+	}
+	j, err := fit(spec, root, data)
+	if err == nil {
+		err = j.loadWeights()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return j, nil
+}
+
+// fit is Fit without reading any file.
+func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	j := &Job{Spec: spec, Root: root}
 	dealer, err := shard.NewDealer(data.Train, spec.Seed, spec.Lanes, spec.GlobalBatch)
 	if err != nil {
@@ -106,14 +157,49 @@ func Fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 		}
 		*s.to = &Split{s.m, dealer}
 	}
-	plan, err := spec.CheckInput(dataset.InputOf(data.Train), j.StepsPerEpoch())
-	if err != nil {
+	if j.Inference, err = spec.CheckInput(dataset.InputOf(data.Train), j.StepsPerEpoch()); err != nil {
 		return nil, err
 	}
-	if j.Plan, j.Start, err = weights.Load(&spec.Start, root, plan, data.Train); err != nil {
-		return nil, spec.Explain(err)
-	}
+	j.Plan = j.shortened(data)
 	return j, nil
+}
+
+// shortened returns the plan for the longest text that the data has. A pretrained model's limit
+// is often ten times that, and a worker's memory grows with it. The result does not.
+func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
+	if len(data.Train.Fit.Tokenizers) == 0 {
+		return j.Inference
+	}
+	in := dataset.InputOf(data.Train)
+	shorten := func(input string, shape *[]int) {
+		if data.Train.Fit.TokenizerOf(input) != nil {
+			*shape = append([]int{max(data.Longest(input), 1)}, (*shape)[1:]...)
+		}
+	}
+	for i := range in.Features {
+		shorten(in.Features[i].Name, &in.Features[i].Shape)
+	}
+	for i := range in.Targets {
+		shorten(in.Targets[i].Along, &in.Targets[i].Shape)
+	}
+	shorten(in.Target.Along, &in.Target.Shape)
+	plan, err := j.Spec.CheckInput(in, j.StepsPerEpoch())
+	if err != nil || plan.Parameters() != j.Inference.Parameters() { // a layer of the job's own depends on the length
+		return j.Inference
+	}
+	return plan
+}
+
+// loadWeights makes the plans start from the job's weights.
+func (j *Job) loadWeights() error {
+	tensors, report, err := weights.Initial(j.Spec, j.Root, j.Plan, j.Train.Manifest)
+	if j.Start = report; err != nil || len(tensors) == 0 {
+		return j.Spec.Explain(err)
+	}
+	if j.Plan, err = j.Plan.StartFrom(tensors); err == nil {
+		j.Inference, err = j.Inference.StartFrom(tensors)
+	}
+	return err
 }
 
 // Rows returns the number of records that a worker with the given lanes computes at once.

@@ -29,6 +29,9 @@ func CodingOf(metadata map[string]string) (*Manifest, error) {
 			return nil, fmt.Errorf("is damaged: column %q has the scale 0", c.Name)
 		}
 	}
+	if err := m.Fit.restoreTokenizers(metadata); err != nil {
+		return nil, fmt.Errorf("is damaged: %w", err)
+	}
 	return m, nil
 }
 

@@ -22,6 +22,8 @@ type Fit struct {
 	// Tokenizer is the version of the rules that cut text into tokens. 0 means 1: older
 	// fits have no version.
 	Tokenizer int `json:"tokenizer,omitempty"`
+	// Tokenizers are those of pretrained models, which encode some named inputs instead of Vocabulary.
+	Tokenizers []Tokenizer `json:"tokenizers,omitempty"`
 	// Padded means that networks leave the padding of texts out. Older fits lack it, and their
 	// models keep counting the padding.
 	Padded bool `json:"padded,omitempty"`

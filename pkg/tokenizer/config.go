@@ -1,10 +1,13 @@
 package tokenizer
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -28,32 +31,52 @@ type config struct {
 	names     map[string]string // such as "eos_token": "</s>"; "" if the file says null
 	maxLength int
 	template  string
+	files     map[string]string
 	ends      []int32 // eos_token_id
 }
 
 // Load reads the tokenizer of a model folder, such as os.DirFS(dir): File and OptionalFiles.
 func Load(folder fs.FS) (*Tokenizer, error) {
-	data, err := fs.ReadFile(folder, File)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w; transformers writes it with AutoTokenizer.from_pretrained(model).save_pretrained(folder)", err)
-	} else if err != nil {
-		return nil, err
+	files := map[string]string{}
+	for _, name := range append([]string{File}, OptionalFiles()...) {
+		switch data, err := fs.ReadFile(folder, name); {
+		case err == nil:
+			files[name] = string(data)
+		case !errors.Is(err, fs.ErrNotExist):
+			return nil, err
+		case name == File:
+			return nil, fmt.Errorf("%w; transformers writes it with AutoTokenizer.from_pretrained(model).save_pretrained(folder)", err)
+		}
 	}
-	t, err := Parse(data)
+	return FromFiles(files)
+}
+
+// Files returns the content of the files that Load or FromFiles read, by name.
+func (t *Tokenizer) Files() map[string]string { return maps.Clone(t.config.files) }
+
+// Digest returns the hex SHA-256 of Files.
+func (t *Tokenizer) Digest() string {
+	hash := sha256.New()
+	for _, name := range slices.Sorted(maps.Keys(t.config.files)) {
+		fmt.Fprintf(hash, "%s %d\n%s", name, len(t.config.files[name]), t.config.files[name])
+	}
+	return hex.EncodeToString(hash.Sum(nil))
+}
+
+// FromFiles is Load for the content of files, by name.
+func FromFiles(files map[string]string) (*Tokenizer, error) {
+	t, err := Parse([]byte(files[File]))
 	if err != nil {
 		return nil, err
 	}
-	t.config.names = map[string]string{}
+	t.config.names, t.config.files = map[string]string{}, maps.Clone(files)
 	for _, name := range OptionalFiles() {
-		data, err := fs.ReadFile(folder, name)
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-		case err != nil:
-			return nil, err
+		switch data, ok := files[name]; {
+		case !ok:
 		case name == templateFile:
-			t.config.template = string(data)
+			t.config.template = data
 		default:
-			if err := t.config.read(data); err != nil {
+			if err := t.config.read([]byte(data)); err != nil {
 				return nil, fmt.Errorf("%s: %w", name, err)
 			}
 		}

@@ -68,8 +68,24 @@ func Start(s *job.Start, root string, plan *nn.Plan) (*nn.Plan, *Report, error) 
 // of the training data, or nil, says which of their words and classes the file does not
 // know. Errors are of type *Error, to which job.Spec.Explain adds line and column.
 func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.Plan, *Report, error) {
-	if s.Weights == "" {
+	used, r, err := fromStart(s, root, plan, data)
+	if err != nil {
+		return nil, nil, err
+	}
+	if r == nil {
 		return plan, nil, nil
+	}
+	out, err := plan.StartFrom(used)
+	if err != nil {
+		return nil, nil, bad("start", "%v", err)
+	}
+	return out, r, nil
+}
+
+// fromStart returns the tensors of the start section's file that the network has.
+func fromStart(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) ([]nn.Tensor, *Report, error) {
+	if s.Weights == "" {
+		return nil, nil, nil
 	}
 	digest := sha256.New()
 	tensors, metadata, err := read(s, root, digest)
@@ -100,11 +116,7 @@ func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.P
 		input, _ := plan.Ends()
 		r.Unmapped = slices.DeleteFunc(input, func(name string) bool { return !slices.Contains(r.Started, name) })
 	}
-	out, err := plan.StartFrom(used)
-	if err != nil {
-		return nil, nil, bad("start", "%v", err)
-	}
-	return out, r, nil
+	return used, r, nil
 }
 
 // Files returns the paths of the files that the start section names: an ONNX file may keep its

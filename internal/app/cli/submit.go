@@ -82,9 +82,12 @@ func (f *jobFile) read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error
 	if err != nil {
 		return nil, nil, err
 	}
+	if spec, err = pin(ctx, spec, root, os.Stderr); err != nil {
+		return nil, nil, err
+	}
 	request := f.redacted(text)
 	if got, err := f.reader.Decode(f.path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
-		// Redaction changed more than the URLs of files. The canonical form has only their copies.
+		// Models were pinned, or redaction changed more than the URLs of files. The canonical form has only their copies.
 		request.JobYaml, request.Overrides = spec.Canonical(), nil
 	}
 	request.DataRoot = root

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -87,8 +88,15 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if t.out == "" {
 		t.out = spec.Name + ".safetensors"
 	}
+	var resolved *prepare.Job
+	if len(spec.Pretrained) > 0 { // here, mistakes have their lines in the job file
+		if resolved, err = prepare.Resolve(ctx, spec, request.GetDataRoot()); err != nil {
+			return usageError{err}
+		}
+		spec = resolved.Spec
+	}
 	if t.chooseWorkers {
-		t.cluster.Workers = fastestWorkers(ctx, spec, request.GetDataRoot(), t.cluster.Threads)
+		t.cluster.Workers = fastestWorkers(ctx, spec, request.GetDataRoot(), t.cluster.Threads, resolved)
 	}
 	if t.cluster.Workers < 1 {
 		return usageError{fmt.Errorf("--workers %d: a job needs at least one", t.cluster.Workers)}

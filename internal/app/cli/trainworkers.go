@@ -31,13 +31,16 @@ const mostSizingBytes = 64 << 20
 const mostLocalWorkers = 32
 
 // fastestWorkers returns the number of workers that should train a job fastest on this machine.
-// threads is the value of --threads.
-func fastestWorkers(ctx context.Context, spec *job.Spec, root string, threads int) int {
+// threads is the value of --threads; j is the job with its data, or nil if that was not read yet.
+func fastestWorkers(ctx context.Context, spec *job.Spec, root string, threads int, j *prepare.Job) int {
 	if !spec.Exact { // the model depends on the number of workers, so the machine must not choose it
 		return min(max(2, spec.Workers.Min), spec.Workers.Max)
 	}
 	pays := func(workers int) bool { return workers <= 2 }
-	if j, _ := prepareSmall(ctx, spec, root, mostSizingBytes); j != nil { // the coordinator reports errors
+	if j == nil {
+		j, _ = prepareSmall(ctx, spec, root, mostSizingBytes) // the coordinator reports errors
+	}
+	if j != nil {
 		pays = func(workers int) bool { return workersPay(j, workers, machine.Memory()) }
 	}
 	return divideCores(spec, runtime.GOMAXPROCS(0), threads, pays)

@@ -30,7 +30,7 @@ func TestDivideCores(t *testing.T) {
 
 func TestFastArithmeticHasTwoWorkersOnEveryMachine(t *testing.T) {
 	spec := &job.Spec{Lanes: 8, Workers: job.Workers{Min: 1, Max: 8}}
-	if got := fastestWorkers(t.Context(), spec, "", 1<<20); got != 2 {
+	if got := fastestWorkers(t.Context(), spec, "", 1<<20, nil); got != 2 {
 		t.Errorf("%d workers, want 2", got)
 	}
 }

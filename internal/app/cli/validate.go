@@ -46,7 +46,7 @@ func checkData(ctx context.Context, spec *job.Spec, root string) (*checked, erro
 	if err != nil {
 		return nil, usageError{err}
 	}
-	c := &checked{spec: spec, root: j.Root, train: j.Train.Manifest, plan: j.Plan, start: j.Start, steps: j.StepsPerEpoch(), warnings: j.Warnings()}
+	c := &checked{spec: j.Spec, root: j.Root, train: j.Train.Manifest, plan: j.Plan, start: j.Start, steps: j.StepsPerEpoch(), warnings: j.Warnings()}
 	if j.Test != nil {
 		c.test = j.Test.Manifest
 	}

@@ -1,0 +1,65 @@
+package hub
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+)
+
+// Pinned reports whether the revision is a commit.
+func (r Ref) Pinned() bool { return commitPattern.MatchString(r.Revision) }
+
+// UploadDir returns the folder of a pinned model among the files that are uploaded with a job. It
+// does not depend on the cache that they came from.
+func (r Ref) UploadDir() string { return "/@@hub/" + r.Repo + "/" + r.Revision }
+
+// Folder holds the files of a model that a job names. It is an fs.FS.
+type Folder struct {
+	Dir   string
+	scope *pathscope.Scope
+}
+
+// Locate returns the folder of a model: a path of the job, or a pinned reference. That is found in
+// the job's upload or, without one, in this process's cache. Locate downloads nothing.
+func Locate(scope *pathscope.Scope, root, model string) Folder {
+	ref, err := ParseRef(model)
+	switch {
+	case err != nil:
+		return Folder{scope.Path(root, model), scope}
+	case scope.Sent():
+		return Folder{scope.Path(root, ref.UploadDir()), scope}
+	}
+	cache, _ := filepath.Abs(ConfigFromEnv(os.Getenv).CacheDir) // on failure, Open finds nothing
+	return Folder{newRepoCache(cache, ref.Repo).snapshot(ref.Revision), scope}
+}
+
+// Open implements fs.FS. It follows links as far as the scope allows, as snapshots consist of links.
+func (f Folder) Open(name string) (fs.File, error) {
+	if !localName(name) {
+		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrInvalid}
+	}
+	file, err := f.scope.Open(filepath.Join(f.Dir, name))
+	if err != nil {
+		return nil, err
+	}
+	return file, nil
+}
+
+// FS returns the files of the snapshot. Opening one downloads it, unless it is cached.
+func (s Snapshot) FS(ctx context.Context) fs.FS {
+	return openFunc(func(name string) (fs.File, error) {
+		path, err := s.Fetch(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		return os.Open(path)
+	})
+}
+
+type openFunc func(name string) (fs.File, error)
+
+// Open implements fs.FS.
+func (f openFunc) Open(name string) (fs.File, error) { return f(name) }

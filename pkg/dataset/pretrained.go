@@ -1,0 +1,197 @@
+package dataset
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// Tokenizer names the tokenizer of a pretrained model for a named input.
+type Tokenizer struct {
+	// Model is a folder, or hf://owner/name@commit.
+	Model string
+	shard.Tokenizer
+}
+
+// tokenized is implemented by the options of formats that have tokenizersField. Their fit finds
+// the tokenizers in the manifest, loaded.
+type tokenized interface{ tokenizers() []Tokenizer }
+
+func (o *CSV) tokenizers() []Tokenizer { return o.Tokenizers }
+
+// Tokenizers returns the pretrained tokenizers that the data section names.
+func (s *Spec) Tokenizers() []Tokenizer {
+	if o, ok := s.Options.(tokenized); ok {
+		return o.tokenizers()
+	}
+	return nil
+}
+
+func tokenizersField() nn.Field {
+	return nn.Field{Name: "tokenizers", Type: nn.TypeMappings, Summary: "the tokenizers of pretrained models; filled in when the job is resolved", Fields: []nn.Field{
+		{Name: "input", Type: nn.TypeText, Required: true, Summary: "the named input: one text column, or a pair"},
+		{Name: "model", Type: nn.TypeText, Required: true, Summary: "hf://owner/name@commit, or a folder with tokenizer.json"},
+		{Name: "size", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 24), Summary: "the number of the model's token embeddings"},
+		{Name: "length", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 16), Summary: "maximum number of tokens, special tokens included; longer texts are truncated"},
+		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the tokenizer's files"},
+	}}
+}
+
+func decodeTokenizers(a nn.Args) (all []Tokenizer) {
+	for _, t := range a.Mappings("tokenizers") {
+		all = append(all, Tokenizer{t.Text("model"), shard.Tokenizer{Input: t.Text("input"), SHA256: t.Text("sha256"), Size: t.Int("size"), Length: t.Int("length")}})
+	}
+	return all
+}
+
+// LoadTokenizers reads the files of the pretrained tokenizers below root, and returns the
+// Tokenizers of a fit. known are those of an earlier fit, or nil; their checksums must match.
+func (s *Spec) LoadTokenizers(root string, known []shard.Tokenizer) ([]shard.Tokenizer, error) {
+	var all []shard.Tokenizer
+	loaded := map[string]*tokenizer.Tokenizer{}
+	for i, t := range s.Tokenizers() {
+		var err error
+		if i < len(known) {
+			t.Tokenizer = known[i]
+		}
+		if t.Loaded == nil {
+			t.Loaded = loaded[t.Model]
+		}
+		if t.Loaded == nil {
+			t.Loaded, err = tokenizer.Load(hub.Locate(s.Scope, root, t.Model))
+		}
+		if err == nil {
+			err = t.check()
+		}
+		if err != nil {
+			return nil, &Error{Path: fmt.Sprintf("data.tokenizers[%d]", i), Msg: fmt.Sprintf("%s: %v", t.Model, err), Err: err}
+		}
+		t.SHA256, loaded[t.Model] = t.Loaded.Digest(), t.Loaded
+		all = append(all, t.Tokenizer)
+	}
+	return all, nil
+}
+
+func (t Tokenizer) check() error {
+	switch special := len(t.Loaded.EncodePair("", "", tokenizer.Options{}).IDs); {
+	case t.SHA256 != "" && t.SHA256 != t.Loaded.Digest():
+		return fmt.Errorf("the tokenizer has the checksum %s, but the job requires %s; restore its files, or remove sha256", t.Loaded.Digest(), t.SHA256)
+	case t.Loaded.VocabSize() > t.Size:
+		return fmt.Errorf("the tokenizer has %d tokens, but the model has embeddings for %d; use the tokenizer that it was trained with", t.Loaded.VocabSize(), t.Size)
+	case t.Length <= special:
+		return fmt.Errorf("a length of %d leaves no room for text beside the special tokens; raise it", t.Length)
+	}
+	return nil
+}
+
+// isPretrained reports whether a pretrained tokenizer encodes a named input.
+func (o *CSV) isPretrained(input string) bool {
+	return slices.ContainsFunc(o.Tokenizers, func(t Tokenizer) bool { return t.Input == input })
+}
+
+// IsText reports whether a named input is one text column or a pair, as a pretrained model reads.
+func (o *CSV) IsText(input string) bool {
+	columns := o.Inputs[input]
+	return len(columns) > 0 && len(columns) <= 2 && !slices.ContainsFunc(columns, func(name string) bool { return o.kind(name) != colText })
+}
+
+func (o *CSV) checkTokenizers(bad reporter) {
+	for i, t := range o.Tokenizers {
+		if !o.IsText(t.Input) {
+			bad(fmt.Sprintf("tokenizers[%d].input", i), "%q is not one of data.inputs with one or two columns of type text", t.Input)
+		}
+	}
+}
+
+// pretrainedFeature describes the input of a tokenizer: ids (T), or (T, 2) of id and type for a pair.
+func pretrainedFeature(t *shard.Tokenizer, columns []string) shard.Feature {
+	f := shard.Feature{Name: t.Input, Columns: columns, Shape: []int{t.Length}, Tokens: t.Size, Variable: true}
+	if len(columns) == 2 {
+		f.Shape = append(f.Shape, 2)
+	}
+	return f
+}
+
+// unfittedText is the fitter of a text whose tokenizer is pretrained.
+type unfittedText struct{}
+
+// Add implements encoder.Fitter.
+func (unfittedText) Add(encoder.Value) error { return nil }
+
+// Fit implements encoder.Fitter.
+func (unfittedText) Fit(*shard.Column, *shard.Fit) {}
+
+// pretrainedText is an input of a row that a pretrained tokenizer encodes.
+type pretrainedText struct {
+	*shard.Tokenizer
+	columns []csvColumn // one, or a pair
+}
+
+func (c *rowEncoder) addPretrained(t *shard.Tokenizer, columns []shard.Column) error {
+	if t.Loaded == nil {
+		return fmt.Errorf("dataset: the tokenizer of input %s is not loaded; call Spec.LoadTokenizers", t.Input)
+	}
+	text := pretrainedText{Tokenizer: t}
+	for _, col := range columns {
+		text.columns = append(text.columns, csvColumn{Column: col})
+	}
+	c.inputs, c.pretrained = append(c.inputs, c.addPlane(text.columns, true)...), append(c.pretrained, text)
+	return nil
+}
+
+// encodePretrained tokenizes an input of the current row.
+func (c *rowEncoder) encodePretrained(t pretrainedText) {
+	first, pair := &t.columns[0], len(t.columns) == 2
+	encode := func(o tokenizer.Options) tokenizer.Encoding {
+		if pair {
+			return t.Loaded.EncodePair(c.rows.Field(first.at), c.rows.Field(t.columns[1].at), o)
+		}
+		return t.Loaded.Encode(c.rows.Field(first.at), o)
+	}
+	e := encode(tokenizer.Options{})
+	length := len(e.IDs)
+	if length > t.Length {
+		e = encode(tokenizer.Options{MaxLength: t.Length})
+		c.read.Cut++
+		c.warnRow(first, "the text has %d tokens, and is truncated to %d", length, t.Length)
+	}
+	out := c.planes[first.plane][:0]
+	for i, id := range e.IDs {
+		if out = binary.LittleEndian.AppendUint32(out, uint32(id)); pair {
+			out = binary.LittleEndian.AppendUint32(out, uint32(e.TypeIDs[i]))
+		}
+	}
+	c.planes[first.plane] = out
+	c.read.Texts, c.read.Tokens, c.read.Longest = c.read.Texts+1, c.read.Tokens+int64(length), max(c.read.Longest, length)
+}
+
+// positionSize returns the numbers per position of a stored column of variable length.
+func positionSize(m *shard.Manifest, p shard.Plane) int {
+	for _, f := range m.Input.Features {
+		if f.Name == p.Name && len(f.Shape) > 0 {
+			return max(product(f.Shape[1:]), 1)
+		}
+	}
+	return 1
+}
+
+// Longest returns the positions of the longest record of a named input of variable length.
+func (all Manifests) Longest(input string) (n int) {
+	for _, m := range []*shard.Manifest{all.Train, all.Test, all.Validation} {
+		if m == nil {
+			continue
+		}
+		for _, p := range m.Planes {
+			if p.Name == input && p.Role == shard.RoleTokens {
+				n = max(n, p.Longest/positionSize(m, p))
+			}
+		}
+	}
+	return n
+}

@@ -1,0 +1,174 @@
+package job
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"regexp"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+const kindPretrained = "pretrained"
+
+// Pretrained is a pretrained entry of a job's model. Package prepare pins it, and fills in the
+// options that the job leaves open.
+type Pretrained struct {
+	// Model is hf://owner/name[@revision], or a folder relative to the job's data root.
+	Model string
+	// SHA256 is the hex digest of the weight files; "" until the entry is pinned.
+	SHA256 string
+	// Options.Path is the entry's place in the job, such as "model[0].pretrained".
+	pretrained.Options
+	// Last reports whether the model ends with this entry.
+	Last bool
+	// Config is the model's config.json, Network its layers. Both are nil until the entry is pinned.
+	Config  pretrained.Config
+	Network *pretrained.Network
+}
+
+func pretrainedEntry() nn.Entry {
+	return nn.Entry{Name: kindPretrained, Class: "block", Summary: "a model from the Hugging Face Hub or a folder, with its weights", Fields: []nn.Field{
+		{Name: "model", Type: nn.TypeText, Required: true, Short: true, Summary: "hf://owner/name[@revision], or a folder"},
+		{Name: "output", Type: nn.TypeText, Values: []string{"head", "labels", "embedding", "hidden", "tokens"},
+			Summary: "a new head for the target, the published classifier, one vector per record, a vector per position, or scores for the next token; " +
+				"by default head if the model ends here, else embedding"},
+		{Name: "mode", Type: nn.TypeText, Values: []string{"full", "lora", "frozen"}, Summary: "trains all parameters, LoRA adapters, or only the head; the default depends on the model"},
+		{Name: "rank", Type: nn.TypeInteger, Default: 16, Min: bound(1), Max: bound(1024), Summary: "rank of the LoRA adapters"},
+		{Name: "alpha", Type: nn.TypeNumber, Above: bound(0), Summary: "the adapters are scaled by alpha/rank; by default twice the rank"},
+		{Name: "dropout", Type: nn.TypeBoolean, Default: true, Summary: "keeps the model's dropout; a frozen backbone has none"},
+		{Name: "pooling", Type: nn.TypeText, Values: []string{"mean", "max", "first", "last"},
+			Summary: "makes one vector of the hidden states, which a head then reads with one linear layer; by default the model's own"},
+		{Name: "normalize", Type: nn.TypeBoolean, Summary: "scales an embedding to length 1; by default as the model does"},
+		{Name: "tie", Type: nn.TypeText, Summary: "the name of an earlier entry of the same model, whose parameters this one shares"},
+		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the weights; filled in when the job is resolved"},
+		{Name: "config", Type: nn.TypeText, Summary: "the model's config.json; filled in when the job is resolved"},
+	}}
+}
+
+// Pinned reports whether the job has the configuration of each of its pretrained models.
+func (s *Spec) Pinned() bool {
+	return !slices.ContainsFunc(s.Pretrained, func(p Pretrained) bool { return p.Network == nil })
+}
+
+// Models yields the fields that name a pretrained model or its tokenizer, each with that name.
+func (s *Spec) Models() iter.Seq2[string, string] {
+	return func(yield func(field, model string) bool) {
+		for _, p := range s.Pretrained {
+			if !yield(p.Path+".model", p.Model) {
+				return
+			}
+		}
+		for i, t := range s.Data.Tokenizers() {
+			if !yield(fmt.Sprintf("data.tokenizers[%d].model", i), t.Model) {
+				return
+			}
+		}
+	}
+}
+
+// openModel rewrites a pretrained model that is given by name alone as a mapping, so that
+// overrides can add fields: "model: NAME" and "- pretrained: NAME".
+func (r Reader) openModel(root *node) {
+	model := root.field("model")
+	if model == nil {
+		return
+	}
+	if name, ok := model.value.(string); ok && !slices.ContainsFunc(r.Catalogue(), func(e nn.Entry) bool { return e.Name == name }) {
+		model.wrap(kindPretrained)
+	}
+	for _, item := range model.items {
+		if body := item.field(kindPretrained); body != nil && body.value != nil {
+			body.wrap("model")
+		}
+	}
+}
+
+// listModel rewrites "model: {pretrained: NAME, …}" as a list with one entry.
+func listModel(root *node) {
+	model := root.field("model")
+	if model.field(kindPretrained) == nil {
+		return
+	}
+	body := *model
+	for i, e := range body.entries {
+		if e.key == kindPretrained && e.value.kind == mappingKind && len(body.entries) == 1 {
+			body = *e.value
+		} else if e.key == kindPretrained {
+			body.entries[i].key = "model"
+		}
+	}
+	body.wrap(kindPretrained)
+	*model = node{kind: listKind, at: model.at, items: []*node{&body}}
+}
+
+// wrap replaces n by the mapping {key: n}.
+func (n *node) wrap(key string) {
+	value := *n
+	*n = node{kind: mappingKind, at: n.at, entries: []entry{{key, n.at, &value}}}
+}
+
+// hasPretrained reports whether the model has a pretrained entry. The settings of training
+// then have defaults.
+func hasPretrained(root *node) bool {
+	model := root.field("model")
+	return model != nil && slices.ContainsFunc(model.items, func(item *node) bool { return item.field(kindPretrained) != nil })
+}
+
+var topLevel = regexp.MustCompile(`^model\[\d+\]\.pretrained$`)
+
+// model returns the layers, in which each pinned entry is replaced by its network.
+func (d *decoder) model() (layers []nn.Node, entries []Pretrained) {
+	nodes := d.Nodes("model")
+	if !slices.ContainsFunc(nodes, func(n nn.Node) bool { return n.Kind == kindPretrained }) {
+		return nodes, nil
+	}
+	for i, n := range nodes {
+		if n.Kind != kindPretrained {
+			layers = append(layers, n)
+			continue
+		}
+		p := d.pretrained(n, entries)
+		if p.Last = i == len(nodes)-1; p.Network != nil {
+			layers = append(layers, p.Network.Layers...)
+			layers[len(layers)-1].Blocks = n.Blocks
+		}
+		entries = append(entries, p)
+	}
+	return layers, entries
+}
+
+func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {
+	a, wrong := pretrainedEntry().Args(n) // Check has reported them
+	p := Pretrained{Model: a.Text("model"), SHA256: a.Text("sha256"), Options: pretrained.Options{
+		Name: n.Name, Path: n.Path, Output: pretrained.Output(a.Text("output")), Mode: pretrained.Mode(a.Text("mode")),
+		Rank: a.Int("rank"), Alpha: cmp.Or(a.Float("alpha"), 2*float64(a.Int("rank"))), Dropout: a.Bool("dropout"),
+		Pooling: a.Text("pooling"), Normalize: a.Bool("normalize"), Tie: a.Text("tie")}}
+	if len(n.From) > 0 {
+		p.From = n.From[0]
+	}
+	switch {
+	case len(wrong) > 0:
+	case !topLevel.MatchString(n.Path):
+		d.fail(repetition.ReplaceAllString(n.Path, ""), "a pretrained model cannot be inside a block; list it in model itself")
+	case len(n.From) > 1:
+		d.fail(n.Path+".from", "a pretrained model has one input, got %d; for a pair of texts, list both columns in one of data.inputs", len(n.From))
+	case slices.ContainsFunc(earlier, func(e Pretrained) bool { return e.Name == p.Name }):
+		d.fail(n.Path, "another pretrained model has the same name, or both have none; give each its own")
+	case p.Tie != "" && !slices.ContainsFunc(earlier, func(e Pretrained) bool { return e.Name == p.Tie && e.Model == p.Model }):
+		d.fail(n.Path+".tie", "%q is not the name of an earlier entry with the model %s", p.Tie, p.Model)
+	case p.SHA256 != "" && !sha256Form.MatchString(p.SHA256):
+		d.fail(n.Path+".sha256", "expected 64 digits of 0-9 and a-f, got %q", p.SHA256)
+	case a.Has("config") && p.Output != "" && p.Mode != "":
+		var err error
+		if p.Config, err = pretrained.ParseConfig([]byte(a.Text("config"))); err == nil {
+			p.Network, err = pretrained.Build(p.Config, p.Options)
+		}
+		if err != nil {
+			d.fail(n.Path, "%v", err)
+		}
+	}
+	return p
+}

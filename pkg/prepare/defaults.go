@@ -1,0 +1,207 @@
+package prepare
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// rules choose what a job leaves open, for one kind of pretrained model. docs/pretrained.md states them.
+type rules struct {
+	// options sets the Output, Mode and Pooling of an entry where they are empty.
+	options func(spec *job.Spec, e *entry)
+	// data sets the fields of the data section that make the model's input, and the entry's from.
+	data func(p *pinner, e *entry) error
+	// training returns the settings of training for the job's first pretrained model.
+	training func(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training
+}
+
+// rulesFor returns the rules of a kind of model. Each kind has a file defaults_KIND.go.
+func rulesFor(pretrained.Kind) rules {
+	return textRules()
+}
+
+// training holds the defaults of training.
+type training struct {
+	// lr is the learning rate of pretrained layers and adapters, headLR that of new layers.
+	lr, headLR   float64
+	batch, lanes int
+	// The job runs for epochs, or for up to maxEpochs if it would otherwise have fewer than minSteps steps.
+	epochs, maxEpochs, minSteps int
+	// loss and metrics are values of the job's fields.
+	loss    any
+	metrics []any
+}
+
+// supervised returns the loss and the metrics for a target.
+func supervised(target shard.Target) (loss any, metrics []any) {
+	if target.Kind == shard.Class {
+		return "cross_entropy", []any{"accuracy"}
+	}
+	return "mse", []any{"rmse", "mae"}
+}
+
+// draft collects the settings that resolve a job.
+type draft struct {
+	*job.Spec
+	settings []job.Setting
+}
+
+// set gives a field a value, unless the job or an earlier call has.
+func (d *draft) set(path string, value any) {
+	if !d.Has(path) && !slices.ContainsFunc(d.settings, func(s job.Setting) bool { return s.Path == path }) {
+		d.replace(path, value)
+	}
+}
+
+// replace gives a field a value, whatever it had.
+func (d *draft) replace(path string, value any) {
+	d.settings = append(d.settings, job.Setting{Path: path, Value: value})
+}
+
+// apply applies the settings to the job, and returns it.
+func (d *draft) apply() (*job.Spec, error) {
+	spec, err := d.With(d.settings...)
+	if err == nil {
+		d.Spec, d.settings = spec, nil
+	}
+	return spec, err
+}
+
+// withDefaults returns a pinned job with the settings of training that it leaves open.
+func withDefaults(spec *job.Spec, data dataset.Manifests) (*job.Spec, error) {
+	if len(spec.Pretrained) == 0 {
+		return spec, nil
+	}
+	d, first := &draft{Spec: spec}, spec.Pretrained[0]
+	if i := slices.IndexFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }); i >= 0 {
+		first = spec.Pretrained[i]
+	}
+	t := rulesFor(first.Network.Kind).training(spec, first, data.Train)
+	if !d.Has("outputs") {
+		if d.set("loss", t.loss); len(t.metrics) > 0 && (!d.Has("loss") || d.Net.Loss.Kind == t.loss) {
+			d.set("metrics", t.metrics)
+		}
+	}
+	headFactor := d.setOptimizer(t)
+	stepsPerEpoch := d.setLength(t, int(data.Train.Records))
+	spec, err := d.apply()
+	if err != nil {
+		return nil, err
+	}
+	plan, err := spec.CheckInput(dataset.InputOf(data.Train), stepsPerEpoch)
+	if err != nil {
+		return nil, err
+	}
+	d.set("groups", groups(spec, plan, headFactor))
+	d.setFeatureCache(plan, data)
+	return d.apply()
+}
+
+// setOptimizer completes the optimizer, and returns the factor of the learning rate of new layers.
+// Only Adam's rates are known, so another optimizer stays as it is.
+func (d *draft) setOptimizer(t training) (headFactor float64) {
+	kind := cmp.Or(d.Net.Optimizer.Kind, "adamw")
+	if kind != "adam" && kind != "adamw" {
+		return 1
+	}
+	fields := map[string]any{"lr": t.lr, "clip_norm": 1.0}
+	maps.Copy(fields, d.Net.Optimizer.Fields)
+	d.replace("optimizer", map[string]any{kind: fields})
+	lr, _ := fields["lr"].(float64)
+	if lr == 0 || t.headLR == t.lr {
+		return 1
+	}
+	return max(math.Round(t.headLR/lr), 1)
+}
+
+// setLength sets batch, lanes, epochs and schedule, and returns the steps of an epoch.
+func (d *draft) setLength(t training, records int) (stepsPerEpoch int) {
+	lanes := max(t.lanes, d.Workers.Min)
+	switch {
+	case d.Has("lanes"):
+		lanes = d.Lanes
+	case d.Has("workers.max"):
+		lanes = max(lanes, d.Workers.Max)
+	}
+	batch := cmp.Or(d.GlobalBatch, max(min(t.batch, records), lanes))
+	if d.Workers.Records > 0 { // a lane must fit
+		lanes = max(lanes, (batch+d.Workers.Records-1)/d.Workers.Records)
+	}
+	d.set("global_batch", batch)
+	d.set("lanes", min(lanes, batch))
+	stepsPerEpoch = (records + batch - 1) / batch
+	steps, _ := d.Length(stepsPerEpoch)
+	if steps == 0 {
+		epochs := max(t.epochs, min((t.minSteps+stepsPerEpoch-1)/stepsPerEpoch, t.maxEpochs))
+		d.set("epochs", epochs)
+		steps = epochs * stepsPerEpoch
+	}
+	d.set("schedule", map[string]any{"cosine": map[string]any{"warmup": steps / 10}})
+	return stepsPerEpoch
+}
+
+// groups returns the parameter groups: new layers learn faster by a factor, and vectors (biases
+// and the scales of norms) have no weight decay.
+func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
+	var newVectors, newMatrices, vectors []string
+	numbers := regexp.MustCompile(`\b\d+\b`)
+	for _, t := range plan.Tensors() {
+		pattern, vector := regexp.QuoteMeta(t.Name), len(t.Shape) == 1
+		switch mode, isNew := origin(spec, t.Name); {
+		case strings.Contains(t.Name, ".running_"): // statistics, not parameters
+		case isNew && vector:
+			newVectors = append(newVectors, pattern)
+		case isNew:
+			newMatrices = append(newMatrices, pattern)
+		case vector && mode == pretrained.Full && strings.HasSuffix(t.Name, ".bias"):
+			vectors = append(vectors, `.*\.bias`)
+		case vector && mode == pretrained.Full:
+			vectors = append(vectors, numbers.ReplaceAllLiteralString(pattern, `\d+`))
+		}
+	}
+	all := []any{}
+	add := func(match []string, lr, decay float64) {
+		if len(match) > 0 && (lr != 1 || decay != 1) {
+			all = append(all, map[string]any{"match": slices.Compact(slices.Sorted(slices.Values(match))), "lr_factor": lr, "decay_factor": decay})
+		}
+	}
+	add(newMatrices, headFactor, 1)
+	add(newVectors, headFactor, 0)
+	add(vectors, 1, 0)
+	return all
+}
+
+// origin returns the mode of the pretrained model that a tensor belongs to, and whether the
+// tensor is of a new layer: a new head, or a layer of the job's own.
+func origin(spec *job.Spec, tensor string) (mode pretrained.Mode, isNew bool) {
+	for _, p := range spec.Pretrained {
+		if s, ok := p.Network.Source(tensor); ok {
+			return p.Mode, (s.New || s.Optional) && !strings.Contains(tensor, ".lora_")
+		}
+	}
+	return "", true
+}
+
+// maxFeatureCache bounds the default of workers.features, in MiB.
+const maxFeatureCache = 4096
+
+// setFeatureCache makes room for the frozen layers' output for every record.
+func (d *draft) setFeatureCache(plan *nn.Plan, data dataset.Manifests) {
+	records := data.Train.Records
+	if measured := cmp.Or(data.Validation, data.Test); measured != nil {
+		records += measured.Records
+	}
+	if need := int(min(4*records*int64(plan.Features())>>20+1, maxFeatureCache)); need > d.Workers.Features {
+		d.set("workers.features", need)
+	}
+}

@@ -1,0 +1,65 @@
+package prepare
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// ModelFiles returns the files of a pinned job's pretrained models that a cluster needs, for
+// Client.SendFiles: a map from the path within the upload to the path on this machine.
+func ModelFiles(spec *job.Spec, root string) (map[string]string, error) {
+	all := map[string]string{}
+	for field, model := range spec.Models() {
+		folder := hub.Locate(spec.Start.Scope, root, model)
+		names, err := modelFiles(folder, true)
+		if err != nil {
+			return nil, spec.Explain(fieldError{field, fmt.Errorf("%s: %w", model, err)})
+		}
+		dir := pathscope.UploadPath(root, model)
+		if ref, err := hub.ParseRef(model); err == nil {
+			dir = ref.UploadDir()
+		}
+		for _, name := range names {
+			all[path.Join(dir, name)] = filepath.Join(folder.Dir, name)
+		}
+	}
+	return all, nil
+}
+
+// modelFiles returns the names of the files of a model that training reads.
+func modelFiles(files fs.FS, text bool) ([]string, error) {
+	folder, err := pretrained.Open(files)
+	if err != nil {
+		return nil, err
+	}
+	required, err := folder.WeightFiles()
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Equal(required, []string{"model.safetensors"}) {
+		required = append(required, "model.safetensors.index.json")
+	}
+	names := append(slices.Clone(required), "config.json")
+	if text {
+		names = slices.Concat(names, tokenizer.OptionalFiles(), []string{tokenizer.File})
+	}
+	var found []string
+	for _, name := range names {
+		if _, err := fs.Stat(files, name); err == nil {
+			found = append(found, name)
+		} else if !errors.Is(err, fs.ErrNotExist) || slices.Contains(required, name) {
+			return nil, err
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,221 @@
+package prepare
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// Downloads reports on downloads from the Hugging Face Hub. Its functions may be nil. The hub,
+// the token and the cache are those of the standard variables, such as HF_HOME.
+type Downloads struct {
+	// Progress is called often while a file arrives. total is -1 if it is unknown.
+	Progress func(file string, done, total int64)
+	// Notice receives sentences for the user, such as a fallback to the cache.
+	Notice func(string)
+}
+
+// Pin downloads the pretrained models of a job, and returns the job with everything that follows
+// from their files: commit, checksum, configuration, output, mode and preprocessing. It reads no
+// data. A job with a Scope, as on a coordinator, downloads nothing.
+func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, error) {
+	if len(spec.Pretrained) == 0 {
+		return spec, nil
+	}
+	p := &pinner{draft: draft{Spec: spec}, root: root, downloads: downloads, opened: map[string]*source{}}
+	for _, entry := range spec.Pretrained {
+		if err := p.pin(ctx, entry); err != nil {
+			if !errors.As(err, new(nn.Error)) {
+				err = fieldError{entry.Path, err}
+			}
+			return nil, errors.Join(ctx.Err(), spec.Explain(err))
+		}
+	}
+	return p.apply()
+}
+
+// fieldError is an error about a field of the job.
+type fieldError struct {
+	path string
+	error
+}
+
+// FieldPath implements job.FieldError.
+func (e fieldError) FieldPath() (path, message string) { return e.path, e.Error() }
+
+// pinner pins the entries of one job.
+type pinner struct {
+	draft
+	root      string
+	downloads Downloads
+	opened    map[string]*source // by the name in the job
+
+	inputs     map[string]any // what was added to data.inputs
+	tokenizers []any          // and to data.tokenizers
+}
+
+// source is an open pretrained model.
+type source struct {
+	*pretrained.Folder
+	files  fs.FS  // downloads a file when it is opened
+	name   string // with the commit
+	sha256 string // of the weights, once they were read
+}
+
+// entry is a pretrained entry that is being pinned.
+type entry struct {
+	job.Pretrained
+	*source
+}
+
+func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
+	s, err := p.open(ctx, given.Model)
+	if err != nil {
+		return err
+	}
+	p.replace(given.Path+".model", s.name)
+	if given.Network != nil {
+		return s.fetch(given.Network.Kind)
+	}
+	e := &entry{given, s}
+	if err := p.chooseOptions(e); err != nil {
+		return err
+	}
+	if e.Network, err = pretrained.Build(s.Folder.Config, e.Options); err != nil { // refuses a model before its weights are downloaded
+		return fmt.Errorf("%s: %w", given.Model, err)
+	}
+	if err := rulesFor(e.Network.Kind).data(p, e); err != nil {
+		return err
+	}
+	if err := s.hashWeights(); err != nil {
+		return fmt.Errorf("%s: %w", given.Model, err)
+	}
+	config, err := json.Marshal(essentials(s.Folder.Config, e.Output))
+	p.set(e.Path+".sha256", s.sha256)
+	p.replace(e.Path+".config", string(config))
+	return err
+}
+
+// chooseOptions fills in the options of an entry that the job leaves open.
+func (p *pinner) chooseOptions(e *entry) error {
+	kind, err := pretrained.KindOf(e.Folder.Config)
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(p.Pretrained, func(o job.Pretrained) bool { return o.Name == e.Tie }); e.Tie != "" && e.Mode == "" {
+		first := p.Pretrained[i]
+		if e.Mode = first.Mode; e.Mode == pretrained.LoRA {
+			p.set(e.Path+".rank", first.Rank)
+			p.set(e.Path+".alpha", first.Alpha)
+		}
+	}
+	rulesFor(kind).options(p.Spec, e)
+	p.set(e.Path+".output", string(e.Output))
+	p.set(e.Path+".mode", string(e.Mode))
+	if e.Mode == pretrained.LoRA {
+		p.set(e.Path+".rank", e.Rank)
+		p.set(e.Path+".alpha", e.Alpha)
+	}
+	if e.Options.Pooling != "" {
+		p.set(e.Path+".pooling", e.Options.Pooling)
+	}
+	if e.Output == pretrained.Embedding {
+		p.set(e.Path+".normalize", e.Folder.Normalize)
+	}
+	return nil
+}
+
+// open reads the configuration of a model.
+func (p *pinner) open(ctx context.Context, model string) (s *source, err error) {
+	if s = p.opened[model]; s != nil {
+		return s, nil
+	}
+	s = &source{name: model, files: hub.Locate(p.Start.Scope, p.root, model)}
+	if hub.IsRef(model) {
+		if err := p.findOnHub(ctx, s); err != nil {
+			return nil, err
+		}
+	} else if _, err := p.Start.Scope.Stat(p.Start.Scope.Path(p.root, model)); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("there is no folder %s; a model on the Hugging Face Hub is written hf://owner/name", p.Start.Scope.Path(p.root, model))
+	}
+	if s.Folder, err = pretrained.Open(s.files); err != nil {
+		return nil, fmt.Errorf("%s: %w", model, err)
+	}
+	p.opened[model] = s
+	return s, nil
+}
+
+// findOnHub pins the name of s to a commit.
+func (p *pinner) findOnHub(ctx context.Context, s *source) error {
+	ref, err := hub.ParseRef(s.name)
+	switch {
+	case err != nil:
+		return err
+	case p.Start.Scope != nil && ref.Pinned():
+		return nil
+	case p.Start.Scope != nil:
+		return fmt.Errorf("a cluster does not download %s; `lockstep submit` or prepare.Pin does, and sends it with the job", s.name)
+	}
+	config := hub.ConfigFromEnv(os.Getenv)
+	if config.Notice = p.downloads.Notice; p.downloads.Progress != nil {
+		config.Progress = func(at hub.Progress) { p.downloads.Progress(at.Repo+"/"+at.File, at.Done, at.Total) }
+	}
+	client, err := hub.New(config)
+	if err != nil {
+		return err
+	}
+	snapshot, err := client.Resolve(ctx, ref)
+	if err == nil {
+		s.name, s.files = snapshot.Ref().String(), snapshot.FS(ctx)
+	}
+	return err
+}
+
+// fetch makes sure that the files which training reads are on this machine.
+func (s *source) fetch(kind pretrained.Kind) error {
+	_, err := modelFiles(s.files, kind != pretrained.ImageModel)
+	return err
+}
+
+// hashWeights computes the digest that Folder.Weights returns.
+func (s *source) hashWeights() error {
+	names, err := s.WeightFiles()
+	if err != nil || s.sha256 != "" {
+		return err
+	}
+	hash := sha256.New()
+	for _, name := range names {
+		f, err := s.files.Open(name)
+		if err != nil {
+			return err
+		}
+		if _, err = io.Copy(hash, f); errors.Join(err, f.Close()) != nil {
+			return fmt.Errorf("%s cannot be read: %w", name, err)
+		}
+	}
+	s.sha256 = hex.EncodeToString(hash.Sum(nil))
+	return nil
+}
+
+// essentials returns a configuration without the lists of labels that the network does not use.
+// They can fill half of the size that a job may have.
+func essentials(c pretrained.Config, output pretrained.Output) pretrained.Config {
+	c = maps.Clone(c)
+	if delete(c, "label2id"); output != pretrained.Labels {
+		delete(c, "id2label")
+	}
+	return c
+}

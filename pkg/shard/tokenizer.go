@@ -1,0 +1,67 @@
+package shard
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// Tokenizer describes the tokenizer of a pretrained model, which encodes a named input.
+type Tokenizer struct {
+	Input string `json:"input"`
+	// SHA256 is the hex digest of the tokenizer's files.
+	SHA256 string `json:"sha256"`
+	// Size is the number of the model's token embeddings, Length the most tokens of a record.
+	Size   int `json:"size"`
+	Length int `json:"length"`
+	// Loaded is the tokenizer itself. It is too large for a manifest, so it is nil after Decode:
+	// workers load it from the job's files, and model files hold it in their metadata.
+	Loaded *tokenizer.Tokenizer `json:"-"`
+}
+
+// TokenizerOf returns the pretrained tokenizer of a named input, or nil.
+func (f Fit) TokenizerOf(input string) *Tokenizer {
+	if i := slices.IndexFunc(f.Tokenizers, func(t Tokenizer) bool { return t.Input == input }); i >= 0 {
+		return &f.Tokenizers[i]
+	}
+	return nil
+}
+
+// metaKey returns the key of one of the tokenizer's files in the metadata of a model file.
+func (t Tokenizer) metaKey(file string) string {
+	return fmt.Sprintf("lockstep.tokenizer.%.12s.%s", t.SHA256, file)
+}
+
+// StoreTokenizers adds the files of the pretrained tokenizers to the metadata of a model file.
+func (f Fit) StoreTokenizers(metadata map[string]string) error {
+	for _, t := range f.Tokenizers {
+		if t.Loaded == nil {
+			return fmt.Errorf("the tokenizer of input %s is not loaded", t.Input)
+		}
+		for name, content := range t.Loaded.Files() {
+			metadata[t.metaKey(name)] = content
+		}
+	}
+	return nil
+}
+
+// restoreTokenizers loads what StoreTokenizers stored.
+func (f Fit) restoreTokenizers(metadata map[string]string) (err error) {
+	loaded := map[string]*tokenizer.Tokenizer{}
+	for i, t := range f.Tokenizers {
+		if loaded[t.SHA256] == nil {
+			files := map[string]string{}
+			for _, name := range append(tokenizer.OptionalFiles(), tokenizer.File) {
+				if content, ok := metadata[t.metaKey(name)]; ok {
+					files[name] = content
+				}
+			}
+			if loaded[t.SHA256], err = tokenizer.FromFiles(files); err != nil {
+				return fmt.Errorf("the tokenizer of input %s: %w", t.Input, err)
+			}
+		}
+		f.Tokenizers[i].Loaded = loaded[t.SHA256]
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package weights
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Initial returns the tensors that a job's network starts from, for Plan.StartFrom: those of its
+// pinned pretrained models and those of its start section, which take precedence. The report is that of Load.
+func Initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) ([]nn.Tensor, *Report, error) {
+	tensors, r, err := fromStart(&spec.Start, root, plan, data)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, p := range spec.Pretrained {
+		if p.Tie != "" {
+			continue
+		}
+		own, err := fromPretrained(p, hub.Locate(spec.Start.Scope, root, p.Model), plan)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, t := range own {
+			if r != nil && slices.Contains(r.Started, t.Name) {
+				continue
+			}
+			if tensors = append(tensors, t); r != nil {
+				r.Drawn = slices.DeleteFunc(r.Drawn, func(name string) bool { return name == t.Name })
+			}
+		}
+	}
+	return tensors, r, nil
+}
+
+func fromPretrained(p job.Pretrained, files hub.Folder, plan *nn.Plan) ([]nn.Tensor, error) {
+	if _, err := fs.Stat(files, "config.json"); errors.Is(err, fs.ErrNotExist) {
+		return nil, bad(p.Path, "%s is not on this machine, in %s; `lockstep submit --upload always` sends it with the job", p.Model, files.Dir)
+	}
+	folder, err := pretrained.Open(files)
+	if err != nil {
+		return nil, bad(p.Path, "%s: %v", p.Model, err)
+	}
+	tensors, sum, err := folder.Weights(p.Network, plan.Tensors())
+	if err != nil {
+		return nil, bad(p.Path, "%s: %v", p.Model, err)
+	}
+	if p.SHA256 != "" && sum != p.SHA256 {
+		return nil, bad(p.Path+".sha256", "the weights of %s have the checksum %s, but the job requires %s; restore them, or remove sha256 and config", p.Model, sum, p.SHA256)
+	}
+	return tensors, nil
+}
