@@ -122,20 +122,27 @@ func networks() map[string]checkedNetwork {
 		"dropout":          {classSpec(2, layers(l("dense", "units", 9), l("leaky_relu"), l("dropout", "rate", 0.4), l("dense", "units", 5))), classInput(5, 4)},
 	}
 	all["divergence"] = withLoss(makeNode("kl_divergence"), 3, value(4))
-	for _, optimizer := range []Node{makeNode("adam"), makeNode("adamw", "clip_value", 0.1), makeNode("lamb", "ema", 0.9), makeNode("lion", "l1", 0.01),
-		makeNode("rmsprop", "momentum", 0.5), makeNode("adagrad"), makeNode("sgd", "momentum", 0.5, "nesterov", true, "clip_norm", 0.1)} {
-		s := classSpec(2, layers(l("dense", "units", 37), l("tanh"), l("dense", "units", 5)))
-		s.Optimizer = optimizer
-		all["optimizer "+optimizer.Kind] = network{s, classInput(5, 4)}
-	}
 	all["clip"] = network{regression(layers(l("dense", "units", 8), l("clip", "min", -0.25, "max", 0.5), l("dense", "units", 3))), value(5)}
 	for _, act := range []string{"log_softmax", "relu", "sigmoid", "tanh", "leaky_relu", "elu", "gelu", "silu", "softplus"} {
 		all[act] = network{regression(layers(l("dense", "units", 8), l(act), l("dense", "units", 3))), value(5)}
 	}
+	maps.Copy(all, optimizerNetworks())
 	maps.Copy(all, pooledNetworks())
 	maps.Copy(all, sumNetworks())
 	maps.Copy(all, transformerNetworks())
 	maps.Copy(all, mobileNetworks())
+	return all
+}
+
+// optimizerNetworks returns one network for each optimizer.
+func optimizerNetworks() map[string]checkedNetwork {
+	all := map[string]checkedNetwork{}
+	for _, optimizer := range []Node{makeNode("adam"), makeNode("adamw", "clip_value", 0.1), makeNode("lamb", "ema", 0.9), makeNode("lion", "l1", 0.01),
+		makeNode("rmsprop", "momentum", 0.5), makeNode("adagrad"), makeNode("sgd", "momentum", 0.5, "nesterov", true, "clip_norm", 0.1)} {
+		s := classSpec(2, layers(l("dense", "units", 37), l("tanh"), l("dense", "units", 5)))
+		s.Optimizer = optimizer
+		all["optimizer "+optimizer.Kind] = checkedNetwork{s, classInput(5, 4)}
+	}
 	return all
 }
 
