@@ -1,6 +1,10 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/tensor"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // lora is a frozen dense layer with a trained update of low rank:
 //
@@ -23,13 +27,11 @@ func loraFields() []Field {
 
 // withLoRA adds the adapter that the fields ask for to a dense layer.
 func withLoRA(s *Site, d dense, f Fitted) Fitted {
-	l := lora{base: d, rank: s.Int("lora_rank"), scale: 1, a: len(f.Params)}
+	l := lora{base: d, rank: s.Int("lora_rank"), a: len(f.Params)}
 	if l.rank == 0 {
 		return f
 	}
-	if s.Has("lora_alpha") {
-		l.scale = float32(s.Float("lora_alpha") / float64(l.rank))
-	}
+	l.scale = loraScale(s.Args)
 	for i := range f.Params {
 		f.Params[i].Frozen = true
 	}
@@ -38,6 +40,28 @@ func withLoRA(s *Site, d dense, f Fitted) Fitted {
 		Param{Name: "lora_B.weight", Shape: []int{d.out, l.rank}, Init: Init{Kind: "zeros"}})
 	f.Layer, f.Keep, f.Scratch = l, []int{d.each * l.rank}, d.each*l.rank
 	return f
+}
+
+func loraScale(a Args) float32 {
+	if !a.Has("lora_alpha") {
+		return 1
+	}
+	return float32(a.Float("lora_alpha") / float64(a.Int("lora_rank")))
+}
+
+// MergeLoRA returns W + scale * B A, the weight of a plain dense layer that computes what one with
+// these fields and an adapter does. Its bits are the same on all machines.
+func MergeLoRA(fields Args, w, a, b []float32) []float32 {
+	rank, scale := fields.Int("lora_rank"), loraScale(fields)
+	in, merged := len(a)/rank, slices.Clone(w)
+	for i, factor := range b {
+		row := merged[i/rank*in:][:in]
+		factor = float32(factor * scale)
+		for j, v := range a[i%rank*in:][:in] {
+			row[j] += float32(factor * v)
+		}
+	}
+	return merged
 }
 
 func (l lora) Forward(p *Pass) {

@@ -18,6 +18,16 @@ func fitRope(s *Site, width int) rope {
 		s.Fail("rope_divisors", "has %d numbers; expected %d, one for each frequency", len(divisors), width/2)
 		return nil
 	}
+	return RoPEFrequencies(s.Args, width)
+}
+
+// RoPEFrequencies returns the angles per position by which a dot_product_attention layer with
+// these fields turns heads of a width: width/2 numbers, or nil without rotary embeddings.
+func RoPEFrequencies(fields Args, width int) []float32 {
+	theta, divisors := fields.Float("rope_theta"), fields.Floats("rope_divisors")
+	if theta == 0 {
+		return nil
+	}
 	r := make(rope, width/2)
 	for i := range r {
 		frequency := detmath.Exp(-detmath.Log(theta) * float64(i) / float64(len(r)))

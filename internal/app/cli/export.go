@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -61,8 +62,12 @@ func export(out io.Writer, m *model.Model, toONNX, toSafetensors string) error {
 	if err := replaceFile(toONNX, m.WriteONNX); err != nil {
 		return err
 	}
-	values, _ := m.Plan().Graph()
-	_, err := fmt.Fprintf(out, "%s: input %s, output %s for N records\n", toONNX, batchShape(values[0].Shape), batchShape(m.Plan().Output()))
+	inputs, outputs := exporter.Ports(m.Plan())
+	var ports []string
+	for _, p := range append(inputs, outputs...) {
+		ports = append(ports, p.Name+" "+strings.Join(p.Shape, "x"))
+	}
+	_, err := fmt.Fprintf(out, "%s: %s for N records\n", toONNX, strings.Join(ports, ", "))
 	return err
 }
 

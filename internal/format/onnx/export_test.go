@@ -16,7 +16,7 @@ import (
 // program's arithmetic.
 func TestEveryKindIsExported(t *testing.T) {
 	used := map[string]bool{}
-	for _, n := range networks() {
+	for _, n := range slices.Concat(networks(), exportOnlyNetworks()) {
 		for _, node := range n.model {
 			used[node.Kind] = true
 		}
@@ -72,27 +72,6 @@ func TestWrittenWeightsAreRead(t *testing.T) {
 		i := slices.IndexFunc(m.Tensors(), func(t onnx.Tensor) bool { return t.Name == want.Name })
 		if i < 0 || onnxtest.Difference(m.Tensors()[i].F32, want.F32) != 0 || !slices.Equal(m.Tensors()[i].Shape, want.Shape) {
 			t.Errorf("%s is not read as it was", want.Name)
-		}
-	}
-}
-
-// A graph has one input of a fixed shape, so other networks are refused.
-func TestWriteRefusesInputs(t *testing.T) {
-	vector, sequence := nn.Value{Shape: []int{2}}, nn.Value{Shape: []int{5, 2}, Variable: true}
-	for want, c := range map[string]struct {
-		features []nn.Feature
-		first    nn.Node
-	}{
-		"only a network with one input": {[]nn.Feature{{Name: "a", Value: vector}, {Name: "b", Value: vector}}, l("add", "from", []string{"a", "b"})},
-		"has a variable length":         {[]nn.Feature{{Name: "a", Value: sequence}}, l("sequence_pool", "from", []string{"a"})},
-	} {
-		plan, err := nn.NewPlan(nn.Spec{Model: []nn.Node{c.first, l("dense", "units", 2)}, Loss: l("mse"), Optimizer: l("sgd"), Epochs: 1, StepsPerEpoch: 1, Lanes: 1},
-			nn.Input{Features: c.features, Target: nn.Target{Kind: nn.TargetValue, Shape: []int{2}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := exporter.Write(&bytes.Buffer{}, plan, nil, nil); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("error %v, want %q", err, want)
 		}
 	}
 }

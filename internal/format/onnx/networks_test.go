@@ -41,15 +41,29 @@ func numbers(shape ...int) nn.Input { return nn.Input{Shape: shape} }
 
 func tokens(vocabulary int, shape ...int) nn.Input { return nn.Input{Shape: shape, Tokens: vocabulary} }
 
-// networks has every kind of the catalogue that can be exported.
+// networks has every kind of the catalogue that can be exported and imported.
 func networks() []network {
 	list := slices.Concat(plainNetworks(), imageNetworks(), sequenceNetworks(), paddedNetworks())
 	for _, e := range nn.Catalogue() {
 		if e.Class == "activation" {
-			list = append(list, network{e.Name, numbers(3, 5), []nn.Node{l(e.Name)}})
+			list = append(list, network{e.Name, numbers(3, 5), []nn.Node{l("tanh"), l(e.Name)}[flag(e.Name != "identity"):]})
 		}
 	}
 	return list
+}
+
+// exportOnlyNetworks are not imported, or not as the same layers.
+func exportOnlyNetworks() []network {
+	qkv := []nn.Node{l("dense", "units", 16, "name", "q"), l("dense", "units", 8, "name", "k", "from", []string{"input"}), l("dense", "units", 8, "name", "v", "from", []string{"input"})}
+	return []network{
+		{"fused attention", numbers(5, 12), []nn.Node{l("dot_product_attention", "heads", 2)}},
+		{"grouped attention", numbers(5, 3), append(qkv, l("dot_product_attention", "from", []string{"q", "k", "v"}, "heads", 4, "kv_heads", 2, "causal", true,
+			"rope_theta", 10.0, "rope_divisors", []any{1.0, 3.0}))},
+		{"token types", tokens(5, 4, 2), []nn.Node{l("token_types", "dim", 3, "types", 3)}},
+		{"one token type", tokens(5, 4), []nn.Node{l("token_types", "dim", 3)}},
+		{"lora", numbers(4), []nn.Node{l("dense", "units", 4, "lora_rank", 2, "lora_alpha", 6.0, "name", "a"), l("dense", "units", 4, "tie", "a"),
+			l("dense", "units", 4, "tie", "a", "lora_rank", 2), l("dense", "units", 4, "tie", "a", "lora_rank", 2, "lora_alpha", 6.0)}},
+	}
 }
 
 func plainNetworks() []network {
@@ -72,6 +86,7 @@ func plainNetworks() []network {
 			l("dot", "from", []string{"sum", "b"}, "name", "dot"), l("concat", "from", []string{"sum", "product", "dot", "input"})}},
 		{"concat along the last axis", numbers(2, 3), []nn.Node{l("tanh", "name", "a"), l("concat", "from", []string{"input", "a"}, "axis", -1)}},
 		{"group norm of numbers", numbers(6), []nn.Node{l("group_norm", "groups", 2)}},
+		{"rms and l2 norm", numbers(3, 6), []nn.Node{l("rms_norm", "epsilon", 0.1), l("l2_norm")}},
 		{"batch norm of numbers", numbers(6), []nn.Node{l("batch_norm")}},
 	}
 }
@@ -113,6 +128,7 @@ func imageNetworks() []network {
 func sequenceNetworks() []network {
 	list := []network{
 		{"embedding", tokens(9, 5), []nn.Node{l("embedding", "dim", 4), l("positions"), l("positions", "kind", "sinusoidal")}},
+		{"larger tables", tokens(9, 5), []nn.Node{l("embedding", "dim", 4, "tokens", 12), l("positions", "size", 9, "offset", 2), l("positions", "kind", "sinusoidal", "offset", 3)}},
 		{"tied embedding", tokens(9, 5), []nn.Node{l("embedding", "dim", 4, "name", "table"), l("dense", "units", 9, "tie", "table")}},
 		{"tied blocks", numbers(5, 4), []nn.Node{l("gru", "units", 4, "output", "all", "name", "cell"), l("attention", "heads", 2, "name", "mix"),
 			l("gru", "units", 4, "output", "all", "tie", "cell"), l("attention", "heads", 2, "tie", "mix")}},
@@ -168,7 +184,10 @@ type built struct {
 // build makes the network with random weights.
 func (n network) build(t testing.TB) built {
 	t.Helper()
-	b := buildPlan(t, "", rows, n.in, n.model)
+	return buildPlan(t, "", rows, n.in, n.model).randomized()
+}
+
+func (b built) randomized() built {
 	for i, tensor := range b.trainer.ParamTensors() {
 		randoms := philox.New(1, philox.Init, 0, i, 0)
 		for j := range tensor.F32 {

@@ -9,7 +9,7 @@ import (
 func TestEveryLayerInOnnxruntime(t *testing.T) {
 	o := onnxtest.New(t)
 	ours := map[string][]float32{}
-	for _, n := range networks() {
+	for _, n := range append(networks(), exportOnlyNetworks()...) {
 		b, x := n.build(t), n.batch()
 		ours[n.name] = n.predict(t, b)
 		dims := append([]int{rows}, n.in.Shape...)

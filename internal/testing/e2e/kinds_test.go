@@ -33,6 +33,8 @@ func smallJobs() [][2]string {
 		{onWords, "model=[{embedding: 8}, {positions: sinusoidal}, {attention: {heads: 2, padding: 0}}, {gru: {units: 8, bidirectional: true, padding: 0, state_init: orthogonal}}," +
 			" {lstm: {units: 8, truncate: 4, output: last, init: glorot_uniform}}, {dense: 4}]"},
 		{onImages, "model=[{reshape: [28, 28]}, class_token, {attention: {heads: 2}}, {sequence_pool: first}, {dense: 10}]"},
+		{onWords, "model=[{embedding: {dim: 8, tokens: 5000, name: w}}, {token_types: {dim: 8, from: input, name: t}}, {add: {from: [w, t]}}, {positions: {size: 12, offset: 2}}, rms_norm," +
+			" {dense: {units: 16, lora_rank: 2, lora_alpha: 4}}, {dot_product_attention: {heads: 2, kv_heads: 1, causal: true, rope_theta: 100, dropout: 0.1}}, {sequence_pool: last}, l2_norm, {dense: 4}]"},
 		{onWords, "model=[{embedding: 8}, {sequence_pool: max}, {dense: 4}]"},
 		{onImages, "loss={cross_entropy: {label_smoothing: 0.1}}"}, {onTwo, "loss={cross_entropy: {class_weights: [1, 3], ignore: 1}}"}, {onImages, "loss={hinge: 0.5}"},
 		{onValues, "loss=binary_cross_entropy"}, {onValues, "loss=mae"}, {onValues, "loss={huber: 0.5}"}, {onVector, "loss=kl_divergence"}, {onText, "loss=ctc"},

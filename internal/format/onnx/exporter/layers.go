@@ -36,6 +36,7 @@ func operators() map[string]func(*layer) {
 
 		"batch_norm": (*layer).batchNorm, "layer_norm": (*layer).layerNorm, "group_norm": (*layer).groupNorm,
 		"embedding": (*layer).embedding, "positions": (*layer).positions, "attention": (*layer).attention,
+		"rms_norm": (*layer).rmsNorm, "l2_norm": (*layer).l2Norm, "token_types": (*layer).tokenTypes, "dot_product_attention": (*layer).dotProductAttention,
 		"rnn": (*layer).recurrent, "lstm": (*layer).recurrent, "gru": (*layer).recurrent,
 
 		"softmax":     func(l *layer) { l.last("Softmax", l.in, onnx.AttrInt("axis", -1)) },
@@ -53,6 +54,8 @@ func operators() map[string]func(*layer) {
 			l.last("HardSigmoid", l.in, onnx.AttrFloat("alpha", l.Float("slope")), onnx.AttrFloat("beta", 0.5))
 		},
 		"hard_swish": func(l *layer) { l.last("HardSwish", l.in) },
+		"identity":   func(l *layer) { l.last("Identity", l.in) },
+		"gelu_tanh":  (*layer).geluTanh,
 		"gelu":       (*layer).gelu,
 		"silu":       func(l *layer) { l.last("Mul", []string{l.in[0], l.step("Sigmoid", "gate", l.in)}) },
 	}
@@ -66,34 +69,37 @@ func pair(a nn.Args, name string) (h, w int) {
 
 // reshape gives every record a shape.
 func (l *layer) reshape(x, out string, record []int) string {
-	return l.op("Reshape", out, []string{x, l.ints(fmt.Sprint("shape ", record), append([]int{-1}, record...)...)})
+	return l.op("Reshape", out, []string{x, l.shapeOf(append([]int{-1}, record...))})
 }
+
+// shapeOf writes the shape of a batch for Reshape.
+func (l *layer) shapeOf(batch []int) string { return l.ints(fmt.Sprint("shape ", batch[1:]), batch...) }
 
 // dense writes a Gemm for vectors, and a MatMul, whose weights are transposed, for sequences
 // of vectors.
 func (l *layer) dense() {
 	x := l.in[0]
-	if len(l.inValues[0].Shape) == 2 {
-		l.matMul("weight", "bias", x, l.out, l.Bool("bias"))
+	if len(l.inValues[0].Shape) >= 2 {
+		l.matMul("weight", l.denseWeight(), "bias", x, l.out, l.Bool("bias"))
 		return
 	}
 	if len(l.inValues[0].Shape) == 0 {
 		x = l.reshape(x, l.inner("x"), []int{1})
 	}
-	inputs := []string{x, l.weight("weight")}
+	inputs := []string{x, l.denseWeight()}
 	if l.Bool("bias") {
 		inputs = append(inputs, l.weight("bias"))
 	}
 	l.last("Gemm", inputs, onnx.AttrInt("transB", 1))
 }
 
-// matMul writes out = x weightᵀ + bias, over the last axis of x.
-func (l *layer) matMul(weight, bias, x, out string, biased bool) string {
-	inputs := []string{x, l.step("Transpose", weight+"T", []string{l.weight(weight)}, onnx.AttrInts("perm", 1, 0))}
+// matMul writes out = x weightᵀ + bias, over the last axis of x. name begins the names of its steps.
+func (l *layer) matMul(name, weight, bias, x, out string, biased bool) string {
+	inputs := []string{x, l.step("Transpose", name+"T", []string{weight}, onnx.AttrInts("perm", 1, 0))}
 	if !biased {
 		return l.op("MatMul", out, inputs)
 	}
-	return l.op("Add", out, []string{l.step("MatMul", weight+" x", inputs), l.weight(bias)})
+	return l.op("Add", out, []string{l.step("MatMul", name+" x", inputs), l.weight(bias)})
 }
 
 // conv writes a convolution over one or two axes.
@@ -110,8 +116,13 @@ func (l *layer) conv() {
 		if l.Bool("same") {
 			p = l.Int("dilation") * (l.Int("kernel") - 1) / 2
 		}
-		l.last("Conv", inputs, onnx.AttrInts("kernel_shape", l.Int("kernel")), onnx.AttrInts("strides", l.Int("stride")), onnx.AttrInts("pads", p, p),
-			onnx.AttrInts("dilations", l.Int("dilation")), onnx.AttrInt("group", l.Int("groups")))
+		attributes := []*pb.AttributeProto{onnx.AttrInts("kernel_shape", l.Int("kernel")), onnx.AttrInts("strides", l.Int("stride")), onnx.AttrInts("pads", p, p),
+			onnx.AttrInts("dilations", l.Int("dilation")), onnx.AttrInt("group", l.Int("groups"))}
+		if l.sequence != nil {
+			l.convPositions(inputs, attributes)
+		} else {
+			l.last("Conv", inputs, attributes...)
+		}
 		return
 	}
 	kh, kw := pair(l.Args, "kernel")
@@ -271,24 +282,6 @@ func (l *layer) groupNorm() {
 	by := l.ints("each", each...)
 	x = l.step("Mul", "scaled", []string{x, l.step("Reshape", "scale", []string{l.weight("weight"), by})})
 	l.last("Add", []string{x, l.step("Reshape", "shift", []string{l.weight("bias"), by})})
-}
-
-func (l *layer) embedding() {
-	tokens := l.in[0]
-	if c := l.Int("column"); c >= 0 {
-		tokens = l.step("Gather", "tokens", []string{tokens, l.scalar("column", c)}, onnx.AttrInt("axis", 1))
-	}
-	l.last("Gather", []string{l.weight("weight"), tokens}, onnx.AttrInt("axis", 0))
-}
-
-func (l *layer) positions() {
-	table := ""
-	if l.Text("kind") == "sinusoidal" {
-		table = l.numbers("table", l.shape, nn.Sinusoids(l.shape[0], l.shape[1]))
-	} else {
-		table = l.weight("weight")
-	}
-	l.last("Add", []string{l.in[0], table})
 }
 
 // gelu writes x/2 (1 + erf(x/sqrt 2)).

@@ -12,8 +12,8 @@ import (
 func (l *layer) attention() {
 	steps, dim, heads := l.shape[0], l.shape[1], l.Int("heads")
 	width := dim / heads
-	x := l.matMul("in_proj_weight", "in_proj_bias", l.in[0], l.inner("qkv"), true)
-	x = l.reshape(x, l.inner("split"), []int{steps, 3, heads, width})
+	x := l.matMul("in_proj_weight", l.weight("in_proj_weight"), "in_proj_bias", l.in[0], l.inner("qkv"), true)
+	x = l.reshapePositions(x, l.inner("split"), []int{steps, 3, heads, width})
 	x = l.step("Transpose", "heads", []string{x}, onnx.AttrInts("perm", 2, 0, 3, 1, 4)) // (3, N, heads, T, width)
 	part := func(name string, i int) string {
 		return l.step("Gather", name, []string{x, l.scalar("number of "+name, i)}, onnx.AttrInt("axis", 0))
@@ -21,10 +21,12 @@ func (l *layer) attention() {
 	q, k, v := part("q", 0), part("k", 1), part("v", 2)
 	scores := l.step("MatMul", "scores", []string{q, l.step("Transpose", "kT", []string{k}, onnx.AttrInts("perm", 0, 1, 3, 2))})
 	scores = l.step("Mul", "scaled", []string{scores, l.number("scale", float32(1/math.Sqrt(float64(width))))})
-	if l.Bool("causal") {
+	if l.sequence != nil {
+		scores = l.hide(scores, 1)
+	} else if l.Bool("causal") {
 		scores = l.mask("later", scores, l.bools("is later", []int{steps, steps}, pairs(steps, func(i, j int) bool { return j > i })))
 	}
-	if l.skips() {
+	if l.skips() && l.sequence == nil {
 		isPadding := l.reshape(l.paddingMask(), l.inner("filling of heads"), []int{1, 1, steps})
 		others := l.bools("is other", []int{steps, steps}, pairs(steps, func(i, j int) bool { return i != j }))
 		scores = l.mask("seen", scores, l.step("And", "is unseen", []string{isPadding, others}))
@@ -32,8 +34,8 @@ func (l *layer) attention() {
 	weights := l.step("Softmax", "weights", []string{scores}, onnx.AttrInt("axis", -1))
 	y := l.step("MatMul", "mixed", []string{weights, v})
 	y = l.step("Transpose", "positions", []string{y}, onnx.AttrInts("perm", 0, 2, 1, 3))
-	y = l.reshape(y, l.inner("joined"), []int{steps, dim})
-	l.matMul("out_proj.weight", "out_proj.bias", y, l.out, true)
+	y = l.reshapePositions(y, l.inner("joined"), []int{steps, dim})
+	l.matMul("out_proj.weight", l.weight("out_proj.weight"), "out_proj.bias", y, l.out, true)
 }
 
 // sequencePool reduces the axis of the positions.
@@ -112,11 +114,11 @@ func (l *layer) recurrent() {
 		l.reshape(l.step("Transpose", "states", []string{final}, onnx.AttrInts("perm", 1, 0, 2)), l.out, l.shape)
 	default:
 		y := l.step("Transpose", "records", []string{all}, onnx.AttrInts("perm", 2, 0, 1, 3)) // (N, T, dirs, H)
-		if padded {
+		if padded && l.sequence == nil {
 			last.Output = []string{all, final}
 			y = l.holdLastState(y, isPadding, final, dirs)
 		}
-		l.reshape(y, l.out, l.shape)
+		l.reshapePositions(y, l.out, l.shape)
 	}
 }
 

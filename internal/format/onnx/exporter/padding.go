@@ -11,7 +11,9 @@ import (
 const PaddingConstant = inputName + "/padding"
 
 // padded reports whether the layer's input has padding along an axis of a record.
-func (l *layer) padded(axis int) bool { return l.inValues[0].Padding.Along(axis) != nil }
+func (l *layer) padded(axis int) bool {
+	return l.inValues[0].Padding.Along(axis) != nil || l.sequence != nil && axis == 0
+}
 
 // skips reports whether a layer with the field padding skips positions.
 func (l *layer) skips() bool { return l.Int("padding") >= 0 || l.padded(0) }
@@ -26,6 +28,9 @@ func (l *layer) paddingMask() string {
 
 // lengths computes the number of real positions along an axis of each record, (N, 1).
 func (l *layer) lengths(axis int) string {
+	if l.sequence != nil {
+		return l.sequence.lengths()
+	}
 	token := l.g.constant(onnx.Tensor{Name: PaddingConstant, Shape: []int{}, I64: []int64{0}})
 	words := l.step("Not", "is word", []string{l.step("Equal", "is padding token", []string{l.tokens, token})})
 	words = l.step("Cast", "word", []string{words}, onnx.AttrInt("to", int(pb.TensorProto_INT64)))
@@ -36,14 +41,28 @@ func (l *layer) lengths(axis int) string {
 // compare compares the index of each position along an axis with a number per record, (N, 1), and
 // gives the result a shape for broadcasting.
 func (l *layer) compare(op, name, with string, axis int, shape []int) string {
+	indices := ""
+	if l.sequence != nil {
+		indices = l.sequence.positions()
+	} else {
+		indices = l.indices(axis)
+	}
+	return l.reshapePositions(l.step(op, name, []string{indices, with}), l.inner(name+" of record"), shape)
+}
+
+// indices writes 0, 1, … for an axis of fixed size.
+func (l *layer) indices(axis int) string {
 	indices := make([]int, l.inValues[0].Shape[axis])
 	for i := range indices {
 		indices[i] = i
 	}
-	return l.reshape(l.step(op, name, []string{l.ints("indices", indices...), with}), l.inner(name+" of record"), shape)
+	return l.ints("indices", indices...)
 }
 
 func (l *layer) isPadding(lengths string, axis int, shape []int) string {
+	if l.sequence != nil {
+		return l.compare("Less", "is padding", l.scalar("first", 0), axis, shape)
+	}
 	return l.compare("GreaterOrEqual", "is padding", lengths, axis, shape)
 }
 
@@ -77,6 +96,10 @@ func (l *layer) poolPadded(kind string, axis int) {
 			n = l.step("Min", "at most one", []string{n, l.scalar("one", 1)})
 		}
 		chosen := l.compare("Equal", "is chosen", l.step("Sub", "position", []string{n, l.scalar("one", 1)}), axis, l.broadcast(axis))
-		sum(l.step("Where", "chosen", []string{chosen, l.in[0], l.number("zero", 0)}), l.out)
+		x := l.in[0]
+		if l.sequence != nil { // an empty record chooses position -1, its padding
+			x = l.fillPadding(n, axis, 0)
+		}
+		sum(l.step("Where", "chosen", []string{chosen, x, l.number("zero", 0)}), l.out)
 	}
 }

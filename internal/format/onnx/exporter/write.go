@@ -1,7 +1,7 @@
 package exporter
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -23,17 +23,9 @@ const (
 // Producer names this program in the files that it writes.
 const Producer = "lockstep"
 
-// The names of a written graph's input and output.
-const (
-	inputName  = "input"
-	outputName = "output"
-)
-
 // Write writes the network of a plan with the tensors of its model file. The
-// graph computes what Trainer.Predict does, for any number of records:
-//
-//	input   (N, Plan.Input().Shape...)   float32, or int64 if the input is tokens
-//	output  (N, Plan.Output()...)        float32
+// graph computes what Executor.Predict does, for any number of records; Ports lists its inputs and
+// outputs.
 //
 // Weights keep their names and, unless the operator needs another, their layout. Tensors that
 // the network does not have are ignored. metadata is text for other programs. Write checks
@@ -62,7 +54,7 @@ type graph struct {
 	nodes     []*pb.NodeProto
 	constants []onnx.Tensor
 	known     map[string]bool // names of constants
-	// packed maps the names of recurrent weights to the constant that holds them together.
+	// packed maps the names of several weights to the constant that is made of them.
 	packed map[string]string
 }
 
@@ -78,8 +70,9 @@ type layer struct {
 	in       []string // inputs
 	inValues []nn.Value
 	out      string
-	shape    []int  // of a record's output
-	tokens   string // the network's input, which layers with padding read
+	shape    []int     // of a record's output
+	tokens   string    // the network's input, which layers with padding read
+	sequence *sequence // of the first input, if its length is variable
 	// tensor returns a tensor of the layer by its name.
 	tensor func(name string) onnx.Tensor
 }
@@ -91,16 +84,20 @@ func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 		return nil, err
 	}
 	values, nodes := plan.Graph()
-	names := make([]string, len(values))
-	names[0] = inputName
-	g := newGraph()
+	g, names, sequences := newGraph(), make([]string, len(values)), make([]*sequence, len(values))
+	for i, in := range inputsOf(plan) {
+		names[i], sequences[i] = in.write(g)
+	}
+	for _, o := range outputsOf(plan) {
+		names[o.value] = o.name
+	}
 	for _, n := range nodes {
-		names[n.Out] = n.Name + "/y"
-		if n.Out == len(values)-1 {
-			names[n.Out] = outputName
+		names[n.Out] = cmp.Or(names[n.Out], n.Name+"/y")
+		if values[n.Out].Variable {
+			sequences[n.Out] = sequences[n.In[0]]
 		}
 		l := &layer{Args: n.Args, g: g, name: n.Name, kind: n.Kind, out: names[n.Out], shape: values[n.Out].Shape, tokens: inputName,
-			tensor: func(name string) onnx.Tensor { return byName[tensorName(n, name)] }}
+			sequence: sequences[n.In[0]], tensor: func(name string) onnx.Tensor { return byName[tensorName(n, name)] }}
 		for _, v := range n.In {
 			l.in, l.inValues = append(l.in, names[v]), append(l.inValues, values[v])
 		}
@@ -112,16 +109,10 @@ func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 	}
 	file := &pb.ModelProto{IrVersion: irVersion, ProducerName: Producer, OpsetImport: []*pb.OperatorSetIdProto{{Version: opsetVersion}},
 		Graph: &pb.GraphProto{Name: "lockstep", Node: g.nodes}}
-	kind := pb.TensorProto_FLOAT
-	if values[0].Tokens > 0 {
-		kind = pb.TensorProto_INT64
-	}
-	file.Graph.Input = []*pb.ValueInfoProto{info(inputName, kind, values[0].Shape)}
-	file.Graph.Output = []*pb.ValueInfoProto{info(outputName, pb.TensorProto_FLOAT, values[len(values)-1].Shape)}
 	for _, t := range g.constants {
 		file.Graph.Initializer = append(file.Graph.Initializer, onnx.Encode(t))
 	}
-	return file, nil
+	return file, declare(file.Graph, plan)
 }
 
 // tensorName returns the name that a tensor of the layer has in a model file. A tied parameter
@@ -140,12 +131,6 @@ func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error)
 		byName[t.Name] = t
 	}
 	_, nodes := plan.Graph()
-	if outputs := plan.Outputs(); len(plan.Input().AllFeatures()) > 1 || len(outputs) > 1 || outputs[0].Layer != "" && outputs[0].Layer != nodes[len(nodes)-1].Name {
-		return nil, errors.New("onnx: only a network with one input, whose only output is its last layer, can be exported")
-	}
-	if in := plan.Input().AllFeatures()[0]; in.Variable {
-		return nil, fmt.Errorf("onnx: input %q has a variable length; only inputs of a fixed shape can be exported", in.Name)
-	}
 	need := func(name string, shape []int) error {
 		t, ok := byName[name]
 		n := 1
@@ -173,15 +158,6 @@ func check(plan *nn.Plan, tensors []onnx.Tensor) (map[string]onnx.Tensor, error)
 		}
 	}
 	return byName, nil
-}
-
-// info describes an input or output for any number of records.
-func info(name string, kind pb.TensorProto_DataType, record []int) *pb.ValueInfoProto {
-	shape := &pb.TensorShapeProto{Dim: []*pb.TensorShapeProto_Dimension{{Value: &pb.TensorShapeProto_Dimension_DimParam{DimParam: "N"}}}}
-	for _, d := range record {
-		shape.Dim = append(shape.Dim, &pb.TensorShapeProto_Dimension{Value: &pb.TensorShapeProto_Dimension_DimValue{DimValue: int64(d)}})
-	}
-	return &pb.ValueInfoProto{Name: name, Type: &pb.TypeProto{TensorType: &pb.TypeProto_Tensor{ElemType: int32(kind), Shape: shape}}}
 }
 
 // constant writes a constant, once, and returns its name.
@@ -232,6 +208,11 @@ func (l *layer) ints(name string, values ...int) string {
 
 func (l *layer) scalar(name string, value int) string {
 	return l.g.constant(onnx.Tensor{Name: l.inner(name), Shape: []int{}, I64: []int64{int64(value)}})
+}
+
+// unsqueeze inserts axes of length 1.
+func (l *layer) unsqueeze(name, x string, axes ...int) string {
+	return l.step("Unsqueeze", name, []string{x, l.ints(name+" axes", axes...)})
 }
 
 // number writes one number.

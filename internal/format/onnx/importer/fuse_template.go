@@ -177,7 +177,7 @@ func (im *importer) candidates(i int) []candidate {
 	plain := func(kind string, names ...string) []candidate { return []candidate{{nn.Node{Kind: kind}, names}} }
 	switch n.GetOpType() {
 	case "Mul":
-		return plain("dot", in...)
+		return slices.Concat(plain("l2_norm", in[0]), plain("dot", in...), plain("gelu_tanh", in[0]), im.rmsNormCandidates(i))
 	case "Slice":
 		if im.m.Producer == exporter.Producer { // for others it is a slice
 			return plain("gaussian_sample", in[0])
@@ -244,6 +244,15 @@ func (im *importer) groupNormCandidates(i int) []candidate {
 		fields["epsilon"] = decimal(a.GetF())
 	}
 	return []candidate{{nn.Node{Kind: "group_norm", Fields: fields}, im.nodes[i].GetInput()[:1]}}
+}
+
+func (im *importer) rmsNormCandidates(i int) []candidate {
+	n := im.findAhead(i, "Add")
+	if len(n.GetInput()) != 2 || len(im.constant[n.GetInput()[1]].F32) != 1 {
+		return nil
+	}
+	fields := map[string]any{"epsilon": decimal(im.constant[n.GetInput()[1]].F32[0])}
+	return []candidate{{nn.Node{Kind: "rms_norm", Fields: fields}, im.nodes[i].GetInput()[:1]}}
 }
 
 // attentionCandidates reads the number of heads from the shape of q, k and v. It guesses a mask

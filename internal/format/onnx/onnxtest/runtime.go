@@ -28,11 +28,18 @@ type Runtime struct {
 	cases       []record
 }
 
-// record is one line of what run.js reads.
+// record is one case that run.js reads.
 type record struct {
-	Name   string `json:"name"`
-	Dims   []int  `json:"dims"`
-	Tokens bool   `json:"tokens"`
+	Name   string  `json:"name"`
+	Inputs []Input `json:"inputs"`
+}
+
+// Input is the value of an input of a graph. Without a Name, it is the graph's first input.
+type Input struct {
+	Name string    `json:"name"`
+	Dims []int     `json:"dims"`
+	F32  []float32 `json:"float32"`
+	I64  []int32   `json:"int64"`
 }
 
 // New skips the test where onnxruntime is not installed. Where LOCKSTEP_E2E asks
@@ -60,34 +67,25 @@ func New(t *testing.T) *Runtime {
 // Numbers adds a network that reads float32.
 func (r *Runtime) Numbers(t *testing.T, name string, file []byte, x []float32, dims ...int) {
 	t.Helper()
-	r.add(t, record{name, dims, false}, file, x)
+	r.Add(t, name, file, Input{Dims: dims, F32: x})
 }
 
 // Tokens adds a network that reads int64.
 func (r *Runtime) Tokens(t *testing.T, name string, file []byte, x []int32, dims ...int) {
 	t.Helper()
-	wide := make([]int64, len(x))
-	for i, token := range x {
-		wide[i] = int64(token)
-	}
-	r.add(t, record{name, dims, true}, file, wide)
+	r.Add(t, name, file, Input{Dims: dims, I64: x})
 }
 
-func (r *Runtime) add(t *testing.T, c record, file []byte, x any) {
+// Add adds a network with any inputs.
+func (r *Runtime) Add(t *testing.T, name string, file []byte, inputs ...Input) {
 	t.Helper()
-	var in bytes.Buffer
-	if err := binary.Write(&in, binary.LittleEndian, x); err != nil {
+	r.cases = append(r.cases, record{name, inputs})
+	if err := os.WriteFile(filepath.Join(r.dir, name+".onnx"), file, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	r.cases = append(r.cases, c)
-	for ending, text := range map[string][]byte{".onnx": file, ".in": in.Bytes()} {
-		if err := os.WriteFile(filepath.Join(r.dir, c.Name+ending), text, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
-// Run gives the outputs by name. What cannot be run is an error of the test.
+// Run gives the outputs of each case, one after the other. What cannot be run is an error of the test.
 func (r *Runtime) Run(t *testing.T) map[string][]float32 {
 	t.Helper()
 	text, err := json.Marshal(r.cases)

@@ -1,0 +1,137 @@
+package exporter
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+func (l *layer) embedding() {
+	tokens, axis := l.in[0], 1+flag(l.sequence != nil)
+	if c := l.Int("column"); c >= 0 && len(l.inValues[0].Shape) >= axis {
+		tokens = l.step("Gather", "tokens", []string{tokens, l.scalar("column", c)}, onnx.AttrInt("axis", axis))
+	}
+	l.last("Gather", []string{l.weight("weight"), tokens}, onnx.AttrInt("axis", 0))
+}
+
+// tokenTypes reads the second column of the tokens. Without one, every type is 0.
+func (l *layer) tokenTypes() {
+	types, highest := l.in[0], 0
+	if shape := l.inValues[0].Shape; len(shape) == 2 {
+		types = l.step("Gather", "column", []string{types, l.scalar("last", -1)}, onnx.AttrInt("axis", 2))
+		highest = (shape[1] - 1) * (l.Int("types") - 1)
+	}
+	l.last("Gather", []string{l.weight("weight"), l.step("Min", "types", []string{types, l.scalar("highest", highest)})}, onnx.AttrInt("axis", 0))
+}
+
+// positions writes only the rows of the table that the input can reach.
+func (l *layer) positions() {
+	steps, dim, offset := l.shape[0], l.shape[1], l.Int("offset")
+	table := ""
+	if l.Text("kind") == "sinusoidal" {
+		table = l.numbers("table", l.shape, nn.Sinusoids(offset+steps, dim)[offset*dim:])
+	} else if w := l.tensor("weight"); w.Shape[0] > steps {
+		table = l.numbers("table", l.shape, w.F32[offset*dim:][:steps*dim])
+	} else {
+		table = l.weight("weight")
+	}
+	if l.sequence != nil {
+		table = l.step("Gather", "rows", []string{table, l.sequence.positions()}, onnx.AttrInt("axis", 0))
+	}
+	l.last("Add", []string{l.in[0], table})
+}
+
+// denseWeight writes the weight of a dense layer, with its LoRA adapter merged. That one has a name
+// of its own, because tied layers may read the plain weight.
+func (l *layer) denseWeight() string {
+	if l.Int("lora_rank") == 0 {
+		return l.weight("weight")
+	}
+	w, a, b := l.tensor("weight"), l.tensor("lora_A.weight"), l.tensor("lora_B.weight")
+	sources := fmt.Sprintln(w.Name, a.Name, b.Name, l.Float("lora_alpha"))
+	if l.g.packed[sources] == "" {
+		l.g.packed[sources] = l.g.constant(onnx.Tensor{Name: l.name + ".merged_weight", Shape: w.Shape, F32: nn.MergeLoRA(l.Args, w.F32, a.F32, b.F32)})
+	}
+	return l.g.packed[sources]
+}
+
+// dotProductAttention computes with (N, key heads, query heads per key head, T, width), so that
+// MatMul repeats the keys and values for the heads of a group.
+func (l *layer) dotProductAttention() {
+	steps, heads := l.shape[0], l.Int("heads")
+	kvHeads, width := cmp.Or(l.Int("kv_heads"), heads), l.shape[1]/heads
+	x := slices.Clone(l.in)
+	if len(x) == 1 {
+		x = l.split("qkv", x[0], heads*width, kvHeads*width, kvHeads*width)
+	}
+	for i, group := range []int{heads / kvHeads, 1, 1} {
+		x[i] = l.reshapePositions(x[i], l.inner("qkv"[i:i+1]), []int{steps, kvHeads, group, width})
+	}
+	if frequencies := nn.RoPEFrequencies(l.Args, width); frequencies != nil {
+		l.rotate(x[:2], frequencies)
+	}
+	q := l.step("Transpose", "q heads", x[0:1], onnx.AttrInts("perm", 0, 2, 3, 1, 4))
+	kT := l.step("Transpose", "k heads", x[1:2], onnx.AttrInts("perm", 0, 2, 3, 4, 1))
+	v := l.step("Transpose", "v heads", x[2:3], onnx.AttrInts("perm", 0, 2, 3, 1, 4))
+	scores := l.step("Mul", "scaled", []string{l.step("MatMul", "scores", []string{q, kT}), l.number("scale", float32(1/math.Sqrt(float64(width))))})
+	weights := l.step("Softmax", "weights", []string{l.hide(scores, 1, 2)}, onnx.AttrInt("axis", -1))
+	y := l.step("Transpose", "joined", []string{l.step("MatMul", "mixed", []string{weights, v})}, onnx.AttrInts("perm", 0, 3, 1, 2, 4))
+	l.reshapePositions(y, l.out, l.shape)
+}
+
+// rotate replaces values (N, T, key heads, group, width) by their rotary embeddings: the halves
+// (a, b) of a head become (a, b) cos + (b, a) (-sin, sin).
+func (l *layer) rotate(values []string, frequencies []float32) {
+	half := len(frequencies)
+	signed := slices.Concat(frequencies, frequencies)
+	for i := range half {
+		signed[i] = -signed[i]
+	}
+	times := l.step("Cast", "times", []string{l.unsqueeze("head positions", l.positionNumbers(), 2, 3, 4)}, onnx.AttrInt("to", int(pb.TensorProto_FLOAT)))
+	angles := []string{l.step("Mul", "angles", []string{times, l.numbers("frequencies", []int{2 * half}, signed)})}
+	cos, sin := l.step("Cos", "cos", angles), l.step("Sin", "sin", angles)
+	for i, x := range values {
+		name := fmt.Sprint("rope", i)
+		halves := l.split(name+" halves", x, half, half)
+		swapped := l.step("Concat", name+" swapped", []string{halves[1], halves[0]}, onnx.AttrInt("axis", -1))
+		values[i] = l.step("Add", name, []string{l.step("Mul", name+" cos", []string{x, cos}), l.step("Mul", name+" sin", []string{swapped, sin})})
+	}
+}
+
+// split divides the last axis into parts of the given sizes.
+func (l *layer) split(name, x string, sizes ...int) (parts []string) {
+	for i := range sizes {
+		parts = append(parts, l.inner(fmt.Sprint(name, " ", i)))
+	}
+	l.step("Split", name, []string{x, l.ints(name+" sizes", sizes...)}, onnx.AttrInt("axis", -1))
+	l.g.nodes[len(l.g.nodes)-1].Output = slices.Clone(parts)
+	return parts
+}
+
+func (l *layer) rmsNorm() {
+	mean := l.step("ReduceMean", "mean", []string{l.square()}, onnx.AttrInts("axes", -1), onnx.AttrInt("keepdims", 1))
+	l.last("Mul", []string{l.step("Div", "hat", []string{l.in[0], l.root(mean, l.Float("epsilon"))}), l.weight("weight")})
+}
+
+func (l *layer) l2Norm() {
+	sum := l.step("ReduceSum", "sum", []string{l.square(), l.ints("axes", -1)}, onnx.AttrInt("keepdims", 1))
+	l.last("Div", []string{l.in[0], l.root(sum, 1e-24)})
+}
+
+func (l *layer) square() string { return l.step("Mul", "square", []string{l.in[0], l.in[0]}) }
+
+func (l *layer) root(x string, epsilon float64) string {
+	return l.step("Sqrt", "root", []string{l.step("Add", "positive", []string{x, l.number("epsilon", float32(epsilon))})})
+}
+
+// geluTanh writes x sigmoid(x (a + b x²)), which equals the tanh approximation of GELU.
+func (l *layer) geluTanh() {
+	x, a := l.in[0], 2*math.Sqrt(2/math.Pi)
+	factor := l.step("Add", "factor", []string{l.step("Mul", "scaled", []string{l.square(), l.number("b", float32(0.044715*a))}), l.number("a", float32(a))})
+	l.last("Mul", []string{x, l.step("Sigmoid", "gate", []string{l.step("Mul", "logit", []string{x, factor})})})
+}

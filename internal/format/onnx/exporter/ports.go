@@ -1,0 +1,163 @@
+package exporter
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// The names of a graph's only input of fixed shape, and of its only output.
+const (
+	inputName  = "input"
+	outputName = "output"
+)
+
+// Port is an input or an output of a graph.
+type Port struct {
+	Name string
+	// Shape begins with "N", the batch size. A variable length is a name too, such as "T".
+	Shape []string
+	// Integers means int64 instead of float32.
+	Integers bool
+}
+
+// Ports returns the inputs and outputs of the graph that Write writes for a plan.
+func Ports(plan *nn.Plan) (inputs, outputs []Port) {
+	values, nodes := plan.Graph()
+	lengths := make([]string, len(values))
+	for i, in := range inputsOf(plan) {
+		inputs, lengths[i] = append(inputs, in.ports...), in.length
+	}
+	for _, n := range nodes {
+		lengths[n.Out] = lengths[n.In[0]]
+	}
+	for _, o := range outputsOf(plan) {
+		outputs = append(outputs, newPort(o.name, values[o.value], lengths[o.value]))
+	}
+	return inputs, outputs
+}
+
+func newPort(name string, v nn.Value, length string) Port {
+	p := Port{Name: name, Shape: []string{"N"}, Integers: v.Tokens > 0}
+	for _, d := range v.Shape {
+		p.Shape = append(p.Shape, strconv.Itoa(d))
+	}
+	if v.Variable {
+		p.Shape[1] = length
+	}
+	return p
+}
+
+func (p Port) info() *pb.ValueInfoProto {
+	shape, kind := &pb.TensorShapeProto{}, pb.TensorProto_FLOAT
+	for _, d := range p.Shape {
+		dim := &pb.TensorShapeProto_Dimension{Value: &pb.TensorShapeProto_Dimension_DimParam{DimParam: d}}
+		if n, err := strconv.ParseInt(d, 10, 64); err == nil {
+			dim.Value = &pb.TensorShapeProto_Dimension_DimValue{DimValue: n}
+		}
+		shape.Dim = append(shape.Dim, dim)
+	}
+	if p.Integers {
+		kind = pb.TensorProto_INT64
+	}
+	return &pb.ValueInfoProto{Name: p.Name, Type: &pb.TypeProto{TensorType: &pb.TypeProto_Tensor{ElemType: int32(kind), Shape: shape}}}
+}
+
+// declare lists the inputs and outputs in a graph.
+func declare(g *pb.GraphProto, plan *nn.Plan) error {
+	inputs, outputs := Ports(plan)
+	taken := map[string]bool{}
+	for i, p := range slices.Concat(inputs, outputs) {
+		if taken[p.Name] {
+			return fmt.Errorf("onnx: two inputs or outputs of the graph would be named %q; rename one in the job", p.Name)
+		}
+		if taken[p.Name] = true; i < len(inputs) {
+			g.Input = append(g.Input, p.info())
+		} else {
+			g.Output = append(g.Output, p.info())
+		}
+	}
+	return nil
+}
+
+// input is an input of the network.
+type input struct {
+	// ports are its values; for a variable length, then its mask; for a pair of texts, then the token types.
+	ports  []Port
+	length string // the name of its variable length, or ""
+}
+
+// inputsOf returns the inputs in the order of the plan's values. A text has the names that the
+// tokenizers of transformers give to their results.
+func inputsOf(plan *nn.Plan) []input {
+	values, nodes := plan.Graph()
+	values = values[:nodes[0].Out]
+	variable := len(slices.DeleteFunc(slices.Clone(values), func(v nn.Value) bool { return !v.Variable }))
+	inputs := make([]input, len(values))
+	for i, v := range values {
+		name := plan.Input().AllFeatures()[i].Name
+		if len(values) == 1 {
+			name = inputName
+		}
+		if !v.Variable {
+			inputs[i].ports = []Port{newPort(name, v, "")}
+			continue
+		}
+		prefix := ""
+		if variable > 1 {
+			prefix = name + "_"
+		}
+		length := prefix + "T"
+		perPosition := func(name string) Port { return Port{Name: prefix + name, Shape: []string{"N", length}, Integers: true} }
+		ports := []Port{newPort(name, v, length), perPosition("attention_mask")}
+		pair := v.Tokens > 0 && slices.Equal(v.Shape[1:], []int{2})
+		if pair || len(v.Shape) == 1 {
+			ports[0] = perPosition("input_ids")
+		}
+		if pair {
+			ports = append(ports, perPosition("token_type_ids"))
+		}
+		inputs[i] = input{ports, length}
+	}
+	return inputs
+}
+
+// write returns the name of the input's value, and its sequence if the length is variable.
+func (in input) write(g *graph) (string, *sequence) {
+	x := in.ports[0].Name
+	if in.length == "" {
+		return x, nil
+	}
+	l := &layer{g: g, name: x}
+	if len(in.ports) == 3 {
+		column := func(name, x string) string { return l.unsqueeze(name, x, 2) }
+		x = l.step("Concat", "pairs", []string{column("ids", x), column("types", in.ports[2].Name)}, onnx.AttrInt("axis", 2))
+	}
+	return x, &sequence{writer: l, mask: in.ports[1].Name}
+}
+
+// output names a value of the plan's graph.
+type output struct {
+	name  string
+	value int
+}
+
+func outputsOf(plan *nn.Plan) []output {
+	values, nodes := plan.Graph()
+	var outputs []output
+	for _, o := range plan.Outputs() {
+		value := len(values) - 1
+		if i := slices.IndexFunc(nodes, func(n nn.GraphNode) bool { return n.Name == o.Layer }); i >= 0 {
+			value = nodes[i].Out
+		}
+		outputs = append(outputs, output{o.Name, value})
+	}
+	if len(outputs) == 1 {
+		outputs[0].name = outputName
+	}
+	return outputs
+}
