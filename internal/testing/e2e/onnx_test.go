@@ -29,9 +29,7 @@ func TestExamplesInOnnxruntime(t *testing.T) {
 	ours := map[string][]float32{}
 	for _, file := range files {
 		name := filepath.Base(filepath.Dir(file))
-		if name != "reviews" { // export refuses several inputs and outputs
-			ours[name] = exportExample(t, runtime, name, file)
-		}
+		ours[name] = exportExample(t, runtime, name, file)
 	}
 	theirs := runtime.Run(t)
 	for name, y := range ours {
@@ -67,39 +65,70 @@ func exportExample(t *testing.T, runtime *onnxtest.Runtime, name, file string) [
 		t.Fatal(err)
 	}
 	defer engine.Close()
-	trainer, err := nn.NewTrainer(engine, plan, spec.GlobalBatch, 1)
+	params := nn.InitialParameters(engine, plan)
+	exec, err := nn.NewExecutor(engine, params, spec.GlobalBatch, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	trainer.Init()
 	b := firstBatch(t, spec, root, manifest)
 	var y []float32
 	if plan.Drawn() {
 		// The model reads normal random numbers; these are as good as any.
 		b.X = b.X[:b.Len()*plan.Latent()]
-		y, err = trainer.Decode(b.X, b.Len())
+		y, err = exec.Decode(b.X, b.Len())
 	} else {
-		y, err = trainer.Predict(b, b.Len())
+		y, err = exec.Predict(b, b.Len())
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	var tensors []checkpoint.Tensor
-	for _, p := range trainer.ParamTensors() {
+	for _, p := range params.Tensors() {
 		tensors = append(tensors, checkpoint.Tensor{Name: p.Name, Shape: p.Shape, F32: p.F32})
 	}
 	var out bytes.Buffer
 	if err := exporter.Write(&out, plan, tensors, nil); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
-	values, _ := plan.Graph()
-	dims := append([]int{b.Len()}, values[0].Shape...)
-	if plan.Input().Tokens > 0 {
-		runtime.Tokens(t, name, out.Bytes(), b.Tokens, dims...)
-	} else {
-		runtime.Numbers(t, name, out.Bytes(), b.X, dims...)
+	runtime.Add(t, name, out.Bytes(), paddedInputs(plan, b)...)
+	y = slices.Clone(y)
+	for i := range plan.Outputs()[1:] {
+		y = append(y, exec.Output(i+1).F32...)
 	}
-	return slices.Clone(y)
+	return y
+}
+
+// paddedInputs returns a batch as an exported graph reads it. Only texts may have a variable length.
+func paddedInputs(plan *nn.Plan, b *nn.Batch) (inputs []onnxtest.Input) {
+	values, _ := plan.Graph()
+	columns := b.Inputs
+	if len(columns) == 0 {
+		columns = []nn.Column{{F32: b.X, I32: b.Tokens}}
+	}
+	for i, c := range columns {
+		x := onnxtest.Input{Dims: append([]int{b.Len()}, values[i].Shape...)}
+		mask, steps := x, x.Dims[len(x.Dims)-1]
+		switch {
+		case values[i].Variable:
+			x.I64, mask.I64 = make([]int32, b.Len()*steps), make([]int32, b.Len()*steps)
+			for r := range b.Len() {
+				n := copy(x.I64[r*steps:], c.I32[c.Offsets[r]:c.Offsets[r+1]])
+				copy(mask.I64[r*steps:], slices.Repeat([]int32{1}, n))
+			}
+			inputs = append(inputs, x, mask)
+			continue
+		case values[i].Tokens > 0:
+			x.I64 = c.I32
+		default:
+			x.F32 = c.F32
+		}
+		inputs = append(inputs, x)
+	}
+	ports, _ := exporter.Ports(plan)
+	for i := range inputs {
+		inputs[i].Name = ports[i].Name
+	}
+	return inputs
 }
 
 // firstBatch reads the first batch of training.
