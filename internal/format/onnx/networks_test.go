@@ -129,6 +129,7 @@ func sequenceNetworks() []network {
 	list := []network{
 		{"embedding", tokens(9, 5), []nn.Node{l("embedding", "dim", 4), l("positions"), l("positions", "kind", "sinusoidal")}},
 		{"larger tables", tokens(9, 5), []nn.Node{l("embedding", "dim", 4, "tokens", 12), l("positions", "size", 9, "offset", 2), l("positions", "kind", "sinusoidal", "offset", 3)}},
+		{"class token", numbers(3, 4), []nn.Node{l("class_token"), l("positions")}},
 		{"tied embedding", tokens(9, 5), []nn.Node{l("embedding", "dim", 4, "name", "table"), l("dense", "units", 9, "tie", "table")}},
 		{"tied blocks", numbers(5, 4), []nn.Node{l("gru", "units", 4, "output", "all", "name", "cell"), l("attention", "heads", 2, "name", "mix"),
 			l("gru", "units", 4, "output", "all", "tie", "cell"), l("attention", "heads", 2, "tie", "mix")}},

@@ -37,7 +37,8 @@ func operators() map[string]func(*layer) {
 		"batch_norm": (*layer).batchNorm, "layer_norm": (*layer).layerNorm, "group_norm": (*layer).groupNorm,
 		"embedding": (*layer).embedding, "positions": (*layer).positions, "attention": (*layer).attention,
 		"rms_norm": (*layer).rmsNorm, "l2_norm": (*layer).l2Norm, "token_types": (*layer).tokenTypes, "dot_product_attention": (*layer).dotProductAttention,
-		"rnn": (*layer).recurrent, "lstm": (*layer).recurrent, "gru": (*layer).recurrent,
+		"class_token": (*layer).classToken,
+		"rnn":         (*layer).recurrent, "lstm": (*layer).recurrent, "gru": (*layer).recurrent,
 
 		"softmax":     func(l *layer) { l.last("Softmax", l.in, onnx.AttrInt("axis", -1)) },
 		"log_softmax": func(l *layer) { l.last("LogSoftmax", l.in, onnx.AttrInt("axis", -1)) },

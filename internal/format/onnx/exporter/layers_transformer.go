@@ -46,6 +46,12 @@ func (l *layer) positions() {
 	l.last("Add", []string{l.in[0], table})
 }
 
+// classToken pads both the input and the token with zeros to the output's length, and adds them.
+func (l *layer) classToken() {
+	x := l.step("Pad", "shifted", []string{l.in[0], l.ints("pads", 0, 1, 0, 0, 0, 0)})
+	l.last("Add", []string{x, l.step("Pad", "token", []string{l.weight("weight"), l.ints("token pads", 0, 0, l.shape[0]-1, 0)})})
+}
+
 // denseWeight writes the weight of a dense layer, with its LoRA adapter merged. That one has a name
 // of its own, because tied layers may read the plain weight.
 func (l *layer) denseWeight() string {

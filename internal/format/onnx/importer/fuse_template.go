@@ -186,6 +186,8 @@ func (im *importer) candidates(i int) []candidate {
 		if im.m.Producer == exporter.Producer { // others reduce and gather along any axis
 			return sequencePoolCandidates(in[0])
 		}
+	case "Pad":
+		return plain("class_token", in[0])
 	case "Equal":
 		return im.paddedCandidates(i)
 	case "Reshape":
