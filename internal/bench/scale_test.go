@@ -55,7 +55,7 @@ func TestScaleSends(t *testing.T) {
 	}{
 		"int8":                {bench.ScaleOptions{Gradients: "int8"}, 4},
 		"int16":               {bench.ScaleOptions{Gradients: "int16"}, 2},
-		"5 local steps":       {bench.ScaleOptions{LocalSteps: 5}, 4}, // momentum takes 8 bits more
+		"5 local steps":       {bench.ScaleOptions{LocalSteps: 5}, 2.5}, // the momentum is exchanged too
 		"5 local steps, int8": {bench.ScaleOptions{LocalSteps: 5, Gradients: "int8"}, 10},
 	} {
 		if got := all / sent(c.o); got < 0.97*c.fewer || got > 1.01*c.fewer {
