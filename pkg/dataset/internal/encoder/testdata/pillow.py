@@ -27,5 +27,5 @@ def case(width: int, height: int, bicubic: bool, crop_pct: float, stretch: bool,
 if __name__ == "__main__":
     shapes = [(50, 40), (5, 7), (9, 11), (31, 90), (1, 1)]
     crops = [(0.875, False, False), (0.875, False, True), (1.0, True, False), (0.7, True, False)]
-    cases = [json.dumps(case(*shape, bicubic, *crop)) for shape, bicubic, crop in product(shapes, (False, True), crops)]
+    cases = [json.dumps(case(w, h, bicubic, pct, stretch, down)) for (w, h), bicubic, (pct, stretch, down) in product(shapes, (False, True), crops)]
     Path(__file__).with_suffix(".json").write_text("[\n" + ",\n".join(cases) + "\n]\n")
