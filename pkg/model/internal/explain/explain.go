@@ -12,11 +12,12 @@
 // # Grad-CAM
 //
 // The channels of the last convolution, weighted by their mean gradients, show where in a
-// picture the network sees a class. (R. Selvaraju et al., "Grad-CAM", ICCV 2017.)
+// picture the network sees a class. (R. Selvaraju et al., "Grad-CAM", ICCV 2017.) In a vision
+// transformer, the patches that the last attention layer reads take the place of the convolution.
 //
 // # Cost
 //
-// One explanation costs as much as a training step of Steps records.
+// Integrated gradients cost as much as a training step of Steps records, Grad-CAM one forward pass.
 package explain
 
 import (
@@ -62,7 +63,11 @@ func New(engine *tensor.Engine, spec nn.Spec, in nn.Input, weights []nn.Tensor, 
 	if err != nil {
 		return nil, fmt.Errorf("explain: %w", err)
 	}
-	if e.trainer, err = nn.NewTrainer(engine, plan, Steps+1, 1); err != nil {
+	rows := Steps + 1
+	if place == Pictures {
+		rows = 1
+	}
+	if e.trainer, err = nn.NewTrainer(engine, plan, rows, 1); err != nil {
 		return nil, err
 	}
 	e.trainer.Init()
@@ -72,16 +77,7 @@ func New(engine *tensor.Engine, spec nn.Spec, in nn.Input, weights []nn.Tensor, 
 // find returns taps for the explained values, in the order of the layers.
 func find(spec nn.Spec, in nn.Input, place Place) ([]*tap, error) {
 	if place == Pictures {
-		plan, err := nn.NewPlan(spec, in)
-		if err != nil {
-			return nil, err
-		}
-		for i, row := range slices.Backward(plan.Table()) {
-			if s := row.Output; len(s) == 3 && s[1]*s[2] > 1 && i < len(spec.Model) {
-				return []*tap{{after: i}}, nil
-			}
-		}
-		return nil, errors.New("the network has no layer that gives pictures, such as conv2d")
+		return findFeatureMap(spec, in)
 	}
 	if in.Tokens == 0 {
 		return []*tap{{after: -1}}, nil
@@ -157,7 +153,12 @@ func (e *Explainer) load(weights []nn.Tensor) error {
 
 // Shape returns the shape of the explained value: that of a record, of the vectors of its tokens,
 // or (channels, height, width).
-func (e *Explainer) Shape() []int { return e.taps[0].shape }
+func (e *Explainer) Shape() []int {
+	if t := e.taps[0]; t.patches != nil {
+		return []int{t.shape[1], t.patches[0], t.patches[1]}
+	}
+	return e.taps[0].shape
+}
 
 // batch returns Steps copies of a record, and the baseline.
 func (e *Explainer) batch(x []float32, tokens []int32) *nn.Batch {
@@ -203,28 +204,6 @@ func (e *Explainer) Effects(x []float32, tokens []int32, output int) ([]float64,
 			} else {
 				out[i*len(tokens)/len(sizes)] += size
 			}
-		}
-	}
-	return out, nil
-}
-
-// Map returns where in a picture the network sees what raises an output: (height, width) of
-// the explained value. Negative numbers speak against it.
-func (e *Explainer) Map(x []float32, output int) ([]float64, error) {
-	t := e.taps[0]
-	e.seed.output, t.walk = output, false
-	if err := e.trainer.Gradient(e.batch(x, nil), nil); err != nil {
-		return nil, err
-	}
-	channels, pixels := t.shape[0], t.shape[1]*t.shape[2]
-	out := make([]float64, pixels)
-	for c := range channels {
-		weight := 0.0
-		for i := range pixels {
-			weight += float64(t.dy[c*pixels+i]) / float64(pixels)
-		}
-		for i := range pixels {
-			out[i] += float64(weight * float64(t.x[c*pixels+i]))
 		}
 	}
 	return out, nil

@@ -24,7 +24,9 @@ type tap struct {
 	column int // the token whose vector passes; -1 for those of all tokens
 	walk   bool
 	shape  []int
-	x, dy  []float32 // of all rows
+	// patches is the height and width of the grid, if the value is a class token and the patches of an image.
+	patches []int
+	x, dy   []float32 // of all rows
 }
 
 func (t *tap) kind(name string) nn.LayerKind {
