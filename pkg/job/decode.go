@@ -61,7 +61,7 @@ func (s source) decode(ps *problems) (*Spec, error) {
 			schema[i].Required = false
 		}
 	}
-	args, wrong := nn.Check("", plainMapping(root), schema, r.Catalogue())
+	args, wrong := nn.Check("", withImageSize(root, plainMapping(root)), schema, r.Catalogue())
 	explain(wrong, root, ps)
 	d := &decoder{Args: args, root: root, problems: ps}
 	spec := d.spec()

@@ -117,6 +117,18 @@ func hasPretrained(root *node) bool {
 	return model != nil && slices.ContainsFunc(model.items, func(item *node) bool { return item.field(kindPretrained) != nil })
 }
 
+// withImageSize adds a provisional data.size to the fields of a job that will take it from a
+// pretrained model when that is pinned.
+func withImageSize(root *node, fields map[string]any) map[string]any {
+	data, _ := fields["data"].(map[string]any)
+	if data["format"] == "images" && data["size"] == nil && hasPretrained(root) && slices.ContainsFunc(root.field("model").items, func(item *node) bool {
+		return item.field(kindPretrained) != nil && item.field(kindPretrained).field("config") == nil
+	}) {
+		data["size"] = int64(1)
+	}
+	return fields
+}
+
 var topLevel = regexp.MustCompile(`^model\[\d+\]\.pretrained$`)
 
 // model returns the layers, in which each pinned entry is replaced by its network.

@@ -26,7 +26,10 @@ type rules struct {
 }
 
 // rulesFor returns the rules of a kind of model. Each kind has a file defaults_KIND.go.
-func rulesFor(pretrained.Kind) rules {
+func rulesFor(kind pretrained.Kind) rules {
+	if kind == pretrained.ImageModel {
+		return imageRules()
+	}
 	return textRules()
 }
 
@@ -151,10 +154,10 @@ func (d *draft) setLength(t training, records int) (stepsPerEpoch int) {
 }
 
 // groups returns the parameter groups: new layers learn faster by a factor, and vectors (biases
-// and the scales of norms) have no weight decay.
+// and the scales of norms) have no weight decay. Small batches freeze pretrained batch normalization.
 func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
-	var newVectors, newMatrices, vectors []string
-	numbers := regexp.MustCompile(`\b\d+\b`)
+	var newVectors, newMatrices, vectors, frozen []string
+	numbers, norms := regexp.MustCompile(`\b\d+\b`), frozenNorms(spec, plan)
 	for _, t := range plan.Tensors() {
 		pattern, vector := regexp.QuoteMeta(t.Name), len(t.Shape) == 1
 		switch mode, isNew := origin(spec, t.Name); {
@@ -163,6 +166,8 @@ func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
 			newVectors = append(newVectors, pattern)
 		case isNew:
 			newMatrices = append(newMatrices, pattern)
+		case mode == pretrained.Full && slices.Contains(norms, t.Name):
+			frozen = append(frozen, numbers.ReplaceAllLiteralString(pattern, `\d+`))
 		case vector && mode == pretrained.Full && strings.HasSuffix(t.Name, ".bias"):
 			vectors = append(vectors, `.*\.bias`)
 		case vector && mode == pretrained.Full:
@@ -175,6 +180,7 @@ func groups(spec *job.Spec, plan *nn.Plan, headFactor float64) []any {
 			all = append(all, map[string]any{"match": slices.Compact(slices.Sorted(slices.Values(match))), "lr_factor": lr, "decay_factor": decay})
 		}
 	}
+	add(frozen, 0, 0)
 	add(newMatrices, headFactor, 1)
 	add(newVectors, headFactor, 0)
 	add(vectors, 1, 0)

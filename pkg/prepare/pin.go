@@ -214,8 +214,10 @@ func (s *source) hashWeights() error {
 // They can fill half of the size that a job may have.
 func essentials(c pretrained.Config, output pretrained.Output) pretrained.Config {
 	c = maps.Clone(c)
+	delete(c, "label_descriptions")
 	if delete(c, "label2id"); output != pretrained.Labels {
 		delete(c, "id2label")
+		delete(c, "label_names")
 	}
 	return c
 }

@@ -22,7 +22,7 @@ func ParseConfig(text []byte) (Config, error) {
 }
 
 // Labels returns the names of the classes of the model's own classifier, in the order of its
-// outputs. It is nil if the configuration does not list them.
+// outputs. A repeated name gets its number. It is nil if the configuration does not list them.
 func (c Config) Labels() []string {
 	names, _ := c["id2label"].(map[string]any)
 	switch timm := c["label_names"].(type) {
@@ -35,12 +35,16 @@ func (c Config) Labels() []string {
 		}
 	}
 	var labels []string
+	seen := map[string]bool{}
 	for i := range len(names) {
 		label, ok := names[strconv.Itoa(i)].(string)
 		if !ok {
 			return nil
 		}
-		labels = append(labels, label)
+		if seen[label] { // ImageNet has two classes named "crane"
+			label = fmt.Sprintf("%s (%d)", label, i)
+		}
+		labels, seen[label] = append(labels, label), true
 	}
 	return labels
 }

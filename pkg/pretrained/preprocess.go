@@ -49,7 +49,7 @@ func imageProcessor(v values, usual string) fields {
 	v.only("do_center_crop", false)
 	v.only("do_pad", false)
 	v.only("rescale_factor", 1.0/255)
-	data, filter := fields{"stretch": true, "crop_pct": 1.0}, bilinear
+	data, filter := fields{"stretch": true, "crop_pct": 1.0, "interpolation": "bilinear"}, bilinear
 	switch kind := v.text("image_processor_type", v.text("feature_extractor_type", usual)); {
 	case kind == "ViT" || strings.HasPrefix(kind, "ViTImageProcessor") || kind == "ViTFeatureExtractor":
 		data["size"] = []any{imageSide(v, "height", 224), imageSide(v, "width", 224)}

@@ -132,3 +132,24 @@ func TestAJobThatListsItsOnlyOutput(t *testing.T) {
 		t.Errorf("effects %v, %v; want one of the first input alone", got, err)
 	}
 }
+
+// Each patch is one pixel, and attention is uniform, so a patch's effect follows its own sign.
+func TestGradCAMOfAVisionTransformer(t *testing.T) {
+	s := spec(node("conv2d", map[string]any{"filters": int64(2), "kernel": int64(1), "bias": false}), node("reshape", map[string]any{"shape": []any{2, 6}}),
+		node("transpose", nil), node("class_token", nil), node("layer_norm", nil), node("dense", map[string]any{"units": int64(3), "bias": false}),
+		node("dot_product_attention", map[string]any{"heads": int64(1)}), node("sequence_pool", map[string]any{"kind": "first"}), node("dense", map[string]any{"units": int64(2), "bias": false}))
+	weights := []nn.Tensor{
+		{Shape: []int{2, 1, 1, 1}, F32: []float32{1, -1}}, {Shape: []int{1, 2}, F32: []float32{0, 0}},
+		{Shape: []int{2}, F32: []float32{1, 1}}, {Shape: []int{2}, F32: []float32{0, 0}},
+		{Shape: []int{3, 2}, F32: []float32{0, 0, 0, 0, 7, 0}}, {Shape: []int{2, 1}, F32: []float32{0, 1}},
+	}
+	e, err := New(engine(t), s, nn.Input{Shape: []int{1, 2, 3}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}, weights, Pictures)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := e.Map([]float32{5, -9, 0, 0, 8, -6}, 1)
+	compare(t, "map", []float64{1, -1, 0, 0, 1, -1}, got, err)
+	if shape := e.Shape(); shape[1] != 2 || shape[2] != 3 {
+		t.Errorf("the map has the shape %v, want 2 x 3", shape[1:])
+	}
+}
