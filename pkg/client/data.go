@@ -33,7 +33,12 @@ func (p Progress) of(doing string) func(done, all int64) {
 // A transfer that breaks off continues at the next coordinator, from the beginning if that is
 // another one. The cluster keeps the files at least until the jobs that use them have ended.
 func (c *Client) SendData(ctx context.Context, root string, paths []string, progress Progress) (dataRoot string, err error) {
-	p, err := blobstore.Pack(ctx, root, paths, progress.of("reading"))
+	return c.SendFiles(ctx, root, paths, nil, progress)
+}
+
+// SendFiles is SendData for a job with pretrained models. models are their files, as prepare.ModelFiles returns them.
+func (c *Client) SendFiles(ctx context.Context, root string, paths []string, models map[string]string, progress Progress) (dataRoot string, err error) {
+	p, err := blobstore.PackPlaced(ctx, root, paths, models, progress.of("reading"))
 	if err != nil {
 		return "", err
 	}

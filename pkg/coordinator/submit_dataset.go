@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -48,7 +50,7 @@ func (c *Coordinator) receiveNamed(ctx context.Context, reader job.Reader, spec 
 	pinned := proto.CloneOf(r)
 	pinned.DataRoot = v.Root
 	pinned.Overrides = append(pinned.Overrides, "data.name="+ref)
-	if spec.Start.Weights != "" {
+	if spec.Start.Weights != "" || len(spec.Pretrained) > 0 {
 		if err := c.joinWeights(ctx, spec, r.DataRoot, pinned); err != nil {
 			return nil, err
 		}
@@ -64,8 +66,14 @@ func (c *Coordinator) receiveNamed(ctx context.Context, reader job.Reader, spec 
 
 // joinWeights adds the weights that were sent with a job, below the data root sent, to its files.
 func (c *Coordinator) joinWeights(ctx context.Context, spec *job.Spec, sent string, r *pb.SubmitRequest) (err error) {
-	if !blobstore.IsID(sent) {
-		return missingData{spec.Explain(nn.Error{Path: "start.weights", Msg: spec.Start.Weights + " must be sent with the job, because its dataset has a name"})}
+	files := maps.Collect(spec.Start.Fields())
+	maps.Insert(files, spec.Models())
+	fields := slices.Sorted(maps.Keys(files))
+	if first := fields[0]; !blobstore.IsID(sent) {
+		if spec.Start.Weights != "" {
+			first = "start.weights"
+		}
+		return missingData{spec.Explain(nn.Error{Path: first, Msg: files[first] + " must be sent with the job, because its dataset has a name"})}
 	}
 	if err := c.data.store.Fetch(ctx, sent, c.data.sources(nil), c.data.timeout); err != nil {
 		if errors.Is(err, blobstore.ErrAbsent) {
@@ -73,8 +81,11 @@ func (c *Coordinator) joinWeights(ctx context.Context, spec *job.Spec, sent stri
 		}
 		return err
 	}
-	for field, name := range spec.Start.Fields() {
-		file, err := c.data.store.Place(sent, name)
+	for _, field := range fields {
+		if hub.IsRef(files[field]) { // its place does not depend on the data root
+			continue
+		}
+		file, err := c.data.store.Place(sent, files[field])
 		if err != nil {
 			return err
 		}

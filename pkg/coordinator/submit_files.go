@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -88,6 +89,12 @@ func lacksFiles(reader job.Reader, r *pb.SubmitRequest) bool {
 		}
 		_, err := reader.Scope.Stat(reader.Scope.Path(r.DataRoot, name))
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside) {
+			return true
+		}
+	}
+	for _, model := range spec.Models() {
+		_, err := fs.Stat(hub.Locate(reader.Scope, r.DataRoot, model), "config.json")
+		if spec.Pinned() && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside)) {
 			return true
 		}
 	}

@@ -154,7 +154,7 @@ func (s Spec) reshape(m *shard.Manifest) error {
 // Given returns how records are encoded if the spec alone says so and nothing is learned from
 // training data, as for a network that another program trained: a manifest with the inputs
 // in Input and Fit alone. Records are images (format images), or rows of a table with
-// these columns of numbers (format csv).
+// these columns of numbers or with the texts of pretrained tokenizers (format csv).
 func (s Spec) Given(columns []string) (*shard.Manifest, error) {
 	m := &shard.Manifest{}
 	switch o := s.Options.(type) {
@@ -168,6 +168,9 @@ func (s Spec) Given(columns []string) (*shard.Manifest, error) {
 		m.Fit.Columns, err = o.channels(nil, m.Input.Shape)
 		return m, err
 	case *CSV:
+		if len(o.Tokenizers) > 0 {
+			return m, s.givenTexts(o, m)
+		}
 		m.Input.Shape = []int{len(columns)}
 		for _, name := range columns {
 			m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: colNumber, Scale: 1})

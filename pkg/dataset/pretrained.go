@@ -118,6 +118,18 @@ func pretrainedFeature(t *shard.Tokenizer, columns []string) shard.Feature {
 	return f
 }
 
+// givenTexts sets the inputs of m to the texts that the tokenizers encode.
+func (s *Spec) givenTexts(o *CSV, m *shard.Manifest) (err error) {
+	if m.Fit.Tokenizers, err = s.LoadTokenizers("", nil); err != nil {
+		return err
+	}
+	for _, name := range o.inputColumns() {
+		m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: colText})
+	}
+	m.Input.Features, err = o.features(m.Fit)
+	return err
+}
+
 // unfittedText is the fitter of a text whose tokenizer is pretrained.
 type unfittedText struct{}
 

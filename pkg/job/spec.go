@@ -34,6 +34,8 @@ type Spec struct {
 	// Lanes is the number of fixed slices of a global batch. A job cannot use more workers
 	// than it has lanes.
 	Lanes int
+	// ShuffleInLane is true for "shuffle: lane": a record stays in one lane for all epochs.
+	ShuffleInLane bool
 	// Exact is true for "arithmetic: exact".
 	Exact bool
 	// Workers bounds the number of workers, 1 <= Min <= Max <= Lanes.

@@ -23,6 +23,8 @@ type rules struct {
 	data func(p *pinner, e *entry) error
 	// training returns the settings of training for the job's first pretrained model.
 	training func(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training
+	// published returns the data section, the output and the loss of a job that applies a model without training.
+	published func(u Use, c pretrained.Config) (data string, output pretrained.Output, loss string)
 }
 
 // rulesFor returns the rules of a kind of model. Each kind has a file defaults_KIND.go.
@@ -96,17 +98,18 @@ func withDefaults(spec *job.Spec, data dataset.Manifests) (*job.Spec, error) {
 		}
 	}
 	headFactor := d.setOptimizer(t)
-	stepsPerEpoch := d.setLength(t, int(data.Train.Records))
+	d.setLength(t, int(data.Train.Records))
 	spec, err := d.apply()
 	if err != nil {
 		return nil, err
 	}
-	plan, err := spec.CheckInput(dataset.InputOf(data.Train), stepsPerEpoch)
+	j, err := fit(spec, "", data)
 	if err != nil {
 		return nil, err
 	}
-	d.set("groups", groups(spec, plan, headFactor))
-	d.setFeatureCache(plan, data)
+	d.set("groups", groups(spec, j.Plan, headFactor))
+	d.setFeatureCache(j)
+	d.setAccumulation(j)
 	return d.apply()
 }
 
@@ -127,22 +130,16 @@ func (d *draft) setOptimizer(t training) (headFactor float64) {
 	return max(math.Round(t.headLR/lr), 1)
 }
 
-// setLength sets batch, lanes, epochs and schedule, and returns the steps of an epoch.
-func (d *draft) setLength(t training, records int) (stepsPerEpoch int) {
-	lanes := max(t.lanes, d.Workers.Min)
-	switch {
-	case d.Has("lanes"):
+// setLength sets batch, lanes, epochs and schedule.
+func (d *draft) setLength(t training, records int) {
+	lanes := t.lanes // not from workers, which must not change the result
+	if d.Has("lanes") {
 		lanes = d.Lanes
-	case d.Has("workers.max"):
-		lanes = max(lanes, d.Workers.Max)
 	}
 	batch := cmp.Or(d.GlobalBatch, max(min(t.batch, records), lanes))
-	if d.Workers.Records > 0 { // a lane must fit
-		lanes = max(lanes, (batch+d.Workers.Records-1)/d.Workers.Records)
-	}
 	d.set("global_batch", batch)
 	d.set("lanes", min(lanes, batch))
-	stepsPerEpoch = (records + batch - 1) / batch
+	stepsPerEpoch := (records + batch - 1) / batch
 	steps, _ := d.Length(stepsPerEpoch)
 	if steps == 0 {
 		epochs := max(t.epochs, min((t.minSteps+stepsPerEpoch-1)/stepsPerEpoch, t.maxEpochs))
@@ -150,7 +147,6 @@ func (d *draft) setLength(t training, records int) (stepsPerEpoch int) {
 		steps = epochs * stepsPerEpoch
 	}
 	d.set("schedule", map[string]any{"cosine": map[string]any{"warmup": steps / 10}})
-	return stepsPerEpoch
 }
 
 // groups returns the parameter groups: new layers learn faster by a factor, and vectors (biases
@@ -196,18 +192,4 @@ func origin(spec *job.Spec, tensor string) (mode pretrained.Mode, isNew bool) {
 		}
 	}
 	return "", true
-}
-
-// maxFeatureCache bounds the default of workers.features, in MiB.
-const maxFeatureCache = 4096
-
-// setFeatureCache makes room for the frozen layers' output for every record.
-func (d *draft) setFeatureCache(plan *nn.Plan, data dataset.Manifests) {
-	records := data.Train.Records
-	if measured := cmp.Or(data.Validation, data.Test); measured != nil {
-		records += measured.Records
-	}
-	if need := int(min(4*records*int64(plan.Features())>>20+1, maxFeatureCache)); need > d.Workers.Features {
-		d.set("workers.features", need)
-	}
 }

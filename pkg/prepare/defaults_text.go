@@ -14,7 +14,9 @@ import (
 )
 
 // textRules are those for classification and regression of texts and pairs of texts.
-func textRules() rules { return rules{options: textOptions, data: textData, training: textTraining} }
+func textRules() rules {
+	return rules{options: textOptions, data: textData, training: textTraining, published: publishedText}
+}
 
 // defaultOutput is a new head at the end of a model, and an embedding for other layers to read.
 func defaultOutput(e *entry) pretrained.Output {

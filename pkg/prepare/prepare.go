@@ -144,6 +144,9 @@ func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
+	if spec.ShuffleInLane {
+		dealer.KeepLanes()
+	}
 	j.Train = &Split{data.Train, dealer}
 	for _, s := range []struct {
 		m  *shard.Manifest

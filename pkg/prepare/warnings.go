@@ -54,6 +54,9 @@ func (j *Job) Notes() []string {
 	if j.Start != nil {
 		notes = append(notes, j.Start.Lines()...)
 	}
+	if note := j.MemoryNote(); note != "" {
+		notes = append(notes, note)
+	}
 	return notes
 }
 

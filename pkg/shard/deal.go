@@ -19,6 +19,7 @@ type Dealer struct {
 	lanes   int
 	batch   int
 	shuffle bool
+	sticky  bool // every epoch has the stream of the first
 
 	mu     sync.Mutex // guards the fields below
 	stream *stream    // the latest epoch
@@ -67,6 +68,10 @@ func Sequential(m *Manifest, lanes, globalBatch int) (*Dealer, error) {
 	}
 	return d, nil
 }
+
+// KeepLanes makes each record stay in the lane that it has in the first epoch; only windows are
+// shuffled anew. Call it before the dealer is used.
+func (d *Dealer) KeepLanes() { d.sticky = true }
 
 // Lanes returns the number of lanes.
 func (d *Dealer) Lanes() int { return d.lanes }
@@ -181,7 +186,7 @@ func (d *Dealer) LaneShards(epoch, lane int) []int {
 
 // streamLocked returns the stream of epoch.
 func (d *Dealer) streamLocked(epoch int) *stream {
-	if !d.shuffle {
+	if !d.shuffle || d.sticky {
 		epoch = 0
 	}
 	if d.stream != nil && d.stream.epoch == epoch {

@@ -24,7 +24,10 @@ for IDX files add --labels FILE. The model file holds all that is needed to enco
 
 Without --records, the model is evaluated on the test data of the job file. The figures
 are the same, bit for bit, that training reported for the model. Without MODEL, the
-weights are those that the job starts from.`
+weights are those that the job starts from.
+
+MODEL may also be a published classifier, hf://owner/name or a folder. The records name
+its labels, or give their numbers.`
 
 func newEval(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobFile{reader: r}}
@@ -59,6 +62,7 @@ func newEval(r job.Reader) *cobra.Command {
 		},
 	}
 	u.addFlags(cmd)
+	u.addColumns(cmd, true)
 	cmd.Flags().StringVar(&u.records, "records", "", "file of new records with their targets")
 	cmd.Flags().StringVar(&labels, "labels", "", "file of the labels, if --records is an IDX file")
 	addJSON(cmd, &asJSON)

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -31,6 +32,9 @@ type modelUse struct {
 	input   io.Reader        // standard input
 	stderr  func() io.Writer // for warnings
 	threads int
+
+	published prepare.Use // the columns, if path is a pretrained model
+	labeled   bool        // the records have targets
 }
 
 // addJob adds the flags that name the job.
@@ -92,6 +96,9 @@ type opened struct {
 // was encoded. It returns an error if the data is encoded differently from the training data:
 // with other classes, columns or statistics the predictions would be wrong.
 func (u *modelUse) open(ctx context.Context) (*opened, error) {
+	if u.isPublished() {
+		return u.openPublished(ctx)
+	}
 	o := &opened{use: u}
 	parts := model.Parts{Name: model.NameOf(u.path), ShareWeights: true}
 	var err error
@@ -141,6 +148,9 @@ func (u *modelUse) open(ctx context.Context) (*opened, error) {
 func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
 	if u.job.path != "" {
 		spec, _, err := u.job.decode()
+		if err == nil && f != nil && !spec.Pinned() && (u.split == "" || u.records != "") { // the file has it resolved
+			return f.Job(u.job.reader, nil)
+		}
 		return spec, err
 	}
 	missing := usageError{errors.New("--job is missing: the job file that the model was trained with")}
@@ -175,8 +185,12 @@ func (u *modelUse) prepare(ctx context.Context, p *model.Parts) (*checked, error
 	if err != nil {
 		return nil, err
 	}
-	p.Job, p.Data, p.Plan = c.spec, c.train, c.plan
+	p.Job, p.Data, p.Plan = c.spec, c.train, c.job.Inference
 	if u.path != "" {
+		return c, nil
+	}
+	if c.start == nil && len(c.spec.Pretrained) > 0 {
+		p.SHA256 = c.spec.Pretrained[0].SHA256
 		return c, nil
 	}
 	if c.start == nil {

@@ -30,6 +30,9 @@ file holds all that is needed to encode the records.
 Without --records, the records are the test data of the job file. Without MODEL, the
 weights are those that the job starts from.
 
+MODEL may also be a pretrained model, hf://owner/name or a folder. A classifier predicts
+the labels that it was published with; any other model gives embeddings.
+
 A record that cannot be read gets an error in its place and does not stop the others.
 Lines begin with the place of the record: its line in a table, its file, or its number.
 
@@ -80,10 +83,11 @@ func newPredict(r job.Reader) *cobra.Command {
 				return err
 			}
 			defer m.Close()
-			return p.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m)
+			return u.explainColumns(p.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m))
 		},
 	}
 	u.addFlags(cmd)
+	u.addColumns(cmd, false)
 	flags := cmd.Flags()
 	flags.StringVar(&u.records, "records", "", "file of new records to apply the model to; - reads standard input")
 	flags.Int64Var(&p.limit, "limit", 0, "stop after this many records; 0 for all")

@@ -54,8 +54,13 @@ func (u upload) submit(ctx context.Context, c *client.Client, spec *job.Spec, re
 		during(warn, "the cluster checks the job and its data", func() { answer, err = c.Submit(ctx, request) })
 		return answer, err
 	}
-	if spec.Data.Name != "" && spec.Start.Weights == "" { // nothing of this machine belongs to the job
+	if spec.Data.Name != "" && spec.Start.Weights == "" && len(spec.Pretrained) == 0 { // nothing of this machine belongs to the job
 		return ask()
+	}
+	if u == "auto" && usesHub(spec) { // a coordinator may have this cache, but its workers need not
+		if _, err := localFiles(ctx, spec, root); err == nil {
+			u = "always"
+		}
 	}
 	if u != "always" && spec.Data.Name == "" {
 		var err error
@@ -132,8 +137,12 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, root string
 	if err != nil {
 		return "", usageError{err}
 	}
+	models, err := prepare.ModelFiles(spec, root)
+	if err != nil {
+		return "", usageError{err}
+	}
 	t := newTransfer(warn, "")
-	id, err := c.SendData(ctx, root, paths, t.of(len(paths)))
+	id, err := c.SendFiles(ctx, root, paths, models, t.of(len(paths)+len(models)))
 	t.end()
 	if err != nil {
 		return "", fmt.Errorf("send the data: %w", err)

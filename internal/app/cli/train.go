@@ -88,18 +88,8 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if t.out == "" {
 		t.out = spec.Name + ".safetensors"
 	}
-	var resolved *prepare.Job
-	if len(spec.Pretrained) > 0 { // here, mistakes have their lines in the job file
-		if resolved, err = prepare.Resolve(ctx, spec, request.GetDataRoot()); err != nil {
-			return usageError{err}
-		}
-		spec = resolved.Spec
-	}
-	if t.chooseWorkers {
-		t.cluster.Workers = fastestWorkers(ctx, spec, request.GetDataRoot(), t.cluster.Threads, resolved)
-	}
-	if t.cluster.Workers < 1 {
-		return usageError{fmt.Errorf("--workers %d: a job needs at least one", t.cluster.Workers)}
+	if err := t.countWorkers(ctx, spec, request.GetDataRoot()); err != nil {
+		return err
 	}
 	if err := errors.Join(checkModel(ctx, t.out), t.checkTrace()); err != nil {
 		return err
@@ -139,6 +129,24 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 		return err
 	}
 	return t.printResult(stdout, j, time.Since(began))
+}
+
+// countWorkers chooses the number of workers, unless the user has.
+func (t *training) countWorkers(ctx context.Context, spec *job.Spec, root string) (err error) {
+	var resolved *prepare.Job
+	if len(spec.Pretrained) > 0 { // here, mistakes have their lines in the job file
+		if resolved, err = prepare.Resolve(ctx, spec, root); err != nil {
+			return usageError{err}
+		}
+		spec = resolved.Spec
+	}
+	if t.chooseWorkers {
+		t.cluster.Workers = fastestWorkers(ctx, spec, root, t.cluster.Threads, resolved)
+	}
+	if t.cluster.Workers < 1 {
+		return usageError{fmt.Errorf("--workers %d: a job needs at least one", t.cluster.Workers)}
+	}
+	return nil
 }
 
 // printResult prints how the job ended, and returns an error unless it succeeded.

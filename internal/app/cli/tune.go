@@ -91,7 +91,11 @@ section.`,
 
 // prepare reads the job file and the search, and completes the settings.
 func (t *tuning) prepare(ctx context.Context) (err error) {
-	if t.spec, _, err = t.file.read(ctx); err != nil {
+	spec, request, err := t.file.read(ctx)
+	if err != nil {
+		return err
+	}
+	if t.spec, err = resolve(ctx, spec, request.GetDataRoot(), os.Stderr); err != nil {
 		return err
 	}
 	if t.text, err = os.ReadFile(t.file.path); err != nil {

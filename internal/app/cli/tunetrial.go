@@ -21,7 +21,7 @@ import (
 // train runs one trial as a job of the cluster, and records it as a run.
 func (t *tuning) train(ctx context.Context, c *client.Client, trial tune.Trial, epoch func(float64), warn io.Writer) (o tune.Outcome, err error) {
 	settings := slices.Concat(t.file.settings(), trial.Settings)
-	request, err := t.request(trial)
+	request, err := t.request(ctx, trial, warn)
 	if err != nil {
 		return o, err
 	}
@@ -65,8 +65,15 @@ func (t *tuning) train(ctx context.Context, c *client.Client, trial tune.Trial, 
 
 // request returns the job of a trial with its part of the workers. The baseline runs alone, and
 // gets all of them.
-func (t *tuning) request(trial tune.Trial) (*pb.SubmitRequest, error) {
+func (t *tuning) request(ctx context.Context, trial tune.Trial, warn io.Writer) (*pb.SubmitRequest, error) {
 	spec, err := t.trialSpec(trial.Settings)
+	if err != nil {
+		return nil, err
+	}
+	root, err := t.file.root()
+	if err == nil {
+		spec, err = resolve(ctx, spec, root, warn)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -74,9 +81,11 @@ func (t *tuning) request(trial tune.Trial) (*pb.SubmitRequest, error) {
 	if !trial.Baseline {
 		workers = max(workers/t.study.Parallel, 1)
 	}
-	root, err := t.file.root()
 	limits := []string{"workers.min=1", fmt.Sprintf("workers.max=%d", min(workers, spec.Workers.Max))}
-	return &pb.SubmitRequest{JobYaml: t.text, FileName: t.file.path, DataRoot: root, Overrides: slices.Concat(t.file.settings(), trial.Settings, limits)}, err
+	if len(spec.Pretrained) > 0 {
+		return &pb.SubmitRequest{JobYaml: spec.Canonical(), FileName: t.file.path, DataRoot: root, Overrides: limits}, nil
+	}
+	return &pb.SubmitRequest{JobYaml: t.text, FileName: t.file.path, DataRoot: root, Overrides: slices.Concat(t.file.settings(), trial.Settings, limits)}, nil
 }
 
 // objective returns the search's metric of an epoch, signed so that lower is better; NaN if it is

@@ -20,6 +20,7 @@ import (
 
 // checked is a job file that fits its data.
 type checked struct {
+	job         *prepare.Job
 	spec        *job.Spec
 	root        string
 	train       *shard.Manifest
@@ -46,7 +47,7 @@ func checkData(ctx context.Context, spec *job.Spec, root string) (*checked, erro
 	if err != nil {
 		return nil, usageError{err}
 	}
-	c := &checked{spec: j.Spec, root: j.Root, train: j.Train.Manifest, plan: j.Plan, start: j.Start, steps: j.StepsPerEpoch(), warnings: j.Warnings()}
+	c := &checked{job: j, spec: j.Spec, root: j.Root, train: j.Train.Manifest, plan: j.Plan, start: j.Start, steps: j.StepsPerEpoch(), warnings: j.Warnings()}
 	if j.Test != nil {
 		c.test = j.Test.Manifest
 	}
@@ -58,7 +59,7 @@ func checkData(ctx context.Context, spec *job.Spec, root string) (*checked, erro
 
 func newValidate(r job.Reader) *cobra.Command {
 	f := jobFile{reader: r}
-	var asJSON bool
+	var asJSON, layers, resolved bool
 	cmd := &cobra.Command{
 		Use:   "validate FILE",
 		Short: "Check a job file and its data, and print the layers",
@@ -66,6 +67,9 @@ func newValidate(r job.Reader) *cobra.Command {
 layer, with blocks expanded: its name, output shape and number of parameters. All
 problems are listed with line, column and what was expected, up to the first layer
 that does not fit. The exit code is then 2.
+
+A job with a pretrained model is printed with the defaults that it gets, and the
+memory that a worker needs.
 
 With --json, one object is printed. If there are problems, its only field is
 problems, a list of objects with file and message. They also have line, column and
@@ -82,11 +86,16 @@ source (the text of the line) for a problem in the file, or set for one in --set
 				return err
 			case asJSON:
 				return jsonLine(out, c.view())
+			case resolved:
+				_, err := out.Write(c.spec.Canonical())
+				return err
 			}
-			return c.print(out)
+			return c.print(out, layers)
 		},
 	}
 	f.addFlags(cmd.Flags())
+	cmd.Flags().BoolVar(&layers, "layers", false, "list every layer of a pretrained model")
+	cmd.Flags().BoolVar(&resolved, "resolved", false, "print only the job as it will run, with the commits and checksums of pretrained models")
 	addJSON(cmd, &asJSON)
 	return cmd
 }
@@ -126,6 +135,9 @@ type checkedView struct {
 	// Inputs and Outputs are absent unless the job names them.
 	Inputs  []shard.Feature `json:"inputs,omitempty"`
 	Outputs []outputView    `json:"outputs,omitempty"`
+
+	// Resolved is the job with its defaults, as YAML, if it has a pretrained model.
+	Resolved string `json:"resolved,omitempty"`
 
 	Start    *weights.Report   `json:"start,omitempty"`
 	Warnings []dataset.Warning `json:"warnings"`
@@ -193,15 +205,22 @@ func (c *checked) view() checkedView {
 		}
 		return m.Records
 	}
+	var resolved string
+	if len(c.spec.Pretrained) > 0 {
+		resolved = string(c.spec.Canonical())
+	}
 	return checkedView{
 		Name: c.spec.Name, Records: c.train.Records, TestRecords: count(c.test), Validation: count(c.valid), Input: c.plan.Input().Shape, Classes: c.train.Fit.Classes, Layers: c.plan.Table(), Parameters: c.plan.Parameters(),
-		Inputs: c.train.Input.Features, Outputs: c.outputs(),
+		Inputs: c.train.Input.Features, Outputs: c.outputs(), Resolved: resolved,
 		Trained: c.plan.Trained(), Features: c.plan.Features(), Start: c.start, Warnings: c.warnings, StepsPerEpoch: c.steps, Steps: steps, Epochs: epochs, GlobalBatch: c.spec.GlobalBatch, Lanes: c.spec.Lanes,
 	}
 }
 
-func (c *checked) print(out io.Writer) error {
+func (c *checked) print(out io.Writer, allLayers bool) error {
 	v := c.view()
+	if !allLayers {
+		v.Layers = compactLayers(c.spec, v.Layers)
+	}
 	rows := append([][]string{{"LAYER", "KIND", "OUTPUT", "PARAMETERS"}}, v.inputRows()...)
 	if c.plan.Drawn() {
 		rows[1] = []string{"-", "normal numbers", shape([]int{c.plan.Latent()}), "-"}
@@ -226,8 +245,11 @@ func (c *checked) print(out io.Writer) error {
 	if len(v.Classes) > 0 {
 		fmt.Fprintln(out, "\n"+classLine(v.Classes))
 	}
-	if err := printWarnings(out, c.warnings); err != nil {
+	if err := errors.Join(printResolved(out, c.spec), printWarnings(out, c.warnings)); err != nil {
 		return err
+	}
+	if note := c.job.MemoryNote(); note != "" {
+		fmt.Fprintln(out, "\n"+note)
 	}
 	validation := ""
 	if v.Validation > 0 {

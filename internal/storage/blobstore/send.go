@@ -35,6 +35,11 @@ type Upload struct {
 // Pack reads files of this machine for a job with this data root. It calls progress with the
 // number of bytes that it has read and that of all.
 func Pack(ctx context.Context, root string, paths []string, progress func(done, all int64)) (*Upload, error) {
+	return PackPlaced(ctx, root, paths, nil, progress)
+}
+
+// PackPlaced is Pack with further files: placed maps their paths in the list to those on this machine.
+func PackPlaced(ctx context.Context, root string, paths []string, placed map[string]string, progress func(done, all int64)) (*Upload, error) {
 	top, err := pathOf(root)
 	if err != nil {
 		return nil, err
@@ -44,6 +49,12 @@ func Pack(ctx context.Context, root string, paths []string, progress func(done, 
 		at, err := pathOf(path)
 		if err != nil {
 			return nil, err
+		}
+		files[at] = path
+	}
+	for at, path := range placed {
+		if !isPath(at) {
+			return nil, errors.New("files with such names cannot be sent: " + at)
 		}
 		files[at] = path
 	}

@@ -1,0 +1,18 @@
+package model
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// OpenPretrained opens a model of the Hugging Face Hub, or in a folder, as it was published. A
+// classifier predicts its labels; any other model gives an embedding as the Values of a
+// Prediction. Of the options, Job and Kinds are not read. The Model must be closed.
+func OpenPretrained(ctx context.Context, use prepare.Use, o Options) (*Model, error) {
+	j, err := prepare.Published(ctx, use)
+	if err != nil {
+		return nil, err
+	}
+	return New(Parts{Name: use.Model, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Inference, SHA256: j.Spec.Pretrained[0].SHA256}, o)
+}

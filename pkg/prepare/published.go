@@ -1,0 +1,122 @@
+package prepare
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Use says how a pretrained model is applied as it was published, without training.
+type Use struct {
+	// Model is hf://owner/name[@revision], or a folder.
+	Model string
+	// Text names the column with the text, or the two of a pair; by default "text".
+	Text []string
+	// Target names the column with the label; by default "label".
+	Target string
+	// Labeled is a file of records that the model is to be evaluated on, or "". Its classes may be
+	// the model's labels or their numbers.
+	Labeled string
+	// Overrides change the job that describes the use, as in job.Decode: "model.pooling=first".
+	Overrides []string
+	Downloads Downloads
+}
+
+// Published returns a job that applies a model with its published classifier or, if it has none,
+// computes embeddings. Of the result, only Spec, Inference and Train.Manifest are for use.
+func Published(ctx context.Context, u Use) (*Job, error) {
+	spec, err := u.job(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if spec, err = Pin(ctx, spec, "", u.Downloads); err != nil {
+		return nil, err
+	}
+	p := spec.Pretrained[0]
+	if u.Labeled != "" && p.Output != pretrained.Labels {
+		return nil, fmt.Errorf("%s has no classifier, so there is nothing to evaluate; train one with a job file", u.Model)
+	}
+	if u.Labeled != "" {
+		return New(ctx, spec, "")
+	}
+	m, err := spec.Data.Given(nil)
+	if err != nil {
+		return nil, spec.Explain(err)
+	}
+	switch labels := publishedLabels(p); {
+	case p.Output != pretrained.Labels:
+		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{p.Network.Width}}
+	case spec.Net.Loss.Kind == "cross_entropy":
+		m.Input.Target, m.Fit.Classes = shard.Target{Kind: shard.Class, Classes: len(labels)}, labels
+	default:
+		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{len(labels)}}
+		for _, label := range labels {
+			m.Fit.Target = append(m.Fit.Target, shard.Column{Name: label, Type: "number", Scale: 1})
+		}
+	}
+	j := &Job{Spec: spec, Train: &Split{Manifest: m}}
+	if j.Plan, err = spec.CheckInput(dataset.InputOf(m), 1); err != nil {
+		return nil, err
+	}
+	j.Inference = j.Plan
+	return j, j.loadWeights()
+}
+
+// job returns the job that describes the use.
+func (u Use) job(ctx context.Context) (*job.Spec, error) {
+	s, err := (&pinner{draft: draft{Spec: &job.Spec{}}, downloads: u.Downloads, opened: map[string]*source{}}).open(ctx, u.Model)
+	if err != nil {
+		return nil, err
+	}
+	kind, err := pretrained.KindOf(s.Config)
+	if err != nil {
+		return nil, err
+	}
+	data, output, loss := rulesFor(kind).published(u, s.Config)
+	text := fmt.Sprintf("name: pretrained\ndata: %s\nmodel: {pretrained: %q, output: %s, mode: frozen}\nloss: %s\n"+
+		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", data, s.name, output, loss)
+	return job.Decode(u.Model, []byte(text), u.Overrides)
+}
+
+// hasHead reports whether a model was saved by a class of transformers with a suffix, such as
+// ForSequenceClassification.
+func hasHead(c pretrained.Config, suffix string) bool {
+	classes, _ := c["architectures"].([]any)
+	return slices.ContainsFunc(classes, func(class any) bool { return strings.HasSuffix(fmt.Sprint(class), suffix) })
+}
+
+// publishedText describes a table of texts for a published model.
+func publishedText(u Use, c pretrained.Config) (data string, output pretrained.Output, loss string) {
+	if len(u.Text) == 0 {
+		u.Text = []string{"text"}
+	}
+	var columns []string
+	for _, name := range u.Text {
+		columns = append(columns, strconv.Quote(name)+": text")
+	}
+	targets, labels := []string{strconv.Quote(cmp.Or(u.Target, "label"))}, c.Labels()
+	switch output, loss = pretrained.Labels, "mse"; {
+	case !hasHead(c, "ForSequenceClassification"):
+		output = pretrained.Embedding
+	case c["problem_type"] == "multi_label_classification":
+		loss = "binary_cross_entropy"
+	case c["problem_type"] != "regression" && len(labels) != 1:
+		loss, columns = "cross_entropy", append(columns, targets[0]+": category")
+	}
+	if output == pretrained.Labels && loss != "cross_entropy" && len(labels) > 1 { // a column for each
+		targets = nil
+		for _, label := range labels {
+			targets = append(targets, strconv.Quote(label))
+		}
+	}
+	return fmt.Sprintf("{format: csv, train: %q, target: [%s], columns: {%s}}",
+		cmp.Or(u.Labeled, "records"), strings.Join(targets, ", "), strings.Join(columns, ", ")), output, loss
+}
