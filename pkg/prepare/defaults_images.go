@@ -17,7 +17,7 @@ import (
 
 // imageRules are those for classification of images.
 func imageRules() rules {
-	return rules{options: imageOptions, data: imageData, training: imageTraining}
+	return rules{options: imageOptions, data: imageData, training: imageTraining, published: publishedImages}
 }
 
 // imageOptions freezes the backbone: the whole job then costs a third of one epoch of fine-tuning.
@@ -59,15 +59,29 @@ func imageData(p *pinner, e *entry) error {
 }
 
 func imageTraining(_ *job.Spec, p job.Pretrained, train *shard.Manifest) training {
-	t := training{lr: 3e-4, headLR: 3e-3, batch: 32, lanes: 4, epochs: 5, maxEpochs: 20, minSteps: 250}
+	t := training{lr: 3e-4, headLR: 5e-3, batch: 32, lanes: 4, epochs: 5, maxEpochs: 20, minSteps: 250}
 	t.loss, t.metrics = supervised(train.Input.Target)
 	switch {
 	case p.Mode == pretrained.Frozen: // epochs after the first cost little
-		t.lr, t.epochs, t.maxEpochs, t.minSteps = t.headLR, 10, 100, 1000
+		t.lr, t.epochs, t.maxEpochs, t.minSteps = t.headLR, 20, 100, 1000
 	case p.Mode == pretrained.Full && p.Network.Family == "vit":
 		t.lr = 5e-5
 	}
 	return t
+}
+
+// publishedImages describes a folder of images for a published model.
+func publishedImages(u Use, c pretrained.Config) (data string, output pretrained.Output, loss string) {
+	data = fmt.Sprintf("{format: images, train: %q}", cmp.Or(u.Labeled, "records"))
+	switch timmClasses, _ := c["num_classes"].(float64); {
+	case timmClasses == 0 && !hasHead(c, "ForImageClassification"):
+		return data, pretrained.Embedding, "mse"
+	case c["problem_type"] == "multi_label_classification":
+		return data, pretrained.Labels, "binary_cross_entropy"
+	case c["problem_type"] == "regression" || timmClasses == 1 || len(c.Labels()) == 1:
+		return data, pretrained.Labels, "mse"
+	}
+	return data, pretrained.Labels, "cross_entropy"
 }
 
 // minNormRecords is the smallest number of records whose statistics can replace the pretrained ones.

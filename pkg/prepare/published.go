@@ -44,6 +44,9 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 	if u.Labeled != "" && p.Output != pretrained.Labels {
 		return nil, fmt.Errorf("%s has no classifier, so there is nothing to evaluate; train one with a job file", u.Model)
 	}
+	if p.Output == pretrained.Labels && p.Config.Labels() == nil && u.Downloads.Notice != nil {
+		u.Downloads.Notice(u.Model + " does not name its classes, so they are numbered from LABEL_0; its model card says which dataset they are from")
+	}
 	if u.Labeled != "" {
 		return New(ctx, spec, "")
 	}
@@ -54,6 +57,9 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 	switch labels := publishedLabels(p); {
 	case p.Output != pretrained.Labels:
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{p.Network.Width}}
+		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}); err != nil { // an override may have removed a classifier
+			return nil, err
+		}
 	case spec.Net.Loss.Kind == "cross_entropy":
 		m.Input.Target, m.Fit.Classes = shard.Target{Kind: shard.Class, Classes: len(labels)}, labels
 	default:
