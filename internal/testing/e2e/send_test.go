@@ -16,7 +16,7 @@ import (
 // laptop is a folder that no machine of the cluster can read, with a job and its data.
 func laptop(t *testing.T) (dir string) {
 	t.Helper()
-	t.Setenv("LOCKSTEP_DATA_ROOTS", t.TempDir()) // for the coordinators and workers
+	denyFiles(t)
 	dir = t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(filepath.Join("..", "..", "..", "examples", "digits"))); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,121 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// pytorchJobs is the folder of the jobs that pkg/prepare compares with PyTorch.
+const pytorchJobs = "../../../pkg/prepare/testdata/pytorch"
+
+// TestOneHashWithNamedInputs covers several inputs and targets, variable lengths and tied weights.
+func TestOneHashWithNamedInputs(t *testing.T) {
+	needsE2E(t)
+	denyFiles(t)
+	c := newMixedCluster(t)
+	for _, name := range []string{"reviews", "gpt", "classifier"} {
+		t.Run(name, func(t *testing.T) {
+			c.in(t).oneHash(filepath.Join(pytorchJobs, name+".yaml"), "model[1].dropout=0.2", "epochs=8", "checkpoint.every=16")
+		})
+	}
+}
+
+// denyFiles keeps the coordinators and workers of a test from reading its files, so that they get
+// everything from `lockstep submit`.
+func denyFiles(t *testing.T) { t.Setenv("LOCKSTEP_DATA_ROOTS", t.TempDir()) }
+
+// mixedCluster has three workers with different instruction sets, as far as this machine has them.
+type mixedCluster struct{ *cluster }
+
+func newMixedCluster(t *testing.T) mixedCluster {
+	c := mixedCluster{newCluster(t, 1, 0)}
+	for i := range 3 {
+		c.startMixed(i)
+	}
+	c.awaitWorkers(3)
+	return c
+}
+
+// in returns the same cluster for a subtest.
+func (c mixedCluster) in(t *testing.T) mixedCluster {
+	shared := *c.cluster
+	shared.t = t
+	return mixedCluster{&shared}
+}
+
+// startMixed starts worker i, counted from 0.
+func (c mixedCluster) startMixed(i int) {
+	isas := tensor.ISAs()
+	c.startWorker(fmt.Sprintf("w%d", i+1), "LOCKSTEP_ISA="+isas[i%len(isas)])
+}
+
+// oneHash trains a job on one, two and three workers, and on three of which one is killed. It
+// requires one hash, and returns the run with the kill.
+func (c mixedCluster) oneHash(file string, overrides ...string) *pb.Job {
+	c.t.Helper()
+	killed := c.throughKill(file, overrides)
+	var ids []string // the jobs of one and of two workers run at the same time
+	for _, workers := range sample([]int{1, 2, 3}, 1, 2) {
+		ids = append(ids, c.send(file, workers, overrides))
+	}
+	for i, id := range ids {
+		if got := c.finish(id).GetWeightsSha256(); got != killed.GetWeightsSha256() {
+			c.t.Errorf("weights %s on %d workers, but %s on 3 with a kill", got, i+1, killed.GetWeightsSha256())
+		}
+	}
+	return killed
+}
+
+// send submits a job with its files, for an exact number of workers.
+func (c mixedCluster) send(file string, workers int, overrides []string) (id string) {
+	c.t.Helper()
+	args := []string{"submit", file, "--set", fmt.Sprintf("workers.min=%d", workers), "--set", fmt.Sprintf("workers.max=%d", workers)}
+	for _, override := range overrides {
+		args = append(args, "--set", override)
+	}
+	out, err := c.lockstep(args...)
+	if err != nil {
+		c.t.Fatalf("lockstep %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	lines := strings.Split(strings.TrimSpace(out), "\n")
+	return lines[len(lines)-1]
+}
+
+// throughKill trains a job on three workers, and replaces one of them with a new machine after
+// the first steps. The jobs are short, so a kill can come too late; then it tries again.
+func (c mixedCluster) throughKill(file string, overrides []string) *pb.Job {
+	c.t.Helper()
+	const attempts, stepsBefore = 10, 3
+	audit := c.auditFile("w1")
+	for range attempts {
+		noError(c.t, os.Truncate(audit, 0))
+		id := c.send(file, 3, overrides)
+		c.until("the first steps", func() bool { return audittest.Committed(c.t, audit) >= stepsBefore })
+		c.kill("w1")
+		noError(c.t, os.RemoveAll(filepath.Join(c.dir, "w1")))
+		noError(c.t, os.Truncate(audit, 0))
+		c.startMixed(0)
+		job := c.finish(id)
+		c.awaitWorkers(3)
+		if audittest.Committed(c.t, audit) > 0 {
+			return job
+		}
+		c.t.Log("the kill came after the last step")
+	}
+	c.t.Fatalf("the job ended before the kill in all %d attempts; make it longer", attempts)
+	return nil
+}
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
