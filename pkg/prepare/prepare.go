@@ -167,15 +167,21 @@ func fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	return j, nil
 }
 
-// shortened returns the plan for the longest text that the data has. A pretrained model's limit
-// is often ten times that, and a worker's memory grows with it. The result does not.
+// shortened returns the plan for the longest text that the data has. The maximum length is often
+// ten times that, and a worker's memory grows with it. The result does not.
 func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
-	if len(data.Train.Fit.Tokenizers) == 0 {
+	variable := map[string]bool{}
+	for _, f := range data.Train.Input.Features {
+		if f.Variable {
+			variable[f.Name] = true
+		}
+	}
+	if len(variable) == 0 {
 		return j.Inference
 	}
 	in := dataset.InputOf(data.Train)
 	shorten := func(input string, shape *[]int) {
-		if data.Train.Fit.TokenizerOf(input) != nil {
+		if variable[input] {
 			*shape = append([]int{max(data.Longest(input), 1)}, (*shape)[1:]...)
 		}
 	}

@@ -55,7 +55,7 @@ func TestAgreesWithPyTorch(t *testing.T) {
 	}
 }
 
-// As long as it truncates no text, the maximum length changes no bit, also with dropout.
+// As long as it truncates no text, the maximum length changes neither a bit nor a worker's memory.
 func TestMaximumLengthChangesNothing(t *testing.T) {
 	short := trainLocally(t, "classifier", "model[1].dropout=0.2", "data.length=70")
 	long := trainLocally(t, "classifier", "model[1].dropout=0.2", "data.length=2000")
@@ -67,6 +67,9 @@ func TestMaximumLengthChangesNothing(t *testing.T) {
 	}
 	if diff := cmp.Diff(short.predictTable(), long.predictTable()); diff != "" {
 		t.Errorf("predictions (-short +long):\n%s", diff)
+	}
+	if a, b := short.job.Memory(1), long.job.Memory(1); a != b {
+		t.Errorf("a worker needs %v bytes, but %v with the longer limit", a, b)
 	}
 }
 
