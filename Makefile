@@ -49,7 +49,7 @@ simulate: ## run clusters through the faults of SEEDS=2000 schedules, under fake
 chaos: ## cause random faults in a cluster for CHAOS=10m, chosen by SEED=1 (root; Debian: iproute2, nftables)
 	go test -count=1 -timeout 0 -v -run '^TestChaos$$' ./internal/testing/e2e -chaos $(or $(CHAOS),10m) -seed $(or $(SEED),1)
 
-browser: ## test the web page in Chromium (Debian: chromium)
+browser: ## test the web UI in Chromium (Debian: chromium)
 	@command -v $(CHROMIUM) >/dev/null || { echo 'install it: apt-get install chromium'; exit 1; }
 	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) go test -count=1 -run Browser ./internal/tracking/web
 
@@ -90,7 +90,7 @@ bench-bytes: ## compare what workers send with the settings for slow networks; D
 	go run ./bench/bytes --lockstep dist/lockstep --data "$(DATA)"
 
 .PHONY: bench-page
-bench-page: ## measure how quickly the web page shows 10,000 runs (Debian: chromium)
+bench-page: ## measure how quickly the web UI shows 10,000 runs (Debian: chromium)
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/page --lockstep dist/lockstep
 
@@ -99,7 +99,7 @@ bench-cluster: ## measure coordinators with up to 2000 simulated workers
 	go build -o dist/lockstep ./cmd/lockstep
 	for n in 500 1000 2000; do dist/lockstep bench cluster --workers $$n --jobs $$((n / 10)) --json || exit 1; done | go run ./bench/cluster > bench/results/cluster.md
 
-bench-recovery: ## measure how soon a job continues after kills, and the same with torchrun, if it is installed
+bench-recovery: ## measure the recovery time after kills, and the same with torchrun, if it is installed
 	go build -o dist/lockstep ./cmd/lockstep
 	dist/lockstep bench recovery --kills 100 --json
 	"$${PYTHON:-/usr/bin/python3}" bench/recovery.py 10

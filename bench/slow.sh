@@ -18,7 +18,7 @@ trap 'exit 1' INT TERM
 go build -o "$tmp/lockstep" ./cmd/lockstep
 export PATH="$tmp:$PATH" LOCKSTEP_COORDINATORS=127.0.0.1:17400 LOCKSTEP_LOG_LEVEL=error
 
-# limit WORKER MICROSECONDS sets the processor time that a worker gets in every 10 ms.
+# limit WORKER MICROSECONDS sets the CPU time that a worker gets in every 10 ms.
 limit() {
 	if [ -e "$group-$1/cpu.max" ]; then
 		echo "$2 10000" >"$group-$1/cpu.max"

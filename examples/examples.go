@@ -45,7 +45,7 @@ func List() ([]Example, error) {
 	return out, nil
 }
 
-// Files returns the files of an example: job.yaml, README.md, pictures, and data if it
+// Files returns the files of an example: job.yaml, README.md, images, and data if it
 // includes them.
 func Files(name string) (fs.FS, error) { return fs.Sub(files, name) }
 

@@ -1,4 +1,4 @@
-# Classifies pictures of clothes with a small dense network.
+# Classifies images of clothes with a small dense network.
 name: fashion-mnist
 data:
   format: idx

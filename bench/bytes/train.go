@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 )
 
-// result holds the figures of one training.
+// result holds the results of one training.
 type result struct {
 	Training string             `json:"training"` // the job and its settings
 	Sent     int64              `json:"sent"`     // bytes that the first worker sent
@@ -91,7 +91,7 @@ func (t *trainer) run(ctx context.Context, job string, set []string) (r result, 
 	defer os.RemoveAll(dir)
 	cluster, err := localcluster.Start(ctx, localcluster.Config{
 		Program: t.program, Coordinators: 1, Workers: 2, Threads: 1, Dir: dir,
-		Env: []string{"LOCKSTEP_WORKER_TTL=1m"}, // a pause of a busy machine is no failure
+		Env: []string{"LOCKSTEP_WORKER_TTL=1m"}, // a pause of a busy machine is not a failure
 		Ready: func(ctx context.Context, coordinators []string, _ int) error {
 			return exec.CommandContext(ctx, t.program, "nodes", "--coordinators", coordinators[0]).Run()
 		},

@@ -32,8 +32,8 @@ func rows() []row {
 	return []row{
 		{"all workers connected, s", "%.1f", func(r bench.ClusterResult) float64 { return r.Connected }},
 		{"all jobs submitted and started, s", "%.1f", func(r bench.ClusterResult) float64 { return r.Started }},
-		{"leader: processors", "%.2f", func(r bench.ClusterResult) float64 { return r.Leader.Processor }},
-		{"follower: processors", "%.2f", func(r bench.ClusterResult) float64 { return r.Follower.Processor }},
+		{"leader: cores", "%.2f", func(r bench.ClusterResult) float64 { return r.Leader.Processor }},
+		{"follower: cores", "%.2f", func(r bench.ClusterResult) float64 { return r.Follower.Processor }},
 		{"leader: memory, MB", "%.0f", func(r bench.ClusterResult) float64 { return r.Leader.Memory / 1e6 }},
 		{"follower: memory, MB", "%.0f", func(r bench.ClusterResult) float64 { return r.Follower.Memory / 1e6 }},
 		{"log entries per second", "%.0f", func(r bench.ClusterResult) float64 { return r.Leader.Entries }},
@@ -108,7 +108,7 @@ func estimate(w io.Writer, all []bench.ClusterResult) error {
 	_, err := fmt.Fprintf(w, `
 ## What limits 10,000 workers
 
-On paper, the leader would need %.1f processors and a follower %.1f, at the highest cost per worker in the table, and the leader %.1f GB of
+On paper, the leader would need %.1f cores and a follower %.1f, at the highest cost per worker in the table, and the leader %.1f GB of
 memory, by the line through the two largest sizes. Nearly all of it is the cost of messages, which grows with the number of workers; planning
 takes 30 ms for 10,000 workers and 1000 jobs (`+"`go test ./pkg/cluster -bench Plan`"+`), ten times per second.
 

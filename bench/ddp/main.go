@@ -41,7 +41,7 @@ uses shared memory and Gloo uses TCP. With a fixed global batch, or between mach
 A gain is how much faster two workers are than one: the median over successive runs, with its 95 %%
 confidence interval. Its limit is the gain of two workers that wait for
 each other after every step, but exchange no gradients. It is usually below 2, because they share the
-machine and the slower core sets the pace; other programs on the host move it either way. The last
+machine and the slower core limits the throughput; other programs on the host move it either way. The last
 column is above 1 where two workers of lockstep are faster.
 
 | model | batch | lockstep, 1 worker | 2 workers | gain | limit | PyTorch, 1 worker | 2 workers | gain | lockstep / PyTorch |

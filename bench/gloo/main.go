@@ -46,7 +46,7 @@ Gloo uses TCP in both tables.
 
 func writeTable(ctx context.Context, w io.Writer, o bench.AllReduceOptions) error {
 	fmt.Fprint(w, `
-| ranks | KiB | lockstep GB/s | Gloo GB/s | lockstep / Gloo | lockstep / bare TCP | lockstep processor ms | Gloo processor ms |
+| ranks | KiB | lockstep GB/s | Gloo GB/s | lockstep / Gloo | lockstep / bare TCP | lockstep CPU ms | Gloo CPU ms |
 |---:|---:|---:|---:|---:|---:|---:|---:|
 `)
 	for _, o.World = range []int{2, 4} {

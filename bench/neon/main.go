@@ -4,7 +4,7 @@
 //	go run ./bench/neon --tests FILE --listings DIR
 //
 // FILE is the compiled tests of pkg/tensor for arm64, which contain all kernels. Each inner
-// loop goes to a file of its own in DIR, and a table of figures to the standard output.
+// loop goes to a file of its own in DIR, and a table of results to the standard output.
 package main
 
 import (

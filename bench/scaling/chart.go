@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// chart is a picture of lines over numbers of workers. Both axes are logarithmic.
+// chart is a plot of lines over numbers of workers. Both axes are logarithmic.
 type chart struct {
 	title, x, y string
 	lines       []line

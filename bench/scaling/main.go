@@ -1,5 +1,5 @@
 // Command scaling compares predictions with real workers, and draws when which setting pays. It
-// writes a table and the pictures of docs/scaling.md. bench/scaling.sh runs it,
+// writes a table and the plots of docs/scaling.md. bench/scaling.sh runs it,
 // which takes about five minutes on an idle machine.
 package main
 
@@ -23,7 +23,7 @@ func main() {
 		t := &tool{}
 		f.StringVar(&t.program, "lockstep", "", "the lockstep binary")
 		f.IntVar(&t.runs, "runs", 5, "runs to take the median of")
-		pictures := f.String("pictures", "docs/images", "folder of the pictures")
+		pictures := f.String("pictures", "docs/images", "folder of the plots")
 		return func(ctx context.Context, out io.Writer) error {
 			t.out = out
 			for _, section := range []func(context.Context) error{t.check, t.oneMachine} {

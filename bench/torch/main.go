@@ -31,9 +31,9 @@ func main() {
 func write(ctx context.Context, w io.Writer, o bench.TorchOptions) error {
 	fmt.Fprint(w, `
 Figures are records per second in training (forward, backward, update) of the
-networks of `+"`lockstep bench train`"+`. Both programs are measured in alternation; figures
+networks of `+"`lockstep bench train`"+`. Both programs are measured in alternation; results
 are medians, and ratios are medians over pairs of runs, above 1 where lockstep is
-faster than both eager and compiled PyTorch. "exact" uses 8 lanes. Only processor time
+faster than both eager and compiled PyTorch. "exact" uses 8 lanes. Only CPU time
 counts, so other programs on the machine have little effect.
 
 These six networks are small. The ratios do not carry over to larger ones.

@@ -1,4 +1,4 @@
-# Recognises what a bank customer wants, one of 77 intents, with a convolution over words.
+# Recognizes what a bank customer wants, one of 77 intents, with a convolution over words.
 name: banking77
 seed: 1
 data:

@@ -1,5 +1,5 @@
 # Classifies photographs of clothes, 32x32, in ten classes: a ResNet-20 that was trained on other
-# pictures is frozen, and a new head is trained. The layers have the names of the weights.
+# images is frozen, and a new head is trained. The layers have the names of the weights.
 name: clothes
 seed: 1
 data:

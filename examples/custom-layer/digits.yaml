@@ -1,4 +1,4 @@
-# Recognises the digits of examples/digits with a small network that uses the layer of this program.
+# Recognizes the digits of examples/digits with a small network that uses the layer of this program.
 name: digits-prelu
 seed: 42
 data:

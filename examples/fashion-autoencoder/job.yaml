@@ -1,4 +1,4 @@
-# Compresses pictures of clothes, 28x28 grey, to a code of 32 numbers and restores them.
+# Compresses images of clothes, 28x28 grey, to a code of 32 numbers and restores them.
 name: fashion-autoencoder
 seed: 1
 data:

@@ -1,4 +1,4 @@
-# Removes noise from pictures of clothes, 28x28 grey, and restores missing pixels.
+# Removes noise from images of clothes, 28x28 grey, and restores missing pixels.
 name: fashion-denoising
 seed: 1
 data:

@@ -1,4 +1,4 @@
-# Classifies pictures of clothes, 28x28 grey, in ten classes with a small convolutional network.
+# Classifies images of clothes, 28x28 grey, in ten classes with a small convolutional network.
 name: fashion-mnist
 seed: 1
 data:

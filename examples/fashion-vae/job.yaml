@@ -1,4 +1,4 @@
-# A variational autoencoder for pictures of clothes, 28x28 grey, with a code of 20 numbers.
+# A variational autoencoder for images of clothes, 28x28 grey, with a code of 20 numbers.
 name: fashion-vae
 seed: 1
 data:

@@ -1,4 +1,4 @@
-# Recognises handwritten digits, 28x28 grey, with a small convolutional network.
+# Recognizes handwritten digits, 28x28 grey, with a small convolutional network.
 name: mnist
 seed: 1
 data:

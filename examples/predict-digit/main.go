@@ -14,7 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// digit is a picture that the model has not seen, with its lightest pixels as @. The model
+// digit is an image that the model has not seen, with its lightest pixels as @. The model
 // reads 28 rows of 28 pixels; those above and below the digit are black.
 const digit = `
             .*%@%@@+
@@ -39,7 +39,7 @@ const digit = `
        #@@
 `
 
-// firstRow is the row of the picture in which the digit begins.
+// firstRow is the row of the image in which the digit begins.
 const firstRow = 6
 
 func main() {
@@ -70,7 +70,7 @@ func run(out io.Writer, path string) error {
 	return nil
 }
 
-// pixels turns a drawing into the bytes of a grey picture: row after row, 0 is black and
+// pixels turns a drawing into the bytes of a grey image: row after row, 0 is black and
 // 255 white.
 func pixels(drawing string) []byte {
 	const side, shades = 28, " .:-=+*#%@"

@@ -1,4 +1,4 @@
-# Predicts how many stars a user gives a film, with a factorisation with biases.
+# Predicts how many stars a user gives a film, with a factorization with biases.
 name: ratings
 seed: 1
 data:

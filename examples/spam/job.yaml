@@ -1,4 +1,4 @@
-# Recognises spam in text messages with a convolution over their words.
+# Recognizes spam in text messages with a convolution over their words.
 name: spam
 seed: 1
 data:

@@ -1,5 +1,5 @@
 // Package bench measures parts of lockstep on this machine and returns records that can
-// be kept and compared. A figure is the median of several runs. Some are compared with a
+// be kept and compared. A result is the median of several runs. Some are compared with a
 // simpler equivalent, such as bare TCP, which is measured in alternation, so that other
 // load on the machine affects both alike.
 package bench
@@ -73,7 +73,7 @@ type AllReduceResult struct {
 	Runs       int     `json:"runs"`
 	Seconds    float64 `json:"seconds"`  // median
 	BusGBps    float64 `json:"bus_gbps"` // 2(n-1)/n * bytes / seconds, in 1e9 bytes
-	// CPUSeconds is the median processor time of one sum, for all ranks together.
+	// CPUSeconds is the median CPU time of one sum, for all ranks together.
 	CPUSeconds float64 `json:"cpu_seconds"`
 	// TCPSeconds is the median time in which the ranks pass the same bytes around the same
 	// ring over bare TCP, without adding them. TCPRatio is BusGBps divided by that rate.
@@ -96,7 +96,7 @@ type AllReduceResult struct {
 type LinkResult struct {
 	LinkBits  int64   `json:"link_bits_per_second,omitempty"`
 	LatencyMS float64 `json:"link_latency_ms,omitempty"` // one way
-	// LinkUsed is the share of the rate that the sum used, of its own bytes.
+	// LinkUsed is the fraction of the rate that the sum used, of its own bytes.
 	LinkUsed float64 `json:"link_used,omitempty"`
 }
 

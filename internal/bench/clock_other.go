@@ -4,6 +4,6 @@ package bench
 
 import "time"
 
-// processorTime returns the time of day, because the processor time is not available
+// cpuTime returns the time of day, because the CPU time is not available
 // here.
-func processorTime() time.Duration { return time.Duration(time.Now().UnixNano()) }
+func cpuTime() time.Duration { return time.Duration(time.Now().UnixNano()) }

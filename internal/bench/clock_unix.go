@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// processorTime returns how long this process has run on a processor. Time in which
+// cpuTime returns how long this process has run on a processor. Time in which
 // others use the processor does not count.
-func processorTime() time.Duration {
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0

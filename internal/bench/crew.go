@@ -26,7 +26,7 @@ type crew struct {
 	runs    []scaleSample
 }
 
-// scaleSample is the mean of the ranks in one run. Processor time, ring and waiting are shares
+// scaleSample is the mean of the ranks in one run. CPU time, ring and waiting are shares
 // of the seconds.
 type scaleSample struct{ seconds, cpu, ring, waiting, sent float64 }
 
@@ -107,7 +107,7 @@ func (c *crew) rates() []float64 {
 	return c.values(func(s scaleSample) float64 { return float64(c.steps*c.records) / s.seconds })
 }
 
-// cpuRates does the same per second of processor time.
+// cpuRates does the same per second of CPU time.
 func (c *crew) cpuRates() []float64 {
 	return c.values(func(s scaleSample) float64 { return float64(c.steps*c.records) / (s.cpu * s.seconds) })
 }

@@ -18,10 +18,10 @@ import (
 
 // How the workers of a fleet pretend to train.
 const (
-	fleetSteps = 10                     // steps per second
-	fleetEpoch = 300                    // steps per epoch, after which every worker saves a checkpoint
-	fleetStart = 200 * time.Millisecond // from an assignment to the first step
-	fleetPace  = 5                      // seconds between two reports of a worker's pace, as in pkg/worker
+	fleetSteps        = 10                     // steps per second
+	fleetEpoch        = 300                    // steps per epoch, after which every worker saves a checkpoint
+	fleetStart        = 200 * time.Millisecond // from an assignment to the first step
+	throughputSeconds = 5                      // seconds between two reports of a worker's throughput, as in pkg/worker
 )
 
 // fleet is many workers in one process. They keep sessions with the code of real workers, and
@@ -32,17 +32,17 @@ type fleet struct {
 	workers      sync.WaitGroup
 
 	mu   sync.Mutex // guards jobs
-	jobs map[string]*pretence
+	jobs map[string]*fakeProgress
 }
 
-// pretence is the progress of a job, which depends only on the time.
-type pretence struct {
+// fakeProgress is the progress of a job, which depends only on the time.
+type fakeProgress struct {
 	generation uint64
 	began      time.Time // when the generation does its first step
 	done       int64     // steps done before that
 }
 
-func (p pretence) steps(now time.Time) int64 {
+func (p fakeProgress) steps(now time.Time) int64 {
 	if p.generation == 0 {
 		return 0
 	}
@@ -55,7 +55,7 @@ func cursorAt(steps int64) *pb.Cursor {
 
 // startFleet starts n workers, which end with ctx.
 func startFleet(ctx context.Context, coordinators []string, n int) *fleet {
-	f := &fleet{coordinators: coordinators, connected: make([]atomic.Bool, n), jobs: map[string]*pretence{}}
+	f := &fleet{coordinators: coordinators, connected: make([]atomic.Bool, n), jobs: map[string]*fakeProgress{}}
 	for i := range n {
 		f.workers.Go(func() { f.work(ctx, i) })
 	}
@@ -73,34 +73,34 @@ func (f *fleet) absent() (n int) {
 }
 
 // join returns the progress of a job from the moment in which the first worker joins the generation.
-func (f *fleet) join(job string, generation uint64, now time.Time) pretence {
+func (f *fleet) join(job string, generation uint64, now time.Time) fakeProgress {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	p := f.jobs[job]
 	if p == nil {
-		p = &pretence{}
+		p = &fakeProgress{}
 		f.jobs[job] = p
 	}
 	if generation > p.generation {
-		*p = pretence{generation: generation, began: now.Add(fleetStart), done: p.steps(now)}
+		*p = fakeProgress{generation: generation, began: now.Add(fleetStart), done: p.steps(now)}
 	}
 	return *p
 }
 
-// mime is one worker of a fleet.
-type mime struct {
+// fakeWorker is one worker of a fleet.
+type fakeWorker struct {
 	id     string
 	outbox *session.Outbox
 
 	mu   sync.Mutex // guards what follows
 	job  *pb.Assignment
-	plan pretence
+	plan fakeProgress
 	told int64 // steps that were reported
 	kept int64 // epochs whose checkpoint was reported
 }
 
 func (f *fleet) work(ctx context.Context, i int) {
-	w := &mime{id: fmt.Sprintf("w%05d", i+1), outbox: session.NewOutbox()}
+	w := &fakeWorker{id: fmt.Sprintf("w%05d", i+1), outbox: session.NewOutbox()}
 	orders := make(chan session.Order)
 	s := &session.Session{
 		Coordinators: f.coordinators, Dial: []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())}, Timeout: 3 * time.Second,
@@ -114,17 +114,17 @@ func (f *fleet) work(ctx context.Context, i int) {
 	for n := i; ; {
 		select {
 		case o := <-orders:
-			w.obey(o, func(a *pb.Assignment) pretence { return f.join(a.JobId, a.Generation, time.Now()) })
+			w.obey(o, func(a *pb.Assignment) fakeProgress { return f.join(a.JobId, a.Generation, time.Now()) })
 		case now := <-second.C:
 			n++
-			w.report(now, n%fleetPace == 0)
+			w.report(now, n%throughputSeconds == 0)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (w *mime) hello() *pb.Hello {
+func (w *fakeWorker) hello() *pb.Hello {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := &pb.Hello{WorkerId: w.id, Address: "127.0.0.1:1", Incarnation: w.id, Isa: "none", Threads: 1, Version: buildinfo.Version(), Edition: buildinfo.Edition, MemoryBytes: 1 << 34}
@@ -134,7 +134,7 @@ func (w *mime) hello() *pb.Hello {
 	return h
 }
 
-func (w *mime) heartbeat() *pb.Heartbeat {
+func (w *fakeWorker) heartbeat() *pb.Heartbeat {
 	return &pb.Heartbeat{Load: &pb.Load{
 		RecordsPerSecond: fleetSteps, MemoryBytes: 1 << 30, RingBytesPerSecond: 1e8,
 		StepSeconds: map[string]float64{"data": 0.001, "forward": 0.03, "backward": 0.05, "waiting": 0.01, "update": 0.009, "ring": 0.05},
@@ -142,7 +142,7 @@ func (w *mime) heartbeat() *pb.Heartbeat {
 }
 
 // obey carries out an order.
-func (w *mime) obey(o session.Order, join func(*pb.Assignment) pretence) {
+func (w *fakeWorker) obey(o session.Order, join func(*pb.Assignment) fakeProgress) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if r := o.Release; r != nil && w.job != nil && r.JobId == w.job.JobId && r.Generation >= w.job.Generation {
@@ -156,7 +156,7 @@ func (w *mime) obey(o session.Order, join func(*pb.Assignment) pretence) {
 }
 
 // progress returns what rank 0 reports twice per second.
-func (w *mime) progress(all bool) *pb.Progress {
+func (w *fakeWorker) progress(all bool) *pb.Progress {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.job == nil || w.job.Members[0].WorkerId != w.id {
@@ -183,15 +183,15 @@ func (w *mime) progress(all bool) *pb.Progress {
 	return p
 }
 
-// report sends what every rank reports: new checkpoints, and its pace if that is due.
-func (w *mime) report(now time.Time, pace bool) {
+// report sends what every rank reports: new checkpoints, and its throughput if that is due.
+func (w *fakeWorker) report(now time.Time, throughput bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.job == nil {
 		return
 	}
 	job := w.job.JobId
-	if pace {
+	if throughput {
 		w.outbox.Fact(job, "pace", &pb.ConnectRequest{Message: &pb.ConnectRequest_Pace{Pace: &pb.Pace{JobId: job, Generation: w.job.Generation, RecordsPerSecond: 10 * fleetSteps}}})
 	}
 	if epochs := w.plan.steps(now) / fleetEpoch; epochs > w.kept {

@@ -217,7 +217,7 @@ func (o PredictOptions) predict(eng *tensor.Engine, net costmodel.Network, n net
 
 // newWork makes the trainer of the busiest worker, rank 0, with the records of its lanes.
 func (o PredictOptions) newWork(eng *tensor.Engine, n network, workers int) (*work, error) {
-	w := &work{records: o.GlobalBatch, localSteps: o.LocalSteps, clock: processorTime}
+	w := &work{records: o.GlobalBatch, localSteps: o.LocalSteps, clock: cpuTime}
 	if o.Threads > 1 {
 		begin := time.Now()
 		w.clock = func() time.Duration { return time.Since(begin) }

@@ -79,14 +79,14 @@ func (r *benchRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 		if err := r.ring.SumInt32(ctx, together); err != nil { // wait for all ranks
 			return err
 		}
-		begin, cpu := time.Now(), processorTime()
+		begin, cpu := time.Now(), cpuTime()
 		if order == "tcp" {
 			err = r.bare.pass(n)
 		} else {
 			err = r.sum(ctx)
 		}
 		took := time.Since(begin)
-		cpu = processorTime() - cpu
+		cpu = cpuTime() - cpu
 		if err == nil && order == "check" {
 			err = r.check()
 		}

@@ -15,7 +15,7 @@ import (
 //
 //	> rank world arithmetic segmentBytes rate latency   < address
 //	> address0 address1 …                              < ok
-//	> check|sum|tcp bytes                              < seconds and processor seconds     (repeated)
+//	> check|sum|tcp bytes                              < seconds and CPU seconds     (repeated)
 //	end of input
 //
 // "check" sums known numbers and compares the result. "tcp" passes the bytes around over
@@ -77,7 +77,7 @@ func (rs ranks) ask(line func(rank int) string) ([]string, error) {
 	return answers, nil
 }
 
-// sample is the time of the slowest rank and the processor time of all ranks together.
+// sample is the time of the slowest rank and the CPU time of all ranks together.
 type sample struct{ seconds, cpu float64 }
 
 // do makes all ranks execute an order on n bytes at the same time.

@@ -41,14 +41,14 @@ type RecoveryResult struct {
 	Go           string `json:"go"`
 }
 
-// Times summarises measured times, in seconds.
+// Times summarizes measured times, in seconds.
 type Times struct {
 	Median float64 `json:"median"`
 	P90    float64 `json:"p90"`
 	P95    float64 `json:"p95"`
 	P99    float64 `json:"p99"`
 	Max    float64 `json:"max"`
-	// WithinSecond is the share of the times that are below one second.
+	// WithinSecond is the fraction of the times that are below one second.
 	WithinSecond float64 `json:"within_second"`
 }
 

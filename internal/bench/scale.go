@@ -63,11 +63,11 @@ type ScaleResult struct {
 	// EfficiencyLimit is the efficiency of as many workers that wait for each other after every
 	// step, but exchange no gradients: what the machine allows.
 	EfficiencyLimit float64 `json:"efficiency_limit,omitempty"`
-	// CPUEfficiency is the same in records per second of processor time. Long waits do not
+	// CPUEfficiency is the same in records per second of CPU time. Long waits do not
 	// count, and other programs on the machine hardly affect it.
 	CPUEfficiency float64 `json:"cpu_efficiency"`
 	// Computing and Waiting are shares of the time, and add up to 1. Ring is the share in
-	// which gradients were summed, and Hidden the share of Ring that exceeds Waiting.
+	// which gradients were summed, and Hidden the fraction of Ring that exceeds Waiting.
 	Computing float64 `json:"computing"`
 	Ring      float64 `json:"ring"`
 	Waiting   float64 `json:"waiting"`

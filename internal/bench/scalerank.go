@@ -106,7 +106,7 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 		if err := ring.SumInt32(ctx, together); err != nil { // wait for all ranks
 			return err
 		}
-		begin, cpu, sent, before := time.Now(), processorTime(), ring.Sent(), r.times.Totals().Time
+		begin, cpu, sent, before := time.Now(), cpuTime(), ring.Sent(), r.times.Totals().Time
 		for range steps {
 			err := r.step()
 			if err == nil && r.gradients == noGradients {
@@ -116,7 +116,7 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 				return err
 			}
 		}
-		took, cpu, now := time.Since(begin), processorTime()-cpu, r.times.Totals().Time
+		took, cpu, now := time.Since(begin), cpuTime()-cpu, r.times.Totals().Time
 		of := func(p timeline.Phase) float64 { return (now[p] - before[p]).Seconds() }
 		fmt.Fprintln(r.out, took.Seconds(), cpu.Seconds(), of(timeline.Ring), of(timeline.Waiting), ring.Sent()-sent)
 	}

@@ -24,7 +24,7 @@ type TorchOptions struct {
 }
 
 // TorchResult compares the training of one network with PyTorch, on one thread. Rates are
-// medians over the runs, in records per second of processor time, which other programs
+// medians over the runs, in records per second of CPU time, which other programs
 // hardly affect. Ratios are medians of the ratios of successive runs.
 type TorchResult struct {
 	Bench    string  `json:"bench"` // "torch"
@@ -115,7 +115,7 @@ func measureTorch(ctx context.Context, eng *tensor.Engine, p *peer, n network, o
 	return r, nil
 }
 
-// torchRate returns the records per second of processor time in a run of PyTorch.
+// torchRate returns the records per second of CPU time in a run of PyTorch.
 func torchRate(p *peer, mode string, d time.Duration) (float64, error) {
 	if err := p.expect("mode "+mode, "ok"); err != nil {
 		return 0, err
@@ -123,9 +123,9 @@ func torchRate(p *peer, mode string, d time.Duration) (float64, error) {
 	return p.run(d)
 }
 
-// rate returns the records per second of processor time in a run of the stepper.
+// rate returns the records per second of CPU time in a run of the stepper.
 func (s *stepper) rate(ctx context.Context, d time.Duration) (float64, error) {
-	start := processorTime()
+	start := cpuTime()
 	steps, err := s.run(ctx, 1, d)
-	return float64(steps*s.batch.Len()) / (processorTime() - start).Seconds(), err
+	return float64(steps*s.batch.Len()) / (cpuTime() - start).Seconds(), err
 }

@@ -93,13 +93,13 @@ func BenchmarkStep(b *testing.B) {
 					b.Fatal(err)
 				}
 				b.ReportAllocs()
-				start := processorTime()
+				start := cpuTime()
 				for b.Loop() {
 					if _, err := s.run(b.Context(), 1, 0); err != nil {
 						b.Fatal(err)
 					}
 				}
-				b.ReportMetric(float64(n.batch)*float64(b.N)/(processorTime()-start).Seconds(), "records/cpu-s")
+				b.ReportMetric(float64(n.batch)*float64(b.N)/(cpuTime()-start).Seconds(), "records/cpu-s")
 			})
 		}
 	}

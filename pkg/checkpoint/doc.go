@@ -12,7 +12,7 @@
 //
 // A checkpoint is a safetensors file, which any tool for that format can open. Its
 // metadata hold the cursor and the job. Its last tensor, U8[32], is the seal, so that a
-// truncated or changed checkpoint is recognised without any other file, on disk and in a
+// truncated or changed checkpoint is recognized without any other file, on disk and in a
 // stream. Equal states have equal files, on every worker.
 //
 // # Saving

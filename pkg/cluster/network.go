@@ -74,7 +74,7 @@ func (p *planner) avoid(j *Job) (trying bool) {
 	return false
 }
 
-// trained returns the share of the time for which the least waiting member waits, and the most
+// trained returns the fraction of the time for which the least waiting member waits, and the most
 // steps per second that the members may have done.
 func trained(members []Worker) (waiting, steps float64) {
 	waiting = 1

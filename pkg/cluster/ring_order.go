@@ -102,7 +102,7 @@ func (l links) ranks() []int {
 
 // cost returns how much the links of a ring slow a sum. It adds up the squares of their times,
 // because one slow link delays a ring more than several that are half as slow, each multiplied by
-// the share of the vector that the link carries. Ranks sum by halving if that is faster (see
+// the fraction of the vector that the link carries. Ranks sum by halving if that is faster (see
 // package allreduce): then links between ranks at a distance of 2, 4, 8 … carry most of it.
 func (l links) cost(order []int) float64 {
 	n := len(order)

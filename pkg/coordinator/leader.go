@@ -22,7 +22,7 @@ const (
 	maxSettleFactor = 5
 	planRounds      = 4 // rounds of planning and committing per turn of the loop
 	flushEvery      = 2 * time.Second
-	// throughputTTL is how long a reported pace or network counts, and so how long a worker
+	// throughputTTL is how long a reported throughput or network counts, and so how long a worker
 	// stays out of a job that it left because it was slow.
 	throughputTTL = 5 * time.Minute
 	lostWorkerTTL = time.Hour // how long a lost worker stays in the list of nodes
@@ -205,8 +205,8 @@ func (l *leader) view(now time.Time) cluster.View {
 				ID: id, Address: s.hello.Address, Incarnation: s.hello.Incarnation,
 				Connected: s.connected, Held: maps.Clone(s.held), Joined: maps.Clone(s.joined),
 			}
-			if now.Sub(s.paceAt) < throughputTTL {
-				w.Pace = s.pace
+			if now.Sub(s.throughputAt) < throughputTTL {
+				w.Pace = s.throughput
 			}
 			if now.Sub(s.networkAt) < throughputTTL {
 				w.Network = s.network

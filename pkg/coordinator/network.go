@@ -13,7 +13,7 @@ func (l *leader) measured(s *session, job string, m *pb.ConnectRequest) bool {
 	defer l.mu.Unlock()
 	switch m := m.Message.(type) {
 	case *pb.ConnectRequest_Pace:
-		s.pace, s.paceAt = cluster.Pace{Job: job, Generation: m.Pace.GetGeneration(), Records: m.Pace.GetRecordsPerSecond()}, time.Now()
+		s.throughput, s.throughputAt = cluster.Pace{Job: job, Generation: m.Pace.GetGeneration(), Records: m.Pace.GetRecordsPerSecond()}, time.Now()
 	case *pb.ConnectRequest_Network:
 		s.network, s.networkAt = toNetwork(job, m.Network), time.Now()
 	default:

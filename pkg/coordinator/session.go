@@ -34,20 +34,20 @@ var errSuperseded = errors.New("the worker opened another session")
 //
 // The leader's lock guards all but out and ctx.
 type session struct {
-	hello     *pb.Hello
-	out       chan *pb.ConnectResponse
-	ctx       context.Context // ends with the session
-	cancel    context.CancelCauseFunc
-	connected bool
-	leaving   bool      // the worker stops, and only reports what it finishes; set by the goroutine that receives
-	seen      time.Time // when its last message arrived
-	busy      bool      // that message is being committed, so later ones wait unread
-	left      time.Time
-	pace      cluster.Pace // the last one reported
-	paceAt    time.Time
-	network   cluster.Network // the last one reported
-	networkAt time.Time
-	load      *pb.Load // the last one reported
+	hello        *pb.Hello
+	out          chan *pb.ConnectResponse
+	ctx          context.Context // ends with the session
+	cancel       context.CancelCauseFunc
+	connected    bool
+	leaving      bool      // the worker stops, and only reports what it finishes; set by the goroutine that receives
+	seen         time.Time // when its last message arrived
+	busy         bool      // that message is being committed, so later ones wait unread
+	left         time.Time
+	throughput   cluster.Pace // the last one reported
+	throughputAt time.Time
+	network      cluster.Network // the last one reported
+	networkAt    time.Time
+	load         *pb.Load // the last one reported
 	// certificateEnds is when the worker's certificate ends; nil if it has none.
 	certificateEnds *timestamppb.Timestamp
 	// These maps have the keys of jobs.

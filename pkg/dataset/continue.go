@@ -160,7 +160,7 @@ func (s Spec) Given(columns []string) (*shard.Manifest, error) {
 	switch o := s.Options.(type) {
 	case *Images:
 		if o.Normalise {
-			return nil, &Error{Path: "data.normalise", Msg: "needs training pictures; give mean and std instead"}
+			return nil, &Error{Path: "data.normalise", Msg: "needs training images; give mean and std instead"}
 		}
 		var err error
 		m.Input.Shape = []int{o.channelCount(), o.Height, o.Width}

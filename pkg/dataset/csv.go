@@ -38,7 +38,7 @@ type CSV struct {
 	// Separator is between fields. Quotes says that a field may be put in quotes.
 	Separator rune
 	Quotes    bool
-	// Encoding names how bytes stand for characters; "" recognises it.
+	// Encoding names how bytes stand for characters; "" recognizes it.
 	Encoding string
 	// Decimal is "." or ",", whichever is before the decimals of numbers that could have
 	// two meanings, as 3.527. With "" they are an error if nothing else tells.
@@ -67,7 +67,7 @@ type CSV struct {
 	Tokenizers []Tokenizer
 
 	echo         bool // the target is an input too: see Series
-	timed        bool // rows have times, so an empty one is no gap
+	timed        bool // rows have times, so an empty one is not a gap
 	unlabelled   bool // of the split
 	usualMissing bool // in columns of numbers more words mean missing than MissingWords
 

@@ -34,7 +34,7 @@ func TestCSVRegression(t *testing.T) {
 	if diff := cmp.Diff(want, InputOf(m), near); diff != "" {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}
-	// Standardised by hand: area has mean 200 and deviation sqrt(20000/3), age
+	// Standardized by hand: area has mean 200 and deviation sqrt(20000/3), age
 	// (two values) mean 15 and deviation 5, its missing value becomes the mean.
 	s := float32(math.Sqrt(1.5))
 	b := all(t, open(t, spec, root, m, ""))
@@ -138,7 +138,7 @@ func TestCSVFraction(t *testing.T) {
 	}
 }
 
-// Test files are coded by the training fit, whatever the order of columns.
+// Test files are encoded by the training fit, whatever the order of columns.
 func TestCSVTestFile(t *testing.T) {
 	root := writeFiles(t, map[string][]byte{"houses.csv": []byte(houses),
 		"test.csv": []byte("price,age,where,area\n1000,10,east,100\n")})

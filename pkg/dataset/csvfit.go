@@ -17,7 +17,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// The bounds on words: beyond them a column is no category. Words travel in the
+// The bounds on words: beyond them a column is not a category. Words travel in the
 // manifest.
 const (
 	maxCategories = 10_000

@@ -100,7 +100,7 @@ func (c *rowEncoder) describeColumn(col *csvColumn) PartColumn {
 	return d
 }
 
-// skippedRows lists the rows that are no records.
+// skippedRows lists the rows that are not records.
 func skippedRows(r *tabular.Rows) []Skipped {
 	var out []Skipped
 	if r.Above > 0 {

@@ -166,7 +166,7 @@ func (s *Spec) Local() error {
 	if s.Name == "" || s.Scope.Sent() {
 		return nil
 	}
-	return &Error{Path: "data.name", Msg: fmt.Sprintf("%s is a data set of a cluster, and this reads files of this machine; "+
+	return &Error{Path: "data.name", Msg: fmt.Sprintf("%s is a dataset of a cluster, and this reads files of this machine; "+
 		"train with `lockstep submit`, or read a copy here with --set data.name=null --data-root DIR", s.Name)}
 }
 

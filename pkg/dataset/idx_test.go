@@ -49,7 +49,7 @@ func TestIDXForms(t *testing.T) {
 	_, plain, _ := build(t, idxSection, root)
 	spec, gz, _ := build(t, with(idxSection, files("images.gz", "labels.gz", nil)), root)
 	if plain.Digest() != gz.Digest() {
-		t.Error("packed files are another data set")
+		t.Error("packed files are another dataset")
 	}
 	if b := all(t, open(t, spec, root, gz, "")); b.X[13] != float32(float64(pixels[13])/255) {
 		t.Error("packed pixels differ")
@@ -95,7 +95,7 @@ func TestIDXFraction(t *testing.T) {
 	}
 }
 
-// Normalised pixels have mean 0 and deviation 1, channel by channel.
+// Normalized pixels have mean 0 and deviation 1, channel by channel.
 func TestIDXNormalise(t *testing.T) {
 	const n = 40
 	root := writeFiles(t, map[string][]byte{"images": idx(ramp(n*8), n, 2, 2, 2), "labels": idx(labels(n, 2), n)})

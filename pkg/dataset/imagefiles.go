@@ -66,7 +66,7 @@ func (o *Images) allFiles(ctx context.Context, e *env, s split, f func(imageFile
 		case !ok && !s.unlabelled:
 			return nil
 		case !is.isImage(file):
-			s.seen.skip("no pictures", file.Name)
+			s.seen.skip("no images", file.Name)
 			return nil
 		case !inFolder && !s.unlabelled:
 			s.seen.skip(outsideClass, file.Name)
@@ -116,11 +116,11 @@ func (r rules) isImage(file source.Entry) bool {
 
 // noFiles says that a split has no images, and where some are.
 func (o *Images) noFiles(ctx context.Context, e *env, s split) error {
-	msg := fmt.Sprintf("has no picture in a folder of a class under %q; check path, under, skip and take", s.files.Under)
+	msg := fmt.Sprintf("has no image in a folder of a class under %q; check path, under, skip and take", s.files.Under)
 	everywhere := s
 	everywhere.files.Under, everywhere.unlabelled = "", true
 	err := o.allFiles(ctx, e, everywhere, func(f imageFile) error {
-		msg += "; its first picture is " + f.Name
+		msg += "; its first image is " + f.Name
 		return io.EOF // enough
 	})
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -147,7 +147,7 @@ func (e *env) walk(ctx context.Context, s split, ignored func(name string) bool,
 	}
 	expected := "a folder of classes, or a .tar or .tar.gz of it"
 	if s.unlabelled {
-		expected = "a picture, or a folder, .tar or .tar.gz of pictures"
+		expected = "an image, or a folder, .tar or .tar.gz of images"
 		one := source.Entry{Name: s.files.Path, Open: func() (io.ReadCloser, error) { return e.Scope.Open(full) }}
 		if imagefile.IsName(one.Name) || imagefile.KindOf(one.Head()) != "" {
 			return errors.Join(visit(one), src.Close())
@@ -192,7 +192,7 @@ func (o *Images) sample(ctx context.Context, e *env, s split) (func(imageFile) b
 }
 
 // errBroken is of an image that cannot be read because of what is in its file.
-var errBroken = errors.New("broken picture")
+var errBroken = errors.New("broken image")
 
 // leftOut counts the broken images of a split, and decides whether there are too many.
 type leftOut struct {
@@ -223,7 +223,7 @@ func (l *leftOut) check(read int64) error {
 	if l.broken == 0 || float64(l.broken) <= l.share*float64(all) {
 		return nil
 	}
-	return (*source.Error)(l.first).Append("; %d of %d pictures cannot be read, more than the share %v of data.broken", l.broken, all, l.share)
+	return (*source.Error)(l.first).Append("; %d of %d images cannot be read, more than the fraction %v of data.broken", l.broken, all, l.share)
 }
 
 // explain completes the error of a split with a broken image: there may be more of its kind.
@@ -239,7 +239,7 @@ func (o *Images) explain(ctx context.Context, e *env, s split, first *source.Err
 		return err
 	}
 	if unreadable > 1 {
-		first = first.Append("; %d of %d pictures are no files that lockstep reads", unreadable, all)
+		first = first.Append("; %d of %d images are not in a format that lockstep reads", unreadable, all)
 	}
-	return first.Append("; data.broken leaves out a share of such pictures")
+	return first.Append("; data.broken leaves out a fraction of such images")
 }

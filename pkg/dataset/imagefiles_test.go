@@ -16,8 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// savedPicture returns a file that another program saved.
-func savedPicture(tb testing.TB, name string) []byte {
+// savedImage returns a file that another program saved.
+func savedImage(tb testing.TB, name string) []byte {
 	tb.Helper()
 	data, err := os.ReadFile(filepath.Join("..", "..", "internal", "format", "imagefile", "testdata", "saved", name))
 	if err != nil {
@@ -30,11 +30,11 @@ func savedPicture(tb testing.TB, name string) []byte {
 func TestWhichFilesArePictures(t *testing.T) {
 	red := pngOf(t, 4, 4, plain(color.NRGBA{200, 10, 20, 255}))
 	files := map[string][]byte{
-		"cat/1.webp":                     savedPicture(t, "lossy.webp"),
-		"cat/2.JFIF":                     savedPicture(t, "420.jpg"),
-		"cat/misnamed.jpg":               savedPicture(t, "palette.gif"),
-		"dog/no-ending":                  savedPicture(t, "rgb.bmp"),
-		"dog/deeper/5.tiff":              savedPicture(t, "lzw.tif"),
+		"cat/1.webp":                     savedImage(t, "lossy.webp"),
+		"cat/2.JFIF":                     savedImage(t, "420.jpg"),
+		"cat/misnamed.jpg":               savedImage(t, "palette.gif"),
+		"dog/no-ending":                  savedImage(t, "rgb.bmp"),
+		"dog/deeper/5.tiff":              savedImage(t, "lzw.tif"),
 		"dog/notes.txt":                  []byte("a note"),
 		"dog/short":                      []byte("BM"),
 		"loose.png":                      red,
@@ -63,30 +63,30 @@ func TestWhichFilesArePictures(t *testing.T) {
 
 // What is left out is told, and what may be meant gets a warning.
 func TestSummaryOfPictures(t *testing.T) {
-	good := savedPicture(t, "420.jpg")
-	files := map[string][]byte{"a/1.jpg": savedPicture(t, "turned6.jpg"), "a/2.png": savedPicture(t, "clear.png"), "a/3.jpg": good[:100], "b/4.jpg": good,
+	good := savedImage(t, "420.jpg")
+	files := map[string][]byte{"a/1.jpg": savedImage(t, "turned6.jpg"), "a/2.png": savedImage(t, "clear.png"), "a/3.jpg": good[:100], "b/4.jpg": good,
 		"b/5.jpg": pngOf(t, 3, 40, plain(color.White)), "b/notes.txt": []byte("a note"), "b/labels.csv": []byte("a,b"), "loose.jpg": good, ".git/x": nil, "a/.DS_Store": nil}
 	_, seen, err := Inspect(t.Context(), decodeSpec(t, map[string]any{"format": "images", "train": ".", "size": 4, "broken": 0.5}), folder(t, files))
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := []Skipped{{Reason: "hidden", Count: 2, File: ".git"}, {Reason: "broken", Count: 1, File: "a/3.jpg"},
-		{Reason: "no pictures", Count: 2, File: "b/labels.csv"}, {Reason: outsideClass, Count: 1, File: "loose.jpg"}}
+		{Reason: "no images", Count: 2, File: "b/labels.csv"}, {Reason: outsideClass, Count: 1, File: "loose.jpg"}}
 	if diff := cmp.Diff(want, seen.Train.Skipped); diff != "" {
 		t.Errorf("skipped (-want +got):\n%s", diff)
 	}
-	if got, want := seen.Train.Pictures.String(), "pictures are 14 to 40 pixels high and 3 to 21 wide; 1 turned as the camera noted; 1 with transparent parts"; got != want {
+	if got, want := seen.Train.Pictures.String(), "images are 14 to 40 pixels high and 3 to 21 wide; 1 rotated by their EXIF orientation; 1 with transparent parts"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
-	for i, want := range []string{"data.train: .: pictures are left out: 1 broken: a/3.jpg; replace them",
-		"data.train: .: pictures are left out: 1 in no folder of a class: loose.jpg; move them into one"} {
+	for i, want := range []string{"data.train: .: images are left out: 1 broken: a/3.jpg; replace them",
+		"data.train: .: images are left out: 1 in no folder of a class: loose.jpg; move them into one"} {
 		if got := seen.Warnings[i].String(); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
 }
 
-// Few pictures are of all classes, and what is skipped in one set is what another takes.
+// Few images are of all classes, and what is skipped in one set is what another takes.
 func TestTakeIsOfAllClasses(t *testing.T) {
 	source := rand.New(rand.NewPCG(3, 4))
 	for range 100 {
@@ -117,7 +117,7 @@ func TestTakeIsOfAllClasses(t *testing.T) {
 	}
 }
 
-// A set that is divided has each picture once, and each class in every part that is large enough.
+// A set that is divided has each image once, and each class in every part that is large enough.
 func TestDividedPictures(t *testing.T) {
 	files := map[string][]byte{}
 	for i := range 60 {
@@ -144,12 +144,12 @@ func TestDividedPictures(t *testing.T) {
 	}
 	slices.Sort(seen)
 	if train.Records+test.Records != 40 || test.Records < 9 || test.Records > 12 || others.Records != 20 || len(slices.Compact(seen)) != 60 {
-		t.Errorf("%d + %d + %d records, pictures %v", train.Records, test.Records, others.Records, seen)
+		t.Errorf("%d + %d + %d records, images %v", train.Records, test.Records, others.Records, seen)
 	}
 }
 
 func TestBrokenPictures(t *testing.T) {
-	good := savedPicture(t, "420.jpg")
+	good := savedImage(t, "420.jpg")
 	heic := []byte("\x00\x00\x00\x18ftypheic\x00\x00\x00\x00mif1heic")
 	root := folder(t, map[string][]byte{"a/1.jpg": good, "a/2.jpg": good[:len(good)/2], "a/3.jpg": good, "b/4.jpg": good, "b/5.heic": heic,
 		"b/6.jpg": heic, "b/7.jpg": good, "b/8.jpg": good})
@@ -157,8 +157,8 @@ func TestBrokenPictures(t *testing.T) {
 		return map[string]any{"format": "images", "train": ".", "size": 4, "broken": broken}
 	}
 	for broken, want := range map[float64]string{
-		0:   "a/2.jpg: is a JPEG file that ends too early; copy it again; 2 of 8 pictures are no files that lockstep reads; data.broken leaves out a share of such pictures",
-		0.3: "a/2.jpg: is a JPEG file that ends too early; copy it again; 3 of 8 pictures cannot be read, more than the share 0.3 of data.broken",
+		0:   "a/2.jpg: is a JPEG file that ends too early; copy it again; 2 of 8 images are not in a format that lockstep reads; data.broken leaves out a fraction of such images",
+		0.3: "a/2.jpg: is a JPEG file that ends too early; copy it again; 3 of 8 images cannot be read, more than the fraction 0.3 of data.broken",
 	} {
 		if _, _, err := Build(t.Context(), decodeSpec(t, section(broken)), root); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("broken: %v: %v, want %s", broken, err, want)
@@ -170,13 +170,13 @@ func TestBrokenPictures(t *testing.T) {
 	}
 }
 
-// The manifest was made by the first release. Its pictures are still read as they were then:
+// The manifest was made by the first release. Its images are still read as they were then:
 // as stored, transparent ones on black, and those of hidden folders too.
 func TestReleasedManifestOfPictures(t *testing.T) {
-	root := folder(t, map[string][]byte{"p/.hidden/rgb.png": savedPicture(t, "rgb.png"), "p/a/lossy.webp": savedPicture(t, "lossy.webp"),
-		"p/a/turned6.jpg": savedPicture(t, "turned6.jpg"), "p/a/clear.png": savedPicture(t, "clear.png"), "p/a/420.jpg": savedPicture(t, "420.jpg"),
-		"p/b/palette-clear.png": savedPicture(t, "palette-clear.png"), "p/b/cmyk.jpg": savedPicture(t, "cmyk.jpg"),
-		"p/b/grey.png": savedPicture(t, "grey.png"), "p/b/deep.png": savedPicture(t, "deep.png")})
+	root := folder(t, map[string][]byte{"p/.hidden/rgb.png": savedImage(t, "rgb.png"), "p/a/lossy.webp": savedImage(t, "lossy.webp"),
+		"p/a/turned6.jpg": savedImage(t, "turned6.jpg"), "p/a/clear.png": savedImage(t, "clear.png"), "p/a/420.jpg": savedImage(t, "420.jpg"),
+		"p/b/palette-clear.png": savedImage(t, "palette-clear.png"), "p/b/cmyk.jpg": savedImage(t, "cmyk.jpg"),
+		"p/b/grey.png": savedImage(t, "grey.png"), "p/b/deep.png": savedImage(t, "deep.png")})
 	released, err := os.ReadFile("testdata/pictures-released.json")
 	if err != nil {
 		t.Fatal(err)
@@ -190,17 +190,17 @@ func TestReleasedManifestOfPictures(t *testing.T) {
 
 	_, again, _ := build(t, with(section, map[string]any{"decoder": 1}), root)
 	if diff := cmp.Diff(m.Shards, again.Shards); diff != "" || !m.Fit.Same(again.Fit) {
-		t.Errorf("decoder: 1 reads other pictures than the first release: %s", diff)
+		t.Errorf("decoder: 1 reads other images than the first release: %s", diff)
 	}
 	if _, now, _ := build(t, section, root); now.Fit.Same(m.Fit) || now.Records != 8 || len(now.Fit.Classes) != 2 {
-		t.Errorf("%d pictures of %v", now.Records, now.Fit.Classes)
+		t.Errorf("%d images of %v", now.Records, now.Fit.Classes)
 	}
 }
 
-// New pictures are read by the rules that those of the training were read by: a model of the
+// New images are read by the rules that those of the training were read by: a model of the
 // first release sees them as they are stored.
 func TestNewPicturesAreReadAsThoseOfTheTraining(t *testing.T) {
-	root := folder(t, map[string][]byte{"new/turned6.jpg": savedPicture(t, "turned6.jpg"), "new/lossy.webp": savedPicture(t, "lossy.webp")})
+	root := folder(t, map[string][]byte{"new/turned6.jpg": savedImage(t, "turned6.jpg"), "new/lossy.webp": savedImage(t, "lossy.webp")})
 	spec := decodeSpec(t, map[string]any{"format": "images", "train": "gone", "size": []any{21, 14}})
 	given, err := spec.Given(nil)
 	if err != nil {
@@ -216,7 +216,7 @@ func TestNewPicturesAreReadAsThoseOfTheTraining(t *testing.T) {
 		}
 		sum[m] = set.Manifest().Shards[0].SHA256
 		if err := set.Close(); err != nil || set.Manifest().Records != 2 {
-			t.Errorf("%d pictures, %v", set.Manifest().Records, err)
+			t.Errorf("%d images, %v", set.Manifest().Records, err)
 		}
 	}
 	if sum[given] == sum[&released] {

@@ -20,7 +20,7 @@ import (
 )
 
 // Images is a folder of images, or a tar archive of one, gzipped or not. The folder
-// has one folder for each class. Pictures are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
+// has one folder for each class. Images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
 type Images struct {
 	// Height and Width are what every image is brought to.
 	Height, Width int
@@ -37,7 +37,7 @@ type Images struct {
 	CropDown bool
 	// Black puts transparent images on black instead of white.
 	Black bool
-	// Broken is the largest share of the images of a split that may be broken. They are left
+	// Broken is the largest fraction of the images of a split that may be broken. They are left
 	// out; with 0, a broken image is an error.
 	Broken float64
 	// Decoder is the version of the rules by which files become images; 0 is the newest.

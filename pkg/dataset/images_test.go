@@ -86,7 +86,7 @@ func pets(tb testing.TB) map[string][]byte {
 	}
 }
 
-// A folder and its archive are the same data set.
+// A folder and its archive are the same dataset.
 func TestImages(t *testing.T) {
 	files := pets(t)
 	tarred := archive(t, files)
@@ -105,7 +105,7 @@ func TestImages(t *testing.T) {
 			digest = m.Digest()
 		}
 		if m.Digest() != digest {
-			t.Errorf("%s under %q is another data set", path, under)
+			t.Errorf("%s under %q is another dataset", path, under)
 		}
 		want := nn.Input{Shape: []int{3, 2, 2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2, Names: []string{"cat", "dog"}}}
 		if diff := cmp.Diff(want, InputOf(m)); diff != "" {
@@ -142,10 +142,10 @@ func TestImagesRefuses(t *testing.T) {
 	}{
 		"p: pets/train/dog/b.png: is a PNG file that ends too early; copy it again; data.broken leaves": {map[string][]byte{"p": archive(t, with2(files, "pets/train/dog/b.png", cut))}, section},
 		`p: pets/test/emu/d.png: class "emu" is not in the training set`:                                {map[string][]byte{"p": archive(t, with2(files, "pets/test/emu/d.png", files["pets/test/dog/d.png"]))}, tested},
-		"p: is no tar archive and no folder":                                                            {map[string][]byte{"p": []byte(strings.Repeat("no archive", 200))}, section},
+		"p: is neither a tar archive nor a folder":                                                      {map[string][]byte{"p": []byte(strings.Repeat("no archive", 200))}, section},
 		"p: cannot be read: unexpected EOF":                                                             {map[string][]byte{"p": archive(t, files)[:1300]}, section},
 		"p: is not a whole gzip file":                                                                   {map[string][]byte{"p": packed(archive(t, files))[:200]}, section},
-		`p: has no picture in a folder of a class under "elsewhere"; check path, under, skip and take; its first picture is pets/test/dog/d.png`: {map[string][]byte{"p": archive(t, files)}, with(section, map[string]any{"train": map[string]any{"path": "p", "under": "elsewhere"}})},
+		`p: has no image in a folder of a class under "elsewhere"; check path, under, skip and take; its first image is pets/test/dog/d.png`: {map[string][]byte{"p": archive(t, files)}, with(section, map[string]any{"train": map[string]any{"path": "p", "under": "elsewhere"}})},
 	} {
 		if _, _, err := Build(t.Context(), decodeSpec(t, c.section), writeFiles(t, c.files)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
@@ -153,7 +153,7 @@ func TestImagesRefuses(t *testing.T) {
 	}
 }
 
-// Links to files count as files; others, which have no picture to read, are refused.
+// Links to files count as files; others, which have no image to read, are refused.
 func TestImageLinks(t *testing.T) {
 	root := folder(t, pets(t))
 	section := map[string]any{"format": "images", "train": "linked", "size": 2}

@@ -16,7 +16,7 @@ type PartPictures struct {
 	// Heights and Widths are the smallest and the largest, in pixels, of upright images.
 	Heights [2]int `json:"heights"`
 	Widths  [2]int `json:"widths"`
-	// Turned are the images that were turned as the camera noted, Transparent those that
+	// Turned are the images that were rotated by their EXIF orientation, Transparent those that
 	// show the background.
 	Turned      int64 `json:"turned"`
 	Transparent int64 `json:"transparent"`
@@ -30,9 +30,9 @@ func (p *PartPictures) String() string {
 		}
 		return fmt.Sprintf("%d to %d", s[0], s[1])
 	}
-	text := fmt.Sprintf("pictures are %s pixels high and %s wide", span(p.Heights), span(p.Widths))
+	text := fmt.Sprintf("images are %s pixels high and %s wide", span(p.Heights), span(p.Widths))
 	if p.Turned > 0 {
-		text += fmt.Sprintf("; %d turned as the camera noted", p.Turned)
+		text += fmt.Sprintf("; %d rotated by their EXIF orientation", p.Turned)
 	}
 	if p.Transparent > 0 {
 		text += fmt.Sprintf("; %d with transparent parts", p.Transparent)
@@ -86,7 +86,7 @@ func (p *Part) warnImages(field string) {
 	remedies := map[string]string{outsideClass: "move them into one", brokenImage: "replace them"}
 	for _, s := range p.Skipped {
 		if remedy, meant := remedies[s.Reason]; meant {
-			p.warnings = append(p.warnings, Warning{Field: field, File: p.File, Message: fmt.Sprintf("pictures are left out: %v; %s", s, remedy)})
+			p.warnings = append(p.warnings, Warning{Field: field, File: p.File, Message: fmt.Sprintf("images are left out: %v; %s", s, remedy)})
 		}
 	}
 }

@@ -42,7 +42,7 @@ type feed struct {
 // are read ahead. The loader must be closed; the end of ctx stops it too.
 //
 // The sampler must be made from the manifest of the set.
-func (s *Set) Loader(ctx context.Context, dealer *shard.Dealer, lanes []int, epoch, step, depth int) *Loader {
+func (s *Set) Loader(ctx context.Context, sampler *shard.Dealer, lanes []int, epoch, step, depth int) *Loader {
 	depth = max(depth, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	l := &Loader{
@@ -50,12 +50,12 @@ func (s *Set) Loader(ctx context.Context, dealer *shard.Dealer, lanes []int, epo
 		free:   make(chan *nn.Batch, depth+1), // to send never waits
 		cancel: cancel,
 	}
-	f := &feed{loader: l, reader: s.newReader(), sampler: dealer, lanes: slices.Clone(lanes), epoch: epoch, step: step}
+	f := &feed{loader: l, reader: s.newReader(), sampler: sampler, lanes: slices.Clone(lanes), epoch: epoch, step: step}
 	if l.err = f.check(); l.err != nil {
 		close(l.ready)
 		return l
 	}
-	rows := dealer.MaxLaneCount() * len(lanes)
+	rows := sampler.MaxLaneCount() * len(lanes)
 	for range cap(l.free) {
 		b := f.reader.newBatch(rows, len(lanes))
 		s.augment.Extend(b)
@@ -102,7 +102,7 @@ func (l *Loader) Close() {
 // check refuses what cannot be read.
 func (f *feed) check() error {
 	if f.sampler.Records() != f.reader.set.m.Records {
-		return fmt.Errorf("dataset: the dealer deals %d records, the set has %d", f.sampler.Records(), f.reader.set.m.Records)
+		return fmt.Errorf("dataset: the sampler has %d records, the set has %d", f.sampler.Records(), f.reader.set.m.Records)
 	}
 	for i, lane := range f.lanes {
 		if lane < 0 || lane >= f.sampler.Lanes() || i > 0 && lane <= f.lanes[i-1] {
@@ -171,8 +171,8 @@ type BatchReader struct {
 }
 
 // BatchReader returns a reader of the batches that a Loader with this sampler gives.
-func (s *Set) BatchReader(dealer *shard.Dealer) *BatchReader {
-	r := &BatchReader{feed: feed{reader: s.newReader(), sampler: dealer}}
+func (s *Set) BatchReader(sampler *shard.Dealer) *BatchReader {
+	r := &BatchReader{feed: feed{reader: s.newReader(), sampler: sampler}}
 	r.feed.varied = augment.NewWorkspace(s.m.RecordBytes())
 	return r
 }

@@ -40,7 +40,7 @@ func copyOf(b *nn.Batch) nn.Batch {
 	return c
 }
 
-// The batches are the dealer's records, epoch after epoch, lane by lane, with
+// The batches are the sampler's records, epoch after epoch, lane by lane, with
 // each row's own pixels and label.
 func TestLoaderBatches(t *testing.T) {
 	set := memorySet(t, 1000, 12)
@@ -188,7 +188,7 @@ func TestLoaderDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// changed returns a data set, its manifest, and the path of its images.
+// changed returns a dataset, its manifest, and the path of its images.
 func changed(t *testing.T, gz bool) (Spec, *shard.Manifest, string) {
 	const n = 3000
 	images, tags := idx(ramp(n*28), n, 4, 7), idx(labels(n, 4), n)

@@ -15,7 +15,7 @@ import (
 // fitOf returns what a model file says of the data that it was trained on.
 func fitOf(m *shard.Manifest) *shard.Manifest { return &shard.Manifest{Input: m.Input, Fit: m.Fit} }
 
-// New records are coded as the same ones were in training, from what a model file
+// New records are encoded as the same ones were in training, from what a model file
 // says, without their targets.
 func TestOpenRecords(t *testing.T) {
 	numbers := map[string]any{"format": "csv", "train": "houses.csv", "header": false, "target": "c2", "columns": map[string]any{"c3": "ignore"}}
@@ -131,8 +131,8 @@ func TestBadRecords(t *testing.T) {
 		"series, no target":  {series, "area,where,age\n1,north,2\n", `has no column "price"`},
 		"series, target gap": {with(series, map[string]any{"missing": "drop"}), "area,where,age,price\n1,north,2,\n1,north,2,3\n", `line 2: column "price" is missing`},
 		"other images":       {idxSection, string(idx(ramp(18), 2, 3, 3)), "has images of shape (1, 3, 3), the training images have (1, 2, 4)"},
-		"no picture":         {folders, strings.Repeat("RIFF", 200), "is no tar archive and no folder; give a picture, or a folder"},
-		"short text":         {folders, "cats", "is no tar archive and no folder; give a picture, or a folder"},
+		"no image":           {folders, strings.Repeat("RIFF", 200), "is neither a tar archive nor a folder; give an image, or a folder"},
+		"short text":         {folders, "cats", "is neither a tar archive nor a folder; give an image, or a folder"},
 		"running text":       {map[string]any{"format": "text", "train": "houses.csv", "length": 4}, "a house", "no list of records"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -25,7 +25,7 @@ type Series struct {
 	// Window is the number of rows of a record; Horizon is how many rows after the
 	// window's last one the target is.
 	Window, Horizon int
-	// Time names the column of time, or several, say of the date and the hour. Rows are
+	// Time names the column of time, or several, such as those of the date and the hour. Rows are
 	// sorted by it, and a missing point in time is a row of missing values. Without it the
 	// rows are taken as they are.
 	Time []string
@@ -79,7 +79,7 @@ func decodeSeries(a nn.Args, bad reporter) Options {
 	return o
 }
 
-// table returns the options that read the rows. Columns that only order them are no inputs
+// table returns the options that read the rows. Columns that only order them are not inputs
 // unless the job gives them a type.
 func (o *Series) table(unlabelled bool) *CSV {
 	t := o.CSV.withDefaults()

@@ -42,7 +42,7 @@ type Files struct {
 	Images, Labels string
 	// Skip leaves out the first records, Take all after that many; 0 takes all.
 	Skip, Take int64
-	// Fraction, in a test split without files, takes this share of the training
+	// Fraction, in a test split without files, takes this fraction of the training
 	// files' records from the training set; 0 < Fraction < 1. Format csv picks
 	// them at random by Seed, the others take the last.
 	Fraction float64

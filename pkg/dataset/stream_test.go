@@ -98,7 +98,7 @@ func TestStreamGoesOn(t *testing.T) {
 			"0 2", `1 3 column "area": "big" is not a number; correct it`,
 			`2 4 column "where": category "nort" is not in the training set; did you mean "north"?; correct it, or set unknown: zero`,
 			"3 5 has 1 field", `4 6 column "where": category "no\"rth"`, "5 7"}, 2},
-		"new": {map[string]any{"format": "images", "train": "pets", "size": 2}, []string{"0 0 a.png", "1 0 b.png b.png: is no picture", "2 0 c.png"}, 2},
+		"new": {map[string]any{"format": "images", "train": "pets", "size": 2}, []string{"0 0 a.png", "1 0 b.png b.png: is not an image", "2 0 c.png"}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			spec, train, _ := build(t, c.section, root)
@@ -165,7 +165,7 @@ func TestValues(t *testing.T) {
 		"a category":   {csvSection, row{"area": 1, "where": "nort", "age": 1}, `category "nort" is not in the training set`},
 		"short window": {series, []row{first}, "expected a []map[string]any of 2 rows"},
 		"few pixels":   {idxSection, []byte{1}, "has 1 pixel, but the model reads 8"},
-		"large image":  {idxSection, image.NewGray(image.Rect(0, 0, 9, 9)), "is a picture of 9 x 9 pixels"},
+		"large image":  {idxSection, image.NewGray(image.Rect(0, 0, 9, 9)), "is an image of 9 x 9 pixels"},
 		"text":         {idxSection, "seven", "expected an image.Image, or a []byte of its 8 pixels"},
 	} {
 		t.Run(name, func(t *testing.T) {

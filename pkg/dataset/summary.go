@@ -55,7 +55,7 @@ type Part struct {
 	Classes []Count `json:"classes,omitempty"`
 	// Text is nil if no text is read.
 	Text *PartText `json:"text,omitempty"`
-	// Pictures is nil if the records are no files of images.
+	// Pictures is nil if the records are not image files.
 	Pictures *PartPictures `json:"pictures,omitempty"`
 
 	trained  bool // the training split
@@ -123,7 +123,7 @@ type PartText struct {
 
 // Warning is something suspicious.
 type Warning struct {
-	// Field is the field of the job that the remedy is about, say data.length.
+	// Field is the field of the job that the remedy is about, such as data.length.
 	Field   string `json:"field"`
 	File    string `json:"file,omitempty"`
 	Line    int    `json:"line,omitempty"` // of a file of text, counted from 1

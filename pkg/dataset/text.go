@@ -24,7 +24,7 @@ import (
 // and its targets are the tokens one place later.
 type Text struct {
 	Tokens
-	// Encoding names how bytes stand for characters; "" recognises it.
+	// Encoding names how bytes stand for characters; "" recognizes it.
 	Encoding string
 	// Stride is the number of tokens from one window to the next; 0 is Length, so
 	// that windows do not overlap.
@@ -70,7 +70,7 @@ func (o *Text) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*ta
 
 func (o *Text) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 	if !labelled {
-		return nil, errors.New("a running text is no list of records to predict; `lockstep generate` continues it")
+		return nil, errors.New("a running text is not a list of records to predict; `lockstep generate` continues it")
 	}
 	n, length := len(m.Fit.Vocabulary), o.Tokens.withDefaults("char", 128).Length
 	return []shard.Plane{

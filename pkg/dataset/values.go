@@ -176,7 +176,7 @@ func (o *IDX) values(m *shard.Manifest) (valueEncoder, error) {
 	return imageValues(m, func(out []byte, img image.Image) error {
 		size := img.Bounds().Size()
 		if len(dims) != 3 || dims[0] != 1 && dims[0] != 3 || dims[1] != size.Y || dims[2] != size.X {
-			return fmt.Errorf("is a picture of %d x %d pixels, but the model reads records of shape %s", size.Y, size.X, wording.Shape(dims))
+			return fmt.Errorf("is an image of %d x %d pixels, but the model reads records of shape %s", size.Y, size.X, wording.Shape(dims))
 		}
 		pixels := &Images{Height: dims[1], Width: dims[2], Grey: dims[0] == 1}
 		pixels.encoder().Encode(out, imagefile.Of(img, pixels.rules()))

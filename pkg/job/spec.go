@@ -91,7 +91,7 @@ func (s *Spec) Length(stepsPerEpoch int) (steps, epochs int) {
 	return steps, (steps + stepsPerEpoch - 1) / stepsPerEpoch
 }
 
-// Network returns the description of the network for nn.NewPlan, for a data set with
+// Network returns the description of the network for nn.NewPlan, for a dataset with
 // stepsPerEpoch steps per epoch.
 func (s *Spec) Network(stepsPerEpoch int) nn.Spec {
 	net := s.Net

@@ -11,8 +11,8 @@
 // # Terms
 //
 //	model file  a safetensors file: weights, and in its metadata the network and how the
-//	            training data were coded
-//	record      what the network reads at once: a row, a picture, a window of a series
+//	            training data were encoded
+//	record      what the network reads at once: a row, an image, a window of a series
 //	coding      how values of the data become numbers: scaled by the means and deviations
 //	            of the training data, words by their place in its vocabulary
 //

@@ -38,11 +38,11 @@ func (m *Model) EvaluateFiles(ctx context.Context, files dataset.Files) (e *Eval
 	return m.EvaluateSet(ctx, set)
 }
 
-// EvaluateSet measures the model on a set of records that are coded as its training data.
+// EvaluateSet measures the model on a set of records that are encoded as its training data.
 // The numbers are, bit for bit, those that training reports for the same records.
 func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation, error) {
 	spec := m.parts.Job
-	dealer, err := shard.Sequential(set.Manifest(), spec.Lanes, spec.GlobalBatch)
+	sampler, err := shard.Sequential(set.Manifest(), spec.Lanes, spec.GlobalBatch)
 	if err != nil {
 		return nil, err
 	}
@@ -50,10 +50,10 @@ func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation,
 	for i := range lanes {
 		lanes[i] = i
 	}
-	loader := set.Loader(ctx, dealer, lanes, 0, 0, 2)
+	loader := set.Loader(ctx, sampler, lanes, 0, 0, 2)
 	defer loader.Close()
 	e := &Evaluation{Records: set.Manifest().Records, Skipped: set.Skipped(), Warnings: set.Warnings(), Naive: set.Manifest().Naive}
-	err = m.pool.run(dealer.MaxLaneCount()*spec.Lanes, spec.Lanes, func(exec *nn.Executor) error {
+	err = m.pool.run(sampler.MaxLaneCount()*spec.Lanes, spec.Lanes, func(exec *nn.Executor) error {
 		v := nn.NewEvaluator(exec)
 		e.Confusion = v.CountClasses()
 		for {

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// mostExamined is the number of records that Examine looks at, spread evenly over the data.
-	mostExamined = 10_000
-	// mostCases is the number of worst predictions that it returns.
-	mostCases = 24
-	// mostPoints is the number of pairs of target and prediction that it returns.
-	mostPoints = 1000
-	// mostMatrix is the number of classes up to which it returns a confusion matrix.
-	mostMatrix = 100
+	// maxExamined is the number of records that Examine looks at, spread evenly over the data.
+	maxExamined = 10_000
+	// maxCases is the number of worst predictions that it returns.
+	maxCases = 24
+	// maxPoints is the number of pairs of target and prediction that it returns.
+	maxPoints = 1000
+	// maxMatrix is the number of classes up to which it returns a confusion matrix.
+	maxMatrix = 100
 )
 
 // Examination shows how a trained model behaves, for a person who has to judge it: which classes
@@ -46,7 +46,7 @@ type Examination struct {
 	// Texts and Pictures are samples of what the model generates. Pictures are PNG files.
 	Texts    []string `json:"texts,omitempty"`
 	Pictures [][]byte `json:"pictures,omitempty"`
-	// Remade holds pictures of the data with what an autoencoder makes of them.
+	// Remade holds images of the data with what an autoencoder makes of them.
 	Remade []Remade `json:"remade,omitempty"`
 }
 
@@ -60,7 +60,7 @@ type Remade struct {
 type Case struct {
 	Record int64  `json:"record"`         // its number in the data, from 0
 	Line   int    `json:"line,omitempty"` // in a table, from 1
-	File   string `json:"file,omitempty"` // of a picture that has one of its own
+	File   string `json:"file,omitempty"` // of an image that has one of its own
 	// Target is the class or number that the data give, Predicted what the model says.
 	Target    string `json:"target"`
 	Predicted string `json:"predicted"`
@@ -83,7 +83,7 @@ type Field struct {
 // Examine applies the model to labelled records, of which there are the given number, and lets
 // it generate samples if it can. It stops when the time is over, with what it has found by then.
 func (m *Model) Examine(ctx context.Context, s *dataset.Stream, records int64, until time.Time) (*Examination, error) {
-	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+mostExamined-1)/mostExamined)}
+	x := &examiner{m: m, s: s, until: until, stride: max(1, (records+maxExamined-1)/maxExamined)}
 	x.found.Of, x.found.Output = records, m.heads[0].Name
 	if text, err := x.generate(ctx); text || err != nil || m.parts.Plan.Drawn() {
 		return &x.found, err
@@ -103,19 +103,19 @@ type examiner struct {
 	m       *Model
 	s       *dataset.Stream
 	until   time.Time
-	stride  int64 // only every so many records are examined
+	stride  int64 // only every stride-th record is examined
 	seen    int64
 	most    int // records that are examined at once
 	batch   *nn.Batch
 	waiting []answer
 	index   map[string]int // class -> its number, if there is a matrix
-	size    *Picture       // of the records; nil if they are no pictures
+	size    *Picture       // of the records; nil if they are not images
 	found   Examination
 }
 
 func (x *examiner) prepare() {
 	m := x.m
-	x.most = max(min(m.parts.Job.GlobalBatch, mostRows), 1)
+	x.most = max(min(m.parts.Job.GlobalBatch, maxRows), 1)
 	x.batch = x.s.NewBatch(x.most)
 	if size, err := m.Picture(); err == nil {
 		x.size = &size
@@ -125,7 +125,7 @@ func (x *examiner) prepare() {
 			x.s.Keep = append(x.s.Keep, c.Name)
 		}
 	}
-	if names := m.Classes(); m.Classifies() && len(names) <= mostMatrix {
+	if names := m.Classes(); m.Classifies() && len(names) <= maxMatrix {
 		x.index, x.found.Classes = map[string]int{}, names
 		for i, name := range names {
 			x.index[name] = i
@@ -184,18 +184,18 @@ func (x *examiner) judge(a *answer) {
 	} else {
 		c.badness = x.distance(a)
 		c.Target, c.Predicted = numbers(a.TargetValues), numbers(a.Values)
-		if len(a.Values) == 1 && len(x.found.Points) < mostPoints && c.badness <= math.MaxFloat64 {
+		if len(a.Values) == 1 && len(x.found.Points) < maxPoints && c.badness <= math.MaxFloat64 {
 			x.found.Points = append(x.found.Points, [2]float64{a.TargetValues[0], a.Values[0]})
 		}
 	}
 	worst := x.found.Worst
 	at, _ := slices.BinarySearchFunc(worst, c, func(a, b Case) int { return cmp.Compare(b.badness, a.badness) })
-	if at == mostCases {
+	if at == maxCases {
 		return
 	}
 	x.show(&c, a)
 	worst = slices.Insert(worst, at, c)
-	x.found.Worst = worst[:min(len(worst), mostCases)]
+	x.found.Worst = worst[:min(len(worst), maxCases)]
 }
 
 // distance returns how far a prediction of numbers is from its target, in deviations of the

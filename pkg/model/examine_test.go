@@ -78,7 +78,7 @@ func TestExamineGenerates(t *testing.T) {
 		t.Fatal(err)
 	}
 	made, err := m.Examine(t.Context(), s.Stream(make([]byte, 16), make([]byte, 16)), 2, time.Now().Add(time.Minute))
-	if err != nil || len(made.Pictures) != sampledPictures || len(made.Remade) != 2 {
+	if err != nil || len(made.Pictures) != sampledImages || len(made.Remade) != 2 {
 		t.Fatalf("%+v, %v", made, err)
 	}
 	if img, err := png.Decode(bytes.NewReader(made.Pictures[0])); err != nil || img.Bounds().Dx() != 4 {
@@ -86,14 +86,14 @@ func TestExamineGenerates(t *testing.T) {
 	}
 }
 
-// Large pictures are reduced by averaging squares, also at edges that no square fills.
+// Large images are reduced by averaging squares, also at edges that no square fills.
 func TestReduced(t *testing.T) {
 	p := Picture{Channels: 1, Height: 2, Width: 4, Pixels: []byte{0, 100, 10, 10, 100, 200, 10, 30}}
 	if got := p.reduced(2); got.Height != 1 || got.Width != 2 || !bytes.Equal(got.Pixels, []byte{100, 15}) {
 		t.Errorf("reduced to %+v", got)
 	}
 	if got := p.reduced(4); got.Width != 4 {
-		t.Errorf("a small picture is reduced to %+v", got)
+		t.Errorf("a small image is reduced to %+v", got)
 	}
 	odd := Picture{Channels: 3, Height: 5, Width: 301, Pixels: make([]byte, 3*5*301)}
 	if got := odd.reduced(96); got.Width != 75 || got.Height != 1 || len(got.Pixels) != 3*75 {

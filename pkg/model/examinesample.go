@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	sampledTokens   = 300
-	sampledPictures = 24
-	remadePictures  = 12
-	// mostSide is the height and width up to which pictures are shown as they are.
-	mostSide = 96
+	sampledTokens       = 300
+	sampledImages       = 24
+	reconstructedImages = 12
+	// maxSide is the height and width up to which images are shown as they are.
+	maxSide = 96
 )
 
 // temperatures are those of the sampled texts: careful, and as the model says.
 var temperatures = []float64{0.7, 1}
 
-// generate lets a model that generates texts or pictures do so. text reports whether it is a
+// generate lets a model that generates texts or images do so. text reports whether it is a
 // language model, whose predictions of single tokens say little.
 func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 	m := x.m
@@ -39,9 +39,9 @@ func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 		}
 		return true, nil
 	}
-	pictures, err := m.Sample(0, 0, sampledPictures)
+	pictures, err := m.Sample(0, 0, sampledImages)
 	if err != nil {
-		return false, nil // most models make no pictures
+		return false, nil // most models make no images
 	}
 	for _, p := range pictures {
 		x.found.Pictures = append(x.found.Pictures, encoded(p))
@@ -67,7 +67,7 @@ func (x *examiner) write(ctx context.Context, temperature float64, until time.Ti
 	return b.String(), err
 }
 
-// remake lets an autoencoder of pictures make some of the data anew. Other records would say little.
+// remake lets an autoencoder of images make some of the data anew. Other records would say little.
 func (x *examiner) remake(ctx context.Context) error {
 	if _, err := x.m.Picture(); err != nil {
 		return nil
@@ -77,23 +77,23 @@ func (x *examiner) remake(ctx context.Context) error {
 			return err
 		}
 		x.found.Remade = append(x.found.Remade, Remade{Seen: encoded(r.Seen), Made: encoded(r.Made)})
-		if len(x.found.Remade) == remadePictures {
+		if len(x.found.Remade) == reconstructedImages {
 			break
 		}
 	}
 	return nil
 }
 
-// encoded returns a picture as a PNG file, at most mostSide high and wide.
+// encoded returns an image as a PNG file, at most maxSide high and wide.
 func encoded(p Picture) []byte {
 	var b bytes.Buffer
-	if err := png.Encode(&b, p.reduced(mostSide).Image()); err != nil {
+	if err := png.Encode(&b, p.reduced(maxSide).Image()); err != nil {
 		return nil // no size that PNG allows
 	}
 	return b.Bytes()
 }
 
-// reduced returns the picture with squares of pixels averaged, so that no side is longer than most.
+// reduced returns the image with squares of pixels averaged, so that no side is longer than most.
 func (p Picture) reduced(most int) Picture {
 	n := (max(p.Height, p.Width) + most - 1) / most
 	if n <= 1 {

@@ -93,7 +93,7 @@ func ExampleModel_Generate() {
 	// Output: hands make light work.
 }
 
-// A variational autoencoder makes new pictures: here of a row and a column of light.
+// A variational autoencoder makes new images: here of a row and a column of light.
 func ExampleModel_Sample() {
 	m, err := model.Open("testdata/crosses.safetensors", model.Options{})
 	if err != nil {

@@ -23,7 +23,7 @@ type Explanation struct {
 	// words. The effects on a class change its log-odds against all other classes;
 	// those on a number have the units of the data.
 	Effects []Effect
-	// Map has the effects of the parts of a picture, row by row; nil for other records.
+	// Map has the effects of the parts of an image, row by row; nil for other records.
 	Map *EffectMap
 }
 
@@ -37,8 +37,8 @@ type Effect struct {
 	Missing, Unknown bool
 }
 
-// EffectMap says where in a picture the model sees what raises its output. It may be coarser
-// than the picture.
+// EffectMap says where in an image the model sees what raises its output. It may be coarser
+// than the image.
 type EffectMap struct {
 	Width, Height int
 	Sizes         []float64
@@ -79,7 +79,7 @@ type explainer struct {
 	m      *Model
 	output int      // -1: that of the likeliest class
 	names  []string // of the classes
-	maps   bool     // the records are pictures
+	maps   bool     // the records are images
 	cam    bool     // they are explained by the last convolution
 }
 

@@ -84,7 +84,7 @@ func TestImportances(t *testing.T) {
 		t.Error("records without targets were measured")
 	}
 	if _, _, err := open(t, "testdata/crosses.safetensors", Options{}).Importances(t.Context(), s); err == nil || !strings.Contains(err.Error(), "for some records instead") {
-		t.Errorf("a model of pictures: %v", err)
+		t.Errorf("a model of images: %v", err)
 	}
 }
 

@@ -23,9 +23,9 @@ var (
 	// ErrNoJob means that a model file does not say which network its weights are of.
 	// Give the job file that it was trained with.
 	ErrNoJob = errors.New("the file does not hold the job that it was trained with; give the job file")
-	// ErrNoCoding means that a model file does not say how its training data were coded,
+	// ErrNoCoding means that a model file does not say how its training data were encoded,
 	// as those of other programs do not. Make the Model by New, from the training data.
-	ErrNoCoding = errors.New("the file does not say how its training data were coded; " +
+	ErrNoCoding = errors.New("the file does not say how its training data were encoded; " +
 		"`lockstep export FILE --job JOB --safetensors NEW` writes one that does, where the training data are")
 )
 
@@ -68,7 +68,7 @@ func (f *File) Job(r job.Reader, overrides []string) (*job.Spec, error) {
 	return r.Decode(f.Path, []byte(text), overrides)
 }
 
-// Data returns how the training data were coded: a manifest with Input and Fit alone. The
+// Data returns how the training data were encoded: a manifest with Input and Fit alone. The
 // error is ErrNoCoding if the file does not say it.
 func (f *File) Data() (*shard.Manifest, error) {
 	m, err := shard.CodingOf(f.metadata)
@@ -81,7 +81,7 @@ func (f *File) Data() (*shard.Manifest, error) {
 	return m, nil
 }
 
-// CodedAs reports whether the data of m are coded as the training data were. It is true if
+// CodedAs reports whether the data of m are encoded as the training data were. It is true if
 // the file does not say how that was.
 func (f *File) CodedAs(m *shard.Manifest) bool {
 	then, err := f.Data()

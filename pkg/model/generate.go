@@ -13,7 +13,7 @@ import (
 // records.
 var ErrNoText = errors.New("has no text to continue")
 
-// ErrOtherData means that the data of the job are not coded as those that the model was
+// ErrOtherData means that the data of the job are not encoded as those that the model was
 // trained on. Give the job that it was trained by.
 var ErrOtherData = errors.New("the job codes its data otherwise")
 

@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// mostShuffled is the number of records that Importances looks at.
-const mostShuffled = 4096
+// maxShuffled is the number of records that Importances looks at.
+const maxShuffled = 4096
 
 // Importance says how much worse a model does when it cannot use a column: its values are
 // shuffled among the records.
@@ -32,13 +32,13 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importan
 	if len(fit) == 0 || len(m.parts.Data.Input.Shape) != 1 || m.parts.Data.Input.Tokens > 0 || m.parts.Plan.OwnTarget() {
 		return as, nil, fmt.Errorf("%s was not trained on single rows of a table, whose columns can be shuffled; explain its predictions for some records instead", m.parts.Name)
 	}
-	b, rows := s.NewBatch(mostShuffled), 0
+	b, rows := s.NewBatch(maxShuffled), 0
 	err = s.Each(ctx, func(r *dataset.Record) error {
 		if r.Err != nil {
 			return r.Err
 		}
 		s.Put(b, rows, r)
-		if rows++; rows == mostShuffled {
+		if rows++; rows == maxShuffled {
 			return errEnough
 		}
 		return nil

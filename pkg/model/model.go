@@ -46,7 +46,7 @@ type Parts struct {
 	Name string
 	// Job describes the network and the form of the data.
 	Job *job.Spec
-	// Data says how the training data were coded, in Input and Fit.
+	// Data says how the training data were encoded, in Input and Fit.
 	Data *shard.Manifest
 	// Plan is the network; nil means that of Job for records as in Data.
 	Plan *nn.Plan
@@ -152,5 +152,5 @@ func (m *Model) Job() *job.Spec { return m.parts.Job }
 // Plan returns the network.
 func (m *Model) Plan() *nn.Plan { return m.parts.Plan }
 
-// Data says how the data are coded, in Input and Fit.
+// Data says how the data are encoded, in Input and Fit.
 func (m *Model) Data() *shard.Manifest { return m.parts.Data }

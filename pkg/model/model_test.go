@@ -91,7 +91,7 @@ func TestOpenRefuses(t *testing.T) {
 		t.Errorf("a text of flats: %v", err)
 	}
 	if _, err := open(t, "testdata/fruit.safetensors", Options{}).Sample(0, 0, 1); err == nil {
-		t.Error("a classifier makes pictures")
+		t.Error("a classifier makes images")
 	}
 }
 

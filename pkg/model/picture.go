@@ -8,14 +8,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Picture is a picture of bytes, as the data hold them: Pixels is (Channels, Height,
+// Picture is an image of bytes, as the data hold them: Pixels is (Channels, Height,
 // Width), with one channel of grey or three of red, green and blue.
 type Picture struct {
 	Channels, Height, Width int
 	Pixels                  []byte
 }
 
-// Image returns the picture for package image.
+// Image returns the image for package image.
 func (p Picture) Image() image.Image {
 	size := p.Height * p.Width
 	if p.Channels == 1 {
@@ -28,17 +28,17 @@ func (p Picture) Image() image.Image {
 	return img
 }
 
-// Picture returns the size of the pictures that the model was trained on, without pixels.
-// It is an error if its records are not grey or coloured pictures.
+// Picture returns the size of the images that the model was trained on, without pixels.
+// It is an error if its records are not grey or coloured images.
 func (m *Model) Picture() (Picture, error) {
 	s, columns := m.parts.Data.Input.Shape, m.parts.Data.Fit.Columns
 	if len(s) != 3 || s[0] != 1 && s[0] != 3 || len(columns) != s[0] {
-		return Picture{}, fmt.Errorf("%s is no model of pictures: its records have the shape %v, not that of grey or red, green and blue pixels", m.parts.Name, s)
+		return Picture{}, fmt.Errorf("%s is not a model of images: its records have the shape %v, not that of grey or red, green and blue pixels", m.parts.Name, s)
 	}
 	return Picture{Channels: s[0], Height: s[1], Width: s[2]}, nil
 }
 
-// draw returns a record of numbers, as the network reads and makes them, as a picture of
+// draw returns a record of numbers, as the network reads and makes them, as an image of
 // the size of p.
 func (p Picture) draw(record []float32, channels []shard.Column) Picture {
 	p.Pixels = make([]byte, len(record))

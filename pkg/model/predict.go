@@ -19,9 +19,9 @@ func (e *RecordError) Error() string { return e.Err.Error() }
 // Unwrap returns the cause.
 func (e *RecordError) Unwrap() error { return e.Err }
 
-// mostRows is the most records that are predicted at once. It changes speed and memory
+// maxRows is the most records that are predicted at once. It changes speed and memory
 // only.
-const mostRows = 256
+const maxRows = 256
 
 // errEnough ends a pass over records early.
 var errEnough = errors.New("enough records")
@@ -66,7 +66,7 @@ func (m *Model) PredictFile(ctx context.Context, file string, keep ...string) it
 	}
 }
 
-// PredictInput is PredictFile for records that r gives, say the body of a request. name is
+// PredictInput is PredictFile for records that r gives, such as the body of a request. name is
 // what errors call them.
 func (m *Model) PredictInput(ctx context.Context, r io.Reader, name string, keep ...string) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
@@ -80,10 +80,10 @@ func (m *Model) PredictInput(ctx context.Context, r io.Reader, name string, keep
 	}
 }
 
-// PredictStream is PredictFile for any records that are coded as the training data were.
+// PredictStream is PredictFile for any records that are encoded as the training data were.
 func (m *Model) PredictStream(ctx context.Context, s *dataset.Stream) iter.Seq2[Prediction, error] {
 	return func(yield func(Prediction, error) bool) {
-		if err := m.each(ctx, s, mostRows, yield); err != nil {
+		if err := m.each(ctx, s, maxRows, yield); err != nil {
 			yield(Prediction{}, err)
 		}
 	}
@@ -99,7 +99,7 @@ type answer struct {
 // each calls f with the predictions in the order of the records, until it returns false.
 // It computes at most the given number at once.
 func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Prediction, error) bool) error {
-	most = max(min(most, m.parts.Job.GlobalBatch, mostRows), 1)
+	most = max(min(most, m.parts.Job.GlobalBatch, maxRows), 1)
 	batch, rows := s.NewBatch(most), 0
 	var waiting []answer
 	flush := func() error {

@@ -15,7 +15,7 @@ type Prediction struct {
 	// Line is its line in a table, counted from 1; 0 if it is not from a table. A window
 	// of a time series counts as its last line.
 	Line int
-	// File is the file of a picture that has one of its own.
+	// File is the file of an image that has one of its own.
 	File string
 	// Kept has the fields of the columns that were asked for.
 	Kept []string

@@ -13,15 +13,15 @@ import (
 var (
 	// ErrMakesNothing means that the model is no GAN and no variational autoencoder. It
 	// can be applied to records.
-	ErrMakesNothing = errors.New("makes nothing new: its recipe is no gan, and it has no gaussian_sample layer on which all that follows depends")
+	ErrMakesNothing = errors.New("makes nothing new: its recipe is not gan, and it has no gaussian_sample layer on which all that follows depends")
 	// ErrReadsNothing means that the model is a GAN. It can make samples.
 	ErrReadsNothing = errors.New("reads no records; it makes some of random numbers")
-	// ErrNoAutoencoder means that what the model gives is no record.
-	ErrNoAutoencoder = errors.New("is no autoencoder, so what it gives is no picture")
+	// ErrNoAutoencoder means that the model's output is not a record.
+	ErrNoAutoencoder = errors.New("is not an autoencoder, so what it gives is not an image")
 )
 
-// Sample lets a GAN or a variational autoencoder make count new pictures from random
-// numbers. Picture i is a function of the model, seed and first+i: the same on every
+// Sample lets a GAN or a variational autoencoder make count new images from random
+// numbers. Image i is a function of the model, seed and first+i: the same on every
 // machine, however many are made.
 func (m *Model) Sample(seed uint64, first, count int) ([]Picture, error) {
 	size, err := m.Picture()
@@ -33,7 +33,7 @@ func (m *Model) Sample(seed uint64, first, count int) ([]Picture, error) {
 	}
 	var out []Picture
 	for len(out) < count {
-		n := min(count-len(out), m.parts.Job.GlobalBatch, mostRows)
+		n := min(count-len(out), m.parts.Job.GlobalBatch, maxRows)
 		err := m.pool.run(n, 1, func(e *nn.Executor) error {
 			y, err := e.Sample(seed, first+len(out), n)
 			for i := 0; i < n && err == nil; i++ {
@@ -48,7 +48,7 @@ func (m *Model) Sample(seed uint64, first, count int) ([]Picture, error) {
 	return out, nil
 }
 
-// Reconstruction is a picture with what an autoencoder made of it.
+// Reconstruction is an image with what an autoencoder made of it.
 type Reconstruction struct {
 	Record, Made Picture
 	// Seen holds the input of the model: Record with noise if it learned to remove that, else
@@ -57,7 +57,7 @@ type Reconstruction struct {
 	Repairs bool
 }
 
-// Reconstruct applies an autoencoder of pictures to records. After a *RecordError the loop
+// Reconstruct applies an autoencoder of images to records. After a *RecordError the loop
 // may go on; any other error is the last.
 func (m *Model) Reconstruct(ctx context.Context, s *dataset.Stream) iter.Seq2[Reconstruction, error] {
 	return func(yield func(Reconstruction, error) bool) {
@@ -120,7 +120,7 @@ func (m *Model) remake(e *nn.Executor, b *nn.Batch, size Picture) ([]Reconstruct
 		return nil, err
 	}
 	if len(made) != n*size.Channels*size.Height*size.Width {
-		return nil, fmt.Errorf("%s gives %d numbers for a picture of %v", m.parts.Name, len(made)/n, m.parts.Data.Input.Shape)
+		return nil, fmt.Errorf("%s gives %d numbers for an image of %v", m.parts.Name, len(made)/n, m.parts.Data.Input.Shape)
 	}
 	made = m.activate(&m.heads[0], made)
 	out, channels := make([]Reconstruction, n), m.parts.Data.Fit.Columns

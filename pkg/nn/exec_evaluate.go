@@ -10,13 +10,13 @@ var ErrNoRecords = errors.New("no records to evaluate: all have weight 0 in the 
 type Evaluator struct {
 	exec *Executor
 	sums accumulator
-	out  []int32                   // (V, layout.tally), float64s
+	out  []int32                   // (V, layout.totals), float64s
 	sum  func(words []int32) error // over the ranks; nil if there is one
 }
 
 // NewEvaluator starts an evaluation.
 func NewEvaluator(e *Executor) *Evaluator {
-	return &Evaluator{exec: e, sums: newAccumulator(e.plan), out: make([]int32, e.plan.spec.Lanes*2*e.plan.layout.tally)}
+	return &Evaluator{exec: e, sums: newAccumulator(e.plan), out: make([]int32, e.plan.spec.Lanes*2*e.plan.layout.totals)}
 }
 
 // Reset starts another evaluation.
@@ -36,7 +36,7 @@ func (v *Evaluator) Add(b *Batch) error {
 // Stats returns the words of the local lanes. Result needs their sum over the ranks, in the
 // same slice.
 func (v *Evaluator) Stats() []int32 {
-	putFloats(v.out, v.sums.tallies)
+	putFloats(v.out, v.sums.laneTotals)
 	return v.out
 }
 
@@ -44,11 +44,11 @@ func (v *Evaluator) Stats() []int32 {
 // The slice belongs to the evaluator.
 func (v *Evaluator) Result() (loss float64, metrics []float64, err error) {
 	a, l := &v.sums, &v.exec.plan.layout
-	if a.combine(v.out, 2*l.tally); a.empty() {
+	if a.combine(v.out, 2*l.totals); a.empty() {
 		return 0, nil, ErrNoRecords
 	}
 	for i, slot := range l.ranking {
-		count := func(lane int) int { return int(getFloat(v.out[lane*2*l.tally:], l.metric[slot.metric])) }
+		count := func(lane int) int { return int(getFloat(v.out[lane*2*l.totals:], l.metric[slot.metric])) }
 		if err := a.rankings[i].exchange(count, v.sum); err != nil {
 			return 0, nil, err
 		}

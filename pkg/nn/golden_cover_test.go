@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// notGolden lists the layers, losses, optimisers and schedules that no golden file
+// notGolden lists the layers, losses, optimizers and schedules that no golden file
 // covers, with the reason.
 func notGolden() map[string]string {
 	return map[string]string{
@@ -18,7 +18,7 @@ func notGolden() map[string]string {
 	}
 }
 
-// Every layer, activation, loss, optimiser and schedule of the catalogue needs a golden
+// Every layer, activation, loss, optimizer and schedule of the catalogue needs a golden
 // file, and every recipe and all kinds of the first three need a gradient check. A new
 // kind fails here until it has them.
 func TestEveryKindIsChecked(t *testing.T) {

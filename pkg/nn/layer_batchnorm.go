@@ -92,7 +92,7 @@ func (l batchNorm) plus(a activation) Layer {
 func (l batchNorm) passes(input int) bool { return input == 1 }
 func (l batchNorm) keepsDY() bool         { return l.act.act == tensor.ActNone }
 
-// norm returns the normalisation of records from to to, exclusive, with the statistics
+// norm returns the normalization of records from to to, exclusive, with the statistics
 // kept for local lane i.
 func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
 	n := tensor.ChannelNorm{Channels: l.shape(to - from), Epsilon: l.epsilon, Act: l.act.act,
@@ -133,7 +133,7 @@ func (l batchNorm) describe(words []int32, mean, variance []float32, records int
 	words[2*l.channels] = int32(records * l.plane)
 }
 
-// forwardBatch normalises by the statistics of the whole batch, which it keeps in place
+// forwardBatch normalizes by the statistics of the whole batch, which it keeps in place
 // of those of the first lane. It begins with the last lane, which is the one in the cache.
 func (l batchNorm) forwardBatch(p *Pass) {
 	shared := p.sharedWords()
@@ -180,7 +180,7 @@ func poolMoments[L interface {
 // word32 returns the float that a word holds.
 func word32(w int32) float64 { return float64(math.Float32frombits(uint32(w))) }
 
-// apply normalises by the running statistics.
+// apply normalizes by the running statistics.
 func (l batchNorm) apply(p *Pass) {
 	weight, bias, mean, variance := p.Param(0), p.Param(1), p.Buffer(0), p.Buffer(1)
 	scale, shift := p.Scratch()[:l.channels], p.Scratch()[l.channels:2*l.channels]

@@ -29,7 +29,7 @@ func deviationField(def float64) Field {
 	return number("deviation", def, "standard deviation of the initial vectors, drawn from a normal distribution").above(0)
 }
 
-// initNames lists the initialisations that a job can choose for weights.
+// initNames lists the initializations that a job can choose for weights.
 func initNames() []string {
 	return []string{"uniform_fan_in", "he_normal", "he_uniform", "glorot_normal", "glorot_uniform",
 		"lecun_normal", "lecun_uniform", "orthogonal", "normal", "zeros"}
@@ -40,7 +40,7 @@ func initField(def string) Field {
 	return word("init", def, initNames(), "initial weights; uniform_fan_in is uniform within 1/sqrt(inputs), also for the bias, which otherwise starts at 0; glorot is Xavier, he is Kaiming")
 }
 
-// biasInit returns the initialisation of the bias that belongs to weights w: the same for
+// biasInit returns the initialization of the bias that belongs to weights w: the same for
 // uniform_fan_in, otherwise zeros.
 func biasInit(w Init) Init {
 	if w.Kind == "uniform_fan_in" {

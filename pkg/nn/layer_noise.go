@@ -56,8 +56,8 @@ type sample struct {
 	beta float32
 }
 
-// leastDeviation keeps the logarithm of a deviation finite.
-const leastDeviation = 1e-6
+// minDeviation keeps the logarithm of a deviation finite.
+const minDeviation = 1e-6
 
 const sampleName = "gaussian_sample"
 
@@ -95,7 +95,7 @@ func (l sample) Forward(p *Pass) {
 		mean, s := x[r*2*l.n:][:l.n], deviations[r*l.n:][:l.n]
 		p.Engine().ActForward(s, x[(r*2+1)*l.n:][:l.n], tensor.ActSoftplus)
 		for i, d := range s {
-			s[i] = max(d, leastDeviation)
+			s[i] = max(d, minDeviation)
 		}
 		logs := p.Scratch()[:l.n]
 		p.Engine().Log(logs, s)

@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// layerNorm normalises the last axis to mean 0 and variance 1, then scales and shifts it:
+// layerNorm normalizes the last axis to mean 0 and variance 1, then scales and shifts it:
 //
 //	x, y, dx, dy  (rows, cols)      weight, bias  (cols)
 type layerNorm struct {
@@ -39,7 +39,7 @@ func fitLayerNorm(s *Site) Fitted {
 	}
 }
 
-// normParams returns the scale and the shift that follow a normalisation.
+// normParams returns the scale and the shift that follow a normalization.
 func normParams(n int) []Param {
 	return []Param{
 		{Name: "weight", Shape: []int{n}, Init: Init{Kind: "ones"}},
@@ -63,7 +63,7 @@ func (l layerNorm) Backward(p *Pass) {
 func (layerNorm) keepsDY() bool { return true }
 func (layerNorm) adds() bool    { return true }
 
-// groupNorm normalises groups of a record's channels to mean 0 and variance 1, then
+// groupNorm normalizes groups of a record's channels to mean 0 and variance 1, then
 // scales and shifts every channel:
 //
 //	x, y, dx, dy  (B, C, plane)      weight, bias  (C)

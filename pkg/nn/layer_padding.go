@@ -12,7 +12,7 @@ type Padding struct {
 	Lengths []int
 }
 
-// PaddedTokens returns the Padding of an input of so many tokens.
+// PaddedTokens returns the Padding of an input with this number of tokens.
 func PaddedTokens(steps int) *Padding {
 	p := &Padding{Lengths: make([]int, steps+1)}
 	for n := range p.Lengths {

@@ -1,6 +1,6 @@
 package nn
 
-// Loss is the function that training minimises. It works on rows: a record has Rows() of
+// Loss is the function that training minimizes. It works on rows: a record has Rows() of
 // them, one for each position with a target.
 type Loss interface {
 	// Rows returns the number of rows per record, Count the number of terms in the loss

@@ -34,14 +34,14 @@ func fitBinary(s *LossSite) Loss {
 			return nil
 		}
 		if s.Target.Low < 0 || s.Target.High > 1 {
-			s.Fail("binary_cross_entropy needs targets from 0 to 1, but after normalisation they range from %.3g to %.3g; "+
+			s.Fail("binary_cross_entropy needs targets from 0 to 1, but after normalization they range from %.3g to %.3g; "+
 				"if the target is one of two classes, declare its column as a category; if it is a probability, set data.normalise_target: none", s.Target.Low, s.Target.High)
 			return nil
 		}
 		return l
 	}
 	if s.Target.Classes != 2 {
-		s.Fail("binary_cross_entropy needs two classes, but the data set has %d; use cross_entropy", s.Target.Classes)
+		s.Fail("binary_cross_entropy needs two classes, but the dataset has %d; use cross_entropy", s.Target.Classes)
 		return nil
 	}
 	l.class, l.rows, l.size = true, s.Target.Size(), 1

@@ -78,11 +78,11 @@ func (s *LossSite) classWeights(field string) (weights []float32) {
 // numbers for each target.
 func (s *LossSite) classes(kind string, width int) bool {
 	if s.Target.Kind != TargetClass {
-		s.Fail("%s needs a class as target, but the data set has %s; use mse, or choose another target", kind, targetName(s.Target))
+		s.Fail("%s needs a class as target, but the dataset has %s; use mse, or choose another target", kind, targetName(s.Target))
 		return false
 	}
 	if s.Target.Classes == 1 {
-		s.Fail("%s needs at least two classes, but the data set has one; check its target, or under for a folder of images", kind)
+		s.Fail("%s needs at least two classes, but the dataset has one; check its target, or under for a folder of images", kind)
 		return false
 	}
 	want := append(slices.Clone(s.Target.Shape), width)

@@ -39,7 +39,7 @@ func ctcKind() lossKind {
 
 func fitCTC(s *LossSite) Loss {
 	if s.Target.Kind != TargetClass || len(s.Target.Shape) != 1 {
-		s.Fail("ctc needs a list of classes as target, but the data set has %s of shape %s", targetName(s.Target), shapeString(s.Target.Shape))
+		s.Fail("ctc needs a list of classes as target, but the dataset has %s of shape %s", targetName(s.Target), shapeString(s.Target.Shape))
 		return nil
 	}
 	l := ctc{classes: s.Target.Classes, length: s.Target.Shape[0], blank: int32(s.Int("blank"))}

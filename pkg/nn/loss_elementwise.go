@@ -44,10 +44,10 @@ func huberKind() lossKind {
 func (s *LossSite) numbers(kind string) (int, bool) {
 	switch s.Target.Kind {
 	case TargetClass:
-		s.Fail("%s needs numbers as target, but the data set has classes; use cross_entropy", kind)
+		s.Fail("%s needs numbers as target, but the dataset has classes; use cross_entropy", kind)
 		return 0, false
 	case TargetNone:
-		s.Fail("%s needs numbers as target, but the data set has none; recipe: autoencoder makes every record its own target", kind)
+		s.Fail("%s needs numbers as target, but the dataset has none; recipe: autoencoder makes every record its own target", kind)
 		return 0, false
 	}
 	want := s.Target.Shape

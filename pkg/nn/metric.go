@@ -75,16 +75,16 @@ func metricEntry(name, summary string, fields ...Field) Entry {
 
 func (s *LossSite) needClasses(name string) {
 	if s.Target.Kind != TargetClass {
-		s.Fail("%s needs a class as target, but the data set has %s", name, targetName(s.Target))
+		s.Fail("%s needs a class as target, but the dataset has %s", name, targetName(s.Target))
 	}
 }
 
 func (s *LossSite) needNumbers(name string) {
 	switch s.Target.Kind {
 	case TargetClass:
-		s.Fail("%s needs numbers as target, but the data set has classes; use accuracy", name)
+		s.Fail("%s needs numbers as target, but the dataset has classes; use accuracy", name)
 	case TargetNone:
-		s.Fail("%s needs numbers as target, but the data set has none", name)
+		s.Fail("%s needs numbers as target, but the dataset has none", name)
 	}
 }
 
@@ -145,7 +145,7 @@ func rocAUCKind() metricKind {
 		fit: func(s *LossSite, _ Loss) metric.Metric {
 			s.needClasses("roc_auc")
 			if s.Target.Kind == TargetClass && s.Target.Classes != 2 {
-				s.Fail("roc_auc needs two classes, but the data set has %d", s.Target.Classes)
+				s.Fail("roc_auc needs two classes, but the dataset has %d", s.Target.Classes)
 			}
 			return rocAUC{}
 		},

@@ -7,26 +7,26 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
-// accumulator sums losses and metrics lane by lane. The tally of a lane consists of
+// accumulator sums losses and metrics lane by lane. The totals of a lane consist of
 //
-//	tally[0]        records
-//	tally[1+2n]     weighted sum of loss n: that of a network or, if the job lists outputs, of an output
-//	tally[2+2n]     weighted number of terms in that loss
-//	tally[numbers…] weight and weighted sum of each number of the recipe
-//	tally[metric…]  statistics of the metrics; those of r2, which are not sums, come last
+//	totals[0]        records
+//	totals[1+2n]     weighted sum of loss n: that of a network or, if the job lists outputs, of an output
+//	totals[2+2n]     weighted number of terms in that loss
+//	totals[numbers…] weight and weighted sum of each number of the recipe
+//	totals[metric…]  statistics of the metrics; those of r2, which are not sums, come last
 type accumulator struct {
-	plan      *Plan
-	tallies   []float64 // (V, layout.tally); those of other ranks are 0
-	rankings  []ranking // per layout.ranking
-	confusion *Confusion
-	total     []float64 // the tally of all lanes, after combine
-	decoded   []float64 // the tally of one lane, in combine
-	metrics   []float64
+	plan       *Plan
+	laneTotals []float64 // (V, layout.totals); those of other ranks are 0
+	rankings   []ranking // per layout.ranking
+	confusion  *Confusion
+	total      []float64 // the totals of all lanes, after combine
+	decoded    []float64 // the totals of one lane, in combine
+	metrics    []float64
 }
 
 func newAccumulator(p *Plan) accumulator {
-	a := accumulator{plan: p, tallies: make([]float64, p.spec.Lanes*p.layout.tally), total: make([]float64, p.layout.tally),
-		decoded: make([]float64, p.layout.tally), metrics: make([]float64, len(p.metrics)+len(p.recipe.Numbers))}
+	a := accumulator{plan: p, laneTotals: make([]float64, p.spec.Lanes*p.layout.totals), total: make([]float64, p.layout.totals),
+		decoded: make([]float64, p.layout.totals), metrics: make([]float64, len(p.metrics)+len(p.recipe.Numbers))}
 	for range p.layout.ranking {
 		a.rankings = append(a.rankings, ranking{lanes: make([]metric.Ranking, p.spec.Lanes)})
 	}
@@ -34,14 +34,16 @@ func newAccumulator(p *Plan) accumulator {
 }
 
 func (a *accumulator) clear() {
-	clear(a.tallies)
+	clear(a.laneTotals)
 	for i := range a.rankings {
 		a.rankings[i].clear()
 	}
 }
 
-// lane returns the tally of a lane.
-func (a *accumulator) lane(lane int) []float64 { return a.tallies[lane*len(a.total):][:len(a.total)] }
+// lane returns the totals of a lane.
+func (a *accumulator) lane(lane int) []float64 {
+	return a.laneTotals[lane*len(a.total):][:len(a.total)]
+}
 
 // count adds the records of a batch.
 func (a *accumulator) count(b *Batch) {
@@ -73,19 +75,19 @@ func (a *accumulator) addMetrics(lane, head int, b *metric.Batch, from, to int, 
 	}
 }
 
-// merge adds the tally of other records to a tally.
-func (p *Plan) merge(tally, other []float64) {
+// merge adds the totals of other records to totals.
+func (p *Plan) merge(totals, other []float64) {
 	for i, v := range other[:p.layout.sums] {
-		tally[i] += v
+		totals[i] += v
 	}
 	for j, m := range p.metrics {
 		if r2, ok := m.Metric.(metric.R2); ok {
-			r2.Merge(tally[p.layout.metric[j]:], other[p.layout.metric[j]:])
+			r2.Merge(totals[p.layout.metric[j]:], other[p.layout.metric[j]:])
 		}
 	}
 }
 
-// combine adds the tallies of all lanes in the order of the lanes. stride is the distance
+// combine adds the totals of all lanes in the order of the lanes. stride is the distance
 // between the words of two lanes.
 func (a *accumulator) combine(words []int32, stride int) {
 	clear(a.total)
@@ -113,7 +115,7 @@ func (a *accumulator) takeRanked(words func(lane int) []int32) {
 // terms returns the combined number of terms in loss n.
 func (a *accumulator) terms(n int) float64 { return a.total[2+2*n] }
 
-// empty reports whether the combined tally lacks the terms for a loss. Of several outputs, one
+// empty reports whether the combined totals lack the terms for a loss. Of several outputs, one
 // with terms is enough.
 func (a *accumulator) empty() bool {
 	lacking := 0
@@ -125,20 +127,20 @@ func (a *accumulator) empty() bool {
 	return lacking == a.plan.losses() || lacking > 0 && !a.plan.multiOutput()
 }
 
-// results turns the combined tally into the mean loss and the metrics. The slice belongs
+// results turns the combined totals into the mean loss and the metrics. The slice belongs
 // to the accumulator.
 func (a *accumulator) results() (loss float64, metrics []float64) {
 	return a.plan.results(a.metrics, a.total, func(i int) float64 { return a.rankings[i].all.AUC() }), a.metrics
 }
 
-// results computes the metrics of a tally and returns its mean loss. auc returns the value of
+// results computes the metrics from totals and returns their mean loss. auc returns the value of
 // entry i of layout.ranking.
-func (p *Plan) results(metrics, tally []float64, auc func(i int) float64) (loss float64) {
-	meanLoss := func(n int) float64 { return tally[1+2*n] / tally[2+2*n] }
+func (p *Plan) results(metrics, totals []float64, auc func(i int) float64) (loss float64) {
+	meanLoss := func(n int) float64 { return totals[1+2*n] / totals[2+2*n] }
 	for n := range p.losses() {
 		if !p.multiOutput() {
 			loss += meanLoss(n)
-		} else if tally[2+2*n] > 0 {
+		} else if totals[2+2*n] > 0 {
 			loss += float64(p.heads[n].weight * meanLoss(n))
 		}
 	}
@@ -149,17 +151,17 @@ func (p *Plan) results(metrics, tally []float64, auc func(i int) float64) (loss 
 		case outputLoss:
 			metrics[j] = meanLoss(m.head)
 		default:
-			metrics[j] = m.Value(tally[p.layout.metric[j]:][:m.Size()])
+			metrics[j] = m.Value(totals[p.layout.metric[j]:][:m.Size()])
 		}
 	}
 	for j := range p.recipe.Numbers {
-		sums := tally[p.layout.numbers+2*j:]
+		sums := totals[p.layout.numbers+2*j:]
 		metrics[len(p.metrics)+j] = sums[1] / sums[0]
 	}
 	return loss
 }
 
-// outputLoss reports the loss of one of several outputs, whose sums the tally already has.
+// outputLoss reports the loss of one of several outputs, whose sums the totals already have.
 type outputLoss struct{}
 
 func (outputLoss) Size() int                              { return 0 }

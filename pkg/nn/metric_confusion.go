@@ -41,7 +41,7 @@ func (c *Confusion) add(b *metric.Batch, from, to int) {
 	}
 }
 
-// ClassRates says how well one class was recognised.
+// ClassRates says how well one class was recognized.
 type ClassRates struct {
 	// Weight is the total weight of the records of the class.
 	Weight float64

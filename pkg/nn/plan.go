@@ -113,7 +113,7 @@ type planBuffer struct {
 	node   int // the node that it belongs to
 }
 
-// NewPlan fits a network to the records of a data set. It reports all mistakes at once as
+// NewPlan fits a network to the records of a dataset. It reports all mistakes at once as
 // Errors; each names the path of the node in the job.
 func NewPlan(spec Spec, in Input) (*Plan, error) {
 	p := &Plan{spec: spec, in: in, features: in.AllFeatures(), targets: in.AllTargets()}
@@ -149,7 +149,7 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 
 func (p *Plan) checkInput(errs *Errors) {
 	if len(p.spec.Model) == 0 {
-		errs.addf("model", "has no layers; give at least one, say dense")
+		errs.addf("model", "has no layers; give at least one, such as dense")
 	}
 	if p.spec.Lanes < 1 {
 		errs.addf("lanes", "is %d; expected at least 1", p.spec.Lanes)

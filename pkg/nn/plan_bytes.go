@@ -10,7 +10,7 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 }
 
 // stateValues counts the numbers that do not depend on the batch: parameters, gradients and
-// what optimisers keep.
+// what optimizers keep.
 func (p *Plan) stateValues() float64 {
 	size := float64(p.trained)
 	total := float64(p.size) + size + float64(p.bufferSize) // parameters and their gradients

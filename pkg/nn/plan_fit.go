@@ -27,7 +27,7 @@ func (p *Plan) fitRecipe(errs *Errors) {
 // judged returns the network whose output the loss reads.
 func (p *Plan) judged() *planNetwork { return &p.nets[len(p.nets)-1] }
 
-// fitTraining resolves the optimisers, the schedule and the metrics.
+// fitTraining resolves the optimizers, the schedule and the metrics.
 func (p *Plan) fitTraining(errs *Errors) {
 	for i := range p.nets {
 		p.nets[i].fitOptimizer(errs)
@@ -89,11 +89,11 @@ func (p *Plan) fitEarlyStop(errs *Errors) {
 	}
 }
 
-// fitWatch finds the figure that early stopping or a schedule follows.
+// fitWatch finds the metric that early stopping or a schedule follows.
 func (p *Plan) fitWatch(a Args, path string, errs *Errors) *watch {
 	w := &watch{name: a.Text("metric"), metric: -1, delta: a.Float("min_delta"), patience: a.Int("patience")}
 	if !p.spec.Tested {
-		errs.addf(path, "needs an evaluation after every epoch; give the job validation data, say validation: {fraction: 0.1}")
+		errs.addf(path, "needs an evaluation after every epoch; give the job validation data, such as validation: {fraction: 0.1}")
 	}
 	if w.name == "loss" {
 		return w

@@ -66,7 +66,7 @@ func TestPlanErrors(t *testing.T) {
 		{"wrong classes", image, func(s *Spec) { s.Model = dense(9) },
 			`model[1].dense: the network's output is (9), but cross_entropy with 10 classes needs (10)`},
 		{"wrong loss", image, func(s *Spec) { s.Loss = makeNode("mse") },
-			`mse: mse needs numbers as target, but the data set has classes; use cross_entropy`},
+			`mse: mse needs numbers as target, but the dataset has classes; use cross_entropy`},
 		{"unknown input", image, func(s *Spec) {
 			s.Model = layers(l("flatten", "name", "flat"), l("dense", "units", 10, "from", []string{"fat"}))
 		}, `model[1].dense.from: there is no input or earlier layer named "fat"; did you mean "flat"?`},
@@ -82,9 +82,9 @@ func TestPlanErrors(t *testing.T) {
 			s.Metrics = []Node{makeNode("mae")}
 		}, `adamm: unknown optimizer "adamm"; did you mean "adam"?
 cosine.end: expected a number from 0 to 1, got 3
-mae: mae needs numbers as target, but the data set has classes; use accuracy`},
+mae: mae needs numbers as target, but the dataset has classes; use accuracy`},
 		{"one class", classInput(1, 1, 8, 8), func(s *Spec) { s.Model = dense(1) },
-			`cross_entropy: cross_entropy needs at least two classes, but the data set has one; check its target, or under for a folder of images`},
+			`cross_entropy: cross_entropy needs at least two classes, but the dataset has one; check its target, or under for a folder of images`},
 		{"class_weights of nothing", classInput(2, 1, 8, 8), func(s *Spec) {
 			s.Model = dense(2)
 			s.Loss = makeNode("cross_entropy", "class_weights", []any{0.0, 0.0})
@@ -92,7 +92,7 @@ mae: mae needs numbers as target, but the data set has classes; use accuracy`},
 		{"top_k of one number", classInput(2, 1, 8, 8), func(s *Spec) {
 			s.Model, s.Loss, s.Metrics = dense(1), makeNode("binary_cross_entropy"), []Node{makeNode("top_k")}
 		}, `top_k: top_k needs an output for each class, but the network has one for both; use accuracy`},
-		{"no layers", image, func(s *Spec) { s.Model = nil }, "model: has no layers; give at least one, say dense"},
+		{"no layers", image, func(s *Spec) { s.Model = nil }, "model: has no layers; give at least one, such as dense"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			spec := classSpec(2, dense(10))

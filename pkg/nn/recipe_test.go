@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A gan updates both networks in a step, each by its own optimiser, and reports both
+// A gan updates both networks in a step, each by its own optimizer, and reports both
 // losses. Its model file contains both networks.
 func TestGANUpdatesBoth(t *testing.T) {
 	in := classInput(3, 1, 4, 4)
@@ -41,7 +41,7 @@ func TestGANUpdatesBoth(t *testing.T) {
 	}
 }
 
-// With discriminator_steps the networks take turns, and each optimiser counts its own
+// With discriminator_steps the networks take turns, and each optimizer counts its own
 // updates: after the bias correction of its first update, Adam moves every parameter by
 // the learning rate.
 func TestGANAlternates(t *testing.T) {
@@ -73,7 +73,7 @@ func TestGANAlternates(t *testing.T) {
 }
 
 // A state taken between two turns leads to the same networks, because it includes both
-// optimisers and whose turn it is.
+// optimizers and whose turn it is.
 func TestGANGoesOnBetweenTurns(t *testing.T) {
 	in := classInput(3, 1, 4, 4)
 	plan := mustPlan(t, ganSpec("binary_cross_entropy", 2), in)
@@ -187,7 +187,7 @@ func TestReconstruct(t *testing.T) {
 			loss, mean = numbers[0], squares/7
 		}
 		if err != nil || math.Abs(loss-mean) > 1e-6*mean {
-			t.Errorf("%s: the loss is %v, of the pictures %v, %v", name, loss, mean, err)
+			t.Errorf("%s: the loss is %v, of the images %v, %v", name, loss, mean, err)
 		}
 	}
 	plain := newTrainer(t, mustPlan(t, classSpec(2, layers(l("dense", "units", 3))), classInput(3, 4)), 8, 2)

@@ -2,7 +2,7 @@ package nn
 
 import "github.com/lockstep-ml/lockstep/internal/base/detmath"
 
-// schedule returns the learning rate over time, as a factor of the optimiser's rate.
+// schedule returns the learning rate over time, as a factor of the optimizer's rate.
 type schedule interface {
 	// factor returns the factor for update t, 0 <= t < total.
 	factor(t, total int) float64

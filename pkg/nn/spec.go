@@ -1,9 +1,9 @@
 package nn
 
 // Node names an entry of the Catalogue in a job: a layer of the model, the loss, the
-// optimiser, the schedule, the recipe or a metric.
+// optimizer, the schedule, the recipe or a metric.
 type Node struct {
-	// Kind is the name of the catalogue entry, say "dense".
+	// Kind is the name of the catalogue entry, such as "dense".
 	Kind string
 	// Name lets other nodes refer to this one. It may be empty.
 	Name string

@@ -72,7 +72,7 @@ func lossKinds() []lossKind {
 	return []lossKind{crossEntropyKind(), binaryKind(), hingeKind(), divergenceKind(), mseKind(), maeLossKind(), huberKind(), ctcKind()}
 }
 
-// optimizerKinds lists the optimisers.
+// optimizerKinds lists the optimizers.
 func optimizerKinds() []optimizerKind {
 	return []optimizerKind{sgdKind(), adamKind(), adamWKind(), lambKind(), lionKind(), rmspropKind(), adagradKind()}
 }

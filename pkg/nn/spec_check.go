@@ -101,7 +101,7 @@ func (c *checker) absent(path string, f Field, args Args) {
 	case f.Required:
 		what := f.expected()
 		if class, many := f.class(); !many && class != TypeFormat && len(c.names(class)) > 0 {
-			what += ", say " + c.names(class)[0]
+			what += ", such as " + c.names(class)[0]
 		}
 		c.errs.addf(path, "%q is missing: %s; expected %s", f.Name, f.Summary, what)
 	case f.Default != nil:

@@ -13,7 +13,7 @@ type Group struct {
 	// LRFactor multiplies the learning rate, in addition to the layer's own lr_factor. A
 	// layer whose parameters all have the factor 0 is frozen: it works as in inference.
 	LRFactor float64
-	// DecayFactor multiplies the optimiser's weight_decay and l1.
+	// DecayFactor multiplies the optimizer's weight_decay and l1.
 	DecayFactor float64
 	// Path is the group's place in the job, for errors: "groups[0]".
 	Path string

@@ -47,7 +47,7 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// A group without weight decay moves as if the optimiser had none, whichever optimiser
+// A group without weight decay moves as if the optimizer had none, whichever optimizer
 // that is.
 func TestGroupWithoutDecay(t *testing.T) {
 	for _, optimizer := range optimizerKinds() {

@@ -89,7 +89,7 @@ func (t *Trainer) Stats() []int32 { return t.stats.exchanged() }
 
 // Finite reports whether the losses and gradients of the local lanes in the last Gradient are finite.
 // If they are not, the bits of Buckets and Stats depend on the instruction set.
-func (t *Trainer) Finite() bool { return allFinite(t.stats.tallies) && allFinite(t.grad.maxima) }
+func (t *Trainer) Finite() bool { return allFinite(t.stats.laneTotals) && allFinite(t.grad.maxima) }
 
 // ShareWith sets the function that sums words over all ranks in the middle of a step, which
 // batch_norm, Spec.Outputs and 8-bit gradients need, and in EvalResult, which roc_auc needs. Every rank calls it

@@ -12,7 +12,7 @@ import (
 // of every lane would count. Ranks exchange instead
 //
 //	marks   for each lane, a byte per number: the power of two that the number is below.
-//	        The numbers are the largest |gradient| of every parameter, and the tally's sums
+//	        The numbers are the largest |gradient| of every parameter, and the sums of the totals
 //	sums    those sums over all lanes. Like a gradient they consist of integers with an exponent
 //	        that all lanes share, so the order does not matter
 //	rest    for each lane, if layers or metrics need words of their own: its number of
@@ -22,8 +22,8 @@ type briefStats struct {
 	words       []int32 // all of it, in this order:
 	marks, sums []int32
 	rest        []int32
-	params      int // marks of a lane before those of the tally
-	merged      int // words of the tally that are not sums
+	params      int // marks of a lane before those of the totals
+	merged      int // words of the totals that are not sums
 	each        int // words of a lane in rest
 	shift       int // what Plan.shift is for a gradient
 }
@@ -34,7 +34,7 @@ func newBriefStats(p *Plan) *briefStats {
 	if !p.quantizedSteps() || p.spec.GradientBits > 8 {
 		return nil
 	}
-	b := &briefStats{exponents: make([]int32, l.sums), params: len(p.params), merged: 2 * (l.tally - l.sums), shift: 30 - bits.Len(uint(p.spec.Lanes-1))}
+	b := &briefStats{exponents: make([]int32, l.sums), params: len(p.params), merged: 2 * (l.totals - l.sums), shift: 30 - bits.Len(uint(p.spec.Lanes-1))}
 	if own := l.words - 2*l.sums - b.params; own > 0 {
 		b.each = 1 + own
 	}
@@ -45,8 +45,8 @@ func newBriefStats(p *Plan) *briefStats {
 	return b
 }
 
-// tallyMargin is what margin is for a gradient. Losses and hits vary more, and need fewer bits.
-const tallyMargin = 6
+// totalsMargin is what margin is for a gradient. Losses and hits vary more, and need fewer bits.
+const totalsMargin = 6
 
 // forget returns the exponents to their start.
 func (b *briefStats) forget() {
@@ -73,11 +73,11 @@ func (b *briefStats) upgrade(p *Plan, t Tensor) Tensor {
 }
 
 // write adds a local lane, whose full statistics are given.
-func (b *briefStats) write(lane int, tally []float64, full []int32) {
-	for j, w := range full[2*len(tally):][:b.params] {
+func (b *briefStats) write(lane int, totals []float64, full []int32) {
+	for j, w := range full[2*len(totals):][:b.params] {
 		b.mark(lane, j, float64(math.Float32frombits(uint32(w))))
 	}
-	for k, x := range tally[:len(b.exponents)] {
+	for k, x := range totals[:len(b.exponents)] {
 		b.mark(lane, b.params+k, math.Abs(x))
 		if e := int(b.exponents[k]); math.Abs(x) < math.Ldexp(1, e) {
 			b.sums[k] += int32(math.RoundToEven(math.Ldexp(x, b.shift-e)))
@@ -85,9 +85,9 @@ func (b *briefStats) write(lane int, tally []float64, full []int32) {
 	}
 	if b.each > 0 {
 		own := b.rest[lane*b.each:][:b.each]
-		own[0] = int32(tally[0])
+		own[0] = int32(totals[0])
 		copy(own[1:], full[2*len(b.exponents):][:b.merged])
-		copy(own[1+b.merged:], full[2*len(tally)+b.params:])
+		copy(own[1+b.merged:], full[2*len(totals)+b.params:])
 	}
 }
 
@@ -125,7 +125,7 @@ func (b *briefStats) marked(lane, i int) float64 {
 	}
 }
 
-// largest returns the mark of the largest part of the tally in entry k.
+// largest returns the mark of the largest part of the totals in entry k.
 func (b *briefStats) largest(k, lanes int) float64 {
 	most := 0.0
 	for lane := range lanes {
@@ -134,16 +134,16 @@ func (b *briefStats) largest(k, lanes int) float64 {
 	return most
 }
 
-// read derives full statistics from the words of all lanes. The tally of the first lane is that
-// of all. read reports whether a tally did not fit its exponent, which is larger then: the step
+// read derives full statistics from the words of all lanes. The totals of the first lane are those
+// of all. read reports whether a total did not fit its exponent, which is larger then: the step
 // must be repeated.
 func (b *briefStats) read(stats []int32, lanes int) (repeat bool) {
-	tally, words := len(b.exponents)+b.merged/2, len(stats)/lanes
+	totals, words := len(b.exponents)+b.merged/2, len(stats)/lanes
 	for lane := range lanes {
 		full := stats[lane*words:][:words]
 		clear(full)
 		for j := range b.params {
-			full[2*tally+j] = int32(math.Float32bits(float32(b.marked(lane, j))))
+			full[2*totals+j] = int32(math.Float32bits(float32(b.marked(lane, j))))
 		}
 		for k := range b.exponents {
 			if x := b.marked(lane, b.params+k); math.IsInf(x, 1) {
@@ -154,14 +154,14 @@ func (b *briefStats) read(stats []int32, lanes int) (repeat bool) {
 			own := b.rest[lane*b.each:][:b.each]
 			putFloats(full, []float64{float64(own[0])})
 			copy(full[2*len(b.exponents):], own[1:][:b.merged])
-			copy(full[2*tally+b.params:], own[1+b.merged:])
+			copy(full[2*totals+b.params:], own[1+b.merged:])
 		}
 	}
 	for k, e := range b.exponents {
 		switch largest := b.largest(k, lanes); {
 		case math.IsInf(largest, 1) || k == 0 && b.each > 0:
 		case exponent(float32(largest)) > int(e):
-			b.exponents[k] = int32(exponent(float32(largest)) + tallyMargin)
+			b.exponents[k] = int32(exponent(float32(largest)) + totalsMargin)
 			repeat = true
 		default:
 			putFloats(stats[2*k:], []float64{math.Ldexp(float64(b.sums[k]), int(e)-b.shift)})
@@ -170,11 +170,11 @@ func (b *briefStats) read(stats []int32, lanes int) (repeat bool) {
 	return repeat
 }
 
-// follow adjusts the exponents to the tally of a step, as gradient.follow does.
+// follow adjusts the exponents to the totals of a step, as gradient.follow does.
 func (b *briefStats) follow(lanes int) {
 	for k, e := range b.exponents {
 		if largest := b.largest(k, lanes); largest > 0 && !math.IsInf(largest, 1) {
-			b.exponents[k] = int32(max(exponent(float32(largest))+tallyMargin, int(e)-1, lowestExponent))
+			b.exponents[k] = int32(max(exponent(float32(largest))+totalsMargin, int(e)-1, lowestExponent))
 		}
 	}
 }

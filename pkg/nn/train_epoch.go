@@ -31,7 +31,7 @@ type epochStats struct {
 const epochName = "epoch.statistics"
 
 func newEpochStats(p *Plan) *epochStats {
-	e := &epochStats{total: make([]float64, p.layout.tally)}
+	e := &epochStats{total: make([]float64, p.layout.totals)}
 	for range p.layout.ranking {
 		e.histograms = append(e.histograms, metric.NewHistogram())
 	}

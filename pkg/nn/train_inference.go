@@ -42,7 +42,7 @@ func (t *Trainer) EvalStats() []int32 { return t.eval.Stats() }
 func (t *Trainer) EvalResult() (loss float64, metrics []float64, err error) { return t.eval.Result() }
 
 // EvalFinite is Finite for the current evaluation and EvalStats.
-func (t *Trainer) EvalFinite() bool { return allFinite(t.eval.sums.tallies) }
+func (t *Trainer) EvalFinite() bool { return allFinite(t.eval.sums.laneTotals) }
 
 // CountClasses calls Evaluator.CountClasses.
 func (t *Trainer) CountClasses() *Confusion { return t.eval.CountClasses() }

@@ -32,22 +32,22 @@ type Replicas struct {
 	updates          int32
 	steps            int // that the current lane has taken with records
 
-	velocity []float32   // of the outer optimizer
-	lanes    []int       // that have trained in this round
-	moves    [][]float32 // for each of them, how far its parameters went from weights
-	state    *meanState
-	streams  []philox.Stream // of the local lanes, for rounding
-	largest  []int32         // (V, params and parts of state): the range of every lane, as bits
-	stats    []int32         // (V, words)
-	tallies  []float64       // (V, layout.tally)
-	share    func(words []int32) error
+	velocity   []float32   // of the outer optimizer
+	lanes      []int       // that have trained in this round
+	moves      [][]float32 // for each of them, how far its parameters went from weights
+	state      *meanState
+	streams    []philox.Stream // of the local lanes, for rounding
+	largest    []int32         // (V, params and parts of state): the range of every lane, as bits
+	stats      []int32         // (V, words)
+	laneTotals []float64       // (V, layout.totals)
+	share      func(words []int32) error
 }
 
 func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 	p := t.plan
 	r := &Replicas{t: t, exponents: make([]int32, len(p.params)), streams: make([]philox.Stream, t.grad.maxLanes),
 		weights: mem.Float32(p.trained), buffers: mem.Float32(p.bufferSize), velocity: mem.Float32(p.trained),
-		tallies: make([]float64, p.spec.Lanes*t.plan.layout.tally), state: newMeanState(t, mem)}
+		laneTotals: make([]float64, p.spec.Lanes*t.plan.layout.totals), state: newMeanState(t, mem)}
 	for range t.grad.maxLanes {
 		r.moves = append(r.moves, mem.Float32(p.trained))
 	}
@@ -56,10 +56,10 @@ func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 	return r
 }
 
-// words returns the number of words of a lane in Stats: its tally, the records that it
+// words returns the number of words of a lane in Stats: its totals, the records that it
 // ranked in each step, the exponents and the buffers.
 func (r *Replicas) words() int {
-	return 2*r.t.plan.layout.tally + r.ranked() + len(r.exponents) + len(r.buffers)
+	return 2*r.t.plan.layout.totals + r.ranked() + len(r.exponents) + len(r.buffers)
 }
 
 func (r *Replicas) ranked() int {
@@ -68,9 +68,9 @@ func (r *Replicas) ranked() int {
 }
 
 // lane returns the parts of the words of a lane.
-func (r *Replicas) lane(lane int) (tally, ranked, exponents, buffers []int32) {
+func (r *Replicas) lane(lane int) (totals, ranked, exponents, buffers []int32) {
 	w := r.stats[lane*r.words():][:r.words()]
-	a := 2 * r.t.plan.layout.tally
+	a := 2 * r.t.plan.layout.totals
 	b := a + r.ranked()
 	c := b + len(r.exponents)
 	return w[:a], w[a:b], w[b:c], w[c:]
@@ -102,7 +102,7 @@ func (r *Replicas) Step(b *Batch) error {
 		}
 		repeat = done.Repeat
 	}
-	t.plan.merge(r.tallies[lane*t.plan.layout.tally:], t.stats.lane(lane))
+	t.plan.merge(r.laneTotals[lane*t.plan.layout.totals:], t.stats.lane(lane))
 	_, ranked, _, _ := r.lane(lane)
 	samples := t.stats.laneWords(lane)[t.plan.layout.ranked:]
 	copy(ranked[min(r.steps*len(samples), len(ranked)):], samples)
@@ -134,7 +134,7 @@ func (r *Replicas) begin() {
 	copy(r.exponents, t.grad.exponents)
 	clear(r.largest)
 	clear(r.stats)
-	clear(r.tallies)
+	clear(r.laneTotals)
 	r.state.save()
 }
 
@@ -160,8 +160,8 @@ func (r *Replicas) finish() {
 		r.largestOf(lane)[j] = int32(math.Float32bits(top))
 	}
 	r.state.keep(i, r.largestOf(lane)[len(r.exponents):])
-	tally, _, exponents, buffers := r.lane(lane)
-	putFloats(tally, r.tallies[lane*t.plan.layout.tally:][:t.plan.layout.tally])
+	totals, _, exponents, buffers := r.lane(lane)
+	putFloats(totals, r.laneTotals[lane*t.plan.layout.totals:][:t.plan.layout.totals])
 	copy(exponents, t.grad.exponents)
 	for k, v := range t.params.flatBuffers {
 		buffers[k] = int32(math.Float32bits(v))

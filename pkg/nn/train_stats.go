@@ -8,12 +8,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
-// layout says where the numbers of one lane are in Stats: first the tally of an accumulator, as
+// layout says where the numbers of one lane are in Stats: first the totals of an accumulator, as
 // float64s of two words each, then the largest |gradient| of every parameter, then the words of
 // the layers, then the records that are ranked.
 type layout struct {
-	tally   int
-	sums    int // the leading entries of the tally that are combined by addition
+	totals  int
+	sums    int // the leading entries of the totals that are combined by addition
 	numbers int
 	metric  []int // index of each metric's first sum
 	ranking []rankingSlot
@@ -31,18 +31,18 @@ type rankingSlot struct {
 
 func (p *Plan) newLayout() layout {
 	l := layout{numbers: 1 + 2*p.losses()}
-	l.tally = l.numbers + 2*len(p.recipe.Numbers)
+	l.totals = l.numbers + 2*len(p.recipe.Numbers)
 	l.metric = make([]int, len(p.metrics))
 	for _, merged := range []bool{false, true} {
-		l.sums = l.tally
+		l.sums = l.totals
 		for j, m := range p.metrics {
 			if _, r2 := m.Metric.(metric.R2); r2 == merged {
-				l.metric[j] = l.tally
-				l.tally += m.Size()
+				l.metric[j] = l.totals
+				l.totals += m.Size()
 			}
 		}
 	}
-	l.words = 2*l.tally + len(p.params)
+	l.words = 2*l.totals + len(p.params)
 	for _, n := range p.nodes {
 		l.layer = append(l.layer, l.words)
 		l.words += n.Words * p.nets[n.net].passes() * p.parameterSets()
@@ -99,7 +99,7 @@ func (s *stepStats) write(b *Batch, g *gradient) {
 		words := s.laneWords(lane)
 		putFloats(words, s.lane(lane))
 		for _, j := range s.plan.order {
-			words[2*l.tally+j] = int32(math.Float32bits(g.maxima[j*g.maxLanes+i]))
+			words[2*l.totals+j] = int32(math.Float32bits(g.maxima[j*g.maxLanes+i]))
 		}
 		for r, slot := range l.ranking {
 			s.rankings[r].lanes[lane].Put(words[l.ranked+slot.offset:])
@@ -124,7 +124,7 @@ func (s *stepStats) exchanged() []int32 {
 func (s *stepStats) largest(j int) (value float32, lane int) {
 	var bits int32
 	for l := range s.plan.spec.Lanes {
-		if w := s.laneWords(l)[2*s.plan.layout.tally+j]; w > bits {
+		if w := s.laneWords(l)[2*s.plan.layout.totals+j]; w > bits {
 			bits, lane = w, l
 		}
 	}

@@ -226,7 +226,7 @@ func (l *layer64) random(f Layer) {
 	}
 }
 
-// normalise normalises the elements that share a mean, and then applies the scale and
+// normalise normalizes the elements that share a mean, and then applies the scale and
 // shift of each.
 func (l *layer64) normalise(f Layer) {
 	switch f := f.(type) {
@@ -242,7 +242,7 @@ func (l *layer64) normalise(f Layer) {
 		}
 		l.affine(f.channels, f.plane)
 	case batchNorm:
-		groups := []int{0, l.b.Len()} // records that are normalised together
+		groups := []int{0, l.b.Len()} // records that are normalized together
 		if f.perLane {
 			groups = l.b.Rows
 		}
@@ -275,7 +275,7 @@ func span64(from, n int) []int {
 	return at
 }
 
-// standardise normalises the elements at some places to mean 0 and variance 1.
+// standardize normalizes the elements at some places to mean 0 and variance 1.
 func standardise(y, x []float64, at []int, epsilon float64) {
 	mean, variance := 0.0, 0.0
 	for _, i := range at {

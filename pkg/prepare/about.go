@@ -21,17 +21,17 @@ type About struct {
 
 // The lengths to which lists of About are cut.
 const (
-	mostLayers  = 1000
-	mostColumns = 100
-	mostClasses = 200
+	maxLayers  = 1000
+	maxColumns = 100
+	maxClasses = 200
 )
 
 // About describes the job; New must have made it.
 func (j *Job) About() *About {
 	a := &About{Input: j.Plan.Input().Shape, Layers: j.Plan.Table(), Parameters: j.Plan.Parameters(), Trained: j.Plan.Trained()}
-	a.Layers = a.Layers[:min(len(a.Layers), mostLayers)]
+	a.Layers = a.Layers[:min(len(a.Layers), maxLayers)]
 	for _, f := range j.Train.Manifest.Input.Features {
-		f.Columns = f.Columns[:min(len(f.Columns), mostColumns)]
+		f.Columns = f.Columns[:min(len(f.Columns), maxColumns)]
 		a.Inputs = append(a.Inputs, f)
 	}
 	data := *j.Data
@@ -40,8 +40,8 @@ func (j *Job) About() *About {
 			continue
 		}
 		short := **p
-		short.Columns = short.Columns[:min(len(short.Columns), mostColumns)]
-		short.Classes = short.Classes[:min(len(short.Classes), mostClasses)]
+		short.Columns = short.Columns[:min(len(short.Columns), maxColumns)]
+		short.Classes = short.Classes[:min(len(short.Classes), maxClasses)]
 		*p = &short
 	}
 	a.Data = &data

@@ -31,7 +31,7 @@ func continueFrom(spec *job.Spec, old *weights.Origin, m *shard.Manifest) error 
 	both := *m
 	bothErr := spec.Data.Continue(&both, old.Data, true, true)
 	// The names of the layers are those of any network that fits: one for the classes of
-	// both data sets, of the new one alone, or of the old one.
+	// both datasets, of the new one alone, or of the old one.
 	for _, data := range []*shard.Manifest{&both, m, old.Data} {
 		if data == &both && bothErr != nil {
 			continue

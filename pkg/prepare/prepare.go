@@ -4,7 +4,7 @@
 // # Who calls it
 //
 //	New   submit and lockstep validate: reads every record of the data files, for
-//	      checksums and normalisation, and describes them in manifests
+//	      checksums and normalization, and describes them in manifests
 //	Fit   workers: takes those manifests, which travel with the job
 //
 // # Resolving

@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// So many records are too few for the mean and the deviation by which batch_norm normalises.
+// So many records are too few for the mean and the deviation by which batch_norm normalizes.
 // Lanes of 16 cost points of accuracy where larger ones can be had for nothing; whole batches
 // may be small for want of memory.
 const (
@@ -38,7 +38,7 @@ func (j *Job) Warnings() []dataset.Warning {
 			w = dataset.Warning{Field: "lanes", Message: "lower lanes, or set batch_norm: {over: batch}"}
 		}
 		if records <= few {
-			w.Message = fmt.Sprintf("layer %s, a batch_norm, normalises by the %s of a %s, too few to learn well; %s", l.Name, count(records), over, w.Message)
+			w.Message = fmt.Sprintf("layer %s, a batch_norm, normalizes by the %s of a %s, too few to learn well; %s", l.Name, count(records), over, w.Message)
 			return append(warnings, w) // the others are alike
 		}
 	}

@@ -17,9 +17,9 @@ func TestSmallBatchNorm(t *testing.T) {
 	for _, c := range []struct{ model, batch, lanes, want string }{
 		{"[{dense: 4}, batch_norm, {dense: 2}]", "32", "8", ""},
 		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "32", "1", ""},
-		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "32", "8", "lanes: layer 1, a batch_norm, normalises by the 4 records of a lane"},
+		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "32", "8", "lanes: layer 1, a batch_norm, normalizes by the 4 records of a lane"},
 		{"[{dense: 4}, {batch_norm: {over: lane}}, {dense: 2}]", "8", "8", "by the one record of a lane"},
-		{"[{dense: 4}, batch_norm, {dense: 2}]", "4", "1", "global_batch: layer 1, a batch_norm, normalises by the 4 records of a batch"},
+		{"[{dense: 4}, batch_norm, {dense: 2}]", "4", "1", "global_batch: layer 1, a batch_norm, normalizes by the 4 records of a batch"},
 	} {
 		j, err := New(t.Context(), continuedJob(t, "x: number", c.model, "global_batch="+c.batch, "lanes="+c.lanes), root)
 		if err != nil {

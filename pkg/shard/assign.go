@@ -4,7 +4,7 @@ import "math"
 
 // AssignLanes divides lanes 0 to lanes-1 among size ranks; rank r gets the r-th entry, a
 // run of adjacent lanes. speeds holds the records per second of each rank, or is nil if
-// they are unknown. The shares minimise the time of the slowest rank. Every rank gets at
+// they are unknown. The shares minimize the time of the slowest rank. Every rank gets at
 // least one lane if there are enough; otherwise the last ranks get none. A speed that is
 // not a positive number counts as the mean of the others.
 func AssignLanes(lanes, size int, speeds []float64) [][]int {
@@ -49,7 +49,7 @@ func weights(size int, speeds []float64) []float64 {
 }
 
 // shares divides lanes by weight. Each rank gets one lane first. Each further lane goes
-// to the rank that would finish it earliest, which minimises the time of the slowest
+// to the rank that would finish it earliest, which minimizes the time of the slowest
 // rank. Ties go to the lower rank.
 func shares(lanes int, w []float64) []int {
 	n := make([]int, len(w))

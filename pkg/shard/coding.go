@@ -7,13 +7,13 @@ import (
 	"slices"
 )
 
-// The metadata of a model file that say how its training data were coded.
+// The metadata of a model file that say how its training data were encoded.
 const (
 	MetaInput = "lockstep.input" // the shape of records and targets, as JSON
 	MetaFit   = "lockstep.fit"   // how values of the data become numbers, as JSON
 )
 
-// CodingOf returns how the training data of a model file were coded: a manifest with only
+// CodingOf returns how the training data of a model file were encoded: a manifest with only
 // Input and Fit, or nil if the metadata do not contain them.
 func CodingOf(metadata map[string]string) (*Manifest, error) {
 	input, fit := metadata[MetaInput], metadata[MetaFit]

@@ -1,4 +1,4 @@
-// Package shard describes data sets and decides who uses which record when. It is pure:
+// Package shard describes datasets and decides who uses which record when. It is pure:
 // it uses no clock, no goroutine and no file.
 //
 // # Terms

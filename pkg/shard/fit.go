@@ -27,7 +27,7 @@ type Fit struct {
 	// Padded means that networks leave the padding of texts out. Older fits lack it, and their
 	// models keep counting the padding.
 	Padded bool `json:"padded,omitempty"`
-	// Decoder is the version of the rules that turn files into pictures; 0 is 1, of a fit that
+	// Decoder is the version of the rules that turn files into images; 0 is 1, of a fit that
 	// was made before there was another.
 	Decoder int `json:"decoder,omitempty"`
 	// Separator is the field separator of the training table if the job sets data.decimal,
@@ -73,7 +73,7 @@ type Column struct {
 	Categories []string `json:"categories,omitempty"`
 }
 
-// Same reports whether records coded by f and by g mean the same to a network. How the
+// Same reports whether records encoded by f and by g mean the same to a network. How the
 // files write numbers does not matter.
 func (f Fit) Same(g Fit) bool {
 	a, err := json.Marshal(f.coded())
@@ -81,7 +81,7 @@ func (f Fit) Same(g Fit) bool {
 	return err == nil && err2 == nil && bytes.Equal(a, b)
 }
 
-// coded returns f without the fields that do not affect how records are coded.
+// coded returns f without the fields that do not affect how records are encoded.
 func (f Fit) coded() Fit {
 	plain := func(columns []Column) []Column {
 		columns = slices.Clone(columns)

@@ -14,7 +14,7 @@ import (
 const Version = 1
 
 // Manifest holds everything that a worker needs to deal, read, verify and decode the
-// records of one split of a data set. It does not change once it is built.
+// records of one split of a dataset. It does not change once it is built.
 type Manifest struct {
 	Version int    `json:"version"`
 	Format  string `json:"format"`
@@ -79,7 +79,7 @@ const IndexBytes = 16
 // Role says what a plane becomes in a batch.
 type Role string
 
-// These are the roles. A data set has at most one column of each role and name.
+// These are the roles. A dataset has at most one column of each role and name.
 const (
 	RoleX      Role = "x"      // the input, numbers
 	RoleTokens Role = "tokens" // the input, integers for an embedding
@@ -249,16 +249,16 @@ func (m *Manifest) Validate() error {
 
 func finite(v float64) bool { return !math.IsNaN(v) && !math.IsInf(v, 0) }
 
-// These constants bound the results of Cut and WindowFor. Small data sets still get
+// These constants bound the results of Cut and WindowFor. Small datasets still get
 // enough shards to be mixed between lanes, and large ones few enough to keep the manifest
 // small.
 const (
-	leastShardBytes = 16 << 10
-	mostShardBytes  = 64 << 20
-	aimShards       = 128
-	windowBytes     = 64 << 20
-	leastWindow     = 1 << 8
-	mostWindow      = 1 << 20
+	minShardBytes = 16 << 10
+	maxShardBytes = 64 << 20
+	aimShards     = 128
+	windowBytes   = 64 << 20
+	minWindow     = 1 << 8
+	maxWindow     = 1 << 20
 )
 
 // Cut divides records of recordBytes each into about 128 shards, each from 16 KiB to 64
@@ -269,7 +269,7 @@ func Cut(records, recordBytes int64) []Shard {
 		return nil
 	}
 	recordBytes = max(recordBytes, 1)
-	size := min(max(records*recordBytes/aimShards, leastShardBytes), mostShardBytes)
+	size := min(max(records*recordBytes/aimShards, minShardBytes), maxShardBytes)
 	per := max(size/recordBytes, 1)
 	n := (records + per - 1) / per
 	shards := make([]Shard, n)
@@ -288,5 +288,5 @@ func Cut(records, recordBytes int64) []Shard {
 // WindowFor returns the window for records of recordBytes each: 64 MiB of them, but at
 // least 256 and at most 2^20 records.
 func WindowFor(recordBytes int64) int64 {
-	return min(max(windowBytes/max(recordBytes, 1), leastWindow), mostWindow)
+	return min(max(windowBytes/max(recordBytes, 1), minWindow), maxWindow)
 }

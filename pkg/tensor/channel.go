@@ -41,14 +41,14 @@ func (e *Engine) ChannelAffine(y, x, scale, shift []float32, c Channels) {
 }
 
 func (w *worker) affine(y, x []float32, scale, shift float32) {
-	v := w.aimVec(len(y))
+	v := w.resetVec(len(y))
 	v.p, v.x, v.s0, v.s1 = start(y), start(x), bits(scale), bits(shift)
 	w.k.opChannel(v)
 }
 
 // affineRow does what affine does for planes of one element.
 func (w *worker) affineRow(y, x, scale, shift []float32) {
-	v := w.aimVec(len(y))
+	v := w.resetVec(len(y))
 	v.p, v.x, v.y, v.z = start(y), start(x), start(scale), start(shift)
 	w.k.opChannels(v)
 }
@@ -65,7 +65,7 @@ func (e *Engine) PlaneDots(sums, dots, dy, x, mean []float32, plane, share int) 
 	separate("PlaneDots", sums, dots[:n])
 	apart("PlaneDots", sums, dy, x, mean)
 	apart("PlaneDots", dots[:n], dy, x, mean)
-	v := e.pool.workers[0].aimVec(plane)
+	v := e.pool.workers[0].resetVec(plane)
 	for i := range sums {
 		v.x, v.y, v.s0 = start(dy[i*plane:]), start(x[i*plane:]), bits(mean[i/share])
 		v.part0, v.part1 = [16]float32{}, [16]float32{}

@@ -1,6 +1,6 @@
 package tensor
 
-// ChannelNorm normalises every channel to mean 0 and variance 1 over all rows and planes,
+// ChannelNorm normalizes every channel to mean 0 and variance 1 over all rows and planes,
 // which have n = Rows*Plane elements:
 //
 //	mean = sum(x)/n    d = x - mean    variance = sum(d²)/n
@@ -217,7 +217,7 @@ func (j *normJob) measure(w *worker, ch int) {
 	}
 	j.Mean[ch] = float32(sum * j.each())
 	for r := range j.Rows {
-		v := w.aimVec(j.Plane)
+		v := w.resetVec(j.Plane)
 		v.x, v.s0, v.part0 = start(j.plane(j.X, r, ch)), bits(j.Mean[ch]), [sums]float32{}
 		w.k.opSquares(v)
 		squares += tree(&v.part0)
@@ -231,10 +231,10 @@ func (j *normJob) setScale(ch int) {
 	j.part5(0)[ch], j.part5(1)[ch] = weight*root, -bias
 }
 
-// applyPlane normalises a plane.
+// applyPlane normalizes a plane.
 func (j *normJob) applyPlane(w *worker, r, ch int) {
 	y := j.plane(j.y, r, ch)
-	v := w.aimVec(j.Plane)
+	v := w.resetVec(j.Plane)
 	v.p, v.x, v.s0, v.s1, v.s2 = start(y), start(j.plane(j.X, r, ch)), bits(j.Mean[ch]), bits(j.part5(0)[ch]), bits(j.part5(1)[ch])
 	if j.Plus != nil {
 		v.y = start(j.plane(j.Plus, r, ch))
@@ -288,7 +288,7 @@ func (j *normJob) sumBack(w *worker, ch int) {
 		if activate {
 			w.actBackward(j.plane(j.dy, r, ch), j.plane(j.y, r, ch), j.Act)
 		}
-		v := j.aimBack(w, r, ch)
+		v := j.setBackward(w, r, ch)
 		v.s1, v.s2 = bits(weight*root), bits(-bias)
 		v.part0, v.part1 = [16]float32{}, [16]float32{}
 		sums(v)
@@ -309,15 +309,15 @@ func (j *normJob) setSlope(ch int) {
 // slopePlane sets dx of a plane.
 func (j *normJob) slopePlane(w *worker, r, ch int) {
 	_, op, _ := j.backwardOps(w.k)
-	v := j.aimBack(w, r, ch)
+	v := j.setBackward(w, r, ch)
 	v.p, v.s1, v.s2 = start(j.plane(j.dx, r, ch)), bits(j.part5(0)[ch]), bits(j.part5(1)[ch])
 	v.s3, v.s4 = bits(j.part5(2)[ch]), bits(j.part5(3)[ch])
 	op(v)
 }
 
-// aimBack sets the arguments of a kernel of backwardOps for a plane.
-func (j *normJob) aimBack(w *worker, r, ch int) *vector {
-	v := w.aimVec(j.Plane)
+// setBackward sets the arguments of a kernel of backwardOps for a plane.
+func (j *normJob) setBackward(w *worker, r, ch int) *vector {
+	v := w.resetVec(j.Plane)
 	v.x, v.y, v.s0 = start(j.plane(j.dy, r, ch)), start(j.plane(j.X, r, ch)), bits(j.Mean[ch])
 	return v
 }

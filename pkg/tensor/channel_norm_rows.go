@@ -46,7 +46,7 @@ func (j *normJob) applyRows(w *worker) {
 // centred returns x - mean of a row. It is valid until the next call.
 func (j *normJob) centred(w *worker, r int) []float32 {
 	d := j.part5(4)
-	v := w.aimVec(j.Count)
+	v := w.resetVec(j.Count)
 	v.p, v.x, v.y = start(d), start(j.row(j.X, r)), start(j.Mean)
 	w.k.opSub(v)
 	return d
@@ -55,7 +55,7 @@ func (j *normJob) centred(w *worker, r int) []float32 {
 // addProduct adds x*y, rounded, to dst.
 func (j *normJob) addProduct(w *worker, dst, x, y []float32) {
 	product := j.part5(3)
-	v := w.aimVec(j.Count)
+	v := w.resetVec(j.Count)
 	v.p, v.x, v.y = start(product), start(x), start(y)
 	w.k.opMul(v)
 	w.add(dst, product)
@@ -92,7 +92,7 @@ func (j *normJob) slopeRows(w *worker) {
 	}
 	for r := range j.Rows {
 		d := j.centred(w, r)
-		v := w.aimVec(j.Count)
+		v := w.resetVec(j.Count)
 		v.p, v.x, v.y = start(j.row(j.dx, r)), start(j.row(j.dy, r)), start(d)
 		v.z, v.u, v.a = start(a), start(b), start(shift)
 		w.k.opChannelsBack(v)

@@ -141,7 +141,7 @@ func maxPlane(j *poolJob, _ *worker, x, y []float32, argmax []int32) {
 func maxPlaneWhole(j *poolJob, w *worker, x, y []float32, argmax []int32) {
 	for h := range j.outH {
 		first := 2 * h * j.W
-		v := w.aimVec(j.outW)
+		v := w.resetVec(j.outW)
 		v.x, v.y = start(x[first:]), start(x[first+j.W:])
 		v.p, v.q = start(y[h*j.outW:]), start(argmax[h*j.outW:])
 		v.s0, v.s1 = uint64(first), uint64(j.W)
@@ -174,7 +174,7 @@ func maxPlaneBackWhole(j *poolJob, w *worker, dx, dy []float32, argmax []int32) 
 	}
 	for h := range j.outH {
 		first := 2 * h * j.W
-		v := w.aimVec(j.outW)
+		v := w.resetVec(j.outW)
 		v.x, v.y = start(dy[h*j.outW:]), start(argmax[h*j.outW:])
 		v.p, v.q = start(dx[first:]), start(dx[first+j.W:])
 		v.s0, v.s1 = uint64(first), uint64(j.W)
@@ -209,7 +209,7 @@ func avgPlane(j *poolJob, _ *worker, x, y []float32, _ []int32) {
 func avgPlaneWhole(j *poolJob, w *worker, x, y []float32, _ []int32) {
 	for h := range j.outH {
 		first := 2 * h * j.W
-		v := w.aimVec(j.outW)
+		v := w.resetVec(j.outW)
 		v.x, v.y, v.p = start(x[first:]), start(x[first+j.W:]), start(y[h*j.outW:])
 		w.k.opAvgPool(v)
 	}

@@ -106,9 +106,9 @@ func (e *Engine) ConvBackwardInput(dx, dy, w []float32, c Conv) {
 		return
 	}
 	plan := e.convPlan(c)
-	e.turned = grow(e.turned, c.OutC*c.depth())
-	plan.turn(e.turned, w)
-	e.conv = convJob{plan: plan, kind: convInput, x: dx, y: dy, w: e.turned}
+	e.transposed = grow(e.transposed, c.OutC*c.depth())
+	plan.turn(e.transposed, w)
+	e.conv = convJob{plan: plan, kind: convInput, x: dx, y: dy, w: e.transposed}
 	e.runConv(c.N)
 }
 

@@ -73,7 +73,7 @@ func (w *worker) multiplyAcross(p *product) {
 			return
 		}
 	}
-	w.soonX, w.soonY = soon{}, soon{}
+	w.prefetchX, w.prefetchY = prefetcher{}, prefetcher{}
 	p.border(w)
 	w.acrossBands(p, p.taps.whole)
 }
@@ -142,8 +142,8 @@ func (w *worker) acrossStrips(p *product, at int, b *band, r span, n int) {
 		t.edge = b.filters | t.left | t.right | t.inner
 		part := (to - from) * r.lines * t.channels
 		times := r.lines * max(t.k/acrossSteps, 1)
-		w.soonX.aim(&t.soonX, &t.soonXStep, part, times)
-		w.soonY.aim(&t.soonY, &t.soonYStep, part, times)
+		w.prefetchX.setRange(&t.prefetchX, &t.prefetchXStep, part, times)
+		w.prefetchY.setRange(&t.prefetchY, &t.prefetchYStep, part, times)
 		w.k.across[(t.channels-1)/w.k.width][to-from-1](t)
 	}
 }

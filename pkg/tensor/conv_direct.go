@@ -115,8 +115,8 @@ func (w *worker) directLines(p *product, r, rows int, s span) {
 		w.width(cols)
 		t.b, t.c = pointer(p.b, at), pointer(p.c, r*p.cRow+at)
 		times := (s.lines<<i*rows + 23) / 24 * max(p.k/tapSteps, 1)
-		w.soonX.aim(&t.soonX, &t.soonXStep, rows*cols*s.lines, times)
-		w.soonY.aim(&t.soonY, &t.soonYStep, rows*cols*s.lines, times)
+		w.prefetchX.setRange(&t.prefetchX, &t.prefetchXStep, rows*cols*s.lines, times)
+		w.prefetchY.setRange(&t.prefetchY, &t.prefetchYStep, rows*cols*s.lines, times)
 		kernels[i](t)
 		at += cols
 	}

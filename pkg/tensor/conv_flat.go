@@ -108,7 +108,7 @@ func (w *worker) copyFlat(g *grid, x []float32, channels int) {
 			dst := w.img[ch*g.planeStep+i*size+g.lead+g.top*g.width:]
 			from, to := max(0, -f.move), plane-max(0, f.move)
 			if from < to {
-				v := w.aimVec(to - from)
+				v := w.resetVec(to - from)
 				v.p, v.x, v.y = start(dst[from:]), start(src[from+f.move:]), start(f.keep[from:])
 				w.k.opReLUBack(v)
 			}

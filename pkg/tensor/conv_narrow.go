@@ -98,7 +98,7 @@ func (j *weightJob) narrowPart(w *worker, i int) {
 		clear(w.sum[:size])
 		j.narrowImages(w, w.sum[:size], group, out, j.rows[lane], j.rows[lane+1])
 		top := &w.tops[lane*laneWidth]
-		*top = w.quantise(j.dst.Int[at:][:size], w.sum[:size], j.dst.Scale, *top)
+		*top = w.quantize(j.dst.Int[at:][:size], w.sum[:size], j.dst.Scale, *top)
 	}
 }
 

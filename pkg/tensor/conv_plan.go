@@ -3,7 +3,7 @@ package tensor
 // A convolution is a matrix product whose B is never stored:
 //
 //	y   (OutC, OH·OW)  = w (OutC, InC·KH·KW)     · taps of x (InC·KH·KW, OH·OW)
-//	dx  (InC, H·W)     = turned w (InC, OutC·KH·KW) · taps of dy (OutC·KH·KW, H·W)
+//	dx  (InC, H·W)     = transposed w (InC, OutC·KH·KW) · taps of dy (OutC·KH·KW, H·W)
 //	dwᵀ (InC·KH·KW, OutC) = taps of x (InC·KH·KW, OH·OW) · dyᵀ (OH·OW, OutC)
 //
 // image by image. A tap is a number of an image with a border of zeros. Its place is that
@@ -45,7 +45,7 @@ type phase struct {
 	grid
 	h0, w0 int
 	kernel []int // places of its taps in a filter, descending
-	at, k  int   // where its turned weights begin, for group 0; depth of its chains
+	at, k  int   // where its transposed weights begin, for group 0; depth of its chains
 }
 
 // convPlan holds everything that follows from a shape.

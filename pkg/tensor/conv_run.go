@@ -7,7 +7,7 @@ type convJob struct {
 	plan    *convPlan
 	kind    convKind
 	x, y    []float32 // dx, dy
-	w       []float32 // turned, for the input gradient
+	w       []float32 // transposed, for the input gradient
 	bias    []float32
 	act     Act
 	parts   int
@@ -59,7 +59,7 @@ func (j *convJob) forward(w *worker, n, group int) {
 	}
 	p.image, p.channels, p.taps = j.x[(n*c.InC+group*ic)*c.H*c.W:], ic, g
 	p.filters, p.banded = j.groupFilters(w.k, g, oc, group), j.banded
-	w.soonX, w.soonY = j.next(j.x, n, group, ic*c.H*c.W, oc*out), j.next(j.y, n, group, oc*out, oc*out)
+	w.prefetchX, w.prefetchY = j.next(j.x, n, group, ic*c.H*c.W, oc*out), j.next(j.y, n, group, oc*out, oc*out)
 	w.multiplyTaps(p)
 }
 
@@ -71,7 +71,7 @@ func (j *convJob) input(w *worker, n, group int) {
 	ic, oc, out := c.InC/c.Groups, c.OutC/c.Groups, c.OutH()*c.OutW()
 	dx := j.x[(n*c.InC+group*ic)*c.H*c.W:][:ic*c.H*c.W]
 	dy := j.y[(n*c.OutC+group*oc)*out:]
-	w.soonX, w.soonY = j.next(j.y, n, group, oc*out, len(dx)), j.next(j.x, n, group, len(dx), len(dx))
+	w.prefetchX, w.prefetchY = j.next(j.y, n, group, oc*out, len(dx)), j.next(j.x, n, group, len(dx), len(dx))
 	whole := c.StrideH == 1 && c.StrideW == 1
 	one, run := len(j.plan.phases) == 1, min(c.StrideW, c.W)
 	var img []float32
@@ -134,7 +134,7 @@ func (w *worker) join(dx, src []float32, phases []phase, c *Conv, channels int) 
 			line, from := dx[(ch*c.H+phases[0].h0+h*c.StrideH)*c.W:][:c.W], 0
 			if len(phases) == 2 {
 				odds := phases[1].outW
-				v := w.aimVec(odds)
+				v := w.resetVec(odds)
 				v.p, v.x = start(line), start(src[(ch*high+h)*phases[0].outW:])
 				v.y = start(src[channels*high*phases[0].outW+(ch*high+h)*odds:])
 				w.k.opJoin(v)
@@ -208,7 +208,7 @@ func (w *worker) splitPlane(g *grid, dst, src []float32) {
 		row, line := dst[h*g.rowStep:], src[h*g.width:][:g.width]
 		part, at := g.left%g.split, g.left/g.split
 		if g.split == 2 {
-			v := w.aimVec(len(line) / 2)
+			v := w.resetVec(len(line) / 2)
 			v.x, v.p, v.q = start(line), start(row[part*g.wide+at:]), start(row[(1-part)*g.wide+at+part:])
 			w.k.opSplit(v)
 			if len(line)%2 == 1 {

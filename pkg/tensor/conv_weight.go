@@ -11,7 +11,7 @@ import "unsafe"
 //	for parts of dwᵀ               some input channels, some output channels
 //	  for lanes
 //	    for blocks of images, or of lines of an image
-//	      for panels               some output channels; dy is turned
+//	      for panels               some output channels; dy is transposed
 //	        for tiles              some taps; their sums stay in registers
 //	    round the sums to integers
 //
@@ -92,7 +92,7 @@ func (j *weightJob) part(w *worker, i int) {
 		}
 		p.images(j.rows[lane], j.rows[lane+1], false)
 		top := &w.tops[lane*laneWidth]
-		*top = w.quantise(totals, w.sum[:size], j.dst.Scale, *top)
+		*top = w.quantize(totals, w.sum[:size], j.dst.Scale, *top)
 	}
 	p.store(floats(j.dst.Int), w.spare)
 }
@@ -113,15 +113,15 @@ func (p *weightPart) store(grad, panels []float32) {
 		wide := p.wide(o)
 		from, to := panels[o*p.taps:], grad[(p.out+o)*depth+p.tap:]
 		for t := 0; t < p.taps; t += 8 {
-			n, taps, turned := min(wide, p.outs-o), min(8, p.taps-t), 0
+			n, taps, transposed := min(wide, p.outs-o), min(8, p.taps-t), 0
 			if taps == 8 {
-				turned = n / 8 * 8
+				transposed = n / 8 * 8
 				for r := range w.rows {
 					w.rows[r] = &from[(t+r)*wide]
 				}
-				w.transpose(to[t:], depth, turned)
+				w.transpose(to[t:], depth, transposed)
 			}
-			for i := turned; i < n; i++ {
+			for i := transposed; i < n; i++ {
 				for r := t; r < t+taps; r++ {
 					to[i*depth+r] = from[r*wide+i]
 				}

@@ -37,7 +37,7 @@
 //	                        the runs of all images together
 //	softmax                 u*(n/16 + 11 + 2*D) of the result, D = max x - min x
 //	log-sum-exp             u*(n/16 + 8 + D + 3*|log n| + |result|)
-//	normalised numbers h    u*(c + 8)*(1 + |h|)*(1 + mean|x|/deviation), with chains of c
+//	normalized numbers h    u*(c + 8)*(1 + |h|)*(1 + mean|x|/deviation), with chains of c
 //	                        additions: n/16 + 4 in a row, plus the number of rows if the
 //	                        statistics are those of a batch
 //
@@ -70,10 +70,10 @@
 //	gemm     matrix products: gemm_product.go plans one, gemm_multiply.go chooses the path
 //	         for a part of it, and each path has a file; gemm_bf16.go reads a B of bfloat16
 //	conv     convolutions and their gradients: conv_plan.go chooses the path
-//	channel  normalisation and pooling of images, channel by channel
-//	row      softmax, normalisation and sums of matrix rows and columns
+//	channel  normalization and pooling of images, channel by channel
+//	row      softmax, normalization and sums of matrix rows and columns
 //	vec      operations on each element by itself: arithmetic, activations, recurrent
-//	         cells, optimisers and random numbers
+//	         cells, optimizers and random numbers
 //	sweep    tests of all operations with generated calls
 //
 // internal/gen/asmgen writes the files ending in _avx2_amd64, _avx512_amd64 and _neon_arm64, and

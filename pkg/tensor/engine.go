@@ -38,7 +38,7 @@ type Engine struct {
 	rounder     rounder
 	conv        convJob
 	weight      weightJob
-	turned      []float32 // weights, for the input gradient
+	transposed  []float32 // weights, for the input gradient
 	filters     []float32 // weights and bias, for vectors across channels
 	plans       map[Conv]*convPlan
 }

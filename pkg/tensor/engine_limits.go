@@ -45,14 +45,14 @@ type limits struct {
 	// multiplyShallow: the most steps of k of a product, or of one with a transposed B or
 	// at most shallowRows rows, and the fewest panels of B.
 	shallowDepth, shallowFew, shallowRows, shallowPanels int
-	// multiplyTurned: a B of at least streamB elements is taken to come from memory.
+	// multiplyTransposed: a B of at least streamB elements is taken to come from memory.
 	streamB int
 	// multiplyNarrow: this much of A stays in L1 while groups of columns pass by.
 	narrowA int
 
 	// packA: rows of A that share sets of L1 are copied for more columns than this.
 	streamN int
-	// A transposed A is turned for more steps of k than this.
+	// An A that is stored transposed is repacked for more steps of k than this.
 	skimmedDepth int
 
 	// GemmLanes: lanes are joined up to laneDepth rows, and blocks of A and B have at most

@@ -29,19 +29,19 @@ type worker struct {
 	a, b     []float32
 	widened  []float32 // a piece of a B of bfloat16
 
-	product product // of the present image
-	across  across
-	img     []float32
-	imageOf *grid // whose border img has
-	soonX   soon  // what the next image reads
-	soonY   soon  // and writes
-	spare   []float32
-	random  []uint32
-	part64  [sums]float64
-	sum     []float32 // of one lane
-	columns [8]int32
-	mask    [2][8]int32
-	tops    []uint32 // partial maxima of lanes, laneWidth each
+	product   product // of the present image
+	across    across
+	img       []float32
+	imageOf   *grid      // whose border img has
+	prefetchX prefetcher // what the next image reads
+	prefetchY prefetcher // and writes
+	spare     []float32
+	random    []uint32
+	part64    [sums]float64
+	sum       []float32 // of one lane
+	columns   [8]int32
+	mask      [2][8]int32
+	tops      []uint32 // partial maxima of lanes, laneWidth each
 }
 
 // pool runs the parts of one job at a time, on the calling goroutine and on helpers that

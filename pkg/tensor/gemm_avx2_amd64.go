@@ -134,10 +134,10 @@ func packLine2_avx2(p *pack)
 func packGather_avx2(p *pack)
 
 //go:noescape
-func turned1_avx2(p *tile)
+func transposed1_avx2(p *tile)
 
 //go:noescape
-func turnedBF16x1_avx2(p *tile)
+func transposedBF16x1_avx2(p *tile)
 
 //go:noescape
 func held1_avx2(p *tile)
@@ -164,28 +164,28 @@ func held7_avx2(p *tile)
 func held8_avx2(p *tile)
 
 //go:noescape
-func heldTurned1_avx2(p *tile)
+func heldTransposed1_avx2(p *tile)
 
 //go:noescape
-func heldTurned2_avx2(p *tile)
+func heldTransposed2_avx2(p *tile)
 
 //go:noescape
-func heldTurned3_avx2(p *tile)
+func heldTransposed3_avx2(p *tile)
 
 //go:noescape
-func heldTurned4_avx2(p *tile)
+func heldTransposed4_avx2(p *tile)
 
 //go:noescape
-func heldTurned5_avx2(p *tile)
+func heldTransposed5_avx2(p *tile)
 
 //go:noescape
-func heldTurned6_avx2(p *tile)
+func heldTransposed6_avx2(p *tile)
 
 //go:noescape
-func heldTurned7_avx2(p *tile)
+func heldTransposed7_avx2(p *tile)
 
 //go:noescape
-func heldTurned8_avx2(p *tile)
+func heldTransposed8_avx2(p *tile)
 
 //go:noescape
 func narrow1x1_avx2(p *narrow)
@@ -243,14 +243,14 @@ func wides_avx2() [][]wideTile {
 func helds_avx2() [2][]func(*tile) {
 	return [2][]func(*tile){
 		{held1_avx2, held2_avx2, held3_avx2, held4_avx2, held5_avx2, held6_avx2, held7_avx2, held8_avx2},
-		{heldTurned1_avx2, heldTurned2_avx2, heldTurned3_avx2, heldTurned4_avx2, heldTurned5_avx2, heldTurned6_avx2, heldTurned7_avx2, heldTurned8_avx2},
+		{heldTransposed1_avx2, heldTransposed2_avx2, heldTransposed3_avx2, heldTransposed4_avx2, heldTransposed5_avx2, heldTransposed6_avx2, heldTransposed7_avx2, heldTransposed8_avx2},
 	}
 }
 
-// turneds_avx2 lists the kernels by rows.
-func turneds_avx2() (f32, bf16 []func(*tile)) {
-	f32 = []func(*tile){turned1_avx2}
-	bf16 = []func(*tile){turnedBF16x1_avx2}
+// transposedKernels_avx2 lists the kernels by rows.
+func transposedKernels_avx2() (f32, bf16 []func(*tile)) {
+	f32 = []func(*tile){transposed1_avx2}
+	bf16 = []func(*tile){transposedBF16x1_avx2}
 	return f32, bf16
 }
 

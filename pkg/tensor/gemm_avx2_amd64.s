@@ -11284,9 +11284,9 @@ row:
 	VZEROUPPER
 	RET
 
-// func turned1_avx2(p *tile)
+// func transposed1_avx2(p *tile)
 // Requires: AVX, AVX2, FMA3, MMX+
-TEXT ·turned1_avx2(SB), $8-8
+TEXT ·transposed1_avx2(SB), $8-8
 	MOVQ    p+0(FP), AX
 	MOVQ    152(AX), CX
 	MOVQ    CX, (SP)
@@ -11565,9 +11565,9 @@ prefetched3:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x1_avx2(p *tile)
+// func transposedBF16x1_avx2(p *tile)
 // Requires: AVX, AVX2, FMA3, MMX+
-TEXT ·turnedBF16x1_avx2(SB), $16-8
+TEXT ·transposedBF16x1_avx2(SB), $16-8
 	MOVQ    p+0(FP), AX
 	MOVL    $-65536, (SP)
 	MOVQ    152(AX), CX
@@ -13367,9 +13367,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned1_avx2(p *tile)
+// func heldTransposed1_avx2(p *tile)
 // Requires: AVX, FMA3
-TEXT ·heldTurned1_avx2(SB), $80-8
+TEXT ·heldTransposed1_avx2(SB), $80-8
 	MOVQ p+0(FP), AX
 	MOVQ 24(AX), CX
 	MOVQ CX, 8(SP)
@@ -13519,9 +13519,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned2_avx2(p *tile)
+// func heldTransposed2_avx2(p *tile)
 // Requires: AVX, FMA3
-TEXT ·heldTurned2_avx2(SB), $80-8
+TEXT ·heldTransposed2_avx2(SB), $80-8
 	MOVQ p+0(FP), AX
 	MOVQ 24(AX), CX
 	MOVQ CX, 8(SP)
@@ -13682,9 +13682,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned3_avx2(p *tile)
+// func heldTransposed3_avx2(p *tile)
 // Requires: AVX, FMA3
-TEXT ·heldTurned3_avx2(SB), $80-8
+TEXT ·heldTransposed3_avx2(SB), $80-8
 	MOVQ p+0(FP), AX
 	MOVQ 24(AX), CX
 	MOVQ CX, 8(SP)
@@ -13858,9 +13858,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned4_avx2(p *tile)
+// func heldTransposed4_avx2(p *tile)
 // Requires: AVX, FMA3
-TEXT ·heldTurned4_avx2(SB), $80-8
+TEXT ·heldTransposed4_avx2(SB), $80-8
 	MOVQ p+0(FP), AX
 	MOVQ 24(AX), CX
 	MOVQ CX, 8(SP)
@@ -14033,9 +14033,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned5_avx2(p *tile)
+// func heldTransposed5_avx2(p *tile)
 // Requires: AVX, FMA3
-TEXT ·heldTurned5_avx2(SB), $80-8
+TEXT ·heldTransposed5_avx2(SB), $80-8
 	MOVQ p+0(FP), AX
 	MOVQ 24(AX), CX
 	MOVQ CX, 8(SP)
@@ -14229,9 +14229,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned6_avx2(p *tile)
+// func heldTransposed6_avx2(p *tile)
 // Requires: AVX, FMA3
-TEXT ·heldTurned6_avx2(SB), $80-8
+TEXT ·heldTransposed6_avx2(SB), $80-8
 	MOVQ p+0(FP), AX
 	MOVQ 24(AX), CX
 	MOVQ CX, 8(SP)
@@ -14436,9 +14436,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned7_avx2(p *tile)
+// func heldTransposed7_avx2(p *tile)
 // Requires: AVX, FMA3
-TEXT ·heldTurned7_avx2(SB), $80-8
+TEXT ·heldTransposed7_avx2(SB), $80-8
 	MOVQ p+0(FP), AX
 	MOVQ 24(AX), CX
 	MOVQ CX, 8(SP)
@@ -14656,9 +14656,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned8_avx2(p *tile)
+// func heldTransposed8_avx2(p *tile)
 // Requires: AVX, FMA3
-TEXT ·heldTurned8_avx2(SB), $80-8
+TEXT ·heldTransposed8_avx2(SB), $80-8
 	MOVQ p+0(FP), AX
 	MOVQ 24(AX), CX
 	MOVQ CX, 8(SP)

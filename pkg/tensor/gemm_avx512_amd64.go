@@ -185,76 +185,76 @@ func wide8x3_avx512(p *tile)
 func peak_avx512(p *pack)
 
 //go:noescape
-func turned1_avx512(p *tile)
+func transposed1_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x1_avx512(p *tile)
+func transposedBF16x1_avx512(p *tile)
 
 //go:noescape
-func turned2_avx512(p *tile)
+func transposed2_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x2_avx512(p *tile)
+func transposedBF16x2_avx512(p *tile)
 
 //go:noescape
-func turned3_avx512(p *tile)
+func transposed3_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x3_avx512(p *tile)
+func transposedBF16x3_avx512(p *tile)
 
 //go:noescape
-func turned4_avx512(p *tile)
+func transposed4_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x4_avx512(p *tile)
+func transposedBF16x4_avx512(p *tile)
 
 //go:noescape
-func turned5_avx512(p *tile)
+func transposed5_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x5_avx512(p *tile)
+func transposedBF16x5_avx512(p *tile)
 
 //go:noescape
-func turned6_avx512(p *tile)
+func transposed6_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x6_avx512(p *tile)
+func transposedBF16x6_avx512(p *tile)
 
 //go:noescape
-func turned7_avx512(p *tile)
+func transposed7_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x7_avx512(p *tile)
+func transposedBF16x7_avx512(p *tile)
 
 //go:noescape
-func turned8_avx512(p *tile)
+func transposed8_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x8_avx512(p *tile)
+func transposedBF16x8_avx512(p *tile)
 
 //go:noescape
-func turned9_avx512(p *tile)
+func transposed9_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x9_avx512(p *tile)
+func transposedBF16x9_avx512(p *tile)
 
 //go:noescape
-func turned10_avx512(p *tile)
+func transposed10_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x10_avx512(p *tile)
+func transposedBF16x10_avx512(p *tile)
 
 //go:noescape
-func turned11_avx512(p *tile)
+func transposed11_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x11_avx512(p *tile)
+func transposedBF16x11_avx512(p *tile)
 
 //go:noescape
-func turned12_avx512(p *tile)
+func transposed12_avx512(p *tile)
 
 //go:noescape
-func turnedBF16x12_avx512(p *tile)
+func transposedBF16x12_avx512(p *tile)
 
 //go:noescape
 func held1_avx512(p *tile)
@@ -305,52 +305,52 @@ func held15_avx512(p *tile)
 func held16_avx512(p *tile)
 
 //go:noescape
-func heldTurned1_avx512(p *tile)
+func heldTransposed1_avx512(p *tile)
 
 //go:noescape
-func heldTurned2_avx512(p *tile)
+func heldTransposed2_avx512(p *tile)
 
 //go:noescape
-func heldTurned3_avx512(p *tile)
+func heldTransposed3_avx512(p *tile)
 
 //go:noescape
-func heldTurned4_avx512(p *tile)
+func heldTransposed4_avx512(p *tile)
 
 //go:noescape
-func heldTurned5_avx512(p *tile)
+func heldTransposed5_avx512(p *tile)
 
 //go:noescape
-func heldTurned6_avx512(p *tile)
+func heldTransposed6_avx512(p *tile)
 
 //go:noescape
-func heldTurned7_avx512(p *tile)
+func heldTransposed7_avx512(p *tile)
 
 //go:noescape
-func heldTurned8_avx512(p *tile)
+func heldTransposed8_avx512(p *tile)
 
 //go:noescape
-func heldTurned9_avx512(p *tile)
+func heldTransposed9_avx512(p *tile)
 
 //go:noescape
-func heldTurned10_avx512(p *tile)
+func heldTransposed10_avx512(p *tile)
 
 //go:noescape
-func heldTurned11_avx512(p *tile)
+func heldTransposed11_avx512(p *tile)
 
 //go:noescape
-func heldTurned12_avx512(p *tile)
+func heldTransposed12_avx512(p *tile)
 
 //go:noescape
-func heldTurned13_avx512(p *tile)
+func heldTransposed13_avx512(p *tile)
 
 //go:noescape
-func heldTurned14_avx512(p *tile)
+func heldTransposed14_avx512(p *tile)
 
 //go:noescape
-func heldTurned15_avx512(p *tile)
+func heldTransposed15_avx512(p *tile)
 
 //go:noescape
-func heldTurned16_avx512(p *tile)
+func heldTransposed16_avx512(p *tile)
 
 //go:noescape
 func narrow1x1_avx512(p *narrow)
@@ -455,14 +455,14 @@ func wides_avx512() [][]wideTile {
 func helds_avx512() [2][]func(*tile) {
 	return [2][]func(*tile){
 		{held1_avx512, held2_avx512, held3_avx512, held4_avx512, held5_avx512, held6_avx512, held7_avx512, held8_avx512, held9_avx512, held10_avx512, held11_avx512, held12_avx512, held13_avx512, held14_avx512, held15_avx512, held16_avx512},
-		{heldTurned1_avx512, heldTurned2_avx512, heldTurned3_avx512, heldTurned4_avx512, heldTurned5_avx512, heldTurned6_avx512, heldTurned7_avx512, heldTurned8_avx512, heldTurned9_avx512, heldTurned10_avx512, heldTurned11_avx512, heldTurned12_avx512, heldTurned13_avx512, heldTurned14_avx512, heldTurned15_avx512, heldTurned16_avx512},
+		{heldTransposed1_avx512, heldTransposed2_avx512, heldTransposed3_avx512, heldTransposed4_avx512, heldTransposed5_avx512, heldTransposed6_avx512, heldTransposed7_avx512, heldTransposed8_avx512, heldTransposed9_avx512, heldTransposed10_avx512, heldTransposed11_avx512, heldTransposed12_avx512, heldTransposed13_avx512, heldTransposed14_avx512, heldTransposed15_avx512, heldTransposed16_avx512},
 	}
 }
 
-// turneds_avx512 lists the kernels by rows.
-func turneds_avx512() (f32, bf16 []func(*tile)) {
-	f32 = []func(*tile){turned1_avx512, turned2_avx512, turned3_avx512, turned4_avx512, turned5_avx512, turned6_avx512, turned7_avx512, turned8_avx512, turned9_avx512, turned10_avx512, turned11_avx512, turned12_avx512}
-	bf16 = []func(*tile){turnedBF16x1_avx512, turnedBF16x2_avx512, turnedBF16x3_avx512, turnedBF16x4_avx512, turnedBF16x5_avx512, turnedBF16x6_avx512, turnedBF16x7_avx512, turnedBF16x8_avx512, turnedBF16x9_avx512, turnedBF16x10_avx512, turnedBF16x11_avx512, turnedBF16x12_avx512}
+// transposedKernels_avx512 lists the kernels by rows.
+func transposedKernels_avx512() (f32, bf16 []func(*tile)) {
+	f32 = []func(*tile){transposed1_avx512, transposed2_avx512, transposed3_avx512, transposed4_avx512, transposed5_avx512, transposed6_avx512, transposed7_avx512, transposed8_avx512, transposed9_avx512, transposed10_avx512, transposed11_avx512, transposed12_avx512}
+	bf16 = []func(*tile){transposedBF16x1_avx512, transposedBF16x2_avx512, transposedBF16x3_avx512, transposedBF16x4_avx512, transposedBF16x5_avx512, transposedBF16x6_avx512, transposedBF16x7_avx512, transposedBF16x8_avx512, transposedBF16x9_avx512, transposedBF16x10_avx512, transposedBF16x11_avx512, transposedBF16x12_avx512}
 	return f32, bf16
 }
 

@@ -22644,9 +22644,9 @@ round:
 	VZEROUPPER
 	RET
 
-// func turned1_avx512(p *tile)
+// func transposed1_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned1_avx512(SB), $40-8
+TEXT ·transposed1_avx512(SB), $40-8
 	MOVQ    p+0(FP), AX
 	MOVL    $0x000000f0, CX
 	KMOVW   CX, K1
@@ -23032,9 +23032,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x1_avx512(p *tile)
+// func transposedBF16x1_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x1_avx512(SB), $48-8
+TEXT ·transposedBF16x1_avx512(SB), $48-8
 	MOVQ    p+0(FP), AX
 	MOVL    $-65536, (SP)
 	MOVL    $0x000000f0, CX
@@ -23541,9 +23541,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turned2_avx512(p *tile)
+// func transposed2_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned2_avx512(SB), $40-8
+TEXT ·transposed2_avx512(SB), $40-8
 	MOVQ    p+0(FP), AX
 	MOVL    $0x000000f0, CX
 	KMOVW   CX, K1
@@ -23967,9 +23967,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x2_avx512(p *tile)
+// func transposedBF16x2_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x2_avx512(SB), $48-8
+TEXT ·transposedBF16x2_avx512(SB), $48-8
 	MOVQ    p+0(FP), AX
 	MOVL    $-65536, (SP)
 	MOVL    $0x000000f0, CX
@@ -24554,9 +24554,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turned3_avx512(p *tile)
+// func transposed3_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned3_avx512(SB), $40-8
+TEXT ·transposed3_avx512(SB), $40-8
 	MOVQ    p+0(FP), AX
 	MOVL    $0x000000f0, CX
 	KMOVW   CX, K1
@@ -25030,9 +25030,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x3_avx512(p *tile)
+// func transposedBF16x3_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x3_avx512(SB), $48-8
+TEXT ·transposedBF16x3_avx512(SB), $48-8
 	MOVQ    p+0(FP), AX
 	MOVL    $-65536, (SP)
 	MOVL    $0x000000f0, CX
@@ -25707,9 +25707,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turned4_avx512(p *tile)
+// func transposed4_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned4_avx512(SB), $40-8
+TEXT ·transposed4_avx512(SB), $40-8
 	MOVQ    p+0(FP), AX
 	MOVL    $0x000000f0, CX
 	KMOVW   CX, K1
@@ -26233,9 +26233,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x4_avx512(p *tile)
+// func transposedBF16x4_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x4_avx512(SB), $48-8
+TEXT ·transposedBF16x4_avx512(SB), $48-8
 	MOVQ    p+0(FP), AX
 	MOVL    $-65536, (SP)
 	MOVL    $0x000000f0, CX
@@ -27000,9 +27000,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turned5_avx512(p *tile)
+// func transposed5_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned5_avx512(SB), $40-8
+TEXT ·transposed5_avx512(SB), $40-8
 	MOVQ    p+0(FP), AX
 	MOVL    $0x000000f0, CX
 	KMOVW   CX, K1
@@ -27575,9 +27575,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x5_avx512(p *tile)
+// func transposedBF16x5_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x5_avx512(SB), $48-8
+TEXT ·transposedBF16x5_avx512(SB), $48-8
 	MOVQ  p+0(FP), AX
 	MOVL  $-65536, (SP)
 	MOVL  $0x000000f0, CX
@@ -28117,9 +28117,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turned6_avx512(p *tile)
+// func transposed6_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned6_avx512(SB), $40-8
+TEXT ·transposed6_avx512(SB), $40-8
 	MOVQ    p+0(FP), AX
 	MOVL    $0x000000f0, CX
 	KMOVW   CX, K1
@@ -28740,9 +28740,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x6_avx512(p *tile)
+// func transposedBF16x6_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x6_avx512(SB), $48-8
+TEXT ·transposedBF16x6_avx512(SB), $48-8
 	MOVQ  p+0(FP), AX
 	MOVL  $-65536, (SP)
 	MOVL  $0x000000f0, CX
@@ -29337,9 +29337,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turned7_avx512(p *tile)
+// func transposed7_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned7_avx512(SB), $40-8
+TEXT ·transposed7_avx512(SB), $40-8
 	MOVQ    p+0(FP), AX
 	MOVL    $0x000000f0, CX
 	KMOVW   CX, K1
@@ -30008,9 +30008,9 @@ prefetched6:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x7_avx512(p *tile)
+// func transposedBF16x7_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x7_avx512(SB), $48-8
+TEXT ·transposedBF16x7_avx512(SB), $48-8
 	MOVQ  p+0(FP), AX
 	MOVL  $-65536, (SP)
 	MOVL  $0x000000f0, CX
@@ -30659,9 +30659,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turned8_avx512(p *tile)
+// func transposed8_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned8_avx512(SB), $40-8
+TEXT ·transposed8_avx512(SB), $40-8
 	MOVQ  p+0(FP), AX
 	MOVL  $0x000000f0, CX
 	KMOVW CX, K1
@@ -31122,9 +31122,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x8_avx512(p *tile)
+// func transposedBF16x8_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x8_avx512(SB), $48-8
+TEXT ·transposedBF16x8_avx512(SB), $48-8
 	MOVQ  p+0(FP), AX
 	MOVL  $-65536, (SP)
 	MOVL  $0x000000f0, CX
@@ -31826,9 +31826,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turned9_avx512(p *tile)
+// func transposed9_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned9_avx512(SB), $40-8
+TEXT ·transposed9_avx512(SB), $40-8
 	MOVQ  p+0(FP), AX
 	MOVL  $0x000000f0, CX
 	KMOVW CX, K1
@@ -32318,9 +32318,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x9_avx512(p *tile)
+// func transposedBF16x9_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x9_avx512(SB), $48-8
+TEXT ·transposedBF16x9_avx512(SB), $48-8
 	MOVQ  p+0(FP), AX
 	MOVL  $-65536, (SP)
 	MOVL  $0x000000f0, CX
@@ -33075,9 +33075,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turned10_avx512(p *tile)
+// func transposed10_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned10_avx512(SB), $40-8
+TEXT ·transposed10_avx512(SB), $40-8
 	MOVQ  p+0(FP), AX
 	MOVL  $0x000000f0, CX
 	KMOVW CX, K1
@@ -33596,9 +33596,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x10_avx512(p *tile)
+// func transposedBF16x10_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x10_avx512(SB), $48-8
+TEXT ·transposedBF16x10_avx512(SB), $48-8
 	MOVQ  p+0(FP), AX
 	MOVL  $-65536, (SP)
 	MOVL  $0x000000f0, CX
@@ -34406,9 +34406,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turned11_avx512(p *tile)
+// func transposed11_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned11_avx512(SB), $40-8
+TEXT ·transposed11_avx512(SB), $40-8
 	MOVQ  p+0(FP), AX
 	MOVL  $0x000000f0, CX
 	KMOVW CX, K1
@@ -34956,9 +34956,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x11_avx512(p *tile)
+// func transposedBF16x11_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x11_avx512(SB), $48-8
+TEXT ·transposedBF16x11_avx512(SB), $48-8
 	MOVQ  p+0(FP), AX
 	MOVL  $-65536, (SP)
 	MOVL  $0x000000f0, CX
@@ -35819,9 +35819,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turned12_avx512(p *tile)
+// func transposed12_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turned12_avx512(SB), $40-8
+TEXT ·transposed12_avx512(SB), $40-8
 	MOVQ  p+0(FP), AX
 	MOVL  $0x000000f0, CX
 	KMOVW CX, K1
@@ -36398,9 +36398,9 @@ prefetched2:
 	VZEROUPPER
 	RET
 
-// func turnedBF16x12_avx512(p *tile)
+// func transposedBF16x12_avx512(p *tile)
 // Requires: AVX, AVX512F, MMX+
-TEXT ·turnedBF16x12_avx512(SB), $48-8
+TEXT ·transposedBF16x12_avx512(SB), $48-8
 	MOVQ  p+0(FP), AX
 	MOVL  $-65536, (SP)
 	MOVL  $0x000000f0, CX
@@ -40122,9 +40122,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned1_avx512(p *tile)
+// func heldTransposed1_avx512(p *tile)
 // Requires: AVX, AVX512F, AVX512VL
-TEXT ·heldTurned1_avx512(SB), $80-8
+TEXT ·heldTransposed1_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -40275,9 +40275,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned2_avx512(p *tile)
+// func heldTransposed2_avx512(p *tile)
 // Requires: AVX, AVX512F, AVX512VL
-TEXT ·heldTurned2_avx512(SB), $80-8
+TEXT ·heldTransposed2_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -40434,9 +40434,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned3_avx512(p *tile)
+// func heldTransposed3_avx512(p *tile)
 // Requires: AVX, AVX512F, AVX512VL
-TEXT ·heldTurned3_avx512(SB), $80-8
+TEXT ·heldTransposed3_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -40601,9 +40601,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned4_avx512(p *tile)
+// func heldTransposed4_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned4_avx512(SB), $80-8
+TEXT ·heldTransposed4_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -40774,9 +40774,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned5_avx512(p *tile)
+// func heldTransposed5_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned5_avx512(SB), $80-8
+TEXT ·heldTransposed5_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -40971,9 +40971,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned6_avx512(p *tile)
+// func heldTransposed6_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned6_avx512(SB), $80-8
+TEXT ·heldTransposed6_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -41174,9 +41174,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned7_avx512(p *tile)
+// func heldTransposed7_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned7_avx512(SB), $80-8
+TEXT ·heldTransposed7_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -41385,9 +41385,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned8_avx512(p *tile)
+// func heldTransposed8_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned8_avx512(SB), $80-8
+TEXT ·heldTransposed8_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -41602,9 +41602,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned9_avx512(p *tile)
+// func heldTransposed9_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned9_avx512(SB), $80-8
+TEXT ·heldTransposed9_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -41843,9 +41843,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned10_avx512(p *tile)
+// func heldTransposed10_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned10_avx512(SB), $80-8
+TEXT ·heldTransposed10_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -42090,9 +42090,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned11_avx512(p *tile)
+// func heldTransposed11_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned11_avx512(SB), $80-8
+TEXT ·heldTransposed11_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -42345,9 +42345,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned12_avx512(p *tile)
+// func heldTransposed12_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned12_avx512(SB), $80-8
+TEXT ·heldTransposed12_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -42606,9 +42606,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned13_avx512(p *tile)
+// func heldTransposed13_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned13_avx512(SB), $80-8
+TEXT ·heldTransposed13_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -42891,9 +42891,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned14_avx512(p *tile)
+// func heldTransposed14_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned14_avx512(SB), $80-8
+TEXT ·heldTransposed14_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -43182,9 +43182,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned15_avx512(p *tile)
+// func heldTransposed15_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned15_avx512(SB), $80-8
+TEXT ·heldTransposed15_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)
@@ -43481,9 +43481,9 @@ passed:
 	VZEROUPPER
 	RET
 
-// func heldTurned16_avx512(p *tile)
+// func heldTransposed16_avx512(p *tile)
 // Requires: AVX, AVX512F
-TEXT ·heldTurned16_avx512(SB), $80-8
+TEXT ·heldTransposed16_avx512(SB), $80-8
 	MOVQ  p+0(FP), AX
 	MOVQ  24(AX), CX
 	MOVQ  CX, 8(SP)

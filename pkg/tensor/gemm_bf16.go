@@ -19,16 +19,16 @@ func (e *Engine) GemmBF16(c, a []float32, b []uint16, g Gemm) {
 	e.multiply(p)
 }
 
-// multiplyTurnedBF16 is multiplyTurned for bfloat16. multiplyBlocks does the last steps of k,
+// multiplyTransposedBF16 is multiplyTransposed for bfloat16. multiplyBlocks does the last steps of k,
 // what follows the chains, and the last columns.
-func (w *worker) multiplyTurnedBF16(p *product, i0, i1, j0, j1 int) {
-	whole, last := p.k-p.k%(2*w.k.width), j1-(j1-j0)%turnedColumns
+func (w *worker) multiplyTransposedBF16(p *product, i0, i1, j0, j1 int) {
+	whole, last := p.k-p.k%(2*w.k.width), j1-(j1-j0)%transposedColumns
 	if whole == 0 {
 		last = j0
 	}
-	src := w.turnedA(p, i0, i1)
-	for j := j0; j < last; j += turnedColumns {
-		w.turnedTiles(p, src, i0, i1, j, whole)
+	src := w.transposedA(p, i0, i1)
+	for j := j0; j < last; j += transposedColumns {
+		w.transposedTiles(p, src, i0, i1, j, whole)
 	}
 	if whole < p.k || p.relu || p.colBias != nil {
 		rest := *p
@@ -82,9 +82,9 @@ func (w *worker) widenRows(src []uint16, step, rows, n int) int {
 // aheadBF16 is aheadB for bfloat16: it prefetches n columns from column j and step k0 on.
 func (w *worker) aheadBF16(p *product, k0, j, n int) {
 	t, each := &w.t, 2*w.k.panel() // elements that one prefetch covers
-	t.aheadSoon, t.aheadStep, t.aheadLeft = pointer(p.bf16, j*p.bCol+k0*p.bRow), uintptr(2*p.bCol), n
+	t.aheadAddr, t.aheadStep, t.aheadLeft = pointer(p.bf16, j*p.bCol+k0*p.bRow), uintptr(2*p.bCol), n
 	switch {
-	case t.aheadSoon == nil || p.bCol == 1:
+	case t.aheadAddr == nil || p.bCol == 1:
 		w.ahead(nil, 0, 0, 0)
 	case p.bCol <= 2*t.k:
 		t.aheadStep, t.aheadLeft = uintptr(2*each), ((n-1)*p.bCol+t.k)/each

@@ -60,7 +60,7 @@ func (w *worker) multiplyPanel(p *product, src source, i, rows, j int, b *blockO
 	if b.direct {
 		t.b, t.bRow = pointer(p.b, b.k0*p.bRow+j), uintptr(4*p.bRow)
 	} else {
-		w.aimB(p, w.copied(p, b, j), vecs, b.k0, j)
+		w.setB(p, w.copied(p, b, j), vecs, b.k0, j)
 	}
 	w.aheadB(p, b, j+w.k.panel())
 	w.tiles(p, src, w.k.tile[vecs-1], i, rows, j, b.last)
@@ -115,7 +115,7 @@ func (w *worker) tiles(p *product, src source, kernels []func(*tile), i, rows, c
 // row i.
 func (w *worker) tile(p *product, src source, kernel func(*tile), i int, g group, col int, last bool) {
 	t := &w.t
-	w.aim(src, g.rows, g.first)
+	w.setA(src, g.rows, g.first)
 	t.rowBias, t.colBias = nil, nil
 	if last {
 		t.rowBias, t.colBias = pointer(p.rowBias, i+g.first), pointer(p.colBias, col)

@@ -2,7 +2,7 @@ package tensor
 
 // held returns whether it is best to hold what a vector of columns needs of B in registers
 // while the rows of A pass by: for few steps of k, or for few rows and columns if B would
-// have to be turned. A single row is better off with wide tiles if B is not transposed.
+// have to be transposed. A single row is better off with wide tiles if B is not transposed.
 func (p *product) held(k *kernels, rows, cols int) bool {
 	if len(k.held[0]) == 0 || p.k == 0 || cols < k.width || p.aCol != 1 || p.rowBias != nil || !p.stored() {
 		return false
@@ -10,7 +10,7 @@ func (p *product) held(k *kernels, rows, cols int) bool {
 	if p.bCol == 1 {
 		return p.k <= k.width && rows > 1 && rows*cols <= k.heldC
 	}
-	return p.bRow == 1 && (p.k <= k.heldDepth && rows*cols <= 2*k.heldC || rows <= k.width && cols < turnedColumns)
+	return p.bRow == 1 && (p.k <= k.heldDepth && rows*cols <= 2*k.heldC || rows <= k.width && cols < transposedColumns)
 }
 
 // multiplyHeld computes whole vectors of columns. The last vector overlaps the one before,

@@ -29,42 +29,42 @@ func held7_neon(p *tile)
 func held8_neon(p *tile)
 
 //go:noescape
-func heldTurned1_neon(p *tile)
+func heldTransposed1_neon(p *tile)
 
 //go:noescape
-func heldTurned2_neon(p *tile)
+func heldTransposed2_neon(p *tile)
 
 //go:noescape
-func heldTurned3_neon(p *tile)
+func heldTransposed3_neon(p *tile)
 
 //go:noescape
-func heldTurned4_neon(p *tile)
+func heldTransposed4_neon(p *tile)
 
 //go:noescape
-func heldTurned5_neon(p *tile)
+func heldTransposed5_neon(p *tile)
 
 //go:noescape
-func heldTurned6_neon(p *tile)
+func heldTransposed6_neon(p *tile)
 
 //go:noescape
-func heldTurned7_neon(p *tile)
+func heldTransposed7_neon(p *tile)
 
 //go:noescape
-func heldTurned8_neon(p *tile)
+func heldTransposed8_neon(p *tile)
 
 // helds_neon lists the kernels by depth, for a B as it is and for one that is stored transposed.
 func helds_neon() [2][]func(*tile) {
 	return [2][]func(*tile){
 		{held1_neon, held2_neon, held3_neon, held4_neon, held5_neon, held6_neon, held7_neon, held8_neon},
-		{heldTurned1_neon, heldTurned2_neon, heldTurned3_neon, heldTurned4_neon, heldTurned5_neon, heldTurned6_neon, heldTurned7_neon, heldTurned8_neon},
+		{heldTransposed1_neon, heldTransposed2_neon, heldTransposed3_neon, heldTransposed4_neon, heldTransposed5_neon, heldTransposed6_neon, heldTransposed7_neon, heldTransposed8_neon},
 	}
 }
 
 //go:noescape
-func turned1_neon(p *tile)
+func transposed1_neon(p *tile)
 
 //go:noescape
-func turned2_neon(p *tile)
+func transposed2_neon(p *tile)
 
-// turneds_neon lists the kernels by rows.
-func turneds_neon() []func(*tile) { return []func(*tile){turned1_neon, turned2_neon} }
+// transposedKernels_neon lists the kernels by rows.
+func transposedKernels_neon() []func(*tile) { return []func(*tile){transposed1_neon, transposed2_neon} }

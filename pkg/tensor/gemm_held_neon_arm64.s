@@ -1752,8 +1752,8 @@ noBias:
 	BNE panel
 	RET
 
-// func heldTurned1_neon(p *tile)
-TEXT ·heldTurned1_neon(SB), NOSPLIT, $0-8
+// func heldTransposed1_neon(p *tile)
+TEXT ·heldTransposed1_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 24(R0), R1
 	MOVD 40(R0), R2
@@ -1933,8 +1933,8 @@ noBias:
 	BNE panel
 	RET
 
-// func heldTurned2_neon(p *tile)
-TEXT ·heldTurned2_neon(SB), NOSPLIT, $0-8
+// func heldTransposed2_neon(p *tile)
+TEXT ·heldTransposed2_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 24(R0), R1
 	MOVD 40(R0), R2
@@ -2137,8 +2137,8 @@ noBias:
 	BNE panel
 	RET
 
-// func heldTurned3_neon(p *tile)
-TEXT ·heldTurned3_neon(SB), NOSPLIT, $0-8
+// func heldTransposed3_neon(p *tile)
+TEXT ·heldTransposed3_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 24(R0), R1
 	MOVD 40(R0), R2
@@ -2364,8 +2364,8 @@ noBias:
 	BNE panel
 	RET
 
-// func heldTurned4_neon(p *tile)
-TEXT ·heldTurned4_neon(SB), NOSPLIT, $0-8
+// func heldTransposed4_neon(p *tile)
+TEXT ·heldTransposed4_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 24(R0), R1
 	MOVD 40(R0), R2
@@ -2614,8 +2614,8 @@ noBias:
 	BNE panel
 	RET
 
-// func heldTurned5_neon(p *tile)
-TEXT ·heldTurned5_neon(SB), NOSPLIT, $0-8
+// func heldTransposed5_neon(p *tile)
+TEXT ·heldTransposed5_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 24(R0), R1
 	MOVD 40(R0), R2
@@ -2887,8 +2887,8 @@ noBias:
 	BNE panel
 	RET
 
-// func heldTurned6_neon(p *tile)
-TEXT ·heldTurned6_neon(SB), NOSPLIT, $0-8
+// func heldTransposed6_neon(p *tile)
+TEXT ·heldTransposed6_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 24(R0), R1
 	MOVD 40(R0), R2
@@ -3183,8 +3183,8 @@ noBias:
 	BNE panel
 	RET
 
-// func heldTurned7_neon(p *tile)
-TEXT ·heldTurned7_neon(SB), NOSPLIT, $0-8
+// func heldTransposed7_neon(p *tile)
+TEXT ·heldTransposed7_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 24(R0), R1
 	MOVD 40(R0), R2
@@ -3502,8 +3502,8 @@ noBias:
 	BNE panel
 	RET
 
-// func heldTurned8_neon(p *tile)
-TEXT ·heldTurned8_neon(SB), NOSPLIT, $0-8
+// func heldTransposed8_neon(p *tile)
+TEXT ·heldTransposed8_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 24(R0), R1
 	MOVD 40(R0), R2
@@ -3844,8 +3844,8 @@ noBias:
 	BNE panel
 	RET
 
-// func turned1_neon(p *tile)
-TEXT ·turned1_neon(SB), NOSPLIT, $0-8
+// func transposed1_neon(p *tile)
+TEXT ·transposed1_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R2
 	MOVD R2, R1
@@ -4056,8 +4056,8 @@ block:
 	FSTPQ (F6, F7), 96(R14)
 	RET
 
-// func turned2_neon(p *tile)
-TEXT ·turned2_neon(SB), NOSPLIT, $0-8
+// func transposed2_neon(p *tile)
+TEXT ·transposed2_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R3
 	MOVD R3, R1

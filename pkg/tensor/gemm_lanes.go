@@ -104,16 +104,16 @@ func (e *Engine) AddLane(dst *Grad, lane int, g []float32) {
 		return
 	}
 	top := math.Float32bits(dst.Max[lane])
-	top = e.pool.workers[0].quantise(dst.Int[:len(g)], g, dst.Scale, top)
+	top = e.pool.workers[0].quantize(dst.Int[:len(g)], g, dst.Scale, top)
 	dst.Max[lane] = math.Float32frombits(top)
 }
 
-// quantise adds round(g*scale) to dst and returns the maximum of top and the bits of |g|.
-func (w *worker) quantise(dst []int32, g []float32, scale float32, top uint32) uint32 {
-	v := w.aimVec(len(g))
+// quantize adds round(g*scale) to dst and returns the maximum of top and the bits of |g|.
+func (w *worker) quantize(dst []int32, g []float32, scale float32, top uint32) uint32 {
+	v := w.resetVec(len(g))
 	v.p, v.x, v.y, v.s0 = start(dst), start(dst), start(g), bits(scale)
 	v.part0 = [sums]float32{}
-	w.k.opQuantise(v)
+	w.k.opQuantize(v)
 	for _, p := range v.part0 {
 		top = max(top, math.Float32bits(p))
 	}

@@ -100,9 +100,9 @@ func (w *worker) laneBlock(p *laneProduct, view *product, i, rows, j, cols int, 
 			t.bRow, t.b = uintptr(4*p.n), pointer(view.b, j+at)
 		case direct:
 			w.packB(view, 0, t.k, j+at, j+cols)
-			w.aimB(view, 0, vecs, 0, 0)
+			w.setB(view, 0, vecs, 0, 0)
 		default:
-			w.aimB(view, at, vecs, 0, 0)
+			w.setB(view, at, vecs, 0, 0)
 		}
 		w.tiles(view, src, w.k.lane[vecs-1], i, rows, j+at, false)
 	}

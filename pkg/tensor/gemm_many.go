@@ -26,7 +26,7 @@ func (w *worker) strips(p *product, i0, i1, j, cols, k0 int, last bool) {
 	first := func(strip int) int { return min(i0+strip*high-max(0, strip-few), i1) }
 	for s := 0; first(s) < i1; s++ {
 		i, end := first(s), first(s+1)
-		w.aim(w.packA(p, i, end-i, k0), end-i, 0)
+		w.setA(w.packA(p, i, end-i, k0), end-i, 0)
 		w.strip(p, i, end-i, j, cols, k0, last, first(s+2)-end)
 	}
 }
@@ -43,7 +43,7 @@ func (w *worker) strip(p *product, i, rows, j, cols, k0 int, last bool, next int
 	for s := range steps {
 		at := s * panel
 		vecs := w.width(min(panel, cols-at))
-		w.aimB(p, at, vecs, k0, j+at)
+		w.setB(p, at, vecs, k0, j+at)
 		if last {
 			t.colBias = pointer(p.colBias, j+at)
 		}
@@ -56,8 +56,8 @@ func (w *worker) strip(p *product, i, rows, j, cols, k0 int, last bool, next int
 	}
 }
 
-// aimB points the tile at the panel of column j, whose copy begins at column at.
-func (w *worker) aimB(p *product, at, vecs, k0, j int) {
+// setB points the tile at the panel of column j, whose copy begins at column at.
+func (w *worker) setB(p *product, at, vecs, k0, j int) {
 	wide := vecs * w.k.width
 	w.t.bRow = uintptr(4 * wide)
 	if p.packed != nil {

@@ -18,10 +18,10 @@ func (w *worker) multiply(p *product, i0, i1, j0, j1 int) {
 		w.multiplyNarrow(p, nil, i0, i1, j0, j1)
 	case p.held(w.k, rows, j1-j0):
 		w.multiplyHeld(p, i0, i1, j0, j1)
-	case p.turned(w.k, rows) && p.bf16 != nil:
-		w.multiplyTurnedBF16(p, i0, i1, j0, j1)
-	case p.turned(w.k, rows):
-		w.multiplyTurned(p, i0, i1, j0, j1)
+	case p.transposed(w.k, rows) && p.bf16 != nil:
+		w.multiplyTransposedBF16(p, i0, i1, j0, j1)
+	case p.transposed(w.k, rows):
+		w.multiplyTransposed(p, i0, i1, j0, j1)
 	case p.shallow(w.k, rows):
 		w.multiplyShallow(p, i0, i1, j0, j1)
 	case p.direct(w.k, rows) && j1-j0 >= w.k.panel():
@@ -63,8 +63,8 @@ func flag(b bool) int {
 // from on, while they compute.
 func (w *worker) ahead(s []float32, from, n, step int) {
 	t := &w.t
-	t.aheadSoon, t.aheadStep, t.aheadLeft = pointer(s, from), uintptr(4*step), n
-	if t.aheadSoon == nil {
+	t.aheadAddr, t.aheadStep, t.aheadLeft = pointer(s, from), uintptr(4*step), n
+	if t.aheadAddr == nil {
 		t.aheadLeft = 0
 	}
 }

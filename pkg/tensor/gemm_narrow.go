@@ -4,7 +4,7 @@ package tensor
 // read where they are. Unless rows is nil it says where the stored rows of B begin, in
 // bytes; otherwise they lie bCol apart.
 func (w *worker) multiplyNarrow(p *product, rows []int64, i0, i1, j0, j1 int) {
-	w.aimNarrow(p)
+	w.setNarrow(p)
 	most, step := len(w.k.narrow), i1-i0
 	if step > most { // or a division takes as long as a small product
 		step = max(w.k.narrowA/max(p.k, 1)/most, 1) * most
@@ -16,14 +16,14 @@ func (w *worker) multiplyNarrow(p *product, rows []int64, i0, i1, j0, j1 int) {
 	}
 }
 
-// aimNarrow sets the arguments that are the same for all kernels.
-func (w *worker) aimNarrow(p *product) {
+// setNarrow sets the arguments that are the same for all kernels.
+func (w *worker) setNarrow(p *product) {
 	for j := range w.narrowAt {
 		w.narrowAt[j] = int64(4 * j * p.bCol)
 	}
 	n := &w.narrow // field by field: a whole one takes as long as a small product
 	n.aRow, n.cRow, n.whole = uintptr(4*p.aRow), uintptr(4*p.cRow), p.k/sums*4*sums
-	n.load, n.relu, n.mask, n.mask2, n.soon = flag(p.load), flag(p.relu), nil, nil, 0
+	n.load, n.relu, n.mask, n.mask2, n.prefetch = flag(p.load), flag(p.relu), nil, nil, 0
 	if rest := p.k % sums; rest > 0 {
 		n.mask, n.mask2 = w.k.masks[min(rest, w.k.width)], w.k.masks[max(rest-w.k.width, 0)]
 	}
@@ -46,7 +46,7 @@ func (w *worker) narrowRows(p *product, rows []int64, i0, i1, high, few, j0, j1 
 		}
 		n.bias = pointer(p.colBias, from)
 		if p.far {
-			n.soon = uintptr(i1-i0+ask) * n.aRow
+			n.prefetch = uintptr(i1-i0+ask) * n.aRow
 			if ask += (high + 1) / 2; ask >= high {
 				ask = 0
 			}

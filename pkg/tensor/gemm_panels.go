@@ -41,8 +41,8 @@ func (s source) from(k int) source {
 	return s
 }
 
-// aim points the tile at row r of the block, for panels of that many rows.
-func (w *worker) aim(s source, rows, r int) {
+// setA points the tile at row r of the block, for panels of that many rows.
+func (w *worker) setA(s source, rows, r int) {
 	w.t.a = pointer(s.a, s.at+r*s.row)
 	w.t.aCol = uintptr(4 * s.col)
 	w.t.aRow, w.t.aNext = uintptr(4*s.row), uintptr(4*s.row*rows)

@@ -12,7 +12,7 @@ package tensor
 //
 //	for blocks of columns      that share copies of B; all, if A is one block of rows
 //	  for blocks of k          chains go on from C
-//	    for blocks of rows     A is turned or copied, if that pays off
+//	    for blocks of rows     A is transposed or copied, if that pays off
 //	      for panels of B      copied, unless they are read where they are
 //	        for panels of A
 //	          one tile of C, in registers
@@ -35,12 +35,12 @@ package tensor
 // steps of k than registers, and a small C, all that a vector of columns needs of B stays in
 // registers: see multiplyHeld.
 //
-// Rows of A are read step by step of k. A transposed A is turned, unless it is read only
+// Rows of A are read step by step of k. An A that is stored transposed is repacked, unless it is read only
 // once or is small: see skims. So is a transposed B; for very few rows that happens in
-// registers, see multiplyTurned. If B is much larger than A, the operands are swapped
-// instead and C is turned at the end: see betterSwapped.
+// registers, see multiplyTransposed. If B is much larger than A, the operands are swapped
+// instead and C is transposed at the end: see betterSwapped.
 //
-// If the product is narrow nothing is turned. Both operands are read along k: see
+// If the product is narrow nothing is transposed. Both operands are read along k: see
 // multiplyNarrow.
 //
 // While a tile is summed, what is needed next is prefetched.
@@ -79,7 +79,7 @@ type product struct {
 func (p *product) stored() bool { return p.taps == nil && p.packed == nil && p.bf16 == nil }
 
 // betterSwapped returns whether the transposed product is faster. Columns of C fill vectors
-// and rows do not, so a product of 64 by 10 wastes less as 10 by 64. Also, A is then turned
+// and rows do not, so a product of 64 by 10 wastes less as 10 by 64. Also, A is then transposed
 // in place of a B that may be much larger. The gain must make up for C, which goes through
 // memory once more.
 func (p *product) betterSwapped(k *kernels) bool {
@@ -87,7 +87,7 @@ func (p *product) betterSwapped(k *kernels) bool {
 		return false
 	}
 	now, swapped := p.cost(k), p.swap(nil)
-	return swapped.cost(k)+p.m*p.n/turnCost < now-now/16
+	return swapped.cost(k)+p.m*p.n/transposeCost < now-now/16
 }
 
 // swap returns the transposed product, which has the same chains and puts its C into spare
@@ -97,17 +97,17 @@ func (p *product) swap(spare []float32) product {
 		c: spare, cRow: p.m, to: p.c, toRow: p.cRow, relu: p.relu, rowBias: p.colBias, act: p.act}
 }
 
-// turnCost is the number of elements that are turned in a cycle, or copied in a quarter of
+// transposeCost is the number of elements that are transposed in a cycle, or copied in a quarter of
 // one.
-const turnCost = 3
+const transposeCost = 3
 
 // cost estimates the cycles of a product: two multiply-adds of vectors take one, but the next
 // one of the same chain waits for four. Copies of A and B add to that, more if they are
-// turned.
+// transposed.
 func (p *product) cost(k *kernels) int {
 	vecs := (p.n + k.width - 1) / k.width
-	if p.n >= turnedColumns && p.turned(k, p.m) {
-		return vecs * p.k * (p.m + turnedRows) / 2
+	if p.n >= transposedColumns && p.transposed(k, p.m) {
+		return vecs * p.k * (p.m + transposedRows) / 2
 	}
 	chains := min(p.m, k.rows) * min(vecs, 2)
 	if p.direct(k, p.m) && k.wide != nil {
@@ -116,12 +116,12 @@ func (p *product) cost(k *kernels) int {
 	sums := p.m * vecs * p.k * 4 / min(chains, 8)
 	switch {
 	case p.bCol != 1:
-		sums += p.n * p.k / turnCost
+		sums += p.n * p.k / transposeCost
 	case !p.direct(k, p.m):
-		sums += p.n * p.k / (4 * turnCost)
+		sums += p.n * p.k / (4 * transposeCost)
 	}
 	if p.aCol != 1 && !p.skims(k, p.m, p.k) {
-		sums += p.m * p.k / turnCost
+		sums += p.m * p.k / transposeCost
 	}
 	return sums
 }
@@ -129,8 +129,8 @@ func (p *product) cost(k *kernels) int {
 // parts cuts the product for threads and returns the number of parts.
 func (p *product) parts(k *kernels, threads int) int {
 	rows, size, unit := p.m, p.n, k.panel()
-	if p.turned(k, p.m) {
-		rows, unit = rows+turnedRows, turnedColumns
+	if p.transposed(k, p.m) {
+		rows, unit = rows+transposedRows, transposedColumns
 	}
 	n := partsOf(rows*p.n*p.k, k.workPart, threads)
 	p.byRows = p.m > p.n

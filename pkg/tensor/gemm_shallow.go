@@ -15,16 +15,16 @@ func (w *worker) multiplyShallow(p *product, i0, i1, j0, j1 int) {
 		rows := min(w.k.blockRows, i1-i)
 		src := w.packA(p, i, rows, 0)
 		for j := j0; j < j1; {
-			vecs, cols := w.aimAlong(p, direct, rows, j, min(w.k.manyN, j1-j))
+			vecs, cols := w.setPanels(p, direct, rows, j, min(w.k.manyN, j1-j))
 			w.sideBySide(p, src, vecs, i, rows, j)
 			j += cols
 		}
 	}
 }
 
-// aimAlong points the tile at the panels from column j on that have at most cols columns
+// setPanels points the tile at the panels from column j on that have at most cols columns
 // together, and returns the vectors of a panel and the columns of all of them.
-func (w *worker) aimAlong(p *product, direct bool, rows, j, cols int) (vecs, all int) {
+func (w *worker) setPanels(p *product, direct bool, rows, j, cols int) (vecs, all int) {
 	t := &w.t
 	vecs = min(blocksOf(cols, w.k.width), len(w.k.tile))
 	if direct && rows <= len(w.k.wide) && cols >= w.k.panel() {
@@ -41,7 +41,7 @@ func (w *worker) aimAlong(p *product, direct bool, rows, j, cols int) (vecs, all
 	if p.packed == nil {
 		w.packB(p, 0, p.k, j, j+cols)
 	}
-	w.aimB(p, 0, vecs, 0, j)
+	w.setB(p, 0, vecs, 0, j)
 	t.bNext = uintptr(4 * panel * p.k)
 	return vecs, cols
 }
@@ -55,7 +55,7 @@ func (w *worker) sideBySide(p *product, src source, vecs, i, rows, j int) {
 	for _, g := range groups(rows, w.k.rows) {
 		for n := range g.panels {
 			first := g.first + n*g.rows
-			w.aim(src, g.rows, first)
+			w.setA(src, g.rows, first)
 			t.aNext, t.rowBias = 0, pointer(p.rowBias, i+first)
 			t.c = pointer(p.c, (i+first)*p.cRow+j)
 			_, kernel := w.k.widest(g.rows, vecs, vecs > len(w.k.tile))

@@ -30,7 +30,7 @@ type tile struct {
 
 	// What to prefetch during the sums: one row of a panel of B for every 4 steps of k,
 	// aheadLeft rows in all.
-	aheadSoon unsafe.Pointer
+	aheadAddr unsafe.Pointer
 	aheadStep uintptr
 	aheadLeft int
 
@@ -43,11 +43,11 @@ type tile struct {
 
 	// Only for taps that are read from the image. bRow, colBias, panels and load are then
 	// ignored. Columns are lines; row k of B begins at b + offsets[k].
-	offsets              unsafe.Pointer // int32, in bytes
-	lines                int
-	bLine, cLine         uintptr // from line to line
-	soonX, soonY         unsafe.Pointer
-	soonXStep, soonYStep uintptr
+	offsets                      unsafe.Pointer // int32, in bytes
+	lines                        int
+	bLine, cLine                 uintptr // from line to line
+	prefetchX, prefetchY         unsafe.Pointer
+	prefetchXStep, prefetchYStep uintptr
 }
 
 // narrow holds the arguments of the kernel for products with few columns, which reads rows
@@ -63,33 +63,33 @@ type narrow struct {
 	bias        unsafe.Pointer // nil, or one number per column
 	load, relu  int            // not 0: begin with C; max(0, x) at the end
 	panels      int            // groups of rows below each other
-	soon        uintptr        // from the first row of A to one that is prefetched; with three or four rows, also from the second
+	prefetch    uintptr        // from the first row of A to one that is prefetched; with three or four rows, also from the second
 }
 
 // across holds the arguments of the inner kernel for convolutions whose vectors lie across
 // output channels: a tile has places that follow each other in a line, times channels.
 // Distances are in bytes.
 type across struct {
-	x                    unsafe.Pointer // the first place of the first line; tap k lies offsets[k] after it
-	xLine                uintptr        // from line to line
-	gap                  uintptr        // between the first half of the places and the second, which may be in the next line
-	next                 uintptr        // from channel to channel of the image; the next one is prefetched
-	offsets              unsafe.Pointer // int32
-	w                    unsafe.Pointer // whole vectors of channels for each k
-	bias                 unsafe.Pointer // nil, or whole vectors of channels
-	k                    int
-	c                    unsafe.Pointer
-	cRow, cLine          uintptr // from channel to channel, from line to line
-	lines                int
-	channels             int // the number that exist
-	relu                 int // not 0: max(0, x) at the end
-	edge                 int // not 0: minus becomes not 0 if a sum is -0
-	minus                int
-	left, right          int            // not 0: of every three steps of k, leave out the first for the first place, the last for the last place
-	inner                int            // not 0: the same for the last place of the first half, and the first place of the second half
-	threes               int            // not 0: taps are groups of three side by side
-	soonX, soonY         unsafe.Pointer // what to prefetch, because it will soon be read or written
-	soonXStep, soonYStep uintptr        // from k to k
+	x                            unsafe.Pointer // the first place of the first line; tap k lies offsets[k] after it
+	xLine                        uintptr        // from line to line
+	gap                          uintptr        // between the first half of the places and the second, which may be in the next line
+	next                         uintptr        // from channel to channel of the image; the next one is prefetched
+	offsets                      unsafe.Pointer // int32
+	w                            unsafe.Pointer // whole vectors of channels for each k
+	bias                         unsafe.Pointer // nil, or whole vectors of channels
+	k                            int
+	c                            unsafe.Pointer
+	cRow, cLine                  uintptr // from channel to channel, from line to line
+	lines                        int
+	channels                     int // the number that exist
+	relu                         int // not 0: max(0, x) at the end
+	edge                         int // not 0: minus becomes not 0 if a sum is -0
+	minus                        int
+	left, right                  int            // not 0: of every three steps of k, leave out the first for the first place, the last for the last place
+	inner                        int            // not 0: the same for the last place of the first half, and the first place of the second half
+	threes                       int            // not 0: taps are groups of three side by side
+	prefetchX, prefetchY         unsafe.Pointer // what to prefetch, because it will soon be read or written
+	prefetchXStep, prefetchYStep uintptr        // from k to k
 }
 
 // weigh holds the arguments of the kernel for the gradient of weights, which continues the
@@ -167,11 +167,11 @@ type kernels struct {
 	// All vectors must be whole. It may be nil.
 	wide [][]wideTile
 
-	// turned[r-1] computes 32 columns of r rows from a B whose columns lie bRow apart, over
+	// transposed[r-1] computes 32 columns of r rows from a B whose columns lie bRow apart, over
 	// a multiple of width of k. It reads only a, aRow, b, bRow, c, cRow, k and load, and may
-	// prefetch as many bytes as it reads of B from aheadSoon on. turnedBF16 does the same
+	// prefetch as many bytes as it reads of B from aheadAddr on. transposedBF16 does the same
 	// for a B of bfloat16, over a multiple of 2*width of k. Both may be nil.
-	turned, turnedBF16 []func(*tile)
+	transposed, transposedBF16 []func(*tile)
 
 	// held[t][n-1] computes panels that are one vector wide, over n steps of k; tile.k is
 	// the number of rows here. aCol is 4, and there is neither rowBias nor mask. For t = 1

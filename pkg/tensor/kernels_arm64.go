@@ -12,7 +12,7 @@ func neon() *kernels {
 	k := portable()
 	k.name, k.rows, k.limits = "neon", 6, limitsARM64()
 	k.tile, k.lane, k.wide = tiles_neon(), lanes_neon(), wides_neon()
-	k.held, k.turned = helds_neon(), turneds_neon()
+	k.held, k.transposed = helds_neon(), transposedKernels_neon()
 	k.narrow = narrows_neon()
 	k.transpose, k.panels = packTranspose_neon, packPanels_neon
 	k.copy = [4]func(*pack){packCopy1_neon, packCopy2_neon, packCopy3_neon, packCopy4_neon}

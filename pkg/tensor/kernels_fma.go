@@ -15,16 +15,16 @@ func fma32(x, y, z float32) float32 {
 // subnormal. Both are rare and left to addOdd.
 func add32(p, z float64) float64 {
 	s := p + z
-	if b := math.Float64bits(s); b&halfMask != halfBit && b<<1 >= leastNormal {
+	if b := math.Float64bits(s); b&halfMask != halfBit && b<<1 >= minNormal {
 		return float64(float32(s))
 	}
 	return addOdd(p, z)
 }
 
 const (
-	halfMask    = 1<<29 - 1          // the bits of a float64 beyond those of a float32
-	halfBit     = 1 << 28            // what they are in a tie
-	leastNormal = (1023 - 126) << 53 // bits of 2^-126, without the sign
+	halfMask  = 1<<29 - 1          // the bits of a float64 beyond those of a float32
+	halfBit   = 1 << 28            // what they are in a tie
+	minNormal = (1023 - 126) << 53 // bits of 2^-126, without the sign
 )
 
 // addOdd rounds the sum to odd before it rounds to float32: it sets the last bit of a sum

@@ -83,7 +83,7 @@ func (r *rounder) round(w *worker, dst *Grad, lane, at int, fine []int32) {
 	for len(fine) > 0 {
 		random := dst.Round.Streams[lane].Block(dst.Round.Base + uint64(at/roundRun))
 		n := min(roundRun-at%roundRun, len(fine))
-		v := w.aimVec(n)
+		v := w.resetVec(n)
 		v.p, v.x, v.q, v.y = start(dst.Int[at:]), start(dst.Int[at:]), start(fine), start(fine)
 		v.z, v.s0 = start(r.table[int(random[0]%roundTable)+at%roundRun:]), uint64(random[1])
 		limit := float32(dst.Round.Limit)

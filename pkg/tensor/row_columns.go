@@ -74,7 +74,7 @@ func (j *columnJob) part(w *worker, i int) {
 		clear(sum)
 		j.sum(w, sum, from, j.rows[lane], j.rows[lane+1])
 		top := &w.tops[lane*laneWidth]
-		*top = w.quantise(j.dst.Int[from:to], sum, j.dst.Scale, *top)
+		*top = w.quantize(j.dst.Int[from:to], sum, j.dst.Scale, *top)
 	}
 }
 
@@ -83,7 +83,7 @@ func (j *columnJob) sum(w *worker, sum []float32, from, r0, r1 int) {
 	if r0 == r1 {
 		return
 	}
-	v, op := w.aimVec(len(sum)), w.k.columns
+	v, op := w.resetVec(len(sum)), w.k.columns
 	v.p, v.x = start(sum), start(j.x[r0*j.n+from:])
 	v.s0, v.s1 = uint64(4*j.n), uint64(r1-r0)
 	if j.y != nil {

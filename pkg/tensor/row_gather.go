@@ -83,7 +83,7 @@ func (e *Engine) addLaneAt(dst *Grad, lane, at int, g []float32) {
 	} else if dst.Round != nil {
 		q = dst.Round.Deferred[lane][at:][:len(g)]
 	}
-	dst.Max[lane] = math.Float32frombits(w.quantise(q, g, dst.Scale, math.Float32bits(dst.Max[lane])))
+	dst.Max[lane] = math.Float32frombits(w.quantize(q, g, dst.Scale, math.Float32bits(dst.Max[lane])))
 	if rounds {
 		e.rounder.round(w, dst, lane, at, q)
 	}

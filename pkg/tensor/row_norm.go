@@ -1,6 +1,6 @@
 package tensor
 
-// RowNorm normalises every row of x (rows, cols) to mean 0 and variance 1:
+// RowNorm normalizes every row of x (rows, cols) to mean 0 and variance 1:
 //
 //	mean = sum(x)/cols    hat = (x - mean) * root    y = hat*w + b
 //	root = 1/sqrt(sum((x - mean)²)/cols + eps)
@@ -23,14 +23,14 @@ func (e *Engine) RowNorm(y, hat, root, x, w, b []float32, rows, cols int, eps fl
 func normRow(j *rowJob, w *worker, r int) {
 	x, hat, each := j.row(j.x, r), j.row(j.dst2, r), 1/float32(j.cols)
 	mean := w.sum32(x) * each
-	v := w.aimVec(j.cols)
+	v := w.resetVec(j.cols)
 	v.x, v.p, v.s0, v.part0 = start(x), start(hat), bits(mean), [sums]float32{}
 	w.k.opCentre(v)
 	variance := float32(tree(&v.part0) * each)
 	root := 1 / sqrt32(variance+j.eps)
 	j.dst[r] = root
 	v.x, v.p, v.q, v.y, v.z, v.s0 = start(hat), start(hat), start(j.row(j.y, r)), start(j.z), start(j.u), bits(root)
-	w.k.opNormalise(v)
+	w.k.opNormalize(v)
 }
 
 // RowNormBackward sets dx, for every row, with g = dy*w, to
@@ -52,7 +52,7 @@ func (e *Engine) RowNormBackward(dx, dy, hat, root, w []float32, rows, cols int,
 
 func normBackRow(j *rowJob, w *worker, r int) {
 	each := 1 / float32(j.cols)
-	v := w.aimVec(j.cols)
+	v := w.resetVec(j.cols)
 	v.x, v.y, v.z = start(j.row(j.x, r)), start(j.z), start(j.row(j.y, r))
 	v.part0, v.part1 = [sums]float32{}, [sums]float32{}
 	w.k.opNormSums(v)

@@ -34,7 +34,7 @@ func (j *rowJob) row(s []float32, r int) []float32 { return s[r*j.cols:][:j.cols
 // rowExp sets y to exp(x - max x) and returns the maximum and the sum.
 func (w *worker) rowExp(y, x []float32) (top, sum float32) {
 	top = w.greatest(x)
-	v := w.aimVec(len(x))
+	v := w.resetVec(len(x))
 	v.p, v.x, v.s0, v.part0 = start(y), start(x), bits(top), [sums]float32{}
 	w.k.opExpSum(v)
 	return top, tree(&v.part0)
@@ -96,7 +96,7 @@ func (e *Engine) RowSoftmaxCausalBackward(dx, dy, y []float32, count, n int) {
 
 func softmaxBackRow(j *rowJob, w *worker, r int) {
 	dx := j.visible(j.dst, r)
-	v := w.aimVec(len(dx))
+	v := w.resetVec(len(dx))
 	v.x, v.y, v.p, v.part0 = start(j.row(j.x, r)), start(j.row(j.y, r)), start(dx), [sums]float32{}
 	w.k.opDot(v)
 	v.s0 = bits(tree(&v.part0))
@@ -117,7 +117,7 @@ func logSumExpRow(j *rowJob, w *worker, r int) {
 	x := j.row(j.x, r)
 	top, sum := w.rowExp(w.spare, x)
 	if abs32(top) == inf32 && w.maxAbs(x) == inf32 {
-		j.dst[r] = top // differences to it are no numbers
+		j.dst[r] = top // differences to it are not numbers
 		return
 	}
 	j.dst[r] = top + log32(sum)

@@ -44,7 +44,7 @@ func (e *Engine) SumSquares(x []float32) float64 {
 func (w *worker) sum64(op func(*vector), x []float32) *[sums]float64 {
 	w.part64 = [sums]float64{}
 	if len(x) >= sums {
-		v := w.aimVec(len(x) / sums)
+		v := w.resetVec(len(x) / sums)
 		v.x, v.p = start(x), start(w.part64[:])
 		op(v)
 	}
@@ -58,7 +58,7 @@ func (e *Engine) Dot(x, y []float32) float32 {
 }
 
 func (w *worker) dot(x, y []float32) float32 {
-	v := w.aimVec(len(x))
+	v := w.resetVec(len(x))
 	v.x, v.y, v.part0 = start(x), start(y), [sums]float32{}
 	w.k.opDot(v)
 	return tree(&v.part0)
@@ -68,7 +68,7 @@ func (w *worker) dot(x, y []float32) float32 {
 func (e *Engine) MaxAbs(x []float32) float32 { return e.pool.workers[0].maxAbs(x) }
 
 func (w *worker) maxAbs(x []float32) float32 {
-	v := w.aimVec(len(x))
+	v := w.resetVec(len(x))
 	v.x, v.part0 = start(x), [sums]float32{}
 	w.k.opMaxAbs(v)
 	var top uint32

@@ -31,7 +31,7 @@ func (c *trial) size(n int) int {
 func (c *trial) gemm() Gemm {
 	g := Gemm{M: c.size(40), N: c.size(60), K: c.size(60)}
 	switch c.r.IntN(12) {
-	case 0: // few rows, and a B that is turned on the way
+	case 0: // few rows, and a B that is transposed on the way
 		g.M, g.N, g.K = 1+c.i%13, 30+c.upTo(50), 14+c.upTo(70)
 		g = c.stored(g)
 		g.TransA, g.TransB, g.Lda, g.Ldb = false, true, 0, 0

@@ -30,9 +30,9 @@ func model512() *kernels {
 			k.wide[r][i].run = func(t *tile) { t.modelTile(r+1, w.vecs) }
 		}
 	}
-	for r := range k.turned {
-		k.turned[r] = func(t *tile) { t.modelTurned(r + 1) }
-		k.turnedBF16[r] = func(t *tile) { t.modelTurnedBF16(r + 1) }
+	for r := range k.transposed {
+		k.transposed[r] = func(t *tile) { t.modelTransposed(r + 1) }
+		k.transposedBF16[r] = func(t *tile) { t.modelTransposedBF16(r + 1) }
 	}
 	for form := range k.held {
 		for i := range k.held[form] {
@@ -143,9 +143,9 @@ func (t *tile) modelLanes(rows, vecs int) {
 	}
 }
 
-func (t *tile) modelTurned(rows int) {
+func (t *tile) modelTransposed(rows int) {
 	for r := range uintptr(rows) {
-		for j := range uintptr(turnedColumns) {
+		for j := range uintptr(transposedColumns) {
 			c := (*float32)(unsafe.Add(t.c, r*t.cRow+4*j))
 			s := float32(0)
 			if t.load != 0 {
@@ -156,19 +156,19 @@ func (t *tile) modelTurned(rows int) {
 	}
 }
 
-func (t *tile) modelTurnedBF16(rows int) {
+func (t *tile) modelTransposedBF16(rows int) {
 	var b []float32
-	for j := range uintptr(turnedColumns) {
+	for j := range uintptr(transposedColumns) {
 		b = append(b, widened(unsafe.Slice((*uint16)(unsafe.Add(t.b, j*t.bRow)), t.k))...)
 	}
 	wide := *t
 	wide.b, wide.bRow = start(b), uintptr(4*t.k)
-	wide.modelTurned(rows)
+	wide.modelTransposed(rows)
 }
 
-func (t *tile) modelHeld(steps int, turned bool) {
+func (t *tile) modelHeld(steps int, transposed bool) {
 	column, step := uintptr(4), t.bRow
-	if turned {
+	if transposed {
 		column, step = t.bRow, 4
 	}
 	for p := range uintptr(t.panels) {

@@ -187,7 +187,7 @@ func sweepRowNorm(c *trial) {
 	c.check("y", y, 2*cols, func(i int) num { return normal(i).mul(exact(w[i%cols])).add(exact(b[i%cols])) })
 }
 
-// nearNormal compares a normalised number with the bound that doc.go states, where
+// nearNormal compares a normalized number with the bound that doc.go states, where
 // that is small enough for the first order to tell.
 func (c *trial) nearNormal(i int, got float64, d num, chain int, x []float32, root float64) {
 	var size float64
@@ -195,7 +195,7 @@ func (c *trial) nearNormal(i int, got float64, d num, chain int, x []float32, ro
 		size += math.Abs(float64(v)) / float64(len(x))
 	}
 	if stated := unitError * float64(chain+8) * (1 + size*root); stated < 1e-4 && d.e < 1 {
-		c.near("normalised number, as stated,", i, got, d.v, stated*(1+math.Abs(d.v)))
+		c.near("normalized number, as stated,", i, got, d.v, stated*(1+math.Abs(d.v)))
 	}
 }
 
@@ -237,7 +237,7 @@ func (c *trial) channels() Channels {
 	return s
 }
 
-// norm draws a normalisation of channels.
+// norm draws a normalization of channels.
 func (c *trial) norm(s Channels) ChannelNorm {
 	n := ChannelNorm{Channels: s, Epsilon: 1e-5, Mean: c.out(s.Count), Variance: c.out(s.Count), X: c.in(s.size())}
 	if c.r.IntN(2) == 0 {

@@ -26,7 +26,7 @@ func elementSweeps() []sweep {
 		{[]string{"Scale"}, 120, sweepScale},
 		{[]string{"Fill", "ClearInt", "Copy"}, 120, sweepFillAndCopy},
 		{[]string{"AddInt"}, 120, sweepAddInt},
-		{[]string{"Dequantise"}, 120, sweepDequantise},
+		{[]string{"Dequantise"}, 120, sweepDequantize},
 		{[]string{"PackInts", "UnpackInts"}, 120, sweepPackInts},
 		{[]string{"Sum", "SumSquares"}, 120, sweepSums},
 		{[]string{"Dot", "MaxAbs"}, 120, sweepDot},
@@ -190,7 +190,7 @@ func sweepAddInt(c *trial) {
 	}
 }
 
-func sweepDequantise(c *trial) {
+func sweepDequantize(c *trial) {
 	n := c.length()
 	dst, q, scale := c.out(n), c.ints(n, -1<<31), c.in(1)[0]
 	c.batch(n, func(from, to int) { c.e.Dequantise(dst[from:to], q[from:to], scale) })

@@ -100,8 +100,8 @@ func tileStep(kernel string) func(t *tile) [4]int {
 		return func(t *tile) [4]int { return [4]int{t.lanes, t.panels, int(t.aRow + t.aCol<<32), int(t.bRow)} }
 	case "direct":
 		return func(t *tile) [4]int { return [4]int{t.k, t.lines} }
-	case "turned", "turnedBF16":
-		return func(t *tile) [4]int { return [4]int{t.k, t.load, flag(t.aheadSoon != nil)} }
+	case "transposed", "transposedBF16":
+		return func(t *tile) [4]int { return [4]int{t.k, t.load, flag(t.aheadAddr != nil)} }
 	case "held":
 		return func(t *tile) [4]int { return [4]int{t.k, t.panels, t.load} }
 	}

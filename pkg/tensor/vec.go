@@ -60,15 +60,15 @@ func start[T any](s []T) unsafe.Pointer { return unsafe.Pointer(unsafe.SliceData
 // bits converts a scalar to the form that kernels take.
 func bits(x float32) uint64 { return uint64(math.Float32bits(x)) }
 
-// aimVec resets the worker's vector for a kernel over n elements.
-func (w *worker) aimVec(n int) *vector {
+// resetVec resets the worker's vector for a kernel over n elements.
+func (w *worker) resetVec(n int) *vector {
 	w.v.n, w.v.masks = n, w.k.masks
 	return &w.v
 }
 
 // sum32 returns the sum of x, in 16 strided partial sums.
 func (w *worker) sum32(x []float32) float32 {
-	v := w.aimVec(len(x))
+	v := w.resetVec(len(x))
 	v.x, v.part0 = start(x), [sums]float32{}
 	w.k.opSum(v)
 	return tree(&v.part0)
@@ -76,7 +76,7 @@ func (w *worker) sum32(x []float32) float32 {
 
 // greatest returns the greatest element of x, -Inf if x is empty.
 func (w *worker) greatest(x []float32) float32 {
-	v := w.aimVec(len(x))
+	v := w.resetVec(len(x))
 	v.x = start(x)
 	for i := range v.part0 {
 		v.part0[i] = -inf32
@@ -91,7 +91,7 @@ func (w *worker) greatest(x []float32) float32 {
 
 // scale sets y to s*x.
 func (w *worker) scale(y, x []float32, s float32) {
-	v := w.aimVec(len(y))
+	v := w.resetVec(len(y))
 	v.p, v.x, v.s0 = start(y), start(x), bits(s)
 	w.k.opScale(v)
 }

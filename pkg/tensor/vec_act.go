@@ -82,7 +82,7 @@ func (e *Engine) ActBackwardSlope(dx, dy, x, y []float32, act Act, slope float32
 
 // actForward applies act on one thread.
 func (w *worker) actForward(y, x []float32, act Act) {
-	v := w.aimVec(len(y))
+	v := w.resetVec(len(y))
 	v.p, v.x, v.s0 = start(y), start(x), bits(act.slope())
 	w.k.actForward(act)(v)
 }
@@ -90,7 +90,7 @@ func (w *worker) actForward(y, x []float32, act Act) {
 // actBackward turns dy, on one thread, into the gradient before act. The derivative of act
 // must follow from y.
 func (w *worker) actBackward(dy, y []float32, act Act) {
-	v := w.aimVec(len(dy))
+	v := w.resetVec(len(dy))
 	v.p, v.x, v.y, v.s0 = start(dy), start(dy), start(y), bits(act.slope())
 	w.k.actBackward(act)(v)
 }

@@ -79,7 +79,7 @@ func (e *Engine) AddRows(x, row []float32, rows, cols int) {
 
 // add adds x to dst.
 func (w *worker) add(dst, x []float32) {
-	v := w.aimVec(len(dst))
+	v := w.resetVec(len(dst))
 	v.p, v.x, v.y = start(dst), start(dst), start(x)
 	w.k.opAdd(v)
 }

@@ -44,7 +44,7 @@ func vecNormal_avx2(p *vector)
 func vecFromInt_avx2(p *vector)
 
 //go:noescape
-func vecQuantise_avx2(p *vector)
+func vecQuantize_avx2(p *vector)
 
 //go:noescape
 func vecReLU_avx2(p *vector)
@@ -146,7 +146,7 @@ func vecChannelsBack_avx2(p *vector)
 func vecCentre_avx2(p *vector)
 
 //go:noescape
-func vecNormalise_avx2(p *vector)
+func vecNormalize_avx2(p *vector)
 
 //go:noescape
 func vecNormSums_avx2(p *vector)
@@ -251,7 +251,7 @@ func vectors_avx2() vectors {
 		opSigmoid:       vecSigmoid_avx2,
 		opNormal:        vecNormal_avx2,
 		opFromInt:       vecFromInt_avx2,
-		opQuantise:      vecQuantise_avx2,
+		opQuantize:      vecQuantize_avx2,
 		opReLU:          vecReLU_avx2,
 		opLeaky:         vecLeaky_avx2,
 		opELU:           vecELU_avx2,
@@ -285,7 +285,7 @@ func vectors_avx2() vectors {
 		opChannels:      vecChannels_avx2,
 		opChannelsBack:  vecChannelsBack_avx2,
 		opCentre:        vecCentre_avx2,
-		opNormalise:     vecNormalise_avx2,
+		opNormalize:     vecNormalize_avx2,
 		opNormSums:      vecNormSums_avx2,
 		opNormBack:      vecNormBack_avx2,
 		opNormBackAdd:   vecNormBackAdd_avx2,

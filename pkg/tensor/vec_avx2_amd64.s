@@ -1268,9 +1268,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecQuantise_avx2(p *vector)
+// func vecQuantize_avx2(p *vector)
 // Requires: AVX, AVX2, CMOV, POPCNT
-TEXT ·vecQuantise_avx2(SB), $0-8
+TEXT ·vecQuantize_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
@@ -4758,9 +4758,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecNormalise_avx2(p *vector)
+// func vecNormalize_avx2(p *vector)
 // Requires: AVX, CMOV, POPCNT
-TEXT ·vecNormalise_avx2(SB), $0-8
+TEXT ·vecNormalize_avx2(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX

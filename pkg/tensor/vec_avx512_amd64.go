@@ -44,7 +44,7 @@ func vecNormal_avx512(p *vector)
 func vecFromInt_avx512(p *vector)
 
 //go:noescape
-func vecQuantise_avx512(p *vector)
+func vecQuantize_avx512(p *vector)
 
 //go:noescape
 func vecReLU_avx512(p *vector)
@@ -146,7 +146,7 @@ func vecChannelsBack_avx512(p *vector)
 func vecCentre_avx512(p *vector)
 
 //go:noescape
-func vecNormalise_avx512(p *vector)
+func vecNormalize_avx512(p *vector)
 
 //go:noescape
 func vecNormSums_avx512(p *vector)
@@ -248,7 +248,7 @@ func vectors_avx512() vectors {
 		opSigmoid:       vecSigmoid_avx512,
 		opNormal:        vecNormal_avx512,
 		opFromInt:       vecFromInt_avx512,
-		opQuantise:      vecQuantise_avx512,
+		opQuantize:      vecQuantize_avx512,
 		opReLU:          vecReLU_avx512,
 		opLeaky:         vecLeaky_avx512,
 		opELU:           vecELU_avx512,
@@ -282,7 +282,7 @@ func vectors_avx512() vectors {
 		opChannels:      vecChannels_avx512,
 		opChannelsBack:  vecChannelsBack_avx512,
 		opCentre:        vecCentre_avx512,
-		opNormalise:     vecNormalise_avx512,
+		opNormalize:     vecNormalize_avx512,
 		opNormSums:      vecNormSums_avx512,
 		opNormBack:      vecNormBack_avx512,
 		opNormBackAdd:   vecNormBackAdd_avx512,

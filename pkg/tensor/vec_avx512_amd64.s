@@ -1520,9 +1520,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecQuantise_avx512(p *vector)
+// func vecQuantize_avx512(p *vector)
 // Requires: AVX, AVX512F, CMOV
-TEXT ·vecQuantise_avx512(SB), $0-8
+TEXT ·vecQuantize_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX
@@ -5105,9 +5105,9 @@ done:
 	VZEROUPPER
 	RET
 
-// func vecNormalise_avx512(p *vector)
+// func vecNormalize_avx512(p *vector)
 // Requires: AVX, AVX512F, CMOV
-TEXT ·vecNormalise_avx512(SB), $0-8
+TEXT ·vecNormalize_avx512(SB), $0-8
 	MOVQ         p+0(FP), AX
 	MOVQ         (AX), CX
 	XORQ         DX, DX

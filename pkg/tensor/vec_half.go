@@ -24,7 +24,7 @@ func (w *worker) widen(dst []float32, x []uint16) {
 	first, last := int(uintptr(start(x))/2%2), len(x)-1
 	dst[0], dst[last] = math.Float32frombits(uint32(x[0])<<16), math.Float32frombits(uint32(x[last])<<16)
 	if pairs := (len(x) - first) / 2; pairs > 0 {
-		v := w.aimVec(pairs)
+		v := w.resetVec(pairs)
 		v.p, v.x = start(dst[first:]), start(x[first:])
 		w.k.opWiden(v)
 	}

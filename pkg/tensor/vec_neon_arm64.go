@@ -44,7 +44,7 @@ func vecNormal_neon(p *vector)
 func vecFromInt_neon(p *vector)
 
 //go:noescape
-func vecQuantise_neon(p *vector)
+func vecQuantize_neon(p *vector)
 
 //go:noescape
 func vecReLU_neon(p *vector)
@@ -146,7 +146,7 @@ func vecChannelsBack_neon(p *vector)
 func vecCentre_neon(p *vector)
 
 //go:noescape
-func vecNormalise_neon(p *vector)
+func vecNormalize_neon(p *vector)
 
 //go:noescape
 func vecNormSums_neon(p *vector)
@@ -236,7 +236,7 @@ func vectors_neon() vectors {
 		opSigmoid:       vecSigmoid_neon,
 		opNormal:        vecNormal_neon,
 		opFromInt:       vecFromInt_neon,
-		opQuantise:      vecQuantise_neon,
+		opQuantize:      vecQuantize_neon,
 		opReLU:          vecReLU_neon,
 		opLeaky:         vecLeaky_neon,
 		opELU:           vecELU_neon,
@@ -270,7 +270,7 @@ func vectors_neon() vectors {
 		opChannels:      vecChannels_neon,
 		opChannelsBack:  vecChannelsBack_neon,
 		opCentre:        vecCentre_neon,
-		opNormalise:     vecNormalise_neon,
+		opNormalize:     vecNormalize_neon,
 		opNormSums:      vecNormSums_neon,
 		opNormBack:      vecNormBack_neon,
 		opNormBackAdd:   vecNormBackAdd_neon,

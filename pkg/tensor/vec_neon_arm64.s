@@ -2166,8 +2166,8 @@ one:
 done:
 	RET
 
-// func vecQuantise_neon(p *vector)
-TEXT ·vecQuantise_neon(SB), NOSPLIT, $0-8
+// func vecQuantize_neon(p *vector)
+TEXT ·vecQuantize_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R1
 	MOVD $constants_vec<>(SB), R3
@@ -7392,8 +7392,8 @@ one:
 done:
 	RET
 
-// func vecNormalise_neon(p *vector)
-TEXT ·vecNormalise_neon(SB), NOSPLIT, $0-8
+// func vecNormalize_neon(p *vector)
+TEXT ·vecNormalize_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
 	MOVD 0(R0), R1
 	MOVD $constants_vec<>(SB), R3

@@ -365,8 +365,8 @@ func vecFromInt(v *vector) {
 	}
 }
 
-// vecQuantise is p = x + round(y*s0) in integers x; part 0 is the greatest |y|.
-func vecQuantise(v *vector) {
+// vecQuantize is p = x + round(y*s0) in integers x; part 0 is the greatest |y|.
+func vecQuantize(v *vector) {
 	y := unsafe.Slice((*float32)(v.y), v.n)
 	x := unsafe.Slice((*uint32)(v.x), v.n)
 	s0 := math.Float32frombits(uint32(v.s0))
@@ -1283,8 +1283,8 @@ func vecCentre(v *vector) {
 	}
 }
 
-// vecNormalise is p = s0*x; q = p*y + z, both rounded.
-func vecNormalise(v *vector) {
+// vecNormalize is p = s0*x; q = p*y + z, both rounded.
+func vecNormalize(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
 	s0 := math.Float32frombits(uint32(v.s0))
 	y := unsafe.Slice((*float32)(v.y), v.n)
@@ -2386,7 +2386,7 @@ type vectors struct {
 	opSigmoid       func(v *vector) // p = 1/(1+exp(-x))
 	opNormal        func(v *vector) // p = the normal distribution function of x
 	opFromInt       func(v *vector) // p = float32(x) * s0 of integers x
-	opQuantise      func(v *vector) // p = x + round(y*s0) in integers x; part 0 is the greatest |y|
+	opQuantize      func(v *vector) // p = x + round(y*s0) in integers x; part 0 is the greatest |y|
 	opReLU          func(v *vector) // p = max(0, x)
 	opLeaky         func(v *vector) // p = x if x > 0, else s0*x
 	opELU           func(v *vector) // p = x if x > 0, else s0*(exp(x)-1)
@@ -2420,7 +2420,7 @@ type vectors struct {
 	opChannels      func(v *vector) // p = y*x - z, both rounded
 	opChannelsBack  func(v *vector) // p = (z*x - u*y) - a, all rounded
 	opCentre        func(v *vector) // p = x - s0; part 0 += p*p, rounded once
-	opNormalise     func(v *vector) // p = s0*x; q = p*y + z, both rounded
+	opNormalize     func(v *vector) // p = s0*x; q = p*y + z, both rounded
 	opNormSums      func(v *vector) // part 0 += x*y, rounded; part 1 += (x*y)*z, rounded once
 	opNormBack      func(v *vector) // p = ((x*y - s0) - z*s1)*s2, all rounded
 	opNormBackAdd   func(v *vector) // p += ((x*y - s0) - z*s1)*s2, all rounded
@@ -2463,7 +2463,7 @@ func vectors_portable() vectors {
 		opSigmoid:       vecSigmoid,
 		opNormal:        vecNormal,
 		opFromInt:       vecFromInt,
-		opQuantise:      vecQuantise,
+		opQuantize:      vecQuantize,
 		opReLU:          vecReLU,
 		opLeaky:         vecLeaky,
 		opELU:           vecELU,
@@ -2497,7 +2497,7 @@ func vectors_portable() vectors {
 		opChannels:      vecChannels,
 		opChannelsBack:  vecChannelsBack,
 		opCentre:        vecCentre,
-		opNormalise:     vecNormalise,
+		opNormalize:     vecNormalize,
 		opNormSums:      vecNormSums,
 		opNormBack:      vecNormBack,
 		opNormBackAdd:   vecNormBackAdd,

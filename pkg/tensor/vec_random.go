@@ -50,7 +50,7 @@ const wordChunk = 2048
 // drawn sets the arguments of a kernel that computes dst from random words.
 func (w *worker) drawn(dst []float32, s philox.Stream, base uint64) *vector {
 	words := w.words(len(dst), s, base)
-	v := w.aimVec(len(dst))
+	v := w.resetVec(len(dst))
 	v.p, v.x = start(dst), start(words)
 	return v
 }
@@ -63,7 +63,7 @@ func (w *worker) words(n int, s philox.Stream, base uint64) []uint32 {
 	if len(w.random) < rounds*each {
 		w.random = make([]uint32, rounds*each)
 	}
-	v := w.aimVec(rounds)
+	v := w.resetVec(rounds)
 	v.p, v.s2 = start(w.random), base/4
 	v.s0, v.s1, v.s3, v.s4 = uint64(s.Key[0]), uint64(s.Key[1]), uint64(s.Step[0]), uint64(s.Step[1])
 	if v.s2>>32 == (v.s2+uint64(8*rounds))>>32 {

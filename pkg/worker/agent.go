@@ -115,11 +115,11 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	}
 	if a.job == nil {
 		a.job = &assigned{id: want.JobId}
-		a.pace(want.JobId)
+		a.throttle(want.JobId)
 	} else {
 		a.job.stop()
 	}
-	a.outbox.Forget(want.JobId, factBroken, factFailed, factDone, factPace, factNetwork)
+	a.outbox.Forget(want.JobId, factBroken, factFailed, factDone, factThroughput, factNetwork)
 	j := a.job
 	hardStop, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	softStop, leave := context.WithCancelCause(hardStop)
@@ -296,15 +296,15 @@ func (a *agent) release() {
 	a.job = nil
 	j.abandon()
 	a.reporter.forget()
-	a.outbox.Forget(j.id, factBroken, factFailed, factDone, factPace, factNetwork)
+	a.outbox.Forget(j.id, factBroken, factFailed, factDone, factThroughput, factNetwork)
 	a.unload(j)
-	a.pace("")
+	a.throttle("")
 }
 
-// pace tells the replicators which job trains.
-func (a *agent) pace(job string) {
-	a.stores.pace(job)
-	a.copies.pace(job)
+// throttle tells the replicators which job trains.
+func (a *agent) throttle(job string) {
+	a.stores.throttle(job)
+	a.copies.throttle(job)
 }
 
 // unload closes the job's data and its saver, but keeps its state in memory.

@@ -55,7 +55,7 @@ func (g *generation) results(ctx context.Context) ([]*pb.EpochResult, error) {
 	})
 }
 
-// evaluate measures the model on a data set. Each rank evaluates its own lanes.
+// evaluate measures the model on a dataset. Each rank evaluates its own lanes.
 func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, metrics []float64, err error) {
 	defer g.times.Enter(g.times.Enter(timeline.Evaluation))
 	var stats []int32

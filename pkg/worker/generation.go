@@ -55,9 +55,9 @@ type generation struct {
 	outbox   *session.Outbox
 	log      *zap.Logger
 
-	paceReported time.Time       // when this worker last reported its pace
-	paced        timeline.Totals // what it had done then
-	epochBegan   time.Time       // when this worker started the epoch's first step; zero if it did not
+	reportedAt time.Time       // when this worker last reported its throughput
+	reported   timeline.Totals // what it had done then
+	epochBegan time.Time       // when this worker started the epoch's first step; zero if it did not
 }
 
 // run trains until the job is done, the generation breaks, or hardStop ends. If softStop ends, it only

@@ -25,7 +25,7 @@ const (
 	digestEvery = 200
 	// prefetch is the number of batches to read ahead.
 	prefetch = 3
-	// cacheLimit bounds the bytes that cached tables of other jobs' data sets may take. The
+	// cacheLimit bounds the bytes that cached tables of other jobs' datasets may take. The
 	// least recently used ones are removed first.
 	cacheLimit = 32 << 30
 )

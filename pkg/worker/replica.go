@@ -180,7 +180,7 @@ func (r *replica) endEpoch(result epochResult, s span) {
 	r.at = position{Epoch: next, Edition: r.at.lineage()}
 }
 
-// record is the serialised form of everything in a replica except cursor and tensors.
+// record is the serialized form of everything in a replica except cursor and tensors.
 type record struct {
 	Attempt int           `json:"attempt"`
 	Edition int           `json:"edition"`

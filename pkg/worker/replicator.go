@@ -85,8 +85,8 @@ func (r *replicator) add(job string, u upload) { r.change(func() { r.left[job] =
 // cancel takes the upload of a job out of the queue.
 func (r *replicator) cancel(job string) { r.change(func() { delete(r.left, job) }) }
 
-// pace spaces the uploads of the job that trains now; "" if none does. Those of others need not wait.
-func (r *replicator) pace(job string) {
+// throttle spaces the uploads of the job that trains now; "" if none does. Those of others need not wait.
+func (r *replicator) throttle(job string) {
 	r.change(func() { r.throttled, r.throttledUntil = job, time.Time{} })
 }
 

@@ -207,7 +207,7 @@ func TestReplicationIsPaced(t *testing.T) {
 			return nil
 		}, "", session.NewOutbox(), zap.NewNop())
 		go r.run(t.Context())
-		r.pace("j")
+		r.throttle("j")
 		for step := range 1000 {
 			r.add("j", upload{entry: checkpoint.Entry{Cursor: checkpoint.Cursor{Step: step}}, keep: 1})
 			time.Sleep(time.Second)

@@ -142,8 +142,8 @@ func (r *rounds) compute(ctx context.Context, steps int) (records int, err error
 		return records, r.verifier.tap.Gradient(&none, ignore)
 	}
 	err = r.pipeline.Gradient(&none)
-	if now := time.Now(); err == nil && now.Sub(r.paceReported) >= paceEvery {
-		r.reportPace(now)
+	if now := time.Now(); err == nil && now.Sub(r.reportedAt) >= throughputInterval {
+		r.reportThroughput(now)
 	}
 	return records, err
 }

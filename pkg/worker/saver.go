@@ -121,12 +121,12 @@ func note(job, text string) *pb.ConnectRequest {
 
 // Topics of facts (see outbox).
 const (
-	factSaved  = "checkpoint"
-	factCopied = "copy of a checkpoint"
-	factBroken = "ring broken"
-	factFailed = "failed"
-	factDone   = "done"
-	factPace   = "pace"
+	factSaved      = "checkpoint"
+	factCopied     = "copy of a checkpoint"
+	factBroken     = "ring broken"
+	factFailed     = "failed"
+	factDone       = "done"
+	factThroughput = "pace"
 
 	factMismatch = "mismatch"
 	factNetwork  = "network"

@@ -40,8 +40,8 @@ func (g *generation) train(ctx, softStop context.Context) error {
 		defer p.Close()
 		sum = func(b *nn.Batch) error {
 			err := p.Gradient(b)
-			if now := time.Now(); err == nil && now.Sub(g.paceReported) >= paceEvery {
-				g.reportPace(now)
+			if now := time.Now(); err == nil && now.Sub(g.reportedAt) >= throughputInterval {
+				g.reportThroughput(now)
 			}
 			return err
 		}
@@ -68,22 +68,22 @@ func (g *generation) advance(ctx, softStop context.Context, step func() error) (
 	return nil
 }
 
-// paceEvery is the time between two reports of a worker's pace.
-const paceEvery = 5 * time.Second
+// throughputInterval is the time between two reports of a worker's throughput.
+const throughputInterval = 5 * time.Second
 
-// reportPace tells the coordinator how fast this rank has computed since the last report.
-func (g *generation) reportPace(now time.Time) {
+// reportThroughput tells the coordinator how fast this rank has computed since the last report.
+func (g *generation) reportThroughput(now time.Time) {
 	all := g.times.Totals()
-	computing := all.Time[timeline.Forward] + all.Time[timeline.Backward] - g.paced.Time[timeline.Forward] - g.paced.Time[timeline.Backward]
+	computing := all.Time[timeline.Forward] + all.Time[timeline.Backward] - g.reported.Time[timeline.Forward] - g.reported.Time[timeline.Backward]
 	if g.task.localSteps > 0 { // each lane has updates of its own
-		computing += all.Time[timeline.Update] - g.paced.Time[timeline.Update]
+		computing += all.Time[timeline.Update] - g.reported.Time[timeline.Update]
 	}
-	if !g.paceReported.IsZero() && computing > 0 {
-		g.outbox.Fact(g.task.job, factPace, &pb.ConnectRequest{Message: &pb.ConnectRequest_Pace{Pace: &pb.Pace{
-			JobId: g.task.job, Generation: g.assignment.Generation, RecordsPerSecond: float64(all.Records-g.paced.Records) / computing.Seconds(),
+	if !g.reportedAt.IsZero() && computing > 0 {
+		g.outbox.Fact(g.task.job, factThroughput, &pb.ConnectRequest{Message: &pb.ConnectRequest_Pace{Pace: &pb.Pace{
+			JobId: g.task.job, Generation: g.assignment.Generation, RecordsPerSecond: float64(all.Records-g.reported.Records) / computing.Seconds(),
 		}}})
 	}
-	g.paceReported, g.paced = now, all
+	g.reportedAt, g.reported = now, all
 }
 
 // backward records when a backward pass begins and ends.

@@ -75,7 +75,7 @@ type batches interface {
 	Close()
 }
 
-// measured is a data set on which the model is evaluated.
+// measured is a dataset on which the model is evaluated.
 type measured struct {
 	validation bool // validation data, otherwise test data
 	open       func(ctx context.Context, lanes []int) (batches, error)

@@ -75,7 +75,7 @@ func newBenchAllReduce() *cobra.Command {
 	o := bench.AllReduceOptions{}
 	var size byteSize
 	var arithmetic string
-	cmd := benchCommand("allreduce", "Sum vectors over a ring of processes on this machine", func(ctx context.Context, emit func(any)) error {
+	cmd := benchCommand("allreduce", "Measure all-reduce between processes on this machine", func(ctx context.Context, emit func(any)) error {
 		var err error
 		if o.Rank, err = benchProcess("allreduce-rank"); err != nil {
 			return err
@@ -107,7 +107,7 @@ func printAllReduce(out io.Writer, r bench.AllReduceResult, first bool) error {
 	}
 	if first {
 		about := fmt.Sprintf("%d ranks, %s, checked; %d runs each, median", r.World, r.Arithmetic, r.Runs)
-		if _, err := fmt.Fprintf(out, "%s\n%10s %12s %10s %16s %14s%s\n", about, "bytes", "time", "bus GB/s", "processor s/GB", "of bare TCP", heading); err != nil {
+		if _, err := fmt.Fprintf(out, "%s\n%10s %12s %10s %16s %14s%s\n", about, "bytes", "time", "bus GB/s", "CPU s/GB", "of bare TCP", heading); err != nil {
 			return err
 		}
 	}
@@ -156,7 +156,7 @@ func newBenchScale() *cobra.Command {
 	f.IntSliceVar(&o.Workers, "workers", []int{1, 2, 4}, "numbers of workers to compare")
 	config.Rename(f.Lookup("workers"), "bench-workers")
 	addExchange(f, &o.Gradients, &o.LocalSteps)
-	f.IntVar(&o.Threads, "threads", 1, "threads for arithmetic of each worker")
+	f.IntVar(&o.Threads, "threads", 1, "compute threads of each worker")
 	f.StringVar(&o.Arithmetic, "arithmetic", "", "exact or fast (default: exact)")
 	f.BoolVar(&o.Limit, "limit", false, "also measure what the machine allows: workers that wait for each other, but exchange no gradients")
 	config.Rename(f.Lookup("limit"), "scale-limit") // explain also has a number
@@ -187,7 +187,7 @@ func newBenchPredict() *cobra.Command {
 	f.IntVar(&o.GlobalBatch, "global-batch", 0, "records per step (default: grows with the number of workers)")
 	f.IntVar(&o.Lanes, "lanes", 0, "number of lanes (default: one per worker, at least 8)")
 	addExchange(f, &o.Gradients, &o.LocalSteps)
-	f.IntVar(&o.Threads, "threads", 1, "threads for arithmetic of each worker")
+	f.IntVar(&o.Threads, "threads", 1, "compute threads of each worker")
 	f.StringVar(&o.Arithmetic, "arithmetic", "", "exact or fast (default: exact)")
 	f.DurationVar(&o.Computing, "computing", 0, "time that a worker computes per step, such as 80ms (default: measured here)")
 	f.Var(&o.Link.Rate, "rate", "rate of each worker's link, such as 1Gbit (default: unlimited)")
@@ -212,7 +212,7 @@ func newBenchTrain() *cobra.Command {
 	f.StringSliceVar(&o.Models, "model", nil, "networks: "+strings.Join(bench.TrainModels(), ", ")+" (default: all)")
 	f.StringVar(&o.Arithmetic, "arithmetic", "", "exact or fast (default: exact)")
 	f.IntVar(&o.Lanes, "lanes", 8, "number of lanes")
-	f.IntVar(&o.Threads, "threads", runtime.GOMAXPROCS(0), "threads for arithmetic")
+	f.IntVar(&o.Threads, "threads", runtime.GOMAXPROCS(0), "compute threads")
 	f.StringVar(&o.ISA, "isa", "", "kernels to use: avx512, avx2, neon or portable (default: the fastest that this machine supports)")
 	addBenchRuns(f, &o.Runs, 7)
 	return cmd

@@ -14,7 +14,7 @@ import (
 
 func newBenchCluster() *cobra.Command {
 	o := bench.ClusterOptions{}
-	cmd := benchCommand("cluster", "Measure coordinators with thousands of workers that only pretend to train", func(ctx context.Context, emit func(any)) (err error) {
+	cmd := benchCommand("cluster", "Measure coordinators with thousands of simulated workers", func(ctx context.Context, emit func(any)) (err error) {
 		if o.Cluster.Program, err = os.Executable(); err != nil {
 			return fmt.Errorf("find this program: %w", err)
 		}

@@ -12,7 +12,7 @@ import (
 
 func newBenchRecovery() *cobra.Command {
 	o := bench.RecoveryOptions{}
-	cmd := benchCommand("recovery", "Kill workers and leading coordinators, and measure how soon a job continues", func(ctx context.Context, emit func(any)) (err error) {
+	cmd := benchCommand("recovery", "Kill workers and leading coordinators, and measure the recovery time", func(ctx context.Context, emit func(any)) (err error) {
 		if o.Cluster.Program, err = os.Executable(); err != nil {
 			return fmt.Errorf("find this program: %w", err)
 		}

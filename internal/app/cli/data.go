@@ -20,14 +20,14 @@ With --json, one object is printed. Its field warnings lists objects with the fi
 the job that helps, the file, the line if there is one, and the message. If the data
 cannot be read, the only field is problems, as in ` + "`lockstep validate --json`." + `
 
-The subcommands manage data sets that a cluster keeps under a name, for all jobs.`
+The subcommands manage datasets that a cluster keeps under a name, for all jobs.`
 
 func newData(r job.Reader) *cobra.Command {
 	f := jobFile{reader: r}
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "data FILE",
-		Short:   "Show what is in the data of a job file, or manage the named data sets of a cluster",
+		Short:   "Show what is in the data of a job file, or manage the named datasets of a cluster",
 		Long:    dataHelp,
 		Example: "  lockstep data job.yaml\n  lockstep data job.yaml --set data.missing=drop --json",
 		Args:    cobra.ExactArgs(1),
@@ -139,7 +139,7 @@ func countRecords(n int64) string {
 	return thousands(n) + " records"
 }
 
-// valuesOf summarises the values of a column.
+// valuesOf summarizes the values of a column.
 func valuesOf(c dataset.PartColumn) string {
 	if c.Low != nil {
 		unit := ""

@@ -23,7 +23,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// The commands for named data sets: lockstep data add, list and remove.
+// The commands for named datasets: lockstep data add, list and remove.
 
 func newDataAdd() *cobra.Command {
 	var s session
@@ -80,7 +80,7 @@ func addData(ctx context.Context, c *client.Client, name string, files map[strin
 
 func dataRef(v *pb.DataVersion) string { return fmt.Sprintf("%s@%d", v.GetName(), v.GetVersion()) }
 
-// gather returns the files at some paths and addresses, by their paths within a data set.
+// gather returns the files at some paths and addresses, by their paths within a dataset.
 // Remote ones are copied to this machine first.
 func gather(ctx context.Context, names []string, info io.Writer) (map[string]string, error) {
 	files := map[string]string{}
@@ -171,7 +171,7 @@ func newDataList() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List the named data sets of a running cluster, and the jobs that use them",
+		Short: "List the named datasets of a running cluster, and the jobs that use them",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return s.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
@@ -193,7 +193,7 @@ func listData(out io.Writer, all []*pb.DataVersion, asJSON bool) error {
 		return jsonLine(out, jobjson.DataOf(all))
 	}
 	if len(all) == 0 {
-		_, err := fmt.Fprintln(out, "no named data sets yet; `lockstep data add NAME PATH` adds one")
+		_, err := fmt.Fprintln(out, "no named datasets yet; `lockstep data add NAME PATH` adds one")
 		return err
 	}
 	rows := [][]string{{"DATA", "FILES", "SIZE", "AGE", "ADDED BY", "JOBS"}}
@@ -207,8 +207,8 @@ func newDataRemove() *cobra.Command {
 	var s session
 	cmd := &cobra.Command{
 		Use:   "remove NAME[@VERSION]",
-		Short: "Remove a named data set, or one version of it, from a running cluster",
-		Long: `Remove a version of a named data set, or without @VERSION all of them, with their
+		Short: "Remove a named dataset, or one version of it, from a running cluster",
+		Long: `Remove a version of a named dataset, or without @VERSION all of them, with their
 files on the cluster. Nothing is removed while a job that has not ended uses it.`,
 		Example: "  lockstep data remove clothes@1\n  lockstep data remove clothes",
 		Args:    cobra.ExactArgs(1),
@@ -221,7 +221,7 @@ files on the cluster. Nothing is removed while a job that has not ended uses it.
 				err := c.RemoveData(ctx, name, version)
 				var refusal *client.Error
 				if errors.As(err, &refusal) && refusal.Code == codes.NotFound {
-					return hint{errors.New(refusal.Message), "`lockstep data list` lists all data sets"}
+					return hint{errors.New(refusal.Message), "`lockstep data list` lists all datasets"}
 				}
 				if err != nil {
 					return err

@@ -92,7 +92,7 @@ func TestTrainOnARunningCluster(t *testing.T) {
 	}
 }
 
-// Commands that read files of this machine say what to do with a named data set.
+// Commands that read files of this machine say what to do with a named dataset.
 func TestNamedDataOnThisMachine(t *testing.T) {
 	job := filepath.Join(t.TempDir(), "job.yaml")
 	text := "name: x\ndata: {name: clothes, format: csv, train: t.csv, target: y}\nmodel: [dense: 1]\nloss: mse\noptimizer: sgd\nepochs: 1\nglobal_batch: 8\n"
@@ -101,7 +101,7 @@ func TestNamedDataOnThisMachine(t *testing.T) {
 	}
 	for _, command := range []string{"train", "validate", "data", "tune"} {
 		_, err := typed(t, command, job)
-		if err == nil || !strings.Contains(err.Error(), "job.yaml:2:14: data.name: clothes is a data set of a cluster") || !strings.Contains(err.Error(), "--set data.name=null --data-root DIR") {
+		if err == nil || !strings.Contains(err.Error(), "job.yaml:2:14: data.name: clothes is a dataset of a cluster") || !strings.Contains(err.Error(), "--set data.name=null --data-root DIR") {
 			t.Errorf("%s: %v", command, err)
 		}
 	}
@@ -121,7 +121,7 @@ func TestNamedDataOnThisMachine(t *testing.T) {
 	}
 }
 
-// A cluster of an earlier release has no named data sets.
+// A cluster of an earlier release has no named datasets.
 func TestDataOnAnOlderCluster(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -19,7 +19,7 @@ func newDemo(r job.Reader) *cobra.Command {
 		Long: `Try lockstep in less than a minute: start a coordinator and two workers as
 processes on this machine, train a network that reads handwritten digits, print
 its test accuracy, the path of the model and the hash of its weights, and stop
-everything. In a terminal the page with its curves stays until Ctrl-C.
+everything. In a terminal the web UI with its curves stays open until Ctrl-C.
 
 Run it again with --workers 1 or --workers 3: the hash is the same.`,
 		Args: cobra.NoArgs,
@@ -46,7 +46,7 @@ Run it again with --workers 1 or --workers 3: the hash is the same.`,
 				return err
 			}
 			fmt.Fprintln(cmd.ErrOrStderr(), "`lockstep example digits` writes the job file and the data, to use the model and to change the job")
-			fmt.Fprintln(cmd.ErrOrStderr(), "`lockstep demo --set optimizer.adamw.lr=0.03` trains with another learning rate, to compare the two on the page")
+			fmt.Fprintln(cmd.ErrOrStderr(), "`lockstep demo --set optimizer.adamw.lr=0.03` trains with another learning rate, to compare the two in the web UI")
 			t.runs.stay(cmd.Context(), cmd.ErrOrStderr())
 			return nil
 		},

@@ -16,13 +16,13 @@ import (
 )
 
 const evalHelp = `Evaluate a model: print its loss and metrics, and for a classifier of few classes how well
-each class was recognised, and a matrix of how many records of each class (rows) were
-assigned to each class (columns). --json lists up to 1000 classes.
+each class was recognized, and the confusion matrix (rows are true classes, columns
+predicted ones). --json lists up to 1000 classes.
 
 --records FILE names new records with their targets, in the format of the training data;
 for IDX files add --labels FILE. The model file holds all that is needed to encode them.
 
-Without --records, the model is evaluated on the test data of the job file. The figures
+Without --records, the model is evaluated on the test data of the job file. The metrics
 are the same, bit for bit, that training reported for the model. Without MODEL, the
 weights are those that the job starts from.
 

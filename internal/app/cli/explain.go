@@ -35,13 +35,13 @@ func newExplain(r job.Reader) *cobra.Command {
 	var e explaining
 	cmd := &cobra.Command{
 		Use:   "explain MODEL [--records FILE | --job FILE]",
-		Short: "Show what the predictions of a model rest on",
-		Long: `Show what the predictions of a model rest on: columns of a table, words of a text, or
+		Short: "Explain the predictions of a model",
+		Long: `Attribute the predictions of a model to the columns of a table, words of a text, or
 parts of an image.
 
 --records FILE explains the predictions for new records. Each column or word gets its
-effect on the prediction; together they are the difference from a record that says
-nothing. For a class, effects change its log-odds against the other classes; for a
+effect on the prediction; together they are the difference from a neutral
+baseline. For a class, effects change its log-odds against the other classes; for a
 number, they have its unit. Cells are shown as in the file, and marked if they are
 missing or unknown to the model. Images are written with --out: each record, and beside
 it a Grad-CAM heat map, red where it supports the class.
@@ -75,7 +75,7 @@ test data when the values of a column are shuffled.`,
 	u.addFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&u.records, "records", "", "file of new records to explain; - reads standard input")
-	flags.StringVar(&e.class, "class", "", "class to speak for (default: the likeliest of each record)")
+	flags.StringVar(&e.class, "class", "", "class to explain (default: the likeliest of each record)")
 	flags.IntVar(&e.limit, "limit", 5, "stop after this many records; 0 for all")
 	flags.IntVar(&e.top, "top", 10, "number of columns to print, the largest effects first; 0 for all")
 	config.Rename(flags.Lookup("top"), "top-columns") // predict also takes the word all

@@ -8,7 +8,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// drawMaps draws each picture with its map beside it, the pictures enlarged to be seen.
+// drawMaps draws each image with its map beside it, the images enlarged to be seen.
 func drawMaps(all []*model.EffectMap) image.Image {
 	p := all[0].Picture
 	zoom := max(1, 224/max(p.Width, p.Height))

@@ -30,8 +30,8 @@ func newGenerate(r job.Reader) *cobra.Command {
 	var g generating
 	cmd := &cobra.Command{
 		Use:   "generate MODEL --job FILE",
-		Short: "Let a language model continue a text",
-		Long: `Let a language model continue a text. The model must be trained on data of "format:
+		Short: "Generate text with a language model",
+		Long: `Generate text with a language model. The model must be trained on data of "format:
 text". The prompt is printed first, and then each token as soon as it is generated. The
 same model, prompt, seed and flags give the same text on every machine.
 

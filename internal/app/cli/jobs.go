@@ -20,7 +20,7 @@ import (
 )
 
 func addJSON(cmd *cobra.Command, asJSON *bool) {
-	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON for programs")
+	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON")
 }
 
 func newJobs() *cobra.Command {

@@ -67,7 +67,7 @@ func names(entries []nn.Entry) []string {
 // listEntries prints each entry's summary, shapes and fields, under the heading of its class.
 func listEntries(out io.Writer, entries []nn.Entry) error {
 	const nameWidth = 20
-	p := newPage(out)
+	p := newWrappedText(out)
 	for i, e := range entries {
 		if i == 0 || e.Class != entries[i-1].Class {
 			p.heading(strings.ToUpper(e.Class))
@@ -95,7 +95,7 @@ func preset(f nn.Field) string {
 }
 
 func describeEntries(out io.Writer, entries []nn.Entry) error {
-	p := newPage(out)
+	p := newWrappedText(out)
 	for _, e := range entries {
 		p.heading(fmt.Sprintf("%s (%s)", e.Name, e.Class))
 		p.paragraph("", 2, e.Summary)
@@ -112,7 +112,7 @@ func describeEntries(out io.Writer, entries []nn.Entry) error {
 
 // describeFields describes fields, each followed by its own fields. within is the path of the
 // field that contains them, with a dot at its end.
-func describeFields(p *page, within string, fields []nn.Field) {
+func describeFields(p *wrappedText, within string, fields []nn.Field) {
 	const nameWidth = 20
 	for _, f := range fields {
 		kind := f.Type

@@ -79,11 +79,11 @@ func epochLine(e *pb.EpochResult, epochs int32, width int) string {
 
 // The minimum and maximum width of a bar in columns.
 const (
-	barLeast = 12
-	barMost  = 40
+	minBarWidth = 12
+	maxBarWidth = 40
 )
 
-// status returns a line with the share of the steps that are done, loss, metrics, speed and
+// status returns a line with the fraction of the steps that are done, loss, metrics, speed and
 // time left. On a terminal, whose width is not 0, a bar fills the rest of the line.
 func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	total := totalSteps(p.reader, j)
@@ -104,12 +104,12 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	if width == 0 || total == 0 {
 		return fit(width, parts)
 	}
-	line := fit(width-barLeast-len(gap), parts)
+	line := fit(width-minBarWidth-len(gap), parts)
 	room := width - utf8.RuneCountInString(line) - len(gap)
-	if room < barLeast {
+	if room < minBarWidth {
 		return line
 	}
-	return barOf(share, min(room, barMost)) + gap + line
+	return barOf(share, min(room, maxBarWidth)) + gap + line
 }
 
 // metricTexts formats metrics with their names, in alphabetical order.

@@ -69,7 +69,7 @@ func (s *split) Set(name string) error {
 }
 
 func (u *modelUse) addThreads(cmd *cobra.Command) {
-	cmd.Flags().IntVar(&u.threads, "threads", runtime.GOMAXPROCS(0), "threads for arithmetic")
+	cmd.Flags().IntVar(&u.threads, "threads", runtime.GOMAXPROCS(0), "compute threads")
 }
 
 // checkRecords reports what is wrong with --records.

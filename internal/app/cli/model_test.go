@@ -181,7 +181,7 @@ func TestBadModels(t *testing.T) {
 	}
 }
 
-// Data that is normalised differently would silently give wrong predictions.
+// Data that is normalized differently would silently give wrong predictions.
 func TestModelOfOtherData(t *testing.T) {
 	dir, job, path := untrained(t)
 	write(t, filepath.Join(dir, "prices.csv"), pricesCSV(2))

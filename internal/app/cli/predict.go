@@ -22,7 +22,7 @@ const predictHelp = `Apply a model to records and print one line for each: the l
 probability, or the predicted values in the units of the data.
 
 --records FILE names new records, in the format of the training data: a table, an IDX
-file, a picture, or a folder or archive of pictures; - reads standard input. Targets are
+file, an image, or a folder or archive of images; - reads standard input. Targets are
 not needed, and columns that the model does not know are ignored. In a time series each
 window of rows is a record; the last one forecasts beyond the end of the file. The model
 file holds all that is needed to encode the records.
@@ -96,7 +96,7 @@ func newPredict(r job.Reader) *cobra.Command {
 	flags.StringVar(&p.format, "format", "", "text, csv, json or jsonl (default: text, or the ending of --out)")
 	flags.BoolVar(&p.verbatim, "verbatim", false, "in CSV, do not put ' before text that a spreadsheet would evaluate as a formula")
 	flags.BoolVar(&p.tally, "tally", false, "print only how many records were assigned to each class")
-	flags.StringVarP(&p.out, "out", "o", "", "file to write instead of printing: .csv, .json, .jsonl, or .png for the pictures of an autoencoder")
+	flags.StringVarP(&p.out, "out", "o", "", "file to write instead of printing: .csv, .json, .jsonl, or .png for the images of an autoencoder")
 	flags.StringVar(&p.grid, "grid", "8x6", "columns and rows of the .png")
 	addJSON(cmd, &p.json)
 	return cmd
@@ -127,7 +127,7 @@ func (p *predicting) check() error {
 		p.format = strings.TrimPrefix(ending, ".")
 		if !slices.Contains(formats(), p.format) {
 			return usageError{hint{fmt.Errorf("--out %s: the ending does not name a format", p.out),
-				"give a name that ends in .csv, .json or .jsonl, or in .png for the pictures of an autoencoder; or set --format"}}
+				"give a name that ends in .csv, .json or .jsonl, or in .png for the images of an autoencoder; or set --format"}}
 		}
 	}
 	if p.tally && !slices.Contains([]string{formatText, formatLines}, p.format) {
@@ -156,7 +156,7 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 // print writes the predictions, or their tally.
 func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) error {
 	if p.tally {
-		t, err := newTally(m.Model)
+		t, err := newClassCounts(m.Model)
 		if err != nil {
 			return err
 		}

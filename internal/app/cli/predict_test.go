@@ -205,7 +205,7 @@ func TestPredictFormats(t *testing.T) {
 	}
 }
 
-// Predictions for new pictures are printed with their file names.
+// Predictions for new images are printed with their file names.
 func TestPredictNewPictures(t *testing.T) {
 	dir := t.TempDir()
 	job := filepath.Join(dir, "job.yaml")
@@ -233,7 +233,7 @@ func TestPredictNewPictures(t *testing.T) {
 		err = json.Unmarshal([]byte(lines), &p)
 	}
 	if err != nil || p.File != filepath.Join(photos, "c.png") || p.Class == "" {
-		t.Errorf("one picture: %v\n%s", err, lines)
+		t.Errorf("one image: %v\n%s", err, lines)
 	}
 	if lines, err = typed(t, "predict", path, "--job", job, "--data", "train"); err != nil || !strings.HasPrefix(lines, "cat/a.png  ") {
 		t.Errorf("of the job: %v\n%s", err, lines)

@@ -65,7 +65,7 @@ runs to tensorboard --logdir.`,
 	cmd.Flags().StringVar(&name, "name", "", "only runs of jobs whose name contains this")
 	cmd.Flags().IntVar(&limit, "limit", 0, "list only this many of the newest runs; 0 for all")
 	k.folder.addFlag(cmd.PersistentFlags())
-	cmd.PersistentFlags().BoolVar(&k.asJSON, "json", false, "print JSON for programs")
+	cmd.PersistentFlags().BoolVar(&k.asJSON, "json", false, "print JSON")
 	cmd.AddCommand(k.newShow(), k.newCompare(), k.newExport(), k.newDelete())
 	return cmd
 }

@@ -26,12 +26,12 @@ func newSample(r job.Reader) *cobra.Command {
 	var s sampling
 	cmd := &cobra.Command{
 		Use:   "sample MODEL --job FILE --out FILE",
-		Short: "Generate pictures with a GAN or a variational autoencoder",
-		Long: `Generate pictures from random numbers, with the model of a GAN or of a variational
-autoencoder. If the name of the output file ends in .png, it gets a grid of pictures.
+		Short: "Generate images with a GAN or a variational autoencoder",
+		Long: `Generate images from random numbers, with the model of a GAN or of a variational
+autoencoder. If the name of the output file ends in .png, it gets a grid of images.
 If it ends in .idx or -ubyte, or has no ending, it becomes an IDX file, which "format:
-idx" reads. Picture i depends only on the model, the seed and i, so it is the same on
-every machine and for any number of pictures.`,
+idx" reads. Image i depends only on the model, the seed and i, so it is the same on
+every machine and for any number of images.`,
 		Example: `  lockstep sample fashion-dcgan.safetensors --job examples/fashion-dcgan/job.yaml --grid 10x10 --out samples.png
   lockstep sample fashion-dcgan.safetensors --job examples/fashion-dcgan/job.yaml --count 1000 --out samples-idx3-ubyte`,
 		Args: cobra.ExactArgs(1),
@@ -57,8 +57,8 @@ every machine and for any number of pictures.`,
 	flags := cmd.Flags()
 	flags.StringVarP(&s.out, "out", "o", "", "file to write: .png for a grid; .idx, -ubyte or no ending for IDX")
 	flags.StringVar(&s.grid, "grid", "8x8", "columns and rows of the grid")
-	flags.IntVar(&s.count, "count", 64, "number of pictures in an IDX file")
-	flags.Uint64Var(&s.seed, "seed", 0, "decides which pictures")
+	flags.IntVar(&s.count, "count", 64, "number of images in an IDX file")
+	flags.Uint64Var(&s.seed, "seed", 0, "random seed of the samples")
 	return cmd
 }
 
@@ -74,7 +74,7 @@ func (s *sampling) check() error {
 		s.count = s.columns * s.rows
 		return err
 	case ending != "" && ending != ".idx" && !strings.HasSuffix(ending, "-ubyte"):
-		return usageError{hint{fmt.Errorf("--out %s: pictures are written as .png or IDX", s.out),
+		return usageError{hint{fmt.Errorf("--out %s: images are written as .png or IDX", s.out),
 			"give a name that ends in .png, or for IDX in .idx or -ubyte, or has no ending"}}
 	case s.count < 1 || s.count > maxTiles:
 		return usageError{fmt.Errorf("--count %d: expected 1 to %d", s.count, maxTiles)}
@@ -82,10 +82,10 @@ func (s *sampling) check() error {
 	return nil
 }
 
-// sampled is the number of pictures per batch.
+// sampled is the number of images per batch.
 const sampled = 256
 
-// write generates the pictures and writes the file.
+// write generates the images and writes the file.
 func (s *sampling) write(m *opened) error {
 	if s.columns == 0 {
 		return replaceFile(s.out, func(w io.Writer) error {
@@ -114,7 +114,7 @@ func (s *sampling) write(m *opened) error {
 	return replaceFile(s.out, g.write)
 }
 
-// each generates the pictures and calls f with each.
+// each generates the images and calls f with each.
 func (s *sampling) each(m *opened, f func(i int, p model.Picture) error) error {
 	for first := 0; first < s.count; first += sampled {
 		pictures, err := m.Sample(s.seed, first, min(s.count-first, sampled))

@@ -29,14 +29,14 @@ type jobFile struct {
 	copies  []string
 	fetched bool
 	// permit asks the cluster that the job is for whether it would take it, before any data are
-	// read. It is nil if the job is for this machine, which has no named data sets.
+	// read. It is nil if the job is for this machine, which has no named datasets.
 	permit func(context.Context, *pb.SubmitRequest) error
 }
 
 func (f *jobFile) addFlags(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.overrides, "set", nil, "replace a field of the job file: --set epochs=2 --set optimizer.adam.lr=0.01")
 	flags.StringVar(&f.dataRoot, "data-root", "",
-		"directory for relative data paths, on the cluster or on this machine, or an address: https://… or s3://… (default: the job file's)")
+		"directory for relative data paths, on the cluster or on this machine, or a URL: https://… or s3://… (default: the job file's)")
 }
 
 // decode checks the job file without its data.

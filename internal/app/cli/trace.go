@@ -22,7 +22,7 @@ func newTrace() *cobra.Command {
 		Short: "Write a timeline of the last steps of a job, to see what takes their time",
 		Long: `Write a timeline of the last steps of a job: for each worker, when it waited for
 data, computed the forward and the backward pass, waited for the gradients of other
-workers, and when gradients went round the ring.
+workers, and when the all-reduce ran.
 
 Open the file at https://ui.perfetto.dev or in chrome://tracing. Workers remember
 about the last thousand steps, also of a job that has ended, until they train another.`,

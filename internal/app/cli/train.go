@@ -165,7 +165,7 @@ func (t *training) printResult(stdout io.Writer, j *pb.Job, took time.Duration) 
 }
 
 // follow submits the job and watches it until it ends.
-func (t *training) follow(ctx context.Context, c *client.Client, request *pb.SubmitRequest, show io.Writer, k *keeper) (*pb.Job, error) {
+func (t *training) follow(ctx context.Context, c *client.Client, request *pb.SubmitRequest, show io.Writer, k *runLog) (*pb.Job, error) {
 	answer, err := c.Submit(ctx, request)
 	if err != nil {
 		return nil, err

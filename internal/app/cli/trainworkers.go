@@ -17,18 +17,18 @@ import (
 // gradients and update all parameters. That pays if a worker's share of a step has at least this
 // many floating-point operations (see docs/scaling.md).
 const (
-	leastFlops             = 10e6
-	leastFlopsPerParameter = 400
+	minFlops             = 10e6
+	minFlopsPerParameter = 400
 )
 
 // threadScaling is the power by which the speed of a worker grows with its threads.
 const threadScaling = 0.8
 
-// mostSizingBytes bounds the data that train reads once more to learn the size of the network.
-const mostSizingBytes = 64 << 20
+// maxSizingBytes bounds the data that train reads once more to learn the size of the network.
+const maxSizingBytes = 64 << 20
 
-// mostLocalWorkers bounds the number of workers that train chooses.
-const mostLocalWorkers = 32
+// maxLocalWorkers bounds the number of workers that train chooses.
+const maxLocalWorkers = 32
 
 // fastestWorkers returns the number of workers that should train a job fastest on this machine.
 // threads is the value of --threads; j is the job with its data, or nil if that was not read yet.
@@ -38,7 +38,7 @@ func fastestWorkers(ctx context.Context, spec *job.Spec, root string, threads in
 	}
 	pays := func(workers int) bool { return workers <= 2 }
 	if j == nil {
-		j, _ = prepareSmall(ctx, spec, root, mostSizingBytes) // the coordinator reports errors
+		j, _ = prepareSmall(ctx, spec, root, maxSizingBytes) // the coordinator reports errors
 	}
 	if j != nil {
 		pays = func(workers int) bool { return workersPay(j, workers, machine.Memory()) }
@@ -46,8 +46,8 @@ func fastestWorkers(ctx context.Context, spec *job.Spec, root string, threads in
 	return divideCores(spec, runtime.GOMAXPROCS(0), threads, pays)
 }
 
-// prepareSmall fits the network to the data. It returns nil if the job's files exceed mostBytes.
-func prepareSmall(ctx context.Context, spec *job.Spec, root string, mostBytes int64) (_ *prepare.Job, err error) {
+// prepareSmall fits the network to the data. It returns nil if the job's files exceed maxBytes.
+func prepareSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int64) (_ *prepare.Job, err error) {
 	defer panics.Catch(&err)
 	files, err := localFiles(ctx, spec, root)
 	if err != nil {
@@ -58,7 +58,7 @@ func prepareSmall(ctx context.Context, spec *job.Spec, root string, mostBytes in
 		if err != nil {
 			return nil, err
 		}
-		if mostBytes -= info.Size(); mostBytes < 0 {
+		if maxBytes -= info.Size(); maxBytes < 0 {
 			return nil, nil
 		}
 	}
@@ -69,18 +69,18 @@ func prepareSmall(ctx context.Context, spec *job.Spec, root string, mostBytes in
 // need at most half of the memory. memory is in bytes, or 0 if it is unknown.
 func workersPay(j *prepare.Job, workers int, memory int64) bool {
 	flops := float64(j.Plan.Flops()) * float64(j.Spec.GlobalBatch) / float64(workers)
-	bytes := float64(workers) * j.Memory(mostLanes(j.Spec, workers))
-	return flops >= max(leastFlops, leastFlopsPerParameter*float64(j.Plan.Parameters())) && (memory == 0 || bytes <= float64(memory/2))
+	bytes := float64(workers) * j.Memory(maxLanes(j.Spec, workers))
+	return flops >= max(minFlops, minFlopsPerParameter*float64(j.Plan.Parameters())) && (memory == 0 || bytes <= float64(memory/2))
 }
 
 // divideCores returns the number of workers with the shortest step, among those that the job
 // allows and that pay.
 func divideCores(spec *job.Spec, cores, threads int, pays func(workers int) bool) int {
 	speed := func(workers int) float64 {
-		return math.Pow(float64(cmp.Or(threads, cores/workers)), threadScaling) / float64(mostLanes(spec, workers))
+		return math.Pow(float64(cmp.Or(threads, cores/workers)), threadScaling) / float64(maxLanes(spec, workers))
 	}
 	best := spec.Workers.Min
-	for n := best + 1; n <= min(spec.Workers.Max, cores/max(threads, 1), mostLocalWorkers) && pays(n); n++ {
+	for n := best + 1; n <= min(spec.Workers.Max, cores/max(threads, 1), maxLocalWorkers) && pays(n); n++ {
 		if speed(n) > speed(best) {
 			best = n
 		}
@@ -88,5 +88,5 @@ func divideCores(spec *job.Spec, cores, threads int, pays func(workers int) bool
 	return best
 }
 
-// mostLanes returns the number of lanes of the busiest worker.
-func mostLanes(spec *job.Spec, workers int) int { return (spec.Lanes + workers - 1) / workers }
+// maxLanes returns the number of lanes of the busiest worker.
+func maxLanes(spec *job.Spec, workers int) int { return (spec.Lanes + workers - 1) / workers }

@@ -59,7 +59,7 @@ func TestWorkersPay(t *testing.T) {
 		if j, err := prepareSmall(t.Context(), spec, dir, 1000); j != nil || err != nil {
 			t.Fatalf("files above the limit were read: %v", err)
 		}
-		j, err := prepareSmall(t.Context(), spec, dir, mostSizingBytes)
+		j, err := prepareSmall(t.Context(), spec, dir, maxSizingBytes)
 		if j == nil {
 			t.Fatal(err)
 		}

@@ -16,21 +16,21 @@ func newWorkers() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "workers",
-		Short: "Show how fast the workers of a cluster train, and what takes their time",
-		Long: `Show how fast each worker trains, and what it spends the time of a step on.
+		Short: "Show the throughput and step time of the workers of a cluster",
+		Long: `Show each worker's throughput and the breakdown of its step time.
 
-  RECORDS/S  speed of the worker's lanes
+  RECORDS/S  throughput of the worker's lanes
   MEMORY     used, and what the worker may use
   RING       speed at which gradients go to the next worker
-  STEP       time of one step, and the share of it for
+  STEP       time of one step, and the fraction of it for
     DATA       waiting for records from the disk
     FORWARD    forward pass and loss
     BACKWARD   backward pass
     WAITING    waiting for the gradients of other workers
-    UPDATE     optimiser
+    UPDATE     optimizer
     OTHER      evaluation and checkpoints
 
-A worker that waits less than the others holds them up.`,
+A worker that waits less than the others is a straggler.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return s.ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {

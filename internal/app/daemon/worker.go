@@ -47,7 +47,7 @@ takes up to 90 seconds: it finishes its step and hands its state to them.`,
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the cache of uploads, in GiB; 0 accepts none")
 	f.StringVar(&conf.CopyCheckpoints, "copy-checkpoints", "", "folder in S3 for further copies of checkpoints and models, the same on all workers: s3://BUCKET/FOLDER")
-	f.IntVar(&conf.Threads, "threads", 0, "threads for arithmetic (default: all cores)")
+	f.IntVar(&conf.Threads, "threads", 0, "compute threads (default: all cores)")
 	f.StringVar(&conf.ISA, "isa", "", "kernels to use: avx512, avx2, neon or portable (default: the fastest that this machine supports)")
 	f.StringVar(&conf.Audit, "audit", "", "file to which the worker appends the records of every step, as JSON lines")
 	f.DurationVar(&conf.StepTimeout, "step-timeout", 0, "longest wait for another worker within a step (default 1m)")

@@ -71,7 +71,7 @@ func read(path ...string) string {
 	return string(text)
 }
 
-// number returns 0 for "max" and for anything else that is no positive number.
+// number returns 0 for "max" and for anything else that is not a positive number.
 func number(text string) int64 {
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	if err != nil {

@@ -20,7 +20,7 @@ package philox
 import "math/bits"
 
 // Purpose keeps streams with the same coordinates apart. The low 16 bits are
-// free for a part of the purpose, say the number of a layer.
+// free for a part of the purpose, such as the number of a layer.
 type Purpose uint32
 
 // The purposes in use. A value never changes: it is part of every result.
@@ -64,7 +64,7 @@ type Stream struct {
 }
 
 // New returns the stream of the given coordinates. What a purpose does not
-// depend on (a lane, say) is 0.
+// depend on (such as a lane) is 0.
 func New(seed uint64, purpose Purpose, epoch, step, lane int) Stream {
 	k := Block([2]uint32{uint32(seed), uint32(seed >> 32)}, [4]uint32{uint32(purpose), uint32(epoch), 0, 0})
 	return Stream{Key: [2]uint32{k[0], k[1]}, Step: [2]uint32{uint32(step), uint32(lane)}}

@@ -26,7 +26,7 @@ const (
 	Forward                   // forward pass and loss
 	Backward                  // backward pass
 	Waiting                   // waits for the sum of the gradients, while nothing is computed
-	Update                    // optimiser
+	Update                    // optimizer
 	Evaluation                // measures the model on test or validation data
 	Checkpoint                // compares the replicas, and copies the state
 	Verification              // recomputes the lanes of another worker
@@ -133,7 +133,7 @@ func (r *Recorder) Stepped(steps, records int) {
 }
 
 // Summed records a sum over the ring that began at that time and ends now, and for which this
-// worker sent so many bytes.
+// worker sent this many bytes.
 func (r *Recorder) Summed(began time.Duration, sent int) {
 	now := r.Now()
 	r.mu.Lock()

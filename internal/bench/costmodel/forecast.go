@@ -4,7 +4,7 @@
 //
 //	operation  one sum over the ring: of some buckets of gradients, or of statistics
 //	work       what one worker does in a step: it computes, and hands operations to the ring
-//	handling   the processor time that the ring needs for a byte: to send, receive and add it
+//	handling   the CPU time that the ring needs for a byte: to send, receive and add it
 //
 // # Method
 //

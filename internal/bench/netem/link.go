@@ -4,7 +4,7 @@
 // A [Link] has a rate, in bits per second, and a latency, the time that a byte takes from
 // one end to the other. Both hold for each direction. All connections that one listener
 // accepts share its rate, as those of one machine share its network card. Bytes are copied
-// once more than without a Link, which costs about 0.2 s of processor time per gigabyte.
+// once more than without a Link, which costs about 0.2 s of CPU time per gigabyte.
 package netem
 
 import (

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 )
 
-// mostPixels is the largest picture that is read.
-const mostPixels = 1 << 26
+// maxPixels is the largest image that is read.
+const maxPixels = 1 << 26
 
 // Rules say which pixels a file stands for.
 type Rules struct {
@@ -28,7 +28,7 @@ type Picture struct {
 	Kind          string
 	Width, Height int
 	RGB           [3][]byte // row by row
-	// Turned says that the stored picture was turned or mirrored. Transparent says that the
+	// Turned says that the stored image was rotated or mirrored. Transparent says that the
 	// background shows somewhere.
 	Turned, Transparent bool
 }
@@ -41,7 +41,7 @@ func Decode(data []byte, rules Rules) (p *Picture, err error) {
 	case len(data) == 0:
 		return nil, errors.New("is empty; copy it again")
 	case k.name == "":
-		return nil, fmt.Errorf("is no picture, it begins with %.20q; replace or remove it", data[:min(len(data), HeadBytes)])
+		return nil, fmt.Errorf("is not an image, it begins with %.20q; replace or remove it", data[:min(len(data), HeadBytes)])
 	case k.decode == nil:
 		return nil, fmt.Errorf("is in the format %s, which lockstep cannot read; save it as JPEG or PNG", k.name)
 	}
@@ -62,7 +62,7 @@ func Decode(data []byte, rules Rules) (p *Picture, err error) {
 		return p, nil
 	}
 	if !img.Bounds().In(image.Rect(0, 0, size.Width, size.Height)) {
-		return nil, fmt.Errorf("is a damaged %s file: a part lies outside of the picture; copy it again", k.name)
+		return nil, fmt.Errorf("is a damaged %s file: a part lies outside of the image; copy it again", k.name)
 	}
 	s := newSheet(size.Width, size.Height, rules.Background)
 	s.draw(img, k.name == "WebP")
@@ -88,14 +88,14 @@ func (s *sheet) picture(kind string) *Picture {
 	return &Picture{Kind: kind, Width: s.w, Height: s.h, RGB: s.rgb, Transparent: s.transparent}
 }
 
-// check refuses a picture that is too large, or larger than its file can hold.
+// check refuses an image that is too large, or larger than its file can hold.
 func (k kind) check(size image.Config, bytes int) error {
 	w, h := size.Width, size.Height
 	switch {
 	case w <= 0 || h <= 0:
 		return fmt.Errorf("is a %s file without pixels; replace or remove it", k.name)
-	case w > mostPixels/h:
-		return fmt.Errorf("has %d x %d pixels, more than %d in all; make it smaller", w, h, mostPixels)
+	case w > maxPixels/h:
+		return fmt.Errorf("has %d x %d pixels, more than %d in all; make it smaller", w, h, maxPixels)
 	case w*h/k.dense > bytes:
 		return fmt.Errorf("is damaged: its header asks for %d x %d pixels, which %d bytes cannot hold; copy it again", w, h, bytes)
 	}

@@ -1,15 +1,15 @@
-// Package imagefile reads pictures as cameras, phones, browsers and drawing programs save
+// Package imagefile reads images as cameras, phones, browsers and drawing programs save
 // them, and gives the pixels that a viewer shows.
 //
 // # Terms
 //
-//	kind         how a file holds a picture: JPEG, PNG, WebP, GIF, BMP, TIFF or PNM. It is told by
+//	kind         how a file holds an image: JPEG, PNG, WebP, GIF, BMP, TIFF or PNM. It is told by
 //	             the first bytes of the file, never by its name
-//	orientation  how a stored picture has to be turned or mirrored to be upright, as cameras
+//	orientation  how a stored image has to be rotated or mirrored to be upright, as cameras
 //	             note it beside the pixels (EXIF)
 //	background   what shows through transparent parts
 //
-// Of an animation the first picture is read, of a file with several pages the first page.
+// Of an animation the first image is read, of a file with several pages the first page.
 //
 // # The same pixels everywhere
 //

@@ -22,7 +22,7 @@ const HeadBytes = 16
 type kind struct {
 	name  string
 	magic []string // how files begin; ? stands for any byte
-	// decode reads the picture, or the first of several, config only its size. Both are nil
+	// decode reads the image, or the first of several, config only its size. Both are nil
 	// if the kind cannot be read.
 	decode func(io.Reader) (image.Image, error)
 	config func(io.Reader) (image.Config, error)
@@ -30,7 +30,7 @@ type kind struct {
 	dense int
 }
 
-// kinds returns the table of kinds. The second part are pictures that have to be converted.
+// kinds returns the table of kinds. The second part are images that have to be converted.
 func kinds() []kind {
 	return []kind{
 		{"JPEG", []string{"\xff\xd8\xff"}, jpeg.Decode, jpeg.DecodeConfig, 512},        // one bit for 64 pixels
@@ -52,7 +52,7 @@ func kinds() []kind {
 	}
 }
 
-// KindOf returns the kind of the picture that a file begins with, or "" if it is none. There
+// KindOf returns the kind of the image that a file begins with, or "" if it is none. There
 // are kinds that Decode cannot read.
 func KindOf(head []byte) string { return kindOf(head).name }
 
@@ -80,7 +80,7 @@ func begins(head []byte, magic string) bool {
 	return true
 }
 
-// IsName reports whether a file is a picture by its name. Then it is one that is broken if
+// IsName reports whether a file is an image by its name. Then it is one that is broken if
 // KindOf does not know its content.
 func IsName(name string) bool {
 	switch strings.ToLower(path.Ext(name)) {

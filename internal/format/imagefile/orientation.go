@@ -14,7 +14,7 @@ const (
 	lastOrientation = 8
 )
 
-// turn makes a stored picture upright.
+// turn makes a stored image upright.
 func (p *Picture) turn(orientation int) {
 	if p.Turned = orientation != upright; !p.Turned {
 		return
@@ -48,7 +48,7 @@ func (p *Picture) turn(orientation int) {
 	}
 }
 
-// orientation returns how the picture in a file is stored. Files that do not say it, or say it
+// orientation returns how the image in a file is stored. Files that do not say it, or say it
 // in a way that is damaged, are upright.
 func orientation(kind string, data []byte) int {
 	switch kind {

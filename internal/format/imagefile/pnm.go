@@ -9,7 +9,7 @@ import (
 	"io"
 )
 
-// pnm is the header of a picture of the PNM family in binary form: PGM is grey, PPM has
+// pnm is the header of an image of the PNM family in binary form: PGM is grey, PPM has
 // colours.
 type pnm struct{ channels, width, height, brightest int }
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// white holds the options by which pictures are read unless a job says otherwise.
+// white holds the options by which images are read unless a job says otherwise.
 var white = Rules{Background: 255}
 
 // view holds the pixels that Pillow reads from a file of testdata/saved.

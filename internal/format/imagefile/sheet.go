@@ -6,7 +6,7 @@ import (
 	"image/draw"
 )
 
-// sheet takes the pixels of a picture as they are stored.
+// sheet takes the pixels of an image as they are stored.
 type sheet struct {
 	w, h        int
 	origin      image.Point // of the images that are drawn

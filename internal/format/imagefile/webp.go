@@ -11,13 +11,13 @@ import (
 )
 
 // decodeWebP reads a WebP file. The library does not read animations; of those, the first
-// picture is read.
+// image is read.
 func decodeWebP(r io.Reader) (image.Image, error) {
 	data, err := io.ReadAll(r)
 	if err != nil {
 		return nil, err
 	}
-	const header = 16 // of an animation's picture: place, size, duration and flags
+	const header = 16 // of an animation's image: place, size, duration and flags
 	for name, chunk := range riffChunks(data[min(len(data), 12):]) {
 		if name == "ANMF" && len(chunk) > header {
 			box := image.Rect(0, 0, int24(chunk[6:])+1, int24(chunk[9:])+1).Add(image.Pt(2*int24(chunk), 2*int24(chunk[3:])))
@@ -31,9 +31,9 @@ func decodeWebP(r io.Reader) (image.Image, error) {
 	return webp.Decode(bytes.NewReader(data))
 }
 
-var errFrame = errors.New("the first picture of the animation has another size than its header says")
+var errFrame = errors.New("the first image of the animation has another size than its header says")
 
-// still returns the file of one picture of an animation.
+// still returns the file of one image of an animation.
 func still(size, picture []byte) []byte {
 	body := []byte("WEBP")
 	if bytes.HasPrefix(picture, []byte("ALPH")) {
@@ -44,7 +44,7 @@ func still(size, picture []byte) []byte {
 	return append(binary.LittleEndian.AppendUint32([]byte("RIFF"), uint32(len(body))), body...)
 }
 
-// decodeStill reads a picture that fills a box of a larger one.
+// decodeStill reads an image that fills a box of a larger one.
 func decodeStill(data []byte, box image.Rectangle) (image.Image, error) {
 	size, err := webp.DecodeConfig(bytes.NewReader(data))
 	if err != nil {

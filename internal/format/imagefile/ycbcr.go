@@ -5,7 +5,7 @@ import (
 	"image/color"
 )
 
-// rowsYCbCr puts a picture on the sheet that stores brightness and colour apart. alpha is nil
+// rowsYCbCr puts an image on the sheet that stores brightness and colour apart. alpha is nil
 // if all is opaque. Colour that is stored at half the resolution is interpolated, as the usual
 // libraries do.
 func (s *sheet) rowsYCbCr(src *image.YCbCr, alpha *image.NYCbCrA, webp bool) {

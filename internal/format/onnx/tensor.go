@@ -39,7 +39,7 @@ func Decode(t *pb.TensorProto) (Tensor, error) {
 		n *= int(d)
 		out.Shape = append(out.Shape, int(d))
 	}
-	if width(kind) == 0 { // texts, say, which may be the names of classes
+	if width(kind) == 0 { // such as strings, which may be the names of classes
 		out.Other = safetensors.DType(kind.String())
 		return out, nil
 	}

@@ -14,7 +14,7 @@ import (
 // MaxJSON bounds the bytes of a JSON document, which is held in memory.
 const MaxJSON = 1 << 30
 
-// ErrJSON means that a document or a record is no valid JSON.
+// ErrJSON means that a document or a record is not valid JSON.
 var ErrJSON = errors.New("is not valid JSON")
 
 // JSONRows gives the records of a JSON document as the rows of a table. A record is an
@@ -22,7 +22,7 @@ var ErrJSON = errors.New("is not valid JSON")
 //
 //	JSON Lines   one record per line
 //	a list       of records
-//	an object    with such a list, say {"train": [...], "test": [...]}
+//	an object    with such a list, such as {"train": [...], "test": [...]}
 type JSONRows struct {
 	// Null stands for null, and for a name that the object lacks.
 	Null string
@@ -204,15 +204,15 @@ func (s *JSONRows) Next() ([]string, error) {
 	return s.fields, nil
 }
 
-// wrongKind says why a record is no row.
+// wrongKind says why a record is not a row.
 func (s *JSONRows) wrongKind(record json.RawMessage) error {
 	switch {
 	case !json.Valid(record):
 		return ErrJSON
 	case s.names == nil:
-		return fmt.Errorf("%w of a table: it is no list, but other records are", ErrJSON)
+		return fmt.Errorf("%w of a table: it is not a list, but other records are", ErrJSON)
 	}
-	return fmt.Errorf("%w of a table: it is no object, but other records are", ErrJSON)
+	return fmt.Errorf("%w of a table: it is not an object, but other records are", ErrJSON)
 }
 
 // text returns a value as a field: strings without quotes, anything else as it is written.

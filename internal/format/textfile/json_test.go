@@ -41,8 +41,8 @@ func TestJSONRows(t *testing.T) {
 		`{"records": [{"a": "é"}], "version": 1}`:                      "a\n0 é",
 		`{"a": 1, "b": [2, 3]}`:                                        "a|b\n0 1|[2, 3]",
 		`{"one": [[1]], "two": [[2]]}`:                                 "has the lists one, two, but none called train; put the records into a file of their own",
-		`{"a": 1}` + "\n[2]":                                           "a\n1 1\nline 2 is not valid JSON of a table: it is no object, but other records are",
-		"[1]\n2":                                                       "\n1 1\nline 2 is not valid JSON of a table: it is no list, but other records are",
+		`{"a": 1}` + "\n[2]":                                           "a\n1 1\nline 2 is not valid JSON of a table: it is not an object, but other records are",
+		"[1]\n2":                                                       "\n1 1\nline 2 is not valid JSON of a table: it is not a list, but other records are",
 		`[]`:                                                           "",
 		`[{"a": 1}`:                                                    "is not valid JSON: line 1: unexpected end of JSON input",
 	} {

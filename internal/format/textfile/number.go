@@ -8,7 +8,7 @@ import (
 
 // What can be wrong with a number.
 var (
-	// ErrNotNumber means that a field is no number in any notation.
+	// ErrNotNumber means that a field is not a number in any notation.
 	ErrNotNumber = errors.New("is not a number")
 	// ErrRange means that a number is too large.
 	ErrRange = errors.New("is too large")

@@ -18,7 +18,7 @@ func OwnEncoding(r *bufio.Reader, name string) (string, error) {
 		return "", CheckEncoding(name)
 	}
 	canonical, _ := htmlindex.Name(e) // every encoding of the index has a name
-	head, _ := r.Peek(1 << 10)        // a shorter file is no error
+	head, _ := r.Peek(1 << 10)        // a shorter file is not an error
 	switch {
 	case canonical == UTF8, zeros(head, 0) != zeros(head, 1):
 		return "", nil

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 )
 
-// MaxRow bounds the bytes of a row, so that a file that is no table is not read into
+// MaxRow bounds the bytes of a row, so that a file that is not a table is not read into
 // memory as one field.
 const MaxRow = 16 << 20
 
@@ -59,7 +59,7 @@ type Rows struct {
 // NewRows returns the rows of a text.
 func NewRows(r *bufio.Reader, f Format) *Rows {
 	s := &Rows{r: r, format: f, end: '\n'}
-	head, _ := r.Peek(r.Size()) // a shorter text is no error
+	head, _ := r.Peek(r.Size()) // a shorter text is not an error
 	first := bytes.IndexByte(head, '\r')
 	if bytes.IndexByte(head, '\n') < 0 && 0 <= first && first < len(head)-1 {
 		s.end = '\r'

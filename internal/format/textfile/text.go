@@ -15,7 +15,7 @@ import (
 	encodings "golang.org/x/text/encoding/unicode"
 )
 
-// The encodings that are recognised.
+// The encodings that are recognized.
 const (
 	UTF8        = "utf-8"
 	UTF16       = "utf-16"
@@ -35,9 +35,9 @@ type Text struct {
 }
 
 // NewText returns the text of a file from its beginning. The encoding is that of name,
-// or is recognised if name is ""; a byte-order mark overrules both. open returns the
+// or is recognized if name is ""; a byte-order mark overrules both. open returns the
 // file's bytes from the beginning; it is called again if an encoding other than UTF-8
-// has to be recognised.
+// has to be recognized.
 func NewText(open func() (*bufio.Reader, error), name string) (*Text, error) {
 	raw, err := open()
 	if err != nil {
@@ -88,7 +88,7 @@ func Readings(field string) string {
 
 // begin looks at the first bytes.
 func (t *Text) begin(name string) error {
-	head, _ := t.raw.Peek(1 << 10) // a shorter file is no error
+	head, _ := t.raw.Peek(1 << 10) // a shorter file is not an error
 	switch {
 	case bytes.HasPrefix(head, []byte("\xef\xbb\xbf")):
 		_, err := t.raw.Discard(3)
@@ -159,7 +159,7 @@ func (s source) Read(p []byte) (int, error) {
 // decide chooses the encoding; the next byte is not ASCII.
 func (t *Text) decide() error {
 	t.decoded = t.raw
-	head, _ := t.raw.Peek(utf8.UTFMax) // a shorter rest is no error
+	head, _ := t.raw.Peek(utf8.UTFMax) // a shorter rest is not an error
 	if r, _ := utf8.DecodeRune(head); r != utf8.RuneError {
 		return nil
 	}

@@ -36,7 +36,7 @@ type Times struct {
 
 	dates, numbers bool
 	digits         int  // of all numbers, 0 if that differs
-	odd            bool // some number is no date such as 20240131
+	odd            bool // some number is not a date such as 20240131
 	// Of the dates with two meanings, which first and second numbers were seen.
 	first, second  uint16
 	years          [2]int // the first and the last

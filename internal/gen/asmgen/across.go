@@ -9,16 +9,16 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// acrossMost returns the largest number of places in a tile, by its vectors of channels: what
+// acrossMax returns the largest number of places in a tile, by its vectors of channels: what
 // registers hold, and what can be transposed.
-func acrossMost(vecs int) int { return []int{16, 14}[vecs-1] }
+func acrossMax(vecs int) int { return []int{16, 14}[vecs-1] }
 
 // acrosses writes the inner kernels of a convolution whose vectors lie across the
 // output channels: places that follow each other in a line, times vectors. They
 // are for AVX-512: other registers hold too little of a tile to transpose it.
 func acrosses(c *build.Context, s isa, f layout) {
 	for vecs := 1; vecs <= 2; vecs++ {
-		for places := 1; places <= acrossMost(vecs); places++ {
+		for places := 1; places <= acrossMax(vecs); places++ {
 			a := &across{tile: tile{Context: c, isa: s, f: f, rows: places, vecs: vecs}}
 			a.write()
 		}
@@ -30,7 +30,7 @@ func acrossTable(s isa) string {
 	text := fmt.Sprintf("\n// acrosses_%s lists the kernels by vectors and places.\nfunc acrosses_%[1]s() [2][]func(*across) {\n\treturn [2][]func(*across){\n", s.name)
 	for vecs := 1; vecs <= 2; vecs++ {
 		text += "\t\t{"
-		for places := 1; places <= acrossMost(vecs); places++ {
+		for places := 1; places <= acrossMax(vecs); places++ {
 			if places > 1 {
 				text += ", "
 			}
@@ -48,7 +48,7 @@ type across struct {
 	x, x2, c, lines, offsets reg.GPVirtual // x2: the second half of the places
 	next                     reg.GPVirtual // the place of x in the next channel
 	flags                    map[string]reg.GPVirtual
-	soon                     soon
+	prefetch                 prefetcher
 	spare                    []reg.VecVirtual
 }
 
@@ -66,7 +66,7 @@ func (a *across) write() {
 	a.ADDQ(a.x, a.x2)
 	a.ADDQ(a.x, a.next)
 	a.flags = map[string]reg.GPVirtual{"left": a.load("left"), "right": a.load("right"), "inner": a.load("inner")}
-	a.soon = soonOf(&a.tile, acrossSteps)
+	a.prefetch = newPrefetcher(&a.tile, acrossSteps)
 	a.Label("lines")
 	a.b, a.offsets, a.k = a.load("w"), a.load("offsets"), a.load("k")
 	a.clear()
@@ -88,7 +88,7 @@ func (a *across) write() {
 
 // step does one k.
 func (a *across) step() {
-	i := a.soon.next()
+	i := a.prefetch.next()
 	at := a.GP64()
 	a.MOVLQSX(operand.Mem{Base: a.offsets, Disp: 4 * i}, at)
 	w := make([]reg.VecVirtual, a.vecs)
@@ -100,11 +100,11 @@ func (a *across) step() {
 		a.unlessPadded(r, i, func() { a.place(r, at, w) })
 	}
 	a.give(w...)
-	if i == 0 && !a.soon.rest() {
+	if i == 0 && !a.prefetch.rest() {
 		a.askNext(at)
 	}
-	a.soon.ask(a.Context)
-	if n := a.soon.done(); n > 0 {
+	a.prefetch.ask(a.Context)
+	if n := a.prefetch.done(); n > 0 {
 		a.ADDQ(operand.I32(4*n), a.offsets)
 		a.ADDQ(operand.I32(n*a.vecs*a.bytes()), a.b)
 	}
@@ -129,8 +129,8 @@ func (a *across) threes() {
 	for i := range w {
 		w[i] = a.take()
 		a.VMOVUPS(operand.Mem{Base: a.b, Disp: i * a.bytes()}, w[i])
-		a.soon.next()
-		a.soon.ask(a.Context)
+		a.prefetch.next()
+		a.prefetch.ask(a.Context)
 	}
 	a.askNext(at)
 	a.three(w, operand.Mem{Base: a.x, Index: at, Scale: 1}, 0, a.rows/2)
@@ -202,7 +202,7 @@ func (a *across) place(r int, at reg.GPVirtual, w []reg.VecVirtual) {
 // r, "" if it cannot.
 func (a *across) padded(r, tap int) string {
 	switch {
-	case a.soon.rest():
+	case a.prefetch.rest():
 	case tap == 0 && r == 0:
 		return "left"
 	case tap == acrossSteps-1 && r == a.rows-1:
@@ -252,7 +252,7 @@ func (a *across) finish() {
 	a.MOVL(operand.U32(1<<a.rows-1), bits)
 	a.KMOVW(bits, some)
 	for v := range a.vecs {
-		lines := a.turned(v)
+		lines := a.transposed(v)
 		for i, line := range lines {
 			if i+v > 0 {
 				a.CMPQ(n, operand.Imm(uint64(v*a.isa.lanes+i)))
@@ -305,9 +305,9 @@ func (a *across) give(vs ...reg.VecVirtual) {
 	}
 }
 
-// turned transposes vector v of all places: it returns a vector of places for
+// transposed transposes vector v of all places: it returns a vector of places for
 // each channel.
-func (a *across) turned(v int) []reg.VecVirtual {
+func (a *across) transposed(v int) []reg.VecVirtual {
 	// Quarters of vectors by themselves: part g of quads[i][j] has channel 4g+j
 	// of places 4i to 4i+3.
 	var quads [][4]reg.VecVirtual

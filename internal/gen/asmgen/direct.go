@@ -45,10 +45,10 @@ func directTable(s isa) string {
 // sums of a row are those of its lines, one after the other.
 type direct struct {
 	tile
-	shape   neon.DirectShape
-	bs      []reg.GPVirtual // lines of B
-	offsets reg.GPVirtual
-	soon    soon
+	shape    neon.DirectShape
+	bs       []reg.GPVirtual // lines of B
+	offsets  reg.GPVirtual
+	prefetch prefetcher
 }
 
 func (d *direct) write() {
@@ -63,7 +63,7 @@ func (d *direct) write() {
 	for i, name := range directMoves {
 		d.MOVQ(d.load(name), d.local.Offset(8*i))
 	}
-	d.soon = soonOf(&d.tile, tapSteps)
+	d.prefetch = newPrefetcher(&d.tile, tapSteps)
 	d.Label("lines")
 	d.bs = d.linesOf("b", "bLine")
 	d.a = d.rowsOfA(d.load("a"))
@@ -113,7 +113,7 @@ func (d *direct) linesOf(name, step string) []reg.GPVirtual {
 // step does one k. Few rows keep their numbers of A in registers, and take the
 // vectors of B one by one; many do it the other way round.
 func (d *direct) step() {
-	i := d.soon.next()
+	i := d.prefetch.next()
 	at := d.GP64()
 	d.MOVLQSX(operand.Mem{Base: d.offsets, Disp: 4 * i}, at)
 	a := func(r int) operand.Mem {
@@ -129,8 +129,8 @@ func (d *direct) step() {
 	} else {
 		d.fewRows(a, b)
 	}
-	d.soon.ask(d.Context)
-	if n := d.soon.done(); n > 0 {
+	d.prefetch.ask(d.Context)
+	if n := d.prefetch.done(); n > 0 {
 		d.ADDQ(operand.I32(4*n), d.offsets)
 		d.ADDQ(operand.I32(4*n), d.a)
 	}

@@ -16,9 +16,9 @@ const heldRows = 4
 // needs of B stays in registers while the rows of A pass by. B is read once, where it is,
 // and transposed on the way if it is stored transposed.
 func helds(c *build.Context, s isa, f layout) {
-	for _, turned := range []bool{false, true} {
+	for _, transposed := range []bool{false, true} {
 		for depth := 1; depth <= s.heldK(); depth++ {
-			h := &held{tile: tile{Context: c, isa: s, f: f, rows: heldRows, vecs: 1}, turned: turned, depth: depth}
+			h := &held{tile: tile{Context: c, isa: s, f: f, rows: heldRows, vecs: 1}, transposed: transposed, depth: depth}
 			h.write()
 		}
 	}
@@ -30,7 +30,7 @@ func (s isa) heldK() int { return s.lanes }
 // heldTable is Go that lists the kernels.
 func heldTable(s isa) string {
 	text := fmt.Sprintf("\n// helds_%s lists the kernels by depth, for a B as it is and for one that is stored transposed.\nfunc helds_%[1]s() [2][]func(*tile) {\n\treturn [2][]func(*tile){\n", s.name)
-	for _, kind := range []string{"held", "heldTurned"} {
+	for _, kind := range []string{"held", "heldTransposed"} {
 		text += "\t\t{"
 		for depth := 1; depth <= s.heldK(); depth++ {
 			text += fmt.Sprintf("%s%d_%s, ", kind, depth, s.name)
@@ -43,19 +43,19 @@ func heldTable(s isa) string {
 // held writes one kernel.
 type held struct {
 	tile
-	turned  bool
-	depth   int
-	columns []reg.VecVirtual  // of B, k by k
-	spare   [4]reg.VecVirtual // as are the sums while B is turned
-	bias    reg.VecVirtual
-	more    reg.GPVirtual       // not 0: something comes after the sums
-	parts   []reg.OpmaskVirtual // of a vector, that gather reads
+	transposed bool
+	depth      int
+	columns    []reg.VecVirtual  // of B, k by k
+	spare      [4]reg.VecVirtual // as are the sums while B is transposed
+	bias       reg.VecVirtual
+	more       reg.GPVirtual       // not 0: something comes after the sums
+	parts      []reg.OpmaskVirtual // of a vector, that gather reads
 }
 
 func (h *held) write() {
 	kind := "held"
-	if h.turned {
-		kind = "heldTurned"
+	if h.transposed {
+		kind = "heldTransposed"
 	}
 	h.t = function(h.Context, fmt.Sprintf("%s%d_%s", kind, h.depth, h.isa.name), "tile")
 	for range h.depth {
@@ -70,13 +70,13 @@ func (h *held) write() {
 	for _, name := range []string{"b", "c", "colBias", "panels"} {
 		h.MOVQ(h.load(name), h.moving(name))
 	}
-	if h.turned && h.wide() {
+	if h.transposed && h.wide() {
 		h.masks()
 	}
 	h.Label("panel")
 	h.b, h.bRow = h.GP64(), h.load("bRow")
 	h.MOVQ(h.moving("b"), h.b)
-	if h.turned {
+	if h.transposed {
 		h.turnB()
 	} else {
 		h.readB()

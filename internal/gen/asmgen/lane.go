@@ -16,16 +16,16 @@ func (t *tile) laneLoop() {
 	t.MOVQ(k, t.moving("k"))
 	t.clear()
 	t.sum()
-	t.parts("lane", t.quantise)
+	t.parts("lane", t.quantize)
 	t.ADDQ(operand.Imm(8), sizes)
 	t.ADDQ(operand.Imm(64), t.moving("laneMax"))
 	t.CMPQ(sizes, t.moving("lanes"))
 	t.JNE(operand.LabelRef("lane"))
 }
 
-// quantise raises the lane's maxima of |acc| (as integers: a NaN is above Inf)
+// quantize raises the lane's maxima of |acc| (as integers: a NaN is above Inf)
 // and adds round(acc*scale) to C.
-func (t *tile) quantise(last *mask) {
+func (t *tile) quantize(last *mask) {
 	top, sign, tops := t.bv[0], t.av[0], t.GP64()
 	t.MOVQ(t.moving("laneMax"), tops)
 	t.VBROADCASTSS(t.field("abs"), sign)

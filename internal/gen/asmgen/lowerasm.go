@@ -258,7 +258,7 @@ func (l *lowerer) abreast() int {
 	if !l.wide() || len(l.p.exprs) < 16 || l.p.hasPairs() {
 		return 1
 	}
-	values, truths := l.p.mostAlive()
+	values, truths := l.p.maxAlive()
 	if truths > 1 { // masks do not suffice
 		return 1
 	}
@@ -266,9 +266,9 @@ func (l *lowerer) abreast() int {
 	return max(min((registers-temporary-len(l.scalars)-len(l.p.reduces))/values, 4), 1)
 }
 
-// mostAlive returns the largest numbers of values and of truths that are needed at
+// maxAlive returns the largest numbers of values and of truths that are needed at
 // the same time.
-func (p *prog) mostAlive() (values, truths int) {
+func (p *prog) maxAlive() (values, truths int) {
 	last := p.lastUse()
 	for i := range p.exprs {
 		v, t := 0, 0

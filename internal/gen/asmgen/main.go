@@ -10,28 +10,28 @@
 //
 // One description serves every instruction set:
 //
-//	tile.go    the kernel of the matrix product, by register width
-//	tilesum.go its inner loop
-//	wide.go    its form for a B that is read where it is
-//	lane.go    its form for lanes, which adds integers
-//	direct.go  its form for convolutions, which reads images where they are
-//	weight.go  its form for the gradient of their weights
-//	across.go  its form for convolutions of many channels
-//	soon.go    what both ask of the caches on the way
-//	pack.go    copies into panels
-//	turn.go    a transpose
-//	turned.go  products of few rows and a B that is stored transposed
-//	held.go    products of very small depth, for which B stays in registers
-//	row.go     the same for one row and AVX2
-//	stream.go  how both read B: as float32 or bfloat16, with prefetching
-//	narrow*.go products of few columns and a B that is stored transposed
-//	ops.go     the list of element by element kernels, as expressions
-//	mathfn.go  exp, log, tanh, …, as expressions
-//	lower*.go  expressions to assembly, and to Go
-//	neon.go    what the package neon writes for arm64, from the same expressions
-//	sums.go    sums in float64
-//	columns.go sums of columns
-//	philox.go  random words
+//	tile.go        the kernel of the matrix product, by register width
+//	tilesum.go     its inner loop
+//	wide.go        its form for a B that is read where it is
+//	lane.go        its form for lanes, which adds integers
+//	direct.go      its form for convolutions, which reads images where they are
+//	weight.go      its form for the gradient of their weights
+//	across.go      its form for convolutions of many channels
+//	prefetch.go    what both ask of the caches on the way
+//	pack.go        copies into panels
+//	turn.go        a transpose
+//	transposed.go  products of few rows and a B that is stored transposed
+//	held.go        products of very small depth, for which B stays in registers
+//	row.go         the same for one row and AVX2
+//	stream.go      how both read B: as float32 or bfloat16, with prefetching
+//	narrow*.go     products of few columns and a B that is stored transposed
+//	ops.go         the list of element by element kernels, as expressions
+//	mathfn.go      exp, log, tanh, …, as expressions
+//	lower*.go      expressions to assembly, and to Go
+//	neon.go        what the package neon writes for arm64, from the same expressions
+//	sums.go        sums in float64
+//	columns.go     sums of columns
+//	philox.go      random words
 package main
 
 import (
@@ -79,11 +79,11 @@ func run(dir string) error {
 			row(c, isa, fields["tile"], formatOfB{})
 			row(c, isa, fields["tile"], formatOfB{bf16: true})
 		} else {
-			turneds(c, isa, fields["tile"])
+			transposedKernels(c, isa, fields["tile"])
 		}
 		helds(c, isa, fields["tile"])
 		narrows(c, isa, fields["narrow"])
-		text := tileTable(isa) + wideTable(isa) + heldTable(isa) + turnedTable(isa) + narrowTable(isa)
+		text := tileTable(isa) + wideTable(isa) + heldTable(isa) + transposedTable(isa) + narrowTable(isa)
 		if err := write(c, filepath.Join(dir, "gemm_"+isa.name+"_amd64"), text); err != nil {
 			return err
 		}

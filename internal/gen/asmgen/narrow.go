@@ -49,14 +49,14 @@ func narrowTable(s isa) string {
 // narrow writes one kernel.
 type narrow struct {
 	tile
-	cols  int
-	as    []reg.GPVirtual // rows of A
-	bs    []reg.GPVirtual // rows of B
-	at    reg.GPVirtual   // the present k, in bytes
-	soon  reg.GPVirtual   // and what comes into the cache meanwhile
-	sums  [][][]reg.VecVirtual
-	panel operand.Mem // how many groups of rows are left
-	c     operand.Mem // where C is
+	cols     int
+	as       []reg.GPVirtual // rows of A
+	bs       []reg.GPVirtual // rows of B
+	at       reg.GPVirtual   // the present k, in bytes
+	prefetch reg.GPVirtual   // and what comes into the cache meanwhile
+	sums     [][][]reg.VecVirtual
+	panel    operand.Mem // how many groups of rows are left
+	c        operand.Mem // where C is
 }
 
 func (n *narrow) write() {
@@ -66,13 +66,13 @@ func (n *narrow) write() {
 	n.MOVQ(n.load("panels"), n.panel)
 	n.MOVQ(n.load("c"), n.c)
 	n.begin()
-	n.at, n.soon = n.GP64(), n.GP64()
+	n.at, n.prefetch = n.GP64(), n.GP64()
 	n.Label("panel")
 	n.clear()
 	n.XORQ(n.at, n.at)
 	n.CMPQ(n.at, n.field("whole"))
 	n.JEQ(operand.LabelRef("tail"))
-	n.MOVQ(n.field("soon"), n.soon)
+	n.MOVQ(n.field("prefetch"), n.prefetch)
 	n.Label("run")
 	n.step(func(int) func(operand.Mem, reg.VecVirtual) {
 		return func(m operand.Mem, v reg.VecVirtual) { n.VMOVUPS(m, v) }
@@ -80,10 +80,10 @@ func (n *narrow) write() {
 	// The processor does not foresee the next rows, because rows are short and read by twos
 	// or fours.
 	for _, p := range n.as[:(n.rows+1)/2] {
-		n.PREFETCHT0(operand.Mem{Base: p, Index: n.soon, Scale: 1})
+		n.PREFETCHT0(operand.Mem{Base: p, Index: n.prefetch, Scale: 1})
 	}
 	n.ADDQ(operand.Imm(64), n.at)
-	n.ADDQ(operand.Imm(64), n.soon)
+	n.ADDQ(operand.Imm(64), n.prefetch)
 	n.CMPQ(n.at, n.field("whole"))
 	n.JNE(operand.LabelRef("run"))
 	n.Label("tail")

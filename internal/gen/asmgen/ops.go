@@ -44,7 +44,7 @@ func arithmetic(def define) {
 		p.out(0, v)
 	})
 	def("vecFromInt", "p = float32(x) * s0 of integers x", func(p *prog) { p.out(0, p.mul(p.fromInt(p.inWord(0)), p.scalar(0))) })
-	def("vecQuantise", "p = x + round(y*s0) in integers x; part 0 is the greatest |y|", func(p *prog) {
+	def("vecQuantize", "p = x + round(y*s0) in integers x; part 0 is the greatest |y|", func(p *prog) {
 		y := p.in(1)
 		p.top(p.word(p.abs(y)))
 		p.out(0, p.iadd(p.inWord(0), p.toInt(p.mul(y, p.scalar(0)))))
@@ -112,7 +112,7 @@ func reductions(def define) {
 	def("vecSoftmaxBack", "p = y*(x-s0)", func(p *prog) { p.out(0, p.mul(p.in(1), p.sub(p.in(0), p.scalar(0)))) })
 }
 
-// norms defines the parts of normalisation, of channels and of rows.
+// norms defines the parts of normalization, of channels and of rows.
 func norms(def define) {
 	def("vecChannel", "p = s0*x - s1, both rounded", func(p *prog) { p.out(0, p.sub(p.mul(p.in(0), p.scalar(0)), p.scalar(1))) })
 	channels(def)
@@ -125,7 +125,7 @@ func norms(def define) {
 		p.out(0, d)
 		p.sumProduct(d, d)
 	})
-	def("vecNormalise", "p = s0*x; q = p*y + z, both rounded", func(p *prog) {
+	def("vecNormalize", "p = s0*x; q = p*y + z, both rounded", func(p *prog) {
 		h := p.mul(p.in(0), p.scalar(0))
 		p.out(0, h)
 		p.out(1, p.add(p.mul(h, p.in(1)), p.in(2)))
@@ -143,7 +143,7 @@ func norms(def define) {
 	def("vecNormBackAdd", "p += ((x*y - s0) - z*s1)*s2, all rounded", func(p *prog) { p.out(0, p.add(p.into(0), back(p))) })
 }
 
-// channels defines the passes over a plane of a normalised channel. They compute x - s0
+// channels defines the passes over a plane of a normalized channel. They compute x - s0
 // where they need it, which is cheaper than reading it. Each pass has a form with max(0, x)
 // and one without.
 func channels(def define) {

@@ -12,13 +12,13 @@ const rowGroups = 4
 
 // row writes the product of one row of A and a B that is stored transposed:
 // blocks of 8 by 8 are transposed in registers and used right away. It is the one of
-// turneds that AVX2 has registers for.
+// transposedKernels that AVX2 has registers for.
 func row(c *build.Context, s isa, f layout, format formatOfB) {
 	t := &tile{Context: c, isa: s, f: f}
 	t.t = function(c, format.kernel(1, s), "tile")
 	format.prepare(t)
 	ahead := t.AllocLocal(8)
-	t.MOVQ(t.load("aheadSoon"), ahead)
+	t.MOVQ(t.load("aheadAddr"), ahead)
 	base := []reg.GPVirtual{t.load("b")}
 	odd := t.oddMultiples(t.load("bRow"), 8)
 	for g := 1; g < rowGroups; g++ {

@@ -17,9 +17,9 @@ type formatOfB struct {
 // kernel returns the name of the kernel for a number of rows.
 func (f formatOfB) kernel(rows int, s isa) string {
 	if f.bf16 {
-		return fmt.Sprintf("turnedBF16x%d_%s", rows, s.name)
+		return fmt.Sprintf("transposedBF16x%d_%s", rows, s.name)
 	}
-	return fmt.Sprintf("turned%d_%s", rows, s.name)
+	return fmt.Sprintf("transposed%d_%s", rows, s.name)
 }
 
 // steps returns the steps of k in a word.

@@ -55,18 +55,18 @@ type tile struct {
 	lanes      bool
 	whole      bool // all vectors are
 
-	t      reg.GPVirtual
-	a      reg.GPVirtual
-	odd    map[int]reg.GPVirtual // multiples of aRow
-	b      reg.GPVirtual
-	bRow   reg.GPVirtual
-	bRow3  reg.GPVirtual
-	k      reg.GPVirtual
-	soon   reg.GPVirtual // what the cache is asked for next
-	left   reg.GPVirtual // unrolled steps before something else is prefetched
-	local  operand.Mem   // what changes from panel to panel: see moves
-	acc    [][]reg.VecVirtual
-	bv, av []reg.VecVirtual
+	t        reg.GPVirtual
+	a        reg.GPVirtual
+	odd      map[int]reg.GPVirtual // multiples of aRow
+	b        reg.GPVirtual
+	bRow     reg.GPVirtual
+	bRow3    reg.GPVirtual
+	k        reg.GPVirtual
+	prefetch reg.GPVirtual // what the cache is asked for next
+	left     reg.GPVirtual // unrolled steps before something else is prefetched
+	local    operand.Mem   // what changes from panel to panel: see moves
+	acc      [][]reg.VecVirtual
+	bv, av   []reg.VecVirtual
 }
 
 func (t *tile) field(name string) operand.Mem {
@@ -85,11 +85,11 @@ func (t *tile) load(name string) reg.GPVirtual {
 
 // moves lists the fields that a kernel copies to its frame and changes there. lanes becomes
 // the end of the sizes of the lanes.
-var moves = []string{"a", "b", "c", "rowBias", "colBias", "panels", "lanes", "laneMax", "aheadSoon", "aheadLeft"}
+var moves = []string{"a", "b", "c", "rowBias", "colBias", "panels", "lanes", "laneMax", "aheadAddr", "aheadLeft"}
 
 // own lists what else a kernel keeps in its frame: the steps of k left, the part of the
 // next tile of C to prefetch, and the distance between prefetches.
-var own = []string{"k", "cSoon", "cLeft", "soonStep"}
+var own = []string{"k", "cAddr", "cLeft", "prefetchStep"}
 
 func (t *tile) moving(name string) operand.Mem {
 	return t.local.Offset(8 * slices.Index(slices.Concat(moves, own), name))

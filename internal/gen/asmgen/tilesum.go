@@ -9,19 +9,19 @@ const stepsOut = 4
 func (t *tile) sum() {
 	t.a, t.bRow, t.bRow3 = t.rowsOfA(t.a), t.load("bRow"), t.GP64()
 	t.LEAQ(operand.Mem{Base: t.bRow, Index: t.bRow, Scale: 2}, t.bRow3)
-	t.soon, t.left = t.GP64(), t.GP64()
+	t.prefetch, t.left = t.GP64(), t.GP64()
 	t.CMPQ(t.field("aCol"), operand.Imm(4))
 	t.JNE(operand.LabelRef("rest"))
 	t.Label("ask")
 	t.ask()
 	t.Label("steps")
 	for at := 0; at < 2*t.bytes(); at += 64 {
-		t.PREFETCHT0(operand.Mem{Base: t.soon, Disp: at})
+		t.PREFETCHT0(operand.Mem{Base: t.prefetch, Disp: at})
 	}
 	for i := range stepsOut {
 		t.step(i, stepsOut)
 	}
-	t.ADDQ(t.moving("soonStep"), t.soon)
+	t.ADDQ(t.moving("prefetchStep"), t.prefetch)
 	t.DECQ(t.left)
 	t.JNE(operand.LabelRef("steps"))
 	t.JMP(operand.LabelRef("ask"))
@@ -39,7 +39,7 @@ func (t *tile) sum() {
 // ask chooses what to prefetch during the sum over k: first the next tile of C, then what
 // the arguments name, then nothing.
 func (t *tile) ask() {
-	written, step := t.soon, t.GP64()
+	written, step := t.prefetch, t.GP64()
 	t.MOVQ(t.moving("k"), written)
 	t.SHRQ(operand.Imm(2), written) // by stepsOut
 	t.JEQ(operand.LabelRef("rest"))
@@ -50,17 +50,17 @@ func (t *tile) ask() {
 		t.CMPQ(t.left, written)
 		t.CMOVQGT(written, t.left)
 		t.SUBQ(t.left, t.moving(name+"Left"))
-		t.MOVQ(t.moving(name+"Soon"), t.soon)
+		t.MOVQ(t.moving(name+"Addr"), t.prefetch)
 		t.MOVQ(t.field(map[string]string{"c": "cRow", "ahead": "aheadStep"}[name]), step)
-		t.MOVQ(step, t.moving("soonStep"))
+		t.MOVQ(step, t.moving("prefetchStep"))
 		t.IMULQ(t.left, step)
-		t.ADDQ(step, t.moving(name+"Soon"))
+		t.ADDQ(step, t.moving(name+"Addr"))
 		t.JMP(operand.LabelRef("asked"))
 		t.Label("no_" + name)
 	}
 	t.MOVQ(written, t.left)
-	t.MOVQ(t.t, t.soon)
-	t.MOVQ(operand.I32(0), t.moving("soonStep"))
+	t.MOVQ(t.t, t.prefetch)
+	t.MOVQ(operand.I32(0), t.moving("prefetchStep"))
 	t.Label("asked")
 	t.MOVQ(t.left, step)
 	t.SHLQ(operand.Imm(2), step)
@@ -111,6 +111,6 @@ func (t *tile) askForC() {
 	c := t.GP64()
 	t.MOVQ(t.moving("c"), c)
 	t.ADDQ(t.field("cNext"), c)
-	t.MOVQ(c, t.moving("cSoon"))
+	t.MOVQ(c, t.moving("cAddr"))
 	t.MOVQ(operand.I32(t.rows), t.moving("cLeft"))
 }

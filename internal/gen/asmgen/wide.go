@@ -46,10 +46,10 @@ func wideTable(s isa) string {
 // wide writes one kernel, a tile without a copy of B.
 type wide struct{ tile }
 
-// soonRows is the number of steps of k by which rows of B are prefetched ahead. Kernels for
+// prefetchRows is the number of steps of k by which rows of B are prefetched ahead. Kernels for
 // one row of A do not prefetch: they are limited by loads, and a prefetch takes the place
 // of a load.
-const soonRows = 8
+const prefetchRows = 8
 
 func (w *wide) write() {
 	w.t = function(w.Context, fmt.Sprintf("wide%dx%d_%s", w.rows, w.vecs, w.name), "tile")
@@ -90,8 +90,8 @@ func (w *wide) low() bool { return w.rows <= 3 }
 func (w *wide) sum() {
 	w.a, w.bRow, w.bRow3 = w.rowsOfA(w.a), w.load("bRow"), w.GP64()
 	w.LEAQ(operand.Mem{Base: w.bRow, Index: w.bRow, Scale: 2}, w.bRow3)
-	w.soon = w.GP64()
-	w.LEAQ(operand.Mem{Base: w.b, Index: w.bRow, Scale: soonRows}, w.soon)
+	w.prefetch = w.GP64()
+	w.LEAQ(operand.Mem{Base: w.b, Index: w.bRow, Scale: prefetchRows}, w.prefetch)
 	w.k = w.load("k")
 	w.SUBQ(operand.Imm(stepsOut), w.k)
 	w.JLT(operand.LabelRef("rest"))
@@ -121,7 +121,7 @@ func (w *wide) step(i, n int) {
 		return m
 	}
 	for at := 0; at < w.vecs*w.bytes() && w.rows > 1; at += 64 {
-		w.PREFETCHT0(b(w.soon, 0).Offset(at))
+		w.PREFETCHT0(b(w.prefetch, 0).Offset(at))
 	}
 	if w.low() {
 		for r, av := range w.av {
@@ -147,6 +147,6 @@ func (w *wide) step(i, n int) {
 	}
 	if i == n-1 {
 		w.nextK(n)
-		w.LEAQ(operand.Mem{Base: w.soon, Index: w.bRow, Scale: uint8(n)}, w.soon)
+		w.LEAQ(operand.Mem{Base: w.prefetch, Index: w.bRow, Scale: uint8(n)}, w.prefetch)
 	}
 }

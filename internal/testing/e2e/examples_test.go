@@ -12,7 +12,7 @@ import (
 
 // TestExamples trains the first steps of every example on clusters with different
 // numbers of workers and different instruction sets, and compares the models. The
-// network, loss, recipe and optimiser are those of the example; the data and any initial
+// network, loss, recipe and optimizer are those of the example; the data and any initial
 // weights are random, and the batches small.
 func TestExamples(t *testing.T) {
 	needsE2E(t)

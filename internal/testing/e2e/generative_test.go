@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// TestGANMakesEveryClass lets a classifier that was trained on real pictures count the
+// TestGANMakesEveryClass lets a classifier that was trained on real images count the
 // classes of generated ones.
 func TestGANMakesEveryClass(t *testing.T) {
 	needsE2E(t)

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// A program in a separate module recognises a digit with the model of the demo. The model has
+// A program in a separate module recognizes a digit with the model of the demo. The model has
 // the hash that the example's page states for all processors.
 func TestProgramElsewhereReadsADigit(t *testing.T) {
 	needsE2E(t)

@@ -107,7 +107,7 @@ func TestSentDataSurviveLosses(t *testing.T) {
 	checkModel(t, calm, j)
 }
 
-// A data set is sent once and gets a name. Jobs in a folder without its files train with it, also
+// A dataset is sent once and gets a name. Jobs in a folder without its files train with it, also
 // after all coordinators have restarted.
 func TestNamedDataSet(t *testing.T) {
 	needsE2E(t)

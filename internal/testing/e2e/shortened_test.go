@@ -17,7 +17,7 @@ import (
 )
 
 // e2eData is the variable that names a directory with the examples' data. Files may be
-// anywhere below it; they are recognised by name and checksum.
+// anywhere below it; they are recognized by name and checksum.
 const e2eData = "LOCKSTEP_E2E_DATA"
 
 // short is an example shortened to a few seconds on its own data.
@@ -126,7 +126,7 @@ func gather(t *testing.T, example string, found map[string][]string) string {
 }
 
 // checksums returns the checksums in an example's README and in those that it links to.
-// Different data sets may have files with the same name.
+// Different datasets may have files with the same name.
 func checksums(t *testing.T, example string) map[string]bool {
 	t.Helper()
 	read := func(example string) string {

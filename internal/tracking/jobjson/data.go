@@ -6,7 +6,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// DataVersion holds one version of a named data set.
+// DataVersion holds one version of a named dataset.
 type DataVersion struct {
 	Name    string    `json:"name"`
 	Version int32     `json:"version"`
@@ -17,7 +17,7 @@ type DataVersion struct {
 	Jobs    []string  `json:"jobs"` // that have not ended
 }
 
-// DataOf returns the view of data sets.
+// DataOf returns the view of datasets.
 func DataOf(all []*pb.DataVersion) []DataVersion {
 	out := []DataVersion{}
 	for _, v := range all {

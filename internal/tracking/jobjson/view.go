@@ -1,5 +1,5 @@
 // Package jobjson has the JSON form of jobs, steps and nodes, which commands print with --json,
-// runs are kept in, and the web page reads. Names may be added, never changed.
+// runs are kept in, and the web UI reads. Names may be added, never changed.
 package jobjson
 
 import (

@@ -23,7 +23,7 @@ func point(step int64) *pb.StepPoint {
 		Metrics: map[string]float64{"accuracy": 0.5}, RecordsPerSecond: 100, LearningRate: 0.1}
 }
 
-// A run can be read as it was recorded, also if its loss is no number.
+// A run can be read as it was recorded, also if its loss is not a number.
 func TestRecord(t *testing.T) {
 	s := Store{t.TempDir()}
 	loss := 0.5

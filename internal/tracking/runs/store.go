@@ -46,7 +46,7 @@ func (s Store) Read(ids []string) []*Run {
 	return slices.DeleteFunc(all, func(r *Run) bool { return r == nil })
 }
 
-// file returns the path of a file of a run. An id that is no name of a folder leads nowhere.
+// file returns the path of a file of a run. An id that is not the name of a folder leads nowhere.
 func (s Store) file(id, name string) string {
 	if id != filepath.Base(id) || id == "." || id == ".." {
 		id = "\x00"

@@ -17,7 +17,7 @@ const (
 	drawCandidates
 )
 
-// maxRedraws bounds the random draws for one trial. After so many repeats few combinations are
+// maxRedraws bounds the random draws for one trial. After this many repeats few combinations are
 // left, and the first of them is taken.
 const maxRedraws = 100
 

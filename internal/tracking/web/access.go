@@ -35,7 +35,7 @@ type Access struct {
 }
 
 const (
-	leastToken = 16 // characters
+	minToken   = 16 // characters
 	cookieName = "lockstep-page"
 	cookieLife = 30 * 24 * time.Hour
 	// maxForm bounds the sign-in form, in bytes.
@@ -55,8 +55,8 @@ func ReadToken(path string) (string, error) {
 		return "", err
 	}
 	token := strings.TrimSpace(string(text))
-	if len(token) < leastToken || strings.ContainsAny(token, " \t\r\n") {
-		return "", fmt.Errorf("%s: expected a word of at least %d characters; delete the file to get a random one", path, leastToken)
+	if len(token) < minToken || strings.ContainsAny(token, " \t\r\n") {
+		return "", fmt.Errorf("%s: expected a word of at least %d characters; delete the file to get a random one", path, minToken)
 	}
 	return token, nil
 }

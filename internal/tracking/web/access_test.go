@@ -105,7 +105,7 @@ func TestReadToken(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
 	made, err := ReadToken(path)
 	again, err2 := ReadToken(path)
-	if err != nil || err2 != nil || made != again || len(made) < leastToken {
+	if err != nil || err2 != nil || made != again || len(made) < minToken {
 		t.Errorf("made %q (%v), then read %q (%v)", made, err, again, err2)
 	}
 	for _, text := range []string{"", "short\n", "a sentence of several words"} {

@@ -23,7 +23,7 @@ type Call struct {
 	rest  net.Buffers   // the part of it that is still to be written
 }
 
-// Start calls a method, say "/package.Service/Method", on a connection that has
+// Start calls a method, such as "/package.Service/Method", on a connection that has
 // carried nothing yet and belongs to the Call from now on. It does not wait for
 // an answer.
 func Start(conn net.Conn, method string, md metadata.MD) (*Call, error) {

@@ -24,7 +24,7 @@ func unsupportedModel(n *pb.NodeProto) string {
 	case n.GetDomain() != mlDomain:
 		return ""
 	case has("TreeEnsemble"):
-		return "it is decision trees, say of a random forest or gradient boosting; only neural networks and linear models are read"
+		return "it is decision trees, as in a random forest or gradient boosting; only neural networks and linear models are read"
 	case has("SVM"):
 		return "it is a support vector machine; only neural networks and linear models are read"
 	case has("Imputer", "OneHot", "Label", "DictVectorizer", "CategoryMapper", "Binarizer"):

@@ -54,7 +54,7 @@ func (a *Asm) direct(name string, rows int, s DirectShape, f Layout) {
 	}
 	d.av, d.bv = a.Vs(rows), a.Vs(2)
 	d.b, d.c, d.left = d.Load("b"), d.Load("c"), d.Load("lines")
-	soonX, soonY := d.Load("soonX"), d.Load("soonY")
+	prefetchX, prefetchY := d.Load("prefetchX"), d.Load("prefetchY")
 	d.Label("lines")
 	first, offsets := d.Load("a"), d.Load("offsets")
 	d.rowsOfA(first)
@@ -63,9 +63,9 @@ func (a *Asm) direct(name string, rows int, s DirectShape, f Layout) {
 	d.k = d.Load("k")
 	d.clear()
 	d.taps(offsets, func() {
-		for i, p := range []Reg{soonX, soonY} {
+		for i, p := range []Reg{prefetchX, prefetchY} {
 			d.I("PRFM (%v), PLDL1KEEP", p)
-			d.AddField([]string{"soonXStep", "soonYStep"}[i], p)
+			d.AddField([]string{"prefetchXStep", "prefetchYStep"}[i], p)
 		}
 	})
 	d.FreeR(append(d.bs, offsets, d.k)...)

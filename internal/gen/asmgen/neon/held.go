@@ -8,15 +8,15 @@ const (
 	heldRows = 4
 	// heldDepth is the largest depth of a product whose B stays in registers.
 	heldDepth = 8
-	// turnedRows is the largest number of rows of products with a B that is turned on the way.
-	turnedRows = 2
+	// transposedRows is the largest number of rows of products with a B that is transposed on the way.
+	transposedRows = 2
 )
 
 // Helds writes the kernels for products with very few steps of k, and for those of few rows
 // with a B that is stored transposed.
 func Helds(f map[string]Layout) *Asm {
 	a := New("held")
-	names := []string{"held", "heldTurned"}
+	names := []string{"held", "heldTransposed"}
 	for i, kind := range names {
 		for depth := 1; depth <= heldDepth; depth++ {
 			a.held(fmt.Sprintf("%s%d_neon", kind, depth), depth, i == 1, f["tile"])
@@ -27,16 +27,16 @@ func Helds(f map[string]Layout) *Asm {
 		a.list(heldDepth, func(depth int) string { return fmt.Sprintf("%s%d_neon", kind, depth) })
 	}
 	a.Go("\t}\n}\n")
-	for r := 1; r <= turnedRows; r++ {
-		a.turned(fmt.Sprintf("turned%d_neon", r), r, f["tile"])
+	for r := 1; r <= transposedRows; r++ {
+		a.transposed(fmt.Sprintf("transposed%d_neon", r), r, f["tile"])
 	}
-	a.Go("\n// turneds_neon lists the kernels by rows.\nfunc turneds_neon() []func(*tile) { return []func(*tile){turned1_neon, turned2_neon} }\n")
+	a.Go("\n// transposedKernels_neon lists the kernels by rows.\nfunc transposedKernels_neon() []func(*tile) { return []func(*tile){transposed1_neon, transposed2_neon} }\n")
 	return a
 }
 
 // held writes a kernel for panels of one vector of columns: what they need of B stays in
 // registers while the rows of A pass by. B is read once, where it is.
-func (a *Asm) held(name string, depth int, turned bool, f Layout) {
+func (a *Asm) held(name string, depth int, transposed bool, f Layout) {
 	a.Func(name, "tile", f, 0)
 	h := &tile{Asm: a, rows: heldRows, vecs: 1, whole: true}
 	columns := make([][]Vec, depth)
@@ -51,7 +51,7 @@ func (a *Asm) held(name string, depth int, turned bool, f Layout) {
 	h.colBias = h.Load("colBias")
 	left, rowA, rowC := h.R(), h.R(), h.R()
 	h.Label("panel")
-	h.readB(b, columns, turned)
+	h.readB(b, columns, transposed)
 	h.I("MOVD %s, %v", h.Field("k"), left)
 	h.I("MOVD %s, %v", h.Field("a"), rowA)
 	h.I("MOVD %v, %v", c, rowC)
@@ -78,15 +78,15 @@ func (a *Asm) held(name string, depth int, turned bool, f Layout) {
 }
 
 // readB loads all steps of k for the columns of a panel.
-func (t *tile) readB(b Reg, columns [][]Vec, turned bool) {
+func (t *tile) readB(b Reg, columns [][]Vec, transposed bool) {
 	p, step := t.R(), t.Load("bRow")
 	t.I("MOVD %v, %v", b, p)
 	for j := range 8 {
-		if !turned && j < len(columns) {
+		if !transposed && j < len(columns) {
 			t.LoadPair(p, 0, columns[j][0], columns[j][1])
 			t.I("ADD %v, %v", step, p)
 		}
-		if turned { // column by column
+		if transposed { // column by column
 			at := t.R()
 			t.I("MOVD %v, %v", p, at)
 			for _, v := range columns {
@@ -143,9 +143,9 @@ func (t *tile) pass(label string, n int, columns [][]Vec, rowA, rowC Reg) {
 	t.FreeR(aRow, cRow, at, load, relu)
 }
 
-// turned writes a kernel for 32 columns of few rows, where columns of B lie bRow apart: blocks
-// of 4 by 4 are turned in registers and used right away.
-func (a *Asm) turned(name string, rows int, f Layout) {
+// transposed writes a kernel for 32 columns of few rows, where columns of B lie bRow apart: blocks
+// of 4 by 4 are transposed in registers and used right away.
+func (a *Asm) transposed(name string, rows int, f Layout) {
 	a.Func(name, "tile", f, 0)
 	t := &tile{Asm: a, rows: rows, vecs: 4, whole: true}
 	for range rows {

@@ -19,7 +19,7 @@ func (a *Asm) lanes(name string, rows, vecs int, f Layout) {
 	t.I("MOVD.P 8(%v), %v", sizes, t.k)
 	t.clear()
 	t.sum("", func() {})
-	t.quantise(tops)
+	t.quantize(tops)
 	t.I("ADD $64, %v", tops)
 	t.I("SUBS $1, %v", left)
 	t.I("BNE lane")
@@ -31,9 +31,9 @@ func (a *Asm) lanes(name string, rows, vecs int, f Layout) {
 	t.I("RET")
 }
 
-// quantise raises the lane's maxima of |acc| (as integers: a NaN is above Inf) and adds
+// quantize raises the lane's maxima of |acc| (as integers: a NaN is above Inf) and adds
 // round(acc*scale) to C.
-func (t *tile) quantise(tops Reg) {
+func (t *tile) quantize(tops Reg) {
 	spare := append(t.av, t.bv...)
 	for len(spare) < 6 {
 		spare = append(spare, t.V())

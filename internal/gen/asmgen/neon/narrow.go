@@ -50,20 +50,20 @@ func (a *Asm) narrow(name string, rows, cols int, f Layout) {
 	n.av, n.bv = a.Vs(2*rows), a.Vs(2)
 	n.begin(rows, cols)
 	c, panels := n.Load("c"), n.Load("panels")
-	soon, left, whole := n.R(), n.R(), n.Load("whole")
+	prefetch, left, whole := n.R(), n.R(), n.Load("whole")
 	n.Label("panel")
 	for _, row := range n.sums {
 		for _, s := range row {
 			n.Zero(s...)
 		}
 	}
-	n.I("MOVD %s, %v", n.Field("soon"), soon)
-	n.I("ADD %v, %v", n.as[0], soon)
+	n.I("MOVD %s, %v", n.Field("prefetch"), prefetch)
+	n.I("ADD %v, %v", n.as[0], prefetch)
 	n.I("MOVD %v, %v", whole, left)
 	n.I("CBZ %v, tail", left)
 	n.Label("run")
-	n.I("PRFM (%v), PLDL1KEEP", soon)
-	n.I("ADD $%d, %v", run, soon)
+	n.I("PRFM (%v), PLDL1KEEP", prefetch)
+	n.I("ADD $%d, %v", run, prefetch)
 	n.step(func(i int) (Reg, int) { return append(n.as, n.bs...)[i], 0 })
 	for _, p := range append(n.as, n.bs...) {
 		n.I("ADD $%d, %v", run, p)

@@ -17,13 +17,13 @@ type tile struct {
 	rows, vecs int
 	whole      bool // all vectors are
 
-	as               []Reg // rows of A
-	b, bRow, c, k    Reg
-	soon, soonStep   Reg // what to prefetch
-	panels           Reg
-	colBias, rowBias Reg
-	acc              [][]Vec
-	av, bv           []Vec
+	as                     []Reg // rows of A
+	b, bRow, c, k          Reg
+	prefetch, prefetchStep Reg // what to prefetch
+	panels                 Reg
+	colBias, rowBias       Reg
+	acc                    [][]Vec
+	av, bv                 []Vec
 }
 
 // Products writes the kernels of the matrix product.
@@ -89,7 +89,7 @@ func (a *Asm) tile(name string, rows, vecs int, whole bool, f Layout) {
 	first, firstB := t.Load("a"), t.Load("b")
 	t.bRow, t.c, t.panels = t.Load("bRow"), t.Load("c"), t.Load("panels")
 	t.colBias, t.rowBias = t.Load("colBias"), t.Load("rowBias")
-	t.soon, t.soonStep = t.Load("aheadSoon"), t.Load("aheadStep")
+	t.prefetch, t.prefetchStep = t.Load("aheadAddr"), t.Load("aheadStep")
 	left := t.Load("aheadLeft")
 	t.Label("panel")
 	t.rowsOfA(first)
@@ -129,15 +129,15 @@ func (t *tile) ask(left Reg) {
 		}
 	})
 	t.I("CMP $0, %v", left)
-	t.I("CSEL GT, %v, ZR, %v", t.soonStep, t.soonStep)
-	t.I("CSEL GT, %v, %v, %v", t.soon, t.arg, t.soon)
+	t.I("CSEL GT, %v, ZR, %v", t.prefetchStep, t.prefetchStep)
+	t.I("CSEL GT, %v, %v, %v", t.prefetch, t.arg, t.prefetch)
 	t.I("SUB %v>>2, %v", t.k, left)
 }
 
 // ahead prefetches a row of the next panel of B.
 func (t *tile) ahead() {
-	t.I("PRFM (%v), PLDL1KEEP", t.soon)
-	t.I("ADD %v, %v", t.soonStep, t.soon)
+	t.I("PRFM (%v), PLDL1KEEP", t.prefetch)
+	t.I("ADD %v, %v", t.prefetchStep, t.prefetch)
 }
 
 // sum runs over k: four steps at a time where elements of A are adjacent. It calls each for

@@ -3,7 +3,7 @@
 import { begun } from './dom.js';
 
 export const colors = 10; // --c0 to --c9 in the style sheet
-const automatic = 8; // runs that begin are drawn without being asked for, up to so many
+const automatic = 8; // runs that begin are drawn without being asked for, up to this many
 
 export class Chosen {
   slots = new Map(); // run id -> number of its color

@@ -16,7 +16,7 @@ function unit(shown) {
   return longest < 180 ? ['second', 1] : longest < 3 * 3600 ? ['minute', 60] : ['hour', 3600];
 }
 
-// clock returns the function from steps to the time since the run began, in a unit of so many
+// clock returns the function from steps to the time since the run began, in a unit of this many
 // seconds. Only the ends of epochs have a time, so it is even in between.
 function clock({ run, summary, steps }, second) {
   const known = [[0, 0]];

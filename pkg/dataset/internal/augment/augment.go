@@ -66,7 +66,7 @@ func (s *augmentSite) fail(field, format string, args ...any) {
 	s.errs = append(s.errs, nn.Error{Path: path, Msg: fmt.Sprintf(format, args...)})
 }
 
-// image reports records that are no images.
+// image reports records that are not images.
 func (s *augmentSite) image(kind string) bool {
 	if len(s.in.Shape) != 3 || s.in.Tokens > 0 {
 		s.fail("", "%s works on images (channels, height, width), but the records are %s", kind, recordName(s.in))
@@ -75,7 +75,7 @@ func (s *augmentSite) image(kind string) bool {
 	return true
 }
 
-// floats reports records that are no numbers.
+// floats reports records that are not numbers.
 func (s *augmentSite) floats(kind string) {
 	if s.in.Tokens > 0 {
 		s.fail("", "%s works on numbers, but the records are %s", kind, recordName(s.in))

@@ -7,7 +7,7 @@ import (
 )
 
 // The augmentations that move pixels. They work on images as they were stored:
-// black is the 0 of a byte, whatever normalisation made of it.
+// black is the 0 of a byte, whatever normalization made of it.
 
 // fillField says what comes from outside an image.
 func fillField() nn.Field {

@@ -53,7 +53,7 @@ var foreign = []struct{ magic, is, todo string }{
 	{"\x93NUMPY", "a NumPy array", "save it by savetxt"},
 }
 
-// checkIsText refuses a file that is no text but of a known kind, and says what to do.
+// checkIsText refuses a file that is not text but of a known kind, and says what to do.
 func (s *File) checkIsText() error {
 	head := make([]byte, 512)
 	n, _ := s.OS.ReadAt(head, 0) // what cannot be read is reported later

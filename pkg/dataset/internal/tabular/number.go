@@ -149,7 +149,7 @@ var (
 	withUnit  = regexp.MustCompile(`^[-+]?\d[\d.,' ]*(\p{L}\D*)$`)
 )
 
-// explain says why a field is no number that can be used, and what to do.
+// explain says why a field is not a number that can be used, and what to do.
 func (r *Rows) explain(at int, field string, err error) string {
 	name := r.Names[at]
 	separator := strings.IndexAny(field, ";\t|")

@@ -92,13 +92,13 @@ func (t *Order) Read(o Options, rows *tabular.Rows) error {
 func remedyOfTime(err error) string {
 	switch {
 	case errors.Is(err, textfile.ErrNoDate):
-		return "name the column of the date too, say time: [date, time]"
+		return "name the column of the date too, such as time: [date, time]"
 	case errors.Is(err, textfile.ErrCentury):
 		return "write years with four digits"
 	case errors.Is(err, textfile.ErrMixedTimes):
-		return "write all in one way, say as 2024-01-31"
+		return "write all in one way, such as 2024-01-31"
 	}
-	return "correct it, say to 2024-01-31 or 2024-01-31 13:45, or remove the row"
+	return "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"
 }
 
 // Split keeps the points of a part: a fraction takes the last ones of each series.

@@ -12,7 +12,7 @@
 // # Grad-CAM
 //
 // The channels of the last convolution, weighted by their mean gradients, show where in a
-// picture the network sees a class. (R. Selvaraju et al., "Grad-CAM", ICCV 2017.) In a vision
+// image the network sees a class. (R. Selvaraju et al., "Grad-CAM", ICCV 2017.) In a vision
 // transformer, the patches that the last attention layer reads take the place of the convolution.
 //
 // # Cost
@@ -48,7 +48,7 @@ type Place int
 const (
 	// Input is the record, or the vectors of its tokens in all embeddings.
 	Input Place = iota
-	// Pictures is the output of the last layer that gives pictures of more than one pixel.
+	// Pictures is the output of the last layer that gives images of more than one pixel.
 	Pictures
 )
 

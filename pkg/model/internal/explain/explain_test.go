@@ -116,7 +116,7 @@ func compare(t *testing.T, what string, want, got []float64, err error) {
 func TestWhatCannotBeExplained(t *testing.T) {
 	in := nn.Input{Shape: []int{3}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}
 	if _, err := New(engine(t), spec(dense(2)), in, nil, Pictures); err == nil {
-		t.Error("a map of a network without pictures")
+		t.Error("a map of a network without images")
 	}
 }
 

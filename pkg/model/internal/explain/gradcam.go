@@ -24,7 +24,7 @@ func findFeatureMap(spec nn.Spec, in nn.Input) ([]*tap, error) {
 		}
 		return []*tap{{after: i}}, nil
 	}
-	return nil, errors.New("the network has no layer that gives pictures, such as conv2d")
+	return nil, errors.New("the network has no layer that gives images, such as conv2d")
 }
 
 // lastAttentionInput returns the number of the layer normalization before the last attention, or -1.

@@ -23,7 +23,7 @@ const noRuns = "none"
 type runsFolder string
 
 func (f *runsFolder) addFlag(flags *pflag.FlagSet) {
-	flags.StringVar((*string)(f), "runs", "", "folder of the runs that are kept, none to keep none (default: one of this user's)")
+	flags.StringVar((*string)(f), "runs", "", "folder in which runs are recorded, or none (default: a folder of this user)")
 }
 
 // store returns the folder; ok is false if no runs are to be kept.
@@ -38,8 +38,8 @@ func (f runsFolder) store() (s runs.Store, ok bool, err error) {
 	return runs.Store{Dir: string(f)}, true, nil
 }
 
-// keeper records a training. It never stops one: what goes wrong is a warning, said once.
-type keeper struct {
+// runLog records a training. It never stops one: what goes wrong is a warning, said once.
+type runLog struct {
 	recorder *runs.Recorder // nil if nothing is recorded
 	warn     io.Writer
 	warned   bool
@@ -47,8 +47,8 @@ type keeper struct {
 
 // keep begins to record a training of job name with the settings that --set gave. file is the
 // job file; empty if it goes away.
-func (f runsFolder) keep(name, file string, settings []string, warn io.Writer) *keeper {
-	k := &keeper{warn: warn}
+func (f runsFolder) keep(name, file string, settings []string, warn io.Writer) *runLog {
+	k := &runLog{warn: warn}
 	s, ok, err := f.store()
 	if ok {
 		if path, err := filepath.Abs(file); err == nil && file != "" {
@@ -63,14 +63,14 @@ func (f runsFolder) keep(name, file string, settings []string, warn io.Writer) *
 }
 
 // check warns of the first failed write. Recording goes on: the next write makes up for it.
-func (k *keeper) check(err error) {
+func (k *runLog) check(err error) {
 	if err != nil && !k.warned {
 		fmt.Fprintf(k.warn, "lockstep: warning: could not record this run; will try again: %v\n", err)
 		k.warned = true
 	}
 }
 
-func (k *keeper) update(j *pb.Job, steps []*pb.StepPoint) {
+func (k *runLog) update(j *pb.Job, steps []*pb.StepPoint) {
 	if k.recorder != nil {
 		k.check(k.recorder.Update(j, steps))
 	}
@@ -78,7 +78,7 @@ func (k *keeper) update(j *pb.Job, steps []*pb.StepPoint) {
 
 // describe records the network and the data of a job and, if it has succeeded, how its model
 // behaves.
-func (k *keeper) describe(ctx context.Context, c *client.Client, id string) {
+func (k *runLog) describe(ctx context.Context, c *client.Client, id string) {
 	if k.recorder == nil {
 		return
 	}
@@ -88,7 +88,7 @@ func (k *keeper) describe(ctx context.Context, c *client.Client, id string) {
 }
 
 // end writes the end of a run, with the events of the job.
-func (k *keeper) end(ctx context.Context, c *client.Client, j *pb.Job, model string) {
+func (k *runLog) end(ctx context.Context, c *client.Client, j *pb.Job, model string) {
 	if k.recorder == nil {
 		return
 	}

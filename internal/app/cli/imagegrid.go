@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// Pictures smaller than tileSide pixels are enlarged, up to that size. Grey seams separate
+// Images smaller than tileSide pixels are enlarged, up to that size. Grey seams separate
 // them.
 const (
 	tileSide = 56
@@ -20,16 +20,16 @@ const (
 	seamGrey = 96
 )
 
-// maxTiles is the maximum number of pictures in a grid.
+// maxTiles is the maximum number of images in a grid.
 const maxTiles = 1 << 16
 
-// grid is an image of several pictures of the same size in rows and columns.
+// grid is an image of several images of the same size in rows and columns.
 type grid struct {
 	height, width, columns, zoom int
 	image                        *image.RGBA
 }
 
-// newGrid returns an empty grid for pictures of the size of p.
+// newGrid returns an empty grid for images of the size of p.
 func newGrid(p model.Picture, columns, rows int) *grid {
 	g := &grid{height: p.Height, width: p.Width, columns: columns, zoom: max(1, tileSide/p.Height)}
 	at := g.tile(rows*columns - 1)
@@ -38,14 +38,14 @@ func newGrid(p model.Picture, columns, rows int) *grid {
 	return g
 }
 
-// tile returns the place of picture i.
+// tile returns the place of image i.
 func (g *grid) tile(i int) image.Rectangle {
 	w, h := g.width*g.zoom, g.height*g.zoom
 	x, y := seam+i%g.columns*(w+seam), seam+i/g.columns*(h+seam)
 	return image.Rect(x, y, x+w, y+h)
 }
 
-// put draws p as picture i.
+// put draws p as image i.
 func (g *grid) put(i int, p model.Picture) {
 	from, at := p.Image(), g.tile(i)
 	for y := range at.Dy() {
@@ -62,12 +62,12 @@ func parseGrid(text string) (columns, rows int, err error) {
 	var rest string
 	n, _ := fmt.Sscanf(text+" .", "%dx%d %s", &columns, &rows, &rest)
 	if n != 3 || rest != "." || columns < 1 || rows < 1 || columns > maxTiles || rows > maxTiles/columns {
-		return 0, 0, usageError{fmt.Errorf("--grid %q: expected columns and rows, such as 8x6, for at most %d pictures", text, maxTiles)}
+		return 0, 0, usageError{fmt.Errorf("--grid %q: expected columns and rows, such as 8x6, for at most %d images", text, maxTiles)}
 	}
 	return columns, rows, nil
 }
 
-// writeIDXHeader writes the header of an IDX file for count pictures like p.
+// writeIDXHeader writes the header of an IDX file for count images like p.
 func writeIDXHeader(w io.Writer, p model.Picture, count int) error {
 	dims := []int{count, p.Channels, p.Height, p.Width}
 	if p.Channels == 1 {

@@ -21,7 +21,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// strict is a coordinator that takes no jobs and no data sets from this user.
+// strict is a coordinator that takes no jobs and no datasets from this user.
 type strict struct{ pb.UnimplementedJobsServer }
 
 // strictData is its part for data.
@@ -40,7 +40,7 @@ func (*strict) Submit(context.Context, *pb.SubmitRequest) (*pb.SubmitResponse, e
 }
 
 func (*strictData) Add(context.Context, *pb.AddDataRequest) (*pb.AddDataResponse, error) {
-	return nil, status.Error(codes.PermissionDenied, "not your data set")
+	return nil, status.Error(codes.PermissionDenied, "not your dataset")
 }
 
 func (s *strictData) Missing(context.Context, *pb.MissingRequest) (*pb.MissingResponse, error) {
@@ -76,7 +76,7 @@ func TestRefusedBeforeSending(t *testing.T) {
 	defer web.Close()
 	for line, want := range map[string]string{
 		"submit job.yaml --upload always": "too many jobs", "submit job.yaml --data-root " + web.URL + "/": "too many jobs",
-		"data add flats t.csv": "not your data set", "data add flats " + web.URL + "/t.csv": "not your data set",
+		"data add flats t.csv": "not your dataset", "data add flats " + web.URL + "/t.csv": "not your dataset",
 	} {
 		if _, err := typed(t, append(strings.Fields(line), "-c", l.Addr().String())...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("lockstep %s: %v", line, err)

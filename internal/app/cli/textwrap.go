@@ -7,19 +7,19 @@ import (
 	"unicode/utf8"
 )
 
-// page lays out text that is wrapped to the width of the terminal, or to 80 columns.
-type page struct {
+// wrappedText lays out text that is wrapped to the width of the terminal, or to 80 columns.
+type wrappedText struct {
 	out   io.Writer
 	width int
 	text  strings.Builder
 }
 
-func newPage(out io.Writer) *page {
-	return &page{out: out, width: cmp.Or(terminalWidth(out), 80)}
+func newWrappedText(out io.Writer) *wrappedText {
+	return &wrappedText{out: out, width: cmp.Or(terminalWidth(out), 80)}
 }
 
 // heading adds a line, after an empty one unless it is the first.
-func (p *page) heading(text string) {
+func (p *wrappedText) heading(text string) {
 	if p.text.Len() > 0 {
 		p.text.WriteString("\n")
 	}
@@ -27,7 +27,7 @@ func (p *page) heading(text string) {
 }
 
 // paragraph adds indented text with a label in its margin. A longer label gets its own line.
-func (p *page) paragraph(label string, indent int, text string) {
+func (p *wrappedText) paragraph(label string, indent int, text string) {
 	line := label
 	for i, word := range strings.Fields(text) {
 		n := utf8.RuneCountInString(line)
@@ -42,7 +42,7 @@ func (p *page) paragraph(label string, indent int, text string) {
 	}
 }
 
-func (p *page) flush() error {
+func (p *wrappedText) flush() error {
 	_, err := io.WriteString(p.out, p.text.String())
 	return err
 }

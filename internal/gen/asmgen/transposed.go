@@ -8,17 +8,17 @@ import (
 	"github.com/mmcloughlin/avo/reg"
 )
 
-// turneds writes products of few rows of A and a B that is stored transposed:
+// transposedKernels writes products of few rows of A and a B that is stored transposed:
 // blocks of 16 columns by 8 steps of k are transposed in registers and used right away. Such a
 // block costs 32 instructions in the two places of products, 34 for one row, and each
 // row 8: the one thing that it waits for while B is in the first or second cache.
 // Every vector is made from 16 others by twos, which takes four of them. Pieces of
 // rows copied side by side would save one or two, but copies take longer than that:
 // loads are not free either while both places are taken.
-func turneds(c *build.Context, s isa, f layout) {
+func transposedKernels(c *build.Context, s isa, f layout) {
 	for rows := 1; rows <= s.rows; rows++ {
 		for _, bf16 := range []bool{false, true} {
-			t := &turned{tile: tile{Context: c, isa: s, f: f, rows: rows, vecs: 2}, format: formatOfB{bf16: bf16}}
+			t := &transposed{tile: tile{Context: c, isa: s, f: f, rows: rows, vecs: 2}, format: formatOfB{bf16: bf16}}
 			if rows > 7 || bf16 && rows > 4 { // enough chains to hide the time that one product takes
 				t.vecs = 1
 			}
@@ -27,13 +27,13 @@ func turneds(c *build.Context, s isa, f layout) {
 	}
 }
 
-// turnedTable is Go that lists the kernels.
-func turnedTable(s isa) string {
+// transposedTable is Go that lists the kernels.
+func transposedTable(s isa) string {
 	rows := 1
 	if s.wide() {
 		rows = s.rows
 	}
-	text := fmt.Sprintf("\n// turneds_%s lists the kernels by rows.\nfunc turneds_%[1]s() (f32, bf16 []func(*tile)) {\n", s.name)
+	text := fmt.Sprintf("\n// transposedKernels_%s lists the kernels by rows.\nfunc transposedKernels_%[1]s() (f32, bf16 []func(*tile)) {\n", s.name)
 	for _, name := range []string{"f32", "bf16"} {
 		text += name + " = []func(*tile){"
 		for r := 1; r <= rows; r++ {
@@ -44,21 +44,21 @@ func turnedTable(s isa) string {
 	return text + "return f32, bf16\n}\n"
 }
 
-// turned writes one kernel, for 32 columns. Its vectors of C are taken one after
+// transposed writes one kernel, for 32 columns. Its vectors of C are taken one after
 // the other if there are many rows.
-type turned struct {
+type transposed struct {
 	tile
 	format  formatOfB
 	as      []reg.GPVirtual // the first rows of A
 	aHigh   reg.GPVirtual   // distance to the row of the second half
 	bs      []reg.GPVirtual // every eighth row of B
 	bOdd    map[int]reg.GPVirtual
-	columns [2][8]reg.VecVirtual // of two blocks, turned: see turning
+	columns [2][8]reg.VecVirtual // of two blocks, transposed: see turning
 	upper   reg.OpmaskVirtual    // the second half of a vector
 	second  reg.OpmaskVirtual    // every second element, if it blends
 }
 
-func (t *turned) write() {
+func (t *transposed) write() {
 	t.t = function(t.Context, t.format.kernel(t.rows, t.isa), "tile")
 	t.format.prepare(&t.tile)
 	t.acc = make([][]reg.VecVirtual, t.rows)
@@ -77,7 +77,7 @@ func (t *turned) write() {
 		t.second = t.bits(0xaaaa)
 	}
 	t.local = t.AllocLocal(8 * 5)
-	t.MOVQ(t.load("aheadSoon"), t.local.Offset(32))
+	t.MOVQ(t.load("aheadAddr"), t.local.Offset(32))
 	for i, name := range []string{"b", "c"} {
 		t.MOVQ(t.load(name), t.local.Offset(8*i))
 	}
@@ -102,7 +102,7 @@ func (t *turned) write() {
 }
 
 // bits returns a mask.
-func (t *turned) bits(set uint32) reg.OpmaskVirtual {
+func (t *transposed) bits(set uint32) reg.OpmaskVirtual {
 	r, k := t.GP32(), t.K()
 	t.MOVL(operand.U32(set), r)
 	t.KMOVW(r, k)
@@ -111,7 +111,7 @@ func (t *turned) bits(set uint32) reg.OpmaskVirtual {
 
 // pointAtA points at as many rows of A as registers allow: a product whose address is a sum
 // of two registers takes two micro-operations.
-func (t *turned) pointAtA() {
+func (t *transposed) pointAtA() {
 	step := t.load("aRow")
 	t.as = []reg.GPVirtual{t.load("a")}
 	for r := 1; r < min(t.rows, 8-2*t.vecs); r++ {
@@ -125,7 +125,7 @@ func (t *turned) pointAtA() {
 }
 
 // rowOfA returns the current element of row r.
-func (t *turned) rowOfA(r int) operand.Mem {
+func (t *transposed) rowOfA(r int) operand.Mem {
 	n := len(t.as)
 	if r < n {
 		return operand.Mem{Base: t.as[r]}
@@ -134,7 +134,7 @@ func (t *turned) rowOfA(r int) operand.Mem {
 }
 
 // start sets the sums to +0, or to C.
-func (t *turned) start() {
+func (t *transposed) start() {
 	t.clear()
 	t.CMPQ(t.field("load"), operand.Imm(0))
 	t.JEQ(operand.LabelRef("begun"))
@@ -143,7 +143,7 @@ func (t *turned) start() {
 }
 
 // nextColumns advances to the second vector of C.
-func (t *turned) nextColumns() {
+func (t *transposed) nextColumns() {
 	step := t.load("bRow")
 	t.SHLQ(operand.Imm(4), step)
 	t.ADDQ(step, t.local)
@@ -153,7 +153,7 @@ func (t *turned) nextColumns() {
 }
 
 // eachC calls f for every vector with its place in C.
-func (t *turned) eachC(f func(r, v int, at operand.Mem)) {
+func (t *transposed) eachC(f func(r, v int, at operand.Mem)) {
 	c, step := t.GP64(), t.load("cRow")
 	t.MOVQ(t.local.Offset(8), c)
 	for r := range t.rows {
@@ -167,7 +167,7 @@ func (t *turned) eachC(f func(r, v int, at operand.Mem)) {
 // blocks runs over k, 16 words at a time: both blocks of one vector, then those of the
 // next. So each cache line is used up at once; of 32 rows that lie half a page apart, only
 // some fit into the first-level cache.
-func (t *turned) blocks() {
+func (t *transposed) blocks() {
 	for _, do := range t.turning(0, 0) {
 		do()
 	}
@@ -191,12 +191,12 @@ func (t *turned) blocks() {
 }
 
 // vector returns the vector that a block belongs to, and place its first step of k.
-func (t *turned) vector(block int) int { return block / 2 }
-func (t *turned) place(block int) int  { return block % 2 * 8 }
+func (t *transposed) vector(block int) int { return block / 2 }
+func (t *transposed) place(block int) int  { return block % 2 * 8 }
 
 // block adds the products of transposed columns. Between them it places the instructions
 // that transpose the next ones, because the processor looks ahead by less than a block.
-func (t *turned) block(block int, meanwhile []func()) {
+func (t *transposed) block(block int, meanwhile []func()) {
 	t.prefetchLines(2*block+min(len(meanwhile), 1), t.local.Offset(32), 8, t.bOdd[7]) // no register is free
 	t.LEAQ(operand.Mem{Base: t.bOdd[5], Index: t.bOdd[1], Scale: 2}, t.bOdd[7])
 	now, done, products, steps := t.columns[block%2], 0, 0, t.format.steps()
@@ -221,7 +221,7 @@ func (t *turned) block(block int, meanwhile []func()) {
 // 0 to 3 for k = i, then for k = i+4, and the same of columns 4 to 7. Vector 4+i does so
 // for columns 8 to 15. Columns i and i+4 meet in one register, so that the remaining
 // shuffles stay within 128 bits.
-func (t *turned) turning(block, from int) (list []func()) {
+func (t *transposed) turning(block, from int) (list []func()) {
 	do := func(f func()) { list = append(list, f) }
 	for q := range 2 {
 		at := func(r int) operand.Mem {
@@ -249,7 +249,7 @@ func (t *turned) turning(block, from int) (list []func()) {
 }
 
 // unpack pairs columns x and y: u gets steps 0 and 1 of both, v steps 2 and 3.
-func (t *turned) unpack(x, y, u, v reg.VecVirtual) []func() {
+func (t *transposed) unpack(x, y, u, v reg.VecVirtual) []func() {
 	return []func(){
 		func() { t.VUNPCKLPS(y, x, u) },
 		func() { t.VUNPCKHPS(y, x, v) },
@@ -259,11 +259,11 @@ func (t *turned) unpack(x, y, u, v reg.VecVirtual) []func() {
 // blends reports whether half of the pairs are made by blend. Products have two places in
 // the processor, and only one of them shuffles, 24 times for a block: it is what a
 // single row waits for.
-func (t *turned) blends() bool { return t.rows == 1 }
+func (t *transposed) blends() bool { return t.rows == 1 }
 
 // blend pairs columns x and y without a shuffle: u gets steps 0 and 2, v steps 1 and 3 with
 // y before x. It changes y.
-func (t *turned) blend(x, y, u, v reg.VecVirtual) []func() {
+func (t *transposed) blend(x, y, u, v reg.VecVirtual) []func() {
 	return []func(){
 		func() { t.VPROLQ(operand.Imm(32), y, y) },
 		func() { t.VBLENDMPS(y, x, t.second, u) },

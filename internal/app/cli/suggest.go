@@ -44,7 +44,7 @@ func unknownCommand(root *cobra.Command, line []string) error {
 		return nil
 	}
 	word := cmd.Flags().Arg(0)
-	near := meant(cmd, word)
+	near := closestCommand(cmd, word)
 	if cmd.ValidateArgs([]string{word}) == nil { // it can be a file or a job
 		if _, err := os.Stat(word); err == nil || near == "" || filepath.Ext(word) != "" {
 			return nil
@@ -57,8 +57,8 @@ func unknownCommand(root *cobra.Command, line []string) error {
 	return usageError{hint{fmt.Errorf("unknown command %q for %q", word, cmd.CommandPath()), todo}}
 }
 
-// meant returns the command that a word after cmd probably means, or "".
-func meant(cmd *cobra.Command, word string) string {
+// closestCommand returns the command that a word after cmd probably means, or "".
+func closestCommand(cmd *cobra.Command, word string) string {
 	word = strings.ToLower(word)
 	usual := word
 	if w := habits[word]; w != "" {

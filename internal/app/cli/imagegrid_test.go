@@ -14,16 +14,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// The pictures of these tests are grey and have 4x4 pixels. The first pixel of picture i is i,
+// The images of these tests are grey and have 4x4 pixels. The first pixel of image i is i,
 // and the last is 255.
-const pictureRecords = 12
+const imageRecords = 12
 
-// pictures writes a job on small pictures, its data and its initial model.
+// images writes a job on small images, its data and its initial model.
 func pictures(t *testing.T, model string) (dir, job, path string) {
 	t.Helper()
 	dir = t.TempDir()
 	images, labels := "\x00\x00\x08\x03\x00\x00\x00\x0c\x00\x00\x00\x04\x00\x00\x00\x04", "\x00\x00\x08\x01\x00\x00\x00\x0c"
-	for i := range pictureRecords {
+	for i := range imageRecords {
 		images += string([]byte{byte(i), 15: 255})
 		labels += string([]byte{byte(i % 3)})
 	}
@@ -94,7 +94,7 @@ func TestSample(t *testing.T) {
 			for _, isa := range tensor.ISAs() {
 				t.Setenv("LOCKSTEP_ISA", isa)
 				if got := make("grid.png", "--grid", "3x2", "--threads", "2"); first != "" && got != first {
-					t.Errorf("%s draws another picture", isa)
+					t.Errorf("%s draws another image", isa)
 				} else {
 					first = got
 				}
@@ -104,7 +104,7 @@ func TestSample(t *testing.T) {
 			if want := image.Rect(0, 0, 3*side+4*seam, 2*side+3*seam); m.Bounds() != want {
 				t.Fatalf("the grid is %v, want %v", m.Bounds(), want)
 			}
-			at := image.Pt(seam+(side+seam)+side/4, seam+(side+seam)+side-1) // picture 4, row 3, column 1
+			at := image.Pt(seam+(side+seam)+side/4, seam+(side+seam)+side-1) // image 4, row 3, column 1
 			if got, want := m.At(at.X, at.Y), many[header+4*16+3*4+1]; got != (color.RGBA{want, want, want, 255}) {
 				t.Errorf("the grid has %v where the file has %d", got, want)
 			}
@@ -127,7 +127,7 @@ func TestPredictDraws(t *testing.T) {
 		}
 		got, err := os.ReadFile(again)
 		if want, e := os.ReadFile(out); err != nil || e != nil || !bytes.Equal(got, want) {
-			t.Errorf("%d rows: new records give another picture", rows)
+			t.Errorf("%d rows: new records give another image", rows)
 		}
 		m := readPNG(t, out)
 		side := 4 * (tileSide / 4)
@@ -139,14 +139,14 @@ func TestPredictDraws(t *testing.T) {
 		noisy := 0
 		for i := range 4 * 6 / rows {
 			first, last := tile(i%4, i/4*rows)
-			if i < pictureRecords && (first != grey(i) || last != grey(255)) {
-				t.Errorf("%d rows: picture %d begins with %v and ends with %v", rows, i, first, last)
+			if i < imageRecords && (first != grey(i) || last != grey(255)) {
+				t.Errorf("%d rows: image %d begins with %v and ends with %v", rows, i, first, last)
 			}
 			if seen, _ := tile(i%4, i/4*rows+1); seen != grey(i) {
 				noisy++
 			}
-			if _, made := tile(i%4, i/4*rows+rows-1); i < pictureRecords && made == grey(255) {
-				t.Errorf("%d rows: an untrained network made picture %d", rows, i)
+			if _, made := tile(i%4, i/4*rows+rows-1); i < imageRecords && made == grey(255) {
+				t.Errorf("%d rows: an untrained network made image %d", rows, i)
 			}
 		}
 		if rows == 3 && noisy == 0 {
@@ -155,12 +155,12 @@ func TestPredictDraws(t *testing.T) {
 	}
 }
 
-// A classifier is applied to pictures without labels, and its predictions are counted.
+// A classifier is applied to images without labels, and its predictions are counted.
 func TestPredictTallies(t *testing.T) {
 	dir, job, path := pictures(t, smallClassifier)
 	images := filepath.Join(dir, "images")
 	lines, err := typed(t, "predict", path, "--job", job, "--records", images)
-	if err != nil || strings.Count(lines, "\n") != pictureRecords || strings.Contains(lines, " is ") {
+	if err != nil || strings.Count(lines, "\n") != imageRecords || strings.Contains(lines, " is ") {
 		t.Errorf("%v\n%s", err, lines)
 	}
 	if _, err := typed(t, "predict", path, "--job", job, "--limit", "-2"); err == nil || !strings.Contains(err.Error(), "--limit -2: expected a number of records") {
@@ -182,7 +182,7 @@ func TestPredictTallies(t *testing.T) {
 	}
 	// eval needs the classes.
 	if _, err := typed(t, "eval", path, "--job", job, "--set", "data.test={images: "+images+"}"); err == nil || !strings.Contains(err.Error(), "labels are given for one of train and test only") {
-		t.Errorf("eval of pictures without labels: %v", err)
+		t.Errorf("eval of images without labels: %v", err)
 	}
 }
 
@@ -197,18 +197,18 @@ func TestPicturesRefuse(t *testing.T) {
 	}{
 		"no file":          {"sample " + made + " --job " + gan, "--out is missing"},
 		"nothing new":      {"sample " + repairs + " --job " + denoising + " --out x.png", "lockstep predict --out pictures.png"},
-		"no pictures":      {"sample " + priced + " --job " + prices + " --out x.png", "is no model of pictures"},
+		"no images":        {"sample " + priced + " --job " + prices + " --out x.png", "is not a model of images"},
 		"no grid":          {"sample " + made + " --job " + gan + " --out x.png --grid 8", `--grid "8": expected columns and rows, such as 8x6`},
 		"more than a grid": {"sample " + made + " --job " + gan + " --out x.png --grid 3x2x1", `--grid "3x2x1": expected columns and rows`},
-		"a huge grid":      {"sample " + made + " --job " + gan + " --out x.png --grid 70000x70000", "at most 65536 pictures"},
-		"no pictures at all": {"sample " + made + " --job " + gan + " --out x --count 0",
+		"a huge grid":      {"sample " + made + " --job " + gan + " --out x.png --grid 70000x70000", "at most 65536 images"},
+		"no images at all": {"sample " + made + " --job " + gan + " --out x --count 0",
 			"--count 0: expected 1 to 65536"},
 		"a generator":  {"predict " + made + " --job " + gan, "`lockstep sample` generates records"},
-		"a classifier": {"predict " + tells + " --job " + classifier + " --out x.png", "is no autoencoder"},
+		"a classifier": {"predict " + tells + " --job " + classifier + " --out x.png", "is not an autoencoder"},
 		"no classes":   {"predict " + repairs + " --job " + denoising + " --tally", "does not predict one per record"},
 		// The names of output files are checked before anything is read.
-		"another picture":  {"predict absent --job absent --out x.jpg", "or in .png for the pictures"},
-		"another sample":   {"sample absent --job absent --out x.jpg", "--out x.jpg: pictures are written as .png or IDX"},
+		"another image":    {"predict absent --job absent --out x.jpg", "or in .png for the images"},
+		"another sample":   {"sample absent --job absent --out x.jpg", "--out x.jpg: images are written as .png or IDX"},
 		"packed":           {"sample absent --job absent --out x-idx3-ubyte.gz", "or for IDX in .idx or -ubyte"},
 		"a known ending":   {"sample absent --job absent --out X.PNG", "open absent"},
 		"of a grid":        {"sample absent --job absent --out x.png --grid 0x2", `--grid "0x2"`},

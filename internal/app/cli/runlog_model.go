@@ -18,7 +18,7 @@ import (
 
 // keepModel downloads the model of a job into the run's folder. It returns the file, or "" if
 // there is none.
-func (k *keeper) keepModel(ctx context.Context, c *client.Client, id string) string {
+func (k *runLog) keepModel(ctx context.Context, c *client.Client, id string) string {
 	if k.recorder == nil || ctx.Err() != nil {
 		return ""
 	}

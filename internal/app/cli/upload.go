@@ -109,7 +109,7 @@ func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal erro
 }
 
 // localFiles returns the paths of all files of a job on this machine: without its data if they
-// are a named data set of the cluster.
+// are a named dataset of the cluster.
 func localFiles(ctx context.Context, spec *job.Spec, root string) ([]string, error) {
 	if spec.Data.Name != "" {
 		start, err := weights.Files(&spec.Start, root)

@@ -12,7 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 )
 
-// The networks of the pictures.
+// The networks of the plots.
 var (
 	fast   = netem.Link{Rate: 10e9, Latency: 50 * time.Microsecond}
 	office = netem.Link{Rate: 1e9, Latency: 200 * time.Microsecond}
@@ -29,13 +29,13 @@ func exchanges(l netem.Link) []setting {
 	}
 }
 
-// setting is a line of a picture.
+// setting is a line of a plot.
 type setting struct {
 	name    string
 	options bench.PredictOptions
 }
 
-// draw predicts and draws all pictures, and writes their figures to the table.
+// draw predicts and draws all plots, and writes their values to the table.
 func (t *tool) draw(ctx context.Context, folder string) error {
 	fmt.Fprint(t.out, `
 ## Predictions
@@ -99,7 +99,7 @@ func (t *tool) line(ctx context.Context, o bench.PredictOptions) ([]bench.Predic
 	return t.predict(ctx, o)
 }
 
-// rows writes the figures of a chart below the heading of a table.
+// rows writes the values of a chart below the heading of a table.
 func (t *tool) rows(c chart) {
 	fmt.Fprint(t.out, "\n|---:|")
 	for range c.lines {

@@ -14,34 +14,34 @@ const (
 	acrossSteps = 3
 )
 
-// soon counts the unrolled steps, and prefetches meanwhile what will soon be read or
+// prefetcher counts the unrolled steps, and prefetches meanwhile what will soon be read or
 // written.
-type soon struct {
+type prefetcher struct {
 	at    [2]reg.GPVirtual
 	step  [2]operand.Mem
 	all   int // that are written out
 	steps int // written so far; the last one is for rests
 }
 
-func soonOf(t *tile, all int) (s soon) {
+func newPrefetcher(t *tile, all int) (s prefetcher) {
 	s.all = all
-	for i, name := range []string{"soonX", "soonY"} {
+	for i, name := range []string{"prefetchX", "prefetchY"} {
 		s.at[i], s.step[i] = t.load(name), t.field(name+"Step")
 	}
 	return s
 }
 
 // next begins a step of k. It returns its place among the unrolled ones.
-func (s *soon) next() int {
+func (s *prefetcher) next() int {
 	s.steps++
 	return (s.steps - 1) % s.all
 }
 
 // rest reports whether the current step is not an unrolled one.
-func (s *soon) rest() bool { return s.steps > s.all }
+func (s *prefetcher) rest() bool { return s.steps > s.all }
 
 // ask prefetches twice during the unrolled steps.
-func (s *soon) ask(c *build.Context) {
+func (s *prefetcher) ask(c *build.Context) {
 	if s.steps == 1 || s.steps == 1+s.all/2 {
 		i := min(s.steps-1, 1)
 		c.PREFETCHT0(operand.Mem{Base: s.at[i]})
@@ -50,7 +50,7 @@ func (s *soon) ask(c *build.Context) {
 }
 
 // done ends a step. It returns the number of steps by which pointers must move now, or 0.
-func (s *soon) done() int {
+func (s *prefetcher) done() int {
 	switch {
 	case s.steps == s.all:
 		return s.all

@@ -70,7 +70,7 @@ func turned(data []byte, exif []byte) []byte {
 	return slices.Concat(data[:header], binary.BigEndian.AppendUint32(chunk, crc32.ChecksumIEEE(body)), data[header:])
 }
 
-// A picture that is stored turned or mirrored and says so is read as if it were stored upright.
+// An image that is stored turned or mirrored and says so is read as if it were stored upright.
 func TestOrientation(t *testing.T) {
 	source := rand.New(rand.NewPCG(1, 2))
 	// Where the stored pixel (x, y) of w x h is seen.
@@ -105,7 +105,7 @@ func TestOrientation(t *testing.T) {
 	}
 }
 
-// A damaged note of the orientation does not spoil a picture.
+// A damaged note of the orientation does not spoil an image.
 func TestDamagedOrientation(t *testing.T) {
 	var b bytes.Buffer
 	if err := jpeg.Encode(&b, image.NewGray(image.Rect(0, 0, 3, 2)), nil); err != nil {
@@ -122,14 +122,14 @@ func TestDamagedOrientation(t *testing.T) {
 
 func TestRefusedPictures(t *testing.T) {
 	small := encoded(t, image.NewGray(image.Rect(0, 0, 4, 4)))
-	sized := func(w, h uint32) []byte { // the small picture, with another size in its header
+	sized := func(w, h uint32) []byte { // the small image, with another size in its header
 		ihdr := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32([]byte("IHDR"), w), h)
 		ihdr = append(ihdr, small[24:29]...)
 		return slices.Concat(small[:12], ihdr, binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(ihdr)), small[33:])
 	}
 	for want, data := range map[string][]byte{
 		"is empty; copy it again":                                                          nil,
-		`is no picture, it begins with "<!DOCTYPE html>`:                                   []byte("<!DOCTYPE html><title>404</title>"),
+		`is not an image, it begins with "<!DOCTYPE html>`:                                 []byte("<!DOCTYPE html><title>404</title>"),
 		"is in the format HEIC, which lockstep cannot read; save it as JPEG or PNG":        []byte("\x00\x00\x00\x18ftypheic\x00\x00\x00\x00"),
 		"is a PNG file that ends too early; copy it again":                                 small[:50],
 		"cannot be decoded as PNG: flate: corrupt input":                                   slices.Concat(small[:45], []byte("!!!!"), small[49:]),

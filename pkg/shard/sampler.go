@@ -40,7 +40,7 @@ type laneWindow struct {
 	at     []int32
 }
 
-// NewDealer returns the dealer of a training set, whose records are shuffled anew in each
+// NewDealer returns the sampler of a training set, whose records are shuffled anew in each
 // epoch, depending on seed. globalBatch is the number of records per step, at least one
 // per lane.
 func NewDealer(m *Manifest, seed uint64, lanes, globalBatch int) (*Dealer, error) {
@@ -52,7 +52,7 @@ func NewDealer(m *Manifest, seed uint64, lanes, globalBatch int) (*Dealer, error
 	return d, nil
 }
 
-// Sequential returns the dealer of an evaluation: one pass without shuffling, in which
+// Sequential returns the sampler of an evaluation: one pass without shuffling, in which
 // lane v uses the v-th piece of the records in order. All epochs are the same.
 func Sequential(m *Manifest, lanes, globalBatch int) (*Dealer, error) {
 	if err := m.Validate(); err != nil {

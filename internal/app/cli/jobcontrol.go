@@ -15,17 +15,17 @@ import (
 )
 
 func newCancel() *cobra.Command {
-	return steer("cancel JOB…", "Cancel jobs; their last checkpoints are kept",
+	return jobControl("cancel JOB…", "Cancel jobs; their last checkpoints are kept",
 		func(ctx context.Context, c *client.Client, id string) (*pb.Job, error) { return c.Cancel(ctx, id) })
 }
 
 func newResume() *cobra.Command {
-	return steer("resume JOB…", "Continue cancelled or failed jobs from their last checkpoints",
+	return jobControl("resume JOB…", "Continue cancelled or failed jobs from their last checkpoints",
 		func(ctx context.Context, c *client.Client, id string) (*pb.Job, error) { return c.Resume(ctx, id) })
 }
 
-// steer returns a command that changes jobs and prints their new states.
-func steer(use, short string, do func(context.Context, *client.Client, string) (*pb.Job, error)) *cobra.Command {
+// jobControl returns a command that changes jobs and prints their new states.
+func jobControl(use, short string, do func(context.Context, *client.Client, string) (*pb.Job, error)) *cobra.Command {
 	var s session
 	var asJSON bool
 	cmd := &cobra.Command{

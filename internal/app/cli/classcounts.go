@@ -9,8 +9,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// tally counts the records that were assigned to each class.
-type tally struct {
+// classCounts counts the records that were assigned to each class.
+type classCounts struct {
 	Records int64        `json:"records"`
 	Classes []classCount `json:"classes"`
 }
@@ -24,15 +24,15 @@ type classCount struct {
 	sum float64
 }
 
-// newTally returns an empty tally for a model that predicts one class per record.
-func newTally(m *model.Model) (*tally, error) {
+// newClassCounts returns empty counts for a model that predicts one class per record.
+func newClassCounts(m *model.Model) (*classCounts, error) {
 	if n := len(m.Outputs()); n > 1 {
 		return nil, usageError{fmt.Errorf("--tally counts the classes of one output, but %s has %d; use --format csv instead", m.Name(), n)}
 	}
 	if !m.Classifies() {
 		return nil, usageError{fmt.Errorf("--tally counts classes, but %s does not predict one per record", m.Name())}
 	}
-	t := &tally{}
+	t := &classCounts{}
 	for _, class := range m.Classes() {
 		t.Classes = append(t.Classes, classCount{Class: class})
 	}
@@ -40,7 +40,7 @@ func newTally(m *model.Model) (*tally, error) {
 }
 
 // add counts a prediction. It ignores records with errors.
-func (t *tally) add(p model.Prediction, bad error) error {
+func (t *classCounts) add(p model.Prediction, bad error) error {
 	if bad != nil {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (t *tally) add(p model.Prediction, bad error) error {
 	return nil
 }
 
-func (t *tally) print(out io.Writer, asJSON bool) error {
+func (t *classCounts) print(out io.Writer, asJSON bool) error {
 	if asJSON {
 		return jsonLine(out, t)
 	}
