@@ -7,6 +7,7 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -136,7 +137,14 @@ func runLines(r *runs.Run, dir string, width int) []string {
 	}
 	rows = append(rows, []string{"machine", fmt.Sprintf("%s, %s, %d cores, version %s", r.Machine.Host, r.Machine.System, r.Machine.Cores, r.Machine.Version)},
 		[]string{"folder", filepath.Join(dir, r.ID)})
-	lines := alignedLines(rows, 2) // not wrapped, so that paths can be copied
+	var lines []string
+	for i, line := range alignedLines(rows, 2) {
+		if slices.Contains([]string{"job file", "model", "weights", "folder"}, rows[i][0]) {
+			lines = append(lines, line) // in one piece, so that it can be copied
+		} else {
+			lines = append(lines, wrapLine(line, width)...)
+		}
+	}
 	for _, e := range r.Job.History {
 		texts := epochTexts(&e)
 		if line := fmt.Sprintf("epoch %d  %s", e.Epoch+1, strings.Join(texts, "  ")); width == 0 || len(line) <= width {
@@ -200,7 +208,8 @@ func (k *keptRuns) newCompare() *cobra.Command {
 				}
 				rows = append(rows, row)
 			}
-			return table(cmd.OutOrStdout(), append(rows, resultRows(all)...))
+			out := cmd.OutOrStdout()
+			return printLines(out, comparisonLines(append(rows, resultRows(all)...), terminalWidth(out)))
 		},
 	}
 }

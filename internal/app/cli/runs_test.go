@@ -106,3 +106,50 @@ product-20261225-183301    cancelled  2/54    0s   -
 		}
 	}
 }
+
+func TestComparisonFitsTheTerminal(t *testing.T) {
+	rows := [][]string{
+		{"", "product-20261225-183301", "product-20261225-183302", "product-20261225-183303"},
+		{"optimizer.adam.lr", "0.1", "-", "0.3"},
+		{"validation loss", "1.0000", "2.0000", "3.0000"},
+	}
+	want := `
+                   product-20261225-183301  product-20261225-183302
+optimizer.adam.lr  0.1                      -
+validation loss    1.0000                   2.0000
+
+                   product-20261225-183303
+optimizer.adam.lr  0.3
+validation loss    3.0000`
+	if diff := cmp.Diff(want[1:], strings.Join(comparisonLines(rows, 80), "\n")); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+	if lines := comparisonLines(rows, 0); len(lines) != len(rows) {
+		t.Errorf("in a pipe: %q", lines)
+	}
+	if lines := comparisonLines(rows[:1], 0); len(lines) != 1 || !strings.HasSuffix(lines[0], rows[0][3]) {
+		t.Errorf("equal runs without results: %q", lines)
+	}
+	rows[1][2] = strings.Repeat("{dense: 8}, ", 20)
+	for width := 10; width <= 80; width++ {
+		if lines := comparisonLines(rows, width); widest(lines) > width {
+			t.Errorf("width %d: %q", width, lines)
+		}
+	}
+}
+
+// Only paths may be wider than the terminal, because they are there to be copied.
+func TestRunFitsTheTerminal(t *testing.T) {
+	e := jobjson.EpochOf(&pb.EpochResult{TrainMetrics: map[string]float64{"accuracy": 1, "f1": 1, "precision": 1, "recall": 1, "roc_auc": 1}})
+	r := &runs.Run{ID: "a", File: strings.Repeat("/folder", 20), Result: &e, Settings: strings.Fields(strings.Repeat("optimizer.adam.lr=0.1 ", 5))}
+	r.Job.History = []jobjson.Epoch{e}
+	lines := runLines(r, "runs", 80)
+	for _, line := range lines {
+		if len(line) > 80 && line != "job file  "+r.File {
+			t.Errorf("%d columns: %q", len(line), line)
+		}
+	}
+	if text := strings.Join(lines, "\n"); !strings.Contains(text, r.File) || strings.Count(text, "roc_auc 1.0000") != 2 {
+		t.Errorf("the path or a metric is missing:\n%s", text)
+	}
+}

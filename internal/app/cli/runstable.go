@@ -54,6 +54,31 @@ func printRuns(out io.Writer, all []runs.Summary, width int, now time.Time) erro
 	return printLines(out, lines)
 }
 
+// comparisonLines formats a table with labels in its first column and a column for each run. Runs
+// that do not fit in width continue in another table below. A width of 0 is unlimited.
+func comparisonLines(rows [][]string, width int) (lines []string) {
+	columns := func(from, to int) []string {
+		part := make([][]string, len(rows))
+		for i, row := range rows {
+			part[i] = slices.Concat(row[:1], row[from:to])
+		}
+		return alignedLines(part, len(part[0]))
+	}
+	for from, to := 1, 1; from < len(rows[0]); from = to {
+		to++
+		for to < len(rows[0]) && (width == 0 || widest(columns(from, to+1)) <= width) {
+			to++
+		}
+		if from > 1 {
+			lines = append(lines, "")
+		}
+		for _, line := range columns(from, to) {
+			lines = append(lines, wrapLine(line, width)...)
+		}
+	}
+	return lines
+}
+
 // trialText names the part of a run in a search, such as "3 best"; "" if it has none.
 func trialText(t *runs.Trial) string {
 	if t == nil {
@@ -109,7 +134,7 @@ func lossFirst(results jobjson.Metrics) []string {
 func alignedLines(rows [][]string, columns int) []string {
 	kept := make([][]string, len(rows))
 	for c := range columns {
-		if !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[c] != "" }) {
+		if len(rows) > 1 && !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[c] != "" }) {
 			continue
 		}
 		for i, row := range rows {
