@@ -56,7 +56,7 @@ func fit(width int, parts []part) string {
 // epochLine returns the measurements of an epoch in at most width columns; 0 means no limit.
 func epochLine(e *pb.EpochResult, epochs int32, width int) string {
 	digits := len(fmt.Sprint(epochs))
-	parts := always(fmt.Sprintf("epoch %*d/%d", digits, e.GetEpoch()+1, epochs), "loss "+number(e.GetTrainLoss()))
+	parts := always(fmt.Sprintf("epoch %*d/%d", digits, e.GetEpoch()+1, epochs), "train: loss "+number(e.GetTrainLoss()))
 	parts = append(parts, weighing(1, metricTexts("", e.GetTrainMetrics())...)...)
 	for _, m := range []struct {
 		on      string
@@ -94,7 +94,7 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 		share = min(float64(step)/float64(total), 1)
 		parts = append(parts, always(fmt.Sprintf("%3.0f%%", 100*share))...)
 	}
-	parts = append(parts, always("loss "+number(p.point.GetLoss()))...)
+	parts = append(parts, always("train loss "+number(p.point.GetLoss()))...)
 	parts = append(parts, weighing(1, metricTexts("", p.point.GetMetrics())...)...)
 	parts = append(parts, always(thousands(int64(p.point.GetRecordsPerSecond()))+" records/s")...)
 	if done := step - p.first.step; done > 0 && total > step {

@@ -59,9 +59,9 @@ func scene(width int) string {
 func TestPlainLines(t *testing.T) {
 	want := `digits-1  queued  waiting: 1 of 2 workers alive
 digits-1  running  generation 1: w1 (2 lanes), w2 (1 lane)
-epoch 1/10    5%  loss 1.5000  accuracy 0.5000  12,345 records/s
-epoch  1/10  loss 1.2000  accuracy 0.6100  test: loss 0.2000  accuracy 0.9000  1.2 s
-epoch 3/10   25%  loss +Inf  accuracy 0.5000  12,345 records/s  ETA 1m15s
+epoch 1/10    5%  train loss 1.5000  accuracy 0.5000  12,345 records/s
+epoch  1/10  train: loss 1.2000  accuracy 0.6100  test: loss 0.2000  accuracy 0.9000  1.2 s
+epoch 3/10   25%  train loss +Inf  accuracy 0.5000  12,345 records/s  ETA 1m15s
 digits-1  running  generation 2: w1 (2 lanes)
 digits-1  succeeded
 `
@@ -72,21 +72,21 @@ digits-1  succeeded
 
 func TestUndefinedMetricInEpochLine(t *testing.T) {
 	got := epochLine(&pb.EpochResult{TrainLoss: 1, TrainMetrics: map[string]float64{"roc_auc": math.NaN()}}, 1, 0)
-	if want := "epoch 1/1  loss 1.0000  roc_auc undefined"; got != want {
+	if want := "epoch 1/1  train: loss 1.0000  roc_auc undefined"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
 
 func TestBarIsRedrawnInPlace(t *testing.T) {
-	got := scene(60)
+	got := scene(66)
 	for _, line := range strings.Split(strings.ReplaceAll(got, "\x1b[K", ""), "\n") {
 		for _, bar := range strings.Split(line, "\r") {
-			if len(bar) >= 60 && strings.HasPrefix(bar, "[") {
-				t.Errorf("a bar of %d columns wraps on a terminal of 60: %q", len(bar), bar)
+			if len(bar) >= 66 && strings.HasPrefix(bar, "[") {
+				t.Errorf("a bar of %d columns wraps on a terminal of 66: %q", len(bar), bar)
 			}
 		}
 	}
-	if !strings.Contains(got, "\r[##.........]   25%  loss +Inf  12,345 records/s  ETA 1m15s\x1b[K") {
+	if !strings.Contains(got, "\r[##.........]   25%  train loss +Inf  12,345 records/s  ETA 1m15s\x1b[K") {
 		t.Errorf("no bar in %q", got)
 	}
 	if !strings.HasSuffix(got, "\r\x1b[Kdigits-1  succeeded\n") && !strings.HasSuffix(got, "\ndigits-1  succeeded\n") {
@@ -98,8 +98,8 @@ func TestBarIsRedrawnInPlace(t *testing.T) {
 func TestEightyColumns(t *testing.T) {
 	got := scene(80)
 	for _, want := range []string{
-		"\r[###...........]   25%  loss +Inf  accuracy 0.5000  12,345 records/s  ETA 1m15s\x1b[K",
-		"\repoch  1/10  loss 1.2000  accuracy 0.6100  test: loss 0.2000  accuracy 0.9000\n",
+		"\r[######...................]   25%  train loss +Inf  12,345 records/s  ETA 1m15s\x1b[K",
+		"\repoch  1/10  train: loss 1.2000  test: loss 0.2000  accuracy 0.9000\n",
 	} {
 		if !strings.Contains(strings.ReplaceAll(got, "\r\x1b[K", "\r"), want) {
 			t.Errorf("no %q in\n%q", want, got)

@@ -13,8 +13,9 @@ type result struct {
 	Job              string          `json:"job"`
 	State            string          `json:"state"`
 	Error            string          `json:"error,omitempty"`
-	Epochs           int             `json:"epochs"` // number of finished epochs
-	Steps            int64           `json:"steps"`  // number of steps done
+	Epochs           int             `json:"epochs"`          // number of finished epochs
+	Steps            int64           `json:"steps"`           // number of steps done
+	Split            string          `json:"split,omitempty"` // of Loss and Metrics: test, validation or training
 	Loss             jobjson.Number  `json:"loss"`
 	Metrics          jobjson.Metrics `json:"metrics"`
 	TrainLoss        jobjson.Number  `json:"train_loss"`
@@ -46,14 +47,14 @@ func newResult(j *pb.Job, workers int, wall time.Duration) result {
 	}
 	epoch := runs.OfModel(j.GetHistory())
 	r.TrainLoss, r.TrainMetrics = jobjson.Number(epoch.GetTrainLoss()), jobjson.MetricsOf(epoch.GetTrainMetrics())
-	r.Loss, r.Metrics = r.TrainLoss, r.TrainMetrics
+	r.Split, r.Loss, r.Metrics = "training", r.TrainLoss, r.TrainMetrics
 	if epoch.ValidationLoss != nil {
 		loss := jobjson.Number(epoch.GetValidationLoss())
 		r.ValidationLoss, r.ValidationMetrics = &loss, jobjson.MetricsOf(epoch.GetValidationMetrics())
-		r.Loss, r.Metrics = loss, r.ValidationMetrics
+		r.Split, r.Loss, r.Metrics = "validation", loss, r.ValidationMetrics
 	}
 	if epoch.TestLoss != nil {
-		r.Loss, r.Metrics = jobjson.Number(epoch.GetTestLoss()), jobjson.MetricsOf(epoch.GetTestMetrics())
+		r.Split, r.Loss, r.Metrics = "test", jobjson.Number(epoch.GetTestLoss()), jobjson.MetricsOf(epoch.GetTestMetrics())
 	}
 	seconds := 0.0
 	for _, e := range j.GetHistory() {

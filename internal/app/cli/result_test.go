@@ -29,7 +29,7 @@ func TestResultOfTrain(t *testing.T) {
 	if err := jsonLine(&out, newResult(j, 2, 5*time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	want := `{"job":"digits-1","state":"succeeded","epochs":2,"steps":40,"loss":0.25,"metrics":{"accuracy":0.9},` +
+	want := `{"job":"digits-1","state":"succeeded","epochs":2,"steps":40,"split":"test","loss":0.25,"metrics":{"accuracy":0.9},` +
 		`"train_loss":0.5,"train_metrics":{"accuracy":0.8},"records_per_second":500,"weights_sha256":"abc","wall_seconds":5,"workers":2}` + "\n"
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
@@ -71,6 +71,31 @@ func TestResultOfTheBestEpoch(t *testing.T) {
 	}
 	if r := newResult(j, 1, time.Second); r.Loss != 0.25 || r.Epochs != 3 || r.Steps != 60 {
 		t.Errorf("%+v", r)
+	}
+}
+
+// The summary is that of the restored epoch, which the last epoch's line does not show.
+func TestSummaryNamesEachSplit(t *testing.T) {
+	best, last, test := 0.25, 0.75, 0.5
+	j := runningJob()
+	j.State, j.WeightsSha256 = pb.JobState_JOB_STATE_SUCCEEDED, "abc"
+	j.History = []*pb.EpochResult{
+		{ValidationLoss: &best, ValidationMetrics: map[string]float64{"roc_auc": math.NaN()}, Kept: true},
+		{Epoch: 1, ValidationLoss: &last},
+	}
+	for _, c := range []struct {
+		test        *float64
+		split, more string
+	}{{nil, "validation", ""}, {&test, "test", "test loss 0.5000\n"}} {
+		j.History[0].TestLoss = c.test
+		var out bytes.Buffer
+		want := "validation loss 0.2500\nvalidation roc_auc undefined\n" + c.more + "weights sha256:abc\n"
+		if err := conclude(j, &out); err != nil || out.String() != want {
+			t.Errorf("%q, %v; want %q", &out, err, want)
+		}
+		if got := newResult(j, 1, time.Second).Split; got != c.split {
+			t.Errorf("split %q, want %q", got, c.split)
+		}
 	}
 }
 

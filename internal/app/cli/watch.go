@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -86,22 +87,22 @@ func watchJSON(ctx context.Context, c *client.Client, id string, out io.Writer) 
 	return outcome(last)
 }
 
-// conclude prints the results of a job, or returns an error if the job did not succeed.
+// conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed.
 func conclude(j *pb.Job, out io.Writer) error {
 	if err := outcome(j); err != nil {
 		return err
 	}
-	if e := runs.OfModel(j.GetHistory()); e != nil && e.TestLoss != nil {
-		fmt.Fprintln(out, "test loss", number(e.GetTestLoss()))
-		for _, m := range metricTexts("test ", e.GetTestMetrics()) {
-			fmt.Fprintln(out, m)
-		}
-		for _, m := range naiveTexts(j.GetNaive(), e.GetTestMetrics()) {
-			fmt.Fprintln(out, m)
-		}
+	var lines []string
+	e := runs.OfModel(j.GetHistory())
+	if e != nil && e.ValidationLoss != nil {
+		lines = append(lines, "validation loss "+number(e.GetValidationLoss()))
+		lines = append(lines, metricTexts("validation ", e.GetValidationMetrics())...)
 	}
-	fmt.Fprintln(out, "weights sha256:"+j.GetWeightsSha256())
-	return nil
+	if e != nil && e.TestLoss != nil {
+		lines = append(lines, "test loss "+number(e.GetTestLoss()))
+		lines = slices.Concat(lines, metricTexts("test ", e.GetTestMetrics()), naiveTexts(j.GetNaive(), e.GetTestMetrics()))
+	}
+	return printLines(out, append(lines, "weights sha256:"+j.GetWeightsSha256()))
 }
 
 // outcome returns nil if the job succeeded, otherwise an error that says why not.
