@@ -59,7 +59,10 @@ func TestFusionsKeepResults(t *testing.T) {
 func TestFusionsRefuse(t *testing.T) {
 	batch := []*pb.NodeProto{op("Shape", "x", "s"), op("Gather", "s 0", "n")}
 	lists := []onnx.Tensor{list("0", 0), list("1", 1), list("2", 2), list("100", 100), list("fixed", 31, -1), w("table", 1, 3), number("two", 2), w("g", 4)}
+	unnamed := op("Div", "x z", "y")
+	unnamed.Name = ""
 	for want, f := range map[string]foreign{
+		`the node with output "y" (Div)`:                 graphOf(numbers(4), []onnx.Tensor{number("z", 0)}, unnamed),
 		`"y" (Div): input 1 depends on the batch size`:   graphOf(numbers(4), lists, append(batch, op("Cast", "n", "f", onnx.AttrInt("to", 1)), op("Div", "x f", "y"))...),
 		`"y" (Slice): its bounds depend on the batch`:    graphOf(numbers(4), lists, append(batch, op("Slice", "x 0 n 1", "y"))...),
 		`"y" (Slice): it takes some of the records`:      graphOf(numbers(4), lists, op("Relu", "x", "r"), op("Slice", "r 0 100 0", "y")),

@@ -178,7 +178,11 @@ func (im *importer) constants() error {
 }
 
 func (im *importer) fail(n *pb.NodeProto, format string, args ...any) error {
-	return onnx.Malformed("node %q (%s): %s", n.GetName(), n.GetOpType(), fmt.Sprintf(format, args...))
+	node := fmt.Sprintf("node %q", n.GetName())
+	if n.GetName() == "" && len(n.GetOutput()) > 0 { // names are optional
+		node = fmt.Sprintf("the node with output %q", n.GetOutput()[0])
+	}
+	return onnx.Malformed("%s (%s): %s", node, n.GetOpType(), fmt.Sprintf(format, args...))
 }
 
 // end finds the layer that computes the output, and assembles the network.
