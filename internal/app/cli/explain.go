@@ -163,7 +163,7 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 	if e.out != "" && len(drawn) > 0 {
 		err = replaceFile(e.out, func(w io.Writer) error { return png.Encode(w, drawMaps(drawn)) })
 	}
-	return errors.Join(err, c.report(warn))
+	return c.report(warn, err)
 }
 
 func placeOf(p model.Prediction) string {

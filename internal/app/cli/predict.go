@@ -164,13 +164,13 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 		if err == nil {
 			err = t.print(out, p.json)
 		}
-		return errors.Join(err, c.report(warn))
+		return c.report(warn, err)
 	}
 	w := p.answers(out, m)
 	c, err := p.each(ctx, m, func(prediction model.Prediction, err error) error {
 		return w.write(newAnswer(prediction, err, p.keep, w.table.top))
 	})
-	return errors.Join(err, w.close(), w.table.report(warn), c.report(warn))
+	return c.report(warn, errors.Join(err, w.close(), w.table.report(warn)))
 }
 
 // answers returns the writer of the predictions.
@@ -237,10 +237,13 @@ func (c *failures) count(err error) {
 	}
 }
 
-// report warns of the failures. It is an error if no record could be predicted.
-func (c *failures) report(warn io.Writer) error {
+// report warns of the failures. It returns stopped, the error that ended the command early, or
+// else an error if no record could be predicted.
+func (c *failures) report(warn io.Writer, stopped error) error {
 	warnOfRecords(warn, c.warnings.Warnings())
 	switch {
+	case stopped != nil:
+		return stopped
 	case c.records == 0:
 		_, err := fmt.Fprintln(warn, "lockstep: warning: there are no records to predict")
 		return err

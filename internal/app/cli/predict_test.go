@@ -261,3 +261,20 @@ func TestPredictAndEvalWarnOfValuesOutOfRange(t *testing.T) {
 		}
 	}
 }
+
+// A file that is refused is not also called empty.
+func TestPredictRefusesAFileWithOneMessage(t *testing.T) {
+	dir := t.TempDir()
+	job, rows := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "new.csv")
+	write(t, job, pricesJob)
+	write(t, filepath.Join(dir, "prices.csv"), pricesCSV(1))
+	write(t, rows, "other\n1\n")
+	var output strings.Builder
+	root := Program{}.root()
+	root.SetOut(&output)
+	root.SetErr(&output)
+	err := execute(t.Context(), root, []string{"predict", begin(t, job), "--job", job, "--records", rows})
+	if err == nil || !strings.Contains(err.Error(), `"area"`) || output.Len() > 0 {
+		t.Errorf("error %v, output %q; want only an error that names the column", err, &output)
+	}
+}

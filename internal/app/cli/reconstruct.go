@@ -49,5 +49,5 @@ func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, co
 	if g != nil {
 		err = replaceFile(path, g.write)
 	}
-	return errors.Join(err, c.report(warn))
+	return c.report(warn, err)
 }
