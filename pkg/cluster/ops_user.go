@@ -258,6 +258,8 @@ type Note struct {
 	Message string `json:"message"`
 	// Topic makes the message a Warning, or withdraws that if Message is empty.
 	Topic string `json:"topic,omitempty"`
+	// Lasting sets Warning.Lasting.
+	Lasting bool `json:"lasting,omitempty"`
 }
 
 func (*Note) kind() string { return "note" }

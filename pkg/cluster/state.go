@@ -112,7 +112,7 @@ type Job struct {
 	// Excluded maps workers whose disk or data failed to the incarnation in which that
 	// happened. They are kept out until they restart.
 	Excluded map[string]string `json:"excluded,omitempty"`
-	// Warnings holds the problems that workers have now.
+	// Warnings holds the problems that workers have now, and the lasting ones.
 	Warnings []Warning `json:"warnings,omitempty"`
 	// HeldAt is when the job began to wait for its present reason; zero while it runs.
 	HeldAt time.Time `json:"held_at,omitzero"`
@@ -290,6 +290,7 @@ func (j *Job) append(e Event) {
 // end moves the job to p, one of the phases that have Ended.
 func (j *Job) end(c Command, p Phase, reason string) {
 	j.Phase, j.Reason, j.EndedAt = p, reason, c.At
-	j.Warnings, j.HeldAt = nil, time.Time{}
+	j.HeldAt = time.Time{}
+	j.dropWarnings(nil)
 	j.Blames, j.BrokenAt, j.Suspended, j.Suspensions, j.Trial = nil, time.Time{}, nil, nil, Trial{}
 }

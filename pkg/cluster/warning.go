@@ -13,11 +13,13 @@ type Warning struct {
 	Worker  string `json:"worker"`
 	Topic   string `json:"topic"`
 	Message string `json:"message"`
+	// Lasting marks a problem of the model, not of the worker. It outlasts the worker and the job.
+	Lasting bool `json:"lasting,omitempty"`
 }
 
 // warn replaces or withdraws the warning with the worker and the topic of a note.
 func (j *Job) warn(c Command, o *Note) {
-	w := Warning{o.Worker, o.Topic, strings.ToValidUTF8(o.Message[:min(len(o.Message), maxMessage)], "")}
+	w := Warning{o.Worker, o.Topic, strings.ToValidUTF8(o.Message[:min(len(o.Message), maxMessage)], ""), o.Lasting}
 	if slices.Contains(j.Warnings, w) || j.Phase.Ended() || j.Member(w.Worker) == nil && w.Message != "" {
 		return // repeated in a new session
 	}
@@ -34,10 +36,15 @@ func (j *Job) warn(c Command, o *Note) {
 	j.Warnings = others
 }
 
-// dropWarnings withdraws the warnings of processes that are not among the next members.
+// dropWarnings withdraws the warnings of processes that are not among the next members,
+// unless they are lasting.
 func (j *Job) dropWarnings(next []Member) {
 	j.Warnings = slices.DeleteFunc(slices.Clone(j.Warnings), func(w Warning) bool {
 		old := j.Member(w.Worker)
-		return old == nil || !slices.ContainsFunc(next, func(m Member) bool { return m.Worker == old.Worker && m.Incarnation == old.Incarnation })
+		stays := old != nil && slices.ContainsFunc(next, func(m Member) bool { return m.Worker == old.Worker && m.Incarnation == old.Incarnation })
+		return !stays && !w.Lasting
 	})
+	if len(j.Warnings) == 0 {
+		j.Warnings = nil // as after a snapshot
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	wire "github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -263,7 +264,8 @@ func operation(worker, job string, m *pb.ConnectRequest) cluster.Op {
 		r := m.JobFailed
 		return &cluster.Fail{Job: job, Generation: r.Generation, Worker: worker, Error: truncate(r.Error), WorkerOnly: r.WorkerOnly}
 	}
-	return &cluster.Note{Job: job, Worker: worker, Message: truncate(m.GetNote().GetMessage()), Topic: truncate(m.GetNote().GetTopic())}
+	topic := truncate(m.GetNote().GetTopic())
+	return &cluster.Note{Job: job, Worker: worker, Message: truncate(m.GetNote().GetMessage()), Topic: topic, Lasting: topic == wire.TopicUnderflow}
 }
 
 // truncate cuts a text that a worker sent to maxText bytes.

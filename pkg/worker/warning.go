@@ -58,7 +58,7 @@ func (g *generation) checkUnderflow(b *nn.Batch, at position) error {
 	}
 	text, err := g.task.underflow(g.replica.learner, b)
 	if text != "" {
-		newWarning("summing gradients", g.outbox).raise(g.task.job, text)
+		newWarning(session.TopicUnderflow, g.outbox).raise(g.task.job, text)
 	}
 	return err
 }

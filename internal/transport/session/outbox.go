@@ -54,6 +54,10 @@ func (o *Outbox) Note(m *pb.ConnectRequest) {
 	o.notify()
 }
 
+// TopicUnderflow is the topic of the warning that gradients underflow. It concerns the model, so
+// the job keeps it after it has ended.
+const TopicUnderflow = "summing gradients"
+
 // Fact queues a message that is sent in every session. It replaces any older fact with the
 // same subject.
 func (o *Outbox) Fact(job, topic string, m *pb.ConnectRequest) {
