@@ -20,6 +20,8 @@ func newDecode(m *shard.Manifest, p shard.Plane) decode {
 	switch {
 	case !ok || (s.i32 != nil) == (p.Type == shard.F32) && p.Type != shard.U8:
 		return nil
+	case p.Variable && p.Name != "" && (p.Role == shard.RoleClass || p.Role == shard.RoleMask && p.Type == shard.U8):
+		return decodeAlong(m, p, s)
 	case p.Variable && (p.Role != shard.RoleTokens || p.Name == ""):
 		return nil
 	case p.Variable:
@@ -40,6 +42,28 @@ func newDecode(m *shard.Manifest, p shard.Plane) decode {
 	}
 	pixels := encoder.NewPixels(m.Fit.Columns)
 	return func(b *nn.Batch, row int, raw []byte) { pixels.Decode((*s.f32(b))[row*n:(row+1)*n], raw) }
+}
+
+// decodeAlong returns the decoder of a target with a class or a mask for each position of an
+// input, which must have been decoded before.
+func decodeAlong(m *shard.Manifest, p shard.Plane, s slot) decode {
+	input := slices.IndexFunc(m.Input.Features, func(f shard.Feature) bool { return f.Variable && f.Name == m.Input.Targets[s.index].Along })
+	if input < 0 {
+		return nil
+	}
+	ints, size := integers(p.Type), p.Type.Size()
+	return func(b *nn.Batch, row int, raw []byte) {
+		c, begin, length := &b.Targets[s.index], b.Inputs[input].Offsets[row], len(raw)/size
+		if p.Role == shard.RoleClass {
+			c.I32 = slices.Grow(c.I32[:begin], length)[:begin+length]
+			ints(c.I32[begin:], raw)
+			return
+		}
+		c.Mask = c.Mask[:begin]
+		for _, v := range raw {
+			c.Mask = append(c.Mask, float32(v))
+		}
+	}
 }
 
 // slot is the place of a stored column in a batch: either numbers or integers.
@@ -150,6 +174,10 @@ func (d *batcher) newBatch(rows, lanes int) *nn.Batch {
 	}
 	for i, p := range d.m.Planes {
 		switch s := d.slots[i]; {
+		case p.Variable && p.Role == shard.RoleClass:
+			*s.i32(b) = make([]int32, 0, rows*p.Longest)
+		case p.Variable && p.Role == shard.RoleMask:
+			*s.f32(b) = make([]float32, 0, rows*p.Longest)
 		case p.Variable:
 			b.Inputs[s.index] = nn.Column{I32: make([]int32, 0, rows*p.Longest), Offsets: make([]int, rows+1)}
 		case s.i32 != nil:
@@ -165,6 +193,7 @@ func (d *batcher) newBatch(rows, lanes int) *nn.Batch {
 func (d *batcher) resize(b *nn.Batch, rows int) {
 	for i, p := range d.m.Planes {
 		switch s := d.slots[i]; {
+		case p.Variable && p.Role != shard.RoleTokens: // decoding sets the length
 		case p.Variable:
 			c := &b.Inputs[s.index]
 			c.I32, c.Offsets = c.I32[:0], c.Offsets[:rows+1]

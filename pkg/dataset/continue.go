@@ -167,6 +167,8 @@ func (s Spec) Given(columns []string) (*shard.Manifest, error) {
 		m.Fit.Decoder = cmp.Or(o.Decoder, newestDecoder)
 		m.Fit.Columns, err = o.channels(nil, m.Input.Shape)
 		return m, err
+	case *Language:
+		return m, s.givenLanguage(o, m)
 	case *CSV:
 		if len(o.Tokenizers) > 0 {
 			return m, s.givenTexts(o, m)

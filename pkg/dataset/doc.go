@@ -2,7 +2,7 @@
 //
 // # Terms
 //
-//	format   how files hold records: idx, csv, images, series, text
+//	format   how files hold records: idx, csv, images, language, series, text
 //	split    the training or the test records
 //	fit      what is learned from the training split before training: means,
 //	         deviations, categories, classes. It is applied unchanged to the rest

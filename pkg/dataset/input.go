@@ -37,7 +37,7 @@ func targetFit(m *shard.Manifest, name string) (numbers []shard.Column, classes 
 
 func networkTarget(m *shard.Manifest, t shard.Target) nn.Target {
 	numbers, classes := targetFit(m, t.Name)
-	out := nn.Target{Name: t.Name, Kind: nn.TargetKind(t.Kind), Classes: t.Classes, Names: classes, Shape: t.Shape}
+	out := nn.Target{Name: t.Name, Kind: nn.TargetKind(t.Kind), Classes: t.Classes, Names: classes, Shape: t.Shape, Along: t.Along}
 	low, high := math.Inf(1), math.Inf(-1)
 	for _, c := range numbers { // they share their scale
 		out.Scale = c.Scale

@@ -94,7 +94,7 @@ type reporter func(field, format string, args ...any)
 // formats returns the table of formats, by name. A new format is a file of this package
 // and a line here.
 func formats() []format {
-	return []format{csvFormat(), idxFormat(), imagesFormat(), seriesFormat(), textFormat()}
+	return []format{csvFormat(), idxFormat(), imagesFormat(), languageFormat(), seriesFormat(), textFormat()}
 }
 
 // Catalogue lists the formats and the augmentations that a job file can name, in

@@ -200,7 +200,7 @@ func (t *table) each(ctx context.Context, f func(*Record) error) error {
 	r := Record{planes: make([][]byte, len(t.Columns))}
 	scratch := make([][]byte, len(t.Columns))
 	for i, p := range t.Columns {
-		scratch[i] = make([]byte, p.Stride)
+		scratch[i] = make([]byte, max(int(p.Stride), p.Longest))
 	}
 	for n := range t.Records {
 		if err := ctx.Err(); err != nil {
@@ -209,7 +209,7 @@ func (t *table) each(ctx context.Context, f func(*Record) error) error {
 		r.Number = t.first + n
 		for i := range t.Columns {
 			var err error
-			if r.planes[i], err = t.Columns[i].View(scratch[i], n, 1); err != nil {
+			if r.planes[i], err = t.Columns[i].Record(scratch[i], n); err != nil {
 				return err
 			}
 		}

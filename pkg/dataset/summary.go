@@ -112,6 +112,8 @@ type PartColumn struct {
 type PartText struct {
 	Texts  int64 `json:"texts"`
 	Tokens int64 `json:"tokens"`
+	// Targets counts the tokens that have a loss, in format language.
+	Targets int64 `json:"targets,omitempty"`
 	// Unknown are the tokens that the vocabulary lacks.
 	Unknown int64 `json:"unknown"`
 	// Cut are the texts with more tokens than data.length, the rest of which is not read.
@@ -177,6 +179,9 @@ func (t *PartText) String() string {
 	text := wording.Plural(int(t.Tokens), "token")
 	if t.Texts > 1 {
 		text = fmt.Sprintf("%s of %s, the longest has %d", wording.Plural(int(t.Texts), "text"), text, t.Longest)
+	}
+	if 0 < t.Targets && t.Targets < t.Tokens {
+		text += fmt.Sprintf("; loss on the %d of the answers", t.Targets)
 	}
 	if t.Cut > 0 {
 		text += fmt.Sprintf("; %d cut", t.Cut)

@@ -67,6 +67,9 @@ func (s *Summary) warnText(length int, pretrained []shard.Tokenizer) {
 			s.add("vocabulary", p.File, "%d of %d tokens are not in the vocabulary; raise vocabulary, or train on texts like these", t.Unknown, t.Tokens)
 		}
 	}
+	if s.Format == languageFormat().Name { // it has its own warnings
+		return
+	}
 	if len(pretrained) > 0 && all.Cut > 0 {
 		s.add("length", s.Train.File, "%d of %d texts are truncated to %d tokens, the longest has %d; length sets the limit, up to the model's maximum",
 			all.Cut, all.Texts, pretrained[0].Length, all.Longest)

@@ -45,11 +45,14 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	}
 	root.remove("search") // what lockstep tune reads
 	r.openModel(root)
+	openData(root)
 	for _, set := range overrides {
 		override(root, set, ps)
 		r.openModel(root)
+		openData(root)
 	}
 	listModel(root)
+	defaultFormat(root)
 	return source{file: file, text: text, root: root, reader: r}.decode(ps)
 }
 

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -102,6 +103,23 @@ func listModel(root *node) {
 	}
 	body.wrap(kindPretrained)
 	*model = node{kind: listKind, at: model.at, items: []*node{&body}}
+}
+
+// openData rewrites "data: FILE" as "data: {train: FILE}". The name of a format has no dot.
+func openData(root *node) {
+	if data := root.field("data"); data != nil {
+		if file, ok := data.value.(string); ok && strings.Contains(file, ".") {
+			data.wrap("train")
+		}
+	}
+}
+
+// defaultFormat makes the data of a pretrained model that name no format and no target text to predict.
+func defaultFormat(root *node) {
+	data := root.field("data")
+	if hasPretrained(root) && data.field("train") != nil && data.field("format") == nil && data.field("target") == nil {
+		data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: "language", at: data.at}})
+	}
 }
 
 // wrap replaces n by the mapping {key: n}.

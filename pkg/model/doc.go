@@ -22,7 +22,7 @@
 //	GAN                      Sample
 //	variational autoencoder  Sample, Reconstruct
 //	autoencoder              Reconstruct
-//	language model           Continue, Generate
+//	language model           Continue, Complete, Chat, Generate
 //
 // # Cost
 //

@@ -53,7 +53,7 @@ func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation,
 	loader := set.Loader(ctx, sampler, lanes, 0, 0, 2)
 	defer loader.Close()
 	e := &Evaluation{Records: set.Manifest().Records, Skipped: set.Skipped(), Warnings: set.Warnings(), Naive: set.Manifest().Naive}
-	err = m.pool.run(sampler.MaxLaneCount()*spec.Lanes, spec.Lanes, func(exec *nn.Executor) error {
+	err = m.withExecutor(set.Manifest(), sampler.MaxLaneCount(), func(exec *nn.Executor) error {
 		v := nn.NewEvaluator(exec)
 		e.Confusion = v.CountClasses()
 		for {
@@ -74,6 +74,30 @@ func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation,
 		return nil, err
 	}
 	return e, nil
+}
+
+// evaluatedTokens is about the number of tokens that a language model is evaluated on at once. It
+// changes speed and memory only.
+const evaluatedTokens = 256
+
+// withExecutor calls f with an executor for the batches of a split, whose lanes have at most perLane records.
+func (m *Model) withExecutor(data *shard.Manifest, perLane int, f func(*nn.Executor) error) error {
+	lanes := m.parts.Job.Lanes
+	if _, language := m.parts.Job.Data.Options.(*dataset.Language); !language {
+		return m.pool.run(perLane*lanes, lanes, f)
+	}
+	longest := dataset.Manifests{Train: data}.Longest(dataset.LanguageInput)
+	params, err := m.pool.params.WithLength(longest)
+	if err != nil { // a layer of the job's own depends on the length
+		return m.pool.run(perLane, lanes, f)
+	}
+	return m.pool.lend(func(r *runner) error {
+		exec, err := nn.NewExecutor(r.engine, params, max(perLane, evaluatedTokens/longest), lanes)
+		if err != nil {
+			return err
+		}
+		return f(exec)
+	})
 }
 
 // results returns the loss and the metrics, by name, of an evaluation.

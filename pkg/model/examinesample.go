@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"image/png"
+	"io"
 	"strings"
 	"time"
 
@@ -26,7 +27,11 @@ var temperatures = []float64{0.7, 1}
 // language model, whose predictions of single tokens say little.
 func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 	m := x.m
-	if _, text = m.parts.Job.Data.Options.(*dataset.Text); text {
+	if m.Chats() { // it would need prompts
+		return true, nil
+	}
+	switch m.parts.Job.Data.Options.(type) {
+	case *dataset.Text, *dataset.Language:
 		for i, t := range temperatures {
 			part := time.Until(x.until) / time.Duration(len(temperatures)-i)
 			sample, err := x.write(ctx, t, time.Now().Add(part))
@@ -51,17 +56,19 @@ func (x *examiner) generate(ctx context.Context) (text bool, err error) {
 
 // write returns a text of the model, shorter if the time is over.
 func (x *examiner) write(ctx context.Context, temperature float64, until time.Time) (string, error) {
-	c, err := x.m.Continue("", Choice{Temperature: temperature, TopK: 40, Seed: 1})
+	c, err := x.m.Continue("", Choice{Temperature: temperature, TopK: 40, Seed: 1, MaxTokens: sampledTokens})
 	if errors.Is(err, ErrNoText) {
 		return "", nil
 	}
 	var b strings.Builder
-	for n := 0; err == nil && n < sampledTokens && time.Now().Before(until); n++ {
+	for err == nil && time.Now().Before(until) {
 		if err = ctx.Err(); err != nil {
 			break
 		}
 		var next string
-		next, err = c.Next()
+		if next, err = c.Next(); errors.Is(err, io.EOF) {
+			return b.String(), nil
+		}
 		b.WriteString(next)
 	}
 	return b.String(), err

@@ -3,14 +3,14 @@ package model
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// ErrNoText means that the model was not trained on running text. It can be applied to
-// records.
+// ErrNoText means that the model is not a language model. It can be applied to records.
 var ErrNoText = errors.New("has no text to continue")
 
 // ErrOtherData means that the data of the job are not encoded as those that the model was
@@ -26,26 +26,62 @@ type Choice struct {
 	TopK int
 	// Seed decides what is drawn.
 	Seed uint64
+	// TopP draws, of the tokens that TopK leaves, among the likeliest that together have this
+	// probability; 0 and 1 among all.
+	TopP float64
+	// MaxTokens ends the text after that many tokens. A pretrained model's KV cache is sized for
+	// them; for such a model 0 means DefaultMaxTokens, for others no limit.
+	MaxTokens int
 }
 
-// Continuation is a text that a model writes, token after token. Each token costs a forward pass of as many
-// tokens as a record of the training data had.
+// DefaultMaxTokens is the default of Choice.MaxTokens for pretrained models.
+const DefaultMaxTokens = 500
+
+func (c Choice) from(first int32) nn.Choice {
+	return nn.Choice{Temperature: c.Temperature, TopK: c.TopK, TopP: c.TopP, Seed: c.Seed, First: first}
+}
+
+// Continuation is a text that a model writes, token after token. It is for one goroutine at a time;
+// a Model may have any number of them at once, and they do not affect each other.
 type Continuation struct {
-	model     *Model
-	generator *nn.Generator
-	coder     *dataset.Coder
-	last      string // what the text ends in
+	name    string
+	next    func() (text string, end bool, err error)
+	flush   func() string // returns what next has held back; may be nil
+	limit   int           // of tokens; 0 is none
+	tokens  int
+	stopped bool
 }
 
-// Continue begins to continue a text by a language model. Without a prompt the text begins as
-// after the end of a line, or of a sentence if the vocabulary has no line break. A prompt
-// may have only characters or words of the training text.
+// Continue starts the text that follows a prompt. A chat model answers the prompt, as with Chat;
+// other language models continue it, as with Complete.
 func (m *Model) Continue(prompt string, c Choice) (*Continuation, error) {
-	data := m.parts.Job.Data
-	text, ok := data.Options.(*dataset.Text)
-	if !ok {
-		return nil, fmt.Errorf("%s %w: its data have format: %s, not format: text", m.parts.Name, ErrNoText, data.Format)
+	if m.Chats() {
+		return m.Chat([]Message{{Role: "user", Content: prompt}}, c)
 	}
+	return m.Complete(prompt, c)
+}
+
+// Complete starts to continue a raw text, without a chat template.
+//
+// A pretrained model uses a KV cache, and stops at its end token. A model of format text never
+// stops, and each of its tokens costs a forward pass over a training window. Its prompt may have only
+// characters or words of the training text; without one, it begins as after the end of a line,
+// or of a sentence if the vocabulary has no line break.
+func (m *Model) Complete(prompt string, c Choice) (*Continuation, error) {
+	if c.MaxTokens < 0 {
+		return nil, fmt.Errorf("MaxTokens is %d; expected at least 0", c.MaxTokens)
+	}
+	switch data := m.parts.Job.Data; options := data.Options.(type) {
+	case *dataset.Language:
+		return m.completePretrained(prompt, c)
+	case *dataset.Text:
+		return m.completeWindow(options, prompt, c)
+	default:
+		return nil, fmt.Errorf("%s %w: its data have format: %s, not format: text or language", m.parts.Name, ErrNoText, data.Format)
+	}
+}
+
+func (m *Model) completeWindow(text *dataset.Text, prompt string, c Choice) (*Continuation, error) {
 	coder, err := text.Coder(m.parts.Data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", m.parts.Name, ErrOtherData, err)
@@ -62,27 +98,48 @@ func (m *Model) Continue(prompt string, c Choice) (*Continuation, error) {
 	if err != nil {
 		return nil, err
 	}
-	choice := nn.Choice{Temperature: c.Temperature, TopK: c.TopK, Seed: c.Seed, First: dataset.FirstText}
-	g, err := exec.Generate(choice, tokens)
+	g, err := exec.Generate(c.from(dataset.FirstText), tokens)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
 	}
-	return &Continuation{model: m, generator: g, coder: coder, last: prompt}, nil
+	last := prompt
+	return &Continuation{name: m.parts.Name, limit: c.MaxTokens, next: func() (string, bool, error) {
+		defer m.pool.lock()()
+		token, err := g.Next()
+		if err == nil {
+			last = coder.Text(last, token)
+		}
+		return last, false, err
+	}}, nil
 }
 
-// Next returns what follows: one token, and a space before it where words need one.
-func (c *Continuation) Next() (string, error) {
-	defer c.model.pool.lock()()
-	token, err := c.generator.Next()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", c.model.parts.Name, err)
+// Next generates a token and returns the text that it adds, which is empty while a character is
+// incomplete. It returns io.EOF after the end token, after Choice.MaxTokens tokens, or when the
+// model's context is full.
+func (c *Continuation) Next() (text string, err error) {
+	if c.done() {
+		return "", io.EOF
 	}
-	c.last = c.coder.Text(c.last, token)
-	return c.last, nil
+	if text, c.stopped, err = c.next(); err != nil {
+		return "", fmt.Errorf("%s: %w", c.name, err)
+	}
+	if c.tokens++; c.done() && c.flush != nil {
+		text += c.flush()
+	}
+	return text, nil
 }
 
-// Generate returns the given number of tokens that follow a prompt, as Continue gives them.
+func (c *Continuation) done() bool { return c.stopped || c.limit > 0 && c.tokens == c.limit }
+
+// Tokens returns the number of tokens generated so far, the end token included.
+func (c *Continuation) Tokens() int { return c.tokens }
+
+// Stopped reports whether the model has ended the text with an end token.
+func (c *Continuation) Stopped() bool { return c.stopped }
+
+// Generate returns what Continue gives for a prompt, in at most the given number of tokens.
 func (m *Model) Generate(prompt string, tokens int, c Choice) (string, error) {
+	c.MaxTokens = max(tokens, 1)
 	continuation, err := m.Continue(prompt, c)
 	if err != nil {
 		return "", err
@@ -90,7 +147,9 @@ func (m *Model) Generate(prompt string, tokens int, c Choice) (string, error) {
 	var text strings.Builder
 	for range tokens {
 		next, err := continuation.Next()
-		if err != nil {
+		if errors.Is(err, io.EOF) {
+			break
+		} else if err != nil {
 			return "", err
 		}
 		text.WriteString(next)

@@ -37,6 +37,21 @@ func newPool(config tensor.Config) (*pool, error) {
 
 // run calls f with an executor for at least the given numbers of records and lanes.
 func (p *pool) run(rows, lanes int, f func(*nn.Executor) error) error {
+	return p.lend(func(r *runner) error {
+		if rows > r.rows || lanes > r.lanes {
+			rows, lanes = max(rows, r.rows), max(lanes, r.lanes)
+			exec, err := nn.NewExecutor(r.engine, p.params, rows, lanes)
+			if err != nil {
+				return err
+			}
+			r.exec, r.rows, r.lanes = exec, rows, lanes
+		}
+		return f(r.exec)
+	})
+}
+
+// lend calls f with a runner that nobody else uses meanwhile.
+func (p *pool) lend(f func(*runner) error) error {
 	p.slots <- struct{}{}
 	defer func() { <-p.slots }()
 	r, err := p.acquire()
@@ -46,15 +61,7 @@ func (p *pool) run(rows, lanes int, f func(*nn.Executor) error) error {
 	defer p.release(r)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if rows > r.rows || lanes > r.lanes {
-		rows, lanes = max(rows, r.rows), max(lanes, r.lanes)
-		exec, err := nn.NewExecutor(r.engine, p.params, rows, lanes)
-		if err != nil {
-			return err
-		}
-		r.exec, r.rows, r.lanes = exec, rows, lanes
-	}
-	return f(r.exec)
+	return f(r)
 }
 
 func (p *pool) acquire() (*runner, error) {

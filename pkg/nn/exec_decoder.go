@@ -20,22 +20,16 @@ type Decoder struct {
 // NewDecoder starts after a text of at least one token, with room for a number of further tokens.
 // Its memory depends on that total, not on the length that the model was planned for.
 func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decoder, error) {
-	in := params.plan.in
-	if len(in.Features) != 1 || len(text) == 0 || tokens < 1 {
-		return nil, errors.New("nn: a decoder needs a model with one named input, a text, and room for a token")
+	if len(text) == 0 || tokens < 1 {
+		return nil, errors.New("nn: a decoder needs a text, and room for a token")
 	}
-	if err := c.check(in.Features[0].Tokens); err != nil {
-		return nil, err
-	}
-	plan, err := NewPlan(params.plan.spec, in.withLength(len(text)+tokens-1))
+	params, err := params.WithLength(len(text) + tokens - 1)
 	if err != nil {
 		return nil, err
 	}
+	plan := params.plan
 	cache, err := NewKVCache(plan)
-	if err != nil {
-		return nil, err
-	}
-	if params, err = NewParameters(plan, params.Tensors()); err != nil {
+	if err = errors.Join(err, c.check(plan.features[0].Tokens)); err != nil {
 		return nil, err
 	}
 	e := &Executor{plan: plan, params: params, mem: workspace{arena: new(tensor.Arena), chunk: min(len(text), prefillChunk)}}
@@ -43,8 +37,13 @@ func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decode
 	return &Decoder{sampler: newSampler(plan, c), exec: e, cache: cache, unread: slices.Clone(text)}, nil
 }
 
-// withLength returns the input with another maximum length of its only feature.
-func (in Input) withLength(n int) Input {
+// WithLength returns a store of the same tensors for another maximum length of the model's only
+// input, which must have a variable length. The memory of an executor grows with that length.
+func (s *Parameters) WithLength(n int) (*Parameters, error) {
+	in := s.plan.in
+	if len(in.Features) != 1 || !in.Features[0].Variable {
+		return nil, errors.New("nn: the model does not read one sequence of variable length")
+	}
 	in.Features, in.Targets = slices.Clone(in.Features), slices.Clone(in.Targets)
 	in.Features[0].Shape = slices.Concat([]int{n}, in.Features[0].Shape[1:])
 	for i, t := range in.Targets {
@@ -52,7 +51,11 @@ func (in Input) withLength(n int) Input {
 			in.Targets[i].Shape = slices.Concat([]int{n}, t.Shape[1:])
 		}
 	}
-	return in
+	plan, err := NewPlan(s.plan.spec, in)
+	if err != nil {
+		return nil, err
+	}
+	return NewParameters(plan, s.Tensors())
 }
 
 // Next chooses the token that follows the text, and appends it. The first call reads the whole

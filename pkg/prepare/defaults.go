@@ -29,8 +29,11 @@ type rules struct {
 
 // rulesFor returns the rules of a kind of model. Each kind has a file defaults_KIND.go.
 func rulesFor(kind pretrained.Kind) rules {
-	if kind == pretrained.ImageModel {
+	switch kind {
+	case pretrained.ImageModel:
 		return imageRules()
+	case pretrained.LanguageModel:
+		return languageRules()
 	}
 	return textRules()
 }

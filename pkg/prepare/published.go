@@ -30,8 +30,9 @@ type Use struct {
 	Downloads Downloads
 }
 
-// Published returns a job that applies a model with its published classifier or, if it has none,
-// computes embeddings. Of the result, only Spec, Inference and Train.Manifest are for use.
+// Published returns a job that applies a model with its published classifier or language
+// modeling head or, if it has none, computes embeddings.
+// Of the result, only Spec, Inference and Train.Manifest are for use.
 func Published(ctx context.Context, u Use) (*Job, error) {
 	spec, err := u.job(ctx)
 	if err != nil {
@@ -41,13 +42,13 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 		return nil, err
 	}
 	p := spec.Pretrained[0]
-	if u.Labeled != "" && p.Output != pretrained.Labels {
+	if u.Labeled != "" && p.Output != pretrained.Labels && p.Output != pretrained.Tokens {
 		return nil, fmt.Errorf("%s has no classifier, so there is nothing to evaluate; train one with a job file", u.Model)
 	}
 	if p.Output == pretrained.Labels && p.Config.Labels() == nil && u.Downloads.Notice != nil {
 		u.Downloads.Notice(u.Model + " does not name its classes, so they are numbered from LABEL_0; its model card says which dataset they are from")
 	}
-	if u.Labeled != "" {
+	if u.Labeled != "" && p.Output == pretrained.Labels {
 		return New(ctx, spec, "")
 	}
 	m, err := spec.Data.Given(nil)
@@ -55,6 +56,7 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 		return nil, spec.Explain(err)
 	}
 	switch labels := publishedLabels(p); {
+	case p.Output == pretrained.Tokens: // the format gives the target
 	case p.Output != pretrained.Labels:
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{p.Network.Width}}
 		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}); err != nil { // an override may have removed a classifier
@@ -89,6 +91,9 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 	data, output, loss := rulesFor(kind).published(u, s.Config)
 	text := fmt.Sprintf("name: pretrained\ndata: %s\nmodel: {pretrained: %q, output: %s, mode: frozen}\nloss: %s\n"+
 		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", data, s.name, output, loss)
+	if output == pretrained.Tokens { // a lane of one record needs the least memory
+		u.Overrides = slices.Concat([]string{"metrics=[perplexity]", "lanes=16"}, u.Overrides)
+	}
 	return job.Decode(u.Model, []byte(text), u.Overrides)
 }
 

@@ -33,6 +33,10 @@ type Fit struct {
 	// Separator is the field separator of the training table if the job sets data.decimal,
 	// which describes files of that dialect. Otherwise it is "".
 	Separator string `json:"separator,omitempty"`
+	// Chat means that a language model's training data has conversations in a chat template. System
+	// is the system message if all of them have the same.
+	Chat   bool   `json:"chat,omitempty"`
+	System string `json:"system,omitempty"`
 	// Time describes the times of a series; nil if none are read.
 	Time *Time `json:"time,omitempty"`
 }

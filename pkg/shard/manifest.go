@@ -148,6 +148,8 @@ type Target struct {
 	Shape []int `json:"shape,omitempty"`
 	// Name identifies one of Input.Targets. It is the name of its column in Fit.Target.
 	Name string `json:"name,omitempty"`
+	// Along names a feature of variable length if the target has a value for each of its positions.
+	Along string `json:"along,omitempty"`
 }
 
 // These are the kinds of targets.

@@ -27,7 +27,8 @@ are the same, bit for bit, that training reported for the model. Without MODEL, 
 weights are those that the job starts from.
 
 MODEL may also be a published classifier, hf://owner/name or a folder. The records name
-its labels, or give their numbers.`
+its labels, or give their numbers. A language model gets its perplexity on a text file, or
+on the documents or answers of a JSON Lines file.`
 
 func newEval(r job.Reader) *cobra.Command {
 	u := modelUse{job: jobFile{reader: r}}

@@ -31,7 +31,8 @@ Without --records, the records are the test data of the job file. Without MODEL,
 weights are those that the job starts from.
 
 MODEL may also be a pretrained model, hf://owner/name or a folder. A classifier predicts
-the labels that it was published with; any other model gives embeddings.
+the labels that it was published with; any other model gives embeddings. A language model
+does so only with --text; the command generate lets it write.
 
 A record that cannot be read gets an error in its place and does not stop the others.
 Lines begin with the place of the record: its line in a table, its file, or its number.

@@ -1,0 +1,145 @@
+package corpus
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// ErrTooLong means that the first answer of a conversation does not fit. Skip and count it.
+var ErrTooLong = errors.New("the answer does not fit the maximum length")
+
+// minPrompt is the number of tokens that truncation leaves of a message.
+const minPrompt = 16
+
+// Encoder makes sequences of at most Length+1 tokens. The tokenizer must have an end token.
+type Encoder struct {
+	Tokenizer *tokenizer.Tokenizer
+	// Chat is nil without a template: an answer then follows its prompt directly.
+	Chat   *tokenizer.Chat
+	Length int
+}
+
+// text returns the tokens that begin a text: with the start token, once, if the tokenizer adds one.
+func (e Encoder) text(text string) []int32 {
+	all := e.Tokenizer.Encode(text, tokenizer.Options{})
+	ids, added := all.IDs, all.Sequences
+	for len(ids) > 1 && added[len(ids)-1] < 0 { // the text goes on
+		ids = ids[:len(ids)-1]
+	}
+	if len(ids) > 1 && added[0] < 0 && ids[0] == ids[1] {
+		ids = ids[1:]
+	}
+	return ids
+}
+
+// more returns the tokens of a text that continues another. Tokenizers may put a space before a
+// new text, but not behind a line break.
+func (e Encoder) more(text string) []int32 {
+	ids := func(s string) []int32 { return e.Tokenizer.Encode(s, tokenizer.Options{NoSpecialTokens: true}).IDs }
+	before, all := ids("\n"), ids("\n"+text)
+	if n := len(before); len(all) >= n && slices.Equal(all[:n], before) {
+		return all[n:]
+	}
+	return ids(text)
+}
+
+// Prompt returns the tokens after which the model generates an answer. They are those before that
+// answer in training.
+func (e Encoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
+	switch {
+	case e.Chat != nil:
+		return e.Chat.EncodePrompt(messages)
+	case len(messages) != 1 || messages[0].Role != "user":
+		return nil, errors.New("a system message or several turns need a chat template; choose an instruction-tuned model, or set data.template")
+	}
+	return e.RawPrompt(messages[0].Content), nil
+}
+
+// RawPrompt returns the tokens of a prompt without a template, at least one.
+func (e Encoder) RawPrompt(text string) []int32 {
+	if ids := e.text(text); len(ids) > 0 {
+		return ids
+	}
+	special := e.Tokenizer.Special()
+	if special.BOS >= 0 {
+		return []int32{special.BOS}
+	}
+	return []int32{special.EOS} // as after another document
+}
+
+// Conversation encodes a conversation up to its last answer. If that is too long, it is cut: later
+// turns go first, then the middle of the longest messages before the first answer. No answer is
+// ever cut, for the model would not see it end.
+func (e Encoder) Conversation(messages []tokenizer.Message) (c tokenizer.Conversation, cut bool, err error) {
+	messages = slices.Clone(messages)
+	for previous := -1; ; cut = true {
+		if c, err = e.encode(messages); err != nil {
+			return c, false, err
+		}
+		var ends []int // of the answers
+		for i, answer := range c.Answer {
+			if answer && (i+1 == len(c.IDs) || !c.Answer[i+1]) {
+				ends = append(ends, i+1)
+			}
+		}
+		if fit, _ := slices.BinarySearch(ends, e.Length+2); fit > 0 {
+			return tokenizer.Conversation{IDs: c.IDs[:ends[fit-1]], Answer: c.Answer[:ends[fit-1]]}, cut || fit < len(ends), nil
+		}
+		if len(ends) == 0 || previous >= 0 && ends[0] >= previous {
+			return c, false, ErrTooLong
+		}
+		previous = ends[0]
+		e.shorten(messages, ends[0]-e.Length-1)
+	}
+}
+
+// shorten removes up to a number of tokens from the middle of the longest message before the first
+// answer. Instructions and questions usually stand at one of its ends.
+func (e Encoder) shorten(messages []tokenizer.Message, excess int) {
+	var longest *string
+	var spans []tokenizer.Span
+	for i := 0; i < len(messages) && (i == 0 || messages[i].Role != "assistant"); i++ {
+		if s := e.Tokenizer.Encode(messages[i].Content, tokenizer.Options{NoSpecialTokens: true}).Spans; len(s) > len(spans) {
+			longest, spans = &messages[i].Content, s
+		}
+	}
+	const margin = 4 // tokens may share a character, and new ones may form at the joint
+	if keep := max(len(spans)-excess-margin, minPrompt); keep < len(spans) {
+		*longest = (*longest)[:spans[keep/2].Start] + (*longest)[spans[len(spans)-(keep+1)/2].Start:]
+	}
+}
+
+func (e Encoder) encode(messages []tokenizer.Message) (tokenizer.Conversation, error) {
+	if e.Chat != nil {
+		return e.Chat.EncodeConversation(messages)
+	}
+	last := len(messages) - 1
+	if messages[last].Role != "assistant" {
+		return tokenizer.Conversation{}, errors.New(`the conversation has no answer to learn: end it with a message with the role "assistant"`)
+	}
+	prompt, err := e.Prompt(messages[:last])
+	answer := e.ended(e.more(messages[last].Content))
+	return tokenizer.Conversation{IDs: slices.Concat(prompt, answer),
+		Answer: slices.Concat(make([]bool, len(prompt)), slices.Repeat([]bool{true}, len(answer)))}, err
+}
+
+// ended appends the end token, unless it is there.
+func (e Encoder) ended(ids []int32) []int32 {
+	if end := e.Tokenizer.Special().EOS; len(ids) == 0 || ids[len(ids)-1] != end {
+		return append(ids, end)
+	}
+	return ids
+}
+
+// EndTokens returns the tokens at which generation stops: those of the tokenizer, and the one that
+// ends an answer in training.
+func (e Encoder) EndTokens() []int32 {
+	ends := e.Tokenizer.EndTokens()
+	e.Length = 1 << 20
+	if c, _, err := e.Conversation([]tokenizer.Message{{Role: "user", Content: "a"}, {Role: "assistant", Content: "b"}}); err == nil {
+		ends = append(ends, c.IDs[len(c.IDs)-1])
+	}
+	return ends
+}

@@ -1,0 +1,64 @@
+package corpus
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// Document cuts a text of any size, followed by the end token, into sequences. Neighbors overlap by
+// one token, so every token but the first is predicted exactly once.
+type Document struct {
+	encoder Encoder
+	emit    func(tokenizer.Conversation) error
+	text    strings.Builder // not yet tokenized
+	ids     []int32         // not yet emitted
+	begun   bool
+}
+
+// NewDocument starts a document. A sequence is valid until emit returns.
+func (e Encoder) NewDocument(emit func(tokenizer.Conversation) error) *Document {
+	return &Document{encoder: e, emit: emit}
+}
+
+// Write appends text. It tokenizes up to the last space that follows a word, which no token spans.
+func (d *Document) Write(text string) error {
+	at := strings.LastIndexByte(text, ' ')
+	if at = len(strings.TrimRight(text[:max(at, 0)], " \t\r\n")); at > 0 && text[at] == ' ' {
+		d.text.WriteString(text[:at])
+		d.tokenize()
+		text = text[at:]
+	}
+	d.text.WriteString(text)
+	return d.flush(d.encoder.Length + 1)
+}
+
+// End appends the last text and the end token.
+func (d *Document) End(text string) error {
+	d.text.WriteString(text)
+	d.tokenize()
+	d.ids = d.encoder.ended(d.ids)
+	return d.flush(2)
+}
+
+func (d *Document) tokenize() {
+	if d.begun {
+		d.ids = append(d.ids, d.encoder.more(d.text.String())...)
+	} else {
+		d.ids, d.begun = d.encoder.text(d.text.String()), true
+	}
+	d.text.Reset()
+}
+
+// flush emits sequences while at least a number of tokens are left.
+func (d *Document) flush(minTokens int) error {
+	for len(d.ids) >= minTokens {
+		n := min(len(d.ids), d.encoder.Length+1)
+		if err := d.emit(tokenizer.Conversation{IDs: d.ids[:n], Answer: slices.Repeat([]bool{true}, n)}); err != nil {
+			return err
+		}
+		d.ids = d.ids[n-1:]
+	}
+	return nil
+}

@@ -1,0 +1,159 @@
+package dataset
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// languageData holds a dataset of format language whose tokenizer has a token per letter. That adds
+// the start token ^, as its chat template does, and pads with the end token $.
+type languageData struct {
+	spec Spec
+	root string
+}
+
+func newLanguageData(t *testing.T, file, content string, length int, template string) languageData {
+	t.Helper()
+	root := t.TempDir()
+	model, err := filepath.Abs("testdata/letters")
+	if err == nil {
+		err = os.WriteFile(filepath.Join(root, file), []byte(content), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	options := &Language{Template: template, Tokenizers: []Tokenizer{{model, shard.Tokenizer{Input: LanguageInput, Size: 40, Length: length}}}}
+	return languageData{Spec{Format: "language", Train: Files{Path: file}, Options: options}, root}
+}
+
+// records returns each record as its tokens, with those that have a loss in brackets.
+func (d languageData) records(t *testing.T) ([]string, *shard.Manifest, *Summary) {
+	t.Helper()
+	all, seen, err := Inspect(t.Context(), d.spec, d.root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	set, err := Open(t.Context(), d.spec, d.root, all.Train, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer set.Close()
+	sampler, _ := shard.Sequential(all.Train, 1, int(all.Train.Records))
+	b, err := set.BatchReader(sampler).Read([]int{0}, 0, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	x, y, tok := b.Inputs[0], b.Targets[0], all.Train.Fit.Tokenizers[0].Loaded
+	var records []string
+	for r := range b.Len() {
+		from, to := x.Offsets[r], x.Offsets[r+1]
+		if !cmp.Equal(x.I32[from+1:to], y.I32[from:to-1]) {
+			t.Fatalf("record %d: the targets %v are not the next tokens of %v", r, y.I32[from:to], x.I32[from:to])
+		}
+		text := tok.Decode(x.I32[from:from+1], false)
+		for i := from; i < to; i++ {
+			text += fmt.Sprintf(map[float32]string{0: "%s", 1: "[%s]"}[y.Mask[i]], tok.Decode(y.I32[i:i+1], false))
+		}
+		records = append(records, strings.ReplaceAll(text, "][", ""))
+	}
+	return records, all.Train, seen
+}
+
+const twoTurns = `{"messages": [{"role": "user", "content": "a"}, {"role": "assistant", "content": "bb"}, {"role": "user", "content": "c"}, {"role": "assistant", "content": "dd"}]}`
+
+// The end token has a loss although it is the padding token too, and the start token comes once
+// although both the tokenizer and the template or the text have it.
+func TestLanguageRecords(t *testing.T) {
+	for name, c := range map[string]struct {
+		file, content, template string
+		length                  int
+		want                    []string
+	}{
+		"messages":    {"a.jsonl", twoTurns, "", 64, []string{"^?a$\n![bb$]\n?c$\n![dd$]"}},
+		"completion":  {"a.jsonl", "\ufeff" + `{"id": 1, "prompt": "a", "completion": "b"}` + "\r\n\r\n", "", 64, []string{"^?a$\n![b$]"}},
+		"no template": {"a.jsonl", `{"prompt": "a ", "completion": "b"}` + "\n" + `{"prompt": "^a", "completion": "b$"}`, NoTemplate, 64, []string{"^a [b$]", "^a[b$]"}},
+		"own template": {"a.jsonl", `{"prompt": "a", "completion": "b"}`, "{% for m in messages %}{{ m.content }}{{ eos_token }}{% endfor %}", 64,
+			[]string{"a$[b$]"}},
+		"documents": {"a.jsonl", `{"text": "abcdef"}` + "\n" + `{"text": ""}` + "\n" + `{"text": "^g$"}`, "", 4, []string{"^[abcd]", "d[ef$]", "^[g$]"}},
+		"text file": {"a.txt", "ab cd\nef", "", 4, []string{"^[ab c]", "c[d\nef]", "f[$]"}},
+	} {
+		got, _, _ := newLanguageData(t, c.file, c.content, c.length, c.template).records(t)
+		if diff := cmp.Diff(c.want, got); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}
+
+func TestLanguageTextIsReadInRuns(t *testing.T) {
+	text := strings.Repeat("ab  cde\n", 20_000)
+	records, _, _ := newLanguageData(t, "a.txt", text, 1000, "").records(t)
+	var predicted strings.Builder
+	for _, r := range records {
+		predicted.WriteString(r[2 : len(r)-1])
+	}
+	if predicted.String() != text+"$" {
+		t.Errorf("%d tokens are predicted, want each of %d once", predicted.Len(), len(text)+1)
+	}
+}
+
+func TestTruncationKeepsTheAnswer(t *testing.T) {
+	line := func(prompt, completion string) string {
+		return fmt.Sprintf(`{"prompt": %q, "completion": %q}`+"\n", prompt, completion)
+	}
+	content := line("a", "b") + line("first"+strings.Repeat("x", 99)+"last", "answer") + line("a", strings.Repeat("y", 40)) +
+		strings.Replace(twoTurns, "dd", strings.Repeat("d", 30), 1)
+	got, _, seen := newLanguageData(t, "a.jsonl", content, 32, "").records(t)
+	if diff := cmp.Diff([]string{"^?a$\n![b$]", "^?firstxxxxxxxxlast$\n![answer$]", "^?a$\n![bb$]"}, got); diff != "" {
+		t.Error(diff)
+	}
+	if s := seen.Train.Skipped; len(s) != 1 || s[0].Count != 1 || s[0].Line != 3 || seen.Train.Text.Cut != 2 || len(seen.Warnings) != 2 {
+		t.Errorf("skipped %v, cut %d, warnings %v", s, seen.Train.Text.Cut, seen.Warnings)
+	}
+	d := newLanguageData(t, "a.jsonl", line("a", "answer"), 8, "")
+	if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), "no answer fits 8 tokens") {
+		t.Error(err)
+	}
+}
+
+func TestPromptsAreEncodedAsInTraining(t *testing.T) {
+	for _, template := range []string{"", NoTemplate, "{% for m in messages %}{{ m.role }} {{ m.content }}${% endfor %}{{ 'assistant ' if add_generation_prompt }}"} {
+		d := newLanguageData(t, "a.jsonl", `{"prompt": "abc", "completion": "d"}`, 64, template)
+		records, m, _ := d.records(t)
+		p, err := d.spec.Options.(*Language).Prompter(m)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ids, err := p.Conversation([]tokenizer.Message{{Role: "user", Content: "abc"}})
+		if got := p.Tokenizer().Decode(ids, false) + "[d$]"; err != nil || got != records[0] || m.Fit.Chat != (template != NoTemplate) {
+			t.Errorf("template %q: the prompt is %q, %v, chat %v; training has %q", template, got, err, m.Fit.Chat, records[0])
+		}
+	}
+}
+
+func TestBadLanguageLines(t *testing.T) {
+	for line, want := range map[string]string{
+		`{"text": "a"`:                     "not valid JSON",
+		`["a"]`:                            "not a JSON object",
+		`{"question": "a", "answer": "b"}`: "answer, question",
+		`{"text": 1}`:                      `"text" is not a string`,
+		`{"prompt": "a"}`:                  `"completion" is missing`,
+		`{"messages": []}`:                 "must be a list",
+		`{"messages": [{"role": "human", "content": "a"}]}`:       `role "human"`,
+		`{"messages": [{"role": "user", "content": null}]}`:       `"content" is missing`,
+		`{"messages": [{"role": "user", "content": "a"}]}`:        "no answer to learn",
+		`{"messages": [{"role": "assistant", "tool_calls": []}]}`: "tool_calls",
+	} {
+		d := newLanguageData(t, "a.jsonl", twoTurns+"\n\n"+line+"\n", 64, "")
+		if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), "a.jsonl: line 3: ") || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", line, err)
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package dataset
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// sequenceWriter stores the records of format language, and counts what it cuts and skips.
+type sequenceWriter struct {
+	encoder   corpus.Encoder
+	put       func(planes ...[]byte) error
+	size      int // bytes per token
+	ids, mask []byte
+
+	counts              []int64 // per token
+	text                PartText
+	cut, tooLong, empty Skipped
+}
+
+func newSequenceWriter(c corpus.Encoder, m *shard.Manifest) *sequenceWriter {
+	return &sequenceWriter{encoder: c, size: m.Planes[0].Type.Size(), counts: make([]int64, c.Tokenizer.VocabSize()),
+		tooLong: Skipped{Reason: "with an answer that does not fit data.length"}, empty: Skipped{Reason: "with an empty text"}}
+}
+
+func (s *Skipped) addLine(line int) {
+	if s.Count++; s.Line == 0 {
+		s.Line = line
+	}
+}
+
+// example stores the records of a line.
+func (w *sequenceWriter) example(x corpus.Example, line int) error {
+	switch {
+	case x.Messages != nil:
+	case strings.TrimSpace(x.Text) == "":
+		w.empty.addLine(line)
+		return nil
+	default:
+		return w.encoder.NewDocument(w.sequence).End(x.Text)
+	}
+	c, cut, err := w.encoder.Conversation(x.Messages)
+	switch {
+	case errors.Is(err, corpus.ErrTooLong):
+		w.tooLong.addLine(line)
+		return nil
+	case err != nil:
+		return lineError{err}
+	case cut:
+		w.cut.addLine(line)
+	}
+	return w.sequence(c)
+}
+
+// sequence stores a record: all tokens but the last, and as their targets all but the first.
+func (w *sequenceWriter) sequence(c tokenizer.Conversation) error {
+	w.ids, w.mask = w.ids[:0], w.mask[:0]
+	for i, id := range c.IDs {
+		if w.ids, w.mask = appendToken(w.ids, w.size, id), append(w.mask, 0); c.Answer[i] && i > 0 {
+			w.mask[i] = 1
+			w.text.Targets++
+			w.counts[id]++
+		}
+	}
+	n := len(c.IDs) - 1
+	w.text.Texts, w.text.Tokens, w.text.Longest = w.text.Texts+1, w.text.Tokens+int64(n), max(w.text.Longest, n)
+	return w.put(w.ids[:n*w.size], w.ids[w.size:], w.mask[1:])
+}
+
+// report describes what was stored, and warns of what was cut or did not fit.
+func (w *sequenceWriter) report(s split, t *table) error {
+	warn := func(what Skipped, text string) {
+		if what.Count > 0 {
+			t.warnings = append(t.warnings, Warning{Field: "data.length", File: s.files.Path, Line: what.Line,
+				Message: fmt.Sprintf("%s %s %d tokens (this is the first); raise length", wording.Plural(int(what.Count), "conversation"), text, w.encoder.Length)})
+		}
+	}
+	warn(w.tooLong, "skipped: the answer does not fit")
+	warn(w.cut, "lost later turns or the middle of the prompt, to fit")
+	if t.Records == 0 && w.tooLong.Count > 0 {
+		return &Error{Path: "data.length", File: s.files.Path, Msg: fmt.Sprintf("no answer fits %d tokens together with its prompt; raise length", w.encoder.Length)}
+	}
+	if s.seen == nil {
+		return nil
+	}
+	names := make([]string, len(w.counts))
+	for id, n := range w.counts {
+		if n > 0 {
+			names[id] = w.encoder.Tokenizer.Decode([]int32{int32(id)}, false)
+		}
+	}
+	w.text.Cut, w.text.Words = w.cut.Count, frequent(names, w.counts)
+	s.seen.Text, s.seen.warnings = &w.text, t.warnings
+	s.seen.Skipped = slices.DeleteFunc([]Skipped{w.tooLong, w.empty}, func(s Skipped) bool { return s.Count == 0 })
+	return nil
+}

@@ -1,0 +1,95 @@
+package model
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// Message is one turn of a conversation.
+type Message = tokenizer.Message
+
+// ErrNoChat means that the model has no chat template. Give it raw text.
+var ErrNoChat = errors.New("has no chat template, so it takes no system message or conversation")
+
+// Chats reports whether the model expects its prompts in a chat template: if it was trained on
+// conversations, or was published with a template and not trained since.
+func (m *Model) Chats() bool { return m.parts.Data != nil && m.parts.Data.Fit.Chat }
+
+// Chat starts the answer to a conversation, which is formatted with the chat template of training.
+// If all training conversations had the same system message, that is the default.
+func (m *Model) Chat(messages []Message, c Choice) (*Continuation, error) {
+	p, err := m.prompter()
+	if err != nil {
+		return nil, err
+	}
+	if p == nil || !p.HasTemplate() {
+		return nil, fmt.Errorf("%s %w", m.parts.Name, ErrNoChat)
+	}
+	if system := m.parts.Data.Fit.System; system != "" && len(messages) > 0 && messages[0].Role != "system" {
+		messages = slices.Concat([]Message{{Role: "system", Content: system}}, messages)
+	}
+	prompt, err := p.Conversation(messages)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
+	}
+	return m.decodeAfter(prompt, c, p.Tokenizer().NewStream(true), p.EndTokens())
+}
+
+func (m *Model) completePretrained(text string, c Choice) (*Continuation, error) {
+	p, err := m.prompter()
+	if err != nil {
+		return nil, err
+	}
+	prompt, stream := p.Text(text), p.Tokenizer().NewStream(true)
+	for _, id := range prompt { // a decoder may drop the space before its first token
+		stream.Next(id)
+	}
+	return m.decodeAfter(prompt, c, stream, p.EndTokens())
+}
+
+// prompter returns the encoder of prompts, or nil if the model is not a pretrained language model.
+func (m *Model) prompter() (*dataset.Prompter, error) {
+	language, ok := m.parts.Job.Data.Options.(*dataset.Language)
+	if !ok {
+		return nil, nil
+	}
+	p, err := language.Prompter(m.parts.Data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
+	}
+	return p, nil
+}
+
+// decodeAfter starts to generate on a KV cache, up to one of the end tokens.
+func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, ends []int32) (*Continuation, error) {
+	context := m.parts.Data.Input.Features[0].Shape[0]
+	if entries := m.parts.Job.Pretrained; len(entries) == 1 && entries[0].Last {
+		context = entries[0].Network.MaxLength // training may have used less
+	}
+	if len(prompt) > context {
+		return nil, fmt.Errorf("the prompt has %d tokens, but %s reads at most %d; shorten it", len(prompt), m.parts.Name, context)
+	}
+	limit := min(cmp.Or(c.MaxTokens, DefaultMaxTokens), context-len(prompt)+1)
+	decoder, err := nn.NewDecoder(m.pool.params, c.from(0), prompt, limit)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
+	}
+	next := func() (text string, end bool, err error) {
+		var token int32
+		err = m.pool.lend(func(r *runner) (err error) {
+			token, err = decoder.Next(r.engine)
+			return err
+		})
+		if err != nil || slices.Contains(ends, token) {
+			return "", err == nil, err
+		}
+		return stream.Next(token), false, nil
+	}
+	return &Continuation{name: m.parts.Name, next: next, flush: stream.Flush, limit: limit}, nil
+}
