@@ -21,7 +21,7 @@ import (
 func newBench() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
-		Short: "Measure this machine: kernels, ring and training",
+		Short: "Measure this machine: kernels, all-reduce and training",
 		Long: `Measure this machine. Each measurement prints one record with the median of
 several runs. With --json, each record is an object on its own line.`,
 		Args: cobra.NoArgs,

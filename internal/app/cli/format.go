@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 )
 
 // number formats a loss or metric with about four significant digits. NaN means undefined.
@@ -68,8 +70,12 @@ func ago(t *timestamppb.Timestamp, now time.Time) string {
 	return fmt.Sprintf("%dd", int(d.Hours()/24))
 }
 
-// table writes rows in aligned columns; the first row is the heading.
+// table writes rows in aligned columns; the first row is the heading. In a terminal the table is
+// fitted to its width. Elsewhere each row stays on one line, for grep and awk.
 func table(out io.Writer, rows [][]string) error {
+	if width := terminalWidth(out); width > 0 && len(rows) > 0 {
+		return printLines(out, wrap.Table(rows, width))
+	}
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 	for _, row := range rows {
 		if _, err := fmt.Fprintln(w, strings.Join(row, "\t")); err != nil {

@@ -167,7 +167,7 @@ func TestPredictTallies(t *testing.T) {
 		t.Errorf("a limit below 0: %v", err)
 	}
 	out, err := typed(t, "predict", path, "--job", job, "--records", images, "--tally", "--limit", "7", "--json")
-	var got tally
+	var got classCounts
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &got)
 	}

@@ -37,7 +37,7 @@ the model and start sections of a job, and NAME.safetensors with the weights. Ad
 data, loss and optimizer to the job, and you can continue to train the network,
 evaluate it with eval and apply it with predict, both without MODEL.
 
-An ONNX file does not say how images and tables become numbers. Say it with --mean, --std
+An ONNX file does not describe preprocessing. Specify it with --mean, --std
 or --scale for images, or --columns for tables, and NAME.safetensors is a complete model
 that predict applies without a job file.
 

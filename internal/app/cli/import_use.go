@@ -90,7 +90,7 @@ func (r *records) describe(n *importer.Network) (map[string]string, error) {
 func (r *records) advice(n *importer.Network, file string, described bool) string {
 	switch {
 	case !described && isImage(n.Input):
-		return "to apply it to images, say which numbers their pixels become: --mean and --std, or --scale\n"
+		return "to apply it to images, specify how pixels are normalized: --mean and --std, or --scale\n"
 	case !described:
 		return ""
 	case len(r.columns) > 0:

@@ -7,12 +7,13 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
-const about = `lockstep trains neural networks on several machines at once. The result does not
-depend on the machines: the same job file and data give the same model, bit for
-bit, on one worker or on eight, even if workers are killed or join late and
+const about = `lockstep is a deterministic, data-parallel training cluster for neural networks.
+Results are reproducible: the same job file and data give a bit-identical model
+on one worker or on eight, even if workers are killed or join late and
 coordinators are lost.
 
   coordinator  manages the jobs and assigns them to workers; run one, or three so
@@ -43,7 +44,7 @@ func (p Program) root() *cobra.Command {
 	cobra.EnableCommandSorting = false // help lists commands in the order below, for newcomers
 	root := &cobra.Command{
 		Use:           "lockstep",
-		Short:         "Train neural networks on several machines, with the same result on any of them",
+		Short:         "Train neural networks on several machines, with bit-identical results",
 		Long:          about,
 		Version:       buildinfo.Version(),
 		SilenceErrors: true, // Main reports them
@@ -77,6 +78,7 @@ func (p Program) root() *cobra.Command {
 	// A cluster on this machine runs this binary again, with these commands.
 	root.AddCommand(hide(daemon.Coordinator(p.Kinds)), hide(daemon.Worker(p.Kinds)), newHealth())
 	config.Bind(root, os.LookupEnv)
+	wrap.Help(root)
 	bound := root.PersistentPreRunE
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		if err := bound(cmd, args); err != nil {

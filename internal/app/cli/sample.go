@@ -48,7 +48,7 @@ every machine and for any number of images.`,
 			if err := s.write(m); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), s.out+": "+plural(s.count, "picture"))
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), s.out+": "+plural(s.count, "image"))
 			return err
 		},
 	}

@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"io"
 	"strings"
-	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 )
 
 // wrappedText lays out text that is wrapped to the width of the terminal, or to 80 columns.
@@ -28,16 +29,7 @@ func (p *wrappedText) heading(text string) {
 
 // paragraph adds indented text with a label in its margin. A longer label gets its own line.
 func (p *wrappedText) paragraph(label string, indent int, text string) {
-	line := label
-	for i, word := range strings.Fields(text) {
-		n := utf8.RuneCountInString(line)
-		if i == 0 && n >= indent || i > 0 && n+1+utf8.RuneCountInString(word) > p.width {
-			p.text.WriteString(line + "\n")
-			line, n = "", 0
-		}
-		line += strings.Repeat(" ", max(indent-n, 1)) + word
-	}
-	if line != "" {
+	for _, line := range wrap.Paragraph(label, indent, text, p.width) {
 		p.text.WriteString(line + "\n")
 	}
 }

@@ -19,7 +19,7 @@ func newTrace() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "trace JOB",
-		Short: "Write a timeline of the last steps of a job, to see what takes their time",
+		Short: "Write a timeline of the last steps of a job, for profiling",
 		Long: `Write a timeline of the last steps of a job: for each worker, when it waited for
 data, computed the forward and the backward pass, waited for the gradients of other
 workers, and when the all-reduce ran.

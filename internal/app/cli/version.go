@@ -14,8 +14,8 @@ func newVersion() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Long: `Print the version and the edition. Builds of the same edition train the same model,
-bit for bit, from the same job and data. All programs of a cluster must have the
+		Long: `Print the version and the edition. Builds of one edition train a bit-identical
+model from the same job and data. All programs of a cluster must have the
 same edition; coordinators refuse others.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -1,0 +1,62 @@
+package wrap
+
+import "strings"
+
+const (
+	columnGap = 2
+	// minWrapped is the narrowest column in which cells are wrapped.
+	minWrapped = 30
+)
+
+// Table aligns rows in columns. Columns that do not fit width continue in another table below, which
+// repeats the first column. The last column of each table is wrapped if necessary.
+func Table(rows [][]string, width int) (lines []string) {
+	var widths []int
+	for _, row := range rows {
+		for c, cell := range row {
+			if c == len(widths) {
+				widths = append(widths, 0)
+			}
+			widths[c] = max(widths[c], length(cell))
+		}
+	}
+	for from := 1; ; {
+		to := fitting(widths, from, width)
+		for _, row := range rows {
+			lines = append(lines, rowLines(row, widths, from, to, width)...)
+		}
+		if from = to; from >= len(widths) {
+			return lines
+		}
+		lines = append(lines, "")
+	}
+}
+
+// fitting returns the end of the columns that fit beside the first one, beginning with from. It
+// takes at least one.
+func fitting(widths []int, from, width int) (to int) {
+	if from >= len(widths) {
+		return from
+	}
+	end := widths[0] + columnGap + widths[from]
+	for to = from + 1; to < len(widths) && end+columnGap+min(widths[to], minWrapped) <= width; to++ {
+		end += columnGap + widths[to]
+	}
+	return to
+}
+
+// rowLines formats the first cell of a row and those in [from, to).
+func rowLines(row []string, widths []int, from, to, width int) []string {
+	if len(row) == 0 {
+		return []string{""}
+	}
+	line, start := row[0], widths[0]+columnGap
+	for c := from; c < min(to, len(row)); c++ {
+		if start+length(row[c]) > width {
+			return Paragraph(line, start, row[c], width)
+		}
+		line += strings.Repeat(" ", start-length(line)) + row[c]
+		start += widths[c] + columnGap
+	}
+	return []string{strings.TrimRight(line, " ")}
+}
