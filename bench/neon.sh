@@ -23,13 +23,13 @@ table=$(go run ./bench/neon -tests dist/tensor.test -listings dist/neon -llvm="$
 cat >$out <<END
 # Estimates for arm64
 
-**These figures are estimates, not measurements.** llvm-mca of LLVM $found simulates the inner loops of the kernels, as if everything that
-they read were in the first-level cache. A figure is the rate of multiply-adds as a share of the peak: the rate of a loop that does nothing
+**These results are estimates, not measurements.** llvm-mca of LLVM $found simulates the inner loops of the kernels, as if everything that
+they read were in the first-level cache. A result is the rate of multiply-adds as a fraction of the peak: the rate of a loop that does nothing
 else, in the same simulation. LLVM describes the Apple M1 as an older processor of Apple's, which has three vector units instead of four.
-\`make bench-arm64\` makes the figures again, and writes the loops to \`dist/neon\`.
+\`make bench-arm64\` repeats the simulation, and writes the loops to \`dist/neon\`.
 
 $table
 
-\`lockstep bench gemm\` and \`lockstep bench train\` measure the real share on a machine at hand.
+\`lockstep bench gemm\` and \`lockstep bench train\` measure the real fraction on a machine at hand.
 END
 echo "$out"

@@ -63,7 +63,7 @@ func main() {
 
 // compare trains everything and writes the table.
 func compare(ctx context.Context, w io.Writer, t *trainer) error {
-	fmt.Fprintf(w, `# Bytes on the wire, and what the model learns
+	fmt.Fprintf(w, `# Communication volume and model quality
 
 %s, %s.
 
@@ -71,8 +71,7 @@ Two workers train the job files of bench/bytes with the setting named. "sent" is
 whole training, as counted by its ring: gradients, the statistics of every step and the results of evaluations. Loss and metric
 are those on the test data after the last epoch: means over the seeds, with the standard deviation.
 
-With local steps there are two lanes and a learning rate of 0.0055, chosen after trials with 0.0045, 0.0064 and 0.009 on seed 1. The
-0.0045 of the job file was the better of two rates.
+With local steps there are two lanes and a learning rate of 0.0055, chosen after three trials on seed 1; the job file's 0.0045 is the better of two.
 
 | job | setting | seeds | sent, MB | fewer bytes | loss | | loss against the first |
 |---|---|---:|---:|---:|---:|---:|---:|

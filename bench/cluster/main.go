@@ -65,7 +65,7 @@ func write(w io.Writer, from io.Reader) error {
 		return errors.New("expected records of at least two sizes, the smallest first")
 	}
 	last := all[len(all)-1]
-	fmt.Fprintf(w, "# Coordinators with many workers\n\n%d cores, %s, %s. %d coordinators on one machine, together with the workers, which only pretend to train.\n\n| workers |",
+	fmt.Fprintf(w, "# Coordinators with many workers\n\n%d cores, %s, %s. %d coordinators on one machine, together with the workers, which are simulated.\n\n| workers |",
 		last.CPUs, last.Go, time.Now().UTC().Format(time.DateOnly), last.Coordinators)
 	for _, r := range all {
 		fmt.Fprintf(w, " %d |", r.Workers)
@@ -84,7 +84,7 @@ func write(w io.Writer, from io.Reader) error {
 			fmt.Fprintf(w, " "+row.format+" |", row.value(r))
 		}
 	}
-	fmt.Fprint(w, "\n\nProcessors and memory are measured while all jobs run. Every worker sends two heartbeats per second, every job two reports, and\n"+
+	fmt.Fprint(w, "\n\nCPU use and memory are measured while all jobs run. Every worker sends two heartbeats per second, every job two reports, and\n"+
 		"every member of a job a checkpoint after 30 s. The workers share the cores with the coordinators: the largest sizes wait for this\n"+
 		"machine. `make bench-cluster` measures this.\n")
 	return estimate(w, all)

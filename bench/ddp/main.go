@@ -30,7 +30,7 @@ func main() {
 
 func write(ctx context.Context, w io.Writer, o bench.ScaleOptions) error {
 	fmt.Fprintf(w, `
-Figures are records per second in training of the networks of `+"`lockstep bench scale`"+`, with
+Results are records per second in training of the networks of `+"`lockstep bench scale`"+`, with
 one thread per worker and the same number of records for each. lockstep uses exact
 arithmetic; PyTorch uses DistributedDataParallel with Gloo, and `+"`torch.compile`"+` where that is
 faster. All are measured in alternation; rates are medians of %d runs of about a second.

@@ -30,8 +30,8 @@ func write(ctx context.Context, w io.Writer, o bench.AllReduceOptions) error {
 	fmt.Fprint(w, `
 All-reduce of int32 vectors over processes on loopback: `+"`lockstep bench allreduce`"+` and
 Gloo in alternation, medians. GB/s is the bus bandwidth, 2(n-1)/n * bytes / seconds.
-"bare TCP" passes the same bytes around the same ring without adding them. Processor
-time is that of all ranks together for one sum. Ratios above 1 favour lockstep.
+"bare TCP" passes the same bytes around the same ring without adding them. CPU
+time is that of all ranks together for one all-reduce. Ratios above 1 favour lockstep.
 Gloo uses TCP in both tables.
 `)
 	fmt.Fprint(w, "\n## lockstep over TCP, as between machines\n")

@@ -29,7 +29,7 @@ func main() {
 
 func write(ctx context.Context, w io.Writer, o bench.PeerOptions) error {
 	fmt.Fprint(w, `
-Figures are in 1e9 operations per second. lockstep and the peer are measured in
+Results are in 1e9 operations per second. lockstep and the peer are measured in
 alternation; the ratio is the median over pairs of runs, above 1 where lockstep is
 faster. "lanes" is the exact weight gradient of 8 lanes, compared with a plain
 product; "conv_weight" is exact, too, with 8 lanes. oneDNN chooses the memory layout

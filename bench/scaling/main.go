@@ -23,7 +23,7 @@ func main() {
 		t := &tool{}
 		f.StringVar(&t.program, "lockstep", "", "the lockstep binary")
 		f.IntVar(&t.runs, "runs", 5, "runs to take the median of")
-		pictures := f.String("pictures", "docs/images", "folder of the plots")
+		plots := f.String("pictures", "docs/images", "folder of the plots")
 		return func(ctx context.Context, out io.Writer) error {
 			t.out = out
 			for _, section := range []func(context.Context) error{t.check, t.oneMachine} {
@@ -31,7 +31,7 @@ func main() {
 					return err
 				}
 			}
-			return t.draw(ctx, *pictures)
+			return t.draw(ctx, *plots)
 		}
 	})
 }
@@ -54,7 +54,7 @@ func (t *tool) check(ctx context.Context) error {
 
 Real workers (`+"`lockstep bench scale`"+`) on this machine, with links of 100 Mbit/s and 10 ms and one thread
 each, against `+"`lockstep bench predict`"+`, which is told how long the workers computed, since they share the
-processors. Times are those of a step, medians of %d runs. Workers without a core of their own compute one after
+cores. Times are those of a step, medians of %d runs. Workers without a core of their own compute one after
 the other, and then wait longer than predicted.
 
 | network | workers | computing ms | measured ms | predicted ms | predicted / measured |
@@ -88,7 +88,7 @@ func (t *tool) oneMachine(ctx context.Context) error {
 ## Threads or workers
 
 Records per second on this machine, with `+"`lockstep bench scale`"+`: one worker with %d threads, and %d workers with
-one. Every worker has its own batch. Both are measured in turns, and the ratio is the median over pairs.
+one. Every worker has its own batch. Both are measured in alternation, and the ratio is the median over pairs.
 
 | network | threads | workers | workers / threads |
 |---|---:|---:|---:|

@@ -30,7 +30,7 @@ func main() {
 
 func write(ctx context.Context, w io.Writer, o bench.TorchOptions) error {
 	fmt.Fprint(w, `
-Figures are records per second in training (forward, backward, update) of the
+Results are records per second in training (forward, backward, update) of the
 networks of `+"`lockstep bench train`"+`. Both programs are measured in alternation; results
 are medians, and ratios are medians over pairs of runs, above 1 where lockstep is
 faster than both eager and compiled PyTorch. "exact" uses 8 lanes. Only CPU time

@@ -6,7 +6,7 @@ It reads lines and answers each with one line:
     model NAME     prepare; answers "ok PARAMETERS"
     mode MODE      use the network as it is, "eager", or "compiled" by torch.compile; answers "ok"
     run SECONDS    train for at least that long; answers the records per second of
-                   processor time
+                   CPU time
 
 A step is forward, backward and update, SGD with lr 0.01 and momentum 0.9 on
 cross-entropy, random input, float32.

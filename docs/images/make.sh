@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes the pictures of the web page in this folder from real runs. Needs Chromium and takes
+# Makes the screenshots of the web UI in this folder from real runs. Needs Chromium and takes
 # about two minutes.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -26,18 +26,18 @@ END
 page=$!
 until grep -q http "$tmp/address"; do sleep 0.1; done
 address=$(head -1 "$tmp/address")
-# picture FILE OPTION SCRIPT…: what the page shows after these scripts
-picture() {
+# screenshot FILE OPTION SCRIPT…: what the page shows after these scripts
+screenshot() {
 	file=$1 option=$2
 	shift 2
 	"$tmp/shoot" -o "docs/images/$file" -wait 'document.querySelector("td.check input")' "$option" "$address" "$@"
 }
-picture search.webp -dark 'document.querySelectorAll(".tabs button")[2].click()'
+screenshot search.webp -dark 'document.querySelectorAll(".tabs button")[2].click()'
 
 for rate in 0.002 0.008 0.03; do
 	"$tmp/lockstep" demo --out "$tmp/model.safetensors" --set epochs=8 --set optimizer.adamw.lr=$rate
 done
-picture curves.webp -dark=false 'for (const row of [1, 2]) document.querySelectorAll("td.check input")[row].click()' \
+screenshot curves.webp -dark=false 'for (const row of [1, 2]) document.querySelectorAll("td.check input")[row].click()' \
 	'document.querySelector("canvas").dispatchEvent(new PointerEvent("pointermove", {clientX: 600, clientY: 250}))'
-picture run.webp -height=960 'document.querySelector("td.name a").click()'
+screenshot run.webp -height=960 'document.querySelector("td.name a").click()'
 ls -l docs/images

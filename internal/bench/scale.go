@@ -41,7 +41,7 @@ type ScaleOptions struct {
 	Peer func(ctx context.Context, rank int) *exec.Cmd
 }
 
-// ScaleResult is the record of one network and number of workers in Scale. Figures are
+// ScaleResult is the record of one network and number of workers in Scale. Results are
 // medians over the runs.
 type ScaleResult struct {
 	Bench      string `json:"bench"` // "scale"

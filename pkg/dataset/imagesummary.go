@@ -41,7 +41,7 @@ func (p *PartPictures) String() string {
 }
 
 // addImage takes note of an image, if p is not nil.
-func (p *Part) addImage(of *imagefile.Picture) {
+func (p *Part) addImage(of *imagefile.Image) {
 	if p == nil {
 		return
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// So many records are too few for the mean and the deviation by which batch_norm normalizes.
+// This many records are too few for the mean and the deviation by which batch_norm normalizes.
 // Lanes of 16 cost points of accuracy where larger ones can be had for nothing; whole batches
 // may be small for want of memory.
 const (

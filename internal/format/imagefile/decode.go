@@ -23,8 +23,8 @@ type Rules struct {
 	Stored bool
 }
 
-// Picture holds the decoded pixels of a file.
-type Picture struct {
+// Image holds the decoded pixels of a file.
+type Image struct {
 	Kind          string
 	Width, Height int
 	RGB           [3][]byte // row by row
@@ -34,7 +34,7 @@ type Picture struct {
 }
 
 // Decode reads a file. The error says what is wrong with it, and what to do if that is known.
-func Decode(data []byte, rules Rules) (p *Picture, err error) {
+func Decode(data []byte, rules Rules) (p *Image, err error) {
 	defer panics.Catch(&err) // the decoders are not ours
 	k := kindOf(data)
 	switch {
@@ -66,13 +66,13 @@ func Decode(data []byte, rules Rules) (p *Picture, err error) {
 	}
 	s := newSheet(size.Width, size.Height, rules.Background)
 	s.draw(img, k.name == "WebP")
-	p = s.picture(k.name)
+	p = s.toImage(k.name)
 	p.turn(orientation(k.name, data))
 	return p, nil
 }
 
 // Of returns the pixels of an image that was decoded already.
-func Of(img image.Image, rules Rules) *Picture {
+func Of(img image.Image, rules Rules) *Image {
 	b := img.Bounds()
 	s := newSheet(b.Dx(), b.Dy(), rules.Background)
 	s.origin = b.Min
@@ -81,11 +81,11 @@ func Of(img image.Image, rules Rules) *Picture {
 	} else {
 		s.draw(img, false)
 	}
-	return s.picture("")
+	return s.toImage("")
 }
 
-func (s *sheet) picture(kind string) *Picture {
-	return &Picture{Kind: kind, Width: s.w, Height: s.h, RGB: s.rgb, Transparent: s.transparent}
+func (s *sheet) toImage(kind string) *Image {
+	return &Image{Kind: kind, Width: s.w, Height: s.h, RGB: s.rgb, Transparent: s.transparent}
 }
 
 // check refuses an image that is too large, or larger than its file can hold.

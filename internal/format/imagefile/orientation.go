@@ -15,7 +15,7 @@ const (
 )
 
 // turn makes a stored image upright.
-func (p *Picture) turn(orientation int) {
+func (p *Image) turn(orientation int) {
 	if p.Turned = orientation != upright; !p.Turned {
 		return
 	}

@@ -34,13 +34,13 @@ func decodeWebP(r io.Reader) (image.Image, error) {
 var errFrame = errors.New("the first image of the animation has another size than its header says")
 
 // still returns the file of one image of an animation.
-func still(size, picture []byte) []byte {
+func still(size, frame []byte) []byte {
 	body := []byte("WEBP")
-	if bytes.HasPrefix(picture, []byte("ALPH")) {
+	if bytes.HasPrefix(frame, []byte("ALPH")) {
 		body = append(body, "VP8X\x0a\x00\x00\x00\x10\x00\x00\x00"...) // with opacity
 		body = append(body, size...)
 	}
-	body = append(body, picture...)
+	body = append(body, frame...)
 	return append(binary.LittleEndian.AppendUint32([]byte("RIFF"), uint32(len(body))), body...)
 }
 

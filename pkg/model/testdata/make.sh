@@ -5,7 +5,7 @@
 #	flats      rents of flats by area, city and age; some ages are missing
 #	fruit      apple, lemon or plum by weight and width
 #	proverb    a text that says the same over and over again
-#	crosses    pictures of 4x4 pixels with a row and a column of light
+#	crosses    images of 4x4 pixels with a row and a column of light
 #
 # old.safetensors is the model of flats as release 0.1 (commit c049d14) wrote it; it does
 # not hold its job, which is flats.yaml.

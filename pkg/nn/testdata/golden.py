@@ -299,7 +299,7 @@ class Lambda(nn.Module):
         return self.f(x)
 
 
-# Batch-norm normalises a lane, so these have one lane.
+# Batch-norm normalizes a lane, so these have one lane.
 
 @case("batch_norm", [["conv2d", {"filters": 4, "bias": False}], ["batch_norm", {}], ["relu", {}], ["conv2d", {"filters": 3}],
                      ["batch_norm", {"momentum": 0.3, "epsilon": 1e-3}], ["flatten", {}], dense(6), ["batch_norm", {}], ["tanh", {}], dense(5)],
@@ -526,7 +526,7 @@ def products():
     return Ratings(), F.mse_loss, sgd()
 
 
-# Optimisers and schedules, on one small network
+# Optimizers and schedules, on one small network
 
 def small(name, ours, theirs, schedule=None, torch_schedule=None, update=None, after=None, epoch=1):
     @case(name, [dense(8), ["tanh", {}], dense(4)], (6,), classes(4), CE, ours, schedule=schedule, epoch=epoch)

@@ -64,7 +64,7 @@ def write(case, nets):
 
 
 def train(case, net, step):
-    """One network, one optimiser. step(x, s) gives the loss and what else is reported."""
+    """One network, one optimizer. step(x, s) gives the loss and what else is reported."""
     fill(list(net.named_parameters()))
     optimizer = torch.optim.SGD(net.parameters(), **case["optimizer"][1])
     for s in range(case["steps"]):
@@ -111,7 +111,7 @@ def variational():
 
 def gan(discriminator_steps):
     """In turns, as algorithm 1 of Goodfellow et al. and the DCGAN example of
-    PyTorch, or both at once. Normalisation is over one lane."""
+    PyTorch, or both at once. Normalization is over one lane."""
     generator = nn.Sequential(nn.Linear(3, 8, bias=False), nn.BatchNorm1d(8), nn.ReLU(), nn.Unflatten(1, (2, 2, 2)), nn.ConvTranspose2d(2, 1, 4, 2, 1), nn.Tanh())
     judge = nn.Sequential(nn.Conv2d(1, 3, 3, 1, 1), nn.LeakyReLU(0.2), nn.Conv2d(3, 4, 2, 2, bias=False), nn.BatchNorm2d(4), nn.LeakyReLU(0.2),
                           nn.Flatten(), nn.Linear(16, 1))

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: lockstep/v1/datasets.proto
 
-// The interface for named data sets.
+// The interface for named datasets.
 
 package lockstepv1
 
@@ -301,7 +301,7 @@ func (*RemoveDataResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_datasets_proto_rawDescGZIP(), []int{5}
 }
 
-// DataVersion is one version of a named data set.
+// DataVersion is one version of a named dataset.
 type DataVersion struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: lockstep/v1/datasets.proto
 
-// The interface for named data sets.
+// The interface for named datasets.
 
 package lockstepv1
 
@@ -30,17 +30,17 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// DataSets manages named data sets, which jobs refer to by "data: {name: …}". Any coordinator
+// DataSets manages named datasets, which jobs refer to by "data: {name: …}". Any coordinator
 // answers: followers forward calls to the leader.
 type DataSetsClient interface {
-	// Add makes files that were sent with Files.Send the newest version of a data set. If they are
+	// Add makes files that were sent with Files.Send the newest version of a dataset. If they are
 	// the newest version already, nothing changes. The status detail DataMissing says that the
 	// coordinators do not have all of them. With the data root "sha256:" it is the answer if the
 	// user may add files that are not sent yet.
 	Add(ctx context.Context, in *AddDataRequest, opts ...grpc.CallOption) (*AddDataResponse, error)
-	// List returns all data sets, by name.
+	// List returns all datasets, by name.
 	List(ctx context.Context, in *ListDataRequest, opts ...grpc.CallOption) (*ListDataResponse, error)
-	// Remove forgets versions of a data set. It returns FAILED_PRECONDITION if a job that has not
+	// Remove forgets versions of a dataset. It returns FAILED_PRECONDITION if a job that has not
 	// ended uses one.
 	Remove(ctx context.Context, in *RemoveDataRequest, opts ...grpc.CallOption) (*RemoveDataResponse, error)
 }
@@ -87,17 +87,17 @@ func (c *dataSetsClient) Remove(ctx context.Context, in *RemoveDataRequest, opts
 // All implementations must embed UnimplementedDataSetsServer
 // for forward compatibility.
 //
-// DataSets manages named data sets, which jobs refer to by "data: {name: …}". Any coordinator
+// DataSets manages named datasets, which jobs refer to by "data: {name: …}". Any coordinator
 // answers: followers forward calls to the leader.
 type DataSetsServer interface {
-	// Add makes files that were sent with Files.Send the newest version of a data set. If they are
+	// Add makes files that were sent with Files.Send the newest version of a dataset. If they are
 	// the newest version already, nothing changes. The status detail DataMissing says that the
 	// coordinators do not have all of them. With the data root "sha256:" it is the answer if the
 	// user may add files that are not sent yet.
 	Add(context.Context, *AddDataRequest) (*AddDataResponse, error)
-	// List returns all data sets, by name.
+	// List returns all datasets, by name.
 	List(context.Context, *ListDataRequest) (*ListDataResponse, error)
-	// Remove forgets versions of a data set. It returns FAILED_PRECONDITION if a job that has not
+	// Remove forgets versions of a dataset. It returns FAILED_PRECONDITION if a job that has not
 	// ended uses one.
 	Remove(context.Context, *RemoveDataRequest) (*RemoveDataResponse, error)
 	mustEmbedUnimplementedDataSetsServer()

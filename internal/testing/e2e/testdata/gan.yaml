@@ -1,4 +1,4 @@
-# A GAN whose networks take turns: each has an optimiser and batch-norm statistics
+# A GAN whose networks take turns: each has an optimizer and batch-norm statistics
 # of its own, and a checkpoint may fall on either turn.
 name: gan
 seed: 7

@@ -19,7 +19,7 @@ type Image struct {
 }
 
 // Encode writes an image of any size as (channels, height, width) into out.
-func (o Image) Encode(out []byte, p *imagefile.Picture) {
+func (o Image) Encode(out []byte, p *imagefile.Image) {
 	if o.Channels == 1 {
 		grey(p.RGB[0], p.RGB[1], p.RGB[2])
 	}

@@ -61,7 +61,7 @@ func TestPixelsAreThoseOfPillow(t *testing.T) {
 		for i := range src {
 			src[i] = byte(i*i*31 + i*7)
 		}
-		c.Options.Encode(got, &imagefile.Picture{Width: c.Width, Height: c.Height, RGB: [3][]byte{src, src, src}})
+		c.Options.Encode(got, &imagefile.Image{Width: c.Width, Height: c.Height, RGB: [3][]byte{src, src, src}})
 		if !bytes.Equal(got, c.Pixels) {
 			t.Errorf("%d x %d, %+v:\n%v, want\n%v", c.Width, c.Height, c.Options, got, c.Pixels)
 		}
@@ -72,7 +72,7 @@ func TestPixelsAreThoseOfPillow(t *testing.T) {
 func TestOnlyTheCropOfAThinImageIsComputed(t *testing.T) {
 	src, got := bytes.Repeat([]byte{200}, 1<<18), make([]byte, 224*224)
 	o := Image{Channels: 1, Height: 224, Width: 224, Bicubic: true, CropPct: 0.95}
-	o.Encode(got, &imagefile.Picture{Width: 1, Height: len(src), RGB: [3][]byte{src, src, src}})
+	o.Encode(got, &imagefile.Image{Width: 1, Height: len(src), RGB: [3][]byte{src, src, src}})
 	if !bytes.Equal(got, src[:len(got)]) {
 		t.Error("a plain image does not stay plain")
 	}
