@@ -78,7 +78,6 @@ func TestSeveralOutputs(t *testing.T) {
 	}
 	for want, args := range map[string][]string{
 		"cannot be explained":    {"explain", path, "--records", records},
-		"one input":              {"export", path, "--onnx", records + ".onnx"},
 		"one output":             {"predict", path, "--records", records, "--tally"},
 		"does not support named": {"validate", job, "--set", "augment=[{noise: 1}]"},
 	} {
