@@ -58,7 +58,7 @@ func run(ctx context.Context, out io.Writer, jobFile, modelFile string) error {
 	if err != nil {
 		return err
 	}
-	m, err := model.New(model.Parts{Name: spec.Name, Job: spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: weights}, model.Options{})
+	m, err := model.New(model.Parts{Name: spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Inference, Weights: weights}, model.Options{})
 	if err != nil {
 		return err
 	}

@@ -223,7 +223,13 @@ func (j *Job) Rows(lanes int) int {
 }
 
 // Memory estimates the bytes that a worker with the given number of lanes needs, besides the data.
-func (j *Job) Memory(lanes int) float64 { return j.Plan.Memory(j.Rows(lanes), lanes) }
+func (j *Job) Memory(lanes int) float64 {
+	bytes := j.Plan.Memory(j.Rows(lanes), lanes)
+	if len(j.Spec.Pretrained) > 0 { // the plan keeps the initial values of what is trained
+		bytes += float64(4 * j.Plan.Trained())
+	}
+	return bytes
+}
 
 // StepsPerEpoch returns the number of steps of one pass over the training records.
 func (j *Job) StepsPerEpoch() int { return j.Train.Dealer.StepsPerEpoch() }

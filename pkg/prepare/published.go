@@ -89,6 +89,9 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 		return nil, err
 	}
 	data, output, loss := rulesFor(kind).published(u, s.Config)
+	if loss == "cross_entropy" {
+		loss += "\nmetrics: [accuracy]"
+	}
 	text := fmt.Sprintf("name: pretrained\ndata: %s\nmodel: {pretrained: %q, output: %s, mode: frozen}\nloss: %s\n"+
 		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", data, s.name, output, loss)
 	if output == pretrained.Tokens { // a lane of one record needs the least memory

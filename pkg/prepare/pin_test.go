@@ -1,0 +1,148 @@
+package prepare_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+const fineTuning = `name: tiny
+data: {format: csv, train: texts.csv, target: category, columns: {text: text, category: category}}
+model: bert
+`
+
+// textsAndModel returns a data root with 96 texts and the folder bert.
+func textsAndModel(t *testing.T) string {
+	root := t.TempDir()
+	hubtest.Write(t, root, "texts.csv", hubtest.Texts(96))
+	if err := os.CopyFS(filepath.Join(root, "bert"), os.DirFS(hubtest.Folder(t, "bert"))); err != nil {
+		t.Fatal(err)
+	}
+	return root
+}
+
+func prepareFineTuning(t *testing.T, root, text string, overrides ...string) (*prepare.Job, error) {
+	spec, err := job.Decode("job.yaml", []byte(text), overrides)
+	if err != nil {
+		return nil, err
+	}
+	return prepare.New(t.Context(), spec, root)
+}
+
+func TestDefaultsYieldToTheJob(t *testing.T) {
+	root := textsAndModel(t)
+	for _, c := range []struct{ set, want []string }{
+		{nil, []string{"output: head, mode: full", "length: 74", "loss: cross_entropy", "- accuracy", "{adamw: {clip_norm: 1.0, lr: 0.0001}}", "global_batch: 32", "lanes: 4",
+			"epochs: 20", "warmup: 6", `{decay_factor: 1.0, lr_factor: 10.0, match: ["classifier\\.weight", "pooler\\.dense\\.weight"]}`, `{decay_factor: 0.0, lr_factor: 1.0, match: [".*\\.bias"`}},
+		{[]string{"model.mode=lora"}, []string{"rank: 16, alpha: 32.0", "lr: 0.0003"}},
+		{[]string{"model.mode=frozen"}, []string{"pooling: mean", "lr: 0.01", "epochs: 100", "shuffle: lane"}},
+		{[]string{"data.target=score", "data.columns={text: text}"}, []string{"loss: mse", "- rmse"}},
+		{[]string{"optimizer={adam: 0.0005}", "steps=50", "global_batch=2"}, []string{"{adam: {clip_norm: 1.0, lr: 0.0005}}", "lr_factor: 2.0", "warmup: 5", "lanes: 2"}},
+		{[]string{"optimizer=sgd", "schedule=constant", "groups=[]", "lanes=64", "data.length=9"}, []string{"optimizer: sgd", "schedule: constant", "groups: []", "global_batch: 64", "length: 9, model"}},
+		{[]string{"workers.max=2"}, []string{"lanes: 4"}},
+	} {
+		j, err := prepareFineTuning(t, root, fineTuning, c.set...)
+		if err != nil {
+			t.Fatalf("%v: %v", c.set, err)
+		}
+		for _, want := range c.want {
+			if got := string(j.Spec.Canonical()); !strings.Contains(got, want) {
+				t.Errorf("%v: no %s in\n%s", c.set, want, got)
+			}
+		}
+	}
+}
+
+func TestSpecialTokensAreAddedOnce(t *testing.T) {
+	root := textsAndModel(t)
+	hubtest.Write(t, root, "texts.csv", "text,other,category\nw4 w5 w6 w7 w8,w9,a\nw10,w11,b\n")
+	for _, c := range []struct {
+		columns   string
+		want      []int32
+		offsets   []int
+		truncated string
+	}{
+		{"{text: text, category: category}", []int32{2, 4, 5, 6, 7, 3, 2, 10, 3}, []int{0, 6, 9}, "1 of 2 texts are truncated to 6 tokens, the longest has 7"},
+		{"{other: text, text: text, category: category}", []int32{2, 0, 9, 0, 3, 0, 4, 1, 5, 1, 3, 1, 2, 0, 11, 0, 3, 0, 10, 1, 3, 1}, []int{0, 6, 11}, "the longest has 9"},
+	} {
+		j, err := prepareFineTuning(t, root, fineTuning, "data.columns="+c.columns, "data.length=6")
+		if err != nil {
+			t.Fatal(err)
+		}
+		s, err := dataset.StreamSplit(j.Spec.Data, root, j.Train.Manifest)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b := s.NewBatch(2)
+		err = s.Each(t.Context(), func(r *dataset.Record) error { s.Put(b, int(r.Number), r); return nil })
+		if got := b.Inputs[0]; err != nil || !slices.Equal(got.I32, c.want) || !slices.Equal(got.Offsets, c.offsets) {
+			t.Errorf("%s: %v at %v, %v; want %v", c.columns, got.I32, got.Offsets, err, c.want)
+		}
+		if notes := strings.Join(j.Notes(), "\n"); !strings.Contains(notes, c.truncated) || !strings.Contains(notes, "memory per worker") {
+			t.Errorf("%s: notes\n%s", c.columns, notes)
+		}
+	}
+}
+
+func TestFrozenModelKeepsRecordsInTheirLanes(t *testing.T) {
+	root := textsAndModel(t)
+	hubtest.Write(t, root, "texts.csv", hubtest.Texts(4000)) // several shards
+	for mode, kept := range map[string]bool{"frozen": true, "full": false} {
+		j, err := prepareFineTuning(t, root, fineTuning, "model.mode="+mode)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var epochs [2][]int64
+		for e := range epochs {
+			for step := range j.StepsPerEpoch() {
+				epochs[e] = append(epochs[e], j.Train.Dealer.MicroBatch(nil, e, step, 1)...)
+			}
+		}
+		if slices.Equal(epochs[0], epochs[1]) {
+			t.Errorf("%s: two epochs have one order", mode)
+		}
+		slices.Sort(epochs[0])
+		if slices.Sort(epochs[1]); slices.Equal(epochs[0], epochs[1]) != kept {
+			t.Errorf("%s: a lane keeps its records: %v", mode, !kept)
+		}
+	}
+}
+
+func TestMistakesWithPretrainedModels(t *testing.T) {
+	root := textsAndModel(t)
+	hubtest.Serve(t, nil)
+	for set, want := range map[string]string{
+		"model=owner/name":                  "is written hf://owner/name",
+		"model=hf://no/model":               "hf://no/model",
+		"model.mode=half":                   "frozen",
+		"model.output=tokens":               "not a language model",
+		"data.length=100":                   "reads at most 74 tokens",
+		"data.length=2":                     "leaves no room for text",
+		"data.columns={category: category}": "has 0 columns of type text",
+		"data.columns={text: text, other: category, category: category}":    "name it in data.inputs",
+		"data={format: text, train: texts.csv}":                             "format",
+		"model=[{pretrained: bert}, {pretrained: bert}]":                    "give each its own",
+		"model=[{residual: [{pretrained: bert}]}]":                          "cannot be inside a block",
+		"model=[{pretrained: {model: bert, tie: other}}]":                   "not the name of an earlier entry",
+		"model={pretrained: bert, sha256: " + strings.Repeat("a", 64) + "}": "but the job requires aaaa",
+	} {
+		if _, err := prepareFineTuning(t, root, fineTuning, set); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", set, err, want)
+		}
+	}
+	j, err := prepareFineTuning(t, root, fineTuning)
+	if err != nil {
+		t.Fatal(err)
+	}
+	hubtest.Edit(t, root, "bert/tokenizer.json", map[string]any{"post_processor": nil})
+	if _, err := prepareFineTuning(t, root, string(j.Spec.Canonical())); err == nil || !strings.Contains(err.Error(), "the tokenizer has the checksum") {
+		t.Errorf("another tokenizer: %v", err)
+	}
+}
