@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -16,16 +18,24 @@ import (
 // weights are random, and the batches small.
 func TestExamples(t *testing.T) {
 	needsE2E(t)
-	files, err := filepath.Glob("../../../examples/*/job.yaml")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no examples: %v", err)
-	}
-	for _, file := range files {
+	for _, file := range offlineExamples(t) {
 		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
 			t.Parallel() // much of the time goes into starting clusters
 			oneHashOf(t, file)
 		})
 	}
+}
+
+// offlineExamples returns the job files of the examples that download no model.
+func offlineExamples(t *testing.T) []string {
+	files, err := filepath.Glob("../../../examples/*/job.yaml")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no examples: %v", err)
+	}
+	return slices.DeleteFunc(files, func(file string) bool {
+		text, _ := os.ReadFile(file) // the test reports a file that cannot be read
+		return strings.Contains(string(text), "hf://")
+	})
 }
 
 // exampleSteps returns the number of steps that each example trains.

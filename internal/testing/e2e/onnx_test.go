@@ -22,12 +22,8 @@ import (
 func TestExamplesInOnnxruntime(t *testing.T) {
 	needsE2E(t)
 	runtime := onnxtest.New(t)
-	files, err := filepath.Glob("../../../examples/*/job.yaml")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no examples: %v", err)
-	}
 	ours := map[string][]float32{}
-	for _, file := range files {
+	for _, file := range offlineExamples(t) {
 		name := filepath.Base(filepath.Dir(file))
 		ours[name] = exportExample(t, runtime, name, file)
 	}
