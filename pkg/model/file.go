@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model/internal/huggingface"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -137,7 +138,7 @@ func describe(spec *job.Spec) ([]byte, error) {
 	}
 	for field, name := range spec.Models() {
 		if !hub.IsRef(name) {
-			set = append(set, field+"=folder")
+			set = append(set, field+"="+huggingface.UnnamedBase)
 		}
 	}
 	reader := job.Reader{Kinds: spec.Net.Custom}

@@ -20,7 +20,7 @@ func languageRules() rules {
 // publishedLanguage lets a published model predict tokens, unless it is a classifier or the use names
 // columns to embed.
 func publishedLanguage(u Use, c pretrained.Config) (data string, output pretrained.Output, loss string) {
-	if len(u.Text) > 0 || hasHead(c, "ForSequenceClassification") {
+	if len(u.Text) > 0 || u.folder.Pooling != "" || hasHead(c, "ForSequenceClassification") {
 		return publishedText(u, c)
 	}
 	return fmt.Sprintf("{format: language, train: %q}", cmp.Or(u.Labeled, "records.jsonl")), pretrained.Tokens, "cross_entropy"

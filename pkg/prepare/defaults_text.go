@@ -35,7 +35,7 @@ func textOptions(_ *job.Spec, e *entry) {
 	switch {
 	case e.Output == pretrained.Embedding, e.Output == pretrained.Head && e.Mode == pretrained.Frozen:
 		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling, pooling)
-	case e.Output == pretrained.Head:
+	case e.Output == pretrained.Head, e.Output == pretrained.Labels && e.Folder.PooledHead:
 		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling)
 	}
 }

@@ -46,10 +46,7 @@ func modelFiles(files fs.FS, text bool) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Equal(required, []string{"model.safetensors"}) {
-		required = append(required, "model.safetensors.index.json")
-	}
-	names := append(slices.Clone(required), "config.json")
+	names := slices.Concat(required, folder.ConfigFiles())
 	if text {
 		names = slices.Concat(names, tokenizer.OptionalFiles(), []string{tokenizer.File})
 	}

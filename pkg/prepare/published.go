@@ -28,6 +28,8 @@ type Use struct {
 	// Overrides change the job that describes the use, as in job.Decode: "model.pooling=first".
 	Overrides []string
 	Downloads Downloads
+
+	folder *pretrained.Folder // of Model, once it is open
 }
 
 // Published returns a job that applies a model with its published classifier or language
@@ -88,6 +90,7 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
+	u.folder = s.Folder
 	data, output, loss := rulesFor(kind).published(u, s.Config)
 	if loss == "cross_entropy" {
 		loss += "\nmetrics: [accuracy]"
@@ -118,7 +121,7 @@ func publishedText(u Use, c pretrained.Config) (data string, output pretrained.O
 	}
 	targets, labels := []string{strconv.Quote(cmp.Or(u.Target, "label"))}, c.Labels()
 	switch output, loss = pretrained.Labels, "mse"; {
-	case !hasHead(c, "ForSequenceClassification"):
+	case !hasHead(c, "ForSequenceClassification") && !u.folder.PooledHead:
 		output = pretrained.Embedding
 	case c["problem_type"] == "multi_label_classification":
 		loss = "binary_cross_entropy"

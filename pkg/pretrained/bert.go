@@ -3,7 +3,7 @@ package pretrained
 import "fmt"
 
 func bertFamily() family {
-	return family{name: "bert", kind: TextEncoder, prefix: "bert.",
+	return family{name: "bert", class: "Bert", pooler: true, kind: TextEncoder, prefix: "bert.",
 		backbone: func(b *builder) { bert(b, 0) },
 		head: func(b *builder) {
 			b.pool("first")
@@ -15,8 +15,8 @@ func bertFamily() family {
 }
 
 // robertaFamily is BERT with positions that begin behind the padding token, and another head.
-func robertaFamily(name string) family {
-	return family{name: name, kind: TextEncoder, prefix: "roberta.",
+func robertaFamily(name, class string) family {
+	return family{name: name, class: class, pooler: true, kind: TextEncoder, prefix: "roberta.",
 		backbone: func(b *builder) { bert(b, int(b.number("pad_token_id", 1))+1) },
 		head: func(b *builder) {
 			b.pool("first")

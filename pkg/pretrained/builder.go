@@ -56,7 +56,7 @@ func (b *builder) layer(kind, name string, f fields, from ...string) string {
 
 // weighted appends a layer with parameters, which are frozen unless the mode trains them.
 func (b *builder) weighted(kind, name string, f fields, from ...string) string {
-	o, source := b.options, Source{Name: name, Prefix: b.prefix, Transposed: kind == "dense" && b.transposed && !b.inHead}
+	o, source := b.options, Source{Name: name, Prefix: b.prefix, Head: b.inHead, Transposed: kind == "dense" && b.transposed && !b.inHead}
 	switch {
 	case o.Mode == LoRA && kind == "dense" && !b.inHead:
 		f["lora_rank"], f["lora_alpha"] = o.Rank, cmp.Or(o.Alpha, float64(o.Rank))
@@ -118,11 +118,10 @@ func (b *builder) residual(skip string) string { return b.layer("add", "", nil, 
 
 // pool appends the pooling of hidden states, by default as suits the family.
 func (b *builder) pool(kind string) {
-	if b.convolutional {
-		b.layer(map[string]string{"": "global_avg_pool", "mean": "global_avg_pool", "max": "global_max_pool"}[kind], "pooling", nil)
+	if kind = cmp.Or(kind, b.Pooling); b.convolutional {
+		b.layer(map[string]string{"mean": "global_avg_pool", "max": "global_max_pool"}[kind], "pooling", nil)
 		return
 	}
-	kind = cmp.Or(kind, map[Kind]string{TextEncoder: "mean", LanguageModel: "last", ImageModel: "first"}[b.Kind])
 	b.layer("sequence_pool", "pooling", fields{"kind": kind})
 }
 

@@ -3,7 +3,7 @@ package pretrained
 import "fmt"
 
 func distilBERTFamily() family {
-	return family{name: "distilbert", kind: TextEncoder, prefix: "distilbert.", backbone: distilBERT,
+	return family{name: "distilbert", class: "DistilBert", kind: TextEncoder, prefix: "distilbert.", backbone: distilBERT,
 		head: func(b *builder) {
 			b.pool("first")
 			b.hiddenHead("pre_classifier", false)

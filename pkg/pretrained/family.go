@@ -20,7 +20,10 @@ const (
 type family struct {
 	name string // model_type, or the architecture of a timm model
 	timm bool
-	kind Kind
+	// class and pooler are Network.Class and Network.Pooler.
+	class  string
+	pooler bool
+	kind   Kind
 	// convolutional means that the hidden states are a feature map (channels, height, width).
 	convolutional bool
 	// prefix begins the names of the backbone's tensors in a file that also has a head.
@@ -32,8 +35,16 @@ type family struct {
 }
 
 func families() []family {
-	return append([]family{bertFamily(), distilBERTFamily(), robertaFamily("roberta"), robertaFamily("xlm-roberta"),
+	return append([]family{bertFamily(), distilBERTFamily(), robertaFamily("roberta", "Roberta"), robertaFamily("xlm-roberta", "XLMRoberta"),
 		gpt2Family(), llamaFamily(), qwen2Family(), viTFamily(), resNetFamily()}, timmFamilies()...)
+}
+
+// pooling returns the pooling that suits the family.
+func (f family) pooling() string {
+	if f.convolutional {
+		return "mean"
+	}
+	return map[Kind]string{TextEncoder: "mean", LanguageModel: "last", ImageModel: "first"}[f.kind]
 }
 
 // findFamily returns the family of a configuration.

@@ -19,9 +19,20 @@ type Folder struct {
 	Pooling   string
 	Normalize bool
 	MaxLength int
+	// PooledHead means that the model's classifier is a Dense module behind the pooling, in DenseWeights.
+	PooledHead bool
 
 	files fs.FS
+	read  []string // the JSON files that were read
 }
+
+// Files of a model besides those of transformers.
+const (
+	// DenseWeights holds the linear head of a sentence-transformers model.
+	DenseWeights = "2_Dense/model.safetensors"
+	// AdapterConfig describes a PEFT adapter.
+	AdapterConfig = "adapter_config.json"
+)
 
 // Open reads the configuration of a model. It reads no weights.
 func Open(files fs.FS) (*Folder, error) {
@@ -29,6 +40,9 @@ func Open(files fs.FS) (*Folder, error) {
 	if found, err := f.readJSON("config.json", &f.Config); err != nil {
 		return nil, err
 	} else if !found {
+		if _, err := fs.Stat(files, AdapterConfig); err == nil {
+			return nil, errors.New("the folder holds a PEFT adapter, not a whole model; merge it into its base model, as `lockstep export --hf` does without --adapter")
+		}
 		return nil, errors.New("config.json is missing; name the folder of a model that transformers or timm saved")
 	}
 	if _, err := findFamily(f.Config); err != nil {
@@ -53,6 +67,9 @@ func (f *Folder) readJSON(name string, to any) (found bool, err error) {
 	if err := json.NewDecoder(io.LimitReader(file, maxJSONBytes)).Decode(to); err != nil {
 		return false, fmt.Errorf("%s cannot be read: %w", name, err)
 	}
+	if !slices.Contains(f.read, name) {
+		f.read = append(f.read, name)
+	}
 	return true, nil
 }
 
@@ -67,6 +84,8 @@ func (f *Folder) readModules() error {
 		case kind == "Transformer" && m.Path == "":
 		case kind == "Normalize":
 			f.Normalize = true
+		case kind == "Dense" && m.Path == path.Dir(DenseWeights) && len(modules) == 3 && f.isLinearHead(m.Path):
+			f.PooledHead = true
 		case kind == "Pooling":
 			if err := f.readPooling(path.Join(m.Path, "config.json")); err != nil {
 				return err
@@ -82,6 +101,14 @@ func (f *Folder) readModules() error {
 	v.only("do_lower_case", false)
 	f.MaxLength = int(v.number("max_seq_length", 0))
 	return errors.Join(append(errs, err)...)
+}
+
+// isLinearHead reports whether a Dense module computes a number for each label of the configuration.
+func (f *Folder) isLinearHead(dir string) bool {
+	var dense Config
+	_, err := f.readJSON(path.Join(dir, "config.json"), &dense)
+	return err == nil && dense["out_features"] == float64(len(f.Config.Labels())) && dense["bias"] == true &&
+		dense["activation_function"] == "torch.nn.modules.linear.Identity" && dense["use_residual"] != true
 }
 
 func (f *Folder) readPooling(name string) error {
@@ -108,6 +135,17 @@ func (f *Folder) readPooling(name string) error {
 
 // WeightFiles returns the names of the safetensors files, which may be shards.
 func (f *Folder) WeightFiles() ([]string, error) {
+	names, err := f.backboneFiles()
+	if err == nil && f.PooledHead {
+		names = append(names, DenseWeights)
+	}
+	return names, err
+}
+
+// ConfigFiles returns the names of the files besides weights that were read so far.
+func (f *Folder) ConfigFiles() []string { return slices.Clone(f.read) }
+
+func (f *Folder) backboneFiles() ([]string, error) {
 	const single = "model.safetensors"
 	_, err := fs.Stat(f.files, single)
 	if !errors.Is(err, fs.ErrNotExist) {

@@ -3,7 +3,7 @@ package pretrained
 import "fmt"
 
 func gpt2Family() family {
-	return family{name: "gpt2", kind: LanguageModel, prefix: "transformer.", backbone: gpt2, head: decoderHead}
+	return family{name: "gpt2", class: "GPT2", kind: LanguageModel, prefix: "transformer.", backbone: gpt2, head: decoderHead}
 }
 
 func gpt2(b *builder) {

@@ -8,7 +8,7 @@ import (
 )
 
 func llamaFamily() family {
-	return family{name: "llama", kind: LanguageModel, prefix: "model.", head: decoderHead, backbone: func(b *builder) {
+	return family{name: "llama", class: "Llama", kind: LanguageModel, prefix: "model.", head: decoderHead, backbone: func(b *builder) {
 		b.only("rope_interleaved", false)
 		bias := b.flag("attention_bias", false)
 		llama(b, bias, bias, b.flag("mlp_bias", false))
@@ -17,7 +17,7 @@ func llamaFamily() family {
 
 // qwen2Family is Llama with biases for queries, keys and values.
 func qwen2Family() family {
-	return family{name: "qwen2", kind: LanguageModel, prefix: "model.", head: decoderHead, backbone: func(b *builder) {
+	return family{name: "qwen2", class: "Qwen2", kind: LanguageModel, prefix: "model.", head: decoderHead, backbone: func(b *builder) {
 		b.only("use_sliding_window", false)
 		b.only("use_mrope", false)
 		llama(b, true, false, false)

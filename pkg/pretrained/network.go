@@ -61,6 +61,12 @@ type Network struct {
 	// Family is the model_type or timm's architecture, Kind its kind.
 	Family string
 	Kind   Kind
+	// Class begins the names of the family's classes in transformers, such as "Bert"; it is "" for timm.
+	// Pooler means that the class without a head has a dense layer named pooler.dense.
+	Class  string
+	Pooler bool
+	// Pooling is the pooling that suits the family.
+	Pooling string
 	// Width is the size of a hidden state. For text, Vocabulary is the number of token embeddings, and
 	// MaxLength the largest number of tokens.
 	Width, Vocabulary, MaxLength int
@@ -79,6 +85,8 @@ type Source struct {
 	Transposed bool
 	// Bare means that the tensor is stored under the name of its layer, with a leading axis of size 1.
 	Bare bool
+	// Head means that the tensor belongs to the head.
+	Head bool
 	// New tensors are initialized at random: adapters and a new head. Optional ones are if the
 	// files lack them.
 	New, Optional bool
@@ -128,7 +136,7 @@ func Build(c Config, o Options) (*Network, error) {
 	}
 	var errs []error
 	b := &builder{values: values{"config.json", c, &errs}, options: o, convolutional: f.convolutional,
-		Network: &Network{Family: f.name, Kind: f.kind, prefix: f.prefix, sources: map[string]Source{}}}
+		Network: &Network{Family: f.name, Kind: f.kind, Class: f.class, Pooler: f.pooler, Pooling: f.pooling(), prefix: f.prefix, sources: map[string]Source{}}}
 	b.only("quantization_config")
 	b.only("auto_map")
 	b.only("pruned_heads", map[string]any{})

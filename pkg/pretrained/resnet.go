@@ -4,7 +4,7 @@ import "fmt"
 
 // resNetFamily is the ResNet of transformers.
 func resNetFamily() family {
-	return family{name: "resnet", kind: ImageModel, prefix: "resnet.", convolutional: true, backbone: resNet, head: imageHead("classifier.1")}
+	return family{name: "resnet", class: "ResNet", kind: ImageModel, prefix: "resnet.", convolutional: true, backbone: resNet, head: imageHead("classifier.1")}
 }
 
 func resNet(b *builder) {

@@ -3,7 +3,7 @@ package pretrained
 import "fmt"
 
 func viTFamily() family {
-	return family{name: "vit", kind: ImageModel, prefix: "vit.", backbone: viT, head: imageHead("classifier")}
+	return family{name: "vit", class: "ViT", pooler: true, kind: ImageModel, prefix: "vit.", backbone: viT, head: imageHead("classifier")}
 }
 
 func viT(b *builder) {

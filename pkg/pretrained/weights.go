@@ -61,9 +61,12 @@ func (f *Folder) readTensors(name string, hash io.Writer, stored map[string]safe
 		return err
 	}
 	tensors, _, err := safetensors.ReadBF16(io.TeeReader(bufio.NewReaderSize(file, 1<<16), hash), info.Size())
-	legacy := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
+	rename := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
+	if name == DenseWeights {
+		rename = strings.NewReplacer("linear.", "classifier.")
+	}
 	for _, t := range tensors {
-		stored[legacy.Replace(t.Name)] = t
+		stored[rename.Replace(t.Name)] = t
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,37 +14,74 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-func newExport(r job.Reader) *cobra.Command {
-	u := modelUse{job: jobFile{reader: r}, threads: 1}
-	var toONNX, toSafetensors string
-	cmd := &cobra.Command{
-		Use:   "export [MODEL] --job FILE --onnx FILE",
-		Short: "Write a model for other programs, as ONNX or safetensors",
-		Long: `Write a model as an ONNX file, which other programs can run (see docs/onnx.md), or
-as a safetensors file. Without MODEL, the weights are those that the job starts
-from.
+const exportHelp = `Write a model for other programs. Without MODEL, the weights are those that the job
+starts from.
 
-The ONNX graph expects the input of the network: records that are scaled and
-encoded as in training. The metadata field lockstep.fit of the file says how.`,
-		Example: "  lockstep export digits.safetensors --job examples/digits/job.yaml --onnx digits.onnx",
-		Args:    cobra.MaximumNArgs(1),
+--onnx writes a graph that other programs can run (see docs/onnx.md). It expects the input
+of the network: records that are scaled and encoded as in training. The metadata field
+lockstep.fit of the file says how.
+
+--hf writes a fine-tuned pretrained model as a folder for transformers, timm or
+sentence-transformers, with its labels, tokenizer or preprocessing, and a model card
+(see docs/export.md). LoRA is merged into the weights, unless --adapter is given.`
+
+func newExport(r job.Reader) *cobra.Command {
+	u := modelUse{job: jobFile{reader: r}}
+	var toONNX, toSafetensors, toFolder string
+	var options model.HuggingFaceOptions
+	cmd := &cobra.Command{
+		Use:   "export [MODEL] (--onnx FILE | --hf DIR | --safetensors FILE)",
+		Short: "Write a model for other programs, as ONNX, a Hugging Face folder or safetensors",
+		Long:  exportHelp,
+		Example: `  lockstep export digits.safetensors --onnx digits.onnx
+  lockstep export intents.safetensors --hf intents --records test.csv`,
+		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if toONNX == "" && toSafetensors == "" {
-				return usageError{errors.New("nothing to write: give --onnx FILE or --safetensors FILE")}
+			switch {
+			case toONNX == "" && toSafetensors == "" && toFolder == "":
+				return usageError{errors.New("nothing to write: give --onnx FILE or --safetensors FILE, or --hf DIR")}
+			case toFolder == "" && (options.Adapter || options.Base != "" || u.records != ""):
+				return usageError{errors.New("--adapter, --base and --records are for --hf DIR, which is missing")}
 			}
-			u.path = strings.Join(args, "")
+			u.path, u.labeled = strings.Join(args, ""), u.records != ""
 			m, err := u.open(cmd.Context())
 			if err != nil {
 				return err
 			}
 			defer m.Close()
+			if toFolder != "" {
+				if err := exportFolder(cmd, m, toFolder, options); err != nil {
+					return err
+				}
+			}
 			return export(cmd.OutOrStdout(), m.Model, toONNX, toSafetensors)
 		},
 	}
 	u.addJob(cmd)
+	u.addThreads(cmd)
 	cmd.Flags().StringVar(&toONNX, "onnx", "", "ONNX file to write")
 	cmd.Flags().StringVar(&toSafetensors, "safetensors", "", "safetensors file to write")
+	cmd.Flags().StringVar(&toFolder, "hf", "", "new folder to write for transformers, timm or sentence-transformers")
+	cmd.Flags().BoolVar(&options.Adapter, "adapter", false, "with --hf: write LoRA as a PEFT adapter instead of merging it")
+	cmd.Flags().StringVar(&options.Base, "base", "", "with --hf: the name of the base model, if it was a local folder")
+	cmd.Flags().StringVar(&u.records, "records", "", "with --hf: labeled records whose metrics go into the model card")
 	return cmd
+}
+
+// exportFolder writes a Hugging Face folder.
+func exportFolder(cmd *cobra.Command, m *opened, dir string, o model.HuggingFaceOptions) (err error) {
+	if m.use.records != "" {
+		if o.Evaluation, err = m.evaluate(cmd.Context(), ""); err != nil {
+			return badData(err)
+		}
+	}
+	if err := m.WriteHuggingFace(dir, o); errors.As(err, new(*fs.PathError)) {
+		return err
+	} else if err != nil {
+		return usageError{err}
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: written; its README.md says how to load it\n", dir)
+	return err
 }
 
 // export writes the files whose names are not empty.

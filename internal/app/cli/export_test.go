@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
@@ -38,6 +39,31 @@ func TestExport(t *testing.T) {
 	}
 }
 
+func TestExportHuggingFace(t *testing.T) {
+	const models = "../../../pkg/pretrained/testdata/"
+	photo, err := os.ReadFile(models + "photo.png")
+	if err != nil {
+		t.Fatal(err)
+	}
+	records, to := t.TempDir(), filepath.Join(t.TempDir(), "new", "vit")
+	if err := os.CopyFS(records, fstest.MapFS{"hat/a.png": {Data: photo}}); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := typed(t, "export", models+"vit", "--hf", to, "--records", records); err != nil || !strings.HasPrefix(out, to+": written") {
+		t.Fatalf("printed %q, %v", out, err)
+	}
+	if card, err := os.ReadFile(filepath.Join(to, "README.md")); err != nil || !strings.Contains(string(card), "| loss | ") {
+		t.Errorf("the model card has no metrics: %v\n%s", err, card)
+	}
+	want, _ := typed(t, "predict", models+"vit", "--records", records, "--top", "3")
+	if got, err := typed(t, "predict", to, "--records", records, "--top", "3"); err != nil || got != want || !strings.Contains(got, "hat") {
+		t.Errorf("the folder predicts %q, %v; want %q", got, err, want)
+	}
+	if _, err := typed(t, "export", models+"vit", "--hf", to); err == nil || !strings.Contains(err.Error(), "is not empty") {
+		t.Errorf("a second export: %v", err)
+	}
+}
+
 func TestExportRefuses(t *testing.T) {
 	dir, job, path := untrained(t)
 	for name, c := range map[string]struct {
@@ -45,6 +71,8 @@ func TestExportRefuses(t *testing.T) {
 		want string
 	}{
 		"nothing to write": {[]string{path, "--job", job}, "give --onnx FILE or --safetensors FILE"},
+		"adapter alone":    {[]string{path, "--onnx", "x.onnx", "--adapter"}, "are for --hf DIR"},
+		"not pretrained":   {[]string{path, "--hf", filepath.Join(dir, "hf")}, "not made from a pretrained"},
 		"no job":           {[]string{silent(t, path), "--onnx", "x.onnx"}, "--job is missing"},
 		"no model":         {[]string{"--job", job, "--onnx", "x.onnx"}, "MODEL is missing"},
 		"a directory":      {[]string{path, "--job", job, "--onnx", dir}, dir},

@@ -150,26 +150,32 @@ func namedNetworks(t *testing.T) []namedNetwork {
 	add("convolution", l("conv1d", "filters", 3, "same", true, "dilation", 2), l("scale", "axis", -1, "bias", true, "name", "a"), l("softmax", "name", "b"),
 		l("concat", "from", []string{"a", "b"}, "axis", 1), l("sequence_pool"))
 	add("recurrent", l("lstm", "units", 3, "bidirectional", true, "output", "all"), l("gru", "units", 3, "bidirectional", true, "output", "last"))
-	for _, name := range []string{"bert", "distilbert", "roberta", "xlm-roberta", "gpt2", "llama3", "qwen2"} {
+	for _, name := range []string{"bert", "distilbert", "roberta", "xlm-roberta", "gpt2", "llama3", "qwen2", "vit", "resnet", "timm-resnext"} {
 		folder, err := pretrained.Open(os.DirFS("../../../pkg/pretrained/testdata/" + name))
 		if err != nil {
 			t.Fatal(err)
 		}
-		net, err := pretrained.Build(folder.Config, pretrained.Options{Output: pretrained.Head, Mode: pretrained.LoRA, Rank: 2, Alpha: 4, Dropout: true})
+		mode := pretrained.LoRA
+		if strings.Contains(name, "resne") {
+			mode = pretrained.Full
+		}
+		net, err := pretrained.Build(folder.Config, pretrained.Options{Output: pretrained.Head, Mode: mode, Rank: 2, Alpha: 4, Dropout: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		text := variable("text", net.Vocabulary, 16)
+		x := variable("text", net.Vocabulary, 16)
 		if name == "bert" {
-			text.Shape = []int{16, 2}
+			x.Shape = []int{16, 2}
+		} else if net.Kind == pretrained.ImageModel {
+			x = nn.Feature{Name: "image", Value: nn.Value{Shape: []int{3, 24, 24}}}
 		}
-		list = append(list, namedNetwork{name: name, features: []nn.Feature{text}, model: net.Layers})
+		list = append(list, namedNetwork{name: name, features: []nn.Feature{x}, model: net.Layers})
 	}
 	return list
 }
 
 // Padding, on either side, changes nothing. One record of each batch is empty.
-func TestVariableLengthsInOnnxruntime(t *testing.T) {
+func TestNamedInputsInOnnxruntime(t *testing.T) {
 	o, ours := onnxtest.New(t), map[string][]float32{}
 	for _, n := range namedNetworks(t) {
 		b := n.build(t)

@@ -1,0 +1,54 @@
+package model
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/model/internal/huggingface"
+)
+
+// HuggingFaceOptions say how WriteHuggingFace writes a model.
+type HuggingFaceOptions struct {
+	// Adapter writes LoRA as a PEFT adapter instead of merging it into the weights.
+	Adapter bool
+	// Base names the pretrained model in the adapter and the model card: hf://owner/name[@revision],
+	// or a folder. It is needed only for the adapter of a model from a folder.
+	Base string
+	// Evaluation, unless it is nil, gives the model card its metrics.
+	Evaluation *Evaluation
+}
+
+// WriteHuggingFace writes a model that was made from a pretrained one as a folder for transformers,
+// timm or sentence-transformers; docs/export.md says what is in it. The folder must be empty or
+// absent. A pretrained model among other layers is refused.
+func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
+	out := huggingface.Model{Name: m.Name(), Job: m.parts.Job, Fit: m.parts.Data.Fit, Tensors: m.pool.params.Tensors(),
+		Head: m.heads[0].meaning(), Adapter: o.Adapter, Base: o.Base}
+	if e := o.Evaluation; e != nil {
+		out.Metrics, out.Records = map[string]float64{"loss": e.Loss}, e.Records
+		maps.Copy(out.Metrics, e.Metrics)
+	}
+	if err := huggingface.Write(dir, out); err != nil {
+		return fmt.Errorf("%s cannot be exported: %w", m.Name(), err)
+	}
+	return nil
+}
+
+// meaning describes the output, as far as it is that of a classification or regression head.
+func (h *head) meaning() huggingface.Head {
+	switch {
+	case h.Classes != nil:
+		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Classes}
+	case h.loss == "binary_cross_entropy":
+		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Columns}
+	case h.loss == "kl_divergence":
+		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Columns}
+	}
+	n := len(h.Columns)
+	shift, scale := h.decoder.Values(make([]float32, n)), h.decoder.Values(slices.Repeat([]float32{1}, n))
+	for i := range scale {
+		scale[i] -= shift[i]
+	}
+	return huggingface.Head{Problem: huggingface.Regression, Labels: h.Columns, Scale: scale, Shift: shift}
+}

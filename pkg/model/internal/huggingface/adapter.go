@@ -1,0 +1,85 @@
+package huggingface
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// UnnamedBase stands for a pretrained model from a folder in a model file, which holds no paths.
+const UnnamedBase = "folder"
+
+// base returns the name of the pretrained model as Python's libraries take it, "" if it is unknown.
+func (e *export) base() (name, revision string, onHub bool) {
+	name = cmp.Or(e.Base, e.entry.Model)
+	if ref, err := hub.ParseRef(name); err == nil {
+		return ref.Repo, ref.Revision, true
+	}
+	return choose(e.Base == "" && name == UnnamedBase, "", name), "", false
+}
+
+// addAdapter writes what LoRA has trained as an adapter of PEFT: the matrices of low rank, and the head.
+func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
+	base, revision, _ := e.base()
+	switch {
+	case e.entry.Mode != pretrained.LoRA:
+		return fmt.Errorf("the model was trained with mode: %s, so it has no adapter; export the whole model", e.entry.Mode)
+	case base == "":
+		return errors.New("an adapter must name its base model, which was a local folder; give its path with --base")
+	}
+	tensors, targets, saved := head, map[string]bool{}, map[string]bool{}
+	for _, t := range head {
+		saved[module(t.Name)] = true
+	}
+	for _, t := range rest {
+		switch s, _ := e.net.Source(t.Name); {
+		case isAdapter(t.Name):
+			stored := e.stored(t)
+			stored.Name = e.moduleName(stored.Name)
+			tensors, targets[target(stored.Name)] = append(tensors, stored), true
+		case s.Head && e.hasHead():
+			tensors, saved[module(s.Name)] = append(tensors, e.stored(t)), true
+		}
+	}
+	config := object{"peft_type": "LORA", "base_model_name_or_path": base, "revision": choose[any](revision != "", revision, nil),
+		"task_type": map[string]any{"": "FEATURE_EXTRACTION", "ForCausalLM": "CAUSAL_LM", "ForSequenceClassification": "SEQ_CLS"}[e.task],
+		"r":         e.entry.Rank, "lora_alpha": e.entry.Alpha, "bias": "none", "inference_mode": true, "fan_in_fan_out": e.net.Family == "gpt2",
+		"target_modules": slices.Sorted(maps.Keys(targets)), "modules_to_save": slices.Sorted(maps.Keys(saved))}
+	if e.net.Kind == pretrained.ImageModel { // PEFT has no task types for images
+		config["task_type"] = nil
+	}
+	e.addJSON(pretrained.AdapterConfig, config)
+	e.addTensors("adapter_model.safetensors", named("base_model.model.", tensors))
+	return nil
+}
+
+// moduleName returns the name that a stored tensor has in memory. transformers 5 renames those of ViT
+// when it loads a model, but PEFT does not when it loads an adapter.
+func (e *export) moduleName(tensor string) string {
+	if e.net.Family != "vit" {
+		return tensor
+	}
+	return strings.NewReplacer("encoder.layer.", "layers.", "attention.attention.query", "attention.q_proj", "attention.attention.key", "attention.k_proj",
+		"attention.attention.value", "attention.v_proj", "attention.output.dense", "attention.o_proj", "intermediate.dense", "mlp.fc1", "output.dense", "mlp.fc2").Replace(tensor)
+}
+
+// module returns the outermost module of a tensor, such as "classifier".
+func module(tensor string) string {
+	name, _, _ := strings.Cut(tensor, ".")
+	return name
+}
+
+// target returns the end of the name of an adapter's layer, such as "q_proj". "dense" alone would also match the head.
+func target(tensor string) string {
+	parts := strings.Split(tensor, ".")
+	parts = parts[:len(parts)-2]
+	return strings.Join(parts[len(parts)-choose(parts[len(parts)-1] == "dense", 2, 1):], ".")
+}

@@ -1,0 +1,102 @@
+package huggingface
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// addCard writes the model card.
+func (e *export) addCard() error {
+	var b strings.Builder
+	base, revision, onHub := e.base()
+	fmt.Fprintf(&b, "---\nlibrary_name: %s\npipeline_tag: %s\n", e.library(), e.pipeline())
+	origin := "a local " + e.net.Family + " model"
+	if onHub {
+		fmt.Fprintf(&b, "base_model: %s\n", base)
+		origin = fmt.Sprintf("[%s](https://huggingface.co/%[1]s)", base)
+	}
+	if revision != "" {
+		origin += " at `" + revision + "`"
+	}
+	training := map[pretrained.Mode]string{pretrained.Full: "full fine-tuning", pretrained.Frozen: "a frozen backbone",
+		pretrained.LoRA: fmt.Sprintf("LoRA of rank %d and alpha %v%s", e.entry.Rank, e.entry.Alpha, choose(e.Adapter, "", ", merged into the weights"))}
+	fmt.Fprintf(&b, "tags: [lockstep]\n---\n\n# %s\n\nMade with lockstep from %s, with %s. The license of the base model applies.\n", e.Name, origin, training[e.entry.Mode])
+	if len(e.Metrics) > 0 {
+		fmt.Fprintf(&b, "\n## Results\n\nOn %d records:\n\n| metric | value |\n| --- | --- |\n", e.Records)
+		for _, name := range slices.Sorted(maps.Keys(e.Metrics)) {
+			fmt.Fprintf(&b, "| %s | %.4g |\n", name, e.Metrics[name])
+		}
+	}
+	fmt.Fprintf(&b, "\n## Use\n\nWith `path` set to this folder:\n\n```python\n%s```\n", e.usage())
+	if e.hasHead() {
+		meaning := map[Problem]string{SingleLabel: "logits of classes", MultiLabel: "logits of independent labels", Regression: "numbers in the units of the training data"}
+		fmt.Fprintf(&b, "\nThe outputs are %s, in the order of `%s` in `%s`.\n", meaning[e.Head.Problem], choose(e.isTimm(), "label_names", "id2label"), e.configFile())
+	}
+	if e.Fit.System != "" {
+		fmt.Fprintf(&b, "\nEvery conversation in training had this system message, so begin with it:\n\n> %s\n", strings.ReplaceAll(e.Fit.System, "\n", "\n> "))
+	}
+	if e.needsPooler() && !e.Adapter {
+		b.WriteString("\nThe layer behind `pooler_output` is a placeholder that was not trained.\n")
+	}
+	e.addText("README.md", b.String())
+	return nil
+}
+
+func (e *export) library() string {
+	switch {
+	case e.isTimm():
+		return "timm"
+	case e.pooling != "":
+		return "sentence-transformers"
+	case e.Adapter:
+		return "peft"
+	}
+	return "transformers"
+}
+
+// pipeline returns the task as the Hub names it.
+func (e *export) pipeline() string {
+	image := e.net.Kind == pretrained.ImageModel
+	switch {
+	case e.entry.Output == pretrained.Tokens:
+		return "text-generation"
+	case e.hasHead():
+		return choose(image, "image-classification", "text-classification")
+	case e.pooling != "":
+		return "sentence-similarity"
+	}
+	return choose(image, "image-feature-extraction", "feature-extraction")
+}
+
+// usage returns Python code that loads the folder. testdata/load_exports.py runs it.
+func (e *export) usage() string {
+	switch e.library() {
+	case "timm":
+		return "import timm\n\nmodel = timm.create_model(f\"local-dir:{path}\", pretrained=True).eval()\n" +
+			"transform = timm.data.create_transform(**timm.data.resolve_model_data_config(model))\n"
+	case "sentence-transformers":
+		return "from sentence_transformers import SentenceTransformer\n\nmodel = SentenceTransformer(path)  # model.encode(texts) gives the outputs\n"
+	}
+	inputs := "tokenizer = transformers.AutoTokenizer.from_pretrained(path)\n"
+	if e.net.Kind == pretrained.ImageModel {
+		inputs = "processor = transformers.AutoImageProcessor.from_pretrained(path, backend=\"pil\")  # resizes as in training\n"
+	}
+	load := "transformers.AutoModel" + e.task + ".from_pretrained"
+	if !e.Adapter {
+		return "import transformers\n\n" + inputs + "model = " + load + "(path)\n"
+	}
+	base, revision, _ := e.base()
+	args := fmt.Sprintf("%q, config=config", base)
+	if revision != "" {
+		args += fmt.Sprintf(", revision=%q", revision)
+	}
+	if e.hasHead() {
+		args += ", ignore_mismatched_sizes=True"
+	}
+	return "import peft\nimport transformers\n\n" + inputs + "config = transformers.AutoConfig.from_pretrained(f\"{path}/" + e.configFile() + "\")\n" +
+		"base = " + load + "(" + args + ")\nmodel = peft.PeftModel.from_pretrained(base, path)" + choose(e.hasHead(), "  # replaces the head", "") + "\n"
+}

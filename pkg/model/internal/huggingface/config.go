@@ -1,0 +1,96 @@
+package huggingface
+
+import (
+	"encoding/json"
+	"math"
+	"regexp"
+	"strconv"
+)
+
+// addConfig describes the architecture and the labels.
+func (e *export) addConfig() error {
+	c := withFloats("", object(e.entry.Config)).(object)
+	for _, key := range []string{"_name_or_path", "num_labels", "_num_labels", "id2label", "label2id", "problem_type", "label_names", "label_descriptions"} {
+		delete(c, key)
+	}
+	labels := e.Head.Labels
+	if e.config = c; e.hasHead() {
+		c["problem_type"] = e.Head.Problem
+	} else {
+		labels = nil
+	}
+	if e.isTimm() {
+		for _, section := range []any{c, c["pretrained_cfg"], c["model_args"]} {
+			if section, ok := section.(object); ok {
+				section["num_classes"] = len(labels)
+			}
+		}
+		if labels != nil {
+			c["label_names"] = labels
+		}
+		return nil
+	}
+	c["architectures"], c["dtype"], c["torch_dtype"] = []string{e.class()}, "float32", "float32"
+	if labels != nil {
+		names, ids := object{}, object{}
+		for i, label := range labels {
+			names[strconv.Itoa(i)], ids[label] = label, i
+		}
+		c["id2label"], c["label2id"] = names, ids
+	}
+	return nil
+}
+
+// class returns the name of the model's class in transformers.
+func (e *export) class() string {
+	switch {
+	case e.task == "":
+		return e.net.Class + "Model"
+	case e.net.Class+e.task == "GPT2ForCausalLM":
+		return "GPT2LMHeadModel"
+	}
+	return e.net.Class + e.task
+}
+
+var floatKeys = regexp.MustCompile(`dropout|pdrop|_prob$|_eps|_theta$|factor$|_range$`)
+
+// withFloats returns a copy of a JSON value in which rates and factors have a decimal point. Go writes
+// 8.0 as 8, which Python reads as an int, and transformers checks types.
+func withFloats(key string, value any) any {
+	switch value := value.(type) {
+	case object:
+		copied := object{}
+		for key, v := range value {
+			copied[key] = withFloats(key, v)
+		}
+		return copied
+	case float64:
+		if value == math.Trunc(value) && floatKeys.MatchString(key) {
+			return json.Number(strconv.FormatFloat(value, 'f', 1, 64))
+		}
+	}
+	return value
+}
+
+// addModules describes what sentence-transformers does behind the backbone.
+func (e *export) addModules() {
+	var modules []object
+	add := func(kind string) (path string) {
+		i := strconv.Itoa(len(modules))
+		if len(modules) > 0 {
+			path = i + "_" + kind
+		}
+		modules = append(modules, object{"idx": len(modules), "name": i, "path": path, "type": "sentence_transformers.models." + kind})
+		return path
+	}
+	add("Transformer")
+	e.addJSON(add("Pooling")+"/config.json", object{"word_embedding_dimension": e.net.Width, "pooling_mode_mean_tokens": e.pooling == "mean",
+		"pooling_mode_max_tokens": e.pooling == "max", "pooling_mode_cls_token": e.pooling == "first", "pooling_mode_lasttoken": e.pooling == "last"})
+	if e.hasHead() {
+		e.addJSON(add("Dense")+"/config.json", object{"in_features": e.net.Width, "out_features": len(e.Head.Labels), "bias": true,
+			"activation_function": "torch.nn.modules.linear.Identity"})
+	} else if e.entry.Normalize {
+		add("Normalize")
+	}
+	e.addJSON("modules.json", modules)
+}

@@ -1,0 +1,137 @@
+package huggingface
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// The files of a tokenizer that an export changes.
+const (
+	tokenizerConfig  = "tokenizer_config.json"
+	generationConfig = "generation_config.json"
+	chatTemplate     = "chat_template.jinja"
+)
+
+// addInputs describes how texts or images become the input of the network.
+func (e *export) addInputs() error {
+	if e.net.Kind == pretrained.ImageModel {
+		return e.addPreprocessing()
+	}
+	if len(e.Fit.Tokenizers) == 0 || e.Fit.Tokenizers[0].Loaded == nil {
+		return errors.New("the model has no pretrained tokenizer")
+	}
+	t, length := e.Fit.Tokenizers[0].Loaded, e.Fit.Tokenizers[0].Length
+	files := t.Files()
+	for name, content := range files {
+		e.addText(name, content)
+	}
+	settings, err := e.editJSON(tokenizerConfig, files[tokenizerConfig])
+	if err != nil {
+		return err
+	}
+	if e.Adapter && settings["tokenizer_class"] == nil { // no config.json says it
+		settings["tokenizer_class"] = e.net.Class + "Tokenizer"
+	}
+	if e.entry.Output == pretrained.Tokens {
+		return e.addGeneration(t, settings)
+	}
+	e.removeTemplate(settings) // the model read plain texts, but sentence-transformers would apply it
+	delete(e.files, generationConfig)
+	// Padding on the left would shift learned positions.
+	maps.Copy(settings, object{"model_max_length": length, "padding_side": "right", "truncation_side": "right"})
+	if e.net.Kind == pretrained.LanguageModel {
+		e.addPadding(t, settings)
+	}
+	if e.pooling != "" {
+		e.addModules()
+		e.addJSON("sentence_bert_config.json", object{"max_seq_length": length, "do_lower_case": false})
+	}
+	return nil
+}
+
+// addGeneration writes the end tokens, and the chat template that the model was trained with.
+func (e *export) addGeneration(t *tokenizer.Tokenizer, settings object) error {
+	generation, err := e.editJSON(generationConfig, t.Files()[generationConfig])
+	if err != nil {
+		return err
+	}
+	if ends := t.EndTokens(); len(ends) > 0 {
+		generation["eos_token_id"] = ends
+		delete(generation, "_from_model_config") // or transformers may prefer config.json
+	}
+	data, ok := e.Job.Data.Options.(*dataset.Language)
+	if !ok || data.Template == "" {
+		return nil
+	}
+	if e.removeTemplate(settings); data.Template != dataset.NoTemplate {
+		e.addText(chatTemplate, data.Template)
+	}
+	return nil
+}
+
+func (e *export) removeTemplate(settings object) {
+	delete(settings, "chat_template")
+	delete(e.files, chatTemplate)
+}
+
+// addPadding gives a decoder the padding token by which transformers finds the end of a text in a batch.
+func (e *export) addPadding(t *tokenizer.Tokenizer, settings object) {
+	special := t.Special()
+	for _, id := range []int32{special.Pad, special.EOS, special.Unknown} {
+		if token, ok := t.Token(id); ok {
+			settings["pad_token"], e.config["pad_token_id"] = token, id
+			return
+		}
+	}
+}
+
+// addPreprocessing describes the job's preprocessing, which may differ from the base model's.
+func (e *export) addPreprocessing() error {
+	images, ok := e.Job.Data.Options.(*dataset.Images)
+	if !ok {
+		return fmt.Errorf("the model reads data of the format %s, for which there is no image processor", e.Job.Data.Format)
+	}
+	var mean, std []float64
+	for _, c := range e.Fit.Columns {
+		mean, std = append(mean, perUnit(c.Shift)), append(std, perUnit(c.Scale))
+	}
+	side, crop, square := images.Height, cmp.Or(images.CropPct, 1), images.Height == images.Width
+	processor := object{"do_resize": true, "resample": choose(images.Bicubic, 3, 2), "do_rescale": true, "rescale_factor": 1.0 / 255,
+		"do_normalize": true, "image_mean": mean, "image_std": std}
+	switch {
+	case e.isTimm() && square:
+		settings, _ := e.config["pretrained_cfg"].(object)
+		e.config["pretrained_cfg"] = object{"input_size": []int{len(mean), side, side}, "mean": mean, "std": std, "crop_pct": crop,
+			"crop_mode": choose(images.Stretch, "squash", "center"), "interpolation": choose(images.Bicubic, "bicubic", "bilinear"),
+			"num_classes": e.config["num_classes"], "first_conv": settings["first_conv"], "classifier": settings["classifier"]}
+		return nil
+	case !e.isTimm() && images.Stretch && crop == 1:
+		maps.Copy(processor, object{"image_processor_type": "ViTImageProcessor", "size": object{"height": images.Height, "width": images.Width}})
+	case !e.isTimm() && !images.Stretch && square && side < 384: // it does not crop larger sizes
+		maps.Copy(processor, object{"image_processor_type": "ConvNextImageProcessor", "size": object{"shortest_edge": side}, "crop_pct": crop})
+	default:
+		return fmt.Errorf("no image processor of this model's library makes images of %d x %d with the job's stretch and crop_pct; export it as ONNX instead", images.Height, images.Width)
+	}
+	e.addJSON("preprocessor_config.json", processor)
+	return nil
+}
+
+// perUnit converts a number from pixels up to 255 to pixels up to 1, without the noise of the division.
+func perUnit(x float64) float64 {
+	rounded, _ := strconv.ParseFloat(strconv.FormatFloat(x/255, 'g', 14, 64), 64)
+	return rounded
+}
+
+func choose[T any](condition bool, yes, no T) T {
+	if condition {
+		return yes
+	}
+	return no
+}

@@ -1,0 +1,161 @@
+package huggingface
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// The tensors of a dense layer.
+const (
+	weight = ".weight"
+	bias   = ".bias"
+	loraA  = ".lora_A.weight"
+	loraB  = ".lora_B.weight"
+)
+
+// addWeights writes the tensors under the names that they have in the chosen class.
+func (e *export) addWeights() error {
+	rest, head, err := e.splitHead()
+	if err != nil {
+		return err
+	}
+	if e.pooling != "" && e.hasHead() {
+		e.addTensors(pretrained.DenseWeights, named("linear", head))
+		head = nil
+	} else if head, err = e.nameHead(head); err != nil {
+		return err
+	}
+	if e.Adapter {
+		return e.addAdapter(rest, head)
+	}
+	tensors := head
+	for _, t := range e.merge(rest) {
+		stored := e.stored(t)
+		tensors = append(tensors, stored)
+		if norm, ok := strings.CutSuffix(stored.Name, ".running_var"); ok { // a buffer of PyTorch that changes no result
+			tensors = append(tensors, safetensors.Tensor{Name: norm + ".num_batches_tracked", Shape: []int{}, I64: []int64{0}})
+		}
+	}
+	if e.needsPooler() {
+		tensors = append(tensors, identity("pooler.dense", e.net.Width)...)
+	}
+	e.addTensors("model.safetensors", tensors)
+	return nil
+}
+
+// needsPooler reports whether the class has a pooler that the model does not use.
+func (e *export) needsPooler() bool { return e.task == "" && e.net.Pooler }
+
+// identity returns the tensors of a dense layer that changes nothing.
+func identity(name string, width int) []safetensors.Tensor {
+	w := make([]float32, width*width)
+	for i := range width {
+		w[i*width+i] = 1
+	}
+	return named(name, []safetensors.Tensor{{Name: weight, Shape: []int{width, width}, F32: w}, {Name: bias, Shape: []int{width}, F32: make([]float32, width)}})
+}
+
+func named(layer string, tensors []safetensors.Tensor) []safetensors.Tensor {
+	for i := range tensors {
+		tensors[i].Name = layer + tensors[i].Name
+	}
+	return tensors
+}
+
+// stored returns a tensor with the name and the layout of the files.
+func (e *export) stored(t nn.Tensor) safetensors.Tensor {
+	s, _ := e.net.Source(t.Name)
+	out := safetensors.Tensor{Name: s.Name, Shape: s.Shape(t.Shape), F32: t.Widen().F32}
+	if e.task != "" {
+		out.Name = s.Prefix + s.Name
+	}
+	if s.Transposed {
+		out.F32 = pretrained.Transpose(out.F32, t.Shape[0], t.Shape[1])
+	}
+	return out
+}
+
+// merge returns the tensors with the LoRA adapters added to their weights. Embeddings and the head
+// of a language model have no adapters, so they stay tied.
+func (e *export) merge(tensors []nn.Tensor) (merged []nn.Tensor) {
+	values := map[string][]float32{}
+	for _, t := range tensors {
+		values[t.Name] = t.F32
+	}
+	for _, t := range tensors {
+		if layer, ok := strings.CutSuffix(t.Name, weight); ok && values[layer+loraA] != nil {
+			t = t.Widen()
+			t.F32 = nn.MergeLoRA(nn.Args{"lora_rank": e.entry.Rank, "lora_alpha": e.entry.Alpha}, t.F32, values[layer+loraA], values[layer+loraB])
+		}
+		if !isAdapter(t.Name) {
+			merged = append(merged, t)
+		}
+	}
+	return merged
+}
+
+func isAdapter(tensor string) bool {
+	return strings.HasSuffix(tensor, loraA) || strings.HasSuffix(tensor, loraB)
+}
+
+// lastDense returns the name of the last dense layer of a network.
+func lastDense(n *pretrained.Network) string {
+	for _, l := range slices.Backward(n.Layers) {
+		if l.Kind == "dense" {
+			return l.Name
+		}
+	}
+	return ""
+}
+
+// splitHead separates the last layer of a head from the other tensors. Its tensors are named weight
+// and bias, and compute one output for each label, in the units of the target.
+func (e *export) splitHead() (rest []nn.Tensor, head []safetensors.Tensor, err error) {
+	if !e.hasHead() {
+		return e.Tensors, nil, nil
+	}
+	var w, b []float32
+	layer, width, labels := lastDense(e.net), e.net.Width, len(e.Head.Labels)
+	for _, t := range e.Tensors {
+		switch t.Name {
+		case layer + weight:
+			w = slices.Clone(t.Widen().F32)
+		case layer + bias:
+			b = slices.Clone(t.Widen().F32)
+		default:
+			rest = append(rest, t)
+		}
+	}
+	biased := b != nil || e.pooling != ""
+	if b == nil {
+		b = make([]float32, len(w)/width)
+	}
+	if len(b) == 1 && labels == 2 { // softmax(0, z) is (1 - sigmoid(z), sigmoid(z))
+		w, b = append(make([]float32, width), w...), []float32{0, b[0]}
+	}
+	if len(b) != labels {
+		return nil, nil, fmt.Errorf("the head has %d outputs, but the target has %d labels; export it as ONNX instead", len(b), labels)
+	}
+	for i, scale := range e.Head.Scale {
+		b[i] = float32(float64(float64(b[i])*scale) + e.Head.Shift[i])
+		for j := i * width; j < (i+1)*width; j++ {
+			w[j] = float32(float64(w[j]) * scale)
+		}
+	}
+	head = []safetensors.Tensor{{Name: weight, Shape: []int{labels, width}, F32: w}, {Name: bias, Shape: []int{labels}, F32: b}}
+	return rest, head[:choose(biased, 2, 1)], nil
+}
+
+// nameHead gives the tensors of splitHead the name of the last layer in the family's own head.
+func (e *export) nameHead(head []safetensors.Tensor) ([]safetensors.Tensor, error) {
+	own, err := pretrained.Build(e.entry.Config, pretrained.Options{Output: pretrained.Head, Mode: pretrained.Full})
+	if err != nil {
+		return nil, err
+	}
+	return named(lastDense(own), head), nil
+}
