@@ -61,7 +61,7 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 	case p.Output == pretrained.Tokens: // the format gives the target
 	case p.Output != pretrained.Labels:
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{p.Network.Width}}
-		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}); err != nil { // an override may have removed a classifier
+		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}, job.Setting{Path: "metrics"}); err != nil { // an override may have removed a classifier
 			return nil, err
 		}
 	case spec.Net.Loss.Kind == "cross_entropy":
