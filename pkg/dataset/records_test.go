@@ -133,7 +133,7 @@ func TestBadRecords(t *testing.T) {
 		"other images":       {idxSection, string(idx(ramp(18), 2, 3, 3)), "has images of shape (1, 3, 3), the training images have (1, 2, 4)"},
 		"no image":           {folders, strings.Repeat("RIFF", 200), "is neither a tar archive nor a folder; give an image, or a folder"},
 		"short text":         {folders, "cats", "is neither a tar archive nor a folder; give an image, or a folder"},
-		"running text":       {map[string]any{"format": "text", "train": "houses.csv", "length": 4}, "a house", "no list of records"},
+		"running text":       {map[string]any{"format": "text", "train": "houses.csv", "length": 4}, "a house", "not a list of records"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := writeFiles(t, map[string][]byte{"houses.csv": []byte(houses), "whole.csv": []byte(strings.Replace(houses, "north,,", "north,3,", 1)),

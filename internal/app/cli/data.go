@@ -85,8 +85,7 @@ func printWarnings(out io.Writer, warnings []dataset.Warning) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	_, err := fmt.Fprintln(out, strings.Join(lines, ""))
-	return err
+	return printText(out, strings.Join(lines, ""))
 }
 
 // printPart describes one split, and ends with an empty line.

@@ -85,6 +85,15 @@ func table(out io.Writer, rows [][]string) error {
 	return w.Flush()
 }
 
+// printText prints text and a line break. In a terminal, long lines are wrapped between words.
+func printText(out io.Writer, text string) error {
+	var lines []string
+	for _, line := range strings.Split(text, "\n") {
+		lines = append(lines, wrapLine(line, terminalWidth(out))...)
+	}
+	return printLines(out, lines)
+}
+
 // jsonLine writes v as JSON on one line.
 func jsonLine(out io.Writer, v any) error {
 	return json.NewEncoder(out).Encode(v)

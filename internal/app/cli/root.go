@@ -16,11 +16,11 @@ Results are reproducible: the same job file and data give a bit-identical model
 on one worker or on eight, even if workers are killed or join late and
 coordinators are lost.
 
-  coordinator  manages the jobs and assigns them to workers; run one, or three so
-               that one may fail
+  coordinator  manages the jobs and assigns them to workers; run one, or three
+               so that one may fail
   worker       trains; run one on each machine
-  job file     describes the network, its data and its training; docs/job-spec.md
-               explains it
+  job file     describes the network, its data and its training; see
+               docs/job-spec.md
 
 New here? This starts a cluster on this machine and trains a network that reads
 handwritten digits, in less than a minute:

@@ -255,10 +255,9 @@ func (c *checked) print(out io.Writer, allLayers bool) error {
 	if v.Validation > 0 {
 		validation = "and " + thousands(v.Validation) + " validation "
 	}
-	_, err := fmt.Fprintf(out, "\n%s training %sand %s test records; %s in %s, batches of %d in %s\n%s: ok\n",
+	return printText(out, fmt.Sprintf("\n%s training %sand %s test records; %s in %s, batches of %d in %s\n%s: ok",
 		thousands(v.Records), validation, thousands(v.TestRecords), plural(v.Steps, "step"), plural(v.Epochs, "epoch"), v.GlobalBatch,
-		plural(v.Lanes, "lane"), v.Name)
-	return err
+		plural(v.Lanes, "lane"), v.Name))
 }
 
 // classLine lists the first classes in the order of the network's outputs.
