@@ -180,7 +180,7 @@ func TestImportedNetworkKnowsItsColumns(t *testing.T) {
 func TestImportSaysWhatPredictNeeds(t *testing.T) {
 	to := filepath.Join(t.TempDir(), "net")
 	said, err := typed(t, "import", filepath.Join(foreignNetworks, "networks", "resnet18-dynamo.onnx"), "--out", to)
-	if err != nil || !strings.HasSuffix(said, "say which numbers their pixels become: --mean and --std, or --scale\n") {
+	if err != nil || !strings.HasSuffix(said, "specify how pixels are normalized: --mean and --std, or --scale\n") {
 		t.Errorf("%v\n%s", err, said)
 	}
 	if _, err := typed(t, "predict", to+".safetensors", "--records", to); err == nil || !strings.Contains(err.Error(), "--job is missing") {

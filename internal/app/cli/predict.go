@@ -176,7 +176,7 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 
 // answers returns the writer of the predictions.
 func (p *predicting) answers(out io.Writer, m *opened) *answers {
-	w := &answers{out: out, format: p.format, table: answerTable{place: "record", keep: p.keep, verbatim: p.verbatim, targets: m.use.records == "" && !m.Plan().OwnTarget()}}
+	w := &answers{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, targets: m.use.records == "" && !m.Plan().OwnTarget()}}
 	switch m.Job().Data.Format {
 	case "csv", "series":
 		w.table.place = "line"

@@ -159,7 +159,7 @@ func (a predicted) words() (words []string) {
 type answers struct {
 	out    io.Writer
 	format string
-	table  answerTable
+	table  predictionTable
 	count  int
 }
 

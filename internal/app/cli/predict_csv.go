@@ -10,8 +10,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// answerTable writes answers as a CSV table.
-type answerTable struct {
+// predictionTable writes answers as a CSV table.
+type predictionTable struct {
 	place    string   // the column that locates a record: line, file or record
 	keep     []string // the columns of --keep
 	outputs  []model.Output
@@ -24,7 +24,7 @@ type answerTable struct {
 }
 
 // names returns the names of the columns. Those of a named output begin with its name.
-func (t *answerTable) names() []string {
+func (t *predictionTable) names() []string {
 	names := append([]string{t.place}, t.keep...)
 	for _, o := range t.outputs {
 		for _, name := range t.outputNames(o) {
@@ -39,7 +39,7 @@ func (t *answerTable) names() []string {
 
 // outputNames returns the columns of one output. The likeliest class is followed by the next ones
 // or, if the user asked for all, by one probability per class in the order of the classes.
-func (t *answerTable) outputNames(o model.Output) (names []string) {
+func (t *predictionTable) outputNames(o model.Output) (names []string) {
 	each := func(prefix string, suffixes []string) {
 		for _, s := range suffixes {
 			names = append(names, prefix+s)
@@ -73,7 +73,7 @@ func (t *answerTable) outputNames(o model.Output) (names []string) {
 }
 
 // begin writes the names of the columns, if they are not written yet.
-func (t *answerTable) begin(out io.Writer) error {
+func (t *predictionTable) begin(out io.Writer) error {
 	if t.csv != nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (t *answerTable) begin(out io.Writer) error {
 }
 
 // writeRow puts an apostrophe before cells that a spreadsheet would evaluate, and writes them.
-func (t *answerTable) writeRow(cells []string) error {
+func (t *predictionTable) writeRow(cells []string) error {
 	for i, cell := range cells {
 		if !t.verbatim && isFormula(cell) {
 			cells[i] = "'" + cell
@@ -93,7 +93,7 @@ func (t *answerTable) writeRow(cells []string) error {
 }
 
 // report tells the user of escaped cells.
-func (t *answerTable) report(warn io.Writer) error {
+func (t *predictionTable) report(warn io.Writer) error {
 	if t.escaped == 0 {
 		return nil
 	}
@@ -103,7 +103,7 @@ func (t *answerTable) report(warn io.Writer) error {
 }
 
 // write writes a row.
-func (t *answerTable) write(out io.Writer, a answer) error {
+func (t *predictionTable) write(out io.Writer, a answer) error {
 	if err := t.begin(out); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (t *answerTable) write(out io.Writer, a answer) error {
 	return t.writeRow(append(row, a.Error))
 }
 
-func (t *answerTable) close(out io.Writer) error {
+func (t *predictionTable) close(out io.Writer) error {
 	if err := t.begin(out); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (t *answerTable) close(out io.Writer) error {
 }
 
 // cells returns the cells of one output: its prediction and its target.
-func (t *answerTable) cells(o model.Output, a predicted) []string {
+func (t *predictionTable) cells(o model.Output, a predicted) []string {
 	exact := func(v jobjson.Number) string { return strconv.FormatFloat(float64(v), 'g', -1, 64) }
 	var row []string
 	for _, v := range a.Values {
