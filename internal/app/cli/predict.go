@@ -167,16 +167,16 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 		}
 		return c.report(warn, err)
 	}
-	w := p.answers(out, m)
+	w := p.predictionWriter(out, m)
 	c, err := p.each(ctx, m, func(prediction model.Prediction, err error) error {
-		return w.write(newAnswer(prediction, err, p.keep, w.table.top))
+		return w.write(newPredictionView(prediction, err, p.keep, w.table.top))
 	})
 	return c.report(warn, errors.Join(err, w.close(), w.table.report(warn)))
 }
 
-// answers returns the writer of the predictions.
-func (p *predicting) answers(out io.Writer, m *opened) *answers {
-	w := &answers{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, targets: m.use.records == "" && !m.Plan().OwnTarget()}}
+// predictionWriter returns the writer of the predictions.
+func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWriter {
+	w := &predictionWriter{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, targets: m.use.records == "" && !m.Plan().OwnTarget()}}
 	switch m.Job().Data.Format {
 	case "csv", "series":
 		w.table.place = "line"

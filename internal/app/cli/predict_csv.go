@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// predictionTable writes answers as a CSV table.
+// predictionTable writes predictions as a CSV table.
 type predictionTable struct {
 	place    string   // the column that locates a record: line, file or record
 	keep     []string // the columns of --keep
@@ -103,7 +103,7 @@ func (t *predictionTable) report(warn io.Writer) error {
 }
 
 // write writes a row.
-func (t *predictionTable) write(out io.Writer, a answer) error {
+func (t *predictionTable) write(out io.Writer, a predictionView) error {
 	if err := t.begin(out); err != nil {
 		return err
 	}

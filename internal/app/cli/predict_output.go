@@ -20,8 +20,8 @@ const (
 
 func formats() []string { return []string{formatText, formatCSV, formatJSON, formatLines} }
 
-// answer is the JSON form of a prediction. It has a class, values, outputs or an error.
-type answer struct {
+// predictionView is the JSON form of a prediction. It has a class, values, outputs or an error.
+type predictionView struct {
 	Record int64             `json:"record"`         // the record's number in the file, from 0
 	Line   int               `json:"line,omitempty"` // for tables
 	File   string            `json:"file,omitempty"` // for images
@@ -51,10 +51,10 @@ type likely struct {
 	Probability jobjson.Number `json:"probability"`
 }
 
-// newAnswer returns the answer for a prediction with its top likeliest classes, or for err if
+// newPredictionView returns the view of a prediction with its top likeliest classes, or for err if
 // the record has an error.
-func newAnswer(p model.Prediction, err error, keep []string, top int) answer {
-	a := answer{Record: p.Record, Line: p.Line, File: p.File, fields: p.Kept}
+func newPredictionView(p model.Prediction, err error, keep []string, top int) predictionView {
+	a := predictionView{Record: p.Record, Line: p.Line, File: p.File, fields: p.Kept}
 	for i, field := range p.Kept {
 		if a.Kept == nil {
 			a.Kept = map[string]string{}
@@ -107,8 +107,8 @@ func numbers64(v []float64) []jobjson.Number {
 	return out
 }
 
-// text returns the answer as a readable line.
-func (a answer) text() string {
+// text returns the prediction as a readable line.
+func (a predictionView) text() string {
 	words := []string{fmt.Sprintf("record %d", a.Record)}
 	switch {
 	case a.File != "":
@@ -155,15 +155,15 @@ func (a predicted) words() (words []string) {
 	return words
 }
 
-// answers writes predictions in one of the formats.
-type answers struct {
+// predictionWriter writes predictions in one of the formats.
+type predictionWriter struct {
 	out    io.Writer
 	format string
 	table  predictionTable
 	count  int
 }
 
-func (w *answers) write(a answer) error {
+func (w *predictionWriter) write(a predictionView) error {
 	w.count++
 	switch w.format {
 	case formatCSV:
@@ -187,7 +187,7 @@ func (w *answers) write(a answer) error {
 }
 
 // close completes the output.
-func (w *answers) close() error {
+func (w *predictionWriter) close() error {
 	switch w.format {
 	case formatCSV:
 		return w.table.close(w.out)
