@@ -6,6 +6,7 @@ import (
 	"iter"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -157,6 +158,7 @@ func (d *decoder) model() (layers []nn.Node, entries []Pretrained) {
 	}
 	for i, n := range nodes {
 		if n.Kind != kindPretrained {
+			n.Name = cmp.Or(n.Name, freeName(n.Kind, slices.Concat(nodes, layers)))
 			layers = append(layers, n)
 			continue
 		}
@@ -168,6 +170,16 @@ func (d *decoder) model() (layers []nn.Node, entries []Pretrained) {
 		entries = append(entries, p)
 	}
 	return layers, entries
+}
+
+// freeName names a layer as blocks do, dense or dense_1. Its position would not do, because the
+// number of a pretrained model's layers depends on the mode.
+func freeName(kind string, others []nn.Node) string {
+	name := kind
+	for i := 1; slices.ContainsFunc(others, func(n nn.Node) bool { return n.Name == name }); i++ {
+		name = kind + "_" + strconv.Itoa(i)
+	}
+	return name
 }
 
 func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {

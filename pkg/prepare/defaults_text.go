@@ -80,8 +80,8 @@ func (p *pinner) addTextInput(table *dataset.CSV, e *entry) (string, error) {
 		case kind == "text":
 			texts = append(texts, name)
 		case kind != "ignore" && name != table.Target && name != table.Weight && !slices.Contains(table.Targets, name):
-			return "", nn.Error{Path: "data.columns." + name, Msg: "is not text, so the pretrained model cannot read it; " +
-				"set it to ignore, or name it in data.inputs and add layers that read it"}
+			return "", nn.Error{Path: "data.columns." + name, Msg: fmt.Sprintf("is neither text, which the pretrained model reads, nor the target %q; "+
+				"set it to ignore, or name it in data.inputs and add layers that read it", table.Target)}
 		}
 	}
 	input := cmp.Or(e.From, "tokens")

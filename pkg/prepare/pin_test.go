@@ -146,3 +146,35 @@ func TestMistakesWithPretrainedModels(t *testing.T) {
 		t.Errorf("another tokenizer: %v", err)
 	}
 }
+
+// A model file of one mode can start a job of another.
+func TestOwnLayersKeepTheirNamesInEveryMode(t *testing.T) {
+	root := textsAndModel(t)
+	for _, mode := range []string{"frozen", "full"} {
+		j, err := prepareFineTuning(t, root, fineTuning, "model=[{pretrained: bert}, dense]", "model[0].pretrained.mode="+mode)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if all := j.Plan.Tensors(); all[len(all)-1].Name != "dense.bias" {
+			t.Errorf("%s: the last tensor is %s", mode, all[len(all)-1].Name)
+		}
+	}
+}
+
+func TestLargeJobsGetRoomAndAccumulation(t *testing.T) {
+	root := textsAndModel(t)
+	hubtest.Write(t, root, "texts.csv", hubtest.Texts(4000))
+	hubtest.Edit(t, root, "bert/config.json", map[string]any{"hidden_size": 1 << 15, "intermediate_size": 1 << 19})
+	spec, err := job.Decode("job.yaml", []byte(fineTuning), []string{"model.mode=frozen", "global_batch=1024", "lanes=128"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	j, err := prepare.Resolve(t.Context(), spec, root) // reads no tensor
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := j.Spec.Workers
+	if activations := j.Plan.Memory(w.Records, 1) - j.Plan.Memory(0, 1); w.Features != 501 || w.Records == 0 || w.Records%8 != 0 || activations > 2<<30 {
+		t.Errorf("%+v with %v bytes of activations; want a cache for 500 MiB, and whole lanes in 2 GiB", w, activations)
+	}
+}

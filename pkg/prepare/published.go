@@ -40,6 +40,9 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
+	if len(spec.Pretrained) == 0 {
+		return nil, fmt.Errorf("the overrides replace the model %s; set only its fields, such as model.pooling", u.Model)
+	}
 	if spec, err = Pin(ctx, spec, "", u.Downloads); err != nil {
 		return nil, err
 	}
@@ -92,15 +95,21 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 	}
 	u.folder = s.Folder
 	data, output, loss := rulesFor(kind).published(u, s.Config)
-	if loss == "cross_entropy" {
-		loss += "\nmetrics: [accuracy]"
-	}
 	text := fmt.Sprintf("name: pretrained\ndata: %s\nmodel: {pretrained: %q, output: %s, mode: frozen}\nloss: %s\n"+
 		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", data, s.name, output, loss)
 	if output == pretrained.Tokens { // a lane of one record needs the least memory
 		u.Overrides = slices.Concat([]string{"metrics=[perplexity]", "lanes=16"}, u.Overrides)
 	}
-	return job.Decode(u.Model, []byte(text), u.Overrides)
+	spec, err := job.Decode(u.Model, []byte(text), u.Overrides)
+	switch {
+	case err != nil || spec.Net.Loss.Kind != "cross_entropy" || len(spec.Pretrained) == 0:
+		return spec, err
+	case spec.Pretrained[0].Output == pretrained.Embedding: // of a classifier, by an override
+		return spec.With(job.Setting{Path: "loss", Value: "mse"})
+	case spec.Has("metrics"):
+		return spec, nil
+	}
+	return spec.With(job.Setting{Path: "metrics", Value: []string{"accuracy"}})
 }
 
 // hasHead reports whether a model was saved by a class of transformers with a suffix, such as

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"slices"
 	"strings"
 
@@ -21,12 +22,12 @@ import (
 
 // downloads shows the downloads from the hub on out. Call end after the last.
 func downloads(out io.Writer) (d prepare.Downloads, end func()) {
-	t := newTransfer(out, "")
+	t, current := newTransfer(out, ""), ""
 	d.Notice = func(text string) { fmt.Fprintln(out, "lockstep:", text) }
 	d.Progress = func(file string, done, total int64) {
-		if what := "downloading " + file; what != t.what {
+		if what := "downloading " + path.Base(file); file != current {
 			t.end()
-			t = newTransfer(out, what)
+			t, current = newTransfer(out, what), file
 			t.passing = total >= 0 && total < 1<<20
 		}
 		t.update(done, max(done, total))

@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
@@ -212,6 +213,12 @@ func (t *transfer) show() {
 	t.shown = time.Now()
 	text := fmt.Sprintf("%s: %s of %s", t.what, blobstore.Bytes(t.done), blobstore.Bytes(t.all))
 	if t.terminal {
+		width := terminalWidth(t.out) - 1
+		if room := width - utf8.RuneCountInString(text) - len(gap); room >= minBarWidth && t.all > 0 {
+			text = barOf(min(float64(t.done)/float64(t.all), 1), min(room, maxBarWidth)) + gap + text
+		} else if width > 0 {
+			text = clip(text, width)
+		}
 		fmt.Fprint(t.out, "\r", text, "\x1b[K")
 		return
 	}

@@ -67,3 +67,28 @@ func TestPretrainedModelIsSent(t *testing.T) {
 		}
 	}
 }
+
+func TestFineTuningSurvivesAKill(t *testing.T) {
+	needsE2E(t)
+	job := fineTuningJob(t)
+	c := newCluster(t, 1, 2)
+	for i, mode := range sample([]string{"frozen", "lora", "full"}, "frozen") {
+		set := []string{"--set", "model.mode=" + mode, "--set", "epochs=300", "--set", "checkpoint.every=300"}
+		want := trainFile(t, job, nil, append(set, "--workers", "1")...).WeightsSHA256
+		out, err := c.lockstep(append([]string{"submit", job, "--set", "workers.min=2"}, set...)...)
+		if err != nil {
+			t.Fatalf("%v:\n%s", err, out)
+		}
+		lines := strings.Fields(out)
+		id := lines[len(lines)-1]
+		c.until("the first epoch", func() bool {
+			j, err := c.client.Job(c.context(), id)
+			return err == nil && len(j.GetHistory()) > 0
+		})
+		c.kill(fmt.Sprint("w", i+1))
+		c.startWorker(fmt.Sprint("w", i+3))
+		if j := c.finish(id); j.GetWeightsSha256() != want || j.GetGeneration() < 2 {
+			t.Errorf("%s: weights %s after %d generations, want %s after several", mode, j.GetWeightsSha256(), j.GetGeneration(), want)
+		}
+	}
+}

@@ -1,5 +1,6 @@
 // Package hubtest provides tiny pretrained models and a mock of the Hugging Face Hub, so that
-// tests need no network.
+// tests need no network. The models have random weights and a few thousand parameters, so a test
+// that fine-tunes one takes milliseconds.
 package hubtest
 
 import (
