@@ -22,7 +22,7 @@ func TestOneHashWithNamedInputs(t *testing.T) {
 	c := newMixedCluster(t)
 	for _, name := range []string{"reviews", "gpt", "classifier"} {
 		t.Run(name, func(t *testing.T) {
-			c.in(t).oneHash(filepath.Join(pytorchJobs, name+".yaml"), "model[1].dropout=0.2", "epochs=8", "checkpoint.every=16")
+			c.in(t).oneHash(filepath.Join(pytorchJobs, name+".yaml"), "model[1].dropout=0.2", "epochs=null")
 		})
 	}
 }
@@ -56,16 +56,20 @@ func (c mixedCluster) startMixed(i int) {
 	c.startWorker(fmt.Sprintf("w%d", i+1), "LOCKSTEP_ISA="+isas[i%len(isas)])
 }
 
-// oneHash trains a job on one, two and three workers, and on three of which one is killed. It
-// requires one hash, and returns the run with the kill.
-func (c mixedCluster) oneHash(file string, overrides ...string) *pb.Job {
+// oneHash trains a job on one worker, on two, and on three of which one is killed and replaced. It
+// requires one hash, and returns the run with the kill. The job is short, and is made longer if it
+// ends before the kill.
+func (c mixedCluster) oneHash(file string, overrides ...string) (killed *pb.Job) {
 	c.t.Helper()
-	killed := c.throughKill(file, overrides)
-	var ids []string // the jobs of one and of two workers run at the same time
-	for _, workers := range sample([]int{1, 2, 3}, 1, 2) {
-		ids = append(ids, c.send(file, workers, overrides))
+	const maxSteps = 2000
+	for steps := 16; killed == nil; steps *= 3 {
+		if steps > maxSteps {
+			c.t.Fatal("the job always ended before the kill")
+		}
+		overrides = append(overrides, fmt.Sprintf("steps=%d", steps), fmt.Sprintf("checkpoint.every=%d", steps/2))
+		killed = c.throughKill(file, overrides)
 	}
-	for i, id := range ids {
+	for i, id := range []string{c.send(file, 1, overrides), c.send(file, 2, overrides)} {
 		if got := c.finish(id).GetWeightsSha256(); got != killed.GetWeightsSha256() {
 			c.t.Errorf("weights %s on %d workers, but %s on 3 with a kill", got, i+1, killed.GetWeightsSha256())
 		}
@@ -73,10 +77,13 @@ func (c mixedCluster) oneHash(file string, overrides ...string) *pb.Job {
 	return killed
 }
 
-// send submits a job with its files, for an exact number of workers.
+// send submits a job for an exact number of workers, from a copy of its folder that it then deletes.
 func (c mixedCluster) send(file string, workers int, overrides []string) (id string) {
 	c.t.Helper()
-	args := []string{"submit", file, "--set", fmt.Sprintf("workers.min=%d", workers), "--set", fmt.Sprintf("workers.max=%d", workers)}
+	dir := c.t.TempDir()
+	noError(c.t, os.CopyFS(dir, os.DirFS(filepath.Dir(file))))
+	defer func() { noError(c.t, os.RemoveAll(dir)) }()
+	args := []string{"submit", filepath.Join(dir, filepath.Base(file)), "--set", fmt.Sprintf("workers.min=%d", workers), "--set", fmt.Sprintf("workers.max=%d", workers)}
 	for _, override := range overrides {
 		args = append(args, "--set", override)
 	}
@@ -88,29 +95,25 @@ func (c mixedCluster) send(file string, workers int, overrides []string) (id str
 	return lines[len(lines)-1]
 }
 
-// throughKill trains a job on three workers, and replaces one of them with a new machine after
-// the first steps. The jobs are short, so a kill can come too late; then it tries again.
+// throughKill trains a job on three workers, and after the first steps replaces one of them with a
+// worker that has an empty disk. It returns nil if no step was left for the new worker.
 func (c mixedCluster) throughKill(file string, overrides []string) *pb.Job {
 	c.t.Helper()
-	const attempts, stepsBefore = 10, 3
 	audit := c.auditFile("w1")
-	for range attempts {
-		noError(c.t, os.Truncate(audit, 0))
-		id := c.send(file, 3, overrides)
-		c.until("the first steps", func() bool { return audittest.Committed(c.t, audit) >= stepsBefore })
-		c.kill("w1")
-		noError(c.t, os.RemoveAll(filepath.Join(c.dir, "w1")))
-		noError(c.t, os.Truncate(audit, 0))
-		c.startMixed(0)
-		job := c.finish(id)
-		c.awaitWorkers(3)
-		if audittest.Committed(c.t, audit) > 0 {
-			return job
-		}
+	noError(c.t, os.Truncate(audit, 0))
+	id := c.send(file, 3, overrides)
+	c.until("the first steps", func() bool { return audittest.Committed(c.t, audit) >= 3 })
+	c.kill("w1")
+	noError(c.t, os.RemoveAll(filepath.Join(c.dir, "w1")))
+	noError(c.t, os.Truncate(audit, 0))
+	c.startMixed(0)
+	job := c.finish(id)
+	c.awaitWorkers(3)
+	if audittest.Committed(c.t, audit) == 0 {
 		c.t.Log("the kill came after the last step")
+		return nil
 	}
-	c.t.Fatalf("the job ended before the kill in all %d attempts; make it longer", attempts)
-	return nil
+	return job
 }
 
 func noError(t *testing.T, err error) {
