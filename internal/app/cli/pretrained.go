@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -72,10 +73,10 @@ func (u *modelUse) addColumns(cmd *cobra.Command, labeled bool) {
 	}
 }
 
-// isPublished reports whether the model is on the hub or a folder, and not a model file.
+// isPublished reports whether the model is on the hub or a folder with a config.json, and not a model file.
 func (u *modelUse) isPublished() bool {
-	info, err := os.Stat(u.path)
-	return hub.IsRef(u.path) || err == nil && info.IsDir()
+	_, err := os.Stat(filepath.Join(u.path, "config.json"))
+	return hub.IsRef(u.path) || u.path != "" && err == nil
 }
 
 // openPublished opens a pretrained model for use without training.
