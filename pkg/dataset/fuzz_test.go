@@ -53,6 +53,18 @@ func FuzzText(f *testing.F) {
 	})
 }
 
+func FuzzLanguage(f *testing.F) {
+	f.Add(twoTurns, uint8(4), true)
+	f.Add(`{"prompt": "ééé and a prompt that is too long", "completion": "$"}`+"\n"+`{"text": "a"}`, uint8(20), true)
+	f.Add("^ a\xff", uint8(0), false)
+	f.Fuzz(func(t *testing.T, content string, length uint8, lines bool) {
+		d := newLanguageData(t, map[bool]string{true: "a.jsonl", false: "a.txt"}[lines], content, int(length)+4, "")
+		if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil {
+			d.records(t)
+		}
+	})
+}
+
 func FuzzSeries(f *testing.F) {
 	f.Add([]byte("a,b\n1,x\n2,y\n3,x\n"), uint8(1), uint8(1), false, "")
 	f.Add([]byte("a,b,t\n1,x,2024-01-02\n2,y,1/2/2024\n3,x,4 Jan 2024\n"), uint8(0), uint8(1), false, "last")

@@ -115,10 +115,14 @@ func openData(root *node) {
 	}
 }
 
-// defaultFormat makes the data of a pretrained model that name no format and no target text to predict.
+// defaultFormat chooses format language for the data of a pretrained model that name no format,
+// unless they look like a table.
 func defaultFormat(root *node) {
 	data := root.field("data")
-	if hasPretrained(root) && data.field("train") != nil && data.field("format") == nil && data.field("target") == nil {
+	if !hasPretrained(root) || data.field("train") == nil || data.field("format") != nil || data.field("target") != nil {
+		return
+	}
+	if train := strings.ToLower(fmt.Sprint(plain(data.field("train")))); !strings.Contains(train, ".csv") && !strings.Contains(train, ".tsv") {
 		data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: "language", at: data.at}})
 	}
 }

@@ -110,6 +110,9 @@ func withDefaults(spec *job.Spec, data dataset.Manifests) (*job.Spec, error) {
 	if err != nil {
 		return nil, err
 	}
+	if predictsTokens(spec) && j.Plan.Trained() == 0 {
+		return nil, spec.Explain(nn.Error{Path: first.Path + ".mode", Msg: "is frozen, so nothing would be trained; use lora or full"})
+	}
 	d.set("groups", groups(spec, j.Plan, headFactor))
 	d.setFeatureCache(j)
 	d.setAccumulation(j)

@@ -131,6 +131,23 @@ func TestGenerateWithinTheContext(t *testing.T) {
 	}
 }
 
+func TestLanguageJobMistakes(t *testing.T) {
+	tinyLanguageModel(t, "llama")
+	write(t, "train.jsonl", conversation("a", "b"))
+	write(t, "job.yaml", "name: tuned\ndata: train.jsonl\nmodel: base\n")
+	for set, want := range map[string]string{
+		"model.mode=frozen":  "nothing would be trained",
+		"model.output=head":  "the data are text to predict",
+		"data=table.csv":     `"format" is missing`,
+		"data.length=75":     "at most 74 tokens",
+		"data.template=none": "line 1: a system message or several turns need a chat template",
+	} {
+		if _, err := typed(t, "validate", "job.yaml", "--set", set); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", set, err)
+		}
+	}
+}
+
 // With answers of 2 and 30 tokens on two workers, the mean of the workers' means is another number.
 func TestLossIsAMeanPerToken(t *testing.T) {
 	tinyLanguageModel(t, "llama")
