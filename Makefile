@@ -9,9 +9,10 @@ COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose
 CHROMIUM ?= chromium
 # packages with concurrent code
 RACE := ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app/localcluster ./internal/tracking/metrics ./internal/transport/overlap ./internal/storage/remote ./internal/tracking/runs ./internal/transport/secure \
-	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset
+	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
+	./internal/storage/hub ./pkg/model
 
-.PHONY: help build dist test race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help build dist test test-hub race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -24,6 +25,9 @@ dist: ## make archives for all platforms and Debian packages in dist/release (GN
 
 test: ## run all tests except those that start clusters of processes
 	go test ./...
+
+test-hub: ## compare real models from the Hugging Face Hub with transformers and timm; downloads about 800 MB once
+	LOCKSTEP_HUB_TESTS=1 go test -count=1 -timeout 20m -run '^TestHub' ./pkg/tokenizer ./pkg/pretrained ./pkg/model
 
 race: ## test the concurrent packages under the race detector
 	go test -race $(RACE)

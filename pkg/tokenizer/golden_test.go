@@ -83,7 +83,7 @@ func TestTinyTokenizersMatchPython(t *testing.T) {
 	}
 }
 
-func TestPublishedTokenizersMatchPython(t *testing.T) {
+func TestHubPublishedTokenizersMatchPython(t *testing.T) {
 	if os.Getenv("LOCKSTEP_HUB_TESTS") == "" {
 		t.Skip("downloads from the Hugging Face Hub; set LOCKSTEP_HUB_TESTS=1")
 	}
