@@ -30,6 +30,9 @@
 // batch. spec_unnamed.go adapts records with a single, unnamed input and target. Such an input has a
 // fixed size; if it is a padded text, Padding tracks its real positions through the layers.
 //
+// With the contrastive loss the model is one tower, which is applied to every feature: see
+// plan_towers.go.
+//
 // # A step
 //
 //	Gradient   runs the recipe: forward and backward for the local lanes. Buckets

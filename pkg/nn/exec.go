@@ -100,6 +100,9 @@ func (e *Executor) run(b *Batch, sums *accumulator, train bool) error {
 		for to = from + 1; to < len(b.Lanes) && b.Rows[to+1]-b.Rows[from] <= e.mem.maxRows; {
 			to++
 		}
+		if to < len(b.Lanes) && e.plan.towers != nil {
+			return fmt.Errorf("nn: contrastive needs all %d rows at once, but the executor was made for %d", b.Len(), e.mem.maxRows)
+		}
 		if train {
 			if err := e.back.turn(b, from, to); err != nil {
 				return err

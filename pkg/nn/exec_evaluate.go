@@ -24,7 +24,8 @@ func (v *Evaluator) Reset() { v.sums.clear() }
 
 // Add applies the network to a batch and adds its loss and metrics to those of the lanes. The
 // batches of a lane must come in order. How a lane is cut into batches, and which rank computes
-// it, does not matter.
+// it, does not matter, except that the contrastive loss compares the records of a global batch:
+// all ranks then add the same number of batches.
 func (v *Evaluator) Add(b *Batch) error {
 	if err := v.exec.check(b); err != nil {
 		return err

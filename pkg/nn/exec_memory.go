@@ -29,6 +29,7 @@ type nodeMemory struct {
 type lossMemory struct {
 	loss, weight, counts, scratch []float32
 	work                          []float64
+	global                        *globalBatch // of contrastive; nil before its first use
 }
 
 func (m *workspace) allocate(p *Plan, rows, lanes int) {

@@ -14,6 +14,7 @@ func notGolden() map[string]string {
 		"dropout":         "is random: TestGradients with the same masks, TestDropout for their share",
 		"spatial_dropout": "is random, like dropout",
 		"gaussian_noise":  "is random, and passes gradients as they are",
+		"contrastive":     "reads several inputs: TestContrastiveFollowsPyTorch has its own golden file",
 		"plateau":         "follows evaluations: TestPlateau",
 	}
 }
@@ -69,7 +70,7 @@ func goldenKinds(t *testing.T) map[string]bool {
 
 // gradientKinds returns the kinds in the networks of TestGradients.
 func gradientKinds() map[string]bool {
-	kinds := map[string]bool{classRecipe + " " + supervisedName: true}
+	kinds := map[string]bool{classRecipe + " " + supervisedName: true, classLoss + " contrastive": true} // TestContrastiveGradient
 	var walk func(nodes []Node)
 	walk = func(nodes []Node) {
 		for _, n := range nodes {

@@ -31,6 +31,8 @@ type LossPass struct {
 	// Compute.
 	Scratch []float32
 	Work    []float64
+
+	ranks []float32 // contrastive sets it: see metric.Batch
 }
 
 // classWeigher is a loss that multiplies the weight of a row by that of its class.
@@ -61,6 +63,7 @@ type LossSite struct {
 	// Target describes the target that the output is compared with.
 	Target Target
 
+	plan *Plan
 	path string
 	last string // path of the last layer
 	errs *Errors

@@ -24,6 +24,7 @@ type Plan struct {
 	shared      int   // elements of the shared params, which come last
 	bufferSize  int   // elements of all buffers
 	heads       []planHead
+	towers      []int // with the contrastive loss: the feature that each tower reads
 	warnings    Errors
 	sched       schedule
 	plateau     plateau // if slow is not nil
@@ -123,6 +124,7 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 	}
 	p.checkInput(&errs)
 	if p.fitRecipe(&errs); len(errs) == 0 {
+		p.findTowers(&errs)
 		p.findTargets(&errs)
 	}
 	if len(errs) > 0 {
@@ -237,8 +239,8 @@ type Row struct {
 // Table lists the layers with the shape of one record's output and the number of elements
 // in their parameters.
 func (p *Plan) Table() []Row {
-	rows := make([]Row, len(p.nodes))
-	for i, n := range p.nodes {
+	rows := make([]Row, len(p.shownNodes()))
+	for i, n := range p.shownNodes() {
 		rows[i] = Row{Name: p.nets[n.net].prefix() + n.ownName(), Kind: n.kind, Output: slices.Clone(p.values[n.out].Shape)}
 		for _, j := range n.params {
 			if p.params[j].node == i { // a tied parameter counts once

@@ -5,6 +5,9 @@ package nn
 // machine can hold. The number is a float64 because it may exceed any integer.
 func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 	values := p.stateValues() + float64(p.workSize())
+	if l, ok := p.heads[0].loss.(contrastive); ok {
+		values += l.values(p.spec.Lanes)
+	}
 	perRow, perLane := p.batchValues()
 	return 4 * (values + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
 }

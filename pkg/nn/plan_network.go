@@ -36,7 +36,11 @@ func (n *planNetwork) prefix() string {
 // fitNetworks fits the model and the other networks of the recipe.
 func (p *Plan) fitNetworks(errs *Errors) {
 	before := len(*errs)
-	p.fitNetwork(NetworkSpec{Model: p.spec.Model, Input: p.recipe.Input, Optimizer: p.spec.Optimizer}, errs)
+	model := p.withTowers(errs)
+	if len(*errs) > before {
+		return
+	}
+	p.fitNetwork(NetworkSpec{Model: model, Input: p.recipe.Input, Optimizer: p.spec.Optimizer}, errs)
 	if want := p.recipe.Output; len(*errs) == before && want != nil {
 		if out := p.values[p.nets[0].output]; out.size != size(want) {
 			errs.addf(p.nodes[out.node].path, "the output is %s, but the records are %s", shapeString(out.Shape), shapeString(want))

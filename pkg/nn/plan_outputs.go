@@ -47,6 +47,9 @@ func (p *Plan) findTargets(errs *Errors) {
 			errs.addf("loss", "compares one target, but the data has %s; give each a loss in outputs", strings.Join(names, ", "))
 		}
 		p.heads = []planHead{{Output: Output{Loss: s.Loss, Metrics: s.Metrics}, target: p.recipe.Target, weight: 1}}
+		if p.towers != nil {
+			p.heads[0].target = Target{}
+		}
 		return
 	}
 	if s.Loss.Kind != "" || len(s.Metrics) > 0 {
@@ -159,7 +162,7 @@ func (p *Plan) checkLengths(h *planHead, path string, errs *Errors) {
 // every position as a record.
 func (p *Plan) lossSite(h *planHead, a Args, path string, errs *Errors) *LossSite {
 	v := &p.values[h.output]
-	s := &LossSite{Args: a, Out: v.Shape, Target: h.target, path: path, last: p.nodes[v.node].path, errs: errs}
+	s := &LossSite{Args: a, Out: v.Shape, Target: h.target, plan: p, path: path, last: p.nodes[v.node].path, errs: errs}
 	if v.Variable && len(s.Target.Shape) > 0 {
 		s.Out, s.Target.Shape = s.Out[1:], s.Target.Shape[1:]
 	}
@@ -254,6 +257,8 @@ type ModelOutput struct {
 	Value
 	// Kind is the kind of that layer, such as dense or softmax. Loss is the kind of the loss.
 	Kind, Loss string
+	// InLoss means that the layer is an activation that the loss contains: the loss reads its input.
+	InLoss bool
 	// Target describes what the output predicts; it is the zero Target if the model generates records.
 	Target Target
 }
@@ -263,7 +268,7 @@ func (p *Plan) Outputs() []ModelOutput {
 	all := make([]ModelOutput, len(p.heads))
 	for i, h := range p.heads {
 		v := &p.values[p.outputValue(i)]
-		all[i] = ModelOutput{Name: h.From, Layer: h.layer, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: h.Loss.Kind}
+		all[i] = ModelOutput{Name: h.From, Layer: h.layer, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: h.Loss.Kind, InLoss: h.logits != h.output}
 		if len(p.nets) == 1 {
 			all[i].Target = h.target
 		}

@@ -12,6 +12,9 @@ const tieField = "tie"
 // tiedParams returns, for each parameter of a layer, the parameter of an earlier layer that it
 // uses instead of its own, or -1.
 func (p *Plan) tiedParams(s *Site, n Node, f Fitted) []int {
+	if original := p.original(); original != nil && len(f.Params) > 0 {
+		return original.shareWith(s, f)
+	}
 	tied := slices.Repeat([]int{-1}, len(f.Params))
 	name := s.Text(tieField)
 	if name == "" {

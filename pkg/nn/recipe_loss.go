@@ -28,12 +28,14 @@ func (n *Network) LayerLosses() []float32 { return n.layerLoss }
 func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
 	e, p := n.s.e, &n.pass
 	h := &e.plan.heads[head]
-	if p.over(&e.plan.values[h.logits]); p.rows == 0 {
+	if p.over(&e.plan.values[h.logits]); p.rows == 0 && e.plan.towers == nil {
 		return
 	}
-	n.compute(head, y)
+	if n.compute(head, y); p.rows == 0 || n.s.err != nil {
+		return
+	}
 	m := &n.metric
-	*m = metric.Batch{Logits: n.loss.X, Output: n.loss.X, Cols: len(n.loss.X) / len(n.loss.Loss), Classes: y.Classes, Y: y.Y, Weight: n.loss.Counts, Loss: n.loss.Loss}
+	*m = metric.Batch{Logits: n.loss.X, Output: n.loss.X, Cols: len(n.loss.X) / len(n.loss.Loss), Classes: y.Classes, Y: y.Y, Weight: n.loss.Counts, Loss: n.loss.Loss, Ranks: n.loss.ranks}
 	if h.whole {
 		m.Output = e.activation(h.output, p.batch)
 	}
@@ -66,7 +68,7 @@ func (n *Network) compute(head int, y Targets) {
 	}
 	copy(p.Counts, p.Weight)
 	p.Scratch = mem.scratch[:len(p.X)]
-	if h.loss.Compute(p); p.DX == nil {
+	if h.loss.Compute(p); p.DX == nil || e.plan.towers != nil {
 		return
 	}
 	cols := len(p.DX) / len(weights)

@@ -144,7 +144,7 @@ func (s *Step) run(sums *accumulator, train bool) error {
 		s.nets[i].forwards, s.nets[i].backwards = 0, 0
 	}
 	s.e.bind(s.batch)
-	if s.Rows() > 0 || (train || s.calibrating) && len(s.e.back.shared) > 0 { // a rank without records still takes part in exchanges
+	if s.Rows() > 0 || s.e.plan.towers != nil || (train || s.calibrating) && len(s.e.back.shared) > 0 { // a rank without records still takes part in exchanges
 		s.e.plan.recipe.Recipe.Step(s)
 	}
 	return s.err

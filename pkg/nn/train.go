@@ -92,7 +92,8 @@ func (t *Trainer) Stats() []int32 { return t.stats.exchanged() }
 func (t *Trainer) Finite() bool { return allFinite(t.stats.laneTotals) && allFinite(t.grad.maxima) }
 
 // ShareWith sets the function that sums words over all ranks in the middle of a step, which
-// batch_norm, Spec.Outputs and 8-bit gradients need, and in EvalResult, which roc_auc needs. Every rank calls it
+// batch_norm, Spec.Outputs and 8-bit gradients need, in Evaluate, which contrastive needs too, and in
+// EvalResult, which roc_auc needs. Every rank calls it
 // equally often in a step, in the same order relative to the ready calls of Gradient. A trainer
 // that computes all lanes needs none.
 func (t *Trainer) ShareWith(sum func(words []int32) error) { t.exec.back.share, t.eval.sum = sum, sum }

@@ -47,7 +47,7 @@ func (g *generation) results(ctx context.Context) ([]*pb.EpochResult, error) {
 			epoch = e
 		}
 	}
-	g.replica.learner.ShareWith(func(words []int32) error { return broken(g.members, g.ring.SumInt32(ctx, words)) })
+	g.verifier.tap.around(g.replica.learner).ShareWith(func(words []int32) error { return broken(g.members, g.ring.SumInt32(ctx, words)) })
 	return history, g.replica.learner.OnModel(func() error {
 		loss, metrics, err := g.evaluate(ctx, g.task.jobEnd)
 		epoch.TestLoss, epoch.TestMetrics = &loss, named(g.task.metrics, metrics)

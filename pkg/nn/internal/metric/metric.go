@@ -19,6 +19,7 @@ type Batch struct {
 	Y       []float32 // (rows, Cols), the targets of regression
 	Weight  []float32 // (rows), 0 for rows that are masked
 	Loss    []float32 // (rows), not weighted
+	Ranks   []float32 // (rows), in retrieval: the number of candidates that rank before the match
 }
 
 func (b *Batch) logits(row int) []float32 { return b.Logits[row*b.Cols:][:b.Cols] }

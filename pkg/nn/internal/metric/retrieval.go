@@ -1,0 +1,19 @@
+package metric
+
+// Retrieval is the weighted fraction of rows whose match is among the K best candidates.
+type Retrieval struct{ K int }
+
+// Size implements Metric: the weight of all rows, and that of the hits.
+func (Retrieval) Size() int { return 2 }
+
+// Add implements Metric.
+func (m Retrieval) Add(stats []float64, b *Batch, from, to int) {
+	for r := from; r < to; r++ {
+		if stats[0] += float64(b.Weight[r]); int(b.Ranks[r]) < m.K {
+			stats[1] += float64(b.Weight[r])
+		}
+	}
+}
+
+// Value implements Metric.
+func (Retrieval) Value(stats []float64) float64 { return stats[1] / stats[0] }
