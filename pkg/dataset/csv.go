@@ -16,7 +16,7 @@ import (
 // CSV is a table of text: one record a line, one column a feature.
 type CSV struct {
 	// Target is the column to predict. A column of type category gives classes, a
-	// number gives values.
+	// number gives values. It is empty for contrastive training.
 	Target string
 	// Targets lists the columns to predict if there are several; Target is then the first. Without
 	// Outputs they must be numbers, and form one vector.
@@ -87,8 +87,8 @@ const (
 func csvFormat() format {
 	fields := append(filesFields("path", "stratify", "group"), csvFields(colNumber, colCategory, colID, colText, colIgnore)...)
 	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
-	fields[target].Type = nn.TypeTexts
-	fields[target].Summary += ". Several are the targets of `outputs` or, with `loss`, one vector of numbers"
+	fields[target].Type, fields[target].Required = nn.TypeTexts, false
+	fields[target].Summary += ". Several are the targets of `outputs` or, with `loss`, one vector of numbers. Required unless the loss is `contrastive`"
 	fields = append(fields,
 		nn.Field{Name: "inputs", Type: nn.TypeTextsMap,
 			Summary: "named inputs, which layers read with `from`. Each is one text column (of variable length), a pair of them for a pretrained model, id columns, or numeric and categorical columns. Other columns are ignored"},

@@ -44,7 +44,7 @@ func (o *CSV) trained(m *shard.Manifest) []shard.Column {
 
 // targetsOf returns the fitted target columns.
 func (o *CSV) targetsOf(m *shard.Manifest) []shard.Column {
-	if len(m.Fit.Target) > 0 {
+	if len(m.Fit.Target) > 0 || o.Target == "" {
 		return m.Fit.Target
 	}
 	return []shard.Column{{Name: o.Target, Type: colCategory, Categories: m.Fit.Classes}}
@@ -91,7 +91,7 @@ func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder,
 			c.planes = append(c.planes, make([]byte, 4))
 		}
 	}
-	if !c.masked {
+	if !c.masked && len(targets) > 0 {
 		c.targets = c.addPlane(targets, false)
 	}
 	if o.Weight != "" {

@@ -268,11 +268,11 @@ func (o *CSV) orderClasses(targets []shard.Column) error {
 			}
 		}
 	}
-	t := targets[slices.Index(o.targetNames(), o.classTarget())]
-	switch {
-	case found:
+	if found || len(targets) == 0 {
 		return nil
-	case t.Type == colNumber:
+	}
+	t := targets[slices.Index(o.targetNames(), o.classTarget())]
+	if t.Type == colNumber {
 		return &Error{Path: "data.positive", Msg: fmt.Sprintf("names a class, but the target %q is a number; set columns.%[1]s: category", t.Name)}
 	}
 	return &Error{Path: "data.positive", Msg: fmt.Sprintf("%q is not one of two classes; the target %q has %s", o.Positive, t.Name, strings.Join(t.Categories, ", "))}
@@ -287,6 +287,8 @@ func (o *CSV) setTargets(m *shard.Manifest, columns []shard.Column) {
 		return shard.Target{Name: name, Kind: shard.Value}
 	}
 	switch m.Fit.Target = columns; {
+	case len(columns) == 0:
+		m.Fit.Target = nil
 	case len(o.Outputs) > 0:
 		m.Input.Targets = nil
 		for _, c := range columns {

@@ -75,13 +75,15 @@ func (o *CSV) output(target string) Output {
 }
 
 func (o *CSV) targetNames() []string {
-	if len(o.Targets) > 0 {
+	if len(o.Targets) > 0 || o.Target == "" {
 		return slices.Clone(o.Targets)
 	}
 	return []string{o.Target}
 }
 
-func (o *CSV) isTarget(name string) bool { return name == o.Target || slices.Contains(o.Targets, name) }
+func (o *CSV) isTarget(name string) bool {
+	return name != "" && name == o.Target || slices.Contains(o.Targets, name)
+}
 
 func (o *CSV) isMask(name string) bool { return slices.Contains(o.masks(), name) }
 
@@ -131,6 +133,9 @@ func (o *CSV) inputOfColumn(name string) string {
 
 func (o *CSV) checkTargets(bad reporter) {
 	targets := o.targetNames()
+	if len(targets) == 0 {
+		o.checkUntargeted(bad)
+	}
 	for i, name := range targets {
 		if k := o.kind(name); k != colNumber && k != colCategory {
 			bad("columns."+name, "a target cannot be of type %s; expected number or category", k)
@@ -262,7 +267,7 @@ func (o *CSV) targets(m *shard.Manifest) (planes []shard.Plane) {
 	for _, t := range m.Input.Targets {
 		planes = append(planes, values(t, 1), shard.Plane{Role: shard.RoleMask, Type: shard.F32, Count: 1, Name: t.Name})
 	}
-	if planes == nil {
+	if planes == nil && o.Target != "" {
 		planes = append(planes, values(m.Input.Target, max(len(m.Fit.Target), 1)))
 	}
 	if o.Weight != "" {

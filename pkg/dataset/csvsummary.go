@@ -114,6 +114,9 @@ func skippedRows(r *tabular.Rows) []Skipped {
 
 // dropClass counts the current row, which is dropped, for its class.
 func (c *rowEncoder) dropClass() {
+	if len(c.targets) == 0 {
+		return
+	}
 	target := &c.targets[0]
 	class := c.rows.Field(target.at)
 	if c.seen == nil || c.masked || target.Type != colCategory || class == "" || len(c.droppedClasses) > maxClasses {

@@ -133,6 +133,7 @@ func (w *warner) warnInput(col *csvColumn) {
 	case w.opts.echo && col.Name == w.opts.Target:
 	case number && col.Min == col.Max || col.Type == colCategory && words == 1:
 		w.constant = append(w.constant, col.Name)
+	case len(w.targets) == 0:
 	case !col.Differs && !w.opts.echo:
 		w.warn(field, "is the target %q in every row; set %s: ignore", w.opts.Target, field)
 	case len(w.targets[0].Categories) > 1 && col.Type == colCategory && col.ClassOf != nil && col.Present >= int64(minRows*max(words, 2)):

@@ -187,6 +187,7 @@ func (d *decoder) check(s *Spec) {
 	if !d.Has("loss") && !d.Has("outputs") && !hasPretrained(d.root) {
 		d.problems.add(wholeFile(), `"loss" is missing: the function that training minimizes; expected a loss such as cross_entropy or mse, or outputs`)
 	}
+	d.checkTarget(s)
 	if !d.Has("epochs") && !d.Has("steps") && !hasPretrained(d.root) {
 		d.problems.add(wholeFile(), `"epochs" or "steps" is missing: the length of the training; expected an integer of at least 1`)
 	}
@@ -205,6 +206,31 @@ func (d *decoder) check(s *Spec) {
 		if lane := (s.GlobalBatch + s.Lanes - 1) / s.Lanes; s.Workers.Records < lane {
 			d.fail("workers.records", "%d is less than the %d records of a lane, global_batch/lanes; more lanes make smaller ones", s.Workers.Records, lane)
 		}
+	}
+}
+
+// Contrastive reports whether the job trains embeddings: on a table without a target.
+func (s *Spec) Contrastive() bool {
+	table, ok := s.Data.Options.(*dataset.CSV)
+	return ok && table.Target == ""
+}
+
+// checkTarget checks that the data has a target, unless the loss is contrastive.
+func (d *decoder) checkTarget(s *Spec) {
+	table, isTable := s.Data.Options.(*dataset.CSV)
+	contrastive, open := s.Net.Loss.Kind == "contrastive", hasPretrained(d.root) && !d.Has("loss") && !d.Has("outputs")
+	switch {
+	case s.Data.Options == nil:
+	case !contrastive:
+		if s.Contrastive() && !open {
+			d.fail("data", `"target" is missing: the column to predict; expected its name, or a list of names`)
+		}
+	case !isTable:
+		d.fail("loss", "contrastive needs a table of pairs, but the data has format %s; use format csv", s.Data.Format)
+	case table.Target != "":
+		d.fail("data.target", "is not used by the contrastive loss, which compares the inputs with each other; remove it")
+	case len(table.Inputs) == 1 || len(table.Inputs) == 0 && !hasPretrained(d.root):
+		d.fail("data", "needs two named inputs for the contrastive loss: inputs: {anchor: COLUMN, positive: COLUMN}")
 	}
 }
 

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -30,6 +31,7 @@ type Evaluation struct {
 // EvaluateFiles measures the model on new records with their targets, in files of the format
 // of the training data. Paths are relative to the working directory.
 func (m *Model) EvaluateFiles(ctx context.Context, files dataset.Files) (e *Evaluation, err error) {
+	m = cmp.Or(m.pairs, m)
 	set, err := dataset.OpenLabelled(ctx, m.parts.Job.Data, files, m.parts.Data)
 	if err != nil {
 		return nil, err
@@ -41,6 +43,7 @@ func (m *Model) EvaluateFiles(ctx context.Context, files dataset.Files) (e *Eval
 // EvaluateSet measures the model on a set of records that are encoded as its training data.
 // The numbers are, bit for bit, those that training reports for the same records.
 func (m *Model) EvaluateSet(ctx context.Context, set *dataset.Set) (*Evaluation, error) {
+	m = cmp.Or(m.pairs, m)
 	spec := m.parts.Job
 	sampler, err := shard.Sequential(set.Manifest(), spec.Lanes, spec.GlobalBatch)
 	if err != nil {

@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/explain"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Explanation says what a prediction rests on.
@@ -25,6 +24,11 @@ type Explanation struct {
 	Effects []Effect
 	// Map has the effects of the parts of an image, row by row; nil for other records.
 	Map *EffectMap
+	// OutputName names the explained output, if the job lists outputs.
+	OutputName string
+	// Change is the difference that the effects add up to, but for the error of their integration.
+	// It is 0 for Grad-CAM.
+	Change float64
 }
 
 // Effect holds the contribution of one part of a record.
@@ -35,6 +39,8 @@ type Effect struct {
 	// Missing marks a missing value, Unknown a category, id or word that the training data
 	// lacks. The model reads a replacement for both.
 	Missing, Unknown bool
+	// Column is the text column that a word is from; empty for other effects.
+	Column string
 }
 
 // EffectMap says where in an image the model sees what raises its output. It may be coarser
@@ -50,15 +56,20 @@ type EffectMap struct {
 // for; if it is empty, each record is explained for the likeliest. Errors are as for
 // PredictStream.
 func (m *Model) Explain(ctx context.Context, s *dataset.Stream, class string) iter.Seq2[Explanation, error] {
+	return m.ExplainOutput(ctx, s, "", class)
+}
+
+// ExplainOutput is Explain for the output with a name; "" names the first.
+func (m *Model) ExplainOutput(ctx context.Context, s *dataset.Stream, output, class string) iter.Seq2[Explanation, error] {
 	return func(yield func(Explanation, error) bool) {
-		e, err := m.explainer(class)
+		e, err := m.explainer(output, class)
 		if err == nil {
 			err = s.EachWithCells(ctx, m.parts.Job.Data, func(r *dataset.Record, cells []dataset.Cell) error {
 				x := Explanation{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept}}
 				var wrong error
 				if r.Err != nil {
 					wrong = &RecordError{r.Err}
-				} else if err := e.explain(&x, s, r, cells); err != nil {
+				} else if err := e.explain(ctx, &x, s, r, cells); err != nil {
 					return err
 				}
 				if !yield(x, wrong) {
@@ -73,46 +84,44 @@ func (m *Model) Explain(ctx context.Context, s *dataset.Stream, class string) it
 	}
 }
 
-// explainer explains records of one model.
+// explainer explains one output of a model.
 type explainer struct {
 	*explain.Explainer
-	m      *Model
-	output int      // -1: that of the likeliest class
-	names  []string // of the classes
-	maps   bool     // the records are images
-	cam    bool     // they are explained by the last convolution
+	m     *Model
+	head  *head
+	class int  // -1: the likeliest
+	maps  bool // the records are images
+	cam   bool // they are explained by the last convolution
 }
 
-func (m *Model) explainer(class string) (*explainer, error) {
-	if err := m.checkUnnamed(); err != nil {
-		return nil, err
-	}
-	if m.parts.Plan.Drawn() || m.parts.Plan.OwnTarget() {
+func (m *Model) explainer(output, class string) (*explainer, error) {
+	if m.parts.Plan.Drawn() || m.parts.Plan.OwnTarget() || m.Embeds() {
 		return nil, fmt.Errorf("%s has no prediction to explain", m.parts.Name)
 	}
-	if n := size(m.parts.Plan.Output()); !m.Classifies() && n != 1 {
-		return nil, fmt.Errorf("%s predicts %d numbers at once; only models of one number or one class can be explained", m.parts.Name, n)
+	k, err := m.findOutput(output)
+	if err != nil {
+		return nil, err
 	}
-	e := &explainer{m: m, output: -1}
-	if m.Classifies() {
-		e.names = m.Classes()
-		if e.output = slices.Index(e.names, class); class != "" && e.output < 0 {
-			return nil, fmt.Errorf("%s has no class %q; it has %v", m.parts.Name, class, e.names)
-		}
-	} else if class != "" {
-		return nil, fmt.Errorf("%s predicts numbers, not classes", m.parts.Name)
+	h := &m.heads[k]
+	e := &explainer{m: m, head: h, class: slices.Index(h.Classes, class)}
+	switch name := strings.TrimPrefix(h.Name+" of ", " of ") + m.parts.Name; {
+	case h.Classes == nil && h.Size != 1:
+		return nil, fmt.Errorf("%s predicts %d numbers at once; only models of one number or one class can be explained", name, h.Size)
+	case class != "" && h.Classes == nil:
+		return nil, fmt.Errorf("%s predicts numbers, not classes", name)
+	case class != "" && e.class < 0:
+		return nil, fmt.Errorf("%s has no class %q; it has %v", name, class, h.Classes)
 	}
 	defer m.pool.lock()()
-	weights := m.pool.params.Tensors()
-	place := explain.Input
-	if _, err := m.Picture(); err == nil {
-		place, e.maps, e.cam = explain.Pictures, true, true
+	at := func(place explain.Place) (*explain.Explainer, error) {
+		return explain.New(m.pool.wide.engine, m.parts.Job.Network(1), dataset.InputOf(m.parts.Data), m.pool.params.Tensors(), place, k)
 	}
-	in := dataset.InputOf(m.parts.Data)
-	var err error
-	if e.Explainer, err = explain.New(m.pool.wide.engine, m.parts.Job.Network(1), in, weights, place); err != nil && e.maps {
-		e.cam = false
-		e.Explainer, err = explain.New(m.pool.wide.engine, m.parts.Job.Network(1), in, weights, explain.Input) // no convolutions
+	if _, err = m.Picture(); err == nil {
+		e.Explainer, err = at(explain.Pictures)
+		e.maps, e.cam = true, err == nil
+	}
+	if !e.cam { // no images, or no convolutions
+		e.Explainer, err = at(explain.Input)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
@@ -120,57 +129,51 @@ func (m *Model) explainer(class string) (*explainer, error) {
 	return e, nil
 }
 
+// findOutput returns the number of the output with a name; "" names the first.
+func (m *Model) findOutput(name string) (int, error) {
+	var names []string
+	for i, h := range m.heads {
+		if names = append(names, h.Name); name == h.Name || name == "" {
+			return i, nil
+		}
+	}
+	if names[0] == "" {
+		return 0, fmt.Errorf("%s has one output, without a name; do not name one", m.parts.Name)
+	}
+	return 0, fmt.Errorf("%s has no output %q; it has %s", m.parts.Name, name, strings.Join(names, ", "))
+}
+
 // explain fills in the prediction of a record and its explanation.
-func (e *explainer) explain(x *Explanation, s *dataset.Stream, r *dataset.Record, cells []dataset.Cell) error {
+func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stream, r *dataset.Record, cells []dataset.Cell) error {
 	b := s.NewBatch(1)
 	s.Put(b, 0, r)
 	answers := []answer{{Prediction: x.Prediction}}
 	if err := e.m.fill(answers, b, 1); err != nil {
 		return err
 	}
-	x.Prediction = answers[0].Prediction
-	output, sign := max(e.output, 0), 1.0
-	if e.names != nil {
-		if e.output < 0 {
-			output = slices.Index(e.names, x.Class)
+	h := e.head
+	x.Prediction, x.OutputName = answers[0].Prediction, h.Name
+	class, sign := max(e.class, 0), 1.0
+	if h.Classes != nil {
+		if predicted, _ := x.Output(h.Name); e.class < 0 {
+			class = slices.Index(h.Classes, predicted.Class)
 		}
-		x.Of = e.names[output]
-		if size(e.m.parts.Plan.Output()) == 1 { // one number says how likely the second class is
-			if output == 0 {
-				sign = -1
-			}
-			output = 0
+		if x.Of = h.Classes[class]; h.Size == 1 { // one number says how likely the second class is
+			class, sign = 0, float64(2*class-1)
 		}
-	} else if t := e.m.parts.Data.Fit.Target; len(t) == 1 && t[0].Scale != 0 {
-		sign = t[0].Scale
 	}
-	return e.effects(x, b, cells, output, sign)
-}
-
-func (e *explainer) effects(x *Explanation, b *nn.Batch, cells []dataset.Cell, output int, sign float64) error {
+	for _, c := range e.m.parts.Data.Fit.Target {
+		if h.Classes == nil && c.Scale != 0 && slices.Contains(h.Columns, c.Name) {
+			sign = c.Scale
+		}
+	}
 	defer e.m.pool.lock()()
-	shape := e.Shape()
-	if e.cam {
-		sizes, err := e.Map(b.X, output)
-		x.Map = e.m.effectMap(b.X, shape[2], shape[1], scaled(sizes, sign))
-		return err
+	if !e.cam {
+		return e.attribute(ctx, x, b, cells, class, sign)
 	}
-	sizes, err := e.Effects(b.X, b.Tokens, output)
-	if err != nil {
-		return err
-	}
-	scaled(sizes, sign)
-	switch fit := e.m.parts.Data.Fit; {
-	case e.maps:
-		x.Map = e.m.effectMap(b.X, shape[2], shape[1], sums(sizes, shape[1]*shape[2]))
-	case len(b.Tokens) > 0 && len(fit.Vocabulary) == 0:
-		x.Effects = idEffects(fit.Columns, cells, b.Tokens, sizes)
-	case len(b.Tokens) > 0:
-		x.Effects = wordEffects(cells, b.Tokens, sizes)
-	default:
-		x.Effects = columnEffects(fit.Columns, cells, b.X, sizes)
-	}
-	return nil
+	sizes, err := e.Map(b.X, class)
+	x.Map = e.m.effectMap(b.X, e.Shape()[2], e.Shape()[1], scaled(sizes, sign))
+	return err
 }
 
 func scaled(v []float64, by float64) []float64 {
@@ -203,53 +206,4 @@ func (m *Model) effectMap(x []float32, width, height int, sizes []float64) *Effe
 		return nil
 	}
 	return &EffectMap{Width: width, Height: height, Sizes: sizes, Picture: p.draw(x, m.parts.Data.Fit.Columns)}
-}
-
-// wordEffects names the words of a text. Padding is left out.
-func wordEffects(words []dataset.Cell, tokens []int32, sizes []float64) []Effect {
-	out := make([]Effect, min(len(words), len(tokens)))
-	for i := range out {
-		out[i] = Effect{Name: words[i].Text, Size: sizes[i], Unknown: tokens[i] < dataset.FirstText}
-	}
-	return out
-}
-
-// idEffects names columns of ids, which have one token each. Token 0 is an unknown id.
-func idEffects(columns []shard.Column, cells []dataset.Cell, tokens []int32, sizes []float64) []Effect {
-	out := make([]Effect, len(cells))
-	for i, c := range cells {
-		out[i] = Effect{Name: columns[i].Name, Value: c.Text, Size: sizes[i], Missing: c.Missing, Unknown: !c.Missing && tokens[i] == 0}
-	}
-	return out
-}
-
-// columnEffects names the columns of a table and sums the effects of each one-hot encoding.
-// In a window of a series, the name also says how many rows before the last one a cell is.
-func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, sizes []float64) []Effect {
-	out := make([]Effect, len(cells))
-	for i, cell := range cells {
-		c := columns[i%len(columns)]
-		n := inputs(c)
-		e := Effect{Name: c.Name, Value: cell.Text, Missing: cell.Missing}
-		e.Unknown = !cell.Missing && len(c.Categories) > 0 && !slices.Contains(x[:n], 1)
-		if len(cells) > len(columns) {
-			e.Name = fmt.Sprintf("%s, %d before", c.Name, (len(cells)-1-i)/len(columns))
-		}
-		for _, size := range sizes[:n] {
-			e.Size += size
-		}
-		out[i], x, sizes = e, x[n:], sizes[n:]
-	}
-	return out
-}
-
-// inputs returns the number of features that encode a column.
-func inputs(c shard.Column) int { return max(len(c.Categories), 1) }
-
-// checkUnnamed refuses the models that explanations do not support.
-func (m *Model) checkUnnamed() error {
-	if len(m.parts.Data.Input.Features) > 0 || m.heads[0].Name != "" {
-		return fmt.Errorf("%s has named inputs or outputs, which cannot be explained; train a model without data.inputs and outputs to explain it", m.parts.Name)
-	}
-	return nil
 }

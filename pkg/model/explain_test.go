@@ -103,7 +103,7 @@ func TestEffectsShowCells(t *testing.T) {
 		"ids": {"format: csv, columns: {n: id, c: id, y: category}", "{embedding: 2}, flatten", "n,c\n9,a\n", row{"n": 9, "c": "a"},
 			[]Effect{{Name: "n", Value: "9", Unknown: true}, {Name: "c", Value: "a"}}},
 		"text": {"format: csv, columns: {n: ignore, c: text, y: category}, length: 3", "{embedding: 2}, flatten", "c\nb new\n", "b new",
-			[]Effect{{Name: "b"}, {Name: "new", Unknown: true}}},
+			[]Effect{{Name: "b", Column: "c"}, {Name: "new", Unknown: true, Column: "c"}}},
 		"series": {"format: series, window: 2, columns: {c: ignore, y: category}", "flatten", "n,y\n,no\n0.50,yes\n",
 			[]row{{"n": nil, "y": "no"}, {"n": "0.50", "y": "yes"}},
 			[]Effect{{Name: "n, 1 before", Missing: true}, {Name: "y, 1 before", Value: "no"}, {Name: "n, 0 before", Value: "0.50"}, {Name: "y, 0 before", Value: "yes"}}},

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"io"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
@@ -27,6 +28,7 @@ func (m *Model) WriteONNX(w io.Writer) error {
 
 // contents returns the weights and what a file says beside them. If widen is set, all weights are float32.
 func (m *Model) contents(widen bool) ([]safetensors.Tensor, map[string]string, error) {
+	m = cmp.Or(m.pairs, m)
 	var tensors []safetensors.Tensor
 	for _, t := range m.pool.params.Tensors() {
 		if widen {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -25,11 +26,8 @@ type Importance struct {
 // Importances measures the model on labelled records of a table as they are, and then with each
 // column shuffled. It looks at the first 4096 records.
 func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importance, columns []Importance, err error) {
-	if err := m.checkUnnamed(); err != nil {
-		return as, nil, err
-	}
-	fit := m.parts.Data.Fit.Columns
-	if len(fit) == 0 || len(m.parts.Data.Input.Shape) != 1 || m.parts.Data.Input.Tokens > 0 || m.parts.Plan.OwnTarget() {
+	other := func(f nn.Feature) bool { return len(f.Shape) != 1 || f.Tokens > 0 }
+	if len(m.parts.Data.Fit.Columns) == 0 || slices.ContainsFunc(m.parts.Plan.Input().AllFeatures(), other) || m.parts.Plan.OwnTarget() || m.Embeds() {
 		return as, nil, fmt.Errorf("%s was not trained on single rows of a table, whose columns can be shuffled; explain its predictions for some records instead", m.parts.Name)
 	}
 	b, rows := s.NewBatch(maxShuffled), 0
@@ -50,26 +48,27 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importan
 	if as, err = m.measure(b); err != nil {
 		return as, nil, err
 	}
-	width := size(m.parts.Data.Input.Shape)
-	at := 0
-	for i, c := range fit {
-		kept := append([]float32{}, b.X[:rows*width]...)
-		order := make([]int, rows)
-		for r := range order {
-			order[r] = r
+	for _, in := range m.inputsOf(b, nil) {
+		width, at := len(in.F32)/maxShuffled, 0
+		for _, c := range in.columns {
+			kept := slices.Clone(in.F32[:rows*width])
+			order := make([]int, rows)
+			for r := range order {
+				order[r] = r
+			}
+			philox.New(0, philox.Noise, len(columns), 0, 0).Shuffle(rows, func(a, b int) { order[a], order[b] = order[b], order[a] })
+			for r, from := range order {
+				copy(in.F32[r*width+at:][:inputs(c)], kept[from*width+at:])
+			}
+			found, err := m.measure(b)
+			if err != nil {
+				return as, nil, err
+			}
+			found.Column = c.Name
+			columns = append(columns, found)
+			copy(in.F32, kept)
+			at += inputs(c)
 		}
-		philox.New(0, philox.Noise, i, 0, 0).Shuffle(rows, func(a, b int) { order[a], order[b] = order[b], order[a] })
-		for r, from := range order {
-			copy(b.X[r*width+at:][:inputs(c)], kept[from*width+at:])
-		}
-		found, err := m.measure(b)
-		if err != nil {
-			return as, nil, err
-		}
-		found.Column = c.Name
-		columns = append(columns, found)
-		copy(b.X, kept)
-		at += inputs(c)
 	}
 	return as, columns, nil
 }

@@ -29,6 +29,9 @@ type Options struct {
 	// ISA is the instruction set to compute with, one of tensor.ISAs; "" means the best
 	// of this machine. All give the same results.
 	ISA string
+	// Column is the column of new records that a model of embeddings reads; "" means that of the
+	// anchors in training.
+	Column string
 }
 
 // Model is a trained network that is ready for use. Several goroutines may use it at once: they
@@ -38,6 +41,7 @@ type Model struct {
 	heads  []head
 	pool   *pool
 	values sync.Pool // of *dataset.Values
+	pairs  *Model    // has all towers, if this model is one of them
 }
 
 // Parts are what a Model is made of, for programs that do not get them from one file.
@@ -113,7 +117,11 @@ func New(p Parts, o Options) (*Model, error) {
 		return nil, err
 	}
 	p.Weights = nil // the store has them
-	return &Model{parts: p, heads: newHeads(p.Plan, p.Data), pool: pool}, nil
+	m, err := (&Model{parts: p, heads: newHeads(p.Plan, p.Data), pool: pool}).tower(o)
+	if err != nil {
+		pool.close()
+	}
+	return m, err
 }
 
 // parameters returns the store of the weights.
@@ -136,7 +144,9 @@ func (p Parts) parameters(engine *tensor.Engine) (*nn.Parameters, error) {
 
 // Close frees what the model holds. It must not be used afterwards.
 func (m *Model) Close() error {
-	m.pool.close()
+	if m.pool.close(); m.pairs != nil {
+		return m.pairs.Close()
+	}
 	return nil
 }
 

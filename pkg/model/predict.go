@@ -143,7 +143,7 @@ func (m *Model) fill(answers []answer, b *nn.Batch, rows int) error {
 		return nil
 	}
 	return m.pool.run(rows, 1, func(e *nn.Executor) error {
-		if _, err := e.Predict(b, rows); err != nil {
+		if _, err := e.Predict(m.anchors(b), rows); err != nil {
 			return err
 		}
 		for k := range m.heads {

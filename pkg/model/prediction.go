@@ -28,7 +28,7 @@ type Prediction struct {
 	Probability float64
 	// Classes are all classes, in the order of Model.Classes.
 	Classes []Class
-	// Values are numbers in the units of the data.
+	// Values are numbers in the units of the data, or an embedding.
 	Values []float64
 
 	// TargetClass or TargetValues is what should come out, if the records say it.

@@ -94,7 +94,7 @@ func withDefaults(spec *job.Spec, data dataset.Manifests) (*job.Spec, error) {
 	if i := slices.IndexFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode != pretrained.Frozen }); i >= 0 {
 		first = spec.Pretrained[i]
 	}
-	t := rulesFor(first.Network.Kind).training(spec, first, data.Train)
+	t := rulesOfJob(spec, first.Network.Kind).training(spec, first, data.Train)
 	if !d.Has("outputs") {
 		if d.set("loss", t.loss); len(t.metrics) > 0 && (!d.Has("loss") || d.Net.Loss.Kind == t.loss) {
 			d.set("metrics", t.metrics)

@@ -38,11 +38,11 @@ func (d *draft) setFeatureCache(j *Job) {
 }
 
 // setAccumulation has a worker compute its lanes in turns if their activations are large. That
-// would change the statistics of batch norm, so such networks are left alone.
+// would change the statistics of batch norm and the negatives of a contrastive loss, so such jobs are left alone.
 func (d *draft) setAccumulation(j *Job) {
 	perRecord := j.Plan.Memory(1, 1) - j.Plan.Memory(0, 1)
 	batchNorm := slices.ContainsFunc(d.Net.Model, func(n nn.Node) bool { return n.Kind == "batch_norm" })
-	if records := int(maxActivations / max(perRecord, 1)); records < d.GlobalBatch && !batchNorm {
+	if records := int(maxActivations / max(perRecord, 1)); records < d.GlobalBatch && !batchNorm && !d.Contrastive() {
 		lane := (d.GlobalBatch + d.Lanes - 1) / d.Lanes
 		d.set("workers.records", max(records/lane, 1)*lane)
 	}

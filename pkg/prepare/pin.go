@@ -97,7 +97,7 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	if e.Network, err = pretrained.Build(s.Folder.Config, e.Options); err != nil { // refuses a model before its weights are downloaded
 		return fmt.Errorf("%s: %w", given.Model, err)
 	}
-	if err := rulesFor(e.Network.Kind).data(p, e); err != nil {
+	if err := rulesOfJob(p.Spec, e.Network.Kind).data(p, e); err != nil {
 		return err
 	}
 	if err := s.hashWeights(); err != nil {
@@ -122,7 +122,7 @@ func (p *pinner) chooseOptions(e *entry) error {
 			p.set(e.Path+".alpha", first.Alpha)
 		}
 	}
-	rulesFor(kind).options(p.Spec, e)
+	rulesOfJob(p.Spec, kind).options(p.Spec, e)
 	p.set(e.Path+".output", string(e.Output))
 	p.set(e.Path+".mode", string(e.Mode))
 	if e.Mode == pretrained.LoRA {

@@ -19,10 +19,12 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // explaining holds the flags of explain.
 type explaining struct {
+	output string
 	class  string
 	limit  int
 	top    int
@@ -44,7 +46,8 @@ effect on the prediction; together they are the difference from a neutral
 baseline. For a class, effects change its log-odds against the other classes; for a
 number, they have its unit. Cells are shown as in the file, and marked if they are
 missing or unknown to the model. Images are written with --out: each record, and beside
-it a Grad-CAM heat map, red where it supports the class.
+it a Grad-CAM heat map, red where it supports the class. Of several outputs, --output
+chooses one.
 
 --job FILE, for models of tables, measures instead how much worse the model does on the
 test data when the values of a column are shuffled.`,
@@ -64,8 +67,9 @@ test data when the values of a column are shuffled.`,
 				return err
 			}
 			defer m.Close()
-			if u.records == "" && e.class == "" && e.out == "" {
-				if _, err := m.Picture(); err != nil && m.Data().Input.Tokens == 0 {
+			if u.records == "" && e.class == "" && e.output == "" && e.out == "" {
+				tokens := slices.ContainsFunc(m.Plan().Input().AllFeatures(), func(f nn.Feature) bool { return f.Tokens > 0 })
+				if _, err := m.Picture(); err != nil && !tokens {
 					return e.columns(cmd.Context(), cmd.OutOrStdout(), m)
 				}
 			}
@@ -75,6 +79,7 @@ test data when the values of a column are shuffled.`,
 	u.addFlags(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&u.records, "records", "", "file of new records to explain; - reads standard input")
+	flags.StringVar(&e.output, "output", "", "output to explain, for a model with several (default: the first)")
 	flags.StringVar(&e.class, "class", "", "class to explain (default: the likeliest of each record)")
 	flags.IntVar(&e.limit, "limit", 5, "stop after this many records; 0 for all")
 	flags.IntVar(&e.top, "top", 10, "number of columns to print, the largest effects first; 0 for all")
@@ -96,11 +101,13 @@ type explained struct {
 	Record      int64            `json:"record"`
 	Line        int              `json:"line,omitempty"`
 	File        string           `json:"file,omitempty"`
+	Output      string           `json:"output,omitempty"`
 	Class       string           `json:"class,omitempty"`
 	Probability *jobjson.Number  `json:"probability,omitempty"`
 	Values      []jobjson.Number `json:"values,omitempty"`
 	Of          string           `json:"of,omitempty"` // the class that the effects speak for
 	Effects     []effect         `json:"effects,omitempty"`
+	Change      *jobjson.Number  `json:"change,omitempty"` // what the effects add up to
 	Map         *effectMap       `json:"map,omitempty"`
 	Error       string           `json:"error,omitempty"`
 }
@@ -111,6 +118,7 @@ type effect struct {
 	Effect  jobjson.Number `json:"effect"`
 	Missing bool           `json:"missing,omitempty"`
 	Unknown bool           `json:"unknown,omitempty"`
+	Column  string         `json:"column,omitempty"` // of a word
 }
 
 type effectMap struct {
@@ -134,7 +142,7 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 	var c failures
 	var drawn []*model.EffectMap
 	done := 0
-	for x, err := range m.Explain(ctx, stream, e.class) {
+	for x, err := range m.ExplainOutput(ctx, stream, e.output, e.class) {
 		var bad *model.RecordError
 		if err != nil && !errors.As(err, &bad) {
 			return usageError{err}
@@ -146,7 +154,7 @@ func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened
 		case err != nil:
 			_, err = fmt.Fprintf(out, "%s  error: %v\n", placeOf(x.Prediction), err)
 		case x.Map == nil:
-			err = e.print(out, x, len(m.Data().Fit.Vocabulary) > 0)
+			err = e.print(out, x, len(m.Data().Fit.Columns) > 1)
 		default:
 			_, err = fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
 		}
@@ -177,28 +185,33 @@ func placeOf(p model.Prediction) string {
 }
 
 func saidOf(x model.Explanation) string {
+	p, _ := x.Output(x.OutputName)
+	text := strings.TrimPrefix(p.Name+": ", ": ")
 	if x.Of == "" {
-		return number(x.Values[0])
+		return text + number(p.Values[0])
 	}
-	text := fmt.Sprintf("%s %.1f %%", x.Class, 100*x.Probability)
-	if x.Of != x.Class {
+	text += fmt.Sprintf("%s %.1f %%", p.Class, 100*p.Probability)
+	if x.Of != p.Class {
 		text += ", explained for " + x.Of
 	}
 	return text
 }
 
 func newExplained(x model.Explanation, err error) explained {
-	v := explained{Record: x.Record, Line: x.Line, File: x.File, Class: x.Class, Of: x.Of, Values: numbers64(x.Values)}
+	p, _ := x.Output(x.OutputName)
+	v := explained{Record: x.Record, Line: x.Line, File: x.File, Output: p.Name, Class: p.Class, Of: x.Of, Values: numbers64(p.Values)}
 	if err != nil {
 		v.Error = err.Error()
 		return v
 	}
-	if x.Class != "" {
-		p := jobjson.Number(x.Probability)
-		v.Probability = &p
+	if p.Class != "" {
+		v.Probability = (*jobjson.Number)(&p.Probability)
+	}
+	if x.Map == nil {
+		v.Change = (*jobjson.Number)(&x.Change)
 	}
 	for _, e := range x.Effects {
-		v.Effects = append(v.Effects, effect{e.Name, e.Value, jobjson.Number(e.Size), e.Missing, e.Unknown})
+		v.Effects = append(v.Effects, effect{e.Name, e.Value, jobjson.Number(e.Size), e.Missing, e.Unknown, e.Column})
 	}
 	if x.Map != nil {
 		v.Map = &effectMap{x.Map.Width, x.Map.Height, numbers64(x.Map.Sizes)}
@@ -206,27 +219,50 @@ func newExplained(x model.Explanation, err error) explained {
 	return v
 }
 
-// print shows the effects of columns as bars, and those of words in colours.
-func (e *explaining) print(out io.Writer, x model.Explanation, words bool) error {
+// print shows the effects of columns as bars, and those of words in colors. named says that
+// words are shown with the name of their column.
+func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error {
 	largest := 0.0
 	for _, f := range x.Effects {
 		largest = max(largest, math.Abs(f.Size))
 	}
 	fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
-	if f, ok := out.(*os.File); words && ok && term.IsTerminal(int(f.Fd())) {
-		_, err := fmt.Fprintln(out, "  "+coloured(x.Effects, largest)+"\n")
-		return err
-	}
 	sorted := slices.Clone(x.Effects)
+	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		sorted = printTexts(out, sorted, largest, named)
+	}
 	slices.SortStableFunc(sorted, func(a, b model.Effect) int { return cmp.Compare(math.Abs(b.Size), math.Abs(a.Size)) })
 	if e.top > 0 {
 		sorted = sorted[:min(e.top, len(sorted))]
 	}
 	var rows [][]string
 	for _, f := range sorted {
+		if named && f.Column != "" {
+			f.Name, f.Value = f.Column, f.Name
+		}
 		rows = append(rows, []string{"  " + f.Name, marked(f.Value, f), fmt.Sprintf("%+.3g", f.Size), bar(f.Size, largest)})
 	}
 	return errors.Join(table(out, rows), errorOf(fmt.Fprintln(out)))
+}
+
+// printTexts prints each text in colors, and returns the effects that are not those of words.
+func printTexts(out io.Writer, effects []model.Effect, largest float64, named bool) (others []model.Effect) {
+	for len(effects) > 0 {
+		column, n := effects[0].Column, 1
+		for n < len(effects) && effects[n].Column == column {
+			n++
+		}
+		switch {
+		case column == "":
+			others = append(others, effects[:n]...)
+		case named:
+			fmt.Fprintf(out, "  %s: %s\n", column, coloured(effects[:n], largest))
+		default:
+			fmt.Fprintf(out, "  %s\n", coloured(effects[:n], largest))
+		}
+		effects = effects[n:]
+	}
+	return others
 }
 
 // marked returns text with a note if the model read a replacement for it.

@@ -77,6 +77,8 @@ func (u *modelUse) checkRecords(cmd *cobra.Command) error {
 	switch flags := cmd.Flags(); {
 	case flags.Changed("records") && u.records == "":
 		return usageError{errors.New("--records is empty: give a file")}
+	case u.records == "" && len(u.published.Text) > 0:
+		return usageError{errors.New("--text names a column of new records; give their file with --records")}
 	case u.records != "" && flags.Changed("data"):
 		return usageError{errors.New("--records and --data both name records; use one of them")}
 	}
@@ -135,7 +137,7 @@ func (u *modelUse) open(ctx context.Context) (*opened, error) {
 			parts.Data, parts.Plan = &data, nil
 		}
 	}
-	if o.Model, err = model.New(parts, model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA")}); err != nil {
+	if o.Model, err = model.New(parts, model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA"), Column: strings.Join(u.published.Text, ",")}); err != nil {
 		if errors.Is(err, model.ErrMisfit) {
 			err = hint{fmt.Errorf("%s does not fit %s: %w", u.path, u.jobName(), err), "is it the model of another job file?"}
 		}

@@ -67,6 +67,8 @@ func TestSeveralOutputs(t *testing.T) {
 		{[]string{"validate", job}, `(?s)words +input +up to 64.*input facts: size.*output feeling: mood, by cross_entropy; classes: glad, sad`},
 		{[]string{"data", job}, `(?s)text in words.*predicting 240 for price.*"sad" for mood has accuracy 0.6 `},
 		{[]string{"eval", path, "--job", job, "--data", "train"}, `cost/rmse 0\.\d+\n`},
+		{[]string{"explain", path, "--records", records}, `^record 0  cost: (399|400)\S*\n  note +bad +-\d+ .*\n  size +4 +\+1\d\d `},
+		{[]string{"explain", path, "--records", records, "--output", "feeling", "--json"}, `"output":"feeling","class":"sad".*"name":"bad","effect":\d[^}]*"column":"note"}\],"change"`},
 		{[]string{"predict", path, "--records", records}, `^record 0  cost:  (399|400)\S*  feeling:  sad  \(\S+ %\)\n$`},
 		{[]string{"predict", path, "--records", records, "--json"}, `^{"record":0,"outputs":{"cost":{"values":\[(399|400)\S*\]},"feeling":{"class":"sad","probability":[\d.]+}}}\n$`},
 		{[]string{"predict", path, "--job", job, "--data", "train", "--format", "csv"},
@@ -77,7 +79,7 @@ func TestSeveralOutputs(t *testing.T) {
 		}
 	}
 	for want, args := range map[string][]string{
-		"cannot be explained":    {"explain", path, "--records", records},
+		"it has cost, feeling":   {"explain", path, "--records", records, "--output", "mood"},
 		"one output":             {"predict", path, "--records", records, "--tally"},
 		"does not support named": {"validate", job, "--set", "augment=[{noise: 1}]"},
 	} {

@@ -46,6 +46,9 @@ is printed: records, and classes with class, records and mean probability.
 A model with several outputs makes one prediction for each. In JSON they are in outputs,
 by name; in CSV their columns begin with the name, as in rating_value.
 
+A model that was trained with the contrastive loss prints the embedding of one text per
+record. It reads the column of the anchors, or the one that --text names.
+
 For an autoencoder, --out FILE.png draws the records in rows, and below each row what the
 model made of them.`
 
@@ -176,7 +179,7 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 
 // predictionWriter returns the writer of the predictions.
 func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWriter {
-	w := &predictionWriter{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, targets: m.use.records == "" && !m.Plan().OwnTarget()}}
+	w := &predictionWriter{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, targets: m.use.records == "" && !m.Plan().OwnTarget() && !m.Embeds()}}
 	switch m.Job().Data.Format {
 	case "csv", "series":
 		w.table.place = "line"

@@ -67,7 +67,7 @@ func usesHub(spec *job.Spec) bool {
 
 // addColumns adds the flags that name the columns which a published model reads.
 func (u *modelUse) addColumns(cmd *cobra.Command, labeled bool) {
-	cmd.Flags().StringSliceVar(&u.published.Text, "text", nil, "for a pretrained MODEL: the column with the text, or the two of a pair (default: text)")
+	cmd.Flags().StringSliceVar(&u.published.Text, "text", nil, "for a pretrained MODEL or one of embeddings: the column with the text, or the two of a pair (default: text)")
 	if u.labeled = labeled; labeled {
 		cmd.Flags().StringVar(&u.published.Target, "target", "", "for a pretrained MODEL: the column with the label (default: label)")
 	}

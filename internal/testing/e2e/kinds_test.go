@@ -15,6 +15,7 @@ const (
 	onValues = "data: {format: csv, train: t.csv, target: y}\nmodel: [{dense: 1}]\nloss: mse\n"
 	onVector = "data: {format: csv, train: t.csv, target: [y, z], columns: {y: number, z: number}, normalise_target: minmax}\nmodel: [{dense: 2}]\nloss: mse\n"
 	onWords  = "data: {format: csv, train: t.csv, target: y, columns: {y: category, x: text}, length: 9}\nmodel: [{embedding: 8}, {rnn: {units: 4, output: last}}, {dense: 4}]\nloss: cross_entropy\n"
+	onPairs  = "data: {format: csv, train: t.csv, columns: {a: text, b: text}, inputs: {anchor: a, positive: b}, length: 9}\nmodel: [{embedding: 8}, sequence_pool]\nloss: contrastive\nmetrics: [retrieval_accuracy]\n"
 	onText   = "data: {format: text, train: t.txt, length: 6}\nmodel: [{embedding: 4}, {dense: 12}]\nloss: cross_entropy\n"
 )
 
@@ -42,7 +43,7 @@ func smallJobs() [][2]string {
 		{onImages, "augment=[{crop: 2}, {resize_crop: 0.5}, flip, {rotation: 10}, {colour: {brightness: 0.2, contrast: 0.2}}, erase, {noise: 0.1}, mixup]"},
 		{onImages, "early_stop={metric: accuracy}"}, {onImages, "recipe=supervised"}, {onImages, "groups=[{match: .*bias, decay_factor: 0}, {match: '1.*', lr_factor: 0.1}]"},
 		{onImages, "optimizer={sgd: {lr: 0.1, momentum: 0.9, nesterov: true, weight_decay: 0.01, l1: 0.01, clip_norm: 1, clip_value: 0.5, max_norm: 2, ema: 0.9}}"},
-		{onImages, "workers={records: 3, features: 0}"}, {onWords, "metrics=[accuracy]"},
+		{onImages, "workers={records: 3, features: 0}"}, {onWords, "metrics=[accuracy]"}, {onPairs, "lanes=1"},
 	}
 	for _, e := range nn.Catalogue() {
 		switch e.Class {

@@ -146,7 +146,7 @@ func (s *standIn) table(name string, o *dataset.CSV, rows int) {
 		sort.Strings(columns)
 		columns = slices.Compact(columns)
 		for _, target := range append([]string{o.Target}, o.Targets...) {
-			if !slices.Contains(columns, target) {
+			if target != "" && !slices.Contains(columns, target) {
 				columns = append(columns, target)
 			}
 		}

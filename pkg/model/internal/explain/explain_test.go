@@ -79,21 +79,43 @@ func TestCaptum(t *testing.T) {
 					tokens = append(tokens, int32(v))
 				}
 			}
-			e, err := New(engine(t), c.spec, c.in, weights, Input)
+			e, err := New(engine(t), c.spec, c.in, weights, Input, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := e.Effects(want.Input, tokens, 1)
+			got, err := effects(t, e, want.Input, tokens)
 			compare(t, "effects", want.Effects, got, err)
 			if want.Map == nil {
 				return
 			}
-			if e, err = New(engine(t), c.spec, c.in, weights, Pictures); err != nil {
+			if e, err = New(engine(t), c.spec, c.in, weights, Pictures, 0); err != nil {
 				t.Fatal(err)
 			}
 			got, err = e.Map(want.Input, 1)
 			compare(t, "map", want.Map, got, err)
 		})
+	}
+}
+
+// effects returns the effects on class 1 of a record with one input, against a baseline of zeros.
+func effects(t *testing.T, e *Explainer, x []float32, tokens []int32) ([]float64, error) {
+	a, err := e.Effects(t.Context(), []nn.Column{{F32: x, I32: tokens}}, []nn.Column{{F32: make([]float32, len(x)), I32: make([]int32, len(tokens))}}, 1)
+	if err != nil {
+		return nil, err
+	}
+	return a.Effects[0], nil
+}
+
+// The score rises within a small fraction of a step, which the first points all miss.
+func TestStepsAreRefinedWhereTheScoreJumps(t *testing.T) {
+	s := spec(dense(1), node("tanh", nil), node("dense", map[string]any{"units": int64(2), "bias": false}))
+	weights := []nn.Tensor{{Shape: []int{1, 2}, F32: []float32{3000, 1000}}, {Shape: []int{1}, F32: []float32{-2000}}, {Shape: []int{2, 1}, F32: []float32{0, 1}}}
+	e, err := New(engine(t), s, nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}, weights, Input, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := effects(t, e, []float32{1, 1}, nil); err != nil || math.Abs(got[0]-1.5) > 0.03 || math.Abs(got[1]-0.5) > 0.01 {
+		t.Errorf("effects %v, %v; want 1.5 and 0.5", got, err)
 	}
 }
 
@@ -115,7 +137,7 @@ func compare(t *testing.T, what string, want, got []float64, err error) {
 
 func TestWhatCannotBeExplained(t *testing.T) {
 	in := nn.Input{Shape: []int{3}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}
-	if _, err := New(engine(t), spec(dense(2)), in, nil, Pictures); err == nil {
+	if _, err := New(engine(t), spec(dense(2)), in, nil, Pictures, 0); err == nil {
 		t.Error("a map of a network without images")
 	}
 }
@@ -124,11 +146,11 @@ func TestAJobThatListsItsOnlyOutput(t *testing.T) {
 	s := spec(nn.Node{Kind: "dense", Name: "class", Fields: map[string]any{"bias": false}})
 	s.Loss, s.Outputs = nn.Node{}, []nn.Output{{From: "class", Loss: s.Loss}}
 	in := nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}
-	e, err := New(engine(t), s, in, []nn.Tensor{{Shape: []int{2, 2}, F32: []float32{0, 0, 3, 0}}}, Input)
+	e, err := New(engine(t), s, in, []nn.Tensor{{Shape: []int{2, 2}, F32: []float32{0, 0, 3, 0}}}, Input, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := e.Effects([]float32{1, 1}, nil, 1); err != nil || got[0] <= 0 || got[1] != 0 {
+	if got, err := effects(t, e, []float32{1, 1}, nil); err != nil || got[0] <= 0 || got[1] != 0 {
 		t.Errorf("effects %v, %v; want one of the first input alone", got, err)
 	}
 }
@@ -143,7 +165,7 @@ func TestGradCAMOfAVisionTransformer(t *testing.T) {
 		{Shape: []int{2}, F32: []float32{1, 1}}, {Shape: []int{2}, F32: []float32{0, 0}},
 		{Shape: []int{3, 2}, F32: []float32{0, 0, 0, 0, 7, 0}}, {Shape: []int{2, 1}, F32: []float32{0, 1}},
 	}
-	e, err := New(engine(t), s, nn.Input{Shape: []int{1, 2, 3}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}, weights, Pictures)
+	e, err := New(engine(t), s, nn.Input{Shape: []int{1, 2, 3}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}, weights, Pictures, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,22 +7,18 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// findFeatureMap returns the tap of Grad-CAM.
-func findFeatureMap(spec nn.Spec, in nn.Input) ([]*tap, error) {
-	plan, err := nn.NewPlan(spec, in)
-	if err != nil {
-		return nil, err
-	}
-	rows := plan.Table()[:len(spec.Model)]
+// featureMap returns the tap of Grad-CAM.
+func (net *network) featureMap() ([]*tap, error) {
+	rows, layers := net.rows, net.spec.Model
 	for i, row := range slices.Backward(rows) {
 		s := row.Output
 		if len(s) != 3 || s[1]*s[2] == 1 {
 			continue
 		}
-		if j := lastAttentionInput(spec.Model); j > i && len(rows[j].Output) == 2 && rows[j].Output[0] == 1+s[1]*s[2] {
-			return []*tap{{after: j, patches: s[1:]}}, nil
+		if j := lastAttentionInput(layers); j > i && len(rows[j].Output) == 2 && rows[j].Output[0] == 1+s[1]*s[2] {
+			return []*tap{{after: layers[j].Name, patches: s[1:]}}, nil
 		}
-		return []*tap{{after: i}}, nil
+		return []*tap{{after: layers[i].Name}}, nil
 	}
 	return nil, errors.New("the network has no layer that gives images, such as conv2d")
 }
@@ -44,11 +40,10 @@ func lastAttentionInput(layers []nn.Node) int {
 
 // Map returns where in an image the network sees what raises an output: (height, width) of
 // the explained value. Negative numbers speak against it.
-func (e *Explainer) Map(x []float32, output int) ([]float64, error) {
+func (e *Explainer) Map(x []float32, class int) ([]float64, error) {
 	t, shape := e.taps[0], e.Shape()
-	e.seed.output, t.walk = output, false
-	b := &nn.Batch{Lanes: []int{0}, Rows: []int{0, 1}, X: x, Classes: make([]int32, 1), Y: make([]float32, 1)}
-	if err := e.trainer.Gradient(b, nil); err != nil {
+	e.score.class = class
+	if err := e.run([]nn.Column{{F32: x}}, 1); err != nil {
 		return nil, err
 	}
 	channels, pixels := shape[0], shape[1]*shape[2]

@@ -3,37 +3,30 @@ package explain
 import (
 	"math"
 	"slices"
-	"strconv"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Names that only networks of this package have.
-const (
-	tapPrefix  = "explained"
-	recipeKind = "explain"
-)
-
-// tapName returns the kind of a tap, and the name of its layer.
-func tapName(i int) string { return tapPrefix + strconv.Itoa(i) }
-
-// tap is a layer that passes a value on and keeps it with its gradient. With walk set, row r
-// of Steps is on the way from the baseline, which is the last row, to what it is.
+// tap is a layer that passes a value on and keeps it with its gradient. With places, the rows are
+// copies of one record, and row r is moved to places[r] on the line from base (0) to the record (1).
 type tap struct {
-	after  int // the number of the layer whose output passes; -1 for the record
-	column int // the token whose vector passes; -1 for those of all tokens
-	walk   bool
-	shape  []int
+	after   string // the layer or the input whose value passes
+	feature int    // the input that the value is made of
+	column  int    // the token whose vector passes; -1 for those of all tokens
+	shape   []int
 	// patches is the height and width of the grid, if the value is a class token and the patches of an image.
 	patches []int
-	x, dy   []float32 // of all rows
+
+	places []float64
+	base   []float32 // of one record
+	x, dy  []float32 // of all rows
 }
 
 func (t *tap) kind(name string) nn.LayerKind {
-	return nn.LayerKind{Entry: nn.Entry{Name: name}, Fit: func(s *nn.Site) nn.Fitted {
+	return nn.Positionwise(nn.LayerKind{Entry: nn.Entry{Name: name}, Fit: func(s *nn.Site) nn.Fitted {
 		t.shape = slices.Clone(s.In[0].Shape)
 		return nn.Fitted{Layer: t, Out: t.shape, Params: []nn.Param{{Name: "unused", Shape: []int{1}}}}
-	}}
+	}})
 }
 
 // Forward passes the value on, or places between it and the baseline.
@@ -41,15 +34,9 @@ func (t *tap) Forward(p *nn.Pass) {
 	t.x = append(t.x[:0], p.X(0)...)
 	y := p.Y()
 	copy(y, t.x)
-	if !t.walk || p.Rows() != Steps+1 {
-		return
-	}
-	n := len(y) / p.Rows()
-	base := t.x[Steps*n:]
-	for r := range Steps {
-		share := (float32(r) + 0.5) / Steps
-		for i := range n {
-			y[r*n+i] = base[i] + float32(share*(t.x[r*n+i]-base[i]))
+	for r, place := range t.places {
+		for i, base := range t.base {
+			y[r*len(t.base)+i] = base + float32(float32(place)*(t.x[i]-base))
 		}
 	}
 }
@@ -62,44 +49,69 @@ func (t *tap) Backward(p *nn.Pass) {
 	}
 }
 
-// effects returns the integrated gradients of the value.
-func (t *tap) effects() []float64 {
-	n := len(t.x) / (Steps + 1)
-	out := make([]float64, n)
-	for i := range out {
-		for r := range Steps {
-			out[i] += float64(float64(t.dy[r*n+i]) / Steps)
+// addSlopes adds, for each part of the input, the derivative of row r's score along the line.
+func (t *tap) addSlopes(parts []float64, r int) {
+	for i, base := range t.base {
+		part := t.column
+		if part < 0 {
+			part = i * len(parts) / len(t.base)
 		}
-		out[i] *= float64(t.x[i]) - float64(t.x[Steps*n+i])
+		parts[part] += float64(float64(t.dy[r*len(t.base)+i]) * (float64(t.x[i]) - float64(base)))
 	}
-	return out
 }
 
-// outputs is a recipe whose loss is the explained output: the only one of the network, or the
-// log-odds of one class against the others.
-type outputs struct{ output int }
+// score is the last layer, and the recipe that differentiates it. It is the explained number: the
+// only one of its first input, or the log-odds of one class against the others.
+type score struct {
+	class  int
+	values []float64 // of the rows of the last batch
+}
 
-func (o *outputs) kind() nn.RecipeKind {
-	return nn.RecipeKind{Entry: nn.Entry{Name: recipeKind}, Fit: func(s *nn.RecipeSite) nn.FittedRecipe {
-		return nn.FittedRecipe{Recipe: o, Input: nn.Value{Shape: s.Data.Shape, Tokens: s.Data.Tokens}, Target: s.Data.Target}
+func (s *score) layerKind() nn.LayerKind {
+	return nn.LayerKind{Entry: nn.Entry{Name: scoreKind}, Fit: func(*nn.Site) nn.Fitted { return nn.Fitted{Layer: s, Out: []int{1}} }}
+}
+
+func (s *score) recipeKind() nn.RecipeKind {
+	return nn.RecipeKind{Entry: nn.Entry{Name: scoreKind}, Fit: func(site *nn.RecipeSite) nn.FittedRecipe {
+		return nn.FittedRecipe{Recipe: s, Input: nn.Value{Shape: site.Data.Shape, Tokens: site.Data.Tokens}, Target: site.Data.Target}
 	}}
 }
 
-// Step computes the gradient of the output.
-func (o *outputs) Step(s *nn.Step) {
-	model := s.Network(0)
-	y := model.Forward(s.X())
-	g := model.Gradient()
-	n := len(y) / s.Rows()
-	for r := range s.Rows() {
-		logOddsGradient(g[r*n:][:n], y[r*n:][:n], o.output)
-	}
-	model.Backward()
+// Step implements nn.Recipe.
+func (s *score) Step(step *nn.Step) {
+	step.Network(0).Forward(step.X())
+	step.Network(0).Backward()
 }
 
-// logOddsGradient sets g to the gradient of logits[class] - logsumexp(other logits). A logit
-// by itself means nothing, because softmax ignores what all of them have in common.
-func logOddsGradient(g, logits []float32, class int) {
+// Forward computes values, which take the place of the layer's output.
+func (s *score) Forward(p *nn.Pass) {
+	s.values = s.values[:0]
+	for logits := range slices.Chunk(p.X(0), len(p.X(0))/p.Rows()) {
+		s.values = append(s.values, float64(logits[s.class])-logSumOthers(logits, s.class))
+	}
+}
+
+// Backward computes the gradient of the sum of values.
+func (s *score) Backward(p *nn.Pass) {
+	for i := range p.Inputs() {
+		clear(p.DX(i))
+	}
+	x, dx := p.X(0), p.DX(0)
+	n := len(x) / p.Rows()
+	for i := range dx {
+		others := float64(x[i-i%n+s.class]) - s.values[i/n]
+		if dx[i] = 1; i%n != s.class {
+			dx[i] = float32(-math.Exp(float64(x[i]) - others))
+		}
+	}
+}
+
+// logSumOthers returns the logsumexp of the logits of the other classes, or 0 if there are none. A
+// logit by itself means nothing, because softmax ignores what all of them have in common.
+func logSumOthers(logits []float32, class int) float64 {
+	if len(logits) == 1 {
+		return 0
+	}
 	largest, sum := math.Inf(-1), 0.0
 	for i, v := range logits {
 		if i != class {
@@ -111,10 +123,5 @@ func logOddsGradient(g, logits []float32, class int) {
 			sum += math.Exp(float64(v) - largest)
 		}
 	}
-	for i, v := range logits {
-		g[i] = 1
-		if i != class {
-			g[i] = float32(-math.Exp(float64(v)-largest) / sum)
-		}
-	}
+	return largest + math.Log(sum)
 }

@@ -1,0 +1,165 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// tunedBERT trains a job of a tiny, random BERT on a table. columns are the rest of the job's data
+// section, and options that of its model.
+func tunedBERT(t *testing.T, columns, options, table string) (job, path string) {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("../../../pkg/pretrained/testdata/bert")); err != nil {
+		t.Fatal(err)
+	}
+	vocabulary := map[string]int{}
+	for i, token := range strings.Fields("[PAD] [UNK] [CLS] [SEP] my card is lost new pin money top up ##s ##ping ! ?") {
+		vocabulary[token] = i
+	}
+	text, _ := json.Marshal(vocabulary)
+	write(t, filepath.Join(dir, "tokenizer.json"), `{"normalizer": {"type": "Lowercase"}, "pre_tokenizer": {"type": "BertPreTokenizer"},
+		"added_tokens": [{"id": 0, "content": "[PAD]", "special": true}, {"id": 1, "content": "[UNK]", "special": true}],
+		"post_processor": {"type": "BertProcessing", "cls": ["[CLS]", 2], "sep": ["[SEP]", 3]},
+		"model": {"type": "WordPiece", "unk_token": "[UNK]", "continuing_subword_prefix": "##", "max_input_chars_per_word": 100, "vocab": `+string(text)+`}}`)
+	job, path = filepath.Join(dir, "job.yaml"), filepath.Join(dir, "m.safetensors")
+	write(t, job, fmt.Sprintf("name: tiny\ndata: {format: csv, train: t.csv, %s}\nmodel: %s\noptimizer: {adam: {lr: 0.02}}\nsteps: 40\n", columns, options))
+	write(t, filepath.Join(dir, "t.csv"), table)
+	c, err := check(t.Context(), &jobFile{path: job})
+	if err == nil {
+		err = replaceFile(path, trained(t, c, 40).WriteSafetensors)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return job, path
+}
+
+const bankTable = "q,a,other,kind\nMy cards!,lost card,pin,card\ntopping up,money,new,money\nnew pin?,my pin,lost,pin\nmoney is lost,up,cards,money\n"
+
+func TestEmbeddingsFromPairs(t *testing.T) {
+	for name, layers := range map[string]string{
+		"full":   "{pretrained: ., normalize: true, dropout: false}",
+		"lora":   "{pretrained: ., normalize: true, dropout: false, mode: lora}",
+		"frozen": "[{pretrained: {model: ., mode: frozen}}, {dense: 8}, l2_norm]",
+	} {
+		t.Run(name, func(t *testing.T) {
+			job, path := tunedBERT(t, "columns: {q: text, a: text, other: text}", layers, bankTable)
+			table := filepath.Join(filepath.Dir(job), "t.csv")
+			for _, c := range []struct {
+				args []string
+				want string
+			}{
+				{[]string{"validate", job}, `(?s)input anchor: q.*input negative_1: other.*input positive: a.*loss: contrastive`},
+				{[]string{"eval", path, "--records", table}, `retrieval_accuracy 1\b`},
+				{[]string{"predict", path, "--job", job, "--data", "train", "--format", "csv"}, `^line(,value\w+){8},error\n2(,[-.\de]+){8},\n`},
+			} {
+				if out, err := typed(t, c.args...); err != nil || !regexp.MustCompile(c.want).MatchString(out) {
+					t.Errorf("%v: error %v, output:\n%s\nwant %s", c.args, err, out, c.want)
+				}
+			}
+			embedsOneText(t, path, table)
+		})
+	}
+}
+
+// embedsOneText checks that a text has one embedding of length 1, wherever it is from.
+func embedsOneText(t *testing.T, path, table string) {
+	m, err := model.Open(path, model.Options{Threads: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	p, err := m.Predict("lost card")
+	if err != nil {
+		t.Fatal(err)
+	}
+	out, err := typed(t, "predict", path, "--records", table, "--text", "a", "--json", "--limit", "1")
+	var got struct{ Values []float64 }
+	if err != nil || json.Unmarshal([]byte(out), &got) != nil || !slices.Equal(got.Values, p[0].Values) {
+		t.Errorf("predict gives %s, Predict %v: %v", out, p[0].Values, err)
+	}
+	squares := 0.0
+	for _, v := range got.Values {
+		squares += v * v
+	}
+	if len(got.Values) != 8 || math.Abs(squares-1) > 1e-5 {
+		t.Errorf("the embedding %v has not 8 numbers and length 1", got.Values)
+	}
+}
+
+func TestMistakesWithEmbeddings(t *testing.T) {
+	job, _ := tunedBERT(t, "columns: {q: text, a: text}", ".", bankTable)
+	for want, sets := range map[string][]string{
+		"nothing to train":         {"model.mode=frozen"},
+		`"target" is missing`:      {"loss=mse"},
+		"has no target":            {"data.columns.kind=category"},
+		"columns of matching":      {"data.columns.a=ignore"},
+		"not used by":              {"loss=contrastive", "data.target=kind"},
+		"one of the text columns":  {"loss={contrastive: {anchor: kind}}"},
+		"remove local_steps":       {"local_steps={steps: 2}"},
+		"they must be text or num": {"data.columns.a=id", "data.inputs={anchor: q, positive: a}"},
+	} {
+		args := []string{"validate", job}
+		for _, set := range sets {
+			args = append(args, "--set", set)
+		}
+		if _, err := typed(t, args...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: error %v; want %q", sets, err, want)
+		}
+	}
+}
+
+func TestExplainingAFineTunedClassifier(t *testing.T) {
+	for _, c := range []struct{ mode, columns, words string }{
+		{"full", "q: text", "q:My q:Cards q:! q:zebra? q:Topping"},
+		{"frozen", "q: text", "q:My q:Cards q:! q:zebra? q:Topping"},
+		{"lora", "q: text, a: text", "q:My q:Cards q:! q:zebra? q:Topping a:PINs"},
+	} {
+		job, path := tunedBERT(t, "target: kind, columns: {kind: category, "+c.columns+"}", "{pretrained: ., mode: "+c.mode+"}", bankTable)
+		records := filepath.Join(filepath.Dir(job), "new.csv")
+		write(t, records, "q,a\nMy  Cards! zebra Topping,PINs\n"+strings.Repeat("[PAD]", 7)+",[PAD][PAD]\n")
+		out, err := typed(t, "explain", path, "--records", records, "--json", "--class", "card")
+		var x, baseline explained
+		if lines := json.NewDecoder(strings.NewReader(out)); err != nil || lines.Decode(&x) != nil || lines.Decode(&baseline) != nil {
+			t.Fatalf("%s: %v\n%s", c.mode, err, out)
+		}
+		var words []string
+		sum := 0.0
+		for _, e := range x.Effects {
+			words, sum = append(words, e.Column+":"+e.Name+map[bool]string{true: "?"}[e.Unknown]), sum+float64(e.Effect)
+		}
+		if got := strings.Join(words, " "); got != c.words {
+			t.Errorf("%s: the words are %q, want %q", c.mode, got, c.words)
+		}
+		odds := logOdds(t, path, records)
+		if want := odds[0] - odds[1]; math.Abs(float64(*x.Change)-want) > 1e-3 || math.Abs(sum-want) > 0.02*math.Abs(want) || *baseline.Change != 0 {
+			t.Errorf("%s: the effects add up to %v and the change is %v, but the predictions differ by %v", c.mode, sum, *x.Change, want)
+		}
+	}
+}
+
+// logOdds returns the log-odds of the first class for the records of a file.
+func logOdds(t *testing.T, path, records string) (odds []float64) {
+	m, err := model.Open(path, model.Options{Threads: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	for p, err := range m.PredictFile(t.Context(), records) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		odds = append(odds, math.Log(p.Classes[0].Probability/(p.Classes[1].Probability+p.Classes[2].Probability)))
+	}
+	return odds
+}

@@ -1,0 +1,49 @@
+package dataset
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// OnlyInput returns the spec and the manifest for records that consist of one named input of m.
+// If column is not empty, new records have that input in this column instead.
+func (s Spec) OnlyInput(m *shard.Manifest, input, column string) (Spec, *shard.Manifest, error) {
+	table, ok := s.Options.(*CSV)
+	i := slices.IndexFunc(m.Input.Features, func(f shard.Feature) bool { return f.Name == input })
+	if !ok || i < 0 {
+		return s, nil, fmt.Errorf("dataset: the records have no input named %q", input)
+	}
+	feature, o, only := m.Input.Features[i], *table, *m
+	only.Fit.Columns = slices.DeleteFunc(slices.Clone(m.Fit.Columns), func(c shard.Column) bool { return !slices.Contains(feature.Columns, c.Name) })
+	only.Fit.Tokenizers = slices.DeleteFunc(slices.Clone(m.Fit.Tokenizers), func(t shard.Tokenizer) bool { return t.Input != input })
+	o.Tokenizers = slices.DeleteFunc(slices.Clone(o.Tokenizers), func(t Tokenizer) bool { return t.Input != input })
+	if column != "" {
+		if len(feature.Columns) != 1 {
+			return s, nil, fmt.Errorf("the model reads the %d columns %v, so one column cannot replace them", len(feature.Columns), feature.Columns)
+		}
+		feature.Columns, only.Fit.Columns[0].Name = []string{column}, column
+		o.Columns = map[string]string{column: only.Fit.Columns[0].Type}
+	}
+	only.Input, only.Planes = shard.Input{Features: []shard.Feature{feature}}, nil
+	o.Inputs, o.Weight = map[string][]string{input: feature.Columns}, ""
+	s.Options = &o
+	return s, &only, nil
+}
+
+// checkUntargeted checks a table without a target. One model reads all its inputs, so they must be
+// encoded alike.
+func (o *CSV) checkUntargeted(bad reporter) {
+	if o.Positive != "" {
+		bad("positive", "names a class, but there is no target; remove it")
+	}
+	for _, name := range o.inputColumns() {
+		switch kind := o.kind(name); {
+		case kind == colCategory || kind == colID:
+			bad("columns."+name, "is of type %s, but without a target one model reads every input, and they must be text or numbers; set it to text, or name a target", kind)
+		case kind == colNumber && o.Normalise != "none":
+			bad("inputs", "column %q is a number, but without a target one model reads every input, and all need the same scale; set its type to text, or normalise: none", name)
+		}
+	}
+}

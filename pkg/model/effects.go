@@ -1,0 +1,140 @@
+package model
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// explainedInput is one input of a record, with its columns and cells.
+type explainedInput struct {
+	nn.Column
+	columns   []shard.Column
+	cells     []dataset.Cell
+	tokenizer *shard.Tokenizer // nil unless it is pretrained
+}
+
+// inputsOf returns the inputs of a batch. cells are those of its only record, or nil.
+func (m *Model) inputsOf(b *nn.Batch, cells []dataset.Cell) []explainedInput {
+	data := m.parts.Data
+	if len(data.Input.Features) == 0 {
+		return []explainedInput{{Column: nn.Column{F32: b.X, I32: b.Tokens}, columns: data.Fit.Columns, cells: cells}}
+	}
+	var all []explainedInput
+	for i, f := range data.Input.Features {
+		all = append(all, explainedInput{Column: b.Inputs[i], tokenizer: data.Fit.TokenizerOf(f.Name),
+			columns: slices.DeleteFunc(slices.Clone(data.Fit.Columns), func(c shard.Column) bool { return !slices.Contains(f.Columns, c.Name) }),
+			cells:   slices.DeleteFunc(slices.Clone(cells), func(c dataset.Cell) bool { return !slices.Contains(f.Columns, c.Column) })})
+	}
+	return all
+}
+
+// baseline returns the input that says nothing: zeros, which are the means of numbers and the padding
+// of texts. A pretrained model keeps its special tokens, and has its own padding.
+func (in explainedInput) baseline() nn.Column {
+	base := nn.Column{F32: make([]float32, len(in.F32)), I32: make([]int32, len(in.I32)), Offsets: in.Offsets}
+	if in.tokenizer == nil {
+		return base
+	}
+	copy(base.I32, in.I32)
+	special := in.tokenizer.Loaded.Special()
+	if special.Pad < 0 {
+		special.Pad = max(special.Unknown, special.EOS, 0)
+	}
+	for _, c := range in.cells {
+		for i := c.First; i < c.End; i++ {
+			base.I32[i*len(in.columns)] = special.Pad // a pair also has a type at each position
+		}
+	}
+	return base
+}
+
+// effects names the effects of the numbers or tokens of the input.
+func (in explainedInput) effects(sizes []float64) []Effect {
+	switch {
+	case len(in.cells) == 0:
+		return nil
+	case in.columns[0].Type == "text":
+		return in.wordEffects(sizes)
+	case len(in.I32) > 0:
+		return idEffects(in.columns, in.cells, in.I32, sizes)
+	}
+	return columnEffects(in.columns, in.cells, in.F32, sizes)
+}
+
+// attribute sets the effects of a record by integrated gradients.
+func (e *explainer) attribute(ctx context.Context, x *Explanation, b *nn.Batch, cells []dataset.Cell, class int, sign float64) error {
+	var record, baseline []nn.Column
+	inputs := e.m.inputsOf(b, cells)
+	for _, in := range inputs {
+		record, baseline = append(record, in.Column), append(baseline, in.baseline())
+	}
+	a, err := e.Effects(ctx, record, baseline, class)
+	if err != nil {
+		return err
+	}
+	if x.Change = sign * a.Change; e.maps {
+		shape := e.Shape()
+		x.Map = e.m.effectMap(b.X, shape[2], shape[1], sums(scaled(a.Effects[0], sign), shape[1]*shape[2]))
+		return nil
+	}
+	for i, in := range inputs {
+		x.Effects = append(x.Effects, in.effects(scaled(a.Effects[i], sign))...)
+	}
+	return nil
+}
+
+// wordEffects sums the effects of the tokens of each word. Padding is left out.
+func (in explainedInput) wordEffects(sizes []float64) (out []Effect) {
+	for _, word := range in.cells {
+		e := Effect{Name: word.Text, Column: word.Column}
+		for i := word.First; i < min(word.End, len(sizes)); i++ {
+			e.Size += sizes[i]
+			if token := in.I32[i*len(in.columns)]; in.tokenizer == nil {
+				e.Unknown = token < dataset.FirstText
+			} else if token == in.tokenizer.Loaded.Special().Unknown {
+				e.Unknown = true
+			}
+		}
+		if word.First < len(sizes) {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// idEffects names columns of ids, which have one token each. Token 0 is an unknown id.
+func idEffects(columns []shard.Column, cells []dataset.Cell, tokens []int32, sizes []float64) []Effect {
+	out := make([]Effect, len(cells))
+	for i, c := range cells {
+		out[i] = Effect{Name: columns[i].Name, Value: c.Text, Size: sizes[i], Missing: c.Missing, Unknown: !c.Missing && tokens[i] == 0}
+	}
+	return out
+}
+
+// columnEffects names the columns of a table and sums the effects of each one-hot encoding.
+// In a window of a series, the name also says how many rows before the last one a cell is.
+func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, sizes []float64) []Effect {
+	out := make([]Effect, len(cells))
+	for i, cell := range cells {
+		c := columns[i%len(columns)]
+		n := inputs(c)
+		e := Effect{Name: c.Name, Value: cell.Text, Missing: cell.Missing}
+		e.Unknown = !cell.Missing && len(c.Categories) > 0 && !slices.Contains(x[:n], 1)
+		if len(cells) > len(columns) {
+			e.Name = fmt.Sprintf("%s, %d before", c.Name, (len(cells)-1-i)/len(columns))
+		}
+		for _, size := range sizes[:n] {
+			e.Size += size
+		}
+		out[i], x, sizes = e, x[n:], sizes[n:]
+	}
+	return out
+}
+
+// inputs returns the number of features that encode a column.
+func inputs(c shard.Column) int { return max(len(c.Categories), 1) }

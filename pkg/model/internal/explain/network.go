@@ -1,0 +1,132 @@
+package explain
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Names that only networks of this package have.
+const (
+	tapPrefix = "explained:"
+	scoreKind = "explain"
+)
+
+// network is a model as it works when it is applied. It has no blocks, and every layer has a name,
+// names its inputs and states its size, so that layers can be inserted anywhere.
+type network struct {
+	spec    nn.Spec
+	in      nn.Input
+	rows    []nn.Row // of spec.Model
+	outputs []nn.ModelOutput
+}
+
+func newNetwork(spec nn.Spec, in nn.Input) (*network, error) {
+	plan, err := nn.NewPlan(spec, in)
+	if err == nil {
+		spec.Model, err = nn.Expand(spec.Model)
+	}
+	if err != nil {
+		return nil, err
+	}
+	spec.Model = slices.Clone(spec.Model)
+	net := &network{spec: spec, in: in, rows: plan.Table()[:len(spec.Model)], outputs: plan.Outputs()}
+	previous := in.AllFeatures()[0].Name
+	for i := range spec.Model {
+		n := &spec.Model[i]
+		if n.Name, n.From = cmp.Or(n.Name, "layer:"+strconv.Itoa(i)), slices.Clone(n.From); len(n.From) == 0 {
+			n.From = []string{previous}
+		}
+		previous = n.Name
+		set := func(field string, value any) {
+			fields := map[string]any{}
+			maps.Copy(fields, n.Fields)
+			fields[field], n.Fields = value, fields
+		}
+		switch shape := net.rows[i].Output; n.Kind {
+		case "dropout", "spatial_dropout", "gaussian_noise":
+			n.Kind, n.Fields = "identity", nil
+		case "dot_product_attention":
+			set("dropout", 0.0)
+		case "dense":
+			set("units", shape[len(shape)-1])
+		}
+	}
+	return net, nil
+}
+
+// layer returns the layer with a name, or nil if the name is that of an input.
+func (net *network) layer(name string) *nn.Node {
+	if i := slices.IndexFunc(net.spec.Model, func(n nn.Node) bool { return n.Name == name }); i >= 0 {
+		return &net.spec.Model[i]
+	}
+	return nil
+}
+
+// inputTaps returns a tap for every input of numbers, and for every embedding of tokens.
+func (net *network) inputTaps() (taps []*tap) {
+	features := net.in.AllFeatures()
+	for i, f := range features {
+		if f.Tokens == 0 {
+			taps = append(taps, &tap{after: f.Name, feature: i, column: -1})
+		}
+	}
+	for _, n := range net.spec.Model {
+		if n.Kind != "embedding" {
+			continue
+		}
+		source := n.From[0]
+		for net.layer(source) != nil {
+			source = net.layer(source).From[0]
+		}
+		t := &tap{after: n.Name, column: -1, feature: slices.IndexFunc(features, func(f nn.Feature) bool { return f.Name == source })}
+		if column, ok := n.Fields["column"].(int64); ok && !features[t.feature].Variable {
+			t.column = int(column)
+		}
+		taps = append(taps, t)
+	}
+	return taps
+}
+
+// scored returns the layer that computes the score of an output. It also reads the other outputs,
+// because a plan has no unused layers.
+func (net *network) scored(output int) nn.Node {
+	var layers []string
+	for _, o := range net.outputs {
+		layers = append(layers, cmp.Or(o.Layer, net.spec.Model[len(net.spec.Model)-1].Name))
+	}
+	first := layers[output]
+	if net.outputs[output].InLoss {
+		first = net.layer(first).From[0]
+	}
+	return nn.Node{Kind: scoreKind, From: append([]string{first}, layers...), Path: "explain"}
+}
+
+// tapped returns the plan with the taps behind their values, and the score at its end. All
+// parameters but one of each tap are frozen, so gradients reach the taps and no further.
+func (net *network) tapped(taps []*tap, s *score, output int) (*nn.Plan, error) {
+	spec := nn.Spec{Model: append(slices.Clone(net.spec.Model), net.scored(output)), Lanes: 1, Epochs: 1, StepsPerEpoch: 1,
+		Recipe: nn.Node{Kind: scoreKind}, Loss: nn.Node{Kind: "mse"}, Optimizer: nn.Node{Kind: "sgd"},
+		Custom: nn.Kinds{Layers: append(slices.Clone(net.spec.Custom.Layers), s.layerKind()), Recipes: []nn.RecipeKind{s.recipeKind()}},
+		Groups: []nn.Group{{Match: []*regexp.Regexp{regexp.MustCompile(tapPrefix + ".*")}, LRFactor: 1}, {Match: []*regexp.Regexp{regexp.MustCompile(".*")}}}}
+	for k, t := range taps {
+		name := tapPrefix + strconv.Itoa(k)
+		for _, n := range spec.Model {
+			for j, from := range n.From {
+				if from == t.after {
+					n.From[j] = name
+				}
+			}
+		}
+		at := 1 + slices.IndexFunc(spec.Model, func(n nn.Node) bool { return n.Name == t.after })
+		spec.Model = slices.Insert(spec.Model, at, nn.Node{Kind: name, Name: name, From: []string{t.after}, Path: "explain"})
+		spec.Custom.Layers = append(spec.Custom.Layers, t.kind(name))
+	}
+	in := net.in
+	in.Target, in.Targets = nn.Target{Kind: nn.TargetValue}, nil
+	return nn.NewPlan(spec, in)
+}

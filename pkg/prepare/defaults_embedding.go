@@ -1,0 +1,93 @@
+package prepare
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// rulesOfJob returns the rules for the contrastive training of text embeddings if the job has no
+// target, and else those of the kind of model.
+func rulesOfJob(spec *job.Spec, kind pretrained.Kind) rules {
+	if !spec.Contrastive() {
+		return rulesFor(kind)
+	}
+	return rules{options: embeddingOptions, data: embeddingData, training: embeddingTraining}
+}
+
+func embeddingOptions(spec *job.Spec, e *entry) {
+	e.Output = cmp.Or(e.Output, pretrained.Embedding)
+	textOptions(spec, e)
+}
+
+// embeddingData makes the entry read the anchor. The model's tokenizer encodes every input.
+func embeddingData(p *pinner, e *entry) error {
+	if e.Last && e.Mode == pretrained.Frozen {
+		return nn.Error{Path: e.Path + ".mode", Msg: "is frozen, which leaves nothing to train; choose full or lora, or add a dense layer behind the model"}
+	}
+	inputs := p.Keys("data.inputs")
+	if len(inputs) == 0 {
+		var err error
+		if inputs, err = p.addPairInputs(); err != nil {
+			return err
+		}
+	}
+	for _, input := range inputs {
+		if err := p.addTokenizer(e, input, 1<<16); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addPairInputs makes an input of each text column. Unless their names say otherwise, the first
+// is the anchor, the second the positive, and the others are hard negatives.
+func (p *pinner) addPairInputs() (inputs []string, err error) {
+	table := p.Data.Options.(*dataset.CSV)
+	texts := slices.DeleteFunc(p.Keys("data.columns"), func(name string) bool { return table.Columns[name] != "text" })
+	label := func(name string) bool { // a target that the job forgot to name
+		return table.Columns[name] != "text" && table.Columns[name] != "ignore" && name != table.Weight
+	}
+	if len(texts) < 2 || slices.ContainsFunc(p.Keys("data.columns"), label) {
+		return nil, nn.Error{Path: "data", Msg: "has no target; name the column to predict in target or, to train embeddings, list only two or more columns of matching texts: columns: {A: text, B: text}"}
+	}
+	byInput := map[string]any{}
+	for i, role := range []string{"anchor", "positive"} {
+		name, given := p.Net.Loss.Fields[role].(string)
+		if !given {
+			name = role
+		}
+		if inputs = append(inputs, name); slices.Contains(texts, name) {
+			byInput[inputs[i]], texts = []string{name}, slices.DeleteFunc(texts, func(t string) bool { return t == name })
+		} else if given {
+			return nil, nn.Error{Path: p.Net.Loss.Path + "." + role, Msg: fmt.Sprintf("is %q; expected one of the text columns %v", name, texts)}
+		}
+	}
+	for _, input := range inputs {
+		if byInput[input] == nil {
+			byInput[input], texts = texts[:1], texts[1:]
+		}
+	}
+	for i := range texts {
+		inputs = append(inputs, fmt.Sprintf("negative_%d", i+1))
+		byInput[inputs[len(inputs)-1]] = texts[i : i+1]
+	}
+	p.replace("data.inputs", byInput)
+	return inputs, nil
+}
+
+// embeddingTraining has a larger batch than a classifier, because the batch holds the negatives.
+func embeddingTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training {
+	t := textTraining(spec, p, train)
+	t.loss, t.metrics = "contrastive", []any{"retrieval_accuracy"}
+	if t.batch, t.lanes = 64, 8; p.Mode != pretrained.Frozen {
+		t.epochs, t.maxEpochs, t.minSteps = 1, 5, 50
+	}
+	return t
+}
