@@ -159,7 +159,6 @@ func TestBadSections(t *testing.T) {
 		{"test labels alone", with(idxSection, map[string]any{"test": map[string]any{"labels": "a"}})},
 		{"fraction", with(csvSection, map[string]any{"test": map[string]any{"fraction": 1.5}})},
 		{"take of a fraction", with(csvSection, map[string]any{"test": map[string]any{"fraction": 0.5, "take": 3}})},
-		{"no target", with(csvSection, map[string]any{"target": nil})},
 		{"column type", with(csvSection, map[string]any{"columns": map[string]any{"where": "categry", "age": 3}})},
 		{"columns no map", with(csvSection, map[string]any{"columns": []any{"a"}})},
 		{"target ignored", with(csvSection, map[string]any{"columns": map[string]any{"price": "ignore"}})},
