@@ -14,16 +14,15 @@ model: [{embedding: 8}, {dropout: 0.1}, sequence_pool, {dense: 4}]
 loss: contrastive
 metrics: [retrieval_accuracy]
 optimizer: adam
-epochs: 6
 global_batch: 6
 lanes: 3
 workers: {verify: 0.5}
-checkpoint: {every: 16}
 `
 
 // The last batch of an epoch and of an evaluation has one record, so some workers have none.
 func TestOneHashWithNegativesFromAllWorkers(t *testing.T) {
 	needsE2E(t)
+	denyFiles(t)
 	dir, table := t.TempDir(), "a,b,c\n"
 	for i := range 61 {
 		table += fmt.Sprintf("w%d w%d,w%d w%d w%d,w%d\n", i%7, i%5, i%5, i%3, i%7, i%11)
