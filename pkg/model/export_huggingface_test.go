@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -61,6 +63,7 @@ func exportTasks() map[string]string {
 		"binary":     table("two", "two: category") + "loss: binary_cross_entropy\n",
 		"numbers":    table("[price, size]", "price: number, size: number"),
 		"labels":     strings.Replace(table("[red, big]", "red: number, big: number"), "length", "normalise_target: none, length", 1) + "loss: binary_cross_entropy\n",
+		"similar":    "data: {format: csv, train: t.csv, length: 8, columns: {text: text, other: text}}\n",
 		"images":     "data: {format: images, train: images}\n",
 		"own images": "data: {format: images, train: images, mean: [0.1, 0.2, 0.3], std: 0.4, stretch: true, crop_pct: 1, interpolation: bilinear}\n",
 		"language":   "data: {format: language, train: t.txt, length: 8}\n",
@@ -191,6 +194,7 @@ func exportCases() []exportCase {
 		{"resnet-basic", "own images", "mode: frozen, pooling: mean", "ResNetForImageClassification"},
 		{"bert", "embedded texts", "model.normalize=true", "BertModel"},
 		{"xlm-roberta", "embedded texts", "model.pooling=first", "XLMRobertaModel"},
+		{"bert", "similar", "mode: lora", "BertModel"},
 		{"vit", "embedded images", "model.pooling=first", "ViTModel"},
 		{"resnet", "embedded images", "model.pooling=mean", "ResNetModel"},
 		{"timm-resnet", "embedded images", "model.pooling=mean", ""},
@@ -327,6 +331,15 @@ func TestWriteHuggingFaceRefuses(t *testing.T) {
 	}
 	if err := open(t, "testdata/flats.safetensors", Options{}).WriteHuggingFace(t.TempDir(), HuggingFaceOptions{}); err == nil || !strings.Contains(err.Error(), "not made from a pretrained") {
 		t.Errorf("a network of its own: %v", err)
+	}
+}
+
+// A model that was trained on pairs of texts reads one.
+func TestEmbeddingsExportOneTower(t *testing.T) {
+	m := fineTuned(t, t.TempDir(), "bert", "similar", "mode: lora", "")
+	noError(t, m.WriteONNX(io.Discard))
+	if got, want := fmt.Sprint(exporter.Ports(m.Plan())), "[{input_ids [N T] true} {attention_mask [N T] true}] [{output [N 8] false}]"; got != want {
+		t.Errorf("ports %s, want %s", got, want)
 	}
 }
 
