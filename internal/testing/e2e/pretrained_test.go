@@ -22,6 +22,7 @@ import (
 const (
 	labeledTexts  = "{format: csv, train: train.csv, target: tone, columns: {text: text, tone: category}, missing: zero, length: 24}"
 	labeledPairs  = "{format: csv, train: train.csv, target: votes, columns: {text: text, tone: text}, missing: drop, length: 24}"
+	matchingPairs = "{format: csv, train: train.csv, columns: {text: text, tone: text}, missing: drop, length: 24}"
 	labeledImages = "{format: images, train: images, size: 24}"
 	plainText     = "{format: language, train: train.txt, length: 12}"
 	conversations = "{format: language, train: chat.jsonl}"
@@ -40,7 +41,7 @@ func fineTunings() map[string][]fineTuning {
 	return map[string][]fineTuning{
 		"bert": {
 			{model: "bert", mode: "full", data: labeledPairs, sampled: true},
-			{model: "bert", mode: "lora", data: labeledTexts},
+			{model: "bert", mode: "lora", data: matchingPairs},
 			{model: "bert", mode: "frozen", data: labeledTexts},
 			{model: "distilbert", mode: "full", data: labeledTexts},
 			{model: "distilbert", mode: "lora", data: labeledTexts, sampled: true},
@@ -50,7 +51,7 @@ func fineTunings() map[string][]fineTuning {
 			{model: "roberta", mode: "full", data: labeledTexts},
 			{model: "roberta", mode: "lora", data: labeledPairs},
 			{model: "roberta", mode: "frozen", data: labeledTexts, sampled: true},
-			{model: "xlm-roberta", mode: "full", data: labeledTexts},
+			{model: "xlm-roberta", mode: "full", data: matchingPairs, sampled: true},
 			{model: "xlm-roberta", mode: "lora", data: labeledTexts},
 			{model: "xlm-roberta", mode: "frozen", data: labeledPairs},
 		},
