@@ -6,6 +6,10 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -21,14 +25,43 @@ const generatedID = "lockstep-generated:"
 // Submitting r again therefore returns the same job, and submitting it after a change queues a new
 // one. The cluster refuses a known request id whose job or data differ, with InvalidArgument.
 func (c *Client) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.SubmitResponse, err error) {
+	return c.SubmitWithProgress(ctx, r, nil)
+}
+
+// SubmitWithProgress is Submit that calls show, unless it is nil, about once per second while the
+// cluster decodes images. The counts are images, and the total is 0 if it is unknown.
+func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, show Progress) (answer *pb.SubmitResponse, err error) {
 	content := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", r.JobYaml, r.FileName, r.DataRoot, r.Overrides))
 	prefix := fmt.Sprintf("%s%x:", generatedID, content[:8])
 	if r.RequestId == "" || strings.HasPrefix(r.RequestId, generatedID) && !strings.HasPrefix(r.RequestId, prefix) {
 		r.RequestId = prefix + rand.Text()
+	}
+	if show != nil {
+		polling, stop := context.WithCancel(ctx)
+		var poller sync.WaitGroup
+		poller.Go(func() { c.pollSubmission(polling, r.RequestId, show) })
+		defer func() { stop(); poller.Wait() }()
 	}
 	err = c.call(ctx, func(ctx context.Context, jobs pb.JobsClient) error {
 		answer, err = jobs.Submit(ctx, r)
 		return err
 	})
 	return answer, err
+}
+
+// pollSubmission shows the progress of a request until ctx ends or a call fails, as it does on a
+// cluster of an older release. Submit reports the errors that matter.
+func (c *Client) pollSubmission(ctx context.Context, requestID string, show Progress) {
+	poll := func(ctx context.Context, conn *grpc.ClientConn) (bool, error) {
+		p, err := pb.NewSubmissionsClient(conn).Progress(ctx, &pb.SubmissionProgressRequest{RequestId: requestID})
+		if p.GetDoing() != "" {
+			show(p.Doing, p.Done, p.Total)
+		}
+		return false, err
+	}
+	for pause(ctx, time.Second) == nil {
+		if c.retryConn(ctx, poll) != nil {
+			return
+		}
+	}
 }

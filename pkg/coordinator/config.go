@@ -72,7 +72,8 @@ type Config struct {
 	// ReconnectGrace is how long a worker may take to reconnect after its stream
 	// broke, before it counts as lost. Default 500ms.
 	ReconnectGrace time.Duration
-	// SubmitTimeout bounds the check of a submitted job and its data. Default 10m.
+	// SubmitTimeout is how long the check of a submitted job and its data may go without
+	// progress. Default 10m.
 	SubmitTimeout time.Duration
 	// StallTimeout is how long a generation may go without a report before it is
 	// replaced. It doubles with every attempt that makes no progress. Default 2m.

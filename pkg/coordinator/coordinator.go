@@ -56,6 +56,9 @@ type Coordinator struct {
 	conns   *connPool
 	leading atomic.Pointer[leader] // nil while this node does not lead
 	leaders atomic.Int64           // see observe
+
+	submissions submissions
+
 	records *records
 	data    *data
 	outputs *outputs
@@ -173,6 +176,7 @@ func (c *Coordinator) openServer() {
 	jobs := &jobs{c: c, page: pageSize}
 	pb.RegisterJobsServer(c.server, jobs)
 	pb.RegisterHistoryServer(c.server, jobs)
+	pb.RegisterSubmissionsServer(c.server, &c.submissions)
 	pb.RegisterCertificatesServer(c.server, &certificates{c: c})
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{c: c, jobs: jobs})

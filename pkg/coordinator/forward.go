@@ -70,6 +70,7 @@ func (c *Coordinator) leaderless() string {
 func forwards(method string) bool {
 	return method == pb.Storage_Commit_FullMethodName || method == pb.Storage_MakeRoom_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
+		method == pb.Submissions_Progress_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.DataSets_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Certificates_ServiceDesc.ServiceName+"/") ||

@@ -2,13 +2,16 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -52,28 +55,23 @@ func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 
 // Submit checks the job and its data, and queues it.
 func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.c.conf.SubmitTimeout)
-	defer cancel()
 	if err := s.c.fsm.admits(userOf(ctx).name, r.RequestId, s.c.minWorkers(r)); err != nil && !r.ValidateOnly {
 		return nil, s.c.toStatus(err)
 	}
-	op, err := s.c.prepare(ctx, r)
-	if l := s.c.leading.Load(); err == nil && l != nil {
-		err = l.fits(op)
-	}
+	op, err := s.checkJob(ctx, r)
 	if err != nil {
-		if ctx.Err() != nil {
-			return nil, s.c.toStatus(ctx.Err())
-		}
-		return nil, refusal(err)
+		return nil, err
+	}
+	notes := op.Notes
+	if l := s.c.leading.Load(); l != nil {
+		notes = slices.Concat(notes, l.idleWarning(op))
 	}
 	if r.ValidateOnly {
-		return &pb.SubmitResponse{Notes: op.Notes}, nil
+		return &pb.SubmitResponse{Notes: notes}, nil
 	}
 	op.RequestID, op.Settings = r.RequestId, pathscope.RedactAll(op.Settings)
-	notes := op.Notes
 	if op.Owner = userOf(ctx).name; op.Owner != "" {
-		op.Notes = append(slices.Clip(notes), "submitted by "+op.Owner)
+		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)
 	}
 	if err := s.c.replicateUpload(ctx, op.DataRoot); err != nil {
 		return nil, err
@@ -84,6 +82,27 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	}
 	s.wake()
 	return &pb.SubmitResponse{JobId: id, Notes: notes}, nil
+}
+
+// checkJob reads the data of a submitted job, for as long as that advances. Its error is a gRPC status.
+func (s *jobs) checkJob(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+	ctx, forget := s.c.submissions.track(ctx, r.RequestId)
+	defer forget()
+	ctx, cancel := progress.WithStallTimeout(ctx, s.c.conf.SubmitTimeout)
+	defer cancel()
+	op, err := s.c.prepare(ctx, r)
+	if l := s.c.leading.Load(); err == nil && l != nil {
+		err = l.fits(op)
+	}
+	switch cause := context.Cause(ctx); {
+	case err == nil:
+		return op, nil
+	case errors.Is(cause, progress.ErrStalled):
+		return nil, status.Errorf(codes.DeadlineExceeded, "coordinator %s reads the job's data: %v; check the disk or network that the data is on", s.c.conf.ID, cause)
+	case cause != nil:
+		return nil, s.c.toStatus(ctx.Err())
+	}
+	return nil, refusal(err)
 }
 
 // audit records in the log of a job who changed it.

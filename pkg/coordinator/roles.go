@@ -29,7 +29,8 @@ func requiredRole(method string) secure.Role {
 		pb.Jobs_Nodes_FullMethodName, pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.History_Trace_FullMethodName,
 		pb.DataSets_List_FullMethodName, pb.Group_Limit_FullMethodName: // which itself refuses changes
 		return secure.View
-	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName:
+	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName,
+		pb.Submissions_Progress_FullMethodName:
 		return secure.Submit
 	case pb.Storage_Commit_FullMethodName: // restores the models of a backup
 		return secure.Admin

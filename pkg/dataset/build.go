@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -132,6 +133,7 @@ func seal(ctx context.Context, s split, t *table, m *shard.Manifest) (err error)
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		progress.Advance(ctx)
 		if m.Shards[i].SHA256, scratch, err = t.Checksum(m.Shards[i], scratch); err != nil {
 			return err
 		}

@@ -4,13 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
@@ -100,6 +97,7 @@ func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 	classes := map[string]bool{}
 	err := o.files(ctx, e, s, func(f imageFile) error {
 		classes[f.class] = true
+		s.images++
 		return nil
 	})
 	if err != nil {
@@ -156,32 +154,6 @@ func (o *Images) load(ctx context.Context, e *env, s split, m *shard.Manifest) (
 	}
 	s.seen.warnImages(s.path)
 	return t, nil
-}
-
-func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
-	o = o.of(m.Fit)
-	class := make([]byte, 2)
-	out := make([]byte, o.channelCount()*o.Height*o.Width)
-	r := Record{planes: [][]byte{out, class}[:len(m.Planes)]}
-	var buf bytes.Buffer
-	return o.files(ctx, e, s, func(file imageFile) error {
-		r.Number, r.File, r.Err = file.number, file.Name, nil
-		i := slices.Index(m.Fit.Classes, file.class)
-		if i < 0 && !s.unlabelled {
-			r.Err = file.bad(s, nil, "class %q is not in the training set%s", file.class, suggest.DidYouMean(file.class, m.Fit.Classes))
-			return f(&r)
-		}
-		if err := file.read(&buf); err != nil {
-			r.Err = file.bad(s, err, "%v", err)
-		} else if p, err := imagefile.Decode(buf.Bytes(), o.rules()); err != nil {
-			r.Err = file.bad(s, errBroken, "%v", err)
-		} else {
-			s.seen.addImage(p)
-			o.encoder().Encode(out, p)
-			binary.LittleEndian.PutUint16(class, uint16(max(i, 0)))
-		}
-		return f(&r)
-	})
 }
 
 // bad returns an Error about the image.

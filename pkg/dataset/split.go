@@ -24,7 +24,8 @@ type split struct {
 	// fitted says that the fit is of the same file.
 	fitted bool
 	// seen gets a description of what is read, or is nil.
-	seen *Part
+	seen   *Part
+	images int64 // the number of its images, for progress reports; 0 if unknown
 }
 
 // validation returns the validation split of a spec; ok is false if it has none.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -34,6 +35,7 @@ func (j *Job) checkSet(ctx context.Context, set *dataset.Set) error {
 	}
 	batches := set.BatchReader(sampler)
 	for step := 0; step < sampler.StepsPerEpoch() && ctx.Err() == nil; step++ {
+		progress.Advance(ctx)
 		b, err := batches.Read([]int{0}, 0, step)
 		if err != nil {
 			return err

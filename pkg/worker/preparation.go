@@ -6,20 +6,23 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// readyTimeout is how long a worker may take to read the data of a job.
+// readyTimeout is how long reading the data of a job may stall. It also bounds the fetch of a
+// checkpoint, and how long one generation waits for a member that is not ready.
 const readyTimeout = time.Hour
 
 // preparation makes a job ready on its own goroutine. If other workers give up waiting or are
 // lost meanwhile, a new generation starts. The preparation continues then, so that the new
 // generation need not start it again.
 type preparation struct {
-	cancel context.CancelFunc
-	done   chan struct{} // closed when what follows is set
-	task   *task
-	err    error
+	cancel  context.CancelFunc
+	done    chan struct{} // closed when what follows is set
+	task    *task
+	err     error
+	stalled bool
 }
 
 // ready waits until the preparation of j has ended, and returns its task. Meanwhile the
@@ -38,20 +41,21 @@ func (a *agent) ready(ctx context.Context, j *assigned, want *pb.Assignment) (*t
 	}
 	p.cancel()
 	j.preparing = nil
-	if errors.Is(p.err, context.DeadlineExceeded) {
-		return nil, local("data: reading took more than %s; check the disk or network that the data is on", readyTimeout)
+	if p.err != nil && p.stalled {
+		return nil, local("data: reading made no progress for %s; check the disk or network that the data is on", readyTimeout)
 	}
 	return p.task, p.err
 }
 
 // begin starts a preparation. It continues even if ctx ends; only its own cancel stops it.
 func (a *agent) begin(ctx context.Context, want *pb.Assignment) *preparation {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readyTimeout)
+	ctx, cancel := progress.WithStallTimeout(context.WithoutCancel(ctx), readyTimeout)
 	p := &preparation{cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(p.done)
 		defer panics.Catch(&p.err)
 		p.task, p.err = a.prepare(ctx, want)
+		p.stalled = errors.Is(context.Cause(ctx), progress.ErrStalled)
 	}()
 	return p
 }

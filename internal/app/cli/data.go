@@ -37,9 +37,11 @@ func newData(r job.Reader) *cobra.Command {
 			spec, request, err := f.read(cmd.Context())
 			var seen *dataset.Summary
 			if err == nil {
-				if _, seen, err = dataset.Inspect(cmd.Context(), spec.Data, request.GetDataRoot()); err != nil {
+				ctx, end := showReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
+				if _, seen, err = dataset.Inspect(ctx, spec.Data, request.GetDataRoot()); err != nil {
 					err = usageError{spec.Explain(err)}
 				}
+				end()
 			}
 			switch {
 			case err != nil && asJSON && cmd.Context().Err() == nil:

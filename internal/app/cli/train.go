@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -88,7 +89,7 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if t.out == "" {
 		t.out = spec.Name + ".safetensors"
 	}
-	if err := t.countWorkers(ctx, spec, request.GetDataRoot()); err != nil {
+	if err := t.countWorkers(ctx, spec, request.GetDataRoot(), stderr); err != nil {
 		return err
 	}
 	if err := errors.Join(checkModel(ctx, t.out), t.checkTrace()); err != nil {
@@ -131,8 +132,10 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	return t.printResult(stdout, j, time.Since(began))
 }
 
-// countWorkers chooses the number of workers, unless the user has.
-func (t *training) countWorkers(ctx context.Context, spec *job.Spec, root string) (err error) {
+// countWorkers chooses the number of workers, unless the user has, and their threads.
+func (t *training) countWorkers(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (err error) {
+	ctx, end := showReading(ctx, warn)
+	defer end()
 	var resolved *prepare.Job
 	if len(spec.Pretrained) > 0 { // here, mistakes have their lines in the job file
 		if resolved, err = prepare.Resolve(ctx, spec, root); err != nil {
@@ -145,6 +148,9 @@ func (t *training) countWorkers(ctx context.Context, spec *job.Spec, root string
 	}
 	if t.cluster.Workers < 1 {
 		return usageError{fmt.Errorf("--workers %d: a job needs at least one", t.cluster.Workers)}
+	}
+	if active := min(spec.Lanes, spec.Workers.Max); t.cluster.Workers > active && t.cluster.Threads == 0 { // idle workers need no cores
+		t.cluster.Threads = max(runtime.GOMAXPROCS(0)/active, 1)
 	}
 	return nil
 }
@@ -166,7 +172,7 @@ func (t *training) printResult(stdout io.Writer, j *pb.Job, took time.Duration) 
 
 // follow submits the job and watches it until it ends.
 func (t *training) follow(ctx context.Context, c *client.Client, request *pb.SubmitRequest, show io.Writer, k *runLog) (*pb.Job, error) {
-	answer, err := c.Submit(ctx, request)
+	answer, err := submitJob(ctx, c, request, k.warn)
 	if err != nil {
 		return nil, err
 	}

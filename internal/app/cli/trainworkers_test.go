@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"io"
 	"os"
+	"runtime"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -65,6 +67,18 @@ func TestWorkersPay(t *testing.T) {
 		}
 		if got := workersPay(j, 2, c.memory); got != c.want {
 			t.Errorf("%s: two workers pay: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestIdleWorkersGetNoCores(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
+	for _, c := range []struct{ workers, threads, want int }{{8, 0, 4}, {8, 1, 1}, {2, 0, 0}} {
+		var run training
+		run.cluster.Workers, run.cluster.Threads = c.workers, c.threads
+		err := run.countWorkers(t.Context(), &job.Spec{Lanes: 2, Workers: job.Workers{Min: 1, Max: 2}}, "", io.Discard)
+		if err != nil || run.cluster.Threads != c.want {
+			t.Errorf("%+v: %d threads, %v", c, run.cluster.Threads, err)
 		}
 	}
 }

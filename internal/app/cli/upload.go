@@ -52,7 +52,7 @@ const sendAgain = 3
 func (u upload) submit(ctx context.Context, c *client.Client, spec *job.Spec, request *pb.SubmitRequest, warn io.Writer) (*pb.SubmitResponse, error) {
 	root := request.GetDataRoot()
 	ask := func() (answer *pb.SubmitResponse, err error) {
-		during(warn, "the cluster checks the job and its data", func() { answer, err = c.Submit(ctx, request) })
+		during(warn, "the cluster checks the job and its data", func() { answer, err = submitJob(ctx, c, request, warn) })
 		return answer, err
 	}
 	if spec.Data.Name != "" && spec.Start.Weights == "" && len(spec.Pretrained) == 0 { // nothing of this machine belongs to the job
@@ -129,7 +129,9 @@ func localFiles(ctx context.Context, spec *job.Spec, root string) ([]string, err
 func sendData(ctx context.Context, c *client.Client, spec *job.Spec, root string, warn io.Writer) (string, error) {
 	if spec.Data.Name == "" {
 		var err error
-		during(warn, "checking the data", func() { _, err = prepare.New(ctx, spec, root) })
+		reading, end := showReading(ctx, warn)
+		during(warn, "checking the data", func() { _, err = prepare.New(reading, spec, root) })
+		end()
 		if err != nil {
 			return "", usageError{err}
 		}
@@ -169,6 +171,7 @@ func isTerminal(out io.Writer) bool {
 type transfer struct {
 	out      io.Writer
 	terminal bool
+	counts   bool // of items instead of bytes
 
 	mu        sync.Mutex // guards what follows
 	what      string
@@ -212,6 +215,11 @@ func (t *transfer) update(done, all int64) {
 func (t *transfer) show() {
 	t.shown = time.Now()
 	text := fmt.Sprintf("%s: %s of %s", t.what, blobstore.Bytes(t.done), blobstore.Bytes(t.all))
+	if t.counts {
+		if text = t.what + ": " + thousands(t.done); t.all > 0 {
+			text += " of " + thousands(t.all)
+		}
+	}
 	if t.terminal {
 		width := terminalWidth(t.out) - 1
 		if room := width - utf8.RuneCountInString(text) - len(gap); room >= minBarWidth && t.all > 0 {
@@ -228,7 +236,7 @@ func (t *transfer) show() {
 // end shows the last state, if anything was sent.
 func (t *transfer) end() {
 	switch {
-	case t.all == 0:
+	case t.all == 0 && t.done == 0:
 	case !t.passing:
 		t.show()
 		if t.terminal {

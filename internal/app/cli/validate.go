@@ -78,7 +78,9 @@ source (the text of the line) for a problem in the file, or set for one in --set
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.path = args[0]
 			out := cmd.OutOrStdout()
-			c, err := check(cmd.Context(), &f)
+			ctx, end := showReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
+			c, err := check(ctx, &f)
+			end()
 			switch {
 			case err != nil && asJSON && cmd.Context().Err() == nil:
 				return errors.Join(err, jsonLine(out, problemsView{problemsOf(f.path, err)}))

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -165,6 +166,9 @@ func (s Source) fetch(ctx context.Context, files []*pb.FilePart, use func(next f
 		quiet.Reset(timeout)
 		defer quiet.Stop() // the check of a large file takes longer
 		c, err := stream.Recv()
+		if err == nil {
+			progress.Advance(ctx)
+		}
 		return c, cause(ctx, err)
 	})
 }

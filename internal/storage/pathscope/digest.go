@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 )
 
 // Digest returns the hex SHA-256 over the content of some files and their paths relative to top.
@@ -35,6 +37,7 @@ func (s *Scope) hash(ctx context.Context, path string) ([]byte, error) {
 	defer f.Close()
 	h := sha256.New()
 	for ctx.Err() == nil {
+		progress.Advance(ctx)
 		if _, err := io.CopyN(h, f, 16<<20); errors.Is(err, io.EOF) {
 			return h.Sum(nil), nil
 		} else if err != nil {

@@ -25,6 +25,114 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type SubmissionProgressRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The request_id of the SubmitRequest.
+	RequestId     string `protobuf:"bytes,1,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubmissionProgressRequest) Reset() {
+	*x = SubmissionProgressRequest{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmissionProgressRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmissionProgressRequest) ProtoMessage() {}
+
+func (x *SubmissionProgressRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmissionProgressRequest.ProtoReflect.Descriptor instead.
+func (*SubmissionProgressRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *SubmissionProgressRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+type SubmissionProgressResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the leader is doing, such as "decoding the images of photos".
+	Doing string `protobuf:"bytes,1,opt,name=doing,proto3" json:"doing,omitempty"`
+	// The number of items that are done.
+	Done int64 `protobuf:"varint,2,opt,name=done,proto3" json:"done,omitempty"`
+	// The number of all items; 0 if it is unknown.
+	Total         int64 `protobuf:"varint,3,opt,name=total,proto3" json:"total,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SubmissionProgressResponse) Reset() {
+	*x = SubmissionProgressResponse{}
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SubmissionProgressResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SubmissionProgressResponse) ProtoMessage() {}
+
+func (x *SubmissionProgressResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SubmissionProgressResponse.ProtoReflect.Descriptor instead.
+func (*SubmissionProgressResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SubmissionProgressResponse) GetDoing() string {
+	if x != nil {
+		return x.Doing
+	}
+	return ""
+}
+
+func (x *SubmissionProgressResponse) GetDone() int64 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *SubmissionProgressResponse) GetTotal() int64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
 type SubmitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The job file, YAML.
@@ -51,7 +159,7 @@ type SubmitRequest struct {
 
 func (x *SubmitRequest) Reset() {
 	*x = SubmitRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[0]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -63,7 +171,7 @@ func (x *SubmitRequest) String() string {
 func (*SubmitRequest) ProtoMessage() {}
 
 func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[0]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -76,7 +184,7 @@ func (x *SubmitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitRequest.ProtoReflect.Descriptor instead.
 func (*SubmitRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{0}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SubmitRequest) GetJobYaml() []byte {
@@ -141,7 +249,7 @@ type SubmitResponse struct {
 
 func (x *SubmitResponse) Reset() {
 	*x = SubmitResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[1]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -153,7 +261,7 @@ func (x *SubmitResponse) String() string {
 func (*SubmitResponse) ProtoMessage() {}
 
 func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[1]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -166,7 +274,7 @@ func (x *SubmitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubmitResponse.ProtoReflect.Descriptor instead.
 func (*SubmitResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{1}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SubmitResponse) GetJobId() string {
@@ -196,7 +304,7 @@ type ListRequest struct {
 
 func (x *ListRequest) Reset() {
 	*x = ListRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[2]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -208,7 +316,7 @@ func (x *ListRequest) String() string {
 func (*ListRequest) ProtoMessage() {}
 
 func (x *ListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[2]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -221,7 +329,7 @@ func (x *ListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRequest.ProtoReflect.Descriptor instead.
 func (*ListRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{2}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ListRequest) GetPaged() bool {
@@ -249,7 +357,7 @@ type ListResponse struct {
 
 func (x *ListResponse) Reset() {
 	*x = ListResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -261,7 +369,7 @@ func (x *ListResponse) String() string {
 func (*ListResponse) ProtoMessage() {}
 
 func (x *ListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[3]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -274,7 +382,7 @@ func (x *ListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListResponse.ProtoReflect.Descriptor instead.
 func (*ListResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{3}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ListResponse) GetJobs() []*Job {
@@ -300,7 +408,7 @@ type GetRequest struct {
 
 func (x *GetRequest) Reset() {
 	*x = GetRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -312,7 +420,7 @@ func (x *GetRequest) String() string {
 func (*GetRequest) ProtoMessage() {}
 
 func (x *GetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[4]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -325,7 +433,7 @@ func (x *GetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRequest.ProtoReflect.Descriptor instead.
 func (*GetRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *GetRequest) GetJobId() string {
@@ -344,7 +452,7 @@ type GetResponse struct {
 
 func (x *GetResponse) Reset() {
 	*x = GetResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -356,7 +464,7 @@ func (x *GetResponse) String() string {
 func (*GetResponse) ProtoMessage() {}
 
 func (x *GetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[5]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -369,7 +477,7 @@ func (x *GetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetResponse.ProtoReflect.Descriptor instead.
 func (*GetResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetResponse) GetJob() *Job {
@@ -388,7 +496,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -400,7 +508,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[6]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -413,7 +521,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CancelRequest) GetJobId() string {
@@ -432,7 +540,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -444,7 +552,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[7]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -457,7 +565,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CancelResponse) GetJob() *Job {
@@ -476,7 +584,7 @@ type ResumeRequest struct {
 
 func (x *ResumeRequest) Reset() {
 	*x = ResumeRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -488,7 +596,7 @@ func (x *ResumeRequest) String() string {
 func (*ResumeRequest) ProtoMessage() {}
 
 func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[8]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -501,7 +609,7 @@ func (x *ResumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ResumeRequest) GetJobId() string {
@@ -520,7 +628,7 @@ type ResumeResponse struct {
 
 func (x *ResumeResponse) Reset() {
 	*x = ResumeResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +640,7 @@ func (x *ResumeResponse) String() string {
 func (*ResumeResponse) ProtoMessage() {}
 
 func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[9]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +653,7 @@ func (x *ResumeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ResumeResponse) GetJob() *Job {
@@ -564,7 +672,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +684,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[10]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +697,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteRequest) GetJobId() string {
@@ -607,7 +715,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -619,7 +727,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[11]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -632,7 +740,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{13}
 }
 
 type WatchRequest struct {
@@ -648,7 +756,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -660,7 +768,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[12]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -673,7 +781,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchRequest) GetJobId() string {
@@ -709,7 +817,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -721,7 +829,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[13]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -734,7 +842,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *WatchResponse) GetJob() *Job {
@@ -762,7 +870,7 @@ type LogsRequest struct {
 
 func (x *LogsRequest) Reset() {
 	*x = LogsRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +882,7 @@ func (x *LogsRequest) String() string {
 func (*LogsRequest) ProtoMessage() {}
 
 func (x *LogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[14]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +895,7 @@ func (x *LogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsRequest.ProtoReflect.Descriptor instead.
 func (*LogsRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LogsRequest) GetJobId() string {
@@ -813,7 +921,7 @@ type LogsResponse struct {
 
 func (x *LogsResponse) Reset() {
 	*x = LogsResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -825,7 +933,7 @@ func (x *LogsResponse) String() string {
 func (*LogsResponse) ProtoMessage() {}
 
 func (x *LogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[15]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -838,7 +946,7 @@ func (x *LogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogsResponse.ProtoReflect.Descriptor instead.
 func (*LogsResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LogsResponse) GetEvents() []*Event {
@@ -856,7 +964,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -868,7 +976,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[16]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -881,7 +989,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{18}
 }
 
 type NodesResponse struct {
@@ -894,7 +1002,7 @@ type NodesResponse struct {
 
 func (x *NodesResponse) Reset() {
 	*x = NodesResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -906,7 +1014,7 @@ func (x *NodesResponse) String() string {
 func (*NodesResponse) ProtoMessage() {}
 
 func (x *NodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[17]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -919,7 +1027,7 @@ func (x *NodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesResponse.ProtoReflect.Descriptor instead.
 func (*NodesResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{17}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodesResponse) GetCoordinators() []*Coordinator {
@@ -945,7 +1053,7 @@ type DownloadRequest struct {
 
 func (x *DownloadRequest) Reset() {
 	*x = DownloadRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1065,7 @@ func (x *DownloadRequest) String() string {
 func (*DownloadRequest) ProtoMessage() {}
 
 func (x *DownloadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[18]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1078,7 @@ func (x *DownloadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadRequest.ProtoReflect.Descriptor instead.
 func (*DownloadRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{18}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DownloadRequest) GetJobId() string {
@@ -992,7 +1100,7 @@ type DownloadResponse struct {
 
 func (x *DownloadResponse) Reset() {
 	*x = DownloadResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +1112,7 @@ func (x *DownloadResponse) String() string {
 func (*DownloadResponse) ProtoMessage() {}
 
 func (x *DownloadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[19]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +1125,7 @@ func (x *DownloadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadResponse.ProtoReflect.Descriptor instead.
 func (*DownloadResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{19}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DownloadResponse) GetData() []byte {
@@ -1043,7 +1151,7 @@ type DescribeRequest struct {
 
 func (x *DescribeRequest) Reset() {
 	*x = DescribeRequest{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +1163,7 @@ func (x *DescribeRequest) String() string {
 func (*DescribeRequest) ProtoMessage() {}
 
 func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[20]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +1176,7 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{20}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DescribeRequest) GetJobId() string {
@@ -1092,7 +1200,7 @@ type DescribeResponse struct {
 
 func (x *DescribeResponse) Reset() {
 	*x = DescribeResponse{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1104,7 +1212,7 @@ func (x *DescribeResponse) String() string {
 func (*DescribeResponse) ProtoMessage() {}
 
 func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[21]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1117,7 +1225,7 @@ func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeResponse.ProtoReflect.Descriptor instead.
 func (*DescribeResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{21}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DescribeResponse) GetAbout() []byte {
@@ -1197,7 +1305,7 @@ type Job struct {
 
 func (x *Job) Reset() {
 	*x = Job{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1209,7 +1317,7 @@ func (x *Job) String() string {
 func (*Job) ProtoMessage() {}
 
 func (x *Job) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[22]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1222,7 +1330,7 @@ func (x *Job) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Job.ProtoReflect.Descriptor instead.
 func (*Job) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{22}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Job) GetId() string {
@@ -1448,7 +1556,7 @@ type Coordinator struct {
 
 func (x *Coordinator) Reset() {
 	*x = Coordinator{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1568,7 @@ func (x *Coordinator) String() string {
 func (*Coordinator) ProtoMessage() {}
 
 func (x *Coordinator) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[23]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1581,7 @@ func (x *Coordinator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Coordinator.ProtoReflect.Descriptor instead.
 func (*Coordinator) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{23}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Coordinator) GetId() string {
@@ -1554,7 +1662,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1674,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_jobs_proto_msgTypes[24]
+	mi := &file_lockstep_v1_jobs_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1687,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{24}
+	return file_lockstep_v1_jobs_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Worker) GetId() string {
@@ -1677,7 +1785,14 @@ var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/jobs.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/types.proto\"\xd6\x02\n" +
+	"\x16lockstep/v1/jobs.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/types.proto\":\n" +
+	"\x19SubmissionProgressRequest\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x01 \x01(\tR\trequestId\"\\\n" +
+	"\x1aSubmissionProgressResponse\x12\x14\n" +
+	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
+	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\xd6\x02\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -1822,7 +1937,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\aHistory\x12G\n" +
 	"\bDescribe\x12\x1c.lockstep.v1.DescribeRequest\x1a\x1d.lockstep.v1.DescribeResponse\x12>\n" +
 	"\x05Trace\x12\x19.lockstep.v1.TraceRequest\x1a\x1a.lockstep.v1.TraceResponse\x12A\n" +
-	"\x06Delete\x12\x1a.lockstep.v1.DeleteRequest\x1a\x1b.lockstep.v1.DeleteResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
+	"\x06Delete\x12\x1a.lockstep.v1.DeleteRequest\x1a\x1b.lockstep.v1.DeleteResponse2j\n" +
+	"\vSubmissions\x12[\n" +
+	"\bProgress\x12&.lockstep.v1.SubmissionProgressRequest\x1a'.lockstep.v1.SubmissionProgressResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_jobs_proto_rawDescOnce sync.Once
@@ -1836,97 +1953,101 @@ func file_lockstep_v1_jobs_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_jobs_proto_rawDescData
 }
 
-var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_lockstep_v1_jobs_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_lockstep_v1_jobs_proto_goTypes = []any{
-	(*SubmitRequest)(nil),         // 0: lockstep.v1.SubmitRequest
-	(*SubmitResponse)(nil),        // 1: lockstep.v1.SubmitResponse
-	(*ListRequest)(nil),           // 2: lockstep.v1.ListRequest
-	(*ListResponse)(nil),          // 3: lockstep.v1.ListResponse
-	(*GetRequest)(nil),            // 4: lockstep.v1.GetRequest
-	(*GetResponse)(nil),           // 5: lockstep.v1.GetResponse
-	(*CancelRequest)(nil),         // 6: lockstep.v1.CancelRequest
-	(*CancelResponse)(nil),        // 7: lockstep.v1.CancelResponse
-	(*ResumeRequest)(nil),         // 8: lockstep.v1.ResumeRequest
-	(*ResumeResponse)(nil),        // 9: lockstep.v1.ResumeResponse
-	(*DeleteRequest)(nil),         // 10: lockstep.v1.DeleteRequest
-	(*DeleteResponse)(nil),        // 11: lockstep.v1.DeleteResponse
-	(*WatchRequest)(nil),          // 12: lockstep.v1.WatchRequest
-	(*WatchResponse)(nil),         // 13: lockstep.v1.WatchResponse
-	(*LogsRequest)(nil),           // 14: lockstep.v1.LogsRequest
-	(*LogsResponse)(nil),          // 15: lockstep.v1.LogsResponse
-	(*NodesRequest)(nil),          // 16: lockstep.v1.NodesRequest
-	(*NodesResponse)(nil),         // 17: lockstep.v1.NodesResponse
-	(*DownloadRequest)(nil),       // 18: lockstep.v1.DownloadRequest
-	(*DownloadResponse)(nil),      // 19: lockstep.v1.DownloadResponse
-	(*DescribeRequest)(nil),       // 20: lockstep.v1.DescribeRequest
-	(*DescribeResponse)(nil),      // 21: lockstep.v1.DescribeResponse
-	(*Job)(nil),                   // 22: lockstep.v1.Job
-	(*Coordinator)(nil),           // 23: lockstep.v1.Coordinator
-	(*Worker)(nil),                // 24: lockstep.v1.Worker
-	nil,                           // 25: lockstep.v1.SubmitRequest.FileDigestsEntry
-	nil,                           // 26: lockstep.v1.Job.NaiveEntry
-	(*StepPoint)(nil),             // 27: lockstep.v1.StepPoint
-	(*Event)(nil),                 // 28: lockstep.v1.Event
-	(JobState)(0),                 // 29: lockstep.v1.JobState
-	(*timestamppb.Timestamp)(nil), // 30: google.protobuf.Timestamp
-	(*Cursor)(nil),                // 31: lockstep.v1.Cursor
-	(*Member)(nil),                // 32: lockstep.v1.Member
-	(*EpochResult)(nil),           // 33: lockstep.v1.EpochResult
-	(*Checkpoint)(nil),            // 34: lockstep.v1.Checkpoint
-	(*Load)(nil),                  // 35: lockstep.v1.Load
-	(*TraceRequest)(nil),          // 36: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),         // 37: lockstep.v1.TraceResponse
+	(*SubmissionProgressRequest)(nil),  // 0: lockstep.v1.SubmissionProgressRequest
+	(*SubmissionProgressResponse)(nil), // 1: lockstep.v1.SubmissionProgressResponse
+	(*SubmitRequest)(nil),              // 2: lockstep.v1.SubmitRequest
+	(*SubmitResponse)(nil),             // 3: lockstep.v1.SubmitResponse
+	(*ListRequest)(nil),                // 4: lockstep.v1.ListRequest
+	(*ListResponse)(nil),               // 5: lockstep.v1.ListResponse
+	(*GetRequest)(nil),                 // 6: lockstep.v1.GetRequest
+	(*GetResponse)(nil),                // 7: lockstep.v1.GetResponse
+	(*CancelRequest)(nil),              // 8: lockstep.v1.CancelRequest
+	(*CancelResponse)(nil),             // 9: lockstep.v1.CancelResponse
+	(*ResumeRequest)(nil),              // 10: lockstep.v1.ResumeRequest
+	(*ResumeResponse)(nil),             // 11: lockstep.v1.ResumeResponse
+	(*DeleteRequest)(nil),              // 12: lockstep.v1.DeleteRequest
+	(*DeleteResponse)(nil),             // 13: lockstep.v1.DeleteResponse
+	(*WatchRequest)(nil),               // 14: lockstep.v1.WatchRequest
+	(*WatchResponse)(nil),              // 15: lockstep.v1.WatchResponse
+	(*LogsRequest)(nil),                // 16: lockstep.v1.LogsRequest
+	(*LogsResponse)(nil),               // 17: lockstep.v1.LogsResponse
+	(*NodesRequest)(nil),               // 18: lockstep.v1.NodesRequest
+	(*NodesResponse)(nil),              // 19: lockstep.v1.NodesResponse
+	(*DownloadRequest)(nil),            // 20: lockstep.v1.DownloadRequest
+	(*DownloadResponse)(nil),           // 21: lockstep.v1.DownloadResponse
+	(*DescribeRequest)(nil),            // 22: lockstep.v1.DescribeRequest
+	(*DescribeResponse)(nil),           // 23: lockstep.v1.DescribeResponse
+	(*Job)(nil),                        // 24: lockstep.v1.Job
+	(*Coordinator)(nil),                // 25: lockstep.v1.Coordinator
+	(*Worker)(nil),                     // 26: lockstep.v1.Worker
+	nil,                                // 27: lockstep.v1.SubmitRequest.FileDigestsEntry
+	nil,                                // 28: lockstep.v1.Job.NaiveEntry
+	(*StepPoint)(nil),                  // 29: lockstep.v1.StepPoint
+	(*Event)(nil),                      // 30: lockstep.v1.Event
+	(JobState)(0),                      // 31: lockstep.v1.JobState
+	(*timestamppb.Timestamp)(nil),      // 32: google.protobuf.Timestamp
+	(*Cursor)(nil),                     // 33: lockstep.v1.Cursor
+	(*Member)(nil),                     // 34: lockstep.v1.Member
+	(*EpochResult)(nil),                // 35: lockstep.v1.EpochResult
+	(*Checkpoint)(nil),                 // 36: lockstep.v1.Checkpoint
+	(*Load)(nil),                       // 37: lockstep.v1.Load
+	(*TraceRequest)(nil),               // 38: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),              // 39: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
-	25, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
-	22, // 1: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
-	22, // 2: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
-	22, // 3: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
-	22, // 4: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
-	22, // 5: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
-	27, // 6: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
-	28, // 7: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
-	23, // 8: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
-	24, // 9: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
-	29, // 10: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
-	30, // 11: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
-	30, // 12: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	30, // 13: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
-	31, // 14: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
-	32, // 15: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
-	33, // 16: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
-	34, // 17: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
-	26, // 18: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
-	30, // 19: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	30, // 20: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	35, // 21: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	30, // 22: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	0,  // 23: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	2,  // 24: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	4,  // 25: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	6,  // 26: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	8,  // 27: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	12, // 28: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	14, // 29: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	16, // 30: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	18, // 31: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	20, // 32: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	36, // 33: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	10, // 34: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	1,  // 35: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	3,  // 36: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	5,  // 37: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	7,  // 38: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	9,  // 39: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	13, // 40: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	15, // 41: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	17, // 42: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	19, // 43: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	21, // 44: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	37, // 45: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	11, // 46: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	35, // [35:47] is the sub-list for method output_type
-	23, // [23:35] is the sub-list for method input_type
+	27, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
+	24, // 1: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
+	24, // 2: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
+	24, // 3: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
+	24, // 4: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
+	24, // 5: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
+	29, // 6: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
+	30, // 7: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
+	25, // 8: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
+	26, // 9: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
+	31, // 10: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
+	32, // 11: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
+	32, // 12: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	32, // 13: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
+	33, // 14: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
+	34, // 15: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
+	35, // 16: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
+	36, // 17: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
+	28, // 18: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
+	32, // 19: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
+	32, // 20: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	37, // 21: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	32, // 22: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	2,  // 23: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	4,  // 24: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	6,  // 25: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	8,  // 26: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	10, // 27: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	14, // 28: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	16, // 29: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	18, // 30: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	20, // 31: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	22, // 32: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	38, // 33: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	12, // 34: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	0,  // 35: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	3,  // 36: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	5,  // 37: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	7,  // 38: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	9,  // 39: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	11, // 40: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	15, // 41: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	17, // 42: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	19, // 43: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	21, // 44: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	23, // 45: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	39, // 46: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	13, // 47: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	1,  // 48: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	36, // [36:49] is the sub-list for method output_type
+	23, // [23:36] is the sub-list for method input_type
 	23, // [23:23] is the sub-list for extension type_name
 	23, // [23:23] is the sub-list for extension extendee
 	0,  // [0:23] is the sub-list for field type_name
@@ -1944,9 +2065,9 @@ func file_lockstep_v1_jobs_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_jobs_proto_rawDesc), len(file_lockstep_v1_jobs_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_lockstep_v1_jobs_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_jobs_proto_depIdxs,

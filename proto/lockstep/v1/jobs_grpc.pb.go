@@ -662,3 +662,113 @@ var History_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "lockstep/v1/jobs.proto",
 }
+
+const (
+	Submissions_Progress_FullMethodName = "/lockstep.v1.Submissions/Progress"
+)
+
+// SubmissionsClient is the client API for Submissions service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Submissions is about calls of Jobs.Submit that have not returned yet. Any coordinator answers.
+type SubmissionsClient interface {
+	// Progress returns how far the check of a job's data has come. The response is empty if the
+	// caller has no such request, or if there is no count to show.
+	Progress(ctx context.Context, in *SubmissionProgressRequest, opts ...grpc.CallOption) (*SubmissionProgressResponse, error)
+}
+
+type submissionsClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSubmissionsClient(cc grpc.ClientConnInterface) SubmissionsClient {
+	return &submissionsClient{cc}
+}
+
+func (c *submissionsClient) Progress(ctx context.Context, in *SubmissionProgressRequest, opts ...grpc.CallOption) (*SubmissionProgressResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SubmissionProgressResponse)
+	err := c.cc.Invoke(ctx, Submissions_Progress_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// SubmissionsServer is the server API for Submissions service.
+// All implementations must embed UnimplementedSubmissionsServer
+// for forward compatibility.
+//
+// Submissions is about calls of Jobs.Submit that have not returned yet. Any coordinator answers.
+type SubmissionsServer interface {
+	// Progress returns how far the check of a job's data has come. The response is empty if the
+	// caller has no such request, or if there is no count to show.
+	Progress(context.Context, *SubmissionProgressRequest) (*SubmissionProgressResponse, error)
+	mustEmbedUnimplementedSubmissionsServer()
+}
+
+// UnimplementedSubmissionsServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSubmissionsServer struct{}
+
+func (UnimplementedSubmissionsServer) Progress(context.Context, *SubmissionProgressRequest) (*SubmissionProgressResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Progress not implemented")
+}
+func (UnimplementedSubmissionsServer) mustEmbedUnimplementedSubmissionsServer() {}
+func (UnimplementedSubmissionsServer) testEmbeddedByValue()                     {}
+
+// UnsafeSubmissionsServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SubmissionsServer will
+// result in compilation errors.
+type UnsafeSubmissionsServer interface {
+	mustEmbedUnimplementedSubmissionsServer()
+}
+
+func RegisterSubmissionsServer(s grpc.ServiceRegistrar, srv SubmissionsServer) {
+	// If the following call panics, it indicates UnimplementedSubmissionsServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Submissions_ServiceDesc, srv)
+}
+
+func _Submissions_Progress_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SubmissionProgressRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SubmissionsServer).Progress(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Submissions_Progress_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SubmissionsServer).Progress(ctx, req.(*SubmissionProgressRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Submissions_ServiceDesc is the grpc.ServiceDesc for Submissions service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Submissions_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "lockstep.v1.Submissions",
+	HandlerType: (*SubmissionsServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "Progress",
+			Handler:    _Submissions_Progress_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "lockstep/v1/jobs.proto",
+}

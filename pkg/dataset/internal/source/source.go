@@ -15,6 +15,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -147,7 +148,7 @@ func (s *File) NotUTF8(line int, where, text string) *Error {
 	return s.LineErrorf(line, "%s%q is not UTF-8, as the rest of the file is; correct it", where, word)
 }
 
-// WithContext returns a reader that fails once ctx has ended.
+// WithContext returns a reader that reports progress to ctx, and fails once ctx has ended.
 func WithContext(ctx context.Context, r io.Reader) io.Reader { return &contextReader{ctx, r} }
 
 // contextReader ends with the context's error.
@@ -160,6 +161,7 @@ func (s *contextReader) Read(p []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
 		return 0, err
 	}
+	progress.Advance(s.ctx)
 	return s.r.Read(p)
 }
 

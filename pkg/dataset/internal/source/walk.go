@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
@@ -50,6 +51,7 @@ func WalkFolder(ctx context.Context, at Folder, root fs.FS, ignored func(string)
 		default:
 			return nil
 		}
+		progress.Advance(ctx)
 		regular, err := isFile(root, name, d)
 		if regular {
 			names = append(names, name)
@@ -64,6 +66,7 @@ func WalkFolder(ctx context.Context, at Folder, root fs.FS, ignored func(string)
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		progress.Advance(ctx)
 		if err := visit(Entry{name, func() (io.ReadCloser, error) { return root.Open(name) }}); err != nil {
 			return err
 		}

@@ -1,0 +1,49 @@
+// Package progress lets long work, such as reading a dataset, report through its context that it
+// advances. The caller can show the reports, and cancel work that stalls instead of limiting its
+// total time. Without a listener, a report costs one lookup in the context.
+package progress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// ErrStalled is the cause of a context that WithStallTimeout has canceled.
+var ErrStalled = errors.New("no progress")
+
+// Func receives what the work is doing, and how many of its items are done. total is 0 if it is
+// unknown. doing is empty for a report from Advance. It may be called concurrently.
+type Func func(doing string, done, total int64)
+
+type key struct{}
+
+// With returns a context whose reports go to f, and to the listeners of ctx.
+func With(ctx context.Context, f Func) context.Context {
+	return context.WithValue(ctx, key{}, Func(func(doing string, done, total int64) {
+		f(doing, done, total)
+		Report(ctx, doing, done, total)
+	}))
+}
+
+// Report calls the listeners of ctx.
+func Report(ctx context.Context, doing string, done, total int64) {
+	if f, ok := ctx.Value(key{}).(Func); ok {
+		f(doing, done, total)
+	}
+}
+
+// Advance reports progress that has no count to show.
+func Advance(ctx context.Context) { Report(ctx, "", 0, 0) }
+
+// WithStallTimeout returns a context that is canceled, with the cause ErrStalled, when nothing was
+// reported for the duration timeout.
+func WithStallTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("%w for %s", ErrStalled, timeout)) })
+	return With(ctx, func(string, int64, int64) { timer.Reset(timeout) }), func() {
+		timer.Stop()
+		cancel(nil)
+	}
+}

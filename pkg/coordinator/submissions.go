@@ -1,0 +1,64 @@
+package coordinator
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// submissions implements the Submissions service: it holds the progress of the jobs being checked.
+type submissions struct {
+	pb.UnimplementedSubmissionsServer
+	latest sync.Map // submissionKey -> *pb.SubmissionProgressResponse
+}
+
+type submissionKey struct{ user, requestID string }
+
+// track returns a context whose progress reports are kept until forget is called.
+func (s *submissions) track(ctx context.Context, requestID string) (_ context.Context, forget func()) {
+	key := submissionKey{userOf(ctx).name, requestID}
+	return progress.With(ctx, func(doing string, done, total int64) {
+		if doing != "" {
+			s.latest.Store(key, &pb.SubmissionProgressResponse{Doing: doing, Done: done, Total: total})
+		}
+	}), func() { s.latest.Delete(key) }
+}
+
+// Progress returns how far the check of one of the caller's jobs has come.
+func (s *submissions) Progress(ctx context.Context, r *pb.SubmissionProgressRequest) (*pb.SubmissionProgressResponse, error) {
+	if latest, ok := s.latest.Load(submissionKey{userOf(ctx).name, r.RequestId}); ok {
+		return latest.(*pb.SubmissionProgressResponse), nil
+	}
+	return &pb.SubmissionProgressResponse{}, nil
+}
+
+// idleWarning returns a note if a job has too few lanes for the workers that are free, or else nil.
+func (l *leader) idleWarning(op *cluster.Submit) []string {
+	if op.MaxWorkers < op.Lanes { // the user chose that limit
+		return nil
+	}
+	busy := map[string]bool{}
+	for _, j := range l.c.fsm.jobs() {
+		for _, m := range j.Members {
+			busy[m.Worker] = busy[m.Worker] || j.Phase.Holds()
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	free := 0
+	for id, s := range l.sessions {
+		if s.alive(time.Now(), l.c.conf) && !busy[id] {
+			free++
+		}
+	}
+	if free <= op.Lanes {
+		return nil
+	}
+	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to use all, set lanes: %d "+
+		"and a global_batch of at least that, which changes the result", op.Lanes, free, free)}
+}
