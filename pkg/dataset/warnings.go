@@ -98,11 +98,15 @@ func (s *Summary) warnClasses() {
 	if len(rare) == 0 {
 		return
 	}
-	list := strings.Join(rare[:min(len(rare), 3)], ", ")
-	if len(rare) > 3 {
-		list += fmt.Sprintf(" and %d more", len(rare)-3)
+	s.add("train", s.Train.File, "few records of a class: %s; add some, or leave the class out", firstThree(rare))
+}
+
+// firstThree lists up to three items, and counts the others.
+func firstThree(items []string) string {
+	if len(items) > 3 {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:3], ", "), len(items)-3)
 	}
-	s.add("train", s.Train.File, "few records of a class: %s; add some, or leave the class out", list)
+	return strings.Join(items, ", ")
 }
 
 // warnFew warns of results that say little, as they are of few records.
@@ -147,15 +151,22 @@ func (s *Summary) compareClasses(name string, p *Part, spec Spec) {
 	if name == "validation" {
 		files = spec.Validation
 	}
+	var missing []string
 	for i, c := range s.Train.Classes {
-		if c.Count < minRows || i >= len(p.Classes) || p.Classes[i].Count > 0 {
-			continue
+		if c.Count >= minRows && i < len(p.Classes) && p.Classes[i].Count == 0 {
+			missing = append(missing, fmt.Sprintf("%q", c.Name))
 		}
-		if files.Fraction > 0 && canStratify(spec.Format) {
-			s.add(name+".stratify", p.File, "class %q is not in the %s set; set stratify: true", c.Name, name)
-			continue
-		}
-		s.add(name, p.File, "class %q is not in the %s set; add records of it", c.Name, name)
+	}
+	subject, pronoun := "class %s is", "it"
+	if len(missing) > 1 {
+		subject, pronoun = "classes %s are", "them"
+	}
+	switch subject = fmt.Sprintf(subject, firstThree(missing)); {
+	case len(missing) == 0:
+	case files.Fraction > 0 && canStratify(spec.Format):
+		s.add(name+".stratify", p.File, "%s not in the %s set; set stratify: true", subject, name)
+	default:
+		s.add(name, p.File, "%s not in the %s set; add records of %s", subject, name, pronoun)
 	}
 }
 
