@@ -63,8 +63,9 @@ type pinner struct {
 	downloads Downloads
 	opened    map[string]*source // by the name in the job
 
-	inputs     map[string]any // what was added to data.inputs
-	tokenizers []any          // and to data.tokenizers
+	chosen     []pretrained.Options // of the entries so far
+	inputs     map[string]any       // what was added to data.inputs
+	tokenizers []any                // and to data.tokenizers
 }
 
 // source is an open pretrained model.
@@ -88,6 +89,7 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	}
 	p.replace(given.Path+".model", s.name)
 	if given.Network != nil {
+		p.chosen = append(p.chosen, given.Options)
 		return s.fetch(given.Network.Kind)
 	}
 	e := &entry{given, s}
@@ -115,14 +117,16 @@ func (p *pinner) chooseOptions(e *entry) error {
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(p.Pretrained, func(o job.Pretrained) bool { return o.Name == e.Tie }); e.Tie != "" && e.Mode == "" {
-		first := p.Pretrained[i]
-		if e.Mode = first.Mode; e.Mode == pretrained.LoRA {
-			p.set(e.Path+".rank", first.Rank)
-			p.set(e.Path+".alpha", first.Alpha)
-		}
+	switch {
+	case e.Mode != "":
+	case e.Tie != "":
+		first := p.chosen[slices.IndexFunc(p.chosen, func(o pretrained.Options) bool { return o.Name == e.Tie })]
+		e.Mode, e.Rank, e.Alpha = first.Mode, first.Rank, first.Alpha
+	case p.Has(e.Path+".rank") || p.Has(e.Path+".alpha"):
+		e.Mode = pretrained.LoRA
 	}
-	rulesOfJob(p.Spec, kind).options(p.Spec, e)
+	rulesFor(kind).options(p.Spec, e)
+	p.chosen = append(p.chosen, e.Options)
 	p.set(e.Path+".output", string(e.Output))
 	p.set(e.Path+".mode", string(e.Mode))
 	if e.Mode == pretrained.LoRA {
@@ -187,6 +191,18 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 // fetch makes sure that the files which training reads are on this machine.
 func (s *source) fetch(kind pretrained.Kind) error {
 	_, err := modelFiles(s.files, kind != pretrained.ImageModel)
+	return s.explainOffline(err)
+}
+
+// explainOffline replaces the error of a model that seems to have no weights, if they were only
+// not downloaded.
+func (s *source) explainOffline(err error) error {
+	if !errors.Is(err, pretrained.ErrNoSafetensors) {
+		return err
+	}
+	if _, cause := fs.Stat(s.files, "model.safetensors"); errors.Is(cause, hub.ErrUnavailable) {
+		return cause
+	}
 	return err
 }
 
@@ -194,7 +210,7 @@ func (s *source) fetch(kind pretrained.Kind) error {
 func (s *source) hashWeights() error {
 	names, err := s.WeightFiles()
 	if err != nil || s.sha256 != "" {
-		return err
+		return s.explainOffline(err)
 	}
 	hash := sha256.New()
 	for _, name := range names {

@@ -1,6 +1,7 @@
 package prepare_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,6 +43,9 @@ func TestDefaultsYieldToTheJob(t *testing.T) {
 		{nil, []string{"output: head, mode: full", "length: 74", "loss: cross_entropy", "- accuracy", "{adamw: {clip_norm: 1.0, lr: 0.0001}}", "global_batch: 32", "lanes: 4",
 			"epochs: 20", "warmup: 6", `{decay_factor: 1.0, lr_factor: 10.0, match: ["classifier\\.weight", "pooler\\.dense\\.weight"]}`, `{decay_factor: 0.0, lr_factor: 1.0, match: [".*\\.bias"`}},
 		{[]string{"model.mode=lora"}, []string{"rank: 16, alpha: 32.0", "lr: 0.0003"}},
+		{[]string{"model.rank=4"}, []string{"mode: lora", "alpha: 8.0"}},
+		{[]string{"model=[{pretrained: {model: bert, name: a, rank: 4}}, {pretrained: {model: bert, name: b, tie: a}}, {concat: {from: [a, b]}}, dense]"},
+			[]string{"tie: a, output: embedding, mode: lora, rank: 4, alpha: 8.0"}},
 		{[]string{"model.mode=frozen"}, []string{"pooling: mean", "lr: 0.01", "epochs: 100", "shuffle: lane"}},
 		{[]string{"data.target=score", "data.columns={text: text}"}, []string{"loss: mse", "- rmse"}},
 		{[]string{"optimizer={adam: 0.0005}", "steps=50", "global_batch=2"}, []string{"{adam: {clip_norm: 1.0, lr: 0.0005}}", "lr_factor: 2.0", "warmup: 5", "lanes: 2"}},
@@ -176,5 +180,48 @@ func TestLargeJobsGetRoomAndAccumulation(t *testing.T) {
 	w := j.Spec.Workers
 	if activations := j.Plan.Memory(w.Records, 1) - j.Plan.Memory(0, 1); w.Features != 501 || w.Records == 0 || w.Records%8 != 0 || activations > 2<<30 {
 		t.Errorf("%+v with %v bytes of activations; want a cache for 500 MiB, and whole lanes in 2 GiB", w, activations)
+	}
+}
+
+func TestDamagedModelFilesNameTheirCause(t *testing.T) {
+	for _, c := range []struct{ file, content, want string }{
+		{"model.safetensors", "version https://git-lfs.github.com/spec/v1\nsize 123\n", "git lfs pull"},
+		{"sentence_bert_config.json", `{"max_seq_length": -3}`, "max_seq_length is -3"},
+	} {
+		root := textsAndModel(t)
+		hubtest.Write(t, root, "bert/modules.json", "[]")
+		hubtest.Write(t, root, "bert/"+c.file, c.content)
+		if _, err := prepareFineTuning(t, root, fineTuning); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v, want %q", c.file, err, c.want)
+		}
+	}
+}
+
+func TestWeightsThatWereNotDownloadedAreNotCalledPickles(t *testing.T) {
+	root := textsAndModel(t)
+	hubtest.Serve(t, map[string]string{"tiny/bert": filepath.Join(root, "bert")})
+	if _, err := prepareFineTuning(t, root, fineTuning, "model=hf://tiny/bert", "data.length=100"); err == nil {
+		t.Fatal("the job must fail before the weights are downloaded")
+	}
+	t.Setenv("HF_HUB_OFFLINE", "1")
+	if _, err := prepareFineTuning(t, root, fineTuning, "model=hf://tiny/bert"); err == nil || !strings.Contains(err.Error(), "HF_HUB_OFFLINE is set") {
+		t.Error(err)
+	}
+}
+
+func TestMissingClassesShareOneWarning(t *testing.T) {
+	root, train := textsAndModel(t), "text,category\n"
+	for i := range 600 {
+		train += fmt.Sprintf("w%d w%d,c%02d\n", 4+i%30, 4+i/30, i%30)
+	}
+	hubtest.Write(t, root, "texts.csv", train)
+	hubtest.Write(t, root, "test.csv", "text,category\nw5 w6 w7,c01\n")
+	j, err := prepareFineTuning(t, root, fineTuning, "data.test=test.csv")
+	if err != nil {
+		t.Fatal(err)
+	}
+	notes := strings.Join(j.Notes(), "\n")
+	if strings.Count(notes, "not in the test set") != 1 || !strings.Contains(notes, `classes "c00", "c02", "c03" and 26 more are`) {
+		t.Error(notes)
 	}
 }

@@ -34,6 +34,10 @@ const (
 	AdapterConfig = "adapter_config.json"
 )
 
+// ErrNoSafetensors means that a model has no weights in the safetensors format. Convert them.
+var ErrNoSafetensors = errors.New("the model has no model.safetensors. Pickle files such as pytorch_model.bin can run code, and are refused; " +
+	"choose a revision with safetensors, or convert them with save_pretrained of transformers")
+
 // Open reads the configuration of a model. It reads no weights.
 func Open(files fs.FS) (*Folder, error) {
 	f := &Folder{files: files}
@@ -99,7 +103,9 @@ func (f *Folder) readModules() error {
 	_, err := f.readJSON("sentence_bert_config.json", &settings)
 	v := values{"sentence_bert_config.json", settings, &errs}
 	v.only("do_lower_case", false)
-	f.MaxLength = int(v.number("max_seq_length", 0))
+	if settings["max_seq_length"] != nil {
+		f.MaxLength = v.size("max_seq_length")
+	}
 	return errors.Join(append(errs, err)...)
 }
 
@@ -162,8 +168,7 @@ func (f *Folder) backboneFiles() ([]string, error) {
 		return nil, fmt.Errorf("%s.index.json names %q, which is not a safetensors file of the model", single, shards[i])
 	}
 	if len(shards) == 0 {
-		return nil, errors.New("the model has no model.safetensors. Pickle files such as pytorch_model.bin can run code, and are refused; " +
-			"choose a revision with safetensors, or convert them with save_pretrained of transformers")
+		return nil, ErrNoSafetensors
 	}
 	return shards, nil
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -60,7 +61,12 @@ func (f *Folder) readTensors(name string, hash io.Writer, stored map[string]safe
 	if err != nil {
 		return err
 	}
-	tensors, _, err := safetensors.ReadBF16(io.TeeReader(bufio.NewReaderSize(file, 1<<16), hash), info.Size())
+	const lfsPointer = "version https://git-lfs"
+	r := bufio.NewReaderSize(file, 1<<16)
+	if start, _ := r.Peek(len(lfsPointer)); string(start) == lfsPointer {
+		return errors.New("the file is a Git LFS pointer, not the weights; run `git lfs pull` in the model's folder")
+	}
+	tensors, _, err := safetensors.ReadBF16(io.TeeReader(r, hash), info.Size())
 	rename := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
 	if name == DenseWeights {
 		rename = strings.NewReplacer("linear.", "classifier.")
