@@ -74,6 +74,11 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 		spec.PinWeights(j.Start.SHA256)
 	}
 	op.Spec = spec.Canonical()
+	if len(spec.Pretrained) > 0 { // resolving adds each config.json, which may exceed the size of a job
+		if _, err := reader.Decode("the job with the config.json of its pretrained models", op.Spec, nil); err != nil {
+			return nil, err
+		}
+	}
 	return op, nil
 }
 

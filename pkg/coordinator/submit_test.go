@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -126,5 +127,21 @@ func TestPanicInACheckedJob(t *testing.T) {
 	}
 	if all := logged.All(); len(all) != 1 || !strings.Contains(fmt.Sprint(all[0].ContextMap()["stack"]), "TestPanicInACheckedJob") {
 		t.Errorf("logged %v", all)
+	}
+}
+
+func TestHugeModelConfigStaysOutOfTheLog(t *testing.T) {
+	root := hubtest.Folder(t, "bert")
+	hubtest.Write(t, root, "texts.csv", hubtest.Texts(12))
+	r := &pb.SubmitRequest{DataRoot: root, JobYaml: []byte(`name: tiny
+data: {format: csv, train: texts.csv, target: category, columns: {text: text, category: category}}
+model: ./
+`)}
+	if _, err := submission(t.Context(), job.Reader{}, r); err != nil {
+		t.Fatal(err)
+	}
+	hubtest.Edit(t, root, "config.json", map[string]any{"notes": strings.Repeat("x", 200<<10)})
+	if _, err := submission(t.Context(), job.Reader{}, r); err == nil || !strings.Contains(err.Error(), "a job file has at most") {
+		t.Errorf("%.300v", err)
 	}
 }
