@@ -54,6 +54,7 @@ func (c *rowEncoder) warnings(p *Part, columns []csvColumn) []Warning {
 		}
 		w.warnWords(col)
 		w.warnValues(col)
+		w.warnClassNumbers(col)
 		if !c.opts.isTarget(col.Name) && col.Name != c.opts.Weight && col.Present+col.Missing >= minRows {
 			w.warnInput(col)
 		}
@@ -112,6 +113,15 @@ func (w *warner) warnValues(col *csvColumn) {
 	}
 	if code != "" {
 		w.warn("missing_words", "column %q: %s is far from all other numbers; if it means that there is no value, set missing_words: [\"\", %q] and missing", col.Name, code, code)
+	}
+}
+
+// warnClassNumbers warns of a target without a type that may number classes. A job with a
+// pretrained model need not name its loss, so it would silently become a regression.
+func (w *warner) warnClassNumbers(col *csvColumn) {
+	untyped := len(w.opts.Tokenizers) > 0 && col.Name == w.opts.Target && w.opts.Columns[col.Name] == ""
+	if untyped && col.Type == colNumber && !col.Fraction && col.Min >= -1 && col.Min <= 1 && col.Max > col.Min {
+		w.warn("columns."+col.Name, "has integers from %v to %v, and is trained as a regression; set columns.%s to category if they are classes, else to number", col.Min, col.Max, col.Name)
 	}
 }
 

@@ -225,3 +225,17 @@ func TestMissingClassesShareOneWarning(t *testing.T) {
 		t.Error(notes)
 	}
 }
+
+func TestNumberedClassesWithoutATypeGetAWarning(t *testing.T) {
+	root := textsAndModel(t)
+	hubtest.Write(t, root, "texts.csv", "text,category\nw4,0\nw5,1\nw6,2\n")
+	for columns, want := range map[string]bool{"{text: text}": true, "{text: text, category: number}": false, "{text: text, category: category}": false} {
+		j, err := prepareFineTuning(t, root, fineTuning, "data.columns="+columns)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if notes := strings.Join(j.Notes(), "\n"); strings.Contains(notes, "integers from 0 to 2, and is trained as a regression") != want {
+			t.Errorf("%s: %s", columns, notes)
+		}
+	}
+}
