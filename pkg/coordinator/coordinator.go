@@ -68,6 +68,8 @@ type Coordinator struct {
 	ended     context.Context // ends when Raft has been shut down
 	end       context.CancelFunc
 	receivers sync.WaitGroup // the sessions' receiving goroutines
+	proposals atomic.Int64   // that Raft has not answered
+	closing   atomic.Bool    // no further proposals are accepted
 
 	// prepare checks a submitted job; outside tests it is receive in submit_files.go.
 	prepare func(context.Context, *pb.SubmitRequest) (*cluster.Submit, error)
@@ -255,8 +257,18 @@ func (c *Coordinator) shutdown(resign context.CancelFunc, followed <-chan struct
 	return err
 }
 
+// drainProposals refuses further proposals, and waits for the answers to those whose callers have
+// given up. Their goroutines would otherwise outlive Run.
+func (c *Coordinator) drainProposals() {
+	c.closing.Store(true)
+	for deadline := time.Now().Add(2 * c.conf.ElectionTimeout); c.proposals.Load() > 0 && time.Now().Before(deadline); {
+		time.Sleep(time.Millisecond)
+	}
+}
+
 func (c *Coordinator) endRaft() error {
 	defer c.end()
+	c.drainProposals()
 	return c.raft.Shutdown().Error()
 }
 
@@ -272,9 +284,16 @@ func (c *Coordinator) proposeAsync(op cluster.Op) (answer func() (job string, er
 	if err != nil {
 		return func() (string, error) { return "", err }
 	}
+	if c.proposals.Add(1); c.closing.Load() {
+		c.proposals.Add(-1)
+		return func() (string, error) { return "", fmt.Errorf("%w: %w", errNotLeading, raft.ErrRaftShutdown) }
+	}
 	future := c.raft.Apply(data, proposeTimeout)
 	result := make(chan error, 1)
-	go func() { result <- future.Error() }() // waits for ever if Raft is shut down before it looks at the command
+	go func() {
+		result <- future.Error() // waits forever if Raft is shut down before it looks at the command
+		c.proposals.Add(-1)
+	}()
 	return func() (string, error) {
 		var err error
 		select {
