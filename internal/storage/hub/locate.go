@@ -1,7 +1,9 @@
 package hub
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -44,6 +46,9 @@ func (f Folder) Open(name string) (fs.File, error) {
 	file, err := f.scope.Open(filepath.Join(f.Dir, name))
 	if err != nil {
 		return nil, err
+	}
+	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() && !info.IsDir() {
+		return nil, errors.Join(&fs.PathError{Op: "open", Path: name, Err: cmp.Or(err, errors.New("not a regular file"))}, file.Close())
 	}
 	return file, nil
 }

@@ -15,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 )
 
 // ErrOutside means that a file is not in a directory that jobs may read here: name another
@@ -54,17 +55,18 @@ func Below(top string) *Scope { return &Scope{dirs: []string{top}, top: top} }
 
 // Open opens the file or folder at a path that Path returned.
 func (s *Scope) Open(path string) (*os.File, error) {
+	const flags = os.O_RDONLY | syscall.O_NONBLOCK // opening a named pipe would wait for a writer
 	if err := s.checkPrivate(path); err != nil {
 		return nil, err
 	}
 	if s == nil || s.anywhere {
-		return os.Open(path)
+		return os.OpenFile(path, flags, 0)
 	}
 	root, name, err := s.enter(path)
 	if err != nil {
 		return nil, err
 	}
-	f, err := root.Open(name)
+	f, err := root.OpenFile(name, flags, 0)
 	return f, errors.Join(s.explain(err), root.Close())
 }
 
