@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 )
 
 // Padding at the end of a sequence changes nothing: the last position has the same output
@@ -78,7 +80,7 @@ func trainPadded(t *testing.T, model []Node, length int) *Trainer {
 			t.Fatal(err)
 		}
 	}
-	if n := testing.AllocsPerRun(1, func() { _ = tr.Gradient(b, nil) }); n > 0 {
+	if n := alloctest.PerRun(1, func() { _ = tr.Gradient(b, nil) }); n > 0 {
 		t.Errorf("a step allocates %v times", n)
 	}
 	return tr

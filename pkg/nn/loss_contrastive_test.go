@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -147,7 +148,7 @@ func TestContrastiveGivesTheSameBitsOnAnyRanks(t *testing.T) {
 		t.Errorf("three ranks evaluate a loss of %v, one %v", got, want)
 	}
 	b := g.batch(0, 1, 2, 3)
-	if n := testing.AllocsPerRun(3, func() { _ = one.Gradient(b, nil); _, _ = one.Commit() }); n > 0 {
+	if n := alloctest.PerRun(3, func() { _ = one.Gradient(b, nil); _, _ = one.Commit() }); n > 0 {
 		t.Errorf("a step allocates %v times", n)
 	}
 	if err := newTrainer(t, plan, 3, 4).Evaluate(b); err == nil || !strings.Contains(err.Error(), "at once") {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -144,7 +145,7 @@ func sameBitsAnywhere(t *testing.T, spec Spec) {
 		}
 	}
 	b := taggerBatch(9, 0, 1, 2, 3)
-	if n := testing.AllocsPerRun(3, func() { _ = one.Gradient(b, nil); _, _ = one.Commit() }); n > 0 {
+	if n := alloctest.PerRun(3, func() { _ = one.Gradient(b, nil); _, _ = one.Commit() }); n > 0 {
 		t.Errorf("a step allocates %v times", n)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -167,7 +168,7 @@ func TestImageModelsAreBitIdenticalOnAllInstructionSets(t *testing.T) {
 		for _, isa := range tensor.ISAs() {
 			_, tr := g.trainer(t, isa, Options{Output: Head, Mode: Full})
 			b := g.batch()
-			if n := testing.AllocsPerRun(1, func() { step(t, tr, b) }); n > 0 {
+			if n := alloctest.PerRun(1, func() { step(t, tr, b) }); n > 0 {
 				t.Errorf("%s: a step allocates %v times", name, n)
 			}
 			if first == nil {

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 )
 
 // normalScores returns weighted samples whose classes are one standard deviation apart.
@@ -35,7 +37,7 @@ func TestHistogramIsBoundedAndClose(t *testing.T) {
 func TestHistogramResumes(t *testing.T) {
 	samples := normalScores(4*MaxBins, 0, 1)
 	whole, first, second := NewHistogram(), NewHistogram(), NewHistogram()
-	if n := testing.AllocsPerRun(1, func() { whole.Reset(); whole.Add(samples) }); n > 0 {
+	if n := alloctest.PerRun(1, func() { whole.Reset(); whole.Add(samples) }); n > 0 {
 		t.Errorf("Add allocates %v times", n)
 	}
 	first.Add(samples[:40_000])
