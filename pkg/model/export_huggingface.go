@@ -29,6 +29,11 @@ func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 		out.Metrics, out.Records = map[string]float64{"loss": e.Loss}, e.Records
 		maps.Copy(out.Metrics, e.Metrics)
 	}
+	if p, err := m.prompter(); err != nil {
+		return err
+	} else if p != nil {
+		out.EndTokens = p.EndTokens()
+	}
 	if err := huggingface.Write(dir, out); err != nil {
 		return fmt.Errorf("%s cannot be exported: %w", m.Name(), err)
 	}

@@ -312,6 +312,19 @@ func TestExportHasTheTemplateOfTraining(t *testing.T) {
 	}
 }
 
+// A template may end answers with another token than the tokenizer's end token. transformers must stop there too.
+func TestExportStopsAtTheEndOfAnAnswer(t *testing.T) {
+	root := t.TempDir()
+	m := fineTuned(t, root, "llama", "language", "mode: lora", "")
+	spec, err := m.Job().With(job.Setting{Path: "data.template", Value: "{% for m in messages %}{{ m.content }}[CLS]{% endfor %}"})
+	noError(t, err)
+	m.parts.Job = spec
+	noError(t, m.WriteHuggingFace(filepath.Join(root, "out"), HuggingFaceOptions{}))
+	if ends := readObject(t, root, "out", "generation_config.json")["eos_token_id"]; !cmp.Equal(ends, []any{3.0, 2.0}) {
+		t.Errorf("end tokens %v, want those of [SEP] and [CLS], 3 and 2", ends)
+	}
+}
+
 func TestWriteHuggingFaceRefuses(t *testing.T) {
 	for _, c := range []struct {
 		family, task, entry, more string

@@ -138,7 +138,8 @@ func (e Encoder) ended(ids []int32) []int32 {
 func (e Encoder) EndTokens() []int32 {
 	ends := e.Tokenizer.EndTokens()
 	e.Length = 1 << 20
-	if c, _, err := e.Conversation([]tokenizer.Message{{Role: "user", Content: "a"}, {Role: "assistant", Content: "b"}}); err == nil {
+	if c, _, err := e.Conversation([]tokenizer.Message{{Role: "user", Content: "a"}, {Role: "assistant", Content: "b"}}); err == nil &&
+		!slices.Contains(ends, c.IDs[len(c.IDs)-1]) {
 		ends = append(ends, c.IDs[len(c.IDs)-1])
 	}
 	return ends

@@ -37,6 +37,8 @@ type Model struct {
 	Fit     shard.Fit
 	Tensors []nn.Tensor
 	Head    Head
+	// EndTokens are those at which a language model stops generating.
+	EndTokens []int32
 	// Adapter writes LoRA as a PEFT adapter instead of merging it.
 	Adapter bool
 	// Base, unless it is "", replaces the job's name for the pretrained model.

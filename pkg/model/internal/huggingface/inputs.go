@@ -62,8 +62,8 @@ func (e *export) addGeneration(t *tokenizer.Tokenizer, settings object) error {
 	if err != nil {
 		return err
 	}
-	if ends := t.EndTokens(); len(ends) > 0 {
-		generation["eos_token_id"] = ends
+	if len(e.EndTokens) > 0 {
+		generation["eos_token_id"] = e.EndTokens
 		delete(generation, "_from_model_config") // or transformers may prefer config.json
 	}
 	data, ok := e.Job.Data.Options.(*dataset.Language)
