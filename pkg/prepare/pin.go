@@ -125,7 +125,7 @@ func (p *pinner) chooseOptions(e *entry) error {
 	case p.Has(e.Path+".rank") || p.Has(e.Path+".alpha"):
 		e.Mode = pretrained.LoRA
 	}
-	rulesFor(kind).options(p.Spec, e)
+	rulesOfJob(p.Spec, kind).options(p.Spec, e)
 	p.chosen = append(p.chosen, e.Options)
 	p.set(e.Path+".output", string(e.Output))
 	p.set(e.Path+".mode", string(e.Mode))
