@@ -146,10 +146,12 @@ func TestBadLanguageLines(t *testing.T) {
 		`{"text": 1}`:                      `"text" is not a string`,
 		`{"prompt": "a"}`:                  `"completion" is missing`,
 		`{"messages": []}`:                 "must be a list",
-		`{"messages": [{"role": "human", "content": "a"}]}`:       `role "human"`,
-		`{"messages": [{"role": "user", "content": null}]}`:       `"content" is missing`,
-		`{"messages": [{"role": "user", "content": "a"}]}`:        "no answer to learn",
-		`{"messages": [{"role": "assistant", "tool_calls": []}]}`: "tool_calls",
+		`{"messages": [{"role": "human", "content": "a"}]}`:                      `role "human"`,
+		`{"messages": [{"role": "user", "content": null}]}`:                      `"content" is missing`,
+		`{"messages": [{"role": "user", "content": "a"}]}`:                       "no answer to learn",
+		`{"messages": [{"role": "assistant", "tool_calls": []}]}`:                "tool_calls",
+		`{"messages": [{"role": "assistant", "content": "a", "weight": 0}]}`:     `"weight"`,
+		`{"prompt": [{"role": "assistant", "content": "a"}], "completion": "b"}`: "is an answer",
 	} {
 		d := newLanguageData(t, "a.jsonl", twoTurns+"\n\n"+line+"\n", 64, "")
 		if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), "a.jsonl: line 3: ") || !strings.Contains(err.Error(), want) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -57,6 +58,8 @@ func (p *pinner) addPairInputs() (inputs []string, err error) {
 	if len(texts) < 2 || slices.ContainsFunc(p.Keys("data.columns"), label) {
 		return nil, nn.Error{Path: "data", Msg: "has no target; name the column to predict in target or, to train embeddings, list only two or more columns of matching texts: columns: {A: text, B: text}"}
 	}
+	negative := func(name string) int { return min(strings.Count(strings.ToLower(name), "negative"), 1) }
+	slices.SortStableFunc(texts, func(a, b string) int { return negative(a) - negative(b) }) // never the positive by its place
 	byInput := map[string]any{}
 	for i, role := range []string{"anchor", "positive"} {
 		name, given := p.Net.Loss.Fields[role].(string)

@@ -53,13 +53,13 @@ func TestEmbeddingsFromPairs(t *testing.T) {
 		"frozen": "[{pretrained: {model: ., mode: frozen}}, {dense: 8}, l2_norm]",
 	} {
 		t.Run(name, func(t *testing.T) {
-			job, path := tunedBERT(t, "columns: {q: text, a: text, other: text}", layers, bankTable)
+			job, path := tunedBERT(t, "columns: {q: text, negative: text, a: text}", layers, strings.Replace(bankTable, "other", "negative", 1))
 			table := filepath.Join(filepath.Dir(job), "t.csv")
 			for _, c := range []struct {
 				args []string
 				want string
 			}{
-				{[]string{"validate", job}, `(?s)input anchor: q.*input negative_1: other.*input positive: a.*loss: contrastive`},
+				{[]string{"validate", job}, `(?s)input anchor: q.*input negative_1: negative.*input positive: a.*loss: contrastive`},
 				{[]string{"eval", path, "--records", table}, `retrieval_accuracy 1\b`},
 				{[]string{"predict", path, "--job", job, "--data", "train", "--format", "csv"}, `^line(,value\w+){8},error\n2(,[-.\de]+){8},\n`},
 			} {

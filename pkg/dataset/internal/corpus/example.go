@@ -81,6 +81,10 @@ func messages(value any, key, role string) ([]tokenizer.Message, error) {
 		switch {
 		case !slices.Contains(roles, role):
 			return nil, fmt.Errorf("message %d has the role %q; expected one of %s", i+1, role, strings.Join(roles, ", "))
+		case key == "prompt" && role == "assistant":
+			return nil, fmt.Errorf(`message %d of "prompt" is an answer, which would be trained on; write the conversation as "messages" if that is meant`, i+1)
+		case object["weight"] != nil && object["weight"] != 1.0:
+			return nil, fmt.Errorf(`message %d has a "weight", which is not supported: every answer has a loss; remove the weight or the answer`, i+1)
 		case object["tool_calls"] != nil:
 			return nil, fmt.Errorf(`message %d has "tool_calls", which is not supported; write the calls into "content"`, i+1)
 		case !ok:
