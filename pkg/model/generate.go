@@ -45,11 +45,16 @@ func (c Choice) from(first int32) nn.Choice {
 // a Model may have any number of them at once, and they do not affect each other.
 type Continuation struct {
 	name    string
-	next    func() (text string, end bool, err error)
-	flush   func() string // returns what next has held back; may be nil
-	limit   int           // of tokens; 0 is none
+	source  *tokenSource // a pointer keeps Continuation comparable
+	limit   int          // of tokens; 0 is none
 	tokens  int
 	stopped bool
+}
+
+// tokenSource generates tokens as text.
+type tokenSource struct {
+	next  func() (text string, end bool, err error)
+	flush func() string // returns what next has held back; may be nil
 }
 
 // Continue starts the text that follows a prompt. A chat model answers the prompt, as with Chat;
@@ -103,14 +108,15 @@ func (m *Model) completeWindow(text *dataset.Text, prompt string, c Choice) (*Co
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
 	}
 	last := prompt
-	return &Continuation{name: m.parts.Name, limit: c.MaxTokens, next: func() (string, bool, error) {
+	next := func() (string, bool, error) {
 		defer m.pool.lock()()
 		token, err := g.Next()
 		if err == nil {
 			last = coder.Text(last, token)
 		}
 		return last, false, err
-	}}, nil
+	}
+	return &Continuation{name: m.parts.Name, limit: c.MaxTokens, source: &tokenSource{next: next}}, nil
 }
 
 // Next generates a token and returns the text that it adds, which is empty while a character is
@@ -120,11 +126,11 @@ func (c *Continuation) Next() (text string, err error) {
 	if c.done() {
 		return "", io.EOF
 	}
-	if text, c.stopped, err = c.next(); err != nil {
+	if text, c.stopped, err = c.source.next(); err != nil {
 		return "", fmt.Errorf("%s: %w", c.name, err)
 	}
-	if c.tokens++; c.done() && c.flush != nil {
-		text += c.flush()
+	if c.tokens++; c.done() && c.source.flush != nil {
+		text += c.source.flush()
 	}
 	return text, nil
 }
