@@ -1,0 +1,14 @@
+package cli
+
+import (
+	"os"
+	"testing"
+)
+
+// TestMain lets the test binary be the coordinator and the workers that train starts from it.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && (os.Args[1] == "coordinator" || os.Args[1] == "worker") {
+		os.Exit(Program{}.Main())
+	}
+	os.Exit(m.Run())
+}
