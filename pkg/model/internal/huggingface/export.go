@@ -43,7 +43,7 @@ type Model struct {
 	Adapter bool
 	// Base, unless it is "", replaces the job's name for the pretrained model.
 	Base string
-	// Metrics, for the model card, were measured on so many Records.
+	// Metrics, for the model card, were measured on this number of Records.
 	Metrics map[string]float64
 	Records int64
 }
