@@ -79,7 +79,7 @@ func (s *Summary) columnBaselines() (all []*Baseline) {
 	}
 	for _, train := range s.Train.Columns {
 		i := slices.IndexFunc(last.Columns, func(c PartColumn) bool { return c.Name == train.Name })
-		if train.Role != "target" || i < 0 {
+		if train.Role != "target" || train.Type == colList || i < 0 {
 			continue
 		}
 		b, test := &Baseline{Data: data, Target: train.Name}, last.Columns[i]

@@ -37,10 +37,12 @@ func newDecode(m *shard.Manifest, p shard.Plane) decode {
 		return func(b *nn.Batch, row int, raw []byte) { ints((*s.i32(b))[row*n:(row+1)*n], raw) }
 	case p.Type == shard.F32:
 		return func(b *nn.Batch, row int, raw []byte) { floats((*s.f32(b))[row*n:(row+1)*n], raw) }
-	case p.Role != shard.RoleX || len(m.Fit.Columns) == 0 || n%len(m.Fit.Columns) != 0:
+	}
+	channels := channelsOf(m, p)
+	if p.Role != shard.RoleX || len(channels) == 0 || n%len(channels) != 0 {
 		return nil
 	}
-	pixels := encoder.NewPixels(m.Fit.Columns)
+	pixels := encoder.NewPixels(channels)
 	return func(b *nn.Batch, row int, raw []byte) { pixels.Decode((*s.f32(b))[row*n:(row+1)*n], raw) }
 }
 

@@ -19,7 +19,7 @@ type Cell struct {
 	Missing bool
 	// Column is the name of its column.
 	Column string
-	// First and End are, for a word of a text, the positions of its tokens in the input: First to
+	// First and End are, for a word of a text or a column beside it, the positions of its tokens in the input: First to
 	// End, exclusive.
 	First, End int
 }
@@ -58,6 +58,7 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 // appendCells appends the cells of one row. The row is empty for a gap in a series.
 func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 	columns := s.m.Fit.Columns
+	first := 0 // token of the column in the only input
 	for i := 0; i < len(columns); i++ {
 		c := columns[i]
 		input := table.inputOfColumn(c.Name)
@@ -71,13 +72,22 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 		case c.Type == colText:
 			n := 0
 			table.Text.of(s.m.Fit).splitter().Each(row[i], func(token string) bool {
-				cells = append(cells, Cell{Text: token, Column: c.Name, First: n, End: n + 1})
+				cells = append(cells, Cell{Text: token, Column: c.Name, First: first + n, End: first + n + 1})
 				n++
 				return n < table.Text.Length
 			})
 		default:
 			missing := slices.Contains(table.MissingWords, row[i]) || c.Type == colNumber && table.usualMissing && tabular.MissingNumber(row[i])
-			cells = append(cells, Cell{Text: row[i], Missing: missing, Column: c.Name})
+			cell := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != colList) || table.isInvalid(c.Name, row[i]), Column: c.Name}
+			if c.Token {
+				cell.First, cell.End = first, first+1
+			} else if c.Type == colImage && strings.HasPrefix(cell.Text, dataURL) {
+				cell.Text = "(image)"
+			}
+			cells = append(cells, cell)
+		}
+		if input == "" {
+			first += colWidth(c, table.Text.Length)
 		}
 	}
 	return cells

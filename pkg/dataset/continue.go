@@ -102,7 +102,11 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 		if columns[i].Fill != nil && c.Fill != nil {
 			columns[i].Fill = c.Fill
 		}
-		columns[i].Categories = join(c.Categories, columns[i].Categories, encoder.Canonical)
+		columns[i].Clip, columns[i].Quantiles, columns[i].Calendar, columns[i].Channels = c.Clip, c.Quantiles, c.Calendar, c.Channels
+		columns[i].Indicator, columns[i].Other = c.Indicator, c.Other || columns[i].Other
+		if columns[i].Categories = join(c.Categories, columns[i].Categories, encoder.Canonical); c.Other {
+			columns[i].Categories = c.Categories // new words are rare ones
+		}
 	}
 	fit.Columns = columns
 	return nil
@@ -118,8 +122,14 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 				c.Shift, c.Scale, c.Categories = then.Shift, then.Scale, join(then.Categories, c.Categories, encoder.Canonical)
 			}
 		}
+		target, n := &m.Input.Target, len(m.Fit.Target[i].Categories)
 		if i < len(m.Input.Targets) {
-			m.Input.Targets[i].Classes = len(m.Fit.Target[i].Categories)
+			target = &m.Input.Targets[i]
+		}
+		if m.Fit.Target[i].Type == colList {
+			target.Shape = []int{n}
+		} else if target.Name != "" {
+			target.Classes = n
 		}
 	}
 	if len(m.Fit.Classes) == 0 || len(old.Fit.Classes) == 0 {

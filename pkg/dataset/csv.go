@@ -23,13 +23,12 @@ type CSV struct {
 	Targets []string
 	// Outputs, if not empty, makes each target column a named target, whose missing values are masked.
 	Outputs []Output
-	// Inputs names the inputs and their columns: one text, ids, or numbers and categories. Texts
+	// Inputs names the inputs and their columns: one text, one image, ids, or the other types. Texts
 	// are not padded, and columns that are not listed are ignored. Without it, all columns form one input.
 	Inputs map[string][]string
-	// Columns gives columns their type: number (which is what unlisted ones are),
-	// category, id, text or ignore. Inputs are numbers and categories, which make
-	// one input each or one a word; or ids, which make one token each; or one text,
-	// which makes Text.Length tokens. Inputs lets a record have several of these.
+	// Columns gives columns their type: number (the default), category, date, list, id, text, image
+	// or ignore. Without Inputs they form one input: the features of numbers, categories, dates and
+	// lists; or a token for each id; or Text.Length tokens for each text, and one for each other column.
 	Columns map[string]string
 	// Header says that the first line names the columns. Names names them if not;
 	// empty names are c1, c2, …
@@ -44,16 +43,27 @@ type CSV struct {
 	// two meanings, as 3.527. With "" they are an error if nothing else tells.
 	Decimal string
 	// Missing says what becomes of a field that is one of MissingWords: error,
-	// drop (the record), mean (of the training set) or zero. A category that is
-	// missing sets none of its inputs.
+	// drop (the record), mean or median (of the training set) or zero. The last three encode other
+	// types than numbers as zeros, and skip rows without a target.
 	Missing      string
 	MissingWords []string
+	// MissingIndicator adds a feature to each column that has missing values in the training set.
+	MissingIndicator bool
+	// Coerce names columns of numbers or dates in which any other field counts as missing.
+	Coerce []string
+	// MaxCategories, unless it is 0, limits the features of a category or list: rare words share the last.
+	MaxCategories int
+	// Dates is the order of day and month in ambiguous dates: "dmy", "mdy" or "".
+	Dates string
+	// Image says how the files of image columns become pixels; nil is 64 x 64, from 0 to 1.
+	Image *Images
 	// Unknown says what becomes of a category that the training set has not:
 	// error, or zero, which sets none of its inputs.
 	Unknown string
 	// Normalise brings numbers to mean 0 and deviation 1 (standard), to the range
 	// from 0 to 1 (minmax), or leaves them (none). NormaliseTarget does so with a
-	// target of numbers.
+	// target of numbers. Inputs can also be scaled by median and interquartile range, and clipped
+	// smoothly (robust), or mapped to their rank (quantile).
 	Normalise, NormaliseTarget string
 	// Positive is the class that counts as yes, of a target with two classes; "" is the
 	// last in alphabetical order.
@@ -69,6 +79,7 @@ type CSV struct {
 	echo         bool // the target is an input too: see Series
 	timed        bool // rows have times, so an empty one is not a gap
 	unlabelled   bool // of the split
+	sniff        bool // the header and the separator are unknown
 	usualMissing bool // in columns of numbers more words mean missing than MissingWords
 
 	fitted *shard.Manifest // of the training set, or nil while it is being fitted
@@ -80,28 +91,61 @@ const (
 	colCategory = "category"
 	colID       = "id"
 	colText     = "text"
+	colDate     = "date"
+	colList     = "list"
+	colImage    = "image"
 	colIgnore   = "ignore"
 )
 
 // csvFormat returns the catalogue's entry.
 func csvFormat() format {
-	fields := append(filesFields("path", "stratify", "group"), csvFields(colNumber, colCategory, colID, colText, colIgnore)...)
+	fields := append(filesFields("path", "stratify", "group"), csvFields(colNumber, colCategory, colDate, colList, colID, colText, colImage, colIgnore)...)
+	extendTableFields(fields)
 	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
 	fields[target].Type, fields[target].Required = nn.TypeTexts, false
 	fields[target].Summary += ". Several are the targets of `outputs` or, with `loss`, one vector of numbers. Required unless the loss is `contrastive`"
 	fields = append(fields,
 		nn.Field{Name: "inputs", Type: nn.TypeTextsMap,
-			Summary: "named inputs, which layers read with `from`. Each is one text column (of variable length), a pair of them for a pretrained model, id columns, or numeric and categorical columns. Other columns are ignored"},
-		nn.Field{Name: "weight", Type: nn.TypeText, Summary: "a column with the weight of each record in the loss"})
+			Summary: "named inputs, which layers read with `from`. Each is one text column (of variable length), a pair of them for a pretrained model, one image column, id columns, or columns of the other types. Other columns are ignored"},
+		nn.Field{Name: "weight", Type: nn.TypeText, Summary: "a column with the weight of each record in the loss"},
+		nn.Field{Name: "missing_indicator", Type: nn.TypeBoolean, Default: false,
+			Summary: "adds a feature that flags missing values to each column that has some in the training set; a missing category becomes its own"},
+		nn.Field{Name: "coerce", Type: nn.TypeTexts, Summary: "columns of numbers or dates in which any other value counts as missing"},
+		nn.Field{Name: "max_categories", Type: nn.TypeInteger, Min: bound(2), Max: bound(maxCategories),
+			Summary: "the maximum number of features of a category or list input; beyond it, rare and unseen values share the last"},
+		nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{textfile.DayFirst, textfile.MonthFirst},
+			Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
+		imageField())
 	return format{
 		Entry: nn.Entry{
 			Name:    "csv",
-			Summary: "a CSV or JSON table with one record per row: numeric, categorical, id and text columns; optionally gzipped",
+			Summary: "a CSV or JSON table with one record per row: numbers, categories, dates, lists, ids, texts and images; optionally gzipped",
 			Fields:  append(append(fields, tokenFields("word", 64)...), tokenizersField()),
 		},
 		decode: func(a nn.Args, bad reporter) Options {
 			return decodeCSV(a, bad)
 		},
+	}
+}
+
+// extendTableFields adds to csvFields what only format csv has.
+func extendTableFields(fields []nn.Field) {
+	for i := range fields {
+		switch f := &fields[i]; f.Name {
+		case "target":
+			f.Summary = "the column to predict: classes if its type is category, several labels if it is list, else a number"
+		case "columns":
+			f.Summary = "types of columns; unlisted ones are numbers. category: one-hot; date: calendar features; list: multi-hot; " +
+				"id: one token, for an embedding; text: tokenized; image: a path relative to the table; ignore: not read"
+		case "missing":
+			f.Values = []string{"error", "drop", "mean", "median", "zero"}
+			f.Summary = "how to handle missing values: fail, drop the row, or impute the training mean, its median or 0 and skip only rows without a target"
+		case "normalise":
+			f.Values = []string{"standard", "minmax", "robust", "quantile", "none"}
+			f.Summary += "; robust: by median and interquartile range, clipped smoothly to ±3; quantile: to their rank, uniform with variance 1"
+		case "normalise_target":
+			f.Summary = "scales a numeric target"
+		}
 	}
 }
 
@@ -147,23 +191,28 @@ func checkEncoding(name string, bad reporter) {
 
 func decodeCSV(a nn.Args, bad reporter) *CSV {
 	o := &CSV{
-		Target:          a.Text("target"),
-		Inputs:          a.TextsMap("inputs"),
-		Columns:         a.Map("columns"),
-		Header:          a.Bool("header"),
-		Names:           a.Texts("names"),
-		Quotes:          a.Bool("quotes"),
-		Encoding:        a.Text("encoding"),
-		Decimal:         a.Text("decimal"),
-		Missing:         a.Text("missing"),
-		MissingWords:    a.Texts("missing_words"),
-		Unknown:         a.Text("unknown"),
-		Normalise:       a.Text("normalise"),
-		NormaliseTarget: a.Text("normalise_target"),
-		Positive:        a.Text("positive"),
-		Weight:          a.Text("weight"),
-		Text:            decodeTokens(a),
-		Tokenizers:      decodeTokenizers(a),
+		Target:           a.Text("target"),
+		Inputs:           a.TextsMap("inputs"),
+		Columns:          a.Map("columns"),
+		Header:           a.Bool("header"),
+		Names:            a.Texts("names"),
+		Quotes:           a.Bool("quotes"),
+		Encoding:         a.Text("encoding"),
+		Decimal:          a.Text("decimal"),
+		Missing:          a.Text("missing"),
+		MissingWords:     a.Texts("missing_words"),
+		Unknown:          a.Text("unknown"),
+		Normalise:        a.Text("normalise"),
+		NormaliseTarget:  a.Text("normalise_target"),
+		Positive:         a.Text("positive"),
+		Weight:           a.Text("weight"),
+		MissingIndicator: a.Bool("missing_indicator"),
+		Coerce:           a.Texts("coerce"),
+		MaxCategories:    a.Int("max_categories"),
+		Dates:            a.Text("dates"),
+		Image:            decodeImageField(a, bad),
+		Text:             decodeTokens(a),
+		Tokenizers:       decodeTokenizers(a),
 	}
 	if targets := a.Texts("target"); len(targets) > 0 {
 		if o.Target = targets[0]; len(targets) > 1 {
@@ -183,6 +232,18 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 		bad("names", "the header names the columns; set header: false if there is none")
 	}
 	o.checkTargets(bad)
+	o.checkSplit(a, bad)
+	if o.Weight != "" && (o.isTarget(o.Weight) || o.kind(o.Weight) != colNumber) {
+		bad("weight", "column %q must be a number other than the target", o.Weight)
+	}
+	o.checkCoerced(bad)
+	o.checkInputs(bad)
+	o.checkTokenizers(bad)
+	return o
+}
+
+// checkSplit checks the columns that splits go by. The group is ignored unless it has a type.
+func (o *CSV) checkSplit(a nn.Args, bad reporter) {
 	if a.Mapping("test").Bool("stratify") && o.kind(o.classTarget()) != colCategory {
 		bad("test.stratify", "needs classes, but the target is a number")
 	}
@@ -193,12 +254,6 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 		maps.Copy(columns, o.Columns)
 		o.Columns = columns
 	}
-	if o.Weight != "" && (o.isTarget(o.Weight) || o.kind(o.Weight) != colNumber) {
-		bad("weight", "column %q must be a number other than the target", o.Weight)
-	}
-	o.checkInputs(bad)
-	o.checkTokenizers(bad)
-	return o
 }
 
 // kind returns the type of a column.
@@ -246,7 +301,10 @@ func (o *CSV) rows(ctx context.Context, e *env, s split, wanted []shard.Column) 
 func (o *CSV) readOptions() *tabular.Options {
 	r := &tabular.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal,
 		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: o.targetNames(), ClassTarget: o.classTarget(),
-		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed}
+		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff}
+	if len(o.Coerce) > 0 {
+		r.Invalid = o.isInvalid
+	}
 	if m := o.fitted; m != nil {
 		r.Trained, r.TrainedSeparator = slices.Concat(m.Fit.Columns, o.targetsOf(m)), m.Fit.Separator
 	}

@@ -77,14 +77,20 @@ func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder,
 			return nil, err
 		}
 	}
-	if o.unlabelled {
-		return c, nil
+	if !o.unlabelled {
+		c.addTargets(m)
 	}
+	return c, nil
+}
+
+// addTargets adds the targets and the weight, and notes which columns a labelled row must have.
+func (c *rowEncoder) addTargets(m *shard.Manifest) {
+	o, rows := c.opts, c.rows
 	var targets []csvColumn
 	for _, t := range o.targetsOf(m) {
-		col := csvColumn{Column: t, Encoder: encoder.NewNumber(t), width: 1, mask: o.maskField(rows, t.Name)}
+		col := csvColumn{Column: t, Encoder: encoder.New(t), width: t.Width(), mask: o.maskField(rows, t.Name)}
 		if t.Type == colCategory {
-			col.Encoder = encoder.Index{Categories: encoder.NewCategories(t.Categories)}
+			col.Encoder, col.width = encoder.Index{Categories: encoder.NewCategories(t.Categories)}, 1
 		}
 		if targets = append(targets, col); c.masked {
 			c.targets = append(c.targets, c.addPlane([]csvColumn{col}, false)...)
@@ -97,25 +103,34 @@ func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder,
 	if o.Weight != "" {
 		c.weight = &c.addPlane([]csvColumn{{Column: unfitted(o.Weight), Encoder: encoder.Number{Scale: 1}, width: 1}}, false)[0]
 	}
-	return c, nil
+	for _, columns := range [][]csvColumn{c.inputs, c.targets} {
+		for i := range columns {
+			c.required = append(c.required, &columns[i])
+		}
+	}
+	if c.weight != nil {
+		c.required = append(c.required, c.weight)
+	}
+	c.required = slices.DeleteFunc(c.required, func(col *csvColumn) bool { return !o.skipsRow(col.Name) })
 }
 
 // inputEncoders returns the columns of one input with their encoders.
-func (o *CSV) inputEncoders(columns []shard.Column, tokenizer encoder.Tokenizer, variable bool) []csvColumn {
+func (o *CSV) inputEncoders(columns []shard.Column, tokenizer *encoder.Vocabulary, variable bool) []csvColumn {
 	out := make([]csvColumn, len(columns))
 	nextID := int32(1) // 0 is unknown
 	for i, col := range columns {
 		out[i] = csvColumn{Column: col, width: colWidth(col, o.Text.Length)}
-		switch col.Type {
-		case colText:
+		switch {
+		case col.Type == colImage: // encodeImage reads its file
+		case col.Token:
+			out[i].Encoder = encoder.NewToken(col, tokenizer)
+		case col.Type == colText:
 			out[i].Encoder = &encoder.Text{Tokenizer: tokenizer, MaxLength: o.Text.Length, Padded: !variable}
-		case colCategory:
-			out[i].Encoder = encoder.OneHot{Categories: encoder.NewCategories(col.Categories)}
-		case colID:
+		case col.Type == colID:
 			out[i].Encoder = encoder.Index{Categories: encoder.NewCategories(col.Categories), First: nextID}
 			nextID += int32(len(col.Categories))
 		default:
-			out[i].Encoder = encoder.NewNumber(col)
+			out[i].Encoder = encoder.New(col)
 		}
 	}
 	return out
@@ -124,12 +139,16 @@ func (o *CSV) inputEncoders(columns []shard.Column, tokenizer encoder.Tokenizer,
 // addPlane places columns side by side in a new stored column, and returns them.
 func (c *rowEncoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 	var plane []byte
+	size := 4
+	if columns[0].Type == colImage {
+		size = 1
+	}
 	if !variable {
 		width := 0
 		for _, col := range columns {
 			width += col.width
 		}
-		plane = make([]byte, 4*width)
+		plane = make([]byte, size*width)
 	}
 	rest := plane
 	for i := range columns {
@@ -137,7 +156,7 @@ func (c *rowEncoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 		col.at, col.plane = slices.Index(c.rows.Names, col.Name), len(c.planes)
 		col.Counts, col.ClassOf = make([]int64, len(col.Categories)), slices.Repeat([]int32{-1}, len(col.Categories))
 		if !variable {
-			col.slot, rest = rest[:4*col.width], rest[4*col.width:]
+			col.slot, rest = rest[:size*col.width], rest[size*col.width:]
 		}
 	}
 	c.planes = append(c.planes, plane)

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -17,7 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// rowEncoder turns rows into columns. All numbers of its columns take 4 bytes.
+// rowEncoder turns rows into columns. Pixels take 1 byte, all other numbers 4.
 type rowEncoder struct {
 	opts       *CSV
 	rows       *tabular.Rows
@@ -25,8 +26,10 @@ type rowEncoder struct {
 	pretrained []pretrainedText // their columns are among inputs, without an Encoder
 	targets    []csvColumn
 	weight     *csvColumn
-	masked     bool     // the targets are named, and each is followed by its mask
-	planes     [][]byte // of one record, encoded: inputs, targets, weight
+	required   []*csvColumn // a row without a value in one of them is left out
+	images     *imageReader // nil if the rows are not from a file, and so cannot name others
+	masked     bool         // the targets are named, and each is followed by its mask
+	planes     [][]byte     // of one record, encoded: inputs, targets, weight
 
 	training    bool      // the rows are those of the training set
 	rowWarnings []Warning // of the current row
@@ -58,7 +61,7 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 	if err != nil {
 		return err
 	}
-	c.seen = s.seen
+	c.seen, c.images = s.seen, newImageReader(e, s)
 	kept, err := rows.Find(s.keep)
 	if err != nil {
 		return err
@@ -103,11 +106,9 @@ func (c *rowEncoder) next() (keep bool, err error) {
 // encodeRow encodes the row into columns; keep is false if the row is dropped.
 func (c *rowEncoder) encodeRow() (keep bool, err error) {
 	c.rowWarnings = nil
-	if c.opts.Missing == "drop" && !c.opts.unlabelled && !c.opts.echo {
-		if c.incomplete() {
-			c.dropClass()
-			return false, nil
-		}
+	if c.incomplete() {
+		c.dropClass()
+		return false, nil
 	}
 	for i := range c.inputs {
 		if err := c.encodeInput(&c.inputs[i]); err != nil {
@@ -133,41 +134,30 @@ func (c *rowEncoder) encodeRow() (keep bool, err error) {
 	return true, nil
 }
 
-// incomplete reports whether a column has no value in the row.
-func (c *rowEncoder) incomplete() bool {
-	missing := func(col *csvColumn) bool {
-		if !c.rows.Missing(col.at, c.rows.Field(col.at)) {
-			return false
-		}
-		col.AddDropped(c.rows.Line)
-		return true
-	}
-	for i := range c.inputs {
-		if missing(&c.inputs[i]) {
-			return true
-		}
-	}
-	for i := range c.targets {
-		if !c.masked && missing(&c.targets[i]) {
-			return true
-		}
-	}
-	return c.weight != nil && missing(c.weight)
-}
-
 // encodeInput encodes one input column.
 func (c *rowEncoder) encodeInput(col *csvColumn) error {
 	field := c.rows.Field(col.at)
-	missing := c.rows.Missing(col.at, field)
+	missing := isMissing(c.rows, col.at, col.Type)
 	if missing {
 		col.Missing++
 		if err := c.opts.checkMissing(c.rows, col.Name, field); err != nil {
 			return err
 		}
+		if len(c.opts.Coerce) > 0 && field != "" && c.opts.isInvalid(col.Name, field) {
+			c.warnRow(col, "%q is not a %s, so it counts as missing", wording.Clip(field), col.Type)
+		}
 	} else if col.Type == colText {
 		col.Present++
 	}
 	switch {
+	case col.Type == colImage:
+		return c.encodeImage(col, field, missing)
+	case missing && (col.Type == colDate || col.Type == colList):
+		c.encode(col, encoder.Value{Missing: true})
+	case col.Type == colDate:
+		return c.encodeDate(col, field)
+	case col.Type == colList:
+		return c.encodeList(col, field)
 	case col.Encoder == nil:
 		return c.rows.CheckText(col.Name, field)
 	case col.Type == colText && missing && col.slot == nil:
@@ -184,7 +174,7 @@ func (c *rowEncoder) encodeInput(col *csvColumn) error {
 	case col.Fill == nil:
 		return c.rows.Source.LineErrorf(c.rows.Line, "column %q is missing (%q); fill it in: the training set has nothing in its place", col.Name, field)
 	default:
-		c.encode(col, encoder.Value{Number: *col.Fill})
+		c.encode(col, encoder.Value{Number: *col.Fill, Missing: true})
 	}
 	return nil
 }
@@ -218,7 +208,7 @@ func (c *rowEncoder) encodeText(col *csvColumn, text string) {
 
 // encodeCategory encodes a category or an id.
 func (c *rowEncoder) encodeCategory(col *csvColumn, field string, missing bool) error {
-	r := c.encode(col, encoder.Value{Text: field})
+	r := c.encode(col, encoder.Value{Text: field, Missing: missing})
 	col.Current = -1
 	switch {
 	case !r.Invalid:
@@ -231,6 +221,27 @@ func (c *rowEncoder) encodeCategory(col *csvColumn, field string, missing bool) 
 		col.Unknown++
 		c.warnRow(col, "%s %q is not in the training set, so the model ignores it", col.Type, wording.Clip(field))
 	}
+	return nil
+}
+
+// encodeList encodes a list that is not missing. Unknown tags are never an error.
+func (c *rowEncoder) encodeList(col *csvColumn, field string) error {
+	r := c.encode(col, encoder.Value{Text: field})
+	if col.AddTags(r.Tokens); r.Invalid {
+		col.Unknown++
+		c.warnRow(col, "%q has tags that are not in the training set, so the model ignores them", wording.Clip(field))
+	}
+	return c.rows.CheckText(col.Name, field)
+}
+
+// encodeDate encodes a date that is not missing.
+func (c *rowEncoder) encodeDate(col *csvColumn, field string) error {
+	seconds, err := encoder.ParseDate(field, cmp.Or(col.Order, c.opts.Dates))
+	if err != nil {
+		return c.rows.Source.LineErrorf(c.rows.Line, "column %q: %q %v; write it as 2024-01-31", col.Name, wording.Clip(field), err)
+	}
+	col.AddNumber(seconds, c.rows.Number)
+	c.encode(col, encoder.Value{Number: seconds})
 	return nil
 }
 
@@ -255,19 +266,23 @@ func (c *rowEncoder) encodeNumber(col *csvColumn, field string) error {
 func (c *rowEncoder) encodeTarget(col *csvColumn) error {
 	field := c.rows.Field(col.at)
 	if c.masked {
-		weight, err := c.rows.TargetWeight(col.at, col.mask)
+		weight, err := targetWeight(c.rows, col.at, col.Type, col.mask)
 		binary.LittleEndian.PutUint32(c.planes[col.plane+1], math.Float32bits(float32(weight)))
 		if weight == 0 {
 			col.Missing++
 			clear(col.slot)
 			return err
 		}
-	} else if c.rows.Missing(col.at, field) {
+	} else if isMissing(c.rows, col.at, col.Type) {
 		return c.opts.checkMissing(c.rows, col.Name, field)
 	}
-	if col.Type == colNumber {
+	switch col.Type {
+	case colNumber:
 		c.compare(col, -1)
 		return c.encodeNumber(col, field)
+	case colList:
+		c.compare(col, -1)
+		return c.encodeList(col, field)
 	}
 	r := c.encode(col, encoder.Value{Text: field})
 	if r.Invalid {
@@ -289,32 +304,6 @@ func (c *rowEncoder) encodeWeight() error {
 		return c.rows.Source.LineErrorf(c.rows.Line, "weight %q: %s is negative; correct it", c.opts.Weight, wording.Clip(field))
 	}
 	return c.encodeNumber(c.weight, field)
-}
-
-// checkMissing refuses a missing value that must not be.
-func (o *CSV) checkMissing(rows *tabular.Rows, name, field string) error {
-	what, others := "column", "mean, zero or drop"
-	switch {
-	case len(o.Inputs) > 0 && o.kind(name) == colText: // a text of no tokens
-		return nil
-	case o.Missing == "error" && rows.NoRecord() != "":
-		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); remove the line if it %s", name, field, rows.NoRecord())
-	case o.unlabelled && (o.Missing == "error" || o.Missing == "drop"):
-		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); fill it in: the model knows no records without it", name, field)
-	case o.isTarget(name) && !o.echo:
-		what, others = "target", "drop"
-	case name == o.Weight:
-		what, others = "weight", "drop"
-	case o.Missing != "error":
-		return nil
-	}
-	if o.echo {
-		others = "drop, last, mean or zero"
-	}
-	if field != "" && o.kind(name) != colNumber {
-		others += fmt.Sprintf(`; if %q is a value, set missing_words: [""]`, field)
-	}
-	return rows.Source.LineErrorf(rows.Line, "%s %q is missing (%q); fill it in, or set missing: %s", what, name, field, others)
 }
 
 // warnRow adds a warning about a column of the current row. Training records get none: the fit

@@ -56,6 +56,7 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 	}
 	rows.IncludeHeldOut = draws != nil
 	learners := o.learners(rows)
+	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
 	for {
 		err := rows.Next()
 		if err == io.EOF {
@@ -64,8 +65,7 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 		if err != nil {
 			return err
 		}
-		missing := func(l *learner) bool { return !l.masked && rows.Missing(l.at, rows.Field(l.at)) }
-		if o.Missing == "drop" && !o.echo && slices.ContainsFunc(learners, missing) {
+		if slices.ContainsFunc(required, func(l *learner) bool { return isMissing(rows, l.at, l.kind) }) {
 			continue
 		}
 		if draws != nil {
@@ -75,7 +75,9 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 			if !rows.Kept {
 				break
 			}
-			if err := l.see(rows); err != nil {
+			if err := l.see(rows); err != nil && !o.echo && rows.NoRecord() == "" {
+				return o.diagnose(ctx, e, s, err)
+			} else if err != nil {
 				return err
 			}
 		}
@@ -85,7 +87,7 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 // named returns the columns that the job names. How their numbers are written is not
 // known yet.
 func (o *CSV) named() []shard.Column {
-	names := slices.Concat(sortedKeys(o.Columns), o.targetNames(), o.inputColumns(), o.masks())
+	names := slices.Concat(sortedKeys(o.Columns), o.targetNames(), o.inputColumns(), o.masks(), o.Coerce)
 	if o.Weight != "" {
 		names = append(names, o.Weight)
 	}
@@ -123,6 +125,9 @@ func (o *CSV) checkNames(rows *tabular.Rows, s split) error {
 	if o.Weight != "" {
 		unknown("data.weight", o.Weight)
 	}
+	for _, name := range o.Coerce {
+		unknown("data.coerce", name)
+	}
 	for _, name := range sortedKeys(o.Columns) {
 		unknown("data.columns."+name, name)
 	}
@@ -130,89 +135,6 @@ func (o *CSV) checkNames(rows *tabular.Rows, s split) error {
 		return errs
 	}
 	return nil
-}
-
-// learner feeds the values of a column to its fitter.
-type learner struct {
-	encoder.Fitter
-	opts       *CSV
-	at         int
-	name, kind string
-	masked     bool // a named target
-	mask       int  // the field of its mask, or -1
-	values     int64
-}
-
-// learners returns a learner for each column that is read: in the order of the named inputs, or
-// else of the file.
-func (o *CSV) learners(rows *tabular.Rows) []*learner {
-	var all []*learner
-	text := o.Text.fitter() // all texts share a vocabulary
-	for at, name := range rows.Names {
-		l := &learner{opts: o, at: at, name: name, kind: o.kind(name), masked: o.output(name).Target != "", mask: o.maskField(rows, name)}
-		switch {
-		case l.kind == colIgnore || name == "":
-			continue
-		case l.kind == colText && o.isPretrained(o.inputOfColumn(name)):
-			l.Fitter = unfittedText{}
-		case l.kind == colText:
-			l.Fitter = text
-		case l.kind == colID:
-			l.Fitter = &encoder.CategoryFitter{Max: maxIDs}
-		case l.kind == colCategory && o.isTarget(name):
-			l.Fitter = &encoder.CategoryFitter{Max: maxClasses}
-		case l.kind == colCategory:
-			l.Fitter = &encoder.CategoryFitter{Max: maxCategories}
-		default:
-			l.Fitter = o.numberFitter(name)
-		}
-		all = append(all, l)
-	}
-	order := o.inputColumns()
-	slices.SortStableFunc(all, func(a, b *learner) int { return slices.Index(order, a.name) - slices.Index(order, b.name) })
-	return all
-}
-
-func (o *CSV) numberFitter(name string) *encoder.NumberFitter {
-	f := &encoder.NumberFitter{Normalize: o.Normalise, Impute: o.Missing}
-	if o.Missing == "last" { // the first row of a series has none before it
-		f.Impute = "mean"
-	}
-	if o.output(name).Unscaled {
-		f.Normalize = "none"
-	} else if o.isTarget(name) {
-		f.Normalize = o.NormaliseTarget
-	}
-	return f
-}
-
-// see takes the column's field of a row.
-func (l *learner) see(rows *tabular.Rows) (err error) {
-	v := encoder.Value{Text: rows.Field(l.at)}
-	if l.masked {
-		if weight, err := rows.TargetWeight(l.at, l.mask); weight == 0 {
-			return err
-		}
-	} else if rows.Missing(l.at, v.Text) {
-		return l.opts.checkMissing(rows, l.name, v.Text)
-	}
-	if l.kind == colNumber {
-		v.Number, err = rows.Parse(l.at, v.Text)
-	} else {
-		err = rows.CheckText(l.name, v.Text)
-	}
-	if l.values++; err != nil || l.Add(v) == nil {
-		return err
-	}
-	switch {
-	case l.kind == colText:
-		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d different tokens; set tokens: char", l.name, encoder.MaxDistinctTokens)
-	case l.kind == colID:
-		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d ids; set columns.%s: ignore", l.name, maxIDs, l.name)
-	case l.opts.isTarget(l.name):
-		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d classes; is it a number?", l.name, maxClasses)
-	}
-	return rows.Source.LineErrorf(rows.Line, "column %q has more than %d categories; set columns.%s: ignore (or id)", l.name, maxCategories, l.name)
 }
 
 // conclude turns what was learned into the manifest's fit.
@@ -223,14 +145,9 @@ func (o *CSV) conclude(rows *tabular.Rows, learners []*learner, m *shard.Manifes
 	names := o.targetNames()
 	targets := make([]shard.Column, len(names))
 	for _, l := range learners {
-		if l.values == 0 && l.masked {
-			return rows.Source.Errorf("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
-		} else if l.values == 0 {
-			return rows.Source.Errorf("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)
-		}
-		c := shard.Column{Name: l.name, Type: l.kind}
-		if l.Fit(&c, &m.Fit); l.kind == colNumber {
-			c.Decimal, c.Unit = rows.Columns[l.at].Decimal(), rows.Columns[l.at].Unit
+		c, err := l.column(rows, &m.Fit)
+		if err != nil {
+			return err
 		}
 		m.Fit.Padded = m.Fit.Padded || l.kind == colText && len(o.Inputs) == 0
 		if l.name == o.Weight && c.High <= 0 {
@@ -243,6 +160,11 @@ func (o *CSV) conclude(rows *tabular.Rows, learners []*learner, m *shard.Manifes
 		}
 		if (i < 0 || o.echo) && l.name != o.Weight {
 			m.Fit.Columns = append(m.Fit.Columns, c)
+		}
+	}
+	for _, c := range m.Fit.Columns {
+		if c.Token {
+			m.Fit.Vocabulary = append(m.Fit.Vocabulary, encoder.TokenNames(c)...)
 		}
 	}
 	if err := o.orderClasses(targets); err != nil {
@@ -262,7 +184,7 @@ func (o *CSV) conclude(rows *tabular.Rows, learners []*learner, m *shard.Manifes
 func (o *CSV) orderClasses(targets []shard.Column) error {
 	found := o.Positive == ""
 	for i, t := range targets {
-		if len(t.Categories) == 2 && slices.Contains(t.Categories, o.Positive) && o.Positive != "" {
+		if t.Type == colCategory && len(t.Categories) == 2 && slices.Contains(t.Categories, o.Positive) && o.Positive != "" {
 			if found = true; t.Categories[0] == o.Positive {
 				targets[i].Categories = []string{t.Categories[1], t.Categories[0]}
 			}
@@ -283,6 +205,9 @@ func (o *CSV) setTargets(m *shard.Manifest, columns []shard.Column) {
 	describe := func(c shard.Column, name string) shard.Target {
 		if c.Type == colCategory {
 			return shard.Target{Name: name, Kind: shard.Class, Classes: len(c.Categories)}
+		}
+		if c.Type == colList {
+			return shard.Target{Name: name, Kind: shard.Value, Shape: []int{len(c.Categories)}}
 		}
 		return shard.Target{Name: name, Kind: shard.Value}
 	}

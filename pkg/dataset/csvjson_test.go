@@ -29,9 +29,9 @@ func TestTablesAsJSON(t *testing.T) {
 func TestBadJSON(t *testing.T) {
 	good := `{"area": 1, "where": "north", "age": 10, "price": 1000}`
 	for text, want := range map[string]string{
-		good + "\n" + `{"area": "big", "where": "north"}`:                 `t.json: line 2: column "area": "big" is not a number`,
+		good + "\n" + `{"area": "big", "where": "north", "price": 1}`:     `t.json: line 2: column "area": "big" is not a number`,
 		good + "\n" + `{"area": 1,`:                                       "t.json: line 2: is not valid JSON; correct it",
-		"[" + good + `, {"area": "1,5", "where": "north"}]`:               `t.json: record 1: column "area": "1,5"`,
+		"[" + good + `, {"area": "1,5", "where": "north", "price": 1}]`:   `t.json: record 1: column "area": "1,5"`,
 		"[\n" + good + ",\n{\"area\": NaN}]":                              "t.json: is not valid JSON: line 3: invalid character 'N'",
 		"[" + good + ",\n{\"where\": \"Köln, K\xf6ln, Düren, Münster\"}]": "t.json: is not valid JSON: line 2 is not UTF-8",
 		`{"a": [` + good + `], "b": [[1]]}`:                               "t.json: has the lists a, b, but none called train",

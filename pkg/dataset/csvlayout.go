@@ -1,10 +1,13 @@
 package dataset
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -59,7 +62,7 @@ func (o *CSV) setOutputs(outputs []Output, bad reporter) {
 	}
 	for _, name := range o.Targets {
 		if len(outputs) == 0 && o.kind(name) != colNumber {
-			bad("data.target", "%q is a category, but several targets under one loss must be numbers; give each target its own loss in outputs", name)
+			bad("data.target", "%q is a %s, but several targets under one loss must be numbers; give each target its own loss in outputs", name, o.kind(name))
 		} else if complete && o.output(name).Target == "" {
 			bad("data.target", "no output predicts %q; add one to outputs, or remove the target", name)
 		}
@@ -137,8 +140,8 @@ func (o *CSV) checkTargets(bad reporter) {
 		o.checkUntargeted(bad)
 	}
 	for i, name := range targets {
-		if k := o.kind(name); k != colNumber && k != colCategory {
-			bad("columns."+name, "a target cannot be of type %s; expected number or category", k)
+		if k := o.kind(name); k != colNumber && k != colCategory && k != colList {
+			bad("columns."+name, "a target cannot be of type %s; expected number, category or list", k)
 		}
 		if slices.Index(targets, name) < i {
 			bad("target", "lists %q twice; remove one", name)
@@ -167,28 +170,76 @@ func (o *CSV) checkInputs(bad reporter) {
 		if input == "" || len(o.Inputs[input]) == 0 {
 			bad(path, "an input needs a name and at least one column")
 		} else if mix := mixedTypes(columns); mix != "" && !o.IsText(input) { // features refuses a pair without a tokenizer
-			bad(path, "has %s; expected one text, only ids, or numbers and categories: make several inputs of them", mix)
+			bad(path, "has %s; expected one text, one image, only ids, or numbers, categories, dates and lists: make several inputs of them", mix)
 		}
 	}
 }
 
+// isDense reports whether a type of column is encoded as features that can stand side by side.
+func isDense(kind string) bool {
+	return kind == colNumber || kind == colCategory || kind == colDate || kind == colList
+}
+
+// isToken reports whether a column is one token beside the texts of the only input.
+func (o *CSV) isToken(name string) bool {
+	kind := o.kind(name)
+	return len(o.Inputs) == 0 && !o.isTarget(name) && name != o.Weight && (kind == colNumber || kind == colCategory || kind == colID) &&
+		slices.Contains(slices.Collect(maps.Values(o.Columns)), colText)
+}
+
 // mixedTypes describes columns that cannot form one input. It returns "" if they can.
 func mixedTypes(columns []shard.Column) string {
-	n := map[string]int{}
+	n, dense := map[string]int{}, 0
 	for _, c := range columns {
-		n[c.Type]++
+		if n[c.Type]++; isDense(c.Type) {
+			dense++
+		}
 	}
-	numbers := n[colNumber] + n[colCategory]
-	if numbers == len(columns) || n[colID] == len(columns) || len(columns) == 1 {
+	if dense == len(columns) || n[colID] == len(columns) || len(columns) == 1 {
 		return ""
 	}
-	return fmt.Sprintf("%d numbers or categories, %d ids and %d texts", numbers, n[colID], n[colText])
+	var counts []string
+	for _, kind := range sortedKeys(n) {
+		counts = append(counts, wording.Plural(n[kind], kind+" column"))
+	}
+	return strings.Join(counts, ", ")
+}
+
+// checkUnnamed refuses columns that cannot form the only input, and suggests named ones.
+func checkUnnamed(columns []shard.Column) error {
+	inputs, tokens, images := map[string][]string{}, 0, 0
+	for _, c := range columns {
+		name := "features"
+		switch c.Type {
+		case colText, colImage:
+			name = c.Name
+		case colID:
+			name = "ids"
+		}
+		if inputs[name] = append(inputs[name], wording.YAML(c.Name)); c.Token || c.Type == colText {
+			tokens++
+		} else if c.Type == colImage {
+			images++
+		}
+	}
+	if images == 0 && (tokens == len(columns) || mixedTypes(columns) == "") {
+		return nil
+	}
+	var block []string
+	for _, name := range sortedKeys(inputs) {
+		block = append(block, fmt.Sprintf("%s: [%s]", wording.YAML(name), strings.Join(inputs[name], ", ")))
+	}
+	return &Error{Path: "data.columns", Msg: fmt.Sprintf("%s cannot be read as one input; set inputs: {%s}, and let layers read them with from",
+		cmp.Or(mixedTypes(columns), "an image column"), strings.Join(block, ", "))}
 }
 
 // features returns the inputs that fitted columns form. Without Inputs there is one, without a name.
 func (o *CSV) features(fit shard.Fit) ([]shard.Feature, error) {
 	names := sortedKeys(o.Inputs)
 	if len(names) == 0 {
+		if err := checkUnnamed(fit.Columns); err != nil {
+			return nil, err
+		}
 		names = []string{""}
 	}
 	var features []shard.Feature
@@ -201,16 +252,18 @@ func (o *CSV) features(fit shard.Fit) ([]shard.Feature, error) {
 			return nil, &Error{Path: "data.inputs." + name, Msg: "has 2 texts, but only a pretrained model reads a pair; make two inputs of them"}
 		}
 		columns := slices.DeleteFunc(slices.Clone(fit.Columns), func(c shard.Column) bool { return o.inputOfColumn(c.Name) != name })
-		if mix := mixedTypes(columns); mix != "" {
-			return nil, &Error{Path: "data.columns", Msg: fmt.Sprintf(
-				"inputs are %s, but one input is only numbers and categories, only ids, or one text; name several in data.inputs, or set the others to ignore", mix)}
+		if mix := mixedTypes(columns); mix != "" && name != "" {
+			return nil, &Error{Path: "data.inputs." + name, Msg: fmt.Sprintf("has %s; make several inputs of them", mix)}
 		}
 		f := shard.Feature{Name: name, Shape: []int{rowWidth(columns, o.Text.Length)}}
 		for _, c := range columns {
-			switch f.Columns = append(f.Columns, c.Name); c.Type {
-			case colID:
+			switch f.Columns = append(f.Columns, c.Name); {
+			case c.Token:
+			case c.Type == colImage:
+				f.Shape = c.Shape
+			case c.Type == colID:
 				f.Tokens = max(f.Tokens, 1) + len(c.Categories) // 0 is unknown
-			case colText:
+			case c.Type == colText:
 				f.Tokens, f.Variable = len(fit.Vocabulary), name != ""
 			}
 		}
@@ -226,6 +279,8 @@ func (o *CSV) inputsOf(fit shard.Fit) (planes []shard.Plane, in shard.Input, err
 		p := shard.Plane{Role: shard.RoleX, Type: shard.F32, Count: product(f.Shape), Name: f.Name, Variable: f.Variable}
 		if f.Tokens > 0 {
 			p.Role, p.Type = shard.RoleTokens, shard.I32
+		} else if len(f.Shape) == 3 {
+			p.Type = shard.U8
 		}
 		if planes = append(planes, p); f.Name == "" {
 			return planes, shard.Input{Shape: f.Shape, Tokens: f.Tokens}, nil
@@ -265,10 +320,10 @@ func (o *CSV) targets(m *shard.Manifest) (planes []shard.Plane) {
 		return shard.Plane{Role: shard.RoleClass, Type: shard.I32, Count: 1, Name: t.Name}
 	}
 	for _, t := range m.Input.Targets {
-		planes = append(planes, values(t, 1), shard.Plane{Role: shard.RoleMask, Type: shard.F32, Count: 1, Name: t.Name})
+		planes = append(planes, values(t, product(t.Shape)), shard.Plane{Role: shard.RoleMask, Type: shard.F32, Count: 1, Name: t.Name})
 	}
 	if planes == nil && o.Target != "" {
-		planes = append(planes, values(m.Input.Target, max(len(m.Fit.Target), 1)))
+		planes = append(planes, values(m.Input.Target, max(len(m.Fit.Target), product(m.Input.Target.Shape))))
 	}
 	if o.Weight != "" {
 		planes = append(planes, shard.Plane{Role: shard.RoleWeight, Type: shard.F32, Count: 1})
@@ -278,13 +333,10 @@ func (o *CSV) targets(m *shard.Manifest) (planes []shard.Plane) {
 
 // colWidth returns how many inputs a column makes; text makes length.
 func colWidth(c shard.Column, length int) int {
-	switch c.Type {
-	case colCategory:
-		return len(c.Categories)
-	case colText:
+	if c.Type == colText {
 		return length
 	}
-	return 1
+	return c.Width()
 }
 
 // rowWidth returns how many inputs columns make.

@@ -84,7 +84,9 @@ func (c *rowEncoder) describeColumn(col *csvColumn) PartColumn {
 		d.Role = "weight"
 	}
 	switch {
-	case col.Type == colCategory || col.Type == colID:
+	case col.Type == colDate && col.Present > 0:
+		d.First, d.Last = encoder.FormatDate(col.Min), encoder.FormatDate(col.Max)
+	case col.Type == colCategory || col.Type == colID || col.Type == colList:
 		for _, n := range col.Counts {
 			if n > 0 {
 				d.Different++

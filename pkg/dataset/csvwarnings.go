@@ -141,12 +141,12 @@ func (w *warner) warnInput(col *csvColumn) {
 	number := col.Type == colNumber
 	switch {
 	case w.opts.echo && col.Name == w.opts.Target:
-	case number && col.Min == col.Max || col.Type == colCategory && words == 1:
+	case !col.Indicator && !col.Other && (number && col.Min == col.Max || col.Type == colCategory && words == 1):
 		w.constant = append(w.constant, col.Name)
 	case len(w.targets) == 0:
 	case !col.Differs && !w.opts.echo:
 		w.warn(field, "is the target %q in every row; set %s: ignore", w.opts.Target, field)
-	case len(w.targets[0].Categories) > 1 && col.Type == colCategory && col.ClassOf != nil && col.Present >= int64(minRows*max(words, 2)):
+	case w.targets[0].Type == colCategory && len(w.targets[0].Categories) > 1 && col.Type == colCategory && col.ClassOf != nil && col.Present >= int64(minRows*max(words, 2)):
 		w.warn(field, "tells the target %q in every row; set %s: ignore if it is not known before", w.opts.Target, field)
 	case number && !col.Uneven:
 		w.warn(field, "counts the rows, which tells nothing about new ones; set %s: ignore", field)
@@ -155,7 +155,7 @@ func (w *warner) warnInput(col *csvColumn) {
 	case col.Type == colCategory && words > minRows && col.Present < int64(rowsPerWord*words):
 		w.warn(field, "has %d categories in %d rows, too many to learn from; set %s: ignore", words, col.Present, field)
 	}
-	if float64(col.Missing) > manyMissing*float64(rows) {
+	if float64(col.Missing) > manyMissing*float64(rows) && !col.Indicator {
 		w.warn(field, "has no value in %d of %d rows; set %s: ignore if it tells little", col.Missing, rows, field)
 	}
 }

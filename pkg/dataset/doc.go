@@ -17,10 +17,12 @@
 //	source      files, gzip, text encodings, folders and archives
 //	tabular     CSV and JSON rows; timeseries orders them in time
 //	partition   which record belongs to which split
-//	encoder     number, category, id, text and image; the Tokenizer interface
+//	encoder     number, category, date, list, id, text and image; the Tokenizer interface
 //	store       tables in memory and in the cache, with columns of variable length
 //	augment     random changes to batches
 //	stats       column statistics and sketches for the Summary
+//
+// Profile infers the types of the columns of a table, with package profile.
 //
 // # From files to batches
 //

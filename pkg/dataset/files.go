@@ -171,7 +171,7 @@ func (s *Spec) Local() error {
 }
 
 // FilesBelow returns the paths of all files that the dataset is read from, in order: those
-// that the spec names, and those in the folders that it names. root is the job's data root.
+// that the spec names, those in the folders that it names, and the images that its tables name. root is the job's data root.
 func (s *Spec) FilesBelow(ctx context.Context, root string) ([]string, error) {
 	if err := s.Local(); err != nil {
 		return nil, err
@@ -193,6 +193,11 @@ func (s *Spec) FilesOf(ctx context.Context, root, field, name string) ([]string,
 	for _, from := range s.sets() {
 		if from.path == field {
 			files, err := newEnv(root, s.Scope).filesAt(ctx, from, name, s.ignores(from.files.Under))
+			if table, ok := s.Options.(*CSV); ok && err == nil {
+				var images []string
+				images, err = table.imageFiles(ctx, newEnv(root, s.Scope), from)
+				files = append(files, images...)
+			}
 			return files, public(err)
 		}
 	}

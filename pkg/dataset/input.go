@@ -23,16 +23,28 @@ func InputOf(m *shard.Manifest) nn.Input {
 // targetFit returns the numeric columns of a target, or the names of its classes.
 func targetFit(m *shard.Manifest, name string) (numbers []shard.Column, classes []string) {
 	if len(m.Input.Targets) == 0 {
-		return m.Fit.Target, m.Fit.Classes
+		return withLabels(m.Fit.Target), m.Fit.Classes
 	}
 	for _, c := range m.Fit.Target {
 		if c.Name == name && c.Type == colCategory {
 			return nil, c.Categories
 		} else if c.Name == name {
-			return []shard.Column{c}, nil
+			return withLabels([]shard.Column{c}), nil
 		}
 	}
 	return nil, nil
+}
+
+// withLabels replaces a list target by a column of 0 and 1 for each of its labels.
+func withLabels(target []shard.Column) []shard.Column {
+	if len(target) != 1 || target[0].Type != colList {
+		return target
+	}
+	var labels []shard.Column
+	for _, name := range target[0].Categories {
+		labels = append(labels, shard.Column{Name: name, Type: colNumber, Scale: 1, High: 1})
+	}
+	return labels
 }
 
 func networkTarget(m *shard.Manifest, t shard.Target) nn.Target {

@@ -156,12 +156,12 @@ func TestBadNamedColumns(t *testing.T) {
 		outputs []Output
 		want    string
 	}{
-		{inputs([]any{"text", "age"}, "user"), both, "data.inputs.a: has 1 numbers or categories, 0 ids and 1 texts"},
+		{inputs([]any{"text", "age"}, "user"), both, "data.inputs.a: has 1 number column, 1 text column"},
 		{inputs("age", "age"), both, `"age" is already in input a`},
 		{inputs("age", "stars"), both, "cannot be an input"},
 		{inputs("age", []any{}), both, "at least one column"},
 		{inputs("age", "nope"), both, `data.inputs.b: t.csv has no column "nope"`},
-		{map[string]any{"inputs": nil, "missing": "zero", "columns": map[string]any{"text": "text", "shop": "ignore", "user": "id", "liked": "category", "remark": "ignore"}}, both, "name several in data.inputs"},
+		{map[string]any{"inputs": nil, "missing": "zero", "columns": map[string]any{"text": "ignore", "shop": "ignore", "user": "id", "liked": "category", "remark": "ignore"}}, both, "set inputs: {features: [age"},
 		{map[string]any{"target": []any{}}, both, "data.target: is empty"},
 		{map[string]any{"target": []any{"stars", "stars"}}, both, "twice"},
 		{nil, nil, `"liked" is a category, but several targets under one loss must be numbers`},

@@ -130,14 +130,14 @@ func (s *Spec) givenTexts(o *CSV, m *shard.Manifest) (err error) {
 	return err
 }
 
-// unfittedText is the fitter of a text whose tokenizer is pretrained.
-type unfittedText struct{}
+// noFitter is the fitter of an image, and of a text whose tokenizer is pretrained.
+type noFitter struct{}
 
 // Add implements encoder.Fitter.
-func (unfittedText) Add(encoder.Value) error { return nil }
+func (noFitter) Add(encoder.Value) error { return nil }
 
 // Fit implements encoder.Fitter.
-func (unfittedText) Fit(*shard.Column, *shard.Fit) {}
+func (noFitter) Fit(*shard.Column, *shard.Fit) {}
 
 // pretrainedText is an input of a row that a pretrained tokenizer encodes.
 type pretrainedText struct {

@@ -88,7 +88,7 @@ type Count struct {
 // PartColumn describes a column of a table.
 type PartColumn struct {
 	Name string `json:"name"`
-	// Type is number, category, id, text or ignore, which is also that of columns without
+	// Type is number, category, date, list, id, text, image or ignore, which is also that of columns without
 	// a name and of those that the training set lacks.
 	Type string `json:"type"`
 	// Role is target, weight or mask, or "" for others. Input is the named input that has the column.
@@ -103,7 +103,10 @@ type PartColumn struct {
 	Deviation *float64 `json:"deviation,omitempty"`
 	Unit      string   `json:"unit,omitempty"`
 	Decimal   string   `json:"decimal,omitempty"`
-	// Different is the number of different categories or ids, Words are the most frequent.
+	// First and Last are the earliest and the latest date.
+	First string `json:"first,omitempty"`
+	Last  string `json:"last,omitempty"`
+	// Different is the number of different categories, tags or ids, Words are the most frequent.
 	Different int     `json:"different,omitempty"`
 	Words     []Count `json:"words,omitempty"`
 }

@@ -40,7 +40,7 @@ func (o *CSV) checkUntargeted(bad reporter) {
 	}
 	for _, name := range o.inputColumns() {
 		switch kind := o.kind(name); {
-		case kind == colCategory || kind == colID:
+		case kind == colCategory || kind == colID || kind == colDate || kind == colList:
 			bad("columns."+name, "is of type %s, but without a target one model reads every input, and they must be text or numbers; set it to text, or name a target", kind)
 		case kind == colNumber && o.Normalise != "none":
 			bad("inputs", "column %q is a number, but without a target one model reads every input, and all need the same scale; set its type to text, or normalise: none", name)

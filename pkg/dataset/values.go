@@ -1,14 +1,17 @@
 package dataset
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"image"
+	"image/png"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
@@ -30,7 +33,9 @@ type valueEncoder func(record any) (Record, error)
 // NewValues returns the Values for records like those that fitted is of. A record is
 //
 //	csv          a map[string]any from column to number, text, bool, or nil for a missing
-//	             value; if the only column is text, a string will do
+//	             value; a date may be a time.Time, a list a []string or []any. An image is an
+//	             image.Image, the []byte of its file or a data URL, never a path. If the only
+//	             column is text, a string will do
 //	series       a []map[string]any, the rows of a window
 //	images, idx  an image.Image, or a []byte of its pixels: channel after channel, row
 //	             after row
@@ -132,6 +137,9 @@ func (c *rowEncoder) value(record any) error {
 			return fmt.Errorf("has no column %q%s; give nil for a missing value", name, suggest.DidYouMean(name, has))
 		}
 		field, err := c.opts.write(v)
+		if kind := c.opts.kind(name); err == nil && !fitsType(v, kind) {
+			err = fmt.Errorf("is a %T, but the column is of type %s", v, kind)
+		}
 		if err != nil {
 			return fmt.Errorf("column %q %w", name, err)
 		}
@@ -139,6 +147,17 @@ func (c *rowEncoder) value(record any) error {
 	}
 	_, err := c.encodeRow()
 	return err
+}
+
+// fitsType reports whether a column of a type takes a value; all take numbers, texts and bools.
+func fitsType(v any, kind string) bool {
+	switch v.(type) {
+	case []string, []any:
+		return kind == colList
+	case []byte, image.Image:
+		return kind == colImage
+	}
+	return true
 }
 
 // write writes a value as the files of the job do.
@@ -159,6 +178,17 @@ func (o *CSV) write(v any) (string, error) {
 		return strconv.FormatFloat(float64(v), 'g', -1, 32), nil
 	case bool, int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64:
 		return fmt.Sprint(v), nil
+	case time.Time:
+		return v.UTC().Format(time.DateTime), nil
+	case []string, []any:
+		list, err := json.Marshal(v)
+		return string(list), err
+	case []byte:
+		return inlineImage(v), nil
+	case image.Image:
+		var file bytes.Buffer
+		err := (&png.Encoder{CompressionLevel: png.NoCompression}).Encode(&file, v)
+		return inlineImage(file.Bytes()), err
 	}
 	return "", fmt.Errorf("is a %T; expected a number, text, a bool or nil", v)
 }
@@ -220,7 +250,11 @@ func (r *Record) keepValues(record any, keep []string) {
 	for _, row := range rows {
 		r.Kept = make([]string, len(keep))
 		for i, name := range keep {
-			if v := row[name]; v != nil {
+			switch v := row[name].(type) {
+			case nil:
+			case []byte, image.Image:
+				r.Kept[i] = dataURL
+			default:
 				r.Kept[i] = fmt.Sprint(v)
 			}
 		}

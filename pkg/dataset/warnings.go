@@ -216,7 +216,7 @@ func (c *rowEncoder) distinctInputs() float64 {
 	n := 1.0
 	for _, col := range c.inputs {
 		switch {
-		case col.Type == colText:
+		case col.Type == colText || col.Type == colDate || col.Type == colList || col.Type == colImage || col.Other:
 			return math.Inf(1)
 		case col.Type != colNumber:
 			n *= float64(len(col.Categories))

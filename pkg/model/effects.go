@@ -58,7 +58,7 @@ func (in explainedInput) effects(sizes []float64) []Effect {
 	switch {
 	case len(in.cells) == 0:
 		return nil
-	case in.columns[0].Type == "text":
+	case slices.ContainsFunc(in.columns, func(c shard.Column) bool { return c.Type == "text" }):
 		return in.wordEffects(sizes)
 	case len(in.I32) > 0:
 		return idEffects(in.columns, in.cells, in.I32, sizes)
@@ -88,15 +88,19 @@ func (e *explainer) attribute(ctx context.Context, x *Explanation, b *nn.Batch, 
 	return nil
 }
 
-// wordEffects sums the effects of the tokens of each word. Padding is left out.
+// wordEffects sums the effects of the tokens of each word, and names the columns that are tokens
+// beside the texts. Padding is left out.
 func (in explainedInput) wordEffects(sizes []float64) (out []Effect) {
 	for _, word := range in.cells {
 		e := Effect{Name: word.Text, Column: word.Column}
+		if slices.ContainsFunc(in.columns, func(c shard.Column) bool { return c.Token && c.Name == word.Column }) {
+			e = Effect{Name: word.Column, Value: word.Text, Missing: word.Missing}
+		}
 		for i := word.First; i < min(word.End, len(sizes)); i++ {
 			e.Size += sizes[i]
-			if token := in.I32[i*len(in.columns)]; in.tokenizer == nil {
-				e.Unknown = token < dataset.FirstText
-			} else if token == in.tokenizer.Loaded.Special().Unknown {
+			if in.tokenizer == nil {
+				e.Unknown = in.I32[i] < dataset.FirstText
+			} else if in.I32[i*len(in.columns)] == in.tokenizer.Loaded.Special().Unknown {
 				e.Unknown = true
 			}
 		}
@@ -116,15 +120,15 @@ func idEffects(columns []shard.Column, cells []dataset.Cell, tokens []int32, siz
 	return out
 }
 
-// columnEffects names the columns of a table and sums the effects of each one-hot encoding.
+// columnEffects names the columns of a table and sums the effects of the features of each.
 // In a window of a series, the name also says how many rows before the last one a cell is.
 func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, sizes []float64) []Effect {
 	out := make([]Effect, len(cells))
 	for i, cell := range cells {
 		c := columns[i%len(columns)]
-		n := inputs(c)
+		n := c.Width()
 		e := Effect{Name: c.Name, Value: cell.Text, Missing: cell.Missing}
-		e.Unknown = !cell.Missing && len(c.Categories) > 0 && !slices.Contains(x[:n], 1)
+		e.Unknown = !cell.Missing && c.Type == "category" && !slices.Contains(x[:n], 1)
 		if len(cells) > len(columns) {
 			e.Name = fmt.Sprintf("%s, %d before", c.Name, (len(cells)-1-i)/len(columns))
 		}
@@ -135,6 +139,3 @@ func columnEffects(columns []shard.Column, cells []dataset.Cell, x []float32, si
 	}
 	return out
 }
-
-// inputs returns the number of features that encode a column.
-func inputs(c shard.Column) int { return max(len(c.Categories), 1) }

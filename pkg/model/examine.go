@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -184,7 +185,9 @@ func (x *examiner) judge(a *answer) {
 	} else {
 		c.badness = x.distance(a)
 		c.Target, c.Predicted = numbers(a.TargetValues), numbers(a.Values)
-		if len(a.Values) == 1 && len(x.found.Points) < maxPoints && c.badness <= math.MaxFloat64 {
+		if labels := x.m.heads[0].Labels; labels != nil {
+			c.Target, c.Predicted = likelyLabels(labels, a.TargetValues), likelyLabels(labels, a.Values)
+		} else if len(a.Values) == 1 && len(x.found.Points) < maxPoints && c.badness <= math.MaxFloat64 {
 			x.found.Points = append(x.found.Points, [2]float64{a.TargetValues[0], a.Values[0]})
 		}
 	}
@@ -205,7 +208,7 @@ func (x *examiner) distance(a *answer) float64 {
 	fit := x.m.parts.Data.Fit.Target[max(x.m.heads[0].target, 0):]
 	for i, t := range a.TargetValues {
 		d := a.Values[i] - t
-		if i < len(fit) && fit[i].Scale != 0 {
+		if i < len(fit) && fit[0].Type != "list" && fit[i].Scale != 0 {
 			d /= fit[i].Scale
 		}
 		sum += float64(d * d)
@@ -214,6 +217,17 @@ func (x *examiner) distance(a *answer) float64 {
 		return math.Inf(1)
 	}
 	return sum
+}
+
+// likelyLabels lists the labels with a probability above one half.
+func likelyLabels(labels []string, probabilities []float64) string {
+	var likely []string
+	for i, p := range probabilities[:min(len(probabilities), len(labels))] {
+		if p > 0.5 {
+			likely = append(likely, labels[i])
+		}
+	}
+	return strings.Join(likely, ", ")
 }
 
 // numbers formats a few numbers for a person.

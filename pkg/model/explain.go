@@ -15,7 +15,7 @@ import (
 // Explanation says what a prediction rests on.
 type Explanation struct {
 	Prediction
-	// Of is the class that the effects speak for; empty if the model predicts numbers.
+	// Of is the class or label that the effects speak for; empty if the model predicts numbers.
 	Of string
 	// Effects are those of columns or words, in their order. Their sum is how much the
 	// output differs from that for a record that says nothing: numbers at their mean, no
@@ -103,14 +103,15 @@ func (m *Model) explainer(output, class string) (*explainer, error) {
 		return nil, err
 	}
 	h := &m.heads[k]
-	e := &explainer{m: m, head: h, class: slices.Index(h.Classes, class)}
+	names := slices.Concat(h.Classes, h.Labels)
+	e := &explainer{m: m, head: h, class: slices.Index(names, class)}
 	switch name := strings.TrimPrefix(h.Name+" of ", " of ") + m.parts.Name; {
-	case h.Classes == nil && h.Size != 1:
+	case names == nil && h.Size != 1:
 		return nil, fmt.Errorf("%s predicts %d numbers at once; only models of one number or one class can be explained", name, h.Size)
-	case class != "" && h.Classes == nil:
+	case class != "" && names == nil:
 		return nil, fmt.Errorf("%s predicts numbers, not classes", name)
 	case class != "" && e.class < 0:
-		return nil, fmt.Errorf("%s has no class %q; it has %v", name, class, h.Classes)
+		return nil, fmt.Errorf("%s has no class %q; it has %v", name, class, names)
 	}
 	defer m.pool.lock()()
 	at := func(place explain.Place) (*explain.Explainer, error) {
@@ -125,6 +126,9 @@ func (m *Model) explainer(output, class string) (*explainer, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
+	}
+	if h.Labels != nil {
+		e.UseLogits()
 	}
 	return e, nil
 }
@@ -161,6 +165,12 @@ func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stre
 		if x.Of = h.Classes[class]; h.Size == 1 { // one number says how likely the second class is
 			class, sign = 0, float64(2*class-1)
 		}
+	}
+	if h.Labels != nil {
+		if predicted, _ := x.Output(h.Name); e.class < 0 {
+			class = max(slices.Index(predicted.Values, slices.Max(predicted.Values)), 0)
+		}
+		x.Of = h.Labels[class]
 	}
 	for _, c := range e.m.parts.Data.Fit.Target {
 		if h.Classes == nil && c.Scale != 0 && slices.Contains(h.Columns, c.Name) {

@@ -58,7 +58,7 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importan
 			}
 			philox.New(0, philox.Noise, len(columns), 0, 0).Shuffle(rows, func(a, b int) { order[a], order[b] = order[b], order[a] })
 			for r, from := range order {
-				copy(in.F32[r*width+at:][:inputs(c)], kept[from*width+at:])
+				copy(in.F32[r*width+at:][:c.Width()], kept[from*width+at:])
 			}
 			found, err := m.measure(b)
 			if err != nil {
@@ -67,7 +67,7 @@ func (m *Model) Importances(ctx context.Context, s *dataset.Stream) (as Importan
 			found.Column = c.Name
 			columns = append(columns, found)
 			copy(in.F32, kept)
-			at += inputs(c)
+			at += c.Width()
 		}
 	}
 	return as, columns, nil

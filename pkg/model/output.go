@@ -18,6 +18,8 @@ type Output struct {
 	// Classes names the classes if it predicts one per record; otherwise it predicts Size numbers.
 	Classes []string
 	Size    int
+	// Labels names these numbers if they are the probabilities of the labels of a multi-label target.
+	Labels []string
 }
 
 // head decodes the numbers of one output.
@@ -47,7 +49,9 @@ func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
 			}
 			for _, c := range data.Fit.Target {
 				if t.Name == "" || c.Name == t.Name {
-					h.Columns = append(h.Columns, c.Name)
+					if h.Columns = append(h.Columns, c.Name); c.Type == "list" {
+						h.Labels = c.Categories
+					}
 				}
 			}
 		}
@@ -68,7 +72,7 @@ func classNames(d dataset.TargetDecoder, n int) []string {
 func (m *Model) Outputs() []Output {
 	all := make([]Output, len(m.heads))
 	for i, h := range m.heads {
-		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size}
+		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size, Labels: slices.Clone(h.Labels)}
 	}
 	return all
 }
@@ -96,6 +100,7 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 	}
 	if h.Classes == nil {
 		p.Values = h.decoder.Values(m.activate(h, y))
+		p.Labels = h.labels(p.Values)
 		if n := len(y); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
 			p.TargetValues = h.decoder.Values(target.F32[row*n:][:n])
 		}
@@ -111,6 +116,21 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		p.TargetClass = h.decoder.Class(int(target.I32[row]))
 	}
 	return p
+}
+
+// labels returns the labels with a probability above one half, the likeliest first; nil if the
+// output has no labels.
+func (h *head) labels(probabilities []float64) []Class {
+	if len(h.Labels) != len(probabilities) {
+		return nil
+	}
+	likely := []Class{}
+	for i, p := range probabilities {
+		if p > 0.5 {
+			likely = append(likely, Class{h.Labels[i], p})
+		}
+	}
+	return OutputPrediction{Classes: likely}.Top(len(likely))
 }
 
 // activate returns the numbers that an output predicts. A network without the sigmoid or softmax

@@ -30,6 +30,9 @@ type Prediction struct {
 	Classes []Class
 	// Values are numbers in the units of the data, or an embedding.
 	Values []float64
+	// Labels are those of a multi-label target with a probability above one half, the likeliest
+	// first; nil for other targets. Values has all probabilities, in the order of Output.Labels.
+	Labels []Class
 
 	// TargetClass or TargetValues is what should come out, if the records say it.
 	TargetClass  string
@@ -48,6 +51,7 @@ type OutputPrediction struct {
 	Probability float64
 	Classes     []Class
 	Values      []float64
+	Labels      []Class
 	// TargetClass and TargetValues are also empty if the target is missing or masked.
 	TargetClass  string
 	TargetValues []float64
@@ -63,14 +67,14 @@ func (p *Prediction) Output(name string) (o OutputPrediction, ok bool) {
 	if name != "" {
 		return o, false
 	}
-	return OutputPrediction{"", p.Class, p.Probability, p.Classes, p.Values, p.TargetClass, p.TargetValues}, true
+	return OutputPrediction{"", p.Class, p.Probability, p.Classes, p.Values, p.Labels, p.TargetClass, p.TargetValues}, true
 }
 
 // add sets the prediction of the next output.
 func (p *Prediction) add(o OutputPrediction) {
 	if len(p.Outputs) == 0 {
 		p.Class, p.Probability, p.Classes, p.Values = o.Class, o.Probability, o.Classes, o.Values
-		p.TargetClass, p.TargetValues = o.TargetClass, o.TargetValues
+		p.Labels, p.TargetClass, p.TargetValues = o.Labels, o.TargetClass, o.TargetValues
 	}
 	if o.Name != "" {
 		p.Outputs = append(p.Outputs, o)

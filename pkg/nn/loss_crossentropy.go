@@ -78,7 +78,7 @@ func (s *LossSite) classWeights(field string) (weights []float32) {
 // numbers for each target.
 func (s *LossSite) classes(kind string, width int) bool {
 	if s.Target.Kind != TargetClass {
-		s.Fail("%s needs a class as target, but the dataset has %s; use mse, or choose another target", kind, targetName(s.Target))
+		s.Fail("%s needs a class as target, but the dataset has %s; if the numbers are classes, give the target the type category in data.columns; otherwise use mse", kind, targetName(s.Target))
 		return false
 	}
 	if s.Target.Classes == 1 {

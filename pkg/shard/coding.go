@@ -28,6 +28,9 @@ func CodingOf(metadata map[string]string) (*Manifest, error) {
 		if c.Type == "number" && c.Scale == 0 {
 			return nil, fmt.Errorf("is damaged: column %q has the scale 0", c.Name)
 		}
+		if c.Type == "image" && (len(c.Shape) != 3 || c.Shape[0] != len(c.Channels) || c.Shape[0] > 3 || slices.Min(c.Shape) < 1) {
+			return nil, fmt.Errorf("is damaged: column %q has the shape %v", c.Name, c.Shape)
+		}
 	}
 	if err := m.Fit.restoreTokenizers(metadata); err != nil {
 		return nil, fmt.Errorf("is damaged: %w", err)
@@ -46,13 +49,7 @@ func (m *Manifest) InputNames() []string {
 		names = append(names, "") // unknown ids
 	}
 	for _, c := range m.Fit.Columns {
-		if c.Type != "category" && c.Type != "id" {
-			names = append(names, c.Name)
-			continue
-		}
-		for _, w := range c.Categories {
-			names = append(names, c.Name+"\x00"+w)
-		}
+		names = append(names, c.featureNames()...)
 	}
 	return names
 }

@@ -53,30 +53,6 @@ type Time struct {
 	Workdays bool `json:"workdays,omitempty"`
 }
 
-// Column describes a number or category of a record. A number v of the file enters the
-// network as (v - Shift) / Scale.
-type Column struct {
-	Name  string  `json:"name"`
-	Type  string  `json:"type"` // "number", "category", "text" or "id"
-	Shift float64 `json:"shift,omitempty"`
-	Scale float64 `json:"scale,omitempty"`
-	// Fill replaces a missing number, in the units of the file. If it is nil, a missing
-	// number is an error.
-	Fill *float64 `json:"fill,omitempty"`
-	// Decimal is the decimal separator of the numbers in the file: ".", "," or "none" if
-	// all are whole, or "" if it is unknown. Unit is the text beside them, such as "%" or
-	// "€".
-	Decimal string `json:"decimal,omitempty"`
-	Unit    string `json:"unit,omitempty"`
-	// Low and High are the smallest and the largest number in the training set. Both
-	// are 0 if they are unknown.
-	Low  float64 `json:"low,omitempty"`
-	High float64 `json:"high,omitempty"`
-	// Categories lists the words of a category column, which has an input for each: word
-	// i sets input i to 1 and the others to 0.
-	Categories []string `json:"categories,omitempty"`
-}
-
 // Same reports whether records encoded by f and by g mean the same to a network. How the
 // files write numbers does not matter.
 func (f Fit) Same(g Fit) bool {
@@ -91,6 +67,7 @@ func (f Fit) coded() Fit {
 		columns = slices.Clone(columns)
 		for i := range columns {
 			columns[i].Decimal, columns[i].Unit, columns[i].Low, columns[i].High = "", "", 0, 0
+			columns[i].Order, columns[i].Separator = "", ""
 		}
 		return columns
 	}

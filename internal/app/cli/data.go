@@ -12,11 +12,19 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
-const dataHelp = `Read the data of a job file as training does, and show what is in it: how the files
+const dataHelp = `Describe a table, or the data of a job file.
+
+For a table, it infers the type of each column, and shows the reason, the missing values,
+and the range or the most frequent values. With --target it also names the task, and warns
+of columns that give the target away. --set changes how the table is read, as in
+--set data.encoding=windows-1250. With --json, it prints one object with file, rows,
+columns and warnings.
+
+For a job file, it reads the data as training does, and shows what is in it: how the files
 were read, which rows were left out and why, the columns, classes and texts, and what
 looks wrong. The network need not fit the data yet.
 
-With --json, one object is printed. Its field warnings lists objects with the field of
+With --json, one object is printed for a job. Its field warnings lists objects with the field of
 the job that helps, the file, the line if there is one, and the message. If the data
 cannot be read, the only field is problems, as in ` + "`lockstep validate --json`." + `
 
@@ -25,15 +33,22 @@ The subcommands manage datasets that a cluster keeps under a name, for all jobs.
 func newData(r job.Reader) *cobra.Command {
 	f := jobFile{reader: r}
 	var asJSON bool
+	var targets []string
 	cmd := &cobra.Command{
 		Use:     "data FILE",
-		Short:   "Show what is in the data of a job file, or manage the named datasets of a cluster",
+		Short:   "Describe a table or the data of a job file, or manage the named datasets of a cluster",
 		Long:    dataHelp,
-		Example: "  lockstep data job.yaml\n  lockstep data job.yaml --set data.missing=drop --json",
+		Example: "  lockstep data customers.csv --target churn\n  lockstep data job.yaml\n  lockstep data job.yaml --set data.missing=drop --json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.path = args[0]
 			out := cmd.OutOrStdout()
+			if isTable(f.path) {
+				return describeTable(cmd, &f, targets, asJSON)
+			}
+			if len(targets) > 0 {
+				return usageError{fmt.Errorf("--target goes with a table, but %s is a job file; use --set data.target=NAME", f.path)}
+			}
 			spec, request, err := f.read(cmd.Context())
 			var seen *dataset.Summary
 			if err == nil {
@@ -55,6 +70,7 @@ func newData(r job.Reader) *cobra.Command {
 		},
 	}
 	f.addFlags(cmd.Flags())
+	cmd.Flags().StringSliceVar(&targets, "target", nil, "the columns of a table to predict")
 	addJSON(cmd, &asJSON)
 	cmd.AddCommand(newDataAdd(), newDataList(), newDataRemove())
 	return cmd
@@ -148,6 +164,9 @@ func valuesOf(c dataset.PartColumn) string {
 			unit = " " + c.Unit
 		}
 		return fmt.Sprintf("%s to %s%s, mean %s", short(*c.Low), short(*c.High), unit, short(*c.Mean))
+	}
+	if c.First != "" {
+		return c.First + " to " + c.Last
 	}
 	if len(c.Words) == 0 {
 		return ""

@@ -40,8 +40,9 @@ Lines begin with the place of the record: its line in a table, its file, or its 
 --format csv, json or jsonl (JSON Lines, like --json) prints predictions for programs;
 --out writes them to a file. The objects have the fields record (its number in the file,
 from 0), line or file, kept (the columns of --keep), class and probability, classes (for
---top), values, target (if the data have one) and error. With --tally --json, one object
-is printed: records, and classes with class, records and mean probability.
+--top), values, labels (the likely ones of a multi-label target), target (if the data have
+one) and error. With --tally --json, one object is printed: records, and classes with
+class, records and mean probability.
 
 A model with several outputs makes one prediction for each. In JSON they are in outputs,
 by name; in CSV their columns begin with the name, as in rating_value.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -54,6 +55,12 @@ func (t *predictionTable) outputNames(o model.Output) (names []string) {
 		for i := 2; i <= t.top; i++ {
 			names = append(names, fmt.Sprintf("class_%d", i), fmt.Sprintf("probability_%d", i))
 		}
+	case o.Labels != nil:
+		names = []string{"labels"}
+		if each("probability_", o.Labels); t.targets {
+			each("target_", o.Labels)
+		}
+		return names
 	case o.Size == 1:
 		names = []string{"value"}
 	case o.Size == len(o.Columns):
@@ -130,6 +137,13 @@ func (t *predictionTable) close(out io.Writer) error {
 func (t *predictionTable) cells(o model.Output, a predicted) []string {
 	exact := func(v jobjson.Number) string { return strconv.FormatFloat(float64(v), 'g', -1, 64) }
 	var row []string
+	if a.Labels != nil {
+		var names []string
+		for _, c := range a.Labels {
+			names = append(names, c.Class)
+		}
+		row = append(row, strings.Join(names, "|"))
+	}
 	for _, v := range a.Values {
 		row = append(row, exact(v))
 	}
@@ -153,7 +167,7 @@ func (t *predictionTable) cells(o model.Output, a predicted) []string {
 	case string:
 		row = append(row, target)
 	case []jobjson.Number:
-		if len(target) == 1 || len(target) == len(o.Columns) {
+		if len(target) == 1 || len(target) == len(o.Columns) || o.Labels != nil {
 			for _, v := range target {
 				row = append(row, exact(v))
 			}

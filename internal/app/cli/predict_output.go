@@ -40,6 +40,7 @@ type predicted struct {
 	Probability *jobjson.Number  `json:"probability,omitempty"`
 	Classes     []likely         `json:"classes,omitempty"` // the classes of --top, likeliest first
 	Values      []jobjson.Number `json:"values,omitempty"`
+	Labels      []likely         `json:"labels,omitzero"` // of a multi-label target, those that are likely
 	Target      any              `json:"target,omitempty"`
 
 	name string
@@ -91,7 +92,12 @@ func newPredicted(p model.OutputPrediction, top int) predicted {
 			a.Target = p.TargetClass
 		}
 	default:
-		a.Values = numbers64(p.Values)
+		if a.Values = numbers64(p.Values); p.Labels != nil {
+			a.Labels = []likely{}
+		}
+		for _, c := range p.Labels {
+			a.Labels = append(a.Labels, likely{c.Name, jobjson.Number(c.Probability)})
+		}
 		if p.TargetValues != nil {
 			a.Target = numbers64(p.TargetValues)
 		}
@@ -132,6 +138,13 @@ func (a predicted) words() (words []string) {
 	}
 	percent := func(p jobjson.Number) string { return fmt.Sprintf("(%.1f %%)", 100*float64(p)) }
 	switch {
+	case a.Labels != nil && len(a.Labels) == 0:
+		return append(words, "no label")
+	case a.Labels != nil:
+		for _, c := range a.Labels {
+			words = append(words, c.Class, percent(c.Probability))
+		}
+		return words
 	case a.Classes != nil:
 		for _, c := range a.Classes {
 			words = append(words, c.Class, percent(c.Probability))

@@ -69,7 +69,7 @@ func splitFields() []nn.Field {
 	for _, format := range dataset.Catalogue() {
 		for _, split := range format.Fields {
 			for _, f := range split.Fields {
-				if !slices.ContainsFunc(all, func(o nn.Field) bool { return o.Name == f.Name }) {
+				if split.Name != "image" && !slices.ContainsFunc(all, func(o nn.Field) bool { return o.Name == f.Name }) {
 					all = append(all, f)
 				}
 			}
@@ -103,7 +103,11 @@ func withoutParts(fields []nn.Field) []nn.Field {
 			for j, part := range f.Fields {
 				names[j] = part.Name
 			}
-			fields[i].Type, fields[i].Fields = "files {"+strings.Join(names, ", ")+"}", nil
+			kind := "files"
+			if f.Name == "image" {
+				kind = "mapping"
+			}
+			fields[i].Type, fields[i].Fields = kind+" {"+strings.Join(names, ", ")+"}", nil
 		}
 	}
 	return fields

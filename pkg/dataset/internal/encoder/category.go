@@ -60,16 +60,36 @@ func (c Categories) Decode(i int) string {
 	return strconv.Itoa(i)
 }
 
-// OneHot encodes a category as a 1 among zeros.
-type OneHot struct{ Categories }
+// OneHot encodes a category as a 1 among zeros. With Other, all other words share a last position.
+type OneHot struct {
+	Categories
+	Other bool
+}
+
+func (e OneHot) width() int {
+	if e.Other {
+		return len(e.words) + 1
+	}
+	return len(e.words)
+}
+
+// set writes a 1 to the position of a word, if it has one.
+func (e OneHot) set(out []byte, word string) (int32, bool) {
+	i, known := e.Find(word)
+	if !known && e.Other {
+		i, known = int32(len(e.words)), true
+	}
+	if known {
+		binary.LittleEndian.PutUint32(out[4*int(i):], math.Float32bits(1))
+	}
+	return i, known
+}
 
 // Encode implements Encoder.
 func (e OneHot) Encode(dst []byte, v Value) ([]byte, Result) {
-	out := appendZeros(dst, len(e.words))
-	i, known := e.Find(v.Text)
-	if known {
-		binary.LittleEndian.PutUint32(out[len(dst)+4*int(i):], math.Float32bits(1))
-	}
+	out := appendZeros(dst, e.width())
+	e.Other = e.Other && !v.Missing
+	i, known := e.set(out[len(dst):], v.Text)
 	return out, Result{Invalid: !known, Index: i}
 }
 
@@ -88,28 +108,57 @@ func (e Index) Encode(dst []byte, v Value) ([]byte, Result) {
 	return binary.LittleEndian.AppendUint32(dst, uint32(e.First+i)), Result{Index: i}
 }
 
-// CategoryFitter collects at most Max distinct words.
+// maxCounted bounds the words that a CategoryFitter with a Limit counts.
+const maxCounted = 1 << 17
+
+// CategoryFitter collects distinct words. More than Max are an error, unless there is a Limit: beyond
+// it, the Limit-1 most frequent words are kept, and the others share a feature.
 type CategoryFitter struct {
-	Max   int
-	words map[string]bool
+	Max, Limit int
+	counts     map[string]*int64
+	pruned     bool
 }
 
 // Add implements Fitter.
 func (f *CategoryFitter) Add(v Value) error {
-	if f.words[v.Text] {
+	if n := f.counts[v.Text]; n != nil {
+		*n++
 		return nil
 	}
-	if f.words == nil {
-		f.words = map[string]bool{}
+	if f.counts == nil {
+		f.counts = map[string]*int64{}
 	}
-	if f.words[strings.Clone(v.Text)] = true; len(f.words) > f.Max {
+	if f.counts[strings.Clone(v.Text)] = new(int64(1)); f.Limit == 0 && len(f.counts) > f.Max {
 		return ErrTooMany
+	}
+	if f.Limit > 0 && len(f.counts) > maxCounted {
+		f.prune(maxCounted / 2)
 	}
 	return nil
 }
 
+// prune keeps the n most frequent words; ties go by letter.
+func (f *CategoryFitter) prune(n int) {
+	words := slices.SortedFunc(maps.Keys(f.counts), func(a, b string) int {
+		return cmp.Or(cmp.Compare(*f.counts[b], *f.counts[a]), strings.Compare(a, b))
+	})
+	for _, w := range words[min(n, len(words)):] {
+		delete(f.counts, w)
+	}
+	f.pruned = true
+}
+
 // Fit implements Fitter.
-func (f *CategoryFitter) Fit(c *shard.Column, _ *shard.Fit) { c.Categories = Sorted(f.words) }
+func (f *CategoryFitter) Fit(c *shard.Column, _ *shard.Fit) {
+	if f.Limit > 0 && len(f.counts) > f.Limit {
+		f.prune(f.Limit - 1)
+	}
+	words := make(map[string]bool, len(f.counts))
+	for w := range f.counts {
+		words[w] = true
+	}
+	c.Categories, c.Other = Sorted(words), f.pruned
+}
 
 // Canonical returns what a word is compared by: 1.0 means 1, as in a column of numbers, an accent
 // may be stored with its letter or by itself, and letters may be as wide as Chinese ones.

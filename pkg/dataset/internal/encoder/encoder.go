@@ -2,9 +2,11 @@
 // is one encoder for each type of feature:
 //
 //	type      fitted by       encoder   a value becomes
-//	number    NumberFitter    Number    one scaled float32
+//	number    NumberFitter    Number    one scaled float32; Quantile maps it by its rank instead
 //	category  CategoryFitter  OneHot    a float32 for each category
 //	id        CategoryFitter  Index     one int32; classes are encoded the same way
+//	list      ListFitter      MultiHot  a float32 for each tag
+//	date      DateFitter      Date      a float32 for each calendar feature
 //	text      TextFitter      Text      the int32 ids of a Tokenizer
 //	image     FitChannels     Image     bytes (channels, height, width); Pixels scales them
 //
@@ -13,7 +15,9 @@
 package encoder
 
 import (
+	"encoding/binary"
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -21,13 +25,14 @@ import (
 
 // Value is the content of one column of a row, as a reader parsed it.
 type Value struct {
-	Text   string
-	Number float64 // of a numeric column
+	Text    string
+	Number  float64 // of a numeric column, imputed if it is missing; of a date, seconds since 1970
+	Missing bool
 }
 
 // Fitter learns how to encode a column from its training values.
 type Fitter interface {
-	// Add takes a value. Its only error is ErrTooMany.
+	// Add takes a value. It returns ErrTooMany, or what is wrong with a date.
 	Add(v Value) error
 	// Fit writes what was learned to the column, or to fit if columns share it.
 	Fit(c *shard.Column, fit *shard.Fit)
@@ -42,15 +47,50 @@ type Encoder interface {
 	Encode(dst []byte, v Value) ([]byte, Result)
 }
 
+// New returns the encoder of a number, category, list or date, with its missing indicator.
+func New(c shard.Column) Encoder {
+	var e Encoder = NewNumber(c)
+	switch oneHot := (OneHot{NewCategories(c.Categories), c.Other}); {
+	case c.Type == "category":
+		e = oneHot
+	case c.Type == "list":
+		e = MultiHot{oneHot, c.Separator}
+	case c.Type == "date":
+		e = NewDate(c)
+	case len(c.Quantiles) > 0:
+		e = NewQuantile(c.Quantiles)
+	}
+	if c.Indicator {
+		return indicated{e}
+	}
+	return e
+}
+
+// indicated appends a feature that is 1 for a missing value.
+type indicated struct{ Encoder }
+
+// Encode implements Encoder.
+func (e indicated) Encode(dst []byte, v Value) ([]byte, Result) {
+	dst, r := e.Encoder.Encode(dst, v)
+	if v.Missing {
+		return appendFloat(dst, 1), r
+	}
+	return appendZeros(dst, 1), r
+}
+
 // Result describes an encoded value, for statistics and warnings.
 type Result struct {
 	// Invalid marks an unknown category or id, or a number that overflows. It is encoded as zeros.
 	Invalid bool
-	// Index is the position of a category or id among those of its column.
+	// Index is the position of a category or id among those of its column; their number for a rare one.
 	Index int32
 	// Tokens are the ids of a text, valid until the next call. Length counts them before truncation.
 	Tokens []int32
 	Length int
+}
+
+func appendFloat(dst []byte, x float32) []byte {
+	return binary.LittleEndian.AppendUint32(dst, math.Float32bits(x))
 }
 
 // appendZeros appends n numbers of 4 bytes.

@@ -1,28 +1,45 @@
 package encoder
 
 import (
-	"encoding/binary"
 	"math"
+	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Number encodes v as (v - Shift) / Scale.
-type Number struct{ Shift, Scale float64 }
+const (
+	// robustClip bounds a robustly scaled number, as in RealMLP (Holzmüller et al., 2024).
+	robustClip = 3
+	// quantileSteps is the number of linear pieces of a quantile transform.
+	quantileSteps = 128
+)
 
-// NewNumber returns the encoder of a numeric column.
-func NewNumber(c shard.Column) Number { return Number{c.Shift, c.Scale} }
+// Number encodes v as (v - Shift) / Scale, bounded smoothly by Clip unless that is 0.
+type Number struct{ Shift, Scale, Clip float64 }
+
+// NewNumber returns the encoder of a numeric column without quantiles.
+func NewNumber(c shard.Column) Number { return Number{c.Shift, c.Scale, c.Clip} }
 
 // Encode implements Encoder.
 func (n Number) Encode(dst []byte, v Value) ([]byte, Result) {
-	x := float32((v.Number - n.Shift) / n.Scale)
+	x := float32(n.scale(v.Number))
 	if x-x != 0 {
 		return appendZeros(dst, 1), Result{Invalid: true}
 	}
-	return binary.LittleEndian.AppendUint32(dst, math.Float32bits(x)), Result{}
+	return appendFloat(dst, x), Result{}
 }
 
-// Decode returns x in the units of the data. The zero Number changes nothing.
+func (n Number) scale(v float64) float64 {
+	x := (v - n.Shift) / n.Scale
+	if n.Clip == 0 {
+		return x
+	}
+	r := min(max(x/n.Clip, -1e100), 1e100) // its square is finite
+	return n.Clip * r / math.Sqrt(1+float64(r*r))
+}
+
+// Decode returns x in the units of the data; targets are not clipped. The zero Number changes nothing.
 func (n Number) Decode(x float32) float64 {
 	if n.Scale == 0 {
 		return float64(x)
@@ -30,14 +47,48 @@ func (n Number) Decode(x float32) float64 {
 	return float64(float64(x)*n.Scale) + n.Shift
 }
 
+// Quantile encodes a number by its rank in the training set, so that every column is uniform with
+// mean 0 and variance 1. Equal quantiles get their mean rank, which keeps the map continuous.
+type Quantile struct{ knots, ranks []float64 }
+
+// NewQuantile returns the encoder of at least two ascending quantiles at equal steps.
+func NewQuantile(quantiles []float64) Quantile {
+	var q Quantile
+	first := 0
+	for i, v := range quantiles {
+		if i+1 == len(quantiles) || quantiles[i+1] != v {
+			q.knots, q.ranks = append(q.knots, v), append(q.ranks, float64(first+i)/float64(2*max(len(quantiles)-1, 1)))
+			first = i + 1
+		}
+	}
+	return q
+}
+
+// Rank returns the rank of v, from 0 to 1. It is constant beyond the training range.
+func (q Quantile) Rank(v float64) float64 {
+	i, found := slices.BinarySearch(q.knots, v)
+	if found || i == 0 || i == len(q.knots) {
+		return q.ranks[min(i, len(q.ranks)-1)]
+	}
+	t := (v - q.knots[i-1]) / (q.knots[i] - q.knots[i-1])
+	return q.ranks[i-1] + float64(t*(q.ranks[i]-q.ranks[i-1]))
+}
+
+// Encode implements Encoder.
+func (q Quantile) Encode(dst []byte, v Value) ([]byte, Result) {
+	return appendFloat(dst, float32((q.Rank(v.Number)-0.5)*math.Sqrt(12))), Result{}
+}
+
 // NumberFitter finds the range and the scaling of a numeric column.
 type NumberFitter struct {
-	// Normalize is standard, minmax or none. Impute is mean or zero; otherwise no value may be missing.
+	// Normalize is standard, minmax, robust, quantile or none. Impute is mean, median or zero;
+	// otherwise no value may be missing.
 	Normalize, Impute string
 
 	n         int64
 	mean, m2  float64 // Welford: m2 is the sum of squared differences from the mean
 	low, high float64
+	quantiles stats.Quantiles
 }
 
 // Add implements Fitter.
@@ -51,17 +102,28 @@ func (f *NumberFitter) Add(value Value) error {
 	d := v - f.mean
 	f.mean += d / float64(f.n)
 	f.m2 += float64(d * (v - f.mean))
+	if f.Normalize == "robust" || f.Normalize == "quantile" || f.Impute == "median" {
+		f.quantiles.Add(v)
+	}
 	return nil
 }
 
 // Fit implements Fitter.
 func (f *NumberFitter) Fit(c *shard.Column, _ *shard.Fit) {
 	c.Low, c.High, c.Scale = f.low, f.high, 1
+	quartiles := f.quantiles.Cut(4)
 	switch f.Normalize {
 	case "standard":
 		c.Shift, c.Scale = f.mean, math.Sqrt(f.m2/float64(max(f.n, 1)))
 	case "minmax":
 		c.Shift, c.Scale = f.low, f.high-f.low
+	case "robust":
+		if c.Shift, c.Scale, c.Clip = quartiles[2], quartiles[3]-quartiles[1], robustClip; c.Scale == 0 {
+			c.Scale = (f.high - f.low) / 2
+		}
+	case "quantile":
+		c.Quantiles = f.quantiles.Cut(quantileSteps)
+		c.Quantiles[0], c.Quantiles[quantileSteps] = f.low, f.high // a sketch may lose the extremes
 	}
 	if c.Scale <= 1e-12*math.Abs(c.Shift) || c.Scale == 0 { // constant
 		c.Scale = 1
@@ -69,6 +131,8 @@ func (f *NumberFitter) Fit(c *shard.Column, _ *shard.Fit) {
 	switch fill := f.mean; f.Impute {
 	case "mean":
 		c.Fill = &fill
+	case "median":
+		c.Fill = &quartiles[2]
 	case "zero":
 		c.Fill = new(float64)
 	}

@@ -1,6 +1,6 @@
 // Package stats accumulates what the summary of a dataset reports and warns of: the statistics of
-// a column, and a sketch of the records that estimates the overlap between splits. Both take one
-// pass, and memory that does not grow with the number of records.
+// a column, its quantiles, and a sketch of the records that estimates the overlap between splits. All
+// take one pass, and memory that hardly grows with the number of records.
 package stats
 
 import "math"
@@ -65,9 +65,20 @@ func (t *Accumulator) AddNumber(v float64, row int64) {
 	}
 }
 
-// AddCategory takes a word, by its number among those of the column.
-func (t *Accumulator) AddCategory(i int32) {
+// AddTags takes a list, by the numbers of its tags among those of the column.
+func (t *Accumulator) AddTags(tags []int32) {
 	t.Present++
+	for _, i := range tags {
+		t.Counts[i]++
+	}
+}
+
+// AddCategory takes a word, by its number among those of the column; a rare word comes after them.
+func (t *Accumulator) AddCategory(i int32) {
+	if t.Present++; int(i) == len(t.Counts) {
+		t.ClassOf = nil
+		return
+	}
 	t.Counts[i]++
 	t.Current = i
 }

@@ -19,6 +19,12 @@ func Fingerprint(b []byte) uint64 {
 	return h
 }
 
+// FingerprintString is Fingerprint for a text.
+func FingerprintString(s string) uint64 {
+	var space [64]byte
+	return Fingerprint(append(space[:0], s...))
+}
+
 // Sketch is a sample of the fingerprints of records: all below a limit, which falls as more
 // are added. Two sketches hold the same of what both splits have.
 type Sketch struct {

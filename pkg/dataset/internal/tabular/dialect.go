@@ -23,6 +23,9 @@ func (r *Rows) layout(f textfile.Format, head []byte, wanted []shard.Column) (te
 	if !r.Options.Header && (r.fitted || r.skips) {
 		return r.headerless(candidates, head, wanted), 0
 	}
+	if r.Options.Sniff && len(wanted) == 0 {
+		return r.sniff(candidates, head)
+	}
 	all := slices.Clone(candidates)
 	if !f.Quotes && !r.fitted {
 		for _, c := range candidates {
@@ -44,6 +47,9 @@ func (r *Rows) layout(f textfile.Format, head []byte, wanted []shard.Column) (te
 	}
 	if !r.Options.Header {
 		return r.headerless(candidates, head, wanted), 0
+	}
+	if r.Options.Sniff {
+		return r.sniff(candidates, head)
 	}
 	return f, 0
 }

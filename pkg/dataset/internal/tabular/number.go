@@ -79,7 +79,9 @@ func (r *Rows) settle(n *textfile.Numbers, table []textfile.Numbers, expected st
 			return
 		}
 	}
-	n.Settle(r.Options.Decimal, table, expected)
+	if n.Settle(r.Options.Decimal, table, expected); !n.Fixed && r.Reader.Format().Separator == ',' {
+		n.SettleOwn(',', "", table, "") // between commas, a point is a decimal point
+	}
 }
 
 // otherDialect reports whether the job's decimal was given for a file with another separator.
@@ -167,7 +169,7 @@ func (r *Rows) explain(at int, field string, err error) string {
 	case someDate.MatchString(field) && r.Options.Series && !r.Options.isTarget(name):
 		return "is a date; set time: " + name
 	case someDate.MatchString(field) && !r.Options.isTarget(name):
-		return "is a date; set columns." + name + ": ignore"
+		return "is a date; set columns." + name + ": date (or ignore)"
 	case separator >= 0:
 		return "is not a number; set separator: " + strconv.Quote(field[separator:separator+1]) + " if that is between the fields"
 	case MissingNumber(field):

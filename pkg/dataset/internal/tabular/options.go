@@ -22,6 +22,8 @@ type Options struct {
 
 	// Numeric reports whether a column holds numbers.
 	Numeric func(column string) bool
+	// Invalid, unless it is nil, reports whether a field counts as missing as it does not fit its column.
+	Invalid func(column, field string) bool
 	// Targets names the target columns, and ClassTarget the one that stratifies splits.
 	Targets     []string
 	ClassTarget string
@@ -29,6 +31,7 @@ type Options struct {
 	Trained          []shard.Column
 	TrainedSeparator string
 
+	Sniff        bool // the header and the separator are detected even if no wanted column is found
 	UsualMissing bool // numeric columns accept more markers than MissingWords
 	Unlabeled    bool // the targets need not be there
 	Series       bool // rows are the points of a time series

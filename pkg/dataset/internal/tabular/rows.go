@@ -275,13 +275,9 @@ func IsTotal(field string) bool {
 	return false
 }
 
-// TargetWeight returns the weight of a named target in the row: 0 if it is missing, else the value
-// of its mask, which is field mask or -1.
-func (r *Rows) TargetWeight(target, mask int) (float64, error) {
-	switch {
-	case r.Missing(target, r.Field(target)):
-		return 0, nil
-	case mask < 0:
+// MaskWeight returns the weight that field mask of the row gives a named target; 1 if mask is -1.
+func (r *Rows) MaskWeight(mask int) (float64, error) {
+	if mask < 0 {
 		return 1, nil
 	}
 	field := r.Field(mask)

@@ -5,6 +5,8 @@ package wording
 
 import (
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -40,6 +42,20 @@ func Clip(s string) string {
 		return s[:37] + "..."
 	}
 	return s
+}
+
+// plainName and keyword match the names that YAML reads as they are, and the exceptions.
+var (
+	plainName = regexp.MustCompile(`^[\pL_]([\pL\d_. -]*[\pL\d_])?$`)
+	keyword   = regexp.MustCompile(`(?i)^(true|false|null)$`)
+)
+
+// YAML writes a name for a job file, in quotes if it needs them.
+func YAML(name string) string {
+	if plainName.MatchString(name) && !keyword.MatchString(name) {
+		return name
+	}
+	return strconv.Quote(name)
 }
 
 // Are is "1 row is", "2 rows are".

@@ -64,8 +64,12 @@ func (t *tap) addSlopes(parts []float64, r int) {
 // only one of its first input, or the log-odds of one class against the others.
 type score struct {
 	class  int
+	logit  bool      // the outputs are independent, so the score is that of the class alone
 	values []float64 // of the rows of the last batch
 }
+
+// UseLogits makes the score of a class its own logit, as suits the independent labels of a multi-label output.
+func (e *Explainer) UseLogits() { e.score.logit = true }
 
 func (s *score) layerKind() nn.LayerKind {
 	return nn.LayerKind{Entry: nn.Entry{Name: scoreKind}, Fit: func(*nn.Site) nn.Fitted { return nn.Fitted{Layer: s, Out: []int{1}} }}
@@ -87,7 +91,11 @@ func (s *score) Step(step *nn.Step) {
 func (s *score) Forward(p *nn.Pass) {
 	s.values = s.values[:0]
 	for logits := range slices.Chunk(p.X(0), len(p.X(0))/p.Rows()) {
-		s.values = append(s.values, float64(logits[s.class])-logSumOthers(logits, s.class))
+		value := float64(logits[s.class])
+		if !s.logit {
+			value -= logSumOthers(logits, s.class)
+		}
+		s.values = append(s.values, value)
 	}
 }
 
@@ -100,7 +108,9 @@ func (s *score) Backward(p *nn.Pass) {
 	n := len(x) / p.Rows()
 	for i := range dx {
 		others := float64(x[i-i%n+s.class]) - s.values[i/n]
-		if dx[i] = 1; i%n != s.class {
+		if i%n == s.class {
+			dx[i] = 1
+		} else if !s.logit {
 			dx[i] = float32(-math.Exp(float64(x[i]) - others))
 		}
 	}

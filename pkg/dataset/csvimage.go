@@ -1,0 +1,181 @@
+package dataset
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+const (
+	// defaultSide is the height and width of the images of a table, unless the job sets them.
+	defaultSide = 64
+	// dataURL begins a field that holds an image instead of its path.
+	dataURL = "data:"
+)
+
+// imageField returns the field for image columns. It has the options of format images that need no training data.
+func imageField() nn.Field {
+	fields := slices.DeleteFunc(imagesFormat().Fields, func(f nn.Field) bool {
+		return !slices.Contains([]string{"size", "grey", "stretch", "interpolation", "crop_pct", "crop_rounding", "background", "scale", "mean", "std"}, f.Name)
+	})
+	return nn.Field{Name: "image", Type: nn.TypeMapping, Fields: fields,
+		Summary: "how the files of image columns become pixels, with the fields of format `images`; by default 64 x 64, from 0 to 1"}
+}
+
+func decodeImageField(a nn.Args, bad reporter) *Images {
+	if !a.Has("image") {
+		return nil
+	}
+	return decodeImages(a.Mapping("image"), func(field, format string, args ...any) { bad("image."+field, format, args...) }).(*Images)
+}
+
+func (o *CSV) image() *Images {
+	if o.Image != nil {
+		return o.Image
+	}
+	return &Images{Height: defaultSide, Width: defaultSide, Pixels: Pixels{Unit: true}}
+}
+
+// fitImage sets the shape and the scaling of an image column.
+func (o *CSV) fitImage(c *shard.Column) (err error) {
+	image := *o.image()
+	image.Normalise = false
+	c.Shape = []int{image.channelCount(), image.Height, image.Width}
+	c.Channels, err = image.channels(nil, c.Shape)
+	if e := (*Error)(nil); errors.As(err, &e) {
+		e.Path = strings.Replace(e.Path, "data.", "data.image.", 1)
+	}
+	return err
+}
+
+// channelsOf returns how the bytes of a stored column of images are scaled.
+func channelsOf(m *shard.Manifest, p shard.Plane) []shard.Column {
+	for _, f := range m.Input.Features {
+		for _, c := range m.Fit.Columns {
+			if f.Name == p.Name && slices.Contains(f.Columns, c.Name) {
+				return c.Channels
+			}
+		}
+	}
+	return m.Fit.Columns
+}
+
+// inlineImage returns the data URL of an image file.
+func inlineImage(file []byte) string {
+	return dataURL + ";base64," + base64.StdEncoding.EncodeToString(file)
+}
+
+// imageReader reads the files that a table names, relative to its folder.
+type imageReader struct {
+	dir    source.Dir
+	folder string
+	file   bytes.Buffer
+}
+
+// newImageReader returns nil for a table that was piped or sent: its sender may not read this machine's files.
+func newImageReader(e *env, s split) *imageReader {
+	if e.Copied != "" {
+		return nil
+	}
+	return &imageReader{dir: e.Dir, folder: path.Dir(pathscope.ToSlash(s.files.Path))}
+}
+
+func (r *imageReader) resolve(name string) string {
+	if !pathscope.IsAbs(name) {
+		name = path.Join(r.folder, pathscope.ToSlash(name))
+	}
+	return r.dir.Resolve(name)
+}
+
+func (r *imageReader) exists(name string) bool {
+	info, err := r.dir.Scope.Stat(r.resolve(name))
+	return err == nil && info.Mode().IsRegular()
+}
+
+// read returns the file that a field names or holds. It is valid until the next call.
+func (r *imageReader) read(field string) ([]byte, error) {
+	if _, data, ok := strings.Cut(field, ";base64,"); ok && strings.HasPrefix(field, dataURL) {
+		file, err := base64.StdEncoding.DecodeString(data)
+		if err != nil {
+			return nil, fmt.Errorf("is not a valid data URL: %w", err)
+		}
+		return file, nil
+	}
+	if r == nil {
+		return nil, errors.New("is a path, which only a table in a file can have; give the image as a data URL, data:image/png;base64,…")
+	}
+	full := r.resolve(field)
+	if info, err := r.dir.Scope.Stat(full); errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+		return nil, errors.New("is not a file; paths are relative to the folder of the table")
+	}
+	err := imageFile{Entry: source.Entry{Open: func() (io.ReadCloser, error) { return r.dir.Scope.Open(full) }}}.read(&r.file)
+	return r.file.Bytes(), err
+}
+
+// encodeImage encodes the image of a field. A missing one is black.
+func (c *rowEncoder) encodeImage(col *csvColumn, field string, missing bool) error {
+	if missing {
+		clear(col.slot)
+		return nil
+	}
+	file, err := c.images.read(field)
+	var decoded *imagefile.Image
+	if err == nil {
+		decoded, err = imagefile.Decode(file, c.opts.image().rules())
+	}
+	if err != nil {
+		return c.rows.Source.LineErrorf(c.rows.Line, "column %q: %q %v", col.Name, wording.Clip(field), err)
+	}
+	resize := c.opts.image().encoder()
+	resize.Channels, resize.Height, resize.Width = col.Shape[0], col.Shape[1], col.Shape[2]
+	resize.Encode(col.slot, decoded)
+	col.Present++
+	return nil
+}
+
+// imageFiles returns the paths of the existing files that the image columns of a table name.
+func (o *CSV) imageFiles(ctx context.Context, e *env, s split) ([]string, error) {
+	o = o.withDefaults()
+	columns := slices.DeleteFunc(o.inputColumns(), func(name string) bool { return o.kind(name) != colImage })
+	if len(columns) == 0 {
+		return nil, nil
+	}
+	s.part = partition.Part{Skip: s.files.Skip, Take: s.files.Take}
+	rows, err := o.rows(ctx, e, s, o.named())
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	fields, err := rows.FindFor("data.columns", columns)
+	images, files := newImageReader(e, s), map[string]bool{}
+	for err == nil {
+		if err = rows.Next(); err != nil {
+			break
+		}
+		for _, at := range fields {
+			if name := rows.Field(at); !strings.HasPrefix(name, dataURL) && images.exists(name) {
+				files[strings.Clone(images.resolve(name))] = true
+			}
+		}
+	}
+	if err != io.EOF {
+		return nil, err
+	}
+	return slices.Sorted(maps.Keys(files)), nil
+}

@@ -1,0 +1,138 @@
+package dataset
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// learner feeds the values of a column to its fitter.
+type learner struct {
+	encoder.Fitter
+	opts            *CSV
+	at              int
+	name, kind      string
+	masked          bool // a named target
+	mask            int  // the field of its mask, or -1
+	values, missing int64
+}
+
+// learners returns a learner for each column that is read: in the order of the named inputs, or
+// else of the file.
+func (o *CSV) learners(rows *tabular.Rows) []*learner {
+	var all []*learner
+	text := o.Text.fitter() // all texts share a vocabulary
+	for at, name := range rows.Names {
+		l := &learner{opts: o, at: at, name: name, kind: o.kind(name), masked: o.output(name).Target != "", mask: o.maskField(rows, name)}
+		switch {
+		case l.kind == colIgnore || name == "":
+			continue
+		case l.kind == colImage || l.kind == colText && o.isPretrained(o.inputOfColumn(name)):
+			l.Fitter = noFitter{}
+		case l.kind == colText:
+			l.Fitter = text
+		case l.kind == colID:
+			l.Fitter = &encoder.CategoryFitter{Max: maxIDs}
+		case l.kind == colCategory && o.isTarget(name):
+			l.Fitter = &encoder.CategoryFitter{Max: maxClasses}
+		case l.kind == colCategory:
+			l.Fitter = &encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories}
+		case l.kind == colList && o.isTarget(name):
+			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories})
+		case l.kind == colList:
+			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories})
+		case l.kind == colDate:
+			l.Fitter = &encoder.DateFitter{Order: o.Dates}
+		default:
+			l.Fitter = o.numberFitter(name)
+		}
+		all = append(all, l)
+	}
+	order := o.inputColumns()
+	slices.SortStableFunc(all, func(a, b *learner) int { return slices.Index(order, a.name) - slices.Index(order, b.name) })
+	return all
+}
+
+func (o *CSV) numberFitter(name string) *encoder.NumberFitter {
+	f := &encoder.NumberFitter{Normalize: o.Normalise, Impute: o.Missing}
+	if o.Missing == "last" { // the first row of a series has none before it
+		f.Impute = "mean"
+	}
+	if o.output(name).Unscaled {
+		f.Normalize = "none"
+	} else if o.isTarget(name) {
+		f.Normalize = o.NormaliseTarget
+	} else if o.isToken(name) {
+		f.Normalize = "quantile"
+	}
+	return f
+}
+
+// see takes the column's field of a row.
+func (l *learner) see(rows *tabular.Rows) (err error) {
+	v := encoder.Value{Text: rows.Field(l.at)}
+	if l.masked {
+		if weight, err := targetWeight(rows, l.at, l.kind, l.mask); weight == 0 {
+			return err
+		}
+	} else if isMissing(rows, l.at, l.kind) {
+		l.missing++
+		return l.opts.checkMissing(rows, l.name, v.Text)
+	}
+	if l.kind == colNumber {
+		v.Number, err = rows.Parse(l.at, v.Text)
+	} else {
+		err = rows.CheckText(l.name, v.Text)
+	}
+	if l.values++; err != nil {
+		return err
+	}
+	switch err := l.Add(v); {
+	case err == nil:
+		return nil
+	case !errors.Is(err, encoder.ErrTooMany):
+		return rows.Source.LineErrorf(rows.Line, "column %q: %q %v; correct it", l.name, wording.Clip(v.Text), err)
+	case l.kind == colList && l.opts.isTarget(l.name):
+		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d labels; is it a text?", l.name, maxCategories)
+	case l.kind == colText:
+		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d different tokens; set tokens: char", l.name, encoder.MaxDistinctTokens)
+	case l.kind == colID:
+		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d ids; set columns.%s: ignore", l.name, maxIDs, l.name)
+	case l.opts.isTarget(l.name):
+		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d classes; is it a number?", l.name, maxClasses)
+	}
+	return rows.Source.LineErrorf(rows.Line, "column %q has more than %d categories; set max_categories, or columns.%s: ignore (or id)", l.name, maxCategories, l.name)
+}
+
+// column returns the fitted column. What columns share goes to fit.
+func (l *learner) column(rows *tabular.Rows, fit *shard.Fit) (c shard.Column, err error) {
+	o := l.opts
+	c = shard.Column{Name: l.name, Type: l.kind, Token: o.isToken(l.name)}
+	c.Indicator = o.MissingIndicator && l.missing > 0 && isDense(l.kind) && !c.Token
+	dates, _ := l.Fitter.(*encoder.DateFitter)
+	switch {
+	case l.values == 0 && l.masked:
+		return c, rows.Source.Errorf("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
+	case l.values == 0 && o.isTarget(l.name) && !o.echo:
+		return c, rows.Source.Errorf("target %q has no values in the training set; fill it in", l.name)
+	case l.values == 0 && !c.Indicator:
+		return c, rows.Source.Errorf("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)
+	case dates != nil && dates.Settle() != nil:
+		return c, rows.Source.Errorf("column %q: dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s",
+			l.name, textfile.DayFirst, textfile.MonthFirst)
+	}
+	switch l.Fit(&c, fit); {
+	case l.kind == colNumber:
+		c.Decimal, c.Unit = rows.Columns[l.at].Decimal(), rows.Columns[l.at].Unit
+	case l.kind == colImage:
+		err = o.fitImage(&c)
+	case l.kind == colList && c.Width() == 0:
+		err = rows.Source.Errorf("column %q has only empty lists in the training set; fill it in, or set columns.%s: ignore", l.name, l.name)
+	}
+	return c, err
+}

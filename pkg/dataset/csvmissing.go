@@ -1,0 +1,95 @@
+package dataset
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+)
+
+// isMissing reports whether field at of the row has no value. An empty list is a value.
+func isMissing(rows *tabular.Rows, at int, kind string) bool {
+	field := rows.Field(at)
+	return rows.Missing(at, field) && (field != "" || kind != colList)
+}
+
+// targetWeight returns the weight of a named target in the row: 0 if it is missing, else the value
+// of its mask, which is field mask or -1.
+func targetWeight(rows *tabular.Rows, at int, kind string, mask int) (float64, error) {
+	if isMissing(rows, at, kind) {
+		return 0, nil
+	}
+	return rows.MaskWeight(mask)
+}
+
+// isInvalid reports whether a field of a coerced column is not of its type.
+func (o *CSV) isInvalid(name, field string) bool {
+	switch {
+	case !slices.Contains(o.Coerce, name):
+		return false
+	case o.kind(name) == colDate:
+		_, err := encoder.ParseDate(field, "")
+		return errors.Is(err, encoder.ErrNotDate)
+	}
+	v, err := new(textfile.Numbers).Read(field)
+	return errors.Is(err, textfile.ErrNotNumber) || errors.Is(err, textfile.ErrRange) || v-v != 0
+}
+
+func (o *CSV) checkCoerced(bad reporter) {
+	for _, name := range o.Coerce {
+		if kind := o.kind(name); kind != colNumber && kind != colDate && kind != colIgnore {
+			bad("coerce", "column %q is of type %s; expected columns of numbers or dates", name, kind)
+		}
+	}
+}
+
+// skipsRow reports whether a labelled row is left out if a column has no value in it.
+func (o *CSV) skipsRow(name string) bool {
+	if o.Missing == "error" || o.unlabelled || o.echo {
+		return false
+	}
+	if o.isTarget(name) {
+		return o.output(name).Target == "" // named targets are masked instead
+	}
+	return o.Missing == "drop"
+}
+
+// incomplete reports whether the row is left out, and counts it for the first column without a value.
+func (c *rowEncoder) incomplete() bool {
+	for _, col := range c.required {
+		if isMissing(c.rows, col.at, col.Type) {
+			col.AddDropped(c.rows.Line)
+			return true
+		}
+	}
+	return false
+}
+
+// checkMissing refuses a missing value that must not be.
+func (o *CSV) checkMissing(rows *tabular.Rows, name, field string) error {
+	what, others := "column", "median, mean, zero or drop"
+	switch {
+	case len(o.Inputs) > 0 && o.kind(name) == colText: // a text of no tokens
+		return nil
+	case o.Missing == "error" && rows.NoRecord() != "":
+		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); remove the line if it %s", name, field, rows.NoRecord())
+	case o.unlabelled && (o.Missing == "error" || o.Missing == "drop"):
+		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); fill it in: the model knows no records without it", name, field)
+	case o.isTarget(name) && !o.echo:
+		what, others = "target", "median, mean or zero to skip only such rows"
+	case name == o.Weight:
+		what, others = "weight", "drop"
+	case o.Missing != "error":
+		return nil
+	}
+	if o.echo {
+		others = "drop, last, mean or zero"
+	}
+	if field != "" && o.kind(name) != colNumber {
+		others += fmt.Sprintf(`; if %q is a value, set missing_words: [""]`, field)
+	}
+	return rows.Source.LineErrorf(rows.Line, "%s %q is missing (%q); fill it in, or set missing: %s", what, name, field, others)
+}

@@ -1,0 +1,219 @@
+package dataset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+)
+
+// Profile reads the training table of a spec of format csv or series once, with the rows that a
+// fraction would hold out, and infers the types of its columns. The header and the separator are
+// detected. Columns that the spec gives a type keep it; targets are optional. Errors are *Error or Errors.
+func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error) {
+	var o CSV
+	switch options := spec.Options.(type) {
+	case *CSV:
+		o = *options
+	case *Series:
+		o, o.Dates = options.CSV, options.Dates
+	default:
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("%q is not a format of tables; expected csv or series", spec.Format)}
+	}
+	if err := spec.Local(); err != nil {
+		return nil, err
+	}
+	train, _, _ := spec.splits()
+	o.sniff = true
+	t, err := o.withDefaults().profile(ctx, newEnv(root, spec.Scope), train)
+	return t, public(err)
+}
+
+func (o *CSV) profile(ctx context.Context, e *env, s split) (*profile.Table, error) {
+	s.part = partition.Part{Skip: s.part.Skip, Take: s.part.Take}
+	rows, err := o.rows(ctx, e, s, o.named())
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	if err := o.checkNames(rows, s); err != nil {
+		return nil, err
+	}
+	numbers, images := &numberSniffer{rows: rows}, newImageReader(e, s)
+	p := profile.New(profile.Config{Names: rows.Names, Targets: o.targetNames(), Types: o.Columns, Dates: o.Dates, Parse: numbers.parse,
+		MissingWords:  o.MissingWords,
+		MissingNumber: func(field string) bool { return o.usualMissing && tabular.MissingNumber(field) },
+		Exists:        func(path string) bool { return images != nil && images.exists(path) }})
+	field := rows.Field
+	for err := rows.Next(); err != io.EOF; err = rows.Next() {
+		if err != nil {
+			return nil, err
+		}
+		p.Add(field)
+	}
+	t := p.Table()
+	if t.Rows == 0 {
+		return nil, rows.Source.Errorf("has a header but no records")
+	}
+	t.File, t.Encoding, t.Header = s.files.Path, rows.Text.Encoding(), rows.Options.Header
+	if _, json := rows.Reader.(*textfile.JSONRows); !json {
+		t.Separator = string(rows.Reader.Format().Separator)
+	}
+	numbers.warn(t)
+	return t, nil
+}
+
+// numberSniffer reads fields that may not be numbers.
+type numberSniffer struct {
+	rows      *tabular.Rows
+	ambiguous map[int]string // the first number of a column, such as 3.527, whose notation nothing tells
+}
+
+// decimal returns the decimal separator that is usual beside the field separator.
+func (n *numberSniffer) decimal() string {
+	if n.rows.Reader.Format().Separator == ';' {
+		return ","
+	}
+	return "."
+}
+
+func (n *numberSniffer) parse(at int, field string) (float64, bool) {
+	v, err := n.rows.Columns[at].Read(field)
+	if errors.Is(err, textfile.ErrDoubt) {
+		if n.ambiguous[at] == "" {
+			if v, err := n.rows.Parse(at, field); err == nil { // other rows tell
+				return v, true
+			}
+			if n.ambiguous == nil {
+				n.ambiguous = map[int]string{}
+			}
+			n.ambiguous[at] = strings.Clone(field)
+		}
+		point, comma := textfile.Meanings(field)
+		if n.decimal() == "," {
+			return comma, true
+		}
+		return point, true
+	}
+	return v, err == nil && math.Abs(v) <= math.MaxFloat32
+}
+
+// warn notes the notation that was assumed.
+func (n *numberSniffer) warn(t *profile.Table) {
+	for at, c := range t.Columns {
+		if field := n.ambiguous[at]; field != "" && c.Type == colNumber {
+			t.Decimal = n.decimal()
+			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
+				Message: fmt.Sprintf("%q is read with the decimal separator %q; set decimal if it is the other", field, t.Decimal)})
+		}
+	}
+}
+
+// diagnose replaces the error of a field of the training table by one that lists the problems of
+// all columns, with the options that solve them. It returns first if that says all there is.
+func (o *CSV) diagnose(ctx context.Context, e *env, s split, first error) error {
+	t, err := o.profile(ctx, e, s)
+	if err != nil {
+		return first
+	}
+	d := diagnosis{opts: o}
+	for _, c := range t.Columns {
+		if c.Name != "" && o.kind(c.Name) != colIgnore {
+			d.add(c)
+		}
+	}
+	if t.Dates != "" {
+		d.problem("dates such as 01/02/2024 may begin with the day (dmy) or the month (mdy)")
+	}
+	if len(d.problems) < 2 && (!d.mistyped || t.Rows < minRows) { // a few rows do not tell a type from a typo
+		return first
+	}
+	return &Error{Path: "data.columns", File: s.files.Path, Msg: fmt.Sprintf("the columns do not fit the job:\n  %s\nset in the data section:\n  %s",
+		strings.Join(d.problems, "\n  "), strings.Join(d.options(t), "\n  "))}
+}
+
+// diagnosis collects what keeps the columns of a table from being read as a job says.
+type diagnosis struct {
+	opts                    *CSV
+	problems, types, coerce []string
+	mistyped, missing, many bool
+}
+
+func (d *diagnosis) problem(format string, args ...any) {
+	d.problems = append(d.problems, fmt.Sprintf(format, args...))
+}
+
+// add checks a column whose type is the job's, or else inferred.
+func (d *diagnosis) add(c profile.Column) {
+	o, name := d.opts, wording.YAML(c.Name)
+	untyped := o.Columns[c.Name] == ""
+	if untyped && c.Type == colIgnore && (o.isTarget(c.Name) || c.Name == o.Weight) {
+		return
+	}
+	word := slices.IndexFunc(c.Examples, func(v profile.Count) bool {
+		_, err := new(textfile.Numbers).Read(v.Value)
+		return errors.Is(err, textfile.ErrNotNumber) && !tabular.MissingNumber(v.Value)
+	})
+	switch {
+	case untyped && c.Type != colNumber && word >= 0:
+		d.mistyped = true
+		d.problem("%q has no type, but %q is not a number", c.Name, wording.Clip(c.Examples[word].Value))
+	case c.Invalid > 0 && !slices.Contains(o.Coerce, c.Name):
+		d.coerce = append(d.coerce, name)
+		d.problem("%q: %s not a %s, such as %q", c.Name, wording.Are(int(c.Invalid), "value", "values"), c.Type, c.InvalidExample)
+	}
+	if c.Missing > 0 && c.Type != colIgnore && o.Missing == "error" && o.output(c.Name).Target == "" && (c.Type != colText || len(o.Inputs) == 0) {
+		if d.missing = true; c.Missing > c.Invalid {
+			d.problem("%q is missing in %s", c.Name, wording.Plural(int(c.Missing-c.Invalid), "row"))
+		}
+	}
+	if c.HighCardinality && c.Task == "" && o.MaxCategories == 0 && (untyped || c.Distinct > maxCategories) {
+		d.many = true
+	}
+	if c.Task != "" && word < 0 { // numbers, which the job may mean as such
+		if c.Task == profile.Binary && !slices.ContainsFunc(c.Examples, func(v profile.Count) bool { return encoder.Canonical(v.Value) == "1" }) {
+			return
+		}
+		c.Reason += "; leave out for a regression"
+	}
+	if untyped && c.Type != colNumber {
+		d.types = append(d.types, fmt.Sprintf("  %s: %s  # %s", name, c.Type, c.Reason))
+	}
+}
+
+// options returns the lines of YAML that solve the problems.
+func (d *diagnosis) options(t *profile.Table) (lines []string) {
+	if len(d.types) > 0 {
+		lines = append(lines, "columns:")
+		for _, name := range sortedKeys(d.opts.Columns) {
+			lines = append(lines, fmt.Sprintf("  %s: %s", wording.YAML(name), d.opts.Columns[name]))
+		}
+		lines = append(lines, d.types...)
+	}
+	if len(d.coerce) > 0 {
+		for _, name := range d.opts.Coerce {
+			d.coerce = append(d.coerce, wording.YAML(name))
+		}
+		lines = append(lines, "coerce: ["+strings.Join(d.coerce, ", ")+"]  # other values count as missing")
+	}
+	if d.missing {
+		lines = append(lines, "missing: median  # fills inputs, skips rows without a target")
+	}
+	if d.many {
+		lines = append(lines, fmt.Sprintf("max_categories: %d", profile.MaxOneHot))
+	}
+	if t.Dates != "" {
+		lines = append(lines, "dates: "+t.Dates)
+	}
+	return lines
+}

@@ -1,0 +1,174 @@
+package encoder
+
+import (
+	"errors"
+	"math"
+	"math/bits"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// What can be wrong with a date.
+var (
+	// ErrNotDate means that a field is not a date. Correct it.
+	ErrNotDate = errors.New("is not a date")
+	// ErrDateOrder means that day and month may be exchanged. Give their order.
+	ErrDateOrder = errors.New("may begin with the day or the month")
+	// ErrOtherOrder means that a date contradicts the order of day and month. Rewrite it.
+	ErrOtherOrder = errors.New("has day and month in another order than the training set")
+)
+
+// ParseDate returns a date in seconds since 1970, UTC. order is "dmy", "mdy" or "" if it is unknown.
+func ParseDate(field, order string) (float64, error) {
+	var t textfile.Times
+	v, err := t.Read(field)
+	switch {
+	case err != nil || !t.Dates():
+		return 0, ErrNotDate
+	case t.Settle(order, "") != nil:
+		return 0, ErrDateOrder
+	case order != "" && t.Order() != "" && t.Order() != order:
+		return 0, ErrOtherOrder
+	}
+	return t.Value(v), nil
+}
+
+// FormatDate writes seconds since 1970 as an ISO date, with the time unless it is midnight.
+func FormatDate(seconds float64) string {
+	return strings.TrimSuffix(timeOf(seconds).Format(time.DateTime), " 00:00:00")
+}
+
+func timeOf(seconds float64) time.Time { return time.Unix(int64(math.Floor(seconds)), 0).UTC() }
+
+// weekdays names the one-hot features of a date, in the order of time.Weekday.
+func weekdays() []string {
+	return []string{"sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday"}
+}
+
+// Date encodes seconds since 1970 as the calendar features of a column: the trend, which is the
+// standardized and smoothly clipped time; the weekday, one-hot; and the sine and cosine of the
+// position in the year (month), the month (day) and the day (hour). A missing date is zeros.
+type Date struct {
+	features []func(t time.Time, seconds float64) float64
+}
+
+// NewDate returns the encoder of a date column.
+func NewDate(c shard.Column) Date {
+	var d Date
+	for _, name := range c.Calendar {
+		cycle, wave, _ := strings.Cut(name, "_")
+		weekday := time.Weekday(slices.Index(weekdays(), name))
+		d.features = append(d.features, func(t time.Time, seconds float64) float64 {
+			switch {
+			case name == "trend":
+				return NewNumber(c).scale(seconds)
+			case wave == "cos":
+				return cosTurns(phase(t, cycle))
+			case wave == "sin":
+				return cosTurns(phase(t, cycle) - 0.25)
+			case t.Weekday() == weekday:
+				return 1
+			}
+			return 0
+		})
+	}
+	return d
+}
+
+// phase returns how much of a cycle has passed at t, from 0 to 1.
+func phase(t time.Time, cycle string) float64 {
+	if cycle == "hour" {
+		return float64(3600*t.Hour()+60*t.Minute()+t.Second()) / 86400
+	}
+	day := float64(t.Day()-1) / float64(time.Date(t.Year(), t.Month()+1, 0, 0, 0, 0, 0, time.UTC).Day())
+	if cycle == "day" {
+		return day
+	}
+	return (float64(t.Month()-1) + day) / 12
+}
+
+// cosTurns returns cos(2πx) for |x| ≤ 1.
+func cosTurns(x float64) float64 {
+	x = math.Abs(x)
+	return detmath.CosPi(float64(2 * min(x, 1-x)))
+}
+
+// Encode implements Encoder.
+func (d Date) Encode(dst []byte, v Value) ([]byte, Result) {
+	if v.Missing {
+		return appendZeros(dst, len(d.features)), Result{}
+	}
+	t := timeOf(v.Number)
+	for _, f := range d.features {
+		dst = appendFloat(dst, float32(f(t, v.Number)))
+	}
+	return dst, Result{}
+}
+
+// DateFitter finds the order of day and month in a column, and the calendar features that vary in it.
+type DateFitter struct {
+	// Order is that of ambiguous dates, or "".
+	Order string
+
+	times    textfile.Times
+	dmy, mdy calendar // the order is known only at the end
+}
+
+// calendar holds what varies among dates. Sets have a bit for each value.
+type calendar struct {
+	trend                         NumberFitter
+	weekdays, months, days, hours uint32
+}
+
+// Add implements Fitter. It also returns ErrNotDate, and the errors of textfile.Times.
+func (f *DateFitter) Add(v Value) error {
+	t, err := f.times.Read(v.Text)
+	if errors.Is(err, textfile.ErrNotTime) || err == nil && !f.times.Dates() {
+		return ErrNotDate
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.dmy.add(f.times, t, textfile.DayFirst), f.mdy.add(f.times, t, textfile.MonthFirst))
+}
+
+func (c *calendar) add(times textfile.Times, v textfile.Time, order string) error {
+	err := times.Settle(order, "")
+	seconds := times.Value(v)
+	t := timeOf(seconds)
+	c.weekdays, c.months, c.days, c.hours = c.weekdays|1<<t.Weekday(), c.months|1<<t.Month(), c.days|1<<t.Day(), c.hours|1<<t.Hour()
+	return errors.Join(err, c.trend.Add(Value{Number: seconds}))
+}
+
+// Settle decides the order of day and month before Fit. It returns ErrDateOrder if nothing tells.
+func (f *DateFitter) Settle() error {
+	if f.times.Settle(f.Order, "") != nil {
+		return ErrDateOrder
+	}
+	return nil
+}
+
+// Fit implements Fitter.
+func (f *DateFitter) Fit(c *shard.Column, fit *shard.Fit) {
+	seen := &f.dmy
+	if c.Order = f.times.Order(); c.Order == textfile.MonthFirst {
+		seen = &f.mdy
+	}
+	seen.trend.Normalize = "standard"
+	seen.trend.Fit(c, fit)
+	c.Clip, c.Calendar = robustClip, []string{"trend"}
+	varies := func(set uint32) bool { return bits.OnesCount32(set) > 1 }
+	if varies(seen.weekdays) && varies(seen.days) { // the weekday of the first of a month means nothing
+		c.Calendar = append(c.Calendar, weekdays()...)
+	}
+	for i, set := range []uint32{seen.months, seen.days, seen.hours} {
+		if cycle := []string{"month", "day", "hour"}[i]; varies(set) {
+			c.Calendar = append(c.Calendar, cycle+"_sin", cycle+"_cos")
+		}
+	}
+}

@@ -1,0 +1,67 @@
+package stats
+
+import (
+	"cmp"
+	"slices"
+)
+
+// levelSize is the number of values at which a level of Quantiles is compacted.
+const levelSize = 4096
+
+// Quantiles is a deterministic quantile sketch (Manku, Rajagopalan and Lindsay). A value of level i
+// stands for 2^i values; a full level is sorted, and every second value moves up. It is exact below
+// levelSize values. Beyond that each level adds at most 1/levelSize to the error of a rank, and
+// memory grows with the logarithm of the count. The zero value is empty.
+type Quantiles struct {
+	levels [][]float64
+	odd    uint64 // bit i says which half of level i moves up next, so that errors cancel
+}
+
+// Add adds a number.
+func (q *Quantiles) Add(v float64) { q.add(0, v) }
+
+func (q *Quantiles) add(level int, v float64) {
+	if level == len(q.levels) {
+		q.levels = append(q.levels, nil)
+	}
+	values := append(q.levels[level], v)
+	if len(values) == levelSize {
+		slices.Sort(values)
+		for i := int(q.odd >> level & 1); i < levelSize; i += 2 {
+			q.add(level+1, values[i])
+		}
+		q.odd ^= 1 << level
+		values = values[:0]
+	}
+	q.levels[level] = values
+}
+
+// Cut returns the steps+1 quantiles at 0, 1/steps, … 1, interpolated linearly between ranks as in
+// NumPy. They are 0 if the sketch is empty.
+func (q *Quantiles) Cut(steps int) []float64 {
+	type weighted struct {
+		value  float64
+		weight int64
+	}
+	var all []weighted
+	var count int64
+	for level, values := range q.levels {
+		for _, v := range values {
+			all = append(all, weighted{v, 1 << level})
+			count += 1 << level
+		}
+	}
+	slices.SortStableFunc(all, func(a, b weighted) int { return cmp.Compare(a.value, b.value) })
+	out := make([]float64, steps+1)
+	at, before := 0, int64(0) // all[at] has the ranks from before on
+	for i := 0; i <= steps && count > 0; i++ {
+		rank, rest := (count-1)*int64(i)/int64(steps), (count-1)*int64(i)%int64(steps)
+		for ; before+all[at].weight <= rank; at++ {
+			before += all[at].weight
+		}
+		if out[i] = all[at].value; rest > 0 && rank+1 == before+all[at].weight {
+			out[i] += float64((all[at+1].value - out[i]) * (float64(rest) / float64(steps)))
+		}
+	}
+	return out
+}

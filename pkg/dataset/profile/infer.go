@@ -1,0 +1,231 @@
+package profile
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+const (
+	minRows     = 10 // that show that values do not repeat
+	fewValues   = 10 // distinct numbers that are categories if words are among them
+	maxExamples = 10
+)
+
+// What the name of a column of integers says about them.
+var (
+	idName    = regexp.MustCompile(`(?i:^(.*[_ .-])?(id|uuid|guid|key|code|zip|zipcode|postcode)$)|[a-z]I[dD]$`)
+	rowName   = regexp.MustCompile(`(?i)^(unnamed: 0|index|idx|row|row_?(number|num|no)|no|nr|#)\.?$`)
+	dateName  = regexp.MustCompile(`(?i)date|datum|month|period`)
+	className = regexp.MustCompile(`(?i)^(.*[_ .-])?(label|class|category|type|digit|species|cluster)$`)
+	anyTarget = regexp.MustCompile(`(?i)^(target|y)$`)
+)
+
+// describe infers the type of the column, unless it is given, and returns its statistics as that type.
+func (c *column) describe() Column {
+	out := Column{Name: c.name, Missing: c.missing}
+	distinct, exact := c.distinct.Count(c.present)
+	out.Distinct, out.Approximate = distinct, !exact
+	if out.Type, out.Reason = c.infer(distinct); c.config.Types[c.name] != "" {
+		out.Type, out.Reason = c.config.Types[c.name], "set by the job"
+	}
+	var examples []Count
+	typed := out.Type == Number || out.Type == Date
+	for _, v := range c.values {
+		if typed && v.marker {
+			out.Distinct--
+		} else {
+			examples = append(examples, v.Count)
+		}
+	}
+	switch n := &c.numbers; out.Type {
+	case Number:
+		if c.invalid(&out, c.notNumbers, n.Present); n.Present > 0 {
+			out.Numbers = &Numbers{n.Min, n.Max, n.Mean, math.Sqrt(n.M2 / float64(n.Present)), !n.Fraction}
+		}
+	case Date:
+		c.invalid(&out, c.notDates, c.dates.count)
+	case List:
+		examples, _ = c.tags()
+		out.Missing, out.Distinct, out.Approximate = c.missing-c.empty, int64(len(examples)), distinct > maxValues
+	case Text:
+		out.Words = c.mean(words)
+	}
+	slices.SortStableFunc(examples, func(a, b Count) int { return cmp.Compare(b.Count, a.Count) })
+	out.Examples = slices.Clone(examples[:min(len(examples), maxExamples)])
+	out.HighCardinality = (out.Type == Category || out.Type == List) && out.Distinct > MaxOneHot
+	if c.target {
+		out.Task = taskOf(out)
+	}
+	return out
+}
+
+// invalid counts as missing all fields but the valid ones.
+func (c *column) invalid(out *Column, s strays, valid int64) {
+	out.Missing, out.Invalid = c.missing+c.present-valid, c.present-c.markers-valid
+	if out.Invalid > 0 {
+		out.InvalidExample, out.Distinct = s.examples[0], max(out.Distinct-int64(len(s.examples)), 0)
+	}
+}
+
+func taskOf(c Column) Task {
+	switch {
+	case c.Type == Number:
+		return Regression
+	case c.Type == List:
+		return Multilabel
+	case c.Type != Category || c.Distinct < 2:
+		return ""
+	case c.Distinct == 2:
+		return Binary
+	}
+	return Multiclass
+}
+
+// infer returns the type of the column and the reason.
+func (c *column) infer(distinct int64) (kind, reason string) {
+	switch {
+	case c.name == "":
+		return Ignore, "no name"
+	case c.present == 0:
+		return Ignore, "empty"
+	case distinct == 1 && (c.missing == 0 || c.target):
+		return Ignore, "constant"
+	case distinct == 1:
+		return Category, "one value or none"
+	case c.isImage():
+		return Image, "paths of image files"
+	case c.isDate():
+		return Date, "dates"
+	case c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 || distinct > fewValues):
+		return c.inferNumbers(distinct)
+	case c.isList(distinct):
+		return List, "lists of tags"
+	case c.isText(distinct):
+		return Text, "free text"
+	case c.isUnique(distinct):
+		return Ignore, "identifier: unique values"
+	}
+	return Category, wording.Plural(int(distinct), "value")
+}
+
+func (c *column) isUnique(distinct int64) bool {
+	return 10*distinct >= 9*c.present && (c.present >= minRows || idName.MatchString(c.name))
+}
+
+func (c *column) isImage() bool {
+	inline := func(v string) bool { return strings.HasPrefix(v, "data:image/") }
+	return c.fraction(func(v string) bool { return imagefile.IsName(v) || inline(v) }) >= 0.9 &&
+		slices.ContainsFunc(c.values[:min(len(c.values), minRows)], func(v value) bool { return inline(v.Value) || c.config.Exists(v.Value) })
+}
+
+// isDate reports whether the values are dates. Numbers such as 202401 need the name of a date, too.
+func (c *column) isDate() bool {
+	if !c.dates.compact {
+		return c.notDates.few(c.dates.count)
+	}
+	return c.dates.count == c.numbers.Present && c.notDates.few(c.dates.count) && !c.target &&
+		(dateName.MatchString(c.name) || c.numbers.Min > 1e7 && c.present >= minRows && !idName.MatchString(c.name))
+}
+
+// inferNumbers is infer for a column of numbers.
+func (c *column) inferNumbers(distinct int64) (kind, reason string) {
+	n := &c.numbers
+	for _, v := range c.values {
+		if v.marker {
+			distinct--
+		}
+	}
+	integers, named := !n.Fraction, idName.MatchString(c.name) || rowName.MatchString(c.name)
+	gapless := integers && n.Max-n.Min+1 <= 1.1*float64(distinct) && (n.Min == 0 || n.Min == 1)
+	switch unique := c.isUnique(distinct); {
+	case distinct == 1 && c.target:
+		return Ignore, "constant"
+	case c.target && distinct == 2:
+		return Category, "two values"
+	case c.target && integers && className.MatchString(c.name) && !unique, c.target && gapless && anyTarget.MatchString(c.name) && distinct <= fewValues && n.Min == 0:
+		return Category, fmt.Sprintf("%d class numbers", distinct)
+	case c.target && !c.code:
+	case gapless && distinct == c.present && (!n.Uneven && c.present >= minRows || c.present >= 10*minRows || named):
+		return Ignore, "identifier: row numbers"
+	case unique && (c.code || integers && named):
+		return Ignore, "identifier: unique codes"
+	case c.code:
+		return Category, "codes with leading zeros"
+	case integers && idName.MatchString(c.name):
+		return Category, "codes, by the name"
+	}
+	if integers {
+		return Number, "integers"
+	}
+	return Number, "numbers"
+}
+
+func (c *column) isText(distinct int64) bool {
+	n, varied := c.mean(words), distinct > MaxOneHot && 5*distinct > c.present || 2*distinct > c.present
+	return n >= 2.5 && varied || n >= 8 && distinct > MaxOneHot
+}
+
+// isList reports whether the values are lists: in brackets, or of short tags that recur. Between
+// commas or semicolons, some tags must also change places, unlike the parts of a name or an address.
+func (c *column) isList(distinct int64) bool {
+	if c.fraction(encoder.Bracketed) >= 0.9 {
+		return c.fraction(func(v string) bool { return strings.Contains(v, "{") }) == 0
+	}
+	separator := c.separator()
+	if separator == "" || c.fraction(func(v string) bool { return strings.Contains(v, separator) }) < 0.05 {
+		return false
+	}
+	tags, uses := c.tags()
+	length, first, later := 0, map[string]bool{}, map[string]bool{}
+	for _, tag := range tags {
+		length += words(tag.Value)
+	}
+	for _, v := range c.values {
+		for i, tag := range strings.Split(v.Value, separator) {
+			tag = strings.TrimSpace(tag)
+			first[tag], later[tag] = first[tag] || i == 0, later[tag] || i > 0
+		}
+	}
+	moving := len(slices.DeleteFunc(slices.Clone(tags), func(tag Count) bool { return !first[tag.Value] || !later[tag.Value] }))
+	if length > 3*len(tags) {
+		return false
+	}
+	if separator == "|" {
+		return 2*uses >= 3*len(tags) || distinct <= fewValues
+	}
+	return 2*uses >= 3*len(tags) && 5*moving >= len(tags)
+}
+
+// separator returns the first list separator that a value has, or "".
+func (c *column) separator() string {
+	for _, s := range strings.Split(encoder.ListSeparators, "") {
+		if slices.ContainsFunc(c.values, func(v value) bool { return !encoder.Bracketed(v.Value) && strings.Contains(v.Value, s) }) {
+			return s
+		}
+	}
+	return ""
+}
+
+// tags counts the rows with each tag among the kept values, and how often these values use a tag.
+func (c *column) tags() (tags []Count, uses int) {
+	counts, separator := map[string]int64{}, c.separator()
+	for _, v := range c.values {
+		for _, tag := range encoder.Tags(v.Value, separator) {
+			counts[tag] += v.Count.Count
+			uses++
+		}
+	}
+	for _, tag := range slices.Sorted(maps.Keys(counts)) {
+		tags = append(tags, Count{tag, counts[tag]})
+	}
+	return tags, uses
+}

@@ -1,0 +1,194 @@
+package profile
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
+)
+
+const (
+	maxSampleRows  = 4096
+	maxSampleCells = 1 << 21
+	// minEvidence is the number of rows that would contradict a leak if the column were independent of the target.
+	minEvidence = 10
+	// maxPaired is the number of numeric columns up to which all pairs are tried.
+	maxPaired = 500
+)
+
+// cell is a field of a sampled row.
+type cell struct {
+	print  uint64  // 0 if it is missing
+	number float64 // NaN if it is not a number
+}
+
+func fingerprint(v uint64) uint64 {
+	var b [8]byte
+	binary.LittleEndian.PutUint64(b[:], v)
+	return stats.Fingerprint(b[:])
+}
+
+// sample keeps the rows whose hashed number begins with so many zero bits, more as it fills up.
+type sample struct {
+	rows []sampledRow
+	bits int
+}
+
+type sampledRow struct {
+	draw  uint64
+	cells []cell
+}
+
+func (s *sample) add(number int64, cells []cell) {
+	if draw := fingerprint(uint64(number)); draw>>(64-s.bits) == 0 {
+		s.rows = append(s.rows, sampledRow{draw, slices.Clone(cells)})
+	}
+	for len(s.rows) > min(maxSampleRows, max(maxSampleCells/len(cells), 10*minEvidence)) {
+		s.bits++
+		s.rows = slices.DeleteFunc(s.rows, func(r sampledRow) bool { return r.draw>>(64-s.bits) != 0 })
+	}
+}
+
+// pair is a cell of an input and that of the target in the same row.
+type pair struct{ x, y cell }
+
+// findLeaks marks the inputs that give column target of a table away, and warns of them.
+func (s *sample) findLeaks(t *Table, target int, targets []string) {
+	y := t.Columns[target]
+	var numeric []int
+	for at := range t.Columns {
+		x := &t.Columns[at]
+		if y.Task == "" || x.Type == Ignore || slices.Contains(targets, x.Name) {
+			continue
+		}
+		var pairs []pair
+		for _, r := range s.rows {
+			if r.cells[at].print != 0 && r.cells[target].print != 0 {
+				pairs = append(pairs, pair{r.cells[at], r.cells[target]})
+			}
+		}
+		if leak := leakOf(pairs, x.Type == Number, y.Type == Number); leak != "" {
+			x.Leak = fmt.Sprintf(leak, y.Name)
+			t.warn(x.Name, "%s; ignore the column unless it is known before the target", x.Leak)
+		} else if x.Type == Number && len(numeric) < maxPaired {
+			numeric = append(numeric, at)
+		}
+	}
+	if y.Numbers != nil {
+		s.findPair(t, target, numeric)
+	}
+}
+
+// leakOf returns a format that says how x gives y away, or "".
+func leakOf(pairs []pair, xNumeric, yNumeric bool) string {
+	ys, byX := map[uint64]int{}, map[uint64]uint64{}
+	equal, function, mode := 0, true, 0
+	for _, p := range pairs {
+		ys[p.y.print]++
+		if mode = max(mode, ys[p.y.print]); p.x.print == p.y.print {
+			equal++
+		}
+		if y, seen := byX[p.x.print]; seen && y != p.y.print {
+			function = false
+		}
+		byX[p.x.print] = p.y.print
+	}
+	n, others := len(pairs), len(pairs)-mode
+	switch {
+	case others < minEvidence:
+	case 100*(n-equal) <= others:
+		return "is a copy of the target %q"
+	case !function:
+	case xNumeric && yNumeric && isMonotone(pairs):
+		return "is a monotone function of the target %q"
+	case xNumeric && !yNumeric && 5*len(ys) <= n && runs(pairs) == len(ys):
+		return "separates the classes of the target %q"
+	case 4*len(byX) <= n && repeats(pairs) >= minEvidence:
+		return "determines the target %q"
+	}
+	return ""
+}
+
+func sortByX(pairs []pair) {
+	slices.SortStableFunc(pairs, func(a, b pair) int { return cmp.Compare(a.x.number, b.x.number) })
+}
+
+func isMonotone(pairs []pair) bool {
+	sortByX(pairs)
+	rises, falls := false, false
+	for i := 1; i < len(pairs); i++ {
+		step := pairs[i].y.number - pairs[i-1].y.number
+		rises, falls = rises || step > 0, falls || step < 0
+	}
+	return rises != falls
+}
+
+// runs counts the runs of equal targets in the order of x.
+func runs(pairs []pair) (n int) {
+	sortByX(pairs)
+	for i := range pairs {
+		if i == 0 || pairs[i].y.print != pairs[i-1].y.print {
+			n++
+		}
+	}
+	return n
+}
+
+// repeats counts the rows that repeat an earlier x, without those of the target that has most.
+func repeats(pairs []pair) int {
+	seen, byY, all, most := map[uint64]bool{}, map[uint64]int{}, 0, 0
+	for _, p := range pairs {
+		if seen[p.x.print] {
+			byY[p.y.print]++
+			all, most = all+1, max(most, byY[p.y.print])
+		}
+		seen[p.x.print] = true
+	}
+	return all - most
+}
+
+// findPair warns of two numeric inputs whose sum, difference or product is the target.
+func (s *sample) findPair(t *Table, target int, numeric []int) {
+	operations := []struct {
+		sign string
+		f    func(a, b float64) float64
+	}{
+		{"+", func(a, b float64) float64 { return a + b }},
+		{"-", func(a, b float64) float64 { return a - b }},
+		{"*", func(a, b float64) float64 { return float64(a * b) }},
+	}
+	y := t.Columns[target]
+	for _, a := range numeric {
+		for _, b := range numeric {
+			for _, op := range operations {
+				if a == b || a > b && op.sign != "-" || !s.holds(a, b, target, op.f, y.Numbers.Deviation/1000) {
+					continue
+				}
+				first, second := &t.Columns[a], &t.Columns[b]
+				first.Leak = fmt.Sprintf("%s %s %s is the target %q", first.Name, op.sign, second.Name, y.Name)
+				second.Leak = first.Leak
+				t.warn(first.Name, "%s; ignore both columns unless they are known before the target", first.Leak)
+			}
+		}
+	}
+}
+
+// holds reports whether f(a, b) is the target in all but 1 % of the rows, also where that is not 0.
+func (s *sample) holds(a, b, target int, f func(a, b float64) float64, tolerance float64) bool {
+	hits, misses := 0, 0
+	for _, r := range s.rows {
+		y := r.cells[target].number
+		switch d := math.Abs(f(r.cells[a].number, r.cells[b].number) - y); {
+		case d <= tolerance && y != 0:
+			hits++
+		case d > tolerance:
+			if misses++; 100*misses > len(s.rows) {
+				return false
+			}
+		}
+	}
+	return hits >= minEvidence && 100*misses <= hits
+}

@@ -1,0 +1,112 @@
+package profile
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+// Config describes the table that a Profiler is given.
+type Config struct {
+	// Names are those of all columns, Targets those of the columns to predict.
+	Names, Targets []string
+	// Types gives columns a type instead of the inferred one.
+	Types map[string]string
+	// MissingWords mean that there is no value; MissingNumber reports those that do only among numbers or dates.
+	MissingWords  []string
+	MissingNumber func(field string) bool
+	// Dates is the order of day and month in ambiguous dates, or "".
+	Dates string
+	// Parse reads a field of a column as a number.
+	Parse func(column int, field string) (v float64, ok bool)
+	// Exists reports whether a path names a file.
+	Exists func(path string) bool
+}
+
+// Profiler collects the statistics of a table.
+type Profiler struct {
+	config  Config
+	columns []column
+	rows    int64
+	cells   []cell // of the current row
+	sample  sample
+}
+
+// New returns a Profiler without rows.
+func New(c Config) *Profiler {
+	p := &Profiler{config: c, columns: make([]column, len(c.Names)), cells: make([]cell, len(c.Names))}
+	for at, name := range c.Names {
+		p.columns[at] = column{config: &p.config, at: at, name: name, target: slices.Contains(c.Targets, name), index: map[uint64]int{}}
+	}
+	return p
+}
+
+// Add adds a row; field returns the field of a column without space around it.
+func (p *Profiler) Add(field func(column int) string) {
+	for at := range p.columns {
+		p.cells[at] = p.columns[at].add(field(at), p.rows)
+	}
+	if len(p.config.Targets) > 0 {
+		p.sample.add(p.rows, p.cells)
+	}
+	p.rows++
+}
+
+// Table returns the rows, the columns and the warnings; how the file is written is left to the caller.
+func (p *Profiler) Table() *Table {
+	t := &Table{Rows: p.rows, Warnings: []Warning{}}
+	for at := range p.columns {
+		t.Columns = append(t.Columns, p.columns[at].describe())
+	}
+	p.settleDates(t)
+	for at, c := range t.Columns {
+		if p.columns[at].target {
+			t.warnTarget(c)
+			p.sample.findLeaks(t, at, p.config.Targets)
+		}
+		if c.Invalid > 0 {
+			t.warn(c.Name, "%s not a %s, such as %q; list the column in coerce to take them as missing",
+				wording.Are(int(c.Invalid), "value", "values"), c.Type, c.InvalidExample)
+		}
+	}
+	return t
+}
+
+func (t *Table) warn(column, format string, args ...any) {
+	t.Warnings = append(t.Warnings, Warning{column, fmt.Sprintf(format, args...)})
+}
+
+func (t *Table) warnTarget(c Column) {
+	switch {
+	case c.Task == "":
+		t.warn(c.Name, "cannot be predicted (%s); expected a target of numbers, classes or lists of labels", c.Reason)
+	case c.Missing > 0:
+		t.warn(c.Name, "the target is missing in %s, which cannot be trained on", wording.Plural(int(c.Missing), "row"))
+	}
+}
+
+// settleDates sets the ranges of the date columns. Those with ambiguous dates follow the others, or
+// else have the month first, as in pandas.
+func (p *Profiler) settleDates(t *Table) {
+	order := p.config.Dates
+	for at := range p.columns {
+		if c := &p.columns[at]; t.Columns[at].Type == Date {
+			order = cmp.Or(order, c.dates.order(""))
+		}
+	}
+	for at := range p.columns {
+		c, out := &p.columns[at], &t.Columns[at]
+		if out.Type != Date || c.dates.count == 0 {
+			continue
+		}
+		if times := c.dates.times; times.Settle(p.config.Dates, "") != nil {
+			if t.Dates = cmp.Or(order, textfile.MonthFirst); order == "" {
+				t.warn(c.name, "dates such as 01/02/2024 are read with the month first; set dates: dmy if the day is")
+			}
+		}
+		out.First, out.Last = c.dates.span(cmp.Or(t.Dates, p.config.Dates))
+	}
+}

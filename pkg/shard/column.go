@@ -1,0 +1,75 @@
+package shard
+
+import "slices"
+
+// Column describes how a column of a table, or a channel of an image, is encoded. A number v of the
+// file enters the network as (v - Shift) / Scale, unless Clip or Quantiles say otherwise.
+type Column struct {
+	Name  string  `json:"name"`
+	Type  string  `json:"type"` // "number", "category", "text", "id", "date", "list" or "image"
+	Shift float64 `json:"shift,omitempty"`
+	Scale float64 `json:"scale,omitempty"`
+	// Clip, unless it is 0, bounds a scaled number x smoothly: x / sqrt(1 + (x/Clip)²).
+	Clip float64 `json:"clip,omitempty"`
+	// Quantiles are those of the training set at equal steps from 0 to 1. If there are any, a number
+	// is encoded by its interpolated rank among them, from -√3 to √3.
+	Quantiles []float64 `json:"quantiles,omitempty"`
+	// Fill replaces a missing number, in the units of the file. If it is nil, a missing
+	// number is an error.
+	Fill *float64 `json:"fill,omitempty"`
+	// Decimal is the decimal separator of the numbers in the file: ".", "," or "none" if
+	// all are whole, or "" if it is unknown. Unit is the text beside them, such as "%" or
+	// "€".
+	Decimal string `json:"decimal,omitempty"`
+	Unit    string `json:"unit,omitempty"`
+	// Low and High are the smallest and the largest number in the training set; dates count seconds
+	// since 1970. Both are 0 if they are unknown.
+	Low  float64 `json:"low,omitempty"`
+	High float64 `json:"high,omitempty"`
+	// Categories lists the words of a category column or the tags of a list, which has a feature for
+	// each: word i sets feature i to 1.
+	Categories []string `json:"categories,omitempty"`
+	// Other adds a feature that all words outside Categories share.
+	Other bool `json:"other,omitempty"`
+	// Indicator adds a last feature that is 1 if the value is missing.
+	Indicator bool `json:"indicator,omitempty"`
+	// Token means that a number or category is one token of the vocabulary, beside those of a text.
+	Token bool `json:"token,omitempty"`
+	// Separator is between the tags of a list, or "" if the training set has none.
+	Separator string `json:"separator,omitempty"`
+	// Calendar names the features of a date, in order. Order is that of day and month in the
+	// training file, "dmy" or "mdy", or "" if it does not matter.
+	Calendar []string `json:"calendar,omitempty"`
+	Order    string   `json:"order,omitempty"`
+	// Shape is (channels, height, width) of an image, and Channels scale its bytes.
+	Shape    []int    `json:"shape,omitempty"`
+	Channels []Column `json:"channels,omitempty"`
+}
+
+// Width returns the number of features or tokens that encode a column other than a text.
+func (c *Column) Width() int {
+	switch {
+	case c.Token || c.Type == "id":
+		return 1
+	case len(c.Shape) == 3:
+		return c.Shape[0] * c.Shape[1] * c.Shape[2]
+	}
+	return len(c.featureNames())
+}
+
+// featureNames names the features of a column, or the tokens of an id.
+func (c *Column) featureNames() (names []string) {
+	if !slices.Contains([]string{"category", "id", "list", "date"}, c.Type) {
+		names = append(names, c.Name)
+	}
+	for _, w := range slices.Concat(c.Categories, c.Calendar) {
+		names = append(names, c.Name+"\x00"+w)
+	}
+	if c.Other {
+		names = append(names, c.Name+"\x00\x00other")
+	}
+	if c.Indicator {
+		names = append(names, c.Name+"\x00\x00missing")
+	}
+	return names
+}
