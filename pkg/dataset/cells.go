@@ -77,7 +77,7 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 				return n < table.Text.Length
 			})
 		default:
-			missing := slices.Contains(table.MissingWords, row[i]) || c.Type == colNumber && table.usualMissing && tabular.MissingNumber(row[i])
+			missing := slices.Contains(table.MissingWords, row[i]) || (c.Type == colNumber || c.Type == colDate) && table.usualMissing && tabular.MissingNumber(row[i])
 			cell := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != colList) || table.isInvalid(c.Name, row[i]), Column: c.Name}
 			if c.Token {
 				cell.First, cell.End = first, first+1

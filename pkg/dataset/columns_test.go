@@ -195,6 +195,9 @@ func TestImageColumn(t *testing.T) {
 	if diff := cmp.Diff([]float32{0, 0, 0.8, 0.8, -0.2, -0.2}, all(t, open(t, spec, root, m, "")).Inputs[1].F32, near); diff != "" {
 		t.Errorf("pixels (-want +got):\n%s", diff)
 	}
+	if _, m, _ := build(t, with(section, object{"image": object{"grey": true}}), root); !slices.Equal(m.Input.Features[1].Shape, []int{1, 64, 64}) {
+		t.Errorf("without a size, the inputs are %v", m.Input.Features)
+	}
 	files, err := spec.FilesBelow(t.Context(), root)
 	if want := []string{filepath.Join(folder, "a.png"), filepath.Join(folder, "b.png"), filepath.Join(folder, "t.csv")}; !slices.Equal(files, want) {
 		t.Errorf("files %v, error %v; want %v", files, err, want)

@@ -34,6 +34,8 @@ func imageField() nn.Field {
 	fields := slices.DeleteFunc(imagesFormat().Fields, func(f nn.Field) bool {
 		return !slices.Contains([]string{"size", "grey", "stretch", "interpolation", "crop_pct", "crop_rounding", "background", "scale", "mean", "std"}, f.Name)
 	})
+	size := &fields[slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "size" })]
+	size.Required, size.Default = false, defaultSide
 	return nn.Field{Name: "image", Type: nn.TypeMapping, Fields: fields,
 		Summary: "how the files of image columns become pixels, with the fields of format `images`; by default 64 x 64, from 0 to 1"}
 }

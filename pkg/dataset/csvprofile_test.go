@@ -76,6 +76,7 @@ func TestInferredTypes(t *testing.T) {
 		{"constant", oneOf("7"), "ignore 0 0"},
 		{"empty", oneOf(""), "ignore 200 0"},
 		{"day", except(100, "never", oneOf("2024-01-31", "2024-02-01")), "date 2 2"},
+		{"since", except(4, "N/A", oneOf("2024-01-31", "2024-02-01")), "date 50 0"},
 		{"ambiguous", oneOf("01/02/2024", "03/04/2024"), "date 0 0"},
 		{"compact", oneOf("20240131", "20240201"), "date 0 0"},
 		{"amount", oneOf("200001", "201012"), "number 0 0"},

@@ -36,7 +36,11 @@ func (s *Summary) conclude(spec Spec, m *shard.Manifest) {
 	}
 	s.warnDropped(spec)
 	splitFolders := s.warnSplitFolders(spec)
-	s.warnText(m.Planes[max(slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Variable }), 0)].Count, m.Fit.Tokenizers)
+	length := m.Planes[0].Count
+	if o, ok := spec.Options.(*CSV); ok {
+		length = o.withDefaults().Text.Length
+	}
+	s.warnText(length, m.Fit.Tokenizers)
 	s.warnClasses()
 	s.warnFew()
 	for name, p := range s.Parts() {
