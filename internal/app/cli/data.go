@@ -33,7 +33,7 @@ The subcommands manage datasets that a cluster keeps under a name, for all jobs.
 func newData(r job.Reader) *cobra.Command {
 	f := jobFile{reader: r}
 	var asJSON bool
-	var targets []string
+	var target string
 	cmd := &cobra.Command{
 		Use:     "data FILE",
 		Short:   "Describe a table or the data of a job file, or manage the named datasets of a cluster",
@@ -44,10 +44,10 @@ func newData(r job.Reader) *cobra.Command {
 			f.path = args[0]
 			out := cmd.OutOrStdout()
 			if isTable(f.path) {
-				return describeTable(cmd, &f, targets, asJSON)
+				return describeTable(cmd, &f, strings.FieldsFunc(target, func(r rune) bool { return r == ',' }), asJSON)
 			}
-			if len(targets) > 0 {
-				return usageError{fmt.Errorf("--target goes with a table, but %s is a job file; use --set data.target=NAME", f.path)}
+			if target != "" { // not an error, as the environment may set it for another command
+				fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: --target is ignored for a job file; use --set data.target=NAME")
 			}
 			spec, request, err := f.read(cmd.Context())
 			var seen *dataset.Summary
@@ -70,7 +70,7 @@ func newData(r job.Reader) *cobra.Command {
 		},
 	}
 	f.addFlags(cmd.Flags())
-	cmd.Flags().StringSliceVar(&targets, "target", nil, "the columns of a table to predict")
+	cmd.Flags().StringVar(&target, "target", "", "the column of a table to predict, or several with commas")
 	addJSON(cmd, &asJSON)
 	cmd.AddCommand(newDataAdd(), newDataList(), newDataRemove())
 	return cmd
