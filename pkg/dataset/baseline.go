@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"encoding/binary"
 	"fmt"
 	"math"
 	"slices"
@@ -10,8 +9,8 @@ import (
 )
 
 // Baseline is the result of a prediction that takes no model: always the most frequent class
-// of the training data, always the mean of their numbers, or for a series its last value. A
-// model that does no better has learned nothing.
+// of the training data, always the mean of their numbers, or for a series its last value or
+// that of a season earlier, whichever is better. A model that does no better has learned nothing.
 type Baseline struct {
 	// Metric is accuracy, or rmse in the units of the data.
 	Metric string  `json:"metric"`
@@ -49,6 +48,9 @@ func (s *Summary) baseline() *Baseline {
 		b.Metric, b.Answer, b.Value = "rmse", LastValue, naive["rmse"]
 		if accuracy, classes := naive["accuracy"]; classes {
 			b.Metric, b.Value = "accuracy", accuracy
+		}
+		if rmse, ok := naive[shard.SeasonalPrefix+"rmse"]; ok && rmse < b.Value {
+			b.Answer, b.Value = fmt.Sprintf("the value %d rows earlier", s.Forecast.Season), rmse
 		}
 		return b
 	}
@@ -106,49 +108,4 @@ func (p *Part) target() *PartColumn {
 		return nil
 	}
 	return &p.Columns[i]
-}
-
-// forecast measures the naive forecast of series: that the target stays as it was last. A
-// model that is not better has learned nothing of use.
-type forecast struct {
-	m *shard.Manifest
-	n float64
-	// Of classes, right counts the hits. Of numbers, there are sums of the errors, of their
-	// squares, of the targets and of their squares.
-	right                    float64
-	absolute, squared, y, y2 float64
-}
-
-// add takes a record whose last column is the target.
-func (f *forecast) add(r *Record) {
-	truth, said := binary.LittleEndian.Uint32(r.planes[1]), binary.LittleEndian.Uint32(r.naive)
-	f.n++
-	if len(f.m.Fit.Target) == 0 {
-		if truth == said {
-			f.right++
-		}
-		return
-	}
-	y := float64(math.Float32frombits(truth))
-	d := float64(math.Float32frombits(said)) - y
-	f.absolute += math.Abs(d)
-	f.squared += float64(d * d)
-	f.y += y
-	f.y2 += float64(y * y)
-}
-
-// metrics returns what was measured, by the names that jobs use, or nil.
-func (f *forecast) metrics() map[string]float64 {
-	if f.n == 0 {
-		return nil
-	}
-	if len(f.m.Fit.Target) == 0 {
-		return map[string]float64{"accuracy": f.right / f.n}
-	}
-	unit := f.m.Fit.Target[0].Scale
-	out := map[string]float64{"mae": unit * f.absolute / f.n, "rmse": unit * math.Sqrt(f.squared/f.n)}
-	if spread := f.y2 - float64(f.y*f.y)/f.n; spread > 0 {
-		out["r2"] = 1 - f.squared/spread
-	}
-	return out
 }

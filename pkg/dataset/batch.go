@@ -89,6 +89,8 @@ func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
 		s.i32 = func(b *nn.Batch) *[]int32 { return &b.Classes }
 	case shard.RoleY:
 		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Y }
+	case shard.RoleScaling:
+		return slot{f32: func(b *nn.Batch) *[]float32 { return &b.Scaling }}, p.Count == 2*m.Input.Target.Scaled
 	case shard.RoleWeight:
 		return slot{f32: func(b *nn.Batch) *[]float32 { return &b.Weights }}, p.Count == 1
 	default:

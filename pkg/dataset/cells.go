@@ -41,6 +41,7 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 	for _, c := range s.m.Fit.Columns {
 		keep = append(keep, c.Name)
 	}
+	ahead := s.m.Fit.RowColumns()[len(s.m.Fit.Columns):]
 	return s.each(ctx, keep, func(r *Record) error {
 		rows := r.window
 		if rows == nil {
@@ -49,6 +50,9 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 		var cells []Cell
 		for _, row := range rows {
 			cells = s.appendCells(cells, table, row[min(len(s.Keep), len(row)):])
+			for _, c := range ahead {
+				cells = append(cells, Cell{Column: c.Name})
+			}
 		}
 		r.Kept = r.Kept[:min(len(s.Keep), len(r.Kept))]
 		return f(r, cells)

@@ -17,7 +17,7 @@ import (
 // says why.
 func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 	m.Fit.Target, m.Planes = slices.Clone(m.Fit.Target), slices.Clone(m.Planes)
-	running := len(m.Input.Target.Shape) > 0 // each token is a target, too
+	running := len(m.Input.Target.Shape) > 0 && m.Fit.Forecast == nil // each token is a target, too
 	if len(old.Fit.Vocabulary) > 0 && len(m.Fit.Vocabulary) > 0 && (inputs || running && targets) {
 		if before, now := max(old.Fit.Tokenizer, encoder.FirstSplitter), max(m.Fit.Tokenizer, encoder.FirstSplitter); before != now {
 			return &Error{Path: "data.tokenizer", Msg: fmt.Sprintf("is %d, but the text of the start weights was cut by version %d; set tokenizer: %d", now, before, before)}
@@ -27,6 +27,11 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 	if inputs && len(old.Fit.Columns) > 0 {
 		m.Fit.Padded = m.Fit.Padded && old.Fit.Padded // the weights expect what they were trained with
 		if err := s.continueColumns(&m.Fit, old.Fit.Columns); err != nil {
+			return err
+		}
+	}
+	if o, ok := s.Options.(*Series); ok && (inputs || targets) {
+		if err := o.continueScaling(m, old); err != nil {
 			return err
 		}
 	}
@@ -155,8 +160,7 @@ func (s Spec) reshape(m *shard.Manifest) error {
 	case *CSV:
 		err = o.withDefaults().layOut(m)
 	case *Series:
-		m.Input.Shape = []int{o.Window, rowWidth(m.Fit.Columns, 0)}
-		m.Planes[0].Count = product(m.Input.Shape)
+		err = o.layOut(m)
 	}
 	return err
 }

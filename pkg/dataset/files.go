@@ -25,6 +25,9 @@ func filesFields(keys ...string) []nn.Field {
 	if slices.Contains(keys, "group") {
 		aside, held = append(aside, "group"), append(held, "group")
 	}
+	if slices.Contains(keys, "last") {
+		aside, held = append(aside, "last", "from"), append(held, "last", "from")
+	}
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(aside, key) })
 	return []nn.Field{
 		{Name: "name", Type: nn.TypeText,
@@ -51,6 +54,8 @@ func splitFields(keys ...string) []nn.Field {
 		{Name: "take", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1e12), Summary: "uses at most this many records after those skipped; 0 uses all"},
 		{Name: "fraction", Type: nn.TypeNumber, Above: bound(0), Below: bound(1),
 			Summary: "holds out this fraction of the training records, instead of reading other files"},
+		{Name: "last", Type: nn.TypeInteger, Min: bound(1), Max: bound(1e12), Summary: "holds out this many rows at the end of each series, instead of a fraction"},
+		{Name: "from", Type: nn.TypeText, Summary: "holds out the rows from this time on, such as 2024-07-01, instead of a fraction"},
 		{Name: "seed", Type: nn.TypeInteger, Default: 0, Min: bound(-1 << 63), Max: bound(1 << 64),
 			Summary: "seed of the random split"},
 		{Name: "stratify", Type: nn.TypeBoolean, Default: false,
@@ -64,7 +69,8 @@ func splitFields(keys ...string) []nn.Field {
 // filesOf returns the files of a split.
 func filesOf(a nn.Args) Files {
 	return Files{Path: a.Text("path"), Under: pathscope.ToSlash(a.Text("under")), Images: a.Text("images"), Labels: a.Text("labels"),
-		Skip: int64(a.Int("skip")), Take: int64(a.Int("take")), Fraction: a.Float("fraction"), Seed: a.Uint64("seed"), Stratify: a.Bool("stratify"), Group: a.Text("group")}
+		Skip: int64(a.Int("skip")), Take: int64(a.Int("take")), Fraction: a.Float("fraction"), Seed: a.Uint64("seed"), Stratify: a.Bool("stratify"), Group: a.Text("group"),
+		Last: int64(a.Int("last")), From: a.Text("from")}
 }
 
 // checkFiles checks which fields of the splits go together.
@@ -93,7 +99,9 @@ func (f Files) check(bad reporter) {
 	switch named := f.main() != "" || f.Labels != ""; {
 	case named && f.Fraction != 0:
 		bad(".fraction", "the set has files of its own; give fraction or files, not both")
-	case !named && f.Fraction == 0:
+	case named && f.heldOut(), f.Fraction != 0 && f.Last != 0, (f.Fraction != 0 || f.Last != 0) && f.From != "":
+		bad("", "give only one of path, fraction, last and from")
+	case !named && !f.heldOut():
 		bad("", "names no file; give one, or fraction: 0.2 to set aside a part of the training files")
 	case named && f.Stratify:
 		bad(".stratify", "goes with fraction; the set has files of its own")

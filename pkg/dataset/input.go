@@ -49,7 +49,8 @@ func withLabels(target []shard.Column) []shard.Column {
 
 func networkTarget(m *shard.Manifest, t shard.Target) nn.Target {
 	numbers, classes := targetFit(m, t.Name)
-	out := nn.Target{Name: t.Name, Kind: nn.TargetKind(t.Kind), Classes: t.Classes, Names: classes, Shape: t.Shape, Along: t.Along}
+	out := nn.Target{Name: t.Name, Kind: nn.TargetKind(t.Kind), Classes: t.Classes, Names: classes, Shape: t.Shape, Along: t.Along,
+		Scaled: t.Scaled, Incomplete: t.Incomplete}
 	low, high := math.Inf(1), math.Inf(-1)
 	for _, c := range numbers { // they share their scale
 		out.Scale = c.Scale
@@ -79,13 +80,14 @@ func NewTargetDecoder(m *shard.Manifest, name string) TargetDecoder {
 // Class returns the name of class i. A class without a name is called by its number.
 func (d TargetDecoder) Class(i int) string { return d.classes.Decode(i) }
 
-// Values returns y in the units of the data. The zero TargetDecoder does not scale them.
+// Values returns y in the units of the data. The zero TargetDecoder does not scale them. The steps of a
+// forecast each have all columns.
 func (d TargetDecoder) Values(y []float32) []float64 {
 	out := make([]float64, len(y))
 	for i, v := range y {
 		var scale encoder.Number
-		if i < len(d.numbers) {
-			scale = encoder.NewNumber(d.numbers[i])
+		if n := len(d.numbers); n > 0 {
+			scale = encoder.NewNumber(d.numbers[i%n])
 		}
 		out[i] = scale.Decode(v)
 	}

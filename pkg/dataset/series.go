@@ -1,30 +1,27 @@
 package dataset
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Series is a table whose rows are points in time: a record is a window of rows,
-// and the target is a column some rows later. The target is an input too.
+// Series is a table whose rows are points in time: a record is a window of rows, and its targets are
+// columns of later rows, as (steps, columns). The targets are inputs too.
 //
-// Missing may also be "last": the last value before it. A record whose target is missing is
-// left out, whatever Missing says, and with "drop" one that has a missing value.
+// Missing may also be "last": the last value before it. A missing target is never imputed: it does not
+// count in the loss, and a record without any is left out. With "drop", so is one that lacks an input.
 type Series struct {
 	CSV
 	// Window is the number of rows of a record; Horizon is how many rows after the
-	// window's last one the target is.
+	// window's last one the last target is.
 	Window, Horizon int
+	// FirstStep, unless it is 0, makes all rows from that many after the window to Horizon targets.
+	FirstStep int
+	// Stride is the number of rows from one record to the next; 0 is 1.
+	Stride int
 	// Time names the column of time, or several, such as those of the date and the hour. Rows are
 	// sorted by it, and a missing point in time is a row of missing values. Without it the
 	// rows are taken as they are.
@@ -36,22 +33,50 @@ type Series struct {
 	Irregular bool
 	// By names the columns that tell the series of a file apart.
 	By []string
+	// Known names the input columns that are known in advance, and Calendar the features of the time:
+	// hour, weekday, day or month. Each row of a window also has those of the row Horizon later.
+	Known, Calendar []string
+	// Scaling is "global" (by NormaliseTarget), "window", or "auto" or "", which let the data decide.
+	Scaling string
+	// Season is the number of rows that the seasonal naive forecast looks back; 0 infers it.
+	Season int
 }
+
+// The values of Series.Scaling.
+const (
+	scalingAuto   = "auto"
+	scalingGlobal = "global"
+	scalingWindow = "window"
+)
+
+// maxWindow bounds windows, horizons and seasons.
+const maxWindow = 1 << 16
 
 // seriesFormat returns the catalogue's entry.
 func seriesFormat() format {
-	fields := append(filesFields("path"), csvFields(colNumber, colCategory, colIgnore)...)
-	missing := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "missing" })
-	fields[missing].Values = []string{"error", "drop", "last", "mean", "zero"}
-	fields[missing].Summary = "how to handle a missing value or time step: fail, drop the windows that contain it, forward-fill, " +
-		"or impute the training mean or 0. Records whose target is missing are left out"
+	fields := append(filesFields("path", "last"), csvFields(colNumber, colCategory, colIgnore)...)
+	for i := range fields {
+		switch f := &fields[i]; f.Name {
+		case "target":
+			f.Type, f.Summary = nn.TypeTexts, "the column to forecast, or several columns of numbers; classes if its type is category"
+		case "missing":
+			f.Values = []string{"error", "drop", "last", "mean", "zero"}
+			f.Summary = "how to handle a missing value or time step: fail, drop the windows that contain it, forward-fill, " +
+				"or impute the training mean or 0. A missing target never counts in the loss"
+		}
+	}
+	rows := func(f nn.Field) nn.Field {
+		f.Min, f.Max = bound(1), bound(maxWindow)
+		return f
+	}
 	return format{
 		Entry: nn.Entry{
 			Name:    "series",
-			Summary: "a time series in a table: sliding windows of rows predict a column of a later row; a fraction takes the last rows of each series",
+			Summary: "time series in a table: sliding windows of rows predict columns of later rows; splits take the last rows of each series",
 			Fields: append(fields,
-				nn.Field{Name: "window", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 16), Summary: "rows per window"},
-				nn.Field{Name: "horizon", Type: nn.TypeInteger, Default: 1, Min: bound(1), Max: bound(1 << 16), Summary: "forecast horizon: rows from the end of the window to the target"},
+				rows(nn.Field{Name: "window", Type: nn.TypeInteger, Required: true, Summary: "rows per window"}),
+				rows(nn.Field{Name: "horizon", Type: nn.TypeIntegers, Default: 1,
+					Summary: "forecast horizon, in rows after the window: 24 is that row alone, [1, 24] all rows from the first to the last"}),
 				nn.Field{Name: "time", Type: nn.TypeTexts,
 					Summary: "the column of time, or several such as [date, hour]: rows are sorted by it, and gaps are found. By default rows are taken as they stand"},
 				nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{textfile.DayFirst, textfile.MonthFirst},
@@ -59,6 +84,14 @@ func seriesFormat() format {
 				nn.Field{Name: "regular", Type: nn.TypeBoolean, Default: true,
 					Summary: "rows are evenly spaced in time, but for gaps; false takes rows as neighbours whatever the time between them"},
 				nn.Field{Name: "by", Type: nn.TypeTexts, Summary: "the columns that identify each of several series in one file; no window spans two series"},
+				nn.Field{Name: "known", Type: nn.TypeTexts,
+					Summary: "input columns that are known in advance, such as a planned promotion: each row of a window also has their values of one horizon later"},
+				nn.Field{Name: "calendar", Type: nn.TypeTexts, Values: []string{"hour", "weekday", "day", "month"},
+					Summary: "features of the time that is forecast, placed like `known`: the weekday one-hot, the others as sine and cosine"},
+				nn.Field{Name: "scaling", Type: nn.TypeText, Default: scalingAuto, Values: []string{scalingAuto, scalingGlobal, scalingWindow},
+					Summary: "scales numeric targets by `normalise_target`, or by the mean and deviation of each window; auto does the latter if the series have a strong trend or very different sizes"},
+				rows(nn.Field{Name: "season", Type: nn.TypeInteger, Summary: "the rows that the seasonal naive forecast looks back; by default inferred from the frequency and the data"}),
+				rows(nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 1, Summary: "rows from one window to the next, in training and evaluation"}),
 			),
 		},
 		decode: decodeSeries,
@@ -66,17 +99,85 @@ func seriesFormat() format {
 }
 
 func decodeSeries(a nn.Args, bad reporter) Options {
-	o := &Series{CSV: *decodeCSV(a, bad), Window: a.Int("window"), Horizon: a.Int("horizon"),
-		Time: a.Texts("time"), Dates: a.Text("dates"), Irregular: !a.Bool("regular"), By: a.Texts("by")}
+	o := &Series{CSV: *decodeCSV(a, bad), Window: a.Int("window"), Stride: a.Int("stride"),
+		Time: a.Texts("time"), Dates: a.Text("dates"), Irregular: !a.Bool("regular"), By: a.Texts("by"),
+		Known: a.Texts("known"), Calendar: a.Texts("calendar"), Scaling: a.Text("scaling"), Season: a.Int("season")}
+	switch h := a.Ints("horizon"); {
+	case len(h) == 1:
+		o.Horizon = h[0]
+	case len(h) == 2 && h[0] <= h[1]:
+		o.FirstStep, o.Horizon = h[0], h[1]
+	default:
+		bad("horizon", "is %v; expected one step, such as 24, or the first and the last of a range, such as [1, 24]", h)
+	}
+	o.checkRoles(bad)
+	o.checkForecast(bad)
+	for _, set := range []string{"test", "validation"} {
+		if a.Mapping(set).Has("from") && len(o.Time) == 0 {
+			bad(set+".from", "needs the column of time; name it in time, or use last")
+		}
+	}
+	return o
+}
+
+// checkRoles refuses columns with two roles.
+func (o *Series) checkRoles(bad reporter) {
 	for _, name := range o.Time {
-		if name == o.Target || slices.Contains(o.By, name) {
+		if o.isTarget(name) || slices.Contains(o.By, name) {
 			bad("time", "column %q cannot also be the target or in by", name)
 		}
 	}
-	if slices.Contains(o.By, o.Target) {
-		bad("by", "column %q is the target", o.Target)
+	for _, name := range o.By {
+		if o.isTarget(name) {
+			bad("by", "column %q is the target", name)
+		}
 	}
-	return o
+	for i, name := range o.Known {
+		switch {
+		case o.isTarget(name):
+			bad("known", "column %q is a target, so it is not known in advance; remove it", name)
+		case o.table(false).kind(name) == colIgnore:
+			bad("known", "column %q is not an input; give it a type in columns, or for features of the time use calendar", name)
+		case slices.Index(o.Known, name) < i:
+			bad("known", "lists %q twice; remove one", name)
+		}
+	}
+}
+
+// checkForecast checks that the targets, the steps and what is known ahead go together.
+func (o *Series) checkForecast(bad reporter) {
+	switch class := o.classTarget(); {
+	case o.kind(class) != colCategory:
+	case len(o.Targets) > 1:
+		bad("target", "%q is a category, but several targets must be numbers; forecast it in a job of its own", class)
+	case o.steps() > 1:
+		bad("horizon", "is a range, but the target %q is a category; give one step", class)
+	case o.Scaling == scalingWindow:
+		bad("scaling", "is window, but the target %q is a category; remove scaling", class)
+	}
+	if len(o.Known)+len(o.Calendar) > 0 && o.Window < o.steps() {
+		bad("window", "is %d, but its rows must hold what is known of %d steps; give at least %[2]d", o.Window, o.steps())
+	}
+	if len(o.Calendar) > 0 && (len(o.Time) == 0 || o.Irregular) {
+		bad("calendar", "needs evenly spaced times; name their column in time, or remove calendar")
+	}
+}
+
+// ForecastsFuture reports whether new records are histories, each of which gives one forecast of its
+// future. That is so with a range of steps, several targets, or inputs known in advance. Otherwise
+// every window of new rows is a record.
+func (o *Series) ForecastsFuture() bool {
+	return o.FirstStep > 0 || len(o.Targets) > 1 || len(o.Known)+len(o.Calendar) > 0
+}
+
+func (o *Series) lastStep() int { return max(o.Horizon, 1) }
+
+// steps returns the number of rows that a record predicts.
+func (o *Series) steps() int {
+	if o.FirstStep == 0 {
+		return 1
+	}
+	return o.lastStep() - o.FirstStep + 1
 }
 
 // table returns the options that read the rows. Columns that only order them are not inputs
@@ -93,157 +194,4 @@ func (o *Series) table(unlabelled bool) *CSV {
 		}
 	}
 	return t
-}
-
-func (o *Series) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
-	table := o.table(false)
-	order, err := o.order(ctx, e, s, table.named(), nil)
-	if err != nil {
-		return nil, err
-	}
-	s.part = order.Part()
-	if _, err := table.fit(ctx, e, s, m); err != nil {
-		return nil, err
-	}
-	m.Fit.Time = order.Fit
-	m.Input.Shape = []int{o.Window, m.Planes[0].Count}
-	m.Planes[0].Count *= o.Window
-	return nil, nil
-}
-
-func (o *Series) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
-	features := rowWidth(m.Fit.Columns, 0)
-	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.F32, Count: o.Window * features}}
-	if labelled {
-		planes = append(planes, o.targets(m)...)
-	}
-	return planes, sameInput(m, []int{o.Window, features}, 0)
-}
-
-func (o *Series) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
-	return tableOf(ctx, o, e, s, m, nil)
-}
-
-func (o *Series) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
-	withFit := *o
-	withFit.fitted, o = m, &withFit
-	table := o.table(s.unlabelled)
-	wanted := table.trained(m)
-	for _, name := range slices.Concat(o.Time, o.By) {
-		if !slices.ContainsFunc(wanted, func(c shard.Column) bool { return c.Name == name }) {
-			wanted = append(wanted, shard.Column{Name: name, Decimal: textfile.NoDecimals})
-		}
-	}
-	order, err := o.order(ctx, e, s, wanted, m.Fit.Time)
-	if err != nil {
-		return err
-	}
-	s.part = order.Part()
-	rows, err := table.rows(ctx, e, s, wanted)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	c, err := table.newRowEncoder(rows, m)
-	if err != nil {
-		return err
-	}
-	c.seen = s.seen
-	kept, err := rows.Find(s.keep)
-	if err != nil {
-		return err
-	}
-	points, err := readPoints(e, c, kept)
-	if err != nil {
-		return err
-	}
-	defer points.Close()
-	if s.seen != nil {
-		s.seen.warnings = append(s.seen.warnings, o.warnings(ctx, e, s, rows, order)...)
-	}
-	return o.windows(order, points, f)
-}
-
-// order puts the rows of a split in order. fitted is what the training set has, or nil.
-func (o *Series) order(ctx context.Context, e *env, s split, wanted []shard.Column, fitted *shard.Time) (*timeseries.Order, error) {
-	t, rows, err := o.readOrder(ctx, e, s, wanted)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	if len(o.Time) > 0 {
-		if err := t.Settle(o.timeOptions(), rows.Source, fitted); err != nil {
-			return nil, err
-		}
-		t.Sort(o.timeOptions(), fitted)
-		if err := t.Check(rows); err != nil {
-			return nil, err
-		}
-	}
-	found := len(t.Points)
-	if t.Split(s.part); len(t.Points) == 0 && found > 0 {
-		return nil, rows.Source.Errorf("has no rows for this set; check skip, take and fraction")
-	}
-	return t, nil
-}
-
-// readOrder reads the columns that order the rows. The rows must be closed if there is no
-// error.
-func (o *Series) readOrder(ctx context.Context, e *env, s split, wanted []shard.Column) (*timeseries.Order, *tabular.Rows, error) {
-	rows, err := o.table(s.unlabelled).rows(ctx, e, s, wanted)
-	if err != nil {
-		return nil, nil, err
-	}
-	rows.Part = partition.Part{Skip: s.part.Skip, Take: s.part.Take}
-	t := &timeseries.Order{}
-	if err := t.Read(o.timeOptions(), rows); err != nil {
-		return nil, nil, errors.Join(err, rows.Close())
-	}
-	return t, rows, nil
-}
-
-// warnings says where time does not go evenly from row to row.
-func (o *Series) warnings(ctx context.Context, e *env, s split, rows *tabular.Rows, t *timeseries.Order) []Warning {
-	warn := func(line int, format string, args ...any) Warning {
-		return Warning{Field: "data.time", File: rows.Source.Name, Line: line, Message: fmt.Sprintf(format, args...)}
-	}
-	var out []Warning
-	if t.Back > 0 {
-		out = append(out, warn(t.Back, "is earlier than the row before it; the rows were sorted"))
-	}
-	if t.Gaps > 0 {
-		gap := "a gap"
-		if t.Gaps > 1 {
-			gap = fmt.Sprintf("the first of %d gaps", t.Gaps)
-		}
-		out = append(out, warn(t.Gap.Line, "comes after %s in time; fill in what you can, missing: %s decides about the rest", gap, o.Missing))
-	}
-	if len(o.Time) > 0 {
-		return out
-	}
-	table := o.table(s.unlabelled)
-	for _, name := range rows.Names {
-		if name == "" || table.kind(name) != colIgnore || slices.Contains(o.By, name) {
-			continue
-		}
-		timed := *o
-		timed.Time, timed.Missing = []string{name}, "drop"
-		s.part = partition.Part{}
-		t, again, err := timed.readOrder(ctx, e, s, table.named())
-		if err != nil {
-			continue // no column of time
-		}
-		if err = again.Close(); err != nil || t.Times.Settle(o.Dates, textfile.DayFirst) != nil || !t.Times.Dates() && !t.IsCounter() {
-			continue
-		}
-		t.Sort(o.timeOptions(), nil)
-		if t.Back+t.Gaps+len(t.Same) > 0 {
-			return append(out, warn(0, "column %q shows gaps or steps back in time, but rows are taken as evenly spaced; set time: %s, and by if there are several series", name, name))
-		}
-	}
-	return out
-}
-
-func (o *Series) timeOptions() timeseries.Options {
-	return timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular}
 }

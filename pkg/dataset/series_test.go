@@ -57,7 +57,7 @@ func TestWindows(t *testing.T) {
 		"last value":           {map[string]any{"missing": "last"}, visits, "1 2>3, 2 3>4, 4 6>7, 6 7>8, 100 101>102", ""},
 		"zero":                 {map[string]any{"missing": "zero"}, visits, "1 2>3, 2 3>4, 0 6>7, 6 7>8, 100 101>102", ""},
 		"horizon":              {map[string]any{"missing": "last", "horizon": 2}, visits, "1 2>4, 3 4>6, 4 6>8", ""},
-		"fraction":             {map[string]any{"test": map[string]any{"fraction": 0.4}, "missing": "last", "window": 1}, visits, "1>2, 2>3, 3>4, 100>101", "6>7, 7>8"},
+		"fraction":             {map[string]any{"test": map[string]any{"fraction": 0.4}, "missing": "last", "window": 1}, visits, "1>2, 2>3, 3>4, 100>101", "6>7, 7>8, 101>102"},
 		"neighbours all":       {map[string]any{"regular": false}, visits, "1 2>3, 2 3>4, 3 4>6, 4 6>7, 6 7>8, 100 101>102", ""},
 		"series an input":      {map[string]any{"columns": map[string]any{"shop": "category"}, "window": 1}, visits[:75], "1 0 1>2, 0 1 100>101", ""},
 		"months":               {map[string]any{"by": nil}, "day,n\n2024-01-31,1\n2024-02-29,2\n2024-03-31,3\n2024-04-30,4\n2024-06-30,6\n2024-07-31,7\n", "1 2>3, 2 3>4", ""},

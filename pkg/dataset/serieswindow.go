@@ -2,285 +2,289 @@ package dataset
 
 import (
 	"fmt"
-	"io"
+	"math"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// window passes over the points of series, and makes a record of each run that is long
-// enough. Points in time that have no row are rows of missing values.
-type window struct {
-	*points
+// seriesRow is one point in time of a series.
+type seriesRow struct {
+	rowNotes
+	x     []byte    // the encoded inputs
+	ahead []byte    // those that are known in advance, and the calendar
+	y     []float64 // the targets in the units of the file, or the index of a class; NaN if missing
+	last  []float64 // the last targets up to this row that are not missing, or NaN
+	at    timeseries.Instant
+
+	number          int64 // in the file; in a gap, that of the next row
+	line            int
+	kept            []string
+	real            bool // the file has the row
+	context, future bool // as in timeseries.Point
+	spoilt          bool // no window may contain the row; for new records, bad says why
+}
+
+// windows passes over the rows of series and makes their records. Points in time that the file lacks
+// are rows of missing values. The last row of a window is its origin:
+//
+//	... | window: Window rows, the origin last | ... | targets: from the first step to Horizon |
+//
+// A labelled record is made when its last target is added. Of new records, each row is an origin, or
+// only the last one of a history: see Series.ForecastsFuture.
+type windows struct {
 	opts    *Series
-	order   *timeseries.Order
-	horizon int // 0 for new records: the last window is that of the newest rows
+	encoder *rowEncoder
+	layout  *recordLayout
+	clock   timeseries.Clock
 	f       func(*Record) error
 
-	width         int        // bytes of an encoded row
-	past          []byte     // encoded rows, from the one before the window to the newest
-	numbers       []int64    // of these rows in the file
-	fields        [][]string // the kept fields of these rows
-	newest        []place    // of the window's last row and those after it
-	seen          int        // rows of the series
-	spoilt        int        // the last of them that no record may contain, counted from 1; or 0
-	why           *Error     // what is wrong with it, for new records
-	record        Record
+	name     string // of the current series
+	key      []string
+	rows     []*seriesRow // its newest rows
+	capacity int          // rows that a record and its naive forecast read
+	origins  int          // of the series so far, for the stride
+	future   int          // rows of the future among rows
+
 	pending       []Warning // of the rows since the last record
 	made, dropped int64     // records, and windows that missing values spoil
 }
 
-// place holds what is known of a row besides its inputs.
-type place struct {
-	line   int
-	real   bool // the row is in the file
-	kept   []string
-	spoilt int // as window.spoilt was
-	why    *Error
-	target []byte // nil if it is missing
-	known  []byte // the last target up to this row, or nil
+func (o *Series) newWindows(c *rowEncoder, m *shard.Manifest, clock timeseries.Clock, f func(*Record) error) (*windows, error) {
+	layout, err := o.newRecordLayout(c, m)
+	if err != nil {
+		return nil, err
+	}
+	return &windows{opts: o, encoder: c, layout: layout, clock: clock, f: f, capacity: max(o.Window, layout.fit.Season) + o.lastStep()}, nil
 }
 
-// windows calls f with the records of the series.
-func (o *Series) windows(t *timeseries.Order, p *points, f func(*Record) error) error {
-	w := &window{points: p, opts: o, order: t, horizon: max(o.Horizon, 1), width: len(p.encoder.planes[0]), f: f}
-	if p.encoder.opts.unlabelled {
-		w.horizon = 0
-	}
-	rows := o.Window + w.horizon
-	w.past, w.numbers, w.newest = make([]byte, (1+rows)*w.width), make([]int64, rows), make([]place, 1+w.horizon)
-	w.fields = make([][]string, rows)
-	for i := range t.Points {
-		now := &t.Points[i]
-		if now.Steps == 0 {
-			w.seen, w.spoilt = 0, 0
-			clear(w.newest)
+// begin starts a series.
+func (w *windows) begin(name string, key []string) {
+	w.name, w.key, w.rows, w.origins, w.future = name, key, nil, 0, 0
+}
+
+// errorf returns an error about a line of the file.
+func (w *windows) errorf(line int, format string, args ...any) *Error {
+	return (*Error)(w.encoder.rows.Source.LineErrorf(line, format, args...))
+}
+
+// addGap adds the n points in time that are missing before a row.
+func (w *windows) addGap(n int, next *seriesRow) error {
+	count := min(n, w.capacity)
+	for i := range count {
+		row := w.absent(w.clock.After(next.at, i-count))
+		if next.future { // the forecast begins with the first of them
+			row.at = w.clock.After(next.at, i-n)
 		}
-		for range min(int(now.Steps)-1, rows) {
-			w.skip(now)
+		row.number, row.context, row.future = next.number, next.context, next.future
+		if row.spoilt && !row.future {
+			row.bad = w.errorf(next.line, "%s missing before %s; fill in what the window needs",
+				wording.Are(n, "point in time", "points in time"), w.clock.Format(next.at))
 		}
-		if err := w.add(now); err != nil {
+		if err := w.add(row); err != nil {
 			return err
 		}
-		if last := i+1 == len(t.Points) || t.Points[i+1].Steps == 0; last && w.horizon == 0 && w.seen < o.Window {
-			if err := w.tooShort(now); err != nil {
-				return err
+	}
+	return nil
+}
+
+// absent returns a row of which everything is missing.
+func (w *windows) absent(at timeseries.Instant) *seriesRow {
+	row := w.opts.emptyTargets()
+	row.at, row.spoilt = at, w.encoder.opts.Missing == "error" || w.encoder.opts.Missing == "drop"
+	for i, col := range w.encoder.inputs {
+		if row.lost = append(row.lost, i); col.Fill != nil {
+			row.x, _ = col.Encode(row.x, encoder.Value{Number: *col.Fill})
+		} else {
+			row.x = append(row.x, make([]byte, 4*col.width)...)
+		}
+	}
+	return row
+}
+
+// add adds the next row of the series, and gives f the record that it completes.
+func (w *windows) add(row *seriesRow) error {
+	if row.future {
+		if w.future == w.opts.lastStep() {
+			return nil
+		}
+		w.future++
+	}
+	var before *seriesRow
+	if n := len(w.rows); n > 0 {
+		before = w.rows[n-1]
+	}
+	w.complete(row, before)
+	w.rows = append(w.rows[max(len(w.rows)+1-w.capacity, 0):], row)
+	w.pending = append(w.pending, row.warnings...)
+	switch newest := len(w.rows) - 1; {
+	case !w.encoder.opts.unlabelled:
+		return w.emitLabelled(newest - w.opts.lastStep())
+	case !w.opts.ForecastsFuture() && row.real && len(w.rows) >= w.opts.Window:
+		return w.emit(newest, w.spoiler(newest))
+	}
+	return nil
+}
+
+// complete fills in what a row takes from the one before it, which may be nil, and what is known ahead.
+func (w *windows) complete(row, before *seriesRow) {
+	missing := w.encoder.opts.Missing
+	row.spoilt = row.spoilt || row.bad != nil || len(row.lost) > 0 && missing == "drop"
+	if row.last = slices.Clone(row.y); before != nil {
+		for c, y := range row.y {
+			if math.IsNaN(y) {
+				row.last[c] = before.last[c]
+			}
+		}
+		for _, i := range row.lost {
+			if span := w.layout.inputs[i]; missing == "last" {
+				copy(span.of(row.x), span.of(before.x))
 			}
 		}
 	}
-	if seen := p.encoder.seen; seen != nil && w.dropped > 0 {
-		seen.warnings = append(seen.warnings, Warning{Field: "data.missing", File: seen.File,
-			Message: fmt.Sprintf("%d of %d windows are left out as they lack a value; fill in the missing values", w.dropped, w.dropped+w.made)})
-	}
-	if w.made == 0 && w.horizon > 0 {
-		return p.encoder.rows.Source.Errorf("makes no records for this set: window %d and horizon %d need %s in succession; give more rows, or a shorter window",
-			o.Window, w.horizon, wording.Plural(rows, "row"))
+	row.ahead = w.layout.ahead(row)
+}
+
+// spoiler returns the last row of a window that it may not contain, or nil.
+func (w *windows) spoiler(origin int) *seriesRow {
+	for _, row := range slices.Backward(w.rows[origin+1-w.opts.Window : origin+1]) {
+		if row.spoilt {
+			return row
+		}
 	}
 	return nil
 }
 
-// tooShort reports that a series has no window to predict from.
-func (w *window) tooShort(last *timeseries.Point) error {
-	which := ""
-	if len(w.order.Series) > 1 {
-		which = fmt.Sprintf("series %q ", w.order.Series[last.Series])
+// lacksKnown returns the first row after the origin that lacks a column which the window reads ahead,
+// and that column; or nil.
+func (w *windows) lacksKnown(origin int) (*seriesRow, string) {
+	h := w.opts.lastStep()
+	for _, row := range w.rows[origin+1+max(h-w.opts.Window, 0) : origin+1+h] {
+		for _, i := range w.layout.known {
+			if slices.Contains(row.lost, i) || row.bad != nil && row.real {
+				return row, w.encoder.inputs[i].Name
+			}
+		}
 	}
-	w.record.Number, w.record.Line, w.record.Kept = last.Row, last.Line, w.newest[0].kept
-	w.record.Err = (*Error)(w.encoder.rows.Source.LineErrorf(last.Line, "%shas %s, but a record is a window of %d", which, wording.Plural(w.seen, "row"), w.opts.Window))
-	return w.f(&w.record)
+	return nil, ""
 }
 
-// shift makes room for a row and returns it, with the row before it in the series or nil.
-func (w *window) shift(number int64) (row, before []byte) {
-	copy(w.past, w.past[w.width:])
-	copy(w.numbers, w.numbers[1:])
-	w.numbers[len(w.numbers)-1] = number
-	copy(w.fields, w.fields[1:])
-	w.fields[len(w.fields)-1] = nil
-	copy(w.newest, w.newest[1:])
-	w.seen++
-	newest := len(w.past) - w.width
-	if w.seen > 1 {
-		before = w.past[newest-w.width : newest]
-	}
-	return w.past[newest:], before
-}
-
-// skip adds a point in time that has no row; next is the row after it.
-func (w *window) skip(next *timeseries.Point) {
-	row, before := w.shift(next.Row)
-	switch missing := w.encoder.opts.Missing; {
-	case missing == "last" && before != nil:
-		copy(row, before)
-	case missing == "error" || missing == "drop":
-		w.spoilt = w.seen
-		w.why = (*Error)(w.encoder.rows.Source.LineErrorf(next.Line, "%s missing before %s; fill in what the window needs",
-			wording.Are(int(next.Steps)-1, "point in time", "points in time"), w.order.Times.Write(next.At)))
-	default:
-		w.encoder.empty(row)
-	}
-	last := len(w.newest) - 1
-	w.newest[last] = place{spoilt: w.spoilt, why: w.why, known: w.known()}
-}
-
-// known returns the last target before the newest row.
-func (w *window) known() []byte {
-	if n := len(w.newest); n > 1 {
-		return w.newest[n-2].known
-	}
-	return nil
-}
-
-// add adds a row, and gives f the record that it completes.
-func (w *window) add(p *timeseries.Point) error {
-	n := w.rows.Rank(p.Row)
-	x, target, err := w.at(n)
-	if err != nil {
-		return err
-	}
-	row, before := w.shift(p.Row)
-	copy(row, x)
-	w.pending = append(w.pending, w.warnings[n]...)
-	lost := w.lost[n]
-	if w.bad[n] != nil || len(lost) > 0 && w.encoder.opts.Missing == "drop" {
-		w.spoilt, w.why = w.seen, w.bad[n]
-	}
-	if len(lost) > 0 && w.encoder.opts.Missing == "last" && before != nil {
-		w.encoder.refill(row, before, lost)
-	}
-	now := place{line: p.Line, real: true, spoilt: w.spoilt, why: w.why, known: w.known()}
-	if target != nil && !w.encoder.lostTarget(lost) {
-		now.target = append([]byte(nil), target...)
-		now.known = now.target
-	}
-	if len(w.kept) > 0 {
-		now.kept = w.kept[n]
-		w.fields[len(w.fields)-1] = now.kept
-	}
-	w.newest[len(w.newest)-1] = now
-	if w.seen < len(w.numbers) {
+// emitLabelled makes the record whose last target is the newest row, if the split has it.
+func (w *windows) emitLabelled(origin int) error {
+	targets := w.rows[max(len(w.rows)-w.opts.steps(), 0):]
+	if origin+1 < w.opts.Window || targets[0].context {
 		return nil
 	}
-	return w.emit()
-}
-
-// emit gives f the record that ends horizon rows before the newest, if there is one.
-func (w *window) emit() error {
-	last := &w.newest[0]
-	now := &w.newest[w.horizon]
-	spoilt := last.spoilt > w.seen-len(w.numbers)
-	if !last.real || w.horizon > 0 && (spoilt || now.target == nil) {
+	if w.origins++; (w.origins-1)%max(w.opts.Stride, 1) != 0 {
+		return nil
+	}
+	usable := w.rows[origin].real && w.spoiler(origin) == nil && slices.ContainsFunc(targets, func(row *seriesRow) bool {
+		return slices.ContainsFunc(row.y, func(y float64) bool { return !math.IsNaN(y) })
+	})
+	if usable && w.encoder.opts.Missing == "drop" {
+		lacking, _ := w.lacksKnown(origin)
+		usable = lacking == nil
+	}
+	if usable {
+		return w.emit(origin, nil)
+	}
+	if targets[len(targets)-1].real {
 		w.dropped++
-		return nil
 	}
+	return nil
+}
+
+// emit gives f the record of an origin, with the error of a row that spoils it.
+func (w *windows) emit(origin int, spoiler *seriesRow) error {
 	w.made++
-	r := &w.record
-	*r = Record{Number: w.numbers[0], Line: last.line, Kept: last.kept, planes: append(r.planes[:0], w.past[w.width:(1+w.opts.Window)*w.width])}
+	r := w.layout.record(w, origin)
 	r.Warnings, w.pending = w.pending, nil
-	r.window = w.fields[:w.opts.Window]
-	if spoilt {
-		r.Err = last.why
-	}
-	if w.horizon > 0 {
-		r.planes = append(r.planes, now.target)
-		r.naive = last.known
+	if spoiler != nil {
+		r.Err = spoiler.bad
 	}
 	return w.f(r)
 }
 
-// points are the encoded rows of a split, readable in any order.
-type points struct {
-	*store.Table
-	encoder  *rowEncoder
-	rows     *partition.RowSet // which rows they are
-	lost     map[int64][]int
-	bad      map[int64]*Error // of new records
-	warnings map[int64][]Warning
-	kept     [][]string
-	scratch  [2][]byte
-}
-
-// readPoints reads and encodes all rows of a split, in the order of the file.
-func readPoints(e *env, c *rowEncoder, kept []int) (p *points, err error) {
-	p = &points{encoder: c, rows: c.rows.Part.Rows, lost: map[int64][]int{}, bad: map[int64]*Error{}, warnings: map[int64][]Warning{}}
-	row := &shard.Manifest{}
-	for i, plane := range c.planes {
-		row.Planes = append(row.Planes, shard.Plane{Type: shard.F32, Count: len(plane) / 4})
-		p.scratch[i] = make([]byte, len(plane))
+// end ends a series. Of new records it makes the forecast, or reports that the series is too short.
+// named says that errors name the series.
+func (w *windows) end(named bool) error {
+	if !w.encoder.opts.unlabelled {
+		return nil
 	}
-	p.Table, err = (&store.Store{Limit: e.Limit}).Fill(c.rows.Source.Name, row, func(put func(planes ...[]byte) error) error {
-		for n := int64(0); ; n++ {
-			_, err := c.next()
-			if err == io.EOF {
-				return nil
-			}
-			if row, _ := ofRow(err); row != nil && c.opts.unlabelled {
-				p.bad[n] = row
-			} else if err != nil {
-				return err
-			} else if lost := c.lost(); len(lost) > 0 {
-				p.lost[n] = lost
-			}
-			if err == nil && len(c.rowWarnings) > 0 {
-				p.warnings[n] = c.rowWarnings
-			}
-			if len(kept) > 0 {
-				p.kept = append(p.kept, c.rows.Take(kept))
-			}
-			if err := put(c.planes...); err != nil {
-				return err
-			}
+	subject, history := "", len(w.rows)-w.future
+	if named {
+		subject = fmt.Sprintf("series %q ", w.name)
+	}
+	if history < w.opts.Window {
+		last := w.rows[max(history-1, 0)]
+		short := w.errorf(last.line, "%shas %s, but a record is a window of %d", subject, wording.Plural(history, "row"), w.opts.Window)
+		if history == 0 || !w.opts.ForecastsFuture() || w.absent(last.at).spoilt {
+			return w.f(&Record{Number: last.number, Line: last.line, Kept: last.kept, Err: short})
 		}
-	})
-	return p, err
+		w.pending = append(w.pending, Warning{Field: "data.window", File: short.File, Line: short.Line, Message: short.Msg + "; the earlier rows count as missing"})
+		w.pad(w.opts.Window - history)
+	}
+	if !w.opts.ForecastsFuture() {
+		return nil
+	}
+	return w.forecast(subject)
 }
 
-// lost returns the inputs that are missing in the row.
-func (c *rowEncoder) lost() (inputs []int) {
-	for i, col := range c.inputs {
-		if c.rows.Missing(col.at, c.rows.Field(col.at)) {
-			inputs = append(inputs, i)
+// pad puts n missing rows before the first.
+func (w *windows) pad(n int) {
+	padding := make([]*seriesRow, n)
+	for i := range padding {
+		padding[i] = w.absent(w.clock.After(w.rows[0].at, i-n))
+		padding[i].number = w.rows[0].number
+		w.complete(padding[i], nil)
+	}
+	w.rows = append(padding, w.rows...)
+}
+
+// forecast makes the record for the future of a series.
+func (w *windows) forecast(subject string) error {
+	from := w.rows[len(w.rows)-1].at
+	for i := range w.opts.lastStep() - w.future {
+		row := w.absent(w.clock.After(from, i+1))
+		row.future = true
+		if err := w.add(row); err != nil {
+			return err
 		}
 	}
-	return inputs
-}
-
-// lostTarget reports whether the target is among the lost inputs.
-func (c *rowEncoder) lostTarget(inputs []int) bool {
-	return slices.ContainsFunc(inputs, func(i int) bool { return c.inputs[i].Name == c.opts.Target })
-}
-
-// refill gives lost inputs of an encoded row those of the row before it.
-func (c *rowEncoder) refill(row, before []byte, lost []int) {
-	first := 0
-	for i, col := range c.inputs {
-		if end := first + 4*col.width; slices.Contains(lost, i) {
-			copy(row[first:end], before[first:end])
+	origin := len(w.rows) - 1 - w.future
+	row, column := w.lacksKnown(origin)
+	if row == nil {
+		return w.emit(origin, w.spoiler(origin))
+	}
+	if row.bad == nil {
+		when := w.clock.Format(row.at)
+		if when == "" {
+			when = fmt.Sprint("step ", slices.Index(w.rows, row)-origin)
 		}
-		first += 4 * col.width
+		row.bad = w.errorf(w.rows[origin].line, "%slacks %q for %s; add rows with the known columns and empty targets for the next %s",
+			subject, column, when, wording.Plural(w.opts.lastStep(), "step"))
 	}
+	return w.emit(origin, row)
 }
 
-// empty encodes a row of which everything is missing.
-func (c *rowEncoder) empty(row []byte) {
-	clear(row)
-	for _, col := range c.inputs {
-		if col.Fill != nil {
-			col.Encode(row[:0], encoder.Value{Number: *col.Fill})
-		}
-		row = row[4*col.width:]
+// conclude reports the windows of a labelled split that were left out.
+func (w *windows) conclude(s split) error {
+	if s.seen != nil && w.dropped > 0 {
+		s.seen.warnings = append(s.seen.warnings, Warning{Field: "data.missing", File: s.seen.File,
+			Message: fmt.Sprintf("%d of %d windows are left out as they lack a value; fill in the missing values", w.dropped, w.dropped+w.made)})
 	}
-}
-
-// at returns the encoded columns of row n of the file, which hold until the next call.
-func (p *points) at(n int64) (x, target []byte, err error) {
-	if x, err = p.Columns[0].View(p.scratch[0], n, 1); err == nil && len(p.Columns) > 1 {
-		target, err = p.Columns[1].View(p.scratch[1], n, 1)
+	if w.made > 0 || s.unlabelled {
+		return nil
 	}
-	return x, target, err
+	o := w.opts
+	err := (*Error)(w.encoder.rows.Source.Errorf("makes no records for this set: window %d and horizon %d need %s in succession; give more rows, or a shorter window",
+		o.Window, o.lastStep(), wording.Plural(o.Window+o.lastStep(), "row")))
+	if which, field := s.tail(); which >= 0 {
+		err.Path, err.Msg = field, fmt.Sprintf("makes no records for this set: it needs %s after %d earlier ones; hold out more rows",
+			wording.Plural(o.steps(), "row"), o.Window+o.lastStep()-o.steps())
+	}
+	return err
 }

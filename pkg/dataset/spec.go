@@ -53,7 +53,14 @@ type Files struct {
 	// Group names a column of format csv. Rows with the same value in it stay in one split, and
 	// Fraction is a fraction of the values. If either Test or Validation names it, it holds for both.
 	Group string
+	// Last and From replace Fraction in format series: they take the last rows of each series, or
+	// those from a time on.
+	Last int64
+	From string
 }
+
+// heldOut reports whether the split is a part of the training files.
+func (f Files) heldOut() bool { return f.Fraction != 0 || f.Last != 0 || f.From != "" }
 
 // IsZero reports whether nothing is said.
 func (f Files) IsZero() bool { return f == Files{} }

@@ -3,11 +3,13 @@ package dataset
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -26,6 +28,15 @@ type split struct {
 	// seen gets a description of what is read, or is nil.
 	seen   *Part
 	images int64 // the number of its images, for progress reports; 0 if unknown
+	// Of a series: what the test and the validation set hold out of the training file, and the other
+	// files, oldest first, into which windows may reach back.
+	tails   [2]timeseries.Tail
+	earlier []split
+}
+
+// tail returns the rows that a split holds out of each series.
+func (f Files) tail(field string) timeseries.Tail {
+	return timeseries.Tail{Field: field, Fraction: f.Fraction, Last: f.Last, From: f.From}
 }
 
 // validation returns the validation split of a spec; ok is false if it has none.
@@ -34,8 +45,9 @@ func (s *Spec) validation() (v split, ok bool) {
 	if f.IsZero() {
 		return v, false
 	}
-	if f.Fraction == 0 {
-		return split{path: "data.validation", files: f, part: partition.Part{Skip: f.Skip, Take: f.Take}, fitted: f.Path == s.Train.Path}, true
+	if !f.heldOut() {
+		return split{path: "data.validation", files: f, part: partition.Part{Skip: f.Skip, Take: f.Take}, fitted: f.Path == s.Train.Path,
+			earlier: s.sets()[:1]}, true
 	}
 	v, _, _ = s.splits()
 	v.part.Validation.Only = true
@@ -48,11 +60,13 @@ func (s *Spec) splits() (train, test split, ok bool) {
 	train = split{path: "data.train", files: s.Train, part: partition.Part{Skip: s.Train.Skip, Take: s.Train.Take}, fitted: true}
 	train.part.Group = cmp.Or(s.Test.Group, s.Validation.Group)
 	train.part.Validation = partition.Validation{Fraction: s.Validation.Fraction, Seed: s.Validation.Seed}
+	train.tails = [2]timeseries.Tail{s.Test.tail("data.test"), s.Validation.tail("data.validation")}
 	if s.Test.IsZero() {
 		return train, test, false
 	}
-	if s.Test.Fraction == 0 {
+	if !s.Test.heldOut() {
 		test = split{path: "data.test", files: s.Test, part: partition.Part{Skip: s.Test.Skip, Take: s.Test.Take}, fitted: s.Test.Path == s.Train.Path}
+		test.earlier = slices.DeleteFunc(s.sets(), func(e split) bool { return e.path == test.path || e.files.Path == "" })
 		return train, test, true
 	}
 	train.part.Fraction, train.part.Seed, train.part.Stratify = s.Test.Fraction, s.Test.Seed, s.Test.Stratify

@@ -32,10 +32,11 @@ type Record struct {
 	// Warnings name values that the training set has nothing like: numbers far outside its
 	// range, unknown categories, texts of mostly unknown tokens.
 	Warnings []Warning
+	// Forecast says what a window of a series predicts; nil for other records.
+	Forecast *Forecast
 
 	planes [][]byte   // encoded, in the order of the manifest
 	window [][]string // Kept of each row of a window; nil for a gap
-	naive  []byte     // what the naive forecast of a series says, encoded as the target; or nil
 }
 
 // Stream reads records one after the other, in their order. Other than a Set it holds one
@@ -161,7 +162,7 @@ func (s *Stream) Put(b *nn.Batch, row int, r *Record) {
 func tableOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest, bad func(*Record) error) (*table, error) {
 	var names []string
 	var log WarningLog
-	naive := forecast{m: m}
+	naive := naiveErrors{m: m}
 	t, err := e.Fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
 		return o.each(ctx, e, s, m, func(r *Record) error {
 			switch {
@@ -174,8 +175,8 @@ func tableOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest,
 				names = append(names, r.File)
 			}
 			log.Add(r.Warnings...)
-			if r.naive != nil {
-				naive.add(r)
+			if r.Forecast != nil && !s.unlabelled {
+				naive.add(r.Forecast)
 			}
 			return put(r.planes...)
 		})

@@ -23,6 +23,8 @@ type Summary struct {
 	Baseline *Baseline `json:"baseline,omitempty"`
 	// Baselines replace it if the targets are named or several: one for each column.
 	Baselines []*Baseline `json:"baselines,omitempty"`
+	// Forecast is nil unless the data is a series.
+	Forecast *ForecastSummary `json:"forecast,omitempty"`
 	// Warnings name what is suspicious, each with a remedy.
 	Warnings []Warning `json:"warnings"`
 }

@@ -80,6 +80,12 @@ func (s Spec) As(fit shard.Fit) Spec {
 		s.Options = &c
 	case *Images:
 		s.Options = o.of(fit)
+	case *Series:
+		c := *o
+		if c.Scaling = scalingGlobal; fit.Forecast != nil && fit.Forecast.WindowScaling {
+			c.Scaling = scalingWindow
+		}
+		s.Options = &c
 	}
 	return s
 }

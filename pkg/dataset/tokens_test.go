@@ -182,13 +182,13 @@ func TestSeries(t *testing.T) {
 	}
 	far := with(section, map[string]any{"horizon": 3, "test": map[string]any{"fraction": 0.5}, "window": 1})
 	if _, _, err := Build(t.Context(), decodeSpec(t, far), root); err == nil || !strings.Contains(err.Error(), "no records") {
-		t.Errorf("a test set shorter than its windows: %v", err)
+		t.Errorf("a training set shorter than its windows: %v", err)
 	}
 	spec, m, test := build(t, with(far, map[string]any{"horizon": 1}), root)
 	if diff := cmp.Diff([]float32{2, 3}, all(t, open(t, spec, root, m, "")).Y); diff != "" {
 		t.Errorf("training Y (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]float32{5, 6}, all(t, open(t, spec, root, test, "")).Y); diff != "" {
+	if diff := cmp.Diff([]float32{4, 5, 6}, all(t, open(t, spec, root, test, "")).Y); diff != "" {
 		t.Errorf("test Y (-want +got):\n%s", diff)
 	}
 }

@@ -36,7 +36,8 @@ type valueEncoder func(record any) (Record, error)
 //	             value; a date may be a time.Time, a list a []string or []any. An image is an
 //	             image.Image, the []byte of its file or a data URL, never a path. If the only
 //	             column is text, a string will do
-//	series       a []map[string]any, the rows of a window
+//	series       a []map[string]any, the rows of a window; rows without targets may follow, with
+//	             the columns that are known in advance
 //	images, idx  an image.Image, or a []byte of its pixels: channel after channel, row
 //	             after row
 func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {
@@ -90,33 +91,6 @@ func (o *CSV) values(m *shard.Manifest) (valueEncoder, error) {
 	}, nil
 }
 
-func (o *Series) values(m *shard.Manifest) (valueEncoder, error) {
-	c, err := o.table(true).valueRowEncoder(m)
-	if err != nil {
-		return nil, err
-	}
-	width := len(c.planes[0])
-	window := make([]byte, o.Window*width)
-	return func(record any) (Record, error) {
-		rows, ok := record.([]map[string]any)
-		if !ok || len(rows) != o.Window {
-			return Record{}, fmt.Errorf("is a %T; expected a []map[string]any of %s, the window that the model reads", record, wording.Plural(o.Window, "row"))
-		}
-		r := Record{planes: [][]byte{window}}
-		for i, row := range rows {
-			if err := c.value(row); err != nil {
-				return r, err
-			}
-			r.Warnings = append(r.Warnings, c.rowWarnings...)
-			if lost := c.lost(); len(lost) > 0 && i > 0 && o.Missing == "last" {
-				c.refill(c.planes[0], window[(i-1)*width:i*width], lost)
-			}
-			copy(window[i*width:], c.planes[0])
-		}
-		return r, nil
-	}, nil
-}
-
 // valueRowEncoder encodes rows that are given as maps from column to value.
 func (o *CSV) valueRowEncoder(m *shard.Manifest) (*rowEncoder, error) {
 	o.unlabelled = true
@@ -125,6 +99,15 @@ func (o *CSV) valueRowEncoder(m *shard.Manifest) (*rowEncoder, error) {
 
 // value encodes one row.
 func (c *rowEncoder) value(record any) error {
+	if err := c.setFields(record); err != nil {
+		return err
+	}
+	_, err := c.encodeRow()
+	return err
+}
+
+// setFields makes a map from column to value the current row.
+func (c *rowEncoder) setFields(record any) error {
 	row, ok := record.(map[string]any)
 	if !ok {
 		return fmt.Errorf("is a %T; expected a map[string]any with the columns %s", record, strings.Join(c.rows.Names, ", "))
@@ -145,8 +128,7 @@ func (c *rowEncoder) value(record any) error {
 		}
 		c.rows.Fields = append(c.rows.Fields, field)
 	}
-	_, err := c.encodeRow()
-	return err
+	return nil
 }
 
 // fitsType reports whether a column of a type takes a value; all take numbers, texts and bools.
@@ -245,7 +227,9 @@ func (r *Record) keepValues(record any, keep []string) {
 	case map[string]any:
 		rows = append(rows, v)
 	case []map[string]any:
-		rows = v
+		if rows = v; r.Forecast != nil {
+			rows = v[r.Number:][:r.Forecast.window]
+		}
 	}
 	for _, row := range rows {
 		r.Kept = make([]string, len(keep))

@@ -21,7 +21,7 @@ const (
 // conclude completes a summary: what a model has to beat, and what is suspicious in each
 // split and between them.
 func (s *Summary) conclude(spec Spec, m *shard.Manifest) {
-	if len(m.Input.Targets) > 0 || len(m.Fit.Target) > 1 {
+	if s.Forecast = summarizeForecast(m); s.Forecast == nil && (len(m.Input.Targets) > 0 || len(m.Fit.Target) > 1) {
 		s.Baselines = s.columnBaselines()
 	} else {
 		s.Baseline = s.baseline()
@@ -139,7 +139,7 @@ func (s *Summary) compareColumns(name string, p *Part) {
 			continue
 		}
 		train := s.Train.Columns[i]
-		if train.Low == nil || c.Mean == nil {
+		if train.Low == nil || c.Mean == nil || c.Role == "target" && s.Forecast != nil && s.Forecast.Scaling == scalingWindow {
 			continue
 		}
 		if span := *train.High - *train.Low; *c.Mean > *train.High+span || *c.Mean < *train.Low-span {

@@ -22,7 +22,7 @@ type explainedInput struct {
 func (m *Model) inputsOf(b *nn.Batch, cells []dataset.Cell) []explainedInput {
 	data := m.parts.Data
 	if len(data.Input.Features) == 0 {
-		return []explainedInput{{Column: nn.Column{F32: b.X, I32: b.Tokens}, columns: data.Fit.Columns, cells: cells}}
+		return []explainedInput{{Column: nn.Column{F32: b.X, I32: b.Tokens}, columns: data.Fit.RowColumns(), cells: cells}}
 	}
 	var all []explainedInput
 	for i, f := range data.Input.Features {

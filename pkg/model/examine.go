@@ -207,6 +207,9 @@ func (x *examiner) distance(a *answer) float64 {
 	sum := 0.0
 	fit := x.m.parts.Data.Fit.Target[max(x.m.heads[0].target, 0):]
 	for i, t := range a.TargetValues {
+		if math.IsNaN(t) { // missing
+			continue
+		}
 		d := a.Values[i] - t
 		if i < len(fit) && fit[0].Type != "list" && fit[i].Scale != 0 {
 			d /= fit[i].Scale

@@ -65,7 +65,7 @@ func (m *Model) ExplainOutput(ctx context.Context, s *dataset.Stream, output, cl
 		e, err := m.explainer(output, class)
 		if err == nil {
 			err = s.EachWithCells(ctx, m.parts.Job.Data, func(r *dataset.Record, cells []dataset.Cell) error {
-				x := Explanation{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept}}
+				x := Explanation{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept, Forecast: r.Forecast}}
 				var wrong error
 				if r.Err != nil {
 					wrong = &RecordError{r.Err}
@@ -176,6 +176,9 @@ func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stre
 		if h.Classes == nil && c.Scale != 0 && slices.Contains(h.Columns, c.Name) {
 			sign = c.Scale
 		}
+	}
+	if h.scaled > 0 {
+		sign = float64(b.Scaling[0])
 	}
 	defer e.m.pool.lock()()
 	if !e.cam {

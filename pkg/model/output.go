@@ -28,6 +28,7 @@ type head struct {
 	decoder      dataset.TargetDecoder
 	ending, loss string // the kinds of its layer and its loss
 	target       int    // index in Batch.Targets, or -1 if the target has no name
+	scaled       int    // as shard.Target.Scaled
 }
 
 func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
@@ -43,7 +44,7 @@ func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
 			t = data.Input.Targets[h.target]
 		}
 		if !plan.OwnTarget() { // an autoencoder gives numbers as the network reads them
-			h.decoder = dataset.NewTargetDecoder(data, t.Name)
+			h.decoder, h.scaled = dataset.NewTargetDecoder(data, t.Name), t.Scaled
 			if t.Kind == shard.Class && len(t.Shape) == 0 {
 				h.Classes = classNames(h.decoder, t.Classes)
 			}
@@ -99,10 +100,10 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		}
 	}
 	if h.Classes == nil {
-		p.Values = h.decoder.Values(m.activate(h, y))
+		p.Values = h.values(m.activate(h, y), b, row)
 		p.Labels = h.labels(p.Values)
 		if n := len(y); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
-			p.TargetValues = h.decoder.Values(target.F32[row*n:][:n])
+			p.TargetValues = h.values(target.F32[row*n:][:n], b, row)
 		}
 		return p
 	}
@@ -116,6 +117,16 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		p.TargetClass = h.decoder.Class(int(target.I32[row]))
 	}
 	return p
+}
+
+// values returns the numbers of a target of a row of b in the units of the data.
+func (h *head) values(y []float32, b *nn.Batch, row int) []float64 {
+	values := h.decoder.Values(y)
+	for i := 0; h.scaled > 0 && i < len(values); i++ {
+		s := b.Scaling[2*(row*h.scaled+i%h.scaled):]
+		values[i] = float64(values[i]*float64(s[0])) + float64(s[1])
+	}
+	return values
 }
 
 // labels returns the labels with a probability above one half, the likeliest first; nil if the

@@ -115,7 +115,7 @@ func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Pr
 		return nil
 	}
 	err := s.Each(ctx, func(r *dataset.Record) error {
-		a := answer{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept, Warnings: r.Warnings}, row: rows}
+		a := answer{Prediction: Prediction{Record: r.Number, Line: r.Line, File: r.File, Kept: r.Kept, Warnings: r.Warnings, Forecast: r.Forecast}, row: rows}
 		if r.Err != nil {
 			a.err = &RecordError{r.Err}
 		} else {

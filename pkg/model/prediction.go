@@ -22,6 +22,9 @@ type Prediction struct {
 	// Warnings name values of the record that the training set has nothing like, so that the
 	// prediction is unreliable. dataset.WarningLog collects those of many records.
 	Warnings []dataset.Warning
+	// Forecast names the series and the times that the window of a series predicts; Values are then
+	// (steps, target columns). It is nil for other records.
+	Forecast *dataset.Forecast
 
 	// Class is the likeliest class, and Probability what the model gives it.
 	Class       string

@@ -35,6 +35,7 @@ func (w *window) cut(p *Plan, b *Batch, from, to int) {
 	}
 	w.Batch = Batch{Epoch: b.Epoch, Step: b.Step, Lanes: b.Lanes[from:to], Rows: rows, Inputs: w.Inputs, Targets: w.Targets,
 		Weights: after(b.Weights, first), Records: after(b.Records, first), Shares: after(b.Shares, first), Others: after(b.Others, first*p.targets[0].Size())}
+	w.Scaling = after(b.Scaling, 2*first*p.targets[0].Scaled)
 	w.cutInputs(p, b, first, end)
 	for i := range p.targets {
 		c, row, width := p.target(b, i), first, p.targets[i].Size()
@@ -102,7 +103,7 @@ func (e *Executor) check(b *Batch) error {
 			units, width = p.input(b, f).Offsets[rows], size(t.Shape[1:])
 		}
 		if n := units * width; t.Kind == TargetClass && len(c.I32) < n || t.Kind == TargetValue && len(c.F32) < n ||
-			c.Mask != nil && len(c.Mask) < units || b.Weights != nil && len(b.Weights) < rows {
+			c.Mask != nil && len(c.Mask) < units || b.Weights != nil && len(b.Weights) < rows || len(b.Scaling) < 2*rows*t.Scaled {
 			return fmt.Errorf("nn: a batch of %d rows has too few targets or weights", rows)
 		}
 		if class, ok := outside(c.I32, t.Classes); ok {

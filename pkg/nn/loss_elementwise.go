@@ -2,8 +2,9 @@ package nn
 
 // elementwise sums a loss over the elements of a record.
 type elementwise struct {
-	size int
-	of   elementLoss
+	size       int
+	of         elementLoss
+	incomplete bool // as Target.Incomplete
 }
 
 // elementLoss returns the loss of an element from d = x - target, and its derivative with
@@ -20,7 +21,7 @@ func elementwiseKind(e Entry, make func(a Args) elementLoss) lossKind {
 		if !ok {
 			return nil
 		}
-		return elementwise{size: n, of: make(s.Args)}
+		return elementwise{size: n, of: make(s.Args), incomplete: s.Target.Incomplete}
 	}}
 }
 
@@ -67,6 +68,9 @@ func (l elementwise) Compute(p *LossPass) {
 		var sum float32
 		for i := r * l.size; i < (r+1)*l.size; i++ {
 			loss, slope := l.of.at(p.X[i] - y[i])
+			if l.incomplete && y[i] != y[i] {
+				loss, slope = 0, 0
+			}
 			sum += loss
 			if p.DX != nil {
 				p.DX[i] = slope

@@ -36,6 +36,7 @@ func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
 	}
 	m := &n.metric
 	*m = metric.Batch{Logits: n.loss.X, Output: n.loss.X, Cols: len(n.loss.X) / len(n.loss.Loss), Classes: y.Classes, Y: y.Y, Weight: n.loss.Counts, Loss: n.loss.Loss, Ranks: n.loss.ranks}
+	m.Scaled, m.Scaling = h.target.Scaled, p.batch.Scaling
 	if h.whole {
 		m.Output = e.activation(h.output, p.batch)
 	}

@@ -74,6 +74,12 @@ type Target struct {
 	// Low and High are the smallest and the largest number, as the network sees them;
 	// both are 0 if they are unknown.
 	Low, High float64
+	// Scaled, unless it is 0, is the number of columns that each record scales in its own way: see
+	// Batch.Scaling. Number i of a record is in column i % Scaled.
+	Scaled int
+	// Incomplete means that numbers may be NaN, which is missing: they add nothing to the loss, and
+	// metrics leave them out.
+	Incomplete bool
 
 	// Name identifies one of Input.Targets.
 	Name string
@@ -120,6 +126,9 @@ type Batch struct {
 	Others []int32
 	// Weights holds one weight per record; nil means 1 for each.
 	Weights []float32
+	// Scaling (rows, Target.Scaled, 2) holds a scale and a shift for each column of a record's target.
+	// Metrics compare y*scale + shift; the loss does not read it.
+	Scaling []float32
 	// Records holds the record ids, for audits and for KeepFeatures. The network does not
 	// read them.
 	Records []int64

@@ -39,6 +39,30 @@ type Fit struct {
 	System string `json:"system,omitempty"`
 	// Time describes the times of a series; nil if none are read.
 	Time *Time `json:"time,omitempty"`
+	// Forecast says how the windows of a series are made. Fits of older versions lack it: their
+	// test windows stay within the test rows, and a change of daylight saving time is a gap.
+	Forecast *Forecast `json:"forecast,omitempty"`
+}
+
+// Forecast holds what was learned about the series of a table.
+type Forecast struct {
+	// Season is the number of rows after which the target repeats; 1 if it does not.
+	Season int `json:"season"`
+	// Ahead lists the features that follow Fit.Columns in each row of a window, and describe the
+	// row that is the horizon later: columns that are known in advance, then the calendar.
+	Ahead []Column `json:"ahead,omitempty"`
+	// WindowScaling means that each window's targets are standardized by its own statistics.
+	// Deviations then holds, by series, the usual standard deviation of each target within a window.
+	WindowScaling bool                 `json:"window_scaling,omitempty"`
+	Deviations    map[string][]float64 `json:"deviations,omitempty"`
+}
+
+// RowColumns returns the columns of one row of the input: Columns, and those ahead in a series.
+func (f Fit) RowColumns() []Column {
+	if f.Forecast == nil {
+		return f.Columns
+	}
+	return slices.Concat(f.Columns, f.Forecast.Ahead)
 }
 
 // Time says how the rows of a series follow each other.
@@ -73,6 +97,11 @@ func (f Fit) coded() Fit {
 	}
 	f.Columns, f.Target, f.Time, f.Separator = plain(f.Columns), plain(f.Target), nil, ""
 	f.Padded = false
+	if c := f.Forecast; c != nil && (c.WindowScaling || len(c.Ahead) > 0) {
+		f.Forecast = &Forecast{Ahead: plain(c.Ahead), WindowScaling: c.WindowScaling, Deviations: c.Deviations}
+	} else {
+		f.Forecast = nil
+	}
 	if f.Tokenizer == 1 {
 		f.Tokenizer = 0
 	}

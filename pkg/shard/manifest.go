@@ -35,9 +35,13 @@ type Manifest struct {
 	// HeldBorders does the same for the validation set.
 	HeldBorders map[string]float32 `json:"held_borders,omitempty"`
 	// Naive holds the metrics of the naive forecast for a series, which predicts the last
-	// known value of the target. They are in the units of the file.
+	// known value of the target. They are in the units of the file. Those of the seasonal naive
+	// forecast begin with SeasonalPrefix.
 	Naive map[string]float64 `json:"naive,omitempty"`
 }
+
+// SeasonalPrefix begins the names of the seasonal naive forecast's metrics in Manifest.Naive.
+const SeasonalPrefix = "seasonal_"
 
 // Split names a part of a job's records.
 type Split string
@@ -87,6 +91,8 @@ const (
 	RoleY      Role = "y"      // the target, numbers
 	RoleWeight Role = "weight" // the weight of the record in the loss
 	RoleMask   Role = "mask"   // the weight of a named target in its loss; 0 if it is missing
+	// RoleScaling holds a scale and a shift for each column of the target: see Target.Scaled.
+	RoleScaling Role = "scaling"
 )
 
 // Type says how a number is stored.
@@ -150,6 +156,11 @@ type Target struct {
 	Name string `json:"name,omitempty"`
 	// Along names a feature of variable length if the target has a value for each of its positions.
 	Along string `json:"along,omitempty"`
+	// Scaled, unless it is 0, is the number of columns of a target that each record scales in its own
+	// way: y*scale + shift has the units of the file. The columns are the last axis.
+	Scaled int `json:"scaled,omitempty"`
+	// Incomplete means that some numbers of a record's target may be missing, and are then NaN.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // These are the kinds of targets.

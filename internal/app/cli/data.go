@@ -85,6 +85,9 @@ func printData(out io.Writer, seen *dataset.Summary) error {
 	if err := printCounts(out, seen); err != nil {
 		return err
 	}
+	if seen.Forecast != nil {
+		fmt.Fprintln(out, seen.Forecast)
+	}
 	for _, b := range seen.Baselines {
 		fmt.Fprintln(out, b)
 	}

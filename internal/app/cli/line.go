@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -122,7 +123,7 @@ func metricTexts(prefix string, metrics map[string]float64) []string {
 }
 
 // naiveTexts formats the metrics of the naive forecast that were also measured for the model. If
-// there is none, it returns the forecast's rmse or accuracy.
+// there is none, it returns the forecast's rmse or accuracy. The seasonal naive forecast follows, if there is one.
 func naiveTexts(naive, measured map[string]float64) []string {
 	beside := map[string]float64{}
 	for name, v := range naive {
@@ -135,7 +136,13 @@ func naiveTexts(naive, measured map[string]float64) []string {
 			beside[name] = v
 		}
 	}
-	return metricTexts("naive forecast ", beside)
+	seasonal := map[string]float64{}
+	for name := range beside {
+		if v, ok := naive[shard.SeasonalPrefix+name]; ok {
+			seasonal[name] = v
+		}
+	}
+	return append(metricTexts("naive forecast ", beside), metricTexts("seasonal naive forecast ", seasonal)...)
 }
 
 // barOf returns a bar of the given width in columns, including its brackets.

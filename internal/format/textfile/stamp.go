@@ -12,8 +12,9 @@ import (
 type stamp struct {
 	year, month, day int
 	clock            float64 // seconds since midnight, less the offset of the time zone
-	doubt            bool    // day and month may be exchanged
-	short            bool    // the year has two digits
+	zone             Zone
+	doubt            bool // day and month may be exchanged
+	short            bool // the year has two digits
 }
 
 // piece is a run of digits or of letters, after a separator or 0.
@@ -32,12 +33,12 @@ func (p piece) number() int {
 }
 
 // parseStamp reads dates that begin with the year, as 2024-01-31, and others, as 31.1.2024,
-// 1/31/24 and 31 Jan 2024; months and quarters, as 2024-01, 01/2024 and 2024-Q1; each with
-// or without a time of day.
+// 1/31/24, Wednesday, January 31st, 2024 and 2024年1月31日; weeks, months and quarters, as 2024-W05,
+// 2024-01, 01/2024 and 2024-Q1; each with or without a time of day.
 func parseStamp(field string) (s stamp, err error) {
-	var space [12]piece
+	var space [16]piece
 	pieces, ok := cut(field, space[:0])
-	if !ok {
+	if pieces = withoutFillers(pieces); !ok || len(pieces) == 0 {
 		return s, ErrNotTime
 	}
 	date := 0 // pieces of it
@@ -45,6 +46,12 @@ func parseStamp(field string) (s stamp, err error) {
 		date++
 	}
 	clock := pieces[date:]
+	if date > 2 && pieces[1].text == "W" {
+		if !s.readWeek(pieces[:date]) || len(clock) > 0 && !s.readClock(clock) {
+			return s, ErrNotTime
+		}
+		return s, nil
+	}
 	if len(clock) == 0 && date == 4 { // 2024 1 31 13, of several columns
 		date, clock = 3, pieces[3:]
 	}
@@ -71,7 +78,7 @@ func cut(field string, pieces []piece) ([]piece, bool) {
 		}
 		n := len(field) - len(strings.TrimLeftFunc(field, same))
 		switch {
-		case n == 0 && !strings.ContainsRune(" -/.:,+", r):
+		case n == 0 && !strings.ContainsRune(" -/.:,+()", r):
 			return nil, false
 		case n == 0:
 			if separator == 0 || separator == ' ' || r == '+' {
@@ -86,6 +93,64 @@ func cut(field string, pieces []piece) ([]piece, bool) {
 		field, separator = field[n:], 0
 	}
 	return pieces, len(pieces) > 0
+}
+
+// withoutFillers removes the words that add nothing to a date: weekdays, the endings of ordinals,
+// and the units of Chinese, Japanese and Korean dates.
+func withoutFillers(pieces []piece) []piece {
+	kept := pieces[:0]
+	for i, p := range pieces {
+		if p.text[0] <= '9' {
+			kept = append(kept, p)
+			continue
+		}
+		word := strings.ToLower(p.text)
+		switch {
+		case isOneOf(word, "時 时 点 시 分 분") && i > 0:
+			if i+1 < len(pieces) {
+				pieces[i+1].separator = ':'
+			}
+		case isOneOf(word, "年 月 日 号 秒 년 월 일 초 火 水 木 金 土 at of") && i > 0:
+		case isOneOf(word, "st nd rd th") && i > 0 && p.separator == 0:
+		case !isWeekday(word):
+			kept = append(kept, p)
+		}
+	}
+	return kept
+}
+
+func isOneOf(word, list string) bool {
+	for w := range strings.FieldsSeq(list) {
+		if w == word {
+			return true
+		}
+	}
+	return false
+}
+
+// isWeekday reports whether a lowercase word is a weekday or its beginning, in English or German, or
+// one in Chinese, Japanese or Korean, which may follow the unit of the day without a space.
+func isWeekday(word string) bool {
+	const names = " monday tuesday wednesday thursday friday saturday sunday montag dienstag mittwoch donnerstag freitag samstag sonntag"
+	n := utf8.RuneCountInString(word)
+	return n >= 3 && strings.Contains(names, " "+word) ||
+		n <= 4 && (strings.Contains(word, "星期") || strings.HasSuffix(word, "曜日") || strings.HasSuffix(word, "요일"))
+}
+
+// readWeek reads an ISO 8601 week as its Monday, 2024-W05, or with a day, 2024-W05-3.
+func (s *stamp) readWeek(pieces []piece) bool {
+	year, week, day := pieces[0].number(), pieces[2].number(), 1
+	if len(pieces) > 3 {
+		day = pieces[3].number()
+	}
+	if len(pieces) > 4 || len(pieces[0].text) != 4 || day < 1 || day > 7 {
+		return false
+	}
+	fourth := time.Date(year, time.January, 4, 0, 0, 0, 0, time.UTC) // always in week 1
+	at := fourth.AddDate(0, 0, 7*(week-1)+day-1-(int(fourth.Weekday())+6)%7)
+	s.year, s.month, s.day = at.Year(), int(at.Month()), at.Day()
+	y, w := at.ISOWeek()
+	return y == year && w == week
 }
 
 // readDate reads the pieces before the time of day.
@@ -188,7 +253,7 @@ func (s *stamp) readClock(pieces []piece) bool {
 			}
 			s.clock = float64(v) * unit
 		case zone != 0 && len(p.text) == 2 && v < 60 && p.separator == ':': // of the offset
-			s.clock += float64(zone * float64(v) * 60)
+			s.zone.Offset -= int32(zone) * int32(v) * 60
 		case p.separator == ':' && v >= 0 && v <= 60 && unit > 1:
 			unit /= 60
 			s.clock += float64(float64(v) * unit)
@@ -206,15 +271,18 @@ func (s *stamp) readClock(pieces []piece) bool {
 			if len(p.text) == 2 {
 				v *= 100
 			}
-			s.clock += float64(zone * float64(v/100*3600+v%100*60))
+			s.zone = Zone{Offset: -int32(zone) * int32(v/100*3600+v%100*60), Given: true}
 		case word == "PM" && hours < 12:
 			s.clock += 12 * 3600
 		case word == "AM" && hours == 12:
 			s.clock -= 12 * 3600
-		case word != "AM" && word != "PM" && word != "Z" && word != "UTC" && word != "GMT":
+		case word == "Z" || word == "UTC" || word == "GMT":
+			s.zone.Given = true
+		case word != "AM" && word != "PM":
 			return false
 		}
 	}
+	s.clock -= float64(s.zone.Offset)
 	return true
 }
 

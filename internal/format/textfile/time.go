@@ -27,11 +27,23 @@ const (
 )
 
 // Time is a time in both meanings that it may have. Times.Value tells which one counts.
-type Time struct{ byDay, byMonth float64 }
+type Time struct {
+	byDay, byMonth float64
+	Zone           Zone
+}
 
-// Times reads the times of one column: dates with or without a time of day, months,
+// Zone is the time zone that a field states.
+type Zone struct {
+	Offset int32 // seconds east of UTC
+	Given  bool
+}
+
+// Times reads the times of one column: dates with or without a time of day, weeks, months,
 // quarters, or numbers. Read all, then Settle, then ask for the Value of each.
 type Times struct {
+	// NoCompactClock reads 2024013113 as a number, as earlier versions did, and not as an hour.
+	NoCompactClock bool
+
 	order string // "" if all dates have one meaning
 
 	dates, numbers bool
@@ -74,7 +86,7 @@ func (t *Times) Read(field string) (Time, error) {
 	case t.numbers, t.ofDay && t.ofMonth:
 		return Time{}, ErrMixedTimes
 	}
-	return Time{byDay, byMonth}, nil
+	return Time{byDay, byMonth, s.zone}, nil
 }
 
 func (t *Times) readNumber(field string, v float64) (Time, error) {
@@ -82,13 +94,13 @@ func (t *Times) readNumber(field string, v float64) (Time, error) {
 		t.digits = len(field)
 	}
 	t.numbers = true
-	if _, ok := compact(v, len(field)); !ok || len(field) != t.digits {
+	if _, ok := compact(v, len(field)); !ok || len(field) != t.digits || t.NoCompactClock && t.digits > 8 {
 		t.odd = true
 	}
 	if t.dates {
 		return Time{}, ErrMixedTimes
 	}
-	return Time{v, v}, nil
+	return Time{byDay: v, byMonth: v}, nil
 }
 
 // see takes note of a date that may begin with the day or with the month.
@@ -162,16 +174,20 @@ func (t *Times) Write(value float64) string {
 	return at.Format("2006-01-02 15:04:05.999")
 }
 
-// compact reads a number such as 20240131 or 202401.
+// compact reads a number such as 202401, 20240131, 2024013113, 202401311345 or 20240131134530.
 func compact(v float64, digits int) (seconds float64, ok bool) {
-	n := int(v)
-	var s stamp
-	switch digits {
-	case 8:
-		s = stamp{year: n / 10000, month: n / 100 % 100, day: n % 100}
-	case 6:
-		s = stamp{year: n / 100, month: n % 100, day: 1}
+	if digits < 6 || digits > 14 || digits%2 != 0 || v != math.Trunc(v) && digits > 8 {
+		return 0, false
 	}
+	n := int64(v)
+	parts := [5]int{1: 1} // month, day, hour, minute, second
+	for i := digits/2 - 3; i >= 0; i-- {
+		parts[i], n = int(n%100), n/100
+	}
+	if parts[2] > 24 || parts[3] > 59 || parts[4] > 59 {
+		return 0, false
+	}
+	s := stamp{year: int(n), month: parts[0], day: parts[1], clock: float64(3600*parts[2] + 60*parts[3] + parts[4])}
 	if s.year < 1800 || s.year > 2200 {
 		return 0, false
 	}

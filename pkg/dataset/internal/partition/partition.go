@@ -37,7 +37,7 @@ const validationPurpose = splitPurpose + 1
 // Has reports whether record i of the files is in the run that is split.
 func (p Part) Has(i int64) bool {
 	if p.Rows != nil {
-		return p.Rows.has(i)
+		return p.Rows.Has(i)
 	}
 	return i >= p.Skip && (p.Take == 0 || i-p.Skip < p.Take)
 }

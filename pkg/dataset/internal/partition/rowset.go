@@ -16,7 +16,8 @@ func (s *RowSet) Add(row int64) {
 	s.words[row/64] |= 1 << (row % 64)
 }
 
-func (s *RowSet) has(row int64) bool {
+// Has reports whether a row is in the set.
+func (s *RowSet) Has(row int64) bool {
 	return row/64 < int64(len(s.words)) && s.words[row/64]&(1<<(row%64)) != 0
 }
 

@@ -1,6 +1,6 @@
 // Package timeseries puts the rows of a table into the order of time, series by series. It infers
-// the interval between rows, finds gaps and repeated times, and splits each series at its end.
-// It keeps one Point for each row in memory, but none of the row's values.
+// the interval between rows, finds gaps and repeated times, splits each series at its end, and
+// finds its season. An Order keeps one Point for each row in memory, but none of the row's values.
 package timeseries
 
 import (
@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -22,6 +21,10 @@ type Options struct {
 	Time, By  []string
 	Dates     string
 	Irregular bool
+	// Targets names the columns by which rows of the future are recognized; nil if there are none.
+	Targets []string
+	// Legacy reads times as older fits did: see shard.Fit.Forecast.
+	Legacy bool
 }
 
 // Point is a row of a series.
@@ -34,12 +37,20 @@ type Point struct {
 	Steps  int32
 	Parsed textfile.Time
 	At     float64 // the time
+	// Context marks a row before the split, which windows may read but not predict. Future marks the
+	// rows at the end of a series that have no target.
+	Context, Future bool
+	repeat          bool // its clock time occurs for the second time, at the end of daylight saving time
 }
+
+// Instant returns the time of the point.
+func (p *Point) Instant() Instant { return Instant{p.At, p.Parsed.Zone} }
 
 // Order holds the order of the rows of a split.
 type Order struct {
-	Points []Point  // series after series, each in the order of time
-	Series []string // their names
+	Points []Point    // series after series, each in the order of time
+	Series []string   // their names
+	Keys   [][]string // their values of Options.By
 	Times  textfile.Times
 	Fit    *shard.Time // nil without a column of time
 	Back   int         // the line of the first row that is earlier than the one before it, or 0
@@ -58,6 +69,11 @@ func (t *Order) Read(o Options, rows *tabular.Rows) error {
 	if err != nil {
 		return err
 	}
+	targets, err := rows.FindFor("data.target", o.Targets)
+	if err != nil {
+		return err
+	}
+	t.Times.NoCompactClock = o.Legacy
 	known := map[string]int32{}
 	for {
 		err := rows.Next()
@@ -66,6 +82,7 @@ func (t *Order) Read(o Options, rows *tabular.Rows) error {
 		}
 		p := Point{Row: rows.Number, Line: rows.Line, Steps: 1}
 		if row := tabular.RowError(err); row != nil && rows.Options.Unlabeled && len(time)+len(by) == 0 {
+			known[""], t.Series, t.Keys = 0, []string{""}, [][]string{nil}
 			t.Points = append(t.Points, p) // its windows get the error
 			continue
 		}
@@ -76,8 +93,9 @@ func (t *Order) Read(o Options, rows *tabular.Rows) error {
 		series, ok := known[name]
 		if !ok {
 			series = int32(len(known))
-			known[name], t.Series = series, append(t.Series, name)
+			known[name], t.Series, t.Keys = series, append(t.Series, name), append(t.Keys, rows.Take(by))
 		}
+		p.Future = len(targets) > 0 && !slices.ContainsFunc(targets, func(at int) bool { return !rows.Missing(at, rows.Field(at)) })
 		if p.Series = series; len(time) > 0 {
 			if p.Parsed, err = t.Times.Read(rows.Join(time)); err != nil {
 				return rows.Source.LineErrorf(rows.Line, "column %q: %q %v; %s", strings.Join(o.Time, " "), wording.Clip(rows.Join(time)), err, remedyOfTime(err))
@@ -99,33 +117,4 @@ func remedyOfTime(err error) string {
 		return "write all in one way, such as 2024-01-31"
 	}
 	return "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"
-}
-
-// Split keeps the points of a part: a fraction takes the last ones of each series.
-func (t *Order) Split(p partition.Part) {
-	p.Skip, p.Take = 0, 0
-	var kept []Point
-	for begin := 0; begin < len(t.Points); {
-		end := begin
-		for end < len(t.Points) && t.Points[end].Series == t.Points[begin].Series {
-			end++
-		}
-		lo, hi := p.Range(int64(end - begin))
-		if run := t.Points[begin:end][lo:hi]; len(run) > 0 {
-			run[0].Steps = 0
-			kept = append(kept, run...)
-		}
-		begin = end
-	}
-	t.Points = kept
-}
-
-// Part returns the part of a file that the points are.
-func (t *Order) Part() partition.Part {
-	set := &partition.RowSet{}
-	for _, p := range t.Points {
-		set.Add(p.Row)
-	}
-	set.Count()
-	return partition.Part{Rows: set}
 }

@@ -32,7 +32,10 @@ func (t *Order) Sort(o Options, fitted *shard.Time) {
 	for i := range t.Points {
 		p := &t.Points[i]
 		p.At = t.Times.Value(p.Parsed)
-		if i > 0 && p.Series == t.Points[i-1].Series && p.At < t.Points[i-1].At && t.Back == 0 {
+		if i == 0 || t.Back > 0 || p.Series != t.Points[i-1].Series {
+			continue
+		}
+		if back := t.Points[i-1].At - p.At; back > 0 && (back >= hour || !mayRepeat(p)) {
 			t.Back = p.Line
 		}
 	}
@@ -45,7 +48,11 @@ func (t *Order) Sort(o Options, fitted *shard.Time) {
 			t.measure()
 		}
 	}
-	t.findGaps()
+	daylight := !o.Legacy && t.Times.Dates() && 0 < t.Fit.Step && t.Fit.Step < 1.01*hour
+	if daylight {
+		t.unfold()
+	}
+	t.findGaps(daylight)
 }
 
 // between calls f with the neighbours of each series.
@@ -57,8 +64,11 @@ func (t *Order) between(f func(a, b *Point)) {
 	}
 }
 
-// day is that of a daily series, in seconds.
-const day = 86400
+// These are durations, in seconds.
+const (
+	hour = 3600
+	day  = 24 * hour
+)
 
 // measure finds the usual time between neighbours. Months differ in length, and clocks are
 // not exact, so it is the mean of all that are near the median.
@@ -102,9 +112,13 @@ func (t *Order) steps(a, b float64) int32 {
 	return int32(min(max(math.Round(apart/t.Fit.Step), 1), math.MaxInt32))
 }
 
-// findGaps counts the points in time from each row to the next.
-func (t *Order) findGaps() {
+// findGaps counts the points in time from each row to the next. With daylight, the changes of
+// daylight saving time are not gaps.
+func (t *Order) findGaps(daylight bool) {
 	t.between(func(a, b *Point) {
+		if daylight && (b.repeat && !a.repeat || skipsHour(a, b, t.Fit.Step)) {
+			return
+		}
 		if a.At == b.At && t.Fit.Step > 0 && t.Same == nil {
 			t.Same = []int{min(a.Line, b.Line), max(a.Line, b.Line)}
 		}

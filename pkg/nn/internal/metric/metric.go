@@ -20,6 +20,21 @@ type Batch struct {
 	Weight  []float32 // (rows), 0 for rows that are masked
 	Loss    []float32 // (rows), not weighted
 	Ranks   []float32 // (rows), in retrieval: the number of candidates that rank before the match
+	// Scaling (rows, Scaled, 2) holds the scale and the shift of column c % Scaled, unless Scaled is 0.
+	Scaling []float32
+	Scaled  int
+}
+
+// compare returns a target of regression and the error of its output, both without the row's scaling.
+// A missing target is NaN.
+func (b *Batch) compare(row, col int) (y, d float64) {
+	y = float64(b.Y[row*b.Cols+col])
+	d = float64(b.Output[row*b.Cols+col]) - y
+	if b.Scaled == 0 {
+		return y, d
+	}
+	s := b.Scaling[2*(row*b.Scaled+col%b.Scaled):]
+	return float64(y*float64(s[0])) + float64(s[1]), float64(d * float64(s[0]))
 }
 
 func (b *Batch) logits(row int) []float32 { return b.Logits[row*b.Cols:][:b.Cols] }

@@ -1,6 +1,9 @@
 package metric
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // MAE is the mean absolute error over all columns, times Unit.
 type MAE struct {
@@ -12,9 +15,11 @@ type MAE struct {
 func (MAE) Add(stats []float64, b *Batch, from, to int) {
 	for r := from; r < to; r++ {
 		w := float64(b.Weight[r])
-		for i := r * b.Cols; w > 0 && i < (r+1)*b.Cols; i++ {
-			stats[0] += w
-			stats[1] += float64(w * math.Abs(float64(b.Output[i])-float64(b.Y[i])))
+		for c := 0; w > 0 && c < b.Cols; c++ {
+			if y, d := b.compare(r, c); !math.IsNaN(y) {
+				stats[0] += w
+				stats[1] += float64(w * math.Abs(d))
+			}
 		}
 	}
 }
@@ -32,10 +37,11 @@ type RMSE struct {
 func (RMSE) Add(stats []float64, b *Batch, from, to int) {
 	for r := from; r < to; r++ {
 		w := float64(b.Weight[r])
-		for i := r * b.Cols; w > 0 && i < (r+1)*b.Cols; i++ {
-			d := float64(b.Output[i]) - float64(b.Y[i])
-			stats[0] += w
-			stats[1] += float64(w * float64(d*d))
+		for c := 0; w > 0 && c < b.Cols; c++ {
+			if y, d := b.compare(r, c); !math.IsNaN(y) {
+				stats[0] += w
+				stats[1] += float64(w * float64(d*d))
+			}
 		}
 	}
 }
@@ -43,7 +49,8 @@ func (RMSE) Add(stats []float64, b *Batch, from, to int) {
 // Value implements Metric.
 func (m RMSE) Value(stats []float64) float64 { return m.Unit * math.Sqrt(m.mean.Value(stats)) }
 
-// R2 is the coefficient of determination, averaged over the columns whose target varies.
+// R2 is the coefficient of determination, averaged over the columns whose target varies. It
+// leaves out rows with a missing target.
 //
 // Its statistics are the total weight and, for every column, the target's mean, its sum of squared
 // deviations, and the sum of squared errors. Unlike a sum of squares, these lose no digits when
@@ -57,9 +64,11 @@ func (m R2) Size() int { return 1 + 3*m.Cols }
 func (m R2) Add(stats []float64, b *Batch, from, to int) {
 	for r := from; r < to; r++ {
 		w := float64(b.Weight[r])
+		if slices.ContainsFunc(b.Y[r*m.Cols:][:m.Cols], func(y float32) bool { return y != y }) {
+			continue
+		}
 		for c := 0; w > 0 && c < m.Cols; c++ {
-			y := float64(b.Y[r*m.Cols+c])
-			d := float64(b.Output[r*m.Cols+c]) - y
+			y, d := b.compare(r, c)
 			mergeColumn(stats[1+3*c:], stats[0], w, y, 0, float64(w*float64(d*d)))
 		}
 		stats[0] += w

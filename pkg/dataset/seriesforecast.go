@@ -1,0 +1,158 @@
+package dataset
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Forecast says what a window of a series predicts.
+type Forecast struct {
+	// Key holds the values of the columns data.by, and Series the same with spaces between them.
+	Key    []string
+	Series string
+	// FirstStep counts the rows from the end of the window to the first target. Steps rows are predicted.
+	FirstStep, Steps int
+	// Actual holds the targets and Naive the seasonal naive forecast, both as (Steps, target columns) in
+	// the units of the file; a class is its index. What is not known is NaN.
+	Actual, Naive []float64
+
+	last   []float64 // the naive forecast of each column
+	window int       // rows
+	clock  timeseries.Clock
+	times  []timeseries.Instant
+}
+
+// Time returns the time that row i of the forecast is for, from 0 to Steps-1: an ISO 8601 date, or a
+// number. It is "" if the rows have no times, or if that of an irregular series is not known.
+func (f *Forecast) Time(i int) string { return f.clock.Format(f.times[i]) }
+
+// describe returns the Forecast of the window that ends at an origin.
+func (w *windows) describe(origin int) *Forecast {
+	steps, last := w.opts.steps(), w.rows[origin]
+	n := steps * len(last.y)
+	f := &Forecast{Key: w.key, Series: w.name, FirstStep: w.opts.lastStep() - steps + 1, Steps: steps, Actual: make([]float64, 0, n), Naive: make([]float64, 0, n),
+		last: last.last, window: w.opts.Window, clock: w.clock, times: make([]timeseries.Instant, 0, steps)}
+	for step := f.FirstStep; step <= w.opts.lastStep(); step++ {
+		if origin+step < len(w.rows) {
+			f.times, f.Actual = append(f.times, w.rows[origin+step].at), append(f.Actual, w.rows[origin+step].y...)
+		} else {
+			f.times, f.Actual = append(f.times, w.clock.After(last.at, step)), append(f.Actual, w.opts.emptyTargets().y...)
+		}
+		for c := range last.y {
+			f.Naive = append(f.Naive, w.seasonalNaive(origin, step, c))
+		}
+	}
+	return f
+}
+
+// seasonalNaive returns the latest value of target c up to the origin that is whole seasons before a
+// step, or else the last value.
+func (w *windows) seasonalNaive(origin, step, c int) float64 {
+	season := w.layout.fit.Season
+	for i := origin + step - (step+season-1)/season*season; i >= 0; i -= season {
+		if y := w.rows[i].y[c]; !math.IsNaN(y) {
+			return y
+		}
+	}
+	return w.rows[origin].last[c]
+}
+
+// naiveErrors measures the naive forecasts of series: that a target stays as it was last, and that it
+// is as a season earlier. A model that is not better has learned nothing of use.
+type naiveErrors struct {
+	m              *shard.Manifest
+	last, seasonal errorSums
+	// The sums of the targets and of their squares are taken about the first, which keeps their digits.
+	first, y, y2 float64
+}
+
+type errorSums struct{ n, right, absolute, squared float64 }
+
+func (s *errorSums) add(d float64) {
+	s.n++
+	s.absolute += math.Abs(d)
+	if s.squared += float64(d * d); d == 0 {
+		s.right++
+	}
+}
+
+func (e *naiveErrors) add(f *Forecast) {
+	for i, y := range f.Actual {
+		d := f.last[i%len(f.last)] - y
+		if math.IsNaN(d) {
+			continue
+		}
+		if e.last.n == 0 {
+			e.first = y
+		}
+		e.last.add(d)
+		e.seasonal.add(f.Naive[i] - y)
+		e.y += y - e.first
+		e.y2 += float64((y - e.first) * (y - e.first))
+	}
+}
+
+// metrics returns what was measured, as shard.Manifest.Naive, or nil.
+func (e *naiveErrors) metrics() map[string]float64 {
+	n := e.last.n
+	if n == 0 {
+		return nil
+	}
+	if len(e.m.Fit.Target) == 0 {
+		return map[string]float64{"accuracy": e.last.right / n}
+	}
+	out := map[string]float64{}
+	measure := func(prefix string, s errorSums) {
+		out[prefix+"mae"], out[prefix+"rmse"] = s.absolute/n, math.Sqrt(s.squared/n)
+		if spread := e.y2 - float64(e.y*e.y)/n; spread > 0 && len(e.m.Fit.Target) == 1 {
+			out[prefix+"r2"] = 1 - s.squared/spread
+		}
+	}
+	if measure("", e.last); e.m.Fit.Forecast != nil && e.m.Fit.Forecast.Season > 1 {
+		measure(shard.SeasonalPrefix, e.seasonal)
+	}
+	return out
+}
+
+// ForecastSummary describes how the windows of series are made.
+type ForecastSummary struct {
+	// Season is the number of rows after which the targets repeat; 1 if they do not.
+	Season int `json:"season"`
+	// Scaling is that of numeric targets: global or window.
+	Scaling string `json:"scaling"`
+	// Ahead names the inputs that are known in advance.
+	Ahead []string `json:"ahead,omitempty"`
+}
+
+// summarizeForecast returns nil unless m is of a series.
+func summarizeForecast(m *shard.Manifest) *ForecastSummary {
+	f := m.Fit.Forecast
+	if f == nil {
+		return nil
+	}
+	s := &ForecastSummary{Season: f.Season, Scaling: scalingGlobal}
+	if f.WindowScaling {
+		s.Scaling = scalingWindow
+	}
+	for _, c := range f.Ahead {
+		s.Ahead = append(s.Ahead, strings.TrimSuffix(c.Name, aheadSuffix))
+	}
+	return s
+}
+
+// String describes the windows in a line.
+func (s *ForecastSummary) String() string {
+	text := "no season"
+	if s.Season > 1 {
+		text = "a season of " + wording.Plural(s.Season, "row")
+	}
+	if text = fmt.Sprintf("series: %s, %s scaling", text, s.Scaling); len(s.Ahead) > 0 {
+		text += "; known in advance: " + strings.Join(s.Ahead, ", ")
+	}
+	return text
+}

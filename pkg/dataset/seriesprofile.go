@@ -1,0 +1,114 @@
+package dataset
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+)
+
+// SeriesProfile describes the series of a training file, for those who choose how to forecast them.
+type SeriesProfile struct {
+	// Lengths holds the number of rows of each series, in ascending order.
+	Lengths []int
+	// Interval is the time between rows in seconds; 0 if the times are not dates.
+	Interval float64
+	// Irregular reports that the rows are not evenly spaced.
+	Irregular bool
+	// Cycles are the days, weeks and years that the frequency allows, in rows. Season is the one after
+	// which the targets repeat best, or 1.
+	Cycles []int
+	Season int
+	// Known names the columns that have a value in all rows of the future: those at the end of a series
+	// that have no target.
+	Known []string
+
+	histories []timeseries.History
+}
+
+// ProfileSeries reads the times and the numeric targets of the training file of a spec of format series,
+// with the rows that a split would hold out. The window and the horizon do not matter.
+func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfile, err error) {
+	defer func() { err = public(err) }()
+	given, ok := spec.Options.(*Series)
+	if !ok {
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected series", spec.Format)}
+	}
+	if err := spec.Local(); err != nil {
+		return nil, err
+	}
+	o, e := *given, newEnv(root, spec.Scope)
+	o.Missing, o.FirstStep = "last", 1
+	s := split{path: "data.train", files: spec.Train, part: partition.Part{Skip: spec.Train.Skip, Take: spec.Train.Take}, fitted: true}
+	order, err := o.order(ctx, e, s, o.table(false).named(), nil)
+	if err != nil {
+		return nil, err
+	}
+	if len(order.Points) == 0 {
+		return nil, &Error{Path: s.path, File: s.files.Path, Msg: "has a header but no records"}
+	}
+	p = &SeriesProfile{Irregular: o.Irregular || 4*order.Gaps > len(order.Points), Season: 1}
+	for run := range order.Runs() {
+		p.Lengths = append(p.Lengths, len(run))
+	}
+	slices.Sort(p.Lengths)
+	if clock := order.Clock(); clock.Dates && !p.Irregular {
+		p.Interval, p.Cycles = clock.Step, clock.Cycles()
+	}
+	if o.Irregular = p.Irregular; o.kind(o.classTarget()) == colNumber {
+		all, err := o.histories(ctx, e, s, order)
+		if err != nil {
+			return nil, err
+		}
+		p.Season, p.histories = o.season(order, all), slices.Concat(all.byTarget...)
+	}
+	p.Known, err = o.filledInFuture(ctx, e, s, order.Rows(everyPoint))
+	return p, err
+}
+
+// filledInFuture returns the input columns that have a value in all rows but those of the history.
+func (o *Series) filledInFuture(ctx context.Context, e *env, s split, history *partition.RowSet) (names []string, err error) {
+	table := o.table(false)
+	rows, err := table.rows(ctx, e, s, table.named())
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var lacking []bool // by column; nil before the first row of the future
+	for err = rows.Next(); err == nil; err = rows.Next() {
+		if history.Has(rows.Number) {
+			continue
+		}
+		if lacking == nil {
+			lacking = make([]bool, len(rows.Names))
+		}
+		for at := range lacking {
+			lacking[at] = lacking[at] || rows.Missing(at, rows.Field(at))
+		}
+	}
+	if err != io.EOF {
+		return nil, err
+	}
+	for at, lacks := range lacking {
+		if name := rows.Names[at]; !lacks && name != "" && table.kind(name) != colIgnore {
+			names = append(names, name)
+		}
+	}
+	return names, nil
+}
+
+// NaiveBeatsMean reports whether, for most targets of most series, the value of lag rows earlier is a
+// better forecast than the mean of a window.
+func (p *SeriesProfile) NaiveBeatsMean(lag, window int) bool {
+	votes := 0
+	for _, h := range p.histories {
+		if math.Sqrt(h.Change(lag)) < h.Deviation(window) {
+			votes++
+		}
+	}
+	return 2*votes > len(p.histories)
+}
