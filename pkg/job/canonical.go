@@ -83,3 +83,47 @@ func quote(s string) string {
 	b.WriteByte('"')
 	return b.String()
 }
+
+// commentColumn is where a comment behind a short value begins.
+const commentColumn = 32
+
+// Commented returns the job as YAML for people to edit, with the data section in block style.
+// comments has the comment of a field by its path, such as "data.columns.age". Those of top-level
+// fields stand above them, the others behind.
+func (s *Spec) Commented(comments map[string]string) []byte {
+	var b strings.Builder
+	for _, e := range s.source.root.entries {
+		if comment := comments[e.key]; comment != "" {
+			fmt.Fprintf(&b, "\n# %s\n", strings.ReplaceAll(comment, "\n", "\n# "))
+		}
+		if e.key == "data" {
+			b.WriteString("data:\n")
+			block(&b, e.value, "data", "  ", comments)
+		} else {
+			b.Write(render(&node{entries: []entry{e}}))
+		}
+	}
+	return []byte(strings.TrimLeft(b.String(), "\n"))
+}
+
+// block writes the fields of a mapping, one per line.
+func block(b *strings.Builder, n *node, path, indent string, comments map[string]string) {
+	for _, e := range n.entries {
+		var line strings.Builder
+		line.WriteString(indent + formatScalarKey(e.key) + ":")
+		path := path + "." + e.key
+		nested := (path == "data.columns" || path == "data.inputs") && len(e.value.entries) > 0
+		if !nested {
+			line.WriteByte(' ')
+			flow(&line, e.value)
+		}
+		if comment := strings.Join(strings.Fields(comments[path]), " "); comment != "" {
+			fmt.Fprintf(b, "%-*s # %s\n", commentColumn, line.String(), comment)
+		} else {
+			fmt.Fprintln(b, line.String())
+		}
+		if nested {
+			block(b, e.value, path, indent+"  ", comments)
+		}
+	}
+}

@@ -53,6 +53,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	}
 	listModel(root)
 	defaultFormat(root)
+	autoFormat(root)
 	return source{file: file, text: text, root: root, reader: r}.decode(ps)
 }
 
@@ -60,13 +61,18 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 func (s source) decode(ps *problems) (*Spec, error) {
 	r, root, schema := s.reader, s.root, Schema()
 	for i, f := range schema {
-		if hasPretrained(root) && (f.Name == "optimizer" || f.Name == "global_batch") {
+		if hasDefaults(root) && (f.Name == "optimizer" || f.Name == "global_batch" || f.Name == "model") {
 			schema[i].Required = false
 		}
 	}
-	args, wrong := nn.Check("", withImageSize(root, plainMapping(root)), schema, r.Catalogue())
+	d, fields := &decoder{root: root, problems: ps}, withImageSize(root, plainMapping(root))
+	var wrong nn.Errors
+	if isAuto(root) {
+		d.auto, wrong = splitAuto(root, fields)
+		explain(wrong, root, ps)
+	}
+	d.Args, wrong = nn.Check("", fields, schema, r.Catalogue())
 	explain(wrong, root, ps)
-	d := &decoder{Args: args, root: root, problems: ps}
 	spec := d.spec()
 	if err := ps.err(); err != nil {
 		return nil, err
@@ -81,6 +87,7 @@ func (s source) decode(ps *problems) (*Spec, error) {
 type decoder struct {
 	nn.Args
 	root     *node
+	auto     *Auto
 	problems *problems
 }
 
@@ -97,6 +104,7 @@ func (d *decoder) spec() *Spec {
 		Priority:      d.Int("priority"),
 		Data:          d.data(),
 		Augment:       d.Nodes("augment"),
+		Auto:          d.auto,
 		Start:         d.start(),
 		Epochs:        d.Int("epochs"),
 		Steps:         d.Int("steps"),
@@ -114,7 +122,7 @@ func (d *decoder) spec() *Spec {
 		Outputs:      d.outputs(),
 		GradientBits: map[string]int{"int16": 16, "int8": 8, "int4": 4}[d.Text("gradients")],
 	}
-	if s.Net.Model, s.Pretrained = d.model(); len(s.Pretrained) > 0 && d.root.field("lanes") == nil {
+	if s.Net.Model, s.Pretrained = d.model(); hasDefaults(d.root) && d.root.field("lanes") == nil {
 		s.Lanes = min(max(s.Lanes, s.Workers.Min, s.Workers.Max), cmp.Or(s.GlobalBatch, math.MaxInt)) // until the job is resolved
 	}
 	if stop := d.Mapping("early_stop"); stop != nil {
@@ -142,7 +150,7 @@ func (d *decoder) data() dataset.Spec {
 		section.Fields[field] = "none"
 	}
 	spec, err := dataset.NewSpec(section)
-	if err == nil {
+	if err == nil && (d.auto == nil || d.Has("outputs")) {
 		var outputs []dataset.Output
 		for _, o := range d.Mappings("outputs") {
 			outputs = append(outputs, dataset.Output{Target: o.Text("target"), Mask: o.Text("mask"), Unscaled: automatic && needsProbabilities(o.Node("loss"))})
@@ -184,11 +192,11 @@ func (d *decoder) check(s *Spec) {
 	if d.Has("name") && d.Args["name"] != nil && !validName(s.Name) {
 		d.fail("name", "%q is not a valid name; expected 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit", s.Name)
 	}
-	if !d.Has("loss") && !d.Has("outputs") && !hasPretrained(d.root) {
+	if !d.Has("loss") && !d.Has("outputs") && !hasDefaults(d.root) {
 		d.problems.add(wholeFile(), `"loss" is missing: the function that training minimizes; expected a loss such as cross_entropy or mse, or outputs`)
 	}
 	d.checkTarget(s)
-	if !d.Has("epochs") && !d.Has("steps") && !hasPretrained(d.root) {
+	if !d.Has("epochs") && !d.Has("steps") && !hasDefaults(d.root) {
 		d.problems.add(wholeFile(), `"epochs" or "steps" is missing: the length of the training; expected an integer of at least 1`)
 	}
 	if s.GlobalBatch > 0 && s.Lanes > s.GlobalBatch {
@@ -221,6 +229,8 @@ func (d *decoder) checkTarget(s *Spec) {
 	contrastive, open := s.Net.Loss.Kind == "contrastive", hasPretrained(d.root) && !d.Has("loss") && !d.Has("outputs")
 	switch {
 	case s.Data.Options == nil:
+	case contrastive && s.Auto != nil:
+		d.fail("loss", "contrastive has no default model; list the layers in model, or name a pretrained one")
 	case !contrastive:
 		if s.Contrastive() && !open {
 			d.fail("data", `"target" is missing: the column to predict; expected its name, or a list of names`)

@@ -40,7 +40,7 @@ func (s *Spec) Explain(err error) error {
 // epoch of the data has stepsPerEpoch steps. It returns the plan, or Problems.
 func (s *Spec) CheckInput(in nn.Input, stepsPerEpoch int) (*nn.Plan, error) {
 	if !s.Pinned() {
-		return nil, s.Explain(nn.Error{Path: "model", Msg: "the pretrained model is not resolved; use the job that package prepare returns"})
+		return nil, s.Explain(nn.Error{Path: "model", Msg: "is not resolved; use the job that package prepare returns"})
 	}
 	mixed, err := dataset.CheckAugment(s.Augment, in)
 	in.Target.Mixed = mixed

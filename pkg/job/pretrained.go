@@ -50,9 +50,10 @@ func pretrainedEntry() nn.Entry {
 	}}
 }
 
-// Pinned reports whether the job has the configuration of each of its pretrained models.
+// Pinned reports whether the job has its layers: it is not automatic, and has the configuration of
+// each of its pretrained models.
 func (s *Spec) Pinned() bool {
-	return !slices.ContainsFunc(s.Pretrained, func(p Pretrained) bool { return p.Network == nil })
+	return s.Auto == nil && !slices.ContainsFunc(s.Pretrained, func(p Pretrained) bool { return p.Network == nil })
 }
 
 // Models yields the fields that name a pretrained model or its tokenizer, each with that name.
@@ -78,7 +79,7 @@ func (r Reader) openModel(root *node) {
 	if model == nil {
 		return
 	}
-	if name, ok := model.value.(string); ok && !slices.ContainsFunc(r.Catalogue(), func(e nn.Entry) bool { return e.Name == name }) {
+	if name, ok := model.value.(string); ok && name != kindAuto && !slices.ContainsFunc(r.Catalogue(), func(e nn.Entry) bool { return e.Name == name }) {
 		model.wrap(kindPretrained)
 	}
 	for _, item := range model.items {
@@ -122,9 +123,15 @@ func defaultFormat(root *node) {
 	if !hasPretrained(root) || data.field("train") == nil || data.field("format") != nil || data.field("target") != nil {
 		return
 	}
-	if train := strings.ToLower(fmt.Sprint(plain(data.field("train")))); !strings.Contains(train, ".csv") && !strings.Contains(train, ".tsv") {
+	if !namesTable(data) {
 		data.entries = slices.Insert(data.entries, 0, entry{"format", data.at, &node{value: "language", at: data.at}})
 	}
+}
+
+// namesTable reports whether the training file of a data section has the name of a table.
+func namesTable(data *node) bool {
+	train := strings.ToLower(fmt.Sprint(plain(data.field("train"))))
+	return strings.Contains(train, ".csv") || strings.Contains(train, ".tsv")
 }
 
 // wrap replaces n by the mapping {key: n}.

@@ -22,6 +22,8 @@ type Spec struct {
 	Net nn.Spec
 	// Pretrained lists the pretrained entries of the model. Net has the layers of those that are pinned.
 	Pretrained []Pretrained
+	// Auto is set for "model: auto" or no model. Net then has no layers; package prepare chooses them.
+	Auto *Auto
 	// Start names the weights that training starts from.
 	Start Start
 	// Epochs is the number of passes over the data; 0 if only Steps bounds the job.

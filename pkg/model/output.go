@@ -20,6 +20,8 @@ type Output struct {
 	Size    int
 	// Labels names these numbers if they are the probabilities of the labels of a multi-label target.
 	Labels []string
+	// Quantiles are the levels that it predicts for every number of the target, or nil. Size counts them all.
+	Quantiles []float64
 }
 
 // head decodes the numbers of one output.
@@ -37,7 +39,7 @@ func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
 	}
 	var heads []head
 	for _, o := range plan.Outputs() {
-		h := head{Output: Output{Name: o.Name, Size: size(o.Shape)}, ending: o.Kind, loss: o.Loss}
+		h := head{Output: Output{Name: o.Name, Size: size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.Loss}
 		h.target = slices.IndexFunc(data.Input.Targets, func(t shard.Target) bool { return t.Name == o.Target.Name })
 		t := data.Input.Target
 		if h.target >= 0 {
@@ -73,7 +75,7 @@ func classNames(d dataset.TargetDecoder, n int) []string {
 func (m *Model) Outputs() []Output {
 	all := make([]Output, len(m.heads))
 	for i, h := range m.heads {
-		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size, Labels: slices.Clone(h.Labels)}
+		all[i] = Output{Name: h.Name, Columns: slices.Clone(h.Columns), Classes: slices.Clone(h.Classes), Size: h.Size, Labels: slices.Clone(h.Labels), Quantiles: slices.Clone(h.Quantiles)}
 	}
 	return all
 }
@@ -100,9 +102,9 @@ func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPredict
 		}
 	}
 	if h.Classes == nil {
-		p.Values = h.values(m.activate(h, y), b, row)
+		p.Values, p.Quantiles = h.predictions(m.activate(h, y), b, row), h.Quantiles
 		p.Labels = h.labels(p.Values)
-		if n := len(y); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
+		if n := len(y) / max(len(h.Quantiles), 1); !m.parts.Plan.OwnTarget() && len(target.F32) >= (row+1)*n {
 			p.TargetValues = h.values(target.F32[row*n:][:n], b, row)
 		}
 		return p
@@ -125,6 +127,27 @@ func (h *head) values(y []float32, b *nn.Batch, row int) []float64 {
 	for i := 0; h.scaled > 0 && i < len(values); i++ {
 		s := b.Scaling[2*(row*h.scaled+i%h.scaled):]
 		values[i] = float64(values[i]*float64(s[0])) + float64(s[1])
+	}
+	return values
+}
+
+// predictions is values for an output. The quantiles of each number are sorted, so that they never cross.
+func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
+	n := len(h.Quantiles)
+	if n == 0 {
+		return h.values(y, b, row)
+	}
+	values, level := make([]float64, len(y)), make([]float32, len(y)/n)
+	for q := range n {
+		for i := range level {
+			level[i] = y[i*n+q]
+		}
+		for i, v := range h.values(level, b, row) {
+			values[i*n+q] = v
+		}
+	}
+	for group := range slices.Chunk(values, n) {
+		slices.Sort(group)
 	}
 	return values
 }

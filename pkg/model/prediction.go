@@ -36,6 +36,9 @@ type Prediction struct {
 	// Labels are those of a multi-label target with a probability above one half, the likeliest
 	// first; nil for other targets. Values has all probabilities, in the order of Output.Labels.
 	Labels []Class
+	// Quantiles are the levels of a model of quantiles, or nil. Values has them in a row, ascending, for
+	// every number of the target. The slice belongs to the model.
+	Quantiles []float64
 
 	// TargetClass or TargetValues is what should come out, if the records say it.
 	TargetClass  string
@@ -55,6 +58,7 @@ type OutputPrediction struct {
 	Classes     []Class
 	Values      []float64
 	Labels      []Class
+	Quantiles   []float64
 	// TargetClass and TargetValues are also empty if the target is missing or masked.
 	TargetClass  string
 	TargetValues []float64
@@ -70,14 +74,14 @@ func (p *Prediction) Output(name string) (o OutputPrediction, ok bool) {
 	if name != "" {
 		return o, false
 	}
-	return OutputPrediction{"", p.Class, p.Probability, p.Classes, p.Values, p.Labels, p.TargetClass, p.TargetValues}, true
+	return OutputPrediction{"", p.Class, p.Probability, p.Classes, p.Values, p.Labels, p.Quantiles, p.TargetClass, p.TargetValues}, true
 }
 
 // add sets the prediction of the next output.
 func (p *Prediction) add(o OutputPrediction) {
 	if len(p.Outputs) == 0 {
 		p.Class, p.Probability, p.Classes, p.Values = o.Class, o.Probability, o.Classes, o.Values
-		p.Labels, p.TargetClass, p.TargetValues = o.Labels, o.TargetClass, o.TargetValues
+		p.Labels, p.Quantiles, p.TargetClass, p.TargetValues = o.Labels, o.Quantiles, o.TargetClass, o.TargetValues
 	}
 	if o.Name != "" {
 		p.Outputs = append(p.Outputs, o)

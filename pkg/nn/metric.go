@@ -189,7 +189,7 @@ func r2Kind() metricKind {
 		Entry:  metricEntry("r2", "coefficient of determination: fraction of the target's variance that the network explains"),
 		fit: func(s *LossSite, loss Loss) metric.Metric {
 			s.needNumbers("r2")
-			return metric.R2{Cols: size(s.Out) / loss.Rows()}
+			return metric.R2{Cols: s.Target.Size() / loss.Rows()}
 		},
 	}
 }

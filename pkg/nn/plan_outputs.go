@@ -221,7 +221,7 @@ func (p *Plan) outputSize(i int) (n int, byRow bool) {
 		case t.Kind == TargetClass && h.Loss.Kind != binaryKind().Name:
 			return t.Classes, true
 		default:
-			return t.Size(), false
+			return t.Size() * max(len(quantiles(h.Loss)), 1), false
 		}
 	}
 	return 0, false
@@ -261,6 +261,8 @@ type ModelOutput struct {
 	InLoss bool
 	// Target describes what the output predicts; it is the zero Target if the model generates records.
 	Target Target
+	// Quantiles are the levels of the quantile loss, or nil. The output has them in a row for every number of the target.
+	Quantiles []float64
 }
 
 // Outputs describes the outputs of the model, at least one, in the order of the job.
@@ -268,7 +270,7 @@ func (p *Plan) Outputs() []ModelOutput {
 	all := make([]ModelOutput, len(p.heads))
 	for i, h := range p.heads {
 		v := &p.values[p.outputValue(i)]
-		all[i] = ModelOutput{Name: h.From, Layer: h.layer, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: h.Loss.Kind, InLoss: h.logits != h.output}
+		all[i] = ModelOutput{Name: h.From, Layer: h.layer, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: h.Loss.Kind, InLoss: h.logits != h.output, Quantiles: quantiles(h.Loss)}
 		if len(p.nets) == 1 {
 			all[i].Target = h.target
 		}

@@ -40,6 +40,9 @@ func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
 	if h.whole {
 		m.Output = e.activation(h.output, p.batch)
 	}
+	if l, ok := h.loss.(pinball); ok {
+		l.medians(m, n.loss.Scratch)
+	}
 	// Rows are added one by one, so that the result does not depend on how a lane is cut into batches.
 	terms, each := e.plan.terms(h), h.loss.Rows()
 	for i, lane := range p.batch.Lanes {

@@ -69,7 +69,7 @@ func trained(kinds ...LayerKind) []LayerKind {
 
 // lossKinds lists the losses.
 func lossKinds() []lossKind {
-	return []lossKind{crossEntropyKind(), binaryKind(), hingeKind(), divergenceKind(), mseKind(), maeLossKind(), huberKind(), ctcKind(), contrastiveKind()}
+	return []lossKind{crossEntropyKind(), binaryKind(), hingeKind(), divergenceKind(), mseKind(), maeLossKind(), huberKind(), quantileKind(), ctcKind(), contrastiveKind()}
 }
 
 // optimizerKinds lists the optimizers.
@@ -85,7 +85,7 @@ func scheduleKinds() []scheduleKind {
 // metricKinds lists the metrics.
 func metricKinds() []metricKind {
 	return []metricKind{accuracyKind(), topKKind(), precisionKind(), recallKind(), f1Kind(), rocAUCKind(), perplexityKind(),
-		maeKind(), rmseKind(), r2Kind(), retrievalKind()}
+		maeKind(), rmseKind(), r2Kind(), coverageKind(), retrievalKind()}
 }
 
 // Catalogue lists everything that a job file can name, in the order of the

@@ -66,9 +66,14 @@ type draft struct {
 
 // set gives a field a value, unless the job or an earlier call has.
 func (d *draft) set(path string, value any) {
-	if !d.Has(path) && !slices.ContainsFunc(d.settings, func(s job.Setting) bool { return s.Path == path }) {
+	if !d.sets(path) {
 		d.replace(path, value)
 	}
+}
+
+// sets reports whether the job or an earlier call gives a field.
+func (d *draft) sets(path string) bool {
+	return d.Has(path) || slices.ContainsFunc(d.settings, func(s job.Setting) bool { return s.Path == path })
 }
 
 // replace gives a field a value, whatever it had.

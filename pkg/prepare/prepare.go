@@ -11,7 +11,8 @@
 //
 // A job with pretrained models leaves most settings open. Pin downloads the models and fills in
 // what follows from their files. New pins, and then fills in what depends on the data. The
-// result, Job.Spec, is a complete job that gives the same bits when it is run again.
+// result, Job.Spec, is a complete job that gives the same bits when it is run again. For "model: auto", New
+// begins with Complete, which chooses the model from the data.
 //
 // New and Fit end in the same plan, so what a coordinator accepted, workers can train.
 // Errors that concern the job file are job.Problems, with line and column.
@@ -27,6 +28,7 @@ import (
 	"errors"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -51,6 +53,8 @@ type Job struct {
 	Start *weights.Report
 	// Data says what New read; nil from Fit.
 	Data *dataset.Summary
+	// Table has the inferred columns if New completed an automatic job for a table; otherwise nil.
+	Table *profile.Table
 }
 
 // Split is one part of a job's data.
@@ -59,8 +63,8 @@ type Split struct {
 	Dealer   *shard.Dealer
 }
 
-// New reads the data of a job, and fits the job to them. A job with pretrained models is resolved
-// first, so use Job.Spec afterwards.
+// New reads the data of a job, and fits the job to them. An automatic job, or one with pretrained
+// models, is resolved first, so use Job.Spec afterwards.
 func New(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	j, err := Resolve(ctx, spec, root)
 	if err != nil {
@@ -78,7 +82,10 @@ func New(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 // Resolve is New without loading the weights to start from. The Spec of the result has every
 // setting that a job with pretrained models leaves open.
 func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
-	spec, err := Pin(ctx, spec, root, Downloads{})
+	spec, table, err := Complete(ctx, spec, root)
+	if err == nil {
+		spec, err = Pin(ctx, spec, root, Downloads{})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -101,8 +108,19 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	if err != nil {
 		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
 	}
-	j.Data = seen
+	j.Data, j.Table = seen, table
 	return j, nil
+}
+
+// Baselines returns the results of trivial predictions of the targets. A series has Naive instead.
+func (j *Job) Baselines() []*dataset.Baseline {
+	switch {
+	case j.Data == nil || j.Naive() != nil:
+		return nil
+	case j.Data.Baseline != nil:
+		return []*dataset.Baseline{j.Data.Baseline}
+	}
+	return j.Data.Baselines
 }
 
 // Naive returns metrics of the naive forecast of a series on the test records, or else on the

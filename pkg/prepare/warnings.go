@@ -2,8 +2,10 @@ package prepare
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
 // This many records are too few for the mean and the deviation by which batch_norm normalizes.
@@ -17,6 +19,11 @@ const (
 // Warnings lists what is suspicious in the data, and in how the network meets them.
 func (j *Job) Warnings() []dataset.Warning {
 	warnings := []dataset.Warning{}
+	if j.Table != nil {
+		for _, w := range TableWarnings(j.Table) {
+			warnings = append(warnings, dataset.Warning{Field: "data.columns." + w.Column, Message: w.Message})
+		}
+	}
 	if j.Data != nil {
 		warnings = append(warnings, j.Data.Warnings...)
 	}
@@ -41,6 +48,18 @@ func (j *Job) Warnings() []dataset.Warning {
 			w.Message = fmt.Sprintf("layer %s, a batch_norm, normalizes by the %s of a %s, too few to learn well; %s", l.Name, count(records), over, w.Message)
 			return append(warnings, w) // the others are alike
 		}
+	}
+	return warnings
+}
+
+// TableWarnings returns the warnings of the table of an automatic job, which has taken the remedy
+// for invalid values.
+func TableWarnings(t *profile.Table) (warnings []profile.Warning) {
+	for _, w := range t.Warnings {
+		if problem, ok := strings.CutSuffix(w.Message, profile.CoerceRemedy); ok {
+			w.Message = problem + "they count as missing"
+		}
+		warnings = append(warnings, w)
 	}
 	return warnings
 }

@@ -61,6 +61,13 @@ func (t *predictionTable) outputNames(o model.Output) (names []string) {
 			each("target_", o.Labels)
 		}
 		return names
+	case o.Quantiles != nil && o.Size == len(o.Quantiles):
+		each("quantile", levelNames(o, ""))
+	case o.Quantiles != nil && o.Size == len(o.Quantiles)*len(o.Columns):
+		if each("quantile", levelNames(o, o.Columns...)); t.targets {
+			each("target_", o.Columns)
+		}
+		return names
 	case o.Size == 1:
 		names = []string{"value"}
 	case o.Size == len(o.Columns):
@@ -75,6 +82,16 @@ func (t *predictionTable) outputNames(o model.Output) (names []string) {
 	}
 	if t.targets {
 		names = append(names, "target")
+	}
+	return names
+}
+
+// levelNames returns "_0.1_COLUMN" for every column and quantile of an output; a column may be empty.
+func levelNames(o model.Output, columns ...string) (names []string) {
+	for _, column := range columns {
+		for _, level := range o.Quantiles {
+			names = append(names, strings.TrimSuffix(fmt.Sprintf("_%v_%s", level, column), "_"))
+		}
 	}
 	return names
 }

@@ -40,7 +40,8 @@ type predicted struct {
 	Probability *jobjson.Number  `json:"probability,omitempty"`
 	Classes     []likely         `json:"classes,omitempty"` // the classes of --top, likeliest first
 	Values      []jobjson.Number `json:"values,omitempty"`
-	Labels      []likely         `json:"labels,omitzero"` // of a multi-label target, those that are likely
+	Labels      []likely         `json:"labels,omitzero"`     // of a multi-label target, those that are likely
+	Quantiles   []float64        `json:"quantiles,omitempty"` // the levels that Values has for every number of the target
 	Target      any              `json:"target,omitempty"`
 
 	name string
@@ -80,7 +81,7 @@ func newPredictionView(p model.Prediction, err error, keep []string, top int) pr
 }
 
 func newPredicted(p model.OutputPrediction, top int) predicted {
-	a := predicted{name: p.Name}
+	a := predicted{name: p.Name, Quantiles: p.Quantiles}
 	switch {
 	case p.Classes != nil:
 		probability := jobjson.Number(p.Probability)
@@ -152,8 +153,10 @@ func (a predicted) words() (words []string) {
 	case a.Probability != nil:
 		words = append(words, a.Class, percent(*a.Probability))
 	}
-	for _, v := range a.Values {
-		words = append(words, number(float64(v)))
+	for i, v := range a.Values {
+		if words = append(words, number(float64(v))); a.Quantiles != nil {
+			words[len(words)-1] = fmt.Sprintf("q%v %s", a.Quantiles[i%len(a.Quantiles)], words[len(words)-1])
+		}
 	}
 	switch target := a.Target.(type) {
 	case string:

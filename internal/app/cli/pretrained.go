@@ -47,10 +47,13 @@ func pin(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job
 	return spec, err
 }
 
-// resolve returns a job with all settings that its pretrained models leave open.
+// resolve returns a job with all settings that "model: auto" or its pretrained models leave open.
 func resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job.Spec, error) {
-	spec, err := pin(ctx, spec, root, warn)
-	if err != nil || len(spec.Pretrained) == 0 {
+	spec, _, err := prepare.Complete(ctx, spec, root)
+	if err != nil {
+		return nil, usageError{err}
+	}
+	if spec, err = pin(ctx, spec, root, warn); err != nil || len(spec.Pretrained) == 0 {
 		return spec, err
 	}
 	j, err := prepare.Resolve(ctx, spec, root)

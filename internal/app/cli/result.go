@@ -5,6 +5,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -26,9 +27,11 @@ type result struct {
 	ValidationMetrics jobjson.Metrics `json:"validation_metrics,omitempty"`
 	WeightsSHA256     string          `json:"weights_sha256"`
 	// Naive holds the metrics of the naive forecast for a series, on the same records as Metrics.
-	Naive       jobjson.Metrics `json:"naive,omitempty"`
-	WallSeconds jobjson.Number  `json:"wall_seconds"`
-	Workers     int             `json:"workers"`
+	Naive jobjson.Metrics `json:"naive,omitempty"`
+	// Baselines are the results of trivial predictions, for an automatic job.
+	Baselines   []*dataset.Baseline `json:"baselines,omitempty"`
+	WallSeconds jobjson.Number      `json:"wall_seconds"`
+	Workers     int                 `json:"workers"`
 }
 
 func newResult(j *pb.Job, workers int, wall time.Duration) result {

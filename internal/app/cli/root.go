@@ -27,7 +27,8 @@ handwritten digits, in less than a minute:
 
   lockstep demo
 
-Then train your own job file with ` + "`lockstep train job.yaml --workers 2`" + `.
+Then train on your own table with ` + "`lockstep train table.csv --target COLUMN`" + `,
+or a job file with ` + "`lockstep train job.yaml --workers 2`" + `.
 Every flag can also be set by an environment variable (LOCKSTEP_DATA_ROOT for
 --data-root), or in the YAML file that --config names.`
 
@@ -71,7 +72,7 @@ func (p Program) root() *cobra.Command {
 	add(groupStart, newDemo(p.reader()), newExample(), newTrain(p.reader()), newTune(p.reader()), newRuns(), newUI())
 	add(groupCluster, newUp(), newNodes(), newWorkers(), newCluster(), newCerts())
 	add(groupJobs, newSubmit(p.reader()), newJobs(), newWatch(p.reader()), newLogs(), newCancel(), newResume(), newDelete(), newDownload(), newTrace())
-	add(groupModels, newValidate(p.reader()), newData(p.reader()), newEval(p.reader()), newPredict(p.reader()), newExplain(p.reader()), newSample(p.reader()), newGenerate(p.reader()), newExport(p.reader()), newImport(), newLayers(p.reader()))
+	add(groupModels, newInit(p.reader()), newValidate(p.reader()), newData(p.reader()), newEval(p.reader()), newPredict(p.reader()), newExplain(p.reader()), newSample(p.reader()), newGenerate(p.reader()), newExport(p.reader()), newImport(), newLayers(p.reader()))
 	add(groupMachine, newBench(), newVersion())
 	root.SetCompletionCommandGroupID(groupMachine)
 	root.SetHelpCommandGroupID(groupMachine)

@@ -3,7 +3,9 @@ package cli
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,7 +17,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -31,6 +35,11 @@ type jobFile struct {
 	// permit asks the cluster that the job is for whether it would take it, before any data are
 	// read. It is nil if the job is for this machine, which has no named datasets.
 	permit func(context.Context, *pb.SubmitRequest) error
+	// auto is nil unless path may name data. completed says that the job was automatic, and table
+	// has its columns if it reads a table.
+	auto      *autoFlags
+	completed bool
+	table     *profile.Table
 }
 
 func (f *jobFile) addFlags(flags *pflag.FlagSet) {
@@ -41,9 +50,9 @@ func (f *jobFile) addFlags(flags *pflag.FlagSet) {
 
 // decode checks the job file without its data.
 func (f *jobFile) decode() (*job.Spec, []byte, error) {
-	text, err := os.ReadFile(f.path)
+	text, err := f.text()
 	if err != nil {
-		return nil, nil, usageError{fmt.Errorf("job file: %w", err)}
+		return nil, nil, usageError{err}
 	}
 	spec, err := f.reader.Decode(f.path, text, f.settings())
 	if err != nil {
@@ -55,30 +64,37 @@ func (f *jobFile) decode() (*job.Spec, []byte, error) {
 // settings returns what replaces fields of the job file.
 func (f *jobFile) settings() []string { return slices.Concat(f.overrides, f.copies) }
 
-// read checks the job file without its data, and returns it with the request that submits it.
-// Remote files that it names are copied to this machine first.
-func (f *jobFile) read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
-	spec, text, err := f.decode()
-	if err != nil {
-		return nil, nil, err
+// load checks the job file, completes it if it is automatic, and returns it with its text and its
+// data root. Remote files that it names are copied to this machine first.
+func (f *jobFile) load(ctx context.Context) (spec *job.Spec, text []byte, root string, err error) {
+	f.warnUnused(os.Stderr)
+	if spec, text, err = f.decode(); err != nil {
+		return nil, nil, "", err
 	}
 	if err := spec.Data.Local(); err != nil && f.permit == nil {
-		return nil, nil, usageError{spec.Explain(err)}
+		return nil, nil, "", usageError{spec.Explain(err)}
 	}
 	if f.permit != nil {
-		if err := f.permit(ctx, f.redacted(text)); err != nil {
-			return nil, nil, err
-		}
+		err = f.permit(ctx, f.redacted(text))
 	}
-	if err := f.fetch(ctx, spec); err != nil {
-		return nil, nil, err
+	if err == nil {
+		err = f.fetch(ctx, spec)
 	}
-	if len(f.copies) > 0 {
-		if spec, text, err = f.decode(); err != nil {
-			return nil, nil, err
-		}
+	if err == nil && len(f.copies) > 0 {
+		spec, text, err = f.decode()
 	}
-	root, err := f.root()
+	if err == nil {
+		root, err = f.root()
+	}
+	if err == nil {
+		spec, err = f.complete(ctx, spec, root)
+	}
+	return spec, text, root, err
+}
+
+// read loads the job, pins its pretrained models, and returns it with the request that submits it.
+func (f *jobFile) read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
+	spec, text, root, err := f.load(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -87,7 +103,7 @@ func (f *jobFile) read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error
 	}
 	request := f.redacted(text)
 	if got, err := f.reader.Decode(f.path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
-		// Models were pinned, or redaction changed more than the URLs of files. The canonical form has only their copies.
+		// The job was completed or pinned, or redaction changed more than the URLs of files. The canonical form has only their copies.
 		request.JobYaml, request.Overrides = spec.Canonical(), nil
 	}
 	request.DataRoot = root
@@ -109,7 +125,7 @@ func (f *jobFile) root() (string, error) {
 	if pathscope.IsAbs(root) && !filepath.IsAbs(root) { // of a cluster on another platform
 		return root, nil
 	}
-	if root == "" {
+	if root == "" && !f.isData() {
 		root = filepath.Dir(f.path)
 	}
 	abs, err := filepath.Abs(root)
@@ -138,14 +154,17 @@ and what was expected, and nothing is queued.
 If the coordinators do not have the data files that the job names, they are sent
 from this machine, and workers get them by themselves. What the cluster already
 has is not sent again, also after a broken transfer. With --out, the command
-follows the job and writes its model to a file.`,
+follows the job and writes its model to a file.` + autoHelp,
 		Example: "  lockstep submit examples/digits/job.yaml --watch\n  lockstep submit job.yaml --out model.safetensors\n  lockstep submit job.yaml --data-root /data --set epochs=20",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.path = args[0]
 			spec, request, err := f.read(cmd.Context())
+			if err == nil {
+				err = f.introduce(cmd.Context(), spec, request.GetDataRoot(), cmd.ErrOrStderr())
+			}
 			if err != nil {
-				return err
+				return f.withoutPlaces(err)
 			}
 			if model != "" {
 				if err := checkModel(cmd.Context(), model); err != nil {
@@ -169,11 +188,24 @@ follows the job and writes its model to a file.`,
 	}
 	s.addFlags(cmd.Flags())
 	f.addFlags(cmd.Flags())
+	f.addAutoFlags(cmd.Flags())
 	send.addFlag(cmd.Flags())
 	cmd.Flags().StringVarP(&model, "out", "o", "", "follow the job until it ends, and write its model to this file")
 	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "follow the job until it ends")
 	addJSON(cmd, &asJSON)
 	return cmd
+}
+
+// introduce prints the column types and the baselines of an automatic job.
+func (f *jobFile) introduce(ctx context.Context, spec *job.Spec, root string, out io.Writer) error {
+	if !f.completed {
+		return nil
+	}
+	j, err := prepare.Resolve(ctx, spec, root)
+	if err != nil {
+		return usageError{err}
+	}
+	return errors.Join(f.printTypes(out), printBaselines(out, j.Baselines()))
 }
 
 // submitted prints the id of a queued job, and follows the job if asked to.

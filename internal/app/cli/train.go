@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -31,15 +32,16 @@ type training struct {
 	asJSON        bool
 	trace         string // file for a timeline; empty if there is to be none
 	runs          runsFolder
-	chooseWorkers bool // --workers was not given
-	example       bool // the job file is a temporary copy
+	chooseWorkers bool                // --workers was not given
+	example       bool                // the job file is a temporary copy
+	baselines     []*dataset.Baseline // of an automatic job
 }
 
 func newTrain(r job.Reader) *cobra.Command {
 	t := training{file: jobFile{reader: r}}
 	cmd := &cobra.Command{
 		Use:   "train FILE",
-		Short: "Train a job file on a temporary cluster on this machine",
+		Short: "Train a job file or a table on a temporary cluster on this machine",
 		Long: `Train a job file: start coordinators and workers as processes on this machine,
 submit the job, follow it, download the model, and stop everything. The
 measurements and a copy of the model are kept; see ` + "`lockstep runs`" + `.
@@ -47,15 +49,16 @@ measurements and a copy of the model are kept; see ` + "`lockstep runs`" + `.
 With --json, progress goes to stderr, and the last line on stdout is one object:
 job, state, epochs, steps, loss, metrics, records_per_second, weights_sha256,
 wall_seconds, workers. loss and metrics are those of the model on the test data
-or, if there is none, on the validation data or the training data.`,
-		Example: "  lockstep train examples/digits/job.yaml --workers 2\n  lockstep train job.yaml --workers 3 --set epochs=1 --json",
+or, if there is none, on the validation data or the training data.` + autoHelp,
+		Example: "  lockstep train customers.csv --target churn\n  lockstep train examples/digits/job.yaml --workers 2\n  lockstep train job.yaml --workers 3 --set epochs=1 --json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t.file.path, t.chooseWorkers = args[0], !cmd.Flags().Changed("workers")
-			return t.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return t.file.withoutPlaces(t.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr()))
 		},
 	}
 	t.file.addFlags(cmd.Flags())
+	t.file.addAutoFlags(cmd.Flags())
 	addClusterFlags(cmd.Flags(), &t.cluster, 1, 0)
 	cmd.Flags().Lookup("workers").Usage += " (default: as many as suit the job and the cores)"
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
@@ -86,6 +89,13 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	show := stdout
+	if t.asJSON {
+		show = stderr
+	}
+	if err := t.file.printTypes(show); err != nil {
+		return err
+	}
 	if t.out == "" {
 		t.out = spec.Name + ".safetensors"
 	}
@@ -95,15 +105,11 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if err := errors.Join(checkModel(ctx, t.out), t.checkTrace()); err != nil {
 		return err
 	}
-	show := stdout
-	if t.asJSON {
-		show = stderr
-	}
 	var j *pb.Job
 	var kept string
 	err = withCluster(ctx, t.cluster, stderr, func(running context.Context, c *client.Client, cluster *localcluster.Cluster) error {
 		path := t.file.path
-		if t.example {
+		if t.example || t.file.isData() {
 			path = ""
 		}
 		defer t.runs.show(running, stderr)()
@@ -137,11 +143,13 @@ func (t *training) countWorkers(ctx context.Context, spec *job.Spec, root string
 	ctx, end := showReading(ctx, warn)
 	defer end()
 	var resolved *prepare.Job
-	if len(spec.Pretrained) > 0 { // here, mistakes have their lines in the job file
+	if len(spec.Pretrained) > 0 || t.file.completed { // here, mistakes have their lines in the job file
 		if resolved, err = prepare.Resolve(ctx, spec, root); err != nil {
 			return usageError{err}
 		}
-		spec = resolved.Spec
+		if spec = resolved.Spec; t.file.completed {
+			t.baselines = resolved.Baselines()
+		}
 	}
 	if t.chooseWorkers {
 		t.cluster.Workers = fastestWorkers(ctx, spec, root, t.cluster.Threads, resolved)
@@ -158,12 +166,14 @@ func (t *training) countWorkers(ctx context.Context, spec *job.Spec, root string
 // printResult prints how the job ended, and returns an error unless it succeeded.
 func (t *training) printResult(stdout io.Writer, j *pb.Job, took time.Duration) error {
 	if t.asJSON {
-		if err := jsonLine(stdout, newResult(j, t.cluster.Workers, took)); err != nil {
+		r := newResult(j, t.cluster.Workers, took)
+		r.Baselines = t.baselines
+		if err := jsonLine(stdout, r); err != nil {
 			return err
 		}
 		return outcome(j)
 	}
-	if err := conclude(j, stdout); err != nil {
+	if err := conclude(j, stdout, t.baselines...); err != nil {
 		return err
 	}
 	fmt.Fprintln(stdout, "model", t.out)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -29,6 +30,8 @@ type checked struct {
 	start       *weights.Report // nil if the job has no start section
 	steps       int             // per epoch
 	warnings    []dataset.Warning
+	automatic   bool
+	table       *profile.Table // of an automatic job; may be nil
 }
 
 // check reads the data of a job and fits the network to them, as a coordinator does
@@ -38,7 +41,11 @@ func check(ctx context.Context, f *jobFile) (*checked, error) {
 	if err != nil {
 		return nil, err
 	}
-	return checkData(ctx, spec, request.GetDataRoot())
+	c, err := checkData(ctx, spec, request.GetDataRoot())
+	if err == nil {
+		c.automatic, c.table = f.completed, f.table
+	}
+	return c, err
 }
 
 // checkData reads the data of a job below root, and fits the network to it.
@@ -73,7 +80,7 @@ memory that a worker needs.
 
 With --json, one object is printed. If there are problems, its only field is
 problems, a list of objects with file and message. They also have line, column and
-source (the text of the line) for a problem in the file, or set for one in --set.`,
+source (the text of the line) for a problem in the file, or set for one in --set.` + autoHelp,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f.path = args[0]
@@ -81,6 +88,7 @@ source (the text of the line) for a problem in the file, or set for one in --set
 			ctx, end := showReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
 			c, err := check(ctx, &f)
 			end()
+			err = f.withoutPlaces(err)
 			switch {
 			case err != nil && asJSON && cmd.Context().Err() == nil:
 				return errors.Join(err, jsonLine(out, problemsView{problemsOf(f.path, err)}))
@@ -92,10 +100,11 @@ source (the text of the line) for a problem in the file, or set for one in --set
 				_, err := out.Write(c.spec.Canonical())
 				return err
 			}
-			return c.print(out, layers)
+			return errors.Join(f.printTypes(out), c.print(out, layers))
 		},
 	}
 	f.addFlags(cmd.Flags())
+	f.addAutoFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&layers, "layers", false, "list every layer of a pretrained model")
 	cmd.Flags().BoolVar(&resolved, "resolved", false, "print only the job as it will run, with the commits and checksums of pretrained models")
 	addJSON(cmd, &asJSON)
@@ -138,8 +147,10 @@ type checkedView struct {
 	Inputs  []shard.Feature `json:"inputs,omitempty"`
 	Outputs []outputView    `json:"outputs,omitempty"`
 
-	// Resolved is the job with its defaults, as YAML, if it has a pretrained model.
+	// Resolved is the job with its defaults, as YAML, if it is automatic or has a pretrained model.
 	Resolved string `json:"resolved,omitempty"`
+	// Table has the inferred columns of an automatic job.
+	Table *profile.Table `json:"table,omitempty"`
 
 	Start    *weights.Report   `json:"start,omitempty"`
 	Warnings []dataset.Warning `json:"warnings"`
@@ -208,12 +219,12 @@ func (c *checked) view() checkedView {
 		return m.Records
 	}
 	var resolved string
-	if len(c.spec.Pretrained) > 0 {
+	if len(c.spec.Pretrained) > 0 || c.automatic {
 		resolved = string(c.spec.Canonical())
 	}
 	return checkedView{
 		Name: c.spec.Name, Records: c.train.Records, TestRecords: count(c.test), Validation: count(c.valid), Input: c.plan.Input().Shape, Classes: c.train.Fit.Classes, Layers: c.plan.Table(), Parameters: c.plan.Parameters(),
-		Inputs: c.train.Input.Features, Outputs: c.outputs(), Resolved: resolved,
+		Inputs: c.train.Input.Features, Outputs: c.outputs(), Resolved: resolved, Table: c.table,
 		Trained: c.plan.Trained(), Features: c.plan.Features(), Start: c.start, Warnings: c.warnings, StepsPerEpoch: c.steps, Steps: steps, Epochs: epochs, GlobalBatch: c.spec.GlobalBatch, Lanes: c.spec.Lanes,
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -88,7 +89,7 @@ func watchJSON(ctx context.Context, c *client.Client, id string, out io.Writer) 
 }
 
 // conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed.
-func conclude(j *pb.Job, out io.Writer) error {
+func conclude(j *pb.Job, out io.Writer, baselines ...*dataset.Baseline) error {
 	if err := outcome(j); err != nil {
 		return err
 	}
@@ -101,6 +102,9 @@ func conclude(j *pb.Job, out io.Writer) error {
 	if e != nil && e.TestLoss != nil {
 		lines = append(lines, "test loss "+number(e.GetTestLoss()))
 		lines = slices.Concat(lines, metricTexts("test ", e.GetTestMetrics()), naiveTexts(j.GetNaive(), e.GetTestMetrics()))
+	}
+	for _, b := range baselines {
+		lines = append(lines, b.String())
 	}
 	return printLines(out, append(lines, "weights sha256:"+j.GetWeightsSha256()))
 }

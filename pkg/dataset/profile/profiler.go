@@ -9,6 +9,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
+// CoerceRemedy ends the warning about invalid values.
+const CoerceRemedy = "list the column in coerce to take them as missing"
+
 // Config describes the table that a Profiler is given.
 type Config struct {
 	// Names are those of all columns, Targets those of the columns to predict.
@@ -68,7 +71,7 @@ func (p *Profiler) Table() *Table {
 			p.sample.findLeaks(t, at, p.config.Targets)
 		}
 		if c.Invalid > 0 {
-			t.warn(c.Name, "%s not a %s, such as %q; list the column in coerce to take them as missing",
+			t.warn(c.Name, "%s not a %s, such as %q; "+CoerceRemedy,
 				wording.Are(int(c.Invalid), "value", "values"), c.Type, c.InvalidExample)
 		}
 	}

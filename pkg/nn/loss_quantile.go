@@ -1,0 +1,131 @@
+package nn
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+)
+
+// pinball is the loss of quantile regression: max(q*(y-x), (q-1)*(y-x)) for every level q.
+// A target that is NaN is missing, and adds nothing.
+//
+//	x, dx  (B, size, levels)      y  (B, size)
+type pinball struct {
+	size   int
+	levels []float64
+}
+
+const quantileLoss = "quantile"
+
+func quantileKind() lossKind {
+	return lossKind{
+		Entry: Entry{Name: quantileLoss, Class: classLoss,
+			Summary: "pinball loss: the network predicts each of the quantiles, in a row, for every number of the target. Metrics read the one nearest to the median",
+			Fields:  []Field{Field{Name: "quantiles", Type: TypeNumbers, Summary: "the levels, ascending, such as [0.1, 0.5, 0.9]"}.above(0).below(1).required().short()}},
+		fit: fitPinball,
+	}
+}
+
+func fitPinball(s *LossSite) Loss {
+	l := pinball{size: s.Target.Size(), levels: s.Floats("quantiles")}
+	switch {
+	case len(l.levels) == 0 || !slices.IsSorted(l.levels) || len(slices.Compact(slices.Clone(l.levels))) < len(l.levels):
+		s.Fail("quantiles are %v; expected different levels in ascending order, such as [0.1, 0.5, 0.9]", l.levels)
+	case s.Target.Kind != TargetValue:
+		s.Fail("quantile needs numbers as target, but the dataset has %s", targetName(s.Target))
+	case size(s.Out) != l.Count():
+		s.FailModel("the network's output is %s, but %d quantiles of the target need %d numbers", shapeString(s.Out), len(l.levels), l.Count())
+	default:
+		return l
+	}
+	return nil
+}
+
+// quantiles returns the levels of a quantile loss, or nil for another.
+func quantiles(loss Node) []float64 {
+	if loss.Kind != quantileLoss {
+		return nil
+	}
+	a, _ := quantileKind().Args(loss) // fitLoss reports mistakes
+	return a.Floats("quantiles")
+}
+
+func (l pinball) Rows() int  { return 1 }
+func (l pinball) Count() int { return l.size * len(l.levels) }
+
+func (l pinball) Compute(p *LossPass) {
+	i := 0
+	for r := range p.Loss {
+		var sum float32
+		for _, y := range p.Y[r*l.size:][:l.size] {
+			for _, level := range l.levels {
+				var slope float32
+				switch d := p.X[i] - y; {
+				case math.IsNaN(float64(y)):
+				case d > 0:
+					slope = float32(1 - level)
+					sum += float32(slope * d)
+				case d != 0: // also an output that is NaN
+					slope = float32(-level)
+					sum += float32(slope * d)
+				}
+				if p.DX != nil {
+					p.DX[i] = slope
+				}
+				i++
+			}
+		}
+		p.Loss[r] = sum
+	}
+}
+
+// medians makes the metrics of a batch read one number for each target: of the sorted outputs, as
+// in predictions, that whose level is nearest to one half. scratch is as large as the outputs.
+func (l pinball) medians(b *metric.Batch, scratch []float32) {
+	middle, n := 0, len(l.levels)
+	for i, level := range l.levels {
+		if math.Abs(level-0.5) < math.Abs(l.levels[middle]-0.5) {
+			middle = i
+		}
+	}
+	copy(scratch, b.Logits)
+	for i := range len(b.Logits) / n {
+		slices.Sort(scratch[i*n:][:n])
+		scratch[i] = scratch[i*n+middle]
+	}
+	b.Output, b.Cols = scratch[:len(b.Logits)/n], l.size
+}
+
+// coverage is the fraction of the targets between the lowest and the highest quantile.
+type coverage struct{ levels int }
+
+func coverageKind() metricKind {
+	return metricKind{
+		higher: true,
+		Entry:  metricEntry("coverage", "with the quantile loss, the fraction of targets between the lowest and the highest predicted quantile"),
+		fit: func(s *LossSite, loss Loss) metric.Metric {
+			l, ok := loss.(pinball)
+			if !ok {
+				s.Fail("coverage needs the quantile loss; use that, or remove the metric")
+			}
+			return coverage{len(l.levels)}
+		},
+	}
+}
+
+func (coverage) Size() int { return 2 }
+
+func (c coverage) Add(stats []float64, b *metric.Batch, from, to int) {
+	for i := from * b.Cols; i < to*b.Cols; i++ {
+		w, y, x := float64(b.Weight[i/b.Cols]), b.Y[i], b.Logits[i*c.levels:][:c.levels]
+		if !math.IsNaN(float64(y)) {
+			stats[0] += w
+		}
+		if slices.Min(x) <= y && y <= slices.Max(x) {
+			stats[1] += w
+		}
+	}
+}
+
+func (coverage) Value(stats []float64) float64 { return stats[1] / stats[0] }

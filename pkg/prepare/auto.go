@@ -1,0 +1,162 @@
+package prepare
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Complete turns a job with "model: auto" into an ordinary one: it reads the training data once,
+// and fills in column types, splits, layers, loss, metrics and training as far as the job leaves
+// them open. Other jobs are returned as they are. The table is nil unless one was read.
+//
+// The result depends on the job and its data alone. docs/tables.md states the rules.
+func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *profile.Table, error) {
+	if spec.Auto == nil {
+		return spec, nil, nil
+	}
+	a := &auto{draft: draft{Spec: spec}, root: root}
+	var err error
+	switch spec.Data.Options.(type) {
+	case *dataset.Images:
+		err = a.completeImages(ctx)
+	case *dataset.Series:
+		err = a.completeSeries(ctx)
+	default:
+		err = a.completeTable(ctx)
+	}
+	if err != nil {
+		return nil, nil, spec.Explain(err)
+	}
+	spec, err = a.apply()
+	return spec, a.table, err
+}
+
+// auto collects the settings of an automatic job. Each format has a file auto_FORMAT.go.
+type auto struct {
+	draft
+	root  string
+	table *profile.Table
+}
+
+// object and list are the mappings and lists of a job file.
+type (
+	object = map[string]any
+	list   = []any
+)
+
+// profile infers the types of the columns, and checks that the targets can be predicted.
+func (a *auto) profile(ctx context.Context) (targets []profile.Column, err error) {
+	if a.table, err = dataset.Profile(ctx, a.Data, a.root); err != nil {
+		return nil, err
+	}
+	for _, name := range texts(a.Value("data.target")) {
+		c := a.table.Column(name)
+		if targets = append(targets, *c); c.Task == "" {
+			err = errors.Join(err, nn.Error{Path: "data.target",
+				Msg: fmt.Sprintf("%q cannot be predicted (%s); expected a column of numbers, classes or lists of labels", name, c.Reason)})
+		}
+	}
+	return targets, err
+}
+
+// texts returns the value of a field that holds one text or a list of them.
+func texts(value any) (all []string) {
+	items, ok := value.(list)
+	if !ok {
+		items = list{value}
+	}
+	for _, item := range items {
+		if text, ok := item.(string); ok {
+			all = append(all, text)
+		}
+	}
+	return all
+}
+
+// setAll sets the fields of a section that the job leaves open.
+func (a *auto) setAll(section string, fields object) {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		a.set(section+"."+name, fields[name])
+	}
+}
+
+// Held-out fractions shrink so that a split has at most about maxHeldOut records. Fewer than
+// minValidated records leave too few for early stopping.
+const (
+	testFraction       = 0.2
+	validationFraction = 0.1
+	maxHeldOut         = 20_000
+	minValidated       = 100
+)
+
+// setSplits holds out test and validation records at random, and returns about how many of the
+// records remain for training.
+func (a *auto) setSplits(records int, classes bool) int {
+	holdOut := func(path string, given dataset.Files, fraction float64, split object) {
+		if a.Has(path) {
+			fraction = given.Fraction
+		} else {
+			fraction = min(fraction, math.Ceil(1000*maxHeldOut/float64(records))/1000)
+			split["fraction"] = fraction
+			a.set(path, split)
+		}
+		records -= int(float64(records) * fraction)
+	}
+	test := object{}
+	if classes && a.Data.Validation.Group == "" {
+		test["stratify"] = true
+	}
+	if holdOut("data.test", a.Data.Test, testFraction, test); records >= minValidated || a.Has("data.validation") {
+		holdOut("data.validation", a.Data.Validation, validationFraction, object{})
+	}
+	return max(records, 1)
+}
+
+// autoTraining holds the defaults of an automatic job's training.
+type autoTraining struct {
+	// optimizer has the fields of AdamW.
+	optimizer object
+	batch     int
+	// The job takes about so many steps, within the bounds on its epochs.
+	steps, minEpochs, maxEpochs int
+}
+
+// autoLanes is the number of lanes, and so of workers, that an automatic job can use.
+const autoLanes = 4
+
+// setTraining sets optimizer, batch, lanes, epochs, schedule and early stopping for a number of training records.
+func (a *auto) setTraining(t autoTraining, records int) {
+	if kind := cmp.Or(a.Net.Optimizer.Kind, "adamw"); kind == "adamw" {
+		maps.Copy(t.optimizer, a.Net.Optimizer.Fields)
+		a.replace("optimizer", object{kind: t.optimizer})
+	}
+	lanes := autoLanes
+	if a.Has("lanes") {
+		lanes = a.Lanes
+	}
+	batch := cmp.Or(a.GlobalBatch, max(min(t.batch, records), lanes))
+	a.set("global_batch", batch)
+	a.set("lanes", min(lanes, batch))
+	stepsPerEpoch := (records + batch - 1) / batch
+	steps, epochs := a.Length(stepsPerEpoch)
+	if steps == 0 {
+		epochs = min(max(t.steps/stepsPerEpoch, t.minEpochs), t.maxEpochs)
+		steps = epochs * stepsPerEpoch
+		a.set("epochs", epochs)
+	}
+	a.set("schedule", object{"cosine": object{"warmup": steps / 20}})
+	if a.sets("data.validation") {
+		a.set("early_stop", object{"patience": max(epochs/3, 3)})
+	}
+	a.set("checkpoint", object{"every": max(stepsPerEpoch, 500)}) // epochs may last milliseconds
+}

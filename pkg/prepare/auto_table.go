@@ -1,0 +1,114 @@
+package prepare
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+const (
+	// typeID is the type of a column whose values get embeddings.
+	typeID = "id"
+	// maxEmbedded is the largest number of categories that get embeddings.
+	maxEmbedded = 100_000
+)
+
+// completeTable fills in a job of format csv.
+func (a *auto) completeTable(ctx context.Context) error {
+	targets, err := a.profile(ctx)
+	if err != nil {
+		return err
+	}
+	a.chooseTypes(targets)
+	inputs := a.inputs()
+	if len(inputs) == 0 {
+		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type"}
+	}
+	records := a.setSplits(int(a.table.Rows-targets[0].Missing), len(targets) == 1 && targets[0].Type == profile.Category)
+	a.setColumns(inputs)
+	net := &tableNet{auto: a, records: records, taken: slices.Collect(maps.Keys(inputs))}
+	net.addInputs(inputs)
+	net.addBody()
+	net.addHeads(targets)
+	a.replace("model", net.layers)
+	a.setTraining(net.training(), records)
+	return nil
+}
+
+// chooseTypes adapts the inferred types to the job, and gives embeddings to large categories.
+func (a *auto) chooseTypes(targets []profile.Column) {
+	given := a.Data.Options.(*dataset.CSV)
+	numeric := slices.Contains([]string{"mse", "mae", "huber", "quantile"}, a.Net.Loss.Kind)
+	for i := range a.table.Columns {
+		switch c := &a.table.Columns[i]; {
+		case given.Columns[c.Name] != "":
+		case c.Task != "" && c.Type == profile.Number && a.Net.Loss.Kind == "cross_entropy":
+			c.Type, c.Task, c.Reason = profile.Category, profile.Multiclass, "classes, by the loss"
+		case c.Task != "" && c.Type == profile.Category && numeric, c.Name == given.Weight && c.Name != "":
+			if c.Type, c.Reason = profile.Number, "numbers"; c.Task != "" {
+				c.Task = profile.Regression
+			}
+		case c.Task == "" && c.Type == profile.Category && c.HighCardinality && c.Distinct <= maxEmbedded && len(given.Inputs) == 0:
+			c.Type, c.HighCardinality = typeID, false
+		}
+	}
+	for i, t := range targets {
+		targets[i] = *a.table.Column(t.Name)
+	}
+}
+
+// inputs returns the columns of each named input.
+func (a *auto) inputs() map[string][]string {
+	given := a.Data.Options.(*dataset.CSV)
+	if len(given.Inputs) > 0 {
+		return given.Inputs
+	}
+	inputs := map[string][]string{}
+	for _, c := range a.table.Columns {
+		masks := slices.ContainsFunc(given.Outputs, func(o dataset.Output) bool { return o.Mask == c.Name })
+		if c.Task != "" || c.Type == profile.Ignore || c.Name == given.Weight || masks {
+			continue
+		}
+		name := map[string]string{profile.Number: "numbers", profile.Date: "numbers", profile.Category: "categories", profile.List: "categories", typeID: "ids"}[c.Type]
+		if name == "" {
+			name = freeName(c.Type, slices.Collect(maps.Keys(inputs)))
+		}
+		inputs[name] = append(inputs[name], c.Name)
+	}
+	return inputs
+}
+
+// setColumns says how the columns are read and encoded.
+func (a *auto) setColumns(inputs map[string][]string) {
+	options, named := a.table.Options(), object{}
+	for name, columns := range inputs {
+		named[name] = columns
+	}
+	a.replace("data.columns", options["columns"]) // with the job's own types
+	a.set("data.inputs", named)
+	delete(options, "columns")
+	a.setAll("data", options)
+	a.setAll("data", object{"missing": "median", "missing_indicator": true, "unknown": "zero", "normalise": "quantile"})
+}
+
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// freeName makes a name for an input or a layer of a text. It differs from those that are taken.
+func freeName(text string, taken []string) string {
+	base := strings.Trim(notInName.ReplaceAllString(strings.ToLower(text), "_"), "_")
+	if base == "" || base == "input" || base[0] <= '9' {
+		base = strings.TrimSuffix("output_"+base, "_")
+	}
+	name := base
+	for i := 2; slices.Contains(taken, name); i++ {
+		name = fmt.Sprintf("%s_%d", base, i)
+	}
+	return name
+}
