@@ -100,7 +100,11 @@ func filesWithin(spec *job.Spec, ref string, names []string) error {
 	var wrong []error
 	for field, name := range spec.Data.Fields() {
 		name = path.Clean(pathscope.ToSlash(name))
-		if name == "." || slices.ContainsFunc(names, func(n string) bool { return n == name || strings.HasPrefix(n, name+"/") }) {
+		has := func(n string) bool {
+			matches, _ := pathscope.Match(name, n)
+			return matches || n == name || strings.HasPrefix(n, name+"/")
+		}
+		if name == "." || slices.ContainsFunc(names, has) {
 			continue
 		}
 		known := slices.DeleteFunc(withFolders(names), func(n string) bool { return strings.HasPrefix(name, n+"/") })

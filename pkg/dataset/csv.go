@@ -13,7 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// CSV is a table of text: one record a line, one column a feature.
+// CSV is a table in any of the file formats of tables: one record a row, one column a feature.
 type CSV struct {
 	// Target is the column to predict. A column of type category gives classes, a
 	// number gives values. It is empty for contrastive training.
@@ -37,6 +37,8 @@ type CSV struct {
 	// Separator is between fields. Quotes says that a field may be put in quotes.
 	Separator rune
 	Quotes    bool
+	// Sheet names the sheet of an Excel workbook; "" takes the first that has the columns.
+	Sheet string
 	// Encoding names how bytes stand for characters; "" recognizes it.
 	Encoding string
 	// Decimal is "." or ",", whichever is before the decimals of numbers that could have
@@ -119,13 +121,20 @@ func csvFormat() format {
 	return format{
 		Entry: nn.Entry{
 			Name:    "csv",
-			Summary: "a CSV or JSON table with one record per row: numbers, categories, dates, lists, ids, texts and images; optionally gzipped",
+			Summary: "a CSV, JSON, Parquet, Excel or NumPy table with one record per row: numbers, categories, dates, lists, ids, texts and images",
 			Fields:  append(append(fields, tokenFields("word", 64)...), tokenizersField()),
 		},
 		decode: func(a nn.Args, bad reporter) Options {
 			return decodeCSV(a, bad)
 		},
 	}
+}
+
+// tableFormat is csvFormat by its general name. Specs and manifests call both csv.
+func tableFormat() format {
+	f := csvFormat()
+	f.Name, f.Summary = "table", "another name for `csv`"
+	return f
 }
 
 // extendTableFields adds to csvFields what only format csv has.
@@ -162,6 +171,7 @@ func csvFields(types ...string) []nn.Field {
 		{Name: "separator", Type: nn.TypeText, Default: ",", Summary: "the character between fields; a comma, semicolon, tab or bar is detected from the header"},
 		{Name: "quotes", Type: nn.TypeBoolean, Default: true, Summary: `fields may be quoted, "…"; false treats quotes as text`},
 		encodingField(),
+		{Name: "sheet", Type: nn.TypeText, Summary: "the sheet of an Excel workbook; by default the one named like the split, or the first that has the columns"},
 		{Name: "decimal", Type: nn.TypeText, Values: []string{".", ","}, Summary: "the decimal separator, for ambiguous numbers such as 3.527 beside 812"},
 		{Name: "missing", Type: nn.TypeText, Default: "error", Values: []string{"error", "drop", "mean", "zero"},
 			Summary: "how to handle missing values: fail, drop the row, or impute the training mean or 0"},
@@ -198,6 +208,7 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 		Names:            a.Texts("names"),
 		Quotes:           a.Bool("quotes"),
 		Encoding:         a.Text("encoding"),
+		Sheet:            a.Text("sheet"),
 		Decimal:          a.Text("decimal"),
 		Missing:          a.Text("missing"),
 		MissingWords:     a.Texts("missing_words"),
@@ -299,7 +310,8 @@ func (o *CSV) rows(ctx context.Context, e *env, s split, wanted []shard.Column) 
 }
 
 func (o *CSV) readOptions() *tabular.Options {
-	r := &tabular.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal,
+	r := &tabular.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal, Sheet: o.Sheet,
+		Ignored: func(name string) bool { return o.kind(name) == colIgnore },
 		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: o.targetNames(), ClassTarget: o.classTarget(),
 		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff}
 	if len(o.Coerce) > 0 {

@@ -78,7 +78,7 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 		if r.Err == nil && !keep {
 			continue
 		}
-		r.Number, r.Line, r.Kept = rows.Number, rows.Line, rows.Take(kept)
+		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, rows.Take(kept)
 		if r.Warnings = nil; r.Err == nil {
 			r.Warnings = c.rowWarnings
 			if n := len(m.Input.Features); n > 0 && s.seen != nil {

@@ -95,7 +95,11 @@ func newImageReader(e *env, s split) *imageReader {
 	if e.Copied != "" {
 		return nil
 	}
-	return &imageReader{dir: e.Dir, folder: path.Dir(pathscope.ToSlash(s.files.Path))}
+	folder, pattern := e.Scope.Glob(e.Root, s.files.Path)
+	if info, err := e.Scope.Stat(e.Resolve(folder)); pattern == "" && (err != nil || !info.IsDir()) {
+		folder = path.Dir(pathscope.ToSlash(folder))
+	}
+	return &imageReader{dir: e.Dir, folder: pathscope.ToSlash(folder)}
 }
 
 func (r *imageReader) resolve(name string) string {

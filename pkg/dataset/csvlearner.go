@@ -30,7 +30,7 @@ func (o *CSV) learners(rows *tabular.Rows) []*learner {
 	for at, name := range rows.Names {
 		l := &learner{opts: o, at: at, name: name, kind: o.kind(name), masked: o.output(name).Target != "", mask: o.maskField(rows, name)}
 		switch {
-		case l.kind == colIgnore || name == "":
+		case l.kind == colIgnore || name == "" || rows.Columns[at].Remarks:
 			continue
 		case l.kind == colImage || l.kind == colText && o.isPretrained(o.inputOfColumn(name)):
 			l.Fitter = noFitter{}

@@ -65,9 +65,9 @@ func (o *CSV) profile(ctx context.Context, e *env, s split) (*profile.Table, err
 	if t.Rows == 0 {
 		return nil, rows.Source.Errorf("has a header but no records")
 	}
-	t.File, t.Encoding, t.Header = s.files.Path, rows.Text.Encoding(), rows.Options.Header
-	if _, json := rows.Reader.(*textfile.JSONRows); !json {
-		t.Separator = string(rows.Reader.Format().Separator)
+	t.File, t.Encoding, t.Separator, t.Header = s.files.Path, rows.Encoding(), rows.Separator(), rows.Options.Header
+	for _, n := range rows.Notes {
+		t.Warnings = append(t.Warnings, profile.Warning{Message: (&Error{File: n.File, Line: n.Line, Msg: n.Message}).Error()})
 	}
 	numbers.warn(t)
 	return t, nil

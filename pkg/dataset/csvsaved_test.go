@@ -142,12 +142,12 @@ func TestMissingWords(t *testing.T) {
 func TestRowsThatAreNoRecords(t *testing.T) {
 	section := map[string]any{"format": "csv", "train": "t.csv", "target": "y", "columns": map[string]any{"kind": "category"}}
 	for text, want := range map[string]string{
-		"x,kind,y\nm,,€\n1,a,5\n2,b,6\n":        `line 2: column "x": "m" is not a number; remove the line if it holds units`,
-		"x,kind,y\n-,,€\n1,a,5\n2,b,6\n":        `line 2: column "x" is missing ("-"); remove the line if it holds units`,
-		"x,kind,y\n1,a,5\n2,b,6\nTotal,,11\n":   `line 4: column "x": "Total" is not a number; remove the line if it sums up the others`,
-		"kind,x,y\na,1,5\nb,2,6\nTotal:,,11\n":  `line 4: column "x" is missing (""); remove the line if it sums up the others`,
-		"x,kind,y\nn/a,a,5\n1,a,5\n2,b,6\n":     `line 2: column "x" is missing ("n/a"); fill it in`,
-		"x,kind,y\nabout 3,a,5\n1,a,5\n2,b,6\n": `line 2: column "x": "about 3" is not a number; correct it`,
+		"x,kind,y\nm,,€\n1,a,5\n2,b,6\n":              `line 2: column "x": "m" is not a number; remove the line if it holds units`,
+		"x,kind,y\n-,,€\n1,a,5\n2,b,6\n":              `line 2: column "x" is missing ("-"); remove the line if it holds units`,
+		"x,kind,y\n1,a,5\n2,b,6\nTotal,,11\n3,a,1\n":  `line 4: column "x": "Total" is not a number; remove the line if it sums up the others`,
+		"kind,x,y\na,1,5\nb,2,6\nTotal:,,11\na,3,1\n": `line 4: column "x" is missing (""); remove the line if it sums up the others`,
+		"x,kind,y\nn/a,a,5\n1,a,5\n2,b,6\n":           `line 2: column "x" is missing ("n/a"); fill it in`,
+		"x,kind,y\nabout 3,a,5\n1,a,5\n2,b,6\n":       `line 2: column "x": "about 3" is not a number; correct it`,
 	} {
 		root := writeFiles(t, map[string][]byte{"t.csv": []byte(text)})
 		if _, _, err := Build(t.Context(), decodeSpec(t, section), root); err == nil || !strings.Contains(err.Error(), want) {
@@ -172,13 +172,14 @@ func TestWordsInOtherForms(t *testing.T) {
 
 // Files of other programs are refused by what they are.
 func TestForeignFiles(t *testing.T) {
+	emptyZip := "PK\x05\x06" + strings.Repeat("\x00", 18)
 	for name, c := range map[string]struct{ begin, want string }{
-		"t.xlsx":    {"PK\x03\x04\x14\x00", "t.xlsx: is a spreadsheet; save it as CSV in UTF-8"},
+		"t.ods":     {"PK\x03\x04\x14\x00", "t.ods: is a spreadsheet of another format; save it as .xlsx or CSV"},
 		"t.zip":     {"PK\x03\x04\x14\x00", "t.zip: is a zip archive; unpack it"},
-		"t.parquet": {"PAR1\x15\x04", "t.parquet: is a Parquet file; convert it to CSV"},
-		"t.csv.bz2": {"BZh91AY&SY", "t.csv.bz2: is packed by bzip2; unpack it, or pack it by gzip"},
+		"t.arrow":   {"ARROW1", "t.arrow: is an Arrow file; convert it to Parquet or CSV"},
+		"t.csv.bz2": {"BZh91AY&SY", "t.csv.bz2: is compressed with bzip2; unpack it, or compress it with gzip or zstd"},
 	} {
-		root := writeFiles(t, map[string][]byte{name: []byte(c.begin + strings.Repeat("\x00\xff", 50))})
+		root := writeFiles(t, map[string][]byte{name: []byte(c.begin + strings.Repeat("\x00\xff", 50) + emptyZip)})
 		for _, section := range []map[string]any{{"format": "csv", "train": name, "target": "y"}, {"format": "text", "train": name}} {
 			if _, _, err := Build(t.Context(), decodeSpec(t, section), root); err == nil || err.Error() != c.want {
 				t.Errorf("format %s: error %v, want %s", section["format"], err, c.want)

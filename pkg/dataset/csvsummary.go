@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -37,10 +36,7 @@ func (c *rowEncoder) compare(t *csvColumn, class int32) {
 // describe says what was read of a split, after its last row.
 func (c *rowEncoder) describe(p *Part) {
 	r := c.rows
-	p.Encoding = r.Text.Encoding()
-	if _, json := r.Reader.(*textfile.JSONRows); !json {
-		p.Separator = string(r.Reader.Format().Separator)
-	}
+	p.Encoding, p.Separator = r.Encoding(), r.Separator()
 	p.Skipped = skippedRows(r)
 	if c.read.Texts > 0 {
 		c.read.Words = frequent(c.vocabulary[min(FirstText, len(c.vocabulary)):], c.tokens[FirstText:])
@@ -107,6 +103,9 @@ func skippedRows(r *tabular.Rows) []Skipped {
 	var out []Skipped
 	if r.Above > 0 {
 		out = append(out, Skipped{Reason: "above the names of the columns", Count: int64(r.Above), Line: 1})
+	}
+	if r.Headers > 0 {
+		out = append(out, Skipped{Reason: "repeating the header", Count: r.Headers, Line: r.FirstHeader})
 	}
 	if r.Empties > 0 {
 		out = append(out, Skipped{Reason: "empty", Count: r.Empties, Line: r.FirstEmpty})

@@ -37,11 +37,11 @@ func (w *warner) warn(field, format string, args ...any) {
 // warnings lists what is suspicious in the rows of a table.
 func (c *rowEncoder) warnings(p *Part, columns []csvColumn) []Warning {
 	w := &warner{rowEncoder: c}
-	if c.opts.Encoding == "" && c.rows.Text.Encoding() == textfile.Windows1252 {
+	if c.opts.Encoding == "" && c.rows.Encoding() == textfile.Windows1252 {
 		w.warn("encoding", "is not UTF-8 and was read as windows-1252; set another encoding if letters are wrong")
 	}
-	if tabular.IsTotal(c.rows.Last) {
-		w.warn(strings.TrimPrefix(c.rows.Source.Field, "data."), "the last row begins with %q; remove it if it sums up the others", c.rows.Last)
+	for _, n := range c.rows.Notes {
+		w.out = append(w.out, Warning{Field: c.rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
 	}
 	for i := range columns {
 		col := &columns[i]

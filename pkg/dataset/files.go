@@ -46,7 +46,7 @@ func filesFields(keys ...string) []nn.Field {
 // given keys.
 func splitFields(keys ...string) []nn.Field {
 	all := []nn.Field{
-		{Name: "path", Type: nn.TypeText, Short: true, Summary: "the file or folder"},
+		{Name: "path", Type: nn.TypeText, Short: true, Summary: "the file or folder; for tables also a glob pattern"},
 		{Name: "under", Type: nn.TypeText, Summary: "the folder within path that holds a folder for each class; by default path itself"},
 		{Name: "images", Type: nn.TypeText, Summary: "the file of images"},
 		{Name: "labels", Type: nn.TypeText, Summary: "the file of labels; none for records without a target"},
@@ -200,16 +200,42 @@ func (s *Spec) FilesBelow(ctx context.Context, root string) ([]string, error) {
 func (s *Spec) FilesOf(ctx context.Context, root, field, name string) ([]string, error) {
 	for _, from := range s.sets() {
 		if from.path == field {
-			files, err := newEnv(root, s.Scope).filesAt(ctx, from, name, s.ignores(from.files.Under))
-			if table, ok := s.Options.(*CSV); ok && err == nil {
-				var images []string
-				images, err = table.imageFiles(ctx, newEnv(root, s.Scope), from)
-				files = append(files, images...)
-			}
+			files, err := s.filesOf(ctx, newEnv(root, s.Scope), from, name)
 			return files, public(err)
 		}
 	}
 	return nil, fmt.Errorf("%s is not a field that names files", field)
+}
+
+func (s *Spec) filesOf(ctx context.Context, e *env, from split, name string) ([]string, error) {
+	switch o := s.Options.(type) {
+	case *Series:
+		return e.tableFiles(ctx, from)
+	case *CSV:
+		files, err := e.tableFiles(ctx, from)
+		if err != nil {
+			return nil, err
+		}
+		images, err := o.imageFiles(ctx, e, from)
+		return append(files, images...), err
+	}
+	return e.filesAt(ctx, from, name, s.ignores(from.files.Under))
+}
+
+// tableFiles returns the paths of the files of a table.
+func (e *env) tableFiles(ctx context.Context, s split) (all []string, err error) {
+	files, err := e.TableFiles(ctx, s.path, s.files.Path)
+	for _, f := range files {
+		src, err := e.Open(s.path, f.Name) // says what is wrong with it
+		if err != nil {
+			return nil, err
+		}
+		if err := src.Close(); err != nil {
+			return nil, err
+		}
+		all = append(all, e.Resolve(f.Name))
+	}
+	return all, err
 }
 
 // filesAt returns the path of a file, or those of the files in a folder.

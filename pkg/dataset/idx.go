@@ -25,7 +25,7 @@ func idxFormat() format {
 	return format{
 		Entry: nn.Entry{
 			Name:    "idx",
-			Summary: "images and labels in two IDX files of bytes (MNIST and its family); optionally gzipped",
+			Summary: "images and labels in two IDX files of bytes (MNIST and its family); optionally compressed",
 			Fields: append(append(filesFields("images", "labels"), pixelFields()...),
 				nn.Field{Name: "classes", Type: nn.TypeInteger, Min: bound(1), Max: bound(256), Summary: "number of classes; by default the largest training label plus 1"}),
 		},
@@ -168,7 +168,7 @@ func openIDX(ctx context.Context, e *env, s split, key, name string, least, most
 		return store.Column{}, h, errors.Join(err, src.Close())
 	}
 	lo, hi := s.part.Range(h.Records)
-	if !src.Gzipped {
+	if src.Compression == "" {
 		p := store.Column{Name: name, Stride: h.RecordBytes(), File: src.OS, Offset: h.Bytes + lo*h.RecordBytes()}
 		if err := src.CheckIDXSize(h); err != nil {
 			return store.Column{}, h, errors.Join(err, src.Close())

@@ -47,7 +47,7 @@ func languageFormat() format {
 		Entry: nn.Entry{
 			Name: "language",
 			Summary: "data for a pretrained language model: a text file, or JSON Lines (.jsonl) with `text`, `messages`, or `prompt` and `completion`; " +
-				"a conversation has a loss only on its answers; optionally gzipped",
+				"a conversation has a loss only on its answers; optionally compressed",
 			Fields: append(filesFields("path"), encodingField(),
 				nn.Field{Name: "length", Type: nn.TypeInteger, Min: bound(4), Max: bound(1 << 16),
 					Summary: "maximum number of tokens per record; by default 1024 for JSON Lines and 512 for text. Longer documents are split. A longer conversation loses later turns, then the middle of its prompt, and is skipped if its answer still does not fit"},
@@ -181,7 +181,7 @@ func (o *Language) load(ctx context.Context, e *env, s split, m *shard.Manifest)
 
 // IsJSONLines reports whether format language reads a file as JSON Lines, not as plain text.
 func IsJSONLines(name string) bool {
-	return slices.Contains([]string{".jsonl", ".ndjson", ".json"}, path.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz")))
+	return slices.Contains([]string{".jsonl", ".ndjson", ".json"}, path.Ext(source.Uncompressed(name)))
 }
 
 // lineError is a problem with the present line of a file.

@@ -33,7 +33,7 @@ type Spec struct {
 // Files says where the records of a split are. Paths are relative to the job's
 // data root.
 type Files struct {
-	// Path is the file of a format that has one file a split.
+	// Path is the file of a format that has one file a split. A table may be a folder or a glob pattern.
 	Path string
 	// Under is the folder within Path that holds the classes' folders, for format
 	// images; "" is Path itself.
@@ -101,7 +101,7 @@ type reporter func(field, format string, args ...any)
 // formats returns the table of formats, by name. A new format is a file of this package
 // and a line here.
 func formats() []format {
-	return []format{csvFormat(), idxFormat(), imagesFormat(), languageFormat(), seriesFormat(), textFormat()}
+	return []format{csvFormat(), idxFormat(), imagesFormat(), languageFormat(), seriesFormat(), tableFormat(), textFormat()}
 }
 
 // Catalogue lists the formats and the augmentations that a job file can name, in
@@ -157,6 +157,9 @@ func NewSpec(n nn.Node) (Spec, error) {
 		errs = append(errs, &Error{Path: n.Path + "." + field, Msg: fmt.Sprintf(format, args...)})
 	}
 	spec := Spec{Format: n.Kind, Name: a.Text("name"), Train: filesOf(a.Mapping("train")), Test: filesOf(a.Mapping("test")), Validation: filesOf(a.Mapping("validation"))}
+	if n.Kind == tableFormat().Name {
+		spec.Format = csvFormat().Name
+	}
 	if a.Has("name") {
 		checkName(spec, bad)
 	}

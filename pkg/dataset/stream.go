@@ -23,7 +23,7 @@ type Record struct {
 	// Line is the line of a table on which the record begins, counted from 1; 0 if the
 	// file has no lines. That of a window is the line of its last row.
 	Line int
-	// File is the file of an image, within the folder or archive.
+	// File is the file of an image, within the folder or archive; or of a row, if its table has several.
 	File string
 	// Kept has the fields of the columns that the stream keeps, as the file has them.
 	Kept []string
@@ -171,7 +171,7 @@ func tableOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest,
 			case r.Err != nil:
 				return r.Err
 			}
-			if s.unlabelled && r.File != "" {
+			if s.unlabelled && r.File != "" && r.Line == 0 {
 				names = append(names, r.File)
 			}
 			log.Add(r.Warnings...)

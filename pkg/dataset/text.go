@@ -37,7 +37,7 @@ func textFormat() format {
 	return format{
 		Entry: nn.Entry{
 			Name:    "text",
-			Summary: "plain text for a language model: windows of characters or words, each predicting the next; a fraction takes the end; optionally gzipped",
+			Summary: "plain text for a language model: windows of characters or words, each predicting the next; a fraction takes the end; optionally compressed",
 			Fields: append(fields, encodingField(),
 				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 16), Summary: "tokens from one window to the next; 0 is length: no overlap"}),
 		},

@@ -16,11 +16,15 @@ import (
 func Digests(ctx context.Context, spec *job.Spec, root string) (map[string]string, error) {
 	digests, scope := map[string]string{}, spec.Data.Scope
 	add := func(field, name string, list func() ([]string, error)) error {
-		top := scope.Path(root, name)
+		folder, _ := scope.Glob(root, name)
+		top := scope.Path(root, folder)
 		if _, err := scope.Stat(top); name == "" || err != nil {
 			return nil
 		}
 		files, err := list()
+		if errors.Is(err, fs.ErrNotExist) { // a folder or pattern without tables
+			return nil
+		}
 		if err == nil && len(files) > 0 {
 			digests[field+": "+name], err = scope.Digest(ctx, top, files)
 		}

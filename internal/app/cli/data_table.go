@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
@@ -37,8 +39,11 @@ func isTable(path string) bool {
 	case ".csv", ".tsv", ".jsonl", ".ndjson":
 		return true
 	}
+	if _, pattern := (*pathscope.Scope)(nil).Glob("", path); pattern != "" {
+		return true
+	}
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
-		return false
+		return err == nil && info.IsDir()
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -46,7 +51,7 @@ func isTable(path string) bool {
 	}
 	defer file.Close()
 	head, err := io.ReadAll(io.LimitReader(file, 64<<10))
-	return err == nil && !jobKey.Match(head)
+	return err == nil && (slices.Contains(head[:min(len(head), 512)], 0) && !bytes.HasPrefix(head, []byte("\xff\xfe")) || !jobKey.Match(head))
 }
 
 // describeTable prints the profile of the table at f.path.
@@ -115,7 +120,7 @@ func printProfile(out io.Writer, t *profile.Table) error {
 		}
 	}
 	for _, w := range t.Warnings {
-		notes = append(notes, wrap.Paragraph("warning:", 9, w.Column+": "+w.Message, profileWidth)...)
+		notes = append(notes, wrap.Paragraph("warning:", 9, strings.TrimPrefix(w.Column+": "+w.Message, ": "), profileWidth)...)
 	}
 	if len(notes) > 0 {
 		lines = slices.Concat(lines, []string{""}, notes)

@@ -38,11 +38,12 @@ A record that cannot be read gets an error in its place and does not stop the ot
 Lines begin with the place of the record: its line in a table, its file, or its number.
 
 --format csv, json or jsonl (JSON Lines, like --json) prints predictions for programs;
---out writes them to a file. The objects have the fields record (its number in the file,
-from 0), line or file, kept (the columns of --keep), class and probability, classes (for
---top), values, labels (the likely ones of a multi-label target), target (if the data have
-one) and error. With --tally --json, one object is printed: records, and classes with
-class, records and mean probability.
+--out writes them to a file. A .parquet file has the columns of CSV, with types. The
+objects of JSON have the fields record (its number in the file, from 0), line or file,
+kept (the columns of --keep), class and probability, classes (for --top), values, labels
+(the likely ones of a multi-label target), target (if the data have one) and error. With
+--tally --json, one object is printed: records, and classes with class, records and mean
+probability.
 
 A model with several outputs makes one prediction for each. In JSON they are in outputs,
 by name; in CSV their columns begin with the name, as in rating_value.
@@ -98,10 +99,10 @@ func newPredict(r job.Reader) *cobra.Command {
 	flags.Int64Var(&p.limit, "limit", 0, "stop after this many records; 0 for all")
 	flags.StringVar(&p.top, "top", "", "print this many of the likeliest classes with their probabilities, or all")
 	flags.StringSliceVar(&p.keep, "keep", nil, "columns of the records to print beside the predictions: --keep id,name")
-	flags.StringVar(&p.format, "format", "", "text, csv, json or jsonl (default: text, or the ending of --out)")
+	flags.StringVar(&p.format, "format", "", "text, csv, json, jsonl or parquet (default: text, or the ending of --out)")
 	flags.BoolVar(&p.verbatim, "verbatim", false, "in CSV, do not put ' before text that a spreadsheet would evaluate as a formula")
 	flags.BoolVar(&p.tally, "tally", false, "print only how many records were assigned to each class")
-	flags.StringVarP(&p.out, "out", "o", "", "file to write instead of printing: .csv, .json, .jsonl, or .png for the images of an autoencoder")
+	flags.StringVarP(&p.out, "out", "o", "", "file to write instead of printing: .csv, .json, .jsonl, .parquet, or .png for the images of an autoencoder")
 	flags.StringVar(&p.grid, "grid", "8x6", "columns and rows of the .png")
 	addJSON(cmd, &p.json)
 	return cmd
@@ -132,7 +133,7 @@ func (p *predicting) check() error {
 		p.format = strings.TrimPrefix(ending, ".")
 		if !slices.Contains(formats(), p.format) {
 			return usageError{hint{fmt.Errorf("--out %s: the ending does not name a format", p.out),
-				"give a name that ends in .csv, .json or .jsonl, or in .png for the images of an autoencoder; or set --format"}}
+				"give a name that ends in .csv, .json, .jsonl or .parquet, or in .png for the images of an autoencoder; or set --format"}}
 		}
 	}
 	if p.tally && !slices.Contains([]string{formatText, formatLines}, p.format) {
@@ -152,6 +153,8 @@ func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) er
 		return reconstruct(ctx, warn, m, p.out, p.columns, p.rows)
 	case p.top != "" && !slices.ContainsFunc(m.Outputs(), func(o model.Output) bool { return o.Classes != nil }):
 		return usageError{fmt.Errorf("--top prints classes, but %s does not predict one per record", m.Name())}
+	case p.out == "" && p.format == formatParquet && isTerminal(out):
+		return usageError{errors.New("--format parquet is binary; add --out FILE")}
 	case p.out != "":
 		return replaceFile(p.out, func(w io.Writer) error { return p.print(ctx, w, warn, m) })
 	}
@@ -180,7 +183,8 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 
 // predictionWriter returns the writer of the predictions.
 func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWriter {
-	w := &predictionWriter{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, targets: m.use.records == "" && !m.Plan().OwnTarget() && !m.Embeds()}}
+	w := &predictionWriter{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, typed: p.format == formatParquet,
+		targets: m.use.records == "" && !m.Plan().OwnTarget() && !m.Embeds()}}
 	switch m.Job().Data.Format {
 	case "csv", "series":
 		w.table.place = "line"

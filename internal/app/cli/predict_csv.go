@@ -7,11 +7,12 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// predictionTable writes predictions as a CSV table.
+// predictionTable writes predictions as a CSV or Parquet table.
 type predictionTable struct {
 	place    string   // the column that locates a record: line, file or record
 	keep     []string // the columns of --keep
@@ -20,13 +21,20 @@ type predictionTable struct {
 	targets  bool // the targets are known
 	verbatim bool // cells that look like formulas are not escaped
 
+	typed bool // the table is Parquet
+	files bool // lines belong to several files
+
 	csv     *csv.Writer // nil before the first row
-	escaped int         // number of cells that were escaped
+	parquet *parquetfile.Writer
+	escaped int // number of cells that were escaped
 }
 
 // names returns the names of the columns. Those of a named output begin with its name.
 func (t *predictionTable) names() []string {
 	names := append([]string{t.place}, t.keep...)
+	if t.files {
+		names = append([]string{"file"}, names...)
+	}
 	for _, o := range t.outputs {
 		for _, name := range t.outputNames(o) {
 			if o.Name != "" {
@@ -98,15 +106,45 @@ func levelNames(o model.Output, columns ...string) (names []string) {
 
 // begin writes the names of the columns, if they are not written yet.
 func (t *predictionTable) begin(out io.Writer) error {
-	if t.csv != nil {
+	if t.csv != nil || t.parquet != nil {
 		return nil
+	}
+	if t.typed {
+		var err error
+		t.parquet, err = parquetfile.NewWriter(out, t.columns())
+		return err
 	}
 	t.csv = csv.NewWriter(out)
 	return t.writeRow(t.names())
 }
 
+// columns returns the columns with their types. Kept columns and classes are integers or numbers
+// if all their values are.
+func (t *predictionTable) columns() (columns []parquetfile.Column) {
+	types := map[string]parquetfile.Type{"file": parquetfile.Text, "error": parquetfile.Text}
+	for _, o := range t.outputs {
+		for _, name := range t.outputNames(o) {
+			kind := parquetfile.Float
+			if o.Classes != nil && !strings.HasPrefix(name, "probability") {
+				kind = parquetfile.TypeOf(o.Classes)
+			}
+			if o.Name != "" {
+				name = o.Name + "_" + name
+			}
+			types[name] = kind
+		}
+	}
+	for _, name := range t.names() {
+		columns = append(columns, parquetfile.Column{Name: name, Type: types[name]})
+	}
+	return columns
+}
+
 // writeRow puts an apostrophe before cells that a spreadsheet would evaluate, and writes them.
 func (t *predictionTable) writeRow(cells []string) error {
+	if t.typed {
+		return t.parquet.Write(cells)
+	}
 	for i, cell := range cells {
 		if !t.verbatim && isFormula(cell) {
 			cells[i] = "'" + cell
@@ -128,10 +166,16 @@ func (t *predictionTable) report(warn io.Writer) error {
 
 // write writes a row.
 func (t *predictionTable) write(out io.Writer, a predictionView) error {
+	if t.csv == nil && t.parquet == nil {
+		t.files = t.place == "line" && a.File != ""
+	}
 	if err := t.begin(out); err != nil {
 		return err
 	}
 	row := []string{map[string]string{"line": strconv.Itoa(a.Line), "file": a.File, "record": strconv.FormatInt(a.Record, 10)}[t.place]}
+	if t.files {
+		row = append([]string{a.File}, row...)
+	}
 	row = append(row, a.fields...)
 	for i, p := range a.all {
 		row = append(row, t.cells(t.outputs[i], p)...)
@@ -145,6 +189,9 @@ func (t *predictionTable) write(out io.Writer, a predictionView) error {
 func (t *predictionTable) close(out io.Writer) error {
 	if err := t.begin(out); err != nil {
 		return err
+	}
+	if t.typed {
+		return t.parquet.Close()
 	}
 	t.csv.Flush()
 	return t.csv.Error()

@@ -12,19 +12,22 @@ import (
 
 // The formats of predictions.
 const (
-	formatText  = "text"  // one readable line per record
-	formatCSV   = "csv"   // a table with column names
-	formatJSON  = "json"  // one array
-	formatLines = "jsonl" // JSON Lines: one object per record
+	formatText    = "text"    // one readable line per record
+	formatCSV     = "csv"     // a table with column names
+	formatJSON    = "json"    // one array
+	formatLines   = "jsonl"   // JSON Lines: one object per record
+	formatParquet = "parquet" // the table of formatCSV, with types
 )
 
-func formats() []string { return []string{formatText, formatCSV, formatJSON, formatLines} }
+func formats() []string {
+	return []string{formatText, formatCSV, formatJSON, formatLines, formatParquet}
+}
 
 // predictionView is the JSON form of a prediction. It has a class, values, outputs or an error.
 type predictionView struct {
 	Record int64             `json:"record"`         // the record's number in the file, from 0
 	Line   int               `json:"line,omitempty"` // for tables
-	File   string            `json:"file,omitempty"` // for images
+	File   string            `json:"file,omitempty"` // for images, and tables of several files
 	Kept   map[string]string `json:"kept,omitempty"` // the columns of --keep
 	predicted
 	Outputs map[string]predicted `json:"outputs,omitempty"` // if the job lists outputs
@@ -118,6 +121,8 @@ func numbers64(v []float64) []jobjson.Number {
 func (a predictionView) text() string {
 	words := []string{fmt.Sprintf("record %d", a.Record)}
 	switch {
+	case a.File != "" && a.Line > 0:
+		words[0] = fmt.Sprintf("%s line %d", a.File, a.Line)
 	case a.File != "":
 		words[0] = a.File
 	case a.Line > 0:
@@ -182,7 +187,7 @@ type predictionWriter struct {
 func (w *predictionWriter) write(a predictionView) error {
 	w.count++
 	switch w.format {
-	case formatCSV:
+	case formatCSV, formatParquet:
 		return w.table.write(w.out, a)
 	case formatLines:
 		return jsonLine(w.out, a)
@@ -205,7 +210,7 @@ func (w *predictionWriter) write(a predictionView) error {
 // close completes the output.
 func (w *predictionWriter) close() error {
 	switch w.format {
-	case formatCSV:
+	case formatCSV, formatParquet:
 		return w.table.close(w.out)
 	case formatJSON:
 	default:

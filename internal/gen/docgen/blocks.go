@@ -45,6 +45,10 @@ func entries(class string) string {
 			fmt.Fprintf(&b, "- `%s` %s%s\n", e.Name, e.Summary, shapes(e))
 			continue
 		}
+		if class == nn.TypeFormat && e.Name == "table" { // has the fields of csv
+			fmt.Fprintf(&b, "\n**`format: %s`** %s\n", e.Name, e.Summary)
+			continue
+		}
 		name, fields := e.Name, e.Fields
 		if class == nn.TypeFormat {
 			name, fields = "format: "+name, withoutParts(fields)

@@ -51,7 +51,7 @@ func withoutURL(err error) error {
 }
 
 // formatSuffix matches the extensions that select a file format.
-var formatSuffix = regexp.MustCompile(`(?i)\.(safetensors|onnx|json|jsonl|ndjson)(\.gz)?$`)
+var formatSuffix = regexp.MustCompile(`(?i)\.(safetensors|onnx|json|jsonl|ndjson)(\.gz|\.zst)?$`)
 
 // Place returns the path of the copy of a URL. The path becomes part of the job, so it holds no
 // credentials.

@@ -200,5 +200,8 @@ func Sorted(words map[string]bool) []string {
 // the point that some files put behind each label.
 func spellings(word string) [2]string {
 	plain := Canonical(word)
+	if strings.EqualFold(plain, "true") || strings.EqualFold(plain, "false") { // programs differ in the case
+		return [2]string{plain, strings.ToLower(plain)}
+	}
 	return [2]string{plain, strings.TrimSuffix(plain, ".")}
 }

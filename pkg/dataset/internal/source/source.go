@@ -1,11 +1,10 @@
-// Package source opens data files for the readers of pkg/dataset: plain or gzipped files, text in
+// Package source opens data files for the readers of pkg/dataset: plain, gzip or zstd files, text in
 // any encoding, folders and tar archives. Reading stops when the context ends, and every error
 // names the field of the job, the file and, where it is known, the line or record.
 package source
 
 import (
 	"bufio"
-	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,8 @@ import (
 	"os"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/klauspost/compress/zstd"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
@@ -33,7 +34,8 @@ type File struct {
 	OS          *os.File
 	Field, Name string         // the field and the file as the job names it
 	Size        int64          // bytes on disk
-	Gzipped     bool           // by gzip
+	Compression string         // gzip, zstd or ""
+	unpacked    *os.File       // a temporary copy, or nil
 	Decoded     *textfile.Text // the text that was opened last
 	Record      *int64         // the number of the present row, if the file has no lines; or nil
 }
@@ -55,13 +57,13 @@ func (e Dir) Open(field, name string) (*File, error) {
 		return nil, s.cannotOpen(full, err)
 	}
 	s.OS, s.Size = f, info.Size()
-	var magic [2]byte
+	var magic [4]byte
 	n, err := f.ReadAt(magic[:], 0)
 	if err != nil && err != io.EOF {
 		f.Close()
 		return nil, s.cannotOpen(full, err)
 	}
-	s.Gzipped = n == 2 && magic == [2]byte{0x1f, 0x8b}
+	s.Compression = compressionOf(string(magic[:n]))
 	return s, nil
 }
 
@@ -77,15 +79,20 @@ func (s *File) cannotOpen(full string, err error) error {
 }
 
 // Close closes the file.
-func (s *File) Close() error { return s.OS.Close() }
+func (s *File) Close() error {
+	if s.unpacked == nil {
+		return s.OS.Close()
+	}
+	return errors.Join(s.OS.Close(), s.unpacked.Close(), os.Remove(s.unpacked.Name()))
+}
 
 // Reader returns the unpacked bytes from the beginning. It stops when ctx ends.
 func (s *File) Reader(ctx context.Context) (*bufio.Reader, error) {
 	raw := WithContext(ctx, io.NewSectionReader(s.OS, 0, s.Size))
-	if !s.Gzipped {
+	if s.Compression == "" {
 		return bufio.NewReaderSize(raw, int(min(max(1<<16, s.Size+1), 1<<18))), nil // small files are read often
 	}
-	z, err := gzip.NewReader(bufio.NewReaderSize(raw, 1<<16))
+	z, err := s.decompress(raw)
 	if err != nil {
 		return nil, s.Unreadable(err)
 	}
@@ -98,8 +105,13 @@ func (s *File) Unreadable(err error) error {
 		return fmt.Errorf("%s: %w", s.Name, err)
 	}
 	e := s.Errorf("cannot be read: %v", err)
-	if s.Gzipped {
-		e.Msg = fmt.Sprintf("is not a whole gzip file (%v); copy it again", err)
+	switch {
+	case errors.Is(err, errTooLarge):
+		e.Msg = err.Error()
+	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
+		e.Msg = fmt.Sprintf("needs a zstd window of more than %d MiB; compress it with --long=27 or less", maxWindow>>20)
+	case s.Compression != "":
+		e.Msg = fmt.Sprintf("is not a whole %s file (%v); copy it again", s.Compression, err)
 	}
 	e.Err = err
 	return e

@@ -39,34 +39,37 @@ func (s *File) Text(ctx context.Context, encoding string, training bool) (*textf
 
 // foreign are files that people give where a text is expected, by how they begin.
 var foreign = []struct{ magic, is, todo string }{
-	{"PAR1", "a Parquet file", "convert it to CSV"},
-	{"ARROW1", "an Arrow file", "convert it to CSV"},
-	{"\x89HDF", "an HDF5 file", "convert it to CSV"},
+	{"PAR1", "a Parquet file", "read it with format: table"},
+	{"PARE", "an encrypted Parquet file", "write it without encryption"},
+	{"\x93NUMPY", "a NumPy array", "read it with format: table"},
+	{"ARROW1", "an Arrow file", "convert it to Parquet or CSV"},
+	{"\x89HDF", "an HDF5 file", "convert it to Parquet or CSV"},
+	{"\x80\x04\x95", "a pickle, which is never loaded", "save the table as Parquet or CSV"},
+	{"\x80\x05\x95", "a pickle, which is never loaded", "save the table as Parquet or CSV"},
 	{"SQLite format 3", "an SQLite database", "export the table as CSV"},
-	{"\xd0\xcf\x11\xe0", "a document of an old Office", "save it as CSV in UTF-8"},
+	{"\xd0\xcf\x11\xe0", "an .xls workbook, an encrypted one, or another old Office document", "save it as .xlsx without a password, or as CSV"},
 	{"%PDF", "a PDF document", "save its text"},
-	{"BZh", "packed by bzip2", "unpack it, or pack it by gzip"},
-	{"\xfd7zXZ", "packed by xz", "unpack it, or pack it by gzip"},
-	{"\x28\xb5\x2f\xfd", "packed by zstd", "unpack it, or pack it by gzip"},
-	{"7z\xbc\xaf", "packed by 7-Zip", "unpack it"},
+	{"BZh", "compressed with bzip2", "unpack it, or compress it with gzip or zstd"},
+	{"\xfd7zXZ", "compressed with xz", "unpack it, or compress it with gzip or zstd"},
+	{"7z\xbc\xaf", "a 7-Zip archive", "unpack it"},
 	{"PK\x03\x04", "a zip archive", "unpack it"},
-	{"\x93NUMPY", "a NumPy array", "save it by savetxt"},
 }
 
 // checkIsText refuses a file that is not text but of a known kind, and says what to do.
 func (s *File) checkIsText() error {
-	head := make([]byte, 512)
-	n, _ := s.OS.ReadAt(head, 0) // what cannot be read is reported later
-	if bytes.IndexFunc(head[:n], func(r rune) bool { return r < '\a' }) < 0 {
+	head := s.Head()
+	if !strings.ContainsFunc(head, func(r rune) bool { return r < '\a' }) {
 		return nil // text may begin with the same letters
 	}
 	for _, f := range foreign {
-		if !strings.HasPrefix(string(head[:n]), f.magic) {
+		if !strings.HasPrefix(head, f.magic) {
 			continue
 		}
-		switch ext := strings.ToLower(path.Ext(s.Name)); ext {
-		case ".xlsx", ".xlsm", ".ods", ".numbers":
-			return s.Errorf("is a spreadsheet; save it as CSV in UTF-8")
+		switch path.Ext(Uncompressed(s.Name)) {
+		case ".xlsb", ".ods", ".numbers":
+			return s.Errorf("is a spreadsheet of another format; save it as .xlsx or CSV")
+		case ".npz":
+			return s.Errorf("is an archive of NumPy arrays; save the table alone with numpy.save")
 		case ".docx", ".odt":
 			return s.Errorf("is a text document; save it as plain text in UTF-8")
 		}

@@ -118,7 +118,7 @@ func (s *File) WalkTar(ctx context.Context, expected string, visit func(Entry) e
 		switch {
 		case err == io.EOF:
 			return nil
-		case n == 0 && (errors.Is(err, tar.ErrHeader) || !s.Gzipped && errors.Is(err, io.ErrUnexpectedEOF)):
+		case n == 0 && (errors.Is(err, tar.ErrHeader) || s.Compression == "" && errors.Is(err, io.ErrUnexpectedEOF)):
 			return s.Errorf("is neither a tar archive nor a folder; give %s", expected)
 		case err != nil:
 			return s.Unreadable(err)

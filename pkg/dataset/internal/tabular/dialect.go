@@ -37,9 +37,7 @@ func (r *Rows) layout(f textfile.Format, head []byte, wanted []shard.Column) (te
 		if names == nil || !r.Options.Header && above > 0 {
 			continue
 		}
-		named := *r.Options
-		named.Header = true
-		r.Options = &named
+		r.setHeader(true)
 		if try.Separator == ',' && len(names) == 1 && !r.fitted && r.Options.Numeric(wanted[0].Name) && decimalCommaLine.Match(head) {
 			try.Separator = '\t' // a single column has no separator, so its commas are part of the numbers
 		}
@@ -60,7 +58,7 @@ var decimalCommaLine = regexp.MustCompile(`(?m)^[-+]?[\d.]+,\d+\r?$`)
 // findHeader returns the header, or nil, and the number of rows above it. The header is the
 // first row that has all wanted columns and is longer than those above it, or as long if several
 // are wanted.
-func findHeader(rows *textfile.Rows, wanted []shard.Column) (above int, names []string) {
+func findHeader(rows fieldReader, wanted []shard.Column) (above int, names []string) {
 	longest := 0
 	for above := range maxTitleRows {
 		fields, err := rows.Next()
@@ -68,8 +66,7 @@ func findHeader(rows *textfile.Rows, wanted []shard.Column) (above int, names []
 			break
 		}
 		n := filled(fields)
-		missing := func(want shard.Column) bool { return findColumn(fields, want.Name) < 0 }
-		if (n > longest || n == longest && len(wanted) > 1) && !slices.ContainsFunc(wanted, missing) {
+		if (n > longest || n == longest && len(wanted) > 1) && hasAll(fields, wanted) {
 			return above, fields
 		}
 		longest = max(longest, n)

@@ -24,7 +24,7 @@ func MissingNumber(field string) bool {
 // Missing reports whether a field of a column holds no value.
 func (r *Rows) Missing(at int, field string) bool {
 	c := &r.Columns[at]
-	if slices.Contains(r.Options.MissingWords, field) || r.Options.Invalid != nil && r.Options.Invalid(r.Names[at], field) {
+	if field == "" && r.typed || slices.Contains(r.Options.MissingWords, field) || r.Options.Invalid != nil && r.Options.Invalid(r.Names[at], field) {
 		return true
 	}
 	return c.isNumber && r.Options.UsualMissing && field != "" && (field[0] < '0' || field[0] > '9') && MissingNumber(field)

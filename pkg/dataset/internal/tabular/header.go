@@ -23,7 +23,14 @@ const maxTitleRows = 20
 
 // begin finds the names of the columns, and the separator if it is not the expected one.
 func (r *Rows) begin(wanted []shard.Column) error {
-	head, err := r.Text.Peek(r.Text.Size())
+	typed, err := r.beginTyped(wanted)
+	if typed {
+		return err
+	}
+	if r.text, err = r.openText(); err != nil {
+		return err
+	}
+	head, err := r.text.Peek(r.text.Size())
 	r.whole = err == io.EOF
 	if textfile.IsJSON(head) || len(head) > 0 && namedJSON(r.Source.Name) { // if it is not valid, the error says why
 		return r.beginJSON(wanted)
@@ -33,10 +40,12 @@ func (r *Rows) begin(wanted []shard.Column) error {
 	}
 	f := textfile.Format{Separator: r.Options.Separator, Quotes: r.Options.Quotes}
 	f, r.Above = r.layout(f, head, wanted)
-	early := headRows(head, f)
-	r.Reader = textfile.NewRows(r.Text.Reader, f)
+	head = bytes.Clone(head) // reading moves the buffer
+	early, again := headRows(head, f), headRows(head, f)
+	r.Reader = textfile.NewRows(r.text.Reader, f)
 	for range r.Above {
 		_, _ = early.Next() // as the next line
+		_, _ = again.Next()
 		if _, err := r.Reader.Next(); err != nil {
 			return r.Source.Unreadable(err)
 		}
@@ -54,8 +63,13 @@ func (r *Rows) begin(wanted []shard.Column) error {
 	for at, name := range r.Names {
 		r.Columns[at].isNumber = r.Options.Numeric(name)
 	}
-	r.target = slices.Index(r.Names, r.Options.ClassTarget)
+	r.findRemarks(again, wanted)
 	return r.survey(early, r.whole)
+}
+
+// openText returns the text of the current file from its beginning.
+func (r *Rows) openText() (*textfile.Text, error) {
+	return r.Source.Text(r.files.ctx, r.Options.Encoding, r.fitted)
 }
 
 // headRows returns the rows of the beginning of a table.
@@ -111,16 +125,21 @@ func (r *Rows) header() error {
 		r.Names = append(r.Names, name)
 	}
 	if !r.Options.Header {
-		r.held = true
+		r.ahead = append(r.ahead, readRow{fields: slices.Clone(r.Fields), line: r.Line})
 		return r.nameColumns()
 	}
+	r.headerFields = slices.Clone(r.Fields)
 	if numbers == len(r.Names) {
 		return r.Source.LineErrorf(r.Line, "holds numbers where the column names should be; set header: false and names")
 	}
+	return r.checkUnique(r.Line)
+}
+
+func (r *Rows) checkUnique(line int) error {
 	seen := map[string]bool{"": false}
 	for _, name := range r.Names {
 		if seen[name] {
-			return r.Source.LineErrorf(r.Line, "column %q is there twice; rename one", name)
+			return r.Source.LineErrorf(line, "column %q is there twice; rename one", name)
 		}
 		seen[name] = name != ""
 	}

@@ -3,7 +3,6 @@ package tabular
 import (
 	"errors"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
@@ -13,7 +12,7 @@ import (
 
 // namedJSON reports whether the name of a file is that of a JSON document.
 func namedJSON(name string) bool {
-	switch path.Ext(strings.TrimSuffix(strings.ToLower(name), ".gz")) {
+	switch path.Ext(source.Uncompressed(name)) {
 	case ".json", ".jsonl", ".ndjson":
 		return true
 	}
@@ -23,7 +22,7 @@ func namedJSON(name string) bool {
 // beginJSON reads a JSON document as a table. Objects name the columns; lists are rows as a
 // text file has them.
 func (r *Rows) beginJSON(wanted []shard.Column) error {
-	rows, err := textfile.NewJSONRows(r.Text.Reader, strings.TrimPrefix(r.Source.Field, "data."))
+	rows, err := textfile.NewJSONRows(r.text.Reader, strings.TrimPrefix(r.Source.Field, "data."))
 	var known *source.Error
 	switch {
 	case errors.As(err, &known):
@@ -43,24 +42,16 @@ func (r *Rows) beginJSON(wanted []shard.Column) error {
 			return err
 		}
 	}
-	for _, want := range wanted {
-		if at := findColumn(r.Names, want.Name); at >= 0 {
-			r.Names[at] = want.Name
-		}
-	}
-	r.target = slices.Index(r.Names, r.Options.ClassTarget)
-	for _, name := range r.Names {
-		r.Columns = append(r.Columns, Column{Numbers: textfile.Numbers{Fixed: true}, isNumber: r.Options.Numeric(name)})
-	}
+	r.makeTypedColumns(wanted)
 	return nil
 }
 
 // InMemory returns rows without a file, whose caller sets the fields of these columns.
 func InMemory(o *Options, columns []shard.Column) *Rows {
-	r := &Rows{Options: o, Source: &source.File{}, whole: true}
+	r := &Rows{Options: o, Source: &source.File{}, fileState: fileState{whole: true}}
 	for _, c := range columns {
 		r.Names = append(r.Names, c.Name)
-		r.Columns = append(r.Columns, Column{Numbers: textfile.Numbers{Fixed: true}, isNumber: o.Numeric(c.Name)})
+		r.Columns = append(r.Columns, r.typedColumn(c.Name))
 	}
 	return r
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -20,6 +21,30 @@ type Column struct {
 	isNumber bool
 	some     bool   // the beginning of the file has a number there
 	expected string // Decimal of the training set, or ""
+	typed    bool   // numbers have a decimal point, unless they are stored as text
+	decimal  string // the job's, for those
+	// Remarks reports that the column holds remarks, and the job does not name it.
+	Remarks bool
+}
+
+// Read returns the number that a field holds.
+func (c *Column) Read(field string) (float64, error) {
+	if !c.typed || strings.IndexByte(field, ',') < 0 {
+		return c.Numbers.Read(field)
+	}
+	text := textfile.Numbers{Comma: c.decimal == ",", Fixed: c.decimal != ""}
+	return text.Read(field)
+}
+
+// follow continues the column in the next file, which may have another notation but not another unit.
+func (c *Column) follow(next Column) {
+	if next.Remarks = c.Remarks; c.Any() && !next.typed {
+		next.Expect(c.Unit)
+	}
+	if c.Certain() {
+		next.expected = c.Decimal()
+	}
+	*c = next
 }
 
 // expect says what the training set has in a column, and whether that is this file.
@@ -50,6 +75,7 @@ func (r *Rows) survey(rows *textfile.Rows, whole bool) error {
 		if err != nil {
 			return r.Source.Unreadable(err)
 		}
+		fields = r.arrange(fields)
 		for i := range min(len(fields), len(seen)) {
 			if r.Columns[i].isNumber && !first {
 				seen[i].See(strings.TrimSpace(fields[i]))
@@ -108,7 +134,7 @@ func (r *Rows) ambiguous(name, field string) *source.Error {
 
 // surveyAll looks at the numbers of the whole table.
 func (r *Rows) surveyAll() error {
-	text, err := r.open()
+	text, err := r.openText()
 	if err != nil {
 		return err
 	}
@@ -118,7 +144,7 @@ func (r *Rows) surveyAll() error {
 			return r.Source.Unreadable(err)
 		}
 	}
-	r.whole = true
+	r.whole, r.arranged = true, nil // the current row keeps its fields
 	return r.survey(rows, true)
 }
 
@@ -136,6 +162,10 @@ func (r *Rows) Parse(at int, field string) (float64, error) {
 	switch {
 	case err == nil && math.Abs(v) <= math.MaxFloat32:
 		return v, nil
+	case strings.EqualFold(field, cell.True):
+		return 1, nil
+	case strings.EqualFold(field, cell.False):
+		return 0, nil
 	case errors.Is(err, textfile.ErrDoubt):
 		return 0, r.ambiguous(name, field)
 	case r.Options.isTarget(name):
@@ -162,6 +192,8 @@ func (r *Rows) explain(at int, field string, err error) string {
 		return "is not a finite number; correct it, or add it to missing_words"
 	case !errors.Is(err, textfile.ErrNotNumber):
 		return err.Error() + "; write all in one way"
+	case r.sheet != nil && strings.HasPrefix(field, "="):
+		return "is a formula without a stored result; open the workbook in a spreadsheet program and save it"
 	case r.NoRecord() != "":
 		return "is not a number; remove the line if it " + r.NoRecord()
 	case r.Options.Unlabeled:

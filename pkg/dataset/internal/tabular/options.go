@@ -1,6 +1,7 @@
-// Package tabular reads the rows of CSV and JSON tables as named values. It detects the dialect,
-// the header and the notation of numbers, recognizes missing values, and selects the rows of a
-// split. It knows nothing of how values are encoded.
+// Package tabular reads the rows of tables as named values: CSV, JSON, Parquet, Excel and NumPy
+// files, alone or as the parts of a folder. It detects the format, the dialect, the header and the
+// notation of numbers, recognizes missing values, and selects the rows of a split. It knows nothing
+// of how values are encoded.
 package tabular
 
 import (
@@ -17,11 +18,14 @@ type Options struct {
 	Names             []string
 	Separator         rune
 	Encoding, Decimal string
+	Sheet             string
 	Missing           string
 	MissingWords      []string
 
 	// Numeric reports whether a column holds numbers.
 	Numeric func(column string) bool
+	// Ignored, unless it is nil, reports whether a column is not read.
+	Ignored func(column string) bool
 	// Invalid, unless it is nil, reports whether a field counts as missing as it does not fit its column.
 	Invalid func(column, field string) bool
 	// Targets names the target columns, and ClassTarget the one that stratifies splits.

@@ -1,7 +1,6 @@
 package tabular
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,18 +13,14 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// Rows reads the rows of a file that belong to a split.
+// Rows reads the rows of a table that belong to a split.
 type Rows struct {
 	Options *Options
-	Source  *source.File
-	open    func() (*textfile.Text, error) // from the beginning
-	Text    *textfile.Text
-	Reader  rowReader
-	Above   int // rows above the names of the columns
-	whole   bool
+	Source  *source.File // the current file
+	files   files
+	fileState
 	fitted  bool // the file is the training file
 	skips   bool // the job skips its first rows, which may be how it passes over a header
 	Part    partition.Part
@@ -37,12 +32,43 @@ type Rows struct {
 	// Empties counts the empty rows, which are on these lines; 0 without any.
 	Empties               int64
 	FirstEmpty, lastEmpty int
-	Number                int64  // of the row, from 0; -1 before the first
-	Last                  string // the first field of the last row that is not empty
-	held                  bool   // the row is the first record, read in search of a header
-	target                int    // the column of the target, or -1
-	IncludeHeldOut        bool   // next returns the rows that are set aside, too
-	Kept                  bool   // the row is of the split
+	// Headers counts the rows that repeat the header; the first is on line FirstHeader.
+	Headers        int64
+	FirstHeader    int
+	Notes          []Note
+	Number         int64 // of the row, from 0; -1 before the first
+	target         int   // the column of the target, or -1
+	IncludeHeldOut bool  // next returns the rows that are set aside, too
+	Kept           bool  // the row is of the split
+}
+
+// fileState is what Rows knows of the current file.
+type fileState struct {
+	Reader rowReader
+	text   *textfile.Text // nil if the file is binary
+	sheet  *sheetRows     // nil if it is not a workbook
+	typed  bool           // its values have types; an empty field is null
+	whole  bool           // the notation of all its numbers is known
+	Above  int            // rows above the names of the columns
+
+	headerFields []string // as the file has them
+	fileNames    []string // of its own columns
+	partitions   []string // the values of the columns that its folders add
+	order        []int    // for each column of the table, that of the file or -1; nil in the first file
+	arranged     []string
+
+	ahead      []readRow // rows that were read in advance
+	records    int64
+	gap        bool            // it had an empty row
+	hadTotal   bool            // a row began with a word such as Total
+	lastValues map[string]bool // of the last column in the first rows
+}
+
+// readRow is a result of rowReader.
+type readRow struct {
+	fields []string
+	line   int
+	err    error
 }
 
 // rowReader gives the rows of a table, whatever the file is.
@@ -56,66 +82,82 @@ type rowReader interface {
 	Format() textfile.Format
 }
 
-// Open opens a table and reads its header. The wanted columns must be there; they say how
-// the training set writes its numbers.
-func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.Column) (*Rows, error) {
-	src, err := e.Open(s.Field, s.Name)
-	if err != nil {
-		return nil, err
+// Encoding returns the character encoding of the current file, or "" if it is binary.
+func (r *Rows) Encoding() string {
+	if r.text == nil {
+		return ""
 	}
-	r := &Rows{Options: o, Source: src, Part: s.Part, Number: -1, fitted: s.Training, skips: s.Skips}
-	r.open = func() (*textfile.Text, error) { return src.Text(ctx, o.Encoding, s.Training) }
-	if r.Text, err = r.open(); err == nil {
-		err = r.begin(wanted)
-	}
-	if err == nil && s.Part.Group != "" {
-		r.groups, err = splitGroups(ctx, e, s, o, wanted)
-	}
-	if err != nil {
-		return nil, errors.Join(err, src.Close())
-	}
-	return r, nil
+	return r.text.Encoding()
 }
 
-// Close closes the file.
-func (r *Rows) Close() error { return r.Source.Close() }
+// Separator returns what separates the fields of the current file, or "" if it is not CSV.
+func (r *Rows) Separator() string {
+	if _, json := r.Reader.(*textfile.JSONRows); json || r.typed {
+		return ""
+	}
+	return string(r.Reader.Format().Separator)
+}
 
 // Next reads the next row of the split. It returns io.EOF after the last. Empty rows, as
-// spreadsheets leave them, are left out; in a series only those at its end, as a gap
+// spreadsheets leave them, are left out; in a series only those at the end of a file, as a gap
 // within it is one in time.
 func (r *Rows) Next() error {
 	for {
-		if r.held {
-			r.held = false
-		} else if err := r.read(); err != nil {
+		if err := r.read(); err == io.EOF {
+			if err := r.endFile(); err != nil {
+				return err
+			}
+			continue
+		} else if err != nil {
 			if row := RowError(err); row != nil {
 				r.Number, r.Line, r.Fields = r.Number+1, row.Line, nil
 			}
 			return err
 		}
-		if r.blank() {
-			if r.lastEmpty = r.Line; r.Empties == 0 {
-				r.FirstEmpty = r.Line
-			}
-			r.Empties++
-			if r.Options.Missing == "drop" {
-				r.Number++ // as every row that is dropped: a fraction goes by the number
-			}
+		if r.passOver() {
 			continue
 		}
-		if r.Number++; len(r.Fields) > 0 {
-			r.Last = r.Fields[0]
-		}
-		if r.Options.Series && !r.Options.Timed && r.Empties > 0 {
+		r.Number, r.records = r.Number+1, r.records+1
+		if r.gap && r.Options.Series && !r.Options.Timed {
 			return r.Source.LineErrorf(r.lastEmpty, "is empty, but a series has a value in every row; fill it in, or remove it")
 		}
-		if err := r.checkFields(); err != nil {
+		err := r.checkFields()
+		if r.Fields = r.arrange(r.Fields); err != nil {
 			return err
 		}
 		if r.Kept = r.inSplit(); r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
 			return nil
 		}
 	}
+}
+
+func (r *Rows) endFile() error {
+	if r.sheet != nil && r.sheet.rows.Uncalculated > 0 {
+		r.note("formulas", 0, "%s may not have been calculated; open the workbook in a spreadsheet program and save it",
+			wording.Plural(r.sheet.rows.Uncalculated, "formula"))
+	}
+	return r.nextFile()
+}
+
+// passOver reports whether the row is not a record, and counts it.
+func (r *Rows) passOver() bool {
+	switch {
+	case len(r.fileNames) > 1 && blank(r.Fields): // an only column is missing instead
+		if r.lastEmpty, r.gap = r.Line, true; r.Empties == 0 {
+			r.FirstEmpty = r.Line
+		}
+		r.Empties++
+		if r.Options.Missing == "drop" {
+			r.Number++ // as every row that is dropped: a fraction goes by the number
+		}
+		return true
+	case r.repeatsHeader():
+		if r.Headers++; r.Headers == 1 {
+			r.FirstHeader = r.Line
+		}
+		return true
+	}
+	return r.isTotalRow()
 }
 
 // inSplit reports whether the row belongs to the split.
@@ -132,11 +174,25 @@ func (r *Rows) inSplit() bool {
 
 // read reads the next row of the file.
 func (r *Rows) read() error {
-	fields, err := r.Reader.Next()
+	var row readRow
+	if len(r.ahead) > 0 {
+		row, r.ahead = r.ahead[0], r.ahead[1:]
+	} else {
+		row.fields, row.err = r.Reader.Next()
+		row.line = r.Reader.Line()
+	}
+	if row.err != nil {
+		return r.readError(row.err)
+	}
+	r.Fields, r.Line = row.fields, row.line
+	return nil
+}
+
+func (r *Rows) readError(err error) error {
 	var bad *textfile.RowError
 	switch {
-	case err == io.EOF:
-		return io.EOF
+	case err == io.EOF, r.typed:
+		return err
 	case errors.Is(err, textfile.ErrLongRow) && errors.As(err, &bad):
 		e := r.Source.LineErrorf(bad.Line, "%v; is a quote not closed, or the file no table?", bad.Err)
 		e.Err = bad.Err
@@ -145,23 +201,24 @@ func (r *Rows) read() error {
 		return r.Source.LineErrorf(bad.Line, "%v; correct it", bad.Err)
 	case errors.As(err, &bad):
 		return r.Source.LineErrorf(bad.Line, "%v; close it, or set quotes: false if quotes are text", bad.Err)
-	case err != nil:
-		return r.Source.Unreadable(err)
 	}
-	r.Fields, r.Line = fields, r.Reader.Line()
-	return nil
+	return r.Source.Unreadable(err)
 }
 
-// blank reports whether no column has a value: all are empty, or dashes, or the row ends a
-// table within a Markdown text. An only column is then missing.
-func (r *Rows) blank() bool {
-	return len(r.Names) > 1 && !slices.ContainsFunc(r.Fields, func(f string) bool { return strings.Trim(f, " \t\u00a0-–—`") != "" })
+// blank reports whether no field has a value: all are empty, or dashes, or the row ends a
+// table within a Markdown text.
+func blank(fields []string) bool {
+	for _, f := range fields {
+		if f != "" && ('0' <= f[0] && f[0] < '`' || 'a' <= f[0] && f[0] <= 'z' || strings.Trim(f, " \t\u00a0-–—`") != "") {
+			return false
+		}
+	}
+	return true
 }
 
 // NoRecord says what a row with an error may be instead of a record, or returns "".
 func (r *Rows) NoRecord() string {
-	first := slices.IndexFunc(r.Fields, func(f string) bool { return strings.TrimSpace(f) != "" })
-	if first >= 0 && IsTotal(r.Fields[first]) {
+	if r.totalField() >= 0 {
 		return "sums up the others"
 	}
 	if r.Number != 0 || len(r.Fields) != len(r.Names) {
@@ -181,18 +238,6 @@ func (r *Rows) NoRecord() string {
 		return ""
 	}
 	return "holds units"
-}
-
-// checkFields compares the row with the columns. Separators at its end are none.
-func (r *Rows) checkFields() error {
-	for n := len(r.Fields); n > len(r.Names) && strings.TrimSpace(r.Fields[n-1]) == ""; n-- {
-		r.Fields = r.Fields[:n-1]
-	}
-	if len(r.Fields) != len(r.Names) {
-		return r.Source.LineErrorf(r.Line, "has %s, but the table has %s; complete the line, or quote fields that contain %q",
-			wording.Plural(len(r.Fields), "field"), wording.Plural(len(r.Names), "column"), r.Reader.Format().Separator)
-	}
-	return nil
 }
 
 // Class returns the class of the row, as a Stratifier knows it.
@@ -264,15 +309,6 @@ func (r *Rows) Join(at []int) string {
 		fields[i] = r.Field(n)
 	}
 	return strings.Join(fields, " ")
-}
-
-// IsTotal reports whether a row that begins with a field looks like the sum of the others.
-func IsTotal(field string) bool {
-	switch strings.ToLower(strings.Trim(field, " :.")) {
-	case "total", "totals", "grand total", "sum", "summe", "gesamt", "somme", "suma", "totale":
-		return true
-	}
-	return false
 }
 
 // MaskWeight returns the weight that field mask of the row gives a named target; 1 if mask is -1.

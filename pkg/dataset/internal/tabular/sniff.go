@@ -29,9 +29,7 @@ func (r *Rows) sniff(candidates []textfile.Format, head []byte) (best textfile.F
 		above = 0
 	}
 	if above == 0 && len(table) > 1 && isRecord(table[0], table[1:]) {
-		unnamed := *r.Options
-		unnamed.Header = false
-		r.Options = &unnamed
+		r.setHeader(false)
 	}
 	return best, above
 }
@@ -65,10 +63,6 @@ func usualWidth(rows [][]string) (width, count int) {
 // isRecord reports whether the first row is like those below it: no word stands above a column of
 // numbers, and most of its fields recur below or are numbers other than years.
 func isRecord(first []string, below [][]string) bool {
-	isNumber := func(field string) bool {
-		_, err := new(textfile.Numbers).Read(field)
-		return !errors.Is(err, textfile.ErrNotNumber)
-	}
 	alike := 0
 	for at, field := range first {
 		numbers, recurs := 0, false
@@ -87,4 +81,9 @@ func isRecord(first []string, below [][]string) bool {
 		}
 	}
 	return alike > 0 && 2*alike >= len(first)
+}
+
+func isNumber(field string) bool {
+	_, err := new(textfile.Numbers).Read(field)
+	return !errors.Is(err, textfile.ErrNotNumber)
 }

@@ -1,0 +1,240 @@
+// Package npy reads a NumPy .npy file as the rows of a table: an array of one or two dimensions in
+// either order, or a structured array, whose fields name the columns. Arrays of Python objects are
+// refused: they are pickled, and unpickling runs code. Rows are read in blocks of about 4 MiB.
+package npy
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+)
+
+// Magic begins every file.
+const Magic = "\x93NUMPY"
+
+const (
+	maxHeader  = 1 << 22
+	maxColumns = 1 << 20
+	maxRow     = 16 << 20 // bytes
+	blockSize  = 4 << 20
+)
+
+var errHeader = errors.New("has a corrupt NumPy header; save the array again")
+
+// Reader reads the rows of an array.
+type Reader struct {
+	file     io.ReaderAt
+	start    int64 // of the data
+	rows     int64
+	rowSize  int
+	columns  []column
+	names    []string
+	byColumn bool // Fortran order
+
+	block             []byte
+	first, next, upto int64 // the block has the rows from first to upto
+	row               cell.Row
+}
+
+// column is a value at an offset in a row.
+type column struct {
+	dtype
+	offset int
+}
+
+// Open reads the header, and checks it against the size of the file.
+func Open(file io.ReaderAt, size int64) (*Reader, error) {
+	header, start, err := readHeader(file)
+	if err != nil {
+		return nil, err
+	}
+	r := &Reader{file: file, start: start}
+	shape, ok := dimensions(header["shape"])
+	fortran, known := header["fortran_order"].(bool)
+	if !ok || !known {
+		return nil, errHeader
+	}
+	if err := r.layOut(header["descr"], shape); err != nil {
+		return nil, err
+	}
+	r.rows, r.byColumn = shape[0], fortran && len(shape) == 2 && r.names == nil
+	if r.rowSize == 0 {
+		return nil, fmt.Errorf("is an array of shape %v, which has no columns; save one with values", shape)
+	}
+	if r.rows > (size-start)/int64(r.rowSize) {
+		return nil, fmt.Errorf("declares %d rows of %d bytes, but has %d bytes of data; copy it again", r.rows, r.rowSize, size-start)
+	}
+	return r, nil
+}
+
+// readHeader returns the dictionary that describes the array, and where the data begin.
+func readHeader(file io.ReaderAt) (header map[string]any, start int64, err error) {
+	var head [12]byte
+	if _, err := file.ReadAt(head[:], 0); err != nil || string(head[:len(Magic)]) != Magic {
+		return nil, 0, errHeader
+	}
+	version, length, start := head[6], int64(binary.LittleEndian.Uint32(head[8:])), int64(12)
+	if version == 1 {
+		length, start = length&0xffff, 10
+	}
+	if version < 1 || version > 3 || length > maxHeader {
+		return nil, 0, errHeader
+	}
+	text := make([]byte, length)
+	if n, _ := file.ReadAt(text, start); n < len(text) {
+		return nil, 0, errHeader
+	}
+	p := literal{rest: string(text)}
+	if version < 3 {
+		p.rest = latin1(text)
+	}
+	header, ok := p.value(0).(map[string]any)
+	if !ok || p.failed {
+		return nil, 0, errHeader
+	}
+	return header, start + length, nil
+}
+
+// layOut makes the columns.
+func (r *Reader) layOut(descr any, shape []int64) error {
+	if len(shape) == 0 || len(shape) > 2 {
+		return fmt.Errorf("is an array of shape %v, but a table has 1 or 2 dimensions; reshape it to (rows, columns)", shape)
+	}
+	fields, structured := descr.([]any)
+	switch {
+	case structured && len(shape) == 2 && shape[1] != 1:
+		return fmt.Errorf("is a structured array of shape %v; flatten it to one dimension", shape)
+	case structured:
+		r.names = []string{}
+		return r.addFields("", fields)
+	}
+	return r.add("", descr, shape[1:])
+}
+
+// addFields adds the fields of a structure: (name, type) or (name, type, shape).
+func (r *Reader) addFields(prefix string, fields []any) error {
+	for _, f := range fields {
+		field, _ := f.([]any)
+		if len(field) < 2 {
+			return errHeader
+		}
+		if titled, ok := field[0].([]any); ok && len(titled) == 2 {
+			field[0] = titled[1]
+		}
+		name, ok := field[0].(string)
+		var shape []int64
+		if ok && len(field) > 2 {
+			shape, ok = dimensions(field[2])
+		}
+		if !ok {
+			return errHeader
+		}
+		if err := r.add(prefix+name, field[1], shape); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// add adds the columns of an array of one type. If there are several, their names are numbered.
+func (r *Reader) add(name string, descr any, shape []int64) error {
+	count := int64(1)
+	for _, n := range shape {
+		count = min(count*min(n, maxColumns+1), maxColumns+1)
+	}
+	tooWide := fmt.Errorf("has more than %d columns or %d MiB in a row; is it transposed?", maxColumns, maxRow>>20)
+	if count > maxColumns {
+		return tooWide
+	}
+	for i := range count {
+		own, before := name, r.rowSize
+		if len(shape) > 0 && r.names != nil {
+			own = fmt.Sprintf("%s.%d", name, i+1)
+		}
+		if err := r.addOne(own, descr); err != nil {
+			return err
+		}
+		if len(r.columns) > maxColumns || r.rowSize > maxRow {
+			return tooWide
+		}
+		if r.rowSize == before {
+			break
+		}
+	}
+	return nil
+}
+
+func (r *Reader) addOne(name string, descr any) error {
+	if fields, ok := descr.([]any); ok {
+		return r.addFields(name+".", fields)
+	}
+	code, _ := descr.(string)
+	t, err := parseType(code)
+	if err != nil {
+		return err
+	}
+	if t.kind != 'V' && t.size > 0 { // padding is not a column
+		if r.columns = append(r.columns, column{t, r.rowSize}); r.names != nil {
+			r.names = append(r.names, name)
+		}
+	}
+	r.rowSize += t.size
+	return nil
+}
+
+// Names returns the names of the columns, or nil if the array is not structured.
+func (r *Reader) Names() []string { return r.names }
+
+// Columns returns the number of columns.
+func (r *Reader) Columns() int { return len(r.columns) }
+
+// Next returns the fields of the next row, or io.EOF. The slice is reused.
+func (r *Reader) Next() ([]string, error) {
+	if r.next == r.rows {
+		return nil, io.EOF
+	}
+	if r.next == r.upto {
+		if err := r.fill(); err != nil {
+			return nil, err
+		}
+	}
+	i, rows := int(r.next-r.first), int(r.upto-r.first)
+	for _, c := range r.columns {
+		at := i*r.rowSize + c.offset
+		if r.byColumn {
+			at = rows*c.offset + i*c.size
+		}
+		r.row.Text = c.append(r.row.Text, r.block[at:at+c.size])
+		r.row.End()
+	}
+	r.next++
+	return r.row.Fields(), nil
+}
+
+// fill reads the next block, in the order of the file.
+func (r *Reader) fill() error {
+	rows := int(min(r.rows-r.next, int64(max(blockSize/r.rowSize, 1))))
+	if r.block == nil {
+		r.block = make([]byte, rows*r.rowSize)
+	}
+	r.first, r.upto = r.next, r.next+int64(rows)
+	read := func(dst []byte, at int64) error {
+		_, err := io.ReadFull(io.NewSectionReader(r.file, r.start+at, int64(len(dst))), dst)
+		if err == io.EOF {
+			return io.ErrUnexpectedEOF
+		}
+		return err
+	}
+	if !r.byColumn {
+		return read(r.block[:rows*r.rowSize], r.first*int64(r.rowSize))
+	}
+	for _, c := range r.columns {
+		if err := read(r.block[rows*c.offset:][:rows*c.size], r.rows*int64(c.offset)+r.first*int64(c.size)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,209 @@
+package parquetfile
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"io"
+	"math/big"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+)
+
+// leaf reads the values of a primitive column. A value is valid until the next one is looked at.
+type leaf struct {
+	name   string
+	append func([]byte, parquet.Value) []byte
+	isText bool // quoted in JSON
+	isTime bool
+	err    *error // the reader's
+
+	pages  parquet.Pages
+	page   parquet.Page
+	values parquet.ValueReader
+	buffer []parquet.Value
+	ahead  []parquet.Value
+}
+
+func (l *leaf) start(pages parquet.Pages) {
+	if l.pages != nil {
+		_ = l.pages.Close() // only returns its buffers
+	}
+	l.pages, l.values, l.ahead = pages, nil, nil
+}
+
+// more reports whether the row group has another value.
+func (l *leaf) more() bool {
+	for len(l.ahead) == 0 && *l.err == nil {
+		var err error
+		if l.values == nil {
+			parquet.Release(l.page)
+			if l.page, err = l.pages.ReadPage(); err == io.EOF {
+				return false
+			} else if err == nil {
+				l.values = l.page.Values()
+			}
+		} else {
+			var n int
+			n, err = l.values.ReadValues(l.buffer)
+			if l.ahead = l.buffer[:n]; err == io.EOF || n == 0 {
+				l.values = nil
+			}
+		}
+		if err != nil && err != io.EOF {
+			*l.err = fmt.Errorf("column %q: %w", l.name, err)
+		}
+	}
+	return len(l.ahead) > 0
+}
+
+func (l *leaf) peek() parquet.Value {
+	if len(l.ahead) > 0 || l.more() {
+		return l.ahead[0]
+	}
+	if *l.err == nil {
+		*l.err = fmt.Errorf("column %q has too few values", l.name)
+	}
+	return parquet.Value{}
+}
+
+func (l *leaf) take() parquet.Value {
+	v := l.peek()
+	l.ahead = l.ahead[min(1, len(l.ahead)):]
+	return v
+}
+
+func newLeaf(c *parquet.Column, element *format.SchemaElement, err *error) *leaf {
+	l := &leaf{name: strings.Join(c.Path(), "."), err: err, buffer: make([]parquet.Value, 128)}
+	logical := element.LogicalType.Value
+	if t := c.Type().LogicalType(); t != nil && logical == nil { // from the older annotation
+		logical = t.Value
+	}
+	kind := parquet.Kind(element.Type.V)
+	l.append, l.isText, l.isTime = appendPhysical, kind == parquet.ByteArray || kind == parquet.FixedLenByteArray || kind == parquet.Int96, kind == parquet.Int96
+	switch t := logical.(type) {
+	case *format.IntType:
+		if !t.IsSigned {
+			l.append = appendUnsigned
+		}
+	case *format.DecimalType:
+		if l.isText = false; t.Scale < 0 || t.Scale > maxScale {
+			*err = fmt.Errorf("column %q has %d decimals", l.name, t.Scale)
+		}
+		l.append = func(dst []byte, v parquet.Value) []byte { return appendDecimal(dst, v, int(t.Scale)) }
+	case *format.Float16Type:
+		l.isText = false
+		l.append = func(dst []byte, v parquet.Value) []byte {
+			return cell.AppendFloat16(dst, binary.LittleEndian.Uint16(v.ByteArray()))
+		}
+	case *format.UUIDType:
+		l.append = func(dst []byte, v parquet.Value) []byte {
+			b := v.ByteArray()
+			return fmt.Appendf(dst, "%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+		}
+	case *format.DateType:
+		l.isText, l.isTime = true, true
+		l.append = func(dst []byte, v parquet.Value) []byte { return cell.AppendTime(dst, time.Unix(86400*signed(v), 0)) }
+	case *format.TimeType:
+		unit := t.Unit.Value.Duration()
+		l.isText = true
+		l.append = func(dst []byte, v parquet.Value) []byte { return cell.AppendClock(dst, time.Duration(signed(v))*unit) }
+	case *format.TimestampType:
+		unit, write := t.Unit.Value.Duration(), cell.AppendTime
+		if l.isText, l.isTime = true, true; t.IsAdjustedToUTC {
+			write = cell.AppendInstant
+		}
+		l.append = func(dst []byte, v parquet.Value) []byte { return write(dst, cell.Ticks(v.Int64(), unit)) }
+	case *format.StringType:
+		l.append = func(dst []byte, v parquet.Value) []byte { return append(dst, v.ByteArray()...) }
+	}
+	return l
+}
+
+func signed(v parquet.Value) int64 {
+	if v.Kind() == parquet.Int32 {
+		return int64(v.Int32())
+	}
+	return v.Int64()
+}
+
+func appendUnsigned(dst []byte, v parquet.Value) []byte {
+	if v.Kind() == parquet.Int32 {
+		return strconv.AppendUint(dst, uint64(v.Uint32()), 10)
+	}
+	return strconv.AppendUint(dst, v.Uint64(), 10)
+}
+
+// appendPhysical appends a value without a logical type.
+func appendPhysical(dst []byte, v parquet.Value) []byte {
+	switch v.Kind() {
+	case parquet.Boolean:
+		return cell.AppendBool(dst, v.Boolean())
+	case parquet.Int32, parquet.Int64:
+		return strconv.AppendInt(dst, signed(v), 10)
+	case parquet.Float:
+		return cell.AppendFloat(dst, float64(v.Float()), 32)
+	case parquet.Double:
+		return cell.AppendFloat(dst, v.Double(), 64)
+	case parquet.Int96: // a timestamp of Spark: nanoseconds of the day, and the Julian day
+		const julian1970 = 2440588
+		t := v.Int96()
+		return cell.AppendTime(dst, time.Unix(86400*(int64(t[2])-julian1970), int64(t[1])<<32|int64(t[0])))
+	}
+	if b := v.ByteArray(); !utf8.Valid(b) {
+		return base64.StdEncoding.AppendEncode(append(dst, "data:application/octet-stream;base64,"...), b)
+	}
+	return append(dst, v.ByteArray()...)
+}
+
+// maxScale is the largest number of decimals; a decimal256 has 76 digits.
+const maxScale = 100
+
+func appendDecimal(dst []byte, v parquet.Value, scale int) []byte {
+	n := new(big.Int)
+	if v.Kind() == parquet.Int32 || v.Kind() == parquet.Int64 {
+		n.SetInt64(signed(v))
+	} else if b := v.ByteArray(); len(b) > maxScale {
+		return append(dst, "inf"...)
+	} else if n.SetBytes(b); len(b) > 0 && b[0] >= 0x80 { // two's complement
+		n.Sub(n, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
+	}
+	if n.Sign() < 0 {
+		dst = append(dst, '-')
+	}
+	digits := n.Abs(n).String()
+	digits = strings.Repeat("0", max(scale+1-len(digits), 0)) + digits
+	if dst = append(dst, digits[:len(digits)-scale]...); scale > 0 {
+		dst = append(append(dst, '.'), digits[len(digits)-scale:]...)
+	}
+	return dst
+}
+
+// appendJSON appends a value within a list or a map.
+func (l *leaf) appendJSON(dst []byte, v parquet.Value) []byte {
+	switch {
+	case v.IsNull():
+		return append(dst, "null"...)
+	case v.Kind() == parquet.Boolean:
+		return strconv.AppendBool(dst, v.Boolean())
+	case l.isText:
+		return appendQuoted(dst, string(l.append(nil, v)))
+	}
+	if out := l.append(dst, v); len(out) > len(dst) {
+		return out
+	}
+	return append(dst, "null"...) // NaN
+}
+
+func appendQuoted(dst []byte, text string) []byte {
+	quoted, _ := json.Marshal(text) // a string always encodes
+	return append(dst, quoted...)
+}

@@ -1,0 +1,215 @@
+// Package parquetfile reads Parquet files as rows of fields, and writes such rows.
+//
+// The members of a struct are columns of their own, such as address.city. Lists and maps are JSON.
+// Timestamps with a zone are given in UTC, and binary data that are not text as a data URL. One page
+// of each column is in memory at a time. Sizes that a file declares are checked before they are allocated.
+package parquetfile
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/parquet-go/parquet-go"
+	"github.com/parquet-go/parquet-go/format"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+)
+
+// Magic begins every file that is not encrypted.
+const Magic = "PAR1"
+
+// maxRow bounds the bytes of the fields of a row.
+const maxRow = 64 << 20
+
+// Reader reads the rows of a file.
+type Reader struct {
+	raw     io.ReaderAt
+	file    *parquet.File
+	names   []string
+	columns []*node
+	leaves  []*leaf
+
+	group int   // the next row group
+	left  int64 // rows of the current one
+	row   cell.Row
+	err   error
+}
+
+// node is a field of the schema.
+type node struct {
+	*parquet.Column
+	children []*node
+	leaves   []*leaf // all below it
+}
+
+// Open reads the schema.
+func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
+	defer recoverCorrupt(&err)
+	if err := checkFooter(file, size); err != nil {
+		return nil, corrupt(err)
+	}
+	f, err := parquet.OpenFile(file, size, parquet.SkipPageIndex(true), parquet.SkipBloomFilters(true))
+	if err != nil {
+		return nil, corrupt(err)
+	}
+	r = &Reader{raw: file, file: f}
+	var elements []*format.SchemaElement
+	for i, e := range f.Metadata().Schema {
+		if e.Type.Valid && e.NumChildren.V == 0 {
+			elements = append(elements, &f.Metadata().Schema[i])
+		}
+	}
+	for _, c := range f.Root().Columns() {
+		r.addColumns("", r.newNode(c, elements))
+	}
+	if len(r.columns) == 0 {
+		return nil, errors.New("is a Parquet file without columns")
+	}
+	return r, nil
+}
+
+func corrupt(err error) error {
+	return fmt.Errorf("is an incomplete or corrupt Parquet file (%w); copy or write it again", err)
+}
+
+// recoverCorrupt turns a panic into an error: the library panics on some corrupt files.
+func recoverCorrupt(err *error) {
+	if p := recover(); p != nil {
+		*err = corrupt(fmt.Errorf("%v", p))
+	}
+}
+
+func (r *Reader) newNode(c *parquet.Column, elements []*format.SchemaElement) *node {
+	n := &node{Column: c}
+	if c.Leaf() {
+		n.leaves = []*leaf{newLeaf(c, elements[c.Index()], &r.err)}
+		r.leaves = append(r.leaves, n.leaves[0])
+	}
+	for _, child := range c.Columns() {
+		if child := r.newNode(child, elements); len(child.leaves) > 0 {
+			n.children, n.leaves = append(n.children, child), append(n.leaves, child.leaves...)
+		}
+	}
+	return n
+}
+
+// addColumns makes a column of a node, or of each member of a struct. An index of pandas that has
+// no name is called index if it holds times; otherwise it has no name here either.
+func (r *Reader) addColumns(prefix string, n *node) {
+	name := prefix + n.Name()
+	if !n.Leaf() && !n.Repeated() && !n.isList() {
+		for _, child := range n.children {
+			r.addColumns(name+".", child)
+		}
+		return
+	}
+	if strings.HasPrefix(name, "__index_level_") || name == "__null_dask_index__" {
+		if name = ""; n.Leaf() && n.leaves[0].isTime && r.file.Root().Column("index") == nil {
+			name = "index"
+		}
+	}
+	if len(n.leaves) > 0 {
+		r.names, r.columns = append(r.names, name), append(r.columns, n)
+	}
+}
+
+// isList reports whether a group only wraps the repeated field of a list or a map.
+func (n *node) isList() bool { return len(n.children) == 1 && n.children[0].Repeated() }
+
+// Names returns the names of the columns.
+func (r *Reader) Names() []string { return r.names }
+
+// Next returns the fields of the next row, or io.EOF. The slice is reused.
+func (r *Reader) Next() (fields []string, err error) {
+	defer recoverCorrupt(&err)
+	for r.left <= 0 && r.err == nil {
+		if r.group == len(r.file.RowGroups()) {
+			return nil, io.EOF
+		}
+		r.err = r.nextGroup()
+	}
+	for _, n := range r.columns {
+		switch {
+		case r.err != nil:
+		case n.Leaf() && !n.Repeated():
+			if v := n.leaves[0].take(); !v.IsNull() {
+				r.row.Text = n.leaves[0].append(r.row.Text, v)
+			}
+		case n.leaves[0].peek().DefinitionLevel() < n.MaxDefinitionLevel() && !n.Repeated():
+			n.skip()
+		default:
+			r.row.Text = r.appendField(r.row.Text, n)
+		}
+		r.row.End()
+	}
+	if r.left--; r.err != nil {
+		return nil, corrupt(r.err)
+	}
+	return r.row.Fields(), nil
+}
+
+func (r *Reader) nextGroup() error {
+	group, meta := r.file.RowGroups()[r.group], &r.file.Metadata().RowGroups[r.group]
+	r.group++
+	if r.left = group.NumRows(); r.left == 0 {
+		return nil
+	}
+	for i, l := range r.leaves {
+		if err := checkPages(r.raw, r.file.Size(), &meta.Columns[i].MetaData); err != nil {
+			return fmt.Errorf("column %q: %w", l.name, err)
+		}
+		l.start(group.ColumnChunks()[i].Pages())
+	}
+	return nil
+}
+
+// skip passes over a null or an empty list, which has one value in each leaf.
+func (n *node) skip() {
+	for _, l := range n.leaves {
+		l.take()
+	}
+}
+
+// appendField appends a field as JSON. Definition levels tell what is null or empty, and repetition
+// levels where a list continues.
+func (r *Reader) appendField(dst []byte, n *node) []byte {
+	first := n.leaves[0]
+	absent := first.peek().DefinitionLevel() < n.MaxDefinitionLevel()
+	switch {
+	case absent && n.Repeated():
+		n.skip()
+		return append(dst, "[]"...)
+	case absent:
+		n.skip()
+		return append(dst, "null"...)
+	case !n.Repeated():
+		return r.appendValue(dst, n)
+	}
+	dst = r.appendValue(append(dst, '['), n)
+	for r.err == nil && first.more() && first.peek().RepetitionLevel() == n.MaxRepetitionLevel() {
+		if dst = r.appendValue(append(dst, ", "...), n); len(dst) > maxRow {
+			r.err = fmt.Errorf("a list in column %q is larger than %d MiB", first.name, maxRow>>20)
+		}
+	}
+	return append(dst, ']')
+}
+
+// appendValue appends one value of a field that is not null.
+func (r *Reader) appendValue(dst []byte, n *node) []byte {
+	switch {
+	case n.Leaf():
+		return n.leaves[0].appendJSON(dst, n.leaves[0].take())
+	case n.isList(), n.Repeated() && len(n.children) == 1:
+		return r.appendField(dst, n.children[0])
+	}
+	dst = append(dst, '{')
+	for i, child := range n.children {
+		if i > 0 {
+			dst = append(dst, ", "...)
+		}
+		dst = r.appendField(append(appendQuoted(dst, child.Name()), ": "...), child)
+	}
+	return append(dst, '}')
+}

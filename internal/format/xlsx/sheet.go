@@ -1,0 +1,269 @@
+package xlsx
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/format/cell"
+)
+
+// The size of a sheet.
+const (
+	maxRows    = 1 << 20
+	maxColumns = 1 << 14
+)
+
+// Rows reads the rows of a sheet, from the first that has a value to the last.
+type Rows struct {
+	// Uncalculated counts the formulas that have no cached result, or a placeholder.
+	Uncalculated int
+
+	book *Workbook
+	s    *scanner
+	done bool
+
+	line      int      // of the row that Next returned
+	ahead     []string // the next row with values
+	aheadLine int
+	held      bool
+	fields    []string
+	scratch   []byte
+
+	pending, active []merge // pending is sorted by top
+}
+
+// merge is a range of several rows. Its value is that of its first cell, and belongs to its first column.
+type merge struct {
+	column, top, bottom int
+	value               string
+}
+
+// Rows starts to read a sheet.
+func (w *Workbook) Rows(sheet Sheet) (*Rows, error) {
+	merges, err := w.merges(sheet)
+	if err != nil {
+		return nil, err
+	}
+	part, err := w.open(sheet.part, math.MaxUint64)
+	if err != nil {
+		return nil, err
+	}
+	return &Rows{book: w, s: newScanner(part), pending: merges}, nil
+}
+
+// merges reads the merged ranges, which follow the cells. It also verifies the sheet's checksum.
+func (w *Workbook) merges(sheet Sheet) (all []merge, err error) {
+	part, err := w.open(sheet.part, math.MaxUint64)
+	if err != nil {
+		return nil, err
+	}
+	defer part.Close()
+	s := newScanner(part)
+	for s.err == nil { // to the first mention of a merge, which is much faster than tag by tag
+		b, err := s.r.Peek(s.r.Size())
+		if bytes.Contains(b, []byte("mergeCell")) || err != nil {
+			break
+		}
+		_, s.err = s.r.Discard(len(b) - 64)
+	}
+	for s.next() && !s.ends("worksheet") {
+		if !s.opens("mergeCell") {
+			continue
+		}
+		from, to, _ := bytes.Cut(s.attribute("ref"), []byte(":"))
+		column, top := position(from)
+		if _, bottom := position(to); column >= 0 && bottom > top && len(all) < 4*maxRows {
+			all = append(all, merge{column: column, top: top, bottom: bottom})
+		}
+	}
+	if s.err == nil {
+		_, s.err = io.Copy(io.Discard, s.r)
+	}
+	if s.err != nil {
+		return nil, corrupt(s.err)
+	}
+	slices.SortStableFunc(all, func(a, b merge) int { return a.top - b.top })
+	return all, nil
+}
+
+// position returns the column, from 0, and the row of a reference such as B7. The column is -1 if
+// there is none.
+func position(ref []byte) (column, row int) {
+	for ; len(ref) > 0 && 'A' <= ref[0] && ref[0] <= 'Z'; ref = ref[1:] {
+		if column = 26*column + int(ref[0]-'A') + 1; column > maxColumns {
+			return -1, 0
+		}
+	}
+	return column - 1, max(integer(ref), 0)
+}
+
+// integer parses a number that is not negative, or returns -1.
+func integer(b []byte) int {
+	n, err := strconv.ParseUint(string(bytes.TrimSpace(b)), 10, 31)
+	if err != nil {
+		return -1
+	}
+	return int(n)
+}
+
+// Line returns the number of the last row, as Excel shows it.
+func (r *Rows) Line() int { return r.line }
+
+// Next returns the fields of the next row up to its last value, or io.EOF. The slice is reused.
+func (r *Rows) Next() ([]string, error) {
+	for !r.held {
+		if r.done {
+			return nil, io.EOF
+		}
+		if err := r.readRow(); err != nil {
+			r.done = true
+			return nil, corrupt(err)
+		}
+		r.held = len(r.ahead) > 0
+	}
+	if r.line++; r.line == 1 {
+		r.line = r.aheadLine
+	}
+	if r.fields = r.fields[:0]; r.line == r.aheadLine {
+		r.fields, r.ahead, r.held = r.ahead, r.fields, false
+	}
+	r.fillMerged()
+	return r.fields, nil
+}
+
+func (r *Rows) fillMerged() {
+	r.active = slices.DeleteFunc(r.active, func(m merge) bool { return m.bottom < r.line })
+	for _, m := range r.active {
+		r.fields = set(r.fields, m.column, m.value)
+	}
+	for ; len(r.pending) > 0 && r.pending[0].top <= r.line; r.pending = r.pending[1:] {
+		if m := r.pending[0]; m.top == r.line && m.column < len(r.fields) && len(r.active) < maxColumns {
+			m.value = r.fields[m.column]
+			r.active = append(r.active, m)
+		}
+	}
+}
+
+// set sets a field, and lengthens the row unless the value is empty.
+func set(fields []string, column int, value string) []string {
+	if value == "" {
+		return fields
+	}
+	for len(fields) <= column {
+		fields = append(fields, "")
+	}
+	fields[column] = value
+	return fields
+}
+
+// readRow reads the next row element into ahead.
+func (r *Rows) readRow() error {
+	s := r.s
+	r.ahead = r.ahead[:0]
+	for s.next() && !s.opens("row") {
+		if r.done = s.ends("sheetData") || s.ends("worksheet"); r.done {
+			return nil
+		}
+	}
+	line := r.aheadLine + 1
+	if given := s.attribute("r"); given != nil {
+		line = integer(given)
+	}
+	if s.err == nil && (line <= r.aheadLine || line > maxRows) {
+		return fmt.Errorf("row %d follows row %d", line, r.aheadLine)
+	}
+	r.aheadLine = line
+	for column := -1; !s.ends("row") && s.next(); {
+		if !s.opens("c") {
+			continue
+		}
+		if column++; s.attribute("r") != nil {
+			column, _ = position(s.attribute("r"))
+		}
+		value, err := r.readCell()
+		if column < 0 || column >= maxColumns {
+			err = errors.New("a cell is outside the sheet")
+		}
+		if err != nil {
+			return fmt.Errorf("row %d: %w", line, err)
+		}
+		r.ahead = set(r.ahead, column, value)
+	}
+	return s.err
+}
+
+// readCell reads the rest of a cell. A formula without a result gives its text, such as =A2*2.
+func (r *Rows) readCell() (string, error) {
+	s := r.s
+	var space [16]byte
+	kind, style := append(space[:0], s.attribute("t")...), s.attribute("s")
+	number := plainNumber
+	if style != nil {
+		if i := integer(style); 0 <= i && i < len(r.book.styles) {
+			number = r.book.styles[i]
+		}
+	}
+	value, inline, formula := r.scratch[:0], "", ""
+	for !s.ends("c") && s.next() {
+		switch {
+		case s.opens("is"):
+			inline = s.richText("is")
+		case s.closing && s.ends("v"):
+			value = append(value[:0], s.text...)
+		case s.ends("f"):
+			formula = "=" + unescape(s.text)
+		}
+	}
+	r.scratch = value
+	if formula != "" && string(kind) != "str" && inline == "" && (len(value) == 0 || r.book.stale && string(value) == "0") {
+		r.Uncalculated++
+	}
+	switch {
+	case string(kind) == "str", string(kind) == "e", string(kind) == "d":
+		return unescape(value), nil
+	case len(value) == 0:
+		return cmp.Or(inline, formula), nil
+	case string(kind) == "b":
+		return string(cell.AppendBool(nil, value[0] == '1' || value[0] == 't')), nil
+	case string(kind) == "s":
+		if i := integer(value); 0 <= i && i < len(r.book.strings) {
+			return r.book.strings[i], nil
+		}
+		return "", errors.New("a cell refers to a text that is not there")
+	}
+	return r.number(value, number), nil
+}
+
+// number formats the value of a numeric cell.
+func (r *Rows) number(value []byte, kind numberKind) string {
+	const lastDay = 2958465 // 9999-12-31
+	v, err := strconv.ParseFloat(string(value), 64)
+	var space [40]byte
+	switch {
+	case err != nil:
+		return unescape(value)
+	case kind == plainNumber && integral(value):
+		return string(value) // an id may have more digits than a float64
+	case kind == plainNumber || !(0 <= v && v <= lastDay):
+		return string(cell.AppendFloat(space[:0], v, 64))
+	}
+	ms := int64(math.Round(v * 86400e3))
+	switch {
+	case v < 1 && (kind == clock || !r.book.date1904):
+		return string(cell.AppendClock(space[:0], time.Duration(ms)*time.Millisecond))
+	case r.book.date1904:
+		ms += 1462 * 86400e3
+	case v < 60: // Excel counts a 29 February 1900
+		ms += 86400e3
+	}
+	return string(cell.AppendTime(space[:0], time.UnixMilli(ms-25569*86400e3)))
+}
+
+func integral(value []byte) bool { return len(bytes.TrimLeft(value, "-0123456789")) == 0 }

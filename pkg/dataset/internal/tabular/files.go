@@ -1,0 +1,194 @@
+package tabular
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// files are the files of a table. The first one gives it its columns.
+type files struct {
+	list    []source.TableFile
+	next    int
+	name    string // of the table
+	options *Options
+	wanted  []shard.Column
+	open    func(name string) (*source.File, error)
+	ctx     context.Context // of the pass
+}
+
+// Open opens a table and reads its header. The wanted columns must be there; they say how
+// the training set writes its numbers.
+func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.Column) (*Rows, error) {
+	list, err := e.TableFiles(ctx, s.Field, s.Name)
+	if err != nil {
+		return nil, err
+	}
+	r := &Rows{Part: s.Part, Number: -1, fitted: s.Training, skips: s.Skips}
+	r.files = files{list: list, name: s.Name, options: o, wanted: wanted, ctx: ctx,
+		open: func(name string) (*source.File, error) { return e.Open(s.Field, name) }}
+	if err = r.openNext(); err == nil && s.Part.Group != "" {
+		r.groups, err = splitGroups(ctx, e, s, o, wanted)
+	}
+	if err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	return r, nil
+}
+
+// Close closes the file.
+func (r *Rows) Close() error {
+	if r.Source == nil {
+		return nil
+	}
+	return r.Source.Close()
+}
+
+// FileName returns the file of the row if the table is a folder or a pattern, otherwise "".
+func (r *Rows) FileName() string {
+	if f := &r.files; f.next > 0 && f.list[f.next-1].Name != f.name {
+		return f.list[f.next-1].Name
+	}
+	return ""
+}
+
+// nextFile moves on at the end of a file. After the last one, messages name the whole table.
+func (r *Rows) nextFile() error {
+	if r.files.next == len(r.files.list) {
+		r.Source.Name = r.files.name
+		return io.EOF
+	}
+	err := r.openNext()
+	if row := RowError(err); row != nil { // of the header, so that no other row can be read
+		row.Err = errors.New(row.Msg)
+	}
+	return err
+}
+
+// openNext reads the header of the next file, and matches its columns with those of the table.
+func (r *Rows) openNext() error {
+	f := &r.files
+	file := f.list[f.next]
+	src, err := f.open(file.Name)
+	if err != nil {
+		return err
+	}
+	err = r.Close()
+	names, columns := r.Names, r.Columns
+	r.Source, r.Options, r.Names, r.Columns, r.fileState = src, f.options, nil, nil, fileState{}
+	if f.next++; err == nil {
+		err = r.begin(slices.DeleteFunc(slices.Clone(f.wanted), func(c shard.Column) bool { return findColumn(file.Keys, c.Name) >= 0 }))
+	}
+	if err != nil {
+		return err
+	}
+	r.fileNames = slices.Clone(r.Names)
+	r.addPartitions(file)
+	if f.next > 1 {
+		return r.match(names, columns)
+	}
+	r.target = slices.Index(r.Names, r.Options.ClassTarget)
+	if r.fitted { // the other files have a header if the first has one
+		f.options = r.Options
+	}
+	f.wanted = r.required()
+	return nil
+}
+
+// addPartitions adds the keys of Hive-style folders as columns, unless the file has them.
+func (r *Rows) addPartitions(file source.TableFile) {
+	for i, key := range file.Keys {
+		if findColumn(r.Names, key) >= 0 {
+			continue
+		}
+		if at := slices.IndexFunc(r.files.wanted, func(c shard.Column) bool { return strings.EqualFold(c.Name, key) }); at >= 0 {
+			key = r.files.wanted[at].Name
+		}
+		r.Names, r.partitions = append(r.Names, key), append(r.partitions, file.Values[i])
+		r.Columns = append(r.Columns, r.typedColumn(key))
+	}
+}
+
+// required returns the columns that every file must have.
+func (r *Rows) required() (all []shard.Column) {
+	for at, name := range r.Names {
+		i := slices.IndexFunc(r.files.wanted, func(c shard.Column) bool { return c.Name == name })
+		switch ignored := r.Options.Ignored != nil && r.Options.Ignored(name); {
+		case name == "" || ignored && !r.Options.Series || r.Columns[at].Remarks:
+		case i >= 0:
+			all = append(all, r.files.wanted[i])
+		case r.fitted && r.Options.Trained == nil && !remarksName.MatchString(name):
+			all = append(all, shard.Column{Name: name, Decimal: textfile.NoDecimals})
+		}
+	}
+	return all
+}
+
+// match puts the columns of a later file in the order of the table's.
+func (r *Rows) match(names []string, before []Column) error {
+	own, columns := r.Names, r.Columns
+	r.Names, r.Columns, r.order = names, before, make([]int, len(names))
+	first := r.files.list[0].Name
+	for at, name := range names {
+		if r.order[at] = findColumn(own, name); name == "" {
+			r.order[at] = -1
+		}
+		if r.order[at] >= 0 {
+			r.Columns[at].follow(columns[r.order[at]])
+		} else if slices.ContainsFunc(r.files.wanted, func(c shard.Column) bool { return c.Name == name }) {
+			return r.Source.Errorf("has no column %q, but %s has; its columns are %s. Select the files of one table with a pattern such as train-*.csv",
+				name, first, wording.ClipList(own))
+		}
+	}
+	for i, name := range own {
+		if name != "" && !slices.Contains(r.order, i) && r.fitted {
+			r.note("column "+name, 0, "column %q is ignored, as %s does not have it", name, first)
+		}
+	}
+	return nil
+}
+
+// arrange returns the fields of a row of the file in the order of the table's columns.
+func (r *Rows) arrange(fields []string) []string {
+	if r.order == nil && r.partitions == nil {
+		return fields
+	}
+	r.arranged = append(r.arranged[:0], fields[:min(len(fields), len(r.fileNames))]...)
+	for len(r.arranged) < len(r.fileNames) {
+		r.arranged = append(r.arranged, "")
+	}
+	r.arranged = append(r.arranged, r.partitions...)
+	if r.order == nil {
+		return r.arranged
+	}
+	n := len(r.arranged)
+	for _, from := range r.order {
+		if r.arranged = append(r.arranged, ""); from >= 0 {
+			r.arranged[len(r.arranged)-1] = r.arranged[from]
+		}
+	}
+	return r.arranged[n:]
+}
+
+// Note tells of something in a file that was passed over or assumed.
+type Note struct {
+	File    string
+	Line    int
+	Message string
+	kind    string
+}
+
+// note adds the first note of a kind.
+func (r *Rows) note(kind string, line int, format string, args ...any) {
+	if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.kind == kind }) {
+		r.Notes = append(r.Notes, Note{r.Source.Name, line, fmt.Sprintf(format, args...), kind})
+	}
+}

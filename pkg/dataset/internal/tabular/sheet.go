@@ -1,0 +1,181 @@
+package tabular
+
+import (
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/xlsx"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// sheetRows reads a sheet whose first rows are buffered.
+type sheetRows struct {
+	name  string
+	rows  *xlsx.Rows
+	head  [][]string // padded to one width
+	lines []int
+	line  int
+}
+
+func openSheet(book *xlsx.Workbook, sheet xlsx.Sheet) (*sheetRows, error) {
+	rows, err := book.Rows(sheet)
+	if err != nil {
+		return nil, err
+	}
+	s, width := &sheetRows{name: sheet.Name, rows: rows}, 0
+	for len(s.head) < sniffRows {
+		fields, err := rows.Next()
+		if err == io.EOF {
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		if filled(fields) > 0 || len(s.head) >= maxTitleRows || len(s.head) > 0 && filled(s.head[len(s.head)-1]) > 0 {
+			s.head, s.lines = append(s.head, slices.Clone(fields)), append(s.lines, rows.Line())
+			width = max(width, len(fields))
+		}
+	}
+	for i, row := range s.head {
+		s.head[i] = append(row, make([]string, width-len(row))...)
+	}
+	return s, nil
+}
+
+func (s *sheetRows) Next() (fields []string, err error) {
+	if len(s.head) > 0 {
+		fields, s.line = s.head[0], s.lines[0]
+		s.head, s.lines = s.head[1:], s.lines[1:]
+		return fields, nil
+	}
+	fields, err = s.rows.Next()
+	s.line = s.rows.Line()
+	return fields, err
+}
+
+// replay gives rows that are in memory.
+type replay struct{ rows [][]string }
+
+func (p *replay) Next() (fields []string, err error) {
+	if len(p.rows) == 0 {
+		return nil, io.EOF
+	}
+	fields, p.rows = p.rows[0], p.rows[1:]
+	return fields, nil
+}
+
+// header returns the number of rows above the row that has all wanted columns, or -1.
+func (s *sheetRows) header(wanted []shard.Column) int {
+	if above, names := findHeader(&replay{s.head}, wanted); names != nil && len(wanted) > 0 {
+		return above
+	}
+	return -1
+}
+
+// usualFilled returns how many cells most rows fill.
+func (s *sheetRows) usualFilled() int {
+	var counts []int
+	for _, row := range s.head {
+		if n := filled(row); n > 0 {
+			counts = append(counts, n)
+		}
+	}
+	if slices.Sort(counts); len(counts) == 0 {
+		return 0
+	}
+	return counts[len(counts)*3/4]
+}
+
+// guessHeader returns the number of rows above the first that fills most columns. Of two rows of
+// names above the numbers it takes the lower, if that is fuller: the upper one groups columns.
+func (s *sheetRows) guessHeader() int {
+	usual := s.usualFilled()
+	above := slices.IndexFunc(s.head, func(row []string) bool { return 2*filled(row) >= usual && filled(row) >= min(usual, 2) })
+	if above < 0 || above >= maxTitleRows {
+		return 0
+	}
+	if rows := s.head[above:]; len(rows) > 2 && filled(rows[1]) > filled(rows[0]) && !slices.ContainsFunc(rows[1], isNumber) && slices.ContainsFunc(rows[2], isNumber) {
+		above++
+	}
+	return above
+}
+
+func (r *Rows) beginWorkbook(file io.ReaderAt, size int64, wanted []shard.Column) error {
+	book, err := xlsx.Open(file, size)
+	if err != nil {
+		return r.fileError(err)
+	}
+	s, err := r.chooseSheet(book, wanted)
+	if err != nil {
+		return err
+	}
+	r.sheet, r.Reader = s, &typedRows{fieldReader: s, r: r, line: func() int { return s.line }}
+	switch above := s.header(wanted); {
+	case !r.Options.Header && (r.fitted || r.skips || above < 0):
+	case above >= 0:
+		r.setHeader(true)
+		r.Above = above
+	default:
+		if r.Above = s.guessHeader(); r.Options.Sniff && len(s.head) > r.Above+1 && isRecord(s.head[r.Above], s.head[r.Above+1:]) {
+			r.setHeader(false)
+		}
+	}
+	early := &replay{s.head[r.Above:]}
+	s.head, s.lines = s.head[r.Above:], s.lines[r.Above:]
+	if err := r.header(); err != nil {
+		return err
+	}
+	for n := len(r.Names); r.Options.Header && n > 0 && r.Names[n-1] == ""; n-- {
+		r.Names = r.Names[:n-1]
+	}
+	r.makeTypedColumns(wanted)
+	r.findRemarks(early, wanted)
+	return nil
+}
+
+// chooseSheet opens the sheet that the job names, or the one that is named like the split. Otherwise
+// it takes the first that is visible and has the wanted columns, or else the first that holds a table.
+func (r *Rows) chooseSheet(book *xlsx.Workbook, wanted []shard.Column) (*sheetRows, error) {
+	var names []string
+	for _, s := range book.Sheets {
+		names = append(names, s.Name)
+	}
+	candidates := slices.DeleteFunc(slices.Clone(book.Sheets), func(s xlsx.Sheet) bool { return s.Hidden })
+	split := strings.TrimPrefix(r.Source.Field, "data.")
+	named, own := findColumn(names, r.Options.Sheet), findColumn(names, split)
+	if r.fitted {
+		own = findColumn(names, "train")
+	}
+	switch {
+	case own >= 0 && r.Source.Field != source.NewRecords && (!r.fitted || r.Options.Sheet == ""):
+		candidates = book.Sheets[own : own+1]
+	case named >= 0:
+		candidates = book.Sheets[named : named+1]
+	case r.Options.Sheet != "" && (r.fitted || len(candidates) > 1):
+		return nil, &source.Error{Path: "data.sheet", File: r.Source.Name, Msg: "has no sheet \"" + r.Options.Sheet + "\"; its sheets are " + wording.ClipList(names)}
+	case len(candidates) == 0:
+		candidates = book.Sheets
+	}
+	var best *sheetRows
+	bestRank := -1
+	for _, sheet := range candidates {
+		s, err := openSheet(book, sheet)
+		if err != nil {
+			return nil, r.fileError(err)
+		}
+		rank := min(s.usualFilled(), 2, len(s.head)) // 2 is a table
+		found := s.header(wanted) >= 0 && len(s.head) > 1
+		if found || rank > bestRank {
+			best, bestRank = s, rank
+		}
+		if found || rank == 2 && len(wanted) == 0 {
+			break
+		}
+	}
+	if len(candidates) > 1 {
+		r.note("sheet", 0, "sheet %q is read; set sheet to read another of %s", best.name, wording.ClipList(names))
+	}
+	return best, nil
+}

@@ -1,0 +1,151 @@
+package tabular
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/npy"
+	"github.com/lockstep-ml/lockstep/internal/format/parquetfile"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/format/xlsx"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// fieldReader gives rows of fields. The slice is reused; io.EOF follows the last row.
+type fieldReader interface{ Next() ([]string, error) }
+
+// typedRows adapts the reader of a format with typed values. Its errors are about the whole file.
+type typedRows struct {
+	fieldReader
+	r     *Rows
+	line  func() int
+	count int
+}
+
+func (t *typedRows) Next() ([]string, error) {
+	fields, err := t.fieldReader.Next()
+	if err == nil {
+		t.count++
+	} else if err != io.EOF {
+		err = t.r.fileError(err)
+	}
+	return fields, err
+}
+
+// Line returns the row of a sheet, or else counts the rows from 1.
+func (t *typedRows) Line() int {
+	if t.line != nil {
+		return t.line()
+	}
+	return t.count
+}
+
+func (t *typedRows) Format() textfile.Format { return textfile.Format{Separator: ','} }
+
+// fileError returns an error of a format's reader, which says what the file is and what to do.
+func (r *Rows) fileError(err error) error {
+	if ended := context.Cause(r.files.ctx); ended != nil {
+		return r.Source.Unreadable(r.files.ctx.Err())
+	}
+	e := r.Source.Errorf("%v", err)
+	e.Err = err
+	return e
+}
+
+// beginTyped begins a file of a binary format, and reports whether it is one.
+func (r *Rows) beginTyped(wanted []shard.Column) (bool, error) {
+	var begin func(io.ReaderAt, int64, []shard.Column) error
+	switch head := r.Source.Head(); {
+	case strings.HasPrefix(head, npy.Magic):
+		begin = r.beginArray
+	case strings.HasPrefix(head, xlsx.Magic):
+		begin = r.beginWorkbook
+	case strings.HasPrefix(head, parquetfile.Magic+"\x15"), strings.HasPrefix(head, parquetfile.Magic) && strings.Contains(head, "\x00"):
+		begin = r.beginParquet // a text may begin with the same letters
+	default:
+		return false, nil
+	}
+	file, size, err := r.Source.ReaderAt(r.files.ctx)
+	if err == nil {
+		r.typed, r.whole = true, true
+		err = begin(file, size, wanted)
+	}
+	if errors.Is(err, xlsx.ErrNotWorkbook) { // it is refused as a text
+		r.typed = false
+		return false, nil
+	}
+	return true, err
+}
+
+func (r *Rows) beginParquet(file io.ReaderAt, size int64, wanted []shard.Column) error {
+	rows, err := parquetfile.Open(file, size)
+	if err != nil {
+		return r.fileError(err)
+	}
+	r.Reader, r.Names = &typedRows{fieldReader: rows, r: r}, rows.Names()
+	return r.nameTyped(wanted)
+}
+
+func (r *Rows) beginArray(file io.ReaderAt, size int64, wanted []shard.Column) error {
+	rows, err := npy.Open(file, size)
+	if err != nil {
+		return r.fileError(err)
+	}
+	if r.Reader, r.Names = (&typedRows{fieldReader: rows, r: r}), rows.Names(); r.Names != nil {
+		return r.nameTyped(wanted)
+	}
+	r.setHeader(false)
+	r.Names = make([]string, rows.Columns())
+	if err := r.nameColumns(); err != nil {
+		return err
+	}
+	if r.Options.Unlabeled && len(r.Names) == len(wanted) && !hasAll(r.Names, wanted) { // just the inputs, in their order
+		for i, c := range wanted {
+			r.Names[i] = c.Name
+		}
+	}
+	r.makeTypedColumns(wanted)
+	return nil
+}
+
+// nameTyped takes the names that a file has, unless the job gives others.
+func (r *Rows) nameTyped(wanted []shard.Column) error {
+	for i, name := range r.Names {
+		r.Names[i] = strings.TrimSpace(name)
+	}
+	err := r.checkUnique(0)
+	if !r.Options.Header && !hasAll(r.Names, wanted) {
+		err = r.nameColumns()
+	}
+	r.makeTypedColumns(wanted)
+	return err
+}
+
+func hasAll(names []string, wanted []shard.Column) bool {
+	return !slices.ContainsFunc(wanted, func(c shard.Column) bool { return findColumn(names, c.Name) < 0 })
+}
+
+func (r *Rows) setHeader(header bool) {
+	o := *r.Options
+	o.Header = header
+	r.Options = &o
+}
+
+// makeTypedColumns is for formats whose numbers have one notation.
+func (r *Rows) makeTypedColumns(wanted []shard.Column) {
+	for _, want := range wanted {
+		if at := findColumn(r.Names, want.Name); at >= 0 {
+			r.Names[at] = want.Name
+		}
+	}
+	for _, name := range r.Names {
+		r.Columns = append(r.Columns, r.typedColumn(name))
+	}
+}
+
+func (r *Rows) typedColumn(name string) Column {
+	return Column{Numbers: textfile.Numbers{Fixed: true}, isNumber: r.Options.Numeric(name), typed: r.typed, decimal: r.Options.Decimal}
+}
