@@ -108,7 +108,7 @@ bench-recovery: ## measure the recovery time after kills, and the same with torc
 	dist/lockstep bench recovery --kills 100 --json
 	"$${PYTHON:-/usr/bin/python3}" bench/recovery.py 10
 
-bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed
+bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
 	@bench/gloo.sh
 
 bench-torch: ## compare training with PyTorch, if it is installed

@@ -1,7 +1,8 @@
 #!/bin/sh
 # Compares the ring with Gloo, in turns, and writes a table to bench/results/. Needs
 # PyTorch for the Python named by $PYTHON; says so and leaves if it is missing.
-# Arguments are passed on: -runs 3.
+# As root, the ranks of the TCP table run in separate network namespaces.
+# Arguments are passed on: -runs 3, -mib 16, -out FILE.
 set -eu
 cd "$(dirname "$0")/.."
 

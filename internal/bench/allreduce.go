@@ -25,6 +25,9 @@ type AllReduceOptions struct {
 	SegmentBytes int
 	// TCP makes the ranks use TCP instead of shared memory, as between machines. Link implies it.
 	TCP bool
+	// Hosts has the IP address of each rank, if Rank and Peer start them in network namespaces
+	// of their own. Empty means loopback.
+	Hosts []string
 	// Link slows the links between the ranks, but not those of Peer.
 	Link netem.Link
 	// Rank returns a command that runs AllReduceRank on its standard input and output, in
@@ -56,6 +59,9 @@ func (o AllReduceOptions) Validate() error {
 	}
 	if o.Runs < 0 || o.Runs > 10_000 {
 		errs = append(errs, fmt.Errorf("runs %d: must be 1 to 10000", o.Runs))
+	}
+	if len(o.Hosts) > 0 && len(o.Hosts) < o.World {
+		errs = append(errs, fmt.Errorf("%d hosts for %d ranks: each needs its own", len(o.Hosts), o.World))
 	}
 	if o.Link != (netem.Link{}) && o.Peer != nil {
 		errs = append(errs, errors.New("the links of another library cannot be slowed"))
@@ -178,7 +184,11 @@ func (o AllReduceOptions) kind() string {
 
 // hello returns the first line of AllReduceRank's input.
 func (o AllReduceOptions) hello(rank int) string {
-	return fmt.Sprintln(rank, o.World, o.kind(), o.SegmentBytes, int64(o.Link.Rate), int64(o.Link.Latency), o.TCP)
+	host := loopback
+	if len(o.Hosts) > 0 {
+		host = o.Hosts[rank]
+	}
+	return fmt.Sprintln(rank, o.World, o.kind(), o.SegmentBytes, int64(o.Link.Rate), int64(o.Link.Latency), o.TCP, host)
 }
 
 // turn is one of the things that are measured in alternation.

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/bench"
+	"github.com/lockstep-ml/lockstep/internal/bench/netns"
 )
 
 func TestAllReduceUsesTheChosenTransport(t *testing.T) {
@@ -27,5 +28,31 @@ func TestAllReduceUsesTheChosenTransport(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestAllReduceAcrossNamespaces(t *testing.T) {
+	network, err := netns.New(2)
+	if err != nil {
+		t.Skip(err)
+	}
+	defer network.Close()
+	o := bench.AllReduceOptions{World: 2, Bytes: 4096, Runs: 1, Rank: func(ctx context.Context, i int) *exec.Cmd {
+		local := rankCommand(ctx, i)
+		cmd := network.Hosts[i].Command(ctx, local.Path, local.Args[1:]...)
+		cmd.Env, cmd.Stderr = local.Env, local.Stderr
+		return cmd
+	}}
+	for _, h := range network.Hosts {
+		o.Hosts = append(o.Hosts, h.Address)
+	}
+	if err := bench.AllReduce(t.Context(), o, func(any) {}); err != nil { // it checks the sums
+		t.Fatal(err)
+	}
+	if err := network.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if network.Hosts[0].Command(t.Context(), "true").Run() == nil {
+		t.Error("a namespace is left after Close")
 	}
 }

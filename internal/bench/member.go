@@ -33,20 +33,32 @@ func (m *member) Ring(s grpc.BidiStreamingServer[lockstepv1.Frame, lockstepv1.Fr
 // transport describes the links between ranks.
 type transport struct {
 	netem.Link
-	tcp bool // no shared memory, even if Link slows nothing
+	tcp  bool   // no shared memory, even if Link slows nothing
+	host string // the address that the rank listens on; empty means loopback
+}
+
+// loopback is the address of ranks that share a network namespace.
+const loopback = "127.0.0.1"
+
+// listen listens on a free port.
+func (t transport) listen() (net.Listener, error) {
+	l, err := net.Listen("tcp", net.JoinHostPort(cmp.Or(t.host, loopback), "0"))
+	if err != nil {
+		return nil, err
+	}
+	return t.Listen(l), nil
 }
 
 // network reports whether the links stand for a network, although the ranks are on one machine.
-func (t transport) network() bool { return t != transport{} }
+func (t transport) network() bool { return t.tcp || t.Link != netem.Link{} }
 
 // inRing listens, writes its address to out, joins the ring that the next line describes,
 // and runs do in it. Every rank writes extra after its address, and do gets those of all.
 func inRing(ctx context.Context, rank int, link transport, out io.Writer, lines *bufio.Scanner, extra string, do func(conn *allreduce.Conn, extras []string) error) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := link.listen()
 	if err != nil {
 		return err
 	}
-	l = link.Listen(l)
 	hub, creds := allreduce.NewHub(allreduce.HubOptions{NoSharedMemory: link.network()}), insecure.NewCredentials()
 	server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.Creds(hub.ServerCredentials(creds)))...)
 	lockstepv1.RegisterPeerServer(server, &member{hub: hub})

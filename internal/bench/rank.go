@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
@@ -21,7 +20,7 @@ func AllReduceRank(ctx context.Context, in io.Reader, out io.Writer) error {
 		return fmt.Errorf("bench rank: no arguments: %w", errors.Join(lines.Err(), io.ErrUnexpectedEOF))
 	}
 	r := &benchRank{out: out}
-	if _, err := fmt.Sscan(lines.Text(), &r.rank, &r.world, &r.kind, &r.segment, &r.link.Rate, &r.link.Latency, &r.link.tcp); err != nil {
+	if _, err := fmt.Sscan(lines.Text(), &r.rank, &r.world, &r.kind, &r.segment, &r.link.Rate, &r.link.Latency, &r.link.tcp, &r.link.host); err != nil {
 		return fmt.Errorf("bench rank: arguments %q: %w", lines.Text(), err)
 	}
 	if err := (AllReduceOptions{World: r.world}).Validate(); err != nil {
@@ -47,11 +46,10 @@ type benchRank struct {
 
 // serve joins the ring that the next line describes, and executes orders.
 func (r *benchRank) serve(ctx context.Context, lines *bufio.Scanner) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := r.link.listen()
 	if err != nil {
 		return err
 	}
-	l = r.link.Listen(l)
 	defer l.Close()
 	return inRing(ctx, r.rank, r.link, r.out, lines, l.Addr().String(), func(conn *allreduce.Conn, bare []string) error {
 		if r.bare, err = newTCPRing(ctx, l, bare, r.rank); err != nil {

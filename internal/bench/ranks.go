@@ -13,9 +13,9 @@ import (
 // ranks holds the processes of a ring. Each is controlled by lines on its standard input
 // and answers on its standard output:
 //
-//	> rank world arithmetic segmentBytes rate latency   < address
-//	> address0 address1 …                              < ok
-//	> check|sum|tcp bytes                              < seconds and CPU seconds     (repeated)
+//	> rank world arithmetic segmentBytes rate latency tcp host   < address
+//	> address0 address1 …                                       < ok
+//	> check|sum|tcp bytes                                       < seconds and CPU seconds     (repeated)
 //	end of input
 //
 // "check" sums known numbers and compares the result. "tcp" passes the bytes around over

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/bench/netns"
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 )
 
@@ -68,7 +68,7 @@ func TestChaos(t *testing.T) {
 type chaos struct {
 	*cluster
 	dice    *rand.Rand
-	prefix  string // of the names of the namespaces
+	network *netns.Network // has a host for each of nodes
 	repairs []repair
 	hurt    map[string]bool // the nodes that have a fault now
 	deck    []int           // the next kinds of faults
@@ -87,29 +87,22 @@ func newChaos(t *testing.T) *chaos {
 	t.Helper()
 	c := &chaos{
 		cluster: &cluster{t: t, dir: t.TempDir(), procs: map[string]*exec.Cmd{}},
-		dice:    rand.New(rand.NewPCG(*chaosSeed, 0)), prefix: fmt.Sprintf("chaos%d-", os.Getpid()),
-		hurt: map[string]bool{}, count: map[string]int{},
+		dice:    rand.New(rand.NewPCG(*chaosSeed, 0)),
+		hurt:    map[string]bool{}, count: map[string]int{},
 	}
 	t.Logf("seed %d", *chaosSeed)
 	c.prepareMachines()
-	bridge := c.prefix + "bridge"
-	c.ip("netns", "add", bridge)
-	t.Cleanup(func() { c.ip("netns", "del", bridge) })
-	c.ip("-n", bridge, "link", "add", "br0", "type", "bridge")
-	c.ip("-n", bridge, "addr", "add", "10.77.0.254/24", "dev", "br0")
-	c.ip("-n", bridge, "link", "set", "br0", "up")
-	for _, id := range c.nodes() {
-		space := c.prefix + id
-		c.ip("netns", "add", space)
-		t.Cleanup(func() { c.ip("netns", "del", space) })
-		c.ip("-n", bridge, "link", "add", id, "type", "veth", "peer", "name", "eth0", "netns", space)
-		c.ip("-n", bridge, "link", "set", id, "master", "br0", "up")
-		c.ip("-n", space, "addr", "add", address(id)+"/24", "dev", "eth0")
-		c.ip("-n", space, "link", "set", "eth0", "up")
-		c.ip("-n", space, "link", "set", "lo", "up")
+	var err error
+	if c.network, err = netns.New(len(c.nodes())); err != nil {
+		t.Fatal(err)
 	}
+	t.Cleanup(func() {
+		if err := c.network.Close(); err != nil {
+			t.Error(err)
+		}
+	})
 	for i := range chaosCoordinators {
-		c.addresses = append(c.addresses, fmt.Sprintf("%s:%d", address(fmt.Sprintf("c%d", i+1)), chaosPort))
+		c.addresses = append(c.addresses, fmt.Sprintf("%s:%d", c.network.Hosts[i].Address, chaosPort))
 	}
 	t.Cleanup(c.stop)
 	for _, id := range c.nodes() {
@@ -128,13 +121,8 @@ func (c *chaos) nodes() (ids []string) {
 	return ids
 }
 
-// address returns 10.77.0.1 for c1 and 10.77.0.101 for w1.
-func address(id string) string {
-	if id[0] == 'w' {
-		return "10.77.0.10" + id[1:]
-	}
-	return "10.77.0." + id[1:]
-}
+// host returns the network namespace of a node.
+func (c *chaos) host(id string) netns.Host { return c.network.Hosts[slices.Index(c.nodes(), id)] }
 
 func (c *chaos) ip(args ...string) {
 	c.t.Helper()
@@ -146,22 +134,20 @@ func (c *chaos) ip(args ...string) {
 // launch starts the process of a node, again if it was killed.
 func (c *chaos) launch(id string) {
 	c.t.Helper()
-	args := []string{"netns", "exec", c.prefix + id, program("faulty"), "worker", "--coordinators", strings.Join(c.addresses, ","), "--threads", "1", "--audit", c.auditFile(id)}
+	args := []string{"netns", "exec", c.host(id).Namespace, program("faulty"), "worker", "--coordinators", strings.Join(c.addresses, ","), "--threads", "1", "--audit", c.auditFile(id)}
 	if id[0] == 'c' {
 		var peers []string
 		for i, a := range c.addresses {
 			peers = append(peers, fmt.Sprintf("c%d=%s", i+1, a))
 		}
-		args = []string{"netns", "exec", c.prefix + id, program("faulty"), "coordinator", "--peers", strings.Join(peers, ",")}
+		args = []string{"netns", "exec", c.host(id).Namespace, program("faulty"), "coordinator", "--peers", strings.Join(peers, ",")}
 	}
-	c.start(id, "ip", []string{"FAULTY=" + c.trigger(id)}, append(args, "--insecure", "--id", id, "--listen", fmt.Sprintf("%s:%d", address(id), chaosPort), "--data-dir", filepath.Join(c.dir, id))...)
+	c.start(id, "ip", []string{"FAULTY=" + c.trigger(id)}, append(args, "--insecure", "--id", id, "--listen", fmt.Sprintf("%s:%d", c.host(id).Address, chaosPort), "--data-dir", filepath.Join(c.dir, id))...)
 }
 
 // lockstep runs the command as a user whose machine is on the bridge.
 func (c *chaos) lockstep(args ...string) ([]byte, error) {
-	args = append([]string{"netns", "exec", c.prefix + "bridge", program("faulty")}, args...)
-	cmd := exec.CommandContext(c.t.Context(), "ip", append(args, "-c", strings.Join(c.addresses, ","))...)
-	return cmd.Output()
+	return c.network.Switch.Command(c.t.Context(), program("faulty"), append(args, "-c", strings.Join(c.addresses, ","))...).Output()
 }
 
 // submit queues the job whose hashes are compared, and returns its id.
@@ -309,14 +295,14 @@ func (c *chaos) signal(id string, s syscall.Signal) {
 
 // isolated takes a node off the network.
 func (c *chaos) isolated(id string, lasts time.Duration) {
-	c.ip("-n", c.prefix+"bridge", "link", "set", id, "down")
-	c.began("isolated", []string{id}, lasts, func() { c.ip("-n", c.prefix+"bridge", "link", "set", id, "up") })
+	c.ip("-n", c.network.Switch.Namespace, "link", "set", c.host(id).Port, "down")
+	c.began("isolated", []string{id}, lasts, func() { c.ip("-n", c.network.Switch.Namespace, "link", "set", c.host(id).Port, "up") })
 }
 
 // apart keeps two workers from reaching each other.
 func (c *chaos) apart(a, b string, lasts time.Duration) {
-	c.filter(a, "ip saddr "+address(b)+" drop")
-	c.filter(b, "ip saddr "+address(a)+" drop")
+	c.filter(a, "ip saddr "+c.host(b).Address+" drop")
+	c.filter(b, "ip saddr "+c.host(a).Address+" drop")
 	c.began("apart", []string{a, b}, lasts, func() { c.filter(a, ""); c.filter(b, "") })
 }
 
@@ -333,5 +319,5 @@ func (c *chaos) filter(id, rule string) {
 	if rule != "" {
 		text += "; add table inet chaos; add chain inet chaos in { type filter hook input priority 0; }; add rule inet chaos in " + rule
 	}
-	c.ip("netns", "exec", c.prefix+id, "nft", text)
+	c.ip("netns", "exec", c.host(id).Namespace, "nft", text)
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/bench/netns"
 )
 
 var idle = flag.Bool("idle", false, "also run tests that need a machine on which nothing else runs")
@@ -18,11 +20,12 @@ func needsNamespaces(t *testing.T) {
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft (Debian: nftables)")
 	}
-	if out, err := exec.Command("ip", "netns", "add", "lockstep-probe").CombinedOutput(); err != nil {
-		t.Skipf("needs root and network namespaces: %v: %s", err, out)
+	probe, err := netns.New(1)
+	if err != nil {
+		t.Skip(err)
 	}
-	if out, err := exec.Command("ip", "netns", "del", "lockstep-probe").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	if err := probe.Close(); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -64,16 +67,16 @@ func TestRingFollowsLinks(t *testing.T) {
 	}
 	needsNamespaces(t)
 	c := newChaos(t)
-	bridge := c.prefix + "bridge"
+	bridge := c.network.Switch.Namespace
 	c.ip("-n", bridge, "link", "add", "far", "type", "bridge")
 	c.ip("-n", bridge, "link", "add", "up0", "type", "veth", "peer", "name", "up1")
-	for end, place := range map[string]string{"up0": "br0", "up1": "far"} {
+	for end, place := range map[string]string{"up0": netns.Bridge, "up1": "far"} {
 		c.ip("-n", bridge, "link", "set", end, "master", place, "up")
 		c.ip("netns", "exec", bridge, "tc", "qdisc", "add", "dev", end, "root", "tbf", "rate", "20mbit", "burst", "64k", "latency", "50ms")
 	}
 	c.ip("-n", bridge, "link", "set", "far", "up")
 	for _, w := range []string{"w3", "w4"} {
-		c.ip("-n", bridge, "link", "set", w, "master", "far")
+		c.ip("-n", bridge, "link", "set", c.host(w).Port, "master", "far")
 	}
 	id := c.submit("steps=1000000")
 	t.Logf("%s (%v records per second)", c.log(id, "w1 w3 w2 w4: the workers change places"), c.job(id).Speed)
