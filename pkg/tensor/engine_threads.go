@@ -51,6 +51,7 @@ type pool struct {
 	start   []gate    // of each helper
 	done    gate      // the helpers are through the present job
 	alive   sync.WaitGroup
+	serial  func(n int, part func(i int)) // see Engine.Serialize; usually nil
 
 	job   job // nil: helpers end
 	parts int64
@@ -110,6 +111,10 @@ func (p *pool) run(j job, n int) {
 		for i := range n {
 			j.part(p.workers[0], i)
 		}
+		return
+	}
+	if p.serial != nil {
+		p.runSerially(j, n)
 		return
 	}
 	p.job, p.parts = j, int64(n)

@@ -1,0 +1,36 @@
+//go:build linux
+
+// Command large is the benchmark of networks of real size, whose job files are in jobs/. Run it
+// in the root of the repository:
+//
+//	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: throughput and memory
+//	go run ./bench/large cores [NETWORK…]     an estimate of the speed on many cores
+//	go run ./bench/large profile NETWORK      a CPU profile of some steps
+//
+// Each command lists its flags with -h. peer.py has the same networks in PyTorch.
+package main
+
+import (
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/bench/table"
+)
+
+func main() {
+	command := ""
+	if len(os.Args) > 1 {
+		command = os.Args[1]
+		os.Args = slices.Delete(os.Args, 1, 2)
+	}
+	switch command {
+	case "cores":
+		table.Main("Speed on many cores: an estimate", estimateCores)
+	case "profile":
+		table.Main("Profile", profile)
+	default:
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|cores|profile [FLAGS] [NETWORK…]")
+		os.Exit(2)
+	}
+}

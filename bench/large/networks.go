@@ -1,0 +1,59 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"slices"
+)
+
+// network is a row of the benchmark.
+type network struct {
+	name, title string
+	file        string   // in jobs/; by default the name
+	sets        []string // changes to the job file
+	// warmUp steps are not timed: they compile, map memory and settle exponents.
+	warmUp, steps int
+}
+
+func networks() []network {
+	return []network{
+		{name: "resnet18", title: "ResNet-18", warmUp: 2, steps: 4},
+		{name: "resnet50", title: "ResNet-50", warmUp: 2, steps: 2},
+		{name: "mobilenetv2", title: "MobileNetV2", warmUp: 2, steps: 4},
+		{name: "convnext", title: "ConvNeXt-T", warmUp: 2, steps: 2},
+		{name: "gpt128", title: "GPT 4 x 768, 128 tokens", warmUp: 2, steps: 4},
+		{name: "gpt1024", title: "GPT 4 x 768, 1,024 tokens", warmUp: 1, steps: 1},
+		{name: "minilm", title: "MiniLM, full", warmUp: 4, steps: 20},
+		{name: "smollm2", title: "SmolLM2-135M, LoRA", warmUp: 1, steps: 2},
+		{name: "recommender", title: "recommender, AdamW", warmUp: 5, steps: 50},
+		{name: "recommender-lazy", title: "recommender, lazy Adam", file: "recommender", warmUp: 5, steps: 500,
+			sets: []string{"optimizer={adam: {lr: 0.0001, lazy: true}}"}},
+	}
+}
+
+func (n network) path() string {
+	if n.file == "" {
+		n.file = n.name
+	}
+	return "bench/large/jobs/" + n.file + ".yaml"
+}
+
+// choose returns the named networks; without names those of normal, or else all.
+func choose(names []string, normal ...string) (chosen []network, err error) {
+	all := networks()
+	if len(names) == 0 {
+		names = normal
+	}
+	if len(names) == 0 {
+		return all, nil
+	}
+	for _, name := range names {
+		i := slices.IndexFunc(all, func(n network) bool { return n.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("no network %q: see bench/large/jobs", name)
+		}
+		chosen = append(chosen, all[i])
+	}
+	return chosen, nil
+}
