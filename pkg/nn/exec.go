@@ -19,6 +19,8 @@ type Executor struct {
 	step   Step
 	cache  featureCache
 	back   *backprop // nil unless the executor belongs to a Trainer
+
+	attention sdpaBatch
 }
 
 // NewExecutor allocates an executor for batches of at most maxLanes lanes. It computes at most

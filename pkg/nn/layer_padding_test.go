@@ -34,16 +34,41 @@ func TestAttentionDoesNotLook(t *testing.T) {
 	plan := mustPlan(t, classSpec(1, layers(l("embedding", "dim", 4), l("attention", "heads", 2, "causal", true, "padding", 0), l("dense", "units", 3))),
 		Input{Shape: []int{5}, Tokens: 6, Target: Target{Kind: TargetClass, Classes: 3, Shape: []int{5}}})
 	tr := newTrainer(t, plan, 2, 1)
-	if _, err := tr.Predict(&Batch{Tokens: []int32{3, 0, 5, 0, 2, 0, 0, 1, 1, 1}}, 2); err != nil {
+	tokens := []int32{3, 0, 5, 0, 2, 0, 0, 1, 1, 1}
+	if _, err := tr.Predict(&Batch{Tokens: tokens}, 2); err != nil {
 		t.Fatal(err)
 	}
-	for i, w := range tr.exec.mem.units[1].keep[1] {
-		record, query, key := i/50, i/5%5, i%5
-		token := [][]int{{3, 0, 5, 0, 2}, {0, 0, 1, 1, 1}}[record][key]
-		hidden := key > query || token == 0 && key != query
-		if hidden != (w == 0) || math.IsNaN(float64(w)) {
-			t.Errorf("record %d: position %d gives %d the weight %v", record, query, key, w)
+	pass := &tr.exec.step.nets[0].pass
+	pass.enter(1)
+	attend := func(changed int) []float32 {
+		x := pass.X(0)
+		for i := range x {
+			x[i] = float32(math.Sin(float64(i)))
 		}
+		if changed >= 0 {
+			x[4*changed]++
+		}
+		pass.forward()
+		return slices.Clone(pass.Y())
+	}
+	before := attend(-1)
+	for key, token := range tokens {
+		after := attend(key)
+		for query := range tokens {
+			hidden := key/5 != query/5 || key > query || token == 0 && key != query
+			if same := slices.Equal(before[4*query:][:4], after[4*query:][:4]); same != hidden {
+				t.Errorf("position %d is independent of %d: %t", query, key, same)
+			}
+		}
+	}
+}
+
+func TestAttentionMemoryIsLinear(t *testing.T) {
+	memory := func(length int) float64 {
+		return mustPlan(t, classSpec(1, layers(l("attention", "heads", 2), l("sequence_pool"), l("dense", "units", 3))), classInput(3, length, 8)).Memory(1, 1)
+	}
+	if short, long := memory(1000), memory(4000); long > 4*short {
+		t.Errorf("%.0f bytes for 1,000 positions, %.0f for 4,000", short, long)
 	}
 }
 

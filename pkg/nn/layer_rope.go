@@ -1,6 +1,10 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/base/detmath"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+)
 
 // rope holds the frequencies of rotary position embeddings, or is nil. Element i of the first
 // half of a head and element i of its second half are a point that turns by position*rope[i].
@@ -39,25 +43,43 @@ func RoPEFrequencies(fields Args, width int) []float32 {
 	return r
 }
 
-// fill sets every row of angles to the cosines, then the sines, of a position, starting at first.
-func (r rope) fill(angles []float32, first int) {
-	for t, half := first, len(r); half > 0 && len(angles) > 0; t, angles = t+1, angles[2*half:] {
-		for i, frequency := range r {
-			sin, cos := sinCos(float64(float32(float32(t) * frequency)))
-			angles[i], angles[half+i] = float32(cos), float32(sin)
-		}
-	}
+// ropeTables caches cosines and sines, which layers with equal frequencies share.
+type ropeTables []ropeTable
+
+type ropeTable struct {
+	frequencies rope
+	angles      []float32
 }
 
-// rotate turns x (positions, heads, width) forwards, with direction 1, or backwards, with -1.
-func (r rope) rotate(x, angles []float32, heads int, direction float32) {
-	half := len(r)
-	for row := 0; half > 0 && len(x) > 0; row, x = row+1, x[2*half:] {
-		at := angles[row/heads*2*half:]
-		a, b, cos, sin := x[:half], x[half:][:half], at[:half], at[half:][:half]
-		for i, c := range cos {
-			s := float32(direction * sin[i])
-			a[i], b[i] = float32(a[i]*c)-float32(b[i]*s), float32(b[i]*c)+float32(a[i]*s)
+// angles returns a row for each of at least n positions: the cosines, then the sines.
+func (all *ropeTables) angles(r rope, n int) []float32 {
+	if r == nil {
+		return nil
+	}
+	i := slices.IndexFunc(*all, func(t ropeTable) bool { return slices.Equal(t.frequencies, r) })
+	if i < 0 {
+		i, *all = len(*all), append(*all, ropeTable{frequencies: r})
+	}
+	t, half := &(*all)[i], len(r)
+	for position := len(t.angles) / (2 * half); position < n; position++ {
+		t.angles = slices.Grow(t.angles, 2*half)[:len(t.angles)+2*half]
+		row := t.angles[position*2*half:]
+		for j, frequency := range r {
+			sin, cos := sinCos(float64(float32(float32(position) * frequency)))
+			row[j], row[half+j] = float32(cos), float32(sin)
 		}
+	}
+	return t.angles
+}
+
+// rotate sets y to the head x, rotated by a row of angles: forwards with direction 1, backwards
+// with -1.
+func rotate(y, x, angles []float32, direction float32) {
+	half := len(y) / 2
+	a, b, cos, sin := x[:half], x[half:][:half], angles[:half], angles[half:][:half]
+	ya, yb := y[:half], y[half:][:half]
+	for i, c := range cos {
+		s := float32(direction * sin[i])
+		ya[i], yb[i] = float32(a[i]*c)-float32(b[i]*s), float32(b[i]*c)+float32(a[i]*s)
 	}
 }

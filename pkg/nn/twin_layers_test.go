@@ -300,7 +300,7 @@ func (l *layer64) affine(channels, plane int) {
 }
 
 func (l *layer64) attention(f attention) {
-	t, d, w := f.steps, f.dim, f.width()
+	t, d, w := f.steps, f.dim, f.dim/f.heads
 	qkv := make([]float64, 3*len(l.y))
 	l.dense(qkv, l.x[0], l.p[0], d, 3*d)
 	addRows(qkv, l.p[1])

@@ -57,7 +57,7 @@ func (l *layer64) sdpa(f sdpa) {
 	t, w := f.steps, f.width
 	mask := l.draws(f.heads*t*t, func(p *Pass, lane int, to []float32) { p.Engine().DropoutMask(to, f.keep, p.Stream(lane), 0) })
 	head := func(part, record, step, h int) []float64 {
-		input, stride, column, _ := f.operand(part)
+		input, stride, column := f.operand(part)
 		x := append([]float64(nil), l.x[input][(record*t+step)*stride+column+h*w:][:w]...)
 		for i := 0; i < len(f.rope) && part < 2; i++ {
 			sin, cos := math.Sincos(float64(step) * float64(f.rope[i]))

@@ -26,6 +26,8 @@ type Engine struct {
 	product     product
 	laneProduct laneProduct
 	batchJob    batchJob
+	tasksJob    tasksJob
+	scratch     []float32 // see Scratch
 	lane        []float32 // the gradient of one lane
 	keys        []uint64  // ScatterAddLanes: the rows of one lane, by id
 	spare       []float32

@@ -27,6 +27,7 @@ type worker struct {
 	v        vector
 	rows     [8]*float32 // for transpose
 	a, b     []float32
+	serial   *Engine   // for the tasks of Parallel; nil before the first
 	widened  []float32 // a piece of a B of bfloat16
 
 	product   product // of the present image

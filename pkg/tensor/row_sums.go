@@ -111,9 +111,5 @@ func (e *Engine) Transpose(dst, x []float32, rows, cols int) {
 	need("Transpose", "dst", len(dst), n)
 	need("Transpose", "x", len(x), n)
 	apart("Transpose", dst[:n], x[:n])
-	for r := range rows {
-		for c := range cols {
-			dst[c*rows+r] = x[r*cols+c]
-		}
-	}
+	e.pool.workers[0].turnC(&product{c: x, cRow: cols, to: dst, toRow: rows}, 0, rows, 0, cols)
 }

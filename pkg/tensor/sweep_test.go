@@ -22,8 +22,8 @@ func sweeps() []sweep {
 	return slices.Concat(productSweeps(), convSweeps(), rowSweeps(), elementSweeps(), trainingSweeps(), bf16Sweeps())
 }
 
-// notSwept are the methods of Engine that compute nothing.
-var notSwept = []string{"Close", "ISA", "Threads", "Spin"}
+// notSwept are the methods of Engine that compute nothing themselves.
+var notSwept = []string{"Close", "ISA", "Threads", "Spin", "Parallel", "Scratch", "Serialize"}
 
 // TestEveryOperationIsSwept compares the sweeps with the methods of Engine.
 func TestEveryOperationIsSwept(t *testing.T) {

@@ -1,0 +1,47 @@
+package tensor
+
+// Tasks is work that consists of independent tasks, each made of several operations.
+type Tasks interface {
+	// Run computes task i with e. It must not write to memory that another task uses.
+	Run(e *Engine, i int)
+}
+
+// tasksJob runs Tasks. Its parts are runs of them.
+type tasksJob struct {
+	tasks    Tasks
+	n, parts int
+}
+
+// Parallel runs tasks 0 to n-1 on the threads of e, and returns when all are done. Each gets an
+// engine of one thread, so its intermediate results stay in the caches of one core. work is
+// the approximate number of multiply-adds of all tasks; small work is not worth waking a thread.
+func (e *Engine) Parallel(t Tasks, n, work int) {
+	parts := partsOf(work, e.k.workPart, n)
+	if parts == 1 || e.threads == 1 {
+		for i := range n {
+			t.Run(e, i)
+		}
+		return
+	}
+	e.tasksJob = tasksJob{t, n, parts}
+	e.pool.run(&e.tasksJob, parts)
+	e.tasksJob = tasksJob{}
+}
+
+func (j *tasksJob) part(w *worker, part int) {
+	if w.serial == nil {
+		w.serial = &Engine{plans: map[Conv]*convPlan{}, k: w.k, threads: 1, pool: newPool(w.k, 1)}
+	}
+	for i := j.n * part / j.parts; i < j.n*(part+1)/j.parts; i++ {
+		j.tasks.Run(w.serial, i)
+	}
+}
+
+// Scratch returns n elements of arbitrary content that begin on a cache line, for a task of
+// Parallel. They are valid until the next call.
+func (e *Engine) Scratch(n int) []float32 {
+	if cap(e.scratch) < n {
+		e.scratch = grow(nil, max(n, 2*len(e.scratch)))
+	}
+	return e.scratch[:n]
+}
