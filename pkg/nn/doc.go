@@ -75,10 +75,12 @@
 //
 // # Cost
 //
-// An executor holds A activations for each row of its largest batch. For P trained parameters a
+// Activations and their gradients share memory by lifetime: see memoryPlan. For each row of its
+// largest batch, inference holds the few that are in use at once, and training also those that the
+// backward pass reads and cannot recompute cheaply. For P trained parameters a
 // trainer adds P for each slot of the optimizer, P for a moving average, P for the best evaluation
-// if the job restores it, 2P of gradients (integers and floats; P in fast arithmetic), and up to A
-// per row for their gradients. A frozen parameter costs only itself: trainers share those of
+// if the job restores it, and 2P of gradients (integers and floats; P in fast arithmetic).
+// A frozen parameter costs only itself: trainers share those of
 // Plan.StartFrom, and bfloat16 weights stay 2 bytes each. A step allocates nothing.
 //
 // # Files
@@ -87,7 +89,7 @@
 //	layer_…      the layers, and their view of a batch: Pass
 //	loss_…, metric_…, optimizer, schedule_…, recipe_…
 //	             the rest of the catalogue; Step and Network are the view of recipes
-//	plan_…       from a Spec to a Plan: shapes, outputs, fused layers, memory for gradients
+//	plan_…       from a Spec to a Plan: shapes, outputs, fused layers, the memory plan
 //	exec_…       the Executor: forward and backward passes, evaluation, sampling, text
 //	train_…      the Trainer: exact gradients, the optimizer, local steps, state
 //	internal/optim   the update rules of the optimizers

@@ -26,15 +26,15 @@ type Executor struct {
 // NewExecutor allocates an executor for batches of at most maxLanes lanes. It computes at most
 // maxRows records at once, so no lane may have more.
 func NewExecutor(eng *tensor.Engine, params *Parameters, maxRows, maxLanes int) (*Executor, error) {
-	return newExecutor(eng, params, new(tensor.Arena), maxRows, maxLanes)
+	return newExecutor(eng, params, workspace{arena: new(tensor.Arena)}, maxRows, maxLanes)
 }
 
-func newExecutor(eng *tensor.Engine, params *Parameters, arena *tensor.Arena, maxRows, maxLanes int) (*Executor, error) {
+func newExecutor(eng *tensor.Engine, params *Parameters, mem workspace, maxRows, maxLanes int) (*Executor, error) {
 	plan := params.plan
 	if maxRows < 1 || maxLanes < 1 || maxLanes > plan.spec.Lanes {
 		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes", maxRows, maxLanes, plan.spec.Lanes)
 	}
-	e := &Executor{eng: eng, plan: plan, params: params, mem: workspace{arena: arena}}
+	e := &Executor{eng: eng, plan: plan, params: params, mem: mem}
 	e.allocate(maxRows, maxLanes)
 	return e, nil
 }
@@ -127,8 +127,8 @@ func (e *Executor) activation(v int, b *Batch) []float32 {
 // gradient returns the gradient with respect to value v, or nil if there is none.
 func (e *Executor) gradient(v int, b *Batch) []float32 {
 	value := &e.plan.values[v]
-	if e.back == nil || e.back.dacts[value.root] == nil {
+	if e.mem.gradients[value.root] == nil {
 		return nil
 	}
-	return e.back.dacts[value.root][:value.elements(b)]
+	return e.mem.gradients[value.root][:value.elements(b)]
 }

@@ -1,22 +1,14 @@
 package nn
 
-import (
-	"fmt"
+import "fmt"
 
-	"github.com/lockstep-ml/lockstep/pkg/tensor"
-)
-
-// backprop holds what an executor needs for training beyond a forward pass: the gradients of
-// activations, the destination of parameter gradients, and the exchanges with other ranks.
+// backprop holds what an executor needs for training beyond a forward pass: the destination of
+// parameter gradients, and the exchanges with other ranks.
 type backprop struct {
 	plan  *Plan
 	opt   *optimizer // has the parameters that are trained
 	grad  *gradient
 	stats *stepStats
-
-	dacts   [][]float32 // per root value; nil without a gradient
-	sinks   [][]sink    // per node and input
-	pending []bool      // per node: see placement
 
 	share     func(words []int32) error // sums words over all ranks; nil if there is one
 	shared    []int32                   // (V, words), which layers exchange within a step
@@ -32,44 +24,10 @@ type backprop struct {
 	params, elements, buckets int
 }
 
-// sink is the buffer for the gradient with respect to one input of a node. The first
-// node that writes a gradient writes it in place; the gradients of others are added.
-type sink struct {
-	buf []float32 // nil if the gradient is not needed, or if it is DY itself
-	add bool      // buf already holds a gradient, to which the layer adds
-	sum []float32 // buf is added to it afterwards; nil if buf is in place
-}
-
-func newBackprop(opt *optimizer, grad *gradient, stats *stepStats, mem *tensor.Arena, rows int) *backprop {
+func newBackprop(opt *optimizer, grad *gradient, stats *stepStats) *backprop {
 	p := opt.plan
-	pl := p.placeGradients()
-	k := &backprop{plan: p, opt: opt, grad: grad, stats: stats, pending: pl.pending, dacts: make([][]float32, len(p.values)),
+	return &backprop{plan: p, opt: opt, grad: grad, stats: stats,
 		shared: make([]int32, p.spec.Lanes*p.sharedWords()), counts: make([]int32, p.spec.Lanes*2*len(p.heads)), scales: make([]float32, len(p.heads))}
-	allocate := func(sizes []int) (buffers [][]float32) {
-		for _, n := range sizes {
-			buffers = append(buffers, mem.Float32(rows*n))
-		}
-		return buffers
-	}
-	slots, sums := allocate(pl.slots.sizes), allocate(pl.sums)
-	for v, slot := range pl.value {
-		if slot >= 0 {
-			k.dacts[v] = slots[slot]
-		}
-	}
-	for i, n := range p.nodes {
-		sinks := make([]sink, len(n.in))
-		for j, v := range n.in {
-			switch how, d := pl.how[i][j], k.dacts[p.values[v].root]; how {
-			case writeFirst, writeAdd:
-				sinks[j] = sink{buf: d, add: how == writeAdd}
-			case writeSum:
-				sinks[j] = sink{buf: sums[j], sum: d}
-			}
-		}
-		k.sinks = append(k.sinks, sinks)
-	}
-	return k
 }
 
 // backpropagate adds the gradients of a batch to the sums. It calls ready, which may be nil,
@@ -129,7 +87,7 @@ func (k *backprop) turn(b *Batch, from, to int) error {
 
 // addInputs adds the gradients that a layer could not write in place.
 func (k *backprop) addInputs(p *Pass) {
-	for j, d := range k.sinks[p.n.number] {
+	for j, d := range p.unit.sinks {
 		if d.sum != nil {
 			n := k.plan.values[p.n.in[j]].elements(p.batch)
 			p.Engine().Add(d.sum[:n], d.sum[:n], d.buf[:n])

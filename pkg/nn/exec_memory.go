@@ -2,27 +2,40 @@ package nn
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// workspace holds the memory of forward passes. Buffers have room for sequences of the maximum
-// length; packed sequences use only their beginning.
+// workspace holds the memory of forward and backward passes. Buffers have room for sequences of
+// the maximum length; packed sequences use only their beginning.
 type workspace struct {
 	arena             *tensor.Arena
 	maxRows, maxLanes int
-	chunk             int // if not 0, the workspace is only for Extend with at most that many positions at once
+	train             bool // there are backward passes
+	chunk             int  // if not 0, the workspace is only for Extend with at most that many positions at once
 
-	acts          [][]float32 // per root value
-	units         []nodeMemory
-	scratch, work []float32
-	packed        tensor.Packed
-	laneRows      []int
-	words         []int32 // what layers write to Pass.Words outside of training
-	loss          lossMemory
+	shared []float32 // holds the blocks of the memoryPlan
+	// Per root value; nil if there is none.
+	acts, recomputed, gradients [][]float32
+
+	units    []nodeMemory
+	work     []float32
+	packed   tensor.Packed
+	laneRows []int
+	words    []int32 // what layers write to Pass.Words outside of training
+	loss     lossMemory
 }
 
 // nodeMemory holds the buffers of one node.
 type nodeMemory struct {
-	keep      [][]float32
+	nodeBlocks
 	keepInts  [][]int32
 	keepLanes [][]float32 // elements per lane
+	sinks     []sink      // per input
+}
+
+// sink is the buffer for the gradient with respect to one input of a node. The first
+// node that writes a gradient writes it in place; the gradients of others are added.
+type sink struct {
+	buf []float32 // nil if the gradient is not needed, or if it is DY itself
+	add bool      // buf already holds a gradient, to which the layer adds
+	sum []float32 // buf is added to it afterwards; nil if buf is in place
 }
 
 // lossMemory holds the buffers of a LossPass, which the outputs use in turn.
@@ -34,22 +47,12 @@ type lossMemory struct {
 
 func (m *workspace) allocate(p *Plan, rows, lanes int) {
 	m.maxRows, m.maxLanes = rows, lanes
-	m.acts = make([][]float32, len(p.values))
-	for i, v := range p.values {
-		if v.root == i && v.node >= 0 {
-			if m.chunk > 0 && v.Variable {
-				v.size = v.size / v.Shape[0] * m.chunk
-			}
-			m.acts[i] = m.arena.Float32(rows * v.size)
-		}
-	}
-	scratch, words := 0, 0
+	m.allocateBlocks(p.planMemory(m.train, m.chunk))
+	words := 0
 	for _, n := range p.nodes {
-		m.units = append(m.units, m.newUnit(n))
-		scratch, words = max(scratch, n.each*n.Scratch), max(words, n.Words)
+		words = max(words, n.Words)
 	}
-	m.scratch, m.words, m.laneRows = m.arena.Float32(rows*scratch), make([]int32, words), make([]int, lanes+1)
-	m.work = m.arena.Float32(p.workSize())
+	m.words, m.laneRows, m.work = make([]int32, words), make([]int, lanes+1), m.arena.Float32(p.workSize())
 	if m.chunk > 0 {
 		return
 	}
@@ -58,9 +61,41 @@ func (m *workspace) allocate(p *Plan, rows, lanes int) {
 		loss: m.arena.Float32(rows * lossRows), weight: m.arena.Float32(rows * lossRows), counts: m.arena.Float32(rows * lossRows)}
 }
 
-func (m *workspace) newUnit(n planNode) (u nodeMemory) {
-	for _, size := range n.Keep {
-		u.keep = append(u.keep, m.arena.Float32(m.maxRows*n.each*size))
+// allocateBlocks allocates the activations, their gradients and the buffers of the nodes.
+func (m *workspace) allocateBlocks(blocks *memoryPlan) {
+	m.shared = m.arena.Float32(m.maxRows * blocks.size)
+	buffers := func(blocks []*block) [][]float32 {
+		all := make([][]float32, len(blocks))
+		for i, b := range blocks {
+			all[i] = m.buffer(b)
+		}
+		return all
+	}
+	m.acts, m.recomputed, m.gradients = buffers(blocks.values), buffers(blocks.recomputed), buffers(blocks.gradients)
+	m.units = make([]nodeMemory, len(blocks.nodes))
+	for i := range m.units {
+		m.units[i] = m.newUnit(blocks.plan, &blocks.plan.nodes[i], blocks.nodes[i])
+	}
+}
+
+// buffer returns the memory of a block, or nil if the block is nil.
+func (m *workspace) buffer(b *block) []float32 {
+	if b == nil {
+		return nil
+	}
+	from, to := m.maxRows*b.offset, m.maxRows*(b.offset+b.size)
+	return m.shared[from:to:to]
+}
+
+func (m *workspace) newUnit(p *Plan, n *planNode, blocks nodeBlocks) nodeMemory {
+	u := nodeMemory{nodeBlocks: blocks, sinks: make([]sink, len(blocks.how))}
+	for j, how := range blocks.how {
+		switch d := m.gradients[p.values[n.in[j]].root]; how {
+		case writeFirst, writeAdd:
+			u.sinks[j] = sink{buf: d, add: how == writeAdd}
+		case writeSum:
+			u.sinks[j] = sink{buf: m.buffer(blocks.sums[j]), sum: d}
+		}
 	}
 	for _, size := range n.KeepInts {
 		u.keepInts = append(u.keepInts, m.arena.Int32(m.maxRows*n.each*size))

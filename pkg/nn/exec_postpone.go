@@ -7,7 +7,7 @@ package nn
 //	rank   |- conv: dx -|- norm: sums -|- conv: dw ---|- norm: dx -|
 //	ring                               |- exchange -|
 //
-// The gradient with respect to the layer's output keeps its slot until then. No bit changes.
+// The layer's X and DY keep their memory until then. No bit changes.
 type postponer interface {
 	// backwardWeights adds to the gradient of the weights. It reads only X and DY.
 	backwardWeights(p *Pass)
@@ -41,7 +41,7 @@ func (n *planNode) postpones() bool {
 // layer calls it now, as a frozen one does while the work of another is pending.
 func (p *Pass) postpone() bool {
 	k := p.e.back
-	if !k.pending[p.n.number] || !p.n.postpones() || k.share == nil {
+	if !p.unit.pending || !p.n.postpones() || k.share == nil {
 		return false
 	}
 	k.postponed = *p

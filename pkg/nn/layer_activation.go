@@ -72,3 +72,6 @@ func (a activation) backwardInPlace(p *Pass, dy []float32) {
 		p.Engine().ActBackward(dy, dy, p.Y(), p.Y(), a.act)
 	}
 }
+
+func (activation) recomputes(bool) bool { return true }
+func (a activation) recompute(p *Pass)  { a.Forward(p) }

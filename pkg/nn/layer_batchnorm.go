@@ -64,7 +64,7 @@ func fitBatchNorm(s *Site) Fitted {
 		Params:    []Param{{Name: "weight", Shape: c, Init: Init{Kind: "ones"}}, {Name: "bias", Shape: c, Init: Init{Kind: "zeros"}}},
 		Buffers:   []Buffer{{Name: "running_mean", Shape: c}, {Name: "running_var", Shape: c, Value: 1}},
 		KeepLanes: []int{l.channels, l.channels, 1}, // mean, variance, elements behind them
-		Scratch:   2 * l.channels,
+		Work:      4 * l.channels,
 		Words:     l.words(),
 	}
 	if !l.perLane {
@@ -98,11 +98,17 @@ func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
 	n := tensor.ChannelNorm{Channels: l.shape(to - from), Epsilon: l.epsilon, Act: l.act.act,
 		Weight: p.Param(0), Bias: p.Param(1),
 		Mean: p.KeepLane(0, i), Variance: p.KeepLane(1, i), X: l.rows(p.X(0), from, to)}
-	if l.plusInput {
+	switch {
+	case l.plusInput && p.back: // the input is not saved, and only its presence matters
+		n.Plus = l.rows(p.Y(), from, to)
+	case l.plusInput:
 		n.Plus = l.rows(p.X(1), from, to)
 	}
 	return n
 }
+
+// work returns vector i of 4 in Pass.Work, with an element per channel.
+func (l batchNorm) work(p *Pass, i int) []float32 { return p.Work()[i*l.channels:][:l.channels] }
 
 func (l batchNorm) shape(rows int) tensor.Channels {
 	return tensor.Channels{Rows: rows, Count: l.channels, Plane: l.plane}
@@ -180,19 +186,29 @@ func poolMoments[L interface {
 // word32 returns the float that a word holds.
 func word32(w int32) float64 { return float64(math.Float32frombits(uint32(w))) }
 
-// apply normalizes by the running statistics.
+// apply normalizes by the running statistics, which it folds into the weight and the bias.
 func (l batchNorm) apply(p *Pass) {
 	weight, bias, mean, variance := p.Param(0), p.Param(1), p.Buffer(0), p.Buffer(1)
-	scale, shift := p.Scratch()[:l.channels], p.Scratch()[l.channels:2*l.channels]
-	for c := range scale {
-		scale[c] = weight[c] / float32(math.Sqrt(float64(variance[c]+l.epsilon)))
-		shift[c] = float32(mean[c]*scale[c]) - bias[c]
+	n := l.norm(p, 0, 0, p.Rows())
+	n.Weight, n.Bias, n.Mean, n.Variance, n.Epsilon = l.work(p, 0), l.work(p, 1), l.work(p, 2), l.work(p, 3), 0
+	for c := range weight {
+		scale := weight[c] / float32(math.Sqrt(float64(variance[c]+l.epsilon)))
+		n.Weight[c], n.Bias[c], n.Mean[c], n.Variance[c] = scale, -(float32(mean[c]*scale) - bias[c]), 0, 1
 	}
-	p.Engine().ChannelAffine(p.Y(), p.X(0), scale, shift, l.shape(p.Rows()))
-	if l.plusInput {
-		p.Engine().Add(p.Y(), p.Y(), p.X(1))
+	p.Engine().ChannelNormApply(p.Y(), n)
+}
+
+func (l batchNorm) recomputes(trained bool) bool { return trained && !l.plusInput }
+
+func (l batchNorm) recompute(p *Pass) {
+	if !l.perLane {
+		p.Engine().ChannelNormApply(p.Y(), l.norm(p, 0, 0, p.Rows()))
+		return
 	}
-	p.Engine().ActForward(p.Y(), p.Y(), l.act.act)
+	for i := range p.LaneCount() {
+		from, to := p.Lane(i)
+		p.Engine().ChannelNormApply(l.rows(p.Y(), from, to), l.norm(p, i, from, to))
+	}
 }
 
 func (l batchNorm) Backward(p *Pass) {
@@ -211,7 +227,7 @@ func (l batchNorm) Backward(p *Pass) {
 }
 
 func (l batchNorm) backwardLanes(p *Pass) {
-	dx, dw, db := p.DX(0), p.Scratch()[:l.channels], p.Scratch()[l.channels:2*l.channels]
+	dx, dw, db := p.DX(0), l.work(p, 0), l.work(p, 1)
 	for i := range p.LaneCount() {
 		from, to := p.Lane(i)
 		if from == to {
@@ -231,7 +247,7 @@ func (l batchNorm) backwardLanes(p *Pass) {
 // respect to x depends on them.
 func (l batchNorm) backwardBatch(p *Pass) {
 	shared := p.sharedWords()
-	dw, db := p.e.mem.scratch[:l.channels], p.e.mem.scratch[l.channels:2*l.channels]
+	dw, db := l.work(p, 0), l.work(p, 1)
 	for i := p.LaneCount() - 1; i >= 0; i-- { // the last lane is in the cache
 		from, to := p.Lane(i)
 		if from == to {
@@ -247,7 +263,7 @@ func (l batchNorm) backwardBatch(p *Pass) {
 	if p.DX(0) == nil {
 		return
 	}
-	p.exchange(shared)
+	p.exchange(shared) // postponed work may overwrite dw and db
 	for c := range dw {
 		dw[c], db[c] = float32(laneSum(shared, c)), float32(laneSum(shared, l.channels+c))
 	}
@@ -274,7 +290,7 @@ func (l batchNorm) backwardApplied(p *Pass) {
 	if dx == nil {
 		return
 	}
-	scale, zeros := p.Scratch()[:l.channels], p.Scratch()[l.channels:2*l.channels]
+	scale, zeros := l.work(p, 0), l.work(p, 1)
 	clear(zeros)
 	for c, v := range p.Buffer(1) {
 		scale[c] = p.Param(0)[c] / float32(math.Sqrt(float64(v+l.epsilon)))
@@ -297,8 +313,11 @@ func (l batchNorm) Commit(c *CommitPass) {
 	}
 }
 
-// rows returns records from to to, exclusive, of x.
+// rows returns records from to to, exclusive, of x, or nil if x is nil.
 func (l batchNorm) rows(x []float32, from, to int) []float32 {
+	if x == nil {
+		return nil
+	}
 	n := l.channels * l.plane
 	return x[from*n : to*n]
 }

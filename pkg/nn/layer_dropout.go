@@ -67,7 +67,11 @@ func (d dropout) draw(p *Pass, mask []float32, i int) {
 }
 
 func (d dropout) Backward(p *Pass) {
-	if dx := p.DX(0); dx != nil {
+	switch dx := p.DX(0); {
+	case dx == nil:
+	case p.Training():
 		p.Engine().Mul(dx, p.DY(), p.Keep(0))
+	default:
+		copy(dx, p.DY())
 	}
 }

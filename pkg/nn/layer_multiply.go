@@ -112,3 +112,6 @@ func (l multiply) gather(p *Pass, df, dy, x []float32) {
 		}
 	}
 }
+
+func (l multiply) recomputes(bool) bool { return l.times == 1 }
+func (l multiply) recompute(p *Pass)    { l.Forward(p) }

@@ -36,6 +36,7 @@ func fitLayerNorm(s *Site) Fitted {
 	l := layerNorm{each: size(in) / cols, cols: cols, epsilon: float32(s.Float("epsilon"))}
 	return Fitted{Layer: l, Out: in, Params: normParams(cols),
 		Keep: []int{size(in), l.each}, // xhat, 1/deviation
+		Work: cols,
 	}
 }
 
@@ -58,6 +59,16 @@ func (l layerNorm) Backward(p *Pass) {
 	if dx := p.DX(0); dx != nil {
 		eng.RowNormBackward(dx, dy, hat, p.Keep(1), p.Param(0), p.Rows()*l.each, l.cols, p.adds(0))
 	}
+}
+
+func (layerNorm) recomputes(bool) bool { return true }
+
+func (l layerNorm) recompute(p *Pass) {
+	shift := p.Work()
+	for c, b := range p.Param(1) {
+		shift[c] = -b
+	}
+	p.Engine().ChannelAffine(p.Y(), p.Keep(0), p.Param(0), shift, tensor.Channels{Rows: p.Rows() * l.each, Count: l.cols, Plane: 1})
 }
 
 func (layerNorm) keepsDY() bool { return true }

@@ -6,8 +6,8 @@ import (
 )
 
 // Pass is a layer's view of a batch: its inputs, outputs, parameters and gradients for
-// Rows() records, and the lanes that these belong to. The slices belong to the executor
-// and are valid until the next step.
+// Rows() records, and the lanes that these belong to. The slices belong to the executor,
+// which reuses their memory: a layer gets them anew in each call of Forward or Backward.
 type Pass struct {
 	e      *Executor
 	net    *Network
@@ -19,16 +19,18 @@ type Pass struct {
 	draws  bool // see Drawing
 	nth    int  // number of earlier passes of the network in this step
 	fixed  bool // Backward must not change the parameters' gradients
+	back   bool // this is a backward pass
 
-	n      *planNode
-	unit   *nodeMemory
-	rows   int   // records, or positions for a layer that is applied to each
-	bounds []int // Batch.Rows, in the same unit
+	n       *planNode
+	unit    *nodeMemory
+	unsaved saved // the activations that the layer cannot read
+	rows    int   // records, or positions for a layer that is applied to each
+	bounds  []int // Batch.Rows, in the same unit
 }
 
 // enter makes the pass that of node i.
 func (p *Pass) enter(i int) {
-	p.n, p.unit = &p.e.plan.nodes[i], &p.e.mem.units[i]
+	p.n, p.unit, p.unsaved = &p.e.plan.nodes[i], &p.e.mem.units[i], savesNothing
 	if p.rows, p.bounds = p.batch.Len(), p.batch.Rows; p.n.Sequence == PerPosition {
 		p.over(&p.e.plan.values[p.n.out])
 	}
@@ -101,13 +103,25 @@ func (p *Pass) AddLoss(row int, loss float32) { p.net.layerLoss[row] += loss }
 func (p *Pass) Inputs() int { return len(p.n.in) }
 
 // X returns input i, (rows, its shape).
-func (p *Pass) X(i int) []float32 { return p.e.activation(p.n.in[i], p.batch) }
+func (p *Pass) X(i int) []float32 { return p.activation(p.n.in[i], savesInput(i)) }
 
 // Tokens returns input 0 if it consists of tokens.
 func (p *Pass) Tokens() []int32 { return p.batch.Inputs[p.e.plan.values[p.n.in[0]].feature].I32 }
 
 // Y returns the output.
-func (p *Pass) Y() []float32 { return p.e.activation(p.n.out, p.batch) }
+func (p *Pass) Y() []float32 { return p.activation(p.n.out, savesY) }
+
+// activation returns value v, which is an input or the output of the layer.
+func (p *Pass) activation(v int, which saved) []float32 {
+	if p.unsaved&which != 0 {
+		return nil
+	}
+	value := &p.e.plan.values[v]
+	if again := p.e.mem.recomputed[value.root]; p.back && again != nil {
+		return again[:value.elements(p.batch)]
+	}
+	return p.e.activation(v, p.batch)
+}
 
 // DY returns the gradient with respect to the output. The layer may change it.
 func (p *Pass) DY() []float32 { return p.e.gradient(p.n.out, p.batch) }
@@ -115,7 +129,7 @@ func (p *Pass) DY() []float32 { return p.e.gradient(p.n.out, p.batch) }
 // DX returns the buffer for the gradient with respect to input i, or nil if nothing needs
 // that gradient.
 func (p *Pass) DX(i int) []float32 {
-	if buf := p.e.back.sinks[p.n.number][i].buf; buf != nil {
+	if buf := p.unit.sinks[i].buf; buf != nil {
 		return buf[:p.e.plan.values[p.n.in[i]].elements(p.batch)]
 	}
 	return nil
@@ -123,7 +137,7 @@ func (p *Pass) DX(i int) []float32 {
 
 // adds reports whether DX(i) already holds a gradient, to which the layer must add. Only
 // adders see that case.
-func (p *Pass) adds(i int) bool { return p.e.back.sinks[p.n.number][i].add }
+func (p *Pass) adds(i int) bool { return p.unit.sinks[i].add }
 
 // addDY sets the gradient with respect to input i to DY, or adds DY to it, unless both
 // share their memory.
@@ -169,7 +183,7 @@ func (p *Pass) Grad(j int) *tensor.Grad {
 }
 
 // Keep returns buffer i of Fitted.Keep.
-func (p *Pass) Keep(i int) []float32 { return p.unit.keep[i][:p.rows*p.n.Keep[i]] }
+func (p *Pass) Keep(i int) []float32 { return p.e.mem.buffer(p.unit.keep[i])[:p.rows*p.n.Keep[i]] }
 
 // KeepInts returns buffer i of Fitted.KeepInts.
 func (p *Pass) KeepInts(i int) []int32 { return p.unit.keepInts[i][:p.rows*p.n.KeepInts[i]] }
@@ -196,7 +210,13 @@ func (p *Pass) Words(l int) []int32 {
 }
 
 // Scratch returns the buffer of Fitted.Scratch, which the layers share.
-func (p *Pass) Scratch() []float32 { return p.e.mem.scratch[:p.rows*p.n.Scratch] }
+func (p *Pass) Scratch() []float32 {
+	b := p.unit.scratch[0]
+	if p.back {
+		b = p.unit.scratch[1]
+	}
+	return p.e.mem.buffer(b)[:p.rows*p.n.Scratch]
+}
 
 // Work returns the buffer of Fitted.Work, which the layers share.
 func (p *Pass) Work() []float32 { return p.e.mem.work[:p.n.Work] }

@@ -73,3 +73,12 @@ func (l rmsNorm) Backward(p *Pass) {
 }
 
 func (rmsNorm) keepsDY() bool { return true }
+
+func (rmsNorm) recomputes(bool) bool { return true }
+
+func (l rmsNorm) recompute(p *Pass) {
+	y, hat := p.Y(), p.Keep(0)
+	for at := 0; at < len(y); at += l.cols {
+		l.weigh(p, y[at:][:l.cols], hat[at:][:l.cols])
+	}
+}

@@ -51,23 +51,13 @@ func (p *Plan) stateValues() float64 {
 
 // batchValues counts the numbers per record and per lane of a batch.
 func (p *Plan) batchValues() (perRow, perLane float64) {
-	for i, v := range p.values {
-		if v.root == i && v.node >= 0 {
-			perRow += float64(v.size)
-		}
-	}
-	gradients := p.placeGradients()
-	for _, sizes := range [][]int{gradients.slots.sizes, gradients.sums, p.recipe.Keep} {
-		perRow += total64(sizes)
-	}
-	scratch := 0
+	perRow = float64(p.planMemory(true, 0).size) + total64(p.recipe.Keep)
 	for _, n := range p.nodes {
-		perRow += float64(float64(n.each) * (total64(n.Keep) + total64(n.KeepInts)))
+		perRow += float64(float64(n.each) * total64(n.KeepInts))
 		perLane += total64(n.KeepLanes)
-		scratch = max(scratch, n.each*n.Scratch)
 	}
 	logits, rows, _ := p.lossSizes()
-	perRow += float64(scratch + logits + 3*rows)
+	perRow += float64(logits + 3*rows)
 	if p.local.steps > 0 {
 		moments, roots := p.exchangedState()
 		perLane += float64(p.trained) + float64(moments) + float64(roots)

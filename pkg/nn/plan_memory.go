@@ -1,215 +1,245 @@
 package nn
 
-// passer is a layer that can leave the gradient with respect to some inputs in DY.
-type passer interface{ passes(input int) bool }
-
-// keeper is a layer whose Backward does not change DY.
-type keeper interface{ keepsDY() bool }
-
-// adder is a layer that can add its gradients to those already in DX: see Pass.adds.
-type adder interface{ adds() bool }
-
-// slots is a pool of gradient buffers. A gradient occupies one from the first layer that
-// writes it until the layer that computed the value has read it. sizes are in elements
-// per record.
-type slots struct {
-	sizes []int
-	free  []int
-}
-
-// take returns a free slot for n elements: the smallest that fits, otherwise the largest,
-// enlarged, or a new one.
-func (s *slots) take(n int) int {
-	best := -1
-	for i, slot := range s.free {
-		if best < 0 || better(s.sizes[slot], s.sizes[s.free[best]], n) {
-			best = i
-		}
-	}
-	if best < 0 {
-		s.sizes = append(s.sizes, n)
-		return len(s.sizes) - 1
-	}
-	slot := s.free[best]
-	s.free = append(s.free[:best], s.free[best+1:]...)
-	s.sizes[slot] = max(s.sizes[slot], n)
-	return slot
-}
-
-// better reports whether a slot of size a suits n elements better than one of size b.
-func better(a, b, n int) bool {
-	if (a >= n) != (b >= n) {
-		return a >= n
-	}
-	if a >= n {
-		return a < b
-	}
-	return a > b
-}
-
-// writing says how a node writes the gradient with respect to one of its inputs.
-type writing int
-
-const (
-	writeNone   writing = iota // not at all: it is not needed
-	writeFirst                 // in place, as the first
-	writePassed                // by leaving the gradient of the output in its slot
-	writeAdd                   // in place, by adding
-	writeSum                   // to a buffer of its own, which is added afterwards
+import (
+	"cmp"
+	"math"
+	"slices"
 )
 
-// placement assigns gradients to slots, and says how every node writes the gradients of
-// its inputs.
-type placement struct {
-	slots   slots
-	holders []int       // per slot: number of values whose gradient is in it
-	value   []int       // slot per root value, -1 without gradient
-	how     [][]writing // per node and input
-	sums    []int       // sizes of the buffers for writeSum, by input
-	pending []bool      // per node: postponed work may remain after its backward pass
+// memoryPlan places the buffers that grow with the batch in one arena: activations, their
+// gradients, and Fitted.Keep and Scratch. Buffers share memory if their lifetimes do not overlap.
+// With N nodes, time is counted as follows:
+//
+//	forward pass of node i   i
+//	loss                     N
+//	backward pass of node i  2N - i
+//
+// An activation lives until its last reader has run. In training, the readers include the backward
+// passes that have saved it: see saver. The plan changes no bit of any result.
+type memoryPlan struct {
+	plan   *Plan
+	blocks []*block
+	size   int // of the arena, in elements per record
+
+	// Per root value; nil if there is none.
+	values     []*block
+	recomputed []*block // the copy that the backward pass reads
+	gradients  []*block
+
+	nodes []nodeBlocks
 }
 
-// placeGradients walks the nodes backwards and assigns every gradient a slot for its
-// lifetime.
-func (p *Plan) placeGradients() placement {
-	pl := placement{value: make([]int, len(p.values)), how: make([][]writing, len(p.nodes)), pending: make([]bool, len(p.nodes))}
-	for i := range pl.value {
-		pl.value[i] = -1
-	}
-	for i := range p.nets {
-		pl.place(p, &p.nets[i])
-	}
-	return pl
+// block is one buffer of a memoryPlan. Its size and offset are in elements per record.
+type block struct {
+	size, offset int
+	first, last  int // its lifetime, inclusive
+	holders      int // the number of values whose gradient is in it
 }
 
-// place places the gradients of one network. Networks share no slots, because recipes
-// copy gradients between them.
-func (pl *placement) place(p *Plan, net *planNetwork) {
-	pl.slots.free = nil
-	outputs := []int{net.logits}
-	for _, h := range p.heads[1:] {
-		outputs = append(outputs, h.logits)
+// nodeBlocks is the part of a memoryPlan that belongs to one node.
+type nodeBlocks struct {
+	keep      []*block
+	scratch   [2]*block // of the forward and the backward pass
+	saved     saved
+	recompute []int // the nodes whose output is recomputed before its backward pass, in order
+
+	how     []writing // per input
+	sums    []*block  // per input: the buffer for writeSum
+	pending bool      // postponed work may remain after its backward pass
+}
+
+// blockAlignment is a cache line, in elements.
+const blockAlignment = 16
+
+// recomputeAbove is the size of the arena, in elements per record, above which cheap activations are
+// recomputed in the backward pass. In smaller networks that would cost time and save little.
+const recomputeAbove = 1 << 20
+
+// planMemory returns the plan for training or for inference. If chunk is not 0, sequences of
+// variable length have at most that many positions.
+func (p *Plan) planMemory(train bool, chunk int) *memoryPlan {
+	m := p.findLifetimes(train, false, chunk)
+	if train && m.liveAt(m.lossTime()) > recomputeAbove {
+		m = p.findLifetimes(train, true, chunk)
 	}
-	for _, v := range outputs {
-		if root := p.values[v].root; p.values[root].grad {
-			pl.hold(root, pl.slots.take(p.values[root].size))
+	m.place()
+	return m
+}
+
+// findLifetimes returns a plan whose blocks are not placed yet.
+func (p *Plan) findLifetimes(train, recompute bool, chunk int) *memoryPlan {
+	m := &memoryPlan{plan: p, nodes: make([]nodeBlocks, len(p.nodes)),
+		values: make([]*block, len(p.values)), recomputed: make([]*block, len(p.values)), gradients: make([]*block, len(p.values))}
+	for i := range p.nodes {
+		m.addForward(i, chunk)
+	}
+	for _, net := range p.nets {
+		m.value(net.output).use(m.lossTime())
+		m.value(net.logits).use(m.lossTime())
+	}
+	for _, h := range p.heads {
+		m.value(h.output).use(m.lossTime())
+		m.value(h.logits).use(m.lossTime())
+	}
+	if train {
+		for i := range p.nets {
+			m.addBackward(&p.nets[i], recompute)
+		}
+		for _, v := range p.edges { // the feature cache runs all fixed layers first, or none
+			m.values[v].pin()
 		}
 	}
-	kept := -1 // the slot that postponed work reads
+	for _, b := range m.blocks {
+		if !p.singlePass() && b.livesAt(m.lossTime()) {
+			b.pin()
+		}
+	}
+	return m
+}
+
+// singlePass reports whether a step is known to be one forward pass, the losses and one backward
+// pass. Other recipes may run passes in any order, so what lasts beyond a pass shares no memory.
+func (p *Plan) singlePass() bool {
+	switch p.recipe.Recipe.(type) {
+	case supervised, autoencoder, variational:
+		return true
+	}
+	return false
+}
+
+func (m *memoryPlan) lossTime() int          { return len(m.nodes) }
+func (m *memoryPlan) backwardTime(i int) int { return 2*len(m.nodes) - i }
+
+// value returns the block of a value, or nil for the input of a network.
+func (m *memoryPlan) value(v int) *block { return m.values[m.plan.values[v].root] }
+
+// add returns a new block that is first used at a time, or nil if its size is 0.
+func (m *memoryPlan) add(size, time int) *block {
+	if size == 0 {
+		return nil
+	}
+	b := &block{size: (size + blockAlignment - 1) / blockAlignment * blockAlignment, first: time, last: time}
+	m.blocks = append(m.blocks, b)
+	return b
+}
+
+// use extends the lifetime of a block, which may be nil.
+func (b *block) use(time int) {
+	if b != nil {
+		b.last = max(b.last, time)
+	}
+}
+
+// pin gives a block, which may be nil, memory of its own.
+func (b *block) pin() {
+	if b != nil {
+		b.first, b.last = 0, math.MaxInt
+	}
+}
+
+func (b *block) livesAt(time int) bool { return b.first <= time && time <= b.last }
+
+// liveAt returns the total size of the blocks that are in use at a time.
+func (m *memoryPlan) liveAt(time int) (size int) {
+	for _, b := range m.blocks {
+		if b.livesAt(time) {
+			size += b.size
+		}
+	}
+	return size
+}
+
+// addForward adds the forward pass of node i.
+func (m *memoryPlan) addForward(i, chunk int) {
+	n, blocks := &m.plan.nodes[i], &m.nodes[i]
+	if n.Alias {
+		return
+	}
+	out := &m.plan.values[n.out]
+	size, each := out.size, n.each
+	if chunk > 0 && out.Variable {
+		size, each = size/out.Shape[0]*chunk, min(each, chunk)
+	}
+	for _, v := range n.in {
+		m.value(v).use(i)
+	}
+	m.values[n.out], blocks.scratch[0] = m.add(size, i), m.add(each*n.Scratch, i)
+	for _, size := range n.Keep {
+		blocks.keep = append(blocks.keep, m.add(each*size, i))
+	}
+}
+
+// addBackward adds the backward pass of a network.
+func (m *memoryPlan) addBackward(net *planNetwork, recompute bool) {
+	p := m.plan
+	m.addLossGradients(net)
 	for i := net.to - 1; i >= net.from; i-- {
-		n := p.nodes[i]
-		pl.how[i] = make([]writing, len(n.in))
+		n, blocks := &p.nodes[i], &m.nodes[i]
 		if n.Alias || !p.backward(i) {
 			continue
 		}
-		for j := range n.in {
-			pl.how[i][j] = pl.write(p, i, j)
+		until := m.backwardTime(m.addGradients(i))
+		blocks.saved, blocks.scratch[1] = n.saved(), m.add(n.each*n.Scratch, m.backwardTime(i))
+		m.save(i, i, until, recompute)
+		if blocks.saved&savesY != 0 {
+			m.restore(n.out, i, until, recompute)
 		}
-		slot := pl.value[n.out]
-		// In a shared slot, the gradient would change before the postponed work has read it.
-		if until := p.postponedUntil(i); until < i && slot >= 0 && pl.holders[slot] == 1 {
-			for j := i; j > until; j-- {
-				pl.pending[j] = true
-			}
-			kept = slot
-			continue
-		}
-		if !pl.pending[i] {
-			pl.release(kept)
-			kept = -1
-		}
-		pl.release(slot)
+	}
+	if net.InputGradient {
+		m.gradients[net.input].pin()
 	}
 }
 
-// release takes a gradient out of a slot, which may be -1 for none.
-func (pl *placement) release(slot int) {
-	if slot < 0 {
+// save makes the saved inputs and the Keep buffers of node i available from the backward pass of
+// a reader on, until a time.
+func (m *memoryPlan) save(i, reader, until int, recompute bool) {
+	n := &m.plan.nodes[i]
+	for j, v := range n.in {
+		if n.saved()&savesInput(j) != 0 {
+			m.restore(v, reader, until, recompute)
+		}
+	}
+	for _, b := range m.nodes[i].keep {
+		b.use(until)
+	}
+}
+
+// restore makes value v available from the backward pass of a reader on, until a time. It either
+// keeps the value, or has it recomputed from what its layer saves anyway.
+func (m *memoryPlan) restore(v, reader, until int, recompute bool) {
+	root := m.plan.values[v].root
+	producer := m.plan.values[root].node
+	if !recompute || producer < 0 || !m.plan.backward(producer) || !m.plan.nodes[producer].recomputable() {
+		m.values[root].use(until)
 		return
 	}
-	if pl.holders[slot]--; pl.holders[slot] == 0 {
-		pl.slots.free = append(pl.slots.free, slot)
+	if m.recomputed[root] == nil {
+		m.save(producer, reader, m.backwardTime(reader), recompute)
+		m.nodes[reader].recompute = append(m.nodes[reader].recompute, producer)
+		m.recomputed[root] = m.add(m.plan.values[root].size, m.backwardTime(reader))
 	}
+	m.recomputed[root].use(until)
 }
 
-// hold puts the gradient of a value into a slot.
-func (pl *placement) hold(root, slot int) {
-	pl.value[root] = slot
-	for len(pl.holders) <= slot {
-		pl.holders = append(pl.holders, 0)
-	}
-	pl.holders[slot]++
-}
-
-// write decides how node i writes the gradient of one of its inputs.
-func (pl *placement) write(p *Plan, i, input int) writing {
-	n := &p.nodes[i]
-	root := p.values[n.in[input]].root
-	size := p.values[root].size
-	switch {
-	case !p.values[root].grad:
-		return writeNone
-	case pl.value[root] < 0 && pl.mayPass(p, n, input):
-		pl.hold(root, pl.value[n.out])
-		return writePassed
-	case pl.value[root] < 0:
-		pl.hold(root, pl.slots.take(size))
-		return writeFirst
-	}
-	if l, ok := n.Layer.(adder); ok && l.adds() {
-		return writeAdd
-	}
-	for len(pl.sums) <= input {
-		pl.sums = append(pl.sums, 0)
-	}
-	pl.sums[input] = max(pl.sums[input], size)
-	return writeSum
-}
-
-// mayPass reports whether the gradient of an input can stay in the slot of the output's
-// gradient, which must hold nothing else. Two inputs can share the slot if the gradient
-// of one has been read for the last time, unchanged, before anything is added to the
-// other.
-func (pl *placement) mayPass(p *Plan, n *planNode, input int) bool {
-	l, ok := n.Layer.(passer)
-	if !ok || !l.passes(input) {
-		return false
-	}
-	holders := pl.holders[pl.value[n.out]]
-	for j := range input {
-		if pl.how[n.number][j] == writePassed {
-			return holders == 2 && p.apart(n, p.values[n.in[input]].root, p.values[n.in[j]].root)
-		}
-	}
-	return holders == 1
-}
-
-// apart reports whether, on the way back from n, the gradient of one of the two values is
-// read for the last time, and left unchanged, before the other is read.
-func (p *Plan) apart(n *planNode, a, b int) bool {
-	if p.values[a].node < p.values[b].node {
-		a, b = b, a
-	}
-	producer := p.values[a].node
-	if a == b || producer < 0 || p.values[a].users != 1 {
-		return false
-	}
-	l, ok := p.nodes[producer].Layer.(keeper)
-	if !ok || !l.keepsDY() {
-		return false
-	}
-	for _, before := range p.nodes[producer:n.number] {
-		for _, v := range before.in {
-			if !before.Alias && p.values[v].root == b {
-				return false
+// place gives every block the lowest offset that is free throughout its lifetime, the largest
+// block first.
+//
+// Source: Y. Pisarchyk, J. Lee, "Efficient Memory Management for Deep Neural Net Inference", 2020
+// (greedy by size).
+func (m *memoryPlan) place() {
+	slices.SortStableFunc(m.blocks, func(a, b *block) int { return cmp.Compare(b.size, a.size) })
+	var placed []*block // by offset
+	for _, b := range m.blocks {
+		for _, other := range placed {
+			if other.offset >= b.offset+b.size {
+				break
+			}
+			if other.first <= b.last && b.first <= other.last {
+				b.offset = max(b.offset, other.offset+other.size)
 			}
 		}
+		at, _ := slices.BinarySearchFunc(placed, b.offset, func(o *block, offset int) int { return cmp.Compare(o.offset, offset) })
+		placed = slices.Insert(placed, at, b)
+		m.size = max(m.size, b.offset+b.size)
 	}
-	return true
-}
-
-// backward reports whether node i takes part in the backward pass: its output has a
-// gradient, and it is not an activation behind the logits.
-func (p *Plan) backward(i int) bool {
-	return p.values[p.values[p.nodes[i].out].root].grad && !p.nodes[i].inLoss
 }

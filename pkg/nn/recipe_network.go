@@ -118,20 +118,33 @@ func (n *Network) backward(params bool) {
 		n.apply(net.from, false, n.part)
 	}
 	n.pass.fixed, n.spent = !params, false
+	n.pass.back = true
+	defer func() { n.pass.back = false }()
 	for i := net.to - 1; i >= net.from; i-- {
 		if node := &p.nodes[i]; !node.Alias && p.backward(i) {
+			n.recompute(i)
 			if n.pass.enter(i); !n.idle() {
+				n.pass.unsaved = savesAll &^ n.pass.unit.saved
 				n.pass.backward()
 				n.spent = n.spent || node.Spends
 				k.addInputs(&n.pass)
 			}
 		}
-		if k.pending[i] {
+		if n.s.e.mem.units[i].pending {
 			continue // also on a rank without records: all announce a bucket between the same exchanges
 		}
 		k.catchUp()
 		if params {
 			k.announce(n.s, n.number, i)
+		}
+	}
+}
+
+// recompute computes the activations again that the backward pass of node i is the first to read.
+func (n *Network) recompute(i int) {
+	for _, j := range n.s.e.mem.units[i].recompute {
+		if n.pass.enter(j); n.pass.rows > 0 {
+			n.pass.n.Layer.(recomputer).recompute(&n.pass)
 		}
 	}
 }

@@ -257,7 +257,9 @@ func TestBackwardTwice(t *testing.T) {
 			continue
 		}
 		n.spec.Exact = false
-		tr := newTrainer(t, mustPlan(t, n.spec, n.in), 7, 2)
+		plan := mustPlan(t, n.spec, n.in)
+		plan.recipe.Recipe = struct{ Recipe }{plan.recipe.Recipe} // a custom recipe
+		tr := newTrainer(t, plan, 7, 2)
 		b := makeBatch(n.in, 1, 4, 3)
 		lossAt(t, tr, b)
 		once := slices.Clone(tr.grad.floats)

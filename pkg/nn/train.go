@@ -37,11 +37,11 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 	t := &Trainer{plan: plan, params: allocateParameters(plan, mem), stats: newStepStats(plan), epoch: newEpochStats(plan)}
 	t.opt = newOptimizer(eng, t.params, mem)
 	var err error
-	if t.exec, err = newExecutor(eng, t.opt.model(), mem, maxRows, maxLanes); err != nil {
+	if t.exec, err = newExecutor(eng, t.opt.model(), workspace{arena: mem, train: true}, maxRows, maxLanes); err != nil {
 		return nil, err
 	}
 	t.grad = newGradient(eng, plan, mem, maxLanes)
-	t.exec.back = newBackprop(t.opt, t.grad, t.stats, mem, maxRows)
+	t.exec.back = newBackprop(t.opt, t.grad, t.stats)
 	t.layers = CommitPass{stats: t.stats, params: t.params}
 	if plan.calibrates() {
 		t.calibration = newCalibration(t)

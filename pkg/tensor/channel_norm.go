@@ -73,9 +73,9 @@ func (e *Engine) ChannelNormApply(y []float32, n ChannelNorm) {
 //	dx = weight*root * (dy - db/n - xhat*dw/n)
 //
 // dw and db have Count elements. With n.Plus dy becomes the gradient with respect to
-// it, otherwise its contents are undefined afterwards. dx may be nil or dy. If there is an
-// activation, y is what ChannelNormForward made of n. It is ChannelNormSums and
-// ChannelNormInput in one pass.
+// it, otherwise its contents are undefined afterwards. The elements of n.Plus are not read.
+// dx may be nil or dy. y is what ChannelNormForward made of n; it may be nil unless
+// n.BackwardReadsY. It is ChannelNormSums and ChannelNormInput in one pass.
 func (e *Engine) ChannelNormBackward(dx, dw, db, dy, y []float32, n ChannelNorm) {
 	e.normBackward("ChannelNormBackward", normJob{ChannelNorm: n, channel: (*normJob).backward, rows: (*normJob).backwardRows,
 		y: y, dx: dx, dy: dy, dw: dw, db: db})
@@ -95,6 +95,12 @@ func (e *Engine) ChannelNormInput(dx, dw, db, dy, y []float32, n ChannelNorm) {
 		rows: (*normJob).slopeRows, y: y, dx: dx, dy: dy, dw: dw, db: db})
 }
 
+// BackwardReadsY reports whether the backward pass of a ChannelNorm of this shape reads y, given its
+// activation and whether it has a Plus. Otherwise the derivative of the activation follows from X.
+func (c Channels) BackwardReadsY(act Act, plus bool) bool {
+	return act != ActNone && (act != ActReLU || plus || c.Plane == 1)
+}
+
 // normBackward checks the operands of a backward pass and runs it.
 func (e *Engine) normBackward(op string, j normJob) {
 	n := &j.ChannelNorm
@@ -103,7 +109,7 @@ func (e *Engine) normBackward(op string, j normJob) {
 	if j.dx != nil {
 		need(op, "dx", len(j.dx), n.size())
 	}
-	if n.Act != ActNone {
+	if n.BackwardReadsY(n.Act, n.Plus != nil) {
 		need(op, "y", len(j.y), n.size())
 	}
 	size := n.size()
@@ -129,7 +135,7 @@ func (n *ChannelNorm) check(op string, y int) {
 	if n.Plus != nil {
 		need(op, "Plus", len(n.Plus), n.size())
 	}
-	if n.Act.check(op); n.Act.readsX() {
+	if n.Act.check(op); n.Act.ReadsX() {
 		fail(op, "the derivative of this activation does not follow from y")
 	}
 }

@@ -92,7 +92,7 @@ func sweepActBackward(c *trial) {
 	n := c.length()
 	dy, from := c.in(n), c.in(n)
 	dx, x, y := c.over(dy), []float32(nil), []float32(nil)
-	if act.readsX() {
+	if act.ReadsX() {
 		x = from
 	} else if act != ActNone {
 		y = from

@@ -32,8 +32,8 @@ func (a Act) check(op string) {
 	}
 }
 
-// readsX returns whether the derivative is computed from x instead of y.
-func (a Act) readsX() bool { return a == ActGELU || a == ActSiLU || a == ActSoftplus }
+// ReadsX reports whether the derivative is computed from x instead of y.
+func (a Act) ReadsX() bool { return a == ActGELU || a == ActSiLU || a == ActSoftplus }
 
 // ActForward sets y to act(x). y may be x.
 func (e *Engine) ActForward(y, x []float32, act Act) { e.ActForwardSlope(y, x, act, act.slope()) }
@@ -71,7 +71,7 @@ func (e *Engine) ActBackwardSlope(dx, dy, x, y []float32, act Act, slope float32
 		return
 	}
 	from := y
-	if act.readsX() {
+	if act.ReadsX() {
 		from = x
 	}
 	need("ActBackward", "x or y", len(from), len(dx))

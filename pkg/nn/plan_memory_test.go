@@ -1,0 +1,121 @@
+package nn
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+)
+
+// withMemory returns a trainer with another memory plan. Unless it shares, every block has memory
+// of its own.
+func withMemory(t *testing.T, plan *Plan, share, recompute bool) *Trainer {
+	tr, m := newTrainer(t, plan, 8, 2), plan.findLifetimes(true, recompute, 0)
+	for _, b := range m.blocks {
+		if !share {
+			b.pin()
+		}
+	}
+	m.place()
+	tr.exec.mem.allocateBlocks(m)
+	tr.ShareWith(func([]int32) error { return nil }) // convolutions postpone work
+	return tr
+}
+
+// poison fills the activations with NaN, which spreads if a layer reads what it has not written.
+func poison(e *Executor) { e.eng.Fill(e.mem.shared, float32(math.NaN())) }
+
+func memoryTestNetworks(t *testing.T) map[string]checkedNetwork {
+	all := networks()
+	for name, spec := range taggerSpecs(2) {
+		all["named "+name] = checkedNetwork{spec, taggerInput(4)}
+	}
+	for seed := range uint64(60) {
+		all[fmt.Sprint("residual ", seed)] = randomResidual(seed)
+		all[fmt.Sprint("random ", seed)], _ = randomNetwork(t, seed)
+	}
+	conv := l("conv2d", "filters", 3, "same", true)
+	all["recomputed twice"] = checkedNetwork{classSpec(2, layers(conv, l("batch_norm"), l("silu"), conv, l("batch_norm", "over", "lane"), l("clip"),
+		conv, l("flatten"), l("layer_norm"), l("gelu"), l("dense", "units", 3))), classInput(3, 1, 4, 4)}
+	return all
+}
+
+func TestMemoryPlanChangesNoBit(t *testing.T) {
+	recomputed := map[string]bool{}
+	for name, n := range memoryTestNetworks(t) {
+		plan := mustPlan(t, n.spec, n.in)
+		trainers := []*Trainer{withMemory(t, plan, false, false), withMemory(t, plan, true, false), withMemory(t, plan, true, true)}
+		var b *Batch
+		for s := range 2 {
+			if b = makeBatch(n.in, s, 3, 2+s); n.in.Features != nil {
+				b = taggerBatch(s, 0, 1)
+			}
+			for i, tr := range trainers {
+				if i > 0 {
+					poison(tr.exec)
+				}
+				if _, _, err := step([]*Trainer{tr}, []*Batch{b}); err != nil {
+					t.Fatalf("%s, plan %d: %v", name, i, err)
+				}
+				if tensor := differing(trainers[0], tr); tensor != "" {
+					t.Fatalf("%s, plan %d: %s differs:\n%s", name, i, tensor, n.describe())
+				}
+			}
+		}
+		for _, u := range trainers[2].exec.mem.units {
+			for _, j := range u.recompute {
+				recomputed[plan.nodes[j].kind] = true
+			}
+		}
+		if !plan.Drawn() {
+			samePredictions(t, name, trainers[0], b)
+		}
+	}
+	for _, kind := range []string{"batch_norm", "layer_norm", "rms_norm", "gelu", "silu", "multiply"} {
+		if !recomputed[kind] {
+			t.Errorf("no network recomputes %s", kind)
+		}
+	}
+}
+
+// samePredictions compares a trainer with an executor that has the memory plan of inference.
+func samePredictions(t *testing.T, name string, tr *Trainer, b *Batch) {
+	e, err := NewExecutor(tr.exec.eng, tr.exec.params, 8, 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	poison(e)
+	for _, e := range []*Executor{e, tr.exec} {
+		if _, err := e.Predict(b, b.Len()); err != nil {
+			t.Fatal(name, err)
+		}
+	}
+	for i := range tr.plan.Outputs() {
+		if !slices.Equal(e.Output(i).F32, tr.exec.Output(i).F32) {
+			t.Errorf("%s: output %d differs in inference", name, i)
+		}
+	}
+}
+
+// Depth costs only what the backward pass cannot recompute, and nothing in inference or frozen layers.
+func TestMemoryPerLayer(t *testing.T) {
+	const value = 16 * 128 * 128
+	size := func(depth int, train bool, factor float64) int {
+		var model [][]any
+		for range depth {
+			model = append(model, l("conv2d", "filters", 16, "same", true, "lr_factor", factor), l("batch_norm", "lr_factor", factor), l("relu"))
+		}
+		model = append(model, l("flatten"), l("dense", "units", 3))
+		return mustPlan(t, classSpec(2, layers(model...)), classInput(3, 1, 128, 128)).planMemory(train, 0).size
+	}
+	for _, c := range []struct {
+		name   string
+		train  bool
+		factor float64
+		values int
+	}{{"training", true, 1, 1}, {"frozen", true, 0, 0}, {"inference", false, 1, 0}} {
+		if got := size(12, c.train, c.factor) - size(8, c.train, c.factor); got != 4*c.values*value {
+			t.Errorf("%s: 4 more layers take %d elements, want %d", c.name, got, 4*c.values*value)
+		}
+	}
+}
