@@ -26,6 +26,6 @@
 //
 // # Cost
 //
-// Saving needs 64 KiB of memory besides the state and hashes about 1 GB/s. Loading needs
-// the size of the state. Latest needs the same for each file that it has to skip.
+// Saving needs 64 KiB of memory besides the state and hashes about 1 GB/s. Decode and Load need
+// the size of the state. DecodeInto and Verify need 64 KiB.
 package checkpoint

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -63,11 +64,9 @@ const sealName = "sha256"
 // what it wrote. It returns errors of w unchanged.
 func Encode(w io.Writer, s *State) (digest string, size int64, err error) {
 	seal := make([]byte, sha256.Size)
-	tensors := append(append(make([]Tensor, 0, len(s.Tensors)+1), s.Tensors...),
-		Tensor{Name: sealName, Shape: []int{sha256.Size}, U8: seal})
-	header, sorted, err := safetensors.Header(tensors, s.metadata())
+	header, sorted, err := s.header(seal)
 	if err != nil {
-		return "", 0, fmt.Errorf("checkpoint: %w", err)
+		return "", 0, err
 	}
 	out := &hashWriter{w: w, hash: sha256.New()}
 	if _, err := out.Write(header); err != nil {
@@ -82,6 +81,26 @@ func Encode(w io.Writer, s *State) (digest string, size int64, err error) {
 		}
 	}
 	return hex.EncodeToString(out.hash.Sum(nil)), out.size, nil
+}
+
+// Size returns the number of bytes that Encode writes.
+func (s *State) Size() (int64, error) {
+	header, sorted, err := s.header(make([]byte, sha256.Size))
+	size := int64(len(header))
+	for _, t := range sorted {
+		size += t.Bytes()
+	}
+	return size, err
+}
+
+// header returns the beginning of the file, and the tensors that follow it, with the seal.
+func (s *State) header(seal []byte) ([]byte, []Tensor, error) {
+	tensors := append(slices.Clip(s.Tensors), Tensor{Name: sealName, Shape: []int{sha256.Size}, U8: seal})
+	header, sorted, err := safetensors.Header(tensors, s.metadata())
+	if err != nil {
+		return nil, nil, fmt.Errorf("checkpoint: %w", err)
+	}
+	return header, sorted, nil
 }
 
 func (s *State) metadata() map[string]string {
@@ -113,9 +132,34 @@ func (h *hashWriter) Write(p []byte) (int, error) {
 
 // Decode reads a checkpoint up to the end of r and verifies its seal. The error wraps
 // ErrCorrupt if r is not one complete checkpoint. It returns errors of r unchanged.
-func Decode(r io.Reader) (*State, error) {
+func Decode(r io.Reader) (*State, error) { return decode(r, safetensors.Read) }
+
+// A Decoder reads a checkpoint, as Decode does.
+type Decoder func(io.Reader) (*State, error)
+
+// Verify is Decode without keeping the data: the tensors of the result have no elements.
+func Verify(r io.Reader) (*State, error) {
+	return decode(r, func(r io.Reader) ([]Tensor, map[string]string, error) { return safetensors.ReadOutline(r, sealName) })
+}
+
+// DecodeInto is Decode into memory of the caller. It first calls buffers with the state without its
+// tensors, before it is verified. Each float32 tensor is then read into the buffer of the same name
+// and shape, if there is one. After an error the buffers must not be used as a state: they may be partly overwritten.
+func DecodeInto(r io.Reader, buffers func(head *State) ([]Tensor, error)) (*State, error) {
+	return decode(r, func(r io.Reader) ([]Tensor, map[string]string, error) {
+		return safetensors.ReadInto(r, func(metadata map[string]string) ([]Tensor, error) {
+			var head State
+			if err := head.setMetadata(metadata); err != nil {
+				return nil, err
+			}
+			return buffers(&head)
+		})
+	})
+}
+
+func decode(r io.Reader, read func(io.Reader) ([]Tensor, map[string]string, error)) (*State, error) {
 	h := &sealReader{r: r, hash: sha256.New()}
-	tensors, metadata, err := safetensors.Read(h)
+	tensors, metadata, err := read(h)
 	switch {
 	case errors.Is(err, safetensors.ErrFormat):
 		return nil, fmt.Errorf("%w: %v", ErrCorrupt, err)

@@ -38,11 +38,17 @@ const extension = ".safetensors"
 // a checkpoint with the same cursor. After an error, such as a full disk, earlier
 // checkpoints are unchanged and nothing of the new one remains.
 func Save(dir, job string, s *State) (Entry, error) {
-	return save(dir, job, s, func(w io.Writer) io.Writer { return w })
+	return SaveLive(dir, job, s, func() {})
+}
+
+// SaveLive is Save for a state whose tensors are in use. It calls written when it has read all of them,
+// before it waits for the disk to sync; they may change from then on. If writing fails, it does not call written.
+func SaveLive(dir, job string, s *State, written func()) (Entry, error) {
+	return save(dir, job, s, func(w io.Writer) io.Writer { return w }, written)
 }
 
 // save lets tests make writing fail.
-func save(dir, job string, s *State, through func(io.Writer) io.Writer) (Entry, error) {
+func save(dir, job string, s *State, through func(io.Writer) io.Writer, written func()) (Entry, error) {
 	if err := checkJob(job); err != nil {
 		return Entry{}, err
 	}
@@ -54,7 +60,9 @@ func save(dir, job string, s *State, through func(io.Writer) io.Writer) (Entry, 
 	e := Entry{Path: filepath.Join(home, fileName(s.Cursor)), Cursor: s.Cursor}
 	err := atomicfile.Write(e.Path, func(w io.Writer) error {
 		var err error
-		e.SHA256, e.Bytes, err = Encode(through(w), s)
+		if e.SHA256, e.Bytes, err = Encode(through(w), s); err == nil {
+			written()
+		}
 		return err
 	})
 	if err != nil {
@@ -149,13 +157,16 @@ func Jobs(dir string) ([]string, error) {
 }
 
 // Load reads a checkpoint. The error wraps ErrCorrupt if the file is not a complete one.
-func Load(path string) (*State, error) {
+func Load(path string) (*State, error) { return LoadWith(path, Decode) }
+
+// LoadWith is Load with another decoder.
+func LoadWith(path string, decode Decoder) (*State, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: %w", err)
 	}
 	defer f.Close() // read only: nothing can be lost
-	s, err := Decode(bufio.NewReaderSize(f, 64<<10))
+	s, err := decode(bufio.NewReaderSize(f, 64<<10))
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint %s: %w", path, err)
 	}
@@ -173,7 +184,7 @@ func Adopt(dir, job, path string) (Entry, error) {
 		return Entry{}, fmt.Errorf("checkpoint: %w", err)
 	}
 	h := &hashWriter{w: io.Discard, hash: sha256.New()}
-	s, err := Decode(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h))
+	s, err := Verify(io.TeeReader(bufio.NewReaderSize(f, 64<<10), h))
 	if err = errors.Join(err, f.Close()); err != nil {
 		return Entry{}, fmt.Errorf("checkpoint %s: %w", path, err)
 	}
@@ -187,14 +198,17 @@ func Adopt(dir, job, path string) (Entry, error) {
 
 // Latest returns the newest complete checkpoint of a job, and the newer files that it had
 // to skip. The state is nil if there is none.
-func Latest(dir, job string) (*State, Entry, []Skipped, error) {
+func Latest(dir, job string) (*State, Entry, []Skipped, error) { return LatestWith(dir, job, Decode) }
+
+// LatestWith is Latest with another decoder.
+func LatestWith(dir, job string, decode Decoder) (*State, Entry, []Skipped, error) {
 	entries, err := List(dir, job)
 	if err != nil {
 		return nil, Entry{}, nil, err
 	}
 	var skipped []Skipped
 	for _, e := range entries {
-		s, err := Load(e.Path)
+		s, err := LoadWith(e.Path, decode)
 		if err == nil && s.Cursor != e.Cursor {
 			err = fmt.Errorf("checkpoint %s: %w: its content is from %v", e.Path, ErrCorrupt, s.Cursor)
 		}

@@ -144,7 +144,9 @@ func TestDiskFull(t *testing.T) {
 	before := mustSave(t, dir, sample(0, 1))
 	size := len(encoded(t, sample(0, 2)))
 	for n := 0; n < size; n += 13 {
-		_, err := save(dir, "digits-1", sample(0, 2), func(w io.Writer) io.Writer { return &fullDisk{w, n} })
+		_, err := save(dir, "digits-1", sample(0, 2), func(w io.Writer) io.Writer { return &fullDisk{w, n} }, func() {
+			t.Errorf("the disk was full after %d bytes, but the state counts as written", n)
+		})
 		if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "digits-1 at epoch 0, step 2") {
 			t.Fatalf("full after %d bytes: error %v", n, err)
 		}

@@ -51,7 +51,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 	if err := sameFiles(ctx, spec, root, r.FileDigests); err != nil {
 		return nil, missingData{err}
 	}
-	j, err := prepare.New(ctx, spec, root)
+	j, err := prepare.Outline(ctx, spec, root)
 	if err != nil {
 		return nil, err
 	}

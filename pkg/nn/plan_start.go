@@ -34,7 +34,13 @@ func (p *Plan) eachTensor(ofParam, ofBuffer func(index int)) {
 // others. Each must be one of Tensors and have its shape. Their data are not copied, and must not
 // change afterwards: all trainers of the plan read frozen parameters from them. A frozen bfloat16
 // weight of dense and embedding layers stays bfloat16; other tensors are widened.
-func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) {
+func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) { return p.startFrom(tensors, true) }
+
+// Outline is StartFrom for tensors without elements, whose empty slice tells their type. The result
+// describes the network and its Memory. It cannot compute until StartFrom has given it the elements.
+func (p *Plan) Outline(tensors []Tensor) (*Plan, error) { return p.startFrom(tensors, false) }
+
+func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 	shapes := map[string][]int{}
 	for _, t := range p.Tensors() {
 		shapes[t.Name] = t.Shape
@@ -45,7 +51,7 @@ func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) {
 		switch {
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q does not belong to this network", t.Name)
-		case !slices.Equal(t.Shape, want) || t.I32 != nil || !t.holds(size(want)):
+		case !slices.Equal(t.Shape, want) || t.I32 != nil || elements && !t.holds(size(want)):
 			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", t.Name, shapeString(t.Shape), shapeString(want))
 		case start[t.Name].Name != "":
 			return nil, fmt.Errorf("nn: tensor %q is given twice", t.Name)

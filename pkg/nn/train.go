@@ -3,6 +3,7 @@ package nn
 import (
 	"errors"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -35,10 +36,35 @@ type Trainer struct {
 func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer, error) {
 	mem := new(tensor.Arena)
 	t := &Trainer{plan: plan, params: allocateParameters(plan, mem), stats: newStepStats(plan), epoch: newEpochStats(plan)}
-	t.opt = newOptimizer(eng, t.params, mem)
-	var err error
-	if t.exec, err = newExecutor(eng, t.opt.model(), workspace{arena: mem, train: true}, maxRows, maxLanes); err != nil {
+	t.opt, t.monitor = newOptimizer(eng, t.params, mem), newMonitor(t.params, mem)
+	if err := t.allocate(mem, maxRows, maxLanes); err != nil {
 		return nil, err
+	}
+	return t, nil
+}
+
+// Resize makes the trainer one for other batches, as NewTrainer would, without a second copy of its state.
+// The feature cache, Buckets, Replicas and the functions that were set do not carry over. After an error the
+// trainer cannot be used.
+func (t *Trainer) Resize(maxRows, maxLanes int) error {
+	state := t.state(false)
+	t.exec, t.grad, t.eval, t.calibration, t.replicas = nil, nil, nil, nil, nil
+	machine.Reclaim(t.plan.Memory(maxRows, maxLanes))
+	if err := t.allocate(new(tensor.Arena), maxRows, maxLanes); err != nil {
+		return err
+	}
+	for i, to := range t.state(false) { // most of them are still the same memory
+		copy(to.F32, state[i].F32)
+		copy(to.I32, state[i].I32)
+	}
+	return nil
+}
+
+// allocate makes the parts of the trainer that depend on the size of a batch.
+func (t *Trainer) allocate(mem *tensor.Arena, maxRows, maxLanes int) (err error) {
+	eng, plan := t.opt.eng, t.plan
+	if t.exec, err = newExecutor(eng, t.opt.model(), workspace{arena: mem, train: true}, maxRows, maxLanes); err != nil {
+		return err
 	}
 	t.grad = newGradient(eng, plan, mem, maxLanes)
 	t.exec.back = newBackprop(t.opt, t.grad, t.stats)
@@ -46,11 +72,11 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 	if plan.calibrates() {
 		t.calibration = newCalibration(t)
 	}
-	t.eval, t.monitor = NewEvaluator(t.exec), newMonitor(t.params, mem)
+	t.eval = NewEvaluator(t.exec)
 	if plan.local.steps > 0 {
 		t.replicas = newReplicas(t, mem)
 	}
-	return t, nil
+	return nil
 }
 
 // Plan returns the plan that the trainer was made for.

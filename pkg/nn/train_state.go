@@ -101,6 +101,27 @@ func (t *Trainer) state(frozen bool) []Tensor {
 	return append(all, t.monitor.tensors(frozen)...)
 }
 
+// RestoreBuffers returns views of the state into which a checkpoint can be read, so that SetState needs no
+// second copy of it. The state is undefined from this call until SetState has succeeded.
+func (t *Trainer) RestoreBuffers() []Tensor {
+	if !t.frozen.initial { // otherwise SetState would do this, and overwrite them
+		t.Init()
+	}
+	return t.state(false)
+}
+
+// ForgetStart frees the plan's initial values of the trained parameters, and reports whether it had
+// any. Init then draws these parameters, in all trainers of the plan; none may be in use during the call.
+func (t *Trainer) ForgetStart() bool {
+	before := len(t.plan.start)
+	for _, p := range t.plan.params {
+		if p.factor > 0 {
+			delete(t.plan.start, p.name)
+		}
+	}
+	return len(t.plan.start) < before
+}
+
 // SetState copies the State or the Checkpoint of a trainer of the same plan. The names and
 // shapes must be exactly those of either; otherwise nothing changes.
 func (t *Trainer) SetState(from []Tensor) error {

@@ -26,6 +26,9 @@ func (j *Job) featureBytes() int64 {
 	return 4 * records * int64(j.Plan.Features())
 }
 
+// FeatureCache returns the bytes that a worker with all lanes uses, at most, to cache the output of frozen layers.
+func (j *Job) FeatureCache() int64 { return min(j.featureBytes(), int64(j.Spec.Workers.Features)<<20) }
+
 // setFeatureCache has the frozen layers compute each record once: the cache has room for all, and
 // a record stays in its lane, and so with its worker.
 func (d *draft) setFeatureCache(j *Job) {

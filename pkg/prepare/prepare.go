@@ -3,9 +3,12 @@
 //
 // # Who calls it
 //
-//	New   submit and lockstep validate: reads every record of the data files, for
+//	New   reads every record of the data files, for
 //	      checksums and normalization, and describes them in manifests
 //	Fit   workers: takes those manifests, which travel with the job
+//
+// Outline and FitOutline do the same without holding the weights to start from. Coordinators and the
+// commands that only check a job use them, and workers until they know that the job fits their memory.
 //
 // # Resolving
 //
@@ -62,11 +65,21 @@ type Split struct {
 // New reads the data of a job, and fits the job to them. A job with pretrained models is resolved
 // first, so use Job.Spec afterwards.
 func New(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
+	return build(ctx, spec, root, (*Job).loadWeights)
+}
+
+// Outline is New for callers that do not compute. It checks the weights to start from, but does not
+// keep them in memory: the plans cannot compute before WithWeights.
+func Outline(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
+	return build(ctx, spec, root, (*Job).outlineWeights)
+}
+
+func build(ctx context.Context, spec *job.Spec, root string, start func(*Job) error) (*Job, error) {
 	j, err := Resolve(ctx, spec, root)
 	if err != nil {
 		return nil, err
 	}
-	if err := j.loadWeights(); err != nil {
+	if err := start(j); err != nil {
 		return nil, err
 	}
 	if err := j.checkTargets(ctx); err != nil {
@@ -118,6 +131,15 @@ func (j *Job) Naive() map[string]float64 {
 
 // Fit fits a job to the data that manifests describe.
 func Fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
+	return refit(spec, root, data, (*Job).loadWeights)
+}
+
+// FitOutline is Fit without keeping the weights in memory, as in Outline.
+func FitOutline(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
+	return refit(spec, root, data, (*Job).outlineWeights)
+}
+
+func refit(spec *job.Spec, root string, data dataset.Manifests, start func(*Job) error) (*Job, error) {
 	tokenizers, err := spec.Data.LoadTokenizers(root, data.Train.Fit.Tokenizers)
 	if err != nil {
 		return nil, spec.Explain(err)
@@ -129,7 +151,7 @@ func Fit(spec *job.Spec, root string, data dataset.Manifests) (*Job, error) {
 	}
 	j, err := fit(spec, root, data)
 	if err == nil {
-		err = j.loadWeights()
+		err = start(j)
 	}
 	if err != nil {
 		return nil, err
@@ -199,18 +221,6 @@ func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 	return plan
 }
 
-// loadWeights makes the plans start from the job's weights.
-func (j *Job) loadWeights() error {
-	tensors, report, err := weights.Initial(j.Spec, j.Root, j.Plan, j.Train.Manifest)
-	if j.Start = report; err != nil || len(tensors) == 0 {
-		return j.Spec.Explain(err)
-	}
-	if j.Plan, err = j.Plan.StartFrom(tensors); err == nil {
-		j.Inference, err = j.Inference.StartFrom(tensors)
-	}
-	return err
-}
-
 // Rows returns the number of records that a worker with the given lanes computes at once.
 func (j *Job) Rows(lanes int) int {
 	most := 0
@@ -222,10 +232,14 @@ func (j *Job) Rows(lanes int) int {
 	return j.Spec.Workers.Rows(most, lanes)
 }
 
+// processBytes is what a worker needs besides its trainer: the program, the buffers and the shared-memory
+// regions of the ring, and garbage.
+const processBytes = 96 << 20
+
 // Memory estimates the bytes that a worker with the given number of lanes needs, besides the data.
 func (j *Job) Memory(lanes int) float64 {
-	bytes := j.Plan.Memory(j.Rows(lanes), lanes)
-	if len(j.Spec.Pretrained) > 0 { // the plan keeps the initial values of what is trained
+	bytes := processBytes + j.Plan.Memory(j.Rows(lanes), lanes)
+	if len(j.Spec.Pretrained) > 0 || j.Start != nil { // the initial values of what is trained, until training begins
 		bytes += float64(4 * j.Plan.Trained())
 	}
 	return bytes

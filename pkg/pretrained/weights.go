@@ -18,13 +18,27 @@ import (
 // the network is part of; the result has those that the files provide, for Plan.StartFrom. digest
 // is the hex SHA-256 of the files, one after the other. bfloat16 tensors are not widened.
 func (f *Folder) Weights(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
+	return f.weights(n, want, safetensors.ReadBF16)
+}
+
+// Outline is Weights without the elements of the tensors, for Plan.Outline. It makes the same checks.
+func (f *Folder) Outline(n *Network, want []nn.Tensor) (tensors []nn.Tensor, digest string, err error) {
+	return f.weights(n, want, func(r io.Reader, _ int64) ([]safetensors.Tensor, map[string]string, error) {
+		return safetensors.ReadOutline(r)
+	})
+}
+
+// tensorReader reads a safetensors file of a known size.
+type tensorReader func(r io.Reader, size int64) ([]safetensors.Tensor, map[string]string, error)
+
+func (f *Folder) weights(n *Network, want []nn.Tensor, read tensorReader) (tensors []nn.Tensor, digest string, err error) {
 	names, err := f.WeightFiles()
 	if err != nil {
 		return nil, "", err
 	}
 	hash, stored := sha256.New(), map[string]safetensors.Tensor{}
 	for _, name := range names {
-		if err := f.readTensors(name, hash, stored); err != nil {
+		if err := f.readTensors(name, read, hash, stored); err != nil {
 			return nil, "", fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -51,7 +65,7 @@ func (f *Folder) Weights(n *Network, want []nn.Tensor) (tensors []nn.Tensor, dig
 }
 
 // readTensors adds the tensors of a file to stored, and copies the file to hash.
-func (f *Folder) readTensors(name string, hash io.Writer, stored map[string]safetensors.Tensor) error {
+func (f *Folder) readTensors(name string, read tensorReader, hash io.Writer, stored map[string]safetensors.Tensor) error {
 	file, err := f.files.Open(name)
 	if err != nil {
 		return err
@@ -66,7 +80,7 @@ func (f *Folder) readTensors(name string, hash io.Writer, stored map[string]safe
 	if start, _ := r.Peek(len(lfsPointer)); string(start) == lfsPointer {
 		return errors.New("the file is a Git LFS pointer, not the weights; run `git lfs pull` in the model's folder")
 	}
-	tensors, _, err := safetensors.ReadBF16(io.TeeReader(r, hash), info.Size())
+	tensors, _, err := read(io.TeeReader(r, hash), info.Size())
 	rename := strings.NewReplacer("LayerNorm.gamma", "LayerNorm.weight", "LayerNorm.beta", "LayerNorm.bias")
 	if name == DenseWeights {
 		rename = strings.NewReplacer("linear.", "classifier.")
@@ -87,8 +101,9 @@ func convert(t safetensors.Tensor, s Source, want nn.Tensor) (nn.Tensor, error) 
 		return want, fmt.Errorf("the tensor %s has shape %v, but config.json implies %v", t.Name, t.Shape, shape)
 	}
 	if want.F32, want.BF16 = t.F32, t.BF16; s.Transposed {
-		want = want.Widen()
-		want.F32 = Transpose(want.F32, shape[0], shape[1])
+		if want = want.Widen(); len(want.F32) > 0 {
+			want.F32 = Transpose(want.F32, shape[0], shape[1])
+		}
 	}
 	return want, nil
 }

@@ -28,5 +28,5 @@
 // # Cost
 //
 // The file is read once. Memory holds all of its tensors while they are matched, then only
-// those that the network uses.
+// those that the network uses. Outline holds none.
 package weights

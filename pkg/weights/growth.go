@@ -109,7 +109,7 @@ func (g *growth) unknownRow() int {
 
 // extend gives a tensor the shape that the network wants, and reports whether it could.
 func (g *growth) extend(t *safetensors.Tensor, name string, want []int) bool {
-	if g == nil || len(t.Shape) != len(want) || slices.Equal(t.Shape, want) && !g.foreign || len(t.F32) == 0 {
+	if g == nil || len(t.Shape) != len(want) || slices.Equal(t.Shape, want) && !g.foreign || len(want) == 0 || slices.Contains(t.Shape, 0) {
 		return false
 	}
 	axis, from, to, fill := 0, g.oldClasses, g.classes, meanRow
@@ -132,7 +132,9 @@ func (g *growth) extend(t *safetensors.Tensor, name string, want []int) bool {
 	}
 	g.more = g.more || fill == meanRow
 	g.wider = g.wider || fill != meanRow
-	t.F32 = gather(t.F32, t.Shape, axis, places(from, to), fill)
+	if len(t.F32) > 0 { // an outline has no elements
+		t.F32 = gather(t.F32, t.Shape, axis, places(from, to), fill)
+	}
 	t.Shape = want
 	return true
 }

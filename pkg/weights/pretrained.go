@@ -15,7 +15,17 @@ import (
 // Initial returns the tensors that a job's network starts from, for Plan.StartFrom: those of its
 // pinned pretrained models and those of its start section, which take precedence. The report is that of Load.
 func Initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) ([]nn.Tensor, *Report, error) {
-	tensors, r, err := fromStart(&spec.Start, root, plan, data)
+	return initial(spec, root, plan, data, true)
+}
+
+// Outline is Initial without the elements of the tensors, for Plan.Outline. It makes the same checks
+// and the same report, but holds no weights in memory, except those of an ONNX file while it reads them.
+func Outline(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) ([]nn.Tensor, *Report, error) {
+	return initial(spec, root, plan, data, false)
+}
+
+func initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest, elements bool) ([]nn.Tensor, *Report, error) {
+	tensors, r, err := fromStart(&spec.Start, root, plan, data, elements)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -23,7 +33,7 @@ func Initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) (
 		if p.Tie != "" {
 			continue
 		}
-		own, err := fromPretrained(p, hub.Locate(spec.Start.Scope, root, p.Model), plan)
+		own, err := fromPretrained(p, hub.Locate(spec.Start.Scope, root, p.Model), plan, elements)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -39,7 +49,7 @@ func Initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) (
 	return tensors, r, nil
 }
 
-func fromPretrained(p job.Pretrained, files hub.Folder, plan *nn.Plan) ([]nn.Tensor, error) {
+func fromPretrained(p job.Pretrained, files hub.Folder, plan *nn.Plan, elements bool) ([]nn.Tensor, error) {
 	if _, err := fs.Stat(files, "config.json"); errors.Is(err, fs.ErrNotExist) {
 		return nil, bad(p.Path, "%s is not on this machine, in %s; `lockstep submit --upload always` sends it with the job", p.Model, files.Dir)
 	}
@@ -47,7 +57,11 @@ func fromPretrained(p job.Pretrained, files hub.Folder, plan *nn.Plan) ([]nn.Ten
 	if err != nil {
 		return nil, bad(p.Path, "%s: %v", p.Model, err)
 	}
-	tensors, sum, err := folder.Weights(p.Network, plan.Tensors())
+	read := folder.Outline
+	if elements {
+		read = folder.Weights
+	}
+	tensors, sum, err := read(p.Network, plan.Tensors())
 	if err != nil {
 		return nil, bad(p.Path, "%s: %v", p.Model, err)
 	}

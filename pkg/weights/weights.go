@@ -68,7 +68,7 @@ func Start(s *job.Start, root string, plan *nn.Plan) (*nn.Plan, *Report, error) 
 // of the training data, or nil, says which of their words and classes the file does not
 // know. Errors are of type *Error, to which job.Spec.Explain adds line and column.
 func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.Plan, *Report, error) {
-	used, r, err := fromStart(s, root, plan, data)
+	used, r, err := fromStart(s, root, plan, data, true)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -82,13 +82,13 @@ func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.P
 	return out, r, nil
 }
 
-// fromStart returns the tensors of the start section's file that the network has.
-func fromStart(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) ([]nn.Tensor, *Report, error) {
+// fromStart returns the tensors of the start section's file that the network has, with or without their elements.
+func fromStart(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest, elements bool) ([]nn.Tensor, *Report, error) {
 	if s.Weights == "" {
 		return nil, nil, nil
 	}
 	digest := sha256.New()
-	tensors, metadata, err := read(s, root, digest)
+	tensors, metadata, err := read(s, root, digest, elements)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -160,20 +160,30 @@ func open(s *job.Start, root string) (*os.File, error) {
 }
 
 // read returns the tensors of a file and its metadata. It copies the file to digest.
-func read(s *job.Start, root string, digest io.Writer) (tensors []safetensors.Tensor, metadata map[string]string, err error) {
+func read(s *job.Start, root string, digest io.Writer, elements bool) (tensors []safetensors.Tensor, metadata map[string]string, err error) {
 	f, err := open(s, root)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer f.Close() // read only: nothing can be lost
 	hashed := func(r io.Reader) io.Reader { return io.TeeReader(bufio.NewReaderSize(r, 64<<10), digest) }
-	if filepath.Ext(s.Weights) == ".onnx" {
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+	case filepath.Ext(s.Weights) == ".onnx":
 		tensors, err = ofONNX(s.Scope, s.Scope.Path(root, s.Weights), hashed(f), hashed)
-	} else {
-		tensors, metadata, err = safetensors.Read(hashed(f))
+	case elements:
+		tensors, metadata, err = safetensors.ReadSized(hashed(f), info.Size())
+	default:
+		tensors, metadata, err = safetensors.ReadOutline(hashed(f))
 	}
 	if err != nil {
 		return nil, nil, bad("start.weights", "%s: %v", f.Name(), err)
+	}
+	for i, t := range tensors {
+		if !elements && (t.F32 != nil || t.BF16 != nil) {
+			tensors[i].F32, tensors[i].BF16 = []float32{}, nil
+		}
 	}
 	return tensors, metadata, nil
 }

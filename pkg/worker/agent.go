@@ -40,12 +40,13 @@ type agent struct {
 	id      string
 	orders  <-chan session.Order
 	prepare func(ctx context.Context, a *pb.Assignment) (*task, error)
-	newest  func(t *task) (*checkpoint.State, error) // nil if there is none
-	save    func(t *task, s *checkpoint.State) (checkpoint.Entry, error)
+	newest  func(t *task, decode checkpoint.Decoder) (*checkpoint.State, error) // nil if there is none
+	save    func(t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error)
 	remove  func(job string) // deletes the files of a job
 	// stores replicates checkpoints to the coordinators and copies to S3; restore fetches one.
 	stores, copies *replicator
-	restore        func(ctx context.Context, job string, k *pb.Checkpoint) (*checkpoint.State, error)
+	restore        func(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (*checkpoint.State, error)
+	memory         *budget
 	outbox         *session.Outbox
 	reporter       *reporter
 	times          *timeline.Recorder
@@ -66,14 +67,15 @@ type assigned struct {
 	cancel     context.CancelCauseFunc
 	ended      chan struct{}
 
-	preparing *preparation // nil before it starts and after it ends
-	reload    bool         // the last generation failed on this worker's disk or data
-	first     atomic.Bool  // this worker has rank 0, which copies the checkpoints
-	mismatch  error        // once set, no state with this key can be trusted
-	delivered bool         // this worker has stored the model, and has nothing to hand over
-	task      *task
-	replica   *replica
-	saver     *saver
+	preparing  *preparation // nil before it starts and after it ends
+	reload     bool         // the last generation failed on this worker's disk or data
+	first      atomic.Bool  // this worker has rank 0, which copies the checkpoints
+	mismatch   error        // once set, no state with this key can be trusted
+	delivered  bool         // this worker has stored the model, and has nothing to hand over
+	saveFailed bool         // the last checkpoint did; only the saver uses it
+	task       *task
+	replica    *replica
+	saver      *saver
 }
 
 // run carries out orders until ctx ends. While there is a job, run owns a goroutine for
@@ -178,6 +180,9 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 		a.log.Error("panic in a job", zap.String("job", j.id), zap.Error(err), zap.ByteString("stack", panicked.Stack))
 		err = fmt.Errorf("panic in job %s: %v", j.id, panicked.Value)
 	}
+	if j.replica == nil || !j.replica.held {
+		a.reporter.forget()
+	}
 	if wrong, ok := errors.AsType[*mismatchError](err); ok {
 		j.mismatch = wrong // the generation has reported it
 	} else if softStop.Err() == nil {
@@ -189,7 +194,7 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 // drop forgets everything about j, including its state.
 func (a *agent) drop(j *assigned) {
 	a.unload(j)
-	j.replica = nil
+	a.discard(j)
 	a.reporter.forget()
 }
 
@@ -208,51 +213,27 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 			return err
 		}
 		j.task = t
-		j.saver = newSaver(j.id, func(s *checkpoint.State) (checkpoint.Entry, error) { return a.keep(j, t, s) }, a.outbox, log)
+		j.saver = newSaver(j.id, func(s *checkpoint.State, written func()) (checkpoint.Entry, error) {
+			return a.keep(j, t, s, written)
+		}, a.outbox, log)
 	}
 	j.first.Store(rank == 0)
 	g := &generation{
 		world: a.world, task: j.task, rank: rank, members: want.Members, assignment: want,
 		probe: a.probe, saver: j.saver, audit: a.audit, reporter: a.reporter, times: a.times, outbox: a.outbox, log: log,
 	}
-	r, err := a.replicaFor(j, g.lanes(), g.widest(), log)
-	if err != nil {
+	if err := a.fitReplica(j, want.Generation, g.lanes(), g.widest(), log); err != nil {
 		return err
 	}
-	j.replica, g.replica = r, r
+	g.replica = j.replica
 	if err := a.restoreDurable(softStop, j, want); err != nil {
 		return err
 	}
-	err = g.run(hardStop, softStop)
+	err := g.run(hardStop, softStop)
 	if j.delivered = g.finished && g.speaks; g.finished {
 		a.stores.cancel(j.id)
 	}
 	return err
-}
-
-// replicaFor returns a replica for the lanes of a generation. Its state comes from memory
-// or, if there is none, from this worker's newest checkpoint.
-func (a *agent) replicaFor(j *assigned, lanes, widest []int, log *zap.Logger) (*replica, error) {
-	if j.replica != nil && slices.Equal(j.replica.lanes, lanes) && j.replica.width == len(widest) && j.replica.held {
-		return j.replica, nil
-	}
-	l, err := j.task.newLearner(widest)
-	if err != nil {
-		return nil, fmt.Errorf("make a trainer for lanes %v: %w", lanes, err)
-	}
-	r := &replica{lanes: lanes, width: len(widest), learner: l}
-	if j.replica != nil && j.replica.held {
-		return r, r.adopt(j.replica)
-	}
-	state, err := a.newest(j.task)
-	if err == nil && state != nil {
-		err = r.restore(j.task, state)
-	}
-	if err != nil {
-		// Without a checkpoint this worker is like a new one.
-		log.Warn("cannot use the checkpoints on disk", zap.Error(err))
-	}
-	return r, nil
 }
 
 // report tells the coordinator why a generation ended.
@@ -297,7 +278,7 @@ func (a *agent) release() {
 	j.abandon()
 	a.reporter.forget()
 	a.outbox.Forget(j.id, factBroken, factFailed, factDone, factThroughput, factNetwork)
-	a.unload(j)
+	a.drop(j)
 	a.throttle("")
 }
 

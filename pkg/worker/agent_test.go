@@ -274,7 +274,7 @@ func TestDataAreReadAgain(t *testing.T) {
 		}, 2},
 		"memory": {func(t *task) {
 			good := t.newLearner
-			t.newLearner = func([]int) (learner, error) { t.newLearner = good; return nil, fault }
+			t.newLearner = func([]int, learner) (learner, error) { t.newLearner = good; return nil, fault }
 		}, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {

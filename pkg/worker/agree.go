@@ -3,9 +3,11 @@ package worker
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -38,7 +40,10 @@ func (g *generation) agree(ctx context.Context) error {
 	case source < 0:
 		g.replica.start()
 	case source == g.rank:
-		withdraw := g.publish(g.wanted(best), func() ([]byte, error) { return g.replica.encode(g.task) })
+		withdraw, err := g.offer()
+		if err != nil {
+			return err
+		}
 		defer withdraw()
 	case !g.replica.held || g.replica.at != best:
 		if err := g.copyFrom(ctx, source, best); err != nil {
@@ -81,19 +86,40 @@ func (g *generation) wanted(at position) *pb.FetchStateRequest {
 	return &pb.FetchStateRequest{JobId: g.task.job, Generation: g.assignment.Generation, Cursor: at.cursor()}
 }
 
-// copyFrom replaces the replica's state by that of another rank.
+// offer lets other ranks copy the replica's state, which must not change until withdraw is called.
+func (g *generation) offer() (withdraw func(), err error) {
+	state, err := g.replica.view(g.task)
+	if err != nil {
+		return nil, err
+	}
+	size, err := state.Size()
+	if err != nil {
+		return nil, err
+	}
+	return g.publish(g.wanted(g.replica.at), size, func(to io.Writer) error {
+		_, _, err := checkpoint.Encode(to, state)
+		return err
+	}), nil
+}
+
+// copyFrom replaces the replica's state by that of another rank. A state that the replica holds is overwritten
+// only when the whole transfer has succeeded: if the source is lost, it may be the most advanced one left.
 func (g *generation) copyFrom(ctx context.Context, source int, at position) error {
 	who := g.members[source]
-	data, err := g.fetch(ctx, who.Address, g.wanted(at))
+	var state *checkpoint.State
+	err := g.fetch(ctx, who.Address, g.wanted(at), g.replica.held, func(from io.Reader) (err error) {
+		state, err = g.replica.decoder(g.task)(from)
+		return err
+	})
 	if err != nil {
 		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("copy the state at %s from worker %s (%s): %w", at, who.WorkerId, who.Address, err)}
 	}
-	if err := g.replica.decode(g.task, data); err != nil {
+	if err := g.replica.restore(g.task, state); err != nil {
 		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("state from worker %s (%s): %w", who.WorkerId, who.Address, err)}
 	}
 	if g.replica.at != at {
 		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("the state from worker %s (%s) is at %s, want %s", who.WorkerId, who.Address, g.replica.at, at)}
 	}
-	g.log.Info("state copied", zap.String("from", who.WorkerId), zap.Stringer("at", at), zap.Int("bytes", len(data)))
+	g.log.Info("state copied", zap.String("from", who.WorkerId), zap.Stringer("at", at), zap.Int64("bytes", bytesOf(state.Tensors)))
 	return nil
 }

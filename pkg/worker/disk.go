@@ -26,6 +26,7 @@ import (
 //	                         current job, and up to cacheLimit bytes of others
 //	sent/                    data that users sent with jobs, see internal/storage/blobstore
 //	copied/                  copies of checkpoints that are being fetched
+//	incoming                 the state of another worker, while it arrives
 //	lock                     locked by the process that uses the directory
 type disk struct {
 	root   string
@@ -61,12 +62,13 @@ func openDisk(root, id string, log *zap.Logger) (_ *disk, err error) {
 			err = errors.Join(err, d.close())
 		}
 	}()
+	_ = os.Remove(d.incoming()) // a crash may have left it
 	jobs, err := checkpoint.Jobs(d.checkpoints())
 	if err != nil {
 		return nil, fmt.Errorf("--data-dir: %w", err)
 	}
 	for _, job := range jobs {
-		_, entry, skipped, err := checkpoint.Latest(d.checkpoints(), job)
+		_, entry, skipped, err := checkpoint.LatestWith(d.checkpoints(), job, checkpoint.Verify)
 		d.warn(job, skipped)
 		if err != nil {
 			return nil, fmt.Errorf("--data-dir: %w", err)
@@ -84,6 +86,7 @@ func (d *disk) close() error { return d.lock.Close() }
 func (d *disk) checkpoints() string { return filepath.Join(d.root, "checkpoints") }
 func (d *disk) cache() string       { return filepath.Join(d.root, "cache") }
 func (d *disk) sent() string        { return filepath.Join(d.root, "sent") }
+func (d *disk) incoming() string    { return filepath.Join(d.root, "incoming") }
 
 // modelPath returns the path for the model of a job, whether it exists or not.
 func (d *disk) modelPath(job string) (string, error) {
@@ -94,8 +97,8 @@ func (d *disk) modelPath(job string) (string, error) {
 }
 
 // newest returns the newest intact checkpoint of a job, or nil if there is none.
-func (d *disk) newest(t *task) (*checkpoint.State, error) {
-	state, _, skipped, err := checkpoint.Latest(d.checkpoints(), t.job)
+func (d *disk) newest(t *task, decode checkpoint.Decoder) (*checkpoint.State, error) {
+	state, _, skipped, err := checkpoint.LatestWith(d.checkpoints(), t.job, decode)
 	d.warn(t.job, skipped)
 	return state, err
 }
@@ -106,12 +109,12 @@ func (d *disk) warn(job string, skipped []checkpoint.Skipped) {
 	}
 }
 
-// save writes a checkpoint, and removes old ones that the job need not keep.
-func (d *disk) save(t *task, s *checkpoint.State) (checkpoint.Entry, error) {
+// save writes a checkpoint, and removes old ones that the job need not keep. It calls written as checkpoint.SaveLive does.
+func (d *disk) save(t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	began := time.Now()
 	entry, err := checkpoint.Entry{}, d.faults.NoSpace()
 	if err == nil {
-		entry, err = checkpoint.Save(d.checkpoints(), t.job, s)
+		entry, err = checkpoint.SaveLive(d.checkpoints(), t.job, s, written)
 	}
 	d.saved(t.job, entry, err, time.Since(began))
 	if err != nil {

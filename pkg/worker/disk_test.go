@@ -73,7 +73,7 @@ func TestFilesOfDeletedJobs(t *testing.T) {
 	}
 	defer d.close()
 	for _, job := range []string{"toy-1", "toy-10"} {
-		if _, err := d.save(&task{job: job, checkpointKeep: 1}, &checkpoint.State{}); err != nil {
+		if _, err := d.save(&task{job: job, checkpointKeep: 1}, &checkpoint.State{}, func() {}); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(filepath.Join(root, "models", job+".safetensors"), nil, 0o644); err != nil {

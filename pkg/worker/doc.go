@@ -26,7 +26,7 @@
 // in short local operations between the sums over the ring, so it is intact whenever
 // the generation ends. A sum that has finished here may not have finished on all ranks,
 // so ranks may then differ by one step. The agreement of the next generation repairs
-// that. No step involves a coordinator.
+// that. A replica that a transfer has overwritten in part counts as having no state. No step involves a coordinator.
 //
 // # The life of a step
 //
@@ -44,8 +44,9 @@
 //
 // # Cost
 //
-// Memory: the trainer, a copy of the state for checkpoints (from the first one on), and
-// an encoded copy while this worker serves a rank that is behind. A step that is not verified allocates
-// nothing outside the ring's transport. A checkpoint delays the next step only while the
-// state is copied in memory.
+// Memory: the trainer, and nothing else that grows with the model. Checkpoints, state transfers and the
+// model are streamed from and into the trainer's own memory, which also stays when the lanes change.
+// The initial weights are freed once training has begun. Only a worker whose disk fails copies the
+// state, for its upload. A step that is not verified allocates nothing outside the ring's transport. A
+// checkpoint delays the next step while it is hashed and written, but not while the disk syncs it.
 package worker

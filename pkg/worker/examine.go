@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -49,11 +49,7 @@ func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error)
 // data of the job. It may run while the worker trains another job.
 func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte, err error) {
 	defer panics.Catch(&err)
-	a, budget := r.GetJob(), time.Duration(r.GetBudgetMs())*time.Millisecond
-	file, err := w.readModel(ctx, r)
-	if err != nil {
-		return nil, err
-	}
+	a := r.GetJob()
 	from, err := w.filesOf(ctx, a)
 	if err != nil {
 		return nil, err
@@ -63,10 +59,21 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 	if err != nil {
 		return nil, err
 	}
-	if need := j.Plan.Memory(min(j.Spec.GlobalBatch, 256), 1); w.memory > 0 && need > float64(w.memory)/4 {
-		return nil, fmt.Errorf("the model needs about %.1f GB, more than a quarter of this worker's memory", need/1e9)
+	release, err := w.memory.examine(ctx, a.GetJobId(), j.Plan.Memory(min(j.Spec.GlobalBatch, 256), 1))
+	if err != nil {
+		return nil, err
 	}
-	m, err := model.New(model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256},
+	defer release()
+	file, err := w.readModel(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return w.examineFile(ctx, j, file, time.Duration(r.GetBudgetMs())*time.Millisecond)
+}
+
+// examineFile examines a model for at most about the given time.
+func (w *worker) examineFile(ctx context.Context, j *prepare.Job, file *model.File, budget time.Duration) ([]byte, error) {
+	m, err := model.New(model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256, ShareWeights: true},
 		model.Options{Threads: w.engine.Threads(), ISA: w.engine.ISA()})
 	if err != nil {
 		return nil, err

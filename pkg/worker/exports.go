@@ -1,8 +1,12 @@
 package worker
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
@@ -10,13 +14,14 @@ import (
 )
 
 // exports passes the state of a generation to the peer service, which sends it to ranks
-// that are behind. It offers one state at a time.
+// that are behind. It offers one state at a time, and encodes it from the replica's own memory for
+// each request.
 type exports struct {
-	mu      sync.Mutex // guards what follows; held while the state is encoded
+	mu      sync.RWMutex // guards what follows; held for reading while the state is read
 	offer   export
-	encode  func() ([]byte, error) // nil if nothing is on offer
-	data    []byte                 // the result of encode
-	changed chan struct{}          // closed and replaced when the offer changes
+	size    int64
+	encode  func(io.Writer) error // nil if nothing is on offer
+	changed chan struct{}         // closed and replaced when the offer changes
 }
 
 // export identifies a state.
@@ -33,59 +38,77 @@ func exportOf(r *pb.FetchStateRequest) export {
 func newExports() *exports { return &exports{changed: make(chan struct{})} }
 
 // publish offers a state. The state must not change until the caller has called withdraw,
-// which waits for an encoding in progress.
-func (e *exports) publish(want *pb.FetchStateRequest, encode func() ([]byte, error)) (withdraw func()) {
-	e.put(exportOf(want), encode)
-	return func() { e.put(export{}, nil) }
+// which fails the transfers in progress without waiting for their receivers.
+func (e *exports) publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) (withdraw func()) {
+	e.put(exportOf(want), size, encode)
+	return func() { e.put(export{}, 0, nil) }
 }
 
-func (e *exports) put(offer export, encode func() ([]byte, error)) {
+func (e *exports) put(offer export, size int64, encode func(io.Writer) error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.offer, e.encode, e.data = offer, encode, nil
+	e.offer, e.size, e.encode = offer, size, encode
 	close(e.changed)
 	e.changed = make(chan struct{})
 }
 
-// take returns the encoded state that matches want. It waits until that is offered or ctx
-// ends, because the other worker may be a little ahead of this one. The state is encoded
-// only once, for all requests.
-func (e *exports) take(ctx context.Context, want export) ([]byte, error) {
-	for {
-		data, changed, err := e.look(want)
-		if data != nil || err != nil {
-			return data, err
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, fmt.Errorf("job %s: this worker has no state of generation %d at epoch %d step %d: %w",
+// serve sends the state that matches want, in chunks. It waits until that is offered or ctx
+// ends, because the other worker may be a little ahead of this one. It turns a panic into an
+// error, because it runs on the goroutine of a request.
+func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChunk) error) (err error) {
+	defer panics.Catch(&err)
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	for e.encode == nil || e.offer != want {
+		if ctx.Err() != nil {
+			return fmt.Errorf("job %s: this worker has no state of generation %d at epoch %d step %d: %w",
 				want.job, want.generation, want.epoch, want.step, ctx.Err())
 		}
+		changed := e.changed
+		e.unlocked(func() {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		})
 	}
+	out := bufio.NewWriterSize(&chunkWriter{exports: e, offer: e.changed, total: e.size, send: send}, chunkBytes)
+	if err := e.encode(out); err != nil {
+		return err
+	}
+	return out.Flush()
 }
 
-// look returns the encoded state if it is on offer, otherwise a channel that is closed when
-// the offer changes.
-func (e *exports) look(want export) ([]byte, <-chan struct{}, error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.encode == nil || e.offer != want {
-		return nil, e.changed, nil
-	}
-	if e.data == nil {
-		data, err := e.encoded()
-		if err != nil {
-			return nil, nil, err
+// unlocked gives up the read lock during wait.
+func (e *exports) unlocked(wait func()) {
+	e.mu.RUnlock()
+	defer e.mu.RLock()
+	wait()
+}
+
+// errWithdrawn ends a transfer whose state may have changed.
+var errWithdrawn = errors.New("the generation ended during the transfer of its state")
+
+// chunkWriter sends a state while it is encoded. Its caller holds the read lock of exports.
+type chunkWriter struct {
+	exports *exports
+	offer   chan struct{} // exports.changed when the transfer began
+	total   int64         // 0 after the first chunk
+	send    func(*pb.StateChunk) error
+}
+
+func (w *chunkWriter) Write(p []byte) (n int, err error) {
+	for data := range slices.Chunk(p, chunkBytes) {
+		// Each chunk needs its own buffer: gRPC may use a message after Send has returned.
+		chunk := &pb.StateChunk{Data: slices.Clone(data), TotalBytes: w.total}
+		w.total = 0
+		if w.exports.unlocked(func() { err = w.send(chunk) }); err != nil {
+			return n, err
 		}
-		e.data = data
+		if w.exports.changed != w.offer {
+			return n, errWithdrawn
+		}
+		n += len(data)
 	}
-	return e.data, nil, nil
-}
-
-// encoded calls encode. It turns a panic into an error, because it runs on the goroutine of
-// a request.
-func (e *exports) encoded() (data []byte, err error) {
-	defer panics.Catch(&err)
-	return e.encode()
+	return n, nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"hash/crc32"
-	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -59,15 +58,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 // deliver stores the model. It tries until the generation ends, with a warning on the job, because
 // giving up would discard finished training.
 func (g *generation) deliver(ctx, softStop context.Context, model finished) error {
-	var beating sync.WaitGroup
-	defer beating.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	beating.Go(func() {
-		for sleep(ctx, time.Second) == nil {
-			g.reporter.working()
-		}
-	})
+	defer g.reporter.keepWorking()()
 	problem := newWarning("storing the model", g.outbox)
 	for pause := retryMin; ; pause = min(2*pause, storeRetryMax) {
 		began := time.Now()

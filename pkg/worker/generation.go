@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"time"
 
 	"go.uber.org/zap"
@@ -20,10 +21,11 @@ type world interface {
 	// given number of steps. leave gives up the place in it, and notifies neighbours that
 	// still wait.
 	connect(ctx context.Context, a *pb.Assignment, rank, steps int) (r ring, leave func(), err error)
-	// fetch copies the encoded state of another worker.
-	fetch(ctx context.Context, address string, want *pb.FetchStateRequest) ([]byte, error)
-	// publish offers a state to workers that fetch it, until withdraw is called.
-	publish(want *pb.FetchStateRequest, encode func() ([]byte, error)) (withdraw func())
+	// fetch calls use with the encoded state of another worker. If whole is set, it does so only after all
+	// of it has arrived and was verified, unless the disk has no room for it.
+	fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, use func(io.Reader) error) error
+	// publish offers an encoded state of size bytes to workers that fetch it, until withdraw is called.
+	publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) (withdraw func())
 }
 
 // generation is one membership of this worker in the ring of a job. It goes
@@ -91,6 +93,7 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 	if err := g.agree(softStop); err != nil {
 		return err
 	}
+	g.replica.forgetStart()
 	g.reporter.begin(g.task, g.assignment.Generation, g.replica, g.speaks)
 	if err := g.train(hardStop, softStop); err != nil {
 		return err

@@ -50,7 +50,7 @@ func (w *worker) metrics() []metrics.Family {
 			func(t timeline.Totals) float64 { return t.Time[timeline.Ring].Seconds() }),
 		counted("lockstep_worker_ring_sent_bytes_total", "Bytes of gradients sent to the right neighbour in the ring.", func(t timeline.Totals) float64 { return float64(t.Sent) }),
 		one("lockstep_worker_lanes", "Lanes that the worker trains; 0 if it does not train.", func() float64 { return float64(w.reporter.training()) }),
-		one("lockstep_worker_memory_limit_bytes", "Memory that the worker may use, 0 if unknown.", func() float64 { return float64(w.memory) }),
+		one("lockstep_worker_memory_limit_bytes", "Memory that the worker may use, 0 if unknown.", func() float64 { return float64(w.memory.limit) }),
 		one("lockstep_worker_connected", "1 while the worker has a session with the leading coordinator.", func() float64 { return metrics.Flag(w.connected.Load()) }),
 		{Name: "lockstep_worker_checkpoints_total", Help: "Checkpoints that were written, or failed.", Labels: []string{"result"}, Read: func(add func(float64, ...string)) {
 			s := w.disk.savesSoFar()

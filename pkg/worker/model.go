@@ -77,7 +77,7 @@ func (w *worker) readModel(ctx context.Context, r *pb.ExamineRequest) (*model.Fi
 	if err != nil {
 		return nil, err
 	}
-	if file, err := model.ReadFile(path); err == nil && (r.GetModelSha256() == "" || file.SHA256 == r.GetModelSha256()) {
+	if file, err := model.ReadFileBF16(path); err == nil && (r.GetModelSha256() == "" || file.SHA256 == r.GetModelSha256()) {
 		return file, nil
 	}
 	path = filepath.Join(filepath.Dir(path), "examined") // one examination runs at a time
@@ -93,5 +93,5 @@ func (w *worker) readModel(ctx context.Context, r *pb.ExamineRequest) (*model.Fi
 	if err != nil {
 		return nil, err
 	}
-	return model.ReadFile(path)
+	return model.ReadFileBF16(path)
 }

@@ -1,10 +1,8 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -50,18 +48,8 @@ func (p *peerServer) Ring(stream pb.Peer_RingServer) error { return p.hub.ServeR
 func (p *peerServer) FetchState(r *pb.FetchStateRequest, stream pb.Peer_FetchStateServer) error {
 	ctx, cancel := context.WithTimeout(stream.Context(), p.timeout)
 	defer cancel()
-	data, err := p.exports.take(ctx, exportOf(r))
-	if err != nil {
+	if err := p.exports.serve(ctx, exportOf(r), stream.Send); err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
-	}
-	for i := 0; i == 0 || i < len(data); i += chunkBytes {
-		m := &pb.StateChunk{Data: data[i:min(i+chunkBytes, len(data))]}
-		if i == 0 {
-			m.TotalBytes = int64(len(data))
-		}
-		if err := stream.Send(m); err != nil {
-			return err
-		}
 	}
 	return nil
 }
@@ -137,6 +125,7 @@ type peers struct {
 	hub         *allreduce.Hub
 	creds       credentials.TransportCredentials
 	dial        []grpc.DialOption // includes creds
+	disk        *disk             // for states in transit
 	stepTimeout time.Duration
 	timeout     time.Duration // how long to wait for the next chunk of a state
 }
@@ -156,36 +145,4 @@ func (p *peers) connect(ctx context.Context, a *pb.Assignment, rank, steps int) 
 		return nil, nil, errors.Join(err, conn.Close())
 	}
 	return r, func() { _ = conn.Close() }, nil
-}
-
-// fetch implements world.
-func (p *peers) fetch(ctx context.Context, address string, want *pb.FetchStateRequest) ([]byte, error) {
-	conn, err := grpc.NewClient(address, p.dial...)
-	if err != nil {
-		return nil, err
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	late := time.AfterFunc(p.timeout, func() { cancel(fmt.Errorf("received nothing for %s", p.timeout)) })
-	defer late.Stop()
-	stream, err := pb.NewPeerClient(conn).FetchState(ctx, want)
-	if err != nil {
-		return nil, cmp.Or(context.Cause(ctx), err)
-	}
-	var data []byte
-	for total := int64(0); ; late.Reset(p.timeout) {
-		m, err := stream.Recv()
-		if errors.Is(err, io.EOF) && int64(len(data)) == total {
-			return data, nil
-		}
-		if err != nil {
-			return nil, cmp.Or(context.Cause(ctx), fmt.Errorf("after %d of %d bytes: %w", len(data), total, err))
-		}
-		if total == 0 {
-			total = m.TotalBytes
-			data = make([]byte, 0, min(total, 1<<30))
-		}
-		data = append(data, m.Data...)
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -70,16 +71,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err := data.train.set.Augment(j.Spec.Augment, j.Spec.Seed); err != nil {
 		return nil, errors.Join(local("job file: %w", j.Spec.Explain(err)), t.close())
 	}
-	t.newLearner = func(lanes []int) (learner, error) {
-		if need := j.Memory(len(lanes)); w.memory > 0 && need > float64(w.memory) {
-			return nil, local("the job needs about %.1f GB of memory for %d lanes, and this worker may use %.1f GB", need/1e9, len(lanes), float64(w.memory)/1e9)
-		}
-		l, err := nn.NewTrainer(w.engine, j.Plan, j.Rows(len(lanes)), len(lanes))
-		if err == nil {
-			keepFeatures(l, j)
-		}
-		return l, err
-	}
+	t.newLearner = func(lanes []int, old learner) (learner, error) { return w.newTrainer(a.JobId, j, len(lanes), old) }
 	t.replicas = func(l learner) replicas { return l.(*nn.Trainer).Replicas() }
 	t.underflow = func(l learner, b *nn.Batch) (string, error) { return l.(*nn.Trainer).Underflow(b) }
 	data.train.feed(t)
@@ -92,7 +84,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	return t, nil
 }
 
-// fit fits the network of an assignment to its data, as the coordinator did.
+// fit fits the network of an assignment to its data, as the coordinator did. The result is an outline, without weights.
 func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 	spec, err := job.Reader{Kinds: w.config.Kinds, Scope: from.scope}.Decode(a.JobId, a.SpecYaml, nil)
 	if err != nil {
@@ -110,16 +102,44 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 			return nil, local("data: %w", err)
 		}
 	}
-	j, err := prepare.Fit(spec, from.root, data)
+	j, err := prepare.FitOutline(spec, from.root, data)
 	if err != nil {
 		return nil, local("job file: %w", err)
 	}
 	return j, nil
 }
 
-// keepFeatures lets a trainer cache the output of frozen layers for records that do not
+// newTrainer is the newLearner of a job. It reads the weights only once it knows that they fit.
+func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (learner, error) {
+	need := j.Memory(lanes)
+	if w.memory.exceeds(need) {
+		return nil, local("the job needs about %.1f GB of memory for %d lanes, and this worker may use %.1f GB", need/1e9, lanes, float64(w.memory.limit)/1e9)
+	}
+	cache := w.memory.train(id, need, j.FeatureCache())
+	l, resize := old.(*nn.Trainer)
+	if resize {
+		if err := l.Resize(j.Rows(lanes), lanes); err != nil {
+			return nil, err
+		}
+	} else {
+		loaded, err := j.WithWeights()
+		if err != nil {
+			return nil, local("job file: %w", err)
+		}
+		if loaded.Plan != j.Plan { // converting weights leaves garbage
+			machine.Reclaim(float64(4 * j.Plan.Parameters()))
+		}
+		if l, err = nn.NewTrainer(w.engine, loaded.Plan, j.Rows(lanes), lanes); err != nil {
+			return nil, err
+		}
+	}
+	keepFeatures(l, j, cache)
+	return l, nil
+}
+
+// keepFeatures lets a trainer cache, in a number of bytes, the output of frozen layers for records that do not
 // change from epoch to epoch.
-func keepFeatures(l *nn.Trainer, j *prepare.Job) {
+func keepFeatures(l *nn.Trainer, j *prepare.Job, bytes int64) {
 	var records [2]int64
 	if len(j.Spec.Augment) == 0 {
 		records[0] = j.Train.Manifest.Records
@@ -127,7 +147,7 @@ func keepFeatures(l *nn.Trainer, j *prepare.Job) {
 	if s := cmp.Or(j.Validation, j.Test); s != nil {
 		records[1] = s.Manifest.Records
 	}
-	l.KeepFeatures(int64(j.Spec.Workers.Features)<<20, records[0], records[1])
+	l.KeepFeatures(bytes, records[0], records[1])
 }
 
 // splits holds the open data of a job; test and validation are nil if the job has none.

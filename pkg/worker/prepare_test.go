@@ -57,7 +57,7 @@ func TestPrepareStartsFromWeights(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ready.close()
-	l, err := ready.newLearner([]int{0, 1, 2})
+	l, err := ready.newLearner([]int{0, 1, 2}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,14 +110,14 @@ func TestPrepareTidiesTheCache(t *testing.T) {
 // A job that does not fit into the memory of this worker may still fit into that of others.
 func TestPrepareChecksTheMemory(t *testing.T) {
 	w := newWorker(t)
-	w.memory = 100
+	w.memory.limit = 100
 	ready, err := w.prepare(t.Context(), realAssignment(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ready.close()
 	var mine *localError
-	if _, err := ready.newLearner([]int{0}); !errors.As(err, &mine) || !strings.Contains(err.Error(), "GB of memory for 1 lanes") {
+	if _, err := ready.newLearner([]int{0}, nil); !errors.As(err, &mine) || !strings.Contains(err.Error(), "GB of memory for 1 lanes") {
 		t.Errorf("got %v, want an error of this worker only", err)
 	}
 }

@@ -7,18 +7,22 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/downsample"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // replica is the training state of one job in this worker's memory. It is the same, bit for
 // bit, on every rank at the same position. It changes only in start, commit, overflow,
-// endEpoch, adopt and restore, each of which leaves it intact. In between it may be copied.
+// endEpoch and restore, each of which leaves it intact. In between it may be read. A checkpoint is
+// decoded into its memory; meanwhile, and if that fails, it is not held.
 type replica struct {
 	lanes   []int // the lanes that the learner computes
 	width   int   // the number of lanes that it has room for
 	learner learner
 	// held is false until the replica has a state: started, copied or restored.
-	held    bool
+	held bool
+	// spent means that the learner has freed its initial weights, so start must not be called.
+	spent   bool
 	at      position
 	legacy  *legacySums // of the current epoch; usually nil
 	history []epochResult
@@ -198,11 +202,10 @@ func (r *replica) describe() (string, error) {
 	return string(text), nil
 }
 
-// adopt copies the state of from, whose learner computes other lanes.
-func (r *replica) adopt(from *replica) error {
-	if err := r.learner.SetState(from.learner.Checkpoint()); err != nil {
-		return err
+// forgetStart frees the initial weights, which a replica that holds a state does not need.
+func (r *replica) forgetStart() {
+	if r.learner.ForgetStart() {
+		r.spent = true
+		machine.Reclaim(float64(bytesOf(tensorsOf(r.learner.ParamTensors()))))
 	}
-	r.held, r.at, r.legacy, r.history, r.stopped = from.held, from.at, from.legacy, from.history, from.stopped
-	return nil
 }

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"bytes"
+	"errors"
 	"math"
 	"strings"
 	"testing"
@@ -19,12 +21,9 @@ func TestReplicaTravels(t *testing.T) {
 	r.endEpoch(epochResult{GlobalStep: 1, TrainLoss: 0.1, TestLoss: exactFloat(math.NaN()), TestMetrics: []exactFloat{exactFloat(math.Inf(1))}}, span{Epochs: 9})
 	r.commit()
 	r.overflow()
-	data, err := r.encode(job)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := encoded(t, job, r)
 	to := &replica{learner: newToy(2, func(string) {})}
-	if err := to.decode(job, data); err != nil {
+	if err := receive(job, to, data); err != nil {
 		t.Fatal(err)
 	}
 	if want := (position{1, 1, 1, buildinfo.Edition}); to.at != want || !to.held {
@@ -37,20 +36,58 @@ func TestReplicaTravels(t *testing.T) {
 
 	// A refused state leaves the replica unchanged.
 	before, _ := to.digest()
-	data[len(data)/2] ^= 1
 	for name, err := range map[string]error{
-		"damaged":   to.decode(job, data),
-		"other job": to.restore(&task{digest: "e"}, &checkpoint.State{Job: "d"}),
-		"no record": to.restore(job, &checkpoint.State{Job: "d"}),
-		"bad step":  to.restore(job, &checkpoint.State{Job: "d", Cursor: checkpoint.Cursor{Step: 1 << 40}, Meta: map[string]string{metaReplica: "{}"}}),
+		"transfer of another job": receive(&task{digest: "e"}, to, data),
+		"other job":               to.restore(&task{digest: "e"}, &checkpoint.State{Job: "d"}),
+		"no record":               to.restore(job, &checkpoint.State{Job: "d"}),
+		"bad step":                to.restore(job, &checkpoint.State{Job: "d", Cursor: checkpoint.Cursor{Step: 1 << 40}, Meta: map[string]string{metaReplica: "{}"}}),
 	} {
 		if err == nil {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	if after, _ := to.digest(); after != before {
+	if after, _ := to.digest(); after != before || !to.held {
 		t.Error("a refused state changed the replica")
 	}
+
+	// A state that is damaged or cut off has overwritten the replica, which then holds none.
+	damaged := bytes.Clone(data)
+	damaged[len(data)-64] ^= 1
+	for name, bad := range map[string][]byte{"damaged": damaged, "cut off": data[:len(data)-64]} {
+		if err := receive(job, to, bad); !errors.Is(err, checkpoint.ErrCorrupt) || to.held {
+			t.Errorf("%s: error %v, held %v", name, err, to.held)
+		}
+		if err := receive(job, to, data); err != nil || !to.held {
+			t.Fatalf("after %s: error %v, held %v", name, err, to.held)
+		}
+		if after, _ := to.digest(); after != before {
+			t.Errorf("after %s: another state", name)
+		}
+	}
+}
+
+func encoded(t *testing.T, job *task, r *replica) []byte {
+	t.Helper()
+	state, err := r.view(job)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var data bytes.Buffer
+	if _, _, err := checkpoint.Encode(&data, state); err != nil {
+		t.Fatal(err)
+	}
+	if size, err := state.Size(); err != nil || size != int64(data.Len()) {
+		t.Errorf("size %d (%v), want %d", size, err, data.Len())
+	}
+	return data.Bytes()
+}
+
+func receive(job *task, to *replica, data []byte) error {
+	state, err := to.decoder(job)(bytes.NewReader(data))
+	if err != nil {
+		return err
+	}
+	return to.restore(job, state)
 }
 
 // An epoch that an earlier release began covers the steps of both, and the next one only its own.

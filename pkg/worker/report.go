@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -170,8 +171,20 @@ func (p *reporter) epoch(at position, history []epochResult) {
 	p.last = time.Time{}
 }
 
-// working records that this worker is busy with something that does not move its position,
-// so that the coordinator does not consider it stuck.
+// keepWorking records every second, until stop is called, that this worker is busy with something that does
+// not move its position, so that the coordinator does not consider it stuck.
+func (p *reporter) keepWorking() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var beating sync.WaitGroup
+	beating.Go(func() {
+		for sleep(ctx, time.Second) == nil {
+			p.working()
+		}
+	})
+	return func() { cancel(); beating.Wait() }
+}
+
+// working records once what keepWorking does.
 func (p *reporter) working() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

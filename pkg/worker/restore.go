@@ -1,12 +1,14 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"go.uber.org/zap"
 
@@ -19,6 +21,47 @@ import (
 // that stops. If no member has a state, rank 0 fetches the durable checkpoint, and the others wait
 // in the ring and then copy the state from it.
 
+// fitReplica gives j a replica for the lanes of a generation. Its state stays in memory
+// or, if there is none, comes from this worker's newest checkpoint.
+func (a *agent) fitReplica(j *assigned, generation uint64, lanes, widest []int, log *zap.Logger) error {
+	if r := j.replica; r != nil && !r.held && r.spent {
+		a.discard(j)
+	}
+	if j.replica == nil || !j.replica.held { // reading weights and checkpoints may take long
+		a.reporter.prepare(j.id, generation)
+		defer a.reporter.prepare("", generation)
+	}
+	r := cmp.Or(j.replica, &replica{})
+	if !slices.Equal(r.lanes, lanes) || r.width != len(widest) {
+		l, err := j.task.newLearner(widest, r.learner)
+		if err != nil {
+			if !errors.As(err, new(*localError)) {
+				a.discard(j)
+			}
+			return fmt.Errorf("make a trainer for lanes %v: %w", lanes, err)
+		}
+		r.lanes, r.width, r.learner = lanes, len(widest), l
+	}
+	if j.replica = r; r.held {
+		return nil
+	}
+	state, err := a.newest(j.task, r.decoder(j.task))
+	if err == nil && state != nil {
+		err = r.restore(j.task, state)
+	}
+	if err != nil {
+		// Without a checkpoint this worker is like a new one.
+		log.Warn("cannot use the checkpoints on disk", zap.Error(err))
+	}
+	return nil
+}
+
+// discard frees the replica of j.
+func (a *agent) discard(j *assigned) {
+	j.replica = nil
+	a.memory.release()
+}
+
 // restoreDurable gives the replica the job's durable checkpoint if no member has a state.
 func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assignment) error {
 	k := want.GetCheckpoint()
@@ -30,7 +73,7 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 	defer a.reporter.prepare("", want.Generation)
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	state, err := a.restore(ctx, j.id, k)
+	state, err := a.restore(ctx, j.id, k, j.replica.decoder(j.task))
 	switch {
 	case err != nil && k.GetStored(): // the coordinators repair their copies, or give the checkpoint up
 		return &brokenError{err: fmt.Errorf("fetch the checkpoint at %s: %w", floor, err)}
@@ -45,9 +88,17 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 	return nil
 }
 
-// keep saves a checkpoint and, on rank 0, has it replicated: from memory if the disk fails.
-func (a *agent) keep(j *assigned, t *task, s *checkpoint.State) (checkpoint.Entry, error) {
-	entry, err := a.save(t, s)
+// keep is the saveFunc of a job. It saves a checkpoint and, on rank 0, has it replicated. If the disk
+// fails, a copy in memory is replicated instead, provided that there is room for one.
+func (a *agent) keep(j *assigned, t *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
+	// Some file systems fail only when they sync. So after a failure training waits for that too.
+	released := false
+	entry, err := a.save(t, s, func() {
+		if released = !j.saveFailed; released {
+			written()
+		}
+	})
+	j.saveFailed = err != nil
 	if !j.first.Load() {
 		return entry, err
 	}
@@ -59,9 +110,8 @@ func (a *agent) keep(j *assigned, t *task, s *checkpoint.State) (checkpoint.Entr
 	case t.span.over(position{Epoch: s.Cursor.Epoch}): // the model follows at once
 	case err == nil:
 		a.stores.add(j.id, u)
-	case a.stores.idle():
-		u.state = new(*s)
-		s.Tensors = nil // the upload owns them now
+	case !released && a.stores.idle() && a.memory.spare(bytesOf(s.Tensors)):
+		u.state = clone(s)
 		a.stores.add(j.id, u)
 	}
 	return entry, err
@@ -77,10 +127,10 @@ func (a *agent) handOver(j *assigned) error {
 }
 
 // restore fetches a durable checkpoint.
-func (w *worker) restore(ctx context.Context, job string, k *pb.Checkpoint) (state *checkpoint.State, err error) {
+func (w *worker) restore(ctx context.Context, job string, k *pb.Checkpoint, decode checkpoint.Decoder) (state *checkpoint.State, err error) {
 	if k.GetStored() {
 		err = w.load(ctx, blobstore.File{SHA256: k.GetSha256(), Size: k.GetBytes()}, func(r io.Reader) (err error) {
-			state, err = checkpoint.Decode(r)
+			state, err = decode(r)
 			return err
 		})
 		return state, err
@@ -90,7 +140,7 @@ func (w *worker) restore(ctx context.Context, job string, k *pb.Checkpoint) (sta
 	if err != nil {
 		return nil, err
 	}
-	state, err = checkpoint.Load(path)
+	state, err = checkpoint.LoadWith(path, decode)
 	return state, errors.Join(err, os.RemoveAll(dir))
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 
 	"go.uber.org/zap"
@@ -15,31 +16,34 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// saver writes checkpoints of one job while training continues. It copies the state into its
-// own buffers, which it reuses, and writes them on a goroutine. If the previous checkpoint is
-// still being written, the next one waits for it, so a slow disk slows down training.
+// saveFunc saves a state. It may call written once it no longer reads the tensors; until then, or until it
+// returns, they do not change.
+type saveFunc func(s *checkpoint.State, written func()) (checkpoint.Entry, error)
+
+// saver writes checkpoints of one job from the replica's own memory. Training waits until the operating
+// system has the bytes, and continues while a goroutine syncs them to the disk. If the previous checkpoint
+// is still being synced, the next one waits for it, so a slow disk slows down training.
 type saver struct {
 	job     string
-	save    func(*checkpoint.State) (checkpoint.Entry, error)
+	save    saveFunc
 	outbox  *session.Outbox
 	log     *zap.Logger
 	warning *warning
 
-	idle     chan struct{}    // holds one token while nothing is being written
-	snapshot checkpoint.State // only the holder of the token may use this and what follows
-	at       position
-	err      error // the result of the last write
+	idle chan struct{} // holds one token while nothing is being written
+	at   position      // only the holder of the token may use this and what follows
+	err  error         // the result of the last write
 
 	newest atomic.Pointer[position] // the newest checkpoint on the disk; nil if none
 }
 
-func newSaver(job string, save func(*checkpoint.State) (checkpoint.Entry, error), out *session.Outbox, log *zap.Logger) *saver {
+func newSaver(job string, save saveFunc, out *session.Outbox, log *zap.Logger) *saver {
 	s := &saver{job: job, save: save, outbox: out, log: log, warning: newWarning("saving checkpoints", out), idle: make(chan struct{}, 1)}
 	s.idle <- struct{}{}
 	return s
 }
 
-// start copies the state and starts to write it, unless it is already on the disk.
+// start writes the state, unless it is already on the disk, and returns when the replica may change again.
 func (s *saver) start(ctx context.Context, t *task, r *replica) error {
 	select {
 	case <-s.idle:
@@ -50,29 +54,34 @@ func (s *saver) start(ctx context.Context, t *task, r *replica) error {
 		s.idle <- struct{}{}
 		return nil
 	}
-	if err := s.copy(t, r); err != nil {
+	state, err := viewOf(t, r)
+	if err != nil {
 		s.idle <- struct{}{}
 		return err
 	}
 	s.at = r.at
+	done := make(chan struct{})
+	written := sync.OnceFunc(func() { close(done) })
 	go func() {
-		s.write()
+		s.write(state, written)
+		written()
 		s.idle <- struct{}{}
 	}()
+	<-done // even if ctx ends: a state that changed meanwhile would be saved with a valid seal
 	return nil
 }
 
-func (s *saver) copy(t *task, r *replica) (err error) {
+func viewOf(t *task, r *replica) (_ *checkpoint.State, err error) {
 	defer panics.Catch(&err)
-	return r.snapshot(t, &s.snapshot)
+	return r.view(t)
 }
 
-func (s *saver) write() {
-	entry, err := s.saved()
+func (s *saver) write(state *checkpoint.State, written func()) {
+	entry, err := s.saved(state, written)
 	s.err = err
 	if err != nil {
 		s.log.Error("could not save a checkpoint", zap.Stringer("at", s.at), zap.Error(err))
-		s.warning.raise(s.job, fmt.Sprintf("could not save the checkpoint at %s: %v; check the disk of --data-dir. The job goes on, and its state goes to the coordinators", s.at, err))
+		s.warning.raise(s.job, fmt.Sprintf("could not save the checkpoint at %s: %v; check the disk of --data-dir. The job goes on, and its state goes to the coordinators if there is memory for a copy", s.at, err))
 		return
 	}
 	s.warning.withdraw(s.job)
@@ -82,9 +91,9 @@ func (s *saver) write() {
 	s.outbox.Fact(s.job, factSaved, savedMessage(s.job, entry, false))
 }
 
-func (s *saver) saved() (entry checkpoint.Entry, err error) {
+func (s *saver) saved(state *checkpoint.State, written func()) (entry checkpoint.Entry, err error) {
 	defer panics.Catch(&err)
-	return s.save(&s.snapshot)
+	return s.save(state, written)
 }
 
 // wait waits until the current write has ended, and returns its panic, if any. An error of the disk is
@@ -112,6 +121,7 @@ func (g *generation) checkpoint(ctx context.Context) error {
 	if err := g.compareReplicas(ctx); err != nil {
 		return err
 	}
+	defer g.reporter.keepWorking()()
 	return g.saver.start(ctx, g.task, g.replica)
 }
 

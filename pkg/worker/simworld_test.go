@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -257,25 +258,37 @@ func (w *simProcess) connect(ctx context.Context, a *pb.Assignment, rank, _ int)
 	return &simSeat{r, rank, w}, func() { r.fail(rank) }, nil
 }
 
-func (w *simProcess) fetch(ctx context.Context, address string, want *pb.FetchStateRequest) ([]byte, error) {
+// fetch loses the end of the state if its source or this process dies in the middle.
+func (w *simProcess) fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, use func(io.Reader) error) error {
 	if err := w.point("before fetch"); err != nil {
-		return nil, err
+		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	data, err := w.net.workers[address].now.Load().exports.take(ctx, exportOf(want))
+	var data []byte
+	source := w.net.workers[address].now.Load()
+	err := source.exports.serve(ctx, exportOf(want), func(c *pb.StateChunk) error {
+		data = append(data, c.Data...)
+		return nil
+	})
 	if err != nil {
-		return nil, errors.New(err.Error()) // a real network transfers only the text
+		return errors.New(err.Error()) // a real network transfers only the text
 	}
-	return data, w.point("after fetch")
+	if err := errors.Join(source.point("send"), w.point("after fetch")); err != nil {
+		if whole {
+			return err
+		}
+		data = data[:len(data)-64]
+	}
+	return use(bytes.NewReader(data))
 }
 
-func (w *simProcess) publish(want *pb.FetchStateRequest, encode func() ([]byte, error)) func() {
-	return w.exports.publish(want, func() ([]byte, error) {
+func (w *simProcess) publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) func() {
+	return w.exports.publish(want, size, func(to io.Writer) error {
 		if err := w.point("encode"); err != nil {
-			return nil, err
+			return err
 		}
-		return encode()
+		return encode(to)
 	})
 }
 
@@ -284,7 +297,10 @@ func (w *simProcess) prepare(_ context.Context, a *pb.Assignment) (*task, error)
 	t := &task{
 		job: a.JobId, digest: "d", metrics: []string{"m"}, checkpointEvery: 3, checkpointKeep: 2, digestEvery: 2,
 		span: span{Epochs: simEpochs, StepsPerEpoch: train.StepsPerEpoch(), Steps: simEpochs*train.StepsPerEpoch() - 1},
-		newLearner: func([]int) (learner, error) {
+		newLearner: func(_ []int, old learner) (learner, error) {
+			if old != nil {
+				return old, nil
+			}
 			l := newToy(simLanes, w.hook)
 			l.stopAfter = w.net.stopAfter
 			return l, nil
@@ -330,7 +346,7 @@ func simDealers() (train, test *shard.Dealer) {
 	return train, test
 }
 
-func (w *simProcess) newest(*task) (*checkpoint.State, error) {
+func (w *simProcess) newest(_ *task, decode checkpoint.Decoder) (*checkpoint.State, error) {
 	var best *checkpoint.Cursor
 	for c := range w.disk {
 		if best == nil || best.Before(c) {
@@ -340,10 +356,10 @@ func (w *simProcess) newest(*task) (*checkpoint.State, error) {
 	if best == nil {
 		return nil, nil
 	}
-	return checkpoint.Decode(bytes.NewReader(w.disk[*best]))
+	return decode(bytes.NewReader(w.disk[*best]))
 }
 
-func (w *simProcess) save(_ *task, s *checkpoint.State) (checkpoint.Entry, error) {
+func (w *simProcess) save(_ *task, s *checkpoint.State, written func()) (checkpoint.Entry, error) {
 	if err := w.point("before save"); err != nil {
 		return checkpoint.Entry{}, err
 	}
@@ -352,7 +368,8 @@ func (w *simProcess) save(_ *task, s *checkpoint.State) (checkpoint.Entry, error
 	if err != nil {
 		return checkpoint.Entry{}, err
 	}
-	time.Sleep(time.Millisecond) // writing takes time, while steps continue
+	written()
+	time.Sleep(time.Millisecond) // syncing takes time, while steps continue
 	if !w.alive() {
 		return checkpoint.Entry{}, errKilled
 	}

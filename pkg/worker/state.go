@@ -1,12 +1,13 @@
 package worker
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"math/bits"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -14,26 +15,6 @@ import (
 
 // metaReplica is the metadata key of a replica's record.
 const metaReplica = "replica"
-
-// snapshot copies the replica into s, and reuses the memory of s if it is large enough.
-func (r *replica) snapshot(t *task, s *checkpoint.State) error {
-	text, err := r.describe()
-	if err != nil {
-		return err
-	}
-	s.Cursor = checkpoint.Cursor{Epoch: r.at.Epoch, Step: r.at.Step}
-	s.Job, s.Meta = t.digest, map[string]string{metaReplica: text}
-	views := r.learner.Checkpoint()
-	if len(s.Tensors) != len(views) {
-		s.Tensors = make([]checkpoint.Tensor, len(views))
-	}
-	for i, v := range views {
-		c := &s.Tensors[i]
-		c.Name, c.Shape = v.Name, v.Shape
-		c.F32, c.I32 = append(c.F32[:0], v.F32...), append(c.I32[:0], v.I32...)
-	}
-	return nil
-}
 
 // view returns the replica as a state that shares its memory.
 func (r *replica) view(t *task) (*checkpoint.State, error) {
@@ -49,19 +30,6 @@ func (r *replica) view(t *task) (*checkpoint.State, error) {
 	return s, nil
 }
 
-// encode returns the replica in the form of a checkpoint.
-func (r *replica) encode(t *task) ([]byte, error) {
-	s, err := r.view(t)
-	if err != nil {
-		return nil, err
-	}
-	var out bytes.Buffer
-	if _, _, err := checkpoint.Encode(&out, s); err != nil {
-		return nil, err
-	}
-	return out.Bytes(), nil
-}
-
 func tensorsOf(views []nn.Tensor) []checkpoint.Tensor {
 	out := make([]checkpoint.Tensor, len(views))
 	for i, v := range views {
@@ -70,26 +38,56 @@ func tensorsOf(views []nn.Tensor) []checkpoint.Tensor {
 	return out
 }
 
-// decode replaces the replica's state by one that another worker encoded.
-func (r *replica) decode(t *task, data []byte) error {
-	s, err := checkpoint.Decode(bytes.NewReader(data))
-	if err != nil {
-		return err
+func bytesOf(tensors []checkpoint.Tensor) (bytes int64) {
+	for _, t := range tensors {
+		bytes += t.Bytes()
 	}
-	return r.restore(t, s)
+	return bytes
+}
+
+// clone returns a state with memory of its own.
+func clone(s *checkpoint.State) *checkpoint.State {
+	c := *s
+	c.Tensors = slices.Clone(s.Tensors)
+	for i, t := range c.Tensors {
+		c.Tensors[i].F32, c.Tensors[i].I32 = slices.Clone(t.F32), slices.Clone(t.I32)
+	}
+	return &c
+}
+
+// decoder returns a function that reads a checkpoint into the memory of the replica, for restore. A checkpoint
+// of another job changes nothing. Otherwise the replica holds no state from then on, until restore succeeds.
+func (r *replica) decoder(t *task) checkpoint.Decoder {
+	return func(from io.Reader) (*checkpoint.State, error) {
+		return checkpoint.DecodeInto(from, func(head *checkpoint.State) ([]checkpoint.Tensor, error) {
+			if _, err := recordOf(t, head); err != nil {
+				return nil, err
+			}
+			r.held = false
+			return tensorsOf(r.learner.RestoreBuffers()), nil
+		})
+	}
+}
+
+// recordOf returns the record of a state of the task.
+func recordOf(t *task, s *checkpoint.State) (rec record, err error) {
+	if s.Job != t.digest {
+		return rec, errors.New("the state belongs to another job, or to this job with other data")
+	}
+	if err := json.Unmarshal([]byte(s.Meta[metaReplica]), &rec); err != nil {
+		return rec, fmt.Errorf("record of the state: %w", err)
+	}
+	if s.Cursor.Epoch > math.MaxInt32 || s.Cursor.Step > math.MaxInt32 || min(rec.Attempt, rec.Edition) < 0 || max(rec.Attempt, rec.Edition) > math.MaxInt32 {
+		return rec, fmt.Errorf("the state has an impossible position: %v attempt %d edition %d", s.Cursor, rec.Attempt, rec.Edition)
+	}
+	return rec, nil
 }
 
 // restore replaces the replica's state by s. After an error the replica is unchanged.
 func (r *replica) restore(t *task, s *checkpoint.State) error {
-	if s.Job != t.digest {
-		return errors.New("the state belongs to another job, or to this job with other data")
-	}
-	var rec record
-	if err := json.Unmarshal([]byte(s.Meta[metaReplica]), &rec); err != nil {
-		return fmt.Errorf("record of the state: %w", err)
-	}
-	if s.Cursor.Epoch > math.MaxInt32 || s.Cursor.Step > math.MaxInt32 || min(rec.Attempt, rec.Edition) < 0 || max(rec.Attempt, rec.Edition) > math.MaxInt32 {
-		return fmt.Errorf("the state has an impossible position: %v attempt %d edition %d", s.Cursor, rec.Attempt, rec.Edition)
+	rec, err := recordOf(t, s)
+	if err != nil {
+		return err
 	}
 	from := make([]nn.Tensor, len(s.Tensors))
 	for i, c := range s.Tensors {

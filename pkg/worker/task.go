@@ -53,6 +53,10 @@ type learner interface {
 	Checkpoint() []nn.Tensor
 	SetState(from []nn.Tensor) error
 	ParamTensors() []nn.Tensor
+	// RestoreBuffers returns the memory into which to read a checkpoint for SetState.
+	RestoreBuffers() []nn.Tensor
+	// ForgetStart frees initial weights, and reports whether there were any. Init is wrong afterwards.
+	ForgetStart() bool
 }
 
 // replicas is the part of nn.Replicas that a generation drives.
@@ -104,8 +108,9 @@ type task struct {
 	verify          float64 // fraction of the steps that a second worker recomputes
 	digestEvery     int     // steps between comparisons of the replicas
 
-	// newLearner returns a learner for a set of lanes. Its state is undefined.
-	newLearner func(lanes []int) (learner, error)
+	// newLearner returns a learner for a set of lanes. It takes over the memory and the state of old, which
+	// stays usable only after a localError. If old is nil, the state is undefined.
+	newLearner func(lanes []int, old learner) (learner, error)
 	// replicas returns those of a learner; it is needed if there are localSteps.
 	replicas func(l learner) replicas
 	// underflow is nn.Trainer.Underflow; it may be nil.

@@ -228,6 +228,10 @@ func (t *toy) SetState(from []nn.Tensor) error {
 	return nil
 }
 
+func (t *toy) RestoreBuffers() []nn.Tensor { return t.Checkpoint() }
+
+func (t *toy) ForgetStart() bool { return true }
+
 // weights returns the SHA-256 of the model.
 func (t *toy) weights() string {
 	var b []byte

@@ -44,7 +44,7 @@ type worker struct {
 	incarnation string
 	revoked     *secure.RevocationList
 	engine      *tensor.Engine
-	memory      int64 // bytes that this process may use; 0 if unknown
+	memory      budget
 	disk        *disk
 	sent        *blobstore.Store // data that users sent with jobs
 	stores      *replicator      // to the coordinators
@@ -66,7 +66,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), incarnation: newIncarnation(), memory: machine.Memory()}
+	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), incarnation: newIncarnation(), memory: budget{limit: machine.Memory()}}
 	if w.disk, err = openDisk(c.DataDir, c.ID, c.Log); err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	}
 	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: readyTimeout, Dialer: c.Secure.Dialer})
 	others := &peers{
-		exports: newExports(), hub: hub, creds: clientCreds, dial: dial,
+		exports: newExports(), hub: hub, creds: clientCreds, dial: dial, disk: w.disk,
 		stepTimeout: c.StepTimeout, timeout: c.StepTimeout,
 	}
 	server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.Creds(hub.ServerCredentials(serverCreds)))...)
@@ -141,7 +141,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	a := &agent{
 		stopTimeout: leaveTimeout,
 		world:       others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
-		stores: w.stores, copies: w.copies, restore: w.restore, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
+		stores: w.stores, copies: w.copies, restore: w.restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return server.Serve(listener) })
@@ -178,7 +178,7 @@ func (w *worker) hello() *pb.Hello {
 	}
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
-		Isa: w.engine.ISA(), Threads: int32(w.engine.Threads()), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory,
+		Isa: w.engine.ISA(), Threads: int32(w.engine.Threads()), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
 	}
 }
 

@@ -187,7 +187,13 @@ func (u *modelUse) prepare(ctx context.Context, p *model.Parts) (*checked, error
 	if err != nil {
 		return nil, err
 	}
-	p.Job, p.Data, p.Plan = c.spec, c.train, c.job.Inference
+	j := c.job
+	if p.Weights == nil { // the model is what the job starts from
+		if j, err = j.WithWeights(); err != nil {
+			return nil, usageError{err}
+		}
+	}
+	p.Job, p.Data, p.Plan = c.spec, c.train, j.Inference
 	if u.path != "" {
 		return c, nil
 	}

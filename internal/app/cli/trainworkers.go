@@ -62,7 +62,7 @@ func prepareSmall(ctx context.Context, spec *job.Spec, root string, maxBytes int
 			return nil, nil
 		}
 	}
-	return prepare.New(ctx, spec, root)
+	return prepare.Outline(ctx, spec, root)
 }
 
 // workersPay reports whether every worker has enough to compute, and whether their networks

@@ -130,7 +130,7 @@ func sendData(ctx context.Context, c *client.Client, spec *job.Spec, root string
 	if spec.Data.Name == "" {
 		var err error
 		reading, end := showReading(ctx, warn)
-		during(warn, "checking the data", func() { _, err = prepare.New(reading, spec, root) })
+		during(warn, "checking the data", func() { _, err = prepare.Outline(reading, spec, root) })
 		end()
 		if err != nil {
 			return "", usageError{err}

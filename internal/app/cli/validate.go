@@ -43,7 +43,7 @@ func check(ctx context.Context, f *jobFile) (*checked, error) {
 
 // checkData reads the data of a job below root, and fits the network to it.
 func checkData(ctx context.Context, spec *job.Spec, root string) (*checked, error) {
-	j, err := prepare.New(ctx, spec, root)
+	j, err := prepare.Outline(ctx, spec, root)
 	if err != nil {
 		return nil, usageError{err}
 	}

@@ -60,7 +60,7 @@ func (c *common) logger() (*zap.Logger, error) {
 }
 
 // run runs a node with a logger until the command's context ends or, with
-// --until-eof, the standard input. Meanwhile it announces the end of the node's certificate.
+// --until-eof, the standard input. Meanwhile it limits the heap, and announces the end of the node's certificate.
 func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(context.Context, *zap.Logger) error) error {
 	log, err := c.logger()
 	if err != nil {
@@ -73,12 +73,13 @@ func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(cont
 		ctx, cancel = localcluster.UntilEOF(ctx, os.Stdin)
 		defer cancel()
 	}
-	announcing, stop := context.WithCancel(ctx)
-	var announced sync.WaitGroup
-	announced.Go(func() {
-		security.Announce(announcing, func(problem string) { log.Warn(problem, zap.String("file", security.Cert)) })
+	running, stop := context.WithCancel(ctx)
+	var background sync.WaitGroup
+	background.Go(func() { limitHeap(running) })
+	background.Go(func() {
+		security.Announce(running, func(problem string) { log.Warn(problem, zap.String("file", security.Cert)) })
 	})
-	defer announced.Wait()
+	defer background.Wait()
 	defer stop()
 	if err := node(ctx, log); ctx.Err() == nil || !errors.Is(err, context.Canceled) {
 		return err

@@ -33,13 +33,51 @@ func ReadBF16(r io.Reader, size int64) ([]Tensor, map[string]string, error) {
 }
 
 func read(r io.Reader, size int64, keepBF16 bool) ([]Tensor, map[string]string, error) {
+	return readEach(r, nil, func(in info) (Tensor, error) { return in.read(r, in.end <= size, keepBF16) })
+}
+
+// ReadOutline is ReadBF16, but keeps only the elements of the named tensors. The slice of every other
+// tensor is empty, and not nil.
+func ReadOutline(r io.Reader, keep ...string) ([]Tensor, map[string]string, error) {
+	return readEach(r, nil, func(in info) (Tensor, error) {
+		if slices.Contains(keep, in.name) {
+			return in.read(r, false, true)
+		}
+		return in.empty(0, true), in.skip(r)
+	})
+}
+
+// ReadInto is Read into memory of the caller. It calls buffers with the metadata before it reads any
+// element, and returns its error unchanged. A float32 tensor is read into the buffer of the same name
+// and shape, if there is one. After a later error the buffers may be partly overwritten.
+func ReadInto(r io.Reader, buffers func(metadata map[string]string) ([]Tensor, error)) ([]Tensor, map[string]string, error) {
+	byName := map[string]Tensor{}
+	return readEach(r, func(metadata map[string]string) error {
+		all, err := buffers(metadata)
+		for _, t := range all {
+			byName[t.Name] = t
+		}
+		return err
+	}, func(in info) (Tensor, error) {
+		if to := byName[in.name]; in.dtype == F32 && slices.Equal(to.Shape, in.shape) && 4*int64(len(to.F32)) == in.end-in.begin {
+			return in.fill(r, Tensor{Name: in.name, Shape: in.shape, F32: to.F32[:0]})
+		}
+		return in.read(r, false, false)
+	})
+}
+
+// readEach reads the header, calls begin unless it is nil, and has next read each tensor.
+func readEach(r io.Reader, begin func(metadata map[string]string) error, next func(info) (Tensor, error)) ([]Tensor, map[string]string, error) {
 	infos, metadata, err := readHeader(r)
+	if err == nil && begin != nil {
+		err = begin(metadata)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
 	tensors := make([]Tensor, len(infos))
 	for i, info := range infos {
-		if tensors[i], err = info.read(r, info.end <= size, keepBF16); err != nil {
+		if tensors[i], err = next(info); err != nil {
 			return nil, nil, err
 		}
 	}

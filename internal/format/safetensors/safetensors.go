@@ -20,7 +20,7 @@
 //
 // Writing needs a buffer of 64 KiB beside the header. Reading needs the memory
 // of the tensors; a file that claims more than it has is found out before more
-// than twice its true size is allocated.
+// than twice its true size is allocated. ReadInto and ReadOutline need only a buffer.
 package safetensors
 
 import (
@@ -41,7 +41,7 @@ type Tensor struct {
 	I32 []int32
 	I64 []int64
 	U8  []byte
-	// BF16 holds bfloat16 numbers, the upper halves of float32. Only ReadBF16 sets it.
+	// BF16 holds bfloat16 numbers, the upper halves of float32. Only ReadBF16 and ReadOutline set it.
 	BF16 []uint16
 
 	// Other is the type of a tensor that was read without its elements, such as BOOL.
@@ -70,6 +70,9 @@ func (t Tensor) DType() DType {
 func (t Tensor) length() int {
 	return len(t.F32) + len(t.I32) + len(t.I64) + len(t.U8) + len(t.BF16)
 }
+
+// Bytes returns the size of the elements in a file.
+func (t Tensor) Bytes() int64 { return int64(t.length()) * int64(t.DType().size()) }
 
 // check returns an error if the tensor cannot be written.
 func (t Tensor) check() error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 )
 
 // DType is the type of a tensor's elements as the format spells it.
@@ -42,32 +43,43 @@ func (t DType) size() int {
 
 // read reads the elements. Unless they are known to be present, memory is taken as data arrives.
 func (in info) read(r io.Reader, present, keepBF16 bool) (Tensor, error) {
-	t := Tensor{Name: in.name, Shape: in.shape}
 	if in.dtype.size() == 0 {
-		t.Other = in.dtype
-		return t, in.skip(r)
+		return in.empty(0, keepBF16), in.skip(r)
 	}
 	n := int(in.end-in.begin) / in.dtype.size()
-	first := n
 	if !present {
-		first = min(n, growElements)
+		n = min(n, growElements)
 	}
+	return in.fill(r, in.empty(n, keepBF16))
+}
+
+// empty returns the tensor without elements, but with room for n.
+func (in info) empty(n int, keepBF16 bool) Tensor {
+	t := Tensor{Name: in.name, Shape: in.shape}
 	switch {
+	case in.dtype.size() == 0:
+		t.Other = in.dtype
 	case in.dtype == BF16 && keepBF16:
-		t.BF16 = make([]uint16, 0, first)
+		t.BF16 = make([]uint16, 0, n)
 	case in.dtype == I32:
-		t.I32 = make([]int32, 0, first)
+		t.I32 = make([]int32, 0, n)
 	case in.dtype == I64:
-		t.I64 = make([]int64, 0, first)
+		t.I64 = make([]int64, 0, n)
 	case in.dtype == U8:
-		t.U8 = make([]byte, 0, first)
+		t.U8 = make([]byte, 0, n)
 	default:
-		t.F32 = make([]float32, 0, first)
+		t.F32 = make([]float32, 0, n)
 	}
+	return t
+}
+
+// fill appends the elements to t.
+func (in info) fill(r io.Reader, t Tensor) (Tensor, error) {
+	what := fmt.Sprintf("tensor %q", in.name)
 	buf := make([]byte, min(in.end-in.begin, bufferBytes))
 	for left := in.end - in.begin; left > 0; left -= int64(len(buf)) {
 		buf = buf[:min(left, bufferBytes)]
-		if err := readFull(r, buf, fmt.Sprintf("tensor %q", in.name)); err != nil {
+		if err := readFull(r, buf, what); err != nil {
 			return Tensor{}, err
 		}
 		in.append(&t, buf)
@@ -109,16 +121,14 @@ func (in info) append(t *Tensor, data []byte) {
 			t.F32 = append(t.F32, float32(math.Float64frombits(le.Uint64(data))))
 		}
 	case F32:
-		for ; len(data) > 0; data = data[4:] {
-			t.F32 = append(t.F32, math.Float32frombits(le.Uint32(data)))
-		}
+		t.F32 = appendDecoded(t.F32, data, 4)
 	case BF16:
+		if t.BF16 != nil {
+			t.BF16 = appendDecoded(t.BF16, data, 2)
+			return
+		}
 		for ; len(data) > 0; data = data[2:] {
-			if t.BF16 != nil {
-				t.BF16 = append(t.BF16, le.Uint16(data))
-			} else {
-				t.F32 = append(t.F32, math.Float32frombits(uint32(le.Uint16(data))<<16))
-			}
+			t.F32 = append(t.F32, math.Float32frombits(uint32(le.Uint16(data))<<16))
 		}
 	case F16:
 		for ; len(data) > 0; data = data[2:] {
@@ -133,6 +143,14 @@ func (in info) append(t *Tensor, data []byte) {
 			t.F32 = append(t.F32, quarter(b))
 		}
 	}
+}
+
+// appendDecoded appends little-endian elements of size bytes each.
+func appendDecoded[T float32 | uint16](to []T, data []byte, size int) []T {
+	n := len(data) / size
+	to = slices.Grow(to, n)[:len(to)+n]
+	_, _ = binary.Decode(data, binary.LittleEndian, to[len(to)-n:]) // the sizes agree
+	return to
 }
 
 // Half widens an IEEE 754 half precision number; the result is exact.

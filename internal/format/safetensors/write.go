@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"slices"
 	"unicode/utf8"
 )
@@ -57,7 +56,7 @@ func Header(tensors []Tensor, metadata map[string]string) ([]byte, []Tensor, err
 		if i > 0 || len(metadata) > 0 {
 			b.WriteByte(',')
 		}
-		end := offset + int64(t.length())*int64(t.DType().size())
+		end := offset + t.Bytes()
 		writeString(b, t.Name)
 		fmt.Fprintf(b, `:{"dtype":%q,"shape":[`, string(t.DType()))
 		for j, d := range t.Shape {
@@ -102,31 +101,32 @@ func writeString(b *bytes.Buffer, s string) {
 
 // WriteData writes the elements of t, little-endian.
 func WriteData(w io.Writer, t Tensor) error {
-	if t.U8 != nil {
+	switch t.DType() {
+	case U8:
 		_, err := w.Write(t.U8)
 		return err
+	case I32:
+		return writeElements(w, t.I32, 4)
+	case I64:
+		return writeElements(w, t.I64, 8)
+	case BF16:
+		return writeElements(w, t.BF16, 2)
 	}
-	buf := make([]byte, 0, min(t.length()*t.DType().size(), bufferBytes))
-	for i := range t.length() {
-		switch {
-		case t.F32 != nil:
-			buf = binary.LittleEndian.AppendUint32(buf, math.Float32bits(t.F32[i]))
-		case t.I32 != nil:
-			buf = binary.LittleEndian.AppendUint32(buf, uint32(t.I32[i]))
-		case t.BF16 != nil:
-			buf = binary.LittleEndian.AppendUint16(buf, t.BF16[i])
-		default:
-			buf = binary.LittleEndian.AppendUint64(buf, uint64(t.I64[i]))
+	return writeElements(w, t.F32, 4)
+}
+
+// writeElements writes elements of size bytes each.
+func writeElements[T float32 | int32 | int64 | uint16](w io.Writer, elements []T, size int) (err error) {
+	var buf []byte
+	for piece := range slices.Chunk(elements, bufferBytes/size) {
+		if buf, err = binary.Append(buf[:0], binary.LittleEndian, piece); err != nil {
+			return err
 		}
-		if len(buf)+8 > bufferBytes {
-			if _, err := w.Write(buf); err != nil {
-				return err
-			}
-			buf = buf[:0]
+		if _, err := w.Write(buf); err != nil {
+			return err
 		}
 	}
-	_, err := w.Write(buf)
-	return err
+	return nil
 }
 
 // bufferBytes is the number of bytes that are converted before they are written.

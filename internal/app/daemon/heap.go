@@ -1,0 +1,53 @@
+package daemon
+
+import (
+	"context"
+	"os"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+)
+
+const (
+	// By default Go lets garbage grow as large as the live heap. A node allows it garbageBytes, or
+	// minGCPercent of a large heap. Such a heap is mostly tensors, which the collector need not scan.
+	garbageBytes = 24 << 20
+	minGCPercent = 5
+	// outsideHeap is the part of the memory limit that is left for the program's code and the
+	// shared-memory regions of the ring.
+	outsideHeap = 48 << 20
+	// heapInterval is the time between two looks at the live heap.
+	heapInterval = 250 * time.Millisecond
+)
+
+// limitHeap configures the garbage collector of this process until ctx ends. GOMEMLIMIT and GOGC take precedence.
+func limitHeap(ctx context.Context) {
+	if memory := machine.Memory(); memory > 2*outsideHeap && os.Getenv("GOMEMLIMIT") == "" {
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(memory - outsideHeap))
+	}
+	if os.Getenv("GOGC") != "" {
+		return
+	}
+	percent := gcPercent(0)
+	defer debug.SetGCPercent(debug.SetGCPercent(percent))
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	for tick := time.Tick(heapInterval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+		}
+		metrics.Read(live)
+		if want := gcPercent(live[0].Value.Uint64()); want != percent {
+			percent = want
+			debug.SetGCPercent(percent)
+		}
+	}
+}
+
+// gcPercent returns the value of GOGC for a live heap of the given number of bytes.
+func gcPercent(live uint64) int {
+	return max(int(100*garbageBytes/max(live, garbageBytes)), minGCPercent)
+}

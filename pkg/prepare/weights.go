@@ -1,0 +1,43 @@
+package prepare
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/weights"
+)
+
+// WithWeights reads the weights of an outline, and returns a copy of the job whose plans start from them.
+func (j *Job) WithWeights() (*Job, error) {
+	loaded := *j
+	if err := loaded.loadWeights(); err != nil {
+		return nil, err
+	}
+	return &loaded, nil
+}
+
+// loadWeights makes the plans start from the job's weights.
+func (j *Job) loadWeights() error {
+	tensors, report, err := weights.Initial(j.Spec, j.Root, j.Plan, j.Train.Manifest)
+	if j.Start = report; err != nil {
+		return j.Spec.Explain(err)
+	}
+	return j.startWith((*nn.Plan).StartFrom, tensors)
+}
+
+// outlineWeights checks the job's weights, and tells the plans their types.
+func (j *Job) outlineWeights() error {
+	tensors, report, err := weights.Outline(j.Spec, j.Root, j.Plan, j.Train.Manifest)
+	if j.Start = report; err != nil {
+		return j.Spec.Explain(err)
+	}
+	return j.startWith((*nn.Plan).Outline, tensors)
+}
+
+func (j *Job) startWith(start func(*nn.Plan, []nn.Tensor) (*nn.Plan, error), tensors []nn.Tensor) (err error) {
+	if len(tensors) == 0 {
+		return nil
+	}
+	if j.Plan, err = start(j.Plan, tensors); err == nil {
+		j.Inference, err = start(j.Inference, tensors)
+	}
+	return err
+}

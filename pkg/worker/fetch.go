@@ -1,0 +1,105 @@
+package worker
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"time"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// fetch implements world.
+func (p *peers) fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, use func(io.Reader) error) error {
+	receive := func(use func(io.Reader) error) error { return p.receive(ctx, address, want, use) }
+	if whole {
+		return p.disk.spool(receive, use)
+	}
+	return receive(use)
+}
+
+// spool writes the checkpoint that receive provides to a file, verifies it, and then calls use with that file.
+// If the disk fails, it passes use to receive instead.
+func (d *disk) spool(receive func(use func(io.Reader) error) error, use func(io.Reader) error) error {
+	file, err := os.Create(d.incoming())
+	if err != nil {
+		return receive(use)
+	}
+	defer os.Remove(file.Name())
+	defer file.Close() // nothing in it has to last
+	err = receive(func(from io.Reader) error {
+		_, err := checkpoint.Verify(bufio.NewReaderSize(io.TeeReader(from, file), chunkBytes))
+		return err
+	})
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		d.log.Warn("could not write an incoming state to the disk; fetching it straight into memory", zap.Error(failed))
+		_ = file.Truncate(0) // others may need the room
+		return receive(use)
+	}
+	if err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	if err != nil {
+		return err
+	}
+	return use(bufio.NewReader(file))
+}
+
+// receive calls use with the state of another worker while it arrives.
+func (p *peers) receive(ctx context.Context, address string, want *pb.FetchStateRequest, use func(io.Reader) error) error {
+	conn, err := grpc.NewClient(address, p.dial...)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	late := time.AfterFunc(p.timeout, func() { cancel(fmt.Errorf("received nothing for %s", p.timeout)) })
+	defer late.Stop()
+	stream, err := pb.NewPeerClient(conn).FetchState(ctx, want)
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return use(&chunkReader{next: func() (*pb.StateChunk, error) {
+		late.Reset(p.timeout)
+		defer late.Stop()
+		chunk, err := stream.Recv()
+		if err != nil && !errors.Is(err, io.EOF) {
+			err = cmp.Or(context.Cause(ctx), err)
+		}
+		return chunk, err
+	}})
+}
+
+// chunkReader reads the chunks of a state as one stream.
+type chunkReader struct {
+	next            func() (*pb.StateChunk, error)
+	left            []byte
+	received, total int64
+}
+
+func (r *chunkReader) Read(p []byte) (int, error) {
+	for len(r.left) == 0 {
+		chunk, err := r.next()
+		if errors.Is(err, io.EOF) {
+			return 0, io.EOF // the decoder notices if that is too early
+		}
+		if err != nil {
+			return 0, fmt.Errorf("after %d of %d bytes: %w", r.received, r.total, err)
+		}
+		r.left, r.total = chunk.Data, cmp.Or(r.total, chunk.TotalBytes)
+		r.received += int64(len(chunk.Data))
+	}
+	n := copy(p, r.left)
+	r.left = r.left[n:]
+	return n, nil
+}
