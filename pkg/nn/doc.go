@@ -79,7 +79,7 @@
 // largest batch, inference holds the few that are in use at once, and training also those that the
 // backward pass reads and cannot recompute cheaply. For P trained parameters a
 // trainer adds P for each slot of the optimizer, P for a moving average, P for the best evaluation
-// if the job restores it, and 2P of gradients (integers and floats; P in fast arithmetic).
+// if the job restores it, and P of gradients (of a large embedding only the rows of a batch: see sparseSums).
 // A frozen parameter costs only itself: trainers share those of
 // Plan.StartFrom, and bfloat16 weights stay 2 bytes each. A step allocates nothing.
 //

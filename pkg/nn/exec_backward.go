@@ -110,7 +110,9 @@ func (k *backprop) announce(s *Step, net, i int) {
 		if !complete || owner == net && prm.node < i {
 			break
 		}
-		k.elements += prm.Size()
+		if !prm.sparse() { // the sparse bucket comes after the whole backward pass
+			k.elements += prm.Size()
+		}
 	}
 	if s.err == nil {
 		s.err = k.flush(k.elements)

@@ -5,7 +5,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -246,28 +245,35 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// step runs step s and returns the exponents that it used.
-func (g *golden) step(tr *Trainer, s int) (exponents []int32, o Outcome, err error) {
+// step runs step s. For the first step it also returns the mean gradients, by parameter.
+func (g *golden) step(tr *Trainer, s int) (gradients [][]float32, o Outcome, err error) {
 	for o.Repeat = true; o.Repeat && err == nil; {
-		if err = tr.Gradient(g.batch(s), nil); err == nil {
-			exponents = slices.Clone(tr.grad.exponents)
-			o, err = tr.Commit()
+		if err = tr.Gradient(g.batch(s), nil); err != nil {
+			break
 		}
+		if s == 0 && !g.Curve {
+			gradients = meanGradients(tr)
+		}
+		o, err = tr.Commit()
 	}
-	return exponents, o, err
+	return gradients, o, err
 }
 
-// lastGradient returns the mean gradient with respect to parameter j in the last step.
-func lastGradient(tr *Trainer, j int, exponents []int32) []float32 {
-	p := tr.plan.params[j]
-	g := slices.Clone(tr.grad.floats[p.offset:][:p.Size()])
-	if tr.plan.spec.Exact {
-		now := tr.grad.exponents
-		tr.grad.exponents = exponents
-		tr.grad.dequantize(g, j, 0)
-		tr.grad.exponents = now
+// meanGradients returns the dense mean gradients of a trainer with all lanes, before Commit.
+func meanGradients(tr *Trainer) [][]float32 {
+	tr.stats.combine(tr.stats.words, tr.plan.layout.words)
+	for n := range tr.plan.nets {
+		tr.grad.average(n, tr.stats)
 	}
-	return g
+	all := make([][]float32, len(tr.plan.params))
+	for _, j := range tr.plan.order {
+		if all[j] = make([]float32, tr.plan.params[j].Size()); tr.plan.params[j].sparse() {
+			tr.grad.expand(tr.grad.eng, all[j], j, 0)
+		} else {
+			tr.grad.mean(tr.grad.eng, all[j], j, 0)
+		}
+	}
+	return all
 }
 
 func (g *golden) compare(t *testing.T, exact bool) {
@@ -277,7 +283,7 @@ func (g *golden) compare(t *testing.T, exact bool) {
 		if g.Curve && s == 2 && (testing.Short() || tr.grad.eng.ISA() == "portable") {
 			return // the large networks take too long without SIMD
 		}
-		exponents, o, err := g.step(tr, s)
+		gradients, o, err := g.step(tr, s)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -291,9 +297,9 @@ func (g *golden) compare(t *testing.T, exact bool) {
 		if g.Numbers != nil {
 			near(t, "numbers", float32s(o.Metrics), g.Numbers[s], tolerance)
 		}
-		if s == 0 && !g.Curve && !g.changesGradient() {
+		if s == 0 && !g.Curve {
 			for j, p := range tr.plan.params {
-				near(t, "gradient of "+p.name, lastGradient(tr, j, exponents), g.Gradients[j], 1e-4)
+				near(t, "gradient of "+p.name, gradients[j], g.Gradients[j], 1e-4)
 			}
 		}
 	}
@@ -306,11 +312,6 @@ func (g *golden) compare(t *testing.T, exact bool) {
 	for j := range tr.plan.buffers {
 		near(t, tr.plan.buffers[j].name, tr.params.buffers[j], g.Buffers[j], 1e-4)
 	}
-}
-
-// changesGradient reports whether an update overwrites the mean gradient in its buffer.
-func (g *golden) changesGradient() bool {
-	return strings.HasPrefix(g.Name, "clip_") || g.Name == "lamb" || g.Name == "elastic_net"
 }
 
 func float32s(x []float64) []float32 {

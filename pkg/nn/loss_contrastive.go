@@ -45,7 +45,7 @@ func contrastiveKind() lossKind {
 				return nil
 			}
 			return contrastive{towers: towers, dim: s.Out[0] / towers, scale: float32(s.Float("scale")),
-				laneRecords: cmp.Or((max(p.spec.GlobalBatch, 0)+p.spec.Lanes-1)/p.spec.Lanes, defaultLaneRecords)}
+				laneRecords: p.laneRecords()}
 		},
 	}
 }

@@ -1,7 +1,6 @@
 package nn
 
 import (
-	"cmp"
 	"errors"
 	"math"
 	"slices"
@@ -32,8 +31,7 @@ const (
 
 // laneSamples returns how many samples of an output a lane may have in a training step.
 func (p *Plan) laneSamples(h *planHead) int {
-	records := cmp.Or((max(p.spec.GlobalBatch, 0)+p.spec.Lanes-1)/p.spec.Lanes, defaultLaneRecords)
-	return min(min(records, maxLaneSamples)*h.target.Size(), maxLaneSamples)
+	return min(min(p.laneRecords(), maxLaneSamples)*h.target.Size(), maxLaneSamples)
 }
 
 // ranking holds the samples of one roc_auc.

@@ -15,6 +15,7 @@ type training struct {
 	clipNorm, clipValue float64
 	ema                 float64
 	maxNorm             float64
+	lazy                bool
 }
 
 // optimizerEntry returns an entry with the fields that all optimizers have.
@@ -30,25 +31,30 @@ func optimizerEntry(name, summary string, lr float64, fields ...Field) Entry {
 	return Entry{Name: name, Class: classOptimizer, Summary: summary, Fields: all}
 }
 
+// lazyField is a field of the optimizers that update each element by itself.
+func lazyField() Field {
+	return boolean("lazy", false, "updates only the rows of embeddings that the batch looks up, as PyTorch's SparseAdam does; "+
+		"other rows keep their weights and their state, and get no weight decay or l1")
+}
+
 func sgdKind() optimizerKind {
 	return optimizerKind{
 		Entry: optimizerEntry("sgd", "stochastic gradient descent, with optional momentum", 0.01,
 			number("momentum", 0, "fraction of the previous update that is added to the next").min(0).below(1),
 			boolean("nesterov", false, "Nesterov momentum"),
-			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
+			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0), lazyField()),
 		fit: func(a Args) optim.Rule {
 			return optim.SGD{Momentum: float32(a.Float("momentum")), Decay: float32(a.Float("weight_decay")), Nesterov: a.Bool("nesterov")}
 		},
 	}
 }
 
-func adamFields(decay Field) []Field {
-	return []Field{
+func adamFields(more ...Field) []Field {
+	return append([]Field{
 		number("beta1", 0.9, "decay of the running mean of the gradient").min(0).below(1),
 		number("beta2", 0.999, "decay of the running mean of its square").min(0).below(1),
 		number("epsilon", 1e-8, "added to the denominator to avoid a division by zero").above(0),
-		decay,
-	}
+	}, more...)
 }
 
 func newAdam(a Args, decoupled bool) optim.Adam {
@@ -59,7 +65,7 @@ func newAdam(a Args, decoupled bool) optim.Adam {
 func adamKind() optimizerKind {
 	decay := number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)
 	return optimizerKind{
-		Entry: optimizerEntry("adam", "adapts the rate of each parameter to the running mean and variance of its gradient", 0.001, adamFields(decay)...),
+		Entry: optimizerEntry("adam", "adapts the rate of each parameter to the running mean and variance of its gradient", 0.001, adamFields(decay, lazyField())...),
 		fit:   func(a Args) optim.Rule { return newAdam(a, false) },
 	}
 }
@@ -67,7 +73,7 @@ func adamKind() optimizerKind {
 func adamWKind() optimizerKind {
 	decay := number("weight_decay", 0.01, "decoupled: every update subtracts lr*weight_decay*w").min(0)
 	return optimizerKind{
-		Entry: optimizerEntry("adamw", "adam with decoupled weight decay", 0.001, adamFields(decay)...),
+		Entry: optimizerEntry("adamw", "adam with decoupled weight decay", 0.001, adamFields(decay, lazyField())...),
 		fit:   func(a Args) optim.Rule { return newAdam(a, true) },
 	}
 }
@@ -85,7 +91,7 @@ func lionKind() optimizerKind {
 		Entry: optimizerEntry("lion", "updates by the sign of a running mean of the gradient", 0.0001,
 			number("beta1", 0.9, "weight of the running mean in an update; the gradient has the remaining weight").min(0).below(1),
 			number("beta2", 0.99, "decay of the running mean").min(0).below(1),
-			number("weight_decay", 0, "decoupled: every update subtracts lr*weight_decay*w").min(0)),
+			number("weight_decay", 0, "decoupled: every update subtracts lr*weight_decay*w").min(0), lazyField()),
 		fit: func(a Args) optim.Rule {
 			b1, b2 := a.Float("beta1"), a.Float("beta2")
 			return optim.Lion{Beta1: float32(b1), Rest1: float32(1 - b1), Beta2: float32(b2), Rest2: float32(1 - b2), Decay: float32(a.Float("weight_decay"))}
@@ -100,7 +106,7 @@ func rmspropKind() optimizerKind {
 			number("momentum", 0, "fraction of the previous update that is added to the next").min(0).below(1),
 			number("epsilon", 1e-8, "added to the denominator to avoid a division by zero").above(0),
 			boolean("centred", false, "divides by the root of the running variance instead of the mean square"),
-			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
+			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0), lazyField()),
 		fit: func(a Args) optim.Rule {
 			rho := a.Float("rho")
 			return optim.RMSProp{Rho: float32(rho), Rest: float32(1 - rho), Momentum: float32(a.Float("momentum")),
@@ -115,7 +121,7 @@ func adagradKind() optimizerKind {
 			number("epsilon", 1e-10, "added to the denominator to avoid a division by zero").above(0),
 			number("initial", 0, "initial value of the sum of squares").min(0),
 			number("lr_decay", 0, "the learning rate of update t is lr/(1 + lr_decay*(t-1))").min(0),
-			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0)),
+			number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").min(0), lazyField()),
 		fit: func(a Args) optim.Rule {
 			return optim.RMSProp{Rho: 1, Rest: 1, Epsilon: float32(a.Float("epsilon")), Decay: float32(a.Float("weight_decay")),
 				Initial: float32(a.Float("initial")), LRDecay: float32(a.Float("lr_decay"))}

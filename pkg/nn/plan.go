@@ -21,6 +21,7 @@ type Plan struct {
 	order       []int // trained params, in the order in which their gradients become final
 	size        int   // elements of all params
 	trained     int   // elements of the trained params, which come first
+	dense       int   // elements of the dense gradient
 	shared      int   // elements of the shared params, which come last
 	bufferSize  int   // elements of all buffers
 	heads       []planHead
@@ -99,6 +100,10 @@ type planParam struct {
 	factor float64 // of the learning rate; 0 is frozen
 	decay  float64 // factor of the weight decay
 	shared bool    // frozen and given to StartFrom: trainers read that tensor instead of a copy
+
+	denseAt int  // offset in the dense gradient, if that has room for it
+	lookups int  // of a table with a sparse gradient: the most rows that a lane looks up; otherwise 0
+	lazy    bool // a step updates only the rows that it looks up
 }
 
 // tensor returns the parameter as a tensor with the first elements of data.
@@ -145,6 +150,7 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 	p.findFixed()
 	p.findMaskedLayer()
 	p.placeParams()
+	p.placeSums()
 	p.layout = p.newLayout()
 	return p, nil
 }

@@ -16,17 +16,15 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 // what optimizers keep.
 func (p *Plan) stateValues() float64 {
 	size := float64(p.trained)
-	total := float64(p.size) + size + float64(p.bufferSize) // parameters and their gradients
+	sums := float64(p.dense) + float64(p.sparseSize())
+	total := float64(p.size) + sums + float64(p.bufferSize) + p.gradientScratch()
 	for _, prm := range p.params {
 		if prm.shared && p.start[prm.name].BF16 != nil {
 			total -= float64(float64(prm.Size()) / 2)
 		}
 	}
-	if p.spec.Exact {
-		total += size
-	}
 	if p.spec.quantized() {
-		total += float64(size * float64(p.spec.GradientBits) / 32)
+		total += float64(sums * float64(p.spec.GradientBits) / 32)
 	}
 	if p.keepBest {
 		total += size + float64(p.bufferSize)
@@ -49,6 +47,17 @@ func (p *Plan) stateValues() float64 {
 	return total
 }
 
+// gradientScratch counts the floats in which the updater and the quantizer work, on one thread.
+func (p *Plan) gradientScratch() float64 {
+	update, scaled := 0, 0
+	for _, j := range p.order {
+		if update = max(update, p.scratchSize(j)); p.rowScaled(j) {
+			scaled = max(scaled, p.summed(j))
+		}
+	}
+	return float64(update) + float64(scaled)
+}
+
 // batchValues counts the numbers per record and per lane of a batch.
 func (p *Plan) batchValues() (perRow, perLane float64) {
 	perRow = float64(p.planMemory(true, 0).size) + total64(p.recipe.Keep)
@@ -64,7 +73,7 @@ func (p *Plan) batchValues() (perRow, perLane float64) {
 	}
 	for _, j := range p.order {
 		if p.rowScaled(j) {
-			perLane += float64(p.params[j].Size())
+			perLane += float64(p.summed(j))
 		}
 	}
 	return perRow, perLane + float64(len(p.params))

@@ -48,7 +48,10 @@ func (n *planNetwork) fitOptimizer(errs *Errors) {
 	if len(*errs) == before {
 		n.rule = kind.fit(a)
 		n.training = training{lr: a.Float("lr"), l1: float32(a.Float("l1")),
-			clipNorm: a.Float("clip_norm"), clipValue: a.Float("clip_value"), ema: a.Float("ema"), maxNorm: a.Float("max_norm")}
+			clipNorm: a.Float("clip_norm"), clipValue: a.Float("clip_value"), ema: a.Float("ema"), maxNorm: a.Float("max_norm"), lazy: a.Bool("lazy")}
+	}
+	if n.training.lazy && n.training.ema > 0 {
+		errs.addf(n.Optimizer.Path+".ema", "does not work with lazy, because the average of every row changes in every step; remove one of the two")
 	}
 }
 

@@ -65,7 +65,8 @@ type Spec struct {
 	// weighted sum of their mean losses.
 	Outputs []Output
 	// GlobalBatch is the largest number of records in a step, which the lanes share evenly. It
-	// sizes the exchange of scores for roc_auc in training. 0 stands for 64 records per lane.
+	// sizes the exchanges of scores for roc_auc and of the ids that embeddings look up. 0 stands for
+	// 64 records per lane, and keeps the gradients of embeddings dense unless the optimizer is lazy.
 	GlobalBatch int
 }
 

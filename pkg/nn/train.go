@@ -92,7 +92,10 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 		return err
 	}
 	t.stats.begin(b)
-	t.grad.begin(b)
+	t.exec.back.postponed = Pass{} // of a step that failed
+	if err := t.grad.begin(b, t.exec.back.share); err != nil {
+		return err
+	}
 	if t.calibration != nil {
 		if err := t.calibration.measure(b); err != nil {
 			return err
@@ -106,7 +109,8 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 }
 
 // Buckets returns the parts of the gradient, in the order in which Gradient completes
-// them. The slices stay the same for the life of the trainer.
+// them. The slices stay the same for the life of the trainer, but for the length of a Sparse
+// bucket. Commit uses up their content.
 func (t *Trainer) Buckets() []Bucket { return t.grad.buckets }
 
 // Stats returns the words of this attempt. Those of the local lanes are filled in, all
@@ -118,7 +122,7 @@ func (t *Trainer) Stats() []int32 { return t.stats.exchanged() }
 func (t *Trainer) Finite() bool { return allFinite(t.stats.laneTotals) && allFinite(t.grad.maxima) }
 
 // ShareWith sets the function that sums words over all ranks in the middle of a step, which
-// batch_norm, Spec.Outputs and 8-bit gradients need, in Evaluate, which contrastive needs too, and in
+// batch_norm, Spec.Outputs, sparse and 8-bit gradients need, in Evaluate, which contrastive needs too, and in
 // EvalResult, which roc_auc needs. Every rank calls it
 // equally often in a step, in the same order relative to the ready calls of Gradient. A trainer
 // that computes all lanes needs none.

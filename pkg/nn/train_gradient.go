@@ -1,7 +1,6 @@
 package nn
 
 import (
-	"fmt"
 	"math"
 	"math/bits"
 	"slices"
@@ -23,10 +22,13 @@ const margin = 2
 type Bucket struct {
 	Int   []int32   // exact arithmetic; may hold several packed numbers in each element
 	Float []float32 // fast arithmetic
+	// Sparse marks the bucket with the rows of embeddings that the step looks up. Gradient changes
+	// its length, which is the same on all ranks.
+	Sparse bool
 }
 
-// gradient accumulates the gradients of the trained parameters. In exact arithmetic ints holds
-// the sums and floats the mean gradient before an update; in fast arithmetic floats holds both.
+// gradient accumulates the gradients of the trained parameters. The dense sums are in ints in
+// exact arithmetic, and in floats in fast arithmetic.
 type gradient struct {
 	eng      *tensor.Engine
 	plan     *Plan
@@ -36,43 +38,57 @@ type gradient struct {
 
 	ints      []int32
 	floats    []float32
+	zeroed    bool          // all dense sums are 0
+	sparse    *sparseSums   // nil if no table is sparse
 	views     []tensor.Grad // per parameter; those of frozen ones are empty
 	none      tensor.Grad   // kernels skip it
 	maxima    []float32     // (params, maxLanes)
 	each      []float64     // per network: the weight of one term in the mean
 	buckets   []Bucket
-	ends      []int         // where each bucket ends in the flat buffer
+	ends      []int         // where each bucket ends in the dense sums; Plan.trained for the sparse one
 	sum       *quant.Vector // ints, and its packed form in the buckets; nil in fast arithmetic
 	quantizer *quantizer    // nil if the sums of a step have 32 bits
 }
 
 func newGradient(eng *tensor.Engine, p *Plan, mem *tensor.Arena, maxLanes int) *gradient {
-	g := &gradient{eng: eng, plan: p, maxLanes: maxLanes, exponents: make([]int32, len(p.params)), floats: mem.Float32(p.trained),
+	g := &gradient{eng: eng, plan: p, maxLanes: maxLanes, exponents: make([]int32, len(p.params)), zeroed: true, sparse: newSparseSums(p),
 		views: make([]tensor.Grad, len(p.params)), maxima: mem.Float32(len(p.params) * maxLanes), each: make([]float64, len(p.nets))}
 	g.reset()
 	if p.spec.Exact {
-		g.sum = quant.NewVector(eng, mem, p.trained, p.spec.sumBits())
+		g.sum = quant.NewVector(eng, mem, p.dense, p.spec.sumBits())
 		g.ints = g.sum.Ints
+	} else {
+		g.floats = mem.Float32(p.dense)
 	}
 	for _, j := range p.order {
-		if prm := &p.params[j]; p.spec.Exact {
-			g.views[j].Int = g.ints[prm.offset:][:prm.Size()]
-		} else {
-			g.views[j].Float = g.floats[prm.offset:][:prm.Size()]
+		if !p.params[j].sparse() {
+			g.views[j] = g.dense(j)
 		}
 	}
 	if p.quantizedSteps() {
 		g.quantizer = newQuantizer(g, mem)
 	}
-	for from := 0; from < p.trained; from += quant.BucketSize {
-		to := min(from+quant.BucketSize, p.trained)
-		b := Bucket{Float: g.floats[from:to]}
-		if p.spec.Exact {
-			b = Bucket{Int: g.sum.Buckets[len(g.buckets)]}
+	for from := 0; from < p.dense; from += quant.BucketSize {
+		to := min(from+quant.BucketSize, p.dense)
+		if g.ends = append(g.ends, to); p.spec.Exact {
+			g.buckets = append(g.buckets, Bucket{Int: g.sum.Buckets[len(g.buckets)]})
+		} else {
+			g.buckets = append(g.buckets, Bucket{Float: g.floats[from:to]})
 		}
-		g.buckets, g.ends = append(g.buckets, b), append(g.ends, to)
+	}
+	if g.sparse != nil && p.local.steps == 0 {
+		g.buckets, g.ends = append(g.buckets, g.sparse.bucket()), append(g.ends, p.trained)
 	}
 	return g
+}
+
+// dense returns the place of parameter j in the dense sums.
+func (g *gradient) dense(j int) tensor.Grad {
+	prm := &g.plan.params[j]
+	if g.plan.spec.Exact {
+		return tensor.Grad{Int: g.ints[prm.denseAt:][:prm.Size()]}
+	}
+	return tensor.Grad{Float: g.floats[prm.denseAt:][:prm.Size()]}
 }
 
 // reset returns the exponents to their start.
@@ -82,20 +98,34 @@ func (g *gradient) reset() {
 	}
 }
 
-// begin zeroes the sums and sets the scale of every parameter.
-func (g *gradient) begin(b *Batch) {
+// begin starts the step of a batch: it zeroes the sums and sets the scale of every parameter. If
+// there are sparse tables, it finds their rows with share, which is nil if there is one rank.
+func (g *gradient) begin(b *Batch, share func(words []int32) error) error {
 	clear(g.maxima)
-	if !g.plan.spec.Exact {
+	if !g.zeroed { // the last gradient was not used in an update
 		g.eng.Fill(g.floats, 0)
-		return
+		g.eng.ClearInt(g.ints)
 	}
-	g.eng.ClearInt(g.ints)
+	g.zeroed = false
+	if g.sparse != nil {
+		local := g.plan.local.steps > 0
+		if local { // every lane is a batch of its own
+			share = nil
+		}
+		if err := g.sparse.gather(b, share); err != nil {
+			return err
+		}
+		if g.sparse.layOut(g.views); !local {
+			g.buckets[len(g.buckets)-1] = g.sparse.bucket()
+		}
+	}
 	for _, j := range g.plan.order {
 		g.views[j].Scale = float32(math.Ldexp(1, g.plan.shift(j)-int(g.exponents[j])))
 	}
 	if g.quantizer != nil {
 		g.quantizer.begin(b)
 	}
+	return nil
 }
 
 // direct makes layers add to local lanes from to to, exclusive.
@@ -149,63 +179,45 @@ func (g *gradient) follow(s *stepStats) {
 	}
 }
 
-// average turns the sums of network n into mean gradients: it divides them by the number of
-// terms in its loss. In exact arithmetic it leaves that to mean, unless the update needs the
-// whole gradient at once.
-func (g *gradient) average(n int, s *stepStats) error {
-	p, net := g.plan, &g.plan.nets[n]
+// average sets the factor that turns the sums of network n into mean gradients: one over the number
+// of terms in its loss.
+func (g *gradient) average(n int, s *stepStats) {
 	switch {
-	case p.multiOutput(): // the backward pass has divided each loss
+	case g.plan.multiOutput(): // the backward pass has divided each loss
 		g.each[n] = 1
 	case s.terms(n) > 0:
 		g.each[n] = 1 / s.terms(n)
 	default:
 		g.each[n] = 0
 	}
-	if !p.spec.Exact {
-		for piece := range slices.Chunk(g.floats[net.begin:net.end], updatePiece*g.eng.Threads()) {
-			if g.eng.Scale(piece, float32(g.each[n])); !finite(g.eng.SumSquares(piece)) {
-				return fmt.Errorf("epoch %d step %d: %w", s.epoch, s.step, ErrNotFinite)
-			}
-		}
-		return nil
-	}
-	for _, j := range p.order {
-		if prm := &p.params[j]; net.whole() && p.nodes[prm.node].net == n {
-			g.dequantize(g.floats[prm.offset:][:prm.Size()], j, 0)
-		}
-	}
-	return nil
 }
 
-// mean returns n elements of the mean gradient of parameter j, starting at an element. They are
-// valid until the next call.
-func (g *gradient) mean(j, from, n int) []float32 {
-	prm := &g.plan.params[j]
-	net := &g.plan.nets[g.plan.nodes[prm.node].net]
-	if !g.plan.spec.Exact || net.whole() {
-		return g.floats[prm.offset+from:][:n]
+// mean sets dst to the mean gradient of parameter j, from an element of its sums on.
+func (g *gradient) mean(eng *tensor.Engine, dst []float32, j, from int) {
+	each := g.each[g.plan.nodes[g.plan.params[j].node].net]
+	if g.plan.spec.Exact {
+		eng.Dequantise(dst, g.views[j].Int[from:], float32(math.Ldexp(each, int(g.exponents[j])-g.plan.shift(j))))
+		return
 	}
-	piece := g.floats[net.begin:][:n] // stays in the cache
-	g.dequantize(piece, j, from)
-	return piece
+	copy(dst, g.views[j].Float[from:])
+	eng.Scale(dst, float32(each))
 }
 
-func (g *gradient) dequantize(dst []float32, j, from int) {
-	prm := &g.plan.params[j]
-	scale := float32(math.Ldexp(g.each[g.plan.nodes[prm.node].net], int(g.exponents[j])-g.plan.shift(j)))
-	g.eng.Dequantise(dst, g.ints[prm.offset+from:][:len(dst)], scale)
+// take does what mean does, and zeroes the sums while they are in the cache.
+func (g *gradient) take(eng *tensor.Engine, dst []float32, j, from int) {
+	if g.mean(eng, dst, j, from); g.plan.spec.Exact {
+		eng.ClearInt(g.views[j].Int[from:][:len(dst)])
+	} else {
+		eng.Fill(g.views[j].Float[from:][:len(dst)], 0)
+	}
 }
 
-// norm returns the norm of the model's mean gradient. The order of summation does not depend on
-// the number of threads.
-func (g *gradient) norm() float64 {
-	sum := 0.0
-	for _, j := range g.plan.order {
-		prm := &g.plan.params[j]
-		for from := 0; from < prm.Size() && g.plan.nodes[prm.node].net == 0; from += updatePiece {
-			sum += g.eng.SumSquares(g.mean(j, from, min(updatePiece, prm.Size()-from)))
-		}
+// expand sets dst to whole rows of the mean gradient of sparse table j, from an element of the table on.
+func (g *gradient) expand(eng *tensor.Engine, dst []float32, j, from int) {
+	rows, columns := g.views[j].Rows, g.plan.params[j].columns()
+	clear(dst)
+	i, _ := slices.BinarySearch(rows, int32(from/columns))
+	for ; i < len(rows) && int(rows[i])*columns < from+len(dst); i++ {
+		g.mean(eng, dst[int(rows[i])*columns-from:][:columns], j, i*columns)
 	}
-	return math.Sqrt(sum)
 }

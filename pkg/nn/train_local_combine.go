@@ -83,9 +83,10 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 		r.streams[i] = philox.New(p.spec.Seed, philox.Round, 0, int(r.updates), lane)
 	}
 	announced := 0
+	t.grad.zeroed = false
 	for _, j := range p.order {
 		prm := &p.params[j]
-		if err := r.add(t.grad.views[j], j, p.spec.sumBits(), r.moves, prm.offset); err != nil {
+		if err := r.add(t.grad.dense(j), j, p.spec.sumBits(), r.moves, prm.offset); err != nil {
 			return err
 		}
 		for ; announced < len(t.grad.ends) && t.grad.ends[announced] <= prm.offset+prm.Size(); announced++ {
@@ -138,16 +139,17 @@ func (r *Replicas) update() error {
 	step := tensor.SGDStep{LR: float32(p.local.lr), Momentum: float32(p.local.momentum), Nesterov: p.local.momentum > 0}
 	for _, j := range p.order {
 		prm := &p.params[j]
-		g, w := t.grad.floats[prm.offset:][:prm.Size()], t.params.flat[prm.offset:][:prm.Size()]
+		g, w := t.grad.dense(j).Float, t.params.flat[prm.offset:][:prm.Size()]
 		if p.spec.Exact {
-			if err := r.mean(g, t.grad.views[j].Int, j, p.spec.sumBits()); err != nil {
+			g = r.moves[0][:prm.Size()] // no longer needed
+			if err := r.mean(g, t.grad.dense(j).Int, j, p.spec.sumBits()); err != nil {
 				return err
 			}
 		} else {
 			t.grad.eng.Scale(g, float32(1/float64(p.spec.Lanes)))
 		}
 		t.grad.eng.SGD(w, r.velocity[prm.offset:][:prm.Size()], g, step)
-		t.opt.limitNorms(j)
+		limitNorms(t.grad.eng, w, prm, p.network(j).training.maxNorm)
 	}
 	return nil
 }

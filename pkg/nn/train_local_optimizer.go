@@ -36,7 +36,7 @@ type statePart struct {
 }
 
 // rule returns the update rule of parameter j.
-func (p *Plan) rule(j int) optim.Rule { return p.nets[p.nodes[p.params[j].node].net].rule }
+func (p *Plan) rule(j int) optim.Rule { return p.network(j).rule }
 
 // stateParts lists the slots that hold second moments, or all others. It also returns their size.
 func (p *Plan) stateParts(second, factored bool) (parts []statePart, size int) {

@@ -1,10 +1,9 @@
 package nn
 
 import (
-	"math"
+	"fmt"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -17,7 +16,8 @@ type optimizer struct {
 	ema     *Parameters   // exponential moving average of params; may be nil
 	slots   [][][]float32 // per network, those of its rule, each as large as its trained parameters
 	updates []int32       // one element: the number of updates so far
-	current optim.Update
+	passes  *updater
+	clip    []float32 // per network: the factor of clip_norm in the current step
 }
 
 func newOptimizer(eng *tensor.Engine, params *Parameters, mem *tensor.Arena) *optimizer {
@@ -33,8 +33,8 @@ func newOptimizer(eng *tensor.Engine, params *Parameters, mem *tensor.Arena) *op
 		for range net.rule.Slots() {
 			o.slots[i] = append(o.slots[i], mem.Float32(net.end-net.begin))
 		}
-		o.current.Slots = make([][]float32, max(len(o.current.Slots), len(o.slots[i])))
 	}
+	o.passes, o.clip = newUpdater(o), make([]float32, len(o.plan.nets))
 	return o
 }
 
@@ -43,7 +43,9 @@ func (o *optimizer) reset() {
 	o.restartAverage()
 	for _, slots := range o.slots {
 		for _, s := range slots {
-			clear(s)
+			if !allZero(s) { // memory that is never written takes no room
+				clear(s)
+			}
 		}
 	}
 	o.updates[0] = 0
@@ -92,125 +94,46 @@ const normEvery = 8
 // step makes one update with a factor of the learning rate. It returns the norm of the model's
 // gradient, or 0 if that is not measured in this step. After an error nothing has changed.
 func (o *optimizer) step(g *gradient, s *stepStats, factor float64) (norm float64, err error) {
+	report := (o.updates[0]+1)%normEvery == 0
+	for n := range o.plan.nets {
+		if !o.due(n) {
+			continue
+		}
+		g.average(n, s)
+		measured := o.measure(g, n, report && n == 0)
+		if !o.plan.spec.Exact && !finite(measured) {
+			return 0, fmt.Errorf("epoch %d step %d: %w", s.epoch, s.step, ErrNotFinite)
+		}
+		if report && n == 0 {
+			norm = measured
+		}
+	}
 	for n := range o.plan.nets {
 		if o.due(n) {
-			if err := g.average(n, s); err != nil {
-				return 0, err
-			}
+			o.passes.update(g, &o.plan.nets[n], o.updatesOf(n)+1, factor, o.clip[n])
 		}
 	}
-	if (o.updates[0]+1)%normEvery == 0 && o.due(0) {
-		norm = g.norm()
-	}
-	for n := range o.plan.nets {
-		if o.due(n) {
-			o.regularize(&o.plan.nets[n], g.floats)
-		}
-	}
-	for _, j := range o.plan.order {
-		if n := o.plan.nodes[o.plan.params[j].node].net; o.due(n) {
-			o.update(g, n, j, factor)
-			o.average(n, j)
-		}
-	}
+	g.zeroed = true // the other networks have no gradient
 	o.updates[0]++
 	return norm, nil
 }
 
-// whole reports whether an update needs the complete mean gradient of the network, or of
-// a tensor, at once.
-func (n *planNetwork) whole() bool {
-	s := n.training
-	_, byTensor := n.rule.(optim.LAMB)
-	return byTensor || s.clipValue > 0 || s.clipNorm > 0 || s.l1 > 0
-}
-
-// regularize clips the part of a network in the flat mean gradient, and adds the L1 term.
-func (o *optimizer) regularize(net *planNetwork, flat []float32) {
-	s, g := net.training, flat[net.begin:net.end]
-	if s.clipValue > 0 {
-		limit := float32(s.clipValue)
-		for i, v := range g {
-			g[i] = max(min(v, limit), -limit)
-		}
+// measure sets the factor of clip_norm for network n. It returns the norm of the gradient before
+// clipping if that is wanted, and always in fast arithmetic, where nothing else finds a NaN.
+func (o *optimizer) measure(g *gradient, n int, wanted bool) (norm float64) {
+	net := &o.plan.nets[n]
+	s := &net.training
+	if wanted || !o.plan.spec.Exact || s.clipNorm > 0 && s.clipValue == 0 {
+		norm = o.passes.norm(g, net, 0)
 	}
-	if s.clipNorm > 0 {
-		if norm := math.Sqrt(o.eng.SumSquares(g)); norm > s.clipNorm {
-			o.eng.Scale(g, float32(s.clipNorm/norm))
-		}
+	clipped := norm
+	if s.clipNorm > 0 && s.clipValue > 0 {
+		clipped = o.passes.norm(g, net, s.clipValue)
 	}
-	if s.l1 > 0 {
-		o.addL1(net, flat)
+	if o.clip[n] = 1; s.clipNorm > 0 && clipped > s.clipNorm {
+		o.clip[n] = float32(s.clipNorm / clipped)
 	}
-}
-
-func (o *optimizer) addL1(net *planNetwork, flat []float32) {
-	for _, j := range o.plan.order {
-		p := &o.plan.params[j]
-		if len(p.Shape) < 2 || p.offset < net.begin || p.offset >= net.end {
-			continue
-		}
-		g, l1 := flat[p.offset:][:p.Size()], float32(float64(net.training.l1)*p.decay)
-		for i, v := range o.params.values[j] {
-			if v > 0 {
-				g[i] += l1
-			} else if v < 0 {
-				g[i] -= l1
-			}
-		}
-	}
-}
-
-// updatePiece is the number of elements per thread whose gradient is computed and used
-// while it is in the first-level cache.
-const updatePiece = 1 << 13
-
-// update applies the rule of network n to parameter j, piece by piece if that gives the same result.
-func (o *optimizer) update(g *gradient, n, j int, factor float64) {
-	net, prm, w, u := &o.plan.nets[n], &o.plan.params[j], o.params.values[j], &o.current
-	u.Engine, u.T = o.eng, o.updatesOf(n)+1
-	u.LR, u.Decay = float32(net.training.lr*factor*prm.factor), prm.decay
-	piece := len(w)
-	if !net.whole() {
-		piece = updatePiece * o.eng.Threads()
-	}
-	for from := 0; from < len(w); from += piece {
-		size := min(piece, len(w)-from)
-		u.W, u.G = w[from:][:size], g.mean(j, from, size)
-		for s, slot := range o.slots[n] {
-			u.Slots[s] = slot[prm.offset+from-net.begin:][:size]
-		}
-		net.rule.Update(u)
-	}
-	o.limitNorms(j)
-}
-
-// limitNorms scales down every row of parameter j that is longer than max_norm. A row holds the
-// weights of one output, as in an (Out, In) matrix. Parameters with a single axis, such
-// as biases, stay.
-func (o *optimizer) limitNorms(j int) {
-	prm, w := &o.plan.params[j], o.params.values[j]
-	limit := o.plan.nets[o.plan.nodes[prm.node].net].training.maxNorm
-	if limit == 0 || len(prm.Shape) < 2 {
-		return
-	}
-	for cols := len(w) / prm.Shape[0]; len(w) > 0; w = w[cols:] {
-		if norm := math.Sqrt(o.eng.SumSquares(w[:cols])); norm > limit {
-			o.eng.Scale(w[:cols], float32(limit/norm))
-		}
-	}
-}
-
-// average updates the moving average of parameter j of network n.
-func (o *optimizer) average(n, j int) {
-	if o.ema == nil {
-		return
-	}
-	keep := float32(o.plan.nets[n].training.ema)
-	rest, mean := 1-keep, o.ema.values[j]
-	for i, w := range o.params.values[j] {
-		mean[i] = float32(keep*mean[i]) + float32(rest*w)
-	}
+	return norm
 }
 
 // averageTensors returns the moving averages, with or without those of frozen parameters, and

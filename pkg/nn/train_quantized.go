@@ -2,6 +2,7 @@ package nn
 
 import (
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
@@ -18,8 +19,9 @@ type quantizer struct {
 	g        *gradient
 	rounding []tensor.Rounding // per parameter
 	streams  []philox.Stream   // per lane of the batch
-	rows     []rowScales       // in the order of the flat gradient
+	rows     []rowScales       // in the order of the buckets
 	bounds   []int32           // of all rows
+	scratch  []float32         // as long as the largest of rows
 	done     int               // rows that are quantized in this step
 }
 
@@ -28,26 +30,35 @@ type rowScales struct {
 	*quant.Rows
 	param    int
 	from, to int // in quantizer.bounds
+	bucket   int // the first that it is in
 	rounding tensor.Rounding
 }
 
 func newQuantizer(g *gradient, mem *tensor.Arena) *quantizer {
 	p := g.plan
 	q := &quantizer{g: g, rounding: make([]tensor.Rounding, len(p.params)), streams: make([]philox.Stream, g.maxLanes)}
-	blocks := 0
+	blocks, longest := 0, 0
 	for _, j := range p.order {
 		q.rounding[j] = tensor.Rounding{Limit: p.limit(j), Base: uint64(j) << 32}
-		g.views[j].Round = &q.rounding[j]
-		if prm := &p.params[j]; p.rowScaled(j) {
-			from := blocks
-			blocks += quant.Blocks(prm.Shape[0], prm.Size())
-			q.rows = append(q.rows, rowScales{param: j, from: from, to: blocks, rounding: tensor.Rounding{Limit: math.MaxInt8, Base: uint64(j) << 32}})
+		if g.views[j].Round = &q.rounding[j]; !p.rowScaled(j) {
+			continue
 		}
+		r := rowScales{param: j, bucket: p.params[j].denseAt / quant.BucketSize, rounding: tensor.Rounding{Limit: math.MaxInt8, Base: uint64(j) << 32}}
+		if p.params[j].sparse() {
+			r.bucket = len(g.sum.Buckets)
+		}
+		q.rows, longest = append(q.rows, r), max(longest, p.summed(j))
 	}
-	q.bounds = make([]int32, blocks)
-	for i, r := range q.rows {
+	slices.SortStableFunc(q.rows, func(a, b rowScales) int { return a.bucket - b.bucket })
+	for i := range q.rows {
+		r := &q.rows[i]
 		prm := &p.params[r.param]
-		q.rows[i].Rows = quant.NewRows(g.eng, mem, prm.Shape[0], prm.Size(), g.maxLanes, p.spec.Lanes, q.bounds[r.from:r.to])
+		r.from, r.to = blocks, blocks+min(quant.Blocks(prm.Shape[0], prm.Size()), p.summed(r.param)/prm.columns())
+		blocks = r.to
+	}
+	q.bounds, q.scratch = make([]int32, blocks), mem.Float32(longest)
+	for i, r := range q.rows {
+		q.rows[i].Rows = quant.NewRows(g.eng, mem, p.params[r.param].columns(), p.summed(r.param), g.maxLanes, p.spec.Lanes, q.bounds[r.from:r.to])
 	}
 	return q
 }
@@ -66,9 +77,7 @@ func (q *quantizer) begin(b *Batch) {
 	}
 	for i, r := range q.rows {
 		q.rows[i].rounding.Streams = q.streams
-		for _, term := range r.Lanes[:len(b.Lanes)] {
-			g.eng.ClearInt(term)
-		}
+		r.Begin(len(b.Lanes), g.views[r.param].Rows)
 	}
 }
 
@@ -86,7 +95,7 @@ func (q *quantizer) direct(from, to int) {
 // their bounds with share, which is nil if there is one rank.
 func (q *quantizer) pack(bucket int, share func(words []int32) error) error {
 	g, first := q.g, q.done
-	for ; q.done < len(q.rows) && g.plan.params[q.rows[q.done].param].offset < g.ends[bucket]; q.done++ {
+	for ; q.done < len(q.rows) && q.rows[q.done].bucket <= bucket; q.done++ {
 		q.rows[q.done].Measure(len(q.streams))
 	}
 	if first < q.done && share != nil {
@@ -97,15 +106,22 @@ func (q *quantizer) pack(bucket int, share func(words []int32) error) error {
 	for i := first; i < q.done; i++ {
 		r := &q.rows[i]
 		sums := g.views[r.param].Int
-		r.Quantize(sums, g.floats[:len(sums)], &r.rounding)
+		r.Quantize(sums, q.scratch[:len(sums)], &r.rounding)
 	}
-	g.sum.Pack(bucket)
+	if g.buckets[bucket].Sparse {
+		g.eng.PackInts(g.sparse.packed, g.sparse.ints, g.plan.spec.GradientBits)
+	} else {
+		g.sum.Pack(bucket)
+	}
 	return nil
 }
 
 // unpack sets the gradient to the sums in the buckets.
 func (q *quantizer) unpack() {
 	q.g.sum.Unpack()
+	if s := q.g.sparse; s != nil {
+		q.g.eng.UnpackInts(s.ints, s.packed, s.plan.spec.GradientBits)
+	}
 	for _, r := range q.rows {
 		r.Dequantize(q.g.views[r.param].Int)
 	}

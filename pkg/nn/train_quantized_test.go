@@ -194,16 +194,25 @@ func TestRowsHaveTheirOwnScale(t *testing.T) {
 	spec := classSpec(4, layers(l("embedding", "dim", 32), l("flatten"), l("dense", "units", 300)))
 	spec.Optimizer = makeNode("sgd", "lr", 0)
 	var sums [2]*Trainer
+	var means [2][][]float32
 	for i, bits := range []int{32, 8} {
 		spec.GradientBits = bits
 		sums[i] = newTrainer(t, mustPlan(t, spec, in), 16, 4)
-		if _, _, err := step(sums[i:i+1], []*Batch{makeBatch(in, 0, 4, 4, 4, 4)}); err != nil {
+		tr, b := sums[i], makeBatch(in, 0, 4, 4, 4, 4)
+		if _, _, err := step(sums[i:i+1], []*Batch{b}); err != nil { // finds the exponents
 			t.Fatal(err)
 		}
+		if err := tr.Gradient(b, nil); err != nil {
+			t.Fatal(err)
+		}
+		if q := tr.grad.quantizer; q != nil {
+			q.unpack()
+		}
+		means[i] = meanGradients(tr)
 	}
 	for _, j := range []int{0, 1} { // both weights
 		for row := range 300 {
-			want, got := sums[0].grad.mean(j, 32*row, 32), sums[1].grad.mean(j, 32*row, 32)
+			want, got := means[0][j][32*row:][:32], means[1][j][32*row:][:32]
 			top := sums[0].grad.eng.MaxAbs(want)
 			for k := range want {
 				if math.Abs(float64(got[k]-want[k])) > 0.1*float64(top) {

@@ -3,6 +3,7 @@ package nn
 import (
 	"fmt"
 	"math"
+	"unsafe"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -20,13 +21,14 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 	if !t.plan.spec.Exact {
 		return "", nil
 	}
-	if err := t.floatGradient(b); err != nil {
+	views, err := t.floatGradient(b)
+	if err != nil {
 		return "", err
 	}
 	p := t.plan
 	worst, fraction := 0, 0.0
 	for _, j := range p.order {
-		g := t.grad.floats[p.params[j].offset:][:p.params[j].Size()]
+		g := views[j].Float
 		top := t.grad.eng.MaxAbs(g)
 		if !finite(top) {
 			return "", nil // Commit reports it
@@ -54,20 +56,24 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 		"normalize the inputs, or %s", 100*fraction, p.params[worst].name, width, remedy), nil
 }
 
-// floatGradient leaves the gradient of the sum of the loss over b in the floats of t.grad.
-func (t *Trainer) floatGradient(b *Batch) error {
+// floatGradient returns the gradient of the sum of the loss over b in floats, by parameter. They
+// use the memory of the integer sums.
+func (t *Trainer) floatGradient(b *Batch) ([]tensor.Grad, error) {
 	if err := t.exec.check(b); err != nil {
-		return err
+		return nil, err
 	}
 	k, g := t.exec.back, t.grad
+	if err := g.begin(b, nil); err != nil {
+		return nil, err
+	}
 	floats := &gradient{eng: g.eng, plan: g.plan, maxLanes: g.maxLanes, maxima: g.maxima, views: make([]tensor.Grad, len(g.views))}
 	for _, j := range t.plan.order {
-		floats.views[j].Float = g.floats[t.plan.params[j].offset:][:t.plan.params[j].Size()]
+		v := &g.views[j]
+		floats.views[j] = tensor.Grad{Float: unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(v.Int))), len(v.Int)), Rows: v.Rows}
 	}
-	clear(g.floats)
 	share, watch := k.share, k.watch
 	k.grad, k.share, k.watch = floats, nil, nil
 	defer func() { k.grad, k.share, k.watch = g, share, watch }()
 	t.stats.begin(b)
-	return t.exec.backpropagate(b, nil)
+	return floats.views, t.exec.backpropagate(b, nil)
 }

@@ -21,6 +21,9 @@ type Grad struct {
 	// Round rounds the gradient of each lane to fewer bits before it is added; nil keeps
 	// all of them. Only for Int.
 	Round *Rounding
+	// Rows, if it is not nil, makes the gradient sparse: Float, Int and Round.Deferred hold only
+	// these rows of a table, in ascending order. Only for ScatterAddLanes, which skips other rows.
+	Rows []int32
 }
 
 func (g *Grad) none() bool { return g.Float == nil && g.Int == nil }

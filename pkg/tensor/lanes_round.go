@@ -75,20 +75,21 @@ func (e *Engine) addRounded(dst *Grad, n, i int) {
 }
 
 func (r *rounder) part(w *worker, i int) {
-	r.round(w, r.dst, r.index, i*r.step, r.fine[i*r.step:min((i+1)*r.step, r.n)])
+	r.round(w, r.dst, r.index, i*r.step, r.dst.Int[i*r.step:], r.fine[i*r.step:min((i+1)*r.step, r.n)])
 }
 
-// round adds fine, the gradient of a lane from element at on, to dst, and clears it.
-func (r *rounder) round(w *worker, dst *Grad, lane, at int, fine []int32) {
+// round adds fine, the gradient of a lane from element at on, to sums, a part of dst.Int, and
+// clears it.
+func (r *rounder) round(w *worker, dst *Grad, lane, at int, sums, fine []int32) {
 	for len(fine) > 0 {
 		random := dst.Round.Streams[lane].Block(dst.Round.Base + uint64(at/roundRun))
 		n := min(roundRun-at%roundRun, len(fine))
 		v := w.resetVec(n)
-		v.p, v.x, v.q, v.y = start(dst.Int[at:]), start(dst.Int[at:]), start(fine), start(fine)
+		v.p, v.x, v.q, v.y = start(sums), start(sums), start(fine), start(fine)
 		v.z, v.s0 = start(r.table[int(random[0]%roundTable)+at%roundRun:]), uint64(random[1])
 		limit := float32(dst.Round.Limit)
 		v.s1, v.s2 = uint64(math.Float32bits(limit)), uint64(math.Float32bits(-limit))
 		w.k.opRound(v)
-		at, fine = at+n, fine[n:]
+		at, sums, fine = at+n, sums[n:], fine[n:]
 	}
 }

@@ -31,7 +31,11 @@ func (e *Engine) ScatterAddLanes(dst *Grad, dy []float32, ids []int32, dim, size
 	n := volume("ScatterAddLanes", last, dim)
 	need("ScatterAddLanes", "dy", len(dy), n)
 	need("ScatterAddLanes", "ids", len(ids), last)
-	dst.check("ScatterAddLanes", volume("ScatterAddLanes", size), len(rows)-1, dy[:n])
+	held := volume("ScatterAddLanes", size)
+	if dst.Rows != nil {
+		held = volume("ScatterAddLanes", len(dst.Rows), dim)
+	}
+	dst.check("ScatterAddLanes", held, len(rows)-1, dy[:n])
 	for _, id := range ids[rows[0]:last] {
 		if id < 0 || (int(id)+1)*dim > size {
 			fail("ScatterAddLanes", "the table has no row %d", id)
@@ -40,13 +44,23 @@ func (e *Engine) ScatterAddLanes(dst *Grad, dy []float32, ids []int32, dim, size
 	switch {
 	case dst.Float != nil:
 		for r := rows[0]; r < last; r++ {
-			e.pool.workers[0].add(dst.Float[int(ids[r])*dim:][:dim], dy[r*dim:][:dim])
+			if row, ok := dst.row(ids[r]); ok {
+				e.pool.workers[0].add(dst.Float[row*dim:][:dim], dy[r*dim:][:dim])
+			}
 		}
 	case dst.Int != nil:
 		for lane := range len(rows) - 1 {
 			e.scatterLane(dst, lane, dy, e.sortByID(ids, rows[lane], rows[lane+1]), dim)
 		}
 	}
+}
+
+// row returns the index at which g holds row id of a table, and whether it holds that row.
+func (g *Grad) row(id int32) (int, bool) {
+	if g.Rows == nil {
+		return int(id), true
+	}
+	return slices.BinarySearch(g.Rows, id)
 }
 
 // sortByID returns id<<32 | row for the rows from to to, ascending.
@@ -70,12 +84,15 @@ func (e *Engine) scatterLane(dst *Grad, lane int, dy []float32, keys []uint64, d
 		for ; len(keys) > 0 && keys[0]>>32 == id; keys = keys[1:] {
 			w.add(sum, dy[int(uint32(keys[0]))*dim:][:dim])
 		}
-		e.addLaneAt(dst, lane, int(id)*dim, sum)
+		if row, ok := dst.row(int32(id)); ok {
+			e.addLaneAt(dst, lane, int(id)*dim, row*dim, sum)
+		}
 	}
 }
 
-// addLaneAt quantizes g, the gradient of a lane from element at on, and adds it to dst.Int.
-func (e *Engine) addLaneAt(dst *Grad, lane, at int, g []float32) {
+// addLaneAt quantizes g, the gradient of a lane from element origin of the table on, and adds it to
+// dst.Int from element at on. Random numbers depend on origin, so a sparse gradient equals a dense one.
+func (e *Engine) addLaneAt(dst *Grad, lane, origin, at int, g []float32) {
 	w, q := e.pool.workers[0], dst.Int[at:][:len(g)]
 	rounds := dst.Round != nil && dst.Round.Deferred == nil
 	if rounds {
@@ -85,6 +102,6 @@ func (e *Engine) addLaneAt(dst *Grad, lane, at int, g []float32) {
 	}
 	dst.Max[lane] = math.Float32frombits(w.quantize(q, g, dst.Scale, math.Float32bits(dst.Max[lane])))
 	if rounds {
-		e.rounder.round(w, dst, lane, at, q)
+		e.rounder.round(w, dst, lane, origin, dst.Int[at:], q)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -107,4 +108,11 @@ func names(members []*pb.Member) string {
 		out[i] = fmt.Sprintf("worker %s (%s)", m.WorkerId, m.Address)
 	}
 	return strings.Join(out, ", ")
+}
+
+// digestInterval returns the number of steps between two comparisons of the replicas. A digest reads
+// all parameters, so the interval is longer if a lazy optimizer updates only a fraction of them.
+func digestInterval(p *nn.Plan) int {
+	const maxFactor = 50
+	return digestEvery * min(max(p.Trained()/max(p.Updated(), 1), 1), maxFactor)
 }

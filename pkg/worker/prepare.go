@@ -62,7 +62,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err != nil {
 		return nil, absent(a.DataRoot, err)
 	}
-	t := &task{job: a.JobId, digest: digestOf(a), digestEvery: digestEvery,
+	t := &task{job: a.JobId, digest: digestOf(a), digestEvery: digestInterval(j.Plan),
 		checkpointEvery: j.Spec.Checkpoint.Every, checkpointKeep: j.Spec.Checkpoint.Keep, metrics: j.Plan.MetricNames()}
 	t.localSteps, t.verify = j.Plan.LocalSteps(), j.Spec.Workers.Verify
 	t.span.StepsPerEpoch = j.StepsPerEpoch()

@@ -32,6 +32,7 @@ const (
 	optimizer
 	option
 	ema
+	lazy
 	gradients
 	localSteps
 	weights
@@ -47,6 +48,7 @@ var factors = [...][]string{
 		"rmsprop: {lr: 0.01", "rmsprop: {lr: 0.01, centred: true", "rmsprop: {lr: 0.004, momentum: 0.7", "adagrad: {lr: 0.2, initial: 0.001, lr_decay: 0.001"},
 	option:     {"", ", clip_norm: 1", ", clip_value: 0.2", ", l1: 0.00001", ", max_norm: 3"},
 	ema:        {"", ", ema: 0.99"},
+	lazy:       {"", ", lazy: true"},
 	gradients:  {"int32", "int16", "int8", "int4"},
 	localSteps: {"", "local_steps: 5", "local_steps: {steps: 3, outer_lr: 0.7, outer_momentum: 0.5}"},
 	weights:    {"", "weighted"},
@@ -69,6 +71,10 @@ func (c choice) value(factor int) string { return factors[factor][c[factor]] }
 // refusal returns a part of the error with which the job must be refused, or "".
 func (c choice) refusal() string {
 	switch local := c[localSteps] > 0; {
+	case c[lazy] > 0 && strings.HasPrefix(c.value(optimizer), "lamb"):
+		return "lazy"
+	case c[lazy] > 0 && c[ema] > 0:
+		return "does not work with lazy"
 	case local && c[ema] > 0:
 		return "does not work with local_steps"
 	case !local && c.value(gradients) == "int4":
@@ -100,8 +106,8 @@ func (c choice) jobFile() string {
 	if c[frozen] > 0 {
 		text += fmt.Sprintf("groups: [{match: '%s', lr_factor: 0}]\n", c.value(frozen))
 	}
-	return text + fmt.Sprintf("optimizer: {%s%s%s}}\ngradients: %s\n%s\nschedule: {cosine: {warmup: 10}}\nepochs: 10\nglobal_batch: 32\nlanes: 2\n",
-		c.value(optimizer), c.value(option), c.value(ema), c.value(gradients), c.value(localSteps))
+	return text + fmt.Sprintf("optimizer: {%s%s%s%s}}\ngradients: %s\n%s\nschedule: {cosine: {warmup: 10}}\nepochs: 10\nglobal_batch: 32\nlanes: 2\n",
+		c.value(optimizer), c.value(option), c.value(ema), c.value(lazy), c.value(gradients), c.value(localSteps))
 }
 
 // pair is two factors, each with a value.

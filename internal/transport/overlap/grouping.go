@@ -13,7 +13,8 @@ const maxCopiedWords = 2 << 20
 // Groupings returns the groupings that a Pipeline tries. In the first, every part is summed by
 // itself. The others have groups of 1, 2, 4 … buckets, and the statistics join the last group.
 //
-// Buckets of floats are never grouped, because their sums would then depend on the choice.
+// Buckets of floats are never grouped, because their sums would then depend on the choice. Nor is a
+// sparse bucket, whose length changes.
 func Groupings(l Learner) []Grouping {
 	parts := partsOf(l)
 	all := []Grouping{slices.Repeat(Grouping{true}, len(parts))}
@@ -25,10 +26,13 @@ func Groupings(l Learner) []Grouping {
 	return all
 }
 
-// partsOf returns the words of every part of a step, and nil for buckets of floats.
+// partsOf returns the words of every part of a step, and nil for the buckets that are never grouped.
 func partsOf(l Learner) [][]int32 {
 	var parts [][]int32
 	for _, b := range l.Buckets() {
+		if b.Sparse {
+			b.Int = nil
+		}
 		parts = append(parts, b.Int)
 	}
 	return append(parts, l.Stats())

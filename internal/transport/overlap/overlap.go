@@ -44,7 +44,8 @@ type Learner interface {
 	Gradient(b *nn.Batch, ready func(bucket int)) error
 	ShareWith(sum func(words []int32) error)
 	CatchUp()
-	// Buckets and Stats return the same memory in every step.
+	// Buckets and Stats return the same memory in every step. Gradient sets the length of a sparse
+	// bucket before the bucket is ready.
 	Buckets() []nn.Bucket
 	Stats() []int32
 }
@@ -193,9 +194,12 @@ func (p *Pipeline) sum(ctx context.Context, i int) (err error) {
 	if !p.trial.grouping()[i] {
 		return nil
 	}
-	if i < len(p.buckets) && p.buckets[i].Int == nil {
+	switch {
+	case i < len(p.buckets) && p.buckets[i].Int == nil:
 		err = p.ring.SumFloat32(ctx, p.buckets[i].Float)
-	} else {
+	case i < len(p.buckets) && p.buckets[i].Sparse:
+		err = p.ring.SumInt32(ctx, p.buckets[i].Int)
+	default:
 		err = p.sumGroup(ctx, p.parts[p.summedParts:i+1])
 	}
 	if err != nil {

@@ -109,7 +109,7 @@ def train(case, net, loss, optimizer, schedule=None, parameters=None, update=Non
         value.backward()
         case["losses"].append(float("%.8g" % value.item()))
         if step == 0 and not case["curve"]:
-            case["gradients"] = [flat(p.grad) for _, p in named]
+            case["gradients"] = [flat(p.grad.to_dense()) for _, p in named]
         if update:
             update(net)
         opt.step()
@@ -550,6 +550,32 @@ small("adagrad_options", ["adagrad", {"lr": 0.05, "initial": 0.1, "lr_decay": 0.
 small("adagrad", ["adagrad", {"lr": 0.05}], lambda ps: torch.optim.Adagrad(ps, 0.05))
 small("one_cycle", ["sgd", {"lr": 0.5}], sgd(0.5, momentum=0), ["one_cycle", {"start": 0.04, "end": 4e-6}],
       lambda o: torch.optim.lr_scheduler.OneCycleLR(o, 0.5, 10, cycle_momentum=False))
+
+
+class Together:
+    """Several optimizers, each with its own parameters."""
+    def __init__(self, *optimizers: torch.optim.Optimizer) -> None:
+        self.optimizers = optimizers
+
+    def zero_grad(self) -> None:
+        for o in self.optimizers:
+            o.zero_grad()
+
+    def step(self) -> None:
+        for o in self.optimizers:
+            o.step()
+
+
+def lazy(name: str, fields: dict[str, float], sparse: type, dense_: type, **kw: float) -> None:
+    """A step looks up at most 12 of the 40 rows. A large epsilon shows where it is added."""
+    @case("lazy_" + name, [["embedding", {"dim": 5}], ["flatten", {}], dense(3)], (2,), classes(3), CE, [name, {"lazy": True, **fields}], tokens=40)
+    def f() -> tuple[object, ...]:
+        net = nn.Sequential(nn.Embedding(40, 5, sparse=True), nn.Flatten(), nn.Linear(10, 3))
+        return net, F.cross_entropy, lambda ps: Together(sparse(ps[:1], **kw), dense_(ps[1:], **kw))
+
+
+lazy("adam", {"lr": 0.02, "epsilon": 1e-3}, torch.optim.SparseAdam, torch.optim.Adam, lr=0.02, eps=1e-3)
+lazy("adagrad", {"lr": 0.05, "lr_decay": 0.1}, torch.optim.Adagrad, torch.optim.Adagrad, lr=0.05, lr_decay=0.1)
 
 
 class Lion(torch.optim.Optimizer):

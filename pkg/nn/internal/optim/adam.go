@@ -14,6 +14,11 @@ import (
 //	v  = beta2*v + (1-beta2)*g²
 //	w -= lr*decay*w                    (decoupled decay)
 //	w -= lr/(1-beta1^t) * m / (sqrt(v/(1-beta2^t)) + epsilon)
+//
+// A lazy update adds epsilon before the bias correction, as torch.optim.SparseAdam does. t counts all
+// steps, also those that did not update the row:
+//
+//	w -= lr*sqrt(1-beta2^t)/(1-beta1^t) * m / (sqrt(v) + epsilon)
 type Adam struct {
 	Beta1, Beta2, Epsilon, Decay float64
 	Decoupled                    bool
@@ -27,10 +32,13 @@ func (Adam) Moments() Moments { return Moments{First: 0, Second: 1} }
 
 // Update implements Rule.
 func (o Adam) Update(u *Update) {
+	step, root := float64(u.LR)/(1-detmath.Power(o.Beta1, u.T)), math.Sqrt(1-detmath.Power(o.Beta2, u.T))
+	if u.Lazy {
+		step, root = step*root, 1
+	}
 	s := tensor.AdamStep{Decay: float32(o.Decay * u.Decay), Shrink: 1, Epsilon: float32(o.Epsilon),
 		Beta1: float32(o.Beta1), Rest1: float32(1 - o.Beta1), Beta2: float32(o.Beta2), Rest2: float32(1 - o.Beta2),
-		Step: float32(float64(u.LR) / (1 - detmath.Power(o.Beta1, u.T))),
-		Root: float32(1 / math.Sqrt(1-detmath.Power(o.Beta2, u.T)))}
+		Step: float32(step), Root: float32(1 / root)}
 	if o.Decoupled {
 		s.Decay, s.Shrink = 0, 1-float32(u.LR*s.Decay)
 	}

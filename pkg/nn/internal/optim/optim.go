@@ -24,6 +24,7 @@ type Update struct {
 	T      int         // number of the update, from 1
 	LR     float32
 	Decay  float64 // factor of the weight decay
+	Lazy   bool    // W holds the rows of a table that this step looks up
 }
 
 // decay returns the weight decay for this tensor.

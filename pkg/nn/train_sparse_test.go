@@ -1,0 +1,188 @@
+package nn
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// pairsOfIDs returns a recommender with a large table for each column, and its
+// batches. Ids repeat within and across lanes.
+func pairsOfIDs(tokens, dim int, optimizer Node) (Spec, Input, func(step int) *Batch) {
+	in := Input{Shape: []int{2}, Tokens: tokens, Target: Target{Kind: TargetClass, Classes: 3}}
+	spec := classSpec(3, layers(l("embedding", "dim", dim, "column", 0, "name", "a"), l("embedding", "dim", dim, "column", 1, "from", []string{"input"}, "name", "b"),
+		l("concat", "from", []string{"a", "b"}), l("dense", "units", 3)))
+	spec.Optimizer, spec.GlobalBatch = optimizer, 18
+	return spec, in, func(step int) *Batch {
+		b := makeBatch(in, step, 6, 5, 6*(step%2))
+		for i := 0; i < len(b.Tokens); i += 3 {
+			b.Tokens[i] %= 7
+		}
+		b.Tokens[1] = int32(in.Tokens - 1)
+		return b
+	}
+}
+
+// trainOnRanks takes three steps with the given lanes on each rank.
+func trainOnRanks(t *testing.T, plan *Plan, batch func(step int) *Batch, rows int, lanes ...[]int) *Trainer {
+	t.Helper()
+	var ranks []*Trainer
+	for _, own := range lanes {
+		tr, err := NewTrainer(newEngineOf(t, tensor.Config{Threads: len(lanes)}), plan, rows, len(own))
+		if err != nil {
+			t.Fatal(err)
+		}
+		tr.Init()
+		ranks = append(ranks, tr)
+	}
+	for s := range 3 {
+		var parts []*Batch
+		for _, own := range lanes {
+			parts = append(parts, pick(plan.in, batch(s), own...))
+		}
+		if _, err := ranks[0].Underflow(parts[0]); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := step(ranks, parts); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return ranks[len(ranks)-1]
+}
+
+// Under a dense optimizer, a sparse gradient gives the state of a dense one, on any number of ranks
+// and threads.
+func TestSparseGradientsChangeNoBit(t *testing.T) {
+	for _, c := range []struct {
+		dim, bits int
+		optimizer Node
+	}{
+		{24, 32, makeNode("adamw", "ema", 0.9, "clip_norm", 0.01)},
+		{24, 32, makeNode("lamb")},
+		{24, 16, makeNode("sgd", "momentum", 0.9, "l1", 0.01, "clip_value", 0.01, "clip_norm", 0.05, "max_norm", 0.5)},
+		{40, 8, makeNode("adam")},
+		{12, 8, makeNode("sgd")}, // three rows share a unit
+	} {
+		t.Run(fmt.Sprint(c.optimizer.Kind, c.bits), func(t *testing.T) {
+			spec, in, batch := pairsOfIDs(minSparse/c.dim+1, c.dim, c.optimizer)
+			spec.GradientBits = c.bits
+			sparse := mustPlan(t, spec, in)
+			spec.GlobalBatch = 0
+			dense := mustPlan(t, spec, in)
+			if sparse.dense != 6*c.dim+3 || dense.dense != dense.trained {
+				t.Fatalf("dense gradients of %d and %d elements", sparse.dense, dense.dense)
+			}
+			want := trainOnRanks(t, dense, batch, 18, []int{0, 1, 2})
+			sameState(t, want, trainOnRanks(t, sparse, batch, 6, []int{0, 1, 2})) // lane after lane
+			sameState(t, want, trainOnRanks(t, sparse, batch, 12, []int{0, 1}, []int{2}))
+		})
+	}
+}
+
+func TestSparseGradientsWithLocalSteps(t *testing.T) {
+	spec, in, batch := pairsOfIDs(11000, 24, makeNode("sgd"))
+	spec = localSpec(spec)
+	spec.Optimizer = makeNode("sgd", "momentum", 0.5)
+	var trainers []*Trainer
+	for _, spec.GlobalBatch = range []int{0, 18} {
+		tr := newTrainer(t, mustPlan(t, spec, in), 6, 3)
+		r := tr.Replicas()
+		for round := range 2 {
+			for i := range 6 {
+				if err := r.Step(pick(in, batch(2*round+i%2), i/2)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := r.Gradient(nil, nil); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := r.Commit(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		trainers = append(trainers, tr)
+	}
+	if trainers[1].grad.sparse == nil {
+		t.Fatal("no table is sparse")
+	}
+	sameState(t, trainers[0], trainers[1])
+}
+
+// A lazy step changes the rows that it looks up and no others, whatever the optimizer and its options.
+func TestLazyUpdatesTouchedRows(t *testing.T) {
+	for _, kind := range []string{"sgd", "adam", "adamw", "lion", "rmsprop", "adagrad"} {
+		spec, in, batch := pairsOfIDs(100, 8, makeNode(kind, "lazy", true, "weight_decay", 0.1, "l1", 0.01, "clip_norm", 1, "max_norm", 0.1))
+		plan := mustPlan(t, spec, in)
+		tr := trainOnRanks(t, plan, batch, 18, []int{0, 1, 2})
+		sameState(t, tr, trainOnRanks(t, plan, batch, 6, []int{0}, []int{1}, []int{2}))
+		before, b := tr.State(), batch(3)
+		for i := range before {
+			before[i].F32 = slices.Clone(before[i].F32)
+		}
+		if _, _, err := step([]*Trainer{tr}, []*Batch{b}); err != nil {
+			t.Fatal(err)
+		}
+		for i, now := range tr.State() {
+			for row := 0; strings.HasSuffix(now.Name, "b.weight") && row < in.Tokens; row++ {
+				touched := false
+				for r := range b.Len() {
+					touched = touched || int(b.Tokens[2*r+1]) == row
+				}
+				if changed := !slices.Equal(now.F32[8*row:][:8], before[i].F32[8*row:][:8]); changed != touched {
+					t.Errorf("%s: row %d of %s: changed %t, looked up %t", kind, row, now.Name, changed, touched)
+				}
+			}
+		}
+	}
+}
+
+// The all-reduce and the memory of a gradient do not grow with the table, and a step allocates nothing.
+func TestSparseCost(t *testing.T) {
+	for _, bits := range []int{32, 8} {
+		spec, in, batch := pairsOfIDs(20000, 32, makeNode("sgd", "lazy", true))
+		spec.GradientBits = bits
+		plan, b := mustPlan(t, spec, in), batch(1)
+		tr := newTrainer(t, plan, 18, 3)
+		if allocs := testing.AllocsPerRun(5, func() {
+			if err := tr.Gradient(b, nil); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := tr.Commit(); err != nil {
+				t.Fatal(err)
+			}
+		}); allocs > 0 {
+			t.Errorf("%d bits: a step allocates %v times", bits, allocs)
+		}
+		words := 0
+		for _, bucket := range tr.Buckets() {
+			words += len(bucket.Int)
+		}
+		if most := 2*18*32 + 195; words > (most*bits+31)/32 || plan.Updated() != most {
+			t.Errorf("%d bits: %d words in the buckets, %d parameters updated", bits, words, plan.Updated())
+		}
+		if extra := plan.Memory(18, 3) / float64(4*plan.size); extra > 1.1 {
+			t.Errorf("%d bits: the trainer takes %.2f times its parameters", bits, extra)
+		}
+	}
+}
+
+func TestLazyLimits(t *testing.T) {
+	in := Input{Shape: []int{1}, Tokens: 9, Target: Target{Kind: TargetClass, Classes: 9}}
+	spec := classSpec(1, layers(l("embedding", "dim", 4, "name", "words"), l("flatten"), l("dense", "units", 9, "tie", "words")))
+	spec.Optimizer = makeNode("adam", "lazy", true)
+	if plan := mustPlan(t, spec, in); plan.dense != plan.trained || !strings.Contains(plan.Warnings().Error(), "lazy: has no effect") {
+		t.Errorf("a tied table: %d of %d dense, warnings %v", plan.dense, plan.trained, plan.Warnings())
+	}
+	delete(spec.Model[2].Fields, "tie")
+	spec.GlobalBatch = 2
+	if err := newTrainer(t, mustPlan(t, spec, in), 3, 1).Gradient(makeBatch(in, 0, 3), nil); !strings.Contains(fmt.Sprint(err), "Spec.GlobalBatch allows 2") {
+		t.Errorf("too many records: %v", err)
+	}
+	spec.Optimizer.Fields["ema"] = 0.9
+	if _, err := NewPlan(spec, in); !strings.Contains(fmt.Sprint(err), "does not work with lazy") {
+		t.Errorf("with ema: %v", err)
+	}
+}

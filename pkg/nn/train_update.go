@@ -1,0 +1,285 @@
+package nn
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"unsafe"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// updatePiece is the number of elements that a thread takes through all stages of an update while
+// they are in its cache.
+const updatePiece = 1 << 13
+
+// updater makes the passes of an optimizer over one network. It cuts the parameters into pieces, by
+// shapes alone, and spreads these over the threads. An update reads and writes each array once:
+//
+//	sums -> mean -> clip -> L1 -> rule -> max_norm -> moving average      and sums = 0
+//
+// The mean gradient exists only piece by piece. Its norm takes one more pass, which reads the sums.
+type updater struct {
+	opt    *optimizer
+	pieces []piece
+	tasks  []updateTask // each takes a run of the pieces
+
+	// The current pass.
+	measuring bool // it computes piece.squares and changes nothing
+	grad      *gradient
+	net       *planNetwork
+	clipValue float32 // 0 disables it
+	clipScale float32 // the factor of clip_norm
+	lrFactor  float64
+	number    int // of the update, from 1
+}
+
+// piece is a range of the elements of a parameter, or of its gradient if that is sparse and the pass
+// skips the other rows.
+type piece struct {
+	param, from, to int
+	squares         float64 // of its mean gradient
+}
+
+// updateTask is the part of a pass that one thread runs.
+type updateTask struct {
+	*updater
+	own    []piece
+	eng    *tensor.Engine
+	param  *planParam
+	arrays [][]float32 // the weights of param, then its slots
+	parts  [][]float32 // the current piece of each
+	args   optim.Update
+}
+
+const (
+	// tasksPerThread balances the threads, and leaves them long runs of memory to prefetch.
+	tasksPerThread = 16
+	// updateWork is the number of multiply-adds that take as long as the update of an element.
+	updateWork = 32
+)
+
+func newUpdater(o *optimizer) *updater {
+	p, pieces, arrays := o.plan, 0, 0
+	for _, j := range p.order {
+		pieces, arrays = pieces+p.params[j].Size()/p.pieceSize(j)+1, max(arrays, 1+len(p.rule(j).Slots()))
+	}
+	u := &updater{opt: o, pieces: make([]piece, 0, pieces), tasks: make([]updateTask, tasksPerThread*o.eng.Threads())}
+	for i := range u.tasks {
+		u.tasks[i] = updateTask{updater: u, arrays: make([][]float32, 0, arrays), parts: make([][]float32, 0, arrays)}
+	}
+	return u
+}
+
+// wholeTensors reports whether the network's rule needs the gradient of a whole tensor at once.
+func (n *planNetwork) wholeTensors() bool {
+	_, ok := n.rule.(optim.LAMB)
+	return ok
+}
+
+// pieceSize returns the number of elements in a full piece of parameter j.
+func (p *Plan) pieceSize(j int) int {
+	prm, net, n := &p.params[j], p.network(j), updatePiece
+	switch {
+	case net.wholeTensors():
+		n = prm.Size()
+	case prm.sparse() || net.training.maxNorm > 0 && len(prm.Shape) > 1: // whole rows
+		n = max(n/prm.columns(), 1) * prm.columns()
+	}
+	return max(min(n, prm.Size()), 1)
+}
+
+// scratchSize returns the number of floats in which a thread updates parameter j: a piece of the
+// gradient, and for a sparse table one of the weights and of every slot.
+func (p *Plan) scratchSize(j int) int {
+	if p.params[j].sparse() && !p.network(j).wholeTensors() {
+		return (2 + len(p.rule(j).Slots())) * p.pieceSize(j)
+	}
+	return p.pieceSize(j)
+}
+
+// norm returns the norm of the mean gradient of a network, after clipping its elements to clipValue
+// unless that is 0. The order of summation does not depend on the number of threads.
+func (u *updater) norm(g *gradient, net *planNetwork, clipValue float64) float64 {
+	u.measuring, u.grad, u.net, u.clipValue = true, g, net, float32(clipValue)
+	u.pass()
+	sum := 0.0
+	for _, p := range u.pieces {
+		sum += p.squares
+	}
+	return math.Sqrt(sum)
+}
+
+// update makes update number of a network, and leaves its dense sums at 0.
+func (u *updater) update(g *gradient, net *planNetwork, number int, lrFactor float64, clipScale float32) {
+	u.measuring, u.grad, u.net, u.number, u.lrFactor = false, g, net, number, lrFactor
+	u.clipValue, u.clipScale = float32(net.training.clipValue), clipScale
+	u.pass()
+}
+
+// pass cuts the current network into pieces and runs them.
+func (u *updater) pass() {
+	p, total := u.opt.plan, 0
+	u.pieces = u.pieces[:0]
+	for _, j := range p.order {
+		if p.network(j) != u.net {
+			continue
+		}
+		prm := &p.params[j]
+		n, step := prm.Size(), p.pieceSize(j)
+		if prm.lazy || prm.sparse() && u.measuring {
+			n = len(u.grad.views[j].Rows) * prm.columns()
+		}
+		for from := 0; from < n; from += step {
+			u.pieces = append(u.pieces, piece{param: j, from: from, to: min(from+step, n)})
+		}
+		total += n
+	}
+	n := min(len(u.tasks), len(u.pieces))
+	if u.net.wholeTensors() { // every thread would need room for the largest
+		n = 1
+	}
+	for i := range n {
+		u.tasks[i].own = u.pieces[len(u.pieces)*i/n : len(u.pieces)*(i+1)/n]
+	}
+	u.opt.eng.Parallel(u, n, updateWork*total)
+}
+
+// Run implements tensor.Tasks.
+func (u *updater) Run(eng *tensor.Engine, task int) {
+	t, o := &u.tasks[task], u.opt
+	for i, p := range t.own {
+		t.eng, t.param = eng, &o.plan.params[p.param]
+		scratch := eng.Scratch(o.plan.scratchSize(p.param))
+		g, spare := scratch[:p.to-p.from], scratch[p.to-p.from:]
+		if u.measuring {
+			u.grad.mean(eng, g, p.param, p.from)
+			clipValues(g, u.clipValue)
+			t.own[i].squares = eng.SumSquares(g)
+			continue
+		}
+		t.arrays, t.parts = o.slotsOf(append(t.arrays[:0], o.params.values[p.param]), p.param), t.parts[:0]
+		if t.param.lazy {
+			t.updateRows(p, g, spare)
+		} else {
+			t.updateRange(p, g, spare)
+		}
+	}
+}
+
+// updateRows updates the rows of a lazy table whose gradient is the piece. g and spare are scratch.
+func (t *updateTask) updateRows(p piece, g, spare []float32) {
+	columns := t.param.columns()
+	rows := t.grad.views[p.param].Rows[p.from/columns : p.to/columns]
+	for i, a := range t.arrays {
+		t.parts = append(t.parts, spare[i*len(g):][:len(g)])
+		t.eng.Gather(t.parts[i], a, rows, columns)
+	}
+	t.grad.mean(t.eng, g, p.param, p.from)
+	t.apply(g)
+	for i, a := range t.arrays {
+		for k, row := range rows {
+			copy(a[int(row)*columns:][:columns], t.parts[i][k*columns:])
+		}
+	}
+}
+
+// updateRange updates a piece of a parameter. g and spare are scratch.
+//
+// Much of a table may never be looked up, such as the ids of other columns. Slots that are 0 and stay
+// 0 are not written, so they take neither memory nor its bandwidth.
+func (t *updateTask) updateRange(p piece, g, spare []float32) {
+	if t.param.sparse() {
+		t.grad.expand(t.eng, g, p.param, p.from)
+	} else {
+		t.grad.take(t.eng, g, p.param, p.from)
+	}
+	for i, a := range t.arrays {
+		part := a[p.from:p.to]
+		if i > 0 && t.param.sparse() && !t.net.wholeTensors() && allZero(part) {
+			part = spare[i*len(g):][:len(g)]
+			clear(part)
+		}
+		t.parts = append(t.parts, part)
+	}
+	t.apply(g)
+	for i, a := range t.arrays {
+		if part := t.parts[i]; &part[0] != &a[p.from] && !allZero(part) {
+			copy(a[p.from:], part)
+		}
+	}
+	if ema := t.opt.ema; ema != nil {
+		movingAverage(t.eng, ema.values[p.param][p.from:p.to], t.parts[0], g, float32(t.net.training.ema))
+	}
+}
+
+// apply updates t.parts from their mean gradient g, which it overwrites.
+func (t *updateTask) apply(g []float32) {
+	s, prm, w := &t.net.training, t.param, t.parts[0]
+	if clipValues(g, t.clipValue); t.clipScale != 1 {
+		t.eng.Scale(g, t.clipScale)
+	}
+	if s.l1 > 0 && len(prm.Shape) > 1 {
+		addL1(g, w, float32(float64(s.l1)*prm.decay))
+	}
+	t.args = optim.Update{Engine: t.eng, W: w, G: g, Slots: t.parts[1:], T: t.number,
+		LR: float32(s.lr * t.lrFactor * prm.factor), Decay: prm.decay, Lazy: prm.lazy}
+	t.net.rule.Update(&t.args)
+	limitNorms(t.eng, w, prm, s.maxNorm)
+}
+
+// allZero reports whether all bits of x are 0. It stops at the first that is not.
+func allZero(x []float32) bool {
+	b := unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(x))), 4*len(x))
+	var zeros [1 << 10]byte
+	for chunk := range slices.Chunk(b, len(zeros)) {
+		if !bytes.Equal(chunk, zeros[:len(chunk)]) {
+			return false
+		}
+	}
+	return true
+}
+
+// clipValues limits the absolute values of g, unless the limit is 0.
+func clipValues(g []float32, limit float32) {
+	if limit == 0 {
+		return
+	}
+	for i, v := range g {
+		g[i] = max(min(v, limit), -limit)
+	}
+}
+
+// addL1 adds l1*sign(w) to g.
+func addL1(g, w []float32, l1 float32) {
+	for i, v := range w {
+		if v > 0 {
+			g[i] += l1
+		} else if v < 0 {
+			g[i] -= l1
+		}
+	}
+}
+
+// limitNorms scales down those of the rows w of a parameter that are longer than limit, unless that
+// is 0. A row holds the weights of one output, as in an (Out, In) matrix. Parameters with a single
+// axis, such as biases, stay.
+func limitNorms(eng *tensor.Engine, w []float32, prm *planParam, limit float64) {
+	if limit == 0 || len(prm.Shape) < 2 {
+		return
+	}
+	for row := range slices.Chunk(w, prm.columns()) {
+		if norm := math.Sqrt(eng.SumSquares(row)); norm > limit {
+			eng.Scale(row, float32(limit/norm))
+		}
+	}
+}
+
+// movingAverage sets mean to keep*mean + (1-keep)*w, with both products rounded.
+func movingAverage(eng *tensor.Engine, mean, w, scratch []float32, keep float32) {
+	copy(scratch, w)
+	eng.Scale(scratch, 1-keep)
+	eng.Scale(mean, keep)
+	eng.Add(mean, mean, scratch)
+}
