@@ -2,9 +2,9 @@ package rawgrpc
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
 	"fmt"
-	"io"
 	"net"
 
 	"golang.org/x/net/http2"
@@ -122,20 +122,30 @@ func (c *Call) addFrame(lead, body []byte) {
 func (c *Call) flush() error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
-	var to io.Writer = c.conn
-	if c.out != nil {
-		to = c.out
-	}
-	c.rest = c.parts
-	_, err := c.rest.WriteTo(to)
-	if err == nil && c.out != nil {
-		err = c.out.Flush()
+	var err error
+	if secured, ok := c.conn.(*securedConn); ok {
+		secured.below.begin()
+		err = cmp.Or(c.writeParts(), secured.below.end())
+	} else {
+		err = c.writeParts()
 	}
 	if err != nil {
 		return err
 	}
 	c.keepalive.moved.Add(1)
 	return nil
+}
+
+func (c *Call) writeParts() error {
+	c.rest = c.parts
+	if c.out == nil {
+		_, err := c.rest.WriteTo(c.conn)
+		return err
+	}
+	if _, err := c.rest.WriteTo(c.out); err != nil {
+		return err
+	}
+	return c.out.Flush()
 }
 
 // CloseSend says that no more messages follow.

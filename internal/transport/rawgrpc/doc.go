@@ -9,7 +9,8 @@
 //
 // [Call.Send] writes a message from the caller's memory, in frames as large as
 // the other side admits, and [Request.Read] reads one straight into the memory
-// that it is given. Neither allocates, and no goroutine stands between.
+// that it is given. Neither allocates, and no goroutine stands between. With TLS,
+// [Handshake] makes a connection whose records leave in large writes.
 //
 // The bytes are those of gRPC over HTTP/2, so either side may be any other
 // implementation. A Call marks its connection with a setting that others ignore.
