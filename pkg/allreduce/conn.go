@@ -20,6 +20,9 @@ import (
 //	Send -> stream .....> stream -> reader -> in -> Recv
 //	          watcher (how the right side ends)
 //
+// During a sum the reader puts payloads straight into the vector, and only their
+// headers pass through in (inplace.go).
+//
 // It goes from open to broken (the first error stands, on both sides) or closed.
 // Whoever breaks or closes tells both neighbours in good order, so that only
 // the loss of a process or of the network looks like one to them.
@@ -40,6 +43,7 @@ type Conn struct {
 
 	left     leftStream
 	in       chan *Segment
+	inPlace  *inPlace
 	leftErr  error         // why in was closed; read it after
 	leftCame chan struct{} // closed when the left neighbour is there
 	leftGone chan struct{} // closed when it has left in good order

@@ -54,12 +54,11 @@
 // frame is a header and the numbers in little-endian order.
 //
 // Join calls through package rawgrpc, which writes from the vector and reads into
-// reused memory. If both neighbours run on one machine as the same user, they also
+// it (inplace.go). If both neighbours run on one machine as the same user, they also
 // map a region of shared memory (internal/shm): the left one copies a segment into it,
 // and the right one adds it in place. The stream then
 // only wakes a neighbour that sleeps. A neighbour that speaks through grpc-go, on
 // either side, is served as well, for more CPU time.
 //
-// Two ranks on one machine need 34 ms of CPU time for 64 MiB through shared
-// memory, 87 ms over TCP and 143 ms with TLS (the sums of BenchmarkSum on a Xeon).
+// BenchmarkSum compares shared memory, TCP and TLS.
 package allreduce

@@ -101,7 +101,7 @@ func (l grpcLeft) near() bool { return false }
 
 func (l grpcLeft) take(time.Duration) (*Segment, error) { return nil, nil }
 
-func (l grpcLeft) recv() (*Segment, error) {
+func (l grpcLeft) recv(*inPlace) (*Segment, error) {
 	var f inFrame
 	if err := l.RecvMsg(&f); err != nil {
 		return nil, err

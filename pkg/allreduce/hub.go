@@ -108,8 +108,12 @@ func (h *Hub) join(ctx context.Context, m Membership, dial func(address string) 
 	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("allreduce: membership: %w", err)
 	}
+	into, err := newInPlace()
+	if err != nil {
+		return nil, fmt.Errorf("allreduce: %w", err)
+	}
 	c := newConn(m, h.opts.Linger)
-	c.hub = h
+	c.hub, c.inPlace = h, into
 	c.join = func(ctx context.Context, m Membership) (*Conn, error) { return h.join(ctx, m, dial) }
 	if err := h.hold(c); err != nil {
 		return nil, err

@@ -28,6 +28,8 @@ type Segment struct {
 	Payload [][]byte
 	// Free gives the memory back; the segment must not be used after it.
 	Free func()
+
+	inPlace bool // the numbers are in the vector already, and Payload is empty
 }
 
 // ErrTimeout means that a neighbour did not do its part within the deadline.

@@ -148,8 +148,9 @@ func (r *Ring) SumFloat32(ctx context.Context, v []float32) error {
 type operation[T number] struct {
 	*Ring
 	Schedule
-	v    []T
-	kind Kind
+	v       []T
+	kind    Kind
+	inPlace *inPlace // nil if all segments are buffered
 }
 
 func sum[T number](ctx context.Context, r *Ring, v []T, kind Kind) error {
@@ -163,12 +164,28 @@ func sum[T number](ctx context.Context, r *Ring, v []T, kind Kind) error {
 		Ring: r, v: v, kind: kind,
 		Schedule: Schedule{newLayout(len(v), r.size, r.opts.SegmentBytes/4, r.opts.Window), r.hops},
 	}
-	if err := o.run(ctx); err != nil {
+	if err := o.runInPlace(ctx); err != nil {
 		r.broken = err
 		return err
 	}
 	r.done++
 	return nil
+}
+
+// runInPlace is run, with segments received straight into the vector where the link can do that.
+func (o *operation[T]) runInPlace(ctx context.Context) error {
+	c, ok := o.link.(*Conn)
+	if !ok {
+		return o.run(ctx)
+	}
+	o.inPlace = c.inPlace
+	o.inPlace.begin(bytesOf(o.v), o.Schedule, Header{Generation: o.opts.Generation, Operation: o.done, Kind: o.kind})
+	err := o.run(ctx)
+	if err != nil {
+		c.fail(err) // the reader may be waiting in the middle of a segment
+	}
+	o.inPlace.end()
+	return err
 }
 
 // run keeps one chunk on its way (see the package comment). Segments are
@@ -199,6 +216,9 @@ func (o *operation[T]) send(ctx context.Context, t int) error {
 		return o.blame(o.rank+1, int(h.Round), err)
 	}
 	o.sent += int64(h.Bytes)
+	if o.inPlace != nil {
+		o.inPlace.sent.Add(1)
+	}
 	return nil
 }
 
@@ -212,9 +232,11 @@ func (o *operation[T]) recv(ctx context.Context, t int) error {
 	if err := check(s, want); err != nil {
 		return o.blame(o.rank-1, int(want.Round), err)
 	}
-	if hop.Reduce {
+	switch {
+	case s.inPlace:
+	case hop.Reduce:
 		add(o.engine, part, s.Payload)
-	} else {
+	default:
 		replace(part, s.Payload)
 	}
 	return nil
@@ -230,7 +252,7 @@ func (o *operation[T]) segment(t int, sent bool) (Header, []T, Hop) {
 
 // check says whether s is the segment that is due, and as long as it says.
 func check(s *Segment, want Header) error {
-	if err := match(s.Header, want); err != nil {
+	if err := match(s.Header, want); err != nil || s.inPlace {
 		return err
 	}
 	n := 0

@@ -34,6 +34,12 @@ func (s Schedule) Sent(t int) Header {
 	return h
 }
 
+// index returns the number of the message at the position that h names, if there is one.
+func (s Schedule) index(h Header) (t int, ok bool) {
+	ok = h.Block < uint32(s.blocks) && h.Round < uint32(len(s.hops)) && h.Segment < uint32(s.segments)
+	return (int(h.Block)*len(s.hops)+int(h.Round))*s.segments + int(h.Segment), ok
+}
+
 // message describes message t of those that are sent or received: its header, the numbers in
 // it, from lo to hi, and what to do with them.
 func (s Schedule) message(t int, sent bool) (h Header, lo, hi int, hop Hop) {

@@ -159,7 +159,7 @@ func (c *Conn) serve(stream leftStream) error {
 // read moves segments of the left neighbour to in, and returns why it ended.
 func (c *Conn) read(stream leftStream) error {
 	for {
-		s, err := stream.recv()
+		s, err := stream.recv(c.inPlace)
 		switch {
 		case errors.Is(err, io.EOF):
 			return ErrLeft

@@ -45,8 +45,8 @@ type leftStream interface {
 	// near reports whether segments come through shared memory.
 	near() bool
 	// recv returns the next segment or doorbell of the stream, or io.EOF if the neighbour
-	// leaves in good order. A doorbell has no Kind.
-	recv() (*Segment, error)
+	// leaves in good order. A doorbell has no Kind. It offers each payload to into first.
+	recv(into *inPlace) (*Segment, error)
 	// release gives memory back, as soon as all segments are freed. Nobody receives
 	// any more.
 	release()

@@ -50,7 +50,7 @@ func (d *wireDialer) open(ctx context.Context, md metadata.MD) (_ rightStream, e
 			_ = raw.Close()
 		}
 	}()
-	conn, _, err := d.creds.ClientHandshake(ctx, d.address, raw)
+	conn, err := rawgrpc.Handshake(ctx, d.creds, d.address, raw)
 	if err != nil {
 		return nil, unavailable(err)
 	}
@@ -169,7 +169,7 @@ func (l *wireLeft) accept() error {
 	return l.request.Accept(answer)
 }
 
-func (l *wireLeft) recv() (*Segment, error) {
+func (l *wireLeft) recv(into *inPlace) (*Segment, error) {
 	n, err := l.request.Next()
 	if err != nil {
 		return nil, err
@@ -191,7 +191,10 @@ func (l *wireLeft) recv() (*Segment, error) {
 		return nil, fmt.Errorf("%w: a segment of %d bytes, at most %d", ErrFrame, h.Bytes, MaxSegmentBytes)
 	}
 	s := l.segment()
-	s.Header = h
+	s.Header, s.Payload = h, nil
+	if s.inPlace, err = into.receive(h, l.request); s.inPlace {
+		return &s.Segment, err
+	}
 	return &s.Segment, l.request.Read(s.own(int(h.Bytes)))
 }
 
@@ -240,6 +243,7 @@ func (l *wireLeft) segment() *inSegment {
 	}
 	s := &inSegment{}
 	s.Free = func() {
+		s.inPlace = false
 		if s.from != nil {
 			s.from.Release(s.slot)
 			s.from = nil
