@@ -24,7 +24,8 @@
 // of Manifest.Window records, and each window is permuted. All permutations come from the
 // counter-based generator, so the records of (epoch, step, lane) depend only on
 // (manifest, seed, V, B). The cursor is the only state, and every record is used exactly
-// once per epoch, whichever worker has the lane. With KeepLanes, every epoch has the stream of the first.
+// once per epoch, whichever worker has the lane. With KeepLanes, every epoch has the stream of the first,
+// and later epochs permute the order of each lane's windows instead.
 //
 //	stream    | shard 4 | shard 0 | shard 3 | shard 1 | shard 2 |
 //	pieces    |   lane 0    |   lane 1   |   lane 2   |  lane 3 |

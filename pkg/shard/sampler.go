@@ -2,6 +2,7 @@ package shard
 
 import (
 	"fmt"
+	"slices"
 	"sort"
 	"sync"
 
@@ -24,6 +25,7 @@ type Dealer struct {
 	mu     sync.Mutex // guards the fields below
 	stream *stream    // the latest epoch
 	perm   []laneWindow
+	orders []laneOrder // only with KeepLanes
 }
 
 // stream is the order of the shards in one epoch.
@@ -38,6 +40,13 @@ type laneWindow struct {
 	epoch  int
 	number int64 // -1: none yet
 	at     []int32
+}
+
+// laneOrder is the order of a lane's windows in one epoch.
+type laneOrder struct {
+	epoch   int
+	windows []int64
+	last    int64 // the index in windows of the last window, which may be short
 }
 
 // NewDealer returns the sampler of a training set, whose records are shuffled anew in each
@@ -69,9 +78,9 @@ func Sequential(m *Manifest, lanes, globalBatch int) (*Dealer, error) {
 	return d, nil
 }
 
-// KeepLanes makes each record stay in the lane that it has in the first epoch; only windows are
-// shuffled anew. Call it before the dealer is used.
-func (d *Dealer) KeepLanes() { d.sticky = true }
+// KeepLanes makes each record stay in the lane that it has in the first epoch; each epoch
+// shuffles the lane's windows and the records in them. Call it before the dealer is used.
+func (d *Dealer) KeepLanes() { d.sticky, d.orders = true, make([]laneOrder, d.lanes) }
 
 // Lanes returns the number of lanes.
 func (d *Dealer) Lanes() int { return d.lanes }
@@ -153,11 +162,12 @@ func (d *Dealer) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 	start, n := d.piece(lane)
 	s := d.streamLocked(epoch)
 	for i := lo; i < hi; {
-		w := i / d.window
+		w, begin := d.locateLocked(epoch, lane, i, n)
 		first := w * d.window
-		perm := d.windowLocked(epoch, lane, w, min(d.window, n-first))
-		for end := min(hi, first+d.window); i < end; i++ {
-			at := i - first
+		size := min(d.window, n-first)
+		perm := d.windowLocked(epoch, lane, w, size)
+		for end := min(hi, begin+size); i < end; i++ {
+			at := i - begin
 			if perm != nil {
 				at = int64(perm[at])
 			}
@@ -165,6 +175,32 @@ func (d *Dealer) MicroBatch(dst []int64, epoch, step, lane int) []int64 {
 		}
 	}
 	return dst
+}
+
+// locateLocked returns the window that serves use i of a lane with n records, and the use at which
+// that window begins. Windows are in the order of the stream, unless the stream repeats.
+func (d *Dealer) locateLocked(epoch, lane int, i, n int64) (w, begin int64) {
+	slot := i / d.window
+	if !d.sticky || !d.shuffle || epoch == 0 {
+		return slot, slot * d.window
+	}
+	count := (n + d.window - 1) / d.window
+	o := &d.orders[lane]
+	if o.epoch != epoch {
+		o.epoch, o.windows = epoch, o.windows[:0]
+		for w := range count {
+			o.windows = append(o.windows, w)
+		}
+		philox.New(d.seed, philox.Shards, epoch, 1, lane).Shuffle(int(count), func(i, j int) {
+			o.windows[i], o.windows[j] = o.windows[j], o.windows[i]
+		})
+		o.last = int64(slices.Index(o.windows, count-1))
+	}
+	missing := count*d.window - n // from the last window
+	if after := (i + missing) / d.window; after > o.last {
+		return o.windows[after], after*d.window - missing
+	}
+	return o.windows[slot], slot * d.window
 }
 
 // LaneShards returns the numbers of the shards that a lane reads in an epoch, in the

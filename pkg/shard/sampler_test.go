@@ -219,3 +219,29 @@ func BenchmarkMicroBatch(b *testing.B) {
 		buf = d.MicroBatch(buf, 0, i%d.StepsPerEpoch(), i%8)
 	}
 }
+
+// With KeepLanes a lane has the same records in every epoch, but does not begin with the same ones.
+func TestKeepLanesShufflesWindows(t *testing.T) {
+	for _, records := range []int64{120, 131, 9} {
+		d := dealer(t, manifest(records, 7, 10), 2, 6)
+		d.KeepLanes()
+		var want []int64
+		beginnings := map[int64]bool{}
+		for epoch := range 20 {
+			var got []int64
+			for step := range d.StepsPerEpoch() {
+				got = append(got, d.MicroBatch(nil, epoch, step, 1)...)
+			}
+			beginnings[got[0]] = true
+			if slices.Sort(got); epoch == 0 {
+				want = got
+			}
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Fatalf("%d records, epoch %d (-first epoch +got):\n%s", records, epoch, diff)
+			}
+		}
+		if records > 20 && len(beginnings) <= 10 {
+			t.Errorf("%d records: epochs begin with only %d different records, as from one window", records, len(beginnings))
+		}
+	}
+}
