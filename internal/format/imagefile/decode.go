@@ -14,6 +14,9 @@ import (
 // maxPixels is the largest image that is read.
 const maxPixels = 1 << 26
 
+// progressiveFrame is the marker SOF2 of JPEG.
+const progressiveFrame = 0xc2
+
 // Rules say which pixels a file stands for.
 type Rules struct {
 	// Background is the brightness that shows through transparent parts.
@@ -69,6 +72,31 @@ func Decode(data []byte, rules Rules) (p *Image, err error) {
 	p = s.toImage(k.name)
 	p.turn(orientation(k.name, data))
 	return p, nil
+}
+
+// Memory estimates the bytes that Decode allocates for a file, from its header.
+func Memory(data []byte) int64 {
+	k := kindOf(data)
+	size, err := func() (_ image.Config, err error) {
+		defer panics.Catch(&err)
+		if k.config == nil {
+			return image.Config{}, errors.ErrUnsupported
+		}
+		return k.config(bytes.NewReader(data))
+	}()
+	if err != nil || k.check(size, len(data)) != nil {
+		return 0
+	}
+	perPixel := int64(14) // up to 8 as stored, 3 as RGB, and 3 when rotated
+	if k.name == "JPEG" {
+		perPixel = 9
+		for marker := range jpegSegments(data) {
+			if marker == progressiveFrame {
+				perPixel += 12 // all DCT coefficients
+			}
+		}
+	}
+	return perPixel * int64(size.Width) * int64(size.Height)
 }
 
 // Of returns the pixels of an image that was decoded already.

@@ -18,7 +18,7 @@
 //
 // # Cost
 //
-// A photograph of 12 million pixels takes about half a second on one core, and up to eleven
-// bytes of memory for each pixel. A header that asks for more pixels than the bytes of the
+// A photograph of 12 million pixels takes about a third of a second on one core, mostly in
+// image/jpeg. Memory estimates the allocations. A header that asks for more pixels than the bytes of the
 // file can stand for is refused before there is memory for them.
 package imagefile

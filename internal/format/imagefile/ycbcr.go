@@ -31,6 +31,10 @@ func (s *sheet) rowsYCbCr(src *image.YCbCr, alpha *image.NYCbCrA, webp bool) {
 			}
 		}
 		i, light := s.at(src.Rect.Min.X, src.Rect.Min.Y+y), src.Y[y*src.YStride:]
+		if alpha == nil && !webp {
+			rowToRGB(s.rgb[0][i:], s.rgb[1][i:], s.rgb[2][i:], light[:w], cb.out, cr.out)
+			continue
+		}
 		for x := range w {
 			r, g, b := toRGB(light[x], cb.out[x], cr.out[x])
 			if alpha == nil {
@@ -43,17 +47,35 @@ func (s *sheet) rowsYCbCr(src *image.YCbCr, alpha *image.NYCbCrA, webp bool) {
 	}
 }
 
+// rowToRGB is color.YCbCrToRGB for a row, without a call for each pixel.
+func rowToRGB(r, g, b, y, cb, cr []byte) {
+	r, g, b, cb, cr = r[:len(y)], g[:len(y)], b[:len(y)], cb[:len(y)], cr[:len(y)]
+	for i, v := range y {
+		light, blue, red := int32(v)*0x10101, int32(cb[i])-128, int32(cr[i])-128
+		r[i] = clip(light + 91881*red)
+		g[i] = clip(light - 22554*blue - 46802*red)
+		b[i] = clip(light + 116130*blue)
+	}
+}
+
+// clip returns the byte for a number with 16 fractional bits.
+func clip(v int32) byte {
+	if uint32(v) < 1<<24 {
+		return byte(v >> 16)
+	}
+	return byte(^(v >> 31))
+}
+
 // chroma is a plane of colour at half the width, and perhaps half the height.
 type chroma struct {
 	pix    []byte
 	stride int
 	w, h   int
-	sums   []int32
 	out    []byte // one row at full width
 }
 
 func newChroma(pix []byte, src *image.YCbCr, w, h int) *chroma {
-	return &chroma{pix, src.CStride, (w + 1) / 2, (h + 1) / 2, make([]int32, (w+1)/2), make([]byte, w+1)}
+	return &chroma{pix, src.CStride, (w + 1) / 2, (h + 1) / 2, make([]byte, w+1)}
 }
 
 // near returns the stored row that is nearest to row y, and the next nearest.
@@ -71,20 +93,15 @@ func (c *chroma) near(y int) (near, next []byte) {
 // of the next nearest. Rounding alternates, so that it has no bias.
 func (c *chroma) row420(y int) {
 	a, b := c.near(y)
-	for i := range c.sums {
-		c.sums[i] = 3*int32(a[i]) + int32(b[i])
+	a, b = a[:c.w], b[:c.w]
+	left := 3*uint32(a[0]) + uint32(b[0])
+	c.out[0] = byte((4*left + 8) >> 4)
+	for i := 1; i < len(a); i++ { // the two pixels between stored columns i-1 and i
+		right, out := 3*uint32(a[i])+uint32(b[i]), c.out[2*i-1:2*i+1]
+		out[0], out[1] = byte((3*left+right+7)>>4), byte((3*right+left+8)>>4)
+		left = right
 	}
-	for i, s := range c.sums {
-		left, right := s, s
-		if i > 0 {
-			left = c.sums[i-1]
-		}
-		if i < c.w-1 {
-			right = c.sums[i+1]
-		}
-		c.put(2*i, byte((3*s+left+8)>>4))
-		c.put(2*i+1, byte((3*s+right+7)>>4))
-	}
+	c.put(2*c.w-1, byte((4*left+7)>>4))
 }
 
 // row422 makes row y, whose colour is stored at full height.

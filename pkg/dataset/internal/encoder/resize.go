@@ -69,43 +69,74 @@ func (o Image) resize(dst, src []byte, stride int, across, down resampling) {
 		}
 		return
 	}
-	x, y := axis{across.taps(o.Bicubic), 1, 1}, axis{down.taps(o.Bicubic), stride, w}
+	x, left, right := trimmed(across.taps(o.Bicubic))
+	y, top, bottom := trimmed(down.taps(o.Bicubic))
+	src = src[top*stride+left:]
 	// The order changes rounding and clipping. Pillow 13 begins with the height if that shrinks
 	// much more than the width; without CropPct the width is always first.
 	if o.CropPct != 0 && down.length-down.resized > 2*max(across.length-across.resized, 0) {
-		x, y = y, x
+		short := make([]byte, len(y)*(right-left))
+		resizeColumns(short, src, stride, right-left, y)
+		resizeRows(dst, short, right-left, len(y), x)
+		return
 	}
-	resizeInOrder(dst, src, x, y)
+	narrow := make([]byte, (bottom-top)*w)
+	resizeRows(narrow, src, stride, bottom-top, x)
+	resizeColumns(dst, narrow, w, w, y)
 }
 
-// axis holds the taps of one axis, and its strides in the source and in the result.
-type axis struct {
-	taps     []taps
-	from, to int
+// trimmed returns the range of source pixels that taps read, and makes the taps relative to it.
+func trimmed(all []taps) (_ []taps, begin, end int) {
+	last := all[len(all)-1]
+	begin, end = all[0].first, last.first+len(last.weight)
+	for i := range all {
+		all[i].first -= begin
+	}
+	return all, begin, end
 }
 
-// resizeInOrder resizes axis a of those lines that b needs, and then axis b.
-func resizeInOrder(dst, src []byte, a, b axis) {
-	n, first, last := len(a.taps), b.taps[0].first, b.taps[len(b.taps)-1]
-	lines := last.first + len(last.weight) - first
-	narrow := make([]byte, lines*n)
-	for line := range lines {
-		for i, t := range a.taps {
-			narrow[line*n+i] = t.sum(src[(first+line)*b.from+t.first*a.from:], a.from)
+// resizeRows changes the width: src (rows, stride) -> dst (rows, len(x)). Four rows at a time share
+// the loads of the weights; the last row is repeated to fill a group.
+func resizeRows(dst, src []byte, stride, rows int, x []taps) {
+	n := len(x)
+	for r0 := 0; r0 < rows; r0 += 4 {
+		r1, r2, r3 := min(r0+1, rows-1), min(r0+2, rows-1), min(r0+3, rows-1)
+		for i, t := range x {
+			a, b, c, d := dot4(t.weight, src[r0*stride+t.first:], src[r1*stride+t.first:], src[r2*stride+t.first:], src[r3*stride+t.first:])
+			dst[r0*n+i], dst[r1*n+i], dst[r2*n+i], dst[r3*n+i] = pixel(a), pixel(b), pixel(c), pixel(d)
 		}
 	}
-	for j, t := range b.taps {
-		for i := range n {
-			dst[j*b.to+i*a.to] = t.sum(narrow[(t.first-first)*n+i:], n)
+}
+
+// dot4 returns the weighted sums of the beginnings of four rows.
+// If it is inlined, the sums do not stay in registers.
+//
+//go:noinline
+func dot4(weights []int32, p, q, r, s []byte) (a, b, c, d int64) {
+	p, q, r, s = p[:len(weights)], q[:len(weights)], r[:len(weights)], s[:len(weights)]
+	for i, weight := range weights {
+		w := int64(weight)
+		a, b, c, d = a+w*int64(p[i]), b+w*int64(q[i]), c+w*int64(r[i]), d+w*int64(s[i])
+	}
+	return a, b, c, d
+}
+
+// resizeColumns changes the height: the first width columns of src (rows, stride) -> dst (len(y), width).
+func resizeColumns(dst, src []byte, stride, width int, y []taps) {
+	sums := make([]int64, width)
+	for j, t := range y {
+		clear(sums)
+		for k, w := range t.weight {
+			for i, v := range src[(t.first+k)*stride:][:len(sums)] {
+				sums[i] += int64(w) * int64(v)
+			}
+		}
+		out := dst[j*width:][:len(sums)]
+		for i, sum := range sums {
+			out[i] = pixel(sum)
 		}
 	}
 }
 
-// sum returns the weighted mean of every step-th byte.
-func (t taps) sum(b []byte, step int) byte {
-	sum := int64(1) << (weightBits - 1)
-	for i, w := range t.weight {
-		sum += int64(w) * int64(b[i*step])
-	}
-	return byte(min(max(sum>>weightBits, 0), 255))
-}
+// pixel rounds and clips a weighted sum.
+func pixel(sum int64) byte { return byte(min(max((sum+1<<(weightBits-1))>>weightBits, 0), 255)) }
