@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 )
 
 // scrubThrottle is how much longer Scrub rests than it reads.
@@ -95,6 +97,7 @@ func (s *Store) verify(ctx context.Context, files ...File) error {
 				defer r.Close()
 			}
 			for err == nil && ctx.Err() == nil {
+				progress.Advance(ctx)
 				_, err = io.CopyN(io.Discard, r, chunkBytes)
 			}
 			if err == io.EOF || errors.Is(err, ErrDiffers) || errors.Is(err, fs.ErrNotExist) {
