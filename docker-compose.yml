@@ -31,6 +31,7 @@ x-coordinator: &coordinator
     LOCKSTEP_LISTEN: ":7400"
     LOCKSTEP_PEERS: c1=c1:7400,c2=c2:7400,c3=c3:7400
     LOCKSTEP_DATA_DIR: /var/lib/lockstep
+    LOCKSTEP_IMAGE_CACHE: /var/cache/lockstep
     LOCKSTEP_INSECURE: "true"
   healthcheck:
     <<: *health
@@ -43,6 +44,7 @@ x-worker: &worker
     LOCKSTEP_LISTEN: ":7500"
     LOCKSTEP_COORDINATORS: c1:7400,c2:7400,c3:7400
     LOCKSTEP_DATA_DIR: /var/lib/lockstep
+    LOCKSTEP_IMAGE_CACHE: /var/cache/lockstep
     LOCKSTEP_INSECURE: "true"
   healthcheck:
     <<: *health
@@ -53,34 +55,35 @@ services:
     <<: *coordinator
     command: [coordinator, --id=c1, "--advertise=c1:7400"]
     ports: ["127.0.0.1:7400:7400"]
-    volumes: ["c1:/var/lib/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
+    volumes: ["c1:/var/lib/lockstep", "images:/var/cache/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
   c2:
     <<: *coordinator
     command: [coordinator, --id=c2, "--advertise=c2:7400"]
     ports: ["127.0.0.1:7401:7400"]
-    volumes: ["c2:/var/lib/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
+    volumes: ["c2:/var/lib/lockstep", "images:/var/cache/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
   c3:
     <<: *coordinator
     command: [coordinator, --id=c3, "--advertise=c3:7400"]
     ports: ["127.0.0.1:7402:7400"]
-    volumes: ["c3:/var/lib/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
+    volumes: ["c3:/var/lib/lockstep", "images:/var/cache/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
   w1:
     <<: *worker
     command: [worker, --id=w1, "--advertise=w1:7500"]
-    volumes: ["w1:/var/lib/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
+    volumes: ["w1:/var/lib/lockstep", "images:/var/cache/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
   w2:
     <<: *worker
     command: [worker, --id=w2, "--advertise=w2:7500"]
-    volumes: ["w2:/var/lib/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
+    volumes: ["w2:/var/lib/lockstep", "images:/var/cache/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
   w3:
     <<: *worker
     command: [worker, --id=w3, "--advertise=w3:7500"]
-    volumes: ["w3:/var/lib/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
+    volumes: ["w3:/var/lib/lockstep", "images:/var/cache/lockstep", "${LOCKSTEP_DATA:-./examples}:/data:ro"]
 
 networks:
   cluster:
 
 volumes:
+  images: # decoded images, shared by all nodes
   c1:
   c2:
   c3:

@@ -40,6 +40,11 @@ type Config struct {
 	// SentData is the largest number of bytes in the blob store, for uploads, checkpoints and
 	// models. 0 means 100 GiB; a negative number does too, but refuses uploads.
 	SentData int64
+	// ImageCache is a directory for decoded images, which the nodes of one machine can share; empty
+	// means none. Jobs may not name its files.
+	ImageCache string
+	// Threads is the number of threads that decode the images of a submitted job; 0 means GOMAXPROCS.
+	Threads int
 	// Kinds adds layers and recipes to those that job files may name. All programs
 	// of a cluster must have the same.
 	Kinds nn.Kinds
@@ -177,6 +182,9 @@ func (c Config) Validate() error {
 	}
 	if c.KeepRuns < cluster.MaxEnded {
 		bad("--keep-runs %d: must be at least %d", c.KeepRuns, cluster.MaxEnded)
+	}
+	if c.Threads < 0 {
+		bad("--threads %d: must be 0 (all cores) or more", c.Threads)
 	}
 	if c.KeepFor < 0 {
 		bad("--keep-for %s: must not be negative", c.KeepFor)

@@ -25,6 +25,7 @@ func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluste
 		return nil, errUnsent
 	}
 	reader := job.Reader{Kinds: c.conf.Kinds}
+	reader.Decoding.Cache, reader.Decoding.Threads = c.conf.ImageCache, c.conf.Threads
 	if spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides); err == nil && spec.Data.Name != "" {
 		return c.receiveNamed(ctx, reader, spec, r)
 	}
@@ -51,7 +52,7 @@ func (c *Coordinator) scopeFor(role secure.Role) (*pathscope.Scope, error) {
 	if c.conf.Security.Enabled() && role < secure.Admin && len(c.conf.DataRoots) == 0 {
 		return pathscope.None(), nil
 	}
-	return pathscope.ForNode(c.conf.DataRoots, c.conf.DataDir, c.conf.Security.Key, c.conf.PageToken)
+	return pathscope.ForNode(c.conf.DataRoots, c.conf.DataDir, c.conf.ImageCache, c.conf.Security.Key, c.conf.PageToken)
 }
 
 // receiveSent checks a job on files that were sent.

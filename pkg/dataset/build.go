@@ -17,6 +17,10 @@ import (
 // names no such set.
 type Manifests struct{ Train, Test, Validation *shard.Manifest }
 
+// maxImageWindow bounds the images that are shuffled together. Their files are sorted by class, so
+// the few shards of an ordinary window would give a lane the same classes for many steps.
+const maxImageWindow = 1 << 20
+
 // Build is BuildAll without the validation set.
 func Build(ctx context.Context, spec Spec, root string) (train, test *shard.Manifest, err error) {
 	all, err := BuildAll(ctx, spec, root)
@@ -50,7 +54,7 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	if all.Train.Fit.Tokenizers, err = spec.LoadTokenizers(root, nil); err != nil {
 		return all, nil, err
 	}
-	t, err := spec.Options.fit(ctx, newEnv(root, spec.Scope), train, all.Train)
+	t, err := spec.Options.fit(ctx, spec.env(root), train, all.Train)
 	if err != nil {
 		return all, nil, err
 	}
@@ -97,7 +101,7 @@ func adapted(t *table, fitted *shard.Manifest, adapt []func(*shard.Manifest) err
 // complete completes the manifest of a split. Its table is made if there is none yet.
 func (s *Spec) complete(ctx context.Context, root string, from split, t *table, m *shard.Manifest) (err error) {
 	if t == nil {
-		if t, err = s.Options.load(ctx, newEnv(root, s.Scope), from, m); err != nil {
+		if t, err = s.Options.load(ctx, s.env(root), from, m); err != nil {
 			return err
 		}
 	}
@@ -127,7 +131,9 @@ func seal(ctx context.Context, s split, t *table, m *shard.Manifest) (err error)
 		}
 	}
 	m.Shards = shard.Cut(m.Records, m.RecordBytes())
-	m.Window = shard.WindowFor(m.RecordBytes())
+	if m.Window = shard.WindowFor(m.RecordBytes()); m.Format == imagesFormat().Name {
+		m.Window = max(m.Window, min(m.Records, maxImageWindow))
+	}
 	var scratch []byte
 	for i := range m.Shards {
 		if err := ctx.Err(); err != nil {
@@ -153,7 +159,7 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 		return nil, err
 	}
 	s := &Set{m: m, checked: newChecks(m)}
-	e := newEnv(root, spec.Scope)
+	e := spec.env(root)
 	e.Cache, e.Key = cacheDir, m.Digest()[:32]
 	if m.Records*m.RecordBytes() > store.MemoryLimit {
 		e.Limit = 0 // all columns go to files, so that all can be used again
@@ -166,6 +172,9 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 		s.t = &table{Table: cached}
 	} else {
 		s.t, err = s.load(ctx, e, spec)
+	}
+	if err == nil && m.Window > shard.WindowFor(m.RecordBytes()) { // the first step would wait for all shards
+		err = s.verifyAll(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(public(err), s.Close())

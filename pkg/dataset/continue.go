@@ -165,7 +165,7 @@ func (s Spec) Given(columns []string) (*shard.Manifest, error) {
 		var err error
 		m.Input.Shape = []int{o.channelCount(), o.Height, o.Width}
 		m.Fit.Decoder = cmp.Or(o.Decoder, newestDecoder)
-		m.Fit.Columns, err = o.channels(nil, m.Input.Shape)
+		m.Fit.Columns, err = o.givenChannels(m.Input.Shape)
 		return m, err
 	case *Language:
 		return m, s.givenLanguage(o, m)

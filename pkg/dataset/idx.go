@@ -48,14 +48,14 @@ func (o *IDX) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*tab
 	}
 	if o.Classes == 0 && len(t.Columns) > 1 {
 		var most int
-		most, _, err = maxLabel(t)
+		most, _, err = maxLabel(ctx, t)
 		m.Input.Target.Classes = most + 1
 	}
 	if err == nil {
-		m.Fit.Columns, err = o.channels(t, dims)
+		m.Fit.Columns, err = o.channels(ctx, t, dims)
 	}
 	if err == nil {
-		err = o.check(t, dims, s, m)
+		err = o.check(ctx, t, dims, s, m)
 	}
 	if err != nil {
 		return nil, errors.Join(err, t.Close())
@@ -76,7 +76,7 @@ func (o *IDX) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*ta
 	if err != nil {
 		return nil, err
 	}
-	if err := o.check(t, dims, s, m); err != nil {
+	if err := o.check(ctx, t, dims, s, m); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
@@ -87,7 +87,7 @@ func (o *IDX) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 }
 
 // check compares a split with what was fitted.
-func (o *IDX) check(t *table, dims []int, s split, m *shard.Manifest) error {
+func (o *IDX) check(ctx context.Context, t *table, dims []int, s split, m *shard.Manifest) error {
 	if !slices.Equal(dims, m.Input.Shape) {
 		return &Error{Path: s.path + ".images", File: s.files.Images, Msg: "has images of shape " + wording.Shape(dims) +
 			", the training images have " + wording.Shape(m.Input.Shape)}
@@ -98,7 +98,7 @@ func (o *IDX) check(t *table, dims []int, s split, m *shard.Manifest) error {
 	if len(t.Columns) < 2 {
 		return nil
 	}
-	most, at, err := maxLabel(t)
+	most, at, err := maxLabel(ctx, t)
 	if err != nil || most < m.Input.Target.Classes {
 		return err
 	}
@@ -112,9 +112,9 @@ func (o *IDX) check(t *table, dims []int, s split, m *shard.Manifest) error {
 }
 
 // maxLabel returns the largest label and the first record that has it.
-func maxLabel(t *table) (label int, at int64, err error) {
+func maxLabel(ctx context.Context, t *table) (label int, at int64, err error) {
 	label = -1
-	err = t.Columns[1].Scan(t.Records, func(first int64, b []byte) {
+	err = t.Columns[1].Scan(ctx, t.Records, func(first int64, b []byte) {
 		for i, v := range b {
 			if int(v) > label {
 				label, at = int(v), first+int64(i)

@@ -1,12 +1,16 @@
 package dataset
 
 import (
-	"bytes"
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"runtime"
 	"slices"
 	"sync"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
@@ -16,21 +20,22 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// decoderMemory is the memory that a machine must have for each image that it decodes at once.
-const decoderMemory = 1 << 30
+// maxDecodeMemory bounds the bytes of the files and full-size images that are decoded at once.
+const maxDecodeMemory = 2 << 30
 
-// decoderCount returns the number of images to decode at once.
-func decoderCount() int {
-	n := runtime.GOMAXPROCS(0)
-	if memory := machine.Memory(); memory > 0 {
-		n = min(n, int(max(memory/decoderMemory, 1)))
-	}
-	return n
-}
+// decodeMemory returns that bound for this machine: at most an eighth of its memory.
+func decodeMemory() int64 { return min(cmp.Or(machine.Memory()/8, maxDecodeMemory), maxDecodeMemory) }
 
 func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
-	n := decoderCount()
-	q := &decodeQueue{o: o.of(m.Fit), s: s, m: m, f: f, slots: make([]decodeSlot, 2*n), decoders: make(chan struct{}, n)}
+	return o.of(m.Fit).readAll(ctx, e, s, m, true, f)
+}
+
+// readAll is each. Without decode, files are only read and hashed, and records have no pixels.
+func (o *Images) readAll(ctx context.Context, e *env, s split, m *shard.Manifest, decode bool, f func(*Record) error) error {
+	q := &decodeQueue{o: o, s: s, m: m, f: f, decodes: decode, budget: decodeMemory()}
+	threads := int64(cmp.Or(max(e.decoding.Threads, 0), runtime.GOMAXPROCS(0)))
+	threads = max(min(threads, q.budget/(4*m.RecordBytes())), 1) // the slots take at most half as much again
+	q.slots, q.memory, q.minWeight = make([]decodeSlot, 2*threads), semaphore.NewWeighted(q.budget), q.budget/threads
 	defer q.wait()
 	err := q.o.files(ctx, e, s, func(file imageFile) error { return q.add(ctx, file) })
 	for !q.failed && q.delivered < q.added { // these images precede an error of the walk
@@ -42,24 +47,29 @@ func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f
 }
 
 // decodeQueue decodes and resizes images in parallel, and passes them to f in the order of their
-// files. Files are read and f is called on the caller's goroutine. Memory is bounded by one file for
-// each slot and one full-size image for each decoder.
+// files. Files are read and f is called on the caller's goroutine. A decoder starts when its memory
+// fits into the budget; an image that needs more is decoded alone.
 type decodeQueue struct {
 	o *Images
 	s split
 	m *shard.Manifest
 	f func(*Record) error
 
-	slots            []decodeSlot  // a ring buffer
-	decoders         chan struct{} // a semaphore
+	decodes   bool
+	memory    *semaphore.Weighted // of budget bytes
+	budget    int64
+	minWeight int64 // of a decoder, which limits their number
+
+	slots            []decodeSlot // a ring buffer
 	added, delivered int64
-	failed           bool // deliver has returned an error
+	failed           bool // add or deliver has returned an error
 }
 
 // decodeSlot holds one image. Its decoder owns it until decoding is done.
 type decodeSlot struct {
 	decoding sync.WaitGroup
-	file     bytes.Buffer
+	class    string
+	sum      [sha256.Size]byte // of the file, if the split has a digest
 	record   Record
 	image    imagefile.Image // without its pixels
 	reasons  int             // how many reasons to skip files were known when the file was read
@@ -81,6 +91,7 @@ func (q *decodeQueue) add(ctx context.Context, file imageFile) error {
 		r.planes = [][]byte{make([]byte, q.o.channelCount()*q.o.Height*q.o.Width), make([]byte, 2)}[:len(q.m.Planes)]
 	}
 	r.Number, r.File, r.Err = file.number, file.Name, nil
+	slot.class = file.class
 	class := slices.Index(q.m.Fit.Classes, file.class)
 	if class < 0 && !q.s.unlabelled {
 		r.Err = file.bad(q.s, nil, "class %q is not in the training set%s", file.class, suggest.DidYouMean(file.class, q.m.Fit.Classes))
@@ -89,22 +100,36 @@ func (q *decodeQueue) add(ctx context.Context, file imageFile) error {
 	if len(r.planes) > 1 {
 		binary.LittleEndian.PutUint16(r.planes[1], uint16(max(class, 0)))
 	}
-	if err := file.read(&slot.file); err != nil {
+	data, err := file.read()
+	if err != nil {
 		r.Err = file.bad(q.s, err, "%v", err)
 		return nil
 	}
-	q.decoders <- struct{}{}
+	weight := int64(cap(data))
+	if q.decodes {
+		weight += imagefile.Memory(data)
+	}
+	weight = min(max(weight, q.minWeight), q.budget)
+	if err := q.memory.Acquire(ctx, weight); err != nil {
+		q.failed = true
+		return err
+	}
 	slot.decoding.Go(func() {
-		defer func() { <-q.decoders }()
+		defer q.memory.Release(weight)
 		defer panics.Catch(&slot.panicked)
-		q.decode(slot, file)
+		if q.s.digest != nil {
+			slot.sum = sha256.Sum256(data)
+		}
+		if q.decodes {
+			q.decode(slot, file, data)
+		}
 	})
 	return nil
 }
 
-// decode turns the file of a slot into its record.
-func (q *decodeQueue) decode(slot *decodeSlot, file imageFile) {
-	image, err := imagefile.Decode(slot.file.Bytes(), q.o.rules())
+// decode turns a file into the record of a slot.
+func (q *decodeQueue) decode(slot *decodeSlot, file imageFile, data []byte) {
+	image, err := imagefile.Decode(data, q.o.rules())
 	if err != nil {
 		slot.record.Err = file.bad(q.s, errBroken, "%v", err)
 		return
@@ -125,10 +150,17 @@ func (q *decodeQueue) deliver(ctx context.Context) (err error) {
 	if slot.decoding.Wait(); slot.panicked != nil {
 		return slot.panicked
 	}
-	if slot.record.Err == nil {
+	if q.s.digest != nil {
+		fmt.Fprintf(q.s.digest, "%q %q %x\n", slot.record.File, slot.class, slot.sum)
+	}
+	doing := "reading"
+	if q.decodes {
+		doing = "decoding"
+	}
+	if slot.record.Err == nil && q.decodes {
 		q.s.seen.addImage(&slot.image)
 	}
-	progress.Report(ctx, "decoding the images of "+q.s.files.Path, q.delivered, q.s.images)
+	progress.Report(ctx, doing+" the images of "+q.s.files.Path, q.delivered, q.s.images)
 	known := len(q.skipped())
 	err = q.f(&slot.record)
 	if all := q.skipped(); len(all) > known { // keeps reasons in the order of their files, although the walk is ahead

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // numberedImages returns a root with 40 images as the folder "all", as "all.tar", and as "cut.tar",
@@ -88,5 +89,28 @@ func TestImagesReportProgressUntilCanceled(t *testing.T) {
 	_, err := BuildAll(ctx, decodeSpec(t, numberedSection(".", 0.1)), numberedImages(t))
 	if diff := cmp.Diff([]int64{1, 40, 2, 40, 3, 40}, got); diff != "" || !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v, reports (-want +got):\n%s", err, diff)
+	}
+}
+
+// Images are sorted by class, so a window must cover them all, however large they are.
+func TestImagesAreShuffledTogether(t *testing.T) {
+	files := map[string][]byte{}
+	for i := range 260 {
+		files[fmt.Sprintf("all/%d/%03d.png", i/130, i)] = pngOf(t, 1, 1, plain(color.NRGBA{uint8(i), 0, 0, 255}))
+	}
+	section, root := numberedSection(".", 0), folder(t, files)
+	section["size"], section["grey"] = 512, true
+	spec := decodeSpec(t, section)
+	spec.Decoding.Cache = t.TempDir()
+	m, _, err := Build(t.Context(), spec, root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if ordinary := shard.WindowFor(m.RecordBytes()); ordinary >= m.Records || m.Window != m.Records {
+		t.Errorf("window of %d for %d images; other formats have %d", m.Window, m.Records, ordinary)
+	}
+	m.Shards[0].SHA256 = m.Shards[1].SHA256
+	if _, err := Open(t.Context(), spec, root, m, ""); err == nil || !strings.Contains(err.Error(), "differs from what was submitted") {
+		t.Errorf("got %v, want Open to verify the shards", err)
 	}
 }

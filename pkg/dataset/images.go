@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
@@ -117,7 +118,7 @@ func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 	if err != nil {
 		return nil, err
 	}
-	if m.Fit.Columns, err = o.channels(t, dims); err != nil {
+	if m.Fit.Columns, err = o.channels(ctx, t, dims); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
@@ -139,8 +140,22 @@ func (o *Images) of(fit shard.Fit) *Images {
 	return &c
 }
 
-func (o *Images) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *Images) load(ctx context.Context, e *env, s split, m *shard.Manifest) (t *table, err error) {
 	o = o.of(m.Fit)
+	if e.decoding.Cache != "" && !s.unlabelled {
+		t, err = o.loadCached(ctx, e, s, m)
+	}
+	if t == nil && err == nil {
+		t, err = o.decodeTable(ctx, e, s, m)
+	}
+	if err == nil {
+		s.seen.warnImages(s.path)
+	}
+	return t, err
+}
+
+// decodeTable decodes all images of a split.
+func (o *Images) decodeTable(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
 	left := leftOut{share: o.Broken, seen: s.seen}
 	t, err := tableOf(ctx, o, e, s, m, left.add)
 	if errors.Is(err, errBroken) {
@@ -150,9 +165,9 @@ func (o *Images) load(ctx context.Context, e *env, s split, m *shard.Manifest) (
 		return nil, err
 	}
 	if err := left.check(t.Records); err != nil {
+		t.Forget()
 		return nil, errors.Join(err, t.Close())
 	}
-	s.seen.warnImages(s.path)
 	return t, nil
 }
 
@@ -165,18 +180,23 @@ func (f imageFile) bad(s split, cause error, format string, args ...any) *Error 
 	return e
 }
 
-// read reads the whole file into buf.
-func (f imageFile) read(buf *bytes.Buffer) error {
+// read returns the whole file.
+func (f imageFile) read() ([]byte, error) {
 	r, err := f.Open()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	buf.Reset()
-	n, err := io.Copy(buf, io.LimitReader(r, maxFileBytes+1))
+	var buf bytes.Buffer
+	if file, ok := r.(fs.File); ok {
+		if info, err := file.Stat(); err == nil {
+			buf.Grow(int(min(info.Size(), maxFileBytes)) + bytes.MinRead)
+		}
+	}
+	n, err := buf.ReadFrom(io.LimitReader(r, maxFileBytes+1))
 	if err = errors.Join(err, r.Close()); err == nil && n > maxFileBytes {
 		err = fmt.Errorf("is larger than %d MiB; make it smaller", maxFileBytes>>20)
 	}
-	return err
+	return buf.Bytes(), err
 }
 
 // rules say which pixels a file stands for.
@@ -224,7 +244,18 @@ func decodePixels(a nn.Args, bad reporter) Pixels {
 }
 
 // channels returns how pixels become numbers.
-func (o Pixels) channels(t *table, dims []int) ([]shard.Column, error) {
+func (o Pixels) channels(ctx context.Context, t *table, dims []int) ([]shard.Column, error) {
+	cols, err := o.givenChannels(dims)
+	if err != nil || !o.Normalise {
+		return cols, err
+	}
+	return cols, encoder.FitChannels(cols, product(dims)/len(cols), func(f func([]byte)) error {
+		return t.Columns[0].Scan(ctx, t.Records, func(_ int64, b []byte) { f(b) })
+	})
+}
+
+// givenChannels is channels without regard to Normalise.
+func (o Pixels) givenChannels(dims []int) ([]shard.Column, error) {
 	n := 1
 	if len(dims) == 3 {
 		n = dims[0]
@@ -245,12 +276,7 @@ func (o Pixels) channels(t *table, dims []int) ([]shard.Column, error) {
 	for c := range cols {
 		cols[c] = shard.Column{Name: channelName(c, n), Type: "number", Shift: unit * pick(o.Mean, c, 0), Scale: unit * pick(o.Std, c, 1)}
 	}
-	if !o.Normalise {
-		return cols, nil
-	}
-	return cols, encoder.FitChannels(cols, product(dims)/n, func(f func([]byte)) error {
-		return t.Columns[0].Scan(t.Records, func(_ int64, b []byte) { f(b) })
-	})
+	return cols, nil
 }
 
 // pick returns x[i], or the only x for all i, or otherwise.

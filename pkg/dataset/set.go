@@ -1,11 +1,14 @@
 package dataset
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"sort"
 	"sync/atomic"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -101,6 +104,18 @@ func (r *reader) read(b *nn.Batch, row int, id int64) error {
 			return err
 		}
 		r.decodes[i](b, row, raw)
+	}
+	return nil
+}
+
+// verifyAll compares the checksums of all shards.
+func (s *Set) verifyAll(ctx context.Context) error {
+	r := s.newReader()
+	for _, shard := range s.m.Shards {
+		progress.Advance(ctx)
+		if err := cmp.Or(ctx.Err(), r.verify(shard.First)); err != nil {
+			return err
+		}
 	}
 	return nil
 }

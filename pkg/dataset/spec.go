@@ -28,6 +28,8 @@ type Spec struct {
 	Options Options
 	// Scope says which files may be read, and where they lie; nil allows all.
 	Scope *pathscope.Scope
+	// Decoding holds this machine's settings for format images.
+	Decoding Decoding
 }
 
 // Files says where the records of a split are. Paths are relative to the job's

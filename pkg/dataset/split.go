@@ -3,6 +3,7 @@ package dataset
 import (
 	"cmp"
 	"errors"
+	"hash"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
@@ -26,6 +27,8 @@ type split struct {
 	// seen gets a description of what is read, or is nil.
 	seen   *Part
 	images int64 // the number of its images, for progress reports; 0 if unknown
+	// digest receives the name, class and checksum of each image that is read, or is nil.
+	digest hash.Hash
 }
 
 // validation returns the validation split of a spec; ok is false if it has none.
@@ -87,10 +90,18 @@ func (s split) folder() source.Folder {
 type env struct {
 	source.Dir
 	store.Store
+	decoding Decoding
 }
 
 func newEnv(root string, scope *pathscope.Scope) *env {
 	return &env{Dir: source.Dir{Root: root, Scope: scope}, Store: store.Store{Limit: store.MemoryLimit}}
+}
+
+// env returns the environment for reading the spec's files below root.
+func (s *Spec) env(root string) *env {
+	e := newEnv(root, s.Scope)
+	e.decoding = s.Decoding
+	return e
 }
 
 // table is all records of a split, with what was noted while they were read.

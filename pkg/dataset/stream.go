@@ -132,7 +132,7 @@ func newStream(m *shard.Manifest, records each) *Stream {
 func fromFiles(spec Spec, root string, from split, m *shard.Manifest) each {
 	return func(ctx context.Context, keep []string, f func(*Record) error) error {
 		from.keep = keep
-		return spec.Options.each(ctx, newEnv(root, spec.Scope), from, m, f)
+		return spec.Options.each(ctx, spec.env(root), from, m, f)
 	}
 }
 

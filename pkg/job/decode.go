@@ -18,6 +18,8 @@ type Reader struct {
 	Kinds nn.Kinds
 	// Scope says which files the jobs may read, and where they lie; nil allows all.
 	Scope *pathscope.Scope
+	// Decoding holds this machine's settings for the images of jobs.
+	Decoding dataset.Decoding
 }
 
 // Decode reads a job file that uses only the built-in layers and recipes.
@@ -73,6 +75,7 @@ func (s source) decode(ps *problems) (*Spec, error) {
 	}
 	spec.Net.Custom = r.Kinds
 	spec.Data.Scope, spec.Start.Scope = r.Scope, r.Scope
+	spec.Data.Decoding = r.Decoding
 	spec.source = &s
 	return spec, nil
 }

@@ -42,11 +42,14 @@ type Config struct {
 	// SentData is the largest number of bytes to keep of data that users send; 0 means 100
 	// GiB, and a negative number accepts none.
 	SentData int64
+	// ImageCache is a directory for decoded images, which the nodes of one machine can share; empty
+	// means none. Jobs may not name its files.
+	ImageCache string
 	// CopyCheckpoints is the address of a folder in S3, s3://BUCKET/FOLDER, to which checkpoints and
 	// models are copied, besides the copies on the coordinators. It must be the same on all
 	// workers. Empty means none.
 	CopyCheckpoints string
-	// Threads is the number of threads for arithmetic; 0 means GOMAXPROCS.
+	// Threads is the number of threads for arithmetic and for decoding images; 0 means GOMAXPROCS.
 	Threads int
 	// ISA selects the kernels: "avx512", "avx2" or "portable". Empty means the fastest
 	// that this machine supports.

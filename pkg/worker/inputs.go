@@ -29,7 +29,7 @@ type files struct {
 // from the coordinators and the other members.
 func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) {
 	if !blobstore.IsID(a.DataRoot) {
-		scope, err := pathscope.ForNode(w.config.DataRoots, w.config.DataDir, w.config.Secure.Key)
+		scope, err := pathscope.ForNode(w.config.DataRoots, w.config.DataDir, w.config.ImageCache, w.config.Secure.Key)
 		return &files{a.DataRoot, scope, func() error { return nil }}, err
 	}
 	from, hangUp, err := w.sources(a)

@@ -86,7 +86,8 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 
 // fit fits the network of an assignment to its data, as the coordinator did. The result is an outline, without weights.
 func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
-	spec, err := job.Reader{Kinds: w.config.Kinds, Scope: from.scope}.Decode(a.JobId, a.SpecYaml, nil)
+	decoding := dataset.Decoding{Cache: w.config.ImageCache, Threads: w.config.Threads}
+	spec, err := job.Reader{Kinds: w.config.Kinds, Scope: from.scope, Decoding: decoding}.Decode(a.JobId, a.SpecYaml, nil)
 	if err != nil {
 		return nil, local("job file: %w", err)
 	}

@@ -10,5 +10,8 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && (os.Args[1] == "coordinator" || os.Args[1] == "worker") {
 		os.Exit(Program{}.Main())
 	}
+	if err := os.Setenv("LOCKSTEP_IMAGE_CACHE", ""); err != nil { // keeps tests out of the user's cache
+		panic(err)
+	}
 	os.Exit(m.Run())
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -55,7 +56,9 @@ func stopSignals() []os.Signal {
 }
 
 // reader returns a reader for job files that knows the program's kinds.
-func (p Program) reader() job.Reader { return job.Reader{Kinds: p.Kinds} }
+func (p Program) reader() job.Reader {
+	return job.Reader{Kinds: p.Kinds, Decoding: dataset.Decoding{Cache: imageCache()}}
+}
 
 // execute runs the command that args name.
 func execute(ctx context.Context, root *cobra.Command, args []string) error {

@@ -82,6 +82,7 @@ func addClusterFlags(f *pflag.FlagSet, c *localcluster.Config, coordinators, wor
 // end, and when ctx ends.
 func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	began := time.Now()
+	t.file.reader.Decoding.Threads = t.cluster.DecoderThreads()
 	spec, request, err := t.file.read(ctx)
 	if err != nil {
 		return err
@@ -205,7 +206,7 @@ func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer
 	if err := config.Validate(); err != nil {
 		return usageError{err}
 	}
-	config.Ready = ready
+	config.Ready, config.ImageCache = ready, imageCache()
 	cluster, err := localcluster.Start(ctx, config)
 	if err != nil {
 		return err

@@ -56,6 +56,8 @@ one. Start every coordinator of a group with the same --peers.`,
 	f.StringVar(&conf.DataDir, "data-dir", "", "directory for the Raft log and the blob store with uploads, checkpoints and models")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, checkpoints and models, in GiB; 0 keeps the default but refuses uploads")
+	f.StringVar(&conf.ImageCache, "image-cache", "", imageCacheUsage)
+	f.IntVar(&conf.Threads, "threads", 0, "threads that decode the images of a submitted job (default: all cores)")
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; created if missing")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
 	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose metrics are kept for the web UI")

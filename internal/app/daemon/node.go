@@ -24,6 +24,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
+const imageCacheUsage = "directory for decoded images, up to 32 GiB; nodes that share it decode a dataset only once (default: none)"
+
 // common holds the settings that coordinators and workers share.
 type common struct {
 	logLevel  string

@@ -46,6 +46,7 @@ takes up to 90 seconds: it finishes its step and hands its state to them.`,
 	f.StringVar(&conf.DataDir, "data-dir", "", "cache directory for uploads, checkpoints and models; each worker needs its own")
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the cache of uploads, in GiB; 0 accepts none")
+	f.StringVar(&conf.ImageCache, "image-cache", "", imageCacheUsage)
 	f.StringVar(&conf.CopyCheckpoints, "copy-checkpoints", "", "folder in S3 for further copies of checkpoints and models, the same on all workers: s3://BUCKET/FOLDER")
 	f.IntVar(&conf.Threads, "threads", 0, "compute threads (default: all cores)")
 	f.StringVar(&conf.ISA, "isa", "", "kernels to use: avx512, avx2, neon or portable (default: the fastest that this machine supports)")

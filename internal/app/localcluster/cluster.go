@@ -60,6 +60,8 @@ type Config struct {
 	// Dir is the directory for data and logs. Empty means a temporary directory that
 	// Stop removes.
 	Dir string
+	// ImageCache is the directory in which all processes share decoded images; empty means none.
+	ImageCache string
 	// Env lists variables to add to this program's environment.
 	Env []string
 	// WorkerArgs lists further arguments for every worker.
@@ -151,6 +153,7 @@ func (c *Cluster) start(ctx context.Context) error {
 	for i, address := range c.addresses {
 		name := fmt.Sprintf("c%d", i+1)
 		args := []string{"coordinator", "--id", name, "--listen", address, "--data-dir", filepath.Join(c.config.Dir, name)}
+		args = append(args, c.config.coordinatorArgs()...)
 		if len(peers) > 1 {
 			args = append(args, "--peers", strings.Join(peers, ","))
 		}
@@ -200,6 +203,7 @@ func (c *Cluster) startWorker(name, address string, env []string, more ...string
 	}
 	args := append([]string{"worker", "--id", name, "--listen", address, "--coordinators", strings.Join(c.addresses, ","),
 		"--threads", strconv.Itoa(threads), "--data-dir", filepath.Join(c.config.Dir, name)}, c.config.WorkerArgs...)
+	args = append(args, c.config.imageCacheArgs()...)
 	if c.config.Audit {
 		args = append(args, "--audit", c.Audit(name))
 	}

@@ -37,6 +37,10 @@ func run(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
+	if err := os.Setenv("LOCKSTEP_IMAGE_CACHE", filepath.Join(dir, "images")); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
 	build := exec.Command("go", "build", "-o", dir+string(filepath.Separator),
 		"github.com/lockstep-ml/lockstep/cmd/lockstep", "github.com/lockstep-ml/lockstep/cmd/coordinator", "github.com/lockstep-ml/lockstep/cmd/worker")
 	build.Stderr = os.Stderr

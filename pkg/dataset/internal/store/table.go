@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -105,7 +107,7 @@ func (t *Table) Close() error {
 func (t *Table) Forget() bool {
 	kept := false
 	for _, p := range t.files() {
-		kept = kept || p.Cached != "" && os.Remove(p.Cached) == nil
+		kept = p.Cached != "" && os.Remove(p.Cached) == nil || kept
 	}
 	return kept
 }
@@ -155,13 +157,17 @@ func (t *Table) Checksum(s shard.Shard, scratch []byte) (string, []byte, error) 
 
 // Scan calls f with runs of whole records, in order; first is the number of the
 // first of them. The bytes are valid until f returns.
-func (p *Column) Scan(records int64, f func(first int64, b []byte)) error {
+func (p *Column) Scan(ctx context.Context, records int64, f func(first int64, b []byte)) error {
 	run := max(checksumRun/p.Stride, 1)
 	var scratch []byte
 	if p.File != nil {
 		scratch = make([]byte, run*p.Stride)
 	}
 	for first := int64(0); first < records; first += run {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		progress.Advance(ctx)
 		b, err := p.View(scratch, first, min(run, records-first))
 		if err != nil {
 			return err

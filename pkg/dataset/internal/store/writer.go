@@ -11,6 +11,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
+// ErrWrite means that a table cannot be written to its directory: use another one.
+var ErrWrite = errors.New("cannot write its table")
+
 // Writer takes a column record by record and makes it readable at random.
 type Writer struct {
 	store  *Store
@@ -97,7 +100,7 @@ func (s *Writer) spill() error {
 }
 
 func (s *Writer) failed(err error) error {
-	return fmt.Errorf("%s: cannot write its table in %s: %w; free space there or choose another directory", s.name, s.store.directory(), err)
+	return fmt.Errorf("%s: %w in %s: %w; free space there or choose another directory", s.name, ErrWrite, s.store.directory(), err)
 }
 
 // Finish returns the column. The sink is used up.

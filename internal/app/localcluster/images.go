@@ -1,0 +1,22 @@
+package localcluster
+
+import "strconv"
+
+// DecoderThreads returns the number of threads for decoding images before a job starts: those of
+// all workers together, or 0 for all cores.
+func (c Config) DecoderThreads() int { return c.Threads * max(c.Workers, 1) }
+
+// coordinatorArgs returns the flags by which a coordinator decodes images.
+func (c Config) coordinatorArgs() []string {
+	if c.Threads == 0 {
+		return c.imageCacheArgs()
+	}
+	return append(c.imageCacheArgs(), "--threads", strconv.Itoa(c.DecoderThreads()))
+}
+
+func (c Config) imageCacheArgs() []string {
+	if c.ImageCache == "" {
+		return nil
+	}
+	return []string{"--image-cache", c.ImageCache}
+}

@@ -1,0 +1,158 @@
+package dataset
+
+import (
+	"context"
+	"image/color"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// countDecoded returns a context that counts the images that are decoded.
+func countDecoded(t *testing.T) (context.Context, *int) {
+	n := new(int)
+	return progress.With(t.Context(), func(doing string, _, _ int64) {
+		if strings.HasPrefix(doing, "decoding") {
+			*n++
+		}
+	}), n
+}
+
+// inspectCached checks that a cache changes neither manifests nor summary, and returns the number
+// of images that were decoded with it.
+func inspectCached(t *testing.T, section map[string]any, root, cache string) int {
+	t.Helper()
+	spec := decodeSpec(t, section)
+	want, wantSeen, err := Inspect(t.Context(), spec, root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec.Decoding = Decoding{Cache: cache, Threads: 3}
+	ctx, decoded := countDecoded(t)
+	got, seen, err := Inspect(ctx, spec, root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, got) + cmp.Diff(wantSeen, seen, cmpopts.IgnoreUnexported(Part{})); diff != "" {
+		t.Errorf("(-without cache +with cache):\n%s", diff)
+	}
+	return *decoded
+}
+
+func TestImagesAreDecodedOnce(t *testing.T) {
+	for _, path := range []string{".", "all.tar"} {
+		section, cache := numberedSection(path, 0.5), t.TempDir()
+		section["test"] = map[string]any{"fraction": 0.25}
+		if n := inspectCached(t, section, numberedImages(t), cache); n != 40 {
+			t.Errorf("%s: the first job decodes %d images, want 40", path, n)
+		}
+		root := numberedImages(t) // a copy of the files
+		section["normalise"] = true
+		if n := inspectCached(t, section, root, cache); n != 0 {
+			t.Errorf("%s: the second job decodes %d images", path, n)
+		}
+		spec := decodeSpec(t, section)
+		all, err := BuildAll(t.Context(), spec, root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		spec.Decoding.Cache = cache
+		ctx, decoded := countDecoded(t)
+		for _, m := range []*shard.Manifest{all.Train, all.Test} {
+			set, err := Open(ctx, spec, root, m, t.TempDir())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := set.verifyAll(ctx); err != nil || *decoded != 0 {
+				t.Errorf("%s: a worker decodes %d images, error %v", path, *decoded, err)
+			}
+			set.Close()
+		}
+	}
+}
+
+func TestImageCacheMisses(t *testing.T) {
+	damage := func(suffix string, change func([]byte) []byte) func(map[string]any, string, string) error {
+		return func(_ map[string]any, _, cache string) error {
+			files, _ := filepath.Glob(filepath.Join(cache, "*"+suffix))
+			b, err := os.ReadFile(files[0])
+			if err != nil {
+				return err
+			}
+			return os.WriteFile(files[0], change(b), 0o600)
+		}
+	}
+	flip := func(b []byte) []byte { b[2] ^= 1; return b }
+	option := func(name string, value any) func(map[string]any, string, string) error {
+		return func(section map[string]any, _, _ string) error { section[name] = value; return nil }
+	}
+	for name, change := range map[string]func(section map[string]any, root, cache string) error{
+		"size": option("size", 2), "grey": option("grey", true), "stretch": option("stretch", true), "background": option("background", "black"),
+		"interpolation": option("interpolation", "bicubic"), "crop_pct": option("crop_pct", 0.5), "decoder": option("decoder", 1),
+		"damaged pixels": damage("-0.table", flip), "damaged classes": damage("-1.table", flip), "damaged header": damage("-header.table", flip),
+		"short pixels": damage("-0.table", func(b []byte) []byte { return b[1:] }),
+		"empty header": damage("-header.table", func([]byte) []byte { return nil }),
+		"other content": func(_ map[string]any, root, _ string) error {
+			return os.WriteFile(filepath.Join(root, "all/0/00.png"), pngOf(t, 2, 2, plain(color.NRGBA{99, 0, 0, 255})), 0o600)
+		},
+		"other class": func(_ map[string]any, root, _ string) error {
+			return os.Rename(filepath.Join(root, "all/0/19.png"), filepath.Join(root, "all/1/19.png"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			section, root, cache := numberedSection(".", 0.1), numberedImages(t), t.TempDir()
+			inspectCached(t, section, root, cache)
+			if err := change(section, root, cache); err != nil {
+				t.Fatal(err)
+			}
+			if first, second := inspectCached(t, section, root, cache), inspectCached(t, section, root, cache); first != 40 || second != 0 {
+				t.Errorf("decoded %d and then %d images, want 40 and 0", first, second)
+			}
+		})
+	}
+}
+
+func TestImageCacheThatCannotBeWritten(t *testing.T) {
+	root := numberedImages(t)
+	if n := inspectCached(t, numberedSection(".", 0.1), root, filepath.Join(root, "all.tar", "cache")); n != 40 {
+		t.Errorf("decoded %d images, want 40", n)
+	}
+}
+
+func TestImageCacheKeepsNoRefusedSplit(t *testing.T) {
+	spec, root := decodeSpec(t, numberedSection(".", 0.01)), numberedImages(t)
+	spec.Decoding.Cache = t.TempDir()
+	for range 2 {
+		if _, err := BuildAll(t.Context(), spec, root); err == nil || !strings.Contains(err.Error(), "2 of 40 images cannot be read") {
+			t.Errorf("got %v, want an error about broken images", err)
+		}
+	}
+	if left, _ := os.ReadDir(spec.Decoding.Cache); len(left) > 0 {
+		t.Errorf("the cache has %v", left)
+	}
+}
+
+// A file that changes between hashing and decoding must not be cached under its old checksum.
+func TestImageChangesWhileDecoding(t *testing.T) {
+	section, root, cache := numberedSection(".", 0.1), numberedImages(t), t.TempDir()
+	spec := decodeSpec(t, section)
+	spec.Decoding = Decoding{Cache: cache, Threads: 1}
+	ctx := progress.With(t.Context(), func(doing string, done, _ int64) {
+		if strings.HasPrefix(doing, "decoding") && done == 1 {
+			if err := os.WriteFile(filepath.Join(root, "all/1/39.png"), pngOf(t, 2, 2, plain(color.NRGBA{99, 0, 0, 255})), 0o600); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	if _, err := BuildAll(ctx, spec, root); err != nil {
+		t.Fatal(err)
+	}
+	inspectCached(t, section, numberedImages(t), cache)
+}
