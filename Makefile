@@ -93,6 +93,11 @@ bench-bytes: ## compare what workers send with the settings for slow networks; D
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/bytes --lockstep dist/lockstep --data "$(DATA)"
 
+.PHONY: bench-photos
+bench-photos: ## measure time and memory of training on 50,000 small and 5,000 large JPEGs (Linux; 16 GB of free disk)
+	go build -o dist/lockstep ./cmd/lockstep
+	go run ./bench/photos --lockstep dist/lockstep
+
 .PHONY: bench-page
 bench-page: ## measure how quickly the web UI shows 10,000 runs (Debian: chromium)
 	go build -o dist/lockstep ./cmd/lockstep
