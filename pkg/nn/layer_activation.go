@@ -49,10 +49,10 @@ func activationKinds() []LayerKind {
 		kind("elu", tensor.ActELU, true, "x if x > 0, otherwise alpha times (exp(x) - 1)",
 			number("alpha", 1, "the output tends to -alpha for very negative x").min(0).short()),
 		kind("gelu", tensor.ActGELU, false, "x times the cumulative distribution function of the normal distribution"),
-		geluTanhKind(),
+		kind("gelu_tanh", tensor.ActGELUTanh, false, "the tanh approximation of gelu, as in GPT-2"),
 		kind("silu", tensor.ActSiLU, false, "x times sigmoid(x)"),
 		hardSigmoidKind(),
-		hardSwishKind(),
+		kind("hard_swish", tensor.ActHardSwish, false, "x times hard_sigmoid(x)"),
 		kind("softplus", tensor.ActSoftplus, false, "log(1 + exp(x))"),
 	}
 }

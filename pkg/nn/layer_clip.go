@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/pkg/tensor"
+
 // clip computes y = min(max(x, low), high).
 type clip struct{ low, high float32 }
 
@@ -16,6 +18,9 @@ func clipKind() LayerKind {
 			if l.low >= l.high {
 				s.Fail("max", "is %v; it must be above min, %v", s.Float("max"), s.Float("min"))
 				return Fitted{}
+			}
+			if l == (clip{0, 6}) {
+				return Fitted{Layer: activation{act: tensor.ActReLU6, fuses: true}, Out: in}
 			}
 			return Fitted{Layer: l, Out: in}
 		},

@@ -3,9 +3,6 @@ package nn
 // hardSigmoid computes y = min(max(slope*x + 1/2, 0), 1).
 type hardSigmoid struct{ slope float32 }
 
-// hardSwish computes y = x * min(max(x/6 + 1/2, 0), 1).
-type hardSwish struct{ gate hardSigmoid }
-
 // sixth is 1/6 with the precision of a float32.
 const sixth = 0.16666667
 
@@ -20,22 +17,10 @@ func hardSigmoidKind() LayerKind {
 	}
 }
 
-func hardSwishKind() LayerKind {
-	return LayerKind{
-		Entry: Entry{Name: "hard_swish", Class: classActivation, Shapes: sameShape, Summary: "x times hard_sigmoid(x)"},
-		Fit: func(s *Site) Fitted {
-			in, _ := s.one("hard_swish")
-			return Fitted{Layer: hardSwish{gate: hardSigmoid{slope: sixth}}, Out: in}
-		},
-	}
-}
-
-func (l hardSigmoid) at(x float32) float32 { return min(max(float32(l.slope*x)+0.5, 0), 1) }
-
 func (l hardSigmoid) Forward(p *Pass) {
 	y := p.Y()
 	for i, x := range p.X(0) {
-		y[i] = l.at(x)
+		y[i] = min(max(float32(l.slope*x)+0.5, 0), 1)
 	}
 }
 
@@ -50,28 +35,5 @@ func (l hardSigmoid) Backward(p *Pass) {
 		if y > 0 && y < 1 {
 			dx[i] = l.slope * dy[i]
 		}
-	}
-}
-
-func (l hardSwish) Forward(p *Pass) {
-	y := p.Y()
-	for i, x := range p.X(0) {
-		y[i] = x * l.gate.at(x)
-	}
-}
-
-// Backward computes dx = dy * (gate + x*gate'), where gate' is 0 if the gate is at a
-// limit.
-func (l hardSwish) Backward(p *Pass) {
-	dx, dy := p.DX(0), p.DY()
-	if dx == nil {
-		return
-	}
-	for i, x := range p.X(0) {
-		d := l.gate.at(x)
-		if d > 0 && d < 1 {
-			d += float32(l.gate.slope * x)
-		}
-		dx[i] = d * dy[i]
 	}
 }

@@ -38,9 +38,11 @@ func fitScale(s *Site) Fitted {
 	if l.bias {
 		params = append(params, Param{Name: "bias", Shape: c, Init: Init{Kind: "zeros"}})
 	}
-	return Fitted{Layer: l, Out: in, Params: params,
-		Scratch: 2*l.outer*l.channels + l.outer + l.channels, // sums of planes, means of 0; once for every channel -bias or 0
+	f := Fitted{Layer: l, Out: in, Params: params, Work: l.channels} // -bias or 0
+	if l.plane > 1 {
+		f.Scratch = 2*l.outer*l.channels + l.outer // sums of planes, means of 0
 	}
+	return f
 }
 
 func (l scale) shape(p *Pass) tensor.Channels {
@@ -48,7 +50,7 @@ func (l scale) shape(p *Pass) tensor.Channels {
 }
 
 func (l scale) Forward(p *Pass) {
-	shift := p.Scratch()[:l.channels]
+	shift := p.Work()
 	clear(shift)
 	if l.bias {
 		for c, b := range p.Param(1) {
@@ -59,16 +61,24 @@ func (l scale) Forward(p *Pass) {
 }
 
 func (l scale) Backward(p *Pass) {
-	rows, at := p.Rows()*l.outer, p.LaneRows(l.outer)
-	n := rows * l.channels
-	dw, db, zeros := p.Scratch()[:n], p.Scratch()[n:2*n], p.Scratch()[2*n:]
-	clear(zeros)
-	p.Engine().PlaneDots(db, dw, p.DY(), p.X(0), zeros[:rows], l.plane, l.channels)
-	p.Engine().ColSumLanes(p.Grad(0), dw, l.channels, at)
+	at, db := p.LaneRows(l.outer), p.DY()
+	if l.plane == 1 {
+		p.Engine().ColDotLanes(p.Grad(0), p.DY(), p.X(0), l.channels, at)
+	} else {
+		n := p.Rows() * l.outer * l.channels
+		dw, zeros := p.Scratch()[:n], p.Scratch()[2*n:]
+		db = p.Scratch()[n : 2*n]
+		clear(zeros)
+		p.Engine().PlaneDots(db, dw, p.DY(), p.X(0), zeros, l.plane, l.channels)
+		p.Engine().ColSumLanes(p.Grad(0), dw, l.channels, at)
+	}
 	if l.bias {
 		p.Engine().ColSumLanes(p.Grad(1), db, l.channels, at)
 	}
 	if dx := p.DX(0); dx != nil {
-		p.Engine().ChannelAffine(dx, p.DY(), p.Param(0), zeros[:l.channels], l.shape(p))
+		clear(p.Work())
+		p.Engine().ChannelAffine(dx, p.DY(), p.Param(0), p.Work(), l.shape(p))
 	}
 }
+
+func (scale) keepsDY() bool { return true }

@@ -20,6 +20,7 @@ type memoryPlan struct {
 	plan   *Plan
 	blocks []*block
 	size   int // of the arena, in elements per record
+	budget int // the elements per record that may still be recomputed
 
 	// Per root value; nil if there is none.
 	values     []*block
@@ -51,24 +52,34 @@ type nodeBlocks struct {
 // blockAlignment is a cache line, in elements.
 const blockAlignment = 16
 
-// recomputeAbove is the size of the arena, in elements per record, above which cheap activations are
-// recomputed in the backward pass. In smaller networks that would cost time and save little.
-const recomputeAbove = 1 << 20
+// Recomputing an activation saves its memory, and costs a pass over it.
+const (
+	// recomputeAbove is the size of the arena, in elements per record, up to which nothing is recomputed.
+	recomputeAbove = 1 << 20
+	// macsPerRecomputed is the number of multiply-adds that a network must have for each element
+	// that it recomputes. It limits the cost to a few percent of a step.
+	macsPerRecomputed = 256
+)
 
 // planMemory returns the plan for training or for inference. If chunk is not 0, sequences of
 // variable length have at most that many positions.
 func (p *Plan) planMemory(train bool, chunk int) *memoryPlan {
-	m := p.findLifetimes(train, false, chunk)
+	m := p.findLifetimes(train, 0, chunk)
 	if train && m.liveAt(m.lossTime()) > recomputeAbove {
-		m = p.findLifetimes(train, true, chunk)
+		macs := 0
+		for _, n := range p.nodes {
+			macs += n.each * n.MACs
+		}
+		m = p.findLifetimes(train, macs/macsPerRecomputed, chunk)
 	}
 	m.place()
 	return m
 }
 
-// findLifetimes returns a plan whose blocks are not placed yet.
-func (p *Plan) findLifetimes(train, recompute bool, chunk int) *memoryPlan {
-	m := &memoryPlan{plan: p, nodes: make([]nodeBlocks, len(p.nodes)),
+// findLifetimes returns a plan whose blocks are not placed yet. It recomputes at most budget
+// elements per record, those of the last layers first.
+func (p *Plan) findLifetimes(train bool, budget, chunk int) *memoryPlan {
+	m := &memoryPlan{plan: p, budget: budget, nodes: make([]nodeBlocks, len(p.nodes)),
 		values: make([]*block, len(p.values)), recomputed: make([]*block, len(p.values)), gradients: make([]*block, len(p.values))}
 	for i := range p.nodes {
 		m.addForward(i, chunk)
@@ -83,7 +94,7 @@ func (p *Plan) findLifetimes(train, recompute bool, chunk int) *memoryPlan {
 	}
 	if train {
 		for i := range p.nets {
-			m.addBackward(&p.nets[i], recompute)
+			m.addBackward(&p.nets[i])
 		}
 		for _, v := range p.edges { // the feature cache runs all fixed layers first, or none
 			m.values[v].pin()
@@ -170,7 +181,7 @@ func (m *memoryPlan) addForward(i, chunk int) {
 }
 
 // addBackward adds the backward pass of a network.
-func (m *memoryPlan) addBackward(net *planNetwork, recompute bool) {
+func (m *memoryPlan) addBackward(net *planNetwork) {
 	p := m.plan
 	m.addLossGradients(net)
 	for i := net.to - 1; i >= net.from; i-- {
@@ -180,9 +191,9 @@ func (m *memoryPlan) addBackward(net *planNetwork, recompute bool) {
 		}
 		until := m.backwardTime(m.addGradients(i))
 		blocks.saved, blocks.scratch[1] = n.saved(), m.add(n.each*n.Scratch, m.backwardTime(i))
-		m.save(i, i, until, recompute)
+		m.save(i, i, until)
 		if blocks.saved&savesY != 0 {
-			m.restore(n.out, i, until, recompute)
+			m.restore(n.out, i, until)
 		}
 	}
 	if net.InputGradient {
@@ -192,11 +203,11 @@ func (m *memoryPlan) addBackward(net *planNetwork, recompute bool) {
 
 // save makes the saved inputs and the Keep buffers of node i available from the backward pass of
 // a reader on, until a time.
-func (m *memoryPlan) save(i, reader, until int, recompute bool) {
+func (m *memoryPlan) save(i, reader, until int) {
 	n := &m.plan.nodes[i]
 	for j, v := range n.in {
 		if n.saved()&savesInput(j) != 0 {
-			m.restore(v, reader, until, recompute)
+			m.restore(v, reader, until)
 		}
 	}
 	for _, b := range m.nodes[i].keep {
@@ -206,19 +217,18 @@ func (m *memoryPlan) save(i, reader, until int, recompute bool) {
 
 // restore makes value v available from the backward pass of a reader on, until a time. It either
 // keeps the value, or has it recomputed from what its layer saves anyway.
-func (m *memoryPlan) restore(v, reader, until int, recompute bool) {
-	root := m.plan.values[v].root
-	producer := m.plan.values[root].node
-	if !recompute || producer < 0 || !m.plan.backward(producer) || !m.plan.nodes[producer].recomputable() {
-		m.values[root].use(until)
-		return
-	}
-	if m.recomputed[root] == nil {
-		m.save(producer, reader, m.backwardTime(reader), recompute)
+func (m *memoryPlan) restore(v, reader, until int) {
+	p := m.plan
+	root := p.values[v].root
+	producer, size, now := p.values[root].node, p.values[root].size, m.backwardTime(reader)
+	if m.recomputed[root] == nil && size <= m.budget &&
+		producer >= 0 && p.backward(producer) && p.nodes[producer].recomputable() {
+		m.budget -= size
+		m.save(producer, reader, now)
 		m.nodes[reader].recompute = append(m.nodes[reader].recompute, producer)
-		m.recomputed[root] = m.add(m.plan.values[root].size, m.backwardTime(reader))
+		m.recomputed[root] = m.add(size, now)
 	}
-	m.recomputed[root].use(until)
+	cmp.Or(m.recomputed[root], m.values[root]).use(until)
 }
 
 // place gives every block the lowest offset that is free throughout its lifetime, the largest

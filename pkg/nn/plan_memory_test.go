@@ -9,8 +9,8 @@ import (
 
 // withMemory returns a trainer with another memory plan. Unless it shares, every block has memory
 // of its own.
-func withMemory(t *testing.T, plan *Plan, share, recompute bool) *Trainer {
-	tr, m := newTrainer(t, plan, 8, 2), plan.findLifetimes(true, recompute, 0)
+func withMemory(t *testing.T, plan *Plan, share bool, budget int) *Trainer {
+	tr, m := newTrainer(t, plan, 8, 2), plan.findLifetimes(true, budget, 0)
 	for _, b := range m.blocks {
 		if !share {
 			b.pin()
@@ -44,7 +44,7 @@ func TestMemoryPlanChangesNoBit(t *testing.T) {
 	recomputed := map[string]bool{}
 	for name, n := range memoryTestNetworks(t) {
 		plan := mustPlan(t, n.spec, n.in)
-		trainers := []*Trainer{withMemory(t, plan, false, false), withMemory(t, plan, true, false), withMemory(t, plan, true, true)}
+		trainers := []*Trainer{withMemory(t, plan, false, 0), withMemory(t, plan, true, 60), withMemory(t, plan, true, math.MaxInt)}
 		var b *Batch
 		for s := range 2 {
 			if b = makeBatch(n.in, s, 3, 2+s); n.in.Features != nil {
@@ -99,14 +99,14 @@ func samePredictions(t *testing.T, name string, tr *Trainer, b *Batch) {
 
 // Depth costs only what the backward pass cannot recompute, and nothing in inference or frozen layers.
 func TestMemoryPerLayer(t *testing.T) {
-	const value = 16 * 128 * 128
+	const value = 32 * 128 * 128
 	size := func(depth int, train bool, factor float64) int {
 		var model [][]any
 		for range depth {
-			model = append(model, l("conv2d", "filters", 16, "same", true, "lr_factor", factor), l("batch_norm", "lr_factor", factor), l("relu"))
+			model = append(model, l("conv2d", "filters", 32, "same", true, "lr_factor", factor), l("batch_norm", "lr_factor", factor), l("relu"))
 		}
 		model = append(model, l("flatten"), l("dense", "units", 3))
-		return mustPlan(t, classSpec(2, layers(model...)), classInput(3, 1, 128, 128)).planMemory(train, 0).size
+		return mustPlan(t, classSpec(2, layers(model...)), classInput(3, 32, 128, 128)).planMemory(train, 0).size
 	}
 	for _, c := range []struct {
 		name   string

@@ -29,10 +29,6 @@ func (l *layer64) forward() {
 		for i, v := range l.x[0] {
 			l.y[i] = min(max(float64(f.slope)*v+0.5, 0), 1)
 		}
-	case hardSwish:
-		for i, v := range l.x[0] {
-			l.y[i] = v * min(max(float64(f.gate.slope)*v+0.5, 0), 1)
-		}
 	case logSoftmax:
 		for r := 0; r < len(l.y); r += f.cols {
 			lse := logSumExp(l.x[0][r:][:f.cols])
@@ -74,7 +70,7 @@ func (l *layer64) forward() {
 	case scale:
 		copy(l.y, l.x[0])
 		l.affine(f.channels, f.plane)
-	case sdpa, rmsNorm, geluTanh, lora, tokenTypes, classToken:
+	case sdpa, rmsNorm, lora, tokenTypes, classToken:
 		l.transformer(f)
 	case attention:
 		l.attention(f)

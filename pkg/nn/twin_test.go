@@ -269,6 +269,12 @@ func act64(a activation, x float64) float64 {
 		return x * 0.5 * (1 + math.Erf(x/math.Sqrt2))
 	case tensor.ActSiLU:
 		return x * sigmoid64(x)
+	case tensor.ActReLU6:
+		return min(max(x, 0), 6)
+	case tensor.ActHardSwish:
+		return x * min(max(x+3, 0), 6) / 6
+	case tensor.ActGELUTanh:
+		return x / 2 * (1 + math.Tanh(math.Sqrt(2/math.Pi)*(x+0.044715*x*x*x)))
 	case tensor.ActSoftplus:
 		return softplus64(x)
 	}

@@ -20,10 +20,6 @@ func transformerNetworks() map[string]checkedNetwork {
 
 func (l *layer64) transformer(layer Layer) {
 	switch f := layer.(type) {
-	case geluTanh:
-		for i, v := range l.x[0] {
-			l.y[i] = v / 2 * (1 + math.Tanh(math.Sqrt(2/math.Pi)*(v+0.044715*v*v*v)))
-		}
 	case tokenTypes:
 		addRows(l.y, l.p[0][:f.dim])
 	case classToken:

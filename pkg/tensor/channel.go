@@ -28,17 +28,19 @@ func (e *Engine) ChannelAffine(y, x, scale, shift []float32, c Channels) {
 	need2("ChannelAffine", c.Count, len(scale), len(shift))
 	inPlace("ChannelAffine", y[:n], x[:n])
 	apart("ChannelAffine", y[:n], scale[:c.Count], shift[:c.Count])
-	w := e.pool.workers[0]
-	for r := range c.Rows {
-		if c.Plane == 1 {
-			w.affineRow(c.row(y, r), c.row(x, r), scale, shift)
-			continue
-		}
-		for ch := range c.Count {
-			w.affine(c.plane(y, r, ch), c.plane(x, r, ch), scale[ch], shift[ch])
-		}
+	j := rowJob{do: affinePlane, rows: c.Rows * c.Count, cols: c.Plane, y: y, x: x, z: scale[:c.Count], u: shift}
+	if c.Plane == 1 {
+		j.do, j.rows, j.cols = affineChannels, c.Rows, c.Count
 	}
+	e.eachRow(j)
 }
+
+func affinePlane(j *rowJob, w *worker, r int) {
+	ch := r % len(j.z)
+	w.affine(j.row(j.y, r), j.row(j.x, r), j.z[ch], j.u[ch])
+}
+
+func affineChannels(j *rowJob, w *worker, r int) { w.affineRow(j.row(j.y, r), j.row(j.x, r), j.z, j.u) }
 
 func (w *worker) affine(y, x []float32, scale, shift float32) {
 	v := w.resetVec(len(y))

@@ -28,7 +28,7 @@ type ChannelNorm struct {
 
 // normJob is a pass of a ChannelNorm. A pass that makes sums goes channel by channel, and
 // its parts are runs of channels. A pass that only needs them goes along the memory, which
-// is faster if the images do not fit the cache, and its parts are runs of rows.
+// is faster if the images do not fit the cache, and its parts are runs of planes.
 // Planes of one element are processed row by row, in one part.
 type normJob struct {
 	ChannelNorm
@@ -98,7 +98,7 @@ func (e *Engine) ChannelNormInput(dx, dw, db, dy, y []float32, n ChannelNorm) {
 // BackwardReadsY reports whether the backward pass of a ChannelNorm of this shape reads y, given its
 // activation and whether it has a Plus. Otherwise the derivative of the activation follows from X.
 func (c Channels) BackwardReadsY(act Act, plus bool) bool {
-	return act != ActNone && (act != ActReLU || plus || c.Plane == 1)
+	return act != ActNone && (!act.rectifies() || plus || c.Plane == 1)
 }
 
 // normBackward checks the operands of a backward pass and runs it.
@@ -161,7 +161,7 @@ func (e *Engine) runNorm(pass normJob) {
 	case j.Plane == 1:
 		parts = 1
 	case j.perPlane != nil:
-		j.count = j.Rows
+		j.count = j.Rows * j.Count
 		for ch := range j.Count {
 			j.factor(j, ch)
 		}
@@ -176,13 +176,16 @@ func (j *normJob) part(w *worker, i int) {
 		j.rows(j, w)
 		return
 	}
-	for at := i * j.step; at < min((i+1)*j.step, j.count); at++ {
-		if j.channel != nil {
-			j.channel(j, w, at)
-			continue
+	from, to := i*j.step, min((i+1)*j.step, j.count)
+	if j.channel != nil {
+		for ch := from; ch < to; ch++ {
+			j.channel(j, w, ch)
 		}
-		for ch := range j.Count {
-			j.perPlane(j, w, at, ch)
+		return
+	}
+	for r := from / j.Count; r*j.Count < to; r++ {
+		for ch := max(from-r*j.Count, 0); ch < min(to-r*j.Count, j.Count); ch++ {
+			j.perPlane(j, w, r, ch)
 		}
 	}
 }
@@ -246,32 +249,39 @@ func (j *normJob) applyPlane(w *worker, r, ch int) {
 		v.y = start(j.plane(j.Plus, r, ch))
 	}
 	j.forwardOp(w.k)(v)
-	if j.Act != ActNone && j.Act != ActReLU {
+	if j.Act != ActNone && !j.Act.rectifies() {
 		w.actForward(y, y, j.Act)
 	}
 }
 
-// forwardOp returns the kernel that computes y from x, including max(0, y) but no other
-// activation.
+// rectifies reports whether the kernels for planes include the activation.
+func (a Act) rectifies() bool { return a == ActReLU || a == ActReLU6 }
+
+// forwardOp returns the kernel that computes y from x, including the activation if it rectifies.
 func (j *normJob) forwardOp(k *kernels) func(*vector) {
-	switch relu := j.Act == ActReLU; {
-	case j.Plus != nil && relu:
-		return k.opPlanePlusReLU
-	case j.Plus != nil:
-		return k.opPlanePlus
-	case relu:
-		return k.opPlaneReLU
+	op, plus := k.opPlane, k.opPlanePlus
+	switch j.Act {
+	case ActReLU:
+		op, plus = k.opPlaneReLU, k.opPlanePlusReLU
+	case ActReLU6:
+		op, plus = k.opPlaneReLU6, k.opPlanePlusReLU6
 	}
-	return k.opPlane
+	if j.Plus != nil {
+		return plus
+	}
+	return op
 }
 
-// backwardOps returns the kernels for the sums and for dx. With Plus, or an activation
-// other than max(0, x), dy has already gone back through the activation.
+// backwardOps returns the kernels for the sums and for dx. If activate is set, they expect that
+// dy has already gone back through the activation.
 func (j *normJob) backwardOps(k *kernels) (sums, dx func(*vector), activate bool) {
-	if j.Act == ActReLU && j.Plus == nil {
+	switch activate = j.BackwardReadsY(j.Act, j.Plus != nil); {
+	case !activate && j.Act == ActReLU:
 		return k.opPlaneSumsReLU, k.opPlaneBackReLU, false
+	case !activate && j.Act == ActReLU6:
+		return k.opPlaneSumsReLU6, k.opPlaneBackReLU6, false
 	}
-	return k.opPlaneSums, k.opPlaneBack, j.Act != ActNone
+	return k.opPlaneSums, k.opPlaneBack, activate
 }
 
 func (j *normJob) backward(w *worker, ch int) {

@@ -162,7 +162,7 @@ func sweepConvForward(c *trial, s Conv) {
 		bias = c.in(s.OutC)
 	}
 	if c.r.IntN(2) == 0 {
-		act = Act(c.r.IntN(int(ActSoftplus) + 1))
+		act = Act(c.r.IntN(int(actCount)))
 	}
 	c.batch(s.N, func(from, to int) {
 		part, x, y := s.images(x, y, from, to)

@@ -57,7 +57,7 @@ func (c *trial) gemm() Gemm {
 func (c *trial) stored(g Gemm) Gemm {
 	g.TransA, g.TransB, g.Accumulate = c.r.IntN(3) == 0, c.r.IntN(3) == 0, c.r.IntN(3) == 0
 	if c.r.IntN(2) == 0 {
-		g.Act = Act(c.r.IntN(int(ActSoftplus) + 1))
+		g.Act = Act(c.r.IntN(int(actCount)))
 	}
 	switch c.r.IntN(5) {
 	case 0:
@@ -261,6 +261,12 @@ func (a num) act(act Act, slope float32) num {
 		return by(vecGELU, func(x float64) float64 { return x * normal64(x) }, 1.13, ulpGELU)
 	case ActSiLU:
 		return by(vecSiLU, func(x float64) float64 { return x * sigmoid64(x) }, 1.1, ulpSiLU)
+	case ActReLU6:
+		return a.clamp(6)
+	case ActHardSwish:
+		return a.mul(a.hardGate())
+	case ActGELUTanh:
+		return a.mul(a.geluGate())
 	case ActSoftplus:
 		return by(vecSoftplus, softplus64, 1, ulpSoftplus)
 	case ActLeakyReLU:

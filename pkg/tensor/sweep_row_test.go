@@ -249,7 +249,7 @@ func (c *trial) norm(s Channels) ChannelNorm {
 	if c.r.IntN(3) > 0 {
 		n.Bias = c.in(s.Count)
 	}
-	n.Act = []Act{ActNone, ActReLU, ActSigmoid, ActTanh, ActLeakyReLU}[c.r.IntN(5)]
+	n.Act = []Act{ActNone, ActReLU, ActSigmoid, ActTanh, ActLeakyReLU, ActReLU6}[c.r.IntN(6)]
 	return n
 }
 
@@ -344,12 +344,12 @@ func sweepChannelNormBackward(c *trial) {
 	}
 	copy(c.was(n.Variance), n.Variance)
 	dy, y, dw, db := c.out(s.size()), c.in(s.size()), c.out(s.Count), c.out(s.Count)
-	if n.Act == ActReLU && n.Plus == nil {
+	if n.Act.rectifies() && n.Plus == nil {
 		for i := range y {
 			ch := i / s.Plane % s.Count
 			weight, bias := factor(n.Weight, ch, 1).f, factor(n.Bias, ch, 0).f
 			scale := weight * (1 / sqrt32(n.Variance[ch]+n.Epsilon))
-			y[i] = max32(0, float32((n.X[i]-n.Mean[ch])*scale)+bias)
+			y[i] = exact(float32((n.X[i]-n.Mean[ch])*scale)+bias).act(n.Act, 0).f
 		}
 		copy(c.was(y), y)
 	}

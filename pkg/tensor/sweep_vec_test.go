@@ -62,9 +62,24 @@ func (a num) normal() num {
 	return a.function(f, normal64, 0.4, ulpNormal)
 }
 
+const (
+	geluLinear = 1.5957691216057308
+	geluCubic  = 0.044715 * geluLinear
+)
+
+func (a num) clamp(high float32) num {
+	return num{min(high, max32(0, a.f)), min(float64(high), max(0, a.v)), a.e}
+}
+
+func (a num) hardGate() num { return a.mul(exact(1.0 / 6)).add(exact(0.5)).clamp(1) }
+
+func (a num) geluGate() num {
+	return fma(exact(geluLinear), a, a.mul(a).mul(a).mul(exact(geluCubic))).sigmoid()
+}
+
 // activation draws one, with or without a slope of its own.
 func (c *trial) activation() (act Act, slope float32) {
-	act = Act(c.i % int(ActSoftplus+1))
+	act = Act(c.i % int(actCount))
 	if c.r.IntN(2) == 0 {
 		return act, act.slope()
 	}
@@ -137,6 +152,20 @@ func (a num) slope(act Act, x, y, slope float32) num {
 		v = exact(x)
 		s := v.sigmoid()
 		return a.mul(fma(v.mul(s), one.sub(s), s))
+	case ActReLU6:
+		if !(y > 0 && y < 6) {
+			return num{}
+		}
+	case ActHardSwish:
+		gate := exact(x).hardGate()
+		if gate.f > 0 && gate.f < 1 {
+			gate = gate.add(exact(x).mul(exact(1.0 / 6)))
+		}
+		return gate.mul(a)
+	case ActGELUTanh:
+		v = exact(x)
+		gate, slope := v.geluGate(), exact(geluLinear).add(exact(3*geluCubic).mul(v.mul(v)))
+		return a.mul(gate.add(v.mul(gate).mul(one.sub(gate)).mul(slope)))
 	case ActSoftplus:
 		return a.mul(exact(x).sigmoid())
 	case ActGELU:

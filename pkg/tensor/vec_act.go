@@ -4,7 +4,8 @@ package tensor
 type Act int
 
 // The activations. LeakyReLU has slope 0.01 and ELU alpha 1. GELU is exact: x times the
-// normal distribution function.
+// normal distribution function. GELUTanh is its tanh approximation, ReLU6 is min(6, max(0, x)),
+// and HardSwish is x*ReLU6(x + 3)/6.
 const (
 	ActNone Act = iota
 	ActReLU
@@ -15,6 +16,11 @@ const (
 	ActGELU
 	ActSiLU
 	ActSoftplus
+	ActReLU6
+	ActHardSwish
+	ActGELUTanh
+
+	actCount
 )
 
 // slope returns the default parameter of an activation.
@@ -27,13 +33,15 @@ func (a Act) slope() float32 {
 
 // check panics unless the activation exists.
 func (a Act) check(op string) {
-	if a < ActNone || a > ActSoftplus {
+	if a < ActNone || a >= actCount {
 		fail(op, "there is no activation %d", int(a))
 	}
 }
 
 // ReadsX reports whether the derivative is computed from x instead of y.
-func (a Act) ReadsX() bool { return a == ActGELU || a == ActSiLU || a == ActSoftplus }
+func (a Act) ReadsX() bool {
+	return a == ActGELU || a == ActSiLU || a == ActSoftplus || a == ActHardSwish || a == ActGELUTanh
+}
 
 // ActForward sets y to act(x). y may be x.
 func (e *Engine) ActForward(y, x []float32, act Act) { e.ActForwardSlope(y, x, act, act.slope()) }
@@ -53,8 +61,8 @@ func (e *Engine) ActForwardSlope(y, x []float32, act Act, slope float32) {
 	e.each(op)
 }
 
-// ActBackward sets dx to dy times the derivative of act, where y = act(x). GELU, SiLU and
-// Softplus read only x, all others only y; the other slice may be nil. dx may be dy.
+// ActBackward sets dx to dy times the derivative of act, where y = act(x). It reads only
+// x if act.ReadsX, otherwise only y; the other slice may be nil. dx may be dy.
 func (e *Engine) ActBackward(dx, dy, x, y []float32, act Act) {
 	e.ActBackwardSlope(dx, dy, x, y, act, act.slope())
 }
@@ -113,6 +121,12 @@ func (k *kernels) actForward(act Act) func(*vector) {
 		return k.opSiLU
 	case ActSoftplus:
 		return k.opSoftplus
+	case ActReLU6:
+		return k.opReLU6
+	case ActHardSwish:
+		return k.opHardSwish
+	case ActGELUTanh:
+		return k.opGELUTanh
 	}
 	return nil
 }
@@ -135,6 +149,12 @@ func (k *kernels) actBackward(act Act) func(*vector) {
 		return k.opSiLUBack
 	case ActSoftplus:
 		return k.opSoftplusBack
+	case ActReLU6:
+		return k.opReLU6Back
+	case ActHardSwish:
+		return k.opHardSwishBack
+	case ActGELUTanh:
+		return k.opGELUTanhBack
 	}
 	return nil
 }

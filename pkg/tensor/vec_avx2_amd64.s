@@ -3081,6 +3081,647 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecReLU6_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y0
+	VMOVUPS constants_avx2<>+1728(SB), Y1
+	VMAXPS  Y0, Y1, Y0
+	VMOVUPS constants_avx2<>+3136(SB), Y1
+	VMINPS  Y0, Y1, Y0
+	VMOVUPS Y0, (SI)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMOVUPS    constants_avx2<>+1728(SB), Y2
+	VMAXPS     Y1, Y2, Y1
+	VMOVUPS    constants_avx2<>+3136(SB), Y2
+	VMINPS     Y1, Y2, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part208Four
+	VMOVUPS    Y0, (CX)
+
+part208Four:
+	TESTL      $0x00000004, AX
+	JEQ        part208Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part208Two:
+	TESTL     $0x00000002, AX
+	JEQ       part208One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part208One:
+	TESTL  $0x00000001, AX
+	JEQ    part208None
+	VMOVSS X0, (CX)
+
+part208None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecReLU6Back_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecReLU6Back_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 16(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS   (BX)(DX*1), Y0
+	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y0, Y1
+	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y0, Y0
+	VANDPS    Y1, Y0, Y0
+	VMOVUPS   (SI)(DX*1), Y1
+	VMOVUPS   constants_avx2<>+1728(SB), Y2
+	VBLENDVPS Y0, Y1, Y2, Y0
+	VMOVUPS   Y0, (DI)(DX*1)
+	ADDQ      $0x00000020, DX
+	SUBQ      $0x08, CX
+	JGE       loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y1, Y2
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y1, Y1
+	VANDPS     Y2, Y1, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VBLENDVPS  Y1, Y2, Y3, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part209Four
+	VMOVUPS    Y0, (CX)
+
+part209Four:
+	TESTL      $0x00000004, AX
+	JEQ        part209Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part209Two:
+	TESTL     $0x00000002, AX
+	JEQ       part209One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part209One:
+	TESTL  $0x00000001, AX
+	JEQ    part209None
+	VMOVSS X0, (CX)
+
+part209None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecHardSwish_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecHardSwish_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y0
+	VMULPS  constants_avx2<>+640(SB), Y0, Y1
+	VADDPS  constants_avx2<>+704(SB), Y1, Y1
+	VMOVUPS constants_avx2<>+1728(SB), Y2
+	VMAXPS  Y1, Y2, Y1
+	VMOVUPS constants_avx2<>+768(SB), Y2
+	VMINPS  Y1, Y2, Y1
+	VMULPS  Y1, Y0, Y0
+	VMOVUPS Y0, (SI)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMULPS     constants_avx2<>+640(SB), Y1, Y2
+	VADDPS     constants_avx2<>+704(SB), Y2, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMAXPS     Y2, Y3, Y2
+	VMOVUPS    constants_avx2<>+768(SB), Y3
+	VMINPS     Y2, Y3, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part210Four
+	VMOVUPS    Y0, (CX)
+
+part210Four:
+	TESTL      $0x00000004, AX
+	JEQ        part210Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part210Two:
+	TESTL     $0x00000002, AX
+	JEQ       part210One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part210One:
+	TESTL  $0x00000001, AX
+	JEQ    part210None
+	VMOVSS X0, (CX)
+
+part210None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecHardSwishBack_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecHardSwishBack_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 16(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS   (BX)(DX*1), Y0
+	VMULPS    constants_avx2<>+640(SB), Y0, Y0
+	VADDPS    constants_avx2<>+704(SB), Y0, Y1
+	VMOVUPS   constants_avx2<>+1728(SB), Y2
+	VMAXPS    Y1, Y2, Y1
+	VMOVUPS   constants_avx2<>+768(SB), Y2
+	VMINPS    Y1, Y2, Y1
+	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y1, Y2
+	VCMPPS    $0x11, constants_avx2<>+768(SB), Y1, Y3
+	VANDPS    Y2, Y3, Y2
+	VADDPS    Y0, Y1, Y0
+	VBLENDVPS Y2, Y0, Y1, Y0
+	VMOVUPS   (SI)(DX*1), Y1
+	VMULPS    Y1, Y0, Y0
+	VMOVUPS   Y0, (DI)(DX*1)
+	ADDQ      $0x00000020, DX
+	SUBQ      $0x08, CX
+	JGE       loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMULPS     constants_avx2<>+640(SB), Y1, Y1
+	VADDPS     constants_avx2<>+704(SB), Y1, Y2
+	VMOVUPS    constants_avx2<>+1728(SB), Y3
+	VMAXPS     Y2, Y3, Y2
+	VMOVUPS    constants_avx2<>+768(SB), Y3
+	VMINPS     Y2, Y3, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y3
+	VCMPPS     $0x11, constants_avx2<>+768(SB), Y2, Y4
+	VANDPS     Y3, Y4, Y3
+	VADDPS     Y1, Y2, Y1
+	VBLENDVPS  Y3, Y1, Y2, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VMULPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part211Four
+	VMOVUPS    Y0, (CX)
+
+part211Four:
+	TESTL      $0x00000004, AX
+	JEQ        part211Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part211Two:
+	TESTL     $0x00000002, AX
+	JEQ       part211One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part211One:
+	TESTL  $0x00000001, AX
+	JEQ    part211None
+	VMOVSS X0, (CX)
+
+part211None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecGELUTanh_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+TEXT ·vecGELUTanh_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Y0
+	VMULPS      Y0, Y0, Y1
+	VMULPS      Y0, Y1, Y1
+	VMULPS      constants_avx2<>+3200(SB), Y1, Y1
+	VFMADD231PS constants_avx2<>+3264(SB), Y0, Y1
+	VMOVUPS     Y1, Y2
+	VPAND       constants_avx2<>+1984(SB), Y2, Y2
+	VPXOR       constants_avx2<>+2112(SB), Y2, Y2
+	VMOVUPS     constants_avx2<>+0(SB), Y3
+	VMINPS      Y2, Y3, Y2
+	VMOVUPS     constants_avx2<>+64(SB), Y3
+	VMAXPS      Y2, Y3, Y2
+	VMOVUPS     constants_avx2<>+128(SB), Y3
+	VFMADD231PS constants_avx2<>+192(SB), Y2, Y3
+	VSUBPS      constants_avx2<>+128(SB), Y3, Y4
+	VFMADD231PS constants_avx2<>+256(SB), Y4, Y2
+	VFMADD231PS constants_avx2<>+320(SB), Y4, Y2
+	VMOVUPS     constants_avx2<>+384(SB), Y4
+	VFMADD231PS constants_avx2<>+448(SB), Y2, Y4
+	VFMADD213PS constants_avx2<>+512(SB), Y2, Y4
+	VFMADD213PS constants_avx2<>+576(SB), Y2, Y4
+	VFMADD213PS constants_avx2<>+640(SB), Y2, Y4
+	VFMADD213PS constants_avx2<>+704(SB), Y2, Y4
+	VPSUBD      constants_avx2<>+128(SB), Y3, Y3
+	VMULPS      Y2, Y2, Y5
+	VFMADD231PS Y5, Y4, Y2
+	VPSRAD      $0x01, Y3, Y4
+	VADDPS      constants_avx2<>+768(SB), Y2, Y2
+	VPADDD      constants_avx2<>+832(SB), Y4, Y5
+	VPSLLD      $0x17, Y5, Y5
+	VMULPS      Y5, Y2, Y2
+	VPSUBD      Y4, Y3, Y3
+	VPADDD      constants_avx2<>+832(SB), Y3, Y3
+	VPSLLD      $0x17, Y3, Y3
+	VMULPS      Y3, Y2, Y2
+	VCMPPS      $0x1d, constants_avx2<>+1728(SB), Y1, Y1
+	VMOVUPS     constants_avx2<>+768(SB), Y3
+	VBLENDVPS   Y1, Y3, Y2, Y1
+	VADDPS      constants_avx2<>+768(SB), Y2, Y2
+	VDIVPS      Y2, Y1, Y1
+	VMULPS      Y1, Y0, Y0
+	VMOVUPS     Y0, (SI)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        DI, DI
+	CMPQ        CX, $0x00
+	CMOVQLT     DI, CX
+	MOVQ        $0x00000008, DI
+	CMPQ        CX, DI
+	CMOVQGT     DI, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y0
+	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	VMULPS      Y1, Y1, Y2
+	VMULPS      Y1, Y2, Y2
+	VMULPS      constants_avx2<>+3200(SB), Y2, Y2
+	VFMADD231PS constants_avx2<>+3264(SB), Y1, Y2
+	VMOVUPS     Y2, Y3
+	VPAND       constants_avx2<>+1984(SB), Y3, Y3
+	VPXOR       constants_avx2<>+2112(SB), Y3, Y3
+	VMOVUPS     constants_avx2<>+0(SB), Y4
+	VMINPS      Y3, Y4, Y3
+	VMOVUPS     constants_avx2<>+64(SB), Y4
+	VMAXPS      Y3, Y4, Y3
+	VMOVUPS     constants_avx2<>+128(SB), Y4
+	VFMADD231PS constants_avx2<>+192(SB), Y3, Y4
+	VSUBPS      constants_avx2<>+128(SB), Y4, Y5
+	VFMADD231PS constants_avx2<>+256(SB), Y5, Y3
+	VFMADD231PS constants_avx2<>+320(SB), Y5, Y3
+	VMOVUPS     constants_avx2<>+384(SB), Y5
+	VFMADD231PS constants_avx2<>+448(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+512(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+576(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+640(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+704(SB), Y3, Y5
+	VPSUBD      constants_avx2<>+128(SB), Y4, Y4
+	VMULPS      Y3, Y3, Y6
+	VFMADD231PS Y6, Y5, Y3
+	VPSRAD      $0x01, Y4, Y5
+	VADDPS      constants_avx2<>+768(SB), Y3, Y3
+	VPADDD      constants_avx2<>+832(SB), Y5, Y6
+	VPSLLD      $0x17, Y6, Y6
+	VMULPS      Y6, Y3, Y3
+	VPSUBD      Y5, Y4, Y4
+	VPADDD      constants_avx2<>+832(SB), Y4, Y4
+	VPSLLD      $0x17, Y4, Y4
+	VMULPS      Y4, Y3, Y3
+	VCMPPS      $0x1d, constants_avx2<>+1728(SB), Y2, Y2
+	VMOVUPS     constants_avx2<>+768(SB), Y4
+	VBLENDVPS   Y2, Y4, Y3, Y2
+	VADDPS      constants_avx2<>+768(SB), Y3, Y3
+	VDIVPS      Y3, Y2, Y2
+	VMULPS      Y2, Y1, Y1
+	VMOVMSKPS   Y0, AX
+	LEAQ        (SI)(DX*1), CX
+	VMOVAPS     Y1, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part212Four
+	VMOVUPS     Y0, (CX)
+
+part212Four:
+	TESTL      $0x00000004, AX
+	JEQ        part212Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part212Two:
+	TESTL     $0x00000002, AX
+	JEQ       part212One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part212One:
+	TESTL  $0x00000001, AX
+	JEQ    part212None
+	VMOVSS X0, (CX)
+
+part212None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecGELUTanhBack_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, FMA3, POPCNT
+TEXT ·vecGELUTanhBack_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 16(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Y0
+	VMULPS      Y0, Y0, Y1
+	VMULPS      Y0, Y1, Y2
+	VMULPS      constants_avx2<>+3200(SB), Y2, Y2
+	VFMADD231PS constants_avx2<>+3264(SB), Y0, Y2
+	VMOVUPS     Y2, Y3
+	VPAND       constants_avx2<>+1984(SB), Y3, Y3
+	VPXOR       constants_avx2<>+2112(SB), Y3, Y3
+	VMOVUPS     constants_avx2<>+0(SB), Y4
+	VMINPS      Y3, Y4, Y3
+	VMOVUPS     constants_avx2<>+64(SB), Y4
+	VMAXPS      Y3, Y4, Y3
+	VMOVUPS     constants_avx2<>+128(SB), Y4
+	VFMADD231PS constants_avx2<>+192(SB), Y3, Y4
+	VSUBPS      constants_avx2<>+128(SB), Y4, Y5
+	VFMADD231PS constants_avx2<>+256(SB), Y5, Y3
+	VFMADD231PS constants_avx2<>+320(SB), Y5, Y3
+	VMOVUPS     constants_avx2<>+384(SB), Y5
+	VFMADD231PS constants_avx2<>+448(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+512(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+576(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+640(SB), Y3, Y5
+	VFMADD213PS constants_avx2<>+704(SB), Y3, Y5
+	VPSUBD      constants_avx2<>+128(SB), Y4, Y4
+	VMULPS      Y3, Y3, Y6
+	VFMADD231PS Y6, Y5, Y3
+	VPSRAD      $0x01, Y4, Y5
+	VADDPS      constants_avx2<>+768(SB), Y3, Y3
+	VPADDD      constants_avx2<>+832(SB), Y5, Y6
+	VPSLLD      $0x17, Y6, Y6
+	VMULPS      Y6, Y3, Y3
+	VPSUBD      Y5, Y4, Y4
+	VPADDD      constants_avx2<>+832(SB), Y4, Y4
+	VPSLLD      $0x17, Y4, Y4
+	VMULPS      Y4, Y3, Y3
+	VCMPPS      $0x1d, constants_avx2<>+1728(SB), Y2, Y2
+	VMOVUPS     constants_avx2<>+768(SB), Y4
+	VBLENDVPS   Y2, Y4, Y3, Y2
+	VADDPS      constants_avx2<>+768(SB), Y3, Y3
+	VDIVPS      Y3, Y2, Y2
+	VMOVUPS     constants_avx2<>+3328(SB), Y3
+	VMULPS      Y1, Y3, Y1
+	VMOVUPS     constants_avx2<>+3264(SB), Y3
+	VADDPS      Y1, Y3, Y1
+	VMOVUPS     (SI)(DX*1), Y3
+	VMULPS      Y2, Y0, Y0
+	VMOVUPS     constants_avx2<>+768(SB), Y4
+	VSUBPS      Y2, Y4, Y4
+	VMULPS      Y4, Y0, Y0
+	VMULPS      Y1, Y0, Y0
+	VADDPS      Y0, Y2, Y0
+	VMULPS      Y0, Y3, Y0
+	VMOVUPS     Y0, (DI)(DX*1)
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x08, CX
+	JEQ         done
+	MOVQ        80(AX), AX
+	SUBQ        $0x00, CX
+	XORQ        R8, R8
+	CMPQ        CX, $0x00
+	CMOVQLT     R8, CX
+	MOVQ        $0x00000008, R8
+	CMPQ        CX, R8
+	CMOVQGT     R8, CX
+	MOVQ        (AX)(CX*8), CX
+	VMOVUPS     (CX), Y0
+	VMASKMOVPS  (BX)(DX*1), Y0, Y1
+	VMULPS      Y1, Y1, Y2
+	VMULPS      Y1, Y2, Y3
+	VMULPS      constants_avx2<>+3200(SB), Y3, Y3
+	VFMADD231PS constants_avx2<>+3264(SB), Y1, Y3
+	VMOVUPS     Y3, Y4
+	VPAND       constants_avx2<>+1984(SB), Y4, Y4
+	VPXOR       constants_avx2<>+2112(SB), Y4, Y4
+	VMOVUPS     constants_avx2<>+0(SB), Y5
+	VMINPS      Y4, Y5, Y4
+	VMOVUPS     constants_avx2<>+64(SB), Y5
+	VMAXPS      Y4, Y5, Y4
+	VMOVUPS     constants_avx2<>+128(SB), Y5
+	VFMADD231PS constants_avx2<>+192(SB), Y4, Y5
+	VSUBPS      constants_avx2<>+128(SB), Y5, Y6
+	VFMADD231PS constants_avx2<>+256(SB), Y6, Y4
+	VFMADD231PS constants_avx2<>+320(SB), Y6, Y4
+	VMOVUPS     constants_avx2<>+384(SB), Y6
+	VFMADD231PS constants_avx2<>+448(SB), Y4, Y6
+	VFMADD213PS constants_avx2<>+512(SB), Y4, Y6
+	VFMADD213PS constants_avx2<>+576(SB), Y4, Y6
+	VFMADD213PS constants_avx2<>+640(SB), Y4, Y6
+	VFMADD213PS constants_avx2<>+704(SB), Y4, Y6
+	VPSUBD      constants_avx2<>+128(SB), Y5, Y5
+	VMULPS      Y4, Y4, Y7
+	VFMADD231PS Y7, Y6, Y4
+	VPSRAD      $0x01, Y5, Y6
+	VADDPS      constants_avx2<>+768(SB), Y4, Y4
+	VPADDD      constants_avx2<>+832(SB), Y6, Y7
+	VPSLLD      $0x17, Y7, Y7
+	VMULPS      Y7, Y4, Y4
+	VPSUBD      Y6, Y5, Y5
+	VPADDD      constants_avx2<>+832(SB), Y5, Y5
+	VPSLLD      $0x17, Y5, Y5
+	VMULPS      Y5, Y4, Y4
+	VCMPPS      $0x1d, constants_avx2<>+1728(SB), Y3, Y3
+	VMOVUPS     constants_avx2<>+768(SB), Y5
+	VBLENDVPS   Y3, Y5, Y4, Y3
+	VADDPS      constants_avx2<>+768(SB), Y4, Y4
+	VDIVPS      Y4, Y3, Y3
+	VMOVUPS     constants_avx2<>+3328(SB), Y4
+	VMULPS      Y2, Y4, Y2
+	VMOVUPS     constants_avx2<>+3264(SB), Y4
+	VADDPS      Y2, Y4, Y2
+	VMASKMOVPS  (SI)(DX*1), Y0, Y4
+	VMULPS      Y3, Y1, Y1
+	VMOVUPS     constants_avx2<>+768(SB), Y5
+	VSUBPS      Y3, Y5, Y5
+	VMULPS      Y5, Y1, Y1
+	VMULPS      Y2, Y1, Y1
+	VADDPS      Y1, Y3, Y1
+	VMULPS      Y1, Y4, Y1
+	VMOVMSKPS   Y0, AX
+	LEAQ        (DI)(DX*1), CX
+	VMOVAPS     Y1, Y0
+	POPCNTL     AX, AX
+	TESTL       $0x00000008, AX
+	JEQ         part213Four
+	VMOVUPS     Y0, (CX)
+
+part213Four:
+	TESTL      $0x00000004, AX
+	JEQ        part213Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part213Two:
+	TESTL     $0x00000002, AX
+	JEQ       part213One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part213One:
+	TESTL  $0x00000001, AX
+	JEQ    part213None
+	VMOVSS X0, (CX)
+
+part213None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecSum_avx2(p *vector)
 // Requires: AVX, CMOV
 TEXT ·vecSum_avx2(SB), $0-8
@@ -3468,29 +4109,29 @@ rest:
 	VMOVAPS     Y4, Y5
 	POPCNTL     R8, R8
 	TESTL       $0x00000008, R8
-	JEQ         part208Four
+	JEQ         part214Four
 	VMOVUPS     Y5, (R9)
 
-part208Four:
+part214Four:
 	TESTL      $0x00000004, R8
-	JEQ        part208Two
+	JEQ        part214Two
 	VMOVUPS    X5, (R9)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, R9
 
-part208Two:
+part214Two:
 	TESTL     $0x00000002, R8
-	JEQ       part208One
+	JEQ       part214One
 	VMOVLPS   X5, (R9)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, R9
 
-part208One:
+part214One:
 	TESTL  $0x00000001, R8
-	JEQ    part208None
+	JEQ    part214None
 	VMOVSS X5, (R9)
 
-part208None:
+part214None:
 	VMOVUPS     Y1, Y5
 	VADDPS      Y4, Y5, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
@@ -3538,29 +4179,29 @@ part208None:
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part209Four
+	JEQ         part215Four
 	VMOVUPS     Y4, (BX)
 
-part209Four:
+part215Four:
 	TESTL      $0x00000004, CX
-	JEQ        part209Two
+	JEQ        part215Two
 	VMOVUPS    X4, (BX)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, BX
 
-part209Two:
+part215Two:
 	TESTL     $0x00000002, CX
-	JEQ       part209One
+	JEQ       part215One
 	VMOVLPS   X4, (BX)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, BX
 
-part209One:
+part215One:
 	TESTL  $0x00000001, CX
-	JEQ    part209None
+	JEQ    part215None
 	VMOVSS X4, (BX)
 
-part209None:
+part215None:
 	VMOVUPS   Y2, Y4
 	VADDPS    Y0, Y4, Y4
 	VBLENDVPS Y3, Y4, Y2, Y2
@@ -3617,29 +4258,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part210Four
+	JEQ        part216Four
 	VMOVUPS    Y0, (CX)
 
-part210Four:
+part216Four:
 	TESTL      $0x00000004, AX
-	JEQ        part210Two
+	JEQ        part216Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part210Two:
+part216Two:
 	TESTL     $0x00000002, AX
-	JEQ       part210One
+	JEQ       part216One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part210One:
+part216One:
 	TESTL  $0x00000001, AX
-	JEQ    part210None
+	JEQ    part216None
 	VMOVSS X0, (CX)
 
-part210None:
+part216None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3689,29 +4330,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part211Four
+	JEQ        part217Four
 	VMOVUPS    Y0, (CX)
 
-part211Four:
+part217Four:
 	TESTL      $0x00000004, AX
-	JEQ        part211Two
+	JEQ        part217Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part211Two:
+part217Two:
 	TESTL     $0x00000002, AX
-	JEQ       part211One
+	JEQ       part217One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part211One:
+part217One:
 	TESTL  $0x00000001, AX
-	JEQ    part211None
+	JEQ    part217None
 	VMOVSS X0, (CX)
 
-part211None:
+part217None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3831,29 +4472,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part212Four
+	JEQ        part218Four
 	VMOVUPS    Y0, (CX)
 
-part212Four:
+part218Four:
 	TESTL      $0x00000004, AX
-	JEQ        part212Two
+	JEQ        part218Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part212Two:
+part218Two:
 	TESTL     $0x00000002, AX
-	JEQ       part212One
+	JEQ       part218One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part212One:
+part218One:
 	TESTL  $0x00000001, AX
-	JEQ    part212None
+	JEQ    part218None
 	VMOVSS X0, (CX)
 
-part212None:
+part218None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3911,29 +4552,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part213Four
+	JEQ        part219Four
 	VMOVUPS    Y0, (CX)
 
-part213Four:
+part219Four:
 	TESTL      $0x00000004, AX
-	JEQ        part213Two
+	JEQ        part219Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part213Two:
+part219Two:
 	TESTL     $0x00000002, AX
-	JEQ       part213One
+	JEQ       part219One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part213One:
+part219One:
 	TESTL  $0x00000001, AX
-	JEQ    part213None
+	JEQ    part219None
 	VMOVSS X0, (CX)
 
-part213None:
+part219None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4078,29 +4719,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part214Four
+	JEQ        part220Four
 	VMOVUPS    Y0, (CX)
 
-part214Four:
+part220Four:
 	TESTL      $0x00000004, AX
-	JEQ        part214Two
+	JEQ        part220Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part214Two:
+part220Two:
 	TESTL     $0x00000002, AX
-	JEQ       part214One
+	JEQ       part220One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part214One:
+part220One:
 	TESTL  $0x00000001, AX
-	JEQ    part214None
+	JEQ    part220None
 	VMOVSS X0, (CX)
 
-part214None:
+part220None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4157,29 +4798,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part215Four
+	JEQ        part221Four
 	VMOVUPS    Y0, (CX)
 
-part215Four:
+part221Four:
 	TESTL      $0x00000004, AX
-	JEQ        part215Two
+	JEQ        part221Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part215Two:
+part221Two:
 	TESTL     $0x00000002, AX
-	JEQ       part215One
+	JEQ       part221One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part215One:
+part221One:
 	TESTL  $0x00000001, AX
-	JEQ    part215None
+	JEQ    part221None
 	VMOVSS X0, (CX)
 
-part215None:
+part221None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4241,29 +4882,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part216Four
+	JEQ        part222Four
 	VMOVUPS    Y0, (CX)
 
-part216Four:
+part222Four:
 	TESTL      $0x00000004, AX
-	JEQ        part216Two
+	JEQ        part222Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part216Two:
+part222Two:
 	TESTL     $0x00000002, AX
-	JEQ       part216One
+	JEQ       part222One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part216One:
+part222One:
 	TESTL  $0x00000001, AX
-	JEQ    part216None
+	JEQ    part222None
 	VMOVSS X0, (CX)
 
-part216None:
+part222None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4441,29 +5082,412 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part217Four
+	JEQ        part223Four
 	VMOVUPS    Y0, (CX)
 
-part217Four:
+part223Four:
 	TESTL      $0x00000004, AX
-	JEQ        part217Two
+	JEQ        part223Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part217Two:
+part223Two:
 	TESTL     $0x00000002, AX
-	JEQ       part217One
+	JEQ       part223One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part217One:
+part223One:
 	TESTL  $0x00000001, AX
-	JEQ    part217None
+	JEQ    part223None
 	VMOVSS X0, (CX)
 
-part217None:
+part223None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPlaneReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecPlaneReLU6_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         56(AX), SI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y3
+	VSUBPS  Y0, Y3, Y3
+	VMULPS  Y1, Y3, Y3
+	VSUBPS  Y2, Y3, Y3
+	VMOVUPS constants_avx2<>+1728(SB), Y4
+	VMAXPS  Y3, Y4, Y3
+	VMOVUPS constants_avx2<>+3136(SB), Y4
+	VMINPS  Y3, Y4, Y3
+	VMOVUPS Y3, (SI)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       DI, DI
+	CMPQ       CX, $0x00
+	CMOVQLT    DI, CX
+	MOVQ       $0x00000008, DI
+	CMPQ       CX, DI
+	CMOVQGT    DI, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	VSUBPS     Y0, Y4, Y0
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y2, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    constants_avx2<>+3136(SB), Y1
+	VMINPS     Y0, Y1, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (SI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part224Four
+	VMOVUPS    Y0, (CX)
+
+part224Four:
+	TESTL      $0x00000004, AX
+	JEQ        part224Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part224Two:
+	TESTL     $0x00000002, AX
+	JEQ       part224One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part224One:
+	TESTL  $0x00000001, AX
+	JEQ    part224None
+	VMOVSS X0, (CX)
+
+part224None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPlanePlusReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecPlanePlusReLU6_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         16(AX), SI
+	MOVQ         56(AX), DI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y3
+	VSUBPS  Y0, Y3, Y3
+	VMULPS  Y1, Y3, Y3
+	VSUBPS  Y2, Y3, Y3
+	VMOVUPS (SI)(DX*1), Y4
+	VADDPS  Y4, Y3, Y3
+	VMOVUPS constants_avx2<>+1728(SB), Y4
+	VMAXPS  Y3, Y4, Y3
+	VMOVUPS constants_avx2<>+3136(SB), Y4
+	VMINPS  Y3, Y4, Y3
+	VMOVUPS Y3, (DI)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y3
+	VMASKMOVPS (BX)(DX*1), Y3, Y4
+	VSUBPS     Y0, Y4, Y0
+	VMULPS     Y1, Y0, Y0
+	VSUBPS     Y2, Y0, Y0
+	VMASKMOVPS (SI)(DX*1), Y3, Y1
+	VADDPS     Y1, Y0, Y0
+	VMOVUPS    constants_avx2<>+1728(SB), Y1
+	VMAXPS     Y0, Y1, Y0
+	VMOVUPS    constants_avx2<>+3136(SB), Y1
+	VMINPS     Y0, Y1, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part225Four
+	VMOVUPS    Y0, (CX)
+
+part225Four:
+	TESTL      $0x00000004, AX
+	JEQ        part225Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part225Two:
+	TESTL     $0x00000002, AX
+	JEQ       part225One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part225One:
+	TESTL  $0x00000001, AX
+	JEQ    part225None
+	VMOVSS X0, (CX)
+
+part225None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPlaneSumsReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, FMA3
+TEXT ·vecPlaneSumsReLU6_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         16(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 104(AX), Y2
+	MOVQ         8(AX), SI
+	VMOVUPS      160(AX), Y3
+	VMOVUPS      192(AX), Y4
+	VMOVUPS      224(AX), Y5
+	VMOVUPS      256(AX), Y6
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	VMOVUPS     (BX)(DX*1), Y7
+	VSUBPS      Y0, Y7, Y7
+	VMULPS      Y1, Y7, Y8
+	VSUBPS      Y2, Y8, Y8
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y8, Y9
+	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y8, Y8
+	VANDPS      Y9, Y8, Y8
+	VMOVUPS     (SI)(DX*1), Y9
+	VMOVUPS     constants_avx2<>+1728(SB), Y10
+	VBLENDVPS   Y8, Y9, Y10, Y8
+	VADDPS      Y8, Y3, Y3
+	VFMADD231PS Y8, Y7, Y5
+	ADDQ        $0x00000020, DX
+	VMOVUPS     (BX)(DX*1), Y7
+	VSUBPS      Y0, Y7, Y7
+	VMULPS      Y1, Y7, Y8
+	VSUBPS      Y2, Y8, Y8
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y8, Y9
+	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y8, Y8
+	VANDPS      Y9, Y8, Y8
+	VMOVUPS     (SI)(DX*1), Y9
+	VMOVUPS     constants_avx2<>+1728(SB), Y10
+	VBLENDVPS   Y8, Y9, Y10, Y8
+	VADDPS      Y8, Y4, Y4
+	VFMADD231PS Y8, Y7, Y6
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x10, CX
+	JGE         loop
+
+rest:
+	ADDQ        $0x10, CX
+	JEQ         done
+	MOVQ        80(AX), DI
+	MOVQ        CX, R8
+	SUBQ        $0x00, R8
+	XORQ        R9, R9
+	CMPQ        R8, $0x00
+	CMOVQLT     R9, R8
+	MOVQ        $0x00000008, R9
+	CMPQ        R8, R9
+	CMOVQGT     R9, R8
+	MOVQ        (DI)(R8*8), R8
+	VMOVUPS     (R8), Y7
+	VMASKMOVPS  (BX)(DX*1), Y7, Y8
+	VSUBPS      Y0, Y8, Y8
+	VMULPS      Y1, Y8, Y9
+	VSUBPS      Y2, Y9, Y9
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y9, Y10
+	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y9, Y9
+	VANDPS      Y10, Y9, Y9
+	VMASKMOVPS  (SI)(DX*1), Y7, Y10
+	VMOVUPS     constants_avx2<>+1728(SB), Y11
+	VBLENDVPS   Y9, Y10, Y11, Y9
+	VMOVUPS     Y3, Y10
+	VADDPS      Y9, Y10, Y10
+	VBLENDVPS   Y7, Y10, Y3, Y3
+	VMOVUPS     Y5, Y10
+	VFMADD231PS Y9, Y8, Y10
+	VBLENDVPS   Y7, Y10, Y5, Y5
+	ADDQ        $0x00000020, DX
+	SUBQ        $0x08, CX
+	XORQ        R8, R8
+	CMPQ        CX, $0x00
+	CMOVQLT     R8, CX
+	MOVQ        $0x00000008, R8
+	CMPQ        CX, R8
+	CMOVQGT     R8, CX
+	MOVQ        (DI)(CX*8), CX
+	VMOVUPS     (CX), Y7
+	VMASKMOVPS  (BX)(DX*1), Y7, Y8
+	VSUBPS      Y0, Y8, Y0
+	VMULPS      Y1, Y0, Y1
+	VSUBPS      Y2, Y1, Y1
+	VCMPPS      $0x1e, constants_avx2<>+1728(SB), Y1, Y2
+	VCMPPS      $0x11, constants_avx2<>+3136(SB), Y1, Y1
+	VANDPS      Y2, Y1, Y1
+	VMASKMOVPS  (SI)(DX*1), Y7, Y2
+	VMOVUPS     constants_avx2<>+1728(SB), Y8
+	VBLENDVPS   Y1, Y2, Y8, Y1
+	VMOVUPS     Y4, Y2
+	VADDPS      Y1, Y2, Y2
+	VBLENDVPS   Y7, Y2, Y4, Y4
+	VMOVUPS     Y6, Y2
+	VFMADD231PS Y1, Y0, Y2
+	VBLENDVPS   Y7, Y2, Y6, Y6
+	ADDQ        $0x00000020, DX
+
+done:
+	VMOVUPS Y3, 160(AX)
+	VMOVUPS Y4, 192(AX)
+	VMOVUPS Y5, 224(AX)
+	VMOVUPS Y6, 256(AX)
+	VZEROUPPER
+	RET
+
+// func vecPlaneBackReLU6_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecPlaneBackReLU6_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         16(AX), BX
+	VBROADCASTSS 88(AX), Y0
+	VBROADCASTSS 96(AX), Y1
+	VBROADCASTSS 120(AX), Y2
+	MOVQ         8(AX), SI
+	VBROADCASTSS 104(AX), Y3
+	VBROADCASTSS 112(AX), Y4
+	MOVQ         56(AX), DI
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	VMOVUPS   (BX)(DX*1), Y5
+	VSUBPS    Y0, Y5, Y5
+	VMULPS    Y1, Y5, Y6
+	VSUBPS    Y2, Y6, Y6
+	VCMPPS    $0x1e, constants_avx2<>+1728(SB), Y6, Y7
+	VCMPPS    $0x11, constants_avx2<>+3136(SB), Y6, Y6
+	VANDPS    Y7, Y6, Y6
+	VMOVUPS   (SI)(DX*1), Y7
+	VMOVUPS   constants_avx2<>+1728(SB), Y8
+	VBLENDVPS Y6, Y7, Y8, Y6
+	VMULPS    Y6, Y1, Y6
+	VMULPS    Y5, Y3, Y5
+	VSUBPS    Y5, Y6, Y5
+	VSUBPS    Y4, Y5, Y5
+	VMOVUPS   Y5, (DI)(DX*1)
+	ADDQ      $0x00000020, DX
+	SUBQ      $0x08, CX
+	JGE       loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y5
+	VMASKMOVPS (BX)(DX*1), Y5, Y6
+	VSUBPS     Y0, Y6, Y0
+	VMULPS     Y1, Y0, Y6
+	VSUBPS     Y2, Y6, Y2
+	VCMPPS     $0x1e, constants_avx2<>+1728(SB), Y2, Y6
+	VCMPPS     $0x11, constants_avx2<>+3136(SB), Y2, Y2
+	VANDPS     Y6, Y2, Y2
+	VMASKMOVPS (SI)(DX*1), Y5, Y6
+	VMOVUPS    constants_avx2<>+1728(SB), Y7
+	VBLENDVPS  Y2, Y6, Y7, Y2
+	VMULPS     Y2, Y1, Y1
+	VMULPS     Y0, Y3, Y0
+	VSUBPS     Y0, Y1, Y0
+	VSUBPS     Y4, Y0, Y0
+	VMOVMSKPS  Y5, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y0, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part226Four
+	VMOVUPS    Y0, (CX)
+
+part226Four:
+	TESTL      $0x00000004, AX
+	JEQ        part226Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part226Two:
+	TESTL     $0x00000002, AX
+	JEQ       part226One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part226One:
+	TESTL  $0x00000001, AX
+	JEQ    part226None
+	VMOVSS X0, (CX)
+
+part226None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4517,29 +5541,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part218Four
+	JEQ        part227Four
 	VMOVUPS    Y0, (CX)
 
-part218Four:
+part227Four:
 	TESTL      $0x00000004, AX
-	JEQ        part218Two
+	JEQ        part227Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part218Two:
+part227Two:
 	TESTL     $0x00000002, AX
-	JEQ       part218One
+	JEQ       part227One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part218One:
+part227One:
 	TESTL  $0x00000001, AX
-	JEQ    part218None
+	JEQ    part227None
 	VMOVSS X0, (CX)
 
-part218None:
+part227None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4603,29 +5627,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part219Four
+	JEQ        part228Four
 	VMOVUPS    Y0, (CX)
 
-part219Four:
+part228Four:
 	TESTL      $0x00000004, AX
-	JEQ        part219Two
+	JEQ        part228Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part219Two:
+part228Two:
 	TESTL     $0x00000002, AX
-	JEQ       part219One
+	JEQ       part228One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part219One:
+part228One:
 	TESTL  $0x00000001, AX
-	JEQ    part219None
+	JEQ    part228None
 	VMOVSS X0, (CX)
 
-part219None:
+part228None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4681,29 +5705,29 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    R8, R8
 	TESTL      $0x00000008, R8
-	JEQ        part220Four
+	JEQ        part229Four
 	VMOVUPS    Y5, (R9)
 
-part220Four:
+part229Four:
 	TESTL      $0x00000004, R8
-	JEQ        part220Two
+	JEQ        part229Two
 	VMOVUPS    X5, (R9)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, R9
 
-part220Two:
+part229Two:
 	TESTL     $0x00000002, R8
-	JEQ       part220One
+	JEQ       part229One
 	VMOVLPS   X5, (R9)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, R9
 
-part220One:
+part229One:
 	TESTL  $0x00000001, R8
-	JEQ    part220None
+	JEQ    part229None
 	VMOVSS X5, (R9)
 
-part220None:
+part229None:
 	VMOVUPS     Y1, Y5
 	VFMADD231PS Y4, Y4, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
@@ -4724,29 +5748,29 @@ part220None:
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part221Four
+	JEQ         part230Four
 	VMOVUPS     Y4, (BX)
 
-part221Four:
+part230Four:
 	TESTL      $0x00000004, CX
-	JEQ        part221Two
+	JEQ        part230Two
 	VMOVUPS    X4, (BX)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, BX
 
-part221Two:
+part230Two:
 	TESTL     $0x00000002, CX
-	JEQ       part221One
+	JEQ       part230One
 	VMOVLPS   X4, (BX)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, BX
 
-part221One:
+part230One:
 	TESTL  $0x00000001, CX
-	JEQ    part221None
+	JEQ    part230None
 	VMOVSS X4, (BX)
 
-part221None:
+part230None:
 	VMOVUPS     Y2, Y4
 	VFMADD231PS Y0, Y0, Y4
 	VBLENDVPS   Y3, Y4, Y2, Y2
@@ -4810,57 +5834,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part222Four
+	JEQ        part231Four
 	VMOVUPS    Y0, (CX)
 
-part222Four:
+part231Four:
 	TESTL      $0x00000004, AX
-	JEQ        part222Two
+	JEQ        part231Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part222Two:
+part231Two:
 	TESTL     $0x00000002, AX
-	JEQ       part222One
+	JEQ       part231One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part222One:
+part231One:
 	TESTL  $0x00000001, AX
-	JEQ    part222None
+	JEQ    part231None
 	VMOVSS X0, (CX)
 
-part222None:
+part231None:
 	VMOVMSKPS Y1, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part223Four
+	JEQ       part232Four
 	VMOVUPS   Y0, (CX)
 
-part223Four:
+part232Four:
 	TESTL      $0x00000004, AX
-	JEQ        part223Two
+	JEQ        part232Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part223Two:
+part232Two:
 	TESTL     $0x00000002, AX
-	JEQ       part223One
+	JEQ       part232One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part223One:
+part232One:
 	TESTL  $0x00000001, AX
-	JEQ    part223None
+	JEQ    part232None
 	VMOVSS X0, (CX)
 
-part223None:
+part232None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5011,29 +6035,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part224Four
+	JEQ        part233Four
 	VMOVUPS    Y0, (CX)
 
-part224Four:
+part233Four:
 	TESTL      $0x00000004, AX
-	JEQ        part224Two
+	JEQ        part233Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part224Two:
+part233Two:
 	TESTL     $0x00000002, AX
-	JEQ       part224One
+	JEQ       part233One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part224One:
+part233One:
 	TESTL  $0x00000001, AX
-	JEQ    part224None
+	JEQ    part233None
 	VMOVSS X0, (CX)
 
-part224None:
+part233None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5100,29 +6124,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part225Four
+	JEQ        part234Four
 	VMOVUPS    Y0, (CX)
 
-part225Four:
+part234Four:
 	TESTL      $0x00000004, AX
-	JEQ        part225Two
+	JEQ        part234Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part225Two:
+part234Two:
 	TESTL     $0x00000002, AX
-	JEQ       part225One
+	JEQ       part234One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part225One:
+part234One:
 	TESTL  $0x00000001, AX
-	JEQ    part225None
+	JEQ    part234None
 	VMOVSS X0, (CX)
 
-part225None:
+part234None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5179,29 +6203,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part226Four
+	JEQ        part235Four
 	VMOVUPS    Y0, (CX)
 
-part226Four:
+part235Four:
 	TESTL      $0x00000004, AX
-	JEQ        part226Two
+	JEQ        part235Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part226Two:
+part235Two:
 	TESTL     $0x00000002, AX
-	JEQ       part226One
+	JEQ       part235One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part226One:
+part235One:
 	TESTL  $0x00000001, AX
-	JEQ    part226None
+	JEQ    part235None
 	VMOVSS X0, (CX)
 
-part226None:
+part235None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5268,57 +6292,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part227Four
+	JEQ        part236Four
 	VMOVUPS    Y1, (CX)
 
-part227Four:
+part236Four:
 	TESTL      $0x00000004, AX
-	JEQ        part227Two
+	JEQ        part236Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part227Two:
+part236Two:
 	TESTL     $0x00000002, AX
-	JEQ       part227One
+	JEQ       part236One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part227One:
+part236One:
 	TESTL  $0x00000001, AX
-	JEQ    part227None
+	JEQ    part236None
 	VMOVSS X1, (CX)
 
-part227None:
+part236None:
 	VMOVMSKPS Y3, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part228Four
+	JEQ       part237Four
 	VMOVUPS   Y0, (CX)
 
-part228Four:
+part237Four:
 	TESTL      $0x00000004, AX
-	JEQ        part228Two
+	JEQ        part237Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part228Two:
+part237Two:
 	TESTL     $0x00000002, AX
-	JEQ       part228One
+	JEQ       part237One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part228One:
+part237One:
 	TESTL  $0x00000001, AX
-	JEQ    part228None
+	JEQ    part237None
 	VMOVSS X0, (CX)
 
-part228None:
+part237None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5389,57 +6413,57 @@ rest:
 	VMOVAPS    Y5, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part229Four
+	JEQ        part238Four
 	VMOVUPS    Y1, (CX)
 
-part229Four:
+part238Four:
 	TESTL      $0x00000004, AX
-	JEQ        part229Two
+	JEQ        part238Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part229Two:
+part238Two:
 	TESTL     $0x00000002, AX
-	JEQ       part229One
+	JEQ       part238One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part229One:
+part238One:
 	TESTL  $0x00000001, AX
-	JEQ    part229None
+	JEQ    part238None
 	VMOVSS X1, (CX)
 
-part229None:
+part238None:
 	VMOVMSKPS Y3, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part230Four
+	JEQ       part239Four
 	VMOVUPS   Y0, (CX)
 
-part230Four:
+part239Four:
 	TESTL      $0x00000004, AX
-	JEQ        part230Two
+	JEQ        part239Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part230Two:
+part239Two:
 	TESTL     $0x00000002, AX
-	JEQ       part230One
+	JEQ       part239One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part230One:
+part239One:
 	TESTL  $0x00000001, AX
-	JEQ    part230None
+	JEQ    part239None
 	VMOVSS X0, (CX)
 
-part230None:
+part239None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5537,85 +6561,85 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part231Four
+	JEQ        part240Four
 	VMOVUPS    Y2, (CX)
 
-part231Four:
+part240Four:
 	TESTL      $0x00000004, AX
-	JEQ        part231Two
+	JEQ        part240Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part231Two:
+part240Two:
 	TESTL     $0x00000002, AX
-	JEQ       part231One
+	JEQ       part240One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part231One:
+part240One:
 	TESTL  $0x00000001, AX
-	JEQ    part231None
+	JEQ    part240None
 	VMOVSS X2, (CX)
 
-part231None:
+part240None:
 	VMOVMSKPS Y9, AX
 	LEAQ      (R10)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part232Four
+	JEQ       part241Four
 	VMOVUPS   Y1, (CX)
 
-part232Four:
+part241Four:
 	TESTL      $0x00000004, AX
-	JEQ        part232Two
+	JEQ        part241Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part232Two:
+part241Two:
 	TESTL     $0x00000002, AX
-	JEQ       part232One
+	JEQ       part241One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part232One:
+part241One:
 	TESTL  $0x00000001, AX
-	JEQ    part232None
+	JEQ    part241None
 	VMOVSS X1, (CX)
 
-part232None:
+part241None:
 	VMOVMSKPS Y9, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part233Four
+	JEQ       part242Four
 	VMOVUPS   Y0, (CX)
 
-part233Four:
+part242Four:
 	TESTL      $0x00000004, AX
-	JEQ        part233Two
+	JEQ        part242Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part233Two:
+part242Two:
 	TESTL     $0x00000002, AX
-	JEQ       part233One
+	JEQ       part242One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part233One:
+part242One:
 	TESTL  $0x00000001, AX
-	JEQ    part233None
+	JEQ    part242None
 	VMOVSS X0, (CX)
 
-part233None:
+part242None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5639,7 +6663,7 @@ loop:
 	VMOVUPS   (BX)(DX*1), Y2
 	VPSRLD    $0x08, Y2, Y2
 	VCVTDQ2PS Y2, Y2
-	VMULPS    constants_avx2<>+3136(SB), Y2, Y2
+	VMULPS    constants_avx2<>+3392(SB), Y2, Y2
 	VCMPPS    $0x11, Y0, Y2, Y2
 	VMOVUPS   constants_avx2<>+1728(SB), Y3
 	VBLENDVPS Y2, Y1, Y3, Y2
@@ -5664,7 +6688,7 @@ rest:
 	VMASKMOVPS (BX)(DX*1), Y2, Y3
 	VPSRLD     $0x08, Y3, Y3
 	VCVTDQ2PS  Y3, Y3
-	VMULPS     constants_avx2<>+3136(SB), Y3, Y3
+	VMULPS     constants_avx2<>+3392(SB), Y3, Y3
 	VCMPPS     $0x11, Y0, Y3, Y0
 	VMOVUPS    constants_avx2<>+1728(SB), Y3
 	VBLENDVPS  Y0, Y1, Y3, Y0
@@ -5673,29 +6697,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part234Four
+	JEQ        part243Four
 	VMOVUPS    Y0, (CX)
 
-part234Four:
+part243Four:
 	TESTL      $0x00000004, AX
-	JEQ        part234Two
+	JEQ        part243Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part234Two:
+part243Two:
 	TESTL     $0x00000002, AX
-	JEQ       part234One
+	JEQ       part243One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part234One:
+part243One:
 	TESTL  $0x00000001, AX
-	JEQ    part234None
+	JEQ    part243None
 	VMOVSS X0, (CX)
 
-part234None:
+part243None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5719,7 +6743,7 @@ loop:
 	VMOVUPS     (BX)(DX*1), Y2
 	VPSRLD      $0x08, Y2, Y2
 	VCVTDQ2PS   Y2, Y2
-	VMULPS      constants_avx2<>+3136(SB), Y2, Y2
+	VMULPS      constants_avx2<>+3392(SB), Y2, Y2
 	VFMADD213PS Y1, Y0, Y2
 	VMOVUPS     Y2, (SI)(DX*1)
 	ADDQ        $0x00000020, DX
@@ -5742,36 +6766,36 @@ rest:
 	VMASKMOVPS  (BX)(DX*1), Y2, Y3
 	VPSRLD      $0x08, Y3, Y3
 	VCVTDQ2PS   Y3, Y3
-	VMULPS      constants_avx2<>+3136(SB), Y3, Y3
+	VMULPS      constants_avx2<>+3392(SB), Y3, Y3
 	VFMADD213PS Y1, Y0, Y3
 	VMOVMSKPS   Y2, AX
 	LEAQ        (SI)(DX*1), CX
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part235Four
+	JEQ         part244Four
 	VMOVUPS     Y0, (CX)
 
-part235Four:
+part244Four:
 	TESTL      $0x00000004, AX
-	JEQ        part235Two
+	JEQ        part244Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part235Two:
+part244Two:
 	TESTL     $0x00000002, AX
-	JEQ       part235One
+	JEQ       part244One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part235One:
+part244One:
 	TESTL  $0x00000001, AX
-	JEQ    part235None
+	JEQ    part244None
 	VMOVSS X0, (CX)
 
-part235None:
+part244None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5810,12 +6834,12 @@ loop:
 	SHRQ         $0x02, R9
 	VMOVD        R9, X5
 	VPBROADCASTD X5, Y5
-	VPADDD       constants_avx2<>+3200(SB), Y5, Y5
+	VPADDD       constants_avx2<>+3456(SB), Y5, Y5
 	VPADDD       Y5, Y5, Y5
 	VPADDD       Y5, Y0, Y5
 	VPADDD       Y1, Y5, Y7
-	VPADDD       constants_avx2<>+3264(SB), Y5, Y8
-	VPADDD       constants_avx2<>+3264(SB), Y7, Y9
+	VPADDD       constants_avx2<>+3520(SB), Y5, Y8
+	VPADDD       constants_avx2<>+3520(SB), Y7, Y9
 	VCMPPS       $0x16, Y4, Y2, Y10
 	VCMPPS       $0x00, Y4, Y4, Y11
 	VANDPS       Y10, Y11, Y10
@@ -5888,12 +6912,12 @@ rest:
 	SHRQ         $0x02, AX
 	VMOVD        AX, X4
 	VPBROADCASTD X4, Y4
-	VPADDD       constants_avx2<>+3200(SB), Y4, Y4
+	VPADDD       constants_avx2<>+3456(SB), Y4, Y4
 	VPADDD       Y4, Y4, Y4
 	VPADDD       Y4, Y0, Y0
 	VPADDD       Y1, Y0, Y1
-	VPADDD       constants_avx2<>+3264(SB), Y0, Y4
-	VPADDD       constants_avx2<>+3264(SB), Y1, Y8
+	VPADDD       constants_avx2<>+3520(SB), Y0, Y4
+	VPADDD       constants_avx2<>+3520(SB), Y1, Y8
 	VCMPPS       $0x16, Y7, Y5, Y9
 	VCMPPS       $0x00, Y7, Y7, Y10
 	VANDPS       Y9, Y10, Y9
@@ -5914,57 +6938,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part236Four
+	JEQ          part245Four
 	VMOVUPS      Y1, (CX)
 
-part236Four:
+part245Four:
 	TESTL      $0x00000004, AX
-	JEQ        part236Two
+	JEQ        part245Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part236Two:
+part245Two:
 	TESTL     $0x00000002, AX
-	JEQ       part236One
+	JEQ       part245One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part236One:
+part245One:
 	TESTL  $0x00000001, AX
-	JEQ    part236None
+	JEQ    part245None
 	VMOVSS X1, (CX)
 
-part236None:
+part245None:
 	VMOVMSKPS Y2, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part237Four
+	JEQ       part246Four
 	VMOVUPS   Y0, (CX)
 
-part237Four:
+part246Four:
 	TESTL      $0x00000004, AX
-	JEQ        part237Two
+	JEQ        part246Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part237Two:
+part246Two:
 	TESTL     $0x00000002, AX
-	JEQ       part237One
+	JEQ       part246One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part237One:
+part246One:
 	TESTL  $0x00000001, AX
-	JEQ    part237None
+	JEQ    part246None
 	VMOVSS X0, (CX)
 
-part237None:
+part246None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5993,21 +7017,21 @@ loop:
 	SHRQ         $0x02, R9
 	VMOVD        R9, X4
 	VPBROADCASTD X4, Y4
-	VPADDD       constants_avx2<>+3200(SB), Y4, Y4
+	VPADDD       constants_avx2<>+3456(SB), Y4, Y4
 	VPADDD       Y4, Y4, Y4
 	VPADDD       Y4, Y0, Y4
 	VPADDD       Y1, Y4, Y5
 	VPCMPEQD     Y4, Y3, Y6
 	VMOVUPS      constants_avx2<>+1728(SB), Y7
 	VBLENDVPS    Y6, Y2, Y7, Y6
-	VPADDD       constants_avx2<>+3264(SB), Y4, Y4
+	VPADDD       constants_avx2<>+3520(SB), Y4, Y4
 	VPCMPEQD     Y4, Y3, Y4
 	VMOVUPS      constants_avx2<>+1728(SB), Y7
 	VBLENDVPS    Y4, Y2, Y7, Y4
 	VPCMPEQD     Y5, Y3, Y7
 	VMOVUPS      constants_avx2<>+1728(SB), Y8
 	VBLENDVPS    Y7, Y2, Y8, Y7
-	VPADDD       constants_avx2<>+3264(SB), Y5, Y5
+	VPADDD       constants_avx2<>+3520(SB), Y5, Y5
 	VPCMPEQD     Y5, Y3, Y3
 	VMOVUPS      constants_avx2<>+1728(SB), Y5
 	VBLENDVPS    Y3, Y2, Y5, Y2
@@ -6068,21 +7092,21 @@ rest:
 	SHRQ         $0x02, AX
 	VMOVD        AX, X6
 	VPBROADCASTD X6, Y6
-	VPADDD       constants_avx2<>+3200(SB), Y6, Y6
+	VPADDD       constants_avx2<>+3456(SB), Y6, Y6
 	VPADDD       Y6, Y6, Y6
 	VPADDD       Y6, Y0, Y0
 	VPADDD       Y1, Y0, Y1
 	VPCMPEQD     Y0, Y2, Y6
 	VMOVUPS      constants_avx2<>+1728(SB), Y7
 	VBLENDVPS    Y6, Y5, Y7, Y6
-	VPADDD       constants_avx2<>+3264(SB), Y0, Y0
+	VPADDD       constants_avx2<>+3520(SB), Y0, Y0
 	VPCMPEQD     Y0, Y2, Y0
 	VMOVUPS      constants_avx2<>+1728(SB), Y7
 	VBLENDVPS    Y0, Y5, Y7, Y0
 	VPCMPEQD     Y1, Y2, Y7
 	VMOVUPS      constants_avx2<>+1728(SB), Y8
 	VBLENDVPS    Y7, Y5, Y8, Y7
-	VPADDD       constants_avx2<>+3264(SB), Y1, Y1
+	VPADDD       constants_avx2<>+3520(SB), Y1, Y1
 	VPCMPEQD     Y1, Y2, Y1
 	VMOVUPS      constants_avx2<>+1728(SB), Y2
 	VBLENDVPS    Y1, Y5, Y2, Y1
@@ -6095,57 +7119,57 @@ rest:
 	VMOVAPS      Y0, Y0
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part238Four
+	JEQ          part247Four
 	VMOVUPS      Y0, (CX)
 
-part238Four:
+part247Four:
 	TESTL      $0x00000004, AX
-	JEQ        part238Two
+	JEQ        part247Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part238Two:
+part247Two:
 	TESTL     $0x00000002, AX
-	JEQ       part238One
+	JEQ       part247One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part238One:
+part247One:
 	TESTL  $0x00000001, AX
-	JEQ    part238None
+	JEQ    part247None
 	VMOVSS X0, (CX)
 
-part238None:
+part247None:
 	VMOVMSKPS Y4, AX
 	LEAQ      32(DI)(DX*2), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part239Four
+	JEQ       part248Four
 	VMOVUPS   Y0, (CX)
 
-part239Four:
+part248Four:
 	TESTL      $0x00000004, AX
-	JEQ        part239Two
+	JEQ        part248Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part239Two:
+part248Two:
 	TESTL     $0x00000002, AX
-	JEQ       part239One
+	JEQ       part248One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part239One:
+part248One:
 	TESTL  $0x00000001, AX
-	JEQ    part239None
+	JEQ    part248None
 	VMOVSS X0, (CX)
 
-part239None:
+part248None:
 	VUNPCKLPS  Y1, Y7, Y0
 	VUNPCKHPS  Y1, Y7, Y2
 	VPERM2F128 $0x20, Y2, Y0, Y1
@@ -6155,57 +7179,57 @@ part239None:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part240Four
+	JEQ        part249Four
 	VMOVUPS    Y1, (CX)
 
-part240Four:
+part249Four:
 	TESTL      $0x00000004, AX
-	JEQ        part240Two
+	JEQ        part249Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part240Two:
+part249Two:
 	TESTL     $0x00000002, AX
-	JEQ       part240One
+	JEQ       part249One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part240One:
+part249One:
 	TESTL  $0x00000001, AX
-	JEQ    part240None
+	JEQ    part249None
 	VMOVSS X1, (CX)
 
-part240None:
+part249None:
 	VMOVMSKPS Y4, AX
 	LEAQ      32(R8)(DX*2), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part241Four
+	JEQ       part250Four
 	VMOVUPS   Y0, (CX)
 
-part241Four:
+part250Four:
 	TESTL      $0x00000004, AX
-	JEQ        part241Two
+	JEQ        part250Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part241Two:
+part250Two:
 	TESTL     $0x00000002, AX
-	JEQ       part241One
+	JEQ       part250One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part241One:
+part250One:
 	TESTL  $0x00000001, AX
-	JEQ    part241None
+	JEQ    part250None
 	VMOVSS X0, (CX)
 
-part241None:
+part250None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6240,7 +7264,7 @@ loop:
 	VADDPS  Y0, Y2, Y0
 	VADDPS  Y4, Y0, Y0
 	VADDPS  Y1, Y0, Y0
-	VMULPS  constants_avx2<>+3328(SB), Y0, Y0
+	VMULPS  constants_avx2<>+3584(SB), Y0, Y0
 	VMOVUPS Y0, (DI)(DX*1)
 	ADDQ    $0x00000020, DX
 	SUBQ    $0x08, CX
@@ -6296,35 +7320,35 @@ rest:
 	VADDPS     Y3, Y5, Y2
 	VADDPS     Y4, Y2, Y2
 	VADDPS     Y1, Y2, Y1
-	VMULPS     constants_avx2<>+3328(SB), Y1, Y1
+	VMULPS     constants_avx2<>+3584(SB), Y1, Y1
 	VMOVMSKPS  Y0, AX
 	LEAQ       (DI)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part242Four
+	JEQ        part251Four
 	VMOVUPS    Y0, (CX)
 
-part242Four:
+part251Four:
 	TESTL      $0x00000004, AX
-	JEQ        part242Two
+	JEQ        part251Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part242Two:
+part251Two:
 	TESTL     $0x00000002, AX
-	JEQ       part242One
+	JEQ       part251One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part242One:
+part251One:
 	TESTL  $0x00000001, AX
-	JEQ    part242None
+	JEQ    part251None
 	VMOVSS X0, (CX)
 
-part242None:
+part251None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6402,57 +7426,57 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part243Four
+	JEQ        part252Four
 	VMOVUPS    Y2, (CX)
 
-part243Four:
+part252Four:
 	TESTL      $0x00000004, AX
-	JEQ        part243Two
+	JEQ        part252Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part243Two:
+part252Two:
 	TESTL     $0x00000002, AX
-	JEQ       part243One
+	JEQ       part252One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part243One:
+part252One:
 	TESTL  $0x00000001, AX
-	JEQ    part243None
+	JEQ    part252None
 	VMOVSS X2, (CX)
 
-part243None:
+part252None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part244Four
+	JEQ       part253Four
 	VMOVUPS   Y0, (CX)
 
-part244Four:
+part253Four:
 	TESTL      $0x00000004, AX
-	JEQ        part244Two
+	JEQ        part253Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part244Two:
+part253Two:
 	TESTL     $0x00000002, AX
-	JEQ       part244One
+	JEQ       part253One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part244One:
+part253One:
 	TESTL  $0x00000001, AX
-	JEQ    part244None
+	JEQ    part253None
 	VMOVSS X0, (CX)
 
-part244None:
+part253None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6530,57 +7554,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part245Four
+	JEQ        part254Four
 	VMOVUPS    Y0, (CX)
 
-part245Four:
+part254Four:
 	TESTL      $0x00000004, AX
-	JEQ        part245Two
+	JEQ        part254Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part245Two:
+part254Two:
 	TESTL     $0x00000002, AX
-	JEQ       part245One
+	JEQ       part254One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part245One:
+part254One:
 	TESTL  $0x00000001, AX
-	JEQ    part245None
+	JEQ    part254None
 	VMOVSS X0, (CX)
 
-part245None:
+part254None:
 	VMOVMSKPS Y2, AX
 	LEAQ      32(DI)(DX*2), CX
 	VMOVAPS   Y3, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part246Four
+	JEQ       part255Four
 	VMOVUPS   Y0, (CX)
 
-part246Four:
+part255Four:
 	TESTL      $0x00000004, AX
-	JEQ        part246Two
+	JEQ        part255Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part246Two:
+part255Two:
 	TESTL     $0x00000002, AX
-	JEQ       part246One
+	JEQ       part255One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part246One:
+part255One:
 	TESTL  $0x00000001, AX
-	JEQ    part246None
+	JEQ    part255None
 	VMOVSS X0, (CX)
 
-part246None:
+part255None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6601,7 +7625,7 @@ TEXT ·vecWiden_avx2(SB), $0-8
 loop:
 	VMOVUPS    (BX)(DX*1), Y0
 	VPSLLD     $0x10, Y0, Y1
-	VPAND      constants_avx2<>+3392(SB), Y0, Y0
+	VPAND      constants_avx2<>+3648(SB), Y0, Y0
 	VUNPCKLPS  Y0, Y1, Y2
 	VUNPCKHPS  Y0, Y1, Y1
 	VPERM2F128 $0x20, Y1, Y2, Y0
@@ -6649,7 +7673,7 @@ rest:
 	VMOVUPS    (CX), Y2
 	VMASKMOVPS (BX)(DX*1), Y0, Y0
 	VPSLLD     $0x10, Y0, Y3
-	VPAND      constants_avx2<>+3392(SB), Y0, Y0
+	VPAND      constants_avx2<>+3648(SB), Y0, Y0
 	VUNPCKLPS  Y0, Y3, Y4
 	VUNPCKHPS  Y0, Y3, Y3
 	VPERM2F128 $0x20, Y3, Y4, Y0
@@ -6659,57 +7683,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part247Four
+	JEQ        part256Four
 	VMOVUPS    Y0, (CX)
 
-part247Four:
+part256Four:
 	TESTL      $0x00000004, AX
-	JEQ        part247Two
+	JEQ        part256Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part247Two:
+part256Two:
 	TESTL     $0x00000002, AX
-	JEQ       part247One
+	JEQ       part256One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part247One:
+part256One:
 	TESTL  $0x00000001, AX
-	JEQ    part247None
+	JEQ    part256None
 	VMOVSS X0, (CX)
 
-part247None:
+part256None:
 	VMOVMSKPS Y2, AX
 	LEAQ      32(SI)(DX*2), CX
 	VMOVAPS   Y3, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part248Four
+	JEQ       part257Four
 	VMOVUPS   Y0, (CX)
 
-part248Four:
+part257Four:
 	TESTL      $0x00000004, AX
-	JEQ        part248Two
+	JEQ        part257Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part248Two:
+part257Two:
 	TESTL     $0x00000002, AX
-	JEQ       part248One
+	JEQ       part257One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part248One:
+part257One:
 	TESTL  $0x00000001, AX
-	JEQ    part248None
+	JEQ    part257None
 	VMOVSS X0, (CX)
 
-part248None:
+part257None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7101,197 +8125,197 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part249Four
+	JEQ         part258Four
 	VMOVUPS     Y1, (CX)
 
-part249Four:
+part258Four:
 	TESTL      $0x00000004, AX
-	JEQ        part249Two
+	JEQ        part258Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part249Two:
+part258Two:
 	TESTL     $0x00000002, AX
-	JEQ       part249One
+	JEQ       part258One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part249One:
+part258One:
 	TESTL  $0x00000001, AX
-	JEQ    part249None
+	JEQ    part258None
 	VMOVSS X1, (CX)
 
-part249None:
+part258None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part250Four
+	JEQ       part259Four
 	VMOVUPS   Y1, (CX)
 
-part250Four:
+part259Four:
 	TESTL      $0x00000004, AX
-	JEQ        part250Two
+	JEQ        part259Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part250Two:
+part259Two:
 	TESTL     $0x00000002, AX
-	JEQ       part250One
+	JEQ       part259One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part250One:
+part259One:
 	TESTL  $0x00000001, AX
-	JEQ    part250None
+	JEQ    part259None
 	VMOVSS X1, (CX)
 
-part250None:
+part259None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part251Four
+	JEQ       part260Four
 	VMOVUPS   Y1, (CX)
 
-part251Four:
+part260Four:
 	TESTL      $0x00000004, AX
-	JEQ        part251Two
+	JEQ        part260Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part251Two:
+part260Two:
 	TESTL     $0x00000002, AX
-	JEQ       part251One
+	JEQ       part260One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part251One:
+part260One:
 	TESTL  $0x00000001, AX
-	JEQ    part251None
+	JEQ    part260None
 	VMOVSS X1, (CX)
 
-part251None:
+part260None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part252Four
+	JEQ       part261Four
 	VMOVUPS   Y1, (CX)
 
-part252Four:
+part261Four:
 	TESTL      $0x00000004, AX
-	JEQ        part252Two
+	JEQ        part261Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part252Two:
+part261Two:
 	TESTL     $0x00000002, AX
-	JEQ       part252One
+	JEQ       part261One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part252One:
+part261One:
 	TESTL  $0x00000001, AX
-	JEQ    part252None
+	JEQ    part261None
 	VMOVSS X1, (CX)
 
-part252None:
+part261None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R10)(DX*1), CX
 	VMOVAPS   Y5, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part253Four
+	JEQ       part262Four
 	VMOVUPS   Y1, (CX)
 
-part253Four:
+part262Four:
 	TESTL      $0x00000004, AX
-	JEQ        part253Two
+	JEQ        part262Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part253Two:
+part262Two:
 	TESTL     $0x00000002, AX
-	JEQ       part253One
+	JEQ       part262One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part253One:
+part262One:
 	TESTL  $0x00000001, AX
-	JEQ    part253None
+	JEQ    part262None
 	VMOVSS X1, (CX)
 
-part253None:
+part262None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y6, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part254Four
+	JEQ       part263Four
 	VMOVUPS   Y1, (CX)
 
-part254Four:
+part263Four:
 	TESTL      $0x00000004, AX
-	JEQ        part254Two
+	JEQ        part263Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part254Two:
+part263Two:
 	TESTL     $0x00000002, AX
-	JEQ       part254One
+	JEQ       part263One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part254One:
+part263One:
 	TESTL  $0x00000001, AX
-	JEQ    part254None
+	JEQ    part263None
 	VMOVSS X1, (CX)
 
-part254None:
+part263None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R12)(DX*1), CX
 	VMOVAPS   Y7, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part255Four
+	JEQ       part264Four
 	VMOVUPS   Y0, (CX)
 
-part255Four:
+part264Four:
 	TESTL      $0x00000004, AX
-	JEQ        part255Two
+	JEQ        part264Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part255Two:
+part264Two:
 	TESTL     $0x00000002, AX
-	JEQ       part255One
+	JEQ       part264One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part255One:
+part264One:
 	TESTL  $0x00000001, AX
-	JEQ    part255None
+	JEQ    part264None
 	VMOVSS X0, (CX)
 
-part255None:
+part264None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7415,170 +8439,170 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part256Four
+	JEQ        part265Four
 	VMOVUPS    Y3, (CX)
 
-part256Four:
+part265Four:
 	TESTL      $0x00000004, AX
-	JEQ        part256Two
+	JEQ        part265Two
 	VMOVUPS    X3, (CX)
 	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
-part256Two:
+part265Two:
 	TESTL     $0x00000002, AX
-	JEQ       part256One
+	JEQ       part265One
 	VMOVLPS   X3, (CX)
 	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
-part256One:
+part265One:
 	TESTL  $0x00000001, AX
-	JEQ    part256None
+	JEQ    part265None
 	VMOVSS X3, (CX)
 
-part256None:
+part265None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (BX)(DX*1), CX
 	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part257Four
+	JEQ       part266Four
 	VMOVUPS   Y3, (CX)
 
-part257Four:
+part266Four:
 	TESTL      $0x00000004, AX
-	JEQ        part257Two
+	JEQ        part266Two
 	VMOVUPS    X3, (CX)
 	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
-part257Two:
+part266Two:
 	TESTL     $0x00000002, AX
-	JEQ       part257One
+	JEQ       part266One
 	VMOVLPS   X3, (CX)
 	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
-part257One:
+part266One:
 	TESTL  $0x00000001, AX
-	JEQ    part257None
+	JEQ    part266None
 	VMOVSS X3, (CX)
 
-part257None:
+part266None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y5, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part258Four
+	JEQ       part267Four
 	VMOVUPS   Y3, (CX)
 
-part258Four:
+part267Four:
 	TESTL      $0x00000004, AX
-	JEQ        part258Two
+	JEQ        part267Two
 	VMOVUPS    X3, (CX)
 	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
-part258Two:
+part267Two:
 	TESTL     $0x00000002, AX
-	JEQ       part258One
+	JEQ       part267One
 	VMOVLPS   X3, (CX)
 	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
-part258One:
+part267One:
 	TESTL  $0x00000001, AX
-	JEQ    part258None
+	JEQ    part267None
 	VMOVSS X3, (CX)
 
-part258None:
+part267None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part259Four
+	JEQ       part268Four
 	VMOVUPS   Y1, (CX)
 
-part259Four:
+part268Four:
 	TESTL      $0x00000004, AX
-	JEQ        part259Two
+	JEQ        part268Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part259Two:
+part268Two:
 	TESTL     $0x00000002, AX
-	JEQ       part259One
+	JEQ       part268One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part259One:
+part268One:
 	TESTL  $0x00000001, AX
-	JEQ    part259None
+	JEQ    part268None
 	VMOVSS X1, (CX)
 
-part259None:
+part268None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R12)(DX*1), CX
 	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part260Four
+	JEQ       part269Four
 	VMOVUPS   Y1, (CX)
 
-part260Four:
+part269Four:
 	TESTL      $0x00000004, AX
-	JEQ        part260Two
+	JEQ        part269Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part260Two:
+part269Two:
 	TESTL     $0x00000002, AX
-	JEQ       part260One
+	JEQ       part269One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part260One:
+part269One:
 	TESTL  $0x00000001, AX
-	JEQ    part260None
+	JEQ    part269None
 	VMOVSS X1, (CX)
 
-part260None:
+part269None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y1
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part261Four
+	JEQ       part270Four
 	VMOVUPS   Y0, (CX)
 
-part261Four:
+part270Four:
 	TESTL      $0x00000004, AX
-	JEQ        part261Two
+	JEQ        part270Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part261Two:
+part270Two:
 	TESTL     $0x00000002, AX
-	JEQ       part261One
+	JEQ       part270One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part261One:
+part270One:
 	TESTL  $0x00000001, AX
-	JEQ    part261None
+	JEQ    part270None
 	VMOVSS X0, (CX)
 
-part261None:
+part270None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7851,113 +8875,113 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part262Four
+	JEQ         part271Four
 	VMOVUPS     Y1, (CX)
 
-part262Four:
+part271Four:
 	TESTL      $0x00000004, AX
-	JEQ        part262Two
+	JEQ        part271Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part262Two:
+part271Two:
 	TESTL     $0x00000002, AX
-	JEQ       part262One
+	JEQ       part271One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part262One:
+part271One:
 	TESTL  $0x00000001, AX
-	JEQ    part262None
+	JEQ    part271None
 	VMOVSS X1, (CX)
 
-part262None:
+part271None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part263Four
+	JEQ       part272Four
 	VMOVUPS   Y1, (CX)
 
-part263Four:
+part272Four:
 	TESTL      $0x00000004, AX
-	JEQ        part263Two
+	JEQ        part272Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part263Two:
+part272Two:
 	TESTL     $0x00000002, AX
-	JEQ       part263One
+	JEQ       part272One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part263One:
+part272One:
 	TESTL  $0x00000001, AX
-	JEQ    part263None
+	JEQ    part272None
 	VMOVSS X1, (CX)
 
-part263None:
+part272None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part264Four
+	JEQ       part273Four
 	VMOVUPS   Y1, (CX)
 
-part264Four:
+part273Four:
 	TESTL      $0x00000004, AX
-	JEQ        part264Two
+	JEQ        part273Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part264Two:
+part273Two:
 	TESTL     $0x00000002, AX
-	JEQ       part264One
+	JEQ       part273One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part264One:
+part273One:
 	TESTL  $0x00000001, AX
-	JEQ    part264None
+	JEQ    part273None
 	VMOVSS X1, (CX)
 
-part264None:
+part273None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R12)(DX*1), CX
 	VMOVAPS   Y4, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part265Four
+	JEQ       part274Four
 	VMOVUPS   Y0, (CX)
 
-part265Four:
+part274Four:
 	TESTL      $0x00000004, AX
-	JEQ        part265Two
+	JEQ        part274Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part265Two:
+part274Two:
 	TESTL     $0x00000002, AX
-	JEQ       part265One
+	JEQ       part274One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part265One:
+part274One:
 	TESTL  $0x00000001, AX
-	JEQ    part265None
+	JEQ    part274None
 	VMOVSS X0, (CX)
 
-part265None:
+part274None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8059,197 +9083,197 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part266Four
+	JEQ        part275Four
 	VMOVUPS    Y5, (CX)
 
-part266Four:
+part275Four:
 	TESTL      $0x00000004, AX
-	JEQ        part266Two
+	JEQ        part275Two
 	VMOVUPS    X5, (CX)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
-part266Two:
+part275Two:
 	TESTL     $0x00000002, AX
-	JEQ       part266One
+	JEQ       part275One
 	VMOVLPS   X5, (CX)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
-part266One:
+part275One:
 	TESTL  $0x00000001, AX
-	JEQ    part266None
+	JEQ    part275None
 	VMOVSS X5, (CX)
 
-part266None:
+part275None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (SI)(DX*1), CX
 	VMOVAPS   Y3, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part267Four
+	JEQ       part276Four
 	VMOVUPS   Y5, (CX)
 
-part267Four:
+part276Four:
 	TESTL      $0x00000004, AX
-	JEQ        part267Two
+	JEQ        part276Two
 	VMOVUPS    X5, (CX)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
-part267Two:
+part276Two:
 	TESTL     $0x00000002, AX
-	JEQ       part267One
+	JEQ       part276One
 	VMOVLPS   X5, (CX)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
-part267One:
+part276One:
 	TESTL  $0x00000001, AX
-	JEQ    part267None
+	JEQ    part276None
 	VMOVSS X5, (CX)
 
-part267None:
+part276None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y8, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part268Four
+	JEQ       part277Four
 	VMOVUPS   Y5, (CX)
 
-part268Four:
+part277Four:
 	TESTL      $0x00000004, AX
-	JEQ        part268Two
+	JEQ        part277Two
 	VMOVUPS    X5, (CX)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
-part268Two:
+part277Two:
 	TESTL     $0x00000002, AX
-	JEQ       part268One
+	JEQ       part277One
 	VMOVLPS   X5, (CX)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
-part268One:
+part277One:
 	TESTL  $0x00000001, AX
-	JEQ    part268None
+	JEQ    part277None
 	VMOVSS X5, (CX)
 
-part268None:
+part277None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R8)(DX*1), CX
 	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part269Four
+	JEQ       part278Four
 	VMOVUPS   Y1, (CX)
 
-part269Four:
+part278Four:
 	TESTL      $0x00000004, AX
-	JEQ        part269Two
+	JEQ        part278Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part269Two:
+part278Two:
 	TESTL     $0x00000002, AX
-	JEQ       part269One
+	JEQ       part278One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part269One:
+part278One:
 	TESTL  $0x00000001, AX
-	JEQ    part269None
+	JEQ    part278None
 	VMOVSS X1, (CX)
 
-part269None:
+part278None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part270Four
+	JEQ       part279Four
 	VMOVUPS   Y1, (CX)
 
-part270Four:
+part279Four:
 	TESTL      $0x00000004, AX
-	JEQ        part270Two
+	JEQ        part279Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part270Two:
+part279Two:
 	TESTL     $0x00000002, AX
-	JEQ       part270One
+	JEQ       part279One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part270One:
+part279One:
 	TESTL  $0x00000001, AX
-	JEQ    part270None
+	JEQ    part279None
 	VMOVSS X1, (CX)
 
-part270None:
+part279None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R12)(DX*1), CX
 	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part271Four
+	JEQ       part280Four
 	VMOVUPS   Y1, (CX)
 
-part271Four:
+part280Four:
 	TESTL      $0x00000004, AX
-	JEQ        part271Two
+	JEQ        part280Two
 	VMOVUPS    X1, (CX)
 	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
-part271Two:
+part280Two:
 	TESTL     $0x00000002, AX
-	JEQ       part271One
+	JEQ       part280One
 	VMOVLPS   X1, (CX)
 	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
-part271One:
+part280One:
 	TESTL  $0x00000001, AX
-	JEQ    part271None
+	JEQ    part280None
 	VMOVSS X1, (CX)
 
-part271None:
+part280None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (R10)(DX*1), CX
 	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part272Four
+	JEQ       part281Four
 	VMOVUPS   Y0, (CX)
 
-part272Four:
+part281Four:
 	TESTL      $0x00000004, AX
-	JEQ        part272Two
+	JEQ        part281Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part272Two:
+part281Two:
 	TESTL     $0x00000002, AX
-	JEQ       part272One
+	JEQ       part281One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part272One:
+part281One:
 	TESTL  $0x00000001, AX
-	JEQ    part272None
+	JEQ    part281None
 	VMOVSS X0, (CX)
 
-part272None:
+part281None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8323,58 +9347,58 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part273Four
+	JEQ        part282Four
 	VMOVUPS    Y0, (CX)
 
-part273Four:
+part282Four:
 	TESTL      $0x00000004, AX
-	JEQ        part273Two
+	JEQ        part282Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part273Two:
+part282Two:
 	TESTL     $0x00000002, AX
-	JEQ       part273One
+	JEQ       part282One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part273One:
+part282One:
 	TESTL  $0x00000001, AX
-	JEQ    part273None
+	JEQ    part282None
 	VMOVSS X0, (CX)
 
-part273None:
+part282None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y0
 	VMOVMSKPS Y3, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part274Four
+	JEQ       part283Four
 	VMOVUPS   Y0, (CX)
 
-part274Four:
+part283Four:
 	TESTL      $0x00000004, AX
-	JEQ        part274Two
+	JEQ        part283Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part274Two:
+part283Two:
 	TESTL     $0x00000002, AX
-	JEQ       part274One
+	JEQ       part283One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part274One:
+part283One:
 	TESTL  $0x00000001, AX
-	JEQ    part274None
+	JEQ    part283None
 	VMOVSS X0, (CX)
 
-part274None:
+part283None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8425,29 +9449,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part275Four
+	JEQ        part284Four
 	VMOVUPS    Y0, (CX)
 
-part275Four:
+part284Four:
 	TESTL      $0x00000004, AX
-	JEQ        part275Two
+	JEQ        part284Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part275Two:
+part284Two:
 	TESTL     $0x00000002, AX
-	JEQ       part275One
+	JEQ       part284One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part275One:
+part284One:
 	TESTL  $0x00000001, AX
-	JEQ    part275None
+	JEQ    part284None
 	VMOVSS X0, (CX)
 
-part275None:
+part284None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8501,57 +9525,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part276Four
+	JEQ        part285Four
 	VMOVUPS    Y2, (CX)
 
-part276Four:
+part285Four:
 	TESTL      $0x00000004, AX
-	JEQ        part276Two
+	JEQ        part285Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part276Two:
+part285Two:
 	TESTL     $0x00000002, AX
-	JEQ       part276One
+	JEQ       part285One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part276One:
+part285One:
 	TESTL  $0x00000001, AX
-	JEQ    part276None
+	JEQ    part285None
 	VMOVSS X2, (CX)
 
-part276None:
+part285None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part277Four
+	JEQ       part286Four
 	VMOVUPS   Y0, (CX)
 
-part277Four:
+part286Four:
 	TESTL      $0x00000004, AX
-	JEQ        part277Two
+	JEQ        part286Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part277Two:
+part286Two:
 	TESTL     $0x00000002, AX
-	JEQ       part277One
+	JEQ       part286One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part277One:
+part286One:
 	TESTL  $0x00000001, AX
-	JEQ    part277None
+	JEQ    part286None
 	VMOVSS X0, (CX)
 
-part277None:
+part286None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8602,29 +9626,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part278Four
+	JEQ        part287Four
 	VMOVUPS    Y0, (CX)
 
-part278Four:
+part287Four:
 	TESTL      $0x00000004, AX
-	JEQ        part278Two
+	JEQ        part287Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part278Two:
+part287Two:
 	TESTL     $0x00000002, AX
-	JEQ       part278One
+	JEQ       part287One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part278One:
+part287One:
 	TESTL  $0x00000001, AX
-	JEQ    part278None
+	JEQ    part287None
 	VMOVSS X0, (CX)
 
-part278None:
+part287None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8678,57 +9702,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part279Four
+	JEQ        part288Four
 	VMOVUPS    Y2, (CX)
 
-part279Four:
+part288Four:
 	TESTL      $0x00000004, AX
-	JEQ        part279Two
+	JEQ        part288Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part279Two:
+part288Two:
 	TESTL     $0x00000002, AX
-	JEQ       part279One
+	JEQ       part288One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part279One:
+part288One:
 	TESTL  $0x00000001, AX
-	JEQ    part279None
+	JEQ    part288None
 	VMOVSS X2, (CX)
 
-part279None:
+part288None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part280Four
+	JEQ       part289Four
 	VMOVUPS   Y0, (CX)
 
-part280Four:
+part289Four:
 	TESTL      $0x00000004, AX
-	JEQ        part280Two
+	JEQ        part289Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part280Two:
+part289Two:
 	TESTL     $0x00000002, AX
-	JEQ       part280One
+	JEQ       part289One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part280One:
+part289One:
 	TESTL  $0x00000001, AX
-	JEQ    part280None
+	JEQ    part289None
 	VMOVSS X0, (CX)
 
-part280None:
+part289None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8898,29 +9922,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part281Four
+	JEQ        part290Four
 	VMOVUPS    Y0, (CX)
 
-part281Four:
+part290Four:
 	TESTL      $0x00000004, AX
-	JEQ        part281Two
+	JEQ        part290Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part281Two:
+part290Two:
 	TESTL     $0x00000002, AX
-	JEQ       part281One
+	JEQ       part290One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part281One:
+part290One:
 	TESTL  $0x00000001, AX
-	JEQ    part281None
+	JEQ    part290None
 	VMOVSS X0, (CX)
 
-part281None:
+part290None:
 done:
 	VZEROUPPER
 	RET
@@ -9051,29 +10075,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part282Four
+	JEQ        part291Four
 	VMOVUPS    Y0, (CX)
 
-part282Four:
+part291Four:
 	TESTL      $0x00000004, AX
-	JEQ        part282Two
+	JEQ        part291Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part282Two:
+part291Two:
 	TESTL     $0x00000002, AX
-	JEQ       part282One
+	JEQ       part291One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part282One:
+part291One:
 	TESTL  $0x00000001, AX
-	JEQ    part282None
+	JEQ    part291None
 	VMOVSS X0, (CX)
 
-part282None:
+part291None:
 done:
 	VZEROUPPER
 	RET
@@ -9089,13 +10113,13 @@ TEXT ·philox_avx2(SB), $0-8
 	VPBROADCASTD 96(AX), Y1
 	VPBROADCASTD 112(AX), Y2
 	VPBROADCASTD 120(AX), Y3
-	VMOVDQU      constants_avx2<>+3456(SB), Y4
-	VMOVDQU      constants_avx2<>+3520(SB), Y5
+	VMOVDQU      constants_avx2<>+3712(SB), Y4
+	VMOVDQU      constants_avx2<>+3776(SB), Y5
 
 eight:
 	VMOVD        BX, X6
 	VPBROADCASTD X6, Y6
-	VPADDD       constants_avx2<>+3200(SB), Y6, Y6
+	VPADDD       constants_avx2<>+3456(SB), Y6, Y6
 	MOVQ         BX, AX
 	SHRQ         $0x20, AX
 	VMOVD        AX, X7
@@ -9122,8 +10146,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y9, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -9142,8 +10166,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y12, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -9162,8 +10186,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -9182,8 +10206,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -9202,8 +10226,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -9222,8 +10246,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -9242,8 +10266,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -9262,8 +10286,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -9282,8 +10306,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3584(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3648(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -10109,148 +11133,212 @@ DATA constants_avx2<>+3120(SB)/4, $0x3ecc422a
 DATA constants_avx2<>+3124(SB)/4, $0x3ecc422a
 DATA constants_avx2<>+3128(SB)/4, $0x3ecc422a
 DATA constants_avx2<>+3132(SB)/4, $0x3ecc422a
-DATA constants_avx2<>+3136(SB)/4, $0x33800000
-DATA constants_avx2<>+3140(SB)/4, $0x33800000
-DATA constants_avx2<>+3144(SB)/4, $0x33800000
-DATA constants_avx2<>+3148(SB)/4, $0x33800000
-DATA constants_avx2<>+3152(SB)/4, $0x33800000
-DATA constants_avx2<>+3156(SB)/4, $0x33800000
-DATA constants_avx2<>+3160(SB)/4, $0x33800000
-DATA constants_avx2<>+3164(SB)/4, $0x33800000
-DATA constants_avx2<>+3168(SB)/4, $0x33800000
-DATA constants_avx2<>+3172(SB)/4, $0x33800000
-DATA constants_avx2<>+3176(SB)/4, $0x33800000
-DATA constants_avx2<>+3180(SB)/4, $0x33800000
-DATA constants_avx2<>+3184(SB)/4, $0x33800000
-DATA constants_avx2<>+3188(SB)/4, $0x33800000
-DATA constants_avx2<>+3192(SB)/4, $0x33800000
-DATA constants_avx2<>+3196(SB)/4, $0x33800000
-DATA constants_avx2<>+3200(SB)/4, $0x00000000
-DATA constants_avx2<>+3204(SB)/4, $0x00000001
-DATA constants_avx2<>+3208(SB)/4, $0x00000002
-DATA constants_avx2<>+3212(SB)/4, $0x00000003
-DATA constants_avx2<>+3216(SB)/4, $0x00000004
-DATA constants_avx2<>+3220(SB)/4, $0x00000005
-DATA constants_avx2<>+3224(SB)/4, $0x00000006
-DATA constants_avx2<>+3228(SB)/4, $0x00000007
-DATA constants_avx2<>+3232(SB)/4, $0x00000008
-DATA constants_avx2<>+3236(SB)/4, $0x00000009
-DATA constants_avx2<>+3240(SB)/4, $0x0000000a
-DATA constants_avx2<>+3244(SB)/4, $0x0000000b
-DATA constants_avx2<>+3248(SB)/4, $0x0000000c
-DATA constants_avx2<>+3252(SB)/4, $0x0000000d
-DATA constants_avx2<>+3256(SB)/4, $0x0000000e
-DATA constants_avx2<>+3260(SB)/4, $0x0000000f
-DATA constants_avx2<>+3264(SB)/4, $0x00000001
-DATA constants_avx2<>+3268(SB)/4, $0x00000001
-DATA constants_avx2<>+3272(SB)/4, $0x00000001
-DATA constants_avx2<>+3276(SB)/4, $0x00000001
-DATA constants_avx2<>+3280(SB)/4, $0x00000001
-DATA constants_avx2<>+3284(SB)/4, $0x00000001
-DATA constants_avx2<>+3288(SB)/4, $0x00000001
-DATA constants_avx2<>+3292(SB)/4, $0x00000001
-DATA constants_avx2<>+3296(SB)/4, $0x00000001
-DATA constants_avx2<>+3300(SB)/4, $0x00000001
-DATA constants_avx2<>+3304(SB)/4, $0x00000001
-DATA constants_avx2<>+3308(SB)/4, $0x00000001
-DATA constants_avx2<>+3312(SB)/4, $0x00000001
-DATA constants_avx2<>+3316(SB)/4, $0x00000001
-DATA constants_avx2<>+3320(SB)/4, $0x00000001
-DATA constants_avx2<>+3324(SB)/4, $0x00000001
-DATA constants_avx2<>+3328(SB)/4, $0x3e800000
-DATA constants_avx2<>+3332(SB)/4, $0x3e800000
-DATA constants_avx2<>+3336(SB)/4, $0x3e800000
-DATA constants_avx2<>+3340(SB)/4, $0x3e800000
-DATA constants_avx2<>+3344(SB)/4, $0x3e800000
-DATA constants_avx2<>+3348(SB)/4, $0x3e800000
-DATA constants_avx2<>+3352(SB)/4, $0x3e800000
-DATA constants_avx2<>+3356(SB)/4, $0x3e800000
-DATA constants_avx2<>+3360(SB)/4, $0x3e800000
-DATA constants_avx2<>+3364(SB)/4, $0x3e800000
-DATA constants_avx2<>+3368(SB)/4, $0x3e800000
-DATA constants_avx2<>+3372(SB)/4, $0x3e800000
-DATA constants_avx2<>+3376(SB)/4, $0x3e800000
-DATA constants_avx2<>+3380(SB)/4, $0x3e800000
-DATA constants_avx2<>+3384(SB)/4, $0x3e800000
-DATA constants_avx2<>+3388(SB)/4, $0x3e800000
-DATA constants_avx2<>+3392(SB)/4, $0xffff0000
-DATA constants_avx2<>+3396(SB)/4, $0xffff0000
-DATA constants_avx2<>+3400(SB)/4, $0xffff0000
-DATA constants_avx2<>+3404(SB)/4, $0xffff0000
-DATA constants_avx2<>+3408(SB)/4, $0xffff0000
-DATA constants_avx2<>+3412(SB)/4, $0xffff0000
-DATA constants_avx2<>+3416(SB)/4, $0xffff0000
-DATA constants_avx2<>+3420(SB)/4, $0xffff0000
-DATA constants_avx2<>+3424(SB)/4, $0xffff0000
-DATA constants_avx2<>+3428(SB)/4, $0xffff0000
-DATA constants_avx2<>+3432(SB)/4, $0xffff0000
-DATA constants_avx2<>+3436(SB)/4, $0xffff0000
-DATA constants_avx2<>+3440(SB)/4, $0xffff0000
-DATA constants_avx2<>+3444(SB)/4, $0xffff0000
-DATA constants_avx2<>+3448(SB)/4, $0xffff0000
-DATA constants_avx2<>+3452(SB)/4, $0xffff0000
-DATA constants_avx2<>+3456(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3460(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3464(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3468(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3472(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3476(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3480(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3484(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3488(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3492(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3496(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3500(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3504(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3508(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3512(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3516(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3520(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3524(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3528(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3532(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3536(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3540(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3544(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3548(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3552(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3556(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3560(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3564(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3568(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3572(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3576(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3580(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3584(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3588(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3592(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3596(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3600(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3604(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3608(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3612(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3616(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3620(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3624(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3628(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3632(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3636(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3640(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3644(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3648(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3652(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3656(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3660(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3664(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3668(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3672(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3676(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3680(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3684(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3688(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3692(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3696(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3700(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3704(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3708(SB)/4, $0xbb67ae85
-GLOBL constants_avx2<>(SB), RODATA|NOPTR, $3712
+DATA constants_avx2<>+3136(SB)/4, $0x40c00000
+DATA constants_avx2<>+3140(SB)/4, $0x40c00000
+DATA constants_avx2<>+3144(SB)/4, $0x40c00000
+DATA constants_avx2<>+3148(SB)/4, $0x40c00000
+DATA constants_avx2<>+3152(SB)/4, $0x40c00000
+DATA constants_avx2<>+3156(SB)/4, $0x40c00000
+DATA constants_avx2<>+3160(SB)/4, $0x40c00000
+DATA constants_avx2<>+3164(SB)/4, $0x40c00000
+DATA constants_avx2<>+3168(SB)/4, $0x40c00000
+DATA constants_avx2<>+3172(SB)/4, $0x40c00000
+DATA constants_avx2<>+3176(SB)/4, $0x40c00000
+DATA constants_avx2<>+3180(SB)/4, $0x40c00000
+DATA constants_avx2<>+3184(SB)/4, $0x40c00000
+DATA constants_avx2<>+3188(SB)/4, $0x40c00000
+DATA constants_avx2<>+3192(SB)/4, $0x40c00000
+DATA constants_avx2<>+3196(SB)/4, $0x40c00000
+DATA constants_avx2<>+3200(SB)/4, $0x3d922279
+DATA constants_avx2<>+3204(SB)/4, $0x3d922279
+DATA constants_avx2<>+3208(SB)/4, $0x3d922279
+DATA constants_avx2<>+3212(SB)/4, $0x3d922279
+DATA constants_avx2<>+3216(SB)/4, $0x3d922279
+DATA constants_avx2<>+3220(SB)/4, $0x3d922279
+DATA constants_avx2<>+3224(SB)/4, $0x3d922279
+DATA constants_avx2<>+3228(SB)/4, $0x3d922279
+DATA constants_avx2<>+3232(SB)/4, $0x3d922279
+DATA constants_avx2<>+3236(SB)/4, $0x3d922279
+DATA constants_avx2<>+3240(SB)/4, $0x3d922279
+DATA constants_avx2<>+3244(SB)/4, $0x3d922279
+DATA constants_avx2<>+3248(SB)/4, $0x3d922279
+DATA constants_avx2<>+3252(SB)/4, $0x3d922279
+DATA constants_avx2<>+3256(SB)/4, $0x3d922279
+DATA constants_avx2<>+3260(SB)/4, $0x3d922279
+DATA constants_avx2<>+3264(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3268(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3272(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3276(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3280(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3284(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3288(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3292(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3296(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3300(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3304(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3308(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3312(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3316(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3320(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3324(SB)/4, $0x3fcc422a
+DATA constants_avx2<>+3328(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3332(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3336(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3340(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3344(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3348(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3352(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3356(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3360(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3364(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3368(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3372(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3376(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3380(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3384(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3388(SB)/4, $0x3e5b33b6
+DATA constants_avx2<>+3392(SB)/4, $0x33800000
+DATA constants_avx2<>+3396(SB)/4, $0x33800000
+DATA constants_avx2<>+3400(SB)/4, $0x33800000
+DATA constants_avx2<>+3404(SB)/4, $0x33800000
+DATA constants_avx2<>+3408(SB)/4, $0x33800000
+DATA constants_avx2<>+3412(SB)/4, $0x33800000
+DATA constants_avx2<>+3416(SB)/4, $0x33800000
+DATA constants_avx2<>+3420(SB)/4, $0x33800000
+DATA constants_avx2<>+3424(SB)/4, $0x33800000
+DATA constants_avx2<>+3428(SB)/4, $0x33800000
+DATA constants_avx2<>+3432(SB)/4, $0x33800000
+DATA constants_avx2<>+3436(SB)/4, $0x33800000
+DATA constants_avx2<>+3440(SB)/4, $0x33800000
+DATA constants_avx2<>+3444(SB)/4, $0x33800000
+DATA constants_avx2<>+3448(SB)/4, $0x33800000
+DATA constants_avx2<>+3452(SB)/4, $0x33800000
+DATA constants_avx2<>+3456(SB)/4, $0x00000000
+DATA constants_avx2<>+3460(SB)/4, $0x00000001
+DATA constants_avx2<>+3464(SB)/4, $0x00000002
+DATA constants_avx2<>+3468(SB)/4, $0x00000003
+DATA constants_avx2<>+3472(SB)/4, $0x00000004
+DATA constants_avx2<>+3476(SB)/4, $0x00000005
+DATA constants_avx2<>+3480(SB)/4, $0x00000006
+DATA constants_avx2<>+3484(SB)/4, $0x00000007
+DATA constants_avx2<>+3488(SB)/4, $0x00000008
+DATA constants_avx2<>+3492(SB)/4, $0x00000009
+DATA constants_avx2<>+3496(SB)/4, $0x0000000a
+DATA constants_avx2<>+3500(SB)/4, $0x0000000b
+DATA constants_avx2<>+3504(SB)/4, $0x0000000c
+DATA constants_avx2<>+3508(SB)/4, $0x0000000d
+DATA constants_avx2<>+3512(SB)/4, $0x0000000e
+DATA constants_avx2<>+3516(SB)/4, $0x0000000f
+DATA constants_avx2<>+3520(SB)/4, $0x00000001
+DATA constants_avx2<>+3524(SB)/4, $0x00000001
+DATA constants_avx2<>+3528(SB)/4, $0x00000001
+DATA constants_avx2<>+3532(SB)/4, $0x00000001
+DATA constants_avx2<>+3536(SB)/4, $0x00000001
+DATA constants_avx2<>+3540(SB)/4, $0x00000001
+DATA constants_avx2<>+3544(SB)/4, $0x00000001
+DATA constants_avx2<>+3548(SB)/4, $0x00000001
+DATA constants_avx2<>+3552(SB)/4, $0x00000001
+DATA constants_avx2<>+3556(SB)/4, $0x00000001
+DATA constants_avx2<>+3560(SB)/4, $0x00000001
+DATA constants_avx2<>+3564(SB)/4, $0x00000001
+DATA constants_avx2<>+3568(SB)/4, $0x00000001
+DATA constants_avx2<>+3572(SB)/4, $0x00000001
+DATA constants_avx2<>+3576(SB)/4, $0x00000001
+DATA constants_avx2<>+3580(SB)/4, $0x00000001
+DATA constants_avx2<>+3584(SB)/4, $0x3e800000
+DATA constants_avx2<>+3588(SB)/4, $0x3e800000
+DATA constants_avx2<>+3592(SB)/4, $0x3e800000
+DATA constants_avx2<>+3596(SB)/4, $0x3e800000
+DATA constants_avx2<>+3600(SB)/4, $0x3e800000
+DATA constants_avx2<>+3604(SB)/4, $0x3e800000
+DATA constants_avx2<>+3608(SB)/4, $0x3e800000
+DATA constants_avx2<>+3612(SB)/4, $0x3e800000
+DATA constants_avx2<>+3616(SB)/4, $0x3e800000
+DATA constants_avx2<>+3620(SB)/4, $0x3e800000
+DATA constants_avx2<>+3624(SB)/4, $0x3e800000
+DATA constants_avx2<>+3628(SB)/4, $0x3e800000
+DATA constants_avx2<>+3632(SB)/4, $0x3e800000
+DATA constants_avx2<>+3636(SB)/4, $0x3e800000
+DATA constants_avx2<>+3640(SB)/4, $0x3e800000
+DATA constants_avx2<>+3644(SB)/4, $0x3e800000
+DATA constants_avx2<>+3648(SB)/4, $0xffff0000
+DATA constants_avx2<>+3652(SB)/4, $0xffff0000
+DATA constants_avx2<>+3656(SB)/4, $0xffff0000
+DATA constants_avx2<>+3660(SB)/4, $0xffff0000
+DATA constants_avx2<>+3664(SB)/4, $0xffff0000
+DATA constants_avx2<>+3668(SB)/4, $0xffff0000
+DATA constants_avx2<>+3672(SB)/4, $0xffff0000
+DATA constants_avx2<>+3676(SB)/4, $0xffff0000
+DATA constants_avx2<>+3680(SB)/4, $0xffff0000
+DATA constants_avx2<>+3684(SB)/4, $0xffff0000
+DATA constants_avx2<>+3688(SB)/4, $0xffff0000
+DATA constants_avx2<>+3692(SB)/4, $0xffff0000
+DATA constants_avx2<>+3696(SB)/4, $0xffff0000
+DATA constants_avx2<>+3700(SB)/4, $0xffff0000
+DATA constants_avx2<>+3704(SB)/4, $0xffff0000
+DATA constants_avx2<>+3708(SB)/4, $0xffff0000
+DATA constants_avx2<>+3712(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3716(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3720(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3724(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3728(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3732(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3736(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3740(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3744(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3748(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3752(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3756(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3760(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3764(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3768(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3772(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3776(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3780(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3784(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3788(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3792(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3796(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3800(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3804(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3808(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3812(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3816(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3820(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3824(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3828(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3832(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3836(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3840(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3844(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3848(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3852(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3856(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3860(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3864(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3868(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3872(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3876(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3880(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3884(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3888(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3892(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3896(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3900(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3904(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3908(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3912(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3916(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3920(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3924(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3928(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3932(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3936(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3940(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3944(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3948(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3952(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3956(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3960(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3964(SB)/4, $0xbb67ae85
+GLOBL constants_avx2<>(SB), RODATA|NOPTR, $3968

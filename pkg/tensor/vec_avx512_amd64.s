@@ -3888,6 +3888,832 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecReLU6_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecReLU6_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS      (BX)(DX*1), Z0
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VBROADCASTSS constants_avx512<>+3136(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VMOVUPS      Z0, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	SUBQ         $0x00, CX
+	XORQ         DI, DI
+	CMPQ         CX, $0x00
+	CMOVQLT      DI, CX
+	MOVQ         $0x00000010, DI
+	CMPQ         CX, DI
+	CMOVQGT      DI, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VBROADCASTSS constants_avx512<>+3136(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VMOVUPS      Z0, K1, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecReLU6Back_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecReLU6Back_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 16(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS      (BX)(DX*1), Z0
+	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z0, K1
+	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z0, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      (SI)(DX*1), Z0
+	VBROADCASTSS constants_avx512<>+1728(SB), Z3
+	VBLENDMPS    Z0, Z3, K1, Z1
+	VMOVUPS      Z1, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	SUBQ         $0x00, CX
+	XORQ         R8, R8
+	CMPQ         CX, $0x00
+	CMOVQLT      R8, CX
+	MOVQ         $0x00000010, R8
+	CMPQ         CX, R8
+	CMOVQGT      R8, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z0, K2
+	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z0, K3
+	KANDW        K2, K3, K2
+	VMOVUPS.Z    (SI)(DX*1), K1, Z0
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	VBLENDMPS    Z0, Z1, K2, Z2
+	VMOVUPS      Z2, K1, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecHardSwish_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecHardSwish_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS      (BX)(DX*1), Z0
+	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z1
+	VADDPS.BCST  constants_avx512<>+704(SB), Z1, Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VMAXPS       Z1, Z2, Z1
+	VBROADCASTSS constants_avx512<>+768(SB), Z2
+	VMINPS       Z1, Z2, Z1
+	VMULPS       Z1, Z0, Z0
+	VMOVUPS      Z0, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	SUBQ         $0x00, CX
+	XORQ         DI, DI
+	CMPQ         CX, $0x00
+	CMOVQLT      DI, CX
+	MOVQ         $0x00000010, DI
+	CMPQ         CX, DI
+	CMOVQGT      DI, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z1
+	VADDPS.BCST  constants_avx512<>+704(SB), Z1, Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VMAXPS       Z1, Z2, Z1
+	VBROADCASTSS constants_avx512<>+768(SB), Z2
+	VMINPS       Z1, Z2, Z1
+	VMULPS       Z1, Z0, Z0
+	VMOVUPS      Z0, K1, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecHardSwishBack_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecHardSwishBack_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 16(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS      (BX)(DX*1), Z0
+	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z0
+	VADDPS.BCST  constants_avx512<>+704(SB), Z0, Z3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z4
+	VMAXPS       Z3, Z4, Z3
+	VBROADCASTSS constants_avx512<>+768(SB), Z4
+	VMINPS       Z3, Z4, Z3
+	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z3, K1
+	VCMPPS.BCST  $0x11, constants_avx512<>+768(SB), Z3, K2
+	KANDW        K1, K2, K1
+	VADDPS       Z0, Z3, Z0
+	VBLENDMPS    Z0, Z3, K1, Z1
+	VMOVUPS      (SI)(DX*1), Z0
+	VMULPS       Z0, Z1, Z0
+	VMOVUPS      Z0, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	SUBQ         $0x00, CX
+	XORQ         R8, R8
+	CMPQ         CX, $0x00
+	CMOVQLT      R8, CX
+	MOVQ         $0x00000010, R8
+	CMPQ         CX, R8
+	CMOVQGT      R8, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z0
+	VMULPS.BCST  constants_avx512<>+640(SB), Z0, Z0
+	VADDPS.BCST  constants_avx512<>+704(SB), Z0, Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z3
+	VMAXPS       Z1, Z3, Z1
+	VBROADCASTSS constants_avx512<>+768(SB), Z3
+	VMINPS       Z1, Z3, Z1
+	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K2
+	VCMPPS.BCST  $0x11, constants_avx512<>+768(SB), Z1, K3
+	KANDW        K2, K3, K2
+	VADDPS       Z0, Z1, Z0
+	VBLENDMPS    Z0, Z1, K2, Z2
+	VMOVUPS.Z    (SI)(DX*1), K1, Z0
+	VMULPS       Z0, Z2, Z0
+	VMOVUPS      Z0, K1, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecGELUTanh_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecGELUTanh_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 56(AX), SI
+	SUBQ $0x40, CX
+	JLT  few
+
+abreast:
+	VMOVUPS          (BX)(DX*1), Z0
+	VMOVUPS          64(BX)(DX*1), Z1
+	VMOVUPS          128(BX)(DX*1), Z2
+	VMOVUPS          192(BX)(DX*1), Z3
+	VMULPS           Z0, Z0, Z4
+	VMULPS           Z1, Z1, Z5
+	VMULPS           Z2, Z2, Z6
+	VMULPS           Z3, Z3, Z7
+	VMULPS           Z0, Z4, Z4
+	VMULPS           Z1, Z5, Z5
+	VMULPS           Z2, Z6, Z6
+	VMULPS           Z3, Z7, Z7
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z4, Z4
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z5, Z5
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z6, Z6
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z7, Z7
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z0, Z4
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z1, Z5
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z2, Z6
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z3, Z7
+	VMOVUPS          Z4, Z14
+	VMOVUPS          Z5, Z15
+	VMOVUPS          Z6, Z16
+	VMOVUPS          Z7, Z17
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z14, Z14
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z15, Z15
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z16
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z17, Z17
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z14, Z14
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z15, Z15
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z16, Z16
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z17, Z17
+	VBROADCASTSS     constants_avx512<>+0(SB), Z18
+	VMINPS           Z14, Z18, Z14
+	VBROADCASTSS     constants_avx512<>+0(SB), Z18
+	VMINPS           Z15, Z18, Z15
+	VBROADCASTSS     constants_avx512<>+0(SB), Z18
+	VMINPS           Z16, Z18, Z16
+	VBROADCASTSS     constants_avx512<>+0(SB), Z18
+	VMINPS           Z17, Z18, Z17
+	VBROADCASTSS     constants_avx512<>+64(SB), Z18
+	VMAXPS           Z14, Z18, Z14
+	VBROADCASTSS     constants_avx512<>+64(SB), Z18
+	VMAXPS           Z15, Z18, Z15
+	VBROADCASTSS     constants_avx512<>+64(SB), Z18
+	VMAXPS           Z16, Z18, Z16
+	VBROADCASTSS     constants_avx512<>+64(SB), Z18
+	VMAXPS           Z17, Z18, Z17
+	VBROADCASTSS     constants_avx512<>+128(SB), Z18
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z14, Z18
+	VBROADCASTSS     constants_avx512<>+128(SB), Z19
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z15, Z19
+	VBROADCASTSS     constants_avx512<>+128(SB), Z20
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z16, Z20
+	VBROADCASTSS     constants_avx512<>+128(SB), Z21
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z17, Z21
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z22
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z23
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z20, Z24
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z21, Z25
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z14
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z23, Z15
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z24, Z16
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z25, Z17
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z14
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z23, Z15
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z24, Z16
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z25, Z17
+	VBROADCASTSS     constants_avx512<>+384(SB), Z22
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z14, Z22
+	VBROADCASTSS     constants_avx512<>+384(SB), Z23
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z15, Z23
+	VBROADCASTSS     constants_avx512<>+384(SB), Z24
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z16, Z24
+	VBROADCASTSS     constants_avx512<>+384(SB), Z25
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z17, Z25
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z14, Z22
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z15, Z23
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z16, Z24
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z17, Z25
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z14, Z22
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z15, Z23
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z16, Z24
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z17, Z25
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z14, Z22
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z15, Z23
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z16, Z24
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z17, Z25
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z14, Z22
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z15, Z23
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z24
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z17, Z25
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z18, Z18
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z19, Z19
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z20, Z20
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z21, Z21
+	VMULPS           Z14, Z14, Z26
+	VMULPS           Z15, Z15, Z27
+	VMULPS           Z16, Z16, Z28
+	VMULPS           Z17, Z17, Z29
+	VFMADD231PS      Z26, Z22, Z14
+	VFMADD231PS      Z27, Z23, Z15
+	VFMADD231PS      Z28, Z24, Z16
+	VFMADD231PS      Z29, Z25, Z17
+	VPSRAD           $0x01, Z18, Z22
+	VPSRAD           $0x01, Z19, Z23
+	VPSRAD           $0x01, Z20, Z24
+	VPSRAD           $0x01, Z21, Z25
+	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z14
+	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z15
+	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
+	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z17
+	VPADDD.BCST      constants_avx512<>+832(SB), Z22, Z26
+	VPADDD.BCST      constants_avx512<>+832(SB), Z23, Z27
+	VPADDD.BCST      constants_avx512<>+832(SB), Z24, Z28
+	VPADDD.BCST      constants_avx512<>+832(SB), Z25, Z29
+	VPSLLD           $0x17, Z26, Z26
+	VPSLLD           $0x17, Z27, Z27
+	VPSLLD           $0x17, Z28, Z28
+	VPSLLD           $0x17, Z29, Z29
+	VMULPS           Z26, Z14, Z14
+	VMULPS           Z27, Z15, Z15
+	VMULPS           Z28, Z16, Z16
+	VMULPS           Z29, Z17, Z17
+	VPSUBD           Z22, Z18, Z18
+	VPSUBD           Z23, Z19, Z19
+	VPSUBD           Z24, Z20, Z20
+	VPSUBD           Z25, Z21, Z21
+	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z18
+	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z19
+	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z20
+	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z21
+	VPSLLD           $0x17, Z18, Z18
+	VPSLLD           $0x17, Z19, Z19
+	VPSLLD           $0x17, Z20, Z20
+	VPSLLD           $0x17, Z21, Z21
+	VMULPS           Z18, Z14, Z14
+	VMULPS           Z19, Z15, Z15
+	VMULPS           Z20, Z16, Z16
+	VMULPS           Z21, Z17, Z17
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z4, K1
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z5, K2
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K3
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z7, K4
+	VBROADCASTSS     constants_avx512<>+768(SB), Z4
+	VBLENDMPS        Z4, Z14, K1, Z8
+	VBROADCASTSS     constants_avx512<>+768(SB), Z4
+	VBLENDMPS        Z4, Z15, K2, Z9
+	VBROADCASTSS     constants_avx512<>+768(SB), Z4
+	VBLENDMPS        Z4, Z16, K3, Z10
+	VBROADCASTSS     constants_avx512<>+768(SB), Z4
+	VBLENDMPS        Z4, Z17, K4, Z11
+	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z4
+	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z5
+	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z6
+	VADDPS.BCST      constants_avx512<>+768(SB), Z17, Z7
+	VDIVPS           Z4, Z8, Z4
+	VDIVPS           Z5, Z9, Z5
+	VDIVPS           Z6, Z10, Z6
+	VDIVPS           Z7, Z11, Z7
+	VMULPS           Z4, Z0, Z0
+	VMULPS           Z5, Z1, Z1
+	VMULPS           Z6, Z2, Z2
+	VMULPS           Z7, Z3, Z3
+	VMOVUPS          Z0, (SI)(DX*1)
+	VMOVUPS          Z1, 64(SI)(DX*1)
+	VMOVUPS          Z2, 128(SI)(DX*1)
+	VMOVUPS          Z3, 192(SI)(DX*1)
+	ADDQ             $0x00000100, DX
+	SUBQ             $0x40, CX
+	JGE              abreast
+
+few:
+	ADDQ $0x40, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS          (BX)(DX*1), Z0
+	VMULPS           Z0, Z0, Z1
+	VMULPS           Z0, Z1, Z1
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z1, Z1
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z0, Z1
+	VMOVUPS          Z1, Z2
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
+	VBROADCASTSS     constants_avx512<>+0(SB), Z3
+	VMINPS           Z2, Z3, Z2
+	VBROADCASTSS     constants_avx512<>+64(SB), Z3
+	VMAXPS           Z2, Z3, Z2
+	VBROADCASTSS     constants_avx512<>+128(SB), Z3
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VBROADCASTSS     constants_avx512<>+384(SB), Z4
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VMULPS           Z2, Z2, Z5
+	VFMADD231PS      Z5, Z4, Z2
+	VPSRAD           $0x01, Z3, Z4
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
+	VPSLLD           $0x17, Z5, Z5
+	VMULPS           Z5, Z2, Z2
+	VPSUBD           Z4, Z3, Z3
+	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
+	VPSLLD           $0x17, Z3, Z3
+	VMULPS           Z3, Z2, Z2
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K1
+	VBROADCASTSS     constants_avx512<>+768(SB), Z1
+	VBLENDMPS        Z1, Z2, K1, Z12
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
+	VDIVPS           Z1, Z12, Z1
+	VMULPS           Z1, Z0, Z0
+	VMOVUPS          Z0, (SI)(DX*1)
+	ADDQ             $0x00000040, DX
+	SUBQ             $0x10, CX
+	JGE              loop
+
+rest:
+	ADDQ             $0x10, CX
+	JEQ              done
+	MOVQ             80(AX), AX
+	SUBQ             $0x00, CX
+	XORQ             DI, DI
+	CMPQ             CX, $0x00
+	CMOVQLT          DI, CX
+	MOVQ             $0x00000010, DI
+	CMPQ             CX, DI
+	CMOVQGT          DI, CX
+	MOVQ             (AX)(CX*8), CX
+	KMOVW            (CX), K1
+	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	VMULPS           Z0, Z0, Z1
+	VMULPS           Z0, Z1, Z1
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z1, Z1
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z0, Z1
+	VMOVUPS          Z1, Z2
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z2, Z2
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z2, Z2
+	VBROADCASTSS     constants_avx512<>+0(SB), Z3
+	VMINPS           Z2, Z3, Z2
+	VBROADCASTSS     constants_avx512<>+64(SB), Z3
+	VMAXPS           Z2, Z3, Z2
+	VBROADCASTSS     constants_avx512<>+128(SB), Z3
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z2, Z3
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z3, Z4
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z4, Z2
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z4, Z2
+	VBROADCASTSS     constants_avx512<>+384(SB), Z4
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z2, Z4
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z2, Z4
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z3, Z3
+	VMULPS           Z2, Z2, Z5
+	VFMADD231PS      Z5, Z4, Z2
+	VPSRAD           $0x01, Z3, Z4
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z2
+	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z5
+	VPSLLD           $0x17, Z5, Z5
+	VMULPS           Z5, Z2, Z2
+	VPSUBD           Z4, Z3, Z3
+	VPADDD.BCST      constants_avx512<>+832(SB), Z3, Z3
+	VPSLLD           $0x17, Z3, Z3
+	VMULPS           Z3, Z2, Z2
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z1, K2
+	VBROADCASTSS     constants_avx512<>+768(SB), Z1
+	VBLENDMPS        Z1, Z2, K2, Z13
+	VADDPS.BCST      constants_avx512<>+768(SB), Z2, Z1
+	VDIVPS           Z1, Z13, Z1
+	VMULPS           Z1, Z0, Z0
+	VMOVUPS          Z0, K1, (SI)(DX*1)
+	ADDQ             $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecGELUTanhBack_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecGELUTanhBack_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 16(AX), BX
+	MOVQ 8(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x30, CX
+	JLT  few
+
+abreast:
+	VMOVUPS          (BX)(DX*1), Z0
+	VMOVUPS          64(BX)(DX*1), Z1
+	VMOVUPS          128(BX)(DX*1), Z2
+	VMULPS           Z0, Z0, Z3
+	VMULPS           Z1, Z1, Z4
+	VMULPS           Z2, Z2, Z5
+	VMULPS           Z0, Z3, Z6
+	VMULPS           Z1, Z4, Z7
+	VMULPS           Z2, Z5, Z8
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z6, Z6
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z7, Z7
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z8, Z8
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z0, Z6
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z1, Z7
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z2, Z8
+	VMOVUPS          Z6, Z14
+	VMOVUPS          Z7, Z15
+	VMOVUPS          Z8, Z16
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z14, Z14
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z15, Z15
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z16, Z16
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z14, Z14
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z15, Z15
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z16, Z16
+	VBROADCASTSS     constants_avx512<>+0(SB), Z17
+	VMINPS           Z14, Z17, Z14
+	VBROADCASTSS     constants_avx512<>+0(SB), Z17
+	VMINPS           Z15, Z17, Z15
+	VBROADCASTSS     constants_avx512<>+0(SB), Z17
+	VMINPS           Z16, Z17, Z16
+	VBROADCASTSS     constants_avx512<>+64(SB), Z17
+	VMAXPS           Z14, Z17, Z14
+	VBROADCASTSS     constants_avx512<>+64(SB), Z17
+	VMAXPS           Z15, Z17, Z15
+	VBROADCASTSS     constants_avx512<>+64(SB), Z17
+	VMAXPS           Z16, Z17, Z16
+	VBROADCASTSS     constants_avx512<>+128(SB), Z17
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z14, Z17
+	VBROADCASTSS     constants_avx512<>+128(SB), Z18
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z15, Z18
+	VBROADCASTSS     constants_avx512<>+128(SB), Z19
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z16, Z19
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z17, Z20
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z18, Z21
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z19, Z22
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z20, Z14
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z21, Z15
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z22, Z16
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z20, Z14
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z21, Z15
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z22, Z16
+	VBROADCASTSS     constants_avx512<>+384(SB), Z20
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z14, Z20
+	VBROADCASTSS     constants_avx512<>+384(SB), Z21
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z15, Z21
+	VBROADCASTSS     constants_avx512<>+384(SB), Z22
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z16, Z22
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z14, Z20
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z15, Z21
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z16, Z22
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z14, Z20
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z15, Z21
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z16, Z22
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z14, Z20
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z15, Z21
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z16, Z22
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z14, Z20
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z15, Z21
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z16, Z22
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z17, Z17
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z18, Z18
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z19, Z19
+	VMULPS           Z14, Z14, Z23
+	VMULPS           Z15, Z15, Z24
+	VMULPS           Z16, Z16, Z25
+	VFMADD231PS      Z23, Z20, Z14
+	VFMADD231PS      Z24, Z21, Z15
+	VFMADD231PS      Z25, Z22, Z16
+	VPSRAD           $0x01, Z17, Z20
+	VPSRAD           $0x01, Z18, Z21
+	VPSRAD           $0x01, Z19, Z22
+	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z14
+	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z15
+	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z16
+	VPADDD.BCST      constants_avx512<>+832(SB), Z20, Z23
+	VPADDD.BCST      constants_avx512<>+832(SB), Z21, Z24
+	VPADDD.BCST      constants_avx512<>+832(SB), Z22, Z25
+	VPSLLD           $0x17, Z23, Z23
+	VPSLLD           $0x17, Z24, Z24
+	VPSLLD           $0x17, Z25, Z25
+	VMULPS           Z23, Z14, Z14
+	VMULPS           Z24, Z15, Z15
+	VMULPS           Z25, Z16, Z16
+	VPSUBD           Z20, Z17, Z17
+	VPSUBD           Z21, Z18, Z18
+	VPSUBD           Z22, Z19, Z19
+	VPADDD.BCST      constants_avx512<>+832(SB), Z17, Z17
+	VPADDD.BCST      constants_avx512<>+832(SB), Z18, Z18
+	VPADDD.BCST      constants_avx512<>+832(SB), Z19, Z19
+	VPSLLD           $0x17, Z17, Z17
+	VPSLLD           $0x17, Z18, Z18
+	VPSLLD           $0x17, Z19, Z19
+	VMULPS           Z17, Z14, Z14
+	VMULPS           Z18, Z15, Z15
+	VMULPS           Z19, Z16, Z16
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z6, K1
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z7, K2
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z8, K3
+	VBROADCASTSS     constants_avx512<>+768(SB), Z6
+	VBLENDMPS        Z6, Z14, K1, Z9
+	VBROADCASTSS     constants_avx512<>+768(SB), Z6
+	VBLENDMPS        Z6, Z15, K2, Z10
+	VBROADCASTSS     constants_avx512<>+768(SB), Z6
+	VBLENDMPS        Z6, Z16, K3, Z11
+	VADDPS.BCST      constants_avx512<>+768(SB), Z14, Z6
+	VADDPS.BCST      constants_avx512<>+768(SB), Z15, Z7
+	VADDPS.BCST      constants_avx512<>+768(SB), Z16, Z8
+	VDIVPS           Z6, Z9, Z6
+	VDIVPS           Z7, Z10, Z7
+	VDIVPS           Z8, Z11, Z8
+	VBROADCASTSS     constants_avx512<>+3328(SB), Z14
+	VMULPS           Z3, Z14, Z3
+	VBROADCASTSS     constants_avx512<>+3328(SB), Z14
+	VMULPS           Z4, Z14, Z4
+	VBROADCASTSS     constants_avx512<>+3328(SB), Z14
+	VMULPS           Z5, Z14, Z5
+	VBROADCASTSS     constants_avx512<>+3264(SB), Z14
+	VADDPS           Z3, Z14, Z3
+	VBROADCASTSS     constants_avx512<>+3264(SB), Z14
+	VADDPS           Z4, Z14, Z4
+	VBROADCASTSS     constants_avx512<>+3264(SB), Z14
+	VADDPS           Z5, Z14, Z5
+	VMOVUPS          (SI)(DX*1), Z14
+	VMOVUPS          64(SI)(DX*1), Z15
+	VMOVUPS          128(SI)(DX*1), Z16
+	VMULPS           Z6, Z0, Z0
+	VMULPS           Z7, Z1, Z1
+	VMULPS           Z8, Z2, Z2
+	VBROADCASTSS     constants_avx512<>+768(SB), Z17
+	VSUBPS           Z6, Z17, Z17
+	VBROADCASTSS     constants_avx512<>+768(SB), Z18
+	VSUBPS           Z7, Z18, Z18
+	VBROADCASTSS     constants_avx512<>+768(SB), Z19
+	VSUBPS           Z8, Z19, Z19
+	VMULPS           Z17, Z0, Z0
+	VMULPS           Z18, Z1, Z1
+	VMULPS           Z19, Z2, Z2
+	VMULPS           Z3, Z0, Z0
+	VMULPS           Z4, Z1, Z1
+	VMULPS           Z5, Z2, Z2
+	VADDPS           Z0, Z6, Z0
+	VADDPS           Z1, Z7, Z1
+	VADDPS           Z2, Z8, Z2
+	VMULPS           Z0, Z14, Z0
+	VMULPS           Z1, Z15, Z1
+	VMULPS           Z2, Z16, Z2
+	VMOVUPS          Z0, (DI)(DX*1)
+	VMOVUPS          Z1, 64(DI)(DX*1)
+	VMOVUPS          Z2, 128(DI)(DX*1)
+	ADDQ             $0x000000c0, DX
+	SUBQ             $0x30, CX
+	JGE              abreast
+
+few:
+	ADDQ $0x30, CX
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS          (BX)(DX*1), Z0
+	VMULPS           Z0, Z0, Z1
+	VMULPS           Z0, Z1, Z2
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z0, Z2
+	VMOVUPS          Z2, Z3
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z3, Z3
+	VBROADCASTSS     constants_avx512<>+0(SB), Z4
+	VMINPS           Z3, Z4, Z3
+	VBROADCASTSS     constants_avx512<>+64(SB), Z4
+	VMAXPS           Z3, Z4, Z3
+	VBROADCASTSS     constants_avx512<>+128(SB), Z4
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z4
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z4, Z5
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z5, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z5, Z3
+	VBROADCASTSS     constants_avx512<>+384(SB), Z5
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z5
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z3, Z5
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z3, Z5
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z5
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z5
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z4, Z4
+	VMULPS           Z3, Z3, Z6
+	VFMADD231PS      Z6, Z5, Z3
+	VPSRAD           $0x01, Z4, Z5
+	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
+	VPADDD.BCST      constants_avx512<>+832(SB), Z5, Z6
+	VPSLLD           $0x17, Z6, Z6
+	VMULPS           Z6, Z3, Z3
+	VPSUBD           Z5, Z4, Z4
+	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z4
+	VPSLLD           $0x17, Z4, Z4
+	VMULPS           Z4, Z3, Z3
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K1
+	VBROADCASTSS     constants_avx512<>+768(SB), Z2
+	VBLENDMPS        Z2, Z3, K1, Z12
+	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z2
+	VDIVPS           Z2, Z12, Z2
+	VBROADCASTSS     constants_avx512<>+3328(SB), Z3
+	VMULPS           Z1, Z3, Z1
+	VBROADCASTSS     constants_avx512<>+3264(SB), Z3
+	VADDPS           Z1, Z3, Z1
+	VMOVUPS          (SI)(DX*1), Z3
+	VMULPS           Z2, Z0, Z0
+	VBROADCASTSS     constants_avx512<>+768(SB), Z4
+	VSUBPS           Z2, Z4, Z4
+	VMULPS           Z4, Z0, Z0
+	VMULPS           Z1, Z0, Z0
+	VADDPS           Z0, Z2, Z0
+	VMULPS           Z0, Z3, Z0
+	VMOVUPS          Z0, (DI)(DX*1)
+	ADDQ             $0x00000040, DX
+	SUBQ             $0x10, CX
+	JGE              loop
+
+rest:
+	ADDQ             $0x10, CX
+	JEQ              done
+	MOVQ             80(AX), AX
+	SUBQ             $0x00, CX
+	XORQ             R8, R8
+	CMPQ             CX, $0x00
+	CMOVQLT          R8, CX
+	MOVQ             $0x00000010, R8
+	CMPQ             CX, R8
+	CMOVQGT          R8, CX
+	MOVQ             (AX)(CX*8), CX
+	KMOVW            (CX), K1
+	VMOVUPS.Z        (BX)(DX*1), K1, Z0
+	VMULPS           Z0, Z0, Z1
+	VMULPS           Z0, Z1, Z2
+	VMULPS.BCST      constants_avx512<>+3200(SB), Z2, Z2
+	VFMADD231PS.BCST constants_avx512<>+3264(SB), Z0, Z2
+	VMOVUPS          Z2, Z3
+	VPANDD.BCST      constants_avx512<>+1984(SB), Z3, Z3
+	VPXORD.BCST      constants_avx512<>+2112(SB), Z3, Z3
+	VBROADCASTSS     constants_avx512<>+0(SB), Z4
+	VMINPS           Z3, Z4, Z3
+	VBROADCASTSS     constants_avx512<>+64(SB), Z4
+	VMAXPS           Z3, Z4, Z3
+	VBROADCASTSS     constants_avx512<>+128(SB), Z4
+	VFMADD231PS.BCST constants_avx512<>+192(SB), Z3, Z4
+	VSUBPS.BCST      constants_avx512<>+128(SB), Z4, Z5
+	VFMADD231PS.BCST constants_avx512<>+256(SB), Z5, Z3
+	VFMADD231PS.BCST constants_avx512<>+320(SB), Z5, Z3
+	VBROADCASTSS     constants_avx512<>+384(SB), Z5
+	VFMADD231PS.BCST constants_avx512<>+448(SB), Z3, Z5
+	VFMADD213PS.BCST constants_avx512<>+512(SB), Z3, Z5
+	VFMADD213PS.BCST constants_avx512<>+576(SB), Z3, Z5
+	VFMADD213PS.BCST constants_avx512<>+640(SB), Z3, Z5
+	VFMADD213PS.BCST constants_avx512<>+704(SB), Z3, Z5
+	VPSUBD.BCST      constants_avx512<>+128(SB), Z4, Z4
+	VMULPS           Z3, Z3, Z6
+	VFMADD231PS      Z6, Z5, Z3
+	VPSRAD           $0x01, Z4, Z5
+	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z3
+	VPADDD.BCST      constants_avx512<>+832(SB), Z5, Z6
+	VPSLLD           $0x17, Z6, Z6
+	VMULPS           Z6, Z3, Z3
+	VPSUBD           Z5, Z4, Z4
+	VPADDD.BCST      constants_avx512<>+832(SB), Z4, Z4
+	VPSLLD           $0x17, Z4, Z4
+	VMULPS           Z4, Z3, Z3
+	VCMPPS.BCST      $0x1d, constants_avx512<>+1728(SB), Z2, K2
+	VBROADCASTSS     constants_avx512<>+768(SB), Z2
+	VBLENDMPS        Z2, Z3, K2, Z13
+	VADDPS.BCST      constants_avx512<>+768(SB), Z3, Z2
+	VDIVPS           Z2, Z13, Z2
+	VBROADCASTSS     constants_avx512<>+3328(SB), Z3
+	VMULPS           Z1, Z3, Z1
+	VBROADCASTSS     constants_avx512<>+3264(SB), Z3
+	VADDPS           Z1, Z3, Z1
+	VMOVUPS.Z        (SI)(DX*1), K1, Z3
+	VMULPS           Z2, Z0, Z0
+	VBROADCASTSS     constants_avx512<>+768(SB), Z4
+	VSUBPS           Z2, Z4, Z4
+	VMULPS           Z4, Z0, Z0
+	VMULPS           Z1, Z0, Z0
+	VADDPS           Z0, Z2, Z0
+	VMULPS           Z0, Z3, Z0
+	VMOVUPS          Z0, K1, (DI)(DX*1)
+	ADDQ             $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecSum_avx512(p *vector)
 // Requires: AVX, AVX512F, CMOV
 TEXT ·vecSum_avx512(SB), $0-8
@@ -4949,6 +5775,264 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecPlaneReLU6_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecPlaneReLU6_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	VBROADCASTSS 96(AX), Z1
+	VBROADCASTSS 104(AX), Z2
+	MOVQ         56(AX), SI
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	VMOVUPS      (BX)(DX*1), Z3
+	VSUBPS       Z0, Z3, Z3
+	VMULPS       Z1, Z3, Z3
+	VSUBPS       Z2, Z3, Z3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z4
+	VMAXPS       Z3, Z4, Z3
+	VBROADCASTSS constants_avx512<>+3136(SB), Z4
+	VMINPS       Z3, Z4, Z3
+	VMOVUPS      Z3, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	SUBQ         $0x00, CX
+	XORQ         DI, DI
+	CMPQ         CX, $0x00
+	CMOVQLT      DI, CX
+	MOVQ         $0x00000010, DI
+	CMPQ         CX, DI
+	CMOVQGT      DI, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z3
+	VSUBPS       Z0, Z3, Z0
+	VMULPS       Z1, Z0, Z0
+	VSUBPS       Z2, Z0, Z0
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VBROADCASTSS constants_avx512<>+3136(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VMOVUPS      Z0, K1, (SI)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPlanePlusReLU6_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecPlanePlusReLU6_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         8(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	VBROADCASTSS 96(AX), Z1
+	VBROADCASTSS 104(AX), Z2
+	MOVQ         16(AX), SI
+	MOVQ         56(AX), DI
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	VMOVUPS      (BX)(DX*1), Z3
+	VSUBPS       Z0, Z3, Z3
+	VMULPS       Z1, Z3, Z3
+	VSUBPS       Z2, Z3, Z3
+	VMOVUPS      (SI)(DX*1), Z4
+	VADDPS       Z4, Z3, Z3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z4
+	VMAXPS       Z3, Z4, Z3
+	VBROADCASTSS constants_avx512<>+3136(SB), Z4
+	VMINPS       Z3, Z4, Z3
+	VMOVUPS      Z3, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	SUBQ         $0x00, CX
+	XORQ         R8, R8
+	CMPQ         CX, $0x00
+	CMOVQLT      R8, CX
+	MOVQ         $0x00000010, R8
+	CMPQ         CX, R8
+	CMOVQGT      R8, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z3
+	VSUBPS       Z0, Z3, Z0
+	VMULPS       Z1, Z0, Z0
+	VSUBPS       Z2, Z0, Z0
+	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VADDPS       Z1, Z0, Z0
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	VMAXPS       Z0, Z1, Z0
+	VBROADCASTSS constants_avx512<>+3136(SB), Z1
+	VMINPS       Z0, Z1, Z0
+	VMOVUPS      Z0, K1, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecPlaneSumsReLU6_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecPlaneSumsReLU6_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         16(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	VBROADCASTSS 96(AX), Z1
+	VBROADCASTSS 104(AX), Z2
+	MOVQ         8(AX), SI
+	VMOVUPS      160(AX), Z3
+	VMOVUPS      224(AX), Z4
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	VMOVUPS      (BX)(DX*1), Z5
+	VSUBPS       Z0, Z5, Z5
+	VMULPS       Z1, Z5, Z8
+	VSUBPS       Z2, Z8, Z8
+	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z8, K1
+	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z8, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      (SI)(DX*1), Z8
+	VBROADCASTSS constants_avx512<>+1728(SB), Z9
+	VBLENDMPS    Z8, Z9, K1, Z6
+	VADDPS       Z6, Z3, Z3
+	VFMADD231PS  Z6, Z5, Z4
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), DI
+	SUBQ         $0x00, CX
+	XORQ         R8, R8
+	CMPQ         CX, $0x00
+	CMOVQLT      R8, CX
+	MOVQ         $0x00000010, R8
+	CMPQ         CX, R8
+	CMOVQGT      R8, CX
+	MOVQ         (DI)(CX*8), CX
+	KMOVW        (CX), K1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z5
+	VSUBPS       Z0, Z5, Z0
+	VMULPS       Z1, Z0, Z1
+	VSUBPS       Z2, Z1, Z1
+	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z1, K2
+	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z1, K3
+	KANDW        K2, K3, K2
+	VMOVUPS.Z    (SI)(DX*1), K1, Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z2
+	VBLENDMPS    Z1, Z2, K2, Z7
+	VMOVUPS      Z3, Z1
+	VADDPS       Z7, Z1, Z1
+	VBLENDMPS    Z1, Z3, K1, Z3
+	VMOVUPS      Z4, Z1
+	VFMADD231PS  Z7, Z0, Z1
+	VBLENDMPS    Z1, Z4, K1, Z4
+	ADDQ         $0x00000040, DX
+
+done:
+	VMOVUPS Z3, 160(AX)
+	VMOVUPS Z4, 224(AX)
+	VZEROUPPER
+	RET
+
+// func vecPlaneBackReLU6_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecPlaneBackReLU6_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	MOVQ         16(AX), BX
+	VBROADCASTSS 88(AX), Z0
+	VBROADCASTSS 96(AX), Z1
+	VBROADCASTSS 120(AX), Z2
+	MOVQ         8(AX), SI
+	VBROADCASTSS 104(AX), Z3
+	VBROADCASTSS 112(AX), Z4
+	MOVQ         56(AX), DI
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	VMOVUPS      (BX)(DX*1), Z5
+	VSUBPS       Z0, Z5, Z5
+	VMULPS       Z1, Z5, Z8
+	VSUBPS       Z2, Z8, Z8
+	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z8, K1
+	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z8, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      (SI)(DX*1), Z8
+	VBROADCASTSS constants_avx512<>+1728(SB), Z9
+	VBLENDMPS    Z8, Z9, K1, Z6
+	VMULPS       Z6, Z1, Z8
+	VMULPS       Z5, Z3, Z5
+	VSUBPS       Z5, Z8, Z5
+	VSUBPS       Z4, Z5, Z5
+	VMOVUPS      Z5, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	SUBQ         $0x00, CX
+	XORQ         R8, R8
+	CMPQ         CX, $0x00
+	CMOVQLT      R8, CX
+	MOVQ         $0x00000010, R8
+	CMPQ         CX, R8
+	CMOVQGT      R8, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K1
+	VMOVUPS.Z    (BX)(DX*1), K1, Z5
+	VSUBPS       Z0, Z5, Z0
+	VMULPS       Z1, Z0, Z5
+	VSUBPS       Z2, Z5, Z2
+	VCMPPS.BCST  $0x1e, constants_avx512<>+1728(SB), Z2, K2
+	VCMPPS.BCST  $0x11, constants_avx512<>+3136(SB), Z2, K3
+	KANDW        K2, K3, K2
+	VMOVUPS.Z    (SI)(DX*1), K1, Z2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z5
+	VBLENDMPS    Z2, Z5, K2, Z7
+	VMULPS       Z7, Z1, Z1
+	VMULPS       Z0, Z3, Z0
+	VSUBPS       Z0, Z1, Z0
+	VSUBPS       Z4, Z0, Z0
+	VMOVUPS      Z0, K1, (DI)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecChannels_avx512(p *vector)
 // Requires: AVX, AVX512F, CMOV
 TEXT ·vecChannels_avx512(SB), $0-8
@@ -5709,7 +6793,7 @@ loop:
 	VMOVUPS      (BX)(DX*1), Z2
 	VPSRLD       $0x08, Z2, Z2
 	VCVTDQ2PS    Z2, Z2
-	VMULPS.BCST  constants_avx512<>+3136(SB), Z2, Z2
+	VMULPS.BCST  constants_avx512<>+3392(SB), Z2, Z2
 	VCMPPS       $0x11, Z0, Z2, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z2
 	VBLENDMPS    Z1, Z2, K1, Z3
@@ -5734,7 +6818,7 @@ rest:
 	VMOVUPS.Z    (BX)(DX*1), K1, Z2
 	VPSRLD       $0x08, Z2, Z2
 	VCVTDQ2PS    Z2, Z2
-	VMULPS.BCST  constants_avx512<>+3136(SB), Z2, Z2
+	VMULPS.BCST  constants_avx512<>+3392(SB), Z2, Z2
 	VCMPPS       $0x11, Z0, Z2, K2
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
 	VBLENDMPS    Z1, Z0, K2, Z4
@@ -5762,7 +6846,7 @@ loop:
 	VMOVUPS     (BX)(DX*1), Z2
 	VPSRLD      $0x08, Z2, Z2
 	VCVTDQ2PS   Z2, Z2
-	VMULPS.BCST constants_avx512<>+3136(SB), Z2, Z2
+	VMULPS.BCST constants_avx512<>+3392(SB), Z2, Z2
 	VFMADD213PS Z1, Z0, Z2
 	VMOVUPS     Z2, (SI)(DX*1)
 	ADDQ        $0x00000040, DX
@@ -5785,7 +6869,7 @@ rest:
 	VMOVUPS.Z   (BX)(DX*1), K1, Z2
 	VPSRLD      $0x08, Z2, Z2
 	VCVTDQ2PS   Z2, Z2
-	VMULPS.BCST constants_avx512<>+3136(SB), Z2, Z2
+	VMULPS.BCST constants_avx512<>+3392(SB), Z2, Z2
 	VFMADD213PS Z1, Z0, Z2
 	VMOVUPS     Z2, K1, (SI)(DX*1)
 	ADDQ        $0x00000040, DX
@@ -5812,30 +6896,30 @@ TEXT ·vecMaxPool_avx512(SB), $0-8
 loop:
 	VMOVUPS      (BX)(DX*2), Z2
 	VMOVUPS      64(BX)(DX*2), Z3
-	VMOVUPS      constants_avx512<>+3200(SB), Z5
+	VMOVUPS      constants_avx512<>+3456(SB), Z5
 	VMOVUPS      Z2, Z4
 	VPERMT2PS    Z3, Z5, Z4
-	VMOVUPS      constants_avx512<>+3264(SB), Z5
+	VMOVUPS      constants_avx512<>+3520(SB), Z5
 	VMOVUPS      Z2, Z2
 	VPERMT2PS    Z3, Z5, Z2
 	VMOVUPS      (SI)(DX*2), Z3
 	VMOVUPS      64(SI)(DX*2), Z5
-	VMOVUPS      constants_avx512<>+3200(SB), Z19
+	VMOVUPS      constants_avx512<>+3456(SB), Z19
 	VMOVUPS      Z3, Z18
 	VPERMT2PS    Z5, Z19, Z18
-	VMOVUPS      constants_avx512<>+3264(SB), Z19
+	VMOVUPS      constants_avx512<>+3520(SB), Z19
 	VMOVUPS      Z3, Z3
 	VPERMT2PS    Z5, Z19, Z3
 	MOVQ         DX, R9
 	SHRQ         $0x02, R9
 	VMOVD        R9, X5
 	VPBROADCASTD X5, Z5
-	VPADDD       constants_avx512<>+3328(SB), Z5, Z5
+	VPADDD       constants_avx512<>+3584(SB), Z5, Z5
 	VPADDD       Z5, Z5, Z5
 	VPADDD       Z5, Z0, Z5
 	VPADDD       Z1, Z5, Z19
-	VPADDD.BCST  constants_avx512<>+3392(SB), Z5, Z20
-	VPADDD.BCST  constants_avx512<>+3392(SB), Z19, Z21
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z5, Z20
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z19, Z21
 	VCMPPS       $0x16, Z4, Z2, K1
 	VCMPPS       $0x00, Z4, Z4, K2
 	KANDW        K1, K2, K1
@@ -5894,30 +6978,30 @@ rest:
 	KMOVW        (CX), K3
 	VMOVUPS.Z    (BX)(DX*2), K2, Z2
 	VMOVUPS.Z    64(BX)(DX*2), K3, Z3
-	VMOVUPS      constants_avx512<>+3200(SB), Z5
+	VMOVUPS      constants_avx512<>+3456(SB), Z5
 	VMOVUPS      Z2, Z4
 	VPERMT2PS    Z3, Z5, Z4
-	VMOVUPS      constants_avx512<>+3264(SB), Z5
+	VMOVUPS      constants_avx512<>+3520(SB), Z5
 	VMOVUPS      Z2, Z2
 	VPERMT2PS    Z3, Z5, Z2
 	VMOVUPS.Z    (SI)(DX*2), K2, Z3
 	VMOVUPS.Z    64(SI)(DX*2), K3, Z5
-	VMOVUPS      constants_avx512<>+3200(SB), Z7
+	VMOVUPS      constants_avx512<>+3456(SB), Z7
 	VMOVUPS      Z3, Z6
 	VPERMT2PS    Z5, Z7, Z6
-	VMOVUPS      constants_avx512<>+3264(SB), Z7
+	VMOVUPS      constants_avx512<>+3520(SB), Z7
 	VMOVUPS      Z3, Z3
 	VPERMT2PS    Z5, Z7, Z3
 	MOVQ         DX, AX
 	SHRQ         $0x02, AX
 	VMOVD        AX, X5
 	VPBROADCASTD X5, Z5
-	VPADDD       constants_avx512<>+3328(SB), Z5, Z5
+	VPADDD       constants_avx512<>+3584(SB), Z5, Z5
 	VPADDD       Z5, Z5, Z5
 	VPADDD       Z5, Z0, Z0
 	VPADDD       Z1, Z0, Z1
-	VPADDD.BCST  constants_avx512<>+3392(SB), Z0, Z5
-	VPADDD.BCST  constants_avx512<>+3392(SB), Z1, Z7
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z0, Z5
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z1, Z7
 	VCMPPS       $0x16, Z4, Z2, K2
 	VCMPPS       $0x00, Z4, Z4, K3
 	KANDW        K2, K3, K2
@@ -5963,36 +7047,36 @@ loop:
 	SHRQ         $0x02, R9
 	VMOVD        R9, X4
 	VPBROADCASTD X4, Z4
-	VPADDD       constants_avx512<>+3328(SB), Z4, Z4
+	VPADDD       constants_avx512<>+3584(SB), Z4, Z4
 	VPADDD       Z4, Z4, Z4
 	VPADDD       Z4, Z0, Z4
 	VPADDD       Z1, Z4, Z13
 	VPCMPEQD     Z4, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z14
 	VBLENDMPS    Z2, Z14, K1, Z5
-	VPADDD.BCST  constants_avx512<>+3392(SB), Z4, Z4
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z4, Z4
 	VPCMPEQD     Z4, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
 	VBLENDMPS    Z2, Z4, K1, Z6
 	VPCMPEQD     Z13, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
 	VBLENDMPS    Z2, Z4, K1, Z7
-	VPADDD.BCST  constants_avx512<>+3392(SB), Z13, Z4
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z13, Z4
 	VPCMPEQD     Z4, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
 	VBLENDMPS    Z2, Z3, K1, Z8
-	VMOVUPS      constants_avx512<>+3456(SB), Z3
+	VMOVUPS      constants_avx512<>+3712(SB), Z3
 	VMOVUPS      Z5, Z2
 	VPERMT2PS    Z6, Z3, Z2
-	VMOVUPS      constants_avx512<>+3520(SB), Z4
+	VMOVUPS      constants_avx512<>+3776(SB), Z4
 	VMOVUPS      Z5, Z3
 	VPERMT2PS    Z6, Z4, Z3
 	VMOVUPS      Z2, (DI)(DX*2)
 	VMOVUPS      Z3, 64(DI)(DX*2)
-	VMOVUPS      constants_avx512<>+3456(SB), Z3
+	VMOVUPS      constants_avx512<>+3712(SB), Z3
 	VMOVUPS      Z7, Z2
 	VPERMT2PS    Z8, Z3, Z2
-	VMOVUPS      constants_avx512<>+3520(SB), Z4
+	VMOVUPS      constants_avx512<>+3776(SB), Z4
 	VMOVUPS      Z7, Z3
 	VPERMT2PS    Z8, Z4, Z3
 	VMOVUPS      Z2, (R8)(DX*2)
@@ -6042,36 +7126,36 @@ rest:
 	SHRQ         $0x02, AX
 	VMOVD        AX, X4
 	VPBROADCASTD X4, Z4
-	VPADDD       constants_avx512<>+3328(SB), Z4, Z4
+	VPADDD       constants_avx512<>+3584(SB), Z4, Z4
 	VPADDD       Z4, Z4, Z4
 	VPADDD       Z4, Z0, Z0
 	VPADDD       Z1, Z0, Z1
 	VPCMPEQD     Z0, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
 	VBLENDMPS    Z2, Z4, K1, Z9
-	VPADDD.BCST  constants_avx512<>+3392(SB), Z0, Z0
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z0, Z0
 	VPCMPEQD     Z0, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
 	VBLENDMPS    Z2, Z0, K1, Z10
 	VPCMPEQD     Z1, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
 	VBLENDMPS    Z2, Z0, K1, Z11
-	VPADDD.BCST  constants_avx512<>+3392(SB), Z1, Z0
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z1, Z0
 	VPCMPEQD     Z0, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
 	VBLENDMPS    Z2, Z0, K1, Z12
-	VMOVUPS      constants_avx512<>+3456(SB), Z1
+	VMOVUPS      constants_avx512<>+3712(SB), Z1
 	VMOVUPS      Z9, Z0
 	VPERMT2PS    Z10, Z1, Z0
-	VMOVUPS      constants_avx512<>+3520(SB), Z1
+	VMOVUPS      constants_avx512<>+3776(SB), Z1
 	VMOVUPS      Z9, Z2
 	VPERMT2PS    Z10, Z1, Z2
 	VMOVUPS      Z0, K2, (DI)(DX*2)
 	VMOVUPS      Z2, K3, 64(DI)(DX*2)
-	VMOVUPS      constants_avx512<>+3456(SB), Z1
+	VMOVUPS      constants_avx512<>+3712(SB), Z1
 	VMOVUPS      Z11, Z0
 	VPERMT2PS    Z12, Z1, Z0
-	VMOVUPS      constants_avx512<>+3520(SB), Z1
+	VMOVUPS      constants_avx512<>+3776(SB), Z1
 	VMOVUPS      Z11, Z2
 	VPERMT2PS    Z12, Z1, Z2
 	VMOVUPS      Z0, K2, (R8)(DX*2)
@@ -6097,24 +7181,24 @@ TEXT ·vecAvgPool_avx512(SB), $0-8
 loop:
 	VMOVUPS     (BX)(DX*2), Z0
 	VMOVUPS     64(BX)(DX*2), Z1
-	VMOVUPS     constants_avx512<>+3200(SB), Z3
+	VMOVUPS     constants_avx512<>+3456(SB), Z3
 	VMOVUPS     Z0, Z2
 	VPERMT2PS   Z1, Z3, Z2
-	VMOVUPS     constants_avx512<>+3264(SB), Z3
+	VMOVUPS     constants_avx512<>+3520(SB), Z3
 	VMOVUPS     Z0, Z0
 	VPERMT2PS   Z1, Z3, Z0
 	VMOVUPS     (SI)(DX*2), Z1
 	VMOVUPS     64(SI)(DX*2), Z3
-	VMOVUPS     constants_avx512<>+3200(SB), Z5
+	VMOVUPS     constants_avx512<>+3456(SB), Z5
 	VMOVUPS     Z1, Z4
 	VPERMT2PS   Z3, Z5, Z4
-	VMOVUPS     constants_avx512<>+3264(SB), Z5
+	VMOVUPS     constants_avx512<>+3520(SB), Z5
 	VMOVUPS     Z1, Z1
 	VPERMT2PS   Z3, Z5, Z1
 	VADDPS      Z0, Z2, Z0
 	VADDPS      Z4, Z0, Z0
 	VADDPS      Z1, Z0, Z0
-	VMULPS.BCST constants_avx512<>+3584(SB), Z0, Z0
+	VMULPS.BCST constants_avx512<>+3840(SB), Z0, Z0
 	VMOVUPS     Z0, (DI)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
@@ -6157,24 +7241,24 @@ rest:
 	KMOVW       (CX), K3
 	VMOVUPS.Z   (BX)(DX*2), K2, Z0
 	VMOVUPS.Z   64(BX)(DX*2), K3, Z1
-	VMOVUPS     constants_avx512<>+3200(SB), Z3
+	VMOVUPS     constants_avx512<>+3456(SB), Z3
 	VMOVUPS     Z0, Z2
 	VPERMT2PS   Z1, Z3, Z2
-	VMOVUPS     constants_avx512<>+3264(SB), Z3
+	VMOVUPS     constants_avx512<>+3520(SB), Z3
 	VMOVUPS     Z0, Z0
 	VPERMT2PS   Z1, Z3, Z0
 	VMOVUPS.Z   (SI)(DX*2), K2, Z1
 	VMOVUPS.Z   64(SI)(DX*2), K3, Z3
-	VMOVUPS     constants_avx512<>+3200(SB), Z5
+	VMOVUPS     constants_avx512<>+3456(SB), Z5
 	VMOVUPS     Z1, Z4
 	VPERMT2PS   Z3, Z5, Z4
-	VMOVUPS     constants_avx512<>+3264(SB), Z5
+	VMOVUPS     constants_avx512<>+3520(SB), Z5
 	VMOVUPS     Z1, Z1
 	VPERMT2PS   Z3, Z5, Z1
 	VADDPS      Z0, Z2, Z0
 	VADDPS      Z4, Z0, Z0
 	VADDPS      Z1, Z0, Z0
-	VMULPS.BCST constants_avx512<>+3584(SB), Z0, Z0
+	VMULPS.BCST constants_avx512<>+3840(SB), Z0, Z0
 	VMOVUPS     Z0, K1, (DI)(DX*1)
 	ADDQ        $0x00000040, DX
 
@@ -6197,10 +7281,10 @@ TEXT ·vecSplit_avx512(SB), $0-8
 loop:
 	VMOVUPS   (BX)(DX*2), Z0
 	VMOVUPS   64(BX)(DX*2), Z1
-	VMOVUPS   constants_avx512<>+3200(SB), Z3
+	VMOVUPS   constants_avx512<>+3456(SB), Z3
 	VMOVUPS   Z0, Z2
 	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3264(SB), Z3
+	VMOVUPS   constants_avx512<>+3520(SB), Z3
 	VMOVUPS   Z0, Z0
 	VPERMT2PS Z1, Z3, Z0
 	VMOVUPS   Z2, (SI)(DX*1)
@@ -6246,10 +7330,10 @@ rest:
 	KMOVW     (CX), K3
 	VMOVUPS.Z (BX)(DX*2), K2, Z0
 	VMOVUPS.Z 64(BX)(DX*2), K3, Z1
-	VMOVUPS   constants_avx512<>+3200(SB), Z3
+	VMOVUPS   constants_avx512<>+3456(SB), Z3
 	VMOVUPS   Z0, Z2
 	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3264(SB), Z3
+	VMOVUPS   constants_avx512<>+3520(SB), Z3
 	VMOVUPS   Z0, Z0
 	VPERMT2PS Z1, Z3, Z0
 	VMOVUPS   Z2, K1, (SI)(DX*1)
@@ -6275,10 +7359,10 @@ TEXT ·vecJoin_avx512(SB), $0-8
 loop:
 	VMOVUPS   (BX)(DX*1), Z0
 	VMOVUPS   (SI)(DX*1), Z1
-	VMOVUPS   constants_avx512<>+3456(SB), Z3
+	VMOVUPS   constants_avx512<>+3712(SB), Z3
 	VMOVUPS   Z0, Z2
 	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3520(SB), Z3
+	VMOVUPS   constants_avx512<>+3776(SB), Z3
 	VMOVUPS   Z0, Z0
 	VPERMT2PS Z1, Z3, Z0
 	VMOVUPS   Z2, (DI)(DX*2)
@@ -6324,10 +7408,10 @@ rest:
 	KMOVW     (CX), K3
 	VMOVUPS.Z (BX)(DX*1), K1, Z0
 	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VMOVUPS   constants_avx512<>+3456(SB), Z3
+	VMOVUPS   constants_avx512<>+3712(SB), Z3
 	VMOVUPS   Z0, Z2
 	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3520(SB), Z3
+	VMOVUPS   constants_avx512<>+3776(SB), Z3
 	VMOVUPS   Z0, Z0
 	VPERMT2PS Z1, Z3, Z0
 	VMOVUPS   Z2, K2, (DI)(DX*2)
@@ -6352,11 +7436,11 @@ TEXT ·vecWiden_avx512(SB), $0-8
 loop:
 	VMOVUPS     (BX)(DX*1), Z0
 	VPSLLD      $0x10, Z0, Z1
-	VPANDD.BCST constants_avx512<>+3648(SB), Z0, Z0
-	VMOVUPS     constants_avx512<>+3456(SB), Z3
+	VPANDD.BCST constants_avx512<>+3904(SB), Z0, Z0
+	VMOVUPS     constants_avx512<>+3712(SB), Z3
 	VMOVUPS     Z1, Z2
 	VPERMT2PS   Z0, Z3, Z2
-	VMOVUPS     constants_avx512<>+3520(SB), Z3
+	VMOVUPS     constants_avx512<>+3776(SB), Z3
 	VMOVUPS     Z1, Z1
 	VPERMT2PS   Z0, Z3, Z1
 	VMOVUPS     Z2, (SI)(DX*2)
@@ -6402,11 +7486,11 @@ rest:
 	KMOVW       (CX), K3
 	VMOVUPS.Z   (BX)(DX*1), K1, Z0
 	VPSLLD      $0x10, Z0, Z1
-	VPANDD.BCST constants_avx512<>+3648(SB), Z0, Z0
-	VMOVUPS     constants_avx512<>+3456(SB), Z3
+	VPANDD.BCST constants_avx512<>+3904(SB), Z0, Z0
+	VMOVUPS     constants_avx512<>+3712(SB), Z3
 	VMOVUPS     Z1, Z2
 	VPERMT2PS   Z0, Z3, Z2
-	VMOVUPS     constants_avx512<>+3520(SB), Z3
+	VMOVUPS     constants_avx512<>+3776(SB), Z3
 	VMOVUPS     Z1, Z1
 	VPERMT2PS   Z0, Z3, Z1
 	VMOVUPS     Z2, K2, (SI)(DX*2)
@@ -9613,148 +10697,212 @@ DATA constants_avx512<>+3120(SB)/4, $0x3ecc422a
 DATA constants_avx512<>+3124(SB)/4, $0x3ecc422a
 DATA constants_avx512<>+3128(SB)/4, $0x3ecc422a
 DATA constants_avx512<>+3132(SB)/4, $0x3ecc422a
-DATA constants_avx512<>+3136(SB)/4, $0x33800000
-DATA constants_avx512<>+3140(SB)/4, $0x33800000
-DATA constants_avx512<>+3144(SB)/4, $0x33800000
-DATA constants_avx512<>+3148(SB)/4, $0x33800000
-DATA constants_avx512<>+3152(SB)/4, $0x33800000
-DATA constants_avx512<>+3156(SB)/4, $0x33800000
-DATA constants_avx512<>+3160(SB)/4, $0x33800000
-DATA constants_avx512<>+3164(SB)/4, $0x33800000
-DATA constants_avx512<>+3168(SB)/4, $0x33800000
-DATA constants_avx512<>+3172(SB)/4, $0x33800000
-DATA constants_avx512<>+3176(SB)/4, $0x33800000
-DATA constants_avx512<>+3180(SB)/4, $0x33800000
-DATA constants_avx512<>+3184(SB)/4, $0x33800000
-DATA constants_avx512<>+3188(SB)/4, $0x33800000
-DATA constants_avx512<>+3192(SB)/4, $0x33800000
-DATA constants_avx512<>+3196(SB)/4, $0x33800000
-DATA constants_avx512<>+3200(SB)/4, $0x00000000
-DATA constants_avx512<>+3204(SB)/4, $0x00000002
-DATA constants_avx512<>+3208(SB)/4, $0x00000004
-DATA constants_avx512<>+3212(SB)/4, $0x00000006
-DATA constants_avx512<>+3216(SB)/4, $0x00000008
-DATA constants_avx512<>+3220(SB)/4, $0x0000000a
-DATA constants_avx512<>+3224(SB)/4, $0x0000000c
-DATA constants_avx512<>+3228(SB)/4, $0x0000000e
-DATA constants_avx512<>+3232(SB)/4, $0x00000010
-DATA constants_avx512<>+3236(SB)/4, $0x00000012
-DATA constants_avx512<>+3240(SB)/4, $0x00000014
-DATA constants_avx512<>+3244(SB)/4, $0x00000016
-DATA constants_avx512<>+3248(SB)/4, $0x00000018
-DATA constants_avx512<>+3252(SB)/4, $0x0000001a
-DATA constants_avx512<>+3256(SB)/4, $0x0000001c
-DATA constants_avx512<>+3260(SB)/4, $0x0000001e
-DATA constants_avx512<>+3264(SB)/4, $0x00000001
-DATA constants_avx512<>+3268(SB)/4, $0x00000003
-DATA constants_avx512<>+3272(SB)/4, $0x00000005
-DATA constants_avx512<>+3276(SB)/4, $0x00000007
-DATA constants_avx512<>+3280(SB)/4, $0x00000009
-DATA constants_avx512<>+3284(SB)/4, $0x0000000b
-DATA constants_avx512<>+3288(SB)/4, $0x0000000d
-DATA constants_avx512<>+3292(SB)/4, $0x0000000f
-DATA constants_avx512<>+3296(SB)/4, $0x00000011
-DATA constants_avx512<>+3300(SB)/4, $0x00000013
-DATA constants_avx512<>+3304(SB)/4, $0x00000015
-DATA constants_avx512<>+3308(SB)/4, $0x00000017
-DATA constants_avx512<>+3312(SB)/4, $0x00000019
-DATA constants_avx512<>+3316(SB)/4, $0x0000001b
-DATA constants_avx512<>+3320(SB)/4, $0x0000001d
-DATA constants_avx512<>+3324(SB)/4, $0x0000001f
-DATA constants_avx512<>+3328(SB)/4, $0x00000000
-DATA constants_avx512<>+3332(SB)/4, $0x00000001
-DATA constants_avx512<>+3336(SB)/4, $0x00000002
-DATA constants_avx512<>+3340(SB)/4, $0x00000003
-DATA constants_avx512<>+3344(SB)/4, $0x00000004
-DATA constants_avx512<>+3348(SB)/4, $0x00000005
-DATA constants_avx512<>+3352(SB)/4, $0x00000006
-DATA constants_avx512<>+3356(SB)/4, $0x00000007
-DATA constants_avx512<>+3360(SB)/4, $0x00000008
-DATA constants_avx512<>+3364(SB)/4, $0x00000009
-DATA constants_avx512<>+3368(SB)/4, $0x0000000a
-DATA constants_avx512<>+3372(SB)/4, $0x0000000b
-DATA constants_avx512<>+3376(SB)/4, $0x0000000c
-DATA constants_avx512<>+3380(SB)/4, $0x0000000d
-DATA constants_avx512<>+3384(SB)/4, $0x0000000e
-DATA constants_avx512<>+3388(SB)/4, $0x0000000f
-DATA constants_avx512<>+3392(SB)/4, $0x00000001
-DATA constants_avx512<>+3396(SB)/4, $0x00000001
-DATA constants_avx512<>+3400(SB)/4, $0x00000001
-DATA constants_avx512<>+3404(SB)/4, $0x00000001
-DATA constants_avx512<>+3408(SB)/4, $0x00000001
-DATA constants_avx512<>+3412(SB)/4, $0x00000001
-DATA constants_avx512<>+3416(SB)/4, $0x00000001
-DATA constants_avx512<>+3420(SB)/4, $0x00000001
-DATA constants_avx512<>+3424(SB)/4, $0x00000001
-DATA constants_avx512<>+3428(SB)/4, $0x00000001
-DATA constants_avx512<>+3432(SB)/4, $0x00000001
-DATA constants_avx512<>+3436(SB)/4, $0x00000001
-DATA constants_avx512<>+3440(SB)/4, $0x00000001
-DATA constants_avx512<>+3444(SB)/4, $0x00000001
-DATA constants_avx512<>+3448(SB)/4, $0x00000001
-DATA constants_avx512<>+3452(SB)/4, $0x00000001
+DATA constants_avx512<>+3136(SB)/4, $0x40c00000
+DATA constants_avx512<>+3140(SB)/4, $0x40c00000
+DATA constants_avx512<>+3144(SB)/4, $0x40c00000
+DATA constants_avx512<>+3148(SB)/4, $0x40c00000
+DATA constants_avx512<>+3152(SB)/4, $0x40c00000
+DATA constants_avx512<>+3156(SB)/4, $0x40c00000
+DATA constants_avx512<>+3160(SB)/4, $0x40c00000
+DATA constants_avx512<>+3164(SB)/4, $0x40c00000
+DATA constants_avx512<>+3168(SB)/4, $0x40c00000
+DATA constants_avx512<>+3172(SB)/4, $0x40c00000
+DATA constants_avx512<>+3176(SB)/4, $0x40c00000
+DATA constants_avx512<>+3180(SB)/4, $0x40c00000
+DATA constants_avx512<>+3184(SB)/4, $0x40c00000
+DATA constants_avx512<>+3188(SB)/4, $0x40c00000
+DATA constants_avx512<>+3192(SB)/4, $0x40c00000
+DATA constants_avx512<>+3196(SB)/4, $0x40c00000
+DATA constants_avx512<>+3200(SB)/4, $0x3d922279
+DATA constants_avx512<>+3204(SB)/4, $0x3d922279
+DATA constants_avx512<>+3208(SB)/4, $0x3d922279
+DATA constants_avx512<>+3212(SB)/4, $0x3d922279
+DATA constants_avx512<>+3216(SB)/4, $0x3d922279
+DATA constants_avx512<>+3220(SB)/4, $0x3d922279
+DATA constants_avx512<>+3224(SB)/4, $0x3d922279
+DATA constants_avx512<>+3228(SB)/4, $0x3d922279
+DATA constants_avx512<>+3232(SB)/4, $0x3d922279
+DATA constants_avx512<>+3236(SB)/4, $0x3d922279
+DATA constants_avx512<>+3240(SB)/4, $0x3d922279
+DATA constants_avx512<>+3244(SB)/4, $0x3d922279
+DATA constants_avx512<>+3248(SB)/4, $0x3d922279
+DATA constants_avx512<>+3252(SB)/4, $0x3d922279
+DATA constants_avx512<>+3256(SB)/4, $0x3d922279
+DATA constants_avx512<>+3260(SB)/4, $0x3d922279
+DATA constants_avx512<>+3264(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3268(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3272(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3276(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3280(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3284(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3288(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3292(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3296(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3300(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3304(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3308(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3312(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3316(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3320(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3324(SB)/4, $0x3fcc422a
+DATA constants_avx512<>+3328(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3332(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3336(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3340(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3344(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3348(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3352(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3356(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3360(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3364(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3368(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3372(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3376(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3380(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3384(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3388(SB)/4, $0x3e5b33b6
+DATA constants_avx512<>+3392(SB)/4, $0x33800000
+DATA constants_avx512<>+3396(SB)/4, $0x33800000
+DATA constants_avx512<>+3400(SB)/4, $0x33800000
+DATA constants_avx512<>+3404(SB)/4, $0x33800000
+DATA constants_avx512<>+3408(SB)/4, $0x33800000
+DATA constants_avx512<>+3412(SB)/4, $0x33800000
+DATA constants_avx512<>+3416(SB)/4, $0x33800000
+DATA constants_avx512<>+3420(SB)/4, $0x33800000
+DATA constants_avx512<>+3424(SB)/4, $0x33800000
+DATA constants_avx512<>+3428(SB)/4, $0x33800000
+DATA constants_avx512<>+3432(SB)/4, $0x33800000
+DATA constants_avx512<>+3436(SB)/4, $0x33800000
+DATA constants_avx512<>+3440(SB)/4, $0x33800000
+DATA constants_avx512<>+3444(SB)/4, $0x33800000
+DATA constants_avx512<>+3448(SB)/4, $0x33800000
+DATA constants_avx512<>+3452(SB)/4, $0x33800000
 DATA constants_avx512<>+3456(SB)/4, $0x00000000
-DATA constants_avx512<>+3460(SB)/4, $0x00000010
-DATA constants_avx512<>+3464(SB)/4, $0x00000001
-DATA constants_avx512<>+3468(SB)/4, $0x00000011
-DATA constants_avx512<>+3472(SB)/4, $0x00000002
-DATA constants_avx512<>+3476(SB)/4, $0x00000012
-DATA constants_avx512<>+3480(SB)/4, $0x00000003
-DATA constants_avx512<>+3484(SB)/4, $0x00000013
-DATA constants_avx512<>+3488(SB)/4, $0x00000004
-DATA constants_avx512<>+3492(SB)/4, $0x00000014
-DATA constants_avx512<>+3496(SB)/4, $0x00000005
-DATA constants_avx512<>+3500(SB)/4, $0x00000015
-DATA constants_avx512<>+3504(SB)/4, $0x00000006
-DATA constants_avx512<>+3508(SB)/4, $0x00000016
-DATA constants_avx512<>+3512(SB)/4, $0x00000007
-DATA constants_avx512<>+3516(SB)/4, $0x00000017
-DATA constants_avx512<>+3520(SB)/4, $0x00000008
-DATA constants_avx512<>+3524(SB)/4, $0x00000018
-DATA constants_avx512<>+3528(SB)/4, $0x00000009
-DATA constants_avx512<>+3532(SB)/4, $0x00000019
-DATA constants_avx512<>+3536(SB)/4, $0x0000000a
-DATA constants_avx512<>+3540(SB)/4, $0x0000001a
-DATA constants_avx512<>+3544(SB)/4, $0x0000000b
-DATA constants_avx512<>+3548(SB)/4, $0x0000001b
-DATA constants_avx512<>+3552(SB)/4, $0x0000000c
-DATA constants_avx512<>+3556(SB)/4, $0x0000001c
-DATA constants_avx512<>+3560(SB)/4, $0x0000000d
-DATA constants_avx512<>+3564(SB)/4, $0x0000001d
-DATA constants_avx512<>+3568(SB)/4, $0x0000000e
-DATA constants_avx512<>+3572(SB)/4, $0x0000001e
-DATA constants_avx512<>+3576(SB)/4, $0x0000000f
+DATA constants_avx512<>+3460(SB)/4, $0x00000002
+DATA constants_avx512<>+3464(SB)/4, $0x00000004
+DATA constants_avx512<>+3468(SB)/4, $0x00000006
+DATA constants_avx512<>+3472(SB)/4, $0x00000008
+DATA constants_avx512<>+3476(SB)/4, $0x0000000a
+DATA constants_avx512<>+3480(SB)/4, $0x0000000c
+DATA constants_avx512<>+3484(SB)/4, $0x0000000e
+DATA constants_avx512<>+3488(SB)/4, $0x00000010
+DATA constants_avx512<>+3492(SB)/4, $0x00000012
+DATA constants_avx512<>+3496(SB)/4, $0x00000014
+DATA constants_avx512<>+3500(SB)/4, $0x00000016
+DATA constants_avx512<>+3504(SB)/4, $0x00000018
+DATA constants_avx512<>+3508(SB)/4, $0x0000001a
+DATA constants_avx512<>+3512(SB)/4, $0x0000001c
+DATA constants_avx512<>+3516(SB)/4, $0x0000001e
+DATA constants_avx512<>+3520(SB)/4, $0x00000001
+DATA constants_avx512<>+3524(SB)/4, $0x00000003
+DATA constants_avx512<>+3528(SB)/4, $0x00000005
+DATA constants_avx512<>+3532(SB)/4, $0x00000007
+DATA constants_avx512<>+3536(SB)/4, $0x00000009
+DATA constants_avx512<>+3540(SB)/4, $0x0000000b
+DATA constants_avx512<>+3544(SB)/4, $0x0000000d
+DATA constants_avx512<>+3548(SB)/4, $0x0000000f
+DATA constants_avx512<>+3552(SB)/4, $0x00000011
+DATA constants_avx512<>+3556(SB)/4, $0x00000013
+DATA constants_avx512<>+3560(SB)/4, $0x00000015
+DATA constants_avx512<>+3564(SB)/4, $0x00000017
+DATA constants_avx512<>+3568(SB)/4, $0x00000019
+DATA constants_avx512<>+3572(SB)/4, $0x0000001b
+DATA constants_avx512<>+3576(SB)/4, $0x0000001d
 DATA constants_avx512<>+3580(SB)/4, $0x0000001f
-DATA constants_avx512<>+3584(SB)/4, $0x3e800000
-DATA constants_avx512<>+3588(SB)/4, $0x3e800000
-DATA constants_avx512<>+3592(SB)/4, $0x3e800000
-DATA constants_avx512<>+3596(SB)/4, $0x3e800000
-DATA constants_avx512<>+3600(SB)/4, $0x3e800000
-DATA constants_avx512<>+3604(SB)/4, $0x3e800000
-DATA constants_avx512<>+3608(SB)/4, $0x3e800000
-DATA constants_avx512<>+3612(SB)/4, $0x3e800000
-DATA constants_avx512<>+3616(SB)/4, $0x3e800000
-DATA constants_avx512<>+3620(SB)/4, $0x3e800000
-DATA constants_avx512<>+3624(SB)/4, $0x3e800000
-DATA constants_avx512<>+3628(SB)/4, $0x3e800000
-DATA constants_avx512<>+3632(SB)/4, $0x3e800000
-DATA constants_avx512<>+3636(SB)/4, $0x3e800000
-DATA constants_avx512<>+3640(SB)/4, $0x3e800000
-DATA constants_avx512<>+3644(SB)/4, $0x3e800000
-DATA constants_avx512<>+3648(SB)/4, $0xffff0000
-DATA constants_avx512<>+3652(SB)/4, $0xffff0000
-DATA constants_avx512<>+3656(SB)/4, $0xffff0000
-DATA constants_avx512<>+3660(SB)/4, $0xffff0000
-DATA constants_avx512<>+3664(SB)/4, $0xffff0000
-DATA constants_avx512<>+3668(SB)/4, $0xffff0000
-DATA constants_avx512<>+3672(SB)/4, $0xffff0000
-DATA constants_avx512<>+3676(SB)/4, $0xffff0000
-DATA constants_avx512<>+3680(SB)/4, $0xffff0000
-DATA constants_avx512<>+3684(SB)/4, $0xffff0000
-DATA constants_avx512<>+3688(SB)/4, $0xffff0000
-DATA constants_avx512<>+3692(SB)/4, $0xffff0000
-DATA constants_avx512<>+3696(SB)/4, $0xffff0000
-DATA constants_avx512<>+3700(SB)/4, $0xffff0000
-DATA constants_avx512<>+3704(SB)/4, $0xffff0000
-DATA constants_avx512<>+3708(SB)/4, $0xffff0000
-GLOBL constants_avx512<>(SB), RODATA|NOPTR, $3712
+DATA constants_avx512<>+3584(SB)/4, $0x00000000
+DATA constants_avx512<>+3588(SB)/4, $0x00000001
+DATA constants_avx512<>+3592(SB)/4, $0x00000002
+DATA constants_avx512<>+3596(SB)/4, $0x00000003
+DATA constants_avx512<>+3600(SB)/4, $0x00000004
+DATA constants_avx512<>+3604(SB)/4, $0x00000005
+DATA constants_avx512<>+3608(SB)/4, $0x00000006
+DATA constants_avx512<>+3612(SB)/4, $0x00000007
+DATA constants_avx512<>+3616(SB)/4, $0x00000008
+DATA constants_avx512<>+3620(SB)/4, $0x00000009
+DATA constants_avx512<>+3624(SB)/4, $0x0000000a
+DATA constants_avx512<>+3628(SB)/4, $0x0000000b
+DATA constants_avx512<>+3632(SB)/4, $0x0000000c
+DATA constants_avx512<>+3636(SB)/4, $0x0000000d
+DATA constants_avx512<>+3640(SB)/4, $0x0000000e
+DATA constants_avx512<>+3644(SB)/4, $0x0000000f
+DATA constants_avx512<>+3648(SB)/4, $0x00000001
+DATA constants_avx512<>+3652(SB)/4, $0x00000001
+DATA constants_avx512<>+3656(SB)/4, $0x00000001
+DATA constants_avx512<>+3660(SB)/4, $0x00000001
+DATA constants_avx512<>+3664(SB)/4, $0x00000001
+DATA constants_avx512<>+3668(SB)/4, $0x00000001
+DATA constants_avx512<>+3672(SB)/4, $0x00000001
+DATA constants_avx512<>+3676(SB)/4, $0x00000001
+DATA constants_avx512<>+3680(SB)/4, $0x00000001
+DATA constants_avx512<>+3684(SB)/4, $0x00000001
+DATA constants_avx512<>+3688(SB)/4, $0x00000001
+DATA constants_avx512<>+3692(SB)/4, $0x00000001
+DATA constants_avx512<>+3696(SB)/4, $0x00000001
+DATA constants_avx512<>+3700(SB)/4, $0x00000001
+DATA constants_avx512<>+3704(SB)/4, $0x00000001
+DATA constants_avx512<>+3708(SB)/4, $0x00000001
+DATA constants_avx512<>+3712(SB)/4, $0x00000000
+DATA constants_avx512<>+3716(SB)/4, $0x00000010
+DATA constants_avx512<>+3720(SB)/4, $0x00000001
+DATA constants_avx512<>+3724(SB)/4, $0x00000011
+DATA constants_avx512<>+3728(SB)/4, $0x00000002
+DATA constants_avx512<>+3732(SB)/4, $0x00000012
+DATA constants_avx512<>+3736(SB)/4, $0x00000003
+DATA constants_avx512<>+3740(SB)/4, $0x00000013
+DATA constants_avx512<>+3744(SB)/4, $0x00000004
+DATA constants_avx512<>+3748(SB)/4, $0x00000014
+DATA constants_avx512<>+3752(SB)/4, $0x00000005
+DATA constants_avx512<>+3756(SB)/4, $0x00000015
+DATA constants_avx512<>+3760(SB)/4, $0x00000006
+DATA constants_avx512<>+3764(SB)/4, $0x00000016
+DATA constants_avx512<>+3768(SB)/4, $0x00000007
+DATA constants_avx512<>+3772(SB)/4, $0x00000017
+DATA constants_avx512<>+3776(SB)/4, $0x00000008
+DATA constants_avx512<>+3780(SB)/4, $0x00000018
+DATA constants_avx512<>+3784(SB)/4, $0x00000009
+DATA constants_avx512<>+3788(SB)/4, $0x00000019
+DATA constants_avx512<>+3792(SB)/4, $0x0000000a
+DATA constants_avx512<>+3796(SB)/4, $0x0000001a
+DATA constants_avx512<>+3800(SB)/4, $0x0000000b
+DATA constants_avx512<>+3804(SB)/4, $0x0000001b
+DATA constants_avx512<>+3808(SB)/4, $0x0000000c
+DATA constants_avx512<>+3812(SB)/4, $0x0000001c
+DATA constants_avx512<>+3816(SB)/4, $0x0000000d
+DATA constants_avx512<>+3820(SB)/4, $0x0000001d
+DATA constants_avx512<>+3824(SB)/4, $0x0000000e
+DATA constants_avx512<>+3828(SB)/4, $0x0000001e
+DATA constants_avx512<>+3832(SB)/4, $0x0000000f
+DATA constants_avx512<>+3836(SB)/4, $0x0000001f
+DATA constants_avx512<>+3840(SB)/4, $0x3e800000
+DATA constants_avx512<>+3844(SB)/4, $0x3e800000
+DATA constants_avx512<>+3848(SB)/4, $0x3e800000
+DATA constants_avx512<>+3852(SB)/4, $0x3e800000
+DATA constants_avx512<>+3856(SB)/4, $0x3e800000
+DATA constants_avx512<>+3860(SB)/4, $0x3e800000
+DATA constants_avx512<>+3864(SB)/4, $0x3e800000
+DATA constants_avx512<>+3868(SB)/4, $0x3e800000
+DATA constants_avx512<>+3872(SB)/4, $0x3e800000
+DATA constants_avx512<>+3876(SB)/4, $0x3e800000
+DATA constants_avx512<>+3880(SB)/4, $0x3e800000
+DATA constants_avx512<>+3884(SB)/4, $0x3e800000
+DATA constants_avx512<>+3888(SB)/4, $0x3e800000
+DATA constants_avx512<>+3892(SB)/4, $0x3e800000
+DATA constants_avx512<>+3896(SB)/4, $0x3e800000
+DATA constants_avx512<>+3900(SB)/4, $0x3e800000
+DATA constants_avx512<>+3904(SB)/4, $0xffff0000
+DATA constants_avx512<>+3908(SB)/4, $0xffff0000
+DATA constants_avx512<>+3912(SB)/4, $0xffff0000
+DATA constants_avx512<>+3916(SB)/4, $0xffff0000
+DATA constants_avx512<>+3920(SB)/4, $0xffff0000
+DATA constants_avx512<>+3924(SB)/4, $0xffff0000
+DATA constants_avx512<>+3928(SB)/4, $0xffff0000
+DATA constants_avx512<>+3932(SB)/4, $0xffff0000
+DATA constants_avx512<>+3936(SB)/4, $0xffff0000
+DATA constants_avx512<>+3940(SB)/4, $0xffff0000
+DATA constants_avx512<>+3944(SB)/4, $0xffff0000
+DATA constants_avx512<>+3948(SB)/4, $0xffff0000
+DATA constants_avx512<>+3952(SB)/4, $0xffff0000
+DATA constants_avx512<>+3956(SB)/4, $0xffff0000
+DATA constants_avx512<>+3960(SB)/4, $0xffff0000
+DATA constants_avx512<>+3964(SB)/4, $0xffff0000
+GLOBL constants_avx512<>(SB), RODATA|NOPTR, $3968

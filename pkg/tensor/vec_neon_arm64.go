@@ -89,6 +89,24 @@ func vecSiLUBack_neon(p *vector)
 func vecSoftplusBack_neon(p *vector)
 
 //go:noescape
+func vecReLU6_neon(p *vector)
+
+//go:noescape
+func vecReLU6Back_neon(p *vector)
+
+//go:noescape
+func vecHardSwish_neon(p *vector)
+
+//go:noescape
+func vecHardSwishBack_neon(p *vector)
+
+//go:noescape
+func vecGELUTanh_neon(p *vector)
+
+//go:noescape
+func vecGELUTanhBack_neon(p *vector)
+
+//go:noescape
 func vecSum_neon(p *vector)
 
 //go:noescape
@@ -135,6 +153,18 @@ func vecPlaneSumsReLU_neon(p *vector)
 
 //go:noescape
 func vecPlaneBackReLU_neon(p *vector)
+
+//go:noescape
+func vecPlaneReLU6_neon(p *vector)
+
+//go:noescape
+func vecPlanePlusReLU6_neon(p *vector)
+
+//go:noescape
+func vecPlaneSumsReLU6_neon(p *vector)
+
+//go:noescape
+func vecPlaneBackReLU6_neon(p *vector)
 
 //go:noescape
 func vecChannels_neon(p *vector)
@@ -223,77 +253,87 @@ func vecPop16_neon(p *vector)
 // vectors_neon lists the kernels.
 func vectors_neon() vectors {
 	return vectors{
-		opAdd:           vecAdd_neon,
-		opSub:           vecSub_neon,
-		opMul:           vecMul_neon,
-		opAddInt:        vecAddInt_neon,
-		opScale:         vecScale_neon,
-		opAxpy:          vecAxpy_neon,
-		opFill:          vecFill_neon,
-		opExp:           vecExp_neon,
-		opLog:           vecLog_neon,
-		opTanh:          vecTanh_neon,
-		opSigmoid:       vecSigmoid_neon,
-		opNormal:        vecNormal_neon,
-		opFromInt:       vecFromInt_neon,
-		opQuantize:      vecQuantize_neon,
-		opReLU:          vecReLU_neon,
-		opLeaky:         vecLeaky_neon,
-		opELU:           vecELU_neon,
-		opGELU:          vecGELU_neon,
-		opSiLU:          vecSiLU_neon,
-		opSoftplus:      vecSoftplus_neon,
-		opReLUBack:      vecReLUBack_neon,
-		opLeakyBack:     vecLeakyBack_neon,
-		opELUBack:       vecELUBack_neon,
-		opSigmoidBack:   vecSigmoidBack_neon,
-		opTanhBack:      vecTanhBack_neon,
-		opGELUBack:      vecGELUBack_neon,
-		opSiLUBack:      vecSiLUBack_neon,
-		opSoftplusBack:  vecSoftplusBack_neon,
-		opSum:           vecSum_neon,
-		opDot:           vecDot_neon,
-		opMax:           vecMax_neon,
-		opMaxAbs:        vecMaxAbs_neon,
-		opExpSum:        vecExpSum_neon,
-		opSoftmaxBack:   vecSoftmaxBack_neon,
-		opChannel:       vecChannel_neon,
-		opSquares:       vecSquares_neon,
-		opPlane:         vecPlane_neon,
-		opPlanePlus:     vecPlanePlus_neon,
-		opPlaneSums:     vecPlaneSums_neon,
-		opPlaneBack:     vecPlaneBack_neon,
-		opPlaneReLU:     vecPlaneReLU_neon,
-		opPlanePlusReLU: vecPlanePlusReLU_neon,
-		opPlaneSumsReLU: vecPlaneSumsReLU_neon,
-		opPlaneBackReLU: vecPlaneBackReLU_neon,
-		opChannels:      vecChannels_neon,
-		opChannelsBack:  vecChannelsBack_neon,
-		opCentre:        vecCentre_neon,
-		opNormalize:     vecNormalize_neon,
-		opNormSums:      vecNormSums_neon,
-		opNormBack:      vecNormBack_neon,
-		opNormBackAdd:   vecNormBackAdd_neon,
-		opSGD:           vecSGD_neon,
-		opMomentum:      vecMomentum_neon,
-		opNesterov:      vecNesterov_neon,
-		opAdam:          vecAdam_neon,
-		opKeep:          vecKeep_neon,
-		opUniform:       vecUniform_neon,
-		opMaxPool:       vecMaxPool_neon,
-		opMaxPoolBack:   vecMaxPoolBack_neon,
-		opAvgPool:       vecAvgPool_neon,
-		opSplit:         vecSplit_neon,
-		opJoin:          vecJoin_neon,
-		opWiden:         vecWiden_neon,
-		opLSTM:          vecLSTM_neon,
-		opLSTMBack:      vecLSTMBack_neon,
-		opGRU:           vecGRU_neon,
-		opGRUBack:       vecGRUBack_neon,
-		opRound:         vecRound_neon,
-		opPush8:         vecPush8_neon,
-		opPop8:          vecPop8_neon,
-		opPush16:        vecPush16_neon,
-		opPop16:         vecPop16_neon,
+		opAdd:            vecAdd_neon,
+		opSub:            vecSub_neon,
+		opMul:            vecMul_neon,
+		opAddInt:         vecAddInt_neon,
+		opScale:          vecScale_neon,
+		opAxpy:           vecAxpy_neon,
+		opFill:           vecFill_neon,
+		opExp:            vecExp_neon,
+		opLog:            vecLog_neon,
+		opTanh:           vecTanh_neon,
+		opSigmoid:        vecSigmoid_neon,
+		opNormal:         vecNormal_neon,
+		opFromInt:        vecFromInt_neon,
+		opQuantize:       vecQuantize_neon,
+		opReLU:           vecReLU_neon,
+		opLeaky:          vecLeaky_neon,
+		opELU:            vecELU_neon,
+		opGELU:           vecGELU_neon,
+		opSiLU:           vecSiLU_neon,
+		opSoftplus:       vecSoftplus_neon,
+		opReLUBack:       vecReLUBack_neon,
+		opLeakyBack:      vecLeakyBack_neon,
+		opELUBack:        vecELUBack_neon,
+		opSigmoidBack:    vecSigmoidBack_neon,
+		opTanhBack:       vecTanhBack_neon,
+		opGELUBack:       vecGELUBack_neon,
+		opSiLUBack:       vecSiLUBack_neon,
+		opSoftplusBack:   vecSoftplusBack_neon,
+		opReLU6:          vecReLU6_neon,
+		opReLU6Back:      vecReLU6Back_neon,
+		opHardSwish:      vecHardSwish_neon,
+		opHardSwishBack:  vecHardSwishBack_neon,
+		opGELUTanh:       vecGELUTanh_neon,
+		opGELUTanhBack:   vecGELUTanhBack_neon,
+		opSum:            vecSum_neon,
+		opDot:            vecDot_neon,
+		opMax:            vecMax_neon,
+		opMaxAbs:         vecMaxAbs_neon,
+		opExpSum:         vecExpSum_neon,
+		opSoftmaxBack:    vecSoftmaxBack_neon,
+		opChannel:        vecChannel_neon,
+		opSquares:        vecSquares_neon,
+		opPlane:          vecPlane_neon,
+		opPlanePlus:      vecPlanePlus_neon,
+		opPlaneSums:      vecPlaneSums_neon,
+		opPlaneBack:      vecPlaneBack_neon,
+		opPlaneReLU:      vecPlaneReLU_neon,
+		opPlanePlusReLU:  vecPlanePlusReLU_neon,
+		opPlaneSumsReLU:  vecPlaneSumsReLU_neon,
+		opPlaneBackReLU:  vecPlaneBackReLU_neon,
+		opPlaneReLU6:     vecPlaneReLU6_neon,
+		opPlanePlusReLU6: vecPlanePlusReLU6_neon,
+		opPlaneSumsReLU6: vecPlaneSumsReLU6_neon,
+		opPlaneBackReLU6: vecPlaneBackReLU6_neon,
+		opChannels:       vecChannels_neon,
+		opChannelsBack:   vecChannelsBack_neon,
+		opCentre:         vecCentre_neon,
+		opNormalize:      vecNormalize_neon,
+		opNormSums:       vecNormSums_neon,
+		opNormBack:       vecNormBack_neon,
+		opNormBackAdd:    vecNormBackAdd_neon,
+		opSGD:            vecSGD_neon,
+		opMomentum:       vecMomentum_neon,
+		opNesterov:       vecNesterov_neon,
+		opAdam:           vecAdam_neon,
+		opKeep:           vecKeep_neon,
+		opUniform:        vecUniform_neon,
+		opMaxPool:        vecMaxPool_neon,
+		opMaxPoolBack:    vecMaxPoolBack_neon,
+		opAvgPool:        vecAvgPool_neon,
+		opSplit:          vecSplit_neon,
+		opJoin:           vecJoin_neon,
+		opWiden:          vecWiden_neon,
+		opLSTM:           vecLSTM_neon,
+		opLSTMBack:       vecLSTMBack_neon,
+		opGRU:            vecGRU_neon,
+		opGRUBack:        vecGRUBack_neon,
+		opRound:          vecRound_neon,
+		opPush8:          vecPush8_neon,
+		opPop8:           vecPop8_neon,
+		opPush16:         vecPush16_neon,
+		opPop16:          vecPop16_neon,
 	}
 }

@@ -5413,6 +5413,1138 @@ one:
 done:
 	RET
 
+// func vecReLU6_neon(p *vector)
+TEXT ·vecReLU6_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 56(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 432(R3), F4
+	WORD $0x6ea0e485 // fcmgt v5.4s, v4.4s, v0.4s
+	VBSL V0.B16, V4.B16, V5.B16
+	WORD $0x6ea1e480 // fcmgt v0.4s, v4.4s, v1.4s
+	VBSL V1.B16, V4.B16, V0.B16
+	WORD $0x6ea2e481 // fcmgt v1.4s, v4.4s, v2.4s
+	VBSL V2.B16, V4.B16, V1.B16
+	WORD $0x6ea3e482 // fcmgt v2.4s, v4.4s, v3.4s
+	VBSL V3.B16, V4.B16, V2.B16
+	FMOVQ 800(R3), F4
+	WORD $0x6ea4e4a3 // fcmgt v3.4s, v5.4s, v4.4s
+	VBSL V5.B16, V4.B16, V3.B16
+	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
+	VBSL V0.B16, V4.B16, V5.B16
+	WORD $0x6ea4e420 // fcmgt v0.4s, v1.4s, v4.4s
+	VBSL V1.B16, V4.B16, V0.B16
+	WORD $0x6ea4e441 // fcmgt v1.4s, v2.4s, v4.4s
+	VBSL V2.B16, V4.B16, V1.B16
+	FMOVQ F3, 0(R5)
+	FMOVQ F5, 16(R5)
+	FMOVQ F0, 32(R5)
+	FMOVQ F1, 48(R5)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F1
+	FMOVQ 432(R3), F0
+	WORD $0x6ea1e405 // fcmgt v5.4s, v0.4s, v1.4s
+	VBSL V1.B16, V0.B16, V5.B16
+	FMOVQ 800(R3), F0
+	WORD $0x6ea0e4a1 // fcmgt v1.4s, v5.4s, v0.4s
+	VBSL V5.B16, V0.B16, V1.B16
+	FMOVQ F1, 0(R5)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F1
+	FMOVQ 432(R3), F0
+	WORD $0x6ea1e405 // fcmgt v5.4s, v0.4s, v1.4s
+	VBSL V1.B16, V0.B16, V5.B16
+	FMOVQ 800(R3), F0
+	WORD $0x6ea0e4a1 // fcmgt v1.4s, v5.4s, v0.4s
+	VBSL V5.B16, V0.B16, V1.B16
+	FMOVS F1, 0(R5)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecReLU6Back_neon(p *vector)
+TEXT ·vecReLU6Back_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 16(R0), R4
+	MOVD 8(R0), R5
+	MOVD 56(R0), R6
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 432(R3), F4
+	WORD $0x6ea4e405 // fcmgt v5.4s, v0.4s, v4.4s
+	WORD $0x6ea4e426 // fcmgt v6.4s, v1.4s, v4.4s
+	WORD $0x6ea4e447 // fcmgt v7.4s, v2.4s, v4.4s
+	WORD $0x6ea4e468 // fcmgt v8.4s, v3.4s, v4.4s
+	FMOVQ 800(R3), F4
+	WORD $0x6ea0e480 // fcmgt v0.4s, v4.4s, v0.4s
+	WORD $0x6ea1e481 // fcmgt v1.4s, v4.4s, v1.4s
+	WORD $0x6ea2e482 // fcmgt v2.4s, v4.4s, v2.4s
+	WORD $0x6ea3e483 // fcmgt v3.4s, v4.4s, v3.4s
+	VAND V0.B16, V5.B16, V0.B16
+	VAND V1.B16, V6.B16, V1.B16
+	VAND V2.B16, V7.B16, V2.B16
+	VAND V3.B16, V8.B16, V3.B16
+	FMOVQ 0(R5), F8
+	FMOVQ 16(R5), F7
+	FMOVQ 32(R5), F6
+	FMOVQ 48(R5), F5
+	FMOVQ 432(R3), F4
+	VBSL V4.B16, V8.B16, V0.B16
+	VBSL V4.B16, V7.B16, V1.B16
+	VBSL V4.B16, V6.B16, V2.B16
+	VBSL V4.B16, V5.B16, V3.B16
+	FMOVQ F0, 0(R6)
+	FMOVQ F1, 16(R6)
+	FMOVQ F2, 32(R6)
+	FMOVQ F3, 48(R6)
+	ADD $64, R5
+	ADD $64, R4
+	ADD $64, R6
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F3
+	FMOVQ 432(R3), F2
+	WORD $0x6ea2e461 // fcmgt v1.4s, v3.4s, v2.4s
+	FMOVQ 800(R3), F2
+	WORD $0x6ea3e443 // fcmgt v3.4s, v2.4s, v3.4s
+	VAND V3.B16, V1.B16, V3.B16
+	FMOVQ 0(R5), F1
+	FMOVQ 432(R3), F2
+	VBSL V2.B16, V1.B16, V3.B16
+	FMOVQ F3, 0(R6)
+	ADD $16, R5
+	ADD $16, R4
+	ADD $16, R6
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F3
+	FMOVQ 432(R3), F2
+	WORD $0x6ea2e461 // fcmgt v1.4s, v3.4s, v2.4s
+	FMOVQ 800(R3), F2
+	WORD $0x6ea3e443 // fcmgt v3.4s, v2.4s, v3.4s
+	VAND V3.B16, V1.B16, V3.B16
+	FMOVS 0(R5), F1
+	FMOVQ 432(R3), F2
+	VBSL V2.B16, V1.B16, V3.B16
+	FMOVS F3, 0(R6)
+	ADD $4, R5
+	ADD $4, R4
+	ADD $4, R6
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecHardSwish_neon(p *vector)
+TEXT ·vecHardSwish_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 56(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 160(R3), F4
+	WORD $0x6e24dc05 // fmul v5.4s, v0.4s, v4.4s
+	WORD $0x6e24dc26 // fmul v6.4s, v1.4s, v4.4s
+	WORD $0x6e24dc47 // fmul v7.4s, v2.4s, v4.4s
+	WORD $0x6e24dc68 // fmul v8.4s, v3.4s, v4.4s
+	FMOVQ 176(R3), F4
+	WORD $0x4e24d4a5 // fadd v5.4s, v5.4s, v4.4s
+	WORD $0x4e24d4c6 // fadd v6.4s, v6.4s, v4.4s
+	WORD $0x4e24d4e7 // fadd v7.4s, v7.4s, v4.4s
+	WORD $0x4e24d508 // fadd v8.4s, v8.4s, v4.4s
+	FMOVQ 432(R3), F4
+	WORD $0x6ea5e489 // fcmgt v9.4s, v4.4s, v5.4s
+	VBSL V5.B16, V4.B16, V9.B16
+	WORD $0x6ea6e485 // fcmgt v5.4s, v4.4s, v6.4s
+	VBSL V6.B16, V4.B16, V5.B16
+	WORD $0x6ea7e486 // fcmgt v6.4s, v4.4s, v7.4s
+	VBSL V7.B16, V4.B16, V6.B16
+	WORD $0x6ea8e487 // fcmgt v7.4s, v4.4s, v8.4s
+	VBSL V8.B16, V4.B16, V7.B16
+	FMOVQ 192(R3), F4
+	WORD $0x6ea4e528 // fcmgt v8.4s, v9.4s, v4.4s
+	VBSL V9.B16, V4.B16, V8.B16
+	WORD $0x6ea4e4a9 // fcmgt v9.4s, v5.4s, v4.4s
+	VBSL V5.B16, V4.B16, V9.B16
+	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
+	VBSL V6.B16, V4.B16, V5.B16
+	WORD $0x6ea4e4e6 // fcmgt v6.4s, v7.4s, v4.4s
+	VBSL V7.B16, V4.B16, V6.B16
+	WORD $0x6e28dc08 // fmul v8.4s, v0.4s, v8.4s
+	WORD $0x6e29dc29 // fmul v9.4s, v1.4s, v9.4s
+	WORD $0x6e25dc45 // fmul v5.4s, v2.4s, v5.4s
+	WORD $0x6e26dc66 // fmul v6.4s, v3.4s, v6.4s
+	FMOVQ F8, 0(R5)
+	FMOVQ F9, 16(R5)
+	FMOVQ F5, 32(R5)
+	FMOVQ F6, 48(R5)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F6
+	FMOVQ 160(R3), F5
+	WORD $0x6e25dcc9 // fmul v9.4s, v6.4s, v5.4s
+	FMOVQ 176(R3), F5
+	WORD $0x4e25d529 // fadd v9.4s, v9.4s, v5.4s
+	FMOVQ 432(R3), F5
+	WORD $0x6ea9e4a8 // fcmgt v8.4s, v5.4s, v9.4s
+	VBSL V9.B16, V5.B16, V8.B16
+	FMOVQ 192(R3), F5
+	WORD $0x6ea5e509 // fcmgt v9.4s, v8.4s, v5.4s
+	VBSL V8.B16, V5.B16, V9.B16
+	WORD $0x6e29dcc9 // fmul v9.4s, v6.4s, v9.4s
+	FMOVQ F9, 0(R5)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F9
+	FMOVQ 160(R3), F6
+	WORD $0x6e26dd25 // fmul v5.4s, v9.4s, v6.4s
+	FMOVQ 176(R3), F6
+	WORD $0x4e26d4a5 // fadd v5.4s, v5.4s, v6.4s
+	FMOVQ 432(R3), F6
+	WORD $0x6ea5e4c8 // fcmgt v8.4s, v6.4s, v5.4s
+	VBSL V5.B16, V6.B16, V8.B16
+	FMOVQ 192(R3), F6
+	WORD $0x6ea6e505 // fcmgt v5.4s, v8.4s, v6.4s
+	VBSL V8.B16, V6.B16, V5.B16
+	WORD $0x6e25dd25 // fmul v5.4s, v9.4s, v5.4s
+	FMOVS F5, 0(R5)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecHardSwishBack_neon(p *vector)
+TEXT ·vecHardSwishBack_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 16(R0), R4
+	MOVD 8(R0), R5
+	MOVD 56(R0), R6
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 160(R3), F4
+	WORD $0x6e24dc00 // fmul v0.4s, v0.4s, v4.4s
+	WORD $0x6e24dc21 // fmul v1.4s, v1.4s, v4.4s
+	WORD $0x6e24dc42 // fmul v2.4s, v2.4s, v4.4s
+	WORD $0x6e24dc63 // fmul v3.4s, v3.4s, v4.4s
+	FMOVQ 176(R3), F4
+	WORD $0x4e24d405 // fadd v5.4s, v0.4s, v4.4s
+	WORD $0x4e24d426 // fadd v6.4s, v1.4s, v4.4s
+	WORD $0x4e24d447 // fadd v7.4s, v2.4s, v4.4s
+	WORD $0x4e24d468 // fadd v8.4s, v3.4s, v4.4s
+	FMOVQ 432(R3), F4
+	WORD $0x6ea5e489 // fcmgt v9.4s, v4.4s, v5.4s
+	VBSL V5.B16, V4.B16, V9.B16
+	WORD $0x6ea6e485 // fcmgt v5.4s, v4.4s, v6.4s
+	VBSL V6.B16, V4.B16, V5.B16
+	WORD $0x6ea7e486 // fcmgt v6.4s, v4.4s, v7.4s
+	VBSL V7.B16, V4.B16, V6.B16
+	WORD $0x6ea8e487 // fcmgt v7.4s, v4.4s, v8.4s
+	VBSL V8.B16, V4.B16, V7.B16
+	FMOVQ 192(R3), F4
+	WORD $0x6ea4e528 // fcmgt v8.4s, v9.4s, v4.4s
+	VBSL V9.B16, V4.B16, V8.B16
+	WORD $0x6ea4e4a9 // fcmgt v9.4s, v5.4s, v4.4s
+	VBSL V5.B16, V4.B16, V9.B16
+	WORD $0x6ea4e4c5 // fcmgt v5.4s, v6.4s, v4.4s
+	VBSL V6.B16, V4.B16, V5.B16
+	WORD $0x6ea4e4e6 // fcmgt v6.4s, v7.4s, v4.4s
+	VBSL V7.B16, V4.B16, V6.B16
+	FMOVQ 432(R3), F4
+	WORD $0x6ea4e507 // fcmgt v7.4s, v8.4s, v4.4s
+	WORD $0x6ea4e52a // fcmgt v10.4s, v9.4s, v4.4s
+	WORD $0x6ea4e4ab // fcmgt v11.4s, v5.4s, v4.4s
+	WORD $0x6ea4e4cc // fcmgt v12.4s, v6.4s, v4.4s
+	FMOVQ 192(R3), F4
+	WORD $0x6ea8e48d // fcmgt v13.4s, v4.4s, v8.4s
+	WORD $0x6ea9e48e // fcmgt v14.4s, v4.4s, v9.4s
+	WORD $0x6ea5e48f // fcmgt v15.4s, v4.4s, v5.4s
+	WORD $0x6ea6e490 // fcmgt v16.4s, v4.4s, v6.4s
+	VAND V13.B16, V7.B16, V13.B16
+	VAND V14.B16, V10.B16, V14.B16
+	VAND V15.B16, V11.B16, V15.B16
+	VAND V16.B16, V12.B16, V16.B16
+	WORD $0x4e20d500 // fadd v0.4s, v8.4s, v0.4s
+	WORD $0x4e21d521 // fadd v1.4s, v9.4s, v1.4s
+	WORD $0x4e22d4a2 // fadd v2.4s, v5.4s, v2.4s
+	WORD $0x4e23d4c3 // fadd v3.4s, v6.4s, v3.4s
+	VBSL V8.B16, V0.B16, V13.B16
+	VBSL V9.B16, V1.B16, V14.B16
+	VBSL V5.B16, V2.B16, V15.B16
+	VBSL V6.B16, V3.B16, V16.B16
+	FMOVQ 0(R5), F6
+	FMOVQ 16(R5), F3
+	FMOVQ 32(R5), F5
+	FMOVQ 48(R5), F2
+	WORD $0x6e26dda6 // fmul v6.4s, v13.4s, v6.4s
+	WORD $0x6e23ddc3 // fmul v3.4s, v14.4s, v3.4s
+	WORD $0x6e25dde5 // fmul v5.4s, v15.4s, v5.4s
+	WORD $0x6e22de02 // fmul v2.4s, v16.4s, v2.4s
+	FMOVQ F6, 0(R6)
+	FMOVQ F3, 16(R6)
+	FMOVQ F5, 32(R6)
+	FMOVQ F2, 48(R6)
+	ADD $64, R5
+	ADD $64, R4
+	ADD $64, R6
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F2
+	FMOVQ 160(R3), F5
+	WORD $0x6e25dc42 // fmul v2.4s, v2.4s, v5.4s
+	FMOVQ 176(R3), F5
+	WORD $0x4e25d443 // fadd v3.4s, v2.4s, v5.4s
+	FMOVQ 432(R3), F5
+	WORD $0x6ea3e4a6 // fcmgt v6.4s, v5.4s, v3.4s
+	VBSL V3.B16, V5.B16, V6.B16
+	FMOVQ 192(R3), F5
+	WORD $0x6ea5e4c3 // fcmgt v3.4s, v6.4s, v5.4s
+	VBSL V6.B16, V5.B16, V3.B16
+	FMOVQ 432(R3), F5
+	WORD $0x6ea5e466 // fcmgt v6.4s, v3.4s, v5.4s
+	FMOVQ 192(R3), F5
+	WORD $0x6ea3e4b0 // fcmgt v16.4s, v5.4s, v3.4s
+	VAND V16.B16, V6.B16, V16.B16
+	WORD $0x4e22d462 // fadd v2.4s, v3.4s, v2.4s
+	VBSL V3.B16, V2.B16, V16.B16
+	FMOVQ 0(R5), F3
+	WORD $0x6e23de03 // fmul v3.4s, v16.4s, v3.4s
+	FMOVQ F3, 0(R6)
+	ADD $16, R5
+	ADD $16, R4
+	ADD $16, R6
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F3
+	FMOVQ 160(R3), F16
+	WORD $0x6e30dc63 // fmul v3.4s, v3.4s, v16.4s
+	FMOVQ 176(R3), F16
+	WORD $0x4e30d462 // fadd v2.4s, v3.4s, v16.4s
+	FMOVQ 432(R3), F16
+	WORD $0x6ea2e606 // fcmgt v6.4s, v16.4s, v2.4s
+	VBSL V2.B16, V16.B16, V6.B16
+	FMOVQ 192(R3), F16
+	WORD $0x6eb0e4c2 // fcmgt v2.4s, v6.4s, v16.4s
+	VBSL V6.B16, V16.B16, V2.B16
+	FMOVQ 432(R3), F16
+	WORD $0x6eb0e446 // fcmgt v6.4s, v2.4s, v16.4s
+	FMOVQ 192(R3), F16
+	WORD $0x6ea2e605 // fcmgt v5.4s, v16.4s, v2.4s
+	VAND V5.B16, V6.B16, V5.B16
+	WORD $0x4e23d443 // fadd v3.4s, v2.4s, v3.4s
+	VBSL V2.B16, V3.B16, V5.B16
+	FMOVS 0(R5), F2
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	FMOVS F2, 0(R6)
+	ADD $4, R5
+	ADD $4, R4
+	ADD $4, R6
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecGELUTanh_neon(p *vector)
+TEXT ·vecGELUTanh_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 56(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	WORD $0x6e20dc04 // fmul v4.4s, v0.4s, v0.4s
+	WORD $0x6e21dc25 // fmul v5.4s, v1.4s, v1.4s
+	WORD $0x6e22dc46 // fmul v6.4s, v2.4s, v2.4s
+	WORD $0x6e23dc67 // fmul v7.4s, v3.4s, v3.4s
+	WORD $0x6e20dc84 // fmul v4.4s, v4.4s, v0.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e22dcc6 // fmul v6.4s, v6.4s, v2.4s
+	WORD $0x6e23dce7 // fmul v7.4s, v7.4s, v3.4s
+	FMOVQ 816(R3), F8
+	WORD $0x6e28dc84 // fmul v4.4s, v4.4s, v8.4s
+	WORD $0x6e28dca5 // fmul v5.4s, v5.4s, v8.4s
+	WORD $0x6e28dcc6 // fmul v6.4s, v6.4s, v8.4s
+	WORD $0x6e28dce7 // fmul v7.4s, v7.4s, v8.4s
+	FMOVQ 832(R3), F8
+	VFMLA V0.S4, V8.S4, V4.S4
+	VFMLA V1.S4, V8.S4, V5.S4
+	VFMLA V2.S4, V8.S4, V6.S4
+	VFMLA V3.S4, V8.S4, V7.S4
+	FMOVQ 496(R3), F8
+	VAND V8.B16, V4.B16, V9.B16
+	VAND V8.B16, V5.B16, V10.B16
+	VAND V8.B16, V6.B16, V11.B16
+	VAND V8.B16, V7.B16, V12.B16
+	FMOVQ 528(R3), F8
+	VEOR V8.B16, V9.B16, V9.B16
+	VEOR V8.B16, V10.B16, V10.B16
+	VEOR V8.B16, V11.B16, V11.B16
+	VEOR V8.B16, V12.B16, V12.B16
+	FMOVQ 0(R3), F8
+	WORD $0x6ea8e52d // fcmgt v13.4s, v9.4s, v8.4s
+	VBSL V9.B16, V8.B16, V13.B16
+	WORD $0x6ea8e549 // fcmgt v9.4s, v10.4s, v8.4s
+	VBSL V10.B16, V8.B16, V9.B16
+	WORD $0x6ea8e56a // fcmgt v10.4s, v11.4s, v8.4s
+	VBSL V11.B16, V8.B16, V10.B16
+	WORD $0x6ea8e58b // fcmgt v11.4s, v12.4s, v8.4s
+	VBSL V12.B16, V8.B16, V11.B16
+	FMOVQ 16(R3), F8
+	WORD $0x6eade50c // fcmgt v12.4s, v8.4s, v13.4s
+	VBSL V13.B16, V8.B16, V12.B16
+	WORD $0x6ea9e50d // fcmgt v13.4s, v8.4s, v9.4s
+	VBSL V9.B16, V8.B16, V13.B16
+	WORD $0x6eaae509 // fcmgt v9.4s, v8.4s, v10.4s
+	VBSL V10.B16, V8.B16, V9.B16
+	WORD $0x6eabe50a // fcmgt v10.4s, v8.4s, v11.4s
+	VBSL V11.B16, V8.B16, V10.B16
+	FMOVQ 32(R3), F8
+	FMOVQ 48(R3), F11
+	VFMLA V11.S4, V12.S4, V8.S4
+	FMOVQ 32(R3), F14
+	VFMLA V11.S4, V13.S4, V14.S4
+	FMOVQ 32(R3), F15
+	VFMLA V11.S4, V9.S4, V15.S4
+	FMOVQ 32(R3), F16
+	VFMLA V11.S4, V10.S4, V16.S4
+	FMOVQ 32(R3), F11
+	WORD $0x4eabd511 // fsub v17.4s, v8.4s, v11.4s
+	WORD $0x4eabd5d2 // fsub v18.4s, v14.4s, v11.4s
+	WORD $0x4eabd5f3 // fsub v19.4s, v15.4s, v11.4s
+	WORD $0x4eabd614 // fsub v20.4s, v16.4s, v11.4s
+	FMOVQ 64(R3), F11
+	VFMLA V11.S4, V17.S4, V12.S4
+	VFMLA V11.S4, V18.S4, V13.S4
+	VFMLA V11.S4, V19.S4, V9.S4
+	VFMLA V11.S4, V20.S4, V10.S4
+	FMOVQ 80(R3), F11
+	VFMLA V11.S4, V17.S4, V12.S4
+	VFMLA V11.S4, V18.S4, V13.S4
+	VFMLA V11.S4, V19.S4, V9.S4
+	VFMLA V11.S4, V20.S4, V10.S4
+	FMOVQ 96(R3), F11
+	FMOVQ 112(R3), F20
+	VFMLA V12.S4, V20.S4, V11.S4
+	FMOVQ 96(R3), F19
+	VFMLA V13.S4, V20.S4, V19.S4
+	FMOVQ 96(R3), F18
+	VFMLA V9.S4, V20.S4, V18.S4
+	FMOVQ 96(R3), F17
+	VFMLA V10.S4, V20.S4, V17.S4
+	FMOVQ 128(R3), F20
+	VFMLA V12.S4, V11.S4, V20.S4
+	FMOVQ 128(R3), F11
+	VFMLA V13.S4, V19.S4, V11.S4
+	FMOVQ 128(R3), F19
+	VFMLA V9.S4, V18.S4, V19.S4
+	FMOVQ 128(R3), F18
+	VFMLA V10.S4, V17.S4, V18.S4
+	FMOVQ 144(R3), F17
+	VFMLA V12.S4, V20.S4, V17.S4
+	FMOVQ 144(R3), F20
+	VFMLA V13.S4, V11.S4, V20.S4
+	FMOVQ 144(R3), F11
+	VFMLA V9.S4, V19.S4, V11.S4
+	FMOVQ 144(R3), F19
+	VFMLA V10.S4, V18.S4, V19.S4
+	FMOVQ 160(R3), F18
+	VFMLA V12.S4, V17.S4, V18.S4
+	FMOVQ 160(R3), F17
+	VFMLA V13.S4, V20.S4, V17.S4
+	FMOVQ 160(R3), F20
+	VFMLA V9.S4, V11.S4, V20.S4
+	FMOVQ 160(R3), F11
+	VFMLA V10.S4, V19.S4, V11.S4
+	FMOVQ 176(R3), F19
+	VFMLA V12.S4, V18.S4, V19.S4
+	FMOVQ 176(R3), F18
+	VFMLA V13.S4, V17.S4, V18.S4
+	FMOVQ 176(R3), F17
+	VFMLA V9.S4, V20.S4, V17.S4
+	FMOVQ 176(R3), F20
+	VFMLA V10.S4, V11.S4, V20.S4
+	FMOVQ 32(R3), F11
+	VSUB V11.S4, V8.S4, V8.S4
+	VSUB V11.S4, V14.S4, V14.S4
+	VSUB V11.S4, V15.S4, V15.S4
+	VSUB V11.S4, V16.S4, V16.S4
+	WORD $0x6e2cdd8b // fmul v11.4s, v12.4s, v12.4s
+	WORD $0x6e2dddb5 // fmul v21.4s, v13.4s, v13.4s
+	WORD $0x6e29dd36 // fmul v22.4s, v9.4s, v9.4s
+	WORD $0x6e2add57 // fmul v23.4s, v10.4s, v10.4s
+	VFMLA V11.S4, V19.S4, V12.S4
+	VFMLA V21.S4, V18.S4, V13.S4
+	VFMLA V22.S4, V17.S4, V9.S4
+	VFMLA V23.S4, V20.S4, V10.S4
+	WORD $0x4f3f0517 // sshr v23.4s, v8.4s, #1
+	WORD $0x4f3f05d4 // sshr v20.4s, v14.4s, #1
+	WORD $0x4f3f05f6 // sshr v22.4s, v15.4s, #1
+	WORD $0x4f3f0611 // sshr v17.4s, v16.4s, #1
+	FMOVQ 192(R3), F21
+	WORD $0x4e35d58c // fadd v12.4s, v12.4s, v21.4s
+	WORD $0x4e35d5ad // fadd v13.4s, v13.4s, v21.4s
+	WORD $0x4e35d529 // fadd v9.4s, v9.4s, v21.4s
+	WORD $0x4e35d54a // fadd v10.4s, v10.4s, v21.4s
+	FMOVQ 208(R3), F21
+	VADD V21.S4, V23.S4, V18.S4
+	VADD V21.S4, V20.S4, V11.S4
+	VADD V21.S4, V22.S4, V19.S4
+	VADD V21.S4, V17.S4, V24.S4
+	VSHL $23, V18.S4, V18.S4
+	VSHL $23, V11.S4, V11.S4
+	VSHL $23, V19.S4, V19.S4
+	VSHL $23, V24.S4, V24.S4
+	WORD $0x6e32dd92 // fmul v18.4s, v12.4s, v18.4s
+	WORD $0x6e2bddab // fmul v11.4s, v13.4s, v11.4s
+	WORD $0x6e33dd33 // fmul v19.4s, v9.4s, v19.4s
+	WORD $0x6e38dd58 // fmul v24.4s, v10.4s, v24.4s
+	VSUB V23.S4, V8.S4, V23.S4
+	VSUB V20.S4, V14.S4, V20.S4
+	VSUB V22.S4, V15.S4, V22.S4
+	VSUB V17.S4, V16.S4, V17.S4
+	FMOVQ 208(R3), F16
+	VADD V16.S4, V23.S4, V23.S4
+	VADD V16.S4, V20.S4, V20.S4
+	VADD V16.S4, V22.S4, V22.S4
+	VADD V16.S4, V17.S4, V17.S4
+	VSHL $23, V23.S4, V23.S4
+	VSHL $23, V20.S4, V20.S4
+	VSHL $23, V22.S4, V22.S4
+	VSHL $23, V17.S4, V17.S4
+	WORD $0x6e37de57 // fmul v23.4s, v18.4s, v23.4s
+	WORD $0x6e34dd74 // fmul v20.4s, v11.4s, v20.4s
+	WORD $0x6e36de76 // fmul v22.4s, v19.4s, v22.4s
+	WORD $0x6e31df11 // fmul v17.4s, v24.4s, v17.4s
+	FMOVQ 432(R3), F24
+	WORD $0x6e38e484 // fcmge v4.4s, v4.4s, v24.4s
+	WORD $0x6e38e4a5 // fcmge v5.4s, v5.4s, v24.4s
+	WORD $0x6e38e4c6 // fcmge v6.4s, v6.4s, v24.4s
+	WORD $0x6e38e4e7 // fcmge v7.4s, v7.4s, v24.4s
+	FMOVQ 192(R3), F24
+	VBSL V23.B16, V24.B16, V4.B16
+	VBSL V20.B16, V24.B16, V5.B16
+	VBSL V22.B16, V24.B16, V6.B16
+	VBSL V17.B16, V24.B16, V7.B16
+	FMOVQ 192(R3), F24
+	WORD $0x4e38d6f7 // fadd v23.4s, v23.4s, v24.4s
+	WORD $0x4e38d694 // fadd v20.4s, v20.4s, v24.4s
+	WORD $0x4e38d6d6 // fadd v22.4s, v22.4s, v24.4s
+	WORD $0x4e38d631 // fadd v17.4s, v17.4s, v24.4s
+	WORD $0x6e37fc97 // fdiv v23.4s, v4.4s, v23.4s
+	WORD $0x6e34fcb4 // fdiv v20.4s, v5.4s, v20.4s
+	WORD $0x6e36fcd6 // fdiv v22.4s, v6.4s, v22.4s
+	WORD $0x6e31fcf1 // fdiv v17.4s, v7.4s, v17.4s
+	WORD $0x6e37dc17 // fmul v23.4s, v0.4s, v23.4s
+	WORD $0x6e34dc34 // fmul v20.4s, v1.4s, v20.4s
+	WORD $0x6e36dc56 // fmul v22.4s, v2.4s, v22.4s
+	WORD $0x6e31dc71 // fmul v17.4s, v3.4s, v17.4s
+	FMOVQ F23, 0(R5)
+	FMOVQ F20, 16(R5)
+	FMOVQ F22, 32(R5)
+	FMOVQ F17, 48(R5)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F17
+	WORD $0x6e31de36 // fmul v22.4s, v17.4s, v17.4s
+	WORD $0x6e31ded6 // fmul v22.4s, v22.4s, v17.4s
+	FMOVQ 816(R3), F20
+	WORD $0x6e34ded6 // fmul v22.4s, v22.4s, v20.4s
+	FMOVQ 832(R3), F20
+	VFMLA V17.S4, V20.S4, V22.S4
+	FMOVQ 496(R3), F20
+	VAND V20.B16, V22.B16, V23.B16
+	FMOVQ 528(R3), F20
+	VEOR V20.B16, V23.B16, V23.B16
+	FMOVQ 0(R3), F20
+	WORD $0x6eb4e6e3 // fcmgt v3.4s, v23.4s, v20.4s
+	VBSL V23.B16, V20.B16, V3.B16
+	FMOVQ 16(R3), F20
+	WORD $0x6ea3e697 // fcmgt v23.4s, v20.4s, v3.4s
+	VBSL V3.B16, V20.B16, V23.B16
+	FMOVQ 32(R3), F20
+	FMOVQ 48(R3), F3
+	VFMLA V3.S4, V23.S4, V20.S4
+	FMOVQ 32(R3), F3
+	WORD $0x4ea3d682 // fsub v2.4s, v20.4s, v3.4s
+	FMOVQ 64(R3), F3
+	VFMLA V3.S4, V2.S4, V23.S4
+	FMOVQ 80(R3), F3
+	VFMLA V3.S4, V2.S4, V23.S4
+	FMOVQ 96(R3), F3
+	FMOVQ 112(R3), F2
+	VFMLA V23.S4, V2.S4, V3.S4
+	FMOVQ 128(R3), F2
+	VFMLA V23.S4, V3.S4, V2.S4
+	FMOVQ 144(R3), F3
+	VFMLA V23.S4, V2.S4, V3.S4
+	FMOVQ 160(R3), F2
+	VFMLA V23.S4, V3.S4, V2.S4
+	FMOVQ 176(R3), F3
+	VFMLA V23.S4, V2.S4, V3.S4
+	FMOVQ 32(R3), F2
+	VSUB V2.S4, V20.S4, V20.S4
+	WORD $0x6e37dee2 // fmul v2.4s, v23.4s, v23.4s
+	VFMLA V2.S4, V3.S4, V23.S4
+	WORD $0x4f3f0682 // sshr v2.4s, v20.4s, #1
+	FMOVQ 192(R3), F3
+	WORD $0x4e23d6f7 // fadd v23.4s, v23.4s, v3.4s
+	FMOVQ 208(R3), F3
+	VADD V3.S4, V2.S4, V1.S4
+	VSHL $23, V1.S4, V1.S4
+	WORD $0x6e21dee1 // fmul v1.4s, v23.4s, v1.4s
+	VSUB V2.S4, V20.S4, V2.S4
+	FMOVQ 208(R3), F20
+	VADD V20.S4, V2.S4, V2.S4
+	VSHL $23, V2.S4, V2.S4
+	WORD $0x6e22dc22 // fmul v2.4s, v1.4s, v2.4s
+	FMOVQ 432(R3), F1
+	WORD $0x6e21e6d6 // fcmge v22.4s, v22.4s, v1.4s
+	FMOVQ 192(R3), F1
+	VBSL V2.B16, V1.B16, V22.B16
+	FMOVQ 192(R3), F1
+	WORD $0x4e21d442 // fadd v2.4s, v2.4s, v1.4s
+	WORD $0x6e22fec2 // fdiv v2.4s, v22.4s, v2.4s
+	WORD $0x6e22de22 // fmul v2.4s, v17.4s, v2.4s
+	FMOVQ F2, 0(R5)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F2
+	WORD $0x6e22dc51 // fmul v17.4s, v2.4s, v2.4s
+	WORD $0x6e22de31 // fmul v17.4s, v17.4s, v2.4s
+	FMOVQ 816(R3), F22
+	WORD $0x6e36de31 // fmul v17.4s, v17.4s, v22.4s
+	FMOVQ 832(R3), F22
+	VFMLA V2.S4, V22.S4, V17.S4
+	FMOVQ 496(R3), F22
+	VAND V22.B16, V17.B16, V1.B16
+	FMOVQ 528(R3), F22
+	VEOR V22.B16, V1.B16, V1.B16
+	FMOVQ 0(R3), F22
+	WORD $0x6eb6e434 // fcmgt v20.4s, v1.4s, v22.4s
+	VBSL V1.B16, V22.B16, V20.B16
+	FMOVQ 16(R3), F22
+	WORD $0x6eb4e6c1 // fcmgt v1.4s, v22.4s, v20.4s
+	VBSL V20.B16, V22.B16, V1.B16
+	FMOVQ 32(R3), F22
+	FMOVQ 48(R3), F20
+	VFMLA V20.S4, V1.S4, V22.S4
+	FMOVQ 32(R3), F20
+	WORD $0x4eb4d6d7 // fsub v23.4s, v22.4s, v20.4s
+	FMOVQ 64(R3), F20
+	VFMLA V20.S4, V23.S4, V1.S4
+	FMOVQ 80(R3), F20
+	VFMLA V20.S4, V23.S4, V1.S4
+	FMOVQ 96(R3), F20
+	FMOVQ 112(R3), F23
+	VFMLA V1.S4, V23.S4, V20.S4
+	FMOVQ 128(R3), F23
+	VFMLA V1.S4, V20.S4, V23.S4
+	FMOVQ 144(R3), F20
+	VFMLA V1.S4, V23.S4, V20.S4
+	FMOVQ 160(R3), F23
+	VFMLA V1.S4, V20.S4, V23.S4
+	FMOVQ 176(R3), F20
+	VFMLA V1.S4, V23.S4, V20.S4
+	FMOVQ 32(R3), F23
+	VSUB V23.S4, V22.S4, V22.S4
+	WORD $0x6e21dc37 // fmul v23.4s, v1.4s, v1.4s
+	VFMLA V23.S4, V20.S4, V1.S4
+	WORD $0x4f3f06d7 // sshr v23.4s, v22.4s, #1
+	FMOVQ 192(R3), F20
+	WORD $0x4e34d421 // fadd v1.4s, v1.4s, v20.4s
+	FMOVQ 208(R3), F20
+	VADD V20.S4, V23.S4, V3.S4
+	VSHL $23, V3.S4, V3.S4
+	WORD $0x6e23dc23 // fmul v3.4s, v1.4s, v3.4s
+	VSUB V23.S4, V22.S4, V23.S4
+	FMOVQ 208(R3), F22
+	VADD V22.S4, V23.S4, V23.S4
+	VSHL $23, V23.S4, V23.S4
+	WORD $0x6e37dc77 // fmul v23.4s, v3.4s, v23.4s
+	FMOVQ 432(R3), F3
+	WORD $0x6e23e631 // fcmge v17.4s, v17.4s, v3.4s
+	FMOVQ 192(R3), F3
+	VBSL V23.B16, V3.B16, V17.B16
+	FMOVQ 192(R3), F3
+	WORD $0x4e23d6f7 // fadd v23.4s, v23.4s, v3.4s
+	WORD $0x6e37fe37 // fdiv v23.4s, v17.4s, v23.4s
+	WORD $0x6e37dc57 // fmul v23.4s, v2.4s, v23.4s
+	FMOVS F23, 0(R5)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecGELUTanhBack_neon(p *vector)
+TEXT ·vecGELUTanhBack_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 16(R0), R4
+	MOVD 8(R0), R5
+	MOVD 56(R0), R6
+	SUBS $8, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	WORD $0x6e20dc02 // fmul v2.4s, v0.4s, v0.4s
+	WORD $0x6e21dc23 // fmul v3.4s, v1.4s, v1.4s
+	WORD $0x6e20dc44 // fmul v4.4s, v2.4s, v0.4s
+	WORD $0x6e21dc65 // fmul v5.4s, v3.4s, v1.4s
+	FMOVQ 816(R3), F6
+	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
+	WORD $0x6e26dca5 // fmul v5.4s, v5.4s, v6.4s
+	FMOVQ 832(R3), F6
+	VFMLA V0.S4, V6.S4, V4.S4
+	VFMLA V1.S4, V6.S4, V5.S4
+	FMOVQ 496(R3), F6
+	VAND V6.B16, V4.B16, V7.B16
+	VAND V6.B16, V5.B16, V8.B16
+	FMOVQ 528(R3), F6
+	VEOR V6.B16, V7.B16, V7.B16
+	VEOR V6.B16, V8.B16, V8.B16
+	FMOVQ 0(R3), F6
+	WORD $0x6ea6e4e9 // fcmgt v9.4s, v7.4s, v6.4s
+	VBSL V7.B16, V6.B16, V9.B16
+	WORD $0x6ea6e507 // fcmgt v7.4s, v8.4s, v6.4s
+	VBSL V8.B16, V6.B16, V7.B16
+	FMOVQ 16(R3), F6
+	WORD $0x6ea9e4c8 // fcmgt v8.4s, v6.4s, v9.4s
+	VBSL V9.B16, V6.B16, V8.B16
+	WORD $0x6ea7e4c9 // fcmgt v9.4s, v6.4s, v7.4s
+	VBSL V7.B16, V6.B16, V9.B16
+	FMOVQ 32(R3), F6
+	FMOVQ 48(R3), F7
+	VFMLA V7.S4, V8.S4, V6.S4
+	FMOVQ 32(R3), F10
+	VFMLA V7.S4, V9.S4, V10.S4
+	FMOVQ 32(R3), F7
+	WORD $0x4ea7d4cb // fsub v11.4s, v6.4s, v7.4s
+	WORD $0x4ea7d54c // fsub v12.4s, v10.4s, v7.4s
+	FMOVQ 64(R3), F7
+	VFMLA V7.S4, V11.S4, V8.S4
+	VFMLA V7.S4, V12.S4, V9.S4
+	FMOVQ 80(R3), F7
+	VFMLA V7.S4, V11.S4, V8.S4
+	VFMLA V7.S4, V12.S4, V9.S4
+	FMOVQ 96(R3), F7
+	FMOVQ 112(R3), F12
+	VFMLA V8.S4, V12.S4, V7.S4
+	FMOVQ 96(R3), F11
+	VFMLA V9.S4, V12.S4, V11.S4
+	FMOVQ 128(R3), F12
+	VFMLA V8.S4, V7.S4, V12.S4
+	FMOVQ 128(R3), F7
+	VFMLA V9.S4, V11.S4, V7.S4
+	FMOVQ 144(R3), F11
+	VFMLA V8.S4, V12.S4, V11.S4
+	FMOVQ 144(R3), F12
+	VFMLA V9.S4, V7.S4, V12.S4
+	FMOVQ 160(R3), F7
+	VFMLA V8.S4, V11.S4, V7.S4
+	FMOVQ 160(R3), F11
+	VFMLA V9.S4, V12.S4, V11.S4
+	FMOVQ 176(R3), F12
+	VFMLA V8.S4, V7.S4, V12.S4
+	FMOVQ 176(R3), F7
+	VFMLA V9.S4, V11.S4, V7.S4
+	FMOVQ 32(R3), F11
+	VSUB V11.S4, V6.S4, V6.S4
+	VSUB V11.S4, V10.S4, V10.S4
+	WORD $0x6e28dd0b // fmul v11.4s, v8.4s, v8.4s
+	WORD $0x6e29dd2d // fmul v13.4s, v9.4s, v9.4s
+	VFMLA V11.S4, V12.S4, V8.S4
+	VFMLA V13.S4, V7.S4, V9.S4
+	WORD $0x4f3f04cd // sshr v13.4s, v6.4s, #1
+	WORD $0x4f3f0547 // sshr v7.4s, v10.4s, #1
+	FMOVQ 192(R3), F11
+	WORD $0x4e2bd508 // fadd v8.4s, v8.4s, v11.4s
+	WORD $0x4e2bd529 // fadd v9.4s, v9.4s, v11.4s
+	FMOVQ 208(R3), F11
+	VADD V11.S4, V13.S4, V12.S4
+	VADD V11.S4, V7.S4, V14.S4
+	VSHL $23, V12.S4, V12.S4
+	VSHL $23, V14.S4, V14.S4
+	WORD $0x6e2cdd0c // fmul v12.4s, v8.4s, v12.4s
+	WORD $0x6e2edd2e // fmul v14.4s, v9.4s, v14.4s
+	VSUB V13.S4, V6.S4, V13.S4
+	VSUB V7.S4, V10.S4, V7.S4
+	FMOVQ 208(R3), F10
+	VADD V10.S4, V13.S4, V13.S4
+	VADD V10.S4, V7.S4, V7.S4
+	VSHL $23, V13.S4, V13.S4
+	VSHL $23, V7.S4, V7.S4
+	WORD $0x6e2ddd8d // fmul v13.4s, v12.4s, v13.4s
+	WORD $0x6e27ddc7 // fmul v7.4s, v14.4s, v7.4s
+	FMOVQ 432(R3), F14
+	WORD $0x6e2ee484 // fcmge v4.4s, v4.4s, v14.4s
+	WORD $0x6e2ee4a5 // fcmge v5.4s, v5.4s, v14.4s
+	FMOVQ 192(R3), F14
+	VBSL V13.B16, V14.B16, V4.B16
+	VBSL V7.B16, V14.B16, V5.B16
+	FMOVQ 192(R3), F14
+	WORD $0x4e2ed5ad // fadd v13.4s, v13.4s, v14.4s
+	WORD $0x4e2ed4e7 // fadd v7.4s, v7.4s, v14.4s
+	WORD $0x6e2dfc8d // fdiv v13.4s, v4.4s, v13.4s
+	WORD $0x6e27fca7 // fdiv v7.4s, v5.4s, v7.4s
+	FMOVQ 848(R3), F5
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e23dca3 // fmul v3.4s, v5.4s, v3.4s
+	FMOVQ 832(R3), F5
+	WORD $0x4e22d4a2 // fadd v2.4s, v5.4s, v2.4s
+	WORD $0x4e23d4a3 // fadd v3.4s, v5.4s, v3.4s
+	FMOVQ 0(R5), F5
+	FMOVQ 16(R5), F4
+	WORD $0x6e2ddc00 // fmul v0.4s, v0.4s, v13.4s
+	WORD $0x6e27dc21 // fmul v1.4s, v1.4s, v7.4s
+	FMOVQ 192(R3), F14
+	WORD $0x4eadd5cc // fsub v12.4s, v14.4s, v13.4s
+	WORD $0x4ea7d5ca // fsub v10.4s, v14.4s, v7.4s
+	WORD $0x6e2cdc0c // fmul v12.4s, v0.4s, v12.4s
+	WORD $0x6e2adc2a // fmul v10.4s, v1.4s, v10.4s
+	WORD $0x6e22dd82 // fmul v2.4s, v12.4s, v2.4s
+	WORD $0x6e23dd43 // fmul v3.4s, v10.4s, v3.4s
+	WORD $0x4e22d5a2 // fadd v2.4s, v13.4s, v2.4s
+	WORD $0x4e23d4e3 // fadd v3.4s, v7.4s, v3.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x6e23dc83 // fmul v3.4s, v4.4s, v3.4s
+	FMOVQ F2, 0(R6)
+	FMOVQ F3, 16(R6)
+	ADD $32, R5
+	ADD $32, R4
+	ADD $32, R6
+	ADD $8, R2
+	SUBS $8, R1
+	BGE abreast
+
+few:
+	ADD $8, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F3
+	WORD $0x6e23dc62 // fmul v2.4s, v3.4s, v3.4s
+	WORD $0x6e23dc44 // fmul v4.4s, v2.4s, v3.4s
+	FMOVQ 816(R3), F5
+	WORD $0x6e25dc84 // fmul v4.4s, v4.4s, v5.4s
+	FMOVQ 832(R3), F5
+	VFMLA V3.S4, V5.S4, V4.S4
+	FMOVQ 496(R3), F5
+	VAND V5.B16, V4.B16, V7.B16
+	FMOVQ 528(R3), F5
+	VEOR V5.B16, V7.B16, V7.B16
+	FMOVQ 0(R3), F5
+	WORD $0x6ea5e4ed // fcmgt v13.4s, v7.4s, v5.4s
+	VBSL V7.B16, V5.B16, V13.B16
+	FMOVQ 16(R3), F5
+	WORD $0x6eade4a7 // fcmgt v7.4s, v5.4s, v13.4s
+	VBSL V13.B16, V5.B16, V7.B16
+	FMOVQ 32(R3), F5
+	FMOVQ 48(R3), F13
+	VFMLA V13.S4, V7.S4, V5.S4
+	FMOVQ 32(R3), F13
+	WORD $0x4eadd4aa // fsub v10.4s, v5.4s, v13.4s
+	FMOVQ 64(R3), F13
+	VFMLA V13.S4, V10.S4, V7.S4
+	FMOVQ 80(R3), F13
+	VFMLA V13.S4, V10.S4, V7.S4
+	FMOVQ 96(R3), F13
+	FMOVQ 112(R3), F10
+	VFMLA V7.S4, V10.S4, V13.S4
+	FMOVQ 128(R3), F10
+	VFMLA V7.S4, V13.S4, V10.S4
+	FMOVQ 144(R3), F13
+	VFMLA V7.S4, V10.S4, V13.S4
+	FMOVQ 160(R3), F10
+	VFMLA V7.S4, V13.S4, V10.S4
+	FMOVQ 176(R3), F13
+	VFMLA V7.S4, V10.S4, V13.S4
+	FMOVQ 32(R3), F10
+	VSUB V10.S4, V5.S4, V5.S4
+	WORD $0x6e27dcea // fmul v10.4s, v7.4s, v7.4s
+	VFMLA V10.S4, V13.S4, V7.S4
+	WORD $0x4f3f04aa // sshr v10.4s, v5.4s, #1
+	FMOVQ 192(R3), F13
+	WORD $0x4e2dd4e7 // fadd v7.4s, v7.4s, v13.4s
+	FMOVQ 208(R3), F13
+	VADD V13.S4, V10.S4, V12.S4
+	VSHL $23, V12.S4, V12.S4
+	WORD $0x6e2cdcec // fmul v12.4s, v7.4s, v12.4s
+	VSUB V10.S4, V5.S4, V10.S4
+	FMOVQ 208(R3), F5
+	VADD V5.S4, V10.S4, V10.S4
+	VSHL $23, V10.S4, V10.S4
+	WORD $0x6e2add8a // fmul v10.4s, v12.4s, v10.4s
+	FMOVQ 432(R3), F12
+	WORD $0x6e2ce484 // fcmge v4.4s, v4.4s, v12.4s
+	FMOVQ 192(R3), F12
+	VBSL V10.B16, V12.B16, V4.B16
+	FMOVQ 192(R3), F12
+	WORD $0x4e2cd54a // fadd v10.4s, v10.4s, v12.4s
+	WORD $0x6e2afc8a // fdiv v10.4s, v4.4s, v10.4s
+	FMOVQ 848(R3), F4
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVQ 832(R3), F4
+	WORD $0x4e22d482 // fadd v2.4s, v4.4s, v2.4s
+	FMOVQ 0(R5), F4
+	WORD $0x6e2adc63 // fmul v3.4s, v3.4s, v10.4s
+	FMOVQ 192(R3), F12
+	WORD $0x4eaad585 // fsub v5.4s, v12.4s, v10.4s
+	WORD $0x6e25dc65 // fmul v5.4s, v3.4s, v5.4s
+	WORD $0x6e22dca2 // fmul v2.4s, v5.4s, v2.4s
+	WORD $0x4e22d542 // fadd v2.4s, v10.4s, v2.4s
+	WORD $0x6e22dc82 // fmul v2.4s, v4.4s, v2.4s
+	FMOVQ F2, 0(R6)
+	ADD $16, R5
+	ADD $16, R4
+	ADD $16, R6
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F2
+	WORD $0x6e22dc44 // fmul v4.4s, v2.4s, v2.4s
+	WORD $0x6e22dc8a // fmul v10.4s, v4.4s, v2.4s
+	FMOVQ 816(R3), F5
+	WORD $0x6e25dd4a // fmul v10.4s, v10.4s, v5.4s
+	FMOVQ 832(R3), F5
+	VFMLA V2.S4, V5.S4, V10.S4
+	FMOVQ 496(R3), F5
+	VAND V5.B16, V10.B16, V3.B16
+	FMOVQ 528(R3), F5
+	VEOR V5.B16, V3.B16, V3.B16
+	FMOVQ 0(R3), F5
+	WORD $0x6ea5e46c // fcmgt v12.4s, v3.4s, v5.4s
+	VBSL V3.B16, V5.B16, V12.B16
+	FMOVQ 16(R3), F5
+	WORD $0x6eace4a3 // fcmgt v3.4s, v5.4s, v12.4s
+	VBSL V12.B16, V5.B16, V3.B16
+	FMOVQ 32(R3), F5
+	FMOVQ 48(R3), F12
+	VFMLA V12.S4, V3.S4, V5.S4
+	FMOVQ 32(R3), F12
+	WORD $0x4eacd4a7 // fsub v7.4s, v5.4s, v12.4s
+	FMOVQ 64(R3), F12
+	VFMLA V12.S4, V7.S4, V3.S4
+	FMOVQ 80(R3), F12
+	VFMLA V12.S4, V7.S4, V3.S4
+	FMOVQ 96(R3), F12
+	FMOVQ 112(R3), F7
+	VFMLA V3.S4, V7.S4, V12.S4
+	FMOVQ 128(R3), F7
+	VFMLA V3.S4, V12.S4, V7.S4
+	FMOVQ 144(R3), F12
+	VFMLA V3.S4, V7.S4, V12.S4
+	FMOVQ 160(R3), F7
+	VFMLA V3.S4, V12.S4, V7.S4
+	FMOVQ 176(R3), F12
+	VFMLA V3.S4, V7.S4, V12.S4
+	FMOVQ 32(R3), F7
+	VSUB V7.S4, V5.S4, V5.S4
+	WORD $0x6e23dc67 // fmul v7.4s, v3.4s, v3.4s
+	VFMLA V7.S4, V12.S4, V3.S4
+	WORD $0x4f3f04a7 // sshr v7.4s, v5.4s, #1
+	FMOVQ 192(R3), F12
+	WORD $0x4e2cd463 // fadd v3.4s, v3.4s, v12.4s
+	FMOVQ 208(R3), F12
+	VADD V12.S4, V7.S4, V13.S4
+	VSHL $23, V13.S4, V13.S4
+	WORD $0x6e2ddc6d // fmul v13.4s, v3.4s, v13.4s
+	VSUB V7.S4, V5.S4, V7.S4
+	FMOVQ 208(R3), F5
+	VADD V5.S4, V7.S4, V7.S4
+	VSHL $23, V7.S4, V7.S4
+	WORD $0x6e27dda7 // fmul v7.4s, v13.4s, v7.4s
+	FMOVQ 432(R3), F13
+	WORD $0x6e2de54a // fcmge v10.4s, v10.4s, v13.4s
+	FMOVQ 192(R3), F13
+	VBSL V7.B16, V13.B16, V10.B16
+	FMOVQ 192(R3), F13
+	WORD $0x4e2dd4e7 // fadd v7.4s, v7.4s, v13.4s
+	WORD $0x6e27fd47 // fdiv v7.4s, v10.4s, v7.4s
+	FMOVQ 848(R3), F10
+	WORD $0x6e24dd44 // fmul v4.4s, v10.4s, v4.4s
+	FMOVQ 832(R3), F10
+	WORD $0x4e24d544 // fadd v4.4s, v10.4s, v4.4s
+	FMOVS 0(R5), F10
+	WORD $0x6e27dc42 // fmul v2.4s, v2.4s, v7.4s
+	FMOVQ 192(R3), F13
+	WORD $0x4ea7d5a5 // fsub v5.4s, v13.4s, v7.4s
+	WORD $0x6e25dc45 // fmul v5.4s, v2.4s, v5.4s
+	WORD $0x6e24dca4 // fmul v4.4s, v5.4s, v4.4s
+	WORD $0x4e24d4e4 // fadd v4.4s, v7.4s, v4.4s
+	WORD $0x6e24dd44 // fmul v4.4s, v10.4s, v4.4s
+	FMOVS F4, 0(R6)
+	ADD $4, R5
+	ADD $4, R4
+	ADD $4, R6
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
 // func vecSum_neon(p *vector)
 TEXT ·vecSum_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
@@ -7099,6 +8231,545 @@ one:
 done:
 	RET
 
+// func vecPlaneReLU6_neon(p *vector)
+TEXT ·vecPlaneReLU6_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	FMOVS 104(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 56(R0), R5
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F3
+	FMOVQ 16(R4), F4
+	FMOVQ 32(R4), F5
+	FMOVQ 48(R4), F6
+	WORD $0x4ea0d463 // fsub v3.4s, v3.4s, v0.4s
+	WORD $0x4ea0d484 // fsub v4.4s, v4.4s, v0.4s
+	WORD $0x4ea0d4a5 // fsub v5.4s, v5.4s, v0.4s
+	WORD $0x4ea0d4c6 // fsub v6.4s, v6.4s, v0.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e21dcc6 // fmul v6.4s, v6.4s, v1.4s
+	WORD $0x4ea2d463 // fsub v3.4s, v3.4s, v2.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	WORD $0x4ea2d4a5 // fsub v5.4s, v5.4s, v2.4s
+	WORD $0x4ea2d4c6 // fsub v6.4s, v6.4s, v2.4s
+	FMOVQ 432(R3), F7
+	WORD $0x6ea3e4e8 // fcmgt v8.4s, v7.4s, v3.4s
+	VBSL V3.B16, V7.B16, V8.B16
+	WORD $0x6ea4e4e3 // fcmgt v3.4s, v7.4s, v4.4s
+	VBSL V4.B16, V7.B16, V3.B16
+	WORD $0x6ea5e4e4 // fcmgt v4.4s, v7.4s, v5.4s
+	VBSL V5.B16, V7.B16, V4.B16
+	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
+	VBSL V6.B16, V7.B16, V5.B16
+	FMOVQ 800(R3), F7
+	WORD $0x6ea7e506 // fcmgt v6.4s, v8.4s, v7.4s
+	VBSL V8.B16, V7.B16, V6.B16
+	WORD $0x6ea7e468 // fcmgt v8.4s, v3.4s, v7.4s
+	VBSL V3.B16, V7.B16, V8.B16
+	WORD $0x6ea7e483 // fcmgt v3.4s, v4.4s, v7.4s
+	VBSL V4.B16, V7.B16, V3.B16
+	WORD $0x6ea7e4a4 // fcmgt v4.4s, v5.4s, v7.4s
+	VBSL V5.B16, V7.B16, V4.B16
+	FMOVQ F6, 0(R5)
+	FMOVQ F8, 16(R5)
+	FMOVQ F3, 32(R5)
+	FMOVQ F4, 48(R5)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F4
+	WORD $0x4ea0d484 // fsub v4.4s, v4.4s, v0.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FMOVQ 432(R3), F3
+	WORD $0x6ea4e468 // fcmgt v8.4s, v3.4s, v4.4s
+	VBSL V4.B16, V3.B16, V8.B16
+	FMOVQ 800(R3), F3
+	WORD $0x6ea3e504 // fcmgt v4.4s, v8.4s, v3.4s
+	VBSL V8.B16, V3.B16, V4.B16
+	FMOVQ F4, 0(R5)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F4
+	WORD $0x4ea0d484 // fsub v4.4s, v4.4s, v0.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	FMOVQ 432(R3), F3
+	WORD $0x6ea4e468 // fcmgt v8.4s, v3.4s, v4.4s
+	VBSL V4.B16, V3.B16, V8.B16
+	FMOVQ 800(R3), F3
+	WORD $0x6ea3e504 // fcmgt v4.4s, v8.4s, v3.4s
+	VBSL V8.B16, V3.B16, V4.B16
+	FMOVS F4, 0(R5)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecPlanePlusReLU6_neon(p *vector)
+TEXT ·vecPlanePlusReLU6_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	FMOVS 104(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 16(R0), R5
+	MOVD 56(R0), R6
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F3
+	FMOVQ 16(R4), F4
+	FMOVQ 32(R4), F5
+	FMOVQ 48(R4), F6
+	WORD $0x4ea0d463 // fsub v3.4s, v3.4s, v0.4s
+	WORD $0x4ea0d484 // fsub v4.4s, v4.4s, v0.4s
+	WORD $0x4ea0d4a5 // fsub v5.4s, v5.4s, v0.4s
+	WORD $0x4ea0d4c6 // fsub v6.4s, v6.4s, v0.4s
+	WORD $0x6e21dc63 // fmul v3.4s, v3.4s, v1.4s
+	WORD $0x6e21dc84 // fmul v4.4s, v4.4s, v1.4s
+	WORD $0x6e21dca5 // fmul v5.4s, v5.4s, v1.4s
+	WORD $0x6e21dcc6 // fmul v6.4s, v6.4s, v1.4s
+	WORD $0x4ea2d463 // fsub v3.4s, v3.4s, v2.4s
+	WORD $0x4ea2d484 // fsub v4.4s, v4.4s, v2.4s
+	WORD $0x4ea2d4a5 // fsub v5.4s, v5.4s, v2.4s
+	WORD $0x4ea2d4c6 // fsub v6.4s, v6.4s, v2.4s
+	FMOVQ 0(R5), F7
+	FMOVQ 16(R5), F8
+	FMOVQ 32(R5), F9
+	FMOVQ 48(R5), F10
+	WORD $0x4e27d467 // fadd v7.4s, v3.4s, v7.4s
+	WORD $0x4e28d488 // fadd v8.4s, v4.4s, v8.4s
+	WORD $0x4e29d4a9 // fadd v9.4s, v5.4s, v9.4s
+	WORD $0x4e2ad4ca // fadd v10.4s, v6.4s, v10.4s
+	FMOVQ 432(R3), F6
+	WORD $0x6ea7e4c5 // fcmgt v5.4s, v6.4s, v7.4s
+	VBSL V7.B16, V6.B16, V5.B16
+	WORD $0x6ea8e4c7 // fcmgt v7.4s, v6.4s, v8.4s
+	VBSL V8.B16, V6.B16, V7.B16
+	WORD $0x6ea9e4c8 // fcmgt v8.4s, v6.4s, v9.4s
+	VBSL V9.B16, V6.B16, V8.B16
+	WORD $0x6eaae4c9 // fcmgt v9.4s, v6.4s, v10.4s
+	VBSL V10.B16, V6.B16, V9.B16
+	FMOVQ 800(R3), F6
+	WORD $0x6ea6e4aa // fcmgt v10.4s, v5.4s, v6.4s
+	VBSL V5.B16, V6.B16, V10.B16
+	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
+	VBSL V7.B16, V6.B16, V5.B16
+	WORD $0x6ea6e507 // fcmgt v7.4s, v8.4s, v6.4s
+	VBSL V8.B16, V6.B16, V7.B16
+	WORD $0x6ea6e528 // fcmgt v8.4s, v9.4s, v6.4s
+	VBSL V9.B16, V6.B16, V8.B16
+	FMOVQ F10, 0(R6)
+	FMOVQ F5, 16(R6)
+	FMOVQ F7, 32(R6)
+	FMOVQ F8, 48(R6)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F8
+	WORD $0x4ea0d508 // fsub v8.4s, v8.4s, v0.4s
+	WORD $0x6e21dd08 // fmul v8.4s, v8.4s, v1.4s
+	WORD $0x4ea2d508 // fsub v8.4s, v8.4s, v2.4s
+	FMOVQ 0(R5), F7
+	WORD $0x4e27d507 // fadd v7.4s, v8.4s, v7.4s
+	FMOVQ 432(R3), F8
+	WORD $0x6ea7e505 // fcmgt v5.4s, v8.4s, v7.4s
+	VBSL V7.B16, V8.B16, V5.B16
+	FMOVQ 800(R3), F8
+	WORD $0x6ea8e4a7 // fcmgt v7.4s, v5.4s, v8.4s
+	VBSL V5.B16, V8.B16, V7.B16
+	FMOVQ F7, 0(R6)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F7
+	WORD $0x4ea0d4e7 // fsub v7.4s, v7.4s, v0.4s
+	WORD $0x6e21dce7 // fmul v7.4s, v7.4s, v1.4s
+	WORD $0x4ea2d4e7 // fsub v7.4s, v7.4s, v2.4s
+	FMOVS 0(R5), F8
+	WORD $0x4e28d4e8 // fadd v8.4s, v7.4s, v8.4s
+	FMOVQ 432(R3), F7
+	WORD $0x6ea8e4e5 // fcmgt v5.4s, v7.4s, v8.4s
+	VBSL V8.B16, V7.B16, V5.B16
+	FMOVQ 800(R3), F7
+	WORD $0x6ea7e4a8 // fcmgt v8.4s, v5.4s, v7.4s
+	VBSL V5.B16, V7.B16, V8.B16
+	FMOVS F8, 0(R6)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecPlaneSumsReLU6_neon(p *vector)
+TEXT ·vecPlaneSumsReLU6_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 16(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	FMOVS 104(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 8(R0), R5
+	ADD $160, R0, R6
+	SUBS $16, R1
+	BLT few
+	FMOVQ 0(R6), F3
+	FMOVQ 16(R6), F4
+	FMOVQ 32(R6), F5
+	FMOVQ 48(R6), F6
+	FMOVQ 64(R6), F7
+	FMOVQ 80(R6), F8
+	FMOVQ 96(R6), F9
+	FMOVQ 112(R6), F10
+
+abreast:
+	FMOVQ 0(R4), F11
+	FMOVQ 16(R4), F12
+	FMOVQ 32(R4), F13
+	FMOVQ 48(R4), F14
+	WORD $0x4ea0d56b // fsub v11.4s, v11.4s, v0.4s
+	WORD $0x4ea0d58c // fsub v12.4s, v12.4s, v0.4s
+	WORD $0x4ea0d5ad // fsub v13.4s, v13.4s, v0.4s
+	WORD $0x4ea0d5ce // fsub v14.4s, v14.4s, v0.4s
+	WORD $0x6e21dd6f // fmul v15.4s, v11.4s, v1.4s
+	WORD $0x6e21dd90 // fmul v16.4s, v12.4s, v1.4s
+	WORD $0x6e21ddb1 // fmul v17.4s, v13.4s, v1.4s
+	WORD $0x6e21ddd2 // fmul v18.4s, v14.4s, v1.4s
+	WORD $0x4ea2d5ef // fsub v15.4s, v15.4s, v2.4s
+	WORD $0x4ea2d610 // fsub v16.4s, v16.4s, v2.4s
+	WORD $0x4ea2d631 // fsub v17.4s, v17.4s, v2.4s
+	WORD $0x4ea2d652 // fsub v18.4s, v18.4s, v2.4s
+	FMOVQ 432(R3), F19
+	WORD $0x6eb3e5f4 // fcmgt v20.4s, v15.4s, v19.4s
+	WORD $0x6eb3e615 // fcmgt v21.4s, v16.4s, v19.4s
+	WORD $0x6eb3e636 // fcmgt v22.4s, v17.4s, v19.4s
+	WORD $0x6eb3e657 // fcmgt v23.4s, v18.4s, v19.4s
+	FMOVQ 800(R3), F19
+	WORD $0x6eafe66f // fcmgt v15.4s, v19.4s, v15.4s
+	WORD $0x6eb0e670 // fcmgt v16.4s, v19.4s, v16.4s
+	WORD $0x6eb1e671 // fcmgt v17.4s, v19.4s, v17.4s
+	WORD $0x6eb2e672 // fcmgt v18.4s, v19.4s, v18.4s
+	VAND V15.B16, V20.B16, V15.B16
+	VAND V16.B16, V21.B16, V16.B16
+	VAND V17.B16, V22.B16, V17.B16
+	VAND V18.B16, V23.B16, V18.B16
+	FMOVQ 0(R5), F23
+	FMOVQ 16(R5), F22
+	FMOVQ 32(R5), F21
+	FMOVQ 48(R5), F20
+	FMOVQ 432(R3), F19
+	VBSL V19.B16, V23.B16, V15.B16
+	VBSL V19.B16, V22.B16, V16.B16
+	VBSL V19.B16, V21.B16, V17.B16
+	VBSL V19.B16, V20.B16, V18.B16
+	WORD $0x4e2fd463 // fadd v3.4s, v3.4s, v15.4s
+	VFMLA V11.S4, V15.S4, V7.S4
+	WORD $0x4e30d484 // fadd v4.4s, v4.4s, v16.4s
+	VFMLA V12.S4, V16.S4, V8.S4
+	WORD $0x4e31d4a5 // fadd v5.4s, v5.4s, v17.4s
+	VFMLA V13.S4, V17.S4, V9.S4
+	WORD $0x4e32d4c6 // fadd v6.4s, v6.4s, v18.4s
+	VFMLA V14.S4, V18.S4, V10.S4
+	ADD $64, R5
+	ADD $64, R4
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+	FMOVQ F3, 0(R6)
+	FMOVQ F4, 16(R6)
+	FMOVQ F5, 32(R6)
+	FMOVQ F6, 48(R6)
+	FMOVQ F7, 64(R6)
+	FMOVQ F8, 80(R6)
+	FMOVQ F9, 96(R6)
+	FMOVQ F10, 112(R6)
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F10
+	WORD $0x4ea0d54a // fsub v10.4s, v10.4s, v0.4s
+	WORD $0x6e21dd49 // fmul v9.4s, v10.4s, v1.4s
+	WORD $0x4ea2d529 // fsub v9.4s, v9.4s, v2.4s
+	FMOVQ 432(R3), F8
+	WORD $0x6ea8e527 // fcmgt v7.4s, v9.4s, v8.4s
+	FMOVQ 800(R3), F8
+	WORD $0x6ea9e509 // fcmgt v9.4s, v8.4s, v9.4s
+	VAND V9.B16, V7.B16, V9.B16
+	FMOVQ 0(R5), F7
+	FMOVQ 432(R3), F8
+	VBSL V8.B16, V7.B16, V9.B16
+	FMOVQ 0(R6), F8
+	WORD $0x4e29d508 // fadd v8.4s, v8.4s, v9.4s
+	FMOVQ F8, 0(R6)
+	FMOVQ 64(R6), F8
+	VFMLA V10.S4, V9.S4, V8.S4
+	FMOVQ F8, 64(R6)
+	ADD $16, R5
+	ADD $16, R4
+	ADD $4, R2
+	ADD $16, R6
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F9
+	WORD $0x4ea0d529 // fsub v9.4s, v9.4s, v0.4s
+	WORD $0x6e21dd2a // fmul v10.4s, v9.4s, v1.4s
+	WORD $0x4ea2d54a // fsub v10.4s, v10.4s, v2.4s
+	FMOVQ 432(R3), F8
+	WORD $0x6ea8e547 // fcmgt v7.4s, v10.4s, v8.4s
+	FMOVQ 800(R3), F8
+	WORD $0x6eaae50a // fcmgt v10.4s, v8.4s, v10.4s
+	VAND V10.B16, V7.B16, V10.B16
+	FMOVS 0(R5), F7
+	FMOVQ 432(R3), F8
+	VBSL V8.B16, V7.B16, V10.B16
+	FMOVS 0(R6), F8
+	WORD $0x4e2ad508 // fadd v8.4s, v8.4s, v10.4s
+	FMOVS F8, 0(R6)
+	FMOVS 64(R6), F8
+	VFMLA V9.S4, V10.S4, V8.S4
+	FMOVS F8, 64(R6)
+	ADD $4, R5
+	ADD $4, R4
+	ADD $1, R2
+	ADD $4, R6
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
+// func vecPlaneBackReLU6_neon(p *vector)
+TEXT ·vecPlaneBackReLU6_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 16(R0), R4
+	FMOVS 88(R0), F0
+	VDUP V0.S[0], V0.S4
+	FMOVS 96(R0), F1
+	VDUP V1.S[0], V1.S4
+	FMOVS 120(R0), F2
+	VDUP V2.S[0], V2.S4
+	MOVD 8(R0), R5
+	FMOVS 104(R0), F3
+	VDUP V3.S[0], V3.S4
+	FMOVS 112(R0), F4
+	VDUP V4.S[0], V4.S4
+	MOVD 56(R0), R6
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F5
+	FMOVQ 16(R4), F6
+	FMOVQ 32(R4), F7
+	FMOVQ 48(R4), F8
+	WORD $0x4ea0d4a5 // fsub v5.4s, v5.4s, v0.4s
+	WORD $0x4ea0d4c6 // fsub v6.4s, v6.4s, v0.4s
+	WORD $0x4ea0d4e7 // fsub v7.4s, v7.4s, v0.4s
+	WORD $0x4ea0d508 // fsub v8.4s, v8.4s, v0.4s
+	WORD $0x6e21dca9 // fmul v9.4s, v5.4s, v1.4s
+	WORD $0x6e21dcca // fmul v10.4s, v6.4s, v1.4s
+	WORD $0x6e21dceb // fmul v11.4s, v7.4s, v1.4s
+	WORD $0x6e21dd0c // fmul v12.4s, v8.4s, v1.4s
+	WORD $0x4ea2d529 // fsub v9.4s, v9.4s, v2.4s
+	WORD $0x4ea2d54a // fsub v10.4s, v10.4s, v2.4s
+	WORD $0x4ea2d56b // fsub v11.4s, v11.4s, v2.4s
+	WORD $0x4ea2d58c // fsub v12.4s, v12.4s, v2.4s
+	FMOVQ 432(R3), F13
+	WORD $0x6eade52e // fcmgt v14.4s, v9.4s, v13.4s
+	WORD $0x6eade54f // fcmgt v15.4s, v10.4s, v13.4s
+	WORD $0x6eade570 // fcmgt v16.4s, v11.4s, v13.4s
+	WORD $0x6eade591 // fcmgt v17.4s, v12.4s, v13.4s
+	FMOVQ 800(R3), F13
+	WORD $0x6ea9e5a9 // fcmgt v9.4s, v13.4s, v9.4s
+	WORD $0x6eaae5aa // fcmgt v10.4s, v13.4s, v10.4s
+	WORD $0x6eabe5ab // fcmgt v11.4s, v13.4s, v11.4s
+	WORD $0x6eace5ac // fcmgt v12.4s, v13.4s, v12.4s
+	VAND V9.B16, V14.B16, V9.B16
+	VAND V10.B16, V15.B16, V10.B16
+	VAND V11.B16, V16.B16, V11.B16
+	VAND V12.B16, V17.B16, V12.B16
+	FMOVQ 0(R5), F17
+	FMOVQ 16(R5), F16
+	FMOVQ 32(R5), F15
+	FMOVQ 48(R5), F14
+	FMOVQ 432(R3), F13
+	VBSL V13.B16, V17.B16, V9.B16
+	VBSL V13.B16, V16.B16, V10.B16
+	VBSL V13.B16, V15.B16, V11.B16
+	VBSL V13.B16, V14.B16, V12.B16
+	WORD $0x6e29dc29 // fmul v9.4s, v1.4s, v9.4s
+	WORD $0x6e2adc2a // fmul v10.4s, v1.4s, v10.4s
+	WORD $0x6e2bdc2b // fmul v11.4s, v1.4s, v11.4s
+	WORD $0x6e2cdc2c // fmul v12.4s, v1.4s, v12.4s
+	WORD $0x6e25dc65 // fmul v5.4s, v3.4s, v5.4s
+	WORD $0x6e26dc66 // fmul v6.4s, v3.4s, v6.4s
+	WORD $0x6e27dc67 // fmul v7.4s, v3.4s, v7.4s
+	WORD $0x6e28dc68 // fmul v8.4s, v3.4s, v8.4s
+	WORD $0x4ea5d525 // fsub v5.4s, v9.4s, v5.4s
+	WORD $0x4ea6d546 // fsub v6.4s, v10.4s, v6.4s
+	WORD $0x4ea7d567 // fsub v7.4s, v11.4s, v7.4s
+	WORD $0x4ea8d588 // fsub v8.4s, v12.4s, v8.4s
+	WORD $0x4ea4d4a5 // fsub v5.4s, v5.4s, v4.4s
+	WORD $0x4ea4d4c6 // fsub v6.4s, v6.4s, v4.4s
+	WORD $0x4ea4d4e7 // fsub v7.4s, v7.4s, v4.4s
+	WORD $0x4ea4d508 // fsub v8.4s, v8.4s, v4.4s
+	FMOVQ F5, 0(R6)
+	FMOVQ F6, 16(R6)
+	FMOVQ F7, 32(R6)
+	FMOVQ F8, 48(R6)
+	ADD $64, R5
+	ADD $64, R4
+	ADD $64, R6
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F8
+	WORD $0x4ea0d508 // fsub v8.4s, v8.4s, v0.4s
+	WORD $0x6e21dd07 // fmul v7.4s, v8.4s, v1.4s
+	WORD $0x4ea2d4e7 // fsub v7.4s, v7.4s, v2.4s
+	FMOVQ 432(R3), F6
+	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
+	FMOVQ 800(R3), F6
+	WORD $0x6ea7e4c7 // fcmgt v7.4s, v6.4s, v7.4s
+	VAND V7.B16, V5.B16, V7.B16
+	FMOVQ 0(R5), F5
+	FMOVQ 432(R3), F6
+	VBSL V6.B16, V5.B16, V7.B16
+	WORD $0x6e27dc27 // fmul v7.4s, v1.4s, v7.4s
+	WORD $0x6e28dc68 // fmul v8.4s, v3.4s, v8.4s
+	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
+	WORD $0x4ea4d508 // fsub v8.4s, v8.4s, v4.4s
+	FMOVQ F8, 0(R6)
+	ADD $16, R5
+	ADD $16, R4
+	ADD $16, R6
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F8
+	WORD $0x4ea0d508 // fsub v8.4s, v8.4s, v0.4s
+	WORD $0x6e21dd07 // fmul v7.4s, v8.4s, v1.4s
+	WORD $0x4ea2d4e7 // fsub v7.4s, v7.4s, v2.4s
+	FMOVQ 432(R3), F6
+	WORD $0x6ea6e4e5 // fcmgt v5.4s, v7.4s, v6.4s
+	FMOVQ 800(R3), F6
+	WORD $0x6ea7e4c7 // fcmgt v7.4s, v6.4s, v7.4s
+	VAND V7.B16, V5.B16, V7.B16
+	FMOVS 0(R5), F5
+	FMOVQ 432(R3), F6
+	VBSL V6.B16, V5.B16, V7.B16
+	WORD $0x6e27dc27 // fmul v7.4s, v1.4s, v7.4s
+	WORD $0x6e28dc68 // fmul v8.4s, v3.4s, v8.4s
+	WORD $0x4ea8d4e8 // fsub v8.4s, v7.4s, v8.4s
+	WORD $0x4ea4d508 // fsub v8.4s, v8.4s, v4.4s
+	FMOVS F8, 0(R6)
+	ADD $4, R5
+	ADD $4, R4
+	ADD $4, R6
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
 // func vecChannels_neon(p *vector)
 TEXT ·vecChannels_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0
@@ -8409,7 +10080,7 @@ abreast:
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 800(R3), F6
+	FMOVQ 864(R3), F6
 	WORD $0x6e26dc42 // fmul v2.4s, v2.4s, v6.4s
 	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
@@ -8442,7 +10113,7 @@ four:
 	FMOVQ 0(R4), F5
 	VUSHR $8, V5.S4, V5.S4
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 800(R3), F4
+	FMOVQ 864(R3), F4
 	WORD $0x6e24dca5 // fmul v5.4s, v5.4s, v4.4s
 	WORD $0x6ea5e405 // fcmgt v5.4s, v0.4s, v5.4s
 	FMOVQ 432(R3), F4
@@ -8462,7 +10133,7 @@ one:
 	FMOVS 0(R4), F5
 	VUSHR $8, V5.S4, V5.S4
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 800(R3), F4
+	FMOVQ 864(R3), F4
 	WORD $0x6e24dca5 // fmul v5.4s, v5.4s, v4.4s
 	WORD $0x6ea5e405 // fcmgt v5.4s, v0.4s, v5.4s
 	FMOVQ 432(R3), F4
@@ -8505,7 +10176,7 @@ abreast:
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
 	WORD $0x4e21d8a5 // scvtf v5.4s, v5.4s
-	FMOVQ 800(R3), F6
+	FMOVQ 864(R3), F6
 	WORD $0x6e26dc42 // fmul v2.4s, v2.4s, v6.4s
 	WORD $0x6e26dc63 // fmul v3.4s, v3.4s, v6.4s
 	WORD $0x6e26dc84 // fmul v4.4s, v4.4s, v6.4s
@@ -8537,7 +10208,7 @@ four:
 	FMOVQ 0(R4), F4
 	VUSHR $8, V4.S4, V4.S4
 	WORD $0x4e21d884 // scvtf v4.4s, v4.4s
-	FMOVQ 800(R3), F3
+	FMOVQ 864(R3), F3
 	WORD $0x6e23dc84 // fmul v4.4s, v4.4s, v3.4s
 	VMOV V1.B16, V3.B16
 	VFMLA V0.S4, V4.S4, V3.S4
@@ -8556,7 +10227,7 @@ one:
 	FMOVS 0(R4), F3
 	VUSHR $8, V3.S4, V3.S4
 	WORD $0x4e21d863 // scvtf v3.4s, v3.4s
-	FMOVQ 800(R3), F4
+	FMOVQ 864(R3), F4
 	WORD $0x6e24dc63 // fmul v3.4s, v3.4s, v4.4s
 	VMOV V1.B16, V4.B16
 	VFMLA V0.S4, V3.S4, V4.S4
@@ -8604,10 +10275,10 @@ abreast:
 	FMOVQ 48(R5), F2
 	VUZP1 V2.S4, V3.S4, V10.S4
 	VUZP2 V2.S4, V3.S4, V11.S4
-	FMOVQ 816(R3), F3
+	FMOVQ 880(R3), F3
 	VDUP R2, V2.S4
 	VADD V3.S4, V2.S4, V2.S4
-	FMOVQ 832(R3), F12
+	FMOVQ 896(R3), F12
 	VDUP R2, V3.S4
 	VADD V12.S4, V3.S4, V3.S4
 	VADD V2.S4, V2.S4, V2.S4
@@ -8616,10 +10287,10 @@ abreast:
 	VADD V3.S4, V0.S4, V3.S4
 	VADD V1.S4, V2.S4, V12.S4
 	VADD V1.S4, V3.S4, V13.S4
-	FMOVQ 848(R3), F14
+	FMOVQ 912(R3), F14
 	VADD V14.S4, V2.S4, V15.S4
 	VADD V14.S4, V3.S4, V16.S4
-	FMOVQ 848(R3), F14
+	FMOVQ 912(R3), F14
 	VADD V14.S4, V12.S4, V17.S4
 	VADD V14.S4, V13.S4, V18.S4
 	WORD $0x6e25e48e // fcmge v14.4s, v4.4s, v5.4s
@@ -8690,15 +10361,15 @@ four:
 	FMOVQ 16(R5), F12
 	VUZP1 V12.S4, V16.S4, V15.S4
 	VUZP2 V12.S4, V16.S4, V18.S4
-	FMOVQ 816(R3), F16
+	FMOVQ 880(R3), F16
 	VDUP R2, V12.S4
 	VADD V16.S4, V12.S4, V12.S4
 	VADD V12.S4, V12.S4, V12.S4
 	VADD V12.S4, V0.S4, V12.S4
 	VADD V1.S4, V12.S4, V16.S4
-	FMOVQ 848(R3), F2
+	FMOVQ 912(R3), F2
 	VADD V2.S4, V12.S4, V17.S4
-	FMOVQ 848(R3), F2
+	FMOVQ 912(R3), F2
 	VADD V2.S4, V16.S4, V19.S4
 	WORD $0x6e2de682 // fcmge v2.4s, v20.4s, v13.4s
 	WORD $0x6e205842 // mvn v2.16b, v2.16b
@@ -8740,15 +10411,15 @@ one:
 	FMOVS 4(R4), F11
 	FMOVS 0(R5), F17
 	FMOVS 4(R5), F19
-	FMOVQ 816(R3), F18
+	FMOVQ 880(R3), F18
 	VDUP R2, V12.S4
 	VADD V18.S4, V12.S4, V12.S4
 	VADD V12.S4, V12.S4, V12.S4
 	VADD V12.S4, V0.S4, V12.S4
 	VADD V1.S4, V12.S4, V18.S4
-	FMOVQ 848(R3), F2
+	FMOVQ 912(R3), F2
 	VADD V2.S4, V12.S4, V15.S4
-	FMOVQ 848(R3), F2
+	FMOVQ 912(R3), F2
 	VADD V2.S4, V18.S4, V20.S4
 	WORD $0x6e2be602 // fcmge v2.4s, v16.4s, v11.4s
 	WORD $0x6e205842 // mvn v2.16b, v2.16b
@@ -8806,10 +10477,10 @@ abreast:
 	FMOVQ 16(R4), F3
 	FMOVQ 0(R5), F4
 	FMOVQ 16(R5), F5
-	FMOVQ 816(R3), F7
+	FMOVQ 880(R3), F7
 	VDUP R2, V6.S4
 	VADD V7.S4, V6.S4, V6.S4
-	FMOVQ 832(R3), F8
+	FMOVQ 896(R3), F8
 	VDUP R2, V7.S4
 	VADD V8.S4, V7.S4, V7.S4
 	VADD V6.S4, V6.S4, V6.S4
@@ -8823,7 +10494,7 @@ abreast:
 	FMOVQ 432(R3), F12
 	VBSL V12.B16, V2.B16, V10.B16
 	VBSL V12.B16, V3.B16, V11.B16
-	FMOVQ 848(R3), F12
+	FMOVQ 912(R3), F12
 	VADD V12.S4, V6.S4, V6.S4
 	VADD V12.S4, V7.S4, V7.S4
 	VCMEQ V6.S4, V4.S4, V6.S4
@@ -8836,7 +10507,7 @@ abreast:
 	FMOVQ 432(R3), F14
 	VBSL V14.B16, V2.B16, V12.B16
 	VBSL V14.B16, V3.B16, V13.B16
-	FMOVQ 848(R3), F14
+	FMOVQ 912(R3), F14
 	VADD V14.S4, V8.S4, V8.S4
 	VADD V14.S4, V9.S4, V9.S4
 	VCMEQ V8.S4, V4.S4, V8.S4
@@ -8876,7 +10547,7 @@ few:
 four:
 	FMOVQ 0(R4), F9
 	FMOVQ 0(R5), F13
-	FMOVQ 816(R3), F11
+	FMOVQ 880(R3), F11
 	VDUP R2, V7.S4
 	VADD V11.S4, V7.S4, V7.S4
 	VADD V7.S4, V7.S4, V7.S4
@@ -8885,7 +10556,7 @@ four:
 	VCMEQ V7.S4, V13.S4, V8.S4
 	FMOVQ 432(R3), F12
 	VBSL V12.B16, V9.B16, V8.B16
-	FMOVQ 848(R3), F12
+	FMOVQ 912(R3), F12
 	VADD V12.S4, V7.S4, V7.S4
 	VCMEQ V7.S4, V13.S4, V7.S4
 	FMOVQ 432(R3), F12
@@ -8893,7 +10564,7 @@ four:
 	VCMEQ V11.S4, V13.S4, V12.S4
 	FMOVQ 432(R3), F6
 	VBSL V6.B16, V9.B16, V12.B16
-	FMOVQ 848(R3), F6
+	FMOVQ 912(R3), F6
 	VADD V6.S4, V11.S4, V11.S4
 	VCMEQ V11.S4, V13.S4, V11.S4
 	FMOVQ 432(R3), F13
@@ -8921,7 +10592,7 @@ rest:
 one:
 	FMOVS 0(R4), F11
 	FMOVS 0(R5), F12
-	FMOVQ 816(R3), F8
+	FMOVQ 880(R3), F8
 	VDUP R2, V7.S4
 	VADD V8.S4, V7.S4, V7.S4
 	VADD V7.S4, V7.S4, V7.S4
@@ -8930,7 +10601,7 @@ one:
 	VCMEQ V7.S4, V12.S4, V13.S4
 	FMOVQ 432(R3), F9
 	VBSL V9.B16, V11.B16, V13.B16
-	FMOVQ 848(R3), F9
+	FMOVQ 912(R3), F9
 	VADD V9.S4, V7.S4, V7.S4
 	VCMEQ V7.S4, V12.S4, V7.S4
 	FMOVQ 432(R3), F9
@@ -8938,7 +10609,7 @@ one:
 	VCMEQ V8.S4, V12.S4, V9.S4
 	FMOVQ 432(R3), F6
 	VBSL V6.B16, V11.B16, V9.B16
-	FMOVQ 848(R3), F6
+	FMOVQ 912(R3), F6
 	VADD V6.S4, V8.S4, V8.S4
 	VCMEQ V8.S4, V12.S4, V8.S4
 	FMOVQ 432(R3), F12
@@ -9015,7 +10686,7 @@ abreast:
 	WORD $0x4e2dd58d // fadd v13.4s, v12.4s, v13.4s
 	WORD $0x4e2fd5cf // fadd v15.4s, v14.4s, v15.4s
 	WORD $0x4e31d611 // fadd v17.4s, v16.4s, v17.4s
-	FMOVQ 864(R3), F16
+	FMOVQ 928(R3), F16
 	WORD $0x6e30dd6b // fmul v11.4s, v11.4s, v16.4s
 	WORD $0x6e30ddad // fmul v13.4s, v13.4s, v16.4s
 	WORD $0x6e30ddef // fmul v15.4s, v15.4s, v16.4s
@@ -9048,7 +10719,7 @@ four:
 	WORD $0x4e2bd5ab // fadd v11.4s, v13.4s, v11.4s
 	WORD $0x4e30d570 // fadd v16.4s, v11.4s, v16.4s
 	WORD $0x4e2ed60e // fadd v14.4s, v16.4s, v14.4s
-	FMOVQ 864(R3), F16
+	FMOVQ 928(R3), F16
 	WORD $0x6e30ddce // fmul v14.4s, v14.4s, v16.4s
 	FMOVQ F14, 0(R6)
 	ADD $32, R4
@@ -9070,7 +10741,7 @@ one:
 	WORD $0x4e30d5d0 // fadd v16.4s, v14.4s, v16.4s
 	WORD $0x4e2bd60b // fadd v11.4s, v16.4s, v11.4s
 	WORD $0x4e2dd56d // fadd v13.4s, v11.4s, v13.4s
-	FMOVQ 864(R3), F11
+	FMOVQ 928(R3), F11
 	WORD $0x6e2bddad // fmul v13.4s, v13.4s, v11.4s
 	FMOVS F13, 0(R6)
 	ADD $8, R4
@@ -9267,7 +10938,7 @@ abreast:
 	VSHL $16, V1.S4, V5.S4
 	VSHL $16, V2.S4, V6.S4
 	VSHL $16, V3.S4, V7.S4
-	FMOVQ 880(R3), F8
+	FMOVQ 944(R3), F8
 	VAND V8.B16, V0.B16, V0.B16
 	VAND V8.B16, V1.B16, V1.B16
 	VAND V8.B16, V2.B16, V2.B16
@@ -9302,7 +10973,7 @@ few:
 four:
 	FMOVQ 0(R4), F3
 	VSHL $16, V3.S4, V7.S4
-	FMOVQ 880(R3), F2
+	FMOVQ 944(R3), F2
 	VAND V2.B16, V3.B16, V3.B16
 	VZIP1 V3.S4, V7.S4, V2.S4
 	FMOVQ F2, 0(R5)
@@ -9321,7 +10992,7 @@ rest:
 one:
 	FMOVS 0(R4), F3
 	VSHL $16, V3.S4, V7.S4
-	FMOVQ 880(R3), F2
+	FMOVQ 944(R3), F2
 	VAND V2.B16, V3.B16, V3.B16
 	FMOVS F7, 0(R5)
 	FMOVS F3, 4(R5)
@@ -12121,16 +13792,24 @@ DATA constants_vec<>+768(SB)/8, $0xc1a00000c1a00000
 DATA constants_vec<>+776(SB)/8, $0xc1a00000c1a00000
 DATA constants_vec<>+784(SB)/8, $0x3ecc422a3ecc422a
 DATA constants_vec<>+792(SB)/8, $0x3ecc422a3ecc422a
-DATA constants_vec<>+800(SB)/8, $0x3380000033800000
-DATA constants_vec<>+808(SB)/8, $0x3380000033800000
-DATA constants_vec<>+816(SB)/8, $0x0000000100000000
-DATA constants_vec<>+824(SB)/8, $0x0000000300000002
-DATA constants_vec<>+832(SB)/8, $0x0000000500000004
-DATA constants_vec<>+840(SB)/8, $0x0000000700000006
-DATA constants_vec<>+848(SB)/8, $0x0000000100000001
-DATA constants_vec<>+856(SB)/8, $0x0000000100000001
-DATA constants_vec<>+864(SB)/8, $0x3e8000003e800000
-DATA constants_vec<>+872(SB)/8, $0x3e8000003e800000
-DATA constants_vec<>+880(SB)/8, $0xffff0000ffff0000
-DATA constants_vec<>+888(SB)/8, $0xffff0000ffff0000
-GLOBL constants_vec<>(SB), RODATA|NOPTR, $896
+DATA constants_vec<>+800(SB)/8, $0x40c0000040c00000
+DATA constants_vec<>+808(SB)/8, $0x40c0000040c00000
+DATA constants_vec<>+816(SB)/8, $0x3d9222793d922279
+DATA constants_vec<>+824(SB)/8, $0x3d9222793d922279
+DATA constants_vec<>+832(SB)/8, $0x3fcc422a3fcc422a
+DATA constants_vec<>+840(SB)/8, $0x3fcc422a3fcc422a
+DATA constants_vec<>+848(SB)/8, $0x3e5b33b63e5b33b6
+DATA constants_vec<>+856(SB)/8, $0x3e5b33b63e5b33b6
+DATA constants_vec<>+864(SB)/8, $0x3380000033800000
+DATA constants_vec<>+872(SB)/8, $0x3380000033800000
+DATA constants_vec<>+880(SB)/8, $0x0000000100000000
+DATA constants_vec<>+888(SB)/8, $0x0000000300000002
+DATA constants_vec<>+896(SB)/8, $0x0000000500000004
+DATA constants_vec<>+904(SB)/8, $0x0000000700000006
+DATA constants_vec<>+912(SB)/8, $0x0000000100000001
+DATA constants_vec<>+920(SB)/8, $0x0000000100000001
+DATA constants_vec<>+928(SB)/8, $0x3e8000003e800000
+DATA constants_vec<>+936(SB)/8, $0x3e8000003e800000
+DATA constants_vec<>+944(SB)/8, $0xffff0000ffff0000
+DATA constants_vec<>+952(SB)/8, $0xffff0000ffff0000
+GLOBL constants_vec<>(SB), RODATA|NOPTR, $960

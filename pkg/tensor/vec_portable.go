@@ -941,6 +941,194 @@ func vecSoftplusBack(v *vector) {
 	}
 }
 
+// vecReLU6 is p = min(6, max(0, x)).
+func vecReLU6(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v3 := max32(0, v0)
+		v4 := min32(6, v3)
+		p[i] = v4
+	}
+}
+
+// vecReLU6Back is p = x where 0 < y < 6, else 0.
+func vecReLU6Back(v *vector) {
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := y[i]
+		v2 := v0 > 0
+		v4 := v0 < 6
+		v5 := v2 && v4
+		v6 := x[i]
+		v7 := float32(0)
+		if v5 {
+			v7 = v6
+		}
+		p[i] = v7
+	}
+}
+
+// vecHardSwish is p = x*min(1, max(0, x/6 + 1/2)).
+func vecHardSwish(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := float32(v0 * 0.16666667)
+		v4 := v2 + 0.5
+		v7 := max32(0, v4)
+		v8 := min32(1, v7)
+		v9 := float32(v0 * v8)
+		p[i] = v9
+	}
+}
+
+// vecHardSwishBack is p = x times the derivative of hard swish at y.
+func vecHardSwishBack(v *vector) {
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := y[i]
+		v2 := float32(v0 * 0.16666667)
+		v4 := v2 + 0.5
+		v7 := max32(0, v4)
+		v8 := min32(1, v7)
+		v9 := v8 > 0
+		v10 := v8 < 1
+		v11 := v9 && v10
+		v12 := v8 + v2
+		v13 := float32(v8)
+		if v11 {
+			v13 = v12
+		}
+		v14 := x[i]
+		v15 := float32(v13 * v14)
+		p[i] = v15
+	}
+}
+
+// vecGELUTanh is p = the tanh approximation of GELU at x.
+func vecGELUTanh(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := float32(v0 * v0)
+		v3 := float32(v2 * v0)
+		v5 := float32(v3 * 0.071354814)
+		v6 := fma32(1.5957692, v0, v5)
+		v7 := math.Float32bits(v6)
+		v9 := v7 & 0x7fffffff
+		v10 := math.Float32frombits(v9)
+		v11 := math.Float32bits(v10)
+		v13 := v11 ^ 0x80000000
+		v14 := math.Float32frombits(v13)
+		v17 := min32(89, v14)
+		v18 := max32(-104, v17)
+		v21 := fma32(v18, 1.442695, 1.2582912e+07)
+		v22 := v21 - 1.2582912e+07
+		v25 := fma32(v22, -0.6933594, v18)
+		v26 := fma32(v22, 0.00021219444, v25)
+		v29 := fma32(0.0001984127, v26, 0.0013888889)
+		v31 := fma32(v29, v26, 0.008333334)
+		v33 := fma32(v31, v26, 0.041666668)
+		v35 := fma32(v33, v26, 0.16666667)
+		v37 := fma32(v35, v26, 0.5)
+		v38 := math.Float32bits(v21)
+		v40 := v38 - 0x4b400000
+		v41 := float32(v26 * v26)
+		v42 := fma32(v37, v41, v26)
+		v43 := uint32(int32(v40) >> 1)
+		v45 := v42 + 1
+		v47 := v43 + 0x7f
+		v48 := v47 << 23
+		v49 := math.Float32frombits(v48)
+		v50 := float32(v45 * v49)
+		v51 := v40 - v43
+		v52 := v51 + 0x7f
+		v53 := v52 << 23
+		v54 := math.Float32frombits(v53)
+		v55 := float32(v50 * v54)
+		v57 := v6 >= 0
+		v58 := float32(v55)
+		if v57 {
+			v58 = 1
+		}
+		v59 := v55 + 1
+		v60 := v58 / v59
+		v61 := float32(v0 * v60)
+		p[i] = v61
+	}
+}
+
+// vecGELUTanhBack is p = x times the derivative of the tanh approximation of GELU at y.
+func vecGELUTanhBack(v *vector) {
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := y[i]
+		v2 := float32(v0 * v0)
+		v3 := float32(v2 * v0)
+		v5 := float32(v3 * 0.071354814)
+		v6 := fma32(1.5957692, v0, v5)
+		v7 := math.Float32bits(v6)
+		v9 := v7 & 0x7fffffff
+		v10 := math.Float32frombits(v9)
+		v11 := math.Float32bits(v10)
+		v13 := v11 ^ 0x80000000
+		v14 := math.Float32frombits(v13)
+		v17 := min32(89, v14)
+		v18 := max32(-104, v17)
+		v21 := fma32(v18, 1.442695, 1.2582912e+07)
+		v22 := v21 - 1.2582912e+07
+		v25 := fma32(v22, -0.6933594, v18)
+		v26 := fma32(v22, 0.00021219444, v25)
+		v29 := fma32(0.0001984127, v26, 0.0013888889)
+		v31 := fma32(v29, v26, 0.008333334)
+		v33 := fma32(v31, v26, 0.041666668)
+		v35 := fma32(v33, v26, 0.16666667)
+		v37 := fma32(v35, v26, 0.5)
+		v38 := math.Float32bits(v21)
+		v40 := v38 - 0x4b400000
+		v41 := float32(v26 * v26)
+		v42 := fma32(v37, v41, v26)
+		v43 := uint32(int32(v40) >> 1)
+		v45 := v42 + 1
+		v47 := v43 + 0x7f
+		v48 := v47 << 23
+		v49 := math.Float32frombits(v48)
+		v50 := float32(v45 * v49)
+		v51 := v40 - v43
+		v52 := v51 + 0x7f
+		v53 := v52 << 23
+		v54 := math.Float32frombits(v53)
+		v55 := float32(v50 * v54)
+		v57 := v6 >= 0
+		v58 := float32(v55)
+		if v57 {
+			v58 = 1
+		}
+		v59 := v55 + 1
+		v60 := v58 / v59
+		v62 := float32(0.21406445 * v2)
+		v63 := 1.5957692 + v62
+		v64 := x[i]
+		v65 := float32(v0 * v60)
+		v66 := 1 - v60
+		v67 := float32(v65 * v66)
+		v68 := float32(v67 * v63)
+		v69 := v60 + v68
+		v70 := float32(v64 * v69)
+		p[i] = v70
+	}
+}
+
 // vecSum is part 0 += x.
 func vecSum(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
@@ -1228,6 +1416,103 @@ func vecPlaneBackReLU(v *vector) {
 		v14 := v11 - v13
 		v16 := v14 - s3
 		p[i] = v16
+	}
+}
+
+// vecPlaneReLU6 is p = (x - s0)*s1 - s2, all rounded; of it min(6, max(0, p)).
+func vecPlaneReLU6(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	s1 := math.Float32frombits(uint32(v.s1))
+	s2 := math.Float32frombits(uint32(v.s2))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := v0 - s0
+		v4 := float32(v2 * s1)
+		v6 := v4 - s2
+		v9 := max32(0, v6)
+		v10 := min32(6, v9)
+		p[i] = v10
+	}
+}
+
+// vecPlanePlusReLU6 is p = (x - s0)*s1 - s2 + y, all rounded; of it min(6, max(0, p)).
+func vecPlanePlusReLU6(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	s1 := math.Float32frombits(uint32(v.s1))
+	s2 := math.Float32frombits(uint32(v.s2))
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v2 := v0 - s0
+		v4 := float32(v2 * s1)
+		v6 := v4 - s2
+		v7 := y[i]
+		v8 := v6 + v7
+		v11 := max32(0, v8)
+		v12 := min32(6, v11)
+		p[i] = v12
+	}
+}
+
+// vecPlaneSumsReLU6 is part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 is between 0 and 6.
+func vecPlaneSumsReLU6(v *vector) {
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	s1 := math.Float32frombits(uint32(v.s1))
+	s2 := math.Float32frombits(uint32(v.s2))
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	part0 := &v.part0
+	part1 := &v.part1
+	for i := range v.n {
+		v0 := y[i]
+		v2 := v0 - s0
+		v4 := float32(v2 * s1)
+		v6 := v4 - s2
+		v8 := v6 > 0
+		v10 := v6 < 6
+		v11 := v8 && v10
+		v12 := x[i]
+		v13 := float32(0)
+		if v11 {
+			v13 = v12
+		}
+		part0[i%16] += v13
+		part1[i%16] = fma32(v13, v2, part1[i%16])
+	}
+}
+
+// vecPlaneBackReLU6 is p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 is between 0 and 6.
+func vecPlaneBackReLU6(v *vector) {
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	s0 := math.Float32frombits(uint32(v.s0))
+	s1 := math.Float32frombits(uint32(v.s1))
+	s4 := math.Float32frombits(uint32(v.s4))
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	s2 := math.Float32frombits(uint32(v.s2))
+	s3 := math.Float32frombits(uint32(v.s3))
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := y[i]
+		v2 := v0 - s0
+		v4 := float32(v2 * s1)
+		v6 := v4 - s4
+		v8 := v6 > 0
+		v10 := v6 < 6
+		v11 := v8 && v10
+		v12 := x[i]
+		v13 := float32(0)
+		if v11 {
+			v13 = v12
+		}
+		v14 := float32(s1 * v13)
+		v16 := float32(s2 * v2)
+		v17 := v14 - v16
+		v19 := v17 - s3
+		p[i] = v19
 	}
 }
 
@@ -2373,154 +2658,174 @@ func sigmoid32(v0 float32) float32 {
 
 // vectors are the element by element kernels.
 type vectors struct {
-	opAdd           func(v *vector) // p = x + y
-	opSub           func(v *vector) // p = x - y
-	opMul           func(v *vector) // p = x * y
-	opAddInt        func(v *vector) // p = x + y in integers
-	opScale         func(v *vector) // p = s0*x
-	opAxpy          func(v *vector) // p = s0*x + y, rounded once
-	opFill          func(v *vector) // p = s0
-	opExp           func(v *vector) // p = exp(x)
-	opLog           func(v *vector) // p = log(x)
-	opTanh          func(v *vector) // p = tanh(x)
-	opSigmoid       func(v *vector) // p = 1/(1+exp(-x))
-	opNormal        func(v *vector) // p = the normal distribution function of x
-	opFromInt       func(v *vector) // p = float32(x) * s0 of integers x
-	opQuantize      func(v *vector) // p = x + round(y*s0) in integers x; part 0 is the greatest |y|
-	opReLU          func(v *vector) // p = max(0, x)
-	opLeaky         func(v *vector) // p = x if x > 0, else s0*x
-	opELU           func(v *vector) // p = x if x > 0, else s0*(exp(x)-1)
-	opGELU          func(v *vector) // p = x times the normal distribution function of x
-	opSiLU          func(v *vector) // p = x/(1+exp(-x))
-	opSoftplus      func(v *vector) // p = log(1+exp(x))
-	opReLUBack      func(v *vector) // p = x where y > 0, else 0
-	opLeakyBack     func(v *vector) // p = x where y > 0, else s0*x
-	opELUBack       func(v *vector) // p = x where y > 0, else x*(y+s0)
-	opSigmoidBack   func(v *vector) // p = x*(y*(1-y))
-	opTanhBack      func(v *vector) // p = x*(1-y²)
-	opGELUBack      func(v *vector) // p = x times the derivative of GELU at y
-	opSiLUBack      func(v *vector) // p = x times the derivative of SiLU at y
-	opSoftplusBack  func(v *vector) // p = x/(1+exp(-y))
-	opSum           func(v *vector) // part 0 += x
-	opDot           func(v *vector) // part 0 += x*y, rounded once
-	opMax           func(v *vector) // part 0 = the greatest x
-	opMaxAbs        func(v *vector) // part 0 = the greatest |x|; NaN is above Inf
-	opExpSum        func(v *vector) // p = exp(x-s0); part 0 += p
-	opSoftmaxBack   func(v *vector) // p = y*(x-s0)
-	opChannel       func(v *vector) // p = s0*x - s1, both rounded
-	opSquares       func(v *vector) // part 0 += (x - s0)², rounded once
-	opPlane         func(v *vector) // p = (x - s0)*s1 - s2, all rounded
-	opPlanePlus     func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded
-	opPlaneSums     func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once
-	opPlaneBack     func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x
-	opPlaneReLU     func(v *vector) // p = (x - s0)*s1 - s2, all rounded; of it max(0, p)
-	opPlanePlusReLU func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded; of it max(0, p)
-	opPlaneSumsReLU func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 > 0
-	opPlaneBackReLU func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 > 0
-	opChannels      func(v *vector) // p = y*x - z, both rounded
-	opChannelsBack  func(v *vector) // p = (z*x - u*y) - a, all rounded
-	opCentre        func(v *vector) // p = x - s0; part 0 += p*p, rounded once
-	opNormalize     func(v *vector) // p = s0*x; q = p*y + z, both rounded
-	opNormSums      func(v *vector) // part 0 += x*y, rounded; part 1 += (x*y)*z, rounded once
-	opNormBack      func(v *vector) // p = ((x*y - s0) - z*s1)*s2, all rounded
-	opNormBackAdd   func(v *vector) // p += ((x*y - s0) - z*s1)*s2, all rounded
-	opSGD           func(v *vector) // g = y + s1*x; p = x - s0*g
-	opMomentum      func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*q
-	opNesterov      func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*(g + s2*q)
-	opAdam          func(v *vector) // g = y + s0*x; q = s1*z + s2*g; r = s3*u + s4*g²; p = s5*x - s6*q/(sqrt(r)*s7 + s8)
-	opKeep          func(v *vector) // p = s1 if the 24 high bits of x, as a number in [0, 1), are below s0, else 0
-	opUniform       func(v *vector) // p = s0*u + s1, rounded once, with u in [0, 1) from the 24 high bits of x
-	opMaxPool       func(v *vector) // p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y
-	opMaxPoolBack   func(v *vector) // p[2i], p[2i+1], q[2i], q[2i+1] = x where y is its place, s0 + 2i for p, + s1 for q, else 0
-	opAvgPool       func(v *vector) // p = ((x[2i] + x[2i+1]) + y[2i] + y[2i+1]) * 0.25
-	opSplit         func(v *vector) // p = x[2i], q = x[2i+1]
-	opJoin          func(v *vector) // p[2i] = x, p[2i+1] = y
-	opWiden         func(v *vector) // p[2i], p[2i+1] = the bfloat16 in the low and the high half of the word x
-	opLSTM          func(v *vector) // x, y, z, u = sigmoid, sigmoid, tanh, sigmoid of themselves (i, f, g, o); p = f*a + i*g, q = tanh(p), r = o*q
-	opLSTMBack      func(v *vector) // gradients by the gates replace x, y, z, u; a is c before, b tanh(c); p is dh, read and cleared, q dc, changed
-	opGRU           func(v *vector) // x = sigmoid(x + p), y = sigmoid(y + q), z = tanh(z + x*u); r = z + y*(a - z)
-	opGRUBack       func(v *vector) // gradients by the gates replace x, y, z and go to p, q, u, the last times x; a is h before; r is dh, becomes dh*y
-	opRound         func(v *vector) // p = x + (y + r)>>12, cut to s2…s1, in integers, where r are the 12 high bits of z+s0; q = 0
-	opPush8         func(v *vector) // p = x<<8 + y in integers
-	opPop8          func(v *vector) // p = the low 8 bits of x with their sign, q = (x - p)>>8
-	opPush16        func(v *vector) // p = x<<16 + y in integers
-	opPop16         func(v *vector) // p = the low 16 bits of x with their sign, q = (x - p)>>16
+	opAdd            func(v *vector) // p = x + y
+	opSub            func(v *vector) // p = x - y
+	opMul            func(v *vector) // p = x * y
+	opAddInt         func(v *vector) // p = x + y in integers
+	opScale          func(v *vector) // p = s0*x
+	opAxpy           func(v *vector) // p = s0*x + y, rounded once
+	opFill           func(v *vector) // p = s0
+	opExp            func(v *vector) // p = exp(x)
+	opLog            func(v *vector) // p = log(x)
+	opTanh           func(v *vector) // p = tanh(x)
+	opSigmoid        func(v *vector) // p = 1/(1+exp(-x))
+	opNormal         func(v *vector) // p = the normal distribution function of x
+	opFromInt        func(v *vector) // p = float32(x) * s0 of integers x
+	opQuantize       func(v *vector) // p = x + round(y*s0) in integers x; part 0 is the greatest |y|
+	opReLU           func(v *vector) // p = max(0, x)
+	opLeaky          func(v *vector) // p = x if x > 0, else s0*x
+	opELU            func(v *vector) // p = x if x > 0, else s0*(exp(x)-1)
+	opGELU           func(v *vector) // p = x times the normal distribution function of x
+	opSiLU           func(v *vector) // p = x/(1+exp(-x))
+	opSoftplus       func(v *vector) // p = log(1+exp(x))
+	opReLUBack       func(v *vector) // p = x where y > 0, else 0
+	opLeakyBack      func(v *vector) // p = x where y > 0, else s0*x
+	opELUBack        func(v *vector) // p = x where y > 0, else x*(y+s0)
+	opSigmoidBack    func(v *vector) // p = x*(y*(1-y))
+	opTanhBack       func(v *vector) // p = x*(1-y²)
+	opGELUBack       func(v *vector) // p = x times the derivative of GELU at y
+	opSiLUBack       func(v *vector) // p = x times the derivative of SiLU at y
+	opSoftplusBack   func(v *vector) // p = x/(1+exp(-y))
+	opReLU6          func(v *vector) // p = min(6, max(0, x))
+	opReLU6Back      func(v *vector) // p = x where 0 < y < 6, else 0
+	opHardSwish      func(v *vector) // p = x*min(1, max(0, x/6 + 1/2))
+	opHardSwishBack  func(v *vector) // p = x times the derivative of hard swish at y
+	opGELUTanh       func(v *vector) // p = the tanh approximation of GELU at x
+	opGELUTanhBack   func(v *vector) // p = x times the derivative of the tanh approximation of GELU at y
+	opSum            func(v *vector) // part 0 += x
+	opDot            func(v *vector) // part 0 += x*y, rounded once
+	opMax            func(v *vector) // part 0 = the greatest x
+	opMaxAbs         func(v *vector) // part 0 = the greatest |x|; NaN is above Inf
+	opExpSum         func(v *vector) // p = exp(x-s0); part 0 += p
+	opSoftmaxBack    func(v *vector) // p = y*(x-s0)
+	opChannel        func(v *vector) // p = s0*x - s1, both rounded
+	opSquares        func(v *vector) // part 0 += (x - s0)², rounded once
+	opPlane          func(v *vector) // p = (x - s0)*s1 - s2, all rounded
+	opPlanePlus      func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded
+	opPlaneSums      func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once
+	opPlaneBack      func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x
+	opPlaneReLU      func(v *vector) // p = (x - s0)*s1 - s2, all rounded; of it max(0, p)
+	opPlanePlusReLU  func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded; of it max(0, p)
+	opPlaneSumsReLU  func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 > 0
+	opPlaneBackReLU  func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 > 0
+	opPlaneReLU6     func(v *vector) // p = (x - s0)*s1 - s2, all rounded; of it min(6, max(0, p))
+	opPlanePlusReLU6 func(v *vector) // p = (x - s0)*s1 - s2 + y, all rounded; of it min(6, max(0, p))
+	opPlaneSumsReLU6 func(v *vector) // part 0 += x; part 1 += x*(y - s0), rounded once, where (y - s0)*s1 - s2 is between 0 and 6
+	opPlaneBackReLU6 func(v *vector) // p = (s1*x - s2*(y - s0)) - s3, all rounded, x, where (y - s0)*s1 - s4 is between 0 and 6
+	opChannels       func(v *vector) // p = y*x - z, both rounded
+	opChannelsBack   func(v *vector) // p = (z*x - u*y) - a, all rounded
+	opCentre         func(v *vector) // p = x - s0; part 0 += p*p, rounded once
+	opNormalize      func(v *vector) // p = s0*x; q = p*y + z, both rounded
+	opNormSums       func(v *vector) // part 0 += x*y, rounded; part 1 += (x*y)*z, rounded once
+	opNormBack       func(v *vector) // p = ((x*y - s0) - z*s1)*s2, all rounded
+	opNormBackAdd    func(v *vector) // p += ((x*y - s0) - z*s1)*s2, all rounded
+	opSGD            func(v *vector) // g = y + s1*x; p = x - s0*g
+	opMomentum       func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*q
+	opNesterov       func(v *vector) // g = y + s1*x; q = s2*z + g; p = x - s0*(g + s2*q)
+	opAdam           func(v *vector) // g = y + s0*x; q = s1*z + s2*g; r = s3*u + s4*g²; p = s5*x - s6*q/(sqrt(r)*s7 + s8)
+	opKeep           func(v *vector) // p = s1 if the 24 high bits of x, as a number in [0, 1), are below s0, else 0
+	opUniform        func(v *vector) // p = s0*u + s1, rounded once, with u in [0, 1) from the 24 high bits of x
+	opMaxPool        func(v *vector) // p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y
+	opMaxPoolBack    func(v *vector) // p[2i], p[2i+1], q[2i], q[2i+1] = x where y is its place, s0 + 2i for p, + s1 for q, else 0
+	opAvgPool        func(v *vector) // p = ((x[2i] + x[2i+1]) + y[2i] + y[2i+1]) * 0.25
+	opSplit          func(v *vector) // p = x[2i], q = x[2i+1]
+	opJoin           func(v *vector) // p[2i] = x, p[2i+1] = y
+	opWiden          func(v *vector) // p[2i], p[2i+1] = the bfloat16 in the low and the high half of the word x
+	opLSTM           func(v *vector) // x, y, z, u = sigmoid, sigmoid, tanh, sigmoid of themselves (i, f, g, o); p = f*a + i*g, q = tanh(p), r = o*q
+	opLSTMBack       func(v *vector) // gradients by the gates replace x, y, z, u; a is c before, b tanh(c); p is dh, read and cleared, q dc, changed
+	opGRU            func(v *vector) // x = sigmoid(x + p), y = sigmoid(y + q), z = tanh(z + x*u); r = z + y*(a - z)
+	opGRUBack        func(v *vector) // gradients by the gates replace x, y, z and go to p, q, u, the last times x; a is h before; r is dh, becomes dh*y
+	opRound          func(v *vector) // p = x + (y + r)>>12, cut to s2…s1, in integers, where r are the 12 high bits of z+s0; q = 0
+	opPush8          func(v *vector) // p = x<<8 + y in integers
+	opPop8           func(v *vector) // p = the low 8 bits of x with their sign, q = (x - p)>>8
+	opPush16         func(v *vector) // p = x<<16 + y in integers
+	opPop16          func(v *vector) // p = the low 16 bits of x with their sign, q = (x - p)>>16
 }
 
 // vectors_portable lists the kernels.
 func vectors_portable() vectors {
 	return vectors{
-		opAdd:           vecAdd,
-		opSub:           vecSub,
-		opMul:           vecMul,
-		opAddInt:        vecAddInt,
-		opScale:         vecScale,
-		opAxpy:          vecAxpy,
-		opFill:          vecFill,
-		opExp:           vecExp,
-		opLog:           vecLog,
-		opTanh:          vecTanh,
-		opSigmoid:       vecSigmoid,
-		opNormal:        vecNormal,
-		opFromInt:       vecFromInt,
-		opQuantize:      vecQuantize,
-		opReLU:          vecReLU,
-		opLeaky:         vecLeaky,
-		opELU:           vecELU,
-		opGELU:          vecGELU,
-		opSiLU:          vecSiLU,
-		opSoftplus:      vecSoftplus,
-		opReLUBack:      vecReLUBack,
-		opLeakyBack:     vecLeakyBack,
-		opELUBack:       vecELUBack,
-		opSigmoidBack:   vecSigmoidBack,
-		opTanhBack:      vecTanhBack,
-		opGELUBack:      vecGELUBack,
-		opSiLUBack:      vecSiLUBack,
-		opSoftplusBack:  vecSoftplusBack,
-		opSum:           vecSum,
-		opDot:           vecDot,
-		opMax:           vecMax,
-		opMaxAbs:        vecMaxAbs,
-		opExpSum:        vecExpSum,
-		opSoftmaxBack:   vecSoftmaxBack,
-		opChannel:       vecChannel,
-		opSquares:       vecSquares,
-		opPlane:         vecPlane,
-		opPlanePlus:     vecPlanePlus,
-		opPlaneSums:     vecPlaneSums,
-		opPlaneBack:     vecPlaneBack,
-		opPlaneReLU:     vecPlaneReLU,
-		opPlanePlusReLU: vecPlanePlusReLU,
-		opPlaneSumsReLU: vecPlaneSumsReLU,
-		opPlaneBackReLU: vecPlaneBackReLU,
-		opChannels:      vecChannels,
-		opChannelsBack:  vecChannelsBack,
-		opCentre:        vecCentre,
-		opNormalize:     vecNormalize,
-		opNormSums:      vecNormSums,
-		opNormBack:      vecNormBack,
-		opNormBackAdd:   vecNormBackAdd,
-		opSGD:           vecSGD,
-		opMomentum:      vecMomentum,
-		opNesterov:      vecNesterov,
-		opAdam:          vecAdam,
-		opKeep:          vecKeep,
-		opUniform:       vecUniform,
-		opMaxPool:       vecMaxPool,
-		opMaxPoolBack:   vecMaxPoolBack,
-		opAvgPool:       vecAvgPool,
-		opSplit:         vecSplit,
-		opJoin:          vecJoin,
-		opWiden:         vecWiden,
-		opLSTM:          vecLSTM,
-		opLSTMBack:      vecLSTMBack,
-		opGRU:           vecGRU,
-		opGRUBack:       vecGRUBack,
-		opRound:         vecRound,
-		opPush8:         vecPush8,
-		opPop8:          vecPop8,
-		opPush16:        vecPush16,
-		opPop16:         vecPop16,
+		opAdd:            vecAdd,
+		opSub:            vecSub,
+		opMul:            vecMul,
+		opAddInt:         vecAddInt,
+		opScale:          vecScale,
+		opAxpy:           vecAxpy,
+		opFill:           vecFill,
+		opExp:            vecExp,
+		opLog:            vecLog,
+		opTanh:           vecTanh,
+		opSigmoid:        vecSigmoid,
+		opNormal:         vecNormal,
+		opFromInt:        vecFromInt,
+		opQuantize:       vecQuantize,
+		opReLU:           vecReLU,
+		opLeaky:          vecLeaky,
+		opELU:            vecELU,
+		opGELU:           vecGELU,
+		opSiLU:           vecSiLU,
+		opSoftplus:       vecSoftplus,
+		opReLUBack:       vecReLUBack,
+		opLeakyBack:      vecLeakyBack,
+		opELUBack:        vecELUBack,
+		opSigmoidBack:    vecSigmoidBack,
+		opTanhBack:       vecTanhBack,
+		opGELUBack:       vecGELUBack,
+		opSiLUBack:       vecSiLUBack,
+		opSoftplusBack:   vecSoftplusBack,
+		opReLU6:          vecReLU6,
+		opReLU6Back:      vecReLU6Back,
+		opHardSwish:      vecHardSwish,
+		opHardSwishBack:  vecHardSwishBack,
+		opGELUTanh:       vecGELUTanh,
+		opGELUTanhBack:   vecGELUTanhBack,
+		opSum:            vecSum,
+		opDot:            vecDot,
+		opMax:            vecMax,
+		opMaxAbs:         vecMaxAbs,
+		opExpSum:         vecExpSum,
+		opSoftmaxBack:    vecSoftmaxBack,
+		opChannel:        vecChannel,
+		opSquares:        vecSquares,
+		opPlane:          vecPlane,
+		opPlanePlus:      vecPlanePlus,
+		opPlaneSums:      vecPlaneSums,
+		opPlaneBack:      vecPlaneBack,
+		opPlaneReLU:      vecPlaneReLU,
+		opPlanePlusReLU:  vecPlanePlusReLU,
+		opPlaneSumsReLU:  vecPlaneSumsReLU,
+		opPlaneBackReLU:  vecPlaneBackReLU,
+		opPlaneReLU6:     vecPlaneReLU6,
+		opPlanePlusReLU6: vecPlanePlusReLU6,
+		opPlaneSumsReLU6: vecPlaneSumsReLU6,
+		opPlaneBackReLU6: vecPlaneBackReLU6,
+		opChannels:       vecChannels,
+		opChannelsBack:   vecChannelsBack,
+		opCentre:         vecCentre,
+		opNormalize:      vecNormalize,
+		opNormSums:       vecNormSums,
+		opNormBack:       vecNormBack,
+		opNormBackAdd:    vecNormBackAdd,
+		opSGD:            vecSGD,
+		opMomentum:       vecMomentum,
+		opNesterov:       vecNesterov,
+		opAdam:           vecAdam,
+		opKeep:           vecKeep,
+		opUniform:        vecUniform,
+		opMaxPool:        vecMaxPool,
+		opMaxPoolBack:    vecMaxPoolBack,
+		opAvgPool:        vecAvgPool,
+		opSplit:          vecSplit,
+		opJoin:           vecJoin,
+		opWiden:          vecWiden,
+		opLSTM:           vecLSTM,
+		opLSTMBack:       vecLSTMBack,
+		opGRU:            vecGRU,
+		opGRUBack:        vecGRUBack,
+		opRound:          vecRound,
+		opPush8:          vecPush8,
+		opPop8:           vecPop8,
+		opPush16:         vecPush16,
+		opPop16:          vecPop16,
 	}
 }

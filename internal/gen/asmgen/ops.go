@@ -12,6 +12,7 @@ func programs() []*prog {
 	}
 	arithmetic(def)
 	activations(def)
+	gates(def)
 	reductions(def)
 	norms(def)
 	training(def)
@@ -115,7 +116,7 @@ func reductions(def define) {
 // norms defines the parts of normalization, of channels and of rows.
 func norms(def define) {
 	def("vecChannel", "p = s0*x - s1, both rounded", func(p *prog) { p.out(0, p.sub(p.mul(p.in(0), p.scalar(0)), p.scalar(1))) })
-	channels(def)
+	planes(def)
 	def("vecChannels", "p = y*x - z, both rounded", func(p *prog) { p.out(0, p.sub(p.mul(p.in(0), p.in(1)), p.in(2))) })
 	def("vecChannelsBack", "p = (z*x - u*y) - a, all rounded", func(p *prog) {
 		p.out(0, p.sub(p.sub(p.mul(p.in(2), p.in(0)), p.mul(p.in(3), p.in(1))), p.in(4)))
@@ -141,57 +142,6 @@ func norms(def define) {
 	}
 	def("vecNormBack", "p = ((x*y - s0) - z*s1)*s2, all rounded", func(p *prog) { p.out(0, back(p)) })
 	def("vecNormBackAdd", "p += ((x*y - s0) - z*s1)*s2, all rounded", func(p *prog) { p.out(0, p.add(p.into(0), back(p))) })
-}
-
-// channels defines the passes over a plane of a normalized channel. They compute x - s0
-// where they need it, which is cheaper than reading it. Each pass has a form with max(0, x)
-// and one without.
-func channels(def define) {
-	def("vecSquares", "part 0 += (x - s0)², rounded once", func(p *prog) {
-		d := p.sub(p.in(0), p.scalar(0))
-		p.sumProduct(d, d)
-	})
-	for _, relu := range []bool{false, true} {
-		name, forward := "", ""
-		if relu {
-			name, forward = "ReLU", "; of it max(0, p)"
-		}
-		// The output is made again from y: that takes less time than reading it.
-		dy := func(p *prog, shift int) value {
-			if relu {
-				y := p.sub(p.mul(p.sub(p.in(1), p.scalar(0)), p.scalar(1)), p.scalar(shift))
-				return p.choose(p.gt(y, p.f(0)), p.in(0), p.f(0))
-			}
-			return p.in(0)
-		}
-		where := func(shift string) string {
-			if relu {
-				return ", where (y - s0)*s1 - " + shift + " > 0"
-			}
-			return ""
-		}
-		for _, plus := range []string{"", " + y"} {
-			def("vecPlane"+map[string]string{"": "", " + y": "Plus"}[plus]+name, "p = (x - s0)*s1 - s2"+plus+", all rounded"+forward, func(p *prog) {
-				y := p.sub(p.mul(p.sub(p.in(0), p.scalar(0)), p.scalar(1)), p.scalar(2))
-				if plus != "" {
-					y = p.add(y, p.in(1))
-				}
-				if relu {
-					y = p.max(p.f(0), y)
-				}
-				p.out(0, y)
-			})
-		}
-		def("vecPlaneSums"+name, "part 0 += x; part 1 += x*(y - s0), rounded once"+where("s2"), func(p *prog) {
-			g := dy(p, 2)
-			p.sum(g)
-			p.sumProduct(g, p.sub(p.in(1), p.scalar(0)))
-		})
-		def("vecPlaneBack"+name, "p = (s1*x - s2*(y - s0)) - s3, all rounded, x"+where("s4"), func(p *prog) {
-			d := p.sub(p.in(1), p.scalar(0))
-			p.out(0, p.sub(p.sub(p.mul(p.scalar(1), dy(p, 4)), p.mul(p.scalar(2), d)), p.scalar(3)))
-		})
-	}
 }
 
 func training(def define) {
