@@ -56,8 +56,8 @@ type limits struct {
 	skimmedDepth int
 
 	// GemmLanes: lanes are joined up to laneDepth rows, and blocks of A and B have at most
-	// laneA and laneB elements.
-	laneDepth, laneA, laneB int
+	// laneA and laneB elements. A lane of more than longLane rows is computed in blocks of k.
+	laneDepth, laneA, laneB, longLane int
 
 	// Convolutions: chains longer than directDepth over an image of more than directImage
 	// elements go through panels, since neither the taps of a tile stay in L1 nor the
@@ -76,8 +76,7 @@ type limits struct {
 	workPart, columnPart, eachPart, rowPart int
 }
 
-// usualLimits returns the limits for all machines, measured on processors with at least 32
-// KiB of L1 and 1 MiB of L2.
+// usualLimits returns the limits for at least 32 KiB of L1 and 2 MiB of L2.
 func usualLimits() limits {
 	return limits{
 		blockA: 1 << 18, blockRows: 512, blockDepth: 1024,
@@ -88,11 +87,25 @@ func usualLimits() limits {
 		heldC: 1 << 13, heldDepth: 16,
 		shallowDepth: 128, shallowFew: 32, shallowRows: 4, shallowPanels: 4,
 		streamB: 1 << 16, narrowA: 6 << 10, streamN: 512, skimmedDepth: 16,
-		laneDepth: 384, laneA: 1 << 16, laneB: 1 << 20,
+		laneDepth: 384, laneA: 1 << 16, laneB: 1 << 20, longLane: 512,
 		directDepth: 320, directImage: 1 << 17, bandImages: 4,
 		weightBlock: 512, weightSmall: 128,
 		workPart: 1 << 18, columnPart: 1 << 14, eachPart: 1 << 13, rowPart: 1 << 11,
 	}
+}
+
+// forL2 returns the limits with blocks that fit an L2 of that many bytes per thread. A block
+// takes half of it, because the other operand and C pass through. Below 512 KiB, smaller blocks
+// would cost more in copies than they save. An unknown size, 0 or less, counts as 1 MiB.
+func (l limits) forL2(bytes int) limits {
+	if bytes <= 0 {
+		bytes = 1 << 20
+	}
+	block := max(bytes, 512<<10) / 2 / 4
+	l.blockA = min(l.blockA, block)
+	l.manyDepth = min(l.manyDepth, block/l.manyN)
+	l.sharedRows = min(l.sharedRows, block/l.sharedDepth*3/4) // copies of B pass through, too
+	return l
 }
 
 // multiple returns whether n is a multiple of a power of two.

@@ -69,6 +69,18 @@ func TestLimits(t *testing.T) {
 	}
 }
 
+func TestBlocksFitL2(t *testing.T) {
+	for _, kib := range []int{512, 1024, 1280, 2048, 3072} {
+		l := usualLimits().forL2(kib << 10)
+		if block := max(l.blockA, l.manyN*l.manyDepth, l.sharedRows*l.sharedDepth); 4*block > kib<<10/2 {
+			t.Errorf("%d KiB: %+v", kib, l)
+		}
+	}
+	if usual := usualLimits(); usual.forL2(-1) != usual.forL2(1<<20) || usual.forL2(1) != usual.forL2(512<<10) {
+		t.Error("unknown and tiny caches do not get the defaults")
+	}
+}
+
 // atLimit computes one operation and returns with how many instruction sets it is above the
 // limit, and with how many below.
 func (s *sweeper) atLimit(t *testing.T, field, i int) (above, below int) {
@@ -168,6 +180,9 @@ var atLimit = map[string]func(c *trial, at int){
 
 	"laneDepth": func(c *trial, at int) {
 		sweepGemmLanes(c, lanesProduct{c.upTo(20), c.upTo(40), []int{0, 100, 200, at}})
+	},
+	"longLane": func(c *trial, at int) {
+		sweepGemmLanes(c, lanesProduct{c.upTo(20), c.upTo(40), []int{0, 3, 3 + at}})
 	},
 	"laneA": func(c *trial, at int) {
 		sweepGemmLanes(c, lanesProduct{at/384 + c.upTo(12), 9 + c.upTo(20), []int{0, 200, 384}})

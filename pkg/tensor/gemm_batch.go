@@ -46,10 +46,6 @@ func (j *batchJob) part(w *worker, i int) {
 	for n := j.count * i / j.parts; n < j.count*(i+1)/j.parts; n++ {
 		*p = j.product
 		p.c, p.a, p.b = p.c[n*j.strideC:], p.a[n*j.strideA:], p.b[n*j.strideB:]
-		if j.swap {
-			w.spare = grow(w.spare, p.m*p.n)
-			*p = p.swap(w.spare)
-		}
-		w.compute(p, 0, p.m, 0, p.n)
+		w.computeAll(p, j.swap)
 	}
 }

@@ -15,28 +15,31 @@ type laneProduct struct {
 	sizes []int // rows of each lane
 	scale float32
 
-	byRows bool
-	step   int
+	split split
 }
 
 // parts cuts the product for threads and returns the number of parts.
 func (p *laneProduct) parts(k *kernels, threads int) int {
-	cut := product{m: p.m, n: p.n, k: p.rows}
-	n := cut.parts(k, threads)
-	p.byRows, p.step = cut.byRows, cut.step
+	all := p.view(laneGroup{rows: p.rows})
+	n := all.parts(k, threads)
+	p.split = all.split
 	return n
 }
 
+// view returns the product of the rows of a group of lanes, without a C.
+func (p *laneProduct) view(g laneGroup) product {
+	return product{m: p.m, n: p.n, k: g.rows, a: p.a[g.first*p.m:], b: p.b[g.first*p.n:], aRow: 1, aCol: p.m, bRow: p.n, bCol: 1}
+}
+
 func (p *laneProduct) part(w *worker, i int) {
-	i0, i1, j0, j1 := 0, p.m, 0, p.n
-	if p.byRows {
-		i0, i1 = i*p.step, min((i+1)*p.step, p.m)
-	} else {
-		j0, j1 = i*p.step, min((i+1)*p.step, p.n)
-	}
+	i0, i1, j0, j1 := p.split.part(i)
 	for l := 0; l < len(p.sizes); {
 		g := p.group(l, w.k.laneDepth)
-		p.lanesOf(w, g, i0, i1, j0, j1)
+		if g.to == l+1 && g.rows > w.k.longLane {
+			p.longLane(w, g, i0, i1, j0, j1)
+		} else {
+			p.lanesOf(w, g, i0, i1, j0, j1)
+		}
 		l = g.to
 	}
 }
@@ -68,7 +71,8 @@ func (p *laneProduct) lanesOf(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 	}
 	cols := max(w.k.laneB/g.rows/w.k.panel(), 1) * w.k.panel()
 	rows := max(w.k.laneA/g.rows/w.k.rows, 1) * w.k.rows
-	view := &product{n: p.n, a: p.a[g.first*p.m:], b: p.b[g.first*p.n:], aRow: 1, aCol: p.m, bRow: p.n, bCol: 1}
+	view := &w.product
+	*view = p.view(g)
 	w.t.k = g.rows
 	w.t.laneSize, w.t.lanes, w.t.laneMax = unsafe.Pointer(&p.sizes[g.from]), g.to-g.from, unsafe.Pointer(&w.tops[g.from*laneWidth])
 	direct := i1-i0 <= 2*w.k.rows // not worth a copy of B
@@ -82,6 +86,25 @@ func (p *laneProduct) lanesOf(w *worker, g laneGroup, i0, i1, j0, j1 int) {
 		}
 		for i := i0; i < i1; i += rows {
 			w.laneBlock(p, view, i, min(rows, i1-i), j, n, direct)
+		}
+	}
+}
+
+// longLane adds the product of a lane whose panels would not stay in the caches. It computes
+// blocks of floats as Gemm does, in blocks of k, and quantizes them afterwards.
+func (p *laneProduct) longLane(w *worker, g laneGroup, i0, i1, j0, j1 int) {
+	block, top := &w.product, &w.tops[g.from*laneWidth]
+	for j := j0; j < j1; j += w.k.sharedN {
+		for i := i0; i < i1; i += w.k.blockRows {
+			rows, cols := min(w.k.blockRows, i1-i), min(w.k.sharedN, j1-j)
+			step := w.k.streamStep(cols)
+			w.sum = grow(w.sum, rows*step)
+			*block = p.view(g)
+			block.m, block.n, block.a, block.b, block.c, block.cRow = rows, cols, block.a[i:], block.b[j:], w.sum, step
+			w.computeAll(block, block.betterSwapped(w.k))
+			for r := range rows {
+				*top = w.quantize(p.c[(i+r)*p.n+j:][:cols], w.sum[r*step:][:cols], p.scale, *top)
+			}
 		}
 	}
 }
@@ -103,9 +126,11 @@ func (w *worker) laneBlock(p *laneProduct, view *product, i, rows, j, cols int, 
 			w.setB(view, 0, vecs, 0, 0)
 		default:
 			w.setB(view, at, vecs, 0, 0)
+			w.ahead(w.b[:cols*t.k], (at+w.k.panel())*t.k, t.k, w.k.panel())
 		}
 		w.tiles(view, src, w.k.lane[vecs-1], i, rows, j+at, false)
 	}
+	w.ahead(nil, 0, 0, 0)
 }
 
 // laneWidth is the number of partial maxima of a lane.

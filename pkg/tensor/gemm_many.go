@@ -26,7 +26,11 @@ func (w *worker) strips(p *product, i0, i1, j, cols, k0 int, last bool) {
 	first := func(strip int) int { return min(i0+strip*high-max(0, strip-few), i1) }
 	for s := 0; first(s) < i1; s++ {
 		i, end := first(s), first(s+1)
-		w.setA(w.packA(p, i, end-i, k0), end-i, 0)
+		src := w.packA(p, i, end-i, k0)
+		if multiple(p.aRow, w.k.pageApart) && cols > 2*w.k.panel() && w.t.k > 0 { // the rows would evict each other from L1
+			src = w.copyA(p, src.at, end-i, w.t.k)
+		}
+		w.setA(src, end-i, 0)
 		w.strip(p, i, end-i, j, cols, k0, last, first(s+2)-end)
 	}
 }

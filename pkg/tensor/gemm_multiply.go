@@ -8,6 +8,15 @@ func (w *worker) compute(p *product, i0, i1, j0, j1 int) {
 	}
 }
 
+// computeAll computes a whole product or, with swap, its transposed form, which replaces p.
+func (w *worker) computeAll(p *product, swap bool) {
+	if swap {
+		w.spare = grow(w.spare, p.m*p.n)
+		*p = p.swap(w.spare)
+	}
+	w.compute(p, 0, p.m, 0, p.n)
+}
+
 // multiply computes rows i0 to i1 and columns j0 to j1 of C, on the path that is fastest
 // for their number. All paths give the same bits.
 func (w *worker) multiply(p *product, i0, i1, j0, j1 int) {

@@ -70,9 +70,7 @@ type product struct {
 	narrow     bool      // strided sums in place of chains
 	far        bool      // narrow: A is in none of a core's caches, as a rule
 
-	// How parts are cut: rows or columns, in pieces of step.
-	byRows bool
-	step   int
+	split split
 }
 
 // stored returns whether B is a matrix of float32 that kernels can read where it is.
@@ -126,32 +124,8 @@ func (p *product) cost(k *kernels) int {
 	return sums
 }
 
-// parts cuts the product for threads and returns the number of parts.
-func (p *product) parts(k *kernels, threads int) int {
-	rows, size, unit := p.m, p.n, k.panel()
-	if p.transposed(k, p.m) {
-		rows, unit = rows+transposedRows, transposedColumns
-	}
-	n := partsOf(rows*p.n*p.k, k.workPart, threads)
-	p.byRows = p.m > p.n
-	if p.byRows {
-		size, unit = p.m, k.rows
-	}
-	if n <= 1 {
-		p.step = max(size, 1)
-		return 1
-	}
-	p.step = (size + n*unit - 1) / (n * unit) * unit
-	return (size + p.step - 1) / p.step
-}
-
 func (p *product) part(w *worker, i int) {
-	i0, i1, j0, j1 := 0, p.m, 0, p.n
-	if p.byRows {
-		i0, i1 = i*p.step, min((i+1)*p.step, p.m)
-	} else {
-		j0, j1 = i*p.step, min((i+1)*p.step, p.n)
-	}
+	i0, i1, j0, j1 := p.split.part(i)
 	w.compute(p, i0, i1, j0, j1)
 }
 

@@ -5,6 +5,7 @@ package tensor
 import (
 	"unsafe"
 
+	"github.com/klauspost/cpuid/v2"
 	"golang.org/x/sys/cpu"
 )
 
@@ -21,7 +22,7 @@ func available() []*kernels {
 }
 
 func avx2() *kernels {
-	k := &kernels{name: "avx2", width: 8, rows: 6, masks: masks8(), masks8: masks8()}
+	k := &kernels{name: "avx2", width: 8, rows: 6, masks: masks8(), masks8: masks8(), limits: limitsAMD64()}
 	k.tile, k.lane = tiles_avx2()
 	k.wide = wides_avx2()
 	k.transposed, k.transposedBF16 = transposedKernels_avx2()
@@ -35,7 +36,7 @@ func avx2() *kernels {
 }
 
 func avx512() *kernels {
-	k := &kernels{name: "avx512", width: 16, rows: 12, masks: masks16(), masks8: masks8()}
+	k := &kernels{name: "avx512", width: 16, rows: 12, masks: masks16(), masks8: masks8(), limits: limitsAMD64()}
 	k.tile, k.lane = tiles_avx512()
 	k.wide = wides_avx512()
 	k.transposed, k.transposedBF16 = transposedKernels_avx512()
@@ -47,6 +48,11 @@ func avx512() *kernels {
 	k.columns, k.columnProducts = columns_avx512, columnProducts_avx512
 	k.packs()
 	return k
+}
+
+// limitsAMD64 returns the limits for the L2 of this processor, which the threads of a core share.
+func limitsAMD64() limits {
+	return usualLimits().forL2(cpuid.CPU.Cache.L2 / max(cpuid.CPU.ThreadsPerCore, 1))
 }
 
 func (k *kernels) packs() {

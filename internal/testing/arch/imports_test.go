@@ -60,14 +60,15 @@ func resolve(rows []rule, name string) string {
 var libraries = map[string][]string{
 	"google.golang.org/grpc": {"proto", "internal/app/cli", "internal/transport/secure", "internal/app/daemon", "internal/bench", "internal/transport/rawgrpc", "internal/storage/blobstore", "internal/testing/e2e", "internal/transport/session", "pkg/allreduce",
 		"pkg/coordinator", "pkg/worker", "pkg/client"},
-	"github.com/hashicorp/raft": {"pkg/coordinator"},
-	"go.etcd.io/bbolt":          {"pkg/coordinator", "internal/tracking/runs"},
-	"github.com/chromedp":       {"internal/testing/browser"},
-	"github.com/prometheus":     {"internal/tracking/metrics"},
-	"github.com/gofrs/flock":    {"internal/storage/filelock"},
-	"github.com/minio":          {"internal/storage/remote"},
-	"github.com/spf13/cobra":    {"cmd", "internal/app/cli", "internal/app/daemon", "internal/app/config", "internal/app/wrap"},
-	"testing":                   {"pkg/allreduce/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/testing/compat", "internal/transport/session/sessiontest"},
+	"github.com/hashicorp/raft":  {"pkg/coordinator"},
+	"go.etcd.io/bbolt":           {"pkg/coordinator", "internal/tracking/runs"},
+	"github.com/chromedp":        {"internal/testing/browser"},
+	"github.com/prometheus":      {"internal/tracking/metrics"},
+	"github.com/gofrs/flock":     {"internal/storage/filelock"},
+	"github.com/klauspost/cpuid": {"pkg/tensor"},
+	"github.com/minio":           {"internal/storage/remote"},
+	"github.com/spf13/cobra":     {"cmd", "internal/app/cli", "internal/app/daemon", "internal/app/config", "internal/app/wrap"},
+	"testing":                    {"pkg/allreduce/linktest", "internal/bench", "internal/testing/e2e", "internal/format/onnx/onnxtest", "internal/testing/hubtest", "internal/testing/alloctest", "internal/testing/audittest", "internal/testing/disktest", "internal/storage/remote/s3test", "internal/testing/compat", "internal/transport/session/sessiontest"},
 }
 
 func TestImportsInsideTheModule(t *testing.T) {
