@@ -78,7 +78,10 @@ func (e *Executor) Output(i int) Column {
 // cache may be nil.
 func (e *Executor) infer(from int, cache *KVCache) []float32 {
 	model := &e.step.nets[0]
-	model.pass = Pass{e: e, net: model, batch: &e.part.Batch, params: e.params, cache: cache}
+	model.pass = Pass{e: e, net: model, batch: &e.part.Batch, params: e.params, cache: cache, predicts: true}
+	if c := e.plan.chunked; c != nil && e.mem.acts[c.node.out] == nil { // trainers seldom predict
+		e.mem.acts[c.node.out] = e.mem.arena.Float32(e.mem.maxRows * e.plan.values[c.node.out].size)
+	}
 	if cache != nil {
 		model.pass.mask = cache.wanted
 	}

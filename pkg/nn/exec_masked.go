@@ -2,7 +2,8 @@ package nn
 
 // The last layer of a language model is its largest, and instruction tuning has a loss only at
 // the positions of answers. That layer therefore runs on the positions with a nonzero mask alone,
-// which are moved together for it. The logits and gradients of the others are 0.
+// which are moved together for it. The logits and gradients of the others are 0. A chunkedHead
+// skips them by itself.
 
 // findMaskedLayer marks the dense layer whose positions only the loss reads, if there is one.
 func (p *Plan) findMaskedLayer() {
@@ -19,6 +20,9 @@ func (p *Plan) findMaskedLayer() {
 
 // forward runs the layer of the pass.
 func (p *Pass) forward() {
+	if p.e.plan.isChunked(p.n) && !p.predicts {
+		return // the loss runs it
+	}
 	if !p.n.masked || p.mask == nil {
 		p.n.Layer.Forward(p)
 		return
@@ -30,6 +34,10 @@ func (p *Pass) forward() {
 
 // backward runs the layer of the pass backward.
 func (p *Pass) backward() {
+	if p.e.plan.isChunked(p.n) {
+		p.e.mem.chunker.run(p)
+		return
+	}
 	if !p.n.masked || p.mask == nil {
 		p.n.Layer.Backward(p)
 		return

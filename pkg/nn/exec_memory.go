@@ -20,6 +20,7 @@ type workspace struct {
 	laneRows []int
 	words    []int32 // what layers write to Pass.Words outside of training
 	loss     lossMemory
+	chunker  *chunker // nil without a chunkedHead
 }
 
 // nodeMemory holds the buffers of one node.
@@ -56,6 +57,7 @@ func (m *workspace) allocate(p *Plan, rows, lanes int) {
 	if m.chunk > 0 {
 		return
 	}
+	m.chunker = newChunker(p, m)
 	logits, lossRows, work := p.lossSizes()
 	m.loss = lossMemory{scratch: m.arena.Float32(rows * logits), work: make([]float64, work),
 		loss: m.arena.Float32(rows * lossRows), weight: m.arena.Float32(rows * lossRows), counts: m.arena.Float32(rows * lossRows)}
@@ -114,11 +116,14 @@ func (p *Plan) workSize() (n int) {
 	return n
 }
 
-// lossSizes returns the most that any loss needs: logits and rows per record, and LossPass.Work.
+// lossSizes returns the most that any loss needs: LossPass.Scratch and rows per record, and LossPass.Work.
 func (p *Plan) lossSizes() (logits, rows, work int) {
 	for _, h := range p.heads {
 		v := &p.values[h.logits]
-		logits, rows = max(logits, v.size), max(rows, v.maxRows()*h.loss.Rows())
+		rows = max(rows, v.maxRows()*h.loss.Rows())
+		if _, none := h.loss.(crossEntropy); !none {
+			logits = max(logits, v.size)
+		}
 		if w, ok := h.loss.(worker); ok {
 			work = max(work, w.work())
 		}

@@ -72,12 +72,15 @@ func (d dense) fuse(a activation) Layer { d.act = a; return d }
 
 func (d dense) keepsDY() bool { return d.act.act == tensor.ActNone }
 
-func (d dense) Forward(p *Pass) {
-	g := tensor.Gemm{M: p.Rows() * d.each, N: d.out, K: d.in, TransB: true, Act: d.act.act}
+func (d dense) Forward(p *Pass) { d.project(p, p.Y(), p.X(0), p.Rows()*d.each) }
+
+// project applies the layer to rows of x.
+func (d dense) project(p *Pass, y, x []float32, rows int) {
+	g := tensor.Gemm{M: rows, N: d.out, K: d.in, TransB: true, Act: d.act.act}
 	if d.bias {
 		g.Bias = p.Param(1)
 	}
-	p.gemm(p.Y(), p.X(0), 0, g)
+	p.gemm(y, x, 0, g)
 }
 
 func (d dense) Backward(p *Pass) {

@@ -9,17 +9,18 @@ import (
 // Rows() records, and the lanes that these belong to. The slices belong to the executor,
 // which reuses their memory: a layer gets them anew in each call of Forward or Backward.
 type Pass struct {
-	e      *Executor
-	net    *Network
-	params *Parameters
-	batch  *Batch
-	cache  *KVCache  // may be nil
-	mask   []float32 // per position: 0 if the output of the network is not needed; may be nil
-	train  bool
-	draws  bool // see Drawing
-	nth    int  // number of earlier passes of the network in this step
-	fixed  bool // Backward must not change the parameters' gradients
-	back   bool // this is a backward pass
+	e        *Executor
+	net      *Network
+	params   *Parameters
+	batch    *Batch
+	cache    *KVCache  // may be nil
+	mask     []float32 // per position: 0 if the output of the network is not needed; may be nil
+	train    bool
+	draws    bool // see Drawing
+	nth      int  // number of earlier passes of the network in this step
+	fixed    bool // Backward must not change the parameters' gradients
+	predicts bool // the outputs are the result; no loss follows
+	back     bool // this is a backward pass
 
 	n       *planNode
 	unit    *nodeMemory

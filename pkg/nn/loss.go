@@ -27,8 +27,8 @@ type LossPass struct {
 	Y       []float32
 	Shares  []float32
 	Others  []int32
-	// Scratch is as large as X, Work as large as the loss asks. Both are valid during
-	// Compute.
+	// Scratch is as large as X, except for cross_entropy, which needs none. Work is as large as
+	// the loss asks. Both are valid during Compute.
 	Scratch []float32
 	Work    []float64
 

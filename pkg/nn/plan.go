@@ -25,7 +25,8 @@ type Plan struct {
 	shared      int   // elements of the shared params, which come last
 	bufferSize  int   // elements of all buffers
 	heads       []planHead
-	towers      []int // with the contrastive loss: the feature that each tower reads
+	chunked     *chunkedHead // may be nil
+	towers      []int        // with the contrastive loss: the feature that each tower reads
 	warnings    Errors
 	sched       schedule
 	plateau     plateau // if slow is not nil
@@ -149,6 +150,7 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 	p.markGradients()
 	p.findFixed()
 	p.findMaskedLayer()
+	p.chunked = p.findChunkedHead(chunkedClasses, chunkRows)
 	p.placeParams()
 	p.placeSums()
 	p.layout = p.newLayout()

@@ -4,7 +4,7 @@ package nn
 // within a few percent, including the frozen parameters that it shares with other trainers. It allocates nothing itself, so it also answers for networks that no
 // machine can hold. The number is a float64 because it may exceed any integer.
 func (p *Plan) Memory(maxRows, maxLanes int) float64 {
-	values := p.stateValues() + float64(p.workSize())
+	values := p.stateValues() + float64(p.workSize()) + p.chunkValues(maxRows)
 	if l, ok := p.heads[0].loss.(contrastive); ok {
 		values += l.values(p.spec.Lanes)
 	}

@@ -28,7 +28,7 @@ func (m *memoryPlan) addLossGradients(net *planNetwork) {
 		outputs = append(outputs, h.logits)
 	}
 	for _, v := range outputs {
-		if root := p.values[v].root; p.values[root].grad {
+		if root := p.values[v].root; p.values[root].grad && p.chunked == nil {
 			m.hold(root, m.add(p.values[root].size, m.lossTime()))
 		}
 	}

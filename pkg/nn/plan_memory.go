@@ -82,7 +82,7 @@ func (p *Plan) findLifetimes(train bool, budget, chunk int) *memoryPlan {
 	m := &memoryPlan{plan: p, budget: budget, nodes: make([]nodeBlocks, len(p.nodes)),
 		values: make([]*block, len(p.values)), recomputed: make([]*block, len(p.values)), gradients: make([]*block, len(p.values))}
 	for i := range p.nodes {
-		m.addForward(i, chunk)
+		m.addForward(i, train, chunk)
 	}
 	for _, net := range p.nets {
 		m.value(net.output).use(m.lossTime())
@@ -161,7 +161,7 @@ func (m *memoryPlan) liveAt(time int) (size int) {
 }
 
 // addForward adds the forward pass of node i.
-func (m *memoryPlan) addForward(i, chunk int) {
+func (m *memoryPlan) addForward(i int, train bool, chunk int) {
 	n, blocks := &m.plan.nodes[i], &m.nodes[i]
 	if n.Alias {
 		return
@@ -173,6 +173,11 @@ func (m *memoryPlan) addForward(i, chunk int) {
 	}
 	for _, v := range n.in {
 		m.value(v).use(i)
+	}
+	if m.plan.isChunked(n) {
+		if m.value(n.in[0]).use(m.lossTime()); train {
+			size = 0
+		}
 	}
 	m.values[n.out], blocks.scratch[0] = m.add(size, i), m.add(each*n.Scratch, i)
 	for _, size := range n.Keep {
@@ -191,7 +196,10 @@ func (m *memoryPlan) addBackward(net *planNetwork) {
 		}
 		until := m.backwardTime(m.addGradients(i))
 		blocks.saved, blocks.scratch[1] = n.saved(), m.add(n.each*n.Scratch, m.backwardTime(i))
-		m.save(i, i, until)
+		if m.save(i, i, until); p.isChunked(n) { // also if it is frozen
+			blocks.saved = savesX
+			m.restore(n.in[0], i, until)
+		}
 		if blocks.saved&savesY != 0 {
 			m.restore(n.out, i, until)
 		}

@@ -80,7 +80,7 @@ func TestMemoryPlanChangesNoBit(t *testing.T) {
 
 // samePredictions compares a trainer with an executor that has the memory plan of inference.
 func samePredictions(t *testing.T, name string, tr *Trainer, b *Batch) {
-	e, err := NewExecutor(tr.exec.eng, tr.exec.params, 8, 2)
+	e, err := NewExecutor(tr.exec.eng, tr.exec.params, 8, tr.plan.Lanes())
 	if err != nil {
 		t.Fatal(err)
 	}

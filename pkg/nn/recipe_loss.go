@@ -28,6 +28,12 @@ func (n *Network) LayerLosses() []float32 { return n.layerLoss }
 func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
 	e, p := n.s.e, &n.pass
 	h := &e.plan.heads[head]
+	if c := e.plan.chunked; c != nil {
+		if p.enter(c.node.number); !n.s.train { // otherwise it is part of the backward pass
+			e.mem.chunker.run(p)
+		}
+		return
+	}
 	if p.over(&e.plan.values[h.logits]); p.rows == 0 && e.plan.towers == nil {
 		return
 	}
@@ -44,11 +50,7 @@ func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
 	for i, lane := range p.batch.Lanes {
 		from, end := p.Lane(i)
 		sums := n.s.sums.lane(lane)[1+2*to:]
-		for r := from * each; r < end*each; r++ {
-			w := float64(n.loss.Weight[r])
-			sums[0] += float64(w * float64(n.loss.Loss[r]))
-			sums[1] += float64(w * terms)
-		}
+		n.loss.addTo(sums, from*each, end*each, terms)
 		for r := p.batch.Rows[i]; layerLoss != nil && r < p.batch.Rows[i+1]; r++ {
 			sums[0] += float64(float64(p.Weight(r)) * float64(layerLoss[r]))
 		}
@@ -67,18 +69,32 @@ func (n *Network) compute(head int, y Targets) {
 		p.DX = e.gradient(h.logits, b)
 	}
 	copy(p.Counts, p.Weight)
-	p.Scratch = mem.scratch[:len(p.X)]
+	p.Scratch = mem.scratch[:min(len(p.X), len(mem.scratch))]
 	if h.loss.Compute(p); p.DX == nil || e.plan.towers != nil {
 		return
 	}
-	cols := len(p.DX) / len(weights)
-	for r, w := range p.Weight {
-		if w != 1 {
-			e.eng.Scale(p.DX[r*cols:][:cols], w)
-		}
-	}
+	p.weighGradient()
 	if e.plan.multiOutput() {
 		e.eng.Scale(p.DX, e.back.scales[head])
+	}
+}
+
+// weighGradient multiplies the rows of DX, which may be nil, by their weights.
+func (p *LossPass) weighGradient() {
+	cols := len(p.DX) / len(p.Weight)
+	for r, w := range p.Weight {
+		if w != 1 {
+			p.Engine().Scale(p.DX[r*cols:][:cols], w)
+		}
+	}
+}
+
+// addTo adds rows from to to, exclusive, to a weighted loss and its weighted number of terms.
+func (p *LossPass) addTo(sums []float64, from, to int, terms float64) {
+	for r := from; r < to; r++ {
+		w := float64(p.Weight[r])
+		sums[0] += float64(w * float64(p.Loss[r]))
+		sums[1] += float64(w * terms)
 	}
 }
 

@@ -53,6 +53,9 @@ func (n *Network) Forward(x []float32) []float32 {
 		clear(n.layerLoss)
 		n.run(x, slices.ContainsFunc(e.plan.heads, func(h planHead) bool { return h.whole }))
 	}
+	if e.plan.chunked != nil {
+		return nil // the logits never exist as a whole
+	}
 	if root := e.plan.values[net.logits].root; s.err != nil && e.plan.values[root].node < 0 {
 		return nil // the network only reshapes an input, which it may not have got
 	}

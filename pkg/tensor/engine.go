@@ -25,6 +25,7 @@ type Engine struct {
 	// The state of the current operation, kept here so that no operation allocates.
 	product     product
 	laneProduct laneProduct
+	addLane     addLane
 	batchJob    batchJob
 	tasksJob    tasksJob
 	scratch     []float32 // see Scratch

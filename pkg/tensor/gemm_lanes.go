@@ -106,9 +106,32 @@ func (e *Engine) AddLane(dst *Grad, lane int, g []float32) {
 		e.addRounded(dst, len(g), lane)
 		return
 	}
+	if parts := partsOf(len(g), e.k.eachPart, e.threads); parts > 1 {
+		e.addLane = addLane{dst.Int, g, dst.Scale, (len(g)/parts + sums) / sums * sums}
+		for _, w := range e.pool.workers {
+			w.clearTops(1)
+		}
+		e.pool.run(&e.addLane, blocksOf(len(g), e.addLane.step))
+		e.mergeTops(dst.Max[lane : lane+1])
+		e.addLane = addLane{}
+		return
+	}
 	top := math.Float32bits(dst.Max[lane])
 	top = e.pool.workers[0].quantize(dst.Int[:len(g)], g, dst.Scale, top)
 	dst.Max[lane] = math.Float32frombits(top)
+}
+
+// addLane quantizes the gradient of a lane on several threads.
+type addLane struct {
+	dst   []int32
+	g     []float32
+	scale float32
+	step  int
+}
+
+func (j *addLane) part(w *worker, i int) {
+	from, to := i*j.step, min((i+1)*j.step, len(j.g))
+	w.tops[0] = w.quantize(j.dst[from:to], j.g[from:to], j.scale, w.tops[0])
 }
 
 // quantize adds round(g*scale) to dst and returns the maximum of top and the bits of |g|.

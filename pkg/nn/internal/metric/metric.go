@@ -31,9 +31,10 @@ func (b *Batch) Predicted(row int) int {
 	if len(x) == 1 && x[0] > 0 {
 		return 1
 	}
+	top := x[0]
 	for i, v := range x {
-		if v > x[best] {
-			best = i
+		if v > top {
+			best, top = i, v
 		}
 	}
 	return best
