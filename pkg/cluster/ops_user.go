@@ -46,6 +46,8 @@ type Submit struct {
 	VerifyAll bool `json:"verify_all,omitempty"`
 	// Memory is about how many bytes each worker needs if there are MaxWorkers.
 	Memory float64 `json:"memory,omitempty"`
+	// MemoryAdvice says how the job can need less. It is not replicated.
+	MemoryAdvice string `json:"-"`
 	// About describes the network and the data, as JSON.
 	About []byte `json:"about,omitempty"`
 	// Notes are lines for the job's log about what the checks found.

@@ -61,7 +61,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: j.Train.Manifest.Encode(),
 		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,
 		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Manifest.Records, Parameters: int64(j.Plan.Parameters()),
-		Memory:   j.Memory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max),
+		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
 		Settings: r.Overrides, Notes: j.Notes(), Naive: j.Naive(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
 	}
 	if j.Test != nil {
@@ -129,6 +129,6 @@ func (l *leader) fits(op *cluster.Submit) error {
 	if largest == 0 || op.Memory <= float64(largest) {
 		return nil
 	}
-	return fmt.Errorf("the job needs about %.1f GB of memory on each worker, but the largest has %.1f GB: use a smaller model or global_batch, or larger workers",
-		op.Memory/1e9, float64(largest)/1e9)
+	return fmt.Errorf("the job needs about %.1f GB of memory on each worker, but the largest has %.1f GB: %s, or larger workers",
+		op.Memory/1e9, float64(largest)/1e9, op.MemoryAdvice)
 }

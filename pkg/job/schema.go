@@ -73,7 +73,7 @@ func workersFields() []nn.Field {
 		{Name: "max", Type: nn.TypeInteger, Min: bound(1), Max: bound(1024),
 			Summary: "the job uses at most this many workers; by default one per lane"},
 		{Name: "records", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1 << 20),
-			Summary: "gradient accumulation: a worker computes at most this many records at once, some of its lanes after the others; 0 computes all at once"},
+			Summary: "gradient accumulation: a worker computes at most this many records at once, some of its lanes after the others; 0 lets the worker choose by the size of the activations and its memory"},
 		{Name: "features", Type: nn.TypeInteger, Default: 256, Min: bound(0), Max: bound(1 << 20),
 			Summary: "MiB in which a worker caches the output of frozen layers, to compute it once and not in every epoch; 0 caches nothing"},
 		{Name: "verify", Type: nn.TypeNumber, Default: 0.01, Min: bound(0), Max: bound(1),

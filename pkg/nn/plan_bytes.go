@@ -1,8 +1,9 @@
 package nn
 
 // Memory returns how many bytes a trainer for maxRows records in maxLanes lanes allocates, to
-// within a few percent, including the frozen parameters that it shares with other trainers. It allocates nothing itself, so it also answers for networks that no
-// machine can hold. The number is a float64 because it may exceed any integer.
+// within a few percent, including the frozen parameters that it shares with other trainers. It
+// allocates no tensor itself, so it also answers for networks that no machine can hold. The number is
+// a float64 because it may exceed any integer.
 func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 	values := p.stateValues() + float64(p.workSize()) + p.chunkValues(maxRows)
 	if l, ok := p.heads[0].loss.(contrastive); ok {
@@ -10,6 +11,18 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 	}
 	perRow, perLane := p.batchValues()
 	return 4 * (values + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
+}
+
+// WholeBatch names the part of the network that needs the records of all local lanes at once. If it
+// returns "", a trainer may have room for as few records as a lane has: see Trainer.Gradient.
+func (p *Plan) WholeBatch() string {
+	switch {
+	case p.towers != nil:
+		return "the contrastive loss"
+	case p.sharedWords() > 0:
+		return "batch_norm over the batch"
+	}
+	return ""
 }
 
 // stateValues counts the numbers that do not depend on the batch: parameters, gradients and

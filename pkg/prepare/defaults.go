@@ -115,7 +115,6 @@ func withDefaults(spec *job.Spec, data dataset.Manifests) (*job.Spec, error) {
 	}
 	d.set("groups", groups(spec, j.Plan, headFactor))
 	d.setFeatureCache(j)
-	d.setAccumulation(j)
 	return d.apply()
 }
 

@@ -8,11 +8,90 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Bounds of the defaults for a worker's memory, in bytes.
+// Sizes in a worker's memory, in bytes.
 const (
-	maxFeatureCache = 4 << 30
-	maxActivations  = 2 << 30
+	maxFeatureCache = 4 << 30 // by default
+	// maxActivations bounds the activations by default. Computing more lanes at once hardly gains speed.
+	maxActivations = 1 << 30
+	// processBytes is what a worker needs besides its trainer: the program, the buffers and the
+	// shared-memory regions of the ring, and garbage.
+	processBytes = 96 << 20
 )
+
+// Rows returns the number of records that a worker with the given lanes computes at once, if it has
+// enough memory. It accumulates gradients over groups of lanes if workers.records asks for that, or
+// if the activations are large. The groups do not depend on the machine.
+func (j *Job) Rows(lanes int) int {
+	lane := j.laneRows()
+	if j.Spec.Workers.Records > 0 || j.Plan.WholeBatch() != "" {
+		return j.Spec.Workers.Rows(lane, lanes)
+	}
+	room := float64(maxActivations)
+	if slices.ContainsFunc(j.Plan.Input().Features, func(f nn.Feature) bool { return f.Variable }) {
+		room *= 2 // most sequences use only a part of their memory
+	}
+	fit := min(room/(j.Plan.Memory(lane, 1)-j.Plan.Memory(0, 1)), float64(j.Spec.Lanes))
+	return lane * min(evenGroup(j.Spec.Lanes, int(fit)), lanes)
+}
+
+// RowsWithin is Rows for a worker that may use a number of bytes. It returns fewer rows if those
+// would not leave a tenth of the bytes for the data, but at least those of one lane. That changes no
+// bit in exact arithmetic. In fast arithmetic it would, so the rows stay.
+func (j *Job) RowsWithin(lanes int, bytes float64) int {
+	rows, lane := j.Rows(lanes), j.laneRows()
+	if !j.Spec.Exact || j.Plan.WholeBatch() != "" || j.MemoryFor(rows, lanes) <= 0.9*bytes {
+		return rows
+	}
+	state := j.MemoryFor(0, lanes)
+	fit := max(float64(0.9*bytes)-state, 0) / (j.MemoryFor(lane, lanes) - state)
+	return min(lane*evenGroup(lanes, int(fit)), rows)
+}
+
+// evenGroup returns the size of the groups if lanes are divided as evenly as possible into the
+// fewest groups of at most a size, or of 1.
+func evenGroup(lanes, size int) int {
+	size = max(size, 1)
+	groups := max((lanes+size-1)/size, 1)
+	return (lanes + groups - 1) / groups
+}
+
+// laneRows returns the largest number of records in a lane.
+func (j *Job) laneRows() int {
+	rows := 1
+	for _, s := range []*Split{j.Train, j.Test, j.Validation} {
+		if s != nil {
+			rows = max(rows, s.Dealer.MaxLaneCount())
+		}
+	}
+	return rows
+}
+
+// Memory estimates the bytes that a worker with the given number of lanes uses, besides the data,
+// if it has enough memory.
+func (j *Job) Memory(lanes int) float64 { return j.MemoryFor(j.Rows(lanes), lanes) }
+
+// MemoryFor is Memory for a worker that computes a number of records at once.
+func (j *Job) MemoryFor(rows, lanes int) float64 {
+	bytes := processBytes + j.Plan.Memory(rows, lanes)
+	if len(j.Spec.Pretrained) > 0 || j.Start != nil { // the initial values of what is trained, until training begins
+		bytes += float64(4 * j.Plan.Trained())
+	}
+	return bytes
+}
+
+// MinMemory estimates the fewest bytes with which a worker can train the given number of lanes.
+func (j *Job) MinMemory(lanes int) float64 { return j.MemoryFor(j.RowsWithin(lanes, 0), lanes) }
+
+// MemoryAdvice says how the job can need less memory on a worker.
+func (j *Job) MemoryAdvice() string {
+	switch part := j.Plan.WholeBatch(); {
+	case part != "":
+		return part + " needs all lanes of a worker at once, so use a smaller model or global_batch, or more workers"
+	case !j.Spec.Exact:
+		return "set workers.records, or use a smaller model or global_batch"
+	}
+	return "use more lanes, or a smaller model or global_batch"
+}
 
 // featureBytes returns the size of the frozen layers' output for all records that are read in every epoch.
 func (j *Job) featureBytes() int64 {
@@ -37,17 +116,6 @@ func (d *draft) setFeatureCache(j *Job) {
 	}
 	if j.Plan.Features() > 0 && len(d.Augment) == 0 {
 		d.set("shuffle", "lane")
-	}
-}
-
-// setAccumulation has a worker compute its lanes in turns if their activations are large. That
-// would change the statistics of batch norm and the negatives of a contrastive loss, so such jobs are left alone.
-func (d *draft) setAccumulation(j *Job) {
-	perRecord := j.Plan.Memory(1, 1) - j.Plan.Memory(0, 1)
-	batchNorm := slices.ContainsFunc(d.Net.Model, func(n nn.Node) bool { return n.Kind == "batch_norm" })
-	if records := int(maxActivations / max(perRecord, 1)); records < d.GlobalBatch && !batchNorm && !d.Contrastive() {
-		lane := (d.GlobalBatch + d.Lanes - 1) / d.Lanes
-		d.set("workers.records", max(records/lane, 1)*lane)
 	}
 }
 

@@ -177,8 +177,8 @@ func TestLargeJobsGetRoomAndAccumulation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := j.Spec.Workers
-	if activations := j.Plan.Memory(w.Records, 1) - j.Plan.Memory(0, 1); w.Features != 501 || w.Records == 0 || w.Records%8 != 0 || activations > 2<<30 {
+	w, rows := j.Spec.Workers, j.Rows(128)
+	if activations := j.Plan.Memory(rows, 1) - j.Plan.Memory(0, 1); w.Features != 501 || rows == 0 || rows%8 != 0 || activations > 2<<30 {
 		t.Errorf("%+v with %v bytes of activations; want a cache for 500 MiB, and whole lanes in 2 GiB", w, activations)
 	}
 }

@@ -221,30 +221,6 @@ func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 	return plan
 }
 
-// Rows returns the number of records that a worker with the given lanes computes at once.
-func (j *Job) Rows(lanes int) int {
-	most := 0
-	for _, s := range []*Split{j.Train, j.Test, j.Validation} {
-		if s != nil {
-			most = max(most, s.Dealer.MaxLaneCount())
-		}
-	}
-	return j.Spec.Workers.Rows(most, lanes)
-}
-
-// processBytes is what a worker needs besides its trainer: the program, the buffers and the shared-memory
-// regions of the ring, and garbage.
-const processBytes = 96 << 20
-
-// Memory estimates the bytes that a worker with the given number of lanes needs, besides the data.
-func (j *Job) Memory(lanes int) float64 {
-	bytes := processBytes + j.Plan.Memory(j.Rows(lanes), lanes)
-	if len(j.Spec.Pretrained) > 0 || j.Start != nil { // the initial values of what is trained, until training begins
-		bytes += float64(4 * j.Plan.Trained())
-	}
-	return bytes
-}
-
 // StepsPerEpoch returns the number of steps of one pass over the training records.
 func (j *Job) StepsPerEpoch() int { return j.Train.Dealer.StepsPerEpoch() }
 

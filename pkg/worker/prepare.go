@@ -112,14 +112,19 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 
 // newTrainer is the newLearner of a job. It reads the weights only once it knows that they fit.
 func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (learner, error) {
-	need := j.Memory(lanes)
+	rows := j.Rows(lanes)
+	if w.memory.limit > 0 {
+		rows = j.RowsWithin(lanes, float64(w.memory.limit))
+	}
+	need := j.MemoryFor(rows, lanes)
 	if w.memory.exceeds(need) {
-		return nil, local("the job needs about %.1f GB of memory for %d lanes, and this worker may use %.1f GB", need/1e9, lanes, float64(w.memory.limit)/1e9)
+		return nil, local("the job needs about %.1f GB of memory for %d lanes, and this worker may use %.1f GB: %s",
+			need/1e9, lanes, float64(w.memory.limit)/1e9, j.MemoryAdvice())
 	}
 	cache := w.memory.train(id, need, j.FeatureCache())
 	l, resize := old.(*nn.Trainer)
 	if resize {
-		if err := l.Resize(j.Rows(lanes), lanes); err != nil {
+		if err := l.Resize(rows, lanes); err != nil {
 			return nil, err
 		}
 	} else {
@@ -130,7 +135,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 		if loaded.Plan != j.Plan { // converting weights leaves garbage
 			machine.Reclaim(float64(4 * j.Plan.Parameters()))
 		}
-		if l, err = nn.NewTrainer(w.engine, loaded.Plan, j.Rows(lanes), lanes); err != nil {
+		if l, err = nn.NewTrainer(w.engine, loaded.Plan, rows, lanes); err != nil {
 			return nil, err
 		}
 	}

@@ -7,9 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -104,6 +106,48 @@ func TestPrepareTidiesTheCache(t *testing.T) {
 	defer ready.close()
 	if _, err := os.Stat(old); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the old table: %v", err)
+	}
+}
+
+// A worker that is short of memory computes fewer lanes at once, with the same result.
+func TestShortMemoryChangesNoBit(t *testing.T) {
+	train := func(short bool) (state []nn.Tensor, atOnce bool) {
+		w, a, lanes := newWorker(t), realAssignment(t), []int{0, 1, 2}
+		if short {
+			j, err := w.fit(a, &files{root: a.DataRoot})
+			if err != nil {
+				t.Fatal(err)
+			}
+			w.memory.limit = int64(j.Memory(len(lanes))) - 1
+		}
+		ready, err := w.prepare(t.Context(), a)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ready.close()
+		l, err := ready.newLearner(lanes, nil)
+		b, batchErr := ready.batch(lanes, position{})
+		if err := errors.Join(err, batchErr); err != nil {
+			t.Fatal(err)
+		}
+		tr := l.(*nn.Trainer)
+		tr.Init()
+		for range 4 {
+			err := tr.Gradient(b, nil)
+			if _, commitErr := tr.Commit(); errors.Join(err, commitErr) != nil {
+				t.Fatal(err, commitErr)
+			}
+		}
+		_, err = tr.Predict(b, b.Len())
+		return tr.State(), err == nil
+	}
+	want, atOnce := train(false)
+	got, shortAtOnce := train(true)
+	if !atOnce || shortAtOnce {
+		t.Errorf("all lanes at once: %t with enough memory, %t without", atOnce, shortAtOnce)
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("state (-enough +short):\n%s", diff)
 	}
 }
 

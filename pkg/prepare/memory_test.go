@@ -1,0 +1,36 @@
+package prepare
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestLanesAtOnce(t *testing.T) {
+	root := t.TempDir()
+	writeTable(t, root, "x,kind\n"+strings.Repeat("1,a\n2,b\n", 400))
+	const small, wide = "[{dense: 4}, {dense: 2}]", "[{dense: 300000}, relu, {dense: 2}]" // 2.4 MB per record
+	for _, c := range []struct {
+		model, set  string
+		rows, short int // with enough memory, and with 500 MB
+		advice      string
+	}{
+		{small, "", 800, 800, "more lanes"},
+		{wide, "", 400, 100, "more lanes"},
+		{wide, "workers.records=700", 700, 100, "more lanes"},
+		{wide, "arithmetic=fast", 400, 400, "workers.records"},
+		{"[{dense: 300000}, batch_norm, {dense: 2}]", "", 800, 800, "batch_norm over the batch needs all lanes"},
+		{"[{dense: 200000}, {batch_norm: {over: lane}}, {dense: 2}]", "", 400, 100, "more lanes"},
+	} {
+		spec := continuedJob(t, "x: number", c.model, strings.Fields("global_batch=800 lanes=8 "+c.set)...)
+		j, err := Outline(t.Context(), spec, root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if rows, short := j.Rows(8), j.RowsWithin(8, 500e6); rows != c.rows || short != c.short || !strings.Contains(j.MemoryAdvice(), c.advice) {
+			t.Errorf("%+v: %d rows, %d in 500 MB, advice %q", c, rows, short, j.MemoryAdvice())
+		}
+		if j.Rows(2) != 200 || j.MinMemory(8) != j.MemoryFor(j.RowsWithin(8, 1), 8) {
+			t.Errorf("%+v: %d rows for two lanes, at least %v bytes", c, j.Rows(2), j.MinMemory(8))
+		}
+	}
+}
