@@ -212,12 +212,20 @@ func (g *gradient) take(eng *tensor.Engine, dst []float32, j, from int) {
 	}
 }
 
+// touched returns the range of the rows in the sums of sparse table j that lie within the elements
+// from to to, exclusive, of the table. These are whole rows.
+func (g *gradient) touched(j, from, to int) (first, end int) {
+	rows, columns := g.views[j].Rows, g.plan.params[j].columns()
+	first, _ = slices.BinarySearch(rows, int32(from/columns))
+	end, _ = slices.BinarySearch(rows, int32(to/columns))
+	return first, end
+}
+
 // expand sets dst to whole rows of the mean gradient of sparse table j, from an element of the table on.
 func (g *gradient) expand(eng *tensor.Engine, dst []float32, j, from int) {
 	rows, columns := g.views[j].Rows, g.plan.params[j].columns()
 	clear(dst)
-	i, _ := slices.BinarySearch(rows, int32(from/columns))
-	for ; i < len(rows) && int(rows[i])*columns < from+len(dst); i++ {
+	for i, end := g.touched(j, from, from+len(dst)); i < end; i++ {
 		g.mean(eng, dst[int(rows[i])*columns-from:][:columns], j, i*columns)
 	}
 }

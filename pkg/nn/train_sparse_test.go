@@ -63,7 +63,8 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 		{24, 32, makeNode("adamw", "ema", 0.9, "clip_norm", 0.01)},
 		{24, 32, makeNode("lamb")},
 		{24, 16, makeNode("sgd", "momentum", 0.9, "l1", 0.01, "clip_value", 0.01, "clip_norm", 0.05, "max_norm", 0.5)},
-		{40, 8, makeNode("adam")},
+		{24, 32, makeNode("adam", "weight_decay", 0.1)},
+		{40, 8, makeNode("adam", "max_norm", 0.5)},
 		{12, 8, makeNode("sgd")}, // three rows share a unit
 	} {
 		t.Run(fmt.Sprint(c.optimizer.Kind, c.bits), func(t *testing.T) {

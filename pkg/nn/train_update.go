@@ -91,9 +91,9 @@ func (p *Plan) pieceSize(j int) int {
 }
 
 // scratchSize returns the number of floats in which a thread updates parameter j: a piece of the
-// gradient, and for a sparse table one of the weights and of every slot.
+// gradient, and for a lazy table one of the weights and of every slot.
 func (p *Plan) scratchSize(j int) int {
-	if p.params[j].sparse() && !p.network(j).wholeTensors() {
+	if p.params[j].lazy {
 		return (2 + len(p.rule(j).Slots())) * p.pieceSize(j)
 	}
 	return p.pieceSize(j)
@@ -163,7 +163,7 @@ func (u *updater) Run(eng *tensor.Engine, task int) {
 		if t.param.lazy {
 			t.updateRows(p, g, spare)
 		} else {
-			t.updateRange(p, g, spare)
+			t.updateRange(p, g)
 		}
 	}
 }
@@ -185,33 +185,48 @@ func (t *updateTask) updateRows(p piece, g, spare []float32) {
 	}
 }
 
-// updateRange updates a piece of a parameter. g and spare are scratch.
-//
-// Much of a table may never be looked up, such as the ids of other columns. Slots that are 0 and stay
-// 0 are not written, so they take neither memory nor its bandwidth.
-func (t *updateTask) updateRange(p piece, g, spare []float32) {
-	if t.param.sparse() {
-		t.grad.expand(t.eng, g, p.param, p.from)
-	} else {
+// updateRange updates a piece of a parameter. g is scratch.
+func (t *updateTask) updateRange(p piece, g []float32) {
+	for _, a := range t.arrays {
+		t.parts = append(t.parts, a[p.from:p.to])
+	}
+	switch {
+	case !t.param.sparse():
 		t.grad.take(t.eng, g, p.param, p.from)
-	}
-	for i, a := range t.arrays {
-		part := a[p.from:p.to]
-		if i > 0 && t.param.sparse() && !t.net.wholeTensors() && allZero(part) {
-			part = spare[i*len(g):][:len(g)]
-			clear(part)
-		}
-		t.parts = append(t.parts, part)
-	}
-	t.apply(g)
-	for i, a := range t.arrays {
-		if part := t.parts[i]; &part[0] != &a[p.from] && !allZero(part) {
-			copy(a[p.from:], part)
-		}
+		t.apply(g)
+	case !t.rest(p):
+		t.grad.expand(t.eng, g, p.param, p.from)
+		t.apply(g)
 	}
 	if ema := t.opt.ema; ema != nil {
 		movingAverage(t.eng, ema.values[p.param][p.from:p.to], t.parts[0], g, float32(t.net.training.ema))
 	}
+}
+
+// rest takes a shortcut, if the rule has one, for a piece of a table that no step has looked up, such
+// as the ids of other columns. Its slots are never written, so they take neither memory nor bandwidth.
+func (t *updateTask) rest(p piece) bool {
+	rule, ok := t.net.rule.(optim.Rester)
+	if from, to := t.grad.touched(p.param, p.from, p.to); !ok || from < to || t.net.wholeTensors() || t.net.training.l1 > 0 {
+		return false
+	}
+	for _, slot := range t.parts[1:] {
+		if !allZero(slot) {
+			return false
+		}
+	}
+	if !rule.Rest(t.arguments(nil)) {
+		return false
+	}
+	limitNorms(t.eng, t.parts[0], t.param, t.net.training.maxNorm)
+	return true
+}
+
+// arguments returns those of the rule for t.parts.
+func (t *updateTask) arguments(g []float32) *optim.Update {
+	t.args = optim.Update{Engine: t.eng, W: t.parts[0], G: g, Slots: t.parts[1:], T: t.number,
+		LR: float32(t.net.training.lr * t.lrFactor * t.param.factor), Decay: t.param.decay, Lazy: t.param.lazy}
+	return &t.args
 }
 
 // apply updates t.parts from their mean gradient g, which it overwrites.
@@ -223,9 +238,7 @@ func (t *updateTask) apply(g []float32) {
 	if s.l1 > 0 && len(prm.Shape) > 1 {
 		addL1(g, w, float32(float64(s.l1)*prm.decay))
 	}
-	t.args = optim.Update{Engine: t.eng, W: w, G: g, Slots: t.parts[1:], T: t.number,
-		LR: float32(s.lr * t.lrFactor * prm.factor), Decay: prm.decay, Lazy: prm.lazy}
-	t.net.rule.Update(&t.args)
+	t.net.rule.Update(t.arguments(g))
 	limitNorms(t.eng, w, prm, s.maxNorm)
 }
 

@@ -35,6 +35,15 @@ func TestScatterAddEqualsDenseGradient(t *testing.T) {
 			if !slices.Equal(got.Int, want.Int) || !slices.Equal(got.Max, want.Max) {
 				t.Errorf("%s, rounding %v: the sparse and the dense gradient differ", e.ISA(), round != nil)
 			}
+			some := grad() // of all rows but the first that is looked up
+			some.Rows = slices.Compact(slices.Sorted(slices.Values(ids[1:])))[1:]
+			some.Int = some.Int[:len(some.Rows)*dim]
+			e.ScatterAddLanes(some, dy, ids, dim, words*dim, rows)
+			for i, id := range some.Rows {
+				if !slices.Equal(some.Int[i*dim:][:dim], want.Int[int(id)*dim:][:dim]) {
+					t.Errorf("%s, rounding %v: row %d differs with Grad.Rows", e.ISA(), round != nil, id)
+				}
+			}
 		}
 	}
 }

@@ -77,6 +77,7 @@ func TestGroupings(t *testing.T) {
 		want    []string
 	}{
 		"none":              {nil, []string{"s"}},
+		"sparse":            {append(flat(2, 2), nn.Bucket{Int: make([]int32, 2), Sparse: true}), []string{"b b b s", "bb b s"}},
 		"one":               {flat(1, 2), []string{"b s", "bs"}},
 		"five":              {flat(5, 2), []string{"b b b b b s", "b b b b bs", "bb bb bs", "bbbb bs", "bbbbbs"}},
 		"floats":            {[]nn.Bucket{floats, floats}, []string{"b b s"}},

@@ -44,3 +44,12 @@ func (o Adam) Update(u *Update) {
 	}
 	u.Engine.Adam(u.W, u.Slots[0], u.Slots[1], u.G, s)
 }
+
+// Rest implements Rester.
+func (o Adam) Rest(u *Update) bool {
+	decay := float32(o.Decay * u.Decay)
+	if decay != 0 && o.Decoupled {
+		u.Engine.Scale(u.W, 1-float32(u.LR*decay))
+	}
+	return decay == 0 || o.Decoupled
+}

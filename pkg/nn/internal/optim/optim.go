@@ -16,6 +16,13 @@ type Rule interface {
 	Update(u *Update)
 }
 
+// Rester is a rule with a shortcut for weights whose gradient and slots are all 0.
+type Rester interface {
+	// Rest gives the result of Update without reading u.G or u.Slots. If the slots would not stay 0,
+	// it changes nothing and returns false.
+	Rest(u *Update) bool
+}
+
 // Update is one optimizer step of one parameter tensor, or of a piece of it.
 type Update struct {
 	Engine *tensor.Engine
