@@ -119,13 +119,22 @@ func (e *Engine) MaxPoolForward(y []float32, argmax []int32, x []float32, p Pool
 	plane := maxPlane
 	if p.whole() {
 		plane = maxPlaneWhole
+	} else if p.KH == 3 && p.KW == 3 && p.StrideW == 2 && p.W > 3 {
+		plane = maxPlaneThree
 	}
 	e.pooled(p, x, y, argmax, plane)
 }
 
 func maxPlane(j *poolJob, _ *worker, x, y []float32, argmax []int32) {
-	for i := range y {
-		h0, h1, w0, w1 := j.window(i/j.outW, i%j.outW)
+	for h := range j.outH {
+		j.maxWindows(x, y, argmax, h, 0, j.outW)
+	}
+}
+
+// maxWindows computes columns from to to of a row of the output.
+func (j *poolJob) maxWindows(x, y []float32, argmax []int32, row, from, to int) {
+	for col := from; col < to; col++ {
+		h0, h1, w0, w1 := j.window(row, col)
 		best, where := float32(math.Inf(-1)), h0*j.W+w0
 		for h := h0; h < h1; h++ {
 			for at, v := range x[h*j.W+w0 : h*j.W+w1] {
@@ -134,7 +143,26 @@ func maxPlane(j *poolJob, _ *worker, x, y []float32, argmax []int32) {
 				}
 			}
 		}
-		y[i], argmax[i] = best, int32(where)
+		y[row*j.outW+col], argmax[row*j.outW+col] = best, int32(where)
+	}
+}
+
+// maxPlaneThree computes windows of 3 by 3 that are two columns apart. The kernel takes those
+// that have all their columns, and reads the last row again in place of missing ones.
+func maxPlaneThree(j *poolJob, w *worker, x, y []float32, argmax []int32) {
+	from, to := (j.PadW+1)/2, min((j.W+j.PadW-1)/2, j.outW)
+	for h := range j.outH {
+		h0, h1, w0, _ := j.window(h, from)
+		first := h0*j.W + w0
+		second, third := first+min(1, h1-h0-1)*j.W, first+(h1-h0-1)*j.W
+		v := w.resetVec(to - from)
+		v.x, v.z, v.a = start(x[first:]), start(x[second:]), start(x[third:])
+		v.y, v.u, v.b = start(x[first+1:]), start(x[second+1:]), start(x[third+1:])
+		v.p, v.q = start(y[h*j.outW+from:]), start(argmax[h*j.outW+from:])
+		v.s0, v.s1 = uint64(first), uint64(j.W)
+		w.k.opMaxPool3(v)
+		j.maxWindows(x, y, argmax, h, 0, from)
+		j.maxWindows(x, y, argmax, h, to, j.outW)
 	}
 }
 

@@ -8,6 +8,17 @@ import "math"
 //	y, dy  (N, OutC, OH, OW)    b, db  (OutC)
 //
 // A zero StrideH, StrideW, DilH, DilW or Groups counts as 1.
+//
+// # Winograd's algorithm
+//
+// All three passes use F(4x4, 3x3) in place of the chains that their comments describe, if
+//
+//   - filters are 3 x 3, with stride and dilation 1, one group, and padding of at most 1,
+//   - InC and OutC are multiples of 16 from 64 to 2048, and OW is from 5 to 2048,
+//   - InC*OutC*OH*OW is at least 2^21, and y fills half of the tiles of 4 x 4 that cover it.
+//
+// A NaN or Inf may then make all results NaN that share a tile or a filter with it. The
+// gradient of the weights is computed lane by lane, and added, in fast arithmetic too.
 type Conv struct {
 	N, InC, H, W     int
 	OutC, KH, KW     int
@@ -90,8 +101,7 @@ func (e *Engine) ConvForward(y, x, w, bias []float32, c Conv, act Act) {
 	if c.N == 0 {
 		return
 	}
-	e.conv = convJob{plan: e.convPlan(c), kind: convForward, x: x, y: y, w: w, bias: bias, act: act}
-	e.runConv(c.N)
+	e.convolve(&convCall{plan: e.convPlan(c), kind: convForward, n: c.N, src: x, dst: y, w: w, bias: bias, act: act})
 }
 
 // ConvBackwardInput computes dx. Each element is one chain of fused multiply-adds over
@@ -105,18 +115,67 @@ func (e *Engine) ConvBackwardInput(dx, dy, w []float32, c Conv) {
 	if c.N == 0 {
 		return
 	}
-	plan := e.convPlan(c)
-	e.transposed = grow(e.transposed, c.OutC*c.depth())
-	plan.turn(e.transposed, w)
-	e.conv = convJob{plan: plan, kind: convInput, x: dx, y: dy, w: e.transposed}
-	e.runConv(c.N)
+	e.convolve(&convCall{plan: e.convPlan(c), kind: convInput, n: c.N, src: dy, dst: dx, w: w})
+}
+
+// convJobs holds the state of the current convolution, or of a stage of it.
+type convJobs struct {
+	conv         convJob
+	winograd     winogradJob
+	depthwise    depthwiseJob
+	pointwise    pointwiseJob
+	transposeJob transposeJob
+	packJob      packJob
+	weight       weightJob
+	laneSums     laneSumJob
+	planeSums    planeSumJob
+}
+
+// convCall holds the arguments of ConvForward or ConvBackwardInput.
+type convCall struct {
+	plan     *convPlan
+	kind     convKind
+	n        int
+	src, dst []float32 // x and y, or dy and dx
+	w, bias  []float32
+	act      Act
+}
+
+type convKind int
+
+const (
+	convForward convKind = iota
+	convInput
+)
+
+// channels returns the number of channels in a group of the result.
+func (c *convCall) channels() int {
+	if c.kind == convInput {
+		return c.plan.c.InC / c.plan.c.Groups
+	}
+	return c.plan.c.OutC / c.plan.c.Groups
+}
+
+// convolve computes y or dx with the algorithm of the plan.
+func (e *Engine) convolve(c *convCall) {
+	switch {
+	case c.plan.winograd != nil:
+		e.runWinograd(c)
+	case c.plan.depthwise != nil:
+		e.runDepthwise(c)
+	case c.plan.c.pointwise():
+		e.runPointwise(c)
+	default:
+		e.runConv(c)
+	}
 }
 
 // ConvBackwardWeightLanes adds the gradient of w to dst; rows are the boundaries of the
 // lanes, in images. Each element is a chain of fused multiply-adds over (image, oh, ow),
 // ascending. Taps in the padding multiply +0. The gradient is narrow, as in Gemm, if a
 // filter has fewer than 16 weights and either a plane of dy has at least 20 elements per
-// weight, or a group has fewer than 8 filters. It is then a chain of additions over the
+// weight, or a group has fewer than 8 filters, unless the convolution is depthwise with at
+// least 16 channels of more than one row. It is then a chain of additions over the
 // images, ascending, each of 16 strided chains over (oh, ow) that are joined by halves.
 // Planes of more than 1024 elements are cut into the fewest runs of whole lines that have
 // no more, or into single lines: run i of n begins at line OH*i/n, rounded down. Longer
@@ -148,14 +207,50 @@ func (e *Engine) ConvBiasLanes(dst *Grad, dy []float32, c Conv, rows []int) {
 	c.check("ConvBiasLanes", math.MaxInt, len(dy), math.MaxInt)
 	plane := c.OutH() * c.OutW()
 	dst.check("ConvBiasLanes", c.OutC, len(rows)-1, dy[:c.N*c.OutC*plane])
-	w := e.pool.workers[0]
+	if dst.none() {
+		return
+	}
+	j := &e.planeSums
+	e.spare = grow(e.spare, c.N*c.OutC)
+	*j = planeSumJob{sums: e.spare, x: dy, size: plane, planes: interval{rows[0] * c.OutC, c.N * c.OutC}}
+	j.parts = partsOf(j.planes.len()*plane, e.k.columnPart, e.threads)
+	e.pool.run(j, j.parts)
 	for i := range e.laneCount(dst, rows) {
 		g, from, to := e.laneBuffer(dst, c.OutC, rows, i)
 		for n := from; n < to; n++ {
 			for o := range g {
-				g[o] += w.sum32(dy[(n*c.OutC+o)*plane:][:plane])
+				g[o] += j.sums[n*c.OutC+o]
 			}
 		}
 		e.endLane(dst, i, g)
 	}
+	*j = planeSumJob{}
+}
+
+// planeSumJob sums some planes of x. Its parts are runs of planes.
+type planeSumJob struct {
+	sums, x     []float32
+	planes      interval
+	size, parts int
+}
+
+func (j *planeSumJob) part(w *worker, i int) {
+	run := j.planes.piece(i, j.parts)
+	for p := run.from; p < run.to; p++ {
+		j.sums[p] = w.sum32(j.x[p*j.size:][:j.size])
+	}
+}
+
+// interval is the range from from up to, but not including, to.
+type interval struct{ from, to int }
+
+func (r interval) len() int { return r.to - r.from }
+
+// piece returns piece i of n, which are about equally long.
+func (r interval) piece(i, n int) interval { return r.alignedPiece(i, n, 1) }
+
+// alignedPiece returns piece i of n, which are cut at multiples of unit from the beginning.
+func (r interval) alignedPiece(i, n, unit int) interval {
+	units := pieceCount(r.len(), unit)
+	return interval{r.from + units*i/n*unit, min(r.from+units*(i+1)/n*unit, r.to)}
 }

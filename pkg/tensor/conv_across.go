@@ -1,89 +1,31 @@
 package tensor
 
-// packFilters stores the weights of a job in the order in which vectors across channels
-// read them: whole vectors of channels, step by step of k, in panels of two, first for all
-// taps and then for those of bands. The bias follows.
-func (e *Engine) packFilters(j *convJob) {
-	c, w := &j.plan.c, e.pool.workers[0]
-	m, depth := c.OutC/c.Groups, j.plan.packedY
-	if j.kind == convInput {
-		m, depth = c.InC/c.Groups, j.plan.packedX
-	}
-	j.packed = e.k.whole(m) * depth
-	size := c.Groups * j.packed
-	e.filters = grow(e.filters, size+len(j.bias))
-	j.filters = e.filters
-	group := c.OutC / c.Groups * c.depth()
-	if size > 0 && j.n >= e.k.bandImages {
-		sum := w.sum32(j.w[:c.Groups*group])
-		j.banded = sum-sum == 0
-	}
-	for i := range c.Groups {
-		if j.kind == convForward {
-			j.packFilter(w, &j.plan.y, j.w[i*group:], m, i)
-			continue
-		}
-		for k := range j.plan.phases {
-			ph := &j.plan.phases[k]
-			j.packFilter(w, &ph.grid, j.w[i*group+ph.at:], m, i)
-		}
-	}
-	if j.bias != nil {
-		j.bias = j.filters[size:][:copy(j.filters[size:], j.bias)]
-	}
-}
-
-// groupFilters returns the packed filters of a group with m channels, beginning with those of g.
-func (j *convJob) groupFilters(k *kernels, g *grid, m, group int) []float32 {
-	return j.filters[group*j.packed+k.whole(m)*g.filters:]
-}
-
-// packFilter packs the weights of m channels of a group for one grid.
-func (j *convJob) packFilter(w *worker, g *grid, weights []float32, m, group int) {
-	if g.bands == nil {
-		return
-	}
-	dst, k, panel := j.groupFilters(w.k, g, m, group), len(g.offsets), w.k.panel()
-	for first := 0; first < m; first += panel {
-		n := min(panel, m-first)
-		for i := 0; i < w.k.whole(n); i += 8 {
-			for r := range w.rows {
-				w.rows[r] = &weights[(first+min(i+r, n-1))*k]
-			}
-			w.transpose(dst[first*k+i:], w.k.whole(n), k)
-		}
-	}
-	if j.banded {
-		w.k.packBands(dst, g, m)
-	}
-}
-
 // whole rounds n up to whole vectors.
 func (k *kernels) whole(n int) int { return (n + k.width - 1) / k.width * k.width }
 
-// multiplyAcross computes all of C from packed weights.
-func (w *worker) multiplyAcross(p *product) {
+// multiplyAcross computes some rows of C, which begin with a panel, from packed weights.
+func (w *worker) multiplyAcross(p *product, rows interval) {
 	if p.banded {
 		if p.taps.bands[0].bare {
 			p.b = p.image
 		} else {
 			p.border(w)
 		}
-		if w.acrossBands(p, p.taps.bands) {
+		if w.acrossBands(p, rows, p.taps.bands) {
 			return
 		}
 	}
 	w.prefetchX, w.prefetchY = prefetcher{}, prefetcher{}
 	p.border(w)
-	w.acrossBands(p, p.taps.whole)
+	w.acrossBands(p, rows, p.taps.whole)
 }
 
 // acrossBands computes C band by band and returns whether the taps that it left out
 // certainly do not matter.
-func (w *worker) acrossBands(p *product, bands []band) bool {
+func (w *worker) acrossBands(p *product, rows interval, bands []band) bool {
 	t := &w.across
 	t.cRow, t.relu, t.minus, t.threes = uintptr(4*p.cRow), flag(p.relu), 0, flag(p.taps.threes)
-	for at := 0; at < p.m; at += w.k.panel() {
+	for at := rows.from; at < rows.to; at += w.k.panel() {
 		t.channels, t.bias = min(w.k.panel(), p.m-at), pointer(p.rowBias, at)
 		for i := range bands {
 			b := &bands[i]

@@ -85,21 +85,3 @@ func (g *grid) bareOffsets() []int32 {
 	bare.place(g, func(row, col int) int { return (row-g.top)*g.width + col - g.left })
 	return bare.offsetsBytes
 }
-
-// packBands copies the filters of bands, for m channels, from those with all taps, which
-// begin at dst.
-func (k *kernels) packBands(dst []float32, g *grid, m int) {
-	for _, b := range g.bands {
-		if b.filters == 0 {
-			continue
-		}
-		depth, all := len(g.offsets), g.whole[0].taps
-		for first := 0; first < m; first += k.panel() {
-			wide := k.whole(min(k.panel(), m-first))
-			to, from := dst[k.whole(m)*b.filters+first*len(b.offsets):], dst[first*depth+b.from*wide:]
-			for ch := range depth / all {
-				copy(to[ch*b.taps*wide:], from[ch*all*wide:][:b.taps*wide])
-			}
-		}
-	}
-}

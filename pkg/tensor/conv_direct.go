@@ -52,20 +52,20 @@ func (k *kernels) tapCost(g *grid, m, depth int) (form tapForm, least int) {
 	return form, least
 }
 
-// multiplyTaps computes all of C, where B consists of the taps of an image.
-func (w *worker) multiplyTaps(p *product) {
+// multiplyTaps computes some rows of C, where B consists of the taps of an image.
+func (w *worker) multiplyTaps(p *product, rows interval) {
 	switch w.k.tapForm(p.taps, p.m, p.k) {
 	case tapPanels:
 		p.border(w)
-		w.multiply(p, 0, p.m, 0, p.n)
+		w.multiply(p, rows.from, rows.to, 0, p.n)
 		return
 	case tapDirect:
 		p.border(w)
-		w.multiplyDirect(p)
+		w.multiplyDirect(p, rows)
 	case tapAcross:
-		w.multiplyAcross(p)
+		w.multiplyAcross(p, rows)
 	}
-	p.activate(w, 0, p.m, 0, p.n)
+	p.activate(w, rows.from, rows.to, 0, p.n)
 }
 
 // border stores the image with its border in b, unless that has been done.
@@ -75,11 +75,11 @@ func (p *product) border(w *worker) {
 	}
 }
 
-// multiplyDirect computes all of C, with vectors of places.
-func (w *worker) multiplyDirect(p *product) {
-	for _, g := range groups(p.m, w.k.rows) {
+// multiplyDirect computes some rows of C, with vectors of places.
+func (w *worker) multiplyDirect(p *product, rows interval) {
+	for _, g := range groups(rows.len(), w.k.rows) {
 		for n := range g.panels {
-			w.directRows(p, g.first+n*g.rows, g.rows)
+			w.directRows(p, rows.from+g.first+n*g.rows, g.rows)
 		}
 	}
 }

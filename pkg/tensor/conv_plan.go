@@ -57,6 +57,10 @@ type convPlan struct {
 	narrow *tapRows // not nil: the gradient of the weights is narrow
 	// Steps of k in the packed filters of a group, for y and for dx.
 	packedY, packedX int
+	// Not nil: the convolution is depthwise, and these compute y and dx.
+	depthwise *[2]depthwisePass
+	// Not nil: the convolution uses Winograd's algorithm, and these compute y and dx.
+	winograd *[2]winogradPass
 }
 
 // convPlan returns the plan of a shape, and makes it at the first use.
@@ -64,9 +68,17 @@ func (e *Engine) convPlan(c Conv) *convPlan {
 	c.N = 0
 	p := e.plans[c]
 	if p == nil {
-		p = &convPlan{c: c, x: inputGrid(c), phases: outputPhases(c)}
-		p.choose(e.k)
-		p.narrow = p.rowsOfTaps(e.k)
+		p = &convPlan{c: c}
+		switch {
+		case c.winograd():
+			p.winograd = winogradPasses(c)
+		case c.depthwise():
+			p.depthwise = &[2]depthwisePass{depthwiseForward(c, e.k), depthwiseInput(c, e.k)}
+		default:
+			p.x, p.phases = inputGrid(c), outputPhases(c)
+			p.choose(e.k)
+			p.narrow = p.rowsOfTaps(e.k)
+		}
 		e.plans[c] = p
 	}
 	return p
@@ -195,25 +207,4 @@ func border(from []int, n, size int) (before, length int) {
 		length = max(length, f+n)
 	}
 	return before, before + length
-}
-
-// turn stores the weights in the order in which phases read them: for each group and phase
-// (input channel, output channel, taps descending).
-func (p *convPlan) turn(dst, w []float32) {
-	c := p.c
-	ic, oc := c.InC/c.Groups, c.OutC/c.Groups
-	for g := range c.Groups {
-		i := g * oc * ic * c.KH * c.KW
-		for j := range p.phases {
-			for ch := range ic {
-				for o := range oc {
-					src := w[((g*oc+o)*ic+ch)*c.KH*c.KW:][:c.KH*c.KW]
-					for _, k := range p.phases[j].kernel {
-						dst[i] = src[k]
-						i++
-					}
-				}
-			}
-		}
-	}
 }

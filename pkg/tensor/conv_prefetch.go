@@ -19,7 +19,7 @@ type prefetcher struct {
 // next returns image n+1 of a job for the current group, which has size elements. The
 // current image computes all numbers.
 func (j *convJob) next(x []float32, n, group, size, all int) prefetcher {
-	if n+1 == j.n {
+	if n+1 == j.n || j.imageCuts == j.n {
 		return prefetcher{}
 	}
 	return prefetcher{x: x[((n+1)*j.plan.c.Groups+group)*size:][:size], all: all}

@@ -2,76 +2,76 @@ package tensor
 
 import "slices"
 
-// convJob computes y or dx. Its parts are images.
+// convJob computes y or dx as a product with the taps of each image. Its parts are runs of
+// images or, if there are more threads than images, some groups or channels of one image.
 type convJob struct {
-	plan    *convPlan
-	kind    convKind
-	x, y    []float32 // dx, dy
-	w       []float32 // transposed, for the input gradient
-	bias    []float32
-	act     Act
-	parts   int
-	n       int
+	convCall // w is transposed for the input gradient
+	// The number of pieces into which images, groups and the channels of a group are cut.
+	imageCuts, groupCuts, channelCuts int
+
 	filters []float32 // the weights as vectors across channels read them
 	packed  int       // how many of them a group has
 	banded  bool      // filters of bands are packed, and may be used
 }
 
-type convKind int
-
-const (
-	convForward convKind = iota
-	convInput
-)
-
-func (e *Engine) runConv(n int) {
-	e.conv.n, e.conv.parts = n, min(n, e.threads)
-	e.packFilters(&e.conv)
-	e.pool.run(&e.conv, e.conv.parts)
-	e.conv = convJob{}
+func (e *Engine) runConv(call *convCall) {
+	j, c := &e.conv, &call.plan.c
+	*j = convJob{convCall: *call, imageCuts: min(call.n, e.threads)}
+	each := partsOf(c.OutC*c.OutH()*c.OutW()*c.depth(), e.k.workPart, pieceCount(e.threads, j.n))
+	j.groupCuts = min(each, c.Groups)
+	j.channelCuts = min(pieceCount(each, j.groupCuts), pieceCount(j.channels(), e.k.panel()))
+	if j.kind == convInput {
+		j.w = e.transposeFilters(j.plan, j.w)
+	}
+	e.packFilters(j)
+	e.pool.run(j, j.imageCuts*j.groupCuts*j.channelCuts)
+	*j = convJob{}
 }
 
 func (j *convJob) part(w *worker, i int) {
-	for n := j.n * i / j.parts; n < j.n*(i+1)/j.parts; n++ {
-		for g := range j.plan.c.Groups {
+	images := interval{0, j.n}.piece(i/j.channelCuts/j.groupCuts, j.imageCuts)
+	groups := interval{0, j.plan.c.Groups}.piece(i/j.channelCuts%j.groupCuts, j.groupCuts)
+	channels := interval{0, j.channels()}.alignedPiece(i%j.channelCuts, j.channelCuts, w.k.panel())
+	for n := images.from; n < images.to; n++ {
+		for g := groups.from; g < groups.to; g++ {
 			if j.kind == convForward {
-				j.forward(w, n, g)
+				j.forward(w, n, g, channels)
 			} else {
-				j.input(w, n, g)
+				j.input(w, n, g, channels)
 			}
 		}
 	}
 }
 
-// forward computes the planes of one group of one image.
-func (j *convJob) forward(w *worker, n, group int) {
+// forward computes some planes of one group of one image.
+func (j *convJob) forward(w *worker, n, group int, channels interval) {
 	c, g := &j.plan.c, &j.plan.y
 	ic, oc, out := c.InC/c.Groups, c.OutC/c.Groups, g.outH*g.outW
 	first := n*c.OutC + group*oc
 	p := &w.product
 	*p = product{m: oc, n: out, k: ic * c.KH * c.KW, a: j.w[group*oc*c.depth():], aRow: c.depth(), aCol: 1,
-		c: j.y[first*out:], cRow: out, act: j.act}
+		c: j.dst[first*out:], cRow: out, act: j.act}
 	if j.act == ActReLU {
 		p.act, p.relu = ActNone, true
 	}
 	if j.bias != nil {
 		p.rowBias = j.bias[group*oc:]
 	}
-	p.image, p.channels, p.taps = j.x[(n*c.InC+group*ic)*c.H*c.W:], ic, g
+	p.image, p.channels, p.taps = j.src[(n*c.InC+group*ic)*c.H*c.W:], ic, g
 	p.filters, p.banded = j.groupFilters(w.k, g, oc, group), j.banded
-	w.prefetchX, w.prefetchY = j.next(j.x, n, group, ic*c.H*c.W, oc*out), j.next(j.y, n, group, oc*out, oc*out)
-	w.multiplyTaps(p)
+	w.prefetchX, w.prefetchY = j.next(j.src, n, group, ic*c.H*c.W, oc*out), j.next(j.dst, n, group, oc*out, oc*out)
+	w.multiplyTaps(p, channels)
 }
 
-// input computes the planes of one group of one image of dx. It goes through runs of phases
+// input computes some planes of one group of one image of dx. It goes through runs of phases
 // that share lines: it computes them one after the other into a buffer, and joins them to
 // lines. With stride 1 there is one phase and no buffer.
-func (j *convJob) input(w *worker, n, group int) {
+func (j *convJob) input(w *worker, n, group int, channels interval) {
 	c := &j.plan.c
 	ic, oc, out := c.InC/c.Groups, c.OutC/c.Groups, c.OutH()*c.OutW()
-	dx := j.x[(n*c.InC+group*ic)*c.H*c.W:][:ic*c.H*c.W]
-	dy := j.y[(n*c.OutC+group*oc)*out:]
-	w.prefetchX, w.prefetchY = j.next(j.y, n, group, oc*out, len(dx)), j.next(j.x, n, group, len(dx), len(dx))
+	dx := j.dst[(n*c.InC+group*ic)*c.H*c.W:][:ic*c.H*c.W]
+	dy := j.src[(n*c.OutC+group*oc)*out:]
+	w.prefetchX, w.prefetchY = j.next(j.src, n, group, oc*out, len(dx)), j.next(j.dst, n, group, len(dx), len(dx))
 	whole := c.StrideH == 1 && c.StrideW == 1
 	one, run := len(j.plan.phases) == 1, min(c.StrideW, c.W)
 	var img []float32
@@ -81,7 +81,7 @@ func (j *convJob) input(w *worker, n, group int) {
 	for first := 0; first < len(j.plan.phases); first += run {
 		phases, to := j.plan.phases[first:first+run], dx
 		if empty(phases) {
-			clearLines(dx, &phases[0], c, ic)
+			clearLines(dx, &phases[0], c, channels)
 			continue
 		}
 		if !whole {
@@ -94,19 +94,19 @@ func (j *convJob) input(w *worker, n, group int) {
 			p := &w.product
 			*p = product{m: ic, n: size, k: ph.k, a: j.w[group*oc*c.depth()+ph.at:], aRow: ph.k, aCol: 1, c: to, cRow: size}
 			if ph.k == 0 {
-				clear(to[:ic*size])
+				clear(to[channels.from*size : channels.to*size])
 			} else {
 				p.b, p.taps = img, &ph.grid
 				if one {
 					p.image, p.channels = dy, oc
 				}
 				p.filters, p.banded = j.groupFilters(w.k, &ph.grid, ic, group), j.banded
-				w.multiplyTaps(p)
+				w.multiplyTaps(p, channels)
 			}
 			to = to[ic*size:]
 		}
 		if !whole {
-			w.join(dx, w.spare, phases, c, ic)
+			w.join(dx, w.spare, phases, c, channels)
 		}
 	}
 }
@@ -118,8 +118,8 @@ func empty(phases []phase) bool {
 }
 
 // clearLines sets the lines of phases that have no taps to +0.
-func clearLines(dx []float32, p *phase, c *Conv, channels int) {
-	for ch := range channels {
+func clearLines(dx []float32, p *phase, c *Conv, channels interval) {
+	for ch := channels.from; ch < channels.to; ch++ {
 		for h := range p.outH {
 			clear(dx[(ch*c.H+p.h0+h*c.StrideH)*c.W:][:c.W])
 		}
@@ -127,9 +127,9 @@ func clearLines(dx []float32, p *phase, c *Conv, channels int) {
 }
 
 // join copies the elements of phases that share lines to their places in dx.
-func (w *worker) join(dx, src []float32, phases []phase, c *Conv, channels int) {
-	high := phases[0].outH
-	for ch := range channels {
+func (w *worker) join(dx, src []float32, phases []phase, c *Conv, part interval) {
+	high, channels := phases[0].outH, c.InC/c.Groups
+	for ch := part.from; ch < part.to; ch++ {
 		for h := range high {
 			line, from := dx[(ch*c.H+phases[0].h0+h*c.StrideH)*c.W:][:c.W], 0
 			if len(phases) == 2 {

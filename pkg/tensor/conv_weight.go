@@ -17,8 +17,8 @@ import "unsafe"
 //
 // Taps are read from the bordered image, where they are. Chains continue from block to
 // block in float32. Sums and integers are stored in panels, too: the gradient is transposed
-// when a part begins and when it ends. A narrow gradient is computed in another way: see
-// narrowPart.
+// when a part begins and when it ends. Other algorithms share only the division into
+// parts: see narrowPart, depthwisePart and winogradPart.
 type weightJob struct {
 	plan  *convPlan
 	dst   *Grad
@@ -26,41 +26,117 @@ type weightJob struct {
 	rows  []int
 	// The number of input and output channels of a part.
 	ins, outs int
+	blocks    int // of channels
+	// Not nil: a part has one lane only, whose gradient it stores here, lane after lane.
+	lanes []float32
 }
 
 func (e *Engine) convWeight(dst *Grad, x, dy []float32, c Conv, rows []int) {
-	lanes := len(rows) - 1
-	j := &e.weight
+	if c.pointwise() && c.StrideH*c.StrideW == 1 && !c.narrow() && c.H*c.W <= e.k.weightBlock {
+		c.H, c.W = 1, c.H*c.W // the same chains, without the ends of short lines
+	}
+	j, lanes := &e.weight, len(rows)-1
 	*j = weightJob{plan: e.convPlan(c), dst: dst, x: x, dy: dy, rows: rows}
 	for _, w := range e.pool.workers {
 		w.clearTops(lanes)
 	}
-	e.pool.run(j, c.Groups*j.cut(e.k, e.threads))
+	if size := c.OutC * c.depth(); dst.Int != nil && lanes > 1 && lanes*size <= maxLaneSums && j.fewBlocks(e.threads) {
+		e.runByLanes(j, size)
+	} else {
+		j.cut(e.k, e.threads)
+		e.pool.run(j, j.blocks)
+	}
 	if dst.Int != nil {
 		e.mergeTops(dst.Max[:lanes])
 	}
 	*j = weightJob{}
 }
 
-// cut chooses the parts of a group and returns their number. Each part transposes dy of its
-// output channels and adds a border to its input channels, so the fewer parts share them,
-// the better.
-func (j *weightJob) cut(k *kernels, threads int) int {
+// maxLaneSums bounds the memory of runByLanes, in elements.
+const maxLaneSums = 1 << 23
+
+// runByLanes computes the gradient of each lane, which has size elements, in parts of its own,
+// and then quantizes them all.
+func (e *Engine) runByLanes(j *weightJob, size int) {
+	lanes, s := len(j.rows)-1, &e.laneSums
+	e.lane = grow(e.lane, lanes*size)
+	j.lanes = e.lane[:lanes*size]
+	*s = laneSumJob{lanes: j.lanes, size: size, parts: partsOf(lanes*size, 4*e.k.eachPart, e.threads)}
+	e.pool.run(s, s.parts)
+	j.cut(e.k, pieceCount(e.threads, lanes))
+	e.pool.run(j, lanes*j.blocks)
+	s.dst = j.dst
+	e.pool.run(s, s.parts)
+	*s = laneSumJob{}
+}
+
+// laneSumJob adds the gradients of lanes to dst or, without one, clears them. Its parts are runs
+// of elements.
+type laneSumJob struct {
+	dst         *Grad
+	lanes       []float32
+	size, parts int
+}
+
+func (s *laneSumJob) part(w *worker, i int) {
+	run := interval{0, s.size}.piece(i, s.parts)
+	for lane := range len(s.lanes) / s.size {
+		g := s.lanes[lane*s.size:][run.from:run.to]
+		if s.dst == nil {
+			clear(g)
+			continue
+		}
+		top := &w.tops[lane*laneWidth]
+		*top = w.quantize(s.dst.Int[run.from:run.to], g, s.dst.Scale, *top)
+	}
+}
+
+// blockSide is the number of input channels, and of output channels, from which on a part
+// spends little of its time on copying x and dy.
+const blockSide = 64
+
+// fewBlocks returns whether there are too few channels for the threads, so that they had
+// better divide the lanes as well.
+func (j *weightJob) fewBlocks(threads int) bool {
+	c := &j.plan.c
+	if j.plan.depthwise != nil {
+		return threads > 1 && pieceCount(c.Groups, blockWidth) < 4*threads
+	}
+	return c.Groups*pieceCount(c.InC/c.Groups, blockSide)*pieceCount(c.OutC/c.Groups, blockSide) < threads
+}
+
+// cut chooses blocks of channels, at least the given number if there are enough channels.
+// Each block copies dy of its output channels and x of its input channels, so blocks are
+// about square.
+func (j *weightJob) cut(k *kernels, least int) {
 	c := &j.plan.c
 	ic, oc := c.InC/c.Groups, c.OutC/c.Groups
-	j.ins, j.outs = ic, oc
+	inUnit, outUnit, inCuts, outCuts := 1, k.width, 1, 1
 	switch {
-	case c.Groups >= threads:
+	case j.plan.depthwise != nil:
+		j.blocks = pieceCount(c.Groups, blockWidth)
+		return
+	case j.plan.winograd != nil:
+		inUnit, outUnit = blockWidth, blockWidth
+		inCuts, outCuts = pieceCount(ic, winogradSide), pieceCount(oc, winogradSide)
 	case j.plan.narrow != nil:
-		j.outs = pieces(oc, threads, len(k.narrow))
-	case oc >= threads*k.panel():
-		j.outs = pieces(oc, threads, k.panel())
-	case ic >= 4*threads || oc <= k.width:
-		j.ins = pieces(ic, threads, 1)
-	default:
-		j.outs = pieces(oc, threads, k.width)
+		inUnit, outUnit = ic, len(k.narrow)
 	}
-	return pieceCount(ic, j.ins) * pieceCount(oc, j.outs)
+	for {
+		j.ins, j.outs = pieces(ic, inCuts, inUnit), pieces(oc, outCuts, outUnit)
+		if j.outs > k.panel() {
+			j.outs = pieces(j.outs, 1, k.panel())
+		}
+		j.blocks = c.Groups * pieceCount(ic, j.ins) * pieceCount(oc, j.outs)
+		switch {
+		case j.blocks >= least || j.ins == inUnit && j.outs == outUnit:
+			return
+		case j.ins == inUnit || j.outs > outUnit && j.outs >= 2*j.ins || j.outs > k.panel() && j.outs >= j.ins:
+			outCuts *= 2
+		default:
+			inCuts *= 2
+		}
+	}
 }
 
 // pieces returns the size of the pieces if size is cut into at most n pieces of whole
@@ -70,10 +146,26 @@ func pieces(size, n, unit int) int { return (size + n*unit - 1) / (n * unit) * u
 func pieceCount(size, piece int) int { return (size + piece - 1) / piece }
 
 func (j *weightJob) part(w *worker, i int) {
-	if j.plan.narrow != nil {
-		j.narrowPart(w, i)
-		return
+	if j.lanes != nil {
+		lane, c := i/j.blocks, &j.plan.c
+		w.laneJob, w.laneGrad = *j, Grad{Float: j.lanes[lane*c.OutC*c.depth():]}
+		j, i = &w.laneJob, i%j.blocks
+		j.dst, j.rows = &w.laneGrad, j.rows[lane:lane+2]
 	}
+	switch {
+	case j.plan.winograd != nil:
+		j.winogradPart(w, i)
+	case j.plan.depthwise != nil:
+		j.depthwisePart(w, i)
+	case j.plan.narrow != nil:
+		j.narrowPart(w, i)
+	default:
+		j.directPart(w, i)
+	}
+	w.laneJob = weightJob{}
+}
+
+func (j *weightJob) directPart(w *worker, i int) {
 	p := j.weightPart(w, i)
 	size := p.cols * p.taps
 	w.sum = grow(w.sum, size)

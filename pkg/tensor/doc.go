@@ -12,6 +12,9 @@
 //	                followed up to a multiple of 16; C is added at the end. Most gradients
 //	                of filters with fewer than 16 weights are computed like this too, image
 //	                by image and run by run: see ConvBackwardWeightLanes
+//	Winograd        convolutions of 3 x 3 with many channels (see Conv) transform tiles of
+//	                x and the filters, run one such chain for each of 36 points, and
+//	                transform the sums back; each transform has one order, too
 //	row reduction   16 strided partial sums (element i goes to partial sum i mod 16), then
 //	                a fixed tree that halves them: 16, 8, 4, 2, 1
 //	exp, tanh, …    one polynomial, with the same fused multiply-adds everywhere
@@ -35,6 +38,10 @@
 //	sum of n in a row       (n/16 + 5)*u*sum|x|
 //	narrow gradient         (n/16 + 5 + runs)*u*sum|a||b|, with n elements in a run, and
 //	                        the runs of all images together
+//	Winograd, y and dx      564*(k + 24)*u*sum(max|w|*max|x|) over k channels, with the
+//	                        maxima of a filter and of a tile of 6 x 6 inputs; on normal
+//	                        random data in 128 channels the relative RMS error is 1e-6
+//	Winograd, dw            803*(k + 24)*u*sum(max|dy|*max|x|) over k tiles
 //	softmax                 u*(n/16 + 11 + 2*D) of the result, D = max x - min x
 //	log-sum-exp             u*(n/16 + 8 + D + 3*|log n| + |result|)
 //	normalized numbers h    u*(c + 8)*(1 + |h|)*(1 + mean|x|/deviation), with chains of c
@@ -69,7 +76,8 @@
 //	kernels  the inner loops that an instruction set provides, and those in plain Go
 //	gemm     matrix products: gemm_product.go plans one, gemm_multiply.go chooses the path
 //	         for a part of it, and each path has a file; gemm_bf16.go reads a B of bfloat16
-//	conv     convolutions and their gradients: conv_plan.go chooses the path
+//	conv     convolutions and their gradients: conv_plan.go chooses the path;
+//	         depthwise and Winograd convolutions compute on the copies of conv_block.go
 //	channel  normalization and pooling of images, channel by channel
 //	row      softmax, normalization and sums of matrix rows and columns
 //	vec      operations on each element by itself: arithmetic, activations, recurrent

@@ -39,11 +39,10 @@ type Engine struct {
 	cellJob     cellJob
 	columnJob   columnJob
 	rounder     rounder
-	conv        convJob
-	weight      weightJob
-	transposed  []float32 // weights, for the input gradient
-	filters     []float32 // weights and bias, for vectors across channels
-	plans       map[Conv]*convPlan
+	convJobs
+	transposed []float32 // weights, for the input gradient
+	filters    []float32 // weights and bias, for vectors across channels
+	plans      map[Conv]*convPlan
 }
 
 // ISAs lists the instruction sets that this machine can run, slowest first.

@@ -46,6 +46,16 @@ func TestNothingAllocates(t *testing.T) {
 				e.ConvBackwardWeightLanes(q, x, y, Conv{InC: 1, OutC: 4, H: 10, W: 12, KH: 3, KW: 3, PadH: 1, PadW: 1}, rows)
 				e.ConvBackwardWeightLanes(q, x, y, Conv{InC: 2, OutC: 2, H: 10, W: 12, KH: 3, KW: 3, StrideW: 2, Groups: 2}, rows)
 			},
+			"other convolutions": func() {
+				for _, c := range []Conv{
+					{N: 4, InC: 20, OutC: 20, Groups: 20, H: 5, W: 5, KH: 3, KW: 3},
+					{N: 4, InC: 20, OutC: 20, H: 5, W: 5, KH: 1, KW: 1},
+				} {
+					e.ConvForward(y, x, z, u, c, ActReLU)
+					e.ConvBackwardInput(x, y, z, c)
+					e.ConvBackwardWeightLanes(q, x, y, c, rows)
+				}
+			},
 			"ConvBiasLanes": func() { e.ConvBiasLanes(q, y, c, rows) },
 			"MaxPool":       func() { e.MaxPoolForward(y, where, x, p); e.MaxPoolBackward(x, y, where, p) },
 			"AvgPool":       func() { e.AvgPoolForward(y, x, p); e.AvgPoolBackward(x, y, p) },

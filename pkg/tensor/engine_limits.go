@@ -69,6 +69,13 @@ type limits struct {
 	// then takes little of the time. If one tile has all sums it matters more that panels
 	// are still in L1 when they are used.
 	weightBlock, weightSmall int
+	// Depthwise convolutions: the output elements of a plane that are computed at once.
+	depthwiseBand int
+	// Pointwise convolutions: small planes are joined up to this many pixels.
+	pointwiseColumns int
+	// Winograd: the tiles that a part transforms at once, and the most elements of
+	// transformed filters or tiles that parts share.
+	winogradTiles, winogradShared int
 
 	// The least work that is worth waking a goroutine: multiply-adds of a product, elements
 	// of sums of columns, of elementwise operations, and of rows and cells, which cost
@@ -90,6 +97,7 @@ func usualLimits() limits {
 		laneDepth: 384, laneA: 1 << 16, laneB: 1 << 20, longLane: 512,
 		directDepth: 320, directImage: 1 << 17, bandImages: 4,
 		weightBlock: 512, weightSmall: 128,
+		depthwiseBand: 1024, pointwiseColumns: 800, winogradTiles: 64, winogradShared: 3 << 20,
 		workPart: 1 << 18, columnPart: 1 << 14, eachPart: 1 << 13, rowPart: 1 << 11,
 	}
 }

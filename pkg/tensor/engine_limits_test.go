@@ -205,6 +205,23 @@ var atLimit = map[string]func(c *trial, at int){
 		sweepConvWeight(c, Conv{InC: 3, OutC: 8, H: 2, W: at / 2, KH: 1, KW: 3, PadW: 1})
 	},
 
+	"depthwiseBand": func(c *trial, at int) {
+		sweepConvForward(c, Conv{N: 1, InC: 16, OutC: 16, Groups: 16, H: 2, W: at / 2, KH: 1, KW: 2, PadW: 1})
+	},
+	"winogradTiles": func(c *trial, at int) {
+		sweepConvForward(c, Conv{N: 1, InC: 64, OutC: 64, H: 4 * (at + 3), W: 7, KH: 3, KW: 3, PadH: 1, PadW: 1})
+	},
+	"winogradShared": func(c *trial, at int) {
+		s := Conv{N: 1, InC: 64, OutC: 64, H: 136, W: 7, KH: 3, KW: 3, PadH: 1, PadW: 1}
+		if at == usualLimits().winogradShared && c.i < 74 { // once, since tiles that take two rounds are slow
+			s.InC, s.OutC, s.H = 336, 272, 4*(at/winogradPoints/336/2+7)
+		}
+		sweepConvForward(c, s)
+	},
+	"pointwiseColumns": func(c *trial, at int) {
+		sweepConvForward(c, Conv{N: at/25 + 2, InC: 16, OutC: 16, H: 5, W: 5, KH: 1, KW: 1})
+	},
+
 	"columnPart": func(c *trial, at int) { c.large = at / 4; sweepColumns(c, false) },
 	"eachPart":   func(c *trial, at int) { c.large = 2 * at; sweepBinary(c, (*Engine).Add, num.add) },
 	"rowPart":    func(c *trial, at int) { c.large = at / 2; sweepSoftmax(c, false) },

@@ -24,6 +24,8 @@ type worker struct {
 	p        pack
 	weigh    weigh
 	weight   weightPart
+	laneJob  weightJob // the job, narrowed to one lane
+	laneGrad Grad      // its destination
 	v        vector
 	rows     [8]*float32 // for transpose
 	a, b     []float32
@@ -32,6 +34,9 @@ type worker struct {
 
 	product   product // of the present image
 	across    across
+	transform transform
+	stencil   stencil
+	blocks    blockScratch
 	img       []float32
 	imageOf   *grid      // whose border img has
 	prefetchX prefetcher // what the next image reads

@@ -112,6 +112,28 @@ type weigh struct {
 	aheadStep int // to the next address, for every 4 output elements
 }
 
+// transform holds the arguments of a Winograd transform, which computes M·X·Mᵀ for n tiles X
+// of a channel block, first M·X. An element is a chain of fused multiply-adds over the
+// coefficients that are not zero, descending, which begins with a product. Distances are in bytes.
+type transform struct {
+	src, dst         unsafe.Pointer
+	srcNext, dstNext int            // from tile to tile
+	from, to         unsafe.Pointer // int32: where the elements of a tile lie, row by row
+	matrix           *winogradMatrix
+	temp             unsafe.Pointer // room for M·X
+	n                int
+}
+
+// stencil holds the arguments of the kernel for depthwise convolutions. For a channel block it
+// computes y[outs[i]] as a chain over k of x[ins[i]+taps[k]] * w[k]. Offsets are int32, in bytes.
+type stencil struct {
+	x, w, y         unsafe.Pointer
+	ins, outs, taps unsafe.Pointer
+	groups          int // of stencilGroup chains; at least 1
+	k               int
+	load            int // not 0: continue the chains in y
+}
+
 // pack holds the arguments of a copy into a panel: n rows of dst. Each copy reads only some
 // of the fields.
 type pack struct {
@@ -193,6 +215,10 @@ type kernels struct {
 
 	// across[v-1][p-1] computes tiles of p places and v vectors of channels. It may be nil.
 	across [2][]func(*across)
+
+	// winograd[i] is the transform with winogradMatrices[i].
+	winograd  [winogradTransforms]func(*transform)
+	depthwise func(*stencil)
 
 	// masks[n] selects the first n elements of a vector, masks8[n] those of the vectors
 	// that pack uses.

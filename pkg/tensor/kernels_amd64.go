@@ -28,6 +28,7 @@ func avx2() *kernels {
 	k.transposed, k.transposedBF16 = transposedKernels_avx2()
 	k.narrow, k.held = narrows_avx2(), helds_avx2()
 	k.direct, k.weight = directs_avx2(), weights_avx2()
+	k.winograd, k.depthwise = winograds_avx2(), depthwise_avx2
 	k.peak, k.vectors = peak_avx2, vectors_avx2()
 	k.sum64, k.squares64 = sum64_avx2, squares64_avx2
 	k.columns, k.columnProducts = columns_avx2, columnProducts_avx2
@@ -43,6 +44,7 @@ func avx512() *kernels {
 	k.narrow, k.held = narrows_avx512(), helds_avx512()
 	k.direct, k.across = directs_avx512(), acrosses_avx512()
 	k.weight = weights_avx512()
+	k.winograd, k.depthwise = winograds_avx512(), depthwise_avx512
 	k.peak, k.vectors = peak_avx512, vectors_avx512()
 	k.sum64, k.squares64 = sum64_avx512, squares64_avx512
 	k.columns, k.columnProducts = columns_avx512, columnProducts_avx512

@@ -22,6 +22,7 @@ func neon() *kernels {
 	k.columns, k.columnProducts = columns_neon, columnProducts_neon
 	k.philox = philox_neon
 	k.direct, k.weight = directs_neon(), weights_neon()
+	k.winograd, k.depthwise = winograds_neon(), depthwise_neon
 	k.peak, k.vectors = peak_neon, vectors_neon()
 	return k
 }

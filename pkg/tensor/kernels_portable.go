@@ -25,6 +25,10 @@ func portable() *kernels {
 	for v := range k.copy {
 		k.copy[v] = func(p *pack) { p.copyRows(v + 1) }
 	}
+	for i := range k.winograd {
+		k.winograd[i] = (*transform).run
+	}
+	k.depthwise = (*stencil).run
 	k.panels = (*pack).panels
 	k.sum64, k.squares64 = (*vector).sum64, (*vector).squares64
 	k.columns, k.columnProducts = (*vector).columns, (*vector).columnProducts

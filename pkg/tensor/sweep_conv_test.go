@@ -3,10 +3,14 @@ package tensor
 import "math"
 
 func convSweeps() []sweep {
+	convOps := []string{"ConvForward", "ConvBackwardInput", "ConvBackwardWeightLanes"}
 	return []sweep{
 		{[]string{"ConvForward"}, 450, func(c *trial) { sweepConvForward(c, c.forwardConvolution()) }},
 		{[]string{"ConvBackwardInput"}, 350, func(c *trial) { sweepConvInput(c, c.inputConvolution()) }},
 		{[]string{"ConvBackwardWeightLanes"}, 450, func(c *trial) { sweepConvWeight(c, c.weightConvolution()) }},
+		{convOps, 150, func(c *trial) { sweepConv(c, c.depthwiseConvolution()) }},
+		{convOps, 90, func(c *trial) { sweepConv(c, c.pointwiseConvolution()) }},
+		{convOps, 12, func(c *trial) { sweepConv(c, c.winogradConvolution()) }},
 		{[]string{"ConvBiasLanes"}, 100, sweepConvBias},
 		{[]string{"MaxPoolForward", "MaxPoolBackward"}, 300, sweepMaxPool},
 		{[]string{"AvgPoolForward", "AvgPoolBackward"}, 300, sweepAvgPool},
@@ -172,6 +176,9 @@ func sweepConvForward(c *trial, s Conv) {
 	c.work = sizeY * s.depth()
 	c.check("y", y, s.depth(), func(i int) (sum num) {
 		s.taps(i, func(at, k int) { sum = fma(exact(w[k]), padded(x, at), sum) })
+		if s.winograd() {
+			sum = c.agree(sum, s.winogradOutput(x, i, func(o, ch, tap int) float32 { return w[(o*s.InC+ch)*9+tap] }))
+		}
 		if bias != nil {
 			sum = sum.add(exact(bias[i/(s.OutH()*s.OutW())%s.OutC]))
 		}
@@ -212,6 +219,10 @@ func sweepConvInput(c *trial, s Conv) {
 				}
 			}
 		}
+		if s.winograd() {
+			back := Conv{InC: s.OutC, OutC: s.InC, H: oh, W: ow, KH: 3, KW: 3, PadH: 2 - s.PadH, PadW: 2 - s.PadW}
+			sum = c.agree(sum, back.winogradOutput(dy, i, func(ch, o, tap int) float32 { return w[(o*s.InC+ch)*9+8-tap] }))
+		}
 		return sum
 	})
 }
@@ -237,8 +248,8 @@ func sweepConvWeight(c *trial, s Conv) {
 	c.ofLanes(g, rows, func(g *Grad, rows []int) { c.e.ConvBackwardWeightLanes(g, x, dy, s, rows) })
 	s = s.full()
 	oh, ow, ic, oc := s.OutH(), s.OutW(), s.InC/s.Groups, s.OutC/s.Groups
-	narrow := s.depth() < 16 && (oh*ow >= 20*s.depth() || oc < 8)
-	c.checkGrad(g, rows, s.N*oh*ow+1, func(sum num, i, from, to int) num {
+	narrow := s.depth() < 16 && (oh*ow >= 20*s.depth() || oc < 8) && !s.depthwise()
+	chain := func(sum num, i, from, to int) num {
 		kw, kh := i%s.KW, i/s.KW%s.KH
 		ch, o := i/(s.KW*s.KH)%ic, i/(s.KW*s.KH*ic)
 		for n := from; n < to; n++ {
@@ -261,6 +272,17 @@ func sweepConvWeight(c *trial, s Conv) {
 					return product(sum, from+i)
 				}))
 			})
+		}
+		return sum
+	}
+	c.checkGrad(g, rows, s.N*oh*ow+1, func(sum num, i, from, to int) num {
+		if !s.winograd() {
+			return chain(sum, i, from, to)
+		}
+		for lane, first := range rows[:len(rows)-1] {
+			if end := rows[lane+1]; from <= first && first < end && end <= to {
+				sum = sum.add(c.agree(chain(num{}, i, first, end), s.winogradGradient(x, dy, i, first, end)))
+			}
 		}
 		return sum
 	})
@@ -293,12 +315,15 @@ func sweepConvBias(c *trial) {
 	})
 }
 
-// pool draws windows; half of them are 2 by 2 at stride 2.
+// pool draws windows; many are 2 by 2 or 3 by 3 at stride 2.
 func (c *trial) pool() Pool {
 	p := Pool{N: c.r.IntN(4), C: c.upTo(3), H: 2 + c.r.IntN(12), W: 2 + c.i%70, KH: 2, KW: 2, StrideH: 2, StrideW: 2}
 	if c.r.IntN(2) == 0 {
 		p.KH, p.KW, p.StrideH, p.StrideW = c.upTo(min(p.H, 4)), c.upTo(min(p.W, 4)), c.r.IntN(4), c.r.IntN(4)
 		p.PadH, p.PadW = c.r.IntN(p.KH), c.r.IntN(p.KW)
+	}
+	if c.i%5 == 0 && p.H > 2 && p.W > 2 {
+		p.KH, p.KW, p.StrideW, p.PadH, p.PadW = 3, 3, 2, c.r.IntN(3), c.r.IntN(3)
 	}
 	p.Ceil = c.r.IntN(3) == 0
 	return p

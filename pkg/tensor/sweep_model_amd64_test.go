@@ -59,6 +59,7 @@ func model512() *kernels {
 			k.weight[i][r] = func(g *weigh) { g.model(r+1, span, 1+i%2) }
 		}
 	}
+	k.winograd, k.depthwise = plain.winograd, plain.depthwise
 	k.peak, k.vectors = plain.peak, plain.vectors
 	k.sum64, k.squares64, k.columns, k.columnProducts = plain.sum64, plain.squares64, plain.columns, plain.columnProducts
 	return k

@@ -62,6 +62,10 @@ func (c calledKernels) wrap(e *watched, name string, v reflect.Value) {
 			count((*func(*across))(f), e, c[name], (*across).step)
 		case reflect.TypeFor[func(*weigh)]():
 			count((*func(*weigh))(f), e, c[name], (*weigh).step)
+		case reflect.TypeFor[func(*transform)]():
+			count((*func(*transform))(f), e, c[name], (*transform).step)
+		case reflect.TypeFor[func(*stencil)]():
+			count((*func(*stencil))(f), e, c[name], (*stencil).step)
 		case reflect.TypeFor[func(*pack)]():
 			count((*func(*pack))(f), e, c[name], (*pack).step)
 		case reflect.TypeFor[func(*vector)]():
@@ -108,11 +112,13 @@ func tileStep(kernel string) func(t *tile) [4]int {
 	return func(t *tile) [4]int { return [4]int{t.k, t.load} }
 }
 
-func (n *narrow) step() [4]int { return [4]int{n.whole, n.panels} }
-func (a *across) step() [4]int { return [4]int{a.k, a.lines, a.channels, a.edge} }
-func (g *weigh) step() [4]int  { return [4]int{g.lines, g.images, g.load} }
-func (p *pack) step() [4]int   { return [4]int{p.n, int(p.dstStep)} }
-func (v *vector) step() [4]int { return [4]int{v.n} }
+func (n *narrow) step() [4]int    { return [4]int{n.whole, n.panels} }
+func (a *across) step() [4]int    { return [4]int{a.k, a.lines, a.channels, a.edge} }
+func (g *weigh) step() [4]int     { return [4]int{g.lines, g.images, g.load} }
+func (t *transform) step() [4]int { return [4]int{t.n, t.dstNext} }
+func (s *stencil) step() [4]int   { return [4]int{s.k, s.groups} }
+func (p *pack) step() [4]int      { return [4]int{p.n, int(p.dstStep)} }
+func (v *vector) step() [4]int    { return [4]int{v.n} }
 
 // check fails for kernels that were not called.
 func (c calledKernels) check(t *testing.T) {

@@ -209,6 +209,9 @@ func vecUniform_avx2(p *vector)
 func vecMaxPool_avx2(p *vector)
 
 //go:noescape
+func vecMaxPool3_avx2(p *vector)
+
+//go:noescape
 func vecMaxPoolBack_avx2(p *vector)
 
 //go:noescape
@@ -336,6 +339,7 @@ func vectors_avx2() vectors {
 		opKeep:           vecKeep_avx2,
 		opUniform:        vecUniform_avx2,
 		opMaxPool:        vecMaxPool_avx2,
+		opMaxPool3:       vecMaxPool3_avx2,
 		opMaxPoolBack:    vecMaxPoolBack_avx2,
 		opAvgPool:        vecAvgPool_avx2,
 		opSplit:          vecSplit_avx2,

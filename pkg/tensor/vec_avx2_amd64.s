@@ -6995,6 +6995,311 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecMaxPool3_avx2(p *vector)
+// Requires: AVX, AVX2, CMOV, POPCNT
+TEXT ·vecMaxPool3_avx2(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	VBROADCASTSS 88(AX), Y0
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Y1
+	MOVQ         24(AX), DI
+	MOVQ         32(AX), R8
+	MOVQ         40(AX), R9
+	MOVQ         48(AX), R10
+	MOVQ         56(AX), R11
+	MOVQ         64(AX), R12
+	SUBQ         $0x08, CX
+	JLT          rest
+
+loop:
+	MOVQ         DX, R13
+	SHRQ         $0x02, R13
+	VMOVD        R13, X2
+	VPBROADCASTD X2, Y2
+	VPADDD       constants_avx2<>+3456(SB), Y2, Y2
+	VPADDD       Y2, Y2, Y2
+	VPADDD       Y2, Y0, Y2
+	VMOVUPS      (BX)(DX*2), Y3
+	VMOVUPS      32(BX)(DX*2), Y4
+	VSHUFPS      $0x88, Y4, Y3, Y5
+	VPERMPD      $0xd8, Y5, Y5
+	VSHUFPS      $0xdd, Y4, Y3, Y3
+	VPERMPD      $0xd8, Y3, Y3
+	VMOVUPS      (SI)(DX*2), Y3
+	VMOVUPS      32(SI)(DX*2), Y4
+	VSHUFPS      $0x88, Y4, Y3, Y6
+	VPERMPD      $0xd8, Y6, Y6
+	VSHUFPS      $0xdd, Y4, Y3, Y3
+	VPERMPD      $0xd8, Y3, Y3
+	VPADDD       constants_avx2<>+3520(SB), Y2, Y4
+	VCMPPS       $0x16, Y5, Y6, Y7
+	VCMPPS       $0x00, Y5, Y5, Y8
+	VANDPS       Y7, Y8, Y7
+	VBLENDVPS    Y7, Y6, Y5, Y5
+	VBLENDVPS    Y7, Y4, Y2, Y4
+	VPADDD       constants_avx2<>+3584(SB), Y2, Y6
+	VCMPPS       $0x16, Y5, Y3, Y7
+	VCMPPS       $0x00, Y5, Y5, Y8
+	VANDPS       Y7, Y8, Y7
+	VBLENDVPS    Y7, Y3, Y5, Y3
+	VBLENDVPS    Y7, Y6, Y4, Y4
+	VPADDD       Y1, Y2, Y2
+	VMOVUPS      (DI)(DX*2), Y5
+	VMOVUPS      32(DI)(DX*2), Y6
+	VSHUFPS      $0x88, Y6, Y5, Y7
+	VPERMPD      $0xd8, Y7, Y7
+	VSHUFPS      $0xdd, Y6, Y5, Y5
+	VPERMPD      $0xd8, Y5, Y5
+	VCMPPS       $0x16, Y3, Y7, Y5
+	VCMPPS       $0x00, Y3, Y3, Y6
+	VANDPS       Y5, Y6, Y5
+	VBLENDVPS    Y5, Y7, Y3, Y3
+	VBLENDVPS    Y5, Y2, Y4, Y4
+	VMOVUPS      (R8)(DX*2), Y5
+	VMOVUPS      32(R8)(DX*2), Y6
+	VSHUFPS      $0x88, Y6, Y5, Y7
+	VPERMPD      $0xd8, Y7, Y7
+	VSHUFPS      $0xdd, Y6, Y5, Y5
+	VPERMPD      $0xd8, Y5, Y5
+	VPADDD       constants_avx2<>+3520(SB), Y2, Y6
+	VCMPPS       $0x16, Y3, Y7, Y8
+	VCMPPS       $0x00, Y3, Y3, Y9
+	VANDPS       Y8, Y9, Y8
+	VBLENDVPS    Y8, Y7, Y3, Y3
+	VBLENDVPS    Y8, Y6, Y4, Y4
+	VPADDD       constants_avx2<>+3584(SB), Y2, Y6
+	VCMPPS       $0x16, Y3, Y5, Y7
+	VCMPPS       $0x00, Y3, Y3, Y8
+	VANDPS       Y7, Y8, Y7
+	VBLENDVPS    Y7, Y5, Y3, Y3
+	VBLENDVPS    Y7, Y6, Y4, Y4
+	VPADDD       Y1, Y2, Y2
+	VMOVUPS      (R9)(DX*2), Y5
+	VMOVUPS      32(R9)(DX*2), Y6
+	VSHUFPS      $0x88, Y6, Y5, Y7
+	VPERMPD      $0xd8, Y7, Y7
+	VSHUFPS      $0xdd, Y6, Y5, Y5
+	VPERMPD      $0xd8, Y5, Y5
+	VCMPPS       $0x16, Y3, Y7, Y5
+	VCMPPS       $0x00, Y3, Y3, Y6
+	VANDPS       Y5, Y6, Y5
+	VBLENDVPS    Y5, Y7, Y3, Y3
+	VBLENDVPS    Y5, Y2, Y4, Y4
+	VMOVUPS      (R10)(DX*2), Y5
+	VMOVUPS      32(R10)(DX*2), Y6
+	VSHUFPS      $0x88, Y6, Y5, Y7
+	VPERMPD      $0xd8, Y7, Y7
+	VSHUFPS      $0xdd, Y6, Y5, Y5
+	VPERMPD      $0xd8, Y5, Y5
+	VPADDD       constants_avx2<>+3520(SB), Y2, Y6
+	VCMPPS       $0x16, Y3, Y7, Y8
+	VCMPPS       $0x00, Y3, Y3, Y9
+	VANDPS       Y8, Y9, Y8
+	VBLENDVPS    Y8, Y7, Y3, Y3
+	VBLENDVPS    Y8, Y6, Y4, Y4
+	VPADDD       constants_avx2<>+3584(SB), Y2, Y2
+	VCMPPS       $0x16, Y3, Y5, Y6
+	VCMPPS       $0x00, Y3, Y3, Y7
+	VANDPS       Y6, Y7, Y6
+	VBLENDVPS    Y6, Y5, Y3, Y3
+	VBLENDVPS    Y6, Y2, Y4, Y2
+	VMOVUPS      Y3, (R11)(DX*1)
+	VMOVUPS      Y2, (R12)(DX*1)
+	ADDQ         $0x00000020, DX
+	SUBQ         $0x08, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x08, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         CX, R13
+	SUBQ         $0x00, R13
+	XORQ         R14, R14
+	CMPQ         R13, $0x00
+	CMOVQLT      R14, R13
+	MOVQ         $0x00000008, R14
+	CMPQ         R13, R14
+	CMOVQGT      R14, R13
+	MOVQ         (AX)(R13*8), R13
+	VMOVUPS      (R13), Y2
+	MOVQ         CX, R13
+	ADDQ         R13, R13
+	SUBQ         $0x00, R13
+	XORQ         R14, R14
+	CMPQ         R13, $0x00
+	CMOVQLT      R14, R13
+	MOVQ         $0x00000008, R14
+	CMPQ         R13, R14
+	CMOVQGT      R14, R13
+	MOVQ         (AX)(R13*8), R13
+	VMOVUPS      (R13), Y3
+	ADDQ         CX, CX
+	SUBQ         $0x08, CX
+	XORQ         R13, R13
+	CMPQ         CX, $0x00
+	CMOVQLT      R13, CX
+	MOVQ         $0x00000008, R13
+	CMPQ         CX, R13
+	CMOVQGT      R13, CX
+	MOVQ         (AX)(CX*8), CX
+	VMOVUPS      (CX), Y4
+	MOVQ         DX, AX
+	SHRQ         $0x02, AX
+	VMOVD        AX, X5
+	VPBROADCASTD X5, Y5
+	VPADDD       constants_avx2<>+3456(SB), Y5, Y5
+	VPADDD       Y5, Y5, Y5
+	VPADDD       Y5, Y0, Y0
+	VMASKMOVPS   (BX)(DX*2), Y3, Y5
+	VMASKMOVPS   32(BX)(DX*2), Y4, Y6
+	VSHUFPS      $0x88, Y6, Y5, Y7
+	VPERMPD      $0xd8, Y7, Y7
+	VSHUFPS      $0xdd, Y6, Y5, Y5
+	VPERMPD      $0xd8, Y5, Y5
+	VMASKMOVPS   (SI)(DX*2), Y3, Y5
+	VMASKMOVPS   32(SI)(DX*2), Y4, Y6
+	VSHUFPS      $0x88, Y6, Y5, Y8
+	VPERMPD      $0xd8, Y8, Y8
+	VSHUFPS      $0xdd, Y6, Y5, Y5
+	VPERMPD      $0xd8, Y5, Y5
+	VPADDD       constants_avx2<>+3520(SB), Y0, Y6
+	VCMPPS       $0x16, Y7, Y8, Y9
+	VCMPPS       $0x00, Y7, Y7, Y10
+	VANDPS       Y9, Y10, Y9
+	VBLENDVPS    Y9, Y8, Y7, Y7
+	VBLENDVPS    Y9, Y6, Y0, Y6
+	VPADDD       constants_avx2<>+3584(SB), Y0, Y8
+	VCMPPS       $0x16, Y7, Y5, Y9
+	VCMPPS       $0x00, Y7, Y7, Y10
+	VANDPS       Y9, Y10, Y9
+	VBLENDVPS    Y9, Y5, Y7, Y5
+	VBLENDVPS    Y9, Y8, Y6, Y6
+	VPADDD       Y1, Y0, Y0
+	VMASKMOVPS   (DI)(DX*2), Y3, Y7
+	VMASKMOVPS   32(DI)(DX*2), Y4, Y8
+	VSHUFPS      $0x88, Y8, Y7, Y9
+	VPERMPD      $0xd8, Y9, Y9
+	VSHUFPS      $0xdd, Y8, Y7, Y7
+	VPERMPD      $0xd8, Y7, Y7
+	VCMPPS       $0x16, Y5, Y9, Y7
+	VCMPPS       $0x00, Y5, Y5, Y8
+	VANDPS       Y7, Y8, Y7
+	VBLENDVPS    Y7, Y9, Y5, Y5
+	VBLENDVPS    Y7, Y0, Y6, Y6
+	VMASKMOVPS   (R8)(DX*2), Y3, Y7
+	VMASKMOVPS   32(R8)(DX*2), Y4, Y8
+	VSHUFPS      $0x88, Y8, Y7, Y9
+	VPERMPD      $0xd8, Y9, Y9
+	VSHUFPS      $0xdd, Y8, Y7, Y7
+	VPERMPD      $0xd8, Y7, Y7
+	VPADDD       constants_avx2<>+3520(SB), Y0, Y8
+	VCMPPS       $0x16, Y5, Y9, Y10
+	VCMPPS       $0x00, Y5, Y5, Y11
+	VANDPS       Y10, Y11, Y10
+	VBLENDVPS    Y10, Y9, Y5, Y5
+	VBLENDVPS    Y10, Y8, Y6, Y6
+	VPADDD       constants_avx2<>+3584(SB), Y0, Y8
+	VCMPPS       $0x16, Y5, Y7, Y9
+	VCMPPS       $0x00, Y5, Y5, Y10
+	VANDPS       Y9, Y10, Y9
+	VBLENDVPS    Y9, Y7, Y5, Y5
+	VBLENDVPS    Y9, Y8, Y6, Y6
+	VPADDD       Y1, Y0, Y0
+	VMASKMOVPS   (R9)(DX*2), Y3, Y1
+	VMASKMOVPS   32(R9)(DX*2), Y4, Y7
+	VSHUFPS      $0x88, Y7, Y1, Y8
+	VPERMPD      $0xd8, Y8, Y8
+	VSHUFPS      $0xdd, Y7, Y1, Y1
+	VPERMPD      $0xd8, Y1, Y1
+	VCMPPS       $0x16, Y5, Y8, Y1
+	VCMPPS       $0x00, Y5, Y5, Y7
+	VANDPS       Y1, Y7, Y1
+	VBLENDVPS    Y1, Y8, Y5, Y5
+	VBLENDVPS    Y1, Y0, Y6, Y1
+	VMASKMOVPS   (R10)(DX*2), Y3, Y3
+	VMASKMOVPS   32(R10)(DX*2), Y4, Y4
+	VSHUFPS      $0x88, Y4, Y3, Y6
+	VPERMPD      $0xd8, Y6, Y6
+	VSHUFPS      $0xdd, Y4, Y3, Y3
+	VPERMPD      $0xd8, Y3, Y3
+	VPADDD       constants_avx2<>+3520(SB), Y0, Y4
+	VCMPPS       $0x16, Y5, Y6, Y7
+	VCMPPS       $0x00, Y5, Y5, Y8
+	VANDPS       Y7, Y8, Y7
+	VBLENDVPS    Y7, Y6, Y5, Y5
+	VBLENDVPS    Y7, Y4, Y1, Y1
+	VPADDD       constants_avx2<>+3584(SB), Y0, Y0
+	VCMPPS       $0x16, Y5, Y3, Y4
+	VCMPPS       $0x00, Y5, Y5, Y6
+	VANDPS       Y4, Y6, Y4
+	VBLENDVPS    Y4, Y3, Y5, Y3
+	VBLENDVPS    Y4, Y0, Y1, Y0
+	VMOVMSKPS    Y2, AX
+	LEAQ         (R11)(DX*1), CX
+	VMOVAPS      Y3, Y1
+	POPCNTL      AX, AX
+	TESTL        $0x00000008, AX
+	JEQ          part247Four
+	VMOVUPS      Y1, (CX)
+
+part247Four:
+	TESTL      $0x00000004, AX
+	JEQ        part247Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part247Two:
+	TESTL     $0x00000002, AX
+	JEQ       part247One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part247One:
+	TESTL  $0x00000001, AX
+	JEQ    part247None
+	VMOVSS X1, (CX)
+
+part247None:
+	VMOVMSKPS Y2, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part248Four
+	VMOVUPS   Y0, (CX)
+
+part248Four:
+	TESTL      $0x00000004, AX
+	JEQ        part248Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part248Two:
+	TESTL     $0x00000002, AX
+	JEQ       part248One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part248One:
+	TESTL  $0x00000001, AX
+	JEQ    part248None
+	VMOVSS X0, (CX)
+
+part248None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecMaxPoolBack_avx2(p *vector)
 // Requires: AVX, AVX2, CMOV, POPCNT
 TEXT ·vecMaxPoolBack_avx2(SB), $0-8
@@ -7119,92 +7424,32 @@ rest:
 	VMOVAPS      Y0, Y0
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part247Four
+	JEQ          part249Four
 	VMOVUPS      Y0, (CX)
-
-part247Four:
-	TESTL      $0x00000004, AX
-	JEQ        part247Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part247Two:
-	TESTL     $0x00000002, AX
-	JEQ       part247One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part247One:
-	TESTL  $0x00000001, AX
-	JEQ    part247None
-	VMOVSS X0, (CX)
-
-part247None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(DI)(DX*2), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part248Four
-	VMOVUPS   Y0, (CX)
-
-part248Four:
-	TESTL      $0x00000004, AX
-	JEQ        part248Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part248Two:
-	TESTL     $0x00000002, AX
-	JEQ       part248One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part248One:
-	TESTL  $0x00000001, AX
-	JEQ    part248None
-	VMOVSS X0, (CX)
-
-part248None:
-	VUNPCKLPS  Y1, Y7, Y0
-	VUNPCKHPS  Y1, Y7, Y2
-	VPERM2F128 $0x20, Y2, Y0, Y1
-	VPERM2F128 $0x31, Y2, Y0, Y0
-	VMOVMSKPS  Y3, AX
-	LEAQ       (R8)(DX*2), CX
-	VMOVAPS    Y1, Y1
-	POPCNTL    AX, AX
-	TESTL      $0x00000008, AX
-	JEQ        part249Four
-	VMOVUPS    Y1, (CX)
 
 part249Four:
 	TESTL      $0x00000004, AX
 	JEQ        part249Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
 part249Two:
 	TESTL     $0x00000002, AX
 	JEQ       part249One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
 part249One:
 	TESTL  $0x00000001, AX
 	JEQ    part249None
-	VMOVSS X1, (CX)
+	VMOVSS X0, (CX)
 
 part249None:
 	VMOVMSKPS Y4, AX
-	LEAQ      32(R8)(DX*2), CX
-	VMOVAPS   Y0, Y0
+	LEAQ      32(DI)(DX*2), CX
+	VMOVAPS   Y2, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part250Four
@@ -7230,6 +7475,66 @@ part250One:
 	VMOVSS X0, (CX)
 
 part250None:
+	VUNPCKLPS  Y1, Y7, Y0
+	VUNPCKHPS  Y1, Y7, Y2
+	VPERM2F128 $0x20, Y2, Y0, Y1
+	VPERM2F128 $0x31, Y2, Y0, Y0
+	VMOVMSKPS  Y3, AX
+	LEAQ       (R8)(DX*2), CX
+	VMOVAPS    Y1, Y1
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part251Four
+	VMOVUPS    Y1, (CX)
+
+part251Four:
+	TESTL      $0x00000004, AX
+	JEQ        part251Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part251Two:
+	TESTL     $0x00000002, AX
+	JEQ       part251One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part251One:
+	TESTL  $0x00000001, AX
+	JEQ    part251None
+	VMOVSS X1, (CX)
+
+part251None:
+	VMOVMSKPS Y4, AX
+	LEAQ      32(R8)(DX*2), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part252Four
+	VMOVUPS   Y0, (CX)
+
+part252Four:
+	TESTL      $0x00000004, AX
+	JEQ        part252Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part252Two:
+	TESTL     $0x00000002, AX
+	JEQ       part252One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part252One:
+	TESTL  $0x00000001, AX
+	JEQ    part252None
+	VMOVSS X0, (CX)
+
+part252None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7264,7 +7569,7 @@ loop:
 	VADDPS  Y0, Y2, Y0
 	VADDPS  Y4, Y0, Y0
 	VADDPS  Y1, Y0, Y0
-	VMULPS  constants_avx2<>+3584(SB), Y0, Y0
+	VMULPS  constants_avx2<>+3648(SB), Y0, Y0
 	VMOVUPS Y0, (DI)(DX*1)
 	ADDQ    $0x00000020, DX
 	SUBQ    $0x08, CX
@@ -7320,35 +7625,35 @@ rest:
 	VADDPS     Y3, Y5, Y2
 	VADDPS     Y4, Y2, Y2
 	VADDPS     Y1, Y2, Y1
-	VMULPS     constants_avx2<>+3584(SB), Y1, Y1
+	VMULPS     constants_avx2<>+3648(SB), Y1, Y1
 	VMOVMSKPS  Y0, AX
 	LEAQ       (DI)(DX*1), CX
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part251Four
+	JEQ        part253Four
 	VMOVUPS    Y0, (CX)
 
-part251Four:
+part253Four:
 	TESTL      $0x00000004, AX
-	JEQ        part251Two
+	JEQ        part253Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part251Two:
+part253Two:
 	TESTL     $0x00000002, AX
-	JEQ       part251One
+	JEQ       part253One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part251One:
+part253One:
 	TESTL  $0x00000001, AX
-	JEQ    part251None
+	JEQ    part253None
 	VMOVSS X0, (CX)
 
-part251None:
+part253None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7426,57 +7731,57 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part252Four
+	JEQ        part254Four
 	VMOVUPS    Y2, (CX)
 
-part252Four:
+part254Four:
 	TESTL      $0x00000004, AX
-	JEQ        part252Two
+	JEQ        part254Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part252Two:
+part254Two:
 	TESTL     $0x00000002, AX
-	JEQ       part252One
+	JEQ       part254One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part252One:
+part254One:
 	TESTL  $0x00000001, AX
-	JEQ    part252None
+	JEQ    part254None
 	VMOVSS X2, (CX)
 
-part252None:
+part254None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part253Four
+	JEQ       part255Four
 	VMOVUPS   Y0, (CX)
 
-part253Four:
+part255Four:
 	TESTL      $0x00000004, AX
-	JEQ        part253Two
+	JEQ        part255Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part253Two:
+part255Two:
 	TESTL     $0x00000002, AX
-	JEQ       part253One
+	JEQ       part255One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part253One:
+part255One:
 	TESTL  $0x00000001, AX
-	JEQ    part253None
+	JEQ    part255None
 	VMOVSS X0, (CX)
 
-part253None:
+part255None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7554,57 +7859,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part254Four
+	JEQ        part256Four
 	VMOVUPS    Y0, (CX)
 
-part254Four:
+part256Four:
 	TESTL      $0x00000004, AX
-	JEQ        part254Two
+	JEQ        part256Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part254Two:
+part256Two:
 	TESTL     $0x00000002, AX
-	JEQ       part254One
+	JEQ       part256One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part254One:
+part256One:
 	TESTL  $0x00000001, AX
-	JEQ    part254None
+	JEQ    part256None
 	VMOVSS X0, (CX)
 
-part254None:
+part256None:
 	VMOVMSKPS Y2, AX
 	LEAQ      32(DI)(DX*2), CX
 	VMOVAPS   Y3, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part255Four
+	JEQ       part257Four
 	VMOVUPS   Y0, (CX)
 
-part255Four:
+part257Four:
 	TESTL      $0x00000004, AX
-	JEQ        part255Two
+	JEQ        part257Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part255Two:
+part257Two:
 	TESTL     $0x00000002, AX
-	JEQ       part255One
+	JEQ       part257One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part255One:
+part257One:
 	TESTL  $0x00000001, AX
-	JEQ    part255None
+	JEQ    part257None
 	VMOVSS X0, (CX)
 
-part255None:
+part257None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7625,7 +7930,7 @@ TEXT ·vecWiden_avx2(SB), $0-8
 loop:
 	VMOVUPS    (BX)(DX*1), Y0
 	VPSLLD     $0x10, Y0, Y1
-	VPAND      constants_avx2<>+3648(SB), Y0, Y0
+	VPAND      constants_avx2<>+3712(SB), Y0, Y0
 	VUNPCKLPS  Y0, Y1, Y2
 	VUNPCKHPS  Y0, Y1, Y1
 	VPERM2F128 $0x20, Y1, Y2, Y0
@@ -7673,7 +7978,7 @@ rest:
 	VMOVUPS    (CX), Y2
 	VMASKMOVPS (BX)(DX*1), Y0, Y0
 	VPSLLD     $0x10, Y0, Y3
-	VPAND      constants_avx2<>+3648(SB), Y0, Y0
+	VPAND      constants_avx2<>+3712(SB), Y0, Y0
 	VUNPCKLPS  Y0, Y3, Y4
 	VUNPCKHPS  Y0, Y3, Y3
 	VPERM2F128 $0x20, Y3, Y4, Y0
@@ -7683,57 +7988,57 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part256Four
+	JEQ        part258Four
 	VMOVUPS    Y0, (CX)
 
-part256Four:
+part258Four:
 	TESTL      $0x00000004, AX
-	JEQ        part256Two
+	JEQ        part258Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part256Two:
+part258Two:
 	TESTL     $0x00000002, AX
-	JEQ       part256One
+	JEQ       part258One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part256One:
+part258One:
 	TESTL  $0x00000001, AX
-	JEQ    part256None
+	JEQ    part258None
 	VMOVSS X0, (CX)
 
-part256None:
+part258None:
 	VMOVMSKPS Y2, AX
 	LEAQ      32(SI)(DX*2), CX
 	VMOVAPS   Y3, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part257Four
+	JEQ       part259Four
 	VMOVUPS   Y0, (CX)
 
-part257Four:
+part259Four:
 	TESTL      $0x00000004, AX
-	JEQ        part257Two
+	JEQ        part259Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part257Two:
+part259Two:
 	TESTL     $0x00000002, AX
-	JEQ       part257One
+	JEQ       part259One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part257One:
+part259One:
 	TESTL  $0x00000001, AX
-	JEQ    part257None
+	JEQ    part259None
 	VMOVSS X0, (CX)
 
-part257None:
+part259None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8125,64 +8430,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part258Four
+	JEQ         part260Four
 	VMOVUPS     Y1, (CX)
-
-part258Four:
-	TESTL      $0x00000004, AX
-	JEQ        part258Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part258Two:
-	TESTL     $0x00000002, AX
-	JEQ       part258One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part258One:
-	TESTL  $0x00000001, AX
-	JEQ    part258None
-	VMOVSS X1, (CX)
-
-part258None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part259Four
-	VMOVUPS   Y1, (CX)
-
-part259Four:
-	TESTL      $0x00000004, AX
-	JEQ        part259Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part259Two:
-	TESTL     $0x00000002, AX
-	JEQ       part259One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part259One:
-	TESTL  $0x00000001, AX
-	JEQ    part259None
-	VMOVSS X1, (CX)
-
-part259None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part260Four
-	VMOVUPS   Y1, (CX)
 
 part260Four:
 	TESTL      $0x00000004, AX
@@ -8205,8 +8454,8 @@ part260One:
 
 part260None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part261Four
@@ -8233,8 +8482,8 @@ part261One:
 
 part261None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y5, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part262Four
@@ -8261,8 +8510,8 @@ part262One:
 
 part262None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y6, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part263Four
@@ -8289,33 +8538,89 @@ part263One:
 
 part263None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y7, Y0
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y5, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part264Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part264Four:
 	TESTL      $0x00000004, AX
 	JEQ        part264Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part264Two:
 	TESTL     $0x00000002, AX
 	JEQ       part264One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part264One:
 	TESTL  $0x00000001, AX
 	JEQ    part264None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part264None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y6, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part265Four
+	VMOVUPS   Y1, (CX)
+
+part265Four:
+	TESTL      $0x00000004, AX
+	JEQ        part265Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part265Two:
+	TESTL     $0x00000002, AX
+	JEQ       part265One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part265One:
+	TESTL  $0x00000001, AX
+	JEQ    part265None
+	VMOVSS X1, (CX)
+
+part265None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y7, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part266Four
+	VMOVUPS   Y0, (CX)
+
+part266Four:
+	TESTL      $0x00000004, AX
+	JEQ        part266Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part266Two:
+	TESTL     $0x00000002, AX
+	JEQ       part266One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part266One:
+	TESTL  $0x00000001, AX
+	JEQ    part266None
+	VMOVSS X0, (CX)
+
+part266None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8439,64 +8744,8 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part265Four
+	JEQ        part267Four
 	VMOVUPS    Y3, (CX)
-
-part265Four:
-	TESTL      $0x00000004, AX
-	JEQ        part265Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part265Two:
-	TESTL     $0x00000002, AX
-	JEQ       part265One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part265One:
-	TESTL  $0x00000001, AX
-	JEQ    part265None
-	VMOVSS X3, (CX)
-
-part265None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part266Four
-	VMOVUPS   Y3, (CX)
-
-part266Four:
-	TESTL      $0x00000004, AX
-	JEQ        part266Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part266Two:
-	TESTL     $0x00000002, AX
-	JEQ       part266One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part266One:
-	TESTL  $0x00000001, AX
-	JEQ    part266None
-	VMOVSS X3, (CX)
-
-part266None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y5, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part267Four
-	VMOVUPS   Y3, (CX)
 
 part267Four:
 	TESTL      $0x00000004, AX
@@ -8519,90 +8768,146 @@ part267One:
 
 part267None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part268Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part268Four:
 	TESTL      $0x00000004, AX
 	JEQ        part268Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part268Two:
 	TESTL     $0x00000002, AX
 	JEQ       part268One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part268One:
 	TESTL  $0x00000001, AX
 	JEQ    part268None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part268None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y2, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y5, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part269Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part269Four:
 	TESTL      $0x00000004, AX
 	JEQ        part269Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part269Two:
 	TESTL     $0x00000002, AX
 	JEQ       part269One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part269One:
 	TESTL  $0x00000001, AX
 	JEQ    part269None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part269None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part270Four
+	VMOVUPS   Y1, (CX)
+
+part270Four:
+	TESTL      $0x00000004, AX
+	JEQ        part270Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part270Two:
+	TESTL     $0x00000002, AX
+	JEQ       part270One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part270One:
+	TESTL  $0x00000001, AX
+	JEQ    part270None
+	VMOVSS X1, (CX)
+
+part270None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part271Four
+	VMOVUPS   Y1, (CX)
+
+part271Four:
+	TESTL      $0x00000004, AX
+	JEQ        part271Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part271Two:
+	TESTL     $0x00000002, AX
+	JEQ       part271One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part271One:
+	TESTL  $0x00000001, AX
+	JEQ    part271None
+	VMOVSS X1, (CX)
+
+part271None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y1
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part270Four
+	JEQ       part272Four
 	VMOVUPS   Y0, (CX)
 
-part270Four:
+part272Four:
 	TESTL      $0x00000004, AX
-	JEQ        part270Two
+	JEQ        part272Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part270Two:
+part272Two:
 	TESTL     $0x00000002, AX
-	JEQ       part270One
+	JEQ       part272One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part270One:
+part272One:
 	TESTL  $0x00000001, AX
-	JEQ    part270None
+	JEQ    part272None
 	VMOVSS X0, (CX)
 
-part270None:
+part272None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8875,64 +9180,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part271Four
+	JEQ         part273Four
 	VMOVUPS     Y1, (CX)
-
-part271Four:
-	TESTL      $0x00000004, AX
-	JEQ        part271Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part271Two:
-	TESTL     $0x00000002, AX
-	JEQ       part271One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part271One:
-	TESTL  $0x00000001, AX
-	JEQ    part271None
-	VMOVSS X1, (CX)
-
-part271None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part272Four
-	VMOVUPS   Y1, (CX)
-
-part272Four:
-	TESTL      $0x00000004, AX
-	JEQ        part272Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part272Two:
-	TESTL     $0x00000002, AX
-	JEQ       part272One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part272One:
-	TESTL  $0x00000001, AX
-	JEQ    part272None
-	VMOVSS X1, (CX)
-
-part272None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y3, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part273Four
-	VMOVUPS   Y1, (CX)
 
 part273Four:
 	TESTL      $0x00000004, AX
@@ -8955,33 +9204,89 @@ part273One:
 
 part273None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y4, Y0
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part274Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part274Four:
 	TESTL      $0x00000004, AX
 	JEQ        part274Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part274Two:
 	TESTL     $0x00000002, AX
 	JEQ       part274One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part274One:
 	TESTL  $0x00000001, AX
 	JEQ    part274None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part274None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part275Four
+	VMOVUPS   Y1, (CX)
+
+part275Four:
+	TESTL      $0x00000004, AX
+	JEQ        part275Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part275Two:
+	TESTL     $0x00000002, AX
+	JEQ       part275One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part275One:
+	TESTL  $0x00000001, AX
+	JEQ    part275None
+	VMOVSS X1, (CX)
+
+part275None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part276Four
+	VMOVUPS   Y0, (CX)
+
+part276Four:
+	TESTL      $0x00000004, AX
+	JEQ        part276Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part276Two:
+	TESTL     $0x00000002, AX
+	JEQ       part276One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part276One:
+	TESTL  $0x00000001, AX
+	JEQ    part276None
+	VMOVSS X0, (CX)
+
+part276None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9083,64 +9388,8 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part275Four
+	JEQ        part277Four
 	VMOVUPS    Y5, (CX)
-
-part275Four:
-	TESTL      $0x00000004, AX
-	JEQ        part275Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part275Two:
-	TESTL     $0x00000002, AX
-	JEQ       part275One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part275One:
-	TESTL  $0x00000001, AX
-	JEQ    part275None
-	VMOVSS X5, (CX)
-
-part275None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y3, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part276Four
-	VMOVUPS   Y5, (CX)
-
-part276Four:
-	TESTL      $0x00000004, AX
-	JEQ        part276Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part276Two:
-	TESTL     $0x00000002, AX
-	JEQ       part276One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part276One:
-	TESTL  $0x00000001, AX
-	JEQ    part276None
-	VMOVSS X5, (CX)
-
-part276None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part277Four
-	VMOVUPS   Y5, (CX)
 
 part277Four:
 	TESTL      $0x00000004, AX
@@ -9163,64 +9412,64 @@ part277One:
 
 part277None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y3, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part278Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part278Four:
 	TESTL      $0x00000004, AX
 	JEQ        part278Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part278Two:
 	TESTL     $0x00000002, AX
 	JEQ       part278One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part278One:
 	TESTL  $0x00000001, AX
 	JEQ    part278None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part278None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part279Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part279Four:
 	TESTL      $0x00000004, AX
 	JEQ        part279Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part279Two:
 	TESTL     $0x00000002, AX
 	JEQ       part279One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part279One:
 	TESTL  $0x00000001, AX
 	JEQ    part279None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part279None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part280Four
@@ -9247,33 +9496,89 @@ part280One:
 
 part280None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y2, Y0
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part281Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part281Four:
 	TESTL      $0x00000004, AX
 	JEQ        part281Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part281Two:
 	TESTL     $0x00000002, AX
 	JEQ       part281One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part281One:
 	TESTL  $0x00000001, AX
 	JEQ    part281None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part281None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part282Four
+	VMOVUPS   Y1, (CX)
+
+part282Four:
+	TESTL      $0x00000004, AX
+	JEQ        part282Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part282Two:
+	TESTL     $0x00000002, AX
+	JEQ       part282One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part282One:
+	TESTL  $0x00000001, AX
+	JEQ    part282None
+	VMOVSS X1, (CX)
+
+part282None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part283Four
+	VMOVUPS   Y0, (CX)
+
+part283Four:
+	TESTL      $0x00000004, AX
+	JEQ        part283Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part283Two:
+	TESTL     $0x00000002, AX
+	JEQ       part283One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part283One:
+	TESTL  $0x00000001, AX
+	JEQ    part283None
+	VMOVSS X0, (CX)
+
+part283None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9347,58 +9652,58 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part282Four
+	JEQ        part284Four
 	VMOVUPS    Y0, (CX)
 
-part282Four:
+part284Four:
 	TESTL      $0x00000004, AX
-	JEQ        part282Two
+	JEQ        part284Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part282Two:
+part284Two:
 	TESTL     $0x00000002, AX
-	JEQ       part282One
+	JEQ       part284One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part282One:
+part284One:
 	TESTL  $0x00000001, AX
-	JEQ    part282None
+	JEQ    part284None
 	VMOVSS X0, (CX)
 
-part282None:
+part284None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y0
 	VMOVMSKPS Y3, AX
 	LEAQ      (R9)(DX*1), CX
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part283Four
+	JEQ       part285Four
 	VMOVUPS   Y0, (CX)
 
-part283Four:
+part285Four:
 	TESTL      $0x00000004, AX
-	JEQ        part283Two
+	JEQ        part285Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part283Two:
+part285Two:
 	TESTL     $0x00000002, AX
-	JEQ       part283One
+	JEQ       part285One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part283One:
+part285One:
 	TESTL  $0x00000001, AX
-	JEQ    part283None
+	JEQ    part285None
 	VMOVSS X0, (CX)
 
-part283None:
+part285None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9449,29 +9754,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part284Four
+	JEQ        part286Four
 	VMOVUPS    Y0, (CX)
 
-part284Four:
+part286Four:
 	TESTL      $0x00000004, AX
-	JEQ        part284Two
+	JEQ        part286Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part284Two:
+part286Two:
 	TESTL     $0x00000002, AX
-	JEQ       part284One
+	JEQ       part286One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part284One:
+part286One:
 	TESTL  $0x00000001, AX
-	JEQ    part284None
+	JEQ    part286None
 	VMOVSS X0, (CX)
 
-part284None:
+part286None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9525,57 +9830,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part285Four
+	JEQ        part287Four
 	VMOVUPS    Y2, (CX)
 
-part285Four:
+part287Four:
 	TESTL      $0x00000004, AX
-	JEQ        part285Two
+	JEQ        part287Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part285Two:
+part287Two:
 	TESTL     $0x00000002, AX
-	JEQ       part285One
+	JEQ       part287One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part285One:
+part287One:
 	TESTL  $0x00000001, AX
-	JEQ    part285None
+	JEQ    part287None
 	VMOVSS X2, (CX)
 
-part285None:
+part287None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part286Four
+	JEQ       part288Four
 	VMOVUPS   Y0, (CX)
 
-part286Four:
+part288Four:
 	TESTL      $0x00000004, AX
-	JEQ        part286Two
+	JEQ        part288Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part286Two:
+part288Two:
 	TESTL     $0x00000002, AX
-	JEQ       part286One
+	JEQ       part288One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part286One:
+part288One:
 	TESTL  $0x00000001, AX
-	JEQ    part286None
+	JEQ    part288None
 	VMOVSS X0, (CX)
 
-part286None:
+part288None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9626,29 +9931,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part287Four
+	JEQ        part289Four
 	VMOVUPS    Y0, (CX)
 
-part287Four:
+part289Four:
 	TESTL      $0x00000004, AX
-	JEQ        part287Two
+	JEQ        part289Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part287Two:
+part289Two:
 	TESTL     $0x00000002, AX
-	JEQ       part287One
+	JEQ       part289One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part287One:
+part289One:
 	TESTL  $0x00000001, AX
-	JEQ    part287None
+	JEQ    part289None
 	VMOVSS X0, (CX)
 
-part287None:
+part289None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9702,57 +10007,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part288Four
+	JEQ        part290Four
 	VMOVUPS    Y2, (CX)
 
-part288Four:
+part290Four:
 	TESTL      $0x00000004, AX
-	JEQ        part288Two
+	JEQ        part290Two
 	VMOVUPS    X2, (CX)
 	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
-part288Two:
+part290Two:
 	TESTL     $0x00000002, AX
-	JEQ       part288One
+	JEQ       part290One
 	VMOVLPS   X2, (CX)
 	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
-part288One:
+part290One:
 	TESTL  $0x00000001, AX
-	JEQ    part288None
+	JEQ    part290None
 	VMOVSS X2, (CX)
 
-part288None:
+part290None:
 	VMOVMSKPS Y0, AX
 	LEAQ      (DI)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part289Four
+	JEQ       part291Four
 	VMOVUPS   Y0, (CX)
 
-part289Four:
+part291Four:
 	TESTL      $0x00000004, AX
-	JEQ        part289Two
+	JEQ        part291Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part289Two:
+part291Two:
 	TESTL     $0x00000002, AX
-	JEQ       part289One
+	JEQ       part291One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part289One:
+part291One:
 	TESTL  $0x00000001, AX
-	JEQ    part289None
+	JEQ    part291None
 	VMOVSS X0, (CX)
 
-part289None:
+part291None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9922,29 +10227,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part290Four
+	JEQ        part292Four
 	VMOVUPS    Y0, (CX)
 
-part290Four:
+part292Four:
 	TESTL      $0x00000004, AX
-	JEQ        part290Two
+	JEQ        part292Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part290Two:
+part292Two:
 	TESTL     $0x00000002, AX
-	JEQ       part290One
+	JEQ       part292One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part290One:
+part292One:
 	TESTL  $0x00000001, AX
-	JEQ    part290None
+	JEQ    part292None
 	VMOVSS X0, (CX)
 
-part290None:
+part292None:
 done:
 	VZEROUPPER
 	RET
@@ -10075,29 +10380,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part291Four
+	JEQ        part293Four
 	VMOVUPS    Y0, (CX)
 
-part291Four:
+part293Four:
 	TESTL      $0x00000004, AX
-	JEQ        part291Two
+	JEQ        part293Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part291Two:
+part293Two:
 	TESTL     $0x00000002, AX
-	JEQ       part291One
+	JEQ       part293One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part291One:
+part293One:
 	TESTL  $0x00000001, AX
-	JEQ    part291None
+	JEQ    part293None
 	VMOVSS X0, (CX)
 
-part291None:
+part293None:
 done:
 	VZEROUPPER
 	RET
@@ -10113,8 +10418,8 @@ TEXT ·philox_avx2(SB), $0-8
 	VPBROADCASTD 96(AX), Y1
 	VPBROADCASTD 112(AX), Y2
 	VPBROADCASTD 120(AX), Y3
-	VMOVDQU      constants_avx2<>+3712(SB), Y4
-	VMOVDQU      constants_avx2<>+3776(SB), Y5
+	VMOVDQU      constants_avx2<>+3776(SB), Y4
+	VMOVDQU      constants_avx2<>+3840(SB), Y5
 
 eight:
 	VMOVD        BX, X6
@@ -10146,8 +10451,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y9, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -10166,8 +10471,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y12, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -10186,8 +10491,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -10206,8 +10511,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -10226,8 +10531,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -10246,8 +10551,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -10266,8 +10571,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -10286,8 +10591,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y6, Y9, Y9
 	VPXOR        Y11, Y9, Y9
-	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y6
 	VPMULUDQ     Y4, Y14, Y12
 	VPMULUDQ     Y4, Y6, Y6
@@ -10306,8 +10611,8 @@ eight:
 	VPXOR        Y10, Y14, Y14
 	VPXOR        Y7, Y13, Y13
 	VPXOR        Y11, Y13, Y13
-	VPADDD       constants_avx2<>+3840(SB), Y10, Y10
-	VPADDD       constants_avx2<>+3904(SB), Y11, Y11
+	VPADDD       constants_avx2<>+3904(SB), Y10, Y10
+	VPADDD       constants_avx2<>+3968(SB), Y11, Y11
 	VPSRLQ       $0x20, Y14, Y7
 	VPMULUDQ     Y4, Y14, Y8
 	VPMULUDQ     Y4, Y7, Y7
@@ -11245,100 +11550,116 @@ DATA constants_avx2<>+3568(SB)/4, $0x00000001
 DATA constants_avx2<>+3572(SB)/4, $0x00000001
 DATA constants_avx2<>+3576(SB)/4, $0x00000001
 DATA constants_avx2<>+3580(SB)/4, $0x00000001
-DATA constants_avx2<>+3584(SB)/4, $0x3e800000
-DATA constants_avx2<>+3588(SB)/4, $0x3e800000
-DATA constants_avx2<>+3592(SB)/4, $0x3e800000
-DATA constants_avx2<>+3596(SB)/4, $0x3e800000
-DATA constants_avx2<>+3600(SB)/4, $0x3e800000
-DATA constants_avx2<>+3604(SB)/4, $0x3e800000
-DATA constants_avx2<>+3608(SB)/4, $0x3e800000
-DATA constants_avx2<>+3612(SB)/4, $0x3e800000
-DATA constants_avx2<>+3616(SB)/4, $0x3e800000
-DATA constants_avx2<>+3620(SB)/4, $0x3e800000
-DATA constants_avx2<>+3624(SB)/4, $0x3e800000
-DATA constants_avx2<>+3628(SB)/4, $0x3e800000
-DATA constants_avx2<>+3632(SB)/4, $0x3e800000
-DATA constants_avx2<>+3636(SB)/4, $0x3e800000
-DATA constants_avx2<>+3640(SB)/4, $0x3e800000
-DATA constants_avx2<>+3644(SB)/4, $0x3e800000
-DATA constants_avx2<>+3648(SB)/4, $0xffff0000
-DATA constants_avx2<>+3652(SB)/4, $0xffff0000
-DATA constants_avx2<>+3656(SB)/4, $0xffff0000
-DATA constants_avx2<>+3660(SB)/4, $0xffff0000
-DATA constants_avx2<>+3664(SB)/4, $0xffff0000
-DATA constants_avx2<>+3668(SB)/4, $0xffff0000
-DATA constants_avx2<>+3672(SB)/4, $0xffff0000
-DATA constants_avx2<>+3676(SB)/4, $0xffff0000
-DATA constants_avx2<>+3680(SB)/4, $0xffff0000
-DATA constants_avx2<>+3684(SB)/4, $0xffff0000
-DATA constants_avx2<>+3688(SB)/4, $0xffff0000
-DATA constants_avx2<>+3692(SB)/4, $0xffff0000
-DATA constants_avx2<>+3696(SB)/4, $0xffff0000
-DATA constants_avx2<>+3700(SB)/4, $0xffff0000
-DATA constants_avx2<>+3704(SB)/4, $0xffff0000
-DATA constants_avx2<>+3708(SB)/4, $0xffff0000
-DATA constants_avx2<>+3712(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3716(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3720(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3724(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3728(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3732(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3736(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3740(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3744(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3748(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3752(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3756(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3760(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3764(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3768(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3772(SB)/4, $0xd2511f53
-DATA constants_avx2<>+3776(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3780(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3784(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3788(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3792(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3796(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3800(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3804(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3808(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3812(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3816(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3820(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3824(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3828(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3832(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3836(SB)/4, $0xcd9e8d57
-DATA constants_avx2<>+3840(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3844(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3848(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3852(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3856(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3860(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3864(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3868(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3872(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3876(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3880(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3884(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3888(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3892(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3896(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3900(SB)/4, $0x9e3779b9
-DATA constants_avx2<>+3904(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3908(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3912(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3916(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3920(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3924(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3928(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3932(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3936(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3940(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3944(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3948(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3952(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3956(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3960(SB)/4, $0xbb67ae85
-DATA constants_avx2<>+3964(SB)/4, $0xbb67ae85
-GLOBL constants_avx2<>(SB), RODATA|NOPTR, $3968
+DATA constants_avx2<>+3584(SB)/4, $0x00000002
+DATA constants_avx2<>+3588(SB)/4, $0x00000002
+DATA constants_avx2<>+3592(SB)/4, $0x00000002
+DATA constants_avx2<>+3596(SB)/4, $0x00000002
+DATA constants_avx2<>+3600(SB)/4, $0x00000002
+DATA constants_avx2<>+3604(SB)/4, $0x00000002
+DATA constants_avx2<>+3608(SB)/4, $0x00000002
+DATA constants_avx2<>+3612(SB)/4, $0x00000002
+DATA constants_avx2<>+3616(SB)/4, $0x00000002
+DATA constants_avx2<>+3620(SB)/4, $0x00000002
+DATA constants_avx2<>+3624(SB)/4, $0x00000002
+DATA constants_avx2<>+3628(SB)/4, $0x00000002
+DATA constants_avx2<>+3632(SB)/4, $0x00000002
+DATA constants_avx2<>+3636(SB)/4, $0x00000002
+DATA constants_avx2<>+3640(SB)/4, $0x00000002
+DATA constants_avx2<>+3644(SB)/4, $0x00000002
+DATA constants_avx2<>+3648(SB)/4, $0x3e800000
+DATA constants_avx2<>+3652(SB)/4, $0x3e800000
+DATA constants_avx2<>+3656(SB)/4, $0x3e800000
+DATA constants_avx2<>+3660(SB)/4, $0x3e800000
+DATA constants_avx2<>+3664(SB)/4, $0x3e800000
+DATA constants_avx2<>+3668(SB)/4, $0x3e800000
+DATA constants_avx2<>+3672(SB)/4, $0x3e800000
+DATA constants_avx2<>+3676(SB)/4, $0x3e800000
+DATA constants_avx2<>+3680(SB)/4, $0x3e800000
+DATA constants_avx2<>+3684(SB)/4, $0x3e800000
+DATA constants_avx2<>+3688(SB)/4, $0x3e800000
+DATA constants_avx2<>+3692(SB)/4, $0x3e800000
+DATA constants_avx2<>+3696(SB)/4, $0x3e800000
+DATA constants_avx2<>+3700(SB)/4, $0x3e800000
+DATA constants_avx2<>+3704(SB)/4, $0x3e800000
+DATA constants_avx2<>+3708(SB)/4, $0x3e800000
+DATA constants_avx2<>+3712(SB)/4, $0xffff0000
+DATA constants_avx2<>+3716(SB)/4, $0xffff0000
+DATA constants_avx2<>+3720(SB)/4, $0xffff0000
+DATA constants_avx2<>+3724(SB)/4, $0xffff0000
+DATA constants_avx2<>+3728(SB)/4, $0xffff0000
+DATA constants_avx2<>+3732(SB)/4, $0xffff0000
+DATA constants_avx2<>+3736(SB)/4, $0xffff0000
+DATA constants_avx2<>+3740(SB)/4, $0xffff0000
+DATA constants_avx2<>+3744(SB)/4, $0xffff0000
+DATA constants_avx2<>+3748(SB)/4, $0xffff0000
+DATA constants_avx2<>+3752(SB)/4, $0xffff0000
+DATA constants_avx2<>+3756(SB)/4, $0xffff0000
+DATA constants_avx2<>+3760(SB)/4, $0xffff0000
+DATA constants_avx2<>+3764(SB)/4, $0xffff0000
+DATA constants_avx2<>+3768(SB)/4, $0xffff0000
+DATA constants_avx2<>+3772(SB)/4, $0xffff0000
+DATA constants_avx2<>+3776(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3780(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3784(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3788(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3792(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3796(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3800(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3804(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3808(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3812(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3816(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3820(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3824(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3828(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3832(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3836(SB)/4, $0xd2511f53
+DATA constants_avx2<>+3840(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3844(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3848(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3852(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3856(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3860(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3864(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3868(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3872(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3876(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3880(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3884(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3888(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3892(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3896(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3900(SB)/4, $0xcd9e8d57
+DATA constants_avx2<>+3904(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3908(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3912(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3916(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3920(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3924(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3928(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3932(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3936(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3940(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3944(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3948(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3952(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3956(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3960(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3964(SB)/4, $0x9e3779b9
+DATA constants_avx2<>+3968(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3972(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3976(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3980(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3984(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3988(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3992(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+3996(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4000(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4004(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4008(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4012(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4016(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4020(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4024(SB)/4, $0xbb67ae85
+DATA constants_avx2<>+4028(SB)/4, $0xbb67ae85
+GLOBL constants_avx2<>(SB), RODATA|NOPTR, $4032

@@ -209,6 +209,9 @@ func vecUniform_avx512(p *vector)
 func vecMaxPool_avx512(p *vector)
 
 //go:noescape
+func vecMaxPool3_avx512(p *vector)
+
+//go:noescape
 func vecMaxPoolBack_avx512(p *vector)
 
 //go:noescape
@@ -333,6 +336,7 @@ func vectors_avx512() vectors {
 		opKeep:           vecKeep_avx512,
 		opUniform:        vecUniform_avx512,
 		opMaxPool:        vecMaxPool_avx512,
+		opMaxPool3:       vecMaxPool3_avx512,
 		opMaxPoolBack:    vecMaxPoolBack_avx512,
 		opAvgPool:        vecAvgPool_avx512,
 		opSplit:          vecSplit_avx512,

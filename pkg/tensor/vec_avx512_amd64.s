@@ -6904,12 +6904,12 @@ loop:
 	VPERMT2PS    Z3, Z5, Z2
 	VMOVUPS      (SI)(DX*2), Z3
 	VMOVUPS      64(SI)(DX*2), Z5
-	VMOVUPS      constants_avx512<>+3456(SB), Z19
-	VMOVUPS      Z3, Z18
-	VPERMT2PS    Z5, Z19, Z18
-	VMOVUPS      constants_avx512<>+3520(SB), Z19
+	VMOVUPS      constants_avx512<>+3456(SB), Z7
+	VMOVUPS      Z3, Z6
+	VPERMT2PS    Z5, Z7, Z6
+	VMOVUPS      constants_avx512<>+3520(SB), Z7
 	VMOVUPS      Z3, Z3
-	VPERMT2PS    Z5, Z19, Z3
+	VPERMT2PS    Z5, Z7, Z3
 	MOVQ         DX, R9
 	SHRQ         $0x02, R9
 	VMOVD        R9, X5
@@ -6917,26 +6917,32 @@ loop:
 	VPADDD       constants_avx512<>+3584(SB), Z5, Z5
 	VPADDD       Z5, Z5, Z5
 	VPADDD       Z5, Z0, Z5
-	VPADDD       Z1, Z5, Z19
-	VPADDD.BCST  constants_avx512<>+3648(SB), Z5, Z20
-	VPADDD.BCST  constants_avx512<>+3648(SB), Z19, Z21
+	VPADDD       Z1, Z5, Z7
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z5, Z8
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z7, Z9
 	VCMPPS       $0x16, Z4, Z2, K1
 	VCMPPS       $0x00, Z4, Z4, K2
 	KANDW        K1, K2, K1
-	VBLENDMPS    Z2, Z4, K1, Z6
-	VBLENDMPS    Z20, Z5, K1, Z7
-	VCMPPS       $0x16, Z6, Z18, K1
-	VCMPPS       $0x00, Z6, Z6, K2
+	VMOVUPS      Z4, Z10
+	VBLENDMPS    Z2, Z4, K1, Z10
+	VMOVUPS      Z5, Z2
+	VBLENDMPS    Z8, Z5, K1, Z2
+	VCMPPS       $0x16, Z10, Z6, K1
+	VCMPPS       $0x00, Z10, Z10, K2
 	KANDW        K1, K2, K1
-	VBLENDMPS    Z18, Z6, K1, Z8
-	VBLENDMPS    Z19, Z7, K1, Z9
-	VCMPPS       $0x16, Z8, Z3, K1
-	VCMPPS       $0x00, Z8, Z8, K2
+	VMOVUPS      Z10, Z4
+	VBLENDMPS    Z6, Z10, K1, Z4
+	VMOVUPS      Z2, Z5
+	VBLENDMPS    Z7, Z2, K1, Z5
+	VCMPPS       $0x16, Z4, Z3, K1
+	VCMPPS       $0x00, Z4, Z4, K2
 	KANDW        K1, K2, K1
-	VBLENDMPS    Z3, Z8, K1, Z10
-	VBLENDMPS    Z21, Z9, K1, Z11
-	VMOVUPS      Z10, (DI)(DX*1)
-	VMOVUPS      Z11, (R8)(DX*1)
+	VMOVUPS      Z4, Z2
+	VBLENDMPS    Z3, Z4, K1, Z2
+	VMOVUPS      Z5, Z3
+	VBLENDMPS    Z9, Z5, K1, Z3
+	VMOVUPS      Z2, (DI)(DX*1)
+	VMOVUPS      Z3, (R8)(DX*1)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -7005,20 +7011,333 @@ rest:
 	VCMPPS       $0x16, Z4, Z2, K2
 	VCMPPS       $0x00, Z4, Z4, K3
 	KANDW        K2, K3, K2
-	VBLENDMPS    Z2, Z4, K2, Z12
-	VBLENDMPS    Z5, Z0, K2, Z13
-	VCMPPS       $0x16, Z12, Z6, K2
-	VCMPPS       $0x00, Z12, Z12, K3
+	VMOVUPS      Z4, Z8
+	VBLENDMPS    Z2, Z4, K2, Z8
+	VMOVUPS      Z0, Z2
+	VBLENDMPS    Z5, Z0, K2, Z2
+	VCMPPS       $0x16, Z8, Z6, K2
+	VCMPPS       $0x00, Z8, Z8, K3
 	KANDW        K2, K3, K2
-	VBLENDMPS    Z6, Z12, K2, Z14
-	VBLENDMPS    Z1, Z13, K2, Z15
-	VCMPPS       $0x16, Z14, Z3, K2
-	VCMPPS       $0x00, Z14, Z14, K3
+	VMOVUPS      Z8, Z0
+	VBLENDMPS    Z6, Z8, K2, Z0
+	VMOVUPS      Z2, Z4
+	VBLENDMPS    Z1, Z2, K2, Z4
+	VCMPPS       $0x16, Z0, Z3, K2
+	VCMPPS       $0x00, Z0, Z0, K3
 	KANDW        K2, K3, K2
-	VBLENDMPS    Z3, Z14, K2, Z16
-	VBLENDMPS    Z7, Z15, K2, Z17
-	VMOVUPS      Z16, K1, (DI)(DX*1)
-	VMOVUPS      Z17, K1, (R8)(DX*1)
+	VMOVUPS      Z0, Z1
+	VBLENDMPS    Z3, Z0, K2, Z1
+	VMOVUPS      Z4, Z0
+	VBLENDMPS    Z7, Z4, K2, Z0
+	VMOVUPS      Z1, K1, (DI)(DX*1)
+	VMOVUPS      Z0, K1, (R8)(DX*1)
+	ADDQ         $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
+// func vecMaxPool3_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecMaxPool3_avx512(SB), $0-8
+	MOVQ         p+0(FP), AX
+	MOVQ         (AX), CX
+	XORQ         DX, DX
+	VBROADCASTSS 88(AX), Z0
+	MOVQ         8(AX), BX
+	MOVQ         16(AX), SI
+	VBROADCASTSS 96(AX), Z1
+	MOVQ         24(AX), DI
+	MOVQ         32(AX), R8
+	MOVQ         40(AX), R9
+	MOVQ         48(AX), R10
+	MOVQ         56(AX), R11
+	MOVQ         64(AX), R12
+	SUBQ         $0x10, CX
+	JLT          rest
+
+loop:
+	MOVQ         DX, R13
+	SHRQ         $0x02, R13
+	VMOVD        R13, X2
+	VPBROADCASTD X2, Z2
+	VPADDD       constants_avx512<>+3584(SB), Z2, Z2
+	VPADDD       Z2, Z2, Z2
+	VPADDD       Z2, Z0, Z2
+	VMOVUPS      (BX)(DX*2), Z3
+	VMOVUPS      64(BX)(DX*2), Z4
+	VMOVUPS      constants_avx512<>+3456(SB), Z6
+	VMOVUPS      Z3, Z5
+	VPERMT2PS    Z4, Z6, Z5
+	VMOVUPS      constants_avx512<>+3520(SB), Z6
+	VMOVUPS      Z3, Z3
+	VPERMT2PS    Z4, Z6, Z3
+	VMOVUPS      (SI)(DX*2), Z3
+	VMOVUPS      64(SI)(DX*2), Z4
+	VMOVUPS      constants_avx512<>+3456(SB), Z7
+	VMOVUPS      Z3, Z6
+	VPERMT2PS    Z4, Z7, Z6
+	VMOVUPS      constants_avx512<>+3520(SB), Z7
+	VMOVUPS      Z3, Z3
+	VPERMT2PS    Z4, Z7, Z3
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z2, Z4
+	VCMPPS       $0x16, Z5, Z6, K1
+	VCMPPS       $0x00, Z5, Z5, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      Z5, Z7
+	VBLENDMPS    Z6, Z5, K1, Z7
+	VMOVUPS      Z2, Z5
+	VBLENDMPS    Z4, Z2, K1, Z5
+	VPADDD.BCST  constants_avx512<>+3712(SB), Z2, Z4
+	VCMPPS       $0x16, Z7, Z3, K1
+	VCMPPS       $0x00, Z7, Z7, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      Z7, Z6
+	VBLENDMPS    Z3, Z7, K1, Z6
+	VMOVUPS      Z5, Z3
+	VBLENDMPS    Z4, Z5, K1, Z3
+	VPADDD       Z1, Z2, Z2
+	VMOVUPS      (DI)(DX*2), Z4
+	VMOVUPS      64(DI)(DX*2), Z5
+	VMOVUPS      constants_avx512<>+3456(SB), Z8
+	VMOVUPS      Z4, Z7
+	VPERMT2PS    Z5, Z8, Z7
+	VMOVUPS      constants_avx512<>+3520(SB), Z8
+	VMOVUPS      Z4, Z4
+	VPERMT2PS    Z5, Z8, Z4
+	VCMPPS       $0x16, Z6, Z7, K1
+	VCMPPS       $0x00, Z6, Z6, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      Z6, Z4
+	VBLENDMPS    Z7, Z6, K1, Z4
+	VMOVUPS      Z3, Z5
+	VBLENDMPS    Z2, Z3, K1, Z5
+	VMOVUPS      (R8)(DX*2), Z3
+	VMOVUPS      64(R8)(DX*2), Z6
+	VMOVUPS      constants_avx512<>+3456(SB), Z8
+	VMOVUPS      Z3, Z7
+	VPERMT2PS    Z6, Z8, Z7
+	VMOVUPS      constants_avx512<>+3520(SB), Z8
+	VMOVUPS      Z3, Z3
+	VPERMT2PS    Z6, Z8, Z3
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z2, Z6
+	VCMPPS       $0x16, Z4, Z7, K1
+	VCMPPS       $0x00, Z4, Z4, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      Z4, Z8
+	VBLENDMPS    Z7, Z4, K1, Z8
+	VMOVUPS      Z5, Z4
+	VBLENDMPS    Z6, Z5, K1, Z4
+	VPADDD.BCST  constants_avx512<>+3712(SB), Z2, Z5
+	VCMPPS       $0x16, Z8, Z3, K1
+	VCMPPS       $0x00, Z8, Z8, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      Z8, Z6
+	VBLENDMPS    Z3, Z8, K1, Z6
+	VMOVUPS      Z4, Z3
+	VBLENDMPS    Z5, Z4, K1, Z3
+	VPADDD       Z1, Z2, Z2
+	VMOVUPS      (R9)(DX*2), Z4
+	VMOVUPS      64(R9)(DX*2), Z5
+	VMOVUPS      constants_avx512<>+3456(SB), Z8
+	VMOVUPS      Z4, Z7
+	VPERMT2PS    Z5, Z8, Z7
+	VMOVUPS      constants_avx512<>+3520(SB), Z8
+	VMOVUPS      Z4, Z4
+	VPERMT2PS    Z5, Z8, Z4
+	VCMPPS       $0x16, Z6, Z7, K1
+	VCMPPS       $0x00, Z6, Z6, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      Z6, Z4
+	VBLENDMPS    Z7, Z6, K1, Z4
+	VMOVUPS      Z3, Z5
+	VBLENDMPS    Z2, Z3, K1, Z5
+	VMOVUPS      (R10)(DX*2), Z3
+	VMOVUPS      64(R10)(DX*2), Z6
+	VMOVUPS      constants_avx512<>+3456(SB), Z8
+	VMOVUPS      Z3, Z7
+	VPERMT2PS    Z6, Z8, Z7
+	VMOVUPS      constants_avx512<>+3520(SB), Z8
+	VMOVUPS      Z3, Z3
+	VPERMT2PS    Z6, Z8, Z3
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z2, Z6
+	VCMPPS       $0x16, Z4, Z7, K1
+	VCMPPS       $0x00, Z4, Z4, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      Z4, Z8
+	VBLENDMPS    Z7, Z4, K1, Z8
+	VMOVUPS      Z5, Z4
+	VBLENDMPS    Z6, Z5, K1, Z4
+	VPADDD.BCST  constants_avx512<>+3712(SB), Z2, Z2
+	VCMPPS       $0x16, Z8, Z3, K1
+	VCMPPS       $0x00, Z8, Z8, K2
+	KANDW        K1, K2, K1
+	VMOVUPS      Z8, Z5
+	VBLENDMPS    Z3, Z8, K1, Z5
+	VMOVUPS      Z4, Z3
+	VBLENDMPS    Z2, Z4, K1, Z3
+	VMOVUPS      Z5, (R11)(DX*1)
+	VMOVUPS      Z3, (R12)(DX*1)
+	ADDQ         $0x00000040, DX
+	SUBQ         $0x10, CX
+	JGE          loop
+
+rest:
+	ADDQ         $0x10, CX
+	JEQ          done
+	MOVQ         80(AX), AX
+	MOVQ         CX, R13
+	SUBQ         $0x00, R13
+	XORQ         R14, R14
+	CMPQ         R13, $0x00
+	CMOVQLT      R14, R13
+	MOVQ         $0x00000010, R14
+	CMPQ         R13, R14
+	CMOVQGT      R14, R13
+	MOVQ         (AX)(R13*8), R13
+	KMOVW        (R13), K1
+	MOVQ         CX, R13
+	ADDQ         R13, R13
+	SUBQ         $0x00, R13
+	XORQ         R14, R14
+	CMPQ         R13, $0x00
+	CMOVQLT      R14, R13
+	MOVQ         $0x00000010, R14
+	CMPQ         R13, R14
+	CMOVQGT      R14, R13
+	MOVQ         (AX)(R13*8), R13
+	KMOVW        (R13), K2
+	ADDQ         CX, CX
+	SUBQ         $0x10, CX
+	XORQ         R13, R13
+	CMPQ         CX, $0x00
+	CMOVQLT      R13, CX
+	MOVQ         $0x00000010, R13
+	CMPQ         CX, R13
+	CMOVQGT      R13, CX
+	MOVQ         (AX)(CX*8), CX
+	KMOVW        (CX), K3
+	MOVQ         DX, AX
+	SHRQ         $0x02, AX
+	VMOVD        AX, X2
+	VPBROADCASTD X2, Z2
+	VPADDD       constants_avx512<>+3584(SB), Z2, Z2
+	VPADDD       Z2, Z2, Z2
+	VPADDD       Z2, Z0, Z0
+	VMOVUPS.Z    (BX)(DX*2), K2, Z2
+	VMOVUPS.Z    64(BX)(DX*2), K3, Z3
+	VMOVUPS      constants_avx512<>+3456(SB), Z5
+	VMOVUPS      Z2, Z4
+	VPERMT2PS    Z3, Z5, Z4
+	VMOVUPS      constants_avx512<>+3520(SB), Z5
+	VMOVUPS      Z2, Z2
+	VPERMT2PS    Z3, Z5, Z2
+	VMOVUPS.Z    (SI)(DX*2), K2, Z2
+	VMOVUPS.Z    64(SI)(DX*2), K3, Z3
+	VMOVUPS      constants_avx512<>+3456(SB), Z6
+	VMOVUPS      Z2, Z5
+	VPERMT2PS    Z3, Z6, Z5
+	VMOVUPS      constants_avx512<>+3520(SB), Z6
+	VMOVUPS      Z2, Z2
+	VPERMT2PS    Z3, Z6, Z2
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z0, Z3
+	VCMPPS       $0x16, Z4, Z5, K4
+	VCMPPS       $0x00, Z4, Z4, K5
+	KANDW        K4, K5, K4
+	VMOVUPS      Z4, Z6
+	VBLENDMPS    Z5, Z4, K4, Z6
+	VMOVUPS      Z0, Z4
+	VBLENDMPS    Z3, Z0, K4, Z4
+	VPADDD.BCST  constants_avx512<>+3712(SB), Z0, Z3
+	VCMPPS       $0x16, Z6, Z2, K4
+	VCMPPS       $0x00, Z6, Z6, K5
+	KANDW        K4, K5, K4
+	VMOVUPS      Z6, Z5
+	VBLENDMPS    Z2, Z6, K4, Z5
+	VMOVUPS      Z4, Z2
+	VBLENDMPS    Z3, Z4, K4, Z2
+	VPADDD       Z1, Z0, Z0
+	VMOVUPS.Z    (DI)(DX*2), K2, Z3
+	VMOVUPS.Z    64(DI)(DX*2), K3, Z4
+	VMOVUPS      constants_avx512<>+3456(SB), Z7
+	VMOVUPS      Z3, Z6
+	VPERMT2PS    Z4, Z7, Z6
+	VMOVUPS      constants_avx512<>+3520(SB), Z7
+	VMOVUPS      Z3, Z3
+	VPERMT2PS    Z4, Z7, Z3
+	VCMPPS       $0x16, Z5, Z6, K4
+	VCMPPS       $0x00, Z5, Z5, K5
+	KANDW        K4, K5, K4
+	VMOVUPS      Z5, Z3
+	VBLENDMPS    Z6, Z5, K4, Z3
+	VMOVUPS      Z2, Z4
+	VBLENDMPS    Z0, Z2, K4, Z4
+	VMOVUPS.Z    (R8)(DX*2), K2, Z2
+	VMOVUPS.Z    64(R8)(DX*2), K3, Z5
+	VMOVUPS      constants_avx512<>+3456(SB), Z7
+	VMOVUPS      Z2, Z6
+	VPERMT2PS    Z5, Z7, Z6
+	VMOVUPS      constants_avx512<>+3520(SB), Z7
+	VMOVUPS      Z2, Z2
+	VPERMT2PS    Z5, Z7, Z2
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z0, Z5
+	VCMPPS       $0x16, Z3, Z6, K4
+	VCMPPS       $0x00, Z3, Z3, K5
+	KANDW        K4, K5, K4
+	VMOVUPS      Z3, Z7
+	VBLENDMPS    Z6, Z3, K4, Z7
+	VMOVUPS      Z4, Z3
+	VBLENDMPS    Z5, Z4, K4, Z3
+	VPADDD.BCST  constants_avx512<>+3712(SB), Z0, Z4
+	VCMPPS       $0x16, Z7, Z2, K4
+	VCMPPS       $0x00, Z7, Z7, K5
+	KANDW        K4, K5, K4
+	VMOVUPS      Z7, Z5
+	VBLENDMPS    Z2, Z7, K4, Z5
+	VMOVUPS      Z3, Z2
+	VBLENDMPS    Z4, Z3, K4, Z2
+	VPADDD       Z1, Z0, Z0
+	VMOVUPS.Z    (R9)(DX*2), K2, Z1
+	VMOVUPS.Z    64(R9)(DX*2), K3, Z3
+	VMOVUPS      constants_avx512<>+3456(SB), Z6
+	VMOVUPS      Z1, Z4
+	VPERMT2PS    Z3, Z6, Z4
+	VMOVUPS      constants_avx512<>+3520(SB), Z6
+	VMOVUPS      Z1, Z1
+	VPERMT2PS    Z3, Z6, Z1
+	VCMPPS       $0x16, Z5, Z4, K4
+	VCMPPS       $0x00, Z5, Z5, K5
+	KANDW        K4, K5, K4
+	VMOVUPS      Z5, Z1
+	VBLENDMPS    Z4, Z5, K4, Z1
+	VMOVUPS      Z2, Z3
+	VBLENDMPS    Z0, Z2, K4, Z3
+	VMOVUPS.Z    (R10)(DX*2), K2, Z2
+	VMOVUPS.Z    64(R10)(DX*2), K3, Z4
+	VMOVUPS      constants_avx512<>+3456(SB), Z6
+	VMOVUPS      Z2, Z5
+	VPERMT2PS    Z4, Z6, Z5
+	VMOVUPS      constants_avx512<>+3520(SB), Z6
+	VMOVUPS      Z2, Z2
+	VPERMT2PS    Z4, Z6, Z2
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z0, Z4
+	VCMPPS       $0x16, Z1, Z5, K2
+	VCMPPS       $0x00, Z1, Z1, K3
+	KANDW        K2, K3, K2
+	VMOVUPS      Z1, Z6
+	VBLENDMPS    Z5, Z1, K2, Z6
+	VMOVUPS      Z3, Z1
+	VBLENDMPS    Z4, Z3, K2, Z1
+	VPADDD.BCST  constants_avx512<>+3712(SB), Z0, Z0
+	VCMPPS       $0x16, Z6, Z2, K2
+	VCMPPS       $0x00, Z6, Z6, K3
+	KANDW        K2, K3, K2
+	VMOVUPS      Z6, Z3
+	VBLENDMPS    Z2, Z6, K2, Z3
+	VMOVUPS      Z1, Z2
+	VBLENDMPS    Z0, Z1, K2, Z2
+	VMOVUPS      Z3, K1, (R11)(DX*1)
+	VMOVUPS      Z2, K1, (R12)(DX*1)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -7050,37 +7369,45 @@ loop:
 	VPADDD       constants_avx512<>+3584(SB), Z4, Z4
 	VPADDD       Z4, Z4, Z4
 	VPADDD       Z4, Z0, Z4
-	VPADDD       Z1, Z4, Z13
+	VPADDD       Z1, Z4, Z5
 	VPCMPEQD     Z4, Z3, K1
-	VBROADCASTSS constants_avx512<>+1728(SB), Z14
-	VBLENDMPS    Z2, Z14, K1, Z5
+	VBROADCASTSS constants_avx512<>+1728(SB), Z6
+	VMOVUPS      Z6, Z6
+	VBROADCASTSS constants_avx512<>+1728(SB), Z7
+	VBLENDMPS    Z2, Z7, K1, Z6
 	VPADDD.BCST  constants_avx512<>+3648(SB), Z4, Z4
 	VPCMPEQD     Z4, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
-	VBLENDMPS    Z2, Z4, K1, Z6
-	VPCMPEQD     Z13, Z3, K1
-	VBROADCASTSS constants_avx512<>+1728(SB), Z4
-	VBLENDMPS    Z2, Z4, K1, Z7
-	VPADDD.BCST  constants_avx512<>+3648(SB), Z13, Z4
-	VPCMPEQD     Z4, Z3, K1
+	VMOVUPS      Z4, Z4
+	VBROADCASTSS constants_avx512<>+1728(SB), Z7
+	VBLENDMPS    Z2, Z7, K1, Z4
+	VPCMPEQD     Z5, Z3, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z7
+	VMOVUPS      Z7, Z7
+	VBROADCASTSS constants_avx512<>+1728(SB), Z8
+	VBLENDMPS    Z2, Z8, K1, Z7
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z5, Z5
+	VPCMPEQD     Z5, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z3
-	VBLENDMPS    Z2, Z3, K1, Z8
-	VMOVUPS      constants_avx512<>+3712(SB), Z3
-	VMOVUPS      Z5, Z2
-	VPERMT2PS    Z6, Z3, Z2
-	VMOVUPS      constants_avx512<>+3776(SB), Z4
-	VMOVUPS      Z5, Z3
-	VPERMT2PS    Z6, Z4, Z3
+	VMOVUPS      Z3, Z3
+	VBROADCASTSS constants_avx512<>+1728(SB), Z5
+	VBLENDMPS    Z2, Z5, K1, Z3
+	VMOVUPS      constants_avx512<>+3776(SB), Z5
+	VMOVUPS      Z6, Z2
+	VPERMT2PS    Z4, Z5, Z2
+	VMOVUPS      constants_avx512<>+3840(SB), Z5
+	VMOVUPS      Z6, Z6
+	VPERMT2PS    Z4, Z5, Z6
 	VMOVUPS      Z2, (DI)(DX*2)
-	VMOVUPS      Z3, 64(DI)(DX*2)
-	VMOVUPS      constants_avx512<>+3712(SB), Z3
-	VMOVUPS      Z7, Z2
-	VPERMT2PS    Z8, Z3, Z2
+	VMOVUPS      Z6, 64(DI)(DX*2)
 	VMOVUPS      constants_avx512<>+3776(SB), Z4
-	VMOVUPS      Z7, Z3
-	VPERMT2PS    Z8, Z4, Z3
+	VMOVUPS      Z7, Z2
+	VPERMT2PS    Z3, Z4, Z2
+	VMOVUPS      constants_avx512<>+3840(SB), Z4
+	VMOVUPS      Z7, Z5
+	VPERMT2PS    Z3, Z4, Z5
 	VMOVUPS      Z2, (R8)(DX*2)
-	VMOVUPS      Z3, 64(R8)(DX*2)
+	VMOVUPS      Z5, 64(R8)(DX*2)
 	ADDQ         $0x00000040, DX
 	SUBQ         $0x10, CX
 	JGE          loop
@@ -7132,34 +7459,42 @@ rest:
 	VPADDD       Z1, Z0, Z1
 	VPCMPEQD     Z0, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z4
-	VBLENDMPS    Z2, Z4, K1, Z9
+	VMOVUPS      Z4, Z4
+	VBROADCASTSS constants_avx512<>+1728(SB), Z5
+	VBLENDMPS    Z2, Z5, K1, Z4
 	VPADDD.BCST  constants_avx512<>+3648(SB), Z0, Z0
 	VPCMPEQD     Z0, Z3, K1
 	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	VBLENDMPS    Z2, Z0, K1, Z10
+	VMOVUPS      Z0, Z0
+	VBROADCASTSS constants_avx512<>+1728(SB), Z5
+	VBLENDMPS    Z2, Z5, K1, Z0
 	VPCMPEQD     Z1, Z3, K1
-	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	VBLENDMPS    Z2, Z0, K1, Z11
-	VPADDD.BCST  constants_avx512<>+3648(SB), Z1, Z0
-	VPCMPEQD     Z0, Z3, K1
-	VBROADCASTSS constants_avx512<>+1728(SB), Z0
-	VBLENDMPS    Z2, Z0, K1, Z12
-	VMOVUPS      constants_avx512<>+3712(SB), Z1
-	VMOVUPS      Z9, Z0
-	VPERMT2PS    Z10, Z1, Z0
-	VMOVUPS      constants_avx512<>+3776(SB), Z1
-	VMOVUPS      Z9, Z2
-	VPERMT2PS    Z10, Z1, Z2
-	VMOVUPS      Z0, K2, (DI)(DX*2)
-	VMOVUPS      Z2, K3, 64(DI)(DX*2)
-	VMOVUPS      constants_avx512<>+3712(SB), Z1
-	VMOVUPS      Z11, Z0
-	VPERMT2PS    Z12, Z1, Z0
-	VMOVUPS      constants_avx512<>+3776(SB), Z1
-	VMOVUPS      Z11, Z2
-	VPERMT2PS    Z12, Z1, Z2
+	VBROADCASTSS constants_avx512<>+1728(SB), Z5
+	VMOVUPS      Z5, Z5
+	VBROADCASTSS constants_avx512<>+1728(SB), Z6
+	VBLENDMPS    Z2, Z6, K1, Z5
+	VPADDD.BCST  constants_avx512<>+3648(SB), Z1, Z1
+	VPCMPEQD     Z1, Z3, K1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z1
+	VMOVUPS      Z1, Z1
+	VBROADCASTSS constants_avx512<>+1728(SB), Z3
+	VBLENDMPS    Z2, Z3, K1, Z1
+	VMOVUPS      constants_avx512<>+3776(SB), Z3
+	VMOVUPS      Z4, Z2
+	VPERMT2PS    Z0, Z3, Z2
+	VMOVUPS      constants_avx512<>+3840(SB), Z3
+	VMOVUPS      Z4, Z4
+	VPERMT2PS    Z0, Z3, Z4
+	VMOVUPS      Z2, K2, (DI)(DX*2)
+	VMOVUPS      Z4, K3, 64(DI)(DX*2)
+	VMOVUPS      constants_avx512<>+3776(SB), Z2
+	VMOVUPS      Z5, Z0
+	VPERMT2PS    Z1, Z2, Z0
+	VMOVUPS      constants_avx512<>+3840(SB), Z2
+	VMOVUPS      Z5, Z3
+	VPERMT2PS    Z1, Z2, Z3
 	VMOVUPS      Z0, K2, (R8)(DX*2)
-	VMOVUPS      Z2, K3, 64(R8)(DX*2)
+	VMOVUPS      Z3, K3, 64(R8)(DX*2)
 	ADDQ         $0x00000040, DX
 
 done:
@@ -7198,7 +7533,7 @@ loop:
 	VADDPS      Z0, Z2, Z0
 	VADDPS      Z4, Z0, Z0
 	VADDPS      Z1, Z0, Z0
-	VMULPS.BCST constants_avx512<>+3840(SB), Z0, Z0
+	VMULPS.BCST constants_avx512<>+3904(SB), Z0, Z0
 	VMOVUPS     Z0, (DI)(DX*1)
 	ADDQ        $0x00000040, DX
 	SUBQ        $0x10, CX
@@ -7258,7 +7593,7 @@ rest:
 	VADDPS      Z0, Z2, Z0
 	VADDPS      Z4, Z0, Z0
 	VADDPS      Z1, Z0, Z0
-	VMULPS.BCST constants_avx512<>+3840(SB), Z0, Z0
+	VMULPS.BCST constants_avx512<>+3904(SB), Z0, Z0
 	VMOVUPS     Z0, K1, (DI)(DX*1)
 	ADDQ        $0x00000040, DX
 
@@ -7359,10 +7694,10 @@ TEXT ·vecJoin_avx512(SB), $0-8
 loop:
 	VMOVUPS   (BX)(DX*1), Z0
 	VMOVUPS   (SI)(DX*1), Z1
-	VMOVUPS   constants_avx512<>+3712(SB), Z3
+	VMOVUPS   constants_avx512<>+3776(SB), Z3
 	VMOVUPS   Z0, Z2
 	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3776(SB), Z3
+	VMOVUPS   constants_avx512<>+3840(SB), Z3
 	VMOVUPS   Z0, Z0
 	VPERMT2PS Z1, Z3, Z0
 	VMOVUPS   Z2, (DI)(DX*2)
@@ -7408,10 +7743,10 @@ rest:
 	KMOVW     (CX), K3
 	VMOVUPS.Z (BX)(DX*1), K1, Z0
 	VMOVUPS.Z (SI)(DX*1), K1, Z1
-	VMOVUPS   constants_avx512<>+3712(SB), Z3
+	VMOVUPS   constants_avx512<>+3776(SB), Z3
 	VMOVUPS   Z0, Z2
 	VPERMT2PS Z1, Z3, Z2
-	VMOVUPS   constants_avx512<>+3776(SB), Z3
+	VMOVUPS   constants_avx512<>+3840(SB), Z3
 	VMOVUPS   Z0, Z0
 	VPERMT2PS Z1, Z3, Z0
 	VMOVUPS   Z2, K2, (DI)(DX*2)
@@ -7436,11 +7771,11 @@ TEXT ·vecWiden_avx512(SB), $0-8
 loop:
 	VMOVUPS     (BX)(DX*1), Z0
 	VPSLLD      $0x10, Z0, Z1
-	VPANDD.BCST constants_avx512<>+3904(SB), Z0, Z0
-	VMOVUPS     constants_avx512<>+3712(SB), Z3
+	VPANDD.BCST constants_avx512<>+3968(SB), Z0, Z0
+	VMOVUPS     constants_avx512<>+3776(SB), Z3
 	VMOVUPS     Z1, Z2
 	VPERMT2PS   Z0, Z3, Z2
-	VMOVUPS     constants_avx512<>+3776(SB), Z3
+	VMOVUPS     constants_avx512<>+3840(SB), Z3
 	VMOVUPS     Z1, Z1
 	VPERMT2PS   Z0, Z3, Z1
 	VMOVUPS     Z2, (SI)(DX*2)
@@ -7486,11 +7821,11 @@ rest:
 	KMOVW       (CX), K3
 	VMOVUPS.Z   (BX)(DX*1), K1, Z0
 	VPSLLD      $0x10, Z0, Z1
-	VPANDD.BCST constants_avx512<>+3904(SB), Z0, Z0
-	VMOVUPS     constants_avx512<>+3712(SB), Z3
+	VPANDD.BCST constants_avx512<>+3968(SB), Z0, Z0
+	VMOVUPS     constants_avx512<>+3776(SB), Z3
 	VMOVUPS     Z1, Z2
 	VPERMT2PS   Z0, Z3, Z2
-	VMOVUPS     constants_avx512<>+3776(SB), Z3
+	VMOVUPS     constants_avx512<>+3840(SB), Z3
 	VMOVUPS     Z1, Z1
 	VPERMT2PS   Z0, Z3, Z1
 	VMOVUPS     Z2, K2, (SI)(DX*2)
@@ -10841,68 +11176,84 @@ DATA constants_avx512<>+3696(SB)/4, $0x00000001
 DATA constants_avx512<>+3700(SB)/4, $0x00000001
 DATA constants_avx512<>+3704(SB)/4, $0x00000001
 DATA constants_avx512<>+3708(SB)/4, $0x00000001
-DATA constants_avx512<>+3712(SB)/4, $0x00000000
-DATA constants_avx512<>+3716(SB)/4, $0x00000010
-DATA constants_avx512<>+3720(SB)/4, $0x00000001
-DATA constants_avx512<>+3724(SB)/4, $0x00000011
+DATA constants_avx512<>+3712(SB)/4, $0x00000002
+DATA constants_avx512<>+3716(SB)/4, $0x00000002
+DATA constants_avx512<>+3720(SB)/4, $0x00000002
+DATA constants_avx512<>+3724(SB)/4, $0x00000002
 DATA constants_avx512<>+3728(SB)/4, $0x00000002
-DATA constants_avx512<>+3732(SB)/4, $0x00000012
-DATA constants_avx512<>+3736(SB)/4, $0x00000003
-DATA constants_avx512<>+3740(SB)/4, $0x00000013
-DATA constants_avx512<>+3744(SB)/4, $0x00000004
-DATA constants_avx512<>+3748(SB)/4, $0x00000014
-DATA constants_avx512<>+3752(SB)/4, $0x00000005
-DATA constants_avx512<>+3756(SB)/4, $0x00000015
-DATA constants_avx512<>+3760(SB)/4, $0x00000006
-DATA constants_avx512<>+3764(SB)/4, $0x00000016
-DATA constants_avx512<>+3768(SB)/4, $0x00000007
-DATA constants_avx512<>+3772(SB)/4, $0x00000017
-DATA constants_avx512<>+3776(SB)/4, $0x00000008
-DATA constants_avx512<>+3780(SB)/4, $0x00000018
-DATA constants_avx512<>+3784(SB)/4, $0x00000009
-DATA constants_avx512<>+3788(SB)/4, $0x00000019
-DATA constants_avx512<>+3792(SB)/4, $0x0000000a
-DATA constants_avx512<>+3796(SB)/4, $0x0000001a
-DATA constants_avx512<>+3800(SB)/4, $0x0000000b
-DATA constants_avx512<>+3804(SB)/4, $0x0000001b
-DATA constants_avx512<>+3808(SB)/4, $0x0000000c
-DATA constants_avx512<>+3812(SB)/4, $0x0000001c
-DATA constants_avx512<>+3816(SB)/4, $0x0000000d
-DATA constants_avx512<>+3820(SB)/4, $0x0000001d
-DATA constants_avx512<>+3824(SB)/4, $0x0000000e
-DATA constants_avx512<>+3828(SB)/4, $0x0000001e
-DATA constants_avx512<>+3832(SB)/4, $0x0000000f
-DATA constants_avx512<>+3836(SB)/4, $0x0000001f
-DATA constants_avx512<>+3840(SB)/4, $0x3e800000
-DATA constants_avx512<>+3844(SB)/4, $0x3e800000
-DATA constants_avx512<>+3848(SB)/4, $0x3e800000
-DATA constants_avx512<>+3852(SB)/4, $0x3e800000
-DATA constants_avx512<>+3856(SB)/4, $0x3e800000
-DATA constants_avx512<>+3860(SB)/4, $0x3e800000
-DATA constants_avx512<>+3864(SB)/4, $0x3e800000
-DATA constants_avx512<>+3868(SB)/4, $0x3e800000
-DATA constants_avx512<>+3872(SB)/4, $0x3e800000
-DATA constants_avx512<>+3876(SB)/4, $0x3e800000
-DATA constants_avx512<>+3880(SB)/4, $0x3e800000
-DATA constants_avx512<>+3884(SB)/4, $0x3e800000
-DATA constants_avx512<>+3888(SB)/4, $0x3e800000
-DATA constants_avx512<>+3892(SB)/4, $0x3e800000
-DATA constants_avx512<>+3896(SB)/4, $0x3e800000
-DATA constants_avx512<>+3900(SB)/4, $0x3e800000
-DATA constants_avx512<>+3904(SB)/4, $0xffff0000
-DATA constants_avx512<>+3908(SB)/4, $0xffff0000
-DATA constants_avx512<>+3912(SB)/4, $0xffff0000
-DATA constants_avx512<>+3916(SB)/4, $0xffff0000
-DATA constants_avx512<>+3920(SB)/4, $0xffff0000
-DATA constants_avx512<>+3924(SB)/4, $0xffff0000
-DATA constants_avx512<>+3928(SB)/4, $0xffff0000
-DATA constants_avx512<>+3932(SB)/4, $0xffff0000
-DATA constants_avx512<>+3936(SB)/4, $0xffff0000
-DATA constants_avx512<>+3940(SB)/4, $0xffff0000
-DATA constants_avx512<>+3944(SB)/4, $0xffff0000
-DATA constants_avx512<>+3948(SB)/4, $0xffff0000
-DATA constants_avx512<>+3952(SB)/4, $0xffff0000
-DATA constants_avx512<>+3956(SB)/4, $0xffff0000
-DATA constants_avx512<>+3960(SB)/4, $0xffff0000
-DATA constants_avx512<>+3964(SB)/4, $0xffff0000
-GLOBL constants_avx512<>(SB), RODATA|NOPTR, $3968
+DATA constants_avx512<>+3732(SB)/4, $0x00000002
+DATA constants_avx512<>+3736(SB)/4, $0x00000002
+DATA constants_avx512<>+3740(SB)/4, $0x00000002
+DATA constants_avx512<>+3744(SB)/4, $0x00000002
+DATA constants_avx512<>+3748(SB)/4, $0x00000002
+DATA constants_avx512<>+3752(SB)/4, $0x00000002
+DATA constants_avx512<>+3756(SB)/4, $0x00000002
+DATA constants_avx512<>+3760(SB)/4, $0x00000002
+DATA constants_avx512<>+3764(SB)/4, $0x00000002
+DATA constants_avx512<>+3768(SB)/4, $0x00000002
+DATA constants_avx512<>+3772(SB)/4, $0x00000002
+DATA constants_avx512<>+3776(SB)/4, $0x00000000
+DATA constants_avx512<>+3780(SB)/4, $0x00000010
+DATA constants_avx512<>+3784(SB)/4, $0x00000001
+DATA constants_avx512<>+3788(SB)/4, $0x00000011
+DATA constants_avx512<>+3792(SB)/4, $0x00000002
+DATA constants_avx512<>+3796(SB)/4, $0x00000012
+DATA constants_avx512<>+3800(SB)/4, $0x00000003
+DATA constants_avx512<>+3804(SB)/4, $0x00000013
+DATA constants_avx512<>+3808(SB)/4, $0x00000004
+DATA constants_avx512<>+3812(SB)/4, $0x00000014
+DATA constants_avx512<>+3816(SB)/4, $0x00000005
+DATA constants_avx512<>+3820(SB)/4, $0x00000015
+DATA constants_avx512<>+3824(SB)/4, $0x00000006
+DATA constants_avx512<>+3828(SB)/4, $0x00000016
+DATA constants_avx512<>+3832(SB)/4, $0x00000007
+DATA constants_avx512<>+3836(SB)/4, $0x00000017
+DATA constants_avx512<>+3840(SB)/4, $0x00000008
+DATA constants_avx512<>+3844(SB)/4, $0x00000018
+DATA constants_avx512<>+3848(SB)/4, $0x00000009
+DATA constants_avx512<>+3852(SB)/4, $0x00000019
+DATA constants_avx512<>+3856(SB)/4, $0x0000000a
+DATA constants_avx512<>+3860(SB)/4, $0x0000001a
+DATA constants_avx512<>+3864(SB)/4, $0x0000000b
+DATA constants_avx512<>+3868(SB)/4, $0x0000001b
+DATA constants_avx512<>+3872(SB)/4, $0x0000000c
+DATA constants_avx512<>+3876(SB)/4, $0x0000001c
+DATA constants_avx512<>+3880(SB)/4, $0x0000000d
+DATA constants_avx512<>+3884(SB)/4, $0x0000001d
+DATA constants_avx512<>+3888(SB)/4, $0x0000000e
+DATA constants_avx512<>+3892(SB)/4, $0x0000001e
+DATA constants_avx512<>+3896(SB)/4, $0x0000000f
+DATA constants_avx512<>+3900(SB)/4, $0x0000001f
+DATA constants_avx512<>+3904(SB)/4, $0x3e800000
+DATA constants_avx512<>+3908(SB)/4, $0x3e800000
+DATA constants_avx512<>+3912(SB)/4, $0x3e800000
+DATA constants_avx512<>+3916(SB)/4, $0x3e800000
+DATA constants_avx512<>+3920(SB)/4, $0x3e800000
+DATA constants_avx512<>+3924(SB)/4, $0x3e800000
+DATA constants_avx512<>+3928(SB)/4, $0x3e800000
+DATA constants_avx512<>+3932(SB)/4, $0x3e800000
+DATA constants_avx512<>+3936(SB)/4, $0x3e800000
+DATA constants_avx512<>+3940(SB)/4, $0x3e800000
+DATA constants_avx512<>+3944(SB)/4, $0x3e800000
+DATA constants_avx512<>+3948(SB)/4, $0x3e800000
+DATA constants_avx512<>+3952(SB)/4, $0x3e800000
+DATA constants_avx512<>+3956(SB)/4, $0x3e800000
+DATA constants_avx512<>+3960(SB)/4, $0x3e800000
+DATA constants_avx512<>+3964(SB)/4, $0x3e800000
+DATA constants_avx512<>+3968(SB)/4, $0xffff0000
+DATA constants_avx512<>+3972(SB)/4, $0xffff0000
+DATA constants_avx512<>+3976(SB)/4, $0xffff0000
+DATA constants_avx512<>+3980(SB)/4, $0xffff0000
+DATA constants_avx512<>+3984(SB)/4, $0xffff0000
+DATA constants_avx512<>+3988(SB)/4, $0xffff0000
+DATA constants_avx512<>+3992(SB)/4, $0xffff0000
+DATA constants_avx512<>+3996(SB)/4, $0xffff0000
+DATA constants_avx512<>+4000(SB)/4, $0xffff0000
+DATA constants_avx512<>+4004(SB)/4, $0xffff0000
+DATA constants_avx512<>+4008(SB)/4, $0xffff0000
+DATA constants_avx512<>+4012(SB)/4, $0xffff0000
+DATA constants_avx512<>+4016(SB)/4, $0xffff0000
+DATA constants_avx512<>+4020(SB)/4, $0xffff0000
+DATA constants_avx512<>+4024(SB)/4, $0xffff0000
+DATA constants_avx512<>+4028(SB)/4, $0xffff0000
+GLOBL constants_avx512<>(SB), RODATA|NOPTR, $4032

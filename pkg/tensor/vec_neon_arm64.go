@@ -209,6 +209,9 @@ func vecUniform_neon(p *vector)
 func vecMaxPool_neon(p *vector)
 
 //go:noescape
+func vecMaxPool3_neon(p *vector)
+
+//go:noescape
 func vecMaxPoolBack_neon(p *vector)
 
 //go:noescape
@@ -321,6 +324,7 @@ func vectors_neon() vectors {
 		opKeep:           vecKeep_neon,
 		opUniform:        vecUniform_neon,
 		opMaxPool:        vecMaxPool_neon,
+		opMaxPool3:       vecMaxPool3_neon,
 		opMaxPoolBack:    vecMaxPoolBack_neon,
 		opAvgPool:        vecAvgPool_neon,
 		opSplit:          vecSplit_neon,

@@ -1859,6 +1859,132 @@ func vecMaxPool(v *vector) {
 	}
 }
 
+// vecMaxPool3 is p = the greatest of x[2i], y[2i], y[2i+1], and likewise of z, u and a, b; q = its place: s0 + 2i for x, + s1 for each row.
+func vecMaxPool3(v *vector) {
+	w0 := uint32(v.s0)
+	x := unsafe.Slice((*float32)(v.x), 2*v.n)
+	y := unsafe.Slice((*float32)(v.y), 2*v.n)
+	w1 := uint32(v.s1)
+	z := unsafe.Slice((*float32)(v.z), 2*v.n)
+	u := unsafe.Slice((*float32)(v.u), 2*v.n)
+	a := unsafe.Slice((*float32)(v.a), 2*v.n)
+	b := unsafe.Slice((*float32)(v.b), 2*v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	q := unsafe.Slice((*uint32)(v.q), v.n)
+	for i := range v.n {
+		v1 := uint32(i)
+		v2 := v1 + v1
+		v3 := w0 + v2
+		v5 := x[2*i]
+		v7 := y[2*i]
+		v8 := y[2*i+1]
+		v9 := v3 + 0x1
+		v10 := !(v7 <= v5)
+		v11 := v5 == v5
+		v12 := v10 && v11
+		v13 := float32(v5)
+		if v12 {
+			v13 = v7
+		}
+		v14 := uint32(v3)
+		if v12 {
+			v14 = v9
+		}
+		v16 := v3 + 0x2
+		v17 := !(v8 <= v13)
+		v18 := v13 == v13
+		v19 := v17 && v18
+		v20 := float32(v13)
+		if v19 {
+			v20 = v8
+		}
+		v21 := uint32(v14)
+		if v19 {
+			v21 = v16
+		}
+		v23 := v3 + w1
+		v24 := z[2*i]
+		v26 := !(v24 <= v20)
+		v27 := v20 == v20
+		v28 := v26 && v27
+		v29 := float32(v20)
+		if v28 {
+			v29 = v24
+		}
+		v30 := uint32(v21)
+		if v28 {
+			v30 = v23
+		}
+		v31 := u[2*i]
+		v32 := u[2*i+1]
+		v33 := v23 + 0x1
+		v34 := !(v31 <= v29)
+		v35 := v29 == v29
+		v36 := v34 && v35
+		v37 := float32(v29)
+		if v36 {
+			v37 = v31
+		}
+		v38 := uint32(v30)
+		if v36 {
+			v38 = v33
+		}
+		v39 := v23 + 0x2
+		v40 := !(v32 <= v37)
+		v41 := v37 == v37
+		v42 := v40 && v41
+		v43 := float32(v37)
+		if v42 {
+			v43 = v32
+		}
+		v44 := uint32(v38)
+		if v42 {
+			v44 = v39
+		}
+		v45 := v23 + w1
+		v46 := a[2*i]
+		v48 := !(v46 <= v43)
+		v49 := v43 == v43
+		v50 := v48 && v49
+		v51 := float32(v43)
+		if v50 {
+			v51 = v46
+		}
+		v52 := uint32(v44)
+		if v50 {
+			v52 = v45
+		}
+		v53 := b[2*i]
+		v54 := b[2*i+1]
+		v55 := v45 + 0x1
+		v56 := !(v53 <= v51)
+		v57 := v51 == v51
+		v58 := v56 && v57
+		v59 := float32(v51)
+		if v58 {
+			v59 = v53
+		}
+		v60 := uint32(v52)
+		if v58 {
+			v60 = v55
+		}
+		v61 := v45 + 0x2
+		v62 := !(v54 <= v59)
+		v63 := v59 == v59
+		v64 := v62 && v63
+		v65 := float32(v59)
+		if v64 {
+			v65 = v54
+		}
+		v66 := uint32(v60)
+		if v64 {
+			v66 = v61
+		}
+		p[i] = v65
+		q[i] = v66
+	}
+}
+
 // vecMaxPoolBack is p[2i], p[2i+1], q[2i], q[2i+1] = x where y is its place, s0 + 2i for p, + s1 for q, else 0.
 func vecMaxPoolBack(v *vector) {
 	x := unsafe.Slice((*float32)(v.x), v.n)
@@ -2726,6 +2852,7 @@ type vectors struct {
 	opKeep           func(v *vector) // p = s1 if the 24 high bits of x, as a number in [0, 1), are below s0, else 0
 	opUniform        func(v *vector) // p = s0*u + s1, rounded once, with u in [0, 1) from the 24 high bits of x
 	opMaxPool        func(v *vector) // p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y
+	opMaxPool3       func(v *vector) // p = the greatest of x[2i], y[2i], y[2i+1], and likewise of z, u and a, b; q = its place: s0 + 2i for x, + s1 for each row
 	opMaxPoolBack    func(v *vector) // p[2i], p[2i+1], q[2i], q[2i+1] = x where y is its place, s0 + 2i for p, + s1 for q, else 0
 	opAvgPool        func(v *vector) // p = ((x[2i] + x[2i+1]) + y[2i] + y[2i+1]) * 0.25
 	opSplit          func(v *vector) // p = x[2i], q = x[2i+1]
@@ -2813,6 +2940,7 @@ func vectors_portable() vectors {
 		opKeep:           vecKeep,
 		opUniform:        vecUniform,
 		opMaxPool:        vecMaxPool,
+		opMaxPool3:       vecMaxPool3,
 		opMaxPoolBack:    vecMaxPoolBack,
 		opAvgPool:        vecAvgPool,
 		opSplit:          vecSplit,

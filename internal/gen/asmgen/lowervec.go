@@ -37,6 +37,11 @@ func (l *lowerer) expr(i value, m []mask) {
 		l.vecs[i] = l.fma(i, x)
 	case "choose":
 		v := l.vec(l.Context)
+		if l.wide() && l.p.hasPairs() {
+			// avo takes a blend to read its destination, which would keep all of them alive
+			// from the start: too many for pooling.
+			l.VMOVUPS(l.reg(x.args[2]), v)
+		}
 		l.blend(l.truths[x.args[0]], l.reg(x.args[1]), l.reg(x.args[2]), v)
 		l.vecs[i] = v
 	case "sqrt", "fromInt", "toInt":

@@ -17,6 +17,7 @@
 //	direct.go      its form for convolutions, which reads images where they are
 //	weight.go      its form for the gradient of their weights
 //	across.go      its form for convolutions of many channels
+//	block.go       Winograd transforms and depthwise convolutions, on channel blocks
 //	prefetch.go    what both ask of the caches on the way
 //	pack.go        copies into panels
 //	turn.go        a transpose
@@ -91,6 +92,9 @@ func run(dir string) error {
 			return err
 		}
 		if err := weights(dir, isa, fields["weigh"], fields["pack"]); err != nil {
+			return err
+		}
+		if err := channelBlocks(dir, isa, fields); err != nil {
 			return err
 		}
 		if err := vectors(dir, isa, fields["vector"]); err != nil {

@@ -182,7 +182,7 @@ func training(def define) {
 	})
 }
 
-// pooling defines the kernels for a row of windows of 2 by 2 at stride 2.
+// pooling defines the kernels for a row of windows of 2 by 2 or 3 by 3 at stride 2.
 func pooling(def define) {
 	def("vecMaxPool", "p = the greatest of x[2i], x[2i+1], y[2i], y[2i+1]; q = its place: s0 + 2i for x, + s1 for y", func(p *prog) {
 		best, b := p.pair(0)
@@ -196,6 +196,27 @@ func pooling(def define) {
 			better := p.both(p.notLE(t.v, best), p.eq(best, best))
 			best = p.choose(better, t.v, best)
 			where = p.choose(better, t.at, where)
+		}
+		p.out(0, best)
+		p.out(1, where)
+	})
+	def("vecMaxPool3", "p = the greatest of x[2i], y[2i], y[2i+1], and likewise of z, u and a, b; q = its place: s0 + 2i for x, + s1 for each row", func(p *prog) {
+		first, one := p.iadd(p.scalarWord(0), p.iadd(p.index(), p.index())), p.bits(1)
+		best, _ := p.pair(0)
+		where := first
+		take := func(v, at value) {
+			better := p.both(p.notLE(v, best), p.eq(best, best))
+			best, where = p.choose(better, v, best), p.choose(better, at, where)
+		}
+		for row := range 3 {
+			if row > 0 {
+				first = p.iadd(first, p.scalarWord(1))
+				left, _ := p.pair(2 * row)
+				take(left, first)
+			}
+			middle, right := p.pair(2*row + 1)
+			take(middle, p.iadd(first, one))
+			take(right, p.iadd(first, p.bits(2)))
 		}
 		p.out(0, best)
 		p.out(1, where)

@@ -5,6 +5,7 @@
 //	part.go    vectors of which only some elements exist
 //	tile.go    matrix products; lane.go, held.go and narrow.go those of other shapes
 //	direct.go  convolutions; weight.go the gradients of their filters
+//	block.go   Winograd transforms and depthwise convolutions, on channel blocks
 //	pack.go    copies into panels
 //	sums.go    sums in float64 and of columns; philox.go random words
 //

@@ -1,0 +1,135 @@
+package tensor
+
+// transposeJob stores filters in the order in which phases read them: for each group and phase
+// (input channel, output channel, taps descending). Its parts are runs of input channels.
+type transposeJob struct {
+	plan     *convPlan
+	dst, src []float32
+	parts    int
+}
+
+// transposeFilters returns the filters for the input gradient, in memory of the engine.
+func (e *Engine) transposeFilters(p *convPlan, w []float32) []float32 {
+	size, j := p.c.OutC*p.c.depth(), &e.transposeJob
+	e.transposed = grow(e.transposed, size)
+	*j = transposeJob{plan: p, dst: e.transposed, src: w}
+	j.parts = partsOf(size, e.k.eachPart, min(e.threads, pieceCount(p.c.InC/p.c.Groups, blockWidth)))
+	e.pool.run(j, j.parts)
+	*j = transposeJob{}
+	return e.transposed
+}
+
+func (j *transposeJob) part(w *worker, i int) {
+	c := &j.plan.c
+	ic, oc, taps := c.InC/c.Groups, c.OutC/c.Groups, c.KH*c.KW
+	all := interval{0, ic}.alignedPiece(i, j.parts, blockWidth)
+	for at := 0; at < c.OutC*c.depth(); at += oc * c.depth() {
+		rest := all
+		if taps == 1 && oc%8 == 0 && all.len() >= 8 {
+			rest.from += all.len() / 8 * 8
+			w.turn(j.dst[at+all.from*oc:], oc, j.src[at+all.from:], ic, oc, rest.from-all.from)
+		}
+		for ch := rest.from; ch < rest.to; ch += blockWidth {
+			j.move(j.dst[at:], j.src[at:], interval{ch, min(ch+blockWidth, rest.to)})
+		}
+	}
+}
+
+// move stores the filters of a few input channels of a group, element by element.
+func (j *transposeJob) move(dst, src []float32, channels interval) {
+	c := &j.plan.c
+	taps, depth := c.KH*c.KW, c.depth()
+	for o := range c.OutC / c.Groups {
+		for i := range j.plan.phases {
+			ph := &j.plan.phases[i]
+			for t, tap := range ph.kernel {
+				to, from := dst[ph.at+o*len(ph.kernel)+t:], src[o*depth+tap:]
+				for ch := channels.from; ch < channels.to; ch++ {
+					to[ch*ph.k] = from[ch*taps]
+				}
+			}
+		}
+	}
+}
+
+// packJob stores the weights of a convJob in the order in which vectors across channels read
+// them: whole vectors of channels, step by step of k, in panels of two, first for all taps and
+// then for those of bands. Its parts are runs of panels, group after group.
+type packJob struct {
+	*convJob
+	parts int
+}
+
+// packFilters packs the weights of a job. The bias follows them.
+func (e *Engine) packFilters(j *convJob) {
+	c, depth := &j.plan.c, j.plan.packedY
+	if j.kind == convInput {
+		depth = j.plan.packedX
+	}
+	j.packed = e.k.whole(j.channels()) * depth
+	size := c.Groups * j.packed
+	e.filters = grow(e.filters, size+len(j.bias))
+	j.filters = e.filters
+	if j.bias != nil {
+		j.bias = j.filters[size:][:copy(j.filters[size:], j.bias)]
+	}
+	if size == 0 {
+		return
+	}
+	if j.n >= e.k.bandImages {
+		sum := e.pool.workers[0].sum32(j.w[:c.OutC*c.depth()])
+		j.banded = sum-sum == 0
+	}
+	e.packJob = packJob{j, partsOf(size, e.k.eachPart, min(e.threads, c.Groups*pieceCount(j.channels(), e.k.panel())))}
+	e.pool.run(&e.packJob, e.packJob.parts)
+}
+
+func (j *packJob) part(w *worker, i int) {
+	c, panels := &j.plan.c, pieceCount(j.channels(), w.k.panel())
+	all := interval{0, c.Groups * panels}.piece(i, j.parts)
+	for at := all.from; at < all.to; at++ {
+		group, first := at/panels, at%panels*w.k.panel()
+		weights := j.w[group*c.OutC/c.Groups*c.depth():]
+		if j.kind == convForward {
+			j.packPanel(w, &j.plan.y, weights, group, first)
+			continue
+		}
+		for k := range j.plan.phases {
+			ph := &j.plan.phases[k]
+			j.packPanel(w, &ph.grid, weights[ph.at:], group, first)
+		}
+	}
+}
+
+// groupFilters returns the packed filters of a group with m channels, beginning with those of g.
+func (j *convJob) groupFilters(k *kernels, g *grid, m, group int) []float32 {
+	return j.filters[group*j.packed+k.whole(m)*g.filters:]
+}
+
+// packPanel packs the panel of a group that begins with channel first, for one grid. It goes
+// through a buffer, since transposes write behind the panel.
+func (j *packJob) packPanel(w *worker, g *grid, weights []float32, group, first int) {
+	if g.bands == nil {
+		return
+	}
+	m, depth, taps := j.channels(), len(g.offsets), g.whole[0].taps
+	dst, n := j.groupFilters(w.k, g, m, group), min(w.k.panel(), m-first)
+	wide := w.k.whole(n)
+	w.b = grow(w.b, depth*wide)
+	for i := 0; i < wide; i += 8 {
+		for r := range w.rows {
+			w.rows[r] = &weights[(first+min(i+r, n-1))*depth]
+		}
+		w.transpose(w.b[i:], wide, depth)
+	}
+	copy(dst[first*depth:], w.b[:depth*wide])
+	for _, b := range g.bands {
+		if b.filters == 0 || !j.banded {
+			continue
+		}
+		to := dst[w.k.whole(m)*b.filters+first*len(b.offsets):]
+		for ch := range depth / taps {
+			copy(to[ch*b.taps*wide:], w.b[(ch*taps+b.from)*wide:][:b.taps*wide])
+		}
+	}
+}

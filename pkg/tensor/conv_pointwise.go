@@ -1,0 +1,118 @@
+package tensor
+
+// pointwise returns whether the convolution is a plain matrix product for each image.
+func (c *Conv) pointwise() bool {
+	return c.KH == 1 && c.KW == 1 && c.PadH == 0 && c.PadW == 0 && c.Groups == 1
+}
+
+// pointwiseJob computes y or dx of a pointwise convolution. A part has some channels of the
+// result, and some pixels of an image or several whole images. Small planes would leave vectors
+// partly empty, so those of several images are copied side by side, as are pixels that lie a
+// stride apart.
+type pointwiseJob struct {
+	convCall // w is transposed for the input gradient
+	m, k     int
+	plane    int // pixels of y
+	// The number of pieces into which images, pixels and channels are cut.
+	imageCuts, pixelCuts, channelCuts int
+}
+
+func (e *Engine) runPointwise(call *convCall) {
+	j, c := &e.pointwise, &call.plan.c
+	*j = pointwiseJob{convCall: *call, m: c.OutC, k: c.InC, plane: c.OutH() * c.OutW(), pixelCuts: 1}
+	if j.kind == convInput {
+		j.m, j.k, j.w = j.k, j.m, e.transposeFilters(j.plan, j.w)
+	}
+	j.imageCuts = j.n
+	if e.k.whole(j.plane) > j.plane+j.plane/8 || j.strided() {
+		j.imageCuts = pieceCount(j.n, max(e.k.pointwiseColumns/j.plane, 1))
+	}
+	parts := partsOf(j.n*j.plane*j.m*j.k, e.k.workPart, e.threads)
+	j.imageCuts = min(pieces(j.imageCuts, 1, min(parts, j.imageCuts*j.m/blockSide+1)), j.n)
+	each := pieceCount(parts, j.imageCuts)
+	if j.imageCuts == j.n && !j.strided() {
+		j.pixelCuts = partsOf(j.plane, max(j.m, e.k.panel()), each)
+	}
+	j.channelCuts = min(pieceCount(each, j.pixelCuts), pieceCount(j.m, e.k.rows))
+	if all := j.imageCuts * j.pixelCuts * j.channelCuts; parts > 1 {
+		e.pool.run(j, all)
+	} else {
+		for i := range all {
+			j.part(e.pool.workers[0], i)
+		}
+	}
+	*j = pointwiseJob{}
+}
+
+func (j *pointwiseJob) strided() bool { return j.plan.c.H*j.plan.c.W != j.plane }
+
+func (j *pointwiseJob) part(w *worker, i int) {
+	images := interval{0, j.n}.piece(i/j.channelCuts/j.pixelCuts, j.imageCuts)
+	pixels := interval{0, j.plane}.alignedPiece(i/j.channelCuts%j.pixelCuts, j.pixelCuts, w.k.panel())
+	rows := interval{0, j.m}.alignedPiece(i%j.channelCuts, j.channelCuts, w.k.rows)
+	p := &w.product
+	*p = product{m: rows.len(), k: j.k, a: j.w[rows.from*j.k:], aRow: j.k, aCol: 1, bCol: 1, act: j.act}
+	if j.act == ActReLU {
+		p.act, p.relu = ActNone, true
+	}
+	if j.bias != nil {
+		p.rowBias = j.bias[rows.from:]
+	}
+	if images.len() == 1 && !j.strided() {
+		p.n, p.bRow, p.cRow = pixels.len(), j.plane, j.plane
+		p.b, p.c = j.src[images.from*j.k*j.plane+pixels.from:], j.dst[(images.from*j.m+rows.from)*j.plane+pixels.from:]
+		w.multiply(p, 0, p.m, 0, p.n)
+		return
+	}
+	p.n = images.len() * j.plane
+	step := pieces(p.n+8, 1, blockWidth) | blockWidth
+	w.blocks.in, w.blocks.out = grow(w.blocks.in, j.k*step), grow(w.blocks.out, p.m*step)
+	p.b, p.bRow, p.c, p.cRow = w.blocks.in, step, w.blocks.out, step
+	for n := range images.len() {
+		j.gather(w, p.b[n*j.plane:], step, images.from+n)
+	}
+	w.multiply(p, 0, p.m, 0, p.n)
+	for n := range images.len() {
+		j.scatter(p.c[n*j.plane:], step, images.from+n, rows)
+	}
+}
+
+// gather copies the pixels that image n contributes to rows of dst, and up to 7 zeros.
+func (j *pointwiseJob) gather(w *worker, dst []float32, step, n int) {
+	c := &j.plan.c
+	if !j.strided() || j.kind == convInput {
+		w.copyLines(dst, step, j.src[n*j.k*j.plane:], j.plane, j.plane, j.k)
+		return
+	}
+	high, wide := c.OutH(), c.OutW()
+	for ch := range j.k {
+		for h := range high {
+			to, line := dst[ch*step+h*wide:][:wide], j.src[((n*j.k+ch)*c.H+h*c.StrideH)*c.W:]
+			for i := range to {
+				to[i] = line[i*c.StrideW]
+			}
+		}
+	}
+}
+
+// scatter copies rows of src to channels of image n of the result. Pixels of dx between the
+// strides become +0.
+func (j *pointwiseJob) scatter(src []float32, step, n int, channels interval) {
+	c := &j.plan.c
+	high, wide := c.OutH(), c.OutW()
+	for i := range channels.len() {
+		at := n*j.m + channels.from + i
+		if !j.strided() || j.kind == convForward {
+			copy(j.dst[at*j.plane:][:j.plane], src[i*step:])
+			continue
+		}
+		plane := j.dst[at*c.H*c.W:][:c.H*c.W]
+		clear(plane)
+		for h := range high {
+			line := plane[h*c.StrideH*c.W:]
+			for col, v := range src[i*step+h*wide:][:wide] {
+				line[col*c.StrideW] = v
+			}
+		}
+	}
+}

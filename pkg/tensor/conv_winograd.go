@@ -1,0 +1,155 @@
+package tensor
+
+// winogradJob computes y or dx with Winograd's algorithm, in two stages. The first transforms
+// the filters or, if they are larger, the tiles, for all threads. In the second a part has some
+// tile rows and some channels of the result: it transforms the other operand, multiplies, and
+// transforms the products back while they are in the caches.
+type winogradJob struct {
+	convCall
+	pass       *winogradPass
+	shared     pointMatrices // rows are tiles, or steps of k of one panel after the other
+	shareTiles bool
+	second     bool     // the stage
+	rows       interval // tile rows
+	// The number of pieces into which tile rows and channels are cut.
+	rowCuts, channelCuts int
+}
+
+func (e *Engine) runWinograd(call *convCall) {
+	j, p := &e.winograd, &call.plan.winograd[call.kind]
+	j.convCall, j.pass = *call, p
+	all := interval{0, j.n * p.high}
+	most := max(e.k.winogradShared/winogradPoints/p.in.channels, 1) // tiles, or filters
+	j.shareTiles = p.out.channels > min(all.len()*p.wide, most)
+	if j.shareTiles {
+		rounds := pieceCount(all.len(), max(most/p.wide, 1))
+		for i := range rounds {
+			j.rows = all.piece(i, rounds)
+			j.runSharedTiles(e)
+		}
+	} else {
+		j.rows = all
+		j.runSharedFilters(e)
+	}
+	j.convCall = convCall{}
+}
+
+// minTiles is the number of tiles below which a part spends too much of its time on the filters.
+const minTiles = 24
+
+func (j *winogradJob) runSharedTiles(e *Engine) {
+	p, rows := j.pass, j.rows.len()
+	panels, images := pieceCount(p.out.channels, e.k.panel()), pieceCount(rows, p.high)
+	j.shared.reshape(rows*p.wide, p.in.channels|blockWidth)
+	j.run(e, false, images, min(pieceCount(e.threads, images), p.in.channels/blockWidth))
+	j.run(e, true, partsOf(rows*p.wide, minTiles, min(pieceCount(e.threads, panels), rows)), panels)
+}
+
+// runSharedFilters cuts channels only if there are too few tiles for the threads, because
+// each piece transforms its tiles again.
+func (j *winogradJob) runSharedFilters(e *Engine) {
+	p, rows := j.pass, j.rows.len()
+	panels, cuts := pieceCount(p.out.channels, e.k.panel()), pieceCount(rows, max(e.k.winogradTiles/p.wide, 1))
+	j.shared.reshape(panels*p.in.channels, e.k.panel())
+	j.run(e, false, min(pieceCount(e.threads, panels), p.in.channels/blockWidth), panels)
+	for cuts < e.threads && rows*p.wide >= 2*cuts*minTiles {
+		cuts *= 2
+	}
+	if cuts > e.threads {
+		cuts = pieces(cuts, 1, e.threads)
+	}
+	cuts = min(cuts, rows)
+	j.run(e, true, cuts, min(pieceCount(e.threads, cuts), panels))
+}
+
+// run runs one stage.
+func (j *winogradJob) run(e *Engine, second bool, rowCuts, channelCuts int) {
+	j.second, j.rowCuts, j.channelCuts = second, rowCuts, channelCuts
+	e.pool.run(j, rowCuts*channelCuts)
+}
+
+func (j *winogradJob) part(w *worker, i int) {
+	p, panel := j.pass, w.k.panel()
+	row, channel := i/j.channelCuts, i%j.channelCuts
+	panels := interval{0, pieceCount(p.out.channels, panel)}.piece(channel, j.channelCuts)
+	switch {
+	case j.second:
+		j.multiply(w, j.rows.piece(row, j.rowCuts), panels)
+	case j.shareTiles:
+		rows, blocks := j.rows.piece(row, j.rowCuts), interval{0, p.in.channels / blockWidth}.piece(channel, j.channelCuts)
+		at := (rows.from-j.rows.from)*p.wide*j.shared.row + blocks.from*blockWidth
+		p.transformTiles(w, &j.shared, at, &p.in, j.src, rows, interval{blocks.from * blockWidth, blocks.to * blockWidth})
+	default:
+		steps := interval{0, p.in.channels}.piece(row, j.rowCuts)
+		for n := panels.from; n < panels.to; n++ {
+			j.transformFilters(w, &j.shared, (n*p.in.channels+steps.from)*panel, n*panel, steps)
+		}
+	}
+}
+
+// transformFilters stores some steps of k of the panel that begins with channel first of the
+// result in m, from element at on.
+func (j *winogradJob) transformFilters(w *worker, m *pointMatrices, at, first int, steps interval) {
+	p, depth := j.pass, j.plan.c.depth()
+	src := planes{channels: blockWidth, channelStep: depth, rows: steps.len(), rowStep: 9, width: 9}
+	if j.kind == convInput {
+		src.channelStep, src.rowStep = 9, depth
+	}
+	w.blocks.filters = grow(w.blocks.filters, steps.len()*9*blockWidth)
+	for ch := first; ch < min(first+w.k.panel(), p.out.channels); ch += blockWidth {
+		w.interleave(w.blocks.filters, 9*blockWidth, j.w[ch*src.channelStep+steps.from*src.rowStep:], src)
+		p.applyTransform(w, transformFilter, transform{n: steps.len(),
+			src: start(w.blocks.filters), srcNext: 9 * blockBytes, from: start(p.taps),
+			dst: start(m.data[at+ch-first:]), dstNext: 4 * m.row, to: start(m.offsets[:])})
+	}
+}
+
+// multiply computes some tile rows of the result for some panels of channels.
+func (j *winogradJob) multiply(w *worker, rows, panels interval) {
+	p, panel, own, sums := j.pass, w.k.panel(), &w.blocks.a, &w.blocks.c
+	all, count := interval{0, p.in.channels}, rows.len()*p.wide
+	tiles, filters, at := own, &j.shared, 0
+	if j.shareTiles {
+		tiles, filters, at = filters, tiles, (rows.from-j.rows.from)*p.wide*j.shared.row
+		own.reshape(all.len(), panel)
+	} else {
+		own.reshape(count, all.len()|blockWidth)
+		p.transformTiles(w, own, 0, &p.in, j.src, rows, all)
+	}
+	sums.reshape(count, panel)
+	for first := panels.from * panel; first < panels.to*panel; first += panel {
+		b, cols := filters.data, min(panel, p.out.channels-first)
+		if j.shareTiles {
+			j.transformFilters(w, own, 0, first, all)
+		} else {
+			b = b[first*all.len():]
+		}
+		w.multiplyPoints(&pointProduct{rows: count, cols: cols, k: all.len(),
+			a: tiles.data[at:], aRow: tiles.row, aCol: 1, aPoint: tiles.point,
+			b: b, bRow: panel, bPoint: filters.point, c: sums.data, cRow: panel, cPoint: sums.point})
+		for ch := 0; ch < cols; ch += blockWidth {
+			j.storeTiles(w, sums, ch, rows, first+ch)
+		}
+	}
+}
+
+// storeTiles transforms the channel block at column col of sums back, and stores it as the
+// channels of the result from ch on. The last tile of a row may reach into the beginning of
+// the next rows, so it goes from right to left, and overwrites that.
+func (j *winogradJob) storeTiles(w *worker, sums *pointMatrices, col int, rows interval, ch int) {
+	p := j.pass
+	plane, size := p.height*p.width, winogradStep*p.width
+	for r := rows.from; r < rows.to; {
+		n, first := r/p.high, r%p.high
+		count := min(p.high-first, rows.to-r)
+		w.blocks.out = grow(w.blocks.out, (count*size+winogradStep)*blockWidth)
+		for i := range count {
+			last := (r+i+1-rows.from)*p.wide - 1
+			p.applyTransform(w, transformOutput, transform{n: p.wide,
+				src: start(sums.data[last*sums.row+col:]), srcNext: -4 * sums.row, from: start(sums.offsets[:]),
+				dst: start(w.blocks.out[(i*size+(p.wide-1)*winogradStep)*blockWidth:]), dstNext: -winogradStep * blockBytes, to: start(p.result)})
+		}
+		j.storeBlock(w, j.dst[(n*p.out.channels+ch)*plane+first*size:], plane, w.blocks.out, ch, blockWidth, min(count*size, plane-first*size))
+		r += count
+	}
+}

@@ -1,0 +1,192 @@
+package tensor
+
+// Winograd's algorithm F(4x4, 3x3) computes a tile Y of 4 by 4 outputs from a tile X of 6 by 6
+// inputs and filters W with 36 products per pair of channels in place of 144:
+//
+//	Y  = Aᵀ·(Σ over input channels of (G·W·Gᵀ) ⊙ (Bᵀ·X·B))·A
+//	dW = Gᵀ·(Σ over tiles of (A·dY·Aᵀ) ⊙ (Bᵀ·X·B))·G
+//
+// dx is y for flipped filters. Each of the 36 points of a transformed tile is a matrix product.
+// See Lavin and Gray, "Fast Algorithms for Convolutional Neural Networks" (2015).
+
+const (
+	winogradStep   = 4 // from tile to tile
+	winogradSize   = 6
+	winogradPoints = winogradSize * winogradSize
+)
+
+// The transforms, by their matrices.
+const (
+	transformInput      = iota // Bᵀ
+	transformFilter            // G
+	transformOutput            // Aᵀ
+	transformOutputBack        // A
+	transformFilterBack        // Gᵀ
+	winogradTransforms
+)
+
+// winogradMatrix is the matrix of a transform. Kernels know which coefficients are 0 or 1.
+type winogradMatrix struct {
+	at         [winogradSize][winogradSize]float32
+	rows, cols int
+}
+
+// winogradMatrices returns the matrices for the interpolation points 0, ±a, ±b and infinity.
+// With these a and b, rounding errors are smaller than with the usual 1 and 2, and only G is
+// rounded.
+func winogradMatrices() [winogradTransforms]winogradMatrix {
+	const (
+		a, b   = 0.625, 1.5
+		aa, bb = a * a, b * b
+		ga, gb = 1 / (2 * aa * (aa - bb)), 1 / (2 * bb * (bb - aa))
+	)
+	input := winogradMatrix{rows: 6, cols: 6, at: [6][6]float32{
+		{aa * bb, 0, -aa - bb, 0, 1},
+		{0, -a * bb, -bb, a, 1}, {0, a * bb, -bb, -a, 1},
+		{0, -b * aa, -aa, b, 1}, {0, b * aa, -aa, -b, 1},
+		{0, aa * bb, 0, -aa - bb, 0, 1}}}
+	filter := winogradMatrix{rows: 6, cols: 3, at: [6][6]float32{
+		{1 / (aa * bb)},
+		{ga, ga * a, ga * aa}, {ga, -ga * a, ga * aa},
+		{gb, gb * b, gb * bb}, {gb, -gb * b, gb * bb},
+		{0, 0, 1}}}
+	output := winogradMatrix{rows: 4, cols: 6, at: [6][6]float32{
+		{1, 1, 1, 1, 1},
+		{0, a, -a, b, -b},
+		{0, aa, aa, bb, bb},
+		{0, a * aa, -a * aa, b * bb, -b * bb, 1}}}
+	return [...]winogradMatrix{input, filter, output, output.transposed(), filter.transposed()}
+}
+
+func (m *winogradMatrix) transposed() winogradMatrix {
+	t := winogradMatrix{rows: m.cols, cols: m.rows}
+	for i := range m.rows {
+		for j := range m.cols {
+			t.at[j][i] = m.at[i][j]
+		}
+	}
+	return t
+}
+
+// winograd returns whether the convolution uses Winograd's algorithm: where it has enough
+// channels to pay for the transforms, and needs at most half of the products. Results depend on
+// this, so it may depend on nothing but the shape of one image.
+func (c *Conv) winograd() bool {
+	oh, ow := c.OutH(), c.OutW()
+	return c.KH == 3 && c.KW == 3 && c.StrideH == 1 && c.StrideW == 1 && c.DilH == 1 && c.DilW == 1 && c.Groups == 1 &&
+		c.PadH <= 1 && c.PadW <= 1 && c.InC%blockWidth == 0 && c.OutC%blockWidth == 0 &&
+		min(c.InC, c.OutC) >= 64 && max(c.InC, c.OutC) <= 2048 && ow > winogradStep && ow <= 2048 && c.InC*c.OutC*oh*ow >= 1<<21 &&
+		2*winogradPoints*pieceCount(oh, winogradStep)*pieceCount(ow, winogradStep) <= 9*oh*ow
+}
+
+// winogradPass describes how y or dx is computed. Tiles are counted in tile rows, which go on
+// from image to image.
+type winogradPass struct {
+	matrices      [winogradTransforms]winogradMatrix
+	height, width int // of the result
+	high, wide    int // tiles of a plane
+	// The input, and the result as an input, which dy is for the gradient of the weights.
+	in, out tiling
+	// Offsets in channel blocks: of the taps of a filter, and of a tile of the result.
+	taps, result []int32
+}
+
+// tiling describes the tiles that are read from some planes.
+type tiling struct {
+	padding
+	channels  int
+	transform int
+	offsets   []int32
+}
+
+func winogradPasses(c Conv) *[2]winogradPass {
+	back := Conv{InC: c.OutC, OutC: c.InC, H: c.OutH(), W: c.OutW(), KH: 3, KW: 3, PadH: 2 - c.PadH, PadW: 2 - c.PadW}
+	return &[2]winogradPass{newWinogradPass(c, blockOffsets(0, 1, 0, 9, 1)), newWinogradPass(back, blockOffsets(8, 1, 0, 9, -1))}
+}
+
+func newWinogradPass(c Conv, taps []int32) winogradPass {
+	p := winogradPass{matrices: winogradMatrices(), height: c.OutH(), width: c.OutW(), taps: taps}
+	p.high, p.wide = pieceCount(p.height, winogradStep), pieceCount(p.width, winogradStep)
+	cols := p.wide * winogradStep
+	p.in = tiling{padding{c.H, c.W, c.PadH, c.PadW, cols + 2}, c.InC, transformInput, blockOffsets(0, winogradSize, cols+2, winogradSize, 1)}
+	p.out = tiling{padding{p.height, p.width, 0, 0, cols}, c.OutC, transformOutputBack, blockOffsets(0, winogradStep, cols, winogradStep, 1)}
+	p.result = blockOffsets(0, winogradStep, p.width, winogradStep, 1)
+	return p
+}
+
+// pointMatrices holds a matrix for each point of a transformed tile.
+type pointMatrices struct {
+	data       []float32
+	row, point int // distances
+	offsets    [winogradPoints]int32
+}
+
+// reshape makes room for matrices whose rows are step apart. Matrices are an odd number of
+// cache lines apart, so that the points of a tile fall into different sets of the caches.
+func (m *pointMatrices) reshape(rows, step int) {
+	m.row, m.point = step, rows*step|blockWidth
+	m.data = grow(m.data, winogradPoints*m.point)
+	for i := range m.offsets {
+		m.offsets[i] = int32(4 * i * m.point)
+	}
+}
+
+// applyTransform runs a transform, whose places are in t.
+func (p *winogradPass) applyTransform(w *worker, which int, t transform) {
+	w.blocks.temp = grow(w.blocks.temp, winogradPoints*blockWidth)
+	t.matrix, t.temp = &p.matrices[which], start(w.blocks.temp)
+	w.transform = t
+	w.k.winograd[which](&w.transform)
+}
+
+// transformTiles transforms tile rows of some channels of the images in src. It stores them in
+// m from element at on, one tile in each row.
+func (p *winogradPass) transformTiles(w *worker, m *pointMatrices, at int, t *tiling, src []float32, rows, channels interval) {
+	overlap := p.matrices[t.transform].cols - winogradStep
+	for r := rows.from; r < rows.to; {
+		n, first := r/p.high, r%p.high
+		count := min(p.high-first, rows.to-r)
+		for ch := channels.from; ch < channels.to; ch += blockWidth {
+			in := w.loadBlock(&t.padding, src[(n*t.channels+ch)*t.height*t.width:], blockWidth, first*winogradStep, count*winogradStep+overlap)
+			for i := range count {
+				p.applyTransform(w, t.transform, transform{n: p.wide,
+					src: start(in[i*winogradStep*t.cols*blockWidth:]), srcNext: winogradStep * blockBytes, from: start(t.offsets),
+					dst: start(m.data[at+(r+i-rows.from)*p.wide*m.row+ch-channels.from:]), dstNext: 4 * m.row, to: start(m.offsets[:])})
+			}
+		}
+		r += count
+	}
+}
+
+// pointProduct is the product of A (rows, k) and B (k, cols) for each point. cols is whole
+// channel blocks, and at most a panel.
+type pointProduct struct {
+	a, b, c          []float32
+	aRow, aCol, bRow int
+	cRow             int
+	aPoint, bPoint   int
+	cPoint           int
+	rows, cols, k    int
+	load             bool
+}
+
+// multiplyPoints computes the products. While it works on one it prefetches B of the next.
+func (w *worker) multiplyPoints(p *pointProduct) {
+	t, kernels := &w.t, w.k.tile[p.cols/w.k.width-1]
+	*t = tile{aRow: uintptr(4 * p.aRow), aCol: uintptr(4 * p.aCol), bRow: uintptr(4 * p.bRow), cRow: uintptr(4 * p.cRow), k: p.k, load: flag(p.load)}
+	all := groups(p.rows, w.k.rows)
+	for i := range winogradPoints {
+		t.b = start(p.b[i*p.bPoint:])
+		for _, g := range all {
+			if g.panels == 0 {
+				continue
+			}
+			t.a, t.c = start(p.a[i*p.aPoint+g.first*p.aRow:]), start(p.c[i*p.cPoint+g.first*p.cRow:])
+			t.panels, t.aNext, t.cNext = g.panels, uintptr(g.rows)*t.aRow, uintptr(g.rows)*t.cRow
+			done := p.k * g.first / p.rows
+			w.ahead(p.b, (i+1)*p.bPoint+done*p.bRow, p.k-done, p.bRow)
+			kernels[g.rows-1](t)
+		}
+	}
+	w.ahead(nil, 0, 0, 0)
+}
