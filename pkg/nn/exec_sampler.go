@@ -93,14 +93,19 @@ func (s *sampler) prefix(n int, limit float64) (count int, sum float64) {
 	return count, sum
 }
 
-// load builds the heap.
+// load builds the heap. A greedy choice needs only the likeliest token in it.
 func (s *sampler) load(y []float32) error {
 	s.y, s.heap, s.ranked = y, s.heap[:0], s.ranked[:0]
 	for i := s.First; int(i) < len(y); i++ {
 		if math.IsNaN(float64(y[i])) {
 			return errors.New("the model's output is NaN for a token")
 		}
-		s.heap = append(s.heap, i)
+		switch {
+		case s.Temperature > 0 || i == s.First:
+			s.heap = append(s.heap, i)
+		case y[i] > y[s.heap[0]]:
+			s.heap[0] = i
+		}
 	}
 	for i := len(s.heap)/2 - 1; i >= 0; i-- {
 		s.siftDown(i)

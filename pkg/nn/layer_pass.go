@@ -148,7 +148,7 @@ func (p *Pass) addDY(i int) {
 	case p.adds(i):
 		p.Engine().Add(dx, dx, p.DY())
 	default:
-		copy(dx, p.DY())
+		p.Engine().Copy(dx, p.DY())
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // rope holds the frequencies of rotary position embeddings, or is nil. Element i of the first
@@ -43,43 +44,53 @@ func RoPEFrequencies(fields Args, width int) []float32 {
 	return r
 }
 
-// ropeTables caches cosines and sines, which layers with equal frequencies share.
-type ropeTables []ropeTable
-
+// ropeTable holds the factors of a rotation, (positions, width). With x' for a head x whose halves
+// are swapped, the rotated head is x*cos + x'*sin.
 type ropeTable struct {
 	frequencies rope
-	angles      []float32
+	cos, sin    []float32
 }
 
-// angles returns a row for each of at least n positions: the cosines, then the sines.
-func (all *ropeTables) angles(r rope, n int) []float32 {
+// ropeTables caches the tables of an executor. Layers with equal frequencies share one.
+type ropeTables []*ropeTable
+
+// table returns a table of at least n positions, or nil without RoPE.
+func (all *ropeTables) table(r rope, n int) *ropeTable {
 	if r == nil {
 		return nil
 	}
-	i := slices.IndexFunc(*all, func(t ropeTable) bool { return slices.Equal(t.frequencies, r) })
+	i := slices.IndexFunc(*all, func(t *ropeTable) bool { return slices.Equal(t.frequencies, r) })
 	if i < 0 {
-		i, *all = len(*all), append(*all, ropeTable{frequencies: r})
+		i, *all = len(*all), append(*all, &ropeTable{frequencies: r})
 	}
-	t, half := &(*all)[i], len(r)
-	for position := len(t.angles) / (2 * half); position < n; position++ {
-		t.angles = slices.Grow(t.angles, 2*half)[:len(t.angles)+2*half]
-		row := t.angles[position*2*half:]
+	t, half := (*all)[i], len(r)
+	for at := len(t.cos); at < n*2*half; at += 2 * half {
+		t.cos, t.sin = slices.Grow(t.cos, 2*half)[:at+2*half], slices.Grow(t.sin, 2*half)[:at+2*half]
 		for j, frequency := range r {
-			sin, cos := sinCos(float64(float32(float32(position) * frequency)))
-			row[j], row[half+j] = float32(cos), float32(sin)
+			sin, cos := sinCos(float64(float32(float32(at/(2*half)) * frequency)))
+			t.cos[at+j], t.cos[at+half+j] = float32(cos), float32(cos)
+			t.sin[at+j], t.sin[at+half+j] = -float32(sin), float32(sin)
 		}
 	}
-	return t.angles
+	return t
 }
 
-// rotate sets y to the head x, rotated by a row of angles: forwards with direction 1, backwards
-// with -1.
-func rotate(y, x, angles []float32, direction float32) {
-	half := len(y) / 2
-	a, b, cos, sin := x[:half], x[half:][:half], angles[:half], angles[half:][:half]
-	ya, yb := y[:half], y[half:][:half]
-	for i, c := range cos {
-		s := float32(direction * sin[i])
-		ya[i], yb[i] = float32(a[i]*c)-float32(b[i]*s), float32(b[i]*c)+float32(a[i]*s)
+// rotate rotates the rows of x, one head at consecutive positions from first on, forwards or back.
+// It overwrites scratch. A nil table does nothing.
+func (t *ropeTable) rotate(eng *tensor.Engine, x, scratch []float32, first int, back bool) {
+	if t == nil {
+		return
+	}
+	half, swapped := len(t.frequencies), scratch[:len(x)]
+	for at := 0; at < len(x); at += 2 * half {
+		copy(swapped[at:][:half], x[at+half:])
+		copy(swapped[at+half:][:half], x[at:])
+	}
+	eng.Mul(x, x, t.cos[first*2*half:])
+	eng.Mul(swapped, swapped, t.sin[first*2*half:])
+	if back {
+		eng.Sub(x, x, swapped)
+	} else {
+		eng.Add(x, x, swapped)
 	}
 }

@@ -122,9 +122,9 @@ type sdpaBatch struct {
 	sdpa
 	sdpaTensors
 	p       *Pass
-	offsets []int     // nil if the length is fixed
-	past    int       // positions in the cache, before those of the batch
-	angles  []float32 // see ropeTables.angles
+	offsets []int      // nil if the length is fixed
+	past    int        // positions in the cache, before those of the batch
+	table   *ropeTable // nil without RoPE
 	tables  ropeTables
 }
 
@@ -135,9 +135,9 @@ func (l sdpa) run(p *Pass, t sdpaTensors) {
 	longest, scores := 0, 0
 	for r := range p.Rows() {
 		n := b.start(r+1) - b.start(r)
-		longest, scores = max(longest, n), scores+n*(b.past+n)
+		longest, scores = max(longest, n), scores+max(n, 8)*(b.past+n) // few queries wait for memory
 	}
-	b.angles = b.tables.angles(l.rope, b.past+longest)
+	b.table = b.tables.table(l.rope, b.past+longest)
 	p.Engine().Parallel(b, p.Rows()*l.kvHeads, 2*scores*l.dim())
 }
 

@@ -21,6 +21,7 @@ type sdpaHead struct {
 	first, n int // its positions in the batch
 
 	k, v, dk, dv []float32 // (keys, W); k is rotated
+	spare        []float32 // as large, for RoPE
 	// kT and vT are (W, ld), transposed once for all blocks. A score is then a single chain,
 	// whatever the number of keys.
 	kT, vT []float32
@@ -39,12 +40,12 @@ func (h *sdpaHead) allocate() {
 	h.ld = paddedKeys(h.n)
 	queries := min(queryBlock, h.n)
 	keys, block, scores := h.ld*h.width, (queries*h.width+15)/16*16, queries*paddedKeys(h.past+h.n)
-	free := h.eng.Scratch(6*keys + 2*block + 3*scores)
+	free := h.eng.Scratch(7*keys + 2*block + 3*scores)
 	take := func(n int) (part []float32) {
 		part, free = free[:n], free[n:]
 		return part
 	}
-	h.k, h.v, h.kT, h.q, h.probs = take(keys), take(keys), take(keys), take(block), take(scores)
+	h.k, h.v, h.kT, h.spare, h.q, h.probs = take(keys), take(keys), take(keys), take(keys), take(block), take(scores)
 	h.mask, h.dprobs, h.dq, h.vT, h.dk, h.dv = take(scores), take(scores), take(block), take(keys), take(keys), take(keys)
 }
 
@@ -53,27 +54,25 @@ func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
 	x, w := h.x[input][(h.first+from)*stride+column+head*h.width:], h.width
 	for t := range m {
-		if operand == operandV || h.rope == nil {
-			copy(dst[t*w:][:w], x[t*stride:])
-		} else {
-			rotate(dst[t*w:][:w], x[t*stride:], h.angles[(h.past+from+t)*w:], 1)
-		}
+		copy(dst[t*w:][:w], x[t*stride:])
+	}
+	if operand != operandV {
+		h.table.rotate(h.eng, dst[:m*w], h.spare, h.past+from, false)
 	}
 }
 
-// store is the backward pass of load.
+// store is the backward pass of load. It overwrites d.
 func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 	input, stride, column := h.operand(operand)
 	if h.dx[input] == nil {
 		return
 	}
 	dx, w := h.dx[input][(h.first+from)*stride+column+head*h.width:], h.width
+	if operand != operandV {
+		h.table.rotate(h.eng, d[:m*w], h.spare, from, true)
+	}
 	for t := range m {
-		if operand == operandV || h.rope == nil {
-			copy(dx[t*stride:][:w], d[t*w:])
-		} else {
-			rotate(dx[t*stride:][:w], d[t*w:], h.angles[(from+t)*w:], -1)
-		}
+		copy(dx[t*stride:][:w], d[t*w:])
 	}
 }
 

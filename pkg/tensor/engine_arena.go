@@ -1,6 +1,10 @@
 package tensor
 
-import "unsafe"
+import (
+	"unsafe"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+)
 
 // Arena allocates slices that begin on cache lines, side by side and in large pages where
 // the system has them. Pages of 4 KiB slow a product of 1024 by 1024 by 1024 down by a
@@ -14,7 +18,7 @@ type Arena struct {
 
 const (
 	cacheLine = 64
-	largePage = 1 << 21
+	largePage = machine.LargePage
 	// An arena grows by pieces as large as all it has, up to this size.
 	largestPiece = 16 << 20
 	// From this many bytes on, a piece asks for large pages.
@@ -50,7 +54,7 @@ func piece(bytes int) []float32 {
 		return aligned(bytes, cacheLine)
 	}
 	s := aligned((bytes+largePage-1)/largePage*largePage, largePage)
-	preferLargePages(unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(s))), 4*len(s)))
+	machine.PreferLargePages(s[:len(s):len(s)])
 	return s
 }
 

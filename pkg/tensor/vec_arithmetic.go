@@ -53,7 +53,14 @@ func (e *Engine) ClearInt(dst []int32) { e.Fill(floats(dst), 0) }
 func (e *Engine) Copy(dst, x []float32) {
 	need("Copy", "x", len(x), len(dst))
 	inPlace("Copy", dst, x[:len(dst)])
-	copy(dst, x)
+	if start(dst) != start(x) {
+		e.args(dst, x)
+		e.each(copyVector)
+	}
+}
+
+func copyVector(v *vector) {
+	copy(unsafe.Slice((*float32)(v.p), v.n), unsafe.Slice((*float32)(v.x), v.n))
 }
 
 // AddInt adds q to dst.

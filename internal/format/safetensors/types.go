@@ -7,6 +7,8 @@ import (
 	"io"
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
 // DType is the type of a tensor's elements as the format spells it.
@@ -60,7 +62,7 @@ func (in info) empty(n int, keepBF16 bool) Tensor {
 	case in.dtype.size() == 0:
 		t.Other = in.dtype
 	case in.dtype == BF16 && keepBF16:
-		t.BF16 = make([]uint16, 0, n)
+		t.BF16 = weights[uint16](n)
 	case in.dtype == I32:
 		t.I32 = make([]int32, 0, n)
 	case in.dtype == I64:
@@ -68,9 +70,22 @@ func (in info) empty(n int, keepBF16 bool) Tensor {
 	case in.dtype == U8:
 		t.U8 = make([]byte, 0, n)
 	default:
-		t.F32 = make([]float32, 0, n)
+		t.F32 = weights[float32](n)
 	}
 	return t
+}
+
+// largeTensor is the number of elements from which a tensor gets large pages. Generating a token
+// reads all weights once, which small pages slow down.
+const largeTensor = 1 << 18
+
+// weights returns an empty slice with room for n elements.
+func weights[T uint16 | float32](n int) []T {
+	s := make([]T, 0, n)
+	if n >= largeTensor {
+		machine.PreferLargePages(s)
+	}
+	return s
 }
 
 // fill appends the elements to t.
