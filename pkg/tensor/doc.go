@@ -74,8 +74,9 @@
 //	engine   Engine itself: threads, memory, checks of arguments, and the limits at which
 //	         operations choose another path
 //	kernels  the inner loops that an instruction set provides, and those in plain Go
-//	gemm     matrix products: gemm_product.go plans one, gemm_multiply.go chooses the path
-//	         for a part of it, and each path has a file; gemm_bf16.go reads a B of bfloat16
+//	gemm     matrix products: gemm_product.go plans one, gemm_split.go cuts it for threads,
+//	         gemm_multiply.go chooses the path for a part, and each path has a file;
+//	         gemm_bf16.go reads a B of bfloat16
 //	conv     convolutions and their gradients: conv_plan.go chooses the path;
 //	         depthwise and Winograd convolutions compute on the copies of conv_block.go
 //	channel  normalization and pooling of images, channel by channel
