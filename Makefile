@@ -12,7 +12,7 @@ RACE := ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app
 	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
 	./internal/storage/hub ./pkg/model
 
-.PHONY: help build dist test test-hub race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -38,6 +38,9 @@ e2e: ## test whole clusters of real processes, with faults
 
 e2e-short: ## the same with a sample of the long matrices and of the examples on real data
 	LOCKSTEP_E2E=1 go test -count=1 -timeout 30m -short ./internal/testing/e2e/...
+
+test-billion: ## train LoRA on a Llama of a billion parameters within 6 GB, with a kill (Linux)
+	LOCKSTEP_BILLION=1 go test -count=1 -v -timeout 30m -run LoRAOnABillion ./internal/testing/e2e
 
 soak: ## run in full what CI samples: e2e, simulate and chaos, one after the other (root)
 	$(MAKE) e2e

@@ -347,6 +347,18 @@ func TestWriteHuggingFaceRefuses(t *testing.T) {
 	}
 }
 
+// An adapter does not hold the backbone, so that must still be the base model's.
+func TestAdapterOfAChangedBackboneIsRefused(t *testing.T) {
+	root := t.TempDir()
+	m := fineTuned(t, root, "bert", "classes", "mode: lora", "")
+	changed := m.pool.params.Tensors()[0]
+	changed.F32[0]++
+	err := m.WriteHuggingFace(filepath.Join(root, "out"), HuggingFaceOptions{Adapter: true, Base: filepath.Join(root, "base")})
+	if err == nil || !strings.Contains(err.Error(), changed.Name+" differs from that of the base model") {
+		t.Errorf("got %v, want a refusal that names %s", err, changed.Name)
+	}
+}
+
 // A model that was trained on pairs of texts reads one.
 func TestEmbeddingsExportOneTower(t *testing.T) {
 	m := fineTuned(t, t.TempDir(), "bert", "similar", "mode: lora", "")

@@ -44,11 +44,12 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 }
 
 // Resize makes the trainer one for other batches, as NewTrainer would, without a second copy of its state.
-// The feature cache, Buckets, Replicas and the functions that were set do not carry over. After an error the
-// trainer cannot be used.
+// The feature cache, Buckets, Replicas and the functions that were set do not carry over. It releases the
+// engine: see tensor.Engine.Release. After an error the trainer cannot be used.
 func (t *Trainer) Resize(maxRows, maxLanes int) error {
 	state := t.state(false)
 	t.exec, t.grad, t.eval, t.calibration, t.replicas = nil, nil, nil, nil, nil
+	t.opt.eng.Release()
 	machine.Reclaim(t.plan.Memory(maxRows, maxLanes))
 	if err := t.allocate(new(tensor.Arena), maxRows, maxLanes); err != nil {
 		return err

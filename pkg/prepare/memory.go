@@ -15,7 +15,7 @@ const (
 	maxActivations = 1 << 30
 	// processBytes is what a worker needs besides its trainer: the program, the buffers and the
 	// shared-memory regions of the ring, and garbage.
-	processBytes = 96 << 20
+	processBytes = 128 << 20
 )
 
 // Rows returns the number of records that a worker with the given lanes computes at once, if it has

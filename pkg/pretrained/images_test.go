@@ -138,8 +138,8 @@ func TestHubResNet18AgreesWithTimm(t *testing.T) {
 		t.Skip("downloads from the Hugging Face Hub; set LOCKSTEP_HUB_TESTS=1")
 	}
 	snapshot := must(must(hub.New(hub.ConfigFromEnv(os.Getenv))).Resolve(t.Context(), must(hub.ParseRef("hf://timm/resnet18.a1_in1k"))))
-	if err := snapshot.FetchAll(t.Context(), []string{"config.json", "model.safetensors"}, nil); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"config.json", "model.safetensors"} {
+		must(snapshot.Fetch(t.Context(), name))
 	}
 	readImageGolden(t, snapshot.Dir, "testdata/resnet18.json").checkPhoto(t)
 }

@@ -85,6 +85,15 @@ func New(c Config) (*Engine, error) {
 // afterwards.
 func (e *Engine) Close() { e.pool.close() }
 
+// Release drops the scratch memory of the engine and its references to the operands of past operations,
+// so that the garbage collector can free them. The engine stays usable. No other method may run meanwhile.
+func (e *Engine) Release() {
+	for _, w := range e.pool.workers {
+		*w = worker{k: w.k}
+	}
+	*e = Engine{plans: map[Conv]*convPlan{}, k: e.k, threads: e.threads, pool: e.pool}
+}
+
 // ISA returns the name of the instruction set in use.
 func (e *Engine) ISA() string { return e.k.name }
 

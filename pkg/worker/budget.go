@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // releaseTimeout is how long an examination waits until the worker is released from the job that it examines.
@@ -15,7 +16,8 @@ const releaseTimeout = 10 * time.Second
 // budget divides the memory of a worker between the job that it trains and the model that it examines.
 // A nil budget has no limit.
 type budget struct {
-	limit int64 // bytes that this process may use; 0 if unknown
+	limit  int64          // bytes that this process may use; 0 if unknown
+	engine *tensor.Engine // of the trainer; may be nil
 
 	mu        sync.Mutex // guards what follows
 	job       string     // that has a trainer; empty if none
@@ -46,6 +48,9 @@ func (b *budget) release() {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if b.engine != nil {
+		b.engine.Release()
+	}
 	machine.Reclaim(b.training)
 	b.job, b.training = "", 0
 }

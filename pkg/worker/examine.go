@@ -74,7 +74,7 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 // examineFile examines a model for at most about the given time.
 func (w *worker) examineFile(ctx context.Context, j *prepare.Job, file *model.File, budget time.Duration) ([]byte, error) {
 	m, err := model.New(model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256, ShareWeights: true},
-		model.Options{Threads: w.engine.Threads(), ISA: w.engine.ISA()})
+		model.Options{Threads: w.config.Threads, ISA: w.config.ISA})
 	if err != nil {
 		return nil, err
 	}

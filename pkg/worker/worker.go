@@ -43,7 +43,7 @@ type worker struct {
 	address     string // advertised
 	incarnation string
 	revoked     *secure.RevocationList
-	engine      *tensor.Engine
+	engine      *tensor.Engine // only the agent may use it
 	memory      budget
 	disk        *disk
 	sent        *blobstore.Store // data that users sent with jobs
@@ -81,6 +81,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		return fmt.Errorf("tensor engine: %w", err)
 	}
 	defer w.engine.Close()
+	w.memory.engine, w.config.ISA, w.config.Threads = w.engine, w.engine.ISA(), w.engine.Threads()
 	audit, err := openAudit(c.Audit)
 	if err != nil {
 		return err
@@ -154,7 +155,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 		defer w.finish(finish, hangUp)
 		return w.replicating(func() error { return a.run(ctx) })
 	})
-	c.Log.Info("worker started", zap.String("id", c.ID), zap.String("address", w.address), zap.String("isa", w.engine.ISA()), zap.Int("threads", w.engine.Threads()))
+	c.Log.Info("worker started", zap.String("id", c.ID), zap.String("address", w.address), zap.String("isa", w.config.ISA), zap.Int("threads", w.config.Threads))
 	if c.Ready != nil {
 		c.Ready(w.address)
 	}
@@ -178,7 +179,7 @@ func (w *worker) hello() *pb.Hello {
 	}
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
-		Isa: w.engine.ISA(), Threads: int32(w.engine.Threads()), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
+		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
 	}
 }
 

@@ -97,9 +97,13 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	parts = append(parts, always("train loss "+number(p.point.GetLoss()))...)
 	parts = append(parts, weighing(1, metricTexts("", p.point.GetMetrics())...)...)
 	parts = append(parts, always(thousands(int64(p.point.GetRecordsPerSecond()))+" records/s")...)
-	if done := step - p.first.step; done > 0 && total > step {
-		left := time.Duration(float64(now.Sub(p.first.at)) / float64(done) * float64(total-step))
-		parts = append(parts, always("ETA "+left.Round(time.Second).String())...)
+	end, label := total, "ETA "
+	if slow := uncachedSteps(p.reader, j); slow > 0 && step <= slow && slow < total { // the later steps cannot be told from these
+		end, label = slow, "epoch ETA "
+	}
+	if done := step - p.first.step; done > 0 && end > step {
+		left := time.Duration(float64(now.Sub(p.first.at)) / float64(done) * float64(end-step))
+		parts = append(parts, always(label+left.Round(time.Second).String())...)
 	}
 	if width == 0 || total == 0 {
 		return fit(width, parts)

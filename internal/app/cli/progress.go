@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -122,8 +123,9 @@ func (p *progress) draw(j *pb.Job) {
 		return
 	}
 	p.drawn = now
-	if p.first.at.IsZero() || p.point.GetGlobalStep() < p.first.step {
-		p.first = sample{now, p.point.GetGlobalStep()}
+	step, slow := p.point.GetGlobalStep(), uncachedSteps(p.reader, j)
+	if p.first.at.IsZero() || step < p.first.step || slow > 0 && p.first.step <= slow && step > slow {
+		p.first = sample{now, step}
 	}
 	text := p.status(j, now, max(width-1, 0))
 	if width == 0 {
@@ -153,6 +155,17 @@ func (p *progress) close() {
 		fmt.Fprintln(p.out)
 		p.bar = false
 	}
+}
+
+// uncachedSteps returns the number of steps in which a job fills its feature cache, or 0 if it has none.
+// They take many times as long as later ones.
+func uncachedSteps(r job.Reader, j *pb.Job) int64 {
+	spec, err := r.Decode(j.GetName(), j.GetSpecYaml(), nil)
+	if err != nil || spec.Workers.Features == 0 || len(spec.Augment) > 0 ||
+		!slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == pretrained.Frozen }) {
+		return 0
+	}
+	return j.GetStepsPerEpoch()
 }
 
 // totalSteps returns the number of steps of the job, or 0 if it is not known yet. It reads the

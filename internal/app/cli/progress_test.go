@@ -152,3 +152,24 @@ func TestRecordAsText(t *testing.T) {
 		t.Errorf("%v (-want +got)\n%s", err, diff)
 	}
 }
+
+// The first epoch of a frozen model fills the feature cache, so it says nothing about the later ones.
+func TestTimeLeftWithAFeatureCache(t *testing.T) {
+	var out bytes.Buffer
+	now := time.Unix(1000, 0)
+	p := &progress{out: &out, width: func() int { return 0 }, now: func() time.Time { return now }}
+	j := runningJob()
+	j.SpecYaml = []byte("name: digits\ndata: {format: images, train: images}\nmodel: {pretrained: base, mode: frozen}\nepochs: 10\n")
+	p.update(j, nil)
+	for _, c := range []struct {
+		seconds time.Duration
+		step    int64
+		want    string
+	}{{10, 1, "records/s"}, {90, 10, "  epoch ETA 1m40s"}, {110, 30, "records/s"}, {10, 40, "  ETA 2m40s"}} {
+		now = now.Add(c.seconds * time.Second)
+		p.update(j, []*pb.StepPoint{pointAt(c.step, 1)})
+		if !strings.HasSuffix(out.String(), c.want+"\n") {
+			t.Fatalf("step %d: want a line that ends in %q:\n%s", c.step, c.want, &out)
+		}
+	}
+}

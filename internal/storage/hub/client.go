@@ -137,18 +137,3 @@ func (s Snapshot) fetch(ctx context.Context, name, path string) error {
 	}
 	return err
 }
-
-// FetchAll fetches the required files, and those of the optional files that exist, into Dir.
-func (s Snapshot) FetchAll(ctx context.Context, required, optional []string) error {
-	for _, name := range required {
-		if _, err := s.Fetch(ctx, name); err != nil {
-			return err
-		}
-	}
-	for _, name := range optional {
-		if _, err := s.Fetch(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
-}

@@ -195,12 +195,16 @@ func TestCachedModelsNeedNoNetwork(t *testing.T) {
 	m, ctx := newMock(t), t.Context()
 	s, err := m.client(t, Config{}).Resolve(ctx, Ref{Repo: "a/b"})
 	check(t, err)
-	check(t, s.FetchAll(ctx, []string{weights}, []string{"absent"}))
+	_, err = s.Fetch(ctx, weights)
+	check(t, err)
+	if _, err := s.Fetch(ctx, "absent"); !errors.Is(err, fs.ErrNotExist) {
+		t.Fatalf("an absent file: %v", err)
+	}
 	before := m.requests
 	offline := m.client(t, Config{Offline: true})
 	check(t, m.fetch(ctx, m.client(t, Config{}), s.Ref(), weights))
 	check(t, m.fetch(ctx, offline, Ref{Repo: "a/b"}, weights))
-	if err := s.FetchAll(ctx, []string{"absent"}, nil); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := s.Fetch(ctx, "absent"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("an absent file: %v", err)
 	}
 	if err := m.fetch(ctx, offline, Ref{Repo: "a/other"}, weights); !errors.Is(err, ErrUnavailable) {
@@ -216,7 +220,7 @@ func TestCachedModelsNeedNoNetwork(t *testing.T) {
 	if !strings.Contains(notice, commit) {
 		t.Errorf("notice %q", notice)
 	}
-	if err := s.FetchAll(ctx, nil, []string{"config.json"}); !errors.Is(err, ErrUnavailable) {
+	if _, err := s.Fetch(ctx, "config.json"); !errors.Is(err, ErrUnavailable) || errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("an outage must not make an optional file absent: %v", err)
 	}
 }

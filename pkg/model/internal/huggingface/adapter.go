@@ -35,6 +35,9 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	case base == "":
 		return errors.New("an adapter must name its base model, which was a local folder; give its path with --base")
 	}
+	if err := e.checkBase(rest); err != nil {
+		return err
+	}
 	tensors, targets, saved := head, map[string]bool{}, map[string]bool{}
 	for _, t := range head {
 		saved[module(t.Name)] = true
@@ -58,6 +61,40 @@ func (e *export) addAdapter(rest []nn.Tensor, head []safetensors.Tensor) error {
 	}
 	e.addJSON(pretrained.AdapterConfig, config)
 	e.addTensors("adapter_model.safetensors", named("base_model.model.", tensors))
+	return nil
+}
+
+// checkBase returns an error unless the frozen tensors are those of the base model, which an adapter
+// does not hold. A base model that is not on this machine is not checked.
+func (e *export) checkBase(rest []nn.Tensor) error {
+	frozen := slices.DeleteFunc(slices.Clone(rest), func(t nn.Tensor) bool {
+		s, _ := e.net.Source(t.Name)
+		return isAdapter(t.Name) || s.Head && e.hasHead() || strings.Contains(t.Name, ".running_")
+	})
+	for _, name := range []string{e.Base, e.entry.Model} {
+		if name == "" || name == UnnamedBase && name != e.Base {
+			continue
+		}
+		folder, err := pretrained.Open(hub.Locate(nil, "", name))
+		if err != nil {
+			continue
+		}
+		if _, err := folder.WeightFiles(); err != nil {
+			continue
+		}
+		base, _, err := folder.Weights(e.net, frozen)
+		if err != nil {
+			return fmt.Errorf("the base model %s: %w", name, err)
+		}
+		for _, b := range base {
+			own := frozen[slices.IndexFunc(frozen, func(t nn.Tensor) bool { return t.Name == b.Name })]
+			if !slices.Equal(own.Widen().F32, b.Widen().F32) {
+				return fmt.Errorf("%s differs from that of the base model %s, so an adapter would give other results; "+
+					"if the job took it from start.weights, export the whole model, otherwise correct --base", b.Name, name)
+			}
+		}
+		break
+	}
 	return nil
 }
 
