@@ -72,18 +72,8 @@ func newSparseSums(p *Plan) *sparseSums {
 // nil, the global batch is b.
 func (s *sparseSums) gather(b *Batch, share func(words []int32) error) error {
 	clear(s.ids)
-	for i, lane := range b.Lanes {
-		if n := b.Rows[i+1] - b.Rows[i]; n > s.plan.laneRecords() {
-			return fmt.Errorf("nn: lane %d has %d records, but Spec.GlobalBatch allows %d", lane, n, s.plan.laneRecords())
-		}
-		for k := range s.tables {
-			s.tables[k].write(s.plan, b, i)
-		}
-	}
-	if share != nil {
-		if err := share(s.ids); err != nil {
-			return err
-		}
+	if err := s.collect(b, share); err != nil {
+		return err
 	}
 	for k := range s.tables {
 		s.tables[k].unite(s.plan.params[s.tables[k].param].Shape[0])
@@ -91,12 +81,35 @@ func (s *sparseSums) gather(b *Batch, share func(words []int32) error) error {
 	return nil
 }
 
-// write fills in the ids of local lane i.
-func (t *sparseTable) write(p *Plan, b *Batch, i int) {
-	ids := t.ids[b.Lanes[i]*p.params[t.param].lookups:][:0]
+// collect fills in the ids of the global batch.
+func (s *sparseSums) collect(b *Batch, share func(words []int32) error) error {
+	if share == nil { // it does not matter how the lanes divide the records
+		return s.write(b, 0, b.Len(), 0, s.plan.spec.Lanes)
+	}
+	for i, lane := range b.Lanes {
+		if err := s.write(b, b.Rows[i], b.Rows[i+1], lane, 1); err != nil {
+			return err
+		}
+	}
+	return share(s.ids)
+}
+
+// write puts the ids of records first to end, exclusive, in the room of some lanes, from lane on.
+func (s *sparseSums) write(b *Batch, first, end, lane, lanes int) error {
+	if most := lanes * s.plan.laneRecords(); end-first > most {
+		return fmt.Errorf("nn: a batch has %d records where Spec.GlobalBatch allows %d", end-first, most)
+	}
+	for k := range s.tables {
+		s.tables[k].write(s.plan, b, first, end, lane)
+	}
+	return nil
+}
+
+func (t *sparseTable) write(p *Plan, b *Batch, first, end, lane int) {
+	ids := t.ids[lane*p.params[t.param].lookups:][:0]
 	for _, n := range t.readers {
 		l, v := n.Layer.(embedding), &p.values[n.in[0]]
-		c, from, to := p.input(b, v.feature), b.Rows[i], b.Rows[i+1]
+		c, from, to := p.input(b, v.feature), first, end
 		if v.Variable {
 			from, to = c.Offsets[from], c.Offsets[to]
 		}

@@ -33,7 +33,8 @@ workers: {verify: 0.5}
 	noError(t, os.WriteFile(filepath.Join(dir, "ratings.csv"), table, 0o644))
 	noError(t, os.WriteFile(file, []byte(text), 0o644))
 	c := newMixedCluster(t)
-	for _, override := range sample([]string{"optimizer.lazy=true", "gradients=int32", "gradients=int8"}, "optimizer.lazy=true") {
+	const lazy = "optimizer={adamw: {lr: 0.01, clip_norm: 1, lazy: true}}"
+	for _, override := range sample([]string{lazy, "gradients=int32", "gradients=int8"}, lazy) {
 		t.Run(override, func(t *testing.T) { c.in(t).oneHash(file, override) })
 	}
 }
