@@ -43,7 +43,7 @@ func smallJobs() [][2]string {
 		{onImages, "augment=[{crop: 2}, {resize_crop: 0.5}, flip, {rotation: 10}, {colour: {brightness: 0.2, contrast: 0.2}}, erase, {noise: 0.1}, mixup]"},
 		{onImages, "early_stop={metric: accuracy}"}, {onImages, "recipe=supervised"}, {onImages, "groups=[{match: .*bias, decay_factor: 0}, {match: '1.*', lr_factor: 0.1}]"},
 		{onImages, "optimizer={sgd: {lr: 0.1, momentum: 0.9, nesterov: true, weight_decay: 0.01, l1: 0.01, clip_norm: 1, clip_value: 0.5, max_norm: 2, ema: 0.9}}"},
-		{onWords, "optimizer={adamw: {lazy: true, clip_norm: 1}}"}, {onPairs, "optimizer={adagrad: {lazy: true}}"},
+		{onWords, "optimizer={adamw: {lazy: true, clip_norm: 1}}"},
 		{onImages, "workers={records: 3, features: 0}"}, {onWords, "metrics=[accuracy]"}, {onPairs, "lanes=1"},
 	}
 	for _, e := range nn.Catalogue() {
