@@ -73,5 +73,5 @@ func (a activation) backwardInPlace(p *Pass, dy []float32) {
 	}
 }
 
-func (activation) recomputes(bool) bool { return true }
-func (a activation) recompute(p *Pass)  { a.Forward(p) }
+func (a activation) recomputes(bool) bool { return a.act.ReadsX() }
+func (a activation) recompute(p *Pass)    { a.Forward(p) }

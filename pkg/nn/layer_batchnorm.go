@@ -99,7 +99,7 @@ func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
 		Weight: p.Param(0), Bias: p.Param(1),
 		Mean: p.KeepLane(0, i), Variance: p.KeepLane(1, i), X: l.rows(p.X(0), from, to)}
 	switch {
-	case l.plusInput && p.back: // the input is not saved, and only its presence matters
+	case l.plusInput && p.X(1) == nil: // in Backward only the presence of the input matters
 		n.Plus = l.rows(p.Y(), from, to)
 	case l.plusInput:
 		n.Plus = l.rows(p.X(1), from, to)
@@ -198,7 +198,7 @@ func (l batchNorm) apply(p *Pass) {
 	p.Engine().ChannelNormApply(p.Y(), n)
 }
 
-func (l batchNorm) recomputes(trained bool) bool { return trained && !l.plusInput }
+func (l batchNorm) recomputes(trained bool) bool { return trained }
 
 func (l batchNorm) recompute(p *Pass) {
 	if !l.perLane {

@@ -34,8 +34,8 @@ type saver interface {
 type recomputer interface {
 	// recomputes reports whether recompute may be called.
 	recomputes(trained bool) bool
-	// recompute sets Y to the bits that Forward gave it. It reads only Keep, KeepLane and the
-	// inputs that the layer saves, and has no Scratch.
+	// recompute sets Y to the bits that Forward gave it. It reads Keep, KeepLane and the inputs,
+	// the first only if the layer saves it. It has no Scratch.
 	recompute(p *Pass)
 }
 
@@ -49,7 +49,7 @@ func (n *planNode) saved() saved {
 
 func (n *planNode) recomputable() bool {
 	l, ok := n.Layer.(recomputer)
-	return ok && n.saved()&savesY == 0 && l.recomputes(n.factor > 0)
+	return ok && l.recomputes(n.factor > 0)
 }
 
 // fused returns what a layer saves for the activation that it ends with.

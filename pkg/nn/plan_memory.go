@@ -196,7 +196,7 @@ func (m *memoryPlan) addBackward(net *planNetwork) {
 		}
 		until := m.backwardTime(m.addGradients(i))
 		blocks.saved, blocks.scratch[1] = n.saved(), m.add(n.each*n.Scratch, m.backwardTime(i))
-		if m.save(i, i, until); p.isChunked(n) { // also if it is frozen
+		if m.save(i, blocks.saved, i, until); p.isChunked(n) { // also if it is frozen
 			blocks.saved = savesX
 			m.restore(n.in[0], i, until)
 		}
@@ -209,12 +209,12 @@ func (m *memoryPlan) addBackward(net *planNetwork) {
 	}
 }
 
-// save makes the saved inputs and the Keep buffers of node i available from the backward pass of
+// save makes some inputs and the Keep buffers of node i available from the backward pass of
 // a reader on, until a time.
-func (m *memoryPlan) save(i, reader, until int) {
+func (m *memoryPlan) save(i int, inputs saved, reader, until int) {
 	n := &m.plan.nodes[i]
 	for j, v := range n.in {
-		if n.saved()&savesInput(j) != 0 {
+		if inputs&savesInput(j) != 0 {
 			m.restore(v, reader, until)
 		}
 	}
@@ -224,7 +224,8 @@ func (m *memoryPlan) save(i, reader, until int) {
 }
 
 // restore makes value v available from the backward pass of a reader on, until a time. It either
-// keeps the value, or has it recomputed from what its layer saves anyway.
+// keeps the value, or has it recomputed. That may in turn recompute a chain of residual sums: they then
+// take memory only from the backward pass of the last one on.
 func (m *memoryPlan) restore(v, reader, until int) {
 	p := m.plan
 	root := p.values[v].root
@@ -232,7 +233,7 @@ func (m *memoryPlan) restore(v, reader, until int) {
 	if m.recomputed[root] == nil && size <= m.budget &&
 		producer >= 0 && p.backward(producer) && p.nodes[producer].recomputable() {
 		m.budget -= size
-		m.save(producer, reader, now)
+		m.save(producer, p.nodes[producer].saved()|savesOthers, reader, now)
 		m.nodes[reader].recompute = append(m.nodes[reader].recompute, producer)
 		m.recomputed[root] = m.add(size, now)
 	}

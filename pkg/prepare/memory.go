@@ -12,7 +12,7 @@ import (
 const (
 	maxFeatureCache = 4 << 30 // by default
 	// maxActivations bounds the activations by default. Computing more lanes at once hardly gains speed.
-	maxActivations = 1 << 30
+	maxActivations = 768 << 20
 	// processBytes is what a worker needs besides its trainer: the program, the buffers and the
 	// shared-memory regions of the ring, and garbage.
 	processBytes = 128 << 20

@@ -15,11 +15,11 @@ func TestLanesAtOnce(t *testing.T) {
 		advice      string
 	}{
 		{small, "", 800, 800, "more lanes"},
-		{wide, "", 400, 100, "more lanes"},
+		{wide, "", 300, 100, "more lanes"},
 		{wide, "workers.records=700", 700, 100, "more lanes"},
-		{wide, "arithmetic=fast", 400, 400, "workers.records"},
+		{wide, "arithmetic=fast", 300, 300, "workers.records"},
 		{"[{dense: 300000}, batch_norm, {dense: 2}]", "", 800, 800, "batch_norm over the batch needs all lanes"},
-		{"[{dense: 200000}, {batch_norm: {over: lane}}, {dense: 2}]", "", 400, 100, "more lanes"},
+		{"[{dense: 200000}, {batch_norm: {over: lane}}, {dense: 2}]", "", 300, 100, "more lanes"},
 	} {
 		spec := continuedJob(t, "x: number", c.model, strings.Fields("global_batch=800 lanes=8 "+c.set)...)
 		j, err := Outline(t.Context(), spec, root)
