@@ -19,29 +19,36 @@ type pointwiseJob struct {
 
 func (e *Engine) runPointwise(call *convCall) {
 	j, c := &e.pointwise, &call.plan.c
-	*j = pointwiseJob{convCall: *call, m: c.OutC, k: c.InC, plane: c.OutH() * c.OutW(), pixelCuts: 1}
+	*j = pointwiseJob{convCall: *call, m: c.OutC, k: c.InC, plane: c.OutH() * c.OutW()}
 	if j.kind == convInput {
 		j.m, j.k, j.w = j.k, j.m, e.transposeFilters(j.plan, j.w)
 	}
-	j.imageCuts = j.n
-	if e.k.whole(j.plane) > j.plane+j.plane/8 || j.strided() {
-		j.imageCuts = pieceCount(j.n, max(e.k.pointwiseColumns/j.plane, 1))
-	}
-	parts := partsOf(j.n*j.plane*j.m*j.k, e.k.workPart, e.threads)
-	j.imageCuts = min(pieces(j.imageCuts, 1, min(parts, j.imageCuts*j.m/blockSide+1)), j.n)
-	each := pieceCount(parts, j.imageCuts)
-	if j.imageCuts == j.n && !j.strided() {
-		j.pixelCuts = partsOf(j.plane, max(j.m, e.k.panel()), each)
-	}
-	j.channelCuts = min(pieceCount(each, j.pixelCuts), pieceCount(j.m, e.k.rows))
-	if all := j.imageCuts * j.pixelCuts * j.channelCuts; parts > 1 {
-		e.pool.run(j, all)
+	threads := partsOf(j.n*j.plane*j.m*j.k, e.k.workPart, e.threads)
+	j.cut(e.k, threads)
+	if parts := j.imageCuts * j.pixelCuts * j.channelCuts; threads > 1 {
+		e.pool.run(j, parts)
 	} else {
-		for i := range all {
+		for i := range parts {
 			j.part(e.pool.workers[0], i)
 		}
 	}
 	*j = pointwiseJob{}
+}
+
+// cut chooses the parts. Threads divide the images first, as long as joined planes fill several
+// panels, and then the pixels or the channels of an image, whichever are more.
+func (j *pointwiseJob) cut(k *kernels, threads int) {
+	j.imageCuts, j.pixelCuts, j.channelCuts = j.n, 1, 1
+	if k.whole(j.plane) > j.plane+j.plane/8 || j.strided() {
+		least := pieceCount(j.n, max(k.pointwiseColumns/j.plane, 1))
+		j.imageCuts = min(pieces(least, 1, partsOf(j.n*j.plane, 6*k.panel(), threads)), j.n)
+	}
+	each := pieceCount(threads, j.imageCuts)
+	if j.imageCuts == j.n && !j.strided() && j.plane >= max(j.m, each*k.panel()) {
+		j.pixelCuts = each
+	} else {
+		j.channelCuts = min(each, pieceCount(j.m, k.rows))
+	}
 }
 
 func (j *pointwiseJob) strided() bool { return j.plan.c.H*j.plan.c.W != j.plane }

@@ -52,14 +52,8 @@ func (j *winogradJob) runSharedFilters(e *Engine) {
 	panels, cuts := pieceCount(p.out.channels, e.k.panel()), pieceCount(rows, max(e.k.winogradTiles/p.wide, 1))
 	j.shared.reshape(panels*p.in.channels, e.k.panel())
 	j.run(e, false, min(pieceCount(e.threads, panels), p.in.channels/blockWidth), panels)
-	for cuts < e.threads && rows*p.wide >= 2*cuts*minTiles {
-		cuts *= 2
-	}
-	if cuts > e.threads {
-		cuts = pieces(cuts, 1, e.threads)
-	}
-	cuts = min(cuts, rows)
-	j.run(e, true, cuts, min(pieceCount(e.threads, cuts), panels))
+	channelCuts := min(pieceCount(e.threads, partsOf(rows*p.wide, minTiles, rows)), panels)
+	j.run(e, true, min(pieces(cuts, 1, e.threads/channelCuts), rows), channelCuts)
 }
 
 // run runs one stage.
