@@ -116,6 +116,13 @@ bench-recovery: ## measure the recovery time after kills, and the same with torc
 	dist/lockstep bench recovery --kills 100 --json
 	"$${PYTHON:-/usr/bin/python3}" bench/recovery.py 10
 
+.PHONY: bench-large
+bench-large: ## compare networks of real size with PyTorch (PYTHON has torch, torchvision, transformers and peft; root)
+	go build -o dist/lockstep ./cmd/lockstep
+	for b in train generate scale; do go run ./bench/large $$b $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-$$b.md || exit 1; done
+	go run ./bench/large cores $(MACHINE) -out bench/results/large-cores.md
+bench-large: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+
 bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
 	@bench/gloo.sh
 

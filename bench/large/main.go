@@ -4,6 +4,8 @@
 // in the root of the repository:
 //
 //	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: throughput and memory
+//	go run ./bench/large generate             text generation against transformers
+//	go run ./bench/large scale [NETWORK…]     two workers against one and against DDP; needs root
 //	go run ./bench/large cores [NETWORK…]     an estimate of the speed on many cores
 //	go run ./bench/large profile NETWORK      a CPU profile of some steps
 //
@@ -25,12 +27,18 @@ func main() {
 		os.Args = slices.Delete(os.Args, 1, 2)
 	}
 	switch command {
+	case "train":
+		table.Main("Networks of real size against PyTorch", compareTraining)
+	case "generate":
+		table.Main("Text generation against transformers", compareGeneration)
+	case "scale":
+		table.Main("Two workers with the same global batch", compareScaling)
 	case "cores":
 		table.Main("Speed on many cores: an estimate", estimateCores)
 	case "profile":
 		table.Main("Profile", profile)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|cores|profile [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|generate|scale|cores|profile [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }

@@ -11,23 +11,25 @@ import (
 type network struct {
 	name, title string
 	file        string   // in jobs/; by default the name
+	batch       int      // as in the job file
 	sets        []string // changes to the job file
 	// warmUp steps are not timed: they compile, map memory and settle exponents.
 	warmUp, steps int
+	peerWarmUp    int // if PyTorch needs more, to compile for all lengths
 }
 
 func networks() []network {
 	return []network{
-		{name: "resnet18", title: "ResNet-18", warmUp: 2, steps: 4},
-		{name: "resnet50", title: "ResNet-50", warmUp: 2, steps: 2},
-		{name: "mobilenetv2", title: "MobileNetV2", warmUp: 2, steps: 4},
-		{name: "convnext", title: "ConvNeXt-T", warmUp: 2, steps: 2},
-		{name: "gpt128", title: "GPT 4 x 768, 128 tokens", warmUp: 2, steps: 4},
-		{name: "gpt1024", title: "GPT 4 x 768, 1,024 tokens", warmUp: 1, steps: 1},
-		{name: "minilm", title: "MiniLM, full", warmUp: 4, steps: 20},
-		{name: "smollm2", title: "SmolLM2-135M, LoRA", warmUp: 1, steps: 2},
-		{name: "recommender", title: "recommender, AdamW", warmUp: 5, steps: 50},
-		{name: "recommender-lazy", title: "recommender, lazy Adam", file: "recommender", warmUp: 5, steps: 500,
+		{name: "resnet18", title: "ResNet-18", batch: 16, warmUp: 2, steps: 4},
+		{name: "resnet50", title: "ResNet-50", batch: 16, warmUp: 2, steps: 2},
+		{name: "mobilenetv2", title: "MobileNetV2", batch: 16, warmUp: 2, steps: 4},
+		{name: "convnext", title: "ConvNeXt-T", batch: 16, warmUp: 2, steps: 2},
+		{name: "gpt128", title: "GPT 4 x 768, 128 tokens", batch: 8, warmUp: 2, steps: 4},
+		{name: "gpt1024", title: "GPT 4 x 768, 1,024 tokens", batch: 8, warmUp: 1, steps: 1},
+		{name: "minilm", title: "MiniLM, full", batch: 32, warmUp: 4, steps: 20, peerWarmUp: 24},
+		{name: "smollm2", title: "SmolLM2-135M, LoRA", batch: 8, warmUp: 1, steps: 2},
+		{name: "recommender", title: "recommender, AdamW", batch: 1024, warmUp: 5, steps: 50},
+		{name: "recommender-lazy", title: "recommender, lazy Adam", batch: 1024, file: "recommender", warmUp: 5, steps: 500,
 			sets: []string{"optimizer={adam: {lr: 0.0001, lazy: true}}"}},
 	}
 }

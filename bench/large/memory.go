@@ -1,0 +1,56 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// runWatched runs cmd and returns its peak resident memory in bytes, with that of its children.
+func runWatched(cmd *exec.Cmd) (peak float64, err error) {
+	if err := cmd.Start(); err != nil {
+		return 0, err
+	}
+	done := make(chan error, 1)
+	go func() { done <- cmd.Wait() }()
+	for {
+		select {
+		case err := <-done:
+			return peak, err
+		case <-time.After(50 * time.Millisecond):
+		}
+		now, above := 0.0, 0.0 // a short peak of one process may lie between two samples
+		for _, pid := range family(fmt.Sprint(cmd.Process.Pid)) {
+			resident := status(pid, "VmRSS")
+			now, above = now+resident, max(above, status(pid, "VmHWM"))
+		}
+		peak = max(peak, now, above)
+	}
+}
+
+// family returns a process and its descendants.
+func family(pid string) []string {
+	all := []string{pid}
+	lists, _ := filepath.Glob("/proc/" + pid + "/task/*/children")
+	for _, list := range lists {
+		children, _ := os.ReadFile(list) // a thread may have ended
+		for _, child := range strings.Fields(string(children)) {
+			all = append(all, family(child)...)
+		}
+	}
+	return all
+}
+
+// status returns a size in /proc/PID/status in bytes, or 0 if the process has ended.
+func status(pid, field string) (bytes float64) {
+	text, _ := os.ReadFile("/proc/" + pid + "/status")
+	if _, rest, ok := strings.Cut(string(text), field+":"); ok {
+		fmt.Sscan(rest, &bytes)
+	}
+	return bytes * 1024
+}

@@ -1,0 +1,141 @@
+//go:build linux
+
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/internal/bench/netns"
+)
+
+// compareScaling compares one worker with two, and those with DistributedDataParallel.
+func compareScaling(flags *flag.FlagSet) func(context.Context, io.Writer) error {
+	s := newSetup(flags)
+	compile := flags.Bool("compile", false, "compile the networks of PyTorch")
+	return func(ctx context.Context, w io.Writer) (err error) {
+		chosen, err := choose(flags.Args(), "resnet50", "smollm2")
+		if err = errors.Join(err, s.begin(ctx, w)); err != nil {
+			return err
+		}
+		net, err := netns.New(2)
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, net.Close()) }()
+		mode, peerFlags := "eager", []string{"--threads", "1"}
+		if *compile {
+			mode, peerFlags = "compiled", append(peerFlags, "--compile")
+		}
+		fmt.Fprintf(w, `
+Each worker has one core and its own network namespace, so all traffic is TCP. The global batch is the same for one worker and for two.
+DistributedDataParallel (DDP) is %s, uses Gloo, and computes batch normalization per rank, where lockstep synchronizes it. Records per
+second after a warm-up; medians of %d alternating runs.
+
+| network | one worker | two workers | **two / one** | DDP, two ranks | **two workers / DDP** |
+|---|---:|---:|---:|---:|---:|
+`, mode, s.pairs)
+		for _, n := range chosen {
+			r, err := s.scale(ctx, n, net, peerFlags)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(w, "| %s | %s | %s | **%.2f** | %s | **%.2f** |\n", n.title, digits(median(r[0])), digits(median(r[1])),
+				median(ratios(r[1], r[0])), digits(median(r[2])), median(ratios(r[1], r[2])))
+		}
+		return nil
+	}
+}
+
+// scale returns the rates of one worker, two workers and DDP.
+func (s *setup) scale(ctx context.Context, n network, net *netns.Network, peerFlags []string) (rates [3][]float64, err error) {
+	var ranks []*peer
+	for rank, host := range net.Hosts {
+		cmd := onCore(ctx, host, rank, append([]string{s.python, "bench/large/peer.py", n.name, s.data}, peerFlags...)...)
+		cmd.Env = append(cmd.Environ(), "WORLD_SIZE=2", fmt.Sprint("RANK=", rank), "MASTER_ADDR="+net.Hosts[0].Address, "MASTER_PORT=29500",
+			"GLOO_SOCKET_IFNAME="+netns.Interface, "HF_HUB_OFFLINE=1", "OMP_NUM_THREADS=1", "TORCH_CPP_LOG_LEVEL=ERROR")
+		p, err := startPeer(cmd)
+		if err != nil {
+			return rates, err
+		}
+		defer p.close()
+		ranks = append(ranks, p)
+	}
+	if _, err := rate(max(n.warmUp, 2), ranks...); err != nil { // DDP rebuilds its buckets in the second step
+		return rates, fmt.Errorf("%w (the namespaces cannot download: run `bench/large train %s` first)", err, n.name)
+	}
+	for range s.pairs {
+		one, err1 := s.trainOnHosts(ctx, n, net.Switch, net.Hosts[:1])
+		two, err2 := s.trainOnHosts(ctx, n, net.Switch, net.Hosts)
+		ddp, err3 := rate(n.steps, ranks...)
+		if err := errors.Join(err1, err2, err3); err != nil {
+			return rates, err
+		}
+		for i, r := range []float64{one, two, ddp} {
+			rates[i] = append(rates[i], r)
+		}
+	}
+	return rates, nil
+}
+
+func onCore(ctx context.Context, host netns.Host, core int, command ...string) *exec.Cmd {
+	return host.Command(ctx, "taskset", append([]string{"-c", strconv.Itoa(core)}, command...)...)
+}
+
+// trainOnHosts starts a coordinator on hub and a worker on each host, and returns the rate of a job.
+func (s *setup) trainOnHosts(ctx context.Context, n network, hub netns.Host, hosts []netns.Host) (float64, error) {
+	dir, err := os.MkdirTemp("", "lockstep-bench-")
+	if err != nil {
+		return 0, err
+	}
+	defer os.RemoveAll(dir)
+	address := hub.Address + ":7400"
+	common := func(id string) []string {
+		return []string{"--id", id, "--data-dir", filepath.Join(dir, id), "--insecure", "--log-level", "error"}
+	}
+	daemons := []*exec.Cmd{hub.Command(ctx, s.lockstep, append([]string{"coordinator", "--listen", address}, common("c1")...)...)}
+	for i, host := range hosts {
+		daemons = append(daemons, onCore(ctx, host, i, append([]string{s.lockstep, "worker", "--threads", "1",
+			"--listen", host.Address + ":7500", "--coordinators", address}, common(fmt.Sprint("w", i))...)...))
+	}
+	for _, d := range daemons {
+		d.Stderr, d.Env = os.Stderr, append(d.Environ(), "HF_HUB_OFFLINE=1")
+		if err := d.Start(); err != nil {
+			return 0, err
+		}
+		defer d.Wait()
+		defer d.Process.Kill()
+	}
+	client := func(args ...string) ([]byte, error) {
+		cmd := hub.Command(ctx, s.lockstep, append(args, "-c", address)...)
+		cmd.Env = append(cmd.Environ(), "HF_HUB_OFFLINE=1")
+		out, err := cmd.Output()
+		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
+			err = fmt.Errorf("%s: %w: %s", cmd, err, exit.Stderr)
+		}
+		return out, err
+	}
+	out, err := client(append([]string{"submit", "--watch", "--json", "--set", fmt.Sprint("workers.min=", len(hosts))}, n.jobArgs(s.data)...)...)
+	if err != nil {
+		return 0, err
+	}
+	var result struct{ Job string }
+	lines := bytes.Split(bytes.TrimSpace(out), []byte("\n"))
+	if err := json.Unmarshal(lines[len(lines)-1], &result); err != nil {
+		return 0, fmt.Errorf("the answer of submit: %w", err)
+	}
+	trace := filepath.Join(dir, "trace.json")
+	if _, err := client("trace", result.Job, "--out", trace); err != nil {
+		return 0, err
+	}
+	return n.rateIn(trace)
+}

@@ -1,0 +1,157 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"gonum.org/v1/gonum/stat"
+)
+
+// setup is what the comparisons with PyTorch share.
+type setup struct {
+	lockstep, python, data string
+	pairs                  int
+}
+
+func newSetup(flags *flag.FlagSet) *setup {
+	var s setup
+	flags.StringVar(&s.lockstep, "lockstep", "dist/lockstep", "the program")
+	flags.StringVar(&s.python, "python", "python3", "a Python interpreter with torch, torchvision, transformers and peft")
+	flags.IntVar(&s.pairs, "pairs", 3, "number of alternating runs; the table shows medians")
+	return &s
+}
+
+func (s *setup) begin(ctx context.Context, w io.Writer) (err error) {
+	if s.pairs < 1 {
+		return errors.New("-pairs must be at least 1")
+	}
+	if s.data, err = writeData(); err != nil {
+		return err
+	}
+	return describePeer(ctx, w, s.python)
+}
+
+// compareTraining compares whole jobs with PyTorch on all cores.
+func compareTraining(flags *flag.FlagSet) func(context.Context, io.Writer) error {
+	s := newSetup(flags)
+	return func(ctx context.Context, w io.Writer) error {
+		chosen, err := choose(flags.Args())
+		if err = errors.Join(err, s.begin(ctx, w)); err != nil {
+			return err
+		}
+		fmt.Fprintf(w, `
+`+"`lockstep train`"+` with default settings and exact arithmetic runs the jobs in [bench/large/jobs](../large/jobs), from files. PyTorch trains the same
+networks in float32, with fused AdamW (SparseAdam against lazy Adam), channels last, images decoded once, and texts batched by length. It
+runs eager and compiled, and the faster counts. Both use all cores. Throughput is records per second after a warm-up, so neither starting nor
+compiling counts; the ratio is the median of %d alternating pairs, with their range. Memory is the peak resident size: of the command, the
+coordinator and the workers together, against one Python process in the mode that needs less.
+
+| network | batch | lockstep | PyTorch, eager | compiled | **throughput ratio** | range | lockstep, MB | PyTorch, MB | **memory ratio** |
+|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+`, s.pairs)
+		var speeds, sizes []float64
+		for _, n := range chosen {
+			r, err := s.compare(ctx, n)
+			if err != nil {
+				return err
+			}
+			speed, size := median(r.ratios), median(r.memory)/r.peerMemory
+			fmt.Fprintf(w, "| %s | %d | %s | %s | %s | **%.2f** | %.2f to %.2f | %.0f | %.0f | **%.2f** |\n", n.title, n.batch,
+				digits(median(r.ours)), digits(median(r.theirs[0])), digits(median(r.theirs[1])),
+				speed, slices.Min(r.ratios), slices.Max(r.ratios), median(r.memory)/1e6, r.peerMemory/1e6, size)
+			if !strings.HasPrefix(n.name, "recommender") {
+				speeds, sizes = append(speeds, speed), append(sizes, size)
+			}
+		}
+		if len(speeds) > 1 {
+			fmt.Fprintf(w, "| geometric mean, without the recommender | | | | | **%.2f** | | | | **%.2f** |\n", stat.GeometricMean(speeds, nil), stat.GeometricMean(sizes, nil))
+		}
+		return nil
+	}
+}
+
+// comparison holds the runs of one network.
+type comparison struct {
+	ours, memory, ratios []float64
+	theirs               [2][]float64 // eager and compiled
+	peerMemory           float64
+}
+
+func (s *setup) compare(ctx context.Context, n network) (r comparison, err error) {
+	var peers []*peer
+	for _, mode := range n.modes() {
+		p, err := startPeer(exec.CommandContext(ctx, s.python, append([]string{"bench/large/peer.py", n.name, s.data}, mode...)...))
+		if err != nil {
+			return r, err
+		}
+		defer p.close()
+		if _, err := rate(max(n.warmUp, n.peerWarmUp), p); err != nil {
+			return r, err
+		}
+		peers = append(peers, p)
+	}
+	for range s.pairs {
+		ours, memory, err := trainJob(ctx, s.lockstep, n, s.data)
+		if err != nil {
+			return r, err
+		}
+		r.ours, r.memory = append(r.ours, ours), append(r.memory, memory)
+		for mode, p := range peers {
+			theirs, err := rate(n.steps, p)
+			if err != nil {
+				return r, err
+			}
+			r.theirs[mode] = append(r.theirs[mode], theirs)
+		}
+	}
+	best := r.theirs[0]
+	if median(r.theirs[1]) > median(best) {
+		best = r.theirs[1]
+	}
+	r.ratios, r.peerMemory = ratios(r.ours, best), math.Inf(1)
+	for _, p := range peers {
+		r.peerMemory = min(r.peerMemory, status(fmt.Sprint(p.cmd.Process.Pid), "VmHWM"))
+	}
+	return r, nil
+}
+
+// modes returns the flags of peer.py for each mode. PyTorch cannot compile sparse gradients.
+func (n network) modes() [][]string {
+	if n.name == "recommender-lazy" {
+		return [][]string{nil}
+	}
+	return [][]string{nil, {"--compile"}}
+}
+
+func ratios(a, b []float64) (all []float64) {
+	for i := range a {
+		all = append(all, a[i]/b[i])
+	}
+	return all
+}
+
+// median returns 0 for no values.
+func median(x []float64) float64 {
+	if len(x) == 0 {
+		return 0
+	}
+	s := slices.Sorted(slices.Values(x))
+	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
+}
+
+// digits formats a rate with at least three significant digits.
+func digits(x float64) string {
+	if x == 0 {
+		return "–"
+	}
+	return fmt.Sprintf("%.*f", max(0, 2-int(math.Floor(math.Log10(x)))), x)
+}
