@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -94,7 +95,7 @@ func (s *setup) compare(ctx context.Context, n network) (r comparison, err error
 			return r, err
 		}
 		defer p.close()
-		if _, err := rate(max(n.warmUp, n.peerWarmUp), p); err != nil {
+		if _, err := rate(cmp.Or(n.peerWarmUp, n.warmUp), p); err != nil {
 			return r, err
 		}
 		peers = append(peers, p)
