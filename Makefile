@@ -12,7 +12,7 @@ RACE := ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app
 	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
 	./internal/storage/hub ./pkg/model
 
-.PHONY: help build dist test test-hub race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -38,6 +38,9 @@ e2e: ## test whole clusters of real processes, with faults
 
 e2e-short: ## the same with a sample of the long matrices and of the examples on real data
 	LOCKSTEP_E2E=1 go test -count=1 -timeout 30m -short ./internal/testing/e2e/...
+
+test-billion: ## train LoRA on a Llama of a billion parameters within 6 GB, with a kill (Linux)
+	LOCKSTEP_BILLION=1 go test -count=1 -v -timeout 30m -run LoRAOnABillion ./internal/testing/e2e
 
 soak: ## run in full what CI samples: e2e, simulate and chaos, one after the other (root)
 	$(MAKE) e2e
@@ -93,6 +96,11 @@ bench-bytes: ## compare what workers send with the settings for slow networks; D
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/bytes --lockstep dist/lockstep --data "$(DATA)"
 
+.PHONY: bench-photos
+bench-photos: ## measure time and memory of training on 50,000 small and 5,000 large JPEGs (Linux; 16 GB of free disk)
+	go build -o dist/lockstep ./cmd/lockstep
+	go run ./bench/photos --lockstep dist/lockstep
+
 .PHONY: bench-page
 bench-page: ## measure how quickly the web UI shows 10,000 runs (Debian: chromium)
 	go build -o dist/lockstep ./cmd/lockstep
@@ -108,7 +116,14 @@ bench-recovery: ## measure the recovery time after kills, and the same with torc
 	dist/lockstep bench recovery --kills 100 --json
 	"$${PYTHON:-/usr/bin/python3}" bench/recovery.py 10
 
-bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed
+.PHONY: bench-large
+bench-large: ## compare networks of real size with PyTorch (PYTHON has torch, torchvision, transformers and peft; root)
+	go build -o dist/lockstep ./cmd/lockstep
+	for b in train generate scale; do go run ./bench/large $$b $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-$$b.md || exit 1; done
+	go run ./bench/large cores $(MACHINE) -out bench/results/large-cores.md
+bench-large: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+
+bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
 	@bench/gloo.sh
 
 bench-torch: ## compare training with PyTorch, if it is installed

@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -56,10 +55,9 @@ func (o *CSV) image() *Images {
 
 // fitImage sets the shape and the scaling of an image column.
 func (o *CSV) fitImage(c *shard.Column) (err error) {
-	image := *o.image()
-	image.Normalise = false
+	image := o.image()
 	c.Shape = []int{image.channelCount(), image.Height, image.Width}
-	c.Channels, err = image.channels(nil, c.Shape)
+	c.Channels, err = image.givenChannels(c.Shape)
 	if e := (*Error)(nil); errors.As(err, &e) {
 		e.Path = strings.Replace(e.Path, "data.", "data.image.", 1)
 	}
@@ -87,7 +85,6 @@ func inlineImage(file []byte) string {
 type imageReader struct {
 	dir    source.Dir
 	folder string
-	file   bytes.Buffer
 }
 
 // newImageReader returns nil for a table that was piped or sent: its sender may not read this machine's files.
@@ -114,7 +111,7 @@ func (r *imageReader) exists(name string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// read returns the file that a field names or holds. It is valid until the next call.
+// read returns the file that a field names or holds.
 func (r *imageReader) read(field string) ([]byte, error) {
 	if _, data, ok := strings.Cut(field, ";base64,"); ok && strings.HasPrefix(field, dataURL) {
 		file, err := base64.StdEncoding.DecodeString(data)
@@ -130,8 +127,7 @@ func (r *imageReader) read(field string) ([]byte, error) {
 	if info, err := r.dir.Scope.Stat(full); errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
 		return nil, errors.New("is not a file; paths are relative to the folder of the table")
 	}
-	err := imageFile{Entry: source.Entry{Open: func() (io.ReadCloser, error) { return r.dir.Scope.Open(full) }}}.read(&r.file)
-	return r.file.Bytes(), err
+	return imageFile{Entry: source.Entry{Open: func() (io.ReadCloser, error) { return r.dir.Scope.Open(full) }}}.read()
 }
 
 // encodeImage encodes the image of a field. A missing one is black.

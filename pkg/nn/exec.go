@@ -19,20 +19,22 @@ type Executor struct {
 	step   Step
 	cache  featureCache
 	back   *backprop // nil unless the executor belongs to a Trainer
+
+	attention sdpaBatch
 }
 
 // NewExecutor allocates an executor for batches of at most maxLanes lanes. It computes at most
 // maxRows records at once, so no lane may have more.
 func NewExecutor(eng *tensor.Engine, params *Parameters, maxRows, maxLanes int) (*Executor, error) {
-	return newExecutor(eng, params, new(tensor.Arena), maxRows, maxLanes)
+	return newExecutor(eng, params, workspace{arena: new(tensor.Arena)}, maxRows, maxLanes)
 }
 
-func newExecutor(eng *tensor.Engine, params *Parameters, arena *tensor.Arena, maxRows, maxLanes int) (*Executor, error) {
+func newExecutor(eng *tensor.Engine, params *Parameters, mem workspace, maxRows, maxLanes int) (*Executor, error) {
 	plan := params.plan
 	if maxRows < 1 || maxLanes < 1 || maxLanes > plan.spec.Lanes {
 		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes", maxRows, maxLanes, plan.spec.Lanes)
 	}
-	e := &Executor{eng: eng, plan: plan, params: params, mem: workspace{arena: arena}}
+	e := &Executor{eng: eng, plan: plan, params: params, mem: mem}
 	e.allocate(maxRows, maxLanes)
 	return e, nil
 }
@@ -76,7 +78,10 @@ func (e *Executor) Output(i int) Column {
 // cache may be nil.
 func (e *Executor) infer(from int, cache *KVCache) []float32 {
 	model := &e.step.nets[0]
-	model.pass = Pass{e: e, net: model, batch: &e.part.Batch, params: e.params, cache: cache}
+	model.pass = Pass{e: e, net: model, batch: &e.part.Batch, params: e.params, cache: cache, predicts: true}
+	if c := e.plan.chunked; c != nil && e.mem.acts[c.node.out] == nil { // trainers seldom predict
+		e.mem.acts[c.node.out] = e.mem.arena.Float32(e.mem.maxRows * e.plan.values[c.node.out].size)
+	}
 	if cache != nil {
 		model.pass.mask = cache.wanted
 	}
@@ -125,8 +130,8 @@ func (e *Executor) activation(v int, b *Batch) []float32 {
 // gradient returns the gradient with respect to value v, or nil if there is none.
 func (e *Executor) gradient(v int, b *Batch) []float32 {
 	value := &e.plan.values[v]
-	if e.back == nil || e.back.dacts[value.root] == nil {
+	if e.mem.gradients[value.root] == nil {
 		return nil
 	}
-	return e.back.dacts[value.root][:value.elements(b)]
+	return e.mem.gradients[value.root][:value.elements(b)]
 }

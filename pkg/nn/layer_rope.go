@@ -1,6 +1,11 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/base/detmath"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // rope holds the frequencies of rotary position embeddings, or is nil. Element i of the first
 // half of a head and element i of its second half are a point that turns by position*rope[i].
@@ -39,25 +44,53 @@ func RoPEFrequencies(fields Args, width int) []float32 {
 	return r
 }
 
-// fill sets every row of angles to the cosines, then the sines, of a position, starting at first.
-func (r rope) fill(angles []float32, first int) {
-	for t, half := first, len(r); half > 0 && len(angles) > 0; t, angles = t+1, angles[2*half:] {
-		for i, frequency := range r {
-			sin, cos := sinCos(float64(float32(float32(t) * frequency)))
-			angles[i], angles[half+i] = float32(cos), float32(sin)
-		}
-	}
+// ropeTable holds the factors of a rotation, (positions, width). With x' for a head x whose halves
+// are swapped, the rotated head is x*cos + x'*sin.
+type ropeTable struct {
+	frequencies rope
+	cos, sin    []float32
 }
 
-// rotate turns x (positions, heads, width) forwards, with direction 1, or backwards, with -1.
-func (r rope) rotate(x, angles []float32, heads int, direction float32) {
-	half := len(r)
-	for row := 0; half > 0 && len(x) > 0; row, x = row+1, x[2*half:] {
-		at := angles[row/heads*2*half:]
-		a, b, cos, sin := x[:half], x[half:][:half], at[:half], at[half:][:half]
-		for i, c := range cos {
-			s := float32(direction * sin[i])
-			a[i], b[i] = float32(a[i]*c)-float32(b[i]*s), float32(b[i]*c)+float32(a[i]*s)
+// ropeTables caches the tables of an executor. Layers with equal frequencies share one.
+type ropeTables []*ropeTable
+
+// table returns a table of at least n positions, or nil without RoPE.
+func (all *ropeTables) table(r rope, n int) *ropeTable {
+	if r == nil {
+		return nil
+	}
+	i := slices.IndexFunc(*all, func(t *ropeTable) bool { return slices.Equal(t.frequencies, r) })
+	if i < 0 {
+		i, *all = len(*all), append(*all, &ropeTable{frequencies: r})
+	}
+	t, half := (*all)[i], len(r)
+	for at := len(t.cos); at < n*2*half; at += 2 * half {
+		t.cos, t.sin = slices.Grow(t.cos, 2*half)[:at+2*half], slices.Grow(t.sin, 2*half)[:at+2*half]
+		for j, frequency := range r {
+			sin, cos := sinCos(float64(float32(float32(at/(2*half)) * frequency)))
+			t.cos[at+j], t.cos[at+half+j] = float32(cos), float32(cos)
+			t.sin[at+j], t.sin[at+half+j] = -float32(sin), float32(sin)
 		}
+	}
+	return t
+}
+
+// rotate rotates the rows of x, one head at consecutive positions from first on, forwards or back.
+// It overwrites scratch. A nil table does nothing.
+func (t *ropeTable) rotate(eng *tensor.Engine, x, scratch []float32, first int, back bool) {
+	if t == nil {
+		return
+	}
+	half, swapped := len(t.frequencies), scratch[:len(x)]
+	for at := 0; at < len(x); at += 2 * half {
+		copy(swapped[at:][:half], x[at+half:])
+		copy(swapped[at+half:][:half], x[at:])
+	}
+	eng.Mul(x, x, t.cos[first*2*half:])
+	eng.Mul(swapped, swapped, t.sin[first*2*half:])
+	if back {
+		eng.Sub(x, x, swapped)
+	} else {
+		eng.Add(x, x, swapped)
 	}
 }

@@ -21,10 +21,12 @@ type Plan struct {
 	order       []int // trained params, in the order in which their gradients become final
 	size        int   // elements of all params
 	trained     int   // elements of the trained params, which come first
+	dense       int   // elements of the dense gradient
 	shared      int   // elements of the shared params, which come last
 	bufferSize  int   // elements of all buffers
 	heads       []planHead
-	towers      []int // with the contrastive loss: the feature that each tower reads
+	chunked     *chunkedHead // may be nil
+	towers      []int        // with the contrastive loss: the feature that each tower reads
 	warnings    Errors
 	sched       schedule
 	plateau     plateau // if slow is not nil
@@ -99,6 +101,10 @@ type planParam struct {
 	factor float64 // of the learning rate; 0 is frozen
 	decay  float64 // factor of the weight decay
 	shared bool    // frozen and given to StartFrom: trainers read that tensor instead of a copy
+
+	denseAt int  // offset in the dense gradient, if that has room for it
+	lookups int  // of a table with a sparse gradient: the most rows that a lane looks up; otherwise 0
+	lazy    bool // a step updates only the rows that it looks up
 }
 
 // tensor returns the parameter as a tensor with the first elements of data.
@@ -144,7 +150,9 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 	p.markGradients()
 	p.findFixed()
 	p.findMaskedLayer()
+	p.chunked = p.findChunkedHead(chunkedClasses, chunkRows)
 	p.placeParams()
+	p.placeSums()
 	p.layout = p.newLayout()
 	return p, nil
 }

@@ -1,10 +1,11 @@
 package nn
 
 // Memory returns how many bytes a trainer for maxRows records in maxLanes lanes allocates, to
-// within a few percent, including the frozen parameters that it shares with other trainers. It allocates nothing itself, so it also answers for networks that no
-// machine can hold. The number is a float64 because it may exceed any integer.
+// within a few percent, including the frozen parameters that it shares with other trainers. It
+// allocates no tensor itself, so it also answers for networks that no machine can hold. The number is
+// a float64 because it may exceed any integer.
 func (p *Plan) Memory(maxRows, maxLanes int) float64 {
-	values := p.stateValues() + float64(p.workSize())
+	values := p.stateValues() + float64(p.workSize()) + p.chunkValues(maxRows)
 	if l, ok := p.heads[0].loss.(contrastive); ok {
 		values += l.values(p.spec.Lanes)
 	}
@@ -12,21 +13,31 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 	return 4 * (values + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
 }
 
+// WholeBatch names the part of the network that needs the records of all local lanes at once. If it
+// returns "", a trainer may have room for as few records as a lane has: see Trainer.Gradient.
+func (p *Plan) WholeBatch() string {
+	switch {
+	case p.towers != nil:
+		return "the contrastive loss"
+	case p.sharedWords() > 0:
+		return "batch_norm over the batch"
+	}
+	return ""
+}
+
 // stateValues counts the numbers that do not depend on the batch: parameters, gradients and
 // what optimizers keep.
 func (p *Plan) stateValues() float64 {
 	size := float64(p.trained)
-	total := float64(p.size) + size + float64(p.bufferSize) // parameters and their gradients
+	sums := float64(p.dense) + float64(p.sparseSize())
+	total := float64(p.size) + sums + float64(p.bufferSize) + p.gradientScratch()
 	for _, prm := range p.params {
 		if prm.shared && p.start[prm.name].BF16 != nil {
 			total -= float64(float64(prm.Size()) / 2)
 		}
 	}
-	if p.spec.Exact {
-		total += size
-	}
 	if p.spec.quantized() {
-		total += float64(size * float64(p.spec.GradientBits) / 32)
+		total += float64(sums * float64(p.spec.GradientBits) / 32)
 	}
 	if p.keepBest {
 		total += size + float64(p.bufferSize)
@@ -49,32 +60,33 @@ func (p *Plan) stateValues() float64 {
 	return total
 }
 
-// batchValues counts the numbers per record and per lane of a batch.
-func (p *Plan) batchValues() (perRow, perLane float64) {
-	for i, v := range p.values {
-		if v.root == i && v.node >= 0 {
-			perRow += float64(v.size)
+// gradientScratch counts the floats in which the updater and the quantizer work, on one thread.
+func (p *Plan) gradientScratch() float64 {
+	update, scaled := 0, 0
+	for _, j := range p.order {
+		if update = max(update, p.scratchSize(j)); p.rowScaled(j) {
+			scaled = max(scaled, p.summed(j))
 		}
 	}
-	gradients := p.placeGradients()
-	for _, sizes := range [][]int{gradients.slots.sizes, gradients.sums, p.recipe.Keep} {
-		perRow += total64(sizes)
-	}
-	scratch := 0
+	return float64(update) + float64(scaled)
+}
+
+// batchValues counts the numbers per record and per lane of a batch.
+func (p *Plan) batchValues() (perRow, perLane float64) {
+	perRow = float64(p.planMemory(true, 0).size) + total64(p.recipe.Keep)
 	for _, n := range p.nodes {
-		perRow += float64(float64(n.each) * (total64(n.Keep) + total64(n.KeepInts)))
+		perRow += float64(float64(n.each) * total64(n.KeepInts))
 		perLane += total64(n.KeepLanes)
-		scratch = max(scratch, n.each*n.Scratch)
 	}
 	logits, rows, _ := p.lossSizes()
-	perRow += float64(scratch + logits + 3*rows)
+	perRow += float64(logits + 3*rows)
 	if p.local.steps > 0 {
 		moments, roots := p.exchangedState()
 		perLane += float64(p.trained) + float64(moments) + float64(roots)
 	}
 	for _, j := range p.order {
 		if p.rowScaled(j) {
-			perLane += float64(p.params[j].Size())
+			perLane += float64(p.summed(j))
 		}
 	}
 	return perRow, perLane + float64(len(p.params))

@@ -53,6 +53,9 @@ func (n *Network) Forward(x []float32) []float32 {
 		clear(n.layerLoss)
 		n.run(x, slices.ContainsFunc(e.plan.heads, func(h planHead) bool { return h.whole }))
 	}
+	if e.plan.chunked != nil {
+		return nil // the logits never exist as a whole
+	}
 	if root := e.plan.values[net.logits].root; s.err != nil && e.plan.values[root].node < 0 {
 		return nil // the network only reshapes an input, which it may not have got
 	}
@@ -118,20 +121,33 @@ func (n *Network) backward(params bool) {
 		n.apply(net.from, false, n.part)
 	}
 	n.pass.fixed, n.spent = !params, false
+	n.pass.back = true
+	defer func() { n.pass.back = false }()
 	for i := net.to - 1; i >= net.from; i-- {
 		if node := &p.nodes[i]; !node.Alias && p.backward(i) {
+			n.recompute(i)
 			if n.pass.enter(i); !n.idle() {
+				n.pass.unsaved = savesAll &^ n.pass.unit.saved
 				n.pass.backward()
 				n.spent = n.spent || node.Spends
 				k.addInputs(&n.pass)
 			}
 		}
-		if k.pending[i] {
+		if n.s.e.mem.units[i].pending {
 			continue // also on a rank without records: all announce a bucket between the same exchanges
 		}
 		k.catchUp()
 		if params {
 			k.announce(n.s, n.number, i)
+		}
+	}
+}
+
+// recompute computes the activations again that the backward pass of node i is the first to read.
+func (n *Network) recompute(i int) {
+	for _, j := range n.s.e.mem.units[i].recompute {
+		if n.pass.enter(j); n.pass.rows > 0 {
+			n.pass.n.Layer.(recomputer).recompute(&n.pass)
 		}
 	}
 }

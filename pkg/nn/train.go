@@ -3,6 +3,7 @@ package nn
 import (
 	"errors"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -35,22 +36,48 @@ type Trainer struct {
 func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer, error) {
 	mem := new(tensor.Arena)
 	t := &Trainer{plan: plan, params: allocateParameters(plan, mem), stats: newStepStats(plan), epoch: newEpochStats(plan)}
-	t.opt = newOptimizer(eng, t.params, mem)
-	var err error
-	if t.exec, err = newExecutor(eng, t.opt.model(), mem, maxRows, maxLanes); err != nil {
+	t.opt, t.monitor = newOptimizer(eng, t.params, mem), newMonitor(t.params, mem)
+	if err := t.allocate(mem, maxRows, maxLanes); err != nil {
 		return nil, err
 	}
+	return t, nil
+}
+
+// Resize makes the trainer one for other batches, as NewTrainer would, without a second copy of its state.
+// The feature cache, Buckets, Replicas and the functions that were set do not carry over. It releases the
+// engine: see tensor.Engine.Release. After an error the trainer cannot be used.
+func (t *Trainer) Resize(maxRows, maxLanes int) error {
+	state := t.state(false)
+	t.exec, t.grad, t.eval, t.calibration, t.replicas = nil, nil, nil, nil, nil
+	t.opt.eng.Release()
+	machine.Reclaim(t.plan.Memory(maxRows, maxLanes))
+	if err := t.allocate(new(tensor.Arena), maxRows, maxLanes); err != nil {
+		return err
+	}
+	for i, to := range t.state(false) { // most of them are still the same memory
+		copy(to.F32, state[i].F32)
+		copy(to.I32, state[i].I32)
+	}
+	return nil
+}
+
+// allocate makes the parts of the trainer that depend on the size of a batch.
+func (t *Trainer) allocate(mem *tensor.Arena, maxRows, maxLanes int) (err error) {
+	eng, plan := t.opt.eng, t.plan
+	if t.exec, err = newExecutor(eng, t.opt.model(), workspace{arena: mem, train: true}, maxRows, maxLanes); err != nil {
+		return err
+	}
 	t.grad = newGradient(eng, plan, mem, maxLanes)
-	t.exec.back = newBackprop(t.opt, t.grad, t.stats, mem, maxRows)
+	t.exec.back = newBackprop(t.opt, t.grad, t.stats)
 	t.layers = CommitPass{stats: t.stats, params: t.params}
 	if plan.calibrates() {
 		t.calibration = newCalibration(t)
 	}
-	t.eval, t.monitor = NewEvaluator(t.exec), newMonitor(t.params, mem)
+	t.eval = NewEvaluator(t.exec)
 	if plan.local.steps > 0 {
 		t.replicas = newReplicas(t, mem)
 	}
-	return t, nil
+	return nil
 }
 
 // Plan returns the plan that the trainer was made for.
@@ -66,7 +93,10 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 		return err
 	}
 	t.stats.begin(b)
-	t.grad.begin(b)
+	t.exec.back.postponed = Pass{} // of a step that failed
+	if err := t.grad.begin(b, t.exec.back.share); err != nil {
+		return err
+	}
 	if t.calibration != nil {
 		if err := t.calibration.measure(b); err != nil {
 			return err
@@ -80,7 +110,8 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 }
 
 // Buckets returns the parts of the gradient, in the order in which Gradient completes
-// them. The slices stay the same for the life of the trainer.
+// them. The slices stay the same for the life of the trainer, but for the length of a Sparse
+// bucket. Commit uses up their content.
 func (t *Trainer) Buckets() []Bucket { return t.grad.buckets }
 
 // Stats returns the words of this attempt. Those of the local lanes are filled in, all
@@ -92,7 +123,7 @@ func (t *Trainer) Stats() []int32 { return t.stats.exchanged() }
 func (t *Trainer) Finite() bool { return allFinite(t.stats.laneTotals) && allFinite(t.grad.maxima) }
 
 // ShareWith sets the function that sums words over all ranks in the middle of a step, which
-// batch_norm, Spec.Outputs and 8-bit gradients need, in Evaluate, which contrastive needs too, and in
+// batch_norm, Spec.Outputs, sparse and 8-bit gradients need, in Evaluate, which contrastive needs too, and in
 // EvalResult, which roc_auc needs. Every rank calls it
 // equally often in a step, in the same order relative to the ready calls of Gradient. A trainer
 // that computes all lanes needs none.

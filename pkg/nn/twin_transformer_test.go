@@ -20,10 +20,6 @@ func transformerNetworks() map[string]checkedNetwork {
 
 func (l *layer64) transformer(layer Layer) {
 	switch f := layer.(type) {
-	case geluTanh:
-		for i, v := range l.x[0] {
-			l.y[i] = v / 2 * (1 + math.Tanh(math.Sqrt(2/math.Pi)*(v+0.044715*v*v*v)))
-		}
 	case tokenTypes:
 		addRows(l.y, l.p[0][:f.dim])
 	case classToken:
@@ -57,7 +53,7 @@ func (l *layer64) sdpa(f sdpa) {
 	t, w := f.steps, f.width
 	mask := l.draws(f.heads*t*t, func(p *Pass, lane int, to []float32) { p.Engine().DropoutMask(to, f.keep, p.Stream(lane), 0) })
 	head := func(part, record, step, h int) []float64 {
-		input, stride, column, _ := f.operand(part)
+		input, stride, column := f.operand(part)
 		x := append([]float64(nil), l.x[input][(record*t+step)*stride+column+h*w:][:w]...)
 		for i := 0; i < len(f.rope) && part < 2; i++ {
 			sin, cos := math.Sincos(float64(step) * float64(f.rope[i]))

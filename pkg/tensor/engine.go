@@ -25,7 +25,10 @@ type Engine struct {
 	// The state of the current operation, kept here so that no operation allocates.
 	product     product
 	laneProduct laneProduct
+	addLane     addLane
 	batchJob    batchJob
+	tasksJob    tasksJob
+	scratch     []float32 // see Scratch
 	lane        []float32 // the gradient of one lane
 	keys        []uint64  // ScatterAddLanes: the rows of one lane, by id
 	spare       []float32
@@ -36,11 +39,10 @@ type Engine struct {
 	cellJob     cellJob
 	columnJob   columnJob
 	rounder     rounder
-	conv        convJob
-	weight      weightJob
-	transposed  []float32 // weights, for the input gradient
-	filters     []float32 // weights and bias, for vectors across channels
-	plans       map[Conv]*convPlan
+	convJobs
+	transposed []float32 // weights, for the input gradient
+	filters    []float32 // weights and bias, for vectors across channels
+	plans      map[Conv]*convPlan
 }
 
 // ISAs lists the instruction sets that this machine can run, slowest first.
@@ -82,6 +84,15 @@ func New(c Config) (*Engine, error) {
 // Close stops the goroutines of the engine and waits for them. The engine must not be used
 // afterwards.
 func (e *Engine) Close() { e.pool.close() }
+
+// Release drops the scratch memory of the engine and its references to the operands of past operations,
+// so that the garbage collector can free them. The engine stays usable. No other method may run meanwhile.
+func (e *Engine) Release() {
+	for _, w := range e.pool.workers {
+		*w = worker{k: w.k}
+	}
+	*e = Engine{plans: map[Conv]*convPlan{}, k: e.k, threads: e.threads, pool: e.pool}
+}
 
 // ISA returns the name of the instruction set in use.
 func (e *Engine) ISA() string { return e.k.name }

@@ -69,6 +69,18 @@ func TestLimits(t *testing.T) {
 	}
 }
 
+func TestBlocksFitL2(t *testing.T) {
+	for _, kib := range []int{512, 1024, 1280, 2048, 3072} {
+		l := usualLimits().forL2(kib << 10)
+		if block := max(l.blockA, l.manyN*l.manyDepth, l.sharedRows*l.sharedDepth); 4*block > kib<<10/2 {
+			t.Errorf("%d KiB: %+v", kib, l)
+		}
+	}
+	if usual := usualLimits(); usual.forL2(-1) != usual.forL2(1<<20) || usual.forL2(1) != usual.forL2(512<<10) {
+		t.Error("unknown and tiny caches do not get the defaults")
+	}
+}
+
 // atLimit computes one operation and returns with how many instruction sets it is above the
 // limit, and with how many below.
 func (s *sweeper) atLimit(t *testing.T, field, i int) (above, below int) {
@@ -169,6 +181,9 @@ var atLimit = map[string]func(c *trial, at int){
 	"laneDepth": func(c *trial, at int) {
 		sweepGemmLanes(c, lanesProduct{c.upTo(20), c.upTo(40), []int{0, 100, 200, at}})
 	},
+	"longLane": func(c *trial, at int) {
+		sweepGemmLanes(c, lanesProduct{c.upTo(20), c.upTo(40), []int{0, 3, 3 + at}})
+	},
 	"laneA": func(c *trial, at int) {
 		sweepGemmLanes(c, lanesProduct{at/384 + c.upTo(12), 9 + c.upTo(20), []int{0, 200, 384}})
 	},
@@ -188,6 +203,23 @@ var atLimit = map[string]func(c *trial, at int){
 	"weightBlock": func(c *trial, at int) { sweepConvWeight(c, Conv{InC: 17, OutC: 8, H: 3, W: at / 2, KH: 2, KW: 1}) },
 	"weightSmall": func(c *trial, at int) {
 		sweepConvWeight(c, Conv{InC: 3, OutC: 8, H: 2, W: at / 2, KH: 1, KW: 3, PadW: 1})
+	},
+
+	"depthwiseBand": func(c *trial, at int) {
+		sweepConvForward(c, Conv{N: 1, InC: 16, OutC: 16, Groups: 16, H: 2, W: at / 2, KH: 1, KW: 2, PadW: 1})
+	},
+	"winogradTiles": func(c *trial, at int) {
+		sweepConvForward(c, Conv{N: 1, InC: 64, OutC: 64, H: 4 * (at + 3), W: 7, KH: 3, KW: 3, PadH: 1, PadW: 1})
+	},
+	"winogradShared": func(c *trial, at int) {
+		s := Conv{N: 1, InC: 64, OutC: 64, H: 136, W: 7, KH: 3, KW: 3, PadH: 1, PadW: 1}
+		if at == usualLimits().winogradShared && c.i < 74 { // once, since tiles that take two rounds are slow
+			s.InC, s.OutC, s.H = 336, 272, 4*(at/winogradPoints/336/2+7)
+		}
+		sweepConvForward(c, s)
+	},
+	"pointwiseColumns": func(c *trial, at int) {
+		sweepConvForward(c, Conv{N: at/25 + 2, InC: 16, OutC: 16, H: 5, W: 5, KH: 1, KW: 1})
 	},
 
 	"columnPart": func(c *trial, at int) { c.large = at / 4; sweepColumns(c, false) },

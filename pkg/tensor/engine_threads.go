@@ -24,13 +24,19 @@ type worker struct {
 	p        pack
 	weigh    weigh
 	weight   weightPart
+	laneJob  weightJob // the job, narrowed to one lane
+	laneGrad Grad      // its destination
 	v        vector
 	rows     [8]*float32 // for transpose
 	a, b     []float32
+	serial   *Engine   // for the tasks of Parallel; nil before the first
 	widened  []float32 // a piece of a B of bfloat16
 
 	product   product // of the present image
 	across    across
+	transform transform
+	stencil   stencil
+	blocks    blockScratch
 	img       []float32
 	imageOf   *grid      // whose border img has
 	prefetchX prefetcher // what the next image reads
@@ -51,6 +57,7 @@ type pool struct {
 	start   []gate    // of each helper
 	done    gate      // the helpers are through the present job
 	alive   sync.WaitGroup
+	serial  func(n int, part func(i int)) // see Engine.Serialize; usually nil
 
 	job   job // nil: helpers end
 	parts int64
@@ -110,6 +117,10 @@ func (p *pool) run(j job, n int) {
 		for i := range n {
 			j.part(p.workers[0], i)
 		}
+		return
+	}
+	if p.serial != nil {
+		p.runSerially(j, n)
 		return
 	}
 	p.job, p.parts = j, int64(n)

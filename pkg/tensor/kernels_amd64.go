@@ -5,6 +5,7 @@ package tensor
 import (
 	"unsafe"
 
+	"github.com/klauspost/cpuid/v2"
 	"golang.org/x/sys/cpu"
 )
 
@@ -21,12 +22,13 @@ func available() []*kernels {
 }
 
 func avx2() *kernels {
-	k := &kernels{name: "avx2", width: 8, rows: 6, masks: masks8(), masks8: masks8()}
+	k := &kernels{name: "avx2", width: 8, rows: 6, masks: masks8(), masks8: masks8(), limits: limitsAMD64()}
 	k.tile, k.lane = tiles_avx2()
 	k.wide = wides_avx2()
 	k.transposed, k.transposedBF16 = transposedKernels_avx2()
 	k.narrow, k.held = narrows_avx2(), helds_avx2()
 	k.direct, k.weight = directs_avx2(), weights_avx2()
+	k.winograd, k.depthwise = winograds_avx2(), depthwise_avx2
 	k.peak, k.vectors = peak_avx2, vectors_avx2()
 	k.sum64, k.squares64 = sum64_avx2, squares64_avx2
 	k.columns, k.columnProducts = columns_avx2, columnProducts_avx2
@@ -35,18 +37,24 @@ func avx2() *kernels {
 }
 
 func avx512() *kernels {
-	k := &kernels{name: "avx512", width: 16, rows: 12, masks: masks16(), masks8: masks8()}
+	k := &kernels{name: "avx512", width: 16, rows: 12, masks: masks16(), masks8: masks8(), limits: limitsAMD64()}
 	k.tile, k.lane = tiles_avx512()
 	k.wide = wides_avx512()
 	k.transposed, k.transposedBF16 = transposedKernels_avx512()
 	k.narrow, k.held = narrows_avx512(), helds_avx512()
 	k.direct, k.across = directs_avx512(), acrosses_avx512()
 	k.weight = weights_avx512()
+	k.winograd, k.depthwise = winograds_avx512(), depthwise_avx512
 	k.peak, k.vectors = peak_avx512, vectors_avx512()
 	k.sum64, k.squares64 = sum64_avx512, squares64_avx512
 	k.columns, k.columnProducts = columns_avx512, columnProducts_avx512
 	k.packs()
 	return k
+}
+
+// limitsAMD64 returns the limits for the L2 of this processor, which the threads of a core share.
+func limitsAMD64() limits {
+	return usualLimits().forL2(cpuid.CPU.Cache.L2 / max(cpuid.CPU.ThreadsPerCore, 1))
 }
 
 func (k *kernels) packs() {

@@ -43,8 +43,8 @@ type worker struct {
 	address     string // advertised
 	incarnation string
 	revoked     *secure.RevocationList
-	engine      *tensor.Engine
-	memory      int64 // bytes that this process may use; 0 if unknown
+	engine      *tensor.Engine // only the agent may use it
+	memory      budget
 	disk        *disk
 	sent        *blobstore.Store // data that users sent with jobs
 	stores      *replicator      // to the coordinators
@@ -66,7 +66,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), incarnation: newIncarnation(), memory: machine.Memory()}
+	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), incarnation: newIncarnation(), memory: budget{limit: machine.Memory()}}
 	if w.disk, err = openDisk(c.DataDir, c.ID, c.Log); err != nil {
 		return err
 	}
@@ -81,6 +81,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		return fmt.Errorf("tensor engine: %w", err)
 	}
 	defer w.engine.Close()
+	w.memory.engine, w.config.ISA, w.config.Threads = w.engine, w.engine.ISA(), w.engine.Threads()
 	audit, err := openAudit(c.Audit)
 	if err != nil {
 		return err
@@ -120,7 +121,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	}
 	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: readyTimeout, Dialer: c.Secure.Dialer})
 	others := &peers{
-		exports: newExports(), hub: hub, creds: clientCreds, dial: dial,
+		exports: newExports(), hub: hub, creds: clientCreds, dial: dial, disk: w.disk,
 		stepTimeout: c.StepTimeout, timeout: c.StepTimeout,
 	}
 	server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.Creds(hub.ServerCredentials(serverCreds)))...)
@@ -141,7 +142,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	a := &agent{
 		stopTimeout: leaveTimeout,
 		world:       others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
-		stores: w.stores, copies: w.copies, restore: w.restore, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
+		stores: w.stores, copies: w.copies, restore: w.restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return server.Serve(listener) })
@@ -154,7 +155,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 		defer w.finish(finish, hangUp)
 		return w.replicating(func() error { return a.run(ctx) })
 	})
-	c.Log.Info("worker started", zap.String("id", c.ID), zap.String("address", w.address), zap.String("isa", w.engine.ISA()), zap.Int("threads", w.engine.Threads()))
+	c.Log.Info("worker started", zap.String("id", c.ID), zap.String("address", w.address), zap.String("isa", w.config.ISA), zap.Int("threads", w.config.Threads))
 	if c.Ready != nil {
 		c.Ready(w.address)
 	}
@@ -178,7 +179,7 @@ func (w *worker) hello() *pb.Hello {
 	}
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
-		Isa: w.engine.ISA(), Threads: int32(w.engine.Threads()), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory,
+		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
 	}
 }
 

@@ -60,6 +60,7 @@ func resolve(rows []rule, name string) string {
 var libraries = map[string][]string{
 	"google.golang.org/grpc": {"proto", "internal/app/cli", "internal/transport/secure", "internal/app/daemon", "internal/bench", "internal/transport/rawgrpc", "internal/storage/blobstore", "internal/testing/e2e", "internal/transport/session", "pkg/allreduce",
 		"pkg/coordinator", "pkg/worker", "pkg/client"},
+	"github.com/klauspost/cpuid":    {"pkg/tensor"},
 	"github.com/hashicorp/raft":     {"pkg/coordinator"},
 	"go.etcd.io/bbolt":              {"pkg/coordinator", "internal/tracking/runs"},
 	"github.com/chromedp":           {"internal/testing/browser"},

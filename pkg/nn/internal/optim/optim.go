@@ -16,6 +16,13 @@ type Rule interface {
 	Update(u *Update)
 }
 
+// Rester is a rule with a shortcut for weights whose gradient and slots are all 0.
+type Rester interface {
+	// Rest gives the result of Update without reading u.G or u.Slots. If the slots would not stay 0,
+	// it changes nothing and returns false.
+	Rest(u *Update) bool
+}
+
 // Update is one optimizer step of one parameter tensor, or of a piece of it.
 type Update struct {
 	Engine *tensor.Engine
@@ -24,6 +31,7 @@ type Update struct {
 	T      int         // number of the update, from 1
 	LR     float32
 	Decay  float64 // factor of the weight decay
+	Lazy   bool    // W holds the rows of a table that this step looks up
 }
 
 // decay returns the weight decay for this tensor.
