@@ -136,6 +136,11 @@ func (c *rowEncoder) encodeRow() (keep bool, err error) {
 
 // encodeInput encodes one input column.
 func (c *rowEncoder) encodeInput(col *csvColumn) error {
+	if col.Type == colNumber {
+		if v, ok := c.rows.Plain(col.at); ok {
+			return c.putNumber(col, c.rows.Fields[col.at], v)
+		}
+	}
 	field := c.rows.Field(col.at)
 	missing := isMissing(c.rows, col.at, col.Type)
 	if missing {
@@ -251,12 +256,23 @@ func (c *rowEncoder) encodeNumber(col *csvColumn, field string) error {
 	if err != nil {
 		return err
 	}
+	return c.putNumber(col, field, v)
+}
+
+// putNumber encodes the number of a field.
+func (c *rowEncoder) putNumber(col *csvColumn, field string, v float64) error {
 	col.Accumulator.AddNumber(v, c.rows.Number)
-	if c.encode(col, encoder.Value{Number: v}).Invalid {
+	var valid bool
+	if n, ok := col.Encoder.(encoder.Number); ok && col.slot != nil { // the usual case, without the cost of Encode
+		valid = n.Put(col.slot, v)
+	} else {
+		valid = !c.encode(col, encoder.Value{Number: v}).Invalid
+	}
+	if !valid {
 		return c.rows.Source.LineErrorf(c.rows.Line, "column %q: %v is too far from the training set's values (%v ± %v); correct it",
 			col.Name, v, col.Shift, col.Scale)
 	}
-	if !c.opts.echo || col.plane != 1 { // in a series the target is an input too
+	if !c.training && (!c.opts.echo || col.plane != 1) { // in a series the target is an input too
 		c.checkNumber(col, field, v)
 	}
 	return nil

@@ -75,6 +75,12 @@ func (o *CSV) numberFitter(name string) *encoder.NumberFitter {
 
 // see takes the column's field of a row.
 func (l *learner) see(rows *tabular.Rows) (err error) {
+	if numbers, ok := l.Fitter.(*encoder.NumberFitter); ok && !l.masked {
+		if v, ok := rows.Plain(l.at); ok {
+			l.values++
+			return numbers.Add(encoder.Value{Number: v})
+		}
+	}
 	v := encoder.Value{Text: rows.Field(l.at)}
 	if l.masked {
 		if weight, err := targetWeight(rows, l.at, l.kind, l.mask); weight == 0 {

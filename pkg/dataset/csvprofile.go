@@ -88,6 +88,9 @@ func (n *numberSniffer) decimal() string {
 }
 
 func (n *numberSniffer) parse(at int, field string) (float64, bool) {
+	if v, ok := n.rows.Plain(at); ok {
+		return v, true
+	}
 	v, err := n.rows.Columns[at].Read(field)
 	if errors.Is(err, textfile.ErrDoubt) {
 		if n.ambiguous[at] == "" {

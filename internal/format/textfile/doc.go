@@ -12,6 +12,5 @@
 //
 // Text decides about the encoding at the first character that is not ASCII. If that is
 // not UTF-8, the file is read once more to tell windows-1252 from other encodings. All
-// else is decided while the rows go by, so a plain table is read once, at about
-// 300 MB/s on one core.
+// else is decided while the rows go by, so a plain table is read once.
 package textfile

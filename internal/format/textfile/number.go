@@ -51,13 +51,10 @@ type Numbers struct {
 
 // Read returns the number that a field without space around it holds.
 func (n *Numbers) Read(field string) (float64, error) {
-	v, f, ok := plain(field)
-	doubt := n.Comma && f&(sawPoint|sawPointDoubt) != 0 || f&sawPointDoubt != 0 && !n.Fixed
-	if !ok || doubt || n.Unit != "" {
-		return n.read(field)
+	if v, ok := n.Take(ParsePlain(field)); ok {
+		return v, nil
 	}
-	n.seen |= f
-	return v, nil
+	return n.read(field)
 }
 
 // read reads a number of any notation.
@@ -95,8 +92,9 @@ func (n *Numbers) Expect(unit string) {
 
 // See takes note of how a field is written, if it is a number.
 func (n *Numbers) See(field string) {
-	_, f, ok := plain(field)
-	if !ok {
+	p := ParsePlain(field)
+	f := p.form
+	if !p.ok {
 		m, _ := meaningsOf(field) // no number has no form
 		f = m.form
 	}
@@ -146,45 +144,6 @@ func Meanings(field string) (point, comma float64) {
 	m, _ := meaningsOf(field) // no number is 0
 	return m.point, m.comma
 }
-
-// plain reads digits with or without a point among them, as strconv.ParseFloat does: of
-// so few digits the quotient is the nearest float64.
-func plain(s string) (v float64, f forms, ok bool) {
-	digits := s
-	if s != "" && s[0] == '-' {
-		digits = s[1:]
-	}
-	if len(digits) > 16 || digits == "" {
-		return 0, 0, false
-	}
-	var n uint64
-	at := -1 // of the point
-	for i := 0; i < len(digits); i++ {
-		c := digits[i] - '0'
-		switch {
-		case c <= 9:
-			n = 10*n + uint64(c)
-		case digits[i] == '.' && at < 0 && len(digits) > 1:
-			at = i
-		default:
-			return 0, 0, false
-		}
-	}
-	if n > 1<<53 {
-		return 0, 0, false
-	}
-	v = float64(n)
-	if at >= 0 {
-		v /= powers[len(digits)-1-at]
-	}
-	if digits != s {
-		v = -v
-	}
-	return v, formOf(digits, at, n), true
-}
-
-// powers are the powers of ten that plain divides by; a float64 holds each exactly.
-var powers = [...]float64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16}
 
 // formOf tells the form of digits with a point at a place, or without one at -1; n is
 // their number without it.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -14,6 +15,9 @@ import (
 // MaxRow bounds the bytes of a row, so that a file that is not a table is not read into
 // memory as one field.
 const MaxRow = 16 << 20
+
+// blockSize bounds the bytes of lines that share memory. Clone a field to keep it.
+const blockSize = 8 << 10
 
 // What can be wrong with a row. RowError wraps each.
 var (
@@ -51,6 +55,7 @@ type Rows struct {
 	lines   int  // read so far
 	size    int  // bytes of the row
 	long    []byte
+	block   string // whole lines that were taken from r in one allocation
 
 	fields []string
 	line   int
@@ -97,6 +102,25 @@ func (s *Rows) Next() ([]string, error) {
 
 // readLine returns the next line without its end.
 func (s *Rows) readLine() (string, error) {
+	if s.block == "" {
+		buffered, _ := s.r.Peek(min(s.r.Buffered(), blockSize)) // they are there
+		s.block = string(buffered[:bytes.LastIndexByte(buffered, s.end)+1])
+		_, _ = s.r.Discard(len(s.block))
+	}
+	end := strings.IndexByte(s.block, s.end)
+	if end < 0 {
+		return s.readUnbuffered()
+	}
+	line := s.block[:end]
+	s.block, s.lines = s.block[end+1:], s.lines+1
+	if s.size += end + 1; s.size > MaxRow {
+		return "", &RowError{s.lines, ErrLongRow}
+	}
+	return strings.TrimSuffix(line, "\r"), nil
+}
+
+// readUnbuffered is readLine for a line that does not end within a block.
+func (s *Rows) readUnbuffered() (string, error) {
 	line, err := s.r.ReadSlice(s.end)
 	if err == bufio.ErrBufferFull {
 		s.long = s.long[:0]
@@ -123,22 +147,34 @@ func (s *Rows) readLine() (string, error) {
 
 // split is strings.Split into a slice that is used again.
 func split(dst []string, s string, separator rune) []string {
-	if separator < utf8.RuneSelf {
-		for {
-			i := strings.IndexByte(s, byte(separator))
-			if i < 0 {
-				return append(dst, s)
-			}
-			dst = append(dst, s[:i])
-			s = s[i+1:]
+	if separator >= utf8.RuneSelf {
+		return append(dst, strings.Split(s, string(separator))...)
+	}
+	from, i := 0, 0
+	for ; i+8 <= len(s); i += 8 {
+		w := load64(s[i:]) ^ uint64(separator)*ones
+		for found := ^(w&^highBits + 0x7f*ones | w) & highBits; found != 0; found &= found - 1 { // the bytes that are 0
+			at := i + bits.TrailingZeros64(found)/8
+			dst, from = append(dst, s[from:at]), at+1
 		}
 	}
-	return append(dst, strings.Split(s, string(separator))...)
+	for ; i < len(s); i++ {
+		if s[i] == byte(separator) {
+			dst, from = append(dst, s[from:i]), i+1
+		}
+	}
+	return append(dst, s[from:])
 }
 
 // quoted cuts a row that has quotes. More lines are read if one is open at its end.
 func (s *Rows) quoted(text string) error {
 	for {
+		if text != "" && s.format.Separator < utf8.RuneSelf && !s.escapes {
+			if field, rest, ok := simpleField(text, byte(s.format.Separator)); ok {
+				s.fields, text = append(s.fields, field), rest
+				continue
+			}
+		}
 		field, rest, more, err := s.field(text)
 		if err != nil {
 			return err
@@ -149,6 +185,20 @@ func (s *Rows) quoted(text string) error {
 		}
 		text = rest
 	}
+}
+
+// simpleField is field for the usual cases, of which a separator follows: no space or quote at
+// the beginning, or quotes at both ends and none between.
+func simpleField(text string, separator byte) (field, rest string, ok bool) {
+	if c := text[0]; c == '"' {
+		end := 1 + strings.IndexByte(text[1:], '"')
+		if end > 0 && end+1 < len(text) && text[end+1] == separator {
+			return text[1:end], text[end+2:], true
+		}
+	} else if end := strings.IndexByte(text, separator); end >= 0 && c > ' ' && c < utf8.RuneSelf {
+		return text[:end], text[end+1:], true
+	}
+	return "", "", false
 }
 
 // field cuts the first field from text; more says that a separator follows it.

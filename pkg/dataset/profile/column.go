@@ -14,8 +14,9 @@ import (
 
 const (
 	maxValues     = 1024 // distinct values that a column keeps
-	maxValueBytes = 512  // of each
-	maxStrays     = 5    // distinct invalid values of a column of numbers or dates
+	filterWords   = maxValues / 4
+	maxValueBytes = 512 // of each
+	maxStrays     = 5   // distinct invalid values of a column of numbers or dates
 	// patience is how far invalid fields may outnumber valid ones before a type is no longer tried.
 	patience = 200
 )
@@ -31,7 +32,8 @@ type column struct {
 	empty            int64 // of the missing fields
 	markers          int64 // of the present fields, those that are missing among numbers
 	values           []value
-	index            map[uint64]int // of values, by fingerprint
+	index            map[uint64]int      // of values, by fingerprint
+	indexed          [filterWords]uint64 // a bit for each of them: most other values need no lookup
 	distinct         stats.Distinct
 
 	numbers    stats.Accumulator
@@ -74,7 +76,7 @@ func (c *column) add(field string, row int64) cell {
 		return cell{number: math.NaN()}
 	}
 	c.present++
-	out := cell{number: math.NaN(), print: stats.FingerprintString(field)}
+	out := cell{number: math.NaN(), print: stats.Fingerprint(field)}
 	marker := (field == "" || field[0] < '0' || field[0] > '9') && len(field) < 8 && c.config.MissingNumber(field)
 	if marker {
 		c.markers++
@@ -85,10 +87,14 @@ func (c *column) add(field string, row int64) cell {
 		}
 	}
 	c.distinct.Add(out.print)
+	word, bit := &c.indexed[out.print/64%filterWords], uint64(1)<<(out.print%64)
+	if *word&bit == 0 && len(c.values) == maxValues {
+		return out
+	}
 	if i, known := c.index[out.print]; known {
 		c.values[i].Count.Count++
 	} else if len(c.values) < maxValues {
-		c.index[out.print] = len(c.values)
+		c.index[out.print], *word = len(c.values), *word|bit
 		kept := strings.Clone(strings.ToValidUTF8(field[:min(len(field), maxValueBytes)], ""))
 		c.values = append(c.values, value{Count{kept, 1}, marker})
 	}

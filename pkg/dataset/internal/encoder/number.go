@@ -1,6 +1,7 @@
 package encoder
 
 import (
+	"encoding/binary"
 	"math"
 	"slices"
 
@@ -23,11 +24,18 @@ func NewNumber(c shard.Column) Number { return Number{c.Shift, c.Scale, c.Clip} 
 
 // Encode implements Encoder.
 func (n Number) Encode(dst []byte, v Value) ([]byte, Result) {
-	x := float32(n.scale(v.Number))
-	if x-x != 0 {
-		return appendZeros(dst, 1), Result{Invalid: true}
+	out := appendZeros(dst, 1)
+	return out, Result{Invalid: !n.Put(out[len(dst):], v.Number)}
+}
+
+// Put writes the encoding of v to the first 4 bytes of dst. It writes 0 and fails if v overflows.
+func (n Number) Put(dst []byte, v float64) (valid bool) {
+	x := float32(n.scale(v))
+	if valid = x-x == 0; !valid {
+		x = 0
 	}
-	return appendFloat(dst, x), Result{}
+	binary.LittleEndian.PutUint32(dst, math.Float32bits(x))
+	return valid
 }
 
 func (n Number) scale(v float64) float64 {

@@ -45,6 +45,9 @@ func (t *Accumulator) AddNumber(v float64, row int64) {
 	t.M2 += float64(d * (v - t.Mean))
 	t.Uneven = t.Uneven || offset != t.offset
 	t.Fraction = t.Fraction || v != math.Trunc(v)
+	if t.SecondMin < v && v < t.SecondMax {
+		return
+	}
 	switch {
 	case v < t.Min:
 		t.Min, t.SecondMin, t.MinCount = v, t.Min, 0

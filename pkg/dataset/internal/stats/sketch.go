@@ -1,28 +1,28 @@
 package stats
 
-import "encoding/binary"
-
-// Fingerprint returns a number that two different records hardly share.
-func Fingerprint(b []byte) uint64 {
+// Fingerprint returns a number that two different records or texts hardly share.
+func Fingerprint[T string | []byte](b T) uint64 {
 	h := uint64(len(b))
-	mix := func(v uint64) {
-		h = (h ^ v) * 0x9e3779b97f4a7c15
-		h ^= h >> 32
-	}
 	for ; len(b) >= 8; b = b[8:] {
-		mix(binary.LittleEndian.Uint64(b))
+		h = mix(h, load32(b)|load32(b[4:])<<32)
 	}
-	var rest [8]byte
-	copy(rest[:], b)
-	mix(binary.LittleEndian.Uint64(rest[:]))
-	mix(0)
-	return h
+	var rest uint64
+	if n := len(b); n >= 4 {
+		rest = load32(b) | load32(b[n-4:])<<(8*(n-4))
+	} else if n > 0 {
+		rest = uint64(b[0]) | uint64(b[n/2])<<(8*(n/2)) | uint64(b[n-1])<<(8*(n-1))
+	}
+	return mix(mix(h, rest), 0)
 }
 
-// FingerprintString is Fingerprint for a text.
-func FingerprintString(s string) uint64 {
-	var space [64]byte
-	return Fingerprint(append(space[:0], s...))
+func load32[T string | []byte](b T) uint64 {
+	_ = b[3]
+	return uint64(uint32(b[0]) | uint32(b[1])<<8 | uint32(b[2])<<16 | uint32(b[3])<<24)
+}
+
+func mix(h, v uint64) uint64 {
+	h = (h ^ v) * 0x9e3779b97f4a7c15
+	return h ^ h>>32
 }
 
 // Sketch is a sample of the fingerprints of records: all below a limit, which falls as more

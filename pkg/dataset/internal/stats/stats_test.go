@@ -40,10 +40,10 @@ func TestDistinct(t *testing.T) {
 	for values, tolerance := range map[int]float64{maxDistinct: 0, 30_000: 0.1, total: 0} {
 		var d Distinct
 		for i := range total {
-			d.Add(FingerprintString(strconv.Itoa(i % values)))
+			d.Add(Fingerprint(strconv.Itoa(i % values)))
 		}
 		n, exact := d.Count(total)
-		if math.Abs(float64(n)/float64(values)-1) > tolerance || exact != (values <= maxDistinct) || len(d.counts) > maxDistinct {
+		if math.Abs(float64(n)/float64(values)-1) > tolerance || exact != (values <= maxDistinct) || d.size > maxDistinct {
 			t.Errorf("%d values are counted as %d, exact: %v", values, n, exact)
 		}
 	}

@@ -140,17 +140,18 @@ func (r *Rows) isTotalRow() bool {
 	if slices.ContainsFunc(r.Options.Trained, func(c shard.Column) bool { return c.Name == r.fileNames[at] && slices.Contains(c.Categories, word) }) {
 		return false
 	}
-	r.Fields = slices.Clone(r.Fields)
+	r.Fields, r.numbers = slices.Clone(r.Fields), nil
 	for {
-		fields, err := r.Reader.Next()
-		if empty := err == nil && blank(fields); !empty || len(r.ahead) < maxTitleRows {
-			r.ahead = append(r.ahead, readRow{slices.Clone(fields), r.Reader.Line(), err})
+		row := r.readFile()
+		empty := row.err == nil && blank(row.fields)
+		if len(r.ahead) < prefetchAfter || !empty {
+			r.ahead = append(r.ahead, readRow{fields: slices.Clone(row.fields), line: row.line, err: row.err})
 		}
-		if err == io.EOF {
+		if row.err == io.EOF {
 			r.note("total", r.Line, "the last row begins with %q, and is left out as the sum of the others", word)
-			return true
-		} else if err != nil || !blank(fields) {
-			return false
+		}
+		if !empty {
+			return row.err == io.EOF
 		}
 	}
 }

@@ -33,6 +33,7 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 		return nil, err
 	}
 	r := &Rows{Part: s.Part, Number: -1, fitted: s.Training, skips: s.Skips}
+	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return textfile.ParsePlain(word) != textfile.Plain{} })
 	r.files = files{list: list, name: s.Name, options: o, wanted: wanted, ctx: ctx,
 		open: func(name string) (*source.File, error) { return e.Open(s.Field, name) }}
 	if err = r.openNext(); err == nil && s.Part.Group != "" {
@@ -46,6 +47,10 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 
 // Close closes the file.
 func (r *Rows) Close() error {
+	if r.prefetch != nil {
+		r.prefetch.close()
+		r.prefetch = nil
+	}
 	if r.Source == nil {
 		return nil
 	}

@@ -48,7 +48,7 @@ func (r *Rows) beginJSON(wanted []shard.Column) error {
 
 // InMemory returns rows without a file, whose caller sets the fields of these columns.
 func InMemory(o *Options, columns []shard.Column) *Rows {
-	r := &Rows{Options: o, Source: &source.File{}, fileState: fileState{whole: true}}
+	r := &Rows{Options: o, Source: &source.File{}, fileState: fileState{whole: true}, numericMarkers: true}
 	for _, c := range columns {
 		r.Names = append(r.Names, c.Name)
 		r.Columns = append(r.Columns, r.typedColumn(c.Name))

@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -146,6 +147,25 @@ func (r *Rows) surveyAll() error {
 	}
 	r.whole, r.arranged = true, nil // the current row keeps its fields
 	return r.survey(rows, true)
+}
+
+// Plain is the fast path of Missing and Parse: it returns field at of the row if that is a number as
+// programs write it. Otherwise those must decide.
+func (r *Rows) Plain(at int) (float64, bool) {
+	from := at
+	if r.order != nil {
+		from = r.order[at]
+	}
+	var p textfile.Plain
+	switch {
+	case r.numericMarkers && slices.Contains(r.Options.MissingWords, r.Fields[at]):
+	case uint(from) < uint(len(r.numbers)) && from < len(r.fileNames):
+		p = r.numbers[from]
+	default:
+		p = textfile.ParsePlain(r.Fields[at])
+	}
+	v, ok := r.Columns[at].Take(p)
+	return v, ok && math.Abs(v) <= math.MaxFloat32
 }
 
 // Parse reads a number of the row.

@@ -36,6 +36,7 @@ type Rows struct {
 	Headers        int64
 	FirstHeader    int
 	Notes          []Note
+	numericMarkers bool  // a word for missing values is a number
 	Number         int64 // of the row, from 0; -1 before the first
 	target         int   // the column of the target, or -1
 	IncludeHeldOut bool  // next returns the rows that are set aside, too
@@ -57,18 +58,21 @@ type fileState struct {
 	order        []int    // for each column of the table, that of the file or -1; nil in the first file
 	arranged     []string
 
-	ahead      []readRow // rows that were read in advance
-	records    int64
-	gap        bool            // it had an empty row
-	hadTotal   bool            // a row began with a word such as Total
-	lastValues map[string]bool // of the last column in the first rows
+	prefetch      *prefetcher      // nil at the beginning of the file
+	numbers       []textfile.Plain // of the row
+	ahead         []readRow        // rows that were read in advance
+	records, kept int64            // kept are those of the split
+	gap           bool             // it had an empty row
+	hadTotal      bool             // a row began with a word such as Total
+	lastValues    map[string]bool  // of the last column in the first rows
 }
 
 // readRow is a result of rowReader.
 type readRow struct {
-	fields []string
-	line   int
-	err    error
+	fields  []string
+	numbers []textfile.Plain // of the fields; nil if they are not parsed yet
+	line    int
+	err     error
 }
 
 // rowReader gives the rows of a table, whatever the file is.
@@ -125,7 +129,10 @@ func (r *Rows) Next() error {
 		if r.Fields = r.arrange(r.Fields); err != nil {
 			return err
 		}
-		if r.Kept = r.inSplit(); r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
+		if r.Kept = r.inSplit(); r.Kept {
+			r.kept++
+		}
+		if r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
 			return nil
 		}
 	}
@@ -178,14 +185,25 @@ func (r *Rows) read() error {
 	if len(r.ahead) > 0 {
 		row, r.ahead = r.ahead[0], r.ahead[1:]
 	} else {
-		row.fields, row.err = r.Reader.Next()
-		row.line = r.Reader.Line()
+		row = r.readFile()
 	}
 	if row.err != nil {
 		return r.readError(row.err)
 	}
-	r.Fields, r.Line = row.fields, row.line
+	r.Fields, r.numbers, r.Line = row.fields, row.numbers, row.line
 	return nil
+}
+
+func (r *Rows) readFile() (row readRow) {
+	if r.prefetch == nil && r.records >= prefetchAfter {
+		r.prefetch = newPrefetcher(r.Reader, 2*r.kept > r.records) // numbers of other splits are not read
+	}
+	if r.prefetch != nil {
+		return r.prefetch.read()
+	}
+	row.fields, row.err = r.Reader.Next()
+	row.line = r.Reader.Line()
+	return row
 }
 
 func (r *Rows) readError(err error) error {
@@ -247,10 +265,10 @@ func (r *Rows) Class() string { return encoder.Canonical(r.Field(r.target)) }
 // fields of fixed width.
 func (r *Rows) Field(at int) string {
 	f := r.Fields[at]
-	if n := len(f); n > 0 && f[n-1] == 0 {
-		f = strings.TrimRight(f, "\x00")
+	if f != "" && f[0]-'!' <= '~'-'!' && f[len(f)-1]-'!' <= '~'-'!' {
+		return f
 	}
-	return strings.TrimSpace(f)
+	return strings.TrimSpace(strings.TrimRight(f, "\x00"))
 }
 
 // Find returns where columns are in a row.
