@@ -1,6 +1,6 @@
 """Compares the time and memory of `lockstep data` with those of pyarrow.csv.read_csv on a generated table.
 
-    python bench/tables/read.py --lockstep ./lockstep --megabytes 300 3000
+python bench/tables/read.py --lockstep ./lockstep --megabytes 300 3000
 """
 
 import argparse
@@ -33,15 +33,38 @@ def write_table(path: Path, megabytes: int) -> None:
     rng = random.Random(0)
 
     def row() -> str:
-        numbers = [f"{rng.gauss(0, 100):.4f}" if i % 4 else str(rng.randrange(10000)) for i in range(NUMBERS)]
-        return ",".join([*numbers, *(f"kind{rng.randrange(5)}" for _ in range(CATEGORIES)), f"{rng.random():.5f}"])
+        numbers = [
+            f"{rng.gauss(0, 100):.4f}" if i % 4 else str(rng.randrange(10000))
+            for i in range(NUMBERS)
+        ]
+        return ",".join(
+            [
+                *numbers,
+                *(f"kind{rng.randrange(5)}" for _ in range(CATEGORIES)),
+                f"{rng.random():.5f}",
+            ]
+        )
 
     rows = [row() for _ in range(50000)]
     with path.open("w") as out:
-        out.write(",".join(["n", *(f"x{i}" for i in range(NUMBERS)), *(f"k{i}" for i in range(CATEGORIES)), "y"]) + "\n")
+        out.write(
+            ",".join(
+                [
+                    "n",
+                    *(f"x{i}" for i in range(NUMBERS)),
+                    *(f"k{i}" for i in range(CATEGORIES)),
+                    "y",
+                ]
+            )
+            + "\n"
+        )
         n = 0
         while out.tell() < megabytes * 1_000_000:
-            out.write("".join(f"{(n + i) * 7},{rows[(n + i) % len(rows)]}\n" for i in range(1000)))
+            out.write(
+                "".join(
+                    f"{(n + i) * 7},{rows[(n + i) % len(rows)]}\n" for i in range(1000)
+                )
+            )
             n += 1000
 
 
@@ -52,15 +75,34 @@ def measure(command: list[str]) -> tuple[float, float, float]:
     _, status, usage = os.wait4(process.pid, 0)
     if status != 0:
         sys.exit(f"{command} failed")
-    return usage.ru_utime + usage.ru_stime, time.monotonic() - start, usage.ru_maxrss / 1024
+    return (
+        usage.ru_utime + usage.ru_stime,
+        time.monotonic() - start,
+        usage.ru_maxrss / 1024,
+    )
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--lockstep", nargs="+", default=["lockstep"], help="the programs to measure")
-    parser.add_argument("--megabytes", nargs="+", type=int, default=[300], help="sizes of the table; pyarrow reads only the first")
-    parser.add_argument("--repeat", type=int, default=3, help="runs of each command; the one with the least CPU time counts")
-    parser.add_argument("--keep", type=Path, help="a folder to leave the table and the job in")
+    parser.add_argument(
+        "--lockstep", nargs="+", default=["lockstep"], help="the programs to measure"
+    )
+    parser.add_argument(
+        "--megabytes",
+        nargs="+",
+        type=int,
+        default=[300],
+        help="sizes of the table; pyarrow reads only the first",
+    )
+    parser.add_argument(
+        "--repeat",
+        type=int,
+        default=3,
+        help="runs of each command; the one with the least CPU time counts",
+    )
+    parser.add_argument(
+        "--keep", type=Path, help="a folder to leave the table and the job in"
+    )
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as scratch:
         folder = args.keep or Path(scratch)
@@ -70,13 +112,28 @@ def main() -> None:
         print("| MB | command | CPU s | wall s | peak MiB |\n|---:|---|---:|---:|---:|")
         for megabytes in args.megabytes:
             write_table(table, megabytes)
-            commands = {f"{program} data {file.name}": [program, "data", str(file)] for program in args.lockstep for file in (table, job)}
+            commands = {
+                f"{program} data {file.name}": [program, "data", str(file)]
+                for program in args.lockstep
+                for file in (table, job)
+            }
             if megabytes == args.megabytes[0]:
-                commands["import pyarrow.csv"] = [sys.executable, "-c", "import pyarrow.csv"]
-                commands["pyarrow.csv.read_csv"] = [sys.executable, "-c", f"import pyarrow.csv; pyarrow.csv.read_csv({str(table)!r})"]
+                commands["import pyarrow.csv"] = [
+                    sys.executable,
+                    "-c",
+                    "import pyarrow.csv",
+                ]
+                commands["pyarrow.csv.read_csv"] = [
+                    sys.executable,
+                    "-c",
+                    f"import pyarrow.csv; pyarrow.csv.read_csv({str(table)!r})",
+                ]
             for name, command in commands.items():
                 cpu, wall, memory = min(measure(command) for _ in range(args.repeat))
-                print(f"| {megabytes} | `{name}` | {cpu:.2f} | {wall:.2f} | {memory:.0f} |", flush=True)
+                print(
+                    f"| {megabytes} | `{name}` | {cpu:.2f} | {wall:.2f} | {memory:.0f} |",
+                    flush=True,
+                )
 
 
 if __name__ == "__main__":

@@ -102,6 +102,7 @@ func TestTypedValues(t *testing.T) {
 			"12345678901234567890.10||||-2|1969-12-31 22:59:59.25+00:00|2024-01-01|00:00:01|||||||[]|",
 		},
 		"types.xlsx": {"x|time|old|text|y", "0.3|13:45:00|1900-01-31|007|=A2*2", "1e-09||2024-02-29|two\nlines|#N/A",
+			`types.xlsx:0: sheet "Sheet" is read; set sheet to read another of Sheet, texts`,
 			"types.xlsx:0: 1 formula may not have been calculated; open the workbook in a spreadsheet program and save it"},
 		"fortran.npy": {"c1|c2|c3", "-3|-2|-1", "0|1|2", "3|4|5", "6|7|8"},
 	} {
@@ -126,6 +127,13 @@ func TestSheets(t *testing.T) {
 		if got := fmt.Sprintln(strings.Join(lines, "\n"), err); !strings.Contains(got, c.want) {
 			t.Errorf("got %s, want %s", got, c.want)
 		}
+	}
+}
+
+func TestNumbersStoredAsText(t *testing.T) {
+	_, train, _ := build(t, map[string]any{"format": "table", "train": "types.xlsx", "sheet": "texts", "target": "y"}, tablesDir)
+	if x, y := train.Fit.Columns[0], train.Fit.Target[0]; x.Low != 0.5 || x.High != 1.125 || y.Low != 2.125 {
+		t.Errorf("x is from %v to %v, and y from %v", x.Low, x.High, y.Low)
 	}
 }
 

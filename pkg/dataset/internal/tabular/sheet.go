@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/format/xlsx"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -131,8 +132,32 @@ func (r *Rows) beginWorkbook(file io.ReaderAt, size int64, wanted []shard.Column
 		r.Names = r.Names[:n-1]
 	}
 	r.makeTypedColumns(wanted)
+	r.settleTextNumbers(early.rows)
 	r.findRemarks(early, wanted)
 	return nil
+}
+
+// settleTextNumbers tells what 1,125 means in a cell of text, if the first rows have such cells that
+// are not ambiguous, and all agree.
+func (r *Rows) settleTextNumbers(head [][]string) {
+	signs := map[string]bool{}
+	for _, row := range head {
+		for at, field := range row[:min(len(row), len(r.Columns))] {
+			var n textfile.Numbers
+			if r.Columns[at].isNumber && strings.Contains(field, ",") {
+				if _, err := n.Read(strings.TrimSpace(field)); err == nil {
+					signs[n.Decimal()] = true
+				}
+			}
+		}
+	}
+	for sign := range signs {
+		for at := range r.Columns {
+			if c := &r.Columns[at]; len(signs) == 1 && c.decimal == "" {
+				c.decimal = sign
+			}
+		}
+	}
 }
 
 // chooseSheet opens the sheet that the job names, or the one that is named like the split. Otherwise

@@ -26,7 +26,9 @@ def table() -> pd.DataFrame:
         {
             "count": i * 977 - 3000,
             "price": np.where(i == 4, np.nan, np.round(1.125 + i * 0.371, 3)),
-            "city": [None if n == 7 else ["Köln", "A & B <c>", "Oslo"][n // 4] for n in i],
+            "city": [
+                None if n == 7 else ["Köln", "A & B <c>", "Oslo"][n // 4] for n in i
+            ],
             "member": i % 3 == 0,
             "day": pd.Timestamp("2024-01-30 06:30") + pd.to_timedelta(i * 37, unit="h"),
             "y": i * i / 8,
@@ -36,18 +38,51 @@ def table() -> pd.DataFrame:
 
 def same(df: pd.DataFrame) -> None:
     df.to_csv("same.csv", index=False)
-    with open("same.csv", "rb") as plain, pa.CompressedOutputStream("same-pandas.csv.zst", "zstd") as packed:
+    with (
+        open("same.csv", "rb") as plain,
+        pa.CompressedOutputStream("same-pandas.csv.zst", "zstd") as packed,
+    ):
         packed.write(plain.read())
-    df.astype({"city": "category", "price": "float32"}).set_axis(df.index.to_numpy()[::-1] ** 2).to_parquet("same-pandas.parquet")
+    df.astype({"city": "category", "price": "float32"}).set_axis(
+        df.index.to_numpy()[::-1] ** 2
+    ).to_parquet("same-pandas.parquet")
     arrow = pa.Table.from_pandas(df, preserve_index=False).replace_schema_metadata()
     options: dict[str, Any] = {"store_schema": False, "write_statistics": False}
-    pq.write_table(arrow, "same-v2.parquet", compression="zstd", data_page_version="2.0", row_group_size=5, use_dictionary=False, **options)
-    pq.write_table(arrow, "same-int96.parquet", compression="gzip", version="1.0", use_deprecated_int96_timestamps=True, **options)
+    pq.write_table(
+        arrow,
+        "same-v2.parquet",
+        compression="zstd",
+        data_page_version="2.0",
+        row_group_size=5,
+        use_dictionary=False,
+        **options,
+    )
+    pq.write_table(
+        arrow,
+        "same-int96.parquet",
+        compression="gzip",
+        version="1.0",
+        use_deprecated_int96_timestamps=True,
+        **options,
+    )
     pl.DataFrame(arrow).write_parquet("same-polars.parquet")
     pl.DataFrame(arrow).write_excel("same-polars.xlsx")
     df.to_excel("same-pandas.xlsx", engine="openpyxl")
-    types = {"count": ">i4", "price": "<f4", "city": "U9", "member": "?", "day": "M8[m]", "y": ">f2"}
-    np.save("same-records.npy", np.rec.fromarrays([df[c].fillna("") if c == "city" else df[c] for c in types], dtype=np.dtype(list(types.items()), align=True)))
+    types = {
+        "count": ">i4",
+        "price": "<f4",
+        "city": "U9",
+        "member": "?",
+        "day": "M8[m]",
+        "y": ">f2",
+    }
+    np.save(
+        "same-records.npy",
+        np.rec.fromarrays(
+            [df[c].fillna("") if c == "city" else df[c] for c in types],
+            dtype=np.dtype(list(types.items()), align=True),
+        ),
+    )
 
 
 def report(df: pd.DataFrame) -> None:
@@ -55,7 +90,10 @@ def report(df: pd.DataFrame) -> None:
     with xlsxwriter.Workbook("same-report.xlsx", {"date_1904": True}) as book:
         book.add_worksheet("About").write("A1", "Sales of 2024")
         sheet = book.add_worksheet("Sales")
-        money, day = book.add_format({"num_format": '#,##0 "days"'}), book.add_format({"num_format": "d/m/yy"})
+        money, day = (
+            book.add_format({"num_format": '#,##0 "days"'}),
+            book.add_format({"num_format": "d/m/yy"}),
+        )
         sheet.merge_range("B2:G2", "Sales")
         sheet.write_row("B5", list(df.columns))
         sheet.merge_range("D6:D9", "Köln")
@@ -74,12 +112,25 @@ def report(df: pd.DataFrame) -> None:
 
 def special() -> None:
     columns = {
-        "decimal": pa.array([decimal.Decimal("-0.05"), None, decimal.Decimal("12345678901234567890.10")], pa.decimal128(24, 2)),
+        "decimal": pa.array(
+            [
+                decimal.Decimal("-0.05"),
+                None,
+                decimal.Decimal("12345678901234567890.10"),
+            ],
+            pa.decimal128(24, 2),
+        ),
         "u64": pa.array([2**64 - 1, 0, None], pa.uint64()),
         "u32": pa.array([2**32 - 1, 0, None], pa.uint32()),
         "i8": pa.array([-128, 0, None], pa.int8()),
         "half": pa.array(np.array([0.1, np.nan, -2], np.float16)),
-        "zoned": pa.array([pd.Timestamp("2024-07-01 02:00:00.5", tz="Europe/Berlin"), None, pd.Timestamp("1969-12-31 23:59:59.25", tz="Europe/Berlin")]),
+        "zoned": pa.array(
+            [
+                pd.Timestamp("2024-07-01 02:00:00.5", tz="Europe/Berlin"),
+                None,
+                pd.Timestamp("1969-12-31 23:59:59.25", tz="Europe/Berlin"),
+            ]
+        ),
         "date": pa.array([dt.date(1960, 2, 29), None, dt.date(2024, 1, 1)]),
         "time": pa.array([dt.time(13, 45), None, dt.time(0, 0, 1)]),
         "null": pa.nulls(3),
@@ -88,16 +139,29 @@ def special() -> None:
         "tags": pa.array([["a", 'b "c"'], [], None]),
         "nested": pa.array([[[1, None], [], None], [[2]], None]),
         "place": pa.array([{"x": 1.5, "near": ["p"]}, None, {"x": None, "near": []}]),
-        "map": pa.array([[("k", 1), ("l", None)], [], None], pa.map_(pa.string(), pa.int32())),
+        "map": pa.array(
+            [[("k", 1), ("l", None)], [], None], pa.map_(pa.string(), pa.int32())
+        ),
     }
-    pq.write_table(pa.table(columns), "types.parquet", compression="brotli", store_schema=False, write_statistics=False)
+    pq.write_table(
+        pa.table(columns),
+        "types.parquet",
+        compression="brotli",
+        store_schema=False,
+        write_statistics=False,
+    )
     book = openpyxl.Workbook()
     sheet = book.worksheets[0]
     sheet.append(["x", "time", "old", "text", "y"])
     sheet.append([0.1 + 0.2, dt.time(13, 45), dt.date(1900, 1, 31), "007", "=A2*2"])
     sheet.append([1e-9, None, dt.date(2024, 2, 29), "two\nlines", "#N/A"])
+    texts = book.create_sheet("texts")
+    for row in (["x", "y"], ["1,125", 2.125], ["0,5", 3]):
+        texts.append(row)
     book.save("types.xlsx")
-    np.save("fortran.npy", np.asfortranarray(np.arange(-3, 9).reshape(4, 3).astype(">i2")))
+    np.save(
+        "fortran.npy", np.asfortranarray(np.arange(-3, 9).reshape(4, 3).astype(">i2"))
+    )
     np.save("objects.npy", np.array([1, "a"], dtype=object))
 
 
