@@ -48,9 +48,12 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	}
 	train, test, tested := spec.splits()
 	validation, validated := spec.validation()
+	if spec.Validation.heldOut() {
+		validation.holdout = train.holdout
+	}
 	seen = &Summary{Format: spec.Format, Train: &Part{File: train.files.main(), trained: true}}
 	train.seen = seen.Train
-	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train}
+	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train, Fit: shard.Fit{Splitter: spec.splitter()}}
 	if all.Train.Fit.Tokenizers, err = spec.LoadTokenizers(root, nil); err != nil {
 		return all, nil, err
 	}

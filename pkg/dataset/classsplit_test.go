@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A class keeps a record for training, whatever the seed, and the split is that of
-// earlier versions where it was possible.
+// A class keeps a record for training, whatever the seed. The first splitter changes
+// nothing else for that.
 func TestRareClass(t *testing.T) {
 	var table strings.Builder
 	table.WriteString("x,kind\n")
@@ -21,7 +21,7 @@ func TestRareClass(t *testing.T) {
 	repaired := 0
 	for seed := range 20 {
 		section := map[string]any{"format": "csv", "train": "rare.csv", "test": map[string]any{"fraction": 0.2, "seed": seed},
-			"target": "kind", "columns": map[string]any{"kind": "category"}, "normalise": "none"}
+			"target": "kind", "columns": map[string]any{"kind": "category"}, "normalise": "none", "splitter": 1}
 		spec, train, test := build(t, section, root)
 		b := all(t, open(t, spec, root, train, ""))
 		if i := slices.Index(b.X, 40); i < 0 || b.Classes[i] != 2 {

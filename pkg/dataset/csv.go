@@ -1,9 +1,7 @@
 package dataset
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"unicode/utf8"
 
@@ -101,7 +99,7 @@ const (
 
 // csvFormat returns the catalogue's entry.
 func csvFormat() format {
-	fields := append(filesFields("path", "stratify", "group"), csvFields(colNumber, colCategory, colDate, colList, colID, colText, colImage, colIgnore)...)
+	fields := append(filesFields("path", "stratify", "group", "time", "folds", "fold"), csvFields(colNumber, colCategory, colDate, colList, colID, colText, colImage, colIgnore)...)
 	extendTableFields(fields)
 	target := slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "target" })
 	fields[target].Type, fields[target].Required = nn.TypeTexts, false
@@ -117,7 +115,7 @@ func csvFormat() format {
 			Summary: "the maximum number of features of a category or list input; beyond it, rare and unseen values share the last"},
 		nn.Field{Name: "dates", Type: nn.TypeText, Values: []string{textfile.DayFirst, textfile.MonthFirst},
 			Summary: "order of day and month in ambiguous dates such as 01/02/2024"},
-		imageField())
+		imageField(), splitterField())
 	return format{
 		Entry: nn.Entry{
 			Name:    "csv",
@@ -152,6 +150,8 @@ func extendTableFields(fields []nn.Field) {
 		case "normalise":
 			f.Values = []string{"standard", "minmax", "robust", "quantile", "none"}
 			f.Summary += "; robust: by median and interquartile range, clipped smoothly to ±3; quantile: to their rank, uniform with variance 1"
+		case "unknown":
+			f.Summary += ". In rows that are held out of the training file it is never an error"
 		case "normalise_target":
 			f.Summary = "scales a numeric target"
 		}
@@ -251,20 +251,6 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 	o.checkInputs(bad)
 	o.checkTokenizers(bad)
 	return o
-}
-
-// checkSplit checks the columns that splits go by. The group is ignored unless it has a type.
-func (o *CSV) checkSplit(a nn.Args, bad reporter) {
-	if a.Mapping("test").Bool("stratify") && o.kind(o.classTarget()) != colCategory {
-		bad("test.stratify", "needs classes, but the target is a number")
-	}
-	if group := cmp.Or(a.Mapping("test").Text("group"), a.Mapping("validation").Text("group")); o.isTarget(group) && group != "" {
-		bad("target", "column %q is also the group of the split, so that no test class would be trained; name another column as group", group)
-	} else if group != "" && o.Columns[group] == "" {
-		columns := map[string]string{group: colIgnore}
-		maps.Copy(columns, o.Columns)
-		o.Columns = columns
-	}
 }
 
 // kind returns the type of a column.

@@ -47,6 +47,13 @@ func (o *CSV) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*ta
 
 func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
 	o = o.withDefaults()
+	s, err := o.assign(ctx, e, s)
+	if err != nil {
+		return err
+	}
+	if s.holdout != nil { // the seed decides whether a rare category is trained
+		o.Unknown = "zero"
+	}
 	o.fitted = m
 	if o.unlabelled = s.unlabelled; o.unlabelled {
 		o.nameAll(m)

@@ -27,11 +27,15 @@ const (
 
 func (o *CSV) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
 	o = o.withDefaults()
-	var draws *partition.Stratifier
-	if (s.part.Fraction > 0 || s.part.Validation.Fraction > 0) && o.kind(o.classTarget()) == colCategory && !o.echo && s.part.Group == "" {
+	s, err := o.assign(ctx, e, s)
+	if err != nil {
+		return nil, err
+	}
+	var draws *partition.Stratifier // of the first splitter
+	if s.holdout == nil && (s.part.Fraction > 0 || s.part.Validation.Fraction > 0) && o.kind(o.classTarget()) == colCategory && !o.echo && s.part.Group == "" {
 		draws = &partition.Stratifier{Part: s.part, Stratify: s.part.Stratify}
 	}
-	err := o.learn(ctx, e, s, m, draws)
+	err = o.learn(ctx, e, s, m, draws)
 	if draws == nil || err != nil {
 		return nil, err
 	}
@@ -54,8 +58,12 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 	if err := o.checkNames(rows, s); err != nil {
 		return err
 	}
-	rows.IncludeHeldOut = draws != nil
 	learners := o.learners(rows)
+	var classes []*learner // they see held-out rows too: a fold, group or period may have a class to itself
+	if s.holdout != nil {
+		classes = slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.isTarget(l.name) || l.kind != colCategory })
+	}
+	rows.IncludeHeldOut = draws != nil || len(classes) > 0
 	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
 	for {
 		err := rows.Next()
@@ -71,10 +79,11 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 		if draws != nil {
 			draws.Add(rows.Number, rows.Class())
 		}
-		for _, l := range learners {
-			if !rows.Kept {
-				break
-			}
+		seeing := learners
+		if !rows.Kept {
+			seeing = classes
+		}
+		for _, l := range seeing {
 			if err := l.see(rows); err != nil && !o.echo && rows.NoRecord() == "" {
 				return o.diagnose(ctx, e, s, err)
 			} else if err != nil {

@@ -19,11 +19,13 @@ import (
 func filesFields(keys ...string) []nn.Field {
 	aside := []string{"skip", "take", "fraction", "seed"}
 	held := slices.Clone(aside)
-	if slices.Contains(keys, "stratify") {
-		aside = append(aside, "stratify")
+	for _, key := range []string{"stratify", "group", "time"} {
+		if slices.Contains(keys, key) {
+			aside, held = append(aside, key), append(held, key)
+		}
 	}
-	if slices.Contains(keys, "group") {
-		aside, held = append(aside, "group"), append(held, "group")
+	if slices.Contains(keys, "folds") {
+		aside = append(aside, "folds", "fold")
 	}
 	if slices.Contains(keys, "last") {
 		aside, held = append(aside, "last", "from"), append(held, "last", "from")
@@ -54,14 +56,18 @@ func splitFields(keys ...string) []nn.Field {
 		{Name: "take", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1e12), Summary: "uses at most this many records after those skipped; 0 uses all"},
 		{Name: "fraction", Type: nn.TypeNumber, Above: bound(0), Below: bound(1),
 			Summary: "holds out this fraction of the training records, instead of reading other files"},
+		{Name: "folds", Type: nn.TypeInteger, Min: bound(2), Max: bound(maxFolds), Summary: "divides the training records into this many folds for cross-validation, instead of a fraction"},
+		{Name: "fold", Type: nn.TypeInteger, Min: bound(1), Max: bound(maxFolds), Summary: "the fold that is the test set, from 1"},
 		{Name: "last", Type: nn.TypeInteger, Min: bound(1), Max: bound(1e12), Summary: "holds out this many rows at the end of each series, instead of a fraction"},
 		{Name: "from", Type: nn.TypeText, Summary: "holds out the rows from this time on, such as 2024-07-01, instead of a fraction"},
 		{Name: "seed", Type: nn.TypeInteger, Default: 0, Min: bound(-1 << 63), Max: bound(1 << 64),
 			Summary: "seed of the random split"},
 		{Name: "stratify", Type: nn.TypeBoolean, Default: false,
-			Summary: "stratified split: holds out the same fraction of each class. Either way, each class keeps a record for training"},
+			Summary: "stratified split: holds out the same fraction of each class, or of each quantile bin of a numeric target"},
 		{Name: "group", Type: nn.TypeText,
-			Summary: "a column, such as patient: rows with the same value stay in one split, and fraction counts values. It holds for both test and validation, and is not an input unless columns gives it a type"},
+			Summary: "a column, such as patient: rows with the same value stay in one split. It holds for both test and validation, and is not an input unless columns gives it a type"},
+		{Name: "time", Type: nn.TypeText,
+			Summary: "a column of dates or numbers: the latest rows are held out. It holds for both test and validation, and is not an input unless columns gives it a type"},
 	}
 	return slices.DeleteFunc(all, func(f nn.Field) bool { return !slices.Contains(keys, f.Name) })
 }
@@ -70,7 +76,7 @@ func splitFields(keys ...string) []nn.Field {
 func filesOf(a nn.Args) Files {
 	return Files{Path: a.Text("path"), Under: pathscope.ToSlash(a.Text("under")), Images: a.Text("images"), Labels: a.Text("labels"),
 		Skip: int64(a.Int("skip")), Take: int64(a.Int("take")), Fraction: a.Float("fraction"), Seed: a.Uint64("seed"), Stratify: a.Bool("stratify"), Group: a.Text("group"),
-		Last: int64(a.Int("last")), From: a.Text("from")}
+		Last: int64(a.Int("last")), From: a.Text("from"), Time: a.Text("time"), Folds: a.Int("folds"), Fold: a.Int("fold")}
 }
 
 // checkFiles checks which fields of the splits go together.
@@ -78,11 +84,10 @@ func checkFiles(s Spec, given nn.Args, bad reporter) {
 	if s.Train.main() == "" {
 		bad("train", "names no file")
 	}
-	switch test, validation := s.Test.Group, s.Validation.Group; {
-	case test != "" && validation != "" && test != validation:
-		bad("validation.group", "is %q, but test.group is %q; both splits go by one column", validation, test)
-	case test+validation != "" && s.Test.Stratify:
-		bad("test.stratify", "cannot be combined with group, which keeps the rows of a group together; remove one of them")
+	checkSplitColumn(s, "group", s.Test.Group, s.Validation.Group, bad)
+	checkSplitColumn(s, "time", s.Test.Time, s.Validation.Time, bad)
+	if h := s.holdout(); h.group != "" && h.time != "" {
+		bad(strings.TrimPrefix(h.field("time"), "data."), "a split goes by group or by time; remove one of them")
 	}
 	for _, set := range []struct {
 		field string
@@ -94,11 +99,31 @@ func checkFiles(s Spec, given nn.Args, bad reporter) {
 	}
 }
 
+// checkSplitColumn checks the columns that the field group or time names in the two sets.
+func checkSplitColumn(s Spec, key, test, validation string, bad reporter) {
+	const conflict = "cannot be combined with %s, which keeps the rows of a %[1]s together; remove one of them"
+	switch {
+	case test+validation == "":
+	case test != "" && validation != "" && test != validation:
+		bad("validation."+key, "is %q, but test.%s is %q; both splits go by one column", validation, key, test)
+	case s.Test.Stratify:
+		bad("test.stratify", conflict, key)
+	case s.Validation.Stratify:
+		bad("validation.stratify", conflict, key)
+	}
+}
+
 // check checks the files of a test or validation set.
 func (f Files) check(bad reporter) {
 	switch named := f.main() != "" || f.Labels != ""; {
 	case named && f.Fraction != 0:
 		bad(".fraction", "the set has files of its own; give fraction or files, not both")
+	case f.Folds != 0 && (named || f.Fraction != 0):
+		bad(".folds", "give only one of path, fraction and folds")
+	case f.Folds == 0 && f.Fold != 0:
+		bad(".fold", "needs folds, the number of all folds")
+	case f.Folds != 0 && (f.Fold == 0 || f.Fold > f.Folds):
+		bad(".fold", "expected the fold to test, from 1 to %d; `lockstep cv` trains all of them", f.Folds)
 	case named && f.heldOut(), f.Fraction != 0 && f.Last != 0, (f.Fraction != 0 || f.Last != 0) && f.From != "":
 		bad("", "give only one of path, fraction, last and from")
 	case !named && !f.heldOut():
@@ -107,6 +132,8 @@ func (f Files) check(bad reporter) {
 		bad(".stratify", "goes with fraction; the set has files of its own")
 	case named && f.Group != "":
 		bad(".group", "goes with fraction; the set has files of its own")
+	case named && f.Time != "":
+		bad(".time", "goes with fraction; the set has files of its own")
 	case named && f.main() == "":
 		bad(".images", "missing: labels need their images")
 	case !named && (f.Skip != 0 || f.Take != 0):

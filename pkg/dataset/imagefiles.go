@@ -165,7 +165,7 @@ func (e *env) walk(ctx context.Context, s split, ignored func(name string) bool,
 // those that fractions set aside, or these alone.
 func (o *Images) sample(ctx context.Context, e *env, s split) (func(imageFile) bool, error) {
 	p := s.part
-	if o.Decoder == firstDecoder || p.Skip+p.Take == 0 && p.Fraction+p.Validation.Fraction == 0 {
+	if s.holdout == nil && (o.Decoder == firstDecoder || p.Skip+p.Take == 0 && p.Fraction+p.Validation.Fraction == 0) {
 		return func(f imageFile) bool { return p.Keep(f.number) }, nil
 	}
 	s.seen = nil
@@ -178,17 +178,27 @@ func (o *Images) sample(ctx context.Context, e *env, s split) (func(imageFile) b
 		return nil, err
 	}
 	chosen := partition.SampleStratified(classes, p.Skip, p.Take)
-	p.Skip, p.Take = 0, 0
-	draws := partition.Stratifier{Part: p, Stratify: p.Stratify}
-	for i, class := range classes {
-		if chosen[i] {
-			draws.Add(int64(i), class)
+	addChosen := func(add func(number int64, class string)) {
+		for i, class := range classes {
+			if chosen[i] {
+				add(int64(i), class)
+			}
 		}
 	}
-	p.Thresholds, p.Validation.Thresholds = draws.Thresholds()
+	s, err = s.assigned(func(plan *partition.Plan, _ split) error {
+		plan.Key = partition.ByClass
+		addChosen(plan.Add)
+		return nil
+	})
+	if p = s.part; s.holdout == nil {
+		draws := partition.Stratifier{Part: p, Stratify: p.Stratify}
+		addChosen(draws.Add)
+		p.Thresholds, p.Validation.Thresholds = draws.Thresholds()
+	}
+	p.Skip, p.Take = 0, 0
 	return func(f imageFile) bool {
 		return f.number < int64(len(chosen)) && chosen[f.number] && p.KeepOf(f.number, f.class)
-	}, nil
+	}, err
 }
 
 // errBroken is of an image that cannot be read because of what is in its file.

@@ -49,7 +49,7 @@ func imagesFormat() format {
 		Entry: nn.Entry{
 			Name:    "images",
 			Summary: "a folder with one subfolder of images per class, or a .tar or .tar.gz of it; images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files",
-			Fields: append(append(filesFields("path", "under", "stratify"), pixelFields()...),
+			Fields: append(append(filesFields("path", "under", "stratify", "folds", "fold"), pixelFields()...),
 				nn.Field{Name: "size", Type: nn.TypeIntegers, Required: true, Min: bound(1), Max: bound(maxSide), Summary: "height and width in pixels, or one number for both"},
 				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grayscale: one channel instead of red, green and blue"},
 				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false, Summary: "resizes the whole image to the size, instead of a center crop that keeps the aspect ratio"},
@@ -62,7 +62,8 @@ func imagesFormat() format {
 				nn.Field{Name: "broken", Type: nn.TypeNumber, Default: 0.0, Min: bound(0), Max: bound(1),
 					Summary: "skips unreadable images if they are at most this fraction of a split; otherwise they are an error"},
 				nn.Field{Name: "decoder", Type: nn.TypeInteger, Default: newestDecoder, Min: bound(firstDecoder), Max: bound(newestDecoder),
-					Summary: "version of the image decoder; 1 reads only .jpg, .jpeg and .png files, as they are stored, and counts hidden folders as classes"}),
+					Summary: "version of the image decoder; 1 reads only .jpg, .jpeg and .png files, as they are stored, and counts hidden folders as classes"},
+				splitterField()),
 		},
 		decode: decodeImages,
 	}
@@ -101,6 +102,12 @@ func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 		s.images++
 		return nil
 	})
+	if err == nil && s.holdout != nil && s.holdout.test.Folds > 0 { // a fold may hold all images of a class
+		err = o.files(ctx, e, s.whole(), func(f imageFile) error {
+			classes[f.class] = true
+			return nil
+		})
+	}
 	if err != nil {
 		return nil, err
 	}

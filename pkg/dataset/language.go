@@ -13,6 +13,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -48,7 +49,7 @@ func languageFormat() format {
 			Name: "language",
 			Summary: "data for a pretrained language model: a text file, or JSON Lines (.jsonl) with `text`, `messages`, or `prompt` and `completion`; " +
 				"a conversation has a loss only on its answers; optionally compressed",
-			Fields: append(filesFields("path"), encodingField(),
+			Fields: append(filesFields("path"), splitterField(), encodingField(),
 				nn.Field{Name: "length", Type: nn.TypeInteger, Min: bound(4), Max: bound(1 << 16),
 					Summary: "maximum number of tokens per record; by default 1024 for JSON Lines and 512 for text. Longer documents are split. A longer conversation loses later turns, then the middle of its prompt, and is skipped if its answer still does not fit"},
 				nn.Field{Name: "template", Type: nn.TypeText,
@@ -189,6 +190,17 @@ type lineError struct{ error }
 
 // lines calls f with the examples of a split and their lines.
 func (o *Language) lines(ctx context.Context, e *env, s split, f func(x corpus.Example, line int) error) error {
+	s, err := s.assigned(func(plan *partition.Plan, all split) error {
+		n := all.part.Skip
+		return o.lines(ctx, e, all, func(corpus.Example, int) error {
+			plan.Add(n, "")
+			n++
+			return nil
+		})
+	})
+	if err != nil {
+		return err
+	}
 	src, err := e.Open(s.path, s.files.Path)
 	if err != nil {
 		return err

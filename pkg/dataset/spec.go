@@ -24,6 +24,8 @@ type Spec struct {
 	// Validation records, if there are any, are evaluated after every epoch, and decide on
 	// early stopping and the learning rate. The test set is then measured once, at the end.
 	Validation Files
+	// Splitter is the version of the rules by which records are held out at random; 0 is the newest.
+	Splitter int
 	// Options are the settings of the format: *IDX, *CSV, …
 	Options Options
 	// Scope says which files may be read, and where they lie; nil allows all.
@@ -45,16 +47,22 @@ type Files struct {
 	// Skip leaves out the first records, Take all after that many; 0 takes all.
 	Skip, Take int64
 	// Fraction, in a test split without files, takes this fraction of the training
-	// files' records from the training set; 0 < Fraction < 1. Format csv picks
-	// them at random by Seed, the others take the last.
+	// files' records from the training set; 0 < Fraction < 1. Tables, images and
+	// JSON Lines are drawn at random by Seed; the other formats take the last.
 	Fraction float64
 	Seed     uint64
-	// Stratify takes the same share of each class, in format csv. Otherwise shares differ
-	// by chance, and a class keeps one record for training at least.
+	// Stratify takes the same fraction of each class, or of each quantile bin of a numeric target.
+	// With or without it, a Fraction leaves each class a record for training.
 	Stratify bool
-	// Group names a column of format csv. Rows with the same value in it stay in one split, and
-	// Fraction is a fraction of the values. If either Test or Validation names it, it holds for both.
+	// Group names a column of format csv. Rows with the same value in it stay in one split.
+	// If either Test or Validation names it, it holds for both.
 	Group string
+	// Time names a column of dates or numbers in format csv: the latest rows are held out. It holds
+	// for both sets, as Group does.
+	Time string
+	// Folds replaces the Fraction of a test set in formats csv and images: the records are divided into
+	// so many folds, and the one numbered Fold, from 1, is held out.
+	Folds, Fold int
 	// Last and From replace Fraction in format series: they take the last rows of each series, or
 	// those from a time on.
 	Last int64
@@ -62,7 +70,7 @@ type Files struct {
 }
 
 // heldOut reports whether the split is a part of the training files.
-func (f Files) heldOut() bool { return f.Fraction != 0 || f.Last != 0 || f.From != "" }
+func (f Files) heldOut() bool { return f.Fraction != 0 || f.Folds != 0 || f.Last != 0 || f.From != "" }
 
 // IsZero reports whether nothing is said.
 func (f Files) IsZero() bool { return f == Files{} }
@@ -162,11 +170,17 @@ func NewSpec(n nn.Node) (Spec, error) {
 	if n.Kind == tableFormat().Name {
 		spec.Format = csvFormat().Name
 	}
+	if a.Has("splitter") && a.Int("splitter") == firstSplitter {
+		spec.Splitter = firstSplitter
+	}
 	if a.Has("name") {
 		checkName(spec, bad)
 	}
 	checkFiles(spec, a, bad)
 	spec.Options = all[i].decode(a, bad)
+	if spec.Splitter == firstSplitter && spec.needsExactSplit() {
+		bad("splitter", "1 has no folds, no split by time, and stratifies only the classes of a test set; remove it")
+	}
 	if len(errs) > 0 {
 		return Spec{}, errs
 	}

@@ -19,6 +19,8 @@ type split struct {
 	path  string // the field of the job, for errors: "data.train"
 	files Files
 	part  partition.Part
+	// holdout is nil unless the split is a part of exact size of the training file.
+	holdout *holdout
 	// unlabelled records are to be predicted: of their columns only the inputs are
 	// read, and targets need not be there.
 	unlabelled bool
@@ -63,6 +65,9 @@ func (s *Spec) splits() (train, test split, ok bool) {
 	train = split{path: "data.train", files: s.Train, part: partition.Part{Skip: s.Train.Skip, Take: s.Train.Take}, fitted: true}
 	train.part.Group = cmp.Or(s.Test.Group, s.Validation.Group)
 	train.part.Validation = partition.Validation{Fraction: s.Validation.Fraction, Seed: s.Validation.Seed}
+	if s.splitter() == exactSplitter {
+		train.holdout = s.holdout()
+	}
 	train.tails = [2]timeseries.Tail{s.Test.tail("data.test"), s.Validation.tail("data.validation")}
 	if s.Test.IsZero() {
 		return train, test, false
@@ -78,8 +83,9 @@ func (s *Spec) splits() (train, test split, ok bool) {
 	return train, test, true
 }
 
-// splitOf returns the split that a manifest is of.
-func (s *Spec) splitOf(m *shard.Manifest) (split, error) {
+// splitOf returns the split that a manifest is of, by the splitter that made it.
+func (s Spec) splitOf(m *shard.Manifest) (split, error) {
+	s.Splitter = max(m.Fit.Splitter, firstSplitter)
 	train, test, hasTest := s.splits()
 	switch {
 	case m.Split == shard.Validation:

@@ -69,6 +69,7 @@ func (t Tokens) of(fit shard.Fit) Tokens {
 // As returns s for data that are to be encoded as those of a fit were: of the options that an
 // earlier version lacked, it has those by which that version worked.
 func (s Spec) As(fit shard.Fit) Spec {
+	s.Splitter = max(fit.Splitter, firstSplitter)
 	switch o := s.Options.(type) {
 	case *Text:
 		c := *o

@@ -155,6 +155,7 @@ func (s *Summary) compareClasses(name string, p *Part, spec Spec) {
 	if name == "validation" {
 		files = spec.Validation
 	}
+	h := spec.holdout()
 	var missing []string
 	for i, c := range s.Train.Classes {
 		if c.Count >= minRows && i < len(p.Classes) && p.Classes[i].Count == 0 {
@@ -167,7 +168,7 @@ func (s *Summary) compareClasses(name string, p *Part, spec Spec) {
 	}
 	switch subject = fmt.Sprintf(subject, firstThree(missing)); {
 	case len(missing) == 0:
-	case files.Fraction > 0 && canStratify(spec.Format):
+	case files.heldOut() && canStratify(spec.Format) && !files.Stratify && h.group+h.time == "":
 		s.add(name+".stratify", p.File, "%s not in the %s set; set stratify: true", subject, name)
 	default:
 		s.add(name, p.File, "%s not in the %s set; add records of %s", subject, name, pronoun)
@@ -206,10 +207,10 @@ func (s *Summary) compareRecords(name string, p *Part, spec Spec) {
 		files = spec.Validation
 	}
 	remedy := "remove them from one of the sets"
-	if files.Fraction > 0 {
+	if files.Fraction > 0 || files.Folds > 0 {
 		remedy = "remove the duplicates"
 	}
-	if _, table := spec.Options.(*CSV); table && files.Fraction > 0 && spec.Test.Group+spec.Validation.Group == "" {
+	if _, table := spec.Options.(*CSV); table && files.heldOut() && spec.holdout().group+spec.holdout().time == "" {
 		remedy += fmt.Sprintf(", or keep related rows in one split with %s.group: COLUMN", name)
 	}
 	s.add(name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, remedy)

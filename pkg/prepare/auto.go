@@ -104,7 +104,9 @@ const (
 func (a *auto) setSplits(records int, classes bool) int {
 	holdOut := func(path string, given dataset.Files, fraction float64, split object) {
 		if a.Has(path) {
-			fraction = given.Fraction
+			if fraction = given.Fraction; given.Folds > 0 {
+				fraction = 1 / float64(given.Folds)
+			}
 		} else {
 			fraction = min(fraction, math.Ceil(1000*maxHeldOut/float64(records))/1000)
 			split["fraction"] = fraction
@@ -113,7 +115,7 @@ func (a *auto) setSplits(records int, classes bool) int {
 		records -= int(float64(records) * fraction)
 	}
 	test := object{}
-	if classes && a.Data.Validation.Group == "" {
+	if classes && a.Data.Validation.Group+a.Data.Validation.Time == "" {
 		test["stratify"] = true
 	}
 	if holdOut("data.test", a.Data.Test, testFraction, test); records >= minValidated || a.Has("data.validation") {

@@ -30,6 +30,9 @@ type Fit struct {
 	// Decoder is the version of the rules that turn files into images; 0 is 1, of a fit that
 	// was made before there was another.
 	Decoder int `json:"decoder,omitempty"`
+	// Splitter is the version of the rules that held records out of the training file at random. It is
+	// 0 for the first version, and if none were.
+	Splitter int `json:"splitter,omitempty"`
 	// Separator is the field separator of the training table if the job sets data.decimal,
 	// which describes files of that dialect. Otherwise it is "".
 	Separator string `json:"separator,omitempty"`
@@ -96,7 +99,7 @@ func (f Fit) coded() Fit {
 		return columns
 	}
 	f.Columns, f.Target, f.Time, f.Separator = plain(f.Columns), plain(f.Target), nil, ""
-	f.Padded = false
+	f.Padded, f.Splitter = false, 0
 	if c := f.Forecast; c != nil && (c.WindowScaling || len(c.Ahead) > 0) {
 		f.Forecast = &Forecast{Ahead: plain(c.Ahead), WindowScaling: c.WindowScaling, Deviations: c.Deviations}
 	} else {

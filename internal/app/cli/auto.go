@@ -31,6 +31,7 @@ the data; ` + "`lockstep init`" + ` writes that job as a file.`
 // autoFlags describe the automatic job of a command line whose FILE is data.
 type autoFlags struct {
 	target, test, time, by    string
+	group, splitTime          string
 	quantiles                 []float64
 	horizon                   int
 	textEncoder, imageEncoder string
@@ -42,6 +43,8 @@ func (f *jobFile) addAutoFlags(flags *pflag.FlagSet) {
 	f.auto = a
 	flags.StringVar(&a.target, "target", "", "the column of a table to predict, or several with commas")
 	flags.StringVar(&a.test, "test", "", "the test data (default: a fifth of FILE)")
+	flags.StringVar(&a.group, "split-group", "", "keep the rows with the same value in this column in one split")
+	flags.StringVar(&a.splitTime, "split-time", "", "hold out the latest rows by this column of dates or numbers")
 	flags.Float64SliceVar(&a.quantiles, "quantiles", nil, "predict these quantiles of the target, such as 0.1,0.5,0.9")
 	flags.Lookup("quantiles").DefValue = ""
 	flags.StringVar(&a.time, "time", "", "forecast: the column of time, or several with commas")
@@ -108,6 +111,13 @@ func (a *autoFlags) job(path string) []byte {
 	b.WriteString("data:\n")
 	field("  train", path, true)
 	field("  test", a.test, a.test != "")
+	if split := splitBy(a.group, a.splitTime); a.test == "" {
+		split["fraction"] = 0.2
+		field("  test", split, len(split) > 1)
+	} else {
+		split["fraction"] = 0.1
+		field("  validation", split, len(split) > 1)
+	}
 	columns("  target", a.target)
 	columns("  time", a.time)
 	columns("  by", a.by)
@@ -121,6 +131,17 @@ func (a *autoFlags) job(path string) []byte {
 	field("model", map[string]any{"auto": encoders}, true)
 	field("loss", map[string]any{"quantile": map[string]any{"quantiles": slices.Sorted(slices.Values(a.quantiles))}}, len(a.quantiles) > 0)
 	return []byte(b.String())
+}
+
+// splitBy returns the fields of a split by the columns that are not "".
+func splitBy(group, time string) map[string]any {
+	split := map[string]any{}
+	for key, column := range map[string]string{"group": group, "time": time} {
+		if column != "" {
+			split[key] = column
+		}
+	}
+	return split
 }
 
 // nameOfData returns the name of the job for a file or folder.

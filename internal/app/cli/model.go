@@ -180,8 +180,10 @@ func (u *modelUse) prepare(ctx context.Context, p *model.Parts) (*checked, error
 	if err != nil {
 		return nil, err
 	}
-	if p.Data != nil { // with the image decoder and tokenizer that the model was trained with
+	if p.Data != nil { // with the image decoder, tokenizer and splitter that the model was trained with
 		spec.Data = spec.Data.As(p.Data.Fit)
+	} else if u.path != "" { // a model file without a fit is older than the second splitter
+		spec.Data.Splitter = 1
 	}
 	c, err := checkData(ctx, spec, request.GetDataRoot())
 	if err != nil {

@@ -1,6 +1,10 @@
 // Package partition decides which records of a file belong to the training, validation and test
-// split: by position, at random, stratified by class, or by group. Every decision is a pure
-// function of the seeds and the record's number, class or group, so all workers agree on it.
+// split: by position, at random, stratified, by group or by time. Every decision is a pure function
+// of the seeds and the records, so all workers agree on it.
+//
+// A Plan sees all records and makes splits of exact size, or the folds of a cross-validation. A Part
+// without Roles, with Stratifier and ChooseGroups, draws each record independently, as the stored jobs
+// and models of the first splitter need.
 package partition
 
 import "github.com/lockstep-ml/lockstep/internal/base/philox"
@@ -20,7 +24,8 @@ type Part struct {
 	// Thresholds replace the fraction for some classes: see Stratifier.
 	Thresholds map[string]float32
 	Validation Validation
-	Rows       *RowSet // those of the part, if neither a run nor draws tell
+	Rows       *RowSet    // those of the part, if neither a run nor draws tell
+	Roles      Assignment // replaces the draws, unless it is nil
 }
 
 // Validation says which of the training records that a part leaves are set aside for validation.
@@ -56,10 +61,24 @@ func (p Part) KeepOf(i int64, class string) bool {
 	if !p.Has(i) {
 		return false
 	}
+	if p.Roles != nil {
+		return p.Roles.Of(i) == p.role()
+	}
 	if p.Fraction > 0 && below(p.draw(i), p.Fraction, p.Thresholds, class) != p.Test {
 		return false
 	}
 	return p.Validation.Fraction == 0 || below(p.Validation.draw(i), p.Validation.Fraction, p.Validation.Thresholds, class) == p.Validation.Only
+}
+
+// role returns the role of the part's records.
+func (p Part) role() Role {
+	switch {
+	case p.Test:
+		return InTest
+	case p.Validation.Only:
+		return InValidation
+	}
+	return InTraining
 }
 
 // draw returns the number, from 0 to 1, that decides whether record i is held.

@@ -1,0 +1,205 @@
+package partition
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+)
+
+// draw chooses the records of one Holdout.
+type draw struct {
+	Holdout
+	records []record // not empty
+	keys    int      // all keys are below it
+	random  philox.Stream
+	hold    func(record)
+}
+
+// counts returns the number of records with each key.
+func (d *draw) counts() []int {
+	counts := make([]int, d.keys)
+	for _, r := range d.records {
+		counts[r.key]++
+	}
+	return counts
+}
+
+func shuffle[T any](random philox.Stream, s []T) {
+	random.Shuffle(len(s), func(i, j int) { s[i], s[j] = s[j], s[i] })
+}
+
+// atRandom holds out random records. If the keys are classes, a fraction leaves a record of each.
+func (d *draw) atRandom(classes bool) {
+	slices.SortFunc(d.records, func(a, b record) int { return cmp.Compare(a.number, b.number) })
+	shuffle(d.random, d.records)
+	if d.Folds > 0 {
+		d.randomFold()
+		return
+	}
+	counts, wanted := d.counts(), d.size(len(d.records))
+	quotas := slices.Clone(counts)
+	if classes {
+		for key := range quotas {
+			quotas[key] = max(quotas[key]-1, 0)
+		}
+	}
+	if d.Stratify {
+		quotas = d.apportion(wanted, counts, quotas)
+	}
+	for _, r := range d.records {
+		if wanted > 0 && quotas[r.key] > 0 {
+			d.hold(r)
+			wanted--
+			quotas[r.key]--
+		}
+	}
+}
+
+// randomFold assigns the shuffled records to the folds in turn; if stratified, key after key.
+func (d *draw) randomFold() {
+	next := make([]int, d.keys) // the position of each key's next record
+	position := 0
+	for key, n := range d.counts() {
+		next[key], position = position, position+n
+	}
+	for i, r := range d.records {
+		if d.Stratify {
+			i = next[r.key]
+			next[r.key]++
+		}
+		if i%d.Folds == d.Fold-1 {
+			d.hold(r)
+		}
+	}
+}
+
+// apportion divides wanted records among the keys in proportion to their counts, by the largest
+// remainder method. No key gets more than its limit.
+func (d *draw) apportion(wanted int, counts, limits []int) []int {
+	n, left := len(d.records), wanted
+	quotas, order := make([]int, d.keys), make([]int, d.keys)
+	for key, count := range counts {
+		quotas[key], order[key] = min(count*wanted/n, limits[key]), key
+		left -= quotas[key]
+	}
+	shuffle(d.random, order) // breaks ties
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(counts[b]*wanted%n, counts[a]*wanted%n) })
+	for left > 0 && len(order) > 0 {
+		order = slices.DeleteFunc(order, func(key int) bool { return quotas[key] == limits[key] })
+		for _, key := range order[:min(left, len(order))] {
+			quotas[key]++
+			left--
+		}
+	}
+	return quotas
+}
+
+// byTime holds out the latest of the sorted records. For a fold they are cut into Folds+1 windows:
+// fold i tests window i+1, and the records after it are returned.
+func (d *draw) byTime() (later []record) {
+	n := len(d.records)
+	from, to := d.cut(n-d.size(n)), n
+	if d.Folds > 0 {
+		from = d.cut(n * d.Fold / (d.Folds + 1))
+	}
+	if d.Fold < d.Folds {
+		to = d.cut(n * (d.Fold + 1) / (d.Folds + 1))
+	}
+	for _, r := range d.records[from:to] {
+		d.hold(r)
+	}
+	return d.records[to:]
+}
+
+// cut returns the position nearest to at where the time changes, or the end if it never does.
+func (d *draw) cut(at int) int {
+	n := len(d.records)
+	key := d.records[min(at, n-1)].key
+	before := sort.Search(n, func(i int) bool { return d.records[i].key >= key })
+	after := sort.Search(n, func(i int) bool { return d.records[i].key > key })
+	if before == 0 || after < n && after-at < at-before {
+		return after
+	}
+	return before
+}
+
+// byGroup holds out random whole groups.
+func (d *draw) byGroup() {
+	sizes := d.counts()
+	var groups []int
+	for group, size := range sizes {
+		if size > 0 {
+			groups = append(groups, group)
+		}
+	}
+	shuffle(d.random, groups)
+	if d.Folds > 0 {
+		groups = d.groupFold(groups, sizes)
+	} else {
+		groups = nearestGroups(groups, sizes, d.size(len(d.records)))
+	}
+	held := make([]bool, d.keys)
+	for _, group := range groups {
+		held[group] = true
+	}
+	for _, r := range d.records {
+		if held[r.key] {
+			d.hold(r)
+		}
+	}
+}
+
+// groupFold returns the groups of the fold. Each group, largest first, joins the smallest fold.
+func (d *draw) groupFold(groups, sizes []int) (chosen []int) {
+	slices.SortStableFunc(groups, func(a, b int) int { return cmp.Compare(sizes[b], sizes[a]) })
+	folds := make([]int, d.Folds)
+	for _, group := range groups {
+		smallest := slices.Index(folds, slices.Min(folds))
+		if folds[smallest] += sizes[group]; smallest == d.Fold-1 {
+			chosen = append(chosen, group)
+		}
+	}
+	return chosen
+}
+
+// nearestGroups may revise its last revisedGroups choices, with searchedGroups candidates.
+const (
+	revisedGroups  = 16
+	searchedGroups = 256
+)
+
+// nearestGroups returns at least one group, with about wanted records in all. It takes groups in
+// their order while they fit, and solves a subset sum problem for the last few.
+func nearestGroups(groups, sizes []int, wanted int) []int {
+	n := 0
+	for sum := 0; n < len(groups) && sum+sizes[groups[n]] <= wanted; n++ {
+		sum += sizes[groups[n]]
+	}
+	n = max(n-revisedGroups, 0)
+	chosen, candidates := slices.Clone(groups[:n]), groups[n:min(n+searchedGroups, len(groups))]
+	for _, group := range chosen {
+		wanted -= sizes[group]
+	}
+	smallest := sizes[slices.MinFunc(candidates, func(a, b int) int { return cmp.Compare(sizes[a], sizes[b]) })]
+	last := make([]uint16, max(2*wanted, smallest)+1) // by sum: 1 + the candidate that first completed it
+	for i := 0; i < len(candidates) && last[wanted] == 0; i++ {
+		size := sizes[candidates[i]]
+		for sum := len(last) - 1; sum >= size; sum-- {
+			if last[sum] == 0 && (sum == size || last[sum-size] != 0) {
+				last[sum] = uint16(i + 1)
+			}
+		}
+	}
+	best, distance := smallest, func(sum int) int { return max(sum-wanted, wanted-sum) }
+	for sum := range last {
+		if last[sum] != 0 && distance(sum) < distance(best) {
+			best = sum
+		}
+	}
+	for ; best > 0; best -= sizes[chosen[len(chosen)-1]] {
+		chosen = append(chosen, candidates[last[best]-1])
+	}
+	return chosen
+}
