@@ -48,7 +48,7 @@ func TestStreamOfASplit(t *testing.T) {
 		"dropped rows": {map[string]any{"format": "csv", "train": "t.csv", "target": "y", "columns": columns, "missing": "drop"}, false,
 			[]string{"0 2  0", "2 4  2", "3 6  3", "4 7  4", "5 8  5"}},
 		"a fraction": {map[string]any{"format": "csv", "train": "t.csv", "test": map[string]any{"fraction": 0.4}, "target": "y", "columns": columns, "missing": "zero"}, true,
-			[]string{"0 2  0"}},
+			[]string{"1 3  1", "5 8  5"}},
 		"a later part": {map[string]any{"format": "csv", "train": map[string]any{"path": "t.csv", "skip": 3, "take": 2}, "target": "y", "columns": columns}, false,
 			[]string{"3 6  3", "4 7  4"}},
 		"windows": {map[string]any{"format": "series", "train": map[string]any{"path": "t.csv", "skip": 2}, "target": "y", "columns": columns, "window": 2}, false,
