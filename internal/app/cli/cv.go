@@ -154,8 +154,11 @@ func (v *crossValidation) checkFlags() error {
 	if err := v.predict.check(); err != nil {
 		return err
 	}
-	if v.predict.columns > 0 || slices.Contains(v.predict.keep, foldColumn) {
-		return usageError{errors.New("--out must name a table, and --keep cannot name a column " + foldColumn)}
+	if v.predict.columns > 0 {
+		return usageError{fmt.Errorf("--out %s: expected a table, such as predictions.csv", v.predict.out)}
+	}
+	if slices.Contains(v.predict.keep, foldColumn) {
+		return usageError{errors.New("--keep fold: the predictions have a column of that name; leave it out, or rename it in the table")}
 	}
 	return checkOut(v.predict.out)
 }
