@@ -21,6 +21,13 @@ const (
 	minFlopsPerParameter = 400
 )
 
+// The threads of one worker divide a step of largeStepFlops per core about as well as workers do, up
+// to largeStepThreads of them, and they share one copy of the weights and the optimizer state.
+const (
+	largeStepFlops   = 5e9
+	largeStepThreads = 8
+)
+
 // threadScaling is the power by which the speed of a worker grows with its threads.
 const threadScaling = 0.8
 
@@ -43,7 +50,11 @@ func fastestWorkers(ctx context.Context, spec *job.Spec, root string, threads in
 	if j != nil {
 		pays = func(workers int) bool { return workersPay(j, workers, machine.Memory()) }
 	}
-	return divideCores(spec, runtime.GOMAXPROCS(0), threads, pays)
+	cores := runtime.GOMAXPROCS(0)
+	large := len(spec.Pretrained) > 0 || j != nil && float64(j.Plan.Flops())*float64(spec.GlobalBatch) >= largeStepFlops*float64(cores)
+	return divideCores(spec, cores, threads, func(workers int) bool {
+		return pays(workers) && (!large || threads > 0 || cores/workers >= largeStepThreads)
+	})
 }
 
 // prepareSmall fits the network to the data. It returns nil if the job's files exceed maxBytes.

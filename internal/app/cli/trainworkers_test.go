@@ -37,6 +37,29 @@ func TestFastArithmeticHasTwoWorkersOnEveryMachine(t *testing.T) {
 	}
 }
 
+func TestLargeStepsShareOneCopyOfTheWeights(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	const dir = "../../../examples/digits"
+	text, err := os.ReadFile(dir + "/job.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, err := job.Decode("job.yaml", text, []string{"model=[{conv2d: 256}, {conv2d: 256}, global_avg_pool, dense]", "global_batch=64"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	j, err := prepareSmall(t.Context(), spec, dir, maxSizingBytes)
+	if j == nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ cores, threads, want int }{{4, 0, 1}, {16, 0, 2}, {2, 1, 2}} {
+		runtime.GOMAXPROCS(c.cores)
+		if got := fastestWorkers(t.Context(), spec, dir, c.threads, j); got != c.want {
+			t.Errorf("%+v: %d workers", c, got)
+		}
+	}
+}
+
 func TestWorkersPay(t *testing.T) {
 	const dir = "../../../examples/digits"
 	text, err := os.ReadFile(dir + "/job.yaml")
