@@ -101,6 +101,10 @@ bench-photos: ## measure time and memory of training on 50,000 small and 5,000 l
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/photos --lockstep dist/lockstep
 
+.PHONY: test-slurm
+test-slurm: ## train on Slurm, through two requeues (root; Debian: slurm-wlm, munge)
+	.ci/slurm
+
 .PHONY: bench-page
 bench-page: ## measure how quickly the web UI shows 10,000 runs (Debian: chromium)
 	go build -o dist/lockstep ./cmd/lockstep
