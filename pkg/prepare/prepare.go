@@ -29,6 +29,7 @@ package prepare
 import (
 	"context"
 	"errors"
+	"iter"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
@@ -237,6 +238,15 @@ func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 		return j.Inference
 	}
 	return plan
+}
+
+// Splits yields the splits that the job has.
+func (j *Job) Splits() iter.Seq2[shard.Split, *Split] {
+	return func(yield func(shard.Split, *Split) bool) {
+		_ = yield(shard.Train, j.Train) &&
+			(j.Validation == nil || yield(shard.Validation, j.Validation)) &&
+			(j.Test == nil || yield(shard.Test, j.Test))
+	}
 }
 
 // StepsPerEpoch returns the number of steps of one pass over the training records.

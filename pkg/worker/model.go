@@ -16,20 +16,14 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // saveModel returns the model of a learner, which must not change while that is in use. The model
 // does not depend on the cluster. The copy on this worker's disk is optional.
-func (w *worker) saveModel(id string, spec *job.Spec, m *shard.Manifest, l learner) (finished, error) {
+func (w *worker) saveModel(id string, metadata map[string]string, l learner) (finished, error) {
 	path, err := w.disk.modelPath(id)
-	if err != nil {
-		return finished{}, err
-	}
-	metadata, err := model.Metadata(spec, m)
 	if err != nil {
 		return finished{}, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -58,6 +59,10 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err != nil {
 		return nil, err
 	}
+	metadata, err := model.TrainedMetadata(j)
+	if err != nil {
+		return nil, err
+	}
 	data, err := w.openData(ctx, j)
 	if err != nil {
 		return nil, absent(a.DataRoot, err)
@@ -80,7 +85,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		t.epochEnd, t.jobEnd = data.validation.measured(), t.epochEnd
 		t.epochEnd.validation = true
 	}
-	t.saveModel = func(l learner) (finished, error) { return w.saveModel(a.JobId, j.Spec, j.Train.Manifest, l) }
+	t.saveModel = func(l learner) (finished, error) { return w.saveModel(a.JobId, metadata, l) }
 	return t, nil
 }
 

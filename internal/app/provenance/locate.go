@@ -1,0 +1,145 @@
+package provenance
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Limits of the search: the levels of folders below the root, and the files and folders that are read.
+const (
+	maxDepth      = 3
+	maxCandidates = 64
+)
+
+// Locate finds the data files that a pinned job does not name yet below root, and returns the job
+// with its data. Where no file has the recorded records, it takes the most similar one.
+func Locate(ctx context.Context, spec *job.Spec, root string, p *model.Provenance) (*prepare.Job, error) {
+	for _, split := range splits() {
+		fields := slices.DeleteFunc(unnamed(spec), func(f string) bool { return !strings.HasPrefix(f, "data."+string(split)) })
+		if len(fields) == 0 {
+			continue
+		}
+		names, err := candidates(root, spec.Data.Format, split)
+		if err != nil {
+			return nil, fmt.Errorf("--data-root: %w", err)
+		}
+		if spec, err = (search{root, split, p.Data[split]}).best(ctx, spec, assignments(fields, names)); err != nil {
+			return nil, err
+		}
+		if spec == nil {
+			return nil, fmt.Errorf("found no file for data.%s below %s: name it with --set %s=PATH", split, root, strings.TrimSuffix(fields[0], ".path"))
+		}
+	}
+	return prepare.Outline(ctx, spec, root)
+}
+
+// search looks for the files of one split.
+type search struct {
+	root  string
+	split shard.Split
+	want  model.DataDigest
+}
+
+// best returns the job with the choice of files whose records are nearest to the wanted ones, or nil
+// if none can be read.
+func (s search) best(ctx context.Context, spec *job.Spec, choices [][]job.Setting) (best *job.Spec, err error) {
+	var least []int64
+	for _, choice := range choices {
+		tried, err := spec.With(choice...)
+		if err != nil {
+			continue
+		}
+		got, ok := s.read(ctx, tried.Data)
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		if !ok {
+			continue
+		}
+		if got.SHA256 == s.want.SHA256 {
+			return tried, nil
+		}
+		equal := len(got.Shards) - len(changedShards(got, s.want))
+		distance := []int64{-int64(equal), max(got.Records-s.want.Records, s.want.Records-got.Records)}
+		if best == nil || slices.Compare(distance, least) < 0 {
+			best, least = tried, distance
+		}
+	}
+	return best, nil
+}
+
+// read returns the digest of the split, read without the splits that have no files yet.
+func (s search) read(ctx context.Context, data dataset.Spec) (d model.DataDigest, ok bool) {
+	for _, f := range []*dataset.Files{&data.Validation, &data.Test} {
+		if f.Path == model.Unnamed || f.Images == model.Unnamed {
+			*f = dataset.Files{}
+		}
+	}
+	all, err := dataset.BuildAll(ctx, data, s.root)
+	m := map[shard.Split]*shard.Manifest{shard.Train: all.Train, shard.Validation: all.Validation, shard.Test: all.Test}[s.split]
+	if err != nil || m == nil {
+		return d, false
+	}
+	return model.DigestOf(m), true
+}
+
+// assignments returns all ways to give each field one of the names.
+func assignments(fields, names []string) (all [][]job.Setting) {
+	if len(fields) == 0 {
+		return [][]job.Setting{nil}
+	}
+	rests := assignments(fields[1:], names)
+	for _, name := range names {
+		for _, rest := range rests {
+			all = append(all, append([]job.Setting{{Path: fields[0], Value: name}}, rest...))
+		}
+	}
+	return all
+}
+
+// candidates returns the files and folders below root that may hold a split, the likeliest first.
+func candidates(root, format string, split shard.Split) (names []string, err error) {
+	unlikely := map[string]int{}
+	err = fs.WalkDir(os.DirFS(root), ".", func(name string, e fs.DirEntry, err error) error {
+		if err != nil && name == "." {
+			return err
+		}
+		depth := strings.Count(name, "/")
+		hidden := err != nil || name != "." && strings.HasPrefix(e.Name(), ".")
+		if !hidden && (e.IsDir() || mayHold(format, strings.ToLower(name))) {
+			names, unlikely[name] = append(names, name), depth
+			if !strings.Contains(strings.ToLower(e.Name()), string(split)[:3]) {
+				unlikely[name] += maxDepth
+			}
+			if e.IsDir() != (format == "images") {
+				unlikely[name] += maxDepth
+			}
+		}
+		if e.IsDir() && (hidden || depth+1 >= maxDepth) {
+			return fs.SkipDir
+		}
+		return nil
+	})
+	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(unlikely[a], unlikely[b]) })
+	return names[:min(len(names), maxCandidates)], err
+}
+
+// mayHold reports whether a file of that name can be a split.
+func mayHold(format, name string) bool {
+	if format == "images" {
+		return strings.Contains(name, ".tar") || strings.HasSuffix(name, ".tgz")
+	}
+	return !slices.Contains([]string{".safetensors", ".onnx", ".yaml", ".yml", ".jpg", ".jpeg", ".png", ".webp"}, path.Ext(name))
+}

@@ -1,0 +1,120 @@
+// Package provenance turns what a model records of its training into a job that can run again.
+//
+// A model records no paths, so that its hash does not depend on them. Job fills in those that the
+// user gives, Locate finds the data files by their content, and Compare says where they differ from
+// the recorded ones.
+package provenance
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Sources says where the user has the files of a job.
+type Sources struct {
+	// Root is the directory of the data.
+	Root string
+	// Files are overrides that name files, such as data.train=train.csv.
+	Files []string
+	// Base is the file of weights, or the folder of a pretrained model, that the job started from.
+	Base string
+}
+
+// splits returns the splits in the order in which they are located: the others are encoded as the first.
+func splits() []shard.Split { return []shard.Split{shard.Train, shard.Validation, shard.Test} }
+
+// Job returns the recorded job, with the files that the user has named.
+func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {
+	spec, err := r.Decode("the model's job", []byte(p.Job), nil)
+	if err != nil {
+		return nil, err
+	}
+	open := unnamed(spec)
+	var settings []job.Setting
+	for _, text := range from.Files {
+		field, path, _ := strings.Cut(text, "=")
+		i := slices.IndexFunc(open, func(f string) bool { return f == field || f == field+".path" })
+		if i < 0 || path == "" {
+			return nil, fmt.Errorf("--set %s: expected FIELD=PATH, with one of the fields %s", text, strings.Join(open, ", "))
+		}
+		settings = append(settings, job.Setting{Path: open[i], Value: path})
+		open = slices.Delete(open, i, i+1)
+	}
+	base, err := filepath.Abs(from.Base)
+	if err != nil {
+		return nil, err
+	}
+	for _, field := range open {
+		switch {
+		case field == "start.vocabulary":
+			return nil, fmt.Errorf("the job started from a vocabulary: name its file with --set %s=PATH", field)
+		case field != "start.weights" && !strings.HasSuffix(field, ".model"): // Locate finds it
+		case from.Base == "":
+			return nil, fmt.Errorf("the job started from a local model (%s): name it with --base", field)
+		default:
+			settings = append(settings, job.Setting{Path: field, Value: base})
+		}
+	}
+	return spec.With(settings...)
+}
+
+// unnamed returns the fields of a job that still lack their path.
+func unnamed(spec *job.Spec) (fields []string) {
+	for field, path := range model.Paths(spec) {
+		if path == model.Unnamed {
+			fields = append(fields, field)
+		}
+	}
+	return fields
+}
+
+// Compare returns a line for each split whose records are not the recorded ones.
+func Compare(j *prepare.Job, p *model.Provenance) []string {
+	lines := []string{}
+	for split, s := range j.Splits() {
+		got, want := model.DigestOf(s.Manifest), p.Data[split]
+		changed := changedShards(got, want)
+		switch {
+		case got.SHA256 == want.SHA256:
+		case got.Records != want.Records:
+			lines = append(lines, fmt.Sprintf("data.%s has %d records, expected %d", split, got.Records, want.Records))
+		case len(changed) == 0 || len(changed) == len(got.Shards):
+			lines = append(lines, fmt.Sprintf("data.%s has other records; one changed number can do that to all, through normalization", split))
+		default:
+			first := s.Manifest.Shards[changed[0]]
+			lines = append(lines, fmt.Sprintf("data.%s differs in %d of its %d shards, first among records %d to %d",
+				split, len(changed), len(got.Shards), first.First+1, first.First+first.Records))
+		}
+	}
+	return lines
+}
+
+// changedShards returns the indices of the shards of got that want does not have at that place.
+func changedShards(got, want model.DataDigest) (changed []int) {
+	for i, s := range got.Shards {
+		if i >= len(want.Shards) || s != want.Shards[i] {
+			changed = append(changed, i)
+		}
+	}
+	return changed
+}
+
+// Print writes the recorded job, with the edition and the digests of the data as comments.
+func Print(w io.Writer, p *model.Provenance) error {
+	text := fmt.Sprintf("# edition %d\n", p.Edition)
+	for _, split := range splits() {
+		if d, ok := p.Data[split]; ok {
+			text += fmt.Sprintf("# data.%s: %d records, sha256:%s\n", split, d.Records, d.SHA256)
+		}
+	}
+	_, err := io.WriteString(w, text+p.Job)
+	return err
+}

@@ -1,0 +1,124 @@
+package model
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// MetaProvenance is the metadata of a model file that holds its Provenance, as JSON.
+const MetaProvenance = "lockstep.provenance"
+
+// Unnamed stands for every local path in the job of a Provenance.
+const Unnamed = "unnamed"
+
+// ErrNoProvenance means that a model file does not say how it was trained.
+var ErrNoProvenance = errors.New("the file does not record how it was trained, as imported models and those of older releases do not")
+
+// Provenance is what it takes to train a model again. It holds only what the weights depend on.
+// So the hash of a model file does not depend on the cluster, or on the names and formats of files.
+type Provenance struct {
+	Edition int `json:"edition"`
+	// Job is the resolved job file, with the checksums of the weights that it starts from.
+	Job string `json:"job"`
+	// Data describes each split that the job has.
+	Data map[shard.Split]DataDigest `json:"data"`
+}
+
+// DataDigest identifies the records of a split, as they are encoded for the network.
+type DataDigest struct {
+	Records int64  `json:"records"`
+	SHA256  string `json:"sha256"`
+	// Shards has the beginning of each shard's checksum, to find where two versions differ.
+	Shards []string `json:"shards"`
+}
+
+// DigestOf returns the digest of a split.
+func DigestOf(m *shard.Manifest) DataDigest {
+	d, all := DataDigest{Records: m.Records}, sha256.New()
+	for _, s := range m.Shards {
+		all.Write([]byte(s.SHA256))
+		d.Shards = append(d.Shards, s.SHA256[:min(len(s.SHA256), 8)])
+	}
+	d.SHA256 = hex.EncodeToString(all.Sum(nil))
+	return d
+}
+
+// TrainedMetadata is Metadata with the Provenance of a job's model.
+func TrainedMetadata(j *prepare.Job) (map[string]string, error) {
+	metadata, err := Metadata(j.Spec, j.Train.Manifest)
+	if err != nil {
+		return nil, err
+	}
+	spec, err := job.Reader{Kinds: j.Spec.Net.Custom}.Decode("model", j.Spec.Canonical(), nil)
+	if err == nil {
+		spec, err = spec.With(anonymous(spec)...)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("model metadata: %w", err)
+	}
+	p := Provenance{Edition: buildinfo.Edition, Job: string(spec.Canonical()), Data: map[shard.Split]DataDigest{}}
+	for name, s := range j.Splits() {
+		p.Data[name] = DigestOf(s.Manifest)
+	}
+	text, err := json.Marshal(p)
+	metadata[MetaProvenance] = string(text)
+	return metadata, err
+}
+
+// anonymous returns the settings that remove from a job what its weights do not depend on.
+func anonymous(spec *job.Spec) []job.Setting {
+	set := []job.Setting{{Path: "name", Value: "model"}, {Path: "priority"}, {Path: "workers"}, {Path: "checkpoint"}, {Path: "data.name"}}
+	for field := range Paths(spec) {
+		set = append(set, job.Setting{Path: field, Value: Unnamed})
+	}
+	return set
+}
+
+// Paths yields each field of a job that names a file or a folder, with its value.
+func Paths(spec *job.Spec) iter.Seq2[string, string] {
+	var all [][2]string
+	for i, f := range []dataset.Files{spec.Data.Train, spec.Data.Validation, spec.Data.Test} {
+		split := []string{"data.train", "data.validation", "data.test"}[i]
+		path := split + ".path"
+		if !spec.Has(path) { // given alone
+			path = split
+		}
+		all = append(all, [2]string{path, f.Path}, [2]string{split + ".images", f.Images}, [2]string{split + ".labels", f.Labels})
+	}
+	for _, fields := range []iter.Seq2[string, string]{spec.Start.Fields(), spec.Models()} {
+		for field, path := range fields {
+			all = append(all, [2]string{field, path})
+		}
+	}
+	return func(yield func(field, path string) bool) {
+		for _, f := range all {
+			if f[1] != "" && !hub.IsRef(f[1]) && !yield(f[0], f[1]) {
+				return
+			}
+		}
+	}
+}
+
+// Provenance returns how the model was trained. The error is ErrNoProvenance if the file does not say.
+func (f *File) Provenance() (*Provenance, error) {
+	text := f.metadata[MetaProvenance]
+	if text == "" {
+		return nil, fmt.Errorf("%s: %w", f.Path, ErrNoProvenance)
+	}
+	var p Provenance
+	if err := json.Unmarshal([]byte(text), &p); err != nil {
+		return nil, fmt.Errorf("%s: its provenance is damaged: %w", f.Path, err)
+	}
+	return &p, nil
+}
