@@ -198,6 +198,7 @@ func TestCorruptAndOversizedTables(t *testing.T) {
 		"corrupt Excel workbook":                  book[:len(book)/2],
 		"to 2048 MiB, which is too large":         bomb,
 		"without a password":                      []byte("\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\x00\x00"),
+		"compressed with LZ4":                     tableFile(t, "lz4.parquet"),
 		"pickled Python objects":                  tableFile(t, "objects.npy"),
 		"declares 99999999999 rows of 6 bytes":    bytes.Replace(array, []byte("(4, 3), }          "), []byte("(99999999999, 3), }"), 1),
 		"is it transposed?":                       bytes.Replace(array, []byte("(4, 3), }          "), []byte("(4, 99999999999), }"), 1),

@@ -150,6 +150,7 @@ def special() -> None:
         store_schema=False,
         write_statistics=False,
     )
+    pq.write_table(pa.table({"x": [1.5]}), "lz4.parquet", compression="lz4")
     book = openpyxl.Workbook()
     sheet = book.worksheets[0]
     sheet.append(["x", "time", "old", "text", "y"])
