@@ -66,6 +66,10 @@ func TestCrossValidation(t *testing.T) {
 			t.Errorf("%s workers train another model than cv", workers)
 		}
 	}
+	out, err := newCluster(t, 1, 2).lockstep("cv", file, "--folds", "4", "--upload", "always", "--runs", "none", "--json")
+	if err != nil || !strings.Contains(out, cv.Folds[3].WeightsSHA256) {
+		t.Errorf("a cluster trains other models: %v\n%s", err, out)
+	}
 	text, err := os.ReadFile(predictions)
 	if err != nil {
 		t.Fatal(err)
