@@ -12,7 +12,7 @@ import (
 //
 // Layers such as batch_norm sum over the ranks in the middle of a step, which would spread one
 // rank's error to all digests. So only the first pass really sums, and later ones replay its
-// results: all passes have the same inputs. If their contributions agree, the results were right.
+// results: all passes have the same inputs. If their contributions and the checksums agree, the results were right.
 type tap struct {
 	overlap.Learner
 	sum func(words []int32) error
@@ -20,6 +20,7 @@ type tap struct {
 	opened, replays bool
 	recorded        []int32 // the results of the sums in the first pass
 	replayed        int
+	shared          struct{ sent, received uint32 } // checksums before and after those sums
 
 	digest uint64
 	parts  [][]int32 // of the all-reduce
@@ -35,6 +36,7 @@ func (t *tap) around(l overlap.Learner) *tap {
 func (t *tap) open() {
 	t.take()
 	t.opened, t.replays, t.recorded = true, false, t.recorded[:0]
+	t.shared.sent, t.shared.received = 0, 0
 }
 
 func (t *tap) close() { t.opened = false }
@@ -68,7 +70,9 @@ func (t *tap) share(words []int32) error {
 		t.replayed += copy(words, t.recorded[t.replayed:])
 		return nil
 	}
+	t.shared.sent += checksum(words)
 	err := t.sum(words)
+	t.shared.received += checksum(words)
 	t.recorded = append(t.recorded, words...)
 	return err
 }
@@ -109,12 +113,12 @@ func (t *tap) hash(words []int32) {
 	t.digest = h
 }
 
-// checksums returns the checksum of this rank's contribution, and that of the same memory now.
+// checksums returns the checksum of this rank's contributions to all sums, and that of their results.
 func (t *tap) checksums() (sent, received uint32) {
 	for _, part := range t.parts {
 		received += checksum(part)
 	}
-	return t.sent, received
+	return t.shared.sent + t.sent, t.shared.received + received
 }
 
 // checksum is linear: that of a sum of vectors is the sum of theirs. Every weight is odd, so any

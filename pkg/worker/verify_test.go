@@ -27,7 +27,8 @@ func verdict(err error) string {
 }
 
 // verifyStep verifies a step in which, as with batch_norm, every gradient depends on a sum over all
-// ranks. The faulty rank errs in the passes for which wrong is true; pass -1 is the all-reduce.
+// ranks. The faulty rank errs in the passes for which wrong is true; pass -1 is the all-reduce
+// of the gradient, and pass -2 the sum before it.
 func verifyStep(t *testing.T, size, faulty int, wrong func(pass int) bool) []string {
 	shared := &simRing{broken: make(chan struct{})}
 	var members []*pb.Member
@@ -41,7 +42,13 @@ func verifyStep(t *testing.T, size, faulty int, wrong func(pass int) bool) []str
 		process, _ := (&simWorker{}).newProcess()
 		g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: &replica{}, task: &task{}, times: timeline.New()}
 		tap, pass, gradient := &g.verifier.tap, 0, []int32{0}
-		tap.sum = func(words []int32) error { return g.ring.SumInt32(t.Context(), words) }
+		tap.sum = func(words []int32) error {
+			err := g.ring.SumInt32(t.Context(), words)
+			if wrong(-2) {
+				words[0]++ // on all ranks alike
+			}
+			return err
+		}
 		compute := func(lanes []int) error {
 			words := []int32{int32(10 * lanes[0])}
 			if rank == faulty && wrong(pass) {
@@ -55,7 +62,7 @@ func verifyStep(t *testing.T, size, faulty int, wrong func(pass int) bool) []str
 		}
 		ranks.Go(func() {
 			verdicts[rank] = verdict(g.verified(t.Context(), "it", func() error {
-				err := errors.Join(compute(g.lanes()), tap.sum(gradient))
+				err := errors.Join(compute(g.lanes()), g.ring.SumInt32(t.Context(), gradient))
 				if wrong(-1) {
 					gradient[0] ^= math.MinInt32 // on all ranks alike
 				}
@@ -81,7 +88,8 @@ func TestVerificationFindsTheFaultyRank(t *testing.T) {
 				{"once as checker", func(pass int) bool { return pass == 0 }, found},
 				{"once as owner", func(pass int) bool { return pass == 1 }, found},
 				{"always", func(pass int) bool { return pass >= 0 }, []string{"", all, found}[min(size-1, 2)]},
-				{"in the all-reduce", func(pass int) bool { return pass < 0 }, all},
+				{"in the all-reduce", func(pass int) bool { return pass == -1 }, all},
+				{"in a sum within the step", func(pass int) bool { return pass == -2 }, all},
 			} {
 				if got := verifyStep(t, size, faulty, c.wrong); !slices.Equal(got, slices.Repeat([]string{c.want}, size)) {
 					t.Errorf("rank %d of %d errs %s: %q, want %q", faulty, size, c.name, got, c.want)
