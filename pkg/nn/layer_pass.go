@@ -6,8 +6,8 @@ import (
 )
 
 // Pass is a layer's view of a batch: its inputs, outputs, parameters and gradients for
-// Rows() records, and the lanes that these belong to. The slices belong to the executor,
-// which reuses their memory: a layer gets them anew in each call of Forward or Backward.
+// Rows() records, and the lanes that these belong to. The slices belong to the executor. A custom
+// layer's X, Y and Keep are valid until the next forward pass; other slices only during one call.
 type Pass struct {
 	e        *Executor
 	net      *Network

@@ -100,12 +100,30 @@ func (p *Plan) findLifetimes(train bool, budget, chunk int) *memoryPlan {
 			m.values[v].pin()
 		}
 	}
+	m.pinCustom()
 	for _, b := range m.blocks {
 		if !p.singlePass() && b.livesAt(m.lossTime()) {
 			b.pin()
 		}
 	}
 	return m
+}
+
+// pinCustom gives the inputs, output and Keep buffers of custom layers memory of their own. Such a
+// layer may rely on zeros where it never writes, or hold a slice from Forward until Backward.
+func (m *memoryPlan) pinCustom() {
+	for i, n := range m.plan.nodes {
+		if n.Alias || !slices.ContainsFunc(m.plan.spec.Custom.Layers, func(k LayerKind) bool { return k.Name == n.kind }) {
+			continue
+		}
+		m.value(n.out).pin()
+		for _, v := range n.in {
+			m.value(v).pin()
+		}
+		for _, b := range m.nodes[i].keep {
+			b.pin()
+		}
+	}
 }
 
 // singlePass reports whether a step is known to be one forward pass, the losses and one backward

@@ -119,3 +119,50 @@ func TestMemoryPerLayer(t *testing.T) {
 		}
 	}
 }
+
+// everyOther copies its input to the even outputs, by way of Keep, and leaves the odd ones at 0.
+type everyOther struct{ x []float32 }
+
+func (l *everyOther) Forward(p *Pass) {
+	l.x = p.X(0)
+	for i, x := range l.x {
+		p.Keep(0)[2*i] = x
+		p.Y()[2*i] = p.Keep(0)[2*i] + p.Keep(0)[2*i+1]
+	}
+}
+
+func (l *everyOther) Backward(p *Pass) {
+	for i, x := range l.x {
+		p.DX(0)[i] = p.DY()[2*i] + x - p.Keep(0)[2*i]
+	}
+}
+
+func TestCustomLayersOwnTheirBuffers(t *testing.T) {
+	wide := l("dense", "units", 16)
+	spec := classSpec(2, layers(wide, l("gelu"), wide, l("gelu"), l("every_other"), wide, l("gelu"), wide, l("gelu"), l("dense", "units", 3)))
+	spec.Custom.Layers = []LayerKind{{Entry: Entry{Name: "every_other"}, Fit: func(*Site) Fitted {
+		return Fitted{Layer: &everyOther{}, Out: []int{32}, Keep: []int{32}}
+	}}}
+	in := classInput(3, 4)
+	plan := mustPlan(t, spec, in)
+	own, shared := withMemory(t, plan, false, 0), withMemory(t, plan, true, math.MaxInt)
+	e, err := NewExecutor(shared.exec.eng, shared.exec.params, 8, 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for s := range 3 {
+		b := makeBatch(in, s, 3, 3)
+		for _, tr := range []*Trainer{own, shared} {
+			if _, _, err := step([]*Trainer{tr}, []*Batch{b}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if tensor := differing(own, shared); tensor != "" {
+			t.Fatalf("step %d: %s differs", s, tensor)
+		}
+		want, _ := own.exec.Predict(b, b.Len())
+		if got, err := e.Predict(b, b.Len()); err != nil || !slices.Equal(got, want) {
+			t.Fatalf("step %d: predicted %v, want %v; error %v", s, got, want, err)
+		}
+	}
+}
