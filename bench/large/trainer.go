@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"runtime/debug"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -53,10 +54,6 @@ func newTrainer(ctx context.Context, n network, threads int) (*trainer, error) {
 	if t.engine, err = tensor.New(tensor.Config{Threads: threads}); err != nil {
 		return nil, err
 	}
-	if t.learner, err = nn.NewTrainer(t.engine, j.Plan, j.Rows(len(t.lanes)), len(t.lanes)); err != nil {
-		return nil, err
-	}
-	t.learner.Init()
 	if t.cache, err = os.MkdirTemp("", "lockstep-bench-"); err != nil {
 		return nil, err
 	}
@@ -64,6 +61,11 @@ func newTrainer(ctx context.Context, n network, threads int) (*trainer, error) {
 		return nil, errors.Join(err, os.RemoveAll(t.cache))
 	}
 	t.batches = t.set.BatchReader(j.Train.Dealer)
+	debug.FreeOSMemory() // a worker does not keep the garbage of reading the data either
+	if t.learner, err = nn.NewTrainer(t.engine, j.Plan, j.Rows(len(t.lanes)), len(t.lanes)); err != nil {
+		return nil, errors.Join(err, t.close())
+	}
+	t.learner.Init()
 	return t, nil
 }
 

@@ -16,6 +16,9 @@ const (
 	// processBytes is what a worker needs besides its trainer: the program, the buffers and the
 	// shared-memory regions of the ring, and garbage.
 	processBytes = 128 << 20
+	// The scratch buffers of the kernels grow with the layers: allow a fraction of the trainer, up to maxScratch.
+	scratchFraction = 0.125
+	maxScratch      = 160 << 20
 )
 
 // Rows returns the number of records that a worker with the given lanes computes at once, if it has
@@ -72,7 +75,8 @@ func (j *Job) Memory(lanes int) float64 { return j.MemoryFor(j.Rows(lanes), lane
 
 // MemoryFor is Memory for a worker that computes a number of records at once.
 func (j *Job) MemoryFor(rows, lanes int) float64 {
-	bytes := processBytes + j.Plan.Memory(rows, lanes)
+	trainer := j.Plan.Memory(rows, lanes)
+	bytes := processBytes + trainer + min(float64(scratchFraction*trainer), maxScratch)
 	if len(j.Spec.Pretrained) > 0 || j.Start != nil { // the initial values of what is trained, until training begins
 		bytes += float64(4 * j.Plan.Trained())
 	}
