@@ -109,7 +109,9 @@ func (s *Spec) complete(ctx context.Context, root string, from split, t *table, 
 		}
 	}
 	from.seen.watch(t, m)
-	err = seal(ctx, from, t, m)
+	if err = seal(ctx, from, t, m); err == nil {
+		t.link(s.Decoding.Cache, m)
+	}
 	from.seen.Records, from.seen.naive = m.Records, m.Naive
 	return errors.Join(err, t.Close())
 }
@@ -182,6 +184,7 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 	if err != nil {
 		return nil, errors.Join(public(err), s.Close())
 	}
+	s.t.link(spec.Decoding.Cache, m)
 	return s, nil
 }
 

@@ -60,7 +60,7 @@ func (o *Images) loadCached(ctx context.Context, e *env, s split, m *shard.Manif
 	if t := cached.Lookup(ctx, m.Planes, &decoded, time.Now()); t != nil {
 		decoded.addTo(s.seen)
 		t.Columns[0].Name = s.files.Path
-		return &table{Table: t}, nil
+		return &table{Table: t, cacheKey: decoded.streamable(cached.Key)}, nil
 	}
 	if cached.MakeRoom(files*m.RecordBytes(), imageCacheLimit, time.Now()) != nil {
 		return nil, nil
@@ -71,11 +71,75 @@ func (o *Images) loadCached(ctx context.Context, e *env, s split, m *shard.Manif
 	case errors.Is(err, store.ErrWrite):
 		return nil, nil
 	case err == nil && cacheKey(s.digest) == cached.Key: // no file has changed meanwhile
-		_ = cached.Publish(ctx, t.Table, decodedOf(s.seen)) // a failure only causes a cache miss
+		decoded = decodedOf(s.seen)
+		_ = cached.Publish(ctx, t.Table, decoded) // a failure only causes a cache miss
+		t.cacheKey = decoded.streamable(cached.Key)
 	case err == nil:
 		t.Forget()
 	}
 	return t, err
+}
+
+// streamable returns key if the table has a record for every image file, and otherwise "".
+func (d decodedImages) streamable(key string) string {
+	if d.BrokenIndex >= 0 {
+		return ""
+	}
+	return key
+}
+
+// link lets streams find the table in the image cache by its manifest, without hashing all files.
+// A table without a key removes the link, which may stem from the same images without broken ones.
+func (t *table) link(cache string, m *shard.Manifest) {
+	if cache != "" && m.Format == imagesFormat().Name {
+		_ = (&store.Store{Cache: cache, Key: t.cacheKey}).Link(m.Digest()) // a failure only causes a cache miss
+	}
+}
+
+// errCacheMiss means that the remaining images of a stream must be decoded.
+var errCacheMiss = errors.New("the image cache lacks the record")
+
+// stream is each for the split of a manifest. It takes the pixels from the image cache as far as
+// they match the manifest's checksums.
+func (o *Images) stream(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
+	done, err := o.of(m.Fit).streamCached(ctx, e, s, m, f)
+	if !errors.Is(err, errCacheMiss) {
+		return err
+	}
+	return o.each(ctx, e, s, m, func(r *Record) error {
+		if done--; done >= 0 {
+			return nil
+		}
+		return f(r)
+	})
+}
+
+// streamCached returns the number of records that it has passed to f.
+func (o *Images) streamCached(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) (done int64, err error) {
+	t := store.OpenLink(e.decoding.Cache, m)
+	if t == nil {
+		return 0, errCacheMiss
+	}
+	defer t.Close() // opened for reading only
+	verifier := (&Set{m: m, t: &table{Table: t}, checked: newChecks(m)}).newReader()
+	r := Record{planes: make([][]byte, len(t.Columns))}
+	for i, c := range t.Columns {
+		r.planes[i] = make([]byte, c.Stride)
+	}
+	err = o.files(ctx, e, s, func(file imageFile) (err error) {
+		if done == m.Records || verifier.verify(done) != nil {
+			return errCacheMiss
+		}
+		for i := range t.Columns {
+			if r.planes[i], err = t.Columns[i].Record(r.planes[i], done); err != nil {
+				return errCacheMiss
+			}
+		}
+		r.Number, r.File = file.number, file.Name
+		done++
+		return f(&r)
+	})
+	return done, err
 }
 
 // newDigest returns a hash of everything that determines a table, except the files. The version

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"context"
+	"fmt"
 	"image/color"
 	"os"
 	"path/filepath"
@@ -155,4 +156,84 @@ func TestImageChangesWhileDecoding(t *testing.T) {
 		t.Fatal(err)
 	}
 	inspectCached(t, section, numberedImages(t), cache)
+}
+
+// streamedImages returns the records of a split as text, and the number of images that were decoded.
+func streamedImages(t *testing.T, spec Spec, root string, m *shard.Manifest) (records []string, decoded int) {
+	t.Helper()
+	s, err := StreamSplit(spec, root, m)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, n := countDecoded(t)
+	if err := s.Each(ctx, func(r *Record) error {
+		if r.Err != nil {
+			records = append(records, r.Err.Error())
+		} else {
+			records = append(records, fmt.Sprint(r.Number, r.File, r.planes))
+		}
+		return nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return records, *n
+}
+
+func TestStreamsUseTheImageCache(t *testing.T) {
+	for _, name := range []string{"intact", "damaged", "with broken images"} {
+		spec, root := decodeSpec(t, numberedSection(".", 0.1)), numberedImages(t)
+		m, _, err := Build(t.Context(), spec, root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m = withoutBroken(t, spec, root, m)
+		cleaned := root
+		if name == "with broken images" {
+			root = numberedImages(t) // has the same manifest
+		}
+		want, _ := streamedImages(t, spec, root, m)
+		spec.Decoding.Cache = t.TempDir()
+		set, err := Open(t.Context(), spec, cleaned, m, t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		set.Close()
+		if root != cleaned {
+			if m, _, err = Build(t.Context(), spec, root); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if pixels, _ := filepath.Glob(filepath.Join(spec.Decoding.Cache, "*-0.table")); name == "damaged" {
+			b, _ := os.ReadFile(pixels[0])
+			b[len(b)-1] ^= 1
+			if err := os.WriteFile(pixels[0], b, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got, decoded := streamedImages(t, spec, root, m)
+		if diff := cmp.Diff(want, got); diff != "" || (decoded == 0) != (name == "intact") {
+			t.Errorf("%s: decoded %d images (-without cache +with cache):\n%s", name, decoded, diff)
+		}
+	}
+}
+
+// withoutBroken removes the images that cannot be decoded, and returns the new manifest.
+func withoutBroken(t *testing.T, spec Spec, root string, m *shard.Manifest) *shard.Manifest {
+	t.Helper()
+	s, err := StreamSplit(spec, root, m)
+	if err == nil {
+		err = s.Each(t.Context(), func(r *Record) error {
+			if r.Err != nil {
+				return os.Remove(filepath.Join(root, r.File))
+			}
+			return nil
+		})
+	}
+	if err == nil {
+		m, _, err = Build(t.Context(), spec, root)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
 }

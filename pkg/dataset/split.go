@@ -131,4 +131,5 @@ type table struct {
 	first    int64              // the number of the first record in its file
 	naive    map[string]float64 // as shard.Manifest.Naive
 	warnings []Warning          // of the records, bounded by a WarningLog
+	cacheKey string             // in the image cache; "" if it is not there, or if images were left out
 }

@@ -60,6 +60,11 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 	if err != nil {
 		return nil, err
 	}
+	if images, ok := spec.Options.(*Images); ok {
+		return newStream(m, func(ctx context.Context, _ []string, f func(*Record) error) error {
+			return images.stream(ctx, spec.env(root), from, m, f)
+		}), nil
+	}
 	return newStream(m, fromFiles(spec, root, from, m)), nil
 }
 

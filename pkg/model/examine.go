@@ -138,7 +138,7 @@ func (x *examiner) prepare() {
 // add takes in the next record of the data.
 func (x *examiner) add(r *dataset.Record) error {
 	x.seen++
-	if x.seen%100 == 0 && time.Now().After(x.until) {
+	if x.seen > maxCases && time.Now().After(x.until) {
 		return errEnough
 	}
 	if r.Err != nil || (x.seen-1)%x.stride != 0 {

@@ -16,6 +16,11 @@ import (
 // examined examines a model on a table.
 func examined(t *testing.T, path, table string) *Examination {
 	t.Helper()
+	return examinedUntil(t, path, table, time.Now().Add(time.Minute))
+}
+
+func examinedUntil(t *testing.T, path, table string, until time.Time) *Examination {
+	t.Helper()
 	m := open(t, path, Options{})
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "new.csv"), []byte(table), 0o600); err != nil {
@@ -32,7 +37,7 @@ func examined(t *testing.T, path, table string) *Examination {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := m.Examine(t.Context(), s, train.Records, time.Now().Add(time.Minute))
+	e, err := m.Examine(t.Context(), s, train.Records, until)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,6 +57,14 @@ func TestExamineClasses(t *testing.T) {
 	w := e.Worst[0]
 	if w.Record != 3 || w.Line != 5 || w.Target != "plum" || w.Predicted != "apple" || *w.Probability > 0.1 || len(w.Fields) != 2 || w.Fields[0] != (Field{"weight", "182"}) {
 		t.Errorf("the worst is %+v", w)
+	}
+}
+
+// A record may be a large photo, so only a few are read after the time is over.
+func TestExamineStopsInTime(t *testing.T) {
+	e := examinedUntil(t, "testdata/fruit.safetensors", "weight,width,kind\n"+strings.Repeat("180,8,apple\n110,6,lemon\n50,4,plum\n", 30), time.Time{})
+	if e.Records != maxCases || e.Of != 90 {
+		t.Errorf("examined %d of %d records, want %d of 90", e.Records, e.Of, maxCases)
 	}
 }
 

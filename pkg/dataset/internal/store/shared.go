@@ -87,6 +87,34 @@ func (e *Store) Lookup(ctx context.Context, planes []shard.Plane, metadata any, 
 	return t
 }
 
+func linkFile(cache, digest string) string { return filepath.Join(cache, digest+"-link.table") }
+
+// Link records that the store's table holds the records of the manifest with that digest. Without
+// a key, it removes the link.
+func (e *Store) Link(digest string) error {
+	if e.Key == "" {
+		return os.Remove(linkFile(e.Cache, digest))
+	}
+	return atomicfile.WriteUnsynced(linkFile(e.Cache, digest), atomicfile.Bytes([]byte(e.Key)))
+}
+
+// OpenLink opens the table that was linked to m, or returns nil. The caller must verify the
+// checksums of the shards that it reads.
+func OpenLink(cache string, m *shard.Manifest) *Table {
+	if cache == "" {
+		return nil
+	}
+	key, err := os.ReadFile(linkFile(cache, m.Digest()))
+	if err != nil {
+		return nil
+	}
+	t := (&Store{Cache: cache, Key: filepath.Base(string(key))}).Reuse(m)
+	if t != nil {
+		t.share()
+	}
+	return t
+}
+
 // share makes Forget and Evict leave the table's files alone: they belong to the shared cache.
 func (t *Table) share() {
 	for i := range t.Columns {
