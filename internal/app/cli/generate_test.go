@@ -64,7 +64,11 @@ func trained(t *testing.T, c *checked, epochs int) *model.Model {
 	for i := range lanes {
 		lanes[i] = i
 	}
-	trainer, err := nn.NewTrainer(engine, c.plan, c.spec.GlobalBatch, len(lanes))
+	j, err := c.job.WithWeights()
+	if err != nil {
+		t.Fatal(err)
+	}
+	trainer, err := nn.NewTrainer(engine, j.Plan, c.spec.GlobalBatch, len(lanes))
 	if err != nil {
 		t.Fatal(err)
 	}
