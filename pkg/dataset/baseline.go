@@ -1,9 +1,11 @@
 package dataset
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -12,7 +14,7 @@ import (
 // of the training data, always the mean of their numbers, or for a series its last value or
 // that of a season earlier, whichever is better. A model that does no better has learned nothing.
 type Baseline struct {
-	// Metric is accuracy, or rmse in the units of the data.
+	// Metric is accuracy, micro_f1 for labels, or rmse in the units of the data.
 	Metric string  `json:"metric"`
 	Value  float64 `json:"value"`
 	// Answer is the constant prediction, or LastValue. Data is the split that Value is of.
@@ -28,7 +30,7 @@ const LastValue = "the last value"
 // String says in a line what a model has to beat.
 func (b *Baseline) String() string {
 	answer := b.Answer
-	if b.Metric == "accuracy" && answer != LastValue {
+	if b.Metric != "rmse" && answer != LastValue {
 		answer = fmt.Sprintf("%q", answer)
 	}
 	if b.Target != "" {
@@ -81,10 +83,16 @@ func (s *Summary) columnBaselines() (all []*Baseline) {
 	}
 	for _, train := range s.Train.Columns {
 		i := slices.IndexFunc(last.Columns, func(c PartColumn) bool { return c.Name == train.Name })
-		if train.Role != "target" || train.Type == colList || i < 0 {
+		if train.Role != "target" || i < 0 {
 			continue
 		}
 		b, test := &Baseline{Data: data, Target: train.Name}, last.Columns[i]
+		if train.Type == colList {
+			b.Metric = "micro_f1"
+			b.Answer, b.Value = labelBaseline(s.Train.labels[train.Name], last.labels[train.Name], s.Train.Records-train.Missing, last.Records-test.Missing)
+			all = append(all, b)
+			continue
+		}
 		if train.Mean != nil && test.Mean != nil {
 			b.Metric, b.Answer = "rmse", fmt.Sprintf("%.6g", *train.Mean)
 			b.Value = math.Hypot(*test.Deviation, *test.Mean-*train.Mean)
@@ -99,6 +107,34 @@ func (s *Summary) columnBaselines() (all []*Baseline) {
 		}
 	}
 	return all
+}
+
+// labelBaseline returns the constant set of labels with the best micro F1 on the training records,
+// and its micro F1 on the test records. Both lists of counts have the same order.
+func labelBaseline(train, test []Count, trainRecords, testRecords int64) (answer string, f1 float64) {
+	order := make([]int, len(train))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(train[b].Count, train[a].Count) })
+	scores := func(counts []Count, records int64) (byLabels []float64) {
+		var all, hits int64
+		for _, c := range counts {
+			all += c.Count
+		}
+		for n, i := range order {
+			hits += counts[i].Count
+			byLabels = append(byLabels, 2*float64(hits)/float64(max(int64(n+1)*records+all, 1)))
+		}
+		return byLabels
+	}
+	onTrain := scores(train, trainRecords)
+	best := slices.Index(onTrain, slices.Max(onTrain))
+	var names []string
+	for _, i := range order[:best+1] {
+		names = append(names, train[i].Name)
+	}
+	return strings.Join(names, "|"), scores(test, testRecords)[best]
 }
 
 // target returns the column of the target, or nil.

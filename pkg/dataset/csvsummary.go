@@ -67,8 +67,20 @@ func (c *rowEncoder) describe(p *Part) {
 		}
 		p.Columns = append(p.Columns, c.describeColumn(&columns[i]))
 	}
+	p.labels = c.labelCounts()
 	p.droppedClasses, p.distinctInputs = c.droppedClasses, c.distinctInputs()
 	p.warnings = c.warnings(p, columns)
+}
+
+// labelCounts returns how many records have each label of the multi-label targets.
+func (c *rowEncoder) labelCounts() map[string][]Count {
+	labels := map[string][]Count{}
+	for _, col := range c.targets {
+		for i := 0; col.Type == colList && i < len(col.Categories); i++ {
+			labels[col.Name] = append(labels[col.Name], Count{col.Categories[i], col.Counts[i]})
+		}
+	}
+	return labels
 }
 
 func (c *rowEncoder) describeColumn(col *csvColumn) PartColumn {

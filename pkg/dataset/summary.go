@@ -64,6 +64,7 @@ type Part struct {
 	warnings []Warning
 	naive    map[string]float64 // of a series, as in its manifest
 	inputs   stats.Sketch
+	labels   map[string][]Count // of each multi-label target, in the order of the fit
 	// Of a table: the rows that were dropped, by the column without a value and by their class, and
 	// an estimate of how many different rows its columns can express (0 for other data).
 	dropped        []Count

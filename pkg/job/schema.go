@@ -33,7 +33,7 @@ func Schema() []nn.Field {
 			Summary: "the sums of gradients that workers exchange: int16 and int8 take a half and a quarter of the bytes; int4 is for two lanes with local_steps; needs exact arithmetic"},
 		{Name: "data", Type: nn.TypeFormat, Required: true, Summary: "the training and test records"},
 		{Name: "augment", Type: nn.TypeAugmentations, Summary: "random changes to the training records, drawn anew each time a record is used"},
-		{Name: "model", Type: nn.TypeLayers, Required: true, Summary: "the layers, in the order of computation; `auto`, the default for tables, series and folders of images, chooses them and the training from the data"},
+		{Name: "model", Type: nn.TypeLayers, Required: true, Summary: "the layers in the order of computation, or `auto`, the default for tables and image folders"},
 		{Name: "start", Type: nn.TypeMapping, Fields: startFields(), Summary: "pretrained weights, for fine-tuning"},
 		{Name: "recipe", Type: nn.TypeRecipe, Summary: "the computation of a training step; supervised learning by default"},
 		{Name: "groups", Type: nn.TypeMappings, Fields: nn.GroupFields(),

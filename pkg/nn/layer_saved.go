@@ -91,6 +91,9 @@ func (attention) saves(bool) saved     { return savesX }
 func (convTranspose) saves(bool) saved { return savesX }
 func (groupNorm) saves(bool) saved     { return savesX }
 func (lora) saves(bool) saved          { return savesX }
+func (ensemble) saves(bool) saved      { return savesX }
+func (ensembleHead) saves(bool) saved  { return savesX }
+func (piecewise) saves(bool) saved     { return savesX }
 func (scale) saves(bool) saved         { return savesX }
 
 func (dot) saves(bool) saved      { return savesInputs }

@@ -20,6 +20,8 @@ type planHead struct {
 	loss   Loss
 	weight float64
 	whole  bool // metrics read the output behind an activation that is part of the loss
+	// ensemble computes the logits if its members have their own losses; otherwise it is nil.
+	ensemble *planNode
 }
 
 // planMetric is a metric of an output.
@@ -132,6 +134,7 @@ func (p *Plan) fitLoss(h *planHead, errs *Errors) {
 		h.logits, last.inLoss = last.in[0], !p.isRead(h.output)
 	}
 	p.values[p.values[h.logits].root].users++
+	p.separateLosses(h, errs)
 	h.whole = h.logits != h.output && h.target.Kind == TargetValue && len(h.Metrics) > 0
 	if h.target.Mixed && h.target.Kind == TargetClass && !kind.mixes {
 		errs.addf(n.Path, "%s does not support records that mixup makes of two classes; use cross_entropy, or remove mixup", n.Kind)

@@ -64,14 +64,26 @@ func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
 
 // compute computes the loss of every row of an output and, in training, its weighted gradient.
 func (n *Network) compute(head int, y Targets) {
-	e, b, p := n.s.e, n.s.batch, &n.loss
+	e, b := n.s.e, n.s.batch
+	h := &e.plan.heads[head]
+	switch x := e.activation(h.logits, b); {
+	case !n.s.train:
+		n.applyLoss(head, y, x, nil)
+	case h.ensemble != nil && e.plan.backward(h.ensemble.number):
+		n.computeMembers(head, y)
+		n.loss.X = x // for the metrics
+	default:
+		n.applyLoss(head, y, x, e.gradient(h.logits, b))
+	}
+}
+
+// applyLoss applies the loss of an output to x, and sets dx unless it is nil.
+func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
+	e, p := n.s.e, &n.loss
 	h, mem := &e.plan.heads[head], &e.mem.loss
 	weights := e.rowWeights(h, y.Mask)
-	*p = LossPass{Pass: &n.pass, X: e.activation(h.logits, b), Classes: y.Classes, Y: y.Y, Shares: y.Shares, Others: y.Others,
+	*p = LossPass{Pass: &n.pass, X: x, DX: dx, Classes: y.Classes, Y: y.Y, Shares: y.Shares, Others: y.Others,
 		Loss: mem.loss[:len(weights)], Weight: weights, Counts: mem.counts[:len(weights)], Work: mem.work}
-	if n.s.train {
-		p.DX = e.gradient(h.logits, b)
-	}
 	copy(p.Counts, p.Weight)
 	p.Scratch = mem.scratch[:min(len(p.X), len(mem.scratch))]
 	if h.loss.Compute(p); p.DX == nil || e.plan.towers != nil {

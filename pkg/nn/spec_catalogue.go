@@ -50,6 +50,7 @@ func layerKinds() []LayerKind {
 		trained(Positionwise(embeddingKind()), Positionwise(tokenTypesKind()), classTokenKind(), positionsKind(), attentionKind()),
 		[]LayerKind{sdpaKind(), Positionwise(l2NormKind())},
 		trained(recurrentKinds()...),
+		trained(piecewiseKind(), ensembleKind(), ensembleHeadKind()),
 		positionwise(activationKinds()...),
 	)
 }
@@ -84,7 +85,7 @@ func scheduleKinds() []scheduleKind {
 
 // metricKinds lists the metrics.
 func metricKinds() []metricKind {
-	return []metricKind{accuracyKind(), topKKind(), precisionKind(), recallKind(), f1Kind(), rocAUCKind(), perplexityKind(),
+	return []metricKind{accuracyKind(), topKKind(), precisionKind(), recallKind(), f1Kind(), microF1Kind(), rocAUCKind(), perplexityKind(),
 		maeKind(), rmseKind(), r2Kind(), coverageKind(), retrievalKind()}
 }
 

@@ -72,6 +72,8 @@ func (l *layer64) forward() {
 		l.affine(f.channels, f.plane)
 	case sdpa, rmsNorm, lora, tokenTypes, classToken:
 		l.transformer(f)
+	case piecewise, ensemble, ensembleHead:
+		l.table(f)
 	case attention:
 		l.attention(f)
 	case recurrent:

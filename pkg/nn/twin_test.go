@@ -10,9 +10,10 @@ import (
 // definitions of the layers. It takes random numbers from the same streams. Gradients are
 // checked against it.
 type twin struct {
-	tr *Trainer
-	b  *Batch
-	w  []float64 // all parameters
+	members [][]float64 // the outputs of the members of the last ensemble_head
+	tr      *Trainer
+	b       *Batch
+	w       []float64 // all parameters
 	// extra is the weighted sum of what layers add to the loss.
 	extra float64
 }
@@ -59,7 +60,14 @@ func (t *twin) loss(net int) float64 {
 		}
 		return t.sum(t.forward(discriminatorNet, x, 0), t.all(float64(r.real))) + t.sum(t.forward(discriminatorNet, made, 1), t.all(0))
 	}
-	return t.sum(t.forward(0, x, 0), doubles(t.b.Y)) + t.extra
+	y := t.forward(0, x, 0)
+	if t.tr.plan.heads[0].ensemble == nil {
+		return t.sum(y, doubles(t.b.Y)) + t.extra
+	}
+	for _, own := range t.members {
+		t.extra += t.sum(own, doubles(t.b.Y)) / float64(len(t.members))
+	}
+	return t.extra
 }
 
 // all returns targets that are v for every record.
@@ -156,6 +164,11 @@ func (t *twin) sum(x, y []float64) float64 {
 		case elementwise:
 			for i, v := range row {
 				total += w * element64(l.of, v-y[r*cols+i])
+			}
+		case pinball:
+			for i, v := range row {
+				d, q := y[(r*cols+i)/len(l.levels)]-v, l.levels[i%len(l.levels)]
+				total += w * max(q*d, (q-1)*d)
 			}
 		case ctc:
 			total += w * ctc64(l, row, t.b.Classes[r*l.length:][:l.length])

@@ -128,7 +128,9 @@ func (a *auto) setSplits(records int, classes bool) int {
 type autoTraining struct {
 	// optimizer has the fields of AdamW.
 	optimizer object
-	batch     int
+	// average makes the model a moving average of the parameters.
+	average bool
+	batch   int
 	// The job takes about so many steps, within the bounds on its epochs.
 	steps, minEpochs, maxEpochs int
 }
@@ -138,10 +140,7 @@ const autoLanes = 4
 
 // setTraining sets optimizer, batch, lanes, epochs, schedule and early stopping for a number of training records.
 func (a *auto) setTraining(t autoTraining, records int) {
-	if kind := cmp.Or(a.Net.Optimizer.Kind, "adamw"); kind == "adamw" {
-		maps.Copy(t.optimizer, a.Net.Optimizer.Fields)
-		a.replace("optimizer", object{kind: t.optimizer})
-	}
+	a.set("optimizer", object{}) // for its place in the job
 	lanes := autoLanes
 	if a.Has("lanes") {
 		lanes = a.Lanes
@@ -155,6 +154,13 @@ func (a *auto) setTraining(t autoTraining, records int) {
 		epochs = min(max(t.steps/stepsPerEpoch, t.minEpochs), t.maxEpochs)
 		steps = epochs * stepsPerEpoch
 		a.set("epochs", epochs)
+	}
+	if t.average && steps > 20 { // over a tenth of the steps, and at most 100
+		t.optimizer["ema"] = float64(99-999/steps) / 100
+	}
+	if kind := cmp.Or(a.Net.Optimizer.Kind, "adamw"); kind == "adamw" {
+		maps.Copy(t.optimizer, a.Net.Optimizer.Fields)
+		a.replace("optimizer", object{kind: t.optimizer})
 	}
 	a.set("schedule", object{"cosine": object{"warmup": steps / 20}})
 	if a.sets("data.validation") {

@@ -7,14 +7,29 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// tableNet builds the default network of a table: each input becomes a vector, and an MLP reads them all.
+// tableNet builds the default network of a table: each input becomes a vector, and an ensemble of
+// MLPs reads them all, as in TabM. bench/tabular.py measures the result.
 type tableNet struct {
 	*auto
 	records int // for training
 
 	layers list
 	taken  []string // the names of inputs and layers
+	// features and macs estimate the length of all vectors, and the multiply-adds per record.
+	features, macs int
 }
+
+const (
+	// smallTable is the number of training records below which the network is wider, to fit
+	// single records, and regularized more.
+	smallTable = 8000
+	// wideTable is the number of features from which the ensemble has half the members.
+	wideTable = 512
+	// A table gets at most maxTableSteps steps, and maxTableMACs multiply-adds in forward passes, unless its
+	// minimum of epochs needs more.
+	maxTableSteps = 4000
+	maxTableMACs  = 400e9
+)
 
 // name returns a new name for a layer.
 func (n *tableNet) name(text string) string {
@@ -28,8 +43,24 @@ func (n *tableNet) add(kind string, fields object) { n.layers = append(n.layers,
 // addInputs adds the layers that make one vector of the inputs.
 func (n *tableNet) addInputs(inputs map[string][]string) {
 	var vectors []string
-	for _, input := range slices.Sorted(maps.Keys(inputs)) {
-		vectors = append(vectors, n.addInput(input, inputs[input]))
+	names, tied := slices.Sorted(maps.Keys(inputs)), map[string]string{}
+	for _, input := range names { // first, as workers cache the output of the frozen layers at the beginning
+		if model := n.encoder(inputs[input]); model != "" {
+			name := n.name(input + "_vector")
+			fields := object{"model": model, "mode": "frozen", "normalize": false, "from": input, "name": name}
+			if first, ok := tied[model]; ok {
+				fields["tie"] = first
+			} else {
+				tied[model] = name
+			}
+			n.add("pretrained", fields)
+			vectors, n.features = append(vectors, name), n.features+wideTable
+		}
+	}
+	for _, input := range names {
+		if n.encoder(inputs[input]) == "" {
+			vectors = append(vectors, n.addInput(input, inputs[input]))
+		}
 	}
 	if len(vectors) > 1 {
 		n.add("concat", object{"from": vectors})
@@ -38,48 +69,77 @@ func (n *tableNet) addInputs(inputs map[string][]string) {
 	}
 }
 
+// encoder returns the pretrained model that reads the columns of an input, or "".
+func (n *tableNet) encoder(columns []string) string {
+	return map[string]string{profile.Text: n.Auto.TextEncoder, profile.Image: n.Auto.ImageEncoder}[n.table.Column(columns[0]).Type]
+}
+
 // addInput adds the layers that make a vector of an input, and returns the name of that vector.
 func (n *tableNet) addInput(input string, columns []string) string {
 	name := n.name(input + "_vector")
 	switch kind := n.table.Column(columns[0]).Type; {
-	case kind == profile.Text && n.Auto.TextEncoder != "":
-		n.add("pretrained", object{"model": n.Auto.TextEncoder, "mode": "frozen", "from": input, "name": name})
-	case kind == profile.Image && n.Auto.ImageEncoder != "":
-		n.add("pretrained", object{"model": n.Auto.ImageEncoder, "mode": "frozen", "from": input, "name": name})
 	case kind == profile.Text:
+		n.features += 32
+		n.set("data.length", 256)
 		n.add("embedding", object{"dim": 32, "deviation": 0.01, "from": input})
 		n.add("sequence_pool", object{"kind": "mean", "name": name})
 	case kind == profile.Image:
-		n.set("data.image", object{"size": autoImageSide})
+		n.features, n.macs = n.features+128, n.macs+10e6
+		n.set("data.image.size", autoImageSide)
 		n.layers = append(n.layers, convNet(input, name)...)
 	case kind == typeID:
+		n.features += 8 * len(columns)
 		n.add("embedding", object{"dim": 8, "deviation": 0.01, "from": input})
 		n.add("flatten", object{"name": name})
+	case !slices.ContainsFunc(columns, n.isDiscrete):
+		dim := min(max(256/len(columns), 2), 8)
+		n.features += dim * len(columns)
+		n.add("piecewise_linear", object{"dim": dim, "bins": min(max(n.records/64, 4), 48), "from": input, "name": name})
 	default:
+		for _, column := range columns {
+			n.features += int(min(n.table.Column(column).Distinct, profile.MaxOneHot))
+		}
 		return input
 	}
 	return name
 }
 
+// isDiscrete reports whether a column is neither a number nor a date.
+func (n *tableNet) isDiscrete(column string) bool {
+	kind := n.table.Column(column).Type
+	return kind != profile.Number && kind != profile.Date
+}
+
 // addBody adds the hidden layers.
 func (n *tableNet) addBody() {
-	n.layers = append(n.layers, object{"dense": 128}, "relu", object{"dense": 128}, "relu")
+	members, width, depth, dropout := 8, 128, 3, 0.1
+	if n.records < smallTable {
+		width, depth, dropout = 256, 2, 0.2
+	}
+	if n.features >= wideTable {
+		members /= 2
+	}
+	n.layers = append(n.layers, object{"ensemble": members})
+	for range depth {
+		n.layers = append(n.layers, object{"dense": width}, "relu", object{"dropout": dropout})
+	}
+	n.macs += members * width * (n.features + (depth-1)*width)
 }
 
 // addHeads adds the last layer for each target, with its loss and metrics.
 func (n *tableNet) addHeads(targets []profile.Column) {
 	if !n.Has("outputs") && (len(targets) == 1 || n.Has("loss")) {
 		loss, metrics := objective(targets[0].Task, n.Net.Loss.Kind)
-		n.add("dense", object{})
+		n.layers = append(n.layers, "ensemble_head")
 		if n.set("loss", loss); len(metrics) > 0 {
 			n.set("metrics", metrics)
 		}
 		return
 	}
 	hidden, outputs := n.name("hidden"), list{}
-	n.add("flatten", object{"name": hidden})
+	n.add("identity", object{"name": hidden})
 	for _, o := range n.Net.Outputs {
-		n.add("dense", object{"from": hidden, "name": o.From})
+		n.add("ensemble_head", object{"from": hidden, "name": o.From})
 	}
 	if n.Has("outputs") {
 		return
@@ -87,7 +147,7 @@ func (n *tableNet) addHeads(targets []profile.Column) {
 	for _, t := range targets {
 		loss, metrics := objective(t.Task, "")
 		name := n.name(t.Name)
-		n.add("dense", object{"from": hidden, "name": name})
+		n.add("ensemble_head", object{"from": hidden, "name": name})
 		outputs = append(outputs, object{"from": name, "target": t.Name, "loss": loss, "metrics": metrics})
 	}
 	n.set("outputs", outputs)
@@ -102,13 +162,28 @@ func objective(task profile.Task, given string) (loss string, metrics list) {
 		return "cross_entropy", list{"accuracy", "roc_auc"}
 	case task == profile.Multiclass:
 		return "cross_entropy", list{"accuracy", "f1"}
+	case task == profile.Multilabel && given != "" && given != "binary_cross_entropy":
+		return given, nil
 	case task == profile.Multilabel:
-		return "binary_cross_entropy", list{"rmse"}
+		return "binary_cross_entropy", list{"micro_f1"}
 	}
 	return "mse", list{"rmse", "mae", "r2"}
 }
 
 // training returns the defaults of training.
 func (n *tableNet) training() autoTraining {
-	return autoTraining{optimizer: object{"lr": 0.003, "weight_decay": 0.01}, batch: 128, steps: 3000, minEpochs: 2, maxEpochs: 100}
+	t := autoTraining{optimizer: object{"lr": 0.01, "weight_decay": 0.05}, average: true, batch: 128, minEpochs: 3, maxEpochs: 60}
+	if n.records < smallTable {
+		t.optimizer = object{"lr": 0.005, "weight_decay": 0.1}
+	}
+	switch {
+	case n.records < 800:
+		t.batch = 32
+	case n.records < 2500:
+		t.batch = 64
+	case n.records >= 100_000:
+		t.batch = 512
+	}
+	t.steps = min(maxTableSteps, maxTableMACs/(n.macs*t.batch))
+	return t
 }

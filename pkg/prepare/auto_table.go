@@ -23,6 +23,11 @@ const (
 // completeTable fills in a job of format csv.
 func (a *auto) completeTable(ctx context.Context) error {
 	targets, err := a.profile(ctx)
+	if err == nil && a.setMarkers(targets) {
+		if _, err = a.apply(); err == nil {
+			targets, err = a.profile(ctx)
+		}
+	}
 	if err != nil {
 		return err
 	}
@@ -30,6 +35,9 @@ func (a *auto) completeTable(ctx context.Context) error {
 	inputs := a.inputs()
 	if len(inputs) == 0 {
 		return nn.Error{Path: "data.columns", Msg: "no column is left to learn from: all are targets, constant or identifiers; give one a type"}
+	}
+	if err := a.checkEncoders(); err != nil {
+		return err
 	}
 	records := a.setSplits(int(a.table.Rows-targets[0].Missing), len(targets) == 1 && targets[0].Type == profile.Category)
 	a.setColumns(inputs)
@@ -40,6 +48,29 @@ func (a *auto) completeTable(ctx context.Context) error {
 	a.replace("model", net.layers)
 	a.setTraining(net.training(), records)
 	return nil
+}
+
+// checkEncoders refuses an encoder that has no column to read.
+func (a *auto) checkEncoders() error {
+	for _, e := range [][2]string{{profile.Text, a.Auto.TextEncoder}, {profile.Image, a.Auto.ImageEncoder}} {
+		if kind := e[0]; e[1] != "" && !slices.ContainsFunc(a.table.Columns, func(c profile.Column) bool { return c.Type == kind }) {
+			return nn.Error{Path: "model.auto." + kind + "_encoder", Msg: fmt.Sprintf("the table has no %s column; set data.columns.NAME to %[1]s, or remove the encoder", kind)}
+		}
+	}
+	return nil
+}
+
+// setMarkers makes values such as "?" among class numbers missing, and reports whether there are any.
+func (a *auto) setMarkers(targets []profile.Column) bool {
+	var markers []string
+	for _, t := range targets {
+		markers = append(markers, t.Markers...)
+	}
+	if len(markers) == 0 || a.Has("data.missing_words") {
+		return false
+	}
+	a.set("data.missing_words", slices.Concat(a.Data.Options.(*dataset.CSV).MissingWords, markers))
+	return true
 }
 
 // chooseTypes adapts the inferred types to the job, and gives embeddings to large categories.

@@ -29,9 +29,13 @@ func imageOptions(_ *job.Spec, e *entry) {
 func imageData(p *pinner, e *entry) error {
 	first := e.Path == "model[0].pretrained" // otherwise, layers of the job's own may make the image
 	images, ok := p.Data.Options.(*dataset.Images)
+	section := "data."
+	if table, is := p.Data.Options.(*dataset.CSV); is && len(table.Inputs[e.From]) == 1 && table.Columns[table.Inputs[e.From][0]] == "image" {
+		images, ok, first, section = cmp.Or(table.Image, &dataset.Images{}), true, true, "data.image."
+	}
 	switch {
 	case !ok && first:
-		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but %s reads images; use format images", p.Data.Format, e.Model)}
+		return nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %s, but %s reads images; use format images, or name an input with an image column in from", p.Data.Format, e.Model)}
 	case !ok:
 		return nil
 	}
@@ -40,16 +44,16 @@ func imageData(p *pinner, e *entry) error {
 		return fmt.Errorf("%s: %w", e.Model, err)
 	}
 	switch side := e.Network.ImageSize; {
-	case first && p.Has("data.size") && side > 0 && (images.Height != side || images.Width != side):
-		return nn.Error{Path: "data.size", Msg: fmt.Sprintf("is %d x %d, but %s reads only images of %d x %[4]d pixels; remove size", images.Height, images.Width, e.Model, side)}
-	case first && p.Has("data.grey") && images.Grey != fields["grey"]:
-		return nn.Error{Path: "data.grey", Msg: fmt.Sprintf("is %t, but %s reads another number of channels; remove grey", images.Grey, e.Model)}
+	case first && p.Has(section+"size") && side > 0 && (images.Height != side || images.Width != side):
+		return nn.Error{Path: section + "size", Msg: fmt.Sprintf("is %d x %d, but %s reads only images of %d x %[4]d pixels; remove size", images.Height, images.Width, e.Model, side)}
+	case first && p.Has(section+"grey") && images.Grey != fields["grey"]:
+		return nn.Error{Path: section + "grey", Msg: fmt.Sprintf("is %t, but %s reads another number of channels; remove grey", images.Grey, e.Model)}
 	case images.Normalise:
 		delete(fields, "mean")
 		delete(fields, "std")
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
-		path, value := "data."+name, fields[name]
+		path, value := section+name, fields[name]
 		if slices.ContainsFunc(p.settings, func(s job.Setting) bool { return s.Path == path && !reflect.DeepEqual(s.Value, value) }) {
 			return fmt.Errorf("%s needs %s: %v, but an earlier model needs another value; choose one in the job", e.Model, path, value)
 		}

@@ -59,6 +59,7 @@ func exportOnlyNetworks() []network {
 		{"fused attention", numbers(5, 12), []nn.Node{l("dot_product_attention", "heads", 2)}},
 		{"grouped attention", numbers(5, 3), append(qkv, l("dot_product_attention", "from", []string{"q", "k", "v"}, "heads", 4, "kv_heads", 2, "causal", true,
 			"rope_theta", 10.0, "rope_divisors", []any{1.0, 3.0}))},
+		{"tabm", numbers(5), []nn.Node{l("piecewise_linear", "dim", 2, "bins", 4, "limit", 0.7), l("ensemble", "members", 3), l("dense", "units", 4), l("ensemble_head", "units", 2)}},
 		{"token types", tokens(5, 4, 2), []nn.Node{l("token_types", "dim", 3, "types", 3)}},
 		{"one token type", tokens(5, 4), []nn.Node{l("token_types", "dim", 3)}},
 		{"lora", numbers(4), []nn.Node{l("dense", "units", 4, "lora_rank", 2, "lora_alpha", 6.0, "name", "a"), l("dense", "units", 4, "tie", "a"),

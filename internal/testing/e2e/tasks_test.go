@@ -14,20 +14,25 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// TestRecipesOfTheDocument trains every job in docs/tasks.md for three steps, on random
-// data of the right form, in exact and in fast arithmetic.
+// TestRecipesOfTheDocument trains every job with layers in docs/tasks.md and docs/tables.md for three
+// steps, on random data of the right form, in exact and in fast arithmetic.
 func TestRecipesOfTheDocument(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/tasks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	tables, err := os.ReadFile("../../../docs/tables.md")
+	noError(t, err)
 	recipes := map[string]bool{}
-	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(text), -1)
+	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(text)+string(tables), -1)
 	for _, block := range blocks {
 		for _, arithmetic := range []string{"exact", "fast"} {
 			spec, err := job.Decode("tasks.md", []byte(block[1]), []string{"arithmetic=" + arithmetic, "lanes=2", "global_batch=6"})
 			if err != nil {
 				t.Fatalf("%v\n%s", err, block[1])
+			}
+			if spec.Auto != nil {
+				continue
 			}
 			t.Run(spec.Name+" "+arithmetic, func(t *testing.T) { threeSteps(t, spec) })
 			recipes[spec.Net.Recipe.Kind] = true

@@ -40,6 +40,9 @@ func (c *column) describe() Column {
 	var examples []Count
 	typed := out.Type == Number || out.Type == Date
 	for _, v := range c.values {
+		if v.marker && c.target && out.Type == Category && c.numbers.Present > 0 && c.notNumbers.count == 0 {
+			out.Markers = append(out.Markers, v.Value)
+		}
 		if typed && v.marker {
 			out.Distinct--
 		} else {

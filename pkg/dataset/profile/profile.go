@@ -70,6 +70,8 @@ type Column struct {
 	Missing        int64  `json:"missing"`
 	Invalid        int64  `json:"invalid,omitempty"`
 	InvalidExample string `json:"invalid_example,omitempty"`
+	// Markers are values such as "?" in a target of class numbers. They count as classes unless they are in missing_words.
+	Markers []string `json:"markers,omitempty"`
 	// Distinct counts the different values, or the tags of a list. It is an estimate if Approximate.
 	Distinct    int64 `json:"distinct"`
 	Approximate bool  `json:"approximate,omitempty"`

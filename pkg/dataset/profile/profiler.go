@@ -86,6 +86,8 @@ func (t *Table) warnTarget(c Column) {
 	switch {
 	case c.Task == "":
 		t.warn(c.Name, "cannot be predicted (%s); expected a target of numbers, classes or lists of labels", c.Reason)
+	case len(c.Markers) > 0:
+		t.warn(c.Name, "%q counts as a class; list it in missing_words if it marks a missing value", c.Markers[0])
 	case c.Missing > 0:
 		t.warn(c.Name, "the target is missing in %s, which cannot be trained on", wording.Plural(int(c.Missing), "row"))
 	}

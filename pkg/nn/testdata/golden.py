@@ -477,6 +477,35 @@ def sequence_pool() -> tuple:
     return nn.Sequential(nn.Linear(2, 4), pools, nn.Linear(16, 3)), F.cross_entropy, sgd()
 
 
+class Weights(nn.Module):
+    def __init__(self, **shapes):
+        super().__init__()
+        for name, shape in shapes.items():
+            setattr(self, name, nn.Parameter(torch.zeros(shape)))
+
+
+class TabM(nn.Module):
+    """Returns the logits of three members, as (rows, classes, members)."""
+
+    def __init__(self):
+        super().__init__()
+        self.first, self.pieces, self.scales = nn.Linear(5, 4), Weights(weight=(4, 3, 2), slope=(4, 2)), Weights(weight=(3, 8))
+        self.hidden, self.head = nn.Linear(8, 6), Weights(weight=(3, 4, 6), bias=(3, 4))
+
+    def forward(self, x):
+        x = self.first(x)[:, :, None]
+        full = ((x + 0.5) * 3 - torch.arange(3)).clamp(0, 1)
+        x = torch.einsum("rfb,fbd->rfd", full, self.pieces.weight) + x * self.pieces.slope
+        x = torch.tanh(self.hidden(x.flatten(1)[:, None] * self.scales.weight))
+        return (torch.einsum("rki,koi->rko", x, self.head.weight) + self.head.bias).transpose(1, 2)
+
+
+@case("tabm", [dense(4), ["piecewise_linear", {"dim": 2, "bins": 3, "limit": 0.5}], ["ensemble", {"members": 3}], dense(6), ["tanh", {}],
+               ["ensemble_head", {}]], (5,), classes(4), CE, SGD)
+def tabm():
+    return TabM(), lambda x, y: F.cross_entropy(x, y[:, None].expand(-1, 3)), sgd()
+
+
 # Losses
 
 def loss(name, ours, theirs, target, width, shape=(6,), logits=None):
@@ -499,6 +528,15 @@ loss("mixed", ["cross_entropy", {"label_smoothing": 0.2}], lambda x, y: F.cross_
      {**classes(4), "mixed": True}, 4)
 loss("mae", ["mae", {}], F.l1_loss, values(3), 3)
 loss("huber", ["huber", {"delta": 0.4}], lambda x, y: F.huber_loss(x, y, delta=0.4), values(3), 3)
+LEVELS = torch.tensor([0.1, 0.5, 0.9])
+
+
+def pinball(x, y):
+    d = y[:, :, None] - x.unflatten(1, (-1, 3))
+    return torch.maximum(LEVELS * d, (LEVELS - 1) * d).mean()
+
+
+loss("quantile", ["quantile", {"quantiles": [0.1, 0.5, 0.9]}], pinball, values(2), 6)
 loss("binary", ["binary_cross_entropy", {"positive_weight": 2.5}],
      lambda x, y: F.binary_cross_entropy_with_logits(x[:, 0], y.float(), pos_weight=torch.tensor(2.5)), classes(2), 1)
 loss("binary_values", ["binary_cross_entropy", {}], F.binary_cross_entropy_with_logits, values(3), 3)

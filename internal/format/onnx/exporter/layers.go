@@ -27,6 +27,8 @@ func operators() map[string]func(*layer) {
 		"transpose":       func(l *layer) { l.last("Transpose", l.in, onnx.AttrInts("perm", 0, 2, 1)) },
 		"pad":             (*layer).pad, "slice": (*layer).slice, "channel_shuffle": (*layer).shuffle, "scale": (*layer).scale,
 
+		"piecewise_linear": (*layer).piecewise, "ensemble": (*layer).ensemble, "ensemble_head": (*layer).ensembleHead,
+
 		"dropout":         func(l *layer) { l.last("Dropout", []string{l.in[0], l.number("rate", float32(l.Float("rate")))}) },
 		"spatial_dropout": func(l *layer) { l.last("Identity", l.in) },
 		"gaussian_noise":  func(l *layer) { l.last("Identity", l.in) },
