@@ -12,7 +12,7 @@ RACE := ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app
 	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
 	./internal/storage/hub ./pkg/model
 
-.PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-forecast bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -87,6 +87,10 @@ bench: ## measure matrix products, the ring and training, one JSON object per li
 
 bench-peers: ## compare with OpenBLAS and oneDNN, if they are installed
 	@if [ -x bench/peers.sh ]; then bench/peers.sh; else echo 'no comparison in this tree: bench/peers.sh is missing'; fi
+
+bench-forecast: ## compare the default forecaster with baselines; bench/forecast/compare.py lists the folders of DATA
+	go build -o dist/lockstep ./cmd/lockstep
+	python3 bench/forecast/compare.py "$(DATA)" --lockstep dist/lockstep
 
 bench-tune: ## compare the methods of hyperparameter search; DATA has the folders wine-quality and california-housing
 	go build -o dist/lockstep ./cmd/lockstep

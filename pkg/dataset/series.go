@@ -84,6 +84,7 @@ func seriesFormat() format {
 				nn.Field{Name: "regular", Type: nn.TypeBoolean, Default: true,
 					Summary: "rows are evenly spaced in time, but for gaps; false takes rows as neighbours whatever the time between them"},
 				nn.Field{Name: "by", Type: nn.TypeTexts, Summary: "the columns that identify each of several series in one file; no window spans two series"},
+				nn.Field{Name: "coerce", Type: nn.TypeTexts, Summary: "columns of numbers in which any other value counts as missing"},
 				nn.Field{Name: "known", Type: nn.TypeTexts,
 					Summary: "input columns that are known in advance, such as a planned promotion: each row of a window also has their values of one horizon later"},
 				nn.Field{Name: "calendar", Type: nn.TypeTexts, Values: []string{"hour", "weekday", "day", "month"},
@@ -154,9 +155,6 @@ func (o *Series) checkForecast(bad reporter) {
 		bad("horizon", "is a range, but the target %q is a category; give one step", class)
 	case o.Scaling == scalingWindow:
 		bad("scaling", "is window, but the target %q is a category; remove scaling", class)
-	}
-	if len(o.Known)+len(o.Calendar) > 0 && o.Window < o.steps() {
-		bad("window", "is %d, but its rows must hold what is known of %d steps; give at least %[2]d", o.Window, o.steps())
 	}
 	if len(o.Calendar) > 0 && (len(o.Time) == 0 || o.Irregular) {
 		bad("calendar", "needs evenly spaced times; name their column in time, or remove calendar")

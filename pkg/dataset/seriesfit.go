@@ -15,6 +15,9 @@ import (
 )
 
 func (o *Series) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+	if len(o.Known)+len(o.Calendar) > 0 && o.Window < o.steps() {
+		return nil, &Error{Path: "data.window", Msg: fmt.Sprintf("is %d, but its rows must hold what is known of %d steps; give at least %[2]d", o.Window, o.steps())}
+	}
 	table := o.table(false)
 	order, err := o.order(ctx, e, s, table.named(), nil)
 	if err != nil {

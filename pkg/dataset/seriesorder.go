@@ -95,11 +95,15 @@ func (o *Series) readOrder(ctx context.Context, e *env, s split, wanted []shard.
 
 // warnings says where time does not go evenly from row to row.
 func (o *Series) warnings(ctx context.Context, e *env, s split, rows *tabular.Rows, t *timeseries.Order) []Warning {
-	warn := func(line int, format string, args ...any) Warning {
-		return Warning{Field: "data.time", File: rows.Source.Name, Line: line, Message: fmt.Sprintf(format, args...)}
+	warn := func(p *timeseries.Point, format string, args ...any) Warning {
+		w := Warning{Field: "data.time", File: rows.Source.Name, Message: fmt.Sprintf(format, args...)}
+		if p != nil {
+			w.File, w.Line = t.FileOf(p, w.File), p.Line
+		}
+		return w
 	}
 	var out []Warning
-	if t.Back > 0 {
+	if t.Back != nil {
 		out = append(out, warn(t.Back, "is earlier than the row before it; the rows were sorted"))
 	}
 	if t.Gaps > 0 {
@@ -107,7 +111,7 @@ func (o *Series) warnings(ctx context.Context, e *env, s split, rows *tabular.Ro
 		if t.Gaps > 1 {
 			gap = fmt.Sprintf("the first of %d gaps", t.Gaps)
 		}
-		out = append(out, warn(t.Gap.Line, "comes after %s in time; fill in what you can, missing: %s decides about the rest", gap, o.Missing))
+		out = append(out, warn(t.Gap, "comes after %s in time; fill in what you can, missing: %s decides about the rest", gap, o.Missing))
 	}
 	if len(o.Time) > 0 {
 		return out
@@ -128,8 +132,8 @@ func (o *Series) warnings(ctx context.Context, e *env, s split, rows *tabular.Ro
 			continue
 		}
 		t.Sort(o.timeOptions(nil), nil)
-		if t.Back+t.Gaps+len(t.Same) > 0 {
-			return append(out, warn(0, "column %q shows gaps or steps back in time, but rows are taken as evenly spaced; set time: %s, and by if there are several series", name, name))
+		if t.Back != nil || t.Gaps+len(t.Same) > 0 {
+			return append(out, warn(nil, "column %q shows gaps or steps back in time, but rows are taken as evenly spaced; set time: %s, and by if there are several series", name, name))
 		}
 	}
 	return out

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // SeriesProfile describes the series of a training file, for those who choose how to forecast them.
@@ -34,11 +35,8 @@ type SeriesProfile struct {
 // with the rows that a split would hold out. The window and the horizon do not matter.
 func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfile, err error) {
 	defer func() { err = public(err) }()
-	given, ok := spec.Options.(*Series)
-	if !ok {
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected series", spec.Format)}
-	}
-	if err := spec.Local(); err != nil {
+	given, err := localSeries(spec)
+	if err != nil {
 		return nil, err
 	}
 	o, e := *given, newEnv(root, spec.Scope)
@@ -68,6 +66,28 @@ func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfil
 	}
 	p.Known, err = o.filledInFuture(ctx, e, s, order.Rows(everyPoint))
 	return p, err
+}
+
+// FitSeries fits the training rows of a spec of format series without making their windows. The
+// manifest has Input and Fit.
+func FitSeries(ctx context.Context, spec Spec, root string) (*shard.Manifest, error) {
+	o, err := localSeries(spec)
+	if err != nil {
+		return nil, err
+	}
+	train, _, _ := spec.splits()
+	m := &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train}
+	_, err = o.fit(ctx, newEnv(root, spec.Scope), train, m)
+	return m, public(err)
+}
+
+// localSeries returns the options of a spec of format series whose files are on this machine.
+func localSeries(spec Spec) (*Series, error) {
+	o, ok := spec.Options.(*Series)
+	if !ok {
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected series", spec.Format)}
+	}
+	return o, spec.Local()
 }
 
 // filledInFuture returns the input columns that have a value in all rows but those of the history.

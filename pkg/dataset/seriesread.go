@@ -104,6 +104,7 @@ type points struct {
 	rows         *partition.RowSet // which rows they are
 	notes        map[int64]rowNotes
 	kept         [][]string
+	files        []string                      // as timeseries.Order.Files
 	runs         map[string][]timeseries.Point // of an earlier file, by series
 }
 
@@ -117,7 +118,7 @@ type rowNotes struct {
 // readPoints reads and encodes the rows of an order.
 func (o *Series) readPoints(ctx context.Context, e *env, s split, m *shard.Manifest, order *timeseries.Order) (*points, error) {
 	table := o.table(s.unlabelled)
-	p := &points{rows: order.Rows(everyPoint), notes: map[int64]rowNotes{}}
+	p := &points{rows: order.Rows(everyPoint), notes: map[int64]rowNotes{}, files: order.Files}
 	s.part = partition.Part{Rows: p.rows}
 	rows, err := table.rows(ctx, e, s, o.wanted(s, m))
 	if err != nil {
@@ -265,7 +266,7 @@ func (p *points) addTo(w *windows, run []timeseries.Point) error {
 		if err := errors.Join(err, errY); err != nil {
 			return err
 		}
-		row := &seriesRow{rowNotes: p.notes[n], x: slices.Clone(x), at: point.Instant(), number: point.Row, line: point.Line,
+		row := &seriesRow{rowNotes: p.notes[n], x: slices.Clone(x), at: point.Instant(), number: point.Row, file: p.files[point.File], line: point.Line,
 			real: true, context: point.Context, future: point.Future}
 		for ; len(y) > 0; y = y[8:] {
 			row.y = append(row.y, math.Float64frombits(binary.LittleEndian.Uint64(y)))

@@ -73,7 +73,7 @@ func (l *recordLayout) ahead(row *seriesRow) (out []byte) {
 // record returns the record of the window that ends at an origin. Its columns hold until the next call.
 func (l *recordLayout) record(w *windows, origin int) *Record {
 	first, last := origin+1-w.opts.Window, w.rows[origin]
-	r := &Record{Number: w.rows[first].number, Line: last.line, Kept: last.kept, Forecast: w.describe(origin)}
+	r := &Record{Number: w.rows[first].number, File: last.file, Line: last.line, Kept: last.kept, Forecast: w.describe(origin)}
 	l.x, l.scaling = l.x[:0], l.scaling[:0]
 	for i := first; i <= origin; i++ {
 		if l.x = append(l.x, w.rows[i].x...); len(l.fit.Ahead) > 0 {

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -20,7 +21,8 @@ type seriesRow struct {
 	last  []float64 // the last targets up to this row that are not missing, or NaN
 	at    timeseries.Instant
 
-	number          int64 // in the file; in a gap, that of the next row
+	number          int64  // in the file; in a gap, that of the next row
+	file            string // in a table of several files
 	line            int
 	kept            []string
 	real            bool // the file has the row
@@ -66,9 +68,11 @@ func (w *windows) begin(name string, key []string) {
 	w.name, w.key, w.rows, w.origins, w.future = name, key, nil, 0, 0
 }
 
-// errorf returns an error about a line of the file.
-func (w *windows) errorf(line int, format string, args ...any) *Error {
-	return (*Error)(w.encoder.rows.Source.LineErrorf(line, format, args...))
+// errorf returns an error about a row.
+func (w *windows) errorf(row *seriesRow, format string, args ...any) *Error {
+	err := w.encoder.rows.Source.LineErrorf(row.line, format, args...)
+	err.File = cmp.Or(row.file, err.File)
+	return (*Error)(err)
 }
 
 // addGap adds the n points in time that are missing before a row.
@@ -81,7 +85,7 @@ func (w *windows) addGap(n int, next *seriesRow) error {
 		}
 		row.number, row.context, row.future = next.number, next.context, next.future
 		if row.spoilt && !row.future {
-			row.bad = w.errorf(next.line, "%s missing before %s; fill in what the window needs",
+			row.bad = w.errorf(next, "%s missing before %s; fill in what the window needs",
 				wording.Are(n, "point in time", "points in time"), w.clock.Format(next.at))
 		}
 		if err := w.add(row); err != nil {
@@ -220,9 +224,9 @@ func (w *windows) end(named bool) error {
 	}
 	if history < w.opts.Window {
 		last := w.rows[max(history-1, 0)]
-		short := w.errorf(last.line, "%shas %s, but a record is a window of %d", subject, wording.Plural(history, "row"), w.opts.Window)
+		short := w.errorf(last, "%shas %s, but a record is a window of %d", subject, wording.Plural(history, "row"), w.opts.Window)
 		if history == 0 || !w.opts.ForecastsFuture() || w.absent(last.at).spoilt {
-			return w.f(&Record{Number: last.number, Line: last.line, Kept: last.kept, Err: short})
+			return w.f(&Record{Number: last.number, File: last.file, Line: last.line, Kept: last.kept, Forecast: &Forecast{Key: w.key, Series: w.name}, Err: short})
 		}
 		w.pending = append(w.pending, Warning{Field: "data.window", File: short.File, Line: short.Line, Message: short.Msg + "; the earlier rows count as missing"})
 		w.pad(w.opts.Window - history)
@@ -264,7 +268,7 @@ func (w *windows) forecast(subject string) error {
 		if when == "" {
 			when = fmt.Sprint("step ", slices.Index(w.rows, row)-origin)
 		}
-		row.bad = w.errorf(w.rows[origin].line, "%slacks %q for %s; add rows with the known columns and empty targets for the next %s",
+		row.bad = w.errorf(w.rows[origin], "%slacks %q for %s; add rows with the known columns and empty targets for the next %s",
 			subject, column, when, wording.Plural(w.opts.lastStep(), "step"))
 	}
 	return w.emit(origin, row)

@@ -77,6 +77,32 @@ func StreamRecords(spec Spec, file string, fitted *shard.Manifest) (*Stream, err
 	return newStream(m, fromFiles(spec, "", unlabelled(spec, file), m)), nil
 }
 
+// StreamLabelled returns new records with their targets, as OpenLabelled does.
+func StreamLabelled(spec Spec, files Files, fitted *shard.Manifest) (*Stream, error) {
+	m, err := newRecords(spec, fitted, true)
+	if err != nil {
+		return nil, err
+	}
+	return newStream(m, fromFiles(spec, "", labelled(files), m)), nil
+}
+
+// StreamHeldOut returns the test records of series, or without any their validation records, encoded
+// as fitted says. Unlike StreamSplit it needs no manifest of theirs.
+func StreamHeldOut(spec Spec, root string, fitted *shard.Manifest) (*Stream, error) {
+	m, err := newRecords(spec, fitted, true)
+	if err != nil {
+		return nil, err
+	}
+	if spec.Test.IsZero() {
+		m.Split = shard.Validation
+	}
+	from, err := spec.splitOf(m)
+	if err != nil {
+		return nil, err
+	}
+	return newStream(m, fromFiles(spec, root, from, m)), nil
+}
+
 // StreamInput returns the new records that r gives, as if they were in a file; name is what
 // errors call it. They can be read once.
 func StreamInput(spec Spec, r io.Reader, name string, fitted *shard.Manifest) (*Stream, error) {
@@ -237,7 +263,7 @@ func OpenRecords(ctx context.Context, spec Spec, file string, fitted *shard.Mani
 // OpenLabelled makes new records and their targets readable, to evaluate a model on them.
 // It is otherwise like OpenRecords.
 func OpenLabelled(ctx context.Context, spec Spec, files Files, fitted *shard.Manifest) (*Set, error) {
-	return openNew(ctx, spec, split{path: source.NewRecords, files: files, part: partition.Part{Skip: files.Skip, Take: files.Take}}, fitted)
+	return openNew(ctx, spec, labelled(files), fitted)
 }
 
 func openNew(ctx context.Context, spec Spec, s split, fitted *shard.Manifest) (*Set, error) {
@@ -275,6 +301,11 @@ func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manife
 	}
 	m := &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Test, Planes: planes, Input: fitted.Input, Fit: fitted.Fit}
 	return m, checkPlanes(m)
+}
+
+// labelled returns the split of new records with their targets.
+func labelled(files Files) split {
+	return split{path: source.NewRecords, files: files, part: partition.Part{Skip: files.Skip, Take: files.Take}}
 }
 
 // unlabelled returns the split of the new records in a file.

@@ -42,6 +42,9 @@ func fitPinball(s *LossSite) Loss {
 	return nil
 }
 
+// Quantiles returns the levels of the job's loss if that is the quantile loss, otherwise nil.
+func (s *Spec) Quantiles() []float64 { return quantiles(s.Loss) }
+
 // quantiles returns the levels of a quantile loss, or nil for another.
 func quantiles(loss Node) []float64 {
 	if loss.Kind != quantileLoss {

@@ -1,22 +1,243 @@
 package prepare
 
-import "context"
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// These shape the default forecaster; docs/forecasting.md states the rules.
+const (
+	heldOutPercent = 15       // of the median series, for each of test and validation
+	minHorizons    = 4        // in the validation rows of all series; with fewer, early stopping goes by chance
+	minWindow      = 24       // rows, unless the series are too short
+	maxWindow      = 512      // rows, unless the horizon is longer
+	maxSeason      = 200      // rows of a season that a window must cover
+	maxInputs      = 64 << 20 // numbers in all training windows, beyond which they get a stride
+	day            = 86400.0  // seconds
+)
+
+// forecaster chooses the settings of an automatic job of format series.
+type forecaster struct {
+	*auto
+	series  *dataset.SeriesProfile
+	classes bool // the target is a category
+}
 
 // completeSeries fills in a job of format series.
-func (a *auto) completeSeries(ctx context.Context) error {
+func (a *auto) completeSeries(ctx context.Context) (err error) {
 	if _, err := a.profile(ctx); err != nil {
 		return err
 	}
-	columns := object{}
-	for _, c := range a.table.Columns {
-		if c.Name != "" && c.Task == "" {
-			columns[c.Name] = "ignore"
+	f := &forecaster{auto: a}
+	f.setColumns()
+	if _, err := a.apply(); err != nil {
+		return err
+	}
+	if f.series, err = dataset.ProfileSeries(ctx, a.Data, a.root); err != nil {
+		return err
+	}
+	first, last := f.setHorizon()
+	heldOut := f.holdOut(last - first + 1)
+	if longest := slices.Max(f.series.Lengths); longest-heldOut <= last {
+		return nn.Error{Path: "data.horizon", Msg: fmt.Sprintf("is %d, but the longest series has only %d rows, of which %d are held out; give a shorter horizon, or more rows",
+			last, longest, min(heldOut, longest))}
+	}
+	f.setWindow(first, last, f.median()-heldOut)
+	if _, err := a.apply(); err != nil {
+		return err
+	}
+	fit, err := dataset.FitSeries(ctx, a.Data, a.root)
+	if err != nil {
+		return err
+	}
+	records := f.setStride(fit, heldOut)
+	f.setModel(fit)
+	batch := min(max(records/400, 4), 32) * 8
+	a.setTraining(autoTraining{optimizer: object{"lr": 0.003, "weight_decay": 0.1}, batch: batch, steps: 2000, minEpochs: 4, maxEpochs: 200}, records)
+	return nil
+}
+
+func (f *forecaster) options() *dataset.Series { return f.Data.Options.(*dataset.Series) }
+
+// median returns the rows of the median series.
+func (f *forecaster) median() int { return f.series.Lengths[len(f.series.Lengths)/2] }
+
+// setColumns keeps the numbers and the small categories as inputs, and forecasts a target of digits as a number.
+func (f *forecaster) setColumns() {
+	o := f.options()
+	for i := range f.table.Columns {
+		c := &f.table.Columns[i]
+		if leak := c.Leak; leak != "" && !slices.Contains(o.Known, c.Name) { // windows have only its past
+			c.Leak = ""
+			f.table.Warnings = slices.DeleteFunc(f.table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name && strings.HasPrefix(w.Message, leak) })
+		}
+		switch {
+		case o.Columns[c.Name] != "":
+		case slices.Contains(o.Time, c.Name):
+			c.Type, c.Reason = profile.Ignore, "the time"
+		case slices.Contains(o.By, c.Name):
+			c.Type, c.Reason = profile.Ignore, "names the series"
+		case c.Task != "" && c.Type == profile.Category && allNumbers(c.Examples):
+			c.Type, c.Task, c.Reason = profile.Number, profile.Regression, "numbers"
+		case c.Task != "" || c.Type == profile.Number || c.Type == profile.Ignore:
+		case c.Type != profile.Category || c.HighCardinality && !slices.Contains(o.Known, c.Name):
+			c.Type, c.Reason = profile.Ignore, "a forecast reads numbers and small categories"
+		}
+		if c.Type == profile.Ignore {
+			c.Invalid = 0
+		}
+		f.classes = f.classes || c.Task != "" && c.Type == profile.Category
+	}
+	options := f.table.Options()
+	f.replace("data.columns", options["columns"]) // with the job's own types
+	maps.DeleteFunc(options, func(name string, _ any) bool { return name == "columns" || name == "max_categories" })
+	f.setAll("data", options)
+	f.setAll("data", object{"missing": "last", "unknown": "zero"})
+}
+
+func allNumbers(values []profile.Count) bool {
+	return !slices.ContainsFunc(values, func(v profile.Count) bool {
+		_, err := strconv.ParseFloat(v.Value, 64)
+		return err != nil
+	})
+}
+
+// setHorizon forecasts all steps up to the horizon, which is by default the shortest cycle of the
+// calendar. It returns the first and the last step.
+func (f *forecaster) setHorizon() (first, last int) {
+	o := f.options()
+	first, last = cmp.Or(o.FirstStep, 1), o.Horizon
+	if cycles := f.series.Cycles; !f.Has("data.horizon") && len(cycles) > 0 && !f.classes {
+		last = max(min(cycles[0], f.median()/10), 1)
+	}
+	if f.classes {
+		first = last
+	}
+	f.replace("data.horizon", list{first, last})
+	return first, last
+}
+
+// holdOut holds out the end of each series, and returns how many rows of the median series that is.
+func (f *forecaster) holdOut(steps int) (rows int) {
+	each := max(f.median()*heldOutPercent/100, steps)
+	cut := func(path string, given dataset.Files) {
+		switch {
+		case !f.Has(path):
+			f.set(path, object{"last": each})
+			rows += each
+		case given.From != "": // about as many as by default
+			rows += each
+		default:
+			rows += int(given.Last) + int(given.Fraction*float64(f.median()-rows))
 		}
 	}
-	a.setAll("data", object{"columns": columns, "window": 24, "missing": "last", "test": object{"fraction": testFraction}})
-	a.replace("model", list{"flatten", "dense"})
-	a.set("loss", "mse")
-	a.set("metrics", list{"rmse", "mae"})
-	a.setTraining(autoTraining{optimizer: object{"lr": 0.003}, batch: 32, steps: 3000, minEpochs: 2, maxEpochs: 100}, int(a.table.Rows))
-	return nil
+	cut("data.test", f.Data.Test)
+	enough := each*len(f.series.Lengths) >= minHorizons*steps && f.median()-rows-each >= 3*steps
+	if enough || f.Has("data.validation") {
+		cut("data.validation", f.Data.Validation)
+	}
+	return rows
+}
+
+// setWindow sets the window and what is known ahead, for series with some rows to train on.
+func (f *forecaster) setWindow(first, last, rows int) {
+	o, s := f.options(), f.series
+	if s.Irregular {
+		f.set("data.regular", false)
+	}
+	if !f.classes {
+		f.setAll("data", object{"scaling": "window", "season": s.Season})
+	}
+	window := max(4*last, minWindow)
+	for _, cycle := range append(slices.Clone(s.Cycles), 2*s.Season) {
+		if cycle <= maxSeason || cycle == 2*s.Season && s.Season <= maxSeason {
+			window = max(window, cycle)
+		}
+	}
+	if window = min(window, maxWindow, (rows-last)/2); window > s.Season {
+		window -= window % s.Season
+	}
+	steps := last - first + 1
+	if f.set("data.window", max(window, steps)); f.Has("data.window") && o.Window < steps {
+		return // nothing fits ahead
+	}
+	if len(s.Known) > 0 {
+		f.set("data.known", s.Known)
+	}
+	var calendar []string
+	span := s.Interval * float64(rows)
+	for _, c := range []struct {
+		name             string
+		maxStep, minDays float64
+	}{{"hour", day / 2, 2}, {"weekday", day, 28}, {"month", 92 * day, 700}} {
+		if s.Interval <= 1.01*c.maxStep && span >= c.minDays*day {
+			calendar = append(calendar, c.name)
+		}
+	}
+	if len(calendar) > 0 {
+		f.set("data.calendar", calendar)
+	}
+}
+
+// setStride thins out the windows of large data, and returns about how many remain for training.
+// The stride shares no factor with hours, weekdays and the season, so that windows begin at all of them.
+func (f *forecaster) setStride(fit *shard.Manifest, heldOut int) (records int) {
+	o := f.options()
+	for _, rows := range f.series.Lengths {
+		records += max(rows-heldOut-o.Window-o.Horizon+1, 0)
+	}
+	stride := o.Stride
+	if n := (records*o.Window*fit.Input.Shape[1] + maxInputs - 1) / maxInputs; n > 1 && !f.Has("data.stride") {
+		for stride = n; gcd(stride, 2*3*7*f.series.Season) > 1; {
+			stride++
+		}
+		f.set("data.stride", stride)
+	}
+	return max(records/stride, 1)
+}
+
+func gcd(a, b int) int {
+	for b != 0 {
+		a, b = b, a%b
+	}
+	return a
+}
+
+// setModel sets the layers, the loss and the metrics.
+func (f *forecaster) setModel(fit *shard.Manifest) {
+	if f.classes {
+		f.replace("model", list{"flatten", object{"dense": forecastHidden}, "relu", object{"dropout": 0.3}, "dense"})
+		f.set("loss", "cross_entropy")
+		f.set("metrics", list{"accuracy"})
+		return
+	}
+	levels, metrics := []float64{0.1, 0.5, 0.9}, list{"rmse", "mae"}
+	if f.Has("loss") {
+		levels = f.Net.Quantiles()
+	}
+	if len(levels) > 1 && !slices.Contains(levels, 0.5) { // an interval needs a point forecast
+		levels = slices.Sorted(slices.Values(append(levels, 0.5)))
+	}
+	if len(levels) > 0 {
+		var quantiles list
+		for _, level := range levels {
+			quantiles = append(quantiles, level)
+		}
+		f.replace("loss", object{"quantile": object{"quantiles": quantiles}})
+	}
+	if len(levels) > 1 {
+		metrics = append(metrics, "coverage")
+	}
+	f.set("metrics", metrics)
+	f.replace("model", newForecastNet(f.options(), fit, f.series).build(levels))
 }

@@ -31,7 +31,7 @@ the data; ` + "`lockstep init`" + ` writes that job as a file.`
 // autoFlags describe the automatic job of a command line whose FILE is data.
 type autoFlags struct {
 	target, test, time, by    string
-	group, splitTime          string
+	known, group, splitTime   string
 	quantiles                 []float64
 	horizon                   int
 	textEncoder, imageEncoder string
@@ -49,6 +49,7 @@ func (f *jobFile) addAutoFlags(flags *pflag.FlagSet) {
 	flags.Lookup("quantiles").DefValue = ""
 	flags.StringVar(&a.time, "time", "", "forecast: the column of time, or several with commas")
 	flags.StringVar(&a.by, "by", "", "forecast: the columns that identify each of several series")
+	flags.StringVar(&a.known, "known", "", "forecast: the columns that are known in advance")
 	flags.IntVar(&a.horizon, "horizon", 0, "forecast: the number of steps ahead")
 	flags.StringVar(&a.textEncoder, "text-encoder", "", "pretrained model for text columns, hf://owner/name or a folder (default: none)")
 	flags.StringVar(&a.imageEncoder, "image-encoder", "", "pretrained model for images, hf://owner/name or a folder (default: none)")
@@ -121,6 +122,7 @@ func (a *autoFlags) job(path string) []byte {
 	columns("  target", a.target)
 	columns("  time", a.time)
 	columns("  by", a.by)
+	columns("  known", a.known)
 	field("  horizon", a.horizon, a.horizon != 0)
 	encoders := map[string]string{}
 	for key, model := range map[string]string{"text_encoder": a.textEncoder, "image_encoder": a.imageEncoder} {

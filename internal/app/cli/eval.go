@@ -17,7 +17,8 @@ import (
 
 const evalHelp = `Evaluate a model: print its loss and metrics, and for a classifier of few classes how well
 each class was recognized, and the confusion matrix (rows are true classes, columns
-predicted ones). --json lists up to 1000 classes.
+predicted ones). --json lists up to 1000 classes. A forecaster gets its errors by series,
+beside those of the seasonal naive forecast.
 
 --records FILE names new records with their targets, in the format of the training data;
 for IDX files add --labels FILE. The model file holds all that is needed to encode them.
@@ -58,8 +59,12 @@ func newEval(r job.Reader) *cobra.Command {
 			if err != nil {
 				return badData(err)
 			}
+			series, err := measureSeries(cmd.Context(), m.Model, m.labelledStream)
+			if err != nil {
+				return badData(err)
+			}
 			warnOfRecords(cmd.ErrOrStderr(), e.Warnings)
-			return m.printEvaluation(cmd.OutOrStdout(), e, asJSON)
+			return m.printEvaluation(cmd.OutOrStdout(), e, series, asJSON)
 		},
 	}
 	u.addFlags(cmd)
@@ -91,14 +96,14 @@ func (o *opened) evaluate(ctx context.Context, labels string) (e *model.Evaluati
 	return o.EvaluateSet(ctx, set)
 }
 
-func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, asJSON bool) error {
+func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *seriesReport, asJSON bool) error {
 	data := o.use.split
 	if o.use.records != "" {
 		data = "new"
 	}
 	if asJSON {
 		return jsonLine(out, evaluation{Job: o.Name(), Data: data, Records: e.Records, Skipped: e.Skipped, Loss: jobjson.Number(e.Loss), Metrics: jobjson.MetricsOf(e.Metrics), Naive: jobjson.MetricsOf(e.Naive),
-			Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion), WeightsSHA256: o.SHA256()})
+			Series: series, Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion), WeightsSHA256: o.SHA256()})
 	}
 	fmt.Fprintf(out, "%s %s records\n", thousands(e.Records), data)
 	for _, s := range e.Skipped {
@@ -111,7 +116,7 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, asJSON bool
 	for _, text := range naiveTexts(e.Naive, e.Metrics) {
 		fmt.Fprintln(out, text)
 	}
-	if err := printClasses(out, e.Confusion, o.Classes()); err != nil {
+	if err := errors.Join(series.print(out), printClasses(out, e.Confusion, o.Classes())); err != nil {
 		return err
 	}
 	_, err := fmt.Fprintln(out, "weights sha256:"+o.SHA256())
@@ -129,6 +134,8 @@ type evaluation struct {
 	Metrics jobjson.Metrics   `json:"metrics"`
 	// Naive holds the metrics of the naive forecast for a series.
 	Naive jobjson.Metrics `json:"naive,omitempty"`
+	// Series holds the errors of a forecaster by series.
+	Series *seriesReport `json:"series,omitempty"`
 	// Classes and Confusion are absent if the network does not predict classes.
 	// Confusion[i][j] is the number of records of class i that were assigned to class j.
 	Classes       []classView        `json:"classes,omitempty"`

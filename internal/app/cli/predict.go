@@ -23,9 +23,13 @@ probability, or the predicted values in the units of the data.
 
 --records FILE names new records, in the format of the training data: a table, an IDX
 file, an image, or a folder or archive of images; - reads standard input. Targets are
-not needed, and columns that the model does not know are ignored. In a time series each
-window of rows is a record; the last one forecasts beyond the end of the file. The model
-file holds all that is needed to encode the records.
+not needed, and columns that the model does not know are ignored. The model file holds
+all that is needed to encode the records.
+
+For a forecaster, FILE is the history, and each step of each series' future gets a line:
+series, time, step, and the forecast of each column with its quantiles. Rows with empty
+targets at the end of a series supply the inputs that are known in advance. A model of
+one step and column, without such inputs, instead predicts from every window of rows.
 
 Without --records, the records are the test data of the job file. Without MODEL, the
 weights are those that the job starts from.
@@ -176,7 +180,12 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 	}
 	w := p.predictionWriter(out, m)
 	c, err := p.each(ctx, m, func(prediction model.Prediction, err error) error {
-		return w.write(newPredictionView(prediction, err, p.keep, w.table.top))
+		for _, row := range w.table.forecast.rows(prediction, newPredictionView(prediction, err, p.keep, w.table.top)) {
+			if err := w.write(row); err != nil {
+				return err
+			}
+		}
+		return nil
 	})
 	return c.report(warn, errors.Join(err, w.close(), w.table.report(warn)))
 }
@@ -185,6 +194,7 @@ func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) 
 func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWriter {
 	w := &predictionWriter{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, typed: p.format == formatParquet,
 		targets: m.use.records == "" && !m.Plan().OwnTarget() && !m.Embeds()}}
+	w.table.forecast = newForecastTable(m.Model, w.table.targets)
 	switch m.Job().Data.Format {
 	case "csv", "series":
 		w.table.place = "line"

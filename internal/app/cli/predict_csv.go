@@ -17,9 +17,10 @@ type predictionTable struct {
 	place    string   // the column that locates a record: line, file or record
 	keep     []string // the columns of --keep
 	outputs  []model.Output
-	top      int  // classes per output, at most
-	targets  bool // the targets are known
-	verbatim bool // cells that look like formulas are not escaped
+	top      int            // classes per output, at most
+	targets  bool           // the targets are known
+	verbatim bool           // cells that look like formulas are not escaped
+	forecast *forecastTable // nil unless rows name their series and time
 
 	typed bool // the table is Parquet
 	files bool // lines belong to several files
@@ -29,8 +30,21 @@ type predictionTable struct {
 	escaped int // number of cells that were escaped
 }
 
-// names returns the names of the columns. Those of a named output begin with its name.
+// names returns the names of the columns.
 func (t *predictionTable) names() []string {
+	return t.forecast.names(t.recordNames(), t.places(), len(t.keep))
+}
+
+// places returns the number of columns that locate a record.
+func (t *predictionTable) places() int {
+	if t.files {
+		return 2
+	}
+	return 1
+}
+
+// recordNames returns the columns of a record's prediction. Those of a named output begin with its name.
+func (t *predictionTable) recordNames() []string {
 	names := append([]string{t.place}, t.keep...)
 	if t.files {
 		names = append([]string{"file"}, names...)
@@ -134,6 +148,11 @@ func (t *predictionTable) columns() (columns []parquetfile.Column) {
 			types[name] = kind
 		}
 	}
+	if t.forecast != nil {
+		for _, name := range t.forecast.valueNames() {
+			types[name] = parquetfile.Float
+		}
+	}
 	for _, name := range t.names() {
 		columns = append(columns, parquetfile.Column{Name: name, Type: types[name]})
 	}
@@ -180,10 +199,10 @@ func (t *predictionTable) write(out io.Writer, a predictionView) error {
 	for i, p := range a.all {
 		row = append(row, t.cells(t.outputs[i], p)...)
 	}
-	for n := len(t.names()) - 1; len(row) < n; {
+	for n := len(t.recordNames()) - 1; len(row) < n; {
 		row = append(row, "")
 	}
-	return t.writeRow(append(row, a.Error))
+	return t.writeRow(a.arranged(append(row, a.Error), t.places(), len(t.keep)))
 }
 
 func (t *predictionTable) close(out io.Writer) error {

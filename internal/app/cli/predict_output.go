@@ -29,6 +29,7 @@ type predictionView struct {
 	Line   int               `json:"line,omitempty"` // for tables
 	File   string            `json:"file,omitempty"` // for images, and tables of several files
 	Kept   map[string]string `json:"kept,omitempty"` // the columns of --keep
+	forecastView
 	predicted
 	Outputs map[string]predicted `json:"outputs,omitempty"` // if the job lists outputs
 	Error   string               `json:"error,omitempty"`
@@ -135,7 +136,7 @@ func (a predictionView) text() string {
 	for _, p := range a.all {
 		words = append(words, p.words()...)
 	}
-	return strings.Join(words, gap)
+	return strings.Join(a.located(words), gap)
 }
 
 func (a predicted) words() (words []string) {

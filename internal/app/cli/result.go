@@ -28,6 +28,8 @@ type result struct {
 	WeightsSHA256     string          `json:"weights_sha256"`
 	// Naive holds the metrics of the naive forecast for a series, on the same records as Metrics.
 	Naive jobjson.Metrics `json:"naive,omitempty"`
+	// Series holds the errors of a forecaster by series, on the test or else the validation records.
+	Series *seriesReport `json:"series,omitempty"`
 	// Baselines are the results of trivial predictions, for an automatic job.
 	Baselines   []*dataset.Baseline `json:"baselines,omitempty"`
 	WallSeconds jobjson.Number      `json:"wall_seconds"`

@@ -35,6 +35,7 @@ type training struct {
 	chooseWorkers bool                // --workers was not given
 	example       bool                // the job file is a temporary copy
 	baselines     []*dataset.Baseline // of an automatic job
+	series        *seriesReport       // of a forecaster
 }
 
 func newTrain(r job.Reader) *cobra.Command {
@@ -136,6 +137,9 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
+		t.measureSeries(ctx, spec.Data, request.GetDataRoot(), stderr)
+	}
 	return t.printResult(stdout, j, time.Since(began))
 }
 
@@ -168,13 +172,13 @@ func (t *training) countWorkers(ctx context.Context, spec *job.Spec, root string
 func (t *training) printResult(stdout io.Writer, j *pb.Job, took time.Duration) error {
 	if t.asJSON {
 		r := newResult(j, t.cluster.Workers, took)
-		r.Baselines = t.baselines
+		r.Baselines, r.Series = t.baselines, t.series
 		if err := jsonLine(stdout, r); err != nil {
 			return err
 		}
 		return outcome(j)
 	}
-	if err := conclude(j, stdout, t.baselines...); err != nil {
+	if err := errors.Join(t.series.print(stdout), conclude(j, stdout, t.baselines...)); err != nil {
 		return err
 	}
 	fmt.Fprintln(stdout, "model", t.out)

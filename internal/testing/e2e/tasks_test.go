@@ -14,8 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
 
-// TestRecipesOfTheDocument trains every job with layers in docs/tasks.md and docs/tables.md for three
-// steps, on random data of the right form, in exact and in fast arithmetic.
+// TestRecipesOfTheDocument trains every job with layers in docs/tasks.md, tables.md and forecasting.md
+// for three steps, on random data of the right form, in exact and in fast arithmetic.
 func TestRecipesOfTheDocument(t *testing.T) {
 	text, err := os.ReadFile("../../../docs/tasks.md")
 	if err != nil {
@@ -23,8 +23,10 @@ func TestRecipesOfTheDocument(t *testing.T) {
 	}
 	tables, err := os.ReadFile("../../../docs/tables.md")
 	noError(t, err)
+	forecasting, err := os.ReadFile("../../../docs/forecasting.md")
+	noError(t, err)
 	recipes := map[string]bool{}
-	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(text)+string(tables), -1)
+	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(text)+string(tables)+string(forecasting), -1)
 	for _, block := range blocks {
 		for _, arithmetic := range []string{"exact", "fast"} {
 			spec, err := job.Decode("tasks.md", []byte(block[1]), []string{"arithmetic=" + arithmetic, "lanes=2", "global_batch=6"})

@@ -31,6 +31,7 @@ type Options struct {
 type Point struct {
 	Row    int64 // number in the file
 	Line   int
+	File   int32 // index in Order.Files
 	Series int32
 	// Steps are the points in time from the row before it: 1 without a gap, and 0 if the
 	// row is the first of its series.
@@ -51,10 +52,11 @@ type Order struct {
 	Points []Point    // series after series, each in the order of time
 	Series []string   // their names
 	Keys   [][]string // their values of Options.By
+	Files  []string   // of a table of several files; otherwise one, ""
 	Times  textfile.Times
 	Fit    *shard.Time // nil without a column of time
-	Back   int         // the line of the first row that is earlier than the one before it, or 0
-	Same   []int       // the lines of the first two rows of one time, or nil
+	Back   *Point      // the first row that is earlier than the one before it, or nil
+	Same   []Point     // the first two rows of one time, in the order of the file, or nil
 	Gaps   int         // how many neighbours are more than a step apart
 	Gap    *Point      // after the first of them
 }
@@ -80,7 +82,10 @@ func (t *Order) Read(o Options, rows *tabular.Rows) error {
 		if err == io.EOF {
 			break
 		}
-		p := Point{Row: rows.Number, Line: rows.Line, Steps: 1}
+		if n := len(t.Files); n == 0 || t.Files[n-1] != rows.FileName() {
+			t.Files = append(t.Files, rows.FileName())
+		}
+		p := Point{Row: rows.Number, Line: rows.Line, File: int32(len(t.Files) - 1), Steps: 1}
 		if row := tabular.RowError(err); row != nil && rows.Options.Unlabeled && len(time)+len(by) == 0 {
 			known[""], t.Series, t.Keys = 0, []string{""}, [][]string{nil}
 			t.Points = append(t.Points, p) // its windows get the error
@@ -118,3 +123,6 @@ func remedyOfTime(err error) string {
 	}
 	return "correct it, for example to 2024-01-31 or 2024-01-31 13:45, or remove the row"
 }
+
+// FileOf returns the file of a point; table is the name of the whole table.
+func (t *Order) FileOf(p *Point, table string) string { return cmp.Or(t.Files[p.File], table) }

@@ -32,11 +32,11 @@ func (t *Order) Sort(o Options, fitted *shard.Time) {
 	for i := range t.Points {
 		p := &t.Points[i]
 		p.At = t.Times.Value(p.Parsed)
-		if i == 0 || t.Back > 0 || p.Series != t.Points[i-1].Series {
+		if i == 0 || t.Back != nil || p.Series != t.Points[i-1].Series {
 			continue
 		}
 		if back := t.Points[i-1].At - p.At; back > 0 && (back >= hour || !mayRepeat(p)) {
-			t.Back = p.Line
+			t.Back = new(*p)
 		}
 	}
 	slices.SortStableFunc(t.Points, func(a, b Point) int {
@@ -120,14 +120,14 @@ func (t *Order) findGaps(daylight bool) {
 			return
 		}
 		if a.At == b.At && t.Fit.Step > 0 && t.Same == nil {
-			t.Same = []int{min(a.Line, b.Line), max(a.Line, b.Line)}
+			t.Same = []Point{*a, *b}
 		}
 		if t.Fit.Step == 0 {
 			return
 		}
 		if b.Steps = t.steps(a.At, b.At); b.Steps > 1 {
 			if t.Gaps++; t.Gap == nil {
-				t.Gap = b
+				t.Gap = new(*b)
 			}
 		}
 	})
@@ -135,11 +135,20 @@ func (t *Order) findGaps(daylight bool) {
 
 // Check refuses rows of one time, and gaps if missing values are an error.
 func (t *Order) Check(rows *tabular.Rows) error {
+	errorAt := func(p *Point, format string, args ...any) error {
+		err := rows.Source.LineErrorf(p.Line, format, args...)
+		err.File = t.FileOf(p, err.File)
+		return err
+	}
 	switch {
 	case t.Same != nil:
-		return rows.Source.LineErrorf(t.Same[1], "has the same time as line %d; remove one, or name the columns that tell series apart in by", t.Same[0])
+		first := fmt.Sprint("line ", t.Same[0].Line)
+		if t.Same[0].File != t.Same[1].File {
+			first += " of " + t.Files[t.Same[0].File]
+		}
+		return errorAt(&t.Same[1], "has the same time as %s; remove one, or name the columns that tell series apart in by", first)
 	case t.Gaps > 0 && rows.Options.Missing == "error" && !rows.Options.Unlabeled:
-		return rows.Source.LineErrorf(t.Gap.Line, "%s missing before %s, and there are %s in all; set missing: drop, last, mean or zero, or regular: false if rows are not evenly spaced",
+		return errorAt(t.Gap, "%s missing before %s, and there are %s in all; set missing: drop, last, mean or zero, or regular: false if rows are not evenly spaced",
 			wording.Are(int(t.Gap.Steps-1), "point in time", "points in time"), t.Times.Write(t.Gap.At), wording.Plural(t.Gaps, "gap"))
 	}
 	return nil
