@@ -185,7 +185,7 @@ func TestSourcesGiveTheNamesAndShapesOfTheFile(t *testing.T) {
 	for _, name := range imageModels() {
 		g := tinyImageModel(t, name)
 		stored := map[string]safetensors.Tensor{}
-		if err := g.folder.readTensors("model.safetensors", new(strings.Builder), stored); err != nil {
+		if err := g.folder.readTensors("model.safetensors", safetensors.ReadBF16, new(strings.Builder), stored); err != nil {
 			t.Fatal(err)
 		}
 		n, tr := g.trainer(t, "", Options{Name: "backbone", Output: Labels, Mode: Frozen})

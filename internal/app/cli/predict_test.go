@@ -81,7 +81,7 @@ func TestPredictTwoClassesByOneNumber(t *testing.T) {
 func TestPredictNewRecords(t *testing.T) {
 	dir := t.TempDir()
 	job, table, rows := filepath.Join(dir, "job.yaml"), filepath.Join(dir, "prices.csv"), filepath.Join(dir, "new.csv")
-	write(t, job, strings.Replace(pricesJob, "train: prices.csv", "train: prices.csv, test: {fraction: 0.4}", 1))
+	write(t, job, strings.Replace(pricesJob, "train: prices.csv", "train: prices.csv, test: {fraction: 0.4}, splitter: 1", 1)) // as for a file without a fit
 	write(t, table, pricesCSV(1))
 	path := begin(t, job)
 	out, err := typed(t, "predict", path, "--job", job, "--json")
