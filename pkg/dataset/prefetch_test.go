@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
 // Large files are read ahead by several goroutines, and small ones are not. Both give the same records.
@@ -48,5 +50,30 @@ func TestLargeTablesDoNotDependOnCores(t *testing.T) {
 	_, _, err := Build(t.Context(), decodeSpec(t, with(section, map[string]any{"train": "bad.csv"})), root)
 	if want := "line 12004: has a quote that is not closed"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %s", err, want)
+	}
+}
+
+func TestProfileDoesNotDependOnCores(t *testing.T) {
+	const rows = 20_000 // several batches
+	root := writeTree(t, map[string]string{"t.csv": rowsOf("n,k,phone,twice,y", rows, func(i int) string {
+		return fmt.Sprintf("%d,%s,+49170%07d,%d,%d", i, []string{"a", "b", "", "a"}[i%4], i, 2*noise(0, i), noise(0, i))
+	})})
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	var tables []*profile.Table
+	for _, cores := range []int{1, 5} {
+		runtime.GOMAXPROCS(cores)
+		table, err := Profile(t.Context(), decodeSpec(t, tableSection(nil)), root)
+		if err != nil {
+			t.Fatal(err)
+		}
+		tables = append(tables, table)
+	}
+	if diff := cmp.Diff(tables[0], tables[1]); diff != "" {
+		t.Error(diff)
+	}
+	c := tables[0].Columns
+	got := fmt.Sprintln(tables[0].Rows, c[0].Reason, c[1].Missing, c[1].Examples, c[2].Reason, c[3].Distinct, c[3].Leak)
+	if want := `20000 identifier: row numbers 5000 [{a 10000} {b 5000}] identifier: unique codes 1000 is a monotone function of the target "y"` + "\n"; got != want {
+		t.Errorf("got %swant %s", got, want)
 	}
 }

@@ -28,17 +28,21 @@ type column struct {
 	name   string
 	target bool
 
+	missingWords *wordSet
+	batch        []entry
+	parsed       int64 // numbers, also those of the batch
+
 	present, missing int64
 	empty            int64 // of the missing fields
 	markers          int64 // of the present fields, those that are missing among numbers
 	values           []value
-	index            map[uint64]int      // of values, by fingerprint
-	indexed          [filterWords]uint64 // a bit for each of them: most other values need no lookup
+	index            [2 * maxValues]uint16 // open addressing by fingerprint: 1 + the place in values, or 0
+	indexed          [filterWords]uint64   // a bit for each of them: most other values need no lookup
 	distinct         stats.Distinct
 
 	numbers    stats.Accumulator
 	notNumbers strays
-	code       bool // a number has a leading zero, or more digits than a float64 holds
+	code       bool // isCode holds for a number
 	dates      dates
 	notDates   strays
 }
@@ -46,6 +50,7 @@ type column struct {
 // value is a distinct value of a column.
 type value struct {
 	Count
+	print  uint64
 	marker bool
 }
 
@@ -67,61 +72,141 @@ func (s *strays) few(valid int64) bool {
 	return valid > 0 && (20*s.count <= all || len(s.examples) <= maxStrays && 3*s.count <= all)
 }
 
-// add takes a field of a row, and returns it as the leak checks need it.
-func (c *column) add(field string, row int64) cell {
-	if slices.Contains(c.config.MissingWords, field) {
-		if c.missing++; field == "" {
-			c.empty++
-		}
-		return cell{number: math.NaN()}
-	}
-	c.present++
-	out := cell{number: math.NaN(), print: stats.Fingerprint(field)}
-	marker := (field == "" || field[0] < '0' || field[0] > '9') && len(field) < 8 && c.config.MissingNumber(field)
-	if marker {
-		c.markers++
-	} else {
-		c.addNumber(&out, field, row)
-		if c.notDates.count <= c.dates.count+patience && !c.dates.add(field) {
-			c.notDates.add(field)
-		}
-	}
-	c.distinct.Add(out.print)
-	word, bit := &c.indexed[out.print/64%filterWords], uint64(1)<<(out.print%64)
-	if *word&bit == 0 && len(c.values) == maxValues {
-		return out
-	}
-	if i, known := c.index[out.print]; known {
-		c.values[i].Count.Count++
-	} else if len(c.values) < maxValues {
-		c.index[out.print], *word = len(c.values), *word|bit
-		kept := strings.Clone(strings.ToValidUTF8(field[:min(len(field), maxValueBytes)], ""))
-		c.values = append(c.values, value{Count{kept, 1}, marker})
-	}
-	return out
+// entry is a field of a batch.
+type entry struct {
+	field  string
+	number float64
+	kind   entryKind
 }
 
-func (c *column) addNumber(out *cell, field string, row int64) {
-	if c.notNumbers.count > c.numbers.Present+patience {
+type entryKind uint8
+
+const (
+	missingEntry entryKind = iota
+	markerEntry            // missing among numbers or dates
+	numberEntry
+	codeEntry // a number for which isCode holds; summarize tells
+	otherEntry
+)
+
+// classify adds a field to the batch. Config.Parse needs the current row, so this cannot wait for summarize.
+func (c *column) classify(field string) {
+	e := entry{field: field, kind: otherEntry}
+	switch {
+	case c.missingWords.has(field):
+		e.kind = missingEntry
+	case (field == "" || field[0]-'0' > 9) && len(field) < 8 && c.config.MissingNumber(field):
+		e.kind = markerEntry
+	case c.notNumbers.count <= c.parsed+patience:
+		if v, ok := c.config.Parse(c.at, field); ok {
+			e.kind, e.number = numberEntry, v
+			c.parsed++
+		} else {
+			c.notNumbers.add(field)
+		}
+	}
+	c.batch = append(c.batch, e)
+}
+
+// summarize adds the batch, which begins at a row, to the statistics. It writes only to its own column.
+func (c *column) summarize(row int64) {
+	for i := range c.batch {
+		e := &c.batch[i]
+		switch e.kind {
+		case missingEntry:
+			if c.missing++; e.field == "" {
+				c.empty++
+			}
+			continue
+		case markerEntry:
+			c.markers++
+		case numberEntry:
+			if c.numbers.AddNumber(e.number, row+int64(i)); isCode(e.field) {
+				c.code, e.kind = true, codeEntry
+			}
+		}
+		if e.kind != markerEntry && c.notDates.count <= c.dates.count+patience && !c.dates.add(e.field) {
+			c.notDates.add(e.field)
+		}
+		c.present++
+		c.count(e.cell().print, e.field, e.kind == markerEntry)
+	}
+}
+
+// isCode reports whether a number is digits with a leading zero, more digits than a float64 holds,
+// or an international phone number.
+func isCode(field string) bool {
+	if len(field) < 2 || field[0] != '0' && len(field) <= 15 && (field[0] != '+' || len(field) <= 10) {
+		return false
+	}
+	for i := range len(field) {
+		if field[i]-'0' > 9 && (i > 0 || field[i] != '+') {
+			return false
+		}
+	}
+	return true
+}
+
+// count counts a value.
+func (c *column) count(print uint64, field string, marker bool) {
+	word, bit := &c.indexed[print/64%filterWords], uint64(1)<<(print%64)
+	if *word&bit == 0 && len(c.values) == maxValues {
+		c.distinct.Add(print)
 		return
 	}
-	v, ok := c.config.Parse(c.at, field)
-	if !ok {
-		c.notNumbers.add(field)
-		return
+	slot := print >> 16 % uint64(len(c.index))
+	for ; c.index[slot] != 0; slot = (slot + 1) % uint64(len(c.index)) {
+		if v := &c.values[c.index[slot]-1]; v.print == print {
+			if v.Count.Count++; v.Count.Count == 2 { // further repeats tell Distinct nothing
+				c.distinct.Add(print)
+			}
+			return
+		}
 	}
-	c.numbers.AddNumber(v, row)
-	out.number = v
-	if len(field) > 1 && (field[0] == '0' || len(field) > 15) && strings.Trim(field, "0123456789") == "" {
-		c.code = true
-	} else { // 1.0 is 1
-		out.print = fingerprint(math.Float64bits(v + 0))
+	if c.distinct.Add(print); len(c.values) < maxValues {
+		c.index[slot], *word = uint16(len(c.values)+1), *word|bit
+		kept := strings.Clone(strings.ToValidUTF8(field[:min(len(field), maxValueBytes)], ""))
+		c.values = append(c.values, value{Count{kept, 1}, print, marker})
 	}
+}
+
+// cell returns the fingerprint and the number of the entry.
+func (e *entry) cell() cell {
+	switch e.kind {
+	case missingEntry:
+		return cell{number: math.NaN()}
+	case numberEntry:
+		return cell{stats.FingerprintWord(math.Float64bits(e.number + 0)), e.number} // 1.0 is 1
+	case codeEntry:
+		return cell{stats.Fingerprint(e.field), e.number}
+	}
+	return cell{stats.Fingerprint(e.field), math.NaN()}
+}
+
+// wordSet is a few words, with a filter on their first byte.
+type wordSet struct {
+	words  []string
+	begins [256]bool
+}
+
+func newWordSet(words []string) *wordSet {
+	s := &wordSet{words: words}
+	for _, w := range words {
+		if w != "" {
+			s.begins[w[0]] = true
+		}
+	}
+	return s
+}
+
+func (s *wordSet) has(field string) bool {
+	return (field == "" || s.begins[field[0]]) && slices.Contains(s.words, field)
 }
 
 // dates holds the dates of a column. Their order of day and month is known only at the end.
 type dates struct {
 	times     textfile.Times
+	serials   bool // the job says that these are dates, so serial numbers are, too
 	count     int64
 	compact   bool       // they are numbers such as 20240131
 	low, high [2]float64 // with the day first, and with the month first
@@ -129,6 +214,9 @@ type dates struct {
 
 // add reports whether a field is a date like those before it.
 func (d *dates) add(field string) bool {
+	if d.serials {
+		field = encoder.FromSerial(field)
+	}
 	times := d.times
 	v, err := times.Read(field)
 	if err != nil || !times.Dates() {

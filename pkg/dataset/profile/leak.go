@@ -2,7 +2,6 @@ package profile
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"math"
 	"slices"
@@ -25,12 +24,6 @@ type cell struct {
 	number float64 // NaN if it is not a number
 }
 
-func fingerprint(v uint64) uint64 {
-	var b [8]byte
-	binary.LittleEndian.PutUint64(b[:], v)
-	return stats.Fingerprint(b[:])
-}
-
 // sample keeps the rows whose hashed number begins with so many zero bits, more as it fills up.
 type sample struct {
 	rows []sampledRow
@@ -42,11 +35,17 @@ type sampledRow struct {
 	cells []cell
 }
 
-func (s *sample) add(number int64, cells []cell) {
-	if draw := fingerprint(uint64(number)); draw>>(64-s.bits) == 0 {
-		s.rows = append(s.rows, sampledRow{draw, slices.Clone(cells)})
+func (s *sample) add(number int64, columns int, cellAt func(column int) cell) {
+	draw := stats.FingerprintWord(uint64(number))
+	if draw>>(64-s.bits) != 0 {
+		return
 	}
-	for len(s.rows) > min(maxSampleRows, max(maxSampleCells/len(cells), 10*minEvidence)) {
+	cells := make([]cell, columns)
+	for at := range cells {
+		cells[at] = cellAt(at)
+	}
+	s.rows = append(s.rows, sampledRow{draw, cells})
+	for len(s.rows) > min(maxSampleRows, max(maxSampleCells/columns, 10*minEvidence)) {
 		s.bits++
 		s.rows = slices.DeleteFunc(s.rows, func(r sampledRow) bool { return r.draw>>(64-s.bits) != 0 })
 	}

@@ -3,7 +3,10 @@ package profile
 import (
 	"cmp"
 	"fmt"
+	"runtime"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -29,20 +32,28 @@ type Config struct {
 	Exists func(path string) bool
 }
 
-// Profiler collects the statistics of a table.
+// A batch ends after this many fields or bytes.
+const (
+	batchFields = 1 << 15
+	batchBytes  = 4 << 20
+)
+
+// Profiler collects the statistics of a table. It takes rows in batches, and summarizes the columns
+// of a batch in parallel. Each column sees its fields in order, so results do not depend on the cores.
 type Profiler struct {
-	config  Config
-	columns []column
-	rows    int64
-	cells   []cell // of the current row
-	sample  sample
+	config                    Config
+	columns                   []column
+	rows                      int64 // before the batch
+	pendingRows, pendingBytes int
+	sample                    sample
 }
 
 // New returns a Profiler without rows.
 func New(c Config) *Profiler {
-	p := &Profiler{config: c, columns: make([]column, len(c.Names)), cells: make([]cell, len(c.Names))}
+	p, missing := &Profiler{config: c, columns: make([]column, len(c.Names))}, newWordSet(c.MissingWords)
 	for at, name := range c.Names {
-		p.columns[at] = column{config: &p.config, at: at, name: name, target: slices.Contains(c.Targets, name), index: map[uint64]int{}}
+		p.columns[at] = column{config: &p.config, at: at, name: name, target: slices.Contains(c.Targets, name),
+			missingWords: missing, dates: dates{serials: c.Types[name] == Date}}
 	}
 	return p
 }
@@ -50,16 +61,41 @@ func New(c Config) *Profiler {
 // Add adds a row; field returns the field of a column without space around it.
 func (p *Profiler) Add(field func(column int) string) {
 	for at := range p.columns {
-		p.cells[at] = p.columns[at].add(field(at), p.rows)
+		f := field(at)
+		p.columns[at].classify(f)
+		p.pendingBytes += len(f)
 	}
-	if len(p.config.Targets) > 0 {
-		p.sample.add(p.rows, p.cells)
+	if p.pendingRows++; p.pendingRows*len(p.columns) >= batchFields || p.pendingBytes >= batchBytes {
+		p.flush()
 	}
-	p.rows++
+}
+
+// flush summarizes the batch.
+func (p *Profiler) flush() {
+	var next atomic.Int64
+	work := func() {
+		for at := next.Add(1) - 1; at < int64(len(p.columns)); at = next.Add(1) - 1 {
+			p.columns[at].summarize(p.rows)
+		}
+	}
+	var workers sync.WaitGroup
+	for range min(runtime.GOMAXPROCS(0), len(p.columns)) - 1 {
+		workers.Go(work)
+	}
+	work()
+	workers.Wait()
+	for i := 0; i < p.pendingRows && len(p.config.Targets) > 0; i++ {
+		p.sample.add(p.rows+int64(i), len(p.columns), func(at int) cell { return p.columns[at].batch[i].cell() })
+	}
+	for at := range p.columns {
+		p.columns[at].batch = p.columns[at].batch[:0]
+	}
+	p.rows, p.pendingRows, p.pendingBytes = p.rows+int64(p.pendingRows), 0, 0
 }
 
 // Table returns the rows, the columns and the warnings; how the file is written is left to the caller.
 func (p *Profiler) Table() *Table {
+	p.flush()
 	t := &Table{Rows: p.rows, Warnings: []Warning{}}
 	for at := range p.columns {
 		t.Columns = append(t.Columns, p.columns[at].describe())

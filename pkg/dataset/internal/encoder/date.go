@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -26,7 +27,7 @@ var (
 // ParseDate returns a date in seconds since 1970, UTC. order is "dmy", "mdy" or "" if it is unknown.
 func ParseDate(field, order string) (float64, error) {
 	var t textfile.Times
-	v, err := t.Read(field)
+	v, err := t.Read(FromSerial(field))
 	switch {
 	case err != nil || !t.Dates():
 		return 0, ErrNotDate
@@ -36,6 +37,19 @@ func ParseDate(field, order string) (float64, error) {
 		return 0, ErrOtherOrder
 	}
 	return t.Value(v), nil
+}
+
+// FromSerial returns the ISO date of a spreadsheet's serial number, such as 45322.5, and any other
+// field unchanged. Only 1970 to 2099 count: smaller numbers may be years, or days since 1960 or 1970.
+func FromSerial(field string) string {
+	const first, end = 25569, 73051
+	if len(field) < 5 || len(field) > 5 && field[5] != '.' {
+		return field
+	}
+	if days, err := strconv.ParseFloat(field, 64); err == nil && first <= days && days < end {
+		return FormatDate(math.Round((days - first) * 86400))
+	}
+	return field
 }
 
 // FormatDate writes seconds since 1970 as an ISO date, with the time unless it is midnight.
@@ -127,7 +141,7 @@ type calendar struct {
 
 // Add implements Fitter. It also returns ErrNotDate, and the errors of textfile.Times.
 func (f *DateFitter) Add(v Value) error {
-	t, err := f.times.Read(v.Text)
+	t, err := f.times.Read(FromSerial(v.Text))
 	if errors.Is(err, textfile.ErrNotTime) || err == nil && !f.times.Dates() {
 		return ErrNotDate
 	}

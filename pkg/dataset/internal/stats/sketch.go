@@ -15,6 +15,9 @@ func Fingerprint[T string | []byte](b T) uint64 {
 	return mix(mix(h, rest), 0)
 }
 
+// FingerprintWord returns the Fingerprint of the 8 bytes of v, in little-endian order.
+func FingerprintWord(v uint64) uint64 { return mix(mix(mix(8, v), 0), 0) }
+
 func load32[T string | []byte](b T) uint64 {
 	_ = b[3]
 	return uint64(uint32(b[0]) | uint32(b[1])<<8 | uint32(b[2])<<16 | uint32(b[3])<<24)
