@@ -34,7 +34,7 @@ func isAuto(root *node) bool {
 // hasDefaultModel reports whether a data section is, or may become, a table, a series or a folder of images.
 func hasDefaultModel(data *node) bool {
 	format := data.field("format")
-	return data.field("train") != nil && (format == nil || slices.Contains([]any{"csv", "series", "images"}, format.value))
+	return data.field("train") != nil && (format == nil || slices.Contains([]any{"csv", "table", "series", "images"}, format.value))
 }
 
 // hasDefaults reports whether package prepare fills in the settings of training.
@@ -46,7 +46,7 @@ func autoFormat(root *node) {
 	if !isAuto(root) || data.field("train") == nil || data.field("format") != nil {
 		return
 	}
-	format := "csv"
+	format := "table"
 	switch {
 	case slices.ContainsFunc([]string{"time", "by", "horizon", "window"}, func(key string) bool { return data.field(key) != nil }):
 		format = "series"
@@ -64,7 +64,7 @@ func splitAuto(root *node, fields map[string]any) (*Auto, nn.Errors) {
 	args, wrong := nn.Check("model", model, autoFields(), nil)
 	data, _ := fields["data"].(map[string]any)
 	if data != nil && data["train"] != nil && !hasDefaultModel(root.field("data")) {
-		wrong = append(wrong, nn.Error{Path: "model", Msg: "auto needs data of format csv, series or images; list the layers"})
+		wrong = append(wrong, nn.Error{Path: "model", Msg: "auto needs data of format table, series or images; list the layers"})
 	}
 	switch data["format"] {
 	case "images":
