@@ -72,6 +72,9 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 		m := fitted
 		m.Split = name
 		from.seen = &Part{File: from.files.main()}
+		if from.holdout != nil {
+			from.seen.expected = from.holdout.size(name)
+		}
 		return &m, from.seen, spec.complete(ctx, root, from, nil, &m)
 	}
 	if tested {

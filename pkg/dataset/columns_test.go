@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -287,4 +288,61 @@ set in the data section:
 	}
 	build(t, tableSection(object{"coerce": "size", "missing": "median",
 		"columns": object{"town": "category", "code": "ignore", "door: type": "category", "day": "date", "y": "category"}}), root)
+}
+
+func TestSerialDates(t *testing.T) {
+	dates := object{"columns": object{"day": "date"}}
+	_, want, _ := encodedTable(t, "day,y\n2024-01-31 12:00,1\n1999-12-31,2\n2024-02-29,3\n", dates)
+	const serials = "day,y\n45322.5,1\n36525,2\n2024-02-29,3\n"
+	if _, got, _ := encodedTable(t, serials, dates); !cmp.Equal(want.Fit, got.Fit) || !cmp.Equal(want.Shards, got.Shards) {
+		t.Errorf("the records differ: %s", cmp.Diff(want.Fit, got.Fit))
+	}
+	root := writeFiles(t, map[string][]byte{"t.csv": []byte(serials), "unix.csv": []byte("day,y\n19753,1\n")})
+	if table, err := Profile(t.Context(), decodeSpec(t, tableSection(dates)), root); err != nil || table.Columns[0].First != "1999-12-31" {
+		t.Errorf("got %+v, %v", table, err)
+	}
+	if _, _, err := Build(t.Context(), decodeSpec(t, with(tableSection(dates), object{"train": "unix.csv"})), root); err == nil {
+		t.Error("days since 1970 are read as a serial number")
+	}
+}
+
+// Images are decoded ahead. Each must stay with its row, and the first bad row is the one reported.
+func TestImagesOfManyRows(t *testing.T) {
+	files := map[string][]byte{}
+	table := rowsOf("n,a,b,y", 40, func(i int) string {
+		_, files[fmt.Sprint(i, ".png")] = greyImage(byte(i))
+		if i%5 == 0 {
+			return fmt.Sprintf("%d,,,0", i)
+		}
+		return fmt.Sprintf("%d,%[1]d.png,%d.png,0", i, 39-i)
+	})
+	files["t.csv"], files["bad.csv"] = []byte(table), []byte(table+"1,1.png,gone.png,0\n1,lost.png,1.png,0\n")
+	root := writeFiles(t, files)
+	section := tableSection(object{"columns": object{"a": "image", "b": "image"}, "missing": "zero", "normalise": "none",
+		"inputs": object{"n": "n", "a": "a", "b": "b"}, "image": object{"size": 1, "grey": true}})
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for _, cores := range []int{1, 5} {
+		runtime.GOMAXPROCS(cores)
+		spec, m, _ := build(t, section, root)
+		train, _, _ := spec.splits()
+		next := 0
+		err := spec.Options.each(t.Context(), spec.env(root), train, m, func(r *Record) error {
+			got := map[string]byte{}
+			for i, f := range m.Input.Features {
+				got[f.Name] = r.planes[i][0]
+			}
+			if i := next; r.Number != int64(i) || i%5 == 0 && got["a"]+got["b"] != 0 || i%5 != 0 && (got["a"] != byte(i) || got["b"] != byte(39-i)) {
+				t.Errorf("%d cores: record %d is number %d with %v", cores, i, r.Number, got)
+			}
+			next++
+			return nil
+		})
+		if err != nil || next != 40 {
+			t.Errorf("%d cores: %d records, %v", cores, next, err)
+		}
+		_, _, err = Build(t.Context(), decodeSpec(t, with(section, object{"train": "bad.csv"})), root)
+		if want := `line 42: column "b": "gone.png" is not a file`; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
 }

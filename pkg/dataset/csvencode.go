@@ -28,6 +28,7 @@ type rowEncoder struct {
 	weight     *csvColumn
 	required   []*csvColumn // a row without a value in one of them is left out
 	images     *imageReader // nil if the rows are not from a file, and so cannot name others
+	queue      *imageQueue  // nil if images are decoded at once
 	masked     bool         // the targets are named, and each is followed by its mask
 	planes     [][]byte     // of one record, encoded: inputs, targets, weight
 
@@ -42,6 +43,9 @@ type rowEncoder struct {
 }
 
 func (o *CSV) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+	if s.seen != nil {
+		e.Records = s.seen.expected
+	}
 	return tableOf(ctx, o, e, s, m, nil)
 }
 
@@ -73,14 +77,26 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 	if err != nil {
 		return err
 	}
-	r := &Record{planes: c.planes}
+	c.queue = &imageQueue{encoder: c, emit: func(r *Record) error {
+		if n := len(m.Input.Features); n > 0 && s.seen != nil && r.Err == nil {
+			s.seen.inputs.Add(stats.Fingerprint(bytes.Join(r.planes[:n], nil)))
+		}
+		return f(r)
+	}}
+	return c.emitAll(kept)
+}
+
+// emitAll passes the remaining rows through the queue; kept are the fields for Record.Kept.
+func (c *rowEncoder) emitAll(kept []int) error {
+	defer c.queue.wait()
+	r, rows := &Record{planes: c.planes}, c.rows
 	for {
 		keep, err := c.next()
 		if err == io.EOF {
-			return nil
+			return c.queue.drain(0)
 		}
 		if r.Err, err = ofRow(err); err != nil {
-			return err
+			return cmp.Or(c.queue.drain(0), err)
 		}
 		if r.Err == nil && !keep {
 			continue
@@ -88,11 +104,8 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, rows.Take(kept)
 		if r.Warnings = nil; r.Err == nil {
 			r.Warnings = c.rowWarnings
-			if n := len(m.Input.Features); n > 0 && s.seen != nil {
-				s.seen.inputs.Add(stats.Fingerprint(bytes.Join(c.planes[:n], nil)))
-			}
 		}
-		if err := f(r); err != nil {
+		if err := c.queue.add(r); err != nil {
 			return err
 		}
 	}

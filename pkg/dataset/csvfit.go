@@ -65,9 +65,12 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 	}
 	rows.IncludeHeldOut = draws != nil || len(classes) > 0
 	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
-	for {
+	for kept := int64(0); ; {
 		err := rows.Next()
 		if err == io.EOF {
+			if s.seen != nil {
+				s.seen.expected = kept
+			}
 			return o.conclude(rows, learners, m)
 		}
 		if err != nil {
@@ -82,6 +85,8 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 		seeing := learners
 		if !rows.Kept {
 			seeing = classes
+		} else {
+			kept++
 		}
 		for _, l := range seeing {
 			if err := l.see(rows); err != nil && !o.echo && rows.NoRecord() == "" {

@@ -136,18 +136,37 @@ func (c *rowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 		clear(col.slot)
 		return nil
 	}
-	file, err := c.images.read(field)
+	col.Present++
+	task := imageTask{col, field, col.slot, c.rows.Source.LineErrorf(c.rows.Line, "column %q: %q ", col.Name, wording.Clip(field))}
+	if c.queue != nil {
+		c.queue.tasks = append(c.queue.tasks, task)
+	} else if err := c.decodeImage(task); err != nil {
+		return err
+	}
+	return nil
+}
+
+// imageTask is an image to decode.
+type imageTask struct {
+	col    *csvColumn
+	field  string
+	pixels []byte
+	where  *source.Error // begins the error
+}
+
+// decodeImage fills the pixels of a task. It is safe for concurrent use.
+func (c *rowEncoder) decodeImage(t imageTask) *source.Error {
+	file, err := c.images.read(t.field)
 	var decoded *imagefile.Image
 	if err == nil {
 		decoded, err = imagefile.Decode(file, c.opts.image().rules())
 	}
 	if err != nil {
-		return c.rows.Source.LineErrorf(c.rows.Line, "column %q: %q %v", col.Name, wording.Clip(field), err)
+		return t.where.Append("%v", err)
 	}
 	resize := c.opts.image().encoder()
-	resize.Channels, resize.Height, resize.Width = col.Shape[0], col.Shape[1], col.Shape[2]
-	resize.Encode(col.slot, decoded)
-	col.Present++
+	resize.Channels, resize.Height, resize.Width = t.col.Shape[0], t.col.Shape[1], t.col.Shape[2]
+	resize.Encode(t.pixels, decoded)
 	return nil
 }
 

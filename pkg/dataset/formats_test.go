@@ -169,17 +169,64 @@ func TestSeveralFilesAreOneTable(t *testing.T) {
 	}
 }
 
+func TestFolderOfSplitsOrCopies(t *testing.T) {
+	for names, warns := range map[string]bool{"test.csv train.csv": true, "train/0.csv valid/0.csv": true, "a.csv a.csv.gz": true, "a.csv a.tsv": true,
+		"train-0.csv train-1.csv": false, "contest.csv latest.csv trains.csv values.csv": false, "a.001 a.002": false, "x/a.csv y/a.csv": false} {
+		files := map[string]string{}
+		for name := range strings.FieldsSeq(names) {
+			files["test_data/"+name] = "x,y\n1,2\n"
+		}
+		lines, err := readTable(t, writeTree(t, files), "test_data", CSV{Target: "y"})
+		if err != nil || strings.Contains(lines[len(lines)-1], "are read as one table") != warns {
+			t.Errorf("%s: got %q, %v", names, lines, err)
+		}
+	}
+}
+
+// typedFiles returns a table with the columns x, of whole floats, and y as Parquet and as NumPy.
+func typedFiles(t *testing.T) map[string][]byte {
+	t.Helper()
+	return map[string][]byte{"t.parquet": tableFile(t, "whole.parquet"), "t.npy": tableFile(t, "whole.npy")}
+}
+
+func TestWholeFloatsGiveTheFitOfTheirCSV(t *testing.T) {
+	files := typedFiles(t)
+	files["t.csv"] = []byte("x,y\n41.0,1\n-1.0,2\n")
+	root := writeFiles(t, files)
+	_, want, _ := build(t, tableSection(nil), root)
+	for name := range files {
+		if _, got, _ := build(t, tableSection(object{"train": name}), root); !cmp.Equal(want.Fit, got.Fit) {
+			t.Errorf("%s: %s", name, cmp.Diff(want.Fit, got.Fit))
+		}
+		build(t, tableSection(object{"test": name, "columns": object{"x": "category"}}), root) // -1 is the category -1.0
+	}
+}
+
+func TestTypedFilesKeepPercentages(t *testing.T) {
+	files := typedFiles(t)
+	files["t.csv"] = []byte("x,y\n15%,1\n20%,2\n")
+	root := writeFiles(t, files)
+	for _, changes := range []object{{"test": "t.parquet"}, {"test": "t.npy"}, {"train": "t.[cp]*"}} {
+		if _, _, err := Build(t.Context(), decodeSpec(t, tableSection(changes)), root); err == nil || !strings.Contains(err.Error(), "has another unit") {
+			t.Errorf("%v: got %v", changes, err)
+		}
+	}
+}
+
 func TestRemarksAndTotals(t *testing.T) {
 	o := CSV{Target: "y", Columns: map[string]string{"k": "category"}}
 	for text, want := range map[string]string{
-		"k,y\na,1\nb,2\nTotal,3\n,\n":      `k|y a|1 b|2 t.csv:4: the last row begins with "Total", and is left out as the sum of the others`,
-		"k,y\na,1\nb,2\nTotal,3\n,\nc,4\n": "k|y a|1 b|2 Total|3 c|4",
-		"k,y\nsum,1\nb,2\nsum,3\n":         "k|y sum|1 b|2 sum|3",
-		"k,y\na,1\nb,2,check this\n":       `k|y a|1 b|2 t.csv:3: "check this" is ignored, as is all beyond the last column`,
-		"k,y,Notes\na,1\nb,2,late\n":       `k|y|Notes a|1| b|2|late t.csv:0: column "Notes" is ignored as remarks; set columns.Notes to text to learn from it, or to ignore`,
-		"k,y\na,1\nb,2,5\n":                "line 3: has 3 fields",
-		"y,k\n1,a\n2,Paris, France\n":      "line 3: has 3 fields",
-		"y,k,x\n1,a,2\n2,b\n":              "line 3: has 2 fields",
+		"k,y\na,1\nb,2\nTotal,3\n,\n":          `k|y a|1 b|2 t.csv:4: the last row begins with "Total", and is left out as the sum of the others`,
+		"k,y\na,1\nb,2\nTotal,3\n,\nc,4\n":     "k|y a|1 b|2 Total|3 c|4",
+		"k,y\na,1\nb,2\nTotal,7\n":             `k|y a|1 b|2 Total|7 t.csv:4: the last row begins with "Total" but is not the sum of the others, so it is a record; remove it if it is not`,
+		"k,y,z\na,1,1\nb,2,1\nTotal,7,\n":      `k|y|z a|1|1 b|2|1 t.csv:4: the last row begins with "Total", and is left out as the sum of the others`,
+		"k;y\na;1,5\nb;1.000,5\nSumme;1.002\n": `k|y a|1,5 b|1.000,5 t.csv:4: the last row begins with "Summe", and is left out as the sum of the others`,
+		"k,y\nsum,1\nb,2\nsum,3\n":             "k|y sum|1 b|2 sum|3",
+		"k,y\na,1\nb,2,check this\n":           `k|y a|1 b|2 t.csv:3: "check this" is ignored, as is all beyond the last column`,
+		"k,y,Notes\na,1\nb,2,late\n":           `k|y|Notes a|1| b|2|late t.csv:0: column "Notes" is ignored as remarks; set columns.Notes to text to learn from it, or to ignore`,
+		"k,y\na,1\nb,2,5\n":                    "line 3: has 3 fields",
+		"y,k\n1,a\n2,Paris, France\n":          "line 3: has 3 fields",
+		"y,k,x\n1,a,2\n2,b\n":                  "line 3: has 2 fields",
 	} {
 		lines, err := readTable(t, writeTree(t, map[string]string{"t.csv": text}), "t.csv", o)
 		if got := strings.Join(lines, " "); err == nil && got != want || err != nil && !strings.Contains(err.Error(), want) {

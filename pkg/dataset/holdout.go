@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // The versions of the rules by which records are held out at random. By the first, each record is
@@ -54,10 +55,19 @@ type holdout struct {
 	test, validation Files
 	group, time      string               // the column that the split goes by, if any
 	roles            partition.Assignment // nil before it is drawn
+	sizes            partition.Sizes
 }
 
 func (s *Spec) holdout() *holdout {
 	return &holdout{test: s.Test, validation: s.Validation, group: cmp.Or(s.Test.Group, s.Validation.Group), time: cmp.Or(s.Test.Time, s.Validation.Time)}
+}
+
+// size returns the number of records in the test or the validation set, once it is drawn.
+func (h *holdout) size(set shard.Split) int64 {
+	if set == shard.Test {
+		return int64(h.sizes[partition.InTest])
+	}
+	return int64(h.sizes[partition.InValidation])
 }
 
 // field returns the path of the field group or time in the job.
@@ -88,7 +98,7 @@ func (s split) assigned(add func(plan *partition.Plan, all split) error) (split,
 		if err := h.check(sizes, s.files.Path); err != nil {
 			return s, err
 		}
-		h.roles = roles
+		h.roles, h.sizes = roles, sizes
 	}
 	s.part.Roles, s.part.Group = h.roles, ""
 	return s, nil

@@ -60,7 +60,8 @@ type Part struct {
 	// Pictures is nil if the records are not image files.
 	Pictures *PartPictures `json:"pictures,omitempty"`
 
-	trained  bool // the training split
+	trained  bool  // the training split
+	expected int64 // records, as far as is known before they are encoded
 	warnings []Warning
 	naive    map[string]float64 // of a series, as in its manifest
 	inputs   stats.Sketch

@@ -191,6 +191,9 @@ func (r *Reader) Names() []string { return r.names }
 // Columns returns the number of columns.
 func (r *Reader) Columns() int { return len(r.columns) }
 
+// IsFloat reports whether a column holds floating-point numbers.
+func (r *Reader) IsFloat(column int) bool { return r.columns[column].kind == 'f' }
+
 // Next returns the fields of the next row, or io.EOF. The slice is reused.
 func (r *Reader) Next() ([]string, error) {
 	if r.next == r.rows {

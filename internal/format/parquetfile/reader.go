@@ -137,6 +137,12 @@ func (n *node) isList() bool { return len(n.children) == 1 && n.children[0].Repe
 // Names returns the names of the columns.
 func (r *Reader) Names() []string { return r.names }
 
+// IsFloat reports whether a column holds floating-point numbers.
+func (r *Reader) IsFloat(column int) bool {
+	n := r.columns[column]
+	return n.Leaf() && !n.Repeated() && (n.Type().Kind() == parquet.Float || n.Type().Kind() == parquet.Double)
+}
+
 // Next returns the fields of the next row, or io.EOF. The slice is reused.
 func (r *Reader) Next() (fields []string, err error) {
 	defer recoverCorrupt(&err)

@@ -164,6 +164,9 @@ func formOf(digits string, at int, n uint64) (f forms) {
 	return f | sawPoint
 }
 
+// SeePoint notes that the numbers have a decimal point, even if all are whole.
+func (n *Numbers) SeePoint() { n.seen |= sawPoint }
+
 // Any reports whether a number was read.
 func (n *Numbers) Any() bool { return n.seen != 0 }
 

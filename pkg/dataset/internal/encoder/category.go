@@ -203,5 +203,8 @@ func spellings(word string) [2]string {
 	if strings.EqualFold(plain, "true") || strings.EqualFold(plain, "false") { // programs differ in the case
 		return [2]string{plain, strings.ToLower(plain)}
 	}
+	if digits, negative := strings.CutPrefix(plain, "-"); negative && Canonical(digits) != digits { // -1.0 is -1
+		return [2]string{plain, "-" + Canonical(digits)}
+	}
 	return [2]string{plain, strings.TrimSuffix(plain, ".")}
 }

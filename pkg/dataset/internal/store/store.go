@@ -25,6 +25,9 @@ type Store struct {
 	Cache string // directory of cached tables; "": tables are not cached
 	Key   string // begins the names of cached tables
 	Limit int64  // bytes of memory that tables may still take
+	// Records is the expected size of the table that Fill makes, or 0. With it, memory is allocated
+	// once, and a table that is too large goes to files at once.
+	Records int64
 }
 
 // directory returns where tables that memory does not hold are written.

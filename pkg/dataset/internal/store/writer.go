@@ -146,9 +146,13 @@ func (s *Writer) Discard() {
 
 // Fill makes a table of the records that produce puts: one slice a column of m.
 func (e *Store) Fill(name string, m *shard.Manifest, produce func(put func(columns ...[]byte) error) error) (*Table, error) {
+	if e.Records*m.RecordBytes() > e.Limit {
+		e.Limit = 0
+	}
 	sinks := make([]*Writer, len(m.Planes))
 	for i, p := range m.Planes {
 		sinks[i] = e.NewWriter(name, i, p)
+		sinks[i].Expect = e.Records * sinks[i].stride
 		defer sinks[i].Discard()
 	}
 	t := &Table{}

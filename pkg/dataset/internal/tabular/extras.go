@@ -2,10 +2,12 @@ package tabular
 
 import (
 	"io"
+	"math"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -127,13 +129,14 @@ func (r *Rows) totalField() int {
 }
 
 // isTotalRow reports whether the row is the last of its file, and the only one that begins with a
-// word such as Total. It reads on to the next row that is not empty.
+// word such as Total, and may be a sum. It reads on to the next row that is not empty.
 func (r *Rows) isTotalRow() bool {
 	if r.hadTotal || len(r.fileNames) < 2 {
 		return false
 	}
 	at := r.totalField()
 	if r.hadTotal = at >= 0; at < 0 || at >= len(r.fileNames) || r.records < 2 {
+		r.remember()
 		return false
 	}
 	word := strings.TrimSpace(r.Fields[at])
@@ -147,6 +150,10 @@ func (r *Rows) isTotalRow() bool {
 		if len(r.ahead) < prefetchAfter || !empty {
 			r.ahead = append(r.ahead, readRow{fields: slices.Clone(row.fields), line: row.line, err: row.err})
 		}
+		if row.err == io.EOF && !r.maySum(at) {
+			r.note("no total", r.Line, "the last row begins with %q but is not the sum of the others, so it is a record; remove it if it is not", word)
+			return false
+		}
 		if row.err == io.EOF {
 			r.note("total", r.Line, "the last row begins with %q, and is left out as the sum of the others", word)
 		}
@@ -154,4 +161,49 @@ func (r *Rows) isTotalRow() bool {
 			return row.err == io.EOF
 		}
 	}
+}
+
+// maxRemembered is the number of fields up to which a total is checked. In a larger file, a record
+// named Total is hardly the last by chance.
+const maxRemembered = 1 << 14
+
+// remember keeps the row for maySum.
+func (r *Rows) remember() {
+	if width := len(r.fileNames); r.records >= int64(maxRemembered/width) {
+		r.earlier = nil
+	} else if len(r.Fields) >= width {
+		r.earlier = append(r.earlier, slices.Clone(r.Fields[:width]))
+	}
+}
+
+// maySum reports whether the row, whose field label has the word, may be the total of those before:
+// a number is about the sum of its column, or it lacks a value where all others have one.
+func (r *Rows) maySum(label int) bool {
+	if r.earlier == nil || len(r.Fields) < len(r.fileNames) {
+		return true
+	}
+	for at := range r.fileNames {
+		var sums [2]float64 // with a decimal point, and with a decimal comma
+		numbers, present := 0, 0
+		for _, row := range r.earlier {
+			field := strings.TrimSpace(row[at])
+			if !MissingNumber(field) {
+				present++
+			}
+			if isNumber(field) && !MissingNumber(field) {
+				point, comma := textfile.Meanings(field)
+				sums, numbers = [2]float64{sums[0] + point, sums[1] + comma}, numbers+1
+			}
+		}
+		field := strings.TrimSpace(r.Fields[at])
+		point, comma := textfile.Meanings(field)
+		near := func(v, sum float64) bool { return sum != 0 && math.Abs(v-sum) <= math.Abs(sum)/100 }
+		switch {
+		case MissingNumber(field) && present == len(r.earlier), numbers == len(r.earlier) && !isNumber(field):
+			return true
+		case at != label && (near(point, sums[0]) || near(comma, sums[1])):
+			return true
+		}
+	}
+	return false
 }

@@ -1,10 +1,13 @@
 package tabular
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -36,6 +39,9 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return textfile.ParsePlain(word) != textfile.Plain{} })
 	r.files = files{list: list, name: s.Name, options: o, wanted: wanted, ctx: ctx,
 		open: func(name string) (*source.File, error) { return e.Open(s.Field, name) }}
+	if s.Training {
+		r.noteMixedFiles()
+	}
 	if err = r.openNext(); err == nil && s.Part.Group != "" {
 		r.groups, err = splitGroups(ctx, e, s, o, wanted)
 	}
@@ -43,6 +49,37 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 		return nil, errors.Join(err, r.Close())
 	}
 	return r, nil
+}
+
+// splitName matches the path of a file that is named for a split, or lies in such a folder.
+var splitName = regexp.MustCompile(`(?i)(?:^|[/_.=-])(train|test|val|dev)(?:ing|id|idation)?(?:$|[/_.\d-])`)
+
+// noteMixedFiles warns of files that hardly belong to one table: those of different splits, and
+// copies in different formats.
+func (r *Rows) noteMixedFiles() {
+	var firstSplit, firstFile string
+	stems := map[string]string{}
+	for _, file := range r.files.list {
+		var other string
+		if found := splitName.FindAllStringSubmatch(file.Name, -1); found != nil {
+			if split := strings.ToLower(found[len(found)-1][1]); firstSplit == "" {
+				firstSplit, firstFile = split, file.Name
+			} else if split != firstSplit {
+				other = firstFile
+			}
+		}
+		plain := source.Uncompressed(file.Name)
+		stem := plain
+		if extension := path.Ext(plain); !strings.ContainsAny(extension, "0123456789") { // not data.001
+			stem = strings.TrimSuffix(plain, extension)
+		}
+		if other = cmp.Or(other, stems[stem]); other != "" {
+			r.Notes = append(r.Notes, Note{File: r.files.name, kind: "mixed", Message: fmt.Sprintf(
+				"%s and %s are read as one table; if they are different splits or copies, name one file, or a pattern such as train-*.csv", other, file.Name)})
+			return
+		}
+		stems[stem] = file.Name
+	}
 }
 
 // Close closes the file.

@@ -39,7 +39,7 @@ func (c *Column) Read(field string) (float64, error) {
 
 // follow continues the column in the next file, which may have another notation but not another unit.
 func (c *Column) follow(next Column) {
-	if next.Remarks = c.Remarks; c.Any() && !next.typed {
+	if next.Remarks = c.Remarks; c.Any() && (!next.typed || c.Unit == "%") {
 		next.Expect(c.Unit)
 	}
 	if c.Certain() {
@@ -153,6 +153,7 @@ func (r *Rows) surveyAll() error {
 // programs write it. Otherwise those must decide.
 func (r *Rows) Plain(at int) (float64, bool) {
 	from := at
+	r.parsed++
 	if r.order != nil {
 		from = r.order[at]
 	}

@@ -58,13 +58,15 @@ type fileState struct {
 	order        []int    // for each column of the table, that of the file or -1; nil in the first file
 	arranged     []string
 
-	prefetch      *prefetcher      // nil at the beginning of the file
-	numbers       []textfile.Plain // of the row
-	ahead         []readRow        // rows that were read in advance
-	records, kept int64            // kept are those of the split
-	gap           bool             // it had an empty row
-	hadTotal      bool             // a row began with a word such as Total
-	lastValues    map[string]bool  // of the last column in the first rows
+	prefetch   *prefetcher      // nil at the beginning of the file
+	numbers    []textfile.Plain // of the row
+	ahead      []readRow        // rows that were read in advance
+	records    int64
+	parsed     int64           // calls of Plain
+	gap        bool            // it had an empty row
+	hadTotal   bool            // a row began with a word such as Total
+	earlier    [][]string      // the records so far; nil if they are many
+	lastValues map[string]bool // of the last column in the first rows
 }
 
 // readRow is a result of rowReader.
@@ -129,10 +131,7 @@ func (r *Rows) Next() error {
 		if r.Fields = r.arrange(r.Fields); err != nil {
 			return err
 		}
-		if r.Kept = r.inSplit(); r.Kept {
-			r.kept++
-		}
-		if r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
+		if r.Kept = r.inSplit(); r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
 			return nil
 		}
 	}
@@ -196,7 +195,7 @@ func (r *Rows) read() error {
 
 func (r *Rows) readFile() (row readRow) {
 	if r.prefetch == nil && r.records >= prefetchAfter {
-		r.prefetch = newPrefetcher(r.Reader, 2*r.kept > r.records) // numbers of other splits are not read
+		r.prefetch = newPrefetcher(r.Reader, 3*r.parsed > r.records*int64(len(r.Names))) // only if this pass reads many numbers
 	}
 	if r.prefetch != nil {
 		return r.prefetch.read()

@@ -20,9 +20,10 @@ type fieldReader interface{ Next() ([]string, error) }
 // typedRows adapts the reader of a format with typed values. Its errors are about the whole file.
 type typedRows struct {
 	fieldReader
-	r     *Rows
-	line  func() int
-	count int
+	r       *Rows
+	line    func() int
+	isFloat func(column int) bool // nil if columns have no types
+	count   int
 }
 
 func (t *typedRows) Next() ([]string, error) {
@@ -85,7 +86,7 @@ func (r *Rows) beginParquet(file io.ReaderAt, size int64, wanted []shard.Column)
 	if err != nil {
 		return r.fileError(err)
 	}
-	r.Reader, r.Names = &typedRows{fieldReader: rows, r: r}, rows.Names()
+	r.Reader, r.Names = &typedRows{fieldReader: rows, r: r, isFloat: rows.IsFloat}, rows.Names()
 	return r.nameTyped(wanted)
 }
 
@@ -94,7 +95,7 @@ func (r *Rows) beginArray(file io.ReaderAt, size int64, wanted []shard.Column) e
 	if err != nil {
 		return r.fileError(err)
 	}
-	if r.Reader, r.Names = (&typedRows{fieldReader: rows, r: r}), rows.Names(); r.Names != nil {
+	if r.Reader, r.Names = (&typedRows{fieldReader: rows, r: r, isFloat: rows.IsFloat}), rows.Names(); r.Names != nil {
 		return r.nameTyped(wanted)
 	}
 	r.setHeader(false)
@@ -141,8 +142,16 @@ func (r *Rows) makeTypedColumns(wanted []shard.Column) {
 			r.Names[at] = want.Name
 		}
 	}
-	for _, name := range r.Names {
-		r.Columns = append(r.Columns, r.typedColumn(name))
+	for at, name := range r.Names {
+		c := r.typedColumn(name)
+		i := slices.IndexFunc(wanted, func(c shard.Column) bool { return c.Name == name })
+		if i >= 0 && !r.fitted && wanted[i].Unit == "%" { // a sheet stores 15 % as 0.15
+			c.Expect("%")
+		}
+		if t, ok := r.Reader.(*typedRows); ok && t.isFloat != nil && t.isFloat(at) {
+			c.SeePoint() // as in the 41.0 of a CSV export
+		}
+		r.Columns = append(r.Columns, c)
 	}
 }
 

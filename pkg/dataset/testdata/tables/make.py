@@ -150,6 +150,9 @@ def special() -> None:
         store_schema=False,
         write_statistics=False,
     )
+    whole = pd.DataFrame({"x": [41.0, -1.0], "y": [1, 2]})
+    whole.to_parquet("whole.parquet")
+    np.save("whole.npy", whole.to_records(index=False))
     pq.write_table(pa.table({"x": [1.5]}), "lz4.parquet", compression="lz4")
     book = openpyxl.Workbook()
     sheet = book.worksheets[0]
