@@ -175,3 +175,15 @@ func TestGradCAMOfAVisionTransformer(t *testing.T) {
 		t.Errorf("the map has the shape %v, want 2 x 3", shape[1:])
 	}
 }
+
+// The members add 1*3 and 2*5 times the first input to class 1, so their mean adds 6.5.
+func TestAnEnsembleIsExplainedByItsMean(t *testing.T) {
+	s := spec(node("ensemble", map[string]any{"members": int64(2)}), node("ensemble_head", nil))
+	weights := []nn.Tensor{{Shape: []int{2, 2}, F32: []float32{1, 1, 2, 1}}, {Shape: []int{2, 2, 2}, F32: []float32{0, 0, 3, 0, 0, 0, 5, 0}}, {Shape: []int{2, 2}, F32: make([]float32, 4)}}
+	e, err := New(engine(t), s, nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 2}}, weights, Input, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got, err := effects(t, e, []float32{1, 1}, nil)
+	compare(t, "effects", []float64{6.5, 0}, got, err)
+}

@@ -52,7 +52,7 @@ func newNetwork(spec nn.Spec, in nn.Input) (*network, error) {
 			n.Kind, n.Fields = "identity", nil
 		case "dot_product_attention":
 			set("dropout", 0.0)
-		case "dense":
+		case "dense", "ensemble_head":
 			set("units", shape[len(shape)-1])
 		}
 	}
