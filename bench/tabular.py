@@ -150,7 +150,7 @@ def main() -> None:
     lines = ["# The default model against LightGBM", "",
              f"`python bench/tabular.py DATA --seeds {args.seeds}`, with LightGBM {lightgbm.__version__}, on one thread of {processor()}.",
              "Test metrics are means over the seeds, with their standard deviation. A positive gain means that lockstep is better.",
-             "The defaults were chosen on the tables marked as tuned, with seed 0.", "",
+             "The defaults were chosen on the tables marked as tuned.", "",
              "| table | tuned | rows | metric | lockstep | LightGBM | gain | CPU seconds of lockstep |",
              "| --- | --- | ---: | --- | ---: | ---: | ---: | ---: |"]
     for name in args.tables or TABLES:
