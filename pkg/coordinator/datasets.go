@@ -33,6 +33,16 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
+	if r.Upload != nil {
+		if r.DataRoot != "" || r.Upload.Root != "" {
+			return nil, status.Error(codes.InvalidArgument, "data_root and upload.root must be empty: the paths in upload are those within the dataset")
+		}
+		root, err := s.c.data.store.PutList(ctx, pathscope.DataRoot(name), entriesOf(r.Upload))
+		if err != nil {
+			return nil, s.refusal(err)
+		}
+		r = &pb.AddDataRequest{Name: r.Name, DataRoot: root} // forwardUnary may repeat the original
+	}
 	who := userOf(ctx)
 	op := &cluster.AddData{Name: name, Root: r.DataRoot, By: who.name, Own: who.Role <= secure.Submit}
 	if r.DataRoot == blobstore.Unsent {
@@ -68,11 +78,8 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 
 // refusal returns the status of files that cannot be registered.
 func (s *datasets) refusal(err error) error {
-	switch {
-	case errors.Is(err, blobstore.ErrAbsent):
+	if errors.Is(err, blobstore.ErrAbsent) {
 		return refusal(missingData{err})
-	case errors.Is(err, blobstore.ErrFull):
-		return status.Error(codes.ResourceExhausted, err.Error())
 	}
 	return s.c.toStatus(err)
 }

@@ -31,7 +31,7 @@ func (c *Coordinator) toStatus(err error) error {
 		return status.Error(codes.PermissionDenied, err.Error())
 	case errors.Is(err, cluster.ErrLimit), errors.Is(err, blobstore.ErrFull):
 		return status.Error(codes.ResourceExhausted, err.Error())
-	case errors.Is(err, cluster.ErrInvalid):
+	case errors.Is(err, cluster.ErrInvalid), errors.Is(err, blobstore.ErrInvalid):
 		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return status.FromContextError(err).Err()

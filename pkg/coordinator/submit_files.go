@@ -26,6 +26,9 @@ func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluste
 	}
 	reader := job.Reader{Kinds: c.conf.Kinds}
 	reader.Decoding.Cache, reader.Decoding.Threads = c.conf.ImageCache, c.conf.Threads
+	if r.Upload != nil {
+		return c.receiveUpload(ctx, reader, r)
+	}
 	if spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides); err == nil && spec.Data.Name != "" {
 		return c.receiveNamed(ctx, reader, spec, r)
 	}
@@ -113,9 +116,14 @@ var errUnsent = missingData{errors.New("the data must be sent first")}
 
 // refusal returns the status of a job that cannot be queued.
 func refusal(err error) error {
+	if errors.Is(err, blobstore.ErrFull) {
+		return status.Error(codes.ResourceExhausted, err.Error())
+	}
 	s := status.New(codes.InvalidArgument, err.Error())
 	if errors.As(err, new(missingData)) {
-		if detailed, err := s.WithDetails(&pb.DataMissing{}); err == nil {
+		var paths neededPaths
+		errors.As(err, &paths)
+		if detailed, err := s.WithDetails(&pb.DataMissing{Paths: paths}); err == nil {
 			s = detailed
 		}
 	}

@@ -17,7 +17,8 @@
 //	                                                   <--Fetch-- the others, to keep a copy
 //	                                                   <--Fetch-- workers --Fetch--> workers
 //
-// Workers send checkpoints and models in the same way, as single files without a list.
+// Package client sends the list as a file. Other clients name the files in an Upload message, and the
+// leader makes the list (Store.PutList). Workers send checkpoints and models as single files, without a list.
 //
 // A file is verified and synced before it gets its name, and verified again whenever it is read.
 // A damaged file is dropped, and is then fetched like any missing one. A transfer that breaks off continues

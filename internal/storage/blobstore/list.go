@@ -1,6 +1,8 @@
 package blobstore
 
 import (
+	"bytes"
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -9,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -56,7 +59,7 @@ func listOf(id string) (f File, err error) {
 	hash, size, _ := strings.Cut(strings.TrimPrefix(id, scheme), ":")
 	f.SHA256 = hash
 	if f.Size, err = strconv.ParseInt(size, 10, 64); !IsID(id) || !isHash(hash) || err != nil || f.Size < 0 || f.Size > maxList {
-		return f, fmt.Errorf("%.200q is not the id of an upload", id)
+		return f, fmt.Errorf("%w: %.200q is not the id of a list of files; leave data_root empty, and list the files in upload", ErrInvalid, id)
 	}
 	return f, nil
 }
@@ -72,10 +75,56 @@ func (l *List) encode() (text []byte, id string, err error) {
 		return nil, "", err
 	}
 	if len(text) > maxList {
-		return nil, "", fmt.Errorf("%d files are too many to send one by one; pack the folder into a .tar file and name that in the job", len(l.Files))
+		return nil, "", fmt.Errorf("%w: %d files are too many to send one by one; pack the folder into a .tar file and name that in the job", ErrInvalid, len(l.Files))
 	}
 	sum := sha256.Sum256(text)
 	return text, fmt.Sprintf("%s%x:%d", scheme, sum, len(text)), nil
+}
+
+// PutList stores the list of some files, and returns its id. Their paths may be relative to root,
+// and in any order. The files themselves need not be here.
+func (s *Store) PutList(ctx context.Context, root string, files []Entry) (id string, err error) {
+	if s.noUploads {
+		return "", errNoUploads
+	}
+	l := &List{Root: pathscope.UploadPath("/", root)}
+	if !pathscope.IsAbs(root) || !isPath(l.Root) {
+		return "", fmt.Errorf("%w: the root %.200q is not an absolute path", ErrInvalid, root)
+	}
+	for _, f := range files {
+		at := pathscope.UploadPath(l.Root, f.Path)
+		if !isPath(at) || at == "/" || at == l.Root {
+			return "", fmt.Errorf("%w: %.200q is not the path of a file", ErrInvalid, f.Path)
+		}
+		if err := f.check(); err != nil {
+			return "", fmt.Errorf("%.200s: %w", f.Path, err)
+		}
+		l.Files = append(l.Files, Entry{at, f.File})
+	}
+	l.sort()
+	l.Files = slices.Compact(l.Files)
+	for i := 1; i < len(l.Files); i++ {
+		if at := l.Files[i].Path; at == l.Files[i-1].Path {
+			return "", fmt.Errorf("%w: two different files have the path %.200q", ErrInvalid, at)
+		}
+	}
+	return s.putList(ctx, l)
+}
+
+func (l *List) sort() {
+	slices.SortFunc(l.Files, func(a, b Entry) int { return strings.Compare(a.Path, b.Path) })
+}
+
+func (s *Store) putList(ctx context.Context, l *List) (id string, err error) {
+	text, id, err := l.encode()
+	if err != nil {
+		return "", err
+	}
+	f, err := listOf(id)
+	if err != nil {
+		return "", err
+	}
+	return id, s.Put(ctx, f, bytes.NewReader(text))
 }
 
 // decodeList reads a list and checks every path and length in it.
@@ -133,7 +182,7 @@ func FileOf(p *pb.FilePart) File { return File{hex.EncodeToString(p.GetSha256())
 
 func (f File) check() error {
 	if !isHash(f.SHA256) || f.Size < 0 {
-		return fmt.Errorf("%.100q of %d bytes is not a file", f.SHA256, f.Size)
+		return fmt.Errorf("%w: got the sha256 %.100q and the size %d; expected 32 bytes (base64 in JSON) and a size of at least 0", ErrInvalid, f.SHA256, f.Size)
 	}
 	return nil
 }

@@ -1,14 +1,11 @@
 package blobstore
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -79,16 +76,8 @@ func (s *Store) Join(named, sent string) (id string, err error) {
 			l.Files = append(l.Files, e)
 		}
 	}
-	slices.SortFunc(l.Files, func(a, b Entry) int { return cmp.Compare(a.Path, b.Path) })
-	text, id, err := l.encode()
-	if err != nil {
-		return "", err
-	}
-	f, err := listOf(id)
-	if err != nil {
-		return "", err
-	}
-	return id, s.Put(context.Background(), f, bytes.NewReader(text))
+	l.sort()
+	return s.putList(context.Background(), l)
 }
 
 // Place returns the absolute path, within a list, of a file that a job names.

@@ -184,6 +184,8 @@ func toStatus(err error) error {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	case errors.Is(err, ErrDiffers):
 		return status.Error(codes.Aborted, err.Error())
+	case errors.Is(err, ErrInvalid):
+		return status.Error(codes.InvalidArgument, err.Error())
 	case errors.Is(err, errGap):
 		return status.Error(codes.OutOfRange, err.Error())
 	}

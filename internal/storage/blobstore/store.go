@@ -22,6 +22,8 @@ var (
 	ErrFull = errors.New("no room for the data")
 	// ErrDiffers means that a file is not what its hash says: send it again.
 	ErrDiffers = errors.New("a file changed on its way: send it again")
+	// ErrInvalid means that a hash, a path or an id is malformed: correct the request.
+	ErrInvalid = errors.New("invalid upload")
 	// ErrAbsent means that no machine has the files: send them again.
 	ErrAbsent    = errors.New("no other machine has these files")
 	errNoUploads = fmt.Errorf("%w: this machine accepts none (flag --sent-data)", ErrFull)
@@ -29,7 +31,7 @@ var (
 	ErrLost = fmt.Errorf("%w", ErrAbsent)
 	// errGap means that bytes before the given ones have not arrived, or that the file was not
 	// expected: ask where to continue.
-	errGap = errors.New("earlier parts of the file are missing")
+	errGap = errors.New("earlier parts of the file are missing, or it was not announced; Files.Missing says where to continue")
 )
 
 // syncBytes is how much of a large file is written between two syncs. A single long sync at its
@@ -160,8 +162,11 @@ func (s *Store) lockFile(f File) (release func()) {
 // write stores bytes of a file from offset on, except those that have arrived already. With the last
 // ones it checks the file, until ctx ends. Several users may send the same file.
 func (s *Store) write(ctx context.Context, f File, offset int64, data []byte) error {
-	if !isHash(f.SHA256) || offset < 0 || offset > f.Size || int64(len(data)) > f.Size-offset {
-		return fmt.Errorf("%d bytes at %d of a file of %d: %w", len(data), offset, f.Size, errGap)
+	if err := f.check(); err != nil {
+		return err
+	}
+	if offset < 0 || offset > f.Size || int64(len(data)) > f.Size-offset {
+		return fmt.Errorf("%w: %d bytes at offset %d do not fit into a file of %d", ErrInvalid, len(data), offset, f.Size)
 	}
 	defer s.lockFile(f)()
 	if s.HasFile(f) {

@@ -28,8 +28,10 @@ type AddDataRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 63 characters of a-z, 0-9, '-', '_' and '.', starting with a letter or digit.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	// The data root that names the files.
-	DataRoot      string `protobuf:"bytes,2,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
+	// The id of a list of files that pkg/client has sent. Other clients set upload instead.
+	DataRoot string `protobuf:"bytes,2,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
+	// The files, by their paths within the dataset.
+	Upload        *Upload `protobuf:"bytes,3,opt,name=upload,proto3" json:"upload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,6 +78,13 @@ func (x *AddDataRequest) GetDataRoot() string {
 		return x.DataRoot
 	}
 	return ""
+}
+
+func (x *AddDataRequest) GetUpload() *Upload {
+	if x != nil {
+		return x.Upload
+	}
+	return nil
 }
 
 type AddDataResponse struct {
@@ -401,10 +410,11 @@ var File_lockstep_v1_datasets_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_datasets_proto_rawDesc = "" +
 	"\n" +
-	"\x1alockstep/v1/datasets.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"A\n" +
+	"\x1alockstep/v1/datasets.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/files.proto\"n\n" +
 	"\x0eAddDataRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
-	"\tdata_root\x18\x02 \x01(\tR\bdataRoot\"[\n" +
+	"\tdata_root\x18\x02 \x01(\tR\bdataRoot\x12+\n" +
+	"\x06upload\x18\x03 \x01(\v2\x13.lockstep.v1.UploadR\x06upload\"[\n" +
 	"\x0fAddDataResponse\x122\n" +
 	"\aversion\x18\x01 \x01(\v2\x18.lockstep.v1.DataVersionR\aversion\x12\x14\n" +
 	"\x05added\x18\x02 \x01(\bR\x05added\"\x11\n" +
@@ -449,23 +459,25 @@ var file_lockstep_v1_datasets_proto_goTypes = []any{
 	(*RemoveDataRequest)(nil),     // 4: lockstep.v1.RemoveDataRequest
 	(*RemoveDataResponse)(nil),    // 5: lockstep.v1.RemoveDataResponse
 	(*DataVersion)(nil),           // 6: lockstep.v1.DataVersion
-	(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
+	(*Upload)(nil),                // 7: lockstep.v1.Upload
+	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
 }
 var file_lockstep_v1_datasets_proto_depIdxs = []int32{
-	6, // 0: lockstep.v1.AddDataResponse.version:type_name -> lockstep.v1.DataVersion
-	6, // 1: lockstep.v1.ListDataResponse.versions:type_name -> lockstep.v1.DataVersion
-	7, // 2: lockstep.v1.DataVersion.added_at:type_name -> google.protobuf.Timestamp
-	0, // 3: lockstep.v1.DataSets.Add:input_type -> lockstep.v1.AddDataRequest
-	2, // 4: lockstep.v1.DataSets.List:input_type -> lockstep.v1.ListDataRequest
-	4, // 5: lockstep.v1.DataSets.Remove:input_type -> lockstep.v1.RemoveDataRequest
-	1, // 6: lockstep.v1.DataSets.Add:output_type -> lockstep.v1.AddDataResponse
-	3, // 7: lockstep.v1.DataSets.List:output_type -> lockstep.v1.ListDataResponse
-	5, // 8: lockstep.v1.DataSets.Remove:output_type -> lockstep.v1.RemoveDataResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	7, // 0: lockstep.v1.AddDataRequest.upload:type_name -> lockstep.v1.Upload
+	6, // 1: lockstep.v1.AddDataResponse.version:type_name -> lockstep.v1.DataVersion
+	6, // 2: lockstep.v1.ListDataResponse.versions:type_name -> lockstep.v1.DataVersion
+	8, // 3: lockstep.v1.DataVersion.added_at:type_name -> google.protobuf.Timestamp
+	0, // 4: lockstep.v1.DataSets.Add:input_type -> lockstep.v1.AddDataRequest
+	2, // 5: lockstep.v1.DataSets.List:input_type -> lockstep.v1.ListDataRequest
+	4, // 6: lockstep.v1.DataSets.Remove:input_type -> lockstep.v1.RemoveDataRequest
+	1, // 7: lockstep.v1.DataSets.Add:output_type -> lockstep.v1.AddDataResponse
+	3, // 8: lockstep.v1.DataSets.List:output_type -> lockstep.v1.ListDataResponse
+	5, // 9: lockstep.v1.DataSets.Remove:output_type -> lockstep.v1.RemoveDataResponse
+	7, // [7:10] is the sub-list for method output_type
+	4, // [4:7] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_datasets_proto_init() }
@@ -473,6 +485,7 @@ func file_lockstep_v1_datasets_proto_init() {
 	if File_lockstep_v1_datasets_proto != nil {
 		return
 	}
+	file_lockstep_v1_files_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -336,18 +336,145 @@ func (x *FetchRequest) GetFiles() []*FilePart {
 	return nil
 }
 
-// DataMissing is a status detail of Jobs.Submit: the coordinators do not have the files that
-// the job names. Send them with Files.Send, and submit the job with the data root that names
+// Upload lists the files of a job or a dataset. Their content is sent first, to any coordinator,
+// with Files.Missing and Files.Send.
+type Upload struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In any order.
+	Files []*UploadFile `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	// The absolute directory from which relative paths start, both those of files and those in the
+	// job file; by default "/". It matters only if paths are absolute or begin with "..". It must
+	// be empty for a dataset.
+	Root          string `protobuf:"bytes,2,opt,name=root,proto3" json:"root,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Upload) Reset() {
+	*x = Upload{}
+	mi := &file_lockstep_v1_files_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Upload) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Upload) ProtoMessage() {}
+
+func (x *Upload) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_files_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Upload.ProtoReflect.Descriptor instead.
+func (*Upload) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Upload) GetFiles() []*UploadFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *Upload) GetRoot() string {
+	if x != nil {
+		return x.Root
+	}
+	return ""
+}
+
+// UploadFile gives a path to the content of a file.
+type UploadFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As the job names it, such as "train.csv" or "photos/cat/1.jpg". The files of a model from the
+	// Hugging Face Hub are "hf://owner/name@COMMIT/config.json" and so on; the job is pinned to that
+	// commit.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// 32 bytes.
+	Sha256 []byte `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	// The length in bytes.
+	Size          int64 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UploadFile) Reset() {
+	*x = UploadFile{}
+	mi := &file_lockstep_v1_files_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UploadFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UploadFile) ProtoMessage() {}
+
+func (x *UploadFile) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_files_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UploadFile.ProtoReflect.Descriptor instead.
+func (*UploadFile) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *UploadFile) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *UploadFile) GetSha256() []byte {
+	if x != nil {
+		return x.Sha256
+	}
+	return nil
+}
+
+func (x *UploadFile) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+// DataMissing is a status detail of Jobs.Submit and DataSets.Add: the coordinators do not have the
+// files. Send them with Files.Missing and Files.Send, and repeat the call with an Upload that lists
 // them.
 type DataMissing struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if a job was submitted with an Upload without files: the files, folders, glob patterns and
+	// hf:// models that the job names, as it gives them.
+	Paths         []string `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DataMissing) Reset() {
 	*x = DataMissing{}
-	mi := &file_lockstep_v1_files_proto_msgTypes[6]
+	mi := &file_lockstep_v1_files_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +486,7 @@ func (x *DataMissing) String() string {
 func (*DataMissing) ProtoMessage() {}
 
 func (x *DataMissing) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_files_proto_msgTypes[6]
+	mi := &file_lockstep_v1_files_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +499,14 @@ func (x *DataMissing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataMissing.ProtoReflect.Descriptor instead.
 func (*DataMissing) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_files_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *DataMissing) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
 }
 
 var File_lockstep_v1_files_proto protoreflect.FileDescriptor
@@ -396,8 +530,17 @@ const file_lockstep_v1_files_proto_rawDesc = "" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"\x0e\n" +
 	"\fSendResponse\";\n" +
 	"\fFetchRequest\x12+\n" +
-	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"\r\n" +
-	"\vDataMissing2\xc8\x01\n" +
+	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"K\n" +
+	"\x06Upload\x12-\n" +
+	"\x05files\x18\x01 \x03(\v2\x17.lockstep.v1.UploadFileR\x05files\x12\x12\n" +
+	"\x04root\x18\x02 \x01(\tR\x04root\"L\n" +
+	"\n" +
+	"UploadFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\"#\n" +
+	"\vDataMissing\x12\x14\n" +
+	"\x05paths\x18\x01 \x03(\tR\x05paths2\xc8\x01\n" +
 	"\x05Files\x12D\n" +
 	"\aMissing\x12\x1b.lockstep.v1.MissingRequest\x1a\x1c.lockstep.v1.MissingResponse\x12;\n" +
 	"\x04Send\x12\x16.lockstep.v1.FileChunk\x1a\x19.lockstep.v1.SendResponse(\x01\x12<\n" +
@@ -415,7 +558,7 @@ func file_lockstep_v1_files_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_files_proto_rawDescData
 }
 
-var file_lockstep_v1_files_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_lockstep_v1_files_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_lockstep_v1_files_proto_goTypes = []any{
 	(*FilePart)(nil),        // 0: lockstep.v1.FilePart
 	(*FileChunk)(nil),       // 1: lockstep.v1.FileChunk
@@ -423,23 +566,26 @@ var file_lockstep_v1_files_proto_goTypes = []any{
 	(*MissingResponse)(nil), // 3: lockstep.v1.MissingResponse
 	(*SendResponse)(nil),    // 4: lockstep.v1.SendResponse
 	(*FetchRequest)(nil),    // 5: lockstep.v1.FetchRequest
-	(*DataMissing)(nil),     // 6: lockstep.v1.DataMissing
+	(*Upload)(nil),          // 6: lockstep.v1.Upload
+	(*UploadFile)(nil),      // 7: lockstep.v1.UploadFile
+	(*DataMissing)(nil),     // 8: lockstep.v1.DataMissing
 }
 var file_lockstep_v1_files_proto_depIdxs = []int32{
 	0, // 0: lockstep.v1.MissingRequest.files:type_name -> lockstep.v1.FilePart
 	0, // 1: lockstep.v1.MissingResponse.files:type_name -> lockstep.v1.FilePart
 	0, // 2: lockstep.v1.FetchRequest.files:type_name -> lockstep.v1.FilePart
-	2, // 3: lockstep.v1.Files.Missing:input_type -> lockstep.v1.MissingRequest
-	1, // 4: lockstep.v1.Files.Send:input_type -> lockstep.v1.FileChunk
-	5, // 5: lockstep.v1.Files.Fetch:input_type -> lockstep.v1.FetchRequest
-	3, // 6: lockstep.v1.Files.Missing:output_type -> lockstep.v1.MissingResponse
-	4, // 7: lockstep.v1.Files.Send:output_type -> lockstep.v1.SendResponse
-	1, // 8: lockstep.v1.Files.Fetch:output_type -> lockstep.v1.FileChunk
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	7, // 3: lockstep.v1.Upload.files:type_name -> lockstep.v1.UploadFile
+	2, // 4: lockstep.v1.Files.Missing:input_type -> lockstep.v1.MissingRequest
+	1, // 5: lockstep.v1.Files.Send:input_type -> lockstep.v1.FileChunk
+	5, // 6: lockstep.v1.Files.Fetch:input_type -> lockstep.v1.FetchRequest
+	3, // 7: lockstep.v1.Files.Missing:output_type -> lockstep.v1.MissingResponse
+	4, // 8: lockstep.v1.Files.Send:output_type -> lockstep.v1.SendResponse
+	1, // 9: lockstep.v1.Files.Fetch:output_type -> lockstep.v1.FileChunk
+	7, // [7:10] is the sub-list for method output_type
+	4, // [4:7] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_files_proto_init() }
@@ -453,7 +599,7 @@ func file_lockstep_v1_files_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_files_proto_rawDesc), len(file_lockstep_v1_files_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

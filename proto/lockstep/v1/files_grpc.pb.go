@@ -37,7 +37,8 @@ type FilesClient interface {
 	// Missing makes room for files and returns those that are not here yet. It returns
 	// RESOURCE_EXHAUSTED if they do not fit. Workers do not implement it.
 	Missing(ctx context.Context, in *MissingRequest, opts ...grpc.CallOption) (*MissingResponse, error)
-	// Send stores files. After a broken stream, Missing says how much of each has arrived.
+	// Send stores files that Missing has returned. After a broken stream or OUT_OF_RANGE, Missing
+	// says how much of each has arrived. It returns ABORTED if a file does not have its hash.
 	// Workers do not implement it.
 	Send(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[FileChunk, SendResponse], error)
 	// Fetch sends those of the requested files that are here.
@@ -105,7 +106,8 @@ type FilesServer interface {
 	// Missing makes room for files and returns those that are not here yet. It returns
 	// RESOURCE_EXHAUSTED if they do not fit. Workers do not implement it.
 	Missing(context.Context, *MissingRequest) (*MissingResponse, error)
-	// Send stores files. After a broken stream, Missing says how much of each has arrived.
+	// Send stores files that Missing has returned. After a broken stream or OUT_OF_RANGE, Missing
+	// says how much of each has arrived. It returns ABORTED if a file does not have its hash.
 	// Workers do not implement it.
 	Send(grpc.ClientStreamingServer[FileChunk, SendResponse]) error
 	// Fetch sends those of the requested files that are here.

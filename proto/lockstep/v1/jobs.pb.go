@@ -139,7 +139,8 @@ type SubmitRequest struct {
 	JobYaml []byte `protobuf:"bytes,1,opt,name=job_yaml,json=jobYaml,proto3" json:"job_yaml,omitempty"`
 	// The name of the file for error messages.
 	FileName string `protobuf:"bytes,2,opt,name=file_name,json=fileName,proto3" json:"file_name,omitempty"`
-	// The directory for relative data paths, as coordinators and workers see it.
+	// The directory for relative data paths, as coordinators and workers see it. It must be empty if
+	// upload is set.
 	DataRoot string `protobuf:"bytes,3,opt,name=data_root,json=dataRoot,proto3" json:"data_root,omitempty"`
 	// Values that replace fields of the file, each "path=value", for example
 	// "optimizer.adam.lr=0.01".
@@ -152,7 +153,10 @@ type SubmitRequest struct {
 	RequestId string `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Digests of the job's files on the caller's machine, from Digests of pkg/prepare. If the files
 	// of the coordinator differ, the request is refused with DataMissing. Ignored for uploads.
-	FileDigests   map[string]string `protobuf:"bytes,7,rep,name=file_digests,json=fileDigests,proto3" json:"file_digests,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	FileDigests map[string]string `protobuf:"bytes,7,rep,name=file_digests,json=fileDigests,proto3" json:"file_digests,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// If set, the job reads these files instead of the coordinators' own. An Upload without files
+	// asks which ones the job needs: if there are any, the request is refused with DataMissing.
+	Upload        *Upload `protobuf:"bytes,8,opt,name=upload,proto3" json:"upload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +236,13 @@ func (x *SubmitRequest) GetRequestId() string {
 func (x *SubmitRequest) GetFileDigests() map[string]string {
 	if x != nil {
 		return x.FileDigests
+	}
+	return nil
+}
+
+func (x *SubmitRequest) GetUpload() *Upload {
+	if x != nil {
+		return x.Upload
 	}
 	return nil
 }
@@ -1785,14 +1796,14 @@ var File_lockstep_v1_jobs_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\n" +
-	"\x16lockstep/v1/jobs.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/types.proto\":\n" +
+	"\x16lockstep/v1/jobs.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x17lockstep/v1/files.proto\x1a\x17lockstep/v1/types.proto\":\n" +
 	"\x19SubmissionProgressRequest\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\"\\\n" +
 	"\x1aSubmissionProgressResponse\x12\x14\n" +
 	"\x05doing\x18\x01 \x01(\tR\x05doing\x12\x12\n" +
 	"\x04done\x18\x02 \x01(\x03R\x04done\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x03R\x05total\"\xd6\x02\n" +
+	"\x05total\x18\x03 \x01(\x03R\x05total\"\x83\x03\n" +
 	"\rSubmitRequest\x12\x19\n" +
 	"\bjob_yaml\x18\x01 \x01(\fR\ajobYaml\x12\x1b\n" +
 	"\tfile_name\x18\x02 \x01(\tR\bfileName\x12\x1b\n" +
@@ -1801,7 +1812,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x05 \x01(\bR\fvalidateOnly\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x06 \x01(\tR\trequestId\x12N\n" +
-	"\ffile_digests\x18\a \x03(\v2+.lockstep.v1.SubmitRequest.FileDigestsEntryR\vfileDigests\x1a>\n" +
+	"\ffile_digests\x18\a \x03(\v2+.lockstep.v1.SubmitRequest.FileDigestsEntryR\vfileDigests\x12+\n" +
+	"\x06upload\x18\b \x01(\v2\x13.lockstep.v1.UploadR\x06upload\x1a>\n" +
 	"\x10FileDigestsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"=\n" +
@@ -1984,73 +1996,75 @@ var file_lockstep_v1_jobs_proto_goTypes = []any{
 	(*Worker)(nil),                     // 26: lockstep.v1.Worker
 	nil,                                // 27: lockstep.v1.SubmitRequest.FileDigestsEntry
 	nil,                                // 28: lockstep.v1.Job.NaiveEntry
-	(*StepPoint)(nil),                  // 29: lockstep.v1.StepPoint
-	(*Event)(nil),                      // 30: lockstep.v1.Event
-	(JobState)(0),                      // 31: lockstep.v1.JobState
-	(*timestamppb.Timestamp)(nil),      // 32: google.protobuf.Timestamp
-	(*Cursor)(nil),                     // 33: lockstep.v1.Cursor
-	(*Member)(nil),                     // 34: lockstep.v1.Member
-	(*EpochResult)(nil),                // 35: lockstep.v1.EpochResult
-	(*Checkpoint)(nil),                 // 36: lockstep.v1.Checkpoint
-	(*Load)(nil),                       // 37: lockstep.v1.Load
-	(*TraceRequest)(nil),               // 38: lockstep.v1.TraceRequest
-	(*TraceResponse)(nil),              // 39: lockstep.v1.TraceResponse
+	(*Upload)(nil),                     // 29: lockstep.v1.Upload
+	(*StepPoint)(nil),                  // 30: lockstep.v1.StepPoint
+	(*Event)(nil),                      // 31: lockstep.v1.Event
+	(JobState)(0),                      // 32: lockstep.v1.JobState
+	(*timestamppb.Timestamp)(nil),      // 33: google.protobuf.Timestamp
+	(*Cursor)(nil),                     // 34: lockstep.v1.Cursor
+	(*Member)(nil),                     // 35: lockstep.v1.Member
+	(*EpochResult)(nil),                // 36: lockstep.v1.EpochResult
+	(*Checkpoint)(nil),                 // 37: lockstep.v1.Checkpoint
+	(*Load)(nil),                       // 38: lockstep.v1.Load
+	(*TraceRequest)(nil),               // 39: lockstep.v1.TraceRequest
+	(*TraceResponse)(nil),              // 40: lockstep.v1.TraceResponse
 }
 var file_lockstep_v1_jobs_proto_depIdxs = []int32{
 	27, // 0: lockstep.v1.SubmitRequest.file_digests:type_name -> lockstep.v1.SubmitRequest.FileDigestsEntry
-	24, // 1: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
-	24, // 2: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
-	24, // 3: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
-	24, // 4: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
-	24, // 5: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
-	29, // 6: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
-	30, // 7: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
-	25, // 8: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
-	26, // 9: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
-	31, // 10: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
-	32, // 11: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
-	32, // 12: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
-	32, // 13: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
-	33, // 14: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
-	34, // 15: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
-	35, // 16: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
-	36, // 17: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
-	28, // 18: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
-	32, // 19: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
-	32, // 20: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
-	37, // 21: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
-	32, // 22: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
-	2,  // 23: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
-	4,  // 24: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
-	6,  // 25: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
-	8,  // 26: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
-	10, // 27: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
-	14, // 28: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
-	16, // 29: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
-	18, // 30: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
-	20, // 31: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
-	22, // 32: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
-	38, // 33: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
-	12, // 34: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
-	0,  // 35: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
-	3,  // 36: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
-	5,  // 37: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
-	7,  // 38: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
-	9,  // 39: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
-	11, // 40: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
-	15, // 41: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
-	17, // 42: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
-	19, // 43: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
-	21, // 44: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
-	23, // 45: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
-	39, // 46: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
-	13, // 47: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
-	1,  // 48: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
-	36, // [36:49] is the sub-list for method output_type
-	23, // [23:36] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	29, // 1: lockstep.v1.SubmitRequest.upload:type_name -> lockstep.v1.Upload
+	24, // 2: lockstep.v1.ListResponse.jobs:type_name -> lockstep.v1.Job
+	24, // 3: lockstep.v1.GetResponse.job:type_name -> lockstep.v1.Job
+	24, // 4: lockstep.v1.CancelResponse.job:type_name -> lockstep.v1.Job
+	24, // 5: lockstep.v1.ResumeResponse.job:type_name -> lockstep.v1.Job
+	24, // 6: lockstep.v1.WatchResponse.job:type_name -> lockstep.v1.Job
+	30, // 7: lockstep.v1.WatchResponse.points:type_name -> lockstep.v1.StepPoint
+	31, // 8: lockstep.v1.LogsResponse.events:type_name -> lockstep.v1.Event
+	25, // 9: lockstep.v1.NodesResponse.coordinators:type_name -> lockstep.v1.Coordinator
+	26, // 10: lockstep.v1.NodesResponse.workers:type_name -> lockstep.v1.Worker
+	32, // 11: lockstep.v1.Job.state:type_name -> lockstep.v1.JobState
+	33, // 12: lockstep.v1.Job.submitted_at:type_name -> google.protobuf.Timestamp
+	33, // 13: lockstep.v1.Job.started_at:type_name -> google.protobuf.Timestamp
+	33, // 14: lockstep.v1.Job.ended_at:type_name -> google.protobuf.Timestamp
+	34, // 15: lockstep.v1.Job.cursor:type_name -> lockstep.v1.Cursor
+	35, // 16: lockstep.v1.Job.members:type_name -> lockstep.v1.Member
+	36, // 17: lockstep.v1.Job.history:type_name -> lockstep.v1.EpochResult
+	37, // 18: lockstep.v1.Job.checkpoints:type_name -> lockstep.v1.Checkpoint
+	28, // 19: lockstep.v1.Job.naive:type_name -> lockstep.v1.Job.NaiveEntry
+	33, // 20: lockstep.v1.Coordinator.certificate_ends:type_name -> google.protobuf.Timestamp
+	33, // 21: lockstep.v1.Worker.last_seen:type_name -> google.protobuf.Timestamp
+	38, // 22: lockstep.v1.Worker.load:type_name -> lockstep.v1.Load
+	33, // 23: lockstep.v1.Worker.certificate_ends:type_name -> google.protobuf.Timestamp
+	2,  // 24: lockstep.v1.Jobs.Submit:input_type -> lockstep.v1.SubmitRequest
+	4,  // 25: lockstep.v1.Jobs.List:input_type -> lockstep.v1.ListRequest
+	6,  // 26: lockstep.v1.Jobs.Get:input_type -> lockstep.v1.GetRequest
+	8,  // 27: lockstep.v1.Jobs.Cancel:input_type -> lockstep.v1.CancelRequest
+	10, // 28: lockstep.v1.Jobs.Resume:input_type -> lockstep.v1.ResumeRequest
+	14, // 29: lockstep.v1.Jobs.Watch:input_type -> lockstep.v1.WatchRequest
+	16, // 30: lockstep.v1.Jobs.Logs:input_type -> lockstep.v1.LogsRequest
+	18, // 31: lockstep.v1.Jobs.Nodes:input_type -> lockstep.v1.NodesRequest
+	20, // 32: lockstep.v1.Jobs.Download:input_type -> lockstep.v1.DownloadRequest
+	22, // 33: lockstep.v1.History.Describe:input_type -> lockstep.v1.DescribeRequest
+	39, // 34: lockstep.v1.History.Trace:input_type -> lockstep.v1.TraceRequest
+	12, // 35: lockstep.v1.History.Delete:input_type -> lockstep.v1.DeleteRequest
+	0,  // 36: lockstep.v1.Submissions.Progress:input_type -> lockstep.v1.SubmissionProgressRequest
+	3,  // 37: lockstep.v1.Jobs.Submit:output_type -> lockstep.v1.SubmitResponse
+	5,  // 38: lockstep.v1.Jobs.List:output_type -> lockstep.v1.ListResponse
+	7,  // 39: lockstep.v1.Jobs.Get:output_type -> lockstep.v1.GetResponse
+	9,  // 40: lockstep.v1.Jobs.Cancel:output_type -> lockstep.v1.CancelResponse
+	11, // 41: lockstep.v1.Jobs.Resume:output_type -> lockstep.v1.ResumeResponse
+	15, // 42: lockstep.v1.Jobs.Watch:output_type -> lockstep.v1.WatchResponse
+	17, // 43: lockstep.v1.Jobs.Logs:output_type -> lockstep.v1.LogsResponse
+	19, // 44: lockstep.v1.Jobs.Nodes:output_type -> lockstep.v1.NodesResponse
+	21, // 45: lockstep.v1.Jobs.Download:output_type -> lockstep.v1.DownloadResponse
+	23, // 46: lockstep.v1.History.Describe:output_type -> lockstep.v1.DescribeResponse
+	40, // 47: lockstep.v1.History.Trace:output_type -> lockstep.v1.TraceResponse
+	13, // 48: lockstep.v1.History.Delete:output_type -> lockstep.v1.DeleteResponse
+	1,  // 49: lockstep.v1.Submissions.Progress:output_type -> lockstep.v1.SubmissionProgressResponse
+	37, // [37:50] is the sub-list for method output_type
+	24, // [24:37] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_jobs_proto_init() }
@@ -2058,6 +2072,7 @@ func file_lockstep_v1_jobs_proto_init() {
 	if File_lockstep_v1_jobs_proto != nil {
 		return
 	}
+	file_lockstep_v1_files_proto_init()
 	file_lockstep_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

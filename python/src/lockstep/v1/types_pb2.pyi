@@ -1,0 +1,179 @@
+from google.protobuf import timestamp_pb2 as _timestamp_pb2
+from google.protobuf.internal import containers as _containers
+from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
+from google.protobuf import descriptor as _descriptor
+from google.protobuf import message as _message
+from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
+
+DESCRIPTOR: _descriptor.FileDescriptor
+JOB_STATE_CANCELLED: JobState
+JOB_STATE_FAILED: JobState
+JOB_STATE_QUEUED: JobState
+JOB_STATE_RUNNING: JobState
+JOB_STATE_SUCCEEDED: JobState
+JOB_STATE_UNSPECIFIED: JobState
+JOB_STATE_WAITING: JobState
+
+class Checkpoint(_message.Message):
+    __slots__ = ["bytes", "copied", "cursor", "sha256", "stored", "worker_ids"]
+    BYTES_FIELD_NUMBER: _ClassVar[int]
+    COPIED_FIELD_NUMBER: _ClassVar[int]
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    SHA256_FIELD_NUMBER: _ClassVar[int]
+    STORED_FIELD_NUMBER: _ClassVar[int]
+    WORKER_IDS_FIELD_NUMBER: _ClassVar[int]
+    bytes: int
+    copied: bool
+    cursor: Cursor
+    sha256: str
+    stored: bool
+    worker_ids: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, cursor: _Optional[_Union[Cursor, _Mapping]] = ..., sha256: _Optional[str] = ..., bytes: _Optional[int] = ..., worker_ids: _Optional[_Iterable[str]] = ..., copied: bool = ..., stored: bool = ...) -> None: ...
+
+class Cursor(_message.Message):
+    __slots__ = ["epoch", "step"]
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    STEP_FIELD_NUMBER: _ClassVar[int]
+    epoch: int
+    step: int
+    def __init__(self, epoch: _Optional[int] = ..., step: _Optional[int] = ...) -> None: ...
+
+class EpochResult(_message.Message):
+    __slots__ = ["epoch", "global_step", "kept", "seconds", "test_loss", "test_metrics", "train_loss", "train_metrics", "validation_loss", "validation_metrics"]
+    class TestMetricsEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: float
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    class TrainMetricsEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: float
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    class ValidationMetricsEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: float
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    EPOCH_FIELD_NUMBER: _ClassVar[int]
+    GLOBAL_STEP_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
+    SECONDS_FIELD_NUMBER: _ClassVar[int]
+    TEST_LOSS_FIELD_NUMBER: _ClassVar[int]
+    TEST_METRICS_FIELD_NUMBER: _ClassVar[int]
+    TRAIN_LOSS_FIELD_NUMBER: _ClassVar[int]
+    TRAIN_METRICS_FIELD_NUMBER: _ClassVar[int]
+    VALIDATION_LOSS_FIELD_NUMBER: _ClassVar[int]
+    VALIDATION_METRICS_FIELD_NUMBER: _ClassVar[int]
+    epoch: int
+    global_step: int
+    kept: bool
+    seconds: float
+    test_loss: float
+    test_metrics: _containers.ScalarMap[str, float]
+    train_loss: float
+    train_metrics: _containers.ScalarMap[str, float]
+    validation_loss: float
+    validation_metrics: _containers.ScalarMap[str, float]
+    def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ...) -> None: ...
+
+class Event(_message.Message):
+    __slots__ = ["at", "message", "node"]
+    AT_FIELD_NUMBER: _ClassVar[int]
+    MESSAGE_FIELD_NUMBER: _ClassVar[int]
+    NODE_FIELD_NUMBER: _ClassVar[int]
+    at: _timestamp_pb2.Timestamp
+    message: str
+    node: str
+    def __init__(self, at: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., node: _Optional[str] = ..., message: _Optional[str] = ...) -> None: ...
+
+class Load(_message.Message):
+    __slots__ = ["memory_bytes", "records_per_second", "ring_bytes_per_second", "step_seconds"]
+    class StepSecondsEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: float
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    MEMORY_BYTES_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    RING_BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    STEP_SECONDS_FIELD_NUMBER: _ClassVar[int]
+    memory_bytes: int
+    records_per_second: float
+    ring_bytes_per_second: float
+    step_seconds: _containers.ScalarMap[str, float]
+    def __init__(self, records_per_second: _Optional[float] = ..., memory_bytes: _Optional[int] = ..., step_seconds: _Optional[_Mapping[str, float]] = ..., ring_bytes_per_second: _Optional[float] = ...) -> None: ...
+
+class Member(_message.Message):
+    __slots__ = ["address", "lanes", "worker_id"]
+    ADDRESS_FIELD_NUMBER: _ClassVar[int]
+    LANES_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    address: str
+    lanes: _containers.RepeatedScalarFieldContainer[int]
+    worker_id: str
+    def __init__(self, worker_id: _Optional[str] = ..., address: _Optional[str] = ..., lanes: _Optional[_Iterable[int]] = ...) -> None: ...
+
+class Span(_message.Message):
+    __slots__ = ["begin_nanos", "nanos", "phase", "step"]
+    BEGIN_NANOS_FIELD_NUMBER: _ClassVar[int]
+    NANOS_FIELD_NUMBER: _ClassVar[int]
+    PHASE_FIELD_NUMBER: _ClassVar[int]
+    STEP_FIELD_NUMBER: _ClassVar[int]
+    begin_nanos: int
+    nanos: int
+    phase: str
+    step: int
+    def __init__(self, phase: _Optional[str] = ..., step: _Optional[int] = ..., begin_nanos: _Optional[int] = ..., nanos: _Optional[int] = ...) -> None: ...
+
+class StepPoint(_message.Message):
+    __slots__ = ["cursor", "global_step", "gradient_norm", "learning_rate", "loss", "metrics", "records_per_second"]
+    class MetricsEntry(_message.Message):
+        __slots__ = ["key", "value"]
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: float
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[float] = ...) -> None: ...
+    CURSOR_FIELD_NUMBER: _ClassVar[int]
+    GLOBAL_STEP_FIELD_NUMBER: _ClassVar[int]
+    GRADIENT_NORM_FIELD_NUMBER: _ClassVar[int]
+    LEARNING_RATE_FIELD_NUMBER: _ClassVar[int]
+    LOSS_FIELD_NUMBER: _ClassVar[int]
+    METRICS_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    cursor: Cursor
+    global_step: int
+    gradient_norm: float
+    learning_rate: float
+    loss: float
+    metrics: _containers.ScalarMap[str, float]
+    records_per_second: float
+    def __init__(self, global_step: _Optional[int] = ..., cursor: _Optional[_Union[Cursor, _Mapping]] = ..., loss: _Optional[float] = ..., metrics: _Optional[_Mapping[str, float]] = ..., records_per_second: _Optional[float] = ..., learning_rate: _Optional[float] = ..., gradient_norm: _Optional[float] = ...) -> None: ...
+
+class TraceRequest(_message.Message):
+    __slots__ = ["job_id", "worker_id"]
+    JOB_ID_FIELD_NUMBER: _ClassVar[int]
+    WORKER_ID_FIELD_NUMBER: _ClassVar[int]
+    job_id: str
+    worker_id: str
+    def __init__(self, job_id: _Optional[str] = ..., worker_id: _Optional[str] = ...) -> None: ...
+
+class TraceResponse(_message.Message):
+    __slots__ = ["clock_start", "spans"]
+    CLOCK_START_FIELD_NUMBER: _ClassVar[int]
+    SPANS_FIELD_NUMBER: _ClassVar[int]
+    clock_start: _timestamp_pb2.Timestamp
+    spans: _containers.RepeatedCompositeFieldContainer[Span]
+    def __init__(self, clock_start: _Optional[_Union[_timestamp_pb2.Timestamp, _Mapping]] = ..., spans: _Optional[_Iterable[_Union[Span, _Mapping]]] = ...) -> None: ...
+
+class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
