@@ -17,7 +17,7 @@ type Auto struct {
 }
 
 func autoFields() []nn.Field {
-	return []nn.Field{{Name: kindAuto, Type: nn.TypeMapping, Fields: []nn.Field{
+	return []nn.Field{{Name: kindAuto, Type: nn.TypeMapping, Summary: "chooses the layers and the training from the data", Fields: []nn.Field{
 		{Name: "text_encoder", Type: nn.TypeText, Summary: "the pretrained model that reads text columns"},
 		{Name: "image_encoder", Type: nn.TypeText, Summary: "the pretrained model that reads images"},
 	}}}

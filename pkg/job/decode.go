@@ -63,7 +63,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 func (s source) decode(ps *problems) (*Spec, error) {
 	r, root, schema := s.reader, s.root, Schema()
 	for i, f := range schema {
-		if hasDefaults(root) && (f.Name == "optimizer" || f.Name == "global_batch" || f.Name == "model") {
+		if hasDefaults(root) && isDefaulted(f.Name) {
 			schema[i].Required = false
 		}
 	}
@@ -84,6 +84,11 @@ func (s source) decode(ps *problems) (*Spec, error) {
 	spec.Data.Decoding = r.Decoding
 	spec.source = &s
 	return spec, nil
+}
+
+// isDefaulted reports whether a required field may be absent from a job that hasDefaults.
+func isDefaulted(field string) bool {
+	return field == "optimizer" || field == "global_batch" || field == "model"
 }
 
 // decoder builds a Spec from the fields of a file, and collects the problems.

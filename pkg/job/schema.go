@@ -8,8 +8,8 @@ import (
 )
 
 // Schema returns the fields of a job file in the order of the documentation. Decode
-// checks files against it, and docs/job/fields.md shows it. A new field is a line
-// here, and one where Decode fills the Spec.
+// checks files against it, docs/job/fields.md shows it, and JSONSchema translates it. A new
+// field is a line here, and one where Decode fills the Spec.
 func Schema() []nn.Field {
 	return []nn.Field{
 		{Name: "name", Type: nn.TypeText, Required: true, Summary: "a short identifier; job ids and file names begin with it"},

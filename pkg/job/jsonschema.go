@@ -1,0 +1,284 @@
+package job
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// jsonSchema is a JSON Schema, or a part of one.
+type jsonSchema = map[string]any
+
+// JSONSchema returns a JSON Schema (draft 7) of job files, for encoding/json. It is generated from
+// Schema and Catalogue. It accepts every file that Decode accepts, and checks names, types and
+// ranges, but not whether fields contradict each other.
+func (r Reader) JSONSchema() map[string]any {
+	g := &schemaGenerator{catalogue: r.Catalogue(), definitions: jsonSchema{}}
+	fields := append(Schema(), searchField())
+	root := g.mapping(fields, g.value)
+	root["$schema"], root["title"] = "http://json-schema.org/draft-07/schema#", "lockstep job file"
+	root["definitions"] = g.definitions
+	properties := root["properties"].(jsonSchema)
+	properties["name"].(jsonSchema)["pattern"] = "^[a-z0-9][a-z0-9._-]{0,62}$"
+	model := g.model()
+	model["description"] = properties["model"].(jsonSchema)["description"]
+	properties["model"] = model
+	root["required"] = slices.DeleteFunc(requiredNames(fields), isDefaulted)
+	root["allOf"] = []jsonSchema{g.withoutDefaults(fields), g.withoutDefaultModel()}
+	return root
+}
+
+// searchField describes the section that lockstep tune reads, and Decode ignores.
+func searchField() nn.Field {
+	return nn.Field{Name: "search", Type: nn.TypeMapping, Summary: "hyperparameter search, for `lockstep tune`; other commands ignore it", Fields: []nn.Field{
+		{Name: "fields", Required: true, Summary: "the hyperparameters: paths as for --set, each with a list of values or a range {from, to, scale, step}"},
+		{Name: "trials", Type: nn.TypeInteger, Default: 30, Min: bound(1), Summary: "number of trials; a grid has one per combination"},
+		{Name: "metric", Type: nn.TypeText, Default: "loss", Summary: "the metric to optimize"},
+		{Name: "method", Type: nn.TypeText, Default: "bayes", Values: []string{"bayes", "random", "grid"}, Summary: "Bayesian optimization, random search or grid search"},
+		{Name: "halving", Type: nn.TypeBoolean, Default: true, Summary: "successive halving: stops poor trials early"},
+		{Name: "seed", Type: nn.TypeInteger, Default: 0, Min: bound(0), Summary: "seeds the choice of trials"},
+	}}
+}
+
+// schemaGenerator translates fields into JSON Schema. Its cases are those of nn.Check.
+type schemaGenerator struct {
+	catalogue   []nn.Entry
+	definitions jsonSchema // by class
+}
+
+func anyOf(forms ...jsonSchema) jsonSchema {
+	if len(forms) == 1 {
+		return forms[0]
+	}
+	return jsonSchema{"anyOf": forms}
+}
+
+func listOf(item jsonSchema) jsonSchema { return jsonSchema{"type": "array", "items": item} }
+
+func mapOf(value jsonSchema) jsonSchema {
+	return jsonSchema{"type": "object", "additionalProperties": value}
+}
+
+func oneOrList(item jsonSchema) jsonSchema { return anyOf(item, listOf(item)) }
+
+func requires(names ...string) jsonSchema { return jsonSchema{"required": names} }
+
+// fieldIs matches a mapping that has a field which matches value.
+func fieldIs(name string, value jsonSchema) jsonSchema {
+	return jsonSchema{"type": "object", "required": []string{name}, "properties": jsonSchema{name: value}}
+}
+
+func requiredNames(fields []nn.Field) []string {
+	names := []string{}
+	for _, f := range fields {
+		if f.Required {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
+// value returns the schema of a field's value. That of another type, such as stages, accepts any.
+func (g *schemaGenerator) value(f nn.Field) jsonSchema {
+	switch f.Type {
+	case nn.TypeInteger, nn.TypeNumber, nn.TypeBoolean:
+		return scalarSchema(f.Type, f)
+	case nn.TypeText:
+		return scalarSchema("string", f)
+	case nn.TypeIntegers:
+		return oneOrList(scalarSchema("integer", f))
+	case nn.TypeNumbers:
+		return oneOrList(scalarSchema("number", f))
+	case nn.TypeTexts:
+		return oneOrList(scalarSchema("string", f))
+	case nn.TypeWeights:
+		weight := scalarSchema("number", f)
+		return anyOf(weight, listOf(weight), mapOf(weight))
+	case nn.TypeMap:
+		return mapOf(scalarSchema("string", f))
+	case nn.TypeTextsMap:
+		return mapOf(oneOrList(jsonSchema{"type": "string"}))
+	case nn.TypeMapping:
+		return anyOf(g.forms(f.Fields, g.value)...)
+	case nn.TypeMappings:
+		return listOf(anyOf(g.forms(f.Fields, g.value)...))
+	case nn.TypeFormat:
+		return g.data()
+	case nn.TypeLoss, nn.TypeOptimizer, nn.TypeSchedule, nn.TypeRecipe:
+		return g.class(f.Type)
+	case nn.TypeLayers, nn.TypeMetrics, nn.TypeAugmentations:
+		one := g.class(strings.TrimSuffix(f.Type, "s"))
+		list := listOf(one)
+		if list["minItems"] = 1; f.Type == nn.TypeLayers {
+			return list
+		}
+		return anyOf(one, list)
+	}
+	return jsonSchema{}
+}
+
+// layerValue is value for the field of a layer, which may also be a variable of a repeat block.
+func (g *schemaGenerator) layerValue(f nn.Field) jsonSchema {
+	return anyOf(g.value(f), jsonSchema{"type": "string", "pattern": `^\$`})
+}
+
+func scalarSchema(typ string, f nn.Field) jsonSchema {
+	s := jsonSchema{"type": typ}
+	for keyword, limit := range map[string]*float64{"minimum": f.Min, "maximum": f.Max, "exclusiveMinimum": f.Above, "exclusiveMaximum": f.Below} {
+		if limit != nil {
+			s[keyword] = *limit
+		}
+	}
+	if len(f.Values) > 0 {
+		s["enum"] = f.Values
+	}
+	return s
+}
+
+// mapping returns the schema of a mapping with these fields and no others.
+func (g *schemaGenerator) mapping(fields []nn.Field, value func(nn.Field) jsonSchema) jsonSchema {
+	properties := jsonSchema{}
+	for _, f := range fields {
+		s := value(f)
+		if s["description"] = f.Summary; f.Default != nil {
+			s["default"] = f.Default
+		}
+		properties[f.Name] = s
+	}
+	s := jsonSchema{"type": "object", "properties": properties, "additionalProperties": false}
+	if names := requiredNames(fields); len(names) > 0 {
+		s["required"] = names
+	}
+	return s
+}
+
+// forms returns the ways to write some fields: as a mapping, or the value of the short one alone.
+func (g *schemaGenerator) forms(fields []nn.Field, value func(nn.Field) jsonSchema) []jsonSchema {
+	forms := []jsonSchema{g.mapping(fields, value)}
+	for _, f := range fields {
+		if f.Short {
+			forms = append(forms, value(f))
+		}
+	}
+	return forms
+}
+
+// entries returns the entries of the catalogue that may stand where a class is expected. A program's
+// own entries hide others of the same name.
+func (g *schemaGenerator) entries(class string) (all []nn.Entry) {
+	for _, e := range g.catalogue {
+		fits := e.Class == class || class == "layer" && (e.Class == "activation" || e.Class == "block")
+		if fits && !slices.ContainsFunc(all, func(other nn.Entry) bool { return other.Name == e.Name }) {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// class returns a reference to the schema of one entry of a class: its name, alone or with fields.
+func (g *schemaGenerator) class(class string) jsonSchema {
+	ref := jsonSchema{"$ref": "#/definitions/" + class}
+	if _, known := g.definitions[class]; known {
+		return ref
+	}
+	g.definitions[class] = nil // blocks refer to layers
+	var names, summaries []string
+	bodies := jsonSchema{}
+	for _, e := range g.entries(class) {
+		fields, value := e.Fields, g.value
+		if class == "layer" {
+			fields, value = slices.Concat(fields, nn.LayerFields()), g.layerValue
+		}
+		forms := g.forms(fields, value)
+		if len(requiredNames(fields)) == 0 {
+			names, summaries = append(names, e.Name), append(summaries, e.Summary)
+			forms = append(forms, jsonSchema{"type": "null"})
+		}
+		bodies[e.Name] = jsonSchema{"description": e.Summary, "anyOf": forms}
+	}
+	forms := []jsonSchema{{"type": "object", "properties": bodies, "additionalProperties": false, "minProperties": 1, "maxProperties": 1}}
+	if len(names) > 0 {
+		forms = append(forms, jsonSchema{"type": "string", "enum": names, "enumDescriptions": summaries})
+	}
+	g.definitions[class] = anyOf(forms...)
+	return ref
+}
+
+// model returns the forms of the model: layers, auto, or a pretrained model.
+func (g *schemaGenerator) model() jsonSchema {
+	fields := slices.Concat(pretrainedEntry().Fields, nn.LayerFields())
+	inline := slices.Clone(fields) // as in "model: {pretrained: NAME, mode: lora}"
+	inline[slices.IndexFunc(inline, func(f nn.Field) bool { return f.Short })].Name = kindPretrained
+	var names []string
+	for _, e := range g.catalogue {
+		names = append(names, e.Name)
+	}
+	slices.Sort(names)
+	return anyOf(
+		g.value(nn.Field{Type: nn.TypeLayers}),
+		jsonSchema{"type": "string", "examples": []string{kindAuto, "hf://owner/name"}, "not": jsonSchema{"enum": slices.Compact(names)}},
+		g.mapping(requireAll(autoFields()), g.value),
+		g.mapping(inline, g.value),
+		g.mapping([]nn.Field{{Name: kindPretrained, Type: nn.TypeMapping, Required: true, Fields: fields, Summary: pretrainedEntry().Summary}},
+			func(f nn.Field) jsonSchema { return g.mapping(f.Fields, g.value) }),
+	)
+}
+
+func requireAll(fields []nn.Field) []nn.Field {
+	for i := range fields {
+		fields[i].Required = true
+	}
+	return fields
+}
+
+// data returns the forms of the data section: a file, or a mapping with the fields of its format.
+// Without a format, they may be those of any. Only train is required; see withoutDefaults.
+func (g *schemaGenerator) data() jsonSchema {
+	format := nn.Field{Name: "format", Type: nn.TypeText, Summary: "the format of the data files"}
+	for _, e := range g.entries(nn.TypeFormat) {
+		format.Values = append(format.Values, e.Name)
+	}
+	var cases, all []jsonSchema
+	for _, e := range g.entries(nn.TypeFormat) {
+		s := g.mapping(append([]nn.Field{format}, e.Fields...), g.value)
+		maps.Copy(s, requires("train"))
+		s["description"], g.definitions["data-"+e.Name] = e.Summary, s
+		ref := jsonSchema{"$ref": "#/definitions/data-" + e.Name}
+		cases, all = append(cases, jsonSchema{"if": formatIs(e.Name), "then": ref}), append(all, ref)
+	}
+	cases = append(cases, jsonSchema{"if": requires(format.Name), "else": anyOf(all...)})
+	section := g.mapping([]nn.Field{format}, g.value)
+	section["additionalProperties"], section["allOf"] = true, cases
+	return anyOf(section, jsonSchema{"type": "string", "pattern": `\.`})
+}
+
+func formatIs(name string) jsonSchema { return fieldIs("format", jsonSchema{"const": name}) }
+
+// withoutDefaults returns what a job must give if it lists its layers, and none is pretrained.
+func (g *schemaGenerator) withoutDefaults(fields []nn.Field) jsonSchema {
+	var formats []jsonSchema
+	for _, e := range g.entries(nn.TypeFormat) {
+		formats = append(formats, jsonSchema{"if": formatIs(e.Name), "then": requires(requiredNames(e.Fields)...)})
+	}
+	return jsonSchema{
+		"if": fieldIs("model", jsonSchema{"type": "array", "not": jsonSchema{"contains": fieldIs(kindPretrained, jsonSchema{})}}),
+		"then": jsonSchema{
+			"required":   requiredNames(fields),
+			"allOf":      []jsonSchema{anyOf(requires("loss"), requires("outputs")), anyOf(requires("epochs"), requires("steps"))},
+			"properties": jsonSchema{"data": jsonSchema{"type": "object", "required": []string{"format"}, "allOf": formats}},
+		},
+	}
+}
+
+// withoutDefaultModel requires a model for the formats that have no automatic one.
+func (g *schemaGenerator) withoutDefaultModel() jsonSchema {
+	var formats []jsonSchema
+	for _, e := range g.entries(nn.TypeFormat) {
+		if !hasDefaultModel(treeOf(map[string]any{"format": e.Name, "train": "file"})) {
+			formats = append(formats, formatIs(e.Name))
+		}
+	}
+	return jsonSchema{"if": fieldIs("data", anyOf(formats...)), "then": requires("model")}
+}
