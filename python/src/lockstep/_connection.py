@@ -1,0 +1,158 @@
+"""Channels to the coordinators, with failover and deadlines."""
+
+import math
+import os
+import ssl
+import time
+from collections.abc import Callable, Generator, Iterator, Sequence
+from pathlib import Path
+from typing import TypeVar
+
+import grpc
+from google.protobuf.message import Message
+
+from lockstep._errors import DeadlineExceeded, Unreachable, from_rpc
+
+StrPath = str | os.PathLike[str]
+T = TypeVar("T")
+M = TypeVar("M", bound=Message)
+
+_RETRY_PAUSE = 0.1  # seconds
+
+# A broken connection gives UNAVAILABLE or, in the middle of a stream, one of the others.
+_RETRIED = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.CANCELLED)
+
+_OPTIONS = (
+    ("grpc.max_receive_message_length", 64 << 20),
+    ("grpc.max_metadata_size", 4 << 20),  # an error lists all problems of a job
+    ("grpc.absolute_max_metadata_size", 4 << 20),
+    ("grpc.keepalive_time_ms", 10_000),  # detects a coordinator that hangs
+    ("grpc.keepalive_timeout_ms", 5_000),
+    ("grpc.http2.ping_timeout_ms", 5_000),
+    ("grpc.http2.max_pings_without_data", 0),
+    ("grpc.initial_reconnect_backoff_ms", 100),
+    ("grpc.max_reconnect_backoff_ms", 500),
+    ("grpc.min_reconnect_backoff_ms", 3_000),  # despite its name, the timeout for connecting
+    ("grpc.use_local_subchannel_pool", 1),
+    ("grpc.enable_http_proxy", 0),  # a proxy for web pages seldom reaches a cluster
+)
+
+
+class Deadline:
+    """The time at which a call ends, with all its retries. A timeout of None never passes."""
+
+    def __init__(self, timeout: float | None) -> None:
+        self._timeout = timeout
+        self._at = math.inf if timeout is None else time.monotonic() + timeout
+
+    def remaining(self) -> float | None:
+        """Return the seconds that are left, or raise DeadlineExceeded."""
+        left = self._at - time.monotonic()
+        if left <= 0:
+            raise DeadlineExceeded(f"the timeout of {self._timeout:g} s has passed") from None
+        return None if left == math.inf else left
+
+
+class Endpoint:
+    """Calls one coordinator. Methods are named like "Jobs/Get"; errors are those of gRPC."""
+
+    def __init__(self, channel: grpc.Channel, deadline: Deadline) -> None:
+        self._channel, self._deadline = channel, deadline
+
+    def unary(self, method: str, request: Message, response: type[M]) -> M:
+        call = self._channel.unary_unary(f"/lockstep.v1.{method}", _serialize, response.FromString)
+        return call(request, timeout=self._deadline.remaining())
+
+    def send(self, method: str, requests: Iterator[Message], response: type[M]) -> M:
+        call = self._channel.stream_unary(f"/lockstep.v1.{method}", _serialize, response.FromString)
+        return call(requests, timeout=self._deadline.remaining())
+
+    def receive(self, method: str, request: Message, response: type[M]) -> Iterator[M]:
+        call = self._channel.unary_stream(f"/lockstep.v1.{method}", _serialize, response.FromString)
+        stream = call(request, timeout=self._deadline.remaining())
+        try:
+            yield from stream
+        finally:
+            stream.cancel()
+
+
+def _serialize(message: Message) -> bytes:
+    return message.SerializeToString()
+
+
+def credentials(ca: StrPath | None, cert: StrPath | None, key: StrPath | None) -> grpc.ChannelCredentials | None:
+    """Read the files for mutual TLS. Without any, return None."""
+    if not (ca or cert or key):
+        return None
+    if not (ca and cert and key):
+        raise ValueError("mutual TLS needs tls_ca, tls_cert and tls_key; `lockstep certs` creates the files")
+    pem = [Path(file).read_bytes() for file in (ca, key, cert)]
+    try:  # gRPC would only fail to connect
+        ssl.create_default_context(cafile=ca).load_cert_chain(cert, key)
+    except ssl.SSLError as error:
+        raise ValueError(f"{ca}, {cert} and {key} are not a CA certificate, a certificate and its key: {error}") from None
+    return grpc.ssl_channel_credentials(*pem)
+
+
+class Connection:
+    """Runs calls at the coordinator that answered last, and at the next ones if that fails."""
+
+    def __init__(self, addresses: Sequence[str], tls: grpc.ChannelCredentials | None, timeout: float, patience: float) -> None:
+        if not addresses or not all(a.rpartition(":")[2].isdigit() and ":" in a and "/" not in a for a in addresses):
+            raise ValueError(f"expected the addresses of coordinators as host:port, got {addresses!r}")
+        self.addresses = tuple(addresses)
+        self.timeout = timeout
+        self._tls, self._patience = tls, patience
+        self._channels = [grpc.secure_channel(a, tls, _OPTIONS) if tls else grpc.insecure_channel(a, _OPTIONS) for a in addresses]
+        self._current = 0
+
+    def close(self) -> None:
+        for channel in self._channels:
+            channel.close()
+
+    def call(self, method: str, request: Message, response: type[M], deadline: Deadline | None = None) -> M:
+        """Make a unary call that may be repeated."""
+
+        def attempt(endpoint: Endpoint) -> Iterator[M]:
+            yield endpoint.unary(method, request, response)
+
+        (answer,) = self.retry(attempt, deadline or Deadline(self.timeout))
+        return answer
+
+    def retry(self, attempt: Callable[[Endpoint], Iterator[T]], deadline: Deadline) -> Generator[T, None, None]:
+        """Yield the items of attempts until one ends without an error.
+
+        It gives up once every coordinator has failed, and nothing was yielded for the time of patience.
+        """
+        failures: dict[str, str] = {}  # by address, since the last item
+        failing_since = 0.0
+        while True:
+            n = self._current
+            try:
+                for item in attempt(Endpoint(self._channels[n], deadline)):
+                    failures.clear()
+                    yield item
+                return
+            except grpc.RpcError as error:
+                deadline.remaining()
+                if error.code() not in _RETRIED:
+                    raise from_rpc(error) from None
+                if not failures:
+                    failing_since = time.monotonic()
+                failures[self.addresses[n]] = error.details() or error.code().name
+            self._current = (n + 1) % len(self._channels)
+            if failures.keys() == set(self.addresses) and time.monotonic() - failing_since >= self._patience:
+                raise Unreachable(self._explain(failures))
+            time.sleep(_RETRY_PAUSE)
+
+    def _explain(self, failures: dict[str, str]) -> str:
+        if any("quorum" in text for text in failures.values()):
+            remedy = "start the coordinators that are down"
+        elif all("refused" in text for text in failures.values()):
+            remedy = "is a cluster running there? `lockstep up` starts one on this machine"
+        elif self._tls:
+            remedy = "does the cluster use TLS, do the certificates belong to it, and are they valid for these addresses?"
+        else:
+            remedy = "are the addresses right? If the cluster uses TLS, give tls_ca, tls_cert and tls_key"
+        lines = "".join(f"\n  {address}: {text}" for address, text in failures.items())
+        return f"no coordinator answered for {self._patience:g} s; {remedy}{lines}"

@@ -1,0 +1,136 @@
+"""A job on the cluster: watching, controlling and downloading it."""
+
+import hashlib
+import uuid
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import closing
+from datetime import timezone
+from pathlib import Path
+
+from lockstep._connection import Connection, Deadline, Endpoint, StrPath
+from lockstep._errors import Error, JobCancelled, JobFailed
+from lockstep._progress import bar, bytes_bar
+from lockstep._status import Event, Status, Update, status_of, step_row
+from lockstep.v1 import jobs_pb2
+
+
+class Job:
+    """A handle of a job, from Client.submit or Client.job. Every method asks the cluster."""
+
+    def __init__(self, connection: Connection, job_id: str, notes: Sequence[str] = ()) -> None:
+        self._connection = connection
+        self.id = job_id
+        self.notes = tuple(notes)
+        """What the cluster said about the job and its data when Client.submit queued it."""
+
+    def __repr__(self) -> str:
+        return f"Job({self.id!r})"
+
+    def status(self) -> Status:
+        """Return the job as it is now."""
+        return status_of(self._connection.call("Jobs/Get", jobs_pb2.GetRequest(job_id=self.id), jobs_pb2.GetResponse).job)
+
+    def metrics(self) -> dict[str, float]:
+        """Return the results of the model, such as test_accuracy. See Status.metrics."""
+        return self.status().metrics
+
+    def history(self) -> list[dict[str, float]]:
+        """Return one row per finished epoch, ready for pandas.DataFrame. See Status.history."""
+        return self.status().history
+
+    def logs(self) -> list[Event]:
+        """Return the job's events, oldest first: decisions with their reasons, faults and checkpoints."""
+
+        def attempt(endpoint: Endpoint) -> Iterator[list[jobs_pb2.LogsResponse]]:
+            yield list(endpoint.receive("Jobs/Logs", jobs_pb2.LogsRequest(job_id=self.id), jobs_pb2.LogsResponse))
+
+        (messages,) = self._connection.retry(attempt, Deadline(self._connection.timeout))
+        return [Event(e.at.ToDatetime(timezone.utc), e.node, e.message) for m in messages for e in m.events]
+
+    def cancel(self) -> Status:
+        """End the job. Its last checkpoint is kept."""
+        request = jobs_pb2.CancelRequest(job_id=self.id)
+        return status_of(self._connection.call("Jobs/Cancel", request, jobs_pb2.CancelResponse).job)
+
+    def resume(self) -> Status:
+        """Queue a cancelled or failed job again. It continues from its last checkpoint."""
+        request = jobs_pb2.ResumeRequest(job_id=self.id)
+        return status_of(self._connection.call("Jobs/Resume", request, jobs_pb2.ResumeResponse).job)
+
+    def watch(self, *, timeout: float | None = None) -> Generator[Update, None, None]:
+        """Yield an update at once and after each change, until the job has ended.
+
+        No step is reported twice unless a rollback voided it. Steps that only a lost leader knew are missing.
+        """
+        request = jobs_pb2.WatchRequest(job_id=self.id)
+
+        def attempt(endpoint: Endpoint) -> Iterator[Update]:
+            for message in endpoint.receive("Jobs/Watch", request, jobs_pb2.WatchResponse):
+                if message.HasField("job"):  # as the first one has
+                    status = status_of(message.job)
+                    request.after_step = min([request.after_step, *message.job.rollbacks[request.rollbacks :]])
+                    request.rollbacks = len(message.job.rollbacks)
+                if message.points:
+                    request.after_step = message.points[-1].global_step
+                yield Update(status, [step_row(point) for point in message.points])
+
+        return self._connection.retry(attempt, Deadline(timeout))
+
+    def wait(self, *, timeout: float | None = None, progress: bool | None = None) -> Status:
+        """Wait until the job has succeeded, or raise JobFailed. After a timeout or Ctrl-C the job keeps running.
+
+        progress shows a progress bar; by default in a terminal or a notebook.
+        """
+        with bar(progress, self.id, unit="step", miniters=0) as shown, closing(self.watch(timeout=timeout)) as updates:
+            loss = ""
+            for update in updates:
+                status = update.status
+                if update.steps:
+                    loss = f", loss {update.steps[-1]['loss']:.4g}"
+                doing = f"epoch {min(status.epoch + 1, status.epochs)}/{status.epochs}{loss}"
+                shown.set_postfix_str(doing if status.state == "running" else status.reason, refresh=False)
+                shown.total = status.step if status.state == "succeeded" else status.epochs * status.steps_per_epoch
+                shown.update(status.step - shown.n)
+                if status.state in ("queued", "waiting"):  # no update may follow for a long time
+                    shown.refresh()
+        if status.state == "cancelled":
+            raise JobCancelled(f"{self.id} was cancelled; resume() continues it")
+        if status.state != "succeeded":
+            raise JobFailed(f"{self.id} failed: {status.error or status.reason}")
+        return status
+
+    def download(self, path: StrPath, *, timeout: float | None = None, progress: bool | None = None) -> Path:
+        """Write the model of a succeeded job to a file. It is replaced only after the SHA-256 was verified."""
+        path, deadline = Path(path), Deadline(timeout)
+        if path.is_dir():
+            raise IsADirectoryError(f"{path} is a directory; name a file, such as {path / 'model.safetensors'}")
+        partial = path.with_name(f"{path.name}.{uuid.uuid4().hex[:8]}.part")
+        try:
+            got = self._receive(partial, deadline, progress)
+            request = jobs_pb2.GetRequest(job_id=self.id)
+            want = self._connection.call("Jobs/Get", request, jobs_pb2.GetResponse, deadline).job.weights_sha256
+            if got != want:
+                raise Error(f"the model of {self.id} arrived damaged, with sha256 {got} instead of {want}; download it again")
+            return partial.replace(path)
+        finally:
+            partial.unlink(missing_ok=True)
+
+    def _receive(self, path: Path, deadline: Deadline, progress: bool | None) -> str:
+        """Write the model to a file, and return its hex digest."""
+        request, digest = jobs_pb2.DownloadRequest(job_id=self.id), hashlib.sha256()
+        with path.open("xb") as file, bytes_bar(progress, "downloading") as shown:
+
+            def attempt(endpoint: Endpoint) -> Iterator[bytes]:
+                received = 0  # every attempt starts at the first byte
+                for message in endpoint.receive("Jobs/Download", request, jobs_pb2.DownloadResponse):
+                    shown.total = message.total_bytes or shown.total
+                    new = message.data[file.tell() - received :]
+                    received += len(message.data)
+                    if new:
+                        yield new
+
+            for data in self._connection.retry(attempt, deadline):
+                file.write(data)
+                digest.update(data)
+                shown.update(len(data))
+        return digest.hexdigest()

@@ -1,0 +1,18 @@
+"""Progress bars for terminals and notebooks."""
+
+import sys
+from typing import Any
+
+
+def bar(progress: bool | None, description: str, **options: Any) -> Any:
+    """Return a tqdm bar on standard error. If progress is None, it shows only in a terminal or a notebook."""
+    from tqdm.auto import tqdm  # in a notebook, importing it loads the widgets
+
+    if progress is None:
+        progress = "ipykernel" in sys.modules or (sys.stderr is not None and sys.stderr.isatty())
+    return tqdm(desc=description, disable=not progress, dynamic_ncols=True, **options)
+
+
+def bytes_bar(progress: bool | None, description: str) -> Any:
+    """Return a bar for a transfer, which appears only if that takes a while."""
+    return bar(progress, description, unit="B", unit_scale=True, unit_divisor=1024, delay=0.5)

@@ -1,0 +1,57 @@
+"""The examples of docs/python.md and docs/api.md work as written, except for the addresses."""
+
+import hashlib
+import os
+import re
+import subprocess
+from pathlib import Path
+
+from cluster import TIMEOUT, Cluster, program
+from houses import houses
+
+DOCS = Path(__file__).parents[2] / "docs"
+
+
+def blocks(page: str, language: str, cluster: Cluster) -> list[str]:
+    addresses = list(cluster.addresses.values())
+    text = re.sub(r"127\.0\.0\.1:740(\d)", lambda m: addresses[int(m[1]) % len(addresses)], (DOCS / page).read_text())
+    return re.findall(rf"^```{language}\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
+
+
+def shell(script: str) -> str:
+    path = f"{Path(program()).parent}{os.pathsep}{os.environ['PATH']}"
+    command = ["bash", "-euo", "pipefail", "-c", script]
+    done = subprocess.run(command, env={**os.environ, "PATH": path}, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def same_files(*names: str) -> bool:
+    return len({hashlib.sha256(Path(name).read_bytes()).digest() for name in names}) == 1
+
+
+def test_python_examples(plain_cluster: Cluster) -> None:
+    first, *others = blocks("python.md", "python", plain_cluster)
+    assert len(first.splitlines()) <= 10
+    houses(300).to_csv("train.csv", index=False)
+    names: dict[str, object] = {}
+    exec(first, names)  # noqa: S102
+    (command,) = [block for block in blocks("python.md", "sh", plain_cluster) if "lockstep train" in block]
+    shell(command)
+    assert same_files("houses.safetensors", "local.safetensors")
+    for block in others:
+        exec(block, names)  # noqa: S102
+
+
+def test_grpcurl_walk_through(plain_cluster: Cluster) -> None:
+    output = shell("\n".join(block for block in blocks("api.md", "sh", plain_cluster) if "-cacert" not in block))
+    assert "JOB_STATE_SUCCEEDED" in output
+    shell("lockstep train job.yaml --out local.safetensors")
+    assert same_files("model.safetensors", "local.safetensors")
+
+
+def test_grpcurl_with_tls(cluster: Cluster) -> None:
+    cluster.leader()
+    Path("certs").symlink_to(cluster.folder / "certs")
+    (block,) = [block for block in blocks("api.md", "sh", cluster) if "-cacert" in block]
+    assert '"leader": true' in shell(block)

@@ -1,0 +1,44 @@
+"""What becomes of DataFrames."""
+
+import csv
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import polars as pl
+import pytest
+
+import lockstep
+from lockstep._frames import write_csv
+
+
+def rows(frame: object) -> list[list[str]]:
+    write_csv(frame, Path("t.csv"))
+    with open("t.csv", newline="", encoding="utf-8") as file:
+        return list(csv.reader(file))
+
+
+@pytest.mark.parametrize("library", [pd, pl])
+@pytest.mark.parametrize("dtype", [np.float64, np.float32])
+def test_floats_keep_every_bit(library: object, dtype: type) -> None:
+    values = np.frombuffer(np.random.default_rng(0).bytes(40_000), dtype)
+    values = np.append(values[np.isfinite(values)], np.array([-0.0, 0.1, np.finfo(dtype).smallest_subnormal], dtype))
+    with pd.option_context("display.precision", 2), pl.Config(float_precision=2):
+        written = rows(library.DataFrame({"x": values}))
+    assert np.array([float(x) for (x,) in written[1:]], dtype).tobytes() == values.tobytes()
+
+
+@pytest.mark.parametrize("library", [pd, pl])
+def test_texts_lists_and_gaps(library: object) -> None:
+    frame = library.DataFrame({"text": ['a, "b"\nü', None], "tags": [["x", "y"], None], "x": [None, 1.5]})
+    assert rows(frame) == [["text", "tags", "x"], ['a, "b"\nü', '["x", "y"]', ""], ["", "", "1.5"]]
+    assert list(frame["tags"][0]) == ["x", "y"]
+
+
+def test_index() -> None:
+    frame = pd.DataFrame({"y": [1]}, index=[7])
+    assert rows(frame) == [["y"], ["1"]]
+    assert rows(frame.rename_axis("shop")) == [["shop", "y"], ["7", "1"]]
+    assert rows(frame.set_axis(pd.to_datetime(["2024-01-31"]))) == [["index", "y"], ["2024-01-31", "1"]]
+    with pytest.raises(lockstep.InvalidJob, match="name of its own"):
+        rows(pd.concat([frame, frame], axis=1))

@@ -1,0 +1,221 @@
+"""The client against a real cluster."""
+
+import hashlib
+import json
+import os
+import shutil
+import signal
+import sys
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pandas as pd
+import polars as pl
+import pytest
+from cluster import TIMEOUT, Cluster, free_addresses, train
+from houses import houses
+
+import lockstep
+from lockstep._upload import Upload
+
+REPOSITORY = Path(__file__).parents[2]
+
+
+def job_for(data: object, **fields: object) -> dict[str, Any]:
+    section = {"format": "csv", "train": data, "target": "price", "columns": {"district": "category"}, "test": {"fraction": 0.2}}
+    training = {"loss": "mse", "optimizer": {"adam": {"lr": 1e-2}}, "epochs": 3, "global_batch": 16, "metrics": ["rmse"]}
+    return {"name": "houses", "data": section, "model": [{"dense": 8}, "relu", {"dense": 1}], **training, **fields}
+
+
+def reference(job: dict[str, Any]) -> str:
+    Path("reference.yaml").write_text(json.dumps(job))
+    return train("reference.yaml", cwd=Path.cwd())
+
+
+def sha256(path: Path) -> str:
+    return hashlib.sha256(path.read_bytes()).hexdigest()
+
+
+def test_frames_give_the_model_of_train(client: lockstep.Client, capsys: pytest.CaptureFixture[str]) -> None:
+    frame = houses(200)
+    frame["area"] /= 3  # needs all digits
+    frame.to_csv("train.csv", index=False)
+    want = reference(job_for("train.csv"))
+    for data in (frame, pl.DataFrame(frame.to_dict("list"))):
+        job = client.submit(job_for(data, epochs=np.int64(3)))
+        status = job.wait(timeout=TIMEOUT, progress=True)
+        assert status.weights_sha256 == sha256(job.download("model.safetensors")) == want
+    assert "30/30" in capsys.readouterr().err
+    assert (status.owner, status.epoch, status.step) == ("anna", 3, 30)
+    history = pd.DataFrame(job.history())
+    assert list(history.epoch) == [1, 2, 3]
+    assert job.metrics() == history.drop(columns=["epoch", "step", "seconds"]).iloc[-1].to_dict()
+    assert sorted(job.metrics()) == ["test_loss", "test_rmse", "train_loss", "train_rmse"]
+    assert job.logs()[0].message.startswith("submitted")
+    assert client.jobs()[-1] == client.job(job.id).status() == status
+
+
+def test_job_file_with_folders_patterns_and_overrides(client: lockstep.Client) -> None:
+    for folder in ("jobs", "parts"):
+        Path(folder).mkdir()
+    for n in range(3):
+        houses(50, seed=n).to_csv(f"parts/{n}.csv", index=False)
+    Path("parts/_SUCCESS").touch()
+    Path("jobs/job.yaml").write_text(json.dumps(job_for("../parts")))
+    want = train("jobs/job.yaml", "--set=optimizer.adam.lr=1e-5", cwd=Path.cwd())
+    assert client.submit("jobs/job.yaml", overrides={"optimizer.adam.lr": 1e-5}).wait(timeout=TIMEOUT).weights_sha256 == want
+    for overrides, files, steps in (
+        ({"data.train": "../parts/[01].csv"}, None, 7),
+        ({"data.train": houses(20)}, None, 2),
+        ({"data.train": "other.csv"}, {"other.csv": "parts/0.csv"}, 4),
+    ):
+        job = client.submit("jobs/job.yaml", overrides={**overrides, "data.test": None}, files=files)
+        assert job.wait(timeout=TIMEOUT).steps_per_epoch == steps
+
+
+def test_files_of_the_cluster(plain_cluster: Cluster, client: lockstep.Client) -> None:
+    houses(50).to_csv("train.csv", index=False)
+    with plain_cluster.client() as plain:
+        assert plain.submit(job_for("train.csv"), upload=False).wait(timeout=TIMEOUT).state == "succeeded"
+    with pytest.raises(lockstep.InvalidJob):  # the role submit may not read them
+        client.submit(job_for("train.csv"), upload=False)
+
+
+def test_leader_killed_during_training(cluster: Cluster) -> None:
+    houses(200).to_csv("train.csv", index=False)
+    spec = job_for("train.csv", epochs=60, checkpoint={"every": 1000})
+    leader, steps = cluster.leader(), []
+    with cluster.client(first=leader) as client:
+        job = client.submit(spec)
+        for update in job.watch(timeout=TIMEOUT):
+            steps += [row["step"] for row in update.steps]
+            if update.status.state != "queued" and leader in cluster.processes:
+                assert update.status.state == "running"
+                cluster.kill(leader)
+        cluster.start(leader)
+        assert sha256(job.download("model.safetensors")) == reference(spec)
+    assert steps and steps == sorted(set(steps))
+
+
+def test_leader_killed_with_the_only_copy(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    leader, send, sends = cluster.leader(), Upload.send, []
+
+    def send_and_kill(*args: Any) -> None:
+        sends.append(send(*args))
+        if len(sends) == 1:
+            cluster.kill(leader)
+
+    monkeypatch.setattr(Upload, "send", send_and_kill)
+    with cluster.client(first=leader) as client:
+        before = len(client.jobs())
+        job = client.submit(job_for(houses(60_000, seed=7), steps=2))  # two chunks
+        cluster.start(leader)
+        assert job.wait(timeout=TIMEOUT).state == "succeeded"
+        assert (len(sends), len(client.jobs())) == (2, before + 1)
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="needs SIGSTOP")
+def test_coordinator_that_hangs_is_skipped(cluster: Cluster) -> None:
+    follower = min(cluster.addresses.keys() - {cluster.leader()})
+    cluster.processes[follower].send_signal(signal.SIGSTOP)
+    try:
+        with cluster.client(first=follower) as client, pytest.raises(lockstep.NotFound):
+            client.job("nothing-1")
+    finally:
+        cluster.processes[follower].send_signal(signal.SIGCONT)
+
+
+def test_cancel_resume_and_deadline(client: lockstep.Client) -> None:
+    spec = job_for(houses(50), workers={"min": 2})  # stays queued
+    job = client.submit(spec, request_id="once")
+    assert client.submit(spec, request_id="once").id == job.id
+    with pytest.raises(lockstep.DeadlineExceeded, match="timeout of 0.2 s"):
+        job.wait(timeout=0.2)
+    Path("model.safetensors").write_text("earlier")
+    with pytest.raises(lockstep.FailedPrecondition, match="once it has succeeded"):
+        job.download("model.safetensors")
+    assert [(file.name, file.read_text()) for file in Path().iterdir()] == [("model.safetensors", "earlier")]
+    assert job.cancel().state == "cancelled"
+    with pytest.raises(lockstep.JobCancelled):
+        job.wait(timeout=TIMEOUT)
+    assert job.resume().state == "queued"
+    job.cancel()
+
+
+def test_failed_job(client: lockstep.Client) -> None:
+    job = client.submit(job_for(houses(50), optimizer={"sgd": {"lr": 1e6}}, epochs=20))
+    with pytest.raises(lockstep.JobFailed, match=f"{job.id} failed: .+"):
+        job.wait(timeout=TIMEOUT)
+
+
+def test_warnings(client: lockstep.Client) -> None:
+    with pytest.warns(UserWarning, match="test"):  # the test records are training records
+        client.submit(job_for(houses(200)), overrides={"data.test": houses(200)}).wait(timeout=TIMEOUT)
+
+
+@pytest.mark.parametrize(
+    ("job", "message"),
+    [
+        (job_for("train.csv", optimizer={"adam": {"lrr": 1}}), 'did you mean "lr"'),
+        (job_for("train.csv", **{f"unknown_{n}": "x" * 200 for n in range(200)}), "unknown_0"),
+        (job_for("absent.csv"), "there is no .*absent.csv"),
+        (job_for("s3://bucket/train.csv"), "use `lockstep submit`"),
+        (job_for(houses(20).drop(columns="price")), "price"),
+        (job_for(houses(0)), "train"),
+        (job_for({1, 2}), "data.train: a job cannot hold a set"),
+        ({"name": "x", "data": houses(20)}, "a DataFrame can be data.train"),
+    ],
+)
+def test_invalid_jobs(client: lockstep.Client, job: dict[str, Any], message: str) -> None:
+    with pytest.raises(lockstep.InvalidJob, match=message):
+        client.submit(job)
+
+
+def test_roles_and_certificates(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    with cluster.client("vera") as viewer, pytest.raises(lockstep.PermissionDenied, match="role view"):
+        viewer.submit(job_for(houses(20)))
+    with lockstep.Client(cluster.addresses["c1"], patience=0) as plain, pytest.raises(lockstep.Unreachable, match="tls_ca"):
+        plain.jobs()
+    with pytest.raises(ValueError, match="needs tls_ca, tls_cert and tls_key"):
+        lockstep.Client(tls_ca="ca.pem")
+    with pytest.raises(ValueError, match="a certificate and its key"):
+        lockstep.Client(**{**cluster.certificates("anna"), "tls_key": cluster.certificates("vera")["tls_key"]})
+    monkeypatch.setenv("LOCKSTEP_COORDINATORS", ",".join(cluster.addresses.values()))
+    for option, file in cluster.certificates("vera").items():
+        monkeypatch.setenv(f"LOCKSTEP_{option.upper()}", str(file))
+    with lockstep.Client() as client, pytest.raises(lockstep.NotFound):
+        client.job("nothing-1")
+
+
+def test_no_cluster() -> None:
+    with lockstep.Client(free_addresses(2), patience=0) as client, pytest.raises(lockstep.Unreachable, match="lockstep up"):
+        client.jobs()
+    with pytest.raises(ValueError, match="host:port"):
+        lockstep.Client("http://localhost:7400")
+
+
+def test_model_from_the_hub(client: lockstep.Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    commit, cache = "0123456789" * 4, Path("hub/models--acme--tiny").absolute()
+    shutil.copytree(REPOSITORY / "pkg/pretrained/testdata/bert", cache / "snapshots" / commit)
+    vocabulary = {word: n for n, word in enumerate(["[PAD]", "[UNK]", "[CLS]", "[SEP]", "good", "bad"])}
+    tokenizer = {
+        "pre_tokenizer": {"type": "BertPreTokenizer"},
+        "post_processor": {"type": "BertProcessing", "cls": ["[CLS]", 2], "sep": ["[SEP]", 3]},
+        "model": {"type": "WordPiece", "unk_token": "[UNK]", "continuing_subword_prefix": "##", "vocab": vocabulary},
+    }
+    (cache / "snapshots" / commit / "tokenizer.json").write_text(json.dumps(tokenizer))
+    (cache / "refs").mkdir()
+    (cache / "refs/main").write_text(commit)
+    assert "huggingface_hub" not in sys.modules  # it reads the variables once
+    monkeypatch.setenv("HF_HUB_CACHE", os.fspath(cache.parent))
+    monkeypatch.setenv("HF_HUB_OFFLINE", "1")
+    pd.DataFrame({"text": ["good good", "bad"] * 20, "label": ["yes", "no"] * 20}).to_csv("train.csv", index=False)
+    data = {"format": "csv", "train": "train.csv", "target": "label", "columns": {"text": "text", "label": "category"}}
+    spec = {"name": "tiny", "model": "hf://acme/tiny", "data": data, "epochs": 1}
+    status = client.submit(spec).wait(timeout=TIMEOUT)
+    assert f"hf://acme/tiny@{commit}" in status.spec
+    assert status.weights_sha256 == reference(spec)
+    monkeypatch.setitem(sys.modules, "huggingface_hub", None)
+    with pytest.raises(lockstep.InvalidJob, match="pip install huggingface_hub"):
+        client.submit(spec)
