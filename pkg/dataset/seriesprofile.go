@@ -20,27 +20,23 @@ type SeriesProfile struct {
 	Interval float64
 	// Irregular reports that the rows are not evenly spaced.
 	Irregular bool
-	// Cycles are the days, weeks and years that the frequency allows, in rows. Season is the one after
-	// which the targets repeat best, or 1.
+	// Cycles are the days, weeks and years that the frequency allows, in rows.
 	Cycles []int
-	Season int
-	// Known names the columns that have a value in all rows of the future: those at the end of a series
-	// that have no target.
-	Known []string
-
-	histories []timeseries.History
+	// Future counts the rows of the future: those at the end of a series that have no target.
+	// Known names the columns that have a value in all of them.
+	Future int
+	Known  []string
 }
 
-// ProfileSeries reads the times and the numeric targets of the training file of a spec of format series,
-// with the rows that a split would hold out. The window and the horizon do not matter.
+// ProfileSeries reads the times of the training file of a spec of format series, with the rows that
+// a split would hold out. The window and the horizon do not matter.
 func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfile, err error) {
 	defer func() { err = public(err) }()
-	given, err := localSeries(spec)
+	o, err := profiledSeries(spec)
 	if err != nil {
 		return nil, err
 	}
-	o, e := *given, newEnv(root, spec.Scope)
-	o.Missing, o.FirstStep = "last", 1
+	e := newEnv(root, spec.Scope)
 	s := split{path: "data.train", files: spec.Train, part: partition.Part{Skip: spec.Train.Skip, Take: spec.Train.Take}, fitted: true}
 	order, err := o.order(ctx, e, s, o.table(false).named(), nil)
 	if err != nil {
@@ -49,7 +45,7 @@ func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfil
 	if len(order.Points) == 0 {
 		return nil, &Error{Path: s.path, File: s.files.Path, Msg: "has a header but no records"}
 	}
-	p = &SeriesProfile{Irregular: o.Irregular || 4*order.Gaps > len(order.Points), Season: 1}
+	p = &SeriesProfile{Irregular: o.Irregular || 4*order.Gaps > len(order.Points)}
 	for run := range order.Runs() {
 		p.Lengths = append(p.Lengths, len(run))
 	}
@@ -57,15 +53,46 @@ func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfil
 	if clock := order.Clock(); clock.Dates && !p.Irregular {
 		p.Interval, p.Cycles = clock.Step, clock.Cycles()
 	}
-	if o.Irregular = p.Irregular; o.kind(o.classTarget()) == colNumber {
-		all, err := o.histories(ctx, e, s, order)
-		if err != nil {
-			return nil, err
-		}
-		p.Season, p.histories = o.season(order, all), slices.Concat(all.byTarget...)
+	return p, o.profileFuture(ctx, e, s, order.Rows(everyPoint), p)
+}
+
+// SeriesTargets describes the numeric targets of the training rows, without those that are held out.
+type SeriesTargets struct {
+	// Season is the cycle after which they repeat best, or 1.
+	Season int
+
+	histories []timeseries.History
+}
+
+// ProfileSeriesTargets reads the targets of the training split of a spec of format series.
+func ProfileSeriesTargets(ctx context.Context, spec Spec, root string) (t *SeriesTargets, err error) {
+	defer func() { err = public(err) }()
+	o, err := profiledSeries(spec)
+	if err != nil || o.kind(o.classTarget()) != colNumber {
+		return &SeriesTargets{Season: 1}, err
 	}
-	p.Known, err = o.filledInFuture(ctx, e, s, order.Rows(everyPoint))
-	return p, err
+	e := newEnv(root, spec.Scope)
+	train, _, _ := spec.splits()
+	order, err := o.order(ctx, e, train, o.table(false).named(), nil)
+	if err != nil {
+		return nil, err
+	}
+	all, err := o.histories(ctx, e, train, order)
+	if err != nil {
+		return nil, err
+	}
+	return &SeriesTargets{o.season(order, all), slices.Concat(all.byTarget...)}, nil
+}
+
+// profiledSeries returns the options of a spec, changed to allow gaps and rows of the future.
+func profiledSeries(spec Spec) (*Series, error) {
+	given, err := localSeries(spec)
+	if err != nil {
+		return nil, err
+	}
+	o := *given
+	o.Missing, o.FirstStep = "last", 1
+	return &o, nil
 }
 
 // FitSeries fits the training rows of a spec of format series without making their windows. The
@@ -90,12 +117,12 @@ func localSeries(spec Spec) (*Series, error) {
 	return o, spec.Local()
 }
 
-// filledInFuture returns the input columns that have a value in all rows but those of the history.
-func (o *Series) filledInFuture(ctx context.Context, e *env, s split, history *partition.RowSet) (names []string, err error) {
+// profileFuture sets Future and Known of p from all rows but those of the history.
+func (o *Series) profileFuture(ctx context.Context, e *env, s split, history *partition.RowSet, p *SeriesProfile) error {
 	table := o.table(false)
 	rows, err := table.rows(ctx, e, s, table.named())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer rows.Close()
 	var lacking []bool // by column; nil before the first row of the future
@@ -103,7 +130,7 @@ func (o *Series) filledInFuture(ctx context.Context, e *env, s split, history *p
 		if history.Has(rows.Number) {
 			continue
 		}
-		if lacking == nil {
+		if p.Future++; lacking == nil {
 			lacking = make([]bool, len(rows.Names))
 		}
 		for at := range lacking {
@@ -111,24 +138,27 @@ func (o *Series) filledInFuture(ctx context.Context, e *env, s split, history *p
 		}
 	}
 	if err != io.EOF {
-		return nil, err
+		return err
 	}
 	for at, lacks := range lacking {
 		if name := rows.Names[at]; !lacks && name != "" && table.kind(name) != colIgnore {
-			names = append(names, name)
+			p.Known = append(p.Known, name)
 		}
 	}
-	return names, nil
+	return nil
 }
 
 // NaiveBeatsMean reports whether, for most targets of most series, the value of lag rows earlier is a
-// better forecast than the mean of a window.
-func (p *SeriesProfile) NaiveBeatsMean(lag, window int) bool {
+// better forecast than the mean of a window. Series that are constant or too short to tell do not count.
+func (t *SeriesTargets) NaiveBeatsMean(lag, window int) bool {
 	votes := 0
-	for _, h := range p.histories {
-		if math.Sqrt(h.Change(lag)) < h.Deviation(window) {
+	for _, h := range t.histories {
+		switch naive, mean := math.Sqrt(h.Change(lag)), h.Deviation(window); {
+		case naive < mean:
 			votes++
+		case naive > mean:
+			votes--
 		}
 	}
-	return 2*votes > len(p.histories)
+	return votes > 0
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -26,7 +27,7 @@ const (
 //
 // The input is (window, targets | other columns | ahead).
 type forecastNet struct {
-	series                 *dataset.SeriesProfile
+	series                 *dataset.SeriesTargets
 	window, first, last    int // rows, and the steps
 	targets, columns, wide int // features of a row: of the targets, up to those ahead, and in all
 	known                  bool
@@ -34,7 +35,7 @@ type forecastNet struct {
 	layers list
 }
 
-func newForecastNet(o *dataset.Series, fit *shard.Manifest, series *dataset.SeriesProfile) *forecastNet {
+func newForecastNet(o *dataset.Series, fit *shard.Manifest, series *dataset.SeriesTargets) *forecastNet {
 	n := &forecastNet{series: series, window: o.Window, first: o.FirstStep, last: o.Horizon,
 		targets: len(fit.Fit.Target), wide: fit.Input.Shape[1], known: len(o.Known) > 0}
 	for _, c := range fit.Fit.Columns {
@@ -82,13 +83,19 @@ func (n *forecastNet) addQuantiles(levels []float64) {
 		name := "forecast"
 		if level != 0.5 {
 			name = fmt.Sprint("quantile_", i+1)
-			z := math.Round(100*math.Sqrt2*math.Erfinv(float64(2*level)-1)) / 100
-			n.add("scale", object{"initial": z, "from": "width", "name": name + "_offset"})
+			n.add("scale", object{"initial": normalQuantile(level), "from": "width", "name": name + "_offset"})
 			n.add("add", object{"from": []string{"forecast", name + "_offset"}, "name": name})
 		}
 		all = append(all, name)
 	}
 	n.add("concat", object{"from": all, "axis": 1})
+}
+
+// normalQuantile approximates a quantile of the standard normal distribution to two decimals, by Tukey's
+// lambda distribution. The bits of math.Erfinv depend on the architecture.
+func normalQuantile(level float64) float64 {
+	power := func(p float64) float64 { return detmath.Exp(float64(0.14 * detmath.Log(p))) }
+	return math.Round(491*(power(level)-power(1-level))) / 100
 }
 
 // addNaive adds the path that repeats the last season, or the last value. Like the others it returns

@@ -30,6 +30,7 @@ const (
 type forecaster struct {
 	*auto
 	series  *dataset.SeriesProfile
+	targets *dataset.SeriesTargets
 	classes bool // the target is a category
 }
 
@@ -52,10 +53,20 @@ func (a *auto) completeSeries(ctx context.Context) (err error) {
 		return nn.Error{Path: "data.horizon", Msg: fmt.Sprintf("is %d, but the longest series has only %d rows, of which %d are held out; give a shorter horizon, or more rows",
 			last, longest, min(heldOut, longest))}
 	}
+	if f.series.Irregular {
+		f.set("data.regular", false)
+	}
+	if _, err := a.apply(); err != nil {
+		return err
+	}
+	if f.targets, err = dataset.ProfileSeriesTargets(ctx, a.Data, a.root); err != nil {
+		return err
+	}
 	f.setWindow(first, last, f.median()-heldOut)
 	if _, err := a.apply(); err != nil {
 		return err
 	}
+	f.dismissLeaks()
 	fit, err := dataset.FitSeries(ctx, a.Data, a.root)
 	if err != nil {
 		return err
@@ -77,10 +88,6 @@ func (f *forecaster) setColumns() {
 	o := f.options()
 	for i := range f.table.Columns {
 		c := &f.table.Columns[i]
-		if leak := c.Leak; leak != "" && !slices.Contains(o.Known, c.Name) { // windows have only its past
-			c.Leak = ""
-			f.table.Warnings = slices.DeleteFunc(f.table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name && strings.HasPrefix(w.Message, leak) })
-		}
 		switch {
 		case o.Columns[c.Name] != "":
 		case slices.Contains(o.Time, c.Name):
@@ -103,6 +110,17 @@ func (f *forecaster) setColumns() {
 	maps.DeleteFunc(options, func(name string, _ any) bool { return name == "columns" || name == "max_categories" })
 	f.setAll("data", options)
 	f.setAll("data", object{"missing": "last", "unknown": "zero"})
+}
+
+// dismissLeaks removes the warnings about columns that give the target away, if windows have only their past.
+func (f *forecaster) dismissLeaks() {
+	for i := range f.table.Columns {
+		c := &f.table.Columns[i]
+		if leak := c.Leak; leak != "" && !slices.Contains(f.options().Known, c.Name) {
+			c.Leak = ""
+			f.table.Warnings = slices.DeleteFunc(f.table.Warnings, func(w profile.Warning) bool { return w.Column == c.Name && strings.HasPrefix(w.Message, leak) })
+		}
+	}
 }
 
 func allNumbers(values []profile.Count) bool {
@@ -151,27 +169,24 @@ func (f *forecaster) holdOut(steps int) (rows int) {
 
 // setWindow sets the window and what is known ahead, for series with some rows to train on.
 func (f *forecaster) setWindow(first, last, rows int) {
-	o, s := f.options(), f.series
-	if s.Irregular {
-		f.set("data.regular", false)
-	}
+	o, s, season := f.options(), f.series, f.targets.Season
 	if !f.classes {
-		f.setAll("data", object{"scaling": "window", "season": s.Season})
+		f.setAll("data", object{"scaling": "window", "season": season})
 	}
 	window := max(4*last, minWindow)
-	for _, cycle := range append(slices.Clone(s.Cycles), 2*s.Season) {
-		if cycle <= maxSeason || cycle == 2*s.Season && s.Season <= maxSeason {
+	for _, cycle := range append(slices.Clone(s.Cycles), 2*season) {
+		if cycle <= maxSeason || cycle == 2*season && season <= maxSeason {
 			window = max(window, cycle)
 		}
 	}
-	if window = min(window, maxWindow, (rows-last)/2); window > s.Season {
-		window -= window % s.Season
+	if window = min(window, maxWindow, (rows-last)/2); window > season {
+		window -= window % season
 	}
 	steps := last - first + 1
 	if f.set("data.window", max(window, steps)); f.Has("data.window") && o.Window < steps {
 		return // nothing fits ahead
 	}
-	if len(s.Known) > 0 {
+	if len(s.Known) > 0 && s.Future/last > len(s.Lengths)/2 { // fewer rows are no plan: they only lack their targets
 		f.set("data.known", s.Known)
 	}
 	var calendar []string
@@ -198,7 +213,7 @@ func (f *forecaster) setStride(fit *shard.Manifest, heldOut int) (records int) {
 	}
 	stride := o.Stride
 	if n := (records*o.Window*fit.Input.Shape[1] + maxInputs - 1) / maxInputs; n > 1 && !f.Has("data.stride") {
-		for stride = n; gcd(stride, 2*3*7*f.series.Season) > 1; {
+		for stride = n; gcd(stride, 2*3*7*f.targets.Season) > 1; {
 			stride++
 		}
 		f.set("data.stride", stride)
@@ -239,5 +254,5 @@ func (f *forecaster) setModel(fit *shard.Manifest) {
 		metrics = append(metrics, "coverage")
 	}
 	f.set("metrics", metrics)
-	f.replace("model", newForecastNet(f.options(), fit, f.series).build(levels))
+	f.replace("model", newForecastNet(f.options(), fit, f.targets).build(levels))
 }

@@ -1,0 +1,87 @@
+package prepare
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// daily returns rows that begin with consecutive dates.
+func daily(days int, rest func(day int) string) (rows string) {
+	for i := range days {
+		rows += time.Date(2023, 1, 1+i, 0, 0, 0, 0, time.UTC).Format(time.DateOnly) + "," + rest(i) + "\n"
+	}
+	return rows
+}
+
+// forecastOf resolves the automatic job that forecasts a week of the column sales.
+func forecastOf(t *testing.T, table string, overrides ...string) *Job {
+	t.Helper()
+	root := t.TempDir()
+	if err := os.WriteFile(filepath.Join(root, "t.csv"), []byte(table), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	j, err := autoJob(t, root, append([]string{"data={format: series, train: t.csv, target: sales, time: day, horizon: 7}"}, overrides...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return j
+}
+
+// noise has no weekly pattern.
+func noise(day int) float64 { return float64(day*day*day%101) / 100 }
+
+func TestHeldOutTargetsDoNotChooseTheForecaster(t *testing.T) {
+	resolve := func(weekly float64) *Job {
+		return forecastOf(t, "day,sales\n"+daily(200, func(day int) string {
+			if day < 140 {
+				return fmt.Sprint(noise(day))
+			}
+			return fmt.Sprint(noise(day) + weekly*float64(day%7))
+		}))
+	}
+	a, b := resolve(0), resolve(100)
+	if got, want := string(b.Spec.Canonical()), string(a.Spec.Canonical()); got != want {
+		t.Errorf("with other held-out targets, the job is\n%s\nwant\n%s", got, want)
+	}
+	if b.Train.Manifest.Shards[0].SHA256 != a.Train.Manifest.Shards[0].SHA256 {
+		t.Error("the training records depend on the held-out targets")
+	}
+}
+
+func TestKnownColumnsNeedAHorizonOfFutureRows(t *testing.T) {
+	for future, want := range map[int]bool{1: false, 7: true} {
+		j := forecastOf(t, "day,revenue,sales\n"+daily(200+future, func(day int) string {
+			if day >= 200 {
+				return "1.5,"
+			}
+			return fmt.Sprint(3*noise(day), ",", noise(day))
+		}))
+		known, warned := j.Spec.Has("data.known"), j.Table.Column("revenue").Leak != ""
+		if known != want || warned != want {
+			t.Errorf("with %d rows without a target, revenue is known: %v, and a leak: %v; want %v", future, known, warned, want)
+		}
+	}
+}
+
+func TestShortSeriesDoNotOutvoteTheNaiveForecast(t *testing.T) {
+	table := "day,shop,sales\n"
+	for shop, days := range []int{100, 3, 2} {
+		table += daily(days, func(day int) string { return fmt.Sprint("shop", shop, ",", noise(day)+float64(day%7)) })
+	}
+	if text := string(forecastOf(t, table, "data.by=shop").Spec.Canonical()); !strings.Contains(text, "naive") {
+		t.Errorf("the job has no path of the naive forecast:\n%s", text)
+	}
+}
+
+func TestNormalQuantile(t *testing.T) {
+	for _, level := range []float64{0.01, 0.1, 0.25, 0.9, 0.975} {
+		if got, want := normalQuantile(level), math.Sqrt2*math.Erfinv(2*level-1); math.Abs(got-want) > 0.015 {
+			t.Errorf("normalQuantile(%v) = %v, want %v", level, got, want)
+		}
+	}
+}
