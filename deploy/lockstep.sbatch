@@ -81,6 +81,7 @@ train "$@" & # in the background, so that signals are handled at once
 train_pid=$!
 while kill -0 "$train_pid" 2>/dev/null; do
 	kill -0 "$workers_pid" 2>/dev/null || { echo "all workers have ended" >&2; exit 1; }
+	kill -0 "$coordinator_pid" 2>/dev/null || { echo "the coordinator has ended" >&2; exit 1; }
 	sleep 1
 done
 wait "$train_pid"
