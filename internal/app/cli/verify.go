@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
 
@@ -116,9 +117,11 @@ func (v *verification) run(ctx context.Context, file *model.File, p *model.Prove
 		return nil, usageError{err}
 	}
 	result := &verdict{WeightsSHA256: file.SHA256, Edition: p.Edition, Files: map[string]string{}, Differences: provenance.Compare(j, p)}
-	for field, name := range j.Spec.Data.Fields() {
-		result.Files[field] = cmp.Or(result.Files[field], name)
-		fmt.Fprintf(progress, "%s: %s\n", field, name)
+	for _, fields := range []iter.Seq2[string, string]{j.Spec.Data.Fields(), j.Spec.Start.Fields(), j.Spec.Models()} {
+		for field, name := range fields {
+			result.Files[field] = cmp.Or(result.Files[field], name)
+			fmt.Fprintf(progress, "%s: %s\n", field, name)
+		}
 	}
 	if len(result.Differences) == 0 && !v.dataOnly {
 		again, err := v.train(ctx, j, progress)
@@ -195,6 +198,9 @@ func (v *verdict) print(out io.Writer, path string, asJSON bool) (err error) {
 			break
 		}
 		text += "\n  " + d
+	}
+	if !v.Trained {
+		text += "\nif other files than those above hold the data, name them: --set data.train=PATH"
 	}
 	return errors.New(text)
 }

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -110,30 +111,39 @@ func assignments(fields, names []string) (all [][]job.Setting) {
 }
 
 // candidates returns the files and folders below root that may hold a split, the likeliest first.
+// It follows symbolic links, and skips folders that it cannot read.
 func candidates(root, format string, split shard.Split) (names []string, err error) {
+	if _, err := os.ReadDir(root); err != nil {
+		return nil, err
+	}
 	unlikely := map[string]int{}
-	err = fs.WalkDir(os.DirFS(root), ".", func(name string, e fs.DirEntry, err error) error {
-		if err != nil && name == "." {
-			return err
+	var visit func(name string, level int)
+	visit = func(name string, level int) {
+		info, err := os.Stat(filepath.Join(root, name))
+		base := strings.ToLower(path.Base(name))
+		if err != nil || !info.IsDir() && !(info.Mode().IsRegular() && mayHold(format, base)) {
+			return
 		}
-		depth := strings.Count(name, "/")
-		hidden := err != nil || name != "." && strings.HasPrefix(e.Name(), ".")
-		if !hidden && (e.IsDir() || mayHold(format, strings.ToLower(name))) {
-			names, unlikely[name] = append(names, name), depth
-			if !strings.Contains(strings.ToLower(e.Name()), string(split)[:3]) {
-				unlikely[name] += maxDepth
+		names, unlikely[name] = append(names, name), level
+		if !strings.Contains(base, string(split)[:3]) {
+			unlikely[name] += maxDepth
+		}
+		if info.IsDir() != (format == "images") || slices.Contains([]string{".log", ".out", ".md", ".py", ".ipynb"}, path.Ext(base)) {
+			unlikely[name] += maxDepth
+		}
+		if !info.IsDir() || level == maxDepth {
+			return
+		}
+		entries, _ := os.ReadDir(filepath.Join(root, name))
+		for _, e := range entries {
+			if !strings.HasPrefix(e.Name(), ".") && (e.IsDir() || e.Type()&fs.ModeSymlink != 0 || mayHold(format, strings.ToLower(e.Name()))) {
+				visit(path.Join(name, e.Name()), level+1)
 			}
-			if e.IsDir() != (format == "images") {
-				unlikely[name] += maxDepth
-			}
 		}
-		if e.IsDir() && (hidden || depth+1 >= maxDepth) {
-			return fs.SkipDir
-		}
-		return nil
-	})
+	}
+	visit(".", 0)
 	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(unlikely[a], unlikely[b]) })
-	return names[:min(len(names), maxCandidates)], err
+	return names[:min(len(names), maxCandidates)], nil
 }
 
 // mayHold reports whether a file of that name can be a split.

@@ -104,6 +104,7 @@ func TestVerifyFromLocalWeights(t *testing.T) {
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir}, "name it with --base"},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("tuned.safetensors")}, "start.sha256"},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("base.safetensors")}, "verified: "},
+		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("base.safetensors"), "--data-only"}, "start.weights: " + in("base.safetensors")},
 	} {
 		if out, _ := c.lockstep(step.args...); !strings.Contains(out, step.want) {
 			t.Fatalf("lockstep %v: want %q in:\n%s", step.args, step.want, out)
