@@ -45,7 +45,7 @@ func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfil
 	if len(order.Points) == 0 {
 		return nil, &Error{Path: s.path, File: s.files.Path, Msg: "has a header but no records"}
 	}
-	p = &SeriesProfile{Irregular: o.Irregular || 4*order.Gaps > len(order.Points)}
+	p = &SeriesProfile{Irregular: o.Irregular || order.Uneven()}
 	for run := range order.Runs() {
 		p.Lengths = append(p.Lengths, len(run))
 	}

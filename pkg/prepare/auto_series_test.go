@@ -78,6 +78,17 @@ func TestShortSeriesDoNotOutvoteTheNaiveForecast(t *testing.T) {
 	}
 }
 
+func TestUnevenTimesAreNotGaps(t *testing.T) {
+	table, at := "day,sales\n", 0
+	for i := range 200 {
+		at += []int{1, 2, 5, 5, 9}[i%5]
+		table += fmt.Sprintln(at, ",", noise(i))
+	}
+	if text := string(forecastOf(t, table).Spec.Canonical()); !strings.Contains(text, "regular: false") {
+		t.Errorf("the job takes the rows as evenly spaced:\n%s", text)
+	}
+}
+
 func TestNormalQuantile(t *testing.T) {
 	for _, level := range []float64{0.01, 0.1, 0.25, 0.9, 0.975} {
 		if got, want := normalQuantile(level), math.Sqrt2*math.Erfinv(2*level-1); math.Abs(got-want) > 0.015 {

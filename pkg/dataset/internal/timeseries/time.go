@@ -154,6 +154,17 @@ func (t *Order) Check(rows *tabular.Rows) error {
 	return nil
 }
 
+// Uneven reports whether more than a quarter of the rows follow a gap, or come within half a step.
+func (t *Order) Uneven() bool {
+	n := t.Gaps
+	t.between(func(a, b *Point) {
+		if t.Fit != nil && b.At-a.At < t.Fit.Step/2 {
+			n++
+		}
+	})
+	return 4*n > len(t.Points)
+}
+
 // IsCounter reports whether the times are numbers that go up evenly, but for a few rows.
 func (t *Order) IsCounter() bool {
 	even := 0
