@@ -38,8 +38,8 @@ type valueEncoder func(record any) (Record, error)
 //	             column is text, a string will do
 //	series       a []map[string]any, the rows of a window; rows without targets may follow, with
 //	             the columns that are known in advance
-//	images, idx  an image.Image, or a []byte of its pixels: channel after channel, row
-//	             after row
+//	images, idx  an ImageFile, an image.Image, or a []byte of its pixels: channel after
+//	             channel, row after row
 func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {
 	m, err := newRecords(spec, fitted, false)
 	if err != nil {
@@ -177,32 +177,37 @@ func (o *CSV) write(v any) (string, error) {
 
 func (o *Images) values(m *shard.Manifest) (valueEncoder, error) {
 	o = o.of(m.Fit)
-	return imageValues(m, func(out []byte, img image.Image) error {
-		o.encoder().Encode(out, imagefile.Of(img, o.rules()))
+	return imageValues(m, o.rules(), func(out []byte, img *imagefile.Image) error {
+		o.encoder().Encode(out, img)
 		return nil
 	}), nil
 }
 
 func (o *IDX) values(m *shard.Manifest) (valueEncoder, error) {
 	dims := m.Input.Shape
-	return imageValues(m, func(out []byte, img image.Image) error {
-		size := img.Bounds().Size()
-		if len(dims) != 3 || dims[0] != 1 && dims[0] != 3 || dims[1] != size.Y || dims[2] != size.X {
-			return fmt.Errorf("is an image of %d x %d pixels, but the model reads records of shape %s", size.Y, size.X, wording.Shape(dims))
+	return imageValues(m, new(Images).rules(), func(out []byte, img *imagefile.Image) error {
+		if len(dims) != 3 || dims[0] != 1 && dims[0] != 3 || dims[1] != img.Height || dims[2] != img.Width {
+			return fmt.Errorf("is an image of %d x %d pixels, but the model reads records of shape %s", img.Height, img.Width, wording.Shape(dims))
 		}
 		pixels := &Images{Height: dims[1], Width: dims[2], Grey: dims[0] == 1}
-		pixels.encoder().Encode(out, imagefile.Of(img, pixels.rules()))
+		pixels.encoder().Encode(out, img)
 		return nil
 	}), nil
 }
 
 // imageValues encodes pixels as they are, and images by draw.
-func imageValues(m *shard.Manifest, draw func(out []byte, img image.Image) error) valueEncoder {
+func imageValues(m *shard.Manifest, rules imagefile.Rules, draw func(out []byte, img *imagefile.Image) error) valueEncoder {
 	out := make([]byte, product(m.Input.Shape))
 	return func(record any) (Record, error) {
 		switch v := record.(type) {
 		case image.Image:
-			return Record{planes: [][]byte{out}}, draw(out, v)
+			return Record{planes: [][]byte{out}}, draw(out, imagefile.Of(v, rules))
+		case ImageFile:
+			img, err := imagefile.Decode(v, rules)
+			if err != nil {
+				return Record{}, err
+			}
+			return Record{planes: [][]byte{out}}, draw(out, img)
 		case []byte:
 			if len(v) != len(out) {
 				return Record{}, fmt.Errorf("has %s, but the model reads %d: %s", wording.Plural(len(v), "pixel"), len(out), wording.Shape(m.Input.Shape))

@@ -91,5 +91,5 @@ func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, 
 		}
 		return stream.Next(token), false, nil
 	}
-	return &Continuation{name: m.parts.Name, source: &tokenSource{next, stream.Flush}, limit: limit}, nil
+	return &Continuation{name: m.parts.Name, source: &tokenSource{next, stream.Flush}, limit: limit, prompt: len(prompt)}, nil
 }

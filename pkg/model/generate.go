@@ -47,6 +47,7 @@ type Continuation struct {
 	name    string
 	source  *tokenSource // a pointer keeps Continuation comparable
 	limit   int          // of tokens; 0 is none
+	prompt  int          // its number of tokens
 	tokens  int
 	stopped bool
 }
@@ -116,7 +117,7 @@ func (m *Model) completeWindow(text *dataset.Text, prompt string, c Choice) (*Co
 		}
 		return last, false, err
 	}
-	return &Continuation{name: m.parts.Name, limit: c.MaxTokens, source: &tokenSource{next: next}}, nil
+	return &Continuation{name: m.parts.Name, limit: c.MaxTokens, prompt: len(tokens), source: &tokenSource{next: next}}, nil
 }
 
 // Next generates a token and returns the text that it adds, which is empty while a character is
@@ -139,6 +140,9 @@ func (c *Continuation) done() bool { return c.stopped || c.limit > 0 && c.tokens
 
 // Tokens returns the number of tokens generated so far, the end token included.
 func (c *Continuation) Tokens() int { return c.tokens }
+
+// PromptTokens returns the number of tokens of the prompt, those of the chat template included.
+func (c *Continuation) PromptTokens() int { return c.prompt }
 
 // Stopped reports whether the model has ended the text with an end token.
 func (c *Continuation) Stopped() bool { return c.stopped }

@@ -29,23 +29,44 @@ var errEnough = errors.New("enough records")
 // Predict applies the model to records that are Go values; dataset.NewValues lists the
 // types. It stops at the first bad record; the error is then a *RecordError.
 func (m *Model) Predict(records ...any) ([]Prediction, error) {
-	values, ok := m.values.Get().(*dataset.Values)
-	if !ok {
-		var err error
-		if values, err = dataset.NewValues(m.parts.Job.Data, m.parts.Data); err != nil {
-			return nil, err
-		}
+	values, err := m.borrowValues()
+	if err != nil {
+		return nil, err
 	}
 	defer m.values.Put(values)
 	out := make([]Prediction, 0, len(records))
 	var bad error
-	err := m.each(context.Background(), values.Stream(records...), len(records), func(p Prediction, err error) bool {
+	err = m.each(context.Background(), values.Stream(records...), len(records), func(p Prediction, err error) bool {
 		if bad = err; err == nil {
 			out = append(out, p)
 		}
 		return err == nil
 	})
 	return out, errors.Join(bad, err)
+}
+
+// PredictRecords applies the model to clones of new records, which may come from several streams,
+// so that a server can batch its requests. A record with an error gets only its place.
+func (m *Model) PredictRecords(records []*dataset.Record) ([]Prediction, error) {
+	values, err := m.borrowValues()
+	if err != nil {
+		return nil, err
+	}
+	defer m.values.Put(values)
+	out := make([]Prediction, 0, len(records))
+	err = m.each(context.Background(), values.Encoded(records), len(records), func(p Prediction, _ error) bool {
+		out = append(out, p)
+		return true
+	})
+	return out, err
+}
+
+// borrowValues returns an encoder, which the caller puts back into m.values.
+func (m *Model) borrowValues() (*dataset.Values, error) {
+	if values, ok := m.values.Get().(*dataset.Values); ok {
+		return values, nil
+	}
+	return dataset.NewValues(m.parts.Job.Data, m.parts.Data)
 }
 
 // PredictFile applies the model to the new records of a file, which has the format of the
