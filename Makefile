@@ -10,7 +10,7 @@ CHROMIUM ?= chromium
 # packages with concurrent code
 RACE := ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app/localcluster ./internal/tracking/metrics ./internal/transport/overlap ./internal/storage/remote ./internal/tracking/runs ./internal/transport/secure \
 	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
-	./internal/storage/hub ./pkg/model
+	./internal/storage/hub ./pkg/model ./internal/app/serve
 
 .PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-forecast bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
@@ -58,7 +58,18 @@ chaos: ## cause random faults in a cluster for CHAOS=10m, chosen by SEED=1 (root
 
 browser: ## test the web UI in Chromium (Debian: chromium)
 	@command -v $(CHROMIUM) >/dev/null || { echo 'install it: apt-get install chromium'; exit 1; }
-	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) go test -count=1 -run Browser ./internal/tracking/web
+	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) go test -count=1 -run Browser ./internal/tracking/web ./internal/app/serve
+
+.PHONY: test-serve bench-serve
+test-serve: ## test lockstep serve with tritonclient and openai, which it installs in VENV=dist/serve-venv
+	go build -o dist/lockstep ./cmd/lockstep
+	v=$(or $(VENV),dist/serve-venv) d=internal/app/serve/testdata/clients && { [ -x $$v/bin/pip ] || python3 -m venv $$v; } && \
+		$$v/bin/pip install -q --disable-pip-version-check -r $$d/requirements.txt && \
+		LOCKSTEP=dist/lockstep $$v/bin/python -B -m pytest -q -p no:cacheprovider $$d
+
+bench-serve: ## compare lockstep serve with FastAPI and onnxruntime; PYTHON has the packages of bench/serve/requirements.txt (Linux)
+	go build -o dist/lockstep ./cmd/lockstep
+	go run ./bench/serve --lockstep dist/lockstep --python "$${PYTHON:-python3}" --out bench/results/serve.md
 
 generate: ## write all generated files: Go code of the .proto files, kernels, docs
 	sh proto/generate.sh

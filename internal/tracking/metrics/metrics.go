@@ -60,9 +60,9 @@ func Seldom(measure func() int64) func() float64 {
 	}
 }
 
-// Handler returns the handler that answers scrapes with these families, and with those that every
+// Handler returns the handler that answers scrapes with these metrics, and with those that every
 // process has. conf names the certificate of the process.
-func Handler(conf secure.Config, families []Family) (http.Handler, error) {
+func Handler(conf secure.Config, families []Family, histograms ...Histogram) (http.Handler, error) {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	families = append(families, Family{
@@ -78,7 +78,23 @@ func Handler(conf secure.Config, families []Family) (http.Handler, error) {
 	for _, f := range families {
 		r.MustRegister(newCollector(f))
 	}
+	for _, h := range histograms {
+		r.MustRegister(h.vec)
+	}
 	return promhttp.HandlerFor(r, promhttp.HandlerOpts{}), nil
+}
+
+// Histogram counts observations in buckets, for each combination of its labels.
+type Histogram struct{ vec *prometheus.HistogramVec }
+
+// NewHistogram returns a histogram with count buckets, whose upper bounds double from the first.
+func NewHistogram(name, help string, first float64, count int, labels ...string) Histogram {
+	return Histogram{prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(first, 2, count)}, labels)}
+}
+
+// Observe counts a value.
+func (h Histogram) Observe(value float64, labels ...string) {
+	h.vec.WithLabelValues(labels...).Observe(value)
 }
 
 // collector implements prometheus.Collector for a family.

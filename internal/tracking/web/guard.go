@@ -13,8 +13,10 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src
 
 // guard protects the web UI against other sites in the user's browser. Text that got into the web UI
 // must not run as code, and no site may frame the web UI. For the rest see own.
-func guard(hosts []string, next http.Handler) http.Handler {
-	next = own(hosts, next)
+func guard(hosts []string, next http.Handler) http.Handler { return withPolicy(own(hosts, next)) }
+
+// withPolicy adds the security headers to every response.
+func withPolicy(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", policy)

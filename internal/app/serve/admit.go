@@ -1,0 +1,134 @@
+package serve
+
+import (
+	"crypto/sha256"
+	"crypto/subtle"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+)
+
+// Limits bound the work that a server accepts. All must be positive.
+type Limits struct {
+	// Body is the maximum size of a request body in bytes. All bodies together may have
+	// bufferedBodies times as many.
+	Body int64
+	// Records is the maximum number of records in a request.
+	Records int
+	// Queue is the maximum number of inference requests that run or wait.
+	Queue int
+}
+
+const bufferedBodies = 4
+
+// guard keeps other sites in the user's browser out. A site can send requests here, and can
+// point its own name to this address (DNS rebinding), unless there is a token or a certificate.
+func (s *Server) guard(next http.Handler) http.Handler {
+	origins := http.NewCrossOriginProtection()
+	open := s.conf.Token == "" && s.conf.TLS == nil
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var err error
+		switch {
+		case open && !secure.KnownHost(r.Host, s.conf.Hosts):
+			err = refuse(http.StatusMisdirectedRequest, "Host", "this server does not know the name %q; use its IP address, or add the name to --http-hosts", r.Host)
+		case origins.Check(r) != nil:
+			err = refuse(http.StatusForbidden, "Origin", "pages of other sites may not call this server")
+		default:
+			next.ServeHTTP(w, r)
+			return
+		}
+		(&call{ResponseWriter: w, request: r}).fail(err)
+	})
+}
+
+// private checks the token, and gives the call the current model.
+func (s *Server) private(next handler) handler {
+	want := sha256.Sum256([]byte(s.conf.Token))
+	return func(c *call) error {
+		if s.conf.Token != "" {
+			scheme, token, _ := strings.Cut(c.request.Header.Get("Authorization"), " ")
+			if got := sha256.Sum256([]byte(token)); !strings.EqualFold(scheme, "Bearer") || subtle.ConstantTimeCompare(got[:], want[:]) != 1 {
+				c.Header().Set("WWW-Authenticate", "Bearer")
+				return refuse(http.StatusUnauthorized, "Authorization", "the token is missing or wrong; send Bearer TOKEN")
+			}
+		}
+		if c.model = s.acquire(); c.model == nil {
+			return refuse(http.StatusServiceUnavailable, "", "the server is shutting down")
+		}
+		defer c.model.users.Done()
+		c.Header().Set(hashHeader, c.model.SHA256())
+		return next(c)
+	}
+}
+
+// admit reads the body and gives the call a place in the queue. It takes the place only when the
+// body is complete, so slow clients cannot fill the queue.
+func (s *Server) admit(next handler) handler {
+	return func(c *call) error {
+		r, queue := c.request, int64(s.conf.Queue)
+		if coding := r.Header.Get("Content-Encoding"); coding != "" && coding != "identity" {
+			return refuse(http.StatusUnsupportedMediaType, "Content-Encoding", "is %q; send the body uncompressed", coding)
+		}
+		if r.ContentLength > s.conf.Body {
+			return s.unreadable(&http.MaxBytesError{})
+		}
+		body := &meteredBody{server: s, body: http.MaxBytesReader(c.ResponseWriter, r.Body, s.conf.Body)}
+		defer func() { s.buffered.Add(-body.read) }()
+		err := errOverloaded
+		if s.admitted.Load() < queue {
+			c.body, err = io.ReadAll(body)
+		}
+		if err == nil {
+			if s.admitted.Add(1) <= queue {
+				defer s.admitted.Add(-1)
+				return next(c)
+			}
+			s.admitted.Add(-1)
+			err = errOverloaded
+		}
+		if errors.Is(err, errOverloaded) {
+			s.buffered.Add(-body.read)
+			c.body, body.read = nil, 0
+			c.Header().Set("Retry-After", "1")
+			_, _ = io.Copy(io.Discard, body.body) // a client that is still sending would miss the response
+		}
+		return s.unreadable(err)
+	}
+}
+
+// errOverloaded means that the queue or the memory for bodies is full. Answer 429.
+var errOverloaded = errors.New("the server is overloaded; retry later")
+
+// unreadable returns the refusal for an error that occurred while a body was read.
+func (s *Server) unreadable(err error) error {
+	_, tooLarge := errors.AsType[*http.MaxBytesError](err)
+	switch {
+	case errors.Is(err, errOverloaded):
+		return refuse(http.StatusTooManyRequests, "", "%v", err)
+	case tooLarge:
+		return refuse(http.StatusRequestEntityTooLarge, "body", "has more than %d bytes; send less at once, or raise --max-body-mib", s.conf.Body)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return refuse(http.StatusRequestTimeout, "body", "did not arrive within %v", ioTimeout)
+	}
+	return badField("body", "cannot be read: %v", err)
+}
+
+// meteredBody counts what is read of a body against the memory for all bodies.
+type meteredBody struct {
+	server *Server
+	body   io.Reader
+	read   int64
+}
+
+// Read implements io.Reader.
+func (b *meteredBody) Read(p []byte) (int, error) {
+	n, err := b.body.Read(p)
+	if b.read += int64(n); b.server.buffered.Add(int64(n)) > bufferedBodies*b.server.conf.Body {
+		return n, errOverloaded
+	}
+	return n, err
+}

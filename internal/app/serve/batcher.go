@@ -1,0 +1,116 @@
+package serve
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// A batch has at most maxBatch records, and only as many as are computed in about batchTime. A
+// larger one would gain little throughput, and cost latency and memory.
+const (
+	maxBatch  = 256
+	batchTime = 100 * time.Millisecond
+)
+
+// batcher does dynamic batching without a goroutine or a timer of its own. A request that gets a
+// free thread computes its records together with those that are waiting.
+type batcher struct {
+	compute func([]*dataset.Record) ([]model.Prediction, error)
+	threads semaphore
+	fit     atomic.Int64 // how many records fit into batchTime, judging by the last batch
+
+	mu      sync.Mutex // guards waiting
+	waiting []*task
+}
+
+// task is a part of one request. Its results are valid once done is closed.
+type task struct {
+	records     []*dataset.Record
+	taken, done chan struct{}
+	predictions []model.Prediction
+	err         error
+}
+
+// limit returns the maximum number of records of a batch.
+func (b *batcher) limit() int { return int(min(max(b.fit.Load(), 1), maxBatch)) }
+
+// predict returns a prediction for each record.
+func (b *batcher) predict(ctx context.Context, records []*dataset.Record) ([]model.Prediction, error) {
+	t := &task{records: records, taken: make(chan struct{}), done: make(chan struct{})}
+	b.mu.Lock()
+	b.waiting = append(b.waiting, t)
+	b.mu.Unlock()
+	select {
+	case <-t.taken:
+	case b.threads <- struct{}{}:
+		b.run(b.take(t, b.limit()))
+		b.threads.release()
+	case <-ctx.Done():
+		b.take(t, 0)
+		return nil, ctx.Err()
+	}
+	<-t.done
+	return t.predictions, t.err
+}
+
+// take removes first from the queue, and then the oldest tasks while all have at most limit
+// records. It returns nil if another request has taken first.
+func (b *batcher) take(first *task, limit int) []*task {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	at := slices.Index(b.waiting, first)
+	if at < 0 {
+		return nil
+	}
+	b.waiting = slices.Delete(b.waiting, at, at+1)
+	batch, records := []*task{first}, len(first.records)
+	for _, t := range b.waiting {
+		if records += len(t.records); records > limit {
+			break
+		}
+		close(t.taken)
+		batch = append(batch, t)
+	}
+	b.waiting = slices.Delete(b.waiting, 0, len(batch)-1)
+	return batch
+}
+
+// run computes a batch. If that fails, it computes each task alone, so that no request fails because
+// of another.
+func (b *batcher) run(batch []*task) {
+	if len(batch) == 0 {
+		return
+	}
+	var records []*dataset.Record
+	for _, t := range batch {
+		records = append(records, t.records...)
+	}
+	predictions, err := b.measure(records)
+	for _, t := range batch {
+		switch {
+		case err == nil:
+			t.predictions, predictions = predictions[:len(t.records):len(t.records)], predictions[len(t.records):]
+		case len(batch) == 1:
+			t.err = err
+		default:
+			t.predictions, t.err = b.measure(t.records)
+		}
+		close(t.done)
+	}
+}
+
+// measure computes records, and adapts the limit to the time that this took.
+func (b *batcher) measure(records []*dataset.Record) (_ []model.Prediction, err error) {
+	defer panics.Catch(&err)
+	began := time.Now()
+	predictions, err := b.compute(records)
+	b.fit.Store(int64(len(records)) * int64(batchTime) / int64(max(time.Since(began), 1)))
+	return predictions, err
+}

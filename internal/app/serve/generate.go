@@ -1,0 +1,219 @@
+package serve
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// minStreams is how many texts are generated at once if there are fewer threads. Each has a KV cache.
+const minStreams = 4
+
+func (s *Server) chatCompletions(c *call) error { return s.generate(&generation{call: c, chat: true}) }
+func (s *Server) completions(c *call) error     { return s.generate(&generation{call: c}) }
+
+// generation is one text that is being generated.
+type generation struct {
+	*call
+	chat    bool
+	options generateRequest
+	id      string
+	created int64
+	seed    uint64
+	text    *model.Continuation
+	stops   stopper
+}
+
+func (s *Server) generate(g *generation) error {
+	if g.model.kind != kindLanguage {
+		return badField("model", "%s is not a language model; use /predict", s.conf.Name)
+	}
+	if err := s.streams.acquire(g.request.Context()); err != nil {
+		return err
+	}
+	defer s.streams.release()
+	if err := g.start(); err != nil {
+		return err
+	}
+	defer func() { s.stats.generated.Add(int64(g.text.Tokens())) }()
+	if g.options.Stream {
+		return g.stream()
+	}
+	var all strings.Builder
+	if err := g.each(func(text string) error { all.WriteString(text); return nil }); err != nil {
+		return err
+	}
+	response := g.response(g.choice(all.String(), g.finishReason()))
+	response["usage"] = g.usage()
+	return g.reply(http.StatusOK, response)
+}
+
+// start checks the request and encodes its prompt.
+func (g *generation) start() error {
+	o := &g.options
+	if err := decodeJSON(g.body, o); err != nil {
+		return err
+	}
+	choice, badChoice := o.choice()
+	stops, badStops := o.stops()
+	if err := errors.Join(g.model.checkName(o.Model), o.checkSupported(), badChoice, badStops); err != nil {
+		return err
+	}
+	g.id, g.created, g.seed, g.stops = "cmpl-"+rand.Text(), time.Now().Unix(), choice.Seed, stopper{stops: stops}
+	if !g.chat {
+		prompt, err := o.prompt()
+		if err != nil {
+			return err
+		}
+		if g.text, err = g.model.Complete(prompt, choice); err != nil {
+			return badField("prompt", "%s", strings.TrimPrefix(err.Error(), "prompt: "))
+		}
+		return nil
+	}
+	messages, err := o.conversation()
+	if err != nil {
+		return err
+	}
+	g.id = "chat" + g.id
+	if g.text, err = g.model.Chat(messages, choice); errors.Is(err, model.ErrNoChat) {
+		return badField("messages", "%v; use /v1/completions", err)
+	} else if err != nil {
+		return badField("messages", "%v", err)
+	}
+	return nil
+}
+
+// each calls f with the pieces of the text, until it ends or the client has gone.
+func (g *generation) each(f func(string) error) error {
+	for ended := false; !ended && !g.stops.stopped; {
+		if err := g.request.Context().Err(); err != nil {
+			return err
+		}
+		next, err := g.text.Next()
+		if ended = errors.Is(err, io.EOF); ended {
+			next = g.stops.held
+		} else if err != nil {
+			return err
+		} else {
+			next = g.stops.add(next)
+		}
+		if next == "" {
+			continue
+		}
+		if err := f(next); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// stream answers with server-sent events. An error after the first one becomes the last.
+func (g *generation) stream() error {
+	err := g.each(func(text string) error { return g.event(g.response(g.choice(text, nil))) })
+	if err != nil {
+		if g.status != 0 {
+			_ = g.event(map[string]any{"error": newOpenAIError(http.StatusInternalServerError, "", err)}) // the client may have gone
+		}
+		return err
+	}
+	err = g.event(g.response(g.choice("", g.finishReason())))
+	if g.options.StreamOptions.IncludeUsage && err == nil {
+		last := g.response()
+		last["usage"] = g.usage()
+		err = g.event(last)
+	}
+	if err == nil {
+		_, err = io.WriteString(g, "data: [DONE]\n\n")
+	}
+	return err
+}
+
+func (g *generation) event(v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	if g.status == 0 {
+		g.Header().Set("Content-Type", "text/event-stream")
+		g.Header().Set("Cache-Control", "no-cache")
+		g.Header().Set("X-Accel-Buffering", "no") // for nginx
+		g.WriteHeader(http.StatusOK)
+	}
+	if _, err := fmt.Fprintf(g, "data: %s\n\n", text); err != nil {
+		return err
+	}
+	return http.NewResponseController(g.ResponseWriter).Flush()
+}
+
+func (g *generation) response(choices ...any) map[string]any {
+	object := "text_completion"
+	if g.chat && g.options.Stream {
+		object = "chat.completion.chunk"
+	} else if g.chat {
+		object = "chat.completion"
+	}
+	return map[string]any{"id": g.id, "object": object, "created": g.created, "model": g.model.conf.Name,
+		"system_fingerprint": g.model.SHA256(), "seed": int64(g.seed), "choices": append([]any{}, choices...)}
+}
+
+// choice returns the text, or a piece of it, as an element of choices. reason is nil before the end.
+func (g *generation) choice(text string, reason any) map[string]any {
+	choice := map[string]any{"index": 0, "finish_reason": reason, "logprobs": nil}
+	switch message := map[string]string{"role": "assistant", "content": text}; {
+	case !g.chat:
+		choice["text"] = text
+	case !g.options.Stream:
+		choice["message"] = message
+	default:
+		if choice["delta"] = message; g.status != 0 { // clients concatenate the deltas, so only the first has the role
+			delete(message, "role")
+		}
+	}
+	return choice
+}
+
+func (g *generation) finishReason() string {
+	if g.text.Stopped() || g.stops.stopped {
+		return "stop"
+	}
+	return "length"
+}
+
+func (g *generation) usage() map[string]int {
+	prompt, completion := g.text.PromptTokens(), g.text.Tokens()
+	return map[string]int{"prompt_tokens": prompt, "completion_tokens": completion, "total_tokens": prompt + completion}
+}
+
+// stopper ends a text before the first stop sequence, which may span tokens.
+type stopper struct {
+	stops   []string
+	held    string // the end of the text, which may be the start of a stop sequence
+	stopped bool
+}
+
+// add appends to the text, and returns the part that is now known to precede any stop sequence.
+func (s *stopper) add(text string) string {
+	text = s.held + text
+	end := len(text)
+	for _, stop := range s.stops {
+		if at := strings.Index(text, stop); at >= 0 {
+			end, s.stopped = min(end, at), true
+		}
+	}
+	for at := 0; at < end && !s.stopped; at++ {
+		for _, stop := range s.stops {
+			if strings.HasPrefix(stop, text[at:]) {
+				end = at
+			}
+		}
+	}
+	s.held = text[end:]
+	return text[:end]
+}

@@ -1,0 +1,160 @@
+package serve
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// instance is one loaded model.
+type instance struct {
+	*model.Model
+	signature
+	conf     *Config
+	loaded   time.Time
+	users    sync.WaitGroup // the requests that use the model
+	batcher  batcher
+	encoders semaphore // parsing and decoding need much memory, so one request per thread does them
+	values   sync.Pool // of *dataset.Values
+}
+
+func newInstance(m *model.Model, conf *Config, batches metrics.Histogram) (*instance, error) {
+	if m.Plan().Drawn() {
+		return nil, fmt.Errorf("%s %w; `lockstep sample` generates records with it", m.Name(), model.ErrReadsNothing)
+	}
+	in := &instance{Model: m, signature: signatureOf(m), conf: conf, loaded: time.Now(), encoders: make(semaphore, conf.Threads)}
+	in.batcher.threads = make(semaphore, conf.Threads)
+	in.batcher.compute = func(records []*dataset.Record) ([]model.Prediction, error) {
+		batches.Observe(float64(len(records)))
+		return m.PredictRecords(records)
+	}
+	if in.kind == kindLanguage {
+		return in, nil
+	}
+	values, err := dataset.NewValues(m.Job().Data, m.Data())
+	in.values.Put(values)
+	return in, err
+}
+
+// input holds the records of a request: Go values as dataset.Values takes them, or a table.
+type input struct {
+	values []any
+	table  []byte // CSV or JSON; nil if there are values
+	keep   []string
+}
+
+// result holds the predictions for a request.
+type result struct {
+	predictions []model.Prediction
+	errors      []*dataset.Error // of each record; nil if it is valid
+	tokens      int
+}
+
+// invalid returns the refusal for the first bad record, or nil if there is none.
+func (r *result) invalid(field string) error {
+	if i := slices.IndexFunc(r.errors, func(e *dataset.Error) bool { return e != nil }); i >= 0 {
+		return refuse(http.StatusUnprocessableEntity, field, "%v", r.errors[i])
+	}
+	return nil
+}
+
+// apply predicts the records that parse returns. It encodes and predicts one batch at a time.
+func (in *instance) apply(ctx context.Context, parse func() (input, error)) (*result, error) {
+	if in.kind == kindLanguage {
+		return nil, badField("", "%s is a language model; use /v1/chat/completions or /v1/completions", in.conf.Name)
+	}
+	if err := in.encoders.acquire(ctx); err != nil {
+		return nil, err
+	}
+	r := &result{}
+	last, err := in.encode(ctx, parse, r)
+	if err != nil {
+		return nil, err
+	}
+	return r, in.flush(ctx, last, r)
+}
+
+// encode predicts all but the last batch of a request, and returns that. It releases the encoder that
+// the caller has acquired.
+func (in *instance) encode(ctx context.Context, parse func() (input, error), r *result) (batch []*dataset.Record, err error) {
+	defer in.encoders.release()
+	input, err := parse()
+	if err != nil {
+		return nil, err
+	}
+	stream, done, err := in.stream(input)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	stream.Keep = input.keep
+	var failed error // not because of the request's data
+	err = stream.Each(ctx, func(record *dataset.Record) error {
+		if len(r.errors) == in.conf.Records {
+			return in.tooMany()
+		}
+		if len(batch) >= in.batcher.limit() {
+			in.encoders.release()
+			failed = in.flush(ctx, batch, r)
+			batch = nil
+			in.encoders <- struct{}{}
+		}
+		if r.errors = append(r.errors, record.Err); record.Err == nil {
+			r.tokens += stream.Tokens(record)
+		}
+		batch = append(batch, record.Clone())
+		return failed
+	})
+	if bad, ok := errors.AsType[*dataset.Error](err); ok && failed == nil {
+		_, message := bad.FieldPath()
+		return nil, refuse(http.StatusUnprocessableEntity, "", "%s", message)
+	}
+	return batch, err
+}
+
+func (in *instance) flush(ctx context.Context, batch []*dataset.Record, r *result) error {
+	if len(batch) == 0 {
+		return nil
+	}
+	predictions, err := in.batcher.predict(ctx, batch)
+	r.predictions = append(r.predictions, predictions...)
+	return err
+}
+
+func (in *instance) tooMany() error {
+	return refuse(http.StatusRequestEntityTooLarge, "body", "has more than %d records; send fewer at once, or raise --max-records", in.conf.Records)
+}
+
+// stream returns the records of an input. None of its streams opens a file that a record names. The
+// caller must call done after the last record.
+func (in *instance) stream(input input) (s *dataset.Stream, done func(), err error) {
+	if len(input.values) > in.conf.Records {
+		return nil, nil, in.tooMany()
+	}
+	if in.kind == kindSeries && len(input.values) > 0 { // the reader of tables cuts the rows into windows
+		if input.table, err = json.Marshal(input.values); err != nil {
+			return nil, nil, badField("body", "%v", err)
+		}
+	}
+	if input.table != nil {
+		s, err = dataset.StreamInput(in.Job().Data, bytes.NewReader(input.table), "body", in.Data())
+		return s, func() {}, err
+	}
+	values, ok := in.values.Get().(*dataset.Values)
+	if !ok {
+		if values, err = dataset.NewValues(in.Job().Data, in.Data()); err != nil {
+			return nil, nil, err
+		}
+	}
+	return values.Stream(input.values...), func() { in.values.Put(values) }, nil
+}

@@ -1,0 +1,269 @@
+package serve
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// jsonLengthHeader has the size of the JSON in a body that binary tensors follow.
+const jsonLengthHeader = "Inference-Header-Content-Length"
+
+// inferRequest is a request of the Open Inference Protocol.
+type inferRequest struct {
+	ID         string `json:"id"`
+	Parameters struct {
+		Binary bool `json:"binary_data_output"`
+	} `json:"parameters"`
+	Inputs  []tensor          `json:"inputs"`
+	Outputs []requestedOutput `json:"outputs"`
+}
+
+type requestedOutput struct {
+	Name       string `json:"name"`
+	Parameters struct {
+		Binary         *bool `json:"binary_data"`
+		Classification int   `json:"classification"`
+	} `json:"parameters"`
+}
+
+type inferResponse struct {
+	Name    string   `json:"model_name"`
+	Version string   `json:"model_version"`
+	ID      string   `json:"id,omitempty"`
+	Outputs []tensor `json:"outputs"`
+}
+
+func serverMetadata(c *call) error {
+	return c.reply(http.StatusOK, map[string]any{"name": "lockstep", "version": buildinfo.Version(), "extensions": []string{"binary_tensor_data"}})
+}
+
+func modelReady(c *call) error {
+	return c.reply(http.StatusOK, map[string]any{"name": c.model.conf.Name, "ready": true})
+}
+
+func modelMetadata(c *call) error {
+	inputs, outputs := []tensor{}, []tensor{}
+	for _, column := range c.model.columns {
+		t := tensor{Name: column.Name, Datatype: typeBytes, Shape: []int{-1}}
+		if column.Type == "number" {
+			t.Datatype = typeFloat
+		}
+		inputs = append(inputs, t)
+	}
+	for _, o := range c.model.outputTensors() {
+		outputs = append(outputs, o.tensor)
+	}
+	return c.reply(http.StatusOK, map[string]any{"name": c.model.conf.Name, "versions": []string{c.model.SHA256()},
+		"platform": "lockstep", "inputs": inputs, "outputs": outputs})
+}
+
+// outputTensor is the metadata of an output, with the function that appends a record's elements.
+type outputTensor struct {
+	tensor
+	append func(data []any, p *model.Prediction) []any
+}
+
+// outputTensors lists the tensors of all outputs. Those of a named output begin with its name.
+func (s *signature) outputTensors() (all []outputTensor) {
+	for _, o := range s.outputs {
+		add := func(name, datatype string, shape []int, elements func([]any, model.OutputPrediction) []any) {
+			if o.Name != "" {
+				name = o.Name + "_" + name
+			}
+			all = append(all, outputTensor{tensor{Name: name, Datatype: datatype, Shape: shape}, func(data []any, p *model.Prediction) []any {
+				output, _ := p.Output(o.Name)
+				return elements(data, output)
+			}})
+		}
+		if o.Classes == nil {
+			add("values", typeFloat, []int{-1, o.Size}, func(data []any, p model.OutputPrediction) []any {
+				for _, v := range p.Values {
+					data = append(data, v)
+				}
+				return data
+			})
+			continue
+		}
+		add("class", typeBytes, []int{-1}, func(data []any, p model.OutputPrediction) []any { return append(data, p.Class) })
+		add("probability", typeFloat, []int{-1}, func(data []any, p model.OutputPrediction) []any { return append(data, p.Probability) })
+		add("probabilities", typeFloat, []int{-1, len(o.Classes)}, func(data []any, p model.OutputPrediction) []any {
+			for _, c := range p.Classes {
+				data = append(data, c.Probability)
+			}
+			return data
+		})
+	}
+	return all
+}
+
+// infer answers an inference request.
+func infer(c *call) error {
+	text, raw := c.body, []byte{}
+	if header := c.request.Header.Get(jsonLengthHeader); header != "" {
+		n, err := strconv.Atoi(header)
+		if err != nil || n < 0 || n > len(text) {
+			return badField(jsonLengthHeader, "is %q, but the body has %d bytes", header, len(text))
+		}
+		text, raw = text[:n], text[n:]
+	}
+	var request inferRequest
+	var outputs []outputTensor
+	r, err := c.model.apply(c.request.Context(), func() (in input, err error) {
+		if err = decodeJSON(text, &request); err != nil {
+			return in, err
+		}
+		if outputs, err = request.choose(c.model.outputTensors()); err == nil {
+			in.values, err = c.model.records(request.Inputs, raw)
+		}
+		request.Inputs = nil
+		return in, err
+	})
+	if err == nil {
+		err = r.invalid("inputs")
+	}
+	if err != nil {
+		return err
+	}
+	return request.respond(c, outputs, r.predictions)
+}
+
+// choose returns the outputs that a request asks for; by default all.
+func (r *inferRequest) choose(all []outputTensor) (chosen []outputTensor, err error) {
+	if len(r.Outputs) == 0 {
+		return all, nil
+	}
+	var names []string
+	for _, o := range all {
+		names = append(names, o.Name)
+	}
+	for i, o := range r.Outputs {
+		at := slices.Index(names, o.Name)
+		switch {
+		case at < 0:
+			return nil, badField("outputs", "the model has no output %q; it has %s", o.Name, strings.Join(names, ", "))
+		case slices.ContainsFunc(r.Outputs[:i], func(before requestedOutput) bool { return before.Name == o.Name }):
+			return nil, badField("outputs", "names %q twice", o.Name)
+		case o.Parameters.Classification != 0:
+			return nil, badField("outputs", "the classification extension is not supported; ask for class or probabilities")
+		}
+		chosen = append(chosen, all[at])
+	}
+	return chosen, nil
+}
+
+func (r *inferRequest) respond(c *call, outputs []outputTensor, predictions []model.Prediction) error {
+	response := inferResponse{Name: c.model.conf.Name, Version: c.model.SHA256(), ID: r.ID}
+	var raw []byte
+	anyBinary := false
+	for i, o := range outputs {
+		o.Shape[0], o.Data = len(predictions), []any{}
+		for j := range predictions {
+			o.Data = o.append(o.Data, &predictions[j])
+		}
+		binary := r.Parameters.Binary
+		if i < len(r.Outputs) && r.Outputs[i].Parameters.Binary != nil {
+			binary = *r.Outputs[i].Parameters.Binary
+		}
+		if binary {
+			raw, anyBinary = o.moveData(raw), true
+		}
+		o.dropNonFinite()
+		response.Outputs = append(response.Outputs, o.tensor)
+	}
+	if !anyBinary {
+		return c.reply(http.StatusOK, response)
+	}
+	text, err := json.Marshal(response)
+	if err != nil {
+		return err
+	}
+	c.Header().Set(jsonLengthHeader, strconv.Itoa(len(text)))
+	return c.send(http.StatusOK, "application/octet-stream", append(text, raw...))
+}
+
+// records turns one tensor per column into records. raw has the data of the binary tensors, in order.
+func (in *instance) records(inputs []tensor, raw []byte) (records []any, err error) {
+	given := map[string]bool{}
+	for i, t := range inputs {
+		field := fmt.Sprintf("input %q", t.Name)
+		var data []byte
+		if size := t.Parameters.Size; size != nil {
+			if *size < 0 || *size > len(raw) {
+				return nil, badField(field, "binary_data_size is %d, but %d bytes of the body are left", *size, len(raw))
+			}
+			data, raw = raw[:*size], raw[*size:]
+		}
+		switch {
+		case in.column(t.Name) == nil || given[t.Name]:
+			return nil, badField(field, "is unknown or repeated; the model reads %s", in.names())
+		case len(t.Shape) > 0 && t.Shape[0] > in.conf.Records:
+			return nil, in.tooMany()
+		}
+		given[t.Name] = true
+		values, err := in.columnValues(&t, data)
+		switch {
+		case err != nil:
+			return nil, badField(field, "%v", err)
+		case i > 0 && len(values) != len(records):
+			return nil, badField(field, "has %d records, but %q has %d", len(values), inputs[0].Name, len(records))
+		case in.kind == kindImage:
+			records = values
+			continue
+		}
+		for row, v := range values {
+			if i == 0 {
+				records = append(records, map[string]any{})
+			}
+			records[row].(map[string]any)[t.Name] = v
+		}
+	}
+	if i := slices.IndexFunc(in.columns, func(c column) bool { return !given[c.Name] }); i >= 0 {
+		return nil, badField(fmt.Sprintf("input %q", in.columns[i].Name), "is missing")
+	}
+	if len(raw) > 0 {
+		return nil, badField("body", "has %d bytes after the last tensor", len(raw))
+	}
+	return records, nil
+}
+
+// columnValues returns the value that a tensor has for each record.
+func (in *instance) columnValues(t *tensor, raw []byte) (values []any, err error) {
+	if shape := in.Data().Input.Shape; in.kind == kindImage && t.Datatype != typeBytes {
+		if t.Datatype != "UINT8" || len(t.Shape) == 0 || !slices.Equal(t.Shape[1:], shape) {
+			return nil, fmt.Errorf("is %s %v; expected image files as BYTES, or pixels as UINT8 with the shape %v per record", t.Datatype, t.Shape, shape)
+		}
+		pixels, err := t.pixels(raw)
+		for i := 0; err == nil && i < t.Shape[0]; i++ {
+			size := len(pixels) / t.Shape[0]
+			values = append(values, pixels[i*size:][:size])
+		}
+		return values, err
+	}
+	if n := len(t.Shape); n != 1 && (n != 2 || t.Shape[1] != 1) {
+		return nil, fmt.Errorf("has the shape %v; expected one element per record, [N] or [N, 1]", t.Shape)
+	}
+	if values, err = t.elements(raw); err != nil || in.column(t.Name).Type != "image" {
+		return values, err
+	}
+	for i, v := range values {
+		text, _ := v.(string)
+		file, ok := inlineFile(text)
+		if !ok && raw == nil {
+			return nil, fmt.Errorf("element %d is not an image file in base64 or as a data URL", i)
+		} else if !ok {
+			file = []byte(text)
+		}
+		if values[i] = file; in.kind == kindImage {
+			values[i] = dataset.ImageFile(file)
+		}
+	}
+	return values, nil
+}

@@ -1,0 +1,98 @@
+package serve
+
+import (
+	"encoding/binary"
+	"math"
+	"net/http"
+	"slices"
+)
+
+// openAIError is an error in the form of OpenAI's API.
+type openAIError struct {
+	Message string  `json:"message"`
+	Type    string  `json:"type"`
+	Param   *string `json:"param"`
+	Code    *string `json:"code"`
+}
+
+func newOpenAIError(status int, field string, err error) openAIError {
+	e := openAIError{Message: err.Error(), Type: "invalid_request_error"}
+	if field != "" {
+		e.Param = &field
+	}
+	switch {
+	case status == http.StatusTooManyRequests:
+		e.Type = "rate_limit_error"
+	case status >= http.StatusInternalServerError:
+		e.Type = "server_error"
+	}
+	return e
+}
+
+func modelObject(in *instance) map[string]any {
+	return map[string]any{"id": in.conf.Name, "object": "model", "created": in.loaded.Unix(), "owned_by": "lockstep", "weights_sha256": in.SHA256()}
+}
+
+func listModels(c *call) error {
+	return c.reply(http.StatusOK, map[string]any{"object": "list", "data": []any{modelObject(c.model)}})
+}
+
+func retrieveModel(c *call) error { return c.reply(http.StatusOK, modelObject(c.model)) }
+
+type embeddingRequest struct {
+	Model      string `json:"model"`
+	Input      any    `json:"input"`
+	Encoding   string `json:"encoding_format"`
+	Dimensions int    `json:"dimensions"`
+}
+
+// texts checks the request and returns its input.
+func (r *embeddingRequest) texts(in *instance) ([]any, error) {
+	texts, ok := r.Input.([]any)
+	if !ok {
+		texts = []any{r.Input}
+	}
+	switch size := in.outputs[0].Size; {
+	case len(texts) == 0 || slices.ContainsFunc(texts, func(v any) bool { _, ok := v.(string); return !ok }):
+		return nil, badField("input", "expected a string or an array of strings; token ids are not supported")
+	case r.Encoding != "" && r.Encoding != "float" && r.Encoding != "base64":
+		return nil, badField("encoding_format", "is %q; expected float or base64", r.Encoding)
+	case r.Dimensions != 0 && r.Dimensions != size:
+		return nil, badField("dimensions", "is %d, but the embeddings of the model have %d", r.Dimensions, size)
+	}
+	return texts, in.checkName(r.Model)
+}
+
+// embeddings answers /v1/embeddings.
+func embeddings(c *call) error {
+	if !c.model.embeds() {
+		return badField("model", "%s is not a model of text embeddings", c.model.conf.Name)
+	}
+	var request embeddingRequest
+	r, err := c.model.apply(c.request.Context(), func() (in input, err error) {
+		if err = decodeJSON(c.body, &request); err == nil {
+			in.values, err = request.texts(c.model)
+		}
+		return in, err
+	})
+	if err == nil {
+		err = r.invalid("input")
+	}
+	if err != nil {
+		return err
+	}
+	data := make([]any, len(r.predictions))
+	for i, p := range r.predictions {
+		var embedding any = p.Values
+		if request.Encoding == "base64" {
+			var raw []byte // which JSON writes in base64
+			for _, v := range p.Values {
+				raw = binary.LittleEndian.AppendUint32(raw, math.Float32bits(float32(v)))
+			}
+			embedding = raw
+		}
+		data[i] = map[string]any{"object": "embedding", "index": i, "embedding": embedding}
+	}
+	return c.reply(http.StatusOK, map[string]any{"object": "list", "model": c.model.conf.Name, "weights_sha256": c.model.SHA256(),
+		"data": data, "usage": map[string]int{"prompt_tokens": r.tokens, "total_tokens": r.tokens}})
+}

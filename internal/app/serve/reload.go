@@ -1,0 +1,98 @@
+package serve
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+)
+
+// pollInterval is the time between two looks at the model file.
+const pollInterval = time.Second
+
+// load opens the model.
+func (s *Server) load(ctx context.Context) (_ *instance, err error) {
+	defer panics.Catch(&err)
+	s.loaded = s.stat() // before reading, so that a change meanwhile is noticed
+	m, err := s.conf.Open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	in, err := newInstance(m, &s.conf, s.stats.batches)
+	if err != nil {
+		m.Close()
+	}
+	return in, err
+}
+
+// reload loads the model again, and gives it all new requests. If that fails, the old one stays.
+func (s *Server) reload(ctx context.Context) {
+	in, err := s.load(ctx)
+	if err != nil {
+		s.stats.failedReloads.Add(1)
+		s.conf.Log.Printf("reload failed, so the previous model stays: %v", err)
+		return
+	}
+	s.swap(in)
+	s.stats.reloads.Add(1)
+	s.conf.Log.Printf("reloaded %s, sha256 %s", s.conf.Name, in.SHA256())
+}
+
+// swap makes next the current model. The previous one is closed when its last request has ended.
+func (s *Server) swap(next *instance) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if old := s.current; old != nil {
+		s.retiring.Go(func() {
+			old.users.Wait()
+			old.Close()
+		})
+	}
+	s.current = next
+}
+
+// acquire returns the current model, or nil after Close. The caller must call its users.Done.
+func (s *Server) acquire() *instance {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.current != nil {
+		s.current.users.Add(1)
+	}
+	return s.current
+}
+
+// watch reloads the model on request, and when its file has changed and then stayed the same for
+// one interval, so that a copy in progress is not read.
+func (s *Server) watch(ctx context.Context, reloads <-chan os.Signal) {
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for previous := s.loaded; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-reloads:
+			s.reload(ctx)
+		case <-ticker.C:
+			now := s.stat()
+			if sameVersion(now, previous) && !sameVersion(now, s.loaded) {
+				s.reload(ctx)
+			}
+			previous = now
+		}
+	}
+}
+
+// stat describes the watched file; nil if there is none.
+func (s *Server) stat() fs.FileInfo {
+	info, err := os.Stat(s.conf.File)
+	if err != nil {
+		return nil
+	}
+	return info
+}
+
+func sameVersion(a, b fs.FileInfo) bool {
+	return a != nil && b != nil && os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
+}

@@ -1,0 +1,112 @@
+package serve
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// The kinds of models, by what they read.
+const (
+	kindTable    = "table"
+	kindSeries   = "series"
+	kindImage    = "image"
+	kindLanguage = "language"
+)
+
+// maxChoices bounds the categories that /model lists for a column.
+const maxChoices = 1000
+
+// signature describes the inputs and outputs of a model.
+type signature struct {
+	kind    string
+	columns []column
+	outputs []model.Output
+}
+
+// column is one input of a model.
+type column struct {
+	Name       string    `json:"name"`
+	Type       string    `json:"type"`
+	Categories []string  `json:"categories,omitempty"`
+	Range      []float64 `json:"range,omitempty"` // of the training set
+}
+
+func signatureOf(m *model.Model) signature {
+	s := signature{kind: kindTable}
+	var keys []string
+	switch o := m.Job().Data.Options.(type) {
+	case *dataset.Language, *dataset.Text:
+		return signature{kind: kindLanguage}
+	case *dataset.Images, *dataset.IDX:
+		return signature{kindImage, []column{{Name: "image", Type: "image"}}, m.Outputs()}
+	case *dataset.Series:
+		s.kind, keys = kindSeries, slices.Concat(o.Time, o.By)
+	}
+	for _, c := range m.Data().Fit.Columns {
+		in := column{Name: c.Name, Type: c.Type, Categories: c.Categories[:min(len(c.Categories), maxChoices)]}
+		if c.Type == "number" && c.Low < c.High {
+			in.Range = []float64{c.Low, c.High}
+		}
+		s.columns = append(s.columns, in)
+	}
+	for _, name := range keys {
+		if s.column(name) == nil {
+			s.columns = append(s.columns, column{Name: name, Type: "text"})
+		}
+	}
+	s.outputs = m.Outputs()
+	return s
+}
+
+// column returns the input with a name, or nil.
+func (s *signature) column(name string) *column {
+	if i := slices.IndexFunc(s.columns, func(c column) bool { return c.Name == name }); i >= 0 {
+		return &s.columns[i]
+	}
+	return nil
+}
+
+// readsOnly reports whether the model has a single input, of a type.
+func (s *signature) readsOnly(kind string) bool {
+	return len(s.columns) == 1 && s.columns[0].Type == kind
+}
+
+// embeds reports whether the model turns a text into numbers that are not a target.
+func (s *signature) embeds() bool {
+	return s.readsOnly("text") && len(s.outputs) == 1 && s.outputs[0].Classes == nil && len(s.outputs[0].Columns) == 0
+}
+
+// describe answers /model, from which the page builds its form.
+func describe(c *call) error {
+	m := c.model
+	return c.reply(http.StatusOK, struct {
+		Model  string   `json:"model"`
+		SHA256 string   `json:"weights_sha256"`
+		Kind   string   `json:"kind"`
+		Chat   bool     `json:"chat,omitempty"`
+		Inputs []column `json:"inputs,omitempty"`
+	}{m.conf.Name, m.SHA256(), m.kind, m.Chats(), m.columns})
+}
+
+// named refuses a call whose path names another model or version than the current one.
+func named(next handler) handler {
+	return func(c *call) error {
+		if err := c.model.checkName(c.request.PathValue("name")); err != nil {
+			return err
+		}
+		if version := c.request.PathValue("version"); version != "" && version != c.model.SHA256() {
+			return refuse(http.StatusNotFound, "version", "is %q, but the version of the model is its hash, %s", version, c.model.SHA256())
+		}
+		return next(c)
+	}
+}
+
+func (in *instance) checkName(name string) error {
+	if name != "" && name != in.conf.Name {
+		return refuse(http.StatusNotFound, "model", "is %q, but this server has only %q", name, in.conf.Name)
+	}
+	return nil
+}
