@@ -163,8 +163,11 @@ func (s *serving) run(cmd *cobra.Command) error {
 }
 
 // servedView returns the objects that predict prints for a prediction.
-func servedView(_ *model.Model, p model.Prediction, err error, keep []string, top int) []any {
-	return []any{newPredictionView(p, err, keep, top)}
+func servedView(m *model.Model, p model.Prediction, err error, keep []string, top int) (rows []any) {
+	for _, row := range newForecastTable(m, false).rows(p, newPredictionView(p, err, keep, top)) {
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // openModel is open for a caller that needs only the model.

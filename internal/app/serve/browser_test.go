@@ -60,7 +60,9 @@ func TestBrowserTriesModels(t *testing.T) {
 
 	images := start(t, resnet)
 	best := answer[struct {
-		Predictions []struct{ Classes []struct{ Probability float64 } }
+		Predictions []struct {
+			Classes []struct{ Probability float64 }
+		}
 	}](t, send(images, "/predict?top=1", read(t, photo))).Predictions[0].Classes[0]
 	visit(images)
 	must(t, page.Wait("document.querySelector('[type=file]')"))
