@@ -254,8 +254,12 @@ func (a *agent) report(j *assigned, err error) {
 	}
 	var local *localError
 	log.Error("job failed")
+	var history []*pb.EpochResult // complete, because a search compares trials by their epochs
+	if j.replica != nil && j.task != nil {
+		history = historyMessage(j.task.metrics, shorten(j.replica.history))
+	}
 	a.outbox.Fact(j.id, factFailed, &pb.ConnectRequest{Message: &pb.ConnectRequest_JobFailed{JobFailed: &pb.JobFailed{
-		JobId: j.id, Generation: j.generation, Error: err.Error(), WorkerOnly: errors.As(err, &local),
+		JobId: j.id, Generation: j.generation, Error: err.Error(), WorkerOnly: errors.As(err, &local), History: history,
 	}}})
 }
 

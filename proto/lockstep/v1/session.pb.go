@@ -929,7 +929,9 @@ type JobFailed struct {
 	Error      string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// True if the cause lies only in this worker, such as its disk or its copy of the data.
 	// The job then continues without it.
-	WorkerOnly    bool `protobuf:"varint,4,opt,name=worker_only,json=workerOnly,proto3" json:"worker_only,omitempty"`
+	WorkerOnly bool `protobuf:"varint,4,opt,name=worker_only,json=workerOnly,proto3" json:"worker_only,omitempty"`
+	// The epochs that were finished before the failure.
+	History       []*EpochResult `protobuf:"bytes,5,rep,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -990,6 +992,13 @@ func (x *JobFailed) GetWorkerOnly() bool {
 		return x.WorkerOnly
 	}
 	return false
+}
+
+func (x *JobFailed) GetHistory() []*EpochResult {
+	if x != nil {
+		return x.History
+	}
+	return nil
 }
 
 // Pace is sent every few seconds by every rank of a generation with several ranks. The
@@ -1625,7 +1634,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"generation\x12%\n" +
 	"\x0eweights_sha256\x18\x03 \x01(\tR\rweightsSha256\x122\n" +
 	"\ahistory\x18\x04 \x03(\v2\x18.lockstep.v1.EpochResultR\ahistory\x12\x18\n" +
-	"\astopped\x18\x05 \x01(\tR\astopped\"y\n" +
+	"\astopped\x18\x05 \x01(\tR\astopped\"\xad\x01\n" +
 	"\tJobFailed\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -1633,7 +1642,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"generation\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x1f\n" +
 	"\vworker_only\x18\x04 \x01(\bR\n" +
-	"workerOnly\"k\n" +
+	"workerOnly\x122\n" +
+	"\ahistory\x18\x05 \x03(\v2\x18.lockstep.v1.EpochResultR\ahistory\"k\n" +
 	"\x04Pace\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -1752,19 +1762,20 @@ var file_lockstep_v1_session_proto_depIdxs = []int32{
 	19, // 19: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
 	19, // 20: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
 	23, // 21: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
-	15, // 22: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
-	16, // 23: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
-	17, // 24: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
-	24, // 25: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
-	25, // 26: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
-	26, // 27: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
-	1,  // 28: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	14, // 29: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
-	29, // [29:30] is the sub-list for method output_type
-	28, // [28:29] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	23, // 22: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
+	15, // 23: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
+	16, // 24: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
+	17, // 25: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
+	24, // 26: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
+	25, // 27: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
+	26, // 28: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
+	1,  // 29: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	14, // 30: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	30, // [30:31] is the sub-list for method output_type
+	29, // [29:30] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_session_proto_init() }
