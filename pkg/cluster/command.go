@@ -38,7 +38,7 @@ func newOp(kind string) Op {
 	for _, op := range []Op{
 		&Revoke{}, &Submit{}, &Start{}, &Hold{}, &Progress{}, &Saved{}, &Broken{},
 		&Done{}, &Fail{}, &Cancel{}, &Resume{}, &Note{}, &Delete{}, &AddData{}, &RemoveData{}, &Restrict{}, &Verdict{}, &Pass{},
-		&Stored{}, &Lost{}, &Rewind{}, &Reclaim{}, &Mismatch{},
+		&Stored{}, &Lost{}, &Rewind{}, &Reclaim{}, &Mismatch{}, &StartSearch{}, &RecordTrial{}, &EndSearch{},
 	} {
 		if op.kind() == kind {
 			return op

@@ -1,11 +1,12 @@
 // Package cluster holds the state that the coordinators replicate through Raft
-// (the jobs, their workers and their progress) and the rules that change it.
+// (the jobs, their workers and progress, and hyperparameter searches) and the rules that change it.
 //
 // # Terms
 //
 //	command     an operation with the time and the node that proposed it; one entry of the replicated log
 //	operation   one change of the state: Submit, Start, Hold, Progress, Saved, Broken, Done, Fail, Cancel, Resume, Note,
-//	            Delete, AddData, RemoveData, Restrict, Verdict, Pass, Stored, Lost, Rewind, Reclaim, Mismatch
+//	            Delete, AddData, RemoveData, Restrict, Verdict, Pass, Stored, Lost, Rewind, Reclaim, Mismatch,
+//	            StartSearch, RecordTrial, EndSearch
 //	generation  one fixed set of members with their lanes, numbered from 1
 //	view        what the leader knows but does not replicate: which workers are alive and what they hold
 //	decision    an operation that Plan proposes, with its reason
@@ -29,7 +30,7 @@
 //   - Cursor (the highest reported) and the epochs that History covers go back only in a rollback (see Mismatch).
 //     Reached also goes back when a job continues from an older state.
 //   - Memory is bounded: a job keeps its last 200 events and its last 5 checkpoints, and the last 1000
-//     jobs that have ended are kept.
+//     jobs that have ended are kept, besides the trials of running searches.
 //
 // # Purity
 //

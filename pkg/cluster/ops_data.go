@@ -91,11 +91,17 @@ func (s *State) DataRemoved(ref string) bool {
 	return err != nil
 }
 
-// DataUsers returns the ids of the jobs that have not ended and use a version, oldest first.
+// DataUsers returns the ids of the jobs, then of the searches, that have not ended and use a version,
+// oldest first.
 func (s *State) DataUsers(ref string) (ids []string) {
 	for _, j := range s.Jobs() {
 		if j.Data == ref && !j.Phase.Ended() {
 			ids = append(ids, j.ID)
+		}
+	}
+	for _, h := range s.Searches() {
+		if h.Data == ref && !h.Phase.Ended() {
+			ids = append(ids, h.ID)
 		}
 	}
 	return ids

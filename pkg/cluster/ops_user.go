@@ -52,6 +52,10 @@ type Submit struct {
 	About []byte `json:"about,omitempty"`
 	// Notes are lines for the job's log about what the checks found.
 	Notes []string `json:"notes,omitempty"`
+	// Search and Trial name the trial that the job trains, if any. If that has a job already,
+	// nothing is queued and Apply returns its id.
+	Search string `json:"search,omitempty"`
+	Trial  int    `json:"trial,omitempty"`
 }
 
 func (*Submit) kind() string { return "submit" }
@@ -71,11 +75,19 @@ func (o *Submit) apply(s *State, c Command) (string, error) {
 	if err := o.check(); err != nil {
 		return "", err
 	}
+	if o.Search != "" {
+		return o.submitTrial(s, c)
+	}
 	for _, j := range s.jobs {
 		if o.RequestID != "" && j.RequestID == o.RequestID {
 			return o.repeat(j)
 		}
 	}
+	return o.queue(s, c)
+}
+
+// queue adds the job, if its data exist and its owner may have it.
+func (o *Submit) queue(s *State, c Command) (string, error) {
 	if err := s.hasData(o.Data); err != nil {
 		return "", err
 	}
@@ -86,7 +98,7 @@ func (o *Submit) apply(s *State, c Command) (string, error) {
 	s.retire()
 	j := &Job{
 		ID: fmt.Sprintf("%s-%d", o.Name, s.last), Name: o.Name, Number: s.last,
-		Priority: o.Priority, RequestID: o.RequestID, Owner: o.Owner,
+		Priority: o.Priority, RequestID: o.RequestID, Owner: o.Owner, Search: o.Search,
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters,
@@ -121,7 +133,7 @@ func (s *State) retire() {
 	var oldest *Job
 	ended := 0
 	for _, j := range s.jobs {
-		if !j.Phase.Ended() {
+		if !j.Phase.Ended() || s.searching(j) {
 			continue
 		}
 		ended++
@@ -134,15 +146,23 @@ func (s *State) retire() {
 	}
 }
 
-// Cancel ends a job. Cancelling it again is not an error, but a job that succeeded or
-// failed cannot be cancelled.
+// Cancel ends a job, or a search with its jobs. Cancelling it again is not an error, but one that
+// succeeded or failed cannot be cancelled.
 type Cancel struct {
 	Job string `json:"job"`
+	// Reason is empty if the user cancels the job.
+	Reason string `json:"reason,omitempty"`
 }
 
 func (*Cancel) kind() string { return "cancel" }
 
 func (o *Cancel) apply(s *State, c Command) (string, error) {
+	if h := s.searches[o.Job]; h != nil {
+		if h.Phase == Cancelled {
+			return h.ID, nil
+		}
+		return s.endSearch(c, h.ID, Cancelled, "")
+	}
 	return s.change(o.Job, func(j *Job) error {
 		if j.Phase == Cancelled {
 			return nil
@@ -150,7 +170,7 @@ func (o *Cancel) apply(s *State, c Command) (string, error) {
 		if j.Phase.Ended() {
 			return fmt.Errorf("%w: it has already %s", ErrPhase, j.Phase)
 		}
-		j.end(c, Cancelled, "cancelled by the user")
+		j.end(c, Cancelled, cmp.Or(o.Reason, "cancelled by the user"))
 		j.log(c.At, c.Node, "cancelled at %s", j.Cursor)
 		return nil
 	})
@@ -230,8 +250,8 @@ func (j *Job) forget(c Command, o *Resume) {
 	j.Checkpoints = kept
 }
 
-// Delete forgets a job that has ended. Workers then delete its files. Deleting it again is not an error,
-// because the leader may fail before it has answered.
+// Delete forgets a job or a search that has ended. Workers then delete its files. Deleting it again is not an
+// error, because the leader may fail before it has answered.
 type Delete struct {
 	Job string `json:"job"`
 }
@@ -239,6 +259,9 @@ type Delete struct {
 func (*Delete) kind() string { return "delete" }
 
 func (o *Delete) apply(s *State, _ Command) (string, error) {
+	if h := s.searches[o.Job]; h != nil {
+		return s.deleteSearch(h)
+	}
 	j, err := s.Job(o.Job)
 	if err != nil && slices.ContainsFunc(s.deleted, func(key string) bool { return key == o.Job || idOf(key) == o.Job }) {
 		return o.Job, nil

@@ -104,7 +104,7 @@ func (d Decision) String() string {
 //     job if the others are faster without it, because it computes slowly or its links are slow.
 //  5. The members of a job are in the order in which slow links carry least.
 //
-// Jobs that ended longer ago than View.KeepFor are deleted, by the time that leaders counted (see Pass).
+// Jobs and searches that ended longer ago than View.KeepFor are deleted, by the time that leaders counted (see Pass).
 //
 // A job with a complete checkpoint starts only with a worker whose state is at
 // least as advanced, or from a durable copy. If neither turns up, it goes back to an older one (see Rewind).
@@ -121,7 +121,9 @@ func Plan(s *State, v View) []Decision {
 	for _, j := range queue {
 		switch {
 		case j.Phase.Ended():
-			p.clean(j, v.KeepFor)
+			if s.searches[j.Search] == nil {
+				p.expire(j.ID, j.EndedAfter, v.KeepFor)
+			}
 		case j.Phase == Running && p.reclaims(j): // before another job gets the worker
 			return []Decision{{j.ID, "a worker has returned with a newer checkpoint", &Reclaim{Job: j.ID}}}
 		case j.Phase == Running && p.fault(j) == "":
@@ -130,6 +132,7 @@ func Plan(s *State, v View) []Decision {
 			open = append(open, j)
 		}
 	}
+	p.cleanSearches(v.KeepFor)
 	for i, j := range open {
 		p.place(j, open[i+1:])
 	}
@@ -148,12 +151,12 @@ func Plan(s *State, v View) []Decision {
 	return p.decisions
 }
 
-// clean deletes a job that has ended if it is old enough.
-func (p *planner) clean(j *Job, keep time.Duration) {
-	if keep <= 0 || p.state.passed-j.EndedAfter < keep {
+// expire deletes a job or a search that has ended if it is old enough.
+func (p *planner) expire(id string, endedAfter, keep time.Duration) {
+	if keep <= 0 || p.state.passed-endedAfter < keep {
 		return
 	}
-	p.decisions = append(p.decisions, Decision{j.ID, fmt.Sprintf("it ended more than %s ago", keep), &Delete{Job: j.ID}})
+	p.decisions = append(p.decisions, Decision{id, fmt.Sprintf("it ended more than %s ago", keep), &Delete{Job: id}})
 }
 
 // planner is the working state of one call of Plan.

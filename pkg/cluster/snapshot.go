@@ -29,11 +29,13 @@ type snapshot struct {
 	Passed time.Duration `json:"passed,omitempty"`
 	// Revoked has the revocations of certificates.
 	Revoked []Revocation `json:"revoked,omitempty"`
+	// Searches has the hyperparameter searches, oldest first.
+	Searches []*Search `json:"searches,omitempty"`
 }
 
 // Snapshot returns the state as bytes: equal states give equal bytes.
 func (s *State) Snapshot() ([]byte, error) {
-	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked})
+	b, err := json.Marshal(snapshot{snapshotVersion, s.last, s.mark, s.Jobs(), s.deleted, s.limits, s.allData(), s.faulty, s.passed, s.revoked, s.Searches()})
 	if err != nil {
 		return nil, fmt.Errorf("snapshot: %w", err)
 	}
@@ -41,10 +43,10 @@ func (s *State) Snapshot() ([]byte, error) {
 }
 
 // Clone returns a copy that commands applied to s later do not change. It costs
-// one pointer per job and dataset.
+// one pointer per job, dataset and search.
 func (s *State) Clone() *State {
 	c := &State{jobs: make(map[string]*Job, len(s.jobs)), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
-	c.faulty, c.revoked = s.faulty, s.revoked
+	c.faulty, c.revoked, c.searches = s.faulty, s.revoked, maps.Clone(s.searches)
 	for id, j := range s.jobs {
 		c.jobs[id] = j
 	}
@@ -79,6 +81,9 @@ func Restore(r io.Reader) (*State, error) {
 	}
 	for _, d := range snap.Data {
 		s.data[d.Name] = d
+	}
+	for _, h := range snap.Searches {
+		s.searches[h.ID] = h
 	}
 	return s, nil
 }

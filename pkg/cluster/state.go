@@ -53,6 +53,8 @@ type Job struct {
 	RequestID string `json:"request_id,omitempty"`
 	// Owner is the user who submitted it; empty if unknown.
 	Owner string `json:"owner,omitempty"`
+	// Search is the id of the search that the job is a trial of, if any.
+	Search string `json:"search,omitempty"`
 
 	// What was asked for; fixed at Submit.
 
@@ -178,15 +180,22 @@ type State struct {
 	faulty  map[string]string   // worker -> the incarnation that computed wrongly; never changed, only replaced
 	passed  time.Duration       // see Pass
 	revoked []Revocation        // sorted by name; never changed, only replaced
+
+	searches map[string]*Search // by id
 }
 
 // NewState returns the state before the first command.
-func NewState() *State { return &State{jobs: map[string]*Job{}, data: map[string]*DataSet{}} }
+func NewState() *State {
+	return &State{jobs: map[string]*Job{}, data: map[string]*DataSet{}, searches: map[string]*Search{}}
+}
 
 // Job returns the job with this id, or ErrNotFound.
 func (s *State) Job(id string) (*Job, error) {
 	if j, ok := s.jobs[id]; ok {
 		return j, nil
+	}
+	if s.searches[id] != nil {
+		return nil, fmt.Errorf("job %q: %w: it is a search, which `lockstep searches %s` shows and `lockstep tune --attach %[3]s` follows", id, ErrNotFound, id)
 	}
 	return nil, fmt.Errorf("job %q: %w", id, ErrNotFound)
 }
@@ -239,7 +248,7 @@ func (s *State) queue() []*Job {
 	})
 }
 
-// Apply executes c and returns the id of its job or the name of its dataset. If it refuses c, it
+// Apply executes c and returns the id of its job or search, or the name of its dataset. If it refuses c, it
 // changes nothing and returns one of the package's errors, wrapped. It never panics, whatever c
 // contains.
 func (s *State) Apply(c Command) (string, error) {

@@ -182,6 +182,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterCertificatesServer(c.server, &certificates{c: c})
 	pb.RegisterGroupServer(c.server, &admin{c: c, jobs: jobs})
 	pb.RegisterDataSetsServer(c.server, &datasets{c: c, jobs: jobs})
+	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessions{c: c})
 	pb.RegisterFilesServer(c.server, &blobstore.Server{Store: c.data.store, Accepts: true})
 	pb.RegisterStorageServer(c.server, &storage{c: c})

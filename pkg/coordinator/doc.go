@@ -23,14 +23,14 @@
 //
 // # What survives a failure
 //
-// Raft keeps jobs, generations, cursors, checkpoints and histories. They survive
-// the loss of any minority of the nodes, and a restart of all. Sessions and the
+// Raft keeps jobs, generations, cursors, checkpoints, histories and searches. They
+// survive the loss of any minority of the nodes, and a restart of all. Sessions and the
 // measurements of single steps exist only in the leader's memory. A new leader
 // starts without them. It gives the workers time to find it, at most WorkerTTL,
 // before it declares any of them lost.
 //
 // # Goroutines
 //
-// Run owns all goroutines: the acceptor, the gRPC server, the web UI, Raft, the leader's loop,
-// and one receiver for each session. It returns after they have ended.
+// Run owns all goroutines: the acceptor, the gRPC server, the web UI, Raft, the leader's loop and
+// searches, and one receiver for each session. It returns after they have ended.
 package coordinator

@@ -23,13 +23,14 @@ const (
 	downloadKeepalive = 5 * time.Second
 )
 
-// Download sends a job's model, after verifying it and, if necessary, repairing it from another copy.
+// Download sends the model of a job or of the winner of a search, after verifying it and, if necessary,
+// repairing it from another copy.
 func (s *jobs) Download(r *pb.DownloadRequest, stream pb.Jobs_DownloadServer) error {
 	l, err := s.leader()
 	if err != nil {
 		return err
 	}
-	j, err := s.c.fsm.job(r.JobId)
+	j, err := s.c.modelJob(r.JobId)
 	if err != nil {
 		return s.c.toStatus(err)
 	}

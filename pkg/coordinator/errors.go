@@ -23,7 +23,7 @@ func (c *Coordinator) toStatus(err error) error {
 		return nil
 	case errors.Is(err, errNotLeading):
 		return c.notLeader(codes.Unavailable, err.Error())
-	case errors.Is(err, cluster.ErrNotFound):
+	case errors.Is(err, cluster.ErrNotFound), errors.Is(err, cluster.ErrNoSearch):
 		return status.Error(codes.NotFound, err.Error())
 	case errors.Is(err, cluster.ErrPhase), errors.Is(err, cluster.ErrStale), errors.Is(err, cluster.ErrNoData):
 		return status.Error(codes.FailedPrecondition, err.Error())

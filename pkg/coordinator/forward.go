@@ -72,6 +72,7 @@ func forwards(method string) bool {
 		strings.HasPrefix(method, "/"+pb.Jobs_ServiceDesc.ServiceName+"/") ||
 		method == pb.Submissions_Progress_FullMethodName ||
 		strings.HasPrefix(method, "/"+pb.History_ServiceDesc.ServiceName+"/") ||
+		strings.HasPrefix(method, "/"+pb.Searches_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.DataSets_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Certificates_ServiceDesc.ServiceName+"/") ||
 		strings.HasPrefix(method, "/"+pb.Group_ServiceDesc.ServiceName+"/") && method != pb.Group_State_FullMethodName
@@ -89,6 +90,9 @@ func (c *Coordinator) forwardUnary(ctx context.Context, req any, info *grpc.Unar
 	}
 	if r, ok := req.(*pb.SubmitRequest); ok && r.RequestId == "" {
 		r.RequestId = rand.Text()
+	}
+	if r, ok := req.(*pb.SubmitSearchRequest); ok && r.Job != nil && r.Job.RequestId == "" {
+		r.Job.RequestId = rand.Text()
 	}
 	deadline := time.Now().Add(leaderTimeout)
 	for {

@@ -167,6 +167,9 @@ func (s *jobs) get(id string) (*pb.Job, error) {
 
 // Cancel ends a job.
 func (s *jobs) Cancel(ctx context.Context, r *pb.CancelRequest) (*pb.CancelResponse, error) {
+	if _, err := s.get(r.JobId); err != nil { // the operation would also cancel a search
+		return nil, err
+	}
 	if err := s.checkOwner(ctx, r.JobId); err != nil {
 		return nil, err
 	}
@@ -207,7 +210,7 @@ func (s *jobs) Resume(ctx context.Context, r *pb.ResumeRequest) (*pb.ResumeRespo
 	return &pb.ResumeResponse{Job: job}, err
 }
 
-// Delete forgets a job that has ended.
+// Delete forgets a job or a search that has ended.
 func (s *jobs) Delete(ctx context.Context, r *pb.DeleteRequest) (*pb.DeleteResponse, error) {
 	if err := s.checkOwner(ctx, r.JobId); err != nil {
 		return nil, err

@@ -42,6 +42,8 @@ type leader struct {
 	kick  chan struct{} // wakes the loop; has room for one
 	// counted is when the loop last counted the time that passes.
 	counted time.Time
+	// blocked maps the id of a search to the reason why its next trial cannot be submitted.
+	blocked sync.Map
 
 	mu       sync.Mutex // guards what follows
 	settled  bool       // see cluster.View
@@ -113,10 +115,11 @@ func newLeader(ctx context.Context, c *Coordinator) *leader {
 	l.ctx, l.end = context.WithCancel(ctx)
 	go func() {
 		defer close(l.done)
-		var adopting sync.WaitGroup
-		adopting.Go(l.adoptModels)
+		var background sync.WaitGroup
+		background.Go(l.adoptModels)
+		background.Go(l.runSearches)
 		l.loop()
-		adopting.Wait()
+		background.Wait()
 	}()
 	return l
 }

@@ -27,6 +27,7 @@ func requiredRole(method string) secure.Role {
 	switch method {
 	case pb.Jobs_List_FullMethodName, pb.Jobs_Get_FullMethodName, pb.Jobs_Watch_FullMethodName, pb.Jobs_Logs_FullMethodName,
 		pb.Jobs_Nodes_FullMethodName, pb.Jobs_Download_FullMethodName, pb.History_Describe_FullMethodName, pb.History_Trace_FullMethodName,
+		pb.Searches_List_FullMethodName, pb.Searches_Get_FullMethodName, pb.Searches_Watch_FullMethodName,
 		pb.DataSets_List_FullMethodName, pb.Group_Limit_FullMethodName: // which itself refuses changes
 		return secure.View
 	case pb.Files_Missing_FullMethodName, pb.Files_Send_FullMethodName, pb.DataSets_Add_FullMethodName, pb.DataSets_Remove_FullMethodName,
@@ -40,7 +41,7 @@ func requiredRole(method string) secure.Role {
 	switch service, _, _ := strings.Cut(strings.TrimPrefix(method, "/"), "/"); {
 	case strings.HasPrefix(service, "grpc."): // health and reflection
 		return secure.View
-	case service == pb.Jobs_ServiceDesc.ServiceName, service == pb.History_ServiceDesc.ServiceName:
+	case service == pb.Jobs_ServiceDesc.ServiceName, service == pb.History_ServiceDesc.ServiceName, service == pb.Searches_ServiceDesc.ServiceName:
 		return secure.Submit
 	case service == pb.Group_ServiceDesc.ServiceName, service == pb.Certificates_ServiceDesc.ServiceName:
 		return secure.Admin
@@ -107,15 +108,21 @@ func (c caller) onBehalf(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, userKey, c.name, roleKey, c.Role.String())
 }
 
-// checkOwner returns an error if the user may change only jobs of their own, and this is another's.
+// checkOwner returns an error if the user may change only jobs and searches of their own, and this is
+// another's.
 func (s *jobs) checkOwner(ctx context.Context, id string) error {
 	who := userOf(ctx)
-	j, err := s.c.fsm.job(id)
-	if err != nil || who.Role > secure.Submit || j.Owner == "" || j.Owner == who.name {
+	var owner string
+	if h, err := s.c.fsm.search(id); err == nil {
+		owner = h.Owner
+	} else if j, err := s.c.fsm.job(id); err == nil {
+		owner = j.Owner
+	}
+	if who.Role > secure.Submit || owner == "" || owner == who.name {
 		return nil // what follows reports a job that is not there
 	}
 	return status.Errorf(codes.PermissionDenied, "%s belongs to %s: your certificate has the role %s, which only allows to change your own jobs; ask %s or an administrator",
-		id, j.Owner, who.Role, j.Owner)
+		id, owner, who.Role, owner)
 }
 
 // allow returns an error if the caller may not call the method.

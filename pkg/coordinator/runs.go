@@ -28,6 +28,8 @@ type records struct {
 	store runs.Store
 	index *runs.Index // lists them on the web UI
 
+	trials map[string]*trialLabels // by search; only run uses it
+
 	mu   sync.Mutex      // guards busy
 	busy map[string]bool // jobs that are being recorded
 
@@ -49,6 +51,7 @@ func (r *records) run(ctx context.Context) {
 				r.following.Go(func() { r.follow(ctx, j.ID) })
 			}
 		}
+		r.labelTrials()
 	}
 }
 
@@ -91,6 +94,7 @@ func (r *records) copy(ctx context.Context, run *runs.Recorder) error {
 		return err
 	}
 	if j, err := r.c.fsm.job(run.ID()); err == nil {
+		r.joinSearch(run, j)
 		if err := run.Describe(&pb.DescribeResponse{About: j.About}); err != nil {
 			return err
 		}

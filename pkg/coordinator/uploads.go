@@ -78,12 +78,19 @@ func newData(c *Coordinator) (d *data, err error) {
 	return d, nil
 }
 
-// needs lists the data of jobs that have not ended, and then the named datasets.
+// needs lists the data of jobs and searches that have not ended, and then the named datasets.
 func (d *data) needs() (all []need) {
 	state := d.c.fsm.clone()
 	for _, j := range state.Jobs() {
 		if blobstore.IsID(j.DataRoot) && !j.Phase.Ended() {
 			all = append(all, need{root: j.DataRoot, ref: j.Data, job: j.ID, workers: j.Members})
+		}
+	}
+	for _, h := range state.Searches() {
+		for _, root := range h.Uploads {
+			if !h.Phase.Ended() {
+				all = append(all, need{root: root, job: h.ID})
+			}
 		}
 	}
 	for _, s := range state.DataSets() {

@@ -15,8 +15,7 @@ import (
 )
 
 func newCancel() *cobra.Command {
-	return jobControl("cancel JOB…", "Cancel jobs; their last checkpoints are kept",
-		func(ctx context.Context, c *client.Client, id string) (*pb.Job, error) { return c.Cancel(ctx, id) })
+	return jobControl("cancel JOB…", "Cancel jobs or searches; the last checkpoints are kept", cancelJobOrSearch)
 }
 
 func newResume() *cobra.Command {
@@ -69,7 +68,7 @@ func newDelete() *cobra.Command {
 	var s session
 	cmd := &cobra.Command{
 		Use:   "delete JOB…",
-		Short: "Delete jobs that have ended, with their checkpoints and models",
+		Short: "Delete jobs or searches that have ended, with their checkpoints and models",
 		Args:  cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return s.eachJob(cmd.Context(), args, func(ctx context.Context, c *client.Client, id string) error {
@@ -117,7 +116,7 @@ func newDownload() *cobra.Command {
 	var path string
 	cmd := &cobra.Command{
 		Use:   "download JOB",
-		Short: "Download the model of a job that has succeeded",
+		Short: "Download the model of a job that has succeeded, or of the winner of a search",
 		Args:  cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if path == "" {

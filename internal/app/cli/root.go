@@ -71,7 +71,7 @@ func (p Program) root() *cobra.Command {
 	}
 	add(groupStart, newDemo(p.reader()), newExample(), newTrain(p.reader()), newCV(p.reader()), newTune(p.reader()), newRuns(), newUI())
 	add(groupCluster, newUp(), newNodes(), newWorkers(), newCluster(), newCerts())
-	add(groupJobs, newSubmit(p.reader()), newJobs(), newWatch(p.reader()), newLogs(), newCancel(), newResume(), newDelete(), newDownload(), newTrace())
+	add(groupJobs, newSubmit(p.reader()), newJobs(), newSearches(), newWatch(p.reader()), newLogs(), newCancel(), newResume(), newDelete(), newDownload(), newTrace())
 	add(groupModels, newInit(p.reader()), newValidate(p.reader()), newData(p.reader()), newEval(p.reader()), newPredict(p.reader()), newExplain(p.reader()), newSample(p.reader()), newGenerate(p.reader()), newServe(p.reader()), newVerify(p.reader()), newExport(p.reader()), newImport(), newLayers(p.reader()), newSchema(p.reader()))
 	add(groupMachine, newBench(), newVersion())
 	root.SetCompletionCommandGroupID(groupMachine)

@@ -27,6 +27,7 @@ func newRuns() *cobra.Command {
 	var k keptRuns
 	var name string
 	var limit int
+	var asCSV bool
 	cmd := &cobra.Command{
 		Use:   "runs",
 		Short: "List, compare and delete training runs on this machine",
@@ -36,7 +37,7 @@ their validation and test results. In a narrow terminal a run takes several line
 Each run has a folder with its job file and the metrics of each epoch and step
 (epochs.json, steps.csv), also in TensorBoard's format: pass the folder of all
 runs to tensorboard --logdir.`,
-		Example: "  lockstep runs\n  lockstep runs compare digits-20261219-183301 digits-20261219-184512\n  lockstep runs delete digits-20261219-183301",
+		Example: "  lockstep runs\n  lockstep runs --csv > runs.csv\n  lockstep runs compare digits-20261219-183301 digits-20261219-184512\n  lockstep runs delete digits-20261219-183301",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			s, err := k.store()
@@ -56,6 +57,9 @@ runs to tensorboard --logdir.`,
 					all = append(all, s)
 				}
 			}
+			if asCSV {
+				return writeRunsCSV(cmd.OutOrStdout(), all)
+			}
 			if len(all) == 0 && len(found.Rows) > 0 && !k.asJSON {
 				_, err := fmt.Fprintf(cmd.OutOrStdout(), "none of the %s in %s has a job whose name contains %q\n", plural(len(found.Rows), "run"), s.Dir, name)
 				return err
@@ -65,8 +69,10 @@ runs to tensorboard --logdir.`,
 	}
 	cmd.Flags().StringVar(&name, "name", "", "only runs of jobs whose name contains this")
 	cmd.Flags().IntVar(&limit, "limit", 0, "list only this many of the newest runs; 0 for all")
+	cmd.Flags().BoolVar(&asCSV, "csv", false, "print CSV: a row for each run, with its results and settings")
 	k.folder.addFlag(cmd.PersistentFlags())
 	cmd.PersistentFlags().BoolVar(&k.asJSON, "json", false, "print JSON")
+	cmd.MarkFlagsMutuallyExclusive("csv", "json")
 	cmd.AddCommand(k.newShow(), k.newCompare(), k.newExport(), k.newDelete())
 	return cmd
 }

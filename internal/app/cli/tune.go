@@ -1,54 +1,57 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
+	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// tuning is a hyperparameter search on a local cluster of its own.
+// tuning is a hyperparameter search: on a running cluster, or on a local one of its own.
 type tuning struct {
-	file    jobFile
-	cluster localcluster.Config
-	runs    runsFolder
-	search  string // file with the search section; "" is the job file
-	out     string
-	trials  int
-	method  string
-	rate    bool
-	asJSON  bool
+	file     jobFile
+	search   string // file with the search section; "" is the job file
+	out      string
+	trials   int
+	method   string
+	parallel int
+	rate     bool
+	asJSON   bool
 
-	spec     *job.Spec
-	text     []byte
-	plan     *tune.Search
-	study    tune.Study
-	warnings []string
+	// For a local search.
+	cluster   localcluster.Config
+	runs      runsFolder
+	studyFile string
+	study     *tune.Study
+
+	// For a search on a running cluster.
+	session session
+	send    upload
+	detach  bool
+	attach  string // id of the search
+
+	job       search.Job
+	section   []byte // YAML with the search section
+	plan      *tune.Search
+	objective tune.Objective
 }
 
-func newTune(r job.Reader) *cobra.Command {
-	t := tuning{file: jobFile{reader: r}}
-	cmd := &cobra.Command{
-		Use:   "tune FILE",
-		Short: "Run a hyperparameter search, and write the best job file",
-		Long: `Run a hyperparameter search. The search section of the job file names the
+const tuneHelp = `Run a hyperparameter search. The search section of the job file names the
 fields to try:
 
   search:
@@ -61,16 +64,40 @@ fields to try:
 
 The job is first trained as it is, as the baseline. Each trial then trains it
 with other values; successive halving stops bad trials early. The best job file
-is written at the end, and training it gives exactly the printed result. Run the
-same command again to resume after an interruption, or with more --trials.
+is written at the end, and training it gives exactly the printed result.
+
+Without --coordinators the trials train on this machine. Run the same command
+again to resume after an interruption, or with more --trials.
+
+With --coordinators the cluster runs the search, and continues when this command
+ends. --attach follows it again. The commands cancel, delete and download take
+the id of a search, and lockstep searches lists all.
 
 --lr searches for the learning rate alone, in short trainings, without a search
-section.`,
-		Example: "  lockstep tune job.yaml --workers 4\n  lockstep tune job.yaml --trials 60 --method random\n  lockstep tune job.yaml --lr",
-		Args:    cobra.ExactArgs(1),
+section.`
+
+func newTune(r job.Reader) *cobra.Command {
+	t := tuning{file: jobFile{reader: r}}
+	cmd := &cobra.Command{
+		Use:   "tune FILE",
+		Short: "Run a hyperparameter search, and write the best job file",
+		Long:  tuneHelp,
+		Example: "  lockstep tune job.yaml --workers 4\n  lockstep tune job.yaml --trials 60 --method random\n  lockstep tune job.yaml --lr\n" +
+			"  lockstep tune job.yaml -c 10.0.0.1:7400 --detach\n  lockstep tune --attach digits-search-7 -c 10.0.0.1:7400",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if t.attach == "" {
+				return cobra.ExactArgs(1)(cmd, args)
+			}
+			if len(args) > 0 {
+				return errors.New("--attach takes no job file: the cluster has it")
+			}
+			return nil
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			t.file.path = args[0]
-			return t.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr())
+			if len(args) > 0 {
+				t.file.path = args[0]
+			}
+			return t.run(cmd)
 		},
 	}
 	f := cmd.Flags()
@@ -80,172 +107,119 @@ section.`,
 	f.StringVar(&t.search, "search", "", "file with the search section (default: the job file)")
 	f.IntVar(&t.trials, "trials", 0, "number of trials, instead of search.trials")
 	f.StringVar(&t.method, "method", "", "bayes, random or grid, instead of search.method")
-	f.IntVar(&t.study.Parallel, "parallel", 0, "number of trials at a time (default: the number of workers)")
+	f.IntVar(&t.parallel, "parallel", 0, fmt.Sprintf("maximum number of trials at a time (default: %d for bayes, whose trials depend on it; otherwise one per worker)", tune.DefaultParallel))
 	f.BoolVar(&t.rate, "lr", false, "search for the learning rate alone")
-	f.StringVar(&t.study.File, "study", "", "file that stores the trials (default: the job file's name.study.json)")
+	f.StringVar(&t.studyFile, "study", "", "file that stores the trials of a local search (default: the job file's name.study.json)")
 	f.StringVarP(&t.out, "out", "o", "", "job file to write (default: the job file's name.best.yaml)")
 	t.runs.addFlag(f)
+	t.session.addFlags(f)
+	at := f.Lookup("coordinators")
+	at.DefValue, at.Usage = "", "run the search on the cluster whose coordinators have these addresses, host:port"
+	t.send.addFlag(f)
+	f.BoolVarP(&t.detach, "detach", "d", false, "print the id of the search on the cluster, and do not follow it")
+	f.StringVar(&t.attach, "attach", "", "follow the search on the cluster that has this id")
 	addJSON(cmd, &t.asJSON)
 	return cmd
 }
 
-// prepare reads the job file and the search, and completes the settings.
-func (t *tuning) prepare(ctx context.Context) (err error) {
-	spec, request, err := t.file.read(ctx)
-	if err != nil {
-		return err
+// run searches where the flags say.
+func (t *tuning) run(cmd *cobra.Command) error {
+	ctx, stdout, stderr := cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr()
+	addresses := strings.Join(t.session.coordinators, ",")
+	_, notCount := strconv.Atoi(addresses) // for train and up, LOCKSTEP_COORDINATORS may be a number
+	switch {
+	case t.file.path == "":
+		return t.session.follow(ctx, func(ctx context.Context, c *client.Client) error { return t.attachTo(ctx, c, stdout, stderr) })
+	case cmd.Flags().Changed("coordinators") && addresses != "" && notCount != nil:
+		for _, name := range []string{"workers", "threads", "study"} {
+			if cmd.Flags().Changed(name) {
+				fmt.Fprintf(stderr, "lockstep: warning: --%s has no effect on a cluster; --coordinators= searches on this machine\n", name)
+			}
+		}
+		return t.runOnCluster(ctx, stdout, stderr)
+	case t.detach:
+		return usageError{errors.New("--detach needs a cluster that continues the search: give --coordinators")}
 	}
-	if t.spec, err = resolve(ctx, spec, request.GetDataRoot(), os.Stderr); err != nil {
-		return err
+	return t.runLocally(ctx, stdout, stderr)
+}
+
+// prepare reads the job file and the search, and completes the settings. It returns the job with
+// the request that submits it.
+func (t *tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.SubmitRequest, err error) {
+	if t.parallel < 0 {
+		return nil, nil, usageError{fmt.Errorf("--parallel %d: expected at least 1", t.parallel)}
 	}
-	if t.text, err = os.ReadFile(t.file.path); err != nil {
-		return usageError{err}
+	if spec, request, err = t.file.read(ctx); err != nil {
+		return nil, nil, err
 	}
-	if t.cluster.Workers < 1 {
-		return usageError{fmt.Errorf("--workers %d: a search needs at least one", t.cluster.Workers)}
+	t.job = search.Job{Reader: t.file.reader, File: t.file.path, Resolved: spec}
+	if t.job.Text, err = os.ReadFile(t.file.path); err != nil {
+		return nil, nil, usageError{err}
 	}
-	if t.study.Parallel = cmp.Or(t.study.Parallel, t.cluster.Workers); t.study.Parallel < 1 {
-		return usageError{fmt.Errorf("--parallel %d: expected at least 1", t.study.Parallel)}
+	if t.file.permit == nil || t.rate && spec.Data.Name == "" { // a cluster resolves the job itself, and may be the only one with the data
+		if t.job.Resolved, err = resolve(ctx, spec, request.GetDataRoot(), os.Stderr); err != nil {
+			return nil, nil, err
+		}
 	}
 	base := strings.TrimSuffix(t.file.path, filepath.Ext(t.file.path))
-	t.study.File, t.out = cmp.Or(t.study.File, base+".study.json"), cmp.Or(t.out, base+".best.yaml")
-	text := t.text
-	if t.search != "" {
-		if text, err = os.ReadFile(t.search); err != nil {
-			return usageError{err}
+	t.studyFile, t.out = cmp.Or(t.studyFile, base+".study.json"), cmp.Or(t.out, base+".best.yaml")
+	if t.section = t.job.Text; t.search != "" {
+		if t.section, err = os.ReadFile(t.search); err != nil {
+			return nil, nil, usageError{err}
 		}
 	}
 	if t.rate {
-		text = []byte(rateSearch(t.spec.Net.Optimizer.Kind))
-		t.file.overrides = append(t.file.overrides, fmt.Sprintf("steps=%d", rateSteps))
-		t.study.File = ""
+		steps := fmt.Sprintf("steps=%d", rateSteps)
+		t.file.overrides, request.Overrides = append(t.file.overrides, steps), append(request.Overrides, steps)
+		t.section, t.studyFile, t.out = []byte(rateSearch(t.job.Resolved.Net.Optimizer.Kind)), "", ""
+	} else if err := checkOut(t.out); err != nil {
+		return nil, nil, err
 	}
-	t.plan, err = tune.Parse(text, t.trials, t.method)
+	t.job.Overrides = t.file.settings()
+	t.plan, err = tune.Parse(t.section, t.trials, t.method)
 	if errors.Is(err, tune.ErrNoSearch) {
-		return usageError{hint{fmt.Errorf("%s has no search section", cmp.Or(t.search, t.file.path)), "`lockstep tune --help` shows one"}}
+		err = hint{fmt.Errorf("%s has no search section", cmp.Or(t.search, t.file.path)), "`lockstep tune --help` shows one"}
 	}
 	if err != nil {
-		return usageError{err}
+		return nil, nil, usageError{err}
 	}
-	s := &t.study
-	s.ID = t.spec.Name + time.Now().Format("-20060102-150405-") + strings.ToLower(rand.Text()[:3])
-	s.Search, s.Job, s.Epochs, s.EarlyStop = t.plan, t.spec.Canonical(), t.spec.Epochs, t.spec.Net.EarlyStop != nil
-	s.Digests, s.IsBaseline = t.digests, t.isBaseline
-	return t.checkSearch()
+	t.objective = t.job.Objective(t.plan)
+	return spec, request, nil
 }
 
-// checkSearch refuses a search whose fields or metric do not fit the job, and notes warnings.
-func (t *tuning) checkSearch() (err error) {
-	names := append([]string{"loss"}, t.spec.Net.MetricNames()...)
-	if !slices.Contains(names, t.plan.Metric) {
-		return usageError{fmt.Errorf("search.metric is %q; expected one of %s, which the job measures", t.plan.Metric, strings.Join(names, ", "))}
+// warn prints the warnings about the fields of the search, and about its split.
+func (t *tuning) warn(stderr io.Writer, warnings []string) {
+	if t.objective.Split != "validation" && !t.rate {
+		warnings = append(warnings, fmt.Sprintf("trials are ranked on the %s data, which makes the best result optimistic; add data.validation, such as {fraction: 0.2}", t.objective.Split))
 	}
-	if t.warnings, err = t.plan.Check(t.spec.Data.Format); err != nil {
-		return usageError{err}
-	}
-	if t.split() != "validation" && !t.rate {
-		t.warnings = append(t.warnings, fmt.Sprintf("trials are ranked on the %s data, which makes the best result optimistic; add data.validation, such as {fraction: 0.2}", t.split()))
-	}
-	var settings []string
-	for _, f := range t.plan.Fields {
-		settings = append(settings, f.Middle())
-	}
-	if _, err := t.trialSpec(settings); err != nil {
-		return usageError{fmt.Errorf("search.fields: %w", err)}
-	}
-	return nil
-}
-
-// split returns the data that trials are ranked on.
-func (t *tuning) split() string {
-	switch {
-	case !t.spec.Data.Validation.IsZero():
-		return "validation"
-	case !t.spec.Data.Test.IsZero():
-		return "test"
-	}
-	return "training"
-}
-
-// run searches and writes the best job file.
-func (t *tuning) run(ctx context.Context, stdout, stderr io.Writer) error {
-	if err := t.prepare(ctx); err != nil {
-		return err
-	}
-	if !t.rate {
-		if err := checkOut(t.out); err != nil {
-			return err
-		}
-	}
-	for _, warning := range t.warnings {
+	for _, warning := range warnings {
 		fmt.Fprintln(stderr, "lockstep: warning:", warning)
 	}
-	progress := stdout
+}
+
+// progress returns where the lines of finished trials go.
+func (t *tuning) progress(stdout, stderr io.Writer) io.Writer {
 	if t.asJSON {
-		progress = stderr
+		return stderr
 	}
-	t.cluster.Coordinators = 1
-	var report *tune.Report
-	err := withCluster(ctx, t.cluster, stderr, func(ctx context.Context, c *client.Client, _ *localcluster.Cluster) (err error) {
-		defer t.runs.show(ctx, stderr)()
-		t.study.Run = func(ctx context.Context, trial tune.Trial, epoch func(float64)) (tune.Outcome, error) {
-			return t.train(ctx, c, trial, epoch, stderr)
-		}
-		t.study.Finished = func(trial tune.Trial) {
-			fmt.Fprintln(progress, t.line(trial))
-			t.label(trial, false, stderr)
-		}
-		report, err = t.study.Do(ctx)
-		return err
-	})
-	if errors.Is(err, tune.ErrOther) {
-		return usageError{err}
-	}
-	if err != nil {
-		if t.study.File != "" && ctx.Err() != nil {
-			fmt.Fprintf(stderr, "%s has the finished trials; the same command resumes the search\n", t.study.File)
-		}
-		return err
-	}
-	return t.conclude(report, stdout, stderr)
+	return stdout
 }
 
-// trialSpec returns the job of a trial.
-func (t *tuning) trialSpec(settings []string) (*job.Spec, error) {
-	return t.file.reader.Decode(t.file.path, t.text, slices.Concat(t.file.settings(), settings))
-}
-
-// isBaseline reports whether settings leave the job as it is.
-func (t *tuning) isBaseline(settings []string) bool {
-	baseline, err := t.trialSpec(nil)
+// otherFiles returns the jobs of those choices of the search that read other files than the job.
+func (t *tuning) otherFiles() (specs []*job.Spec) {
+	base, err := t.job.Trial(nil)
 	if err != nil {
-		return false
-	}
-	trial, err := t.trialSpec(settings)
-	return err == nil && bytes.Equal(trial.Canonical(), baseline.Canonical())
-}
-
-// digests hashes the files that the job reads, and those that the search lists as choices.
-func (t *tuning) digests(ctx context.Context) (map[string]string, error) {
-	root, err := t.file.root()
-	if err != nil {
-		return nil, err
-	}
-	digests, err := prepare.Digests(ctx, t.spec, root)
-	if err != nil {
-		return nil, usageError{err}
+		return nil
 	}
 	for _, f := range t.plan.Fields {
 		for _, choice := range f.Choices() {
-			spec, err := t.trialSpec([]string{choice})
-			if err != nil || spec.Start.Weights == t.spec.Start.Weights && maps.Equal(maps.Collect(spec.Data.Fields()), maps.Collect(t.spec.Data.Fields())) {
-				continue
+			spec, err := t.job.Trial([]string{choice})
+			if err == nil && (spec.Start.Weights != base.Start.Weights || !maps.Equal(maps.Collect(spec.Data.Fields()), maps.Collect(base.Data.Fields()))) {
+				specs = append(specs, spec)
 			}
-			more, _ := prepare.Digests(ctx, spec, root) // the trial reports a file that it cannot read
-			maps.Copy(digests, more)
 		}
 	}
-	return digests, nil
+	return specs
 }
 
 // rateSteps is the length of a training that tries a learning rate.

@@ -18,8 +18,10 @@ func TestTuneMetric(t *testing.T) {
 			t.Fatal(err)
 		}
 		tuning := tuning{file: jobFile{path: file}}
-		tuning.cluster.Workers = 1
-		if err := tuning.prepare(t.Context()); (err == nil) != ok || !ok && !strings.Contains(err.Error(), "loss, accuracy, recall_0, recall_1") {
+		if _, _, err := tuning.prepare(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := tuning.job.Check(tuning.plan); (err == nil) != ok || !ok && !strings.Contains(err.Error(), "loss, accuracy, recall_0, recall_1") {
 			t.Errorf("metric %s: %v", metric, err)
 		}
 	}
@@ -35,14 +37,13 @@ func TestTuneDigests(t *testing.T) {
 		}
 	}
 	tuning := tuning{file: jobFile{path: filepath.Join(dir, "job.yaml")}}
-	tuning.cluster.Workers = 1
-	if err := tuning.prepare(t.Context()); err != nil {
+	if _, _, err := tuning.prepare(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if digests, err := tuning.study.Digests(t.Context()); err != nil || len(digests) != 2 {
+	if digests, err := tuning.digests(t.Context()); err != nil || len(digests) != 2 {
 		t.Errorf("digests %v, %v; want one for each file", digests, err)
 	}
-	if !tuning.isBaseline([]string{"data.train=a.csv"}) || tuning.isBaseline([]string{"data.train=b.csv"}) {
+	if study := tuning.job.Study(tuning.plan, 0); !study.IsBaseline([]string{"data.train=a.csv"}) || study.IsBaseline([]string{"data.train=b.csv"}) {
 		t.Error("only a.csv is the job as it is")
 	}
 }

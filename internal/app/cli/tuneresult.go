@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -17,6 +16,7 @@ import (
 // tuned is the output of tune --json. Within trials lower is better: a metric that is maximized
 // appears negated there, but not in Result.
 type tuned struct {
+	Search     string            `json:"search,omitempty"` // the id of a search on a cluster
 	Metric     string            `json:"metric"`
 	Split      string            `json:"split"`
 	Best       *tune.Trial       `json:"best"`
@@ -47,39 +47,18 @@ func (t *tuning) line(trial tune.Trial) string {
 
 // resultText formats the result of a trial: validation loss 0.25.
 func (t *tuning) resultText(trial *tune.Trial) string {
-	return t.split() + " " + t.plan.Metric + " " + number(float64(t.signed(trial.Result)))
+	return t.objective.String() + " " + number(float64(t.objective.Signed(trial.Result)))
 }
 
-// winner returns the best training of a search, or why there is none.
-func (t *tuning) winner(report *tune.Report) (*tune.Trial, error) {
-	trials := report.Trials
-	if len(trials) > 0 && !slices.ContainsFunc(trials, func(trial tune.Trial) bool { return trial.Error == "" }) {
-		return nil, fmt.Errorf("every trial failed; trial 1: %s", trials[0].Error)
-	}
-	if best := report.Best(); best != nil {
-		return best, nil
-	}
-	return nil, hint{errors.New("no trial finished with a defined " + t.split() + " " + t.plan.Metric),
-		"choose another search.metric, or narrow the fields; `lockstep runs` shows the trials"}
-}
-
-// conclude writes the best job file, marks its run, and prints the result.
-func (t *tuning) conclude(report *tune.Report, out, warn io.Writer) error {
-	best, err := t.winner(report)
-	if err != nil {
-		return err
-	}
-	result := tuned{Metric: t.plan.Metric, Split: t.split(), Best: best, Result: t.signed(best.Result),
+// conclude writes the best job file and prints the result. id is that of a search on a cluster, or "".
+func (t *tuning) conclude(report *tune.Report, best *tune.Trial, id string, out io.Writer) error {
+	result := tuned{Search: id, Metric: t.objective.Metric, Split: t.objective.Split, Best: best, Result: t.objective.Signed(best.Result), Job: t.out,
 		Importance: t.plan.Importances(report.Trials, t.plan.Seed), Baseline: report.Baseline, Trials: report.Trials}
-	for _, trial := range slices.Concat([]tune.Trial{report.Baseline}, report.Trials) {
-		t.label(trial, trial.Run == best.Run, warn)
-	}
-	if !t.rate {
-		spec, err := t.file.reader.Decode(t.file.path, t.text, slices.Concat(t.file.overrides, best.Settings))
+	if t.out != "" {
+		spec, err := t.file.reader.Decode(t.job.File, t.job.Text, slices.Concat(t.file.overrides, best.Settings))
 		if err != nil {
 			return err
 		}
-		result.Job = t.out
 		if err := replaceFile(t.out, func(w io.Writer) error {
 			_, err := w.Write(spec.Canonical())
 			return err
@@ -116,12 +95,18 @@ func (t *tuning) print(out io.Writer, r *tuned) error {
 	if r.Job != "" {
 		fmt.Fprintf(out, "\n%s gives this result: lockstep train %s%s\n", t.out, t.out, t.rootFlag())
 	}
+	if r.Search != "" {
+		fmt.Fprintf(out, "the cluster has its model: lockstep download %s\n", r.Search)
+	}
 	return nil
 }
 
 // rootFlag returns the flag that the written job file needs to find the data; empty if it lies
 // beside the job file that was searched.
 func (t *tuning) rootFlag() string {
+	if t.file.path == "" { // attached: only the user knows where the data is on this machine
+		return " --data-root DIR"
+	}
 	if t.file.dataRoot == "" && filepath.Dir(t.out) == filepath.Dir(t.file.path) {
 		return ""
 	}

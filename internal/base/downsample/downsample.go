@@ -5,6 +5,16 @@ package downsample
 // MaxEpochs is the number of epochs up to which all results stay.
 const MaxEpochs = 2000
 
+// Stride returns the distance between the epochs that stay of a job with this many. Their results
+// are in its history at any time.
+func Stride(epochs int) int {
+	stride := 1
+	for epochs/stride > MaxEpochs {
+		stride *= 2
+	}
+	return stride
+}
+
 // Epochs returns the results that stay: all of a normal training, otherwise evenly spread ones, at
 // least MaxEpochs/2. The last always stays, and so does the last that is marked as kept, because it
 // belongs to the model. of returns the number of a result's epoch, from 0, and the mark. The epochs
@@ -14,10 +24,7 @@ func Epochs[E any](history []E, of func(E) (epoch int, kept bool)) []E {
 		return history
 	}
 	last, _ := of(history[len(history)-1])
-	stride := 1
-	for (last+1)/stride > MaxEpochs {
-		stride *= 2
-	}
+	stride := Stride(last + 1)
 	if stride == 1 {
 		return history
 	}

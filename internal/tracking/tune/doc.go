@@ -6,7 +6,7 @@
 //	trial     one training with chosen values
 //	baseline  the training of the job file as it is; it wins if no trial is as good
 //	rung      an epoch after which bad trials stop
-//	study     a search with its trials, stored in a file
+//	study     a search with its trials
 //
 // The result of a trial is the metric of the model that its job delivers, not that of its best
 // epoch. Lower is better throughout this package.
@@ -25,7 +25,12 @@
 //
 // # Reproducibility
 //
-// Trial i depends on the seed and on the results of the trials up to i-parallel, and whether
-// it stops on the trials before it. Training is deterministic, so a search is too, however long
-// each trial takes.
+// Trial i depends on the seed and, in Bayesian search, on the results of the trials up to
+// i-parallel. Whether it stops depends on the trials before it. Training is deterministic, so a
+// search is too, however many workers it has and however long each trial takes.
+//
+// # Where a study runs
+//
+// Study.Do stores a study in a file, for lockstep tune on one machine. The leader of a cluster
+// calls Study.Continue with the trials that Raft has recorded.
 package tune

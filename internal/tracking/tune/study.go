@@ -1,13 +1,24 @@
 package tune
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 )
+
+// DefaultParallel is the default of Study.Parallel. It is a constant, so that the trials of
+// Bayesian search are the same on any number of workers.
+const DefaultParallel = 4
+
+// ErrStopped is the cause with which the context of a trial ends when successive halving stops it:
+// cancel its training.
+var ErrStopped = errors.New("stopped by successive halving")
 
 // Study is a search with its trials.
 type Study struct {
@@ -20,9 +31,12 @@ type Study struct {
 	Epochs int
 	// EarlyStop says that the job may deliver the model of an earlier epoch than its last.
 	EarlyStop bool
-	// Parallel is the number of trials at a time. It is part of the search: a trial can learn
-	// only from those that ended before it began.
+	// Parallel is the maximum number of trials at a time. It is part of a Bayesian search, in which
+	// a trial learns only from those that must have ended before it began. 0 means that of the
+	// stored study or DefaultParallel for Bayesian search, and no maximum for the other methods.
 	Parallel int
+	// Workers, if not nil, returns the number of workers. No more trials than that run at a time.
+	Workers func() int
 	// File stores the study; empty: nothing is stored.
 	File string
 	// Run trains with the settings of t, and calls epoch with the metric of each epoch. Once its
@@ -36,32 +50,17 @@ type Study struct {
 	// Finished, if not nil, is called for each trial that is done, one call at a time.
 	Finished func(Trial)
 
-	data map[string]string // what Digests returned at the start
+	// Record, if not nil, stores a trial when it has been chosen and when it is done, one call at a
+	// time. An error ends the study.
+	Record func(Trial) error
+
+	data           map[string]string // what Digests returned at the start
+	storedParallel int               // the Parallel of the study in File; 0 if there is none
 
 	mu      sync.Mutex // guards what follows
 	changed *sync.Cond // of mu: a trial changed
 	report  Report
-	cancel  map[int]context.CancelFunc // of running trials
-}
-
-// Report holds the trainings of a study.
-type Report struct {
-	Baseline Trial
-	Trials   []Trial
-}
-
-// Best returns the complete trial with the lowest result, or the baseline if that is better. It
-// returns nil if none is complete.
-func (r *Report) Best() (best *Trial) {
-	for i := range r.Trials {
-		if t := &r.Trials[i]; t.Complete() && (best == nil || t.Result < best.Result) {
-			best = t
-		}
-	}
-	if r.Baseline.Complete() && (best == nil || r.Baseline.Result < best.Result) {
-		return &r.Baseline
-	}
-	return best
+	cancel  map[int]context.CancelCauseFunc // of running trials
 }
 
 // Do trains the baseline and the trials that are not done yet. After an error, or the end of ctx,
@@ -71,12 +70,9 @@ func (s *Study) Do(ctx context.Context) (*Report, error) {
 		return nil, err
 	}
 	if b := &s.report.Baseline; !b.Complete() || b.Edition != buildinfo.Edition {
-		*b = Trial{Number: BaselineNumber, Settings: []string{}, Places: []float64{}, Baseline: true}
-		if err := s.trainAlone(ctx, b); err != nil {
-			return nil, err
-		}
+		*b = Trial{}
 	}
-	if err := s.trainTrials(ctx); err != nil {
+	if _, err := s.Continue(ctx, s.report); err != nil {
 		return nil, err
 	}
 	// Another edition's result is not exactly what this build gets from the job file.
@@ -86,6 +82,54 @@ func (s *Study) Do(ctx context.Context) (*Report, error) {
 		}
 	}
 	return &s.report, nil
+}
+
+// Continue is Do from the trials that Record has stored. Those that are not done keep their
+// settings, and Run must report all their epochs again.
+func (s *Study) Continue(ctx context.Context, from Report) (*Report, error) {
+	s.report = from
+	if b := &s.report.Baseline; !b.Done {
+		*b = Trial{Number: BaselineNumber, Settings: []string{}, Places: []float64{}, Baseline: true}
+		if err := s.record(*b); err != nil {
+			return nil, err
+		}
+		if err := s.trainAlone(ctx, b); err != nil {
+			return nil, err
+		}
+	}
+	return &s.report, s.trainTrials(ctx)
+}
+
+func (s *Study) record(t Trial) error {
+	if s.Record == nil {
+		return nil
+	}
+	return s.Record(t)
+}
+
+// parallel returns the Parallel that counts for the choice of trials.
+func (s *Study) parallel() int { return cmp.Or(s.Parallel, s.storedParallel, DefaultParallel) }
+
+// concurrency returns the number of trials that may run at a time.
+func (s *Study) concurrency() int {
+	n := s.Search.Trials
+	if s.Parallel > 0 || s.Search.Method == "bayes" {
+		n = min(n, s.parallel())
+	}
+	if s.Workers != nil {
+		n = min(n, max(s.Workers(), 1))
+	}
+	return n
+}
+
+// WorkersFor returns how many of these workers a trial should use at most, so that the others
+// are left for the trials that run with it. The baseline runs alone.
+func (s *Study) WorkersFor(t Trial, workers int) int {
+	if t.Baseline {
+		return workers
+	}
+	n := s.concurrency()
+	return (workers + n - 1) / n
 }
 
 // trainAlone trains t to its end, replacing its results. No other trial may be running.
@@ -103,7 +147,7 @@ func (s *Study) trainAlone(ctx context.Context, t *Trial) error {
 
 // trainTrials runs trials until there are enough, or no combination is left.
 func (s *Study) trainTrials(ctx context.Context) error {
-	s.changed, s.cancel = sync.NewCond(&s.mu), map[int]context.CancelFunc{}
+	s.changed, s.cancel = sync.NewCond(&s.mu), map[int]context.CancelCauseFunc{}
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	defer context.AfterFunc(ctx, func() {
@@ -112,42 +156,72 @@ func (s *Study) trainTrials(ctx context.Context) error {
 		s.changed.Broadcast()
 	})()
 	var running sync.WaitGroup
-	for t, ok := s.next(ctx); ok; t, ok = s.next(ctx) {
+	start := func(t Trial) {
 		running.Go(func() {
 			if err := s.train(ctx, t); err != nil {
 				stop(err)
 			}
 		})
 	}
-	running.Wait()
-	return context.Cause(ctx)
+	for _, t := range slices.Clone(s.report.Trials) {
+		if !t.Done {
+			start(t)
+		}
+	}
+	for {
+		t, err := s.next(ctx)
+		if err != nil {
+			stop(err)
+		}
+		if err != nil || t == nil {
+			running.Wait()
+			return context.Cause(ctx)
+		}
+		start(*t)
+	}
 }
 
-// next waits until the next trial may begin. ok is false if there is none.
-func (s *Study) next(ctx context.Context) (t Trial, ok bool) {
+// next waits until the next trial may begin, and records it. It returns nil if there is none.
+func (s *Study) next(ctx context.Context) (*Trial, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := len(s.report.Trials)
 	if n >= s.Search.Trials {
-		return t, false
+		return nil, nil
 	}
-	// Trial n learns from those up to n-Parallel, and begins when they are done.
-	known := max(0, n-s.Parallel+1)
-	for ctx.Err() == nil && slices.ContainsFunc(s.report.Trials[:known], func(t Trial) bool { return !t.Done }) {
+	known := 0 // trial n learns from this many, and begins when they are done
+	if s.Search.Method == "bayes" {
+		known = max(0, n-s.parallel()+1)
+	}
+	for ctx.Err() == nil && !s.readyLocked(known) {
 		s.changed.Wait()
 	}
 	if ctx.Err() != nil {
-		return t, false
+		return nil, context.Cause(ctx)
 	}
 	x := s.Search.propose(s.report.Trials, known)
 	if x == nil {
-		return t, false
+		return nil, nil
 	}
-	t = Trial{Number: n, Results: []jobjson.Number{}, Edition: buildinfo.Edition}
+	t := Trial{Number: n, Results: []jobjson.Number{}, Edition: buildinfo.Edition}
 	t.Settings, t.Places = s.Search.settings(x)
 	t.Baseline = s.IsBaseline != nil && s.report.Baseline.Error == "" && s.IsBaseline(t.Settings)
 	s.report.Trials = append(s.report.Trials, t)
-	return t, true
+	return &t, s.record(t)
+}
+
+// readyLocked reports whether the first known trials are done, and another may run.
+func (s *Study) readyLocked(known int) bool {
+	running := 0
+	for i, t := range s.report.Trials {
+		if !t.Done && i < known {
+			return false
+		}
+		if !t.Done && !t.ended {
+			running++
+		}
+	}
+	return running < s.concurrency()
 }
 
 // train runs one trial, subject to successive halving, and stores it.
@@ -160,18 +234,19 @@ func (s *Study) train(ctx context.Context, t Trial) error {
 		defer s.judgeLocked()
 		return s.finishLocked(own, nil)
 	}
-	training, cancel := context.WithCancel(ctx)
-	defer cancel()
-	s.update(t.Number, func(*Trial) { s.cancel[t.Number] = cancel })
-	outcome, failure := s.Run(training, t, func(v float64) {
-		s.update(t.Number, func(t *Trial) { t.Results = append(t.Results, finite(v)) })
-	})
+	training, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	s.mu.Lock()
+	s.cancel[t.Number] = cancel
+	s.mu.Unlock()
+	outcome, failure := s.Run(training, t, func(v float64) { s.addEpoch(t.Number, v) })
 	if err := s.checkData(ctx); err != nil {
 		return err
 	}
-	s.update(t.Number, func(t *Trial) { t.Outcome, t.ended = outcome, true })
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.report.Trials[t.Number].Outcome, s.report.Trials[t.Number].ended = outcome, true
+	s.judgeLocked()
 	for ctx.Err() == nil { // earlier trials may still decide that it counts as stopped
 		if _, decided := judge(s.report.Trials, t.Number, s.rungs()); decided || s.report.Trials[t.Number].Stopped > 0 {
 			defer s.changed.Broadcast()
@@ -185,18 +260,25 @@ func (s *Study) train(ctx context.Context, t Trial) error {
 // finishLocked marks a trial as done, reports it and stores the study.
 func (s *Study) finishLocked(t *Trial, failure error) error {
 	t.finish(failure)
+	if err := s.record(*t); err != nil {
+		return err
+	}
 	if s.Finished != nil {
 		s.Finished(*t)
 	}
 	return s.saveLocked()
 }
 
-// update applies change to a running trial.
-func (s *Study) update(number int, change func(*Trial)) {
+// addEpoch adds the result of an epoch to a running trial.
+func (s *Study) addEpoch(number int, v float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	change(&s.report.Trials[number])
-	s.judgeLocked()
+	t := &s.report.Trials[number]
+	t.Results = append(t.Results, finite(v))
+	if slices.Contains(s.rungs(), len(t.Results)) {
+		s.judgeLocked()
+	}
+	s.changed.Broadcast() // workers may have joined
 }
 
 // judgeLocked stops the running trials that fail at a rung, and wakes whoever waits for a change.
@@ -204,7 +286,7 @@ func (s *Study) judgeLocked() {
 	for i := range s.report.Trials {
 		if t := &s.report.Trials[i]; !t.Done && t.Stopped == 0 {
 			if t.Stopped, _ = judge(s.report.Trials, i, s.rungs()); t.Stopped > 0 {
-				s.cancel[i]()
+				s.cancel[i](fmt.Errorf("%w after epoch %d", ErrStopped, t.Stopped))
 			}
 		}
 	}

@@ -36,18 +36,32 @@ var ErrOther = errors.New("belongs to another search")
 
 // key hashes what the trials depend on, apart from the data. It leaves out their number, which may
 // grow. Stored studies depend on the text that is hashed, and so on the fields of Search.
-func (s *Study) key() string {
+func (s *Study) key(parallel int) string {
 	search := *s.Search
 	if search.Method != "grid" {
 		search.Trials = 0
 	}
-	h := sha256.Sum256(fmt.Appendf(nil, "%+v %d %d\n%s", search, s.Epochs, s.Parallel, s.Job))
+	h := sha256.Sum256(fmt.Appendf(nil, "%+v %d %d\n%s", search, s.Epochs, parallel, s.Job))
 	return hex.EncodeToString(h[:])
+}
+
+// maxStoredParallel bounds the values of Parallel that matches tries.
+const maxStoredParallel = 1024
+
+// matches reports whether a stored key is that of this study. If Parallel is 0, the study adopts
+// the value that the key was made with.
+func (s *Study) matches(key string) bool {
+	for n := 1; s.Parallel == 0 && s.storedParallel == 0 && n <= maxStoredParallel; n++ {
+		if s.key(n) == key {
+			s.storedParallel = n
+		}
+	}
+	return s.key(s.parallel()) == key
 }
 
 // load hashes the data and reads the stored trials, up to the first that was not done.
 func (s *Study) load(ctx context.Context) (err error) {
-	s.report = Report{}
+	s.report, s.storedParallel = Report{}, 0
 	if s.Digests != nil {
 		if s.data, err = s.Digests(ctx); err != nil {
 			return err
@@ -64,7 +78,7 @@ func (s *Study) load(ctx context.Context) (err error) {
 		return err
 	}
 	var f studyFile
-	if err = json.Unmarshal(text, &f); err == nil && f.Search == s.key() {
+	if err = json.Unmarshal(text, &f); err == nil && s.matches(f.Search) {
 		err = f.check(len(s.Search.Fields))
 	}
 	if err != nil {
@@ -94,7 +108,7 @@ func (s *Study) load(ctx context.Context) (err error) {
 
 // mismatch says why f stores another study; "" if it stores this one.
 func (s *Study) mismatch(f *studyFile) string {
-	if f.Version != 1 || f.Search != s.key() {
+	if f.Version != 1 || !s.matches(f.Search) {
 		return "the job, its fields or --parallel changed"
 	}
 	if changed := changedFiles(f.Data, s.data); f.Data != nil && changed != "" {
@@ -155,7 +169,7 @@ func (s *Study) saveLocked() error {
 	if s.File == "" {
 		return nil
 	}
-	text, err := json.MarshalIndent(studyFile{Version: 1, ID: s.ID, Search: s.key(), Data: s.data, Baseline: s.report.Baseline, Trials: s.report.Trials}, "", " ")
+	text, err := json.MarshalIndent(studyFile{Version: 1, ID: s.ID, Search: s.key(s.parallel()), Data: s.data, Baseline: s.report.Baseline, Trials: s.report.Trials}, "", " ")
 	if err != nil {
 		return err
 	}

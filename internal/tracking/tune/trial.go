@@ -1,6 +1,7 @@
 package tune
 
 import (
+	"fmt"
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
@@ -38,6 +39,14 @@ type Outcome struct {
 	// after which it was. It is NaN if the metric is undefined or the trial failed.
 	Result        jobjson.Number `json:"result"`
 	WeightsSHA256 string         `json:"weights_sha256,omitempty"`
+}
+
+// Name returns "trial 3", counting from 1, or "the baseline".
+func (t *Trial) Name() string {
+	if t.Number == BaselineNumber {
+		return "the baseline"
+	}
+	return fmt.Sprint("trial ", t.Number+1)
 }
 
 // Complete reports whether the trial delivered a model with a defined result. Only such a trial

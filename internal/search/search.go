@@ -1,0 +1,79 @@
+// Package search binds a hyperparameter search to a job file: it checks that the two fit, and makes
+// the jobs of the trials. lockstep tune and the coordinators both use it, so that a search is the
+// same on one machine and on a cluster. Package tune chooses and ranks the trials.
+package search
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Job is the job file that the trials of a search vary.
+type Job struct {
+	Reader    job.Reader
+	File      string // for error messages
+	Text      []byte
+	Overrides []string
+	// Resolved is the job as it is, with the defaults that depend on its data and models.
+	Resolved *job.Spec
+}
+
+// Trial returns the job of a trial.
+func (j *Job) Trial(settings []string) (*job.Spec, error) {
+	return j.Reader.Decode(j.File, j.Text, slices.Concat(j.Overrides, settings))
+}
+
+// isBaseline reports whether settings leave the job as it is.
+func (j *Job) isBaseline(settings []string) bool {
+	baseline, err := j.Trial(nil)
+	if err != nil {
+		return false
+	}
+	trial, err := j.Trial(settings)
+	return err == nil && bytes.Equal(trial.Canonical(), baseline.Canonical())
+}
+
+// Study returns a study of the job, whose caller says how trials are run and stored.
+func (j *Job) Study(s *tune.Search, parallel int) *tune.Study {
+	return &tune.Study{Search: s, Parallel: parallel, Job: j.Resolved.Canonical(), Epochs: j.Resolved.Epochs,
+		EarlyStop: j.Resolved.Net.EarlyStop != nil, IsBaseline: j.isBaseline}
+}
+
+// Objective returns what a search ranks trials by: its metric on the validation data, or else on
+// the test data, or else on the training data.
+func (j *Job) Objective(s *tune.Search) tune.Objective {
+	o := tune.Objective{Metric: s.Metric, Split: "training", Maximize: nn.HigherIsBetter(s.Metric)}
+	switch data := &j.Resolved.Data; {
+	case !data.Validation.IsZero():
+		o.Split = "validation"
+	case !data.Test.IsZero():
+		o.Split = "test"
+	}
+	return o
+}
+
+// Check refuses a search whose fields or metric do not fit the job. It returns warnings about
+// fields that may make trials incomparable.
+func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
+	names := append([]string{"loss"}, j.Resolved.Net.MetricNames()...)
+	if !slices.Contains(names, s.Metric) {
+		return nil, fmt.Errorf("search.metric is %q; expected one of %s, which the job measures", s.Metric, strings.Join(names, ", "))
+	}
+	if warnings, err = s.Check(j.Resolved.Data.Format); err != nil {
+		return nil, err
+	}
+	var settings []string
+	for _, f := range s.Fields {
+		settings = append(settings, f.Middle())
+	}
+	if _, err := j.Trial(settings); err != nil {
+		return nil, fmt.Errorf("search.fields: %w", err)
+	}
+	return warnings, nil
+}

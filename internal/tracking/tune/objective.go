@@ -1,0 +1,98 @@
+package tune
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/downsample"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Objective is what a search ranks its trials by. It turns jobs into the results of trials, and
+// trials into what runs and clients see of them.
+type Objective struct {
+	Metric   string
+	Split    string // validation, test or training
+	Maximize bool
+}
+
+// String names the objective: validation loss.
+func (o Objective) String() string { return o.Split + " " + o.Metric }
+
+// Signed converts between the metric and the result of a trial, in both directions.
+func (o Objective) Signed(v jobjson.Number) jobjson.Number {
+	if o.Maximize {
+		return -v
+	}
+	return v
+}
+
+// of returns the result of an epoch; NaN if it is undefined or e is nil.
+func (o Objective) of(e *pb.EpochResult) jobjson.Number {
+	if e != nil {
+		epoch := jobjson.EpochOf(e)
+		if v, ok := runs.ResultsOf(&epoch)[o.Split][o.Metric]; ok {
+			return o.Signed(v)
+		}
+	}
+	return jobjson.Number(math.NaN())
+}
+
+// Follow returns a function that takes successive states of a job, and calls epoch once for each
+// finished epoch. Of a very long job only the epochs that always stay in its history count, because
+// seeing the others depends on timing; each of those repeats the result before it.
+func (o Objective) Follow(epoch func(float64)) func(*pb.Job) {
+	reported, last := 0, math.NaN()
+	return func(j *pb.Job) {
+		stride := downsample.Stride(int(j.GetEpochs()))
+		for _, e := range runs.Since(j.GetHistory(), reported) {
+			for ; reported <= int(e.GetEpoch()); reported++ {
+				if reported == int(e.GetEpoch()) && (reported+1)%stride == 0 {
+					last = float64(o.of(e))
+				}
+				epoch(last)
+			}
+		}
+	}
+}
+
+// Outcome returns what a job has delivered.
+func (o Objective) Outcome(j *pb.Job) Outcome {
+	return Outcome{Job: j.GetId(), Result: o.of(runs.OfModel(j.GetHistory())), WeightsSHA256: j.GetWeightsSha256()}
+}
+
+// Label returns what the run of a trial says about its search.
+func (o Objective) Label(search string, t Trial, best bool) runs.Trial {
+	r := runs.Trial{Search: search, Number: t.Number + 1, Baseline: t.Baseline, Metric: o.Metric, Split: o.Split,
+		Maximize: o.Maximize, Done: t.Done, Result: jobjson.Number(math.NaN()), Stopped: t.Stopped, Best: best}
+	if t.Done {
+		r.Result = o.Signed(t.Result)
+	}
+	return r
+}
+
+// Proto returns a trial as the Searches service sends it.
+func (o Objective) Proto(t Trial) *pb.SearchTrial {
+	m := &pb.SearchTrial{Number: int32(t.Number + 1), Settings: t.Settings, Places: t.Places, JobId: t.Job, Baseline: t.Baseline, Done: t.Done,
+		Result: float64(o.Signed(t.Result)), Stopped: int32(t.Stopped), Error: t.Error, WeightsSha256: t.WeightsSHA256, Edition: t.Edition}
+	for _, v := range t.Results {
+		m.Results = append(m.Results, float64(o.Signed(v)))
+	}
+	return m
+}
+
+// FromProto returns the objective and the trials of a search that the Searches service sent.
+func FromProto(s *pb.Search) (o Objective, r Report) {
+	o = Objective{Metric: s.GetMetric(), Split: s.GetSplit(), Maximize: s.GetMaximize()}
+	for _, m := range s.GetTrials() {
+		t := Trial{Number: int(m.Number) - 1, Settings: append([]string{}, m.Settings...), Places: append([]float64{}, m.Places...), Results: []jobjson.Number{},
+			Outcome: Outcome{Job: m.JobId, Result: o.Signed(jobjson.Number(m.Result)), WeightsSHA256: m.WeightsSha256},
+			Stopped: int(m.Stopped), Error: m.Error, Done: m.Done, Baseline: m.Baseline, Edition: m.Edition}
+		for _, v := range m.Results {
+			t.Results = append(t.Results, o.Signed(jobjson.Number(v)))
+		}
+		r.Add(t)
+	}
+	return o, r
+}

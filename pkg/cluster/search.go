@@ -1,0 +1,258 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Hyperparameter searches. The leader chooses and ranks the trials; the state only records its
+// decisions, so that the next leader continues from them.
+//
+//	StartSearch --> running --EndSearch--> succeeded, failed
+//	                   +-------Cancel----> cancelled
+//
+// Each trial is recorded when it is chosen (RecordTrial), gets one job (Submit), and is recorded
+// again when it is done. No job of a search is dropped automatically while the search runs.
+
+const (
+	// MaxTrials is the number of trials that a search may have, besides its baseline.
+	MaxTrials = 1000
+	// MaxEndedSearches is the number of ended searches that are kept; the oldest are dropped first.
+	MaxEndedSearches = 100
+)
+
+// ErrNoSearch means that no search has this id: look at the list of searches.
+var ErrNoSearch = errors.New("no such search")
+
+// Search is a hyperparameter search. Like a *Job, a *Search that State returned never changes.
+type Search struct {
+	ID     string `json:"id"`
+	Number uint64 `json:"number"` // from the same count as Job.Number
+	StartSearch
+
+	Phase  Phase         `json:"phase"` // Running, or one that has Ended
+	Error  string        `json:"error,omitempty"`
+	Trials []SearchTrial `json:"trials,omitempty"` // the first is the baseline
+
+	SubmittedAt time.Time `json:"submitted_at"`
+	EndedAt     time.Time `json:"ended_at,omitzero"`
+	// EndedAfter is the time that leaders had counted when it ended (see Pass).
+	EndedAfter time.Duration `json:"ended_after,omitempty"`
+}
+
+// SearchTrial is one training of a search.
+type SearchTrial struct {
+	// Record holds its settings and results, as the leader encoded them.
+	Record []byte `json:"record"`
+	Done   bool   `json:"done,omitempty"`
+	// Job is the id of its job; empty if it has none.
+	Job string `json:"job,omitempty"`
+}
+
+// Search returns the search with this id, or ErrNoSearch.
+func (s *State) Search(id string) (*Search, error) {
+	if h, ok := s.searches[id]; ok {
+		return h, nil
+	}
+	return nil, fmt.Errorf("search %q: %w; `lockstep searches` lists all", id, ErrNoSearch)
+}
+
+// Searches returns all searches, oldest first.
+func (s *State) Searches() []*Search {
+	return slices.SortedFunc(maps.Values(s.searches), func(a, b *Search) int { return cmp.Compare(a.Number, b.Number) })
+}
+
+// changeSearch applies f to a copy of a running search and keeps the copy if f agrees.
+func (s *State) changeSearch(id string, f func(*Search) error) (string, error) {
+	old, err := s.Search(id)
+	if err != nil {
+		return "", err
+	}
+	if old.Phase.Ended() {
+		return "", fmt.Errorf("search %s: %w: it has ended as %s", id, ErrPhase, old.Phase)
+	}
+	h := *old
+	h.Trials = slices.Clone(h.Trials)
+	if err := f(&h); err != nil {
+		return "", fmt.Errorf("search %s: %w", id, err)
+	}
+	s.searches[id] = &h
+	return id, nil
+}
+
+// searching reports whether j is a trial of a search that still runs.
+func (s *State) searching(j *Job) bool {
+	h := s.searches[j.Search]
+	return h != nil && !h.Phase.Ended()
+}
+
+// StartSearch starts a search that has passed its checks. If one with the same request id exists,
+// Apply returns the id of that, or ErrInvalid if its owner or request differ.
+type StartSearch struct {
+	RequestID string `json:"request_id,omitempty"`
+	Name      string `json:"name"`
+	// Owner is the user who submits it; empty if unknown. Role is the role of their certificate,
+	// which decides what files the trials may read.
+	Owner string `json:"owner,omitempty"`
+	Role  string `json:"role,omitempty"`
+	// Request is what the user asked for, as the leader encoded it.
+	Request []byte `json:"request"`
+	// Spec is the resolved job of the baseline, as canonical YAML.
+	Spec       []byte `json:"spec"`
+	MinWorkers int    `json:"min_workers"`
+	// Data is the DataRef of the named dataset that the trials use, if any.
+	Data string `json:"data,omitempty"`
+	// Uploads lists the data roots that the coordinators must keep for the trials.
+	Uploads []string `json:"uploads,omitempty"`
+	// Planned is the number of trials, which are ranked by Metric on Split.
+	Planned  int    `json:"planned"`
+	Metric   string `json:"metric"`
+	Split    string `json:"split"`
+	Maximize bool   `json:"maximize,omitempty"`
+}
+
+func (*StartSearch) kind() string { return "start_search" }
+
+func (o *StartSearch) apply(s *State, c Command) (string, error) {
+	if o.Name == "" || o.Planned < 1 || o.Planned > MaxTrials {
+		return "", fmt.Errorf("%w: a search named %q with %d trials, must be 1 to %d", ErrInvalid, o.Name, o.Planned, MaxTrials)
+	}
+	var ended []*Search
+	running := 0
+	for _, h := range s.Searches() {
+		switch {
+		case o.RequestID != "" && h.RequestID == o.RequestID:
+			return o.repeat(h)
+		case h.Phase.Ended():
+			ended = append(ended, h)
+		case h.Owner == o.Owner:
+			running++
+		}
+	}
+	if err := cmp.Or(s.hasData(o.Data), s.admits(o.Owner, o.MinWorkers)); err != nil {
+		return "", err
+	}
+	if n := s.limitOf(o.Owner).Jobs; n != nil && running >= *n {
+		return "", fmt.Errorf("%w: %s may have %s at once, and each running search needs one: %s", ErrLimit, o.Owner, count(*n, "job"), instead(*n, "cancel a search or wait for its end"))
+	}
+	for _, h := range ended[:max(len(ended)-MaxEndedSearches, 0)] {
+		delete(s.searches, h.ID)
+	}
+	s.last++
+	id := fmt.Sprintf("%s-search-%d", o.Name, s.last)
+	s.searches[id] = &Search{ID: id, Number: s.last, StartSearch: *o, Phase: Running, SubmittedAt: c.At}
+	return id, nil
+}
+
+// repeat answers a request whose id has already started h.
+func (o *StartSearch) repeat(h *Search) (string, error) {
+	if o.Owner == h.Owner && bytes.Equal(o.Request, h.Request) {
+		return h.ID, nil
+	}
+	return "", fmt.Errorf("%w: request id %.100q already started %s, whose job file, data or owner differ: use a new request id, or an empty one",
+		ErrInvalid, o.RequestID, h.ID)
+}
+
+// RecordTrial records the next trial of a search, or the results of an earlier one. A trial that
+// is done never changes.
+type RecordTrial struct {
+	Search string `json:"search"`
+	Trial  int    `json:"trial"` // index in Search.Trials
+	Record []byte `json:"record"`
+	Done   bool   `json:"done,omitempty"`
+}
+
+func (*RecordTrial) kind() string { return "record_trial" }
+
+func (o *RecordTrial) apply(s *State, _ Command) (string, error) {
+	return s.changeSearch(o.Search, func(h *Search) error {
+		if o.Trial < 0 || o.Trial > min(len(h.Trials), h.Planned) {
+			return fmt.Errorf("%w: trial %d after %d of %d", ErrInvalid, o.Trial, len(h.Trials), h.Planned)
+		}
+		if o.Trial == len(h.Trials) {
+			h.Trials = append(h.Trials, SearchTrial{})
+		}
+		if t := &h.Trials[o.Trial]; !t.Done {
+			t.Record, t.Done = o.Record, o.Done
+		}
+		return nil
+	})
+}
+
+// submitTrial queues the job of a trial, unless it has one.
+func (o *Submit) submitTrial(s *State, c Command) (job string, err error) {
+	_, err = s.changeSearch(o.Search, func(h *Search) (err error) {
+		if o.Trial < 0 || o.Trial >= len(h.Trials) {
+			return fmt.Errorf("%w: trial %d was not recorded", ErrInvalid, o.Trial)
+		}
+		t := &h.Trials[o.Trial]
+		if s.jobs[t.Job] == nil {
+			t.Job, err = o.queue(s, c)
+		}
+		job = t.Job
+		return err
+	})
+	return job, err
+}
+
+// EndSearch ends a search whose trials are done, or that cannot continue.
+type EndSearch struct {
+	Search string `json:"search"`
+	// Error says why the search has no winner; empty if it has one.
+	Error string `json:"error,omitempty"`
+}
+
+func (*EndSearch) kind() string { return "end_search" }
+
+func (o *EndSearch) apply(s *State, c Command) (string, error) {
+	if o.Error != "" {
+		return s.endSearch(c, o.Search, Failed, strings.ToValidUTF8(o.Error[:min(len(o.Error), maxMessage)], ""))
+	}
+	return s.endSearch(c, o.Search, Succeeded, "")
+}
+
+// endSearch moves a search to a phase that has Ended, and cancels its remaining jobs.
+func (s *State) endSearch(c Command, id string, p Phase, failure string) (string, error) {
+	return s.changeSearch(id, func(h *Search) error {
+		h.Phase, h.Error, h.EndedAt, h.EndedAfter = p, failure, c.At, s.passed
+		for _, t := range h.Trials {
+			if j := s.jobs[t.Job]; j != nil && !j.Phase.Ended() {
+				_, _ = (&Cancel{Job: j.ID, Reason: "cancelled with its search"}).apply(s, c) // it has not ended
+			}
+		}
+		return nil
+	})
+}
+
+// deleteSearch forgets a search that has ended, with those of its jobs that were not resumed.
+func (s *State) deleteSearch(h *Search) (string, error) {
+	if !h.Phase.Ended() {
+		return "", fmt.Errorf("%w: %s is %s; cancel it first", ErrPhase, h.ID, h.Phase)
+	}
+	for _, t := range h.Trials {
+		if j := s.jobs[t.Job]; j != nil && j.Phase.Ended() {
+			s.forget(j)
+		}
+	}
+	delete(s.searches, h.ID)
+	s.discard(h.ID) // so that the Delete may be repeated
+	return h.ID, nil
+}
+
+// cleanSearches deletes the searches that ended long enough ago. Their trials go with them.
+func (p *planner) cleanSearches(keep time.Duration) {
+	if keep <= 0 {
+		return
+	}
+	for _, h := range p.state.Searches() {
+		if h.Phase.Ended() {
+			p.expire(h.ID, h.EndedAfter, keep)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package coordinator
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func flatsSearch(section string) *pb.SubmitSearchRequest {
+	return &pb.SubmitSearchRequest{Job: &pb.SubmitRequest{JobYaml: []byte(flatsJob)}, SearchYaml: []byte("search: " + section)}
+}
+
+// A search belongs to its owner, waits for their limits, and keeps the version of its dataset.
+func TestOwnersOfSearches(t *testing.T) { synctest.Test(t, testOwnersOfSearches) }
+
+func testOwnersOfSearches(t *testing.T) {
+	g, dir := newTLSGroup(t, map[string]secure.Role{"eve": secure.View, "sue": secure.Submit, "ben": secure.Submit})
+	node, leader := g.follower(), g.nodes[g.leader()].c
+	leader.prepare = leader.receive
+	as := func(name string) pb.SearchesClient { return pb.NewSearchesClient(g.as(dir, name, node)) }
+	addData := func(more string) {
+		p := flatsUpload(t, more)
+		_, err := p.Send(g.ctx(), g.as(dir, "sue", node), func(int64, int64) {})
+		if err == nil {
+			_, err = pb.NewDataSetsClient(g.as(dir, "sue", node)).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: p.ID})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	addData("")
+	const good = "{trials: 2, fields: {seed: [1, 2]}}"
+	for section, want := range map[string]string{"{fields: {sede: [1, 2]}}": "sede", "{trials: 1001, fields: {seed: [1, 2]}}": "at most 1000", "{metric: f1, fields: {seed: [1, 2]}}": "f1"} {
+		if _, err := as("sue").Submit(g.ctx(), flatsSearch(section)); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v", section, err)
+		}
+	}
+	if _, err := as("eve").Submit(g.ctx(), flatsSearch(good)); status.Code(err) != codes.PermissionDenied {
+		t.Errorf("a viewer submits: %v", err)
+	}
+	made, err := as("sue").Submit(g.ctx(), flatsSearch(good))
+	if err != nil {
+		t.Fatal(err)
+	}
+	id := made.SearchId
+	propose := func(op cluster.Op) {
+		if _, err := leader.propose(op); err != nil {
+			t.Fatal(err)
+		}
+	}
+	g.eventually("baseline", func() bool { return len(leader.fsm.jobs()) == 1 })
+	addData("50,510\n")
+	propose(&cluster.Restrict{User: "sue", Limit: cluster.Limit{Jobs: new(0)}})
+	propose(&cluster.Cancel{Job: leader.fsm.jobs()[0].ID})
+	g.eventually("reason", func() bool {
+		got, _ := as("eve").Get(g.ctx(), &pb.GetSearchRequest{SearchId: id})
+		return strings.HasPrefix(got.GetSearch().GetReason(), "trial 1 waits: ") && strings.Contains(got.Search.Reason, "limit reached")
+	})
+	propose(&cluster.Restrict{User: "sue", Remove: true})
+	g.eventually("trial", func() bool { return len(leader.fsm.jobs()) == 2 })
+	if j := leader.fsm.jobs()[1]; j.Owner != "sue" || j.Data != "flats@1" || j.Search != id {
+		t.Errorf("the trial is of %q in %q, on %s", j.Owner, j.Search, j.Data)
+	}
+	_, cancel := as("ben").Cancel(g.ctx(), &pb.CancelSearchRequest{SearchId: id})
+	_, remove := pb.NewHistoryClient(g.as(dir, "ben", node)).Delete(g.ctx(), &pb.DeleteRequest{JobId: id})
+	if status.Code(cancel) != codes.PermissionDenied || status.Code(remove) != codes.PermissionDenied {
+		t.Errorf("ben cancels and deletes sue's search: %v, %v", cancel, remove)
+	}
+	if got, err := as("sue").Cancel(g.ctx(), &pb.CancelSearchRequest{SearchId: id}); err != nil || got.Search.State != pb.JobState_JOB_STATE_CANCELLED {
+		t.Errorf("sue cancels: %v, %v", got, err)
+	}
+}
