@@ -12,7 +12,7 @@ const nav = document.getElementById('nav');
 const status = document.getElementById('status');
 
 const pages = [
-  { name: 'Runs', address: '#/', make: () => new CurvesPage(runs) },
+  { name: 'Runs', address: '#/', make: (query) => new CurvesPage(runs, query) },
   { name: 'Cluster', address: '#/cluster', make: () => new ClusterPage(runs), cluster: true },
   { name: 'Submit', address: '#/submit', make: () => new SubmitPage(), cluster: true },
 ];
@@ -20,13 +20,13 @@ const pages = [
 let page = null; // what is shown
 let current = null; // its entry in pages, if it has one
 
-// route shows the page that the address names: #/run/ID or one of pages.
+// route shows the page that the address names: #/run/ID or one of pages, with its parameters after ?.
 function route() {
-  const address = location.hash || '#/';
+  const [address, query] = (location.hash || '#/').split(/\?(.*)/s);
   const run = address.match(/^#\/run\/(.+)$/);
   const next = pages.find((p) => p.address === address) ?? pages[0];
   page?.close();
-  page = run ? new RunPage(runs, decodeURIComponent(run[1])) : next.make();
+  page = run ? new RunPage(runs, decodeURIComponent(run[1])) : next.make(new URLSearchParams(query));
   main.replaceChildren(page.element);
   current = run ? null : next;
   links();

@@ -8,6 +8,7 @@ const automatic = 8; // runs that begin are drawn without being asked for, up to
 export class Chosen {
   slots = new Map(); // run id -> number of its color
   newest = ''; // when the newest run began that was there before
+  restored = false; // a URL has named the runs, so no others are added
 
   has(id) { return this.slots.has(id); }
 
@@ -27,10 +28,17 @@ export class Chosen {
     for (const id of ids) if (!this.has(id)) this.toggle(id);
   }
 
+  // restore draws the runs that a URL names, with colors in their order.
+  restore(ids) {
+    this.slots.clear();
+    this.only(ids);
+    this.restored = true;
+  }
+
   // follow first draws the runs that go on or, if there are none, the newest; later each run that
   // begins. all has the newest first.
   follow(all) {
-    if (!all.length) return;
+    if (!all.length || this.restored) return; // a restored run may be in a part of the list that has not arrived
     const there = new Set(all.map((r) => r.id));
     for (const id of this.slots.keys()) if (!there.has(id)) this.slots.delete(id);
     let fresh = all.filter((r) => (this.newest ? begun(r) > this.newest : r.state === 'running'));

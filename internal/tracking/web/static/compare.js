@@ -8,8 +8,8 @@ export class Compare {
 
   // show compares runs, each { run, color, label }, of all that there are.
   async show(shown, all) {
-    const ids = shown.map((s) => s.label);
-    const key = [all > 1, ...shown.map((s) => `${s.label} ${s.color} ${s.run.updated}`)].join();
+    const ids = shown.map((s) => s.run.id);
+    const key = [all > 1, ...shown.map((s) => `${s.run.id} ${s.color} ${s.run.updated}`)].join();
     if (key === this.key) return;
     this.key = key;
     if (shown.length < 2) {
@@ -28,7 +28,7 @@ export class Compare {
     const runs = shown.map((s) => s.run.summary);
     const row = (name, values, kind) => h('tr', {}, h('th', { scope: 'row' }, name), ...values.map((v) => h('td', { className: kind }, v)));
     this.element.replaceChildren(h('div', { className: 'card wide tall' }, h('table', { className: 'plain' },
-      h('thead', {}, h('tr', {}, h('th'), ...shown.map((s) => h('th', { className: 'dot', color: s.color }, h('a', { href: `#/run/${encodeURIComponent(s.label)}` }, s.label))))),
+      h('thead', {}, h('tr', {}, h('th'), ...shown.map((s) => h('th', { className: 'dot', color: s.color }, h('a', { href: `#/run/${encodeURIComponent(s.run.id)}` }, s.label))))),
       h('tbody', {}, ...fields.map((f) => row(f.field, f.values.map((v) => v || '–'), 'setting')),
         ...measures(runs).map((m) => row(m.title, runs.map((r) => metricText(m.value(r))), 'result')),
         row('time', runs.map((r) => duration(took(r))), 'result')))));

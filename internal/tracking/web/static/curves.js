@@ -1,10 +1,12 @@
 // The page of all runs: a table, and beside it a plot of them: the curves of those that are
-// checked, the same below the settings in which they differ, or the whole search.
+// checked, the same below the settings in which they differ, or the whole search. The URL holds what
+// the user has chosen: #/?view=compare&run=ID&run=ID&training=1, or #/?view=search&search=ID.
 import { h } from './dom.js';
 import { Chosen } from './chosen.js';
 import { Compare } from './compare.js';
 import { Panels } from './panels.js';
 import { Parallel } from './parallel.js';
+import { trialName } from './results.js';
 import { Table } from './table.js';
 
 const chosen = new Chosen(); // stays while the user looks at other pages
@@ -12,16 +14,23 @@ const chosen = new Chosen(); // stays while the user looks at other pages
 const views = ['Curves', 'Compare', 'Search'];
 
 export class CurvesPage {
-  view = views[0];
-
-  constructor(runs) {
+  // query has the parameters of the URL.
+  constructor(runs, query) {
     this.runs = runs;
-    this.table = new Table(chosen, () => this.draw());
-    this.panels = new Panels();
+    this.view = views.find((name) => name.toLowerCase() === query.get('view')) ?? views[0];
+    this.linked = query.size > 0; // the URL follows the page
+    if (query.has('run')) chosen.restore(query.getAll('run').filter(Boolean));
+    else chosen.restored = false;
+    const changed = () => { this.linked = true; this.draw(); };
+    this.table = new Table(chosen, changed);
+    this.table.filter.value = query.get('filter') ?? '';
+    this.panels = new Panels(changed);
+    this.panels.training.checked = query.has('training');
     this.compare = new Compare();
-    this.search = new Parallel((run) => { location.hash = `#/run/${encodeURIComponent(run.id)}`; });
+    this.search = new Parallel((run) => { location.hash = `#/run/${encodeURIComponent(run.id)}`; }, changed);
+    this.search.wantedSearch = query.get('search') ?? undefined;
     this.empty = h('p', { className: 'empty' });
-    this.tabs = h('div', { className: 'tabs', role: 'tablist', onkeydown: (e) => this.key(e) }, ...views.map((name) => h('button', { type: 'button', role: 'tab', onclick: () => { this.view = name; this.draw(); } }, name)));
+    this.tabs = h('div', { className: 'tabs', role: 'tablist', onkeydown: (e) => this.key(e) }, ...views.map((name) => h('button', { type: 'button', role: 'tab', onclick: () => { this.view = name; changed(); } }, name)));
     this.element = h('div', { className: 'split' }, this.table.element, h('div', { className: 'side' }, this.empty, this.tabs, this.compare.element, this.panels.element, this.search.element));
   }
 
@@ -50,6 +59,16 @@ export class CurvesPage {
     tab?.click();
   }
 
+  // link makes the URL restore what the page shows.
+  link() {
+    const query = new URLSearchParams({ view: this.view.toLowerCase() });
+    if (this.view === 'Search') query.set('search', this.search.wantedSearch ?? this.search.of.value);
+    for (const id of chosen.slots.size ? chosen.slots.keys() : ['']) query.append('run', id);
+    if (this.panels.training.checked) query.set('training', '1');
+    if (this.table.filter.value) query.set('filter', this.table.filter.value);
+    if (this.linked && this.element.isConnected && this.runs.all.length && location.hash !== `#/?${query}`) history.replaceState(null, '', `#/?${query}`);
+  }
+
   // draw shows the view that was chosen.
   async draw() {
     const some = this.runs.all.length > 0;
@@ -64,13 +83,14 @@ export class CurvesPage {
     this.compare.element.hidden = !some || this.view !== 'Compare';
     this.panels.element.hidden = !some || this.view === 'Search';
     this.search.element.hidden = !some || this.view !== 'Search';
-    if (this.view === 'Search') {
-      this.search.set(this.table.rows);
-      return;
-    }
-    const ids = [...chosen.slots.keys()];
+    if (this.view === 'Search') this.search.set(this.table.rows);
+    this.link();
+    if (this.view === 'Search') return;
+    const ids = [...chosen.slots.keys()].filter((id) => this.runs.known.has(id));
+    const trials = ids.map((id) => this.runs.known.get(id).trial);
+    const labels = trials.every((t) => t && t.search === trials[0].search) ? trials.map(trialName) : ids;
     const found = await Promise.allSettled(ids.map((id) => this.runs.detail(id)));
-    const shown = found.flatMap((f, i) => (f.status === 'fulfilled' && chosen.has(ids[i]) ? [{ run: f.value, color: chosen.color(ids[i]), label: ids[i] }] : []));
+    const shown = found.flatMap((f, i) => (f.status === 'fulfilled' && chosen.has(ids[i]) ? [{ run: f.value, color: chosen.color(ids[i]), label: labels[i] }] : []));
     if (this.view === 'Compare') this.compare.show(shown, this.runs.all.length);
     this.panels.show(shown);
   }

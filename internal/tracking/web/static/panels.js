@@ -57,6 +57,9 @@ function measured(run, over, second) {
   return out;
 }
 
+// heldOut returns the one of a run's curves in a chart that compares best with those of other runs.
+const heldOut = (curves) => ['validation', 'test', 'training'].flatMap((kind) => curves.filter((c) => c.kind === kind)).slice(0, 1);
+
 // distinct leaves out the words with which all labels begin, if they are long.
 function distinct(labels) {
   if (labels.every((l) => l.length <= 16)) return labels;
@@ -73,7 +76,9 @@ export class Panels {
   charts = new Map();
   shown = [];
 
-  constructor() {
+  // changed is called when the user has switched the training curves on or off.
+  constructor(changed) {
+    this.training = h('input', { type: 'checkbox', id: 'training curves', onchange: changed });
     this.group = new Group();
     this.group.smoothing = remembered.smoothing ?? 0.6;
     this.group.log = remembered.log ?? false;
@@ -90,7 +95,7 @@ export class Panels {
     const log = h('input', { type: 'checkbox', checked: this.group.log, onchange: () => this.keep({ log: log.checked }) });
     const axis = this.axis = h('select', { onchange: () => { this.over = axis.value; this.keep({ range: null }); this.show(this.shown); } },
       ...Object.keys(axes).map((name) => h('option', { value: name, selected: name === this.over }, name)));
-    return h('div', { className: 'controls' }, h('label', {}, 'Smoothing', slider), h('label', {}, log, 'Log scale'), h('label', {}, 'X axis', axis),
+    return h('div', { className: 'controls' }, h('label', {}, 'Smoothing', slider), h('label', {}, log, 'Log scale'), h('label', {}, this.training, 'Training curves'), h('label', {}, 'X axis', axis),
       this.whole, this.legend, h('span', { className: 'hint' }, 'drag to zoom, double-click for all'));
   }
 
@@ -100,9 +105,12 @@ export class Panels {
     localStorage.setItem('charts', JSON.stringify({ smoothing, log, over: this.over }));
   }
 
-  // show draws runs, each { run, color, label }.
+  // show draws runs, each { run, color, label }. Several are compared on held-out data alone, unless the user
+  // asks for the training curves, whose noise would hide the differences.
   show(shown) {
     this.shown = shown;
+    this.training.parentElement.hidden = shown.length < 2;
+    const every = shown.length < 2 || this.training.checked;
     const all = new Map();
     const labels = distinct(shown.map((s) => s.label));
     const drawn = new Set(); // kinds of curves
@@ -111,7 +119,7 @@ export class Panels {
       const label = labels[i];
       for (const [name, curves] of measured(run, this.over, second)) {
         for (const c of curves) drawn.add(c.kind);
-        const named = curves.map((c) => ({ ...c, color: resolve(shown.length > 1 ? color : kinds[c.kind], this.element), label: shown.length > 1 ? `${label} ${c.kind}` : c.kind }));
+        const named = (every ? curves : heldOut(curves)).map((c) => ({ ...c, color: resolve(shown.length > 1 ? color : kinds[c.kind], this.element), label: shown.length > 1 ? `${label} ${c.kind}` : c.kind }));
         all.set(name, [...(all.get(name) ?? []), ...named]);
       }
     }

@@ -42,9 +42,9 @@ export class Parallel {
   importance = new Importance();
   kept = new Map(); // title of an axis -> the part that is kept
 
-  // pick is called with the run that the user clicks on.
-  constructor(pick) {
-    this.of = h('select', { 'aria-label': 'Search', onchange: () => { this.wantedSearch = this.of.value; this.kept.clear(); this.set(this.rows); } });
+  // pick is called with the run that the user clicks on, changed when the user has chosen another search.
+  constructor(pick, changed) {
+    this.of = h('select', { 'aria-label': 'Search', onchange: () => { this.wantedSearch = this.of.value; this.kept.clear(); changed(); } });
     this.trials = h('section', { className: 'card trials', 'aria-label': 'Trials', hidden: true });
     this.by = h('select', { 'aria-label': 'Result', onchange: () => { this.wantedResult = this.by.value; this.set(this.rows); } });
     this.note = h('span', { className: 'dim', role: 'status' });

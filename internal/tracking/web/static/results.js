@@ -17,5 +17,8 @@ export function measures(runs) {
   });
 }
 
+// trialName names a run within its search, and marks the winner.
+export const trialName = ({ number: n, best }) => `${n ? `Trial ${n}` : 'Baseline'}${best ? ' ★' : ''}`;
+
 // trialText names the part of a run in its search, such as "3, best".
 export const trialText = ({ number: n, baseline, stopped, best }) => [n, baseline && 'baseline', stopped && `stopped after epoch ${stopped}`, best && 'best'].filter(Boolean).join(', ');

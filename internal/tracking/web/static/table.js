@@ -2,7 +2,8 @@
 // more work than thirty.
 import { colors } from './chosen.js';
 import { ago, begun, duration, ended, h, number, progress, took } from './dom.js';
-import { measures, metricText, trialText } from './results.js';
+import { measures, metricText, trialName, trialText } from './results.js';
+import { ranked } from './trials.js';
 
 const rowHeight = 30;
 
@@ -34,7 +35,7 @@ export function state(r) {
   return h('span', { className: `state ${r.state}`, title: r.reason ?? r.state }, text);
 }
 
-const text = (r) => `${r.id} ${r.name} ${r.state} ${r.owner ?? ''} ${r.trial ? trialText(r.trial) : ''} ${Object.entries(r.settings ?? {}).map((s) => s.join('=')).join(' ')}`.toLowerCase();
+const text = (r) => `${r.id} ${r.name} ${r.state} ${r.owner ?? ''} ${r.trial ? `${r.trial.search} ${trialText(r.trial)}` : ''} ${Object.entries(r.settings ?? {}).map((s) => s.join('=')).join(' ')}`.toLowerCase();
 
 // condition returns the test for one word of the filter: a comparison with the value of a column, such as
 // test.accuracy>0.9, or a text that a run has somewhere. Without its split, accuracy means the first such
@@ -60,8 +61,24 @@ function compare(a, b) {
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
+const collapsed = new Set(); // searches whose trials are hidden; stays while the user looks at other pages
+
+// grouped returns the lines of the table: runs, and for each search { search, trials } followed by its trials, where
+// the first of them was. They keep their order unless byNumber is set.
+function grouped(runs, byNumber) {
+  const searches = Map.groupBy(runs.filter((r) => r.trial), (r) => r.trial.search);
+  return runs.flatMap((r) => {
+    if (!r.trial) return r;
+    const { search } = r.trial;
+    const trials = searches.get(search);
+    if (trials[0] !== r) return [];
+    return [{ search, trials }, ...(collapsed.has(search) ? [] : byNumber ? trials.toSorted((a, b) => a.trial.number - b.trial.number) : trials)];
+  });
+}
+
 export class Table {
-  rows = [];
+  rows = []; // the runs that pass the filter
+  lines = []; // the same, grouped
   sort = { name: 'begun', up: false };
 
   // chosen says which runs are drawn; changed is called after the user has changed that, or the
@@ -96,6 +113,7 @@ export class Table {
       keyed.sort((a, b) => (missing(a) || missing(b) || this.sort.up ? compare(a[0], b[0]) : compare(b[0], a[0])));
       this.rows = keyed.map(([, r]) => r);
     }
+    this.lines = grouped(this.rows, this.sort.name === 'begun');
     this.count.textContent = this.rows.length === all.length ? `${all.length} runs` : `${this.rows.length} of ${all.length}`;
     this.draw(true);
   }
@@ -137,7 +155,7 @@ export class Table {
   paint() {
     const first = this.view.scrollTop / rowHeight;
     const top = Math.max(0, Math.floor(first) - 8);
-    const end = Math.min(this.rows.length, top + Math.ceil((this.view.clientHeight || 600) / rowHeight) + 16);
+    const end = Math.min(this.lines.length, top + Math.ceil((this.view.clientHeight || 600) / rowHeight) + 16);
     const key = `${top} ${end} ${this.view.clientWidth}`;
     if (key === this.drawn || !this.columns) return;
     this.drawn = key;
@@ -146,17 +164,31 @@ export class Table {
     this.header(shown);
     this.element.classList.toggle('compact', shown !== this.columns);
     // Only one row is reached with Tab, from which the arrow keys lead to the others.
-    if (!this.rows.slice(top, end).some((r) => r.id === this.current)) this.current = this.rows[Math.ceil(first)]?.id;
+    if (!this.current || !this.lines.slice(top, end).some((r) => r.id === this.current)) this.current = this.lines.slice(Math.ceil(first), end).find((r) => r.id)?.id;
     const gap = (rows) => { const tr = h('tr', { className: 'gap', 'aria-hidden': 'true' }); tr.style.height = `${rows * rowHeight}px`; return tr; };
-    this.body.replaceChildren(gap(top), ...this.rows.slice(top, end).map((r) => this.row(r, shown)), gap(this.rows.length - end));
+    this.body.replaceChildren(gap(top), ...this.lines.slice(top, end).map((r) => (r.trials ? this.group(r, shown) : this.row(r, shown))), gap(this.lines.length - end));
     if (focused && document.activeElement?.id !== focused) document.getElementById(focused)?.focus({ preventScroll: true });
+  }
+
+  // group returns the heading of a search. Its box draws the best trials.
+  group({ search, trials }, shown) {
+    const best = ranked(trials).slice(0, colors);
+    const drawn = best.every((r) => this.chosen.has(r.id));
+    const title = drawn ? 'Draw none' : `Draw the best ${best.length} of ${search}`;
+    const box = h('input', { type: 'checkbox', id: `draw search ${search}`, color: 'var(--accent)', checked: drawn, title, 'aria-label': title, onchange: () => { this.chosen.only(drawn ? [] : best.map((r) => r.id)); this.draw(true); this.changed(); } });
+    const open = !collapsed.has(search);
+    const fold = h('button', { type: 'button', className: 'quiet', id: `fold ${search}`, 'aria-expanded': String(open), 'aria-label': `Trials of ${search}`, onclick: () => { if (!collapsed.delete(search)) collapsed.add(search); this.set(this.all); } }, open ? '▾' : '▸');
+    const n = trials.filter((r) => r.trial.number).length;
+    const about = `${n} ${n === 1 ? 'trial' : 'trials'}${best[0].trial.best ? `, best: ${trialName(best[0].trial)}` : ''}`;
+    return h('tr', { className: 'group' }, h('td', { className: 'check' }, box), h('td', { colSpan: shown.length, title: `${search}: ${about}` }, fold,
+      h('a', { href: `#/?${new URLSearchParams({ view: 'search', search })}` }, search), ' ', h('span', { className: 'dim' }, about)));
   }
 
   row(r, shown) {
     const box = h('input', { type: 'checkbox', checked: this.chosen.has(r.id), color: this.chosen.color(r.id), 'aria-label': `Draw ${r.id}`, id: `draw ${r.id}`, tabIndex: r.id === this.current ? 0 : -1, onfocus: () => this.enter(box), onchange: () => { this.chosen.toggle(r.id); this.draw(true); this.changed(); } });
     box.dataset.run = r.id;
-    return h('tr', {}, h('td', { className: 'check' }, box), ...shown.map((c) => {
-      if (c.name === 'id') return h('td', { className: 'name' }, h('a', { href: `#/run/${encodeURIComponent(r.id)}`, title: r.id, tabIndex: -1 }, r.id));
+    return h('tr', { className: r.trial && (r.trial.best ? 'trial best' : 'trial') }, h('td', { className: 'check' }, box), ...shown.map((c) => {
+      if (c.name === 'id') return h('td', { className: 'name' }, h('a', { href: `#/run/${encodeURIComponent(r.id)}`, title: r.id, tabIndex: -1 }, r.trial ? trialName(r.trial) : r.id));
       const value = c.value(r);
       return h('td', { className: c.number || (!c.text && typeof value === 'number') ? 'number' : '' }, c.text ? c.text(r) : typeof value === 'number' ? number(value) : value ?? '–');
     }));
@@ -165,7 +197,7 @@ export class Table {
   // enter makes this the row to which Tab comes back.
   enter(box) {
     this.current = box.dataset.run;
-    for (const b of this.body.querySelectorAll('input')) b.tabIndex = b === box ? 0 : -1;
+    for (const b of this.body.querySelectorAll('input[data-run]')) b.tabIndex = b === box ? 0 : -1;
   }
 
   // key moves from run to run, and opens one.

@@ -10,7 +10,7 @@ export function objective({ split, metric }) {
 }
 
 // ranked sorts runs: the winner, complete trials by their result, stopped ones, and last those without a result.
-function ranked(runs) {
+export function ranked(runs) {
   const group = (t) => (t.best ? 0 : !t.done || t.result === null ? 3 : t.stopped ? 2 : 1);
   return runs.toSorted(({ trial: a }, { trial: b }) => group(a) - group(b) || (a.maximize ? b.result - a.result : a.result - b.result) || a.number - b.number);
 }
