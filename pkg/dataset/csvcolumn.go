@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -62,7 +63,7 @@ func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder,
 			return nil, rows.Source.Errorf("has no column %q, but the training set has; its columns are %s", col.Name, strings.Join(rows.Names, ", "))
 		}
 	}
-	c := &rowEncoder{opts: o, rows: rows, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,
+	c := &rowEncoder{ctx: context.Background(), opts: o, rows: rows, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,
 		vocabulary: m.Fit.Vocabulary, tokens: make([]int64, max(len(m.Fit.Vocabulary), FirstText))}
 	features, err := o.features(m.Fit)
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 
 // rowEncoder turns rows into columns. Pixels take 1 byte, all other numbers 4.
 type rowEncoder struct {
+	ctx        context.Context // of the pass; images are decoded within its budget
 	opts       *CSV
 	rows       *tabular.Rows
 	inputs     []csvColumn
@@ -72,7 +73,7 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 	if err != nil {
 		return err
 	}
-	c.seen, c.images = s.seen, newImageReader(e, s)
+	c.ctx, c.seen, c.images = ctx, s.seen, newImageReader(e, s)
 	kept, err := rows.Find(s.keep)
 	if err != nil {
 		return err

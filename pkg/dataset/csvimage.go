@@ -157,10 +157,15 @@ type imageTask struct {
 // decodeImage fills the pixels of a task. It is safe for concurrent use.
 func (c *rowEncoder) decodeImage(t imageTask) *source.Error {
 	file, err := c.images.read(t.field)
-	var decoded *imagefile.Image
-	if err == nil {
-		decoded, err = imagefile.Decode(file, c.opts.image().rules())
+	if err != nil {
+		return t.where.Append("%v", err)
 	}
+	release, err := imagefile.Reserve(c.ctx, file)
+	if err != nil {
+		return t.where.Append("%v", err)
+	}
+	defer release()
+	decoded, err := imagefile.Decode(file, c.opts.image().rules())
 	if err != nil {
 		return t.where.Append("%v", err)
 	}

@@ -21,7 +21,7 @@ func (o *Series) values(m *shard.Manifest) (valueEncoder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return func(record any) (Record, error) {
+	return c.restarting(func(record any) (Record, error) {
 		if err := w.addValues(record); err != nil {
 			return Record{}, err
 		}
@@ -29,7 +29,7 @@ func (o *Series) values(m *shard.Manifest) (valueEncoder, error) {
 			return Record{}, made.Err
 		}
 		return made, nil
-	}, nil
+	}), nil
 }
 
 // addValues makes the record of consecutive rows that are Go values: a window, or if the model forecasts

@@ -131,18 +131,16 @@ func spool(ctx context.Context, r io.Reader) (string, error) {
 		name string
 		err  error
 	}
-	done := make(chan result, 1)
+	done := make(chan result)
 	go func() {
-		f, err := os.CreateTemp("", "lockstep-*.records")
-		if err != nil {
-			done <- result{"", err}
-			return
+		name, err := copyToTemp(source.WithContext(ctx, r))
+		select {
+		case done <- result{name, err}:
+		case <-ctx.Done():
+			if err == nil {
+				_ = os.Remove(name) // nobody is left to tell
+			}
 		}
-		_, err = io.Copy(f, source.WithContext(ctx, r))
-		if err = errors.Join(err, f.Close()); err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-		done <- result{f.Name(), err}
 	}()
 	select {
 	case <-ctx.Done():
@@ -150,6 +148,19 @@ func spool(ctx context.Context, r io.Reader) (string, error) {
 	case r := <-done:
 		return r.name, r.err
 	}
+}
+
+// copyToTemp copies r to a new temporary file, and returns its name.
+func copyToTemp(r io.Reader) (string, error) {
+	f, err := os.CreateTemp("", "lockstep-*.records")
+	if err != nil {
+		return "", err
+	}
+	_, err = io.Copy(f, r)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return "", errors.Join(err, os.Remove(f.Name()))
+	}
+	return f.Name(), nil
 }
 
 // each passes over the records of a Stream.

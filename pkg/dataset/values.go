@@ -23,12 +23,15 @@ import (
 // Values encodes records that are Go values as those of a file are encoded. It is used by one
 // goroutine at a time.
 type Values struct {
-	m    *shard.Manifest
-	code valueEncoder
+	m     *shard.Manifest
+	begin valueEncoder
 }
 
-// valueEncoder encodes a Go value as a record with columns and warnings.
-type valueEncoder func(record any) (Record, error)
+// valueEncoder begins a stream, on which earlier ones have no effect, and returns its encodeValue.
+type valueEncoder func(context.Context) encodeValue
+
+// encodeValue encodes a Go value as a record with columns and warnings.
+type encodeValue func(record any) (Record, error)
 
 // NewValues returns the Values for records like those that fitted is of. A record is
 //
@@ -45,18 +48,19 @@ func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {
 	if err != nil {
 		return nil, err
 	}
-	code, err := spec.Options.values(m)
-	return &Values{m, code}, err
+	begin, err := spec.Options.values(m)
+	return &Values{m, begin}, err
 }
 
 // Stream returns the records as a Stream, which must not be used beside another one of v.
 func (v *Values) Stream(records ...any) *Stream {
 	return newStream(v.m, func(ctx context.Context, keep []string, f func(*Record) error) error {
+		encode := v.begin(ctx)
 		for i, record := range records {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			r, err := v.code(record)
+			r, err := encode(record)
 			err = public(err)
 			if len(keep) > 0 {
 				r.keepValues(record, keep)
@@ -82,13 +86,23 @@ func (o *CSV) values(m *shard.Manifest) (valueEncoder, error) {
 		return nil, err
 	}
 	text := len(m.Fit.Columns) == 1 && m.Fit.Columns[0].Type == colText
-	return func(record any) (Record, error) {
+	return c.restarting(func(record any) (Record, error) {
 		if s, ok := record.(string); ok && text {
 			record = map[string]any{c.rows.Names[0]: s}
 		}
 		err := c.value(record)
 		return Record{planes: c.planes, Warnings: c.rowWarnings}, err
-	}, nil
+	}), nil
+}
+
+// restarting returns a valueEncoder that makes c forget the units and notations of earlier streams.
+func (c *rowEncoder) restarting(encode encodeValue) valueEncoder {
+	initial := slices.Clone(c.rows.Columns)
+	return func(ctx context.Context) encodeValue {
+		c.ctx = ctx
+		copy(c.rows.Columns, initial)
+		return encode
+	}
 }
 
 // valueRowEncoder encodes rows that are given as maps from column to value.
@@ -198,11 +212,16 @@ func (o *IDX) values(m *shard.Manifest) (valueEncoder, error) {
 // imageValues encodes pixels as they are, and images by draw.
 func imageValues(m *shard.Manifest, rules imagefile.Rules, draw func(out []byte, img *imagefile.Image) error) valueEncoder {
 	out := make([]byte, product(m.Input.Shape))
-	return func(record any) (Record, error) {
+	encode := func(ctx context.Context, record any) (Record, error) {
 		switch v := record.(type) {
 		case image.Image:
 			return Record{planes: [][]byte{out}}, draw(out, imagefile.Of(v, rules))
 		case ImageFile:
+			release, err := imagefile.Reserve(ctx, v)
+			if err != nil {
+				return Record{}, err
+			}
+			defer release()
 			img, err := imagefile.Decode(v, rules)
 			if err != nil {
 				return Record{}, err
@@ -215,6 +234,9 @@ func imageValues(m *shard.Manifest, rules imagefile.Rules, draw func(out []byte,
 			return Record{planes: [][]byte{v}}, nil
 		}
 		return Record{}, fmt.Errorf("is a %T; expected an image.Image, or a []byte of its %d pixels", record, len(out))
+	}
+	return func(ctx context.Context) encodeValue {
+		return func(record any) (Record, error) { return encode(ctx, record) }
 	}
 }
 
@@ -243,6 +265,9 @@ func (r *Record) keepValues(record any, keep []string) {
 			case nil:
 			case []byte, image.Image:
 				r.Kept[i] = dataURL
+			case []string, []any, map[string]any:
+				text, _ := json.Marshal(v) // what JSON cannot hold is kept as ""
+				r.Kept[i] = string(text)
 			default:
 				r.Kept[i] = fmt.Sprint(v)
 			}

@@ -28,7 +28,11 @@ func Word(word string, known []string) string {
 	word = fold(word)
 	best, least := "", max(len(word)/3, 1)+1
 	for _, k := range known {
-		if d := distance(word, fold(k)); d < least && d < len(word) {
+		f := fold(k)
+		if max(len(word)-len(f), len(f)-len(word)) >= least { // the distance is no less, and slow to compute for a long text
+			continue
+		}
+		if d := distance(word, f); d < least && d < len(word) {
 			best, least = k, d
 		}
 	}
