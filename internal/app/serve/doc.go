@@ -16,6 +16,6 @@
 // # Memory
 //
 // Memory is bounded whatever the load: by the limits on connections, admitted requests and
-// buffered bodies, by one encoder and one executor per thread, and by a few KV caches. During a
-// swap both models are loaded.
+// buffered bodies, by one encoder and one executor per thread, by a budget for decoding images, and
+// by a few large requests and KV caches at once. During a swap both models are loaded.
 package serve

@@ -11,10 +11,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
+
+// minLarge is how many requests of more than maxBatch records advance at once if there are fewer
+// threads. The predictions for a small body can be large, so the other requests wait.
+const minLarge = 4
 
 // instance is one loaded model.
 type instance struct {
@@ -25,14 +30,17 @@ type instance struct {
 	users    sync.WaitGroup // the requests that use the model
 	batcher  batcher
 	encoders semaphore // parsing and decoding need much memory, so one request per thread does them
+	large    semaphore // one for each request that holds more than maxBatch predictions
+	images   *imagefile.Budget
 	values   sync.Pool // of *dataset.Values
 }
 
-func newInstance(m *model.Model, conf *Config, batches metrics.Histogram) (*instance, error) {
+func newInstance(m *model.Model, conf *Config, batches metrics.Histogram, images *imagefile.Budget) (*instance, error) {
 	if m.Plan().Drawn() {
 		return nil, fmt.Errorf("%s %w; `lockstep sample` generates records with it", m.Name(), model.ErrReadsNothing)
 	}
-	in := &instance{Model: m, signature: signatureOf(m), conf: conf, loaded: time.Now(), encoders: make(semaphore, conf.Threads)}
+	in := &instance{Model: m, signature: signatureOf(m), conf: conf, loaded: time.Now(),
+		encoders: make(semaphore, conf.Threads), large: make(semaphore, max(conf.Threads, minLarge)), images: images}
 	in.batcher.threads = make(semaphore, conf.Threads)
 	in.batcher.compute = func(records []*dataset.Record) ([]model.Prediction, error) {
 		batches.Observe(float64(len(records)))
@@ -58,6 +66,7 @@ type result struct {
 	predictions []model.Prediction
 	errors      []*dataset.Error // of each record; nil if it is valid
 	tokens      int
+	large       bool // the request has acquired instance.large
 }
 
 // invalid returns the refusal for the first bad record, or nil if there is none.
@@ -77,7 +86,12 @@ func (in *instance) apply(ctx context.Context, parse func() (input, error)) (*re
 		return nil, err
 	}
 	r := &result{}
-	last, err := in.encode(ctx, parse, r)
+	defer func() {
+		if r.large {
+			in.large.release()
+		}
+	}()
+	last, err := in.encode(imagefile.WithBudget(ctx, in.images), parse, r)
 	if err != nil {
 		return nil, err
 	}
@@ -103,10 +117,12 @@ func (in *instance) encode(ctx context.Context, parse func() (input, error), r *
 		if len(r.errors) == in.conf.Records {
 			return in.tooMany()
 		}
-		if len(batch) >= in.batcher.limit() {
+		if grows := len(r.errors) == maxBatch; grows || len(batch) >= in.batcher.limit() {
 			in.encoders.release()
-			failed = in.flush(ctx, batch, r)
-			batch = nil
+			if failed, batch = in.flush(ctx, batch, r), nil; grows && failed == nil {
+				failed = in.large.acquire(ctx)
+				r.large = failed == nil
+			}
 			in.encoders <- struct{}{}
 		}
 		if r.errors = append(r.errors, record.Err); record.Err == nil {
@@ -115,6 +131,9 @@ func (in *instance) encode(ctx context.Context, parse func() (input, error), r *
 		batch = append(batch, record.Clone())
 		return failed
 	})
+	if err := ctx.Err(); err != nil { // a reader may have taken it for bad data
+		return nil, err
+	}
 	if bad, ok := errors.AsType[*dataset.Error](err); ok && failed == nil {
 		_, message := bad.FieldPath()
 		return nil, refuse(http.StatusUnprocessableEntity, "", "%s", message)

@@ -19,6 +19,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -119,6 +120,44 @@ func TestOverload(t *testing.T) {
 			answer[any](t, send(s, "/predict", flat))
 		})
 	}
+}
+
+// A large request waits for its turn after one batch, and small ones pass it.
+func TestFewLargeRequestsAdvance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := start(t, flats)
+		large, g := s.current.large, hold(s)
+		close(g.open)
+		for range cap(large) {
+			must(t, large.acquire(t.Context()))
+		}
+		response := begin(s, "area,city,age\n"+strings.Repeat("50,Bern,10\n", 2*maxBatch))
+		computed := 0
+		for _, size := range g.sizes {
+			computed += size
+		}
+		answer[any](t, send(s, "/predict", flat))
+		large.release()
+		if got := len(answer[predictResponse](t, response()).Predictions); computed != maxBatch || got != 2*maxBatch || len(large) != cap(large)-1 {
+			t.Errorf("%d of %d records were computed early, and %d places are taken", computed, got, len(large))
+		}
+	})
+}
+
+func TestImagesWaitForMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, file := start(t, resnet), read(t, photo)
+		s.current.images = imagefile.NewBudget(1)
+		release, err := imagefile.Reserve(imagefile.WithBudget(t.Context(), s.current.images), []byte(file))
+		must(t, err)
+		response := begin(s, file)
+		if s.admitted.Load() != 1 {
+			t.Error("the image did not wait")
+		}
+		release()
+		answer[any](t, response())
+		answer[any](t, send(s, "/predict", file))
+	})
 }
 
 // pipes is a listener of in-memory connections, which have no buffer.

@@ -32,7 +32,9 @@ func (s *Server) predict(c *call) error {
 	}
 	r, err := c.model.apply(c.request.Context(), func() (input, error) {
 		input, err := c.model.parse(c.request.Header.Get("Content-Type"), c.body)
-		input.keep = keep
+		if input.keep = keep; err == nil {
+			err = c.model.checkKept(input)
+		}
 		return input, err
 	})
 	if err != nil {
@@ -82,6 +84,22 @@ func predictOptions(u *url.URL) (keep []string, top int, err error) {
 	return keep, top, nil
 }
 
+// checkKept refuses to keep a column that no record has. The reader of tables does so itself.
+func (s *signature) checkKept(in input) error {
+	for _, name := range in.keep {
+		has := func(record any) bool {
+			row, _ := record.(map[string]any)
+			_, inRow := row[name]
+			_, isText := record.(string)
+			return inRow || isText && s.column(name) != nil
+		}
+		if len(in.values) > 0 && !slices.ContainsFunc(in.values, has) {
+			return badField("keep", "no record has the column %.100q", name)
+		}
+	}
+	return nil
+}
+
 // parse recognizes JSON, CSV or an image. It goes mostly by the content, because curl calls
 // everything a form.
 func (s *signature) parse(contentType string, body []byte) (input, error) {
@@ -105,9 +123,14 @@ func (s *signature) parse(contentType string, body []byte) (input, error) {
 }
 
 // isBinary reports whether a body is an image, or a compressed file, whose size when unpacked has no limit.
+// It goes by control characters: the signatures of file types also match columns such as BMI.
 func isBinary(body []byte) bool {
-	return !strings.HasPrefix(http.DetectContentType(body), "text/") ||
-		slices.ContainsFunc([]string{"PAR1", "\x28\xb5\x2f\xfd"}, func(magic string) bool { return bytes.HasPrefix(body, []byte(magic)) })
+	head := string(body[:min(len(body), 512)])
+	if strings.HasPrefix(head, "\xff\xfe") || strings.HasPrefix(head, "\xfe\xff") { // UTF-16
+		return false
+	}
+	return strings.HasPrefix(head, "\x28\xb5\x2f\xfd") || // zstd
+		strings.ContainsFunc(head, func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1a\x1b", r) })
 }
 
 // parseJSON parses an array of records, or a single one.

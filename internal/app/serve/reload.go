@@ -20,7 +20,7 @@ func (s *Server) load(ctx context.Context) (_ *instance, err error) {
 	if err != nil {
 		return nil, err
 	}
-	in, err := newInstance(m, &s.conf, s.stats.batches)
+	in, err := newInstance(m, &s.conf, s.stats.batches, s.images)
 	if err != nil {
 		m.Close()
 	}

@@ -147,6 +147,10 @@ func TestBadRequestsNameTheField(t *testing.T) {
 		{table, "/predict", "[{},{},{},{}]", 413, "--max-records"},
 		{table, "/predict", strings.Repeat(" ", 1001), 413, "--max-body-mib"},
 		{table, "/predict?top=0", flat, 400, "top:"},
+		{table, "/predict?keep=aera", flat, 400, `keep: no record has the column \"aera\"`},
+		{table, "/predict", "\x28\xb5\x2f\xfd", 415, "uncompressed"},
+		{table, "/predict", "PAR1\x15", 415, "uncompressed"},
+		{embed, "/predict?keep=id", `["w4"]`, 400, "keep:"},
 		{table, "/predict?file=a", flat, 400, "file:"},
 		{table, "/v2/models/other/infer", "{}", 404, "model:"},
 		{table, "/v2/models/m/versions/1", "", 404, "version:"},
@@ -183,6 +187,21 @@ func TestBadRequestsNameTheField(t *testing.T) {
 	}
 	if n := table.buffered.Load() + table.admitted.Load(); n != 0 {
 		t.Errorf("refused requests still hold %d bytes and places", n)
+	}
+}
+
+// Encoders are reused, but the units in one request must not decide what another may have.
+func TestRequestsAreIndependent(t *testing.T) {
+	s := start(t, flats)
+	for _, area := range []string{`"50 %"`, `50`, `"50 %"`, `"50 €"`, `"$50"`} {
+		answer[any](t, send(s, "/predict", `{"area": `+area+`, "city": "Bern", "age": 10}`))
+	}
+}
+
+func TestCSVThatBeginsLikeAnotherFormat(t *testing.T) {
+	s := start(t, flats)
+	for _, first := range []string{"BMI", "ID3", "PAR1", "OTTO"} {
+		answer[any](t, send(s, "/predict", first+",area,city,age\n1,50,Bern,10\n"))
 	}
 }
 

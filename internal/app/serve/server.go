@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/net/netutil"
 
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -28,6 +29,7 @@ var static embed.FS
 const (
 	maxConnections = 4096
 	maxHeaderBytes = 32 << 10
+	imageMemory    = 1 << 30 // of the images that are decoded at once
 	headerTimeout  = 10 * time.Second
 	ioTimeout      = 30 * time.Second // to read a request, and for each write of a response
 	idleTimeout    = 75 * time.Second // longer than that of common load balancers
@@ -67,6 +69,7 @@ type Server struct {
 	admitted atomic.Int64 // requests
 	buffered atomic.Int64 // bytes of request bodies
 	streams  semaphore    // one for each text that is being generated
+	images   *imagefile.Budget
 	retiring sync.WaitGroup
 	loaded   fs.FileInfo // of Config.File at the last load
 
@@ -76,7 +79,7 @@ type Server struct {
 
 // New loads the model. The Server must be closed.
 func New(ctx context.Context, conf Config) (*Server, error) {
-	s := &Server{conf: conf, stats: newStats(), streams: make(semaphore, max(conf.Threads, minStreams))}
+	s := &Server{conf: conf, stats: newStats(), streams: make(semaphore, max(conf.Threads, minStreams)), images: imagefile.NewBudget(imageMemory)}
 	routes, err := s.routes()
 	if err != nil {
 		return nil, err
