@@ -35,6 +35,15 @@ def test_texts_lists_and_gaps(library: object) -> None:
     assert list(frame["tags"][0]) == ["x", "y"]
 
 
+def test_sets_are_sorted_lists() -> None:
+    assert rows(pd.DataFrame({"tags": [set("dcba")]})) == [["tags"], ['["a", "b", "c", "d"]']]
+
+
+def test_numbered_columns_are_refused() -> None:
+    with pytest.raises(lockstep.InvalidJob, match="add_prefix"):
+        rows(pd.DataFrame(np.ones((2, 2))))
+
+
 def test_index() -> None:
     frame = pd.DataFrame({"y": [1]}, index=[7])
     assert rows(frame) == [["y"], ["1"]]

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import grpc
+import pandas as pd
 import pytest
 
 import lockstep
@@ -97,3 +98,19 @@ def test_upload_continues_and_notices_a_change() -> None:
         Path("data").write_bytes(b"shorter")
         with pytest.raises(lockstep.Error, match="changed during the upload"):
             upload.send(client._connection, Deadline(None), progress=False)
+
+
+def test_named_dataset_does_not_replace_a_frame() -> None:
+    queued = []
+
+    def submit(data: bytes, _: grpc.ServicerContext) -> jobs_pb2.SubmitResponse:
+        """Accept a job without an upload, as a coordinator does if its dataset has a name."""
+        queued.append(not jobs_pb2.SubmitRequest.FromString(data).validate_only)
+        return jobs_pb2.SubmitResponse(job_id="a-1")
+
+    job = {"data": {"name": "houses", "train": pd.DataFrame({"y": [1]})}}
+    with serving(Submit=submit) as client:
+        with pytest.raises(lockstep.InvalidJob, match="would not read the given train.csv"):
+            client.submit(job)
+        client.submit(job, overrides={"data.train": "train.csv"})
+    assert queued == [False, True]

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from lockstep._connection import Connection, Deadline, StrPath, credentials
-from lockstep._errors import DataMissing, Error, UploadInterrupted
+from lockstep._errors import DataMissing, Error, InvalidJob, UploadInterrupted
 from lockstep._files import Source, collect
 from lockstep._job import Job
 from lockstep._spec import Encoder
@@ -115,11 +115,10 @@ class Client:
             request, folder = jobs_pb2.SubmitRequest(job_yaml=Path(job).read_bytes(), file_name=str(job)), Path(job).parent
         request.overrides.extend(encoder.overrides(overrides or {}))
         request.request_id = request_id or str(uuid.uuid4())
-        given: dict[str, Source] = {**encoder.frames, **(files or {})}
         if upload:
             request.upload.root = os.path.abspath(data_root or folder)
-            answer = self._submit_with_files(request, given, deadline, progress)
-        elif given:
+            answer = self._submit_with_files(request, encoder.frames, files or {}, deadline, progress)
+        elif encoder.frames or files:
             raise ValueError("DataFrames and files must be uploaded; leave out upload=False")
         else:
             request.data_root = os.fspath(data_root or os.path.abspath(folder))
@@ -133,14 +132,26 @@ class Client:
         return self._connection.call("Jobs/Submit", request, jobs_pb2.SubmitResponse, deadline)
 
     def _submit_with_files(
-        self, request: jobs_pb2.SubmitRequest, given: Mapping[str, Source], deadline: Deadline, progress: bool | None
+        self,
+        request: jobs_pb2.SubmitRequest,
+        frames: Mapping[str, Source],
+        files: Mapping[str, Source],
+        deadline: Deadline,
+        progress: bool | None,
     ) -> jobs_pb2.SubmitResponse:
+        given = {**frames, **files}
+        request.validate_only = bool(given)  # a named dataset needs no upload, and must not stand in for the given files
         try:
-            return self._submit(request, deadline)  # the cluster checks the job file, and says which files it names
+            answer = self._submit(request, deadline)  # the cluster checks the job file, and says which files it names
+            if not given:
+                return answer
+            paths: tuple[str, ...] = ()
         except DataMissing as missing:
-            paths = missing.paths
-        if not paths:
-            raise Error("the cluster runs an older release, which takes no uploads from this client; upgrade it")
+            if not (paths := missing.paths):
+                raise Error("the cluster runs an older release, which takes no uploads from this client; upgrade it") from None
+        request.validate_only = False
+        if unread := [name for name in (frames if paths else given) if name not in paths]:
+            raise InvalidJob(f"the job would not read the given {', '.join(unread)}; remove data.name to upload data")
         with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
             upload = Upload(collect(paths, given, Path(request.upload.root), Path(scratch)), deadline)
             request.upload.files.extend(upload.entries)

@@ -24,7 +24,7 @@ def is_frame(value: object) -> bool:
 
 
 def write_csv(frame: Any, path: Path) -> None:
-    """Write a frame. Each float gets the shortest text that reads back to the same bits; lists become JSON."""
+    """Write a frame. Each float gets the shortest text that reads back to the same bits; lists and sets become JSON."""
     if _is(frame, "pandas", "DataFrame"):
         _write_pandas(frame, path)
     else:
@@ -34,6 +34,8 @@ def write_csv(frame: Any, path: Path) -> None:
 def _write_pandas(frame: Any, path: Path) -> None:
     if frame.columns.nlevels > 1 or not frame.columns.is_unique:
         raise InvalidJob("each column of a DataFrame needs one name of its own; flatten or rename the columns")
+    if frame.columns.dtype.kind in "iuf":  # the header would pass for a row
+        raise InvalidJob("the columns of a DataFrame need names, not numbers; `frame.add_prefix('c')` gives them some")
     named = [name for name in frame.index.names if name is not None and name not in frame.columns]
     if named:
         frame = frame.reset_index(named)
@@ -53,7 +55,7 @@ def _write_polars(frame: Any, path: Path) -> None:
 
 
 def _is_nested(value: object) -> bool:
-    return isinstance(value, list | tuple | dict) or _is(value, "numpy", "ndarray")
+    return isinstance(value, list | tuple | dict | set | frozenset) or _is(value, "numpy", "ndarray")
 
 
 def _cell(value: object) -> object:
@@ -61,4 +63,6 @@ def _cell(value: object) -> object:
 
 
 def _plain(value: Any) -> object:
+    if isinstance(value, set | frozenset):  # their order changes from one process to the next
+        return sorted(value, key=str)
     return value.tolist() if hasattr(value, "tolist") else str(value)

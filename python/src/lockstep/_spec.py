@@ -22,7 +22,14 @@ class Encoder:
         return "".join(f"{key}: {self._json(value, key)}\n" for key, value in job.items()).encode()
 
     def overrides(self, overrides: Mapping[str, Any]) -> list[str]:
-        return [f"{path}={self._json(value, path)}" for path, value in overrides.items()]
+        """Return settings as --set takes them, and forget the DataFrames that they replace."""
+        settings = []
+        for path, value in overrides.items():
+            for split in _SPLITS:
+                if path in ("data", f"data.{split}", f"data.{split}.path"):
+                    self.frames.pop(f"{split}.csv", None)
+            settings.append(f"{path}={self._json(value, path)}")
+        return settings
 
     def _json(self, value: Any, path: str) -> str:
         return json.dumps(self._plain(value, path), ensure_ascii=False)
