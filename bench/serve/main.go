@@ -15,9 +15,18 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/klauspost/cpuid/v2"
 )
+
+// cpuName returns the model of this machine's CPU, or its architecture if Linux does not name one.
+func cpuName() string {
+	text, _ := os.ReadFile("/proc/cpuinfo")
+	for line := range strings.Lines(string(text)) {
+		if key, name, _ := strings.Cut(line, ":"); strings.TrimSpace(key) == "model name" {
+			return strings.TrimSpace(name)
+		}
+	}
+	return runtime.GOARCH
+}
 
 // clients is the number of connections that saturate a server.
 const clients = 32
@@ -60,7 +69,7 @@ func (b *bench) run(ctx context.Context, only []string, out string) error {
 			return fmt.Errorf("%s: %w", w.title, err)
 		}
 	}
-	text := fmt.Sprintf(report, cpuid.CPU.BrandName, runtime.NumCPU(), runtime.Version(), time.Now().Format(time.DateOnly), b.phase, clients,
+	text := fmt.Sprintf(report, cpuName(), runtime.NumCPU(), runtime.Version(), time.Now().Format(time.DateOnly), b.phase, clients,
 		&b.speed, overloadConnections, &b.overload)
 	if fmt.Print(text); out != "" {
 		return os.WriteFile(out, []byte(text), 0o666)
