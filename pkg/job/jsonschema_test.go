@@ -112,7 +112,7 @@ func TestJSONSchemaAgreesWithDecode(t *testing.T) {
 			"name:", "name: My Job", "epoch: 3", "epochs: 0", "epochs: 1.5", "epochs: ten", "epochs:", "loss:", "optimizer:", "global_batch:", "data:",
 			"shuffle: yes", "workers: {min: 0}", "workers: 2", "loss: adam", "optimizer: adamm", "optimizer: {adam: {learning_rate: 0.1}}",
 			"optimizer: {adam: {lr: -1}}", "optimizer: {adam: , sgd: }", "metrics: [rsme]", "metrics: []",
-			"model: []", "model: relu", "model: {dense: 1}", "model: [dense]", "model: [dens: 1]", "model: [dense: 0]", "model: [relu: 1]",
+			"model: []", "model: relu", "model: {dense: 1}", "model: [repeat]", "model: [dens: 1]", "model: [dense: 0]", "model: [relu: 1]",
 			"model: [dense: {unit: 1}]", "model: [{dense: 1, relu: }]", "model: [dropout: 1.5]", "model: [residual: [dense: many]]",
 			"data: t.csv", "data: {train: t.csv, target: y}", "data: {format: cvs, train: t.csv, target: y}", "data: {format: csv, target: y}",
 			"data: {format: csv, train: t.csv, taget: y}", "data: {format: csv, train: t.csv, target: y, test: {fraction: 20}}", "data: {format: images, train: photos}",

@@ -207,7 +207,8 @@ def test_model_from_the_hub(client: lockstep.Client, monkeypatch: pytest.MonkeyP
     (cache / "snapshots" / commit / "tokenizer.json").write_text(json.dumps(tokenizer))
     (cache / "refs").mkdir()
     (cache / "refs/main").write_text(commit)
-    assert "huggingface_hub" not in sys.modules  # it reads the variables once
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", os.fspath(cache.parent))  # it reads the variables once
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
     monkeypatch.setenv("HF_HUB_CACHE", os.fspath(cache.parent))
     monkeypatch.setenv("HF_HUB_OFFLINE", "1")
     pd.DataFrame({"text": ["good good", "bad"] * 20, "label": ["yes", "no"] * 20}).to_csv("train.csv", index=False)

@@ -1,7 +1,7 @@
 """The Python client for lockstep clusters.
 
     with lockstep.Client("127.0.0.1:7400") as cluster:
-        job = cluster.submit({"name": "houses", "data": {"train": frame, "target": "price"}})
+        job = cluster.submit({"name": "houses", "data": {"train": frame, "target": "price"}, "model": "auto"})
         job.wait()
         job.download("houses.safetensors")
 

@@ -1,5 +1,7 @@
 """The exceptions, one for each reaction of the caller."""
 
+from typing import Any
+
 import grpc
 from google.rpc import status_pb2
 
@@ -72,9 +74,8 @@ _BY_CODE: dict[grpc.StatusCode, type[Error]] = {
 def from_rpc(error: grpc.RpcError) -> Error:
     """Return the exception for a coordinator's answer."""
     message = error.details() or error.code().name
-    for key, value in error.trailing_metadata() or ():
-        if key == "grpc-status-details-bin" and isinstance(value, bytes):
-            for detail in status_pb2.Status.FromString(value).details:
-                if detail.Unpack(missing := files_pb2.DataMissing()):
-                    return DataMissing(message, tuple(missing.paths))
+    trailers: Any = error.trailing_metadata() or ()  # pairs, which the stubs of grpc do not say
+    for detail in status_pb2.Status.FromString(dict(trailers).get("grpc-status-details-bin", b"")).details:
+        if detail.Unpack(missing := files_pb2.DataMissing()):
+            return DataMissing(message, tuple(missing.paths))
     return _BY_CODE.get(error.code(), Error)(message)
