@@ -20,7 +20,7 @@ import (
 // idleTimeout bounds the wait for the next part of a model.
 const idleTimeout = 30 * time.Second
 
-// Download writes the model file of a succeeded job to w, and verifies it against the job's hash.
+// Download writes the model of a succeeded job, or of the winner of a search, to w and verifies its hash.
 // A transfer that breaks off continues at another coordinator. After an error, discard what w has.
 func (c *Client) Download(ctx context.Context, id string, w io.Writer) error {
 	h := sha256.New()
@@ -28,11 +28,22 @@ func (c *Client) Download(ctx context.Context, id string, w io.Writer) error {
 	if err := unmark(c.retry(ctx, d.attempt)); err != nil {
 		return err
 	}
-	job, err := c.Job(ctx, id)
-	if got := hex.EncodeToString(h.Sum(nil)); err == nil && got != job.GetWeightsSha256() {
-		return fmt.Errorf("the model of %s arrived damaged, with sha256 %s instead of %s: download it again", id, got, job.GetWeightsSha256())
+	want, err := c.modelHash(ctx, id)
+	if got := hex.EncodeToString(h.Sum(nil)); err == nil && got != want {
+		return fmt.Errorf("the model of %s arrived damaged, with sha256 %s instead of %s: download it again", id, got, want)
 	}
 	return err
+}
+
+// modelHash returns the hex SHA-256 of the model of a job, or of the winner of a search.
+func (c *Client) modelHash(ctx context.Context, id string) (string, error) {
+	job, err := c.Job(ctx, id)
+	if err != nil {
+		if search, err := c.Search(ctx, id); err == nil {
+			return search.GetBest().GetWeightsSha256(), nil
+		}
+	}
+	return job.GetWeightsSha256(), err
 }
 
 // download is a model on its way.
