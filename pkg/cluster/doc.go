@@ -30,7 +30,7 @@
 //   - Cursor (the highest reported) and the epochs that History covers go back only in a rollback (see Mismatch).
 //     Reached also goes back when a job continues from an older state.
 //   - Memory is bounded: a job keeps its last 200 events and its last 5 checkpoints, and the last 1000
-//     jobs that have ended are kept, besides the trials of running searches.
+//     jobs that have ended are kept, besides the trials of running searches and the winners of the others.
 //
 // # Purity
 //

@@ -133,7 +133,7 @@ func (s *State) retire() {
 	var oldest *Job
 	ended := 0
 	for _, j := range s.jobs {
-		if !j.Phase.Ended() || s.searching(j) {
+		if !j.Phase.Ended() || s.searching(j) || s.winner(j) {
 			continue
 		}
 		ended++
@@ -268,6 +268,9 @@ func (o *Delete) apply(s *State, _ Command) (string, error) {
 	}
 	if err != nil {
 		return "", err
+	}
+	if s.searching(j) {
+		return "", fmt.Errorf("%w: %s is a trial of search %s, which needs its results; wait for the search to end, or cancel it", ErrPhase, j.ID, j.Search)
 	}
 	if !j.Phase.Ended() {
 		return "", fmt.Errorf("%w: %s is %s; cancel it first", ErrPhase, j.ID, j.Phase)

@@ -18,7 +18,8 @@ import (
 //	                   +-------Cancel----> cancelled
 //
 // Each trial is recorded when it is chosen (RecordTrial), gets one job (Submit), and is recorded
-// again when it is done. No job of a search is dropped automatically while the search runs.
+// again when it is done. No job of a search can be deleted while the search runs, and that of its
+// best trial is dropped automatically only after the search.
 
 const (
 	// MaxTrials is the number of trials that a search may have, besides its baseline.
@@ -39,6 +40,8 @@ type Search struct {
 	Phase  Phase         `json:"phase"` // Running, or one that has Ended
 	Error  string        `json:"error,omitempty"`
 	Trials []SearchTrial `json:"trials,omitempty"` // the first is the baseline
+	// Best is the id of the job of the best complete trial; empty if there is none.
+	Best string `json:"best,omitempty"`
 
 	SubmittedAt time.Time `json:"submitted_at"`
 	EndedAt     time.Time `json:"ended_at,omitzero"`
@@ -90,6 +93,12 @@ func (s *State) changeSearch(id string, f func(*Search) error) (string, error) {
 func (s *State) searching(j *Job) bool {
 	h := s.searches[j.Search]
 	return h != nil && !h.Phase.Ended()
+}
+
+// winner reports whether j trained the best model of a search that is still listed.
+func (s *State) winner(j *Job) bool {
+	h := s.searches[j.Search]
+	return h != nil && h.Best == j.ID
 }
 
 // StartSearch starts a search that has passed its checks. If one with the same request id exists,
@@ -166,6 +175,8 @@ type RecordTrial struct {
 	Trial  int    `json:"trial"` // index in Search.Trials
 	Record []byte `json:"record"`
 	Done   bool   `json:"done,omitempty"`
+	// Best replaces Search.Best unless it is empty.
+	Best string `json:"best,omitempty"`
 }
 
 func (*RecordTrial) kind() string { return "record_trial" }
@@ -179,7 +190,7 @@ func (o *RecordTrial) apply(s *State, _ Command) (string, error) {
 			h.Trials = append(h.Trials, SearchTrial{})
 		}
 		if t := &h.Trials[o.Trial]; !t.Done {
-			t.Record, t.Done = o.Record, o.Done
+			t.Record, t.Done, h.Best = o.Record, o.Done, cmp.Or(o.Best, h.Best)
 		}
 		return nil
 	})

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
@@ -86,10 +87,12 @@ type searchDriver struct {
 	request *pb.SubmitSearchRequest
 	job     *search.Job
 	study   *tune.Study
+	report  tune.Report // the recorded trials
 }
 
 // runStudy runs the trials that are not done. It returns nil if the search then has a winner.
 func (l *leader) runStudy(ctx context.Context, h *cluster.Search) (err error) {
+	defer panics.Catch(&err) // it would end each leader in turn
 	d := &searchDriver{l: l, search: h, request: &pb.SubmitSearchRequest{}}
 	if err := proto.Unmarshal(h.Request, d.request); err != nil {
 		return err
@@ -98,13 +101,12 @@ func (l *leader) runStudy(ctx context.Context, h *cluster.Search) (err error) {
 	if d.job, plan, err = l.c.decodeSearch(d.request, h.Spec, h.Data); err != nil {
 		return err
 	}
-	recorded, err := reportOf(h)
-	if err != nil {
+	if d.report, err = reportOf(h); err != nil {
 		return err
 	}
 	d.study = d.job.Study(plan, int(d.request.Parallel))
 	d.study.Run, d.study.Record, d.study.Workers = d.train, d.record, d.workers
-	report, err := d.study.Continue(asOwner(ctx, h), recorded)
+	report, err := d.study.Continue(asOwner(ctx, h), tune.Report{Baseline: d.report.Baseline, Trials: slices.Clone(d.report.Trials)})
 	if err == nil {
 		_, err = report.Winner(objectiveOf(h))
 	}
@@ -120,11 +122,17 @@ func asOwner(ctx context.Context, h *cluster.Search) context.Context {
 	return peer.NewContext(ctx, &peer.Peer{AuthInfo: caller{role, h.Owner}})
 }
 
+// record implements tune.Study.Record.
 func (d *searchDriver) record(t tune.Trial) error {
 	op, err := recordOf(d.search.ID, t)
-	if err == nil {
-		_, err = d.l.c.propose(op)
+	if err != nil {
+		return err
 	}
+	d.report.Add(t)
+	if best := d.report.Best(); best != nil {
+		op.Best = best.Job
+	}
+	_, err = d.l.c.propose(op)
 	return err
 }
 
@@ -199,7 +207,7 @@ func (d *searchDriver) submit(ctx context.Context, t tune.Trial) (string, error)
 	for {
 		var err error
 		if op == nil {
-			if op, err = d.check(ctx, t); status.Code(err) == codes.InvalidArgument && len(status.Convert(err).Details()) == 0 { // no DataMissing
+			if op, err = d.check(ctx, t); d.invalid(ctx, t, err) {
 				return "", plain(err)
 			}
 		}
@@ -216,6 +224,25 @@ func (d *searchDriver) submit(ctx context.Context, t tune.Trial) (string, error)
 			return "", err
 		}
 	}
+}
+
+// invalid reports whether check refused a trial because of its settings. The baseline passed when
+// the search was submitted. If it is refused too, the cause is a disk, a server or the data.
+func (d *searchDriver) invalid(ctx context.Context, t tune.Trial, refusal error) bool {
+	if status.Code(refusal) != codes.InvalidArgument || t.Baseline {
+		return false
+	}
+	if _, err := d.job.Trial(t.Settings); err != nil {
+		return true
+	}
+	if time.Since(d.l.since) < d.l.c.conf.WorkerTTL { // workers with more memory may still connect
+		return false
+	}
+	if _, err := d.check(ctx, tune.Trial{Number: tune.BaselineNumber, Baseline: true}); err != nil {
+		return false
+	}
+	_, err := d.check(ctx, t) // the fault may have ended in between
+	return status.Code(err) == codes.InvalidArgument
 }
 
 // awaitTurn waits until all earlier trials are queued, so that workers take trials in order. It
@@ -254,10 +281,14 @@ func (d *searchDriver) check(ctx context.Context, t tune.Trial) (*cluster.Submit
 	if err != nil {
 		return nil, err
 	}
+	if err := checkSearchEpochs(h.Planned, op.Epochs); err != nil {
+		return nil, refusal(err)
+	}
 	op.Search, op.Trial, op.Owner, op.Settings = h.ID, t.Number+1, h.Owner, pathscope.RedactAll(op.Settings)
 	op.Notes = append(slices.Clip(op.Notes), t.Name()+" of search "+h.ID)
-	if workers := d.workers(); workers > 0 {
-		op.MaxWorkers = max(op.MinWorkers, min(op.MaxWorkers, d.study.WorkersFor(t, workers)))
+	workers := d.workers()
+	if n := d.study.WorkersFor(t, workers); n < workers { // otherwise it may also use those that join
+		op.MaxWorkers = max(op.MinWorkers, min(op.MaxWorkers, n))
 	}
 	return op, nil
 }

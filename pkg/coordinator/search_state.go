@@ -42,6 +42,8 @@ func (c *Coordinator) decodeSearch(r *pb.SubmitSearchRequest, resolved []byte, d
 	section := r.SearchYaml
 	if len(section) == 0 {
 		section = j.Text
+	} else if err := job.CheckSyntax("the search section", section); err != nil {
+		return nil, nil, err
 	}
 	plan, err = tune.Parse(section, int(r.Trials), r.Method)
 	return j, plan, err

@@ -10,14 +10,24 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // maxSearchEpochs bounds trials × epochs, because Raft keeps the result of each.
 const maxSearchEpochs = 500_000
+
+// checkSearchEpochs returns an error if this many trials of this length exceed maxSearchEpochs.
+func checkSearchEpochs(trials, epochs int) error {
+	if epochs <= maxSearchEpochs/trials {
+		return nil
+	}
+	return fmt.Errorf("%d trials of %d epochs are more than the %d epochs that a search on a cluster may have: lower search.trials or epochs", trials, epochs, maxSearchEpochs)
+}
 
 // searches implements the Searches service. Its handlers run only on the leader, which also runs
 // the trials (search_driver.go).
@@ -55,6 +65,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 
 // startSearch returns the command that starts a search, given the checked job of its baseline.
 func (c *Coordinator) startSearch(user caller, r *pb.SubmitSearchRequest, baseline *cluster.Submit) (_ *cluster.StartSearch, warnings []string, err error) {
+	defer panics.Catch(&err)
 	j, plan, err := c.decodeSearch(r, baseline.Spec, baseline.Data)
 	if err == nil {
 		warnings, err = j.Check(plan)
@@ -64,8 +75,9 @@ func (c *Coordinator) startSearch(user caller, r *pb.SubmitSearchRequest, baseli
 		return nil, nil, err
 	case plan.Trials > cluster.MaxTrials:
 		return nil, nil, fmt.Errorf("search.trials is %d; a cluster runs at most %d per search", plan.Trials, cluster.MaxTrials)
-	case baseline.Epochs > maxSearchEpochs/plan.Trials:
-		return nil, nil, fmt.Errorf("%d trials of %d epochs are more than the %d epochs that a search on a cluster may have: lower search.trials or epochs", plan.Trials, baseline.Epochs, maxSearchEpochs)
+	}
+	if err := checkSearchEpochs(plan.Trials, baseline.Epochs); err != nil {
+		return nil, nil, err
 	}
 	request, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
 	o := j.Objective(plan)
@@ -159,12 +171,29 @@ func (s *searches) Cancel(ctx context.Context, r *pb.CancelSearchRequest) (*pb.C
 	return &pb.CancelSearchResponse{Search: m}, err
 }
 
-// searchReason says why a search has failed, or what its next trial waits for.
-func (l *leader) searchReason(h *cluster.Search) string {
-	if reason, ok := l.blocked.Load(h.ID); ok && !h.Phase.Ended() {
-		return reason.(string)
+// searchReason says why a search has failed, why its next trial cannot be submitted, or why none of
+// its jobs is running.
+func (l *leader) searchReason(h *cluster.Search) (reason string) {
+	if h.Phase.Ended() {
+		return h.Error
 	}
-	return h.Error
+	if blocked, ok := l.blocked.Load(h.ID); ok {
+		return blocked.(string)
+	}
+	for i, t := range h.Trials {
+		if t.Done {
+			continue
+		}
+		switch j, err := l.c.fsm.job(t.Job); {
+		case err != nil:
+		case j.Phase == cluster.Running:
+			return ""
+		case reason == "" && !j.HeldAt.IsZero():
+			trial := tune.Trial{Number: i - 1}
+			reason = fmt.Sprintf("%s (job %s): %s", trial.Name(), j.ID, j.Reason)
+		}
+	}
+	return reason
 }
 
 // toSearch returns a search as users see it. Its error is a gRPC status.
@@ -196,13 +225,12 @@ func (c *Coordinator) modelJob(id string) (*cluster.Job, error) {
 	if !h.Phase.Ended() {
 		return nil, fmt.Errorf("%w: search %s has no winner before it ends; `lockstep searches %[2]s` names the jobs of its trials", cluster.ErrPhase, id)
 	}
-	report, err := reportOf(h)
-	if err != nil {
-		return nil, err
-	}
-	best := report.Best()
-	if best == nil {
+	if h.Best == "" {
 		return nil, fmt.Errorf("%w: no trial of search %s has delivered a model", cluster.ErrPhase, id)
 	}
-	return c.fsm.job(best.Job)
+	j, err := c.fsm.job(h.Best)
+	if err != nil {
+		return nil, fmt.Errorf("the winner of search %s was deleted: %w; `lockstep tune --attach %[1]s` writes the job file that trains it again", id, err)
+	}
+	return j, nil
 }

@@ -1,9 +1,15 @@
 package coordinator
 
 import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -37,7 +43,8 @@ func testOwnersOfSearches(t *testing.T) {
 	}
 	addData("")
 	const good = "{trials: 2, fields: {seed: [1, 2]}}"
-	for section, want := range map[string]string{"{fields: {sede: [1, 2]}}": "sede", "{trials: 1001, fields: {seed: [1, 2]}}": "at most 1000", "{metric: f1, fields: {seed: [1, 2]}}": "f1"} {
+	for section, want := range map[string]string{"{fields: {sede: [1, 2]}}": "sede", "{trials: 1001, fields: {seed: [1, 2]}}": "at most 1000",
+		"{metric: f1, fields: {seed: [1, 2]}}": "f1", "{fields: {seed: &a [1, 2], epochs: *a}}": "aliases", good + strings.Repeat("\n", 5000): "5000 lines"} {
 		if _, err := as("sue").Submit(g.ctx(), flatsSearch(section)); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", section, err)
 		}
@@ -75,5 +82,51 @@ func testOwnersOfSearches(t *testing.T) {
 	}
 	if got, err := as("sue").Cancel(g.ctx(), &pb.CancelSearchRequest{SearchId: id}); err != nil || got.Search.State != pb.JobState_JOB_STATE_CANCELLED {
 		t.Errorf("sue cancels: %v, %v", got, err)
+	}
+}
+
+// A trial waits while the leader cannot read the data, and fails only because of its own settings.
+func TestOnlySettingsFailATrial(t *testing.T) {
+	for field, want := range map[string]string{"data.train: [missing.csv, ./train.csv]": "missing.csv", "epochs: [300000, 2]": "300000 epochs"} {
+		synctest.Test(t, func(t *testing.T) { testOnlySettingsFailATrial(t, field, want) })
+	}
+}
+
+func testOnlySettingsFailATrial(t *testing.T, field, want string) {
+	g := newGroup(t, 1)
+	leader, searches := g.nodes[g.leader()].c, pb.NewSearchesClient(g.dial(g.leader()))
+	var broken atomic.Bool
+	leader.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
+		if broken.Load() {
+			return nil, errors.New("input/output error")
+		}
+		return leader.receive(ctx, r)
+	}
+	r := flatsSearch("{method: grid, fields: {" + field + "}}")
+	r.Job.JobYaml, r.Job.DataRoot = []byte(strings.Replace(flatsJob, "{name: flats, ", "{", 1)), t.TempDir()
+	if err := os.WriteFile(filepath.Join(r.Job.DataRoot, "train.csv"), []byte(flats), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	made, err := searches.Submit(g.ctx(), r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	get := func() *pb.Search {
+		got, _ := searches.Get(g.ctx(), &pb.GetSearchRequest{SearchId: made.SearchId})
+		return got.GetSearch()
+	}
+	g.eventually("word of the missing workers", func() bool { return strings.HasPrefix(get().GetReason(), "the baseline (job flats-2): waiting") })
+	broken.Store(true)
+	if _, err := leader.propose(&cluster.Cancel{Job: "flats-2"}); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(leader.conf.WorkerTTL + 3*searchRetry)
+	if s := get(); s.GetReason() != "trial 1 waits: input/output error" || s.Done != 0 {
+		t.Fatalf("while the disk fails: %v", s)
+	}
+	broken.Store(false)
+	g.eventually("job of trial 2", func() bool { return len(leader.fsm.jobs()) == 2 })
+	if s := get(); !strings.Contains(s.Trials[1].Error, want) || s.Trials[2].JobId == "" {
+		t.Errorf("want trial 1 to fail with %q: %v", want, s.Trials)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/goccy/go-yaml/lexer"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
+
+	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 )
 
 // Job files beyond these bounds are refused before parsing, because the time that the
@@ -19,6 +21,15 @@ const (
 	maxLines = 4000
 	maxDepth = 32
 )
+
+// CheckSyntax returns Problems unless text is YAML within the bounds of a job file: on its size and
+// depth, and without aliases. Any YAML parser then reads it in little time and memory.
+func CheckSyntax(file string, text []byte) error {
+	text = yamltext.Clean(text)
+	ps := newProblems(file, text)
+	parse(text, "", ps)
+	return ps.err()
+}
 
 // parse reads one YAML document into a tree. If it cannot, it reports why to ps and
 // returns nil. set is the override that the text belongs to, or empty for the job file.

@@ -75,6 +75,18 @@ func TestSlowTrialBlocksNoWorker(t *testing.T) {
 	})
 }
 
+// The last trials of a search may use the workers that earlier ones leave.
+func TestLastTrialsUseAllWorkers(t *testing.T) {
+	s := Study{Search: &Search{Method: "random", Trials: 6}, Workers: func() int { return 4 }}
+	var got []int
+	for n := range 6 {
+		got = append(got, s.WorkersFor(Trial{Number: n}, 4))
+	}
+	if want := []int{1, 1, 1, 2, 2, 4}; !slices.Equal(got, want) {
+		t.Errorf("workers %v, want %v", got, want)
+	}
+}
+
 // Without Parallel a stored study continues with its own.
 func TestStoredParallel(t *testing.T) {
 	s, trained := scripted(t, twoValues, nil)

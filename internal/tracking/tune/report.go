@@ -11,11 +11,14 @@ type Report struct {
 	Trials   []Trial
 }
 
-// Add adds the baseline or the next trial.
+// Add adds the baseline or the next trial, or replaces the one with the same number.
 func (r *Report) Add(t Trial) {
-	if t.Number == BaselineNumber {
+	switch {
+	case t.Number == BaselineNumber:
 		r.Baseline = t
-	} else {
+	case t.Number < len(r.Trials):
+		r.Trials[t.Number] = t
+	default:
 		r.Trials = append(r.Trials, t)
 	}
 }

@@ -25,6 +25,9 @@ type Field struct {
 	Whole bool
 }
 
+// maxSteps bounds the values of a range with a step, so that counting combinations cannot overflow.
+const maxSteps = 1e12
+
 // rangeFields are those of a range in a job file.
 type rangeFields struct {
 	From  *float64 `yaml:"from"`
@@ -58,6 +61,8 @@ func parseField(path string, node any) (f Field, err error) {
 	fields, _ := node.(map[string]any)
 	f.Whole = whole(fields["from"]) && whole(fields["to"]) && (r.Step == 0 || whole(fields["step"]))
 	switch {
+	case math.IsNaN(f.To-f.From+f.Step) || math.IsInf(f.To-f.From, 0):
+		return bad("from, to and step must be finite numbers")
 	case f.From >= f.To:
 		return bad("from must be below to")
 	case r.Scale != "" && r.Scale != "log" && r.Scale != "linear":
@@ -66,6 +71,8 @@ func parseField(path string, node any) (f Field, err error) {
 		return bad("a range with scale: log begins above 0")
 	case f.Step < 0 || f.Step > f.To-f.From:
 		return bad("step must be between 0 and the width of the range")
+	case f.Step > 0 && (f.To-f.From)/f.Step > maxSteps:
+		return bad("step divides the range into more than %g values; leave it out", maxSteps)
 	}
 	return f, nil
 }

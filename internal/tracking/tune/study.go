@@ -123,12 +123,13 @@ func (s *Study) concurrency() int {
 }
 
 // WorkersFor returns how many of these workers a trial should use at most, so that the others
-// are left for the trials that run with it. The baseline runs alone.
+// are left for the trials that run with it. The baseline runs alone, and the last trials take
+// over the workers that no further trial needs.
 func (s *Study) WorkersFor(t Trial, workers int) int {
 	if t.Baseline {
 		return workers
 	}
-	n := s.concurrency()
+	n := max(min(s.concurrency(), s.Search.Trials-t.Number), 1)
 	return (workers + n - 1) / n
 }
 

@@ -512,7 +512,7 @@ type Search struct {
 	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	// Running, succeeded, failed or cancelled.
 	State JobState `protobuf:"varint,3,opt,name=state,proto3,enum=lockstep.v1.JobState" json:"state,omitempty"`
-	// Why the search failed, or why its next trial cannot be submitted.
+	// Why the search failed, or what its trials wait for.
 	Reason string `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The name in the certificate of the user who submitted it; empty without TLS.
 	Owner       string                 `protobuf:"bytes,5,opt,name=owner,proto3" json:"owner,omitempty"`
