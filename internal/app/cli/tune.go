@@ -9,12 +9,16 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
+	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -125,22 +129,34 @@ func newTune(r job.Reader) *cobra.Command {
 // run searches where the flags say.
 func (t *tuning) run(cmd *cobra.Command) error {
 	ctx, stdout, stderr := cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr()
-	addresses := strings.Join(t.session.coordinators, ",")
-	_, notCount := strconv.Atoi(addresses) // for train and up, LOCKSTEP_COORDINATORS may be a number
-	switch {
+	switch flags := cmd.Flags(); {
 	case t.file.path == "":
 		return t.session.follow(ctx, func(ctx context.Context, c *client.Client) error { return t.attachTo(ctx, c, stdout, stderr) })
-	case cmd.Flags().Changed("coordinators") && addresses != "" && notCount != nil:
-		for _, name := range []string{"workers", "threads", "study"} {
-			if cmd.Flags().Changed(name) {
-				fmt.Fprintf(stderr, "lockstep: warning: --%s has no effect on a cluster; --coordinators= searches on this machine\n", name)
-			}
+	case t.onCluster(flags):
+		for _, name := range localFlags(flags) {
+			fmt.Fprintf(stderr, "lockstep: warning: --%s has no effect on a cluster; without --coordinators it searches on this machine\n", name)
 		}
 		return t.runOnCluster(ctx, stdout, stderr)
-	case t.detach:
+	case t.detach && config.OnCommandLine(flags, "detach"):
 		return usageError{errors.New("--detach needs a cluster that continues the search: give --coordinators")}
 	}
 	return t.runLocally(ctx, stdout, stderr)
+}
+
+// onCluster reports whether the flags ask for a search on a running cluster. Coordinators from the
+// environment or a file do not count if the command line has a flag of local searches.
+func (t *tuning) onCluster(flags *pflag.FlagSet) bool {
+	addresses := strings.Join(t.session.coordinators, ",")
+	_, notCount := strconv.Atoi(addresses) // for train and up, LOCKSTEP_COORDINATORS may be a number
+	if !flags.Changed("coordinators") || addresses == "" || notCount == nil {
+		return false
+	}
+	return config.OnCommandLine(flags, "coordinators") || len(localFlags(flags)) == 0
+}
+
+// localFlags returns the flags of the command line that only a local search uses.
+func localFlags(flags *pflag.FlagSet) []string {
+	return slices.DeleteFunc([]string{"workers", "threads", "study"}, func(name string) bool { return !config.OnCommandLine(flags, name) })
 }
 
 // prepare reads the job file and the search, and completes the settings. It returns the job with
@@ -175,7 +191,7 @@ func (t *tuning) prepare(ctx context.Context) (spec *job.Spec, request *pb.Submi
 	} else if err := checkOut(t.out); err != nil {
 		return nil, nil, err
 	}
-	t.job.Overrides = t.file.settings()
+	t.job.Overrides, t.section = t.file.settings(), yamltext.Clean(t.section)
 	t.plan, err = tune.Parse(t.section, t.trials, t.method)
 	if errors.Is(err, tune.ErrNoSearch) {
 		err = hint{fmt.Errorf("%s has no search section", cmp.Or(t.search, t.file.path)), "`lockstep tune --help` shows one"}

@@ -5,6 +5,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // A metric that epochs do not report by this name is refused before the search.
@@ -59,5 +63,36 @@ func TestWrittenJobFindsItsData(t *testing.T) {
 		if got := search.rootFlag(); got != c.want {
 			t.Errorf("data root %q, job file %s: flag %q, want %q", c.root, c.out, got, c.want)
 		}
+	}
+}
+
+// Variables that are meant for other commands do not change a search whose flags say that it is local.
+func TestTuneStaysLocal(t *testing.T) {
+	const local = "a search needs at least one"
+	env := map[string]string{"LOCKSTEP_COORDINATORS": "127.0.0.1:7400", "LOCKSTEP_DETACH": "true"}
+	for args, want := range map[string]string{"--workers 0": local, "--workers 0 -c 127.0.0.1:7400": "absent.yaml", "--workers 0 --detach": "--detach needs", "--trials 2": "absent.yaml"} {
+		cmd := newTune(job.Reader{})
+		config.Bind(cmd, func(name string) (string, bool) { value, ok := env[name]; return value, ok })
+		cmd.SetArgs(append(strings.Fields(args), filepath.Join(t.TempDir(), "absent.yaml"))) // so nothing connects
+		cmd.SetOut(new(strings.Builder))
+		cmd.SetErr(new(strings.Builder))
+		if err := cmd.ExecuteContext(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("tune %s: %v, want %q", args, err, want)
+		}
+	}
+}
+
+// If the cluster gets a completed job, the job file of the winner is made from the same.
+func TestWinnerVariesTheSubmittedJob(t *testing.T) {
+	var search tuning
+	search.job.Text = []byte("{name: t, data: {format: csv, train: t.csv, target: y}, model: auto}")
+	base, err := search.job.Trial(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request := &pb.SubmitRequest{JobYaml: []byte("completed")}
+	search.unresolve(request, base, &job.Spec{Pretrained: make([]job.Pretrained, 1)})
+	if string(request.JobYaml) != "completed" || string(search.job.Text) != "completed" {
+		t.Errorf("the cluster varies %q, the winner %q", request.JobYaml, search.job.Text)
 	}
 }

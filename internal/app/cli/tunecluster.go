@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strconv"
 
-	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -42,6 +42,9 @@ func (t *tuning) runOnCluster(ctx context.Context, stdout, stderr io.Writer) err
 		return usageError{err}
 	}
 	t.unresolve(request, base, spec)
+	if _, err := os.Stat(t.studyFile); err == nil {
+		fmt.Fprintf(stderr, "lockstep: warning: the cluster starts a new search; --coordinators= resumes the local one in %s\n", t.studyFile)
+	}
 	if t.file.fetched && t.send == "auto" { // the copies are here, and nowhere else
 		t.send = "always"
 	}
@@ -73,7 +76,9 @@ func (t *tuning) unresolve(request *pb.SubmitRequest, base, pinned *job.Spec) {
 	written := t.file.redacted(t.job.Text)
 	got, err := t.file.reader.Decode(t.file.path, written.JobYaml, written.Overrides)
 	if err != nil || !bytes.Equal(got.Canonical(), base.Canonical()) || len(base.Pretrained) != len(pinned.Pretrained) {
-		return // it would be another job
+		// It would be another job. The trials vary the resolved one, and so must the job file of the winner.
+		t.job.Text, t.job.Overrides, t.file.overrides = request.JobYaml, request.Overrides, request.Overrides
+		return
 	}
 	request.JobYaml, request.Overrides = written.JobYaml, written.Overrides
 	for field, model := range pinned.Models() {
@@ -105,7 +110,7 @@ func (t *tuning) submit(ctx context.Context, c *client.Client, spec *job.Spec, r
 		if err := t.upload(ctx, c, spec, request, warn); err != nil {
 			return nil, err
 		}
-		answer, err := c.SubmitSearch(ctx, &pb.SubmitSearchRequest{Job: request, SearchYaml: []byte(pathscope.Redact(string(yamltext.Clean(t.section)))),
+		answer, err := c.SubmitSearch(ctx, &pb.SubmitSearchRequest{Job: request, SearchYaml: []byte(pathscope.Redact(string(t.section))),
 			Trials: int32(min(t.trials, 1<<30)), Method: t.method, Parallel: int32(min(t.parallel, 1<<30))})
 		var refusal *client.Error
 		if !errors.As(err, &refusal) || !refusal.DataMissing || sent == sendAgain {

@@ -72,10 +72,21 @@ func Rename(f *pflag.Flag, name string) {
 	f.Annotations[renamed] = []string{name}
 }
 
+// explicit is the annotation of flags that the command line has set.
+const explicit = "lockstep-explicit"
+
+// OnCommandLine reports whether the command line has set a flag, not the environment or a file.
+func OnCommandLine(flags *pflag.FlagSet, name string) bool {
+	return len(flags.Lookup(name).Annotations[explicit]) > 0
+}
+
 // apply sets the flags of cmd that the command line did not set. It reports all
 // problems at once.
 func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 	var errs []error
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		errs = append(errs, cmd.Flags().SetAnnotation(f.Name, explicit, []string{"true"}))
+	})
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Changed || f.Name == "help" {
 			return
