@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -142,6 +143,28 @@ func TestSearchCommands(t *testing.T) {
 	} {
 		if out := lockstep(t, strings.Fields(step[0])...); !strings.Contains(out, step[1]) {
 			t.Errorf("lockstep %s prints\n%s\nwithout %q", step[0], out, step[1])
+		}
+	}
+}
+
+// The winner's job file trains the winner's model, also if the job's defaults follow from its data and
+// a pretrained model that the cluster cannot download.
+func TestSearchOfIncompleteJobs(t *testing.T) {
+	needsE2E(t)
+	t.Setenv("LOCKSTEP_DATA_ROOTS", t.TempDir())
+	t.Setenv("HF_HUB_OFFLINE", "1")
+	at := "--coordinators=" + newCluster(t, 1, 1).addresses[0]
+	file := fineTuningJob(t)
+	dir := filepath.Dir(file)
+	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {global_batch: [8, 24]}}")
+	for _, model := range sample([]string{"hf://tiny/bert", "auto", "{auto: {text_encoder: hf://tiny/bert}}"}, "hf://tiny/bert") {
+		out := filepath.Join(dir, "best.yaml")
+		best, trials := tuned(t, file, at, "--search", filepath.Join(dir, "search.yaml"), "--set", "model="+model, "--out", out)
+		if all := strings.Join(trials, "\n"); strings.Contains(all, "failed=true") {
+			t.Errorf("%s: trials failed:\n%s", model, all)
+		}
+		if got := trainFile(t, out, nil, "--workers", "1").WeightsSHA256; got != best.WeightsSHA256 {
+			t.Errorf("%s: the job file trains %s, the winner is %s", model, got, best.WeightsSHA256)
 		}
 	}
 }
