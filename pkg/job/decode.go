@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -49,6 +50,9 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	r.openModel(root)
 	openData(root)
 	for _, set := range overrides {
+		if strings.HasPrefix(set, "model[") { // as Spec.Models names its fields
+			listModel(root)
+		}
 		override(root, set, ps)
 		r.openModel(root)
 		openData(root)

@@ -82,17 +82,22 @@ func TestTuneStaysLocal(t *testing.T) {
 	}
 }
 
-// If the cluster gets a completed job, the job file of the winner is made from the same.
-func TestWinnerVariesTheSubmittedJob(t *testing.T) {
-	var search tuning
-	search.job.Text = []byte("{name: t, data: {format: csv, train: t.csv, target: y}, model: auto}")
-	base, err := search.job.Trial(nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	request := &pb.SubmitRequest{JobYaml: []byte("completed")}
-	search.unresolve(request, base, &job.Spec{Pretrained: make([]job.Pretrained, 1)})
-	if string(request.JobYaml) != "completed" || string(search.job.Text) != "completed" {
-		t.Errorf("the cluster varies %q, the winner %q", request.JobYaml, search.job.Text)
+// The cluster gets the job as it was written, with the commit of its model, whichever form names that.
+func TestSearchPinsModels(t *testing.T) {
+	const data = "name: t\ndata: {format: csv, train: t.csv, target: y}\nmodel: "
+	commit := "hf://a/b@" + strings.Repeat("1", 40)
+	for _, model := range []string{"NAME", "{pretrained: NAME, mode: lora}", "[pretrained: 'NAME']", "{auto: {text_encoder: NAME}}"} {
+		written, want := strings.Replace(model, "NAME", "hf://a/b@main", 1), strings.Replace(model, "NAME", commit, 1)
+		var search tuning
+		search.job.Text, search.file.overrides = []byte(data+written), []string{"model=" + written}
+		base, err := search.job.Trial(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := &pb.SubmitRequest{}
+		search.unresolve(request, base, &job.Spec{Pretrained: []job.Pretrained{{Model: commit}}})
+		if string(request.JobYaml) != data+want || len(request.Overrides) != 1 || request.Overrides[0] != "model="+want {
+			t.Errorf("%s: the cluster gets %v", model, request)
+		}
 	}
 }

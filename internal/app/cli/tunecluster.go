@@ -9,8 +9,8 @@ import (
 	"io"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
-	"strconv"
 
 	"github.com/lockstep-ml/lockstep/internal/search"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
@@ -75,17 +75,40 @@ func (t *tuning) runOnCluster(ctx context.Context, stdout, stderr io.Writer) err
 func (t *tuning) unresolve(request *pb.SubmitRequest, base, pinned *job.Spec) {
 	written := t.file.redacted(t.job.Text)
 	got, err := t.file.reader.Decode(t.file.path, written.JobYaml, written.Overrides)
-	if err != nil || !bytes.Equal(got.Canonical(), base.Canonical()) || len(base.Pretrained) != len(pinned.Pretrained) {
+	commits, unique := commitsOf(pinned)
+	if err != nil || !bytes.Equal(got.Canonical(), base.Canonical()) || !unique {
 		// It would be another job. The trials vary the resolved one, and so must the job file of the winner.
 		t.job.Text, t.job.Overrides, t.file.overrides = request.JobYaml, request.Overrides, request.Overrides
 		return
 	}
-	request.JobYaml, request.Overrides = written.JobYaml, written.Overrides
-	for field, model := range pinned.Models() {
-		if hub.IsRef(model) {
-			request.Overrides = append(request.Overrides, field+"="+strconv.Quote(model))
+	pin := func(text string) string { // in the text, because a job file can name a model in several forms
+		return hubRef.ReplaceAllStringFunc(text, func(model string) string {
+			ref, _ := hub.ParseRef(model) // an invalid one has no commit
+			return cmp.Or(commits[ref.Repo], model)
+		})
+	}
+	request.JobYaml, request.Overrides = []byte(pin(string(written.JobYaml))), nil
+	for _, setting := range written.Overrides {
+		request.Overrides = append(request.Overrides, pin(setting))
+	}
+}
+
+// hubRef matches the name of a model on the hub in YAML.
+var hubRef = regexp.MustCompile(`hf://[^\s,"'\]}]+`)
+
+// commitsOf maps each repository on the hub that a job uses to its pinned name. unique is false if
+// the job uses two commits of one.
+func commitsOf(pinned *job.Spec) (commits map[string]string, unique bool) {
+	commits = map[string]string{}
+	for _, model := range pinned.Models() {
+		if ref, err := hub.ParseRef(model); err == nil {
+			if cmp.Or(commits[ref.Repo], model) != model {
+				return nil, false
+			}
+			commits[ref.Repo] = model
 		}
 	}
+	return commits, true
 }
 
 // checkModels refuses a search that chooses among pretrained models, because only those of the job
@@ -93,13 +116,18 @@ func (t *tuning) unresolve(request *pb.SubmitRequest, base, pinned *job.Spec) {
 func (t *tuning) checkModels(base *job.Spec) error {
 	for _, f := range t.plan.Fields {
 		for _, choice := range f.Choices() {
-			if spec, err := t.job.Trial([]string{choice}); err == nil && !maps.Equal(maps.Collect(spec.Models()), maps.Collect(base.Models())) {
+			if spec, err := t.job.Trial([]string{choice}); err == nil && !sameModels(spec, base) {
 				return hint{fmt.Errorf("search.fields: %s chooses among pretrained models, which a search on a cluster cannot", f.Path),
 					"run one search for each model with --set, or search on this machine"}
 			}
 		}
 	}
 	return nil
+}
+
+// sameModels reports whether two jobs name the same pretrained models.
+func sameModels(a, b *job.Spec) bool {
+	return maps.Equal(maps.Collect(a.Models()), maps.Collect(b.Models())) && *cmp.Or(a.Auto, &job.Auto{}) == *cmp.Or(b.Auto, &job.Auto{})
 }
 
 // submit uploads the data if need be, and starts the search.

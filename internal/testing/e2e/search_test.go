@@ -157,13 +157,18 @@ func TestSearchOfIncompleteJobs(t *testing.T) {
 	file := fineTuningJob(t)
 	dir := filepath.Dir(file)
 	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, fields: {global_batch: [8, 24]}}")
-	for _, model := range sample([]string{"hf://tiny/bert", "auto", "{auto: {text_encoder: hf://tiny/bert}}"}, "hf://tiny/bert") {
-		out := filepath.Join(dir, "best.yaml")
-		best, trials := tuned(t, file, at, "--search", filepath.Join(dir, "search.yaml"), "--set", "model="+model, "--out", out)
+	if err := os.CopyFS(filepath.Join(dir, "bert"), os.DirFS(hubtest.Folder(t, "bert"))); err != nil {
+		t.Fatal(err)
+	}
+	lockstep(t, "data", "add", "texts", filepath.Join(dir, "texts.csv"), at)
+	jobs := [][2]string{{"hf://tiny/bert", "null"}, {"bert", "texts"}, {"auto", "null"}, {"{auto: {text_encoder: hf://tiny/bert}}", "null"}}
+	for _, j := range sample(jobs, jobs[0]) {
+		model, out := j[0], filepath.Join(dir, "best.yaml")
+		best, trials := tuned(t, file, at, "--search", filepath.Join(dir, "search.yaml"), "--set", "model="+model, "--set", "data.name="+j[1], "--out", out)
 		if all := strings.Join(trials, "\n"); strings.Contains(all, "failed=true") {
 			t.Errorf("%s: trials failed:\n%s", model, all)
 		}
-		if got := trainFile(t, out, nil, "--workers", "1").WeightsSHA256; got != best.WeightsSHA256 {
+		if got := trainFile(t, out, nil, "--workers", "1", "--set", "data.name=null").WeightsSHA256; got != best.WeightsSHA256 {
 			t.Errorf("%s: the job file trains %s, the winner is %s", model, got, best.WeightsSHA256)
 		}
 	}
