@@ -152,7 +152,7 @@ const report = `# Serving
 %s, %d cores, %s, %s. Measured by ` + "`make bench-serve`" + `, with phases of %v. The load generator shares the cores with the server.
 
 Each request has one raw record, and both servers do the preprocessing: 14 columns for an MLP with two layers of 256 units, a text of 8 to 40
-words for all-MiniLM-L6-v2, a JPEG of 500 x 375 pixels for ResNet-18. Their answers agree within 0.001. lockstep has its defaults; the
+words for all-MiniLM-L6-v2, a JPEG of 500 x 375 pixels for ResNet-18. Embeddings agree within 0.001, probabilities within 0.005. lockstep has its defaults; the
 settings of the other server are in [peer.py](../serve/peer.py). Except for "one client", %d clients each send a request when their last one
 is answered. Memory is the peak proportional set size of all processes.
 

@@ -137,7 +137,9 @@ func agree(ours, theirs []byte) error {
 		return err
 	}
 	x, y := a.Predictions[0], b.Predictions[0]
-	if !slices.EqualFunc(append(x.Values, x.Probability), append(y.Values, y.Probability), func(x, y float64) bool { return math.Abs(x-y) < 1e-3 }) {
+	near := func(x, y float64) bool { return math.Abs(x-y) < 1e-3 }
+	// Probabilities get more room, because two JPEG decoders do not give the same pixels.
+	if !slices.EqualFunc(x.Values, y.Values, near) || math.Abs(x.Probability-y.Probability) > 5e-3 {
 		return fmt.Errorf("the answers differ: %.300s and %.300s", ours, theirs)
 	}
 	return nil

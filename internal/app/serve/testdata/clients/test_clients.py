@@ -146,7 +146,7 @@ def test_sighup_drops_no_request(tmp_path: Path) -> None:
 
         old = model_hash()
         clients = [pool.submit(until_swapped) for _ in range(4)]
-        weights = (model / "model.safetensors").read_bytes()
-        (model / "model.safetensors").write_bytes(weights[:-4] + bytes(4))
+        shard = model / "model-00002-of-00002.safetensors"
+        shard.write_bytes(shard.read_bytes()[:-4] + bytes(4))
         process.send_signal(signal.SIGHUP)
         assert len({c.result() for c in clients}) == 1
