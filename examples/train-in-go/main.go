@@ -58,7 +58,11 @@ func run(ctx context.Context, out io.Writer, jobFile, modelFile string) error {
 	if err != nil {
 		return err
 	}
-	m, err := model.New(model.Parts{Name: spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Inference, Weights: weights}, model.Options{})
+	parts := model.Parts{Name: spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Inference, Weights: weights}
+	if parts.Provenance, err = model.ProvenanceOf(j); err != nil {
+		return err
+	}
+	m, err := model.New(parts, model.Options{})
 	if err != nil {
 		return err
 	}

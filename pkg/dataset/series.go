@@ -40,6 +40,9 @@ type Series struct {
 	Scaling string
 	// Season is the number of rows that the seasonal naive forecast looks back; 0 infers it.
 	Season int
+
+	// legacy makes the windows of a fit without a shard.Forecast: see Spec.As.
+	legacy bool
 }
 
 // The values of Series.Scaling.

@@ -43,7 +43,10 @@ func (o *Series) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 		}
 		o.fitForecast(m.Fit.Forecast, order, all)
 	}
-	return nil, o.layOut(m)
+	if err = o.layOut(m); o.legacy {
+		m.Fit.Forecast = nil
+	}
+	return nil, err
 }
 
 func everyPoint(*timeseries.Point) bool { return true }

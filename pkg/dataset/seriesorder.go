@@ -68,7 +68,7 @@ func (o *Series) context(fit *shard.Fit) int {
 }
 
 func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
-	options := timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Legacy: fit != nil && fit.Forecast == nil}
+	options := timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Legacy: o.legacy || fit != nil && fit.Forecast == nil}
 	if o.ForecastsFuture() {
 		options.Targets = o.targetNames()
 	}

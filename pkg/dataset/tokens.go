@@ -83,6 +83,7 @@ func (s Spec) As(fit shard.Fit) Spec {
 		s.Options = o.of(fit)
 	case *Series:
 		c := *o
+		c.legacy = fit.Forecast == nil && !o.ForecastsFuture()
 		if c.Scaling = scalingGlobal; fit.Forecast != nil && fit.Forecast.WindowScaling {
 			c.Scaling = scalingWindow
 		}

@@ -36,6 +36,6 @@ func (m *Model) contents(widen bool) ([]safetensors.Tensor, map[string]string, e
 		}
 		tensors = append(tensors, safetensors.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32, BF16: t.BF16})
 	}
-	metadata, err := Metadata(m.parts.Job, m.parts.Data)
+	metadata, err := m.parts.Provenance.Metadata(m.parts.Job, m.parts.Data)
 	return tensors, metadata, err
 }

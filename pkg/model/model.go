@@ -58,6 +58,8 @@ type Parts struct {
 	Weights []nn.Tensor
 	// SHA256 (hex) is that of the file that the weights are from.
 	SHA256 string
+	// Provenance says how the weights were trained, for files that the model writes; it may be nil.
+	Provenance *Provenance
 	// ShareWeights makes the model use the data of Weights instead of a copy. They must not
 	// change afterwards.
 	ShareWeights bool
@@ -90,7 +92,8 @@ func Open(path string, o Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	return New(Parts{Name: NameOf(path), Job: spec, Data: data, Weights: f.Weights, SHA256: f.SHA256, ShareWeights: true}, o)
+	provenance, _ := f.Provenance() // a model works without
+	return New(Parts{Name: NameOf(path), Job: spec, Data: data, Weights: f.Weights, SHA256: f.SHA256, Provenance: provenance, ShareWeights: true}, o)
 }
 
 // NameOf returns the name of a file without folder and ending.

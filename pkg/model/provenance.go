@@ -16,8 +16,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// MetaProvenance is the metadata of a model file that holds its Provenance, as JSON.
-const MetaProvenance = "lockstep.provenance"
+// metaProvenance is the metadata of a model file that holds its Provenance, as JSON.
+const metaProvenance = "lockstep.provenance"
 
 // Unnamed stands for every local path in the job of a Provenance.
 const Unnamed = "unnamed"
@@ -54,25 +54,30 @@ func DigestOf(m *shard.Manifest) DataDigest {
 	return d
 }
 
-// TrainedMetadata is Metadata with the Provenance of a job's model.
-func TrainedMetadata(j *prepare.Job) (map[string]string, error) {
-	metadata, err := Metadata(j.Spec, j.Train.Manifest)
-	if err != nil {
-		return nil, err
-	}
+// ProvenanceOf returns the provenance of the model that a job trains.
+func ProvenanceOf(j *prepare.Job) (*Provenance, error) {
 	spec, err := job.Reader{Kinds: j.Spec.Net.Custom}.Decode("model", j.Spec.Canonical(), nil)
 	if err == nil {
 		spec, err = spec.With(anonymous(spec)...)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("model metadata: %w", err)
+		return nil, fmt.Errorf("provenance: %w", err)
 	}
-	p := Provenance{Edition: buildinfo.Edition, Job: string(spec.Canonical()), Data: map[shard.Split]DataDigest{}}
+	p := &Provenance{Edition: buildinfo.Edition, Job: string(spec.Canonical()), Data: map[shard.Split]DataDigest{}}
 	for name, s := range j.Splits() {
 		p.Data[name] = DigestOf(s.Manifest)
 	}
+	return p, nil
+}
+
+// Metadata is the function Metadata with the provenance added, unless p is nil.
+func (p *Provenance) Metadata(spec *job.Spec, data *shard.Manifest) (map[string]string, error) {
+	metadata, err := Metadata(spec, data)
+	if err != nil || p == nil {
+		return metadata, err
+	}
 	text, err := json.Marshal(p)
-	metadata[MetaProvenance] = string(text)
+	metadata[metaProvenance] = string(text)
 	return metadata, err
 }
 
@@ -112,7 +117,7 @@ func Paths(spec *job.Spec) iter.Seq2[string, string] {
 
 // Provenance returns how the model was trained. The error is ErrNoProvenance if the file does not say.
 func (f *File) Provenance() (*Provenance, error) {
-	text := f.metadata[MetaProvenance]
+	text := f.metadata[metaProvenance]
 	if text == "" {
 		return nil, fmt.Errorf("%s: %w", f.Path, ErrNoProvenance)
 	}

@@ -17,8 +17,18 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
+
+// metadataOf returns what the model of a job will say beside its weights.
+func metadataOf(j *prepare.Job) (map[string]string, error) {
+	p, err := model.ProvenanceOf(j)
+	if err != nil {
+		return nil, err
+	}
+	return p.Metadata(j.Spec, j.Train.Manifest)
+}
 
 // saveModel returns the model of a learner, which must not change while that is in use. The model
 // does not depend on the cluster. The copy on this worker's disk is optional.

@@ -14,7 +14,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -59,7 +58,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err != nil {
 		return nil, err
 	}
-	metadata, err := model.TrainedMetadata(j)
+	metadata, err := metadataOf(j)
 	if err != nil {
 		return nil, err
 	}

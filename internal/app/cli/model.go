@@ -109,6 +109,7 @@ func (u *modelUse) open(ctx context.Context) (*opened, error) {
 			return nil, u.unreadable(err)
 		}
 		parts.Weights, parts.SHA256 = o.file.Weights, o.file.SHA256
+		parts.Provenance, _ = o.file.Provenance() // a model works without
 	}
 	if parts.Job, err = u.spec(o.file); err != nil {
 		return nil, err
