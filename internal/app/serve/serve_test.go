@@ -46,7 +46,7 @@ func embeddingModel(t *testing.T) string {
 	return dir
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func view(_ *model.Model, p model.Prediction, err error, _ []string, top int) []
 }
 
 // start returns a server of a model file or folder, with the name "m" and one thread.
-func start(t *testing.T, path string, edits ...func(*Config)) *Server {
+func start(t testing.TB, path string, edits ...func(*Config)) *Server {
 	t.Helper()
 	conf := Config{Name: "m", Threads: 1, View: view, Limits: Limits{Body: 1 << 20, Records: 1000, Queue: 64}, Log: log.New(io.Discard, "", 0)}
 	conf.Open = func(ctx context.Context) (*model.Model, error) {
