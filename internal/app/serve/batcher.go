@@ -2,6 +2,7 @@ package serve
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -47,6 +48,9 @@ func (b *batcher) predict(ctx context.Context, records []*dataset.Record) ([]mod
 	b.mu.Lock()
 	b.waiting = append(b.waiting, t)
 	b.mu.Unlock()
+	// Requests that have arrived but wait for a CPU may join the batch. Without this, a small model
+	// would be done with each request before the next one is read.
+	runtime.Gosched()
 	select {
 	case <-t.taken:
 	case b.threads <- struct{}{}:

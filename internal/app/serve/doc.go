@@ -10,8 +10,9 @@
 //	encode    parses and encodes the records, in the goroutine of the request
 //	batcher   merges the records of waiting requests into one forward pass
 //
-// The batcher never waits for a batch to fill: requests are merged only while all threads are
-// busy. A prediction does not depend on the other rows of its batch, so batching changes no bit.
+// The batcher never waits for a batch to fill: requests are merged only while all threads or
+// CPUs are busy. A prediction does not depend on the other rows of its batch, so batching changes
+// no bit.
 //
 // # Memory
 //

@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -76,6 +77,29 @@ func TestBatchingChangesNoBit(t *testing.T) {
 				t.Errorf("batches of %v records after %v; want 1 and 4 without a delay", g.sizes, time.Since(began))
 			}
 		})
+	}
+}
+
+// Requests that wait for a CPU are merged, although a thread is free whenever one of them runs.
+func TestRunnableRequestsShareABatch(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	const requests = 32
+	batches := 0
+	b := batcher{threads: make(semaphore, 1), compute: func(records []*dataset.Record) ([]model.Prediction, error) {
+		batches++
+		return make([]model.Prediction, len(records)), nil
+	}}
+	b.fit.Store(maxBatch)
+	var clients sync.WaitGroup
+	for range requests {
+		clients.Go(func() {
+			if _, err := b.predict(t.Context(), make([]*dataset.Record, 1)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	if clients.Wait(); batches > requests/2 {
+		t.Errorf("%d batches for %d requests", batches, requests)
 	}
 }
 
