@@ -13,11 +13,13 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/serve"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -42,6 +44,10 @@ describes the APIs and the limits.`
 
 // minTokenLength keeps tokens from being guessed.
 const minTokenLength = 16
+
+// serveGCPercent is GOGC for a small model. With Go's default, a busy server would collect garbage
+// every few hundred requests, and shrink the stacks of its connections each time.
+const serveGCPercent = 400
 
 // serving holds the flags of serve.
 type serving struct {
@@ -159,7 +165,12 @@ func (s *serving) run(cmd *cobra.Command) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: everybody who reaches this address may use the model; --token-file restricts that")
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "serving %s at %s://%s\n", s.conf.Name, scheme, l.Addr())
-	return server.Run(cmd.Context(), l, hangups)
+	ctx, stop := context.WithCancel(cmd.Context())
+	var background sync.WaitGroup
+	background.Go(func() { machine.LimitHeap(ctx, serveGCPercent) })
+	defer background.Wait()
+	defer stop()
+	return server.Run(ctx, l, hangups)
 }
 
 // servedView returns the objects that predict prints for a prediction.

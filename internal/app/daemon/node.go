@@ -21,6 +21,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
@@ -77,7 +78,7 @@ func (c *common) run(cmd *cobra.Command, security *secure.Config, node func(cont
 	}
 	running, stop := context.WithCancel(ctx)
 	var background sync.WaitGroup
-	background.Go(func() { limitHeap(running) })
+	background.Go(func() { machine.LimitHeap(running, 100) })
 	background.Go(func() {
 		security.Announce(running, func(problem string) { log.Warn(problem, zap.String("file", security.Cert)) })
 	})

@@ -1,4 +1,4 @@
-package daemon
+package machine
 
 import (
 	"context"
@@ -6,12 +6,10 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
-
-	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
 const (
-	// By default Go lets garbage grow as large as the live heap. A node allows it garbageBytes, or
+	// By default Go lets garbage grow as large as the live heap. LimitHeap allows it garbageBytes, or
 	// minGCPercent of a large heap. Such a heap is mostly tensors, which the collector need not scan.
 	garbageBytes = 24 << 20
 	minGCPercent = 5
@@ -22,15 +20,16 @@ const (
 	heapInterval = 250 * time.Millisecond
 )
 
-// limitHeap configures the garbage collector of this process until ctx ends. GOMEMLIMIT and GOGC take precedence.
-func limitHeap(ctx context.Context) {
-	if memory := machine.Memory(); memory > 2*outsideHeap && os.Getenv("GOMEMLIMIT") == "" {
+// LimitHeap configures the garbage collector of this process until ctx ends. maxPercent is the
+// value of GOGC for a small heap. GOMEMLIMIT and GOGC take precedence.
+func LimitHeap(ctx context.Context, maxPercent int) {
+	if memory := Memory(); memory > 2*outsideHeap && os.Getenv("GOMEMLIMIT") == "" {
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(memory - outsideHeap))
 	}
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	percent := gcPercent(0)
+	percent := gcPercent(0, maxPercent)
 	defer debug.SetGCPercent(debug.SetGCPercent(percent))
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for tick := time.Tick(heapInterval); ; {
@@ -40,7 +39,7 @@ func limitHeap(ctx context.Context) {
 		case <-tick:
 		}
 		metrics.Read(live)
-		if want := gcPercent(live[0].Value.Uint64()); want != percent {
+		if want := gcPercent(live[0].Value.Uint64(), maxPercent); want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
@@ -48,6 +47,6 @@ func limitHeap(ctx context.Context) {
 }
 
 // gcPercent returns the value of GOGC for a live heap of the given number of bytes.
-func gcPercent(live uint64) int {
-	return max(int(100*garbageBytes/max(live, garbageBytes)), minGCPercent)
+func gcPercent(live uint64, maxPercent int) int {
+	return max(int(min(100*garbageBytes/max(live, 1), uint64(maxPercent))), minGCPercent)
 }
