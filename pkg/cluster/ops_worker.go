@@ -271,8 +271,8 @@ type Fail struct {
 	Error      string `json:"error"`
 	// WorkerOnly lets the job continue without the worker, until that restarts.
 	WorkerOnly bool `json:"worker_only,omitempty"`
-	// History holds the epochs that were finished before the failure.
-	History []EpochResult `json:"history,omitempty"`
+	// History holds the epochs that were finished before the failure. The pointer keeps Fail comparable.
+	History *[]EpochResult `json:"history,omitempty"`
 }
 
 func (*Fail) kind() string { return "fail" }
@@ -284,7 +284,9 @@ func (o *Fail) apply(s *State, c Command) (string, error) {
 		}
 		text := strings.ToValidUTF8(o.Error[:min(len(o.Error), maxMessage)], "")
 		if !o.WorkerOnly {
-			j.extend(o.History)
+			if o.History != nil {
+				j.extend(*o.History)
+			}
 			j.Error = fmt.Sprintf("worker %s: %s", o.Worker, text)
 			j.end(c, Failed, "failed: "+j.Error)
 			j.log(c.At, o.Worker, "failed: %s", text)

@@ -139,7 +139,7 @@ func TestFailKeepsEpochs(t *testing.T) {
 	s := searchState{NewState(), t}
 	id := s.do(trialJob("", 0), nil)
 	s.do(&Start{Job: id, Generation: 1, Members: []Member{{Worker: "w", Incarnation: "i", Address: "a", Lanes: []int{0}}}}, nil)
-	s.do(&Fail{Job: id, Generation: 1, Worker: "w", Error: "diverged", History: []EpochResult{{Epoch: 0}, {Epoch: 1}}}, nil)
+	s.do(&Fail{Job: id, Generation: 1, Worker: "w", Error: "diverged", History: &[]EpochResult{{Epoch: 0}, {Epoch: 1}}}, nil)
 	if j, _ := s.Job(id); Epochs(j.History) != 2 {
 		t.Errorf("history %+v", j.History)
 	}

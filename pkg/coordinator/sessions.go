@@ -262,7 +262,7 @@ func operation(worker, job string, m *pb.ConnectRequest) cluster.Op {
 		return &cluster.Done{Job: job, Generation: r.Generation, WeightsSHA: truncate(r.WeightsSha256), History: fromHistory(r.History), Stopped: truncate(r.Stopped)}
 	case *pb.ConnectRequest_JobFailed:
 		r := m.JobFailed
-		return &cluster.Fail{Job: job, Generation: r.Generation, Worker: worker, Error: truncate(r.Error), WorkerOnly: r.WorkerOnly, History: fromHistory(r.History)}
+		return &cluster.Fail{Job: job, Generation: r.Generation, Worker: worker, Error: truncate(r.Error), WorkerOnly: r.WorkerOnly, History: new(fromHistory(r.History))}
 	}
 	topic := truncate(m.GetNote().GetTopic())
 	return &cluster.Note{Job: job, Worker: worker, Message: truncate(m.GetNote().GetMessage()), Topic: topic, Lasting: topic == wire.TopicUnderflow}
