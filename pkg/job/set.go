@@ -31,6 +31,13 @@ func override(root *node, set string, ps *problems) {
 func assign(root *node, segs []seg, at place, value *node, ps *problems) {
 	n := root
 	for i, s := range segs {
+		if _, bare := n.value.(string); bare && i == len(segs)-1 && isSplit(segs[:i]) {
+			if _, text := value.value.(string); text && s.key == "path" { // keeps the short form, which a model's provenance records
+				*n = *value
+				return
+			}
+			n.wrap("path")
+		}
 		if !n.open(s) {
 			ps.add(at, "%s is %s and has no field %s", joinPath(segs[:i]), n.describe(), joinPath(segs[i:i+1]))
 			return
@@ -50,6 +57,11 @@ func assign(root *node, segs []seg, at place, value *node, ps *problems) {
 		}
 		n = next
 	}
+}
+
+// isSplit reports whether a path leads to a split of the data, where FILE abbreviates {path: FILE}.
+func isSplit(segs []seg) bool {
+	return slices.Contains([]string{"data.train", "data.validation", "data.test"}, joinPath(segs))
 }
 
 // open reports whether n can have the part s: a list has indexes, a mapping has keys. A

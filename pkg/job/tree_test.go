@@ -90,6 +90,8 @@ func TestOverride(t *testing.T) {
 		"add deep":           {[]string{"checkpoint.every=7"}, "checkpoint: {every: 7}"},
 		"in a mapping":       {[]string{"optimizer.sgd.lr=0.5"}, "optimizer: {sgd: {lr: 0.5}}"},
 		"open a word":        {[]string{"loss.mse.weight=0.5"}, "loss: {mse: {weight: 0.5}}"},
+		"field of a split":   {[]string{"data.train=a.csv", "data.train.take=5"}, "train: {path: a.csv, take: 5}"},
+		"path of a split":    {[]string{"data.test=a.csv", "data.test.path=b.csv"}, "test: b.csv"},
 		"list element":       {[]string{"model[1].dropout=0.3"}, "  - {dropout: 0.3}"},
 		"whole element":      {[]string{"model[0]={dense: {units: 4}}"}, "  - {dense: {units: 4}}"},
 		"remove":             {[]string{"epochs=null", "steps=5"}, "steps: 5"},

@@ -95,11 +95,7 @@ func Paths(spec *job.Spec) iter.Seq2[string, string] {
 	var all [][2]string
 	for i, f := range []dataset.Files{spec.Data.Train, spec.Data.Validation, spec.Data.Test} {
 		split := []string{"data.train", "data.validation", "data.test"}[i]
-		path := split + ".path"
-		if !spec.Has(path) { // given alone
-			path = split
-		}
-		all = append(all, [2]string{path, f.Path}, [2]string{split + ".images", f.Images}, [2]string{split + ".labels", f.Labels})
+		all = append(all, [2]string{split + ".path", f.Path}, [2]string{split + ".images", f.Images}, [2]string{split + ".labels", f.Labels})
 	}
 	for _, fields := range []iter.Seq2[string, string]{spec.Start.Fields(), spec.Models()} {
 		for field, path := range fields {

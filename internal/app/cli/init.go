@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -77,22 +77,16 @@ func movedTo(spec *job.Spec, root, dir string) (*job.Spec, error) {
 		return nil, err
 	}
 	var moved []job.Setting
-	move := func(field, path string) bool {
-		if spec.Has(field + ".path") {
-			field += ".path"
+	for field, path := range model.Paths(spec) {
+		if filepath.IsAbs(path) || remote.Is(path) {
+			continue
 		}
-		if !filepath.IsAbs(path) && !remote.Is(path) && !hub.IsRef(path) {
-			path = filepath.Join(root, path)
-			if relative, err := filepath.Rel(dir, path); err == nil {
-				path = relative
-			}
-			moved = append(moved, job.Setting{Path: field, Value: filepath.ToSlash(path)})
+		path = filepath.Join(root, path)
+		if relative, err := filepath.Rel(dir, path); err == nil {
+			path = relative
 		}
-		return true
+		moved = append(moved, job.Setting{Path: field, Value: filepath.ToSlash(path)})
 	}
-	spec.Data.Fields()(move)
-	spec.Start.Fields()(move)
-	spec.Models()(move)
 	return spec.With(moved...)
 }
 
