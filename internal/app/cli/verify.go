@@ -114,7 +114,7 @@ func (v *verification) run(ctx context.Context, file *model.File, p *model.Prove
 	j, err := provenance.Locate(reading, spec, root, p)
 	end()
 	if err != nil {
-		return nil, usageError{err}
+		return nil, usageError{v.sources.Explain(err)}
 	}
 	result := &verdict{WeightsSHA256: file.SHA256, Edition: p.Edition, Files: map[string]string{}, Differences: provenance.Compare(j, p)}
 	for _, fields := range []iter.Seq2[string, string]{j.Spec.Data.Fields(), j.Spec.Start.Fields(), j.Spec.Models()} {

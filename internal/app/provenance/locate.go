@@ -27,6 +27,9 @@ const (
 // Locate finds the data files that a pinned job does not name yet below root, and returns the job
 // with its data. Where no file has the recorded records, it takes the most similar one.
 func Locate(ctx context.Context, spec *job.Spec, root string, p *model.Provenance) (*prepare.Job, error) {
+	if _, err := spec.Data.LoadTokenizers(root, nil); err != nil { // otherwise every file would seem unreadable
+		return nil, spec.Explain(err)
+	}
 	for _, split := range splits() {
 		fields := slices.DeleteFunc(unnamed(spec), func(f string) bool { return !strings.HasPrefix(f, "data."+string(split)) })
 		if len(fields) == 0 {

@@ -6,6 +6,7 @@
 package provenance
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -30,6 +31,25 @@ type Sources struct {
 
 // splits returns the splits in the order in which they are located: the others are encoded as the first.
 func splits() []shard.Split { return []shard.Split{shard.Train, shard.Validation, shard.Test} }
+
+// Explain replaces the remedy in an error about the checksum of a base model or its tokenizer, since
+// a recorded job cannot be edited. It returns other errors unchanged.
+func (s Sources) Explain(err error) error {
+	var problems job.Problems
+	if !errors.As(err, &problems) {
+		return err
+	}
+	remedy := "--base must name the model that the job started from"
+	if s.Base == "" {
+		remedy = "delete the downloaded copy of the base model, and verify again"
+	}
+	for _, p := range problems {
+		if cause, advice, _ := strings.Cut(p.Message, "; restore "); strings.Contains(advice, "remove sha256") {
+			return fmt.Errorf("%s; %s", cause, remedy)
+		}
+	}
+	return err
+}
 
 // Job returns the recorded job, with the files that the user has named.
 func Job(r job.Reader, p *model.Provenance, from Sources) (*job.Spec, error) {

@@ -102,7 +102,7 @@ func TestVerifyFromLocalWeights(t *testing.T) {
 		{[]string{"submit", in("job.yaml"), "--out", in("base.safetensors")}, "succeeded"},
 		{[]string{"submit", in("job.yaml"), "--out", in("tuned.safetensors"), "--set", "start={weights: base.safetensors}"}, "succeeded"},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir}, "name it with --base"},
-		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("tuned.safetensors")}, "start.sha256"},
+		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("tuned.safetensors")}, "; --base must name the model that the job started from"},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("base.safetensors")}, "verified: "},
 		{[]string{"verify", in("tuned.safetensors"), "--data-root", dir, "--base", in("base.safetensors"), "--data-only"}, "start.weights: " + in("base.safetensors")},
 	} {
