@@ -84,12 +84,12 @@ func quote(s string) string {
 	return b.String()
 }
 
-// commentColumn is where a comment behind a short value begins.
+// commentColumn is the width to which lines are padded, to align trailing comments.
 const commentColumn = 32
 
 // Commented returns the job as YAML for people to edit, with the data section in block style.
-// comments has the comment of a field by its path, such as "data.columns.age". Those of top-level
-// fields stand above them, the others behind.
+// comments is keyed by field path, such as "data.columns.age". Top-level fields get their comment
+// on the line above, other fields a trailing one.
 func (s *Spec) Commented(comments map[string]string) []byte {
 	var b strings.Builder
 	for _, e := range s.source.root.entries {

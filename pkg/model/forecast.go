@@ -9,7 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 )
 
-// ForecastStep is what a prediction says of one later row of a series.
+// ForecastStep is the forecast for one time step of a series.
 type ForecastStep struct {
 	// Step counts the rows from the end of the window. Time is as dataset.Forecast.Time gives it.
 	Step int

@@ -25,8 +25,8 @@ const Unnamed = "unnamed"
 // ErrNoProvenance means that a model file does not say how it was trained.
 var ErrNoProvenance = errors.New("the file does not record how it was trained, as imported models and those of older releases do not")
 
-// Provenance is what it takes to train a model again. It holds only what the weights depend on.
-// So the hash of a model file does not depend on the cluster, or on the names and formats of files.
+// Provenance records the inputs needed to reproduce a model. It omits the cluster and the names and
+// formats of files, so that they do not affect the hash of the model file.
 type Provenance struct {
 	Edition int `json:"edition"`
 	// Job is the resolved job file, with the checksums of the weights that it starts from.

@@ -131,7 +131,7 @@ type autoTraining struct {
 	// average makes the model a moving average of the parameters.
 	average bool
 	batch   int
-	// The job takes about so many steps, within the bounds on its epochs.
+	// steps is the target number of steps. It is rounded down to whole epochs, from minEpochs to maxEpochs.
 	steps, minEpochs, maxEpochs int
 }
 

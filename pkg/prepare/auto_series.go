@@ -18,7 +18,7 @@ import (
 // These shape the default forecaster; docs/forecasting.md states the rules.
 const (
 	heldOutPercent = 15       // of the median series, for each of test and validation
-	minHorizons    = 4        // in the validation rows of all series; with fewer, early stopping goes by chance
+	minHorizons    = 4        // in the validation rows of all series; with fewer, early stopping is too noisy
 	minWindow      = 24       // rows, unless the series are too short
 	maxWindow      = 512      // rows, unless the horizon is longer
 	maxSeason      = 200      // rows of a season that a window must cover
@@ -186,7 +186,7 @@ func (f *forecaster) setWindow(first, last, rows int) {
 	if f.set("data.window", max(window, steps)); f.Has("data.window") && o.Window < steps {
 		return // nothing fits ahead
 	}
-	if len(s.Known) > 0 && s.Future/last > len(s.Lengths)/2 { // fewer rows are no plan: they only lack their targets
+	if len(s.Known) > 0 && s.Future/last > len(s.Lengths)/2 { // fewer rows are missing targets, not future inputs
 		f.set("data.known", s.Known)
 	}
 	var calendar []string

@@ -202,7 +202,7 @@ func (f *jobFile) withoutPlaces(err error) error {
 	return usageError{errors.New(strings.Join(lines, "\n"))}
 }
 
-// printBaselines prints what a model has to beat.
+// printBaselines prints the metrics of the constant predictions.
 func printBaselines(out io.Writer, baselines []*dataset.Baseline) error {
 	for _, b := range baselines {
 		if err := printText(out, b.String()); err != nil {

@@ -184,7 +184,7 @@ func profileValues(c profile.Column) string {
 	return dash(strings.Join(examples, ", "))
 }
 
-// rounded formats a number with so many significant digits, but all digits before the point.
+// rounded formats a number to the given number of significant digits, but keeps its whole integer part.
 func rounded(v float64, digits int) string {
 	if text := fmt.Sprintf("%.*g", digits, v); !strings.Contains(text, "e+") || v > 1e12 || v < -1e12 {
 		return text

@@ -29,7 +29,7 @@ func Word(word string, known []string) string {
 	best, least := "", max(len(word)/3, 1)+1
 	for _, k := range known {
 		f := fold(k)
-		if max(len(word)-len(f), len(f)-len(word)) >= least { // the distance is no less, and slow to compute for a long text
+		if max(len(word)-len(f), len(f)-len(word)) >= least { // a lower bound on the edit distance, which is slow for long texts
 			continue
 		}
 		if d := distance(word, f); d < least && d < len(word) {
