@@ -71,7 +71,7 @@ func (c *rowEncoder) incomplete() bool {
 	return false
 }
 
-// checkMissing refuses a missing value that must not be.
+// checkMissing returns an error if the column may not have a missing value.
 func (o *CSV) checkMissing(rows *tabular.Rows, name, field string) error {
 	what, others := "column", "median, mean, zero or drop"
 	switch {

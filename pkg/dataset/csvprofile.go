@@ -76,7 +76,7 @@ func (o *CSV) profile(ctx context.Context, e *env, s split) (*profile.Table, err
 // numberSniffer reads fields that may not be numbers.
 type numberSniffer struct {
 	rows      *tabular.Rows
-	ambiguous map[int]string // the first number of a column, such as 3.527, whose notation nothing tells
+	ambiguous map[int]string // the first number of a column, such as 3.527, whose notation is ambiguous
 }
 
 // decimal returns the decimal separator that is usual beside the field separator.
@@ -123,7 +123,7 @@ func (n *numberSniffer) warn(t *profile.Table) {
 }
 
 // diagnose replaces the error of a field of the training table by one that lists the problems of
-// all columns, with the options that solve them. It returns first if that says all there is.
+// all columns, with the options that solve them. It returns first if there is no other problem.
 func (o *CSV) diagnose(ctx context.Context, e *env, s split, first error) error {
 	t, err := o.profile(ctx, e, s)
 	if err != nil {

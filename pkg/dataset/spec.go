@@ -60,8 +60,8 @@ type Files struct {
 	// Time names a column of dates or numbers in format csv: the latest rows are held out. It holds
 	// for both sets, as Group does.
 	Time string
-	// Folds replaces the Fraction of a test set in formats csv and images: the records are divided into
-	// so many folds, and the one numbered Fold, from 1, is held out.
+	// Folds replaces the Fraction of a test set in formats csv and images: it is the number of folds of
+	// a k-fold cross-validation. Fold is the test fold, from 1 to Folds.
 	Folds, Fold int
 	// Last and From replace Fraction in format series: they take the last rows of each series, or
 	// those from a time on.

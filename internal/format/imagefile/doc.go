@@ -18,7 +18,6 @@
 //
 // # Cost
 //
-// A photograph of 12 million pixels takes about a third of a second on one core, mostly in
-// image/jpeg. Memory estimates the allocations. A header that asks for more pixels than the bytes of the
-// file can stand for is refused before there is memory for them.
+// Decoding a photograph spends most of its time in image/jpeg. Memory estimates the allocations.
+// A header that declares more pixels than the file can hold is refused before they are allocated.
 package imagefile

@@ -68,7 +68,7 @@ func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
 		r.addColumns("", r.newNode(c, elements))
 	}
 	if len(r.columns) == 0 {
-		return nil, errors.New("is a Parquet file without columns")
+		return nil, errors.New("is a Parquet file without columns; write one that has the table")
 	}
 	return r, nil
 }

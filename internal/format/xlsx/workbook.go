@@ -208,7 +208,7 @@ func (w *Workbook) readStyles(part string) error {
 	return err
 }
 
-// builtinKind knows the number formats of ECMA-376, part 1, 18.8.30.
+// builtinKind classifies the number formats of ECMA-376, part 1, 18.8.30.
 func builtinKind(id int) numberKind {
 	switch {
 	case 18 <= id && id <= 21, id == 32, id == 33, id == 45, id == 47:

@@ -34,7 +34,7 @@ func (s *Scope) Glob(root, name string) (folder, pattern string) {
 // may match something below the path. Elements match as for path.Match; ** is any number of them.
 func Match(pattern, name string) (matches, below bool) {
 	elements := strings.Split(pattern, "/")
-	reached := make([]bool, len(elements)+1) // whether so many elements match the path so far
+	reached := make([]bool, len(elements)+1) // reached[i]: the first i elements match the path so far
 	reached[0] = true
 	for rest, more := name, true; ; {
 		for i, e := range elements {

@@ -66,7 +66,7 @@ func (s *strays) add(field string) {
 	}
 }
 
-// few reports whether the strays are exceptions among so many valid fields.
+// few reports whether at most 5 % of the fields are invalid, or a third if these have few distinct values.
 func (s *strays) few(valid int64) bool {
 	all := valid + s.count
 	return valid > 0 && (20*s.count <= all || len(s.examples) <= maxStrays && 3*s.count <= all)
@@ -157,7 +157,7 @@ func (c *column) count(print uint64, field string, marker bool) {
 	slot := print >> 16 % uint64(len(c.index))
 	for ; c.index[slot] != 0; slot = (slot + 1) % uint64(len(c.index)) {
 		if v := &c.values[c.index[slot]-1]; v.print == print {
-			if v.Count.Count++; v.Count.Count == 2 { // further repeats tell Distinct nothing
+			if v.Count.Count++; v.Count.Count == 2 { // further repeats do not change the sketch
 				c.distinct.Add(print)
 			}
 			return

@@ -20,7 +20,7 @@ const (
 	maxExamples = 10
 )
 
-// What the name of a column of integers says about them.
+// Column names that suggest the type of a column of integers.
 var (
 	idName    = regexp.MustCompile(`(?i:^(.*[_ .-])?(id|uuid|guid|key|code|zip|zipcode|postcode)$)|[a-z]I[dD]$`)
 	rowName   = regexp.MustCompile(`(?i)^(unnamed: 0|index|idx|row|row_?(number|num|no)|no|nr|#)\.?$`)

@@ -24,7 +24,7 @@ type cell struct {
 	number float64 // NaN if it is not a number
 }
 
-// sample keeps the rows whose hashed number begins with so many zero bits, more as it fills up.
+// sample keeps the rows whose hashed number has at least bits leading zeros; bits grows when it is full.
 type sample struct {
 	rows []sampledRow
 	bits int

@@ -137,7 +137,7 @@ func (f *CategoryFitter) Add(v Value) error {
 	return nil
 }
 
-// prune keeps the n most frequent words; ties go by letter.
+// prune keeps the n most frequent words; ties are broken alphabetically.
 func (f *CategoryFitter) prune(n int) {
 	words := slices.SortedFunc(maps.Keys(f.counts), func(a, b string) int {
 		return cmp.Or(cmp.Compare(*f.counts[b], *f.counts[a]), strings.Compare(a, b))

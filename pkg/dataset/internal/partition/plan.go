@@ -47,7 +47,7 @@ func (h Holdout) size(n int) int {
 	return min(max(int(float64(float64(n)*h.Fraction)+0.5), 1), n-1)
 }
 
-// Key says what a split knows of each record.
+// Key is the attribute by which records are stratified, grouped or ordered.
 type Key int
 
 // These are the keys. Classes and groups are names; targets and times are values.

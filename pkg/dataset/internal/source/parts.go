@@ -78,7 +78,7 @@ func tablesIn(ctx context.Context, at Folder, folder fs.FS, pattern string) (nam
 	return names, err
 }
 
-// isHidden knows hidden files, the markers and metadata of Spark, and what Office and file managers leave behind.
+// isHidden matches hidden files, the markers and metadata of Spark, and what Office and file managers leave behind.
 func isHidden(name string) bool {
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_") && !strings.Contains(name, "=") || strings.HasPrefix(name, "~$") ||
 		strings.HasSuffix(name, "~") || slices.Contains([]string{"@eadir", "thumbs.db", "desktop.ini"}, strings.ToLower(name))

@@ -220,7 +220,7 @@ func (r *Rows) arrange(fields []string) []string {
 	return r.arranged[n:]
 }
 
-// Note tells of something in a file that was passed over or assumed.
+// Note is a warning about something in a file that was skipped or assumed.
 type Note struct {
 	File    string
 	Line    int

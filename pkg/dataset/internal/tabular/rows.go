@@ -43,7 +43,7 @@ type Rows struct {
 	Kept           bool  // the row is of the split
 }
 
-// fileState is what Rows knows of the current file.
+// fileState is the state of Rows that is reset for each file.
 type fileState struct {
 	Reader rowReader
 	text   *textfile.Text // nil if the file is binary

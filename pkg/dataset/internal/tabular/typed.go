@@ -1,7 +1,6 @@
 package tabular
 
 import (
-	"context"
 	"errors"
 	"io"
 	"slices"
@@ -48,8 +47,8 @@ func (t *typedRows) Format() textfile.Format { return textfile.Format{Separator:
 
 // fileError returns an error of a format's reader, which says what the file is and what to do.
 func (r *Rows) fileError(err error) error {
-	if ended := context.Cause(r.files.ctx); ended != nil {
-		return r.Source.Unreadable(r.files.ctx.Err())
+	if ended := r.files.ctx.Err(); ended != nil {
+		return r.Source.Unreadable(ended)
 	}
 	e := r.Source.Errorf("%v", err)
 	e.Err = err

@@ -22,7 +22,7 @@ func Unknown() Instant { return Instant{At: math.NaN()} }
 // Local returns what the clocks of the instant's zone show.
 func (t Instant) Local() float64 { return t.At + float64(t.Zone.Offset) }
 
-// Clock computes and writes the times of rows that a file does not have. The zero Clock knows none.
+// Clock computes and writes the times of rows that a file does not have. With the zero Clock they are unknown.
 type Clock struct {
 	shard.Time
 	Dates bool // the times are not plain numbers
