@@ -36,6 +36,8 @@ type Rows struct {
 	fields    []string
 	scratch   []byte
 
+	texts, aheadTexts []int // the columns of fields and ahead whose cells are stored as text
+
 	pending, active []merge // pending is sorted by top
 }
 
@@ -43,6 +45,7 @@ type Rows struct {
 type merge struct {
 	column, top, bottom int
 	value               string
+	text                bool
 }
 
 // Rows starts to read a sheet.
@@ -116,6 +119,9 @@ func integer(b []byte) int {
 // Line returns the number of the last row, as Excel shows it.
 func (r *Rows) Line() int { return r.line }
 
+// Texts returns the columns of the last row whose cells are stored as text. The slice is reused.
+func (r *Rows) Texts() []int { return r.texts }
+
 // Next returns the fields of the next row up to its last value, or io.EOF. The slice is reused.
 func (r *Rows) Next() ([]string, error) {
 	for !r.held {
@@ -131,8 +137,9 @@ func (r *Rows) Next() ([]string, error) {
 	if r.line++; r.line == 1 {
 		r.line = r.aheadLine
 	}
-	if r.fields = r.fields[:0]; r.line == r.aheadLine {
+	if r.fields, r.texts = r.fields[:0], r.texts[:0]; r.line == r.aheadLine {
 		r.fields, r.ahead, r.held = r.ahead, r.fields, false
+		r.texts, r.aheadTexts = r.aheadTexts, r.texts
 	}
 	r.fillMerged()
 	return r.fields, nil
@@ -141,11 +148,13 @@ func (r *Rows) Next() ([]string, error) {
 func (r *Rows) fillMerged() {
 	r.active = slices.DeleteFunc(r.active, func(m merge) bool { return m.bottom < r.line })
 	for _, m := range r.active {
-		r.fields = set(r.fields, m.column, m.value)
+		if r.fields = set(r.fields, m.column, m.value); m.text {
+			r.texts = append(r.texts, m.column)
+		}
 	}
 	for ; len(r.pending) > 0 && r.pending[0].top <= r.line; r.pending = r.pending[1:] {
 		if m := r.pending[0]; m.top == r.line && m.column < len(r.fields) && len(r.active) < maxColumns {
-			m.value = r.fields[m.column]
+			m.value, m.text = r.fields[m.column], slices.Contains(r.texts, m.column)
 			r.active = append(r.active, m)
 		}
 	}
@@ -166,7 +175,7 @@ func set(fields []string, column int, value string) []string {
 // readRow reads the next row element into ahead.
 func (r *Rows) readRow() error {
 	s := r.s
-	r.ahead = r.ahead[:0]
+	r.ahead, r.aheadTexts = r.ahead[:0], r.aheadTexts[:0]
 	for s.next() && !s.opens("row") {
 		if r.done = s.ends("sheetData") || s.ends("worksheet"); r.done {
 			return nil
@@ -187,6 +196,8 @@ func (r *Rows) readRow() error {
 		if column++; s.attribute("r") != nil {
 			column, _ = position(s.attribute("r"))
 		}
+		kind := s.attribute("t")
+		text := string(kind) == "s" || string(kind) == "str" || string(kind) == "inlineStr"
 		value, err := r.readCell()
 		if column < 0 || column >= maxColumns {
 			err = errors.New("a cell is outside the sheet")
@@ -194,7 +205,9 @@ func (r *Rows) readRow() error {
 		if err != nil {
 			return fmt.Errorf("row %d: %w", line, err)
 		}
-		r.ahead = set(r.ahead, column, value)
+		if r.ahead = set(r.ahead, column, value); text && value != "" {
+			r.aheadTexts = append(r.aheadTexts, column)
+		}
 	}
 	return s.err
 }

@@ -1,7 +1,9 @@
 package tabular
 
 import (
+	"cmp"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,7 +20,10 @@ type sheetRows struct {
 	rows  *xlsx.Rows
 	head  [][]string // padded to one width
 	lines []int
+	texts [][]int // the columns of each row of head whose cells are stored as text
 	line  int
+	// grouped marks the columns in which 3.000 is 3000 if it is stored as text.
+	grouped []bool
 }
 
 func openSheet(book *xlsx.Workbook, sheet xlsx.Sheet) (*sheetRows, error) {
@@ -36,7 +41,7 @@ func openSheet(book *xlsx.Workbook, sheet xlsx.Sheet) (*sheetRows, error) {
 		}
 		if filled(fields) > 0 || len(s.head) >= maxTitleRows || len(s.head) > 0 && filled(s.head[len(s.head)-1]) > 0 {
 			s.head, s.lines = append(s.head, slices.Clone(fields)), append(s.lines, rows.Line())
-			width = max(width, len(fields))
+			s.texts, width = append(s.texts, slices.Clone(rows.Texts())), max(width, len(fields))
 		}
 	}
 	for i, row := range s.head {
@@ -48,12 +53,31 @@ func openSheet(book *xlsx.Workbook, sheet xlsx.Sheet) (*sheetRows, error) {
 func (s *sheetRows) Next() (fields []string, err error) {
 	if len(s.head) > 0 {
 		fields, s.line = s.head[0], s.lines[0]
-		s.head, s.lines = s.head[1:], s.lines[1:]
+		s.ungroup(fields, s.texts[0])
+		s.skip(1)
 		return fields, nil
 	}
-	fields, err = s.rows.Next()
+	if fields, err = s.rows.Next(); err == nil {
+		s.ungroup(fields, s.rows.Texts())
+	}
 	s.line = s.rows.Line()
 	return fields, err
+}
+
+// skip drops n rows of head.
+func (s *sheetRows) skip(n int) { s.head, s.lines, s.texts = s.head[n:], s.lines[n:], s.texts[n:] }
+
+// pointGrouped matches an integer with points between its thousands, and its unit.
+var pointGrouped = regexp.MustCompile(`^[^\d.,]*[1-9]\d{0,2}(\.\d{3})+[^\d.,]*$`)
+
+// ungroup removes the thousands separators from the text cells of grouped columns, so that every
+// point that is left in a number without a comma is a decimal point.
+func (s *sheetRows) ungroup(fields []string, texts []int) {
+	for _, at := range texts {
+		if at < min(len(s.grouped), len(fields)) && s.grouped[at] && pointGrouped.MatchString(fields[at]) && isNumber(strings.TrimSpace(fields[at])) {
+			fields[at] = strings.ReplaceAll(fields[at], ".", "")
+		}
+	}
 }
 
 // replay gives rows that are in memory.
@@ -123,8 +147,8 @@ func (r *Rows) beginWorkbook(file io.ReaderAt, size int64, wanted []shard.Column
 			r.setHeader(false)
 		}
 	}
-	early := &replay{s.head[r.Above:]}
-	s.head, s.lines = s.head[r.Above:], s.lines[r.Above:]
+	s.skip(r.Above)
+	early, texts := &replay{s.head}, s.texts
 	if err := r.header(); err != nil {
 		return err
 	}
@@ -132,31 +156,40 @@ func (r *Rows) beginWorkbook(file io.ReaderAt, size int64, wanted []shard.Column
 		r.Names = r.Names[:n-1]
 	}
 	r.makeTypedColumns(wanted)
-	r.settleTextNumbers(early.rows)
+	r.settleTextNumbers(early.rows, texts)
 	r.findRemarks(early, wanted)
 	return nil
 }
 
-// settleTextNumbers tells what 1,125 means in a cell of text, if the first rows have such cells that
-// are not ambiguous, and all agree.
-func (r *Rows) settleTextNumbers(head [][]string) {
+// settleTextNumbers decides what 1,125 and 3.000 mean in a cell of text, if the first rows have such
+// cells that are not ambiguous, and all agree.
+func (r *Rows) settleTextNumbers(head [][]string, texts [][]int) {
 	signs := map[string]bool{}
-	for _, row := range head {
-		for at, field := range row[:min(len(row), len(r.Columns))] {
+	for i, row := range head {
+		for _, at := range texts[i] {
 			var n textfile.Numbers
-			if r.Columns[at].isNumber && strings.Contains(field, ",") {
-				if _, err := n.Read(strings.TrimSpace(field)); err == nil {
-					signs[n.Decimal()] = true
-				}
+			if at >= len(r.Columns) || !r.Columns[at].isNumber {
+				continue
+			}
+			if _, err := n.Read(strings.TrimSpace(row[at])); err == nil && n.Certain() {
+				signs[n.Decimal()] = true
 			}
 		}
 	}
-	for sign := range signs {
-		for at := range r.Columns {
-			if c := &r.Columns[at]; len(signs) == 1 && c.decimal == "" {
-				c.decimal = sign
-			}
-		}
+	if len(signs) != 1 {
+		return
+	}
+	sign := "."
+	if signs[","] {
+		sign = ","
+	}
+	for at := range r.Columns {
+		c := &r.Columns[at]
+		c.decimal = cmp.Or(c.decimal, sign)
+		r.sheet.grouped = append(r.sheet.grouped, c.isNumber && sign == "," && c.decimal == ",")
+	}
+	if len(r.ahead) > 0 { // the first record of a sheet without a header
+		r.sheet.ungroup(r.ahead[0].fields, texts[0])
 	}
 }
 
