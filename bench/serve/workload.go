@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"image"
@@ -22,24 +23,14 @@ type workload struct {
 	heavy            [][]byte // for the overload
 }
 
-const tableJob = `name: table
-data:
-  format: csv
-  train: table.csv
-  target: label
-  columns: {label: category, c0: category, c1: category, c2: category, c3: category, c4: category, c5: category, c6: category, c7: category}
-model: [{dense: 256}, relu, {dense: 256}, relu, {dense: 2}]
-loss: cross_entropy
-optimizer: adam
-epochs: 1
-global_batch: 256
-`
+//go:embed table.yaml
+var tableJob []byte
 
 // prepare writes the models that are missing, and returns the workloads.
 func (b *bench) prepare(ctx context.Context) ([]workload, error) {
 	random, in := rand.New(rand.NewPCG(1, 2)), func(name string) string { return filepath.Join(b.dir, name) }
 	table, records := tableData(random)
-	if err := errors.Join(os.MkdirAll(b.dir, 0o777), os.WriteFile(in("table.csv"), table, 0o666), os.WriteFile(in("table.yaml"), []byte(tableJob), 0o666)); err != nil {
+	if err := errors.Join(os.MkdirAll(b.dir, 0o777), os.WriteFile(in("table.csv"), table, 0o666), os.WriteFile(in("table.yaml"), tableJob, 0o666)); err != nil {
 		return nil, err
 	}
 	for _, step := range [][]string{ // the file, then the command that writes it

@@ -19,19 +19,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
-const tableJob = `name: table
-data:
-  format: csv
-  train: table.csv
-  target: label
-  columns: {label: category, c0: category, c1: category, c2: category, c3: category, c4: category, c5: category, c6: category, c7: category}
-model: [{dense: 256}, relu, {dense: 256}, relu, {dense: 2}]
-loss: cross_entropy
-optimizer: adam
-epochs: 1
-global_batch: 256
-`
-
 // tableModel returns an untrained MLP for a table with 6 numbers and 8 categories, and a record in JSON.
 func tableModel(b *testing.B) (model.Parts, string) {
 	dir, table := b.TempDir(), "n0,n1,n2,n3,n4,n5,c0,c1,c2,c3,c4,c5,c6,c7,label\n"
@@ -49,7 +36,9 @@ func tableModel(b *testing.B) (model.Parts, string) {
 		table += []string{"no\n", "yes\n"}[row%3%2]
 	}
 	must(b, os.WriteFile(filepath.Join(dir, "table.csv"), []byte(table), 0o666))
-	spec, err := job.Decode("table.yaml", []byte(tableJob), nil)
+	text, err := os.ReadFile("../../../bench/serve/table.yaml")
+	must(b, err)
+	spec, err := job.Decode("table.yaml", text, nil)
 	must(b, err)
 	j, err := prepare.New(b.Context(), spec, dir)
 	must(b, err)
