@@ -9,8 +9,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Objective is what a search ranks its trials by. It turns jobs into the results of trials, and
-// trials into what runs and clients see of them.
+// Objective is the metric that a search optimizes, with its split and direction. Its methods read
+// trial results from jobs, and convert trials to run labels and gRPC messages.
 type Objective struct {
 	Metric   string
 	Split    string // validation, test or training
@@ -57,12 +57,12 @@ func (o Objective) Follow(epoch func(float64)) func(*pb.Job) {
 	}
 }
 
-// Outcome returns what a job has delivered.
+// Outcome returns the result and the model hash of a succeeded job.
 func (o Objective) Outcome(j *pb.Job) Outcome {
 	return Outcome{Job: j.GetId(), Result: o.of(runs.OfModel(j.GetHistory())), WeightsSHA256: j.GetWeightsSha256()}
 }
 
-// Label returns what the run of a trial says about its search.
+// Label returns the search metadata that is stored with the run of a trial.
 func (o Objective) Label(search string, t Trial, best bool) runs.Trial {
 	r := runs.Trial{Search: search, Number: t.Number + 1, Baseline: t.Baseline, Metric: o.Metric, Split: o.Split,
 		Maximize: o.Maximize, Done: t.Done, Result: jobjson.Number(math.NaN()), Stopped: t.Stopped, Best: best}
