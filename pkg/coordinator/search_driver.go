@@ -171,6 +171,11 @@ func (d *searchDriver) train(ctx context.Context, t tune.Trial, epoch func(float
 		switch {
 		case j.Phase == cluster.Succeeded:
 			return objective.Outcome(toJob(j, nil)), nil
+		case j.Phase == cluster.Failed && d.fetchData(ctx, 0) != nil: // as after a restore
+			if err := d.resume(ctx, t, j.ID); err != nil {
+				return o, err
+			}
+			continue
 		case j.Phase.Ended():
 			return o, fmt.Errorf("job %s %s", j.ID, j.Reason)
 		}
@@ -182,6 +187,42 @@ func (d *searchDriver) train(ctx context.Context, t tune.Trial, epoch func(float
 			return o, err
 		}
 	}
+}
+
+// resume queues a failed job again once the data of the search are back. It returns an error only
+// if ctx has ended.
+func (d *searchDriver) resume(ctx context.Context, t tune.Trial, job string) error {
+	defer d.l.blocked.Delete(d.search.ID)
+	for {
+		err := d.fetchData(ctx, 0)
+		if err == nil {
+			if _, err = d.l.c.propose(&cluster.Resume{Job: job}); err == nil || errors.Is(err, cluster.ErrPhase) {
+				d.l.wake()
+				return nil
+			}
+		}
+		if err := d.backOff(ctx, t, err); err != nil {
+			return err
+		}
+	}
+}
+
+// backOff publishes why a trial waits, and pauses before the next attempt.
+func (d *searchDriver) backOff(ctx context.Context, t tune.Trial, why error) error {
+	d.l.blocked.Store(d.search.ID, fmt.Sprintf("%s waits: %v", t.Name(), plain(why)))
+	d.l.c.fsm.changed.fire()
+	return pause(ctx, searchRetry)
+}
+
+// fetchData copies the uploads of the search from the other coordinators, unless this one has them.
+func (d *searchDriver) fetchData(ctx context.Context, timeout time.Duration) error {
+	data := d.l.c.data
+	for _, root := range d.search.Uploads {
+		if err := data.store.Fetch(ctx, root, data.sources(nil), timeout); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // cancel ends the job of a trial that was stopped.
@@ -218,9 +259,7 @@ func (d *searchDriver) submit(ctx context.Context, t tune.Trial) (string, error)
 				return job, err
 			}
 		}
-		d.l.blocked.Store(d.search.ID, fmt.Sprintf("%s waits: %v", t.Name(), plain(err)))
-		d.l.c.fsm.changed.fire()
-		if err := pause(ctx, searchRetry); err != nil {
+		if err := d.backOff(ctx, t, err); err != nil {
 			return "", err
 		}
 	}
@@ -270,10 +309,8 @@ func (d *searchDriver) awaitTurn(ctx context.Context, index int) (string, error)
 // check returns the command that queues the job of a trial.
 func (d *searchDriver) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
 	c, h := d.l.c, d.search
-	for _, root := range h.Uploads {
-		if err := c.data.store.Fetch(ctx, root, c.data.sources(nil), c.data.timeout); err != nil {
-			return nil, err
-		}
+	if err := d.fetchData(ctx, c.data.timeout); err != nil {
+		return nil, err
 	}
 	r := proto.CloneOf(d.request.Job)
 	r.RequestId, r.Overrides = "", slices.Concat(d.job.Overrides, t.Settings)

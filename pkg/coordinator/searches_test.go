@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -129,4 +130,50 @@ func testOnlySettingsFailATrial(t *testing.T, field, want string) {
 	if s := get(); !strings.Contains(s.Trials[1].Error, want) || s.Trials[2].JobId == "" {
 		t.Errorf("want trial 1 to fail with %q: %v", want, s.Trials)
 	}
+}
+
+// A backup has no uploads, so the job of a restored trial fails. That must not change the search.
+func TestTrialWaitsForDataAfterRestore(t *testing.T) {
+	p := flatsUpload(t, "")
+	var saved [][]byte
+	synctest.Test(t, func(t *testing.T) {
+		old := newGroup(t, 1)
+		node := old.leader()
+		leader := old.nodes[node].c
+		leader.prepare = leader.receive
+		old.add(node, node, p)
+		if _, err := pb.NewSearchesClient(old.dial(node)).Submit(old.ctx(), flatsSearch("{trials: 2, fields: {seed: [1, 2]}}")); err != nil {
+			t.Fatal(err)
+		}
+		old.eventually("baseline", func() bool { return len(leader.fsm.jobs()) == 1 })
+		saved, _ = backup(t, pb.NewGroupClient(old.dial(node)))
+	})
+	synctest.Test(t, func(t *testing.T) { restoreSearch(t, saved, p) })
+}
+
+func restoreSearch(t *testing.T, saved [][]byte, p *blobstore.Upload) {
+	g := newGroup(t, 1)
+	leader, conn := g.nodes[g.leader()].c, g.dial(g.leader())
+	leader.prepare = leader.receive
+	if _, err := restore(t, pb.NewGroupClient(conn), saved...); err != nil {
+		t.Fatal(err)
+	}
+	get := func() *pb.Search {
+		got, _ := pb.NewSearchesClient(conn).Get(g.ctx(), &pb.GetSearchRequest{SearchId: "flats-search-1"})
+		return got.GetSearch()
+	}
+	g.connect(&pb.Hello{WorkerId: "w1"})
+	fail := func(why string) {
+		g.eventually("running job", func() bool { return leader.fsm.jobs()[0].Phase == cluster.Running })
+		if _, err := leader.propose(&cluster.Fail{Job: "flats-2", Generation: leader.fsm.jobs()[0].Generation, Worker: "w1", Error: why}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	fail("no data")
+	g.eventually("reason", func() bool { return strings.HasPrefix(get().GetReason(), "the baseline waits: upload ") })
+	if _, err := p.Send(g.ctx(), conn, func(int64, int64) {}); err != nil {
+		t.Fatal(err)
+	}
+	fail("diverged") // the resumed job, with its data
+	g.eventually("failed trial", func() bool { return strings.Contains(get().Trials[0].Error, "diverged") })
 }
