@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // A backup with models is all that a new cluster needs to deliver them.
@@ -28,5 +30,34 @@ func TestBackupWithModels(t *testing.T) {
 	h := sha256.New()
 	if err := fresh.client.Download(fresh.context(), job.GetId(), h); err != nil || hex.EncodeToString(h.Sum(nil)) != job.GetWeightsSha256() {
 		t.Errorf("downloaded %x, want %s: %v", h.Sum(nil), job.GetWeightsSha256(), err)
+	}
+}
+
+// A restored search continues once its data are uploaded again, and has the trials of a local search.
+func TestSearchSurvivesRestore(t *testing.T) {
+	file := searchedJob(t)
+	_, want := tuned(t, file, "--trials", "6", "--workers", "1", "--threads", "1", "--runs", "none")
+
+	old, fresh := newCluster(t, 1, 1), newCluster(t, 1, 1)
+	from, to := "--coordinators="+old.addresses[0], "--coordinators="+fresh.addresses[0]
+	const id = "tiny-search-1"
+	lockstep(t, "tune", file, from, "--trials", "6", "--upload", "always", "--detach")
+	old.until("two trials are done", func() bool {
+		s, _ := old.client.Search(old.context(), id) // until asks again
+		return s.GetDone() >= 2
+	})
+	old.kill("w1")
+	dir := t.TempDir()
+	lockstep(t, "cluster", "backup", filepath.Join(dir, "backup"), "--models", from)
+	old.kill("c1")
+	lockstep(t, "cluster", "restore", filepath.Join(dir, "backup"), to)
+	lockstep(t, "cancel", strings.TrimSpace(lockstep(t, "submit", file, to, "--upload", "always", "--set", "workers.min=2")), to)
+	best, got := tuned(t, "--attach", id, to, "--out", filepath.Join(dir, "best.yaml"))
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("the trials differ (-local +restored):\n%s", diff)
+	}
+	h := sha256.New()
+	if err := fresh.client.Download(fresh.context(), id, h); err != nil || hex.EncodeToString(h.Sum(nil)) != best.WeightsSHA256 {
+		t.Errorf("downloaded %x, want %s: %v", h.Sum(nil), best.WeightsSHA256, err)
 	}
 }
