@@ -130,7 +130,7 @@ func New(p Parts, o Options) (*Model, error) {
 // parameters returns the store of the weights.
 func (p Parts) parameters(engine *tensor.Engine) (*nn.Parameters, error) {
 	if p.Weights == nil {
-		return nn.InitialParameters(engine, p.Plan), nil
+		return nn.InitialParameters(engine, p.Plan)
 	}
 	weights := slices.Clone(p.Weights)
 	for i := range weights {

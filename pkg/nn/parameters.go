@@ -41,7 +41,10 @@ func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
 
 // InitialParameters returns a store of the values with which training starts, for inference. It
 // uses the tensors of Plan.StartFrom as NewParameters would.
-func InitialParameters(eng *tensor.Engine, plan *Plan) *Parameters {
+func InitialParameters(eng *tensor.Engine, plan *Plan) (*Parameters, error) {
+	if plan.outline {
+		return nil, errOutline
+	}
 	s, mem := emptyParameters(plan), new(tensor.Arena)
 	for j, p := range plan.params {
 		if t, given := plan.start[p.name]; given {
@@ -53,7 +56,7 @@ func InitialParameters(eng *tensor.Engine, plan *Plan) *Parameters {
 	}
 	s.sliceBuffers(mem.Float32(plan.bufferSize))
 	s.initBuffers(eng)
-	return s
+	return s, nil
 }
 
 func emptyParameters(plan *Plan) *Parameters {

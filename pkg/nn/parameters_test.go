@@ -8,6 +8,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
+func initialParameters(t *testing.T, plan *Plan) *Parameters {
+	t.Helper()
+	params, err := InitialParameters(newEngine(t), plan)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return params
+}
+
 // cutToBF16 returns copies of float32 tensors, cut to bfloat16.
 func cutToBF16(tensors []Tensor) (all []Tensor) {
 	for _, t := range tensors {
@@ -48,7 +57,7 @@ func pretrainedPlans(t *testing.T) (half, wide *Plan) {
 		l("dense", "units", 32, "name", "f3", "lora_rank", 2), l("tanh"), l("flatten"), l("dense", "units", 32, "name", "f4"), l("dense", "units", 40, "tie", "f1", "bias", false)))
 	spec.Groups, spec.Optimizer = []Group{group("f[124].*", 0, 1)}, makeNode("adamw", "ema", 0.7)
 	plan := mustPlan(t, spec, in)
-	given := slices.DeleteFunc(cutToBF16(InitialParameters(newEngine(t), plan).Tensors()), func(t Tensor) bool { return t.Name == "f4.weight" })
+	given := slices.DeleteFunc(cutToBF16(initialParameters(t, plan).Tensors()), func(t Tensor) bool { return t.Name == "f4.weight" })
 	half, err := plan.StartFrom(given)
 	if err != nil {
 		t.Fatal(err)
@@ -119,7 +128,7 @@ func TestSharedParametersAreNeverWritten(t *testing.T) {
 func TestInferenceKeepsBF16(t *testing.T) {
 	half, wide := pretrainedPlans(t)
 	eng, b := newEngine(t), makeBatch(half.Input(), 0, 1)
-	initial := InitialParameters(eng, half)
+	initial := initialParameters(t, half)
 	loaded, err := NewParameters(wide, append(initial.Tensors()[1:], half.start["f1.weight"]))
 	if err != nil {
 		t.Fatal(err)
@@ -139,7 +148,7 @@ func TestInferenceKeepsBF16(t *testing.T) {
 		if got := bf16Names(params.Tensors()); !slices.Equal(got, []string{"f1.weight", "trained.weight", "f3.weight"}) {
 			t.Errorf("bfloat16 tensors: %v", got)
 		}
-		if !slices.Equal(predict(params), predict(InitialParameters(eng, wide))) {
+		if !slices.Equal(predict(params), predict(initialParameters(t, wide))) {
 			t.Error("the predictions differ from those of float32")
 		}
 	}

@@ -36,6 +36,7 @@ type Plan struct {
 	metrics     []planMetric
 	layout      layout
 	start       map[string]Tensor // initial values that are not drawn, by name of the tensor
+	outline     bool              // the tensors of start have no elements
 	fixed       []bool            // per node of the model: computes the same in every epoch
 	edges       []int             // roots of the values that other nodes read from fixed ones
 	featureSize int               // elements of the edges

@@ -1,9 +1,12 @@
 package nn
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 )
+
+var errOutline = errors.New("nn: the plan is an outline, whose weights are not loaded; use prepare.New, Job.WithWeights or Plan.StartFrom")
 
 // Tensors lists the names and shapes of the tensors in a model file of this network, in
 // the order of the model. Their data are nil.
@@ -37,7 +40,8 @@ func (p *Plan) eachTensor(ofParam, ofBuffer func(index int)) {
 func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) { return p.startFrom(tensors, true) }
 
 // Outline is StartFrom for tensors without elements, whose empty slice tells their type. The result
-// describes the network and its Memory. It cannot compute until StartFrom has given it the elements.
+// describes the network and its Memory. NewTrainer and InitialParameters return an error until
+// StartFrom has given it the elements.
 func (p *Plan) Outline(tensors []Tensor) (*Plan, error) { return p.startFrom(tensors, false) }
 
 func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
@@ -59,7 +63,7 @@ func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 		start[t.Name] = t
 	}
 	out := *p
-	out.start = start
+	out.start, out.outline = start, !elements
 	out.shareFrozen()
 	return &out, nil
 }

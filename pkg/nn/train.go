@@ -34,6 +34,9 @@ type Trainer struct {
 // most maxRows records at once, so no lane may have more. Call Init or SetState
 // before training.
 func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer, error) {
+	if plan.outline {
+		return nil, errOutline
+	}
 	mem := new(tensor.Arena)
 	t := &Trainer{plan: plan, params: allocateParameters(plan, mem), stats: newStepStats(plan), epoch: newEpochStats(plan)}
 	t.opt, t.monitor = newOptimizer(eng, t.params, mem), newMonitor(t.params, mem)

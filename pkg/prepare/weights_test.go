@@ -1,6 +1,7 @@
 package prepare_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -12,7 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// An outline has the memory estimate of the whole job, and becomes that job with its weights.
+// An outline has the memory estimate of the whole job, and computes only after WithWeights.
 func TestOutlineAgreesWithNew(t *testing.T) {
 	engine, err := tensor.New(tensor.Config{Threads: 1})
 	noError(t, err)
@@ -32,8 +33,19 @@ func TestOutlineAgreesWithNew(t *testing.T) {
 		}
 		loaded, err := outline.WithWeights()
 		noError(t, err)
-		if diff := cmp.Diff(nn.InitialParameters(engine, whole.Plan).Tensors(), nn.InitialParameters(engine, loaded.Plan).Tensors()); diff != "" {
+		want, err := nn.InitialParameters(engine, whole.Plan)
+		noError(t, err)
+		got, err := nn.InitialParameters(engine, loaded.Plan)
+		noError(t, err)
+		if diff := cmp.Diff(want.Tensors(), got.Tensors()); diff != "" {
 			t.Errorf("%s: initial weights (-want +got):\n%s", family, diff)
+		}
+		_, training := nn.NewTrainer(engine, outline.Plan, 1, 1)
+		_, inference := nn.InitialParameters(engine, outline.Inference)
+		for _, err := range []error{training, inference} {
+			if err == nil || !strings.Contains(err.Error(), "WithWeights") {
+				t.Errorf("%s: computing with an outline: error %v, want one that names WithWeights", family, err)
+			}
 		}
 	}
 }

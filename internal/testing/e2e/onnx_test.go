@@ -61,7 +61,10 @@ func exportExample(t *testing.T, runtime *onnxtest.Runtime, name, file string) [
 		t.Fatal(err)
 	}
 	defer engine.Close()
-	params := nn.InitialParameters(engine, plan)
+	params, err := nn.InitialParameters(engine, plan)
+	if err != nil {
+		t.Fatal(err)
+	}
 	exec, err := nn.NewExecutor(engine, params, spec.GlobalBatch, 1)
 	if err != nil {
 		t.Fatal(err)
