@@ -24,7 +24,7 @@ func savesInput(i int) saved {
 	return savesOthers
 }
 
-// saver is a layer that says what it saves for Backward. Other layers, such as custom ones, save all.
+// saver is a layer that declares which activations it saves for Backward. Other layers, such as custom ones, save all.
 type saver interface {
 	saves(trained bool) saved
 }

@@ -9,7 +9,7 @@ type keeper interface{ keepsDY() bool }
 // adder is a layer that can add its gradients to those already in DX: see Pass.adds.
 type adder interface{ adds() bool }
 
-// writing says how a node writes the gradient with respect to one of its inputs.
+// writing is the way in which a node writes the gradient with respect to one of its inputs.
 type writing int
 
 const (
