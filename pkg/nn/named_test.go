@@ -41,6 +41,9 @@ func taggerSpecs(lanes int) map[string]Spec {
 	all := map[string]Spec{"tied": taggerSpec(lanes)}
 	for name, body := range map[string][][]any{
 		"attention": {l("positions"), l("attention", "heads", 2), l("positions", "kind", "sinusoidal"), l("attention", "causal", true), l("sequence_pool")},
+		"residual": {l("positions", "name", "x"), l("rms_norm"), l("dense", "units", 12), l("dot_product_attention", "heads", 2, "rope_theta", 50, "name", "heads"),
+			l("add", "from", from("x", "heads"), "name", "y"), l("dot_product_attention", "from", from("y", "x", "y"), "name", "attended"),
+			l("add", "from", from("y", "attended"), "name", "z"), l("rms_norm", "name", "norm"), l("add", "from", from("z", "norm")), l("sequence_pool")},
 		"recurrent": {l("lstm", "units", 2, "bidirectional", true), l("rnn", "units", 3), l("gru", "units", 4), l("gru", "units", 2, "bidirectional", true, "output", "last")},
 		"conv1d":    {l("conv1d", "filters", 3, "same", true), l("tanh"), l("conv1d", "filters", 4, "same", true, "dilation", 2), l("sequence_pool", "kind", "last")},
 	} {
