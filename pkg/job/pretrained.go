@@ -131,7 +131,7 @@ func defaultFormat(root *node) {
 // namesTable reports whether the training file of a data section has the name of a table.
 func namesTable(data *node) bool {
 	train := strings.ToLower(fmt.Sprint(plain(data.field("train"))))
-	return strings.Contains(train, ".csv") || strings.Contains(train, ".tsv")
+	return slices.ContainsFunc([]string{".csv", ".tsv", ".parquet", ".xlsx", ".npy"}, func(ext string) bool { return strings.Contains(train, ext) })
 }
 
 // wrap replaces n by the mapping {key: n}.
