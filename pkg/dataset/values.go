@@ -131,7 +131,7 @@ func (c *rowEncoder) setFields(record any) error {
 		v, given := row[name]
 		if !given {
 			has := slices.Sorted(maps.Keys(row))
-			return fmt.Errorf("has no column %q%s; give nil for a missing value", name, suggest.DidYouMean(name, has))
+			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, suggest.DidYouMean(name, has))
 		}
 		field, err := c.opts.write(v)
 		if kind := c.opts.kind(name); err == nil && !fitsType(v, kind) {
