@@ -129,8 +129,7 @@ func (s *setup) trainOnHosts(ctx context.Context, n network, hub netns.Host, hos
 		return 0, err
 	}
 	var result struct{ Job string }
-	lines := bytes.Split(bytes.TrimSpace(out), []byte("\n"))
-	if err := json.Unmarshal(lines[len(lines)-1], &result); err != nil {
+	if err := json.NewDecoder(bytes.NewReader(out)).Decode(&result); err != nil { // the first line has the id
 		return 0, fmt.Errorf("the answer of submit: %w", err)
 	}
 	trace := filepath.Join(dir, "trace.json")
