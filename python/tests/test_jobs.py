@@ -84,15 +84,19 @@ def test_files_of_the_cluster(plain_cluster: Cluster, client: lockstep.Client) -
 
 def test_leader_killed_during_training(cluster: Cluster) -> None:
     houses(200).to_csv("train.csv", index=False)
-    spec = job_for("train.csv", epochs=60, checkpoint={"every": 1000})
-    leader, steps = cluster.leader(), []
+    leader = cluster.leader()
     with cluster.client(first=leader) as client:
-        job = client.submit(spec)
-        for update in job.watch(timeout=TIMEOUT):
-            steps += [row["step"] for row in update.steps]
-            if update.status.state != "queued" and leader in cluster.processes:
-                assert update.status.state == "running"
-                cluster.kill(leader)
+        for epochs in (60, 240, 960, 3840):  # a short job may end before the client sees it run
+            spec, steps = job_for("train.csv", epochs=epochs, checkpoint={"every": 1000}), []
+            job = client.submit(spec)
+            for update in job.watch(timeout=TIMEOUT):
+                steps += [row["step"] for row in update.steps]
+                if update.status.state == "running" and leader in cluster.processes:
+                    cluster.kill(leader)
+            if leader not in cluster.processes:
+                break
+        else:
+            pytest.fail("the job always ended before the kill")
         cluster.start(leader)
         assert sha256(job.download("model.safetensors")) == reference(spec)
     assert steps and steps == sorted(set(steps))
