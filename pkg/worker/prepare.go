@@ -66,8 +66,8 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err != nil {
 		return nil, absent(a.DataRoot, err)
 	}
-	t := &task{job: a.JobId, digest: digestOf(a), digestEvery: digestInterval(j.Plan),
-		checkpointEvery: j.Spec.Checkpoint.Every, checkpointKeep: j.Spec.Checkpoint.Keep, metrics: j.Plan.MetricNames()}
+	t := &task{job: a.JobId, digest: digestOf(a), digestEvery: digestInterval(j.Plan), checkpointKeep: j.Spec.Checkpoint.Keep, metrics: j.Plan.MetricNames()}
+	t.checkpointEvery = cmp.Or(j.Spec.Checkpoint.Every, checkpointInterval(j.Plan, j.Spec.GlobalBatch, j.StepsPerEpoch()))
 	t.localSteps, t.verify = j.Plan.LocalSteps(), j.Spec.Workers.Verify
 	t.span.StepsPerEpoch = j.StepsPerEpoch()
 	t.span.Steps, t.span.Epochs = j.Length()

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -114,6 +115,24 @@ func (s *saver) wait(ctx context.Context) error {
 
 // close waits for the current write. The saver cannot be used after it.
 func (s *saver) close() { <-s.idle }
+
+// checkpointInterval returns the default number of steps between checkpoints, or 0 for one after every
+// epoch. If a large model has short epochs, it is as many epochs as keep saving to about 5 % of the
+// time. The estimate uses shapes alone, so all ranks agree.
+func checkpointInterval(p *nn.Plan, globalBatch, stepsPerEpoch int) int {
+	const (
+		largeModel = 1 << 22 // trained parameters
+		// Saving a parameter with its optimizer state, and updating it, take as long as this many FLOPs.
+		saveFlops, updateFlops = 2500, 300
+		saveFraction           = 0.05
+	)
+	step := float64(float64(p.Flops())*float64(globalBatch)) + float64(updateFlops*float64(p.Updated()))
+	epochs := saveFlops / saveFraction * float64(p.Trained()) / (step * float64(stepsPerEpoch))
+	if p.Trained() < largeModel || epochs < 2 {
+		return 0
+	}
+	return int(epochs) * stepsPerEpoch
+}
 
 // checkpoint saves the replica, after comparing it with those of the other ranks.
 func (g *generation) checkpoint(ctx context.Context) error {
