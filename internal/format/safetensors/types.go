@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"unsafe"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
@@ -164,8 +165,20 @@ func (in info) append(t *Tensor, data []byte) {
 func appendDecoded[T float32 | uint16](to []T, data []byte, size int) []T {
 	n := len(data) / size
 	to = slices.Grow(to, n)[:len(to)+n]
-	_, _ = binary.Decode(data, binary.LittleEndian, to[len(to)-n:]) // the sizes agree
+	if littleEndian() {
+		copy(bytesOf(to[len(to)-n:]), data)
+	} else {
+		_, _ = binary.Decode(data, binary.LittleEndian, to[len(to)-n:]) // the sizes agree
+	}
 	return to
+}
+
+// littleEndian reports whether elements have the same bytes in memory as in a file.
+func littleEndian() bool { return binary.NativeEndian.Uint16([]byte{1, 0}) == 1 }
+
+// bytesOf returns the memory of elements.
+func bytesOf[T float32 | int32 | int64 | uint16](elements []T) []byte {
+	return unsafe.Slice((*byte)(unsafe.Pointer(unsafe.SliceData(elements))), len(elements)*int(unsafe.Sizeof(elements[0])))
 }
 
 // Half widens an IEEE 754 half precision number; the result is exact.

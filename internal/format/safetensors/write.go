@@ -119,7 +119,9 @@ func WriteData(w io.Writer, t Tensor) error {
 func writeElements[T float32 | int32 | int64 | uint16](w io.Writer, elements []T, size int) (err error) {
 	var buf []byte
 	for piece := range slices.Chunk(elements, bufferBytes/size) {
-		if buf, err = binary.Append(buf[:0], binary.LittleEndian, piece); err != nil {
+		if littleEndian() {
+			buf = bytesOf(piece)
+		} else if buf, err = binary.Append(buf[:0], binary.LittleEndian, piece); err != nil {
 			return err
 		}
 		if _, err := w.Write(buf); err != nil {
@@ -129,5 +131,5 @@ func writeElements[T float32 | int32 | int64 | uint16](w io.Writer, elements []T
 	return nil
 }
 
-// bufferBytes is the number of bytes that are converted before they are written.
+// bufferBytes is the number of bytes in one write. They stay in the cache for a writer that also hashes them.
 const bufferBytes = 64 << 10
