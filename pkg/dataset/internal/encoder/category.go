@@ -184,15 +184,22 @@ func Sorted(words map[string]bool) []string {
 		kept[plain] = kept[plain] || !again
 		return again
 	})
-	value := make(map[string]float64, len(out))
-	for _, w := range out {
+	type number struct {
+		word  string
+		value float64
+	}
+	numbers := make([]number, len(out))
+	for i, w := range out {
 		v, err := strconv.ParseFloat(w, 64)
 		if err != nil || math.IsNaN(v) {
 			return out
 		}
-		value[w] = v
+		numbers[i] = number{w, v}
 	}
-	slices.SortStableFunc(out, func(a, b string) int { return cmp.Compare(value[a], value[b]) })
+	slices.SortFunc(numbers, func(a, b number) int { return cmp.Or(cmp.Compare(a.value, b.value), strings.Compare(a.word, b.word)) })
+	for i, n := range numbers {
+		out[i] = n.word
+	}
 	return out
 }
 
