@@ -1,6 +1,9 @@
 package nn
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // embedding computes y = table[token]:
 //
@@ -11,6 +14,9 @@ type embedding struct {
 	dim, each, size int // length of a vector, tokens read per record, elements of the table
 	column, columns int // the column to read, -1 for all, and their number
 }
+
+// largeTable is the number of elements from which on unused rows of a table are worth a warning.
+const largeTable = 1 << 22
 
 func embeddingKind() LayerKind {
 	return LayerKind{
@@ -44,6 +50,10 @@ func fitEmbedding(s *Site) Fitted {
 	}
 	if l.column >= 0 {
 		l.each, f.Out = 1, []int{l.dim}
+	}
+	if l.column >= 0 && l.columns > 1 && l.size >= largeTable && s.positions == 0 && s.Int("tokens") == 0 {
+		s.warn(fmt.Sprintf("reads one of %d columns, but its table has a row for each of the %d ids of all columns; "+
+			"to save memory, give the column its own input in data.inputs", l.columns, in.Tokens))
 	}
 	deviation := s.Float("deviation")
 	switch {

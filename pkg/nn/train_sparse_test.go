@@ -187,3 +187,13 @@ func TestLazyLimits(t *testing.T) {
 		t.Errorf("with ema: %v", err)
 	}
 }
+
+func TestLargeTableOfOneColumnWarns(t *testing.T) {
+	for tokens, want := range map[int]int{largeTable / 64: 2, largeTable/64 - 1: 0} {
+		spec, in, _ := pairsOfIDs(tokens, 64, makeNode("sgd"))
+		warnings := mustPlan(t, spec, in).Warnings()
+		if len(warnings) != want || want > 0 && !strings.Contains(warnings.Error(), "data.inputs") {
+			t.Errorf("%d ids: got %v, want %d warnings", tokens, warnings, want)
+		}
+	}
+}
