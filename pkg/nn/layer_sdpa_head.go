@@ -35,12 +35,19 @@ type sdpaHead struct {
 // rows do not compete for the same cache sets.
 func paddedKeys(n int) int { return ((n+15)/16 | 1) * 16 }
 
+// scratch returns the sizes of the three kinds of buffers for n positions after some past ones, and
+// that of all buffers.
+func (l sdpa) scratch(n, past int) (keys, block, scores, all int) {
+	queries := min(queryBlock, n)
+	keys, block, scores = paddedKeys(n)*l.width, (queries*l.width+15)/16*16, queries*paddedKeys(past+n)
+	return keys, block, scores, 7*keys + 2*block + 3*scores
+}
+
 // allocate divides the engine's scratch memory.
 func (h *sdpaHead) allocate() {
 	h.ld = paddedKeys(h.n)
-	queries := min(queryBlock, h.n)
-	keys, block, scores := h.ld*h.width, (queries*h.width+15)/16*16, queries*paddedKeys(h.past+h.n)
-	free := h.eng.Scratch(7*keys + 2*block + 3*scores)
+	keys, block, scores, all := h.scratch(h.n, h.past)
+	free := h.eng.Scratch(all)
 	take := func(n int) (part []float32) {
 		part, free = free[:n], free[n:]
 		return part

@@ -13,6 +13,20 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 	return 4 * (values + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
 }
 
+// ThreadMemory returns how many bytes each thread needs, at most, for attention. Memory leaves them out.
+func (p *Plan) ThreadMemory() float64 {
+	largest := 0
+	for _, n := range p.nodes {
+		l, _ := n.Layer.(sdpa)
+		if outer, ok := n.Layer.(attention); ok {
+			l = outer.inner()
+		}
+		_, _, _, all := l.scratch(l.steps, 0)
+		largest = max(largest, all)
+	}
+	return 2 * 4 * float64(largest) // tensor.Engine.Scratch grows by doubling
+}
+
 // WholeBatch names the part of the network that needs the records of all local lanes at once. If it
 // returns "", a trainer may have room for as few records as a lane has: see Trainer.Gradient.
 func (p *Plan) WholeBatch() string {

@@ -19,6 +19,8 @@ const (
 	// The scratch buffers of the kernels grow with the layers: allow a fraction of the trainer, up to maxScratch.
 	scratchFraction = 0.125
 	maxScratch      = 160 << 20
+	// Each thread packs operands into buffers of its own: allow the same fraction, up to maxThreadScratch.
+	maxThreadScratch = 6 << 20
 )
 
 // Rows returns the number of records that a worker with the given lanes computes at once, if it has
@@ -81,6 +83,12 @@ func (j *Job) MemoryFor(rows, lanes int) float64 {
 		bytes += float64(4 * j.Plan.Trained())
 	}
 	return bytes
+}
+
+// ThreadMemory estimates the bytes that the threads of a worker need in addition to MemoryFor.
+func (j *Job) ThreadMemory(threads int) float64 {
+	packed := min(float64(scratchFraction*j.Plan.Memory(j.laneRows(), 1)), maxThreadScratch)
+	return float64(float64(threads-1)*packed) + float64(float64(threads)*j.Plan.ThreadMemory())
 }
 
 // MinMemory estimates the fewest bytes with which a worker can train the given number of lanes.

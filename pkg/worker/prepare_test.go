@@ -165,3 +165,28 @@ func TestPrepareChecksTheMemory(t *testing.T) {
 		t.Errorf("got %v, want an error of this worker only", err)
 	}
 }
+
+// The buffers of the threads count towards the limit.
+func TestPrepareCountsThreads(t *testing.T) {
+	w, a := newWorker(t), realAssignment(t)
+	j, err := w.fit(a, &files{root: a.DataRoot})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.memory.limit = int64(j.Memory(1)) + 1
+	ready, err := w.prepare(t.Context(), a)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ready.close()
+	if _, err := ready.newLearner([]int{0}, nil); err != nil {
+		t.Errorf("one thread: %v", err)
+	}
+	if w.engine, err = tensor.New(tensor.Config{Threads: 8}); err != nil {
+		t.Fatal(err)
+	}
+	defer w.engine.Close()
+	if _, err := ready.newLearner([]int{0}, nil); err == nil || !strings.Contains(err.Error(), "fewer --threads") {
+		t.Errorf("eight threads: got %v, want advice to use fewer", err)
+	}
+}
