@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"time"
@@ -104,6 +105,7 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if err := t.countWorkers(ctx, spec, request.GetDataRoot(), stderr); err != nil {
 		return err
 	}
+	debug.FreeOSMemory() // this process allocates little from now on, so the garbage of reading the data would stay
 	if err := errors.Join(checkModel(ctx, t.out), t.checkTrace()); err != nil {
 		return err
 	}
