@@ -53,7 +53,7 @@ func fitEmbedding(s *Site) Fitted {
 	}
 	if l.column >= 0 && l.columns > 1 && l.size >= largeTable && s.positions == 0 && s.Int("tokens") == 0 {
 		s.warn(fmt.Sprintf("reads one of %d columns, but its table has a row for each of the %d ids of all columns; "+
-			"to save memory, give the column its own input in data.inputs", l.columns, in.Tokens))
+			"a new model is smaller if each column has its own input in data.inputs (see docs/tasks.md#recommendation for the limits)", l.columns, in.Tokens))
 	}
 	deviation := s.Float("deviation")
 	switch {

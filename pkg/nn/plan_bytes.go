@@ -24,7 +24,7 @@ func (p *Plan) ThreadMemory() float64 {
 		_, _, _, all := l.scratch(l.steps, 0)
 		largest = max(largest, all)
 	}
-	return 2 * 4 * float64(largest) // tensor.Engine.Scratch grows by doubling
+	return 1.25 * 4 * float64(largest) // tensor.Engine.Scratch grows by a quarter
 }
 
 // WholeBatch names the part of the network that needs the records of all local lanes at once. If it

@@ -3,6 +3,7 @@ package nn
 import (
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -20,7 +21,7 @@ func TestMemory(t *testing.T) {
 
 // ThreadMemory covers the scratch memory of attention, and is not far above it.
 func TestThreadMemory(t *testing.T) {
-	in := Input{Shape: []int{4096, 6}, Target: Target{Kind: TargetClass, Classes: 3}}
+	in := Input{Shape: []int{8192, 3}, Target: Target{Kind: TargetClass, Classes: 3}}
 	for _, kind := range []string{"attention", "dot_product_attention"} {
 		plan := mustPlan(t, classSpec(1, layers(l(kind), l("flatten"), l("dense", "units", 3))), in)
 		eng := newEngineOf(t, tensor.Config{Threads: 1})
@@ -32,7 +33,7 @@ func TestThreadMemory(t *testing.T) {
 		if err := tr.Gradient(makeBatch(in, 0, 1), nil); err != nil {
 			t.Fatal(err)
 		}
-		if used, estimate := float64(4*cap(eng.Scratch(0))), plan.ThreadMemory(); used > estimate || used < estimate/3 {
+		if used, estimate := float64(4*cap(eng.Scratch(0))), plan.ThreadMemory(); used > estimate+2*machine.LargePage || used < estimate/2 { // a buffer is rounded and aligned to large pages
 			t.Errorf("%s uses %.0f bytes, and the estimate is %.0f", kind, used, estimate)
 		}
 	}

@@ -41,7 +41,7 @@ func (j *tasksJob) part(w *worker, part int) {
 // Parallel. They are valid until the next call.
 func (e *Engine) Scratch(n int) []float32 {
 	if cap(e.scratch) < n {
-		e.scratch = grow(nil, max(n, 2*len(e.scratch)))
+		e.scratch = grow(nil, max(n, len(e.scratch)*5/4))
 	}
 	return e.scratch[:n]
 }

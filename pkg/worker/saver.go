@@ -118,20 +118,22 @@ func (s *saver) close() { <-s.idle }
 
 // checkpointInterval returns the default number of steps between checkpoints, or 0 for one after every
 // epoch. If a large model has short epochs, it is as many epochs as keep saving to about 5 % of the
-// time. The estimate uses shapes alone, so all ranks agree.
+// time. The estimate uses shapes alone, so all ranks agree. It leaves out the network and evaluations,
+// so it is capped, and does not apply to local steps, which are for slow networks.
 func checkpointInterval(p *nn.Plan, globalBatch, stepsPerEpoch int) int {
 	const (
 		largeModel = 1 << 22 // trained parameters
 		// Saving a parameter with its optimizer state, and updating it, take as long as this many FLOPs.
 		saveFlops, updateFlops = 2500, 300
 		saveFraction           = 0.05
+		maxEpochs              = 10
 	)
 	step := float64(float64(p.Flops())*float64(globalBatch)) + float64(updateFlops*float64(p.Updated()))
 	epochs := saveFlops / saveFraction * float64(p.Trained()) / (step * float64(stepsPerEpoch))
-	if p.Trained() < largeModel || epochs < 2 {
+	if p.Trained() < largeModel || epochs < 2 || p.LocalSteps() > 0 {
 		return 0
 	}
-	return int(epochs) * stepsPerEpoch
+	return int(min(epochs, maxEpochs)) * stepsPerEpoch
 }
 
 // checkpoint saves the replica, after comparing it with those of the other ranks.

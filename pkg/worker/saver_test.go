@@ -16,8 +16,8 @@ func TestCheckpointInterval(t *testing.T) {
 	}{
 		"a small model":    {1000, 2, true, 0},
 		"long epochs":      {400_000, 500, false, 0},
-		"short epochs":     {400_000, 10, false, 16},
-		"a lazy optimizer": {400_000, 1000, true, 63},
+		"short epochs":     {400_000, 20, false, 8},
+		"a lazy optimizer": {400_000, 1000, true, 10},
 	} {
 		spec, err := job.Reader{}.Decode("job.yaml", fmt.Appendf(nil, `
 name: ratings
