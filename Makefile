@@ -136,7 +136,7 @@ bench-recovery: ## measure the recovery time after kills, and the same with torc
 	"$${PYTHON:-/usr/bin/python3}" bench/recovery.py 10
 
 .PHONY: bench-large
-bench-large: ## compare networks of real size with PyTorch (PYTHON has torch, torchvision, transformers and peft; root)
+bench-large: ## compare networks of real size with PyTorch (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4; root)
 	go build -o dist/lockstep ./cmd/lockstep
 	for b in train generate scale; do go run ./bench/large $$b $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-$$b.md || exit 1; done
 	go run ./bench/large cores $(MACHINE) -out bench/results/large-cores.md

@@ -19,9 +19,12 @@ type peer struct {
 	answers *json.Decoder
 }
 
+// allocator is tcmalloc, which PyTorch's tuning guide recommends: it does not return large tensors to the system after each step.
+const allocator = "libtcmalloc_minimal.so.4"
+
 func startPeer(cmd *exec.Cmd) (*peer, error) {
 	cmd.Stderr = os.Stderr
-	cmd.Env = append(cmd.Environ(), "TORCHINDUCTOR_COMPILE_THREADS=1", "TRANSFORMERS_VERBOSITY=error", "HF_HUB_DISABLE_PROGRESS_BARS=1")
+	cmd.Env = append(cmd.Environ(), "TORCHINDUCTOR_COMPILE_THREADS=1", "TRANSFORMERS_VERBOSITY=error", "HF_HUB_DISABLE_PROGRESS_BARS=1", "LD_PRELOAD="+allocator)
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -51,12 +54,15 @@ func rate(steps int, peers ...*peer) (float64, error) {
 
 func (p *peer) close() error { return errors.Join(p.in.Close(), p.cmd.Wait()) }
 
-// describePeer prints the version of PyTorch, and fails if python lacks it.
+// describePeer prints the version of PyTorch and its size in memory. It fails if PyTorch or tcmalloc is missing.
 func describePeer(ctx context.Context, w io.Writer, python string) error {
-	version, err := exec.CommandContext(ctx, python, "-c", "import torch; print(torch.__version__, end='')").Output()
-	if err != nil {
-		return fmt.Errorf("%s needs torch, torchvision, transformers and peft; install them, or set -python: %w", python, err)
+	script := fmt.Sprintf(`import ctypes, resource, torch
+print(f"PyTorch {torch.__version__} with tcmalloc; importing it takes {resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024 / 1e6:.0f} MB.")
+assert hasattr(ctypes.CDLL(None), "tc_malloc"), "no %s"`, allocator)
+	cmd := exec.CommandContext(ctx, python, "-c", script)
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(cmd.Environ(), "LD_PRELOAD="+allocator), w, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s needs torch, torchvision, transformers, peft and tcmalloc (Debian: libtcmalloc-minimal4); install them, or set -python: %w", python, err)
 	}
-	_, err = fmt.Fprintf(w, "PyTorch %s.\n", version)
-	return err
+	return nil
 }

@@ -189,6 +189,7 @@ def trainer(task: Task, compiled: bool) -> Callable[[], int]:
     if compiled:
         for module in task.blocks or [model]:
             module.compile()
+        task.loss = torch.compile(task.loss)
     if WORLD > 1:
         torch.distributed.init_process_group("gloo")
         model = nn.parallel.DistributedDataParallel(model, gradient_as_bucket_view=True)

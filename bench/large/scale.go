@@ -21,7 +21,6 @@ import (
 // compareScaling compares one worker with two, and those with DistributedDataParallel.
 func compareScaling(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	s := newSetup(flags)
-	compile := flags.Bool("compile", false, "compile the networks of PyTorch")
 	return func(ctx context.Context, w io.Writer) (err error) {
 		chosen, err := choose(flags.Args(), "resnet50", "smollm2")
 		if err = errors.Join(err, s.begin(ctx, w)); err != nil {
@@ -32,20 +31,16 @@ func compareScaling(flags *flag.FlagSet) func(context.Context, io.Writer) error 
 			return err
 		}
 		defer func() { err = errors.Join(err, net.Close()) }()
-		mode, peerFlags := "eager", []string{"--threads", "1"}
-		if *compile {
-			mode, peerFlags = "compiled", append(peerFlags, "--compile")
-		}
 		fmt.Fprintf(w, `
 Each worker has one core and its own network namespace, so all traffic is TCP. The global batch is the same for one worker and for two.
-DistributedDataParallel (DDP) is %s, uses Gloo, and computes batch normalization per rank, where lockstep synchronizes it. Records per
-second after a warm-up; medians of %d alternating runs.
+DistributedDataParallel (DDP) runs eager and compiled, and the faster counts. It uses Gloo,
+and computes batch normalization per rank, where lockstep synchronizes it. Records per second after a warm-up; medians of %d alternating runs.
 
 | network | one worker | two workers | **two / one** | DDP, two ranks | **two workers / DDP** |
 |---|---:|---:|---:|---:|---:|
-`, mode, s.pairs)
+`, s.pairs)
 		for _, n := range chosen {
-			r, err := s.scale(ctx, n, net, peerFlags)
+			r, err := s.scale(ctx, n, net)
 			if err != nil {
 				return err
 			}
@@ -57,33 +52,44 @@ second after a warm-up; medians of %d alternating runs.
 }
 
 // scale returns the rates of one worker, two workers and DDP.
-func (s *setup) scale(ctx context.Context, n network, net *netns.Network, peerFlags []string) (rates [3][]float64, err error) {
-	var ranks []*peer
-	for rank, host := range net.Hosts {
-		cmd := onCore(ctx, host, rank, append([]string{s.python, "bench/large/peer.py", n.name, s.data}, peerFlags...)...)
-		cmd.Env = append(cmd.Environ(), "WORLD_SIZE=2", fmt.Sprint("RANK=", rank), "MASTER_ADDR="+net.Hosts[0].Address, "MASTER_PORT=29500",
-			"GLOO_SOCKET_IFNAME="+netns.Interface, "HF_HUB_OFFLINE=1", "OMP_NUM_THREADS=1", "TORCH_CPP_LOG_LEVEL=ERROR")
-		p, err := startPeer(cmd)
-		if err != nil {
-			return rates, err
+func (s *setup) scale(ctx context.Context, n network, net *netns.Network) (rates [3][]float64, err error) {
+	var groups [][]*peer // per mode
+	for mode, flags := range n.modes() {
+		var ranks []*peer
+		for rank, host := range net.Hosts {
+			cmd := onCore(ctx, host, rank, append([]string{s.python, "bench/large/peer.py", n.name, s.data, "--threads", "1"}, flags...)...)
+			cmd.Env = append(cmd.Environ(), "WORLD_SIZE=2", fmt.Sprint("RANK=", rank), "MASTER_ADDR="+net.Hosts[0].Address, fmt.Sprint("MASTER_PORT=", 29500+mode),
+				"GLOO_SOCKET_IFNAME="+netns.Interface, "HF_HUB_OFFLINE=1", "OMP_NUM_THREADS=1", "TORCH_CPP_LOG_LEVEL=ERROR")
+			p, err := startPeer(cmd)
+			if err != nil {
+				return rates, err
+			}
+			defer p.close()
+			ranks = append(ranks, p)
 		}
-		defer p.close()
-		ranks = append(ranks, p)
+		if _, err := rate(max(n.warmUp, 2), ranks...); err != nil { // DDP rebuilds its buckets in the second step
+			return rates, fmt.Errorf("%w (the namespaces cannot download: run `bench/large train %s` first)", err, n.name)
+		}
+		groups = append(groups, ranks)
 	}
-	if _, err := rate(max(n.warmUp, 2), ranks...); err != nil { // DDP rebuilds its buckets in the second step
-		return rates, fmt.Errorf("%w (the namespaces cannot download: run `bench/large train %s` first)", err, n.name)
-	}
+	var ddp [2][]float64
 	for range s.pairs {
-		one, err1 := s.trainOnHosts(ctx, n, net.Switch, net.Hosts[:1])
-		two, err2 := s.trainOnHosts(ctx, n, net.Switch, net.Hosts)
-		ddp, err3 := rate(n.steps, ranks...)
-		if err := errors.Join(err1, err2, err3); err != nil {
-			return rates, err
+		for i := range 2 {
+			ours, err := s.trainOnHosts(ctx, n, net.Switch, net.Hosts[:i+1])
+			if err != nil {
+				return rates, err
+			}
+			rates[i] = append(rates[i], ours)
 		}
-		for i, r := range []float64{one, two, ddp} {
-			rates[i] = append(rates[i], r)
+		for mode, ranks := range groups {
+			theirs, err := rate(n.steps, ranks...)
+			if err != nil {
+				return rates, err
+			}
+			ddp[mode] = append(ddp[mode], theirs)
 		}
 	}
+	rates[2] = faster(ddp)
 	return rates, nil
 }
 

@@ -53,7 +53,7 @@ func compareTraining(flags *flag.FlagSet) func(context.Context, io.Writer) error
 `+"`lockstep train`"+` with default settings and exact arithmetic runs the jobs in [bench/large/jobs](../large/jobs), from files. PyTorch trains the same
 networks in float32, with fused AdamW (SparseAdam against lazy Adam), channels last, images decoded once, and texts batched by length. It
 runs eager and compiled, and the faster counts. Both use all cores. Throughput is records per second after a warm-up, so starting, compiling and
-saving do not count; the ratio is the median of %d alternating pairs, with their range. Memory is the peak resident size: of the command, the
+checkpoints do not count; the ratio is the median of %d alternating pairs, with their range. Memory is the peak resident size: of the command, the
 coordinator and the workers together, against one Python process in the mode that needs less.
 
 | network | batch | lockstep | PyTorch, eager | compiled | **throughput ratio** | range | lockstep, MB | PyTorch, MB | **memory ratio** |
@@ -79,9 +79,6 @@ coordinator and the workers together, against one Python process in the mode tha
 		return nil
 	}
 }
-
-// clearlySlower is the share of the other mode's speed below which a mode of PyTorch is not run again.
-const clearlySlower = 0.85
 
 // comparison holds the runs of one network.
 type comparison struct {
@@ -110,9 +107,6 @@ func (s *setup) compare(ctx context.Context, n network) (r comparison, err error
 		}
 		r.ours, r.memory = append(r.ours, ours), append(r.memory, memory)
 		for mode, p := range peers {
-			if len(r.ours) > 1 && median(r.theirs[mode]) < clearlySlower*median(r.theirs[1-mode]) {
-				continue
-			}
 			theirs, err := rate(n.steps, p)
 			if err != nil {
 				return r, err
@@ -120,11 +114,7 @@ func (s *setup) compare(ctx context.Context, n network) (r comparison, err error
 			r.theirs[mode] = append(r.theirs[mode], theirs)
 		}
 	}
-	best := r.theirs[0]
-	if len(r.theirs[1]) > len(best) || len(r.theirs[1]) == len(best) && median(r.theirs[1]) > median(best) {
-		best = r.theirs[1]
-	}
-	r.ratios, r.peerMemory = ratios(r.ours, best), math.Inf(1)
+	r.ratios, r.peerMemory = ratios(r.ours, faster(r.theirs)), math.Inf(1)
 	for _, p := range peers {
 		r.peerMemory = min(r.peerMemory, status(fmt.Sprint(p.cmd.Process.Pid), "VmHWM"))
 	}
@@ -137,6 +127,14 @@ func (n network) modes() [][]string {
 		return [][]string{nil}
 	}
 	return [][]string{nil, {"--compile"}}
+}
+
+// faster returns the rates of the mode with the higher median.
+func faster(modes [2][]float64) []float64 {
+	if median(modes[1]) > median(modes[0]) {
+		return modes[1]
+	}
+	return modes[0]
 }
 
 func ratios(a, b []float64) (all []float64) {
