@@ -29,8 +29,9 @@ func networks() []network {
 		{name: "minilm", title: "MiniLM, full", batch: 32, warmUp: 4, steps: 20, peerWarmUp: 24},
 		// LoRA repeats its second step, in which A has its first gradient.
 		{name: "smollm2", title: "SmolLM2-135M, LoRA", batch: 8, warmUp: 2, steps: 2},
-		// The recommenders warm up for an epoch, because rows that no step has used yet cost less.
-		{name: "recommender", title: "recommender, AdamW", batch: 1024, warmUp: 590, steps: 50, peerWarmUp: 5},
+		// The recommenders warm up for an epoch, because rows that no step has used yet cost less. Their
+		// timed steps span an epoch, so that a checkpoint and its upload have their true weight.
+		{name: "recommender", title: "recommender, AdamW", batch: 1024, warmUp: 590, steps: 700, peerWarmUp: 5},
 		{name: "recommender-lazy", title: "recommender, lazy Adam", batch: 1024, file: "recommender", warmUp: 590, steps: 700, peerWarmUp: 590,
 			sets: []string{"optimizer={adam: {lr: 0.0001, lazy: true}}"}},
 	}

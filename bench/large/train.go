@@ -52,9 +52,10 @@ func compareTraining(flags *flag.FlagSet) func(context.Context, io.Writer) error
 		fmt.Fprintf(w, `
 `+"`lockstep train`"+` with default settings and exact arithmetic runs the jobs in [bench/large/jobs](../large/jobs), from files. PyTorch trains the same
 networks in float32, with fused AdamW (SparseAdam against lazy Adam), channels last, images decoded once, and texts batched by length. It
-runs eager and compiled, and the faster counts. Both use all cores. Throughput is records per second after a warm-up, so starting, compiling and
-checkpoints do not count; the ratio is the median of %d alternating pairs, with their range. Memory is the peak resident size: of the command, the
-coordinator and the workers together, against one Python process in the mode that needs less.
+runs eager and compiled, and the faster counts. Both use all cores. Throughput is records per second after a warm-up, so starting and compiling
+do not count; the ratio is the median of %d alternating pairs, with their range. Only the recommender with AdamW saves a checkpoint in its timed
+steps, and PyTorch saves none. Memory is the peak resident size: of the command, the coordinator and the workers together, against one Python
+process in the mode that needs less.
 
 | network | batch | lockstep | PyTorch, eager | compiled | **throughput ratio** | range | lockstep, MB | PyTorch, MB | **memory ratio** |
 |---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
