@@ -116,15 +116,15 @@ func (w *worker) fit(a *pb.Assignment, from *files) (*prepare.Job, error) {
 
 // newTrainer is the newLearner of a job. It reads the weights only once it knows that they fit.
 func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (learner, error) {
-	rows, threads := j.Rows(lanes), j.ThreadMemory(w.engine.Threads())
+	rows, scratch := j.Rows(lanes), j.ThreadMemory(w.engine.Threads())
 	if w.memory.limit > 0 {
-		rows = j.RowsWithin(lanes, float64(w.memory.limit)-threads)
+		rows = j.RowsWithin(lanes, float64(w.memory.limit)-scratch)
 	}
-	need := j.MemoryFor(rows, lanes) + threads
+	need := j.MemoryFor(rows, lanes) + scratch
 	if w.memory.exceeds(need) {
 		advice := j.MemoryAdvice()
-		if !w.memory.exceeds(need - threads + j.ThreadMemory(1)) {
-			advice = "start it with fewer --threads, or " + advice
+		if !w.memory.exceeds(need - scratch + j.ThreadMemory(1)) {
+			advice = "start the worker with fewer --threads"
 		}
 		return nil, local("the job needs about %.1f GB of memory for %d lanes, and this worker may use %.1f GB: %s",
 			need/1e9, lanes, float64(w.memory.limit)/1e9, advice)
