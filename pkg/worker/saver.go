@@ -117,9 +117,9 @@ func (s *saver) wait(ctx context.Context) error {
 func (s *saver) close() { <-s.idle }
 
 // checkpointInterval returns the default number of steps between checkpoints, or 0 for one after every
-// epoch. If a large model has short epochs, it is as many epochs as keep saving to about 5 % of the
-// time. The estimate uses shapes alone, so all ranks agree. It leaves out the network and evaluations,
-// so it is capped, and does not apply to local steps, which are for slow networks.
+// epoch. A large model with short epochs skips some, so that saving takes about 5 % of the time. The
+// estimate uses shapes alone, so all ranks agree. It ignores communication and evaluation, so the
+// interval is capped, and jobs with local steps, which are for slow networks, save every epoch.
 func checkpointInterval(p *nn.Plan, globalBatch, stepsPerEpoch int) int {
 	const (
 		largeModel = 1 << 22 // trained parameters

@@ -12,12 +12,14 @@ func TestCheckpointInterval(t *testing.T) {
 	for name, c := range map[string]struct {
 		ids, stepsPerEpoch int
 		lazy               bool
-		wantEpochs         int // 0 is every epoch
+		more               string // fields of the job
+		wantEpochs         int    // 0 is every epoch
 	}{
-		"a small model":    {1000, 2, true, 0},
-		"long epochs":      {400_000, 500, false, 0},
-		"short epochs":     {400_000, 20, false, 8},
-		"a lazy optimizer": {400_000, 1000, true, 10},
+		"a small model":    {1000, 2, true, "", 0},
+		"long epochs":      {400_000, 500, false, "", 0},
+		"short epochs":     {400_000, 20, false, "", 8},
+		"local steps":      {400_000, 20, false, "local_steps: 4", 0},
+		"a lazy optimizer": {400_000, 1000, true, "", 10},
 	} {
 		spec, err := job.Reader{}.Decode("job.yaml", fmt.Appendf(nil, `
 name: ratings
@@ -27,7 +29,8 @@ loss: mse
 optimizer: {adam: {lazy: %t}}
 steps: 10
 global_batch: 1024
-`, c.lazy), nil)
+%s
+`, c.lazy, c.more), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
