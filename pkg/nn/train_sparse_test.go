@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -147,7 +148,7 @@ func TestSparseCost(t *testing.T) {
 		spec.GradientBits = bits
 		plan, b := mustPlan(t, spec, in), batch(1)
 		tr := newTrainer(t, plan, 18, 3)
-		if allocs := testing.AllocsPerRun(5, func() {
+		if allocs := alloctest.PerRun(5, func() {
 			if err := tr.Gradient(b, nil); err != nil {
 				t.Fatal(err)
 			}

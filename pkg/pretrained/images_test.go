@@ -168,14 +168,17 @@ func TestImageModelsAreBitIdenticalOnAllInstructionSets(t *testing.T) {
 		for _, isa := range tensor.ISAs() {
 			_, tr := g.trainer(t, isa, Options{Output: Head, Mode: Full})
 			b := g.batch()
-			if n := alloctest.PerRun(1, func() { step(t, tr, b) }); n > 0 {
-				t.Errorf("%s: a step allocates %v times", name, n)
-			}
+			step(t, tr, b)
+			step(t, tr, b)
 			if first == nil {
 				first = tr.State()
 			}
 			if !slices.EqualFunc(first, tr.State(), func(a, b nn.Tensor) bool { return slices.Equal(a.F32, b.F32) }) {
 				t.Errorf("%s: %s gives other bits", name, isa)
+			}
+			_, other := g.trainer(t, isa, Options{Output: Head, Mode: Full}) // the number of its steps varies
+			if n := alloctest.PerRun(1, func() { step(t, other, b) }); n > 0 {
+				t.Errorf("%s: a step allocates %v times", name, n)
 			}
 		}
 	}

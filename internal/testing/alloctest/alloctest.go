@@ -10,6 +10,7 @@ package alloctest
 import "testing"
 
 // PerRun is testing.AllocsPerRun of f, the least of up to six series of the given number of runs.
+// How often it calls f varies, so no other check may depend on the state that f changes.
 func PerRun(runs int, f func()) float64 {
 	allocs := testing.AllocsPerRun(runs, f)
 	for try := 0; try < 5 && allocs > 0; try++ {
