@@ -15,8 +15,11 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// pollInterval is the time between two checks of a condition.
-const pollInterval = 50 * time.Millisecond
+const (
+	pollInterval = 50 * time.Millisecond // between two checks of a condition
+	drainTimeout = 30 * time.Second      // for reading the console to its end
+	lastMessage  = "lockstep: end of the console"
+)
 
 // Page is the only tab of a browser of its own. One goroutine uses it at a time.
 type Page struct {
@@ -42,6 +45,10 @@ func Open(ctx context.Context, program string) (*Page, error) {
 	p.console.Go(func() {
 		for m, err := range messages {
 			if err != nil {
+				p.errors = append(p.errors, "the console was not read to its end: "+err.Error())
+				return
+			}
+			if m.Text == lastMessage {
 				return
 			}
 			if m.IsException() || m.Type == chromedp.ConsoleError {
@@ -54,8 +61,12 @@ func Open(ctx context.Context, program string) (*Page, error) {
 
 // Close ends the browser, and returns the errors and uncaught exceptions that its console showed.
 func (p *Page) Close() []string {
-	p.release()
+	// Messages arrive in order, and ending the browser drops those that are still on their way.
+	deadline := time.AfterFunc(drainTimeout, p.release)
+	defer deadline.Stop()
+	_ = p.Wait(fmt.Sprintf("!console.info(%q)", lastMessage)) // if it fails, so does the console, which reports that
 	p.console.Wait()
+	p.release()
 	return p.errors
 }
 

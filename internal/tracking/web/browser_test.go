@@ -115,7 +115,11 @@ func TestBrowserReportsErrors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = page.Run(`new Promise((done) => { setTimeout(() => { throw new Error('uncaught'); }); setTimeout(done); })`)
+	// Many messages are still on their way when the script ends.
+	err = page.Run(`new Promise((done) => {
+		for (let i = 0; i < 1000; i++) console.log(i);
+		setTimeout(() => { setTimeout(done); throw new Error('uncaught'); });
+	})`)
 	if logged := page.Close(); err != nil || len(logged) != 1 || !strings.Contains(logged[0], "uncaught") {
 		t.Errorf("the console shows %q, %v", logged, err)
 	}
