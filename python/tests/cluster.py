@@ -2,9 +2,10 @@
 
 import json
 import os
+import random
 import socket
 import subprocess
-from contextlib import ExitStack
+from contextlib import suppress
 from pathlib import Path
 
 import lockstep
@@ -31,9 +32,14 @@ def train(*args: object, cwd: Path) -> str:
 
 
 def free_addresses(count: int) -> list[str]:
-    with ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{s.getsockname()[1]}" for s in sockets]
+    """Return free addresses below the ephemeral range, which the system gives to no other socket."""
+    addresses: list[str] = []
+    for port in random.sample(range(20000, 30000), 100):
+        with suppress(OSError), socket.create_server(("127.0.0.1", port)):
+            addresses.append(f"127.0.0.1:{port}")
+        if len(addresses) == count:
+            return addresses
+    raise OSError("no free ports from 20000 to 29999")
 
 
 class Cluster:

@@ -29,6 +29,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
 const (
@@ -176,7 +178,7 @@ func (c *Cluster) start(ctx context.Context) error {
 // AddWorker starts another worker, with env added to its environment. It does not
 // wait until the worker has joined the cluster.
 func (c *Cluster) AddWorker(env ...string) (*Process, error) {
-	addresses, err := freePorts(1)
+	addresses, err := machine.FreeAddresses(1)
 	if err != nil {
 		return nil, err
 	}
@@ -317,7 +319,7 @@ func (c *Cluster) Stop() error {
 // ports returns an address for each process, those of coordinators first.
 func (c *Cluster) ports() ([]string, error) {
 	if c.config.Port == 0 {
-		return freePorts(c.config.Coordinators + c.config.Workers)
+		return machine.FreeAddresses(c.config.Coordinators + c.config.Workers)
 	}
 	var addresses []string
 	for i := range c.config.Coordinators {
@@ -340,21 +342,6 @@ func (c *Cluster) ports() ([]string, error) {
 		if err := l.Close(); err != nil {
 			return nil, err
 		}
-	}
-	return addresses, nil
-}
-
-// freePorts returns n addresses whose ports are free now. If another program takes
-// one before the process does, that process fails with a clear error.
-func freePorts(n int) ([]string, error) {
-	var addresses []string
-	for range n {
-		l, err := net.Listen("tcp", loopback(0))
-		if err != nil {
-			return nil, fmt.Errorf("free port: %w", err)
-		}
-		defer l.Close() // keep it until all are found, so that they differ
-		addresses = append(addresses, l.Addr().String())
 	}
 	return addresses, nil
 }
