@@ -48,7 +48,7 @@ func TestJobSurvivesAllDisks(t *testing.T) {
 	done := func(j *pb.Job) bool { return j.State == pb.JobState_JOB_STATE_SUCCEEDED }
 
 	lose := start("w1", "w2")
-	short := []string{"epochs=150", "checkpoint.every=15", "checkpoint.keep=2"}
+	short := []string{"epochs=600", "checkpoint.every=30", "checkpoint.keep=2"}
 	calm := until(c.submit(short...), done)
 	id := c.submit(short...)
 	lost := until(id, func(j *pb.Job) bool { return len(j.Checkpoints) > 0 })

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -75,17 +76,16 @@ func TestFineTuningSurvivesAKill(t *testing.T) {
 	for i, mode := range sample([]string{"frozen", "lora", "full"}, "frozen") {
 		set := []string{"--set", "model.mode=" + mode, "--set", "epochs=300", "--set", "checkpoint.every=300"}
 		want := trainFile(t, job, nil, append(set, "--workers", "1")...).WeightsSHA256
+		victim := fmt.Sprint("w", i+1)
+		before := audittest.Committed(t, c.auditFile(victim))
 		out, err := c.lockstep(append([]string{"submit", job, "--set", "workers.min=2"}, set...)...)
 		if err != nil {
 			t.Fatalf("%v:\n%s", err, out)
 		}
 		lines := strings.Fields(out)
 		id := lines[len(lines)-1]
-		c.until("the first epoch", func() bool {
-			j, err := c.client.Job(c.context(), id)
-			return err == nil && len(j.GetHistory()) > 0
-		})
-		c.kill(fmt.Sprint("w", i+1))
+		c.until("the first epochs", func() bool { return audittest.Committed(t, c.auditFile(victim)) >= before+20 })
+		c.kill(victim)
 		c.startWorker(fmt.Sprint("w", i+3))
 		if j := c.finish(id); j.GetWeightsSha256() != want || j.GetGeneration() < 2 {
 			t.Errorf("%s: weights %s after %d generations, want %s after several", mode, j.GetWeightsSha256(), j.GetGeneration(), want)

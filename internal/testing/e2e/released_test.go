@@ -147,7 +147,7 @@ func (p *printed) onCluster(t *testing.T) {
 		id, _ := p.run(t, "submit", args...)["job"].(string)
 		return id
 	}
-	long := submit(long)
+	long := submit("steps=1000000") // runs until it is cancelled
 	c.until("the job runs", func() bool {
 		job, err := c.client.Job(c.context(), long)
 		return err == nil && job.GetState() == pb.JobState_JOB_STATE_RUNNING && len(job.GetMembers()) > 0

@@ -93,6 +93,7 @@ func TestSentDataSurviveLosses(t *testing.T) {
 		}
 		return true
 	})
+	c.reach("w1", 1)
 	c.kill(c.leader())
 	c.kill("w1")
 	c.startWorker("w3")
