@@ -76,8 +76,8 @@ func (r *Request) hangUp() {
 	_ = r.conn.SetReadDeadline(time.Unix(1, 0)) // ends a read in progress
 	<-r.first
 	r.reading.Lock()
-	defer r.reading.Unlock()
 	r.released = true
+	r.reading.Unlock() // a late reader gets its error at once
 	_ = r.conn.SetReadDeadline(time.Now().Add(closeTimeout))
 	_, _ = io.Copy(io.Discard, r.in)
 }
