@@ -11,3 +11,6 @@ func (r *Ring) UseAlternative(n int) error {
 	r.selector.trials[n] = &trial{over: true, algorithm: byAlternative}
 	return nil
 }
+
+// Broken is closed when the connection breaks.
+func (c *Conn) Broken() <-chan struct{} { return c.broken }

@@ -96,6 +96,12 @@ func TestLostProcess(t *testing.T) {
 	peers := newPeers(t, 3, allreduce.HubOptions{Linger: patient}, plain)
 	conns := connect(t, peers, 1, plain)
 	peers[1].stop()
+	// A sum that began before rank 0 has noticed could first hear that rank 2 has left.
+	select {
+	case <-conns[0].Broken():
+	case <-time.After(patient):
+		t.Error("rank 0 did not notice the loss")
+	}
 	errs := sumUntilError(t, conns, allreduce.Options{})
 	if !names(errs[0], "w1") || errors.Is(errs[0], allreduce.ErrLeft) {
 		t.Errorf("rank 0: %v, want w1 lost", errs[0])
