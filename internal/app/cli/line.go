@@ -97,7 +97,7 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	}
 	parts = append(parts, always("train loss "+number(p.point.GetLoss()))...)
 	parts = append(parts, weighing(1, metricTexts("", p.point.GetMetrics())...)...)
-	parts = append(parts, always(thousands(int64(p.point.GetRecordsPerSecond()))+" records/s")...)
+	parts = append(parts, always(throughput(p.point.GetRecordsPerSecond())+" records/s")...)
 	end, label := total, "ETA "
 	if slow := uncachedSteps(p.reader, j); slow > 0 && step <= slow && slow < total { // the later steps cannot be told from these
 		end, label = slow, "epoch ETA "
@@ -115,6 +115,14 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 		return line
 	}
 	return barOf(share, min(room, maxBarWidth)) + gap + line
+}
+
+// throughput formats records per second. Large models process fewer than one.
+func throughput(rate float64) string {
+	if rate > 0 && rate < 10 {
+		return fmt.Sprintf("%.2f", rate)
+	}
+	return thousands(int64(rate))
 }
 
 // metricTexts formats metrics with their names, in alphabetical order.

@@ -173,3 +173,11 @@ func TestTimeLeftWithAFeatureCache(t *testing.T) {
 		}
 	}
 }
+
+func TestLowThroughputHasDecimals(t *testing.T) {
+	for rate, want := range map[float64]string{0: "0", 0.04: "0.04", 1.126: "1.13", 10.5: "10", 12345.6: "12,345"} {
+		if got := throughput(rate); got != want {
+			t.Errorf("%v records/s are shown as %q, want %q", rate, got, want)
+		}
+	}
+}

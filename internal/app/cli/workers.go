@@ -85,7 +85,7 @@ func loadCells(w jobjson.Worker) []string {
 	if step == 0 {
 		return cells
 	}
-	cells[0] = thousands(int64(l.RecordsPerSecond))
+	cells[0] = throughput(l.RecordsPerSecond)
 	if l.RingBytesPerSecond > 0 {
 		cells[2] = roughSize(float64(l.RingBytesPerSecond)) + "/s"
 	}
