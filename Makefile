@@ -139,6 +139,7 @@ bench-recovery: ## measure the recovery time after kills, and the same with torc
 bench-large: ## compare networks of real size with PyTorch (PYTHON has torch, torchvision, transformers and peft; Debian: libtcmalloc-minimal4; root)
 	go build -o dist/lockstep ./cmd/lockstep
 	for b in train generate scale; do go run ./bench/large $$b $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-$$b.md || exit 1; done
+	go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-similar.md similar
 	go run ./bench/large cores $(MACHINE) -out bench/results/large-cores.md
 bench-large: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 

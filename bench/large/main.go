@@ -9,6 +9,7 @@
 //	go run ./bench/large cores [NETWORK…]     an estimate of the speed on many cores
 //	go run ./bench/large profile NETWORK      a CPU profile of some steps
 //
+// The NETWORK "similar" stands for five more networks, which show whether the speed carries over.
 // Each command lists its flags with -h. peer.py has the same networks in PyTorch.
 package main
 

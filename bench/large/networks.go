@@ -37,6 +37,18 @@ func networks() []network {
 	}
 }
 
+// similarNetworks show whether the speed of the others carries over.
+func similarNetworks() []network {
+	return []network{
+		{name: "resnext50", title: "ResNeXt-50", batch: 16, warmUp: 2, steps: 2},
+		{name: "efficientnet", title: "EfficientNet-B0", batch: 16, warmUp: 2, steps: 4},
+		// ViT repeats its first three steps, while its exponents settle.
+		{name: "vit", title: "ViT-B/16, full", batch: 8, warmUp: 3, steps: 3},
+		{name: "distilbert", title: "DistilBERT, full", batch: 32, warmUp: 4, steps: 10, peerWarmUp: 24},
+		{name: "distilgpt2", title: "distilgpt2, full", batch: 8, warmUp: 2, steps: 2},
+	}
+}
+
 func (n network) path() string {
 	if n.file == "" {
 		n.file = n.name
@@ -44,16 +56,21 @@ func (n network) path() string {
 	return "bench/large/jobs/" + n.file + ".yaml"
 }
 
-// choose returns the named networks; without names those of normal, or else all.
+// choose returns the named networks; without names those of normal, or else the main ones. The name
+// "similar" stands for the similar networks.
 func choose(names []string, normal ...string) (chosen []network, err error) {
-	all := networks()
+	all := slices.Concat(networks(), similarNetworks())
 	if len(names) == 0 {
 		names = normal
 	}
 	if len(names) == 0 {
-		return all, nil
+		return networks(), nil
 	}
 	for _, name := range names {
+		if name == "similar" {
+			chosen = append(chosen, similarNetworks()...)
+			continue
+		}
 		i := slices.IndexFunc(all, func(n network) bool { return n.name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("no network %q: see bench/large/jobs", name)

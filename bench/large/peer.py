@@ -45,16 +45,41 @@ def share(records: int, batch: int) -> Iterator[Tensor]:
             yield indices[RANK::WORLD]
 
 
-def images(name: str, data: Path) -> Task:
+def photos(data: Path, batch: int) -> Iterator[Batch]:
     import torchvision
     from torchvision.transforms import v2
 
     crop = v2.Compose([v2.Resize(224), v2.CenterCrop(224), v2.PILToTensor()])
     decoded = list(torchvision.datasets.ImageFolder(data / "photos", crop))  # once, as in lockstep
     x, y = torch.stack([image for image, _ in decoded]), torch.tensor([label for _, label in decoded])
-    options = {"stochastic_depth_prob": 0.0} if name == "convnext_tiny" else {}
-    model = torchvision.models.get_model(name, num_classes=10, **options).to(memory_format=torch.channels_last)
-    return Task(model, ((x[i].to(torch.float32, memory_format=torch.channels_last).div_(255), y[i]) for i in share(len(y), 16)))
+    return ((x[i].to(torch.float32, memory_format=torch.channels_last).div_(255), y[i]) for i in share(len(y), batch))
+
+
+def images(name: str, data: Path) -> Task:
+    import torchvision
+
+    options = {"stochastic_depth_prob": 0.0} if name in ("convnext_tiny", "efficientnet_b0") else {}
+    model = torchvision.models.get_model(name, num_classes=10, **options)
+    return Task(model.to(memory_format=torch.channels_last), photos(data, 16))
+
+
+class Logits(nn.Module):
+    """The logits of a model of transformers, one row for each target."""
+
+    def __init__(self, model: Any, **options: bool) -> None:
+        super().__init__()
+        self.model, self.options = model, options
+
+    def forward(self, x: Tensor) -> Tensor:
+        return self.model(x, **self.options).logits.flatten(0, -2)
+
+
+def vit(data: Path) -> Task:
+    import transformers
+
+    name = "google/vit-base-patch16-224"
+    model = transformers.AutoModelForImageClassification.from_pretrained(name, num_labels=10, ignore_mismatched_sizes=True)
+    return Task(Logits(model), photos(data, 8))
 
 
 class Block(nn.Module):
@@ -111,27 +136,27 @@ class Classifier(nn.Module):
         return self.head((hidden * mask[..., None]).sum(1) / mask.sum(1, keepdim=True))
 
 
-def minilm(data: Path) -> Task:
+def intents(name: str, data: Path) -> Task:
     import transformers
 
-    name = "sentence-transformers/all-MiniLM-L6-v2"
     with (data / "intents.csv").open(newline="") as file:
         rows = list(csv.DictReader(file))
     classes = sorted({row["category"] for row in rows})
     labels = torch.tensor([classes.index(row["category"]) for row in rows])
     ids = transformers.AutoTokenizer.from_pretrained(name)([row["text"] for row in rows])["input_ids"]
-    encoder = transformers.AutoModel.from_pretrained(name, add_pooling_layer=False)
+    distilbert = "distilbert" in name
+    encoder = transformers.AutoModel.from_pretrained(name, **{} if distilbert else {"add_pooling_layer": False})
+    blocks = (encoder.transformer if distilbert else encoder.encoder).layer
     batches = ((tokens, mask, labels[i]) for i, tokens, mask in by_length(ids, 32))
-    return Task(Classifier(encoder, len(classes)), batches, clip=True, blocks=list(encoder.encoder.layer))
+    return Task(Classifier(encoder, len(classes)), batches, clip=True, blocks=list(blocks))
 
 
-class NextToken(nn.Module):
-    def __init__(self, model: Any) -> None:
-        super().__init__()
-        self.model = model
+def text_windows(name: str, data: Path) -> Iterator[Batch]:
+    import transformers
 
-    def forward(self, tokens: Tensor) -> Tensor:
-        return self.model(tokens, use_cache=False).logits.flatten(0, 1)
+    ids = transformers.AutoTokenizer.from_pretrained(name)((data / "text.txt").read_text())["input_ids"]
+    windows = torch.tensor(ids).unfold(0, 129, 128)
+    return ((windows[i, :-1], windows[i, 1:].flatten()) for i in share(len(windows), 8))
 
 
 def smollm2(data: Path) -> Task:
@@ -139,12 +164,16 @@ def smollm2(data: Path) -> Task:
     import transformers
 
     name = "HuggingFaceTB/SmolLM2-135M-Instruct"
-    ids = transformers.AutoTokenizer.from_pretrained(name)((data / "text.txt").read_text())["input_ids"]
-    windows = torch.tensor(ids).unfold(0, 129, 128)
     base = transformers.AutoModelForCausalLM.from_pretrained(name, dtype=torch.float32)
     model = peft.get_peft_model(base, peft.LoraConfig(r=16, lora_alpha=32, target_modules="all-linear"))
-    batches = ((windows[i, :-1], windows[i, 1:].flatten()) for i in share(len(windows), 8))
-    return Task(NextToken(model), batches, clip=True, blocks=list(base.model.layers))
+    return Task(Logits(model, use_cache=False), text_windows(name, data), clip=True, blocks=list(base.model.layers))
+
+
+def distilgpt2(data: Path) -> Task:
+    import transformers
+
+    name = "distilbert/distilgpt2"
+    return Task(Logits(transformers.AutoModelForCausalLM.from_pretrained(name), use_cache=False), text_windows(name, data), clip=True)
 
 
 class Factorization(nn.Module):
@@ -174,10 +203,15 @@ TASKS: dict[str, Callable[[Path], Task]] = {
     "convnext": lambda data: images("convnext_tiny", data),
     "gpt128": lambda data: gpt(128, data),
     "gpt1024": lambda data: gpt(1024, data),
-    "minilm": minilm,
+    "minilm": lambda data: intents("sentence-transformers/all-MiniLM-L6-v2", data),
     "smollm2": smollm2,
     "recommender": lambda data: recommender(False, data),
     "recommender-lazy": lambda data: recommender(True, data),
+    "resnext50": lambda data: images("resnext50_32x4d", data),
+    "efficientnet": lambda data: images("efficientnet_b0", data),
+    "vit": vit,
+    "distilbert": lambda data: intents("distilbert/distilbert-base-uncased", data),
+    "distilgpt2": distilgpt2,
 }
 
 

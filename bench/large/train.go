@@ -61,6 +61,7 @@ process in the mode that needs less.
 |---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
 `, s.pairs)
 		var speeds, sizes []float64
+		except := ""
 		for _, n := range chosen {
 			r, err := s.compare(ctx, n)
 			if err != nil {
@@ -70,12 +71,14 @@ process in the mode that needs less.
 			fmt.Fprintf(w, "| %s | %d | %s | %s | %s | **%.2f** | %.2f to %.2f | %.0f | %.0f | **%.2f** |\n", n.title, n.batch,
 				digits(median(r.ours)), digits(median(r.theirs[0])), digits(median(r.theirs[1])),
 				speed, slices.Min(r.ratios), slices.Max(r.ratios), median(r.memory)/1e6, r.peerMemory/1e6, size)
-			if !strings.HasPrefix(n.name, "recommender") {
+			if strings.HasPrefix(n.name, "recommender") {
+				except = ", without the recommender"
+			} else {
 				speeds, sizes = append(speeds, speed), append(sizes, size)
 			}
 		}
 		if len(speeds) > 1 {
-			fmt.Fprintf(w, "| geometric mean, without the recommender | | | | | **%.2f** | | | | **%.2f** |\n", stat.GeometricMean(speeds, nil), stat.GeometricMean(sizes, nil))
+			fmt.Fprintf(w, "| geometric mean%s | | | | | **%.2f** | | | | **%.2f** |\n", except, stat.GeometricMean(speeds, nil), stat.GeometricMean(sizes, nil))
 		}
 		return nil
 	}
