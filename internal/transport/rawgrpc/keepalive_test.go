@@ -103,3 +103,28 @@ func TestQuietIsNotSilence(t *testing.T) {
 		<-ended
 	})
 }
+
+// After the handler has returned, a reader need not wait for the caller to close the connection.
+func TestLateReaderIsNotBlocked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		requests, served := make(chan *Request, 1), make(chan error)
+		go func() {
+			served <- Serve(newMailbox(t, far), method, func(r *Request) error { requests <- r; return nil })
+		}()
+		if _, err := Start(newMailbox(t, near), method, nil); err != nil {
+			t.Fatal(err)
+		}
+		r := <-requests
+		synctest.Wait()
+		if !r.reading.TryLock() { // waiting for a mutex would stop the fake clock
+			t.Error("a reader would wait until the connection has drained")
+		} else {
+			r.reading.Unlock()
+			if err := r.Read(nil); !errors.Is(err, net.ErrClosed) {
+				t.Errorf("a late reader gets %v, want %v", err, net.ErrClosed)
+			}
+		}
+		<-served
+	})
+}
