@@ -1,7 +1,7 @@
-// Package machine tells how much of this machine the process may use, and simulates faults of machines
-// for tests. On Linux it reads what the kernel says of the machine, of the control groups that
-// containers and service managers set up, and of ulimit. It reads a few small files each time, and
-// knows nothing on other systems.
+// Package machine tells how much of this machine the process may use, finds free ports, and
+// simulates faults of machines for tests. On Linux it reads the limits of the machine, of the control
+// groups that containers and service managers set up, and of ulimit. It reads a few small files each
+// time, and knows no limits on other systems.
 package machine
 
 import (

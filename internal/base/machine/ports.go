@@ -16,7 +16,7 @@ func FreeAddresses(n int) ([]string, error) {
 		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", first+rand.IntN(count)))
 		if err != nil {
 			if failures++; failures == maxFailures {
-				return nil, fmt.Errorf("no free port from %d to %d: %w", first, first+count-1, err)
+				return nil, fmt.Errorf("no free port from %d to %d: %w; check that programs may listen on 127.0.0.1", first, first+count-1, err)
 			}
 			continue
 		}
