@@ -33,6 +33,14 @@ func number(v float64) string {
 	return strconv.FormatFloat(v, 'f', 4, 64)
 }
 
+// throughput formats records per second. Large models process fewer than one.
+func throughput(rate float64) string {
+	if rate > 0 && rate < 10 {
+		return fmt.Sprintf("%.2f", rate)
+	}
+	return thousands(int64(rate))
+}
+
 // thousands formats 1234567 as 1,234,567.
 func thousands(n int64) string {
 	digits := strconv.FormatInt(n, 10)

@@ -117,14 +117,6 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	return barOf(share, min(room, maxBarWidth)) + gap + line
 }
 
-// throughput formats records per second. Large models process fewer than one.
-func throughput(rate float64) string {
-	if rate > 0 && rate < 10 {
-		return fmt.Sprintf("%.2f", rate)
-	}
-	return thousands(int64(rate))
-}
-
 // metricTexts formats metrics with their names, in alphabetical order.
 func metricTexts(prefix string, metrics map[string]float64) []string {
 	var out []string
