@@ -21,7 +21,7 @@ work=/tmp/lockstep-released-$commit
 rm -rf "$work"
 mkdir -p "$work"/{data,models,want}
 trap 'jobs -p | xargs -r kill -9; rm -rf "$work"' EXIT
-git -C "$here/../../../.." archive "$commit" 'examples/*.yaml' | tar -x -C "$work"
+git -C "$(git -C "$here" rev-parse --show-toplevel)" archive "$commit" 'examples/*.yaml' | tar -x -C "$work"
 cd "$work"
 export LOCKSTEP_RUNS=$work/runs
 
