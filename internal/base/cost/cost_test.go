@@ -1,0 +1,109 @@
+package cost
+
+import (
+	"encoding/json"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func alike(n int) []Worker { return slices.Repeat([]Worker{{Speed: 1e9}}, n) }
+
+func near(got, want float64) bool { return math.Abs(got-want) <= 0.01*want }
+
+func TestStep(t *testing.T) {
+	base := Job{Lanes: 8, Steps: 10, Forward: 8e9, Backward: 16e9, Update: 1e9, Bytes: 500e6}
+	local := base
+	local.LocalSteps = 10
+	gbit := Link{BitsPerSecond: 1e9}
+	for _, c := range []struct {
+		name    string
+		job     Job
+		workers []Worker
+		link    Link
+		want    Step
+	}{
+		{"one worker", base, alike(1), gbit, Step{24, 0, 1}},
+		{"the backward pass hides all but the last bucket", base, alike(2), gbit, Step{12, 0.00845, 1}},
+		{"7 s on the link, 2 s of them hidden", base, alike(8), gbit, Step{3, 5, 1}},
+		{"more workers than lanes", base, alike(20), gbit, Step{3, 5, 1}},
+		{"one of seven workers has two lanes", base, alike(7), gbit, Step{6, 2.857, 1}},
+		{"a faster worker takes more lanes", base, []Worker{{Speed: 3e9}, {Speed: 1e9}}, gbit, Step{6, 0.00845, 1}},
+		{"local steps", local, alike(8), gbit, Step{3, 0.7, 0.1}},
+		{"threads", base, []Worker{{Speed: 1e9, Threads: 8}}, gbit, Step{3.42, 0, 0.1425}},
+		{"unknown job", Job{}, alike(2), gbit, Step{}},
+		{"no workers", base, nil, gbit, Step{}},
+	} {
+		got := c.job.Step(c.workers, c.link)
+		if !near(got.Compute, c.want.Compute) || !near(got.Wait, c.want.Wait) || !near(got.Update, c.want.Update) {
+			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)
+		}
+	}
+	base.Evaluation = 6e9
+	if got := base.Seconds(alike(1), gbit); !near(got, 256) {
+		t.Errorf("the job takes %v s, want 256", got)
+	}
+}
+
+// Giving each lane to the worker that finishes it first is optimal.
+func TestMakespanIsThatOfGreedyAssignment(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	for range 300 {
+		perLane := make([]float64, 1+r.IntN(12))
+		for i := range perLane {
+			perLane[i] = 0.1 + r.Float64()
+		}
+		lanes, ends := len(perLane)+r.IntN(60), slices.Clone(perLane)
+		for range lanes - len(perLane) {
+			first := 0
+			for i := range ends {
+				if ends[i]+perLane[i] < ends[first]+perLane[first] {
+					first = i
+				}
+			}
+			ends[first] += perLane[first]
+		}
+		if got, want := makespan(lanes, perLane), slices.Max(ends); math.Abs(got-want) > 1e-4*want {
+			t.Fatalf("%d lanes on %v: %v, want %v", lanes, perLane, got, want)
+		}
+	}
+}
+
+func TestMemory(t *testing.T) {
+	m := NewMemory(8, func(lanes int) float64 { return float64(100 * lanes) }, 10)
+	if got := []float64{m.Need(1, 1), m.Need(3, 3), m.Need(5, 0), m.Need(8, 1)}; !slices.Equal(got, []float64{100, 320, 800, 800}) {
+		t.Errorf("needs %v", got)
+	}
+	if got := []int{m.MaxLanes(99, 1), m.MaxLanes(300, 1), m.MaxLanes(300, 2), m.MaxLanes(1e9, 1)}; !slices.Equal(got, []int{0, 3, 2, 8}) {
+		t.Errorf("lanes %v", got)
+	}
+	job, back := Job{Lanes: 8, Forward: 1.0 / 3, Memory: m}, Job{}
+	text, err := json.Marshal(job)
+	if err == nil {
+		err = json.Unmarshal(text, &back)
+	}
+	if diff := cmp.Diff(job, back); err != nil || diff != "" {
+		t.Errorf("after JSON: %v\n%s", err, diff)
+	}
+}
+
+func TestMeasureSpeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if got := MeasureSpeed(2, func(c, a, b []float32, m, n int) {}); got != 0 {
+			t.Errorf("%v while the clock stands still", got)
+		}
+		runs := 0
+		got := MeasureSpeed(2, func(c, a, b []float32, m, n int) {
+			runs++
+			time.Sleep(time.Duration(2*m*n*n/20) * time.Duration(1+runs%2)) // every other run is disturbed
+		})
+		if !near(got, 10e9) {
+			t.Errorf("%v for each of two threads that reach 20e9 together", got)
+		}
+	})
+}

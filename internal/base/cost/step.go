@@ -1,0 +1,143 @@
+package cost
+
+import (
+	"math"
+	"math/bits"
+	"time"
+)
+
+// Worker is a worker process.
+type Worker struct {
+	// Speed is the operations per second of each thread; 0 means TypicalSpeed.
+	Speed float64
+	// Threads is the number of its threads; 0 means 1.
+	Threads int
+}
+
+// TypicalSpeed stands for a speed that is unknown: about that of a core with AVX2.
+const TypicalSpeed = 60e9
+
+// Link describes the links between workers. The zero value stands for workers on one machine.
+type Link struct {
+	BitsPerSecond float64       // in each direction
+	Latency       time.Duration // one way
+}
+
+// Step is the mean time of a step, in seconds.
+type Step struct {
+	Compute float64 // the forward and backward passes of the worker that finishes last
+	Wait    float64 // for the ring, while nothing is computed
+	Update  float64
+}
+
+// Seconds returns the time of the whole step.
+func (s Step) Seconds() float64 { return s.Compute + s.Wait + s.Update }
+
+const (
+	// serialFraction of a worker's work is not divided among its threads, and it takes forkSeconds to start
+	// and join them: see bench/results/large-cores.md.
+	serialFraction = 0.02
+	forkSeconds    = 5e-6
+	// maxRingRate is the bytes per second that a worker sends, receives and adds on the fastest link.
+	maxRingRate = 2e9
+	// messageSeconds is a worker's own delay for each message that it waits for.
+	messageSeconds = 30e-6
+	// bucketBytes is the size of the last bucket, whose all-reduce cannot overlap with the backward pass.
+	bucketBytes = 1 << 20
+	// maxHalvingBytes is the size of the longest vector that is reduced by recursive halving.
+	maxHalvingBytes = 2 << 20
+)
+
+// Step returns the time of a step on some workers. Workers beyond the number of lanes stay idle.
+func (j Job) Step(workers []Worker, link Link) Step {
+	workers = workers[:min(len(workers), j.Lanes)]
+	n, work := len(workers), j.Forward+j.Backward
+	if n == 0 || work <= 0 {
+		return Step{}
+	}
+	var s Step
+	perLane := make([]float64, n)
+	for i, w := range workers {
+		perLane[i] = w.seconds(work/float64(n), j.Kernels) * float64(n) / float64(j.Lanes)
+		s.Update = max(s.Update, w.seconds(j.Update, 1))
+	}
+	s.Compute = makespan(j.Lanes, perLane)
+	if n > 1 {
+		s.Wait = j.wait(n, link, s.Compute*j.Backward/work)
+	}
+	round := float64(max(j.LocalSteps, 1))
+	s.Wait, s.Update = s.Wait/round, s.Update/round
+	return s
+}
+
+// Seconds returns the time of the whole job: its steps and its evaluations.
+func (j Job) Seconds(workers []Worker, link Link) float64 {
+	s := j.Step(workers, link)
+	if s.Compute == 0 {
+		return 0
+	}
+	return float64(float64(j.Steps)*s.Seconds()) + j.Evaluation*s.Compute/(j.Forward+j.Backward)
+}
+
+// seconds returns the time of some operations, which come in a number of kernels.
+func (w Worker) seconds(operations float64, kernels int) float64 {
+	speed, threads := w.Speed, float64(max(w.Threads, 1))
+	if !(speed > 0) || math.IsInf(speed, 0) {
+		speed = TypicalSpeed
+	}
+	alone := operations / speed
+	divided := float64(alone*(serialFraction+(1-serialFraction)/threads)) + float64(float64(kernels)*forkSeconds)
+	return min(alone, divided)
+}
+
+// makespan returns the shortest time in which workers compute a number of lanes, each at least one.
+// perLane holds the seconds that each needs for a lane.
+func makespan(lanes int, perLane []float64) float64 {
+	var low float64
+	for _, t := range perLane {
+		low = max(low, t)
+	}
+	// within returns the lanes that are finished within a time, and when the last of them is.
+	within := func(seconds float64) (done, end float64) {
+		for _, t := range perLane {
+			own := math.Floor(seconds/t + 1e-9)
+			done, end = done+own, max(end, float64(own*t))
+		}
+		return done, end
+	}
+	if done, _ := within(low); done >= float64(lanes) {
+		return low
+	}
+	high := low * float64((lanes+len(perLane)-1)/len(perLane))
+	for range 20 {
+		middle := float64((low + high) / 2)
+		if done, end := within(middle); done >= float64(lanes) {
+			high = end
+		} else {
+			low = middle
+		}
+	}
+	return high
+}
+
+// wait returns how long n workers wait for the all-reduces of a step whose backward pass takes some seconds.
+func (j Job) wait(n int, link Link, backward float64) float64 {
+	whole := link.allReduce(n, j.Bytes)
+	if j.LocalSteps == 0 && link.BitsPerSecond > 0 { // on one machine, the cores that compute also run the ring
+		whole = max(whole-backward, link.allReduce(n, min(j.Bytes, bucketBytes)))
+	}
+	return whole + float64(float64(j.Exchanges)*link.allReduce(n, 0))
+}
+
+// allReduce returns the seconds in which n workers sum a vector.
+func (l Link) allReduce(n int, bytes float64) float64 {
+	rounds, rate := 2*(n-1), float64(maxRingRate)
+	if bytes <= maxHalvingBytes {
+		rounds = min(rounds, 2*bits.Len(uint(n-1)))
+	}
+	if l.BitsPerSecond > 0 {
+		rate = min(rate, l.BitsPerSecond/8)
+	}
+	sent := 2 * bytes * float64(n-1) / float64(n)
+	return sent/rate + float64(float64(rounds)*(l.Latency.Seconds()+messageSeconds))
+}

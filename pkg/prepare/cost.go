@@ -1,0 +1,59 @@
+package prepare
+
+import (
+	"cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Cost describes what the job costs, for estimates of its time and memory. It reads no data. The result is
+// for use within this module, and may change.
+func (j *Job) Cost() cost.Job {
+	net := j.Plan.Cost(meanLengths(j.Train.Manifest))
+	steps, epochs := j.Length()
+	records := float64(j.Train.Manifest.Records) / float64(j.StepsPerEpoch()) // per step
+	c := cost.Job{
+		Lanes: j.Spec.Lanes, Steps: steps, LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
+		Forward:  records * (net.Forward + float64(net.Cached*j.uncached(len(j.Spec.Augment) == 0, float64(steps)/float64(j.StepsPerEpoch())))),
+		Backward: float64(records*net.Backward) + float64(float64(j.Spec.Lanes)*net.PerLane),
+		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Exchanges: net.Exchanges, StateBytes: net.StateBytes,
+		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
+	}
+	if each := cmp.Or(j.Validation, j.Test); each != nil {
+		c.Evaluation = j.evaluationCost(each, epochs)
+	}
+	if j.Validation != nil && j.Test != nil {
+		c.Evaluation += j.evaluationCost(j.Test, 1)
+	}
+	return c
+}
+
+// evaluationCost returns the operations of evaluating a split a number of times.
+func (j *Job) evaluationCost(s *Split, times int) float64 {
+	net := j.Plan.Cost(meanLengths(s.Manifest))
+	perRecord := net.Forward + float64(net.Cached*j.uncached(true, float64(times)))
+	return float64(float64(times) * float64(s.Manifest.Records) * perRecord)
+}
+
+// uncached returns the fraction of a number of passes over some records in which the frozen layers are computed.
+func (j *Job) uncached(cacheable bool, passes float64) float64 {
+	if !cacheable || passes <= 1 || j.featureBytes() == 0 {
+		return 1
+	}
+	missing := 1 - float64(j.FeatureCache())/float64(j.featureBytes())
+	return (1 + float64((passes-1)*missing)) / passes
+}
+
+// meanLengths returns the mean number of positions of each input of variable length.
+func meanLengths(m *shard.Manifest) map[string]float64 {
+	lengths := map[string]float64{}
+	for _, f := range m.Input.Features {
+		for _, p := range m.Planes {
+			if f.Variable && p.Variable && p.Name == f.Name && (p.Role == shard.RoleTokens || p.Role == shard.RoleX) {
+				lengths[f.Name] = float64(p.Total) / float64(max(m.Records, 1)) * float64(f.Shape[0]) / float64(p.Count)
+			}
+		}
+	}
+	return lengths
+}

@@ -1,0 +1,54 @@
+package prepare
+
+import (
+	"strings"
+	"testing"
+)
+
+func tableJob(t *testing.T, rows, columns, model, set string) *Job {
+	t.Helper()
+	root := t.TempDir()
+	writeTable(t, root, "x,kind\n"+rows)
+	j, err := Outline(t.Context(), continuedJob(t, columns, model, strings.Fields("global_batch=800 lanes=8 "+set)...), root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return j
+}
+
+func TestCostOfTheAllReduce(t *testing.T) {
+	const parameters = 2*1000 + 1001*2
+	for _, c := range []struct {
+		set          string
+		bytes, state float64
+	}{
+		{"optimizer=sgd", 4 * parameters, 4 * parameters},
+		{"optimizer=adam gradients=int8", parameters, 12 * parameters},
+		{"optimizer=sgd gradients=int16 local_steps=2", 2 * parameters, 4 * parameters},
+	} {
+		got := tableJob(t, strings.Repeat("1,a\n2,b\n", 800), "x: number", "[{dense: 1000}, {dense: 2}]", c.set).Cost()
+		if got.Bytes != c.bytes || got.StateBytes != c.state || got.Lanes != 8 || (got.LocalSteps == 2) != strings.Contains(c.set, "local") {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
+
+func TestCostHasTheMemoryOfAWorker(t *testing.T) {
+	j := tableJob(t, strings.Repeat("1,a\n2,b\n", 400), "x: number", "[{dense: 300000}, batch_norm, {dense: 2}]", "")
+	memory := j.Cost().Memory
+	for _, lanes := range []int{1, 2, 3, 4, 8} {
+		if got, want := memory.Need(lanes, 5), j.MinMemory(lanes)+j.ThreadMemory(5); got < want-1 || got > want+1 {
+			t.Errorf("%d lanes need %v bytes, want %v", lanes, got, want)
+		}
+	}
+}
+
+func TestCostCountsCachedFeaturesOnce(t *testing.T) {
+	forward := func(set string) float64 {
+		const model = "[{dense: {units: 500, lr_factor: 0}}, {dense: {units: 500, lr_factor: 0}}, {dense: 2}]"
+		return tableJob(t, strings.Repeat("1,a\n2,b\n", 400), "x: number", model, "epochs=10 steps=10 "+set).Cost().Forward
+	}
+	if ratio := forward("workers.features=0") / forward(""); ratio < 9 || ratio > 10 {
+		t.Errorf("ten epochs without the cache cost %v times as much", ratio)
+	}
+}
