@@ -1309,7 +1309,9 @@ type Job struct {
 	Warnings []string `protobuf:"bytes,28,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// The global step to which the job returned each time a worker computed wrongly. Points
 	// and epochs after it that were sent before are void.
-	Rollbacks     []int64 `protobuf:"varint,29,rep,packed,name=rollbacks,proto3" json:"rollbacks,omitempty"`
+	Rollbacks []int64 `protobuf:"varint,29,rep,packed,name=rollbacks,proto3" json:"rollbacks,omitempty"`
+	// How much of the step at the cursor is computed, from 0 to 1; 0 unless steps take seconds.
+	StepFraction  float64 `protobuf:"fixed64,30,opt,name=step_fraction,json=stepFraction,proto3" json:"step_fraction,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1545,6 +1547,13 @@ func (x *Job) GetRollbacks() []int64 {
 		return x.Rollbacks
 	}
 	return nil
+}
+
+func (x *Job) GetStepFraction() float64 {
+	if x != nil {
+		return x.StepFraction
+	}
+	return 0
 }
 
 // Coordinator is one member of the Raft group.
@@ -1870,7 +1879,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12\x14\n" +
 	"\x05about\x18\x01 \x01(\fR\x05about\x12 \n" +
 	"\vexamination\x18\x02 \x01(\fR\vexamination\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xd9\b\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xfe\b\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -1908,7 +1917,8 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\bsettings\x18\x1a \x03(\tR\bsettings\x12\x14\n" +
 	"\x05owner\x18\x1b \x01(\tR\x05owner\x12\x1a\n" +
 	"\bwarnings\x18\x1c \x03(\tR\bwarnings\x12\x1c\n" +
-	"\trollbacks\x18\x1d \x03(\x03R\trollbacks\x1a8\n" +
+	"\trollbacks\x18\x1d \x03(\x03R\trollbacks\x12#\n" +
+	"\rstep_fraction\x18\x1e \x01(\x01R\fstepFraction\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -96,6 +96,7 @@ type ConnectRequest struct {
 	//	*ConnectRequest_Network
 	//	*ConnectRequest_Leaving
 	//	*ConnectRequest_Mismatch
+	//	*ConnectRequest_Ready
 	Message       isConnectRequest_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -246,6 +247,15 @@ func (x *ConnectRequest) GetMismatch() *Mismatch {
 	return nil
 }
 
+func (x *ConnectRequest) GetReady() *Ready {
+	if x != nil {
+		if x, ok := x.Message.(*ConnectRequest_Ready); ok {
+			return x.Ready
+		}
+	}
+	return nil
+}
+
 type isConnectRequest_Message interface {
 	isConnectRequest_Message()
 }
@@ -298,6 +308,10 @@ type ConnectRequest_Mismatch struct {
 	Mismatch *Mismatch `protobuf:"bytes,12,opt,name=mismatch,proto3,oneof"`
 }
 
+type ConnectRequest_Ready struct {
+	Ready *Ready `protobuf:"bytes,13,opt,name=ready,proto3,oneof"`
+}
+
 func (*ConnectRequest_Hello) isConnectRequest_Message() {}
 
 func (*ConnectRequest_Heartbeat) isConnectRequest_Message() {}
@@ -321,6 +335,8 @@ func (*ConnectRequest_Network) isConnectRequest_Message() {}
 func (*ConnectRequest_Leaving) isConnectRequest_Message() {}
 
 func (*ConnectRequest_Mismatch) isConnectRequest_Message() {}
+
+func (*ConnectRequest_Ready) isConnectRequest_Message() {}
 
 // Leaving says that the worker stops. It gets no more orders, and its jobs go on without it. The session
 // stays open for its last reports.
@@ -360,6 +376,52 @@ func (*Leaving) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{2}
 }
 
+// Ready answers an invitation (see Assignment): the worker has the job's data and frozen weights, and
+// lacks only the trainable state. It is repeated in every session until the worker joins or is released.
+type Ready struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	JobId         string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ready) Reset() {
+	*x = Ready{}
+	mi := &file_lockstep_v1_session_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ready) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ready) ProtoMessage() {}
+
+func (x *Ready) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_session_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ready.ProtoReflect.Descriptor instead.
+func (*Ready) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Ready) GetJobId() string {
+	if x != nil {
+		return x.JobId
+	}
+	return ""
+}
+
 // Hello introduces a worker.
 type Hello struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -384,7 +446,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[3]
+	mi := &file_lockstep_v1_session_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +458,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[3]
+	mi := &file_lockstep_v1_session_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +471,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{3}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Hello) GetWorkerId() string {
@@ -488,7 +550,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[4]
+	mi := &file_lockstep_v1_session_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -500,7 +562,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[4]
+	mi := &file_lockstep_v1_session_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -513,7 +575,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{4}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Held) GetJobId() string {
@@ -549,7 +611,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[5]
+	mi := &file_lockstep_v1_session_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +623,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[5]
+	mi := &file_lockstep_v1_session_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +636,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{5}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Heartbeat) GetLoad() *Load {
@@ -591,14 +653,14 @@ func (x *Heartbeat) GetCertificateEnds() *timestamppb.Timestamp {
 	return nil
 }
 
-// Progress is sent about twice per second: by one rank while a generation trains, and before
-// that by every rank that still reads the data.
+// Progress is sent about twice per second: by one rank while a generation trains, and without a
+// cursor by every other rank whose work has advanced during a long step, transfer or preparation.
 type Progress struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	JobId      string                 `protobuf:"bytes,1,opt,name=job_id,json=jobId,proto3" json:"job_id,omitempty"`
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// The progress of the job. Not set while the worker reads the data; the message then only
-	// shows that the worker is busy. Nor is it set in the last one of a generation.
+	// The progress of the job. Without it, the message only shows that the worker's work advances, or
+	// is the last one of a generation.
 	Cursor *Cursor `protobuf:"bytes,3,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// Points since the last Progress, oldest first; in the first of a session or generation, also
 	// the last ones before.
@@ -607,13 +669,15 @@ type Progress struct {
 	// so far. Of very long jobs only some epochs are sent.
 	History          []*EpochResult `protobuf:"bytes,5,rep,name=history,proto3" json:"history,omitempty"`
 	RecordsPerSecond float64        `protobuf:"fixed64,6,opt,name=records_per_second,json=recordsPerSecond,proto3" json:"records_per_second,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// How much of the step at the cursor is computed, from 0 to 1; 0 unless steps take seconds.
+	StepFraction  float64 `protobuf:"fixed64,7,opt,name=step_fraction,json=stepFraction,proto3" json:"step_fraction,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	mi := &file_lockstep_v1_session_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -625,7 +689,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[6]
+	mi := &file_lockstep_v1_session_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -638,7 +702,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{6}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Progress) GetJobId() string {
@@ -683,6 +747,13 @@ func (x *Progress) GetRecordsPerSecond() float64 {
 	return 0
 }
 
+func (x *Progress) GetStepFraction() float64 {
+	if x != nil {
+		return x.StepFraction
+	}
+	return 0
+}
+
 // CheckpointSaved is sent by every rank when it has written a checkpoint to its disk.
 type CheckpointSaved struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -698,7 +769,7 @@ type CheckpointSaved struct {
 
 func (x *CheckpointSaved) Reset() {
 	*x = CheckpointSaved{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	mi := &file_lockstep_v1_session_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -710,7 +781,7 @@ func (x *CheckpointSaved) String() string {
 func (*CheckpointSaved) ProtoMessage() {}
 
 func (x *CheckpointSaved) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[7]
+	mi := &file_lockstep_v1_session_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -723,7 +794,7 @@ func (x *CheckpointSaved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointSaved.ProtoReflect.Descriptor instead.
 func (*CheckpointSaved) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{7}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CheckpointSaved) GetJobId() string {
@@ -778,7 +849,7 @@ type RingBroken struct {
 
 func (x *RingBroken) Reset() {
 	*x = RingBroken{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	mi := &file_lockstep_v1_session_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -790,7 +861,7 @@ func (x *RingBroken) String() string {
 func (*RingBroken) ProtoMessage() {}
 
 func (x *RingBroken) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[8]
+	mi := &file_lockstep_v1_session_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -803,7 +874,7 @@ func (x *RingBroken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RingBroken.ProtoReflect.Descriptor instead.
 func (*RingBroken) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{8}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RingBroken) GetJobId() string {
@@ -857,7 +928,7 @@ type JobDone struct {
 
 func (x *JobDone) Reset() {
 	*x = JobDone{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[9]
+	mi := &file_lockstep_v1_session_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -869,7 +940,7 @@ func (x *JobDone) String() string {
 func (*JobDone) ProtoMessage() {}
 
 func (x *JobDone) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[9]
+	mi := &file_lockstep_v1_session_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -882,7 +953,7 @@ func (x *JobDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobDone.ProtoReflect.Descriptor instead.
 func (*JobDone) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{9}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JobDone) GetJobId() string {
@@ -938,7 +1009,7 @@ type JobFailed struct {
 
 func (x *JobFailed) Reset() {
 	*x = JobFailed{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[10]
+	mi := &file_lockstep_v1_session_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -950,7 +1021,7 @@ func (x *JobFailed) String() string {
 func (*JobFailed) ProtoMessage() {}
 
 func (x *JobFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[10]
+	mi := &file_lockstep_v1_session_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -963,7 +1034,7 @@ func (x *JobFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobFailed.ProtoReflect.Descriptor instead.
 func (*JobFailed) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *JobFailed) GetJobId() string {
@@ -1015,7 +1086,7 @@ type Pace struct {
 
 func (x *Pace) Reset() {
 	*x = Pace{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[11]
+	mi := &file_lockstep_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1098,7 @@ func (x *Pace) String() string {
 func (*Pace) ProtoMessage() {}
 
 func (x *Pace) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[11]
+	mi := &file_lockstep_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1111,7 @@ func (x *Pace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pace.ProtoReflect.Descriptor instead.
 func (*Pace) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Pace) GetJobId() string {
@@ -1078,7 +1149,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[12]
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1090,7 +1161,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[12]
+	mi := &file_lockstep_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1103,7 +1174,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Note) GetJobId() string {
@@ -1142,7 +1213,7 @@ type Mismatch struct {
 
 func (x *Mismatch) Reset() {
 	*x = Mismatch{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1154,7 +1225,7 @@ func (x *Mismatch) String() string {
 func (*Mismatch) ProtoMessage() {}
 
 func (x *Mismatch) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[13]
+	mi := &file_lockstep_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1167,7 +1238,7 @@ func (x *Mismatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mismatch.ProtoReflect.Descriptor instead.
 func (*Mismatch) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Mismatch) GetJobId() string {
@@ -1216,7 +1287,7 @@ type ConnectResponse struct {
 
 func (x *ConnectResponse) Reset() {
 	*x = ConnectResponse{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1299,7 @@ func (x *ConnectResponse) String() string {
 func (*ConnectResponse) ProtoMessage() {}
 
 func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[14]
+	mi := &file_lockstep_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1312,7 @@ func (x *ConnectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectResponse.ProtoReflect.Descriptor instead.
 func (*ConnectResponse) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConnectResponse) GetMessage() isConnectResponse_Message {
@@ -1319,7 +1390,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1331,7 +1402,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[15]
+	mi := &file_lockstep_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1344,7 +1415,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Welcome) GetCoordinatorId() string {
@@ -1382,14 +1453,19 @@ type Assignment struct {
 	// Empty if the job has no validation data.
 	ValidationManifest []byte `protobuf:"bytes,9,opt,name=validation_manifest,json=validationManifest,proto3" json:"validation_manifest,omitempty"`
 	// No member has a state of the job: the first must fetch the copy of the checkpoint.
-	Restore       bool `protobuf:"varint,10,opt,name=restore,proto3" json:"restore,omitempty"`
+	Restore bool `protobuf:"varint,10,opt,name=restore,proto3" json:"restore,omitempty"`
+	// An invitation: the receiver is not among the members. It prepares the job while they train on, and
+	// answers with Ready or JobFailed. A later generation makes it a member, or a Release frees it.
+	Invited bool `protobuf:"varint,11,opt,name=invited,proto3" json:"invited,omitempty"`
+	// The previous generation is intact, so its members first finish the step that they compute.
+	Orderly       bool `protobuf:"varint,12,opt,name=orderly,proto3" json:"orderly,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1477,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[16]
+	mi := &file_lockstep_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1490,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Assignment) GetJobId() string {
@@ -1487,6 +1563,20 @@ func (x *Assignment) GetRestore() bool {
 	return false
 }
 
+func (x *Assignment) GetInvited() bool {
+	if x != nil {
+		return x.Invited
+	}
+	return false
+}
+
+func (x *Assignment) GetOrderly() bool {
+	if x != nil {
+		return x.Orderly
+	}
+	return false
+}
+
 // Release takes the worker out of a job that has ended, was cancelled or continues without
 // it. The worker stops training and drops the job's state from memory.
 type Release struct {
@@ -1495,14 +1585,16 @@ type Release struct {
 	Generation uint64                 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Reason     string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The job was deleted: delete its checkpoints and its model.
-	Deleted       bool `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	Deleted bool `protobuf:"varint,4,opt,name=deleted,proto3" json:"deleted,omitempty"`
+	// The job continues with an orderly Assignment: first finish the step that is being computed.
+	Orderly       bool `protobuf:"varint,5,opt,name=orderly,proto3" json:"orderly,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_lockstep_v1_session_proto_msgTypes[17]
+	mi := &file_lockstep_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1606,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_lockstep_v1_session_proto_msgTypes[17]
+	mi := &file_lockstep_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1619,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_lockstep_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Release) GetJobId() string {
@@ -1558,6 +1650,13 @@ func (x *Release) GetDeleted() bool {
 	return false
 }
 
+func (x *Release) GetOrderly() bool {
+	if x != nil {
+		return x.Orderly
+	}
+	return false
+}
+
 var File_lockstep_v1_session_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_session_proto_rawDesc = "" +
@@ -1565,7 +1664,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x19lockstep/v1/session.proto\x12\vlockstep.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1elockstep/v1/certificates.proto\x1a\x17lockstep/v1/links.proto\x1a\x17lockstep/v1/types.proto\"F\n" +
 	"\tNotLeader\x12%\n" +
 	"\x0eleader_address\x18\x01 \x01(\tR\rleaderAddress\x12\x12\n" +
-	"\x04none\x18\x02 \x01(\bR\x04none\"\x92\x05\n" +
+	"\x04none\x18\x02 \x01(\bR\x04none\"\xbe\x05\n" +
 	"\x0eConnectRequest\x12*\n" +
 	"\x05hello\x18\x01 \x01(\v2\x12.lockstep.v1.HelloH\x00R\x05hello\x126\n" +
 	"\theartbeat\x18\x02 \x01(\v2\x16.lockstep.v1.HeartbeatH\x00R\theartbeat\x123\n" +
@@ -1581,9 +1680,12 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\anetwork\x18\n" +
 	" \x01(\v2\x14.lockstep.v1.NetworkH\x00R\anetwork\x120\n" +
 	"\aleaving\x18\v \x01(\v2\x14.lockstep.v1.LeavingH\x00R\aleaving\x123\n" +
-	"\bmismatch\x18\f \x01(\v2\x15.lockstep.v1.MismatchH\x00R\bmismatchB\t\n" +
+	"\bmismatch\x18\f \x01(\v2\x15.lockstep.v1.MismatchH\x00R\bmismatch\x12*\n" +
+	"\x05ready\x18\r \x01(\v2\x12.lockstep.v1.ReadyH\x00R\x05readyB\t\n" +
 	"\amessage\"\t\n" +
-	"\aLeaving\"\x8a\x02\n" +
+	"\aLeaving\"\x1e\n" +
+	"\x05Ready\x12\x15\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x8a\x02\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -1602,7 +1704,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"generation\"y\n" +
 	"\tHeartbeat\x12%\n" +
 	"\x04load\x18\x01 \x01(\v2\x11.lockstep.v1.LoadR\x04load\x12E\n" +
-	"\x10certificate_ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\"\x80\x02\n" +
+	"\x10certificate_ends\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0fcertificateEnds\"\xa5\x02\n" +
 	"\bProgress\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
@@ -1611,7 +1713,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\x06cursor\x18\x03 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12.\n" +
 	"\x06points\x18\x04 \x03(\v2\x16.lockstep.v1.StepPointR\x06points\x122\n" +
 	"\ahistory\x18\x05 \x03(\v2\x18.lockstep.v1.EpochResultR\ahistory\x12,\n" +
-	"\x12records_per_second\x18\x06 \x01(\x01R\x10recordsPerSecond\"\x9b\x01\n" +
+	"\x12records_per_second\x18\x06 \x01(\x01R\x10recordsPerSecond\x12#\n" +
+	"\rstep_fraction\x18\a \x01(\x01R\fstepFraction\"\x9b\x01\n" +
 	"\x0fCheckpointSaved\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06cursor\x18\x02 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12\x16\n" +
@@ -1669,7 +1772,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\amessage\"S\n" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
-	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\"\xfc\x02\n" +
+	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\"\xb0\x03\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -1686,14 +1789,17 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"checkpoint\x12/\n" +
 	"\x13validation_manifest\x18\t \x01(\fR\x12validationManifest\x12\x18\n" +
 	"\arestore\x18\n" +
-	" \x01(\bR\arestore\"r\n" +
+	" \x01(\bR\arestore\x12\x18\n" +
+	"\ainvited\x18\v \x01(\bR\ainvited\x12\x18\n" +
+	"\aorderly\x18\f \x01(\bR\aorderly\"\x8c\x01\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
-	"\adeleted\x18\x04 \x01(\bR\adeleted2T\n" +
+	"\adeleted\x18\x04 \x01(\bR\adeleted\x12\x18\n" +
+	"\aorderly\x18\x05 \x01(\bR\aorderly2T\n" +
 	"\bSessions\x12H\n" +
 	"\aConnect\x12\x1b.lockstep.v1.ConnectRequest\x1a\x1c.lockstep.v1.ConnectResponse(\x010\x01B>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
@@ -1709,73 +1815,75 @@ func file_lockstep_v1_session_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_session_proto_rawDescData
 }
 
-var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_lockstep_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_lockstep_v1_session_proto_goTypes = []any{
 	(*NotLeader)(nil),             // 0: lockstep.v1.NotLeader
 	(*ConnectRequest)(nil),        // 1: lockstep.v1.ConnectRequest
 	(*Leaving)(nil),               // 2: lockstep.v1.Leaving
-	(*Hello)(nil),                 // 3: lockstep.v1.Hello
-	(*Held)(nil),                  // 4: lockstep.v1.Held
-	(*Heartbeat)(nil),             // 5: lockstep.v1.Heartbeat
-	(*Progress)(nil),              // 6: lockstep.v1.Progress
-	(*CheckpointSaved)(nil),       // 7: lockstep.v1.CheckpointSaved
-	(*RingBroken)(nil),            // 8: lockstep.v1.RingBroken
-	(*JobDone)(nil),               // 9: lockstep.v1.JobDone
-	(*JobFailed)(nil),             // 10: lockstep.v1.JobFailed
-	(*Pace)(nil),                  // 11: lockstep.v1.Pace
-	(*Note)(nil),                  // 12: lockstep.v1.Note
-	(*Mismatch)(nil),              // 13: lockstep.v1.Mismatch
-	(*ConnectResponse)(nil),       // 14: lockstep.v1.ConnectResponse
-	(*Welcome)(nil),               // 15: lockstep.v1.Welcome
-	(*Assignment)(nil),            // 16: lockstep.v1.Assignment
-	(*Release)(nil),               // 17: lockstep.v1.Release
-	(*Network)(nil),               // 18: lockstep.v1.Network
-	(*Cursor)(nil),                // 19: lockstep.v1.Cursor
-	(*Load)(nil),                  // 20: lockstep.v1.Load
-	(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
-	(*StepPoint)(nil),             // 22: lockstep.v1.StepPoint
-	(*EpochResult)(nil),           // 23: lockstep.v1.EpochResult
-	(*Revocation)(nil),            // 24: lockstep.v1.Revocation
-	(*Member)(nil),                // 25: lockstep.v1.Member
-	(*Checkpoint)(nil),            // 26: lockstep.v1.Checkpoint
+	(*Ready)(nil),                 // 3: lockstep.v1.Ready
+	(*Hello)(nil),                 // 4: lockstep.v1.Hello
+	(*Held)(nil),                  // 5: lockstep.v1.Held
+	(*Heartbeat)(nil),             // 6: lockstep.v1.Heartbeat
+	(*Progress)(nil),              // 7: lockstep.v1.Progress
+	(*CheckpointSaved)(nil),       // 8: lockstep.v1.CheckpointSaved
+	(*RingBroken)(nil),            // 9: lockstep.v1.RingBroken
+	(*JobDone)(nil),               // 10: lockstep.v1.JobDone
+	(*JobFailed)(nil),             // 11: lockstep.v1.JobFailed
+	(*Pace)(nil),                  // 12: lockstep.v1.Pace
+	(*Note)(nil),                  // 13: lockstep.v1.Note
+	(*Mismatch)(nil),              // 14: lockstep.v1.Mismatch
+	(*ConnectResponse)(nil),       // 15: lockstep.v1.ConnectResponse
+	(*Welcome)(nil),               // 16: lockstep.v1.Welcome
+	(*Assignment)(nil),            // 17: lockstep.v1.Assignment
+	(*Release)(nil),               // 18: lockstep.v1.Release
+	(*Network)(nil),               // 19: lockstep.v1.Network
+	(*Cursor)(nil),                // 20: lockstep.v1.Cursor
+	(*Load)(nil),                  // 21: lockstep.v1.Load
+	(*timestamppb.Timestamp)(nil), // 22: google.protobuf.Timestamp
+	(*StepPoint)(nil),             // 23: lockstep.v1.StepPoint
+	(*EpochResult)(nil),           // 24: lockstep.v1.EpochResult
+	(*Revocation)(nil),            // 25: lockstep.v1.Revocation
+	(*Member)(nil),                // 26: lockstep.v1.Member
+	(*Checkpoint)(nil),            // 27: lockstep.v1.Checkpoint
 }
 var file_lockstep_v1_session_proto_depIdxs = []int32{
-	3,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
-	5,  // 1: lockstep.v1.ConnectRequest.heartbeat:type_name -> lockstep.v1.Heartbeat
-	6,  // 2: lockstep.v1.ConnectRequest.progress:type_name -> lockstep.v1.Progress
-	7,  // 3: lockstep.v1.ConnectRequest.checkpoint_saved:type_name -> lockstep.v1.CheckpointSaved
-	8,  // 4: lockstep.v1.ConnectRequest.ring_broken:type_name -> lockstep.v1.RingBroken
-	9,  // 5: lockstep.v1.ConnectRequest.job_done:type_name -> lockstep.v1.JobDone
-	10, // 6: lockstep.v1.ConnectRequest.job_failed:type_name -> lockstep.v1.JobFailed
-	12, // 7: lockstep.v1.ConnectRequest.note:type_name -> lockstep.v1.Note
-	11, // 8: lockstep.v1.ConnectRequest.pace:type_name -> lockstep.v1.Pace
-	18, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
+	4,  // 0: lockstep.v1.ConnectRequest.hello:type_name -> lockstep.v1.Hello
+	6,  // 1: lockstep.v1.ConnectRequest.heartbeat:type_name -> lockstep.v1.Heartbeat
+	7,  // 2: lockstep.v1.ConnectRequest.progress:type_name -> lockstep.v1.Progress
+	8,  // 3: lockstep.v1.ConnectRequest.checkpoint_saved:type_name -> lockstep.v1.CheckpointSaved
+	9,  // 4: lockstep.v1.ConnectRequest.ring_broken:type_name -> lockstep.v1.RingBroken
+	10, // 5: lockstep.v1.ConnectRequest.job_done:type_name -> lockstep.v1.JobDone
+	11, // 6: lockstep.v1.ConnectRequest.job_failed:type_name -> lockstep.v1.JobFailed
+	13, // 7: lockstep.v1.ConnectRequest.note:type_name -> lockstep.v1.Note
+	12, // 8: lockstep.v1.ConnectRequest.pace:type_name -> lockstep.v1.Pace
+	19, // 9: lockstep.v1.ConnectRequest.network:type_name -> lockstep.v1.Network
 	2,  // 10: lockstep.v1.ConnectRequest.leaving:type_name -> lockstep.v1.Leaving
-	13, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
-	4,  // 12: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
-	19, // 13: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
-	20, // 14: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
-	21, // 15: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
-	19, // 16: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
-	22, // 17: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
-	23, // 18: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
-	19, // 19: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
-	19, // 20: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
-	23, // 21: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
-	23, // 22: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
-	15, // 23: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
-	16, // 24: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
-	17, // 25: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
-	24, // 26: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
-	25, // 27: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
-	26, // 28: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
-	1,  // 29: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
-	14, // 30: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
-	30, // [30:31] is the sub-list for method output_type
-	29, // [29:30] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	14, // 11: lockstep.v1.ConnectRequest.mismatch:type_name -> lockstep.v1.Mismatch
+	3,  // 12: lockstep.v1.ConnectRequest.ready:type_name -> lockstep.v1.Ready
+	5,  // 13: lockstep.v1.Hello.held:type_name -> lockstep.v1.Held
+	20, // 14: lockstep.v1.Held.cursor:type_name -> lockstep.v1.Cursor
+	21, // 15: lockstep.v1.Heartbeat.load:type_name -> lockstep.v1.Load
+	22, // 16: lockstep.v1.Heartbeat.certificate_ends:type_name -> google.protobuf.Timestamp
+	20, // 17: lockstep.v1.Progress.cursor:type_name -> lockstep.v1.Cursor
+	23, // 18: lockstep.v1.Progress.points:type_name -> lockstep.v1.StepPoint
+	24, // 19: lockstep.v1.Progress.history:type_name -> lockstep.v1.EpochResult
+	20, // 20: lockstep.v1.CheckpointSaved.cursor:type_name -> lockstep.v1.Cursor
+	20, // 21: lockstep.v1.RingBroken.held:type_name -> lockstep.v1.Cursor
+	24, // 22: lockstep.v1.JobDone.history:type_name -> lockstep.v1.EpochResult
+	24, // 23: lockstep.v1.JobFailed.history:type_name -> lockstep.v1.EpochResult
+	16, // 24: lockstep.v1.ConnectResponse.welcome:type_name -> lockstep.v1.Welcome
+	17, // 25: lockstep.v1.ConnectResponse.assignment:type_name -> lockstep.v1.Assignment
+	18, // 26: lockstep.v1.ConnectResponse.release:type_name -> lockstep.v1.Release
+	25, // 27: lockstep.v1.ConnectResponse.revocations:type_name -> lockstep.v1.Revocation
+	26, // 28: lockstep.v1.Assignment.members:type_name -> lockstep.v1.Member
+	27, // 29: lockstep.v1.Assignment.checkpoint:type_name -> lockstep.v1.Checkpoint
+	1,  // 30: lockstep.v1.Sessions.Connect:input_type -> lockstep.v1.ConnectRequest
+	15, // 31: lockstep.v1.Sessions.Connect:output_type -> lockstep.v1.ConnectResponse
+	31, // [31:32] is the sub-list for method output_type
+	30, // [30:31] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_session_proto_init() }
@@ -1799,8 +1907,9 @@ func file_lockstep_v1_session_proto_init() {
 		(*ConnectRequest_Network)(nil),
 		(*ConnectRequest_Leaving)(nil),
 		(*ConnectRequest_Mismatch)(nil),
+		(*ConnectRequest_Ready)(nil),
 	}
-	file_lockstep_v1_session_proto_msgTypes[14].OneofWrappers = []any{
+	file_lockstep_v1_session_proto_msgTypes[15].OneofWrappers = []any{
 		(*ConnectResponse_Welcome)(nil),
 		(*ConnectResponse_Assignment)(nil),
 		(*ConnectResponse_Release)(nil),
@@ -1811,7 +1920,7 @@ func file_lockstep_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_session_proto_rawDesc), len(file_lockstep_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
