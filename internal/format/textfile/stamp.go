@@ -175,6 +175,9 @@ func (s *stamp) readDate(pieces []piece) bool {
 		numbers[n] = value
 		n++
 	}
+	if n == 0 {
+		return false
+	}
 	last := pieces[len(pieces)-1]
 	if year < 0 && (n == 3 && last.separator != '-' || n == 2 && month > 0 || n == 1 && month > 0 && last.separator == '-') { // 31.1.24, 31-Jan-24, Jan-24
 		year, s.short = n-1, true

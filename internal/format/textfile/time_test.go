@@ -41,27 +41,29 @@ func TestTimes(t *testing.T) {
 		"March 1st, 2024 at 1:30 PM|2nd of May 2024":     "2024-03-01 13:30:00|2024-05-02",
 		"Mon, 06 Nov 2023 23:00:00 GMT":                  "2023-11-06 23:00:00",
 		"Montag, 6. November 2023":                       "2023-11-06",
+		"T":                                              ErrNotTime.Error(),
+		"T13:45":                                         ErrNotTime.Error(),
 		"Monday":                                         ErrNotTime.Error(),
 		"2023年11月06日|2023年12月|2023년 11월 7일":              "2023-11-06|2023-12-01|2023-11-07",
 		"2023年11月6日(月)|2023年11月7日星期二":                    "2023-11-06|2023-11-07",
-		"2023年11月6日23時|2023年11月6日 23时05分10秒":             "2023-11-06 23:00:00|2023-11-06 23:05:10",
-		"2023年11月6日下午3点":                                 ErrNotTime.Error(),
-		"2023110623|2023110700":                          "2023-11-06 23:00:00|2023-11-07",
-		"202311062345|202311070000":                      "2023-11-06 23:45:00|2023-11-07",
-		"20231106234510":                                 "2023-11-06 23:45:10",
-		"1811062300|1811062360":                          "1.8110623e+09|1.81106236e+09", // seconds since 1970
-		"01/02/2024|03/04/2024":                          ErrDoubt.Error(),
-		"2024-01-31|5":                                   ErrMixedTimes.Error(),
-		"5|2024-01-31":                                   ErrMixedTimes.Error(),
-		"31/1/2024|1/31/2024":                            ErrMixedTimes.Error(),
-		"13:45":                                          ErrNoDate.Error(),
-		"2024-02-30":                                     ErrNotTime.Error(),
-		"2024-13-01":                                     ErrNotTime.Error(),
-		"yesterday":                                      ErrNotTime.Error(),
-		"2024-01-31 25:00":                               ErrNotTime.Error(),
-		"":                                               ErrNotTime.Error(),
-		"12.5 kg":                                        ErrNotTime.Error(),
-		"1.234,5":                                        ErrNotTime.Error(),
+		"2023年11月6日23時|2023年11月6日 23时05分10秒": "2023-11-06 23:00:00|2023-11-06 23:05:10",
+		"2023年11月6日下午3点":                     ErrNotTime.Error(),
+		"2023110623|2023110700":              "2023-11-06 23:00:00|2023-11-07",
+		"202311062345|202311070000":          "2023-11-06 23:45:00|2023-11-07",
+		"20231106234510":                     "2023-11-06 23:45:10",
+		"1811062300|1811062360":              "1.8110623e+09|1.81106236e+09", // seconds since 1970
+		"01/02/2024|03/04/2024":              ErrDoubt.Error(),
+		"2024-01-31|5":                       ErrMixedTimes.Error(),
+		"5|2024-01-31":                       ErrMixedTimes.Error(),
+		"31/1/2024|1/31/2024":                ErrMixedTimes.Error(),
+		"13:45":                              ErrNoDate.Error(),
+		"2024-02-30":                         ErrNotTime.Error(),
+		"2024-13-01":                         ErrNotTime.Error(),
+		"yesterday":                          ErrNotTime.Error(),
+		"2024-01-31 25:00":                   ErrNotTime.Error(),
+		"":                                   ErrNotTime.Error(),
+		"12.5 kg":                            ErrNotTime.Error(),
+		"1.234,5":                            ErrNotTime.Error(),
 	} {
 		if got := timesOf(texts, "", ""); got != want {
 			t.Errorf("%s\ngives %s\nwant  %s", texts, got, want)
@@ -109,6 +111,7 @@ func FuzzTimes(f *testing.F) {
 	f.Add("2024-01-31T13:45:30Z")
 	f.Add("31.1.24 5 PM")
 	f.Add("Sept. 2024")
+	f.Add("T")
 	f.Fuzz(func(t *testing.T, text string) {
 		var column Times
 		v, err := column.Read(text)
