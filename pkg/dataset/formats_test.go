@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -110,6 +111,17 @@ func TestTypedValues(t *testing.T) {
 		if diff := cmp.Diff(want, got); diff != "" || err != nil {
 			t.Errorf("%s: %v\n%s", name, err, diff)
 		}
+	}
+}
+
+func TestRunsOfBooleans(t *testing.T) {
+	want := []string{"odd"}
+	for length := 1; length <= 40; length++ {
+		want = append(want, slices.Repeat([]string{[]string{"False", "True"}[length%2]}, length)...)
+	}
+	got, err := readTable(t, tablesDir, "runs.parquet", CSV{})
+	if diff := cmp.Diff(want, got); diff != "" || err != nil {
+		t.Errorf("%v\n%s", err, diff)
 	}
 }
 
@@ -245,7 +257,6 @@ func TestCorruptAndOversizedTables(t *testing.T) {
 		"corrupt Excel workbook":                  book[:len(book)/2],
 		"to 2048 MiB, which is too large":         bomb,
 		"without a password":                      []byte("\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\x00\x00"),
-		"compressed with LZ4":                     tableFile(t, "lz4.parquet"),
 		"pickled Python objects":                  tableFile(t, "objects.npy"),
 		"declares 99999999999 rows of 6 bytes":    bytes.Replace(array, []byte("(4, 3), }          "), []byte("(99999999999, 3), }"), 1),
 		"is it transposed?":                       bytes.Replace(array, []byte("(4, 3), }          "), []byte("(4, 99999999999), }"), 1),
@@ -261,7 +272,7 @@ func TestCorruptAndOversizedTables(t *testing.T) {
 
 // FuzzTypedTables checks that no file makes a reader panic, and that errors name the file.
 func FuzzTypedTables(f *testing.F) {
-	for _, name := range []string{"types.parquet", "same-v2.parquet", "same-int96.parquet", "types.xlsx", "same-records.npy", "fortran.npy", "same-pandas.csv.zst"} {
+	for _, name := range []string{"types.parquet", "same-v2.parquet", "same-int96.parquet", "same-lz4.parquet", "types.xlsx", "same-records.npy", "fortran.npy", "same-pandas.csv.zst"} {
 		f.Add(tableFile(f, name))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

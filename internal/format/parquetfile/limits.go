@@ -126,7 +126,8 @@ func pageHeader(file io.ReaderAt, at, end int64) (*format.PageHeader, int64, err
 	}
 }
 
-// checkUnpacked checks that a page unpacks to no more than it declares.
+// checkUnpacked checks that a page unpacks to no more than it declares. LZ4 needs no check: its format
+// cannot exceed a ratio of 255.
 func checkUnpacked(page *io.SectionReader, codec format.CompressionCodec, declared int64) (err error) {
 	var r io.Reader
 	var size int64

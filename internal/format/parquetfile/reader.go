@@ -54,9 +54,6 @@ func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
 	if err != nil {
 		return nil, corrupt(err)
 	}
-	if usesLZ4(f.Metadata()) {
-		return nil, errors.New("is a Parquet file compressed with LZ4, which is not supported; write it with snappy, zstd or gzip")
-	}
 	r = &Reader{raw: file, file: f}
 	var elements []*format.SchemaElement
 	for i, e := range f.Metadata().Schema {
@@ -71,19 +68,6 @@ func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
 		return nil, errors.New("is a Parquet file without columns; write one that has the table")
 	}
 	return r, nil
-}
-
-// usesLZ4 finds the codec that parquet-go v0.32.0 misreads without an error: it loses a page that
-// shrank to more than a third of its size.
-func usesLZ4(meta *format.FileMetaData) bool {
-	for _, group := range meta.RowGroups {
-		for i := range group.Columns {
-			if codec := group.Columns[i].MetaData.Codec; codec == format.Lz4Raw || codec == format.Lz4 {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 func corrupt(err error) error {

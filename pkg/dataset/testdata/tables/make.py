@@ -65,6 +65,7 @@ def same(df: pd.DataFrame) -> None:
         use_deprecated_int96_timestamps=True,
         **options,
     )
+    pq.write_table(arrow, "same-lz4.parquet", compression="lz4", **options)
     pl.DataFrame(arrow).write_parquet("same-polars.parquet")
     pl.DataFrame(arrow).write_excel("same-polars.xlsx")
     df.to_excel("same-pandas.xlsx", engine="openpyxl")
@@ -153,7 +154,6 @@ def special() -> None:
     whole = pd.DataFrame({"x": [41.0, -1.0], "y": [1, 2]})
     whole.to_parquet("whole.parquet")
     np.save("whole.npy", whole.to_records(index=False))
-    pq.write_table(pa.table({"x": [1.5]}), "lz4.parquet", compression="lz4")
     book = openpyxl.Workbook()
     sheet = book.worksheets[0]
     sheet.append(["x", "time", "old", "text", "y"])
@@ -169,7 +169,15 @@ def special() -> None:
     np.save("objects.npy", np.array([1, "a"], dtype=object))
 
 
+def runs() -> None:
+    """Writes booleans in runs of every length from 1 to 40, which version 2 pages store run-length encoded."""
+    lengths = np.arange(1, 41)
+    table = pd.DataFrame({"odd": np.repeat(lengths % 2 == 1, lengths)})
+    table.to_parquet("runs.parquet", data_page_version="2.0")
+
+
 if __name__ == "__main__":
     same(table())
     report(table())
     special()
+    runs()
