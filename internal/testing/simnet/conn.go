@@ -23,8 +23,10 @@ type conn struct {
 	// The lock of the network guards what follows.
 	changed  *sync.Cond
 	alarm    *time.Timer // wakes whoever waits for the clock
-	packets  []packet    // that this end has not read
-	size     int         // of packets
+	alarmAt  time.Time
+	sentAt   time.Time // when the last packet of this end has left
+	packets  []packet  // that this end has not read
+	size     int       // of packets
 	closed   bool
 	closedAt time.Time
 	reset    bool      // this end knows that the other one is gone
@@ -52,7 +54,7 @@ func (c *conn) waitLocked(times ...time.Time) {
 			next = t
 		}
 	}
-	if !next.IsZero() {
+	if !next.IsZero() && (!time.Now().Before(c.alarmAt) || next.Before(c.alarmAt)) { // reader and writer share the alarm
 		if c.alarm == nil {
 			c.alarm = time.AfterFunc(time.Hour, func() {
 				c.net.mu.Lock()
@@ -60,6 +62,7 @@ func (c *conn) waitLocked(times ...time.Time) {
 				c.changed.Broadcast()
 			})
 		}
+		c.alarmAt = next
 		c.alarm.Reset(time.Until(next))
 	}
 	c.changed.Wait()
@@ -117,30 +120,37 @@ func (c *conn) takeLocked(b []byte) int {
 }
 
 // Write implements net.Conn.
-func (c *conn) Write(b []byte) (int, error) {
+func (c *conn) Write(b []byte) (n int, err error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	for {
 		if err := c.overLocked(c.writeBy); err != nil {
-			return 0, err
+			return n, err
 		}
 		switch {
 		case c.peer.closed && c.from.cuts == 0 && past(c.peer.closedAt.Add(c.net.latency+c.from.more)):
 			c.reset = true
 			c.changed.Broadcast() // whoever reads must know it, too
-			return 0, syscall.ECONNRESET
-		case c.peer.size < window:
-			c.sendLocked(append(make([]byte, 0, len(b)), b...))
-			return len(b), nil
+			return n, syscall.ECONNRESET
+		case c.sentAt.After(time.Now()):
+			c.waitLocked(c.writeBy, c.sentAt)
+		case c.peer.size >= window:
+			c.waitLocked(c.writeBy)
+		default:
+			size, left := c.peer.from.transmit(len(b) - n)
+			c.sentAt = left
+			c.sendLocked(append(make([]byte, 0, size), b[n:n+size]...))
+			if n += size; n == len(b) {
+				return n, nil
+			}
 		}
-		c.waitLocked(c.writeBy)
 	}
 }
 
 // sendLocked sends a packet to the other end.
 func (c *conn) sendLocked(data []byte) {
 	to := c.peer
-	due := time.Now().Add(c.net.latency + to.from.more)
+	due := later(time.Now(), c.sentAt).Add(c.net.latency + to.from.more)
 	if to.from.sent++; to.from.lossy && to.from.sent%5 == 0 {
 		due = due.Add(resendFirst)
 	}

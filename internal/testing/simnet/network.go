@@ -13,7 +13,7 @@ import (
 
 // Network connects the processes of a simulation, as TCP does: bytes arrive in order, after the
 // latency of their link. While a link is cut they are sent again and again, with growing pauses,
-// and arrive some time after it has healed.
+// and arrive some time after it has healed. They take no further time unless a machine has a Rate.
 //
 // Machines are known by the host part of their addresses.
 type Network struct {
@@ -22,6 +22,7 @@ type Network struct {
 	mu        sync.Mutex // guards what follows, and all conns
 	links     map[[2]string]*link
 	listeners map[string]*listener // by address
+	adapters  map[string]*adapter  // by host
 }
 
 // link carries what one machine sends to another. Cuts are counted, because they may overlap.
@@ -32,6 +33,8 @@ type link struct {
 	lossy bool          // it loses every fifth packet
 	sent  int           // packets
 	conns map[*conn]struct{}
+
+	up, down *queue // of the sender and of the receiver
 }
 
 // resendFirst is TCP's first pause before it sends lost bytes again. Each pause is twice as long
@@ -40,13 +43,13 @@ const resendFirst = 200 * time.Millisecond
 
 // New returns a network with the given one-way latency.
 func New(latency time.Duration) *Network {
-	return &Network{latency: latency, links: map[[2]string]*link{}, listeners: map[string]*listener{}}
+	return &Network{latency: latency, links: map[[2]string]*link{}, listeners: map[string]*listener{}, adapters: map[string]*adapter{}}
 }
 
 func (n *Network) linkLocked(from, to string) *link {
 	l := n.links[[2]string{from, to}]
 	if l == nil {
-		l = &link{conns: map[*conn]struct{}{}}
+		l = &link{conns: map[*conn]struct{}{}, up: &n.adapterLocked(from).up, down: &n.adapterLocked(to).down}
 		n.links[[2]string{from, to}] = l
 	}
 	return l

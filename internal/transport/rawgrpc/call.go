@@ -120,8 +120,8 @@ func (c *Call) addFrame(lead, body []byte) {
 }
 
 func (c *Call) flush() error {
-	c.writing.Lock()
-	defer c.writing.Unlock()
+	c.writing <- struct{}{}
+	defer func() { <-c.writing }()
 	var err error
 	if secured, ok := c.conn.(*securedConn); ok {
 		secured.below.begin()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
@@ -38,7 +37,9 @@ type wire struct {
 	framer     *http2.Framer // reads from in, writes to control
 	flowWindow flowWindow    // what the other side takes
 
-	writing sync.Mutex // held while frames are written; guards control
+	// writing holds a token while frames are written, and guards control. It is a channel because
+	// fake time cannot pass while a goroutine waits for a mutex, and writes to a slow link take time.
+	writing chan struct{}
 	control frames
 }
 
@@ -52,7 +53,7 @@ func (f *frames) Write(p []byte) (int, error) {
 }
 
 func newWire(conn net.Conn) *wire {
-	w := &wire{conn: conn, flowWindow: newFlowWindow()}
+	w := &wire{conn: conn, flowWindow: newFlowWindow(), writing: make(chan struct{}, 1)}
 	w.keepalive.conn, w.keepalive.ping = conn, w.ping
 	w.in = bufio.NewReaderSize(&w.keepalive, readBuffer)
 	w.framer = http2.NewFramer(&w.control, w.in)
@@ -64,8 +65,8 @@ func newWire(conn net.Conn) *wire {
 
 // write sends what f writes to the framer.
 func (w *wire) write(f func(*http2.Framer) error) error {
-	w.writing.Lock()
-	defer w.writing.Unlock()
+	w.writing <- struct{}{}
+	defer func() { <-w.writing }()
 	w.control = w.control[:0]
 	if err := f(w.framer); err != nil {
 		return err
