@@ -30,6 +30,8 @@ type feed struct {
 	reader  *reader
 	sampler *shard.Dealer
 	lanes   []int
+	choose  func(tokens []float64) []int // sets lanes in every step; may be nil
+	tokens  []float64                    // by lane
 	epoch   int
 	step    int
 	ids     []int64
@@ -43,6 +45,18 @@ type feed struct {
 //
 // The sampler must be made from the manifest of the set.
 func (s *Set) Loader(ctx context.Context, sampler *shard.Dealer, lanes []int, epoch, step, depth int) *Loader {
+	return s.start(ctx, &feed{sampler: sampler, lanes: slices.Clone(lanes), epoch: epoch, step: step}, len(lanes), depth)
+}
+
+// LoaderFunc is Loader for lanes that change from step to step. The loader's goroutine calls choose
+// with the tokens of each lane, as BatchReader.Tokens counts them, and reads the lanes that it
+// returns: at most room, ascending.
+func (s *Set) LoaderFunc(ctx context.Context, sampler *shard.Dealer, choose func(tokens []float64) []int, room, epoch, step, depth int) *Loader {
+	return s.start(ctx, &feed{sampler: sampler, choose: choose, epoch: epoch, step: step}, room, depth)
+}
+
+// start returns the loader of a feed, whose batches have room for a number of lanes.
+func (s *Set) start(ctx context.Context, f *feed, room, depth int) *Loader {
 	depth = max(depth, 1)
 	ctx, cancel := context.WithCancel(ctx)
 	l := &Loader{
@@ -50,14 +64,14 @@ func (s *Set) Loader(ctx context.Context, sampler *shard.Dealer, lanes []int, ep
 		free:   make(chan *nn.Batch, depth+1), // to send never waits
 		cancel: cancel,
 	}
-	f := &feed{loader: l, reader: s.newReader(), sampler: sampler, lanes: slices.Clone(lanes), epoch: epoch, step: step}
+	f.loader, f.reader = l, s.newReader()
 	if l.err = f.check(); l.err != nil {
 		close(l.ready)
 		return l
 	}
-	rows := sampler.MaxLaneCount() * len(lanes)
+	rows := f.sampler.MaxLaneCount() * room
 	for range cap(l.free) {
-		b := f.reader.newBatch(rows, len(lanes))
+		b := f.reader.newBatch(rows, room)
 		s.augment.Extend(b)
 		l.free <- b
 	}
@@ -141,6 +155,13 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 			return io.EOF
 		}
 		f.epoch, f.step = f.epoch+1, 0
+	}
+	if f.choose != nil {
+		tokens, err := f.countTokens()
+		if err != nil {
+			return err
+		}
+		f.lanes = f.choose(tokens)
 	}
 	b.Epoch, b.Step = f.epoch, f.step
 	b.Lanes = append(b.Lanes[:0], f.lanes...)

@@ -33,6 +33,8 @@
 //	loader -> Gradient -> buckets go round the ring while the backward pass continues
 //	       -> statistics go round the ring -> Commit -> the position moves
 //
+// If records differ in length, the ranks divide the lanes anew in every step: see balance.go.
+//
 // # Faults
 //
 //	a neighbour is lost               RingBroken; the replica waits in memory

@@ -59,14 +59,14 @@ func (g *generation) results(ctx context.Context) ([]*pb.EpochResult, error) {
 func (g *generation) evaluate(ctx context.Context, on *measured) (loss float64, metrics []float64, err error) {
 	defer g.times.Enter(g.times.Enter(timeline.Evaluation))
 	var stats []int32
-	measure := func(lanes []int) (err error) {
-		stats, err = g.measure(ctx, on, lanes)
+	measure := func(offset int) (err error) {
+		stats, err = g.measure(ctx, on, g.lanesAt(offset))
 		g.verifier.tap.contribute(stats)
 		g.verifier.tap.canonicalize(g.replica.learner.EvalFinite())
 		return err
 	}
 	own := func() error {
-		if err := measure(g.lanes()); err != nil {
+		if err := measure(0); err != nil {
 			return err
 		}
 		if err := g.ring.SumInt32(ctx, stats); err != nil {

@@ -48,6 +48,7 @@ type generation struct {
 	// finished is set when this rank has done its part of the whole job.
 	finished bool
 	verifier verifier
+	balancer *balancer // nil if the lanes are the same in every step
 
 	ring     ring
 	times    *timeline.Recorder
@@ -57,9 +58,10 @@ type generation struct {
 	outbox   *session.Outbox
 	log      *zap.Logger
 
-	reportedAt time.Time       // when this worker last reported its throughput
-	reported   timeline.Totals // what it had done then
-	epochBegan time.Time       // when this worker started the epoch's first step; zero if it did not
+	reportedAt time.Time // when this worker last reported its throughput
+	reported   effort    // what it had done then
+	worked     float64   // see effort.records
+	epochBegan time.Time // when this worker started the epoch's first step; zero if it did not
 }
 
 // run trains until the job is done, the generation breaks, or hardStop ends. If softStop ends, it only

@@ -78,7 +78,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	t.newLearner = func(lanes []int, old learner) (learner, error) { return w.newTrainer(a.JobId, j, len(lanes), old) }
 	t.replicas = func(l learner) replicas { return l.(*nn.Trainer).Replicas() }
 	t.underflow = func(l learner, b *nn.Batch) (string, error) { return l.(*nn.Trainer).Underflow(b) }
-	data.train.feed(t)
+	data.train.feed(t, j)
 	t.epochEnd, t.jobEnd = data.test.measured(), nil
 	if data.validation != nil {
 		t.epochEnd, t.jobEnd = data.validation.measured(), t.epochEnd
@@ -132,7 +132,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 	cache := w.memory.train(id, need, j.FeatureCache())
 	l, resize := old.(*nn.Trainer)
 	if resize {
-		if err := l.Resize(rows, lanes); err != nil {
+		if err := l.Resize(rows, laneRoom(j, lanes)); err != nil {
 			return nil, err
 		}
 	} else {
@@ -143,7 +143,7 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 		if loaded.Plan != j.Plan { // converting weights leaves garbage
 			machine.Reclaim(float64(4 * j.Plan.Parameters()))
 		}
-		if l, err = nn.NewTrainer(w.engine, loaded.Plan, rows, lanes); err != nil {
+		if l, err = nn.NewTrainer(w.engine, loaded.Plan, rows, laneRoom(j, lanes)); err != nil {
 			return nil, err
 		}
 	}
@@ -196,12 +196,22 @@ func (s *splits) close() error {
 }
 
 // feed makes the split the training data of a task.
-func (s *split) feed(t *task) {
+func (s *split) feed(t *task, j *prepare.Job) {
 	t.train = func(ctx context.Context, lanes []int, from position) (batches, error) {
 		return s.set.Loader(ctx, s.Dealer, lanes, from.Epoch, from.Step, prefetch), nil
 	}
 	single := s.set.BatchReader(s.Dealer)
 	t.batch = func(lanes []int, at position) (*nn.Batch, error) { return single.Read(lanes, at.Epoch, at.Step) }
+	if t.meanTokens = meanTokens(j); !moves(j) {
+		return
+	}
+	t.movable = &movable{
+		spare:  spare(j),
+		tokens: func(at position) ([]float64, error) { return single.Tokens(at.Epoch, at.Step) },
+		open: func(ctx context.Context, choose func([]float64) []int, room int, from position) batches {
+			return s.set.LoaderFunc(ctx, s.Dealer, choose, room, from.Epoch, from.Step, prefetch)
+		},
+	}
 }
 
 // measured returns the split as data for evaluations, or nil if there is none.

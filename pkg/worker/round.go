@@ -75,7 +75,7 @@ func (r *rounds) step(ctx context.Context) error {
 	}
 	var err error
 	if r.verifies(steps) {
-		err = r.verified(ctx, "the local steps", own, func(lanes []int) error { return r.recompute(ctx, lanes, steps) })
+		err = r.verified(ctx, "the local steps", own, func(offset int) error { return r.recompute(ctx, r.lanesAt(offset), steps) })
 	} else {
 		err = own()
 	}
@@ -121,6 +121,7 @@ func (r *rounds) localStep(ctx context.Context, source batches, at position) (in
 	}
 	r.reporter.working()
 	r.times.Enter(timeline.Forward)
+	r.worked += r.task.work(batch)
 	return batch.Len(), r.replicas.Step(batch)
 }
 
@@ -142,8 +143,8 @@ func (r *rounds) compute(ctx context.Context, steps int) (records int, err error
 		return records, r.verifier.tap.Gradient(&none, ignore)
 	}
 	err = r.pipeline.Gradient(&none)
-	if now := time.Now(); err == nil && now.Sub(r.reportedAt) >= throughputInterval {
-		r.reportThroughput(now)
+	if err == nil {
+		r.reportThroughput()
 	}
 	return records, err
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // train trains from the agreed position to the end of the job, or to the next step boundary
@@ -26,7 +25,7 @@ func (g *generation) train(ctx, softStop context.Context) error {
 		defer r.Close()
 		return g.advance(ctx, softStop, func() error { return r.step(ctx) })
 	}
-	source, err := g.task.train(ctx, g.lanes(), g.replica.at)
+	source, err := g.openTraining(ctx)
 	if err != nil {
 		return local("training data: %w", err)
 	}
@@ -40,8 +39,8 @@ func (g *generation) train(ctx, softStop context.Context) error {
 		defer p.Close()
 		sum = func(b *nn.Batch) error {
 			err := p.Gradient(b)
-			if now := time.Now(); err == nil && now.Sub(g.reportedAt) >= throughputInterval {
-				g.reportThroughput(now)
+			if g.worked += g.task.work(b); err == nil {
+				g.reportThroughput()
 			}
 			return err
 		}
@@ -68,24 +67,6 @@ func (g *generation) advance(ctx, softStop context.Context, step func() error) (
 	return nil
 }
 
-// throughputInterval is the time between two reports of a worker's throughput.
-const throughputInterval = 5 * time.Second
-
-// reportThroughput tells the coordinator how fast this rank has computed since the last report.
-func (g *generation) reportThroughput(now time.Time) {
-	all := g.times.Totals()
-	computing := all.Time[timeline.Forward] + all.Time[timeline.Backward] - g.reported.Time[timeline.Forward] - g.reported.Time[timeline.Backward]
-	if g.task.localSteps > 0 { // each lane has updates of its own
-		computing += all.Time[timeline.Update] - g.reported.Time[timeline.Update]
-	}
-	if !g.reportedAt.IsZero() && computing > 0 {
-		g.outbox.Fact(g.task.job, factThroughput, &pb.ConnectRequest{Message: &pb.ConnectRequest_Pace{Pace: &pb.Pace{
-			JobId: g.task.job, Generation: g.assignment.Generation, RecordsPerSecond: float64(all.Records-g.reported.Records) / computing.Seconds(),
-		}}})
-	}
-	g.reportedAt, g.reported = now, all
-}
-
 // backward records when a backward pass begins and ends.
 func (g *generation) backward(running bool) {
 	if running {
@@ -108,6 +89,11 @@ func (g *generation) step(ctx context.Context, source batches, sum func(*nn.Batc
 	}
 	g.times.Step(int64(g.task.span.globalStep(r.at)) + 1)
 	g.times.Enter(timeline.Data)
+	if g.balancer != nil {
+		if err := g.balancer.before(ctx); err != nil {
+			return err
+		}
+	}
 	batch, err := source.Next(ctx)
 	if err != nil {
 		return local("training data: %w", err)
@@ -160,8 +146,8 @@ func (g *generation) verifying(ctx context.Context, sum func(*nn.Batch) error) f
 		return err
 	}
 	return func(own *nn.Batch) error {
-		return g.verified(ctx, "the gradient", func() error { return ended(sum(own)) }, func(lanes []int) error {
-			batch, err := g.task.batch(lanes, g.replica.at)
+		return g.verified(ctx, "the gradient", func() error { return ended(sum(own)) }, func(offset int) error {
+			batch, err := g.stepBatch(offset)
 			if err != nil {
 				return local("training data: %w", err)
 			}

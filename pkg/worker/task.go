@@ -119,6 +119,12 @@ type task struct {
 	train func(ctx context.Context, lanes []int, from position) (batches, error)
 	// batch returns one training batch, which is valid until the next call.
 	batch func(lanes []int, at position) (*nn.Batch, error)
+	// movable is nil unless the lanes may move in every step.
+	movable *movable
+	// meanTokens is the mean length of a training record, or 0 if all records are the same work.
+	meanTokens float64
+	// recent is what this worker has computed lately; older steps count less.
+	recent effort
 	// epochEnd is evaluated after each epoch: the validation data, or the test data if there
 	// is no validation data, or nil if there is neither.
 	epochEnd *measured

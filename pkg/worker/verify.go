@@ -63,16 +63,16 @@ func (g *generation) enter(phase timeline.Phase) {
 }
 
 // verified calls own, and returns a mismatchError if another rank gets a different result for the
-// same lanes. recompute does the work of own for any lanes, but without the all-reduce. Both pass
-// their results through the tap.
-func (g *generation) verified(ctx context.Context, what string, own func() error, recompute func(lanes []int) error) error {
+// same lanes. recompute does the work of own for the rank some places further in the ring, but without
+// the all-reduce. Both pass their results through the tap.
+func (g *generation) verified(ctx context.Context, what string, own func() error, recompute func(offset int) error) error {
 	v := &g.verifier
 	v.tap.open()
 	defer v.tap.close()
 	again := func(offset int) (uint64, error) {
 		defer g.times.Enter(g.times.Enter(timeline.Verification))
 		v.extra = true
-		err := recompute(g.lanesAt(offset))
+		err := recompute(offset)
 		v.extra = false
 		return v.tap.take(), err
 	}

@@ -49,7 +49,8 @@ func verifyStep(t *testing.T, size, faulty int, wrong func(pass int) bool) []str
 			}
 			return err
 		}
-		compute := func(lanes []int) error {
+		compute := func(offset int) error {
+			lanes := g.lanesAt(offset)
 			words := []int32{int32(10 * lanes[0])}
 			if rank == faulty && wrong(pass) {
 				words[0]++
@@ -62,7 +63,7 @@ func verifyStep(t *testing.T, size, faulty int, wrong func(pass int) bool) []str
 		}
 		ranks.Go(func() {
 			verdicts[rank] = verdict(g.verified(t.Context(), "it", func() error {
-				err := errors.Join(compute(g.lanes()), g.ring.SumInt32(t.Context(), gradient))
+				err := errors.Join(compute(0), g.ring.SumInt32(t.Context(), gradient))
 				if wrong(-1) {
 					gradient[0] ^= math.MinInt32 // on all ranks alike
 				}

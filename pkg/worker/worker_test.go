@@ -52,7 +52,13 @@ func realAssignment(t *testing.T) *pb.Assignment {
 			t.Fatal(err)
 		}
 	}
-	spec, err := job.Decode("job.yaml", []byte(realJob), nil)
+	return assignmentOf(t, realJob, root)
+}
+
+// assignmentOf returns an assignment, without members, of a job with training and test data.
+func assignmentOf(t *testing.T, text, root string) *pb.Assignment {
+	t.Helper()
+	spec, err := job.Decode("job.yaml", []byte(text), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -101,8 +107,12 @@ func realCluster(t *testing.T, a *pb.Assignment, isas []string) (*pb.JobDone, []
 			DataDir: dirs[i], Threads: 1, ISA: isa, Audit: filepath.Join(dirs[i], "audit")}
 		sessiontest.Background(t, func(ctx context.Context) error { return Run(ctx, conf) })
 	}
+	spec, err := job.Decode("job.yaml", a.SpecYaml, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
 	var all []*pb.Hello
-	for _, lanes := range shard.AssignLanes(3, len(isas), nil) {
+	for _, lanes := range shard.AssignLanes(spec.Lanes, len(isas), nil) {
 		hello := sessiontest.Within(t, "hello", hellos)
 		all = append(all, hello)
 		m := &pb.Member{WorkerId: hello.WorkerId, Address: hello.Address}

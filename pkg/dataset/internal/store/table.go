@@ -54,6 +54,16 @@ func (p *Column) Record(scratch []byte, i int64) ([]byte, error) {
 	return p.values.View(scratch, begin, end-begin)
 }
 
+// Length returns the number of bytes in record i of a column of variable length.
+func (p *Column) Length(scratch []byte, i int64) (int64, error) {
+	b, err := p.View(scratch, i, 1)
+	if err != nil {
+		return 0, err
+	}
+	begin, end := p.span(b)
+	return end - begin, nil
+}
+
 // span returns the range of values that entries of an index cover. It is within bounds even if
 // the index is damaged, which the checksum reveals.
 func (p *Column) span(entries []byte) (begin, end int64) {

@@ -1,0 +1,50 @@
+package dataset
+
+import (
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Tokens returns, for each lane, the number of tokens that its inputs of variable length have in a
+// step. It reads only their lengths. The result is valid until the next call.
+func (r *BatchReader) Tokens(epoch, step int) ([]float64, error) {
+	r.feed.epoch, r.feed.step = epoch, step
+	return r.feed.countTokens()
+}
+
+// countTokens is BatchReader.Tokens for the step at the cursor.
+func (f *feed) countTokens() ([]float64, error) {
+	f.tokens = f.tokens[:0]
+	for lane := range f.sampler.Lanes() {
+		f.ids = f.sampler.MicroBatch(f.ids, f.epoch, f.step, lane)
+		var sum int64
+		for _, id := range f.ids {
+			n, err := f.reader.tokens(id)
+			if err != nil {
+				return nil, fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, public(err))
+			}
+			sum += n
+		}
+		f.tokens = append(f.tokens, float64(sum))
+	}
+	return f.tokens, nil
+}
+
+// tokens returns the number of tokens in a record's inputs of variable length. It verifies the
+// shard first, because workers that read different lengths would disagree on who computes a lane.
+func (r *reader) tokens(id int64) (n int64, err error) {
+	if err := r.verify(id); err != nil {
+		return 0, err
+	}
+	for i, p := range r.set.m.Planes {
+		if p.Variable && p.Role == shard.RoleTokens {
+			bytes, err := r.set.t.Columns[i].Length(r.scratch, id)
+			if err != nil {
+				return 0, err
+			}
+			n += bytes / int64(p.Type.Size())
+		}
+	}
+	return n, nil
+}
