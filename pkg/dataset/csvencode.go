@@ -34,6 +34,7 @@ type rowEncoder struct {
 	planes     [][]byte     // of one record, encoded: inputs, targets, weight
 
 	training    bool      // the rows are those of the training set
+	noted       int       // the notes of rows that newNotes has returned
 	rowWarnings []Warning // of the current row
 
 	seen           *Part // what is read is described there at the end, or nil
@@ -104,7 +105,7 @@ func (c *rowEncoder) emitAll(kept []int) error {
 		}
 		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, rows.Take(kept)
 		if r.Warnings = nil; r.Err == nil {
-			r.Warnings = c.rowWarnings
+			r.Warnings = append(c.newNotes(), c.rowWarnings...)
 		}
 		if err := c.queue.add(r); err != nil {
 			return err

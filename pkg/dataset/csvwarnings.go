@@ -63,6 +63,18 @@ func (c *rowEncoder) warnings(p *Part, columns []csvColumn) []Warning {
 	return w.out
 }
 
+// newNotes takes what the reader has noted about new records so far. Other records have a summary for that.
+func (c *rowEncoder) newNotes() (notes []Warning) {
+	if !c.opts.unlabelled {
+		return nil
+	}
+	for _, n := range c.rows.Notes[c.noted:] {
+		notes = append(notes, Warning{Field: c.rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+	}
+	c.noted = len(c.rows.Notes)
+	return notes
+}
+
 // warnConstant warns of columns with one value, in one line if there are many, as in tables
 // of pixels.
 func (w *warner) warnConstant() {

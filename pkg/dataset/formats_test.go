@@ -105,7 +105,9 @@ func TestTypedValues(t *testing.T) {
 		"types.xlsx": {"x|time|old|text|y", "0.3|13:45:00|1900-01-31|007|=A2*2", "1e-09||2024-02-29|two\nlines|#N/A",
 			`types.xlsx:0: sheet "Sheet" is read; set sheet to read another of Sheet, texts`,
 			"types.xlsx:0: 1 formula may not have been calculated; open the workbook in a spreadsheet program and save it"},
-		"fortran.npy": {"c1|c2|c3", "-3|-2|-1", "0|1|2", "3|4|5", "6|7|8"},
+		"times.parquet": {"waits|trip.stops|trip.wait", "[90.5]|2|90.5"},
+		"times.xlsx":    {"hour|wait", "2024-01-01 01:00:00|90.5"},
+		"fortran.npy":   {"c1|c2|c3", "-3|-2|-1", "0|1|2", "3|4|5", "6|7|8"},
 	} {
 		got, err := readTable(t, tablesDir, name, CSV{})
 		if diff := cmp.Diff(want, got); diff != "" || err != nil {
@@ -272,7 +274,7 @@ func TestCorruptAndOversizedTables(t *testing.T) {
 
 // FuzzTypedTables checks that no file makes a reader panic, and that errors name the file.
 func FuzzTypedTables(f *testing.F) {
-	for _, name := range []string{"types.parquet", "same-v2.parquet", "same-int96.parquet", "same-lz4.parquet", "types.xlsx", "same-records.npy", "fortran.npy", "same-pandas.csv.zst"} {
+	for _, name := range []string{"types.parquet", "same-v2.parquet", "same-int96.parquet", "same-lz4.parquet", "times.parquet", "types.xlsx", "same-records.npy", "fortran.npy", "same-pandas.csv.zst"} {
 		f.Add(tableFile(f, name))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -74,6 +74,25 @@ func TestNewRecordsHaveTheirOwnFormat(t *testing.T) {
 	}
 }
 
+// A model of one text takes any line for a record, so the separator of a file without a header needs care.
+func TestHeaderlessTexts(t *testing.T) {
+	const train = "ham\tgood film\nspam\tbad film\n"
+	more := map[string]any{"header": false, "names": []any{"y", "x"}, "separator": "\t", "columns": map[string]any{"x": "text", "y": "category"}}
+	want, _ := readNew(t, more, train, "good film\nbad film\n")
+	if got, warnings := readNew(t, more, train, "ham;good film\nspam;bad film\nham;good; bad\n"); !strings.HasPrefix(got, want+" has 3 fields") || warnings != nil {
+		t.Errorf("one stray separator: got %s, %q; want %s and an error", got, warnings, want)
+	}
+	for records, sign := range map[string]string{
+		"ham,good, bad\nspam,bad, good\n": ",", "ham:good film\n": ":", "junk;good film\njunk;bad film\n": ";",
+		"good, bad\nbad, good\n": "", "good; bad\n": "", "good; bad\nbad\n": "",
+	} {
+		_, warnings := readNew(t, more, train, records)
+		if warned := len(warnings) > 0 && strings.Contains(warnings[0], fmt.Sprintf("although all have %q", sign)); warned != (sign != "") || sign == "" && warnings != nil {
+			t.Errorf("%q: warnings %q", records, warnings)
+		}
+	}
+}
+
 func TestRecordWarnings(t *testing.T) {
 	const areas, advice = "x,y\n30,1\n150,2\n", "; check its unit and number format"
 	far := func(line int, v string) string {

@@ -67,6 +67,14 @@ func AppendClock(dst []byte, sinceMidnight time.Duration) []byte {
 	return time.Time{}.Add(sinceMidnight).AppendFormat(dst, "15:04:05.999999999")
 }
 
+// AppendSeconds appends a duration of n units in seconds.
+func AppendSeconds(dst []byte, n int64, unit time.Duration) []byte {
+	if unit >= time.Second {
+		return AppendFloat(dst, float64(n)*unit.Seconds(), 64)
+	}
+	return AppendFloat(dst, float64(n)/float64(time.Second/unit), 64)
+}
+
 // Ticks returns the time that is n units after 1970. The unit divides a second.
 func Ticks(n int64, unit time.Duration) time.Time {
 	perSecond := int64(time.Second / unit)

@@ -89,9 +89,15 @@ func (t dtype) append(dst, b []byte) []byte {
 		return dst
 	case t.kind == 'M':
 		return cell.AppendTime(dst, timeOf(signed, t.unit))
+	case t.kind == 'm' && t.unit != "":
+		return cell.AppendSeconds(dst, signed, units[t.unit])
 	}
 	return strconv.AppendInt(dst, signed, 10)
 }
+
+// units has the lengths of the units of timedelta64. Years and months are averages, as in NumPy.
+var units = map[string]time.Duration{"Y": 31556952 * time.Second, "M": 2629746 * time.Second, "W": 7 * 24 * time.Hour, "D": 24 * time.Hour,
+	"h": time.Hour, "m": time.Minute, "s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": time.Nanosecond}
 
 func (t dtype) bits(b []byte) uint64 {
 	switch t.size {

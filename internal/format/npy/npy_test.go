@@ -15,6 +15,19 @@ func file(header string, data []byte) []byte {
 	return slices.Concat([]byte(Magic+"\x01\x00"), binary.LittleEndian.AppendUint16(nil, uint16(len(header))), []byte(header), data)
 }
 
+func TestDurationsAreSeconds(t *testing.T) {
+	for unit, want := range map[string]string{"h": "5400000", "s": "1500", "ms": "1.5", "ns": "1.5e-06"} {
+		b := file("{'descr': '<m8["+unit+"]', 'fortran_order': False, 'shape': (1,), }", binary.LittleEndian.AppendUint64(nil, 1500))
+		r, err := Open(bytes.NewReader(b), int64(len(b)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if fields, err := r.Next(); err != nil || fields[0] != want {
+			t.Errorf("1500 %s are %q, %v; want %s", unit, fields, err, want)
+		}
+	}
+}
+
 // Random matrices of integers read back in either order and endianness, also across blocks.
 func TestRandomMatrices(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))

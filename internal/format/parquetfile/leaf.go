@@ -20,11 +20,12 @@ import (
 
 // leaf reads the values of a primitive column. A value is valid until the next one is looked at.
 type leaf struct {
-	name   string
-	append func([]byte, parquet.Value) []byte
-	isText bool // quoted in JSON
-	isTime bool
-	err    *error // the reader's
+	name    string
+	append  func([]byte, parquet.Value) []byte
+	isText  bool // quoted in JSON
+	isTime  bool
+	isInt64 bool
+	err     *error // the reader's
 
 	pages  parquet.Pages
 	page   parquet.Page
@@ -88,6 +89,7 @@ func newLeaf(c *parquet.Column, element *format.SchemaElement, err *error) *leaf
 		logical = t.Value
 	}
 	kind := parquet.Kind(element.Type.V)
+	l.isInt64 = kind == parquet.Int64
 	l.append, l.isText, l.isTime = appendPhysical, kind == parquet.ByteArray || kind == parquet.FixedLenByteArray || kind == parquet.Int96, kind == parquet.Int96
 	switch t := logical.(type) {
 	case *format.IntType:

@@ -1,8 +1,9 @@
 // Package parquetfile reads Parquet files as rows of fields, and writes such rows.
 //
 // The members of a struct are columns of their own, such as address.city. Lists and maps are JSON.
-// Timestamps with a zone are given in UTC, and binary data that are not text as a data URL. One page
-// of each column is in memory at a time. Sizes that a file declares are checked before they are allocated.
+// Timestamps with a zone are given in UTC, durations in seconds, and binary data that are not text as a
+// data URL. One page of each column is in memory at a time. Sizes that a file declares are checked
+// before they are allocated.
 package parquetfile
 
 import (
@@ -10,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/format"
@@ -61,8 +63,16 @@ func Open(file io.ReaderAt, size int64) (r *Reader, err error) {
 			elements = append(elements, &f.Metadata().Schema[i])
 		}
 	}
+	var units map[string][]time.Duration
+	if schema, ok := f.Lookup(arrowSchemaKey); ok {
+		if units, err = durationUnits(schema); err != nil {
+			return nil, corrupt(err)
+		}
+	}
 	for _, c := range f.Root().Columns() {
-		r.addColumns("", r.newNode(c, elements))
+		n := r.newNode(c, elements)
+		n.setDurations(units[c.Name()])
+		r.addColumns("", n)
 	}
 	if len(r.columns) == 0 {
 		return nil, errors.New("is a Parquet file without columns; write one that has the table")
@@ -93,6 +103,19 @@ func (r *Reader) newNode(c *parquet.Column, elements []*format.SchemaElement) *n
 		}
 	}
 	return n
+}
+
+// setDurations makes the leaves that have a unit give seconds. Programs that copy a table may keep the
+// Arrow schema of another one, which then does not fit.
+func (n *node) setDurations(units []time.Duration) {
+	if len(units) != len(n.leaves) {
+		return
+	}
+	for i, l := range n.leaves {
+		if unit := units[i]; unit != 0 && l.isInt64 {
+			l.append = func(dst []byte, v parquet.Value) []byte { return cell.AppendSeconds(dst, v.Int64(), unit) }
+		}
+	}
 }
 
 // addColumns makes a column of a node, or of each member of a struct. An index of pandas that has

@@ -35,8 +35,8 @@ const (
 	sawBare                         // no unit, and not 0
 )
 
-// Numbers reads the numbers of one column, whatever their notation. The zero value
-// expects decimal points until a number shows the contrary.
+// Numbers reads the numbers of one column, whatever their notation, and durations as seconds. The zero
+// value expects decimal points until a number shows the contrary.
 type Numbers struct {
 	Comma bool   // a comma is before the decimals, and a point may be between thousands
 	Fixed bool   // Comma is certain
@@ -112,6 +112,9 @@ type meanings struct {
 }
 
 func meaningsOf(field string) (m meanings, err error) {
+	if seconds, ok := duration(field); ok {
+		return meanings{point: seconds, comma: seconds, form: sawLarge}, nil
+	}
 	number, unit := withoutUnit(field)
 	m.unit = unit
 	var pointErr, commaErr error

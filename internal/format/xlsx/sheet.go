@@ -264,6 +264,8 @@ func (r *Rows) number(value []byte, kind numberKind) string {
 		return unescape(value)
 	case kind == plainNumber && integral(value):
 		return string(value) // an id may have more digits than a float64
+	case kind == duration:
+		return string(cell.AppendFloat(space[:0], math.Round(v*86400e3)/1e3, 64))
 	case kind == plainNumber || !(0 <= v && v <= lastDay):
 		return string(cell.AppendFloat(space[:0], v, 64))
 	}

@@ -1,8 +1,9 @@
 // Package xlsx reads the sheets of an Excel workbook (.xlsx, .xlsm) as rows of fields.
 //
 // A cell gives its stored value, not what its number format displays; the format only tells dates
-// from numbers. A formula gives its cached result. Cells that are merged over several rows repeat
-// their value in each. Sheets are streamed; only the shared strings are held in memory.
+// and durations, which are given in seconds, from numbers. A formula gives its cached result. Cells that are
+// merged over several rows repeat their value in each. Sheets are streamed; only the shared strings are
+// held in memory.
 package xlsx
 
 import (
@@ -182,6 +183,7 @@ const (
 	plainNumber numberKind = iota
 	date                   // days since the workbook's epoch
 	clock                  // the same, displayed without the date
+	duration               // days, displayed as elapsed hours, minutes or seconds
 )
 
 func (w *Workbook) readStyles(part string) error {
@@ -213,7 +215,9 @@ func builtinKind(id int) numberKind {
 	switch {
 	case 18 <= id && id <= 21, id == 32, id == 33, id == 45, id == 47:
 		return clock
-	case 14 <= id && id <= 22, 27 <= id && id <= 36, 50 <= id && id <= 58, 71 <= id && id <= 81 && id != 79:
+	case id == 46, id == 79:
+		return duration
+	case 14 <= id && id <= 22, 27 <= id && id <= 36, 50 <= id && id <= 58, 71 <= id && id <= 81:
 		return date
 	}
 	return plainNumber
@@ -223,12 +227,18 @@ var (
 	// decoration matches what a number format displays as it is, and colors and locales.
 	decoration = regexp.MustCompile(`"[^"]*"|[\\_*].|\[[^\]]*\]|general`)
 	elapsed    = regexp.MustCompile(`\[(h+|m+|s+)\]`)
+	// unquotedUnit matches a number with a unit that a program did not quote, such as 0.00 USD.
+	unquotedUnit = regexp.MustCompile(`^[^:]*0[^:]*$`)
 )
 
+// kindOfCode classifies a number format by its first section, that of positive numbers. A date or a time
+// may have zeros, as hh:00 and ss.000 do.
 func kindOfCode(code string) numberKind {
 	code = strings.ToLower(code)
-	switch bare := decoration.ReplaceAllString(code, ""); {
-	case elapsed.MatchString(code), strings.ContainsAny(bare, "#?"), strings.Contains(bare, "0") && !strings.Contains(bare, "s.0"):
+	switch bare, _, _ := strings.Cut(decoration.ReplaceAllString(code, ""), ";"); {
+	case elapsed.MatchString(code):
+		return duration
+	case strings.ContainsAny(bare, "#?"), unquotedUnit.MatchString(bare) && !strings.Contains(bare, "s.0") && !strings.Contains(bare, "yy"):
 		return plainNumber
 	case strings.ContainsAny(bare, "dy"):
 		return date

@@ -76,8 +76,9 @@ func TestUnusualXML(t *testing.T) {
 }
 
 func TestKindOfCode(t *testing.T) {
-	for code, want := range map[string]numberKind{"General": plainNumber, `0.0 "days"`: plainNumber, "[Red]0.00E+00": plainNumber, "[h]:mm": plainNumber, "@": plainNumber,
-		`[$-409]d\-mmm\-yy;@`: date, "mmm": date, "yyyy-mm-dd hh:mm:ss.000": date, "h:mm AM/PM": clock} {
+	for code, want := range map[string]numberKind{"General": plainNumber, `0.0 "days"`: plainNumber, "[Red]0.00E+00": plainNumber, "[h]:mm": duration, "@": plainNumber,
+		`[$-409]d\-mmm\-yy;@`: date, "mmm": date, "yyyy-mm-dd hh:mm:ss.000": date, "h:mm AM/PM": clock,
+		"yyyy-mm-dd hh:00": date, "d/m h:00": date, "yyyy-mm-01": date, "hh:00": clock, "ss.00": clock, "0.00 USD": plainNumber, "0 km/h": plainNumber, "0;-0;dash": plainNumber, "00:00": plainNumber} {
 		if got := kindOfCode(code); got != want {
 			t.Errorf("%s is of kind %d, want %d", code, got, want)
 		}

@@ -210,6 +210,9 @@ func spellings(word string) [2]string {
 	if strings.EqualFold(plain, "true") || strings.EqualFold(plain, "false") { // programs differ in the case
 		return [2]string{plain, strings.ToLower(plain)}
 	}
+	if clock, zeros, ok := strings.Cut(plain, "."); ok && len(clock) == len("13:45:00") && clock[2] == ':' && clock[5] == ':' { // polars writes nine decimals
+		return [2]string{plain, strings.TrimSuffix(clock+"."+strings.TrimRight(zeros, "0"), ".")}
+	}
 	if digits, negative := strings.CutPrefix(plain, "-"); negative && Canonical(digits) != digits { // -1.0 is -1
 		return [2]string{plain, "-" + Canonical(digits)}
 	}

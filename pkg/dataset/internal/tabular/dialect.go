@@ -85,7 +85,8 @@ func filled(fields []string) (n int) {
 }
 
 // headerless returns the dialect under which the fewest rows contradict the types of the
-// columns. New records may lack the target, so for them more columns win a tie.
+// columns. New records may lack the target, so for them more columns win a tie. Any line passes for a
+// single text, so that reading loses to a dialect that most rows fit.
 func (r *Rows) headerless(candidates []textfile.Format, head []byte, wanted []shard.Column) textfile.Format {
 	best, minBad, maxColumns := candidates[0], maxTitleRows+1, 0
 	for _, try := range candidates {
@@ -94,23 +95,54 @@ func (r *Rows) headerless(candidates []textfile.Format, head []byte, wanted []sh
 			continue
 		}
 		names := r.Options.namesOf(len(first), r.Options.givenNames(len(first)))
-		bad := r.badRows(headRows(head, try), names)
+		bad, all := r.badRows(headRows(head, try), names)
+		if len(names) == 1 && r.readsOneText() {
+			bad += (all - 1) / 2
+		}
 		if bad < minBad || bad == minBad && r.Options.Unlabeled && len(names) > maxColumns {
 			best, minBad, maxColumns = try, bad, len(names)
 		}
 	}
+	if maxColumns == 1 && r.readsOneText() {
+		r.noteSeparator(firstRows(head, best))
+	}
 	return best
 }
 
-// badRows counts, among the first rows, those that cannot be records with these columns.
-func (r *Rows) badRows(rows *textfile.Rows, names []string) (bad int) {
-	for range maxTitleRows {
+// readsOneText reports whether the records may be lines of one text each, without their target.
+func (r *Rows) readsOneText() bool {
+	names := r.Options.givenNames(1)
+	return len(names) == 1 && len(r.Options.Names) > 1 && !r.Options.Numeric(names[0])
+}
+
+// noteSeparator warns if rows of one field look like several: all have a sign that separates fields
+// more often than words, or a target before or behind any other sign.
+func (r *Rows) noteSeparator(rows [][]string) {
+	o := r.Options
+	first, last := o.Names[0], o.Names[len(o.Names)-1]
+	for _, sign := range []string{"\t", ";", "|", ",", ":"} {
+		plain := func(row []string) bool {
+			parts := strings.Split(row[0], sign)
+			labelled := o.isTarget(first) && o.plausible(first, parts[0]) || o.isTarget(last) && o.plausible(last, strings.TrimSpace(parts[len(parts)-1]))
+			return filled(row) > 0 && (len(parts) == 1 || !labelled && (len(rows) == 1 || sign == "," || sign == ":"))
+		}
+		if len(rows) > 0 && !slices.ContainsFunc(rows, plain) {
+			r.note("separator", 0, "each line is read whole as the column %q, although all have %q; if that separates fields, give only %[1]q, or add a header line",
+				o.givenNames(1)[0], sign)
+			return
+		}
+	}
+}
+
+// badRows counts the first rows, and those among them that cannot be records with these columns.
+func (r *Rows) badRows(rows *textfile.Rows, names []string) (bad, all int) {
+	for ; all < maxTitleRows; all++ {
 		fields, err := rows.Next()
 		if err == io.EOF {
 			break
 		}
 		if err != nil {
-			return bad + 1
+			return bad + 1, all + 1
 		}
 		fits := len(fields) == len(names)
 		for i := 0; fits && i < len(names); i++ {
@@ -120,7 +152,7 @@ func (r *Rows) badRows(rows *textfile.Rows, names []string) (bad int) {
 			bad++
 		}
 	}
-	return bad
+	return bad, all
 }
 
 // plausible reports whether a field can be a value of a column.

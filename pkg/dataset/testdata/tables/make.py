@@ -176,8 +176,26 @@ def runs() -> None:
     table.to_parquet("runs.parquet", data_page_version="2.0")
 
 
+def times() -> None:
+    """Writes durations within lists and structs, and times with number formats that have zeros."""
+    wait = dt.timedelta(seconds=90.5)
+    trip = pa.struct({"stops": pa.int64(), "wait": pa.duration("ms")})
+    columns = {
+        "waits": pa.array([[wait]], pa.list_(pa.duration("ns"))),
+        "trip": pa.array([{"stops": 2, "wait": wait}], trip),
+    }
+    pq.write_table(pa.table(columns), "times.parquet")
+    book = openpyxl.Workbook()
+    sheet = book.worksheets[0]
+    sheet.append(["hour", "wait"])
+    sheet.append([pd.Timestamp("2024-01-01 01:00"), wait])
+    sheet["A2"].number_format = "yyyy-mm-dd hh:00"
+    book.save("times.xlsx")
+
+
 if __name__ == "__main__":
     same(table())
     report(table())
     special()
     runs()
+    times()

@@ -1,0 +1,133 @@
+package parquetfile
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"slices"
+	"time"
+)
+
+// Parquet has no type for durations. pandas and polars store them as integers, and their unit in the
+// Arrow schema among the file's metadata: a FlatBuffer, which Arrow's Message.fbs and Schema.fbs define.
+const (
+	arrowSchemaKey = "ARROW:schema"
+
+	messageHeader = 2 // slots of tables
+	schemaFields  = 1
+	fieldName     = 0
+	fieldTypeTag  = 2
+	fieldType     = 3
+	fieldChildren = 5
+	durationUnit  = 0
+
+	durationTag = 18
+)
+
+var errArrowSchema = errors.New("its Arrow schema cannot be read")
+
+// durationUnits returns, for each top-level column of an Arrow schema, the units of its leaves in the
+// order of the file. The unit of a leaf that is not a duration is 0.
+func durationUnits(encoded string) (map[string][]time.Duration, error) {
+	b, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil || len(b) < 8 {
+		return nil, errArrowSchema
+	}
+	if binary.LittleEndian.Uint32(b) == 0xffffffff { // since Arrow 0.15
+		b = b[4:]
+	}
+	f := &flatBuffer{bytes: b[4:], budget: len(b)}
+	units := map[string][]time.Duration{}
+	for _, column := range f.tables(f.follow(f.slot(f.root(), messageHeader)), schemaFields) {
+		name := f.text(column, fieldName)
+		for stack := []int{column}; len(stack) > 0 && !f.damaged; {
+			field := stack[len(stack)-1]
+			children := f.tables(field, fieldChildren)
+			slices.Reverse(children)
+			if stack = append(stack[:len(stack)-1], children...); len(children) == 0 {
+				units[name] = append(units[name], f.unitOf(field))
+			}
+		}
+	}
+	if f.damaged {
+		return nil, errArrowSchema
+	}
+	return units, nil
+}
+
+func (f *flatBuffer) unitOf(field int) time.Duration {
+	if tag := f.slot(field, fieldTypeTag); tag == 0 || f.uint(tag, 1) != durationTag {
+		return 0
+	}
+	unit := f.slot(f.follow(f.slot(field, fieldType)), durationUnit)
+	if unit == 0 {
+		return time.Millisecond // the default, which is not stored
+	}
+	return [...]time.Duration{time.Second, time.Millisecond, time.Microsecond, time.Nanosecond}[f.uint(unit, 2)%4]
+}
+
+// flatBuffer reads the tables of a FlatBuffer by their positions. Position 0 stands for an absent value.
+type flatBuffer struct {
+	bytes   []byte
+	budget  int // of elements of vectors: a damaged buffer may refer to the same ones again and again
+	damaged bool
+}
+
+func (f *flatBuffer) uint(at, size int) int {
+	if at < 0 || at > len(f.bytes)-size {
+		f.damaged = true
+		return 0
+	}
+	var n [4]byte
+	copy(n[:], f.bytes[at:at+size])
+	return int(int32(binary.LittleEndian.Uint32(n[:])))
+}
+
+func (f *flatBuffer) root() int { return f.uint(0, 4) }
+
+// follow returns the position that an offset refers to.
+func (f *flatBuffer) follow(at int) int {
+	if at == 0 {
+		return 0
+	}
+	return at + f.uint(at, 4)
+}
+
+// slot returns the position of a value of a table.
+func (f *flatBuffer) slot(table, slot int) int {
+	if table == 0 {
+		return 0
+	}
+	slots, entry := table-f.uint(table, 4), 4+2*slot
+	if entry >= f.uint(slots, 2) || f.uint(slots+entry, 2) == 0 {
+		return 0
+	}
+	return table + f.uint(slots+entry, 2)
+}
+
+// vector returns the position and the length of a vector whose elements have size bytes.
+func (f *flatBuffer) vector(table, slot, size int) (first, length int) {
+	at := f.follow(f.slot(table, slot))
+	if at == 0 {
+		return 0, 0
+	}
+	length = f.uint(at, 4)
+	if f.budget -= length; f.damaged || length < 0 || f.budget < 0 || length > (len(f.bytes)-at-4)/size {
+		f.damaged = true
+		return 0, 0
+	}
+	return at + 4, length
+}
+
+func (f *flatBuffer) text(table, slot int) string {
+	first, length := f.vector(table, slot, 1)
+	return string(f.bytes[first : first+length])
+}
+
+func (f *flatBuffer) tables(table, slot int) (all []int) {
+	first, length := f.vector(table, slot, 4)
+	for i := range length {
+		all = append(all, f.follow(first+4*i))
+	}
+	return all
+}

@@ -1,0 +1,35 @@
+package textfile
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// pandasDuration matches a timedelta as pandas writes it: "3 days", "0 days 00:51:02.5", "-1 days +23:59:59".
+var pandasDuration = regexp.MustCompile(`^(-?\d{1,9}) days(?: \+?(\d\d):([0-5]\d):([0-5]\d)(?:\.(\d{1,9}))?)?$`)
+
+// duration returns the seconds of a duration, rounded as their decimal notation is.
+func duration(field string) (seconds float64, ok bool) {
+	if !strings.Contains(field, " days") {
+		return 0, false
+	}
+	m := pandasDuration.FindStringSubmatch(field)
+	if m == nil {
+		return 0, false
+	}
+	var whole int64
+	for i, unit := range []int64{86400, 3600, 60, 1} {
+		n, _ := strconv.ParseInt(m[i+1], 10, 64) // 0 without a time of day
+		whole += n * unit
+	}
+	nanos, _ := strconv.ParseInt((m[5] + "000000000")[:9], 10, 64)
+	sign := ""
+	if whole < 0 { // the fraction counts forward
+		if sign, whole = "-", -whole; nanos > 0 {
+			whole, nanos = whole-1, 1e9-nanos
+		}
+	}
+	seconds, err := strconv.ParseFloat(sign+strconv.FormatInt(whole, 10)+"."+strconv.FormatInt(1e9+nanos, 10)[1:], 64)
+	return seconds, err == nil
+}
