@@ -13,6 +13,8 @@ type Faults struct {
 	Disk func() time.Duration
 	// Full reports whether the disk has no room for uploads, checkpoints and models.
 	Full func() bool
+	// Memory returns the bytes that a worker may use, or 0 for those of the real machine.
+	Memory func() int64
 }
 
 // Now returns the time of day.
@@ -21,6 +23,14 @@ func (f Faults) Now() time.Time {
 		return time.Now()
 	}
 	return time.Now().Add(f.Clock())
+}
+
+// MemoryLimit returns the bytes that this process may use, or 0 if unknown.
+func (f Faults) MemoryLimit() int64 {
+	if f.Memory != nil && f.Memory() > 0 {
+		return f.Memory()
+	}
+	return Memory()
 }
 
 // Write takes the additional time of a write to disk.

@@ -67,6 +67,27 @@ func Committed(t *testing.T, file string) (n int) {
 	return n
 }
 
+// Repeated returns how often steps were begun again in a later generation, in the audits of all workers. Only
+// the job whose key begins with job counts.
+func Repeated(t *testing.T, files []string, job string) int {
+	t.Helper()
+	type start struct {
+		key        string
+		generation uint64
+		step
+	}
+	starts, steps := map[start]bool{}, map[step]bool{}
+	for _, f := range files {
+		for _, l := range Read(t, f) {
+			if e := l.Computed; e != nil && strings.HasPrefix(e.Job, job) {
+				s := step{e.Epoch, e.Step}
+				starts[start{e.Job, e.Generation, s}], steps[s] = true, true
+			}
+		}
+	}
+	return len(starts) - len(steps)
+}
+
 // step identifies a step of the job, however many attempts it took.
 type step struct{ epoch, step int }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	machines "github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/testing/simnet"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -26,9 +28,22 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+// site describes the machines of a cluster at its start.
+type site struct {
+	coordinators, workers int
+
+	rate    float64       // bytes per second of every machine's link; 0 means no limit
+	latency time.Duration // one way; 0 means 1 ms
+	ttl     time.Duration // --worker-ttl; 0 means the default
+	// equip, if not nil, changes each worker's machine before its first start.
+	equip func(*machine)
+}
+
 // cluster is a simulated cluster: one process on each machine.
 type cluster struct {
+	site
 	t        *testing.T
+	dir      string
 	net      *simnet.Network
 	log      *zap.Logger
 	machines map[string]*machine
@@ -49,50 +64,70 @@ type machine struct {
 	out         bool   // it belongs to no cluster: not yet, or no longer
 	now         *process
 
-	store int64         // the limit of the blob store; 0 is the default
-	nan   atomic.Uint32 // if not 0, the bits of a result
-	full  atomic.Bool   // the disk has no room
-	wrong atomic.Int64  // if not 0, results are wrong by this much, and by more each time
-	ahead atomic.Int64  // nanoseconds by which the clock is wrong
-	write atomic.Int64  // nanoseconds that a write to disk takes
+	speed  float64       // operations per second; see workLayer
+	memory int64         // bytes; 0 means those of the real machine
+	store  int64         // the limit of the blob store; 0 is the default
+	hung   atomic.Bool   // computing stands still, while the rest of the process runs
+	nan    atomic.Uint32 // if not 0, the bits of a result
+	full   atomic.Bool   // the disk has no room
+	wrong  atomic.Int64  // if not 0, results are wrong by this much, and by more each time
+	ahead  atomic.Int64  // nanoseconds by which the clock is wrong
+	write  atomic.Int64  // nanoseconds that a write to disk takes
 }
 
 // process is one run of a coordinator or worker.
 type process struct {
-	port *simnet.Port
-	stop context.CancelFunc
-	done chan error
+	killed atomic.Bool
+	port   *simnet.Port
+	stop   context.CancelFunc
+	done   chan error
 }
 
 // newCluster starts coordinators c1, c2 … and workers w1, w2 … One more coordinator is there, but
 // does not run.
-func newCluster(t *testing.T, log *zap.Logger, dir string, coordinators, workers int) *cluster {
-	c := &cluster{t: t, net: simnet.New(time.Millisecond), log: log, machines: map[string]*machine{}, peers: map[string]string{}}
-	add := func(id, host string, isWorker bool) {
-		m := &machine{id: id, address: host + ":7400", worker: isWorker, disk: filepath.Join(dir, id)}
-		if err := os.MkdirAll(m.disk, 0o755); err != nil {
-			t.Fatal(err)
-		}
-		c.machines[id] = m
-	}
-	for i := range coordinators + 1 {
-		id := fmt.Sprintf("c%d", i+1)
-		add(id, fmt.Sprintf("10.0.1.%d", i+1), false)
-		if c.spare = c.machines[id]; i < coordinators {
-			c.peers[id] = c.spare.address
+func newCluster(t *testing.T, log *zap.Logger, dir string, s site) *cluster {
+	c := &cluster{site: s, t: t, dir: dir, net: simnet.New(cmp.Or(s.latency, time.Millisecond)), log: log, machines: map[string]*machine{}, peers: map[string]string{}}
+	for i := range s.coordinators + 1 {
+		if c.spare = c.add(fmt.Sprint("c", i+1), fmt.Sprint("10.0.1.", i+1)); i < s.coordinators {
+			c.peers[c.spare.id] = c.spare.address
 		}
 	}
 	c.spare.out = true
-	for i := range workers {
-		add(fmt.Sprintf("w%d", i+1), fmt.Sprintf("10.0.2.%d", i+1), true)
-	}
 	c.restartAll()
+	c.addWorkers(s.workers)
 	c.client = c.user()
 	return c
 }
 
+// add adds a machine that does not run yet.
+func (c *cluster) add(id, host string) *machine {
+	m := &machine{id: id, address: host + ":7400", worker: id[0] == 'w', disk: filepath.Join(c.dir, id), speed: cost.TypicalSpeed}
+	if err := os.MkdirAll(m.disk, 0o755); err != nil {
+		c.t.Fatal(err)
+	}
+	if c.rate > 0 {
+		c.net.Rate(host, c.rate)
+	}
+	c.machines[id] = m
+	return m
+}
+
+// addWorkers starts workers on new machines, all at once.
+func (c *cluster) addWorkers(n int) {
+	for range n {
+		number := len(c.machines) - c.coordinators
+		m := c.add(fmt.Sprint("w", number), fmt.Sprint("10.0.2.", number))
+		if c.equip != nil {
+			c.equip(m)
+		}
+		c.start(m)
+	}
+}
+
 // host returns the address of the machine without the port.
 func (m *machine) host() string { return m.address[:len(m.address)-len(":7400")] }
+
+func (m *machine) writeTime() time.Duration { return time.Duration(m.write.Load()) }
 
 // start starts a process with what is on the machine's disk.
 func (c *cluster) start(m *machine) {
@@ -116,11 +151,11 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 	peers[m.id] = m.address
 	conf := coordinator.Config{
 		ID: m.id, Listener: p.port.Listen(m.address), Peers: peers, Join: m == c.spare, DataDir: filepath.Join(m.disk, "data"),
-		Security: secure.Config{Insecure: true, Dialer: p.port}, SentData: m.store, Log: c.log, Kinds: kinds(m),
+		Security: secure.Config{Insecure: true, Dialer: p.port}, SentData: m.store, Log: c.log, Kinds: kinds(m, p), WorkerTTL: c.ttl,
 		Faults: machines.Faults{
 			Full:  m.full.Load,
 			Clock: func() time.Duration { return time.Duration(m.ahead.Load()) },
-			Disk:  func() time.Duration { return time.Duration(m.write.Load()) },
+			Disk:  m.writeTime,
 		},
 	}
 	return func(ctx context.Context) error { return coordinator.Run(ctx, conf) }
@@ -129,8 +164,8 @@ func (c *cluster) coordinator(m *machine, p *process) func(context.Context) erro
 func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
 		ID: m.id, Listen: m.address, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1,
-		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m),
-		Faults: machines.Faults{Full: m.full.Load},
+		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m, p),
+		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }},
 	}
 	for _, other := range c.machines {
 		if !other.worker && !other.out {
@@ -160,6 +195,7 @@ func (c *cluster) stop() {
 	}
 	maps.DeleteFunc(c.machines, func(_ string, m *machine) bool { return m.out })
 	for _, m := range c.machines {
+		m.hung.Store(false)
 		m.now.stop()
 	}
 	for _, m := range c.machines {

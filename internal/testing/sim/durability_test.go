@@ -21,7 +21,7 @@ import (
 // scenario is a cluster of three coordinators with an uploaded job, for faults with coordinates.
 type scenario struct {
 	*cluster
-	dir, calm string
+	calm string
 }
 
 // submit uploads the data and submits the job.
@@ -99,7 +99,7 @@ func TestDurability(t *testing.T) {
 			dir := folder(t)
 			writeData(t, dir)
 			synctest.Test(t, func(t *testing.T) {
-				s := &scenario{newCluster(t, zap.NewNop(), dir, 3, c.workers), dir, calm}
+				s := &scenario{newCluster(t, zap.NewNop(), dir, site{coordinators: 3, workers: c.workers}), calm}
 				c.play(s)
 				s.check(s.client.Close())
 				s.restartAll()

@@ -59,6 +59,7 @@ func (c *cluster) kill(f fault) {
 	if err := os.CopyFS(m.disk, os.DirFS(left)); err != nil {
 		c.t.Error(err)
 	}
+	m.now.killed.Store(true)
 	m.now.port.Close()
 	m.now.stop()
 	c.dead = append(c.dead, m.now)

@@ -12,7 +12,7 @@ import (
 func TestIdleCoordinators(t *testing.T) {
 	dir := folder(t)
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, zap.NewNop(), dir, 3, 0)
+		c := newCluster(t, zap.NewNop(), dir, site{coordinators: 3})
 		defer c.stop()
 		time.Sleep(5 * time.Second)
 		before := c.net.Packets()

@@ -2,14 +2,10 @@ package sim
 
 import (
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // The job that every simulation runs several times.
@@ -19,7 +15,6 @@ const (
 	batch   = 8
 	epochs  = 3
 	lanes   = 4
-	units   = 3
 )
 
 const jobFile = `
@@ -28,7 +23,7 @@ seed: 7
 data: {format: csv, train: train.csv, target: y}
 model:
   - dense: 3
-  - pause
+  - work: 0.1625 # 1.3 s for a step
   - dense: 1
 loss: mse
 optimizer: {adam: {lr: 0.01}}
@@ -38,42 +33,17 @@ lanes: 4
 checkpoint: {every: 4}
 `
 
-// pauseLayer passes everything unchanged, and takes some time for it: in a simulation,
-// arithmetic takes none.
-type pauseLayer struct{ on *machine }
-
-// stepTime is how long the layer takes for the records of a whole step.
-const stepTime = 1300 * time.Millisecond
-
-func kinds(on *machine) nn.Kinds {
-	return nn.Kinds{Layers: []nn.LayerKind{{
-		Entry: nn.Entry{Name: "pause", Class: "activation", Summary: "takes time"},
-		Fit:   func(s *nn.Site) nn.Fitted { return nn.Fitted{Layer: pauseLayer{on}, Out: s.In[0].Shape} },
-	}}}
-}
-
-func (l pauseLayer) Forward(p *nn.Pass) {
-	time.Sleep(stepTime * time.Duration(len(p.Y())) / (batch * units))
-	copy(p.Y(), p.X(0))
-	if bits := l.on.nan.Load(); bits != 0 && len(p.Y()) > 0 {
-		p.Y()[0] = math.Float32frombits(bits)
-	}
-	if l.on.wrong.Load() != 0 && len(p.Y()) > 0 {
-		p.Y()[0] += float32(l.on.wrong.Add(1)) / 64
-	}
-}
-
-func (pauseLayer) Backward(p *nn.Pass) { copy(p.DX(0), p.DY()) }
-
 // writeData writes the job's records.
-func writeData(t *testing.T, dir string) {
+func writeData(t *testing.T, dir string) { writeTable(t, filepath.Join(dir, "train.csv"), records) }
+
+func writeTable(t *testing.T, file string, rows int) {
 	t.Helper()
 	var b strings.Builder
 	b.WriteString("a,b,y\n")
-	for i := range records {
+	for i := range rows {
 		fmt.Fprintf(&b, "%d,%d,%d\n", i%5, i%7, i%5+2*(i%7))
 	}
-	if err := os.WriteFile(filepath.Join(dir, "train.csv"), []byte(b.String()), 0o644); err != nil {
+	if err := os.WriteFile(file, []byte(b.String()), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
