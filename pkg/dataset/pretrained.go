@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -63,7 +64,10 @@ func (s *Spec) LoadTokenizers(root string, known []shard.Tokenizer) ([]shard.Tok
 		if t.Loaded == nil {
 			t.Loaded = loaded[t.Model]
 		}
-		if t.Loaded == nil {
+		if t.Loaded == nil && s.TokenizerFile != "" {
+			t.Model = s.TokenizerFile
+			t.Loaded, err = s.storedTokenizer(root, t.Input)
+		} else if t.Loaded == nil {
 			t.Loaded, err = tokenizer.Load(hub.Locate(s.Scope, root, t.Model))
 		}
 		if err == nil {
@@ -76,6 +80,27 @@ func (s *Spec) LoadTokenizers(root string, known []shard.Tokenizer) ([]shard.Tok
 		all = append(all, t.Tokenizer)
 	}
 	return all, nil
+}
+
+// storedTokenizer reads the tokenizer of a named input from TokenizerFile.
+func (s *Spec) storedTokenizer(root, input string) (*tokenizer.Tokenizer, error) {
+	f, err := s.Scope.Open(s.Scope.Path(root, s.TokenizerFile))
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() // read only: nothing can be lost
+	_, metadata, err := safetensors.ReadHead(f)
+	if err != nil {
+		return nil, err
+	}
+	m, err := shard.CodingOf(metadata)
+	if err != nil {
+		return nil, err
+	}
+	if m == nil || m.Fit.TokenizerOf(input) == nil {
+		return nil, fmt.Errorf("has no tokenizer for the input %s; remove start.standalone", input)
+	}
+	return m.Fit.TokenizerOf(input).Loaded, nil
 }
 
 func (t Tokenizer) check() error {

@@ -28,6 +28,9 @@ type Spec struct {
 	Splitter int
 	// Options are the settings of the format: *IDX, *CSV, …
 	Options Options
+	// TokenizerFile names a model file that holds the pretrained tokenizers. If it is "", they are read
+	// from the files of their models.
+	TokenizerFile string
 	// Scope says which files may be read, and where they lie; nil allows all.
 	Scope *pathscope.Scope
 	// Decoding holds this machine's settings for format images.

@@ -48,6 +48,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	}
 	root.remove("search") // what lockstep tune reads
 	r.openModel(root)
+	openModelFile(root, ps)
 	openData(root)
 	for _, set := range overrides {
 		if strings.HasPrefix(set, "model[") { // as Spec.Models names its fields
@@ -55,6 +56,7 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 		}
 		override(root, set, ps)
 		r.openModel(root)
+		openModelFile(root, ps)
 		openData(root)
 	}
 	listModel(root)
@@ -72,6 +74,9 @@ func (s source) decode(ps *problems) (*Spec, error) {
 		}
 	}
 	d, fields := &decoder{root: root, problems: ps}, withImageSize(root, plainMapping(root))
+	if takesStartModel(root) {
+		onlyFiles(fields)
+	}
 	var wrong nn.Errors
 	if isAuto(root) {
 		d.auto, wrong = splitAuto(root, fields)
@@ -86,6 +91,9 @@ func (s source) decode(ps *problems) (*Spec, error) {
 	spec.Net.Custom = r.Kinds
 	spec.Data.Scope, spec.Start.Scope = r.Scope, r.Scope
 	spec.Data.Decoding = r.Decoding
+	if spec.Start.Standalone {
+		spec.Data.TokenizerFile = spec.Start.Weights
+	}
 	spec.source = &s
 	return spec, nil
 }
@@ -162,7 +170,7 @@ func (d *decoder) data() dataset.Spec {
 		section.Fields[field] = "none"
 	}
 	spec, err := dataset.NewSpec(section)
-	if err == nil && (d.auto == nil || d.Has("outputs")) {
+	if err == nil && (d.auto == nil || d.Has("outputs")) && !takesStartModel(d.root) {
 		var outputs []dataset.Output
 		for _, o := range d.Mappings("outputs") {
 			outputs = append(outputs, dataset.Output{Target: o.Text("target"), Mask: o.Text("mask"), Unscaled: automatic && needsProbabilities(o.Node("loss"))})
@@ -240,7 +248,7 @@ func (d *decoder) checkTarget(s *Spec) {
 	table, isTable := s.Data.Options.(*dataset.CSV)
 	contrastive, open := s.Net.Loss.Kind == "contrastive", hasPretrained(d.root) && !d.Has("loss") && !d.Has("outputs")
 	switch {
-	case s.Data.Options == nil:
+	case s.Data.Options == nil, takesStartModel(d.root):
 	case contrastive && s.Auto != nil:
 		d.fail("loss", "contrastive has no default model; list the layers in model, or name a pretrained one")
 	case !contrastive:

@@ -40,6 +40,14 @@ func (s *Spec) Value(path string) any {
 	return nil
 }
 
+// Copy returns a setting that gives another job the value of a field, with its keys in their order.
+func (s *Spec) Copy(path string) Setting {
+	if n := s.node(path); n != nil {
+		return Setting{path, n}
+	}
+	return Setting{Path: path}
+}
+
 // Keys returns the keys of a mapping, such as "data.columns", in the order of the job file.
 func (s *Spec) Keys(path string) (keys []string) {
 	if n := s.node(path); n != nil {

@@ -48,6 +48,8 @@ func layerTree(l nn.Node) *node {
 // treeOf returns the tree of a field's value.
 func treeOf(v any) *node {
 	switch v := v.(type) {
+	case *node:
+		return v.clone()
 	case int:
 		return &node{value: int64(v)}
 	case map[string]any:

@@ -33,7 +33,7 @@ type Pretrained struct {
 
 func pretrainedEntry() nn.Entry {
 	return nn.Entry{Name: kindPretrained, Class: "block", Summary: "a model from the Hugging Face Hub or a folder, with its weights", Fields: []nn.Field{
-		{Name: "model", Type: nn.TypeText, Required: true, Short: true, Summary: "hf://owner/name[@revision], or a folder"},
+		{Name: "model", Type: nn.TypeText, Required: true, Short: true, Summary: "hf://owner/name[@revision], a folder, or a .safetensors model of lockstep to continue from"},
 		{Name: "output", Type: nn.TypeText, Values: []string{"head", "labels", "embedding", "hidden", "tokens"},
 			Summary: "a new head for the target, the published classifier, one vector per record, a vector per position, or scores for the next token; " +
 				"by default head if the model ends here, else embedding"},
@@ -56,9 +56,13 @@ func (s *Spec) Pinned() bool {
 	return s.Auto == nil && !slices.ContainsFunc(s.Pretrained, func(p Pretrained) bool { return p.Network == nil })
 }
 
-// Models yields the fields that name a pretrained model or its tokenizer, each with that name.
+// Models yields the fields that name a pretrained model or its tokenizer, each with that name. It
+// yields none if the file to start from replaces their files.
 func (s *Spec) Models() iter.Seq2[string, string] {
 	return func(yield func(field, model string) bool) {
+		if s.Start.Standalone || len(s.Pretrained) == 1 && s.Pretrained[0].Model == startModel {
+			return
+		}
 		for _, p := range s.Pretrained {
 			if !yield(p.Path+".model", p.Model) {
 				return
@@ -120,7 +124,7 @@ func openData(root *node) {
 // unless they look like a table.
 func defaultFormat(root *node) {
 	data := root.field("data")
-	if !hasPretrained(root) || data.field("train") == nil || data.field("format") != nil || data.field("target") != nil {
+	if !hasPretrained(root) || takesStartModel(root) || data.field("train") == nil || data.field("format") != nil || data.field("target") != nil {
 		return
 	}
 	if !namesTable(data) {
@@ -202,7 +206,7 @@ func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {
 	if len(n.From) > 0 {
 		p.From = n.From[0]
 	}
-	switch {
+	switch d.checkModelFile(n, p.Model); {
 	case len(wrong) > 0:
 	case !topLevel.MatchString(n.Path):
 		d.fail(repetition.ReplaceAllString(n.Path, ""), "a pretrained model cannot be inside a block; list it in model itself")

@@ -20,6 +20,9 @@ type Start struct {
 	Vocabulary string
 	// SHA256 is the checksum (hex) that the file must have; empty accepts any.
 	SHA256 string
+	// Standalone means that Weights also has the weights and tokenizers of the job's pretrained models,
+	// whose own files are not read.
+	Standalone bool
 	// Rename lists replacements in the names of the file's tensors, applied in order.
 	Rename []Rename
 	// Skip matches the whole names, in the file, of tensors to leave out.
@@ -61,11 +64,13 @@ func (s *Start) Fields() iter.Seq2[string, string] {
 func startFields() []nn.Field {
 	return []nn.Field{
 		{Name: "weights", Type: nn.TypeText, Required: true,
-			Summary: "a .safetensors or .onnx file; tensors are loaded by name, and the others are initialized at random"},
+			Summary: "a .safetensors or .onnx file; tensors are loaded by name, and the others are initialized at random. The job inherits how a model of lockstep reads its input"},
 		{Name: "vocabulary", Type: nn.TypeText,
 			Summary: "for an embedding that another program trained: a file with the token of each row, one per line, or a .json object from tokens to rows"},
 		{Name: "sha256", Type: nn.TypeText,
 			Summary: "the checksum of the weights, followed by the vocabulary if there is one; filled in when the job is submitted, so that all workers start alike"},
+		{Name: "standalone", Type: nn.TypeBoolean, Default: false,
+			Summary: "the file also has the weights and tokenizers of the pretrained models, whose own files are not read; filled in for `model: FILE`"},
 		{Name: "skip", Type: nn.TypeTexts,
 			Summary: "regular expressions that match the whole names of tensors not to load, such as those of the old head"},
 		{Name: "rename", Type: nn.TypeMappings, Summary: "replacements in the file's tensor names, applied in order", Fields: []nn.Field{
@@ -80,7 +85,8 @@ var sha256Form = regexp.MustCompile(`^[0-9a-f]{64}$`)
 // start returns the weights to start from.
 func (d *decoder) start() Start {
 	a := d.Mapping("start")
-	s := Start{Weights: a.Text("weights"), Vocabulary: a.Text("vocabulary"), SHA256: a.Text("sha256"), Skip: d.patterns("start.skip", a.Texts("skip"))}
+	s := Start{Weights: a.Text("weights"), Vocabulary: a.Text("vocabulary"), SHA256: a.Text("sha256"), Standalone: a.Bool("standalone"),
+		Skip: d.patterns("start.skip", a.Texts("skip"))}
 	if s.SHA256 != "" && !sha256Form.MatchString(s.SHA256) {
 		d.fail("start.sha256", "expected 64 digits of 0-9 and a-f, got %q", s.SHA256)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -18,7 +19,7 @@ import (
 // metaJob is the metadata of a model file that describes the network, and how records are
 // read, as a job file. Files of releases before 0.2 lack it, those of other programs also
 // shard.MetaInput and shard.MetaFit.
-const metaJob = "lockstep.job"
+const metaJob = startmodel.MetaJob
 
 var (
 	// ErrNoJob means that a model file does not say which network its weights are of.

@@ -1,14 +1,14 @@
 package model
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -17,7 +17,7 @@ import (
 )
 
 // metaProvenance is the metadata of a model file that holds its Provenance, as JSON.
-const metaProvenance = "lockstep.provenance"
+const metaProvenance = startmodel.MetaProvenance
 
 // Unnamed stands for every local path in the job of a Provenance.
 const Unnamed = "unnamed"
@@ -41,16 +41,16 @@ type DataDigest struct {
 	SHA256  string `json:"sha256"`
 	// Shards has the beginning of each shard's checksum, to find where two versions differ.
 	Shards []string `json:"shards"`
+	// Isolated is set as prepare.Job.Isolated says.
+	Isolated bool `json:"isolated,omitempty"`
 }
 
 // DigestOf returns the digest of a split.
 func DigestOf(m *shard.Manifest) DataDigest {
-	d, all := DataDigest{Records: m.Records}, sha256.New()
+	d := DataDigest{Records: m.Records, SHA256: startmodel.Digest(m)}
 	for _, s := range m.Shards {
-		all.Write([]byte(s.SHA256))
 		d.Shards = append(d.Shards, s.SHA256[:min(len(s.SHA256), 8)])
 	}
-	d.SHA256 = hex.EncodeToString(all.Sum(nil))
 	return d
 }
 
@@ -65,7 +65,9 @@ func ProvenanceOf(j *prepare.Job) (*Provenance, error) {
 	}
 	p := &Provenance{Edition: buildinfo.Edition, Job: string(spec.Canonical()), Data: map[shard.Split]DataDigest{}}
 	for name, s := range j.Splits() {
-		p.Data[name] = DigestOf(s.Manifest)
+		d := DigestOf(s.Manifest)
+		d.Isolated = slices.Contains(j.Isolated, name)
+		p.Data[name] = d
 	}
 	return p, nil
 }

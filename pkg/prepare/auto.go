@@ -37,8 +37,11 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 	if err != nil {
 		return nil, nil, spec.Explain(err)
 	}
-	spec, err = a.apply()
-	return spec, a.table, err
+	completed, err := a.apply()
+	if err == nil && spec.Start.Weights != "" {
+		completed, err = adoptAuto(spec, completed, root)
+	}
+	return completed, a.table, err
 }
 
 // auto collects the settings of an automatic job. Each format has a file auto_FORMAT.go.

@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -29,13 +30,15 @@ type Downloads struct {
 }
 
 // Pin downloads the pretrained models of a job, and returns the job with everything that follows
-// from their files: commit, checksum, configuration, output, mode and preprocessing. It reads no
-// data. A job with a Scope, as on a coordinator, downloads nothing.
+// from their files: commit, checksum, configuration, output, mode and preprocessing, and with what it
+// inherits from its start model. It reads no data.
+// A job with a Scope, as on a coordinator, downloads nothing.
 func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, error) {
-	if len(spec.Pretrained) == 0 {
-		return spec, nil
+	spec, start, err := inherit(spec, root)
+	if err != nil || len(spec.Pretrained) == 0 || spec.Start.Standalone {
+		return spec, err
 	}
-	p := &pinner{draft: draft{Spec: spec}, root: root, downloads: downloads, opened: map[string]*source{}}
+	p := &pinner{draft: draft{Spec: spec}, root: root, start: start, downloads: downloads, opened: map[string]*source{}}
 	for _, entry := range spec.Pretrained {
 		if err := p.pin(ctx, entry); err != nil {
 			if !errors.As(err, new(nn.Error)) {
@@ -60,6 +63,7 @@ func (e fieldError) FieldPath() (path, message string) { return e.path, e.Error(
 type pinner struct {
 	draft
 	root      string
+	start     *startmodel.Model
 	downloads Downloads
 	opened    map[string]*source // by the name in the job
 
@@ -126,6 +130,7 @@ func (p *pinner) chooseOptions(e *entry) error {
 		e.Mode = pretrained.LoRA
 	}
 	rulesOfJob(p.Spec, kind).options(p.Spec, e)
+	p.inheritOptions(e)
 	p.chosen = append(p.chosen, e.Options)
 	p.set(e.Path+".output", string(e.Output))
 	p.set(e.Path+".mode", string(e.Mode))

@@ -17,6 +17,8 @@
 // result, Job.Spec, is a complete job that gives the same bits when it is run again. For "model: auto", New
 // begins with Complete, which chooses the model from the data.
 //
+// A job that starts from a model of lockstep inherits from it what it leaves open. Pin does that too.
+//
 // New and Fit end in the same plan, so what a coordinator accepted, workers can train.
 // Errors that concern the job file are job.Problems, with line and column.
 //
@@ -30,7 +32,9 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -55,6 +59,9 @@ type Job struct {
 	Inference *nn.Plan
 	// Start says which tensors start from a file; nil if the job names none.
 	Start *weights.Report
+	// Isolated lists the splits that are known to leak nothing from earlier training: held-out splits that
+	// the start model was not trained on, and the training split if it was trained on no other records.
+	Isolated []shard.Split
 	// Data says what New read; nil from Fit.
 	Data *dataset.Summary
 	// Table has the inferred columns if New completed an automatic job for a table; otherwise nil.
@@ -103,6 +110,8 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
+	start, _ := startmodel.Read(spec, root) // OriginOf reports an error
+	spec = keepSplitter(spec, start)
 	old, err := weights.OriginOf(&spec.Start, root)
 	if err != nil {
 		return nil, spec.Explain(err)
@@ -122,6 +131,8 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	if err != nil {
 		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
 	}
+	j.isolate(start)
+	seen.Warnings = slices.Concat(seen.Warnings, differences(spec, start), j.leaks(start))
 	j.Data, j.Table = seen, table
 	return j, nil
 }
@@ -175,6 +186,11 @@ func refit(spec *job.Spec, root string, data dataset.Manifests, start func(*Job)
 	if err != nil {
 		return nil, err
 	}
+	old, err := startmodel.Read(spec, root)
+	if err != nil {
+		return nil, spec.Explain(fieldError{"start.weights", err})
+	}
+	j.isolate(old)
 	return j, nil
 }
 

@@ -132,7 +132,7 @@ func (g *growth) extend(t *safetensors.Tensor, name string, want []int) bool {
 	}
 	g.more = g.more || fill == meanRow
 	g.wider = g.wider || fill != meanRow
-	if len(t.F32) > 0 { // an outline has no elements
+	if widen(t); len(t.F32) > 0 { // an outline has no elements
 		t.F32 = gather(t.F32, t.Shape, axis, places(from, to), fill)
 	}
 	t.Shape = want

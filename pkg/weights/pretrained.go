@@ -25,9 +25,9 @@ func Outline(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest) (
 }
 
 func initial(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest, elements bool) ([]nn.Tensor, *Report, error) {
-	tensors, r, err := fromStart(&spec.Start, root, plan, data, elements)
-	if err != nil {
-		return nil, nil, err
+	tensors, r, err := fromStart(spec, root, plan, data, elements)
+	if err != nil || spec.Start.Standalone {
+		return tensors, r, err
 	}
 	for _, p := range spec.Pretrained {
 		if p.Tie != "" {

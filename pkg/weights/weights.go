@@ -31,6 +31,9 @@ type Report struct {
 	// Unused lists the tensors of the file, by their names there, that the network does not
 	// have or that the job skips.
 	Unused []string `json:"unused"`
+	// Merged lists the layers whose LoRA adapters in the file were added to their weights, because the
+	// network has none there, or others.
+	Merged []string `json:"merged,omitempty"`
 	// NewInputs is the number of words or columns of the data that the file does not know,
 	// NewClasses lists such classes. Their parameters start as growth says.
 	NewInputs  int      `json:"new_inputs,omitempty"`
@@ -68,7 +71,7 @@ func Start(s *job.Start, root string, plan *nn.Plan) (*nn.Plan, *Report, error) 
 // of the training data, or nil, says which of their words and classes the file does not
 // know. Errors are of type *Error, to which job.Spec.Explain adds line and column.
 func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.Plan, *Report, error) {
-	used, r, err := fromStart(s, root, plan, data, true)
+	used, r, err := fromStart(&job.Spec{Start: *s}, root, plan, data, true)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -83,7 +86,8 @@ func Load(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest) (*nn.P
 }
 
 // fromStart returns the tensors of the start section's file that the network has, with or without their elements.
-func fromStart(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest, elements bool) ([]nn.Tensor, *Report, error) {
+func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest, elements bool) ([]nn.Tensor, *Report, error) {
+	s := &spec.Start
 	if s.Weights == "" {
 		return nil, nil, nil
 	}
@@ -107,6 +111,9 @@ func fromStart(s *job.Start, root string, plan *nn.Plan, data *shard.Manifest, e
 	g, err := newGrowth(plan, metadata, vocabulary, data)
 	if err != nil {
 		return nil, nil, bad("start.weights", "%s: %v", s.Weights, err)
+	}
+	if tensors, err = r.mergeAdapters(spec, tensors, metadata, plan); err != nil {
+		return nil, nil, err
 	}
 	used, err := r.match(s, tensors, plan.Tensors(), g)
 	if err != nil {
@@ -173,7 +180,7 @@ func read(s *job.Start, root string, digest io.Writer, elements bool) (tensors [
 	case filepath.Ext(s.Weights) == ".onnx":
 		tensors, err = ofONNX(s.Scope, s.Scope.Path(root, s.Weights), hashed(f), hashed)
 	case elements:
-		tensors, metadata, err = safetensors.ReadSized(hashed(f), info.Size())
+		tensors, metadata, err = safetensors.ReadBF16(hashed(f), info.Size())
 	default:
 		tensors, metadata, err = safetensors.ReadOutline(hashed(f))
 	}
@@ -181,8 +188,8 @@ func read(s *job.Start, root string, digest io.Writer, elements bool) (tensors [
 		return nil, nil, bad("start.weights", "%s: %v", f.Name(), err)
 	}
 	for i, t := range tensors {
-		if !elements && (t.F32 != nil || t.BF16 != nil) {
-			tensors[i].F32, tensors[i].BF16 = []float32{}, nil
+		if !elements && t.F32 != nil {
+			tensors[i].F32 = []float32{}
 		}
 	}
 	return tensors, metadata, nil
@@ -224,7 +231,7 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 			continue
 		case !ok || !has:
 			r.Unused = append(r.Unused, t.Name)
-		case t.DType() != safetensors.F32:
+		case !isFloat(&t):
 			wrong = append(wrong, fmt.Sprintf("%s is of type %s, but weights are floating-point numbers", t.Name, t.DType()))
 		case sources[name] != "":
 			wrong = append(wrong, fmt.Sprintf("%s and %s both match %s", sources[name], t.Name, name))
@@ -235,7 +242,7 @@ func (r *Report) match(s *job.Start, file []safetensors.Tensor, network []nn.Ten
 		case !slices.Equal(t.Shape, want):
 			wrong = append(wrong, fmt.Sprintf("%s has shape %s, but %s of the network has %s", t.Name, shape(t.Shape), name, shape(want)))
 		default:
-			used = append(used, nn.Tensor{Name: name, Shape: t.Shape, F32: t.F32})
+			used = append(used, nn.Tensor{Name: name, Shape: t.Shape, F32: t.F32, BF16: t.BF16})
 		}
 		sources[name] = t.Name
 	}
@@ -269,6 +276,9 @@ func (r *Report) Warning() string {
 // Lines returns the report as lines of text.
 func (r *Report) Lines() []string {
 	lines := []string{fmt.Sprintf("start: %d of %d tensors of the network come from %s", len(r.Started), len(r.Started)+len(r.Drawn), r.File)}
+	if len(r.Merged) > 0 {
+		lines = append(lines, fmt.Sprintf("start: the LoRA adapters of %s are merged into the weights of %d layers", r.File, len(r.Merged)))
+	}
 	if len(r.Drawn) > 0 {
 		lines = append(lines, "start: not in the file, so they start from random values: "+abbreviate(r.Drawn))
 	}

@@ -65,7 +65,7 @@ func resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (
 
 // usesHub reports whether a job has a model from the hub.
 func usesHub(spec *job.Spec) bool {
-	return slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return hub.IsRef(p.Model) })
+	return !spec.Start.Standalone && slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return hub.IsRef(p.Model) })
 }
 
 // addColumns adds the flags that name the columns which a published model reads.
@@ -147,9 +147,11 @@ func printResolved(out io.Writer, spec *job.Spec) error {
 		return nil
 	}
 	var omit []job.Setting
-	for field := range spec.Models() {
-		entry := strings.TrimSuffix(field, "model")
-		omit = append(omit, job.Setting{Path: entry + "sha256"}, job.Setting{Path: entry + "config"})
+	for _, p := range spec.Pretrained {
+		omit = append(omit, job.Setting{Path: p.Path + ".sha256"}, job.Setting{Path: p.Path + ".config"})
+	}
+	for i := range spec.Data.Tokenizers() {
+		omit = append(omit, job.Setting{Path: fmt.Sprintf("data.tokenizers[%d].sha256", i)})
 	}
 	short, err := spec.With(omit...)
 	if err != nil {

@@ -1,0 +1,187 @@
+package prepare
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// adopt returns the job with the whole network of its start model, for "model: FILE". It takes its
+// splits and its training from another job, which may be nil.
+func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
+	old := h.old.Job
+	if old == nil {
+		return nil, h.Explain(nn.Error{Path: "start.weights", Msg: h.Start.Weights +
+			" does not describe its network, as files of other programs and of the first release do not; list the layers in model, and name the file in start.weights"})
+	}
+	if given := h.Value("data.format"); given != nil && given != old.Data.Format && (given != "table" || old.Data.Format != "csv") {
+		return nil, h.Explain(nn.Error{Path: "data.format", Msg: fmt.Sprintf("is %v, but %s reads data of format %s; remove format", given, h.Start.Weights, old.Data.Format)})
+	}
+	var fields []nn.Field
+	for _, key := range old.Keys("data") {
+		fields = append(fields, flattenKeys(old, "data."+key)...)
+	}
+	h.replace("data.format", old.Value("data.format"))
+	h.inheritData(fields)
+	h.inheritVersions()
+	h.inheritLoss()
+	h.copy(old, "recipe")
+	if err := h.adoptLayers(); err != nil {
+		return nil, h.Explain(err)
+	}
+	h.adoptSplits(training)
+	h.adoptTraining(training)
+	return h.apply()
+}
+
+// flattenKeys returns a field of the data section, or each option of its image columns.
+func flattenKeys(spec *job.Spec, path string) (all []nn.Field) {
+	if path != "data.image" {
+		return []nn.Field{{Name: path}}
+	}
+	for _, key := range spec.Keys(path) {
+		all = append(all, nn.Field{Name: path + "." + key})
+	}
+	return all
+}
+
+// adoptAuto replaces the layers that were chosen for an automatic job by those of its start model, if
+// the job is for the same task. Other layers would not fit the weights, as they depend on the data.
+func adoptAuto(spec, completed *job.Spec, root string) (*job.Spec, error) {
+	old, _ := startmodel.Read(spec, root) // loading the weights reports an error
+	h := &heir{draft{Spec: spec}, old}
+	if !h.sameFormat() || len(spec.Start.Skip)+len(spec.Start.Rename) > 0 || len(completed.Pretrained) != len(old.Job.Pretrained) && len(completed.Pretrained) > 0 ||
+		!slices.Equal(texts(spec.Value("data.target")), texts(old.Job.Value("data.target"))) {
+		return completed, nil
+	}
+	h.copy(completed, "checkpoint")
+	return h.adopt(completed)
+}
+
+// adoptLayers copies the layers. The options of "model: {pretrained: FILE, …}" apply to all pretrained entries.
+func (h *heir) adoptLayers() error {
+	old := h.old.Job
+	h.settings = append(h.settings, old.Copy("model"))
+	h.openLastLayer()
+	const own = "model[0].pretrained"
+	options := slices.DeleteFunc(h.Keys(own), func(key string) bool { return key == "model" })
+	if len(old.Pretrained) == 0 {
+		if len(options) > 0 {
+			return nn.Error{Path: own + "." + options[0], Msg: fmt.Sprintf("is for pretrained models, but %s has none; remove it", h.Start.Weights)}
+		}
+		return nil
+	}
+	h.replace("start.standalone", true)
+	for _, p := range old.Pretrained {
+		switch adapts := h.Has(own+".rank") || h.Has(own+".alpha"); {
+		case adapts && !h.Has(own+".mode"):
+			h.replace(p.Path+".mode", string(pretrained.LoRA))
+		case h.Has(own+".mode") && h.Value(own+".mode") != string(pretrained.LoRA):
+			h.replace(p.Path+".rank", nil)
+			h.replace(p.Path+".alpha", nil)
+		}
+		if h.Has(own+".rank") && h.Pretrained[0].Rank != p.Rank {
+			h.replace(p.Path+".alpha", nil)
+		}
+		for _, key := range options {
+			h.replace(p.Path+"."+key, h.Value(own+"."+key))
+		}
+	}
+	return h.adoptLength()
+}
+
+// openLastLayer leaves the size of a last dense layer of class scores to the data, which may have more classes.
+func (h *heir) openLastLayer() {
+	layers, _ := h.old.Job.Value("model").(list)
+	path, classes := fmt.Sprintf("model[%d].dense", len(layers)-1), int64(len(h.old.Data.ClassNames()))
+	switch {
+	case h.old.Job.Net.Loss.Kind != "cross_entropy" || classes == 0:
+	case h.old.Job.Value(path) == classes:
+		h.replace(path, object{})
+	case h.old.Job.Value(path+".units") == classes:
+		h.replace(path+".units", nil)
+	}
+}
+
+// adoptLength gives the pretrained tokenizers the job's own data.length.
+func (h *heir) adoptLength() error {
+	length, given := h.Value("data.length").(int64)
+	if !given {
+		return nil
+	}
+	for _, p := range h.old.Job.Pretrained {
+		if limit := p.Network.MaxLength; p.Network.Vocabulary > 0 && int(length) > limit {
+			return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, h.Start.Weights, limit)}
+		}
+	}
+	for i := range h.old.Job.Data.Tokenizers() {
+		h.replace(fmt.Sprintf("data.tokenizers[%d].length", i), int(length))
+	}
+	return nil
+}
+
+// adoptSplits copies the splits that are held out of the training file.
+func (h *heir) adoptSplits(from *job.Spec) {
+	if from == nil {
+		return
+	}
+	inFile := func(f dataset.Files) bool { return f.Path == "" && f.Images == "" }
+	if inFile(from.Data.Test) {
+		h.copy(from, "data.test")
+	}
+	if inFile(from.Data.Validation) {
+		h.copy(from, "data.validation")
+	}
+}
+
+// adoptTraining copies how the model was trained. Pretrained models keep their defaults for the optimizer
+// and the length, which depend on the mode and the data.
+func (h *heir) adoptTraining(from *job.Spec) {
+	old := h.old.Job
+	batch := old
+	if from != nil && from.Has("global_batch") {
+		batch = from
+	}
+	if h.copy(batch, "global_batch"); h.Has("global_batch") {
+		h.set("lanes", min(batch.Lanes, h.GlobalBatch))
+	} else {
+		h.set("lanes", batch.Lanes)
+	}
+	if from != nil {
+		h.copy(from, "augment")
+		if h.sets("data.validation") || h.sets("data.test") && !from.Has("data.validation") {
+			h.copy(from, "early_stop")
+		}
+	}
+	if len(old.Pretrained) > 0 {
+		return
+	}
+	if from != nil {
+		h.adoptOptimizer(from)
+		if h.copy(from, "schedule", "groups"); !h.Has("epochs") && !h.Has("steps") {
+			h.copy(from, "epochs", "steps")
+		}
+	}
+	if h.set("optimizer", "adam"); !h.sets("steps") { // the file has no provenance
+		h.set("epochs", 10)
+	}
+}
+
+// adoptOptimizer copies the optimizer, or the fields that the job's own of the same kind leaves open.
+func (h *heir) adoptOptimizer(from *job.Spec) {
+	own, old := h.Net.Optimizer, from.Net.Optimizer
+	if own.Kind != old.Kind {
+		h.copy(from, "optimizer")
+		return
+	}
+	fields := object{}
+	maps.Copy(fields, old.Fields)
+	maps.Copy(fields, own.Fields)
+	h.replace("optimizer", object{own.Kind: fields})
+}

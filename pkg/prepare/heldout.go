@@ -1,0 +1,61 @@
+package prepare
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// keepSplitter returns the job with the first splitter if its start model had that, so that the same
+// data are split as they were.
+func keepSplitter(spec *job.Spec, old *startmodel.Model) *job.Spec {
+	drawn := spec.Data.Test.Fraction+spec.Data.Validation.Fraction > 0
+	first := old.Data != nil && old.Data.Fit.Splitter == 0 && !old.Imported() && (old.Training == nil || old.Training.Data.Splitter == 1)
+	if !drawn || !first || spec.Data.Splitter != 0 || spec.Has("data.splitter") || !dataset.Has(spec.Data.Format, "splitter") {
+		return spec
+	}
+	if with, err := spec.With(job.Setting{Path: "data.splitter", Value: 1}); err == nil { // it lacks some kinds of split
+		return with
+	}
+	return spec
+}
+
+// isolate sets Isolated. Weights of another program or for another format of data count as trained on other records.
+func (j *Job) isolate(old *startmodel.Model) {
+	if j.Spec.Start.Weights == "" {
+		return
+	}
+	unrelated := old.Data == nil || old.Job != nil && old.Job.Data.Format != j.Spec.Data.Format
+	for name, s := range j.Splits() {
+		if unrelated || old.Isolates(name, s.Manifest, j.Train.Manifest) {
+			j.Isolated = append(j.Isolated, name)
+		}
+	}
+}
+
+// leaks returns a warning for each held-out split that the start model may have been trained on.
+func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
+	for name := range j.Splits() {
+		if name == shard.Train || j.Spec.Start.Weights == "" || slices.Contains(j.Isolated, name) {
+			continue
+		}
+		files := map[shard.Split]dataset.Files{shard.Test: j.Spec.Data.Test, shard.Validation: j.Spec.Data.Validation}[name]
+		cause, remedy := "its data or their splits were not those of this job", fmt.Sprintf("name a file of records that it has never seen in data.%s", name)
+		switch {
+		case old.Splits == nil:
+			cause, remedy = "it does not record its data", "keep its data and their splits unchanged, or "+remedy
+		case old.Splits[shard.Train].SHA256 == startmodel.Digest(j.Train.Manifest):
+			cause = "it continued another model, whose data may have differed"
+		}
+		if files.Path != "" || files.Images != "" {
+			remedy = "make sure that they are new to it"
+		}
+		all = append(all, dataset.Warning{Field: "data." + string(name), Message: fmt.Sprintf(
+			"%s may have been trained on some of the %s records, as %s; the result would then look too good; %s", j.Spec.Start.Weights, name, cause, remedy)})
+	}
+	return all
+}

@@ -1,0 +1,255 @@
+package prepare
+
+import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// heir fills in what a job leaves open from the model that it starts from, so that it starts as that
+// model ended. docs/continuing.md states the rules.
+type heir struct {
+	draft
+	old *startmodel.Model
+}
+
+// inherit returns the job with the settings of its start model, and that model. Pinning inherits the
+// options of pretrained entries.
+func inherit(spec *job.Spec, root string) (*job.Spec, *startmodel.Model, error) {
+	old, err := startmodel.Read(spec, root)
+	h := &heir{draft{Spec: spec}, old}
+	if spec.TakesStartModel() {
+		if err = cmp.Or(err, old.Err); err == nil {
+			spec, err = h.adopt(old.Training)
+			return spec, old, err
+		}
+		return nil, nil, spec.Explain(nn.Error{Path: "start.weights", Msg: fmt.Sprintf("%s is not a model to continue from: %v", spec.Start.Weights, err)})
+	}
+	if old.Data == nil { // loading the weights reports a file that cannot be read
+		return spec, old, nil
+	}
+	h.inheritVersions()
+	if h.sameFormat() {
+		h.inheritData(h.encodingFields())
+	}
+	if h.sameTask() {
+		h.inheritLoss()
+	}
+	if len(h.settings) > 0 {
+		if with, err := h.apply(); err == nil { // otherwise the job contradicts them, and differences names them
+			spec = with
+		}
+	}
+	return spec, old, nil
+}
+
+// sameFormat reports whether the start model has a job, with data of this job's format.
+func (h *heir) sameFormat() bool {
+	format := func(s *job.Spec) string {
+		if len(s.Pretrained) > 0 && predictsTokens(s) { // as pinning decides
+			return "language"
+		}
+		return s.Data.Format
+	}
+	return h.old.Job != nil && format(h.old.Job) == format(h.Spec)
+}
+
+// sameTask reports whether the job keeps the output of its start model.
+func (h *heir) sameTask() bool {
+	_, output := h.old.Keeps(&h.Start)
+	return output && h.sameFormat() && h.Contrastive() == h.old.Job.Contrastive()
+}
+
+// encodingFields returns the fields of the data section that say how records become numbers, as far as
+// the start weights depend on them. All fields that are not listed here are such.
+func (h *heir) encodingFields() (fields []nn.Field) {
+	ofJob := []string{"name", "train", "test", "validation", "splitter", "stride", "season", "broken", // which records there are
+		"header", "names", "separator", "quotes", "encoding", "sheet", "decimal", "dates", "missing_words", "coerce", // how files are written
+		"target", "columns", "inputs", "weight", "time", "by", "regular", // which columns they have
+		"positive", "normalise_target", "tokenizer", "decoder", "tokenizers"} // what the fit or pinning keeps
+	input, _ := h.old.Keeps(&h.Start)
+	for _, e := range dataset.Catalogue() {
+		if e.Class != "format" || e.Name != h.old.Job.Data.Format {
+			continue
+		}
+		for _, f := range e.Fields {
+			switch ofOutput := f.Name == "horizon" || f.Name == "classes"; {
+			case slices.Contains(ofJob, f.Name), ofOutput && !h.sameTask(), !ofOutput && !input:
+			default:
+				fields = append(fields, flatten("data", f)...)
+			}
+		}
+	}
+	return fields
+}
+
+// flatten returns a field, or the parts of a mapping, named by their paths.
+func flatten(parent string, f nn.Field) (all []nn.Field) {
+	if f.Name = parent + "." + f.Name; f.Type != nn.TypeMapping {
+		return []nn.Field{f}
+	}
+	for _, part := range f.Fields {
+		all = append(all, flatten(f.Name, part)...)
+	}
+	return all
+}
+
+// copy gives a field the value that it has in another job, unless the job has its own.
+func (h *heir) copy(from *job.Spec, paths ...string) {
+	for _, path := range paths {
+		if from.Has(path) && !h.sets(path) {
+			h.settings = append(h.settings, from.Copy(path))
+		}
+	}
+}
+
+// inheritData copies fields of the data section. Pixels are normalized in only one of two ways.
+func (h *heir) inheritData(fields []nn.Field) {
+	for _, f := range fields {
+		switch f.Name {
+		case "data.mean", "data.std":
+			if h.Value("data.normalise") == true {
+				continue
+			}
+		case "data.normalise":
+			if h.Has("data.mean") || h.Has("data.std") {
+				continue
+			}
+		}
+		h.copy(h.old.Job, f.Name)
+	}
+}
+
+// inheritVersions keeps the first versions of the tokenizer and the image decoder for a model that had them.
+func (h *heir) inheritVersions() {
+	if input, _ := h.old.Keeps(&h.Start); !input || h.Start.Vocabulary != "" {
+		return
+	}
+	fit, format := h.old.Data.Fit, h.Data.Format
+	if h.sameFormat() || h.TakesStartModel() {
+		format = h.old.Job.Data.Format
+	}
+	if len(fit.Vocabulary) > 0 && fit.Tokenizer <= 1 && dataset.Has(format, "tokenizer") {
+		h.set("data.tokenizer", 1)
+	}
+	if len(fit.Classes) > 0 && len(h.old.Data.Input.Shape) == 3 && fit.Decoder <= 1 && format == "images" {
+		h.set("data.decoder", 1)
+	}
+}
+
+// inheritLoss copies the loss, and the metrics that go with it.
+func (h *heir) inheritLoss() {
+	old := h.old.Job
+	if !h.Has("loss") && !h.Has("outputs") {
+		h.copy(old, "loss", "outputs", "metrics")
+	}
+}
+
+// inheritOptions gives an entry the options that it had in the start model, where the job has none.
+// The mode is not one of them: it says how the job trains, not what the model computes.
+func (p *pinner) inheritOptions(e *entry) {
+	h := &heir{p.draft, p.start}
+	old := h.entryOf(e.Pretrained)
+	if old == nil {
+		return
+	}
+	given := func(field string) bool { return p.Has(e.Path + "." + field) }
+	if old.Mode == pretrained.LoRA && e.Tie == "" && (!given("rank") || e.Rank == old.Rank) {
+		if e.Rank = old.Rank; !given("alpha") {
+			e.Alpha = old.Alpha
+		}
+	}
+	if !h.sameEnd(e.Pretrained, *old) || given("output") && asHead(e.Output) != asHead(old.Output) {
+		return
+	}
+	if !given("output") {
+		e.Output = asHead(old.Output)
+	}
+	if !given("pooling") {
+		e.Options.Pooling = old.Pooling
+	}
+	if e.Output == pretrained.Embedding {
+		p.set(e.Path+".normalize", old.Normalize)
+	}
+}
+
+// asHead returns Head for a published classifier, whose layers are the same, and which can then learn new classes.
+func asHead(o pretrained.Output) pretrained.Output {
+	if o == pretrained.Labels {
+		return pretrained.Head
+	}
+	return o
+}
+
+// entryOf returns the pretrained entry of the start model that has the same name, or nil.
+func (h *heir) entryOf(p job.Pretrained) *job.Pretrained {
+	if h.old == nil || h.old.Job == nil {
+		return nil
+	}
+	all := h.old.Job.Pretrained
+	if i := slices.IndexFunc(all, func(old job.Pretrained) bool { return old.Name == p.Name }); i >= 0 {
+		return &all[i]
+	}
+	return nil
+}
+
+// sameEnd reports whether the layers that read an entry's backbone come from the start model too.
+func (h *heir) sameEnd(p, old job.Pretrained) bool {
+	return p.Last == old.Last && (!p.Last || h.sameTask())
+}
+
+// differences returns a warning for each setting by which a resolved job computes something else than its start model.
+func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) {
+	h := &heir{draft{Spec: spec}, old}
+	compare := func(path string, now, then any) {
+		if now, then := brief(now), brief(then); now != then {
+			all = append(all, dataset.Warning{Field: path, Message: fmt.Sprintf(
+				"is %s, but %s was trained with %s, so the job does not start as that model ended; remove the field to inherit it", now, spec.Start.Weights, then)})
+		}
+	}
+	if h.sameFormat() {
+		for _, f := range h.encodingFields() {
+			if !slices.Contains([]string{"data.length", "data.vocabulary", "data.unknown", "data.missing"}, f.Name) { // the same records stay the same
+				compare(f.Name, valueOr(spec, f), valueOr(old.Job, f))
+			}
+		}
+	}
+	for _, p := range spec.Pretrained {
+		if then := h.entryOf(p); then != nil && h.sameEnd(p, *then) {
+			compare(p.Path+".output", asHead(p.Output), asHead(then.Output))
+			compare(p.Path+".pooling", p.Pooling, then.Pooling)
+			compare(p.Path+".normalize", p.Normalize, then.Normalize)
+		}
+	}
+	return all
+}
+
+// valueOr returns the value of a field, or its default.
+func valueOr(spec *job.Spec, f nn.Field) any {
+	if spec.Has(f.Name) {
+		return spec.Value(f.Name)
+	}
+	return f.Default
+}
+
+// brief returns a value as short text that is the same for all ways to write it.
+func brief(value any) string {
+	if items, ok := value.(list); ok && len(items) > 0 && !slices.ContainsFunc(items, func(v any) bool { return brief(v) != brief(items[0]) }) {
+		value = items[0]
+	}
+	text := fmt.Sprint(value)
+	switch {
+	case value == nil || text == "":
+		return "the default"
+	case len(text) > 60:
+		return fmt.Sprintf("a text of %d bytes (CRC %08x)", len(text), crc32.ChecksumIEEE([]byte(text)))
+	}
+	return text
+}
