@@ -11,7 +11,6 @@ import random
 from collections.abc import Callable
 from typing import Any
 
-import pandas as pd
 import polars as pl
 import pyarrow as pa
 
