@@ -83,7 +83,7 @@ func modelsOf(spec *job.Spec) map[string]string {
 }
 
 // hubFile matches the path of a file of a model from the Hugging Face Hub.
-var hubFile = regexp.MustCompile(`^(hf://[^@]+@[0-9a-f]{40})/(.+)$`)
+var hubFile = regexp.MustCompile(`^(hf://[^@]+@(?:[0-9a-f]{40}|[0-9a-f]{64}))/(.+)$`)
 
 // splitHubFile returns the model and the file that a path of an Upload names, if it is of that form.
 func splitHubFile(path string) (ref hub.Ref, file string, ok bool) {

@@ -29,14 +29,20 @@ func (r repoCache) absent(commit, name string) string {
 	return filepath.Join(r.dir, ".no_exist", commit, name)
 }
 
+func (r repoCache) unconfirmed(commit, name string) string {
+	return filepath.Join(r.dir, ".no_exist_unconfirmed", commit, name)
+}
+
+func (r repoCache) tree(commit string) string { return filepath.Join(r.dir, "trees", commit+".json") }
+
 // commit returns the commit of a revision, and whether it has a snapshot folder.
 func (r repoCache) commit(revision string) (string, bool) {
-	if !commitPattern.MatchString(revision) {
+	if !hashPattern.MatchString(revision) {
 		stored, _ := os.ReadFile(r.ref(revision)) // unreadable is as good as absent
 		revision = strings.TrimSpace(string(stored))
 	}
 	_, err := os.Stat(r.snapshot(revision))
-	return revision, err == nil && commitPattern.MatchString(revision)
+	return revision, err == nil && hashPattern.MatchString(revision)
 }
 
 // setCommit creates the snapshot folder and points the revision to it. It writes nothing if the

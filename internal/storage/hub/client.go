@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 var (
@@ -27,6 +28,7 @@ type Client struct {
 	cfg      Config
 	endpoint *url.URL
 	symlink  func(target, name string) error
+	sleep    func(context.Context, time.Duration) error
 }
 
 // New returns a client. It touches neither the network nor the disk.
@@ -39,31 +41,33 @@ func New(cfg Config) (*Client, error) {
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
 		return nil, errors.New("HF_ENDPOINT must be a URL such as https://huggingface.co")
 	}
-	return &Client{cfg: cfg, endpoint: endpoint, symlink: os.Symlink}, nil
+	return &Client{cfg: cfg, endpoint: endpoint, symlink: os.Symlink, sleep: sleep}, nil
 }
 
 // Snapshot is a model at one commit. Client.Resolve returns it.
 type Snapshot struct {
 	Repo   string // "owner/name"
-	Commit string // 40 hex digits
+	Commit string // 40 or 64 hex digits
 	Dir    string // the folder in which fetched files appear
 
 	client *Client
 	cache  repoCache
+	hints  *hints
 }
 
 // Ref returns the reference that is pinned to the snapshot's commit.
 func (s Snapshot) Ref() Ref { return Ref{Repo: s.Repo, Revision: s.Commit} }
 
-// Resolve pins ref to a commit. A cached commit needs no network. If the hub is unreachable, a
-// branch or tag resolves to the commit that it last pointed to, with a notice.
+// Resolve pins ref to a commit. A cached commit needs no network. If the hub is unreachable or refuses,
+// a branch or tag resolves to the commit that it last pointed to, with a notice.
 func (c *Client) Resolve(ctx context.Context, ref Ref) (Snapshot, error) {
 	if !ref.valid() {
 		return Snapshot{}, invalidRef(ref.String())
 	}
 	cache, revision := newRepoCache(c.cfg.CacheDir, ref.Repo), cmp.Or(ref.Revision, "main")
+	known := &hints{absent: map[string]bool{}}
 	at := func(commit string) Snapshot {
-		return Snapshot{Repo: ref.Repo, Commit: commit, Dir: cache.snapshot(commit), client: c, cache: cache}
+		return Snapshot{Repo: ref.Repo, Commit: commit, Dir: cache.snapshot(commit), client: c, cache: cache, hints: known}
 	}
 	cached, ok := cache.commit(revision)
 	if ok && (c.cfg.Offline || cached == revision) {
@@ -72,16 +76,13 @@ func (c *Client) Resolve(ctx context.Context, ref Ref) (Snapshot, error) {
 	if c.cfg.Offline {
 		return Snapshot{}, fmt.Errorf("%s: %w", ref, c.offline())
 	}
-	attempts := c.cfg.Attempts
-	if ok {
-		attempts = min(attempts, 2) // the fallback is at hand
-	}
-	meta, err := c.head(ctx, attempts, ref.Repo, revision, "config.json")
+	meta, err := c.head(ctx, ok, ref.Repo, revision, "config.json")
 	switch {
-	case ok && errors.Is(err, ErrUnavailable):
+	case ok && err != nil && ctx.Err() == nil && !errors.Is(err, errNoFile) && !errors.Is(err, errNoRevision):
 		c.cfg.Notice(fmt.Sprintf("%s: using the cached commit %s, because %v", ref, cached, err))
+		known.failure = err
 		return at(cached), nil
-	case errors.Is(err, errNoFile) && meta.commit == "":
+	case errors.Is(err, errPlain404), errors.Is(err, errNoFile) && meta.commit == "":
 		return Snapshot{}, fmt.Errorf("%s: %w: there is no such model or revision, or it has no config.json; check the name", ref, ErrNotFound)
 	case err != nil && !errors.Is(err, errNoFile):
 		return Snapshot{}, fmt.Errorf("%s: %w", ref, err)
@@ -99,9 +100,8 @@ func (c *Client) offline() error {
 // Fetch returns the path of a file of the snapshot, and downloads the file unless it is cached.
 // The name is slash-separated and cannot leave the snapshot.
 //
-// The error matches fs.ErrNotExist if the commit has no such file; the cache remembers that. An
-// offline client takes the cache for complete, as transformers does, so there the error for any
-// other missing file matches both fs.ErrNotExist and ErrUnavailable.
+// The error matches fs.ErrNotExist if the commit has no such file. It does not if that is unknown,
+// as for an offline client whose cache merely lacks the file.
 func (s Snapshot) Fetch(ctx context.Context, name string) (string, error) {
 	if !localName(name) {
 		return "", fmt.Errorf("%s: the file name %q is not a path inside the model's folder", s.Ref(), name)
@@ -114,20 +114,10 @@ func (s Snapshot) Fetch(ctx context.Context, name string) (string, error) {
 }
 
 func (s Snapshot) fetch(ctx context.Context, name, path string) error {
-	c := s.client
-	switch {
-	case isFile(path):
+	if isFile(path) {
 		return nil
-	case isFile(s.cache.absent(s.Commit, name)):
-		return fs.ErrNotExist
-	case c.cfg.Offline:
-		return fmt.Errorf("%w: %w", fs.ErrNotExist, c.offline())
 	}
-	meta, err := c.head(ctx, c.cfg.Attempts, s.Repo, s.Commit, name)
-	if errors.Is(err, errNoFile) {
-		_ = replaceFile(s.cache.absent(s.Commit, name), nil) // a read-only cache only costs this request again
-		return fs.ErrNotExist
-	}
+	meta, err := s.describe(ctx, name)
 	if err != nil {
 		return err
 	}

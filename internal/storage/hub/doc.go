@@ -9,7 +9,9 @@
 //	models--OWNER--NAME/snapshots/COMMIT/FILE     a symlink to the blob; without symlinks, the content
 //	models--OWNER--NAME/refs/REVISION             the commit that a branch or tag last pointed to
 //	models--OWNER--NAME/.no_exist/COMMIT/FILE     empty: the commit has no such file
+//	models--OWNER--NAME/.no_exist_unconfirmed/…   the same, but only by a plain 404; our own addition
+//	models--OWNER--NAME/trees/COMMIT.json         the files of the commit; only huggingface_hub writes it
 //	.locks/models--OWNER--NAME/CHECKSUM.lock      locked while the blob is downloaded
 //
-// A branch or tag costs one request; a cached commit costs none.
+// A branch or tag costs one request; a cached commit costs none, unless the absence of a file is unconfirmed.
 package hub

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"net/http"
 	"os"
@@ -82,7 +83,7 @@ func (d *download) reset() error {
 
 func (d *download) complete(ctx context.Context) error {
 	furthest := d.done
-	err := d.client.retry(ctx, d.client.cfg.Attempts, func() (bool, error) {
+	err := d.client.retry(ctx, false, func() (bool, error) {
 		err := d.get(ctx)
 		progress := d.done > furthest
 		furthest = max(furthest, d.done)
@@ -147,17 +148,24 @@ func (d *download) receive(body io.Reader, stall *time.Timer) error {
 	}
 }
 
+// verify checks the checksum: the SHA-256 of an LFS file, or the id of a git object. That is a SHA-256
+// too if the commit is one.
 func (d *download) verify() error {
-	hash := sha256.New()
+	plain, object := sha256.New(), sha256.New()
 	if len(d.meta.checksum) == 2*sha1.Size {
-		hash = sha1.New()
-		fmt.Fprintf(hash, "blob %d\x00", d.done)
+		object = sha1.New()
 	}
-	if _, err := io.Copy(hash, io.NewSectionReader(d.file, 0, d.done)); err != nil {
-		return err
+	fmt.Fprintf(object, "blob %d\x00", d.done)
+	for _, h := range []hash.Hash{plain, object} {
+		if 2*h.Size() != len(d.meta.checksum) {
+			continue
+		}
+		if _, err := io.Copy(h, io.NewSectionReader(d.file, 0, d.done)); err != nil {
+			return err
+		}
+		if hex.EncodeToString(h.Sum(nil)) == d.meta.checksum {
+			return nil
+		}
 	}
-	if hex.EncodeToString(hash.Sum(nil)) != d.meta.checksum {
-		return errChecksum
-	}
-	return nil
+	return errChecksum
 }

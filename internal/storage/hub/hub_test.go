@@ -33,6 +33,7 @@ type mock struct {
 	fault    func(n int, w http.ResponseWriter, r *http.Request) bool // may answer the CDN's n-th request
 
 	mu        sync.Mutex
+	intercept func(http.ResponseWriter, *http.Request) bool // may answer a request to the hub
 	requests  int
 	ranges    []string
 	cdnTokens string
@@ -51,7 +52,11 @@ func newMock(t *testing.T) *mock {
 func (m *mock) serveHub(w http.ResponseWriter, r *http.Request) {
 	m.mu.Lock()
 	m.requests++
+	answered := m.intercept != nil && m.intercept(w, r)
 	m.mu.Unlock()
+	if answered {
+		return
+	}
 	repo, rest, _ := strings.Cut(r.URL.Path[1:], "/resolve/")
 	revision, name, _ := strings.Cut(rest, "/")
 	fail := func(status int, code string) {

@@ -12,7 +12,7 @@ import (
 )
 
 // Pinned reports whether the revision is a commit.
-func (r Ref) Pinned() bool { return commitPattern.MatchString(r.Revision) }
+func (r Ref) Pinned() bool { return hashPattern.MatchString(r.Revision) }
 
 // UploadDir returns the folder of a pinned model among the files that are uploaded with a job. It
 // does not depend on the cache that they came from.

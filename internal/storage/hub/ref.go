@@ -12,9 +12,8 @@ import (
 const Scheme = "hf://"
 
 var (
-	repoPattern     = regexp.MustCompile(`^(\w[\w.-]{0,95}/)?\w[\w.-]{0,95}$`)
-	commitPattern   = regexp.MustCompile(`^[0-9a-f]{40}$`)
-	checksumPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`)
+	repoPattern = regexp.MustCompile(`^(\w[\w.-]{0,95}/)?\w[\w.-]{0,95}$`)
+	hashPattern = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64})$`) // of commits and of files
 )
 
 // Ref names a model on the hub.

@@ -9,11 +9,16 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"time"
 )
 
-// errNoFile means that the hub has no file of that name.
-var errNoFile = errors.New("the hub has no such file")
+var (
+	// errNoFile means that the hub has no file of that name.
+	errNoFile = errors.New("the hub has no such file")
+	// errPlain404 is a 404 that does not say what is missing. The file may exist.
+	errPlain404 = errors.New("404 Not Found")
+	// errNoRevision means that the hub knows the model, but not the revision. Do not use the cache instead.
+	errNoRevision = fmt.Errorf("%w: the model has no such branch, tag or commit; check the revision after the @", ErrNotFound)
+)
 
 // metadata is what a HEAD request tells about a file.
 type metadata struct {
@@ -22,8 +27,8 @@ type metadata struct {
 }
 
 // head asks for the metadata of a file. With errNoFile it still returns the commit, if the hub gives it.
-func (c *Client) head(ctx context.Context, attempts int, repo, revision, name string) (meta metadata, err error) {
-	err = c.retry(ctx, attempts, func() (bool, error) {
+func (c *Client) head(ctx context.Context, fallback bool, repo, revision, name string) (meta metadata, err error) {
+	err = c.retry(ctx, fallback, func() (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, c.cfg.MetadataTimeout)
 		defer cancel()
 		resp, err := c.request(ctx, http.MethodHead, c.fileURL(repo, revision, name), 0)
@@ -32,13 +37,13 @@ func (c *Client) head(ctx context.Context, attempts int, repo, revision, name st
 		}
 		defer resp.Body.Close()
 		meta = parseMetadata(resp)
-		if meta.commit != "" && meta.commit != revision && commitPattern.MatchString(revision) {
+		if meta.commit != "" && meta.commit != revision && hashPattern.MatchString(revision) {
 			return false, fmt.Errorf("%w: %s answered with the commit %s instead; check HF_ENDPOINT", ErrNotFound, c.endpoint.Host, meta.commit)
 		}
 		if resp.StatusCode >= 400 {
 			return false, c.statusError(resp, repo)
 		}
-		if meta.commit == "" || !checksumPattern.MatchString(meta.checksum) {
+		if meta.commit == "" || !hashPattern.MatchString(meta.checksum) {
 			return false, fmt.Errorf("%w: %s answered without a commit and a checksum; check HF_ENDPOINT and your proxy", ErrUnavailable, c.endpoint.Host)
 		}
 		return false, nil
@@ -49,7 +54,7 @@ func (c *Client) head(ctx context.Context, attempts int, repo, revision, name st
 func parseMetadata(resp *http.Response) metadata {
 	etag := cmp.Or(resp.Header.Get("X-Linked-Etag"), resp.Header.Get("Etag"))
 	meta := metadata{checksum: strings.Trim(strings.TrimPrefix(etag, "W/"), `"`), size: -1}
-	if commit := resp.Header.Get("X-Repo-Commit"); commitPattern.MatchString(commit) {
+	if commit := resp.Header.Get("X-Repo-Commit"); hashPattern.MatchString(commit) {
 		meta.commit = commit
 	}
 	if size, err := strconv.ParseInt(resp.Header.Get("X-Linked-Size"), 10, 64); err == nil && size >= 0 {
@@ -86,18 +91,17 @@ func (c *Client) request(ctx context.Context, method, target string, offset int6
 }
 
 // checkRedirect keeps the token on the hub: net/http alone would pass it to subdomains and other
-// ports. A HEAD request stops at a redirect to another host, because that redirect has the metadata.
+// ports. A HEAD request stops at the redirect that has the metadata.
 func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
-	if len(via) >= 10 {
+	onHub, header := req.URL.Scheme == c.endpoint.Scheme && req.URL.Host == c.endpoint.Host, req.Response.Header
+	switch {
+	case len(via) >= 10:
 		return errors.New("too many redirects")
-	}
-	if req.URL.Scheme == c.endpoint.Scheme && req.URL.Host == c.endpoint.Host {
-		return nil
-	}
-	if req.Method == http.MethodHead && req.Response.Header.Get("X-Repo-Commit") != "" {
+	case req.Method == http.MethodHead && (header.Get("X-Linked-Etag") != "" || !onHub && header.Get("X-Repo-Commit") != ""):
 		return http.ErrUseLastResponse
+	case !onHub:
+		req.Header.Del("Authorization")
 	}
-	req.Header.Del("Authorization")
 	return nil
 }
 
@@ -112,44 +116,17 @@ func (c *Client) statusError(resp *http.Response, repo string) error {
 	case code == "GatedRepo":
 		return fmt.Errorf("%w: the model is gated; accept its terms at %s/%s, and %s", ErrAccess, c.endpoint.Redacted(), repo, remedy)
 	case code == "RevisionNotFound":
-		return fmt.Errorf("%w: the model has no such branch, tag or commit; check the revision after the @", ErrNotFound)
+		return errNoRevision
+	case code == "EntryNotFound":
+		return errNoFile
 	case code == "RepoNotFound":
 		return fmt.Errorf("%w: the model does not exist or is private; check the name, or %s", ErrNotFound, remedy)
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return fmt.Errorf("%w (%s): the model is private or does not exist; check the name, or %s", ErrAccess, resp.Status, remedy)
 	case status == http.StatusNotFound:
-		return errNoFile
+		return fmt.Errorf("%w: %s answered %w", ErrUnavailable, resp.Request.URL.Host, errPlain404)
 	case status >= 500, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout:
-		return fmt.Errorf("%w: %s answered %s", ErrUnavailable, resp.Request.URL.Host, resp.Status)
+		return withRateLimit(fmt.Errorf("%w: %s answered %s", ErrUnavailable, resp.Request.URL.Host, resp.Status), resp)
 	}
 	return fmt.Errorf("%s answered %s", resp.Request.URL.Host, resp.Status)
-}
-
-// retry repeats try with exponential backoff while it fails with ErrUnavailable. An attempt that
-// made progress resets the count.
-func (c *Client) retry(ctx context.Context, attempts int, try func() (progress bool, err error)) error {
-	for failures := 0; ; {
-		progress, err := try()
-		if err != nil && ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if progress {
-			failures = 0
-		}
-		if failures++; !errors.Is(err, ErrUnavailable) || failures >= attempts {
-			return err
-		}
-		if err := sleep(ctx, c.cfg.Backoff<<min(failures-1, 6)); err != nil {
-			return err
-		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
