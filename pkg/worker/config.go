@@ -36,6 +36,11 @@ type Config struct {
 	HTTPHosts []string
 	// DataDir is the directory for checkpoints and models. Each worker needs its own.
 	DataDir string
+	// CheckpointDir, if not empty, holds the checkpoints instead of DataDir.
+	CheckpointDir string
+	// ContinueFrom, if not empty, is a checkpoint file from another cluster. The job that it belongs to
+	// continues from it, unless this worker has a checkpoint of its own. Other jobs ignore it.
+	ContinueFrom string
 	// DataRoots lists the directories, with absolute paths, whose files jobs may name; empty
 	// allows all files of this machine except DataDir and keys. Data that users send with jobs are always allowed.
 	DataRoots []string

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -30,6 +31,8 @@ import (
 //	lock                     locked by the process that uses the directory
 type disk struct {
 	root   string
+	saveTo string // Config.CheckpointDir
+	seed   string // Config.ContinueFrom
 	log    *zap.Logger
 	lock   io.Closer
 	faults machine.Faults
@@ -47,14 +50,14 @@ type saves struct {
 
 // openDisk creates the directory if necessary, locks it for this process, and looks for
 // checkpoints in it. The caller must close the disk.
-func openDisk(root, id string, log *zap.Logger) (_ *disk, err error) {
-	d := &disk{root: root, log: log, states: map[string]checkpoint.Cursor{}}
-	for _, dir := range []string{d.checkpoints(), filepath.Join(root, "models"), d.cache()} {
+func openDisk(c Config) (_ *disk, err error) {
+	d := &disk{root: c.DataDir, saveTo: c.CheckpointDir, seed: c.ContinueFrom, log: c.Log, states: map[string]checkpoint.Cursor{}}
+	for _, dir := range []string{d.checkpoints(), filepath.Join(d.root, "models"), d.cache()} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			return nil, fmt.Errorf("--data-dir: %w", err)
 		}
 	}
-	if d.lock, err = lockDir(root, id); err != nil {
+	if d.lock, err = lockDir(d.root, c.ID); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -83,7 +86,7 @@ func openDisk(root, id string, log *zap.Logger) (_ *disk, err error) {
 // close unlocks the directory.
 func (d *disk) close() error { return d.lock.Close() }
 
-func (d *disk) checkpoints() string { return filepath.Join(d.root, "checkpoints") }
+func (d *disk) checkpoints() string { return cmp.Or(d.saveTo, filepath.Join(d.root, "checkpoints")) }
 func (d *disk) cache() string       { return filepath.Join(d.root, "cache") }
 func (d *disk) sent() string        { return filepath.Join(d.root, "sent") }
 func (d *disk) incoming() string    { return filepath.Join(d.root, "incoming") }
@@ -96,10 +99,13 @@ func (d *disk) modelPath(job string) (string, error) {
 	return filepath.Join(d.root, "models", job+".safetensors"), nil
 }
 
-// newest returns the newest intact checkpoint of a job, or nil if there is none.
+// newest returns the newest intact checkpoint of a job, or else the seed, or nil if there is neither.
 func (d *disk) newest(t *task, decode checkpoint.Decoder) (*checkpoint.State, error) {
 	state, _, skipped, err := checkpoint.LatestWith(d.checkpoints(), t.job, decode)
 	d.warn(t.job, skipped)
+	if state == nil && err == nil && d.seed != "" {
+		return checkpoint.LoadWith(d.seed, decode)
+	}
 	return state, err
 }
 

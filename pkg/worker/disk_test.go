@@ -18,11 +18,11 @@ import (
 
 func TestDirectoryIsLocked(t *testing.T) {
 	root := t.TempDir()
-	first, err := openDisk(root, "w1", zap.NewNop())
+	first, err := openDisk(Config{DataDir: root, ID: "w1", Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = openDisk(root, "w2", zap.NewNop())
+	_, err = openDisk(Config{DataDir: root, ID: "w2", Log: zap.NewNop()})
 	for _, want := range []string{"--data-dir " + root, "in use by worker w1", "its own directory"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("a second worker in the directory: error %v, want %q", err, want)
@@ -31,7 +31,7 @@ func TestDirectoryIsLocked(t *testing.T) {
 	if err := first.close(); err != nil {
 		t.Fatal(err)
 	}
-	again, err := openDisk(root, "w2", zap.NewNop())
+	again, err := openDisk(Config{DataDir: root, ID: "w2", Log: zap.NewNop()})
 	if err != nil {
 		t.Fatalf("after the first worker has ended: %v", err)
 	}
@@ -46,7 +46,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 		t.Skip("this user may write everywhere")
 	}
 	root := t.TempDir()
-	d, err := openDisk(root, "w1", zap.NewNop())
+	d, err := openDisk(Config{DataDir: root, ID: "w1", Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 	if err := os.Chmod(root, 0o500); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openDisk(root, "w1", zap.NewNop()); err == nil || !strings.Contains(err.Error(), "--data-dir: ") {
+	if _, err := openDisk(Config{DataDir: root, ID: "w1", Log: zap.NewNop()}); err == nil || !strings.Contains(err.Error(), "--data-dir: ") {
 		t.Errorf("error %v, want one of --data-dir", err)
 	}
 }
@@ -67,7 +67,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 // A worker deletes the files of one job, and nothing else.
 func TestFilesOfDeletedJobs(t *testing.T) {
 	root := t.TempDir()
-	d, err := openDisk(root, "w1", zap.NewNop())
+	d, err := openDisk(Config{DataDir: root, ID: "w1", Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func TestDamagedCheckpointAtStart(t *testing.T) {
 		}
 	}
 	core, logged := observer.New(zap.WarnLevel)
-	d, err := openDisk(root, "w1", zap.New(core))
+	d, err := openDisk(Config{DataDir: root, ID: "w1", Log: zap.New(core)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +138,7 @@ func TestHelloListsBothStates(t *testing.T) {
 
 // A worker reports nothing more about a deleted job.
 func TestRemoveForgetsReports(t *testing.T) {
-	d, err := openDisk(t.TempDir(), "w1", zap.NewNop())
+	d, err := openDisk(Config{DataDir: t.TempDir(), ID: "w1", Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func startAssignment(t *testing.T, bias float32, sum string) *pb.Assignment {
 // newWorker returns a worker with the parts that prepare needs.
 func newWorker(t *testing.T) *worker {
 	t.Helper()
-	disk, err := openDisk(t.TempDir(), "w0", zap.NewNop())
+	disk, err := openDisk(Config{DataDir: t.TempDir(), ID: "w0", Log: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

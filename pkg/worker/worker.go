@@ -67,7 +67,7 @@ func Run(ctx context.Context, c Config) (err error) {
 		return err
 	}
 	w := &worker{config: c, reporter: &reporter{}, times: timeline.New(), outbox: session.NewOutbox(), incarnation: newIncarnation(), memory: budget{limit: machine.Memory()}}
-	if w.disk, err = openDisk(c.DataDir, c.ID, c.Log); err != nil {
+	if w.disk, err = openDisk(c); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, w.disk.close()) }()
