@@ -12,11 +12,13 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 )
 
 // Main runs cmd as a program and returns its exit code. Flags may also be set in the
 // environment and in a file.
 func Main(cmd *cobra.Command) int {
+	machine.LimitThreads()
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	config.Bind(cmd, os.LookupEnv)
 	wrap.Help(cmd)

@@ -5,9 +5,9 @@
 package machine
 
 import (
-	"cmp"
 	"os"
 	"path/filepath"
+	"runtime/metrics"
 	"strconv"
 	"strings"
 )
@@ -15,7 +15,7 @@ import (
 // Memory returns how many bytes of memory this process may use: the memory of the machine, or less
 // if a container, a service manager or ulimit -v sets a limit. It returns 0 if that is unknown.
 func Memory() int64 {
-	return memoryBelow("/", addressSpace())
+	return memoryBelow("/", usableSpace("/", addressSpace(), mappedByGo()))
 }
 
 // Used returns the resident memory of this process in bytes, 0 if it is unknown.
@@ -29,38 +29,46 @@ func Used() int64 {
 
 // memoryBelow reads the files of Linux below root. A limit of 0 means none.
 func memoryBelow(root string, limit int64) int64 {
-	least := func(a, b int64) int64 {
-		if a == 0 || b == 0 {
-			return cmp.Or(a, b)
+	limit = least(limit, value(read(root, "proc/meminfo"), "MemTotal:")<<10)
+	for _, dir := range cgroups(root, "memory") {
+		// Above memory.high the kernel throttles a process until it hardly runs.
+		for _, file := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
+			limit = least(limit, number(read(dir, file)))
 		}
-		return min(a, b)
-	}
-	for line := range strings.Lines(read(root, "proc/meminfo")) {
-		if f := strings.Fields(line); len(f) > 1 && f[0] == "MemTotal:" {
-			limit = least(limit, number(f[1])<<10)
-		}
-	}
-	for line := range strings.Lines(read(root, "proc/self/cgroup")) {
-		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(f) < 3 {
-			continue
-		}
-		dir, file := "sys/fs/cgroup", "memory.max"
-		if f[1] == "memory" { // version 1
-			dir, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
-		} else if f[1] != "" {
-			continue
-		}
-		// Each parent may have a lower limit. In a container the path may lie outside of what
-		// is mounted, and the limit is at the top.
-		for group := filepath.Clean("/" + f[2]); ; group = filepath.Dir(group) {
-			limit = least(limit, number(read(root, dir, group, file)))
-			if group == filepath.Dir(group) {
-				break
-			}
-		}
+		// In version 1, this includes the parents that a container cannot see.
+		limit = least(limit, value(read(dir, "memory.stat"), "hierarchical_memory_limit"))
 	}
 	return limit
+}
+
+// arenaBytes is the unit in which Go reserves address space for its heap.
+const arenaBytes = 64 << 20
+
+// usableSpace returns how much of a limit on the address space can hold data, or 0 if there is no limit. A Go
+// program reserves over 1 GB when it starts. mapped is the part of its address space that is or was in use.
+func usableSpace(root string, limit, mapped int64) int64 {
+	if limit == 0 {
+		return 0
+	}
+	reserved := max(value(read(root, "proc/self/status"), "VmSize:")<<10-mapped, 0)
+	return max(limit-reserved-arenaBytes, mapped, 1)
+}
+
+// mappedByGo returns the bytes that the runtime uses or can use again.
+func mappedByGo() int64 {
+	total := []metrics.Sample{{Name: "/memory/classes/total:bytes"}}
+	metrics.Read(total)
+	return int64(total[0].Value.Uint64())
+}
+
+// value returns the number after the name that begins a line of text, or 0.
+func value(text, name string) int64 {
+	for line := range strings.Lines(text) {
+		if f := strings.Fields(line); len(f) > 1 && f[0] == name {
+			return number(f[1])
+		}
+	}
+	return 0
 }
 
 func read(path ...string) string {
