@@ -27,7 +27,7 @@ func TestMain(m *testing.M) {
 func run(t *testing.T, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
-	cmd.Env = append(os.Environ(), asProgram+"=1")
+	cmd.Env = append(os.Environ(), asProgram+"=1", "LOCKSTEP_RUNS=none", "LOCKSTEP_CHECKPOINT_DIR="+t.TempDir())
 	var errs strings.Builder
 	cmd.Stderr = &errs
 	out, err := cmd.Output()

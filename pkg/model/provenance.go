@@ -33,6 +33,9 @@ type Provenance struct {
 	Job string `json:"job"`
 	// Data describes each split that the job has.
 	Data map[shard.Split]DataDigest `json:"data"`
+	// UnfinishedAt is the number of steps after which the weights were taken from an interrupted
+	// training, or 0 if the job has ended.
+	UnfinishedAt int64 `json:"unfinished_at,omitempty"`
 }
 
 // DataDigest identifies the records of a split, as they are encoded for the network.

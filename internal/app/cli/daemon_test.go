@@ -13,5 +13,8 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("LOCKSTEP_IMAGE_CACHE", ""); err != nil { // keeps tests out of the user's cache
 		panic(err)
 	}
+	if err := os.Setenv("LOCKSTEP_CHECKPOINT_DIR", noCheckpoints); err != nil {
+		panic(err)
+	}
 	os.Exit(m.Run())
 }

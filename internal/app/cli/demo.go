@@ -12,7 +12,7 @@ import (
 )
 
 func newDemo(r job.Reader) *cobra.Command {
-	t := training{file: jobFile{reader: r}, example: true}
+	t := training{file: jobFile{reader: r}, example: true, resume: resumption{dir: noCheckpoints}}
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Try it: train a network that reads handwritten digits on this machine",

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -35,6 +36,7 @@ type Program struct {
 // Main runs the command in os.Args and returns the exit code of the process. Ctrl-C, SIGTERM
 // and the closing of the terminal stop the command.
 func (p Program) Main() int {
+	machine.LimitThreads()
 	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
 	err := execute(ctx, p.root(), os.Args[1:])
 	interrupted := ctx.Err() != nil
@@ -75,7 +77,11 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 // report prints the error for the user and returns the exit code.
 func report(err error, interrupted bool) int {
 	if interrupted {
-		fmt.Fprintln(os.Stderr, "lockstep: interrupted")
+		text := "lockstep: interrupted"
+		if stopped, ok := errors.AsType[interruption](err); ok {
+			text += "; " + stopped.Error()
+		}
+		fmt.Fprintln(os.Stderr, text)
 		return exitInterrupted
 	}
 	fmt.Fprintln(os.Stderr, "lockstep:", err)
@@ -85,6 +91,9 @@ func report(err error, interrupted bool) int {
 	}
 	return exitFailed
 }
+
+// interruption says where an interrupted command has stopped.
+type interruption struct{ error }
 
 // usageError is an error in the user's input.
 type usageError struct{ error }

@@ -91,13 +91,17 @@ func checkModel(ctx context.Context, path string) error {
 
 // download writes the model of a job to a file, or to an address of S3. If that fails, there is
 // no incomplete file.
-func download(ctx context.Context, c *client.Client, id, path string) (err error) {
-	model := func(w io.Writer) error {
+func download(ctx context.Context, c *client.Client, id, path string) error {
+	return writeModel(ctx, path, func(w io.Writer) error {
 		if err := c.Download(ctx, id, w); err != nil {
 			return fmt.Errorf("model of job %s: %w", id, err)
 		}
 		return nil
-	}
+	})
+}
+
+// writeModel is download for the model that a function writes.
+func writeModel(ctx context.Context, path string, model func(io.Writer) error) (err error) {
 	if !remote.Is(path) {
 		return replaceFile(path, model)
 	}

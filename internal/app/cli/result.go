@@ -34,6 +34,8 @@ type result struct {
 	Baselines   []*dataset.Baseline `json:"baselines,omitempty"`
 	WallSeconds jobjson.Number      `json:"wall_seconds"`
 	Workers     int                 `json:"workers"`
+	// ContinuedFrom is the step from which an interrupted training was continued.
+	ContinuedFrom int64 `json:"continued_from,omitempty"`
 }
 
 func newResult(j *pb.Job, workers int, wall time.Duration) result {
@@ -61,13 +63,15 @@ func newResult(j *pb.Job, workers int, wall time.Duration) result {
 	if epoch.TestLoss != nil {
 		r.Split, r.Loss, r.Metrics = "test", jobjson.Number(epoch.GetTestLoss()), jobjson.MetricsOf(epoch.GetTestMetrics())
 	}
-	seconds := 0.0
+	seconds, timed := 0.0, 0
 	for _, e := range j.GetHistory() {
-		seconds += e.GetSeconds()
+		if e.GetSeconds() > 0 { // an epoch that was interrupted, or came before that, has no duration
+			seconds, timed = seconds+e.GetSeconds(), timed+1
+		}
 	}
 	if seconds > 0 && j.GetStepsPerEpoch() > 0 {
 		epochs := float64(last.GetGlobalStep()) / float64(j.GetStepsPerEpoch())
-		epochs *= float64(len(j.GetHistory())) / float64(r.Epochs) // the share that the history has of a very long job
+		epochs *= float64(timed) / float64(r.Epochs) // also, the history of a very long job lacks epochs
 		r.RecordsPerSecond = jobjson.Number(epochs * float64(j.GetRecords()) / seconds)
 	}
 	return r

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
@@ -62,6 +63,24 @@ func (f runsFolder) keep(name, file string, settings []string, warn io.Writer) *
 	return k
 }
 
+// resume goes on with the run of an interrupted training. It returns nil if there is no such run.
+func (f runsFolder) resume(id string, warn io.Writer) *runLog {
+	if s, ok, _ := f.store(); ok && id != "" {
+		if recorder, err := s.Resume(id); err == nil { // otherwise a new run begins
+			return &runLog{recorder: recorder, warn: warn}
+		}
+	}
+	return nil
+}
+
+// id returns the name of the run, or "" if nothing is recorded.
+func (k *runLog) id() string {
+	if k.recorder == nil {
+		return ""
+	}
+	return k.recorder.ID()
+}
+
 // check warns of the first failed write. Recording goes on: the next write makes up for it.
 func (k *runLog) check(err error) {
 	if err != nil && !k.warned {
@@ -85,6 +104,17 @@ func (k *runLog) describe(ctx context.Context, c *client.Client, id string) {
 	if d, err := c.Describe(ctx, id); err == nil { // the run is worth keeping without
 		k.check(k.recorder.Describe(d))
 	}
+}
+
+// interrupt ends the run after Ctrl-C, which ctx has seen. To the cluster, its job may look cancelled.
+func (k *runLog) interrupt(ctx context.Context, c *client.Client, j *pb.Job) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerPatience)
+	defer cancel()
+	if j.GetState() != pb.JobState_JOB_STATE_FAILED && j != nil {
+		j = proto.CloneOf(j)
+		j.State, j.Reason, j.EndedAt = pb.JobState_JOB_STATE_RUNNING, "", nil // the recorder calls that interrupted
+	}
+	k.end(ctx, c, j, "")
 }
 
 // end writes the end of a run, with the events of the job.

@@ -183,6 +183,9 @@ func printLines(out io.Writer, lines []string) error {
 // terminalWidth returns the number of columns of out, 80 if the terminal does not say, and 0 if out
 // is not a terminal.
 func terminalWidth(out io.Writer) int {
+	if w, ok := out.(untilDone); ok {
+		out = w.Writer
+	}
 	f, ok := out.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
 		return 0

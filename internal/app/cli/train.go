@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"runtime"
 	"runtime/debug"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -33,6 +31,7 @@ type training struct {
 	asJSON        bool
 	trace         string // file for a timeline; empty if there is to be none
 	runs          runsFolder
+	resume        resumption
 	chooseWorkers bool                // --workers was not given
 	example       bool                // the job file is a temporary copy
 	baselines     []*dataset.Baseline // of an automatic job
@@ -47,6 +46,10 @@ func newTrain(r job.Reader) *cobra.Command {
 		Long: `Train a job file: start coordinators and workers as processes on this machine,
 submit the job, follow it, download the model, and stop everything. The
 measurements and a copy of the model are kept; see ` + "`lockstep runs`" + `.
+
+After Ctrl-C, a kill or a reboot, the same command continues from the newest
+checkpoint, and gives the same model as an uninterrupted training. If the job or
+its data have changed, it starts from the beginning and says so.
 
 With --json, progress goes to stderr, and the last line on stdout is one object:
 job, state, epochs, steps, loss, metrics, records_per_second, weights_sha256,
@@ -71,6 +74,7 @@ or, if there is none, on the validation data or the training data.` + autoHelp,
 	})
 	cmd.Flags().StringVarP(&t.out, "out", "o", "", "model file to write (default: the job's name.safetensors)")
 	cmd.Flags().StringVar(&t.trace, "trace", "", "file to write with a timeline of the last steps (see lockstep trace)")
+	t.resume.addFlags(cmd.Flags())
 	t.runs.addFlag(cmd.Flags())
 	addJSON(cmd, &t.asJSON)
 	return cmd
@@ -92,6 +96,9 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if t.resume.unfinished {
+		return t.writeUnfinished(ctx, spec, request.GetDataRoot(), stdout, stderr)
+	}
 	show := stdout
 	if t.asJSON {
 		show = stderr
@@ -109,16 +116,36 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 	if err := errors.Join(checkModel(ctx, t.out), t.checkTrace()); err != nil {
 		return err
 	}
-	var j *pb.Job
+	if err := t.resume.open(ctx, t.file.path, spec, request.GetDataRoot(), stderr); err != nil {
+		return err
+	}
+	j, err := t.train(ctx, spec.Name, request, show, stderr)
+	succeeded := err == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED
+	advice := t.resume.close(succeeded, stderr)
+	if succeeded {
+		t.measureSeries(ctx, spec.Data, request.GetDataRoot(), stderr)
+	} else if ctx.Err() != nil && t.resume.kept != nil {
+		return t.printInterruption(stdout, j, time.Since(began), advice)
+	}
+	if err == nil {
+		err = t.printResult(stdout, j, time.Since(began))
+	}
+	if err != nil && advice != "" {
+		return hint{err, advice}
+	}
+	return err
+}
+
+// train runs the job on a cluster of its own, records the run, and writes the model if the job succeeds.
+func (t *training) train(ctx context.Context, name string, request *pb.SubmitRequest, show, warn io.Writer) (j *pb.Job, err error) {
 	var kept string
-	err = withCluster(ctx, t.cluster, stderr, func(running context.Context, c *client.Client, cluster *localcluster.Cluster) error {
-		path := t.file.path
-		if t.example || t.file.isData() {
-			path = ""
+	err = withCluster(ctx, t.resume.configure(t.cluster), warn, func(running context.Context, c *client.Client, cluster *localcluster.Cluster) error {
+		defer t.runs.show(running, warn)()
+		k := t.record(name, warn)
+		if j, err = t.follow(ctx, running, c, cluster, request, show, k); ctx.Err() != nil {
+			k.interrupt(ctx, c, j)
+			return ctx.Err()
 		}
-		defer t.runs.show(running, stderr)()
-		k := t.runs.keep(spec.Name, path, t.file.overrides, stderr)
-		j, err = t.follow(running, c, request, show, k)
 		if err != nil || j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
 			k.end(running, c, j, "")
 			return err
@@ -134,15 +161,31 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 		return err
 	})
 	if kept != "" {
-		return hint{err, kept}
+		return j, hint{err, kept}
 	}
-	if err != nil {
-		return err
+	return j, err
+}
+
+// record begins the run of this training, or goes on with it.
+func (t *training) record(name string, warn io.Writer) *runLog {
+	if k := t.runs.resume(t.resume.run(), warn); k != nil {
+		return k
 	}
-	if j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED {
-		t.measureSeries(ctx, spec.Data, request.GetDataRoot(), stderr)
+	path := t.file.path
+	if t.example || t.file.isData() {
+		path = ""
 	}
-	return t.printResult(stdout, j, time.Since(began))
+	return t.runs.keep(name, path, t.file.overrides, warn)
+}
+
+// printInterruption returns the error of a training that can be continued. With --json, it also prints a result.
+func (t *training) printInterruption(stdout io.Writer, j *pb.Job, took time.Duration, advice string) error {
+	if t.asJSON {
+		r := newResult(j, t.cluster.Workers, took)
+		r.State, r.Steps, r.ContinuedFrom = "interrupted", t.resume.kept.Step(), t.resume.from
+		_ = jsonLine(stdout, r) // Ctrl-C may have ended the reader
+	}
+	return interruption{errors.New(cmp.Or(advice, "no step is saved yet, so the same command starts from the beginning"))}
 }
 
 // countWorkers chooses the number of workers, unless the user has, and their threads.
@@ -174,7 +217,7 @@ func (t *training) countWorkers(ctx context.Context, spec *job.Spec, root string
 func (t *training) printResult(stdout io.Writer, j *pb.Job, took time.Duration) error {
 	if t.asJSON {
 		r := newResult(j, t.cluster.Workers, took)
-		r.Baselines, r.Series = t.baselines, t.series
+		r.Baselines, r.Series, r.ContinuedFrom = t.baselines, t.series, t.resume.from
 		if err := jsonLine(stdout, r); err != nil {
 			return err
 		}
@@ -187,8 +230,8 @@ func (t *training) printResult(stdout io.Writer, j *pb.Job, took time.Duration) 
 	return nil
 }
 
-// follow submits the job and watches it until it ends.
-func (t *training) follow(ctx context.Context, c *client.Client, request *pb.SubmitRequest, show io.Writer, k *runLog) (*pb.Job, error) {
+// follow submits the job and watches it until it ends. interrupt ends with Ctrl-C, and ctx also if the cluster fails.
+func (t *training) follow(interrupt, ctx context.Context, c *client.Client, cluster *localcluster.Cluster, request *pb.SubmitRequest, show io.Writer, k *runLog) (j *pb.Job, err error) {
 	answer, err := submitJob(ctx, c, request, k.warn)
 	if err != nil {
 		return nil, err
@@ -196,9 +239,20 @@ func (t *training) follow(ctx context.Context, c *client.Client, request *pb.Sub
 	for _, note := range answer.GetNotes() {
 		fmt.Fprintln(show, note)
 	}
-	k.describe(ctx, c, answer.GetJobId())
-	j, err := watch(ctx, c, t.file.reader, answer.GetJobId(), show, k.update)
-	if err == nil && t.trace != "" {
+	id := answer.GetJobId()
+	if err := t.resume.began(ctx, c, t.file.reader, id, cluster, k); err != nil {
+		return nil, err
+	}
+	k.describe(ctx, c, id)
+	if t.resume.kept == nil {
+		j, err = watch(ctx, c, t.file.reader, id, show, k.update)
+	} else {
+		check := func(_ *pb.Job, points []*pb.StepPoint) { t.resume.check(k.warn, points) }
+		drainOnInterrupt(interrupt, ctx, c, id, cluster, k.warn, func(ctx context.Context) {
+			j, err = watch(ctx, c, t.file.reader, id, untilDone{show, interrupt}, k.update, check)
+		})
+	}
+	if err == nil && t.trace != "" && ctx.Err() == nil {
 		if err := writeTrace(ctx, c, j, t.trace, k.warn); err != nil {
 			fmt.Fprintln(k.warn, "lockstep: warning: there is no trace:", err)
 		}
@@ -212,75 +266,4 @@ func (t *training) checkTrace() error {
 		return nil
 	}
 	return checkOut(t.trace)
-}
-
-// withCluster starts a cluster, calls do with it, and stops it.
-func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) (err error) {
-	if config.Program, err = os.Executable(); err != nil {
-		return fmt.Errorf("find this program: %w", err)
-	}
-	if err := config.Validate(); err != nil {
-		return usageError{err}
-	}
-	config.Ready, config.ImageCache = ready, imageCache()
-	cluster, err := localcluster.Start(ctx, config)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if stopErr := cluster.Stop(); err == nil {
-			err = stopErr
-		}
-	}()
-	s := session{coordinators: cluster.Coordinators()}
-	ctx, cancel := context.WithCancelCause(ctx)
-	var guarding sync.WaitGroup
-	guarding.Go(func() { guard(ctx, cluster, config, warn, cancel) })
-	defer func() { cancel(nil); guarding.Wait() }()
-	err = s.talk(ctx, func(ctx context.Context, c *client.Client) error { return do(ctx, c, cluster) })
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		return cause
-	}
-	return err
-}
-
-// ready returns nil if there is a leader and it sees all workers (see localcluster.Config.Ready).
-func ready(ctx context.Context, coordinators []string, workers int) error {
-	s := session{coordinators: coordinators}
-	return s.talk(ctx, func(ctx context.Context, c *client.Client) error {
-		nodes, err := c.Nodes(ctx)
-		if err != nil {
-			return err
-		}
-		live := 0
-		for _, w := range nodes.GetWorkers() {
-			if w.GetAlive() {
-				live++
-			}
-		}
-		if live < workers {
-			return fmt.Errorf("only %d of %d workers are connected", live, workers)
-		}
-		return nil
-	})
-}
-
-// guard prints a warning when a process stops unexpectedly. It calls giveUp if the remaining
-// processes cannot continue. It runs until ctx ends.
-func guard(ctx context.Context, cluster *localcluster.Cluster, config localcluster.Config, warn io.Writer, giveUp context.CancelCauseFunc) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case exit := <-cluster.Exits():
-			fmt.Fprintln(warn, "lockstep: warning:", exit)
-			coordinators, workers := cluster.Alive()
-			if coordinators <= config.Coordinators/2 {
-				giveUp(fmt.Errorf("only %d of %d coordinators are left, which is not a quorum: %w", coordinators, config.Coordinators, exit))
-			}
-			if workers == 0 && config.Workers > 0 {
-				giveUp(fmt.Errorf("no worker is left: %w", exit))
-			}
-		}
-	}
 }

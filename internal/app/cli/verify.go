@@ -100,6 +100,9 @@ func (v *verification) run(ctx context.Context, file *model.File, p *model.Prove
 	if !v.dataOnly && p.Edition != buildinfo.Edition {
 		return nil, usageError{fmt.Errorf("edition %d trained the model, and this program is of edition %d: use a release of edition %[1]d, or --data-only", p.Edition, buildinfo.Edition)}
 	}
+	if !v.dataOnly && p.UnfinishedAt > 0 {
+		return nil, usageError{fmt.Errorf("the model is unfinished: it was taken after step %d of an interrupted training, so its job gives another; --data-only checks its data", p.UnfinishedAt)}
+	}
 	if !v.dataOnly && !spec.Exact {
 		return nil, usageError{errors.New("the model was trained with `arithmetic: fast`, whose result depends on the cluster; --data-only checks its data")}
 	}

@@ -18,7 +18,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -62,6 +61,9 @@ type Config struct {
 	// Dir is the directory for data and logs. Empty means a temporary directory that
 	// Stop removes.
 	Dir string
+	// Checkpoints, if not empty, is a directory below which the workers save their checkpoints, instead of Dir.
+	// ContinueFrom, if not empty, is a checkpoint file from which they continue its job.
+	Checkpoints, ContinueFrom string
 	// ImageCache is the directory in which all processes share decoded images; empty means none.
 	ImageCache string
 	// Env lists variables to add to this program's environment.
@@ -132,7 +134,7 @@ func Start(ctx context.Context, config Config) (*Cluster, error) {
 func (c *Cluster) makeDir() (err error) {
 	if c.config.Dir == "" {
 		c.temporary = true
-		if c.config.Dir, err = os.MkdirTemp("", "lockstep-"); err != nil {
+		if c.config.Dir, err = os.MkdirTemp("", tempPrefix); err != nil {
 			return fmt.Errorf("directory of the cluster: %w", err)
 		}
 	}
@@ -205,7 +207,7 @@ func (c *Cluster) startWorker(name, address string, env []string, more ...string
 	}
 	args := append([]string{"worker", "--id", name, "--listen", address, "--coordinators", strings.Join(c.addresses, ","),
 		"--threads", strconv.Itoa(threads), "--data-dir", filepath.Join(c.config.Dir, name)}, c.config.WorkerArgs...)
-	args = append(args, c.config.imageCacheArgs()...)
+	args = slices.Concat(args, c.config.imageCacheArgs(), c.config.checkpointArgs(name))
 	if c.config.Audit {
 		args = append(args, "--audit", c.Audit(name))
 	}
@@ -315,35 +317,3 @@ func (c *Cluster) Stop() error {
 	}
 	return errors.Join(errs...)
 }
-
-// ports returns an address for each process, those of coordinators first.
-func (c *Cluster) ports() ([]string, error) {
-	if c.config.Port == 0 {
-		return machine.FreeAddresses(c.config.Coordinators + c.config.Workers)
-	}
-	var addresses []string
-	for i := range c.config.Coordinators {
-		addresses = append(addresses, loopback(c.config.Port+i))
-	}
-	for i := range c.config.Workers {
-		addresses = append(addresses, loopback(c.config.Port+workerPort+i))
-	}
-	taken := slices.Clone(addresses)
-	for i := range c.config.Workers {
-		if c.metered() {
-			taken = append(taken, loopback(c.config.Port+workerPort+metricsPort+i))
-		}
-	}
-	for _, a := range taken {
-		l, err := net.Listen("tcp", a)
-		if err != nil {
-			return nil, fmt.Errorf("%w; stop the program that listens there, or choose another --port", err)
-		}
-		if err := l.Close(); err != nil {
-			return nil, err
-		}
-	}
-	return addresses, nil
-}
-
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -130,6 +130,9 @@ func changedShards(got, want model.DataDigest) (changed []int) {
 // Print writes the recorded job, with the edition and the digests of the data as comments.
 func Print(w io.Writer, p *model.Provenance) error {
 	text := fmt.Sprintf("# edition %d\n", p.Edition)
+	if p.UnfinishedAt > 0 {
+		text += fmt.Sprintf("# unfinished: taken after step %d\n", p.UnfinishedAt)
+	}
 	for _, split := range splits() {
 		if d, ok := p.Data[split]; ok {
 			text += fmt.Sprintf("# data.%s: %d records, sha256:%s\n", split, d.Records, d.SHA256)

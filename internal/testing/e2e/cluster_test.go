@@ -33,13 +33,11 @@ func run(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	bin = dir
-	if err := os.Setenv("LOCKSTEP_RUNS", filepath.Join(dir, "runs")); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	if err := os.Setenv("LOCKSTEP_IMAGE_CACHE", filepath.Join(dir, "images")); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
+	for variable, folder := range map[string]string{"LOCKSTEP_RUNS": "runs", "LOCKSTEP_IMAGE_CACHE": "images", "LOCKSTEP_CHECKPOINT_DIR": "checkpoints"} {
+		if err := os.Setenv(variable, filepath.Join(dir, folder)); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
+		}
 	}
 	build := exec.Command("go", "build", "-o", dir+string(filepath.Separator),
 		"github.com/lockstep-ml/lockstep/cmd/lockstep", "github.com/lockstep-ml/lockstep/cmd/coordinator", "github.com/lockstep-ml/lockstep/cmd/worker")

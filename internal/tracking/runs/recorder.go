@@ -35,6 +35,7 @@ const writeEvery = time.Second
 type Recorder struct {
 	dir     string
 	run     Run
+	earlier *Run // the run before Resume, or nil
 	job     *pb.Job
 	steps   Series
 	epochs  int // of TensorBoard's
@@ -62,11 +63,16 @@ func (s Store) Continue(id string) (*Recorder, error) {
 		}
 		return s.Begin(Run{ID: id, Machine: ThisMachine()})
 	}
-	rec, err := s.record(*r)
+	return s.reopen(*r, steps, r.Job.Rollbacks)
+}
+
+// reopen records a run whose steps so far already reflect the given rollbacks of its job.
+func (s Store) reopen(r Run, steps []jobjson.Point, rollbacks []int64) (*Recorder, error) {
+	rec, err := s.record(r)
 	if err != nil {
 		return nil, err
 	}
-	rec.steps.RollBack(r.Job.Rollbacks)
+	rec.steps.RollBack(rollbacks)
 	for _, p := range steps {
 		rec.steps.Add(p.Proto())
 	}
@@ -158,7 +164,9 @@ func (rec *Recorder) Describe(d *pb.DescribeResponse) error {
 
 // Log takes in all events of the job so far. They are written with the next update.
 func (rec *Recorder) Log(events []*pb.Event) {
-	rec.run.Events = nil
+	if rec.run.Events = nil; rec.earlier != nil {
+		rec.run.Events = slices.Clone(rec.earlier.Events)
+	}
 	for _, e := range events {
 		rec.run.Events = append(rec.run.Events, jobjson.EventOf(e))
 	}
@@ -210,7 +218,9 @@ func (rec *Recorder) write(now time.Time) error {
 	if rec.job == nil {
 		return nil
 	}
-	rec.run.take(rec.job)
+	if rec.run.take(rec.job); rec.earlier != nil {
+		rec.run.follow(rec.earlier)
+	}
 	rec.run.UpdatedAt = now.UTC()
 	if !rec.closed.IsZero() && !rec.run.Ended() {
 		rec.run.interrupt()

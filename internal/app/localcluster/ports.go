@@ -1,0 +1,42 @@
+package localcluster
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+)
+
+// ports returns an address for each process, those of coordinators first.
+func (c *Cluster) ports() ([]string, error) {
+	if c.config.Port == 0 {
+		return machine.FreeAddresses(c.config.Coordinators + c.config.Workers)
+	}
+	var addresses []string
+	for i := range c.config.Coordinators {
+		addresses = append(addresses, loopback(c.config.Port+i))
+	}
+	for i := range c.config.Workers {
+		addresses = append(addresses, loopback(c.config.Port+workerPort+i))
+	}
+	taken := slices.Clone(addresses)
+	for i := range c.config.Workers {
+		if c.metered() {
+			taken = append(taken, loopback(c.config.Port+workerPort+metricsPort+i))
+		}
+	}
+	for _, a := range taken {
+		l, err := net.Listen("tcp", a)
+		if err != nil {
+			return nil, fmt.Errorf("%w; stop the program that listens there, or choose another --port", err)
+		}
+		if err := l.Close(); err != nil {
+			return nil, err
+		}
+	}
+	return addresses, nil
+}
+
+func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -1,0 +1,69 @@
+package resume
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// WriteModel writes the model file that the job j would have if it ended at the checkpoint, marked as
+// unfinished, and returns its hex SHA-256. It needs about as much memory as a worker with one lane.
+func (t *Training) WriteModel(w io.Writer, j *prepare.Job) (digest string, err error) {
+	engine, err := tensor.New(tensor.Config{})
+	if err != nil {
+		return "", err
+	}
+	defer engine.Close()
+	trainer, err := nn.NewTrainer(engine, j.Plan, j.Rows(1), 1)
+	if err != nil {
+		return "", err
+	}
+	if err := restore(trainer, t.Checkpoint()); err != nil {
+		return "", fmt.Errorf("continue from %s: %w", t.Checkpoint(), err)
+	}
+	if j.Start != nil {
+		j.Spec.PinWeights(j.Start.SHA256)
+	}
+	p, err := model.ProvenanceOf(j)
+	if err != nil {
+		return "", err
+	}
+	p.UnfinishedAt = max(t.Step(), 1)
+	metadata, err := p.Metadata(j.Spec, j.Train.Manifest)
+	if err != nil {
+		return "", err
+	}
+	h := sha256.New()
+	err = safetensors.Write(io.MultiWriter(w, h), stored(trainer.ParamTensors()), metadata)
+	return hex.EncodeToString(h.Sum(nil)), err
+}
+
+// restore reads a checkpoint into the memory of a trainer.
+func restore(trainer *nn.Trainer, path string) error {
+	state, err := checkpoint.LoadWith(path, func(r io.Reader) (*checkpoint.State, error) {
+		return checkpoint.DecodeInto(r, func(*checkpoint.State) ([]checkpoint.Tensor, error) { return stored(trainer.RestoreBuffers()), nil })
+	})
+	if err != nil {
+		return err
+	}
+	var tensors []nn.Tensor
+	for _, t := range state.Tensors {
+		tensors = append(tensors, nn.Tensor{Name: t.Name, Shape: t.Shape, F32: t.F32, I32: t.I32})
+	}
+	return trainer.SetState(tensors)
+}
+
+func stored(views []nn.Tensor) (tensors []checkpoint.Tensor) {
+	for _, v := range views {
+		tensors = append(tensors, checkpoint.Tensor{Name: v.Name, Shape: v.Shape, F32: v.F32, I32: v.I32, BF16: v.BF16})
+	}
+	return tensors
+}

@@ -1,0 +1,208 @@
+// Package resume keeps the checkpoints of `lockstep train`, so that the same command continues
+// a training that was interrupted. The cluster itself stays temporary.
+//
+// Each training has a folder, which one process at a time owns:
+//
+//	NAME-123456/
+//	  training.json           the job, digests of its files, and the edition
+//	  checkpoint.safetensors  the state to continue from
+//	  workers/w1/KEY/…        the checkpoints that the workers save meanwhile
+//	  lock                    locked by the owner
+//
+// When the workers have ended, their newest intact checkpoint replaces checkpoint.safetensors, and the
+// others are deleted. If the owner was killed, the next owner does that. A training is found by what
+// its model depends on, and not by its command line, so the number of workers may change.
+package resume
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+)
+
+// Abandoned trainings are deleted after maxAge, and the oldest first when together they exceed
+// maxBytes or a quarter of the disk space available to them. The newest may have any size.
+const (
+	maxAge   = 30 * 24 * time.Hour
+	maxBytes = 100 << 30
+)
+
+// ErrRunning means that another process owns the training. The caller may begin one of its own.
+var ErrRunning = errors.New("another process is training the same job")
+
+// Job identifies a training.
+type Job struct {
+	// Source is the absolute path of the job file or table. It only finds trainings to mention.
+	Source  string            `json:"source"`
+	Spec    string            `json:"spec"`  // the canonical job file
+	Files   map[string]string `json:"files"` // see prepare.Digests
+	Edition int               `json:"edition"`
+}
+
+func (j Job) same(other Job) bool {
+	return j.Spec == other.Spec && j.Edition == other.Edition && maps.Equal(j.Files, other.Files)
+}
+
+// changes says in which way j differs from an earlier job.
+func (j Job) changes(old Job) string {
+	if j.Edition != old.Edition {
+		return fmt.Sprintf("edition %d began it, and this program is of edition %d", old.Edition, j.Edition)
+	}
+	var changed []string
+	for _, file := range slices.Sorted(maps.Keys(j.Files)) {
+		if digest, ok := old.Files[file]; ok && digest != j.Files[file] {
+			changed = append(changed, "the content of "+file)
+		}
+	}
+	fields, _ := runs.Compare([][]byte{[]byte(old.Spec), []byte(j.Spec)}) // after an error, none is named
+	for _, d := range fields {
+		changed = append(changed, d.Field)
+	}
+	if len(changed) > 3 {
+		changed = append(changed[:3], "and more")
+	}
+	return "something has changed (" + cmp.Or(strings.Join(changed, ", "), "the job") + ")"
+}
+
+// Store is a directory of trainings. It leaves other content of the directory alone.
+type Store struct {
+	Dir string
+	// Say tells the user of waits, and of checkpoints that are lost.
+	Say func(text string)
+}
+
+// DefaultDir returns the directory for the trainings of this user, which is beside that of the runs.
+func DefaultDir() (string, error) {
+	dir, err := runs.DefaultDir()
+	if err != nil {
+		return "", errors.New("this user has no home directory")
+	}
+	return filepath.Join(filepath.Dir(dir), "checkpoints"), nil
+}
+
+// list returns all trainings without locking them, the most recently used first.
+func (s Store) list() (all []*Training) {
+	entries, _ := os.ReadDir(s.Dir) // Create reports what is wrong with the directory
+	for _, e := range entries {
+		if t := (&Training{dir: filepath.Join(s.Dir, e.Name()), say: s.Say}); e.IsDir() && t.read() == nil {
+			t.measure()
+			all = append(all, t)
+		}
+	}
+	slices.SortFunc(all, func(a, b *Training) int { return b.used.Compare(a.used) })
+	return all
+}
+
+// Find returns the interrupted training of a job, or nil if there is none with a checkpoint. The
+// caller must close it.
+func (s Store) Find(ctx context.Context, job Job) (_ *Training, running error) {
+	for _, t := range s.list() {
+		if !t.Job.same(job) {
+			continue
+		}
+		switch err := t.claim(); {
+		case errors.Is(err, filelock.ErrLocked):
+			running = ErrRunning
+			continue
+		case errors.Is(err, fs.ErrNotExist): // its owner has just removed it
+			continue
+		case err != nil:
+			return nil, err
+		}
+		if err := errors.Join(t.awaitWorkers(ctx), ctx.Err()); err != nil {
+			return nil, errors.Join(err, t.lock.Close())
+		}
+		if err := t.collect(); err != nil {
+			return nil, errors.Join(err, t.lock.Close())
+		}
+		if t.Checkpoint() != "" {
+			t.Job.Source = job.Source
+			_ = os.Remove(t.path(mentionedFile)) // it may be absent
+			return t, nil
+		}
+		s.Say("the interrupted training of this job has no checkpoint to continue from")
+		if err := t.Remove(); err != nil {
+			return nil, err
+		}
+	}
+	return nil, running
+}
+
+// Create begins a training. The caller must close it.
+func (s Store) Create(name string, job Job) (_ *Training, err error) {
+	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
+		return nil, err
+	}
+	t := &Training{Record: Record{Job: job}, say: s.Say}
+	if t.dir, err = os.MkdirTemp(s.Dir, name+"-"); err != nil {
+		return nil, err
+	}
+	if t.lock, err = filelock.TryLock(t.path(lockFile)); err != nil {
+		return nil, errors.Join(err, os.RemoveAll(t.dir))
+	}
+	if err := errors.Join(t.Save(), atomicfile.SyncDir(s.Dir)); err != nil {
+		return nil, errors.Join(err, t.Remove())
+	}
+	return t, nil
+}
+
+// MentionChanged says, once, why the last interrupted training of the same source is not continued.
+func (s Store) MentionChanged(job Job) {
+	for _, t := range s.list() {
+		if t.Job.Source != job.Source || t.Job.same(job) || t.has(mentionedFile) || t.claim() != nil {
+			continue
+		}
+		s.Say(fmt.Sprintf("starting from the beginning, and not from the interrupted training of %s: %s\n  its checkpoint stays in %s, for the job as it was",
+			filepath.Base(job.Source), job.changes(t.Job), t.dir))
+		_, _ = os.WriteFile(t.path(mentionedFile), nil, 0o600), t.lock.Close() // at worst it is mentioned again
+		return
+	}
+}
+
+// Tidy bounds the disk space of abandoned trainings.
+func (s Store) Tidy(now time.Time) {
+	free, total := machine.Faults{}.DiskSpace(s.Dir)
+	s.tidy(now, func(used int64) int64 {
+		if total == 0 {
+			return maxBytes
+		}
+		return min(maxBytes, (free+used)/4)
+	})
+}
+
+// tidy is Tidy with a function from the bytes that are used to those that may be.
+func (s Store) tidy(now time.Time, limit func(used int64) int64) {
+	var abandoned []*Training
+	var used, kept int64
+	for _, t := range s.list() {
+		if t.has(workersDir) && !t.compact() {
+			continue
+		}
+		abandoned, used = append(abandoned, t), used+t.bytes
+	}
+	for _, t := range abandoned {
+		why := fmt.Sprintf("it was not continued for %d days", maxAge/(24*time.Hour))
+		if now.Sub(t.used) <= maxAge {
+			if why = "newer ones need the space"; kept == 0 || kept+t.bytes <= limit(used) {
+				kept += t.bytes
+				continue
+			}
+		}
+		if t.claim() == nil && t.Remove() == nil {
+			s.Say(fmt.Sprintf("deleted the checkpoint of an interrupted training of %s: %s", t.Job.Source, why))
+		}
+	}
+}
