@@ -35,6 +35,7 @@ func bertHeadDropout(b *builder) float64 {
 func bert(b *builder, firstPosition int) {
 	b.only("position_embedding_type", "absolute")
 	b.only("is_decoder", false)
+	b.harmless("directionality pooler_fc_size pooler_num_attention_heads pooler_num_fc_layers pooler_size_per_head pooler_type") // of the first BERT, never read
 	b.only("add_cross_attention", false)
 	b.Width = b.size("hidden_size")
 	epsilon, dropout := b.number("layer_norm_eps", 1e-12), b.rate("hidden_dropout_prob", 0.1)

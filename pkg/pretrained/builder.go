@@ -155,6 +155,7 @@ func (b *builder) languageHead() {
 	}
 	if b.tiedHead {
 		f["tie"] = qualify(b.options.Name, b.tokenTable)
+		b.tiedTo = []string{b.prefix + b.tokenTable + ".weight", b.tokenTable + ".weight"}
 	}
 	b.weighted("dense", "lm_head", f)
 	b.source(func(s *Source) { s.Prefix = "" })

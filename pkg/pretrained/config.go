@@ -55,6 +55,19 @@ type values struct {
 	file   string
 	config Config
 	errs   *[]error
+	// read has the keys of the file that were read, each behind the path of its section, and those paths.
+	read map[string]bool
+	path string
+}
+
+func newValues(file string, c Config, errs *[]error) values {
+	return values{file: file, config: c, errs: errs, read: map[string]bool{}}
+}
+
+// get returns a value, and notes that its key is understood.
+func (v values) get(key string) any {
+	v.read[v.path+key] = true
+	return v.config[key]
 }
 
 func (v values) fail(format string, args ...any) {
@@ -99,7 +112,7 @@ const maxStages = 8
 
 // sizes returns a list of integers from 1 to limit. It is required if def is nil.
 func (v values) sizes(key string, limit int, def []int) []int {
-	if v.config[key] == nil && def != nil {
+	if v.get(key) == nil && def != nil {
 		return def
 	}
 	list, _ := v.config[key].([]any)
@@ -125,11 +138,13 @@ func (v values) text(key, def string) string            { return valueOf(v, key,
 
 // section returns a nested object, which is empty if it is absent.
 func (v values) section(key string) values {
-	return values{v.file, valueOf(v, key, map[string]any(nil), "an object"), v.errs}
+	v.config, v.path = valueOf(v, key, map[string]any(nil), "an object"), v.path+key+"."
+	v.read[v.path] = true
+	return v
 }
 
 func valueOf[T any](v values, key string, def T, expected string) T {
-	x, ok := v.config[key].(T)
+	x, ok := v.get(key).(T)
 	if ok {
 		return x
 	}
@@ -141,7 +156,7 @@ func valueOf[T any](v values, key string, def T, expected string) T {
 
 // only refuses a value other than those that are implemented. An absent value is accepted.
 func (v values) only(key string, implemented ...any) {
-	given := v.config[key]
+	given := v.get(key)
 	if given == nil {
 		return
 	}

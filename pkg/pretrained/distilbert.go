@@ -16,6 +16,7 @@ func distilBERTFamily() family {
 func distilBERT(b *builder) {
 	const epsilon = 1e-12
 	b.only("sinusoidal_pos_embds", false)
+	b.harmless("qa_dropout tie_weights_")
 	b.Width = b.size("dim")
 	heads, inner, activation := b.size("n_heads"), b.size("hidden_dim"), b.activation("activation", "gelu")
 	dropout, attentionDropout := b.rate("dropout", 0.1), b.rate("attention_dropout", 0.1)

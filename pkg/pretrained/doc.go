@@ -17,7 +17,8 @@
 //
 // Write a function that appends the layers to a builder, and add a line to families, with the
 // name of its classes in transformers. Read every value of the configuration that changes the
-// result, and refuse those that are not implemented.
+// result, and refuse those that are not implemented. Name the others with harmless: a key that nothing
+// reads is reported by Folder.Unapplied.
 // Then add the family to testdata/golden.py or golden_images.py, which record what transformers
 // and timm compute.
 package pretrained

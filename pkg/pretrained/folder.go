@@ -9,7 +9,6 @@ import (
 	"maps"
 	"path"
 	"slices"
-	"strings"
 )
 
 // Folder describes the files of a model.
@@ -19,17 +18,28 @@ type Folder struct {
 	Pooling   string
 	Normalize bool
 	MaxLength int
+	// Prompt is the default prompt of a sentence-transformers model, which precedes every text.
+	Prompt string
 	// PooledHead means that the model's classifier is a Dense module behind the pooling, in DenseWeights.
 	PooledHead bool
 
-	files fs.FS
-	read  []string // the JSON files that were read
+	files    fs.FS
+	read     []string          // the JSON files that were read
+	settings map[string]values // those that hold settings, by name
+
+	poolsWithoutPrompt bool
 }
 
 // Files of a model besides those of transformers.
 const (
 	// DenseWeights holds the linear head of a sentence-transformers model.
 	DenseWeights = "2_Dense/model.safetensors"
+	// DenseLabels holds id2label and problem_type of that head. In config.json they would make the
+	// backbone look like a classifier of transformers.
+	DenseLabels = "2_Dense/labels.json"
+	// SentenceConfig holds the prompts, the similarity and truncate_dim of a sentence-transformers model.
+	// Folder.Config has those that differ from the defaults under this key, with include_prompt of the pooling.
+	SentenceConfig = "config_sentence_transformers.json"
 	// AdapterConfig describes a PEFT adapter.
 	AdapterConfig = "adapter_config.json"
 )
@@ -40,7 +50,7 @@ var ErrNoSafetensors = errors.New("the model has no model.safetensors. Pickle fi
 
 // Open reads the configuration of a model. It reads no weights.
 func Open(files fs.FS) (*Folder, error) {
-	f := &Folder{files: files}
+	f := &Folder{files: files, settings: map[string]values{}}
 	if found, err := f.readJSON("config.json", &f.Config); err != nil {
 		return nil, err
 	} else if !found {
@@ -49,7 +59,11 @@ func Open(files fs.FS) (*Folder, error) {
 		}
 		return nil, errors.New("config.json is missing; name the folder of a model that transformers or timm saved")
 	}
-	if _, err := findFamily(f.Config); err != nil {
+	family, err := findFamily(f.Config)
+	if err == nil && family.kind == ImageModel && !family.timm {
+		_, err = f.readJSON(processorConfig, new(Config)) // for ConfigFiles
+	}
+	if err != nil {
 		return nil, err
 	}
 	return f, f.readModules()
@@ -75,68 +89,6 @@ func (f *Folder) readJSON(name string, to any) (found bool, err error) {
 		f.read = append(f.read, name)
 	}
 	return true, nil
-}
-
-// readModules reads what sentence-transformers does behind the backbone.
-func (f *Folder) readModules() error {
-	var modules []struct{ Path, Type string }
-	if found, err := f.readJSON("modules.json", &modules); !found {
-		return err
-	}
-	for _, m := range modules {
-		switch kind := m.Type[strings.LastIndexByte(m.Type, '.')+1:]; {
-		case kind == "Transformer" && m.Path == "":
-		case kind == "Normalize":
-			f.Normalize = true
-		case kind == "Dense" && m.Path == path.Dir(DenseWeights) && len(modules) == 3 && f.isLinearHead(m.Path):
-			f.PooledHead = true
-		case kind == "Pooling":
-			if err := f.readPooling(path.Join(m.Path, "config.json")); err != nil {
-				return err
-			}
-		default:
-			return fmt.Errorf("modules.json: the module %s in %q is not implemented; lockstep supports Transformer, Pooling and Normalize", m.Type, m.Path)
-		}
-	}
-	var settings Config
-	var errs []error
-	_, err := f.readJSON("sentence_bert_config.json", &settings)
-	v := values{"sentence_bert_config.json", settings, &errs}
-	v.only("do_lower_case", false)
-	if settings["max_seq_length"] != nil {
-		f.MaxLength = v.size("max_seq_length")
-	}
-	return errors.Join(append(errs, err)...)
-}
-
-// isLinearHead reports whether a Dense module computes a number for each label of the configuration.
-func (f *Folder) isLinearHead(dir string) bool {
-	var dense Config
-	_, err := f.readJSON(path.Join(dir, "config.json"), &dense)
-	return err == nil && dense["out_features"] == float64(len(f.Config.Labels())) && dense["bias"] == true &&
-		dense["activation_function"] == "torch.nn.modules.linear.Identity" && dense["use_residual"] != true
-}
-
-func (f *Folder) readPooling(name string) error {
-	var settings map[string]any
-	if _, err := f.readJSON(name, &settings); err != nil {
-		return err
-	}
-	var modes []string
-	for key, value := range settings {
-		if mode, ok := strings.CutPrefix(key, "pooling_mode_"); ok && value == true {
-			modes = append(modes, strings.TrimSuffix(strings.TrimSuffix(mode, "_tokens"), "_token"))
-		}
-	}
-	if mode, ok := settings["pooling_mode"].(string); ok {
-		modes = []string{mode}
-	}
-	slices.Sort(modes)
-	f.Pooling = map[string]string{"mean": "mean", "max": "max", "cls": "first", "lasttoken": "last"}[strings.Join(modes, " ")]
-	if f.Pooling == "" {
-		return fmt.Errorf("%s: the pooling %v is not implemented; lockstep supports one of mean, max, cls and lasttoken", name, modes)
-	}
-	return nil
 }
 
 // WeightFiles returns the names of the safetensors files, which may be shards.

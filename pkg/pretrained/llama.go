@@ -10,6 +10,7 @@ import (
 func llamaFamily() family {
 	return family{name: "llama", class: "Llama", kind: LanguageModel, prefix: "model.", head: decoderHead, backbone: func(b *builder) {
 		b.only("rope_interleaved", false)
+		b.harmless("pretraining_tp is_llama_config")
 		bias := b.flag("attention_bias", false)
 		llama(b, bias, bias, b.flag("mlp_bias", false))
 	}}
@@ -20,6 +21,7 @@ func qwen2Family() family {
 	return family{name: "qwen2", class: "Qwen2", kind: LanguageModel, prefix: "model.", head: decoderHead, backbone: func(b *builder) {
 		b.only("use_sliding_window", false)
 		b.only("use_mrope", false)
+		b.harmless("sliding_window max_window_layers layer_types") // without use_sliding_window
 		llama(b, true, false, false)
 	}}
 }

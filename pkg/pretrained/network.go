@@ -70,10 +70,13 @@ type Network struct {
 	// Width is the size of a hidden state. For text, Vocabulary is the number of token embeddings, and
 	// MaxLength the largest number of tokens.
 	Width, Vocabulary, MaxLength int
+	// EmbeddingSize is the size of the output Embedding, which a model may truncate.
+	EmbeddingSize int
 	// ImageSize is the height and width that an image must have; 0 if the model takes any.
 	ImageSize int
 
 	prefix  string            // of the backbone in files with a head
+	tiedTo  []string          // the names in the files of the matrix that a tied language head uses
 	sources map[string]Source // by the name of a layer
 }
 
@@ -135,7 +138,15 @@ func Build(c Config, o Options) (*Network, error) {
 		return nil, err
 	}
 	var errs []error
-	b := &builder{values: values{"config.json", c, &errs}, options: o, convolutional: f.convolutional,
+	n := f.build(newValues("config.json", c, &errs), o)
+	if len(errs) > 0 {
+		return nil, errors.Join(errs...)
+	}
+	return n, nil
+}
+
+func (f family) build(config values, o Options) *Network {
+	b := &builder{values: config, options: o, convolutional: f.convolutional,
 		Network: &Network{Family: f.name, Kind: f.kind, Class: f.class, Pooler: f.pooler, Pooling: f.pooling(), prefix: f.prefix, sources: map[string]Source{}}}
 	b.only("quantization_config")
 	b.only("auto_map")
@@ -143,10 +154,7 @@ func Build(c Config, o Options) (*Network, error) {
 	b.input = b.layer("identity", "inputs", nil)
 	f.backbone(b)
 	b.finish(f)
-	if len(errs) > 0 {
-		return nil, errors.Join(errs...)
-	}
-	return b.Network, nil
+	return b.Network
 }
 
 func (o Options) check(f family) error {
@@ -175,6 +183,9 @@ func (b *builder) finish(f family) {
 	case Embedding:
 		if b.pool(o.Pooling); o.Normalize {
 			b.layer("l2_norm", "normalize", nil)
+		}
+		if b.EmbeddingSize = min(b.section(SentenceConfig).sizeOr("truncate_dim", b.Width), b.Width); b.EmbeddingSize < b.Width {
+			b.layer("slice", "truncate", fields{"end": b.EmbeddingSize}) // as sentence-transformers, without normalizing again
 		}
 	case Head, Labels:
 		if b.inHead = true; o.Pooling == "" {

@@ -6,19 +6,19 @@ import (
 	"strings"
 )
 
+const processorConfig = "preprocessor_config.json"
+
 // Preprocessing returns the fields of the data format "images" that prepare an image as the model's
 // own library does for inference: from timm's pretrained_cfg, or from preprocessor_config.json.
 func (f *Folder) Preprocessing() (map[string]any, error) {
 	var errs []error
-	model := values{"config.json", f.Config, &errs}
+	model := f.values("config.json", f.Config, &errs)
 	if _, timm := f.Config["pretrained_cfg"]; timm {
 		data := timmPreprocessing(model.section("pretrained_cfg"))
 		return data, errors.Join(errs...)
 	}
-	v := values{file: "preprocessor_config.json", errs: &errs}
-	if found, err := f.readJSON(v.file, &v.config); err != nil {
-		return nil, err
-	} else if !found {
+	v := f.readSettings(processorConfig, &errs)
+	if v.config == nil && errs == nil {
 		return nil, fmt.Errorf("%s is missing; save the model's image processor into its folder", v.file)
 	}
 	model.only("num_channels", 1, 3)
@@ -28,6 +28,8 @@ func (f *Folder) Preprocessing() (map[string]any, error) {
 }
 
 func timmPreprocessing(v values) fields {
+	v.harmless("tag custom_load fixed_input_size num_classes label_names label_descriptions pool_size first_conv classifier license origin_url paper_ids paper_name notes")
+	v.harmless("test_input_size test_crop_pct min_input_size") // timm uses them on request only
 	v.only("interpolation", "bilinear", "bicubic")
 	v.only("crop_mode", "center", "squash")
 	size := v.sizes("input_size", maxSize, []int{3, 224, 224})
@@ -45,6 +47,7 @@ func timmPreprocessing(v values) fields {
 func imageProcessor(v values, usual string) fields {
 	const bilinear, bicubic = 2, 3 // as Pillow numbers them
 	v.only("resample", bilinear, bicubic)
+	v.harmless("processor_class do_convert_rgb data_format image_mean image_std crop_pct") // the last three are read where they apply
 	v.only("do_resize", true)
 	v.only("do_center_crop", false)
 	v.only("do_pad", false)

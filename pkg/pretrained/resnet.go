@@ -11,6 +11,7 @@ func resNet(b *builder) {
 	b.only("layer_type", "basic", "bottleneck")
 	b.only("downsample_in_first_stage", false)
 	b.only("downsample_in_bottleneck", false)
+	b.harmless("out_features out_indices stage_names") // of the class for backbones
 	activation, depths, widths := b.activation("hidden_act", "relu"), b.sizes("depths", maxDepth, nil), b.sizes("hidden_sizes", maxSize, nil)
 	if len(depths) != len(widths) {
 		b.fail("depths has %d stages, but hidden_sizes has %d", len(depths), len(widths))

@@ -24,6 +24,8 @@ func timmFamily(name string, depths []int, baseWidth, groups int) family {
 		args := b.section("model_args")
 		b.only("global_pool", "avg")
 		args.only("global_pool", "avg")
+		b.harmless("num_features")
+		args.harmless("in_chans num_classes")
 		for _, key := range slices.Sorted(maps.Keys(args.config)) {
 			if !slices.Contains([]string{"layers", "channels", "base_width", "cardinality", "in_chans", "global_pool", "num_classes"}, key) {
 				b.fail("model_args.%s is not implemented", key)

@@ -15,6 +15,10 @@ type Tokenizer struct {
 	// Size is the number of the model's token embeddings, Length the most tokens of a record.
 	Size   int `json:"size"`
 	Length int `json:"length"`
+	// Prompt precedes every text, or the first of a pair.
+	Prompt string `json:"prompt,omitempty"`
+	// TruncateLeft means that a text of more than Length tokens loses its beginning, not its end.
+	TruncateLeft bool `json:"truncate_left,omitempty"`
 	// Loaded is the tokenizer itself. It is too large for a manifest, so it is nil after Decode:
 	// workers load it from the job's files, and model files hold it in their metadata.
 	Loaded *tokenizer.Tokenizer `json:"-"`

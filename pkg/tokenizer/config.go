@@ -35,7 +35,8 @@ type config struct {
 	ends      []int32 // eos_token_id
 }
 
-// Load reads the tokenizer of a model folder, such as os.DirFS(dir): File and OptionalFiles.
+// Load reads the tokenizer of a model folder, such as os.DirFS(dir): File and OptionalFiles. As in
+// transformers, settings such as do_lower_case override File; Files returns it with them applied.
 func Load(folder fs.FS) (*Tokenizer, error) {
 	files := map[string]string{}
 	for _, name := range append([]string{File}, OptionalFiles()...) {
@@ -48,6 +49,7 @@ func Load(folder fs.FS) (*Tokenizer, error) {
 			return nil, fmt.Errorf("%w; transformers writes it with AutoTokenizer.from_pretrained(model).save_pretrained(folder)", err)
 		}
 	}
+	applySettings(files)
 	return FromFiles(files)
 }
 
@@ -63,7 +65,7 @@ func (t *Tokenizer) Digest() string {
 	return hex.EncodeToString(hash.Sum(nil))
 }
 
-// FromFiles is Load for the content of files, by name.
+// FromFiles is Load for the content of files, by name, as Files returns them.
 func FromFiles(files map[string]string) (*Tokenizer, error) {
 	t, err := Parse([]byte(files[File]))
 	if err != nil {

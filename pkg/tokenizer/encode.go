@@ -8,6 +8,8 @@ type Options struct {
 	// MaxLength, if positive, limits the number of tokens. Texts lose their ends, the longer one
 	// of a pair first. The post-processor's tokens always stay, even if they alone exceed the limit.
 	MaxLength int
+	// TruncateLeft makes texts lose their beginnings instead.
+	TruncateLeft bool
 }
 
 // Encoding is the result of encoding. Its slices have one element per token.
@@ -70,6 +72,9 @@ func assemble(slots []slot, texts [2][]token, opts Options) Encoding {
 	} else if truncated {
 		b = min(b, room/2)
 		a = room - b
+	}
+	if opts.TruncateLeft {
+		texts[0], texts[1] = texts[0][len(texts[0])-a:], texts[1][len(texts[1])-b:]
 	}
 	texts[0], texts[1] = texts[0][:a], texts[1][:b]
 

@@ -21,7 +21,8 @@ type Tokenizer struct {
 	addedIDs                  vocabulary
 	rawAdded, normalizedAdded *prefixIndex
 
-	config config
+	config        config
+	truncatesLeft bool // as tokenizer.json says
 }
 
 // fileSpec is tokenizer.json.
@@ -32,6 +33,7 @@ type fileSpec struct {
 	Model         *modelSpec
 	PostProcessor *postProcessorSpec `json:"post_processor"`
 	Decoder       *decoderSpec
+	Truncation    struct{ Direction string }
 }
 
 // Parse reads the content of a tokenizer.json. Load also reads the files that go with it.
@@ -51,7 +53,7 @@ func parse(data []byte) (*Tokenizer, error) {
 	if spec.Model == nil {
 		return nil, errors.New("the file has no model")
 	}
-	t := &Tokenizer{tokens: map[int32]string{}}
+	t := &Tokenizer{tokens: map[int32]string{}, truncatesLeft: spec.Truncation.Direction == "Left"}
 	var errs [5]error
 	var slots *layout
 	t.normalize, errs[0] = spec.Normalizer.build()

@@ -1,0 +1,140 @@
+package pretrained
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+)
+
+// The activations of sentence-transformers that lockstep implements.
+const (
+	identityClass = "torch.nn.modules.linear.Identity"
+	sigmoidClass  = "torch.nn.modules.activation.Sigmoid"
+)
+
+// readModules reads what sentence-transformers does behind the backbone.
+func (f *Folder) readModules() error {
+	var errs []error
+	config := f.values("config.json", f.Config, &errs)
+	f.readActivation(config, "sbert_ce_default_activation_function")
+	f.readActivation(config.section("sentence_transformers"), "activation_fn")
+	config.section("sentence_transformers").harmless("version")
+	var modules []struct{ Path, Type string }
+	if found, err := f.readJSON("modules.json", &modules); !found {
+		return err
+	}
+	for _, m := range modules {
+		switch kind := m.Type[strings.LastIndexByte(m.Type, '.')+1:]; {
+		case kind == "Transformer" && m.Path == "":
+		case kind == "Normalize":
+			f.Normalize = true
+		case kind == "Dense" && m.Path == path.Dir(DenseWeights) && len(modules) == 3 && f.readLinearHead(m.Path):
+			f.PooledHead = true
+		case kind == "Pooling":
+			f.readPooling(f.readSettings(path.Join(m.Path, "config.json"), &errs))
+		default:
+			return fmt.Errorf("modules.json: the module %s in %q is not implemented; lockstep supports Transformer, Pooling and Normalize", m.Type, m.Path)
+		}
+	}
+	f.readTransformer(f.readSettings("sentence_bert_config.json", &errs))
+	f.readSentenceConfig(f.readSettings(SentenceConfig, &errs))
+	return errors.Join(errs...)
+}
+
+// readSettings reads a file of settings, which is empty if it does not exist.
+func (f *Folder) readSettings(name string, errs *[]error) values {
+	var c Config
+	if _, err := f.readJSON(name, &c); err != nil {
+		*errs = append(*errs, err)
+	}
+	return f.values(name, c, errs)
+}
+
+// readActivation reads what a CrossEncoder applies to its outputs. A sigmoid makes them the probabilities of labels.
+func (f *Folder) readActivation(v values, key string) {
+	if v.config[key] == sigmoidClass && f.Config["problem_type"] == nil {
+		f.Config["problem_type"] = "multi_label_classification"
+	}
+	if v.neutral(key, identityClass); f.Config["problem_type"] == "multi_label_classification" {
+		v.neutral(key, sigmoidClass)
+	}
+}
+
+func (f *Folder) readTransformer(v values) {
+	v.only("do_lower_case", false)
+	if v.config["max_seq_length"] != nil {
+		f.MaxLength = v.size("max_seq_length")
+	}
+	v.harmless("unpad_inputs")
+	v.neutral("transformer_task", "feature-extraction", "sequence-classification")
+	v.neutral("module_output_name", "token_embeddings", "scores")
+	text := v.section("modality_config").section("text") // "message" would apply the chat template
+	text.neutral("method", "forward")
+	text.neutral("method_output_name", "last_hidden_state", "logits")
+}
+
+// readSentenceConfig reads the settings of encoding, and adds those that say something to Config.
+func (f *Folder) readSentenceConfig(v values) {
+	v.neutral("model_type", "SentenceTransformer", "CrossEncoder")
+	f.readActivation(v, "activation_fn")
+	prompts, kept := v.section("prompts"), fields{}
+	if name := v.text("default_prompt_name", ""); name != "" {
+		if _, ok := prompts.config[name]; !ok {
+			v.fail("default_prompt_name is %s, which is not one of prompts", name)
+		}
+		f.Prompt, kept["default_prompt_name"] = prompts.text(name, ""), name
+	}
+	for name, prompt := range prompts.config {
+		if prompts.neutral(name, "", f.Prompt); prompt != "" || kept["default_prompt_name"] != nil {
+			kept["prompts"] = map[string]any(prompts.config)
+		}
+	}
+	if similarity := v.text("similarity_fn_name", "cosine"); similarity != "cosine" { // lockstep gives the embeddings, not their similarities
+		kept["similarity_fn_name"] = similarity
+	}
+	if v.config["truncate_dim"] != nil {
+		kept["truncate_dim"] = float64(v.size("truncate_dim"))
+	}
+	if f.poolsWithoutPrompt && kept["prompts"] != nil {
+		kept["include_prompt"] = false
+	}
+	if delete(f.Config, SentenceConfig); len(kept) > 0 {
+		f.Config[SentenceConfig] = kept
+	}
+}
+
+// readLinearHead reports whether a Dense module computes a number for each label. It adds the labels
+// to Config, unless that has them.
+func (f *Folder) readLinearHead(dir string) bool {
+	var dense, labels Config
+	_, err := f.readJSON(path.Join(dir, "config.json"), &dense)
+	if _, other := f.readJSON(DenseLabels, &labels); cmp.Or(err, other) != nil {
+		return false
+	}
+	maps.Copy(f.Config, labels)
+	return dense["out_features"] == float64(len(f.Config.Labels())) && dense["bias"] == true &&
+		dense["activation_function"] == identityClass && dense["use_residual"] != true
+}
+
+func (f *Folder) readPooling(v values) {
+	v.harmless("word_embedding_dimension embedding_dimension")
+	f.poolsWithoutPrompt = !v.flag("include_prompt", true)
+	var modes []string
+	for key := range v.config {
+		if mode, ok := strings.CutPrefix(key, "pooling_mode_"); ok && v.get(key) == true {
+			modes = append(modes, strings.TrimSuffix(strings.TrimSuffix(mode, "_tokens"), "_token"))
+		}
+	}
+	if mode := v.get("pooling_mode"); mode != nil {
+		modes = []string{strings.Trim(fmt.Sprint(mode), "[]")}
+	}
+	slices.Sort(modes)
+	f.Pooling = map[string]string{"mean": "mean", "max": "max", "cls": "first", "lasttoken": "last"}[strings.Join(modes, " ")]
+	if f.Pooling == "" {
+		v.fail("the pooling %v is not implemented; lockstep supports one of mean, max, cls and lasttoken", modes)
+	}
+}

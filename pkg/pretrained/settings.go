@@ -1,0 +1,107 @@
+package pretrained
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Keys that every config.json may have, and that change no output of the network.
+const (
+	// Where the model is from, and what its outputs are called.
+	descriptiveKeys = `model_type architectures architecture transformers_version transformers.js_config finetuning_task name_or_path
+		tokenizer_class id2label label2id label_names label_descriptions num_labels num_classes problem_type unsloth_version unsloth_fixed`
+	// How transformers initializes, stores and runs it.
+	runtimeKeys = `initializer_range dtype torch_dtype use_bfloat16 use_cache gradient_checkpointing output_attentions output_hidden_states
+		output_past return_dict torchscript tf_legacy_loss chunk_size_feed_forward attn_implementation tie_word_embeddings tie_encoder_decoder`
+	// The tokenizer's files name these tokens too.
+	tokenKeys = `bos_token_id eos_token_id eos_token_ids pad_token_id sep_token_id`
+	// Defaults of generation, which old versions of transformers wrote for every model. It reads them from generation_config.json.
+	generationKeys = `task_specific_params max_length min_length do_sample early_stopping num_beams num_beam_groups diversity_penalty temperature
+		top_k top_p typical_p repetition_penalty length_penalty no_repeat_ngram_size encoder_no_repeat_ngram_size num_return_sequences
+		output_scores return_dict_in_generate remove_invalid_values`
+)
+
+// Check refuses a folder that Python's libraries would run in a way that lockstep does not implement,
+// beyond what Build refuses. Models that were already made from the folder stay valid.
+func (f *Folder) Check() error {
+	if _, err := fs.Stat(f.files, AdapterConfig); err == nil {
+		return fmt.Errorf("the folder holds a PEFT adapter beside the weights, which transformers applies and lockstep does not; "+
+			"merge it with merge_and_unload of PEFT or, to use the weights alone, copy the folder without %s", AdapterConfig)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	var errs []error
+	kind, err := KindOf(f.Config)
+	f.values("config.json", f.Config, &errs).only("is_causal", kind == LanguageModel)
+	if f.Prompt != "" && (f.Pooling == "" || f.poolsWithoutPrompt) {
+		errs = append(errs, fmt.Errorf("%s: default_prompt_name is implemented only with a Pooling module that has include_prompt: true", SentenceConfig))
+	}
+	return errors.Join(append(errs, err)...)
+}
+
+// Unapplied returns, by file, the settings that lockstep neither applies nor knows to be harmless. It
+// leaves out the files of the tokenizer.
+func (f *Folder) Unapplied() map[string][]string {
+	config := f.values("config.json", f.Config, new([]error)) // Build and Preprocessing report them
+	config.harmless(descriptiveKeys, runtimeKeys, tokenKeys, generationKeys, SentenceConfig)
+	config.neutral("is_encoder_decoder", false)
+	config.neutral("is_decoder", false)
+	config.neutral("add_cross_attention", false)
+	family, _ := findFamily(f.Config) // Open has found it
+	config.neutral("is_causal", family.kind == LanguageModel)
+	family.build(config, Options{Output: Labels, Mode: Full})
+	if family.kind == ImageModel {
+		_, _ = f.Preprocessing()
+	}
+	all := map[string][]string{}
+	for _, v := range f.settings {
+		if keys := v.unread(); len(keys) > 0 {
+			all[v.file] = keys
+		}
+	}
+	return all
+}
+
+// values returns the reader of a file's settings, which notes the keys that are read.
+func (f *Folder) values(file string, c Config, errs *[]error) values {
+	v, ok := f.settings[file]
+	if !ok {
+		v = newValues(file, c, errs)
+	}
+	v.config, v.errs = c, errs
+	f.settings[file] = v
+	return v
+}
+
+// harmless notes keys, separated by white space, whose values change no result.
+func (v values) harmless(keys ...string) {
+	for _, key := range strings.Fields(strings.Join(keys, " ")) {
+		v.get(key)
+	}
+}
+
+// neutral notes a key as understood if it has one of the values that lockstep behaves like.
+func (v values) neutral(key string, like ...any) {
+	if slices.ContainsFunc(like, func(x any) bool { return fmt.Sprint(x) == fmt.Sprint(v.config[key]) }) {
+		v.get(key)
+	}
+}
+
+// unread returns the keys with a value that nothing has read. Private keys begin with an underscore.
+func (v values) unread() (keys []string) {
+	for _, key := range slices.Sorted(maps.Keys(v.config)) {
+		object, isObject := v.config[key].(map[string]any)
+		switch {
+		case v.config[key] == nil, isObject && len(object) == 0, strings.HasPrefix(key, "_"):
+		case v.read[v.path+key+"."]:
+			keys = append(keys, v.section(key).unread()...)
+		case !v.read[v.path+key]:
+			keys = append(keys, v.path+key)
+		}
+	}
+	return keys
+}

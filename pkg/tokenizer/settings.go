@@ -1,0 +1,124 @@
+package tokenizer
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Keys that are applied, or change no id. Those that name a token end in _token.
+const (
+	// transformers itself follows tokenizer.json instead of the second line.
+	knownSettings = `model_max_length max_len chat_template tokenizer_class truncation_side
+		add_bos_token add_eos_token do_basic_tokenize never_split legacy sp_model_kwargs keep_accents use_default_system_prompt from_slow
+		backend is_local local_files_only name_or_path special_tokens_map_file tokenizer_file full_tokenizer_file init_inputs use_fast vocab_size
+		model_input_names processor_class model_specific_special_tokens trim_offsets errors clean_up_tokenization_spaces spaces_between_special_tokens
+		padding_side pad_to_multiple_of pad_token_type_id max_length stride truncation_strategy`
+	// The caller chooses length and sampling.
+	knownGeneration = `eos_token_id bos_token_id pad_token_id transformers_version use_cache cache_implementation output_attentions output_hidden_states
+		max_length max_new_tokens do_sample temperature top_k top_p`
+)
+
+type object = map[string]any
+
+// settings returns the content of an optional JSON file, or nil.
+func settings(files map[string]string, name string) (fields object) {
+	_ = json.Unmarshal([]byte(files[name]), &fields) // FromFiles reports it
+	return fields
+}
+
+// applySettings writes the settings of tokenizer_config.json into the content of tokenizer.json where
+// transformers lets them override it. Files that agree stay as they are.
+func applySettings(files map[string]string) {
+	var file map[string]json.RawMessage
+	config := settings(files, configFile)
+	class, _ := config["tokenizer_class"].(string)
+	if config == nil || followsFile(class) || json.Unmarshal([]byte(files[File]), &file) != nil {
+		return
+	}
+	changed := false
+	override := func(section, kind, field, key string, classDefault any) {
+		var fields object
+		value, given := config[key]
+		if !given {
+			value = classDefault
+		}
+		if _, isFlag := value.(bool); !isFlag && value != classDefault || !given && class == "" ||
+			json.Unmarshal(file[section], &fields) != nil || fields["type"] != kind || fields[field] == value {
+			return
+		}
+		fields[field], changed = value, true
+		file[section], _ = json.Marshal(fields) // it was JSON
+	}
+	override("normalizer", "BertNormalizer", "lowercase", "do_lower_case", true)
+	override("normalizer", "BertNormalizer", "strip_accents", "strip_accents", nil)
+	override("normalizer", "BertNormalizer", "handle_chinese_chars", "tokenize_chinese_chars", true)
+	override("pre_tokenizer", "ByteLevel", "add_prefix_space", "add_prefix_space", false)
+	if changed {
+		text, _ := json.Marshal(file)
+		files[File] = string(text)
+	}
+}
+
+// followsFile reports whether a class of transformers takes tokenizer.json as it is.
+func followsFile(class string) bool {
+	return class != "" && !slices.Contains([]string{"Bert", "DistilBert", "Roberta", "GPT2"}, strings.TrimSuffix(strings.TrimSuffix(class, "Fast"), "Tokenizer"))
+}
+
+// TruncatesLeft reports whether the files ask for Options.TruncateLeft.
+func (t *Tokenizer) TruncatesLeft() bool {
+	if side, ok := settings(t.config.files, configFile)["truncation_side"].(string); ok {
+		return side == "left"
+	}
+	return t.truncatesLeft
+}
+
+// Unapplied returns, by file, the settings of OptionalFiles that are neither applied nor known to be harmless.
+func (t *Tokenizer) Unapplied() map[string][]string {
+	all := map[string][]string{}
+	for file, known := range map[string]string{configFile: knownSettings, specialFile: "", generationFile: knownGeneration} {
+		fields := settings(t.config.files, file)
+		for _, key := range slices.Sorted(maps.Keys(fields)) {
+			if fields[key] != nil && key != "" && key[0] != '_' && !slices.Contains(strings.Fields(known), key) && !t.agrees(key, fields[key]) {
+				all[file] = append(all[file], key)
+			}
+		}
+	}
+	return all
+}
+
+// agrees reports whether the tokenizer already does what a setting asks for.
+func (t *Tokenizer) agrees(key string, value any) bool {
+	switch key {
+	case "do_lower_case", "strip_accents", "tokenize_chinese_chars": // Load has applied them where transformers does
+		return true
+	case "add_prefix_space":
+		words := t.preTokenize(nil, t.normalize(newText("a")))
+		return value == (len(words) > 0 && words[0].s != "a")
+	case "split_special_tokens", "fix_mistral_regex":
+		return value == false
+	case "repetition_penalty", "num_beams":
+		return value == 1.0
+	case "added_tokens_decoder", "additional_special_tokens", "extra_special_tokens":
+		return t.hasTokens(value)
+	}
+	return strings.HasSuffix(key, "_token") && t.hasTokens(value)
+}
+
+// hasTokens reports whether the vocabulary has a token, or all of a list or an object. transformers would add the others.
+func (t *Tokenizer) hasTokens(value any) bool {
+	switch value := value.(type) {
+	case string:
+		_, ok := t.ID(value)
+		return ok || value == ""
+	case object:
+		if content, ok := value["content"]; ok {
+			return t.hasTokens(content)
+		}
+		return t.hasTokens(slices.Collect(maps.Values(value)))
+	case []any:
+		return !slices.ContainsFunc(value, func(item any) bool { return !t.hasTokens(item) })
+	}
+	return value == nil
+}
