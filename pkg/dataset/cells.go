@@ -101,7 +101,8 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 // pretrained tokenizer makes of one word, and leaves out those that it adds.
 func words(t *shard.Tokenizer, columns, texts []string) (cells []Cell) {
 	var e tokenizer.Encoding
-	if o := (tokenizer.Options{MaxLength: t.Length}); len(texts) == 2 {
+	texts = slices.Concat([]string{t.Prompt + texts[0]}, texts[1:])
+	if o := (tokenizer.Options{MaxLength: t.Length, TruncateLeft: t.TruncateLeft}); len(texts) == 2 {
 		e = t.Loaded.EncodePair(texts[0], texts[1], o)
 	} else {
 		e = t.Loaded.Encode(texts[0], o)

@@ -17,7 +17,7 @@ import (
 // says why.
 func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 	m.Fit.Target, m.Planes = slices.Clone(m.Fit.Target), slices.Clone(m.Planes)
-	running := len(m.Input.Target.Shape) > 0 && m.Fit.Forecast == nil // each token is a target, too
+	running := m.Input.Target.Kind == shard.Class && len(m.Input.Target.Shape) > 0 && m.Fit.Forecast == nil // each token is a target, too
 	if len(old.Fit.Vocabulary) > 0 && len(m.Fit.Vocabulary) > 0 && (inputs || running && targets) {
 		if before, now := max(old.Fit.Tokenizer, encoder.FirstSplitter), max(m.Fit.Tokenizer, encoder.FirstSplitter); before != now {
 			return &Error{Path: "data.tokenizer", Msg: fmt.Sprintf("is %d, but the text of the start weights was cut by version %d; set tokenizer: %d", now, before, before)}

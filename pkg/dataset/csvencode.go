@@ -20,18 +20,19 @@ import (
 
 // rowEncoder turns rows into columns. Pixels take 1 byte, all other numbers 4.
 type rowEncoder struct {
-	ctx        context.Context // of the pass; images are decoded within its budget
-	opts       *CSV
-	rows       *tabular.Rows
-	inputs     []csvColumn
-	pretrained []pretrainedText // their columns are among inputs, without an Encoder
-	targets    []csvColumn
-	weight     *csvColumn
-	required   []*csvColumn // a row without a value in one of them is left out
-	images     *imageReader // nil if the rows are not from a file, and so cannot name others
-	queue      *imageQueue  // nil if images are decoded at once
-	masked     bool         // the targets are named, and each is followed by its mask
-	planes     [][]byte     // of one record, encoded: inputs, targets, weight
+	ctx         context.Context // of the pass; images are decoded within its budget
+	opts        *CSV
+	rows        *tabular.Rows
+	inputs      []csvColumn
+	pretrained  []pretrainedText // their columns are among inputs, without an Encoder
+	listColumns []string         // those of their columns that hold lists
+	targets     []csvColumn
+	weight      *csvColumn
+	required    []*csvColumn // a row without a value in one of them is left out
+	images      *imageReader // nil if the rows are not from a file, and so cannot name others
+	queue       *imageQueue  // nil if images are decoded at once
+	masked      bool         // the targets are named, and each is followed by its mask
+	planes      [][]byte     // of one record, encoded: inputs, targets, weight
 
 	training    bool      // the rows are those of the training set
 	noted       int       // the notes of rows that newNotes has returned

@@ -59,7 +59,13 @@ func (c *rowEncoder) warnings(p *Part, columns []csvColumn) []Warning {
 			w.warnInput(col)
 		}
 	}
-	w.warnConstant()
+	for _, name := range c.listColumns {
+		w.warn("columns."+name, "column %q holds lists, and each is read as one text, with its brackets and quotes; "+
+			"lists of negatives and token classification are not supported, so write one text per field", name)
+	}
+	if w.warnConstant(); p.trained {
+		w.warnUnlisted()
+	}
 	return w.out
 }
 
@@ -129,11 +135,27 @@ func (w *warner) warnValues(col *csvColumn) {
 }
 
 // warnClassNumbers warns of a target without a type that may number classes. A job with a
-// pretrained model need not name its loss, so it would silently become a regression.
+// pretrained model need not name its loss, so it would silently become a regression. A target that
+// is not normalized belongs to a loss or a published head that says what it is.
 func (w *warner) warnClassNumbers(col *csvColumn) {
-	untyped := len(w.opts.Tokenizers) > 0 && col.Name == w.opts.Target && w.opts.Columns[col.Name] == ""
-	if untyped && col.Type == colNumber && !col.Fraction && col.Min >= -1 && col.Min <= 1 && col.Max > col.Min {
-		w.warn("columns."+col.Name, "has integers from %v to %v, and is trained as a regression; set columns.%s to category if they are classes, else to number", col.Min, col.Max, col.Name)
+	untyped := len(w.opts.Tokenizers) > 0 && col.Name == w.opts.Target && w.opts.Columns[col.Name] == "" && w.opts.NormaliseTarget != "none"
+	if !untyped || col.Type != colNumber || col.Fraction || col.Min < -1 || col.Min > 1 || col.Max <= col.Min {
+		return
+	}
+	remedy := fmt.Sprintf("set columns.%s to category if they are classes, else to number", col.Name)
+	if len(w.opts.Targets) > 1 && len(w.opts.Outputs) == 0 {
+		remedy = fmt.Sprintf("set loss: binary_cross_entropy if the targets are labels, else columns.%s: number", col.Name)
+	}
+	w.warn("columns."+col.Name, "has integers from %v to %v, and is trained as a regression; %s", col.Min, col.Max, remedy)
+}
+
+// warnUnlisted warns of the columns that a job without a target does not mention. A label or a score
+// among them would say that some rows do not match.
+func (w *warner) warnUnlisted() {
+	for _, name := range w.rows.Names {
+		if w.opts.Target == "" && w.opts.kind(name) == colIgnore && w.opts.Columns[name] != colIgnore && name != "" && !idName.MatchString(name) {
+			w.warn("columns."+name, "column %q is not read, and every row counts as a match; remove the rows that do not match and set columns.%[1]s: ignore, or name it in target", name)
+		}
 	}
 }
 

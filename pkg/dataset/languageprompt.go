@@ -33,5 +33,8 @@ func (p *Prompter) Text(text string) []int32 { return p.encoder.RawPrompt(text) 
 // EndTokens returns the tokens at which generation stops.
 func (p *Prompter) EndTokens() []int32 { return p.encoder.EndTokens() }
 
+// AnswerEnd returns the token that ends an answer in training.
+func (p *Prompter) AnswerEnd() int32 { return p.encoder.AnswerEnd() }
+
 // Tokenizer returns the model's tokenizer.
 func (p *Prompter) Tokenizer() *tokenizer.Tokenizer { return p.encoder.Tokenizer }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
@@ -22,6 +23,8 @@ type sequenceWriter struct {
 	counts              []int64 // per token
 	text                PartText
 	cut, tooLong, empty Skipped
+	unread              Skipped // lines with keys that are not read
+	unreadKeys          []string
 }
 
 func newSequenceWriter(c corpus.Encoder, m *shard.Manifest) *sequenceWriter {
@@ -37,6 +40,7 @@ func (s *Skipped) addLine(line int) {
 
 // example stores the records of a line.
 func (w *sequenceWriter) example(x corpus.Example, line int) error {
+	w.noteUnread(x.Unread, line)
 	switch {
 	case x.Messages != nil:
 	case strings.TrimSpace(x.Text) == "":
@@ -58,6 +62,20 @@ func (w *sequenceWriter) example(x corpus.Example, line int) error {
 	return w.sequence(c)
 }
 
+// maxUnreadKeys bounds the keys that a warning names.
+const maxUnreadKeys = 20
+
+func (w *sequenceWriter) noteUnread(keys []string, line int) {
+	if len(keys) > 0 {
+		w.unread.addLine(line)
+	}
+	for _, key := range keys {
+		if key = strconv.Quote(wording.Clip(key)); len(w.unreadKeys) < maxUnreadKeys && !slices.Contains(w.unreadKeys, key) {
+			w.unreadKeys = append(w.unreadKeys, key)
+		}
+	}
+}
+
 // sequence stores a record: all tokens but the last, and as their targets all but the first.
 func (w *sequenceWriter) sequence(c tokenizer.Conversation) error {
 	w.ids, w.mask = w.ids[:0], w.mask[:0]
@@ -73,7 +91,7 @@ func (w *sequenceWriter) sequence(c tokenizer.Conversation) error {
 	return w.put(w.ids[:n*w.size], w.ids[w.size:], w.mask[1:])
 }
 
-// report describes what was stored, and warns of what was cut or did not fit.
+// report describes what was stored, and warns of what was cut, did not fit or was not read.
 func (w *sequenceWriter) report(s split, t *table) error {
 	warn := func(what Skipped, text string) {
 		if what.Count > 0 {
@@ -83,6 +101,11 @@ func (w *sequenceWriter) report(s split, t *table) error {
 	}
 	warn(w.tooLong, "skipped: the answer does not fit")
 	warn(w.cut, "lost later turns or the middle of the prompt, to fit")
+	if w.unread.Count > 0 {
+		t.warnings = append(t.warnings, Warning{Field: s.path, File: s.files.Path, Line: w.unread.Line, Message: fmt.Sprintf(
+			"keys that are not read, in %s (this is the first): %s; if they matter, move them into the text or the messages",
+			wording.Plural(int(w.unread.Count), "line"), strings.Join(w.unreadKeys, ", "))})
+	}
 	if t.Records == 0 && w.tooLong.Count > 0 {
 		return &Error{Path: "data.length", File: s.files.Path, Msg: fmt.Sprintf("no answer fits %d tokens together with its prompt; raise length", w.encoder.Length)}
 	}

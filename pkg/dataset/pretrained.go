@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
@@ -40,13 +41,16 @@ func tokenizersField() nn.Field {
 		{Name: "model", Type: nn.TypeText, Required: true, Summary: "hf://owner/name@commit, or a folder with tokenizer.json"},
 		{Name: "size", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 24), Summary: "the number of the model's token embeddings"},
 		{Name: "length", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 16), Summary: "maximum number of tokens, special tokens included; longer texts are truncated"},
+		{Name: "prompt", Type: nn.TypeText, Summary: "precedes every text; the default prompt of a sentence-transformers model"},
+		{Name: "truncate_left", Type: nn.TypeBoolean, Summary: "a text that is too long loses its beginning, not its end"},
 		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the tokenizer's files"},
 	}}
 }
 
 func decodeTokenizers(a nn.Args) (all []Tokenizer) {
 	for _, t := range a.Mappings("tokenizers") {
-		all = append(all, Tokenizer{t.Text("model"), shard.Tokenizer{Input: t.Text("input"), SHA256: t.Text("sha256"), Size: t.Int("size"), Length: t.Int("length")}})
+		all = append(all, Tokenizer{t.Text("model"), shard.Tokenizer{Input: t.Text("input"), SHA256: t.Text("sha256"), Size: t.Int("size"), Length: t.Int("length"),
+			Prompt: t.Text("prompt"), TruncateLeft: t.Bool("truncate_left")}})
 	}
 	return all
 }
@@ -187,14 +191,19 @@ func (c *rowEncoder) encodePretrained(t pretrainedText) {
 	first, pair := &t.columns[0], len(t.columns) == 2
 	encode := func(o tokenizer.Options) tokenizer.Encoding {
 		if pair {
-			return t.Loaded.EncodePair(c.rows.Field(first.at), c.rows.Field(t.columns[1].at), o)
+			return t.Loaded.EncodePair(t.Prompt+c.rows.Field(first.at), c.rows.Field(t.columns[1].at), o)
 		}
-		return t.Loaded.Encode(c.rows.Field(first.at), o)
+		return t.Loaded.Encode(t.Prompt+c.rows.Field(first.at), o)
+	}
+	for _, col := range t.columns {
+		if c.seen != nil && isListOfTexts(c.rows.Field(col.at)) && !slices.Contains(c.listColumns, col.Name) {
+			c.listColumns = append(c.listColumns, col.Name)
+		}
 	}
 	e := encode(tokenizer.Options{})
 	length := len(e.IDs)
 	if length > t.Length {
-		e = encode(tokenizer.Options{MaxLength: t.Length})
+		e = encode(tokenizer.Options{MaxLength: t.Length, TruncateLeft: t.TruncateLeft})
 		c.read.Cut++
 		c.warnRow(first, "the text has %d tokens, and is truncated to %d", length, t.Length)
 	}
@@ -206,6 +215,11 @@ func (c *rowEncoder) encodePretrained(t pretrainedText) {
 	}
 	c.planes[first.plane] = out
 	c.read.Texts, c.read.Tokens, c.read.Longest = c.read.Texts+1, c.read.Tokens+int64(length), max(c.read.Longest, length)
+}
+
+// isListOfTexts reports whether a field is a list of strings, as JSON or Python write it.
+func isListOfTexts(field string) bool {
+	return strings.HasPrefix(field, `["`) && strings.HasSuffix(field, `"]`) || strings.HasPrefix(field, "['") && strings.HasSuffix(field, "']")
 }
 
 // positionSize returns the numbers per position of a stored column of variable length.

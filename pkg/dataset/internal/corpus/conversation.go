@@ -137,10 +137,18 @@ func (e Encoder) ended(ids []int32) []int32 {
 // ends an answer in training.
 func (e Encoder) EndTokens() []int32 {
 	ends := e.Tokenizer.EndTokens()
-	e.Length = 1 << 20
-	if c, _, err := e.Conversation([]tokenizer.Message{{Role: "user", Content: "a"}, {Role: "assistant", Content: "b"}}); err == nil &&
-		!slices.Contains(ends, c.IDs[len(c.IDs)-1]) {
-		ends = append(ends, c.IDs[len(c.IDs)-1])
+	if end := e.AnswerEnd(); !slices.Contains(ends, end) {
+		ends = append(ends, end)
 	}
 	return ends
+}
+
+// AnswerEnd returns the token that ends an answer in training, or else the tokenizer's end token.
+func (e Encoder) AnswerEnd() int32 {
+	e.Length = 1 << 20
+	c, _, err := e.Conversation([]tokenizer.Message{{Role: "user", Content: "a"}, {Role: "assistant", Content: "b"}})
+	if err != nil {
+		return e.Tokenizer.Special().EOS
+	}
+	return c.IDs[len(c.IDs)-1]
 }
