@@ -13,7 +13,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
-const kindPretrained = "pretrained"
+const (
+	kindPretrained = "pretrained"
+	// noPooling is the pooling that job files write for an empty Options.Pooling.
+	noPooling = "none"
+)
 
 // Pretrained is a pretrained entry of a job's model. Package prepare pins it, and fills in the
 // options that the job leaves open.
@@ -41,8 +45,9 @@ func pretrainedEntry() nn.Entry {
 		{Name: "rank", Type: nn.TypeInteger, Default: 16, Min: bound(1), Max: bound(1024), Summary: "rank of the LoRA adapters"},
 		{Name: "alpha", Type: nn.TypeNumber, Above: bound(0), Summary: "the adapters are scaled by alpha/rank; by default twice the rank"},
 		{Name: "dropout", Type: nn.TypeBoolean, Default: true, Summary: "keeps the model's dropout; a frozen backbone has none"},
-		{Name: "pooling", Type: nn.TypeText, Values: []string{"mean", "max", "first", "last"},
-			Summary: "makes one vector of the hidden states, which a head then reads with one linear layer; by default the model's own"},
+		{Name: "pooling", Type: nn.TypeText, Values: []string{"mean", "max", "first", "last", noPooling},
+			Summary: "makes one vector of the hidden states, which a head then reads with one linear layer; by default the model's own. " +
+				"With none, the head is the one that transformers has for the family"},
 		{Name: "normalize", Type: nn.TypeBoolean, Summary: "scales an embedding to length 1; by default as the model does"},
 		{Name: "tie", Type: nn.TypeText, Summary: "the name of an earlier entry of the same model, whose parameters this one shares"},
 		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the weights; filled in when the job is resolved"},
@@ -206,8 +211,13 @@ func (d *decoder) pretrained(n nn.Node, earlier []Pretrained) Pretrained {
 	if len(n.From) > 0 {
 		p.From = n.From[0]
 	}
+	if p.Pooling == noPooling {
+		p.Pooling = ""
+	}
 	switch d.checkModelFile(n, p.Model); {
 	case len(wrong) > 0:
+	case a.Text("pooling") == noPooling && p.Output == pretrained.Embedding:
+		d.fail(n.Path+".pooling", "is none, but an embedding is pooled; choose a pooling, or output: hidden")
 	case !topLevel.MatchString(n.Path):
 		d.fail(repetition.ReplaceAllString(n.Path, ""), "a pretrained model cannot be inside a block; list it in model itself")
 	case len(n.From) > 1:

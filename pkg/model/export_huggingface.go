@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/huggingface"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
 
 // HuggingFaceOptions say how WriteHuggingFace writes a model.
@@ -24,7 +25,7 @@ type HuggingFaceOptions struct {
 // absent. A pretrained model among other layers is refused.
 func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 	out := huggingface.Model{Name: m.Name(), Job: m.parts.Job, Fit: m.parts.Data.Fit, Tensors: m.pool.params.Tensors(),
-		Head: m.heads[0].meaning(), Adapter: o.Adapter, Base: o.Base}
+		Head: m.meaning(), Adapter: o.Adapter, Base: o.Base}
 	if e := o.Evaluation; e != nil {
 		out.Metrics, out.Records = map[string]float64{"loss": e.Loss}, e.Records
 		maps.Copy(out.Metrics, e.Metrics)
@@ -40,11 +41,22 @@ func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 	return nil
 }
 
+// HuggingFaceNote returns what the user of a folder of WriteHuggingFace must know if the usual pipeline
+// of transformers does not give the model's outputs, and otherwise "".
+func (m *Model) HuggingFaceNote() string {
+	return huggingface.Note(huggingface.Model{Job: m.parts.Job, Head: m.meaning()})
+}
+
 // meaning describes the output, as far as it is that of a classification or regression head.
-func (h *head) meaning() huggingface.Head {
+func (m *Model) meaning() huggingface.Head {
+	h, entries := &m.heads[0], m.parts.Job.Pretrained
 	switch {
+	case len(h.Classes) == 2 && h.Size == 1 && len(entries) > 0 && entries[0].Output == pretrained.Labels: // a reranker keeps its one output
+		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Classes[1:]}
 	case h.Classes != nil:
 		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Classes}
+	case h.Labels != nil:
+		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Labels}
 	case h.loss == "binary_cross_entropy":
 		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Columns}
 	case h.loss == "kl_divergence":

@@ -13,7 +13,8 @@ import (
 type Output struct {
 	// Name is that of its layer, or "" if the job lists no outputs.
 	Name string
-	// Columns names the target columns of a table that it predicts, if the model file has them.
+	// Columns names the target columns of a table that it predicts, if the model file has them. For a list
+	// that was trained as a regression, it names the labels.
 	Columns []string
 	// Classes names the classes if it predicts one per record; otherwise it predicts Size numbers.
 	Classes []string
@@ -52,15 +53,26 @@ func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
 			}
 			for _, c := range data.Fit.Target {
 				if t.Name == "" || c.Name == t.Name {
-					if h.Columns = append(h.Columns, c.Name); c.Type == "list" {
-						h.Labels = c.Categories
-					}
+					h.addColumn(c)
 				}
 			}
 		}
 		heads = append(heads, h)
 	}
 	return heads
+}
+
+// addColumn names what the head predicts of a target column. The labels of a list have probabilities
+// only behind a sigmoid; otherwise they are numbers like any others.
+func (h *head) addColumn(c shard.Column) {
+	switch {
+	case c.Type != "list":
+		h.Columns = append(h.Columns, c.Name)
+	case h.loss == "binary_cross_entropy" || h.ending == "sigmoid" || h.ending == "softmax":
+		h.Columns, h.Labels = append(h.Columns, c.Name), c.Categories
+	default:
+		h.Columns = append(h.Columns, c.Categories...)
+	}
 }
 
 func classNames(d dataset.TargetDecoder, n int) []string {

@@ -129,7 +129,7 @@ func (n *tableNet) addBody() {
 // addHeads adds the last layer for each target, with its loss and metrics.
 func (n *tableNet) addHeads(targets []profile.Column) {
 	if !n.Has("outputs") && (len(targets) == 1 || n.Has("loss")) {
-		loss, metrics := objective(targets[0].Task, n.Net.Loss.Kind)
+		loss, metrics := autoObjective(targets[0].Task, n.Net.Loss.Kind)
 		n.layers = append(n.layers, "ensemble_head")
 		if n.set("loss", loss); len(metrics) > 0 {
 			n.set("metrics", metrics)
@@ -145,29 +145,12 @@ func (n *tableNet) addHeads(targets []profile.Column) {
 		return
 	}
 	for _, t := range targets {
-		loss, metrics := objective(t.Task, "")
+		loss, metrics := autoObjective(t.Task, "")
 		name := n.name(t.Name)
 		n.add("ensemble_head", object{"from": hidden, "name": name})
 		outputs = append(outputs, object{"from": name, "target": t.Name, "loss": loss, "metrics": metrics})
 	}
 	n.set("outputs", outputs)
-}
-
-// objective returns the default loss of a task, and the metrics that go with the given loss, which may be empty.
-func objective(task profile.Task, given string) (loss string, metrics list) {
-	switch {
-	case given == "quantile":
-		return given, list{"rmse", "mae", "coverage"}
-	case task == profile.Binary:
-		return "cross_entropy", list{"accuracy", "roc_auc"}
-	case task == profile.Multiclass:
-		return "cross_entropy", list{"accuracy", "f1"}
-	case task == profile.Multilabel && given != "" && given != "binary_cross_entropy":
-		return given, nil
-	case task == profile.Multilabel:
-		return "binary_cross_entropy", list{"micro_f1"}
-	}
-	return "mse", list{"rmse", "mae", "r2"}
 }
 
 // training returns the defaults of training.

@@ -23,8 +23,8 @@ type rules struct {
 	data func(p *pinner, e *entry) error
 	// training returns the settings of training for the job's first pretrained model.
 	training func(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training
-	// published returns the data section, the output and the loss of a job that applies a model without training.
-	published func(u Use, c pretrained.Config) (data string, output pretrained.Output, loss string)
+	// published returns the data section and the output of a job that applies a model without training.
+	published func(u Use, c pretrained.Config) (data string, output pretrained.Output)
 }
 
 // rulesFor returns the rules of a kind of model. Each kind has a file defaults_KIND.go.
@@ -45,17 +45,6 @@ type training struct {
 	batch, lanes int
 	// The job runs for epochs, or for up to maxEpochs if it would otherwise have fewer than minSteps steps.
 	epochs, maxEpochs, minSteps int
-	// loss and metrics are values of the job's fields.
-	loss    any
-	metrics []any
-}
-
-// supervised returns the loss and the metrics for a target.
-func supervised(target shard.Target) (loss any, metrics []any) {
-	if target.Kind == shard.Class {
-		return "cross_entropy", []any{"accuracy"}
-	}
-	return "mse", []any{"rmse", "mae"}
 }
 
 // draft collects the settings that resolve a job.
@@ -101,8 +90,9 @@ func withDefaults(spec *job.Spec, data dataset.Manifests) (*job.Spec, error) {
 	}
 	t := rulesOfJob(spec, first.Network.Kind).training(spec, first, data.Train)
 	if !d.Has("outputs") {
-		if d.set("loss", t.loss); len(t.metrics) > 0 && (!d.Has("loss") || d.Net.Loss.Kind == t.loss) {
-			d.set("metrics", t.metrics)
+		o := taskOf(spec, data.Train).objective()
+		if d.set("loss", o.loss); !d.Has("loss") || d.Net.Loss.Kind == o.loss {
+			d.set("metrics", o.metrics)
 		}
 	}
 	headFactor := d.setOptimizer(t)

@@ -88,7 +88,6 @@ func (p *pinner) addPairInputs() (inputs []string, err error) {
 // embeddingTraining has a larger batch than a classifier, because the batch holds the negatives.
 func embeddingTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training {
 	t := textTraining(spec, p, train)
-	t.loss, t.metrics = "contrastive", []any{"retrieval_accuracy"}
 	if t.batch, t.lanes = 64, 8; p.Mode != pretrained.Frozen {
 		t.epochs, t.maxEpochs, t.minSteps = 1, 5, 50
 	}

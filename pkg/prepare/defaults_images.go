@@ -64,7 +64,6 @@ func imageData(p *pinner, e *entry) error {
 
 func imageTraining(_ *job.Spec, p job.Pretrained, train *shard.Manifest) training {
 	t := training{lr: 3e-4, headLR: 5e-3, batch: 32, lanes: 4, epochs: 5, maxEpochs: 20, minSteps: 250}
-	t.loss, t.metrics = supervised(train.Input.Target)
 	switch {
 	case p.Mode == pretrained.Frozen: // epochs after the first cost little
 		t.lr, t.epochs, t.maxEpochs, t.minSteps = t.headLR, 20, 100, 1000
@@ -75,17 +74,12 @@ func imageTraining(_ *job.Spec, p job.Pretrained, train *shard.Manifest) trainin
 }
 
 // publishedImages describes a folder of images for a published model.
-func publishedImages(u Use, c pretrained.Config) (data string, output pretrained.Output, loss string) {
+func publishedImages(u Use, c pretrained.Config) (data string, output pretrained.Output) {
 	data = fmt.Sprintf("{format: images, train: %q}", cmp.Or(u.Labeled, "records"))
-	switch timmClasses, _ := c["num_classes"].(float64); {
-	case timmClasses == 0 && !hasHead(c, "ForImageClassification"):
-		return data, pretrained.Embedding, "mse"
-	case c["problem_type"] == "multi_label_classification":
-		return data, pretrained.Labels, "binary_cross_entropy"
-	case c["problem_type"] == "regression" || timmClasses == 1 || len(c.Labels()) == 1:
-		return data, pretrained.Labels, "mse"
+	if timmClasses, _ := c["num_classes"].(float64); timmClasses == 0 && !hasHead(c, "ForImageClassification") {
+		return data, pretrained.Embedding
 	}
-	return data, pretrained.Labels, "cross_entropy"
+	return data, pretrained.Labels
 }
 
 // minNormRecords is the smallest number of records whose statistics can replace the pretrained ones.

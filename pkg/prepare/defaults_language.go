@@ -19,11 +19,11 @@ func languageRules() rules {
 
 // publishedLanguage lets a published model predict tokens, unless it is a classifier or the use names
 // columns to embed.
-func publishedLanguage(u Use, c pretrained.Config) (data string, output pretrained.Output, loss string) {
+func publishedLanguage(u Use, c pretrained.Config) (data string, output pretrained.Output) {
 	if len(u.Text) > 0 || u.folder.Pooling != "" || hasHead(c, "ForSequenceClassification") {
 		return publishedText(u, c)
 	}
-	return fmt.Sprintf("{format: language, train: %q}", cmp.Or(u.Labeled, "records.jsonl")), pretrained.Tokens, "cross_entropy"
+	return fmt.Sprintf("{format: language, train: %q}", cmp.Or(u.Labeled, "records.jsonl")), pretrained.Tokens
 }
 
 func predictsTokens(spec *job.Spec) bool {
@@ -63,7 +63,7 @@ func languageTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) t
 	if !predictsTokens(spec) {
 		return textTraining(spec, p, train)
 	}
-	t := training{lr: 2e-4, batch: 8, epochs: 3, maxEpochs: 10, minSteps: 30, loss: "cross_entropy", metrics: []any{"perplexity"}}
+	t := training{lr: 2e-4, batch: 8, epochs: 3, maxEpochs: 10, minSteps: 30}
 	switch small := p.Network.Width <= 1024; {
 	case p.Mode == pretrained.Full && small:
 		t.lr = 5e-5

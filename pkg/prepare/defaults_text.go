@@ -26,13 +26,14 @@ func defaultOutput(e *entry) pretrained.Output {
 	return cmp.Or(e.Output, pretrained.Embedding)
 }
 
-func textOptions(_ *job.Spec, e *entry) {
+func textOptions(spec *job.Spec, e *entry) {
 	mode, pooling := pretrained.Full, "mean"
 	if kind, _ := pretrained.KindOf(e.Folder.Config); kind == pretrained.LanguageModel {
 		mode, pooling = pretrained.LoRA, "last"
 	}
 	e.Output, e.Mode = defaultOutput(e), cmp.Or(e.Mode, mode)
 	switch {
+	case spec.Has(e.Path + ".pooling"): // it may be none
 	case e.Output == pretrained.Embedding, e.Output == pretrained.Head && e.Mode == pretrained.Frozen:
 		e.Options.Pooling = cmp.Or(e.Options.Pooling, e.Folder.Pooling, pooling)
 	case e.Output == pretrained.Head, e.Output == pretrained.Labels && e.Folder.PooledHead:
@@ -49,9 +50,6 @@ func textData(p *pinner, e *entry) error {
 	input, err := p.textInput(table, e)
 	if err != nil {
 		return err
-	}
-	if e.Output == pretrained.Labels && table.Columns[table.Target] != "category" { // the published head has its own scale
-		p.set("data.normalise_target", "none")
 	}
 	p.replace(e.Path+".from", input)
 	return p.addTokenizer(e, input, 1<<16)
@@ -122,15 +120,21 @@ func (p *pinner) addTokenizer(e *entry, input string, limit int) error {
 			return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, e.Model, e.Network.MaxLength)}
 		}
 	}
-	p.tokenizers = append(p.tokenizers, map[string]any{"input": input, "model": e.name, "size": e.Network.Vocabulary, "length": length, "sha256": t.Digest()})
+	fields := object{"input": input, "model": e.name, "size": e.Network.Vocabulary, "length": length, "sha256": t.Digest()}
+	if e.Prompt != "" && e.Options.Pooling != "" { // as sentence-transformers computes the output
+		fields["prompt"] = e.Prompt
+	}
+	if t.TruncatesLeft() && !predictsTokens(p.Spec) {
+		fields["truncate_left"] = true
+	}
+	p.tokenizers = append(p.tokenizers, fields)
 	given, _ := p.Value("data.tokenizers").([]any)
 	p.replace("data.tokenizers", append(given, p.tokenizers...))
 	return nil
 }
 
-func textTraining(_ *job.Spec, p job.Pretrained, train *shard.Manifest) training {
+func textTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training {
 	t := training{lr: 2e-5, headLR: 1e-3, batch: 32, lanes: 4, epochs: 5, maxEpochs: 20, minSteps: 250}
-	t.loss, t.metrics = supervised(train.Input.Target)
 	switch width := p.Network.Width; {
 	case p.Mode == pretrained.LoRA:
 		t.lr = 3e-4
@@ -139,7 +143,7 @@ func textTraining(_ *job.Spec, p job.Pretrained, train *shard.Manifest) training
 	case width <= 768:
 		t.lr = 5e-5
 	}
-	if p.Output == pretrained.Head && p.Pooling != "" && train.Input.Target.Kind == shard.Class { // a linear layer that starts at zero
+	if p.Output == pretrained.Head && p.Pooling != "" && taskOf(spec, train) != numbers { // a linear layer that starts at zero
 		t.headLR = 1e-2
 	}
 	if train.Records > 50_000 {

@@ -97,6 +97,9 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 		return s.fetch(given.Network.Kind)
 	}
 	e := &entry{given, s}
+	if err := s.Check(); err != nil {
+		return fmt.Errorf("%s: %w", given.Model, err)
+	}
 	if err := p.chooseOptions(e); err != nil {
 		return err
 	}
@@ -106,7 +109,13 @@ func (p *pinner) pin(ctx context.Context, given job.Pretrained) error {
 	if err := rulesOfJob(p.Spec, e.Network.Kind).data(p, e); err != nil {
 		return err
 	}
-	if err := s.hashWeights(); err != nil {
+	if err := p.fitTargetToHead(e); err != nil {
+		return err
+	}
+	if err = s.hashWeights(); err == nil {
+		err = s.UntieHead(e.Network)
+	}
+	if err != nil {
 		return fmt.Errorf("%s: %w", given.Model, err)
 	}
 	config, err := json.Marshal(essentials(s.Folder.Config, e.Output))

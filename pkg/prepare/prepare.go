@@ -66,6 +66,8 @@ type Job struct {
 	Data *dataset.Summary
 	// Table has the inferred columns if New completed an automatic job for a table; otherwise nil.
 	Table *profile.Table
+
+	folders *folderCheck // nil from Fit
 }
 
 // Split is one part of a job's data.
@@ -97,6 +99,7 @@ func build(ctx context.Context, spec *job.Spec, root string, start func(*Job) er
 	if err := j.checkTargets(ctx); err != nil {
 		return nil, err
 	}
+	j.folders = checkFolders(j, false)
 	return j, nil
 }
 

@@ -33,9 +33,23 @@ type Use struct {
 }
 
 // Published returns a job that applies a model with its published classifier or language
-// modeling head or, if it has none, computes embeddings.
+// modeling head or, if it has none, computes embeddings. Downloads.Notice receives what of the model is not applied.
 // Of the result, only Spec, Inference and Train.Manifest are for use.
 func Published(ctx context.Context, u Use) (*Job, error) {
+	j, err := u.prepare(ctx)
+	if err != nil {
+		return nil, err
+	}
+	j.folders.checkPublished()
+	for _, w := range j.folders.warnings {
+		if u.Downloads.Notice != nil {
+			u.Downloads.Notice(w.Message)
+		}
+	}
+	return j, nil
+}
+
+func (u Use) prepare(ctx context.Context) (*Job, error) {
 	spec, err := u.job(ctx)
 	if err != nil {
 		return nil, err
@@ -50,9 +64,6 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 	if u.Labeled != "" && p.Output != pretrained.Labels && p.Output != pretrained.Tokens {
 		return nil, fmt.Errorf("%s has no classifier, so there is nothing to evaluate; train one with a job file", u.Model)
 	}
-	if p.Output == pretrained.Labels && p.Config.Labels() == nil && u.Downloads.Notice != nil {
-		u.Downloads.Notice(u.Model + " does not name its classes, so they are numbered from LABEL_0; its model card says which dataset they are from")
-	}
 	if u.Labeled != "" && p.Output == pretrained.Labels {
 		return New(ctx, spec, "")
 	}
@@ -60,18 +71,18 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
-	switch labels := publishedLabels(p); {
+	switch names := outputNames(p.Config); {
 	case p.Output == pretrained.Tokens: // the format gives the target
 	case p.Output != pretrained.Labels:
-		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{p.Network.Width}}
+		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{cmp.Or(p.Network.EmbeddingSize, p.Network.Width)}}
 		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}, job.Setting{Path: "metrics"}); err != nil { // an override may have removed a classifier
 			return nil, err
 		}
 	case spec.Net.Loss.Kind == "cross_entropy":
-		m.Input.Target, m.Fit.Classes = shard.Target{Kind: shard.Class, Classes: len(labels)}, labels
+		m.Input.Target, m.Fit.Classes = shard.Target{Kind: shard.Class, Classes: len(names)}, names
 	default:
-		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{len(labels)}}
-		for _, label := range labels {
+		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{len(names)}}
+		for _, label := range names {
 			m.Fit.Target = append(m.Fit.Target, shard.Column{Name: label, Type: "number", Scale: 1})
 		}
 	}
@@ -80,6 +91,7 @@ func Published(ctx context.Context, u Use) (*Job, error) {
 		return nil, err
 	}
 	j.Inference = j.Plan
+	j.folders = checkFolders(j, p.Output == pretrained.Tokens && u.Labeled == "")
 	return j, j.loadWeights()
 }
 
@@ -94,7 +106,16 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 		return nil, err
 	}
 	u.folder = s.Folder
-	data, output, loss := rulesFor(kind).published(u, s.Config)
+	data, output := rulesFor(kind).published(u, s.Config)
+	loss := numbers.objective().loss // an embedding has none of its own
+	switch h := headOf(u.Model, s.Config); {
+	case output == pretrained.Tokens:
+		loss = nextToken.objective().loss
+	case output == pretrained.Labels && u.Labeled != "" && len(h.labels) == 1:
+		loss = "null" // the target tells a logit from a number
+	case output == pretrained.Labels:
+		loss = h.task().objective().loss
+	}
 	text := fmt.Sprintf("name: pretrained\ndata: %s\nmodel: {pretrained: %q, output: %s, mode: frozen}\nloss: %s\n"+
 		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", data, s.name, output, loss)
 	if output == pretrained.Tokens { // a lane of one record needs the least memory
@@ -120,7 +141,7 @@ func hasHead(c pretrained.Config, suffix string) bool {
 }
 
 // publishedText describes a table of texts for a published model.
-func publishedText(u Use, c pretrained.Config) (data string, output pretrained.Output, loss string) {
+func publishedText(u Use, c pretrained.Config) (data string, output pretrained.Output) {
 	if len(u.Text) == 0 {
 		u.Text = []string{"text"}
 	}
@@ -128,21 +149,18 @@ func publishedText(u Use, c pretrained.Config) (data string, output pretrained.O
 	for _, name := range u.Text {
 		columns = append(columns, strconv.Quote(name)+": text")
 	}
-	targets, labels := []string{strconv.Quote(cmp.Or(u.Target, "label"))}, c.Labels()
-	switch output, loss = pretrained.Labels, "mse"; {
+	targets, h := []string{strconv.Quote(cmp.Or(u.Target, "label"))}, headOf(u.Model, c)
+	switch output = pretrained.Labels; {
 	case !hasHead(c, "ForSequenceClassification") && !u.folder.PooledHead:
 		output = pretrained.Embedding
-	case c["problem_type"] == "multi_label_classification":
-		loss = "binary_cross_entropy"
-	case c["problem_type"] != "regression" && len(labels) != 1:
-		loss, columns = "cross_entropy", append(columns, targets[0]+": category")
-	}
-	if output == pretrained.Labels && loss != "cross_entropy" && len(labels) > 1 { // a column for each
+	case h.task() == classes:
+		columns = append(columns, targets[0]+": category")
+	case len(h.labels) > 1 && (u.Target == "" || h.task() == numbers): // a column for each, unless one lists the labels
 		targets = nil
-		for _, label := range labels {
+		for _, label := range h.labels {
 			targets = append(targets, strconv.Quote(label))
 		}
 	}
 	return fmt.Sprintf("{format: csv, train: %q, target: [%s], columns: {%s}}",
-		cmp.Or(u.Labeled, "records"), strings.Join(targets, ", "), strings.Join(columns, ", ")), output, loss
+		cmp.Or(u.Labeled, "records"), strings.Join(targets, ", "), strings.Join(columns, ", ")), output
 }

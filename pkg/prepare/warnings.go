@@ -27,6 +27,10 @@ func (j *Job) Warnings() []dataset.Warning {
 	if j.Data != nil {
 		warnings = append(warnings, j.Data.Warnings...)
 	}
+	if j.folders != nil {
+		warnings = append(warnings, j.folders.warnings...)
+	}
+	warnings = append(warnings, j.taskWarnings()...)
 	if msg := j.Start.Warning(); msg != "" {
 		warnings = append(warnings, dataset.Warning{Field: "start.weights", Message: msg})
 	}

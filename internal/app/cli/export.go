@@ -81,6 +81,9 @@ func exportFolder(cmd *cobra.Command, m *opened, dir string, o model.HuggingFace
 		return usageError{err}
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: written; its README.md says how to load it\n", dir)
+	if note := m.HuggingFaceNote(); note != "" && err == nil {
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "note: %s\n", note)
+	}
 	return err
 }
 

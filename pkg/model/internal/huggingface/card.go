@@ -34,7 +34,10 @@ func (e *export) addCard() error {
 	fmt.Fprintf(&b, "\n## Use\n\nWith `path` set to this folder:\n\n```python\n%s```\n", e.usage())
 	if e.hasHead() {
 		meaning := map[Problem]string{SingleLabel: "logits of classes", MultiLabel: "logits of independent labels", Regression: "numbers in the units of the training data"}
-		fmt.Fprintf(&b, "\nThe outputs are %s, in the order of `%s` in `%s`.\n", meaning[e.Head.Problem], choose(e.isTimm(), "label_names", "id2label"), e.configFile())
+		fmt.Fprintf(&b, "\nThe outputs are %s, in the order of `%s` in `%s`.\n", meaning[e.Head.Problem], choose(e.isTimm(), "label_names", "id2label"), choose(e.pooling != "", pretrained.DenseLabels, e.configFile()))
+	}
+	if note := e.note(); note != "" {
+		fmt.Fprintf(&b, "\nNote: %s.\n", note)
 	}
 	if e.Fit.System != "" {
 		fmt.Fprintf(&b, "\nEvery conversation in training had this system message, so begin with it:\n\n> %s\n", strings.ReplaceAll(e.Fit.System, "\n", "\n> "))
@@ -44,6 +47,19 @@ func (e *export) addCard() error {
 	}
 	e.addText("README.md", b.String())
 	return nil
+}
+
+// note says where the usual pipeline of transformers does not give the model's outputs; "" if it does.
+func (e *export) note() string {
+	switch {
+	case e.hasHead() && e.pooling != "":
+		return `the head is a module of sentence-transformers, so load the folder with SentenceTransformer. ` +
+			`pipeline("text-classification") would add a random head` + choose(e.Head.Problem == Regression && e.net.Kind == pretrained.LanguageModel, "",
+			"; for that pipeline, train with model.pooling: none")
+	case e.hasHead() && e.Head.Problem == Regression && e.net.Kind == pretrained.ImageModel:
+		return `the outputs are numbers, so pipeline("image-classification") needs function_to_apply="none"`
+	}
+	return ""
 }
 
 func (e *export) library() string {
@@ -64,6 +80,8 @@ func (e *export) pipeline() string {
 	switch {
 	case e.entry.Output == pretrained.Tokens:
 		return "text-generation"
+	case e.hasHead() && e.pooling != "": // no pipeline of transformers has this head
+		return "feature-extraction"
 	case e.hasHead():
 		return choose(image, "image-classification", "text-classification")
 	case e.pooling != "":

@@ -2,22 +2,31 @@ package huggingface
 
 import (
 	"encoding/json"
+	"maps"
 	"math"
 	"regexp"
 	"strconv"
+
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 )
+
+const identityClass = "torch.nn.modules.linear.Identity"
 
 // addConfig describes the architecture and the labels.
 func (e *export) addConfig() error {
 	c := withFloats("", object(e.entry.Config)).(object)
-	for _, key := range []string{"_name_or_path", "num_labels", "_num_labels", "id2label", "label2id", "problem_type", "label_names", "label_descriptions"} {
+	for _, key := range []string{"_name_or_path", "num_labels", "_num_labels", "id2label", "label2id", "problem_type", "label_names", "label_descriptions",
+		"sbert_ce_default_activation_function", "sentence_transformers", pretrained.SentenceConfig} {
 		delete(c, key)
 	}
-	labels := e.Head.Labels
-	if e.config = c; e.hasHead() {
+	e.config = c
+	var labels []string
+	if e.hasHead() {
+		if labels = e.Head.Labels; e.pooling != "" { // transformers would add a random head to a folder with labels
+			c = object{}
+			e.addJSON(pretrained.DenseLabels, c)
+		}
 		c["problem_type"] = e.Head.Problem
-	} else {
-		labels = nil
 	}
 	if e.isTimm() {
 		for _, section := range []any{c, c["pretrained_cfg"], c["model_args"]} {
@@ -30,13 +39,16 @@ func (e *export) addConfig() error {
 		}
 		return nil
 	}
-	c["architectures"], c["dtype"], c["torch_dtype"] = []string{e.class()}, "float32", "float32"
+	e.config["architectures"], e.config["dtype"], e.config["torch_dtype"] = []string{e.class()}, "float32", "float32"
 	if labels != nil {
 		names, ids := object{}, object{}
 		for i, label := range labels {
 			names[strconv.Itoa(i)], ids[label] = label, i
 		}
 		c["id2label"], c["label2id"] = names, ids
+	}
+	if e.task == "ForSequenceClassification" && e.Head.Problem == Regression { // CrossEncoder would apply a sigmoid to one output
+		c["sentence_transformers"] = object{"activation_fn": identityClass}
 	}
 	return nil
 }
@@ -84,13 +96,39 @@ func (e *export) addModules() {
 		return path
 	}
 	add("Transformer")
-	e.addJSON(add("Pooling")+"/config.json", object{"word_embedding_dimension": e.net.Width, "pooling_mode_mean_tokens": e.pooling == "mean",
-		"pooling_mode_max_tokens": e.pooling == "max", "pooling_mode_cls_token": e.pooling == "first", "pooling_mode_lasttoken": e.pooling == "last"})
+	pooling := object{"word_embedding_dimension": e.net.Width, "pooling_mode_mean_tokens": e.pooling == "mean",
+		"pooling_mode_max_tokens": e.pooling == "max", "pooling_mode_cls_token": e.pooling == "first", "pooling_mode_lasttoken": e.pooling == "last"}
+	if base, _ := e.entry.Config[pretrained.SentenceConfig].(object); base["include_prompt"] == false {
+		pooling["include_prompt"] = false
+	}
+	e.addJSON(add("Pooling")+"/config.json", pooling)
 	if e.hasHead() {
 		e.addJSON(add("Dense")+"/config.json", object{"in_features": e.net.Width, "out_features": len(e.Head.Labels), "bias": true,
-			"activation_function": "torch.nn.modules.linear.Identity"})
+			"activation_function": identityClass})
 	} else if e.entry.Normalize {
 		add("Normalize")
 	}
 	e.addJSON("modules.json", modules)
+}
+
+// addSentenceConfig keeps the base model's settings of encoding, with the prompt that the model was trained with.
+func (e *export) addSentenceConfig(prompt string) {
+	settings, prompts := object{}, object{}
+	if base, ok := e.entry.Config[pretrained.SentenceConfig].(object); ok {
+		maps.Copy(settings, base)
+	}
+	if base, ok := settings["prompts"].(object); ok {
+		maps.Copy(prompts, base)
+	}
+	if name, _ := settings["default_prompt_name"].(string); prompts[name] != prompt {
+		if delete(settings, "default_prompt_name"); prompt != "" {
+			prompts["default"], settings["prompts"], settings["default_prompt_name"] = prompt, prompts, "default"
+		}
+	}
+	if delete(settings, "include_prompt"); e.hasHead() { // it would cut the outputs of the head
+		delete(settings, "truncate_dim")
+	}
+	if len(settings) > 0 {
+		e.addJSON(pretrained.SentenceConfig, settings)
+	}
 }

@@ -83,6 +83,15 @@ type export struct {
 	files   map[string]func(io.Writer) error
 }
 
+// Note returns what a user of the model's folder must know to load it correctly, or "".
+func Note(m Model) string {
+	e := &export{Model: m}
+	if e.chooseClass() != nil {
+		return ""
+	}
+	return e.note()
+}
+
 // Write writes the model into a folder, which must be empty or absent. An error leaves no file in it.
 func Write(dir string, m Model) error {
 	e := &export{Model: m, files: map[string]func(io.Writer) error{}}

@@ -27,7 +27,7 @@ func (e *export) addInputs() error {
 	if len(e.Fit.Tokenizers) == 0 || e.Fit.Tokenizers[0].Loaded == nil {
 		return errors.New("the model has no pretrained tokenizer")
 	}
-	t, length := e.Fit.Tokenizers[0].Loaded, e.Fit.Tokenizers[0].Length
+	t, length, prompt := e.Fit.Tokenizers[0].Loaded, e.Fit.Tokenizers[0].Length, e.Fit.Tokenizers[0].Prompt
 	files := t.Files()
 	for name, content := range files {
 		e.addText(name, content)
@@ -45,13 +45,16 @@ func (e *export) addInputs() error {
 	e.removeTemplate(settings) // the model read plain texts, but sentence-transformers would apply it
 	delete(e.files, generationConfig)
 	// Padding on the left would shift learned positions.
-	maps.Copy(settings, object{"model_max_length": length, "padding_side": "right", "truncation_side": "right"})
+	maps.Copy(settings, object{"model_max_length": length, "padding_side": "right", "truncation_side": choose(e.Fit.Tokenizers[0].TruncateLeft, "left", "right")})
 	if e.net.Kind == pretrained.LanguageModel {
 		e.addPadding(t, settings)
 	}
 	if e.pooling != "" {
 		e.addModules()
 		e.addJSON("sentence_bert_config.json", object{"max_seq_length": length, "do_lower_case": false})
+		e.addSentenceConfig(prompt)
+	} else if prompt != "" {
+		return fmt.Errorf("the model reads its texts behind the prompt %q, which transformers would not add; export it as ONNX instead", prompt)
 	}
 	return nil
 }
@@ -95,11 +98,15 @@ func (e *export) addPadding(t *tokenizer.Tokenizer, settings object) {
 // addPreprocessing describes the job's preprocessing, which may differ from the base model's.
 func (e *export) addPreprocessing() error {
 	images, ok := e.Job.Data.Options.(*dataset.Images)
+	channels := e.Fit.Columns
+	if table, is := e.Job.Data.Options.(*dataset.CSV); is && table.Image != nil && len(channels) == 1 {
+		images, ok, channels = table.Image, true, channels[0].Channels
+	}
 	if !ok {
 		return fmt.Errorf("the model reads data of the format %s, for which there is no image processor", e.Job.Data.Format)
 	}
 	var mean, std []float64
-	for _, c := range e.Fit.Columns {
+	for _, c := range channels {
 		mean, std = append(mean, perUnit(c.Shift)), append(std, perUnit(c.Scale))
 	}
 	side, crop, square := images.Height, cmp.Or(images.CropPct, 1), images.Height == images.Width

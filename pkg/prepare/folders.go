@@ -1,0 +1,90 @@
+package prepare
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// generationConfig holds settings that matter only to generation.
+const generationConfig = "generation_config.json"
+
+// folderCheck collects the warnings about the files of a job's pretrained models.
+type folderCheck struct {
+	*Job
+	warnings []dataset.Warning
+}
+
+// checkFolders names the settings that are not applied. generates says whether the models are used to
+// generate text.
+func checkFolders(of *Job, generates bool) *folderCheck {
+	j := &folderCheck{Job: of}
+	for _, p := range j.Spec.Pretrained {
+		folder, err := pretrained.Open(hub.Locate(j.Spec.Start.Scope, j.Root, p.Model))
+		if err != nil || p.Tie != "" { // reading the weights reports a folder that is needed
+			continue
+		}
+		unapplied := folder.Unapplied()
+		for i, t := range j.Spec.Data.Tokenizers() {
+			if t.Model == p.Model {
+				maps.Copy(unapplied, j.Train.Manifest.Fit.Tokenizers[i].Loaded.Unapplied())
+			}
+		}
+		if !generates {
+			delete(unapplied, generationConfig)
+			j.checkEndToken(p, folder)
+		}
+		for _, file := range slices.Sorted(maps.Keys(unapplied)) {
+			keys := unapplied[file]
+			j.warn(p.Path, "%s: %s sets %s, which lockstep does not apply, so results may differ from those of the model's own library",
+				p.Model, file, strings.Join(keys[:min(len(keys), 20)], ", "))
+		}
+	}
+	return j
+}
+
+func (j *folderCheck) warn(field, format string, args ...any) {
+	j.warnings = append(j.warnings, dataset.Warning{Field: field, Message: fmt.Sprintf(format, args...)})
+}
+
+// checkEndToken warns if the frozen head of a language model cannot single out the token that ends the training texts.
+func (j *folderCheck) checkEndToken(p job.Pretrained, folder *pretrained.Folder) {
+	data, ok := j.Spec.Data.Options.(*dataset.Language)
+	if !ok || p.Output != pretrained.Tokens || p.Mode != pretrained.LoRA || j.Spec.Start.Weights != "" { // start weights may have trained it
+		return
+	}
+	prompter, err := data.Prompter(j.Train.Manifest)
+	if err != nil {
+		return
+	}
+	end := prompter.Tokenizer().Special().EOS
+	if j.Train.Manifest.Fit.Chat {
+		end = prompter.AnswerEnd()
+	}
+	if twins, _ := folder.Twins(p.Network, int(end)); twins > 0 { // the weights were read just before
+		token, _ := prompter.Tokenizer().Token(end)
+		j.warn(p.Path+".mode", "the end token %s was not trained in %s: its row in the head nearly equals %d others, and LoRA cannot change it, "+
+			"so the model will not learn to stop; use mode: full, an instruction-tuned model, or a data.template with another end token", token, p.Model, twins)
+	}
+}
+
+// checkPublished notes what a model that is used as published does not compute.
+func (j *folderCheck) checkPublished() {
+	p := j.Spec.Pretrained[0]
+	if p.Output == pretrained.Labels && p.Config.Labels() == nil {
+		j.warn(p.Path, "%s does not name its classes, so they are numbered from LABEL_0; its model card says which dataset they are from", p.Model)
+	}
+	classes, _ := p.Config["architectures"].([]any)
+	for _, class := range classes {
+		_, task, _ := strings.Cut(fmt.Sprint(class), "For")
+		if !slices.Contains([]string{"", "MaskedLM", "PreTraining", "MaskedImageModeling", "CausalLM", "SequenceClassification", "ImageClassification"}, task) {
+			j.warn(p.Path, "%s is a %s, whose head lockstep does not implement; the output is that of the backbone", p.Model, class)
+		}
+	}
+}
