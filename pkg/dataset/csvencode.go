@@ -230,7 +230,9 @@ func (c *rowEncoder) encodeText(col *csvColumn, text string) {
 	c.read.Unknown = c.tokens[encoder.UnknownToken]
 	c.read.Tokens += int64(r.Length)
 	if c.read.Longest = max(c.read.Longest, r.Length); r.Length > len(r.Tokens) {
-		c.read.Cut++
+		if c.read.Cut++; c.opts.unlabelled {
+			c.warnRow(col, "the text has %d tokens, and is truncated to %d", r.Length, len(r.Tokens))
+		}
 	}
 }
 

@@ -38,7 +38,8 @@ type encodeValue func(record any) (Record, error)
 //	csv          a map[string]any from column to number, text, bool, or nil for a missing
 //	             value; a date may be a time.Time, a list a []string or []any. An image is an
 //	             image.Image, the []byte of its file or a data URL, never a path. If the only
-//	             column is text, a string will do
+//	             column is text, a string will do. A json.RawMessage of either is decoded when
+//	             its turn comes
 //	series       a []map[string]any, the rows of a window; rows without targets may follow, with
 //	             the columns that are known in advance
 //	images, idx  an ImageFile, an image.Image, or a []byte of its pixels: channel after
@@ -60,6 +61,7 @@ func (v *Values) Stream(records ...any) *Stream {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
+			record = decoded(record)
 			r, err := encode(record)
 			err = public(err)
 			if len(keep) > 0 {
@@ -78,6 +80,19 @@ func (v *Values) Stream(records ...any) *Stream {
 		}
 		return nil
 	})
+}
+
+// decoded returns the value of a record that is valid JSON, and any other record as it is.
+func decoded(record any) (value any) {
+	text, ok := record.(json.RawMessage)
+	if !ok {
+		return record
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	if d.UseNumber(); d.Decode(&value) != nil {
+		return record
+	}
+	return value
 }
 
 func (o *CSV) values(m *shard.Manifest) (valueEncoder, error) {

@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -34,6 +35,13 @@ func (m *Model) Chat(messages []Message, c Choice) (*Continuation, error) {
 	if system := m.parts.Data.Fit.System; system != "" && len(messages) > 0 && messages[0].Role != "system" {
 		messages = slices.Concat([]Message{{Role: "system", Content: system}}, messages)
 	}
+	texts := make([]string, len(messages))
+	for i, message := range messages {
+		texts[i] = message.Content
+	}
+	if err := m.checkRoughly(p.Tokenizer(), texts...); err != nil {
+		return nil, err
+	}
 	prompt, err := p.Conversation(messages)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
@@ -44,6 +52,9 @@ func (m *Model) Chat(messages []Message, c Choice) (*Continuation, error) {
 func (m *Model) completePretrained(text string, c Choice) (*Continuation, error) {
 	p, err := m.prompter()
 	if err != nil {
+		return nil, err
+	}
+	if err := m.checkRoughly(p.Tokenizer(), text); err != nil {
 		return nil, err
 	}
 	prompt, stream := p.Text(text), p.Tokenizer().NewStream(true)
@@ -66,26 +77,54 @@ func (m *Model) prompter() (*dataset.Prompter, error) {
 	return p, nil
 }
 
+// contextLength returns the number of tokens that a pretrained language model can read.
+func (m *Model) contextLength() int {
+	if entries := m.parts.Job.Pretrained; len(entries) == 1 && entries[0].Last {
+		return entries[0].Network.MaxLength // training may have used less
+	}
+	return m.parts.Data.Input.Features[0].Shape[0]
+}
+
+// checkRoughly refuses a prompt that is far too long, at the cost of its beginning: tokenizing a text
+// takes 70 times its size. It counts piece by piece, with a margin for the tokens that cuts add and
+// for what a template drops.
+func (m *Model) checkRoughly(t *tokenizer.Tokenizer, texts ...string) error {
+	const piece = 16 << 10
+	tokens, limit := 0, m.contextLength()
+	for _, text := range texts {
+		for ; text != ""; text = text[min(piece, len(text)):] {
+			if tokens += len(t.Encode(text[:min(piece, len(text))], tokenizer.Options{NoSpecialTokens: true}).IDs); tokens > 2*limit+piece/4 {
+				return fmt.Errorf("the prompt has over %d tokens, but %s reads at most %d; shorten it", 2*limit, m.parts.Name, limit)
+			}
+		}
+	}
+	return nil
+}
+
 // decodeAfter starts to generate on a KV cache, up to one of the end tokens.
 func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, ends []int32) (*Continuation, error) {
-	context := m.parts.Data.Input.Features[0].Shape[0]
-	if entries := m.parts.Job.Pretrained; len(entries) == 1 && entries[0].Last {
-		context = entries[0].Network.MaxLength // training may have used less
+	length := m.contextLength()
+	if len(prompt) > length {
+		return nil, fmt.Errorf("the prompt has %d tokens, but %s reads at most %d; shorten it", len(prompt), m.parts.Name, length)
 	}
-	if len(prompt) > context {
-		return nil, fmt.Errorf("the prompt has %d tokens, but %s reads at most %d; shorten it", len(prompt), m.parts.Name, context)
-	}
-	limit := min(cmp.Or(c.MaxTokens, DefaultMaxTokens), context-len(prompt)+1)
+	limit := min(cmp.Or(c.MaxTokens, DefaultMaxTokens), length-len(prompt)+1)
 	decoder, err := nn.NewDecoder(m.pool.params, c.from(0), prompt, limit)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
 	}
-	next := func() (text string, end bool, err error) {
+	next := func(ctx context.Context) (text string, end bool, err error) {
 		var token int32
-		err = m.pool.lend(func(r *runner) (err error) {
-			token, err = decoder.Next(r.engine)
-			return err
-		})
+		for more := true; more && err == nil; { // other texts take turns between the parts of a prompt
+			err = m.pool.lend(func(r *runner) (err error) {
+				if err = ctx.Err(); err == nil {
+					more, err = decoder.Prefill(r.engine)
+				}
+				if !more && err == nil {
+					token, err = decoder.Next(r.engine)
+				}
+				return err
+			})
+		}
 		if err != nil || slices.Contains(ends, token) {
 			return "", err == nil, err
 		}

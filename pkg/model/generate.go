@@ -1,6 +1,7 @@
 package model
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -54,7 +55,7 @@ type Continuation struct {
 
 // tokenSource generates tokens as text.
 type tokenSource struct {
-	next  func() (text string, end bool, err error)
+	next  func(context.Context) (text string, end bool, err error)
 	flush func() string // returns what next has held back; may be nil
 }
 
@@ -109,7 +110,7 @@ func (m *Model) completeWindow(text *dataset.Text, prompt string, c Choice) (*Co
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
 	}
 	last := prompt
-	next := func() (string, bool, error) {
+	next := func(context.Context) (string, bool, error) {
 		defer m.pool.lock()()
 		token, err := g.Next()
 		if err == nil {
@@ -123,11 +124,18 @@ func (m *Model) completeWindow(text *dataset.Text, prompt string, c Choice) (*Co
 // Next generates a token and returns the text that it adds, which is empty while a character is
 // incomplete. It returns io.EOF after the end token, after Choice.MaxTokens tokens, or when the
 // model's context is full.
-func (c *Continuation) Next() (text string, err error) {
+func (c *Continuation) Next() (text string, err error) { return c.NextContext(context.Background()) }
+
+// NextContext is Next, but returns soon after ctx has ended, also while it reads a long prompt. A later
+// call continues.
+func (c *Continuation) NextContext(ctx context.Context) (text string, err error) {
 	if c.done() {
 		return "", io.EOF
 	}
-	if text, c.stopped, err = c.source.next(); err != nil {
+	if err := ctx.Err(); err != nil {
+		return "", err
+	}
+	if text, c.stopped, err = c.source.next(ctx); err != nil {
 		return "", fmt.Errorf("%s: %w", c.name, err)
 	}
 	if c.tokens++; c.done() && c.source.flush != nil {

@@ -40,6 +40,7 @@ type Model struct {
 	parts  Parts
 	heads  []head
 	pool   *pool
+	rows   int       // how many records are predicted at once, at most
 	values sync.Pool // of *dataset.Values
 	pairs  *Model    // has all towers, if this model is one of them
 }
@@ -115,12 +116,16 @@ func New(p Parts, o Options) (*Model, error) {
 	if err != nil {
 		return nil, err
 	}
-	if pool.params, err = p.parameters(pool.wide.engine); err != nil {
+	rows, err := p.rowsWithin(freeMemory(), pool.wide.engine.Threads())
+	if err == nil {
+		pool.params, err = p.parameters(pool.wide.engine)
+	}
+	if err != nil {
 		pool.close()
 		return nil, err
 	}
 	p.Weights = nil // the store has them
-	m, err := (&Model{parts: p, heads: newHeads(p.Plan, p.Data), pool: pool}).tower(o)
+	m, err := (&Model{parts: p, heads: newHeads(p.Plan, p.Data), pool: pool, rows: rows}).tower(o)
 	if err != nil {
 		pool.close()
 	}

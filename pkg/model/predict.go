@@ -120,7 +120,7 @@ type answer struct {
 // each calls f with the predictions in the order of the records, until it returns false.
 // It computes at most the given number at once.
 func (m *Model) each(ctx context.Context, s *dataset.Stream, most int, f func(Prediction, error) bool) error {
-	most = max(min(most, m.parts.Job.GlobalBatch, maxRows), 1)
+	most = max(min(most, m.parts.Job.GlobalBatch, m.rows), 1)
 	batch, rows := s.NewBatch(most), 0
 	var waiting []answer
 	flush := func() error {

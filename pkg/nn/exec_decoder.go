@@ -58,7 +58,18 @@ func (s *Parameters) WithLength(n int) (*Parameters, error) {
 	return NewParameters(plan, s.Tensors())
 }
 
-// Next chooses the token that follows the text, and appends it. The first call reads the whole
+// Prefill reads the next part of a long text, so that the caller can stop between parts. It returns
+// false once the rest is short, and left to Next. Calling it changes no bit.
+func (d *Decoder) Prefill(eng *tensor.Engine) (more bool, err error) {
+	if len(d.unread) > prefillChunk {
+		d.exec.eng = eng
+		_, err = d.exec.Extend(d.cache, d.unread[:prefillChunk])
+		d.unread = d.unread[prefillChunk:]
+	}
+	return err == nil && len(d.unread) > prefillChunk, err
+}
+
+// Next chooses the token that follows the text, and appends it. The first call reads the rest of the
 // text. Every call may use another engine of the same instruction set.
 func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
 	d.exec.eng = eng

@@ -13,6 +13,22 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 	return 4 * (values + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
 }
 
+// PredictMemory is Memory for an executor on one thread, with its batch and without the parameters.
+func (p *Plan) PredictMemory(maxRows int) float64 {
+	logits, rows, _ := p.lossSizes()
+	perRow := float64(p.planMemory(false, 0).size) + float64(logits+3*rows)
+	for _, f := range p.features {
+		perRow += float64(size(f.Shape))
+	}
+	for _, n := range p.nodes {
+		perRow += float64(float64(n.each) * total64(n.KeepInts))
+	}
+	if c := p.chunked; c != nil {
+		perRow += float64(p.values[c.node.out].size)
+	}
+	return float64(4*(float64(p.workSize())+float64(float64(maxRows)*perRow))) + p.ThreadMemory()
+}
+
 // ThreadMemory returns how many bytes each thread needs, at most, for attention. Memory leaves them out.
 func (p *Plan) ThreadMemory() float64 {
 	largest := 0

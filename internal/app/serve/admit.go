@@ -15,7 +15,7 @@ import (
 // Limits bound the work that a server accepts. All must be positive.
 type Limits struct {
 	// Body is the maximum size of a request body in bytes. All bodies together may have
-	// bufferedBodies times as many.
+	// bodyMemory times as many.
 	Body int64
 	// Records is the maximum number of records in a request.
 	Records int
@@ -23,7 +23,7 @@ type Limits struct {
 	Queue int
 }
 
-const bufferedBodies = 4
+const bodyMemory = 5
 
 // guard keeps other sites in the user's browser out. A site can send requests here, and can
 // point its own name to this address (DNS rebinding), unless there is a token or a certificate.
@@ -117,7 +117,8 @@ func (s *Server) unreadable(err error) error {
 	return badField("body", "cannot be read: %v", err)
 }
 
-// meteredBody counts what is read of a body against the memory for all bodies.
+// meteredBody counts what is read of a body against the memory for all bodies. A body may grow only
+// while as much stays free as it holds, so large bodies, also stalled ones, always leave room for smaller ones.
 type meteredBody struct {
 	server *Server
 	body   io.Reader
@@ -127,7 +128,7 @@ type meteredBody struct {
 // Read implements io.Reader.
 func (b *meteredBody) Read(p []byte) (int, error) {
 	n, err := b.body.Read(p)
-	if b.read += int64(n); b.server.buffered.Add(int64(n)) > bufferedBodies*b.server.conf.Body {
+	if b.read += int64(n); n > 0 && b.server.buffered.Add(int64(n))+b.read > bodyMemory*b.server.conf.Body {
 		return n, errOverloaded
 	}
 	return n, err

@@ -1,15 +1,12 @@
 package serve
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"reflect"
 	"strconv"
 	"strings"
 	"time"
@@ -111,38 +108,4 @@ func (c *call) WriteHeader(status int) {
 func (c *call) Write(p []byte) (int, error) {
 	_ = http.NewResponseController(c.ResponseWriter).SetWriteDeadline(time.Now().Add(ioTimeout)) // fails only without a connection
 	return c.ResponseWriter.Write(p)
-}
-
-// decodeJSON parses a document, and keeps the digits of numbers as they are written.
-func decodeJSON(text []byte, v any) error {
-	d := json.NewDecoder(bytes.NewReader(bytes.TrimPrefix(text, []byte("\ufeff"))))
-	d.UseNumber()
-	err := d.Decode(v)
-	if err == nil {
-		if _, err := d.Token(); err != io.EOF {
-			return badField("body", "has more than one JSON value; put records into one array")
-		}
-		return nil
-	}
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return badField(cmp.Or(wrong.Field, "body"), "is a JSON %s; expected %s", wrong.Value, jsonKind(wrong.Type))
-	}
-	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return badField("body", "is not valid JSON at byte %d: %v", syntax.Offset, err)
-	}
-	return badField("body", "is not complete JSON: %v", err)
-}
-
-func jsonKind(t reflect.Type) string {
-	switch t.Kind() {
-	case reflect.Slice:
-		return "an array"
-	case reflect.Struct, reflect.Map:
-		return "an object"
-	case reflect.Int, reflect.Int64:
-		return "an integer"
-	case reflect.Float64:
-		return "a number"
-	}
-	return "a " + t.Kind().String()
 }

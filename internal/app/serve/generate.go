@@ -57,18 +57,27 @@ func (s *Server) generate(g *generation) error {
 
 // start checks the request and encodes its prompt.
 func (g *generation) start() error {
-	o := &g.options
-	if err := decodeJSON(g.body, o); err != nil {
+	var chat chatRequest
+	var completion completionRequest
+	request, o := any(&completion), &completion.generateRequest
+	if g.chat {
+		request, o = &chat, &chat.generateRequest
+	}
+	if err := checkValues("body", g.body, anyDepth, maxValues); err != nil {
 		return err
 	}
+	if err := decodeRequest(g.body, request); err != nil {
+		return err
+	}
+	g.options = *o
 	choice, badChoice := o.choice()
 	stops, badStops := o.stops()
-	if err := errors.Join(g.model.checkName(o.Model), o.checkSupported(), badChoice, badStops); err != nil {
+	if err := errors.Join(g.model.checkName(o.Model), badChoice, badStops); err != nil {
 		return err
 	}
 	g.id, g.created, g.seed, g.stops = "cmpl-"+rand.Text(), time.Now().Unix(), choice.Seed, stopper{stops: stops}
 	if !g.chat {
-		prompt, err := o.prompt()
+		prompt, err := completion.prompt()
 		if err != nil {
 			return err
 		}
@@ -77,7 +86,7 @@ func (g *generation) start() error {
 		}
 		return nil
 	}
-	messages, err := o.conversation()
+	messages, err := chat.conversation()
 	if err != nil {
 		return err
 	}
@@ -93,10 +102,7 @@ func (g *generation) start() error {
 // each calls f with the pieces of the text, until it ends or the client has gone.
 func (g *generation) each(f func(string) error) error {
 	for ended := false; !ended && !g.stops.stopped; {
-		if err := g.request.Context().Err(); err != nil {
-			return err
-		}
-		next, err := g.text.Next()
+		next, err := g.text.NextContext(g.request.Context())
 		if ended = errors.Is(err, io.EOF); ended {
 			next = g.stops.held
 		} else if err != nil {

@@ -12,60 +12,59 @@ import (
 // The limits on a request to generate.
 const (
 	maxTokens     = 1 << 15
+	maxMessages   = 1024 // the cost of a chat template is quadratic in them
 	maxStops      = 16
 	maxStopLength = 256 // bytes
 )
 
-// generateRequest has the fields of OpenAI's chat completions and completions, and top_k.
+// generateRequest has the fields that OpenAI's chat completions and completions share, and top_k.
 type generateRequest struct {
-	Model    string `json:"model"`
-	Prompt   any    `json:"prompt"`
-	Messages []struct {
-		Role    string `json:"role"`
-		Content any    `json:"content"`
-	} `json:"messages"`
-	MaxTokens           *int     `json:"max_tokens"`
-	MaxCompletionTokens *int     `json:"max_completion_tokens"`
-	Temperature         *float64 `json:"temperature"`
-	TopP                *float64 `json:"top_p"`
-	TopK                int      `json:"top_k"`
-	Seed                *int64   `json:"seed"`
-	Stop                any      `json:"stop"`
-	Stream              bool     `json:"stream"`
-	StreamOptions       struct {
-		IncludeUsage bool `json:"include_usage"`
-	} `json:"stream_options"`
-
-	// These would change the result, so they are refused and not ignored.
-	N                int            `json:"n"`
-	Echo             bool           `json:"echo"`
-	Suffix           string         `json:"suffix"`
-	Tools            []any          `json:"tools"`
-	Logprobs         any            `json:"logprobs"`
-	LogitBias        map[string]any `json:"logit_bias"`
-	PresencePenalty  float64        `json:"presence_penalty"`
-	FrequencyPenalty float64        `json:"frequency_penalty"`
-	ResponseFormat   struct {
-		Type string `json:"type"`
-	} `json:"response_format"`
+	Model               string        `json:"model"`
+	MaxTokens           *int          `json:"max_tokens"`
+	MaxCompletionTokens *int          `json:"max_completion_tokens"`
+	Temperature         *float64      `json:"temperature"`
+	TopP                *float64      `json:"top_p"`
+	TopK                int           `json:"top_k"`
+	Seed                *int64        `json:"seed"`
+	Stop                any           `json:"stop"`
+	Stream              bool          `json:"stream"`
+	StreamOptions       streamOptions `json:"stream_options"`
 }
 
-func (r *generateRequest) checkSupported() error {
-	for _, f := range []struct {
-		name string
-		used bool
-	}{
-		{"n", r.N != 0 && r.N != 1}, {"echo", r.Echo}, {"suffix", r.Suffix != ""}, {"tools", len(r.Tools) > 0},
-		{"logprobs", r.Logprobs != nil && r.Logprobs != false}, {"logit_bias", len(r.LogitBias) > 0},
-		{"presence_penalty", r.PresencePenalty != 0}, {"frequency_penalty", r.FrequencyPenalty != 0},
-		{"response_format", r.ResponseFormat.Type != "" && r.ResponseFormat.Type != "text"},
-	} {
-		if f.used {
-			return badField(f.name, "is not supported; leave it out")
-		}
+func (generateRequest) harmless() harmless {
+	return harmless{
+		"user": nil, "safety_identifier": nil, "metadata": nil, "store": nil, "service_tier": nil,
+		"prompt_cache_key": nil, "prompt_cache_retention": nil, "parallel_tool_calls": nil,
+		"n": {"0", "1"}, "best_of": {"1"}, "echo": {"false"}, "suffix": {`""`}, "modalities": {`["text"]`},
+		"tools": {"[]"}, "functions": {"[]"}, "tool_choice": {`"none"`, `"auto"`}, "function_call": {`"none"`, `"auto"`},
+		"logprobs": {"false"}, "top_logprobs": {"0"}, "logit_bias": {"{}"}, "response_format": {"{}", `{"type": "text"}`},
+		"presence_penalty": {"0"}, "frequency_penalty": {"0"}, "repetition_penalty": {"1"}, "min_p": {"0"},
 	}
-	return nil
 }
+
+type streamOptions struct {
+	IncludeUsage bool `json:"include_usage"`
+}
+
+func (streamOptions) harmless() harmless { return harmless{"include_obfuscation": nil} }
+
+type completionRequest struct {
+	generateRequest
+	Prompt any `json:"prompt"`
+}
+
+type chatRequest struct {
+	generateRequest
+	Messages []message `json:"messages"`
+}
+
+type message struct {
+	Role    string `json:"role"`
+	Content any    `json:"content"`
+}
+
+// harmless has the fields of an answer that a client sends back whole.
+func (message) harmless() harmless { return harmless{"tool_calls": {"[]"}, "annotations": nil} }
 
 // choice returns the sampling settings, with OpenAI's defaults. Without a seed it draws one.
 func (r *generateRequest) choice() (model.Choice, error) {
@@ -110,9 +109,12 @@ func (r *generateRequest) stops() (stops []string, err error) {
 }
 
 // conversation returns the messages as plain text.
-func (r *generateRequest) conversation() (messages []model.Message, err error) {
+func (r *chatRequest) conversation() (messages []model.Message, err error) {
 	if len(r.Messages) == 0 {
 		return nil, badField("messages", "is missing or empty")
+	}
+	if len(r.Messages) > maxMessages {
+		return nil, badField("messages", "has %d elements; expected at most %d", len(r.Messages), maxMessages)
 	}
 	for i, m := range r.Messages {
 		if m.Role == "developer" {
@@ -123,7 +125,7 @@ func (r *generateRequest) conversation() (messages []model.Message, err error) {
 		}
 		text, ok := textOf(m.Content)
 		if !ok {
-			return nil, badField(fmt.Sprintf("messages[%d].content", i), "expected a string, or an array of parts of type text")
+			return nil, badField(fmt.Sprintf("messages[%d].content", i), "expected a string, or an array of parts that have only a type and a text")
 		}
 		messages = append(messages, model.Message{Role: m.Role, Content: text})
 	}
@@ -141,7 +143,10 @@ func textOf(content any) (string, bool) {
 	for i, part := range parts {
 		fields, _ := part.(map[string]any)
 		text, ok := fields["text"].(string)
-		if !ok {
+		for _, known := range []string{"text", "type", "cache_control"} {
+			delete(fields, known)
+		}
+		if !ok || len(fields) > 0 {
 			return "", false
 		}
 		if i > 0 {
@@ -153,7 +158,7 @@ func textOf(content any) (string, bool) {
 }
 
 // prompt returns the only prompt of a completion.
-func (r *generateRequest) prompt() (string, error) {
+func (r *completionRequest) prompt() (string, error) {
 	prompt := r.Prompt
 	if list, ok := prompt.([]any); ok && len(list) == 1 {
 		prompt = list[0]

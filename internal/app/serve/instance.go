@@ -77,6 +77,24 @@ func (r *result) invalid(field string) error {
 	return nil
 }
 
+// warnings returns the first warnings of the predictions. Unless field is "", each begins with field[index].
+func (r *result) warnings(field string) (messages []string) {
+	var log dataset.WarningLog
+	for i, p := range r.predictions {
+		for _, w := range p.Warnings {
+			if field != "" {
+				w.Message = fmt.Sprintf("%s[%d]: %s", field, i, w.Message)
+			}
+			log.Add(w)
+		}
+	}
+	for _, w := range log.Warnings() {
+		_, message := w.FieldPath()
+		messages = append(messages, message)
+	}
+	return messages
+}
+
 // apply predicts the records that parse returns. It encodes and predicts one batch at a time.
 func (in *instance) apply(ctx context.Context, parse func() (input, error)) (*result, error) {
 	if in.kind == kindLanguage {

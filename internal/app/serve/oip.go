@@ -18,12 +18,24 @@ const jsonLengthHeader = "Inference-Header-Content-Length"
 
 // inferRequest is a request of the Open Inference Protocol.
 type inferRequest struct {
-	ID         string `json:"id"`
-	Parameters struct {
-		Binary bool `json:"binary_data_output"`
-	} `json:"parameters"`
-	Inputs  []tensor          `json:"inputs"`
-	Outputs []requestedOutput `json:"outputs"`
+	ID         string            `json:"id"`
+	Parameters requestParameters `json:"parameters"`
+	Inputs     []inputTensor     `json:"inputs"`
+	Outputs    []requestedOutput `json:"outputs"`
+}
+
+// harmless has the field that KServe's client adds. The path has selected the model.
+func (inferRequest) harmless() harmless { return harmless{"model_name": nil} }
+
+type requestParameters struct {
+	Binary bool `json:"binary_data_output"`
+}
+
+// contentTypes are the hints of MLServer's client that describe plain numbers and texts.
+var contentTypes = []string{`"np"`, `"pd"`, `"str"`}
+
+func (requestParameters) harmless() harmless {
+	return harmless{"content_type": contentTypes, "priority": {"0"}, "sequence_id": {"0"}}
 }
 
 type requestedOutput struct {
@@ -35,9 +47,12 @@ type requestedOutput struct {
 }
 
 type inferResponse struct {
-	Name    string   `json:"model_name"`
-	Version string   `json:"model_version"`
-	ID      string   `json:"id,omitempty"`
+	Name       string `json:"model_name"`
+	Version    string `json:"model_version"`
+	ID         string `json:"id,omitempty"`
+	Parameters struct {
+		Warnings string `json:"warnings"` // one per line: a parameter cannot be an array
+	} `json:"parameters,omitzero"`
 	Outputs []tensor `json:"outputs"`
 }
 
@@ -117,7 +132,11 @@ func infer(c *call) error {
 	var request inferRequest
 	var outputs []outputTensor
 	r, err := c.model.apply(c.request.Context(), func() (in input, err error) {
-		if err = decodeJSON(text, &request); err != nil {
+		const dataDepth = 3 // deeper values are counted for each tensor
+		if err = checkValues("body", text, dataDepth, maxValues+8*len(c.model.columns)); err != nil {
+			return in, err
+		}
+		if err = decodeRequest(text, &request); err != nil {
 			return in, err
 		}
 		if outputs, err = request.choose(c.model.outputTensors()); err == nil {
@@ -132,7 +151,7 @@ func infer(c *call) error {
 	if err != nil {
 		return err
 	}
-	return request.respond(c, outputs, r.predictions)
+	return request.respond(c, outputs, r)
 }
 
 // choose returns the outputs that a request asks for; by default all.
@@ -159,8 +178,10 @@ func (r *inferRequest) choose(all []outputTensor) (chosen []outputTensor, err er
 	return chosen, nil
 }
 
-func (r *inferRequest) respond(c *call, outputs []outputTensor, predictions []model.Prediction) error {
+func (r *inferRequest) respond(c *call, outputs []outputTensor, result *result) error {
 	response := inferResponse{Name: c.model.conf.Name, Version: c.model.SHA256(), ID: r.ID}
+	response.Parameters.Warnings = strings.Join(result.warnings("inputs"), "\n")
+	predictions := result.predictions
 	var raw []byte
 	anyBinary := false
 	for i, o := range outputs {
@@ -190,7 +211,7 @@ func (r *inferRequest) respond(c *call, outputs []outputTensor, predictions []mo
 }
 
 // records turns one tensor per column into records. raw has the data of the binary tensors, in order.
-func (in *instance) records(inputs []tensor, raw []byte) (records []any, err error) {
+func (in *instance) records(inputs []inputTensor, raw []byte) (records []any, err error) {
 	given := map[string]bool{}
 	for i, t := range inputs {
 		field := fmt.Sprintf("input %q", t.Name)
@@ -204,6 +225,10 @@ func (in *instance) records(inputs []tensor, raw []byte) (records []any, err err
 		switch {
 		case in.column(t.Name) == nil || given[t.Name]:
 			return nil, badField(field, "is unknown or repeated; the model reads %s", in.names())
+		case data != nil && countValues(t.Data, 1) > 0 && string(t.Data) != "[]":
+			return nil, badField(field, "has both data and binary_data_size; leave one out")
+		case len(t.Shape) > maxRank:
+			return nil, badField(field, "has %d dimensions; expected at most %d", len(t.Shape), maxRank)
 		case len(t.Shape) > 0 && t.Shape[0] > in.conf.Records:
 			return nil, in.tooMany()
 		}
@@ -235,7 +260,7 @@ func (in *instance) records(inputs []tensor, raw []byte) (records []any, err err
 }
 
 // columnValues returns the value that a tensor has for each record.
-func (in *instance) columnValues(t *tensor, raw []byte) (values []any, err error) {
+func (in *instance) columnValues(t *inputTensor, raw []byte) (values []any, err error) {
 	if shape := in.Data().Input.Shape; in.kind == kindImage && t.Datatype != typeBytes {
 		if t.Datatype != "UINT8" || len(t.Shape) == 0 || !slices.Equal(t.Shape[1:], shape) {
 			return nil, fmt.Errorf("is %s %v; expected image files as BYTES, or pixels as UINT8 with the shape %v per record", t.Datatype, t.Shape, shape)

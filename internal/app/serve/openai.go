@@ -46,6 +46,8 @@ type embeddingRequest struct {
 	Dimensions int    `json:"dimensions"`
 }
 
+func (embeddingRequest) harmless() harmless { return harmless{"user": nil} }
+
 // texts checks the request and returns its input.
 func (r *embeddingRequest) texts(in *instance) ([]any, error) {
 	texts, ok := r.Input.([]any)
@@ -70,7 +72,10 @@ func embeddings(c *call) error {
 	}
 	var request embeddingRequest
 	r, err := c.model.apply(c.request.Context(), func() (in input, err error) {
-		if err = decodeJSON(c.body, &request); err == nil {
+		if countValues(c.body, anyDepth) > c.model.conf.Records+maxValues {
+			return in, c.model.tooMany()
+		}
+		if err = decodeRequest(c.body, &request); err == nil {
 			in.values, err = request.texts(c.model)
 		}
 		return in, err
@@ -93,6 +98,10 @@ func embeddings(c *call) error {
 		}
 		data[i] = map[string]any{"object": "embedding", "index": i, "embedding": embedding}
 	}
-	return c.reply(http.StatusOK, map[string]any{"object": "list", "model": c.model.conf.Name, "weights_sha256": c.model.SHA256(),
-		"data": data, "usage": map[string]int{"prompt_tokens": r.tokens, "total_tokens": r.tokens}})
+	response := map[string]any{"object": "list", "model": c.model.conf.Name, "weights_sha256": c.model.SHA256(),
+		"data": data, "usage": map[string]int{"prompt_tokens": r.tokens, "total_tokens": r.tokens}}
+	if warnings := r.warnings("input"); warnings != nil {
+		response["warnings"] = warnings
+	}
+	return c.reply(http.StatusOK, response)
 }

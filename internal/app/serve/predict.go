@@ -3,6 +3,7 @@ package serve
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"math"
 	"net/http"
@@ -41,18 +42,13 @@ func (s *Server) predict(c *call) error {
 		return err
 	}
 	out, status := predictResponse{Model: s.conf.Name, SHA256: c.model.SHA256(), Predictions: make([]any, 0, len(r.predictions))}, http.StatusOK
-	var warnings dataset.WarningLog
+	out.Warnings = r.warnings("")
 	for i, p := range r.predictions {
 		var bad error
 		if r.errors[i] != nil {
 			bad = r.errors[i]
 		}
 		out.Predictions = append(out.Predictions, s.conf.View(c.model.Model, p, bad, keep, top)...)
-		warnings.Add(p.Warnings...)
-	}
-	for _, w := range warnings.Warnings() {
-		_, message := w.FieldPath()
-		out.Warnings = append(out.Warnings, message)
 	}
 	if err := r.invalid(""); err != nil {
 		out.Error, status = err.Error(), http.StatusUnprocessableEntity
@@ -88,6 +84,10 @@ func predictOptions(u *url.URL) (keep []string, top int, err error) {
 func (s *signature) checkKept(in input) error {
 	for _, name := range in.keep {
 		has := func(record any) bool {
+			if text, ok := record.(json.RawMessage); ok {
+				record = nil
+				_ = decodeJSON(text, &record) // it is valid
+			}
 			row, _ := record.(map[string]any)
 			_, inRow := row[name]
 			_, isText := record.(string)
@@ -102,8 +102,8 @@ func (s *signature) checkKept(in input) error {
 
 // parse recognizes JSON, CSV or an image. It goes mostly by the content, because curl calls
 // everything a form.
-func (s *signature) parse(contentType string, body []byte) (input, error) {
-	text := bytes.TrimLeft(bytes.TrimPrefix(body, []byte("\ufeff")), " \t\r\n")
+func (in *instance) parse(contentType string, body []byte) (input, error) {
+	text := bytes.TrimLeft(withoutBOM(body), " \t\r\n")
 	isCSV := strings.HasPrefix(contentType, "text/csv")
 	switch {
 	case len(text) == 0:
@@ -111,11 +111,11 @@ func (s *signature) parse(contentType string, body []byte) (input, error) {
 	case strings.HasPrefix(contentType, "multipart/"):
 		return input{}, refuse(http.StatusUnsupportedMediaType, "Content-Type", "is a multipart form; send the file itself as the body, as curl --data-binary @FILE does")
 	case strings.HasPrefix(contentType, "application/json"), !isCSV && (text[0] == '[' || text[0] == '{'):
-		return s.parseJSON(body)
-	case s.kind == kindImage:
+		return in.parseJSON(body, bytes.HasPrefix(text, []byte("[")))
+	case in.kind == kindImage:
 		return input{values: []any{dataset.ImageFile(body)}}, nil
-	case s.readsOnly("image") && imagefile.Readable(body):
-		return input{values: []any{map[string]any{s.columns[0].Name: body}}}, nil
+	case in.readsOnly("image") && imagefile.Readable(body):
+		return input{values: []any{map[string]any{in.columns[0].Name: body}}}, nil
 	case isBinary(body):
 		return input{}, refuse(http.StatusUnsupportedMediaType, "body", "is not text, but the model reads a table; send uncompressed CSV or JSON")
 	}
@@ -133,35 +133,46 @@ func isBinary(body []byte) bool {
 		strings.ContainsFunc(head, func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1a\x1b", r) })
 }
 
-// parseJSON parses an array of records, or a single one.
-func (s *signature) parseJSON(body []byte) (input, error) {
-	var document any
-	if err := decodeJSON(body, &document); err != nil {
-		return input{}, err
+// parseJSON splits an array of records, or takes a single one. The rows of a table stay JSON until they are encoded.
+func (in *instance) parseJSON(body []byte, isArray bool) (_ input, err error) {
+	texts := make([]json.RawMessage, 1)
+	switch {
+	case !isArray:
+		err = decodeJSON(body, &texts[0])
+	case countValues(body, 1) > in.conf.Records:
+		err = in.tooMany()
+	default:
+		err = decodeJSON(body, &texts)
 	}
-	records, ok := document.([]any)
-	if !ok {
-		records = []any{document}
+	records := make([]any, len(texts))
+	for i := 0; err == nil && i < len(texts); i++ {
+		records[i], err = in.record(fmt.Sprintf("record %d", i), texts[i])
 	}
-	for i, record := range records {
-		row, isObject := record.(map[string]any)
-		_, isText := record.(string)
-		switch {
-		case s.kind == kindImage:
-			if isObject {
-				record = row["image"]
-			}
-			text, _ := record.(string)
-			file, ok := inlineFile(text)
-			if !ok {
-				return input{}, badField(fmt.Sprintf("record %d", i), "expected an image file in base64 or as a data URL")
-			}
-			records[i] = dataset.ImageFile(file)
-		case !isObject && !(isText && s.readsOnly("text")):
-			return input{}, badField(fmt.Sprintf("record %d", i), "expected an object with the columns %s", s.names())
+	return input{values: records}, err
+}
+
+// record checks a record that is valid JSON, and returns it as dataset.Values takes it.
+func (in *instance) record(field string, text json.RawMessage) (any, error) {
+	if err := checkValues(field, text, anyDepth, maxValues+len(in.columns)); err != nil {
+		return nil, err
+	}
+	if in.kind != kindImage {
+		if text[0] != '{' && (text[0] != '"' || !in.readsOnly("text")) {
+			return nil, badField(field, "expected an object with the columns %s", in.names())
 		}
+		return text, nil
 	}
-	return input{values: records}, nil
+	var object struct{ Image string }
+	into := any(&object.Image)
+	if text[0] == '{' {
+		into = &object
+	}
+	_ = json.Unmarshal(text, into) // any other value leaves no image
+	file, ok := inlineFile(object.Image)
+	if !ok {
+		return nil, badField(field, "expected an image file in base64 or as a data URL")
+	}
+	return dataset.ImageFile(file), nil
 }
 
 // inlineFile decodes base64 or a data URL.

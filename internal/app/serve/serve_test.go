@@ -94,11 +94,15 @@ func start(t testing.TB, path string, edits ...func(*Config)) *Server {
 
 // send makes a POST request, or a GET request if the body is empty. header has names and values in turn.
 func send(s *Server, path, body string, header ...string) *httptest.ResponseRecorder {
+	return sendWithin(context.Background(), s, path, body, header...)
+}
+
+func sendWithin(ctx context.Context, s *Server, path, body string, header ...string) *httptest.ResponseRecorder {
 	method := http.MethodPost
 	if body == "" {
 		method = http.MethodGet
 	}
-	r, w := httptest.NewRequest(method, "http://localhost"+path, strings.NewReader(body)), httptest.NewRecorder()
+	r, w := httptest.NewRequestWithContext(ctx, method, "http://localhost"+path, strings.NewReader(body)), httptest.NewRecorder()
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -11,7 +12,7 @@ import (
 	"github.com/x448/float16"
 )
 
-// tensor is an input or output of the Open Inference Protocol, or the metadata of one.
+// tensor is an output of the Open Inference Protocol, or the metadata of an input or output.
 type tensor struct {
 	Name       string           `json:"name"`
 	Datatype   string           `json:"datatype"`
@@ -19,6 +20,24 @@ type tensor struct {
 	Parameters tensorParameters `json:"parameters,omitzero"`
 	Data       []any            `json:"data,omitzero"`
 }
+
+// inputTensor is an input. Its data are decoded only after their number has been checked.
+type inputTensor struct {
+	Name       string          `json:"name"`
+	Datatype   string          `json:"datatype"`
+	Shape      []int           `json:"shape"`
+	Parameters inputParameters `json:"parameters"`
+	Data       json.RawMessage `json:"data"`
+}
+
+// maxRank is the largest number of dimensions of an input: that of images.
+const maxRank = 4
+
+type inputParameters struct {
+	Size *int `json:"binary_data_size"`
+}
+
+func (inputParameters) harmless() harmless { return harmless{"content_type": contentTypes} }
 
 // tensorParameters belong to the binary tensor extension, which appends the data to the JSON.
 type tensorParameters struct {
@@ -73,7 +92,7 @@ func orMissing[F float32 | float64](v F) any {
 }
 
 // length returns the number of elements that the shape has.
-func (t *tensor) length() (int, error) {
+func (t *inputTensor) length() (int, error) {
 	n := 1
 	for _, size := range t.Shape {
 		if size < 0 || size > 0 && n > math.MaxInt32/size {
@@ -85,14 +104,20 @@ func (t *tensor) length() (int, error) {
 }
 
 // elements returns the values of an input in row-major order. raw is its binary data, or nil.
-func (t *tensor) elements(raw []byte) (values []any, err error) {
+func (t *inputTensor) elements(raw []byte) (values []any, err error) {
 	n, err := t.length()
 	switch size, read := elementReader(t.Datatype); {
 	case err != nil:
 	case read == nil && t.Datatype != typeBytes:
 		err = fmt.Errorf("has the datatype %q; expected BYTES, BOOL, or one such as INT64 or FP32", t.Datatype)
+	case raw == nil && countValues(t.Data, anyDepth) > maxValues+2*n:
+		err = fmt.Errorf("has more than the %d elements of the shape %v", n, t.Shape)
 	case raw == nil:
-		values = flatten(nil, t.Data)
+		var nested []any
+		if t.Data != nil && decodeJSON(t.Data, &nested) != nil {
+			return nil, errors.New("has data that are not an array")
+		}
+		values = flatten(nil, nested)
 	case read == nil:
 		values, err = splitBytes(raw, n)
 	case len(raw) != n*size:
@@ -132,10 +157,9 @@ func splitBytes(raw []byte, n int) (values []any, err error) {
 }
 
 // pixels returns the elements of a UINT8 input.
-func (t *tensor) pixels(raw []byte) ([]byte, error) {
+func (t *inputTensor) pixels(raw []byte) ([]byte, error) {
 	if raw == nil {
-		for _, v := range flatten(nil, t.Data) {
-			number, _ := v.(json.Number)
+		for number := range bytes.FieldsFuncSeq(t.Data, func(r rune) bool { return r <= ' ' || r == ',' || r == '[' || r == ']' }) {
 			pixel, err := strconv.ParseUint(string(number), 10, 8)
 			if err != nil {
 				return nil, errors.New("has an element that is not an integer from 0 to 255")
