@@ -93,7 +93,7 @@ func (h *heir) adoptLayers() error {
 			h.replace(p.Path+"."+key, h.Value(own+"."+key))
 		}
 	}
-	return h.adoptLength()
+	return h.adoptTokenizers()
 }
 
 // openLastLayer leaves the size of a last dense layer of class scores to the data, which may have more classes.
@@ -109,19 +109,21 @@ func (h *heir) openLastLayer() {
 	}
 }
 
-// adoptLength gives the pretrained tokenizers the job's own data.length.
-func (h *heir) adoptLength() error {
-	length, given := h.Value("data.length").(int64)
-	if !given {
-		return nil
-	}
-	for _, p := range h.old.Job.Pretrained {
-		if limit := p.Network.MaxLength; p.Network.Vocabulary > 0 && int(length) > limit {
-			return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, h.Start.Weights, limit)}
+// adoptTokenizers names the pretrained tokenizers, which the file records in its fit.
+func (h *heir) adoptTokenizers() error {
+	entries := h.old.Job.Pretrained
+	var all list
+	for _, t := range h.old.Data.Fit.Tokenizers {
+		p := entries[max(slices.IndexFunc(entries, func(p job.Pretrained) bool { return p.From == t.Input }), 0)]
+		if length, given := h.Value("data.length").(int64); given {
+			if t.Length = int(length); t.Length > p.Network.MaxLength {
+				return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, h.Start.Weights, p.Network.MaxLength)}
+			}
 		}
+		all = append(all, object{"input": t.Input, "model": p.Model, "size": t.Size, "length": t.Length, "sha256": t.SHA256})
 	}
-	for i := range h.old.Job.Data.Tokenizers() {
-		h.replace(fmt.Sprintf("data.tokenizers[%d].length", i), int(length))
+	if all != nil {
+		h.replace("data.tokenizers", all)
 	}
 	return nil
 }
