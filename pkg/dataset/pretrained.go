@@ -186,14 +186,33 @@ func (c *rowEncoder) addPretrained(t *shard.Tokenizer, columns []shard.Column) e
 	return nil
 }
 
+// textToRead returns the text of a column, but of a new record only as much as can matter: tokenizing
+// takes 70 times the size of a text, and a server gets any.
+func (c *rowEncoder) textToRead(t pretrainedText, col *csvColumn) string {
+	const bytesPerToken = 256 // far more than any real text has
+	text, limit := c.rows.Field(col.at), max(bytesPerToken*t.Length, 32<<10)
+	if !c.opts.unlabelled || len(text) <= limit {
+		return text
+	}
+	c.warnRow(col, "the text has %d bytes, of which %d are read", len(text), limit)
+	if t.TruncateLeft {
+		return text[len(text)-limit:]
+	}
+	return text[:limit]
+}
+
 // encodePretrained tokenizes an input of the current row.
 func (c *rowEncoder) encodePretrained(t pretrainedText) {
 	first, pair := &t.columns[0], len(t.columns) == 2
+	var texts [2]string
+	for i := range t.columns {
+		texts[i] = c.textToRead(t, &t.columns[i])
+	}
 	encode := func(o tokenizer.Options) tokenizer.Encoding {
 		if pair {
-			return t.Loaded.EncodePair(t.Prompt+c.rows.Field(first.at), c.rows.Field(t.columns[1].at), o)
+			return t.Loaded.EncodePair(t.Prompt+texts[0], texts[1], o)
 		}
-		return t.Loaded.Encode(t.Prompt+c.rows.Field(first.at), o)
+		return t.Loaded.Encode(t.Prompt+texts[0], o)
 	}
 	for _, col := range t.columns {
 		if c.seen != nil && isListOfTexts(c.rows.Field(col.at)) && !slices.Contains(c.listColumns, col.Name) {

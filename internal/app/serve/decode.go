@@ -69,7 +69,8 @@ func decodeJSON(text []byte, v any) error {
 		return nil
 	}
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		return badField(cmp.Or(wrong.Field, "body"), "is a JSON %s; expected %s", wrong.Value, jsonKind(wrong.Type))
+		field := strings.TrimPrefix(wrong.Field, "generateRequest.") // the path names embedded structs too
+		return badField(cmp.Or(field, "body"), "is a JSON %s; expected %s", wrong.Value, jsonKind(wrong.Type))
 	}
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return badField("body", "is not valid JSON at byte %d: %v", syntax.Offset, err)
