@@ -5,6 +5,7 @@ package search
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,6 +59,24 @@ func (j *Job) Objective(s *tune.Search) tune.Objective {
 	return o
 }
 
+// task describes what the trials are scored on.
+func (j *Job) task() tune.Task {
+	data := &j.Resolved.Data
+	scored := cmp.Or(data.Validation, data.Test)
+	return tune.Task{Format: data.Format, Contrastive: j.Resolved.Contrastive(), HeldOut: scored.Path == "" && scored.Images == ""}
+}
+
+// StartWarnings returns the warnings among the notes of a job that are about its start model, such as
+// that it may have been trained on the records that rank the trials.
+func (j *Job) StartWarnings(notes []string) (warnings []string) {
+	for _, note := range notes {
+		if text, ok := strings.CutPrefix(note, "warning: "); ok && j.Resolved.Start.Weights != "" && strings.Contains(text, j.Resolved.Start.Weights) {
+			warnings = append(warnings, text)
+		}
+	}
+	return warnings
+}
+
 // Check refuses a search whose fields or metric do not fit the job. It returns warnings about
 // fields that may make trials incomparable.
 func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
@@ -65,7 +84,7 @@ func (j *Job) Check(s *tune.Search) (warnings []string, err error) {
 	if !slices.Contains(names, s.Metric) {
 		return nil, fmt.Errorf("search.metric is %q; expected one of %s, which the job measures", s.Metric, strings.Join(names, ", "))
 	}
-	if warnings, err = s.Check(j.Resolved.Data.Format); err != nil {
+	if warnings, err = s.Check(j.task()); err != nil {
 		return nil, err
 	}
 	var settings []string

@@ -69,6 +69,7 @@ func (c *Coordinator) startSearch(user caller, r *pb.SubmitSearchRequest, baseli
 	j, plan, err := c.decodeSearch(r, baseline.Spec, baseline.Data)
 	if err == nil {
 		warnings, err = j.Check(plan)
+		warnings = append(warnings, j.StartWarnings(baseline.Notes)...)
 	}
 	switch {
 	case err != nil:

@@ -25,12 +25,20 @@ func (t *tuning) runLocally(ctx context.Context, stdout, stderr io.Writer) error
 	if t.cluster.Coordinators = 1; t.cluster.Workers < 1 {
 		return usageError{fmt.Errorf("--workers %d: a search needs at least one", t.cluster.Workers)}
 	}
-	if _, _, err := t.prepare(ctx); err != nil {
+	spec, request, err := t.prepare(ctx)
+	if err != nil {
 		return err
 	}
 	warnings, err := t.job.Check(t.plan)
 	if err != nil {
 		return usageError{err}
+	}
+	if spec.Start.Weights != "" {
+		j, err := prepare.Resolve(ctx, spec, request.GetDataRoot())
+		if err != nil {
+			return usageError{err}
+		}
+		warnings = append(warnings, t.job.StartWarnings(j.Notes())...)
 	}
 	t.warn(stderr, warnings)
 	fmt.Fprintf(stderr, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", plural(t.cluster.Workers, "worker"))

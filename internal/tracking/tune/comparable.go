@@ -7,17 +7,33 @@ import (
 	"strings"
 )
 
-// Check returns an error if the search would rank different loss functions by their values. It
-// returns warnings about fields that may make trials incomparable in any metric. format is that of
-// the job's data.
-func (s *Search) Check(format string) (warnings []string, err error) {
+// Task describes what the trials of a search are scored on.
+type Task struct {
+	// Format is that of the job's data.
+	Format string
+	// Contrastive means that a record is scored against the other records of its batch.
+	Contrastive bool
+	// HeldOut means that the records are taken from the training file.
+	HeldOut bool
+}
+
+// Check returns an error if the search would rank different loss functions by their values, or
+// prefer the trials whose evaluation is easier. It returns warnings about other fields that may
+// make trials incomparable.
+func (s *Search) Check(task Task) (warnings []string, err error) {
 	for _, f := range s.Fields {
 		names := f.names()
 		switch {
 		case path.Base(s.Metric) == "loss" && changesLoss(names), s.Metric == "loss" && names[0] == "outputs" && containsAny(names, "weight"):
 			return nil, fmt.Errorf("search.fields: %s changes the loss function, so the losses of the trials are not comparable; "+
 				"set search.metric to one of the job's metrics, such as rmse or accuracy", f.Path)
-		case changesEvaluation(names, format):
+		case task.Contrastive && names[0] == "global_batch":
+			return nil, fmt.Errorf("search.fields: %s is also the number of candidates among which the contrastive loss and its metrics find the match, "+
+				"so the smallest would always win; remove it, and take the largest batch that fits in memory", f.Path)
+		case task.Format == "language" && names[0] == "data" && containsAny(names, "length"):
+			return nil, fmt.Errorf("search.fields: %s decides which tokens and records are scored, so the trials are not comparable; "+
+				"remove it, and take a length that holds the texts", f.Path)
+		case f.changesEvaluation(names, task):
 			warnings = append(warnings, fmt.Sprintf("search.fields: %s changes what the trials are evaluated on, so their %s may not be comparable", f.Path, s.Metric))
 		}
 	}
@@ -69,16 +85,40 @@ func changesLoss(names []string) bool {
 
 // changesEvaluation reports whether a field defines a metric, or the records or targets that it is
 // computed on.
-func changesEvaluation(names []string, format string) bool {
+func (f *Field) changesEvaluation(names []string, task Task) bool {
 	switch names[0] {
 	case "metrics":
 		return true
 	case "outputs":
-		return containsAny(names, "metrics", "target")
+		return containsAny(names, "metrics", "target", "mask")
 	case "recipe":
 		return containsAny(names, "noise", "mask", "discriminator")
+	case "model": // another language model has other tokens
+		return task.Format == "language" && (len(names) == 1 || containsAny(names[len(names)-1:], "pretrained", "model"))
 	case "data":
-		return containsAny(names, "validation", "test", "target", "horizon") || format == "text" && containsAny(names, "tokens", "vocabulary", "lower", "tokenizer")
+		if f.Path != "data" {
+			names = names[:min(len(names), 2)]
+		}
+		return slices.ContainsFunc(names[1:], func(key string) bool { return !f.keepsRecords(key, task) })
+	}
+	return false
+}
+
+// keepsRecords reports whether a field of the data section is known to leave the evaluated records and
+// targets as they are.
+func (f *Field) keepsRecords(key string, task Task) bool {
+	switch key {
+	case "normalise", "normalise_target", "missing_indicator", "max_categories", "unknown", "window", "known", "calendar", "scaling", "season",
+		"image", "scale", "mean", "std", "size", "grey", "stretch", "interpolation", "crop_pct", "crop_rounding", "background":
+		return true
+	case "tokens", "vocabulary", "lower", "tokenizer", "length": // in a running text they make the targets
+		return task.Format != "text"
+	case "columns", "inputs": // they make the candidates
+		return !task.Contrastive
+	case "train":
+		return !task.HeldOut
+	case "missing":
+		return !strings.Contains(fmt.Sprint(f.Values), "drop")
 	}
 	return false
 }

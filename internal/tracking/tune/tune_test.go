@@ -162,7 +162,7 @@ func TestIncomparableTrials(t *testing.T) {
 		"'outputs[0].target': [a, b]":                              "warning",
 		"data.validation.fraction: [0.1, 0.2]":                     "warning",
 		"data.vocabulary: [100, 1000]":                             "warning",
-		"data: [{target: y, length: 8}, {target: y, length: 9}]":   "",
+		"data: [{target: y, size: 8}, {target: y, size: 9}]":       "",
 		"optimizer.adam.lr: [0.1, 0.2]":                            "",
 	} {
 		for _, metric := range []string{"loss", "rating/loss", "rmse"} {
@@ -170,11 +170,45 @@ func TestIncomparableTrials(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			warnings, err := s.Check("text")
+			warnings, err := s.Check(Task{Format: "text"})
 			refused := want == "error" && metric != "rmse" || want == "total" && metric == "loss"
 			if (err != nil) != refused || (len(warnings) > 0) != (want == "warning") {
 				t.Errorf("%s by %s: warnings %q, error %v", field, metric, warnings, err)
 			}
+		}
+	}
+}
+
+// A search must not prefer the trials whose evaluation is easier.
+func TestEasierTrials(t *testing.T) {
+	table, pairs, language := Task{Format: "csv"}, Task{Format: "csv", Contrastive: true}, Task{Format: "language"}
+	for _, c := range []struct {
+		task        Task
+		field, want string
+	}{
+		{pairs, "global_batch: [2, 16]", "error"},
+		{pairs, "data.columns.hard: [text, ignore]", "warning"},
+		{pairs, "data.length: [8, 16]", ""},
+		{table, "global_batch: [2, 16]", ""},
+		{table, "data.columns.age: [number, ignore]", ""},
+		{table, "data.missing: [mean, drop]", "warning"},
+		{table, "data.missing: [mean, zero]", ""},
+		{table, "data.weight: [a, b]", "warning"},
+		{table, "data.train.take: [100, 200]", ""},
+		{Task{Format: "csv", HeldOut: true}, "data.train.take: [100, 200]", "warning"},
+		{Task{Format: "series"}, "data.stride: [1, 4]", "warning"},
+		{Task{Format: "text"}, "data.length: [8, 16]", "warning"},
+		{language, "data.length: {from: 8, to: 64}", "error"},
+		{language, "data.template: [none, '{{ messages }}']", "warning"},
+		{language, "model.pretrained: [a, b]", "warning"},
+		{language, "model.rank: [2, 4]", ""},
+	} {
+		s, err := Parse(fmt.Appendf(nil, "search: {fields: {%s}}", c.field), 0, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if warnings, err := s.Check(c.task); (err != nil) != (c.want == "error") || (len(warnings) > 0) != (c.want == "warning") {
+			t.Errorf("%s for %+v: warnings %q, error %v", c.field, c.task, warnings, err)
 		}
 	}
 }
