@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 )
 
 // checkOut returns an error if replaceFile could not write to path. Commands call it before
@@ -77,4 +78,19 @@ func replaceFile(path string, write func(io.Writer) error) error {
 		}
 		return f.Chmod(0o644)
 	})
+}
+
+// defaultModelFile returns NAME.safetensors, or another name if that is the file that the job starts from.
+func defaultModelFile(name string, spec *job.Spec, root string, warn io.Writer) string {
+	file := name + modelSuffix
+	out, err := os.Stat(file)
+	if err != nil || spec.Start.Weights == "" {
+		return file
+	}
+	if start, err := os.Stat(spec.Start.Scope.Path(root, spec.Start.Weights)); err != nil || !os.SameFile(out, start) {
+		return file
+	}
+	other := name + "-continued" + modelSuffix
+	fmt.Fprintf(warn, "the job starts from %s, so its model will be %s; --out %[1]s replaces the file\n", file, other)
+	return other
 }

@@ -107,7 +107,7 @@ func (t *training) run(ctx context.Context, stdout, stderr io.Writer) error {
 		return err
 	}
 	if t.out == "" {
-		t.out = spec.Name + ".safetensors"
+		t.out = defaultModelFile(spec.Name, spec, request.GetDataRoot(), stderr)
 	}
 	if err := t.countWorkers(ctx, spec, request.GetDataRoot(), stderr); err != nil {
 		return err

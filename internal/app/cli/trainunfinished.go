@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +25,10 @@ func (t *training) writeUnfinished(ctx context.Context, spec *job.Spec, root str
 	if t.resume.fresh || t.resume.dir == noCheckpoints {
 		return usageError{errors.New("--unfinished needs a checkpoint: leave out --fresh and --checkpoint-dir none")}
 	}
-	out := cmp.Or(t.out, spec.Name+"-unfinished.safetensors")
+	out := t.out
+	if out == "" {
+		out = defaultModelFile(spec.Name+"-unfinished", spec, root, stderr)
+	}
 	if err := checkModel(ctx, out); err != nil {
 		return err
 	}
