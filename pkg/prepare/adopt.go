@@ -120,7 +120,8 @@ func (h *heir) adoptTokenizers() error {
 				return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, h.Start.Weights, p.Network.MaxLength)}
 			}
 		}
-		all = append(all, object{"input": t.Input, "model": p.Model, "size": t.Size, "length": t.Length, "sha256": t.SHA256})
+		fields := object{"input": t.Input, "model": p.Model, "size": t.Size, "length": t.Length, "sha256": t.SHA256}
+		all = append(all, h.withTextOptions(fields, t.Input))
 	}
 	if all != nil {
 		h.replace("data.tokenizers", all)

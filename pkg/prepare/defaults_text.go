@@ -127,7 +127,7 @@ func (p *pinner) addTokenizer(e *entry, input string, limit int) error {
 	if t.TruncatesLeft() && !predictsTokens(p.Spec) {
 		fields["truncate_left"] = true
 	}
-	p.tokenizers = append(p.tokenizers, fields)
+	p.tokenizers = append(p.tokenizers, (&heir{p.draft, p.start}).withTextOptions(fields, input))
 	given, _ := p.Value("data.tokenizers").([]any)
 	p.replace("data.tokenizers", append(given, p.tokenizers...))
 	return nil

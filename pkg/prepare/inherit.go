@@ -3,7 +3,6 @@ package prepare
 import (
 	"cmp"
 	"fmt"
-	"hash/crc32"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
@@ -170,7 +169,7 @@ func (p *pinner) inheritOptions(e *entry) {
 		return
 	}
 	if !given("output") {
-		e.Output = asHead(old.Output)
+		e.Output = old.Output
 	}
 	if !given("pooling") {
 		e.Options.Pooling = old.Pooling
@@ -180,7 +179,23 @@ func (p *pinner) inheritOptions(e *entry) {
 	}
 }
 
-// asHead returns Head for a published classifier, whose layers are the same, and which can then learn new classes.
+// withTextOptions gives the fields of a pretrained tokenizer the prompt and the truncation that an
+// input had in the start model.
+func (h *heir) withTextOptions(fields object, input string) object {
+	if h.old == nil || h.old.Data == nil || h.old.Data.Fit.TokenizerOf(input) == nil || !h.TakesStartModel() && h.Auto == nil && !h.sameTask() {
+		return fields
+	}
+	old := h.old.Data.Fit.TokenizerOf(input)
+	if delete(fields, "prompt"); old.Prompt != "" {
+		fields["prompt"] = old.Prompt
+	}
+	if delete(fields, "truncate_left"); old.TruncateLeft {
+		fields["truncate_left"] = true
+	}
+	return fields
+}
+
+// asHead returns Head for a published classifier, whose layers are the same.
 func asHead(o pretrained.Output) pretrained.Output {
 	if o == pretrained.Labels {
 		return pretrained.Head
@@ -203,53 +218,4 @@ func (h *heir) entryOf(p job.Pretrained) *job.Pretrained {
 // sameEnd reports whether the layers that read an entry's backbone come from the start model too.
 func (h *heir) sameEnd(p, old job.Pretrained) bool {
 	return p.Last == old.Last && (!p.Last || h.sameTask())
-}
-
-// differences returns a warning for each setting by which a resolved job computes something else than its start model.
-func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) {
-	h := &heir{draft{Spec: spec}, old}
-	compare := func(path string, now, then any) {
-		if now, then := brief(now), brief(then); now != then {
-			all = append(all, dataset.Warning{Field: path, Message: fmt.Sprintf(
-				"is %s, but %s was trained with %s, so the job does not start as that model ended; remove the field to inherit it", now, spec.Start.Weights, then)})
-		}
-	}
-	if h.sameFormat() {
-		for _, f := range h.encodingFields() {
-			if !slices.Contains([]string{"data.length", "data.vocabulary", "data.unknown", "data.missing"}, f.Name) { // the same records stay the same
-				compare(f.Name, valueOr(spec, f), valueOr(old.Job, f))
-			}
-		}
-	}
-	for _, p := range spec.Pretrained {
-		if then := h.entryOf(p); then != nil && h.sameEnd(p, *then) {
-			compare(p.Path+".output", asHead(p.Output), asHead(then.Output))
-			compare(p.Path+".pooling", p.Pooling, then.Pooling)
-			compare(p.Path+".normalize", p.Normalize, then.Normalize)
-		}
-	}
-	return all
-}
-
-// valueOr returns the value of a field, or its default.
-func valueOr(spec *job.Spec, f nn.Field) any {
-	if spec.Has(f.Name) {
-		return spec.Value(f.Name)
-	}
-	return f.Default
-}
-
-// brief returns a value as short text that is the same for all ways to write it.
-func brief(value any) string {
-	if items, ok := value.(list); ok && len(items) > 0 && !slices.ContainsFunc(items, func(v any) bool { return brief(v) != brief(items[0]) }) {
-		value = items[0]
-	}
-	text := fmt.Sprint(value)
-	switch {
-	case value == nil || text == "":
-		return "the default"
-	case len(text) > 60:
-		return fmt.Sprintf("a text of %d bytes (CRC %08x)", len(text), crc32.ChecksumIEEE([]byte(text)))
-	}
-	return text
 }

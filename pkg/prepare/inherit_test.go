@@ -35,6 +35,7 @@ var continuedTasks = []struct {
 	{"pair", "bert", "texts.csv, target: yes, columns: {text: text, other: text, yes: category}", "base", nil},
 	{"embedding", "bert", "texts.csv, columns: {text: text, other: text}", "[{pretrained: base}, {dense: 4}]",
 		[]string{"model[0].pretrained.pooling=first", "model[0].pretrained.normalize=true", "loss={contrastive: 5}"}},
+	{"published", "bert", "texts.csv, target: yes, columns: {text: text}", "base", []string{"model.output=labels"}},
 	{"decoder classes", "llama", "texts.csv, target: category, columns: {text: text, category: category}", "base", nil},
 	{"language", "llama", "chat.jsonl, format: language", "base", []string{ownChat}},
 	{"vit", "vit", "images, format: images", "base", []string{"data.stretch=false", "data.mean=0.1"}},
@@ -223,7 +224,7 @@ func TestContinuedJobWarnsOfTrainedRecords(t *testing.T) {
 }
 
 func TestContinuedJobNamesWhatDiffers(t *testing.T) {
-	const text = "name: job\ndata: {format: csv, train: texts.csv, test: {fraction: 0.25}, target: category, columns: {text: text, category: category}}\nmodel: base\n"
+	const text = "name: job\ndata: {format: csv, train: texts.csv, test: {fraction: 0.25}, target: category, columns: {text: text, other: text, category: category}}\nmodel: base\n"
 	root := t.TempDir()
 	writeRecords(t, root)
 	addBase(t, root, "bert")
@@ -234,6 +235,7 @@ func TestContinuedJobNamesWhatDiffers(t *testing.T) {
 		{[]string{"model.pooling=max"}, []string{"model[0].pretrained.pooling"}},
 		{[]string{"model.pooling=max", "start.skip=classifier.*"}, nil},
 		{[]string{"data.normalise=none"}, []string{"data.normalise"}},
+		{[]string{"data.columns={other: text, text: text, category: category}"}, []string{"data.inputs.tokens"}},
 	} {
 		j, _ := submit(t, root, text, append(c.overrides, fromFirst)...)
 		if got := warningsOf(j, "was trained with"); !slices.Equal(got, c.want) {
