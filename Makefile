@@ -42,6 +42,10 @@ e2e-short: ## the same with a sample of the long matrices and of the examples on
 test-billion: ## train LoRA on a Llama of a billion parameters within 6 GB, with a kill (Linux)
 	LOCKSTEP_BILLION=1 go test -count=1 -v -timeout 30m -run LoRAOnABillion ./internal/testing/e2e
 
+.PHONY: test-full-model
+test-full-model: ## fully fine-tune SmolLM2-135M in network namespaces, through a kill and a join (root; Debian: iproute2)
+	LOCKSTEP_FULL_MODEL=1 go test -count=1 -v -timeout 30m -run FullFineTuningOfSmolLM2 ./internal/testing/e2e
+
 soak: ## run in full what CI samples: e2e, simulate and chaos, one after the other (root)
 	$(MAKE) e2e
 	$(MAKE) simulate
