@@ -133,28 +133,20 @@ type autoTraining struct {
 	optimizer object
 	// average makes the model a moving average of the parameters.
 	average bool
-	batch   int
+	sizing
 	// steps is the target number of steps. It is rounded down to whole epochs, from minEpochs to maxEpochs.
 	steps, minEpochs, maxEpochs int
 }
 
-// autoLanes is the number of lanes, and so of workers, that an automatic job can use.
-const autoLanes = 4
-
 // setTraining sets optimizer, batch, lanes, epochs, schedule and early stopping for a number of training records.
 func (a *auto) setTraining(t autoTraining, records int) {
 	a.set("optimizer", object{}) // for its place in the job
-	lanes := autoLanes
-	if a.Has("lanes") {
-		lanes = a.Lanes
-	}
-	batch := cmp.Or(a.GlobalBatch, max(min(t.batch, records), lanes))
-	a.set("global_batch", batch)
-	a.set("lanes", min(lanes, batch))
-	stepsPerEpoch := (records + batch - 1) / batch
+	size := a.setSize(t.sizing, records, float64(t.minEpochs))
+	t.optimizer["lr"] = scaleRate(t.optimizer["lr"].(float64), size.rateFactor)
+	stepsPerEpoch := (records + size.batch - 1) / size.batch
 	steps, epochs := a.Length(stepsPerEpoch)
 	if steps == 0 {
-		epochs = min(max(t.steps/stepsPerEpoch, t.minEpochs), t.maxEpochs)
+		epochs = min(max(int(float64(t.steps)/size.stretch())/stepsPerEpoch, t.minEpochs), int(float64(t.maxEpochs)*size.stretch()))
 		steps = epochs * stepsPerEpoch
 		a.set("epochs", epochs)
 	}

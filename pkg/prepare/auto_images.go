@@ -29,7 +29,8 @@ func (a *auto) completeImages(ctx context.Context) error {
 	a.replace("model", append(convNet("", "features"), object{"dropout": 0.1}, "dense"))
 	a.set("loss", "cross_entropy")
 	a.set("metrics", list{"accuracy"})
-	a.setTraining(autoTraining{optimizer: object{"lr": 0.003, "weight_decay": 0.05}, batch: 64, steps: 3000, minEpochs: 5, maxEpochs: 60}, images)
+	size := sizing{batch: 64, maxBatch: 512, enoughSteps: 3000, lane: 16}
+	a.setTraining(autoTraining{optimizer: object{"lr": 0.003, "weight_decay": 0.05}, sizing: size, steps: 3000, minEpochs: 5, maxEpochs: 60}, images)
 	return nil
 }
 

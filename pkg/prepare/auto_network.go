@@ -155,7 +155,8 @@ func (n *tableNet) addHeads(targets []profile.Column) {
 
 // training returns the defaults of training.
 func (n *tableNet) training() autoTraining {
-	t := autoTraining{optimizer: object{"lr": 0.01, "weight_decay": 0.05}, average: true, batch: 128, minEpochs: 3, maxEpochs: 60}
+	t := autoTraining{optimizer: object{"lr": 0.01, "weight_decay": 0.05}, average: true, minEpochs: 3, maxEpochs: 60}
+	t.sizing = sizing{batch: 128, maxBatch: 4096, enoughSteps: maxTableSteps, lane: 32}
 	if n.records < smallTable {
 		t.optimizer = object{"lr": 0.005, "weight_decay": 0.1}
 	}
@@ -164,8 +165,11 @@ func (n *tableNet) training() autoTraining {
 		t.batch = 32
 	case n.records < 2500:
 		t.batch = 64
-	case n.records >= 100_000:
-		t.batch = 512
+	case n.records > 50_000: // 512 from 100,000 on
+		t.batch = roundBatch(min(128+384*(n.records/1000-50)/50, 512))
+	}
+	if slices.ContainsFunc(n.table.Columns, func(c profile.Column) bool { return c.Type == profile.Image }) {
+		t.maxBatch = 512 // batch_norm needs memory for the whole batch
 	}
 	t.steps = min(maxTableSteps, maxTableMACs/(n.macs*t.batch))
 	return t

@@ -73,8 +73,8 @@ func (a *auto) completeSeries(ctx context.Context) (err error) {
 	}
 	records := f.setStride(fit, heldOut)
 	f.setModel(fit)
-	batch := min(max(records/400, 4), 32) * 8
-	a.setTraining(autoTraining{optimizer: object{"lr": 0.003, "weight_decay": 0.1}, batch: batch, steps: 2000, minEpochs: 4, maxEpochs: 200}, records)
+	size := sizing{batch: min(max(records/400, 4), 32) * 8, maxBatch: 2048, enoughSteps: 4000, lane: 64}
+	a.setTraining(autoTraining{optimizer: object{"lr": 0.003, "weight_decay": 0.1}, sizing: size, steps: 2000, minEpochs: 4, maxEpochs: 200}, records)
 	return nil
 }
 

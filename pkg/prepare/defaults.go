@@ -41,10 +41,12 @@ func rulesFor(kind pretrained.Kind) rules {
 // training holds the defaults of training.
 type training struct {
 	// lr is the learning rate of pretrained layers and adapters, headLR that of new layers.
-	lr, headLR   float64
-	batch, lanes int
+	lr, headLR float64
+	sizing
 	// The job runs for epochs, or for up to maxEpochs if it would otherwise have fewer than minSteps steps.
 	epochs, maxEpochs, minSteps int
+	// If budget is not 0, a large job stops after that many records, but not before minEpochs.
+	budget, minEpochs int
 }
 
 // draft collects the settings that resolve a job.
@@ -95,8 +97,12 @@ func withDefaults(spec *job.Spec, data dataset.Manifests) (*job.Spec, error) {
 			d.set("metrics", o.metrics)
 		}
 	}
+	records := int(data.Train.Records)
+	d.set("optimizer", object{}) // for its place in the job
+	size := d.setSize(t.sizing, records, t.defaultEpochs(records))
+	t.lr, t.headLR = scaleRate(t.lr, size.rateFactor), scaleRate(t.headLR, size.rateFactor)
 	headFactor := d.setOptimizer(t)
-	d.setLength(t, int(data.Train.Records))
+	d.setLength(t, size, records)
 	spec, err := d.apply()
 	if err != nil {
 		return nil, err
@@ -128,25 +134,6 @@ func (d *draft) setOptimizer(t training) (headFactor float64) {
 		return 1
 	}
 	return max(math.Round(t.headLR/lr), 1)
-}
-
-// setLength sets batch, lanes, epochs and schedule.
-func (d *draft) setLength(t training, records int) {
-	lanes := t.lanes // not from workers, which must not change the result
-	if d.Has("lanes") {
-		lanes = d.Lanes
-	}
-	batch := cmp.Or(d.GlobalBatch, max(min(t.batch, records), lanes))
-	d.set("global_batch", batch)
-	d.set("lanes", min(lanes, batch))
-	stepsPerEpoch := (records + batch - 1) / batch
-	steps, _ := d.Length(stepsPerEpoch)
-	if steps == 0 {
-		epochs := max(t.epochs, min((t.minSteps+stepsPerEpoch-1)/stepsPerEpoch, t.maxEpochs))
-		d.set("epochs", epochs)
-		steps = epochs * stepsPerEpoch
-	}
-	d.set("schedule", map[string]any{"cosine": map[string]any{"warmup": steps / 10}})
 }
 
 // groups returns the parameter groups: new layers learn faster by a factor, and vectors (biases

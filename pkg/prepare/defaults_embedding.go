@@ -85,11 +85,12 @@ func (p *pinner) addPairInputs() (inputs []string, err error) {
 	return inputs, nil
 }
 
-// embeddingTraining has a larger batch than a classifier, because the batch holds the negatives.
+// embeddingTraining has a larger batch than a classifier, because the batch holds the negatives. It does
+// not grow, since a single worker needs memory for all of it.
 func embeddingTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training {
 	t := textTraining(spec, p, train)
-	if t.batch, t.lanes = 64, 8; p.Mode != pretrained.Frozen {
-		t.epochs, t.maxEpochs, t.minSteps = 1, 5, 50
+	if t.batch, t.maxBatch = 64, 64; p.Mode != pretrained.Frozen {
+		t.epochs, t.maxEpochs, t.minSteps, t.budget = 1, 5, 50, 0
 	}
 	return t
 }

@@ -62,13 +62,17 @@ func imageData(p *pinner, e *entry) error {
 	return nil
 }
 
-func imageTraining(_ *job.Spec, p job.Pretrained, train *shard.Manifest) training {
-	t := training{lr: 3e-4, headLR: 5e-3, batch: 32, lanes: 4, epochs: 5, maxEpochs: 20, minSteps: 250}
+func imageTraining(_ *job.Spec, p job.Pretrained, _ *shard.Manifest) training {
+	t := training{lr: 3e-4, headLR: 5e-3, epochs: 5, maxEpochs: 20, minSteps: 250}
+	t.sizing = sizing{batch: 32, maxBatch: 256, enoughSteps: 1500, lane: 8, minLane: 2}
 	switch {
 	case p.Mode == pretrained.Frozen: // epochs after the first cost little
 		t.lr, t.epochs, t.maxEpochs, t.minSteps = t.headLR, 20, 100, 1000
+		t.enoughSteps = frozenSteps
 	case p.Mode == pretrained.Full && p.Network.Family == "vit":
 		t.lr = 5e-5
+	case p.Mode == pretrained.Full: // batch_norm exchanges statistics for each lane
+		t.minLane = 4
 	}
 	return t
 }

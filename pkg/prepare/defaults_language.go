@@ -63,7 +63,9 @@ func languageTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) t
 	if !predictsTokens(spec) {
 		return textTraining(spec, p, train)
 	}
-	t := training{lr: 2e-4, batch: 8, epochs: 3, maxEpochs: 10, minSteps: 30}
+	t := training{lr: 2e-4, epochs: 3, maxEpochs: 10, minSteps: 30, budget: 30_000, minEpochs: 1}
+	// A lane of one record needs the least memory. 32 workers need four lanes each to balance unequal lengths.
+	t.sizing = sizing{batch: 8, maxBatch: 128, enoughSteps: 230, lane: 1}
 	switch small := p.Network.Width <= 1024; {
 	case p.Mode == pretrained.Full && small:
 		t.lr = 5e-5
@@ -72,9 +74,6 @@ func languageTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) t
 	case small:
 		t.lr = 5e-4
 	}
-	if train.Records > 10_000 {
-		t.batch, t.epochs = 32, 1
-	}
-	t.headLR, t.lanes = t.lr, min(cmp.Or(spec.GlobalBatch, t.batch), 256) // a lane of one record needs the least memory
+	t.headLR = t.lr
 	return t
 }

@@ -134,7 +134,8 @@ func (p *pinner) addTokenizer(e *entry, input string, limit int) error {
 }
 
 func textTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training {
-	t := training{lr: 2e-5, headLR: 1e-3, batch: 32, lanes: 4, epochs: 5, maxEpochs: 20, minSteps: 250}
+	t := training{lr: 2e-5, headLR: 1e-3, epochs: 5, maxEpochs: 20, minSteps: 250, budget: 100_000, minEpochs: 2}
+	t.sizing = sizing{batch: 32, maxBatch: 256, enoughSteps: 1500, lane: 8, minLane: textLane(train)}
 	switch width := p.Network.Width; {
 	case p.Mode == pretrained.LoRA:
 		t.lr = 3e-4
@@ -146,11 +147,9 @@ func textTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) train
 	if p.Output == pretrained.Head && p.Pooling != "" && taskOf(spec, train) != numbers { // a linear layer that starts at zero
 		t.headLR = 1e-2
 	}
-	if train.Records > 50_000 {
-		t.batch, t.lanes, t.epochs = 64, 8, 2
-	}
 	if p.Mode == pretrained.Frozen { // epochs after the first cost little
 		t.lr, t.epochs, t.maxEpochs, t.minSteps = t.headLR, 10, 100, 1000
+		t.budget, t.enoughSteps = 0, frozenSteps
 	}
 	return t
 }
