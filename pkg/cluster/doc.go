@@ -6,7 +6,7 @@
 //	command     an operation with the time and the node that proposed it; one entry of the replicated log
 //	operation   one change of the state: Submit, Start, Hold, Progress, Saved, Broken, Done, Fail, Cancel, Resume, Note,
 //	            Delete, AddData, RemoveData, Restrict, Verdict, Pass, Stored, Lost, Rewind, Reclaim, Mismatch,
-//	            StartSearch, RecordTrial, EndSearch
+//	            StartSearch, RecordTrial, EndSearch, Invite, Calibrate
 //	generation  one fixed set of members with their lanes, numbered from 1
 //	view        what the leader knows but does not replicate: which workers are alive and what they hold
 //	decision    an operation that Plan proposes, with its reason
@@ -24,7 +24,7 @@
 //
 // # Invariants
 //
-//   - A worker is a member of at most one job that is running or waiting.
+//   - A worker is reserved for at most one job: as a member while that runs or waits, or by an invitation.
 //   - Each generation's number is higher than the last; a report from any but the current one is refused (ErrStale).
 //   - Every lane of a running job belongs to exactly one member; every member owns at least one lane.
 //   - Cursor (the highest reported) and the epochs that History covers go back only in a rollback (see Mismatch).
@@ -37,6 +37,6 @@
 // Nothing here reads a clock, starts a goroutine or does I/O. State.Apply is a
 // function of the state and the command: replicas that apply the same log are
 // equal, byte for byte in Snapshot. Plan is a function of the state and the view.
-// Apply costs O(members + checkpoints + epochs) of one job, Plan
-// O(jobs + workers) while nothing changes, and O(workers) for each job that starts.
+// Apply costs O(members + checkpoints + epochs) of one job, and O(jobs) for Submit. Plan sorts
+// the jobs and the workers, and then spends on each job what depends on its own size.
 package cluster

@@ -42,19 +42,30 @@ func (j *Job) remaining() string {
 // durable reports whether the checkpoint outlives the workers.
 func (k Checkpoint) durable() bool { return k.Stored || k.Copied }
 
-// rewindAfter is how long a job waits for workers that restart with a checkpoint that is newer
-// than the durable one.
-const rewindAfter = 10 * time.Second
+// A job waits for workers that restart with a checkpoint that is newer than the durable one: for a tenth
+// of the time that it would take to compute that again, within these bounds.
+const minRewindAfter, maxRewindAfter = 10 * time.Second, 10 * time.Minute
+
+func (j *Job) rewindAfter() time.Duration {
+	var durable Cursor
+	for _, k := range j.Checkpoints {
+		if k.durable() {
+			durable = k.Cursor
+		}
+	}
+	seconds := float64(j.stepsBetween(durable, j.floorCursor())) * j.Timing.Step().Seconds() / 10
+	return max(time.Duration(min(seconds, maxRewindAfter.Seconds()))*time.Second, minRewindAfter)
+}
 
 // rewinds reports whether j has waited long enough for a checkpoint that no live worker has. A job
 // of an older edition had no chance to store one, and may have trained for weeks: it waits.
 func (p *planner) rewinds(j *Job) bool {
 	floor := j.Floor()
-	if floor == nil || floor.durable() || j.HeldAt.IsZero() || p.since(j.HeldAt) < rewindAfter || !p.mayRewind(j) {
+	if floor == nil || floor.durable() || j.HeldAt.IsZero() || p.since(j.HeldAt) < j.rewindAfter() || !p.mayRewind(j) {
 		return false
 	}
-	for _, w := range p.alive {
-		if p.holds(j, w) && j.Excluded[w.ID] != w.Incarnation {
+	for id := range p.holding(j) {
+		if w := p.alive[id]; p.holds(j, w) && !barred(j, w) {
 			return false
 		}
 	}
@@ -85,8 +96,9 @@ func (p *planner) reclaims(j *Job) bool {
 	if k == nil || k.Cursor.Compare(j.Reached) <= 0 || k.Cursor.Compare(j.floorCursor()) <= 0 {
 		return false
 	}
-	for _, w := range p.owned[""] {
-		if at, ok := w.Held[j.Key]; ok && at.Compare(k.Cursor) >= 0 && p.usable(j, w) {
+	for id := range p.holding(j) {
+		w := p.alive[id]
+		if (p.owner[id] == nil || invitation(j, w) != nil) && w.Held[j.Key].Compare(k.Cursor) >= 0 && p.usable(j, w) {
 			return true
 		}
 	}

@@ -105,7 +105,7 @@ func (s *State) Users() []Usage {
 		u := of(j.Owner)
 		u.Jobs++
 		if j.Phase == Running {
-			u.Workers += len(j.Members)
+			u.Workers += len(j.Members) + len(j.Invited)
 		}
 	}
 	var out []Usage
@@ -164,19 +164,20 @@ func count(n int, what string) string {
 	return fmt.Sprint(n, " ", what)
 }
 
-// allowed returns how many workers j may have: those that its owner may have at once, less those
-// that train their other jobs.
-func (p *planner) allowed(j *Job) int {
-	limit := p.state.limitOf(j.Owner).Workers
-	if limit == nil {
-		return math.MaxInt
+// quota returns how many workers a user may have at once.
+func (p *planner) quota(user string) int {
+	if limit := p.state.limitOf(user).Workers; limit != nil {
+		return *limit
 	}
-	n := *limit
-	for _, id := range p.owner {
-		other := p.state.jobs[id]
-		if other.ID != j.ID && other.Owner == j.Owner && (other.Phase == Running || p.started[id]) {
-			n--
-		}
+	return never
+}
+
+// allowed returns how many workers j may have: those that its owner may have at once, less those
+// of their other jobs.
+func (p *planner) allowed(j *Job) int {
+	n := p.quota(j.Owner) - p.busy[j.Owner]
+	if p.active[j.ID] {
+		n += len(p.owned[j.ID])
 	}
 	return max(n, 0)
 }
@@ -195,24 +196,13 @@ func (p *planner) permitted(j *Job, from []Worker) []Worker {
 
 // limited says why j, which has too few workers, must wait although others may be free, or returns "".
 func (p *planner) limited(j *Job) string {
-	if p.allowed(j) >= j.MinWorkers {
+	limit, need := p.quota(j.Owner), p.need(j)
+	if p.allowed(j) >= need || limit == never {
 		return ""
 	}
-	limit := *p.state.limitOf(j.Owner).Workers
-	text := fmt.Sprintf("%s may have %s at once, and this job needs %d", j.Owner, count(limit, "worker"), j.MinWorkers)
-	if limit < j.MinWorkers {
+	text := fmt.Sprintf("%s may have %s at once, and this job needs %d", j.Owner, count(limit, "worker"), need)
+	if limit < need {
 		return "waiting for a higher limit: " + text + "; an administrator can change that"
 	}
 	return "waiting for other jobs of " + j.Owner + ": " + text
-}
-
-// applyQuotas sets how many workers the owners of the jobs may have, for shares to count down.
-func (p *planner) applyQuotas(queue []*Job) {
-	p.rations = map[string]int{}
-	for _, j := range queue {
-		p.rations[j.Owner] = math.MaxInt32
-		if n := p.state.limitOf(j.Owner).Workers; n != nil {
-			p.rations[j.Owner] = *n
-		}
-	}
 }

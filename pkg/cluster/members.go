@@ -6,41 +6,63 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 )
 
 // Which workers become members of a job's next generation.
 
+// soleAccuserAttempts is the number of failed attempts after which one accuser is enough. If the
+// worker was suspended lately, one attempt is enough.
+const soleAccuserAttempts = 3
+
 // choose picks the members of the next generation from the candidates. If that is
 // impossible, it returns nil and what the job waits for.
-func (p *planner) choose(j *Job, from []Worker, behind []*Job) (chosen []Worker, reason string) {
-	if why := p.limited(j); why != "" && len(from) < j.MinWorkers {
-		return nil, why
+func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string) {
+	need := p.need(j)
+	if need == never {
+		return nil, p.lacksMemory(j)
 	}
-	if len(from) < j.MinWorkers {
-		return nil, fmt.Sprintf("waiting for workers: %d needed, %d free, %d alive", j.MinWorkers, len(from), len(p.alive)) + p.remedy(j) + p.excluded(j) + p.quarantineNote()
+	if len(from) < need && p.fit(j, nil, from, 0) == nil {
+		return nil, cmp.Or(p.limited(j), p.tooFew(j, len(from)))
 	}
-	// Workers that other jobs have reserved are taken only to reach the minimum.
+	// Workers that waiting jobs have reserved are taken only to reach the minimum.
 	n := len(from)
-	for n > j.MinWorkers && p.reserved(from[n-1], behind) {
+	for n > need && p.borrowed(j, from[n-1]) {
 		n--
 	}
-	chosen = slices.Clone(from[:min(n, j.maxMembers(), max(p.share[j.ID], j.MinWorkers))])
-	floor := j.Floor()
-	holder := func(w Worker) bool { return p.holds(j, w) }
-	if floor != nil && !slices.ContainsFunc(chosen, holder) && (!floor.durable() || slices.ContainsFunc(from, holder)) {
-		i := slices.IndexFunc(from, holder)
-		if i < 0 {
-			return nil, p.missing(j, floor)
-		}
-		chosen[len(chosen)-1] = from[i]
+	n = min(n, j.maxMembers(), max(p.share[j.ID], need))
+	var holder []Worker
+	if i := slices.IndexFunc(from, func(w Worker) bool { return p.holds(j, w) }); i >= 0 {
+		holder, from = from[i:i+1], slices.Delete(slices.Clone(from), i, i+1)
+	} else if !p.stateless(j) {
+		return nil, p.missing(j)
 	}
-	chosen = p.withoutStragglers(j, chosen)
-	return chosen, fmt.Sprintf("ready: %d free, %d needed", len(chosen), j.MinWorkers)
+	if chosen = p.fit(j, holder, from, n); chosen == nil {
+		return nil, p.tooFew(j, len(holder)+len(from))
+	}
+	members, _ := split(chosen, func(w Worker) bool { return serves(j, w) })
+	chosen = p.withoutStragglers(j, p.fit(j, holder, from, p.useful(j, chosen, max(need, len(members)))))
+	return chosen, fmt.Sprintf("ready: %d free, %d needed", len(chosen), need)
 }
 
-// missing says what j waits for if none of the workers that it may get has the checkpoint k.
-func (p *planner) missing(j *Job, k *Checkpoint) string {
+// tooFew says what j waits for if the workers that are free for it are not enough.
+func (p *planner) tooFew(j *Job, free int) string {
+	needed := fmt.Sprint(p.need(j), " needed")
+	if free >= p.need(j) {
+		needed = "larger ones needed"
+	}
+	if free >= p.need(j) || p.need(j) > j.MinWorkers {
+		needed += " for the job's memory"
+	}
+	return fmt.Sprintf("waiting for workers: %s, %d free, %d alive", needed, free, len(p.alive)) + p.remedy(j) + p.excluded(j) + p.quarantineNote()
+}
+
+// missing says what j waits for if none of the workers that it may get has its state.
+func (p *planner) missing(j *Job) string {
+	k := j.Floor()
+	if at := p.required(j); at != j.floorCursor() {
+		holders, _ := split(p.ranked, func(w Worker) bool { return p.holds(j, w) })
+		return fmt.Sprintf("waiting for %s, which has the state at %s", names(holders), at)
+	}
 	var absent, busy []string
 	holders := slices.Sorted(slices.Values(k.Workers))
 	for _, id := range holders {
@@ -54,7 +76,7 @@ func (p *planner) missing(j *Job, k *Checkpoint) string {
 		return fmt.Sprintf("waiting for %s, which has the checkpoint at %s", strings.Join(append(busy, absent...), " or "), k.Cursor) + p.excluded(j)
 	}
 	if p.mayRewind(j) {
-		return fmt.Sprintf("waiting %s for a worker that has the checkpoint at %s; then the job continues %s", rewindAfter, k.Cursor, j.remaining())
+		return fmt.Sprintf("waiting %s for a worker that has the checkpoint at %s; then the job continues %s", j.rewindAfter(), k.Cursor, j.remaining())
 	}
 	remedy := "start " + strings.Join(absent, " or ")
 	if len(absent) == 0 {
@@ -74,69 +96,72 @@ func (p *planner) remedy(j *Job) string {
 	return ""
 }
 
-// candidates lists the workers available to j, most preferred first: its own, free ones that hold
-// its state, other free ones, and those that jobs behind it in the queue only wait with.
-func (p *planner) candidates(j *Job, behind []*Job) []Worker {
-	var out []Worker
-	add := func(job string, fits func(Worker) bool) {
-		first := len(out)
-		for _, w := range p.owned[job] {
-			if p.usable(j, w) && fits(w) {
-				out = append(out, w)
-			}
-		}
-		slices.SortFunc(out[first:], func(a, b Worker) int { return cmp.Compare(a.ID, b.ID) })
-	}
-	all := func(Worker) bool { return true }
-	add(j.ID, all)
-	add("", func(w Worker) bool { return p.holds(j, w) })
-	add("", func(w Worker) bool { return !p.holds(j, w) })
+// candidates lists the workers available to j, most preferred first: its members, those that it has invited,
+// free ones, and those that jobs behind it in the queue only wait with.
+func (p *planner) candidates(j *Job) []Worker {
+	members, guests := p.membersAndGuests(j)
+	running, restarted := split(members, func(w Worker) bool { return serves(j, w) })
+	unusable := func(w Worker) bool { return !p.usable(j, w) }
+	out := append(slices.DeleteFunc(slices.Concat(running, guests, restarted), unusable), p.free(j)...)
 	first := len(out)
-	for _, b := range behind {
-		if b.Phase == Waiting {
-			add(b.ID, all)
+	for _, b := range p.behind {
+		if !p.active[b.ID] && (len(out) < j.maxMembers() || len(p.holding(j)) > 0 && slices.ContainsFunc(b.Members, func(m Member) bool { return p.holding(j)[m.Worker] })) {
+			out = append(out, slices.DeleteFunc(p.lendable(b, j), unusable)...)
 		}
 	}
-	slices.SortFunc(out[first:], func(a, b Worker) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(out[first:], p.byRank)
+	return out
+}
+
+// free lists the free workers that j can use: those that hold its state, then the fastest others. It
+// stops at as many as j could take, unless their memory differs.
+func (p *planner) free(j *Job) (out []Worker) {
+	if len(p.owned[""]) == 0 {
+		return nil
+	}
+	for id := range p.holding(j) {
+		if w := p.alive[id]; p.owner[id] == nil && p.usable(j, w) && p.holds(j, w) {
+			out = append(out, w)
+		}
+	}
+	slices.SortFunc(out, p.byRank)
+	enough := len(out) + j.maxMembers()
+	if least := capacity(j, p.smallest); least*j.MinWorkers < j.Lanes && least < capacity(j, p.ample) {
+		enough = never
+	}
+	for _, rank := range p.owned[""] {
+		if len(out) >= enough {
+			break
+		}
+		if w := p.ranked[rank]; p.usable(j, w) && !p.holds(j, w) {
+			out = append(out, w)
+		}
+	}
 	return out
 }
 
 // usable reports whether the worker may be a member of the job's next generation.
 func (p *planner) usable(j *Job, w Worker) bool {
-	if !w.Connected || j.Excluded[w.ID] == w.Incarnation && w.Incarnation != "" {
-		return false
-	}
-	if s, ok := j.Suspensions[w.ID]; ok && s.Incarnation != w.Incarnation {
-		return true // it restarted
-	}
-	left := j.Suspended[w.ID].Sub(p.now)
-	return p.lenient || left <= 0 || left > maxSuspension // longer than any suspension: set by a leader whose clock was ahead
+	return w.Connected && !barred(j, w) && (p.lenient || !p.suspended(j, w))
 }
 
-// pause returns how long a worker stays out if it is suspended now.
-func (p *planner) pause(j *Job, worker string) time.Duration {
-	if s := j.Suspensions[worker]; p.now.Before(s.Until.Add(suspensionReset)) {
-		return min(suspension<<min(s.Times, 16), maxSuspension)
-	}
-	return suspension
+// barred reports whether this process of a worker can never train j: it had an error, or has too little memory.
+func barred(j *Job, w Worker) bool {
+	return j.Excluded[w.ID] == w.Incarnation && w.Incarnation != "" || capacity(j, w) == 0
 }
 
-// holds reports whether w has a state from which j may continue.
-func (p *planner) holds(j *Job, w Worker) bool {
-	at, ok := w.Held[j.Key]
-	floor := j.Floor()
-	return ok && (floor == nil || at.Compare(floor.Cursor) >= 0)
-}
-
-// reserved reports whether one of the jobs has reserved the worker.
-func (p *planner) reserved(w Worker, jobs []*Job) bool {
+// borrowed reports whether another job, which waits, has reserved the worker.
+func (p *planner) borrowed(j *Job, w Worker) bool {
 	owner := p.owner[w.ID]
-	return owner != "" && slices.ContainsFunc(jobs, func(j *Job) bool { return j.ID == owner })
+	return owner != nil && owner != j && !p.active[owner.ID]
 }
 
 // unrecoverable reports whether errors of their own keep all workers from j, or all that have its state.
 // A worker that is lost may still return and continue the job.
 func (p *planner) unrecoverable(j *Job) bool {
+	if j.ExcludedFor.Worker == "" {
+		return false
+	}
 	if len(p.alive) < j.MinWorkers && slices.Contains(p.faulty, j.ExcludedFor.Worker) && len(j.Members) == 0 {
 		return j.Phase.Holds() // too few workers are left after a rollback
 	}
@@ -153,7 +178,7 @@ func (p *planner) unrecoverable(j *Job) bool {
 			return false
 		}
 	}
-	return j.Phase.Holds() && j.ExcludedFor.Worker != "" && len(p.alive) > 0
+	return j.Phase.Holds() && len(p.alive) > 0
 }
 
 // excluded returns a note that names the workers that are alive but excluded from
@@ -171,11 +196,31 @@ func (p *planner) excluded(j *Job) string {
 	return fmt.Sprintf("; excluded after an error: %s; see the job's log, then repair and restart them, or resume the job", strings.Join(out, ", "))
 }
 
-// suspects returns the members to leave out for a while: those that two others blame. After
+// suspects returns the members to leave out for a while: the accused ones, unless only they have the job's
+// state. If that keeps the ring broken, the members that lack the state leave instead.
+func (p *planner) suspects(j *Job) (out []string) {
+	if out = p.accused(j); len(out) == 0 {
+		return nil
+	}
+	members, _ := p.membersAndGuests(j)
+	accused, others := split(members, func(w Worker) bool { return slices.Contains(out, w.ID) })
+	if p.continues(j, slices.DeleteFunc(others, func(w Worker) bool { return !p.usable(j, w) })) || !p.continues(j, accused) {
+		return out
+	}
+	out = nil
+	for _, w := range members {
+		if j.Attempts >= soleAccuserAttempts && !p.holds(j, w) {
+			out = append(out, w.ID)
+		}
+	}
+	return out
+}
+
+// accused returns the members that two others blame. After
 // soleAccuserAttempts attempts without progress, one accuser is enough; if two workers cannot reach each
 // other and both complain, one of them must leave. Processes that have ended are none: if such a
 // worker returns, nothing is wrong with it.
-func (p *planner) suspects(j *Job) []string {
+func (p *planner) accused(j *Job) []string {
 	accusers := map[string]int{}
 	for _, b := range j.Blames {
 		m, w := j.Member(b.Suspect), p.alive[b.Suspect]
@@ -193,12 +238,7 @@ func (p *planner) suspects(j *Job) []string {
 	if len(out) > 0 || len(accused) == 0 {
 		return out
 	}
-	times := func(w string) int {
-		if s := j.Suspensions[w]; p.now.Before(s.Until.Add(suspensionReset)) {
-			return s.Times
-		}
-		return 0
-	}
+	times := func(w string) int { return p.suspensions(j, w) }
 	worst := slices.MaxFunc(accused, func(a, b string) int { return cmp.Or(cmp.Compare(times(a), times(b)), cmp.Compare(a, b)) })
 	if j.Attempts >= soleAccuserAttempts || j.Attempts >= 1 && times(worst) > 0 {
 		return []string{worst}

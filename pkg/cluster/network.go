@@ -20,8 +20,9 @@ const (
 	// maxTrialRing is the size of the largest ring that looks for slow links: the time grows with
 	// the square.
 	maxTrialRing = 128
-	// trialDuration is how long a trial lasts at most.
+	// trialDuration and trialSteps say how long a trial lasts at most, whichever is longer.
 	trialDuration = time.Minute
+	trialSteps    = 6
 	// maxTrialBackoff is the longest pause between trials in vain.
 	maxTrialBackoff = 4 * time.Hour
 )
@@ -47,10 +48,9 @@ func (p *planner) avoid(j *Job) (trying bool) {
 		if members != nil {
 			p.judge(j, members)
 		}
-		return p.since(j.GenerationAt) < 2*trialDuration
+		return p.since(j.GenerationAt) < 2*j.atLeast(trialDuration, trialSteps)
 	}
-	age := p.since(j.GenerationAt)
-	if len(members) < 2 || len(members) > maxTrialRing || age < rebalanceAfter || !p.due(j) {
+	if len(members) < 2 || len(members) > maxTrialRing || !p.rested(j, rebalanceAfter) {
 		return false
 	}
 	now := linksOf(members)
@@ -67,9 +67,8 @@ func (p *planner) avoid(j *Job) (trying bool) {
 		return false
 	}
 	faster := speedUp(waiting, best.cost(best.ranks())/now.cost(now.ranks()), 1)
-	if faster >= minRebalanceSpeedup && age >= min(rebalanceAfter<<min(j.Balanced, 16), maxRebalanceAfter) {
-		p.start(j, members, nil, "the workers change places, so that slow links carry less")
-		p.decisions[len(p.decisions)-1].Op.(*Start).Balance = true
+	if faster >= minRebalanceSpeedup && p.rested(j, j.rebalanceWait()) {
+		p.start(j, members, nil, "the workers change places, so that slow links carry less").Balance = true
 	}
 	return false
 }
@@ -107,9 +106,9 @@ func speedUp(waiting, part, computing float64) float64 {
 }
 
 // try begins a trial without the worker whose links are slow, if there is one even in the best ring,
-// which l describes. The job keeps the minimum number of workers, and one that holds its state.
+// which l describes. The job keeps the workers that it needs.
 func (p *planner) try(j *Job, members []Worker, l links, waiting, steps float64) bool {
-	if len(members) <= j.MinWorkers || p.now.Before(j.Trial.Next) && j.Trial.Next.Sub(p.now) <= maxTrialBackoff {
+	if len(members) <= j.MinWorkers || p.now.Before(j.Trial.Next) && j.Trial.Next.Sub(p.now) <= 2*j.trialBackoff(16) {
 		return false
 	}
 	out, elsewhere := p.slowest(j, members, l)
@@ -122,10 +121,9 @@ func (p *planner) try(j *Job, members []Worker, l links, waiting, steps float64)
 	}
 	w := members[out]
 	text := func(t float64) time.Duration { return time.Duration(t * float64(minProbeTime)).Round(time.Millisecond) }
-	p.start(j, slices.Delete(slices.Clone(members), out, out+1), nil,
+	op := p.start(j, slices.Delete(slices.Clone(members), out, out+1), nil,
 		fmt.Sprintf("%s leaves for a trial: its network seems to slow the job, because probes take %s there and at most %s elsewhere", w.ID, text(l.longest(l.ranks())), text(elsewhere)))
-	op := p.decisions[len(p.decisions)-1].Op.(*Start)
-	op.Try, op.SuspendUntil = &Trial{Worker: w.ID, Incarnation: w.Incarnation, Steps: steps}, p.now.Add(trialDuration)
+	op.Try, op.SuspendUntil = &Trial{Worker: w.ID, Incarnation: w.Incarnation, Steps: steps}, p.now.Add(j.atLeast(trialDuration, trialSteps))
 	return true
 }
 
@@ -135,10 +133,9 @@ func (p *planner) slowest(j *Job, members []Worker, l links) (out int, elsewhere
 	out = -1
 	there := l.longest(l.ranks())
 	for i, w := range members {
-		rest := l.without(i)
-		alone := j.Floor() != nil && !slices.ContainsFunc(rest, func(k int) bool { return p.holds(j, members[k]) })
-		t := l.longest(rest)
-		if alone || there < slowLink*t || out >= 0 && j.Suspensions[w.ID].Times < j.Suspensions[members[out].ID].Times {
+		t := l.longest(l.without(i))
+		if there < slowLink*t || out >= 0 && j.Suspensions[w.ID].Times < j.Suspensions[members[out].ID].Times ||
+			!p.suffice(j, slices.Delete(slices.Clone(members), i, i+1)) {
 			continue
 		}
 		out, elsewhere = i, t
@@ -152,7 +149,7 @@ func (p *planner) judge(j *Job, members []Worker) {
 	for _, w := range members {
 		least = min(least, float64(w.Network.Steps)/w.Network.Time.Seconds())
 	}
-	if least == 0 && p.since(j.GenerationAt) < trialDuration/2 {
+	if least == 0 && p.since(j.GenerationAt) < j.atLeast(trialDuration, trialSteps)/2 {
 		return // the first step is not over
 	}
 	op := &Verdict{Job: j.ID, Generation: j.Generation, Worker: j.Trial.Worker, Faster: least / j.Trial.Steps}

@@ -30,6 +30,8 @@ type Start struct {
 	// Restore means that no member has a state, so that the first must fetch the copy of the
 	// newest checkpoint.
 	Restore bool `json:"restore,omitempty"`
+	// Orderly means that the last generation is intact: its members first finish their step.
+	Orderly bool `json:"orderly,omitempty"`
 	// Try begins a trial without a worker, which stays out at most until SuspendUntil.
 	Try *Trial `json:"try,omitempty"`
 }
@@ -37,7 +39,11 @@ type Start struct {
 func (*Start) kind() string { return "start" }
 
 func (o *Start) apply(s *State, c Command) (string, error) {
-	id, err := s.change(o.Job, func(j *Job) error {
+	workers := make(map[string]bool, len(o.Members))
+	for _, m := range o.Members {
+		workers[m.Worker] = true
+	}
+	return s.change(o.Job, func(j *Job) error {
 		if j.Phase.Ended() {
 			return fmt.Errorf("%w: it is over (%s)", ErrPhase, j.Phase)
 		}
@@ -47,13 +53,11 @@ func (o *Start) apply(s *State, c Command) (string, error) {
 		if err := o.check(s, j); err != nil {
 			return err
 		}
+		s.unreserve(j.ID, workers)
+		j.uninvite(workers)
 		j.begin(c, o)
 		return nil
 	})
-	if err == nil {
-		s.unreserve(o)
-	}
-	return id, err
 }
 
 // check returns an error if the members cannot form a generation of j.
@@ -76,12 +80,9 @@ func (o *Start) check(s *State, j *Job) error {
 			lanes++
 		}
 	}
-	for _, other := range s.jobs {
-		if other.Phase != Running || other.ID == j.ID {
-			continue
-		}
-		if i := slices.IndexFunc(other.Members, func(m Member) bool { return seen[m.Worker] }); i >= 0 {
-			return fmt.Errorf("%w: worker %s works on %s", ErrInvalid, other.Members[i].Worker, other.ID)
+	for _, m := range o.Members {
+		if other := s.memberOf(m.Worker); other != nil && other.Phase == Running && other.ID != j.ID {
+			return fmt.Errorf("%w: worker %s works on %s", ErrInvalid, m.Worker, other.ID)
 		}
 	}
 	if lanes != j.Lanes {
@@ -101,7 +102,8 @@ func (j *Job) begin(c Command, o *Start) {
 	}
 	j.Phase, j.Reason = Running, o.Reason
 	j.Generation, j.GenerationAt = o.Generation, c.At
-	j.Members, j.Restore = slices.Clone(o.Members), o.Restore
+	j.Members, j.Restore, j.Orderly = slices.Clone(o.Members), o.Restore, o.Orderly
+	j.Timing = Timing{Steps: j.Timing.Steps}
 	j.Blames, j.BrokenAt = nil, time.Time{}
 	j.Attempts++
 	if j.Balanced++; !o.Balance {
@@ -134,14 +136,14 @@ func (j *Job) suspend(c Command, o *Start) {
 		}
 	}
 	for w, s := range j.Suspensions {
-		if c.At.Before(s.Until.Add(suspensionReset)) {
+		if j.remembers(s, c.At) {
 			past[w] = s
 		}
 	}
 	for _, w := range o.Lost {
 		if m := j.Member(w); m != nil {
 			times := past[w].Times + 1
-			past[w] = Suspension{Incarnation: m.Incarnation, Times: times, Until: c.At.Add(lossBackoff(times))}
+			past[w] = Suspension{Incarnation: m.Incarnation, Times: times, Until: c.At.Add(j.lossBackoff(times))}
 			until[w] = past[w].Until
 		}
 	}
@@ -152,29 +154,6 @@ func (j *Job) suspend(c Command, o *Start) {
 		}
 	}
 	j.Suspended, j.Suspensions = until, past
-}
-
-// lossBackoff returns how long a worker stays out after its connection was lost for the nth time.
-func lossBackoff(n int) time.Duration {
-	if n == 1 {
-		return 0
-	}
-	return min(flapBackoff<<min(n-2, 16), maxSuspension)
-}
-
-// unreserve removes the members of o from the waiting jobs that had reserved them.
-func (s *State) unreserve(o *Start) {
-	taken := func(m Member) bool {
-		return slices.ContainsFunc(o.Members, func(n Member) bool { return n.Worker == m.Worker })
-	}
-	for id, old := range s.jobs {
-		if id == o.Job || old.Phase != Waiting || !slices.ContainsFunc(old.Members, taken) {
-			continue
-		}
-		j := *old
-		j.Members = slices.DeleteFunc(slices.Clone(old.Members), taken)
-		s.jobs[id] = &j
-	}
 }
 
 // Pass counts time that a leader saw pass. The age of an ended job is the sum since its end: clocks may

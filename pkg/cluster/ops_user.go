@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
 // The operations that users ask for.
@@ -46,8 +48,13 @@ type Submit struct {
 	VerifyAll bool `json:"verify_all,omitempty"`
 	// Memory is about how many bytes each worker needs if there are MaxWorkers.
 	Memory float64 `json:"memory,omitempty"`
-	// MemoryAdvice says how the job can need less. It is not replicated.
-	MemoryAdvice string `json:"-"`
+	// MemoryAdvice says how the job can need less.
+	MemoryAdvice string `json:"memory_advice,omitempty"`
+	// Cost describes the job's work, communication and memory. It is zero for jobs of earlier releases,
+	// which take all workers that they may have.
+	Cost cost.Job `json:"cost,omitzero"`
+	// Verifies means that workers recompute their neighbours' lanes in some steps, and need the memory for that.
+	Verifies bool `json:"verifies,omitempty"`
 	// About describes the network and the data, as JSON.
 	About []byte `json:"about,omitempty"`
 	// Notes are lines for the job's log about what the checks found.
@@ -102,6 +109,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters,
+		Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice,
 		Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}
 	j.Key = j.ID
@@ -114,7 +122,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 	for _, note := range o.Notes {
 		j.log(c.At, c.Node, "%s", note)
 	}
-	s.jobs[j.ID] = j
+	s.put(j)
 	return j.ID, nil
 }
 

@@ -31,11 +31,12 @@ type Progress struct {
 
 func (*Progress) kind() string { return "progress" }
 
-func (o *Progress) apply(s *State, _ Command) (string, error) {
+func (o *Progress) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
 		if err := j.current(o.Generation); err != nil {
 			return err
 		}
+		j.clock(c.At, o.Cursor)
 		j.advance(o.Cursor)
 		j.extend(o.History)
 		return nil
@@ -263,7 +264,8 @@ func (o *Done) apply(s *State, c Command) (string, error) {
 	})
 }
 
-// Fail reports that a job cannot continue, or not with this worker.
+// Fail reports that a job cannot continue, or not with this worker. The generation of an invited worker
+// does not matter.
 type Fail struct {
 	Job        string `json:"job"`
 	Generation uint64 `json:"generation"`
@@ -279,10 +281,15 @@ func (*Fail) kind() string { return "fail" }
 
 func (o *Fail) apply(s *State, c Command) (string, error) {
 	return s.change(o.Job, func(j *Job) error {
+		text := strings.ToValidUTF8(o.Error[:min(len(o.Error), maxMessage)], "")
+		if i := j.Invitation(o.Worker); i != nil { // whatever its error is, the members do not have it
+			j.exclude(c, o.Worker, i.Incarnation, text)
+			j.uninvite(map[string]bool{o.Worker: true})
+			return nil
+		}
 		if err := j.current(o.Generation); err != nil {
 			return err
 		}
-		text := strings.ToValidUTF8(o.Error[:min(len(o.Error), maxMessage)], "")
 		if !o.WorkerOnly {
 			if o.History != nil {
 				j.extend(*o.History)
@@ -296,13 +303,16 @@ func (o *Fail) apply(s *State, c Command) (string, error) {
 		if m == nil {
 			return fmt.Errorf("%w: worker %s is not a member", ErrInvalid, o.Worker)
 		}
-		excluded := maps.Clone(j.Excluded)
-		if excluded == nil {
-			excluded = map[string]string{}
-		}
-		excluded[o.Worker] = m.Incarnation
-		j.Excluded, j.ExcludedFor = excluded, Blame{Worker: o.Worker, Error: text}
-		j.log(c.At, o.Worker, "excluded until this worker restarts or the job is resumed: %s", text)
+		j.exclude(c, o.Worker, m.Incarnation, text)
 		return nil
 	})
+}
+
+// exclude keeps a process of a worker out of the job, because of an error of its own.
+func (j *Job) exclude(c Command, worker, incarnation, text string) {
+	excluded := map[string]string{}
+	maps.Copy(excluded, j.Excluded)
+	excluded[worker] = incarnation
+	j.Excluded, j.ExcludedFor = excluded, Blame{Worker: worker, Error: text}
+	j.log(c.At, worker, "excluded until this worker restarts or the job is resumed: %s", text)
 }

@@ -96,7 +96,7 @@ func (j *Job) rollBack(to Fallback) {
 	token, _, _ := strings.Cut(strings.TrimPrefix(j.Key[min(len(j.ID), len(j.Key)):], "."), "-")
 	j.Key = fmt.Sprintf("%s.%s-%d", j.ID, token, len(p.Rollbacks))
 	j.Generation++ // reports that are under way become stale
-	j.Members, j.Blames, j.Warnings, j.Attempts, j.Trial = nil, nil, nil, 0, Trial{}
+	j.Members, j.Invited, j.Blames, j.Warnings, j.Attempts, j.Trial = nil, nil, nil, nil, 0, Trial{}
 }
 
 // Mismatch reports that results differ that must be bit-identical. The job is rolled back. Workers

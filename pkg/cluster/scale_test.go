@@ -1,9 +1,14 @@
+//go:build unix
+
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
 // crowd returns a cluster of many workers, with running jobs that share them, and as many ended
@@ -48,5 +53,108 @@ func BenchmarkPlan(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+// crowdScenario is a cluster of 1,000 workers, each on a machine of its own, to which ten users submit 1,000 jobs.
+type crowdScenario struct {
+	name  string
+	min   int  // workers.min of every job
+	limit int  // workers per user; 0 for none
+	large bool // a job needs four workers for its memory
+	first int  // jobs that start, and take all workers, before the others come
+}
+
+var crowdScenarios = []crowdScenario{
+	{name: "all start", min: 1},
+	{name: "most wait", min: 8},
+	{name: "limits", min: 1, limit: 50},
+	{name: "memory", min: 1, large: true},
+	{name: "preemption", min: 1, first: 32},
+}
+
+// prepare returns the state after the last submission.
+func (c crowdScenario) prepare(tb testing.TB) (*State, View) {
+	s, v := NewState(), View{Now: time.Unix(1e9, 0), Edition: 1, Settled: true}
+	for i := range 1000 {
+		id := fmt.Sprintf("w%04d", i)
+		v.Workers = append(v.Workers, Worker{ID: id, Address: id + ":1", Incarnation: "1", Connected: true, Memory: 64e9 + int64(i)*1e6, Threads: 16, Speed: float64(30+i%50) * 1e9})
+	}
+	apply := func(op Op) {
+		if _, err := s.Apply(Command{At: v.Now, Node: "c1", Op: op}); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	if c.limit > 0 {
+		apply(&Restrict{Limit: Limit{Workers: &c.limit}})
+	}
+	perLane := 1e9
+	if c.large {
+		perLane = 7e9
+	}
+	model := cost.Job{Lanes: 32, Steps: 1e4, Forward: 1e13, Backward: 2e13, Bytes: 2e7, Memory: cost.NewMemory(32, func(lanes int) float64 { return float64(lanes) * perLane }, 1e6)}
+	for n := range 1000 {
+		if n == c.first && n > 0 {
+			settle(tb, s, v)
+			for _, j := range s.Jobs() {
+				apply(&Progress{Job: j.ID, Generation: j.Generation, Cursor: Cursor{Step: 1}})
+			}
+			v.Now = v.Now.Add(time.Minute)
+		}
+		apply(&Submit{Name: "crowd", Owner: fmt.Sprint("user", n%10), Lanes: 32, MinWorkers: c.min, MaxWorkers: 32, Epochs: 100, StepsPerEpoch: 100, Cost: model, Verifies: true})
+	}
+	return s, v
+}
+
+// settle plans and applies the decisions, as log entries, until there are none.
+func settle(tb testing.TB, s *State, v View) (decisions int) {
+	for range 10 {
+		round := Plan(s, v)
+		if decisions += len(round); len(round) == 0 {
+			return decisions
+		}
+		for _, d := range round {
+			entry, err := Command{At: v.Now, Node: "c1", Op: d.Op}.Encode()
+			if err != nil {
+				tb.Fatal(err)
+			}
+			c, err := Decode(entry)
+			if err == nil {
+				_, err = s.Apply(c)
+			}
+			if err != nil {
+				tb.Fatal(d, ": ", err)
+			}
+		}
+	}
+	tb.Fatal("Plan does not come to rest")
+	return 0
+}
+
+// BenchmarkSchedule measures all rounds of planning and applying that 1,000 new jobs take on 1,000 workers.
+func BenchmarkSchedule(b *testing.B) {
+	for _, c := range crowdScenarios {
+		b.Run(c.name, func(b *testing.B) {
+			s, v := c.prepare(b)
+			began, decisions := cpuTime(b), 0
+			for b.Loop() {
+				decisions = settle(b, s.Clone(), v)
+			}
+			b.ReportMetric(float64(decisions), "decisions")
+			b.ReportMetric((cpuTime(b)-began).Seconds()*1000/float64(b.N), "cpu-ms/op")
+		})
+	}
+}
+
+// In a crowd, every worker that may be used gets a job, and every user gets an equal part.
+func TestCrowdIsServed(t *testing.T) {
+	for _, c := range crowdScenarios {
+		s, v := c.prepare(t)
+		settle(t, s, v)
+		for _, u := range s.Users() {
+			if want := cmp.Or(c.limit, 100); u.User != "" && (u.Workers < want-c.min || u.Workers > want+c.min) {
+				t.Errorf("%s: %s has %d workers, want %d", c.name, u.User, u.Workers, want)
+			}
+		}
 	}
 }

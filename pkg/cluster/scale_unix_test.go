@@ -24,7 +24,7 @@ func TestPlanForManyWorkers(t *testing.T) {
 }
 
 // cpuTime returns the user CPU time of this process, which does not grow while other processes run.
-func cpuTime(t *testing.T) time.Duration {
+func cpuTime(t testing.TB) time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
 		t.Fatal(err)

@@ -18,9 +18,14 @@ import (
 // that change the state or the view, then "----" and the decisions of Plan. Each
 // block plans, applies the decisions and plans again until nothing is left to decide.
 //
-//	submit NAME [min=1] [max=8] [lanes=8] [priority=0] [owner=USER]
+//	submit NAME [min=1] [max=8] [lanes=8] [priority=0] [owner=USER] [verify=1] [COST]
+//	                 COST is work=GFLOP per step, bytes=MB per all-reduce, lane=MB of memory per lane
 //	limit [USER] [workers=N] [jobs=N] [remove]
-//	up W[@INCARNATION] [at=HOST] [JOB=EPOCH/STEP[@GENERATION] …]   worker is alive and holds these states
+//	up W[@INCARNATION] [at=HOST] [memory=MB] [threads=N] [speed=GFLOPS] [JOB=EPOCH/STEP[@GENERATION] …]
+//	                 worker is alive and holds these states
+//	slow W…          they answer invitations only at "ready W…"; others do so at once
+//	manual JOB       it makes only the progress that the script names; others make their first step at "wait"
+//	holds W JOB EPOCH/STEP   the worker has this state
 //	down W…          worker is lost            away W…  its stream broke a moment ago
 //	pace W JOB N     worker computes N records per second in the job's current generation
 //	network JOB STEPS WAITING [W-W=MS …]   all members measured STEPS per second, a share of
@@ -34,6 +39,7 @@ import (
 //	mismatch JOB W…  one worker was outvoted, or several are suspects
 //	draining [W…]    these workers stop        upgrade   the edition rises
 //	show JOB         prints the job's phase and reason after planning
+//	unused JOB       prints why workers stay free
 type script struct {
 	t        *testing.T
 	state    *State
@@ -44,6 +50,8 @@ type script struct {
 	edition  uint32
 	keep     time.Duration
 	show     []string
+	unused   []string
+	manual   map[string]bool // workers and jobs
 	out      strings.Builder
 }
 
@@ -74,7 +82,7 @@ func TestPlanScenarios(t *testing.T) {
 }
 
 func newScript(t *testing.T) *script {
-	return &script{t: t, state: NewState(), now: time.Unix(1_000_000, 0).UTC(), workers: map[string]Worker{}, settled: true}
+	return &script{t: t, state: NewState(), now: time.Unix(1_000_000, 0).UTC(), workers: map[string]Worker{}, settled: true, manual: map[string]bool{}}
 }
 
 // run executes a scenario and returns its text with the actual decisions.
@@ -107,7 +115,7 @@ func (s *script) plan() {
 		if len(decisions) == 0 {
 			break
 		}
-		if round == 5 {
+		if round == 8 {
 			s.t.Fatal("Plan does not come to rest")
 		}
 		for _, d := range decisions {
@@ -116,6 +124,7 @@ func (s *script) plan() {
 				fmt.Fprintln(&s.out, " refused:", err)
 			}
 		}
+		s.answer(func(id string) bool { return !s.manual[id] })
 	}
 	for _, id := range s.show {
 		j, err := s.state.Job(id)
@@ -124,7 +133,10 @@ func (s *script) plan() {
 		}
 		fmt.Fprintf(&s.out, "%s is %s at generation %d: %s\n", id, j.Phase, j.Generation, j.Reason)
 	}
-	s.show = nil
+	for _, id := range s.unused {
+		fmt.Fprintf(&s.out, "%s: %s\n", id, Unused(s.state, s.view(), id))
+	}
+	s.show, s.unused = nil, nil
 }
 
 func (s *script) view() View {
@@ -159,7 +171,7 @@ func (s *script) do(f []string) {
 	switch f[0] {
 	case "submit":
 		n := func(key string, def int) int { return option(f[2:], key, def) }
-		op = &Submit{Name: f[1], Priority: n("priority", 0), Lanes: n("lanes", 8), MinWorkers: n("min", 1),
+		op = &Submit{Name: f[1], Cost: scriptCost(f), Verifies: n("verify", 0) == 1, MemoryAdvice: "use a smaller model", Priority: n("priority", 0), Lanes: n("lanes", 8), MinWorkers: n("min", 1),
 			MaxWorkers: n("max", 8), Epochs: 3, StepsPerEpoch: 100, VerifyAll: n("verify", 0) == 1, Owner: word(f, "owner")}
 	case "limit":
 		o := &Restrict{Remove: slices.Contains(f, "remove")}
@@ -176,8 +188,12 @@ func (s *script) do(f []string) {
 	case "up":
 		id, incarnation, _ := strings.Cut(f[1], "@")
 		w := Worker{ID: id, Address: id + ":1", Incarnation: incarnation + "i", Connected: true, Held: map[string]Cursor{}, Joined: map[string]uint64{}}
+		w.Memory, w.Threads, w.Speed = int64(option(f, "memory", 0))*1e6, option(f, "threads", 0), float64(option(f, "speed", 0))*1e9
 		for _, h := range f[2:] {
 			job, at, _ := strings.Cut(h, "=")
+			if job == "memory" || job == "threads" || job == "speed" {
+				continue
+			}
 			if job == "at" {
 				w.Address = at + ":" + id[1:]
 				continue
@@ -213,6 +229,9 @@ func (s *script) do(f []string) {
 		if f[0] == "keep" {
 			s.keep = d
 			return
+		}
+		if f[0] == "wait" {
+			s.firstSteps()
 		}
 		s.now = s.now.Add(d)
 		for ; f[0] == "wait" && d > 0; d -= MaxPass {
@@ -253,6 +272,16 @@ func (s *script) do(f []string) {
 			s.t.Fatal(err)
 		}
 		op = s.view().Resume(j)
+	case "slow", "manual":
+		for _, id := range f[1:] {
+			s.manual[id] = true
+		}
+	case "ready":
+		s.answer(func(id string) bool { return slices.Contains(f[1:], id) })
+	case "holds":
+		s.workers[f[1]].Held[f[2]] = parseCursor(s.t, f[3])
+	case "unused":
+		s.unused = append(s.unused, f[1])
 	case "show":
 		s.show = append(s.show, f[1])
 	default:

@@ -43,10 +43,10 @@ func (s *State) Snapshot() ([]byte, error) {
 }
 
 // Clone returns a copy that commands applied to s later do not change. It costs
-// one pointer per job, dataset and search.
+// one pointer per job, dataset, search and reserved worker.
 func (s *State) Clone() *State {
 	c := &State{jobs: make(map[string]*Job, len(s.jobs)), last: s.last, mark: s.mark, deleted: s.deleted, limits: s.limits, data: maps.Clone(s.data), passed: s.passed}
-	c.faulty, c.revoked, c.searches = s.faulty, s.revoked, maps.Clone(s.searches)
+	c.faulty, c.revoked, c.searches, c.reserved = s.faulty, s.revoked, maps.Clone(s.searches), maps.Clone(s.reserved)
 	for id, j := range s.jobs {
 		c.jobs[id] = j
 	}
@@ -77,7 +77,7 @@ func Restore(r io.Reader) (*State, error) {
 	s.faulty, s.revoked = snap.Faulty, snap.Revoked
 	for _, j := range snap.Jobs {
 		j.Key = cmp.Or(j.Key, j.ID)
-		s.jobs[j.ID] = j
+		s.put(j)
 	}
 	for _, d := range snap.Data {
 		s.data[d.Name] = d

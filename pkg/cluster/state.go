@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
 // Limits on what the state keeps.
@@ -81,6 +83,10 @@ type Job struct {
 	StepsPerEpoch int64 `json:"steps_per_epoch"`
 	Records       int64 `json:"records"`
 	Parameters    int64 `json:"parameters"`
+	// Cost, Verifies and MemoryAdvice are as in Submit.
+	Cost         cost.Job `json:"cost,omitzero"`
+	Verifies     bool     `json:"verifies,omitempty"`
+	MemoryAdvice string   `json:"memory_advice,omitempty"`
 
 	// How far it has come.
 
@@ -96,6 +102,13 @@ type Job struct {
 	// Members belong to the last generation. They are reserved for the job while
 	// Phase.Holds.
 	Members []Member `json:"members,omitempty"`
+	// Invited lists the workers that prepare the job in order to join it. They are reserved for it too.
+	Invited []Invitation `json:"invited,omitempty"`
+	// Orderly means that the generation before the last one was intact; see Start.
+	Orderly bool `json:"orderly,omitempty"`
+	// Timing and Calibration hold what was measured of the job's speed.
+	Timing      Timing      `json:"timing,omitzero"`
+	Calibration Calibration `json:"calibration,omitzero"`
 	// Restore means that the first member must fetch the copy of the newest checkpoint.
 	Restore bool `json:"restore,omitempty"`
 	// Blames holds the reports that the ring of the current generation broke.
@@ -171,8 +184,10 @@ func (j *Job) maxMembers() int { return min(j.MaxWorkers, j.Lanes) }
 // Apply.
 type State struct {
 	jobs map[string]*Job
-	last uint64 // Number of the last job submitted
-	mark string // part of the keys of all jobs of this cluster; see Submit.Token
+	// reserved maps workers to the id of the job that has reserved them; put derives it from the jobs.
+	reserved map[string]string
+	last     uint64 // Number of the last job submitted
+	mark     string // part of the keys of all jobs of this cluster; see Submit.Token
 	// deleted has the keys of jobs whose files the workers may delete, the latest last.
 	deleted []string
 	limits  map[string]Limit    // by user, those for all others under ""; never changed, only replaced
@@ -186,7 +201,7 @@ type State struct {
 
 // NewState returns the state before the first command.
 func NewState() *State {
-	return &State{jobs: map[string]*Job{}, data: map[string]*DataSet{}, searches: map[string]*Search{}}
+	return &State{jobs: map[string]*Job{}, reserved: map[string]string{}, data: map[string]*DataSet{}, searches: map[string]*Search{}}
 }
 
 // Job returns the job with this id, or ErrNotFound.
@@ -271,7 +286,7 @@ func (s *State) change(id string, f func(*Job) error) (string, error) {
 	if j.Phase.Ended() && !old.Phase.Ended() {
 		j.EndedAfter = s.passed
 	}
-	s.jobs[id] = &j
+	s.put(&j)
 	return id, nil
 }
 
@@ -299,7 +314,7 @@ func (j *Job) append(e Event) {
 // end moves the job to p, one of the phases that have Ended.
 func (j *Job) end(c Command, p Phase, reason string) {
 	j.Phase, j.Reason, j.EndedAt = p, reason, c.At
-	j.HeldAt = time.Time{}
+	j.HeldAt, j.Invited = time.Time{}, nil
 	j.dropWarnings(nil)
 	j.Blames, j.BrokenAt, j.Suspended, j.Suspensions, j.Trial = nil, time.Time{}, nil, nil, Trial{}
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 const (
@@ -18,6 +16,11 @@ const (
 	rebalanceAfter    = 10 * time.Second
 	maxRebalanceAfter = 10 * time.Minute
 )
+
+// rebalanceWait returns the age from which the lanes of j's generation may move: at least a few steps.
+func (j *Job) rebalanceWait() time.Duration {
+	return j.atLeast(min(rebalanceAfter<<min(j.Balanced, 16), maxRebalanceAfter), 2<<min(j.Balanced, 4))
+}
 
 // Pace is the speed at which a worker computes its lanes of a job, not counting the time
 // that it waits for others.
@@ -48,7 +51,7 @@ func stepTime(lanes [][]int, throughputs []float64) (longest float64) {
 }
 
 // withoutStragglers leaves out workers that are so slow that steps are faster without them. It
-// keeps the minimum number of workers, and one that holds the state of the job.
+// keeps those that the job needs.
 func (p *planner) withoutStragglers(j *Job, workers []Worker) []Worker {
 	for len(workers) > j.MinWorkers {
 		known := throughputs(j, workers)
@@ -58,9 +61,7 @@ func (p *planner) withoutStragglers(j *Job, workers []Worker) []Worker {
 		i := slices.Index(known, slices.Min(known))
 		rest := slices.Delete(slices.Clone(workers), i, i+1)
 		others := slices.Delete(slices.Clone(known), i, i+1)
-		with := stepTime(shard.AssignLanes(j.Lanes, len(workers), known), known)
-		without := stepTime(shard.AssignLanes(j.Lanes, len(rest), others), others)
-		if with < minRebalanceSpeedup*without || j.Floor() != nil && !slices.ContainsFunc(rest, func(w Worker) bool { return p.holds(j, w) }) {
+		if !p.suffice(j, rest) || stepTime(assignLanes(j, workers), known) < minRebalanceSpeedup*stepTime(assignLanes(j, rest), others) {
 			return workers
 		}
 		workers = rest
@@ -70,8 +71,7 @@ func (p *planner) withoutStragglers(j *Job, workers []Worker) []Worker {
 
 // balance moves lanes of a running job from slow workers to fast ones, if that pays off.
 func (p *planner) balance(j *Job) {
-	wait := min(rebalanceAfter<<min(j.Balanced, 16), maxRebalanceAfter)
-	if len(j.Members) < 2 || p.since(j.GenerationAt) < wait || !p.due(j) {
+	if len(j.Members) < 2 || !p.rested(j, j.rebalanceWait()) {
 		return
 	}
 	members := make([]Worker, len(j.Members))
@@ -84,11 +84,10 @@ func (p *planner) balance(j *Job) {
 	}
 	chosen := p.withoutStragglers(j, members)
 	known := throughputs(j, chosen)
-	if stepTime(lanes, throughputs(j, members)) < minRebalanceSpeedup*stepTime(shard.AssignLanes(j.Lanes, len(chosen), known), known) {
+	if stepTime(lanes, throughputs(j, members)) < minRebalanceSpeedup*stepTime(assignLanes(j, chosen), known) {
 		return
 	}
-	p.start(j, chosen, nil, unbalanced(j, members, chosen))
-	p.decisions[len(p.decisions)-1].Op.(*Start).Balance = true
+	p.start(j, chosen, nil, unbalanced(j, members, chosen)).Balance = true
 }
 
 // unbalanced returns the reason for rebalancing the lanes.

@@ -62,7 +62,7 @@ func (o *Verdict) apply(s *State, c Command) (string, error) {
 		delete(suspended, o.Worker)
 		if o.Until.IsZero() {
 			j.Suspended = suspended
-			j.Trial = Trial{InVain: j.Trial.InVain + 1, Next: c.At.Add(min(maxRebalanceAfter<<min(j.Trial.InVain, 16), maxTrialBackoff))}
+			j.Trial = Trial{InVain: j.Trial.InVain + 1, Next: c.At.Add(j.trialBackoff(j.Trial.InVain))}
 			j.log(c.At, c.Node, "%s may return: the job is not faster without it", o.Worker)
 			return nil
 		}
@@ -80,6 +80,11 @@ func (o *Verdict) apply(s *State, c Command) (string, error) {
 		j.log(c.At, c.Node, "%s", j.Reason)
 		return nil
 	})
+}
+
+// trialBackoff returns the pause after a trial in vain that followed n others.
+func (j *Job) trialBackoff(n int) time.Duration {
+	return j.atLeast(min(maxRebalanceAfter<<min(n, 16), maxTrialBackoff), 4*trialSteps<<min(n, 3))
 }
 
 // times formats a factor with two digits.

@@ -82,6 +82,7 @@ func toAssignment(j *cluster.Job) *pb.Assignment {
 	return &pb.Assignment{
 		JobId: j.Key, Generation: j.Generation, Members: toMembers(j.Members), SpecYaml: j.Spec, DataRoot: j.DataRoot,
 		TrainManifest: j.TrainManifest, TestManifest: j.TestManifest, ValidationManifest: j.ValidationManifest, Checkpoint: toCheckpoint(j.Floor()), Restore: j.Restore,
+		Orderly: j.Orderly,
 	}
 }
 
@@ -128,6 +129,9 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 		Records: j.Records, Parameters: j.Parameters, Naive: j.Naive, Generation: j.Generation, Members: toMembers(j.Members),
 		History: toHistory(j.History), WeightsSha256: j.WeightsSHA, Error: j.Error, Warnings: warnings(j), Rollbacks: j.Provenance.Rollbacks,
 		Lanes: int32(j.Lanes), WorkersMin: int32(j.MinWorkers), WorkersMax: int32(j.MaxWorkers),
+	}
+	for _, i := range j.Invited {
+		out.Invited = append(out.Invited, i.Worker)
 	}
 	for i := range j.Checkpoints {
 		out.Checkpoints = append(out.Checkpoints, toCheckpoint(&j.Checkpoints[i]))

@@ -207,6 +207,7 @@ func testWorkersOfAnotherCluster(t *testing.T) {
 	if a.JobId == old.JobId || !strings.HasPrefix(a.JobId, "a-1.") {
 		t.Fatalf("the workers know the old job as %q and the new one as %q", old.JobId, a.JobId)
 	}
+	g.eventually("the loss of w2", func() bool { return g.get("c1", "a-1").State == pb.JobState_JOB_STATE_WAITING })
 	w := g.connect(&pb.Hello{WorkerId: "w1", Held: []*pb.Held{{JobId: old.JobId, Cursor: &pb.Cursor{Epoch: 1}, Generation: 8}}})
 	if r := w.release(); r.JobId != old.JobId || r.Generation < 8 {
 		t.Errorf("release %v, want one from %s at generation 8", r, old.JobId)

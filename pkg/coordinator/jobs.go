@@ -150,9 +150,12 @@ func (s *jobs) List(_ context.Context, r *pb.ListRequest) (*pb.ListResponse, err
 	return out, nil
 }
 
-// Get returns one job.
+// Get returns one job. Only here it also says why workers stay free, which takes a look at all of them.
 func (s *jobs) Get(_ context.Context, r *pb.GetRequest) (*pb.GetResponse, error) {
 	job, err := s.get(r.JobId)
+	if l := s.c.leading.Load(); l != nil && job.GetState() == pb.JobState_JOB_STATE_RUNNING {
+		job.UnusedWorkers = cluster.Unused(s.c.fsm.clone(), l.view(time.Now()), r.JobId)
+	}
 	return &pb.GetResponse{Job: job}, err
 }
 

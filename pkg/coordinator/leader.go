@@ -4,27 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
-	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
 const (
-	planEvery = 100 * time.Millisecond
-	// maxSettleFactor limits how long a new leader waits for its workers while further ones arrive, as a
-	// multiple of WorkerTTL. Thousands of them take that long.
-	maxSettleFactor = 5
-	planRounds      = 4 // rounds of planning and committing per turn of the loop
-	flushEvery      = 2 * time.Second
-	// throughputTTL is how long a reported throughput or network counts, and so how long a worker
-	// stays out of a job that it left because it was slow.
-	throughputTTL = 5 * time.Minute
+	planEvery     = 100 * time.Millisecond
+	planRounds    = 4 // rounds of planning and committing per turn of the loop
+	flushEvery    = 2 * time.Second
 	lostWorkerTTL = time.Hour // how long a lost worker stays in the list of nodes
 	// countEvery is the time between two entries in the log that count the time for Config.KeepFor.
 	countEvery = time.Minute
@@ -191,48 +183,6 @@ func (l *leader) commit(ops []cluster.Op, done func(i int, err error)) error {
 		}
 	}
 	return lost
-}
-
-// view describes the live workers to cluster.Plan.
-func (l *leader) view(now time.Time) cluster.View {
-	jobs := l.c.fsm.jobs()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: buildinfo.Edition, KeepFor: l.c.conf.KeepFor}
-	for id, s := range l.sessions {
-		if s.leaving && s.connected {
-			v.Draining = append(v.Draining, id)
-		}
-		if s.alive(now, l.c.conf) {
-			w := cluster.Worker{
-				ID: id, Address: s.hello.Address, Incarnation: s.hello.Incarnation,
-				Connected: s.connected, Held: maps.Clone(s.held), Joined: maps.Clone(s.joined),
-			}
-			if now.Sub(s.throughputAt) < throughputTTL {
-				w.Pace = s.throughput
-			}
-			if now.Sub(s.networkAt) < throughputTTL {
-				w.Network = s.network
-			}
-			v.Workers = append(v.Workers, w)
-		}
-	}
-	ttl, alone := l.c.conf.WorkerTTL, now.Sub(l.arrived) >= l.c.conf.ReconnectGrace
-	l.settled = l.settled || now.Sub(l.since) >= ttl && (alone || now.Sub(l.since) >= maxSettleFactor*ttl) || l.completeLocked(jobs)
-	v.Settled = l.settled
-	return v
-}
-
-// completeLocked reports whether every worker that a job has reserved is connected.
-func (l *leader) completeLocked(jobs []*cluster.Job) bool {
-	for _, j := range jobs {
-		for _, m := range j.Members {
-			if s := l.sessions[m.Worker]; j.Phase.Holds() && (s == nil || !s.connected) {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // expire ends sessions that have been silent for too long, and forgets workers that

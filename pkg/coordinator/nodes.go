@@ -92,17 +92,20 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 // workers lists the workers that have a session or had one recently.
 func (l *leader) workers() []*pb.Worker {
 	now := time.Now()
-	type place struct {
+	type work struct {
 		job   string
 		lanes []int32
 	}
-	busy := map[string]place{}
+	busy := map[string]work{}
 	state := l.c.fsm.clone()
 	for _, j := range state.Jobs() {
 		for _, m := range toMembers(j.Members) {
 			if j.Phase.Holds() {
-				busy[m.WorkerId] = place{j.ID, m.Lanes}
+				busy[m.WorkerId] = work{j.ID, m.Lanes}
 			}
+		}
+		for _, i := range j.Invited {
+			busy[i.Worker] = work{job: j.ID}
 		}
 	}
 	l.mu.Lock()

@@ -3,9 +3,6 @@ package coordinator
 import (
 	"context"
 	"errors"
-	"maps"
-	"math"
-	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -47,7 +44,11 @@ type session struct {
 	throughputAt time.Time
 	network      cluster.Network // the last one reported
 	networkAt    time.Time
-	load         *pb.Load // the last one reported
+	// invited is the key of the job to which the last assignment only invited it, and ready that of the job whose
+	// invitation it answered at readyAt, by the leader's clock.
+	invited, ready string
+	readyAt        time.Time
+	load           *pb.Load // the last one reported
 	// certificateEnds is when the worker's certificate ends; nil if it has none.
 	certificateEnds *timestamppb.Timestamp
 	// These maps have the keys of jobs.
@@ -166,115 +167,4 @@ func (s *session) sendLocked(m *pb.ConnectResponse) {
 	default:
 		s.leaveLocked(time.Now(), errors.New("too slow: its queue of orders is full"))
 	}
-}
-
-// sendOrders sends every worker the assignments and releases that it has not received.
-func (l *leader) sendOrders() {
-	jobs, deleted := l.c.fsm.jobs(), l.c.fsm.deleted()
-	member := map[string]*cluster.Job{} // worker -> the running job it is a member of
-	byKey := map[string]*cluster.Job{}
-	for _, j := range jobs {
-		byKey[j.Key] = j
-		for _, m := range j.Members {
-			if j.Phase == cluster.Running {
-				member[m.Worker] = j
-			}
-		}
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.cleanLocked(deleted)
-	for id, s := range l.sessions {
-		if !s.connected || s.leaving {
-			continue
-		}
-		want := member[id]
-		if want != nil && want.Member(id).Incarnation != s.hello.Incarnation {
-			want = nil // it restarted, so the job needs a new generation first
-		}
-		s.orderLocked(want, byKey)
-		s.deleteLocked(byKey, deleted)
-	}
-}
-
-// cleanLocked lets some worker delete what is left of newly deleted jobs if no connected one has files
-// of them: there may be copies of their checkpoints.
-func (l *leader) cleanLocked(deleted []string) {
-	if len(deleted) == 0 || deleted[len(deleted)-1] == l.cleaned {
-		return
-	}
-	var sampleWorkers *session
-	for _, s := range l.sessions {
-		if s.connected && !s.leaving {
-			sampleWorkers = s
-		}
-	}
-	if sampleWorkers == nil {
-		return
-	}
-	for _, key := range deleted[slices.Index(deleted, l.cleaned)+1:] {
-		l.cleaned = key
-		has := false
-		for _, s := range l.sessions {
-			_, held := s.held[key]
-			has = has || held && s.connected && !s.leaving
-		}
-		if !has {
-			sampleWorkers.held[key] = cluster.Cursor{}
-		}
-	}
-}
-
-// deleteLocked makes the worker delete its files of deleted jobs.
-func (s *session) deleteLocked(jobs map[string]*cluster.Job, deleted []string) {
-	for key := range s.held {
-		if jobs[key] != nil || !slices.Contains(deleted, key) || len(s.out) > queueLength/2 {
-			continue
-		}
-		delete(s.held, key)
-		delete(s.saved, key)
-		s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Release{Release: &pb.Release{
-			JobId: key, Generation: math.MaxUint64, Reason: "the job was deleted", Deleted: true,
-		}}})
-	}
-}
-
-// orderLocked assigns the job want to the worker, and releases it from other jobs. want is
-// nil if the worker should be idle.
-func (s *session) orderLocked(want *cluster.Job, jobs map[string]*cluster.Job) {
-	for _, key := range slices.Sorted(maps.Keys(s.assigned)) {
-		j := jobs[key]
-		// A waiting job may need the state that the worker holds, and so may a job that is
-		// about to get a new generation.
-		keeps := want == nil && j != nil && (j.Phase == cluster.Waiting || j.Phase == cluster.Queued || j.Phase == cluster.Running && j.Member(s.hello.WorkerId) != nil)
-		if j != nil && j == want || keeps || len(s.out) > queueLength/2 {
-			continue
-		}
-		delete(s.assigned, key)
-		s.releaseLocked(key, j)
-	}
-	if want == nil {
-		return
-	}
-	if generation, ok := s.assigned[want.Key]; !ok || generation != want.Generation {
-		s.assigned[want.Key] = want.Generation
-		s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Assignment{Assignment: toAssignment(want)}})
-	}
-}
-
-// releaseLocked takes the worker out of a job. The worker keeps only the states on its disk. Those are
-// what it reported in this session: its checkpoints in the job may have been on a disk that it lost.
-func (s *session) releaseLocked(key string, j *cluster.Job) {
-	release := &pb.Release{JobId: key, Generation: math.MaxUint64, Reason: "no such job"}
-	if j != nil {
-		delete(s.held, key)
-		release.Generation, release.Reason = j.Generation, "the job is "+string(j.Phase)
-		if j.Phase == cluster.Running {
-			release.Reason = "the job continues without this worker"
-		}
-		if at, ok := s.saved[key]; ok {
-			s.held[key] = at
-		}
-	}
-	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Release{Release: release}})
 }

@@ -270,7 +270,7 @@ func testStateThatWasJustCopied(t *testing.T) {
 	g := newGroup(t, 1)
 	w1, w2 := g.connect(&pb.Hello{WorkerId: "w1"}), g.connect(&pb.Hello{WorkerId: "w2"})
 	id := g.submit("c1", "a")
-	w1.assignment()
+	w1.progress(w1.assignment(), 1, 0)
 	w2.assignment()
 	at := &pb.Cursor{Epoch: 1}
 	for _, w := range []*worker{w1, w2} {

@@ -163,6 +163,10 @@ func (l *leader) handle(s *session, m *pb.ConnectRequest) error {
 		l.leaving(s)
 		return nil
 	}
+	if r := m.GetReady(); r != nil {
+		l.prepared(s, r.JobId)
+		return nil
+	}
 	key := jobKey(m)
 	if key == "" {
 		return nil

@@ -47,6 +47,9 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 		for _, m := range j.Members {
 			busy[m.Worker] = busy[m.Worker] || j.Phase.Holds()
 		}
+		for _, i := range j.Invited {
+			busy[i.Worker] = true
+		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

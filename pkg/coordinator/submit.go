@@ -62,6 +62,7 @@ func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*c
 		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,
 		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Manifest.Records, Parameters: int64(j.Plan.Parameters()),
 		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
+		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0,
 		Settings: r.Overrides, Notes: j.Notes(), Naive: j.Naive(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
 	}
 	if j.Test != nil {
@@ -112,23 +113,29 @@ func (c *Coordinator) minWorkers(r *pb.SubmitRequest) int {
 }
 
 // fits returns an error if the job needs more memory than any worker has. Without workers, or if
-// one does not know its memory, it returns nil: workers check again before they train.
+// one does not know its memory, it returns nil: the scheduler lets the job wait for workers that hold it.
 func (l *leader) fits(op *cluster.Submit) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var largest int64
+	var largest *pb.Hello
 	for _, s := range l.sessions {
 		if !s.alive(time.Now(), l.c.conf) {
 			continue
 		}
-		if s.hello.MemoryBytes == 0 {
+		threads := float64(float64(max(s.hello.Threads-1, 0)) * op.Cost.Memory.PerThread)
+		if s.hello.MemoryBytes == 0 || op.Memory+threads <= float64(s.hello.MemoryBytes) {
 			return nil
 		}
-		largest = max(largest, s.hello.MemoryBytes)
+		if s.hello.MemoryBytes > largest.GetMemoryBytes() {
+			largest = s.hello
+		}
 	}
-	if largest == 0 || op.Memory <= float64(largest) {
+	if largest == nil {
 		return nil
 	}
-	return fmt.Errorf("the job needs about %.1f GB of memory on each worker, but the largest has %.1f GB: %s, or larger workers",
-		op.Memory/1e9, float64(largest)/1e9, op.MemoryAdvice)
+	need, advice := op.Memory, op.MemoryAdvice+", or larger workers"
+	if need <= float64(largest.MemoryBytes) {
+		need, advice = need+float64(float64(largest.Threads-1)*op.Cost.Memory.PerThread), "start the workers with fewer --threads"
+	}
+	return fmt.Errorf("the job needs about %.1f GB of memory on each worker, but the largest has %.1f GB: %s", need/1e9, float64(largest.MemoryBytes)/1e9, advice)
 }

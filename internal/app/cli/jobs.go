@@ -124,6 +124,12 @@ func showJob(out io.Writer, j *pb.Job) error {
 	for _, m := range jobjson.AtWork(j) {
 		rows = append(rows, []string{"member", fmt.Sprintf("%s at %s, lanes %v", m.GetWorkerId(), m.GetAddress(), m.GetLanes())})
 	}
+	if len(j.GetInvited()) > 0 {
+		rows = append(rows, []string{"invited", strings.Join(j.GetInvited(), ", ") + ": preparing to join"})
+	}
+	if j.GetUnusedWorkers() != "" {
+		rows = append(rows, []string{"unused", j.GetUnusedWorkers()})
+	}
 	for _, c := range j.GetCheckpoints() {
 		rows = append(rows, []string{"checkpoint", fmt.Sprintf("epoch %d step %d on %s", c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), holders(c))})
 	}

@@ -20,6 +20,8 @@ type Job struct {
 	State            string       `json:"state"`
 	Warnings         []string     `json:"warnings,omitempty"`
 	Rollbacks        []int64      `json:"rollbacks,omitempty"`
+	Invited          []string     `json:"invited,omitempty"`
+	UnusedWorkers    string       `json:"unused_workers,omitempty"`
 	Reason           string       `json:"reason,omitempty"`
 	Error            string       `json:"error,omitempty"`
 	Priority         int32        `json:"priority"`
@@ -207,7 +209,7 @@ func TimeOf(t *timestamppb.Timestamp) *time.Time {
 func JobOf(j *pb.Job) Job {
 	v := Job{
 		ID: j.GetId(), Name: j.GetName(), State: State(j.GetState()), Reason: j.GetReason(), Error: j.GetError(),
-		Warnings: j.GetWarnings(), Rollbacks: j.GetRollbacks(),
+		Warnings: j.GetWarnings(), Rollbacks: j.GetRollbacks(), Invited: j.GetInvited(), UnusedWorkers: j.GetUnusedWorkers(),
 		Priority: j.GetPriority(), SubmittedAt: TimeOf(j.GetSubmittedAt()), StartedAt: TimeOf(j.GetStartedAt()),
 		EndedAt: TimeOf(j.GetEndedAt()), Epoch: j.GetCursor().GetEpoch(), Step: j.GetCursor().GetStep(), Epochs: j.GetEpochs(),
 		StepsPerEpoch: j.GetStepsPerEpoch(), Records: j.GetRecords(), Parameters: j.GetParameters(),

@@ -1311,7 +1311,11 @@ type Job struct {
 	// and epochs after it that were sent before are void.
 	Rollbacks []int64 `protobuf:"varint,29,rep,packed,name=rollbacks,proto3" json:"rollbacks,omitempty"`
 	// How much of the step at the cursor is computed, from 0 to 1; 0 unless steps take seconds.
-	StepFraction  float64 `protobuf:"fixed64,30,opt,name=step_fraction,json=stepFraction,proto3" json:"step_fraction,omitempty"`
+	StepFraction float64 `protobuf:"fixed64,30,opt,name=step_fraction,json=stepFraction,proto3" json:"step_fraction,omitempty"`
+	// The workers that prepare the job in order to join it.
+	Invited []string `protobuf:"bytes,31,rep,name=invited,proto3" json:"invited,omitempty"`
+	// Why a running job does not use the workers that are free; empty if none are. Only Get sets it.
+	UnusedWorkers string `protobuf:"bytes,32,opt,name=unused_workers,json=unusedWorkers,proto3" json:"unused_workers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1554,6 +1558,20 @@ func (x *Job) GetStepFraction() float64 {
 		return x.StepFraction
 	}
 	return 0
+}
+
+func (x *Job) GetInvited() []string {
+	if x != nil {
+		return x.Invited
+	}
+	return nil
+}
+
+func (x *Job) GetUnusedWorkers() string {
+	if x != nil {
+		return x.UnusedWorkers
+	}
+	return ""
 }
 
 // Coordinator is one member of the Raft group.
@@ -1879,7 +1897,7 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x10DescribeResponse\x12\x14\n" +
 	"\x05about\x18\x01 \x01(\fR\x05about\x12 \n" +
 	"\vexamination\x18\x02 \x01(\fR\vexamination\x12\x18\n" +
-	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xfe\b\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\xbf\t\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12+\n" +
@@ -1918,7 +1936,9 @@ const file_lockstep_v1_jobs_proto_rawDesc = "" +
 	"\x05owner\x18\x1b \x01(\tR\x05owner\x12\x1a\n" +
 	"\bwarnings\x18\x1c \x03(\tR\bwarnings\x12\x1c\n" +
 	"\trollbacks\x18\x1d \x03(\x03R\trollbacks\x12#\n" +
-	"\rstep_fraction\x18\x1e \x01(\x01R\fstepFraction\x1a8\n" +
+	"\rstep_fraction\x18\x1e \x01(\x01R\fstepFraction\x12\x18\n" +
+	"\ainvited\x18\x1f \x03(\tR\ainvited\x12%\n" +
+	"\x0eunused_workers\x18  \x01(\tR\runusedWorkers\x1a8\n" +
 	"\n" +
 	"NaiveEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -1,0 +1,247 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// How workers join a job without stopping it.
+//
+//	        Invite             Worker.Ready             Start
+//	free ----------> invited ---------------> ready -----------> member
+//	  ^                 |                       |
+//	  +-----------------+-----------------------+  lost, failed, or no longer needed
+//
+// An invited worker is reserved for the job. It fetches the data and the frozen weights while the
+// members train on. A job that cannot run without a worker takes it at once, unless that must first
+// finish a long step of another job.
+
+const (
+	// growAfter is the minimum age of a generation before other workers join.
+	growAfter = time.Second
+	// A worker that is ready waits for the other invited ones for as long as it took to get ready,
+	// within these bounds.
+	minGather, maxGather = 2 * time.Second, time.Minute
+	// longStep is the time of a step from which a job does not wait in its ring for a worker that finishes one.
+	longStep = 5 * time.Second
+)
+
+// Invitation reserves a worker for a job, which it prepares.
+type Invitation struct {
+	Worker      string    `json:"worker"`
+	Incarnation string    `json:"incarnation"`
+	At          time.Time `json:"at"`
+	// Busy is how long after At the worker may still compute a step of the job that gave it up.
+	Busy time.Duration `json:"busy,omitempty"`
+}
+
+// Invitation returns the invitation of the worker with this id, or nil.
+func (j *Job) Invitation(id string) *Invitation {
+	if i := slices.IndexFunc(j.Invited, func(i Invitation) bool { return i.Worker == id }); i >= 0 {
+		return &j.Invited[i]
+	}
+	return nil
+}
+
+// Invite replaces the invitations of a job.
+type Invite struct {
+	Job     string       `json:"job"`
+	Workers []Invitation `json:"workers,omitempty"`
+}
+
+func (*Invite) kind() string { return "invite" }
+
+func (o *Invite) apply(s *State, c Command) (string, error) {
+	j, err := s.Job(o.Job)
+	if err != nil {
+		return "", err
+	}
+	if j.Phase.Ended() {
+		return j.ID, fmt.Errorf("job %s: %w: it is over (%s)", j.ID, ErrPhase, j.Phase)
+	}
+	workers := map[string]bool{}
+	var added []string
+	for _, i := range o.Workers {
+		if other := s.memberOf(i.Worker); workers[i.Worker] || other == j || other != nil && other.Phase == Running {
+			return j.ID, fmt.Errorf("job %s: %w: worker %s is listed twice, or is a member of a job", j.ID, ErrInvalid, i.Worker)
+		}
+		if workers[i.Worker] = true; j.Invitation(i.Worker) == nil {
+			added = append(added, i.Worker)
+		}
+	}
+	s.unreserve(j.ID, workers)
+	return s.change(j.ID, func(j *Job) error {
+		if j.Invited = append([]Invitation(nil), o.Workers...); len(added) > 0 {
+			j.append(Event{At: c.At, Node: c.Node, Routine: true, Message: "invited to prepare the job: " + strings.Join(added, " ")})
+		}
+		return nil
+	})
+}
+
+// uninvite withdraws the invitations of some workers.
+func (j *Job) uninvite(workers map[string]bool) {
+	j.Invited = append([]Invitation(nil), slices.DeleteFunc(slices.Clone(j.Invited), func(i Invitation) bool { return workers[i.Worker] })...)
+}
+
+// invitation returns the invitation that this process of a worker has for j, or nil.
+func invitation(j *Job, w Worker) *Invitation {
+	if i := j.Invitation(w.ID); i != nil && i.Incarnation == w.Incarnation {
+		return i
+	}
+	return nil
+}
+
+// ready reports whether w has answered its invitation to j.
+func ready(j *Job, w Worker) bool { return w.Ready == j.Key && invitation(j, w) != nil }
+
+// serves reports whether this process of a worker is a member of j.
+func serves(j *Job, w Worker) bool {
+	m := j.Member(w.ID)
+	return m != nil && j.Phase.Holds() && m.Incarnation == w.Incarnation
+}
+
+// finishing reports whether w, which j is to get, may still compute a long step of another job.
+func (p *planner) finishing(j *Job, w Worker) bool {
+	if i := invitation(j, w); i != nil {
+		return !ready(j, w) && p.since(i.At) < i.Busy
+	}
+	return p.leaving[w.ID] > 0
+}
+
+// gathered reports whether the ready ones among the workers need not wait any longer for those that
+// prepare j, so that a burst of newcomers costs the job few changes.
+func (p *planner) gathered(j *Job, workers []Worker) bool {
+	prepared, others := split(workers, func(w Worker) bool { return ready(j, w) })
+	return !slices.ContainsFunc(others, func(w Worker) bool { return !serves(j, w) }) || slices.ContainsFunc(prepared, func(w Worker) bool {
+		i := j.Invitation(w.ID)
+		return p.since(w.ReadyAt) >= min(max(w.ReadyAt.Sub(i.At), minGather), maxGather)
+	})
+}
+
+// starters returns those of the chosen workers with which j, which has no intact generation, starts now; the
+// others are invited. It returns nil if j must wait for them.
+func (p *planner) starters(j *Job, chosen []Worker) []Worker {
+	present, _ := split(chosen, func(w Worker) bool { return serves(j, w) || ready(j, w) })
+	if j.Phase == Running && p.suffice(j, present) && p.advanced(j, present, chosen) {
+		return present
+	}
+	late, idle := split(chosen, func(w Worker) bool { return p.finishing(j, w) })
+	if len(late) == 0 {
+		return chosen
+	}
+	if p.suffice(j, idle) && (len(present) == 0 || j.Phase == Running || p.gathered(j, chosen)) {
+		return idle
+	}
+	return nil
+}
+
+// join starts a generation with the invited workers that are ready.
+func (p *planner) join(j *Job) {
+	if len(j.Invited) == 0 || !p.rested(j, growAfter) {
+		return
+	}
+	members, guests := p.membersAndGuests(j)
+	if slices.ContainsFunc(members, func(w Worker) bool { return !w.Connected }) || !p.gathered(j, guests) {
+		return
+	}
+	joining, _ := split(guests, func(w Worker) bool { return w.Connected && ready(j, w) })
+	if all := p.fit(j, members, joining, j.maxMembers()); len(all) > len(members) && p.worthJoining(j, all) {
+		p.start(j, all, nil, names(all[len(members):])+" joined")
+	}
+}
+
+// worthJoining reports whether the remaining steps of j can gain more on these workers than it takes to copy the
+// state to them. A pause of a second or less always is.
+func (p *planner) worthJoining(j *Job, workers []Worker) bool {
+	rate, _ := p.link(j)
+	pause := 8 * j.Cost.StateBytes / rate
+	left := float64(int64(j.Cost.Steps)-j.stepsBetween(Cursor{}, j.Reached)) * j.Timing.Step().Seconds()
+	return pause <= 1 || j.Timing.Step() == 0 || together(workers) == len(workers) || left*(1-float64(len(j.Members))/float64(len(workers))) > pause
+}
+
+// grow invites workers to a running job: up to its share if fair is set, which other jobs may have to
+// give up, and otherwise all that are free and make it faster. It withdraws invitations that it no longer needs.
+func (p *planner) grow(j *Job, fair bool) {
+	have := len(p.owned[j.ID])
+	most := min(j.maxMembers(), p.allowed(j))
+	if fair {
+		most = min(j.maxMembers(), p.share[j.ID])
+	}
+	if more := have < most && (fair || len(p.owned[""]) > 0); !more && (fair || len(j.Invited) == 0) {
+		return
+	}
+	members, guests := p.membersAndGuests(j)
+	from := slices.Concat(members, slices.DeleteFunc(guests, func(w Worker) bool { return w.Connected && !p.usable(j, w) }), p.free(j))
+	from = from[:min(len(from), max(p.allowed(j), len(members)))]
+	if fair {
+		from = append(from, p.preemptible(j, len(from))...)
+	}
+	others := slices.DeleteFunc(from[len(members):], func(w Worker) bool { return p.straggles(j, members, w) })
+	chosen := p.fit(j, members, others, max(most, len(members)))
+	chosen = p.fit(j, members, others, p.useful(j, chosen, len(members)))
+	p.take(j, chosen)
+	p.keep(j, chosen)
+}
+
+// straggles reports whether w is known to be so slow that the members are faster without it.
+func (p *planner) straggles(j *Job, members []Worker, w Worker) bool {
+	return w.Pace.Job == j.ID && !slices.ContainsFunc(p.withoutStragglers(j, append(slices.Clone(members), w)), func(q Worker) bool { return q.ID == w.ID })
+}
+
+// membersAndGuests returns the workers that j has reserved: its members, and the others, which are invited.
+// Both are sorted by speed, but guests that are ready come first.
+func (p *planner) membersAndGuests(j *Job) (members, guests []Worker) {
+	list := j.Members
+	if op := p.started[j.ID]; op != nil {
+		list = op.Members
+	} else if !j.Phase.Holds() {
+		list = nil
+	}
+	is := make(map[string]bool, len(list))
+	for _, m := range list {
+		is[m.Worker] = true
+	}
+	members, guests = split(p.workersOf(j), func(w Worker) bool { return is[w.ID] })
+	prepared, others := split(guests, func(w Worker) bool { return ready(j, w) })
+	return members, append(prepared, others...)
+}
+
+// keep invites those of the workers that are not members of j, and withdraws all other invitations.
+func (p *planner) keep(j *Job, workers []Worker) {
+	_, guests := p.membersAndGuests(j)
+	for _, w := range guests {
+		p.reserve(w, nil)
+	}
+	for _, w := range workers {
+		p.reserve(w, j)
+		p.activate(j)
+	}
+}
+
+// invite decides on the invitations of j if they have changed. It follows all decisions to start, because a
+// worker must have left its job before another invites it.
+func (p *planner) invite(j *Job) {
+	if len(j.Invited) == 0 && len(p.owned[j.ID]) == 0 {
+		return
+	}
+	_, guests := p.membersAndGuests(j)
+	op, changed := &Invite{Job: j.ID}, false
+	for _, w := range guests {
+		i := invitation(j, w)
+		if i == nil {
+			i, changed = &Invitation{Worker: w.ID, Incarnation: w.Incarnation, At: p.now.UTC().Round(0), Busy: p.leaving[w.ID]}, true
+		}
+		op.Workers = append(op.Workers, *i)
+	}
+	left := slices.DeleteFunc(slices.Clone(j.Invited), func(i Invitation) bool { return p.placed[i.Worker] })
+	if !changed && len(left) == len(guests) {
+		return
+	}
+	reason := "nobody"
+	if len(guests) > 0 {
+		reason = names(guests)
+	}
+	p.decisions = append(p.decisions, Decision{j.ID, reason, op})
+}

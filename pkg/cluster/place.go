@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// place decides on a job that has no intact generation.
+func (p *planner) place(j *Job) {
+	fault := ""
+	if j.Phase == Running {
+		fault = p.fault(j)
+	}
+	if !p.due(j) {
+		return
+	}
+	if w := p.handingOver(j); w != "" {
+		p.hold(j, "", "waiting for "+w+", which stops, to hand over the state")
+		return
+	}
+	all, out := p.candidates(j), p.suspects(j)
+	kept := slices.DeleteFunc(slices.Clone(all), func(w Worker) bool { return slices.Contains(out, w.ID) })
+	offer := p.offer(j, kept, len(out))
+	if len(out) > 0 && p.fit(j, nil, offer, 0) == nil {
+		offer, out = p.offer(j, all, 0), nil // better with a suspect than not at all
+	}
+	chosen, reason := p.choose(j, offer)
+	if chosen == nil && len(out)+len(j.Suspended) > 0 { // better with those that must stay out than not at all
+		p.lenient = true
+		if all := p.candidates(j); len(all) > len(kept) || len(all) >= j.maxMembers() {
+			chosen, _ = p.choose(j, p.permitted(j, all))
+			out = slices.DeleteFunc(out, func(id string) bool { return slices.ContainsFunc(chosen, func(w Worker) bool { return w.ID == id }) })
+		}
+		p.lenient = false
+	}
+	if chosen == nil && p.unrecoverable(j) {
+		p.giveUp(j)
+		return
+	}
+	switch chosen, reason = p.prioritize(j, chosen, reason); {
+	case chosen != nil:
+		p.launch(j, chosen, out, fault, reason)
+	case len(offer) >= p.need(j) && p.rewinds(j):
+		p.decisions = append(p.decisions, Decision{j.ID, "continues " + j.remaining(), &Rewind{Job: j.ID, Generation: j.Generation}})
+	default:
+		p.keep(j, nil)
+		p.hold(j, fault, reason)
+	}
+}
+
+// launch gives j the chosen workers: as members, or by invitation.
+func (p *planner) launch(j *Job, chosen []Worker, suspend []string, fault, reason string) {
+	p.take(j, chosen)
+	if members := p.starters(j, chosen); members != nil {
+		p.start(j, members, suspend, cmp.Or(fault, reason))
+	} else {
+		late, _ := split(chosen, func(w Worker) bool { return p.finishing(j, w) })
+		p.hold(j, fault, "waiting for "+names(late)+" to finish a step of another job")
+	}
+	p.keep(j, chosen)
+}
+
+// offer returns those of the available workers that j may have, and others that jobs lend it. As
+// many as are out for a while need no replacement.
+func (p *planner) offer(j *Job, available []Worker, out int) []Worker {
+	from := slices.Clone(p.permitted(j, available))
+	return append(from, p.preemptible(j, len(from)+out)...)
+}
+
+// hold records why a job cannot run now, unless the job's reason says so already.
+func (p *planner) hold(j *Job, fault, reason string) {
+	if fault != "" {
+		reason += " (" + fault + ")"
+	} else if rest, ok := strings.CutPrefix(j.Reason, reason); ok && (rest == "" || strings.HasPrefix(rest, " (")) && j.Phase != Running {
+		return // recorded already, with the fault that led to it
+	}
+	p.decisions = append(p.decisions, Decision{j.ID, reason, &Hold{Job: j.ID, Generation: j.Generation, Reason: reason}})
+}
+
+// start decides on the next generation, and returns it. Members that are left out become free.
+func (p *planner) start(j *Job, chosen []Worker, suspend []string, reason string) *Start {
+	members, _ := p.membersAndGuests(j)
+	for _, w := range members {
+		p.reserve(w, nil)
+	}
+	p.activate(j)
+	chosen = ringOrder(chosen)
+	last := j.Generation
+	for _, w := range chosen {
+		last = max(last, w.Joined[j.Key])
+	}
+	op := &Start{Job: j.ID, Generation: last + 1, Edition: p.edition, Reason: reason, Suspend: suspend, Restore: p.restores(j, chosen), Orderly: p.sound[j.ID]}
+	if op.Restore {
+		op.Reason += "; fetches the copy of the checkpoint at " + j.Floor().Cursor.String()
+	}
+	if len(suspend) > 0 {
+		pause := suspension
+		for _, w := range suspend {
+			pause = max(pause, p.pause(j, w))
+		}
+		op.SuspendUntil = p.now.Add(pause)
+		op.Reason += fmt.Sprintf(", without %s for %s: its neighbours could not exchange data with it", strings.Join(suspend, ", "), pause)
+	}
+	for _, m := range j.Members {
+		if _, ok := p.alive[m.Worker]; !ok {
+			op.Lost = append(op.Lost, m.Worker)
+		}
+	}
+	for i, lanes := range assignLanes(j, chosen) {
+		w := chosen[i]
+		p.reserve(w, j)
+		p.placed[w.ID] = true
+		op.Members = append(op.Members, Member{Worker: w.ID, Incarnation: w.Incarnation, Address: w.Address, Lanes: lanes})
+	}
+	p.started[j.ID], p.decisions = op, append(p.decisions, Decision{j.ID, op.Reason, op})
+	return op
+}

@@ -1,0 +1,206 @@
+package cluster
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+)
+
+// similarSpeed is the fraction of a worker's speed down to which others count as equally fast.
+// Measurements of equal machines differ by less.
+const similarSpeed = 0.8
+
+// pool tracks which job has reserved which worker, as a member or by an invitation, during one call of Plan.
+type pool struct {
+	alive    map[string]Worker
+	ranked   []Worker                   // all that are alive, fastest first
+	rank     map[string]int             // worker -> its index in ranked
+	machines int                        // counts the machines of those workers
+	owner    map[string]*Job            // worker -> the job that has reserved it
+	owned    map[string][]int           // job -> the ranks of its workers, ascending; "" has the free ones
+	holders  map[string]map[string]bool // key of a job -> the workers that have a state of it; see holding
+	active   map[string]bool            // jobs whose workers count for their owner; see activate
+	busy     map[string]int             // user -> the workers of their active jobs
+}
+
+// newPool returns a pool in which all workers are free. It owns the slice.
+func newPool(workers []Worker) pool {
+	p := pool{
+		alive: make(map[string]Worker, len(workers)), rank: make(map[string]int, len(workers)), owner: make(map[string]*Job, len(workers)),
+		owned: map[string][]int{}, active: map[string]bool{}, busy: map[string]int{},
+	}
+	p.ranked, p.machines = fastestFirst(workers)
+	for i, w := range p.ranked {
+		p.alive[w.ID], p.rank[w.ID] = w, i
+	}
+	return p
+}
+
+// fastestFirst sorts workers by speed, and counts their machines. Those of similar speed are sorted by machine,
+// so that a small job stays on one, and then by id. All workers of a machine get the highest speed that one of
+// them has measured, because they disturb each other's measurements.
+func fastestFirst(workers []Worker) (sorted []Worker, machines int) {
+	type host struct {
+		first string
+		speed float64
+	}
+	type entry struct {
+		*Worker
+		*host
+		total float64
+	}
+	hosts, entries := map[string]*host{}, make([]entry, len(workers))
+	for i, w := range workers {
+		h := hosts[machine(w)]
+		if h == nil {
+			h = &host{first: w.ID}
+			hosts[machine(w)] = h
+		}
+		h.first, h.speed = min(h.first, w.ID), max(h.speed, w.Speed)
+		entries[i] = entry{Worker: &workers[i], host: h}
+	}
+	for i, e := range entries {
+		e.Speed = cmp.Or(e.speed, cost.TypicalSpeed)
+		entries[i].total = e.Speed * float64(max(e.Threads, 1))
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(b.total, a.total) })
+	for i := 1; i < len(entries); i++ {
+		if before := entries[i-1].total; entries[i].total >= similarSpeed*before {
+			entries[i].total = before
+		}
+	}
+	slices.SortFunc(entries, func(a, b entry) int {
+		return cmp.Or(cmp.Compare(b.total, a.total), strings.Compare(a.first, b.first), strings.Compare(a.ID, b.ID))
+	})
+	sorted = make([]Worker, len(entries))
+	for i, e := range entries {
+		sorted[i] = *e.Worker
+	}
+	return sorted, len(hosts)
+}
+
+// machine is like host, but has one name for all loopback addresses.
+func machine(w Worker) string {
+	name := host(w)
+	if name == "[::1]" {
+		return "localhost"
+	}
+	if strings.HasPrefix(name, "127.") {
+		if _, err := netip.ParseAddr(name); err == nil {
+			return "localhost"
+		}
+	}
+	return name
+}
+
+// enroll reserves the members and the invited workers of the jobs. All other workers are free.
+func (p *pool) enroll(jobs []*Job) {
+	for _, j := range jobs {
+		for _, m := range j.Members {
+			if j.Phase.Holds() {
+				p.owner[m.Worker] = j
+			}
+		}
+		for _, i := range j.Invited {
+			if p.alive[i.Worker].Incarnation == i.Incarnation {
+				p.owner[i.Worker] = j
+			}
+		}
+	}
+	for rank, w := range p.ranked {
+		id := idOrNone(p.owner[w.ID])
+		p.owned[id] = append(p.owned[id], rank)
+	}
+	for _, j := range jobs {
+		if j.Phase == Running || len(j.Invited) > 0 {
+			p.activate(j)
+		}
+	}
+}
+
+func idOrNone(j *Job) string {
+	if j == nil {
+		return ""
+	}
+	return j.ID
+}
+
+// activate lets the workers of j count for its owner. Those that a job only waits with do not.
+func (p *pool) activate(j *Job) {
+	if !p.active[j.ID] {
+		p.active[j.ID] = true
+		p.busy[j.Owner] += len(p.owned[j.ID])
+	}
+}
+
+// reserve gives a worker to a job, or frees it if j is nil.
+func (p *pool) reserve(w Worker, j *Job) {
+	old, rank := p.owner[w.ID], p.rank[w.ID]
+	if old == j {
+		return
+	}
+	from, to := idOrNone(old), idOrNone(j)
+	i, _ := slices.BinarySearch(p.owned[from], rank)
+	p.owned[from] = slices.Delete(p.owned[from], i, i+1)
+	i, _ = slices.BinarySearch(p.owned[to], rank)
+	p.owned[to], p.owner[w.ID] = slices.Insert(p.owned[to], i, rank), j
+	if p.active[from] {
+		p.busy[old.Owner]--
+	}
+	if p.active[to] {
+		p.busy[j.Owner]++
+	}
+}
+
+// workersOf returns the workers that a job has reserved, fastest first.
+func (p *pool) workersOf(j *Job) []Worker {
+	out := make([]Worker, len(p.owned[j.ID]))
+	for i, rank := range p.owned[j.ID] {
+		out[i] = p.ranked[rank]
+	}
+	return out
+}
+
+// holding returns the set of workers that have any state of j.
+func (p *pool) holding(j *Job) map[string]bool {
+	if p.holders == nil {
+		p.holders = map[string]map[string]bool{}
+		for _, w := range p.ranked {
+			for key := range w.Held {
+				if p.holders[key] == nil {
+					p.holders[key] = map[string]bool{}
+				}
+				p.holders[key][w.ID] = true
+			}
+		}
+	}
+	return p.holders[j.Key]
+}
+
+// byRank compares workers by speed, the fastest first.
+func (p *pool) byRank(a, b Worker) int { return cmp.Compare(p.rank[a.ID], p.rank[b.ID]) }
+
+// split returns the workers for which f is true, and the others.
+func split(workers []Worker, f func(Worker) bool) (yes, no []Worker) {
+	for _, w := range workers {
+		if f(w) {
+			yes = append(yes, w)
+		} else {
+			no = append(no, w)
+		}
+	}
+	return yes, no
+}
+
+// names lists the ids of workers in alphabetical order.
+func names(workers []Worker) string {
+	ids := make([]string, len(workers))
+	for i, w := range workers {
+		ids[i] = w.ID
+	}
+	slices.Sort(ids)
+	return strings.Join(ids, ", ")
+}

@@ -1,0 +1,57 @@
+package cluster
+
+import "slices"
+
+// State.reserved finds the job of a worker without a search through all jobs.
+
+// reservations calls f with each worker that j has reserved. j may be nil.
+func (j *Job) reservations(f func(worker string)) {
+	if j == nil {
+		return
+	}
+	if j.Phase.Holds() {
+		for _, m := range j.Members {
+			f(m.Worker)
+		}
+	}
+	for _, i := range j.Invited {
+		f(i.Worker)
+	}
+}
+
+// put adds a job, or replaces the one with its id.
+func (s *State) put(j *Job) {
+	old := s.jobs[j.ID]
+	s.jobs[j.ID] = j
+	if old != nil && old.Phase == j.Phase && same(old.Members, j.Members) && same(old.Invited, j.Invited) {
+		return
+	}
+	old.reservations(func(worker string) { delete(s.reserved, worker) })
+	j.reservations(func(worker string) { s.reserved[worker] = j.ID })
+}
+
+// same reports whether two slices are the same piece of memory.
+func same[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
+
+// memberOf returns the running or waiting job of which a worker is a member, or nil.
+func (s *State) memberOf(worker string) *Job {
+	if j := s.jobs[s.reserved[worker]]; j != nil && j.Invitation(worker) == nil {
+		return j
+	}
+	return nil
+}
+
+// unreserve takes workers from the other jobs that have invited them or wait with them.
+func (s *State) unreserve(job string, workers map[string]bool) {
+	for worker := range workers {
+		old := s.jobs[s.reserved[worker]]
+		if old == nil || old.ID == job {
+			continue
+		}
+		j := *old
+		if j.uninvite(workers); j.Phase == Waiting {
+			j.Members = slices.DeleteFunc(slices.Clone(old.Members), func(m Member) bool { return workers[m.Worker] })
+		}
+		s.put(&j)
+	}
+}

@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+)
+
+// What the workers of a scenario do by themselves.
+
+// answer lets some workers answer their invitations. Those that have none forget their answer.
+func (s *script) answer(prepared func(worker string) bool) {
+	for id, w := range s.workers {
+		j := s.state.jobs[s.state.reserved[id]]
+		if j == nil || invitation(j, w) == nil {
+			w.Ready = ""
+		} else if w.Ready != j.Key && prepared(id) {
+			w.Ready, w.ReadyAt = j.Key, s.now
+		}
+		s.workers[id] = w
+	}
+}
+
+// firstSteps lets intact generations that have not yet made progress make a step.
+func (s *script) firstSteps() {
+	p := newPlanner(s.state, s.view())
+	for _, j := range s.state.Jobs() {
+		if j.Phase != Running || j.Attempts == 0 || s.manual[j.ID] || p.fault(j) != "" {
+			continue
+		}
+		if _, err := s.apply(&Progress{Job: j.ID, Generation: j.Generation, Cursor: Cursor{j.Reached.Epoch, j.Reached.Step + 1}}); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+}
+
+// scriptCost returns the cost that the line "submit" gives. Each thread but the first needs 10 MB.
+func scriptCost(f []string) (c cost.Job) {
+	if !slices.ContainsFunc([]string{"work", "lane"}, func(key string) bool { return word(f, key) != "" }) {
+		return c
+	}
+	work, lane := float64(option(f, "work", 0))*1e9, float64(option(f, "lane", 0))*1e6
+	c = cost.Job{Lanes: option(f, "lanes", 8), Steps: 300, Forward: work / 3, Backward: work * 2 / 3, Bytes: float64(option(f, "bytes", 0)) * 1e6}
+	c.StateBytes = 3 * c.Bytes
+	if lane > 0 {
+		c.Memory = cost.NewMemory(c.Lanes, func(lanes int) float64 { return float64(lanes) * lane }, 10e6)
+	}
+	return c
+}

@@ -1,0 +1,242 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+)
+
+// How many workers make a job faster.
+//
+// Package cost estimates the time of a step. Its link rate is the one that the job has measured, or else the
+// highest that other jobs have, or else assumedLink. A job that keeps workers free cannot notice that its
+// links are faster than that, so now and then it counts on fastLink, grows, measures, and shrinks again if it must.
+
+const (
+	assumedLink = 1e9 // bits per second
+	fastLink    = 100e9
+	slowestLink = 1e4
+	linkLatency = 100 * time.Microsecond
+	// shortStep is the time of a step, in seconds, below which a job takes all workers that it may have. Estimates
+	// are poor there. It gives workers up only if steps take twice as long.
+	shortStep = 0.25
+	// minScaling is the exponent by which the speed must grow with the number of workers: 7 % for twice as many.
+	minScaling = 0.1
+	// minShrinkSpeedup is the speed-up that is worth giving workers up for.
+	minShrinkSpeedup = 1.1
+	// minWaiting is the fraction of a step for which the members must wait before that shows the link rate.
+	minWaiting = 0.15
+	// A job counts on fastLink when it has run for assumptionTTL without a measured link rate, or its own is
+	// older than linkTTL. That of other jobs counts for clusterLinkTTL.
+	assumptionTTL  = 5 * time.Minute
+	linkTTL        = time.Hour
+	clusterLinkTTL = 24 * time.Hour
+	// minLinkBytes is the size of the smallest all-reduce that tells other jobs more about rate than about latency.
+	minLinkBytes = 1 << 20
+)
+
+// Calibration corrects the estimates of a job's cost by what its members have measured.
+type Calibration struct {
+	// Compute is the measured computing time divided by the estimated one; 0 if unknown.
+	Compute float64 `json:"compute,omitempty"`
+	// BitsPerSecond is the link rate that explains how long they waited at LinkAt; 0 if unknown.
+	BitsPerSecond float64   `json:"bits_per_second,omitempty"`
+	LinkAt        time.Time `json:"link_at,omitzero"`
+	// At is the time of the last change.
+	At time.Time `json:"at,omitzero"`
+}
+
+// Calibrate replaces the Calibration of a job.
+type Calibrate struct {
+	Job         string      `json:"job"`
+	Calibration Calibration `json:"calibration"`
+}
+
+func (*Calibrate) kind() string { return "calibrate" }
+
+func (o *Calibrate) apply(s *State, _ Command) (string, error) {
+	return s.change(o.Job, func(j *Job) error {
+		j.Calibration = o.Calibration
+		return nil
+	})
+}
+
+// knowsLink reports whether j has measured a link rate that still counts. The time is long enough that
+// measuring again costs the job little.
+func (p *planner) knowsLink(j *Job) bool {
+	c := j.Calibration
+	return c.BitsPerSecond > 0 && p.since(c.LinkAt).Seconds() < max(j.atLeast(linkTTL, 50).Seconds(), 50*8*j.Cost.StateBytes/c.BitsPerSecond)
+}
+
+// link returns the link rate on which j counts, and where that comes from.
+func (p *planner) link(j *Job) (bitsPerSecond float64, source string) {
+	switch {
+	case p.knowsLink(j):
+		return j.Calibration.BitsPerSecond, "measured"
+	case !j.StartedAt.IsZero() && p.since(j.StartedAt) >= j.atLeast(assumptionTTL, 10):
+		return fastLink, "assumed"
+	case p.clusterLink > 0:
+		return p.clusterLink, "measured by other jobs"
+	}
+	return assumedLink, "assumed"
+}
+
+// highestLink returns the highest link rate that jobs have measured lately, or 0. All errors of such a
+// measurement make it too low.
+func (p *planner) highestLink(jobs []*Job) (rate float64) {
+	for _, j := range jobs {
+		if c := j.Calibration; c.BitsPerSecond > rate && j.Cost.Bytes >= minLinkBytes && p.since(c.LinkAt) < clusterLinkTTL {
+			rate = c.BitsPerSecond
+		}
+	}
+	return rate
+}
+
+// together returns how many of the first workers are on one machine.
+func together(workers []Worker) int {
+	if n := slices.IndexFunc(workers, func(w Worker) bool { return machine(w) != machine(workers[0]) }); n >= 0 {
+		return n
+	}
+	return len(workers)
+}
+
+// estimate returns the step of j on some workers, if they compute a number of times as long as their speed
+// suggests. It divides the work evenly, so that a job keeps workers that only the loss of one has made uneven.
+func estimate(j *Job, workers []Worker, slowdown, bitsPerSecond float64) cost.Step {
+	model, each := j.Cost, make([]cost.Worker, len(workers))
+	model.Lanes = (j.Lanes + len(workers) - 1) / len(workers) * len(workers)
+	for i, w := range workers {
+		each[i] = cost.Worker{Speed: w.Speed / cmp.Or(slowdown, 1), Threads: w.Threads}
+	}
+	if together(workers) == len(workers) {
+		return model.Step(each, cost.Link{})
+	}
+	return model.Step(each, cost.Link{BitsPerSecond: bitsPerSecond, Latency: linkLatency})
+}
+
+// seconds returns the best estimate of a step of j on some workers.
+func (p *planner) seconds(j *Job, workers []Worker) float64 {
+	rate, _ := p.link(j)
+	return estimate(j, workers, j.Calibration.Compute, rate).Seconds()
+}
+
+// useful returns how many of the first workers j should use, at least a number. It is all of them if they are
+// on one machine, if steps are short with all, or if the cost is unknown.
+func (p *planner) useful(j *Job, workers []Worker, least int) int {
+	local := together(workers)
+	if len(workers) <= least || local == len(workers) || p.seconds(j, workers) < shortStep {
+		return len(workers)
+	}
+	best, lowest := len(workers), math.Inf(1)
+	for n := max(least, 1); n <= len(workers); n++ {
+		relieves := n == 1 || (j.Lanes+n-1)/n < (j.Lanes+n-2)/(n-1) // the busiest worker has fewer lanes than with one less
+		if !relieves && n != least && n != local && n != len(workers) {
+			continue
+		}
+		if score := p.seconds(j, workers[:n]) * math.Pow(float64(n), minScaling); score < lowest {
+			best, lowest = n, score
+		}
+	}
+	return best
+}
+
+// most returns how many workers j can profit from, if it gets the fastest of all besides its own.
+func (p *planner) most(j *Job) int {
+	if p.machines <= 1 || j.Cost.Forward == 0 || len(j.Members) == j.maxMembers() && j.Phase == Running {
+		return j.maxMembers()
+	}
+	members, guests := p.membersAndGuests(j)
+	workers := append(slices.Clip(members), guests...)
+	for _, w := range p.ranked {
+		if len(workers) >= j.maxMembers() {
+			break
+		}
+		if p.owner[w.ID] != j {
+			workers = append(workers, w)
+		}
+	}
+	return min(p.useful(j, workers, max(len(members), p.need(j))), j.maxMembers())
+}
+
+// calibrate records what the members of j have measured if that differs from what it counts on. It reports
+// whether it did.
+func (p *planner) calibrate(j *Job, members []Worker) bool {
+	old := j.Calibration
+	if old.At.After(j.GenerationAt) && p.since(old.At) < time.Minute {
+		return false
+	}
+	last := slices.MinFunc(members, func(a, b Worker) int { // the others also wait for this one
+		return cmp.Compare(a.Network.Waiting.Seconds()/a.Network.Time.Seconds(), b.Network.Waiting.Seconds()/b.Network.Time.Seconds())
+	}).Network
+	if last.Steps <= 0 || last.Waiting < 0 || last.Waiting >= last.Time {
+		return false
+	}
+	step, wait := last.Time.Seconds()/float64(last.Steps), last.Waiting.Seconds()/float64(last.Steps)
+	c, plain := old, estimate(j, members, 1, fastLink)
+	c.Compute, c.At = (step-wait)/(plain.Compute+plain.Update), p.now.UTC().Round(0)
+	if together(members) < len(members) {
+		rate := explain(j, members, c.Compute, wait)
+		if counted, _ := p.link(j); wait >= minWaiting*step || rate > counted && !p.knowsLink(j) {
+			c.BitsPerSecond, c.LinkAt = rate, c.At
+		}
+	}
+	differs := func(a, b float64) bool { return max(a, b) > minRebalanceSpeedup*min(a, b) }
+	renewed := c.LinkAt != old.LinkAt && (old.LinkAt.Before(j.GenerationAt) || p.since(old.LinkAt) >= linkTTL/2)
+	if !differs(c.Compute, cmp.Or(old.Compute, 1)) && !differs(c.BitsPerSecond, old.BitsPerSecond) && !renewed {
+		return false
+	}
+	reason := fmt.Sprintf("it computes %.3g times as long as estimated", c.Compute)
+	if c.LinkAt != old.LinkAt {
+		reason += ", and its links reach " + bitRate(c.BitsPerSecond)
+	}
+	p.decisions = append(p.decisions, Decision{j.ID, reason, &Calibrate{j.ID, c}})
+	return true
+}
+
+// explain returns the link rate at which the members of j wait for some seconds per step.
+func explain(j *Job, members []Worker, slowdown, wait float64) float64 {
+	low, high := float64(slowestLink), float64(fastLink)
+	for range 12 {
+		if middle := math.Sqrt(low * high); estimate(j, members, slowdown, middle).Wait > wait {
+			low = middle
+		} else {
+			high = middle
+		}
+	}
+	return high
+}
+
+// resize corrects the estimates of a running job by its measurements, and lets workers leave if it is faster
+// without them.
+func (p *planner) resize(j *Job) {
+	if p.machines <= 1 || j.Cost.Forward == 0 || !p.rested(j, rebalanceAfter) || p.measured(j) == nil {
+		return
+	}
+	members, _ := p.membersAndGuests(j)
+	if p.calibrate(j, members) || !p.knowsLink(j) || j.Calibration.LinkAt.Before(j.GenerationAt) {
+		return
+	}
+	kept := members[:p.useful(j, members, p.need(j))]
+	with, without := p.seconds(j, members), p.seconds(j, kept)
+	if with >= max(2*shortStep, minShrinkSpeedup*without) && p.suffice(j, kept) {
+		p.start(j, kept, nil, fmt.Sprintf("the job is faster without %s: %s", names(members[len(kept):]), p.compare(j, members, kept)))
+	}
+}
+
+// compare says how long a step of j takes on two sets of workers.
+func (p *planner) compare(j *Job, a, b []Worker) string {
+	rate, source := p.link(j)
+	return fmt.Sprintf("a step takes about %.3g s on %s and %.3g s on %d, with links of %s (%s)",
+		p.seconds(j, a), count(len(a), "worker"), p.seconds(j, b), len(b), bitRate(rate), source)
+}
+
+func bitRate(bitsPerSecond float64) string {
+	if bitsPerSecond >= 995e6 {
+		return fmt.Sprintf("%.3g Gbit/s", bitsPerSecond/1e9)
+	}
+	return fmt.Sprintf("%.3g Mbit/s", bitsPerSecond/1e6)
+}

@@ -1,0 +1,168 @@
+package coordinator
+
+import (
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// place is what the replicated state says that a process of a worker should do.
+type place struct {
+	job         *cluster.Job // nil if the worker should be idle
+	incarnation string
+	invited     bool
+}
+
+// sendOrders sends every worker the assignments, invitations and releases that it has not received.
+func (l *leader) sendOrders() {
+	jobs, deleted := l.c.fsm.jobs(), l.c.fsm.deleted()
+	places, byKey := map[string]place{}, make(map[string]*cluster.Job, len(jobs))
+	for _, j := range jobs {
+		byKey[j.Key] = j
+		for _, m := range j.Members {
+			if j.Phase == cluster.Running {
+				places[m.Worker] = place{j, m.Incarnation, false}
+			}
+		}
+		for _, i := range j.Invited {
+			places[i.Worker] = place{j, i.Incarnation, true}
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.cleanLocked(deleted)
+	for id, s := range l.sessions {
+		if !s.connected || s.leaving {
+			continue
+		}
+		want := places[id]
+		if want.incarnation != s.hello.Incarnation {
+			want = place{} // it restarted, so the scheduler must decide first
+		}
+		s.orderLocked(want, byKey)
+		s.deleteLocked(byKey, deleted)
+	}
+}
+
+// cleanLocked lets some worker delete what is left of newly deleted jobs if no connected one has files
+// of them: there may be copies of their checkpoints.
+func (l *leader) cleanLocked(deleted []string) {
+	if len(deleted) == 0 || deleted[len(deleted)-1] == l.cleaned {
+		return
+	}
+	var sampleWorkers *session
+	for _, s := range l.sessions {
+		if s.connected && !s.leaving {
+			sampleWorkers = s
+		}
+	}
+	if sampleWorkers == nil {
+		return
+	}
+	for _, key := range deleted[slices.Index(deleted, l.cleaned)+1:] {
+		l.cleaned = key
+		has := false
+		for _, s := range l.sessions {
+			_, held := s.held[key]
+			has = has || held && s.connected && !s.leaving
+		}
+		if !has {
+			sampleWorkers.held[key] = cluster.Cursor{}
+		}
+	}
+}
+
+// deleteLocked makes the worker delete its files of deleted jobs.
+func (s *session) deleteLocked(jobs map[string]*cluster.Job, deleted []string) {
+	for key := range s.held {
+		if jobs[key] != nil || !slices.Contains(deleted, key) || len(s.out) > queueLength/2 {
+			continue
+		}
+		delete(s.held, key)
+		delete(s.saved, key)
+		s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Release{Release: &pb.Release{
+			JobId: key, Generation: math.MaxUint64, Reason: "the job was deleted", Deleted: true,
+		}}})
+	}
+}
+
+// orderLocked assigns or invites the worker to the job of its place, and releases it from other jobs.
+func (s *session) orderLocked(want place, jobs map[string]*cluster.Job) {
+	for _, key := range slices.Sorted(maps.Keys(s.assigned)) {
+		j := jobs[key]
+		if j != nil && (j == want.job || want.job == nil && s.keepsLocked(j)) || len(s.out) > queueLength/2 {
+			continue
+		}
+		delete(s.assigned, key)
+		s.releaseLocked(key, j)
+	}
+	j := want.job
+	if j == nil {
+		return
+	}
+	if want.invited { // workers cannot answer invitations yet: they prepare the job as members
+		s.ready = j.Key
+		return
+	}
+	generation, known := s.assigned[j.Key]
+	if want.invited && s.invited == j.Key || !want.invited && known && generation == j.Generation {
+		return
+	}
+	a := toAssignment(j)
+	if s.assigned[j.Key] = j.Generation; want.invited {
+		s.invited, a.Invited, a.Orderly, a.Restore = j.Key, true, false, false
+	} else {
+		s.invited, s.ready = "", ""
+	}
+	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Assignment{Assignment: a}})
+}
+
+// keepsLocked reports whether an idle worker stays with j. A waiting job may need the state that the worker
+// holds, and so may a job that is about to get a new generation.
+func (s *session) keepsLocked(j *cluster.Job) bool {
+	if j.Phase == cluster.Running {
+		return j.Member(s.hello.WorkerId) != nil
+	}
+	return !j.Phase.Ended() && s.invited != j.Key
+}
+
+// prepared records that a worker has answered an invitation. If that was withdrawn, even in an earlier
+// session, the worker gets a release.
+func (l *leader) prepared(s *session, key string) {
+	j, err := l.c.fsm.byKey(key)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, known := s.assigned[key]; !known {
+		s.assigned[key] = 0
+	}
+	if err == nil && j.Invitation(s.hello.WorkerId) != nil && s.ready != key {
+		s.ready, s.readyAt = key, l.c.conf.Faults.Now()
+	}
+	l.wake()
+}
+
+// releaseLocked takes the worker out of a job. The worker keeps only the states on its disk. Those are
+// what it reported in this session: its checkpoints in the job may have been on a disk that it lost.
+func (s *session) releaseLocked(key string, j *cluster.Job) {
+	release := &pb.Release{JobId: key, Generation: math.MaxUint64, Reason: "no such job"}
+	if j != nil {
+		delete(s.held, key)
+		release.Generation, release.Reason = j.Generation, "the job is "+string(j.Phase)
+		if j.Phase == cluster.Running {
+			release.Reason, release.Orderly = "the job continues without this worker", j.Orderly && s.invited != key
+		}
+		if at, ok := s.saved[key]; ok {
+			s.held[key] = at
+		}
+	}
+	if s.invited == key {
+		s.invited = ""
+	}
+	if s.ready == key {
+		s.ready = ""
+	}
+	s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Release{Release: release}})
+}

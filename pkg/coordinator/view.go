@@ -1,0 +1,79 @@
+package coordinator
+
+import (
+	"maps"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+const (
+	// maxSettleFactor limits how long a new leader waits for its workers while further ones arrive, as a
+	// multiple of WorkerTTL. Thousands of them take that long.
+	maxSettleFactor = 5
+	// A reported throughput or network counts for throughputTTL or for throughputSteps, whichever is longer.
+	// That is also how long a worker stays out of a job that it left because it was slow.
+	throughputTTL   = 5 * time.Minute
+	throughputSteps = 50
+)
+
+// view describes the live workers to cluster.Plan.
+func (l *leader) view(now time.Time) cluster.View {
+	jobs := l.c.fsm.jobs()
+	slow := map[string]time.Duration{} // job -> how long its measurements count, if longer than throughputTTL
+	for _, j := range jobs {
+		if ttl := throughputSteps * j.Timing.Step(); ttl > throughputTTL {
+			slow[j.ID] = ttl
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := cluster.View{Now: l.c.conf.Faults.Now(), Edition: buildinfo.Edition, KeepFor: l.c.conf.KeepFor, Workers: make([]cluster.Worker, 0, len(l.sessions))}
+	for id, s := range l.sessions {
+		if s.leaving && s.connected {
+			v.Draining = append(v.Draining, id)
+		}
+		if !s.alive(now, l.c.conf) {
+			continue
+		}
+		w := s.workerLocked()
+		if now.Sub(s.throughputAt) < max(throughputTTL, slow[s.throughput.Job]) {
+			w.Pace = s.throughput
+		}
+		if now.Sub(s.networkAt) < max(throughputTTL, slow[s.network.Job]) {
+			w.Network = s.network
+		}
+		v.Workers = append(v.Workers, w)
+	}
+	ttl, alone := l.c.conf.WorkerTTL, now.Sub(l.arrived) >= l.c.conf.ReconnectGrace
+	l.settled = l.settled || now.Sub(l.since) >= ttl && (alone || now.Sub(l.since) >= maxSettleFactor*ttl) || l.completeLocked(jobs)
+	v.Settled = l.settled
+	return v
+}
+
+// workerLocked describes the worker, without its measurements of a job.
+func (s *session) workerLocked() cluster.Worker {
+	return cluster.Worker{
+		ID: s.hello.WorkerId, Address: s.hello.Address, Incarnation: s.hello.Incarnation,
+		Connected: s.connected, Held: maps.Clone(s.held), Joined: maps.Clone(s.joined), Ready: s.ready, ReadyAt: s.readyAt,
+		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads),
+	}
+}
+
+// completeLocked reports whether every worker that a job has reserved is connected.
+func (l *leader) completeLocked(jobs []*cluster.Job) bool {
+	for _, j := range jobs {
+		for _, m := range j.Members {
+			if s := l.sessions[m.Worker]; j.Phase.Holds() && (s == nil || !s.connected) {
+				return false
+			}
+		}
+		for _, i := range j.Invited {
+			if s := l.sessions[i.Worker]; s == nil || !s.connected {
+				return false
+			}
+		}
+	}
+	return true
+}
