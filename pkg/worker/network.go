@@ -34,7 +34,7 @@ type network struct {
 	*generation
 	others []*pb.Member
 	took   map[string][]time.Duration // by worker, the last one last
-	past   []timeline.Totals          // at the last reports
+	past   []timeline.Totals          // at the ends of the last steps that were reported
 }
 
 // watchNetwork starts to measure the network. The caller must call stop, which waits for the end.
@@ -120,19 +120,22 @@ func spent(from, to timeline.Totals) (all, waiting time.Duration) {
 	return all, to.Time[timeline.Waiting] - from.Time[timeline.Waiting]
 }
 
-// waits reports whether the worker has mostly waited since the last report.
+// waits reports whether the worker has mostly waited since the last step that it reported.
 func (n *network) waits() bool {
 	all, waiting := spent(n.past[len(n.past)-1], n.times.Totals())
 	return waiting > all/2
 }
 
-// report tells the coordinator what was measured, unless the worker mostly did something else than
-// training.
+// report tells the coordinator what was measured in whole steps, unless the worker mostly did something else
+// than training. A step that has not ended is reported only if the worker has mostly waited in it.
 func (n *network) report() {
-	now := n.times.Totals()
-	from := n.past[0]
-	n.past = append(n.past, now)
-	n.past = n.past[max(0, len(n.past)-networkCovers):]
+	from, last, now := n.past[0], n.past[len(n.past)-1], n.times.LastStep()
+	if now.Steps > last.Steps {
+		n.past = append(n.past, now)
+		n.past = n.past[max(0, len(n.past)-networkCovers):]
+	} else if from, now = last, n.times.Totals(); !n.waits() {
+		return
+	}
 	all, waiting := spent(from, now)
 	if all < networkEvery*3/2 {
 		return

@@ -61,6 +61,31 @@ func TestNetworkIsMeasured(t *testing.T) {
 	})
 }
 
+// A report covers whole steps, however long they take.
+func TestNetworkCoversWholeSteps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &generation{
+			task: &task{job: "j"}, times: timeline.New(), outbox: session.NewOutbox(), assignment: &pb.Assignment{Generation: 3},
+			members: []*pb.Member{{WorkerId: "w1", Address: "a:1"}},
+		}
+		g.probe = func(context.Context, string) error { return nil }
+		g.outbox.Begin()
+		stop := g.watchNetwork(t.Context())
+		for step := range 3 {
+			g.times.Enter(timeline.Forward)
+			time.Sleep(9 * time.Minute)
+			g.times.Enter(timeline.Waiting)
+			if time.Sleep(time.Minute); step < 2 {
+				g.times.Stepped(1, 8)
+			}
+		}
+		stop()
+		if got := g.outbox.Next().GetNetwork(); got.GetSteps() != 2 || got.GetSeconds() != 1200 || got.GetWaitingSeconds() != 120 {
+			t.Errorf("got %v, want two steps of ten minutes, with one of waiting in each", got)
+		}
+	})
+}
+
 // Probes take a small share of a slow link, but the first ones show soon that it is slow.
 func TestProbesSpareSlowLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
