@@ -28,7 +28,7 @@ directory still has the jobs.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out := cmd.OutOrStdout()
-			err := withCluster(cmd.Context(), config, cmd.ErrOrStderr(), func(ctx context.Context, _ *client.Client, c *localcluster.Cluster) error {
+			err := withOpenCluster(cmd.Context(), config, cmd.ErrOrStderr(), func(ctx context.Context, _ *client.Client, c *localcluster.Cluster) error {
 				describe(out, c)
 				<-ctx.Done()
 				return ctx.Err()

@@ -5,14 +5,60 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// withCluster starts a cluster, calls do with it, and stops it.
-func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) (err error) {
+// memoryCheckEvery is the time between two looks for a job that the workers cannot hold.
+const memoryCheckEvery = 500 * time.Millisecond
+
+// withCluster starts a cluster for the jobs of this command, calls do with it, and stops it. No workers will be
+// added, so a job that waits for their memory ends the command.
+func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) error {
+	return withOpenCluster(ctx, config, warn, func(ctx context.Context, c *client.Client, cluster *localcluster.Cluster) error {
+		ctx, cancel := context.WithCancel(ctx)
+		var lack error
+		var checking sync.WaitGroup
+		checking.Go(func() {
+			lack = awaitLackOfMemory(ctx, c.Jobs)
+			cancel()
+		})
+		err := do(ctx, c, cluster)
+		cancel()
+		if checking.Wait(); err != nil && lack != nil {
+			return lack
+		}
+		return err
+	})
+}
+
+// awaitLackOfMemory returns an error as soon as a job waits for memory, or nil when ctx ends.
+func awaitLackOfMemory(ctx context.Context, list func(context.Context) ([]*pb.Job, error)) error {
+	tick := time.NewTicker(memoryCheckEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		jobs, _ := list(ctx) // the command's own calls report such errors
+		for _, j := range jobs {
+			if why, ok := strings.CutPrefix(j.GetReason(), scheduler.LacksMemory); ok {
+				return fmt.Errorf("too little memory: %s", why)
+			}
+		}
+	}
+}
+
+// withOpenCluster starts a cluster, calls do with it, and stops it.
+func withOpenCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) (err error) {
 	if config.Program, err = os.Executable(); err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
