@@ -186,23 +186,7 @@ func (s *script) do(f []string) {
 		}
 		op = o
 	case "up":
-		id, incarnation, _ := strings.Cut(f[1], "@")
-		w := Worker{ID: id, Address: id + ":1", Incarnation: incarnation + "i", Connected: true, Held: map[string]Cursor{}, Joined: map[string]uint64{}}
-		w.Memory, w.Threads, w.Speed = int64(option(f, "memory", 0))*1e6, option(f, "threads", 0), float64(option(f, "speed", 0))*1e9
-		for _, h := range f[2:] {
-			job, at, _ := strings.Cut(h, "=")
-			if job == "memory" || job == "threads" || job == "speed" {
-				continue
-			}
-			if job == "at" {
-				w.Address = at + ":" + id[1:]
-				continue
-			}
-			at, joined, _ := strings.Cut(at, "@")
-			w.Held[job] = parseCursor(s.t, at)
-			w.Joined[job], _ = strconv.ParseUint(joined, 10, 64)
-		}
-		s.workers[id] = w
+		s.up(f)
 	case "down":
 		for _, id := range f[1:] {
 			delete(s.workers, id)

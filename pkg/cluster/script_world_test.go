@@ -2,11 +2,34 @@ package cluster
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
 // What the workers of a scenario do by themselves.
+
+// up executes the line "up".
+func (s *script) up(f []string) {
+	id, incarnation, _ := strings.Cut(f[1], "@")
+	w := Worker{ID: id, Address: id + ":1", Incarnation: incarnation + "i", Connected: true, Held: map[string]Cursor{}, Joined: map[string]uint64{}}
+	w.Memory, w.Threads, w.Speed = int64(option(f, "memory", 0))*1e6, option(f, "threads", 0), float64(option(f, "speed", 0))*1e9
+	for _, h := range f[2:] {
+		job, at, _ := strings.Cut(h, "=")
+		if job == "memory" || job == "threads" || job == "speed" {
+			continue
+		}
+		if job == "at" {
+			w.Address = at + ":" + id[1:]
+			continue
+		}
+		at, joined, _ := strings.Cut(at, "@")
+		w.Held[job] = parseCursor(s.t, at)
+		w.Joined[job], _ = strconv.ParseUint(joined, 10, 64)
+	}
+	s.workers[id] = w
+}
 
 // answer lets some workers answer their invitations. Those that have none forget their answer.
 func (s *script) answer(prepared func(worker string) bool) {

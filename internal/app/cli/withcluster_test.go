@@ -16,7 +16,9 @@ func TestLocalJobDoesNotWaitForMemory(t *testing.T) {
 		await := func(reason string) error {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
-			return awaitLackOfMemory(ctx, func(context.Context) ([]*pb.Job, error) { return []*pb.Job{{Reason: "succeeded"}, {Reason: reason}}, nil })
+			return awaitLackOfMemory(ctx, func(context.Context) ([]*pb.Job, error) {
+				return []*pb.Job{{Reason: "succeeded"}, {Reason: reason}}, nil
+			})
 		}
 		if err := await("waiting for workers: 2 needed for the job's memory, 0 free, 2 alive"); err != nil {
 			t.Error(err)
