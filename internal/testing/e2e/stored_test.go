@@ -43,6 +43,13 @@ func TestReleasedDataOpens(t *testing.T) {
 					s.datasetsAndLimits(c)
 				})
 			}
+			if commit == "d163333" {
+				return
+			}
+			t.Run("models without job files", s.modelsAlone)
+			for name, source := range map[string]string{"search in the log": "c1", "search in the backup": "backup"} {
+				t.Run(name, func(t *testing.T) { s.clusterSearch(t, source) })
+			}
 		})
 	}
 }
@@ -93,6 +100,30 @@ func (s stored) models(t *testing.T) {
 		name := strings.TrimSuffix(filepath.Base(model), ".safetensors")
 		s.compare(t, "models/"+name+".json", lockstep(t, "predict", model, "--job", s.path("data/"+name+".yaml"), "--limit", "4", "--json"))
 	}
+}
+
+// modelsAlone uses an automatic model of a table, a forecaster and a LoRA model.
+func (s stored) modelsAlone(t *testing.T) {
+	for _, name := range []string{"alone/table", "alone/sales", "alone/words"} {
+		s.compare(t, name+".json", lockstep(t, "predict", s.path(name+".safetensors"), "--records", s.path(name+".csv"), "--json"))
+	}
+}
+
+// clusterSearch finishes the interrupted search, with the results of an uninterrupted one. It keeps the
+// trials that the release has finished.
+func (s stored) clusterSearch(t *testing.T, source string) {
+	c := stored{s.path("search")}.cluster(t, source)
+	at := "--coordinators=" + c.addresses[0]
+	if source == "backup" { // which has no data
+		lockstep(t, "submit", s.path("data/cluster-search.yaml"), "--upload", "always", at)
+	}
+	s.compare(t, "want/cluster-search.json", lockstep(t, "tune", "--attach", "ids-search-1", "--out", filepath.Join(t.TempDir(), "best.yaml"), "--json", at))
+	var trials string
+	for _, trial := range jsonValues(t, readFile(t, s.path("want/trials.json"))) {
+		trials += lockstep(t, "jobs", trial.(map[string]any)["id"].(string), "--json", at)
+	}
+	s.compare(t, "want/trials.json", trials)
+	lockstep(t, "download", "ids-search-1", "--out", filepath.Join(t.TempDir(), "model.safetensors"), at)
 }
 
 func (s stored) runs(t *testing.T) {

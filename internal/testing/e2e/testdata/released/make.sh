@@ -10,6 +10,8 @@
 #	c1/, w1/   data directories of a coordinator and a worker that were killed during a job
 #	backup     a backup of that cluster; snapshot/ is a coordinator that has restored it
 #	runs/      local runs
+#	alone/     from 0ec33f1 on: models that are used without a job file, with their predictions
+#	search/    from 0ec33f1 on: c1/, w1/ and backup of a cluster that was killed during a search
 #	want/      what the release printed about all these
 set -euo pipefail
 commit=$1 lockstep=$(realpath "$2") here=$(realpath "$(dirname "$0")")
@@ -21,12 +23,15 @@ work=/tmp/lockstep-released-$commit
 rm -rf "$work"
 mkdir -p "$work"/{data,models,want}
 trap 'jobs -p | xargs -r kill -9; rm -rf "$work"' EXIT
-git -C "$(git -C "$here" rev-parse --show-toplevel)" archive "$commit" 'examples/*.yaml' | tar -x -C "$work"
+released() { git -C "$(git -C "$here" rev-parse --show-toplevel)" archive "$commit" "$@"; }
+released 'examples/*.yaml' | tar -x -C "$work"
 cd "$work"
-export LOCKSTEP_RUNS=$work/runs
+export LOCKSTEP_RUNS=$work/runs LOCKSTEP_IMAGE_CACHE="" LOCKSTEP_CHECKPOINT_DIR=none
 
 # The first release has no uploads, datasets, runs, searches or backups.
 first() { [ "$commit" = c049d14 ]; }
+# The second has no automatic jobs, pretrained models or searches on a cluster.
+third() { ! first && [ "$commit" != d163333 ]; }
 
 awk 'BEGIN { print "area,city,age,rent"; split("Bern Basel Chur", city)
 	for (i = 0; i < 120; i++) { a = 20 + i*37%100; c = 1 + i%3; age = i*13%60
@@ -61,6 +66,27 @@ for i in $(seq 16); do
 	"$lockstep" sample models/idx.safetensors --job data/idx.yaml --grid 1x1 --seed "$i" --out "data/images/$((i % 2))/$i.png"
 done
 model images 'format: images, train: images, size: 4' '{conv2d: 2}, batch_norm, relu, flatten, {dense: 2}' cross_entropy
+
+# alone NAME RECORDS ARGUMENTS… trains a model and records its predictions for alone/NAME.csv, the first RECORDS of its table.
+alone() {
+	head -n "$(($2 + 1))" "data/$1.csv" >"alone/$1.csv"
+	"$lockstep" train "${@:3}" --workers 1 --threads 1 --runs none --out "alone/$1.safetensors"
+	"$lockstep" predict "alone/$1.safetensors" --records "alone/$1.csv" --json >"alone/$1.json"
+}
+if third; then
+	mkdir alone data/bert
+	alone table 8 data/table.csv --target rent
+	awk 'BEGIN { print "day,shop,sales"; for (i = 0; i < 168; i++) { d = int(i/2)
+		printf "2025-%02d-%02d,%s,%d\n", 1 + (d >= 31) + (d >= 59), 1 + d - 31*(d >= 31) - 28*(d >= 59), i%2 ? "north" : "south", 50 + 20*(i%2) + 5*(d%7) + i*7%5 } }' >data/sales.csv
+	alone sales 168 data/sales.csv --target sales --time day --by shop --horizon 3
+	released pkg/pretrained/testdata/bert/{config.json,model.safetensors} | tar -x -C data/bert --strip-components 4
+	jq -n '{normalizer: {type: "Lowercase"}, pre_tokenizer: {type: "BertPreTokenizer"}, added_tokens: [{id: 0, content: "[PAD]", special: true}],
+		post_processor: {type: "BertProcessing", cls: ["[CLS]", 2], sep: ["[SEP]", 3]},
+		model: {type: "WordPiece", unk_token: "[UNK]", continuing_subword_prefix: "##", max_input_chars_per_word: 100,
+			vocab: ("[PAD] [UNK] [CLS] [SEP] win prizes now ! see you at 0 1 2 3" / " " | with_entries({key: .value, value: .key}))}}' >data/bert/tokenizer.json
+	printf 'name: lora\ndata: {format: csv, train: words.csv, target: kind, columns: {text: text, kind: category}}\nmodel: {pretrained: bert, mode: lora, rank: 2}\noptimizer: {adam: {lr: 0.02}}\nepochs: 3\n' >data/lora.yaml
+	alone words 4 data/lora.yaml
+fi
 
 if ! first; then
 	echo 'search: {method: random, fields: {optimizer.adam.lr: {from: 0.001, to: 0.1, scale: log}}}' | cat data/table.yaml - >data/search.yaml
@@ -106,6 +132,27 @@ if ! first; then
 	coordinator snapshot
 	"$lockstep" cluster restore backup "${at[@]}"
 	kill $coordinator
+	wait
+fi
+
+if third; then
+	mkdir search
+	echo 'search: {method: random, trials: 4, seed: 1, fields: {optimizer.adam.lr: {from: 0.0001, to: 0.01, scale: log}}}' |
+		sed 's/^epochs: 3/epochs: 40/' data/ids.yaml - >data/cluster-search.yaml
+	"$lockstep" tune data/cluster-search.yaml --workers 1 --runs none --study search/study --out search/best --json |
+		jq '{best: (.best | {number, settings, result}), trials: [.trials[] | {number, settings, result}]}' >want/cluster-search.json
+	rm search/study search/best
+	coordinator search/c1
+	"$lockstep" worker --id w1 --listen 127.0.0.1:0 --coordinators "127.0.0.1:$port" --data-dir search/w1 --threads 1 &
+	worker=$!
+	kill -STOP $worker
+	"$lockstep" tune data/cluster-search.yaml --upload always --detach "${at[@]}"
+	until "$lockstep" jobs --json "${at[@]}" | jq -se 'flatten | (map(select(.state == "succeeded")) | length > 1) and any(.state == "running")' >/dev/null; do
+		kill -CONT $worker && sleep 0.005 && kill -STOP $worker
+	done
+	"$lockstep" jobs --json "${at[@]}" | jq -s 'flatten | .[] | select(.state == "succeeded") | {id, weights_sha256, ended_at}' >want/trials.json
+	"$lockstep" cluster backup search/backup "${at[@]}"
+	kill -9 $worker $coordinator
 	wait
 fi
 rm -f "$here/$commit.zip"
