@@ -6,6 +6,7 @@
 # The working directory must be on a file system that all nodes share. The model appears there as
 # lockstep-JOBID.safetensors. The folder lockstep-JOBID holds the coordinator's state, from which a
 # requeued job continues. Shortly before its time limit, the job saves its state and requeues itself.
+# If a node fails, the others go on; if it is the first, Slurm requeues the job.
 #
 # LOCKSTEP names the program if it is not in PATH, and PORT the first of the ports to use.
 #
@@ -13,6 +14,7 @@
 #SBATCH --exclusive
 #SBATCH --ntasks-per-node=1
 #SBATCH --mem=0
+#SBATCH --no-kill
 #SBATCH --requeue
 #SBATCH --open-mode=append
 #SBATCH --signal=B:USR1@180
