@@ -121,7 +121,7 @@ bench-photos: ## measure time and memory of training on 50,000 small and 5,000 l
 	go run ./bench/photos --lockstep dist/lockstep
 
 .PHONY: test-slurm
-test-slurm: ## train on Slurm, through two requeues (root; Debian: slurm-wlm, munge)
+test-slurm: ## train on Slurm, through two requeues and a failed node (root; Debian: slurm-wlm, munge)
 	.ci/slurm
 
 .PHONY: bench-page
