@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -217,7 +218,7 @@ func (o PredictOptions) predict(eng *tensor.Engine, net costmodel.Network, n net
 
 // newWork makes the trainer of the busiest worker, rank 0, with the records of its lanes.
 func (o PredictOptions) newWork(eng *tensor.Engine, n network, workers int) (*work, error) {
-	w := &work{records: o.GlobalBatch, localSteps: o.LocalSteps, clock: cpuTime}
+	w := &work{records: o.GlobalBatch, localSteps: o.LocalSteps, clock: machine.CPUTime}
 	if o.Threads > 1 {
 		begin := time.Now()
 		w.clock = func() time.Duration { return time.Since(begin) }

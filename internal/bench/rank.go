@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 )
 
@@ -77,14 +78,14 @@ func (r *benchRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 		if err := r.ring.SumInt32(ctx, together); err != nil { // wait for all ranks
 			return err
 		}
-		begin, cpu := time.Now(), cpuTime()
+		begin, cpu := time.Now(), machine.CPUTime()
 		if order == "tcp" {
 			err = r.bare.pass(n)
 		} else {
 			err = r.sum(ctx)
 		}
 		took := time.Since(begin)
-		cpu = cpuTime() - cpu
+		cpu = machine.CPUTime() - cpu
 		if err == nil && order == "check" {
 			err = r.check()
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
@@ -106,7 +107,7 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 		if err := ring.SumInt32(ctx, together); err != nil { // wait for all ranks
 			return err
 		}
-		begin, cpu, sent, before := time.Now(), cpuTime(), ring.Sent(), r.times.Totals().Time
+		begin, cpu, sent, before := time.Now(), machine.CPUTime(), ring.Sent(), r.times.Totals().Time
 		for range steps {
 			err := r.step()
 			if err == nil && r.gradients == noGradients {
@@ -116,7 +117,7 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 				return err
 			}
 		}
-		took, cpu, now := time.Since(begin), cpuTime()-cpu, r.times.Totals().Time
+		took, cpu, now := time.Since(begin), machine.CPUTime()-cpu, r.times.Totals().Time
 		of := func(p timeline.Phase) float64 { return (now[p] - before[p]).Seconds() }
 		fmt.Fprintln(r.out, took.Seconds(), cpu.Seconds(), of(timeline.Ring), of(timeline.Waiting), ring.Sent()-sent)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -125,7 +126,7 @@ func torchRate(p *peer, mode string, d time.Duration) (float64, error) {
 
 // rate returns the records per second of CPU time in a run of the stepper.
 func (s *stepper) rate(ctx context.Context, d time.Duration) (float64, error) {
-	start := cpuTime()
+	start := machine.CPUTime()
 	steps, err := s.run(ctx, 1, d)
-	return float64(steps*s.batch.Len()) / (cpuTime() - start).Seconds(), err
+	return float64(steps*s.batch.Len()) / (machine.CPUTime() - start).Seconds(), err
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
@@ -93,13 +94,13 @@ func BenchmarkStep(b *testing.B) {
 					b.Fatal(err)
 				}
 				b.ReportAllocs()
-				start := cpuTime()
+				start := machine.CPUTime()
 				for b.Loop() {
 					if _, err := s.run(b.Context(), 1, 0); err != nil {
 						b.Fatal(err)
 					}
 				}
-				b.ReportMetric(float64(n.batch)*float64(b.N)/(cpuTime()-start).Seconds(), "records/cpu-s")
+				b.ReportMetric(float64(n.batch)*float64(b.N)/(machine.CPUTime()-start).Seconds(), "records/cpu-s")
 			})
 		}
 	}

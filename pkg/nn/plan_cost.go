@@ -48,10 +48,13 @@ func (p *Plan) fill(v int, lengths map[string]float64) float64 {
 // nodeCost returns the operations per record of a layer's forward and backward pass.
 func (p *Plan) nodeCost(n *planNode, lengths map[string]float64) (forward, backward float64) {
 	fill := p.fill(n.in[0], lengths)
-	product := float64(2 * float64(n.each) * float64(n.MACs) * fill)
+	product := float64(cost.PerMultiplyAdd * float64(n.each) * float64(n.MACs) * fill)
 	elements := float64(cost.PerElement * float64(p.values[n.out].size) * p.fill(n.out, lengths))
 	gradients := 0.0 // matrix products in the backward pass
 	if slices.ContainsFunc(n.in, func(v int) bool { return p.values[p.values[v].root].grad }) {
+		gradients++
+	}
+	if n.factor > 0 {
 		gradients++
 	}
 	switch l := n.Layer.(type) {
@@ -60,13 +63,23 @@ func (p *Plan) nodeCost(n *planNode, lengths map[string]float64) (forward, backw
 			product = float64(product / 2)
 		}
 	case lora: // the weight is frozen, and the adapter small
-	default:
-		if n.factor > 0 {
-			gradients++
-		}
+		gradients = max(gradients-1, 0)
+	case conv:
+		product = float64(product * l.relativeCost())
 	}
 	passes := float64(p.nets[n.net].passes())
 	return float64(passes * (product + elements)), float64(passes * (float64(gradients*product) + elements))
+}
+
+// relativeCost returns the cost of a multiply-add, compared with one of a dense layer.
+func (l conv) relativeCost() float64 {
+	switch c := l.c; {
+	case c.Groups > 1 && c.Groups == c.InC: // depthwise: bound by memory
+		return 4
+	case c.KH == 3 && c.KW == 3 && c.StrideH == 1 && c.Groups == 1 && min(c.InC, c.OutC) >= 64 && c.W > 4: // Winograd's algorithm
+		return 0.5
+	}
+	return 1.2
 }
 
 // addParameterCost adds what depends on the parameters: gradients, all-reduce and update.

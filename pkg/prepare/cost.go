@@ -13,12 +13,16 @@ func (j *Job) Cost() cost.Job {
 	net := j.Plan.Cost(meanLengths(j.Train.Manifest))
 	steps, epochs := j.Length()
 	records := float64(j.Train.Manifest.Records) / float64(j.StepsPerEpoch()) // per step
+	cached := float64(records * net.Cached * j.uncached(len(j.Spec.Augment) == 0, float64(steps)/float64(j.StepsPerEpoch())))
 	c := cost.Job{
 		Lanes: j.Spec.Lanes, Steps: steps, LocalSteps: min(j.Plan.LocalSteps(), j.StepsPerEpoch()),
-		Forward:  records * (net.Forward + float64(net.Cached*j.uncached(len(j.Spec.Augment) == 0, float64(steps)/float64(j.StepsPerEpoch())))),
+		Forward: float64(records*net.Forward) + cached, Cached: cached,
 		Backward: float64(records*net.Backward) + float64(float64(j.Spec.Lanes)*net.PerLane),
 		Update:   net.Update, Kernels: net.Kernels, Bytes: net.Bytes, Exchanges: net.Exchanges, StateBytes: net.StateBytes,
 		Memory: cost.NewMemory(j.Spec.Lanes, func(lanes int) float64 { return j.MinMemory(lanes) + j.ThreadMemory(1) }, j.ThreadMemory(2)-j.ThreadMemory(1)),
+	}
+	if c.LocalSteps == 0 && c.Cached == 0 {
+		c.LongestLane = cost.LongestLane(longestOverMean(j.Train.Manifest), j.Train.Manifest.Records, c.Lanes, records/float64(c.Lanes))
 	}
 	if each := cmp.Or(j.Validation, j.Test); each != nil {
 		c.Evaluation = j.evaluationCost(each, epochs)
@@ -43,6 +47,20 @@ func (j *Job) uncached(cacheable bool, passes float64) float64 {
 	}
 	missing := 1 - float64(j.FeatureCache())/float64(j.featureBytes())
 	return (1 + float64((passes-1)*missing)) / passes
+}
+
+// longestOverMean returns how many times as many tokens the longest record has as the mean one; 1 if there are no texts.
+func longestOverMean(m *shard.Manifest) float64 {
+	var longest, total int64
+	for _, p := range m.Planes {
+		if p.Variable && p.Role == shard.RoleTokens {
+			longest, total = longest+int64(p.Longest), total+p.Total
+		}
+	}
+	if total == 0 {
+		return 1
+	}
+	return float64(longest) * float64(m.Records) / float64(total)
 }
 
 // meanLengths returns the mean number of positions of each input of variable length.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/app/estimate"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -31,7 +32,8 @@ type checked struct {
 	steps       int             // per epoch
 	warnings    []dataset.Warning
 	automatic   bool
-	table       *profile.Table // of an automatic job; may be nil
+	table       *profile.Table   // of an automatic job; may be nil
+	duration    *estimate.Report // may be nil
 }
 
 // check reads the data of a job and fits the network to them, as a coordinator does
@@ -78,6 +80,10 @@ that does not fit. The exit code is then 2.
 A job with a pretrained model is printed with the defaults that it gets, and the
 memory that a worker needs.
 
+The duration of training is estimated for this machine, and for 8 and 32 like it
+with links of 1 and 10 Gbit/s, with the setting that limits the speedup. For that,
+a few steps are timed, which takes up to some seconds.
+
 With --json, one object is printed. If there are problems, its only field is
 problems, a list of objects with file and message. They also have line, column and
 source (the text of the line) for a problem in the file, or set for one in --set.` + autoHelp,
@@ -87,6 +93,9 @@ source (the text of the line) for a problem in the file, or set for one in --set
 			out := cmd.OutOrStdout()
 			ctx, end := showReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
 			c, err := check(ctx, &f)
+			if err == nil && (asJSON || !resolved) {
+				c.duration, err = estimate.Duration(ctx, c.job, fastestWorkers(ctx, c.spec, c.root, 0, c.job))
+			}
 			end()
 			err = f.withoutPlaces(err)
 			switch {
@@ -151,6 +160,8 @@ type checkedView struct {
 	Resolved string `json:"resolved,omitempty"`
 	// Table has the inferred columns of an automatic job.
 	Table *profile.Table `json:"table,omitempty"`
+
+	Duration *estimate.Report `json:"duration,omitempty"`
 
 	Start    *weights.Report   `json:"start,omitempty"`
 	Warnings []dataset.Warning `json:"warnings"`
@@ -224,7 +235,7 @@ func (c *checked) view() checkedView {
 	}
 	return checkedView{
 		Name: c.spec.Name, Records: c.train.Records, TestRecords: count(c.test), Validation: count(c.valid), Input: c.plan.Input().Shape, Classes: c.train.Fit.Classes, Layers: c.plan.Table(), Parameters: c.plan.Parameters(),
-		Inputs: c.train.Input.Features, Outputs: c.outputs(), Resolved: resolved, Table: c.table,
+		Inputs: c.train.Input.Features, Outputs: c.outputs(), Resolved: resolved, Table: c.table, Duration: c.duration,
 		Trained: c.plan.Trained(), Features: c.plan.Features(), Start: c.start, Warnings: c.warnings, StepsPerEpoch: c.steps, Steps: steps, Epochs: epochs, GlobalBatch: c.spec.GlobalBatch, Lanes: c.spec.Lanes,
 	}
 }
@@ -263,6 +274,9 @@ func (c *checked) print(out io.Writer, allLayers bool) error {
 	}
 	if note := c.job.MemoryNote(); note != "" {
 		fmt.Fprintln(out, "\n"+note)
+	}
+	if err := printDuration(out, c.duration); err != nil {
+		return err
 	}
 	validation := ""
 	if v.Validation > 0 {

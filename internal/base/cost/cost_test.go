@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/base/balance"
 )
 
 func alike(n int) []Worker { return slices.Repeat([]Worker{{Speed: 1e9}}, n) }
@@ -70,6 +72,39 @@ func TestMakespanIsThatOfGreedyAssignment(t *testing.T) {
 		}
 		if got, want := makespan(lanes, perLane), slices.Max(ends); math.Abs(got-want) > 1e-4*want {
 			t.Fatalf("%d lanes on %v: %v, want %v", lanes, perLane, got, want)
+		}
+	}
+}
+
+// The estimate for records of unequal length agrees with what package balance makes of them.
+func TestUnequalRecords(t *testing.T) {
+	const records, steps = 10000, 50
+	for _, c := range []struct {
+		sigma                   float64
+		lanes, perLane, workers int
+	}{{0.7, 32, 1, 32}, {0.7, 64, 1, 32}, {0.7, 128, 1, 32}, {0.7, 128, 1, 8}, {0.4, 32, 4, 32}, {0.4, 8, 8, 4}, {1, 64, 2, 16}} {
+		r := rand.New(rand.NewPCG(3, 4))
+		lengths, mean := make([]float64, records), 0.0
+		for i := range lengths {
+			lengths[i] = math.Exp(c.sigma * r.NormFloat64())
+			mean += lengths[i] / records
+		}
+		ranks := make([]balance.Rank, c.workers)
+		for lane := range c.lanes {
+			ranks[lane%c.workers] = balance.Rank{Lanes: append(ranks[lane%c.workers].Lanes, lane), Room: c.lanes, Speed: 1}
+		}
+		divider, want := balance.New(ranks), 0.0
+		for range steps {
+			costs := make([]float64, c.lanes)
+			for i := range c.lanes * c.perLane {
+				costs[i%c.lanes] += lengths[r.IntN(records)]
+			}
+			want += divider.Time(divider.Divide(costs), costs) / steps
+		}
+		job := Job{Lanes: c.lanes, Forward: 1e9 * mean * float64(c.lanes*c.perLane),
+			LongestLane: LongestLane(slices.Max(lengths)/mean, records, c.lanes, float64(c.perLane))}
+		if got := job.Step(alike(c.workers), Link{}).Compute; math.Abs(got/want-1) > 0.15 {
+			t.Errorf("%+v: %.2f s, but the balanced steps take %.2f s", c, got, want)
 		}
 	}
 }

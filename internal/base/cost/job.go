@@ -9,8 +9,9 @@
 //
 // # Method
 //
-// The lanes are divided among the workers so that the last one finishes as early as possible. The
-// all-reduce overlaps with the backward pass, and then every worker updates all parameters:
+// The lanes are divided among the workers so that the last one finishes as early as possible. If they
+// differ in length, a step takes at least as long as its longest lane. The all-reduce overlaps with the
+// backward pass, and then every worker updates all parameters:
 //
 //	worker   |- forward -|- backward -|   wait   |- update -|
 //	ring                   |---- all-reduce -----|
@@ -40,6 +41,10 @@ type Job struct {
 	// job, so cached features count only in the first epoch. Records have their mean length.
 	Forward  float64 `json:"forward"`
 	Backward float64 `json:"backward"`
+	// Cached is the part of Forward that is in frozen layers whose output workers cache.
+	Cached float64 `json:"cached,omitempty"`
+	// LongestLane is the work of a step's longest lane over that of its mean lane, if records differ in length; 0 means 1.
+	LongestLane float64 `json:"longest_lane,omitempty"`
 	// Update is the operations that every worker repeats after an all-reduce.
 	Update float64 `json:"update"`
 	// Evaluation is the operations of all evaluations of the job.

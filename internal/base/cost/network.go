@@ -15,12 +15,15 @@ type Network struct {
 	Bytes, StateBytes  float64
 }
 
-// Work that is not a matrix product, in operations.
+// The operations that the parts of a network count as. They are fitted to timed steps of the examples and of
+// the networks in bench/large.
 const (
+	// PerMultiplyAdd is more than 2, because the operands of real layers are not in the cache.
+	PerMultiplyAdd = 2.3
 	// PerElement is the cost of an element of a layer's output, in the forward or the backward pass.
-	PerElement = 30
+	PerElement = 50
 	// PerLaneGradient is the cost of adding an element of one lane's gradient to the sum.
 	PerLaneGradient = 12
 	// PerUpdate is the cost of updating a parameter, and again that of each number that the optimizer keeps for it.
-	PerUpdate = 60
+	PerUpdate = 40
 )

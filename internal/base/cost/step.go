@@ -3,6 +3,7 @@ package cost
 import (
 	"math"
 	"math/bits"
+	"slices"
 	"time"
 )
 
@@ -63,6 +64,7 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	}
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
+		s.Compute = j.balanced(s.Compute, slices.Min(perLane), float64(j.Lanes)/float64(n))
 		s.Wait = j.wait(n, link, s.Compute*j.Backward/work)
 	}
 	round := float64(max(j.LocalSteps, 1))

@@ -1,5 +1,9 @@
 // Package costmodel predicts how long training steps take on clusters that nobody has started.
 //
+// It is the model of "lockstep bench predict": it follows every message of a measured step, which takes too long
+// for the scheduler and needs a trainer. Package cost has the closed form that everything else uses, and a test
+// here holds the two together.
+//
 // # Terms
 //
 //	operation  one sum over the ring: of some buckets of gradients, or of statistics

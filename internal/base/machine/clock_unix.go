@@ -1,15 +1,15 @@
 //go:build unix
 
-package bench
+package machine
 
 import (
 	"syscall"
 	"time"
 )
 
-// cpuTime returns how long this process has run on a processor. Time in which
+// CPUTime returns how long this process has run on a processor. Time in which
 // others use the processor does not count.
-func cpuTime() time.Duration {
+func CPUTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0

@@ -1,0 +1,99 @@
+package estimate
+
+import (
+	"errors"
+	"os"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+var sixteenCores = Machine{Speed: 60e9, Threads: 16, Cores: 16, Memory: 64 << 30}
+
+func TestLimit(t *testing.T) {
+	// A step takes 32 s on one machine, and 1 s on 32.
+	base := cost.Job{Lanes: 32, Steps: 10, Forward: 8e12, Backward: 16e12, Bytes: 1e6}
+	for _, c := range []struct {
+		limit   string
+		workers int
+		change  func(*job.Spec, *cost.Job)
+	}{
+		{"", 32, func(*job.Spec, *cost.Job) {}},
+		{"lanes", 8, func(s *job.Spec, c *cost.Job) { c.Lanes, s.Workers.Max = 8, 8 }},
+		{"lanes", 20, func(s *job.Spec, c *cost.Job) { c.Lanes, s.Workers.Max = 40, 40 }},
+		{"workers.max", 4, func(s *job.Spec, _ *cost.Job) { s.Workers.Max = 4 }},
+		{"global_batch", 8, func(s *job.Spec, c *cost.Job) { c.Lanes, s.Workers.Max, s.GlobalBatch = 8, 8, 8 }},
+		{"global_batch", 32, func(_ *job.Spec, c *cost.Job) { c.Update = 2e12 }},
+		{"global_batch", 32, func(_ *job.Spec, c *cost.Job) { c.Exchanges = 500 }},
+		{"lanes", 16, func(_ *job.Spec, c *cost.Job) { c.LongestLane = 3 }},
+		{"gradients", 32, func(_ *job.Spec, c *cost.Job) { c.Bytes = 200e6 }},
+		{"local_steps", 32, func(s *job.Spec, c *cost.Job) { c.Bytes, s.Net.GradientBits = 200e6, 8 }},
+		{"local_steps", 1, func(_ *job.Spec, c *cost.Job) { c.Bytes = 20e9 }},
+		{"mode", 1, func(s *job.Spec, c *cost.Job) {
+			c.Bytes, s.Pretrained = 20e9, []job.Pretrained{{Options: pretrained.Options{Mode: pretrained.Full}}}
+		}},
+		{"", 0, func(_ *job.Spec, c *cost.Job) { c.Memory.ByLanes = []cost.LaneMemory{{Lanes: 32, Bytes: 1e12}} }},
+	} {
+		spec, costs := &job.Spec{Exact: true, GlobalBatch: 256, Workers: job.Workers{Min: 1, Max: 32}}, base
+		c.change(spec, &costs)
+		if e := sixteenCores.cluster(spec, costs, 32, Links()[0]); e.Limit != c.limit || e.Workers != c.workers || (e.Advice == "") != (c.limit == "") {
+			t.Errorf("want %d workers and the limit %q, got %+v", c.workers, c.limit, e)
+		}
+	}
+}
+
+func TestWorkersShareTheCores(t *testing.T) {
+	m := Machine{Speed: 10, Threads: 16, Cores: 9} // hyper-threads
+	for workers, want := range map[int]cost.Worker{1: {Speed: 10, Threads: 9}, 2: {Speed: 9, Threads: 5}, 18: {Speed: 5, Threads: 1}} {
+		if got := m.Worker(workers); got != want {
+			t.Errorf("one of %d workers: %+v, want %+v", workers, got, want)
+		}
+	}
+}
+
+func digits(t *testing.T, set ...string) *prepare.Job {
+	t.Helper()
+	const dir = "../../../examples/digits"
+	text, err := os.ReadFile(dir + "/job.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, err := job.Decode("job.yaml", text, set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	j, err := prepare.Outline(t.Context(), spec, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return j
+}
+
+func TestStepsAreTimed(t *testing.T) {
+	for name, set := range map[string][]string{
+		"a sample of the data": nil,
+		"all data":             {"data.train.take=500"},
+		"local steps":          {"data.train.take=500", "local_steps=2"},
+		"batch_norm":           {"data.train.take=500", "model=[{conv2d: 4}, batch_norm, flatten, dense]"},
+		"cached features":      {"data.train.take=500", "augment=null", "model=[flatten, {dense: {units: 256, lr_factor: 0}}, dense]"},
+	} {
+		f, err := timeSteps(t.Context(), digits(t, set...), sixteenCores)
+		if err != nil || f.gradient == 1 || f.evaluation == 1 || (f.cached != 1) != (name == "cached features") {
+			t.Errorf("%s: factors %+v, %v", name, f, err)
+		}
+	}
+}
+
+// No tensor of a network of two billion parameters is allocated.
+func TestLargeNetworksAreCounted(t *testing.T) {
+	j := digits(t, "model=[flatten, {dense: 45000}, {dense: 45000}, dense]")
+	if _, err := timeSteps(t.Context(), j, sixteenCores); !errors.Is(err, errTooLarge) {
+		t.Fatalf("timing gives %v", err)
+	}
+	if r, err := Duration(t.Context(), j, 1); err != nil || r.Timed || len(r.Estimates) != 5 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}

@@ -1,0 +1,78 @@
+package estimate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+)
+
+// tolerable is the factor by which a cause may slow a job down before it is named.
+const tolerable = 1.3
+
+// maxInt8Lanes is the largest number of lanes for which gradients of 8 bits are advised.
+const maxInt8Lanes = 32
+
+// limit returns the setting that costs a job the most time on a number of machines, and what to do about it.
+// workers are those of the machines that the job may use. Both results are empty if it uses the machines well.
+func limit(spec *job.Spec, c cost.Job, machines int, workers []cost.Worker, link cost.Link) (setting, advice string) {
+	s := c.Step(workers, link)
+	busiest := (c.Lanes + len(workers) - 1) / len(workers)
+	even := c
+	even.LongestLane = 1
+	uneven := s.Compute / even.Step(workers, link).Compute
+	idle, overhead := uneven*float64(machines*busiest)/float64(c.Lanes), s.Seconds()/s.Compute
+	switch {
+	case max(idle, overhead) <= tolerable:
+		return "", ""
+	case overhead > tolerable && (overhead > idle || overhead > 2): // more workers would only wait longer
+		return overheadLimit(spec, c, workers, link)
+	case len(workers) < min(machines, c.Lanes):
+		return "workers.max", fmt.Sprintf("the job allows only %d workers; raise workers.max", spec.Workers.Max)
+	case spec.GlobalBatch < machines || spec.GlobalBatch == c.Lanes && uneven > tolerable:
+		return "global_batch", fmt.Sprintf("a step has only %d records; raise global_batch and lanes", spec.GlobalBatch)
+	case c.Lanes >= machines && uneven > tolerable:
+		return "lanes", "a step waits for its longest lane; with more lanes, workers even out the lengths of records"
+	}
+	return "lanes", fmt.Sprintf("the job has %d lanes, and each worker takes whole ones; raise lanes to a multiple of the machines", c.Lanes)
+}
+
+// overheadLimit is limit for a job that spends its time in the all-reduce or the update.
+func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.Link) (setting, advice string) {
+	s := c.Step(workers, link)
+	// sending returns the step with a fraction of the bytes.
+	sending := func(fraction float64) cost.Step {
+		fewer := c
+		fewer.Bytes *= fraction
+		return fewer.Step(workers, link)
+	}
+	bits, narrow := cmp.Or(spec.Net.GradientBits, 32), 8
+	if c.Lanes > maxInt8Lanes {
+		narrow = 16
+	}
+	quantized, size := sending(float64(narrow)/float64(bits)), "every all-reduce has "+megabytes(c.Bytes)
+	canQuantize := spec.Exact && narrow < bits && quantized.Seconds()*tolerable <= s.Seconds()
+	switch {
+	case canQuantize && quantized.Seconds() <= 2*s.Compute:
+		return "gradients", fmt.Sprintf("%s; gradients: int%d sends less", size, narrow)
+	case sending(0).Wait > max(s.Wait/2, s.Update):
+		return "global_batch", "steps are short compared with the latency of the links; raise global_batch"
+	case slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == pretrained.Full }):
+		return "mode", size + ", and every worker updates all parameters; mode: lora trains far fewer"
+	case s.Update >= s.Wait:
+		return "global_batch", "every worker repeats the update of all parameters; raise global_batch"
+	case c.LocalSteps > 0:
+		return "local_steps", size + "; raise local_steps"
+	}
+	return "local_steps", size + "; local_steps makes them rare, and so does a larger global_batch"
+}
+
+func megabytes(bytes float64) string {
+	if bytes < 10e6 {
+		return fmt.Sprintf("%.2g MB", bytes/1e6)
+	}
+	return fmt.Sprintf("%.0f MB", bytes/1e6)
+}

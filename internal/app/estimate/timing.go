@@ -1,0 +1,230 @@
+package estimate
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Bounds of the timing.
+const (
+	maxTimedBytes  = 1 << 30
+	batchSeconds   = 0.4 // a timed batch has as many lanes as take this long, by their count
+	maxLaneSeconds = 0.7
+	minSteps       = 3 // the first finds the exponents, the second maps the optimizer's memory
+	maxSteps       = 40
+	budget         = 500 * time.Millisecond // of CPU time, for further steps
+	// Data of up to maxWholeBytes are opened whole. Of larger ones, the first records are read.
+	maxWholeBytes = 4 << 20
+	sampleRecords = 2048
+	maxOpening    = 10 * time.Second
+)
+
+var errTooLarge = errors.New("the job is too large to time")
+
+// factors are measured times over counted ones, for the parts of a job.
+type factors struct{ gradient, cached, update, evaluation float64 }
+
+// correct returns the cost of a job with its counts corrected.
+func (f factors) correct(c cost.Job) cost.Job {
+	free := c.Forward - c.Cached
+	c.Cached *= f.cached
+	c.Forward, c.Backward = float64(free*f.gradient)+float64(c.Cached), c.Backward*f.gradient
+	c.Update, c.Evaluation = c.Update*f.update, c.Evaluation*f.evaluation
+	return c
+}
+
+// timeSteps times real steps of some lanes of a job on one thread, in CPU time.
+func timeSteps(ctx context.Context, j *prepare.Job, m Machine) (_ factors, err error) {
+	defer panics.Catch(&err)
+	t := timer{plan: j.Plan, speed: m.Speed, lanes: timedLanes(j, m)}
+	if len(t.lanes) == 0 {
+		return factors{}, errTooLarge
+	}
+	set, sampler, err := openSample(ctx, j)
+	if err != nil {
+		return factors{}, err
+	}
+	defer set.Close()
+	eng, err := tensor.New(tensor.Config{Threads: 1})
+	if err != nil {
+		return factors{}, err
+	}
+	defer eng.Close()
+	loaded, err := j.WithWeights()
+	if err != nil {
+		return factors{}, err
+	}
+	if t.trainer, err = nn.NewTrainer(eng, loaded.Plan, j.Rows(len(t.lanes)), len(t.lanes)); err != nil {
+		return factors{}, err
+	}
+	t.trainer.Init()
+	t.batches = set.BatchReader(sampler)
+	return t.run(ctx, max(sampler.StepsPerEpoch()-1, 1)) // the last step of an epoch is short
+}
+
+// timedLanes returns the lanes whose steps are timed; none if even one needs too much time or memory.
+func timedLanes(j *prepare.Job, m Machine) (lanes []int) {
+	c, room := j.Cost(), float64(maxTimedBytes)
+	if m.Memory > 0 {
+		room = min(room, float64(m.Memory)/4)
+	}
+	work := c.Forward + c.Backward
+	if c.Cached > 0 { // the timed records are not cached yet
+		_, epochs := j.Length()
+		work += min(float64(c.Cached*float64(epochs)), float64(j.Plan.Cost(nil).Cached*float64(j.Spec.GlobalBatch)))
+	}
+	seconds, most := work/float64(c.Lanes)/m.Speed, c.Lanes
+	if c.LocalSteps > 0 { // every lane takes its steps alone
+		most = 1
+	}
+	n := int(min(max(batchSeconds/seconds, 1), float64(most)))
+	for n > 0 && j.Memory(n) > room {
+		n /= 2
+	}
+	for lane := 0; lane < n && seconds <= maxLaneSeconds; lane++ {
+		lanes = append(lanes, lane)
+	}
+	return lanes
+}
+
+// openSample opens the training records, or the first ones if reading all would take long.
+func openSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler *shard.Dealer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, maxOpening)
+	defer cancel()
+	m, data, take := j.Train.Manifest, j.Spec.Data, max(sampleRecords, 2*int64(j.Spec.GlobalBatch))
+	cached := data.Format == "images" && data.Decoding.Cache != ""
+	if m.Records*m.RecordBytes() > maxWholeBytes && m.Records > 4*take && !cached {
+		set, err = dataset.OpenLabelled(ctx, data, firstRecords(data.Train, j.Root, take), m)
+	} else {
+		set, err = dataset.Open(ctx, data, j.Root, m, "")
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if sampler, err = shard.NewDealer(set.Manifest(), j.Spec.Seed, j.Spec.Lanes, j.Spec.GlobalBatch); err == nil {
+		err = set.Augment(j.Spec.Augment, j.Spec.Seed)
+	}
+	if err != nil {
+		return nil, nil, errors.Join(err, set.Close())
+	}
+	return set, sampler, nil
+}
+
+// firstRecords returns the first records of some files, with paths that do not depend on the root.
+func firstRecords(f dataset.Files, root string, take int64) dataset.Files {
+	for _, path := range []*string{&f.Path, &f.Images, &f.Labels} {
+		if *path != "" && !filepath.IsAbs(*path) {
+			*path = filepath.Join(root, *path)
+		}
+	}
+	f.Take = take
+	return f
+}
+
+// timer times the steps of a trainer.
+type timer struct {
+	plan    *nn.Plan
+	trainer *nn.Trainer
+	batches *dataset.BatchReader
+	lanes   []int
+	speed   float64
+	err     error // the first
+
+	gradient, cached, update, evaluation ratio
+	updates                              int // so far
+}
+
+// run times steps until the budget is used up. The data have a number of whole steps.
+func (t *timer) run(ctx context.Context, whole int) (factors, error) {
+	begin := machine.CPUTime()
+	for i := 0; i < maxSteps && t.err == nil && (i < minSteps || machine.CPUTime()-begin < budget); i++ {
+		if t.err = ctx.Err(); t.err == nil {
+			t.step(i % whole)
+		}
+		if i == 0 { // it has mapped the memory
+			t.gradient, t.cached, t.evaluation = ratio{}, ratio{}, ratio{}
+		}
+	}
+	return factors{t.gradient.value(), t.cached.value(), t.update.value(), t.evaluation.value()}, t.err
+}
+
+// step times one step, and an evaluation of its batch.
+func (t *timer) step(step int) {
+	var b *nn.Batch
+	read := func() (err error) { b, err = t.batches.Read(t.lanes, 0, step); return err }
+	t.operations(read) // verifies checksums, which later epochs do not
+	reading := t.operations(read)
+	if t.err != nil {
+		return
+	}
+	rows, count := float64(b.Len()), t.plan.Cost(meanLengths(t.plan, b))
+	gradient := func() error { return t.trainer.Gradient(b, nil) }
+	t.trainer.KeepFeatures(int64(4*t.plan.Features()*b.Len()), int64(b.Len()), 0)
+	computing := t.operations(gradient)
+	if count.Cached > 0 {
+		first := computing
+		computing = t.operations(gradient)
+		t.cached.add(first-computing, rows*count.Cached)
+	}
+	var outcome nn.Outcome
+	update := t.operations(func() (err error) { outcome, err = t.trainer.Commit(); return err })
+	if t.plan.LocalSteps() > 0 {
+		computing += update
+	}
+	if !outcome.Repeat {
+		if t.updates++; t.updates > 1 {
+			t.update.add(update, count.Update)
+		}
+	}
+	counted := float64(rows*(count.Forward+count.Backward)) + float64(float64(len(t.lanes))*count.PerLane)
+	t.gradient.add(reading+computing, counted)
+	t.trainer.ResetEval()
+	evaluation := t.operations(func() error { return t.trainer.Evaluate(b) })
+	t.evaluation.add(reading+evaluation, rows*(count.Cached+count.Forward))
+}
+
+// operations calls f, unless there was an error, and returns its CPU time in operations.
+func (t *timer) operations(f func() error) float64 {
+	begin := machine.CPUTime()
+	if t.err == nil {
+		t.err = f()
+	}
+	return float64((machine.CPUTime() - begin).Seconds() * t.speed)
+}
+
+// meanLengths returns the mean number of positions of a batch's inputs of variable length.
+func meanLengths(p *nn.Plan, b *nn.Batch) map[string]float64 {
+	lengths := map[string]float64{}
+	for i, f := range p.Input().Features {
+		if f.Variable {
+			lengths[f.Name] = float64(b.Inputs[i].Offsets[b.Len()]) / float64(b.Len())
+		}
+	}
+	return lengths
+}
+
+// ratio compares measured operations with counted ones.
+type ratio struct{ measured, counted float64 }
+
+func (r *ratio) add(measured, counted float64) {
+	r.measured, r.counted = r.measured+float64(measured), r.counted+float64(counted)
+}
+
+// value returns measured over counted operations, or 1 if nothing was measured.
+func (r ratio) value() float64 {
+	if r.measured <= 0 || r.counted <= 0 {
+		return 1
+	}
+	return r.measured / r.counted
+}

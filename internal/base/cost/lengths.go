@@ -1,0 +1,29 @@
+package cost
+
+import "math"
+
+// LongestLane returns Job.LongestLane for a number of lanes with perLane records each. The longest of all
+// records is a factor longer than their mean. Lengths are taken to be log-normal, as those of texts roughly are.
+func LongestLane(factor float64, records int64, lanes int, perLane float64) float64 {
+	if !(factor > 1) || records < 2 || lanes < 2 {
+		return 1
+	}
+	// The longest of n is exp(σ z - σ²/2) times the mean, where z is the expected maximum of n normal numbers.
+	z := expectedMaximum(float64(records))
+	sigma := z - math.Sqrt(max(float64(z*z)-float64(2*math.Log(factor)), 0))
+	variance := math.Log1p(math.Expm1(sigma*sigma) / max(perLane, 1)) // σ² of the sum over a lane
+	longest := math.Exp(float64(math.Sqrt(variance)*expectedMaximum(float64(lanes))) - float64(variance/2))
+	return min(max(longest, 1), factor)
+}
+
+// expectedMaximum returns about the mean of the largest of n standard normal numbers (Blom, 1958).
+func expectedMaximum(n float64) float64 {
+	return float64(math.Sqrt2 * math.Erfinv((n-1)/(n+0.25)))
+}
+
+// balanced returns the time of a step whose lanes differ in length and are divided by package balance.
+// even is its time with equal lanes, lane that of a mean lane on the fastest worker, and own the lanes per worker.
+func (j Job) balanced(even, lane, own float64) float64 {
+	excess := float64(lane * max(j.LongestLane-1, 0))
+	return max(even+excess/(own*own), lane+excess)
+}
