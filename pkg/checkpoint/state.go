@@ -40,6 +40,8 @@ type State struct {
 	Tensors []Tensor
 	// Meta is further text to store. Keys must not be empty.
 	Meta map[string]string
+	// Progress, if not nil, is called whenever a piece of the state has been written. It is not stored.
+	Progress func()
 }
 
 // ErrCorrupt means that a checkpoint is damaged or incomplete, or that the file is not a
@@ -68,7 +70,7 @@ func Encode(w io.Writer, s *State) (digest string, size int64, err error) {
 	if err != nil {
 		return "", 0, err
 	}
-	out := &hashWriter{w: w, hash: sha256.New()}
+	out := &hashWriter{w: w, hash: sha256.New(), progress: s.Progress}
 	if _, err := out.Write(header); err != nil {
 		return "", 0, err
 	}
@@ -118,16 +120,28 @@ func (s *State) metadata() map[string]string {
 
 // hashWriter hashes and counts the bytes written to it.
 type hashWriter struct {
-	w    io.Writer
-	hash hash.Hash
-	size int64
+	w        io.Writer
+	hash     hash.Hash
+	size     int64
+	progress func() // may be nil
 }
 
-func (h *hashWriter) Write(p []byte) (int, error) {
-	n, err := h.w.Write(p)
-	h.hash.Write(p[:n])
-	h.size += int64(n)
-	return n, err
+// maxWrite bounds the bytes between two reports of progress.
+const maxWrite = 1 << 20
+
+func (h *hashWriter) Write(p []byte) (written int, err error) {
+	for piece := range slices.Chunk(p, maxWrite) {
+		n, err := h.w.Write(piece)
+		h.hash.Write(piece[:n])
+		h.size += int64(n)
+		if written += n; err != nil {
+			return written, err
+		}
+		if h.progress != nil {
+			h.progress()
+		}
+	}
+	return written, nil
 }
 
 // Decode reads a checkpoint up to the end of r and verifies its seal. The error wraps

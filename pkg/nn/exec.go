@@ -114,6 +114,7 @@ func (e *Executor) run(b *Batch, sums *accumulator, train bool) error {
 			}
 		}
 		e.part.cut(e.plan, b, from, to)
+		e.step.rowsBefore, e.step.allRows = b.Rows[from], b.Len()
 		if err := e.step.run(sums, train); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ type backprop struct {
 	shared    []int32                   // (V, words), which layers exchange within a step
 	postponed Pass                      // the pass that catchUp completes; its node is nil if there is none
 	watch     func(running bool)        // see Trainer.WatchBackward; may be nil
+	progress  func(done float64) error  // see Trainer.WatchProgress; may be nil
 
 	counts []int32   // (V, outputs), float64s: the terms of each loss in each lane
 	scales []float32 // per output: the factor of its gradient

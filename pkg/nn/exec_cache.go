@@ -101,6 +101,9 @@ func (n *Network) run(x []float32, whole bool) {
 		n.apply(n.plan().from, whole, fixedLayers)
 		n.pass.batch = b
 		e.bind(b)
+		if n.s.err != nil { // layers may have been skipped
+			return
+		}
 		store.keep(e, b)
 	}
 	store.spread(e, b)

@@ -71,10 +71,32 @@ func (n *Network) apply(from int, whole bool, part layerPart) {
 		if node.Alias || !whole && node.inLoss || part != allLayers && p.fixed[i] != (part == fixedLayers) {
 			continue
 		}
+		if !n.proceeds(i) {
+			return
+		}
 		if n.pass.enter(i); !n.idle() {
 			n.pass.forward()
 		}
 	}
+}
+
+// proceeds reports the progress before node i, and whether the step may go on.
+func (n *Network) proceeds(i int) bool {
+	s, net := n.s, n.plan()
+	if s.e.back == nil || s.e.back.progress == nil || n.pass.predicts {
+		return true
+	}
+	done := float64(i-net.from) / float64(net.to-net.from)
+	switch { // a backward pass is twice the work of a forward pass
+	case n.pass.back:
+		done = (3 - float64(2*done)) / 3
+	case s.train:
+		done /= 3
+	}
+	if s.err == nil {
+		s.err = s.e.back.progress((float64(s.rowsBefore) + float64(done*float64(s.Rows()))) / float64(max(s.allRows, 1)))
+	}
+	return s.err == nil
 }
 
 // idle reports whether the layer of the pass has nothing to do. In a step without records only
@@ -123,7 +145,7 @@ func (n *Network) backward(params bool) {
 	n.pass.fixed, n.spent = !params, false
 	n.pass.back = true
 	defer func() { n.pass.back = false }()
-	for i := net.to - 1; i >= net.from; i-- {
+	for i := net.to - 1; i >= net.from && n.proceeds(i); i-- {
 		if node := &p.nodes[i]; !node.Alias && p.backward(i) {
 			n.recompute(i)
 			if n.pass.enter(i); !n.idle() {

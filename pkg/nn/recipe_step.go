@@ -17,6 +17,8 @@ type Step struct {
 	train bool
 	sums  *accumulator
 	err   error
+	// The rows of the whole batch, and those of them that were computed before the current lanes.
+	allRows, rowsBefore int
 	// calibrating means that this evaluation runs the layers in training mode: see calibration.
 	calibrating bool
 }

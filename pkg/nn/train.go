@@ -141,6 +141,11 @@ func (t *Trainer) CatchUp() { t.exec.back.catchUp() }
 // when it has ended. What Gradient does otherwise is the forward pass and the loss.
 func (t *Trainer) WatchBackward(watch func(running bool)) { t.exec.back.watch = watch }
 
+// WatchProgress sets a function that the trainer calls before each layer, in training and evaluation,
+// with a rough fraction of the batch's work that is done. If it returns an error, the remaining
+// layers are skipped, and the computation fails with that error. Resize removes the function.
+func (t *Trainer) WatchProgress(watch func(done float64) error) { t.exec.back.progress = watch }
+
 // Outcome is the result of a commit.
 type Outcome struct {
 	// Repeat means that a gradient was too large for its exponent. Only the exponents

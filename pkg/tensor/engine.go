@@ -100,6 +100,10 @@ func (e *Engine) ISA() string { return e.k.name }
 // Threads returns the number of goroutines that one operation may use.
 func (e *Engine) Threads() int { return e.threads }
 
+// Progress returns a function that counts the parts of operations that the engine has finished. Any
+// goroutine may call that function, to tell a long operation from one that hangs.
+func (e *Engine) Progress() func() uint64 { return e.pool.ended.Load }
+
 // Spin runs rounds of fused multiply-adds in registers, on one thread, and returns the
 // number of floating-point operations. Their rate is the peak of a core, to which
 // benchmarks relate their results.

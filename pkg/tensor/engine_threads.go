@@ -62,6 +62,7 @@ type pool struct {
 	job   job // nil: helpers end
 	parts int64
 	next  atomic.Int64
+	ended atomic.Uint64         // see Engine.Progress
 	busy  atomic.Int64          // helpers in the present job
 	fault atomic.Pointer[error] // of a part that panicked
 }
@@ -116,6 +117,7 @@ func (p *pool) run(j job, n int) {
 	if helpers <= 0 {
 		for i := range n {
 			j.part(p.workers[0], i)
+			p.ended.Add(1)
 		}
 		return
 	}
@@ -160,6 +162,7 @@ func (p *pool) work(w *worker) {
 			return
 		}
 		p.job.part(w, int(i))
+		p.ended.Add(1)
 	}
 }
 

@@ -17,7 +17,7 @@ import "runtime/debug"
 //
 // Coordinators admit only workers and coordinators of their own edition. If a ring mixed
 // editions, its replicas would differ, and a healthy machine would be blamed for it.
-const Edition = 5
+const Edition = 6
 
 // version is set by the linker (see the Makefile).
 var version string

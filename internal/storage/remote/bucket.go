@@ -16,6 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
 
@@ -224,7 +225,7 @@ func put(ctx context.Context, address string, r io.ReaderAt, size int64) error {
 		body := struct {
 			io.Reader
 			io.Seeker // minio retries only what it can rewind
-		}{&progressReader{r: content, read: func(int) { quiet.Reset(partTimeout) }}, content}
+		}{&progressReader{r: content, read: func(int) { quiet.Reset(partTimeout); progress.Advance(ctx) }}, content}
 		_, err := b.client.PutObject(ctx, name, key, body, size, minio.PutObjectOptions{})
 		return err
 	})

@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
@@ -166,6 +167,7 @@ func (c *Copies) copy(ctx context.Context, s server, o object, file string) (err
 	c.done.Add(begin)
 	arrived, err := io.Copy(f, &progressReader{r: r, read: func(n int) {
 		quiet.Reset(idleTimeout)
+		progress.Advance(ctx)
 		done := c.done.Add(int64(n))
 		if c.Update != nil {
 			c.Update(done, max(done, c.all.Load()))
