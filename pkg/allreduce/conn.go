@@ -134,6 +134,7 @@ func (c *Conn) Send(ctx context.Context, wait time.Duration, h Header, payload [
 	if err != nil {
 		return c.sendFailed(err)
 	}
+	c.hub.segments.Add(1)
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -73,6 +74,9 @@ type Hub struct {
 	opts   HubOptions
 	direct connections // of left neighbours that no gRPC server looks after
 
+	patience atomic.Int64  // see SetPatience
+	segments atomic.Uint64 // see Segments
+
 	mu      sync.Mutex // guards what follows
 	newest  map[string]*Conn
 	changed chan struct{} // closed, and made anew, when newest changes
@@ -83,6 +87,13 @@ func NewHub(opts HubOptions) *Hub {
 	return &Hub{opts: opts.withDefaults(), newest: map[string]*Conn{}, changed: make(chan struct{})}
 }
 
+// SetPatience makes the links of later calls of Join survive an outage of the network of this length.
+// By default a link breaks after 15 to 25 s without a sign of life. A neighbour that computes gives such signs.
+func (h *Hub) SetPatience(d time.Duration) { h.patience.Store(int64(d)) }
+
+// Segments returns the number of segments that all rings of the hub have sent. It grows while a sum advances.
+func (h *Hub) Segments() uint64 { return h.segments.Load() }
+
 // Join joins the ring of m: it calls the right neighbour, with creds, and waits
 // for the left one, for as long as the HubOptions say. It breaks the connection
 // of an older generation of the job, and returns ErrStale if this or a newer one
@@ -90,7 +101,8 @@ func NewHub(opts HubOptions) *Hub {
 // the Conn.
 func (h *Hub) Join(ctx context.Context, m Membership, creds credentials.TransportCredentials) (*Conn, error) {
 	return h.join(ctx, m, func(address string) (dialer, error) {
-		return &wireDialer{address: address, creds: creds, dialer: h.opts.Dialer, noMemory: h.opts.NoSharedMemory || 2*DefaultWindow*len(m.Members) > shm.QueueLen}, nil
+		return &wireDialer{address: address, creds: creds, dialer: h.opts.Dialer, patience: time.Duration(h.patience.Load()),
+			noMemory: h.opts.NoSharedMemory || 2*DefaultWindow*len(m.Members) > shm.QueueLen}, nil
 	})
 }
 

@@ -3,6 +3,7 @@ package allreduce
 import (
 	"net"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc/credentials"
 
@@ -24,6 +25,7 @@ func (h *Hub) ServerCredentials(creds credentials.TransportCredentials) credenti
 			defer h.direct.remove(conn)
 			// The neighbour and the ring have the error, if there is one.
 			_ = rawgrpc.Serve(conn, lockstepv1.Peer_Ring_FullMethodName, func(r *rawgrpc.Request) error {
+				r.SetPatience(time.Duration(h.patience.Load()))
 				return h.serve(r.Context(), newWireLeft(r), r.End)
 			})
 		}()

@@ -28,7 +28,8 @@ type wireDialer struct {
 	address  string
 	creds    credentials.TransportCredentials
 	dialer   Dialer
-	noMemory bool // HubOptions.NoSharedMemory
+	patience time.Duration // see Hub.SetPatience
+	noMemory bool          // HubOptions.NoSharedMemory
 	up       atomic.Bool
 }
 
@@ -56,15 +57,15 @@ func (d *wireDialer) open(ctx context.Context, md metadata.MD) (_ rightStream, e
 	}
 	d.up.Store(true)
 	if d.noMemory || !sameMachine(raw) {
-		return callRight(conn, md, nil)
+		return d.callRight(conn, md, nil)
 	}
 	m, offer, withdraw, err := shm.Offer()
 	if err != nil {
-		return callRight(conn, md, nil)
+		return d.callRight(conn, md, nil)
 	}
 	defer withdraw()
 	md.Set(keyMemory, offer)
-	return callRight(conn, md, m)
+	return d.callRight(conn, md, m)
 }
 
 // sameMachine reports whether both ends of a connection have one address. In a
@@ -77,9 +78,9 @@ func sameMachine(conn net.Conn) bool {
 
 // callRight calls Peer.Ring on conn and waits for the neighbour to take the
 // stream. m is memory that md offers, or nil.
-func callRight(conn net.Conn, md metadata.MD, m *shm.Region) (rightStream, error) {
+func (d *wireDialer) callRight(conn net.Conn, md metadata.MD, m *shm.Region) (rightStream, error) {
 	r := &wireRight{memory: m}
-	answer, err := r.call(conn, md)
+	answer, err := r.call(conn, md, d.patience)
 	if err == nil && len(answer.Get(keyAccepted)) == 0 {
 		err = errNotTaken
 	}
@@ -110,10 +111,11 @@ type wireRight struct {
 }
 
 // call starts the call and waits for the answer.
-func (r *wireRight) call(conn net.Conn, md metadata.MD) (answer metadata.MD, err error) {
+func (r *wireRight) call(conn net.Conn, md metadata.MD, patience time.Duration) (answer metadata.MD, err error) {
 	if r.Call, err = rawgrpc.Start(conn, lockstepv1.Peer_Ring_FullMethodName, md); err != nil {
 		return nil, unavailable(err)
 	}
+	r.SetPatience(patience)
 	if answer, err = r.Accepted(); err != nil {
 		return nil, unavailable(err)
 	}

@@ -128,3 +128,58 @@ func TestLateReaderIsNotBlocked(t *testing.T) {
 		<-served
 	})
 }
+
+// A callee that computes for an hour without reading keeps its connection, although the caller is stuck in a write.
+func TestBusyCalleeIsNotSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		message, served := make([]byte, 1<<20), make(chan error, 1)
+		go func() {
+			served <- Serve(newMailbox(t, far), method, func(r *Request) error {
+				if err := r.Accept(nil); err != nil {
+					return err
+				}
+				time.Sleep(time.Hour)
+				n, err := r.Next()
+				if err != nil {
+					return err
+				}
+				return r.Read(make([]byte, n))
+			})
+		}()
+		c, err := Start(near, method, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.Accepted(); err != nil {
+			t.Fatal(err)
+		}
+		ended := make(chan error, 1)
+		go func() { ended <- c.Wait() }()
+		if err := errors.Join(c.Send(nil, message), <-ended); err != nil {
+			t.Error(err)
+		}
+		c.Close()
+		if err := <-served; err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestPatienceOutlastsSilence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		defer far.Close()
+		go func() { _, _ = io.Copy(io.Discard, far) }()
+		c, err := Start(near, method, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		c.SetPatience(time.Minute)
+		began := time.Now()
+		if err := c.Wait(); !errors.Is(err, errSilent) || time.Since(began) != keepaliveTime+time.Minute {
+			t.Errorf("after %s: %v", time.Since(began), err)
+		}
+	})
+}

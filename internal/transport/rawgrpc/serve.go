@@ -48,6 +48,7 @@ type Request struct {
 func Serve(conn net.Conn, method string, handle func(*Request) error) error {
 	defer conn.Close()
 	r := &Request{wire: newWire(conn), first: make(chan struct{})}
+	r.keepalive.callee = true
 	r.keepalive.start()
 	defer r.keepalive.stop()
 	defer r.hangUp()

@@ -67,6 +67,10 @@ func newWire(conn net.Conn) *wire {
 func (w *wire) write(f func(*http2.Framer) error) error {
 	w.writing <- struct{}{}
 	defer func() { <-w.writing }()
+	return w.writeLocked(f)
+}
+
+func (w *wire) writeLocked(f func(*http2.Framer) error) error {
 	w.control = w.control[:0]
 	if err := f(w.framer); err != nil {
 		return err
