@@ -80,8 +80,8 @@ type Config struct {
 	// SubmitTimeout is how long the check of a submitted job and its data may go without
 	// progress. Default 10m.
 	SubmitTimeout time.Duration
-	// StallTimeout is how long a generation may go without a report before it is
-	// replaced. It doubles with every attempt that makes no progress. Default 2m.
+	// StallTimeout is how long the work of all members of a job may stand still before its generation is
+	// replaced; at least WorkerTTL counts. It doubles with every attempt that makes no progress. Default 2m.
 	StallTimeout time.Duration
 
 	// Listener, if not nil, is used instead of listening on Listen.

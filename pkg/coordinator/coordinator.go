@@ -167,7 +167,7 @@ func (c *Coordinator) openServer() {
 		grpc.StaticStreamWindowSize(window),
 		grpc.StaticConnWindowSize(4*window),
 		grpc.WaitForHandlers(true),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: keepaliveTimeout}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveEvery, Timeout: max(keepaliveTimeout, c.conf.WorkerTTL)}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.Creds(newCallers()),
 		grpc.ChainUnaryInterceptor(allowUnary, c.forwardUnary),

@@ -19,6 +19,7 @@ type live struct {
 	cursor     cluster.Cursor
 	history    []cluster.EpochResult
 	rate       float64 // records per second
+	fraction   float64 // of the step at the cursor that is computed
 	steps      runs.Series
 	reported   time.Time // when the generation last reported, or was first seen
 	flushed    time.Time // when its progress was last given to Raft
@@ -91,18 +92,21 @@ func (p *live) takeLocked(j *cluster.Job, now time.Time) cluster.Op {
 
 // report records a worker's report about its job.
 func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
-	if j.Generation != m.Generation || !j.Phase.Holds() || j.Member(worker) == nil {
+	if !j.Phase.Holds() {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.liveLocked(j)
-	p.reported = time.Now()
+	p.reported = time.Now() // also by a worker that finishes a step of the last generation: the members wait for it
+	if j.Generation != m.Generation || j.Member(worker) == nil {
+		return
+	}
 	for _, point := range m.Points {
 		p.steps.Add(point)
 	}
 	if m.Cursor == nil {
-		return // the worker still reads the data, or its generation has ended: nothing else counts
+		return // the work of this rank advances, or its generation has ended: nothing else counts
 	}
 	cursor, history := fromCursor(m.Cursor), cluster.Continue(p.history, fromHistory(m.History))
 	if cluster.Epochs(history) > j.Epochs {
@@ -110,7 +114,7 @@ func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
 	}
 	p.reports++
 	p.dirty = p.dirty || cursor != p.cursor || cluster.Epochs(history) > cluster.Epochs(p.history)
-	p.cursor, p.rate, p.history = cursor, m.RecordsPerSecond, history
+	p.cursor, p.rate, p.fraction, p.history = cursor, m.RecordsPerSecond, m.StepFraction, history
 	// Ranks differ by at most one step, so every member has at least the state of the
 	// step before this one.
 	for _, member := range j.Members {

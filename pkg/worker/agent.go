@@ -12,6 +12,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -33,7 +34,7 @@ var (
 //
 // An assignment to another job implies the release from the first. A repeated order
 // changes nothing. The job's state stays in memory from one generation to the next,
-// until the worker becomes free.
+// until the worker becomes free. An invitation is an assignment that only prepares the job.
 type agent struct {
 	world
 	probe   probe // nil if the network is not measured
@@ -64,7 +65,8 @@ type agent struct {
 type assigned struct {
 	id         string
 	generation uint64
-	cancel     context.CancelCauseFunc
+	cancel     context.CancelCauseFunc // ends the generation at once
+	leave      context.CancelCauseFunc // ends it after its step
 	ended      chan struct{}
 
 	preparing  *preparation // nil before it starts and after it ends
@@ -78,37 +80,13 @@ type assigned struct {
 	saver      *saver
 }
 
-// run carries out orders until ctx ends. While there is a job, run owns a goroutine for
-// its generation and the job's saver.
-func (a *agent) run(ctx context.Context) error {
-	defer a.release()
-	for {
-		select {
-		case <-ctx.Done():
-			a.leave()
-			return ctx.Err()
-		case o := <-a.orders:
-			switch {
-			case o.Assignment != nil:
-				a.assign(ctx, o.Assignment)
-			case a.job != nil && a.job.id == o.Release.GetJobId() && o.Release.Generation >= a.job.generation:
-				a.log.Info("released", zap.String("job", a.job.id), zap.String("reason", o.Release.Reason))
-				a.release()
-			}
-			if o.Release.GetDeleted() {
-				a.remove(o.Release.JobId)
-			}
-		}
-	}
-}
-
 // assign starts a generation, unless it or a later one has already started.
 func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	if a.job != nil && a.job.id == want.JobId && a.job.generation >= want.Generation {
 		return
 	}
 	rank := slices.IndexFunc(want.Members, func(m *pb.Member) bool { return m.WorkerId == a.id })
-	if rank < 0 {
+	if rank < 0 && !want.Invited {
 		a.log.Error("assignment without this worker", zap.String("job", want.JobId), zap.Uint64("generation", want.Generation))
 		return
 	}
@@ -121,21 +99,25 @@ func (a *agent) assign(ctx context.Context, want *pb.Assignment) {
 	} else {
 		a.job.stop()
 	}
-	a.outbox.Forget(want.JobId, factBroken, factFailed, factDone, factThroughput, factNetwork)
+	a.outbox.Forget(want.JobId, factBroken, factFailed, factDone, factThroughput, factNetwork, factReady)
 	j := a.job
-	hardStop, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	a.reporter.attend(j.id, want.Generation)
+	hardStop, cancel := context.WithCancelCause(a.reporter.work.watching(context.WithoutCancel(ctx)))
 	softStop, leave := context.WithCancelCause(hardStop)
 	heard := context.AfterFunc(ctx, func() { leave(errStopping) })
-	j.generation, j.cancel, j.ended = want.Generation, cancel, make(chan struct{})
+	j.generation, j.cancel, j.leave, j.ended = want.Generation, cancel, leave, make(chan struct{})
 	go func() {
 		defer close(j.ended)
 		defer heard()
+		a.reporter.work.resume()
+		defer a.reporter.work.pause()
 		a.attempt(hardStop, softStop, j, want, rank)
 	}()
 }
 
 // leave ends the current generation after the step in progress, which therefore counts for all
-// ranks. Then it saves the state and hands it over, because all workers of the job may be stopping.
+// ranks, unless that takes longer than stopTimeout. Then it saves the state and hands it over, because all
+// workers of the job may be stopping.
 func (a *agent) leave() {
 	j := a.job
 	if j == nil || a.stopTimeout == 0 {
@@ -153,7 +135,7 @@ func (a *agent) leave() {
 	if j.saver == nil || j.replica == nil || !j.replica.held || j.delivered || j.mismatch != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), a.stopTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), a.stopTimeout+blobstore.ReadTime(j.replica.bytes))
 	defer cancel()
 	if err := errors.Join(j.saver.start(ctx, j.task, j.replica), j.saver.wait(ctx), a.handOver(j)); err != nil {
 		a.log.Warn("could not save the state before stopping", zap.String("job", j.id), zap.Error(err))
@@ -217,12 +199,14 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 			return a.keep(j, t, s, written)
 		}, a.outbox, log)
 	}
-	j.first.Store(rank == 0)
+	if j.first.Store(rank == 0); want.Invited {
+		return a.standBy(softStop, j, log)
+	}
 	g := &generation{
 		world: a.world, task: j.task, rank: rank, members: want.Members, assignment: want,
 		probe: a.probe, saver: j.saver, audit: a.audit, reporter: a.reporter, times: a.times, outbox: a.outbox, log: log,
 	}
-	if err := a.fitReplica(j, want.Generation, g.lanes(), g.widest(), log); err != nil {
+	if err := a.fitReplica(j, g.lanes(), g.widest(), log); err != nil {
 		return err
 	}
 	g.replica = j.replica
@@ -234,6 +218,18 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 		a.stores.cancel(j.id)
 	}
 	return err
+}
+
+// standBy answers an invitation. It reads the weights, reports that the worker is ready, and waits for the next order.
+func (a *agent) standBy(ctx context.Context, j *assigned, log *zap.Logger) error {
+	if j.replica == nil {
+		if err := a.fitReplica(j, []int{0}, []int{0}, log); err != nil {
+			return err
+		}
+	}
+	log.Info("ready to join")
+	a.outbox.Fact(j.id, factReady, &pb.ConnectRequest{Message: &pb.ConnectRequest_Ready{Ready: &pb.Ready{JobId: j.id}}})
+	return a.reporter.work.await(ctx)
 }
 
 // report tells the coordinator why a generation ended.
@@ -281,7 +277,8 @@ func (a *agent) release() {
 	a.job = nil
 	j.abandon()
 	a.reporter.forget()
-	a.outbox.Forget(j.id, factBroken, factFailed, factDone, factThroughput, factNetwork)
+	a.reporter.attend("", 0)
+	a.outbox.Forget(j.id, factBroken, factFailed, factDone, factThroughput, factNetwork, factReady)
 	a.drop(j)
 	a.throttle("")
 }

@@ -6,6 +6,8 @@ import (
 	"io"
 
 	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -16,37 +18,33 @@ import (
 // measured.
 const agreeWords = 6
 
-// agree brings all ranks to the same state: the most advanced one, from the lowest rank
-// that has it. One sum over the ring, to which each rank contributes only its own words,
+// agree brings all ranks to the same state: the most advanced one.
+// One sum over the ring, to which each rank contributes only its own words,
 // tells every rank what all have. So all take the same decision without a leader. Ranks
-// that are behind copy the state. The comparison of all replicas that follows is also the
+// that are behind copy the state (see chain). The comparison of all replicas that follows is also the
 // barrier: no rank takes a step, which would change the state that others still copy.
 //
 // A rank that is ahead used the same sums that the others missed, so every rank has
 // contributed to the state that all adopt.
 func (g *generation) agree(ctx context.Context) error {
-	best, source, err := g.furthest(ctx)
+	best, holders, behind, err := g.furthest(ctx)
 	if err != nil {
 		return err
 	}
 	floor := positionOf(g.assignment.GetCheckpoint().GetCursor())
 	switch {
-	case source < 0 && floor != position{}:
+	case len(holders) == 0 && floor != position{}:
 		return &brokenError{err: fmt.Errorf("no member has a state of job %s; workers %v have its checkpoint at %s: start one of them",
 			g.task.job, g.assignment.Checkpoint.WorkerIds, floor)}
-	case source >= 0 && best.compare(floor) < 0:
+	case len(holders) > 0 && best.compare(floor) < 0:
 		return &brokenError{err: fmt.Errorf("the members of job %s have only a state at %s; workers %v have its checkpoint at %s: start one of them",
 			g.task.job, best, g.assignment.Checkpoint.WorkerIds, floor)}
-	case source < 0:
+	case len(holders) == 0:
 		g.replica.start()
-	case source == g.rank:
-		withdraw, err := g.offer()
-		if err != nil {
-			return err
-		}
+	default:
+		withdraw, err := g.share(ctx, best, holders, behind)
 		defer withdraw()
-	case !g.replica.held || g.replica.at != best:
-		if err := g.copyFrom(ctx, source, best); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -57,29 +55,49 @@ func (g *generation) agree(ctx context.Context) error {
 	return nil
 }
 
-// furthest returns the highest position of all ranks, and the lowest rank that has it. The
-// rank is -1 if none has a state. Of those that have it, the one that measured most steps speaks.
-func (g *generation) furthest(ctx context.Context) (best position, source int, err error) {
+// share takes this rank's part in passing on the state at a position. The caller must call withdraw when all
+// ranks have the state, and after an error.
+func (g *generation) share(ctx context.Context, at position, holders, behind []int) (withdraw func(), err error) {
+	through, withdraw := func(r io.Reader) io.Reader { return r }, func() {}
+	source, copied := chain(holders, behind, g.rank)
+	switch {
+	case source < 0 && copied:
+		return g.offer()
+	case source < 0:
+		return withdraw, nil
+	case copied:
+		through, withdraw = g.relay(ctx, at)
+	}
+	return withdraw, g.copyFrom(ctx, source, at, through)
+}
+
+// furthest returns the highest position of all ranks, the ranks that have it, and the others. Of
+// those that have it, the one that measured most steps speaks.
+func (g *generation) furthest(ctx context.Context) (best position, holders, behind []int, err error) {
 	words := make([]int32, agreeWords*len(g.members))
 	if r := g.replica; r.held {
 		copy(words[agreeWords*g.rank:], []int32{1, int32(r.at.Epoch), int32(r.at.Step), int32(r.at.Attempt), int32(r.at.Edition), int32(g.reporter.measured(g.task, r.at))})
 	}
 	if err := g.ring.SumInt32(ctx, words); err != nil {
-		return best, -1, broken(g.members, fmt.Errorf("agree on the position: %w", err))
+		return best, nil, nil, broken(g.members, fmt.Errorf("agree on the position: %w", err))
 	}
-	source = -1
 	speaker := 0
 	for rank := range g.members {
 		w := words[agreeWords*rank:]
 		at := position{Epoch: int(w[1]), Step: int(w[2]), Attempt: int(w[3]), Edition: int(w[4])}
-		if w[0] == 1 && (source < 0 || at.compare(best) > 0) {
-			best, source, speaker = at, rank, rank
-		} else if w[0] == 1 && at == best && w[5] > words[agreeWords*speaker+5] {
-			speaker = rank
+		switch {
+		case w[0] == 1 && (len(holders) == 0 || at.compare(best) > 0):
+			best, speaker, behind, holders = at, rank, append(behind, holders...), []int{rank}
+		case w[0] == 1 && at == best:
+			if holders = append(holders, rank); w[5] > words[agreeWords*speaker+5] {
+				speaker = rank
+			}
+		default:
+			behind = append(behind, rank)
 		}
 	}
 	g.speaks = g.rank == speaker
-	return best, source, nil
+	return best, holders, behind, nil
 }
 
 func (g *generation) wanted(at position) *pb.FetchStateRequest {
@@ -90,11 +108,11 @@ func (g *generation) wanted(at position) *pb.FetchStateRequest {
 func (g *generation) offer() (withdraw func(), err error) {
 	state, err := g.replica.view(g.task)
 	if err != nil {
-		return nil, err
+		return func() {}, err
 	}
 	size, err := state.Size()
 	if err != nil {
-		return nil, err
+		return func() {}, err
 	}
 	return g.publish(g.wanted(g.replica.at), size, func(to io.Writer) error {
 		_, _, err := checkpoint.Encode(to, state)
@@ -104,15 +122,20 @@ func (g *generation) offer() (withdraw func(), err error) {
 
 // copyFrom replaces the replica's state by that of another rank. A state that the replica holds is overwritten
 // only when the whole transfer has succeeded: if the source is lost, it may be the most advanced one left.
-func (g *generation) copyFrom(ctx context.Context, source int, at position) error {
+func (g *generation) copyFrom(ctx context.Context, source int, at position, through func(io.Reader) io.Reader) error {
 	who := g.members[source]
 	var state *checkpoint.State
-	err := g.fetch(ctx, who.Address, g.wanted(at), g.replica.held, func(from io.Reader) (err error) {
+	g.reporter.work.pause()
+	err := g.fetch(ctx, who.Address, g.wanted(at), g.replica.held, through, func(from io.Reader) (err error) {
 		state, err = g.replica.decoder(g.task)(from)
 		return err
 	})
-	if err != nil {
-		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("copy the state at %s from worker %s (%s): %w", at, who.WorkerId, who.Address, err)}
+	if g.reporter.work.resume(); err != nil {
+		failure := &brokenError{err: fmt.Errorf("copy the state at %s from worker %s (%s): %w", at, who.WorkerId, who.Address, err)}
+		if status.Code(err) != codes.FailedPrecondition { // otherwise it answered: its own source or its generation has failed
+			failure.suspect = who.WorkerId
+		}
+		return failure
 	}
 	if err := g.replica.restore(g.task, state); err != nil {
 		return &brokenError{suspect: who.WorkerId, err: fmt.Errorf("state from worker %s (%s): %w", who.WorkerId, who.Address, err)}

@@ -71,9 +71,8 @@ type Config struct {
 	// ConnectTimeout bounds the wait to reach the neighbours in a new ring, by default
 	// 10 s, and the wait for a coordinator's answer, which is never longer than 3 s.
 	ConnectTimeout time.Duration
-	// StepTimeout bounds the wait for a neighbour within a step. It must be long enough
-	// for the slowest worker to compute a step, and to copy a state when a generation
-	// starts. Lost workers are noticed much sooner. Default 60 s.
+	// StepTimeout is how long this worker's own work, or the transfer of a state, may stand still. A worker
+	// whose work hangs for longer counts as lost. Work that advances may take any time. Default 60 s.
 	StepTimeout time.Duration
 
 	// Listener, if not nil, is used instead of listening on Listen.

@@ -28,7 +28,8 @@ func (g *generation) endEpoch(ctx context.Context) error {
 	}
 	r.endEpoch(result, g.task.span)
 	g.reporter.epoch(r.at, r.history)
-	if g.task.checkpointEvery > 0 && result.GlobalStep%g.task.checkpointEvery != 0 || g.task.span.over(r.at) {
+	due := g.savesEveryEpoch() || !g.savesByTime() && result.GlobalStep%g.task.checkpointEvery == 0
+	if !due || g.task.span.over(r.at) {
 		return nil
 	}
 	return g.checkpoint(ctx)
@@ -102,7 +103,6 @@ func (g *generation) measure(ctx context.Context, on *measured, lanes []int) ([]
 		if err := l.Evaluate(batch); err != nil {
 			return nil, fmt.Errorf("evaluation after epoch %d: %w", g.replica.at.Epoch, err)
 		}
-		g.reporter.working()
 	}
 	return l.EvalStats(), nil
 }

@@ -13,6 +13,9 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
+// A rank that passes a state on is one chunk behind its source, so a state has many.
+const minChunks, minChunkBytes = 256, 512
+
 // exports passes the state of a generation to the peer service, which sends it to ranks
 // that are behind. It offers one state at a time, and encodes it from the replica's own memory for
 // each request.
@@ -72,7 +75,8 @@ func (e *exports) serve(ctx context.Context, want export, send func(*pb.StateChu
 			}
 		})
 	}
-	out := bufio.NewWriterSize(&chunkWriter{exports: e, offer: e.changed, total: e.size, send: send}, chunkBytes)
+	size := int(min(max(e.size/minChunks, minChunkBytes), chunkBytes))
+	out := bufio.NewWriterSize(&chunkWriter{exports: e, offer: e.changed, size: size, total: e.size, send: send}, size)
 	if err := e.encode(out); err != nil {
 		return err
 	}
@@ -93,12 +97,13 @@ var errWithdrawn = errors.New("the generation ended during the transfer of its s
 type chunkWriter struct {
 	exports *exports
 	offer   chan struct{} // exports.changed when the transfer began
+	size    int           // of a chunk
 	total   int64         // 0 after the first chunk
 	send    func(*pb.StateChunk) error
 }
 
 func (w *chunkWriter) Write(p []byte) (n int, err error) {
-	for data := range slices.Chunk(p, chunkBytes) {
+	for data := range slices.Chunk(p, w.size) {
 		// Each chunk needs its own buffer: gRPC may use a message after Send has returned.
 		chunk := &pb.StateChunk{Data: slices.Clone(data), TotalBytes: w.total}
 		w.total = 0

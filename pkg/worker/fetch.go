@@ -14,13 +14,16 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // fetch implements world.
-func (p *peers) fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, use func(io.Reader) error) error {
-	receive := func(use func(io.Reader) error) error { return p.receive(ctx, address, want, use) }
+func (p *peers) fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error {
+	receive := func(use func(io.Reader) error) error {
+		return p.receive(ctx, address, want, func(r io.Reader) error { return use(through(r)) })
+	}
 	if whole {
 		return p.disk.spool(receive, use)
 	}
@@ -63,16 +66,18 @@ func (p *peers) receive(ctx context.Context, address string, want *pb.FetchState
 	defer conn.Close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	late := time.AfterFunc(p.timeout, func() { cancel(fmt.Errorf("received nothing for %s", p.timeout)) })
+	timeout := p.timeout()
+	late := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("received nothing for %s", timeout)) })
 	defer late.Stop()
 	stream, err := pb.NewPeerClient(conn).FetchState(ctx, want)
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	return use(&chunkReader{next: func() (*pb.StateChunk, error) {
-		late.Reset(p.timeout)
+		late.Reset(timeout)
 		defer late.Stop()
 		chunk, err := stream.Recv()
+		progress.Advance(ctx)
 		if err != nil && !errors.Is(err, io.EOF) {
 			err = cmp.Or(context.Cause(ctx), err)
 		}
@@ -94,7 +99,7 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 			return 0, io.EOF // the decoder notices if that is too early
 		}
 		if err != nil {
-			return 0, fmt.Errorf("after %d of %d bytes: %w", r.received, r.total, err)
+			return 0, fmt.Errorf("after %d of about %d bytes: %w", r.received, r.total, err)
 		}
 		r.left, r.total = chunk.Data, cmp.Or(r.total, chunk.TotalBytes)
 		r.received += int64(len(chunk.Data))

@@ -27,14 +27,14 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	if err := g.checkpoint(ctx); err != nil {
 		return err
 	}
-	if err := g.saver.wait(ctx); err != nil {
+	if err := g.synced(ctx); err != nil {
 		return err
 	}
 	history, err := g.results(ctx)
 	if err != nil {
 		return err
 	}
-	model, err := g.task.saveModel(g.replica.learner)
+	model, err := g.saveModel()
 	if err != nil {
 		return err
 	}
@@ -55,10 +55,16 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 	return nil
 }
 
+// saveModel writes the model to this worker's disk.
+func (g *generation) saveModel() (finished, error) {
+	defer g.reporter.work.allow(readyTimeout)() // writing shows no progress, and frozen weights may be many times the state
+	return g.task.saveModel(g.replica.learner)
+}
+
 // deliver stores the model. It tries until the generation ends, with a warning on the job, because
 // giving up would discard finished training.
 func (g *generation) deliver(ctx, softStop context.Context, model finished) error {
-	defer g.reporter.keepWorking()()
+	defer g.reporter.work.allow(forever)() // an upload has its own deadlines
 	problem := newWarning("storing the model", g.outbox)
 	for pause := retryMin; ; pause = min(2*pause, storeRetryMax) {
 		began := time.Now()

@@ -17,13 +17,13 @@ import (
 
 // world connects a generation with the other workers. Tests simulate it.
 type world interface {
-	// connect joins the ring of an assignment, whose ranks exchange something at least every
-	// given number of steps. leave gives up the place in it, and notifies neighbours that
-	// still wait.
-	connect(ctx context.Context, a *pb.Assignment, rank, steps int) (r ring, leave func(), err error)
+	// connect joins the ring of an assignment. leave gives up the place in it, and notifies
+	// neighbours that still wait.
+	connect(ctx context.Context, a *pb.Assignment, rank int) (r ring, leave func(), err error)
 	// fetch calls use with the encoded state of another worker. If whole is set, it does so only after all
-	// of it has arrived and was verified, unless the disk has no room for it.
-	fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, use func(io.Reader) error) error
+	// of it has arrived and was verified, unless the disk has no room for it. The bytes pass through
+	// the reader that through returns, as they arrive.
+	fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error
 	// publish offers an encoded state of size bytes to workers that fetch it, until withdraw is called.
 	publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) (withdraw func())
 }
@@ -48,6 +48,7 @@ type generation struct {
 	// finished is set when this rank has done its part of the whole job.
 	finished bool
 	verifier verifier
+	poller   *poller
 	balancer *balancer // nil if the lanes are the same in every step
 
 	ring     ring
@@ -68,13 +69,14 @@ type generation struct {
 // finishes the current step. When the job is done or results differ, run stays in the ring until softStop ends, so that
 // slower neighbours can finish.
 func (g *generation) run(hardStop, softStop context.Context) error {
-	r, leave, err := g.connect(softStop, g.assignment, g.rank, max(g.task.localSteps, 1))
-	if err != nil {
+	g.reporter.work.pause()
+	r, leave, err := g.connect(softStop, g.assignment, g.rank)
+	if g.reporter.work.resume(); err != nil {
 		return broken(g.members, err)
 	}
 	defer leave()
 	defer func() { g.log.Info("generation ended", zap.Int64("bytes_sent", r.Sent())) }()
-	g.ring = overlap.Timed(r, g.times)
+	g.ring = overlap.Timed(awaitedRing{r, &g.reporter.work}, g.times)
 	g.times.Begin(g.task.job)
 	defer g.times.Enter(timeline.Idle)
 	defer g.watchNetwork(softStop)()
@@ -87,8 +89,7 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	<-softStop.Done()
-	return cmp.Or(err, context.Cause(softStop))
+	return cmp.Or(err, g.reporter.work.await(softStop))
 }
 
 func (g *generation) work(hardStop, softStop context.Context) error {
@@ -96,6 +97,10 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 		return err
 	}
 	g.replica.forgetStart()
+	g.replica.learner.WatchProgress(func(done float64) error {
+		g.reporter.computed(done)
+		return context.Cause(hardStop)
+	})
 	g.reporter.begin(g.task, g.assignment.Generation, g.replica, g.speaks)
 	if err := g.train(hardStop, softStop); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -33,6 +34,13 @@ type peerServer struct {
 	model    func(context.Context, *pb.FetchModelRequest) (path string, release func(), err error)
 	examiner *examiner
 	times    *timeline.Recorder
+}
+
+// newServer returns the gRPC server of a worker. Its callers have deadlines of their own, and may stop reading
+// while their disks work, so it only drops connections that have been dead for long.
+func newServer(hub *allreduce.Hub, creds credentials.TransportCredentials) *grpc.Server {
+	return grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.Creds(hub.ServerCredentials(creds)),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: time.Hour}))...)
 }
 
 func (p *peerServer) register(server *grpc.Server) {
@@ -122,16 +130,15 @@ func sendFile(f io.Reader, total int64, stream pb.Peer_FetchModelServer) error {
 // peers implements world with real processes.
 type peers struct {
 	*exports
-	hub         *allreduce.Hub
-	creds       credentials.TransportCredentials
-	dial        []grpc.DialOption // includes creds
-	disk        *disk             // for states in transit
-	stepTimeout time.Duration
-	timeout     time.Duration // how long to wait for the next chunk of a state
+	hub     *allreduce.Hub
+	creds   credentials.TransportCredentials
+	dial    []grpc.DialOption    // includes creds
+	disk    *disk                // for states in transit
+	timeout func() time.Duration // how long to wait for the next chunk of a state
 }
 
 // connect implements world.
-func (p *peers) connect(ctx context.Context, a *pb.Assignment, rank, steps int) (ring, func(), error) {
+func (p *peers) connect(ctx context.Context, a *pb.Assignment, rank int) (ring, func(), error) {
 	m := allreduce.Membership{Job: a.JobId, Generation: a.Generation, Rank: rank}
 	for _, w := range a.Members {
 		m.Members = append(m.Members, allreduce.Member{ID: w.WorkerId, Address: w.Address})
@@ -140,7 +147,7 @@ func (p *peers) connect(ctx context.Context, a *pb.Assignment, rank, steps int) 
 	if err != nil {
 		return nil, nil, err
 	}
-	r, err := conn.Ring(allreduce.Options{StepTimeout: time.Duration(steps) * p.stepTimeout})
+	r, err := conn.Ring(allreduce.Options{StepTimeout: forever})
 	if err != nil {
 		return nil, nil, errors.Join(err, conn.Close())
 	}

@@ -10,8 +10,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// readyTimeout is how long reading the data of a job may stall. It also bounds the fetch of a
-// checkpoint, and how long one generation waits for a member that is not ready.
+// readyTimeout is how long reading the data, the weights or a checkpoint of a job may stall.
 const readyTimeout = time.Hour
 
 // preparation makes a job ready on its own goroutine. If other workers give up waiting or are
@@ -25,14 +24,12 @@ type preparation struct {
 	stalled bool
 }
 
-// ready waits until the preparation of j has ended, and returns its task. Meanwhile the
-// reporter tells the coordinator that this worker is busy with it.
+// ready waits until the preparation of j has ended, and returns its task.
 func (a *agent) ready(ctx context.Context, j *assigned, want *pb.Assignment) (*task, error) {
 	if j.preparing == nil {
 		j.preparing = a.begin(ctx, want)
 	}
-	a.reporter.prepare(j.id, want.Generation)
-	defer a.reporter.prepare("", want.Generation)
+	defer a.reporter.work.allow(readyTimeout)()
 	p := j.preparing
 	select {
 	case <-p.done:

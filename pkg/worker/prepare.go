@@ -67,7 +67,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		return nil, absent(a.DataRoot, err)
 	}
 	t := &task{job: a.JobId, digest: digestOf(a), digestEvery: digestInterval(j.Plan), checkpointKeep: j.Spec.Checkpoint.Keep, metrics: j.Plan.MetricNames()}
-	t.checkpointEvery = cmp.Or(j.Spec.Checkpoint.Every, checkpointInterval(j.Plan, j.Spec.GlobalBatch, j.StepsPerEpoch()))
+	t.checkpointEvery = j.Spec.Checkpoint.Every
 	t.localSteps, t.verify = j.Plan.LocalSteps(), j.Spec.Workers.Verify
 	t.span.StepsPerEpoch = j.StepsPerEpoch()
 	t.span.Steps, t.span.Epochs = j.Length()
@@ -145,6 +145,9 @@ func (w *worker) newTrainer(id string, j *prepare.Job, lanes int, old learner) (
 		}
 		if l, err = nn.NewTrainer(w.engine, loaded.Plan, rows, laneRoom(j, lanes)); err != nil {
 			return nil, err
+		}
+		if j.Plan.Trained() < j.Plan.Parameters() {
+			l.Init() // lets Checkpoint hash the frozen weights now, instead of while the ring waits
 		}
 	}
 	keepFeatures(l, j, cache)

@@ -19,6 +19,9 @@ type replica struct {
 	lanes   []int // the lanes that the learner computes
 	width   int   // the number of lanes that it has room for
 	learner learner
+	bytes   int64 // of its tensors in a checkpoint, roughly
+	// progress, if not nil, is called while the state is hashed or written.
+	progress func()
 	// held is false until the replica has a state: started, copied or restored.
 	held bool
 	// spent means that the learner has freed its initial weights, so start must not be called.

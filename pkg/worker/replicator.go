@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -17,15 +18,17 @@ import (
 
 const (
 	// After an upload, that of the job's next checkpoint waits throttleFactor times as long as it took,
-	// and at least minUploadGap. So uploads are under way for at most 3 % of the time.
+	// and at least minUploadGap. So uploads are under way for 3 % of the time. A longer wait than
+	// maxUploadGap would put too much work at risk.
 	throttleFactor = 33
+	maxUploadGap   = 5 * time.Minute
 	minUploadGap   = 2 * time.Second
 	// A failed upload is tried again after retryMin, which doubles up to retryMax, and is given up
 	// after maxTries, about half an hour. The next checkpoint is tried anyway.
 	retryMin = time.Second
 	retryMax = 5 * time.Minute
 	maxTries = 14
-	// A worker that stops finishes its uploads for up to drainTimeout, but retries those that
+	// A worker that stops finishes its uploads, unless they stall for drainTimeout, but retries those that
 	// fail only for drainRetries, which outlasts an election.
 	drainTimeout = time.Minute
 	drainRetries = 5 * time.Second
@@ -58,6 +61,7 @@ type replicator struct {
 	failed         bool   // the last upload did
 	throttled      string // the job whose next upload waits until rested
 	throttledUntil time.Time
+	advanced       time.Time // when an upload last did
 }
 
 func newReplicator(send func(context.Context, string, upload) error, destination string, out *session.Outbox, log *zap.Logger) *replicator {
@@ -123,7 +127,7 @@ func (r *replicator) next() (job string, u upload, wait time.Duration) {
 func (r *replicator) finished(job string, u upload, took time.Duration, failed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	rest := max(throttleFactor*took, minUploadGap)
+	rest := min(max(throttleFactor*took, minUploadGap), maxUploadGap)
 	if r.busy, r.failed = false, failed; failed {
 		rest = min(rest, time.Minute) // most of the time was probably spent waiting
 	}
@@ -139,6 +143,7 @@ func (r *replicator) finished(job string, u upload, took time.Duration, failed b
 
 // run sends until ctx ends.
 func (r *replicator) run(ctx context.Context) {
+	ctx = progress.With(ctx, func(string, int64, int64) { r.change(func() { r.advanced = time.Now() }) })
 	for ctx.Err() == nil {
 		job, u, wait := r.next()
 		if job == "" {
@@ -172,18 +177,18 @@ func (r *replicator) report(job string, u upload, err error) {
 	}
 }
 
-// drain waits until everything is sent, or that has failed or taken too long.
+// drain waits until everything is sent, or that has failed or stalled.
 func (r *replicator) drain() {
 	r.change(func() {
-		r.throttled, r.failed = "", false
+		r.throttled, r.failed, r.advanced = "", false, time.Now()
 		for job, u := range r.left {
 			u.due, u.tries = time.Time{}, 0
 			r.left[job] = u
 		}
 	})
-	for began := time.Now(); time.Since(began) < drainTimeout; time.Sleep(20 * time.Millisecond) {
+	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		r.mu.Lock()
-		over := !r.busy && (len(r.left) == 0 || r.failed && time.Since(began) > drainRetries)
+		over := !r.busy && (len(r.left) == 0 || r.failed && time.Since(began) > drainRetries) || time.Since(r.advanced) >= drainTimeout
 		r.mu.Unlock()
 		if over {
 			break

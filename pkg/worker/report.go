@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"context"
 	"slices"
 	"sync"
 	"time"
@@ -20,13 +19,21 @@ const (
 	resent = 10 * time.Second
 )
 
-// smoothing is the weight of the last step in the rate of records per second.
-const smoothing = 0.1
+const (
+	// smoothing is the least weight of the last step in the rate of records per second. A step of
+	// smoothingTime has all the weight.
+	smoothing     = 0.1
+	smoothingTime = 30 * time.Second
+	// longStep is the time after which the progress within a step is reported.
+	longStep = 2 * time.Second
+)
 
 // reporter tracks the progress of this worker and collects the measurements of steps. All ranks do,
 // but only one, which speaks, sends them to the coordinator: if it is lost, another one sends what is
 // missing. The step loop adds them without allocating, and the session takes them twice per second.
 type reporter struct {
+	work activity
+
 	mu         sync.Mutex // guards what follows
 	job        string     // the job whose state is in memory; empty if none
 	active     bool       // this worker speaks for a generation, and must report its steps
@@ -44,8 +51,18 @@ type reporter struct {
 	rate       float64
 	last       time.Time
 	changed    bool
-	told       int    // the epochs of history that were sent
-	preparing  string // the job that this worker is preparing; empty if none
+	told       int // the epochs of history that were sent
+	timed      int // steps of this generation
+
+	// The job that the worker has, and the one that waits for the end of its step; empty if none.
+	current, next string
+	passes, pass  int     // through the network, that the step needs and has finished
+	done          float64 // of the present pass
+
+	// As they were at the last report.
+	takenAt    position
+	takenCount uint64
+	toldNext   bool
 }
 
 type point struct {
@@ -71,7 +88,7 @@ func (p *reporter) begin(t *task, generation uint64, r *replica, active bool) {
 	}
 	p.job, p.generation, p.span, p.names = t.job, generation, t.span, t.metrics
 	p.at, p.history = r.at, r.history
-	p.rate, p.last, p.changed, p.told = 0, time.Time{}, true, 0
+	p.rate, p.last, p.changed, p.told, p.timed, p.passes = 0, time.Now(), true, 0, 0, 0
 }
 
 // measured returns how many of the steps before at this worker has measured and still knows.
@@ -88,12 +105,46 @@ func (p *reporter) measuredLocked(t *task, at position) int {
 	return len(p.points)
 }
 
-// prepare records that this worker is preparing a job for a generation. That may take long,
-// so the coordinator must hear that the worker is busy. An empty job ends the preparation.
-func (p *reporter) prepare(job string, generation uint64) {
+// attend records the job and the generation that this worker has been assigned; an empty job if none.
+func (p *reporter) attend(job string, generation uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.preparing, p.generation, p.ended = job, generation, false
+	p.current, p.next = job, ""
+	if job != "" {
+		p.generation, p.ended = generation, false
+	}
+}
+
+// attended returns the job of attend.
+func (p *reporter) attended() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.current
+}
+
+// expect records that a job waits for this worker to finish its step.
+func (p *reporter) expect(job string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.next = job
+}
+
+// beginStep records that a step of this many passes through the network begins.
+func (p *reporter) beginStep(passes int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.passes, p.pass, p.done = passes, 0, 0
+}
+
+// computed records the fraction of a pass that is done. A smaller one than the last begins the next pass.
+func (p *reporter) computed(done float64) {
+	p.work.advance()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if done < p.done {
+		p.pass++
+	}
+	p.done = done
 }
 
 // end stops the reports of a generation, after one with its last steps.
@@ -139,14 +190,14 @@ func (p *reporter) step(at position, o *nn.Outcome) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.at, p.measuredTo = at, at
-	if took := now.Sub(p.last).Seconds(); !p.last.IsZero() && took > 0 {
-		rate := float64(o.Records) / took
-		if p.rate == 0 {
-			p.rate = rate
+	if took := now.Sub(p.last); took > 0 {
+		weight := min(max(took.Seconds()/smoothingTime.Seconds(), smoothing), 1)
+		if p.timed++; p.timed <= 2 { // the first step is slower than the others
+			weight = 1
 		}
-		p.rate += float64(smoothing * (rate - p.rate))
+		p.rate += float64(weight * (float64(o.Records)/took.Seconds() - p.rate))
 	}
-	p.last, p.changed = now, true
+	p.last, p.changed, p.passes = now, true, 0
 	n := len(p.names)
 	if len(p.points) == cap(p.points) {
 		p.dropLocked(len(p.points) / 2)
@@ -162,43 +213,25 @@ func (p *reporter) dropLocked(n int) {
 	p.sent = max(0, p.sent-n)
 }
 
-// epoch records the end of an epoch. The time until the next step does not count towards the
-// rate of records per second.
+// epoch records the end of an epoch. Its evaluation does not count towards the rate of records per second.
 func (p *reporter) epoch(at position, history []epochResult) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.at, p.measuredTo, p.history, p.changed = at, at, history, true
-	p.last = time.Time{}
-}
-
-// keepWorking records every second, until stop is called, that this worker is busy with something that does
-// not move its position, so that the coordinator does not consider it stuck.
-func (p *reporter) keepWorking() (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var beating sync.WaitGroup
-	beating.Go(func() {
-		for sleep(ctx, time.Second) == nil {
-			p.working()
-		}
-	})
-	return func() { cancel(); beating.Wait() }
-}
-
-// working records once what keepWorking does.
-func (p *reporter) working() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.changed = true
+	p.last = time.Now()
 }
 
 // take returns the progress since the last call, or nil if there is none. A new session sets
-// all, to get the whole history and the last points again. During the preparation of a job, and when
-// a generation has ended, the Progress has no cursor.
+// all, to get the whole history and the last points again. A worker that does not speak reports only that
+// its work advances while its position does not; that Progress has no cursor.
 func (p *reporter) take(all bool) *pb.Progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.preparing != "" {
-		return &pb.Progress{JobId: p.preparing, Generation: p.generation}
+	count := p.work.count()
+	lingers := p.current != "" && p.at == p.takenAt && (count != p.takenCount || p.work.slack.Load() > 0)
+	p.takenAt, p.takenCount = p.at, count
+	if p.toldNext = lingers && !all && p.next != "" && !p.toldNext; p.toldNext {
+		return &pb.Progress{JobId: p.next}
 	}
 	if all {
 		p.sent, p.told = 0, 0
@@ -208,11 +241,17 @@ func (p *reporter) take(all bool) *pb.Progress {
 		p.ended = false
 		return &pb.Progress{JobId: p.job, Generation: p.generation, Points: p.pointsLocked()}
 	}
-	if !p.active || !p.changed && !all {
+	switch {
+	case !p.active && lingers:
+		return &pb.Progress{JobId: p.current, Generation: p.generation}
+	case !p.active || !p.changed && !all && !lingers:
 		return nil
 	}
 	m := &pb.Progress{
 		JobId: p.job, Generation: p.generation, Cursor: p.at.cursor(), RecordsPerSecond: p.rate, Points: p.pointsLocked(),
+	}
+	if p.passes > 0 && time.Since(p.last) >= longStep {
+		m.StepFraction = min((float64(p.pass)+p.done)/float64(p.passes), 0.99)
 	}
 	if n := len(p.history); n > 0 && p.history[n-1].Epoch >= p.told {
 		recent := slices.DeleteFunc(slices.Clone(shorten(p.history)), func(r epochResult) bool { return r.Epoch < p.told })

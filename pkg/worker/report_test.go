@@ -29,7 +29,7 @@ func TestReporter(t *testing.T) {
 				RecordsPerSecond: rate, Metrics: map[string]float64{"accuracy": 0.25}}
 		}
 		want := &pb.Progress{JobId: "j", Generation: 7, Cursor: &pb.Cursor{Step: 2}, RecordsPerSecond: 100,
-			Points: []*pb.StepPoint{point(1, 0), point(2, 100)}}
+			Points: []*pb.StepPoint{point(1, 100), point(2, 100)}}
 		if diff := cmp.Diff(want, p.take(false), protocmp.Transform()); diff != "" {
 			t.Errorf("progress (-want +got):\n%s", diff)
 		}

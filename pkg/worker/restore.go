@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -23,15 +24,12 @@ import (
 
 // fitReplica gives j a replica for the lanes of a generation. Its state stays in memory
 // or, if there is none, comes from this worker's newest checkpoint.
-func (a *agent) fitReplica(j *assigned, generation uint64, lanes, widest []int, log *zap.Logger) error {
+func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) error {
 	if r := j.replica; r != nil && !r.held && r.spent {
 		a.discard(j)
 	}
-	if j.replica == nil || !j.replica.held { // reading weights and checkpoints may take long
-		a.reporter.prepare(j.id, generation)
-		defer a.reporter.prepare("", generation)
-	}
-	r := cmp.Or(j.replica, &replica{})
+	defer a.reporter.work.allow(readyTimeout)() // reading weights and checkpoints shows no progress
+	r := cmp.Or(j.replica, &replica{progress: a.reporter.work.advance})
 	if !slices.Equal(r.lanes, lanes) || r.width != len(widest) {
 		l, err := j.task.newLearner(widest, r.learner)
 		if err != nil {
@@ -39,6 +37,9 @@ func (a *agent) fitReplica(j *assigned, generation uint64, lanes, widest []int, 
 				a.discard(j)
 			}
 			return fmt.Errorf("make a trainer for lanes %v: %w", lanes, err)
+		}
+		if r.learner == nil {
+			r.bytes = bytesOf(tensorsOf(l.Checkpoint()))
 		}
 		r.lanes, r.width, r.learner = lanes, len(widest), l
 	}
@@ -69,9 +70,8 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 	if !want.GetRestore() || !j.first.Load() || !k.GetStored() && !k.GetCopied() || j.replica.held && j.replica.at.compare(floor) >= 0 {
 		return nil
 	}
-	a.reporter.prepare(j.id, want.Generation)
-	defer a.reporter.prepare("", want.Generation)
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer a.reporter.work.allow(readyTimeout)()
+	ctx, cancel := progress.WithStallTimeout(ctx, readyTimeout)
 	defer cancel()
 	state, err := a.restore(ctx, j.id, k, j.replica.decoder(j.task))
 	switch {

@@ -74,9 +74,11 @@ func (r *rounds) step(ctx context.Context) error {
 		return err
 	}
 	var err error
-	if r.verifies(steps) {
+	if passes := steps * len(r.sources); r.verifies(steps) {
+		r.reporter.beginStep(2 * passes)
 		err = r.verified(ctx, "the local steps", own, func(offset int) error { return r.recompute(ctx, r.lanesAt(offset), steps) })
 	} else {
+		r.reporter.beginStep(passes)
 		err = own()
 	}
 	if err != nil {
@@ -119,7 +121,6 @@ func (r *rounds) localStep(ctx context.Context, source batches, at position) (in
 	if err := r.checkUnderflow(batch, at); err != nil {
 		return 0, err
 	}
-	r.reporter.working()
 	r.times.Enter(timeline.Forward)
 	r.worked += r.task.work(batch)
 	return batch.Len(), r.replicas.Step(batch)
@@ -160,7 +161,6 @@ func (r *rounds) recompute(ctx context.Context, lanes []int, steps int) error {
 			if err != nil {
 				return local("training data: %w", err)
 			}
-			r.reporter.working()
 			if err := cmp.Or(r.replicas.Step(batch), context.Cause(ctx)); err != nil {
 				return err
 			}

@@ -1,19 +1,21 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -36,6 +38,10 @@ type saver struct {
 	err  error         // the result of the last write
 
 	newest atomic.Pointer[position] // the newest checkpoint on the disk; nil if none
+
+	// Only the current generation uses these.
+	unsaved time.Duration // training time since the last checkpoint
+	pause   time.Duration // of training for it; 0 if unknown
 }
 
 func newSaver(job string, save saveFunc, out *session.Outbox, log *zap.Logger) *saver {
@@ -116,34 +122,58 @@ func (s *saver) wait(ctx context.Context) error {
 // close waits for the current write. The saver cannot be used after it.
 func (s *saver) close() { <-s.idle }
 
-// checkpointInterval returns the default number of steps between checkpoints, or 0 for one after every
-// epoch. A large model with short epochs skips some, so that saving takes about 5 % of the time. The
-// estimate uses shapes alone, so all ranks agree. It ignores communication and evaluation, so the
-// interval is capped, and jobs with local steps, which are for slow networks, save every epoch.
-func checkpointInterval(p *nn.Plan, globalBatch, stepsPerEpoch int) int {
-	const (
-		largeModel = 1 << 22 // trained parameters
-		// Saving a parameter with its optimizer state, and updating it, take as long as this many FLOPs.
-		saveFlops, updateFlops = 2500, 300
-		saveFraction           = 0.05
-		maxEpochs              = 10
-	)
-	step := float64(float64(p.Flops())*float64(globalBatch)) + float64(updateFlops*float64(p.Updated()))
-	epochs := saveFlops / saveFraction * float64(p.Trained()) / (step * float64(stepsPerEpoch))
-	if p.Trained() < largeModel || epochs < 2 || p.LocalSteps() > 0 {
-		return 0
-	}
-	return int(min(epochs, maxEpochs)) * stepsPerEpoch
+// Unless a job sets checkpoint.every, it saves by time.
+const (
+	// saveFactor is how many times longer than a checkpoint the training before it takes: 3 % are spent on saving.
+	saveFactor = 33
+	// minSaveInterval is the least time between two checkpoints within an epoch.
+	minSaveInterval = time.Minute
+	// maxUnsaved is the work at risk, unless saving that often would take more than 1/minSaveFactor of the time.
+	maxUnsaved    = 9 * time.Minute
+	minSaveFactor = 10
+	// smallState is the size up to which saving takes milliseconds, and is done after every epoch.
+	smallState = 4 << 20
+	// assumedDiskSpeed, in bytes per second, stands in for the first measurement.
+	assumedDiskSpeed = 500 << 20
+)
+
+// checkpointDue reports whether to save now, given the training time since the last checkpoint, and how long
+// a step and a checkpoint take.
+func checkpointDue(unsaved, step, pause time.Duration, epochEnded bool) bool {
+	cheap := unsaved >= saveFactor*pause && (epochEnded || unsaved >= minSaveInterval)
+	urgent := unsaved+step > maxUnsaved && unsaved >= minSaveFactor*pause
+	return unsaved > 0 && (cheap || urgent)
+}
+
+func (g *generation) savesByTime() bool     { return g.task.checkpointEvery == 0 }
+func (g *generation) savesEveryEpoch() bool { return g.savesByTime() && g.replica.bytes <= smallState }
+
+// expectedPause returns how long training will pause for the next checkpoint.
+func (s *saver) expectedPause(r *replica) time.Duration {
+	return cmp.Or(s.pause, time.Duration(float64(r.bytes)/assumedDiskSpeed*float64(time.Second)))
 }
 
 // checkpoint saves the replica, after comparing it with those of the other ranks.
 func (g *generation) checkpoint(ctx context.Context) error {
 	defer g.times.Enter(g.times.Enter(timeline.Checkpoint))
+	began := time.Now()
 	if err := g.compareReplicas(ctx); err != nil {
 		return err
 	}
-	defer g.reporter.keepWorking()()
-	return g.saver.start(ctx, g.task, g.replica)
+	if err := g.synced(ctx); err != nil {
+		return err
+	}
+	if err := g.saver.start(ctx, g.task, g.replica); err != nil {
+		return err
+	}
+	g.saver.unsaved, g.saver.pause = 0, time.Since(began)
+	return nil
+}
+
+// synced waits until the last checkpoint is on the disk.
+func (g *generation) synced(ctx context.Context) error {
+	defer g.reporter.work.allow(blobstore.ReadTime(g.replica.bytes))()
+	return g.saver.wait(ctx)
 }
 
 func note(job, text string) *pb.ConnectRequest {
@@ -161,5 +191,6 @@ const (
 
 	factMismatch = "mismatch"
 	factNetwork  = "network"
+	factReady    = "ready"
 	factLeaving  = "leaving" // of no job
 )

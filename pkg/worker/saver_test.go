@@ -1,45 +1,35 @@
 package worker
 
 import (
-	"fmt"
 	"testing"
-
-	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"time"
 )
 
-func TestCheckpointInterval(t *testing.T) {
+// TestCheckpointsByTime follows jobs through a day, and checks the work at risk and the cost of saving.
+func TestCheckpointsByTime(t *testing.T) {
 	for name, c := range map[string]struct {
-		ids, stepsPerEpoch int
-		lazy               bool
-		more               string // fields of the job
-		wantEpochs         int    // 0 is every epoch
+		step, pause   time.Duration
+		stepsPerEpoch int
+		maxAtRisk     time.Duration
+		maxCost       float64
 	}{
-		"a small model":    {1000, 2, true, "", 0},
-		"long epochs":      {400_000, 500, false, "", 0},
-		"short epochs":     {400_000, 20, false, "", 8},
-		"local steps":      {400_000, 20, false, "local_steps: 4", 0},
-		"a lazy optimizer": {400_000, 1000, true, "", 10},
+		"LoRA":               {2 * time.Second, 50 * time.Millisecond, 1 << 30, time.Minute, 0.001},
+		"full fine-tuning":   {20 * time.Second, 5 * time.Second, 1 << 30, 3 * time.Minute, 0.031},
+		"a model of 5 GB":    {time.Minute, 30 * time.Second, 1 << 30, 9 * time.Minute, 0.056},
+		"steps of 6 minutes": {6 * time.Minute, 20 * time.Second, 1 << 30, 6 * time.Minute, 0.056},
+		"a very slow disk":   {time.Minute, 3 * time.Minute, 1 << 30, 30 * time.Minute, 0.1},
+		"short epochs":       {100 * time.Millisecond, time.Second, 20, 34 * time.Second, 0.031},
+		"epochs of 10 s":     {time.Second, 100 * time.Millisecond, 10, 10 * time.Second, 0.01},
 	} {
-		spec, err := job.Reader{}.Decode("job.yaml", fmt.Appendf(nil, `
-name: ratings
-data: {format: csv, train: a.csv, target: y, columns: {user: id}}
-model: [{embedding: {dim: 64, column: 0}}, {dense: 1}]
-loss: mse
-optimizer: {adam: {lazy: %t}}
-steps: 10
-global_batch: 1024
-%s
-`, c.lazy, c.more), nil)
-		if err != nil {
-			t.Fatal(err)
+		var unsaved, atRisk, trained, paused time.Duration
+		for step := 1; trained < 24*time.Hour; step++ {
+			unsaved, trained = unsaved+c.step, trained+c.step
+			if atRisk = max(atRisk, unsaved); checkpointDue(unsaved, c.step, c.pause, step%c.stepsPerEpoch == 0) {
+				unsaved, paused = 0, paused+c.pause
+			}
 		}
-		plan, err := spec.CheckInput(nn.Input{Shape: []int{1}, Tokens: c.ids, Target: nn.Target{Kind: nn.TargetValue}}, c.stepsPerEpoch)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, want := checkpointInterval(plan, spec.GlobalBatch, c.stepsPerEpoch), c.wantEpochs*c.stepsPerEpoch; got != want {
-			t.Errorf("%s: a checkpoint every %d steps, want %d", name, got, want)
+		if cost := float64(paused) / float64(trained); atRisk > c.maxAtRisk || cost > c.maxCost {
+			t.Errorf("%s: %s at risk, at a cost of %.3f; want at most %s and %.3f", name, atRisk, cost, c.maxAtRisk, c.maxCost)
 		}
 	}
 }

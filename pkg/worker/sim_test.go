@@ -21,8 +21,8 @@ type simulation struct {
 	revive bool
 	// waitFor is the minimum number of workers for a generation.
 	waitFor int
-	// joinAfter is the number of checkpoints after which the last worker joins.
-	joinAfter int
+	// joinAfter is the number of checkpoints after which the last workers join, latecomers of them.
+	joinAfter, latecomers int
 
 	generation uint64
 	newest     *pb.Checkpoint
@@ -32,7 +32,7 @@ type simulation struct {
 }
 
 func newSimulation(t *testing.T, workers int) *simulation {
-	s := &simulation{t: t, net: &simNet{rings: map[string]*simRing{}, workers: map[string]*simWorker{}}, saved: map[string]string{}, waitFor: 1}
+	s := &simulation{t: t, net: &simNet{rings: map[string]*simRing{}, workers: map[string]*simWorker{}}, saved: map[string]string{}, waitFor: 1, latecomers: 1}
 	for i := range workers {
 		w := &simWorker{net: s.net, id: fmt.Sprintf("w%d", i), disk: map[checkpoint.Cursor][]byte{}}
 		s.workers = append(s.workers, w)
@@ -83,7 +83,7 @@ func (s *simulation) present() (live []*simWorker, restarted bool) {
 			w.start()
 			restarted = true
 		}
-		if w.now.Load().alive() && (i < len(s.workers)-1 || len(s.saved) >= s.joinAfter) {
+		if w.now.Load().alive() && (i < len(s.workers)-s.latecomers || len(s.saved) >= s.joinAfter) {
 			live = append(live, w)
 		}
 	}

@@ -240,7 +240,7 @@ func (w *simProcess) alive() bool {
 	}
 }
 
-func (w *simProcess) connect(ctx context.Context, a *pb.Assignment, rank, _ int) (ring, func(), error) {
+func (w *simProcess) connect(ctx context.Context, a *pb.Assignment, rank int) (ring, func(), error) {
 	if err := w.point("connect"); err != nil {
 		return nil, nil, err
 	}
@@ -259,7 +259,7 @@ func (w *simProcess) connect(ctx context.Context, a *pb.Assignment, rank, _ int)
 }
 
 // fetch loses the end of the state if its source or this process dies in the middle.
-func (w *simProcess) fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, use func(io.Reader) error) error {
+func (w *simProcess) fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error {
 	if err := w.point("before fetch"); err != nil {
 		return err
 	}
@@ -280,7 +280,7 @@ func (w *simProcess) fetch(ctx context.Context, address string, want *pb.FetchSt
 		}
 		data = data[:len(data)-64]
 	}
-	return use(bytes.NewReader(data))
+	return use(through(bytes.NewReader(data)))
 }
 
 func (w *simProcess) publish(want *pb.FetchStateRequest, size int64, encode func(io.Writer) error) func() {

@@ -25,7 +25,7 @@ func (r *replica) view(t *task) (*checkpoint.State, error) {
 	s := &checkpoint.State{
 		Cursor: checkpoint.Cursor{Epoch: r.at.Epoch, Step: r.at.Step},
 		Job:    t.digest, Meta: map[string]string{metaReplica: text},
-		Tensors: tensorsOf(r.learner.Checkpoint()),
+		Tensors: tensorsOf(r.learner.Checkpoint()), Progress: r.progress,
 	}
 	return s, nil
 }
@@ -48,6 +48,7 @@ func bytesOf(tensors []checkpoint.Tensor) (bytes int64) {
 // clone returns a state with memory of its own.
 func clone(s *checkpoint.State) *checkpoint.State {
 	c := *s
+	c.Progress = nil // it is written in the background
 	c.Tensors = slices.Clone(s.Tensors)
 	for i, t := range c.Tensors {
 		c.Tensors[i].F32, c.Tensors[i].I32 = slices.Clone(t.F32), slices.Clone(t.I32)
@@ -114,6 +115,9 @@ func (r *replica) digest() (uint64, error) {
 		h = mix(h, uint64(c))
 	}
 	for _, v := range r.learner.Checkpoint() {
+		if r.progress != nil {
+			r.progress()
+		}
 		h = mix(h, uint64(len(v.F32)))
 		for _, f := range v.F32 {
 			h = mix(h, uint64(canonicalBits(f)))

@@ -50,15 +50,17 @@ func (g *generation) train(ctx, softStop context.Context) error {
 
 // advance takes steps and ends epochs until the job is over or softStop has ended.
 func (g *generation) advance(ctx, softStop context.Context, step func() error) (err error) {
-	g.epochBegan = time.Time{}
+	g.epochBegan, g.poller = time.Time{}, newPoller(len(g.members))
 	for !g.task.span.over(g.replica.at) {
-		if softStop.Err() != nil {
-			return context.Cause(softStop)
+		if err := g.between(ctx, softStop); err != nil {
+			return err
 		}
 		if g.replica.at.Step < g.task.span.stepsIn(g.replica.at.Epoch) {
 			err = step()
+			g.poller.steps++
 		} else {
 			err = g.endEpoch(ctx)
+			g.poller.epochEnded = true
 		}
 		if err != nil {
 			return err
@@ -128,15 +130,18 @@ func (g *generation) step(ctx context.Context, source batches, sum func(*nn.Batc
 
 // attempts computes the step until its gradients fit their exponents.
 func (g *generation) attempts(ctx context.Context, batch *nn.Batch, sum func(*nn.Batch) error, verify bool) (nn.Outcome, error) {
+	passes := 1
 	if verify {
-		sum = g.verifying(ctx, sum)
+		sum, passes = g.verifying(ctx, sum), 2
 	}
-	outcome, err := g.attempt(batch, sum)
-	for err == nil && outcome.Repeat {
+	for {
+		g.reporter.beginStep(passes)
+		outcome, err := g.attempt(batch, sum)
+		if err != nil || !outcome.Repeat {
+			return outcome, err
+		}
 		g.replica.overflow()
-		outcome, err = g.attempt(batch, sum)
 	}
-	return outcome, err
 }
 
 // verifying returns sum with verification.

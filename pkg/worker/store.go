@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
@@ -69,7 +70,7 @@ func (w *worker) atCoordinators(do func(blobstore.Source) error) error {
 // store returns once a quorum of the coordinators has a checkpoint, or with a nil cursor a model.
 func (w *worker) store(ctx context.Context, job string, at *pb.Cursor, f blobstore.File, content blobstore.Content) error {
 	return w.atCoordinators(func(to blobstore.Source) error {
-		_, err := blobstore.Output(f, content).Send(ctx, to.Conn, func(int64, int64) {})
+		_, err := blobstore.Output(f, content).Send(ctx, to.Conn, func(int64, int64) { progress.Advance(ctx) })
 		ctx, cancel := context.WithTimeout(ctx, commitTimeout+10*blobstore.ReadTime(f.Size))
 		defer cancel()
 		storage, request := pb.NewStorageClient(to.Conn), &pb.CommitRequest{JobId: job, File: f.Part(), Cursor: at}

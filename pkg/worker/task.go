@@ -21,6 +21,8 @@ type learner interface {
 	CatchUp()
 	// WatchBackward sets the function that Gradient calls when a backward pass begins and ends.
 	WatchBackward(watch func(running bool))
+	// WatchProgress sets the function that is called before each layer. Its error interrupts the computation.
+	WatchProgress(watch func(done float64) error)
 	// Buckets and Stats return the vectors to sum over the ranks before Commit.
 	Buckets() []nn.Bucket
 	Stats() []int32
@@ -103,7 +105,7 @@ type task struct {
 	metrics []string // the names of the metrics, in the order of their values
 
 	localSteps      int     // steps that a lane takes by itself in a round; 0 combines the lanes in every step
-	checkpointEvery int     // steps between checkpoints; 0 means after every epoch
+	checkpointEvery int     // steps between checkpoints; 0 means by time
 	checkpointKeep  int     // number of checkpoints to keep
 	verify          float64 // fraction of the steps that a second worker recomputes
 	digestEvery     int     // steps between comparisons of the replicas

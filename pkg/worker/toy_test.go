@@ -72,6 +72,8 @@ func (t *toy) ShareWith(func([]int32) error) {}
 
 func (t *toy) WatchBackward(func(bool)) {}
 
+func (t *toy) WatchProgress(func(float64) error) {}
+
 func (t *toy) Gradient(b *nn.Batch, ready func(int)) error {
 	clear(t.ints)
 	clear(t.stats)

@@ -33,8 +33,8 @@ import (
 // longer.
 const welcomeTimeout = 3 * time.Second
 
-// leaveTimeout is how long a worker that stops may take to finish its step. It has as long again
-// to save its state, and then drainTimeout to hand it over.
+// leaveTimeout is how long a worker that stops may take to finish its step. A longer one is given up, because
+// the worker must save its state and hand it over before it is killed.
 const leaveTimeout = 15 * time.Second
 
 // worker holds the parts of a running worker.
@@ -51,6 +51,7 @@ type worker struct {
 	bucket      *bucket          // nil without Config.CopyCheckpoints, as is copies
 	copies      *replicator
 	leader      atomic.Pointer[string] // the address of the last session
+	ttl         atomic.Int64           // the time for which that leader lets a worker be silent
 	dial        []grpc.DialOption
 	reporter    *reporter
 	times       *timeline.Recorder
@@ -119,21 +120,25 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	if err != nil {
 		return err
 	}
-	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: readyTimeout, Dialer: c.Secure.Dialer})
-	others := &peers{
-		exports: newExports(), hub: hub, creds: clientCreds, dial: dial, disk: w.disk,
-		stepTimeout: c.StepTimeout, timeout: c.StepTimeout,
-	}
-	server := grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.Creds(hub.ServerCredentials(serverCreds)))...)
+	hub := allreduce.NewHub(allreduce.HubOptions{ConnectTimeout: c.ConnectTimeout, BeginTimeout: forever, Dialer: c.Secure.Dialer})
+	others := &peers{exports: newExports(), hub: hub, creds: clientCreds, dial: dial, disk: w.disk, timeout: w.patience}
+	w.reporter.work.counters = []func() uint64{w.engine.Progress(), hub.Segments}
+	watch := &watchdog{reporter: w.reporter, timeout: w.patience, outbox: w.outbox, log: c.Log}
+	server := newServer(hub, serverCreds)
 	w.dial = others.dial
 	pb.RegisterFilesServer(server, &blobstore.Server{Store: w.sent})
-	(&peerServer{hub: hub, exports: others.exports, timeout: c.ConnectTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
+	(&peerServer{hub: hub, exports: others.exports, timeout: c.StepTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
 	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
 	reflection.Register(server)
 
 	orders, finish := make(chan session.Order), make(chan struct{})
 	s := &session.Session{
-		Coordinators: c.Coordinators, Dial: others.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Opened: func(address string) { w.leader.Store(&address) },
+		Coordinators: c.Coordinators, Dial: others.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Hung: watch.hung.Load,
+		Opened: func(address string, ttl time.Duration) {
+			w.leader.Store(&address)
+			w.ttl.Store(int64(ttl))
+			hub.SetPatience(ttl)
+		},
 		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Finish: finish, Revoke: w.revoke, Log: c.Log,
 	}
 	// The session outlives ctx until the agent has left its ring and the last copies are reported.
@@ -148,6 +153,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	g.Go(func() error { return server.Serve(listener) })
 	g.Go(func() error { return s.Run(talking) })
 	g.Go(func() error { return serveMetrics(ctx) })
+	g.Go(func() error { return watch.run(ctx) })
 	g.Go(func() error {
 		// Stop the server only after the agent has left its ring in an orderly way.
 		defer hub.Stop()
@@ -160,6 +166,11 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 		c.Ready(w.address)
 	}
 	return g.Wait()
+}
+
+// patience returns how long work or a transfer may stand still.
+func (w *worker) patience() time.Duration {
+	return max(w.config.StepTimeout, time.Duration(w.ttl.Load()))
 }
 
 // finish ends the session after the last reports, or at once if there is none.

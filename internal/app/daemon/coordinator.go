@@ -63,7 +63,7 @@ one. Start every coordinator of a group with the same --peers.`,
 	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose metrics are kept for the web UI")
 	f.Var((*age)(&conf.KeepFor), "keep-for", "how long jobs that have ended are kept, with their checkpoints and models, such as 30d or 12h, counted from when this was first set (default: the last 1000 jobs)")
 	f.DurationVar(&conf.WorkerTTL, "worker-ttl", 3*time.Second, "time without a heartbeat after which a worker counts as lost")
-	f.DurationVar(&conf.StallTimeout, "stall-timeout", 2*time.Minute, "how long a running job may report no progress before its workers reconnect")
+	f.DurationVar(&conf.StallTimeout, "stall-timeout", 2*time.Minute, "how long the work of all workers of a job may stand still before they reconnect")
 	conf.Security.AddFlags(f)
 	c.addFlags(f)
 	return cmd

@@ -16,7 +16,6 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -29,20 +28,16 @@ const (
 	// progressInterval is the time between progress reports.
 	progressInterval = 500 * time.Millisecond
 
-	// A session ends when the coordinator has missed missedHeartbeats heartbeats, but not before
-	// minIdleTimeout. By default that is sooner than coordinators count a silent worker as lost.
-	missedHeartbeats = 4
-	minIdleTimeout   = 2 * time.Second
+	// A session ends when the coordinator has been silent for reconnectTime less than a worker may be, so that
+	// the worker finds a new leader before that one counts it as lost; but not before minIdleTimeout.
+	reconnectTime  = time.Second
+	minIdleTimeout = 2 * time.Second
 
 	// maxMessage is the maximum size of an assignment, which has the job file and manifests.
 	maxMessage = 64 << 20
 
 	// window is the number of bytes that the coordinator may send before the worker has read them.
 	window = 4 << 20
-
-	// keepaliveTime is the shortest that gRPC allows for clients.
-	keepaliveTime    = 10 * time.Second
-	keepaliveTimeout = 3 * time.Second
 )
 
 // Order is an order of the coordinator. Exactly one field is set.
@@ -64,7 +59,7 @@ type Order struct {
 // If a refusal names the leader, the session tries that address at once, but not twice in a
 // row. Otherwise it tries the next configured address, after a pause that doubles up to a
 // second. If a connected coordinator sends nothing, not even heartbeats, the session leaves
-// it after missedHeartbeats of them.
+// it shortly before the time for which a worker may be silent.
 type Session struct {
 	// Coordinators lists their addresses.
 	Coordinators []string
@@ -79,8 +74,12 @@ type Session struct {
 	Outbox    *Outbox
 	Orders    chan<- Order
 	Connected *atomic.Bool // whether the session is open
-	// Opened, if not nil, is called with the address of the leader whenever a session opens.
-	Opened func(address string)
+	// Opened, if not nil, is called whenever a session opens, with the address of the leader and the time
+	// for which a worker may be silent.
+	Opened func(address string, ttl time.Duration)
+	// Hung, if not nil, reports whether the worker's work hangs. Meanwhile the session sends no heartbeats,
+	// and does not reconnect, so that the cluster goes on without the worker.
+	Hung func() bool
 	// Finish ends the session, if one is open, after the coordinator has processed all reports.
 	Finish <-chan struct{}
 	// Revoke, if not nil, is called with the revocations of certificates whenever the leader sends them.
@@ -144,8 +143,10 @@ func (s *Session) Run(ctx context.Context) error {
 // attempt runs one session with the coordinator at address until it ends. It reports whether
 // the coordinator welcomed this worker. A second goroutine receives; attempt waits for it.
 func (s *Session) attempt(ctx context.Context, address string) (welcomed bool, err error) {
+	if s.hung() {
+		return false, errors.New("this worker's work hangs")
+	}
 	conn, err := grpc.NewClient(address, append([]grpc.DialOption{
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
 		// With windows of fixed size, gRPC sends no ping after each message of the coordinator.
 		grpc.WithStaticStreamWindowSize(window),
@@ -179,7 +180,7 @@ func (s *Session) attempt(ctx context.Context, address string) (welcomed bool, e
 	defer s.Connected.Store(false)
 
 	heartbeat := time.Duration(welcome.HeartbeatMs) * time.Millisecond
-	silence := max(missedHeartbeats*heartbeat, minIdleTimeout)
+	silence := max(time.Duration(welcome.WorkerTtlMs)*time.Millisecond-reconnectTime, 2*heartbeat, minIdleTimeout)
 	received := make(chan error, 1)
 	go func() {
 		quiet := time.AfterFunc(silence, func() { cancel(fmt.Errorf("the coordinator sent nothing for %s", silence)) })
@@ -204,7 +205,7 @@ func (s *Session) attempt(ctx context.Context, address string) (welcomed bool, e
 
 func (s *Session) opened(welcome *pb.Welcome, address string) {
 	if s.Opened != nil {
-		s.Opened(address)
+		s.Opened(address, time.Duration(welcome.WorkerTtlMs)*time.Millisecond)
 	}
 	s.Connected.Store(true)
 	s.Log.Info("session opened", zap.String("coordinator", welcome.CoordinatorId), zap.String("address", address))
@@ -275,11 +276,13 @@ func (s *Session) send(ctx context.Context, stream pb.Sessions_ConnectClient, he
 			}
 			m = &pb.ConnectRequest{Message: &pb.ConnectRequest_Progress{Progress: p}}
 		}
-		if stream.Send(m) != nil {
+		if !s.hung() && stream.Send(m) != nil {
 			return false
 		}
 	}
 }
+
+func (s *Session) hung() bool { return s.Hung != nil && s.Hung() }
 
 // drain sends the progress, and then everything in the outbox: the message that a job is done
 // must not overtake its last steps. It returns false if the stream is broken.

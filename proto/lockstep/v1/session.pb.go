@@ -1383,7 +1383,10 @@ type Welcome struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CoordinatorId string                 `protobuf:"bytes,1,opt,name=coordinator_id,json=coordinatorId,proto3" json:"coordinator_id,omitempty"`
 	// The interval between heartbeats, in milliseconds.
-	HeartbeatMs   int64 `protobuf:"varint,2,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	HeartbeatMs int64 `protobuf:"varint,2,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`
+	// How long a worker may be silent before it counts as lost, in milliseconds. No timeout of the worker
+	// ends its session or its ring much sooner.
+	WorkerTtlMs   int64 `protobuf:"varint,3,opt,name=worker_ttl_ms,json=workerTtlMs,proto3" json:"worker_ttl_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1428,6 +1431,13 @@ func (x *Welcome) GetCoordinatorId() string {
 func (x *Welcome) GetHeartbeatMs() int64 {
 	if x != nil {
 		return x.HeartbeatMs
+	}
+	return 0
+}
+
+func (x *Welcome) GetWorkerTtlMs() int64 {
+	if x != nil {
+		return x.WorkerTtlMs
 	}
 	return 0
 }
@@ -1769,10 +1779,11 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"assignment\x120\n" +
 	"\arelease\x18\x03 \x01(\v2\x14.lockstep.v1.ReleaseH\x00R\arelease\x129\n" +
 	"\vrevocations\x18\x04 \x03(\v2\x17.lockstep.v1.RevocationR\vrevocationsB\t\n" +
-	"\amessage\"S\n" +
+	"\amessage\"w\n" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
-	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\"\xb0\x03\n" +
+	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\"\n" +
+	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xb0\x03\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +

@@ -1,0 +1,85 @@
+package worker
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+func TestWatchdog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &watchdog{reporter: &reporter{}, timeout: func() time.Duration { return time.Minute }, outbox: session.NewOutbox(), log: zap.NewNop()}
+		work := &w.reporter.work
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() { _ = w.run(ctx) }()
+		after := func(d time.Duration, hung bool, when string) {
+			t.Helper()
+			if time.Sleep(d); w.hung.Load() != hung {
+				t.Fatalf("%s: hung is %t after %s", when, !hung, d)
+			}
+		}
+		after(time.Hour, false, "idle")
+		w.reporter.attend("j", 1)
+		work.resume()
+		for range 100 {
+			work.advance()
+			after(50*time.Second, false, "advancing")
+		}
+		work.pause()
+		after(time.Hour, false, "waiting for others")
+		work.resume()
+		end := work.allow(time.Hour)
+		after(time.Hour, false, "syncing")
+		end()
+		after(70*time.Second, true, "standing still")
+		if text := w.outbox.Next().GetNote().GetMessage(); !strings.Contains(text, "has not advanced for 1m0s") {
+			t.Errorf("the job's log gets %q", text)
+		}
+		work.advance()
+		after(110*time.Second, false, "after a false alarm")
+		after(20*time.Second, true, "standing still twice as long")
+	})
+}
+
+// Every rank reports that it works while a step lasts, and only then.
+func TestLongStepsAreReported(t *testing.T) {
+	for _, speaks := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &reporter{}
+			p.attend("j", 7)
+			p.begin(&task{job: "j", span: span{Epochs: 1, StepsPerEpoch: 9, Steps: 9}}, 7, &replica{}, speaks)
+			p.take(false)
+			p.beginStep(2)
+			time.Sleep(time.Minute)
+			for _, done := range []float64{0.3, 0.9, 0.5} {
+				p.computed(done)
+			}
+			m := p.take(false)
+			if m.GetJobId() != "j" || speaks != (m.Cursor != nil) || speaks && m.StepFraction != 0.75 {
+				t.Errorf("speaks %t: within the second pass of a step: %v", speaks, m)
+			}
+			if m := p.take(false); m != nil {
+				t.Errorf("speaks %t: reports %v without progress", speaks, m)
+			}
+			p.expect("next")
+			for _, want := range []string{"next", "j", "next"} {
+				if p.computed(0.6); p.take(false).GetJobId() != want {
+					t.Errorf("speaks %t: no report for %s", speaks, want)
+				}
+			}
+			p.computed(1)
+			p.step(position{Step: 1}, &nn.Outcome{Records: 6})
+			if m := p.take(false); speaks != (m != nil) || m.GetStepFraction() != 0 || speaks && m.RecordsPerSecond != 0.1 {
+				t.Errorf("speaks %t: after the step: %v", speaks, m)
+			}
+		})
+	}
+}

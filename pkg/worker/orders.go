@@ -1,0 +1,79 @@
+package worker
+
+import (
+	"context"
+
+	"go.uber.org/zap"
+
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
+)
+
+// run carries out orders until ctx ends. While there is a job, run owns a goroutine for
+// its generation and the job's saver.
+func (a *agent) run(ctx context.Context) error {
+	defer a.release()
+	var queue []session.Order
+	for {
+		var stepEnded <-chan struct{}
+		for ; len(queue) > 0; queue = queue[1:] {
+			if stepEnded = a.finishStep(queue); stepEnded != nil {
+				break
+			}
+			a.obey(ctx, queue[0])
+		}
+		select {
+		case <-ctx.Done():
+			a.leave()
+			return ctx.Err()
+		case o := <-a.orders:
+			queue = append(queue, o)
+		case <-stepEnded:
+		}
+	}
+}
+
+// finishStep asks the current generation to end after its step, and returns a channel that is closed then.
+// It returns nil if the first order of the queue need not wait for that, or a later one says that the step is lost.
+func (a *agent) finishStep(queue []session.Order) <-chan struct{} {
+	j := a.job
+	if j == nil || !j.endedBy(queue[0]) {
+		return nil
+	}
+	select {
+	case <-j.ended:
+		return nil
+	default:
+	}
+	for _, o := range queue {
+		if j.endedBy(o) && !o.Assignment.GetOrderly() && !o.Release.GetOrderly() {
+			return nil
+		}
+		if o.Assignment != nil {
+			a.reporter.expect(o.Assignment.JobId)
+		}
+	}
+	j.leave(errSuperseded)
+	return j.ended
+}
+
+// endedBy reports whether an order concerns j and ends its current generation.
+func (j *assigned) endedBy(o session.Order) bool {
+	if o.Assignment != nil {
+		return o.Assignment.JobId == j.id && o.Assignment.Generation > j.generation
+	}
+	return o.Release.GetJobId() == j.id && o.Release.Generation >= j.generation
+}
+
+// obey carries out one order.
+func (a *agent) obey(ctx context.Context, o session.Order) {
+	switch {
+	case o.Assignment != nil:
+		a.assign(ctx, o.Assignment)
+	case a.job != nil && a.job.endedBy(o):
+		a.log.Info("released", zap.String("job", a.job.id), zap.String("reason", o.Release.Reason))
+		a.release()
+	}
+	if o.Release.GetDeleted() {
+		a.remove(o.Release.JobId)
+	}
+}

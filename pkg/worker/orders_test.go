@@ -1,0 +1,75 @@
+package worker
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func TestInvitationOnlyPrepares(t *testing.T) {
+	obey(t, func(w *simProcess) {
+		invitation := pair(simID, 4)
+		invitation.Assignment.Members, invitation.Assignment.Invited = invitation.Assignment.Members[1:], true
+		w.orders <- invitation
+		time.Sleep(time.Hour)
+		if said(w, (*pb.ConnectRequest).GetReady).GetJobId() != simID || len(w.net.rings) > 0 {
+			t.Fatalf("not ready, or in %d rings", len(w.net.rings))
+		}
+		w.panicAt.Store("prepare")
+		w.orders <- solo(simID, 5)
+		time.Sleep(time.Minute)
+		if said(w, (*pb.ConnectRequest).GetJobDone) == nil {
+			t.Error("the job is not done, or was prepared again")
+		}
+	})
+}
+
+// Two ranks with long steps get an orderly assignment at any two moments, and no gradient is computed
+// in vain. Otherwise one is.
+func TestOrderlyChangeRepeatsNothing(t *testing.T) {
+	gradients := func(first, second time.Duration, orderly bool) int64 {
+		var count atomic.Int64
+		synctest.Test(t, func(t *testing.T) {
+			var all []*simProcess
+			for _, w := range newSimulation(t, 2).workers {
+				p, ctx := w.newProcess()
+				p.after = func(point string) {
+					if point == "backward" {
+						time.Sleep(10 * time.Second)
+						count.Add(1)
+					}
+				}
+				p.run(ctx, p.agent())
+				p.orders <- pair(simID, 1)
+				all = append(all, p)
+			}
+			next := pair(simID, 2)
+			next.Assignment.Orderly = orderly
+			for i, wait := range []time.Duration{first, second - first} {
+				time.Sleep(wait)
+				all[i].orders <- next
+			}
+			time.Sleep(24 * time.Hour)
+			if said(all[0], (*pb.ConnectRequest).GetJobDone) == nil && said(all[1], (*pb.ConnectRequest).GetJobDone) == nil {
+				t.Errorf("orders after %s and %s: the job is not done", first, second)
+			}
+			for _, p := range all {
+				p.kill()
+				<-p.stopped
+			}
+		})
+		return count.Load()
+	}
+	calm := gradients(time.Hour, time.Hour, true)
+	for first := 5 * time.Second; first < 3*time.Minute; first += 7 * time.Second {
+		if got := gradients(first, first+8*time.Second, true); got != calm {
+			t.Errorf("orders after %s: %d units of work, %d without them", first, got, calm)
+		}
+	}
+	if got := gradients(45*time.Second, 45*time.Second, false); got <= calm {
+		t.Errorf("an order that is not orderly repeats nothing: %d units of work, %d without it", got, calm)
+	}
+}
