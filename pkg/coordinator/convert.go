@@ -139,7 +139,7 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 	if p == nil || p.generation != j.Generation || j.Phase != cluster.Running {
 		return out
 	}
-	out.RecordsPerSecond, out.Cursor = p.rate, toCursor(p.cursor)
+	out.RecordsPerSecond, out.Cursor, out.StepFraction = p.rate, toCursor(p.cursor), p.fraction
 	if cluster.Epochs(p.history) > cluster.Epochs(j.History) {
 		out.History = toHistory(p.history)
 	}

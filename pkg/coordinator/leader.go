@@ -238,7 +238,7 @@ func (l *leader) due(j *cluster.Job, now time.Time) cluster.Op {
 	if p.dirty && late {
 		return p.takeLocked(j, now)
 	}
-	limit := l.c.conf.StallTimeout << min(max(j.Attempts-1, 0), 10)
+	limit := max(l.c.conf.StallTimeout, l.c.conf.WorkerTTL) << min(max(j.Attempts-1, 0), 10)
 	if now.Sub(p.reported) >= limit && len(j.Blames) == 0 {
 		p.reported = now
 		return &cluster.Broken{Job: j.ID, Generation: j.Generation, Blame: cluster.Blame{

@@ -84,7 +84,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		}
 	}
 	s.out <- &pb.ConnectResponse{Message: &pb.ConnectResponse_Welcome{Welcome: &pb.Welcome{
-		CoordinatorId: l.c.conf.ID, HeartbeatMs: l.c.conf.HeartbeatInterval.Milliseconds(),
+		CoordinatorId: l.c.conf.ID, HeartbeatMs: l.c.conf.HeartbeatInterval.Milliseconds(), WorkerTtlMs: l.c.conf.WorkerTTL.Milliseconds(),
 	}}}
 	l.mu.Lock()
 	if old := l.sessions[hello.WorkerId]; old != nil && old.connected {

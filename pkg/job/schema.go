@@ -84,7 +84,7 @@ func workersFields() []nn.Field {
 func checkpointFields() []nn.Field {
 	return []nn.Field{
 		{Name: "every", Type: nn.TypeInteger, Default: 0, Min: bound(0), Max: bound(1e9),
-			Summary: "steps from one checkpoint to the next; 0 saves at the end of every epoch, or of every few if the model is large and epochs are short"},
+			Summary: "steps from one checkpoint to the next; 0 saves by time, at least about every ten minutes, and a small model after every epoch"},
 		{Name: "keep", Type: nn.TypeInteger, Default: 3, Min: bound(1), Max: bound(1000),
 			Summary: "the number of checkpoints that every worker keeps, the newest ones"},
 	}

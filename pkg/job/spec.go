@@ -75,8 +75,7 @@ func (w Workers) Rows(perLane, lanes int) int {
 
 // Checkpoint configures when the training state is saved. It always is at the end.
 type Checkpoint struct {
-	// Every is the number of steps from one checkpoint to the next; 0 saves at the end of
-	// every epoch.
+	// Every is the number of steps from one checkpoint to the next; 0 saves by time.
 	Every int
 	// Keep is the number of checkpoints that a worker keeps, the newest ones.
 	Keep int

@@ -4,7 +4,7 @@
 // # Terms
 //
 //	session     the stream to the leading coordinator, which sends orders on it
-//	order       an Assignment (join this generation) or a Release
+//	order       an Assignment (join this generation, or prepare to) or a Release
 //	generation  one fixed set of ring members with their lanes
 //	task        a job prepared on this worker: its network, data and length
 //	replica     a job's training state in memory, the same on every rank
@@ -15,14 +15,16 @@
 //
 // # The life of a generation
 //
-//	ready   read the data, once per job
+//	ready   read the data and the weights, once per job; an invited worker does so while the others train
 //	join    connect to both neighbours
-//	agree   one sum tells every rank how far each has come; those behind copy the
-//	        most advanced state; a comparison of all replicas is the barrier
-//	train   step after step, with an evaluation after each epoch, and checkpoints
+//	agree   one sum tells every rank how far each has come; those behind copy the most
+//	        advanced state and pass it on; a comparison of all replicas is the barrier
+//	train   step after step, with an evaluation after each epoch; in polls the ranks agree
+//	        when to save a checkpoint and when to leave
 //	finish  last checkpoint, model file and a barrier; one rank stores the model and reports
 //
-// A new order or a lost neighbour may stop it at any moment. The replica changes only
+// An orderly assignment or release ends it after the step in progress. Any other order, or a lost
+// neighbour, may stop it at any moment. The replica changes only
 // in short local operations between the sums over the ring, so it is intact whenever
 // the generation ends. A sum that has finished here may not have finished on all ranks,
 // so ranks may then differ by one step. The agreement of the next generation repairs
@@ -38,6 +40,7 @@
 // # Faults
 //
 //	a neighbour is lost               RingBroken; the replica waits in memory
+//	this worker's work hangs          no heartbeats, so that it counts as lost
 //	this worker's data fail           JobFailed for this worker only
 //	its disk is full                  a warning; checkpoints and model leave from memory
 //	replicas or verified lanes differ Mismatch; the coordinator rolls the job back
