@@ -36,6 +36,12 @@ func (c *Coordinator) receiveUpload(ctx context.Context, reader job.Reader, r *p
 	}
 	listed := proto.CloneOf(r)
 	listed.Upload = nil
+	if types := categoriesOverride(spec, r.Upload); types != "" {
+		listed.Overrides = append(listed.Overrides, types)
+		if spec, err = reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, listed.Overrides); err != nil {
+			return nil, err
+		}
+	}
 	if len(modelsOf(spec)) > 0 {
 		if spec, err = pinCommits(spec, r.Upload); err != nil {
 			return nil, err

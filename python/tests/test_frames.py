@@ -1,7 +1,9 @@
 """What becomes of DataFrames."""
 
 import csv
+from datetime import timedelta
 from pathlib import Path
+from typing import Literal
 
 import numpy as np
 import pandas as pd
@@ -33,6 +35,31 @@ def test_texts_lists_and_gaps(library: object) -> None:
     frame = library.DataFrame({"text": ['a, "b"\nü', None], "tags": [["x", "y"], None], "x": [None, 1.5]})
     assert rows(frame) == [["text", "tags", "x"], ['a, "b"\nü', '["x", "y"]', ""], ["", "", "1.5"]]
     assert list(frame["tags"][0]) == ["x", "y"]
+
+
+@pytest.mark.parametrize("unit", ["ms", "us", "ns"])
+def test_durations_are_seconds(unit: Literal["ms", "us", "ns"]) -> None:
+    values = {"wait": [timedelta(seconds=3062.5), None, timedelta(days=-1)], "y": [1, 2, 3]}
+    for frame in (
+        pd.DataFrame(values).astype({"wait": f"timedelta64[{unit}]"}),
+        pd.DataFrame(values, dtype=object),
+        pl.DataFrame(values, schema_overrides={"wait": pl.Duration(unit)}),
+    ):
+        assert [wait for wait, _ in rows(frame)] == ["wait", "3062.5", "", "-86400.0"]
+
+
+def test_categorical_columns() -> None:
+    codes, words = range(200), [f"w{n}" for n in range(200)]
+    frame = pd.DataFrame({"code": pd.Categorical(codes), "band": pd.cut(list(codes), 3), "word": pd.Categorical(words), "x": codes})
+    assert write_csv(frame, Path("t.csv")) == ["code", "band"]
+    schema = {"a": pl.Categorical(), "b": pl.Enum(["1"]), "c": pl.String()}
+    assert write_csv(pl.DataFrame([["1"]] * 3, schema=schema), Path("t.csv")) == ["a", "b"]
+
+
+@pytest.mark.parametrize("frame", [pd.DataFrame({"x": [1j]}), pd.DataFrame({"x": [b"a"]}), pl.DataFrame({"x": [b"a"]})])
+def test_other_dtypes_are_refused(frame: object) -> None:
+    with pytest.raises(lockstep.InvalidJob, match="column 'x' of a DataFrame holds"):
+        rows(frame)
 
 
 def test_sets_are_sorted_lists() -> None:

@@ -192,6 +192,14 @@ def test_roles_and_certificates(cluster: Cluster, monkeypatch: pytest.MonkeyPatc
         client.job("nothing-1")
 
 
+def test_dtypes_decide_the_types_of_columns(client: lockstep.Client) -> None:
+    seconds = np.arange(200) * 37 % 3600
+    frame = pd.DataFrame({"wait": pd.to_timedelta(seconds, unit="s"), "y": pd.Categorical([30, 10, 40, 20] * 50)})
+    job = client.submit({"name": "dtypes", "data": {"train": frame, "target": "y"}, "epochs": 1})
+    assert "numbers: [wait]" in job.wait(timeout=TIMEOUT).spec
+    assert "test_accuracy" in job.metrics()
+
+
 def test_no_cluster() -> None:
     with lockstep.Client(free_addresses(2), patience=0) as client, pytest.raises(lockstep.Unreachable, match="lockstep up"):
         client.jobs()
@@ -218,6 +226,9 @@ def test_model_from_the_hub(client: lockstep.Client, monkeypatch: pytest.MonkeyP
     pd.DataFrame({"text": ["good good", "bad"] * 20, "label": ["yes", "no"] * 20}).to_csv("train.csv", index=False)
     data = {"format": "csv", "train": "train.csv", "target": "label", "columns": {"text": "text", "label": "category"}}
     spec = {"name": "tiny", "model": "hf://acme/tiny", "data": data, "epochs": 1}
+    with pytest.raises(lockstep.InvalidJob, match="the cache lacks modules.json"):
+        client.submit(spec)
+    (cache / "snapshots" / commit / ".gitattributes").touch()  # as after a download of the whole repository
     status = client.submit(spec).wait(timeout=TIMEOUT)
     assert f"hf://acme/tiny@{commit}" in status.spec
     assert status.weights_sha256 == reference(spec)

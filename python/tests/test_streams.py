@@ -90,7 +90,7 @@ def test_upload_continues_and_notices_a_change() -> None:
         return files_pb2.SendResponse()
 
     Path("data").write_bytes(content)
-    upload = Upload({"data": Path("data")}, Deadline(None))
+    upload = Upload({"data": Path("data")}, {}, Deadline(None))
     with serving(Missing=missing, Send=send) as client:
         upload.send(client._connection, Deadline(None), progress=False)
         assert arrived == content

@@ -404,7 +404,10 @@ type UploadFile struct {
 	// 32 bytes.
 	Sha256 []byte `protobuf:"bytes,2,opt,name=sha256,proto3" json:"sha256,omitempty"`
 	// The length in bytes.
-	Size          int64 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	Size int64 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	// The columns of a table that were categorical where it came from, as in a DataFrame. In the
+	// training table of a job they get the type category, unless the job implies another.
+	Categories    []string `protobuf:"bytes,4,rep,name=categories,proto3" json:"categories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -458,6 +461,13 @@ func (x *UploadFile) GetSize() int64 {
 		return x.Size
 	}
 	return 0
+}
+
+func (x *UploadFile) GetCategories() []string {
+	if x != nil {
+		return x.Categories
+	}
+	return nil
 }
 
 // DataMissing is a status detail of Jobs.Submit and DataSets.Add: the coordinators do not have the
@@ -533,12 +543,15 @@ const file_lockstep_v1_files_proto_rawDesc = "" +
 	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"K\n" +
 	"\x06Upload\x12-\n" +
 	"\x05files\x18\x01 \x03(\v2\x17.lockstep.v1.UploadFileR\x05files\x12\x12\n" +
-	"\x04root\x18\x02 \x01(\tR\x04root\"L\n" +
+	"\x04root\x18\x02 \x01(\tR\x04root\"l\n" +
 	"\n" +
 	"UploadFile\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
 	"\x06sha256\x18\x02 \x01(\fR\x06sha256\x12\x12\n" +
-	"\x04size\x18\x03 \x01(\x03R\x04size\"#\n" +
+	"\x04size\x18\x03 \x01(\x03R\x04size\x12\x1e\n" +
+	"\n" +
+	"categories\x18\x04 \x03(\tR\n" +
+	"categories\"#\n" +
 	"\vDataMissing\x12\x14\n" +
 	"\x05paths\x18\x01 \x03(\tR\x05paths2\xc8\x01\n" +
 	"\x05Files\x12D\n" +

@@ -35,7 +35,8 @@ const (
 // forwarded to the leader.
 type FilesClient interface {
 	// Missing makes room for files and returns those that are not here yet. It returns
-	// RESOURCE_EXHAUSTED if they do not fit. Workers do not implement it.
+	// RESOURCE_EXHAUSTED if they do not fit. With the role submit, a file that only others have sent
+	// is missing too. Workers do not implement it.
 	Missing(ctx context.Context, in *MissingRequest, opts ...grpc.CallOption) (*MissingResponse, error)
 	// Send stores files that Missing has returned. After a broken stream or OUT_OF_RANGE, Missing
 	// says how much of each has arrived. It returns ABORTED if a file does not have its hash.
@@ -104,7 +105,8 @@ type Files_FetchClient = grpc.ServerStreamingClient[FileChunk]
 // forwarded to the leader.
 type FilesServer interface {
 	// Missing makes room for files and returns those that are not here yet. It returns
-	// RESOURCE_EXHAUSTED if they do not fit. Workers do not implement it.
+	// RESOURCE_EXHAUSTED if they do not fit. With the role submit, a file that only others have sent
+	// is missing too. Workers do not implement it.
 	Missing(context.Context, *MissingRequest) (*MissingResponse, error)
 	// Send stores files that Missing has returned. After a broken stream or OUT_OF_RANGE, Missing
 	// says how much of each has arrived. It returns ABORTED if a file does not have its hash.

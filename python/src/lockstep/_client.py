@@ -153,7 +153,7 @@ class Client:
         if unread := [name for name in (frames if paths else given) if name not in paths]:
             raise InvalidJob(f"the job would not read the given {', '.join(unread)}; remove data.name to upload data")
         with tempfile.TemporaryDirectory(prefix="lockstep-") as scratch:
-            upload = Upload(collect(paths, given, Path(request.upload.root), Path(scratch)), deadline)
+            upload = Upload(*collect(paths, given, Path(request.upload.root), Path(scratch)), deadline)
             request.upload.files.extend(upload.entries)
             resends = _RESENDS if upload.entries else 0
             while True:

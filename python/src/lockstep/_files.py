@@ -15,26 +15,29 @@ Source = StrPath | DataFrame
 _HUB_FILES = ["*.json", "chat_template.jinja", "model*.safetensors", "2_Dense/model.safetensors"]
 
 
-def collect(paths: tuple[str, ...], given: Mapping[str, Source], root: Path, scratch: Path) -> dict[str, Path]:
-    """Return the local file for each path of the upload.
+def collect(
+    paths: tuple[str, ...], given: Mapping[str, Source], root: Path, scratch: Path
+) -> tuple[dict[str, Path], dict[str, list[str]]]:
+    """Return the local file for each path of the upload, and the categorical columns of those that were DataFrames.
 
     paths are those that the job names, which are looked for below root unless given has them.
     DataFrames are written to the directory scratch.
     """
     files: dict[str, Path] = {}
+    categories: dict[str, list[str]] = {}
     for n, (name, source) in enumerate(given.items()):
         if isinstance(source, str | os.PathLike):
             files.update(_below(name, Path(source)))
         elif is_frame(source):
             files[name] = scratch / f"{n}.csv"
-            write_csv(source, files[name])
+            categories[name] = write_csv(source, files[name])
         else:
             raise TypeError(f"files[{name!r}]: expected a path, or a DataFrame of pandas or polars, got {type(source).__name__}")
     replaced = {os.path.normpath(name) for name in (*given, *files)}
     for name in paths:
         if os.path.normpath(name) not in replaced:
             files.update((at, file) for at, file in _named(name, root) if os.path.normpath(at) not in replaced)
-    return files
+    return files, categories
 
 
 def _named(name: str, root: Path) -> Iterator[tuple[str, Path]]:
@@ -77,8 +80,25 @@ def _hub_model(name: str) -> Iterator[tuple[str, Path]]:
     repo, _, revision = name.removeprefix("hf://").partition("@")
     try:
         folder = Path(snapshot_download(repo, revision=revision or None, allow_patterns=_HUB_FILES))
+        _check_complete(repo, folder)
     except (OSError, ValueError) as error:
         raise InvalidJob(f"cannot download {name}: {error}") from error
     for pattern in _HUB_FILES:  # the cache may hold more
         for file in sorted(folder.rglob(pattern)):
             yield f"hf://{repo}@{folder.name}/{file.relative_to(folder).as_posix()}", file
+
+
+def _check_complete(repo: str, folder: Path) -> None:
+    """Raise an error if the snapshot may lack modules.json only because it comes from a cache that transformers filled."""
+    from huggingface_hub import errors, hf_hub_download
+
+    cache, commit = folder.parents[1], folder.name
+    signs = [folder / "modules.json", folder / ".gitattributes", cache / "trees" / f"{commit}.json"]
+    if any(sign.exists() for sign in (*signs, cache / ".no_exist" / commit / "modules.json")):
+        return
+    try:
+        hf_hub_download(repo, "modules.json", revision=commit)
+    except errors.LocalEntryNotFoundError:
+        raise OSError(f"the cache lacks modules.json, which the model may have; connect to the hub, or name the folder {folder}") from None
+    except errors.EntryNotFoundError:
+        pass

@@ -1,11 +1,15 @@
 """Writes DataFrames of pandas and polars as CSV, without importing either."""
 
+import datetime
 import json
 import sys
 from pathlib import Path
 from typing import Any, Protocol
 
 from lockstep._errors import InvalidJob
+
+# A categorical column of more texts than this is left to the cluster, which may give it an embedding.
+_MAX_TEXT_CATEGORIES = 100
 
 
 class DataFrame(Protocol):
@@ -23,15 +27,17 @@ def is_frame(value: object) -> bool:
     return _is(value, "pandas", "DataFrame") or _is(value, "polars", "DataFrame") or _is(value, "polars", "LazyFrame")
 
 
-def write_csv(frame: Any, path: Path) -> None:
-    """Write a frame. Each float gets the shortest text that reads back to the same bits; lists and sets become JSON."""
+def write_csv(frame: Any, path: Path) -> list[str]:
+    """Write a frame, and return the names of its categorical columns.
+
+    Each float gets the shortest text that reads back to the same bits. Durations become seconds, and lists and sets JSON.
+    """
     if _is(frame, "pandas", "DataFrame"):
-        _write_pandas(frame, path)
-    else:
-        _write_polars(frame.lazy().collect(), path)
+        return _write_pandas(frame, path)
+    return _write_polars(frame.lazy().collect(), path)
 
 
-def _write_pandas(frame: Any, path: Path) -> None:
+def _write_pandas(frame: Any, path: Path) -> list[str]:
     if frame.columns.nlevels > 1 or not frame.columns.is_unique:
         raise InvalidJob("each column of a DataFrame needs one name of its own; flatten or rename the columns")
     if frame.columns.dtype.kind in "iuf":  # the header would pass for a row
@@ -42,16 +48,48 @@ def _write_pandas(frame: Any, path: Path) -> None:
     elif frame.index.dtype.kind == "M" and frame.index.name is None:  # times
         frame = frame.reset_index()
     frame = frame.copy(deep=False)
+    categories = []
     for name, dtype in frame.dtypes.items():
-        if dtype.kind == "O" and any(map(_is_nested, frame[name])):
-            frame[name] = [_cell(value) for value in frame[name]]
+        if str(dtype).startswith(("category", "dictionary")):  # the latter is of Arrow
+            if _is_category(frame[name].dropna().unique().tolist()):
+                categories.append(str(name))
+        elif dtype.kind == "m":
+            frame[name] = frame[name].dt.total_seconds()
+        elif dtype.kind not in "biufMOU":
+            raise _unsupported(name, dtype)
+        elif dtype.kind == "O":
+            if unknown := [value for value in frame[name] if isinstance(value, bytes | complex)]:
+                raise _unsupported(name, type(unknown[0]).__name__)
+            if any(_cell(value) is not value for value in frame[name]):
+                frame[name] = [_cell(value) for value in frame[name]]
     frame.to_csv(path, index=False, lineterminator="\n")
+    return categories
 
 
-def _write_polars(frame: Any, path: Path) -> None:
+def _write_polars(frame: Any, path: Path) -> list[str]:
     polars = sys.modules["polars"]
-    nested = [polars.Series(c.name, [_cell(v) for v in c.to_list()], polars.String) for c in frame if c.dtype.is_nested()]
-    frame.with_columns(nested).write_csv(path)
+    categories, converted = [], []
+    for column in frame:
+        dtype = column.dtype
+        if dtype in (polars.Categorical, polars.Enum):
+            if _is_category(column.drop_nulls().unique().to_list()):
+                categories.append(column.name)
+        elif dtype == polars.Duration:
+            converted.append(column.cast(polars.Int64) / {"ms": 1e3, "us": 1e6, "ns": 1e9}[dtype.time_unit])
+        elif dtype.is_nested():
+            converted.append(polars.Series(column.name, [_cell(value) for value in column.to_list()], polars.String))
+        elif not (dtype.is_numeric() or dtype.is_temporal() or dtype in (polars.Boolean, polars.String, polars.Null)):
+            raise _unsupported(column.name, dtype)
+    frame.with_columns(converted).write_csv(path)
+    return categories
+
+
+def _is_category(values: list[object]) -> bool:
+    return len(values) <= _MAX_TEXT_CATEGORIES or not isinstance(values[0], str) or all(str(v).isdigit() for v in values)
+
+
+def _unsupported(name: object, dtype: object) -> InvalidJob:
+    return InvalidJob(f"the column {name!r} of a DataFrame holds {dtype}, which a table cannot; convert it to numbers or text, or drop it")
 
 
 def _is_nested(value: object) -> bool:
@@ -59,10 +97,14 @@ def _is_nested(value: object) -> bool:
 
 
 def _cell(value: object) -> object:
+    if isinstance(value, datetime.timedelta):
+        return value.total_seconds()
     return json.dumps(value, ensure_ascii=False, default=_plain) if _is_nested(value) else value
 
 
 def _plain(value: Any) -> object:
     if isinstance(value, set | frozenset):  # their order changes from one process to the next
         return sorted(value, key=str)
+    if isinstance(value, datetime.timedelta):
+        return value.total_seconds()
     return value.tolist() if hasattr(value, "tolist") else str(value)

@@ -15,7 +15,7 @@ _CHUNK_BYTES = 1 << 20
 class Upload:
     """Local files with their hashes. files maps the paths of the upload to those on this machine."""
 
-    def __init__(self, files: Mapping[str, Path], deadline: Deadline) -> None:
+    def __init__(self, files: Mapping[str, Path], categories: Mapping[str, list[str]], deadline: Deadline) -> None:
         self.entries: list[files_pb2.UploadFile] = []
         self._by_hash: dict[bytes, Path] = {}
         for name, path in files.items():
@@ -25,7 +25,7 @@ class Upload:
                     deadline.remaining()
                     digest.update(data)
                     size += len(data)
-            self.entries.append(files_pb2.UploadFile(path=name, sha256=digest.digest(), size=size))
+            self.entries.append(files_pb2.UploadFile(path=name, sha256=digest.digest(), size=size, categories=categories.get(name)))
             self._by_hash[digest.digest()] = path
 
     def send(self, connection: Connection, deadline: Deadline, progress: bool | None) -> None:

@@ -66,11 +66,13 @@ class Upload(_message.Message):
     def __init__(self, files: _Optional[_Iterable[_Union[UploadFile, _Mapping]]] = ..., root: _Optional[str] = ...) -> None: ...
 
 class UploadFile(_message.Message):
-    __slots__ = ["path", "sha256", "size"]
+    __slots__ = ["categories", "path", "sha256", "size"]
+    CATEGORIES_FIELD_NUMBER: _ClassVar[int]
     PATH_FIELD_NUMBER: _ClassVar[int]
     SHA256_FIELD_NUMBER: _ClassVar[int]
     SIZE_FIELD_NUMBER: _ClassVar[int]
+    categories: _containers.RepeatedScalarFieldContainer[str]
     path: str
     sha256: bytes
     size: int
-    def __init__(self, path: _Optional[str] = ..., sha256: _Optional[bytes] = ..., size: _Optional[int] = ...) -> None: ...
+    def __init__(self, path: _Optional[str] = ..., sha256: _Optional[bytes] = ..., size: _Optional[int] = ..., categories: _Optional[_Iterable[str]] = ...) -> None: ...
