@@ -184,7 +184,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterDataSetsServer(c.server, &datasets{c: c, jobs: jobs})
 	pb.RegisterSearchesServer(c.server, &searches{c: c, jobs: jobs})
 	pb.RegisterSessionsServer(c.server, &sessions{c: c})
-	pb.RegisterFilesServer(c.server, &blobstore.Server{Store: c.data.store, Accepts: true})
+	pb.RegisterFilesServer(c.server, &blobstore.Server{Store: c.data.store, Accepts: true, Sender: c.data.sender})
 	pb.RegisterStorageServer(c.server, &storage{c: c})
 	reflection.Register(c.server)
 	c.webUI = newWebUI(c)

@@ -51,7 +51,7 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 		}
 		return nil, refusal(errUnsent)
 	}
-	if err := s.c.data.store.Fetch(ctx, r.DataRoot, s.c.data.sources(nil), s.c.data.timeout); err != nil {
+	if err := s.c.data.fetchOwn(ctx, r.DataRoot); err != nil {
 		return nil, s.refusal(err)
 	}
 	has, err := s.c.data.store.Contents(name, r.DataRoot)
@@ -78,8 +78,8 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 
 // refusal returns the status of files that cannot be registered.
 func (s *datasets) refusal(err error) error {
-	if errors.Is(err, blobstore.ErrAbsent) {
-		return refusal(missingData{err})
+	if errors.As(err, new(missingData)) {
+		return refusal(err)
 	}
 	return s.c.toStatus(err)
 }

@@ -31,9 +31,12 @@ const patient = 30 * time.Second
 
 // group runs several coordinators in this process.
 type group struct {
-	t     *testing.T
-	port  *simnet.Port // nil for real sockets
-	ports int          // the number of addresses given out on port
+	t    *testing.T
+	port *simnet.Port // nil for real sockets
+
+	machine secure.Config // the certificate of workers, in a group with TLS
+
+	ports int // the number of addresses given out on port
 	peers map[string]string
 	dirs  map[string]string
 	nodes map[string]*node
@@ -318,7 +321,7 @@ func (g *group) connect(hello *pb.Hello) *worker {
 // hello opens a stream and returns the answer to a Hello, or nil if the worker's id is in use.
 func (g *group) hello(ctx context.Context, hello *pb.Hello) (pb.Sessions_ConnectClient, *pb.ConnectResponse) {
 	g.t.Helper()
-	stream, err := pb.NewSessionsClient(g.dial(g.leader())).Connect(ctx)
+	stream, err := pb.NewSessionsClient(g.dialWith(g.machine, g.leader())).Connect(ctx)
 	if err == nil {
 		err = stream.Send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Hello{Hello: hello}})
 	}

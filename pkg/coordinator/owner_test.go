@@ -205,13 +205,23 @@ func testLimitsOfUsers(t *testing.T) {
 // post asks for something on the web UI, and returns the answer.
 func (g *group) post(dir, name, node, path, body string) string {
 	g.t.Helper()
+	return g.browse(dir, name, node, http.MethodPost, path, body)
+}
+
+func (g *group) browse(dir, name, node, method, path, body string) string {
+	g.t.Helper()
 	conf, err := secure.ClientTLS(secure.Files(dir, name))
 	if err != nil {
 		g.t.Fatal(err)
 	}
 	browser := http.Client{Transport: &http.Transport{TLSClientConfig: conf(), DialContext: g.port.DialContext}, Timeout: patient}
 	defer browser.CloseIdleConnections()
-	answer, err := browser.Post("https://"+g.peers[node]+path, "application/json", strings.NewReader(body))
+	request, err := http.NewRequest(method, "https://"+g.peers[node]+path, strings.NewReader(body))
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	request.Header.Set("Content-Type", "application/json")
+	answer, err := browser.Do(request)
 	if err != nil {
 		g.t.Fatal(err)
 	}

@@ -75,10 +75,7 @@ func (c *Coordinator) joinWeights(ctx context.Context, spec *job.Spec, sent stri
 		}
 		return missingData{spec.Explain(nn.Error{Path: first, Msg: files[first] + " must be sent with the job, because its dataset has a name"})}
 	}
-	if err := c.data.store.Fetch(ctx, sent, c.data.sources(nil), c.data.timeout); err != nil {
-		if errors.Is(err, blobstore.ErrAbsent) {
-			err = missingData{err}
-		}
+	if err := c.data.fetchOwn(ctx, sent); err != nil {
 		return err
 	}
 	for _, field := range fields {

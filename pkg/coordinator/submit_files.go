@@ -60,10 +60,7 @@ func (c *Coordinator) scopeFor(role secure.Role) (*pathscope.Scope, error) {
 
 // receiveSent checks a job on files that were sent.
 func (c *Coordinator) receiveSent(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
-	if err := c.data.store.Fetch(ctx, r.DataRoot, c.data.sources(nil), c.data.timeout); err != nil {
-		if errors.Is(err, blobstore.ErrAbsent) {
-			err = missingData{err}
-		}
+	if err := c.data.fetchOwn(ctx, r.DataRoot); err != nil {
 		return nil, err
 	}
 	tree, err := c.data.store.Open(r.DataRoot)

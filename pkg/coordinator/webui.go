@@ -24,7 +24,7 @@ const tokenUser = "page"
 // and of the metrics.
 func newWebUI(c *Coordinator) *http.Server {
 	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
-		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: (&datasets{c: c}).versions}))
+		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: (&datasets{c: c}).versions, Visible: visibleOnPage}))
 	server.Handler = readOnly(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		switch {
@@ -36,6 +36,14 @@ func newWebUI(c *Coordinator) *http.Server {
 		return web.Trusted(context.WithValue(ctx, callerKey{}, caller{roleOf(conn), secure.NameOf(mux.Unwrap(conn))}))
 	}
 	return server
+}
+
+// visibleOnPage returns what the visitor of the web UI may see of an examination.
+func visibleOnPage(ctx context.Context, owner string, examination []byte) []byte {
+	if who, known := ctx.Value(callerKey{}).(caller); known {
+		return who.visible(owner, examination)
+	}
+	return examination // plain mode
 }
 
 // webAccess says who may use the web UI. Without TLS that is everybody who reaches it, unless there

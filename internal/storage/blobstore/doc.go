@@ -25,6 +25,8 @@
 // where it was, also after a restart. Each receiver asks for files in an order of its own, so
 // that workers soon have different ones and fetch them from each other.
 //
+// Knowing a hash is not enough to use a file: a user must have sent it once (Server.Sender, Store.NotSentBy).
+//
 // # Room
 //
 // Before files arrive, a store removes the least recently used ones until they fit into its limit

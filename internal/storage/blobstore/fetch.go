@@ -129,7 +129,7 @@ func batch(files []File) int {
 
 // pull gets from one machine what it has of some files.
 func (f *fetcher) pull(ctx context.Context, s Source, files []File) error {
-	return s.fetch(ctx, f.store.parts(files), func(next func() (*pb.FileChunk, error)) error { return f.store.receive(ctx, next) })
+	return s.fetch(ctx, f.store.parts(files), func(next func() (*pb.FileChunk, error)) error { return f.store.receive(ctx, "", next) })
 }
 
 // absent returns the error of files that no machine has sent.

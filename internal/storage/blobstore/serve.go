@@ -38,9 +38,25 @@ type Server struct {
 	Store *Store
 	// Accepts is true for coordinators, which take files from users.
 	Accepts bool
+	// Sender, unless it is nil, returns who makes a call.
+	Sender func(context.Context) Sender
 }
 
-// Missing makes room for files, and says which have not arrived.
+// Sender is a user who may use only files of their own. The zero value may use all.
+type Sender struct {
+	Name string
+	// Lists has the ids of the lists whose files they need not send.
+	Lists []string
+}
+
+func (s *Server) sender(ctx context.Context) Sender {
+	if s.Sender == nil {
+		return Sender{}
+	}
+	return s.Sender(ctx)
+}
+
+// Missing makes room for files, and says which have not arrived, or not from this user.
 func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.MissingResponse, error) {
 	if !s.Accepts {
 		return nil, status.Error(codes.Unimplemented, "this is a worker; send files to a coordinator")
@@ -48,12 +64,36 @@ func (s *Server) Missing(ctx context.Context, r *pb.MissingRequest) (*pb.Missing
 	if s.Store.noUploads && !r.GetOutput() {
 		return nil, toStatus(errNoUploads)
 	}
-	files := fromParts(r.GetFiles())
+	files := FilesOf(r.GetFiles())
 	missing, err := s.Store.expect(ctx, files)
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	if who := s.sender(ctx); who.Name != "" {
+		return &pb.MissingResponse{Files: s.Store.partsFor(who, files)}, nil
+	}
 	return &pb.MissingResponse{Files: s.Store.parts(missing)}, nil
+}
+
+// partsFor returns the files that a user must send, with how much of each has come from them.
+func (s *Store) partsFor(who Sender, files []File) (parts []*pb.FilePart) {
+	foreign := map[File]bool{}
+	for _, f := range s.NotSentBy(who.Name, files, who.Lists) {
+		foreign[f] = true
+	}
+	for _, f := range files {
+		part := f.Part()
+		if part.Have = s.proofs.have(proofKey{who.Name, f}); s.sentBy(who.Name, f) {
+			part.Have = f.Size
+		}
+		if !s.HasFile(f) {
+			part.Have = min(part.Have, s.arrived(f))
+		} else if !foreign[f] {
+			continue
+		}
+		parts = append(parts, part)
+	}
+	return parts
 }
 
 // Send stores the files that a user sends.
@@ -64,7 +104,7 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 	quiet, ended := time.NewTimer(idleTimeout), make(chan error, 1)
 	defer quiet.Stop()
 	go func() { // ends with the stream, at the latest when Send returns
-		ended <- s.Store.receive(stream.Context(), func() (*pb.FileChunk, error) {
+		ended <- s.Store.receive(stream.Context(), s.sender(stream.Context()).Name, func() (*pb.FileChunk, error) {
 			quiet.Reset(idleTimeout)
 			defer quiet.Stop() // the check of a large file takes longer
 			return stream.Recv()
@@ -84,8 +124,8 @@ func (s *Server) Send(stream pb.Files_SendServer) error {
 }
 
 // receive stores chunks until there are no more. If the disk is full, it deletes the files that came
-// before, because others need the room, such as the log of Raft.
-func (s *Store) receive(ctx context.Context, next func() (*pb.FileChunk, error)) (err error) {
+// before, because others need the room, such as the log of Raft. Unless user is "", it records who has sent them.
+func (s *Store) receive(ctx context.Context, user string, next func() (*pb.FileChunk, error)) (err error) {
 	var whole []File
 	small, healthy := errgroup.WithContext(ctx)
 	small.SetLimit(maxSyncs)
@@ -95,7 +135,7 @@ func (s *Store) receive(ctx context.Context, next func() (*pb.FileChunk, error))
 			break
 		}
 		f := File{hex.EncodeToString(c.GetSha256()), c.GetSize()}
-		write := func() error { return s.write(ctx, f, c.GetOffset(), c.GetData()) }
+		write := func() error { return s.writeFor(ctx, user, f, c) }
 		if int64(len(c.GetData())) == f.Size {
 			small.Go(write)
 		} else {
@@ -112,6 +152,17 @@ func (s *Store) receive(ctx context.Context, next func() (*pb.FileChunk, error))
 		return errors.Join(err, s.remove(whole))
 	}
 	return err
+}
+
+func (s *Store) writeFor(ctx context.Context, user string, f File, c *pb.FileChunk) error {
+	err := s.write(ctx, f, c.GetOffset(), c.GetData())
+	if errors.Is(err, ErrDiffers) {
+		s.proofs.forget(proofKey{user, f})
+	}
+	if err != nil || user == "" {
+		return err
+	}
+	return s.prove(proofKey{user, f}, c.GetOffset(), c.GetData())
 }
 
 // Fetch sends the requested files that are here. It leaves a damaged one incomplete.
@@ -160,7 +211,8 @@ func sendFile(file io.Reader, f File, p *pb.FilePart, send func(*pb.FileChunk) e
 	}
 }
 
-func fromParts(parts []*pb.FilePart) []File {
+// FilesOf is the inverse of Parts.
+func FilesOf(parts []*pb.FilePart) []File {
 	files := make([]File, len(parts))
 	for i, p := range parts {
 		files[i] = FileOf(p)
@@ -168,11 +220,19 @@ func fromParts(parts []*pb.FilePart) []File {
 	return files
 }
 
-// parts returns messages that say how much of each file is here.
-func (s *Store) parts(files []File) []*pb.FilePart {
+// Parts returns files as messages.
+func Parts(files []File) []*pb.FilePart {
 	out := make([]*pb.FilePart, len(files))
 	for i, f := range files {
 		out[i] = f.Part()
+	}
+	return out
+}
+
+// parts returns messages that say how much of each file is here.
+func (s *Store) parts(files []File) []*pb.FilePart {
+	out := Parts(files)
+	for i, f := range files {
 		out[i].Have = min(s.arrived(f), f.Size)
 	}
 	return out

@@ -46,6 +46,7 @@ const DefaultLimit = 100 << 30
 //	files/HASH   whole files; the time of change is that of the last use
 //	parts/HASH   the beginnings of others
 //	pins/HASH    empty; marks a checkpoint or model that must be kept
+//	senders/HASH the users who have sent the file
 //	trees/…      the files of jobs in use, under their names
 //
 // Its methods may be called from any goroutine. Only one process may use the directory.
@@ -60,6 +61,7 @@ type Store struct {
 	limit     int64
 	inUse     func() []string // the ids of further lists to keep, or nil
 	hash      func(ctx context.Context, path string, read func(n int)) (sum string, size int64, err error)
+	proofs    proofs
 
 	mu       sync.Mutex         // guards what follows, and which files are whole
 	pins     map[string]bool    // by hash
@@ -81,7 +83,7 @@ func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
 	s := &Store{dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
 		pins: map[string]bool{}, reserved: map[string]int64{}, open: map[string]int{}, writers: map[string]*writer{}}
 	err := os.RemoveAll(s.path("trees", "")) // of a process that was killed
-	for _, sub := range []string{"files", "parts", "pins", "trees"} {
+	for _, sub := range []string{"files", "parts", "pins", "senders", "trees"} {
 		err = errors.Join(err, os.MkdirAll(s.path(sub, ""), 0o700))
 	}
 	if err = errors.Join(err, s.readPins(), atomicfile.SyncDir(dir)); err != nil {

@@ -113,6 +113,7 @@ func (s *Store) verify(ctx context.Context, files ...File) error {
 // reads for about 2 % of the time.
 func (s *Store) Scrub(ctx context.Context) error {
 	all, err := s.all()
+	err = cmp.Or(err, s.forgetSenders())
 	for _, k := range all {
 		began := time.Now()
 		err = cmp.Or(err, s.verify(ctx, File{k.name, k.size}))

@@ -69,6 +69,13 @@ func (s *server) run(w http.ResponseWriter, r *http.Request) {
 // Each is null if there is none.
 func (s *server) model(w http.ResponseWriter, r *http.Request) {
 	about, examination := s.conf.Runs.Description(r.PathValue("id"))
+	if s.conf.Visible != nil {
+		owner := ""
+		if run, err := s.conf.Runs.Open(r.PathValue("id")); err == nil && run.ID == r.PathValue("id") {
+			owner = run.Summary().Owner
+		}
+		examination = s.conf.Visible(r.Context(), owner, examination)
+	}
 	answer(w, map[string]json.RawMessage{"about": about, "examination": examination})
 }
 

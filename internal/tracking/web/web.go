@@ -37,6 +37,8 @@ type Config struct {
 	Users func() []*pb.UserLimit
 	// Data lists the named datasets of the cluster; nil if it has none.
 	Data func() []*pb.DataVersion
+	// Visible returns what the visitor may see of the examination of an owner's model; nil shows all.
+	Visible func(ctx context.Context, owner string, examination []byte) []byte
 }
 
 // Cluster serves the requests of the web UI that need a cluster. Errors are texts for the user.

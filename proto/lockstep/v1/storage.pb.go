@@ -219,6 +219,103 @@ func (*ReplicateResponse) Descriptor() ([]byte, []int) {
 	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{3}
 }
 
+type NotSentByRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name in the user's certificate.
+	User          string      `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
+	Files         []*FilePart `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NotSentByRequest) Reset() {
+	*x = NotSentByRequest{}
+	mi := &file_lockstep_v1_storage_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NotSentByRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NotSentByRequest) ProtoMessage() {}
+
+func (x *NotSentByRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_storage_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NotSentByRequest.ProtoReflect.Descriptor instead.
+func (*NotSentByRequest) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *NotSentByRequest) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *NotSentByRequest) GetFiles() []*FilePart {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type NotSentByResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         []*FilePart            `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NotSentByResponse) Reset() {
+	*x = NotSentByResponse{}
+	mi := &file_lockstep_v1_storage_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NotSentByResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NotSentByResponse) ProtoMessage() {}
+
+func (x *NotSentByResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_lockstep_v1_storage_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NotSentByResponse.ProtoReflect.Descriptor instead.
+func (*NotSentByResponse) Descriptor() ([]byte, []int) {
+	return file_lockstep_v1_storage_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *NotSentByResponse) GetFiles() []*FilePart {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
 var File_lockstep_v1_storage_proto protoreflect.FileDescriptor
 
 const file_lockstep_v1_storage_proto_rawDesc = "" +
@@ -233,11 +330,17 @@ const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\tdata_root\x18\x01 \x01(\tR\bdataRoot\x12)\n" +
 	"\x04file\x18\x02 \x01(\v2\x15.lockstep.v1.FilePartR\x04file\x12\x15\n" +
 	"\x06job_id\x18\x03 \x01(\tR\x05jobId\"\x13\n" +
-	"\x11ReplicateResponse2\xdd\x01\n" +
+	"\x11ReplicateResponse\"S\n" +
+	"\x10NotSentByRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\x12+\n" +
+	"\x05files\x18\x02 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"@\n" +
+	"\x11NotSentByResponse\x12+\n" +
+	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files2\xa9\x02\n" +
 	"\aStorage\x12A\n" +
 	"\x06Commit\x12\x1a.lockstep.v1.CommitRequest\x1a\x1b.lockstep.v1.CommitResponse\x12C\n" +
 	"\bMakeRoom\x12\x1a.lockstep.v1.CommitRequest\x1a\x1b.lockstep.v1.CommitResponse\x12J\n" +
-	"\tReplicate\x12\x1d.lockstep.v1.ReplicateRequest\x1a\x1e.lockstep.v1.ReplicateResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
+	"\tReplicate\x12\x1d.lockstep.v1.ReplicateRequest\x1a\x1e.lockstep.v1.ReplicateResponse\x12J\n" +
+	"\tNotSentBy\x12\x1d.lockstep.v1.NotSentByRequest\x1a\x1e.lockstep.v1.NotSentByResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
 	file_lockstep_v1_storage_proto_rawDescOnce sync.Once
@@ -251,30 +354,36 @@ func file_lockstep_v1_storage_proto_rawDescGZIP() []byte {
 	return file_lockstep_v1_storage_proto_rawDescData
 }
 
-var file_lockstep_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_lockstep_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_lockstep_v1_storage_proto_goTypes = []any{
 	(*CommitRequest)(nil),     // 0: lockstep.v1.CommitRequest
 	(*CommitResponse)(nil),    // 1: lockstep.v1.CommitResponse
 	(*ReplicateRequest)(nil),  // 2: lockstep.v1.ReplicateRequest
 	(*ReplicateResponse)(nil), // 3: lockstep.v1.ReplicateResponse
-	(*FilePart)(nil),          // 4: lockstep.v1.FilePart
-	(*Cursor)(nil),            // 5: lockstep.v1.Cursor
+	(*NotSentByRequest)(nil),  // 4: lockstep.v1.NotSentByRequest
+	(*NotSentByResponse)(nil), // 5: lockstep.v1.NotSentByResponse
+	(*FilePart)(nil),          // 6: lockstep.v1.FilePart
+	(*Cursor)(nil),            // 7: lockstep.v1.Cursor
 }
 var file_lockstep_v1_storage_proto_depIdxs = []int32{
-	4, // 0: lockstep.v1.CommitRequest.file:type_name -> lockstep.v1.FilePart
-	5, // 1: lockstep.v1.CommitRequest.cursor:type_name -> lockstep.v1.Cursor
-	4, // 2: lockstep.v1.ReplicateRequest.file:type_name -> lockstep.v1.FilePart
-	0, // 3: lockstep.v1.Storage.Commit:input_type -> lockstep.v1.CommitRequest
-	0, // 4: lockstep.v1.Storage.MakeRoom:input_type -> lockstep.v1.CommitRequest
-	2, // 5: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
-	1, // 6: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
-	1, // 7: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
-	3, // 8: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	6, // 0: lockstep.v1.CommitRequest.file:type_name -> lockstep.v1.FilePart
+	7, // 1: lockstep.v1.CommitRequest.cursor:type_name -> lockstep.v1.Cursor
+	6, // 2: lockstep.v1.ReplicateRequest.file:type_name -> lockstep.v1.FilePart
+	6, // 3: lockstep.v1.NotSentByRequest.files:type_name -> lockstep.v1.FilePart
+	6, // 4: lockstep.v1.NotSentByResponse.files:type_name -> lockstep.v1.FilePart
+	0, // 5: lockstep.v1.Storage.Commit:input_type -> lockstep.v1.CommitRequest
+	0, // 6: lockstep.v1.Storage.MakeRoom:input_type -> lockstep.v1.CommitRequest
+	2, // 7: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
+	4, // 8: lockstep.v1.Storage.NotSentBy:input_type -> lockstep.v1.NotSentByRequest
+	1, // 9: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
+	1, // 10: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
+	3, // 11: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
+	5, // 12: lockstep.v1.Storage.NotSentBy:output_type -> lockstep.v1.NotSentByResponse
+	9, // [9:13] is the sub-list for method output_type
+	5, // [5:9] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_storage_proto_init() }
@@ -290,7 +399,7 @@ func file_lockstep_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_lockstep_v1_storage_proto_rawDesc), len(file_lockstep_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

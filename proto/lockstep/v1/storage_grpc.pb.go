@@ -24,6 +24,7 @@ const (
 	Storage_Commit_FullMethodName    = "/lockstep.v1.Storage/Commit"
 	Storage_MakeRoom_FullMethodName  = "/lockstep.v1.Storage/MakeRoom"
 	Storage_Replicate_FullMethodName = "/lockstep.v1.Storage/Replicate"
+	Storage_NotSentBy_FullMethodName = "/lockstep.v1.Storage/NotSentBy"
 )
 
 // StorageClient is the client API for Storage service.
@@ -43,6 +44,8 @@ type StorageClient interface {
 	// Replicate makes the coordinator that is called fetch files from the others. It returns
 	// when they are verified and synced, or NOT_FOUND if no other coordinator sent them.
 	Replicate(ctx context.Context, in *ReplicateRequest, opts ...grpc.CallOption) (*ReplicateResponse, error)
+	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
+	NotSentBy(ctx context.Context, in *NotSentByRequest, opts ...grpc.CallOption) (*NotSentByResponse, error)
 }
 
 type storageClient struct {
@@ -83,6 +86,16 @@ func (c *storageClient) Replicate(ctx context.Context, in *ReplicateRequest, opt
 	return out, nil
 }
 
+func (c *storageClient) NotSentBy(ctx context.Context, in *NotSentByRequest, opts ...grpc.CallOption) (*NotSentByResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NotSentByResponse)
+	err := c.cc.Invoke(ctx, Storage_NotSentBy_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StorageServer is the server API for Storage service.
 // All implementations must embed UnimplementedStorageServer
 // for forward compatibility.
@@ -100,6 +113,8 @@ type StorageServer interface {
 	// Replicate makes the coordinator that is called fetch files from the others. It returns
 	// when they are verified and synced, or NOT_FOUND if no other coordinator sent them.
 	Replicate(context.Context, *ReplicateRequest) (*ReplicateResponse, error)
+	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
+	NotSentBy(context.Context, *NotSentByRequest) (*NotSentByResponse, error)
 	mustEmbedUnimplementedStorageServer()
 }
 
@@ -118,6 +133,9 @@ func (UnimplementedStorageServer) MakeRoom(context.Context, *CommitRequest) (*Co
 }
 func (UnimplementedStorageServer) Replicate(context.Context, *ReplicateRequest) (*ReplicateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Replicate not implemented")
+}
+func (UnimplementedStorageServer) NotSentBy(context.Context, *NotSentByRequest) (*NotSentByResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method NotSentBy not implemented")
 }
 func (UnimplementedStorageServer) mustEmbedUnimplementedStorageServer() {}
 func (UnimplementedStorageServer) testEmbeddedByValue()                 {}
@@ -194,6 +212,24 @@ func _Storage_Replicate_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Storage_NotSentBy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NotSentByRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).NotSentBy(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_NotSentBy_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).NotSentBy(ctx, req.(*NotSentByRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Storage_ServiceDesc is the grpc.ServiceDesc for Storage service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -212,6 +248,10 @@ var Storage_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Replicate",
 			Handler:    _Storage_Replicate_Handler,
+		},
+		{
+			MethodName: "NotSentBy",
+			Handler:    _Storage_NotSentBy_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -16,6 +16,7 @@ export function examination(found) {
   show();
   return [
     found.confusion && h('section', { className: 'confusion' }, h('h2', {}, 'Confusion matrix ', h('small', {}, `${of} ${records}`)), confusion(found, show)),
+    found.private && h('section', {}, h('h2', {}, 'Records'), h('p', {}, 'Only the owner of this job and administrators see its records and samples.')),
     found.points?.length > 1 && h('section', {}, h('h2', {}, 'Predicted against actual ', h('small', {}, `${number(found.points.length)} ${records}`)), scatter(found.points)),
     found.worst && h('section', { className: 'worst' }, h('h2', {}, 'Worst predictions ', h('small', {}, `of ${of} ${records}`)), cases),
     found.texts && h('section', {}, h('h2', {}, 'Samples'), ...found.texts.map((text) => h('pre', { className: 'sample', tabIndex: 0 }, text))),

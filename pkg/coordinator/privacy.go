@@ -1,0 +1,103 @@
+package coordinator
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Records and uploads are for their owner and for administrators. Named datasets are for all who may
+// submit jobs.
+
+// publicFindings lists the parts of a model.Examination that show no record.
+var publicFindings = []string{"data", "output", "records", "of", "classes", "confusion"}
+
+// visible returns what the caller may see of the examination of an owner's model.
+func (c caller) visible(owner string, examination []byte) []byte {
+	if c.Role >= secure.Admin || owner != "" && c.name == owner {
+		return examination
+	}
+	var parts map[string]json.RawMessage
+	if json.Unmarshal(examination, &parts) != nil || parts == nil {
+		return nil
+	}
+	maps.DeleteFunc(parts, func(name string, _ json.RawMessage) bool { return !slices.Contains(publicFindings, name) })
+	parts["private"] = json.RawMessage("true")
+	public, _ := json.Marshal(parts) // all are valid
+	return public
+}
+
+// sender returns the caller as the Files service needs to know them.
+func (d *data) sender(ctx context.Context) blobstore.Sender {
+	who := userOf(ctx)
+	if who.Role >= secure.Admin { // as everybody in plain mode
+		return blobstore.Sender{}
+	}
+	state := d.c.fsm.clone()
+	var lists []string
+	for _, j := range state.Jobs() {
+		if j.Owner == who.name && blobstore.IsID(j.DataRoot) {
+			lists = append(lists, j.DataRoot)
+		}
+	}
+	for _, h := range state.Searches() {
+		if h.Owner == who.name {
+			lists = append(lists, h.Uploads...)
+		}
+	}
+	for _, s := range state.DataSets() {
+		for _, v := range s.Versions {
+			lists = append(lists, v.Root)
+		}
+	}
+	slices.Sort(lists)
+	return blobstore.Sender{Name: who.name, Lists: slices.Compact(lists)}
+}
+
+// errNotSent makes clients send the files, as if nobody had.
+var errNotSent = missingData{errors.New("the upload has files that you have not sent; send them, or use a named dataset")}
+
+// sendersTimeout is how long another coordinator may take to look up who has sent files.
+const sendersTimeout = 10 * time.Second
+
+// fetchOwn gets the files of an upload that the caller names, and checks that they are the caller's.
+func (d *data) fetchOwn(ctx context.Context, root string) error {
+	sources := d.sources(nil)
+	if err := d.store.Fetch(ctx, root, sources, d.timeout); errors.Is(err, blobstore.ErrAbsent) {
+		return missingData{err}
+	} else if err != nil {
+		return err
+	}
+	who := d.sender(ctx)
+	if who.Name == "" || slices.Contains(who.Lists, root) {
+		return nil
+	}
+	files, err := d.store.Files(root)
+	if err != nil {
+		return err
+	}
+	unsent := blobstore.Parts(d.store.NotSentBy(who.Name, files, who.Lists))
+	for i := 0; i < len(sources) && len(unsent) > 0; i++ {
+		ask, cancel := context.WithTimeout(ctx, sendersTimeout)
+		if answer, err := pb.NewStorageClient(sources[i].Conn).NotSentBy(ask, &pb.NotSentByRequest{User: who.Name, Files: unsent}); err == nil {
+			unsent = answer.Files
+		}
+		cancel()
+	}
+	if len(unsent) > 0 {
+		return errNotSent
+	}
+	return nil
+}
+
+// NotSentBy returns the files that a user has not sent to this coordinator.
+func (s *storage) NotSentBy(_ context.Context, r *pb.NotSentByRequest) (*pb.NotSentByResponse, error) {
+	return &pb.NotSentByResponse{Files: blobstore.Parts(s.c.data.store.NotSentBy(r.User, blobstore.FilesOf(r.Files), nil))}, nil
+}
