@@ -60,6 +60,10 @@ simulate: ## run clusters through the faults of SEEDS=2000 schedules, under fake
 chaos: ## cause random faults in a cluster for CHAOS=10m, chosen by SEED=1 (root; Debian: iproute2, nftables)
 	go test -count=1 -timeout 0 -v -run '^TestChaos$$' ./internal/testing/e2e -chaos $(or $(CHAOS),10m) -seed $(or $(SEED),1)
 
+.PHONY: fuzz
+fuzz: ## run each fuzz target for FUZZTIME=10s; FUZZ=REGEXP selects by package or name, FUZZFLAGS go to go test
+	.ci/fuzz $(FUZZFLAGS)
+
 browser: ## test the web UI in Chromium (Debian: chromium)
 	@command -v $(CHROMIUM) >/dev/null || { echo 'install it: apt-get install chromium'; exit 1; }
 	LOCKSTEP_BROWSER=$$(command -v $(CHROMIUM)) go test -count=1 -run Browser ./internal/tracking/web ./internal/app/serve
