@@ -205,18 +205,6 @@ func (p *pinner) findOnHub(ctx context.Context, s *source) error {
 // fetch makes sure that the files which training reads are on this machine.
 func (s *source) fetch(kind pretrained.Kind) error {
 	_, err := modelFiles(s.files, kind != pretrained.ImageModel)
-	return s.explainOffline(err)
-}
-
-// explainOffline replaces the error of a model that seems to have no weights, if they were only
-// not downloaded.
-func (s *source) explainOffline(err error) error {
-	if !errors.Is(err, pretrained.ErrNoSafetensors) {
-		return err
-	}
-	if _, cause := fs.Stat(s.files, "model.safetensors"); errors.Is(cause, hub.ErrUnavailable) {
-		return cause
-	}
 	return err
 }
 
@@ -224,7 +212,7 @@ func (s *source) explainOffline(err error) error {
 func (s *source) hashWeights() error {
 	names, err := s.WeightFiles()
 	if err != nil || s.sha256 != "" {
-		return s.explainOffline(err)
+		return err
 	}
 	hash := sha256.New()
 	for _, name := range names {
