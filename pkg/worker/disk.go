@@ -120,7 +120,7 @@ func (d *disk) save(t *task, s *checkpoint.State, written func()) (checkpoint.En
 	began := time.Now()
 	entry, err := checkpoint.Entry{}, d.faults.NoSpace()
 	if err == nil {
-		entry, err = checkpoint.SaveLive(d.checkpoints(), t.job, s, written)
+		entry, err = checkpoint.SaveLive(d.checkpoints(), t.job, d.slowed(s), written)
 	}
 	d.saved(t.job, entry, err, time.Since(began))
 	if err != nil {
@@ -130,6 +130,19 @@ func (d *disk) save(t *task, s *checkpoint.State, written func()) (checkpoint.En
 		d.log.Warn("could not remove old checkpoints", zap.String("job", t.job), zap.Error(err))
 	}
 	return entry, nil
+}
+
+// slowed returns a state whose every piece takes the time of a simulated disk.
+func (d *disk) slowed(s *checkpoint.State) *checkpoint.State {
+	if d.faults.Disk == nil || s.Progress == nil {
+		return s
+	}
+	slow := *s
+	slow.Progress = func() {
+		d.faults.Write()
+		s.Progress()
+	}
+	return &slow
 }
 
 // saved records the result of a save.
