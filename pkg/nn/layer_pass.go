@@ -200,7 +200,7 @@ func (p *Pass) Buffer(i int) []float32 { return p.params.buffers[p.n.buffers[i]]
 
 // Words returns the layer's words in the stats of local lane l, initially zero.
 func (p *Pass) Words(l int) []int32 {
-	if !p.train {
+	if !p.Training() {
 		return p.e.mem.words[:p.n.Words]
 	}
 	nth := p.nth

@@ -45,7 +45,9 @@ func (p *Plan) newLayout() layout {
 	l.words = 2*l.totals + len(p.params)
 	for _, n := range p.nodes {
 		l.layer = append(l.layer, l.words)
-		l.words += n.Words * p.nets[n.net].passes() * p.parameterSets()
+		if n.factor > 0 { // a frozen layer commits nothing
+			l.words += n.Words * p.nets[n.net].passes() * p.parameterSets()
+		}
 	}
 	l.ranked = l.words
 	for j, m := range p.metrics {
