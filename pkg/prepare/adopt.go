@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -134,11 +133,10 @@ func (h *heir) adoptSplits(from *job.Spec) {
 	if from == nil {
 		return
 	}
-	inFile := func(f dataset.Files) bool { return f.Path == "" && f.Images == "" }
-	if inFile(from.Data.Test) {
+	if inTrainingFile(from.Data.Test) {
 		h.copy(from, "data.test")
 	}
-	if inFile(from.Data.Validation) {
+	if inTrainingFile(from.Data.Validation) {
 		h.copy(from, "data.validation")
 	}
 }

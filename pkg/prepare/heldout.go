@@ -24,7 +24,7 @@ func keepSplitter(spec *job.Spec, old *startmodel.Model) *job.Spec {
 	return spec
 }
 
-// isolate sets Isolated. Weights of another program or for another format of data count as trained on other records.
+// isolate sets Isolated and FairStart. Weights of another program or for another format of data count as trained on other records.
 func (j *Job) isolate(old *startmodel.Model) {
 	if j.Spec.Start.Weights == "" {
 		return
@@ -35,7 +35,15 @@ func (j *Job) isolate(old *startmodel.Model) {
 			j.Isolated = append(j.Isolated, name)
 		}
 	}
+	judged, files := shard.Test, j.Spec.Data.Test
+	if j.Validation != nil {
+		judged, files = shard.Validation, j.Spec.Data.Validation
+	}
+	j.FairStart = old.Splits == nil || !inTrainingFile(files) || slices.Contains(j.Isolated, judged)
 }
+
+// inTrainingFile reports whether a split has no files of its own.
+func inTrainingFile(f dataset.Files) bool { return f.Path == "" && f.Images == "" }
 
 // leaks returns a warning for each held-out split that the start model may have been trained on.
 func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
@@ -51,7 +59,7 @@ func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 		case old.Splits[shard.Train].SHA256 == startmodel.Digest(j.Train.Manifest):
 			cause = "it continued another model, whose data may have differed"
 		}
-		if files.Path != "" || files.Images != "" {
+		if !inTrainingFile(files) {
 			remedy = "make sure that they are new to it"
 		}
 		all = append(all, dataset.Warning{Field: "data." + string(name), Message: fmt.Sprintf(

@@ -2,6 +2,7 @@ package prepare_test
 
 import (
 	"archive/zip"
+	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
@@ -12,8 +13,11 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
 
@@ -216,7 +220,10 @@ func TestContinuedJobWarnsOfTrainedRecords(t *testing.T) {
 		{"same", nil, nil},
 		{"leaky", []string{"data.train=more.csv"}, []string{"data.test"}},
 	} {
-		j, _ := submit(t, root, monthly, append(c.overrides, "start.weights="+c.start+".safetensors")...)
+		j, fitted := submit(t, root, monthly, append(c.overrides, "start.weights="+c.start+".safetensors")...)
+		if want := c.want == nil || j.Spec.Data.Test.Path != ""; fitted.FairStart != want {
+			t.Errorf("from %s with %v: FairStart is %v", c.start, c.overrides, fitted.FairStart)
+		}
 		if got := warningsOf(j, "may have been trained on"); !slices.Equal(got, c.want) {
 			t.Errorf("from %s with %v: warnings about %v, want %v", c.start, c.overrides, got, c.want)
 		}
@@ -274,5 +281,30 @@ func TestModelFile(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%v: %s", c.overrides, cmp.Diff(c.want, got))
 		}
+	}
+}
+
+// A file's bfloat16 weights stay so while they are frozen, and an adapter that it does not describe is not dropped.
+func TestStartTensors(t *testing.T) {
+	root := t.TempDir()
+	writeRecords(t, root)
+	weight := safetensors.Tensor{Name: "0.weight", Shape: []int{4, 5}, BF16: slices.Repeat([]uint16{0x3f80}, 20)}
+	adapter := []safetensors.Tensor{{Name: "0.lora_A.weight", Shape: []int{1, 5}, F32: make([]float32, 5)}, {Name: "0.lora_B.weight", Shape: []int{4, 1}, F32: make([]float32, 4)}}
+	var file bytes.Buffer
+	noError(t, safetensors.Write(&file, append(adapter, weight), nil))
+	hubtest.Write(t, root, "first.safetensors", file.String())
+
+	spec, err := job.Decode("job.yaml", []byte(monthly), []string{fromFirst})
+	noError(t, err)
+	if _, err := prepare.New(t.Context(), spec, root); !strings.Contains(fmt.Sprint(err), "has a LoRA adapter for 0, which cannot be merged") {
+		t.Errorf("error %v", err)
+	}
+	_, j := submit(t, root, monthly, fromFirst, "model[0].dense={units: 4, lora_rank: 1}")
+	trainTo(t, j, 1, "next.safetensors")
+	next, err := model.ReadFileBF16(filepath.Join(root, "next.safetensors"))
+	noError(t, err)
+	i := slices.IndexFunc(next.Weights, func(w nn.Tensor) bool { return w.Name == weight.Name })
+	if got := next.Weights[i]; !slices.Equal(got.BF16, weight.BF16) {
+		t.Errorf("the frozen weight is %+v", got)
 	}
 }

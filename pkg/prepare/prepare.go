@@ -62,6 +62,9 @@ type Job struct {
 	// Isolated lists the splits that are known to leak nothing from earlier training: held-out splits that
 	// the start model was not trained on, and the training split if it was trained on no other records.
 	Isolated []shard.Split
+	// FairStart means that the evaluation of the start weights can be compared with those of the epochs.
+	// It is false if the evaluated records were drawn anew from changed data: the start has seen most of them.
+	FairStart bool
 	// Data says what New read; nil from Fit.
 	Data *dataset.Summary
 	// Table has the inferred columns if New completed an automatic job for a table; otherwise nil.

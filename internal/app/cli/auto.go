@@ -87,7 +87,8 @@ func (f *jobFile) text() ([]byte, error) {
 		}
 		return text, nil
 	}
-	if f.auto.target == "" && !f.isImages() {
+	namesModel := func(set string) bool { return strings.HasPrefix(set, "model=") && strings.HasSuffix(set, modelSuffix) }
+	if f.auto.target == "" && !f.isImages() && !slices.ContainsFunc(f.overrides, namesModel) {
 		return nil, hint{fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.path), "`lockstep data " + f.path + "` lists the columns"}
 	}
 	return f.auto.job(f.path), nil
