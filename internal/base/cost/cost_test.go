@@ -82,7 +82,7 @@ func TestUnequalRecords(t *testing.T) {
 	for _, c := range []struct {
 		sigma                   float64
 		lanes, perLane, workers int
-	}{{0.7, 32, 1, 32}, {0.7, 64, 1, 32}, {0.7, 128, 1, 32}, {0.7, 128, 1, 8}, {0.4, 32, 4, 32}, {0.4, 8, 8, 4}, {1, 64, 2, 16}} {
+	}{{0.7, 32, 1, 32}, {0.7, 64, 1, 32}, {0.7, 128, 1, 32}, {0.7, 128, 1, 31}, {0.7, 128, 1, 26}, {0.4, 128, 1, 31}, {0.7, 128, 1, 8}, {0.4, 32, 4, 32}, {0.4, 8, 8, 4}, {1, 64, 2, 16}} {
 		r := rand.New(rand.NewPCG(3, 4))
 		lengths, mean := make([]float64, records), 0.0
 		for i := range lengths {

@@ -1,6 +1,9 @@
 package cost
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // LongestLane returns Job.LongestLane for a number of lanes with perLane records each. The longest of all
 // records is a factor longer than their mean. Lengths are taken to be log-normal, as those of texts roughly are.
@@ -22,8 +25,16 @@ func expectedMaximum(n float64) float64 {
 }
 
 // balanced returns the time of a step whose lanes differ in length and are divided by package balance.
-// even is its time with equal lanes, lane that of a mean lane on the fastest worker, and own the lanes per worker.
-func (j Job) balanced(even, lane, own float64) float64 {
-	excess := float64(lane * max(j.LongestLane-1, 0))
+// even is its time with equal lanes, and perLane that of a mean lane on each worker.
+func (j Job) balanced(even float64, perLane []float64) float64 {
+	longest, lane, own := max(j.LongestLane, 1), slices.Min(perLane), float64(j.Lanes)/float64(len(perLane))
+	if j.Exchanges == 0 { // short lanes fill the gaps, unless workers can only swap lanes
+		var rate float64
+		for _, seconds := range perLane {
+			rate += 1 / seconds
+		}
+		even -= float64((even - float64(j.Lanes)/rate) * (1 - 1/(longest*longest)))
+	}
+	excess := float64(lane * (longest - 1))
 	return max(even+excess/(own*own), lane+excess)
 }

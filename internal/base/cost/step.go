@@ -3,7 +3,6 @@ package cost
 import (
 	"math"
 	"math/bits"
-	"slices"
 	"time"
 )
 
@@ -64,7 +63,7 @@ func (j Job) Step(workers []Worker, link Link) Step {
 	}
 	s.Compute = makespan(j.Lanes, perLane)
 	if n > 1 {
-		s.Compute = j.balanced(s.Compute, slices.Min(perLane), float64(j.Lanes)/float64(n))
+		s.Compute = j.balanced(s.Compute, perLane)
 		s.Wait = j.wait(n, link, s.Compute*j.Backward/work)
 	}
 	round := float64(max(j.LocalSteps, 1))
