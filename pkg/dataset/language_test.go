@@ -82,6 +82,8 @@ func TestLanguageRecords(t *testing.T) {
 		"no template": {"a.jsonl", `{"prompt": "a ", "completion": "b"}` + "\n" + `{"prompt": "^a", "completion": "b$"}`, NoTemplate, 64, []string{"^a [b$]", "^a[b$]"}},
 		"own template": {"a.jsonl", `{"prompt": "a", "completion": "b"}`, "{% for m in messages %}{{ m.content }}{{ eos_token }}{% endfor %}", 64,
 			[]string{"a$[b$]"}},
+		"system": {"a.jsonl", `{"system": "s", "prompt": "a", "completion": "b", "label": true}` + "\n" + `{"system": "", "prompt": "a", "completion": "b"}`, "", 64,
+			[]string{"^#s$\n?a$\n![b$]", "^?a$\n![b$]"}},
 		"documents": {"a.jsonl", `{"text": "abcdef"}` + "\n" + `{"text": ""}` + "\n" + `{"text": "^g$"}`, "", 4, []string{"^[abcd]", "d[ef$]", "^[g$]"}},
 		"text file": {"a.txt", "ab cd\nef", "", 4, []string{"^[ab c]", "c[d\nef]", "f[$]"}},
 	} {
@@ -145,7 +147,10 @@ func TestBadLanguageLines(t *testing.T) {
 		`{"question": "a", "answer": "b"}`: "answer, question",
 		`{"text": 1}`:                      `"text" is not a string`,
 		`{"prompt": "a"}`:                  `"completion" is missing`,
-		`{"messages": []}`:                 "must be a list",
+		`{"prompt": "a", "completion": "b", "label": false}`:                "marks a bad answer",
+		`{"prompt": "a", "completion": "b", "system": 1}`:                   `"system" is not a string`,
+		`{"system": "a", "messages": [{"role": "system", "content": "b"}]}`: "another system message",
+		`{"messages": []}`: "must be a list",
 		`{"messages": [{"role": "human", "content": "a"}]}`:                      `role "human"`,
 		`{"messages": [{"role": "user", "content": null}]}`:                      `"content" is missing`,
 		`{"messages": [{"role": "user", "content": "a"}]}`:                       "no answer to learn",
@@ -157,5 +162,17 @@ func TestBadLanguageLines(t *testing.T) {
 		if _, err := BuildAll(t.Context(), d.spec, d.root); err == nil || !strings.Contains(err.Error(), "a.jsonl: line 3: ") || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", line, err)
 		}
+	}
+}
+
+func TestKeysThatAreNotReadAreNamed(t *testing.T) {
+	content := `{"id": 1, "source": "web", "unset": null, "text": "a"}
+{"prompt": "a", "completion": "b", "rejected": "c", "label": 0}
+{"system": "s", "text": "a", "rejected": "c"}
+{"messages": [{"role": "user", "content": "a", "name": "b"}, {"role": "assistant", "content": "b", "weight": 1}]}`
+	_, _, seen := newLanguageData(t, "a.jsonl", content, 64, "").records(t)
+	const want = `in 3 lines (this is the first): "label", "rejected", "system", "messages[].name";`
+	if w := seen.Warnings; len(w) != 1 || w[0].Line != 2 || !strings.Contains(w[0].Message, want) {
+		t.Errorf("warnings %v, want %s", w, want)
 	}
 }

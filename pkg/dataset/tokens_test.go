@@ -73,7 +73,7 @@ func TestTokensOfTheFirstVersion(t *testing.T) {
 }
 
 // decoded returns the words of tokens.
-func decoded(m *shard.Manifest, tokens []int32) string {
+func spelled(m *shard.Manifest, tokens []int32) string {
 	words := make([]string, len(tokens))
 	for i, tok := range tokens {
 		words[i] = m.Fit.Vocabulary[tok]
@@ -97,13 +97,13 @@ func TestCSVText(t *testing.T) {
 		t.Errorf("vocabulary (-want +got):\n%s", diff)
 	}
 	b := all(t, open(t, spec, root, m, ""))
-	if got := decoded(m, b.Tokens[:10]); got != "the cat <unknown> <pad> <pad> the <unknown> , the cat" {
+	if got := spelled(m, b.Tokens[:10]); got != "the cat <unknown> <pad> <pad> the <unknown> , the cat" {
 		t.Errorf("training tokens: %s", got)
 	}
 	if !slices.Equal(b.Classes, []int32{0, 0, 1}) {
 		t.Errorf("classes %v", b.Classes)
 	}
-	if got := decoded(m, all(t, open(t, spec, root, test, "")).Tokens); got != "the <unknown> <unknown> <unknown> the" {
+	if got := spelled(m, all(t, open(t, spec, root, test, "")).Tokens); got != "the <unknown> <unknown> <unknown> the" {
 		t.Errorf("test tokens: %s", got)
 	}
 }
@@ -139,27 +139,27 @@ func TestTextFormat(t *testing.T) {
 		t.Errorf("input (-want +got):\n%s", diff)
 	}
 	b := all(t, open(t, spec, root, m, ""))
-	if got := decoded(m, b.Tokens); got != "a b c a b c" {
+	if got := spelled(m, b.Tokens); got != "a b c a b c" {
 		t.Errorf("inputs %s", got)
 	}
-	if got := decoded(m, b.Classes); got != "b c a b c a" {
+	if got := spelled(m, b.Classes); got != "b c a b c a" {
 		t.Errorf("targets %s", got)
 	}
 	for stride, want := range map[int]string{1: "a b c b c a c a b a b c b c a c a b", 4: "a b c b c a", 7: "a b c"} {
 		spec, m, _ := build(t, with(chars, map[string]any{"stride": stride}), root)
-		if got := decoded(m, all(t, open(t, spec, root, m, "")).Tokens); got != want {
+		if got := spelled(m, all(t, open(t, spec, root, m, "")).Tokens); got != want {
 			t.Errorf("stride %d: %s, want %s", stride, got, want)
 		}
 	}
 	spec, train, test := build(t, with(chars, map[string]any{"length": 1, "test": map[string]any{"fraction": 0.34}}), root)
-	if got := decoded(train, all(t, open(t, spec, root, train, "")).Classes); got != "b c a b c" {
+	if got := spelled(train, all(t, open(t, spec, root, train, "")).Classes); got != "b c a b c" {
 		t.Errorf("training targets %s", got)
 	}
-	if got := decoded(test, all(t, open(t, spec, root, test, "")).Classes); got != "b <unknown>" {
+	if got := spelled(test, all(t, open(t, spec, root, test, "")).Classes); got != "b <unknown>" {
 		t.Errorf("test targets %s", got)
 	}
 	spec, m, _ = build(t, map[string]any{"format": "text", "train": "w.gz", "tokens": "word", "lower": true, "length": 5}, root)
-	if got := decoded(m, all(t, open(t, spec, root, m, "")).Classes); got != "two . one three !" {
+	if got := spelled(m, all(t, open(t, spec, root, m, "")).Classes); got != "two . one three !" {
 		t.Errorf("words %s", got)
 	}
 }
@@ -231,7 +231,7 @@ func TestTextAsSaved(t *testing.T) {
 	}
 	m.Fit.Tokenizer = 0 // as the first version left it
 	spec.Options.(*Text).Version = encoder.NewestSplitter
-	if got := decoded(m, all(t, open(t, spec, root, m, "")).Classes); got != "\r \n b \r \n" {
+	if got := spelled(m, all(t, open(t, spec, root, m, "")).Classes); got != "\r \n b \r \n" {
 		t.Errorf("read by the first rules: %q", got)
 	}
 }
