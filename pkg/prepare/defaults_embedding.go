@@ -29,6 +29,9 @@ func embeddingOptions(spec *job.Spec, e *entry) {
 
 // embeddingData makes the entry read the anchor. The model's tokenizer encodes every input.
 func embeddingData(p *pinner, e *entry) error {
+	if e.Network.Kind == pretrained.ImageModel {
+		return nn.Error{Path: "data", Msg: fmt.Sprintf("has no target, but embeddings are trained on texts only, and %s reads images; name the column to predict in target", e.Model)}
+	}
 	if e.Last && e.Mode == pretrained.Frozen {
 		return nn.Error{Path: e.Path + ".mode", Msg: "is frozen, which leaves nothing to train; choose full or lora, or add a dense layer behind the model"}
 	}

@@ -121,16 +121,31 @@ func (p *pinner) addTokenizer(e *entry, input string, limit int) error {
 		}
 	}
 	fields := object{"input": input, "model": e.name, "size": e.Network.Vocabulary, "length": length, "sha256": t.Digest()}
-	if e.Prompt != "" && e.Options.Pooling != "" { // as sentence-transformers computes the output
-		fields["prompt"] = e.Prompt
+	prompt, left := p.framing(e, input, t)
+	if prompt != "" {
+		fields["prompt"] = prompt
 	}
-	if t.TruncatesLeft() && !predictsTokens(p.Spec) {
+	if left {
 		fields["truncate_left"] = true
 	}
 	p.tokenizers = append(p.tokenizers, (&heir{p.draft, p.start}).withTextOptions(fields, input))
 	given, _ := p.Value("data.tokenizers").([]any)
 	p.replace("data.tokenizers", append(given, p.tokenizers...))
 	return nil
+}
+
+// framing returns the prompt before the texts of an input, and whether they lose their beginnings when
+// they are too long: as in the start model, or else as in the model's own library.
+func (p *pinner) framing(e *entry, input string, t *tokenizer.Tokenizer) (prompt string, truncateLeft bool) {
+	if p.start != nil && p.start.Data != nil {
+		if old := p.start.Data.Fit.TokenizerOf(input); old != nil {
+			return old.Prompt, old.TruncateLeft
+		}
+	}
+	if e.Options.Pooling != "" { // transformers knows no prompts
+		prompt = e.Prompt
+	}
+	return prompt, t.TruncatesLeft() && !predictsTokens(p.Spec)
 }
 
 func textTraining(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training {
