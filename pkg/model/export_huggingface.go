@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/model/internal/huggingface"
-	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // HuggingFaceOptions say how WriteHuggingFace writes a model.
@@ -25,7 +25,7 @@ type HuggingFaceOptions struct {
 // absent. A pretrained model among other layers is refused.
 func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 	out := huggingface.Model{Name: m.Name(), Job: m.parts.Job, Fit: m.parts.Data.Fit, Tensors: m.pool.params.Tensors(),
-		Head: m.meaning(), Adapter: o.Adapter, Base: o.Base}
+		Head: m.heads[0].meaning(m.parts.Data), Adapter: o.Adapter, Base: o.Base}
 	if e := o.Evaluation; e != nil {
 		out.Metrics, out.Records = map[string]float64{"loss": e.Loss}, e.Records
 		maps.Copy(out.Metrics, e.Metrics)
@@ -41,17 +41,17 @@ func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 	return nil
 }
 
-// HuggingFaceNote returns what the user of a folder of WriteHuggingFace must know if the usual pipeline
-// of transformers does not give the model's outputs, and otherwise "".
-func (m *Model) HuggingFaceNote() string {
-	return huggingface.Note(huggingface.Model{Job: m.parts.Job, Head: m.meaning()})
+// CheckHuggingFace tells before training whether WriteHuggingFace can write a model, of whose parts it reads Job,
+// Data and Plan. The note is "" unless the usual pipeline of transformers would not give the model's outputs.
+func CheckHuggingFace(p Parts) (note string, err error) {
+	return huggingface.Check(huggingface.Model{Job: p.Job, Fit: p.Data.Fit, Head: newHeads(p.Plan, p.Data)[0].meaning(p.Data)})
 }
 
 // meaning describes the output, as far as it is that of a classification or regression head.
-func (m *Model) meaning() huggingface.Head {
-	h, entries := &m.heads[0], m.parts.Job.Pretrained
+func (h *head) meaning(data *shard.Manifest) huggingface.Head {
+	readsPair := len(data.Fit.Tokenizers) == 1 && len(data.Fit.Columns) == 2
 	switch {
-	case len(h.Classes) == 2 && h.Size == 1 && len(entries) > 0 && entries[0].Output == pretrained.Labels: // a reranker keeps its one output
+	case len(h.Classes) == 2 && h.Size == 1 && readsPair: // a reranker keeps its one output
 		return huggingface.Head{Problem: huggingface.MultiLabel, Labels: h.Classes[1:]}
 	case h.Classes != nil:
 		return huggingface.Head{Problem: huggingface.SingleLabel, Labels: h.Classes}

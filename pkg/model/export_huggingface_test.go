@@ -50,7 +50,7 @@ func letterTokenizer(t *testing.T) fstest.MapFS {
 }
 
 // exportTable has classes whose order differs from that of their rows, and of their numbers as text.
-const exportTable = "text,other,label,two,price,size,red,big\nzebra,a,10,no,1000,3,0,1\ncat,bb,9,yes,1400,1,1,1\nanteater,c,ant,no,900,2,1,0\nb,dd,9,yes,2000,7,0,0\n"
+const exportTable = "text,other,label,two,price,size,red,big,tags\nzebra,a,10,no,1000,3,0,1,y|x\ncat,bb,9,yes,1400,1,1,1,z\nanteater,c,ant,no,900,2,1,0,x\nb,dd,9,yes,2000,7,0,0,y\n"
 
 // exportTasks are the data sections, and what else a task needs.
 func exportTasks() map[string]string {
@@ -58,15 +58,20 @@ func exportTasks() map[string]string {
 		return fmt.Sprintf("data: {format: csv, train: t.csv, length: 8, target: %s, columns: {text: text, %s}}\n", target, more)
 	}
 	return map[string]string{
-		"classes":    table("label", "label: category"),
-		"pairs":      table("label", "other: text, label: category"),
-		"binary":     table("two", "two: category") + "loss: binary_cross_entropy\n",
-		"numbers":    table("[price, size]", "price: number, size: number"),
-		"labels":     strings.Replace(table("[red, big]", "red: number, big: number"), "length", "normalise_target: none, length", 1) + "loss: binary_cross_entropy\n",
-		"similar":    "data: {format: csv, train: t.csv, length: 8, columns: {text: text, other: text}}\n",
-		"images":     "data: {format: images, train: images}\n",
-		"own images": "data: {format: images, train: images, mean: [0.1, 0.2, 0.3], std: 0.4, stretch: true, crop_pct: 1, interpolation: bilinear}\n",
-		"language":   "data: {format: language, train: t.txt, length: 8}\n",
+		"classes":         table("label", "label: category"),
+		"pairs":           table("label", "other: text, label: category"),
+		"scored pairs":    table("two", "other: text, two: category") + "loss: binary_cross_entropy\n",
+		"graded pairs":    table("size", "other: text, size: number"),
+		"list":            table("tags", "tags: list"),
+		"binary":          table("two", "two: category") + "loss: binary_cross_entropy\n",
+		"numbers":         table("[price, size]", "price: number, size: number"),
+		"labels":          strings.Replace(table("[red, big]", "red: number, big: number"), "length", "normalise_target: none, length", 1) + "loss: binary_cross_entropy\n",
+		"similar":         "data: {format: csv, train: t.csv, length: 8, columns: {text: text, other: text}}\n",
+		"images":          "data: {format: images, train: images}\n",
+		"table of images": "data: {format: csv, train: i.csv, target: tags, columns: {file: image, tags: list}, inputs: {x: file}}\n",
+		"measured images": "data: {format: csv, train: i.csv, target: [width, height], columns: {file: image}, inputs: {x: file}}\n",
+		"own images":      "data: {format: images, train: images, mean: [0.1, 0.2, 0.3], std: 0.4, stretch: true, crop_pct: 1, interpolation: bilinear}\n",
+		"language":        "data: {format: language, train: t.txt, length: 8}\n",
 	}
 }
 
@@ -78,9 +83,16 @@ func fineTuned(t *testing.T, root, family, task, entry, more string) *Model {
 	photo, err := os.ReadFile("../pretrained/testdata/photo.png")
 	noError(t, err)
 	noError(t, os.CopyFS(root, fstest.MapFS{"t.csv": {Data: []byte(exportTable)}, "t.txt": {Data: []byte("the cat sat on the mat\n")},
+		"i.csv": {Data: []byte("file,tags,width,height\nimages/hat/a.png,y|x,3,1\nimages/hat/a.png,z,5,2\n")}, "one.csv": {Data: []byte("file\nimages/hat/a.png\n")},
 		"images/shirt/a.png": {Data: photo}, "images/hat/a.png": {Data: photo}, "images/dress/a.png": {Data: photo}, "images/coat/a.png": {Data: photo}}))
 	noError(t, os.CopyFS(filepath.Join(root, "base"), os.DirFS("../pretrained/testdata/"+family)))
 	noError(t, os.CopyFS(filepath.Join(root, "base"), letterTokenizer(t)))
+	task, prompted := strings.CutPrefix(task, "prompted ")
+	if prompted {
+		noError(t, os.CopyFS(filepath.Join(root, "base"), fstest.MapFS{"modules.json": {Data: []byte(`[{"type": "Transformer"}, {"type": "Pooling", "path": "1"}]`)},
+			"1/config.json":                     {Data: []byte(`{"pooling_mode": "mean"}`)},
+			"config_sentence_transformers.json": {Data: []byte(`{"prompts": {"query": "q "}, "default_prompt_name": "query", "truncate_dim": 2}`)}}))
+	}
 	if strings.HasPrefix(task, "embedded") {
 		m, err := OpenPretrained(t.Context(), prepare.Use{Model: filepath.Join(root, "base"), Overrides: []string{"model.output=embedding", entry}}, Options{Threads: 1})
 		noError(t, err)
@@ -138,14 +150,18 @@ func outputsOf(t *testing.T, m *Model, root, task string) exportOutputs {
 	}
 	records := "t.csv"
 	if strings.HasSuffix(task, "images") {
-		records = "images/hat/a.png"
+		records = map[string]string{"images": "images/hat/a.png", "csv": "one.csv"}[m.Job().Data.Format]
 	}
 	if out.Labels = m.heads[0].Classes; out.Labels == nil && m.Job().Pretrained[0].Output != pretrained.Embedding {
-		out.Labels = m.heads[0].Columns
+		out.Labels = m.heads[0].meaning(m.Data()).Labels
+	}
+	first := 0
+	if task == "scored pairs" && m.Classifies() { // the folder has the second class alone
+		first, out.Labels = 1, out.Labels[1:]
 	}
 	for p, err := range m.PredictFile(t.Context(), filepath.Join(root, records)) {
 		noError(t, err)
-		for _, c := range p.Classes {
+		for _, c := range p.Classes[first:] {
 			p.Values = append(p.Values, c.Probability)
 		}
 		out.Outputs = append(out.Outputs, p.Values)
@@ -157,7 +173,7 @@ func outputsOf(t *testing.T, m *Model, root, task string) exportOutputs {
 func reopen(t *testing.T, dir, task string) *Model {
 	t.Helper()
 	use := prepare.Use{Model: dir}
-	if task == "pairs" {
+	if strings.HasSuffix(task, "pairs") {
 		use.Text = []string{"text", "other"}
 	}
 	m, err := OpenPretrained(t.Context(), use, Options{Threads: 1})
@@ -173,6 +189,19 @@ func exportCases() []exportCase {
 		{"bert", "classes", "mode: full", "BertForSequenceClassification"},
 		{"bert", "classes", "mode: lora", "BertForSequenceClassification"},
 		{"bert", "pairs", "mode: full", "BertForSequenceClassification"},
+		{"bert", "scored pairs", "mode: full", "BertForSequenceClassification"},
+		{"bert", "graded pairs", "mode: full", "BertForSequenceClassification"},
+		{"bert", "pairs", "mode: full, pooling: mean", "BertModel"},
+		{"roberta", "pairs", "mode: full", "RobertaForSequenceClassification"},
+		{"gpt2", "pairs", "mode: full", "GPT2ForSequenceClassification"},
+		{"vit", "table of images", "mode: frozen, from: x", "ViTForImageClassification"},
+		{"vit", "measured images", "mode: frozen, from: x", "ViTForImageClassification"},
+		{"bert", "list", "mode: lora", "BertForSequenceClassification"},
+		{"bert", "list", "mode: frozen", "BertModel"},
+		{"llama", "list", "mode: lora", "LlamaForSequenceClassification"},
+		{"bert", "classes", "mode: frozen, pooling: none", "BertForSequenceClassification"},
+		{"bert", "prompted similar", "mode: full", "BertModel"},
+		{"bert", "prompted classes", "mode: full", "BertModel"},
 		{"bert", "binary", "mode: full", "BertForSequenceClassification"},
 		{"bert", "classes", "mode: frozen", "BertModel"},
 		{"bert", "numbers", "mode: lora, pooling: mean", "BertModel"},
@@ -235,7 +264,7 @@ func TestExportedFolders(t *testing.T) {
 			if diff := cmp.Diff(want, outputsOf(t, reopen(t, dir, c.task), root, c.task), cmpopts.EquateApprox(1e-5, 1e-5)); diff != "" {
 				t.Errorf("(-model file +folder)\n%s", diff)
 			}
-			if y := want.Outputs[0]; math.Abs(y[0]-y[1]) < 1e-3 {
+			if y := slices.Concat(want.Outputs...); math.Abs(y[0]-y[1]) < 1e-3 {
 				t.Errorf("the outputs %v would not show a lost head", y)
 			}
 		})

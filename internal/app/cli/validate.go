@@ -269,6 +269,7 @@ func (c *checked) print(out io.Writer, allLayers bool) error {
 	if len(v.Classes) > 0 {
 		fmt.Fprintln(out, "\n"+classLine(v.Classes))
 	}
+	c.printExport(out)
 	if err := errors.Join(printResolved(out, c.spec), printWarnings(out, c.warnings)); err != nil {
 		return err
 	}

@@ -4,7 +4,8 @@
     python pkg/model/testdata/load_exports.py /tmp/exports
 
 It needs torch, transformers, peft, timm and sentence-transformers. Every folder is loaded by the
-code of its own model card. Missing or unused weights are errors.
+code of its own model card. Missing or unused weights are errors. A folder that says it is a classifier
+must also give its outputs in the pipeline of transformers, and one for pairs in CrossEncoder.
 """
 
 import csv
@@ -18,6 +19,7 @@ from typing import Any
 import torch
 import transformers as tf
 from PIL import Image
+from sentence_transformers import CrossEncoder
 
 PROMPT = [2, 9, 30, 5, 17]  # promptIDs of the test
 TOLERANCE = 1e-4  # of the largest output
@@ -55,13 +57,37 @@ def compute(names: dict[str, Any], root: Path, task: str) -> torch.Tensor:
         if "logits" in y:
             return y.logits
         return y.last_hidden_state[:, 0] if model.config.model_type == "vit" else y.pooler_output.flatten(1)
-    rows = list(csv.DictReader((root / "t.csv").read_text().splitlines()))
-    texts = [row["text"] for row in rows]
+    texts, others = read_texts(root, task)
     if "tokenizer" not in names:
-        return model.encode(texts, convert_to_tensor=True)
-    others = [row["other"] for row in rows] if task == "pairs" else None
-    batch = names["tokenizer"](texts, others, padding=True, truncation=True, return_token_type_ids=task == "pairs", return_tensors="pt")
+        return model.encode(list(zip(texts, others, strict=True)) if others else texts, convert_to_tensor=True)
+    batch = names["tokenizer"](texts, others, padding=True, truncation=True, return_tensors="pt")
     return model(**batch).logits
+
+
+def read_texts(root: Path, task: str) -> tuple[list[str], list[str] | None]:
+    rows = list(csv.DictReader((root / "t.csv").read_text().splitlines()))
+    return [row["text"] for row in rows], [row["other"] for row in rows] if task.endswith("pairs") else None
+
+
+def usual_outputs(folder: Path, task: str, labels: list[str]) -> list[torch.Tensor]:
+    """Returns what the folder gives to those who go by its pipeline_tag instead of reading the card."""
+    card = (folder / "README.md").read_text()
+    tag = re.findall(r"pipeline_tag: (.*)", card)[0]
+    if folder.name != "whole" or not tag.endswith("classification") or "library_name: timm" in card:
+        return []
+    texts, others = read_texts(folder.parent, task)
+    if tag == "image-classification":
+        processor = tf.AutoImageProcessor.from_pretrained(folder, backend="pil")
+        answers = tf.pipeline(tag, model=str(folder), image_processor=processor)([str(folder.parent / "images/hat/a.png")], top_k=len(labels))
+    elif others:
+        pairs = [{"text": a, "text_pair": b} for a, b in zip(texts, others, strict=True)]
+        answers = tf.pipeline(tag, model=str(folder))(pairs, top_k=None, truncation=True)
+    else:
+        answers = tf.pipeline(tag, model=str(folder))(texts, top_k=None, truncation=True)
+    outputs = [torch.tensor([[{a["label"]: a["score"] for a in answer}[label] for label in labels] for answer in answers])]
+    if others and len(labels) == 1:
+        outputs.append(CrossEncoder(str(folder)).predict(list(zip(texts, others, strict=True)), convert_to_tensor=True)[:, None])
+    return outputs
 
 
 def check(folder: Path) -> float:
@@ -70,6 +96,9 @@ def check(folder: Path) -> float:
     config = json.loads((folder / ("config.json" if folder.name == "whole" else "model_config.json")).read_text())
     if folder.name == "whole" and "architectures" in config:
         check_weights(folder, config)
+    if (folder / "2_Dense").exists():
+        assert "id2label" not in config, "transformers would add a random head with these labels"
+        config |= json.loads((folder / "2_Dense/labels.json").read_text())
     labels = config.get("label_names") or [config["id2label"][str(i)] for i in range(len(config.get("id2label", {})))]
     assert labels == (expected["Labels"] or []), labels
     got = compute(load(folder), folder.parent, expected["Task"])
@@ -79,7 +108,7 @@ def check(folder: Path) -> float:
         got = got.sigmoid()
     want = torch.tensor(expected["Outputs"])
     assert got.shape == want.shape, got.shape
-    return float((got - want).abs().max() / want.abs().max())
+    return max(float((y - want).abs().max() / want.abs().max()) for y in [got, *usual_outputs(folder, expected["Task"], labels)])
 
 
 def main() -> int:

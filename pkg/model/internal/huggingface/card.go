@@ -51,15 +51,14 @@ func (e *export) addCard() error {
 
 // note says where the usual pipeline of transformers does not give the model's outputs; "" if it does.
 func (e *export) note() string {
-	switch {
-	case e.hasHead() && e.pooling != "":
-		return `the head is a module of sentence-transformers, so load the folder with SentenceTransformer. ` +
-			`pipeline("text-classification") would add a random head` + choose(e.Head.Problem == Regression && e.net.Kind == pretrained.LanguageModel, "",
-			"; for that pipeline, train with model.pooling: none")
-	case e.hasHead() && e.Head.Problem == Regression && e.net.Kind == pretrained.ImageModel:
-		return `the outputs are numbers, so pipeline("image-classification") needs function_to_apply="none"`
+	if !e.hasHead() || e.pooling == "" {
+		return ""
 	}
-	return ""
+	note := `the head is a module of sentence-transformers, so load the folder with SentenceTransformer. pipeline("text-classification") would add a random head`
+	if e.net.Kind == pretrained.LanguageModel && e.shifted() { // its own head has no bias
+		return note
+	}
+	return note + "; for that pipeline, train with model.pooling: none"
 }
 
 func (e *export) library() string {

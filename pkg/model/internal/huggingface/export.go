@@ -83,13 +83,16 @@ type export struct {
 	files   map[string]func(io.Writer) error
 }
 
-// Note returns what a user of the model's folder must know to load it correctly, or "".
-func Note(m Model) string {
-	e := &export{Model: m}
-	if e.chooseClass() != nil {
-		return ""
+// Check returns the error for which Write would refuse the architecture or the inputs of a model, and else
+// what a user of its folder must know, if anything. It reads no Tensors.
+func Check(m Model) (note string, err error) {
+	e := &export{Model: m, files: map[string]func(io.Writer) error{}}
+	for _, step := range []func() error{e.chooseClass, e.addConfig, e.addInputs} {
+		if err := step(); err != nil {
+			return "", err
+		}
 	}
-	return e.note()
+	return e.note(), nil
 }
 
 // Write writes the model into a folder, which must be empty or absent. An error leaves no file in it.

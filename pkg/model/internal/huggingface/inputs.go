@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -46,6 +48,13 @@ func (e *export) addInputs() error {
 	delete(e.files, generationConfig)
 	// Padding on the left would shift learned positions.
 	maps.Copy(settings, object{"model_max_length": length, "padding_side": "right", "truncation_side": choose(e.Fit.Tokenizers[0].TruncateLeft, "left", "right")})
+	if len(e.Fit.Columns) == 2 && len(e.Fit.Tokenizers) == 1 { // a pair; the class of a tokenizer may omit its token types, or add them
+		inputs := []string{"input_ids", "attention_mask"}
+		if slices.ContainsFunc(e.net.Layers, func(l nn.Node) bool { return l.Kind == "token_types" }) {
+			inputs = slices.Insert(inputs, 1, "token_type_ids")
+		}
+		settings["model_input_names"] = inputs
+	}
 	if e.net.Kind == pretrained.LanguageModel {
 		e.addPadding(t, settings)
 	}
