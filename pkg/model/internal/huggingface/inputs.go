@@ -50,7 +50,7 @@ func (e *export) addInputs() error {
 	maps.Copy(settings, object{"model_max_length": length, "padding_side": "right", "truncation_side": choose(e.Fit.Tokenizers[0].TruncateLeft, "left", "right")})
 	if len(e.Fit.Columns) == 2 && len(e.Fit.Tokenizers) == 1 { // a pair; the class of a tokenizer may omit its token types, or add them
 		inputs := []string{"input_ids", "attention_mask"}
-		if slices.ContainsFunc(e.net.Layers, func(l nn.Node) bool { return l.Kind == "token_types" }) {
+		if slices.ContainsFunc(e.net.Layers, func(l nn.Node) bool { return l.Kind == "token_types" && l.Fields["types"] != 1 }) {
 			inputs = slices.Insert(inputs, 1, "token_type_ids")
 		}
 		settings["model_input_names"] = inputs
