@@ -27,7 +27,7 @@ func (j *Job) rebalanceWait() time.Duration {
 type Pace struct {
 	Job        string
 	Generation uint64  // when it was measured
-	Records    float64 // records per second
+	Records    float64 // records per second; texts count by their length, relative to the mean
 }
 
 // throughputs returns the records per second of each worker in job j, or 0 if unknown.
