@@ -39,7 +39,7 @@ x-coordinator: &coordinator
 
 x-worker: &worker
   <<: *node
-  stop_grace_period: 120s # a worker takes up to 90 s to hand over its state
+  stop_grace_period: 120s # a worker hands over its state; one of many GB may need longer
   environment:
     LOCKSTEP_LISTEN: ":7500"
     LOCKSTEP_COORDINATORS: c1:7400,c2:7400,c3:7400

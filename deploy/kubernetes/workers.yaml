@@ -16,7 +16,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # its variables begin with LOCKSTEP_, too
-      terminationGracePeriodSeconds: 120 # a worker takes up to 90 s to hand over its state
+      terminationGracePeriodSeconds: 120 # a worker hands over its state; one of many GB may need longer
       securityContext: {runAsNonRoot: true, runAsUser: 65532, fsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
       containers:
         - name: worker

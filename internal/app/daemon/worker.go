@@ -22,8 +22,8 @@ func Worker(kinds nn.Kinds) *cobra.Command {
 
 A worker may join and leave at any time. It reads a job's data from this
 machine, or fetches the upload from the cluster. --data-dir is only a cache: the
-coordinators store checkpoints and models. On SIGTERM the worker drains, which
-takes up to 90 seconds: it finishes its step and hands its state to them.`,
+coordinators store checkpoints and models. On SIGTERM the worker drains: it
+finishes its step, if that takes at most 15 s, and hands its state to them.`,
 		Example: "  worker --data-dir /var/lib/lockstep\n" +
 			"  worker --id w1 --listen 10.0.1.1:7500 --coordinators 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 \\\n" +
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert w1.pem --tls-key w1-key.pem",
