@@ -25,19 +25,21 @@ func (j *Job) Cost() cost.Job {
 		c.LongestLane = cost.LongestLane(longestOverMean(j.Train.Manifest), j.Train.Manifest.Records, c.Lanes, records/float64(c.Lanes))
 	}
 	if each := cmp.Or(j.Validation, j.Test); each != nil {
-		c.Evaluation = j.evaluationCost(each, epochs)
+		j.addEvaluations(&c, each, epochs)
 	}
 	if j.Validation != nil && j.Test != nil {
-		c.Evaluation += j.evaluationCost(j.Test, 1)
+		j.addEvaluations(&c, j.Test, 1)
 	}
 	return c
 }
 
-// evaluationCost returns the operations of evaluating a split a number of times.
-func (j *Job) evaluationCost(s *Split, times int) float64 {
+// addEvaluations adds the cost of evaluating a split a number of times.
+func (j *Job) addEvaluations(c *cost.Job, s *Split, times int) {
 	net := j.Plan.Cost(meanLengths(s.Manifest))
-	perRecord := net.Forward + float64(net.Cached*j.uncached(true, float64(times)))
-	return float64(float64(times) * float64(s.Manifest.Records) * perRecord)
+	records := float64(times) * float64(s.Manifest.Records)
+	cached := float64(records * net.Cached * j.uncached(true, float64(times)))
+	c.Evaluation += float64(records*net.Forward) + cached
+	c.CachedEvaluation += cached
 }
 
 // uncached returns the fraction of a number of passes over some records in which the frozen layers are computed.

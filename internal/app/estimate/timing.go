@@ -37,10 +37,10 @@ type factors struct{ gradient, cached, update, evaluation float64 }
 
 // correct returns the cost of a job with its counts corrected.
 func (f factors) correct(c cost.Job) cost.Job {
-	free := c.Forward - c.Cached
-	c.Cached *= f.cached
-	c.Forward, c.Backward = float64(free*f.gradient)+float64(c.Cached), c.Backward*f.gradient
-	c.Update, c.Evaluation = c.Update*f.update, c.Evaluation*f.evaluation
+	cached, cachedEvaluation := float64(c.Cached*f.cached), float64(c.CachedEvaluation*f.cached)
+	c.Forward = float64((c.Forward-c.Cached)*f.gradient) + cached
+	c.Evaluation = float64((c.Evaluation-c.CachedEvaluation)*f.evaluation) + cachedEvaluation
+	c.Backward, c.Update, c.Cached, c.CachedEvaluation = c.Backward*f.gradient, c.Update*f.update, cached, cachedEvaluation
 	return c
 }
 
@@ -170,13 +170,8 @@ func (t *timer) step(step int) {
 	}
 	rows, count := float64(b.Len()), t.plan.Cost(meanLengths(t.plan, b))
 	gradient := func() error { return t.trainer.Gradient(b, nil) }
-	t.trainer.KeepFeatures(int64(4*t.plan.Features()*b.Len()), int64(b.Len()), 0)
-	computing := t.operations(gradient)
-	if count.Cached > 0 {
-		first := computing
-		computing = t.operations(gradient)
-		t.cached.add(first-computing, rows*count.Cached)
-	}
+	t.trainer.KeepFeatures(int64(2*4*t.plan.Features()*b.Len()), int64(b.Len()), int64(b.Len()))
+	computing := t.withCache(gradient, rows*count.Cached)
 	var outcome nn.Outcome
 	update := t.operations(func() (err error) { outcome, err = t.trainer.Commit(); return err })
 	if t.plan.LocalSteps() > 0 {
@@ -190,8 +185,20 @@ func (t *timer) step(step int) {
 	counted := float64(rows*(count.Forward+count.Backward)) + float64(float64(len(t.lanes))*count.PerLane)
 	t.gradient.add(reading+computing, counted)
 	t.trainer.ResetEval()
-	evaluation := t.operations(func() error { return t.trainer.Evaluate(b) })
-	t.evaluation.add(reading+evaluation, rows*(count.Cached+count.Forward))
+	evaluation := t.withCache(func() error { return t.trainer.Evaluate(b) }, rows*count.Cached)
+	t.evaluation.add(reading+evaluation, rows*count.Forward)
+}
+
+// withCache returns the operations of a pass whose frozen features are cached. If those count as any
+// operations, a first pass computes them, and is timed too.
+func (t *timer) withCache(pass func() error, counted float64) float64 {
+	first := t.operations(pass)
+	if counted == 0 {
+		return first
+	}
+	second := t.operations(pass)
+	t.cached.add(first-second, counted)
+	return second
 }
 
 // operations calls f, unless there was an error, and returns its CPU time in operations.

@@ -49,6 +49,8 @@ type Job struct {
 	Update float64 `json:"update"`
 	// Evaluation is the operations of all evaluations of the job.
 	Evaluation float64 `json:"evaluation,omitempty"`
+	// CachedEvaluation is the part of Evaluation that is in those frozen layers.
+	CachedEvaluation float64 `json:"cached_evaluation,omitempty"`
 	// Kernels is the number of times per step that a worker divides work among its threads.
 	Kernels int `json:"kernels"`
 
