@@ -114,3 +114,14 @@ def test_named_dataset_does_not_replace_a_frame() -> None:
             client.submit(job)
         client.submit(job, overrides={"data.train": "train.csv"})
     assert queued == [False, True]
+
+
+def test_the_bar_moves_within_a_long_step(capsys: pytest.CaptureFixture[str]) -> None:
+    def watch(*_: Any) -> Iterator[jobs_pb2.WatchResponse]:
+        for state in (types_pb2.JOB_STATE_RUNNING, types_pb2.JOB_STATE_FAILED):
+            job = jobs_pb2.Job(state=state, epochs=1, steps_per_epoch=10, cursor=types_pb2.Cursor(step=3), step_fraction=0.371)
+            yield jobs_pb2.WatchResponse(job=job)
+
+    with serving(Watch=watch) as client, pytest.raises(lockstep.JobFailed):
+        client.job("a-1").wait(progress=True)
+    assert "3.37/10" in capsys.readouterr().err

@@ -33,13 +33,21 @@ func number(v float64) string {
 	return strconv.FormatFloat(v, 'f', 4, 64)
 }
 
-// throughput formats records per second. Large models process fewer than one.
+// throughput formats records per second. Large models process fewer than one. 0 means unknown.
 func throughput(rate float64) string {
-	if rate > 0 && rate < 10 {
+	switch {
+	case !(rate > 0):
+		return "-"
+	case rate < 0.1:
+		return fmt.Sprintf("%.2g", rate)
+	case rate < 10:
 		return fmt.Sprintf("%.2f", rate)
 	}
 	return thousands(int64(rate))
 }
+
+// percent formats a fraction of work. It says 100% only when all is done.
+func percent(done float64) string { return fmt.Sprintf("%d%%", int(float64(100*done)+1e-9)) }
 
 // thousands formats 1234567 as 1,234,567.
 func thousands(n int64) string {

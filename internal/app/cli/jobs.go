@@ -80,7 +80,7 @@ func listJobs(out io.Writer, jobs []*pb.Job, asJSON bool) error {
 			result = resultTexts(&of)
 		}
 		row := []string{
-			j.GetId(), jobjson.State(j.GetState()), fmt.Sprintf("%d/%d", runs.Epochs(j.GetHistory()), j.GetEpochs()), dash(strings.Join(result, "  ")),
+			j.GetId(), jobjson.State(j.GetState()), epochsDone(j), dash(strings.Join(result, "  ")),
 			dash(strings.Join(j.GetSettings(), " ")), fmt.Sprintf("%d of %d-%d", len(jobjson.AtWork(j)), j.GetWorkersMin(), j.GetWorkersMax()),
 			ago(j.GetSubmittedAt(), time.Now()), reasonOf(j),
 		}
@@ -115,7 +115,7 @@ func showJob(out io.Writer, j *pb.Job) error {
 		{"state", jobjson.State(j.GetState())},
 		{"reason", dash(j.GetReason())},
 		{"owner", dash(j.GetOwner())},
-		{"progress", fmt.Sprintf("epoch %d of %d, step %d of %d", j.GetCursor().GetEpoch(), j.GetEpochs(), j.GetCursor().GetStep(), j.GetStepsPerEpoch())},
+		{"progress", progressText(j)},
 		{"records", thousands(j.GetRecords())},
 		{"parameters", thousands(j.GetParameters())},
 		{"workers", fmt.Sprintf("%d to %d, %s", j.GetWorkersMin(), j.GetWorkersMax(), plural(int(j.GetLanes()), "lane"))},

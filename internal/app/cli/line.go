@@ -1,13 +1,17 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -87,25 +91,24 @@ const (
 // status returns a line with the fraction of the steps that are done, loss, metrics, speed and
 // time left. On a terminal, whose width is not 0, a bar fills the rest of the line.
 func (p *progress) status(j *pb.Job, now time.Time, width int) string {
-	total := totalSteps(p.reader, j)
-	step := p.point.GetGlobalStep()
-	share := 0.0
-	parts := weighing(2, fmt.Sprintf("epoch %d/%d", min(p.point.GetCursor().GetEpoch()+1, j.GetEpochs()), j.GetEpochs()))
+	total, step, share := totalSteps(p.reader, j), p.position(j), 0.0
+	epoch := cmp.Or(p.point.GetCursor(), j.GetCursor()).GetEpoch()
+	parts := weighing(2, fmt.Sprintf("epoch %d/%d", min(epoch+1, j.GetEpochs()), j.GetEpochs()))
 	if total > 0 {
-		share = min(float64(step)/float64(total), 1)
+		share = min(step/float64(total), 1)
 		parts = append(parts, always(fmt.Sprintf("%3.0f%%", 100*share))...)
 	}
-	parts = append(parts, always("train loss "+number(p.point.GetLoss()))...)
-	parts = append(parts, weighing(1, metricTexts("", p.point.GetMetrics())...)...)
-	parts = append(parts, always(throughput(p.point.GetRecordsPerSecond())+" records/s")...)
-	end, label := total, "ETA "
-	if slow := uncachedSteps(p.reader, j); slow > 0 && step <= slow && slow < total { // the later steps cannot be told from these
-		end, label = slow, "epoch ETA "
+	if whole, part := math.Modf(step); p.long && int64(whole) < total {
+		parts = append(parts, always(fmt.Sprintf("step %d/%d at %3s", int64(whole)+1, total, percent(part)))...)
 	}
-	if done := step - p.first.step; done > 0 && end > step {
-		left := time.Duration(float64(now.Sub(p.first.at)) / float64(done) * float64(end-step))
-		parts = append(parts, always(label+left.Round(time.Second).String())...)
+	if p.point != nil {
+		parts = append(parts, always("train loss "+number(p.point.GetLoss()))...)
+		parts = append(parts, weighing(1, metricTexts("", p.point.GetMetrics())...)...)
 	}
+	if rate := cmp.Or(p.point.GetRecordsPerSecond(), j.GetRecordsPerSecond()); rate > 0 {
+		parts = append(parts, always(throughput(rate)+" records/s")...)
+	}
+	parts = append(parts, p.timeLeft(j, now, total)...)
 	if width == 0 || total == 0 {
 		return fit(width, parts)
 	}
@@ -116,6 +119,23 @@ func (p *progress) status(j *pb.Job, now time.Time, width int) string {
 	}
 	return barOf(share, min(room, maxBarWidth)) + gap + line
 }
+
+// timeLeft returns the estimate of the time until a job has done its total steps, if there is one yet.
+func (p *progress) timeLeft(j *pb.Job, now time.Time, total int64) []part {
+	step, end, label := p.position(j), float64(total), "ETA "
+	if slow := float64(uncachedSteps(p.reader, j)); slow > 0 && step <= slow && slow < end { // the later steps cannot be told from these
+		end, label = slow, "epoch ETA "
+	}
+	done := step - p.first.step
+	if done < minDone || end <= step {
+		return nil
+	}
+	left := time.Duration(float64(now.Sub(p.first.at)) / done * (end - step))
+	return always(label + left.Round(time.Second).String())
+}
+
+// minDone is the part of a step from which on the time left is estimated.
+const minDone = 0.05
 
 // metricTexts formats metrics with their names, in alphabetical order.
 func metricTexts(prefix string, metrics map[string]float64) []string {
@@ -160,6 +180,30 @@ func barOf(share float64, width int) string {
 func clip(text string, width int) string {
 	if runes := []rune(text); len(runes) > width {
 		return string(runes[:max(width, 0)])
+	}
+	return text
+}
+
+// epochsDone returns the finished epochs of a job for a list, and how far a running one is in all its steps.
+func epochsDone(j *pb.Job) string {
+	text := fmt.Sprintf("%d/%d", runs.Epochs(j.GetHistory()), j.GetEpochs())
+	if !running(j) {
+		return text
+	}
+	if total := totalSteps(job.Reader{}, j); total > 0 {
+		text += " (" + percent(min((float64(finishedSteps(j))+j.GetStepFraction())/float64(total), 1)) + ")"
+	}
+	return text
+}
+
+// progressText returns the cursor of a job, and how a running one advances.
+func progressText(j *pb.Job) string {
+	text := fmt.Sprintf("epoch %d of %d, step %d of %d", j.GetCursor().GetEpoch(), j.GetEpochs(), j.GetCursor().GetStep(), j.GetStepsPerEpoch())
+	if running(j) && j.GetStepFraction() > 0 {
+		text += " and " + percent(j.GetStepFraction()) + " of the next"
+	}
+	if running(j) && j.GetRecordsPerSecond() > 0 {
+		text += ", " + throughput(j.GetRecordsPerSecond()) + " records/s"
 	}
 	return text
 }

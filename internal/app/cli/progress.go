@@ -33,6 +33,7 @@ type progress struct {
 	repeats    bool          // the job may be computing steps again, for which no points come
 	epochs     int           // number of epochs printed
 	point      *pb.StepPoint // the newest
+	long       bool          // steps take so long that the progress within them is shown
 	bar        bool          // the current line has a bar
 	drawn      time.Time
 	first      sample // the first one seen, for the estimate of the time left
@@ -41,7 +42,7 @@ type progress struct {
 // sample is the number of steps done at a time.
 type sample struct {
 	at   time.Time
-	step int64
+	step float64
 }
 
 // Redraw intervals.
@@ -65,7 +66,8 @@ func (p *progress) update(j *pb.Job, points []*pb.StepPoint) {
 		p.epochs = int(e.GetEpoch()) + 1
 	}
 	p.changes(j)
-	if j.GetState() == pb.JobState_JOB_STATE_RUNNING && p.point != nil {
+	p.long = p.long || j.GetStepFraction() > 0
+	if running(j) && (p.point != nil || p.long) {
 		p.draw(j)
 	}
 }
@@ -84,7 +86,7 @@ func (p *progress) setbacks(j *pb.Job) {
 	p.repeats = p.repeats || j.GetGeneration() != p.generation && j.GetGeneration() > 1
 	if at := j.GetCursor(); p.repeats && p.point != nil && at != nil {
 		p.point = proto.CloneOf(p.point)
-		p.point.Cursor, p.point.GlobalStep = at, int64(at.GetEpoch())*j.GetStepsPerEpoch()+at.GetStep()
+		p.point.Cursor, p.point.GlobalStep = at, finishedSteps(j)
 	}
 }
 
@@ -112,6 +114,19 @@ func (p *progress) changes(j *pb.Job) {
 
 func running(j *pb.Job) bool { return j.GetState() == pb.JobState_JOB_STATE_RUNNING }
 
+// finishedSteps returns the number of steps before the job's cursor.
+func finishedSteps(j *pb.Job) int64 {
+	return int64(j.GetCursor().GetEpoch())*j.GetStepsPerEpoch() + j.GetCursor().GetStep()
+}
+
+// position returns the steps that are done, with the part of the current one.
+func (p *progress) position(j *pb.Job) float64 {
+	if !p.long {
+		return float64(p.point.GetGlobalStep())
+	}
+	return max(float64(p.point.GetGlobalStep()), float64(finishedSteps(j))+j.GetStepFraction())
+}
+
 // draw draws the bar or prints a status line, unless the last one is too recent.
 func (p *progress) draw(j *pb.Job) {
 	now, every := p.now(), lineEvery
@@ -123,7 +138,7 @@ func (p *progress) draw(j *pb.Job) {
 		return
 	}
 	p.drawn = now
-	step, slow := p.point.GetGlobalStep(), uncachedSteps(p.reader, j)
+	step, slow := p.position(j), float64(uncachedSteps(p.reader, j))
 	if p.first.at.IsZero() || step < p.first.step || slow > 0 && p.first.step <= slow && step > slow {
 		p.first = sample{now, step}
 	}

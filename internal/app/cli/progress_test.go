@@ -174,8 +174,53 @@ func TestTimeLeftWithAFeatureCache(t *testing.T) {
 	}
 }
 
+func TestProgressWithinLongSteps(t *testing.T) {
+	var out bytes.Buffer
+	now := time.Unix(1000, 0)
+	p := &progress{out: &out, width: func() int { return 0 }, now: func() time.Time { return now }}
+	j := runningJob()
+	j.Epochs, j.StepsPerEpoch = 1, 10
+	p.update(j, nil)
+	out.Reset()
+	for _, c := range []struct { // a minute apart, with steps of ten minutes
+		step     int64
+		fraction float64
+		points   []*pb.StepPoint
+	}{
+		{0, 0.7, nil},
+		{0, 0.8, nil},
+		{0, 0.9, nil},
+		{1, 0, []*pb.StepPoint{{GlobalStep: 1, Loss: 2}}},
+		{1, 0.1, []*pb.StepPoint{{GlobalStep: 1, Loss: 2, RecordsPerSecond: 0.0033}}},
+	} {
+		now = now.Add(time.Minute)
+		j.Cursor, j.StepFraction = &pb.Cursor{Step: c.step}, c.fraction
+		p.update(j, c.points)
+	}
+	want := `epoch 1/1    7%  step 1/10 at 70%
+epoch 1/1    8%  step 1/10 at 80%  ETA 1h32m0s
+epoch 1/1    9%  step 1/10 at 90%  ETA 1h31m0s
+epoch 1/1   10%  step 2/10 at  0%  train loss 2.0000  ETA 1h30m0s
+epoch 1/1   11%  step 2/10 at 10%  train loss 2.0000  0.0033 records/s  ETA 1h29m0s
+`
+	if diff := cmp.Diff(want, out.String()); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+}
+
+func TestJobsShowProgressWithinAStep(t *testing.T) {
+	j := runningJob()
+	j.Epochs, j.StepsPerEpoch, j.Cursor, j.StepFraction = 1, 10, &pb.Cursor{Step: 3}, 0.5
+	if got, want := epochsDone(j)+"; "+progressText(j), "0/1 (35%); epoch 0 of 1, step 3 of 10 and 50% of the next"; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+	if j.RecordsPerSecond = 0.02; !strings.HasSuffix(progressText(j), ", 0.02 records/s") {
+		t.Errorf("no throughput in %q", progressText(j))
+	}
+}
+
 func TestLowThroughputHasDecimals(t *testing.T) {
-	for rate, want := range map[float64]string{0: "0", 0.04: "0.04", 1.126: "1.13", 10.5: "10", 12345.6: "12,345"} {
+	for rate, want := range map[float64]string{0: "-", 0.0042: "0.0042", 0.04: "0.04", 1.126: "1.13", 10.5: "10", 12345.6: "12,345"} {
 		if got := throughput(rate); got != want {
 			t.Errorf("%v records/s are shown as %q, want %q", rate, got, want)
 		}

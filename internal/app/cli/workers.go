@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
 	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 func newWorkers() *cobra.Command {
@@ -22,7 +24,7 @@ func newWorkers() *cobra.Command {
   RECORDS/S  throughput of the worker's lanes
   MEMORY     used, and what the worker may use
   RING       speed at which gradients go to the next worker
-  STEP       time of one step, and the fraction of it for
+  STEP       time of one step, how far a long one has come, and the fraction for
     DATA       waiting for records from the disk
     FORWARD    forward pass and loss
     BACKWARD   backward pass
@@ -42,7 +44,11 @@ A worker that waits less than the others is a straggler.`,
 				if asJSON {
 					return jsonLine(cmd.OutOrStdout(), workers)
 				}
-				return listWorkers(cmd.OutOrStdout(), workers)
+				jobs, err := c.Jobs(ctx)
+				if err != nil {
+					return err
+				}
+				return listWorkers(cmd.OutOrStdout(), workers, jobs)
 			})
 		},
 	}
@@ -51,7 +57,11 @@ A worker that waits less than the others is a straggler.`,
 	return cmd
 }
 
-func listWorkers(out io.Writer, workers []jobjson.Worker) error {
+func listWorkers(out io.Writer, workers []jobjson.Worker, jobs []*pb.Job) error {
+	fractions := map[string]float64{}
+	for _, j := range jobs {
+		fractions[j.GetId()] = j.GetStepFraction()
+	}
 	rows := [][]string{{"WORKER", "JOB", "LANES", "RECORDS/S", "MEMORY", "RING", "STEP", "DATA", "FORWARD", "BACKWARD", "WAITING", "UPDATE", "OTHER"}}
 	for _, w := range workers {
 		row := []string{w.ID, dash(w.Job), fmt.Sprint(len(w.Lanes))}
@@ -60,7 +70,11 @@ func listWorkers(out io.Writer, workers []jobjson.Worker) error {
 		} else if w.Faulty {
 			row[1] = "(faulty)"
 		}
-		rows = append(rows, append(row, loadCells(w)...))
+		cells := loadCells(w)
+		if done := fractions[w.Job]; done > 0 && w.Alive {
+			cells[3] = strings.TrimPrefix(cells[3]+", at "+percent(done), "-, ")
+		}
+		rows = append(rows, append(row, cells...))
 	}
 	return table(out, rows)
 }
@@ -89,7 +103,9 @@ func loadCells(w jobjson.Worker) []string {
 	if l.RingBytesPerSecond > 0 {
 		cells[2] = roughSize(float64(l.RingBytesPerSecond)) + "/s"
 	}
-	cells[3] = fmt.Sprintf("%.3g ms", 1e3*step)
+	if cells[3] = fmt.Sprintf("%.3g ms", 1e3*step); step >= 0.9995 {
+		cells[3] = roughly(max(step, 1))
+	}
 	other := 1.0
 	for i, part := range []string{"data", "forward", "backward", "waiting", "update"} {
 		share := l.StepSeconds[part] / step

@@ -18,7 +18,7 @@ func TestListWorkers(t *testing.T) {
 		{Id: "w3"},
 	}})
 	var out strings.Builder
-	if err := listWorkers(&out, nodes.Workers); err != nil {
+	if err := listWorkers(&out, nodes.Workers, nil); err != nil {
 		t.Fatal(err)
 	}
 	want := `
@@ -29,5 +29,22 @@ w3      (lost)    0      -          -                -          -      -     -  
 `
 	if out.String() != want[1:] {
 		t.Errorf("got\n%s\nwant%s", out.String(), want)
+	}
+}
+
+func TestListWorkersWithLongSteps(t *testing.T) {
+	nodes := jobjson.NodesOf(&pb.NodesResponse{Workers: []*pb.Worker{
+		{Id: "w1", Alive: true, JobId: "a", Load: &pb.Load{RecordsPerSecond: 0.004, StepSeconds: map[string]float64{"forward": 250}}},
+		{Id: "w2", Alive: true, JobId: "a", Load: &pb.Load{}},
+	}})
+	var out strings.Builder
+	if err := listWorkers(&out, nodes.Workers, []*pb.Job{{Id: "a", StepFraction: 0.37}}); err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(strings.Fields(out.String()), " ")
+	for _, want := range []string{"w1 a 0 0.004 0 kB - 4.2 min, at 37% 0% 100%", "w2 a 0 - 0 kB - at 37% -"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("no %q in\n%s", want, &out)
+		}
 	}
 }

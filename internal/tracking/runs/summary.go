@@ -20,6 +20,7 @@ type Summary struct {
 	Epochs        int32             `json:"epochs"`
 	Step          int64             `json:"step"`
 	StepsPerEpoch int64             `json:"steps_per_epoch"`
+	StepFraction  float64           `json:"step_fraction,omitempty"` // of the current step, if that is long
 	SubmittedAt   *time.Time        `json:"submitted_at,omitempty"`
 	StartedAt     *time.Time        `json:"started_at,omitempty"`
 	EndedAt       *time.Time        `json:"ended_at,omitempty"`
@@ -69,6 +70,9 @@ func (r *Run) Summary() Summary {
 	j := &r.Job
 	s := Summary{ID: r.ID, Name: j.Name, Owner: j.Owner, State: j.State, Reason: j.Reason, Epoch: j.Epoch, Epochs: j.Epochs, Step: j.Step, StepsPerEpoch: j.StepsPerEpoch,
 		SubmittedAt: j.SubmittedAt, StartedAt: j.StartedAt, EndedAt: j.EndedAt, UpdatedAt: r.UpdatedAt, Trial: r.Trial, Results: ResultsOf(r.Result)}
+	if j.EndedAt == nil {
+		s.StepFraction = float64(j.StepFraction)
+	}
 	for _, m := range j.Members {
 		s.Workers = append(s.Workers, m.Worker)
 	}

@@ -1,7 +1,12 @@
 package web
 
 import (
+	"context"
+	"fmt"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -55,6 +60,66 @@ func TestBrowserShowsTheCluster(t *testing.T) {
 		b.wait(`document.body.textContent.includes('` + text + `')`)
 	}
 	b.check(r.Close(nil, ""))
+}
+
+// hundred is a cluster of 100 workers: 64 train a job with long steps, 24 another, 10 are free and 2 lost.
+type hundred struct{ cluster }
+
+func (hundred) Nodes(context.Context) (*pb.NodesResponse, error) {
+	nodes := &pb.NodesResponse{Coordinators: []*pb.Coordinator{{Id: "c1", Alive: true, Leader: true}}}
+	for i := range 100 {
+		w := &pb.Worker{Id: fmt.Sprint("w", i+1), Alive: i < 98, Threads: 16, MemoryLimitBytes: 64 << 30, Isa: "avx512", Address: fmt.Sprintf("10.0.0.%d:7400", i+1),
+			LastSeen: timestamppb.Now(), Load: &pb.Load{MemoryBytes: 1 << 30}}
+		switch {
+		case i < 64:
+			w.JobId, w.Lanes, w.Load.RecordsPerSecond = "chats", []int32{int32(2 * i), int32(2*i + 1)}, 0.005
+			w.Load.StepSeconds, w.Load.RingBytesPerSecond = map[string]float64{"forward": 120, "backward": 150, "waiting": 150}, 110e6
+		case i < 88:
+			w.JobId, w.Lanes, w.Load.RecordsPerSecond = "photos", []int32{int32(i - 64)}, 40
+			w.Load.StepSeconds, w.Load.RingBytesPerSecond = map[string]float64{"data": 0.01, "forward": 0.06, "backward": 0.11, "waiting": 0.02, "update": 0.01}, 900e6
+		}
+		if i == 16 {
+			w.Load.StepSeconds = map[string]float64{"forward": 190, "backward": 230}
+		}
+		nodes.Workers = append(nodes.Workers, w)
+	}
+	return nodes, nil
+}
+
+// With 100 workers the page fits the window, has totals, and opens the workers of a job on a click.
+func TestBrowserShowsAHundredWorkers(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	nodes, _ := hundred{}.Nodes(t.Context())
+	for id, fraction := range map[string]float64{"chats": 0.37, "photos": 0} {
+		j := &pb.Job{Id: id, State: pb.JobState_JOB_STATE_RUNNING, Epochs: 1, StepsPerEpoch: 10, Cursor: &pb.Cursor{Step: 3}, StepFraction: fraction,
+			StartedAt: timestamppb.New(time.Now().Add(-337 * time.Minute))}
+		for _, w := range nodes.Workers {
+			if w.JobId == id {
+				j.Members = append(j.Members, &pb.Member{WorkerId: w.Id})
+			}
+		}
+		r, err := s.Begin(runs.Run{ID: id})
+		if err == nil {
+			defer r.Close(nil, "")
+			err = r.Update(j, nil)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	b := open(t, Config{Runs: s, Cluster: hundred{}})
+	b.run(`location.hash = '#/cluster'`)
+	for _, text := range []string{"Workers98Training88Free10Lost or faulty2Threads in use1,408 of 1,568Memory98 GiB of 6.13 TiBJobs running2", "33 %",
+		"step 4 of 10 at 37 %11 h 3 min64 workers", "64 workerschats1280.32 per s7 min", "straggler: w17", "24 workersphotos24960 per s", "10 workersfree", "w99lost"} {
+		b.wait(`document.body.textContent.includes('` + text + `')`)
+	}
+	b.wait(`document.querySelector('.page').lastElementChild.previousSibling.getBoundingClientRect().bottom < innerHeight && [...document.querySelectorAll('.wide')].every((e) => e.scrollWidth <= e.clientWidth)`)
+	b.run(`document.querySelector('.fold').focus(); document.activeElement.click(); var drawn = document.querySelector('.workers')`)
+	b.wait(`!drawn.isConnected`) // the next look keeps the group open, and the focus
+	b.wait(`document.querySelector('.workers tbody').rows.length === 65 && document.activeElement.ariaExpanded === 'true'`)
+	b.wait(`document.querySelector('.workers tbody').rows[2].textContent.startsWith('w2alive20.005 per s7 min110 MB/s → w3')`)
+	b.run(`location.hash = '#/run/chats'`)
+	b.wait(`document.querySelector('.progress')?.textContent === 'epoch 1 of 1, step 4 of 10 at 37 %, 11 h 3 min left'`)
 }
 
 // The datasets of the cluster are listed, and a job file names one after a click.

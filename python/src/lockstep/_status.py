@@ -46,6 +46,8 @@ class Status:
     """One row per finished epoch: epoch (from 1), step, seconds and the keys of metrics."""
     spec: str = field(repr=False)
     """The job file with its overrides, and with what an automatic job has chosen."""
+    step_fraction: float = 0.0
+    """How much of the current step is computed, from 0 to 1; 0 unless steps take seconds."""
 
 
 @dataclass(frozen=True)
@@ -84,6 +86,7 @@ def status_of(job: jobs_pb2.Job) -> Status:
         metrics=_results(delivered[-1]) if delivered else {},
         history=[{"epoch": e.epoch + 1, "step": e.global_step, "seconds": e.seconds, **_results(e)} for e in job.history],
         spec=job.spec_yaml.decode(),
+        step_fraction=job.step_fraction,
     )
 
 

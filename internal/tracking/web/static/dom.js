@@ -37,7 +37,7 @@ export function short(v) {
 
 // bytes formats a size as 1.5 GiB.
 export function bytes(v) {
-  const [power, unit] = v >= 2 ** 30 ? [30, 'GiB'] : v >= 2 ** 20 ? [20, 'MiB'] : [10, 'KiB'];
+  const [power, unit] = v >= 2 ** 40 ? [40, 'TiB'] : v >= 2 ** 30 ? [30, 'GiB'] : v >= 2 ** 20 ? [20, 'MiB'] : [10, 'KiB'];
   return `${Number((v / 2 ** power).toPrecision(3))} ${unit}`;
 }
 
@@ -75,8 +75,11 @@ export const ended = (run) => Boolean(run.ended_at);
 // progress returns the part of its steps that a run has done, 0 to 1.
 export function progress(run) {
   const all = run.epochs * run.steps_per_epoch;
-  return all > 0 ? Math.min(1, (run.epoch * run.steps_per_epoch + run.step) / all) : 0;
+  return all > 0 ? Math.min(1, (run.epoch * run.steps_per_epoch + run.step + (run.step_fraction ?? 0)) / all) : 0;
 }
+
+// withinStep says how far a run has come in a long step; it is empty for short ones.
+export const withinStep = (run) => (run.step_fraction ? `step ${count(run.step + 1)} of ${count(run.steps_per_epoch)} at ${Math.floor(100 * run.step_fraction)} %` : '');
 
 // left estimates the seconds that a run still needs, from its speed so far.
 export function left(run) {

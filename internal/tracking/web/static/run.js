@@ -1,7 +1,7 @@
 // The page of one run.
 import { about } from './about.js';
 import { ask } from './data.js';
-import { ago, duration, ended, h, left, number, progress, took } from './dom.js';
+import { ago, duration, ended, h, left, number, progress, took, withinStep } from './dom.js';
 import { examination } from './examination.js';
 import { Panels } from './panels.js';
 import { measures, metricText, trialText } from './results.js';
@@ -91,7 +91,7 @@ function steering({ id, summary: s, file, steps }, runs) {
 
 function heading({ summary: s, run }) {
   const bar = !ended(s) && s.started_at && h('div', { className: 'progress' }, h('progress', { value: progress(s), 'aria-label': 'Progress' }),
-    `epoch ${Math.min(s.epoch + 1, s.epochs)} of ${s.epochs}${progress(s) ? `, ${duration(left(s))} left` : ''}`);
+    `epoch ${Math.min(s.epoch + 1, s.epochs)} of ${s.epochs}${withinStep(s) && `, ${withinStep(s)}`}${progress(s) ? `, ${duration(left(s))} left` : ''}`);
   return [
     h('div', { className: 'title' }, h('h1', {}, run.id), state(s), s.reason && !run.job.error ? h('span', { className: 'dim' }, s.reason) : null),
     bar || null,
