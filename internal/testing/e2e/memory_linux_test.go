@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // wideJob has a state of 190 MB, and hardly any activations.
@@ -115,4 +116,20 @@ func memoryGroup(t *testing.T, limit int64) string {
 		t.Skipf("the memory controller is not delegated to this process: %v", err)
 	}
 	return group
+}
+
+// Under ulimit -v, the address space that Go reserves when it starts, over 1 GB, is not available to jobs.
+func TestAddressSpaceLimit(t *testing.T) {
+	needsE2E(t)
+	dir := t.TempDir()
+	file := filepath.Join(dir, "job.yaml")
+	noError(t, os.WriteFile(file, []byte(strings.ReplaceAll(wideJob, "4000", "10000")), 0o600)) // 2 GB
+	noError(t, os.WriteFile(filepath.Join(dir, "train.csv"), []byte("x,y\n"+strings.Repeat("1,2\n3,5\n", 8)), 0o600))
+	c := newCluster(t, 1, 0)
+	c.start("w1", "sh", nil, append([]string{"-c", `ulimit -v 2800000 && exec "$0" "$@"`, program("worker")}, c.workerArgs("w1")...)...)
+	c.awaitWorkers(1)
+	_, err := c.client.Submit(c.context(), &pb.SubmitRequest{JobYaml: []byte(readFile(t, file)), DataRoot: dir})
+	if err == nil || !strings.Contains(err.Error(), "GB of memory") {
+		t.Errorf("want a refusal for lack of memory, got %v", err)
+	}
 }
