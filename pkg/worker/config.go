@@ -74,6 +74,9 @@ type Config struct {
 	// StepTimeout is how long this worker's own work, or the transfer of a state, may stand still. A worker
 	// whose work hangs for longer counts as lost. Work that advances may take any time. Default 60 s.
 	StepTimeout time.Duration
+	// StopTimeout is how long a worker that stops may take to finish its step. A longer step is
+	// given up, and the state before it is saved. Default 15 s.
+	StopTimeout time.Duration
 
 	// Listener, if not nil, is used instead of listening on Listen.
 	Listener net.Listener
@@ -92,6 +95,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.StepTimeout <= 0 {
 		c.StepTimeout = time.Minute
+	}
+	if c.StopTimeout <= 0 {
+		c.StopTimeout = leaveTimeout
 	}
 	if c.Log == nil {
 		c.Log = zap.NewNop()

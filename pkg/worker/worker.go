@@ -33,7 +33,7 @@ import (
 // longer.
 const welcomeTimeout = 3 * time.Second
 
-// leaveTimeout is how long a worker that stops may take to finish its step. A longer one is given up, because
+// leaveTimeout is the default of Config.StopTimeout. It is short, because
 // the worker must save its state and hand it over before it is killed.
 const leaveTimeout = 15 * time.Second
 
@@ -145,7 +145,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
 	a := &agent{
-		stopTimeout: leaveTimeout,
+		stopTimeout: c.StopTimeout,
 		world:       others, probe: others.probe, id: c.ID, orders: orders, prepare: w.prepare, newest: w.disk.newest, save: w.disk.save, remove: w.remove,
 		stores: w.stores, copies: w.copies, restore: w.restore, memory: &w.memory, outbox: w.outbox, reporter: w.reporter, times: w.times, audit: audit, log: c.Log,
 	}

@@ -52,6 +52,7 @@ finishes its step, if that takes at most 15 s, and hands its state to them.`,
 	f.StringVar(&conf.ISA, "isa", "", "kernels to use: avx512, avx2, neon or portable (default: the fastest that this machine supports)")
 	f.StringVar(&conf.Audit, "audit", "", "file to which the worker appends the records of every step, as JSON lines")
 	f.DurationVar(&conf.StepTimeout, "step-timeout", 0, "how long the worker's work may stand still before it counts as lost (default 1m)")
+	f.DurationVar(&conf.StopTimeout, "stop-timeout", 0, "how long a worker that is stopped may take to finish its step (default 15s)")
 	f.StringVar(&conf.CheckpointDir, "save-to", "", "directory for checkpoints, instead of --data-dir")
 	f.StringVar(&conf.ContinueFrom, "continue-from", "", "checkpoint file from which its job continues")
 	f.Lookup("save-to").Hidden, f.Lookup("continue-from").Hidden = true, true // for lockstep train

@@ -41,7 +41,7 @@ func (c *Cluster) Drain(ctx context.Context) {
 // checkpointArgs returns the flags by which a worker saves and continues.
 func (c Config) checkpointArgs(worker string) (args []string) {
 	if c.Checkpoints != "" {
-		args = append(args, "--save-to", filepath.Join(c.Checkpoints, worker))
+		args = append(args, "--save-to", filepath.Join(c.Checkpoints, worker), "--stop-timeout", DrainTimeout.String())
 	}
 	if c.ContinueFrom != "" {
 		args = append(args, "--continue-from", c.ContinueFrom)
