@@ -373,6 +373,21 @@ func (w *worker) assignment() *pb.Assignment {
 	return m.GetAssignment()
 }
 
+// accept answers the next order, which must be an invitation.
+func (w *worker) accept() {
+	w.t.Helper()
+	a := w.assignment()
+	if !a.Invited {
+		w.t.Fatalf("%s: not an invitation: %v", w.id, a)
+	}
+	w.ready(a.JobId)
+}
+
+func (w *worker) ready(job string) {
+	w.t.Helper()
+	w.send(&pb.ConnectRequest{Message: &pb.ConnectRequest_Ready{Ready: &pb.Ready{JobId: job}}})
+}
+
 // release returns the next order, which must be a release.
 func (w *worker) release() *pb.Release {
 	w.t.Helper()

@@ -103,17 +103,13 @@ func (s *session) orderLocked(want place, jobs map[string]*cluster.Job) {
 	if j == nil {
 		return
 	}
-	if want.invited { // workers cannot answer invitations yet: they prepare the job as members
-		s.ready = j.Key
-		return
-	}
 	generation, known := s.assigned[j.Key]
 	if want.invited && s.invited == j.Key || !want.invited && known && generation == j.Generation {
 		return
 	}
 	a := toAssignment(j)
 	if s.assigned[j.Key] = j.Generation; want.invited {
-		s.invited, a.Invited, a.Orderly, a.Restore = j.Key, true, false, false
+		s.invited, a.Invited, a.Restore = j.Key, true, false
 	} else {
 		s.invited, s.ready = "", ""
 	}
@@ -152,7 +148,7 @@ func (s *session) releaseLocked(key string, j *cluster.Job) {
 		delete(s.held, key)
 		release.Generation, release.Reason = j.Generation, "the job is "+string(j.Phase)
 		if j.Phase == cluster.Running {
-			release.Reason, release.Orderly = "the job continues without this worker", j.Orderly && s.invited != key
+			release.Reason, release.Orderly = "the job continues without this worker", j.Orderly
 		}
 		if at, ok := s.saved[key]; ok {
 			s.held[key] = at

@@ -84,6 +84,7 @@ func testMembersComeAndGo(t *testing.T) {
 	checkMembers(t, a, 1, "w1")
 	w1.progress(a, 0, 3)
 	w2 := g.connect(&pb.Hello{WorkerId: "w2"})
+	w2.accept()
 	checkMembers(t, w1.assignment(), 2, "w1", "w2") // after a second
 	b := w2.assignment()
 	checkMembers(t, b, 2, "w1", "w2")
@@ -278,6 +279,7 @@ func testStateThatWasJustCopied(t *testing.T) {
 	}
 	g.eventually("checkpoint", func() bool { return len(g.get("c1", id).Checkpoints) == 1 })
 	w3 := g.connect(&pb.Hello{WorkerId: "w3"})
+	w3.accept()
 	a := w3.assignment()
 	w1.cancel()
 	w2.cancel()

@@ -57,7 +57,7 @@ func (s *session) workerLocked() cluster.Worker {
 	return cluster.Worker{
 		ID: s.hello.WorkerId, Address: s.hello.Address, Incarnation: s.hello.Incarnation,
 		Connected: s.connected, Held: maps.Clone(s.held), Joined: maps.Clone(s.joined), Ready: s.ready, ReadyAt: s.readyAt,
-		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads),
+		Memory: s.hello.MemoryBytes, Threads: int(s.hello.Threads), Speed: s.hello.Speed,
 	}
 }
 

@@ -439,7 +439,9 @@ type Hello struct {
 	// edition. Builds from before there were editions send 0.
 	Edition uint32 `protobuf:"varint,8,opt,name=edition,proto3" json:"edition,omitempty"`
 	// The memory that the worker may use; 0 if unknown.
-	MemoryBytes   int64 `protobuf:"varint,9,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	MemoryBytes int64 `protobuf:"varint,9,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
+	// Floating-point operations per second of each thread, in a large matrix product; 0 if unknown.
+	Speed         float64 `protobuf:"fixed64,10,opt,name=speed,proto3" json:"speed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -533,6 +535,13 @@ func (x *Hello) GetEdition() uint32 {
 func (x *Hello) GetMemoryBytes() int64 {
 	if x != nil {
 		return x.MemoryBytes
+	}
+	return 0
+}
+
+func (x *Hello) GetSpeed() float64 {
+	if x != nil {
+		return x.Speed
 	}
 	return 0
 }
@@ -1695,7 +1704,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\amessage\"\t\n" +
 	"\aLeaving\"\x1e\n" +
 	"\x05Ready\x12\x15\n" +
-	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\x8a\x02\n" +
+	"\x06job_id\x18\x01 \x01(\tR\x05jobId\"\xa0\x02\n" +
 	"\x05Hello\x12\x1b\n" +
 	"\tworker_id\x18\x01 \x01(\tR\bworkerId\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12 \n" +
@@ -1705,7 +1714,9 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aversion\x18\x06 \x01(\tR\aversion\x12%\n" +
 	"\x04held\x18\a \x03(\v2\x11.lockstep.v1.HeldR\x04held\x12\x18\n" +
 	"\aedition\x18\b \x01(\rR\aedition\x12!\n" +
-	"\fmemory_bytes\x18\t \x01(\x03R\vmemoryBytes\"j\n" +
+	"\fmemory_bytes\x18\t \x01(\x03R\vmemoryBytes\x12\x14\n" +
+	"\x05speed\x18\n" +
+	" \x01(\x01R\x05speed\"j\n" +
 	"\x04Held\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12+\n" +
 	"\x06cursor\x18\x02 \x01(\v2\x13.lockstep.v1.CursorR\x06cursor\x12\x1e\n" +
