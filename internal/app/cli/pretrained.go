@@ -24,7 +24,13 @@ import (
 // downloads shows the downloads from the hub on out. Call end after the last.
 func downloads(out io.Writer) (d prepare.Downloads, end func()) {
 	t, current := newTransfer(out, ""), ""
-	d.Notice = func(text string) { fmt.Fprintln(out, "lockstep:", text) }
+	told := map[string]bool{} // a model may be opened more than once
+	d.Notice = func(text string) {
+		if !told[text] {
+			fmt.Fprintln(out, "lockstep:", text)
+		}
+		told[text] = true
+	}
 	d.Progress = func(file string, done, total int64) {
 		if what := "downloading " + path.Base(file); file != current {
 			t.end()

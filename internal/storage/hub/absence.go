@@ -16,7 +16,7 @@ import (
 //
 //	proof    the hub answered EntryNotFound, now or earlier (.no_exist), or huggingface_hub has
 //	         cached the listing of the commit (trees)
-//	a hint   404 without that code, which is how mirrors answer, but also proxies that fail; or a
+//	a hint   404 without that code, from a mirror that answers so for a name that no model has; or a
 //	         snapshot with .gitattributes, which only a download of the whole repository fetches
 //
 // A hint comes with a notice, and one of an earlier process counts only if the hub cannot be asked.
@@ -27,6 +27,7 @@ type hints struct {
 
 	mu      sync.Mutex      // guards the fields below
 	absent  map[string]bool // the files that were taken as absent
+	mirror  bool            // the hub has no error codes
 	failure error           // why the hub cannot be asked, or nil
 }
 
@@ -73,7 +74,7 @@ func (s Snapshot) describe(ctx context.Context, name string) (meta metadata, err
 	case errors.Is(err, errNoFile):
 		_ = replaceFile(s.cache.absent(s.Commit, name), nil) // a read-only cache only costs this request again
 		return meta, fs.ErrNotExist
-	case errors.Is(err, errPlain404) && !listed:
+	case errors.Is(err, errPlain404) && !listed && s.lacksErrorCodesLocked(ctx):
 		_ = replaceFile(marker, nil)
 		return meta, s.assumeAbsentLocked(name, c.endpoint.Host+" answers 404 without the hub's error code")
 	case hinted:
@@ -83,6 +84,16 @@ func (s Snapshot) describe(ctx context.Context, name string) (meta metadata, err
 		return meta, fmt.Errorf("%w; the model may have this file. To use just the cached files, name the folder %s as the model", err, s.Dir)
 	}
 	return meta, err
+}
+
+// lacksErrorCodesLocked reports whether a plain 404 is how this hub says that a file is absent, and not a fault.
+func (s Snapshot) lacksErrorCodesLocked(ctx context.Context) bool {
+	if !s.hints.mirror {
+		_, absent := s.client.head(ctx, true, s.Repo, s.Commit, "no-such-file.json")
+		_, present := s.client.head(ctx, true, s.Repo, s.Commit, "config.json")
+		s.hints.mirror = errors.Is(absent, errPlain404) && present == nil
+	}
+	return s.hints.mirror
 }
 
 func (s Snapshot) assumeAbsentLocked(name, reason string) error {

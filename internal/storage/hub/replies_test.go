@@ -16,9 +16,7 @@ import (
 
 // answer makes the hub answer the next n requests with a status and headers.
 func (m *mock) answer(n, status int, header ...string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+	m.setIntercept(func(w http.ResponseWriter, _ *http.Request) bool {
 		if n--; n < 0 {
 			return false
 		}
@@ -27,7 +25,13 @@ func (m *mock) answer(n, status int, header ...string) {
 		}
 		w.WriteHeader(status)
 		return true
-	}
+	})
+}
+
+func (m *mock) setIntercept(f func(http.ResponseWriter, *http.Request) bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.intercept = f
 }
 
 // try fetches a file with a new client, and returns the notices.
@@ -59,6 +63,15 @@ func TestCachedModelIsUsedWhenTheHubRefuses(t *testing.T) {
 	}
 }
 
+func plain404(matches func(path string) bool) func(http.ResponseWriter, *http.Request) bool {
+	return func(w http.ResponseWriter, r *http.Request) bool {
+		if matches(r.URL.Path) {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		return matches(r.URL.Path)
+	}
+}
+
 func TestOnlyEntryNotFoundIsRemembered(t *testing.T) {
 	m := newMock(t)
 	check(t, m.fetch(t.Context(), m.client(t, Config{}), latest, "empty"))
@@ -66,7 +79,13 @@ func TestOnlyEntryNotFoundIsRemembered(t *testing.T) {
 	if notices, err := m.try(t, Config{}, pinned, "config.json"); err != nil || notices != "" {
 		t.Errorf("one stray 404: %v, notices %q", err, notices)
 	}
-	m.answer(always, 404)
+	for _, lost := range []string{weights, "/"} { // the hub fails for one file, or for all
+		m.setIntercept(plain404(func(path string) bool { return strings.Contains(path, lost) }))
+		if _, err := m.try(t, Config{}, pinned, weights); !errors.Is(err, ErrUnavailable) || errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("404 for %s: %v", lost, err)
+		}
+	}
+	m.setIntercept(plain404(func(path string) bool { return !strings.HasSuffix(path, "config.json") }))
 	for _, offline := range []bool{false, true} { // a mirror answers so, and its users work offline too
 		if notices, err := m.try(t, Config{Offline: offline}, pinned, weights); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(notices, "has no "+weights) {
 			t.Errorf("offline %v: %v, notices %q", offline, err, notices)
