@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
@@ -44,6 +45,7 @@ type worker struct {
 	incarnation string
 	revoked     *secure.RevocationList
 	engine      *tensor.Engine // only the agent may use it
+	speed       float64        // see cost.Worker
 	memory      budget
 	disk        *disk
 	sent        *blobstore.Store // data that users sent with jobs
@@ -83,6 +85,7 @@ func Run(ctx context.Context, c Config) (err error) {
 	}
 	defer w.engine.Close()
 	w.memory.engine, w.config.ISA, w.config.Threads = w.engine, w.engine.ISA(), w.engine.Threads()
+	w.speed = cost.MeasureSpeed(w.config.Threads, func(c, a, b []float32, m, n int) { w.engine.Gemm(c, a, b, tensor.Gemm{M: m, N: n, K: n}) })
 	audit, err := openAudit(c.Audit)
 	if err != nil {
 		return err
@@ -191,6 +194,7 @@ func (w *worker) hello() *pb.Hello {
 	return &pb.Hello{
 		WorkerId: w.config.ID, Address: w.address, Incarnation: w.incarnation,
 		Isa: w.config.ISA, Threads: int32(w.config.Threads), Version: buildinfo.Version(), Edition: buildinfo.Edition, Held: held, MemoryBytes: w.memory.limit,
+		Speed: w.speed,
 	}
 }
 

@@ -148,6 +148,9 @@ func TestRealWorkers(t *testing.T) {
 			t.Errorf("worker %d: newest checkpoint at %v (%v), want the end", i, at.Cursor, err)
 		}
 	}
+	if hellos[0].Speed <= 0 {
+		t.Errorf("the worker reports a speed of %v", hellos[0].Speed)
+	}
 	fetchModel(t, hellos[1].Address, dirs)
 	examineModel(t, hellos[1].Address, a, two.History[1].GetTestMetrics()["accuracy"])
 	exactlyOnce(t, dirs)
