@@ -84,13 +84,16 @@ func Continue(history, more []EpochResult) []EpochResult {
 }
 
 // addTestResults adds the test results, which a job with validation data measures
-// only at its end.
+// only at its end. Those of the start come with the last epoch.
 func (j *Job) addTestResults(history []EpochResult) {
 	own := slices.Clone(j.History)
 	for _, e := range history {
 		i, found := slices.BinarySearchFunc(own, e.Epoch, func(r EpochResult, epoch int32) int { return cmp.Compare(r.Epoch, epoch) })
 		if found && own[i].TestLoss == nil {
 			own[i].TestLoss, own[i].TestMetrics = e.TestLoss, e.TestMetrics
+		}
+		if found && e.Start != nil {
+			own[i].Start = e.Start
 		}
 	}
 	j.History = own

@@ -133,6 +133,9 @@ type EpochResult struct {
 	// Kept is set if the job restores its best parameters, and those after this
 	// epoch were the best so far.
 	Kept bool `json:"kept,omitempty"`
+	// Start is the evaluation of the job's start weights. The first epoch has it, and the last
+	// of a job that has succeeded.
+	Start *EpochResult `json:"start,omitempty"`
 }
 
 // Event is one line of a job's log.

@@ -30,6 +30,9 @@ func fromHistory(in []*pb.EpochResult) []cluster.EpochResult {
 			loss := cluster.Number(*r.ValidationLoss)
 			e.ValidationLoss, e.ValidationMetrics = &loss, convert[cluster.Number](r.GetValidationMetrics())
 		}
+		if start := r.GetStart(); start != nil && start.Start == nil {
+			e.Start = &fromHistory([]*pb.EpochResult{start})[0]
+		}
 		out = append(out, e)
 	}
 	return out
@@ -44,6 +47,9 @@ func toHistory(in []cluster.EpochResult) []*pb.EpochResult {
 			ValidationLoss: (*float64)(r.ValidationLoss), ValidationMetrics: convert[float64](r.ValidationMetrics),
 			Seconds: float64(r.Seconds), GlobalStep: r.GlobalStep, Kept: r.Kept,
 		})
+		if r.Start != nil {
+			out[len(out)-1].Start = toHistory([]cluster.EpochResult{*r.Start})[0]
+		}
 	}
 	return out
 }

@@ -41,6 +41,7 @@ func (g *generation) agree(ctx context.Context) error {
 			g.task.job, best, g.assignment.Checkpoint.WorkerIds, floor)}
 	case len(holders) == 0:
 		g.replica.start()
+		g.replica.held = !g.task.evaluatesStart // see evaluateStart
 	default:
 		withdraw, err := g.share(ctx, best, holders, behind)
 		defer withdraw()

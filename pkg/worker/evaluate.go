@@ -3,11 +3,34 @@ package worker
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
+
+// evaluateStart evaluates the start weights if the ranks have just taken them. The result is part of
+// the initial state: a replica is not held without it. So ranks that an interruption leaves without
+// it start again, or copy the state of one that has it.
+func (g *generation) evaluateStart(ctx context.Context) error {
+	if g.replica.held {
+		return nil
+	}
+	g.shareOverRing(ctx)
+	loss, metrics, err := g.evaluate(ctx, g.task.epochEnd)
+	if err != nil {
+		return err
+	}
+	g.replica.startEvaluated(epochResult{Epoch: -1, TrainLoss: exactFloat(math.NaN()),
+		Tested: true, Validated: g.task.epochEnd.validation, TestLoss: exactFloat(loss), TestMetrics: exactFloats(metrics)}, g.task.judgesStart)
+	return nil
+}
+
+// shareOverRing lets the learner exchange numbers with the other ranks outside of training.
+func (g *generation) shareOverRing(ctx context.Context) {
+	g.verifier.tap.around(g.replica.learner).ShareWith(func(words []int32) error { return broken(g.members, g.ring.SumInt32(ctx, words)) })
+}
 
 // endEpoch evaluates the model and moves on to the next epoch. The replica changes only
 // after the evaluation, so an interrupted endEpoch can be repeated with the same result.
@@ -39,16 +62,23 @@ func (g *generation) endEpoch(ctx context.Context) error {
 // job has validation data, results first evaluates the finished model on the test data.
 func (g *generation) results(ctx context.Context) ([]*pb.EpochResult, error) {
 	history := historyMessage(g.task.metrics, shorten(g.replica.history))
-	if g.task.jobEnd == nil || len(history) == 0 {
+	if len(history) == 0 {
 		return history, nil
 	}
-	epoch := history[len(history)-1] // the one whose parameters became the model
-	for _, e := range history {
+	last := history[len(history)-1]
+	if start := g.replica.initial; start != nil { // a long history lacks the first epoch
+		last.Start = start.message(g.task.metrics)
+	}
+	if g.task.jobEnd == nil {
+		return history, nil
+	}
+	epoch := last // the one whose parameters became the model
+	for _, e := range append([]*pb.EpochResult{last.Start}, history...) {
 		if e.GetKept() {
 			epoch = e
 		}
 	}
-	g.verifier.tap.around(g.replica.learner).ShareWith(func(words []int32) error { return broken(g.members, g.ring.SumInt32(ctx, words)) })
+	g.shareOverRing(ctx)
 	return history, g.replica.learner.OnModel(func() error {
 		loss, metrics, err := g.evaluate(ctx, g.task.jobEnd)
 		epoch.TestLoss, epoch.TestMetrics = &loss, named(g.task.metrics, metrics)

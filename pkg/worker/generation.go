@@ -96,12 +96,15 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 	if err := g.agree(softStop); err != nil {
 		return err
 	}
-	g.replica.forgetStart()
 	g.replica.learner.WatchProgress(func(done float64) error {
 		g.reporter.computed(done)
 		return context.Cause(hardStop)
 	})
 	g.reporter.begin(g.task, g.assignment.Generation, g.replica, g.speaks)
+	if err := g.evaluateStart(hardStop); err != nil {
+		return err
+	}
+	g.replica.forgetStart()
 	if err := g.train(hardStop, softStop); err != nil {
 		return err
 	}

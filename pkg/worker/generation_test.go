@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"google.golang.org/protobuf/testing/protocmp"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -42,7 +43,7 @@ func simulate(t *testing.T, workers int, setup func(*simulation)) (r result, s *
 
 func check(t *testing.T, want, got result) {
 	t.Helper()
-	if diff := cmp.Diff(want, got, protocmp.Transform()); diff != "" {
+	if diff := cmp.Diff(want, got, protocmp.Transform(), cmpopts.EquateNaNs()); diff != "" {
 		t.Errorf("the result differs from that of one worker (-one worker +this):\n%s", diff)
 	}
 }

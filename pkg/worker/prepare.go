@@ -84,6 +84,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 		t.epochEnd, t.jobEnd = data.validation.measured(), t.epochEnd
 		t.epochEnd.validation = true
 	}
+	t.evaluatesStart, t.judgesStart = j.Start != nil && t.epochEnd != nil, j.FairStart
 	t.saveModel = func(l learner) (finished, error) { return w.saveModel(a.JobId, metadata, l) }
 	return t, nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // replica is the training state of one job in this worker's memory. It is the same, bit for
-// bit, on every rank at the same position. It changes only in start, commit, overflow,
+// bit, on every rank at the same position. It changes only in start, startEvaluated, commit, overflow,
 // endEpoch and restore, each of which leaves it intact. In between it may be read. A checkpoint is
 // decoded into its memory; meanwhile, and if that fails, it is not held.
 type replica struct {
@@ -27,7 +27,8 @@ type replica struct {
 	// spent means that the learner has freed its initial weights, so start must not be called.
 	spent   bool
 	at      position
-	legacy  *legacySums // of the current epoch; usually nil
+	legacy  *legacySums  // of the current epoch; usually nil
+	initial *epochResult // the evaluation of the start weights, or nil
 	history []epochResult
 	stopped string // why the job stopped before its last epoch
 }
@@ -75,6 +76,8 @@ type epochResult struct {
 	// Kept is set if the job keeps the best parameters as its model, and this epoch's were
 	// the best so far.
 	Kept bool `json:"kept,omitempty"`
+	// Start is the evaluation of the start weights, in the result of the first epoch.
+	Start *epochResult `json:"start,omitempty"`
 	// seconds is the wall time of the epoch on this worker. It is not part of the replicated
 	// state, and 0 if this worker did not run the whole epoch.
 	seconds float64
@@ -92,6 +95,9 @@ func (r epochResult) message(names []string) *pb.EpochResult {
 		m.ValidationLoss, m.ValidationMetrics = &loss, metrics
 	case r.Tested:
 		m.TestLoss, m.TestMetrics = &loss, metrics
+	}
+	if r.Start != nil {
+		m.Start = r.Start.message(names)
 	}
 	return m
 }
@@ -150,6 +156,26 @@ func (f *exactFloat) UnmarshalText(text []byte) error {
 func (r *replica) start() {
 	r.learner.Init()
 	r.held, r.at, r.legacy, r.history, r.stopped = true, position{Edition: buildinfo.Edition}, nil, nil, ""
+	r.initial = nil
+}
+
+// startEvaluated records the evaluation of the initial state, which completes that state.
+func (r *replica) startEvaluated(result epochResult, counts bool) {
+	if counts {
+		r.judge(&result)
+	}
+	r.held, r.initial = true, &result
+}
+
+// judge passes an evaluation to early stopping and to the schedule, and returns why the job should stop.
+func (r *replica) judge(result *epochResult) (stop string) {
+	metrics := make([]float64, len(result.TestMetrics))
+	for i, m := range result.TestMetrics {
+		metrics[i] = float64(m)
+	}
+	verdict := r.learner.Evaluated(float64(result.TestLoss), metrics)
+	result.Kept = verdict.Kept
+	return verdict.Stop
 }
 
 // commit moves the replica to the next step, after the learner has committed the step.
@@ -168,16 +194,13 @@ func (r *replica) overflow() {
 func (r *replica) endEpoch(result epochResult, s span) {
 	next := r.at.Epoch + 1
 	if result.Tested {
-		metrics := make([]float64, len(result.TestMetrics))
-		for i, m := range result.TestMetrics {
-			metrics[i] = float64(m)
-		}
-		verdict := r.learner.Evaluated(float64(result.TestLoss), metrics)
-		result.Kept = verdict.Kept
-		if verdict.Stop != "" && next < s.Epochs {
-			r.stopped = fmt.Sprintf("stopped after %d of %d epochs: %s", next, s.Epochs, verdict.Stop)
+		if stop := r.judge(&result); stop != "" && next < s.Epochs {
+			r.stopped = fmt.Sprintf("stopped after %d of %d epochs: %s", next, s.Epochs, stop)
 			next = s.Epochs
 		}
+	}
+	if result.Epoch == 0 {
+		result.Start = r.initial
 	}
 	if r.history = append(r.history, result); len(r.history) > 2*downsample.MaxEpochs {
 		r.history = shorten(r.history)
@@ -192,13 +215,14 @@ type record struct {
 	Attempt int           `json:"attempt"`
 	Edition int           `json:"edition"`
 	Sums    *legacySums   `json:"sums,omitempty"`
+	Start   *epochResult  `json:"start,omitempty"`
 	History []epochResult `json:"history"`
 	Stopped string        `json:"stopped,omitempty"`
 }
 
 // describe returns the record of r as JSON. Equal replicas give equal text.
 func (r *replica) describe() (string, error) {
-	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Sums: r.legacy, History: r.history, Stopped: r.stopped})
+	text, err := json.Marshal(record{Attempt: r.at.Attempt, Edition: r.at.Edition, Sums: r.legacy, Start: r.initial, History: r.history, Stopped: r.stopped})
 	if err != nil {
 		return "", fmt.Errorf("training state: %w", err)
 	}

@@ -46,8 +46,9 @@ type simNet struct {
 	rings   map[string]*simRing   // by job and generation
 	workers map[string]*simWorker // by address
 
-	localSteps int // of the job
-	stopAfter  int // the number of epochs after which the job stops early; 0 means never
+	localSteps int  // of the job
+	stopAfter  int  // the number of epochs after which the job stops early; 0 means never
+	continued  bool // the job has start weights
 }
 
 // simRing sums vectors when all ranks have contributed theirs to a meeting.
@@ -305,8 +306,8 @@ func (w *simProcess) prepare(_ context.Context, a *pb.Assignment) (*task, error)
 			l.stopAfter = w.net.stopAfter
 			return l, nil
 		},
-		localSteps: w.net.localSteps,
-		replicas:   func(l learner) replicas { return newToyReplicas(l.(*toy)) },
+		localSteps: w.net.localSteps, evaluatesStart: w.net.continued, judgesStart: true,
+		replicas: func(l learner) replicas { return newToyReplicas(l.(*toy)) },
 		saveModel: func(l learner) (finished, error) {
 			return finished{l.(*toy).weights(), func(context.Context) error { return w.point("store model") }}, w.point("save model")
 		},

@@ -130,6 +130,9 @@ type task struct {
 	// epochEnd is evaluated after each epoch: the validation data, or the test data if there
 	// is no validation data, or nil if there is neither.
 	epochEnd *measured
+	// evaluatesStart means that epochEnd is also evaluated before the first step. With
+	// judgesStart, that counts for early stopping and the schedule.
+	evaluatesStart, judgesStart bool
 	// jobEnd is the test data if the job also has validation data, otherwise nil. It is
 	// evaluated only once, on the finished model, because a result on data that helped to
 	// choose the model would be too good.

@@ -148,6 +148,9 @@ func showJob(out io.Writer, j *pb.Job) error {
 	if err := table(out, rows); err != nil {
 		return err
 	}
+	if start := runs.Start(j.GetHistory()); start != nil {
+		fmt.Fprintln(out, epochLine(start, j.GetEpochs(), 0))
+	}
 	for _, e := range j.GetHistory() {
 		fmt.Fprintln(out, epochLine(e, j.GetEpochs(), 0))
 	}

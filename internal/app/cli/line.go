@@ -58,10 +58,13 @@ func fit(width int, parts []part) string {
 	}
 }
 
-// epochLine returns the measurements of an epoch in at most width columns; 0 means no limit.
+// epochLine returns the measurements of an epoch, or of the start, in at most width columns; 0 means no limit.
 func epochLine(e *pb.EpochResult, epochs int32, width int) string {
 	digits := len(fmt.Sprint(epochs))
 	parts := always(fmt.Sprintf("epoch %*d/%d", digits, e.GetEpoch()+1, epochs), "train: loss "+number(e.GetTrainLoss()))
+	if e.GetEpoch() < 0 {
+		parts = always("start")
+	}
 	parts = append(parts, weighing(1, metricTexts("", e.GetTrainMetrics())...)...)
 	for _, m := range []struct {
 		on      string

@@ -62,6 +62,9 @@ func (p *progress) update(j *pb.Job, points []*pb.StepPoint) {
 	}
 	p.setbacks(j)
 	for _, e := range runs.Since(j.GetHistory(), p.epochs) {
+		if start := runs.Start(j.GetHistory()); start != nil && p.epochs == 0 {
+			p.line(epochLine(start, j.GetEpochs(), max(p.width()-1, 0)))
+		}
 		p.line(epochLine(e, j.GetEpochs(), max(p.width()-1, 0)))
 		p.epochs = int(e.GetEpoch()) + 1
 	}

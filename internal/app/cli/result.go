@@ -26,6 +26,8 @@ type result struct {
 	ValidationLoss    *jobjson.Number `json:"validation_loss,omitempty"`
 	ValidationMetrics jobjson.Metrics `json:"validation_metrics,omitempty"`
 	WeightsSHA256     string          `json:"weights_sha256"`
+	// Start is the evaluation of the start weights, if the job has any.
+	Start *jobjson.Epoch `json:"start,omitempty"`
 	// Naive holds the metrics of the naive forecast for a series, on the same records as Metrics.
 	Naive jobjson.Metrics `json:"naive,omitempty"`
 	// Series holds the errors of a forecaster by series, on the test or else the validation records.
@@ -51,6 +53,9 @@ func newResult(j *pb.Job, workers int, wall time.Duration) result {
 	r.Steps = last.GetGlobalStep()
 	if c := j.GetCursor(); c.GetEpoch() == last.GetEpoch()+1 {
 		r.Steps += c.GetStep()
+	}
+	if start := runs.Start(j.GetHistory()); start != nil {
+		r.Start = new(jobjson.EpochOf(start))
 	}
 	epoch := runs.OfModel(j.GetHistory())
 	r.TrainLoss, r.TrainMetrics = jobjson.Number(epoch.GetTrainLoss()), jobjson.MetricsOf(epoch.GetTrainMetrics())

@@ -151,6 +151,9 @@ func runLines(r *runs.Run, dir string, width int) []string {
 			lines = append(lines, wrapLine(line, width)...)
 		}
 	}
+	if h := r.Job.History; len(h) > 0 && h[0].Start != nil {
+		lines = append(lines, wrapLine("start  "+strings.Join(epochTexts(h[0].Start), "  "), width)...)
+	}
 	for _, e := range r.Job.History {
 		texts := epochTexts(&e)
 		if line := fmt.Sprintf("epoch %d  %s", e.Epoch+1, strings.Join(texts, "  ")); width == 0 || len(line) <= width {

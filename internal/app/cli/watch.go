@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -95,6 +96,9 @@ func conclude(j *pb.Job, out io.Writer, baselines ...*dataset.Baseline) error {
 	}
 	var lines []string
 	e := runs.OfModel(j.GetHistory())
+	if text := compareWithStart(runs.Start(j.GetHistory()), e); text != "" {
+		lines = append(lines, text)
+	}
 	if e != nil && e.ValidationLoss != nil {
 		lines = append(lines, "validation loss "+number(e.GetValidationLoss()))
 		lines = append(lines, metricTexts("validation ", e.GetValidationMetrics())...)
@@ -107,6 +111,25 @@ func conclude(j *pb.Job, out io.Writer, baselines ...*dataset.Baseline) error {
 		lines = append(lines, b.String())
 	}
 	return printLines(out, append(lines, "weights sha256:"+j.GetWeightsSha256()))
+}
+
+// compareWithStart returns a sentence if training has not improved on the start weights, or else "".
+// model is the result of the model's parameters.
+func compareWithStart(start, model *pb.EpochResult) string {
+	if start == nil {
+		return ""
+	}
+	split, before, after := "test", start.GetTestLoss(), model.GetTestLoss()
+	if start.ValidationLoss != nil {
+		split, before, after = "validation", start.GetValidationLoss(), model.GetValidationLoss()
+	}
+	switch {
+	case model == start:
+		return "warning: no epoch was better than the start, so the model has the start parameters; try a lower learning rate"
+	case !model.GetKept() && after > before+math.Abs(before)/100:
+		return fmt.Sprintf("warning: the %s loss rose from %s at the start to %s; try a lower learning rate, or set early_stop to keep the best parameters", split, number(before), number(after))
+	}
+	return ""
 }
 
 // outcome returns nil if the job succeeded, otherwise an error that says why not.

@@ -74,6 +74,8 @@ type Epoch struct {
 	Seconds    Number `json:"seconds"`
 	GlobalStep int64  `json:"global_step"`
 	Kept       bool   `json:"kept,omitempty"` // the best so far, of a job that restores the best
+	// Start is the evaluation of the job's start weights, with epoch -1. The first and the last epoch have it.
+	Start *Epoch `json:"start,omitempty"`
 }
 
 // Outcome returns the loss and metrics on the test data or, if there is none, on the validation
@@ -240,6 +242,9 @@ func EpochOf(e *pb.EpochResult) Epoch {
 	if e.TestLoss != nil {
 		loss := Number(e.GetTestLoss())
 		v.TestLoss, v.TestMetrics = &loss, MetricsOf(e.GetTestMetrics())
+	}
+	if e.Start != nil {
+		v.Start = new(EpochOf(e.Start))
 	}
 	if e.ValidationLoss != nil {
 		loss := Number(e.GetValidationLoss())

@@ -1,6 +1,7 @@
 package runs
 
 import (
+	"cmp"
 	"encoding/json"
 	"os"
 	"runtime"
@@ -49,14 +50,23 @@ func ThisMachine() Machine {
 func (r *Run) Ended() bool { return r.Job.EndedAt != nil }
 
 // OfModel returns the epoch after which the parameters were those of the model: the last, or
-// the best if the job restores that. It is nil if no epoch has ended.
+// the best if the job restores that, which may be its Start. It is nil if no epoch has ended.
 func OfModel(history []*pb.EpochResult) (of *pb.EpochResult) {
+	of = Start(history)
 	for _, e := range history {
 		if of == nil || e.GetKept() || !of.GetKept() {
 			of = e
 		}
 	}
 	return of
+}
+
+// Start returns the evaluation of a job's start weights, or nil.
+func Start(history []*pb.EpochResult) *pb.EpochResult {
+	if len(history) == 0 {
+		return nil
+	}
+	return cmp.Or(history[len(history)-1].GetStart(), history[0].GetStart())
 }
 
 // Epochs returns the number of epochs that a history covers. That of a very long training has the

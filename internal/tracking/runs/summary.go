@@ -61,7 +61,9 @@ func ResultsOf(e *jobjson.Epoch) Results {
 	}
 	add("validation", e.ValidationLoss, e.ValidationMetrics)
 	add("test", e.TestLoss, e.TestMetrics)
-	add("training", &e.TrainLoss, e.TrainMetrics)
+	if e.Epoch >= 0 { // the start has had no training
+		add("training", &e.TrainLoss, e.TrainMetrics)
+	}
 	return results
 }
 

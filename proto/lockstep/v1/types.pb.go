@@ -328,8 +328,12 @@ type EpochResult struct {
 	// Means over the validation records after the epoch; absent if the job has none.
 	ValidationLoss    *float64           `protobuf:"fixed64,9,opt,name=validation_loss,json=validationLoss,proto3,oneof" json:"validation_loss,omitempty"`
 	ValidationMetrics map[string]float64 `protobuf:"bytes,10,rep,name=validation_metrics,json=validationMetrics,proto3" json:"validation_metrics,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The evaluation of the job's start weights before the first step, with epoch -1 and without
+	// results of training. It comes with the first epoch, and with the last of a job that has
+	// succeeded. If it is kept and no epoch is, the model has the start parameters.
+	Start         *EpochResult `protobuf:"bytes,11,opt,name=start,proto3" json:"start,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EpochResult) Reset() {
@@ -428,6 +432,13 @@ func (x *EpochResult) GetValidationLoss() float64 {
 func (x *EpochResult) GetValidationMetrics() map[string]float64 {
 	if x != nil {
 		return x.ValidationMetrics
+	}
+	return nil
+}
+
+func (x *EpochResult) GetStart() *EpochResult {
+	if x != nil {
+		return x.Start
 	}
 	return nil
 }
@@ -860,7 +871,7 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\rgradient_norm\x18\a \x01(\x01R\fgradientNorm\x1a:\n" +
 	"\fMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xc9\x05\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xf9\x05\n" +
 	"\vEpochResult\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12\x1d\n" +
 	"\n" +
@@ -874,7 +885,8 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\x04kept\x18\b \x01(\bR\x04kept\x12,\n" +
 	"\x0fvalidation_loss\x18\t \x01(\x01H\x01R\x0evalidationLoss\x88\x01\x01\x12^\n" +
 	"\x12validation_metrics\x18\n" +
-	" \x03(\v2/.lockstep.v1.EpochResult.ValidationMetricsEntryR\x11validationMetrics\x1a?\n" +
+	" \x03(\v2/.lockstep.v1.EpochResult.ValidationMetricsEntryR\x11validationMetrics\x12.\n" +
+	"\x05start\x18\v \x01(\v2\x18.lockstep.v1.EpochResultR\x05start\x1a?\n" +
 	"\x11TrainMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a>\n" +
@@ -969,16 +981,17 @@ var file_lockstep_v1_types_proto_depIdxs = []int32{
 	12, // 2: lockstep.v1.EpochResult.train_metrics:type_name -> lockstep.v1.EpochResult.TrainMetricsEntry
 	13, // 3: lockstep.v1.EpochResult.test_metrics:type_name -> lockstep.v1.EpochResult.TestMetricsEntry
 	14, // 4: lockstep.v1.EpochResult.validation_metrics:type_name -> lockstep.v1.EpochResult.ValidationMetricsEntry
-	1,  // 5: lockstep.v1.Checkpoint.cursor:type_name -> lockstep.v1.Cursor
-	15, // 6: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
-	16, // 7: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
-	9,  // 8: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
-	16, // 9: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	4,  // 5: lockstep.v1.EpochResult.start:type_name -> lockstep.v1.EpochResult
+	1,  // 6: lockstep.v1.Checkpoint.cursor:type_name -> lockstep.v1.Cursor
+	15, // 7: lockstep.v1.Load.step_seconds:type_name -> lockstep.v1.Load.StepSecondsEntry
+	16, // 8: lockstep.v1.TraceResponse.clock_start:type_name -> google.protobuf.Timestamp
+	9,  // 9: lockstep.v1.TraceResponse.spans:type_name -> lockstep.v1.Span
+	16, // 10: lockstep.v1.Event.at:type_name -> google.protobuf.Timestamp
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_lockstep_v1_types_proto_init() }

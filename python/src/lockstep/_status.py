@@ -69,7 +69,8 @@ class Event:
 
 
 def status_of(job: jobs_pb2.Job) -> Status:
-    delivered = [epoch for epoch in job.history if epoch.kept] or job.history
+    starts = [epoch.start for epoch in job.history if epoch.HasField("start")]
+    delivered = [epoch for epoch in [*starts, *job.history] if epoch.kept] or job.history
     return Status(
         id=job.id,
         name=job.name,
