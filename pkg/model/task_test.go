@@ -240,3 +240,18 @@ func TestColumnsThatPairsDoNotReadAreNamed(t *testing.T) {
 		t.Error(notes)
 	}
 }
+
+func TestPublishedHeadIsEvaluatedOnItsTask(t *testing.T) {
+	root := t.TempDir()
+	hubtest.Write(t, root, "t.csv", taskTable)
+	for _, c := range []struct{ dir, target, want string }{
+		{reranker(t, nil), "hit", "binary_cross_entropy"}, {reranker(t, nil), "price", "mse"},
+		{classifier(t, "multi_label_classification"), "tags", "binary_cross_entropy"}, {classifier(t, "multi_label_classification"), "", "binary_cross_entropy"},
+		{classifier(t, "regression"), "", "mse"}, {classifier(t, nil), "class", "cross_entropy"},
+	} {
+		m, _ := published(t, prepare.Use{Model: c.dir, Text: []string{"text", "other"}, Target: c.target, Labeled: filepath.Join(root, "t.csv")})
+		if got := m.Job().Net.Loss.Kind; got != c.want {
+			t.Errorf("target %q: %s, want %s", c.target, got, c.want)
+		}
+	}
+}

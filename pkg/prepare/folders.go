@@ -31,9 +31,9 @@ func checkFolders(of *Job, generates bool) *folderCheck {
 			continue
 		}
 		unapplied := folder.Unapplied()
-		for i, t := range j.Spec.Data.Tokenizers() {
-			if t.Model == p.Model {
-				maps.Copy(unapplied, j.Train.Manifest.Fit.Tokenizers[i].Loaded.Unapplied())
+		for _, t := range j.Spec.Data.Tokenizers() {
+			if fitted := j.Train.Manifest.Fit.TokenizerOf(t.Input); t.Model == p.Model && fitted != nil {
+				maps.Copy(unapplied, fitted.Loaded.Unapplied())
 			}
 		}
 		if !generates {

@@ -112,12 +112,15 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 	case output == pretrained.Tokens:
 		loss = nextToken.objective().loss
 	case output == pretrained.Labels && u.Labeled != "" && len(h.labels) == 1:
-		loss = "null" // the target tells a logit from a number
+		loss = "" // the target tells a logit from a number
 	case output == pretrained.Labels:
 		loss = h.task().objective().loss
 	}
-	text := fmt.Sprintf("name: pretrained\ndata: %s\nmodel: {pretrained: %q, output: %s, mode: frozen}\nloss: %s\n"+
-		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", data, s.name, output, loss)
+	text := fmt.Sprintf("name: pretrained\ndata: %s\nmodel: {pretrained: %q, output: %s, mode: frozen}\n"+
+		"optimizer: sgd\nepochs: 1\nglobal_batch: 16\nlanes: 1\n", data, s.name, output)
+	if loss != "" {
+		text += "loss: " + loss + "\n"
+	}
 	if output == pretrained.Tokens { // a lane of one record needs the least memory
 		u.Overrides = slices.Concat([]string{"metrics=[perplexity]", "lanes=16"}, u.Overrides)
 	}

@@ -39,3 +39,18 @@ func TestReadRows(t *testing.T) {
 		}
 	}
 }
+
+func FuzzReadRows(f *testing.F) {
+	var file bytes.Buffer
+	if err := Write(&file, []Tensor{{Name: "a", Shape: []int{2, 2}, F32: []float32{1, 2, 3, 4}}}, nil); err != nil {
+		f.Fatal(err)
+	}
+	f.Add(file.Bytes())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		elements := 0
+		_ = ReadRows(bytes.NewReader(data), "a", func(row []float32) bool { elements += len(row); return true })
+		if elements > len(data) {
+			t.Errorf("%d elements from %d bytes", elements, len(data))
+		}
+	})
+}
