@@ -79,7 +79,6 @@ func (g *generation) run(hardStop, softStop context.Context) error {
 	g.ring = overlap.Timed(awaitedRing{r, &g.reporter.work}, g.times)
 	g.times.Begin(g.task.job)
 	defer g.times.Enter(timeline.Idle)
-	defer g.watchNetwork(softStop)()
 	defer g.reporter.end()
 	err = g.work(hardStop, softStop)
 	wrong, differs := errors.AsType[*mismatchError](err)
@@ -96,6 +95,7 @@ func (g *generation) work(hardStop, softStop context.Context) error {
 	if err := g.agree(softStop); err != nil {
 		return err
 	}
+	defer g.watchNetwork(softStop)() // not before: probes would slow the transfer of the state, and measure it
 	g.replica.learner.WatchProgress(func(done float64) error {
 		g.reporter.computed(done)
 		return context.Cause(hardStop)
