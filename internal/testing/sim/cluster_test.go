@@ -67,6 +67,7 @@ type machine struct {
 	speed  float64       // operations per second; see workLayer
 	memory int64         // bytes; 0 means those of the real machine
 	store  int64         // the limit of the blob store; 0 is the default
+	busy   atomic.Int64  // nanoseconds of computing
 	hung   atomic.Bool   // computing stands still, while the rest of the process runs
 	nan    atomic.Uint32 // if not 0, the bits of a result
 	full   atomic.Bool   // the disk has no room

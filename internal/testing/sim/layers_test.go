@@ -50,6 +50,7 @@ func (l workLayer) compute(p *nn.Pass) {
 	for left > 0 && !l.in.killed.Load() {
 		time.Sleep(min(left, kernelTime))
 		if !l.on.hung.Load() {
+			l.on.busy.Add(int64(min(left, kernelTime)))
 			left -= kernelTime
 			p.Engine().Scale(x[:], 2)
 		}
