@@ -180,7 +180,7 @@ func (p *planner) grow(j *Job, fair bool) {
 	}
 	others := slices.DeleteFunc(from[len(members):], func(w Worker) bool { return p.straggles(j, members, w) })
 	chosen := p.fit(j, members, others, max(most, len(members)))
-	chosen = p.fit(j, members, others, p.useful(j, chosen, len(members)))
+	chosen = chosen[:p.useful(j, chosen, have)]
 	p.take(j, chosen)
 	p.keep(j, chosen)
 }

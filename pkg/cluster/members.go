@@ -40,7 +40,7 @@ func (p *planner) choose(j *Job, from []Worker) (chosen []Worker, reason string)
 		return nil, p.tooFew(j, len(holder)+len(from))
 	}
 	members, _ := split(chosen, func(w Worker) bool { return serves(j, w) })
-	chosen = p.withoutStragglers(j, p.fit(j, holder, from, p.useful(j, chosen, max(need, len(members)))))
+	chosen = p.withoutStragglers(j, chosen[:p.useful(j, chosen, max(need, len(members)))])
 	return chosen, fmt.Sprintf("ready: %d free, %d needed", len(chosen), need)
 }
 

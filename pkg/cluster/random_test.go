@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
 // commandGenerator draws random commands for a state, both sensible and nonsensical.
@@ -34,7 +37,8 @@ func (d *commandGenerator) view() View {
 	v := View{Now: d.now, Settled: d.IntN(10) > 0}
 	for i := range 6 {
 		if d.IntN(4) > 0 {
-			v.Workers = append(v.Workers, Worker{ID: fmt.Sprintf("w%d", i), Address: "a", Incarnation: fmt.Sprint(d.IntN(2)),
+			v.Workers = append(v.Workers, Worker{ID: fmt.Sprintf("w%d", i), Address: fmt.Sprint("a", d.IntN(3)), Incarnation: fmt.Sprint(d.IntN(5) / 4),
+				Memory: d.Int64N(10), Speed: float64(d.IntN(3)) * 1e9, Ready: fmt.Sprint("j-", d.IntN(3)), ReadyAt: d.now.Add(-time.Minute),
 				Connected: d.IntN(5) > 0, Held: map[string]Cursor{"j-1": d.cursor(), "j-2": d.cursor()}, Network: d.network()})
 		}
 	}
@@ -59,11 +63,13 @@ func (d *commandGenerator) op(s *State) Op {
 			generation += d.Uint64N(3) - 1
 		}
 	}
-	switch d.IntN(20) {
+	switch d.IntN(21) {
 	case 0:
 		if len(jobs) < 4 {
-			return &Submit{RequestID: fmt.Sprint(d.IntN(6)), Name: "j", Priority: d.IntN(3), Lanes: d.IntN(9), MinWorkers: d.IntN(3), MaxWorkers: d.IntN(5), Epochs: 2, StepsPerEpoch: 20,
-				Data: []string{"", "d0@1", "d1@2"}[d.IntN(3)], Owner: []string{"", "anna", "anna", "ben"}[d.IntN(4)]}
+			o := &Submit{RequestID: fmt.Sprint(d.IntN(6)), Name: "j", Priority: d.IntN(3), Lanes: d.IntN(9), MinWorkers: d.IntN(3), MaxWorkers: d.IntN(5), Epochs: 2, StepsPerEpoch: 20,
+				Data: []string{"", "d0@1", "d1@2"}[d.IntN(3)], Owner: []string{"", "anna", "anna", "ben"}[d.IntN(4)], Verifies: d.IntN(2) == 0}
+			o.Cost = cost.Job{Lanes: o.Lanes, Forward: float64(d.IntN(3)) * 1e9, Bytes: 1e8, Memory: cost.NewMemory(o.Lanes, func(lanes int) float64 { return float64(lanes + 1) }, 0)}
+			return o
 		}
 		return &Note{Job: id, Worker: d.worker(), Message: "ok \xff"}
 	case 1:
@@ -82,6 +88,8 @@ func (d *commandGenerator) op(s *State) Op {
 		return &Cancel{Job: id}
 	case 12:
 		return &Resume{Job: id, Present: []string{d.worker()}}
+	case 19:
+		return &Invite{Job: id, Workers: []Invitation{{Worker: d.worker(), Incarnation: "0"}, {Worker: d.worker(), Incarnation: "0", At: d.now, Busy: time.Minute}}}
 	case 18:
 		return &Pass{Time: time.Duration(d.IntN(3)-1) * time.Hour}
 	case 17:
@@ -204,38 +212,71 @@ func checkStep(t *testing.T, before, after *State, refusal error) {
 			}
 			lanes += len(m.Lanes)
 		}
+		for _, i := range j.Invited {
+			if other := owner[i.Worker]; other != "" || j.Phase.Ended() {
+				t.Fatalf("%s is invited to %s, which is %s, and reserved for %q", i.Worker, j.ID, j.Phase, other)
+			}
+			owner[i.Worker] = j.ID
+		}
 		if j.Phase == Running && (lanes != j.Lanes || len(j.Members) < j.MinWorkers || len(j.Members) > j.MaxWorkers) {
 			t.Fatalf("%s runs with %d of %d lanes on %d members", j.ID, lanes, j.Lanes, len(j.Members))
 		}
 	}
+	if !maps.Equal(owner, after.reserved) {
+		t.Fatalf("the index of reservations is %v, want %v", after.reserved, owner)
+	}
 }
 
-// For any state and view, the decisions of Plan are accepted, and after they have
-// been applied Plan returns none.
+// For any state and view, the decisions of Plan are accepted and give no worker more lanes than fit. After they
+// have been applied Plan returns none.
 func TestPlanComesToRest(t *testing.T) {
-	for seed := range uint64(60) {
+	for seed := range uint64(600) {
 		d := &commandGenerator{Rand: rand.New(rand.NewPCG(seed, 2)), now: time.Unix(5000, 0).UTC()}
 		s := NewState()
-		for range 60 {
-			d.now = d.now.Add(time.Duration(d.Int64N(int64(time.Second))))
-			applyLogged(t, s, d.now, d.op(s))
+		for range 12 {
+			for range 10 {
+				d.now = d.now.Add(time.Duration(d.Int64N(int64(2 * time.Second))))
+				_, _ = s.Apply(Command{At: d.now, Op: d.op(s)}) // many are nonsense
+			}
+			planUntilRest(t, seed, s, d.view())
 		}
-		v := d.view()
-		for round := 0; ; round++ {
-			decisions := Plan(s, v)
-			if again := Plan(s.Clone(), v); fmt.Sprint(decisions) != fmt.Sprint(again) {
-				t.Fatalf("seed %d: two answers: %v, %v", seed, decisions, again)
+	}
+}
+
+func planUntilRest(t *testing.T, seed uint64, s *State, v View) {
+	t.Helper()
+	for round := 0; ; round++ {
+		decisions := Plan(s, v)
+		if again := Plan(s.Clone(), v); fmt.Sprint(decisions) != fmt.Sprint(again) {
+			t.Fatalf("seed %d: two answers: %v, %v", seed, decisions, again)
+		}
+		if len(decisions) == 0 {
+			return
+		}
+		if round == 8 {
+			t.Fatalf("seed %d: no rest: %v", seed, decisions)
+		}
+		for _, decision := range decisions {
+			before := s.Clone()
+			if _, err := s.Apply(Command{At: v.Now, Op: decision.Op}); err != nil {
+				t.Fatalf("seed %d: %s of %v: refused: %v", seed, decision, decisions, err)
 			}
-			if len(decisions) == 0 {
-				break
+			checkStep(t, before, s, nil)
+			if _, ok := decision.Op.(*Start); ok {
+				checkMemory(t, seed, s.jobs[decision.Job], v)
 			}
-			if round == 8 {
-				t.Fatalf("seed %d: no rest: %v", seed, decisions)
-			}
-			for _, decision := range decisions {
-				if err := applyLogged(t, s, v.Now, decision.Op); err != nil {
-					t.Fatalf("seed %d: %s: refused: %v", seed, decision, err)
-				}
+		}
+	}
+}
+
+// checkMemory checks that each member of j has room for its lanes, and for the others' if it verifies them.
+func checkMemory(t *testing.T, seed uint64, j *Job, v View) {
+	t.Helper()
+	for _, w := range v.Workers {
+		for _, m := range j.Members {
+			computes := m.Worker == w.ID || j.Verifies && j.Member(w.ID) != nil
+			if computes && w.Memory > 0 && j.Cost.Memory.Need(len(m.Lanes), 1) > float64(w.Memory) {
+				t.Fatalf("seed %d: %s has %d bytes for %d lanes of %s: %s", seed, w.ID, w.Memory, len(m.Lanes), j.ID, j.Reason)
 			}
 		}
 	}

@@ -124,7 +124,8 @@ func (p *planner) seconds(j *Job, workers []Worker) float64 {
 	return estimate(j, workers, j.Calibration.Compute, rate).Seconds()
 }
 
-// useful returns how many of the first workers j should use, at least a number. It is all of them if they are
+// useful returns how many of the first workers j should use: at least a number, and enough for its memory.
+// It is all of them if they are
 // on one machine, if steps are short with all, or if the cost is unknown.
 func (p *planner) useful(j *Job, workers []Worker, least int) int {
 	local := together(workers)
@@ -132,7 +133,11 @@ func (p *planner) useful(j *Job, workers []Worker, least int) int {
 		return len(workers)
 	}
 	best, lowest := len(workers), math.Inf(1)
-	for n := max(least, 1); n <= len(workers); n++ {
+	var r room
+	for n := 1; n <= len(workers); n++ {
+		if r = r.with(capacity(j, workers[n-1])); n < least || !r.holds(j) {
+			continue
+		}
 		relieves := n == 1 || (j.Lanes+n-1)/n < (j.Lanes+n-2)/(n-1) // the busiest worker has fewer lanes than with one less
 		if !relieves && n != least && n != local && n != len(workers) {
 			continue
@@ -224,6 +229,7 @@ func (p *planner) resize(j *Job) {
 	with, without := p.seconds(j, members), p.seconds(j, kept)
 	if with >= max(2*shortStep, minShrinkSpeedup*without) && p.suffice(j, kept) {
 		p.start(j, kept, nil, fmt.Sprintf("the job is faster without %s: %s", names(members[len(kept):]), p.compare(j, members, kept)))
+		p.keep(j, nil)
 	}
 }
 
