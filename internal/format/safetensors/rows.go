@@ -21,7 +21,9 @@ func ReadRows(r io.Reader, name string, each func(row []float32) bool) error {
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(infos, func(in info) bool { return in.name == name && len(in.shape) == 2 && in.shape[1] > 0 && in.shape[1] <= maxRow })
+	i := slices.IndexFunc(infos, func(in info) bool {
+		return in.name == name && len(in.shape) == 2 && in.shape[1] > 0 && in.shape[1] <= maxRow
+	})
 	if i < 0 || infos[i].empty(0, false).F32 == nil {
 		return ErrNoMatrix
 	}
