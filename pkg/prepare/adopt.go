@@ -141,18 +141,12 @@ func (h *heir) adoptSplits(from *job.Spec) {
 	}
 }
 
-// adoptTraining copies how the model was trained. Pretrained models keep their defaults for the optimizer
-// and the length, which depend on the mode and the data.
+// adoptTraining copies how the model was trained. Pretrained models keep their defaults for the optimizer,
+// the batch and the length, which depend on the mode and the data.
 func (h *heir) adoptTraining(from *job.Spec) {
 	old := h.old.Job
-	batch := old
-	if from != nil && from.Has("global_batch") {
-		batch = from
-	}
-	if h.copy(batch, "global_batch"); h.Has("global_batch") {
-		h.set("lanes", min(batch.Lanes, h.GlobalBatch))
-	} else {
-		h.set("lanes", batch.Lanes)
+	if len(old.Pretrained) == 0 || old.Contrastive() || trainsBatchNorm(old) { // these depend on the batch
+		h.adoptBatch(from)
 	}
 	if from != nil {
 		h.copy(from, "augment")
@@ -171,6 +165,19 @@ func (h *heir) adoptTraining(from *job.Spec) {
 	}
 	if h.set("optimizer", "adam"); !h.sets("steps") { // the file has no provenance
 		h.set("epochs", 10)
+	}
+}
+
+// adoptBatch copies global_batch and lanes.
+func (h *heir) adoptBatch(from *job.Spec) {
+	batch := h.old.Job
+	if from != nil && from.Has("global_batch") {
+		batch = from
+	}
+	if h.copy(batch, "global_batch"); h.Has("global_batch") {
+		h.set("lanes", min(batch.Lanes, h.GlobalBatch))
+	} else {
+		h.set("lanes", batch.Lanes)
 	}
 }
 

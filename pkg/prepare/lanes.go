@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -53,7 +54,7 @@ func (d *draft) setSize(s sizing, records int, epochs float64) size {
 	if d.Epochs > 0 {
 		epochs = float64(d.Epochs)
 	}
-	if slices.ContainsFunc(d.Net.Model, func(n nn.Node) bool { return n.Kind == "batch_norm" && n.Fields["lr_factor"] != 0.0 }) {
+	if trainsBatchNorm(d.Spec) {
 		s.maxBatch = s.batch // a single worker would need memory for all of it
 	}
 	batch := max(min(roundBatch(int(epochs*float64(records))/s.enoughSteps), s.maxBatch), s.batch)
@@ -75,6 +76,11 @@ func (d *draft) setSize(s sizing, records int, epochs float64) size {
 	d.set("global_batch", got.batch)
 	d.set("lanes", min(lanes, got.batch))
 	return got
+}
+
+// trainsBatchNorm reports whether a job's model has a batch_norm that is not frozen.
+func trainsBatchNorm(spec *job.Spec) bool {
+	return slices.ContainsFunc(spec.Net.Model, func(n nn.Node) bool { return n.Kind == "batch_norm" && n.Fields["lr_factor"] != 0.0 })
 }
 
 // laneRecords returns the number of records in a lane of a batch, for a number of training records.
