@@ -22,10 +22,18 @@ func freeMemory() float64 {
 func (p Parts) rowsWithin(free float64, threads int) (int, error) {
 	fixed := p.Plan.PredictMemory(0)
 	perRow := p.Plan.PredictMemory(1) - fixed
-	_, decodes := p.Job.Data.Options.(*dataset.Language) // its memory depends on the prompt
-	if fixed+perRow > free && !decodes {
+	if fixed+perRow > free && !p.decodes() {
 		return 0, fmt.Errorf("%s needs %.4g GB of memory to compute one record, but %.4g GB are free; use a smaller model or a larger machine",
 			p.Name, (fixed+perRow)/1e9, free/1e9)
 	}
 	return int(max(min((free/float64(2*threads)-fixed)/perRow, maxRows), 1)), nil
+}
+
+// decodes reports whether the model runs on a KV cache, so that its memory depends on the prompt.
+func (p Parts) decodes() bool {
+	if p.Job == nil {
+		return false
+	}
+	_, language := p.Job.Data.Options.(*dataset.Language)
+	return language
 }
