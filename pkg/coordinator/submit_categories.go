@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -15,43 +14,54 @@ import (
 // uploaded training table, as far as the job leaves them open; "" if there are none.
 func categoriesOverride(spec *job.Spec, u *pb.Upload) string {
 	at := slices.IndexFunc(u.Files, func(f *pb.UploadFile) bool { return path.Clean(f.Path) == path.Clean(spec.Data.Train.Path) })
-	table, decided := decidedColumns(spec)
-	if at < 0 || table == nil {
+	if at < 0 || !slices.Contains([]string{"csv", "table", "series"}, spec.Data.Format) {
 		return ""
 	}
+	given, _ := spec.Value("data.columns").(map[string]any)
 	var types []string
 	for _, name := range spec.Keys("data.columns") { // their order counts for a pair of texts
-		types = append(types, fmt.Sprintf("%q: %q", name, table.Columns[name]))
+		types = append(types, fmt.Sprintf("%q: %q", name, given[name]))
 	}
-	given := len(types)
+	targets, decided := namesIn(spec.Value("data.target")), decidedColumns(spec)
 	for _, name := range u.Files[at].Categories {
-		readsTexts := len(spec.Pretrained) > 0 && name != table.Target
-		if table.Columns[name] == "" && !readsTexts && !slices.Contains(decided, name) {
+		readsTexts := len(spec.Pretrained) > 0 && !slices.Contains(targets, name)
+		if given[name] == nil && !readsTexts && !slices.Contains(decided, name) {
 			types = append(types, fmt.Sprintf("%q: category", name))
 		}
 	}
-	if len(types) == given {
+	if len(types) == len(given) {
 		return ""
 	}
 	return "data.columns={" + strings.Join(types, ", ") + "}"
 }
 
-// decidedColumns returns the table of a job, or nil, and the columns whose use implies another type.
-func decidedColumns(spec *job.Spec) (table *dataset.CSV, names []string) {
-	switch o := spec.Data.Options.(type) {
-	case *dataset.CSV:
-		table = o
-	case *dataset.Series:
-		table, names = &o.CSV, slices.Concat(o.Time, o.By)
-	default:
-		return nil, nil
+// decidedColumns returns the columns whose use in a job implies another type.
+func decidedColumns(spec *job.Spec) []string {
+	names := []string{spec.Data.Test.Time, spec.Data.Validation.Time}
+	fields := []string{"data.time", "data.by", "data.weight", "data.coerce"}
+	regressions := []string{"mse", "mae", "huber", "quantile"}
+	for i, o := range spec.Net.Outputs {
+		if fields = append(fields, fmt.Sprintf("outputs[%d].mask", i)); slices.Contains(regressions, o.Loss.Kind) {
+			fields = append(fields, fmt.Sprintf("outputs[%d].target", i))
+		}
 	}
-	names = slices.Concat(names, table.Coerce, []string{table.Weight, spec.Data.Test.Time, spec.Data.Validation.Time})
-	for _, o := range table.Outputs {
-		names = append(names, o.Mask)
+	if slices.Contains(regressions, spec.Net.Loss.Kind) {
+		fields = append(fields, "data.target")
 	}
-	if slices.Contains([]string{"mse", "mae", "huber", "quantile"}, spec.Net.Loss.Kind) {
-		names = append(append(names, table.Target), table.Targets...)
+	for _, field := range fields {
+		names = append(names, namesIn(spec.Value(field))...)
 	}
-	return table, names
+	return names
+}
+
+// namesIn returns the names of a field that holds one or a list.
+func namesIn(value any) (names []string) {
+	list, ok := value.([]any)
+	if !ok && value != nil {
+		list = []any{value}
+	}
+	for _, name := range list {
+		names = append(names, fmt.Sprint(name))
+	}
+	return names
 }
