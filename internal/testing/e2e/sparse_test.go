@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/audittest"
+	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
 // writeRecommender writes a job with 3,000 ratings, and returns the path of its file.
@@ -47,35 +49,39 @@ workers: {verify: 0.5}
 }
 
 // TestResumeFromDefaultCheckpointOfLargeModel kills all processes of a job whose model is so large,
-// and whose epochs so short, that it saves only every tenth epoch.
+// and whose epochs so short, that it saves by time.
 func TestResumeFromDefaultCheckpointOfLargeModel(t *testing.T) {
 	needsE2E(t)
-	const stepsPerEpoch, interval = 47, 10
 	file := writeRecommender(t, `name: recommender
 data: {format: csv, train: ratings.csv, target: rating, columns: {user: id, item: id}}
 model: [{embedding: {dim: 256, tokens: 20000}}, flatten, {dense: 1}]
 loss: mse
 optimizer: {adam: {lr: 0.01, lazy: true}}
-epochs: 45
+epochs: 1000000
 global_batch: 64
 lanes: 2
 `)
 	c := newCluster(t, 1, 1)
-	id, audit := c.submit(file), c.auditFile("w1")
-	c.until("an epoch after the first checkpoint", func() bool {
-		saved, err := filepath.Glob(filepath.Join(c.dir, "w1", "checkpoints", "*", "*.safetensors"))
-		return err == nil && len(saved) > 0 && audittest.Committed(t, audit) > (interval+1)*stepsPerEpoch
-	})
+	c.submit(file)
+	audit, home := c.auditFile("w1"), filepath.Join(c.dir, "w1", "checkpoints")
+	newest := func() (saved []checkpoint.Entry) {
+		if jobs, _ := checkpoint.Jobs(home); len(jobs) > 0 {
+			saved, _ = checkpoint.List(home, jobs[0])
+		}
+		return saved
+	}
+	c.until("a checkpoint", func() bool { return len(newest()) > 0 })
 	c.kill("w1")
 	c.kill("c1")
+	want := newest()[0].Cursor
 	noError(t, os.Truncate(audit, 0))
 	c.startCoordinator(1)
 	c.startWorker("w1")
-	got := c.finish(id).GetWeightsSha256()
-	if done := 45*stepsPerEpoch - audittest.Committed(t, audit); done == 0 || done%(interval*stepsPerEpoch) != 0 {
-		t.Errorf("the job continued at step %d, want a positive multiple of %d", done, interval*stepsPerEpoch)
-	}
-	if want := trainFile(t, file, nil).WeightsSHA256; got != want {
-		t.Errorf("weights %s after the kill, but %s without", got, want)
+	c.until("a step", func() bool { return audittest.Committed(t, audit) > 0 })
+	c.kill("w1")
+	lines := audittest.Read(t, audit)
+	first := lines[slices.IndexFunc(lines, func(l audittest.Line) bool { return l.Committed != nil })].Committed
+	if 47*first.Epoch+first.Step != 47*want.Epoch+want.Step { // steps per epoch
+		t.Errorf("the job continued at epoch %d step %d, want %s", first.Epoch, first.Step, want)
 	}
 }
