@@ -24,6 +24,8 @@ const (
 	// A worker that is ready waits for the other invited ones for as long as it took to get ready,
 	// within these bounds.
 	minGather, maxGather = 2 * time.Second, time.Minute
+	// smallState is the size of a state, in bytes, whose copy is not worth any waiting.
+	smallState = 4 << 20
 	// longStep is the time of a step from which a job does not wait in its ring for a worker that finishes one.
 	longStep = 5 * time.Second
 )
@@ -143,13 +145,26 @@ func (p *planner) join(j *Job) {
 		return
 	}
 	members, guests := p.membersAndGuests(j)
-	if slices.ContainsFunc(members, func(w Worker) bool { return !w.Connected }) || !p.gathered(j, guests) {
+	if slices.ContainsFunc(members, func(w Worker) bool { return !w.Connected }) || !p.gathered(j, guests) || p.expectsMore(j) {
 		return
 	}
 	joining, _ := split(guests, func(w Worker) bool { return w.Connected && ready(j, w) })
 	if all := p.fit(j, members, joining, j.maxMembers()); len(all) > len(members) && p.worthJoining(j, all) {
 		p.start(j, all, nil, names(all[len(members):])+" joined")
 	}
+}
+
+// expectsMore reports whether further newcomers may follow those that j has invited. Each change costs the job
+// a copy of its state, so it trains on for about that long after the last invitation, and for at most maxGather
+// after the first.
+func (p *planner) expectsMore(j *Job) bool {
+	if j.Cost.StateBytes < smallState || len(j.Members)+len(j.Invited) >= j.maxMembers() {
+		return false
+	}
+	rate, _ := p.link(j)
+	byTime := func(a, b Invitation) int { return a.At.Compare(b.At) }
+	first, last := slices.MinFunc(j.Invited, byTime), slices.MaxFunc(j.Invited, byTime)
+	return p.since(first.At) < maxGather && p.since(last.At).Seconds() < max(8*j.Cost.StateBytes/min(rate, assumedLink), minGather.Seconds())
 }
 
 // worthJoining reports whether the remaining steps of j can gain more on these workers than it takes to copy the
