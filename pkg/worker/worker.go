@@ -134,15 +134,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	reflection.Register(server)
 
 	orders, finish := make(chan session.Order), make(chan struct{})
-	s := &session.Session{
-		Coordinators: c.Coordinators, Dial: others.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Hung: watch.hung.Load,
-		Opened: func(address string, ttl time.Duration) {
-			w.leader.Store(&address)
-			w.ttl.Store(int64(ttl))
-			hub.SetPatience(ttl)
-		},
-		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Finish: finish, Revoke: w.revoke, Log: c.Log,
-	}
+	s := w.newSession(hub, watch, orders, finish)
 	// The session outlives ctx until the agent has left its ring and the last copies are reported.
 	talking, hangUp := context.WithCancel(context.WithoutCancel(ctx))
 	defer hangUp()
@@ -168,6 +160,20 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 		c.Ready(w.address)
 	}
 	return g.Wait()
+}
+
+// newSession returns the session with the coordinators. It ends after the last reports once finish is closed.
+func (w *worker) newSession(hub *allreduce.Hub, watch *watchdog, orders chan<- session.Order, finish <-chan struct{}) *session.Session {
+	c := w.config
+	return &session.Session{
+		Coordinators: c.Coordinators, Dial: w.dial, Timeout: min(c.ConnectTimeout, welcomeTimeout), Hung: watch.hung.Load,
+		Opened: func(address string, ttl time.Duration) {
+			w.leader.Store(&address)
+			w.ttl.Store(int64(ttl))
+			hub.SetPatience(ttl)
+		},
+		Hello: w.hello, Heartbeat: w.heartbeat(), Progress: w.reporter.take, Outbox: w.outbox, Orders: orders, Connected: &w.connected, Finish: finish, Revoke: w.revoke, Log: c.Log,
+	}
 }
 
 // patience returns how long work or a transfer may stand still.
