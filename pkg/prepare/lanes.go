@@ -63,7 +63,7 @@ func (d *draft) setSize(s sizing, records int, epochs float64) size {
 	if d.GlobalBatch > 0 {
 		batch, wanted = d.GlobalBatch, max(d.GlobalBatch/s.laneRecords(d.GlobalBatch, records), min(wanted, 2*minLanes))
 	}
-	lanes := min(wanted, d.laneLimit(s))
+	lanes := max(min(wanted, d.laneLimit(s)), d.Workers.Min)
 	if d.Has("lanes") {
 		lanes = d.Lanes
 	}
@@ -74,8 +74,21 @@ func (d *draft) setSize(s sizing, records int, epochs float64) size {
 		got.rateFactor = min(math.Sqrt(max(float64(got.batch)/float64(s.batch), 1)), maxRateFactor)
 	}
 	d.set("global_batch", got.batch)
-	d.set("lanes", min(lanes, got.batch))
+	d.setLanes(min(lanes, got.batch), got.batch)
 	return got
+}
+
+// setLanes sets the default for lanes, so that it contradicts none of the job's limits for workers.
+func (d *draft) setLanes(lanes, batch int) {
+	if d.Has("lanes") {
+		return
+	}
+	if n := d.Workers.Records; n > 0 {
+		lanes = max(lanes, (batch+n-1)/n)
+	}
+	if d.set("lanes", lanes); d.Has("workers.max") && d.Workers.Max > lanes {
+		d.replace("workers.max", lanes)
+	}
 }
 
 // trainsBatchNorm reports whether a job's model has a batch_norm that is not frozen.

@@ -175,3 +175,14 @@ func TestSizeOfTables(t *testing.T) {
 		}
 	}
 }
+
+// The default for lanes never makes a job's limits for workers an error.
+func TestDefaultLanesSuitTheWorkers(t *testing.T) {
+	root := sizedRoot(t)
+	for _, set := range []string{"global_batch=32 workers.max=32", "global_batch=32 workers.min=32", "workers.records=1", "gradients=int8 workers.max=32"} {
+		s := resolver(t, root, "chats", set)(100, 10)
+		if w := s.Workers; w.Min > s.Lanes || w.Max > s.Lanes || w.Records > 0 && w.Records*s.Lanes < s.GlobalBatch {
+			t.Errorf("%s: %d lanes for %+v", set, s.Lanes, w)
+		}
+	}
+}

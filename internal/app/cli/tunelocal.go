@@ -158,7 +158,7 @@ func (t *tuning) request(ctx context.Context, trial tune.Trial, warn io.Writer) 
 	}
 	workers := t.study.WorkersFor(trial, t.cluster.Workers)
 	limits := []string{"workers.min=1", fmt.Sprintf("workers.max=%d", min(workers, spec.Workers.Max))}
-	if len(spec.Pretrained) > 0 {
+	if len(spec.Pretrained) > 0 || spec.Workers.Min > 1 { // the default for lanes must see the job's own workers.min
 		return &pb.SubmitRequest{JobYaml: spec.Canonical(), FileName: t.file.path, DataRoot: root, Overrides: limits}, nil
 	}
 	return &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.file.path, DataRoot: root, Overrides: slices.Concat(t.file.settings(), trial.Settings, limits)}, nil
