@@ -239,7 +239,7 @@ func TestChangedTrainingDoesNotContinue(t *testing.T) {
 
 func TestSimultaneousTrainings(t *testing.T) {
 	d := newDesk(t)
-	table := []string{"train", "rows.csv", "--target", "y", "--workers", "2", "--set", "checkpoint.every=10"}
+	table := []string{"train", "rows.csv", "--target", "y", "--workers", "1", "--set", "epochs=20", "--set", "checkpoint.every=20"}
 	d.start(table...).interrupted()
 	first := d.start(append(table, "--out", "first")...).saving().signal(syscall.SIGSTOP)
 	d.start(append(table, "--out", "second")...).ends(0, "another process is training the same job", "!continuing")
