@@ -60,7 +60,8 @@ func TestContinuedJobKeepsABetterStart(t *testing.T) {
 	}
 }
 
-// A cluster that has neither the user's files nor the base model continues a model as train does, also through a kill.
+// A cluster that has neither the user's files nor the base model continues a model as train does, also through a kill,
+// and in a search on a named dataset.
 func TestContinuedJobOnACluster(t *testing.T) {
 	needsE2E(t)
 	t.Setenv("LOCKSTEP_DATA_ROOTS", t.TempDir())
@@ -81,5 +82,14 @@ func TestContinuedJobOnACluster(t *testing.T) {
 	c.startWorker("w3")
 	if j := c.finish(words[len(words)-1]); j.GetWeightsSha256() != want.WeightsSHA256 || j.GetHistory()[0].GetStart().GetTestLoss() == 0 {
 		t.Errorf("the cluster gives %s with the start %v, train gives %s", j.GetWeightsSha256(), j.GetHistory()[0].GetStart(), want.WeightsSHA256)
+	}
+	hubtest.Write(t, dir, "search.yaml", "search: {method: grid, halving: false, fields: {model.mode: [frozen, lora]}}\n")
+	for _, args := range [][]string{
+		{"data", "add", "texts", filepath.Join(dir, "texts.csv")},
+		{"tune", filepath.Join(dir, "next.yaml"), "--search", filepath.Join(dir, "search.yaml"), "--set", "epochs=1", "--set", "data.name=texts"},
+	} {
+		if out, err := c.lockstep(args...); err != nil || args[0] == "tune" && !strings.Contains(out, "model.mode=frozen  test loss") {
+			t.Errorf("%v: %v:\n%s", args, err, out)
+		}
 	}
 }
