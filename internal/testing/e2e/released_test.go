@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -148,9 +149,10 @@ func (p *printed) onCluster(t *testing.T) {
 		return id
 	}
 	long := submit("steps=1000000") // runs until it is cancelled
-	c.until("the job runs", func() bool {
+	c.until("the job runs and has a durable checkpoint", func() bool {
 		job, err := c.client.Job(c.context(), long)
-		return err == nil && job.GetState() == pb.JobState_JOB_STATE_RUNNING && len(job.GetMembers()) > 0
+		return err == nil && job.GetState() == pb.JobState_JOB_STATE_RUNNING && len(job.GetMembers()) > 0 &&
+			slices.ContainsFunc(job.GetCheckpoints(), (*pb.Checkpoint).GetStored)
 	})
 	c.until("the worker reports its throughput", func() bool {
 		return strings.Contains(lockstep(t, "workers", "--json", at[0], at[1]), "step_seconds")
@@ -161,6 +163,7 @@ func (p *printed) onCluster(t *testing.T) {
 	p.run(t, "cancel", append(at, long)...)
 	p.run(t, "resume", append(at, long)...)
 	p.run(t, "cancel", append(at, long)...)
+	p.run(t, "watch", append(at, long)...)
 	short := submit("steps=null", "epochs=2", "data.train.take=128", "data.test.take=64", "early_stop={patience: 1}")
 	p.run(t, "watch", append(at, short)...)
 	p.run(t, "jobs", append(at, short)...)
