@@ -80,18 +80,20 @@ func Duration(ctx context.Context, j *prepare.Job, workers int) (*Report, error)
 // extraSeconds returns what a job takes besides its steps and evaluations.
 func extraSeconds(j *prepare.Job, c cost.Job, e Estimate) float64 {
 	const (
-		startSeconds = 0.3
+		// An epoch ends with a report to the coordinator, and often with a checkpoint.
+		startSeconds, epochSeconds = 0.3, 0.008
 		// Bytes per second of reading and hashing the weights and delivering the model, and of the last checkpoint.
-		modelRate, stateRate = 80e6, 250e6
+		modelRate, stateRate = 50e6, 250e6
 		// Steps are repeated while the exponents settle, and then now and then.
-		firstRepeats, repeatFraction = 2, 0.02
+		firstRepeats, repeatFraction = 4, 0.02
 	)
-	steps := firstRepeats + float64(float64(c.Steps)*(repeatFraction+j.Spec.Workers.Verify))
+	steps := float64(min(firstRepeats, (c.Steps+1)/2)) + float64(float64(c.Steps)*(repeatFraction+j.Spec.Workers.Verify))
 	if e.Workers > 1 && j.Spec.Workers.Verify > 0 {
 		steps += 2 // the first and the last step are verified
 	}
-	weights := 4 * float64(j.Plan.Parameters())
-	seconds := startSeconds + float64(steps*e.StepSeconds) + weights/modelRate + c.StateBytes/stateRate
+	_, epochs := j.Length()
+	weights := max(j.Plan.Memory(0, 0)-c.StateBytes, 0) // the gradient stands for the trained ones; frozen ones may have 16 bits
+	seconds := startSeconds + float64(float64(epochs)*epochSeconds) + float64(steps*e.StepSeconds) + weights/modelRate + c.StateBytes/stateRate
 	if e.LinkGbit > 0 {
 		seconds += 8 * (weights + c.StateBytes) / (1e9 * e.LinkGbit)
 	}

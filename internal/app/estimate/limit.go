@@ -14,7 +14,7 @@ import (
 const tolerable = 1.3
 
 // maxInt8Lanes is the largest number of lanes for which gradients of 8 bits are advised.
-const maxInt8Lanes = 32
+const maxInt8Lanes = 8
 
 // limit returns the setting that costs a job the most time on a number of machines, and what to do about it.
 // workers are those of the machines that the job may use. Both results are empty if it uses the machines well.
@@ -64,6 +64,8 @@ func overheadLimit(spec *job.Spec, c cost.Job, workers []cost.Worker, link cost.
 		return "mode", size + ", and every worker updates all parameters; mode: lora trains far fewer"
 	case s.Update >= s.Wait:
 		return "global_batch", "every worker repeats the update of all parameters; raise global_batch"
+	case spec.Net.Loss.Kind == "contrastive": // which cannot take local steps
+		return "global_batch", size + "; a larger global_batch needs fewer of them"
 	case c.LocalSteps > 0:
 		return "local_steps", size + "; raise local_steps"
 	}

@@ -20,8 +20,8 @@ func near(got, want float64) bool { return math.Abs(got-want) <= 0.01*want }
 
 func TestStep(t *testing.T) {
 	base := Job{Lanes: 8, Steps: 10, Forward: 8e9, Backward: 16e9, Update: 1e9, Bytes: 500e6}
-	local := base
-	local.LocalSteps = 10
+	local, normalized := base, base
+	local.LocalSteps, normalized.Exchanges = 10, 100
 	gbit := Link{BitsPerSecond: 1e9}
 	for _, c := range []struct {
 		name    string
@@ -36,6 +36,7 @@ func TestStep(t *testing.T) {
 		{"more workers than lanes", base, alike(20), gbit, Step{3, 5, 1}},
 		{"one of seven workers has two lanes", base, alike(7), gbit, Step{6, 2.857, 1}},
 		{"a faster worker takes more lanes", base, []Worker{{Speed: 3e9}, {Speed: 1e9}}, gbit, Step{6, 0.00845, 1}},
+		{"batch_norm leaves most of 4 s on the link exposed", normalized, alike(2), gbit, Step{12, 2.406, 1}},
 		{"local steps", local, alike(8), gbit, Step{3, 0.7, 0.1}},
 		{"threads", base, []Worker{{Speed: 1e9, Threads: 8}}, gbit, Step{3.42, 0, 0.1425}},
 		{"unknown job", Job{}, alike(2), gbit, Step{}},

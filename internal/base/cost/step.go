@@ -44,6 +44,8 @@ const (
 	messageSeconds = 30e-6
 	// bucketBytes is the size of the last bucket, whose all-reduce cannot overlap with the backward pass.
 	bucketBytes = 1 << 20
+	// hiddenWithExchanges is the fraction of the all-reduce that overlaps in a network with batch_norm: see docs/scaling.md.
+	hiddenWithExchanges = 0.4
 	// maxHalvingBytes is the size of the longest vector that is reduced by recursive halving.
 	maxHalvingBytes = 2 << 20
 )
@@ -125,6 +127,9 @@ func makespan(lanes int, perLane []float64) float64 {
 func (j Job) wait(n int, link Link, backward float64) float64 {
 	whole := link.allReduce(n, j.Bytes)
 	if j.LocalSteps == 0 && link.BitsPerSecond > 0 { // on one machine, the cores that compute also run the ring
+		if j.Exchanges > 2 { // batch_norm waits for the buckets before it, and only postponed work fills that time
+			backward = min(float64(backward/2), float64(hiddenWithExchanges*whole))
+		}
 		whole = max(whole-backward, link.allReduce(n, min(j.Bytes, bucketBytes)))
 	}
 	return whole + float64(float64(j.Exchanges)*link.allReduce(n, 0))
