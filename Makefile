@@ -124,6 +124,14 @@ bench-photos: ## measure time and memory of training on 50,000 small and 5,000 l
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/photos --lockstep dist/lockstep
 
+.PHONY: bench-duration plots
+bench-duration: ## compare the training time that validate predicts with real jobs; needs huggingface.co and an idle machine
+	go build -o dist/lockstep ./cmd/lockstep
+	go run ./bench/duration -lockstep dist/lockstep $(MACHINE) -out bench/results/duration.md
+
+plots: ## draw the estimated scaling plots of docs/scaling.md
+	go run ./bench/plots
+
 .PHONY: test-slurm
 test-slurm: ## train on Slurm, through two requeues and a failed node (root; Debian: slurm-wlm, munge)
 	.ci/slurm
@@ -149,7 +157,7 @@ bench-large: ## compare networks of real size with PyTorch (PYTHON has torch, to
 	for b in train generate scale; do go run ./bench/large $$b $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-$$b.md || exit 1; done
 	go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-similar.md similar
 	go run ./bench/large cores $(MACHINE) -out bench/results/large-cores.md
-bench-large: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+bench-large bench-duration: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
 
 bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
 	@bench/gloo.sh

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Compares predictions with real workers on this machine, writes a table to bench/results/, and draws
-# the plots of docs/scaling.md. Takes about five minutes. Arguments are passed on: -runs 3.
+# Compares predictions with real workers on this machine, and writes a table to bench/results/.
+# Takes some minutes. Arguments are passed on: -runs 3.
 set -eu
 cd "$(dirname "$0")/.."
 

@@ -1,6 +1,5 @@
-// Command scaling compares predictions with real workers, and draws when which setting pays. It
-// writes a table and the plots of docs/scaling.md. bench/scaling.sh runs it,
-// which takes about five minutes on an idle machine.
+// Command scaling compares predictions with real workers, and threads with workers. It writes a table.
+// bench/scaling.sh runs it, which takes some minutes on an idle machine.
 package main
 
 import (
@@ -23,15 +22,12 @@ func main() {
 		t := &tool{}
 		f.StringVar(&t.program, "lockstep", "", "the lockstep binary")
 		f.IntVar(&t.runs, "runs", 5, "runs to take the median of")
-		plots := f.String("pictures", "docs/images", "folder of the plots")
 		return func(ctx context.Context, out io.Writer) error {
 			t.out = out
-			for _, section := range []func(context.Context) error{t.check, t.oneMachine} {
-				if err := section(ctx); err != nil {
-					return err
-				}
+			if err := t.check(ctx); err != nil {
+				return err
 			}
-			return t.draw(ctx, *plots)
+			return t.oneMachine(ctx)
 		}
 	})
 }

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"html"
-	"io"
 	"math"
 	"slices"
 	"strings"
 )
 
-// chart is a plot of lines over numbers of workers. Both axes are logarithmic.
+// chart is a plot of lines over numbers of machines. Both axes are logarithmic.
 type chart struct {
 	title, x, y string
 	lines       []line
@@ -28,15 +27,15 @@ type point struct{ x, y float64 }
 // Sizes in pixels.
 const (
 	width, height = 760, 430
-	left, right   = 62, 170
+	left, right   = 62, 200
 	top, bottom   = 46, 50
 )
 
 // colours can be told apart by everybody, on white.
 var colours = []string{"#0072b2", "#d55e00", "#009e73", "#cc79a7", "#56b4e9"}
 
-// write writes the chart as SVG.
-func (c chart) write(w io.Writer) error {
+// svg returns the chart as SVG.
+func (c chart) svg() string {
 	lo, hi := c.lines[0].points[0], c.lines[0].points[0]
 	for _, l := range c.lines {
 		for _, p := range l.points {
@@ -92,8 +91,7 @@ func (c chart) write(w io.Writer) error {
 		text(x+6, ends[i]+4, "start", colour, l.name)
 	}
 	b.WriteString("</svg>\n")
-	_, err := io.WriteString(w, b.String())
-	return err
+	return b.String()
 }
 
 // ends returns the heights of the names, which keep a distance from each other.

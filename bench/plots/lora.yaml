@@ -1,0 +1,3 @@
+name: lora
+data: chats.jsonl
+model: {pretrained: llama, mode: lora}
