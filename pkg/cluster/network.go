@@ -53,11 +53,14 @@ func (p *planner) avoid(j *Job) (trying bool) {
 	if len(members) < 2 || len(members) > maxTrialRing || !p.rested(j, rebalanceAfter) {
 		return false
 	}
+	waiting, steps := trained(members)
+	if speedUp(waiting, 0, 1) < min(minTrialSpeedup, minRebalanceSpeedup) {
+		return false // even perfect links would gain too little, so save the search for an order
+	}
 	now := linksOf(members)
 	if now == nil {
 		return false
 	}
-	waiting, steps := trained(members)
 	if waiting/steps < now.longest(now.ranks())*minProbeTime.Seconds()/slowLink {
 		return false // steps wait for less time than a probe takes: the links are not to blame
 	}
