@@ -80,7 +80,7 @@ type Config struct {
 
 	// Listener, if not nil, is used instead of listening on Listen.
 	Listener net.Listener
-	// Faults makes the disk misbehave and limits the memory, for tests.
+	// Faults makes the disk misbehave, and sets memory and speed, for tests.
 	Faults machine.Faults
 	// Log receives structured logs; nil means none.
 	Log *zap.Logger

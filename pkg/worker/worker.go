@@ -84,7 +84,9 @@ func Run(ctx context.Context, c Config) (err error) {
 	}
 	defer w.engine.Close()
 	w.memory.engine, w.config.ISA, w.config.Threads = w.engine, w.engine.ISA(), w.engine.Threads()
-	w.speed = cost.MeasureSpeed(w.config.Threads, func(c, a, b []float32, m, n int) { w.engine.Gemm(c, a, b, tensor.Gemm{M: m, N: n, K: n}) })
+	if w.speed = c.Faults.Speed; w.speed == 0 {
+		w.speed = cost.MeasureSpeed(w.config.Threads, func(c, a, b []float32, m, n int) { w.engine.Gemm(c, a, b, tensor.Gemm{M: m, N: n, K: n}) })
+	}
 	audit, err := openAudit(c.Audit)
 	if err != nil {
 		return err

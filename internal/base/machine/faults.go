@@ -15,6 +15,8 @@ type Faults struct {
 	Full func() bool
 	// Memory returns the bytes that a worker may use, or 0 for those of the real machine.
 	Memory func() int64
+	// Speed is the operations per second that a worker reports instead of measuring them, unless it is 0.
+	Speed float64
 }
 
 // Now returns the time of day.

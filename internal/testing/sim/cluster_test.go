@@ -166,7 +166,7 @@ func (c *cluster) workerOn(m *machine, p *process) func(context.Context) error {
 	conf := worker.Config{
 		ID: m.id, Listen: m.address, Listener: p.port.Listen(m.address), DataDir: filepath.Join(m.disk, "data"), Threads: 1,
 		Audit: filepath.Join(m.disk, "audit"), Secure: secure.Config{Insecure: true, Dialer: p.port}, Log: c.log.Named(m.id), Kinds: kinds(m, p),
-		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }},
+		Faults: machines.Faults{Full: m.full.Load, Disk: m.writeTime, Memory: func() int64 { return m.memory }, Speed: m.speed},
 	}
 	for _, other := range c.machines {
 		if !other.worker && !other.out {

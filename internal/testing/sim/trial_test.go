@@ -53,7 +53,7 @@ func (j longJob) run(t *testing.T, s site, play func(*trial)) {
 	var want string
 	calm := j.request(t, folder(t))
 	calm.Overrides = append(slices.Clone(j.settings), "workers.min=1")
-	observe(t, site{workers: 1, equip: func(m *machine) { m.speed = math.Inf(1) }}, calm, time.Second, func(r *trial) { want = r.succeeds(time.Minute) })
+	observe(t, site{workers: 1, equip: func(m *machine) { m.speed *= 1e6 }}, calm, time.Second, func(r *trial) { want = r.succeeds(time.Minute) })
 	observe(t, s, j.request(t, folder(t)), max(j.lane/20, 250*time.Millisecond), func(r *trial) {
 		play(r)
 		if got := r.job.GetWeightsSha256(); got != want {
