@@ -28,7 +28,7 @@ func TestLimit(t *testing.T) {
 		{"global_batch", 8, func(s *job.Spec, c *cost.Job) { c.Lanes, s.Workers.Max, s.GlobalBatch = 8, 8, 8 }},
 		{"global_batch", 32, func(_ *job.Spec, c *cost.Job) { c.Update = 2e12 }},
 		{"global_batch", 32, func(_ *job.Spec, c *cost.Job) { c.Exchanges = 500 }},
-		{"lanes", 16, func(_ *job.Spec, c *cost.Job) { c.LongestLane = 3 }},
+		{"lanes", 12, func(_ *job.Spec, c *cost.Job) { c.LongestLane = 3 }},
 		{"gradients", 32, func(_ *job.Spec, c *cost.Job) { c.Bytes = 150e6 }},
 		{"global_batch", 1, func(s *job.Spec, c *cost.Job) { c.Bytes, s.Net.Loss.Kind = 20e9, "contrastive" }},
 		{"local_steps", 32, func(s *job.Spec, c *cost.Job) { c.Bytes, s.Net.GradientBits = 200e6, 8 }},
