@@ -2,12 +2,12 @@ package worker
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"time"
 
@@ -21,40 +21,55 @@ import (
 
 // fetch implements world.
 func (p *peers) fetch(ctx context.Context, address string, want *pb.FetchStateRequest, whole bool, through func(io.Reader) io.Reader, use func(io.Reader) error) error {
-	receive := func(use func(io.Reader) error) error {
-		return p.receive(ctx, address, want, func(r io.Reader) error { return use(through(r)) })
-	}
-	if whole {
-		return p.disk.spool(receive, use)
-	}
-	return receive(use)
+	return p.receive(ctx, address, want, func(from io.Reader) error {
+		if whole {
+			return p.disk.spool(through(from), use)
+		}
+		return use(through(from))
+	})
 }
 
-// spool writes the checkpoint that receive provides to a file, verifies it, and then calls use with that file.
-// If the disk fails, it passes use to receive instead.
-func (d *disk) spool(receive func(use func(io.Reader) error) error, use func(io.Reader) error) error {
+// spool writes a checkpoint to a file, verifies it, and then calls use with that file. If the disk fails, use
+// gets the checkpoint unverified. It is read only once, because a rank that passes it on cannot send it again.
+func (d *disk) spool(from io.Reader, use func(io.Reader) error) error {
 	file, err := os.Create(d.incoming())
 	if err != nil {
-		return receive(use)
+		return use(from)
 	}
 	defer os.Remove(file.Name())
 	defer file.Close() // nothing in it has to last
-	err = receive(func(from io.Reader) error {
-		_, err := checkpoint.Verify(bufio.NewReaderSize(io.TeeReader(from, file), chunkBytes))
-		return err
-	})
-	if failed, ok := errors.AsType[*fs.PathError](err); ok {
-		d.log.Warn("could not write an incoming state to the disk; fetching it straight into memory", zap.Error(failed))
-		_ = file.Truncate(0) // others may need the room
-		return receive(use)
-	}
-	if err == nil {
-		_, err = file.Seek(0, io.SeekStart)
-	}
-	if err != nil {
+	return d.spoolTo(file, from, use)
+}
+
+func (d *disk) spoolTo(file io.ReadWriteSeeker, from io.Reader, use func(io.Reader) error) error {
+	out := &spoolWriter{file: file}
+	_, err := checkpoint.Verify(bufio.NewReaderSize(io.TeeReader(from, out), chunkBytes))
+	content := io.Reader(file)
+	if out.err != nil {
+		d.log.Warn("could not write an incoming state to the disk; fetching it straight into memory", zap.Error(out.err))
+		content = io.MultiReader(file, &out.unwritten, from)
+	} else if err != nil {
 		return err
 	}
-	return use(bufio.NewReader(file))
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	return use(bufio.NewReader(content))
+}
+
+// spoolWriter keeps the bytes that its file does not take.
+type spoolWriter struct {
+	file      io.Writer
+	err       error // of the first write that failed
+	unwritten bytes.Buffer
+}
+
+func (w *spoolWriter) Write(p []byte) (n int, _ error) {
+	if w.err == nil {
+		n, w.err = w.file.Write(p)
+	}
+	w.unwritten.Write(p[n:])
+	return n, w.err
 }
 
 // receive calls use with the state of another worker while it arrives.

@@ -48,12 +48,8 @@ func (g *generation) relay(ctx context.Context, at position) (through func(io.Re
 
 func (r *relay) end() { r.in.CloseWithError(errRelayEnded) }
 
-// through returns a reader whose bytes are passed on. If the transfer starts again, the relay ends.
+// through returns a reader whose bytes are passed on.
 func (r *relay) through(from io.Reader) io.Reader {
-	if r.from != nil {
-		r.end()
-		return from
-	}
 	r.from = from
 	return r
 }
