@@ -168,6 +168,9 @@ func (a *agent) attempt(hardStop, softStop context.Context, j *assigned, want *p
 	if wrong, ok := errors.AsType[*mismatchError](err); ok {
 		j.mismatch = wrong // the generation has reported it
 	} else if softStop.Err() == nil {
+		if want.Invited { // the report may arrive after the invitation has ended, and must not fail the job then
+			err = &localError{err: err}
+		}
 		j.reload = errors.As(err, new(*localError))
 		a.report(j, err)
 	}
@@ -291,6 +294,9 @@ func (a *agent) throttle(job string) {
 
 // unload closes the job's data and its saver, but keeps its state in memory.
 func (a *agent) unload(j *assigned) {
+	if j.replica != nil { // a checkpoint may still be syncing
+		defer a.reporter.work.allow(blobstore.ReadTime(j.replica.bytes))()
+	}
 	if j.saver != nil {
 		j.saver.close()
 	}

@@ -64,8 +64,11 @@ func (j *assigned) endedBy(o session.Order) bool {
 	return o.Release.GetJobId() == j.id && o.Release.Generation >= j.generation
 }
 
-// obey carries out one order.
+// obey carries out one order. The watchdog watches that too: a worker that is stuck in an order would
+// never join its next ring, whose members wait without a deadline.
 func (a *agent) obey(ctx context.Context, o session.Order) {
+	a.reporter.work.resume()
+	defer a.reporter.work.pause()
 	switch {
 	case o.Assignment != nil:
 		a.assign(ctx, o.Assignment)

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -71,5 +72,29 @@ func TestOrderlyChangeRepeatsNothing(t *testing.T) {
 	}
 	if got := gradients(45*time.Second, 45*time.Second, false); got <= calm {
 		t.Errorf("an order that is not orderly repeats nothing: %d units of work, %d without it", got, calm)
+	}
+}
+
+func TestErrorOfInvitedWorkerIsItsOwn(t *testing.T) {
+	obey(t, func(w *simProcess) {
+		invitation := pair(simID, 4)
+		invitation.Assignment.Invited = true
+		w.panicAt.Store("prepare")
+		w.orders <- invitation
+		time.Sleep(time.Minute)
+		if failed := said(w, (*pb.ConnectRequest).GetJobFailed); !failed.GetWorkerOnly() {
+			t.Errorf("reported %v", failed)
+		}
+	})
+}
+
+// A worker that hangs in an order, as on a dead disk, has work for the watchdog to find.
+func TestStuckOrderIsWatched(t *testing.T) {
+	a := &agent{reporter: &reporter{}}
+	var during int32
+	a.remove = func(string) { during = a.reporter.work.busy.Load() }
+	a.obey(t.Context(), session.Order{Release: &pb.Release{JobId: simID, Deleted: true}})
+	if after := a.reporter.work.busy.Load(); during <= 0 || after != 0 {
+		t.Errorf("busy is %d during the order, and %d after it", during, after)
 	}
 }

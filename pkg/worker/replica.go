@@ -20,7 +20,7 @@ type replica struct {
 	width   int   // the number of lanes that it has room for
 	learner learner
 	bytes   int64 // of its tensors in a checkpoint, roughly
-	// progress, if not nil, is called while the state is hashed or written.
+	// progress, if not nil, is called while the state is hashed, written or read.
 	progress func()
 	// held is false until the replica has a state: started, copied or restored.
 	held bool

@@ -28,7 +28,7 @@ func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) er
 	if r := j.replica; r != nil && !r.held && r.spent {
 		a.discard(j)
 	}
-	defer a.reporter.work.allow(readyTimeout)() // reading weights and checkpoints shows no progress
+	defer a.reporter.work.allow(readyTimeout)() // reading weights shows no progress
 	r := cmp.Or(j.replica, &replica{progress: a.reporter.work.advance})
 	if !slices.Equal(r.lanes, lanes) || r.width != len(widest) {
 		l, err := j.task.newLearner(widest, r.learner)

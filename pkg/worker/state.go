@@ -60,7 +60,7 @@ func clone(s *checkpoint.State) *checkpoint.State {
 // of another job changes nothing. Otherwise the replica holds no state from then on, until restore succeeds.
 func (r *replica) decoder(t *task) checkpoint.Decoder {
 	return func(from io.Reader) (*checkpoint.State, error) {
-		return checkpoint.DecodeInto(from, func(head *checkpoint.State) ([]checkpoint.Tensor, error) {
+		return checkpoint.DecodeInto(progressReader{from, r.progress}, func(head *checkpoint.State) ([]checkpoint.Tensor, error) {
 			if _, err := recordOf(t, head); err != nil {
 				return nil, err
 			}
@@ -68,6 +68,19 @@ func (r *replica) decoder(t *task) checkpoint.Decoder {
 			return tensorsOf(r.learner.RestoreBuffers()), nil
 		})
 	}
+}
+
+// progressReader reports each read, and keeps reads short enough for that to be frequent.
+type progressReader struct {
+	from     io.Reader
+	progress func() // may be nil
+}
+
+func (r progressReader) Read(p []byte) (int, error) {
+	if r.progress != nil {
+		r.progress()
+	}
+	return r.from.Read(p[:min(len(p), chunkBytes)])
 }
 
 // recordOf returns the record of a state of the task.
