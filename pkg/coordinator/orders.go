@@ -42,6 +42,7 @@ func (l *leader) sendOrders() {
 		if want.incarnation != s.hello.Incarnation {
 			want = place{} // it restarted, so the scheduler must decide first
 		}
+		s.interruptLocked(want, byKey)
 		s.orderLocked(want, byKey)
 		s.deleteLocked(byKey, deleted)
 	}
@@ -86,6 +87,20 @@ func (s *session) deleteLocked(jobs map[string]*cluster.Job, deleted []string) {
 		s.sendLocked(&pb.ConnectResponse{Message: &pb.ConnectResponse_Release{Release: &pb.Release{
 			JobId: key, Generation: math.MaxUint64, Reason: "the job was deleted", Deleted: true,
 		}}})
+	}
+}
+
+// interruptLocked releases the worker again, and at once, from jobs whose last step it may still compute, if
+// that step is lost. If the other members hang, nothing else would end it.
+func (s *session) interruptLocked(want place, jobs map[string]*cluster.Job) {
+	for _, key := range slices.Sorted(maps.Keys(s.finishing)) {
+		switch j := jobs[key]; {
+		case j != nil && j == want.job:
+			delete(s.finishing, key)
+		case (j == nil || j.Phase != cluster.Running || !j.Orderly) && len(s.out) <= queueLength/2:
+			delete(s.finishing, key)
+			s.releaseLocked(key, j)
+		}
 	}
 }
 
@@ -153,6 +168,9 @@ func (s *session) releaseLocked(key string, j *cluster.Job) {
 		if at, ok := s.saved[key]; ok {
 			s.held[key] = at
 		}
+	}
+	if release.Orderly && s.invited != key {
+		s.finishing[key] = true
 	}
 	if s.invited == key {
 		s.invited = ""

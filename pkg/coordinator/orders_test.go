@@ -53,6 +53,11 @@ func testNewcomerJoinsWhenReady(t *testing.T) {
 	if r := w2.release(); !r.Orderly {
 		t.Errorf("the worker that is given away got %v", r)
 	}
+	w2.assignment()
+	w1.cancel() // so the step that w2 may still compute is lost
+	if r := w2.release(); r.JobId != id || r.Orderly {
+		t.Errorf("after the loss of the other member it got %v", r)
+	}
 }
 
 // Invited workers are released after an error, and if their invitation was withdrawn while they were away.

@@ -58,6 +58,8 @@ type session struct {
 	// assigned maps each job that the worker may be working on to the last generation
 	// that was assigned to it, or 0 if the worker already had the job when it connected.
 	assigned map[string]uint64
+	// finishing has the jobs whose release allowed the worker to finish its step.
+	finishing map[string]bool
 }
 
 // enter opens a session for a worker, in place of any older one. It refuses workers of
@@ -74,6 +76,7 @@ func (l *leader) enter(ctx context.Context, hello *pb.Hello) (*session, error) {
 		hello: hello, out: make(chan *pb.ConnectResponse, queueLength),
 		connected: true, seen: time.Now(),
 		held: map[string]cluster.Cursor{}, saved: map[string]cluster.Cursor{}, joined: map[string]uint64{}, assigned: map[string]uint64{},
+		finishing: map[string]bool{},
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	for _, h := range hello.Held {
