@@ -125,6 +125,9 @@ func (s *Session) Run(ctx context.Context) error {
 			pause = backoffMin
 			clear(logged)
 			s.Log.Warn("session ended", zap.String("coordinator", address), zap.Error(err))
+			if hinted && s.Coordinators[(i+1)%len(s.Coordinators)] == address {
+				i++ // if its machine is gone, a new leader may not wait for as long as another attempt takes
+			}
 		case leader == "" && logged[address] != withoutDigits(err):
 			logged[address] = withoutDigits(err)
 			s.Log.Warn("no session; will keep trying", zap.String("coordinator", address), zap.Error(err))
