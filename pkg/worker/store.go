@@ -49,7 +49,7 @@ func connectTimeout() grpc.DialOption {
 // atCoordinators calls do with one coordinator after the other, until it returns nil.
 func (w *worker) atCoordinators(do func(blobstore.Source) error) error {
 	options := append([]grpc.DialOption{
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: welcomeTimeout}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: max(welcomeTimeout, time.Duration(w.ttl.Load()))}),
 		connectTimeout(),
 	}, w.dial...)
 	var first error
