@@ -48,15 +48,18 @@ func (r Reader) Decode(file string, text []byte, overrides []string) (*Spec, err
 	}
 	root.remove("search") // what lockstep tune reads
 	r.openModel(root)
-	openModelFile(root, ps)
+	modelFile := openModelFile(root, ps)
 	openData(root)
 	for _, set := range overrides {
 		if strings.HasPrefix(set, "model[") { // as Spec.Models names its fields
 			listModel(root)
 		}
+		if strings.HasPrefix(set, "model=") {
+			dropModelFile(root, modelFile)
+		}
 		override(root, set, ps)
 		r.openModel(root)
-		openModelFile(root, ps)
+		modelFile = cmp.Or(openModelFile(root, ps), modelFile)
 		openData(root)
 	}
 	listModel(root)

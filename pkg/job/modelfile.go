@@ -27,8 +27,8 @@ func scalarOf(n *node) any {
 }
 
 // openModelFile rewrites "model: FILE.safetensors", so that the file is named in start.weights, where
-// uploads, downloads and checksums look for it. openModel must have run.
-func openModelFile(root *node, ps *problems) {
+// uploads, downloads and checksums look for it. It returns the file, or "". openModel must have run.
+func openModelFile(root *node, ps *problems) string {
 	name := root.field("model").field(kindPretrained)
 	if model := root.field("model"); model != nil && len(model.items) == 1 {
 		name = model.items[0].field(kindPretrained)
@@ -38,13 +38,23 @@ func openModelFile(root *node, ps *problems) {
 	}
 	file, _ := scalarOf(name).(string)
 	if !strings.HasSuffix(file, ".safetensors") {
-		return
+		return ""
 	}
 	if given := root.field("start").field("weights"); given != nil && given.value != file && name.at.set == "" {
 		ps.add(given.at, "start.weights: the job already starts from %s, which model names; remove one of them", file)
 	}
 	assign(root, []seg{{"start", -1}, {"weights", -1}}, name.at, &node{value: file, at: name.at}, ps)
 	name.value = startModel
+	return file
+}
+
+// dropModelFile removes the start weights that openModelFile has named, for a job that gets another model.
+func dropModelFile(root *node, file string) {
+	if start := root.field("start"); file != "" && scalarOf(start.field("weights")) == file {
+		if start.remove("weights"); len(start.entries) == 0 {
+			root.remove("start")
+		}
+	}
 }
 
 // onlyFiles replaces the data section in the fields of a job by one that has only its files.
