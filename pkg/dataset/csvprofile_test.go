@@ -61,6 +61,8 @@ func TestInferredTypes(t *testing.T) {
 		{"markers", except(4, "?", formatted("%d", random)), "number 50 0"},
 		{"strays", except(10, "refused", formatted("%d", random)), "number 20 20"},
 		{"children", oneOf("0", "1", "2", "3+"), "category 0 0"},
+		{"term", oneOf("30 days", "60 days", "90 days"), "category 0 0"},
+		{"wait", except(50, "1 day", formatted("%d days", random)), "number 0 0"},
 		{"garage", oneOf("None", "Attached"), "category 0 0"},
 		{"flag", except(2, "", oneOf("x")), "category 100 0"},
 		{"area", formatted("%03d", few), "category 0 0"},

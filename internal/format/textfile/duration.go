@@ -7,11 +7,12 @@ import (
 )
 
 // pandasDuration matches a timedelta as pandas writes it: "3 days", "0 days 00:51:02.5", "-1 days +23:59:59".
-var pandasDuration = regexp.MustCompile(`^(-?\d{1,9}) days(?: \+?(\d\d):([0-5]\d):([0-5]\d)(?:\.(\d{1,9}))?)?$`)
+// People write "1 day".
+var pandasDuration = regexp.MustCompile(`^(-?\d{1,9}) days?(?: \+?(\d\d):([0-5]\d):([0-5]\d)(?:\.(\d{1,9}))?)?$`)
 
 // duration returns the seconds of a duration, rounded as their decimal notation is.
 func duration(field string) (seconds float64, ok bool) {
-	if !strings.Contains(field, " days") {
+	if !strings.Contains(field, " day") {
 		return 0, false
 	}
 	m := pandasDuration.FindStringSubmatch(field)

@@ -50,7 +50,7 @@ func TestNumbers(t *testing.T) {
 		{"$1,250.50|$812|-$3", "1250.5 812 -3 $"},
 		{"12,5 €|EUR 3", "EUR 3 has another unit than other numbers of the column"},
 		{"12 %|3%", "12 3 %"},
-		{"0 days 00:51:02|3 days|-1 days +23:59:58.750000|-2 days", "3062 259200 -1.25 -172800"}, {"3 days ago", "3 days ago is not a number"},
+		{"0 days 00:51:02|3 days|-1 days +23:59:58.750000|-2 days|1 day", "3062 259200 -1.25 -172800 86400"}, {"3 days ago", "3 days ago is not a number"},
 		{"−5|１２.５", "-5 12.5"},
 		{"12.5|3,5", "3,5 has another decimal sign than other numbers of the column"},
 		{"3,5|12.5", "12.5 has another decimal sign than other numbers of the column"},

@@ -108,7 +108,7 @@ func (c *column) infer(distinct int64) (kind, reason string) {
 		return Image, "paths of image files"
 	case c.isDate():
 		return Date, "dates"
-	case c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 || distinct > fewValues):
+	case c.notNumbers.few(c.numbers.Present) && (c.notNumbers.count == 0 && !c.hasWholeDays() || distinct > fewValues):
 		return c.inferNumbers(distinct)
 	case c.isList(distinct):
 		return List, "lists of tags"
@@ -118,6 +118,11 @@ func (c *column) infer(distinct int64) (kind, reason string) {
 		return Ignore, "identifier: unique values"
 	}
 	return Category, wording.Plural(int(distinct), "value")
+}
+
+// hasWholeDays reports whether a value is like "30 days", which is a duration or the name of a category.
+func (c *column) hasWholeDays() bool {
+	return slices.ContainsFunc(c.values, func(v value) bool { return strings.HasSuffix(strings.TrimSuffix(v.Value, "s"), " day") })
 }
 
 func (c *column) isUnique(distinct int64) bool {
