@@ -14,7 +14,7 @@ import (
 // uploaded training table, as far as the job leaves them open; "" if there are none.
 func categoriesOverride(spec *job.Spec, u *pb.Upload) string {
 	at := slices.IndexFunc(u.Files, func(f *pb.UploadFile) bool { return path.Clean(f.Path) == path.Clean(spec.Data.Train.Path) })
-	if at < 0 || !slices.Contains([]string{"csv", "table", "series"}, spec.Data.Format) {
+	if at < 0 || !slices.Contains([]string{"csv", "series"}, spec.Data.Format) {
 		return ""
 	}
 	given, _ := spec.Value("data.columns").(map[string]any)
