@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -27,6 +29,7 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 		fields = append(fields, flattenKeys(old, "data."+key)...)
 	}
 	h.replace("data.format", old.Value("data.format"))
+	h.adoptColumns()
 	h.inheritData(fields)
 	h.inheritVersions()
 	h.inheritLoss()
@@ -37,6 +40,22 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	h.adoptSplits(training)
 	h.adoptTraining(training)
 	return h.apply()
+}
+
+// adoptColumns adds the types of the start model's columns to those that the job gives.
+func (h *heir) adoptColumns() {
+	if own, ok := h.Value("data.columns").(object); ok {
+		types, _ := h.old.Job.Value("data.columns").(object)
+		h.replace("data.columns", overlay(types, own))
+	}
+}
+
+// overlay returns the fields of two mappings; those of the second win.
+func overlay(old, own object) object {
+	fields := object{}
+	maps.Copy(fields, old)
+	maps.Copy(fields, own)
+	return fields
 }
 
 // flattenKeys returns a field of the data section, or each option of its image columns.
@@ -50,17 +69,37 @@ func flattenKeys(spec *job.Spec, path string) (all []nn.Field) {
 	return all
 }
 
-// adoptAuto replaces the layers that were chosen for an automatic job by those of its start model, if
+// adoptStart replaces the layers that were chosen for the automatic job spec by those of its start model, if
 // the job is for the same task. Other layers would not fit the weights, as they depend on the data.
-func adoptAuto(spec, completed *job.Spec, root string) (*job.Spec, error) {
-	old, _ := startmodel.Read(spec, root) // loading the weights reports an error
+func (a *auto) adoptStart(spec *job.Spec) (*job.Spec, error) {
+	completed := a.Spec
+	old, _ := startmodel.Read(spec, a.root) // loading the weights reports an error
 	h := &heir{draft{Spec: spec}, old}
 	if !h.sameFormat() || len(spec.Start.Skip)+len(spec.Start.Rename) > 0 || len(completed.Pretrained) != len(old.Job.Pretrained) && len(completed.Pretrained) > 0 ||
 		!slices.Equal(texts(spec.Value("data.target")), texts(old.Job.Value("data.target"))) {
 		return completed, nil
 	}
 	h.copy(completed, "checkpoint")
+	for _, key := range []string{"header", "separator", "decimal", "dates", "coerce"} { // the new file may be written otherwise
+		h.settings = append(h.settings, completed.Copy("data."+key))
+	}
+	a.warnOfNewColumns(old.Job)
 	return h.adopt(completed)
+}
+
+// warnOfNewColumns names the inputs of the completed job that the start model's named inputs leave out.
+func (a *auto) warnOfNewColumns(old *job.Spec) {
+	table, ok := old.Data.Options.(*dataset.CSV)
+	if !ok || len(table.Inputs) == 0 {
+		return
+	}
+	known := slices.Concat(slices.Concat(slices.Collect(maps.Values(table.Inputs))...), old.Keys("data.columns"))
+	for _, c := range a.table.Columns {
+		if c.Type != profile.Ignore && c.Task == "" && !slices.Contains(known, c.Name) {
+			a.table.Warnings = append(a.table.Warnings, profile.Warning{Column: c.Name,
+				Message: fmt.Sprintf("is not read, because %s does not have it; to learn from it, train without start.weights", a.Start.Weights)})
+		}
+	}
 }
 
 // adoptLayers copies the layers. The options of "model: {pretrained: FILE, …}" apply to all pretrained entries.
@@ -119,8 +158,7 @@ func (h *heir) adoptTokenizers() error {
 				return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, h.Start.Weights, p.Network.MaxLength)}
 			}
 		}
-		fields := object{"input": t.Input, "model": p.Model, "size": t.Size, "length": t.Length, "sha256": t.SHA256}
-		all = append(all, h.withTextOptions(fields, t.Input))
+		all = append(all, tokenizerFields(p.Model, t))
 	}
 	if all != nil {
 		h.replace("data.tokenizers", all)
@@ -188,8 +226,5 @@ func (h *heir) adoptOptimizer(from *job.Spec) {
 		h.copy(from, "optimizer")
 		return
 	}
-	fields := object{}
-	maps.Copy(fields, old.Fields)
-	maps.Copy(fields, own.Fields)
-	h.replace("optimizer", object{own.Kind: fields})
+	h.replace("optimizer", object{own.Kind: overlay(old.Fields, own.Fields)})
 }

@@ -120,18 +120,24 @@ func (p *pinner) addTokenizer(e *entry, input string, limit int) error {
 			return nn.Error{Path: "data.length", Msg: fmt.Sprintf("is %d, but %s reads at most %d tokens; lower it", length, e.Model, e.Network.MaxLength)}
 		}
 	}
-	fields := object{"input": input, "model": e.name, "size": e.Network.Vocabulary, "length": length, "sha256": t.Digest()}
 	prompt, left := p.framing(e, input, t)
-	if prompt != "" {
-		fields["prompt"] = prompt
-	}
-	if left {
-		fields["truncate_left"] = true
-	}
-	p.tokenizers = append(p.tokenizers, (&heir{p.draft, p.start}).withTextOptions(fields, input))
+	p.tokenizers = append(p.tokenizers, tokenizerFields(e.name, shard.Tokenizer{
+		Input: input, Size: e.Network.Vocabulary, Length: length, SHA256: t.Digest(), Prompt: prompt, TruncateLeft: left}))
 	given, _ := p.Value("data.tokenizers").([]any)
 	p.replace("data.tokenizers", append(given, p.tokenizers...))
 	return nil
+}
+
+// tokenizerFields returns an element of data.tokenizers.
+func tokenizerFields(model string, t shard.Tokenizer) object {
+	fields := object{"input": t.Input, "model": model, "size": t.Size, "length": t.Length, "sha256": t.SHA256}
+	if t.Prompt != "" {
+		fields["prompt"] = t.Prompt
+	}
+	if t.TruncateLeft {
+		fields["truncate_left"] = true
+	}
+	return fields
 }
 
 // framing returns the prompt before the texts of an input, and whether they lose their beginnings when

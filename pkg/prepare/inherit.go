@@ -179,22 +179,6 @@ func (p *pinner) inheritOptions(e *entry) {
 	}
 }
 
-// withTextOptions gives the fields of a pretrained tokenizer the prompt and the truncation that an
-// input had in the start model.
-func (h *heir) withTextOptions(fields object, input string) object {
-	if h.old == nil || h.old.Data == nil || h.old.Data.Fit.TokenizerOf(input) == nil || !h.TakesStartModel() && h.Auto == nil && !h.sameTask() {
-		return fields
-	}
-	old := h.old.Data.Fit.TokenizerOf(input)
-	if delete(fields, "prompt"); old.Prompt != "" {
-		fields["prompt"] = old.Prompt
-	}
-	if delete(fields, "truncate_left"); old.TruncateLeft {
-		fields["truncate_left"] = true
-	}
-	return fields
-}
-
 // asHead returns Head for a published classifier, whose layers are the same.
 func asHead(o pretrained.Output) pretrained.Output {
 	if o == pretrained.Labels {

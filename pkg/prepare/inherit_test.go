@@ -268,6 +268,8 @@ func TestModelFile(t *testing.T) {
 		{[]string{"model=empty.safetensors"}, "does not describe its network"},
 		{[]string{"model=[{pretrained: first.safetensors}, dense]"}, "cannot be one of several layers"},
 		{[]string{"start=null"}, "has no start.weights"},
+		{[]string{"data.columns.town=category"}, "columns: {kind: category, town: category}"},
+		{[]string{"model=base", "data.format=language", "start={weights: first.safetensors, standalone: true}"}, "start.standalone: is only for a resolved job"},
 	} {
 		spec, err := job.Decode("job.yaml", []byte("name: job\ndata: more.csv\nmodel: first.safetensors\n"), c.overrides)
 		var j *prepare.Job
@@ -306,5 +308,31 @@ func TestStartTensors(t *testing.T) {
 	i := slices.IndexFunc(next.Weights, func(w nn.Tensor) bool { return w.Name == weight.Name })
 	if got := next.Weights[i]; !slices.Equal(got.BF16, weight.BF16) {
 		t.Errorf("the frozen weight is %+v", got)
+	}
+}
+
+// An automatic job continues with its own column types and with a file of another dialect, and names new columns.
+func TestAutomaticJobContinues(t *testing.T) {
+	const text = "name: job\ndata: {train: numbers.csv, target: kind, columns: {y: ignore}}\nmodel: auto\n"
+	root := t.TempDir()
+	writeRecords(t, root)
+	table, err := os.ReadFile(filepath.Join(root, "numbers.csv"))
+	noError(t, err)
+	hubtest.Write(t, root, "semicolons.csv", strings.ReplaceAll(string(table), ",", ";"))
+	_, first := submit(t, root, text, "data.train=semicolons.csv")
+	loss := trainTo(t, first, 1, "first.safetensors")
+
+	_, next := submit(t, root, text, fromFirst)
+	if diff := alike(loss, trainTo(t, next, 0, "next.safetensors")); diff != "" {
+		t.Error(diff)
+	}
+	var wider strings.Builder
+	for i, row := range strings.Fields(string(table)) {
+		fmt.Fprintf(&wider, "%s,%s\n", row, map[bool]string{true: "age", false: fmt.Sprint(i * i % 23)}[i == 0])
+	}
+	hubtest.Write(t, root, "wider.csv", wider.String())
+	resolved, _ := submit(t, root, text, fromFirst, "data.train=wider.csv")
+	if got := fmt.Sprint(resolved.Table.Warnings); strings.Count(got, "is not read") != 1 || !strings.Contains(got, "age is not read") {
+		t.Errorf("warnings: %s", got)
 	}
 }

@@ -35,8 +35,11 @@ type Downloads struct {
 // A job with a Scope, as on a coordinator, downloads nothing.
 func Pin(ctx context.Context, spec *job.Spec, root string, downloads Downloads) (*job.Spec, error) {
 	spec, start, err := inherit(spec, root)
-	if err != nil || len(spec.Pretrained) == 0 || spec.Start.Standalone {
+	switch {
+	case err != nil || len(spec.Pretrained) == 0 || spec.Start.Standalone && spec.Pinned():
 		return spec, err
+	case spec.Start.Standalone:
+		return nil, spec.Explain(nn.Error{Path: "start.standalone", Msg: "is only for a resolved job; remove it, or write model: " + spec.Start.Weights})
 	}
 	p := &pinner{draft: draft{Spec: spec}, root: root, start: start, downloads: downloads, opened: map[string]*source{}}
 	for _, entry := range spec.Pretrained {
