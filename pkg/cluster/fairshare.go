@@ -226,7 +226,7 @@ func (p *planner) take(j *Job, chosen []Worker) {
 			why = "which has a higher priority"
 		}
 		p.shrink(from, kept, fmt.Sprintf("%s went to %s, %s", names(given), j.ID, why))
-		if step := cmp.Or(from.Timing.Step(), from.Timing.Startup); step >= longStep {
+		if step := cmp.Or(from.Timing.Step()*time.Duration(max(from.Cost.LocalSteps, 1)), from.Timing.Startup); step >= longStep {
 			for _, w := range given {
 				p.leaving[w.ID] = 2 * step
 			}

@@ -36,7 +36,7 @@ type Config struct {
 	HTTPHosts []string
 	// DataDir is the directory for checkpoints and models. Each worker needs its own.
 	DataDir string
-	// CheckpointDir, if not empty, holds the checkpoints instead of DataDir.
+	// CheckpointDir, if not empty, holds the checkpoints instead of DataDir. A worker that stops then hands no state over.
 	CheckpointDir string
 	// ContinueFrom, if not empty, is a checkpoint file from another cluster. The job that it belongs to
 	// continues from it, unless this worker has a checkpoint of its own. Other jobs ignore it.

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -57,7 +58,7 @@ func (g *generation) finish(ctx, softStop context.Context) error {
 
 // saveModel writes the model to this worker's disk.
 func (g *generation) saveModel() (finished, error) {
-	defer g.reporter.work.allow(readyTimeout)() // writing shows no progress, and frozen weights may be many times the state
+	defer g.reporter.work.allow(blobstore.ReadTime(2 * g.task.modelBytes))() // writing and syncing show no progress
 	return g.task.saveModel(g.replica.learner)
 }
 

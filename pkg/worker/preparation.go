@@ -10,8 +10,13 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// readyTimeout is how long reading the data, the weights or a checkpoint of a job may stall.
-const readyTimeout = time.Hour
+const (
+	// quietFetch is how much longer than other work the fetching of data or a checkpoint may stand still: sources
+	// that do not answer are tried one after the other.
+	quietFetch = 5 * fetchTimeout
+	// readyTimeout is how long it may stand still before it is given up.
+	readyTimeout = time.Hour
+)
 
 // preparation makes a job ready on its own goroutine. If other workers give up waiting or are
 // lost meanwhile, a new generation starts. The preparation continues then, so that the new
@@ -29,7 +34,7 @@ func (a *agent) ready(ctx context.Context, j *assigned, want *pb.Assignment) (*t
 	if j.preparing == nil {
 		j.preparing = a.begin(ctx, want)
 	}
-	defer a.reporter.work.allow(readyTimeout)()
+	defer a.reporter.work.allow(quietFetch)()
 	p := j.preparing
 	select {
 	case <-p.done:

@@ -71,7 +71,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	t.localSteps, t.verify = j.Plan.LocalSteps(), j.Spec.Workers.Verify
 	t.span.StepsPerEpoch = j.StepsPerEpoch()
 	t.span.Steps, t.span.Epochs = j.Length()
-	t.close = data.close
+	t.modelBytes, t.close = 4*int64(j.Plan.Parameters()), data.close
 	if err := data.train.set.Augment(j.Spec.Augment, j.Spec.Seed); err != nil {
 		return nil, errors.Join(local("job file: %w", j.Spec.Explain(err)), t.close())
 	}

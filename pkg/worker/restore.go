@@ -28,7 +28,7 @@ func (a *agent) fitReplica(j *assigned, lanes, widest []int, log *zap.Logger) er
 	if r := j.replica; r != nil && !r.held && r.spent {
 		a.discard(j)
 	}
-	defer a.reporter.work.allow(readyTimeout)() // reading weights shows no progress
+	defer a.reporter.work.allow(blobstore.ReadTime(2 * j.task.modelBytes))() // reading and hashing weights show no progress
 	r := cmp.Or(j.replica, &replica{progress: a.reporter.work.advance})
 	if !slices.Equal(r.lanes, lanes) || r.width != len(widest) {
 		l, err := j.task.newLearner(widest, r.learner)
@@ -70,7 +70,7 @@ func (a *agent) restoreDurable(ctx context.Context, j *assigned, want *pb.Assign
 	if !want.GetRestore() || !j.first.Load() || !k.GetStored() && !k.GetCopied() || j.replica.held && j.replica.at.compare(floor) >= 0 {
 		return nil
 	}
-	defer a.reporter.work.allow(readyTimeout)()
+	defer a.reporter.work.allow(quietFetch)()
 	ctx, cancel := progress.WithStallTimeout(ctx, readyTimeout)
 	defer cancel()
 	state, err := a.restore(ctx, j.id, k, j.replica.decoder(j.task))

@@ -129,7 +129,9 @@ func (w *worker) replicating(run func() error) error {
 	}
 	err := run()
 	for _, r := range all {
-		draining.Go(r.drain)
+		if r != w.stores || w.config.CheckpointDir == "" { // otherwise that directory outlives the coordinators
+			draining.Go(r.drain)
+		}
 	}
 	draining.Wait()
 	cancel()

@@ -101,6 +101,8 @@ type task struct {
 	job    string
 	digest string // a hash of job file and data; states with another digest are refused
 	span   span
+	// modelBytes is the size of all parameters as float32, the frozen ones included.
+	modelBytes int64
 
 	metrics []string // the names of the metrics, in the order of their values
 

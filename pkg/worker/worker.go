@@ -149,9 +149,11 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	g.Go(func() error { return server.Serve(listener) })
 	g.Go(func() error { return s.Run(talking) })
 	g.Go(func() error { return serveMetrics(ctx) })
-	g.Go(func() error { return watch.run(ctx) })
+	watching, stopWatching := context.WithCancel(talking)
+	g.Go(func() error { return watch.run(watching) })
 	g.Go(func() error {
 		// Stop the server only after the agent has left its ring in an orderly way.
+		defer stopWatching()
 		defer hub.Stop()
 		defer server.Stop()
 		defer w.finish(finish, hangUp)
