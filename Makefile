@@ -56,6 +56,7 @@ simulate: ## run clusters through the faults of SEEDS=2000 schedules, under fake
 	go test -c -o dist/sim.test ./internal/testing/sim
 	n=$$(getconf _NPROCESSORS_ONLN) && seq "$$n" | GOMAXPROCS=1 GOGC=800 GOMEMLIMIT=1GiB xargs -P "$$n" -I{} \
 		dist/sim.test -test.run Simulated -test.timeout 0 -seeds $(or $(SEEDS),2000) -part {} -parts "$$n"
+	GOMAXPROCS=1 GOGC=400 dist/sim.test -test.run Heavy -heavy
 
 chaos: ## cause random faults in a cluster for CHAOS=10m, chosen by SEED=1 (root; Debian: iproute2, nftables)
 	go test -count=1 -timeout 0 -v -run '^TestChaos$$' ./internal/testing/e2e -chaos $(or $(CHAOS),10m) -seed $(or $(SEED),1)
@@ -158,6 +159,10 @@ bench-large: ## compare networks of real size with PyTorch (PYTHON has torch, to
 	go run ./bench/large train $(MACHINE) -python "$${PYTHON:-python3}" -out bench/results/large-similar.md similar
 	go run ./bench/large cores $(MACHINE) -out bench/results/large-cores.md
 bench-large bench-duration: MACHINE = -machine "$$(sed -n 's/^model name[^:]*: //p' /proc/cpuinfo | head -1)"
+
+.PHONY: bench-long-jobs
+bench-long-jobs: ## simulate LoRA on 1 and 32 workers at 1 Gbit/s, with and without replacements
+	GOGC=400 go test -count=1 -timeout 0 -run LongJobGoals ./internal/testing/sim -report $(CURDIR)/bench/results/long-jobs.md
 
 bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
 	@bench/gloo.sh

@@ -12,7 +12,7 @@ import (
 // wrongArithmetic is the fault of a worker that computes wrongly until an operator repairs and
 // restarts it. A schedule has it once at most, and then verifies every lane.
 func wrongArithmetic() *kind {
-	return &kind{name: "wrong arithmetic on", on: "w", begin: func(c *cluster, f fault) { c.machines[f.who].wrong.Store(1) },
+	return &kind{name: "wrong arithmetic on", on: "w", repeats: allSteps, begin: func(c *cluster, f fault) { c.machines[f.who].wrong.Store(1) },
 		end: func(c *cluster, f fault) {
 			c.kill(f)
 			c.machines[f.who].wrong.Store(0)

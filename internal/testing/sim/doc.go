@@ -1,6 +1,5 @@
-// Package sim tests whole clusters in one process, under fake time: three coordinators and three to
-// five workers run as they do in production, with their Raft, gRPC, ring and files, while processes
-// die and networks fail.
+// Package sim tests whole clusters in one process, under fake time: coordinators and up to 64 workers
+// run as they do in production, with their Raft, gRPC, ring and files, while processes die and networks fail.
 //
 // # Schedules
 //
@@ -13,8 +12,14 @@
 //
 //	make simulate SEEDS=100000
 //
-// After the last fault, the job must succeed within a bounded time, with the bits of a calm run
-// and each record used exactly once per epoch, and no goroutine may be left.
+// No fault may fail a job. After the last one it must succeed within a bounded time, with the bits of a calm run
+// and each record used exactly once per epoch, and no goroutine may be left. Each kind of fault states how many
+// steps it may cause to be computed again.
+//
+// Most schedules have three coordinators, three to five workers, two short jobs and overlapping faults of all
+// machines. Every twentieth has a long job instead: 3 to 64 workers of unequal speed, steps and transfers of up
+// to minutes, and often a memory limit or a burst of joins. Its faults hit workers, in rounds. After each round
+// the job must take a step in time, and have repeated at most one step per victim, and none for joins.
 //
 // A seed repeats the faults, not the whole run: Go's scheduler and select choose at random, and so do
 // the election timeouts of Raft. Repeat a seed, with -count 100, if it does not fail at once.
@@ -24,8 +29,15 @@
 //
 // The network (simnet) stands in for TCP: bytes arrive in order and late, and while a link is cut they are
 // sent again with growing pauses. It has no shared memory, so neighbours in a ring exchange everything
-// over it. Time comes from testing/synctest: it passes only while all goroutines wait, so arithmetic
-// takes none, and a layer of the job pauses instead. Processes die only at such moments; the tests of
-// pkg/worker kill at every point of a step. A machine that is switched off keeps what was written but
-// not synced.
+// over it. A machine's connections share the rate of its link. Time comes from testing/synctest: it passes
+// only while all goroutines wait, so arithmetic takes none, and a layer of the job pauses instead. Processes die
+// only at such moments; the tests of pkg/worker kill at every point of a step. A machine that is switched off keeps
+// what was written but not synced. A memory limit binds the estimates of worker and scheduler, not allocations.
+//
+// States of gigabytes do not fit, so bytes and rates are scaled down together. Chunks, frames and probes keep
+// their size, so below about 50 kB/s a single one can outlast a timeout.
+//
+// # Cost
+//
+// Heartbeats make fake time cost CPU time: about a second for half an hour of one worker.
 package sim

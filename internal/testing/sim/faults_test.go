@@ -16,22 +16,22 @@ import (
 // kindsOfFaults returns what can go wrong.
 func kindsOfFaults() []*kind {
 	return []*kind{
-		{name: "kill", on: "cw", begin: (*cluster).kill, end: (*cluster).restart},
-		{name: "switch off", on: "cw", begin: (*cluster).switchOff, end: (*cluster).switchOn},
-		{name: "stop", on: "cw", begin: (*cluster).terminate, end: (*cluster).restart},
-		{name: "cut between", on: "cw", pair: true, begin: (*cluster).part, end: (*cluster).join},
-		{name: "cut one way from", on: "cw", pair: true, begin: (*cluster).mute, end: (*cluster).unmute},
-		{name: "cut off", on: "cw", begin: (*cluster).isolate, end: (*cluster).reconnect},
+		{name: "kill", on: "cw", repeats: sinceCheckpoint, begin: (*cluster).kill, end: (*cluster).restart},
+		{name: "switch off", on: "cw", repeats: sinceCheckpoint, begin: (*cluster).switchOff, end: (*cluster).switchOn},
+		{name: "stop", on: "cw", repeats: oneStep, begin: (*cluster).terminate, end: (*cluster).restart},
+		{name: "cut between", on: "cw", repeats: sinceCheckpoint, pair: true, begin: (*cluster).part, end: (*cluster).join},
+		{name: "cut one way from", on: "cw", repeats: sinceCheckpoint, pair: true, begin: (*cluster).mute, end: (*cluster).unmute},
+		{name: "cut off", on: "cw", repeats: sinceCheckpoint, begin: (*cluster).isolate, end: (*cluster).reconnect},
 		{name: "slow down between", on: "cw", pair: true, begin: (*cluster).slow, end: (*cluster).hurry},
 		{name: "lose packets between", on: "cw", pair: true, begin: (*cluster).lose, end: (*cluster).deliver},
-		{name: "lose the disk of", on: "w", begin: (*cluster).loseDisk, end: (*cluster).restart},
-		{name: "lose the disks of all workers, not only", on: "w", begin: func(c *cluster, _ fault) { c.loseWorkers() }, end: func(c *cluster, _ fault) { c.restartAll() }},
-		{name: "corrupt the files of", on: "cw", begin: (*cluster).corrupt, end: func(*cluster, fault) {}},
-		{name: "full disk of", on: "cw", begin: func(c *cluster, f fault) { c.machines[f.who].full.Store(true) },
+		{name: "lose the disk of", on: "w", repeats: sinceStored, begin: (*cluster).loseDisk, end: (*cluster).restart},
+		{name: "lose the disks of all workers, not only", on: "w", repeats: sinceStored, begin: func(c *cluster, _ fault) { c.loseWorkers() }, end: func(c *cluster, _ fault) { c.restartAll() }},
+		{name: "corrupt the files of", on: "cw", repeats: allSteps, begin: (*cluster).corrupt, end: func(*cluster, fault) {}},
+		{name: "full disk of", on: "cw", repeats: sinceCheckpoint, begin: func(c *cluster, f fault) { c.machines[f.who].full.Store(true) },
 			end: func(c *cluster, f fault) { c.machines[f.who].full.Store(false) }},
-		{name: "kill all workers, not only", on: "w", begin: func(c *cluster, _ fault) { c.killAll("w") }, end: func(c *cluster, _ fault) { c.restartAll() }},
-		{name: "kill all machines, not only", on: "c", begin: func(c *cluster, _ fault) { c.killAll("cw") }, end: func(c *cluster, _ fault) { c.restartAll() }},
-		{name: "cancel a job, not on", on: "c", begin: (*cluster).cancel, end: (*cluster).resume},
+		{name: "kill all workers, not only", on: "w", repeats: sinceCheckpoint, begin: func(c *cluster, _ fault) { c.killAll("w") }, end: func(c *cluster, _ fault) { c.restartAll() }},
+		{name: "kill all machines, not only", on: "c", repeats: sinceCheckpoint, begin: func(c *cluster, _ fault) { c.killAll("cw") }, end: func(c *cluster, _ fault) { c.restartAll() }},
+		{name: "cancel a job, not on", on: "c", repeats: oneStep, begin: (*cluster).cancel, end: (*cluster).resume},
 		{name: "slow disk of", on: "c", begin: func(c *cluster, f fault) { c.machines[f.who].write.Store(int64(80 * time.Millisecond)) },
 			end: func(c *cluster, f fault) { c.machines[f.who].write.Store(0) }},
 		{name: "clock ahead at", on: "c", begin: func(c *cluster, f fault) { c.machines[f.who].ahead.Store(int64(time.Hour)) },
@@ -90,6 +90,10 @@ func (c *cluster) terminate(f fault) {
 	if m.now == nil {
 		return
 	}
+	limit := 100 * time.Second
+	if c.rate > 0 {
+		limit += 5 * time.Minute // to hand over the state
+	}
 	m.now.stop()
 	select {
 	case err := <-m.now.done:
@@ -97,7 +101,7 @@ func (c *cluster) terminate(f fault) {
 		m.now.port.Close()
 		c.dead = append(c.dead, m.now)
 		m.now = nil
-	case <-time.After(100 * time.Second):
+	case <-time.After(limit):
 		c.t.Errorf("%s does not stop", m.id)
 	}
 }

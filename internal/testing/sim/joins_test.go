@@ -11,25 +11,33 @@ func stormJob(state int, copying time.Duration) (longJob, site) {
 	return j, site{workers: 1, rate: float64(j.state) / copying.Seconds()}
 }
 
-// Eight newcomers pause training about as long as one copy of the state takes: 12 s, as for 135 million parameters
-// at 1 Gbit/s, or minutes.
+// A copy takes as long as for 135 million parameters at 1 Gbit/s.
 func TestJoinStorm(t *testing.T) {
 	t.Parallel()
-	for state, copying := range map[int]time.Duration{4e6: 12 * time.Second, 16e6: 130 * time.Second} {
-		j, s := stormJob(state, copying)
-		j.run(t, s, func(r *trial) {
-			r.reaches(2, time.Minute)
-			r.addWorkers(8)
-			r.within(time.Minute, "nine members", func() bool { return len(r.members()) == 9 })
-			r.reaches(r.step()+3, 10*copying)
-			pause := r.idle("w1")
-			if r.t.Logf("a copy takes %s, and training paused for %s", copying, pause); pause > copying*6/5 {
-				r.t.Error("the pause is too long")
-			}
-			r.succeeds(time.Minute + 4*copying)
-			r.costs(2, 0)
-		})
-	}
+	joinStorm(t, 4e6, 12*time.Second)
+}
+
+// A copy takes longer than all timeouts.
+func TestHeavyJoinStorm(t *testing.T) {
+	heavyOnly(t)
+	joinStorm(t, 16e6, 130*time.Second)
+}
+
+// joinStorm checks that eight newcomers pause training about as long as one copy of the state takes.
+func joinStorm(t *testing.T, state int, copying time.Duration) {
+	j, s := stormJob(state, copying)
+	j.run(t, s, func(r *trial) {
+		r.reaches(2, time.Minute)
+		r.addWorkers(8)
+		r.within(time.Minute, "nine members", func() bool { return len(r.members()) == 9 })
+		r.reaches(r.step()+3, 10*copying)
+		pause := r.idle("w1")
+		if r.t.Logf("a copy takes %s, and training paused for %s", copying, pause); pause > copying*6/5 {
+			r.t.Error("the pause is too long")
+		}
+		r.succeeds(time.Minute + 4*copying)
+		r.costs(2, 0)
+	})
 }
 
 // Newcomers die while they pass the state on. Its only holder stays, so the job never returns to step 0.

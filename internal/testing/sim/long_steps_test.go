@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// stallTimeout is the default of --stall-timeout.
-const stallTimeout = 2 * time.Minute
+// The defaults of --stall-timeout and --step-timeout.
+const stallTimeout, stepTimeout = 2 * time.Minute, time.Minute
 
 // firstStep is the number of times that the first step of a job is computed: to look for underflow, to find the
 // exponents, and for the update.
@@ -24,8 +24,8 @@ func TestStepsOfTenMinutes(t *testing.T) {
 }
 
 // One worker waits for the other for minutes in every step.
-func TestLongWaitForANeighbour(t *testing.T) {
-	t.Parallel()
+func TestHeavyWaitForANeighbour(t *testing.T) {
+	heavyOnly(t)
 	j := longJob{lanes: 3, steps: 1, lane: 150 * time.Second, settings: []string{"workers.min=2", "workers.verify=0"}}
 	j.run(t, site{workers: 2}, func(r *trial) {
 		r.succeeds(firstStep*2*j.lane + time.Minute)
@@ -57,8 +57,8 @@ func TestSlowCheckpoint(t *testing.T) {
 }
 
 // The all-reduce of a step and the upload of the model take minutes.
-func TestSlowLinks(t *testing.T) {
-	t.Parallel()
+func TestHeavySlowLinks(t *testing.T) {
+	heavyOnly(t)
 	j := longJob{lanes: 2, steps: 1, lane: time.Second, gradient: 8e6, settings: []string{"workers.min=2", "optimizer=sgd"}}
 	j.run(t, site{workers: 2, rate: 60e3}, func(r *trial) {
 		r.succeeds(20 * time.Minute)
@@ -66,21 +66,28 @@ func TestSlowLinks(t *testing.T) {
 	})
 }
 
-// A worker whose computing hangs still sends heartbeats. It is found although steps take longer than the timeout,
-// whatever its rank.
 func TestHungWorker(t *testing.T) {
 	t.Parallel()
-	for _, hung := range []string{"w1", "w2"} {
-		j := longJob{lanes: 2, steps: 2, lane: 150 * time.Second, settings: []string{"workers.verify=0"}}
-		j.run(t, site{workers: 2}, func(r *trial) {
-			r.reaches(1, firstStep*j.lane+time.Minute)
-			r.wait(10 * time.Second)
-			r.machines[hung].hung.Store(true)
-			r.within(stallTimeout+20*time.Second, "a ring without "+hung, func() bool { return !slices.Contains(r.members(), hung) })
-			r.succeeds(2*2*j.lane + time.Minute) // a gradient may overflow
-			r.costs(2, 1)
-		})
-	}
+	hungWorker(t, "w2")
+}
+
+// The first rank is the one that reports progress.
+func TestHeavyHungFirstRank(t *testing.T) {
+	heavyOnly(t)
+	hungWorker(t, "w1")
+}
+
+// hungWorker checks that a worker whose computing hangs is found, although steps take longer than the timeout.
+func hungWorker(t *testing.T, hung string) {
+	j := longJob{lanes: 2, steps: 2, lane: 150 * time.Second, settings: []string{"workers.verify=0"}}
+	j.run(t, site{workers: 2}, func(r *trial) {
+		r.reaches(1, firstStep*j.lane+time.Minute)
+		r.wait(10 * time.Second)
+		r.machines[hung].hung.Store(true)
+		r.within(stepTimeout+10*time.Second, "a ring without "+hung, func() bool { return !slices.Contains(r.members(), hung) })
+		r.succeeds(2*2*j.lane + time.Minute) // a gradient may overflow
+		r.costs(2, 1)
+	})
 }
 
 // No fixed limit is shorter than a raised --worker-ttl. The scheduler may afterwards try the job without the worker,

@@ -27,11 +27,29 @@ type fault struct {
 
 // kind is a kind of faults.
 type kind struct {
-	name  string
-	on    string // the first letters of the ids of machines that may have it
-	pair  bool   // it concerns two machines
-	begin func(c *cluster, f fault)
-	end   func(c *cluster, f fault)
+	name    string
+	on      string // the first letters of the ids of machines that may have it
+	pair    bool   // it concerns two machines
+	repeats int    // the most steps of a job that it may cause to be computed again
+	begin   func(c *cluster, f fault)
+	end     func(c *cluster, f fault)
+}
+
+// What a fault may cost a job, in steps.
+const (
+	oneStep         = 1                            // a member that has the state is left
+	sinceCheckpoint = 4 + oneStep                  // the checkpoint interval
+	sinceStored     = 2*4 + oneStep                // the last checkpoint may not have left its worker
+	allSteps        = epochs * (records/batch + 1) // there may be no intact checkpoint
+)
+
+// repeats returns the most steps that a job may compute again. That is none without faults, although the jobs
+// take workers from each other.
+func (s *schedule) repeats() (steps int) {
+	for _, f := range s.faults {
+		steps += f.kind.repeats
+	}
+	return steps
 }
 
 // Faults begin within the first calm seconds, and last at most longest.

@@ -9,7 +9,6 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -40,6 +39,7 @@ func TestSimulated(t *testing.T) {
 		want[local] = run(t, &schedule{workers: 1, local: local})
 	}
 	if *only > 0 {
+		*verbose = true
 		try(t, *only, want)
 		return
 	}
@@ -61,7 +61,11 @@ const stuck = 5 * time.Minute
 
 // try runs the schedule of a seed. The model must have the wanted hash.
 func try(t *testing.T, seed uint64, want map[bool]string) {
-	s := newSchedule(seed)
+	short, long := newSchedule(seed), newLongSchedule(seed)
+	var s fmt.Stringer = short
+	if seed%longEvery == longEvery-1 {
+		s = long
+	}
 	defer time.AfterFunc(stuck, func() {
 		debug.SetTraceback("all")
 		panic(fmt.Sprintf("seed %d does not end:\n%s", seed, s))
@@ -71,8 +75,10 @@ func try(t *testing.T, seed uint64, want map[bool]string) {
 			t.Logf("GOMAXPROCS=%d go test ./internal/testing/sim -run Simulated -seed %d\n%s", runtime.GOMAXPROCS(0), seed, s)
 		}
 	}()
-	if got := run(t, s); got != want[s.local] {
-		t.Errorf("weights %s, want those of a calm run, %s", got, want[s.local])
+	if s == long {
+		long.run(t)
+	} else if got := run(t, short); got != want[short.local] {
+		t.Errorf("weights %s, want those of a calm run, %s", got, want[short.local])
 	}
 }
 
@@ -121,7 +127,11 @@ func run(t *testing.T, s *schedule) (sha string) {
 		}
 		c.stop()
 		for i := range jobs {
-			audittest.ExactlyOnce(t, c.audits(), fmt.Sprintf("sim-%d.", i+1), epochs, records, batch, lanes)
+			key := fmt.Sprintf("sim-%d.", i+1)
+			audittest.ExactlyOnce(t, c.audits(), key, epochs, records, batch, lanes)
+			if n := audittest.Repeated(t, c.audits(), key); n > s.repeats() {
+				t.Errorf("job %s repeated %d steps, want at most %d", key, n, s.repeats())
+			}
 		}
 	})
 	return sha
@@ -137,20 +147,19 @@ func submit(t *testing.T, user *client.Client, dir string, settings []string) st
 }
 
 // finish waits until the job has succeeded, and returns the hash of its weights. Like a user, it
-// resumes a job that was cancelled, or that had too few workers left after a faulty one was excluded.
+// resumes a job that was cancelled. No fault may fail it.
 func finish(t *testing.T, user *client.Client, id string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), recovery)
 	defer cancel()
 	for {
 		job, err := user.Job(ctx, id)
-		few := strings.Contains(job.GetError(), "are left: start another worker")
 		switch {
-		case err != nil || job.State == pb.JobState_JOB_STATE_FAILED && !few:
+		case err != nil || job.State == pb.JobState_JOB_STATE_FAILED:
 			t.Errorf("%s after the last fault: %v; the job is %v", recovery, err, job)
 			return ""
 		case job.State == pb.JobState_JOB_STATE_SUCCEEDED:
 			return job.WeightsSha256
-		case few || job.State == pb.JobState_JOB_STATE_CANCELLED:
+		case job.State == pb.JobState_JOB_STATE_CANCELLED:
 			if _, err := user.Resume(ctx, id); err != nil {
 				t.Errorf("resume: %v", err)
 			}
