@@ -118,7 +118,7 @@ func FuzzTimes(f *testing.F) {
 		want, isISO := time.Parse(time.RFC3339, text)
 		switch {
 		case err == nil && isISO == nil:
-			if err := column.Settle("", ""); err != nil || column.Value(v) != float64(want.UnixNano())/1e9 && want.Nanosecond() == 0 {
+			if err := column.Settle("", ""); err != nil || column.Value(v) != float64(want.Unix()) && want.Nanosecond() == 0 {
 				t.Fatalf("%q is %v, want %v; %v", text, column.Value(v), want, err)
 			}
 		case err != nil && !errors.Is(err, ErrNotTime) && !errors.Is(err, ErrNoDate):
