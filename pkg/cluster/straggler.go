@@ -83,8 +83,12 @@ func (p *planner) balance(j *Job) {
 		}
 	}
 	chosen := p.withoutStragglers(j, members)
-	known := throughputs(j, chosen)
-	if stepTime(lanes, throughputs(j, members)) < minRebalanceSpeedup*stepTime(assignLanes(j, chosen), known) {
+	computing := stepTime(assignLanes(j, chosen), throughputs(j, chosen)) / stepTime(lanes, throughputs(j, members))
+	var waiting float64 // for the links, which no move of lanes shortens
+	if measured := p.measured(j); measured != nil {
+		waiting, _ = trained(measured)
+	}
+	if speedUp(waiting, 1, computing) < minRebalanceSpeedup {
 		return
 	}
 	p.start(j, chosen, nil, unbalanced(j, members, chosen)).Balance = true
