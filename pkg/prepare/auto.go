@@ -150,7 +150,7 @@ func (a *auto) setTraining(t autoTraining, records int) {
 		steps = epochs * stepsPerEpoch
 		a.set("epochs", epochs)
 	}
-	if t.average && steps > 20 { // over a tenth of the steps, and at most 100
+	if t.average && steps > 20 && a.Net.LocalSteps == nil { // over a tenth of the steps, and at most 100
 		t.optimizer["ema"] = float64(99-999/steps) / 100
 	}
 	if kind := cmp.Or(a.Net.Optimizer.Kind, "adamw"); kind == "adamw" {

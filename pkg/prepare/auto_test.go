@@ -86,6 +86,20 @@ func TestAutomaticJobs(t *testing.T) {
 	}
 }
 
+// Local steps refuse the moving average that a table has by default.
+func TestAutomaticJobsTakeLocalSteps(t *testing.T) {
+	root := customers(t)
+	for set, averaged := range map[string]bool{"lanes=4": true, "local_steps=4": false} {
+		j, err := autoJob(t, root, "steps=100", set)
+		if err != nil {
+			t.Fatalf("%s: %v", set, err)
+		}
+		if j.Spec.Has("optimizer.adamw.ema") != averaged {
+			t.Errorf("%s:\n%s", set, j.Spec.Canonical())
+		}
+	}
+}
+
 func TestAutomaticJobsWarnOfLeaks(t *testing.T) {
 	j, err := autoJob(t, customers(t))
 	if err != nil {
