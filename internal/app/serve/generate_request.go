@@ -3,6 +3,7 @@ package serve
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 
@@ -39,6 +40,10 @@ func (generateRequest) harmless() harmless {
 		"tools": {"[]"}, "functions": {"[]"}, "tool_choice": {`"none"`, `"auto"`}, "function_call": {`"none"`, `"auto"`},
 		"logprobs": {"false"}, "top_logprobs": {"0"}, "logit_bias": {"{}"}, "response_format": {"{}", `{"type": "text"}`},
 		"presence_penalty": {"0"}, "frequency_penalty": {"0"}, "repetition_penalty": {"1"}, "min_p": {"0"},
+		"reasoning_effort": {`"none"`}, "verbosity": {`"medium"`},
+		// These are the defaults of vLLM, which its clients send.
+		"min_tokens": {"0"}, "ignore_eos": {"false"}, "stop_token_ids": {"[]"}, "use_beam_search": {"false"}, "length_penalty": {"1"},
+		"add_generation_prompt": {"true"}, "continue_final_message": {"false"}, "chat_template_kwargs": {"{}"},
 	}
 }
 
@@ -64,7 +69,9 @@ type message struct {
 }
 
 // harmless has the fields of an answer that a client sends back whole.
-func (message) harmless() harmless { return harmless{"tool_calls": {"[]"}, "annotations": nil} }
+func (message) harmless() harmless {
+	return harmless{"tool_calls": {"[]"}, "annotations": nil, "cache_control": nil, "name": {`""`}, "refusal": {`""`}, "reasoning_content": {`""`}}
+}
 
 // choice returns the sampling settings, with OpenAI's defaults. Without a seed it draws one.
 func (r *generateRequest) choice() (model.Choice, error) {
@@ -72,7 +79,7 @@ func (r *generateRequest) choice() (model.Choice, error) {
 		MaxTokens:   *cmp.Or(r.MaxCompletionTokens, r.MaxTokens, new(model.DefaultMaxTokens)),
 		Temperature: *cmp.Or(r.Temperature, new(1.0)),
 		TopP:        *cmp.Or(r.TopP, new(1.0)),
-		TopK:        r.TopK,
+		TopK:        max(r.TopK, 0), // vLLM and its clients write -1 for all
 		Seed:        uint64(*cmp.Or(r.Seed, new(int64(rand.Int32())))),
 	}
 	switch {
@@ -86,8 +93,8 @@ func (r *generateRequest) choice() (model.Choice, error) {
 		return c, badField("temperature", "is %v; expected at least 0", c.Temperature)
 	case c.TopP <= 0 || c.TopP > 1:
 		return c, badField("top_p", "is %v; expected a probability above 0 and at most 1", c.TopP)
-	case c.TopK < 0:
-		return c, badField("top_k", "is %d; expected a number of tokens, or 0 for all", c.TopK)
+	case r.TopK < -1:
+		return c, badField("top_k", "is %d; expected a number of tokens, or 0 for all", r.TopK)
 	}
 	return c, nil
 }
@@ -143,9 +150,9 @@ func textOf(content any) (string, bool) {
 	for i, part := range parts {
 		fields, _ := part.(map[string]any)
 		text, ok := fields["text"].(string)
-		for _, known := range []string{"text", "type", "cache_control"} {
-			delete(fields, known)
-		}
+		maps.DeleteFunc(fields, func(name string, value any) bool {
+			return value == nil || name == "text" || name == "type" || name == "cache_control"
+		})
 		if !ok || len(fields) > 0 {
 			return "", false
 		}
