@@ -154,7 +154,7 @@ func TestBadLanguageLines(t *testing.T) {
 		`{"messages": [{"role": "human", "content": "a"}]}`:                      `role "human"`,
 		`{"messages": [{"role": "user", "content": null}]}`:                      `"content" is missing`,
 		`{"messages": [{"role": "user", "content": "a"}]}`:                       "no answer to learn",
-		`{"messages": [{"role": "assistant", "tool_calls": []}]}`:                "tool_calls",
+		`{"messages": [{"role": "assistant", "tool_calls": [{}]}]}`:              "tool_calls",
 		`{"messages": [{"role": "assistant", "content": "a", "weight": 0}]}`:     `"weight"`,
 		`{"prompt": [{"role": "assistant", "content": "a"}], "completion": "b"}`: "is an answer",
 	} {
@@ -169,7 +169,8 @@ func TestKeysThatAreNotReadAreNamed(t *testing.T) {
 	content := `{"id": 1, "source": "web", "unset": null, "text": "a"}
 {"prompt": "a", "completion": "b", "rejected": "c", "label": 0}
 {"system": "s", "text": "a", "rejected": "c"}
-{"messages": [{"role": "user", "content": "a", "name": "b"}, {"role": "assistant", "content": "b", "weight": 1}]}`
+{"messages": [{"role": "user", "content": "a", "name": "b"}, {"role": "assistant", "content": "b", "weight": 1}]}
+{"tools": [], "messages": [{"role": "user", "content": "a"}, {"role": "assistant", "content": "b", "tool_calls": []}]}`
 	_, _, seen := newLanguageData(t, "a.jsonl", content, 64, "").records(t)
 	const want = `in 3 lines (this is the first): "label", "rejected", "system", "messages[].name";`
 	if w := seen.Warnings; len(w) != 1 || w[0].Line != 2 || !strings.Contains(w[0].Message, want) {

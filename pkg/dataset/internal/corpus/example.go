@@ -43,10 +43,16 @@ func (f fields) take(key string) any {
 	return value
 }
 
+// lacks reports whether a key is absent, null or an empty list, as tables of records fill it in.
+func (f fields) lacks(key string) bool {
+	list, isList := f[key].([]any)
+	return f[key] == nil || isList && len(list) == 0
+}
+
 // noteUnread adds the keys that are left of an object to Unread.
 func (e *Example) noteUnread(prefix string, object fields) {
 	for _, key := range slices.Sorted(maps.Keys(object)) {
-		if object[key] != nil && !describesOrigin(key) {
+		if !object.lacks(key) && !describesOrigin(key) {
 			e.Unread = append(e.Unread, prefix+key)
 		}
 	}
@@ -64,7 +70,7 @@ func Parse(line []byte) (e Example, err error) {
 	}
 	object := fields(all)
 	switch {
-	case object["tools"] != nil:
+	case !object.lacks("tools"):
 		err = errors.New(`has "tools", which is not supported; describe the tools in the system message`)
 	case object["messages"] != nil:
 		err = cmp.Or(e.addMessages(object, "messages", ""), e.readConversationKeys(object))
@@ -130,7 +136,7 @@ func (e *Example) addMessages(object fields, key, role string) error {
 			return fmt.Errorf(`message %d of "prompt" is an answer, which would be trained on; write the conversation as "messages" if that is meant`, i+1)
 		case weight != nil && weight != 1.0:
 			return fmt.Errorf(`message %d has a "weight", which is not supported: every answer has a loss; remove the weight or the answer`, i+1)
-		case message["tool_calls"] != nil:
+		case !message.lacks("tool_calls"):
 			return fmt.Errorf(`message %d has "tool_calls", which is not supported; write the calls into "content"`, i+1)
 		case !ok:
 			return fmt.Errorf(`message %d: "content" is missing, or is not a string`, i+1)
