@@ -12,6 +12,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 const exportHelp = `Write a model for other programs. Without MODEL, the weights are those that the job
@@ -118,8 +119,20 @@ func export(out io.Writer, m *model.Model, toONNX, toSafetensors string) error {
 	for _, p := range append(inputs, outputs...) {
 		ports = append(ports, p.Name+" "+strings.Join(p.Shape, "x"))
 	}
-	_, err := fmt.Fprintf(out, "%s: %s for N records\n", toONNX, strings.Join(ports, ", "))
+	_, err := fmt.Fprintf(out, "%s: %s for N records\n%s", toONNX, strings.Join(ports, ", "), promptNote(m.Data()))
 	return err
+}
+
+// promptNote returns a line about a prompt that the model puts before its texts, which a graph cannot.
+func promptNote(data *shard.Manifest) string {
+	if data != nil {
+		for _, t := range data.Fit.Tokenizers {
+			if t.Prompt != "" {
+				return fmt.Sprintf("note: the graph does not add the model's prompt; put %q before each text that you tokenize\n", t.Prompt)
+			}
+		}
+	}
+	return ""
 }
 
 // batchShape returns the shape of a batch of any size, such as Nx1x28x28.
