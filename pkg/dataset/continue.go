@@ -54,23 +54,29 @@ func (s Spec) joinVocabulary(old, now []string) []string {
 			most = o.withDefaults().Text.Vocabulary
 		}
 	}
-	all := join(old, now, func(token string) string { return token })
+	known := make(map[string]bool, len(old))
+	for _, token := range old {
+		known[token] = true
+	}
+	all := slices.Concat(old, slices.DeleteFunc(slices.Clone(now), func(token string) bool { return known[token] }))
 	return all[:min(len(all), max(len(old), most))]
 }
 
-// join returns the old words and then those that are new. Words with the same key are one.
-func join(old, now []string, key func(string) string) []string {
-	known := make(map[string]bool, len(old))
-	for _, w := range old {
-		known[key(w)] = true
-	}
-	all := slices.Clone(old)
+// joinCategories returns the old categories and then those that are new. One that the new data only
+// spell differently, such as True for true, is not new: predictions take it for the old one too.
+func joinCategories(old, now []string) []string {
+	before, written := encoder.NewCategories(old), make(map[string]bool, len(now))
 	for _, w := range now {
-		if !known[key(w)] {
-			all = append(all, w)
-		}
+		written[encoder.Canonical(w)] = true
 	}
-	return all
+	return slices.Concat(old, slices.DeleteFunc(slices.Clone(now), func(w string) bool {
+		i, known := before.Find(w)
+		if !known {
+			return false
+		}
+		match := encoder.Canonical(old[i])
+		return match == encoder.Canonical(w) || !written[match] // data with both spellings tell them apart
+	}))
 }
 
 // continueColumns gives the columns the order, the scales and the words that they had.
@@ -109,7 +115,7 @@ func (s Spec) continueColumns(fit *shard.Fit, old []shard.Column) error {
 		}
 		columns[i].Clip, columns[i].Quantiles, columns[i].Calendar, columns[i].Channels = c.Clip, c.Quantiles, c.Calendar, c.Channels
 		columns[i].Indicator, columns[i].Other = c.Indicator, c.Other || columns[i].Other
-		if columns[i].Categories = join(c.Categories, columns[i].Categories, encoder.Canonical); c.Other {
+		if columns[i].Categories = joinCategories(c.Categories, columns[i].Categories); c.Other {
 			columns[i].Categories = c.Categories // new words are rare ones
 		}
 	}
@@ -124,7 +130,7 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 	for i := range m.Fit.Target {
 		for _, then := range old.Fit.Target {
 			if c := &m.Fit.Target[i]; c.Type == then.Type && (single || c.Name == then.Name) {
-				c.Shift, c.Scale, c.Categories = then.Shift, then.Scale, join(then.Categories, c.Categories, encoder.Canonical)
+				c.Shift, c.Scale, c.Categories = then.Shift, then.Scale, joinCategories(then.Categories, c.Categories)
 			}
 		}
 		target, n := &m.Input.Target, len(m.Fit.Target[i].Categories)
@@ -140,7 +146,7 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 	if len(m.Fit.Classes) == 0 || len(old.Fit.Classes) == 0 {
 		return nil
 	}
-	m.Fit.Classes = join(old.Fit.Classes, m.Fit.Classes, encoder.Canonical)
+	m.Fit.Classes = joinCategories(old.Fit.Classes, m.Fit.Classes)
 	m.Input.Target.Classes = len(m.Fit.Classes)
 	if o, ok := s.Options.(*CSV); ok && o.Positive != "" && m.Fit.Classes[len(m.Fit.Classes)-1] != o.Positive {
 		return &Error{Path: "data.positive", Msg: fmt.Sprintf("is %q, but the start weights count %q as yes; remove positive, or add the last layer to start.skip",

@@ -172,6 +172,30 @@ func TestContinueTables(t *testing.T) {
 	}
 }
 
+// Programs spell booleans and whole numbers differently, which makes no new category or class.
+func TestContinueWithOtherSpellings(t *testing.T) {
+	root := t.TempDir()
+	columns, model := "town: category", "[{dense: 4}, relu, dense]"
+	writeTable(t, root, "town,kind\n-1,false\nUlm,true\nBonn,true\n")
+	made, err := New(t.Context(), continuedJob(t, columns, model), root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	save(t, root, made)
+	writeTable(t, root, "town,kind\n-1.0,False\nUlm,True\nUlm.,True\n")
+	j, err := New(t.Context(), continuedJob(t, columns, model, "start.weights=old.safetensors"), root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fit := j.Train.Manifest.Fit
+	if want := []string{"false", "true"}; !slices.Equal(fit.Classes, want) {
+		t.Errorf("classes %q, want %q", fit.Classes, want)
+	}
+	if got, want := fit.Columns[0].Categories, []string{"-1", "Bonn", "Ulm", "Ulm."}; !slices.Equal(got, want) {
+		t.Errorf("categories %q, want %q", got, want)
+	}
+}
+
 // What cannot go on is refused with a remedy; a new head goes by the new data alone.
 func TestContinueRefuses(t *testing.T) {
 	for _, c := range []struct{ name, table, columns, override, want string }{
