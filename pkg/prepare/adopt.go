@@ -42,10 +42,17 @@ func (h *heir) adopt(training *job.Spec) (*job.Spec, error) {
 	return h.apply()
 }
 
-// adoptColumns adds the types of the start model's columns to those that the job gives.
+// adoptColumns adds the types of the start model's columns to those that the job gives. Named inputs
+// leave out all other columns, so new data need not have those that were ignored.
 func (h *heir) adoptColumns() {
-	if own, ok := h.Value("data.columns").(object); ok {
-		types, _ := h.old.Job.Value("data.columns").(object)
+	old := h.old.Job
+	types, _ := old.Value("data.columns").(object)
+	own, given := h.Value("data.columns").(object)
+	dropsIgnored := types != nil && old.Has("data.inputs") && !old.Contrastive() // there, ignore silences a warning
+	if dropsIgnored {
+		maps.DeleteFunc(types, func(_ string, kind any) bool { return kind == "ignore" })
+	}
+	if given || dropsIgnored {
 		h.replace("data.columns", overlay(types, own))
 	}
 }

@@ -81,8 +81,9 @@ func (d *draft) apply() (*job.Spec, error) {
 	return spec, err
 }
 
-// withDefaults returns a pinned job with the settings of training that it leaves open.
-func withDefaults(spec *job.Spec, data dataset.Manifests) (*job.Spec, error) {
+// withDefaults returns a pinned job with the settings of training that it leaves open. trainedHead
+// says that its last layers come from its start model.
+func withDefaults(spec *job.Spec, data dataset.Manifests, trainedHead bool) (*job.Spec, error) {
 	if len(spec.Pretrained) == 0 {
 		return spec, nil
 	}
@@ -102,6 +103,9 @@ func withDefaults(spec *job.Spec, data dataset.Manifests) (*job.Spec, error) {
 	size := d.setSize(t.sizing, records, t.defaultEpochs(records))
 	t.lr, t.headLR = scaleRate(t.lr, size.rateFactor), scaleRate(t.headLR, size.rateFactor)
 	headFactor := d.setOptimizer(t)
+	if trainedHead { // a lower rate is meant to preserve the head too
+		headFactor = min(headFactor, max(math.Round(t.headLR/t.lr), 1))
+	}
 	d.setLength(t, size, records)
 	spec, err := d.apply()
 	if err != nil {

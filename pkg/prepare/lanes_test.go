@@ -60,7 +60,7 @@ func resolver(t *testing.T, root, kind, set string) func(records, tokens int64) 
 				m.Planes[i].Total = records * tokens
 			}
 		}
-		resolved, err := withDefaults(spec, data)
+		resolved, err := withDefaults(spec, data, false)
 		if err != nil {
 			t.Fatalf("%s with %d records and %s: %v", kind, records, set, err)
 		}

@@ -130,7 +130,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
-	if spec, err = withDefaults(spec, data); err != nil {
+	if spec, err = withDefaults(spec, data, (&heir{draft{Spec: spec}, start}).sameTask()); err != nil {
 		return nil, err
 	}
 	j, err := fit(spec, root, data)

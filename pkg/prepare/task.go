@@ -102,7 +102,11 @@ func publishedHead(spec *job.Spec) (head, bool) {
 	if i < 0 {
 		return head{}, false
 	}
-	return headOf(spec.Pretrained[i].Model, spec.Pretrained[i].Config), true
+	name := spec.Pretrained[i].Model
+	if spec.Start.Standalone { // the file may not know the name of its base model
+		name = spec.Start.Weights
+	}
+	return headOf(name, spec.Pretrained[i].Config), true
 }
 
 func headOf(model string, c pretrained.Config) head {

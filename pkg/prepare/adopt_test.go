@@ -1,0 +1,64 @@
+package prepare_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// A job may repeat the type of one column, and its data may lack a column that the model ignored.
+func TestModelFileAddsColumnTypes(t *testing.T) {
+	root, full, short := t.TempDir(), "remark,size,town,kind\n", "size,town,kind\n"
+	for i := range 20 {
+		row := fmt.Sprintf("%d,%d,%c\n", i*i%7, i%3, 'a'+i%2)
+		full, short = full+"r,"+row, short+row
+	}
+	hubtest.Write(t, root, "full.csv", full)
+	hubtest.Write(t, root, "short.csv", short)
+	_, first := submit(t, root, "name: job\ndata: {train: full.csv, target: kind, columns: {remark: ignore, town: category}}\nmodel: auto\n")
+	trainTo(t, first, 1, "first.safetensors")
+	for _, data := range []string{"short.csv", "{train: full.csv, columns: {kind: category}}", "{train: short.csv, target: kind, columns: {size: number}}"} {
+		_, next := submit(t, root, "name: job\nmodel: first.safetensors\ndata: "+data+"\n")
+		if diff := cmp.Diff(first.Train.Manifest.Fit.Columns, next.Train.Manifest.Fit.Columns); diff != "" {
+			t.Errorf("%s: %s", data, diff)
+		}
+	}
+}
+
+// A low learning rate also holds for a head that has been trained, but not for a new one.
+func TestTrainedHeadFollowsTheLearningRate(t *testing.T) {
+	const text = "name: job\ndata: {format: csv, train: texts.csv, test: {fraction: 0.25}, target: score, columns: {text: text}}\nmodel: base\nepochs: 1\n"
+	const low = "optimizer={adamw: {lr: 1e-9}}"
+	root := t.TempDir()
+	writeRecords(t, root)
+	addBase(t, root, "bert")
+	_, first := submit(t, root, text)
+	trainTo(t, first, 1, "first.safetensors")
+	byDefault := fmt.Sprint(first.Spec.Value("groups"))
+	for overrides, keepsFactor := range map[string]bool{fromFirst: true, "model=first.safetensors": true, "seed=1": false} {
+		_, next := submit(t, root, text, overrides, low)
+		if got := fmt.Sprint(next.Spec.Value("groups")); (got == byDefault) != keepsFactor || !strings.Contains(got, "lr_factor") {
+			t.Errorf("%s: groups %s; those of the default rate are %s", overrides, got, byDefault)
+		}
+	}
+}
+
+func TestLabelsOfAModelFileAreReportedByItsName(t *testing.T) {
+	root := t.TempDir()
+	writeRecords(t, root)
+	addBase(t, root, "bert")
+	_, first := submit(t, root, "name: job\ndata: {format: csv, train: texts.csv, test: {fraction: 0.25}, target: yes, columns: {text: text}}\nmodel: {pretrained: base, output: labels}\n")
+	trainTo(t, first, 1, "first.safetensors")
+	hubtest.Write(t, root, "other.csv", "text,yes\nw4,maybe\nw5,never\n")
+	spec, err := job.Decode("job.yaml", []byte("name: job\ndata: {train: other.csv, test: other.csv}\nmodel: first.safetensors\n"), nil)
+	noError(t, err)
+	if _, err := prepare.New(t.Context(), spec, root); !strings.Contains(fmt.Sprint(err), "first.safetensors has the labels") {
+		t.Errorf("got %v", err)
+	}
+}
