@@ -47,7 +47,9 @@ const (
 // take workers from each other.
 func (s *schedule) repeats() (steps int) {
 	for _, f := range s.faults {
-		steps += f.kind.repeats
+		if steps += f.kind.repeats; s.local && f.kind.repeats > 0 {
+			steps++ // what is in progress is a round of two steps
+		}
 	}
 	return steps
 }
