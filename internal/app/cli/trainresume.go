@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -187,6 +188,7 @@ func drainOnInterrupt(interrupt, running context.Context, c *client.Client, id s
 		if interrupt.Err() == nil { // the cluster has failed
 			return
 		}
+		signal.Ignore(syscall.SIGPIPE) // Ctrl-C also ends the tee of "train | tee log"
 		patient, end := signal.NotifyContext(following, os.Interrupt)
 		defer end()
 		if isTerminal(warn) {

@@ -67,13 +67,16 @@ type command struct {
 	log string // what it prints
 }
 
-func (d desk) start(args ...string) command {
+func (d desk) start(args ...string) command { return d.startWith(func(*exec.Cmd) {}, args...) }
+
+func (d desk) startWith(change func(*exec.Cmd), args ...string) command {
 	log, err := os.CreateTemp(d.dir, "log-")
 	noError(d.t, err)
 	defer log.Close()
 	c := command{d, exec.CommandContext(d.t.Context(), program("lockstep"), args...), log.Name()}
 	c.Dir, c.Stdout, c.Stderr = d.dir, log, log
 	c.Env = append(os.Environ(), "LOCKSTEP_RUNS="+d.path("runs"), "LOCKSTEP_CHECKPOINT_DIR="+d.path("kept"), "TMPDIR="+d.path("tmp"), "LOCKSTEP_THREADS=1")
+	change(c.Cmd)
 	noError(d.t, c.Start())
 	return c
 }
@@ -234,6 +237,19 @@ func TestChangedTrainingDoesNotContinue(t *testing.T) {
 	d.train(append(start, "--fresh")...).interrupted("!continuing")
 	if kept := d.glob("kept/*"); len(kept) != 4 {
 		t.Errorf("want one folder for each of four jobs: %v", kept)
+	}
+}
+
+// In a pipeline, Ctrl-C also ends the program that reads the output.
+func TestInterruptedInAPipeline(t *testing.T) {
+	d := newDesk(t)
+	r, w, err := os.Pipe()
+	noError(t, err)
+	c := d.startWith(func(c *exec.Cmd) { c.Stderr = w }, "train", "job.yaml", "--workers", "1").saving()
+	noError(t, errors.Join(r.Close(), w.Close()))
+	c.signal(syscall.SIGINT).ends(130)
+	if len(d.glob("kept/*/*.safetensors")) != 1 || len(d.glob("tmp/*")) > 0 {
+		t.Errorf("want one checkpoint and no cluster: %v %v", d.glob("kept/*/*"), d.glob("tmp/*"))
 	}
 }
 
