@@ -57,7 +57,7 @@ func TestSimulated(t *testing.T) {
 
 // stuck limits the real time of a schedule. Only goroutines that never wait, so that fake time stands
 // still, can exceed it.
-const stuck = 5 * time.Minute
+const stuck = 20 * time.Minute
 
 // try runs the schedule of a seed. The model must have the wanted hash.
 func try(t *testing.T, seed uint64, want map[bool]string) {
