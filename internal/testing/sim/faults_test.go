@@ -31,7 +31,7 @@ func kindsOfFaults() []*kind {
 			end: func(c *cluster, f fault) { c.machines[f.who].full.Store(false) }},
 		{name: "kill all workers, not only", on: "w", repeats: sinceCheckpoint, begin: func(c *cluster, _ fault) { c.killAll("w") }, end: func(c *cluster, _ fault) { c.restartAll() }},
 		{name: "kill all machines, not only", on: "c", repeats: sinceCheckpoint, begin: func(c *cluster, _ fault) { c.killAll("cw") }, end: func(c *cluster, _ fault) { c.restartAll() }},
-		{name: "cancel a job, not on", on: "c", repeats: oneStep, begin: (*cluster).cancel, end: (*cluster).resume},
+		{name: "cancel a job, not on", on: "c", repeats: sinceCheckpoint, begin: (*cluster).cancel, end: (*cluster).resume},
 		{name: "slow disk of", on: "c", begin: func(c *cluster, f fault) { c.machines[f.who].write.Store(int64(80 * time.Millisecond)) },
 			end: func(c *cluster, f fault) { c.machines[f.who].write.Store(0) }},
 		{name: "clock ahead at", on: "c", begin: func(c *cluster, f fault) { c.machines[f.who].ahead.Store(int64(time.Hour)) },
