@@ -223,6 +223,8 @@ func (p *planner) fault(j *Job) string {
 	for _, m := range j.Members {
 		w, ok := p.alive[m.Worker]
 		switch {
+		case !ok && slices.Contains(p.draining, m.Worker):
+			lost = append(lost, m.Worker+" stops")
 		case !ok:
 			lost = append(lost, m.Worker+" is lost")
 		case w.Incarnation != m.Incarnation:

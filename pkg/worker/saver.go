@@ -88,7 +88,7 @@ func (s *saver) write(state *checkpoint.State, written func()) {
 	s.err = err
 	if err != nil {
 		s.log.Error("could not save a checkpoint", zap.Stringer("at", s.at), zap.Error(err))
-		s.warning.raise(s.job, fmt.Sprintf("could not save the checkpoint at %s: %v; check the disk of --data-dir. The job goes on, and its state goes to the coordinators if there is memory for a copy", s.at, err))
+		s.warning.raise(s.job, fmt.Sprintf("could not save the checkpoint at %s: %v; check that disk. The job goes on; on a cluster, its state goes to the coordinators if there is memory for a copy", s.at, err))
 		return
 	}
 	s.warning.withdraw(s.job)

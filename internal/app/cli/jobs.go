@@ -131,6 +131,9 @@ func showJob(out io.Writer, j *pb.Job) error {
 		rows = append(rows, []string{"unused", j.GetUnusedWorkers()})
 	}
 	for _, c := range j.GetCheckpoints() {
+		if len(c.GetWorkerIds()) == 0 && !c.GetStored() && !c.GetCopied() {
+			continue // a newer one has replaced it on the coordinators
+		}
 		rows = append(rows, []string{"checkpoint", fmt.Sprintf("epoch %d step %d on %s", c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), holders(c))})
 	}
 	for _, w := range j.GetWarnings() {
