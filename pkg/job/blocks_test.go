@@ -91,7 +91,7 @@ func TestBlockErrors(t *testing.T) {
 		{staged("{n: 4}", "dense:\n          units: $n\n          from: x"), 9, `there is no input or earlier layer named "x"`},
 		{"- relu: {name: a}\n- repeat: {name: a, layers: [relu]}", 3, `"a" is taken`},
 		{"- relu\n- residual: {from: [input, input], layers: [relu]}", 3, "a block has one input"},
-		{"- residual: []", 2, "expected a list of layers"},
+		{"- residual: []", 2, "expected a list of layers, got an empty list"},
 		{"- repeat: 3", 2, "expected a mapping with layers"},
 		{"- repeat: {stages: 3, layers: [relu]}", 2, "expected a list of mappings"},
 		{"- repeat: {times: 4000, layers: [{repeat: {times: 4000, layers: [{repeat: {times: 4000, layers: [relu]}}]}}]}", 2, "more than 4096 layers"},

@@ -111,7 +111,10 @@ func (g *schemaGenerator) value(f nn.Field) jsonSchema {
 	case nn.TypeLayers, nn.TypeMetrics, nn.TypeAugmentations:
 		one := g.class(strings.TrimSuffix(f.Type, "s"))
 		list := listOf(one)
-		if list["minItems"] = 1; f.Type == nn.TypeLayers {
+		if f.Type != nn.TypeAugmentations {
+			list["minItems"] = 1
+		}
+		if f.Type == nn.TypeLayers {
 			return list
 		}
 		return anyOf(one, list)

@@ -103,7 +103,7 @@ func TestJSONSchemaAgreesWithDecode(t *testing.T) {
 			"model: [relu, {dense: {units: 1, name: out, from: input}}]", "model: [residual: [dense: 1]]",
 			"model: [repeat: {layers: [dense: $n, dropout: {rate: $p}], stages: [{n: 2, p: 0.1}, {n: 1, p: 0.2}]}]",
 			"data: {format: csv, train: {path: t.csv, take: 5}, test: {fraction: 0.1}, target: [a, b]}",
-			auto + "model:", auto + "model: auto;data: {train: t.csv, target: y}", auto + "model: {auto: {text_encoder: hf://o/m}}",
+			"augment: []", auto + "model:", auto + "model: auto;data: {train: t.csv, target: y}", auto + "model: {auto: {text_encoder: hf://o/m}}",
 			auto + "model:;data: {train: photos}", auto + "model:;data: {train: t.csv, target: y, time: day}",
 			auto + "model: hf://o/m;data: chat.jsonl", auto + "model: {pretrained: hf://o/m, mode: lora}", auto + "model: {pretrained: {model: hf://o/m}}",
 			auto + "model: [pretrained: hf://o/m, dense: 1]", auto + "model: hf://o/m;data: {format: images, train: photos}",

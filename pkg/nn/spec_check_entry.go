@@ -43,7 +43,7 @@ func (c *checker) components(path string, v any, f Field, class string) any {
 	case !ok && class != classLayer:
 		node, _ := c.component(path, v, class).(Node)
 		return []Node{node}
-	case len(items) == 0:
+	case len(items) == 0 && f.Type != TypeAugmentations: // none, where a job would inherit some
 		return c.mismatch(path, v, f, Field.expected)
 	case class == classLayer:
 		return c.layers(path, items)

@@ -254,6 +254,9 @@ func describe(v any) string {
 	case float64:
 		return FormatNumber(v)
 	case []any:
+		if len(v) == 0 {
+			return "an empty list"
+		}
 		return "a list"
 	case map[string]any:
 		return "a mapping"
