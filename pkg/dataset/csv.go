@@ -80,6 +80,7 @@ type CSV struct {
 	timed        bool // rows have times, so an empty one is not a gap
 	unlabelled   bool // of the split
 	sniff        bool // the header and the separator are unknown
+	oldDurations bool // the model read durations in their stored unit
 	usualMissing bool // in columns of numbers more words mean missing than MissingWords
 
 	fitted *shard.Manifest // of the training set, or nil while it is being fitted

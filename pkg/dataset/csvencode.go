@@ -37,6 +37,7 @@ type rowEncoder struct {
 	training    bool      // the rows are those of the training set
 	noted       int       // the notes of rows that newNotes has returned
 	rowWarnings []Warning // of the current row
+	durations   []string  // the columns that warnOfDurations has seen
 
 	seen           *Part // what is read is described there at the end, or nil
 	read           PartText
@@ -123,7 +124,10 @@ func (c *rowEncoder) next() (keep bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return c.encodeRow()
+	if keep, err = c.encodeRow(); keep && err == nil {
+		c.warnOfDurations()
+	}
+	return keep, err
 }
 
 // encodeRow encodes the row into columns; keep is false if the row is dropped.

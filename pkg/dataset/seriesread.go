@@ -221,6 +221,7 @@ func (o *Series) encodeRow(c *rowEncoder, future bool) (*seriesRow, error) {
 		}
 	}
 	if err == nil {
+		c.warnOfDurations()
 		row.warnings = c.rowWarnings
 	}
 	return row, err

@@ -108,7 +108,11 @@ func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, 
 		return nil, fmt.Errorf("the prompt has %d tokens, but %s reads at most %d; shorten it", len(prompt), m.parts.Name, length)
 	}
 	limit := min(cmp.Or(c.MaxTokens, DefaultMaxTokens), length-len(prompt)+1)
-	decoder, err := nn.NewDecoder(m.pool.params, c.from(0), prompt, limit)
+	var decoder *nn.Decoder
+	bytes, err := m.parts.Plan.DecoderMemory(len(prompt), limit)
+	if err == nil {
+		decoder, err = m.pool.decoders.add(bytes, func() (*nn.Decoder, error) { return nn.NewDecoder(m.pool.params, c.from(0), prompt, limit) })
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
 	}

@@ -3,9 +3,14 @@ package model
 import (
 	"cmp"
 	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"weak"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // assumedMemory stands for the memory of a machine that does not tell it.
@@ -22,9 +27,15 @@ func freeMemory() float64 {
 func (p Parts) rowsWithin(free float64, threads int) (int, error) {
 	fixed := p.Plan.PredictMemory(0)
 	perRow := p.Plan.PredictMemory(1) - fixed
-	if fixed+perRow > free && !p.decodes() {
+	least := fixed + perRow
+	if p.decodes() {
+		if token, err := p.Plan.DecoderMemory(1, 1); err == nil {
+			least = token
+		}
+	}
+	if least > free {
 		return 0, fmt.Errorf("%s needs %.4g GB of memory to compute one record, but %.4g GB are free; use a smaller model or a larger machine",
-			p.Name, (fixed+perRow)/1e9, free/1e9)
+			p.Name, least/1e9, free/1e9)
 	}
 	return int(max(min((free/float64(2*threads)-fixed)/perRow, maxRows), 1)), nil
 }
@@ -36,4 +47,47 @@ func (p Parts) decodes() bool {
 	}
 	_, language := p.Job.Data.Options.(*dataset.Language)
 	return language
+}
+
+// decoders keeps the texts that a model writes at once within a limit of bytes. A Continuation is not
+// closed, so its KV cache counts until it is collected.
+type decoders struct {
+	limit float64
+	mu    sync.Mutex // guards live
+	live  []heldDecoder
+}
+
+type heldDecoder struct {
+	decoder weak.Pointer[nn.Decoder]
+	bytes   float64
+}
+
+// add calls create if there is room for a decoder of that many bytes.
+func (d *decoders) add(bytes float64, create func() (*nn.Decoder, error)) (*nn.Decoder, error) {
+	if bytes > d.limit {
+		return nil, fmt.Errorf("the prompt and its continuation need %.4g GB of memory, but %.4g GB are available; shorten the prompt, or ask for fewer tokens", bytes/1e9, d.limit/1e9)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if bytes > d.room() {
+		runtime.GC()
+	}
+	if room := d.room(); bytes > room {
+		return nil, fmt.Errorf("the prompt and its continuation need %.4g GB of memory, but other texts leave %.4g GB; try again later, or ask for fewer tokens", bytes/1e9, room/1e9)
+	}
+	decoder, err := create()
+	if err == nil {
+		d.live = append(d.live, heldDecoder{weak.Make(decoder), bytes})
+	}
+	return decoder, err
+}
+
+// room returns the bytes that the live decoders leave.
+func (d *decoders) room() float64 {
+	d.live = slices.DeleteFunc(d.live, func(h heldDecoder) bool { return h.decoder.Value() == nil })
+	room := d.limit
+	for _, h := range d.live {
+		room -= h.bytes
+	}
+	return room
 }

@@ -112,11 +112,17 @@ func New(p Parts, o Options) (*Model, error) {
 			return nil, err
 		}
 	}
+	if p.Provenance != nil && p.Job != nil { // releases without provenance read no typed tables
+		spec := *p.Job
+		spec.Data, p.Job = spec.Data.TrainedBy(p.Provenance.Edition), &spec
+	}
 	pool, err := newPool(tensor.Config{ISA: o.ISA, Threads: o.Threads})
 	if err != nil {
 		return nil, err
 	}
-	rows, err := p.rowsWithin(freeMemory(), pool.wide.engine.Threads())
+	free := freeMemory()
+	pool.plan, pool.decoders.limit = p.Plan, free*3/4
+	rows, err := p.rowsWithin(free, pool.wide.engine.Threads())
 	if err == nil {
 		pool.params, err = p.parameters(pool.wide.engine)
 	}

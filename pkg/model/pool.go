@@ -1,6 +1,7 @@
 package model
 
 import (
+	"fmt"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -11,8 +12,11 @@ import (
 // all threads. Concurrent callers get one thread each, and wait once there are as many as threads.
 type pool struct {
 	params *nn.Parameters
+	plan   *nn.Plan
 	wide   *runner       // has all threads
 	slots  chan struct{} // holds an element for each caller
+
+	decoders decoders
 
 	mu   sync.Mutex // guards what follows
 	busy int
@@ -40,6 +44,9 @@ func (p *pool) run(rows, lanes int, f func(*nn.Executor) error) error {
 	return p.lend(func(r *runner) error {
 		if rows > r.rows || lanes > r.lanes {
 			rows, lanes = max(rows, r.rows), max(lanes, r.lanes)
+			if need, free := p.plan.PredictMemory(rows), freeMemory(); need > free { // loading has checked only one record, or one token
+				return fmt.Errorf("a batch of %d needs %.4g GB of memory, but %.4g GB are free; use a larger machine", rows, need/1e9, free/1e9)
+			}
 			exec, err := nn.NewExecutor(r.engine, p.params, rows, lanes)
 			if err != nil {
 				return err

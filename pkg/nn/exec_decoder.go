@@ -17,11 +17,13 @@ type Decoder struct {
 	unread  []int32 // the end of the text, which the cache lacks
 }
 
+var errNoRoom = errors.New("nn: a decoder needs a text, and room for a token")
+
 // NewDecoder starts after a text of at least one token, with room for a number of further tokens.
 // Its memory depends on that total, not on the length that the model was planned for.
 func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decoder, error) {
 	if len(text) == 0 || tokens < 1 {
-		return nil, errors.New("nn: a decoder needs a text, and room for a token")
+		return nil, errNoRoom
 	}
 	params, err := params.WithLength(len(text) + tokens - 1)
 	if err != nil {
@@ -37,10 +39,37 @@ func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decode
 	return &Decoder{sampler: newSampler(plan, c), exec: e, cache: cache, unread: slices.Clone(text)}, nil
 }
 
+// DecoderMemory returns about how many bytes NewDecoder allocates for a text of that length and
+// further tokens, and what one thread needs to run it. It allocates no tensor itself.
+func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
+	if text < 1 || tokens < 1 {
+		return 0, errNoRoom
+	}
+	p, err := p.withLength(text + tokens - 1)
+	if err != nil {
+		return 0, err
+	}
+	values := float64(p.planMemory(false, min(text, prefillChunk)).size) + float64(p.workSize())
+	for _, n := range p.nodes {
+		if l, ok := n.Layer.(incremental); ok {
+			values += float64(l.cacheSize())
+		}
+	}
+	return float64(4*values) + p.ThreadMemory(), nil
+}
+
 // WithLength returns a store of the same tensors for another maximum length of the model's only
 // input, which must have a variable length. The memory of an executor grows with that length.
 func (s *Parameters) WithLength(n int) (*Parameters, error) {
-	in := s.plan.in
+	plan, err := s.plan.withLength(n)
+	if err != nil {
+		return nil, err
+	}
+	return NewParameters(plan, s.Tensors())
+}
+
+func (p *Plan) withLength(n int) (*Plan, error) {
+	in := p.in
 	if len(in.Features) != 1 || !in.Features[0].Variable {
 		return nil, errors.New("nn: the model does not read one sequence of variable length")
 	}
@@ -51,11 +80,7 @@ func (s *Parameters) WithLength(n int) (*Parameters, error) {
 			in.Targets[i].Shape = slices.Concat([]int{n}, t.Shape[1:])
 		}
 	}
-	plan, err := NewPlan(s.plan.spec, in)
-	if err != nil {
-		return nil, err
-	}
-	return NewParameters(plan, s.Tensors())
+	return NewPlan(p.spec, in)
 }
 
 // Prefill reads the next part of a long text, so that the caller can stop between parts. It returns

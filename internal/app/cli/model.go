@@ -129,6 +129,9 @@ func (u *modelUse) open(ctx context.Context) (*opened, error) {
 		if o.checked, err = u.prepare(ctx, &parts); err != nil {
 			return nil, err
 		}
+		if parts.Provenance != nil {
+			o.checked.spec.Data = o.checked.spec.Data.TrainedBy(parts.Provenance.Edition)
+		}
 		if o.file != nil && !o.file.CodedAs(parts.Data) {
 			return nil, u.otherData(errors.New("its classes, columns or statistics differ"))
 		}

@@ -241,3 +241,13 @@ func (r *Reader) fill() error {
 	}
 	return nil
 }
+
+// Durations returns the columns with durations that are stored in another unit than seconds.
+func (r *Reader) Durations() (columns []int) {
+	for i, c := range r.columns {
+		if c.kind == 'm' && c.unit != "" && c.unit != "s" {
+			columns = append(columns, i)
+		}
+	}
+	return columns
+}

@@ -25,6 +25,7 @@ type leaf struct {
 	isText  bool // quoted in JSON
 	isTime  bool
 	isInt64 bool
+	scaled  bool   // a duration that is not stored in seconds
 	err     *error // the reader's
 
 	pages  parquet.Pages

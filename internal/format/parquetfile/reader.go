@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -114,6 +115,7 @@ func (n *node) setDurations(units []time.Duration) {
 	for i, l := range n.leaves {
 		if unit := units[i]; unit != 0 && l.isInt64 {
 			l.append = func(dst []byte, v parquet.Value) []byte { return cell.AppendSeconds(dst, v.Int64(), unit) }
+			l.scaled = unit != time.Second
 		}
 	}
 }
@@ -148,6 +150,16 @@ func (r *Reader) Names() []string { return r.names }
 func (r *Reader) IsFloat(column int) bool {
 	n := r.columns[column]
 	return n.Leaf() && !n.Repeated() && (n.Type().Kind() == parquet.Float || n.Type().Kind() == parquet.Double)
+}
+
+// Durations returns the columns with durations that are stored in another unit than seconds.
+func (r *Reader) Durations() (columns []int) {
+	for i, n := range r.columns {
+		if slices.ContainsFunc(n.leaves, func(l *leaf) bool { return l.scaled }) {
+			columns = append(columns, i)
+		}
+	}
+	return columns
 }
 
 // Next returns the fields of the next row, or io.EOF. The slice is reused.

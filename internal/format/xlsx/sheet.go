@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/format/cell"
@@ -39,6 +40,9 @@ type Rows struct {
 	texts, aheadTexts []int // the columns of fields and ahead whose cells are stored as text
 
 	pending, active []merge // pending is sorted by top
+
+	mu        sync.Mutex
+	durations []int // guarded by mu
 }
 
 // merge is a range of several rows. Its value is that of its first cell, and belongs to its first column.
@@ -122,6 +126,21 @@ func (r *Rows) Line() int { return r.line }
 // Texts returns the columns of the last row whose cells are stored as text. The slice is reused.
 func (r *Rows) Texts() []int { return r.texts }
 
+// Durations returns the columns that have had a duration so far. It may be called while another goroutine reads.
+func (r *Rows) Durations() []int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.durations
+}
+
+func (r *Rows) sawDuration(column int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !slices.Contains(r.durations, column) {
+		r.durations = append(r.durations, column)
+	}
+}
+
 // Next returns the fields of the next row up to its last value, or io.EOF. The slice is reused.
 func (r *Rows) Next() ([]string, error) {
 	for !r.held {
@@ -198,7 +217,7 @@ func (r *Rows) readRow() error {
 		}
 		kind := s.attribute("t")
 		text := string(kind) == "s" || string(kind) == "str" || string(kind) == "inlineStr"
-		value, err := r.readCell()
+		value, err := r.readCell(column)
 		if column < 0 || column >= maxColumns {
 			err = errors.New("a cell is outside the sheet")
 		}
@@ -213,7 +232,7 @@ func (r *Rows) readRow() error {
 }
 
 // readCell reads the rest of a cell. A formula without a result gives its text, such as =A2*2.
-func (r *Rows) readCell() (string, error) {
+func (r *Rows) readCell(column int) (string, error) {
 	s := r.s
 	var space [16]byte
 	kind, style := append(space[:0], s.attribute("t")...), s.attribute("s")
@@ -250,6 +269,9 @@ func (r *Rows) readCell() (string, error) {
 			return r.book.strings[i], nil
 		}
 		return "", errors.New("a cell refers to a text that is not there")
+	}
+	if number == duration && column >= 0 {
+		r.sawDuration(column)
 	}
 	return r.number(value, number), nil
 }

@@ -52,6 +52,8 @@ type fileState struct {
 	whole  bool           // the notation of all its numbers is known
 	Above  int            // rows above the names of the columns
 
+	durations func() []int // the columns of the file that are converted to seconds; nil if it is a text
+
 	headerFields []string // as the file has them
 	fileNames    []string // of its own columns
 	partitions   []string // the values of the columns that its folders add

@@ -85,6 +85,8 @@ func (r *Rows) beginParquet(file io.ReaderAt, size int64, wanted []shard.Column)
 	if err != nil {
 		return r.fileError(err)
 	}
+	columns := rows.Durations()
+	r.durations = func() []int { return columns }
 	r.Reader, r.Names = &typedRows{fieldReader: rows, r: r, isFloat: rows.IsFloat}, rows.Names()
 	return r.nameTyped(wanted)
 }
@@ -94,6 +96,8 @@ func (r *Rows) beginArray(file io.ReaderAt, size int64, wanted []shard.Column) e
 	if err != nil {
 		return r.fileError(err)
 	}
+	columns := rows.Durations()
+	r.durations = func() []int { return columns }
 	if r.Reader, r.Names = (&typedRows{fieldReader: rows, r: r, isFloat: rows.IsFloat}), rows.Names(); r.Names != nil {
 		return r.nameTyped(wanted)
 	}
@@ -109,6 +113,19 @@ func (r *Rows) beginArray(file io.ReaderAt, size int64, wanted []shard.Column) e
 	}
 	r.makeTypedColumns(wanted)
 	return nil
+}
+
+// Durations names the columns of the current file whose durations are stored in another unit than seconds.
+func (r *Rows) Durations() (names []string) {
+	if r.durations == nil {
+		return nil
+	}
+	for _, at := range r.durations() {
+		if at < len(r.fileNames) {
+			names = append(names, r.fileNames[at])
+		}
+	}
+	return names
 }
 
 // nameTyped takes the names that a file has, unless the job gives others.
