@@ -1,13 +1,14 @@
 package prepare
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
@@ -78,11 +79,17 @@ func flattenKeys(spec *job.Spec, path string) (all []nn.Field) {
 
 // adoptStart replaces the layers that were chosen for the automatic job spec by those of its start model, if
 // the job is for the same task. Other layers would not fit the weights, as they depend on the data.
-func (a *auto) adoptStart(spec *job.Spec) (*job.Spec, error) {
+func (a *auto) adoptStart(ctx context.Context, spec *job.Spec) (*job.Spec, error) {
 	completed := a.Spec
 	old, _ := startmodel.Read(spec, a.root) // loading the weights reports an error
 	h := &heir{draft{Spec: spec}, old}
-	if !h.sameFormat() || len(spec.Start.Skip)+len(spec.Start.Rename) > 0 || len(completed.Pretrained) != len(old.Job.Pretrained) && len(completed.Pretrained) > 0 ||
+	if !h.sameFormat() || len(spec.Start.Skip)+len(spec.Start.Rename) > 0 {
+		return completed, nil
+	}
+	if err := a.checkStartEncoders(ctx, old.Job); err != nil {
+		return nil, spec.Explain(err)
+	}
+	if len(completed.Pretrained) != len(old.Job.Pretrained) && len(completed.Pretrained) > 0 ||
 		!slices.Equal(texts(spec.Value("data.target")), texts(old.Job.Value("data.target"))) {
 		return completed, nil
 	}
@@ -90,23 +97,40 @@ func (a *auto) adoptStart(spec *job.Spec) (*job.Spec, error) {
 	for _, key := range []string{"header", "separator", "decimal", "dates", "coerce"} { // the new file may be written otherwise
 		h.settings = append(h.settings, completed.Copy("data."+key))
 	}
-	a.warnOfNewColumns(old.Job)
 	return h.adopt(completed)
 }
 
-// warnOfNewColumns names the inputs of the completed job that the start model's named inputs leave out.
-func (a *auto) warnOfNewColumns(old *job.Spec) {
-	table, ok := old.Data.Options.(*dataset.CSV)
-	if !ok || len(table.Inputs) == 0 {
-		return
-	}
-	known := slices.Concat(slices.Concat(slices.Collect(maps.Values(table.Inputs))...), old.Keys("data.columns"))
-	for _, c := range a.table.Columns {
-		if c.Type != profile.Ignore && c.Task == "" && !slices.Contains(known, c.Name) {
-			a.table.Warnings = append(a.table.Warnings, profile.Warning{Column: c.Name,
-				Message: fmt.Sprintf("is not read, because %s does not have it; to learn from it, train without start.weights", a.Start.Weights)})
+// checkStartEncoders refuses an encoder that is not the start model's, whose weights would replace it.
+func (a *auto) checkStartEncoders(ctx context.Context, old *job.Spec) error {
+	p := &pinner{draft: a.draft, root: a.root, opened: map[string]*source{}}
+	for _, now := range a.Pretrained {
+		i := slices.IndexFunc(old.Pretrained, func(then job.Pretrained) bool { return then.From == now.From })
+		if i < 0 {
+			continue
+		}
+		same, err := p.isModelOf(ctx, now.Model, old.Pretrained[i])
+		if err == nil && !same {
+			err = fmt.Errorf("%s was trained with another encoder than %s; remove the encoder to continue with the model's own, or remove start.weights", a.Start.Weights, now.Model)
+		}
+		if err != nil {
+			return fieldError{"model.auto", err}
 		}
 	}
+	return nil
+}
+
+// isModelOf reports whether name is the model of a pinned entry. Model files do not record the names of
+// folders, and a branch may have moved, so then the weights decide.
+func (p *pinner) isModelOf(ctx context.Context, name string, entry job.Pretrained) (bool, error) {
+	repo, _, _ := strings.Cut(name, "@")
+	if pinned, _, _ := strings.Cut(entry.Model, "@"); hub.IsRef(name) && hub.IsRef(entry.Model) && (repo != pinned || name == repo || name == entry.Model) {
+		return repo == pinned, nil
+	}
+	s, err := p.open(ctx, name)
+	if err == nil {
+		err = s.hashWeights()
+	}
+	return err == nil && s.sha256 == entry.SHA256, err
 }
 
 // adoptLayers copies the layers. The options of "model: {pretrained: FILE, …}" apply to all pretrained entries.

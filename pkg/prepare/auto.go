@@ -39,7 +39,7 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 	}
 	completed, err := a.apply()
 	if err == nil && spec.Start.Weights != "" {
-		completed, err = a.adoptStart(spec)
+		completed, err = a.adoptStart(ctx, spec)
 	}
 	return completed, a.table, err
 }

@@ -3,6 +3,7 @@ package prepare
 import (
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
@@ -46,6 +47,35 @@ func differences(spec *job.Spec, old *startmodel.Model) (all []dataset.Warning) 
 		}
 	}
 	return all
+}
+
+// unreadColumns warns of the columns of the training table that a job leaves out because it has the named
+// inputs of its start model. A model file does not tell new columns from those that its job did not mention.
+func unreadColumns(spec *job.Spec, old *startmodel.Model, train *dataset.Part) []dataset.Warning {
+	now, ok := spec.Data.Options.(*dataset.CSV)
+	if !ok || old.Job == nil || len(now.Inputs) == 0 || now.Target == "" || len(spec.Pretrained) > 0 && !spec.Start.Standalone {
+		return nil // without a target, the data have their own warning
+	}
+	then, ok := old.Job.Data.Options.(*dataset.CSV)
+	if !ok || !maps.EqualFunc(now.Inputs, then.Inputs, slices.Equal) {
+		return nil
+	}
+	splitBy := []string{"", spec.Data.Test.Group, spec.Data.Test.Time, spec.Data.Validation.Group, spec.Data.Validation.Time}
+	var unread []string
+	for _, c := range train.Columns {
+		if c.Role+c.Input+then.Columns[c.Name] == "" && now.Columns[c.Name] != "ignore" && !slices.Contains(splitBy, c.Name) {
+			unread = append(unread, c.Name)
+		}
+	}
+	if unread == nil {
+		return nil
+	}
+	shown := fmt.Sprintf("%q", unread[:min(len(unread), 10)])
+	if len(unread) > 10 {
+		shown += fmt.Sprintf(" and %d more", len(unread)-10)
+	}
+	return []dataset.Warning{{Field: "data.columns", Message: fmt.Sprintf(
+		"the columns %s are not read, because the start model has other inputs; to learn from them, train a new model, or else set them to ignore", shown)}}
 }
 
 // swappedColumns warns of targets, and of the texts of a pair, that are those of the start model in another order.

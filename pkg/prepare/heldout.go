@@ -39,7 +39,7 @@ func (j *Job) isolate(old *startmodel.Model) {
 	if j.Validation != nil {
 		judged, files = shard.Validation, j.Spec.Data.Validation
 	}
-	j.FairStart = old.Splits == nil || !inTrainingFile(files) || slices.Contains(j.Isolated, judged)
+	j.FairStart = !inTrainingFile(files) || slices.Contains(j.Isolated, judged)
 }
 
 // inTrainingFile reports whether a split has no files of its own.

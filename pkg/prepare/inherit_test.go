@@ -159,6 +159,9 @@ func TestReleasedModelsContinue(t *testing.T) {
 				if fields := warningsOf(resolved, file); early != slices.Contains(fields, "data.test") {
 					t.Errorf("warnings about %v", fields)
 				}
+				if drawn := next.Spec.Data.Test.Fraction > 0 && next.Validation == nil; drawn && early && next.FairStart {
+					t.Error("the start counts, although the data may have changed")
+				}
 				if release == "c049d14" {
 					return
 				}
@@ -331,8 +334,55 @@ func TestAutomaticJobContinues(t *testing.T) {
 		fmt.Fprintf(&wider, "%s,%s\n", row, map[bool]string{true: "age", false: fmt.Sprint(i * i % 23)}[i == 0])
 	}
 	hubtest.Write(t, root, "wider.csv", wider.String())
-	resolved, _ := submit(t, root, text, fromFirst, "data.train=wider.csv")
-	if got := fmt.Sprint(resolved.Table.Warnings); strings.Count(got, "is not read") != 1 || !strings.Contains(got, "age is not read") {
-		t.Errorf("warnings: %s", got)
+	const fromFile = "name: job\ndata: wider.csv\nmodel: first.safetensors\n"
+	for _, c := range []struct {
+		text      string
+		overrides []string
+		want      bool
+	}{
+		{text, []string{fromFirst, "data.train=wider.csv"}, true},
+		{fromFile, nil, true},
+		{fromFile, []string{"data.columns.age=number"}, true},
+		{fromFile, []string{"data.columns.age=ignore"}, false},
+		{fromFile, []string{"data.train=numbers.csv"}, false},
+	} {
+		if c.text == fromFile {
+			c.overrides = append(c.overrides, "data.separator=','")
+		}
+		resolved, _ := submit(t, root, c.text, c.overrides...)
+		if got := fmt.Sprint(resolved.Warnings()); strings.Contains(got, "are not read") != c.want || c.want && !strings.Contains(got, `["age"] are not read`) {
+			t.Errorf("%v: warnings %s", c.overrides, got)
+		}
+	}
+}
+
+func TestAutomaticJobKeepsItsEncoder(t *testing.T) {
+	const text = "name: job\ndata: {train: texts.csv, target: category, columns: {text: text, other: ignore}}\nmodel: auto\n"
+	root := t.TempDir()
+	writeRecords(t, root)
+	bert, other := hubtest.Folder(t, "bert"), hubtest.Folder(t, "distilbert")
+	hubtest.Serve(t, map[string]string{"tiny/bert": bert, "tiny/other": other})
+	for _, encoder := range []string{bert, "hf://tiny/bert"} {
+		_, first := submit(t, root, text, "model.auto.text_encoder="+encoder)
+		trainTo(t, first, 1, "first.safetensors")
+		for next, same := range map[string]bool{bert: true, "hf://tiny/bert": true, other: false, "hf://tiny/other": false} {
+			spec, err := job.Decode("job.yaml", []byte(text), []string{fromFirst, "model.auto.text_encoder=" + next})
+			noError(t, err)
+			if _, err := prepare.Outline(t.Context(), spec, root); (err == nil) != same || !same && !strings.Contains(err.Error(), "another encoder") {
+				t.Errorf("%s after %s: %v", next, encoder, err)
+			}
+		}
+	}
+}
+
+func TestEmptyAugmentReplacesTheInherited(t *testing.T) {
+	root := t.TempDir()
+	writeRecords(t, root)
+	_, first := submit(t, root, "name: job\ndata: {format: images, train: images, size: 8}\nmodel: auto\n")
+	trainTo(t, first, 1, "first.safetensors")
+	for set, want := range map[string]int{"seed=1": 1, "augment=[]": 0} {
+		if _, j := submit(t, root, "name: job\ndata: {train: images}\nmodel: first.safetensors\n", set); len(j.Spec.Augment) != want {
+			t.Errorf("%s: augment is %v", set, j.Spec.Augment)
+		}
 	}
 }

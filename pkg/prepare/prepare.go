@@ -63,7 +63,7 @@ type Job struct {
 	// the start model was not trained on, and the training split if it was trained on no other records.
 	Isolated []shard.Split
 	// FairStart means that the evaluation of the start weights can be compared with those of the epochs.
-	// It is false if the evaluated records were drawn anew from changed data: the start has seen most of them.
+	// It is false if the evaluated records were drawn from data that may have changed: the start has then seen most of them.
 	FairStart bool
 	// Data says what New read; nil from Fit.
 	Data *dataset.Summary
@@ -138,7 +138,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 		return nil, explainClasses(spec, old, own, data.Train.ClassNames(), err)
 	}
 	j.isolate(start)
-	seen.Warnings = slices.Concat(seen.Warnings, differences(spec, start), j.leaks(start))
+	seen.Warnings = slices.Concat(seen.Warnings, differences(spec, start), unreadColumns(spec, start, seen.Train), j.leaks(start))
 	j.Data, j.Table = seen, table
 	return j, nil
 }
