@@ -136,6 +136,8 @@ type EpochResult struct {
 	// Start is the evaluation of the job's start weights. The first epoch has it, and the last
 	// of a job that has succeeded.
 	Start *EpochResult `json:"start,omitempty"`
+	// Seen marks a Start that may have been trained on the evaluated records.
+	Seen bool `json:"seen,omitempty"`
 }
 
 // Event is one line of a job's log.

@@ -1,6 +1,7 @@
 package coordinator
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -20,7 +21,7 @@ func fromHistory(in []*pb.EpochResult) []cluster.EpochResult {
 	for _, r := range in {
 		e := cluster.EpochResult{
 			Epoch: r.GetEpoch(), TrainLoss: cluster.Number(r.GetTrainLoss()), TrainMetrics: convert[cluster.Number](r.GetTrainMetrics()),
-			TestMetrics: convert[cluster.Number](r.GetTestMetrics()), Seconds: cluster.Number(r.GetSeconds()), GlobalStep: r.GetGlobalStep(), Kept: r.GetKept(),
+			TestMetrics: convert[cluster.Number](r.GetTestMetrics()), Seconds: cluster.Number(r.GetSeconds()), GlobalStep: r.GetGlobalStep(), Kept: r.GetKept(), Seen: r.GetSeen(),
 		}
 		if r != nil && r.TestLoss != nil {
 			loss := cluster.Number(*r.TestLoss)
@@ -45,7 +46,7 @@ func toHistory(in []cluster.EpochResult) []*pb.EpochResult {
 			Epoch: r.Epoch, TrainLoss: float64(r.TrainLoss), TrainMetrics: convert[float64](r.TrainMetrics),
 			TestLoss: (*float64)(r.TestLoss), TestMetrics: convert[float64](r.TestMetrics),
 			ValidationLoss: (*float64)(r.ValidationLoss), ValidationMetrics: convert[float64](r.ValidationMetrics),
-			Seconds: float64(r.Seconds), GlobalStep: r.GlobalStep, Kept: r.Kept,
+			Seconds: float64(r.Seconds), GlobalStep: r.GlobalStep, Kept: r.Kept, Seen: r.Seen,
 		})
 		if r.Start != nil {
 			out[len(out)-1].Start = toHistory([]cluster.EpochResult{*r.Start})[0]
@@ -152,10 +153,20 @@ func toJob(j *cluster.Job, p *live) *pb.Job {
 	return out
 }
 
+// deliversStart reports whether a job has succeeded with its start parameters as the model.
+func deliversStart(j *cluster.Job) bool {
+	return j.Phase == cluster.Succeeded && slices.ContainsFunc(j.History, func(e cluster.EpochResult) bool { return e.Start != nil && e.Start.Kept }) &&
+		!slices.ContainsFunc(j.History, func(e cluster.EpochResult) bool { return e.Kept })
+}
+
 // warnings lists what needs the attention of a job's owner.
 func warnings(j *cluster.Job) (all []string) {
 	for _, w := range j.Warnings {
 		all = append(all, "worker "+w.Worker+": "+w.Message)
+	}
+	if deliversStart(j) {
+		all = append(all, "no epoch was better than the start, so the model has the start parameters; try a lower learning rate. "+
+			"Clients of edition 5 or older show the results of the last epoch, which are not the model's")
 	}
 	if j.LacksModel() {
 		all = append(all, "the coordinators do not have the model: they copy it as soon as a worker that has it is connected")

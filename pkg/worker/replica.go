@@ -76,6 +76,8 @@ type epochResult struct {
 	// Kept is set if the job keeps the best parameters as its model, and this epoch's were
 	// the best so far.
 	Kept bool `json:"kept,omitempty"`
+	// Seen marks a start that may have been trained on the evaluated records.
+	Seen bool `json:"seen,omitempty"`
 	// Start is the evaluation of the start weights, in the result of the first epoch.
 	Start *epochResult `json:"start,omitempty"`
 	// seconds is the wall time of the epoch on this worker. It is not part of the replicated
@@ -87,7 +89,7 @@ type epochResult struct {
 func (r epochResult) message(names []string) *pb.EpochResult {
 	m := &pb.EpochResult{
 		Epoch: int32(r.Epoch), GlobalStep: int64(r.GlobalStep), Seconds: r.seconds,
-		TrainLoss: float64(r.TrainLoss), TrainMetrics: named(names, r.TrainMetrics), Kept: r.Kept,
+		TrainLoss: float64(r.TrainLoss), TrainMetrics: named(names, r.TrainMetrics), Kept: r.Kept, Seen: r.Seen,
 	}
 	loss, metrics := float64(r.TestLoss), named(names, r.TestMetrics)
 	switch {
@@ -161,7 +163,7 @@ func (r *replica) start() {
 
 // startEvaluated records the evaluation of the initial state, which completes that state.
 func (r *replica) startEvaluated(result epochResult, counts bool) {
-	if counts {
+	if result.Seen = !counts; counts {
 		r.judge(&result)
 	}
 	r.held, r.initial = true, &result

@@ -113,20 +113,17 @@ func conclude(j *pb.Job, out io.Writer, baselines ...*dataset.Baseline) error {
 	return printLines(out, append(lines, "weights sha256:"+j.GetWeightsSha256()))
 }
 
-// compareWithStart returns a sentence if training has not improved on the start weights, or else "".
+// compareWithStart returns a sentence if the model is worse than its start weights, or else "".
 // model is the result of the model's parameters.
 func compareWithStart(start, model *pb.EpochResult) string {
-	if start == nil {
+	if start == nil || start.GetSeen() {
 		return ""
 	}
 	split, before, after := "test", start.GetTestLoss(), model.GetTestLoss()
 	if start.ValidationLoss != nil {
 		split, before, after = "validation", start.GetValidationLoss(), model.GetValidationLoss()
 	}
-	switch {
-	case model == start:
-		return "warning: no epoch was better than the start, so the model has the start parameters; try a lower learning rate"
-	case !model.GetKept() && after > before+math.Abs(before)/100:
+	if !model.GetKept() && after > before+math.Abs(before)/100 {
 		return fmt.Sprintf("warning: the %s loss rose from %s at the start to %s; try a lower learning rate, or set early_stop to keep the best parameters", split, number(before), number(after))
 	}
 	return ""

@@ -19,8 +19,9 @@ func TestModelIsComparedWithItsStart(t *testing.T) {
 		{nil, epoch(2, false), ""},
 		{epoch(1, false), epoch(1.001, false), ""},
 		{epoch(1, false), epoch(2, false), "the validation loss rose from 1.0000 at the start to 2.0000"},
-		{epoch(1, true), epoch(2, false), "no epoch was better than the start"},
-		{epoch(1, true), epoch(2, true), ""}, // by another metric
+		{&pb.EpochResult{ValidationLoss: new(1.0), Seen: true}, epoch(2, false), ""},
+		{epoch(1, true), epoch(2, false), ""}, // the job has a warning
+		{epoch(1, true), epoch(2, true), ""},  // by another metric
 	} {
 		c.last.Start = c.start
 		history := []*pb.EpochResult{c.last}

@@ -52,7 +52,7 @@ func TestContinuedJobKeepsABetterStart(t *testing.T) {
 	if second.Start.ValidationLoss != first.ValidationLoss || !second.Start.Kept || second.ValidationLoss != first.ValidationLoss || second.Loss != first.Loss || second.Epochs != 2 {
 		t.Errorf("the first job ended with %+v, the second with %+v", first, second)
 	}
-	if !strings.Contains(text, "start  validation: loss") || !strings.Contains(text, "tiny-continued.safetensors") {
+	if !strings.Contains(text, "start  validation: loss") || !strings.Contains(text, "tiny-continued.safetensors") || strings.Count(text, "no epoch was better") != 1 {
 		t.Errorf("train printed\n%s", text)
 	}
 	if after, err := os.ReadFile(filepath.Join(dir, "tiny.safetensors")); err != nil || string(after) != string(before) {

@@ -320,3 +320,20 @@ func TestBrowserShowsManyRuns(t *testing.T) {
 	b.run(`document.querySelector('.scroll').scrollTop = 1e9`)
 	b.wait(`[...document.querySelectorAll('td.name a')].at(-1).textContent === 'run-00000'`)
 }
+
+func TestBrowserShowsTheStart(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	r, err := s.Begin(runs.Run{ID: "continued"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	start := &pb.EpochResult{Epoch: -1, TrainLoss: math.NaN(), ValidationLoss: new(0.25), ValidationMetrics: map[string]float64{"accuracy": 0.875}, Kept: true}
+	job := &pb.Job{State: pb.JobState_JOB_STATE_SUCCEEDED, SpecYaml: []byte("name: x"), EndedAt: timestamppb.Now(), History: []*pb.EpochResult{{ValidationLoss: new(2.0), Start: start}}}
+	if err := errors.Join(r.Update(job, nil), r.Close(nil, "")); err != nil {
+		t.Fatal(err)
+	}
+	b := open(t, Config{Runs: s})
+	b.wait(`document.querySelector('td.name a')`)
+	b.run(`document.querySelector('td.name a').click()`)
+	b.wait(`document.querySelector('p.start')?.textContent === 'At the start: validation accuracy 0.875, validation loss 0.25. No epoch has been better.'`)
+}

@@ -331,7 +331,10 @@ type EpochResult struct {
 	// The evaluation of the job's start weights before the first step, with epoch -1 and without
 	// results of training. It comes with the first epoch, and with the last of a job that has
 	// succeeded. If it is kept and no epoch is, the model has the start parameters.
-	Start         *EpochResult `protobuf:"bytes,11,opt,name=start,proto3" json:"start,omitempty"`
+	Start *EpochResult `protobuf:"bytes,11,opt,name=start,proto3" json:"start,omitempty"`
+	// Set in a start whose weights may have been trained on the evaluated records. Its results
+	// cannot be compared with those of the epochs.
+	Seen          bool `protobuf:"varint,12,opt,name=seen,proto3" json:"seen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -441,6 +444,13 @@ func (x *EpochResult) GetStart() *EpochResult {
 		return x.Start
 	}
 	return nil
+}
+
+func (x *EpochResult) GetSeen() bool {
+	if x != nil {
+		return x.Seen
+	}
+	return false
 }
 
 // Checkpoint is a saved state of a job.
@@ -871,7 +881,7 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\rgradient_norm\x18\a \x01(\x01R\fgradientNorm\x1a:\n" +
 	"\fMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\xf9\x05\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\"\x8d\x06\n" +
 	"\vEpochResult\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12\x1d\n" +
 	"\n" +
@@ -886,7 +896,8 @@ const file_lockstep_v1_types_proto_rawDesc = "" +
 	"\x0fvalidation_loss\x18\t \x01(\x01H\x01R\x0evalidationLoss\x88\x01\x01\x12^\n" +
 	"\x12validation_metrics\x18\n" +
 	" \x03(\v2/.lockstep.v1.EpochResult.ValidationMetricsEntryR\x11validationMetrics\x12.\n" +
-	"\x05start\x18\v \x01(\v2\x18.lockstep.v1.EpochResultR\x05start\x1a?\n" +
+	"\x05start\x18\v \x01(\v2\x18.lockstep.v1.EpochResultR\x05start\x12\x12\n" +
+	"\x04seen\x18\f \x01(\bR\x04seen\x1a?\n" +
 	"\x11TrainMetricsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x01R\x05value:\x028\x01\x1a>\n" +

@@ -1,7 +1,7 @@
 // The page of one run.
 import { about } from './about.js';
 import { ask } from './data.js';
-import { ago, duration, ended, h, left, number, progress, took, withinStep } from './dom.js';
+import { ago, duration, ended, h, left, number, progress, took, withinStep, words } from './dom.js';
 import { examination } from './examination.js';
 import { Panels } from './panels.js';
 import { measures, metricText, trialText } from './results.js';
@@ -100,7 +100,18 @@ function heading({ summary: s, run }) {
     h('dl', { className: 'results' }, ...measures([s]).map((m) => h('div', {}, h('dt', {}, m.title), h('dd', {}, metricText(m.value(s))))),
       s.trial && h('div', {}, h('dt', {}, 'trial'), h('dd', {}, trialText(s.trial))),
       h('div', {}, h('dt', {}, 'time'), h('dd', {}, duration(took(s)))), h('div', {}, h('dt', {}, 'submitted'), h('dd', {}, ago(s.submitted_at)))),
+    startLine(run),
   ].filter(Boolean);
+}
+
+// startLine shows the evaluation of the start weights, if the run has one.
+function startLine({ job: { history }, result }) {
+  const start = history?.at(-1)?.start ?? history?.[0]?.start;
+  if (!start) return null;
+  const results = ['validation', 'test'].filter((split) => start[`${split}_loss`] !== undefined).flatMap((split) =>
+    Object.entries({ ...start[`${split}_metrics`], loss: start[`${split}_loss`] }).map(([name, v]) => `${split} ${words(name)} ${metricText(v)}`));
+  const note = start.seen ? ' The start model may have been trained on these records.' : result?.epoch < 0 ? ' No epoch has been better.' : '';
+  return h('p', { className: 'dim start' }, `At the start: ${results.join(', ')}.${note}`);
 }
 
 function facts({ run, summary: s, file }) {

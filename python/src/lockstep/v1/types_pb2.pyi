@@ -39,7 +39,7 @@ class Cursor(_message.Message):
     def __init__(self, epoch: _Optional[int] = ..., step: _Optional[int] = ...) -> None: ...
 
 class EpochResult(_message.Message):
-    __slots__ = ["epoch", "global_step", "kept", "seconds", "start", "test_loss", "test_metrics", "train_loss", "train_metrics", "validation_loss", "validation_metrics"]
+    __slots__ = ["epoch", "global_step", "kept", "seconds", "seen", "start", "test_loss", "test_metrics", "train_loss", "train_metrics", "validation_loss", "validation_metrics"]
     class TestMetricsEntry(_message.Message):
         __slots__ = ["key", "value"]
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -65,6 +65,7 @@ class EpochResult(_message.Message):
     GLOBAL_STEP_FIELD_NUMBER: _ClassVar[int]
     KEPT_FIELD_NUMBER: _ClassVar[int]
     SECONDS_FIELD_NUMBER: _ClassVar[int]
+    SEEN_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
     TEST_LOSS_FIELD_NUMBER: _ClassVar[int]
     TEST_METRICS_FIELD_NUMBER: _ClassVar[int]
@@ -76,6 +77,7 @@ class EpochResult(_message.Message):
     global_step: int
     kept: bool
     seconds: float
+    seen: bool
     start: EpochResult
     test_loss: float
     test_metrics: _containers.ScalarMap[str, float]
@@ -83,7 +85,7 @@ class EpochResult(_message.Message):
     train_metrics: _containers.ScalarMap[str, float]
     validation_loss: float
     validation_metrics: _containers.ScalarMap[str, float]
-    def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ...) -> None: ...
+    def __init__(self, epoch: _Optional[int] = ..., train_loss: _Optional[float] = ..., train_metrics: _Optional[_Mapping[str, float]] = ..., test_loss: _Optional[float] = ..., test_metrics: _Optional[_Mapping[str, float]] = ..., seconds: _Optional[float] = ..., global_step: _Optional[int] = ..., kept: bool = ..., validation_loss: _Optional[float] = ..., validation_metrics: _Optional[_Mapping[str, float]] = ..., start: _Optional[_Union[EpochResult, _Mapping]] = ..., seen: bool = ...) -> None: ...
 
 class Event(_message.Message):
     __slots__ = ["at", "message", "node"]
