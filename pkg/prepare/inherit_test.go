@@ -104,7 +104,9 @@ func TestContinuedJobStartsAsItsModelEnded(t *testing.T) {
 					if diff := alike(loss, trainTo(t, next, 1, "next.safetensors")) + alike(want, observe(t, next, "next.safetensors", "")); diff != "" {
 						t.Fatalf("%v gives\n%s(-start model +continued):\n%.300s", overrides, next.Spec.Canonical(), diff)
 					}
-					if fields := warningsOf(resolved, "first.safetensors"); len(fields) > 0 {
+					// The tasks share their tables, so some have columns that the start model does not read.
+					others := slices.DeleteFunc(warningsOf(resolved, "start model"), func(field string) bool { return field == "data.columns" })
+					if fields := append(warningsOf(resolved, "first.safetensors"), others...); len(fields) > 0 {
 						t.Errorf("%v: warnings about %v", overrides, fields)
 					}
 					return next
