@@ -43,8 +43,8 @@ func (m *Model) WriteHuggingFace(dir string, o HuggingFaceOptions) error {
 
 // CheckHuggingFace tells before training whether WriteHuggingFace can write a model, of whose parts it reads Job,
 // Data and Plan. The note is "" unless the usual pipeline of transformers would not give the model's outputs.
-func CheckHuggingFace(p Parts) (note string, err error) {
-	return huggingface.Check(huggingface.Model{Job: p.Job, Fit: p.Data.Fit, Head: newHeads(p.Plan, p.Data)[0].meaning(p.Data)})
+func CheckHuggingFace(p Parts, o HuggingFaceOptions) (note string, err error) {
+	return huggingface.Check(huggingface.Model{Job: p.Job, Fit: p.Data.Fit, Head: newHeads(p.Plan, p.Data)[0].meaning(p.Data), Adapter: o.Adapter})
 }
 
 // meaning describes the output, as far as it is that of a classification or regression head.

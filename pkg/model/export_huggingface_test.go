@@ -300,7 +300,14 @@ func TestAdapterHasTheHead(t *testing.T) {
 	root := t.TempDir()
 	dir := filepath.Join(root, "out")
 	options := HuggingFaceOptions{Adapter: true, Base: "hf://acme/tiny@v1", Evaluation: &Evaluation{Records: 4, Metrics: map[string]float64{"accuracy": 0.75}}}
-	noError(t, fineTuned(t, root, "bert", "classes", "mode: lora", "").WriteHuggingFace(dir, options))
+	m := fineTuned(t, root, "bert", "classes", "mode: lora", "")
+	noError(t, m.WriteHuggingFace(dir, options))
+	const caveat = `pipeline("text-classification") cannot load this folder`
+	for _, o := range []HuggingFaceOptions{options, {}} {
+		if note, err := CheckHuggingFace(m.parts, o); err != nil || strings.Contains(note, caveat) != o.Adapter {
+			t.Errorf("adapter %v: the note is %q, %v", o.Adapter, note, err)
+		}
+	}
 	want := map[string]any{"peft_type": "LORA", "task_type": "SEQ_CLS", "base_model_name_or_path": "acme/tiny", "revision": "v1", "r": 2.0, "lora_alpha": 3.0,
 		"bias": "none", "inference_mode": true, "fan_in_fan_out": false, "modules_to_save": []any{"classifier", "pooler"},
 		"target_modules": []any{"intermediate.dense", "key", "output.dense", "query", "value"}}
@@ -313,7 +320,7 @@ func TestAdapterHasTheHead(t *testing.T) {
 	}
 	card, err := os.ReadFile(filepath.Join(dir, "README.md"))
 	noError(t, err)
-	for _, want := range []string{"base_model: acme/tiny\n", "at `v1`", "| accuracy | 0.75 |", "peft.PeftModel.from_pretrained"} {
+	for _, want := range []string{"base_model: acme/tiny\n", "at `v1`", "| accuracy | 0.75 |", "peft.PeftModel.from_pretrained", caveat} {
 		if !strings.Contains(string(card), want) {
 			t.Errorf("the model card lacks %q:\n%s", want, card)
 		}

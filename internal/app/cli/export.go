@@ -82,7 +82,7 @@ func exportFolder(cmd *cobra.Command, m *opened, dir string, o model.HuggingFace
 		return usageError{err}
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: written; its README.md says how to load it\n", dir)
-	if note, _ := model.CheckHuggingFace(model.Parts{Job: m.Job(), Data: m.Data(), Plan: m.Plan()}); note != "" && err == nil {
+	if note, _ := model.CheckHuggingFace(model.Parts{Job: m.Job(), Data: m.Data(), Plan: m.Plan()}, o); note != "" && err == nil {
 		_, err = fmt.Fprintf(cmd.OutOrStdout(), "note: %s\n", note)
 	}
 	return err
@@ -90,7 +90,7 @@ func exportFolder(cmd *cobra.Command, m *opened, dir string, o model.HuggingFace
 
 // printExport says, before training, what export --hf would refuse or note.
 func (c *checked) printExport(out io.Writer) {
-	switch note, err := model.CheckHuggingFace(model.Parts{Job: c.spec, Data: c.train, Plan: c.plan}); {
+	switch note, err := model.CheckHuggingFace(model.Parts{Job: c.spec, Data: c.train, Plan: c.plan}, model.HuggingFaceOptions{}); {
 	case err != nil:
 		fmt.Fprintf(out, "\nno export --hf: %v\n", err)
 	case note != "":
