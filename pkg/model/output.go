@@ -165,15 +165,19 @@ func (h *head) predictions(y []float32, b *nn.Batch, row int) []float64 {
 }
 
 // labels returns the labels with a probability above one half, the likeliest first; nil if the
-// output has no labels.
+// output has no labels. Several target columns with independent probabilities are labels too.
 func (h *head) labels(probabilities []float64) []Class {
-	if len(h.Labels) != len(probabilities) {
+	names := h.Labels
+	if names == nil && h.loss == "binary_cross_entropy" && len(h.Columns) > 1 {
+		names = h.Columns
+	}
+	if len(names) != len(probabilities) {
 		return nil
 	}
 	likely := []Class{}
 	for i, p := range probabilities {
 		if p > 0.5 {
-			likely = append(likely, Class{h.Labels[i], p})
+			likely = append(likely, Class{names[i], p})
 		}
 	}
 	return OutputPrediction{Classes: likely}.Top(len(likely))

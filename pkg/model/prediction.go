@@ -34,7 +34,8 @@ type Prediction struct {
 	// Values are numbers in the units of the data, or an embedding.
 	Values []float64
 	// Labels are those of a multi-label target with a probability above one half, the likeliest
-	// first; nil for other targets. Values has all probabilities, in the order of Output.Labels.
+	// first; nil for other targets. Values has all probabilities, in the order of Output.Labels or,
+	// if each label is a target column, of Output.Columns.
 	Labels []Class
 	// Quantiles are the levels of a model of quantiles, or nil. Values has them in a row, ascending, for
 	// every number of the target. The slice belongs to the model.

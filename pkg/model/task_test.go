@@ -141,8 +141,14 @@ func TestPublishedLabelsKeepTheirOutputs(t *testing.T) {
 		if names == nil {
 			names = m.Outputs()[0].Columns
 		}
-		for i, p := range checked(m.Predict("w4 w5"))(t)[0].Values {
-			all[names[i]] = p
+		got, likely := checked(m.Predict("w4 w5"))(t)[0], []model.Class{}
+		for i, p := range got.Values {
+			if all[names[i]] = p; p > 0.5 {
+				likely = append(likely, model.Class{Name: names[i], Probability: p})
+			}
+		}
+		if diff := cmp.Diff(likely, got.Labels, cmpopts.SortSlices(func(a, b model.Class) bool { return a.Name < b.Name })); diff != "" || len(likely) == 0 {
+			t.Errorf("labels of %v (-want +got)\n%s", all, diff)
 		}
 		return all
 	}
@@ -220,7 +226,7 @@ func TestPooledHeadDoesNotLookLikeAClassifierOfTransformers(t *testing.T) {
 		}
 		dir, config := exportedJSON(t, m, "config.json")
 		card := string(checked(os.ReadFile(filepath.Join(dir, "README.md")))(t))
-		note := checked(model.CheckHuggingFace(model.Parts{Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan}))(t)
+		note := checked(model.CheckHuggingFace(model.Parts{Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan}, model.HuggingFaceOptions{}))(t)
 		for sign, classifies := range map[string]bool{"id2label": config["id2label"] != nil, "problem_type": config["problem_type"] != nil,
 			"class": fmt.Sprint(config["architectures"]) == "[BertForSequenceClassification]", "card": strings.Contains(card, "pipeline_tag: text-classification"),
 			"no note": !strings.Contains(note, "model.pooling: none")} {

@@ -220,7 +220,7 @@ func (t *predictionTable) close(out io.Writer) error {
 func (t *predictionTable) cells(o model.Output, a predicted) []string {
 	exact := func(v jobjson.Number) string { return strconv.FormatFloat(float64(v), 'g', -1, 64) }
 	var row []string
-	if a.Labels != nil {
+	if o.Labels != nil {
 		var names []string
 		for _, c := range a.Labels {
 			names = append(names, c.Class)
