@@ -148,6 +148,7 @@ func TestBadLanguageLines(t *testing.T) {
 		`{"text": 1}`:                      `"text" is not a string`,
 		`{"prompt": "a"}`:                  `"completion" is missing`,
 		`{"prompt": "a", "completion": "b", "label": false}`:                "marks a bad answer",
+		`{"prompt": "a", "completion": "b", "label": 0}`:                    `"label": 0, which marks a bad answer`,
 		`{"prompt": "a", "completion": "b", "system": 1}`:                   `"system" is not a string`,
 		`{"system": "a", "messages": [{"role": "system", "content": "b"}]}`: "another system message",
 		`{"messages": []}`: "must be a list",

@@ -89,10 +89,10 @@ func Parse(line []byte) (e Example, err error) {
 
 // readConversationKeys reads the keys beside the messages: a rating, and the system message.
 func (e *Example) readConversationKeys(object fields) error {
-	switch object["label"] {
-	case false:
-		return errors.New(`has "label": false, which marks a bad answer; preference tuning is not supported, so remove such lines`)
-	case true:
+	switch label := object["label"]; label {
+	case false, 0.0:
+		return fmt.Errorf(`has "label": %v, which marks a bad answer; preference tuning is not supported, so remove such lines, or the key if it means something else`, label)
+	case true, 1.0:
 		object.take("label")
 	}
 	value := object.take("system")
