@@ -120,6 +120,9 @@ func TestOtherSettingsOfAFolderAreNamed(t *testing.T) {
 func TestFoldersThatWouldRunOtherwiseAreRefused(t *testing.T) {
 	prompted := sentenceModel(t)
 	hubtest.Edit(t, prompted, sentenceConfig, object{"prompts": object{"query": "w9"}, "default_prompt_name": "query"})
+	crossEncoder := reranker(t, nil)
+	hubtest.Write(t, crossEncoder, "modules.json", `[{"type": "Transformer"}]`)
+	hubtest.Write(t, crossEncoder, sentenceConfig, `{"model_type": "CrossEncoder", "prompts": {"query": "w9 "}}`)
 	for _, c := range []struct {
 		dir, file string
 		settings  object
@@ -129,6 +132,7 @@ func TestFoldersThatWouldRunOtherwiseAreRefused(t *testing.T) {
 		{letterModel(t, "llama"), "config.json", object{"is_causal": false}, "is_causal: false is not implemented"},
 		{sentenceModel(t), "config.json", object{"is_causal": true}, "is_causal: true is not implemented"},
 		{sentenceModel(t), sentenceConfig, object{"default_prompt_name": "other"}, "not one of prompts"},
+		{crossEncoder, sentenceConfig, object{"default_prompt_name": "query"}, `set default_prompt_name to null, and write "w9 " before`},
 		{prompted, "1_Pooling/config.json", object{"include_prompt": false}, "include_prompt"},
 	} {
 		hubtest.Edit(t, c.dir, c.file, c.settings)
