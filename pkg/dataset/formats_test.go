@@ -283,3 +283,19 @@ func FuzzTypedTables(f *testing.F) {
 		}
 	})
 }
+
+func TestParquetPeriodsAndMissingTextsAreNamed(t *testing.T) {
+	const period, text = `column "month" has the pandas type period[M]`, `column "country": the text "NA" counts as missing`
+	section := map[string]any{"format": "table", "train": "lookalikes.parquet", "target": "y", "missing": "mean", "columns": map[string]any{"country": "category"}}
+	wantWarnings(t, section, tablesDir, period, text)
+	wantWarnings(t, with(section, map[string]any{"missing_words": []any{""}}), tablesDir, period)
+	wantWarnings(t, with(section, map[string]any{"columns": map[string]any{"country": "category", "month": "ignore"}}), tablesDir, text)
+	wantWarnings(t, with(section, map[string]any{"columns": map[string]any{"country": "ignore"}}), tablesDir, period)
+	table, err := Profile(t.Context(), decodeSpec(t, map[string]any{"format": "table", "train": "lookalikes.parquet", "target": "y"}), tablesDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(table.Warnings); !strings.Contains(got, period) || strings.Count(got, text) != 1 {
+		t.Errorf("the profile has the warnings %s", got)
+	}
+}

@@ -7,6 +7,7 @@
 package parquetfile
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -160,6 +161,32 @@ func (r *Reader) Durations() (columns []int) {
 		}
 	}
 	return columns
+}
+
+// IsText reports whether a column holds strings.
+func (r *Reader) IsText(column int) bool {
+	n := r.columns[column]
+	return n.Leaf() && !n.Repeated() && n.Type().Kind() == parquet.ByteArray && n.leaves[0].isText
+}
+
+// Periods returns the dtypes, such as period[M], of the columns that hold periods of pandas, by name.
+// Their values are integers that count the periods from 1970.
+func (r *Reader) Periods() map[string]string {
+	var table struct {
+		Columns []struct {
+			Name string `json:"field_name"`
+			Type string `json:"numpy_type"`
+		}
+	}
+	text, _ := r.file.Lookup("pandas")
+	_ = json.Unmarshal([]byte(text), &table) // no value depends on it
+	periods := map[string]string{}
+	for _, c := range table.Columns {
+		if at := slices.Index(r.names, c.Name); at >= 0 && strings.HasPrefix(c.Type, "period[") && r.columns[at].leaves[0].isInt64 && !r.columns[at].leaves[0].isTime {
+			periods[c.Name] = c.Type
+		}
+	}
+	return periods
 }
 
 // Next returns the fields of the next row, or io.EOF. The slice is reused.

@@ -50,6 +50,7 @@ type fileState struct {
 	sheet  *sheetRows     // nil if it is not a workbook
 	typed  bool           // its values have types; an empty field is null
 	whole  bool           // the notation of all its numbers is known
+	texts  []int          // the columns of strings that noteMissingTexts watches
 	Above  int            // rows above the names of the columns
 
 	durations func() []int // the columns of the file that are converted to seconds; nil if it is a text
@@ -129,6 +130,7 @@ func (r *Rows) Next() error {
 		if r.gap && r.Options.Series && !r.Options.Timed {
 			return r.Source.LineErrorf(r.lastEmpty, "is empty, but a series has a value in every row; fill it in, or remove it")
 		}
+		r.noteMissingTexts()
 		err := r.checkFields()
 		if r.Fields = r.arrange(r.Fields); err != nil {
 			return err

@@ -87,8 +87,37 @@ func (r *Rows) beginParquet(file io.ReaderAt, size int64, wanted []shard.Column)
 	}
 	columns := rows.Durations()
 	r.durations = func() []int { return columns }
+	periods, stored := rows.Periods(), slices.Clone(rows.Names())
 	r.Reader, r.Names = &typedRows{fieldReader: rows, r: r, isFloat: rows.IsFloat}, rows.Names()
-	return r.nameTyped(wanted)
+	if err := r.nameTyped(wanted); err != nil || !r.fitted {
+		return err
+	}
+	for at, name := range r.Names {
+		o := r.Options
+		if at >= len(stored) || name == "" || !o.Sniff && o.Ignored != nil && o.Ignored(name) {
+			continue
+		}
+		if dtype := periods[stored[at]]; dtype != "" {
+			r.note("period "+name, 0, "column %q has the pandas type %s, and is read as the number of periods since 1970; "+
+				"to read dates, convert it with .dt.to_timestamp()", name, dtype)
+		}
+		if rows.IsText(at) && o.UsualMissing && (o.Sniff || !o.Numeric(name) && !o.isTarget(name)) { // targets have their own warning
+			r.texts = append(r.texts, at)
+		}
+	}
+	return nil
+}
+
+// noteMissingTexts names, once for each column, a string that counts as missing although the format has nulls.
+func (r *Rows) noteMissingTexts() {
+	r.texts = slices.DeleteFunc(r.texts, func(at int) bool {
+		field := strings.TrimSpace(r.Fields[at])
+		found := field != "" && slices.Contains(r.Options.MissingWords, field)
+		if found {
+			r.note("missing "+r.fileNames[at], r.Line, `column %q: the text %q counts as missing, although it is not a null; if it is a value, set missing_words: [""]`, r.fileNames[at], field)
+		}
+		return found
+	})
 }
 
 func (r *Rows) beginArray(file io.ReaderAt, size int64, wanted []shard.Column) error {

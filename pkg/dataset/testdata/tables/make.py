@@ -193,9 +193,20 @@ def times() -> None:
     book.save("times.xlsx")
 
 
+def lookalikes() -> None:
+    """Writes periods, which are stored as integers, and Namibia's code beside a null."""
+    columns = {
+        "month": pd.period_range("2020-01", periods=4, freq="M"),
+        "country": ["DE", None, "NA", "NA"],
+        "y": [1.5, 2.5, 0.5, 4.5],
+    }
+    pd.DataFrame(columns).to_parquet("lookalikes.parquet")
+
+
 if __name__ == "__main__":
     same(table())
     report(table())
     special()
     runs()
     times()
+    lookalikes()
