@@ -70,6 +70,11 @@ func checkFooter(file io.ReaderAt, size int64) error {
 	if _, err := decode(footer, &meta); err != nil {
 		return err
 	}
+	for _, e := range meta.Schema {
+		if e.Type.Valid && (e.Type.V < format.Boolean || e.Type.V > format.FixedLenByteArray) { // the library would read nulls
+			return fmt.Errorf("column %q has the unknown type %d", e.Name, int(e.Type.V))
+		}
+	}
 	budget := max(fewValues, valuesPerByte*size)
 	for _, group := range meta.RowGroups {
 		for i := range group.Columns {

@@ -205,6 +205,8 @@ func (r *Reader) Next() (fields []string, err error) {
 			if v := n.leaves[0].take(); !v.IsNull() {
 				r.row.Text = n.leaves[0].append(r.row.Text, v)
 			}
+		case n.leaves[0].peek().RepetitionLevel() != 0:
+			r.err = fmt.Errorf("a row of column %q begins within a list", n.leaves[0].name)
 		case n.leaves[0].peek().DefinitionLevel() < n.MaxDefinitionLevel() && !n.Repeated():
 			n.skip()
 		default:
