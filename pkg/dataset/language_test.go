@@ -168,7 +168,7 @@ func TestBadLanguageLines(t *testing.T) {
 
 func TestKeysThatAreNotReadAreNamed(t *testing.T) {
 	content := `{"id": 1, "source": "web", "unset": null, "text": "a"}
-{"prompt": "a", "completion": "b", "rejected": "c", "label": 0}
+{"prompt": "a", "completion": "b", "rejected": "c", "label": 3}
 {"system": "s", "text": "a", "rejected": "c"}
 {"messages": [{"role": "user", "content": "a", "name": "b"}, {"role": "assistant", "content": "b", "weight": 1}]}
 {"tools": [], "messages": [{"role": "user", "content": "a"}, {"role": "assistant", "content": "b", "tool_calls": []}]}`
