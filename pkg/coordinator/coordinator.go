@@ -186,6 +186,7 @@ func (c *Coordinator) openServer() {
 	pb.RegisterSessionsServer(c.server, &sessions{c: c})
 	pb.RegisterFilesServer(c.server, &blobstore.Server{Store: c.data.store, Accepts: true, Sender: c.data.sender})
 	pb.RegisterStorageServer(c.server, &storage{c: c})
+	pb.RegisterSendersServer(c.server, &senders{c: c})
 	reflection.Register(c.server)
 	c.webUI = newWebUI(c)
 }

@@ -86,7 +86,7 @@ func (d *data) fetchOwn(ctx context.Context, root string) error {
 	unsent := blobstore.Parts(d.store.NotSentBy(who.Name, files, who.Lists))
 	for i := 0; i < len(sources) && len(unsent) > 0; i++ {
 		ask, cancel := context.WithTimeout(ctx, sendersTimeout)
-		if answer, err := pb.NewStorageClient(sources[i].Conn).NotSentBy(ask, &pb.NotSentByRequest{User: who.Name, Files: unsent}); err == nil {
+		if answer, err := pb.NewSendersClient(sources[i].Conn).NotSentBy(ask, &pb.NotSentByRequest{User: who.Name, Files: unsent}); err == nil {
 			unsent = answer.Files
 		}
 		cancel()
@@ -97,7 +97,13 @@ func (d *data) fetchOwn(ctx context.Context, root string) error {
 	return nil
 }
 
+// senders implements the Senders service.
+type senders struct {
+	pb.UnimplementedSendersServer
+	c *Coordinator
+}
+
 // NotSentBy returns the files that a user has not sent to this coordinator.
-func (s *storage) NotSentBy(_ context.Context, r *pb.NotSentByRequest) (*pb.NotSentByResponse, error) {
+func (s *senders) NotSentBy(_ context.Context, r *pb.NotSentByRequest) (*pb.NotSentByResponse, error) {
 	return &pb.NotSentByResponse{Files: blobstore.Parts(s.c.data.store.NotSentBy(r.User, blobstore.FilesOf(r.Files), nil))}, nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
@@ -69,7 +68,7 @@ func ProvenanceOf(j *prepare.Job) (*Provenance, error) {
 	p := &Provenance{Edition: buildinfo.Edition, Job: string(spec.Canonical()), Data: map[shard.Split]DataDigest{}}
 	for name, s := range j.Splits() {
 		d := DigestOf(s.Manifest)
-		d.Isolated = slices.Contains(j.Isolated, name)
+		d.Isolated = j.Isolated(name)
 		p.Data[name] = d
 	}
 	return p, nil

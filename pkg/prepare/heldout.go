@@ -24,22 +24,29 @@ func keepSplitter(spec *job.Spec, old *startmodel.Model) *job.Spec {
 	return spec
 }
 
-// isolate sets Isolated and FairStart. Weights of another program or for another format of data count as trained on other records.
+// Isolated reports whether a split is known to leak nothing from earlier training: a held-out split that
+// the start model was not trained on, or the training split if it was trained on no other records.
+func (j *Job) Isolated(name shard.Split) bool {
+	return name != "" && slices.Contains(j.isolated[:], name)
+}
+
+// isolate finds the isolated splits, and sets FairStart. Weights of another program or for another format of data count as trained on other records.
 func (j *Job) isolate(old *startmodel.Model) {
 	if j.Spec.Start.Weights == "" {
 		return
 	}
 	unrelated := old.Data == nil || old.Job != nil && old.Job.Data.Format != j.Spec.Data.Format
+	isolated := j.isolated[:0]
 	for name, s := range j.Splits() {
 		if unrelated || old.Isolates(name, s.Manifest, j.Train.Manifest) {
-			j.Isolated = append(j.Isolated, name)
+			isolated = append(isolated, name)
 		}
 	}
 	judged, files := shard.Test, j.Spec.Data.Test
 	if j.Validation != nil {
 		judged, files = shard.Validation, j.Spec.Data.Validation
 	}
-	j.FairStart = !inTrainingFile(files) || slices.Contains(j.Isolated, judged)
+	j.FairStart = !inTrainingFile(files) || j.Isolated(judged)
 }
 
 // inTrainingFile reports whether a split has no files of its own.
@@ -48,7 +55,7 @@ func inTrainingFile(f dataset.Files) bool { return f.Path == "" && f.Images == "
 // leaks returns a warning for each held-out split that the start model may have been trained on.
 func (j *Job) leaks(old *startmodel.Model) (all []dataset.Warning) {
 	for name := range j.Splits() {
-		if name == shard.Train || j.Spec.Start.Weights == "" || slices.Contains(j.Isolated, name) {
+		if name == shard.Train || j.Spec.Start.Weights == "" || j.Isolated(name) {
 			continue
 		}
 		files := map[shard.Split]dataset.Files{shard.Test: j.Spec.Data.Test, shard.Validation: j.Spec.Data.Validation}[name]

@@ -59,9 +59,6 @@ type Job struct {
 	Inference *nn.Plan
 	// Start says which tensors start from a file; nil if the job names none.
 	Start *weights.Report
-	// Isolated lists the splits that are known to leak nothing from earlier training: held-out splits that
-	// the start model was not trained on, and the training split if it was trained on no other records.
-	Isolated []shard.Split
 	// FairStart means that the evaluation of the start weights can be compared with those of the epochs.
 	// It is false if the evaluated records were drawn from data that may have changed: the start has then seen most of them.
 	FairStart bool
@@ -70,7 +67,8 @@ type Job struct {
 	// Table has the inferred columns if New completed an automatic job for a table; otherwise nil.
 	Table *profile.Table
 
-	folders *folderCheck // nil from Fit
+	folders  *folderCheck   // nil from Fit
+	isolated [3]shard.Split // see Isolated; an array, so that a Job stays comparable
 }
 
 // Split is one part of a job's data.

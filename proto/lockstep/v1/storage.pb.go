@@ -335,11 +335,12 @@ const file_lockstep_v1_storage_proto_rawDesc = "" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12+\n" +
 	"\x05files\x18\x02 \x03(\v2\x15.lockstep.v1.FilePartR\x05files\"@\n" +
 	"\x11NotSentByResponse\x12+\n" +
-	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files2\xa9\x02\n" +
+	"\x05files\x18\x01 \x03(\v2\x15.lockstep.v1.FilePartR\x05files2\xdd\x01\n" +
 	"\aStorage\x12A\n" +
 	"\x06Commit\x12\x1a.lockstep.v1.CommitRequest\x1a\x1b.lockstep.v1.CommitResponse\x12C\n" +
 	"\bMakeRoom\x12\x1a.lockstep.v1.CommitRequest\x1a\x1b.lockstep.v1.CommitResponse\x12J\n" +
-	"\tReplicate\x12\x1d.lockstep.v1.ReplicateRequest\x1a\x1e.lockstep.v1.ReplicateResponse\x12J\n" +
+	"\tReplicate\x12\x1d.lockstep.v1.ReplicateRequest\x1a\x1e.lockstep.v1.ReplicateResponse2U\n" +
+	"\aSenders\x12J\n" +
 	"\tNotSentBy\x12\x1d.lockstep.v1.NotSentByRequest\x1a\x1e.lockstep.v1.NotSentByResponseB>Z<github.com/lockstep-ml/lockstep/proto/lockstep/v1;lockstepv1b\x06proto3"
 
 var (
@@ -374,11 +375,11 @@ var file_lockstep_v1_storage_proto_depIdxs = []int32{
 	0, // 5: lockstep.v1.Storage.Commit:input_type -> lockstep.v1.CommitRequest
 	0, // 6: lockstep.v1.Storage.MakeRoom:input_type -> lockstep.v1.CommitRequest
 	2, // 7: lockstep.v1.Storage.Replicate:input_type -> lockstep.v1.ReplicateRequest
-	4, // 8: lockstep.v1.Storage.NotSentBy:input_type -> lockstep.v1.NotSentByRequest
+	4, // 8: lockstep.v1.Senders.NotSentBy:input_type -> lockstep.v1.NotSentByRequest
 	1, // 9: lockstep.v1.Storage.Commit:output_type -> lockstep.v1.CommitResponse
 	1, // 10: lockstep.v1.Storage.MakeRoom:output_type -> lockstep.v1.CommitResponse
 	3, // 11: lockstep.v1.Storage.Replicate:output_type -> lockstep.v1.ReplicateResponse
-	5, // 12: lockstep.v1.Storage.NotSentBy:output_type -> lockstep.v1.NotSentByResponse
+	5, // 12: lockstep.v1.Senders.NotSentBy:output_type -> lockstep.v1.NotSentByResponse
 	9, // [9:13] is the sub-list for method output_type
 	5, // [5:9] is the sub-list for method input_type
 	5, // [5:5] is the sub-list for extension type_name
@@ -401,7 +402,7 @@ func file_lockstep_v1_storage_proto_init() {
 			NumEnums:      0,
 			NumMessages:   6,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_lockstep_v1_storage_proto_goTypes,
 		DependencyIndexes: file_lockstep_v1_storage_proto_depIdxs,

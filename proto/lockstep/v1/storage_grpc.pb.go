@@ -24,7 +24,6 @@ const (
 	Storage_Commit_FullMethodName    = "/lockstep.v1.Storage/Commit"
 	Storage_MakeRoom_FullMethodName  = "/lockstep.v1.Storage/MakeRoom"
 	Storage_Replicate_FullMethodName = "/lockstep.v1.Storage/Replicate"
-	Storage_NotSentBy_FullMethodName = "/lockstep.v1.Storage/NotSentBy"
 )
 
 // StorageClient is the client API for Storage service.
@@ -44,8 +43,6 @@ type StorageClient interface {
 	// Replicate makes the coordinator that is called fetch files from the others. It returns
 	// when they are verified and synced, or NOT_FOUND if no other coordinator sent them.
 	Replicate(ctx context.Context, in *ReplicateRequest, opts ...grpc.CallOption) (*ReplicateResponse, error)
-	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
-	NotSentBy(ctx context.Context, in *NotSentByRequest, opts ...grpc.CallOption) (*NotSentByResponse, error)
 }
 
 type storageClient struct {
@@ -86,16 +83,6 @@ func (c *storageClient) Replicate(ctx context.Context, in *ReplicateRequest, opt
 	return out, nil
 }
 
-func (c *storageClient) NotSentBy(ctx context.Context, in *NotSentByRequest, opts ...grpc.CallOption) (*NotSentByResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(NotSentByResponse)
-	err := c.cc.Invoke(ctx, Storage_NotSentBy_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // StorageServer is the server API for Storage service.
 // All implementations must embed UnimplementedStorageServer
 // for forward compatibility.
@@ -113,8 +100,6 @@ type StorageServer interface {
 	// Replicate makes the coordinator that is called fetch files from the others. It returns
 	// when they are verified and synced, or NOT_FOUND if no other coordinator sent them.
 	Replicate(context.Context, *ReplicateRequest) (*ReplicateResponse, error)
-	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
-	NotSentBy(context.Context, *NotSentByRequest) (*NotSentByResponse, error)
 	mustEmbedUnimplementedStorageServer()
 }
 
@@ -133,9 +118,6 @@ func (UnimplementedStorageServer) MakeRoom(context.Context, *CommitRequest) (*Co
 }
 func (UnimplementedStorageServer) Replicate(context.Context, *ReplicateRequest) (*ReplicateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Replicate not implemented")
-}
-func (UnimplementedStorageServer) NotSentBy(context.Context, *NotSentByRequest) (*NotSentByResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method NotSentBy not implemented")
 }
 func (UnimplementedStorageServer) mustEmbedUnimplementedStorageServer() {}
 func (UnimplementedStorageServer) testEmbeddedByValue()                 {}
@@ -212,24 +194,6 @@ func _Storage_Replicate_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
-func _Storage_NotSentBy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(NotSentByRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(StorageServer).NotSentBy(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: Storage_NotSentBy_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(StorageServer).NotSentBy(ctx, req.(*NotSentByRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // Storage_ServiceDesc is the grpc.ServiceDesc for Storage service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -249,9 +213,113 @@ var Storage_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "Replicate",
 			Handler:    _Storage_Replicate_Handler,
 		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "lockstep/v1/storage.proto",
+}
+
+const (
+	Senders_NotSentBy_FullMethodName = "/lockstep.v1.Senders/NotSentBy"
+)
+
+// SendersClient is the client API for Senders service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Senders tells other coordinators who has sent which files.
+type SendersClient interface {
+	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
+	NotSentBy(ctx context.Context, in *NotSentByRequest, opts ...grpc.CallOption) (*NotSentByResponse, error)
+}
+
+type sendersClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSendersClient(cc grpc.ClientConnInterface) SendersClient {
+	return &sendersClient{cc}
+}
+
+func (c *sendersClient) NotSentBy(ctx context.Context, in *NotSentByRequest, opts ...grpc.CallOption) (*NotSentByResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NotSentByResponse)
+	err := c.cc.Invoke(ctx, Senders_NotSentBy_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// SendersServer is the server API for Senders service.
+// All implementations must embed UnimplementedSendersServer
+// for forward compatibility.
+//
+// Senders tells other coordinators who has sent which files.
+type SendersServer interface {
+	// NotSentBy returns the files that a user has not sent to the coordinator that is called.
+	NotSentBy(context.Context, *NotSentByRequest) (*NotSentByResponse, error)
+	mustEmbedUnimplementedSendersServer()
+}
+
+// UnimplementedSendersServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSendersServer struct{}
+
+func (UnimplementedSendersServer) NotSentBy(context.Context, *NotSentByRequest) (*NotSentByResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method NotSentBy not implemented")
+}
+func (UnimplementedSendersServer) mustEmbedUnimplementedSendersServer() {}
+func (UnimplementedSendersServer) testEmbeddedByValue()                 {}
+
+// UnsafeSendersServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SendersServer will
+// result in compilation errors.
+type UnsafeSendersServer interface {
+	mustEmbedUnimplementedSendersServer()
+}
+
+func RegisterSendersServer(s grpc.ServiceRegistrar, srv SendersServer) {
+	// If the following call panics, it indicates UnimplementedSendersServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Senders_ServiceDesc, srv)
+}
+
+func _Senders_NotSentBy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NotSentByRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SendersServer).NotSentBy(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Senders_NotSentBy_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SendersServer).NotSentBy(ctx, req.(*NotSentByRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// Senders_ServiceDesc is the grpc.ServiceDesc for Senders service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Senders_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "lockstep.v1.Senders",
+	HandlerType: (*SendersServer)(nil),
+	Methods: []grpc.MethodDesc{
 		{
 			MethodName: "NotSentBy",
-			Handler:    _Storage_NotSentBy_Handler,
+			Handler:    _Senders_NotSentBy_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
