@@ -32,7 +32,7 @@ const (
 	MetaProvenance = "lockstep.provenance"
 )
 
-// Model is what a file records. Each field is nil if the file does not have it.
+// Model holds the metadata of a model file. Each field is nil if the file does not have it.
 type Model struct {
 	// Data has Input and Fit, without the files of tokenizers.
 	Data *shard.Manifest

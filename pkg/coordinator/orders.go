@@ -9,7 +9,7 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// place is what the replicated state says that a process of a worker should do.
+// place holds the role of a worker process in the replicated state.
 type place struct {
 	job         *cluster.Job // nil if the worker should be idle
 	incarnation string

@@ -127,7 +127,7 @@ func saveModel(t *testing.T, j *prepare.Job, weights []nn.Tensor, name string) {
 	hubtest.Write(t, j.Root, name, file.String())
 }
 
-// behavior is what a user sees of a model file.
+// behavior holds the observable results of a model file.
 type behavior struct {
 	Loss    float64
 	Classes []string

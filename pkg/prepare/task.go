@@ -10,7 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// task is what a model predicts. It decides the loss and the metrics, for every kind of model;
+// task is a kind of prediction. It decides the loss and the metrics, for every kind of model;
 // labels.go puts the outputs in order.
 type task int
 

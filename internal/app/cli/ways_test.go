@@ -166,7 +166,7 @@ func (c wayCase) checkRefused(t *testing.T) {
 	}
 }
 
-// wayResult is what a model says of the new record.
+// wayResult holds the prediction for the new record.
 type wayResult struct {
 	// Numbers are the probabilities of the classes in alphabetical order, the values, or the loss of a language model.
 	Numbers []float64

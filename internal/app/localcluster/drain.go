@@ -11,7 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/filelock"
 )
 
-// DrainTimeout is how long workers may take to finish a step and save it. It only guards against a frozen one.
+// DrainTimeout bounds the time for workers to finish a step and save it. It only guards against a frozen one.
 const DrainTimeout = time.Hour
 
 // tempPrefix begins the name of a temporary directory.

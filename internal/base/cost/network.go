@@ -1,6 +1,6 @@
 package cost
 
-// Network is what a neural network contributes to the cost of a job. Package nn counts it, and package
+// Network holds a neural network's part of the cost of a job. Package nn counts it, and package
 // prepare makes a Job of it.
 type Network struct {
 	// Operations per record. Cached is the part of the forward pass whose result workers can cache, and

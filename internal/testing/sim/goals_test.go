@@ -36,7 +36,7 @@ const (
 	tokenScale, bytesScale = 8, 128 // real tokens and bytes per simulated one
 )
 
-// outcome is what one run of the job took.
+// outcome holds the measurements of one run of the job.
 type outcome struct {
 	name               string
 	took, busy         time.Duration // busy is the mean time for which a worker computed
