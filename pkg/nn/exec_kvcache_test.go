@@ -10,7 +10,8 @@ import (
 func TestKVCacheChangesNoBit(t *testing.T) {
 	const length, tokens = 1100, 11
 	spec := classSpec(1, layers(l("embedding", "dim", 8), l("positions", "size", length, "name", "x"),
-		l("rms_norm"), l("dense", "units", 16, "lora_rank", 2),
+		l("rms_norm"), l("dense", "units", 18, "lora_rank", 2), l("slice", "axis", -1, "start", 2),
+		l("reshape", "shape", []any{0, -1, 4}), l("rms_norm"), l("reshape", "shape", []any{0, -1}),
 		l("dot_product_attention", "heads", 2, "kv_heads", 1, "causal", true, "rope_theta", 50, "name", "fused"),
 		l("add", "from", from("x", "fused"), "name", "y"), l("layer_norm", "name", "norm"),
 		l("dot_product_attention", "heads", 2, "causal", true, "from", from("norm", "y", "x"), "name", "apart"),

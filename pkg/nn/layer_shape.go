@@ -17,7 +17,8 @@ func reshapeKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "reshape", Class: classLayer, Shapes: "(…) -> shape", Summary: "gives a record another shape with the same number of elements",
 			Fields: []Field{
-				integers("shape", 0, "the new shape; one axis may be -1 and then follows from the others").required().min(-1).short(),
+				integers("shape", 0, "the new shape; 0 keeps the length of that axis, and one axis may be -1 and then follows from the others. "+
+					"A variable length must stay the first axis: [0, heads, -1]").required().min(-1).short(),
 			}},
 		Fit: fitReshape,
 	}
@@ -34,8 +35,10 @@ func fitReshape(s *Site) Fitted {
 		switch {
 		case d == -1 && free < 0:
 			free = i
+		case d == 0 && i < len(in):
+			out[i], product = in[i], product*in[i]
 		case d < 1:
-			s.Fail("shape", "has an axis of %d; every axis but one -1 must be at least 1", d)
+			s.Fail("shape", "has an axis of %d; every axis but one -1 must be at least 1, or 0 to keep an axis of %s", d, shapeString(in))
 			return Fitted{}
 		default:
 			product *= d
@@ -48,7 +51,11 @@ func fitReshape(s *Site) Fitted {
 		s.Fail("shape", "%s does not hold the %d elements of %s", shapeString(s.Ints("shape")), size(in), shapeString(in))
 		return Fitted{}
 	}
-	return Fitted{Alias: true, Out: out}
+	if s.variable() && (len(out) < 2 || out[0] != in[0]) {
+		s.Fail("shape", "%s would mix the positions of a sequence of variable length; begin it with 0, followed by the shape of one position, or pool with sequence_pool first",
+			shapeString(s.Ints("shape")))
+	}
+	return Fitted{Alias: true, Out: out, Sequence: PerPosition}
 }
 
 // transpose swaps the two axes of a record: (B, rows, cols) to (B, cols, rows).

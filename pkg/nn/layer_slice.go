@@ -24,10 +24,7 @@ func fitSlice(s *Site) Fitted {
 	if !ok {
 		return Fitted{}
 	}
-	axis, start, end := s.Int("axis"), s.Int("start"), s.Int("end")
-	if axis < 0 {
-		axis = len(in) - 1
-	}
+	axis, start, end := s.axis("slice", len(in)), s.Int("start"), s.Int("end")
 	if axis < 0 || axis >= len(in) {
 		s.Fail("axis", "the input %s has no axis %d", shapeString(in), axis)
 		return Fitted{}

@@ -43,7 +43,7 @@ func layerKinds() []LayerKind {
 	return slices.Concat(
 		trained(Positionwise(denseKind()), conv2dKind(), conv1dKind(), convTransposeKind()),
 		[]LayerKind{maxPoolKind(), avgPoolKind(), globalAvgPoolKind(), globalMaxPoolKind(), sequencePoolKind(), upsampleKind()},
-		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), padKind(), sliceKind(), shuffleKind()},
+		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), padKind(), Positionwise(sliceKind()), shuffleKind()},
 		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},
 		positionwise(addKind(), multiplyKind(), dotKind(), concatKind()),
 		trained(batchNormKind(), Positionwise(layerNormKind()), Positionwise(rmsNormKind()), groupNormKind(), Positionwise(scaleKind())),

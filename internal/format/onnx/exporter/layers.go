@@ -23,7 +23,7 @@ func operators() map[string]func(*layer) {
 		"sequence_pool":   (*layer).sequencePool,
 		"upsample":        (*layer).upsample,
 		"flatten":         func(l *layer) { l.last("Flatten", l.in, onnx.AttrInt("axis", 1)) },
-		"reshape":         func(l *layer) { l.reshape(l.in[0], l.out, l.shape) },
+		"reshape":         func(l *layer) { l.reshapePositions(l.in[0], l.out, l.shape) },
 		"transpose":       func(l *layer) { l.last("Transpose", l.in, onnx.AttrInts("perm", 0, 2, 1)) },
 		"pad":             (*layer).pad, "slice": (*layer).slice, "channel_shuffle": (*layer).shuffle, "scale": (*layer).scale,
 
