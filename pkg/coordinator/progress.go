@@ -99,13 +99,14 @@ func (l *leader) report(worker string, j *cluster.Job, m *pb.Progress) {
 	defer l.mu.Unlock()
 	p := l.liveLocked(j)
 	p.reported = time.Now() // also by a worker that finishes a step of the last generation: the members wait for it
-	if j.Generation != m.Generation || j.Member(worker) == nil {
-		return
+	current := m.Generation == j.Generation && j.Member(worker) != nil
+	// The last steps of a generation may arrive after the next has begun. They count, since a rollback changes the key.
+	if current || m.Generation < j.Generation {
+		for _, point := range m.Points {
+			p.steps.Add(point)
+		}
 	}
-	for _, point := range m.Points {
-		p.steps.Add(point)
-	}
-	if m.Cursor == nil {
+	if !current || m.Cursor == nil {
 		return // the work of this rank advances, or its generation has ended: nothing else counts
 	}
 	cursor, history := fromCursor(m.Cursor), cluster.Continue(p.history, fromHistory(m.History))

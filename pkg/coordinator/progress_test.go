@@ -37,6 +37,15 @@ func TestReportWithoutCursor(t *testing.T) {
 	if p.steps.Last().GetGlobalStep() != 14 {
 		t.Errorf("the last step is %v", p.steps.Last())
 	}
+
+	if _, err := f.state.Apply(cluster.Command{Op: &cluster.Start{Job: "a-1", Generation: 2, Members: []cluster.Member{{Worker: "w2", Lanes: []int{0}}}}}); err != nil {
+		t.Fatal(err)
+	}
+	j, _ = f.job("a-1")
+	l.report("w1", j, &pb.Progress{JobId: "a-1", Generation: 1, Cursor: &pb.Cursor{Epoch: 1, Step: 5}, Points: []*pb.StepPoint{{GlobalStep: 15}}})
+	if p.steps.Last().GetGlobalStep() != 15 || p.cursor != j.Reached {
+		t.Errorf("after a late report, the last step is %v and the cursor %v; want its step, but not its cursor", p.steps.Last(), p.cursor)
+	}
 }
 
 // A new leader replaces no ring while many workers still arrive, but not for ever.
