@@ -27,7 +27,6 @@ func imageSet(tb testing.TB, n int64, dims ...int) *Set {
 	for i := range set.t.Columns[1].Mem {
 		set.t.Columns[1].Mem[i] = byte(i % 10)
 	}
-	set.checked.left.Store(0) // the checksums are of other labels
 	return set
 }
 

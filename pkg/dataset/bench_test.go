@@ -63,7 +63,7 @@ func memorySet(tb testing.TB, n int64, size int) *Set {
 			tb.Fatal(err)
 		}
 	}
-	return &Set{m: m, t: t, checked: newChecks(m)}
+	return sealedSet(m, t)
 }
 
 // What each augmentation costs for a record of 32x32 pixels in three colours.

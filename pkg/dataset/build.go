@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -38,14 +36,40 @@ func BuildAll(ctx context.Context, spec Spec, root string) (Manifests, error) {
 // Inspect is BuildAll, and also says what was read. The Summary is nil if there is an error.
 // Before records are encoded, the functions of adapt are called with the fit of the training
 // split. They may change it as Spec.Continue does.
-func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *shard.Manifest) error) (all Manifests, seen *Summary, err error) {
-	defer func() { err = public(err) }()
+//
+// With Decoding.Cache, Inspect stores the shards there, and parses nothing if the cache has the
+// result for the same data and settings.
+func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *shard.Manifest) error) (Manifests, *Summary, error) {
 	if spec.Options == nil {
-		return all, nil, &Error{Path: "data.format", Msg: "the spec has no format"}
+		return Manifests{}, nil, &Error{Path: "data.format", Msg: "the spec has no format"}
 	}
 	if err := spec.Local(); err != nil {
-		return all, nil, err
+		return Manifests{}, nil, public(err)
 	}
+	tokenizers, err := spec.LoadTokenizers(root, nil)
+	if err != nil {
+		return Manifests{}, nil, public(err)
+	}
+	p := &preparation{spec: spec, root: root, tokenizers: tokenizers, adapt: adapt}
+	all, seen, err := p.reuseOrRun(ctx)
+	return all, seen, public(err)
+}
+
+// preparation is one call of Inspect.
+type preparation struct {
+	spec       Spec
+	root       string
+	tokenizers []shard.Tokenizer
+	adapt      []func(*shard.Manifest) error
+
+	// fitted and adapted are the fit before and after adapt, or nil until it was called.
+	fitted, adapted *shard.Manifest
+	stored          []string // the shards that are in the cache
+}
+
+// run reads the data.
+func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, err error) {
+	spec, root := p.spec, p.root
 	train, test, tested := spec.splits()
 	validation, validated := spec.validation()
 	if spec.Validation.heldOut() {
@@ -54,18 +78,16 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	seen = &Summary{Format: spec.Format, Train: &Part{File: train.files.main(), trained: true}}
 	train.seen = seen.Train
 	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train, Fit: shard.Fit{Splitter: spec.splitter()}}
-	if all.Train.Fit.Tokenizers, err = spec.LoadTokenizers(root, nil); err != nil {
-		return all, nil, err
-	}
+	all.Train.Fit.Tokenizers = slices.Clone(p.tokenizers)
 	t, err := spec.Options.fit(ctx, spec.env(root), train, all.Train)
 	if err != nil {
 		return all, nil, err
 	}
-	if t, err = adapted(t, all.Train, adapt); err != nil {
+	if t, err = p.adaptTable(t, all.Train); err != nil {
 		return all, nil, err
 	}
 	fitted := *all.Train
-	if err := spec.complete(ctx, root, train, t, all.Train); err != nil {
+	if err := p.complete(ctx, train, t, all.Train); err != nil {
 		return all, nil, err
 	}
 	of := func(from split, name shard.Split) (*shard.Manifest, *Part, error) {
@@ -75,7 +97,7 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 		if from.holdout != nil {
 			from.seen.expected = from.holdout.size(name)
 		}
-		return &m, from.seen, spec.complete(ctx, root, from, nil, &m)
+		return &m, from.seen, p.complete(ctx, from, nil, &m)
 	}
 	if tested {
 		if all.Test, seen.Test, err = of(test, shard.Test); err != nil {
@@ -91,13 +113,10 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	return all, seen, nil
 }
 
-// adapted calls adapt with a fit. It returns the table, or nil if that must be made anew.
-func adapted(t *table, fitted *shard.Manifest, adapt []func(*shard.Manifest) error) (*table, error) {
+// adaptTable adapts a fit. It returns the table, or nil if that must be made anew.
+func (p *preparation) adaptTable(t *table, fitted *shard.Manifest) (*table, error) {
 	classes := fitted.Fit.Classes
-	var err error
-	for _, f := range adapt {
-		err = errors.Join(err, f(fitted))
-	}
+	err := p.adaptFit(fitted)
 	if t != nil && (err != nil || !slices.Equal(classes, fitted.Fit.Classes)) {
 		return nil, errors.Join(err, t.Close()) // its classes have other numbers
 	}
@@ -105,15 +124,15 @@ func adapted(t *table, fitted *shard.Manifest, adapt []func(*shard.Manifest) err
 }
 
 // complete completes the manifest of a split. Its table is made if there is none yet.
-func (s *Spec) complete(ctx context.Context, root string, from split, t *table, m *shard.Manifest) (err error) {
+func (p *preparation) complete(ctx context.Context, from split, t *table, m *shard.Manifest) (err error) {
 	if t == nil {
-		if t, err = s.Options.load(ctx, s.env(root), from, m); err != nil {
+		if t, err = p.spec.Options.load(ctx, p.spec.env(p.root), from, m); err != nil {
 			return err
 		}
 	}
 	from.seen.watch(t, m)
 	if err = seal(ctx, from, t, m); err == nil {
-		t.link(s.Decoding.Cache, m)
+		p.store(ctx, t, m)
 	}
 	from.seen.Records, from.seen.naive = m.Records, m.Naive
 	return errors.Join(err, t.Close())
@@ -156,57 +175,6 @@ func seal(ctx context.Context, s split, t *table, m *shard.Manifest) (err error)
 		return &Error{Path: s.path, File: s.files.main(), Msg: err.Error(), Err: err}
 	}
 	return nil
-}
-
-// Open makes the records of a manifest that Build returned readable at random.
-// It is given the same spec; root and the files may be copies. cacheDir is where
-// large tables are kept for later runs; if it is "" they lie in the system's
-// directory of temporary files until the Set is closed. The Set must be closed.
-func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheDir string) (*Set, error) {
-	if err := checkManifest(spec, m); err != nil {
-		return nil, err
-	}
-	s := &Set{m: m, checked: newChecks(m)}
-	e := spec.env(root)
-	e.Cache, e.Key = cacheDir, m.Digest()[:32]
-	if m.Records*m.RecordBytes() > store.MemoryLimit {
-		e.Limit = 0 // all columns go to files, so that all can be used again
-	}
-	if cacheDir != "" {
-		e.Sweep(time.Now())
-	}
-	var err error
-	if cached := e.Reuse(m); cached != nil {
-		s.t = &table{Table: cached}
-	} else {
-		s.t, err = s.load(ctx, e, spec)
-	}
-	if err == nil && m.Window > shard.WindowFor(m.RecordBytes()) { // the first step would wait for all shards
-		err = s.verifyAll(ctx)
-	}
-	if err != nil {
-		return nil, errors.Join(public(err), s.Close())
-	}
-	s.t.link(spec.Decoding.Cache, m)
-	return s, nil
-}
-
-// load loads the split that the manifest is of.
-func (s *Set) load(ctx context.Context, e *env, spec Spec) (*table, error) {
-	which, err := spec.splitOf(s.m)
-	if err != nil {
-		return nil, err
-	}
-	t, err := spec.Options.load(ctx, e, which, s.m)
-	if err != nil {
-		return nil, err
-	}
-	if t.Records != s.m.Records {
-		err := &Error{Path: which.path, File: which.files.main(), Msg: fmt.Sprintf(
-			"has %d records, but had %d when the job was submitted; restore it or submit the job again", t.Records, s.m.Records)}
-		return nil, errors.Join(err, t.Close())
-	}
-	return t, nil
 }
 
 // checkManifest refuses a manifest that the loader could not decode.

@@ -3,9 +3,7 @@ package dataset
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
-	"fmt"
 	"runtime"
 	"slices"
 	"sync"
@@ -27,12 +25,7 @@ const maxDecodeMemory = 2 << 30
 func decodeMemory() int64 { return min(cmp.Or(machine.Memory()/8, maxDecodeMemory), maxDecodeMemory) }
 
 func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
-	return o.of(m.Fit).readAll(ctx, e, s, m, true, f)
-}
-
-// readAll is each. Without decode, files are only read and hashed, and records have no pixels.
-func (o *Images) readAll(ctx context.Context, e *env, s split, m *shard.Manifest, decode bool, f func(*Record) error) error {
-	q := &decodeQueue{o: o, s: s, m: m, f: f, decodes: decode, budget: decodeMemory()}
+	q := &decodeQueue{o: o.of(m.Fit), s: s, m: m, f: f, budget: decodeMemory()}
 	threads := int64(cmp.Or(max(e.decoding.Threads, 0), runtime.GOMAXPROCS(0)))
 	threads = max(min(threads, q.budget/(4*m.RecordBytes())), 1) // the slots take at most half as much again
 	q.slots, q.memory, q.minWeight = make([]decodeSlot, 2*threads), semaphore.NewWeighted(q.budget), q.budget/threads
@@ -55,7 +48,6 @@ type decodeQueue struct {
 	m *shard.Manifest
 	f func(*Record) error
 
-	decodes   bool
 	memory    *semaphore.Weighted // of budget bytes
 	budget    int64
 	minWeight int64 // of a decoder, which limits their number
@@ -69,7 +61,6 @@ type decodeQueue struct {
 type decodeSlot struct {
 	decoding sync.WaitGroup
 	class    string
-	sum      [sha256.Size]byte // of the file, if the split has a digest
 	record   Record
 	image    imagefile.Image // without its pixels
 	reasons  int             // how many reasons to skip files were known when the file was read
@@ -105,11 +96,7 @@ func (q *decodeQueue) add(ctx context.Context, file imageFile) error {
 		r.Err = file.bad(q.s, err, "%v", err)
 		return nil
 	}
-	weight := int64(cap(data))
-	if q.decodes {
-		weight += imagefile.Memory(data)
-	}
-	weight = min(max(weight, q.minWeight), q.budget)
+	weight := min(max(int64(cap(data))+imagefile.Memory(data), q.minWeight), q.budget)
 	if err := q.memory.Acquire(ctx, weight); err != nil {
 		q.failed = true
 		return err
@@ -117,12 +104,7 @@ func (q *decodeQueue) add(ctx context.Context, file imageFile) error {
 	slot.decoding.Go(func() {
 		defer q.memory.Release(weight)
 		defer panics.Catch(&slot.panicked)
-		if q.s.digest != nil {
-			slot.sum = sha256.Sum256(data)
-		}
-		if q.decodes {
-			q.decode(slot, file, data)
-		}
+		q.decode(slot, file, data)
 	})
 	return nil
 }
@@ -150,17 +132,10 @@ func (q *decodeQueue) deliver(ctx context.Context) (err error) {
 	if slot.decoding.Wait(); slot.panicked != nil {
 		return slot.panicked
 	}
-	if q.s.digest != nil {
-		fmt.Fprintf(q.s.digest, "%q %q %x\n", slot.record.File, slot.class, slot.sum)
-	}
-	doing := "reading"
-	if q.decodes {
-		doing = "decoding"
-	}
-	if slot.record.Err == nil && q.decodes {
+	if slot.record.Err == nil {
 		q.s.seen.addImage(&slot.image)
 	}
-	progress.Report(ctx, doing+" the images of "+q.s.files.Path, q.delivered, q.s.images)
+	progress.Report(ctx, "decoding the images of "+q.s.files.Path, q.delivered, q.s.images)
 	known := len(q.skipped())
 	err = q.f(&slot.record)
 	if all := q.skipped(); len(all) > known { // keeps reasons in the order of their files, although the walk is ahead

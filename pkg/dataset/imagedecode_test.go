@@ -109,7 +109,7 @@ func TestImagesAreShuffledTogether(t *testing.T) {
 	if ordinary := shard.WindowFor(m.RecordBytes()); ordinary >= m.Records || m.Window != m.Records {
 		t.Errorf("window of %d for %d images; other formats have %d", m.Window, m.Records, ordinary)
 	}
-	m.Shards[0].SHA256 = m.Shards[1].SHA256
+	m.Shards[0].SHA256 = strings.Repeat("0", 64)
 	if _, err := Open(t.Context(), spec, root, m, ""); err == nil || !strings.Contains(err.Error(), "differs from what was submitted") {
 		t.Errorf("got %v, want Open to verify the shards", err)
 	}

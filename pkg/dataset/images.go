@@ -147,14 +147,8 @@ func (o *Images) of(fit shard.Fit) *Images {
 	return &c
 }
 
-func (o *Images) load(ctx context.Context, e *env, s split, m *shard.Manifest) (t *table, err error) {
-	o = o.of(m.Fit)
-	if e.decoding.Cache != "" && !s.unlabelled {
-		t, err = o.loadCached(ctx, e, s, m)
-	}
-	if t == nil && err == nil {
-		t, err = o.decodeTable(ctx, e, s, m)
-	}
+func (o *Images) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+	t, err := o.of(m.Fit).decodeTable(ctx, e, s, m)
 	if err == nil {
 		s.seen.warnImages(s.path)
 	}
@@ -172,7 +166,6 @@ func (o *Images) decodeTable(ctx context.Context, e *env, s split, m *shard.Mani
 		return nil, err
 	}
 	if err := left.check(t.Records); err != nil {
-		t.Forget()
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil

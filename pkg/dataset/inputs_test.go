@@ -1,18 +1,13 @@
 package dataset
 
 import (
-	"bytes"
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -95,43 +90,6 @@ func TestTextStorageIgnoresMaximumLength(t *testing.T) {
 	next()
 	if n := testing.AllocsPerRun(100, next); n > 0 {
 		t.Errorf("%v allocations a step", n)
-	}
-}
-
-// A cached table of variable length is reused, and damage to any of its files is an error.
-func TestCachedVariableColumn(t *testing.T) {
-	spec, m, root := buildMixed(t, mixedTable, nil)
-	want, cache := all(t, open(t, spec, root, m, "")), t.TempDir()
-	fill := func() []string {
-		train, _, _ := spec.splits()
-		table, err := spec.Options.load(t.Context(), &env{Dir: source.Dir{Root: root}, Store: store.Store{Cache: cache, Key: m.Digest()[:32]}}, train, m)
-		if err != nil {
-			t.Fatal(err)
-		}
-		files, err := filepath.Glob(filepath.Join(cache, "*"))
-		if err := errors.Join(err, table.Close()); err != nil || len(files) != len(m.Planes)+1 {
-			t.Fatalf("files %v, error %v", files, err)
-		}
-		return files
-	}
-	files := fill()
-	t.Run("intact", func(t *testing.T) {
-		if diff := cmp.Diff(want, all(t, open(t, spec, "nowhere", m, cache))); diff != "" {
-			t.Errorf("(-want +got):\n%s", diff)
-		}
-	})
-	for _, file := range files {
-		t.Run(filepath.Base(file)[32:], func(t *testing.T) {
-			fill()
-			b, err := os.ReadFile(file)
-			if err := errors.Join(err, os.WriteFile(file, bytes.Repeat([]byte{0xff}, len(b)), 0o644)); err != nil {
-				t.Fatal(err)
-			}
-			_, err = open(t, spec, "nowhere", m, cache).BatchReader(dealer(t, m, 1, 4)).Read([]int{0}, 0, 0)
-			if err == nil || !strings.Contains(err.Error(), "differs from what was submitted") {
-				t.Errorf("error %v", err)
-			}
-		})
 	}
 }
 

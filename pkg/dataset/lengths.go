@@ -15,7 +15,8 @@ func (r *BatchReader) Tokens(epoch, step int) ([]float64, error) {
 
 // countTokens is BatchReader.Tokens for the step at the cursor.
 func (f *feed) countTokens() ([]float64, error) {
-	f.tokens = f.tokens[:0]
+	f.tokens, f.expected.allLanes = f.tokens[:0], true
+	f.followWindows()
 	for lane := range f.sampler.Lanes() {
 		f.ids = f.sampler.MicroBatch(f.ids, f.epoch, f.step, lane)
 		var sum int64
@@ -31,15 +32,15 @@ func (f *feed) countTokens() ([]float64, error) {
 	return f.tokens, nil
 }
 
-// tokens returns the number of tokens in a record's inputs of variable length. It verifies the
-// shard first, because workers that read different lengths would disagree on who computes a lane.
+// tokens returns the number of tokens in a record's inputs of variable length.
 func (r *reader) tokens(id int64) (n int64, err error) {
-	if err := r.verify(id); err != nil {
+	t, at, err := r.cursor.Find(r.ctx, id)
+	if err != nil {
 		return 0, err
 	}
 	for i, p := range r.set.m.Planes {
 		if p.Variable && p.Role == shard.RoleTokens {
-			bytes, err := r.set.t.Columns[i].Length(r.scratch, id)
+			bytes, err := t.Columns[i].Length(r.scratch, at)
 			if err != nil {
 				return 0, err
 			}

@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -26,16 +28,18 @@ type Loader struct {
 
 // feed holds the data of a Loader's goroutine.
 type feed struct {
-	loader  *Loader
-	reader  *reader
-	sampler *shard.Dealer
-	lanes   []int
-	choose  func(tokens []float64) []int // sets lanes in every step; may be nil
-	tokens  []float64                    // by lane
-	epoch   int
-	step    int
-	ids     []int64
-	varied  *augment.Workspace // what augmentation works on
+	loader   *Loader
+	reader   *reader
+	sampler  *shard.Dealer
+	lanes    []int
+	choose   func(tokens []float64) []int // sets lanes in every step; may be nil
+	tokens   []float64                    // by lane
+	epoch    int
+	step     int
+	ids      []int64
+	varied   *augment.Workspace // what augmentation works on
+	expected expected
+	end      int // as Set.end
 }
 
 // Loader starts to read the micro-batches of lanes from (epoch, step) on: step
@@ -64,7 +68,8 @@ func (s *Set) start(ctx context.Context, f *feed, room, depth int) *Loader {
 		free:   make(chan *nn.Batch, depth+1), // to send never waits
 		cancel: cancel,
 	}
-	f.loader, f.reader = l, s.newReader()
+	f.loader, f.reader, f.end = l, s.newReader(), s.end
+	f.reader.ctx = ctx
 	if l.err = f.check(); l.err != nil {
 		close(l.ready)
 		return l
@@ -133,6 +138,7 @@ func (f *feed) check() error {
 func (f *feed) run(ctx context.Context) {
 	defer f.loader.done.Done()
 	defer close(f.loader.ready)
+	defer f.reader.cursor.Release()
 	for {
 		select {
 		case b := <-f.loader.free:
@@ -156,6 +162,9 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 		}
 		f.epoch, f.step = f.epoch+1, 0
 	}
+	if f.ended(f.epoch, f.step) {
+		return io.EOF
+	}
 	if f.choose != nil {
 		tokens, err := f.countTokens()
 		if err != nil {
@@ -163,6 +172,7 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 		}
 		f.lanes = f.choose(tokens)
 	}
+	f.followWindows()
 	b.Epoch, b.Step = f.epoch, f.step
 	b.Lanes = append(b.Lanes[:0], f.lanes...)
 	b.Rows = append(b.Rows[:0], 0)
@@ -195,6 +205,7 @@ type BatchReader struct {
 func (s *Set) BatchReader(sampler *shard.Dealer) *BatchReader {
 	r := &BatchReader{feed: feed{reader: s.newReader(), sampler: sampler}}
 	r.feed.varied = augment.NewWorkspace(s.m.RecordBytes())
+	runtime.AddCleanup(r, (*store.Cursor).Release, r.feed.reader.cursor) // it has no Close
 	return r
 }
 

@@ -16,7 +16,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -257,8 +256,7 @@ func TestFileOfOtherLength(t *testing.T) {
 	}
 }
 
-// Without a cache directory a large table lies in a temporary file until it is
-// closed; with one, what a killed process left is removed after a day.
+// A large table lies in a temporary file until it is closed.
 func TestTemporaryTables(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
@@ -282,82 +280,6 @@ func TestTemporaryTables(t *testing.T) {
 	if err := table.Close(); err != nil || files(tmp) != 0 {
 		t.Errorf("after Close (%v) %d files are left", err, files(tmp))
 	}
-	cache := t.TempDir()
-	left := filepath.Join(cache, "lockstep-1.tmp")
-	if err := os.WriteFile(left, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	e := &env{Store: store.Store{Cache: cache}}
-	if e.Sweep(time.Now().Add(time.Hour)); files(cache) != 1 {
-		t.Error("a table that may be in the making was removed")
-	}
-	if e.Sweep(time.Now().Add(25 * time.Hour)); files(cache) != 0 {
-		t.Error("a table that nobody makes was left")
-	}
-}
-
-// A table too large for memory goes to a file, which the next run uses again, and
-// whose damage is noticed.
-func TestSpilledTable(t *testing.T) {
-	spec, m, root := changed(t, true)
-	cache := t.TempDir()
-	e := &env{Dir: source.Dir{Root: root}, Store: store.Store{Cache: cache, Key: m.Digest()[:32], Limit: 5000}}
-	train, _, _ := spec.splits()
-	table, err := spec.Options.load(t.Context(), e, train, m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := table.Close(); err != nil {
-		t.Fatal(err)
-	}
-	kept, err := filepath.Glob(filepath.Join(cache, "*"))
-	if err != nil || len(kept) != 1 || !strings.HasSuffix(kept[0], "-0.table") {
-		t.Fatalf("cache holds %v", kept)
-	}
-	e.Limit = 5000
-	table, err = spec.Options.load(t.Context(), e, train, m) // again, over the kept file
-	if err != nil {
-		t.Fatal(err)
-	}
-	set := &Set{m: m, t: table, checked: newChecks(m)}
-	if got := all(t, set); got.X[30] != float32(float64(ramp(31)[30])/255) {
-		t.Error("spilled pixels differ")
-	}
-	if err := set.Close(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func TestReusedTable(t *testing.T) {
-	spec, m, root := changed(t, true)
-	cache := t.TempDir()
-	e := &env{Dir: source.Dir{Root: root}, Store: store.Store{Cache: cache, Key: m.Digest()[:32], Limit: 0}}
-	train, _, _ := spec.splits()
-	table, err := spec.Options.load(t.Context(), e, train, m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := table.Close(); err != nil {
-		t.Fatal(err)
-	}
-	images, away := filepath.Join(root, "images"), filepath.Join(root, "away")
-	if err := os.Rename(images, away); err != nil {
-		t.Fatal(err)
-	}
-	all(t, open(t, spec, root, m, cache)) // needs the kept tables alone
-	file := e.TableFile(0)
-	if err := os.WriteFile(file, make([]byte, 28*3000), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	set := open(t, spec, root, m, cache)
-	err = set.newReader().read(newBatcher(m).newBatch(1, 1), 0, 7)
-	if err == nil || !strings.Contains(err.Error(), file) {
-		t.Errorf("a damaged table: %v, want an error that names %s", err, file)
-	}
-	if err := os.Rename(away, images); err != nil {
-		t.Fatal(err)
-	}
-	all(t, open(t, spec, root, m, cache)) // the damaged table is not used again
 }
 
 func TestOpenRefuses(t *testing.T) {
@@ -395,7 +317,7 @@ func TestPanicWhileReading(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer set.Close()
-	set.checked = nil // the first record that is read
+	set.t.Columns = nil // the first record that is read
 	l := set.Loader(t.Context(), dealer(t, m, 2, 10), []int{0, 1}, 0, 0, 1)
 	defer l.Close()
 	var panicked *panics.Error

@@ -1,14 +1,11 @@
 package dataset
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"sort"
-	"sync/atomic"
 	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -19,11 +16,48 @@ import (
 // safe for concurrent use by several Loaders.
 type Set struct {
 	m       *shard.Manifest
-	t       *table
-	checked *checks
+	shards  *store.Shards
+	t       *table            // has all records; nil if they come from stored shards
 	seen    *Part             // what OpenLabelled read, or nil
 	augment *augment.Pipeline // nil: records are as they are
+	end     int               // the step at which Loaders stop, counted over all epochs; 0: none
 }
+
+// OpenShards opens the records of a manifest from its stored shards, without the data files. A shard
+// is named by its checksum, and is opened when one of its records is first read. Loaders tell the source
+// ahead of need which shards their lanes will read. The Set must be closed.
+func OpenShards(m *shard.Manifest, from datacache.Source) (*Set, error) {
+	if err := m.Validate(); err != nil {
+		return nil, fmt.Errorf("dataset: %w", err)
+	}
+	if err := checkPlanes(m); err != nil {
+		return nil, err
+	}
+	return &Set{m: m, shards: store.Stored(m, from)}, nil
+}
+
+// sealedSet returns the set of a table from which the checksums of m were just made.
+func sealedSet(m *shard.Manifest, t *table) *Set {
+	return &Set{m: m, t: t, shards: store.NewShards(m, func(context.Context, int) (*store.Table, error) { return t.Table, nil })}
+}
+
+// checkedSet returns the set of a table whose shards are compared with m when they are first read.
+func checkedSet(m *shard.Manifest, t *table) *Set {
+	return &Set{m: m, t: t, shards: store.NewShards(m, func(_ context.Context, n int) (*store.Table, error) {
+		s := m.Shards[n]
+		sum, _, err := t.Checksum(s, nil)
+		if err == nil && sum != s.SHA256 {
+			err = &Error{File: t.Columns[0].Name, Msg: fmt.Sprintf(
+				"shard %d (records %d to %d) differs from what was submitted: sha256 %.12s…, the manifest says %.12s…; restore the file or submit the job again",
+				n, s.First, s.First+s.Records-1, sum, s.SHA256)}
+		}
+		return t.Table, err
+	})}
+}
+
+// EndAt makes the Loaders that are opened from now on return io.EOF after a number of steps, counted
+// from the start of the first epoch. They then fetch no shard that only later steps would read.
+func (s *Set) EndAt(steps int) { s.end = steps }
 
 // Manifest returns the manifest that the set was opened with.
 func (s *Set) Manifest() *shard.Manifest { return s.m }
@@ -31,7 +65,7 @@ func (s *Set) Manifest() *shard.Manifest { return s.m }
 // Name returns the file of a new record that has one of its own, within the folder or
 // archive that was opened, or "".
 func (s *Set) Name(record int64) string {
-	if record < int64(len(s.t.names)) {
+	if s.t != nil && record < int64(len(s.t.names)) {
 		return s.t.names[record]
 	}
 	return ""
@@ -46,27 +80,20 @@ func (s *Set) Skipped() []Skipped {
 }
 
 // Warnings returns the first warnings of the records, as a WarningLog does: see Record.Warnings.
-// There are none for a training set, or for a table that Open found in its cache.
-func (s *Set) Warnings() []Warning { return s.t.warnings }
+// There are none for a training set, or for records from stored shards.
+func (s *Set) Warnings() []Warning {
+	if s.t == nil {
+		return nil
+	}
+	return s.t.warnings
+}
 
 // Close closes the files. No Loader may be open.
 func (s *Set) Close() error {
 	if s.t == nil {
-		return nil
+		return s.shards.Close()
 	}
 	return s.t.Close()
-}
-
-// checks remembers which shards were verified.
-type checks struct {
-	done []atomic.Bool
-	left atomic.Int64
-}
-
-func newChecks(m *shard.Manifest) *checks {
-	c := &checks{done: make([]atomic.Bool, len(m.Shards))}
-	c.left.Store(int64(len(m.Shards)))
-	return c
 }
 
 // reader reads records of a set into batches. It is used by one goroutine.
@@ -74,11 +101,12 @@ type reader struct {
 	set *Set
 	*batcher
 	scratch []byte // one record of the largest column
-	bulk    []byte // for checksums
+	cursor  *store.Cursor
+	ctx     context.Context // ends the wait for a shard
 }
 
 func (s *Set) newReader() *reader {
-	r := &reader{set: s, batcher: newBatcher(s.m)}
+	r := &reader{set: s, batcher: newBatcher(s.m), cursor: s.shards.NewCursor(), ctx: context.Background()}
 	var most int
 	for _, p := range s.m.Planes {
 		if p.Variable {
@@ -92,14 +120,12 @@ func (s *Set) newReader() *reader {
 
 // read puts record number id into row of b.
 func (r *reader) read(b *nn.Batch, row int, id int64) error {
-	if id < 0 || id >= r.set.m.Records {
-		return fmt.Errorf("dataset: record %d of %d asked for", id, r.set.m.Records)
-	}
-	if err := r.verify(id); err != nil {
+	t, at, err := r.cursor.Find(r.ctx, id)
+	if err != nil {
 		return err
 	}
 	for i := range r.decodes {
-		raw, err := r.set.t.Columns[i].Record(r.scratch, id)
+		raw, err := t.Columns[i].Record(r.scratch, at)
 		if err != nil {
 			return err
 		}
@@ -108,58 +134,15 @@ func (r *reader) read(b *nn.Batch, row int, id int64) error {
 	return nil
 }
 
-// verifyAll compares the checksums of all shards.
-func (s *Set) verifyAll(ctx context.Context) error {
-	r := s.newReader()
-	for _, shard := range s.m.Shards {
-		progress.Advance(ctx)
-		if err := cmp.Or(ctx.Err(), r.verify(shard.First)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// verify compares the checksum of the shard of record id, unless that was done.
-func (r *reader) verify(id int64) error {
-	c := r.set.checked
-	if c.left.Load() == 0 {
-		return nil
-	}
-	shards := r.set.m.Shards
-	n := sort.Search(len(shards), func(i int) bool { return shards[i].First+shards[i].Records > id })
-	if c.done[n].Load() {
-		return nil
-	}
-	var sum string
-	var err error
-	if sum, r.bulk, err = r.set.t.Checksum(shards[n], r.bulk); err != nil {
-		return err
-	}
-	if sum != shards[n].SHA256 {
-		todo := "restore the file or submit the job again"
-		if r.set.t.Forget() {
-			todo = "the copy kept of the data is removed; restore the data if they changed, then resume the job, or submit it again"
-		}
-		return &Error{File: r.set.t.Columns[0].Name, Msg: fmt.Sprintf(
-			"shard %d (records %d to %d) differs from what was submitted: sha256 %.12s…, the manifest says %.12s…; %s",
-			n, shards[n].First, shards[n].First+shards[n].Records-1, sum, shards[n].SHA256, todo)}
-	}
-	if c.done[n].CompareAndSwap(false, true) {
-		c.left.Add(-1)
-	}
-	return nil
-}
-
-// Tidy bounds what a cache directory keeps. The tables of the sets in use stay, and
-// count as used now. Of the others those go that were not used for longest, until
-// they take limit bytes at most. No other set of the directory may be open.
+// Tidy bounds what a cache directory keeps. The shards of the sets in use stay, and
+// count as used now. Of the other files those go that were not used for longest, until
+// they take limit bytes at most.
 func Tidy(cacheDir string, limit int64, now time.Time, inUse ...*Set) error {
-	tables := make([]*store.Table, len(inUse))
-	for i, s := range inUse {
-		tables[i] = s.t.Table
+	var keep []string
+	for _, s := range inUse {
+		keep = append(keep, store.Names(s.m)...)
 	}
-	return store.Evict(cacheDir, limit, now, tables)
+	return datacache.Dir(cacheDir).Trim(limit, now, keep)
 }
 
 // Augmentations lists the ways in which a job can vary its training records, in the order of the

@@ -3,7 +3,6 @@ package dataset
 import (
 	"cmp"
 	"errors"
-	"hash"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -31,8 +30,6 @@ type split struct {
 	// seen gets a description of what is read, or is nil.
 	seen   *Part
 	images int64 // the number of its images, for progress reports; 0 if unknown
-	// digest receives the name, class and checksum of each image that is read, or is nil.
-	digest hash.Hash
 	// Of a series: what the test and the validation set hold out of the training file, and the other
 	// files, oldest first, into which windows may reach back.
 	tails   [2]timeseries.Tail
@@ -120,7 +117,7 @@ func newEnv(root string, scope *pathscope.Scope) *env {
 // env returns the environment for reading the spec's files below root.
 func (s *Spec) env(root string) *env {
 	e := newEnv(root, s.Scope)
-	e.decoding = s.Decoding
+	e.decoding, e.Spill = s.Decoding, s.Decoding.spill()
 	return e
 }
 
@@ -131,5 +128,4 @@ type table struct {
 	first    int64              // the number of the first record in its file
 	naive    map[string]float64 // as shard.Manifest.Naive
 	warnings []Warning          // of the records, bounded by a WarningLog
-	cacheKey string             // in the image cache; "" if it is not there, or if images were left out
 }

@@ -297,7 +297,9 @@ func openNew(ctx context.Context, spec Spec, s split, fitted *shard.Manifest) (*
 	if err != nil {
 		return nil, errors.Join(public(err), t.Close())
 	}
-	return &Set{m: m, t: t, checked: newChecks(m), seen: s.seen}, nil
+	set := sealedSet(m, t)
+	set.seen = s.seen
+	return set, nil
 }
 
 // newRecords returns the manifest, without records, of new ones that are encoded as those

@@ -220,6 +220,31 @@ func (d *Dealer) LaneShards(epoch, lane int) []int {
 	return append([]int(nil), s.order[first:last+1]...)
 }
 
+// WindowShards returns the shards of the windows from which a lane takes its records in a step, in
+// the order of the stream. until is the first later step that takes records from another window, or
+// StepsPerEpoch.
+func (d *Dealer) WindowShards(epoch, step, lane int) (shards []int, until int) {
+	lo, hi := d.uses(step, lane)
+	if lo == hi { // only in the last step
+		return nil, d.StepsPerEpoch()
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	start, n := d.piece(lane)
+	s := d.streamLocked(epoch)
+	for lo < hi {
+		w, begin := d.locateLocked(epoch, lane, lo, n)
+		first := w * d.window
+		size := min(d.window, n-first)
+		shards = append(shards, s.order[s.find(start+first):s.find(start+first+size-1)+1]...)
+		lo = begin + size
+	}
+	if lo == n {
+		return shards, d.StepsPerEpoch()
+	}
+	return shards, int((lo*int64(d.lanes) + int64(lane)) / int64(d.batch))
+}
+
 // streamLocked returns the stream of epoch.
 func (d *Dealer) streamLocked(epoch int) *stream {
 	if !d.shuffle || d.sticky {

@@ -12,16 +12,20 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Table is all records of a split, readable at random.
 type Table struct {
+	First   int64 // the number of the first record, if the table is a stored shard
 	Records int64
 	Columns []Column // in the manifest's order
 	// Watch is called with records of a column when checksums are made, or is nil.
 	Watch func(column int, records []byte)
+
+	shard io.Closer // the one file of all columns of a stored shard, or nil
 }
 
 // Column is one column of all records: record i at stride*i, in memory or in a
@@ -30,15 +34,15 @@ type Column struct {
 	Name   string // the file to blame
 	Stride int64
 	Mem    []byte
-	File   *os.File
+	File   datacache.File
 	Offset int64
 	remove string // the file to remove when the table is closed, or ""
-	Cached string // the file that later runs use again, or ""
 
 	// A column of variable length is an index into values, which holds the bytes of all records.
 	values  *Column
-	Size    int64 // bytes of values
-	Longest int   // bytes of the longest record, if the table was filled
+	base    uint64 // the offset that the index has for the first byte of values
+	Size    int64  // bytes of values
+	Longest int    // bytes of the longest record, if the table was filled
 }
 
 // Record returns the bytes of record i, as view does.
@@ -67,8 +71,8 @@ func (p *Column) Length(scratch []byte, i int64) (int64, error) {
 // span returns the range of values that entries of an index cover. It is within bounds even if
 // the index is damaged, which the checksum reveals.
 func (p *Column) span(entries []byte) (begin, end int64) {
-	last := min(binary.LittleEndian.Uint64(entries[len(entries)-8:]), uint64(p.Size))
-	return int64(min(binary.LittleEndian.Uint64(entries), last)), int64(last)
+	last := min(binary.LittleEndian.Uint64(entries[len(entries)-8:])-p.base, uint64(p.Size))
+	return int64(min(binary.LittleEndian.Uint64(entries)-p.base, last)), int64(last)
 }
 
 // files returns the columns, and the values of those of variable length.
@@ -89,7 +93,7 @@ func (p *Column) View(scratch []byte, first, n int64) ([]byte, error) {
 		return p.Mem[first*p.Stride : (first+n)*p.Stride], nil
 	}
 	b := scratch[:n*p.Stride]
-	if _, err := p.File.ReadAt(b, p.Offset+first*p.Stride); err != nil {
+	if read, err := p.File.ReadAt(b, p.Offset+first*p.Stride); read < len(b) {
 		if err == io.EOF {
 			err = errors.New("the file became shorter")
 		}
@@ -99,8 +103,11 @@ func (p *Column) View(scratch []byte, first, n int64) ([]byte, error) {
 	return b, nil
 }
 
-// Close closes the table's files, and removes those that are not kept.
+// Close closes the table's files, and removes the temporary ones.
 func (t *Table) Close() error {
+	if t.shard != nil {
+		return t.shard.Close()
+	}
 	var errs []error
 	for _, p := range t.files() {
 		if p.File != nil {
@@ -113,33 +120,31 @@ func (t *Table) Close() error {
 	return errors.Join(errs...)
 }
 
-// Forget removes what later runs would use again, and reports whether anything was.
-func (t *Table) Forget() bool {
-	kept := false
-	for _, p := range t.files() {
-		kept = p.Cached != "" && os.Remove(p.Cached) == nil || kept
-	}
-	return kept
-}
-
 // checksumRun is the number of bytes of a shard that are read at a time.
 const checksumRun = 1 << 18
 
-// Checksum returns the hex SHA-256 of a shard's records, and the scratch space it used. It covers
-// each column in turn; of one with variable length first the index, then the values.
+// Checksum returns the hex SHA-256 of a shard as it is stored, and the scratch space it used.
 func (t *Table) Checksum(s shard.Shard, scratch []byte) (string, []byte, error) {
 	h := sha256.New()
-	hash := func(p *Column, first, end int64, seen func([]byte)) error {
+	scratch, err := t.writeShard(h, s, scratch, t.Watch)
+	return hex.EncodeToString(h.Sum(nil)), scratch, err
+}
+
+// writeShard writes a shard as it is stored, and returns the scratch space it used. watch may be nil.
+func (t *Table) writeShard(w io.Writer, s shard.Shard, scratch []byte, watch func(int, []byte)) ([]byte, error) {
+	write := func(p *Column, first, end int64, seen func([]byte)) error {
 		run := max(checksumRun/p.Stride, 1)
-		if need := run * p.Stride; p.File != nil && int64(len(scratch)) < need {
+		if need := min(run, end-first) * p.Stride; p.File != nil && int64(len(scratch)) < need {
 			scratch = make([]byte, need)
 		}
 		for ; first < end; first += run {
 			b, err := p.View(scratch, first, min(run, end-first))
+			if err == nil {
+				_, err = w.Write(b)
+			}
 			if err != nil {
 				return err
 			}
-			h.Write(b)
 			seen(b)
 		}
 		return nil
@@ -147,22 +152,22 @@ func (t *Table) Checksum(s shard.Shard, scratch []byte) (string, []byte, error) 
 	for i := range t.Columns {
 		p := &t.Columns[i]
 		begin, end := p.Size, int64(0)
-		err := hash(p, s.First, s.First+s.Records, func(b []byte) {
+		err := write(p, s.First, s.First+s.Records, func(b []byte) {
 			if p.values != nil {
 				from, to := p.span(b)
 				begin, end = min(begin, from), max(end, to)
-			} else if t.Watch != nil {
-				t.Watch(i, b)
+			} else if watch != nil {
+				watch(i, b)
 			}
 		})
 		if err == nil && p.values != nil {
-			err = hash(p.values, begin, end, func([]byte) {})
+			err = write(p.values, begin, end, func([]byte) {})
 		}
 		if err != nil {
-			return "", scratch, err
+			return scratch, err
 		}
 	}
-	return hex.EncodeToString(h.Sum(nil)), scratch, nil
+	return scratch, nil
 }
 
 // Scan calls f with runs of whole records, in order; first is the number of the

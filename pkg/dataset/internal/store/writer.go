@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -34,13 +34,10 @@ type Writer struct {
 func (e *Store) NewWriter(name string, number int, p shard.Plane) *Writer {
 	s := &Writer{store: e, name: name, number: number, stride: int64(p.Bytes())}
 	if p.Variable {
-		s.stride, s.values = shard.IndexBytes, &Writer{store: e, name: name, number: valuesOf(number), stride: 1}
+		s.stride, s.values = shard.IndexBytes, &Writer{store: e, name: name, number: number, stride: 1}
 	}
 	return s
 }
-
-// valuesOf returns the number of the file with the values of a variable column.
-func valuesOf(column int) int { return -1 - column }
 
 // put takes the next record.
 func (s *Writer) put(b []byte) error {
@@ -85,10 +82,10 @@ func (s *Writer) Write(b []byte) (int, error) {
 // spill moves the column to a file.
 func (s *Writer) spill() error {
 	dir := s.store.directory()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, "lockstep-*.tmp")
+	f, err := os.CreateTemp(dir, datacache.TempPattern)
 	if err != nil {
 		return err
 	}
@@ -109,26 +106,10 @@ func (s *Writer) Finish() (Column, error) {
 	if s.f == nil {
 		return p, nil
 	}
-	err := errors.Join(s.w.Flush(), s.f.Close())
-	from := s.f.Name()
-	s.f = nil
-	to := from
-	if s.store.Cache == "" {
-		p.remove = from
-	} else if err == nil {
-		to = s.store.TableFile(s.number)
-		p.Cached = to
-		if err = atomicfile.Rename(from, to); err != nil && s.store.isCached(s.number, s.n) {
-			err = os.Remove(from) // another process made the same table first
-		}
-	}
-	if err == nil {
-		p.File, err = os.Open(to)
-	}
-	if err != nil {
-		_ = os.Remove(from) // may be gone; the error that counts is err
+	if err := s.w.Flush(); err != nil {
 		return p, s.failed(err)
 	}
+	p.File, p.remove, s.f = s.f, s.f.Name(), nil
 	return p, nil
 }
 

@@ -13,7 +13,7 @@ func TestFillUsesTheExpectedSize(t *testing.T) {
 		expected int64
 		capacity int // 0 is a file
 	}{{records, 4 * records}, {10 * records, 0}} {
-		store := &Store{Cache: t.TempDir(), Limit: 8 * records, Records: c.expected}
+		store := &Store{Spill: t.TempDir(), Limit: 8 * records, Records: c.expected}
 		table, err := store.Fill("t", m, func(put func(...[]byte) error) (err error) {
 			for i := 0; i < records && err == nil; i++ {
 				err = put(make([]byte, 4))

@@ -55,7 +55,6 @@ func TestImagesAreDecodedOnce(t *testing.T) {
 			t.Errorf("%s: the first job decodes %d images, want 40", path, n)
 		}
 		root := numberedImages(t) // a copy of the files
-		section["normalise"] = true
 		if n := inspectCached(t, section, root, cache); n != 0 {
 			t.Errorf("%s: the second job decodes %d images", path, n)
 		}
@@ -71,8 +70,8 @@ func TestImagesAreDecodedOnce(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := set.verifyAll(ctx); err != nil || *decoded != 0 {
-				t.Errorf("%s: a worker decodes %d images, error %v", path, *decoded, err)
+			if *decoded != 0 {
+				t.Errorf("%s: a worker decodes %d images", path, *decoded)
 			}
 			set.Close()
 		}
@@ -97,9 +96,9 @@ func TestImageCacheMisses(t *testing.T) {
 	for name, change := range map[string]func(section map[string]any, root, cache string) error{
 		"size": option("size", 2), "grey": option("grey", true), "stretch": option("stretch", true), "background": option("background", "black"),
 		"interpolation": option("interpolation", "bicubic"), "crop_pct": option("crop_pct", 0.5), "decoder": option("decoder", 1),
-		"damaged pixels": damage("-0.table", flip), "damaged classes": damage("-1.table", flip), "damaged header": damage("-header.table", flip),
-		"short pixels": damage("-0.table", func(b []byte) []byte { return b[1:] }),
-		"empty header": damage("-header.table", func([]byte) []byte { return nil }),
+		"damaged pixels": damage(".shard", flip), "damaged entry": damage(".entry", flip),
+		"short pixels": damage(".shard", func(b []byte) []byte { return b[1:] }),
+		"empty entry":  damage(".entry", func([]byte) []byte { return nil }),
 		"other content": func(_ map[string]any, root, _ string) error {
 			return os.WriteFile(filepath.Join(root, "all/0/00.png"), pngOf(t, 2, 2, plain(color.NRGBA{99, 0, 0, 255})), 0o600)
 		},
@@ -203,7 +202,7 @@ func TestStreamsUseTheImageCache(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if pixels, _ := filepath.Glob(filepath.Join(spec.Decoding.Cache, "*-0.table")); name == "damaged" {
+		if pixels, _ := filepath.Glob(filepath.Join(spec.Decoding.Cache, "*.shard")); name == "damaged" {
 			b, _ := os.ReadFile(pixels[0])
 			b[len(b)-1] ^= 1
 			if err := os.WriteFile(pixels[0], b, 0o600); err != nil {

@@ -1,0 +1,193 @@
+// Package datacache is the directory in which the processes of a machine keep prepared datasets.
+//
+// # Terms
+//
+//	shard   the encoded records of one shard.Shard. Its name is the SHA-256 of its bytes, which is
+//	        the checksum in the manifest
+//	entry   any other result, such as manifests or an inferred table. Its name is a Key
+//	key     a hash of the build and of everything that determines an entry
+//
+// # Sharing
+//
+// A name determines its content, so processes share a directory without locks. A file is written
+// under a temporary name and then renamed. It is not synced: readers verify what they read, and a
+// file that is missing or damaged is a cache miss. Before files are added, the least recently used
+// ones are removed, so that the directory stays within Limit and within half of the disk space that
+// it could use.
+package datacache
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
+)
+
+// Limit bounds the bytes of a directory, unless a single dataset is larger.
+const Limit = 32 << 30
+
+// maxFiles bounds the files of a directory, and with them the time to list it.
+const maxFiles = 1 << 15
+
+// The names of the files that belong to the cache. Others are left alone.
+const (
+	shardSuffix = ".shard"
+	entrySuffix = ".entry"
+	oldSuffix   = ".table" // of earlier versions; only ever removed
+	// TempPattern is that of unfinished files, for os.CreateTemp. They are removed after a day.
+	TempPattern = "lockstep-*.tmp"
+)
+
+// ErrNoRoom means that the cache cannot take a file. Go on without the cache.
+var ErrNoRoom = errors.New("the data cache has no room")
+
+// Dir is the path of a cache. With "" there is none: nothing is found and nothing can be added.
+type Dir string
+
+func (d Dir) path(name string) string { return filepath.Join(string(d), filepath.Base(name)) }
+
+// open opens a file and marks it as used.
+func (d Dir) open(name string) (*os.File, error) {
+	if d == "" {
+		return nil, os.ErrNotExist
+	}
+	now := time.Now()
+	_ = os.Chtimes(d.path(name), now, now) // only the order of eviction depends on it
+	return os.Open(d.path(name))
+}
+
+// Temp is a file that is being written. Commit or Discard it.
+type Temp struct {
+	*os.File
+	dir  Dir
+	done bool
+}
+
+// Create starts a file.
+func (d Dir) Create() (*Temp, error) {
+	if d == "" {
+		return nil, ErrNoRoom
+	}
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
+		return nil, err
+	}
+	f, err := os.CreateTemp(string(d), TempPattern)
+	if err != nil {
+		return nil, err
+	}
+	return &Temp{File: f, dir: d}, nil
+}
+
+// Commit closes the file and makes it the entry of a key.
+func (t *Temp) Commit(key string) error {
+	defer t.Discard()
+	info, err := t.Stat()
+	if err == nil {
+		err = t.dir.MakeRoom(info.Size(), nil)
+	}
+	if err != nil {
+		return err
+	}
+	return t.rename(key + entrySuffix)
+}
+
+func (t *Temp) rename(name string) error {
+	err := t.Close()
+	if err == nil {
+		err = atomicfile.Rename(t.Name(), t.dir.path(name))
+	}
+	t.done = err == nil
+	return err
+}
+
+// Discard closes and removes the file, unless it was committed.
+func (t *Temp) Discard() {
+	if !t.done {
+		t.done = true
+		_ = t.Close()           // nobody will read it
+		_ = os.Remove(t.Name()) // a leftover is removed after a day
+	}
+}
+
+// MakeRoom evicts files so that size more bytes fit. The shards in keep stay, even beyond Limit.
+func (d Dir) MakeRoom(size int64, keep []string) error {
+	if d == "" {
+		return ErrNoRoom
+	}
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
+		return err
+	}
+	kept, others := d.list(keep, time.Now())
+	limit := int64(Limit)
+	if space, total := (machine.Faults{}).DiskSpace(string(d)); total > 0 {
+		if space += bytesOf(kept) + bytesOf(others); size+bytesOf(kept) > space/2 {
+			return fmt.Errorf("%w: %d bytes would fill the disk of %s", ErrNoRoom, size, d)
+		}
+		limit = min(limit, space/2)
+	}
+	_ = d.evict(others, limit-size-bytesOf(kept)) // on Windows another process may have a file open
+	return nil
+}
+
+// Trim marks the shards in keep as used now, and removes the least recently used of the other files
+// until they take at most limit bytes.
+func (d Dir) Trim(limit int64, now time.Time, keep []string) error {
+	kept, others := d.list(keep, now)
+	var errs []error
+	for _, f := range kept {
+		errs = append(errs, os.Chtimes(d.path(f.Name()), now, now))
+	}
+	return errors.Join(append(errs, d.evict(others, limit))...)
+}
+
+// list returns the shards in keep, and the other files of the cache. It removes the temporary files
+// of processes that were killed: nobody writes one for a day.
+func (d Dir) list(keep []string, now time.Time) (kept, others []os.FileInfo) {
+	keep = slices.Sorted(slices.Values(keep))
+	entries, _ := os.ReadDir(string(d)) // what cannot be listed cannot be removed
+	for _, entry := range entries {
+		info, err := entry.Info()
+		if err != nil || !info.Mode().IsRegular() {
+			continue
+		}
+		name := entry.Name()
+		temporary, _ := filepath.Match(TempPattern, name) // the pattern is valid
+		switch _, found := slices.BinarySearch(keep, strings.TrimSuffix(name, shardSuffix)); {
+		case found:
+			kept = append(kept, info)
+		case slices.Contains([]string{shardSuffix, entrySuffix, oldSuffix}, filepath.Ext(name)):
+			others = append(others, info)
+		case temporary && now.Sub(info.ModTime()) > 24*time.Hour:
+			_ = os.Remove(d.path(name)) // it only takes space
+		}
+	}
+	return kept, others
+}
+
+// evict removes the least recently used of some files until the rest take at most limit bytes.
+func (d Dir) evict(files []os.FileInfo, limit int64) error {
+	slices.SortStableFunc(files, func(a, b os.FileInfo) int { return cmp.Compare(b.ModTime().UnixNano(), a.ModTime().UnixNano()) })
+	var errs []error
+	for i, f := range files {
+		if limit -= f.Size(); limit < 0 || i >= maxFiles {
+			if err := os.Remove(d.path(f.Name())); !errors.Is(err, os.ErrNotExist) {
+				errs = append(errs, err)
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func bytesOf(files []os.FileInfo) (n int64) {
+	for _, f := range files {
+		n += f.Size()
+	}
+	return n
+}

@@ -1,0 +1,116 @@
+package datacache
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+)
+
+// Key returns the name of an entry of some kind that depends on parts and on this build. It follows
+// pointers and includes unexported fields, but leaves out fields that are tagged json:"-".
+func Key(kind string, parts ...any) string {
+	h := sha256.New()
+	fmt.Fprintln(h, kind, buildinfo.Edition, buildinfo.Version(), runtime.Version())
+	if program, err := os.Executable(); err == nil { // builds from edited sources share a version
+		if info, err := os.Stat(program); err == nil {
+			fmt.Fprintln(h, info.Size(), info.ModTime().UnixNano())
+		}
+	}
+	describe(h, reflect.ValueOf(parts))
+	return hex.EncodeToString(h.Sum(nil))
+}
+
+// describe writes a text that differs for different values.
+func describe(w io.Writer, v reflect.Value) {
+	fmt.Fprint(w, "(")
+	defer fmt.Fprint(w, ")")
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		if !v.IsNil() {
+			fmt.Fprint(w, v.Elem().Type())
+			describe(w, v.Elem())
+		}
+	case reflect.Struct:
+		for i := range v.NumField() {
+			if v.Type().Field(i).Tag.Get("json") != "-" {
+				describe(w, v.Field(i))
+			}
+		}
+	case reflect.Slice, reflect.Array:
+		fmt.Fprint(w, v.IsZero())
+		for i := range v.Len() {
+			describe(w, v.Index(i))
+		}
+	case reflect.Map:
+		var pairs []string
+		for at := v.MapRange(); at.Next(); {
+			var pair strings.Builder
+			describe(&pair, at.Key())
+			describe(&pair, at.Value())
+			pairs = append(pairs, pair.String())
+		}
+		slices.Sort(pairs)
+		fmt.Fprint(w, pairs)
+	default:
+		fmt.Fprintf(w, "%#v", v)
+	}
+}
+
+// OpenEntry opens the entry of a key, and marks it as used. The caller must verify what it reads.
+func (d Dir) OpenEntry(key string) (*os.File, error) { return d.open(key + entrySuffix) }
+
+// Put makes v the entry of a key: a checksum, followed by JSON. It refuses a value that JSON
+// changes, such as a string that is not UTF-8.
+func (d Dir) Put(key string, v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	back := reflect.New(reflect.TypeOf(v)).Interface()
+	if err := json.Unmarshal(text, back); err != nil {
+		return err
+	}
+	if again, err := json.Marshal(back); err != nil || !bytes.Equal(text, again) {
+		return errors.New("the value has no exact form in JSON")
+	}
+	t, err := d.Create()
+	if err != nil {
+		return err
+	}
+	defer t.Discard()
+	if _, err := t.Write(append(checksum(key, text), text...)); err != nil {
+		return err
+	}
+	return t.rename(key + entrySuffix)
+}
+
+// Get decodes what Put stored into v, and reports whether it was there and intact.
+func (d Dir) Get(key string, v any) bool {
+	f, err := d.OpenEntry(key)
+	if err != nil {
+		return false
+	}
+	defer f.Close() // opened for reading only
+	file, err := io.ReadAll(f)
+	if err != nil || len(file) < sha256.Size {
+		return false
+	}
+	sum, text := file[:sha256.Size], file[sha256.Size:]
+	return bytes.Equal(sum, checksum(key, text)) && json.Unmarshal(text, v) == nil
+}
+
+func checksum(key string, text []byte) []byte {
+	sum := sha256.Sum256(append([]byte(key), text...))
+	return sum[:]
+}

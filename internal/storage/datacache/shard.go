@@ -1,0 +1,117 @@
+package datacache
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+)
+
+// Source gets shards by name. It is safe for concurrent use.
+type Source interface {
+	// Open waits until a shard is there and verified. It stays readable until it is closed.
+	Open(ctx context.Context, name string) (File, error)
+	// Prefetch names shards that will be opened soon, in that order. It does not block.
+	Prefetch(names []string)
+}
+
+// File is an open shard.
+type File interface {
+	io.ReaderAt
+	io.Closer
+}
+
+// ErrChecksum means that the bytes of a shard do not have its name as their SHA-256. Make it again.
+var ErrChecksum = errors.New("wrong checksum")
+
+// ShardPath returns the file of a shard. It is never changed, but may be evicted at any time.
+func (d Dir) ShardPath(name string) string { return d.path(name + shardSuffix) }
+
+// Open implements Source. It removes a shard that is damaged.
+func (d Dir) Open(ctx context.Context, name string) (File, error) {
+	f, err := d.open(name + shardSuffix)
+	if err != nil {
+		return nil, err
+	}
+	sum, err := Hash(ctx, f)
+	if err == nil && sum == name {
+		return f, nil
+	}
+	_ = f.Close() // opened for reading only
+	if err == nil {
+		err = errors.Join(fmt.Errorf("%s: %w", f.Name(), ErrChecksum), os.Remove(f.Name()))
+	}
+	return nil, err
+}
+
+// Prefetch implements Source. A directory has nothing to fetch.
+func (Dir) Prefetch([]string) {}
+
+// HasShards reports whether the files of all shards exist. It does not read them.
+func (d Dir) HasShards(names []string) bool {
+	for _, name := range names {
+		if _, err := os.Stat(d.ShardPath(name)); err != nil {
+			return false
+		}
+	}
+	return d != ""
+}
+
+// Verify reads shards on all cores, and returns an error if one is missing or damaged.
+func (d Dir) Verify(ctx context.Context, names []string) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(runtime.GOMAXPROCS(0))
+	for _, name := range names {
+		g.Go(func() error {
+			f, err := d.Open(ctx, name)
+			if err != nil {
+				return err
+			}
+			return f.Close()
+		})
+	}
+	return g.Wait()
+}
+
+// PutShard adds the shard that write makes, unless it is there and intact. Call MakeRoom first.
+func (d Dir) PutShard(ctx context.Context, name string, write func(io.Writer) error) error {
+	if f, err := d.Open(ctx, name); err == nil {
+		return f.Close()
+	}
+	t, err := d.Create()
+	if err != nil {
+		return err
+	}
+	defer t.Discard()
+	h := sha256.New()
+	if err := write(io.MultiWriter(t, h)); err != nil {
+		return err
+	}
+	if hex.EncodeToString(h.Sum(nil)) != name {
+		return fmt.Errorf("shard %s: %w", name, ErrChecksum)
+	}
+	return t.rename(name + shardSuffix)
+}
+
+// Hash returns the hex SHA-256 of all that r gives. It reports progress, and stops when ctx ends.
+func Hash(ctx context.Context, r io.Reader) (string, error) {
+	h, buffer := sha256.New(), make([]byte, 32<<10)
+	for {
+		if err := ctx.Err(); err != nil {
+			return "", err
+		}
+		progress.Advance(ctx)
+		n, err := io.CopyBuffer(h, io.LimitReader(r, 4<<20), buffer)
+		if n == 0 || err != nil {
+			return hex.EncodeToString(h.Sum(nil)), err
+		}
+	}
+}

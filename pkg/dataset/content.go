@@ -1,0 +1,148 @@
+package dataset
+
+import (
+	"context"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+)
+
+// timeResolution is that of the coarsest file systems. A file that was written less than this before
+// it was hashed may change again and keep its modification time.
+const timeResolution = 2 * time.Second
+
+// content identifies the data files of a spec, wherever they lie.
+type content struct {
+	key   string // of the names and the bytes of the files
+	files []hashedFile
+	scope *pathscope.Scope
+	began time.Time
+}
+
+type hashedFile struct {
+	path string
+	info fs.FileInfo
+	sum  string
+}
+
+// content hashes the data files, on all cores.
+func (s *Spec) content(ctx context.Context, root string) (*content, error) {
+	c := &content{scope: s.Scope, began: time.Now()}
+	e := newEnv(root, s.Scope)
+	var names []string
+	index := map[string]int{} // in c.files, by path
+	var uses []int            // the files in the order of names
+	for _, set := range s.sets() {
+		for _, name := range set.files.names() {
+			paths, hidden, err := s.filesRead(ctx, e, set, name)
+			if err != nil {
+				return nil, err
+			}
+			names = append(append(names, set.path), hidden...)
+			for _, path := range paths {
+				if _, ok := index[path]; !ok {
+					index[path], c.files = len(c.files), append(c.files, hashedFile{path: path})
+				}
+				names, uses = append(names, within(e.Resolve(name), path)), append(uses, index[path])
+			}
+		}
+	}
+	if err := c.hash(ctx, s.Decoding.threads()); err != nil {
+		return nil, err
+	}
+	sums := make([]string, len(uses))
+	for i, file := range uses {
+		sums[i] = c.files[file].sum
+	}
+	c.key = datacache.Key("content", names, sums)
+	return c, nil
+}
+
+// filesRead returns the paths of the files that a split is read from. Of a folder of images it also
+// returns the hidden names, which the summary counts.
+func (s *Spec) filesRead(ctx context.Context, e *env, set split, name string) (paths, hidden []string, err error) {
+	if _, ok := s.Options.(*Images); !ok {
+		paths, err = s.filesOf(ctx, e, set, name)
+		return paths, nil, err
+	}
+	ignored := s.ignores(set.files.Under)
+	all, err := e.filesAt(ctx, set, name, func(name string) bool {
+		if ignored(name) {
+			hidden = append(hidden, name)
+		}
+		return ignored(name)
+	})
+	for _, path := range all {
+		inner := within(e.Resolve(name), path)
+		if _, ok := nameUnder(inner, set.files.Under); ok || inner == "." { // "." is an archive
+			paths = append(paths, path)
+		}
+	}
+	return paths, hidden, err
+}
+
+// within returns a path relative to base, if it has such a form.
+func within(base, path string) string {
+	if rel, err := filepath.Rel(base, path); err == nil {
+		path = rel
+	}
+	return filepath.ToSlash(path)
+}
+
+func (c *content) hash(ctx context.Context, threads int) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(threads)
+	var done atomic.Int64
+	for i := range c.files {
+		g.Go(func() (err error) {
+			if c.files[i], err = c.hashFile(ctx, c.files[i].path); len(c.files) > threads {
+				progress.Report(ctx, "hashing the data files", done.Add(1), int64(len(c.files)))
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+func (c *content) hashFile(ctx context.Context, path string) (h hashedFile, err error) {
+	h.path = path
+	if err := ctx.Err(); err != nil {
+		return h, err
+	}
+	f, err := c.scope.Open(path)
+	if err != nil {
+		return h, err
+	}
+	defer f.Close() // opened for reading only
+	if h.info, err = f.Stat(); err == nil {
+		h.sum, err = datacache.Hash(ctx, f)
+	}
+	return h, err
+}
+
+// unchanged reports whether the files are still those that were hashed, so that what was read from
+// them meanwhile may be stored under the key.
+func (c *content) unchanged(ctx context.Context) bool {
+	for _, f := range c.files {
+		progress.Advance(ctx)
+		info, err := c.scope.Stat(f.path)
+		if err != nil || !os.SameFile(info, f.info) || info.Size() != f.info.Size() {
+			return false
+		}
+		if info.ModTime().Equal(f.info.ModTime()) && c.began.Sub(info.ModTime()) > timeResolution {
+			continue
+		}
+		if again, err := c.hashFile(ctx, f.path); err != nil || again.sum != f.sum {
+			return false
+		}
+	}
+	return true
+}

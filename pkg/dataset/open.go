@@ -1,0 +1,81 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Open makes the records of a manifest that Build returned readable at random.
+// It is given the same spec; root and the files may be copies. If Decoding.Cache or cacheDir has
+// the manifest's shards, no data file is read. Otherwise they are stored in the first of the two
+// that is not "", for later runs. The Set must be closed.
+func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheDir string) (*Set, error) {
+	if err := checkManifest(spec, m); err != nil {
+		return nil, err
+	}
+	for _, dir := range []string{spec.Decoding.Cache, cacheDir} {
+		if set := openCached(ctx, datacache.Dir(dir), m); set != nil {
+			return set, nil
+		}
+	}
+	spec.Decoding.Cache = cmp.Or(spec.Decoding.Cache, cacheDir)
+	t, err := withSpill(&spec, func() (*table, error) { return spec.loadSplit(ctx, root, m) })
+	if err != nil {
+		return nil, public(err)
+	}
+	if dir := spec.Decoding.dir(); t.Save(ctx, dir, m, nil) == nil {
+		if set := openCached(ctx, dir, m); set != nil {
+			_ = t.Close() // it is not needed any more
+			return set, nil
+		}
+	}
+	set := checkedSet(m, t)
+	if m.Window > shard.WindowFor(m.RecordBytes()) { // the first step would wait for all shards
+		if err := set.shards.OpenAll(ctx); err != nil {
+			return nil, errors.Join(public(err), set.Close())
+		}
+	}
+	return set, nil
+}
+
+// openCached returns the set of a manifest if a cache has all its shards intact, and otherwise nil.
+// The set holds them open, so another process may evict them.
+func openCached(ctx context.Context, dir datacache.Dir, m *shard.Manifest) *Set {
+	if !dir.HasShards(store.Names(m)) {
+		return nil
+	}
+	set := &Set{m: m, shards: store.Stored(m, dir)}
+	if set.shards.OpenAll(ctx) != nil {
+		_ = set.Close() // opened for reading only
+		return nil
+	}
+	return set
+}
+
+// loadSplit reads the split that a manifest is of from the data files.
+func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*table, error) {
+	which, err := s.splitOf(m)
+	if err != nil {
+		return nil, err
+	}
+	e := s.env(root)
+	if m.Records*m.RecordBytes() > store.MemoryLimit {
+		e.Limit = 0 // all columns go to files at once
+	}
+	t, err := s.Options.load(ctx, e, which, m)
+	if err != nil {
+		return nil, err
+	}
+	if t.Records != m.Records {
+		err := &Error{Path: which.path, File: which.files.main(), Msg: fmt.Sprintf(
+			"has %d records, but had %d when the job was submitted; restore it or submit the job again", t.Records, m.Records)}
+		return nil, errors.Join(err, t.Close())
+	}
+	return t, nil
+}

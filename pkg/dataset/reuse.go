@@ -1,0 +1,182 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"runtime"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Decoding says how this process prepares data. It never affects the records.
+type Decoding struct {
+	// Cache is a directory that keeps prepared datasets for later jobs and for other processes; ""
+	// means none. A dataset is found by the names and contents of its files and by its settings. If
+	// the cache is damaged, full or read-only, the files are read again.
+	Cache string
+	// Threads is the largest number of threads that decode images or tokenize; 0 means GOMAXPROCS.
+	Threads int
+}
+
+func (d Decoding) dir() datacache.Dir { return datacache.Dir(d.Cache) }
+
+func (d Decoding) threads() int { return cmp.Or(max(d.Threads, 0), runtime.GOMAXPROCS(0)) }
+
+// spill returns the directory for large tables: the cache if it can be written, since the system's
+// temporary files are often in memory.
+func (d Decoding) spill() string {
+	probe, err := d.dir().Create()
+	if err != nil {
+		return ""
+	}
+	probe.Discard()
+	return d.Cache
+}
+
+// withSpill calls read, and once more without the spec's cache if that had no room for a table.
+func withSpill[T any](spec *Spec, read func() (T, error)) (T, error) {
+	result, err := read()
+	if !errors.Is(err, store.ErrWrite) || spec.Decoding.Cache == "" {
+		return result, err
+	}
+	spec.Decoding.Cache = ""
+	return read()
+}
+
+// settings returns what determines the records besides the files and the pretrained tokenizers.
+func (s Spec) settings() Spec {
+	s.Name, s.TokenizerFile, s.Scope, s.Decoding, s.Splitter = "", "", nil, Decoding{}, s.splitter()
+	switch o := s.Options.(type) { // resolving a job adds the tokenizers' checksums
+	case *CSV:
+		c := *o
+		c.Tokenizers, s.Options = nil, &c
+	case *Language:
+		c := *o
+		c.Tokenizers, s.Options = nil, &c
+	}
+	return s
+}
+
+// cachedContent returns the content of the data files, or nil if there is no cache or a file cannot
+// be read. Parsing then reports the latter.
+func (s *Spec) cachedContent(ctx context.Context, root string) *content {
+	if s.Decoding.Cache == "" || s.Options == nil || s.Local() != nil {
+		return nil
+	}
+	c, _ := s.content(ctx, root)
+	return c
+}
+
+// remember returns what compute returned earlier for the same kind of result, data and settings. If the
+// cache lacks that, it calls compute and stores the result. JSON must hold all of a T.
+func remember[T any](ctx context.Context, spec Spec, root, kind string, compute func() (*T, error)) (*T, error) {
+	c := spec.cachedContent(ctx, root)
+	if c == nil {
+		return compute()
+	}
+	dir, key := spec.Decoding.dir(), datacache.Key(kind, c.key, spec.settings())
+	if result := new(T); dir.Get(key, result) {
+		return result, nil
+	}
+	result, err := compute()
+	if err == nil && result != nil && c.unchanged(ctx) && dir.MakeRoom(0, nil) == nil {
+		_ = dir.Put(key, result) // a failure only causes a cache miss
+	}
+	return result, err
+}
+
+// prepared is the cache's entry for a dataset.
+type prepared struct {
+	Manifests Manifests `json:"manifests"`
+	Summary   *Summary  `json:"summary"`
+}
+
+// reuseOrRun is run, unless the cache has its result. That takes two entries: the fit is found by data and
+// settings, and the prepared dataset by those and by what adapt makes of the fit.
+func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, error) {
+	c, dir := p.spec.cachedContent(ctx, p.root), p.spec.Decoding.dir()
+	var key string
+	if c != nil {
+		key = datacache.Key("fit", c.key, p.spec.settings(), p.tokenizers)
+		switch found, err := p.find(ctx, key); {
+		case err != nil:
+			return Manifests{}, nil, err
+		case found != nil:
+			return found.Manifests, found.Summary, nil
+		}
+	}
+	result, err := withSpill(&p.spec, func() (r prepared, err error) {
+		r.Manifests, r.Summary, err = p.run(ctx)
+		return r, err
+	})
+	if err == nil && c != nil && p.fitted != nil && c.unchanged(ctx) && dir.Put(key, p.fitted) == nil {
+		_ = dir.Put(p.adaptedKey(key), result) // a failure only causes a cache miss
+	}
+	return result.Manifests, result.Summary, err
+}
+
+func (p *preparation) adaptedKey(key string) string {
+	text, _ := json.Marshal(p.adapted) // a fit that JSON cannot hold makes no valid manifest
+	return datacache.Key("prepared", key, string(text))
+}
+
+// find returns the prepared dataset if the cache has it and all its shards, and otherwise nil.
+func (p *preparation) find(ctx context.Context, key string) (*prepared, error) {
+	dir := p.spec.Decoding.dir()
+	var fitted shard.Manifest
+	if !dir.Get(key, &fitted) {
+		return nil, nil
+	}
+	p.attachTokenizers(&fitted)
+	if err := p.adaptFit(&fitted); err != nil {
+		return nil, err
+	}
+	var found prepared
+	if !dir.Get(p.adaptedKey(key), &found) {
+		return nil, nil
+	}
+	all := []*shard.Manifest{found.Manifests.Train, found.Manifests.Test, found.Manifests.Validation}
+	if dir.Verify(ctx, store.Names(all...)) != nil {
+		return nil, ctx.Err()
+	}
+	p.attachTokenizers(all...)
+	return &found, nil
+}
+
+// attachTokenizers restores the loaded tokenizers, which JSON leaves out.
+func (p *preparation) attachTokenizers(manifests ...*shard.Manifest) {
+	for _, m := range manifests {
+		for i := 0; m != nil && i < min(len(m.Fit.Tokenizers), len(p.tokenizers)); i++ {
+			m.Fit.Tokenizers[i].Loaded = p.tokenizers[i].Loaded
+		}
+	}
+}
+
+// adaptFit calls the functions of adapt with a fit, unless they have already seen the same one.
+func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
+	var before *shard.Manifest
+	text, _ := json.Marshal(m)
+	_ = json.Unmarshal(text, &before) // it stays nil if JSON cannot hold the fit
+	if p.fitted != nil && before != nil && p.fitted.Digest() == m.Digest() {
+		*m = *p.adapted
+		return nil
+	}
+	for _, f := range p.adapt {
+		err = errors.Join(err, f(m))
+	}
+	adapted := *m
+	p.fitted, p.adapted = before, &adapted
+	return err
+}
+
+// store adds the shards of a split to the cache. A failure only causes a cache miss.
+func (p *preparation) store(ctx context.Context, t *table, m *shard.Manifest) {
+	if t.Save(ctx, p.spec.Decoding.dir(), m, p.stored) == nil {
+		p.stored = slices.Concat(p.stored, store.Names(m))
+	}
+}
