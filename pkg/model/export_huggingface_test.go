@@ -217,6 +217,7 @@ func exportCases() []exportCase {
 		{"llama", "language", "mode: lora", "LlamaForCausalLM"},
 		{"llama3", "language", "mode: full", "LlamaForCausalLM"},
 		{"qwen2", "language", "mode: lora", "Qwen2ForCausalLM"},
+		{"qwen3", "language", "mode: lora", "Qwen3ForCausalLM"},
 		{"vit", "images", "mode: lora", "ViTForImageClassification"},
 		{"vit", "own images", "mode: full, pooling: first", "ViTForImageClassification"},
 		{"resnet", "images", "mode: full", "ResNetForImageClassification"},

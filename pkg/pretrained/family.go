@@ -36,7 +36,7 @@ type family struct {
 
 func families() []family {
 	return append([]family{bertFamily(), distilBERTFamily(), robertaFamily("roberta", "Roberta"), robertaFamily("xlm-roberta", "XLMRoberta"),
-		gpt2Family(), llamaFamily(), qwen2Family(), viTFamily(), resNetFamily()}, timmFamilies()...)
+		gpt2Family(), llamaFamily(), qwen2Family(), qwen3Family(), viTFamily(), resNetFamily()}, timmFamilies()...)
 }
 
 // pooling returns the pooling that suits the family.

@@ -10,13 +10,16 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 func textModels() []string {
-	return []string{"bert", "distilbert", "roberta", "xlm-roberta", "gpt2", "llama", "llama3", "qwen2"}
+	return []string{"bert", "distilbert", "roberta", "xlm-roberta", "gpt2", "llama", "llama3", "qwen2", "qwen3"}
 }
 
 // golden holds what testdata/golden.py recorded of a model.
@@ -25,7 +28,12 @@ type golden struct {
 	Types  [][]int32 `json:"token_type_ids"`
 	Labels []int32
 	Logits []float32 // of a language model: at the last position
-	Modes  map[Mode]struct {
+	// Generated continues the first text, with the scores of every token.
+	Generated struct {
+		Tokens []int32
+		Logits []float32
+	}
+	Modes map[Mode]struct {
 		Losses []float64
 		Start  map[string][]float32
 	}
@@ -151,7 +159,7 @@ func TestTrainingFollowsPyTorch(t *testing.T) {
 }
 
 func TestInstructionSetsAgreeAndStepsAllocateNothing(t *testing.T) {
-	for _, name := range []string{"bert", "gpt2", "qwen2"} {
+	for _, name := range []string{"bert", "gpt2", "qwen2", "qwen3"} {
 		g := readGolden(t, name)
 		for _, mode := range []Mode{Full, LoRA} {
 			var first []nn.Tensor
@@ -175,7 +183,7 @@ func TestInstructionSetsAgreeAndStepsAllocateNothing(t *testing.T) {
 }
 
 func TestKVCacheGivesTheBitsOfAFullPass(t *testing.T) {
-	for _, name := range []string{"gpt2", "llama3", "qwen2"} {
+	for _, name := range []string{"gpt2", "llama3", "qwen2", "qwen3"} {
 		g := readGolden(t, name)
 		tr, b := g.trainer(t, "", Options{Mode: Frozen}), g.batch()
 		const vocabulary = 40
@@ -193,9 +201,27 @@ func TestKVCacheGivesTheBitsOfAFullPass(t *testing.T) {
 	}
 }
 
+func TestGenerationFollowsTransformers(t *testing.T) {
+	for _, name := range []string{"gpt2", "llama3", "qwen2", "qwen3"} {
+		g := readGolden(t, name)
+		tr := g.trainer(t, "", Options{Mode: Frozen})
+		cache, unread := must(nn.NewKVCache(tr.Plan())), g.IDs[0]
+		var scores []float32
+		for i, want := range g.Generated.Tokens {
+			y := must(tr.Executor().Extend(cache, unread))
+			if scores, unread = append(scores, y...), []int32{want}; y[want] != slices.Max(y) {
+				t.Errorf("%s: token %d is not the likeliest", name, i)
+			}
+		}
+		if diff := cmp.Diff(g.Generated.Logits, scores, cmpopts.EquateApprox(0, 1e-4)); diff != "" || len(scores) == 0 {
+			t.Errorf("%s: %d scores differ from those of transformers:\n%s", name, len(scores), diff)
+		}
+	}
+}
+
 // A decoder reads its text in chunks, and chooses what full passes would.
 func TestDecoderFollowsFullPasses(t *testing.T) {
-	for _, name := range []string{"gpt2", "llama3", "qwen2"} {
+	for _, name := range []string{"gpt2", "llama3", "qwen2", "qwen3"} {
 		g := readGolden(t, name)
 		tr, text := g.trainer(t, "", Options{Mode: Frozen}), slices.Clone(g.IDs[2][:66])
 		engine := must(tensor.New(tensor.Config{Threads: 1}))

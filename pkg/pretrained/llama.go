@@ -1,6 +1,7 @@
 package pretrained
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -12,7 +13,7 @@ func llamaFamily() family {
 		b.only("rope_interleaved", false)
 		b.harmless("pretraining_tp is_llama_config")
 		bias := b.flag("attention_bias", false)
-		llama(b, bias, bias, b.flag("mlp_bias", false))
+		llama{qkvBias: bias, outBias: bias, mlpBias: b.flag("mlp_bias", false)}.build(b)
 	}}
 }
 
@@ -22,14 +23,22 @@ func qwen2Family() family {
 		b.only("use_sliding_window", false)
 		b.only("use_mrope", false)
 		b.harmless("sliding_window max_window_layers layer_types") // without use_sliding_window
-		llama(b, true, false, false)
+		llama{qkvBias: true}.build(b)
 	}}
 }
 
-func llama(b *builder, qkvBias, outBias, mlpBias bool) {
+// llama is the decoder of Llama, with what its relatives change.
+type llama struct {
+	qkvBias, outBias, mlpBias bool
+	headWidth                 int // if the configuration has none; 0 divides the width among the heads
+	// prepare, if not nil, appends layers to the queries or keys of an attention: which is "q" or "k".
+	prepare func(attention, which string, headWidth int, epsilon float64) string
+}
+
+func (l llama) build(b *builder) {
 	b.Width, b.MaxLength, b.tiedHead = b.size("hidden_size"), b.sizeOr("max_position_embeddings", 2048), b.flag("tie_word_embeddings", false)
 	heads, inner, activation := b.size("num_attention_heads"), b.size("intermediate_size"), b.activation("hidden_act", "silu")
-	kvHeads, width := b.sizeOr("num_key_value_heads", heads), b.sizeOr("head_dim", max(b.Width/heads, 1))
+	kvHeads, width := b.sizeOr("num_key_value_heads", heads), b.sizeOr("head_dim", cmp.Or(l.headWidth, b.Width/heads, 1))
 	attention := rope(b, width)
 	attention["heads"], attention["kv_heads"], attention["causal"], attention["dropout"] = heads, kvHeads, true, b.rate("attention_dropout", 0)
 	epsilon := b.number("rms_norm_eps", 1e-6)
@@ -39,15 +48,21 @@ func llama(b *builder, qkvBias, outBias, mlpBias bool) {
 	for i := range b.depth("num_hidden_layers") {
 		p, x := fmt.Sprintf("layers.%d.", i), b.last
 		h := norm(p + "input_layernorm")
-		b.layer("dot_product_attention", p+"self_attn", attention, b.dense(p+"self_attn.q_proj", heads*width, qkvBias, h),
-			b.dense(p+"self_attn.k_proj", kvHeads*width, qkvBias, h), b.dense(p+"self_attn.v_proj", kvHeads*width, qkvBias, h))
-		b.dense(p+"self_attn.o_proj", b.Width, outBias)
+		project := func(which string, heads int) string {
+			y := b.dense(p+"self_attn."+which+"_proj", heads*width, l.qkvBias, h)
+			if which != "v" && l.prepare != nil {
+				return l.prepare(p+"self_attn.", which, width, epsilon)
+			}
+			return y
+		}
+		b.layer("dot_product_attention", p+"self_attn", attention, project("q", heads), project("k", kvHeads), project("v", kvHeads))
+		b.dense(p+"self_attn.o_proj", b.Width, l.outBias)
 		x = b.residual(x)
 		h = norm(p + "post_attention_layernorm")
-		b.dense(p+"mlp.gate_proj", inner, mlpBias)
+		b.dense(p+"mlp.gate_proj", inner, l.mlpBias)
 		gate := b.layer(activation, "", nil)
-		b.layer("multiply", "", nil, gate, b.dense(p+"mlp.up_proj", inner, mlpBias, h))
-		b.dense(p+"mlp.down_proj", b.Width, mlpBias)
+		b.layer("multiply", "", nil, gate, b.dense(p+"mlp.up_proj", inner, l.mlpBias, h))
+		b.dense(p+"mlp.down_proj", b.Width, l.mlpBias)
 		b.residual(x)
 	}
 	norm("norm")

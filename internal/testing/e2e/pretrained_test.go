@@ -72,7 +72,7 @@ func fineTunings() map[string][]fineTuning {
 			{model: "llama", mode: "lora", data: conversations, bfloat16: true, sampled: true},
 			{model: "llama", mode: "frozen", data: labeledTexts, bfloat16: true},
 			{model: "qwen2", mode: "full", data: conversations},
-			{model: "qwen2", mode: "lora", data: plainText},
+			{model: "qwen3", mode: "lora", data: plainText},
 			{model: "qwen2", mode: "frozen", data: labeledTexts, sampled: true},
 		},
 	}

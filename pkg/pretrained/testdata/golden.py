@@ -3,7 +3,7 @@
     python golden.py [NAME...]    needs torch, transformers and peft
 
 Each folder has config.json and model.safetensors as save_pretrained wrote them, and golden.json:
-a batch of token ids, the outputs, and the losses of ten steps of AdamW in every mode.
+a batch of token ids, the outputs, a continuation, and the losses of ten steps of AdamW in every mode.
 """
 
 import json
@@ -32,8 +32,9 @@ MODELS: dict[str, tuple[str, dict[str, Any]]] = {
     "llama": ("llama", {**LLAMA, "tie_word_embeddings": True}),
     "llama3": ("llama", {**LLAMA, "head_dim": 8, "num_hidden_layers": 1, "rope_parameters": LLAMA3}),
     "qwen2": ("qwen2", LLAMA),
+    "qwen3": ("qwen3", {**LLAMA, "head_dim": 6, "tie_word_embeddings": True}),
 }
-DECODERS = {"gpt2", "llama", "qwen2"}
+DECODERS = {"gpt2", "llama", "qwen2", "qwen3"}
 HEADS = ("classifier", "pooler")
 
 
@@ -78,6 +79,13 @@ def train(model: Any, batch: dict[str, torch.Tensor], mode: str) -> dict[str, An
     return {"losses": losses, "start": start}
 
 
+def generate(model: Any, prompt: list[int]) -> dict[str, Any]:
+    """Returns the likeliest continuation, and the scores of its tokens, computed with the KV cache."""
+    out = model.generate(torch.tensor([prompt]), do_sample=False, max_new_tokens=8, eos_token_id=None, pad_token_id=1, use_cache=True,
+                         output_logits=True, return_dict_in_generate=True)
+    return {"tokens": out.sequences[0, len(prompt):].tolist(), "logits": numbers(torch.cat(out.logits))}
+
+
 def write(name: str) -> None:
     family, settings = MODELS[name]
     torch.manual_seed(1)
@@ -97,6 +105,8 @@ def write(name: str) -> None:
     for key in ("input_ids", "token_type_ids"):
         golden[key] = [row[:n].tolist() for row, n in zip(batch[key], LENGTHS, strict=True)] if key in batch else None
     golden["labels"] = None if family in DECODERS else batch["labels"].tolist()
+    if family in DECODERS:
+        golden["generated"] = generate(model, golden["input_ids"][0])
     for mode in ["full", "lora"] + ([] if family in DECODERS else ["frozen"]):
         golden["modes"][mode] = train(auto.from_pretrained(folder), batch, mode)
     (folder / "golden.json").write_text(json.dumps(golden, separators=(",", ":")) + "\n")
