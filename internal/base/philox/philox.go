@@ -89,8 +89,12 @@ func (s Stream) Float32(i uint64) float32 {
 // Step i uses word i of the stream; the bias of the multiply-shift reduction is
 // below n/2^32.
 func (s Stream) Shuffle(n int, swap func(i, j int)) {
+	var block [4]uint32
 	for i := n - 1; i > 0; i-- {
-		j, _ := bits.Mul32(s.Uint32(uint64(i)), uint32(i+1))
+		if i%4 == 3 || i == n-1 {
+			block = s.Block(uint64(i / 4))
+		}
+		j, _ := bits.Mul32(block[i%4], uint32(i+1))
 		swap(i, int(j))
 	}
 }

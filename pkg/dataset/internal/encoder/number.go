@@ -3,7 +3,6 @@ package encoder
 import (
 	"encoding/binary"
 	"math"
-	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -74,17 +73,33 @@ func NewQuantile(quantiles []float64) Quantile {
 
 // Rank returns the rank of v, from 0 to 1. It is constant beyond the training range.
 func (q Quantile) Rank(v float64) float64 {
-	i, found := slices.BinarySearch(q.knots, v)
-	if found || i == 0 || i == len(q.knots) {
+	i := q.search(v)
+	if i == 0 || i == len(q.knots) || q.knots[i] == v {
 		return q.ranks[min(i, len(q.ranks)-1)]
 	}
 	t := (v - q.knots[i-1]) / (q.knots[i] - q.knots[i-1])
 	return q.ranks[i-1] + float64(t*(q.ranks[i]-q.ranks[i-1]))
 }
 
+// search returns the number of knots below v. It has no branch that depends on v, which a processor
+// could not predict.
+func (q Quantile) search(v float64) (below int) {
+	for n := len(q.knots); n > 0; n /= 2 {
+		var step int
+		if q.knots[below+n/2] < v {
+			step = 1
+		}
+		below += -step & (n - n/2)
+	}
+	return below
+}
+
+// Feature returns the encoding of v.
+func (q Quantile) Feature(v float64) float32 { return float32((q.Rank(v) - 0.5) * math.Sqrt(12)) }
+
 // Encode implements Encoder.
 func (q Quantile) Encode(dst []byte, v Value) ([]byte, Result) {
-	return appendFloat(dst, float32((q.Rank(v.Number)-0.5)*math.Sqrt(12))), Result{}
+	return appendFloat(dst, q.Feature(v.Number)), Result{}
 }
 
 // NumberFitter finds the range and the scaling of a numeric column.
@@ -119,18 +134,20 @@ func (f *NumberFitter) Add(value Value) error {
 // Fit implements Fitter.
 func (f *NumberFitter) Fit(c *shard.Column, _ *shard.Fit) {
 	c.Low, c.High, c.Scale = f.low, f.high, 1
-	quartiles := f.quantiles.Cut(4)
+	cuts := f.quantiles.Cut(quantileSteps)
+	quartile := func(i int) float64 { return cuts[i*quantileSteps/4] }
+	median := quartile(2)
 	switch f.Normalize {
 	case "standard":
 		c.Shift, c.Scale = f.mean, math.Sqrt(f.m2/float64(max(f.n, 1)))
 	case "minmax":
 		c.Shift, c.Scale = f.low, f.high-f.low
 	case "robust":
-		if c.Shift, c.Scale, c.Clip = quartiles[2], quartiles[3]-quartiles[1], robustClip; c.Scale == 0 {
+		if c.Shift, c.Scale, c.Clip = median, quartile(3)-quartile(1), robustClip; c.Scale == 0 {
 			c.Scale = (f.high - f.low) / 2
 		}
 	case "quantile":
-		c.Quantiles = f.quantiles.Cut(quantileSteps)
+		c.Quantiles = cuts
 		c.Quantiles[0], c.Quantiles[quantileSteps] = f.low, f.high // a sketch may lose the extremes
 	}
 	if c.Scale <= 1e-12*math.Abs(c.Shift) || c.Scale == 0 { // constant
@@ -140,7 +157,7 @@ func (f *NumberFitter) Fit(c *shard.Column, _ *shard.Fit) {
 	case "mean":
 		c.Fill = &fill
 	case "median":
-		c.Fill = &quartiles[2]
+		c.Fill = &median
 	case "zero":
 		c.Fill = new(float64)
 	}

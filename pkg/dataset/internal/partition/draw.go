@@ -30,9 +30,27 @@ func shuffle[T any](random philox.Stream, s []T) {
 	random.Shuffle(len(s), func(i, j int) { s[i], s[j] = s[j], s[i] })
 }
 
+// sortByNumber sorts records, whose numbers differ, in linear time.
+func sortByNumber(records []record) {
+	byNumber := func(a, b record) int { return cmp.Compare(a.number, b.number) }
+	if slices.IsSortedFunc(records, byNumber) {
+		return
+	}
+	keys := make([]uint32, slices.MaxFunc(records, byNumber).number+1) // 0: no record
+	for _, r := range records {
+		keys[r.number] = r.key + 1
+	}
+	records = records[:0]
+	for number, key := range keys {
+		if key > 0 {
+			records = append(records, record{uint32(number), key - 1})
+		}
+	}
+}
+
 // atRandom holds out random records. If the keys are classes, a fraction leaves a record of each.
 func (d *draw) atRandom(classes bool) {
-	slices.SortFunc(d.records, func(a, b record) int { return cmp.Compare(a.number, b.number) })
+	sortByNumber(d.records)
 	shuffle(d.random, d.records)
 	if d.Folds > 0 {
 		d.randomFold()

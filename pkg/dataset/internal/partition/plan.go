@@ -79,6 +79,9 @@ type Plan struct {
 // record is a record that counts. Its key numbers its class, bin, group or time.
 type record struct{ number, key uint32 }
 
+// Grow makes room for n more records.
+func (p *Plan) Grow(n int64) { p.records = slices.Grow(p.records, int(n)) }
+
 // Add adds a record with its class or group, or "" if it has none. Numbers must ascend. Records that
 // are not added stay in training.
 func (p *Plan) Add(number int64, name string) {

@@ -26,7 +26,7 @@ func (q *Quantiles) add(level int, v float64) {
 	}
 	values := append(q.levels[level], v)
 	if len(values) == levelSize {
-		slices.Sort(values)
+		sortLevel(values)
 		for i := int(q.odd >> level & 1); i < levelSize; i += 2 {
 			q.add(level+1, values[i])
 		}
@@ -36,22 +36,36 @@ func (q *Quantiles) add(level int, v float64) {
 	q.levels[level] = values
 }
 
+// weighted is a value that stands for several.
+type weighted struct {
+	value  float64
+	weight int64
+}
+
+// sorted returns the values of all levels in a stable ascending order, and the sum of their weights.
+func (q *Quantiles) sorted() (all []weighted, count int64) {
+	for level, values := range q.levels {
+		if values = slices.Clone(values); hasNegativeZero(values) {
+			slices.SortStableFunc(values, cmp.Compare)
+		} else {
+			sortLevel(values)
+		}
+		merged := make([]weighted, 0, len(all)+len(values))
+		for _, v := range values {
+			for ; len(all) > 0 && all[0].value <= v; all = all[1:] {
+				merged = append(merged, all[0])
+			}
+			merged = append(merged, weighted{v, 1 << level})
+		}
+		all, count = append(merged, all...), count+int64(len(values))<<level
+	}
+	return all, count
+}
+
 // Cut returns the steps+1 quantiles at 0, 1/steps, … 1, interpolated linearly between ranks as in
 // NumPy. They are 0 if the sketch is empty.
 func (q *Quantiles) Cut(steps int) []float64 {
-	type weighted struct {
-		value  float64
-		weight int64
-	}
-	var all []weighted
-	var count int64
-	for level, values := range q.levels {
-		for _, v := range values {
-			all = append(all, weighted{v, 1 << level})
-			count += 1 << level
-		}
-	}
-	slices.SortStableFunc(all, func(a, b weighted) int { return cmp.Compare(a.value, b.value) })
+	all, count := q.sorted()
 	out := make([]float64, steps+1)
 	at, before := 0, int64(0) // all[at] has the ranks from before on
 	for i := 0; i <= steps && count > 0; i++ {

@@ -1,0 +1,69 @@
+package stats
+
+import (
+	"math"
+	"slices"
+)
+
+// radixBits is the size of a digit of sortLevel, which sorts by two digits.
+const radixBits = 11
+
+// sortLevel is slices.Sort for at most levelSize numbers, none of which is NaN, and several times as
+// fast: a radix sort by the leading bits in which they differ, and then a sort of each run of ties.
+func sortLevel(values []float64) {
+	low, high := uint64(math.MaxUint64), uint64(0)
+	for _, v := range values {
+		low, high = min(low, ordered(v)), max(high, ordered(v))
+	}
+	if len(values) < 256 || hasNegativeZero(values) {
+		slices.Sort(values)
+		return
+	}
+	shift := 0
+	for (high-low)>>shift >= 1<<(2*radixBits) {
+		shift++
+	}
+	key := func(v float64) uint64 { return (ordered(v) - low) >> (shift & 63) }
+	const mask = 1<<radixBits - 1
+	var first, second [1 << radixBits]uint16
+	for _, v := range values {
+		first[key(v)&mask]++
+		second[key(v)>>radixBits&mask]++
+	}
+	var a, b uint16
+	for i := range first {
+		first[i], second[i], a, b = a, b, a+first[i], b+second[i]
+	}
+	var scratch [levelSize]float64
+	for _, v := range values {
+		at := &first[key(v)&mask]
+		scratch[*at], *at = v, *at+1
+	}
+	for _, v := range scratch[:len(values)] {
+		at := &second[key(v)>>radixBits&mask]
+		values[*at], *at = v, *at+1
+	}
+	for i := 1; i < len(values); i++ {
+		if values[i] >= values[i-1] {
+			continue
+		}
+		from, tie := i-1, key(values[i])
+		for ; from > 0 && key(values[from-1]) == tie; from-- {
+		}
+		for ; i+1 < len(values) && key(values[i+1]) == tie; i++ {
+		}
+		slices.Sort(values[from : i+1])
+	}
+}
+
+// ordered returns an integer that ascends with v.
+func ordered(v float64) uint64 {
+	b := math.Float64bits(v)
+	return b ^ (uint64(int64(b)>>63) | 1<<63)
+}
+
+// hasNegativeZero reports whether the result of sorting may depend on the algorithm: -0 equals 0, but
+// a fit would show which of them came first.
+func hasNegativeZero(values []float64) bool {
+	return slices.ContainsFunc(values, func(v float64) bool { return math.Float64bits(v) == 1<<63 })
+}
