@@ -84,7 +84,7 @@ generate: ## write all generated files: Go code of the .proto files, kernels, do
 	sh proto/generate.sh
 	go generate ./...
 
-record: build ## record what later releases must keep: Go API, messages, commands, fields, stored data (Debian: jq, zip)
+record: build ## record what later releases must keep: Go API, messages, commands, fields, stored data (Debian: jq)
 	internal/testing/e2e/testdata/released/make.sh $$(git rev-parse --short=7 HEAD) bin/lockstep
 	.ci/api --record $$(git rev-parse --short=7 HEAD)
 	LOCKSTEP_E2E=1 go test ./proto/lockstep/v1 ./pkg/job ./internal/app/cli ./internal/testing/e2e -run Released -record $$(git rev-parse --short=7 HEAD)
