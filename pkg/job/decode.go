@@ -186,7 +186,7 @@ func (d *decoder) data() dataset.Spec {
 
 // needsProbabilities reports whether the numeric targets of a loss must not be normalized.
 func needsProbabilities(loss nn.Node) bool {
-	return loss.Kind == "binary_cross_entropy" || loss.Kind == "kl_divergence"
+	return nn.BaseLoss(loss) == "binary_cross_entropy" || loss.Kind == "kl_divergence"
 }
 
 func (d *decoder) outputs() []nn.Output {

@@ -2,8 +2,8 @@ package job
 
 import "slices"
 
-// Setting gives a field of a job a value: a bool, an int, a float64, a string, a []string, or a
-// []any or map[string]any of such values. nil removes the field.
+// Setting gives a field of a job a value: a bool, an int, a float64, a string, an nn.Node, a slice of
+// one of the last four, or a []any or map[string]any of such values. nil removes the field.
 type Setting struct {
 	Path  string // as in an override
 	Value any

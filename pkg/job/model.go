@@ -11,11 +11,7 @@ import (
 // Model writes layers as the model section of a job file. Decode reads the same layers
 // from it. Their fields must have the types that nn.Node lists.
 func Model(layers []nn.Node) []byte {
-	list := &node{kind: listKind}
-	for _, l := range layers {
-		list.items = append(list.items, layerTree(l))
-	}
-	return render(&node{kind: mappingKind, entries: []entry{{key: "model", value: list}}})
+	return render(&node{kind: mappingKind, entries: []entry{{key: "model", value: listTree(layers)}}})
 }
 
 // layerTree returns the tree of a layer: its kind alone, or with its fields in
@@ -50,6 +46,8 @@ func treeOf(v any) *node {
 	switch v := v.(type) {
 	case *node:
 		return v.clone()
+	case nn.Node:
+		return layerTree(v)
 	case int:
 		return &node{value: int64(v)}
 	case map[string]any:
@@ -59,17 +57,23 @@ func treeOf(v any) *node {
 		}
 		return mapping
 	case []any:
-		list := &node{kind: listKind}
-		for _, item := range v {
-			list.items = append(list.items, treeOf(item))
-		}
-		return list
+		return listTree(v)
 	case []string:
-		list := &node{kind: listKind}
-		for _, item := range v {
-			list.items = append(list.items, &node{value: item})
-		}
-		return list
+		return listTree(v)
+	case []int:
+		return listTree(v)
+	case []float64:
+		return listTree(v)
+	case []nn.Node:
+		return listTree(v)
 	}
 	return &node{value: v}
+}
+
+func listTree[T any](items []T) *node {
+	list := &node{kind: listKind}
+	for _, item := range items {
+		list.items = append(list.items, treeOf(item))
+	}
+	return list
 }

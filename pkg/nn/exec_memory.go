@@ -1,6 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/tensor"
+import (
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // workspace holds the memory of forward and backward passes. Buffers have room for sequences of
 // the maximum length; packed sequences use only their beginning.
@@ -16,6 +19,7 @@ type workspace struct {
 
 	units    []nodeMemory
 	work     []float32
+	frame    autodiff.Frame
 	packed   tensor.Packed
 	laneRows []int
 	words    []int32 // what layers write to Pass.Words outside of training
@@ -108,10 +112,15 @@ func (m *workspace) newUnit(p *Plan, n *planNode, blocks nodeBlocks) nodeMemory 
 	return u
 }
 
-// workSize returns the largest Fitted.Work.
+// workSize returns the largest Fitted.Work, or what a composed loss needs in its place.
 func (p *Plan) workSize() (n int) {
 	for _, node := range p.nodes {
 		n = max(n, node.Work)
+	}
+	for _, h := range p.heads {
+		if l, ok := h.loss.(interface{ frameWork() int }); ok {
+			n = max(n, l.frameWork())
+		}
 	}
 	return n
 }

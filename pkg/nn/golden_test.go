@@ -56,12 +56,16 @@ func goldenNode(pair [2]any) Node {
 	for k, v := range pair[1].(map[string]any) {
 		switch k {
 		case "name":
-			n.Name = v.(string)
+			if n.Kind == customLoss {
+				n.Fields[k] = v
+			} else {
+				n.Name = v.(string)
+			}
 		case "from":
 			for _, f := range v.([]any) {
 				n.From = append(n.From, f.(string))
 			}
-		case "discriminator":
+		case "discriminator", "layers":
 			var layers []Node
 			for _, l := range v.([]any) {
 				layers = append(layers, goldenNode([2]any(l.([]any))))

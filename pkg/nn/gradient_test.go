@@ -135,6 +135,7 @@ func networks() map[string]checkedNetwork {
 	maps.Copy(all, sumNetworks())
 	maps.Copy(all, transformerNetworks())
 	maps.Copy(all, mobileNetworks())
+	maps.Copy(all, operationNetworks())
 	return all
 }
 

@@ -1,6 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/tensor"
+import (
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // activation computes y = act(x), element by element.
 type activation struct {
@@ -56,6 +59,8 @@ func activationKinds() []LayerKind {
 		kind("softplus", tensor.ActSoftplus, false, "log(1 + exp(x))"),
 	}
 }
+
+func (a activation) apply(x []autodiff.Value) autodiff.Value { return x[0].Activate(a.act, a.slope) }
 
 func (a activation) Forward(p *Pass) { p.Engine().ActForwardSlope(p.Y(), p.X(0), a.act, a.slope) }
 

@@ -2,9 +2,6 @@ package nn
 
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
-// clip computes y = min(max(x, low), high).
-type clip struct{ low, high float32 }
-
 func clipKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "clip", Class: classActivation, Shapes: sameShape, Summary: "limits x to the range from min to max; with the defaults this is ReLU6",
@@ -14,36 +11,29 @@ func clipKind() LayerKind {
 			if !ok {
 				return Fitted{}
 			}
-			l := clip{low: float32(s.Float("min")), high: float32(s.Float("max"))}
-			if l.low >= l.high {
+			switch low, high := float32(s.Float("min")), float32(s.Float("max")); {
+			case low >= high:
 				s.Fail("max", "is %v; it must be above min, %v", s.Float("max"), s.Float("min"))
 				return Fitted{}
-			}
-			if l == (clip{0, 6}) {
+			case low == 0 && high == 6:
 				return Fitted{Layer: activation{act: tensor.ActReLU6, fuses: true}, Out: in}
+			default:
+				return s.compose(s.operand().Clip(low, high))
 			}
-			return Fitted{Layer: l, Out: in}
 		},
 	}
 }
 
-func (l clip) Forward(p *Pass) {
-	y := p.Y()
-	for i, v := range p.X(0) {
-		y[i] = min(max(v, l.low), l.high)
-	}
-}
+// sixth is 1/6 with the precision of a float32.
+const sixth = 0.16666667
 
-// Backward passes the gradient where x was not clipped.
-func (l clip) Backward(p *Pass) {
-	dx, dy := p.DX(0), p.DY()
-	if dx == nil {
-		return
-	}
-	for i, y := range p.Y() {
-		dx[i] = 0
-		if y > l.low && y < l.high {
-			dx[i] = dy[i]
-		}
+func hardSigmoidKind() LayerKind {
+	return LayerKind{
+		Entry: Entry{Name: "hard_sigmoid", Class: classActivation, Shapes: sameShape, Summary: "a piecewise linear sigmoid: slope times x plus 1/2, limited to 0 and 1",
+			Fields: []Field{number("slope", sixth, "slope at 0; the default is 1/6, older versions of Keras use 0.2").above(0).short()}},
+		Fit: func(s *Site) Fitted {
+			s.one("hard_sigmoid")
+			return s.compose(s.operand().Times(s.Float("slope")).Plus(0.5).Clip(0, 1))
+		},
 	}
 }

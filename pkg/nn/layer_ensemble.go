@@ -10,11 +10,6 @@ import (
 // Gorishniy et al., "TabM: Advancing Tabular Deep Learning with Parameter-Efficient Ensembling",
 // ICLR 2025). The layers between them treat the members as positions of a sequence.
 
-// ensemble gives each member a copy of the input with scales of its own:
-//
-//	x, dx  (B, N)      y, dy  (B, K, N)      weight  (K, N)
-type ensemble struct{ members, n int }
-
 func ensembleKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "ensemble", Class: classLayer, Shapes: "(n) -> (members, n)",
@@ -25,38 +20,9 @@ func ensembleKind() LayerKind {
 			if !ok {
 				return Fitted{}
 			}
-			l := ensemble{s.Int("members"), size(in)}
-			out := []int{l.members, l.n}
-			return Fitted{Layer: l, Out: out, Scratch: size(out), Params: []Param{{Name: "weight", Shape: out, Init: Init{Kind: "normal", Deviation: 1}}}}
+			x, weight := s.operand(), Param{Name: "weight", Shape: []int{s.Int("members"), size(in)}, Init: Init{Kind: "normal", Deviation: 1}}
+			return s.compose(x.Reshape(1, size(in)).Mul(x.Parameter(weight.Shape...)), weight)
 		},
-	}
-}
-
-// repeat sets dst (B, K, N) to K copies of each record of x.
-func (l ensemble) repeat(dst, x []float32) {
-	for i := range len(dst) / l.n {
-		copy(dst[i*l.n:][:l.n], x[i/l.members*l.n:])
-	}
-}
-
-func (l ensemble) Forward(p *Pass) {
-	x, y, w := p.X(0), p.Y(), p.Param(0)
-	for i := range p.Rows() * l.members {
-		p.Engine().Mul(y[i*l.n:][:l.n], x[i/l.members*l.n:][:l.n], w[i%l.members*l.n:][:l.n])
-	}
-}
-
-func (l ensemble) Backward(p *Pass) {
-	dy, dx, w := p.DY(), p.DX(0), p.Param(0)
-	l.repeat(p.Scratch(), p.X(0))
-	p.Engine().ColDotLanes(p.Grad(0), dy, p.Scratch(), len(w), p.LaneRows(1))
-	for r := range len(dx) / l.n {
-		g, sum := dy[r*len(w):][:len(w)], dx[r*l.n:][:l.n]
-		p.Engine().Mul(g, g, w)
-		copy(sum, g)
-		for k := 1; k < l.members; k++ {
-			p.Engine().Add(sum, sum, g[k*l.n:][:l.n])
-		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -221,6 +222,12 @@ func (p *Pass) Scratch() []float32 {
 
 // Work returns the buffer of Fitted.Work, which the layers share.
 func (p *Pass) Work() []float32 { return p.e.mem.work[:p.n.Work] }
+
+// frame returns an empty frame for a composition, with the memory of Work.
+func (p *Pass) frame() *autodiff.Frame {
+	p.e.mem.frame.Reset(p.Engine(), p.e.mem.work)
+	return &p.e.mem.frame
+}
 
 // Packed returns memory for one packed operand, valid during one call.
 func (p *Pass) Packed() *tensor.Packed { return &p.e.mem.packed }

@@ -8,8 +8,6 @@ import "math"
 type rmsNorm struct {
 	each, cols int // rows per record, elements per row
 	epsilon    float32
-	terms      float32 // divides the sum of squares: cols, or 1 for the L2 norm
-	scaled     bool    // there is a weight
 }
 
 func rmsNormKind() LayerKind {
@@ -19,7 +17,7 @@ func rmsNormKind() LayerKind {
 			Fields:  []Field{number("epsilon", 1e-6, "added to the mean square").above(0)}},
 		Fit: func(s *Site) Fitted {
 			in, cols, each := s.lastAxis("rms_norm")
-			return Fitted{Layer: rmsNorm{each: each, cols: cols, epsilon: float32(s.Float("epsilon")), terms: float32(cols), scaled: true}, Out: in,
+			return Fitted{Layer: rmsNorm{each: each, cols: cols, epsilon: float32(s.Float("epsilon"))}, Out: in,
 				Params: normParams(cols)[:1], Keep: []int{each * cols, each}} // normalized x, 1/root
 		},
 	}
@@ -29,18 +27,12 @@ func l2NormKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "l2_norm", Class: classLayer, Shapes: "(…, n) -> (…, n)", Summary: "scales the last axis to length 1, as for embeddings"},
 		Fit: func(s *Site) Fitted {
-			in, cols, each := s.lastAxis("l2_norm")
-			return Fitted{Layer: rmsNorm{each: each, cols: cols, epsilon: 1e-24, terms: 1}, Out: in, Keep: []int{each * cols, each}}
+			if in, _, _ := s.lastAxis("l2_norm"); in == nil {
+				return Fitted{}
+			}
+			x := s.operand()
+			return s.compose(x.Div(x.Mul(x).Sum(len(x.Shape) - 1).Plus(1e-24).Sqrt()))
 		},
-	}
-}
-
-// weigh sets dst to x times the weight, if there is one.
-func (l rmsNorm) weigh(p *Pass, dst, x []float32) {
-	if l.scaled {
-		p.Engine().Mul(dst, x, p.Param(0))
-	} else {
-		copy(dst, x)
 	}
 }
 
@@ -48,26 +40,24 @@ func (l rmsNorm) Forward(p *Pass) {
 	eng, x, y, hat, roots := p.Engine(), p.X(0), p.Y(), p.Keep(0), p.Keep(1)
 	for r := range roots {
 		row, h := x[r*l.cols:][:l.cols], hat[r*l.cols:][:l.cols]
-		roots[r] = 1 / float32(math.Sqrt(float64(eng.Dot(row, row)/l.terms+l.epsilon)))
+		roots[r] = 1 / float32(math.Sqrt(float64(eng.Dot(row, row)/float32(l.cols)+l.epsilon)))
 		copy(h, row)
 		eng.Scale(h, roots[r])
-		l.weigh(p, y[r*l.cols:][:l.cols], h)
+		eng.Mul(y[r*l.cols:][:l.cols], h, p.Param(0))
 	}
 }
 
 // Backward computes dx = (g - hat*mean(g*hat)) / root, with g = dy*weight.
 func (l rmsNorm) Backward(p *Pass) {
 	eng, dy, dx, hat := p.Engine(), p.DY(), p.DX(0), p.Keep(0)
-	if l.scaled {
-		eng.ColDotLanes(p.Grad(0), dy, hat, l.cols, p.LaneRows(l.each))
-	}
+	eng.ColDotLanes(p.Grad(0), dy, hat, l.cols, p.LaneRows(l.each))
 	if dx == nil {
 		return
 	}
 	for r, root := range p.Keep(1) {
 		g, h := dx[r*l.cols:][:l.cols], hat[r*l.cols:][:l.cols]
-		l.weigh(p, g, dy[r*l.cols:][:l.cols])
-		eng.Axpy(g, -eng.Dot(g, h)/l.terms, h)
+		eng.Mul(g, dy[r*l.cols:][:l.cols], p.Param(0))
+		eng.Axpy(g, -eng.Dot(g, h)/float32(l.cols), h)
 		eng.Scale(g, root)
 	}
 }
@@ -77,8 +67,8 @@ func (rmsNorm) keepsDY() bool { return true }
 func (rmsNorm) recomputes(bool) bool { return true }
 
 func (l rmsNorm) recompute(p *Pass) {
-	y, hat := p.Y(), p.Keep(0)
+	eng, y, hat := p.Engine(), p.Y(), p.Keep(0)
 	for at := 0; at < len(y); at += l.cols {
-		l.weigh(p, y[at:][:l.cols], hat[at:][:l.cols])
+		eng.Mul(y[at:][:l.cols], hat[at:][:l.cols], p.Param(0))
 	}
 }

@@ -91,31 +91,15 @@ func (attention) saves(bool) saved     { return savesX }
 func (convTranspose) saves(bool) saved { return savesX }
 func (groupNorm) saves(bool) saved     { return savesX }
 func (lora) saves(bool) saved          { return savesX }
-func (ensemble) saves(bool) saved      { return savesX }
 func (ensembleHead) saves(bool) saved  { return savesX }
 func (piecewise) saves(bool) saved     { return savesX }
-func (scale) saves(bool) saved         { return savesX }
 
-func (dot) saves(bool) saved      { return savesInputs }
-func (multiply) saves(bool) saved { return savesInputs }
-
-func (clip) saves(bool) saved        { return savesY }
-func (hardSigmoid) saves(bool) saved { return savesY }
-func (logSoftmax) saves(bool) saved  { return savesY }
-func (softmax) saves(bool) saved     { return savesY }
-
-func (concat) saves(bool) saved        { return savesNothing }
 func (dropout) saves(bool) saved       { return savesNothing }
 func (embedding) saves(bool) saved     { return savesNothing }
 func (gaussianNoise) saves(bool) saved { return savesNothing }
 func (layerNorm) saves(bool) saved     { return savesNothing }
 func (packedConv) saves(bool) saved    { return savesNothing }
-func (pad) saves(bool) saved           { return savesNothing }
-func (part) saves(bool) saved          { return savesNothing }
 func (pool) saves(bool) saved          { return savesNothing }
 func (positions) saves(bool) saved     { return savesNothing }
 func (rmsNorm) saves(bool) saved       { return savesNothing }
 func (sequencePool) saves(bool) saved  { return savesNothing }
-func (shuffle) saves(bool) saved       { return savesNothing }
-func (transpose) saves(bool) saved     { return savesNothing }
-func (upsample) saves(bool) saved      { return savesNothing }

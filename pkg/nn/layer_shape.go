@@ -58,9 +58,6 @@ func fitReshape(s *Site) Fitted {
 	return Fitted{Alias: true, Out: out, Sequence: PerPosition}
 }
 
-// transpose swaps the two axes of a record: (B, rows, cols) to (B, cols, rows).
-type transpose struct{ rows, cols int }
-
 func transposeKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "transpose", Class: classLayer, Shapes: "(a, b) -> (b, a)", Summary: "swaps the two axes of a record: (positions, features) to (channels, length) and back"},
@@ -77,30 +74,10 @@ func transposeKind() LayerKind {
 				s.Fail("", "transpose works on two axes, but its input is %s", shapeString(in))
 				return Fitted{}
 			}
-			return Fitted{Layer: transpose{rows: in[0], cols: in[1]}, Out: []int{in[1], in[0]}}
+			return s.compose(s.operand().Transpose(1, 0))
 		},
 	}
 }
-
-func (l transpose) Forward(p *Pass) {
-	l.swap(p, p.Y(), p.X(0), l.rows, l.cols)
-}
-
-func (l transpose) Backward(p *Pass) {
-	if dx := p.DX(0); dx != nil {
-		l.swap(p, dx, p.DY(), l.cols, l.rows)
-	}
-}
-
-func (l transpose) swap(p *Pass, to, from []float32, rows, cols int) {
-	n := rows * cols
-	for r := range p.Rows() {
-		p.Engine().Transpose(to[r*n:][:n], from[r*n:][:n], rows, cols)
-	}
-}
-
-// upsample repeats every pixel in squares of side x side pixels.
-type upsample struct{ channels, height, width, side int }
 
 func upsampleKind() LayerKind {
 	return LayerKind{
@@ -111,36 +88,8 @@ func upsampleKind() LayerKind {
 			if !ok {
 				return Fitted{}
 			}
-			f := s.Int("factor")
-			return Fitted{Layer: upsample{channels: in[0], height: in[1], width: in[2], side: f}, Out: []int{in[0], in[1] * f, in[2] * f}}
+			f, rows := s.Int("factor"), in[0]*in[1]
+			return s.compose(s.operand().Reshape(rows, 1, in[2], 1).Expand(rows, f, in[2], f).Reshape(in[0], in[1]*f, in[2]*f))
 		},
-	}
-}
-
-func (l upsample) Forward(p *Pass) {
-	x, y, wide := p.X(0), p.Y(), l.width*l.side
-	for row := range p.Rows() * l.channels * l.height {
-		from, to := x[row*l.width:][:l.width], y[row*l.side*wide:][:l.side*wide]
-		for i := range wide {
-			to[i] = from[i/l.side]
-		}
-		for s := 1; s < l.side; s++ {
-			copy(to[s*wide:][:wide], to[:wide])
-		}
-	}
-}
-
-// Backward adds up the gradients of each square, row by row.
-func (l upsample) Backward(p *Pass) {
-	dx, dy, wide := p.DX(0), p.DY(), l.width*l.side
-	if dx == nil {
-		return
-	}
-	clear(dx)
-	for row := range p.Rows() * l.channels * l.height {
-		to, from := dx[row*l.width:][:l.width], dy[row*l.side*wide:][:l.side*wide]
-		for i, v := range from {
-			to[i%wide/l.side] += v
-		}
 	}
 }

@@ -2,15 +2,19 @@ package nn
 
 // softmax computes y = exp(x) / sum(exp(x)) over the last axis. At the end of a network
 // with the loss cross_entropy it is part of the loss, which reads x.
-type softmax struct{ cols, each int }
+type softmax struct{ composition }
 
 func softmaxKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "softmax", Class: classActivation, Shapes: sameShape,
 			Summary: "probabilities over the last axis; cross_entropy also works without it"},
 		Fit: func(s *Site) Fitted {
-			out, cols, each := s.lastAxis("softmax")
-			return Fitted{Layer: softmax{cols: cols, each: each}, Out: out}
+			if in, _, _ := s.lastAxis("softmax"); in == nil {
+				return Fitted{}
+			}
+			f := s.compose(s.operand().Softmax())
+			f.Layer = softmax{f.Layer.(composition)}
+			return f
 		},
 	}
 }
@@ -31,50 +35,15 @@ func (s *Site) lastAxis(kind string) (in []int, cols, each int) {
 
 func isSoftmax(l Layer) bool { _, ok := l.(softmax); return ok }
 
-func (l softmax) Forward(p *Pass) {
-	p.Engine().RowSoftmax(p.Y(), p.X(0), p.Rows()*l.each, l.cols)
-}
-
-// Backward computes dx = y * (dy - sum(y*dy)).
-func (l softmax) Backward(p *Pass) {
-	dx := p.DX(0)
-	if dx == nil {
-		return
-	}
-	p.Engine().RowSoftmaxBackward(dx, p.DY(), p.Y(), p.Rows()*l.each, l.cols)
-}
-
-// logSoftmax computes y = x - log(sum(exp(x))) over the last axis.
-type logSoftmax struct{ cols, each int }
-
 func logSoftmaxKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "log_softmax", Class: classActivation, Shapes: sameShape,
 			Summary: "the logarithm of softmax; cross_entropy also works without it"},
 		Fit: func(s *Site) Fitted {
-			out, cols, each := s.lastAxis("log_softmax")
-			return Fitted{Layer: logSoftmax{cols: cols, each: each}, Out: out, Scratch: each}
+			if in, _, _ := s.lastAxis("log_softmax"); in == nil {
+				return Fitted{}
+			}
+			return s.compose(s.operand().LogSoftmax())
 		},
-	}
-}
-
-func (l logSoftmax) Forward(p *Pass) {
-	sums, y := p.Scratch(), p.Y()
-	p.Engine().RowLogSumExp(sums, p.X(0), len(sums), l.cols)
-	for i, x := range p.X(0) {
-		y[i] = x - sums[i/l.cols]
-	}
-}
-
-// Backward computes dx = dy - exp(y) * sum(dy).
-func (l logSoftmax) Backward(p *Pass) {
-	dx, sums := p.DX(0), p.Scratch()
-	if dx == nil {
-		return
-	}
-	p.Engine().RowSums(sums, p.DY(), len(sums), l.cols)
-	p.Engine().Exp(dx, p.Y())
-	for i, dy := range p.DY() {
-		dx[i] = dy - float32(dx[i]*sums[i/l.cols])
 	}
 }

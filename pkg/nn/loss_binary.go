@@ -1,17 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/tensor"
-
-// binaryCrossEntropy computes the cross-entropy of sigmoid(x) against targets y between 0 and 1, in
-// which the positive class has a weight p:
-//
-//	(1 + (p-1)*y) * softplus(x) - p*y*x
-type binaryCrossEntropy struct {
-	rows     int     // per record
-	size     int     // elements per row
-	positive float32 // weight of the positive class
-	class    bool    // the target is one of two classes
-}
+import (
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 func binaryKind() lossKind {
 	return lossKind{
@@ -25,64 +17,45 @@ func binaryKind() lossKind {
 	}
 }
 
+// fitBinary composes the cross-entropy of sigmoid(x) against targets y between 0 and 1, in which
+// the positive class has a weight p:
+//
+//	(1 + (p-1)*y) * softplus(x) - p*y*x
 func fitBinary(s *LossSite) Loss {
-	l := binaryCrossEntropy{rows: 1, positive: float32(s.Float("positive_weight"))}
-	if s.Target.Kind != TargetClass {
-		n, ok := s.numbers("binary_cross_entropy")
-		l.size = n
-		if !ok {
-			return nil
-		}
-		if s.Target.Low < 0 || s.Target.High > 1 {
-			s.Fail("binary_cross_entropy needs targets from 0 to 1, but after normalization they range from %.3g to %.3g; "+
-				"if the target is one of two classes, declare its column as a category; if it is a probability, set data.normalise_target: none", s.Target.Low, s.Target.High)
-			return nil
-		}
-		return l
-	}
-	if s.Target.Classes != 2 {
-		s.Fail("binary_cross_entropy needs two classes, but the dataset has %d; use cross_entropy", s.Target.Classes)
+	if !s.probabilities("binary_cross_entropy") {
 		return nil
 	}
-	l.class, l.rows, l.size = true, s.Target.Size(), 1
-	if size(s.Out) != l.rows {
-		s.FailModel("the network's output is %s, but binary_cross_entropy needs one number for each target", shapeString(s.Out))
-		return nil
+	row, p := []int{size(s.Out)}, s.Float("positive_weight")
+	if s.Target.Kind == TargetClass {
+		row[0] = 1
 	}
+	l := s.compose(row, row, func(x, y autodiff.Value) autodiff.Value {
+		soft := x.Activate(tensor.ActSoftplus, 0)
+		if p != 1 {
+			soft, y = soft.Mul(y.Times(p-1).Plus(1)), y.Times(p)
+		}
+		return soft.Sub(y.Mul(x))
+	})
+	l.labels = !l.class
 	return l
 }
 
-func (l binaryCrossEntropy) Rows() int  { return l.rows }
-func (l binaryCrossEntropy) Count() int { return l.size }
-
-func (l binaryCrossEntropy) Compute(p *LossPass) {
-	soft := p.Scratch
-	p.Engine().ActForward(soft, p.X, tensor.ActSoftplus)
-	if p.DX != nil {
-		p.Engine().ActForward(p.DX, p.X, tensor.ActSigmoid)
-	}
-	for r := range p.Loss {
-		var sum float32
-		for i := r * l.size; i < (r+1)*l.size; i++ {
-			y := l.target(p, i)
-			// y counts positive times: w = 1 + (positive-1)*y.
-			w := 1 + float32((l.positive-1)*y)
-			sum += float32(w*soft[i]) - float32(float32(l.positive*y)*p.X[i])
-			if p.DX != nil {
-				p.DX[i] = float32(w*p.DX[i]) - float32(l.positive*y)
-			}
+// probabilities checks that the network outputs one number for each target, which is one of two
+// classes or a number from 0 to 1.
+func (s *LossSite) probabilities(kind string) bool {
+	switch t := s.Target; {
+	case t.Kind != TargetClass:
+		if _, ok := s.numbers(kind); !ok || t.Low >= 0 && t.High <= 1 {
+			return ok
 		}
-		p.Loss[r] = sum
+		s.Fail("%s needs targets from 0 to 1, but after normalization they range from %.3g to %.3g; "+
+			"if the target is one of two classes, declare its column as a category; if it is a probability, set data.normalise_target: none", kind, t.Low, t.High)
+	case t.Classes != 2:
+		s.Fail("%s needs two classes, but the dataset has %d; use cross_entropy", kind, t.Classes)
+	case size(s.Out) != t.Size():
+		s.FailModel("the network's output is %s, but %s needs one number for each target", shapeString(s.Out), kind)
+	default:
+		return true
 	}
-}
-
-func (l binaryCrossEntropy) target(p *LossPass, i int) float32 {
-	if l.class && p.Shares != nil {
-		share := p.Shares[i/l.rows]
-		return float32(share*float32(p.Classes[i])) + float32((1-share)*float32(p.Others[i]))
-	}
-	if l.class {
-		return float32(p.Classes[i])
-	}
-	return p.Y[i]
+	return false
 }

@@ -4,11 +4,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
 )
 
 // divergence computes the Kullback-Leibler divergence of softmax(x) from a target
 // distribution y: sum(y*(log(y) - log(softmax(x)))).
-type divergence struct{ size int }
+type divergence struct{ composedLoss }
 
 func divergenceKind() lossKind {
 	return lossKind{
@@ -26,38 +28,13 @@ func divergenceKind() lossKind {
 				s.Fail("kl_divergence needs probabilities as targets, but they range from %.4g to %.4g; "+
 					"if the file holds probabilities, set data.normalise_target: none", t.Low, t.High)
 			default:
-				return divergence{size: n}
+				return divergence{s.compose([]int{n}, []int{n}, func(x, y autodiff.Value) autodiff.Value {
+					zero := y.Const(0)
+					return y.Greater(zero).Where(y.Mul(y.Log().Sub(x.LogSoftmax())), zero).Sum(0)
+				})}
 			}
 			return nil
 		},
-	}
-}
-
-func (l divergence) Rows() int  { return 1 }
-func (l divergence) Count() int { return 1 }
-
-func (l divergence) Compute(p *LossPass) {
-	y, rows := p.Y, len(p.Loss)
-	eng := p.Engine()
-	eng.RowLogSumExp(p.Loss, p.X, rows, l.size)
-	if p.DX != nil {
-		eng.RowSoftmax(p.DX, p.X, rows, l.size)
-	}
-	logs := p.Scratch
-	eng.Log(logs, y[:len(logs)])
-	for r, lse := range p.Loss {
-		x, y := p.X[r*l.size:][:l.size], y[r*l.size:][:l.size]
-		mass := float32(eng.Sum(y))
-		sum := float32(0)
-		for i, v := range y {
-			if v > 0 {
-				sum += float32(v * (logs[r*l.size+i] + (lse - x[i])))
-			}
-			if p.DX != nil {
-				p.DX[r*l.size+i] = float32(p.DX[r*l.size+i]*mass) - v
-			}
-		}
-		p.Loss[r] = sum
 	}
 }
 
@@ -85,7 +62,7 @@ func (p *Plan) CheckTargets(b *Batch) (row int, err error) {
 		}
 		y := p.target(b, h.column)
 		for row := range b.Len() {
-			values, sum := y.F32[row*l.size:][:l.size], 0.0
+			values, sum := y.F32[row*l.y:][:l.y], 0.0
 			for _, v := range values {
 				sum += float64(v)
 			}

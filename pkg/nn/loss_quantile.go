@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
@@ -12,6 +13,7 @@ import (
 //
 //	x, dx  (B, size, levels)      y  (B, size)
 type pinball struct {
+	composedLoss
 	size   int
 	levels []float64
 }
@@ -34,9 +36,14 @@ func fitPinball(s *LossSite) Loss {
 		s.Fail("quantiles are %v; expected different levels in ascending order, such as [0.1, 0.5, 0.9]", l.levels)
 	case s.Target.Kind != TargetValue:
 		s.Fail("quantile needs numbers as target, but the dataset has %s", targetName(s.Target))
-	case size(s.Out) != l.Count():
-		s.FailModel("the network's output is %s, but %d quantiles of the target need %d numbers", shapeString(s.Out), len(l.levels), l.Count())
+	case size(s.Out) != l.size*len(l.levels):
+		s.FailModel("the network's output is %s, but %d quantiles of the target need %d numbers", shapeString(s.Out), len(l.levels), l.size*len(l.levels))
 	default:
+		s.Target.Incomplete = true
+		l.composedLoss = s.compose([]int{l.size, len(l.levels)}, []int{l.size, 1}, func(x, y autodiff.Value) autodiff.Value {
+			d, zero, q := x.Sub(y), x.Const(0), x.Const(l.levels...)
+			return d.Greater(zero).Mul(x.Const(1).Sub(q)).Sub(zero.Greater(d).Mul(q)).Mul(d)
+		})
 		return l
 	}
 	return nil
@@ -52,35 +59,6 @@ func quantiles(loss Node) []float64 {
 	}
 	a, _ := quantileKind().Args(loss) // fitLoss reports mistakes
 	return a.Floats("quantiles")
-}
-
-func (l pinball) Rows() int  { return 1 }
-func (l pinball) Count() int { return l.size * len(l.levels) }
-
-func (l pinball) Compute(p *LossPass) {
-	i := 0
-	for r := range p.Loss {
-		var sum float32
-		for _, y := range p.Y[r*l.size:][:l.size] {
-			for _, level := range l.levels {
-				var slope float32
-				switch d := p.X[i] - y; {
-				case math.IsNaN(float64(y)):
-				case d > 0:
-					slope = float32(1 - level)
-					sum += float32(slope * d)
-				case d != 0: // also an output that is NaN
-					slope = float32(-level)
-					sum += float32(slope * d)
-				}
-				if p.DX != nil {
-					p.DX[i] = slope
-				}
-				i++
-			}
-		}
-		p.Loss[r] = sum
-	}
 }
 
 // medians makes the metrics of a batch read one number for each target: of the sorted outputs, as

@@ -11,7 +11,7 @@ func microF1Kind() metricKind {
 		higher: true,
 		Entry:  metricEntry("micro_f1", "for a multi-label target, F1 over all labels; one is predicted if its probability is above one half"),
 		fit: func(s *LossSite, loss Loss) metric.Metric {
-			if l, ok := loss.(binaryCrossEntropy); !ok || l.class {
+			if l, ok := loss.(composedLoss); !ok || !l.labels {
 				s.Fail("micro_f1 needs labels as target, and binary_cross_entropy; for classes use f1")
 			}
 			return microF1{}

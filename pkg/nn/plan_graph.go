@@ -13,6 +13,8 @@ type GraphNode struct {
 	Kind string
 	// Args are the layer's fields with defaults filled in.
 	Args Args
+	// Layer computes the node. It is nil if the node only reshapes, or is fused into an earlier one.
+	Layer Layer
 	// In and Out are indices of values.
 	In  []int
 	Out int
@@ -35,7 +37,7 @@ func (p *Plan) Graph() ([]Value, []GraphNode) {
 	}
 	nodes := make([]GraphNode, model.to)
 	for i, n := range p.nodes[:model.to] {
-		nodes[i] = GraphNode{Name: n.ownName(), Kind: n.kind, Args: n.args, In: slices.Clone(n.in[:len(n.in)-n.extra]), Out: n.out, Params: n.Params, Buffers: n.Buffers}
+		nodes[i] = GraphNode{Name: n.ownName(), Kind: n.kind, Args: n.args, Layer: n.Layer, In: slices.Clone(n.in[:len(n.in)-n.extra]), Out: n.out, Params: n.Params, Buffers: n.Buffers}
 		for _, j := range n.params {
 			nodes[i].ParamNames = append(nodes[i].ParamNames, p.params[j].name)
 		}
@@ -55,18 +57,9 @@ func (n *planNode) ownName() string {
 // the given input. It also returns the layer's fields with defaults filled in. Of n it
 // reads only Kind, Fields and Path. Mistakes are returned as Errors.
 func FitLayer(n Node, input Value, in ...Value) (Args, Fitted, error) {
-	var errs Errors
-	kind, ok := lookup(layerKinds(), n, "layer", &errs)
-	if !ok {
-		return nil, Fitted{}, errs
-	}
-	site := &Site{Args: kind.args(n, &errs), In: in, path: n.Path, errs: &errs, input: input, outputSize: func() (int, bool) { return 0, false }}
+	args, f, errs := fitLayer(n, input, in)
 	if len(errs) > 0 {
 		return nil, Fitted{}, errs
 	}
-	f := site.fit(kind)
-	if len(errs) > 0 {
-		return nil, Fitted{}, errs
-	}
-	return site.Args, f, nil
+	return args, f, nil
 }

@@ -129,6 +129,9 @@ func (p *Plan) fitLoss(h *planHead, errs *Errors) {
 	if !ok {
 		return
 	}
+	if base, ok := lookup(lossKinds(), Node{Kind: BaseLoss(n)}, "loss", new(Errors)); ok {
+		kind.contains = base.contains
+	}
 	last := &p.nodes[p.values[h.output].node]
 	if kind.contains != nil && kind.contains(last.Layer) {
 		h.logits, last.inLoss = last.in[0], !p.isRead(h.output)
@@ -221,7 +224,7 @@ func (p *Plan) outputSize(i int) (n int, byRow bool) {
 	for _, h := range p.heads {
 		switch t := h.target; {
 		case !makesOutput(net.Model, i, h.layer):
-		case t.Kind == TargetClass && h.Loss.Kind != binaryKind().Name:
+		case t.Kind == TargetClass && BaseLoss(h.Loss) != binaryKind().Name:
 			return t.Classes, true
 		default:
 			return t.Size() * max(len(quantiles(h.Loss)), 1), false
@@ -258,8 +261,9 @@ type ModelOutput struct {
 	// if From names a block, and are empty if the job lists no outputs.
 	Name, Layer string
 	Value
-	// Kind is the kind of that layer, such as dense or softmax. Loss is the kind of the loss.
-	Kind, Loss string
+	// Kind is the kind of that layer, such as dense or softmax. Loss is the kind of the loss, or the name
+	// of a composed one; for BaseLoss see the function of that name.
+	Kind, Loss, BaseLoss string
 	// InLoss means that the layer is an activation that the loss contains: the loss reads its input.
 	InLoss bool
 	// Target describes what the output predicts; it is the zero Target if the model generates records.
@@ -273,7 +277,8 @@ func (p *Plan) Outputs() []ModelOutput {
 	all := make([]ModelOutput, len(p.heads))
 	for i, h := range p.heads {
 		v := &p.values[p.outputValue(i)]
-		all[i] = ModelOutput{Name: h.From, Layer: h.layer, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: h.Loss.Kind, InLoss: h.logits != h.output, Quantiles: quantiles(h.Loss)}
+		all[i] = ModelOutput{Name: h.From, Layer: h.layer, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: lossName(h.Loss), BaseLoss: BaseLoss(h.Loss),
+			InLoss: h.logits != h.output, Quantiles: quantiles(h.Loss)}
 		if len(p.nets) == 1 {
 			all[i].Target = h.target
 		}

@@ -69,7 +69,7 @@ func fitGAN(s *RecipeSite) FittedRecipe {
 		s.Fail(m.Path, "gan has no target for a metric; it reports discriminator_loss, generator_loss and told_apart")
 	}
 	g := gan{real: float32(1 - s.Float("smoothing")), boundary: 0.5}
-	if s.Spec.Loss.Kind == "binary_cross_entropy" {
+	if BaseLoss(s.Spec.Loss) == "binary_cross_entropy" {
 		g.boundary = 0 // the loss reads logits
 	}
 	discriminator := NetworkSpec{Name: "discriminator", Model: s.Nodes("discriminator"), Input: Value{Shape: s.Data.Shape},

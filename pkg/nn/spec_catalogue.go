@@ -43,9 +43,11 @@ func layerKinds() []LayerKind {
 	return slices.Concat(
 		trained(Positionwise(denseKind()), conv2dKind(), conv1dKind(), convTransposeKind()),
 		[]LayerKind{maxPoolKind(), avgPoolKind(), globalAvgPoolKind(), globalMaxPoolKind(), sequencePoolKind(), upsampleKind()},
-		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), padKind(), Positionwise(sliceKind()), shuffleKind()},
+		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), Positionwise(padKind()), Positionwise(sliceKind()), shuffleKind()},
 		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},
-		positionwise(addKind(), multiplyKind(), dotKind(), concatKind()),
+		positionwise(addKind(), concatKind()),
+		positionwise(operationKinds()...),
+		trained(Positionwise(parameterKind())),
 		trained(batchNormKind(), Positionwise(layerNormKind()), Positionwise(rmsNormKind()), groupNormKind(), Positionwise(scaleKind())),
 		trained(Positionwise(embeddingKind()), Positionwise(tokenTypesKind()), classTokenKind(), positionsKind(), attentionKind()),
 		[]LayerKind{sdpaKind(), Positionwise(l2NormKind())},
@@ -70,7 +72,8 @@ func trained(kinds ...LayerKind) []LayerKind {
 
 // lossKinds lists the losses.
 func lossKinds() []lossKind {
-	return []lossKind{crossEntropyKind(), binaryKind(), hingeKind(), divergenceKind(), mseKind(), maeLossKind(), huberKind(), quantileKind(), ctcKind(), contrastiveKind()}
+	return []lossKind{crossEntropyKind(), binaryKind(), hingeKind(), divergenceKind(), mseKind(), maeLossKind(), huberKind(), quantileKind(), ctcKind(), contrastiveKind(),
+		customLossKind()}
 }
 
 // optimizerKinds lists the optimizers.
@@ -112,6 +115,20 @@ func Catalogue() []Entry {
 		all = append(all, k.Entry)
 	}
 	return all
+}
+
+// fitLayer fits one layer of the Catalogue outside of a network.
+func fitLayer(n Node, input Value, in []Value) (_ Args, _ Fitted, errs Errors) {
+	kind, ok := lookup(layerKinds(), n, "layer", &errs)
+	if !ok {
+		return nil, Fitted{}, errs
+	}
+	site := &Site{Args: kind.args(n, &errs), In: in, path: n.Path, errs: &errs, input: input, outputSize: func() (int, bool) { return 0, false }}
+	if len(errs) > 0 {
+		return nil, Fitted{}, errs
+	}
+	f := site.fit(kind)
+	return site.Args, f, errs
 }
 
 // lookup finds the kind that n names. If there is none, it suggests the nearest name.

@@ -21,29 +21,10 @@ func (l *layer64) forward() {
 		for i, v := range l.x[0] {
 			l.y[i] = act64(f, v)
 		}
-	case clip:
-		for i, v := range l.x[0] {
-			l.y[i] = min(max(v, float64(f.low)), float64(f.high))
-		}
-	case hardSigmoid:
-		for i, v := range l.x[0] {
-			l.y[i] = min(max(float64(f.slope)*v+0.5, 0), 1)
-		}
-	case logSoftmax:
-		for r := 0; r < len(l.y); r += f.cols {
-			lse := logSumExp(l.x[0][r:][:f.cols])
-			for i := range f.cols {
-				l.y[r+i] = l.x[0][r+i] - lse
-			}
-		}
+	case composition:
+		l.composition(f.program)
 	case softmax:
-		cols := f.cols
-		for r := 0; r < len(l.y); r += cols {
-			lse := logSumExp(l.x[0][r:][:cols])
-			for i := range cols {
-				l.y[r+i] = math.Exp(l.x[0][r+i] - lse)
-			}
-		}
+		l.composition(f.program)
 	case dense:
 		l.dense(l.y, l.x[0], l.p[0], f.in, f.out)
 		if f.bias {
@@ -67,12 +48,9 @@ func (l *layer64) forward() {
 		l.random(f)
 	case batchNorm, layerNorm, groupNorm:
 		l.normalise(f)
-	case scale:
-		copy(l.y, l.x[0])
-		l.affine(f.channels, f.plane)
-	case sdpa, rmsNorm, lora, tokenTypes, classToken:
+	case sdpa, rmsNorm, lora, tokenTypes:
 		l.transformer(f)
-	case piecewise, ensemble, ensembleHead:
+	case piecewise, ensembleHead:
 		l.table(f)
 	case attention:
 		l.attention(f)
@@ -394,43 +372,6 @@ func (l *layer64) move(f Layer) {
 	case add:
 		for _, x := range l.x {
 			addRows(l.y, x)
-		}
-	case multiply:
-		for i := range l.y {
-			l.y[i] = l.x[1-f.factor][i] * l.x[f.factor][i/f.inner/f.times*f.inner+i%f.inner]
-		}
-	case dot:
-		for i := range l.y {
-			l.y[i] = dot64(l.x[0][i*f.cols:][:f.cols], l.x[1][i*f.cols:][:f.cols])
-		}
-	case concat:
-		for r, at := 0, 0; at < len(l.y); r++ {
-			for i, n := range f.sizes {
-				at += copy(l.y[at:], l.x[i][r*n:][:n])
-			}
-		}
-	case pad:
-		for i, v := range l.x[0] {
-			l.y[i/f.inner*(f.before+f.inner+f.after)+f.before+i%f.inner] = v
-		}
-	case part:
-		for i := range l.y {
-			l.y[i] = l.x[0][i/f.size*f.inner+f.from+i%f.size]
-		}
-	case shuffle:
-		for i, v := range l.x[0] {
-			g, c, n := i/f.plane/f.each%f.groups, i/f.plane%f.each, f.groups*f.each*f.plane
-			l.y[i/n*n+(c*f.groups+g)*f.plane+i%f.plane] = v
-		}
-	case transpose:
-		for i, v := range l.x[0] {
-			r, row, col := i/f.cols/f.rows, i/f.cols%f.rows, i%f.cols
-			l.y[(r*f.cols+col)*f.rows+row] = v
-		}
-	case upsample:
-		for i := range l.y {
-			x, y, plane := i%(f.width*f.side), i/(f.width*f.side)%(f.height*f.side), i/(f.width*f.side*f.height*f.side)
-			l.y[i] = l.x[0][(plane*f.height+y/f.side)*f.width+x/f.side]
 		}
 	default:
 		panic("no twin of " + l.n.kind)

@@ -11,10 +11,6 @@ func (l *layer64) table(f Layer) {
 				l.y[i] += min(max((x-float64(f.low))*float64(f.scale)-float64(b), 0), 1) * l.p[0][(column*f.bins+b)*f.dim+d]
 			}
 		}
-	case ensemble:
-		for i := range l.y {
-			l.y[i] = l.x[0][i/(f.members*f.n)*f.n+i%f.n] * l.p[0][i%(f.members*f.n)]
-		}
 	case ensembleHead:
 		l.members = make([][]float64, f.members)
 		for k := range l.members {

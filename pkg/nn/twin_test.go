@@ -16,6 +16,9 @@ type twin struct {
 	w       []float64 // all parameters
 	// extra is the weighted sum of what layers add to the loss.
 	extra float64
+	// stops are the inputs of stop_gradient in the first computation: see stopped.
+	stops    [][]float64
+	nextStop int
 }
 
 func newTwin(tr *Trainer, b *Batch) *twin {
@@ -42,7 +45,7 @@ type layer64 struct {
 
 // loss returns the loss of network net: the weighted sum over the records.
 func (t *twin) loss(net int) float64 {
-	t.extra = 0
+	t.extra, t.nextStop = 0, 0
 	x := doubles(t.b.X)
 	switch r := t.tr.plan.recipe.Recipe.(type) {
 	case autoencoder:
@@ -137,33 +140,11 @@ func (t *twin) sum(x, y []float64) float64 {
 		switch l := loss.(type) {
 		case crossEntropy:
 			total += w * t.crossEntropy(l, row, r)
-		case binaryCrossEntropy:
-			for i, v := range row {
-				target := 0.0
-				switch {
-				case !l.class:
-					target = y[r*cols+i]
-				case t.b.Shares != nil:
-					share := float64(t.b.Shares[r])
-					target = share*float64(t.b.Classes[r]) + (1-share)*float64(t.b.Others[r])
-				default:
-					target = float64(t.b.Classes[r])
-				}
-				total += w * (float64(l.positive)*target*softplus64(-v) + (1-target)*softplus64(v))
-			}
-		case hinge:
-			for i, v := range row {
-				if c := int(t.b.Classes[r]); i != c {
-					total += w * max(0, float64(l.margin)+v-row[c]) / float64(cols)
-				}
-			}
+		case composedLoss:
+			total += w * t.composedLoss(l, row, y, r)
 		case divergence:
 			for i, v := range y[r*cols:][:cols] {
 				total += w * v * (math.Log(v) - (row[i] - logSumExp(row)))
-			}
-		case elementwise:
-			for i, v := range row {
-				total += w * element64(l.of, v-y[r*cols+i])
 			}
 		case pinball:
 			for i, v := range row {
@@ -201,19 +182,43 @@ func (t *twin) crossEntropy(l crossEntropy, row []float64, r int) float64 {
 	return sum
 }
 
-func element64(of elementLoss, d float64) float64 {
-	switch l := of.(type) {
-	case squared:
-		return d * d
-	case absolute:
-		return math.Abs(d)
-	case huber:
-		if delta := float64(l.delta); math.Abs(d) > delta {
-			return delta * (math.Abs(d) - delta/2)
-		}
-		return d * d / 2
+// composedLoss returns the loss of row r, whose output is x. Built-in losses follow their formulas.
+func (t *twin) composedLoss(l composedLoss, x, y []float64, r int) (sum float64) {
+	in := [][]float64{x, nil, nil, {1}}
+	if !l.class {
+		in[1] = y[r*l.y:][:l.y]
+	} else if in[1] = []float64{float64(t.b.Classes[r])}; t.b.Shares != nil {
+		in[2], in[3][0] = []float64{float64(t.b.Others[r])}, float64(t.b.Shares[r])
 	}
-	panic("no twin of the loss")
+	node := t.tr.plan.heads[0].Loss
+	if node.Kind == customLoss {
+		return t.program(l.program, in, nil)[0]
+	}
+	kind, _ := lookup(lossKinds(), node, "loss", new(Errors))
+	a, _ := kind.Args(node)
+	for i, v := range x {
+		target := in[1][i%l.y]
+		switch d, delta := math.Abs(v-target), a.Float("delta"); node.Kind {
+		case "binary_cross_entropy":
+			if in[2] != nil {
+				target = in[3][0]*target + (1-in[3][0])*in[2][0]
+			}
+			sum += a.Float("positive_weight")*target*softplus64(-v) + (1-target)*softplus64(v)
+		case "hinge":
+			if i != int(target) {
+				sum += max(0, a.Float("margin")+v-x[int(target)]) / float64(len(x))
+			}
+		case "mse":
+			sum += d * d
+		case "mae":
+			sum += d
+		case "huber":
+			sum += min(d, delta) * (d - min(d, delta)/2)
+		default:
+			panic("no twin of the loss")
+		}
+	}
+	return sum
 }
 
 // ctc64 follows the chain of labels with blanks between them, in probabilities.

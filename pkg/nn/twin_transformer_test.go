@@ -22,17 +22,10 @@ func (l *layer64) transformer(layer Layer) {
 	switch f := layer.(type) {
 	case tokenTypes:
 		addRows(l.y, l.p[0][:f.dim])
-	case classToken:
-		for r := range l.b.Len() {
-			y := l.y[r*(f.before+f.inner):]
-			copy(y[copy(y, l.p[0]):], l.x[0][r*f.inner:][:f.inner])
-		}
 	case rmsNorm:
 		for i, v := range l.x[0] {
 			row := l.x[0][i-i%f.cols:][:f.cols]
-			if l.y[i] = v / math.Sqrt(dot64(row, row)/float64(f.terms)+float64(f.epsilon)); f.scaled {
-				l.y[i] *= l.p[0][i%f.cols]
-			}
+			l.y[i] = v / math.Sqrt(dot64(row, row)/float64(f.cols)+float64(f.epsilon)) * l.p[0][i%f.cols]
 		}
 	case lora:
 		h := make([]float64, len(l.y)/f.base.out*f.rank)

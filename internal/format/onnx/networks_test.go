@@ -60,11 +60,25 @@ func exportOnlyNetworks() []network {
 		{"grouped attention", numbers(5, 3), append(qkv, l("dot_product_attention", "from", []string{"q", "k", "v"}, "heads", 4, "kv_heads", 2, "causal", true,
 			"rope_theta", 10.0, "rope_divisors", []any{1.0, 3.0}))},
 		{"tabm", numbers(5), []nn.Node{l("piecewise_linear", "dim", 2, "bins", 4, "limit", 0.7), l("ensemble", "members", 3), l("dense", "units", 4), l("ensemble_head", "units", 2)}},
+		{"operations", numbers(2, 2), operations(0)},
 		{"token types", tokens(5, 4, 2), []nn.Node{l("token_types", "dim", 3, "types", 3)}},
 		{"one token type", tokens(5, 4), []nn.Node{l("token_types", "dim", 3)}},
 		{"lora", numbers(4), []nn.Node{l("dense", "units", 4, "lora_rank", 2, "lora_alpha", 6.0, "name", "a"), l("dense", "units", 4, "tie", "a"),
 			l("dense", "units", 4, "tie", "a", "lora_rank", 2), l("dense", "units", 4, "tie", "a", "lora_rank", 2, "lora_alpha", 6.0)}},
 	}
+}
+
+// operations returns layers with all primitive operations, for values (2, 2) whose first axis is axis.
+func operations(axis int) []nn.Node {
+	op := func(kind, name string, from string, fields ...any) nn.Node {
+		return l(append([]any{kind, "name", name, "from", strings.Fields(from)}, fields...)...)
+	}
+	return []nn.Node{op("tanh", "x", ""), op("parameter", "w", ""), op("subtract", "d", "x w"), l("abs"), l("add", "value", 0.5), l("sqrt"), op("log", "a", ""),
+		op("exp", "all", "d"), op("reduce", "e", "", "kind", "mean", "axis", axis), op("divide", "q", "a e"), op("maximum", "larger", "q x"), op("minimum", "m", "", "value", 0.7),
+		op("matmul", "products", "m x", "transposed", true), l("pow", "exponent", 3), op("stop_gradient", "scores", ""), op("matmul", "y", "scores m"),
+		op("greater", "above", "x", "value", 0.1), op("where", "z", "above y d"), op("reduce", "top", "", "kind", "max"), op("equal", "tops", "top z"), op("reduce", "one", ""),
+		op("gather", "second", "z one"), op("values", "v", "", "of", []any{1, -2}), op("values", "half", "", "of", 0.5), op("multiply", "u", "v half"),
+		op("add", "s", "second u", "broadcast", true), op("multiply", "scaled", "s z"), l("pad", "axis", -1, "before", 1), l("reduce", "kind", "logsumexp", "axis", axis)}
 }
 
 func plainNetworks() []network {

@@ -38,6 +38,10 @@ func smallJobs() [][2]string {
 		{onImages, "model=[{reshape: [28, 28]}, class_token, {attention: {heads: 2}}, {sequence_pool: first}, {dense: 10}]"},
 		{onWords, "model=[{embedding: {dim: 8, tokens: 5000, name: w}}, {token_types: {dim: 8, from: input, name: t}}, {add: {from: [w, t]}}, {positions: {size: 12, offset: 2}}, rms_norm," +
 			" {dense: {units: 16, lora_rank: 2, lora_alpha: 4}}, {dot_product_attention: {heads: 2, kv_heads: 1, causal: true, rope_theta: 100, dropout: 0.1}}, {sequence_pool: last}, l2_norm, {dense: 4}]"},
+		{onImages, "model=[flatten, {dense: 8}, {reshape: {shape: [2, 4], name: x}}, {parameter: {name: w}}, {subtract: {from: [x, w]}}, abs, {add: 1}, sqrt, log, {pow: 2}, {divide: 2}," +
+			" {maximum: 0.1}, {minimum: {value: 2, name: m}}, {greater: {value: 0, from: x}}, {equal: 1}, {stop_gradient: {name: c}}, {where: {from: [c, m, x], name: y}}," +
+			" {matmul: {from: [x, y], transposed: true}}, {reduce: mean}, flatten, {dense: 10}]"},
+		{onTwo, "loss={composed: {name: brier, like: cross_entropy, layers: [log_softmax, {exp: {name: p}}, {gather: {from: [p, target], name: q}}, {values: {of: 1, name: one}}, {subtract: {from: [one, q]}}, {pow: 2}]}}"},
 		{onWords, "model=[{embedding: 8}, {sequence_pool: max}, {dense: 4}]"},
 		{onImages, "loss={cross_entropy: {label_smoothing: 0.1}}"}, {onTwo, "loss={cross_entropy: {class_weights: [1, 3], ignore: 1}}"}, {onImages, "loss={hinge: 0.5}"},
 		{onValues, "loss=binary_cross_entropy"}, {onValues, "loss=mae"}, {onValues, "loss={huber: 0.5}"}, {onVector, "loss=kl_divergence"}, {onText, "loss=ctc"},

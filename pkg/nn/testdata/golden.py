@@ -191,6 +191,47 @@ def clip():
     return nn.Sequential(nn.Linear(5, 7), nn.Hardtanh(-0.25, 0.5), nn.Linear(7, 3)), F.mse_loss, sgd()
 
 
+def named(layer, name, *inputs, **fields):
+    return [layer, {"name": name, "from": list(inputs), **fields}]
+
+
+class Operations(nn.Module):
+    def __init__(self):
+        super().__init__()
+        self.first, self.w, self.last = nn.Linear(4, 4), nn.Module(), nn.Linear(4, 5)
+        self.w.weight = nn.Parameter(torch.zeros(4))
+
+    def forward(self, x):
+        x = self.first(x)
+        d = x - self.w.weight
+        m = torch.maximum((d.abs() + 0.5).sqrt().log() / d.exp().mean(1, keepdim=True), x).clamp(max=0.7)
+        z = torch.where(x > 0.1, (m @ x.mT).pow(3).detach() @ m, d)
+        one = (z.amax(2, keepdim=True) == z).sum(2, keepdim=True)
+        return self.last(((z.gather(2, one) + torch.tensor([1, -2, 3, 0.5])) * z).logsumexp(1))
+
+
+def focal(logits, target):
+    log = logits.log_softmax(-1).gather(-1, target[..., None])
+    return (-(1 - log.exp()) ** 1.5 * log).mean()
+
+
+FOCAL = ["composed", {"name": "focal", "like": "cross_entropy", "layers": [
+    named("log_softmax", "all"), named("gather", "log", "all", "target"), ["exp", {}], ["multiply", {"value": -1}], ["add", {"value": 1}],
+    named("pow", "weight", exponent=1.5), named("multiply", "product", "weight", "log"), ["multiply", {"value": -1}]]}]
+
+
+@case("operations", [dense(4, name="x"), named("parameter", "w"), named("subtract", "d", "x", "w"), ["abs", {}], ["add", {"value": 0.5}], ["sqrt", {}],
+                     named("log", "a"), named("exp", "all", "d"), named("reduce", "e", kind="mean", axis=0), named("divide", "q", "a", "e"),
+                     named("maximum", "larger", "q", "x"), named("minimum", "m", value=0.7), named("matmul", "products", "m", "x", transposed=True),
+                     ["pow", {"exponent": 3}], named("stop_gradient", "scores"), named("matmul", "y", "scores", "m"), named("greater", "above", "x", value=0.1),
+                     named("where", "z", "above", "y", "d"), named("reduce", "top", kind="max"), named("equal", "tops", "top", "z"), named("reduce", "one"),
+                     named("gather", "second", "z", "one"), named("values", "v", of=[1, -2, 3, 0.5]), named("add", "s", "second", "v", broadcast=True),
+                     named("multiply", "scaled", "s", "z"), ["reduce", {"kind": "logsumexp", "axis": 0}], ["flatten", {}], dense(5)],
+      (3, 4), classes(5), FOCAL, ["sgd", {"lr": 0.01, "momentum": 0.9}])
+def operations():
+    return Operations(), focal, sgd(0.01)
+
+
 class Residual(nn.Module):
     def __init__(self):
         super().__init__()

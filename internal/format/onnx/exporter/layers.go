@@ -10,7 +10,8 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
-// operators maps each kind of layer to the method that writes it.
+// operators maps kinds of layers to the methods that write them. A composition needs one only if ONNX
+// has a better form for it than its primitive operations.
 func operators() map[string]func(*layer) {
 	return map[string]func(*layer){
 		"dense": (*layer).dense, "conv1d": (*layer).conv, "conv2d": (*layer).conv, "conv_transpose2d": (*layer).convTranspose,
@@ -24,25 +25,22 @@ func operators() map[string]func(*layer) {
 		"upsample":        (*layer).upsample,
 		"flatten":         func(l *layer) { l.last("Flatten", l.in, onnx.AttrInt("axis", 1)) },
 		"reshape":         func(l *layer) { l.reshapePositions(l.in[0], l.out, l.shape) },
-		"transpose":       func(l *layer) { l.last("Transpose", l.in, onnx.AttrInts("perm", 0, 2, 1)) },
-		"pad":             (*layer).pad, "slice": (*layer).slice, "channel_shuffle": (*layer).shuffle, "scale": (*layer).scale,
 
-		"piecewise_linear": (*layer).piecewise, "ensemble": (*layer).ensemble, "ensemble_head": (*layer).ensembleHead,
+		"piecewise_linear": (*layer).piecewise, "ensemble_head": (*layer).ensembleHead,
 
 		"dropout":         func(l *layer) { l.last("Dropout", []string{l.in[0], l.number("rate", float32(l.Float("rate")))}) },
 		"spatial_dropout": func(l *layer) { l.last("Identity", l.in) },
 		"gaussian_noise":  func(l *layer) { l.last("Identity", l.in) },
 		"gaussian_sample": (*layer).sample,
 
-		"add": (*layer).add, "multiply": func(l *layer) { l.last("Mul", l.in) }, "dot": (*layer).dot, "concat": (*layer).concat,
+		"add": (*layer).add,
 
 		"batch_norm": (*layer).batchNorm, "layer_norm": (*layer).layerNorm, "group_norm": (*layer).groupNorm,
 		"embedding": (*layer).embedding, "positions": (*layer).positions, "attention": (*layer).attention,
-		"rms_norm": (*layer).rmsNorm, "l2_norm": (*layer).l2Norm, "token_types": (*layer).tokenTypes, "dot_product_attention": (*layer).dotProductAttention,
+		"rms_norm": (*layer).rmsNorm, "token_types": (*layer).tokenTypes, "dot_product_attention": (*layer).dotProductAttention,
 		"class_token": (*layer).classToken,
 		"rnn":         (*layer).recurrent, "lstm": (*layer).recurrent, "gru": (*layer).recurrent,
 
-		"softmax":     func(l *layer) { l.last("Softmax", l.in, onnx.AttrInt("axis", -1)) },
 		"log_softmax": func(l *layer) { l.last("LogSoftmax", l.in, onnx.AttrInt("axis", -1)) },
 		"relu":        func(l *layer) { l.last("Relu", l.in) },
 		"sigmoid":     func(l *layer) { l.last("Sigmoid", l.in) },
@@ -184,51 +182,6 @@ func (l *layer) upsample() {
 		onnx.AttrText("coordinate_transformation_mode", "asymmetric"), onnx.AttrText("nearest_mode", "floor"))
 }
 
-// pad lists the zeros before each axis of a batch, then those after each.
-func (l *layer) pad() {
-	axis, rank := l.Int("axis")+1, len(l.shape)+1
-	if axis == 0 {
-		axis = rank - 1
-	}
-	pads := make([]int, 2*rank)
-	pads[axis], pads[rank+axis] = l.Int("before"), l.Int("after")
-	l.last("Pad", []string{l.in[0], l.ints("pads", pads...)})
-}
-
-// slice writes the step although it is 1, by which the reader tells slice from sample.
-func (l *layer) slice() {
-	axis, end := l.Int("axis"), l.Int("end")
-	if axis < 0 {
-		axis = len(l.shape) - 1
-	}
-	if end == 0 {
-		end = l.inValues[0].Shape[axis]
-	}
-	l.last("Slice", []string{l.in[0], l.ints("from", l.Int("start")), l.ints("to", end), l.ints("axes", axis+1), l.ints("step", 1)})
-}
-
-// shuffle swaps the axis of the groups and that of their channels.
-func (l *layer) shuffle() {
-	groups, rest := l.Int("groups"), size(l.shape[1:])
-	x := l.reshape(l.in[0], l.inner("groups"), []int{groups, l.shape[0] / groups, rest})
-	l.reshape(l.step("Transpose", "dealt", []string{x}, onnx.AttrInts("perm", 0, 2, 1, 3)), l.out, l.shape)
-}
-
-// scale multiplies each channel by a number.
-func (l *layer) scale() {
-	axis := (l.Int("axis") + len(l.shape)) % len(l.shape)
-	each := slices.Repeat([]int{1}, len(l.shape)) // (C, 1, 1)
-	each[axis] = l.shape[axis]
-	of := func(weight string) string {
-		return l.step("Reshape", weight+" of channels", []string{l.weight(weight), l.ints("each", each...)})
-	}
-	if !l.Bool("bias") {
-		l.last("Mul", []string{l.in[0], of("weight")})
-		return
-	}
-	l.last("Add", []string{l.step("Mul", "scaled", []string{l.in[0], of("weight")}), of("bias")})
-}
-
 // sample returns the means, which are the first half.
 func (l *layer) sample() {
 	l.last("Slice", []string{l.in[0], l.ints("from", 0), l.ints("to", l.shape[0]), l.ints("axes", 1)})
@@ -236,6 +189,10 @@ func (l *layer) sample() {
 
 // add adds the inputs in their order.
 func (l *layer) add() {
+	if l.program != nil {
+		l.compose()
+		return
+	}
 	sum := l.in[0]
 	for i, x := range l.in[1:] {
 		out := l.inner(fmt.Sprint("sum", i))
@@ -244,18 +201,6 @@ func (l *layer) add() {
 		}
 		sum = l.op("Add", out, []string{sum, x})
 	}
-}
-
-func (l *layer) dot() {
-	l.last("ReduceSum", []string{l.step("Mul", "product", l.in), l.ints("axes", -1)}, onnx.AttrInt("keepdims", 1))
-}
-
-func (l *layer) concat() {
-	axis := l.Int("axis")
-	if axis >= 0 {
-		axis++ // the batch axis
-	}
-	l.last("Concat", l.in, onnx.AttrInt("axis", axis))
 }
 
 func (l *layer) batchNorm() {

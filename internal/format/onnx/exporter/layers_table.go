@@ -16,10 +16,6 @@ func (l *layer) piecewise() {
 	l.reshape(l.step("Add", "vectors", []string{l.step("MatMul", "pieces", []string{full, l.weight("weight")}), l.step("Mul", "line", []string{x, slope})}), l.out, l.shape)
 }
 
-func (l *layer) ensemble() {
-	l.last("Mul", []string{l.reshape(l.in[0], l.inner("x"), []int{1, l.shape[1]}), l.weight("weight")})
-}
-
 // ensembleHead applies each member's weights, and averages.
 func (l *layer) ensembleHead() {
 	members, in := l.inValues[0].Shape[0], l.inValues[0].Shape[1]

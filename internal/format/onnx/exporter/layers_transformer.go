@@ -124,11 +124,6 @@ func (l *layer) rmsNorm() {
 	l.last("Mul", []string{l.step("Div", "hat", []string{l.in[0], l.root(mean, l.Float("epsilon"))}), l.weight("weight")})
 }
 
-func (l *layer) l2Norm() {
-	sum := l.step("ReduceSum", "sum", []string{l.square(), l.ints("axes", -1)}, onnx.AttrInt("keepdims", 1))
-	l.last("Div", []string{l.in[0], l.root(sum, 1e-24)})
-}
-
 func (l *layer) square() string { return l.step("Mul", "square", []string{l.in[0], l.in[0]}) }
 
 func (l *layer) root(x string, epsilon float64) string {

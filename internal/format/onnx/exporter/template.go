@@ -27,7 +27,8 @@ const templateName = "layer"
 // NewTemplate returns the template of a layer that nn.FitLayer has fitted to its inputs. The kind
 // must be one that Write supports.
 func NewTemplate(kind string, args nn.Args, f nn.Fitted, in []nn.Value) Template {
-	l := &layer{Args: args, g: newGraph(), name: templateName, kind: kind, inValues: in, out: "out", shape: f.Out, tokens: "tokens"}
+	l := &layer{Args: args, g: newGraph(), name: templateName, kind: kind, inValues: in, out: "out", shape: f.Out, params: f.Params, program: programOf(f.Layer),
+		tokens: "tokens"}
 	l.tensor = func(name string) onnx.Tensor {
 		for _, p := range f.Params {
 			if p.Name == name {
@@ -39,7 +40,7 @@ func NewTemplate(kind string, args nn.Args, f nn.Fitted, in []nn.Value) Template
 	for i := range in {
 		l.in = append(l.in, fmt.Sprint("in", i))
 	}
-	operators()[kind](l)
+	l.write()
 	return Template{Nodes: l.g.nodes, Constants: l.g.constants, Inputs: l.in, Tokens: l.tokens, Output: l.out}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
@@ -73,6 +74,8 @@ type layer struct {
 	shape    []int     // of a record's output
 	tokens   string    // the network's input, which layers with padding read
 	sequence *sequence // of the first input, if its length is variable
+	params   []nn.Param
+	program  *autodiff.Program // nil unless the layer is a composition
 	// tensor returns a tensor of the layer by its name.
 	tensor func(name string) onnx.Tensor
 }
@@ -97,15 +100,14 @@ func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 			sequences[n.Out] = sequences[n.In[0]]
 		}
 		l := &layer{Args: n.Args, g: g, name: n.Name, kind: n.Kind, out: names[n.Out], shape: values[n.Out].Shape, tokens: inputName,
-			sequence: sequences[n.In[0]], tensor: func(name string) onnx.Tensor { return byName[tensorName(n, name)] }}
+			sequence: sequences[n.In[0]], params: n.Params, program: programOf(n.Layer),
+			tensor: func(name string) onnx.Tensor { return byName[tensorName(n, name)] }}
 		for _, v := range n.In {
 			l.in, l.inValues = append(l.in, names[v]), append(l.inValues, values[v])
 		}
-		write, ok := operators()[n.Kind]
-		if !ok {
+		if !l.write() {
 			return nil, fmt.Errorf("onnx: layer %q: %s cannot be exported", n.Name, n.Kind)
 		}
-		write(l)
 	}
 	file := &pb.ModelProto{IrVersion: irVersion, ProducerName: Producer, OpsetImport: []*pb.OperatorSetIdProto{{Version: opsetVersion}},
 		Graph: &pb.GraphProto{Name: "lockstep", Node: g.nodes}}
@@ -113,6 +115,18 @@ func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 		file.Graph.Initializer = append(file.Graph.Initializer, onnx.Encode(t))
 	}
 	return file, declare(file.Graph, plan)
+}
+
+// write writes the operators of the layer, and reports whether it knows them.
+func (l *layer) write() bool {
+	write, ok := operators()[l.kind]
+	switch {
+	case ok:
+		write(l)
+	case l.program != nil:
+		l.compose()
+	}
+	return ok || l.program != nil
 }
 
 // tensorName returns the name that a tensor of the layer has in a model file. A tied parameter

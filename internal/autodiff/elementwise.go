@@ -1,0 +1,293 @@
+package autodiff
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Broadcast returns the shape of an elementwise operation's result. As in NumPy, shapes are aligned
+// at their last axis, and missing axes and those of length 1 are repeated. ok is false if two
+// lengths conflict.
+func Broadcast(values ...Value) (shape []int, ok bool) {
+	for _, v := range values {
+		shape = extend(shape, len(v.Shape))
+		for i, d := range extend(v.Shape, len(shape)) {
+			if d != 1 && shape[i] != 1 && d != shape[i] {
+				return nil, false
+			}
+			shape[i] = max(shape[i], d)
+		}
+	}
+	return shape, true
+}
+
+// extend returns a copy of a shape with leading axes of length 1, up to a rank.
+func extend(shape []int, rank int) []int {
+	return append(slices.Repeat([]int{1}, max(rank-len(shape), 0)), shape...)
+}
+
+// elementwise adds an operation whose operands are broadcast to one shape.
+func elementwise(op string, r rule, in ...Value) Value {
+	shape, _ := Broadcast(in...)
+	for i, v := range in {
+		in[i] = v.broadcast(shape)
+	}
+	return in[0].g.add(Step{Op: op, In: in, Shape: shape, rule: r})
+}
+
+// described sets the settings of the step that computes a.
+func (a Value) described(ints []int, numbers ...float32) Value {
+	a.g.steps[a.Step].Ints, a.g.steps[a.Step].Numbers = ints, numbers
+	return a
+}
+
+// zip sets y to f(a, b).
+func zip(y, a, b []float32, f func(a, b float32) float32) {
+	for i := range y {
+		y[i] = f(a[i], b[i])
+	}
+}
+
+func quotient(a, b float32) float32 { return a / b }
+
+func flag(on bool) float32 {
+	if on {
+		return 1
+	}
+	return 0
+}
+
+func copyX(c *call)                       { c.Copy(c.y, c.x[0]) }
+func copyDY(c *call, _ int, dx []float32) { c.Copy(dx, c.dy) }
+
+func (a Value) identity() Value {
+	return elementwise("Identity", rule{forward: copyX, backward: copyDY}, a)
+}
+
+// StopGradient returns a, and passes no gradient back.
+func (a Value) StopGradient() Value { return elementwise(OpStopGradient, rule{forward: copyX}, a) }
+
+// Add returns a + b.
+func (a Value) Add(b Value) Value {
+	return elementwise("Add", rule{forward: func(c *call) { c.Add(c.y, c.x[0], c.x[1]) }, backward: copyDY}, a, b)
+}
+
+// Sub returns a - b.
+func (a Value) Sub(b Value) Value {
+	return elementwise("Sub", rule{
+		forward: func(c *call) { c.Sub(c.y, c.x[0], c.x[1]) },
+		backward: func(c *call, i int, dx []float32) {
+			if c.Copy(dx, c.dy); i == 1 {
+				c.Scale(dx, -1)
+			}
+		}}, a, b)
+}
+
+// Mul returns a * b.
+func (a Value) Mul(b Value) Value {
+	if y, ok := mulPlanes(a, b); ok {
+		return y
+	}
+	return elementwise("Mul", rule{readsX: true,
+		forward:  func(c *call) { c.Mul(c.y, c.x[0], c.x[1]) },
+		backward: func(c *call, i int, dx []float32) { c.Mul(dx, c.dy, c.x[1-i]) }}, a, b)
+}
+
+// mulPlanes is Mul by a factor that is repeated along the last axes, such as one per channel of an
+// image. It never stores the repetitions. ok is false if neither operand is such a factor.
+func mulPlanes(a, b Value) (y Value, ok bool) {
+	in := []Value{a, b}
+	shape, _ := Broadcast(a, b)
+	whole := slices.IndexFunc(in, func(v Value) bool { return v.Size() == size(shape) })
+	if whole < 0 {
+		return y, false
+	}
+	factor, each, plane := 1-whole, slices.Clone(shape), 1
+	for axis, own := len(shape)-1, extend(in[factor].Shape, len(shape)); axis >= 0 && own[axis] == 1; axis-- {
+		each[axis], plane = 1, plane*shape[axis]
+	}
+	if plane == 1 {
+		return y, false
+	}
+	in[whole], in[factor] = in[whole].broadcast(shape), in[factor].broadcast(each)
+	scale := func(c *call, y, x []float32) {
+		clear(c.temp)
+		c.ChannelAffine(y, x, c.x[factor], c.temp, tensor.Channels{Rows: 1, Count: len(c.x[factor]), Plane: plane})
+	}
+	return a.g.add(Step{Op: "Mul", In: in, Shape: shape, rule: rule{readsX: true, temp: 2 * size(each),
+		forward: func(c *call) { scale(c, c.y, c.x[whole]) },
+		backward: func(c *call, i int, dx []float32) {
+			if i == whole {
+				scale(c, dx, c.dy)
+				return
+			}
+			clear(c.temp)
+			c.PlaneDots(c.temp[:len(dx)], dx, c.dy, c.x[whole], c.temp[len(dx):], plane, 1)
+		}}}), true
+}
+
+// Times returns a times a constant.
+func (a Value) Times(factor float64) Value { return a.Mul(a.Const(factor)) }
+
+// Plus returns a plus a constant.
+func (a Value) Plus(term float64) Value { return a.Add(a.Const(term)) }
+
+// Div returns a / b.
+func (a Value) Div(b Value) Value {
+	return elementwise("Div", rule{readsX: true, readsY: true,
+		forward: func(c *call) { zip(c.y, c.x[0], c.x[1], quotient) },
+		backward: func(c *call, i int, dx []float32) {
+			if zip(dx, c.dy, c.x[1], quotient); i == 1 {
+				c.Mul(dx, dx, c.y)
+				c.Scale(dx, -1)
+			}
+		}}, a, b)
+}
+
+// Max returns the larger of a and b. Where they are equal, each gets half of the gradient.
+func (a Value) Max(b Value) Value {
+	return extreme("Max", func(a, b float32) float32 { return max(a, b) }, a, b)
+}
+
+// Min is like Max, for the smaller.
+func (a Value) Min(b Value) Value {
+	return extreme("Min", func(a, b float32) float32 { return min(a, b) }, a, b)
+}
+
+func extreme(op string, choose func(a, b float32) float32, a, b Value) Value {
+	share := func(own, other float32) float32 { return flag(choose(own, other) == own) / (1 + flag(own == other)) }
+	return elementwise(op, rule{readsX: true,
+		forward: func(c *call) { zip(c.y, c.x[0], c.x[1], choose) },
+		backward: func(c *call, i int, dx []float32) {
+			zip(dx, c.x[i], c.x[1-i], share)
+			c.Mul(dx, dx, c.dy)
+		}}, a, b)
+}
+
+// Greater returns 1 where a > b, and 0 elsewhere.
+func (a Value) Greater(b Value) Value {
+	return elementwise("Greater", rule{forward: func(c *call) { zip(c.y, c.x[0], c.x[1], func(a, b float32) float32 { return flag(a > b) }) }}, a, b)
+}
+
+// Equal returns 1 where a == b, and 0 elsewhere.
+func (a Value) Equal(b Value) Value {
+	return elementwise("Equal", rule{forward: func(c *call) { zip(c.y, c.x[0], c.x[1], func(a, b float32) float32 { return flag(a == b) }) }}, a, b)
+}
+
+// Where returns yes where a is not 0, and no elsewhere.
+func (a Value) Where(yes, no Value) Value {
+	return elementwise("Where", rule{readsX: true, fixed: 1,
+		forward: func(c *call) {
+			for k, v := range c.x[0] {
+				if c.y[k] = c.x[2][k]; v != 0 {
+					c.y[k] = c.x[1][k]
+				}
+			}
+		},
+		backward: func(c *call, i int, dx []float32) {
+			for k, v := range c.x[0] {
+				if dx[k] = 0; (v != 0) == (i == 1) {
+					dx[k] = c.dy[k]
+				}
+			}
+		}}, a, yes, no)
+}
+
+// Exp returns e^a.
+func (a Value) Exp() Value {
+	return elementwise("Exp", rule{readsY: true,
+		forward:  func(c *call) { c.Exp(c.y, c.x[0]) },
+		backward: func(c *call, _ int, dx []float32) { c.Mul(dx, c.dy, c.y) }}, a)
+}
+
+// Log returns the natural logarithm.
+func (a Value) Log() Value {
+	return elementwise("Log", rule{readsX: true,
+		forward:  func(c *call) { c.Log(c.y, c.x[0]) },
+		backward: func(c *call, _ int, dx []float32) { zip(dx, c.dy, c.x[0], quotient) }}, a)
+}
+
+// Sqrt returns the square root.
+func (a Value) Sqrt() Value {
+	return elementwise("Sqrt", rule{readsY: true,
+		forward: func(c *call) {
+			for i, x := range c.x[0] {
+				c.y[i] = float32(math.Sqrt(float64(x)))
+			}
+		},
+		backward: func(c *call, _ int, dx []float32) {
+			zip(dx, c.dy, c.y, func(dy, y float32) float32 { return dy / (2 * y) })
+		}}, a)
+}
+
+// Abs returns |a|, whose derivative at 0 is 0.
+func (a Value) Abs() Value {
+	return elementwise("Abs", rule{readsX: true,
+		forward: func(c *call) {
+			for i, x := range c.x[0] {
+				c.y[i] = max(x, -x)
+			}
+		},
+		backward: func(c *call, _ int, dx []float32) {
+			zip(dx, c.dy, c.x[0], func(dy, x float32) float32 { return dy * (flag(x > 0) - flag(x < 0)) })
+		}}, a)
+}
+
+// Pow raises a to a constant power, whose size it costs in multiplications if it is an integer.
+// Numbers: the exponent.
+func (a Value) Pow(exponent float64) Value {
+	return elementwise("Pow", rule{readsX: true,
+		forward: func(c *call) { c.power(c.y, c.x[0], exponent) },
+		backward: func(c *call, _ int, dx []float32) {
+			if exponent == 0 {
+				clear(dx)
+				return
+			}
+			c.power(dx, c.x[0], exponent-1)
+			c.Scale(dx, float32(exponent))
+			c.Mul(dx, dx, c.dy)
+		}}, a).described(nil, float32(exponent))
+}
+
+func (c *call) power(y, x []float32, exponent float64) {
+	if exponent != math.Trunc(exponent) {
+		c.Log(y, x)
+		c.Scale(y, float32(exponent))
+		c.Exp(y, y)
+		return
+	}
+	c.Fill(y, 1)
+	for range int(math.Abs(exponent)) {
+		c.Mul(y, y, x)
+	}
+	for i := 0; exponent < 0 && i < len(y); i++ {
+		y[i] = 1 / y[i]
+	}
+}
+
+// Clip limits a to a range, at whose ends the derivative is 0. Numbers: low and high.
+func (a Value) Clip(low, high float32) Value {
+	return elementwise("Clip", rule{readsY: true,
+		forward: func(c *call) {
+			for i, x := range c.x[0] {
+				c.y[i] = min(max(x, low), high)
+			}
+		},
+		backward: func(c *call, _ int, dx []float32) {
+			for i, y := range c.y {
+				if dx[i] = 0; y > low && y < high {
+					dx[i] = c.dy[i]
+				}
+			}
+		}}, a).described(nil, low, high)
+}
+
+// Activate applies an activation function, with a slope as in Engine.ActForwardSlope.
+func (a Value) Activate(act tensor.Act, slope float32) Value {
+	return elementwise(OpActivation, rule{readsX: act.ReadsX(), readsY: !act.ReadsX(),
+		forward:  func(c *call) { c.ActForwardSlope(c.y, c.x[0], act, slope) },
+		backward: func(c *call, _ int, dx []float32) { c.ActBackwardSlope(dx, c.dy, c.x[0], c.y, act, slope) },
+	}, a).described([]int{int(act)}, slope)
+}

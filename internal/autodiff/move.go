@@ -1,0 +1,215 @@
+package autodiff
+
+import "slices"
+
+// The operations of this file move elements. Each reads a strided view of its input, or adds its
+// input to a view of zeros; the one is the derivative of the other.
+
+// view selects elements of a record that has size elements: those at offset + Σ index[i]*strides[i],
+// for all indices within dims. A stride of 0 repeats elements.
+type view struct {
+	dims, strides []int
+	offset, size  int
+}
+
+// newView returns a view with as few axes as possible, at least one.
+func newView(dims, strides []int, offset, size int) view {
+	v := view{offset: offset, size: size}
+	for i, d := range dims {
+		switch last := len(v.dims) - 1; {
+		case d == 1:
+		case last >= 0 && v.strides[last] == d*strides[i]:
+			v.dims[last], v.strides[last] = v.dims[last]*d, strides[i]
+		default:
+			v.dims, v.strides = append(v.dims, d), append(v.strides, strides[i])
+		}
+	}
+	if v.dims == nil {
+		v.dims, v.strides = []int{1}, []int{1}
+	}
+	return v
+}
+
+// stridesOf returns the distance between neighbors along each axis of a shape.
+func stridesOf(shape []int) []int {
+	strides := make([]int, len(shape))
+	for i := range shape {
+		strides[i] = size(shape[i+1:])
+	}
+	return strides
+}
+
+// repeating returns the view of a shape that repeats its axes of length 1 to those of wide.
+func repeating(shape, wide []int) view {
+	strides := stridesOf(shape)
+	for i, d := range shape {
+		if d == 1 {
+			strides[i] = 0
+		}
+	}
+	return newView(wide, strides, 0, size(shape))
+}
+
+// window returns the view of n positions of one axis of a shape.
+func window(shape []int, axis, start, n int) view {
+	strides := stridesOf(shape)
+	return newView(with(shape, axis, n), strides, start*strides[axis], size(shape))
+}
+
+// run handles the last axis of a view: dense is contiguous, and strided has a stride.
+type run func(c *call, dense, strided []float32, stride int)
+
+// each visits the view in all records. dense has the elements of the view, without gaps.
+func (v view) each(c *call, dense, strided []float32, f run) {
+	n := len(dense) / c.rows
+	for r := range c.rows {
+		v.walk(c, 0, dense[r*n:][:n], strided[r*v.size+v.offset:], f)
+	}
+}
+
+func (v *view) walk(c *call, axis int, dense, strided []float32, f run) {
+	if axis == len(v.dims)-1 {
+		f(c, dense, strided, v.strides[axis])
+		return
+	}
+	n := len(dense) / v.dims[axis]
+	for i := range v.dims[axis] {
+		v.walk(c, axis+1, dense[i*n:][:n], strided[i*v.strides[axis]:], f)
+	}
+}
+
+// longRun is the length from which a kernel is faster than a loop.
+const longRun = 16
+
+func readRun(c *call, dense, strided []float32, stride int) {
+	switch {
+	case stride == 1:
+		copy(dense, strided)
+	case stride == 0 && len(dense) >= longRun:
+		c.Fill(dense, strided[0])
+	default:
+		for i := range dense {
+			dense[i] = strided[i*stride]
+		}
+	}
+}
+
+func writeRun(_ *call, dense, strided []float32, stride int) {
+	if stride == 1 {
+		copy(strided, dense)
+		return
+	}
+	for i, v := range dense {
+		strided[i*stride] = v
+	}
+}
+
+func addRun(c *call, dense, strided []float32, stride int) {
+	switch n := len(dense); {
+	case stride == 1 && n >= longRun:
+		c.Add(strided[:n], strided[:n], dense)
+	case stride == 0 && n >= longRun:
+		strided[0] += float32(c.Sum(dense))
+	default:
+		for i, v := range dense {
+			strided[i*stride] += v
+		}
+	}
+}
+
+// read sets dense to the view of x.
+func (v view) read(c *call, dense, x []float32) {
+	if len(v.dims) == 2 && v.strides[0] == 1 && v.strides[1] == v.dims[0] && len(dense) == len(x) {
+		for at := 0; at < len(x); at += v.size {
+			c.Transpose(dense[at:][:v.size], x[at:][:v.size], v.dims[1], v.dims[0])
+		}
+		return
+	}
+	v.each(c, dense, x, readRun)
+}
+
+// sum sets y to zeros, and adds dense to their view.
+func (v view) sum(c *call, y, dense []float32) {
+	if clear(y); slices.Contains(v.strides, 0) {
+		v.each(c, dense, y, addRun)
+	} else {
+		v.each(c, dense, y, writeRun)
+	}
+}
+
+// gather adds an operation that reads a view of a.
+func (a Value) gather(op string, shape []int, v view) Value {
+	return a.g.add(Step{Op: op, In: []Value{a}, Shape: shape, rule: rule{
+		forward:  func(c *call) { v.read(c, c.y, c.x[0]) },
+		backward: func(c *call, _ int, dx []float32) { v.sum(c, dx, c.dy) }}})
+}
+
+// scatter adds an operation that adds a to a view of zeros.
+func (a Value) scatter(op string, shape []int, v view) Value {
+	return a.g.add(Step{Op: op, In: []Value{a}, Shape: shape, rule: rule{
+		forward:  func(c *call) { v.sum(c, c.y, c.x[0]) },
+		backward: func(c *call, _ int, dx []float32) { v.read(c, dx, c.dy) }}})
+}
+
+func (a Value) broadcast(shape []int) Value {
+	if a.Size() == size(shape) {
+		return a.Reshape(shape...)
+	}
+	a = a.Reshape(extend(a.Shape, len(shape))...)
+	return a.gather(OpBroadcast, shape, repeating(a.Shape, shape))
+}
+
+// Expand repeats the axes of length 1, to give a shape of the same rank.
+func (a Value) Expand(shape ...int) Value {
+	return a.gather("Expand", shape, repeating(a.Shape, shape))
+}
+
+// Slice takes the positions from start to end, exclusive, of an axis. Ints: axis, start and end.
+func (a Value) Slice(axis, start, end int) Value {
+	return a.gather("Slice", with(a.Shape, axis, end-start), window(a.Shape, axis, start, end-start)).described([]int{axis, start, end})
+}
+
+// Pad puts zeros before and after the positions of an axis. Ints: axis, before and after.
+func (a Value) Pad(axis, before, after int) Value {
+	shape := with(a.Shape, axis, before+a.Shape[axis]+after)
+	return a.scatter("Pad", shape, window(shape, axis, before, a.Shape[axis])).described([]int{axis, before, after})
+}
+
+// Transpose reorders the axes: axis i of the result is axis order[i] of a. Ints: the order.
+func (a Value) Transpose(order ...int) Value {
+	shape, inverse := make([]int, len(order)), make([]int, len(order))
+	for i, axis := range order {
+		shape[i], inverse[axis] = a.Shape[axis], i
+	}
+	there, back := transposing(a.Shape, order), transposing(shape, inverse)
+	return a.g.add(Step{Op: "Transpose", In: []Value{a}, Shape: shape, Ints: order, rule: rule{
+		forward:  func(c *call) { there.read(c, c.y, c.x[0]) },
+		backward: func(c *call, _ int, dx []float32) { back.read(c, dx, c.dy) }}})
+}
+
+func transposing(shape, order []int) view {
+	var dims, strides []int
+	for _, axis := range order {
+		dims, strides = append(dims, shape[axis]), append(strides, stridesOf(shape)[axis])
+	}
+	return newView(dims, strides, 0, size(shape))
+}
+
+// Concat joins values whose shapes differ only along an axis. Ints: the axis.
+func Concat(axis int, in ...Value) Value {
+	shape, views := with(in[0].Shape, axis, 0), make([]view, len(in))
+	for _, v := range in {
+		shape[axis] += v.Shape[axis]
+	}
+	at := 0
+	for i, v := range in {
+		views[i], at = window(shape, axis, at, v.Shape[axis]), at+v.Shape[axis]
+	}
+	return in[0].g.add(Step{Op: "Concat", In: slices.Clone(in), Shape: shape, Ints: []int{axis}, rule: rule{
+		forward: func(c *call) {
+			for i, x := range c.x {
+				views[i].each(c, x, c.y, writeRun)
+			}
+		},
+		backward: func(c *call, i int, dx []float32) { views[i].read(c, dx, c.dy) }}})
+}

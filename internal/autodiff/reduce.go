@@ -1,0 +1,107 @@
+package autodiff
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Reductions keep their axis, with length 1, so that the result broadcasts against the operand.
+
+// Sum adds up along an axis. Ints: the axis.
+func (a Value) Sum(axis int) Value {
+	shape := with(a.Shape, axis, 1)
+	return a.scatter("ReduceSum", shape, repeating(shape, a.Shape)).described([]int{axis})
+}
+
+// Mean averages along an axis.
+func (a Value) Mean(axis int) Value { return a.Sum(axis).Div(a.Const(float64(a.Shape[axis]))) }
+
+// reduce adds a reduction whose rule works on rows: it moves the axis to the end first.
+func (a Value) reduce(op string, axis int, r rule) Value {
+	shape, last := with(a.Shape, axis, 1), len(a.Shape)-1
+	if axis < last {
+		a = a.Reshape(size(a.Shape[:axis]), a.Shape[axis], size(a.Shape[axis+1:])).Transpose(0, 2, 1)
+		last = 2
+	}
+	return a.g.add(Step{Op: op, In: []Value{a}, Shape: with(a.Shape, last, 1), Ints: []int{last}, rule: r}).Reshape(shape...)
+}
+
+// ReduceMax returns the largest element along an axis. Equal ones share the gradient. Ints: the last axis.
+func (a Value) ReduceMax(axis int) Value {
+	n := a.Shape[axis]
+	return a.reduce("ReduceMax", axis, rule{readsX: true, readsY: true,
+		forward: func(c *call) {
+			for r := range c.y {
+				c.y[r] = slices.Max(c.x[0][r*n:][:n])
+			}
+		},
+		backward: func(c *call, _ int, dx []float32) {
+			for r, y := range c.y {
+				row, count := dx[r*n:][:n], float32(0)
+				for i, x := range c.x[0][r*n:][:n] {
+					row[i] = flag(x == y)
+					count += row[i]
+				}
+				c.Scale(row, c.dy[r]/count)
+			}
+		}})
+}
+
+// LogSumExp returns log(sum(exp(a))) along an axis, without overflow. Ints: the last axis.
+func (a Value) LogSumExp(axis int) Value {
+	n := a.Shape[axis]
+	return a.reduce("ReduceLogSumExp", axis, rule{readsX: true,
+		forward: func(c *call) { c.RowLogSumExp(c.y, c.x[0], len(c.y), n) },
+		backward: func(c *call, _ int, dx []float32) {
+			c.RowSoftmax(dx, c.x[0], len(c.dy), n)
+			for r, dy := range c.dy {
+				c.Scale(dx[r*n:][:n], dy)
+			}
+		}})
+}
+
+// LogSoftmax returns the logarithm of Softmax.
+func (a Value) LogSoftmax() Value { return a.Sub(a.LogSumExp(len(a.Shape) - 1)) }
+
+// Softmax returns exp(a) / sum(exp(a)) along the last axis.
+func (a Value) Softmax() Value {
+	n := a.Shape[len(a.Shape)-1]
+	return elementwise("Softmax", rule{readsY: true,
+		forward:  func(c *call) { c.RowSoftmax(c.y, c.x[0], len(c.y)/n, n) },
+		backward: func(c *call, _ int, dx []float32) { c.RowSoftmaxBackward(dx, c.dy, c.y, len(dx)/n, n) }}, a)
+}
+
+// OneHot turns indices (…, 1) into rows (…, n) that are 1 at the index and 0 elsewhere.
+func (a Value) OneHot(n int) Value {
+	indices := make([]float64, n)
+	for i := range indices {
+		indices[i] = float64(i)
+	}
+	return a.Equal(a.Const(indices...))
+}
+
+// Gather picks the element at an index (…, 1) from the last axis. An index beyond it gives 0.
+func (a Value) Gather(index Value) Value {
+	picked := index.OneHot(a.Shape[len(a.Shape)-1]).Where(a, a.Const(0))
+	return picked.Sum(len(picked.Shape) - 1)
+}
+
+// MatMul multiplies matrices (…, m, k) and (…, k, n) with equal leading axes.
+func (a Value) MatMul(b Value) Value {
+	last := len(a.Shape) - 1
+	m, k, n := a.Shape[last-1], a.Shape[last], b.Shape[last]
+	shape := with(a.Shape, last, n)
+	product := func(c *call, y, a, b []float32, g tensor.Gemm) {
+		c.GemmBatch(y, a, b, g, len(y)/(g.M*g.N), g.M*g.N, g.M*g.K, g.K*g.N)
+	}
+	return a.g.add(Step{Op: "MatMul", In: []Value{a, b}, Shape: shape, rule: rule{readsX: true, macs: size(shape) * k,
+		forward: func(c *call) { product(c, c.y, c.x[0], c.x[1], tensor.Gemm{M: m, N: n, K: k}) },
+		backward: func(c *call, i int, dx []float32) {
+			if i == 0 {
+				product(c, dx, c.dy, c.x[1], tensor.Gemm{M: m, N: k, K: n, TransB: true})
+			} else {
+				product(c, dx, c.x[0], c.dy, tensor.Gemm{M: k, N: n, K: m, TransA: true})
+			}
+		}}})
+}

@@ -1,0 +1,133 @@
+package exporter
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+)
+
+// programOf returns the primitive operations of a layer, or nil if it is not made of any.
+func programOf(l nn.Layer) *autodiff.Program {
+	if c, ok := l.(interface{ Program() *autodiff.Program }); ok {
+		return c.Program()
+	}
+	return nil
+}
+
+// composition writes a layer that is made of primitive operations, one by one.
+type composition struct {
+	*layer
+	lead    int       // the number of axes before those of a record or position: N, or N and T
+	written []operand // per step
+	at      int       // the step that is written
+}
+
+// operand is a value of a composition in the graph.
+type operand struct {
+	name   string
+	shape  []int
+	shared bool // it is the same for all records, and has no leading axes
+}
+
+func (l *layer) compose() {
+	c := &composition{layer: l, lead: 1 + flag(l.sequence != nil)}
+	for i, s := range l.program.Steps {
+		c.at = i
+		c.written = append(c.written, c.write(s))
+	}
+	if y := c.read(autodiff.Value{Step: c.at, Shape: l.program.Shape}, "result"); y.shared {
+		batch := c.step("Shape", "batch", l.in[:1], onnx.AttrInt("end", c.lead))
+		ones := c.ints("ones", slices.Repeat([]int{1}, len(l.program.Shape))...)
+		c.step("Expand", "expanded", []string{y.name, c.step("Concat", "wide", []string{batch, ones}, onnx.AttrInt("axis", 0))})
+	}
+	last := l.g.nodes[len(l.g.nodes)-1]
+	last.Name, last.Output[0] = l.inner("y"), l.out
+}
+
+// local returns a name inside the current step.
+func (c *composition) local(name string) string { return fmt.Sprint(c.at, " ", name) }
+
+// read returns a value in the shape in which it is read.
+func (c *composition) read(v autodiff.Value, name string) operand {
+	x := c.written[v.Step]
+	shape := slices.Concat(make([]int, c.lead), v.Shape) // 0 keeps an axis
+	if x.shared {
+		shape = v.Shape
+	}
+	// Broadcasting adds the leading axes of length 1 that a shared value lacks.
+	if more := len(v.Shape) - len(x.shape); more < 0 || more > 0 && !x.shared || !slices.Equal(v.Shape[more:], x.shape) {
+		x.name, x.shape = c.step("Reshape", c.local(name), []string{x.name, c.ints(c.local(name+" shape"), shape...)}), v.Shape
+	}
+	return x
+}
+
+func (c *composition) write(s autodiff.Step) operand {
+	y := operand{shape: s.Shape, shared: s.Op != autodiff.OpInput}
+	var in []string
+	for j, v := range s.In {
+		x := c.read(v, fmt.Sprint("input ", j))
+		in, y.shared = append(in, x.name), y.shared && x.shared
+	}
+	switch s.Op {
+	case autodiff.OpInput:
+		y.name = c.in[s.Ints[0]]
+	case autodiff.OpParameter:
+		y.name = c.weight(c.params[s.Ints[0]].Name)
+	case autodiff.OpConstant:
+		y.name = c.numbers(c.local("constant"), append([]int{}, s.Shape...), s.Numbers)
+	case autodiff.OpBroadcast: // the operators of ONNX do that themselves
+		y.name = in[0]
+	default:
+		y.name = c.operator(s, in)
+	}
+	return y
+}
+
+// operator writes the operator of a step and returns its output.
+func (c *composition) operator(s autodiff.Step, in []string) string {
+	var attributes []*pb.AttributeProto
+	list := func(name string, values ...int) { in = append(in, c.ints(c.local(name), values...)) }
+	cast := func(x string, to pb.TensorProto_DataType) string {
+		return c.step("Cast", c.local("cast"), []string{x}, onnx.AttrInt("to", int(to)))
+	}
+	switch rank := len(s.Shape); s.Op {
+	case autodiff.OpStopGradient:
+		s.Op = "Identity"
+	case "Greater", "Equal":
+		return cast(c.step(s.Op, c.local(s.Op), in), pb.TensorProto_FLOAT)
+	case "Where":
+		in[0] = cast(in[0], pb.TensorProto_BOOL)
+	case "Softmax":
+		attributes = append(attributes, onnx.AttrInt("axis", -1))
+	case "Concat":
+		attributes = append(attributes, onnx.AttrInt("axis", c.lead+s.Ints[0]))
+	case "ReduceSum":
+		list("axes", s.Ints[0]-rank)
+		attributes = append(attributes, onnx.AttrInt("keepdims", 1))
+	case "ReduceMax", "ReduceLogSumExp":
+		attributes = append(attributes, onnx.AttrInts("axes", -1), onnx.AttrInt("keepdims", 1))
+	case "Slice": // with its step, by which the reader tells slice from gaussian_sample
+		list("from", s.Ints[1])
+		list("to", s.Ints[2])
+		list("axes", c.lead+s.Ints[0])
+		list("step", 1)
+	case "Pad": // the zeros before each axis of a batch, then those after each
+		pads := make([]int, 2*(c.lead+rank))
+		pads[c.lead+s.Ints[0]], pads[2*c.lead+rank+s.Ints[0]] = s.Ints[1], s.Ints[2]
+		list("pads", pads...)
+	case "Transpose":
+		order := []int{0, 1}[:c.lead]
+		for _, axis := range s.Ints {
+			order = append(order, c.lead+axis)
+		}
+		attributes = append(attributes, onnx.AttrInts("perm", order...))
+	}
+	for j, v := range s.Numbers {
+		in = append(in, c.number(c.local(fmt.Sprint("number ", j)), v))
+	}
+	return c.step(s.Op, c.local(s.Op), in, attributes...)
+}

@@ -1,0 +1,83 @@
+package nn
+
+import "github.com/lockstep-ml/lockstep/internal/autodiff"
+
+// composedLoss is a loss that is made of primitive operations, which give it its gradient.
+type composedLoss struct {
+	// program reads the output and the target of a row, and with mixup the other class and the share
+	// of the first. It returns the sum of the row's terms.
+	program     *autodiff.Program
+	rows, count int
+	x, y        int  // elements per row of the output and of the target
+	class       bool // the target is a class, which the program reads as a number
+	labels      bool // the target consists of independent probabilities
+}
+
+// lossFunc returns the terms of the loss of a row, in any shape, from its output x and its target y.
+type lossFunc func(x, y autodiff.Value) autodiff.Value
+
+// compose returns the loss f for rows whose output and target have the shapes x and y. Numbers that
+// are missing in the target add nothing.
+func (s *LossSite) compose(x, y []int, f lossFunc) composedLoss {
+	g := autodiff.NewGraph()
+	l := composedLoss{rows: 1, x: size(x), y: size(y), class: s.Target.Kind == TargetClass}
+	if l.class {
+		l.rows = s.Target.Size()
+	}
+	output, target := g.Input(x...), g.Input(y...)
+	var terms autodiff.Value
+	switch {
+	case l.class && s.Target.Mixed:
+		other, share := g.Input(y...), g.Input()
+		terms = f(output, target).Mul(share).Add(f(output, other).Mul(share.Const(1).Sub(share)))
+	case !l.class && s.Target.Incomplete:
+		known, zero := target.Equal(target), target.Const(0)
+		terms = f(output, known.Where(target, zero))
+		if shape, ok := autodiff.Broadcast(known, terms); !ok || size(shape) != terms.Size() {
+			s.Fail("some numbers of the target are missing, so the loss needs a term for each, %s; it has %s", shapeString(y), shapeString(terms.Shape))
+			return l
+		}
+		terms = known.Where(terms, zero)
+	default:
+		terms = f(output, target)
+	}
+	l.count = terms.Size()
+	l.program = terms.Reshape(l.count).Sum(0).Compile()
+	return l
+}
+
+func (l composedLoss) Rows() int  { return l.rows }
+func (l composedLoss) Count() int { return l.count }
+
+// lossChunk is the number of rows whose classes are converted to numbers at once.
+const lossChunk = 256
+
+func (l composedLoss) frameWork() int { return 4*lossChunk + l.program.Work() }
+
+func (l composedLoss) Compute(p *LossPass) {
+	for from := 0; from < len(p.Loss); from += lossChunk {
+		f := l.bind(p, from, min(lossChunk, len(p.Loss)-from))
+		if l.program.Forward(f); p.DX != nil {
+			f.DX = append(f.DX, p.DX[from*l.x:], nil, nil, nil)
+			l.program.Backward(f)
+		}
+	}
+}
+
+// bind returns the frame of n rows, without DX.
+func (l composedLoss) bind(p *LossPass, from, n int) *autodiff.Frame {
+	f := p.frame()
+	ones, target, other, share := f.Work[:n], f.Work[n:2*n], f.Work[2*n:3*n], f.Work[3*n:4*n]
+	p.Engine().Fill(ones, 1)
+	if !l.class {
+		target = p.Y[from*l.y:]
+	}
+	for i := 0; l.class && i < n; i++ {
+		r := from + i
+		if target[i], other[i], share[i] = float32(p.Classes[r]), float32(p.Classes[r]), 1; p.Shares != nil {
+			other[i], share[i] = float32(p.Others[r]), p.Shares[r/l.rows]
+		}
+	}
+	f.Rows, f.X, f.Y, f.DY, f.Work = n, append(f.X, p.X[from*l.x:], target, other, share), p.Loss[from:], ones, f.Work[4*n:]
+	return f
+}
