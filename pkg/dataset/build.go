@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -50,6 +51,8 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	if err != nil {
 		return Manifests{}, nil, public(err)
 	}
+	ctx, end := parsecache.With(ctx)
+	defer end()
 	p := &preparation{spec: spec, root: root, tokenizers: tokenizers, adapt: adapt}
 	all, seen, err := p.reuseOrRun(ctx)
 	return all, seen, public(err)

@@ -12,12 +12,9 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 )
-
-// timeResolution is that of the coarsest file systems. A file that was written less than this before
-// it was hashed may change again and keep its modification time.
-const timeResolution = 2 * time.Second
 
 // content identifies the data files of a spec, wherever they lie.
 type content struct {
@@ -123,7 +120,7 @@ func (c *content) hashFile(ctx context.Context, path string) (h hashedFile, err 
 	}
 	defer f.Close() // opened for reading only
 	if h.info, err = f.Stat(); err == nil {
-		h.sum, err = datacache.Hash(ctx, f)
+		h.sum, err = parsecache.Hash(ctx, f)
 	}
 	return h, err
 }
@@ -137,7 +134,7 @@ func (c *content) unchanged(ctx context.Context) bool {
 		if err != nil || !os.SameFile(info, f.info) || info.Size() != f.info.Size() {
 			return false
 		}
-		if info.ModTime().Equal(f.info.ModTime()) && c.began.Sub(info.ModTime()) > timeResolution {
+		if info.ModTime().Equal(f.info.ModTime()) && c.began.Sub(info.ModTime()) > parsecache.TimeResolution {
 			continue
 		}
 		if again, err := c.hashFile(ctx, f.path); err != nil || again.sum != f.sum {

@@ -83,7 +83,8 @@ type CSV struct {
 	oldDurations bool // the model read durations in their stored unit
 	usualMissing bool // in columns of numbers more words mean missing than MissingWords
 
-	fitted *shard.Manifest // of the training set, or nil while it is being fitted
+	inputOf map[string]string // the named input of each column, or nil before withDefaults
+	fitted  *shard.Manifest   // of the training set, or nil while it is being fitted
 }
 
 // The types of columns.
@@ -243,6 +244,8 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 	if o.Header && len(o.Names) > 0 {
 		bad("names", "the header names the columns; set header: false if there is none")
 	}
+	o.indexInputs()
+	defer func() { o.inputOf = nil }() // callers may change Inputs
 	o.checkTargets(bad)
 	o.checkSplit(a, bad)
 	if o.Weight != "" && (o.isTarget(o.Weight) || o.kind(o.Weight) != colNumber) {
@@ -287,12 +290,13 @@ func (o *CSV) withDefaults() *CSV {
 	}
 	c.usualMissing = slices.Equal(c.MissingWords, tabular.DefaultMissing())
 	c.Text = c.Text.withDefaults("word", 64)
+	c.indexInputs()
 	return &c
 }
 
 // rows opens a split and reads its header. The wanted columns must be there.
 func (o *CSV) rows(ctx context.Context, e *env, s split, wanted []shard.Column) (*tabular.Rows, error) {
-	file := tabular.File{Field: s.path, Name: s.files.Path, Part: s.part, Training: s.fitted, Skips: s.files.Skip > 0}
+	file := tabular.File{Field: s.path, Name: s.files.Path, Doing: s.doing, Part: s.part, Training: s.fitted, Skips: s.files.Skip > 0}
 	return tabular.Open(ctx, e.Dir, file, o.readOptions(), wanted)
 }
 
@@ -308,4 +312,10 @@ func (o *CSV) readOptions() *tabular.Options {
 		r.Trained, r.TrainedSeparator = slices.Concat(m.Fit.Columns, o.targetsOf(m)), m.Fit.Separator
 	}
 	return r
+}
+
+// at returns the split for a pass that progress reports call doing.
+func (s split) at(doing string) split {
+	s.doing = doing
+	return s
 }

@@ -17,11 +17,12 @@ import (
 type csvColumn struct {
 	shard.Column
 	encoder.Encoder
-	at    int    // field of a row
-	width int    // numbers that encode it
-	plane int    // the stored column that has them
-	slot  []byte // their place in it; nil if their number is variable
-	mask  int    // the field that masks a named target, or -1
+	at     int    // field of a row
+	width  int    // numbers that encode it
+	plane  int    // the stored column that has them
+	slot   []byte // their place in it; nil if their number is variable
+	mask   int    // the field that masks a named target, or -1
+	queued int    // its place in the quantileQueue, or -1
 	stats.Accumulator
 }
 
@@ -58,12 +59,13 @@ func unfitted(name string) shard.Column {
 
 // newRowEncoder finds the fitted columns in a file, which may have them in another order.
 func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder, error) {
+	index := rows.Index()
 	for _, col := range o.trained(m) {
-		if !slices.Contains(rows.Names, col.Name) {
+		if _, found := index[col.Name]; !found {
 			return nil, rows.Source.Errorf("has no column %q, but the training set has; its columns are %s", col.Name, strings.Join(rows.Names, ", "))
 		}
 	}
-	c := &rowEncoder{ctx: context.Background(), opts: o, rows: rows, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,
+	c := &rowEncoder{ctx: context.Background(), opts: o, rows: rows, index: index, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,
 		vocabulary: m.Fit.Vocabulary, tokens: make([]int64, max(len(m.Fit.Vocabulary), FirstText))}
 	features, err := o.features(m.Fit)
 	if err != nil {
@@ -71,7 +73,11 @@ func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder,
 	}
 	tokenizer := o.Text.vocabulary(m.Fit)
 	for _, f := range features {
-		columns := slices.DeleteFunc(slices.Clone(m.Fit.Columns), func(col shard.Column) bool { return !slices.Contains(f.Columns, col.Name) })
+		names := slices.Sorted(slices.Values(f.Columns))
+		columns := slices.DeleteFunc(slices.Clone(m.Fit.Columns), func(col shard.Column) bool {
+			_, found := slices.BinarySearch(names, col.Name)
+			return !found
+		})
 		if t := m.Fit.TokenizerOf(f.Name); t == nil {
 			c.inputs = append(c.inputs, c.addPlane(o.inputEncoders(columns, tokenizer, f.Variable), f.Variable)...)
 		} else if err := c.addPretrained(t, columns); err != nil {
@@ -109,6 +115,7 @@ func (c *rowEncoder) addTargets(m *shard.Manifest) {
 			c.required = append(c.required, &columns[i])
 		}
 	}
+	c.suspects = slices.Clone(c.required[:len(c.inputs)])
 	if c.weight != nil {
 		c.required = append(c.required, c.weight)
 	}
@@ -154,7 +161,7 @@ func (c *rowEncoder) addPlane(columns []csvColumn, variable bool) []csvColumn {
 	rest := plane
 	for i := range columns {
 		col := &columns[i]
-		col.at, col.plane = slices.Index(c.rows.Names, col.Name), len(c.planes)
+		col.at, col.plane, col.queued = c.index[col.Name], len(c.planes), -1
 		col.Counts, col.ClassOf = make([]int64, len(col.Categories)), slices.Repeat([]int32{-1}, len(col.Categories))
 		if !variable {
 			col.slot, rest = rest[:size*col.width], rest[size*col.width:]

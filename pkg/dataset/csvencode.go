@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -23,16 +22,20 @@ type rowEncoder struct {
 	ctx         context.Context // of the pass; images are decoded within its budget
 	opts        *CSV
 	rows        *tabular.Rows
+	index       map[string]int // of its columns
+	fields      []string       // of a row that is given as a value
 	inputs      []csvColumn
 	pretrained  []pretrainedText // their columns are among inputs, without an Encoder
 	listColumns []string         // those of their columns that hold lists
 	targets     []csvColumn
 	weight      *csvColumn
-	required    []*csvColumn // a row without a value in one of them is left out
-	images      *imageReader // nil if the rows are not from a file, and so cannot name others
-	queue       *imageQueue  // nil if images are decoded at once
-	masked      bool         // the targets are named, and each is followed by its mask
-	planes      [][]byte     // of one record, encoded: inputs, targets, weight
+	required    []*csvColumn   // a row without a value in one of them is left out
+	suspects    []*csvColumn   // the inputs that may still give the target away
+	images      *imageReader   // nil if the rows are not from a file, and so cannot name others
+	queue       *imageQueue    // nil if images are decoded at once
+	quantiles   *quantileQueue // nil if numbers are encoded at once
+	masked      bool           // the targets are named, and each is followed by its mask
+	planes      [][]byte       // of one record, encoded: inputs, targets, weight
 
 	training    bool      // the rows are those of the training set
 	noted       int       // the notes of rows that newNotes has returned
@@ -67,7 +70,7 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 		o.nameAll(m)
 	}
 	s.part.Thresholds, s.part.Validation.Thresholds = m.Borders, m.HeldBorders
-	rows, err := o.rows(ctx, e, s, o.trained(m))
+	rows, err := o.rows(ctx, e, s.at("encoding"), o.trained(m))
 	if err != nil {
 		return err
 	}
@@ -81,12 +84,20 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 	if err != nil {
 		return err
 	}
+	var inputs []byte
 	c.queue = &imageQueue{encoder: c, emit: func(r *Record) error {
 		if n := len(m.Input.Features); n > 0 && s.seen != nil && r.Err == nil {
-			s.seen.inputs.Add(stats.Fingerprint(bytes.Join(r.planes[:n], nil)))
+			inputs = inputs[:0]
+			for _, plane := range r.planes[:n] {
+				inputs = append(inputs, plane...)
+			}
+			s.seen.inputs.Add(stats.Fingerprint(inputs))
 		}
 		return f(r)
 	}}
+	if c.quantiles = newQuantileQueue(c, c.queue.emit); c.quantiles != nil {
+		c.queue.emit = c.quantiles.add
+	}
 	return c.emitAll(kept)
 }
 
@@ -97,10 +108,15 @@ func (c *rowEncoder) emitAll(kept []int) error {
 	for {
 		keep, err := c.next()
 		if err == io.EOF {
-			return c.queue.drain(0)
+			if err = c.drain(); err == nil && c.seen != nil {
+				c.describe(c.seen)
+			}
+			return err
 		}
-		if r.Err, err = ofRow(err); err != nil {
-			return cmp.Or(c.queue.drain(0), err)
+		if r.Err = nil; err != nil {
+			if r.Err, err = ofRow(err); err != nil {
+				return cmp.Or(c.drain(), err)
+			}
 		}
 		if r.Err == nil && !keep {
 			continue
@@ -115,13 +131,17 @@ func (c *rowEncoder) emitAll(kept []int) error {
 	}
 }
 
-// next reads the next row and encodes it. After the last it describes what was read.
-func (c *rowEncoder) next() (keep bool, err error) {
-	err = c.rows.Next()
-	if err == io.EOF && c.seen != nil {
-		c.describe(c.seen)
+// drain emits the records that are still queued.
+func (c *rowEncoder) drain() error {
+	if err := c.queue.drain(0); err != nil || c.quantiles == nil {
+		return err
 	}
-	if err != nil {
+	return c.quantiles.flush()
+}
+
+// next reads the next row and encodes it.
+func (c *rowEncoder) next() (keep bool, err error) {
+	if err = c.rows.Next(); err != nil {
 		return false, err
 	}
 	if keep, err = c.encodeRow(); keep && err == nil {
@@ -165,7 +185,7 @@ func (c *rowEncoder) encodeRow() (keep bool, err error) {
 func (c *rowEncoder) encodeInput(col *csvColumn) error {
 	if col.Type == colNumber {
 		if v, ok := c.rows.Plain(col.at); ok {
-			return c.putNumber(col, c.rows.Fields[col.at], v)
+			return c.putNumber(col, v)
 		}
 	}
 	field := c.rows.Field(col.at)
@@ -200,7 +220,7 @@ func (c *rowEncoder) encodeInput(col *csvColumn) error {
 	case col.Type == colCategory || col.Type == colID:
 		return c.encodeCategory(col, field, missing)
 	case !missing:
-		return c.encodeNumber(col, field)
+		return c.encodeNumber(col)
 	case c.opts.echo && c.opts.Missing == "drop": // no window has the row
 		clear(col.slot)
 	case col.Fill == nil:
@@ -280,36 +300,41 @@ func (c *rowEncoder) encodeDate(col *csvColumn, field string) error {
 }
 
 // encodeNumber encodes a number that is not missing.
-func (c *rowEncoder) encodeNumber(col *csvColumn, field string) error {
-	v, err := c.rows.Parse(col.at, field)
-	if err != nil {
-		return err
+func (c *rowEncoder) encodeNumber(col *csvColumn) (err error) {
+	v, ok := c.rows.Plain(col.at)
+	if !ok {
+		if v, err = c.rows.Parse(col.at, c.rows.Field(col.at)); err != nil {
+			return err
+		}
 	}
-	return c.putNumber(col, field, v)
+	return c.putNumber(col, v)
+}
+
+// encodeNow encodes a number without a queue, and reports whether it is valid.
+func (c *rowEncoder) encodeNow(col *csvColumn, v float64) bool {
+	col.Accumulator.AddNumber(v, c.rows.Number)
+	if n, ok := col.Encoder.(encoder.Number); ok && col.slot != nil { // the usual case, without the cost of Encode
+		return n.Put(col.slot, v)
+	}
+	return !c.encode(col, encoder.Value{Number: v}).Invalid
 }
 
 // putNumber encodes the number of a field.
-func (c *rowEncoder) putNumber(col *csvColumn, field string, v float64) error {
-	col.Accumulator.AddNumber(v, c.rows.Number)
-	var valid bool
-	if n, ok := col.Encoder.(encoder.Number); ok && col.slot != nil { // the usual case, without the cost of Encode
-		valid = n.Put(col.slot, v)
-	} else {
-		valid = !c.encode(col, encoder.Value{Number: v}).Invalid
-	}
-	if !valid {
+func (c *rowEncoder) putNumber(col *csvColumn, v float64) error {
+	if col.queued >= 0 {
+		c.quantiles.put(col, v)
+	} else if !c.encodeNow(col, v) {
 		return c.rows.Source.LineErrorf(c.rows.Line, "column %q: %v is too far from the training set's values (%v ± %v); correct it",
 			col.Name, v, col.Shift, col.Scale)
 	}
 	if !c.training && (!c.opts.echo || col.plane != 1) { // in a series the target is an input too
-		c.checkNumber(col, field, v)
+		c.checkNumber(col, v)
 	}
 	return nil
 }
 
 // encodeTarget encodes a target, and its mask if it has one.
 func (c *rowEncoder) encodeTarget(col *csvColumn) error {
-	field := c.rows.Field(col.at)
 	if c.masked {
 		weight, err := targetWeight(c.rows, col.at, col.Type, col.mask)
 		binary.LittleEndian.PutUint32(c.planes[col.plane+1], math.Float32bits(float32(weight)))
@@ -319,13 +344,14 @@ func (c *rowEncoder) encodeTarget(col *csvColumn) error {
 			return err
 		}
 	} else if isMissing(c.rows, col.at, col.Type) {
-		return c.opts.checkMissing(c.rows, col.Name, field)
+		return c.opts.checkMissing(c.rows, col.Name, c.rows.Field(col.at))
 	}
-	switch col.Type {
-	case colNumber:
+	if col.Type == colNumber {
 		c.compare(col, -1)
-		return c.encodeNumber(col, field)
-	case colList:
+		return c.encodeNumber(col)
+	}
+	field := c.rows.Field(col.at)
+	if col.Type == colList {
 		c.compare(col, -1)
 		return c.encodeList(col, field)
 	}
@@ -348,7 +374,7 @@ func (c *rowEncoder) encodeWeight() error {
 	if v, err := c.rows.Parse(c.weight.at, field); err == nil && v < 0 {
 		return c.rows.Source.LineErrorf(c.rows.Line, "weight %q: %s is negative; correct it", c.opts.Weight, wording.Clip(field))
 	}
-	return c.encodeNumber(c.weight, field)
+	return c.encodeNumber(c.weight)
 }
 
 // warnRow adds a warning about a column of the current row. Training records get none: the fit
@@ -364,9 +390,9 @@ func (c *rowEncoder) warnRow(col *csvColumn, format string, args ...any) {
 
 // checkNumber warns of a number that is far outside the training range, or whose notation was
 // assumed. Models that do not store the range have 0 for both of its ends.
-func (c *rowEncoder) checkNumber(col *csvColumn, field string, v float64) {
-	if written := &c.rows.Columns[col.at]; written.Assumed == field && c.rows.Source.Field == source.NewRecords {
-		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", field)
+func (c *rowEncoder) checkNumber(col *csvColumn, v float64) {
+	if assumed := c.rows.Columns[col.at].Assumed; assumed != "" && c.rows.Source.Field == source.NewRecords && assumed == c.rows.Field(col.at) {
+		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", assumed)
 	}
 	margin := float64(rangeMargin * (col.High - col.Low))
 	if (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {

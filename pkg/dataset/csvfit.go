@@ -11,6 +11,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -50,7 +51,7 @@ func (o *CSV) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*tab
 
 // learn reads a split and makes the fit. It adds all records to draws, if there are any.
 func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, draws *partition.Stratifier) error {
-	rows, err := o.rows(ctx, e, s, o.named())
+	rows, err := o.rows(ctx, e, s.at("fitting"), o.named())
 	if err != nil {
 		return err
 	}
@@ -65,6 +66,7 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 	}
 	rows.IncludeHeldOut = draws != nil || len(classes) > 0
 	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
+	batch := int64(parallel.BatchRows(len(learners)))
 	for kept := int64(0); ; {
 		err := rows.Next()
 		if err == io.EOF {
@@ -85,8 +87,8 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 		seeing := learners
 		if !rows.Kept {
 			seeing = classes
-		} else {
-			kept++
+		} else if kept++; kept%batch == 0 {
+			fitPending(learners)
 		}
 		for _, l := range seeing {
 			if err := l.see(rows); err != nil && !o.echo && rows.NoRecord() == "" {
@@ -115,8 +117,9 @@ func (o *CSV) named() []shard.Column {
 // checkNames compares the columns that the job names with those of the file.
 func (o *CSV) checkNames(rows *tabular.Rows, s split) error {
 	var errs Errors
+	index := rows.Index()
 	unknown := func(path, name string) {
-		if slices.Contains(rows.Names, name) {
+		if _, found := index[name]; found {
 			return
 		}
 		e := &Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s", s.files.Path, name, suggest.DidYouMean(name, rows.Names))}
@@ -158,10 +161,11 @@ func (o *CSV) conclude(rows *tabular.Rows, learners []*learner, m *shard.Manifes
 	}
 	names := o.targetNames()
 	targets := make([]shard.Column, len(names))
-	for _, l := range learners {
-		c, err := l.column(rows, &m.Fit)
-		if err != nil {
-			return err
+	columns, errs := fitColumns(learners, rows, &m.Fit)
+	for at, l := range learners {
+		c := columns[at]
+		if errs[at] != nil {
+			return errs[at]
 		}
 		m.Fit.Padded = m.Fit.Padded || l.kind == colText && len(o.Inputs) == 0
 		if l.name == o.Weight && c.High <= 0 {

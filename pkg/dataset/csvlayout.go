@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -126,12 +125,25 @@ func (o *CSV) inputColumns() (names []string) {
 
 // inputOfColumn returns the named input that has a column, or "".
 func (o *CSV) inputOfColumn(name string) string {
+	if o.inputOf != nil {
+		return o.inputOf[name]
+	}
 	for input, columns := range o.Inputs {
 		if slices.Contains(columns, name) {
 			return input
 		}
 	}
 	return ""
+}
+
+// indexInputs makes inputOfColumn take constant time, for as long as Inputs stay as they are.
+func (o *CSV) indexInputs() {
+	o.inputOf = map[string]string{}
+	for input, columns := range o.Inputs {
+		for _, name := range columns {
+			o.inputOf[name] = input
+		}
+	}
 }
 
 func (o *CSV) checkTargets(bad reporter) {
@@ -182,9 +194,15 @@ func isDense(kind string) bool {
 
 // isToken reports whether a column is one token beside the texts of the only input.
 func (o *CSV) isToken(name string) bool {
-	kind := o.kind(name)
-	return len(o.Inputs) == 0 && !o.isTarget(name) && name != o.Weight && (kind == colNumber || kind == colCategory || kind == colID) &&
-		slices.Contains(slices.Collect(maps.Values(o.Columns)), colText)
+	if kind := o.kind(name); len(o.Inputs) > 0 || o.isTarget(name) || name == o.Weight || kind != colNumber && kind != colCategory && kind != colID {
+		return false
+	}
+	for _, kind := range o.Columns {
+		if kind == colText {
+			return true
+		}
+	}
+	return false
 }
 
 // mixedTypes describes columns that cannot form one input. It returns "" if they can.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -20,6 +21,8 @@ type learner struct {
 	masked          bool // a named target
 	mask            int  // the field of its mask, or -1
 	values, missing int64
+	numbers         *encoder.NumberFitter // the Fitter of a column of numbers
+	pending         []float64             // its values until fitPending
 }
 
 // learners returns a learner for each column that is read: in the order of the named inputs, or
@@ -49,12 +52,16 @@ func (o *CSV) learners(rows *tabular.Rows) []*learner {
 		case l.kind == colDate:
 			l.Fitter = &encoder.DateFitter{Order: o.Dates}
 		default:
-			l.Fitter = o.numberFitter(name)
+			l.numbers = o.numberFitter(name)
+			l.Fitter = l.numbers
 		}
 		all = append(all, l)
 	}
-	order := o.inputColumns()
-	slices.SortStableFunc(all, func(a, b *learner) int { return slices.Index(order, a.name) - slices.Index(order, b.name) })
+	order := map[string]int{}
+	for i, name := range slices.Backward(o.inputColumns()) {
+		order[name] = i + 1
+	}
+	slices.SortStableFunc(all, func(a, b *learner) int { return order[a.name] - order[b.name] })
 	return all
 }
 
@@ -75,10 +82,10 @@ func (o *CSV) numberFitter(name string) *encoder.NumberFitter {
 
 // see takes the column's field of a row.
 func (l *learner) see(rows *tabular.Rows) (err error) {
-	if numbers, ok := l.Fitter.(*encoder.NumberFitter); ok && !l.masked {
+	if l.numbers != nil && !l.masked {
 		if v, ok := rows.Plain(l.at); ok {
-			l.values++
-			return numbers.Add(encoder.Value{Number: v})
+			l.values, l.pending = l.values+1, append(l.pending, v)
+			return nil
 		}
 	}
 	v := encoder.Value{Text: rows.Field(l.at)}
@@ -98,6 +105,10 @@ func (l *learner) see(rows *tabular.Rows) (err error) {
 	if l.values++; err != nil {
 		return err
 	}
+	if l.numbers != nil {
+		l.pending = append(l.pending, v.Number)
+		return nil
+	}
 	switch err := l.Add(v); {
 	case err == nil:
 		return nil
@@ -115,10 +126,25 @@ func (l *learner) see(rows *tabular.Rows) (err error) {
 	return rows.Source.LineErrorf(rows.Line, "column %q has more than %d categories; set max_categories, or columns.%s: ignore (or id)", l.name, maxCategories, l.name)
 }
 
-// column returns the fitted column. What columns share goes to fit.
-func (l *learner) column(rows *tabular.Rows, fit *shard.Fit) (c shard.Column, err error) {
+// fitColumns returns the fitted columns. What they share goes to fit.
+func fitColumns(learners []*learner, rows *tabular.Rows, fit *shard.Fit) ([]shard.Column, []error) {
+	fitPending(learners)
+	columns, errs := make([]shard.Column, len(learners)), make([]error, len(learners))
+	parallel.For(len(learners), func(i int) {
+		if l := learners[i]; l.numbers != nil {
+			l.numbers.Fit(&columns[i], nil)
+		}
+	})
+	for i, l := range learners {
+		columns[i], errs[i] = l.complete(columns[i], rows, fit)
+	}
+	return columns, errs
+}
+
+// complete completes the fit of a column, which so far has only that of its numbers.
+func (l *learner) complete(c shard.Column, rows *tabular.Rows, fit *shard.Fit) (_ shard.Column, err error) {
 	o := l.opts
-	c = shard.Column{Name: l.name, Type: l.kind, Token: o.isToken(l.name)}
+	c.Name, c.Type, c.Token = l.name, l.kind, o.isToken(l.name)
 	c.Indicator = o.MissingIndicator && l.missing > 0 && isDense(l.kind) && !c.Token
 	dates, _ := l.Fitter.(*encoder.DateFitter)
 	switch {
@@ -132,7 +158,10 @@ func (l *learner) column(rows *tabular.Rows, fit *shard.Fit) (c shard.Column, er
 		return c, rows.Source.Errorf("column %q: dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s",
 			l.name, textfile.DayFirst, textfile.MonthFirst)
 	}
-	switch l.Fit(&c, fit); {
+	if l.numbers == nil {
+		l.Fit(&c, fit)
+	}
+	switch {
 	case l.kind == colNumber:
 		c.Decimal, c.Unit = rows.Columns[l.at].Decimal(), rows.Columns[l.at].Unit
 	case l.kind == colImage:

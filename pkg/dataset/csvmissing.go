@@ -12,6 +12,9 @@ import (
 
 // isMissing reports whether field at of the row has no value. An empty list is a value.
 func isMissing(rows *tabular.Rows, at int, kind string) bool {
+	if kind == colNumber && rows.HasNumber(at) {
+		return false
+	}
 	field := rows.Field(at)
 	if kind == colDate && rows.Options.UsualMissing && tabular.MissingNumber(field) {
 		return true

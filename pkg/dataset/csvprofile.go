@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
@@ -35,42 +37,55 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 	}
 	train, _, _ := spec.splits()
 	o.sniff = true
-	t, err := o.withDefaults().profile(ctx, newEnv(root, spec.Scope), train)
-	return t, public(err)
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	var t *profile.Table
+	known, err := remember(ctx, spec, root, "profile", func() (_ *profile.Table, err error) {
+		var namesFiles bool
+		if t, namesFiles, err = o.withDefaults().profile(ctx, spec.env(root), train); namesFiles {
+			return nil, err // the result depends on whether they exist
+		}
+		return t, err
+	})
+	return cmp.Or(known, t), public(err)
 }
 
-func (o *CSV) profile(ctx context.Context, e *env, s split) (*profile.Table, error) {
+// profile also reports whether it looked for files that the table names.
+func (o *CSV) profile(ctx context.Context, e *env, s split) (_ *profile.Table, namesFiles bool, err error) {
 	s.part = partition.Part{Skip: s.part.Skip, Take: s.part.Take}
-	rows, err := o.rows(ctx, e, s, o.named())
+	rows, err := o.rows(ctx, e, s.at("profiling"), o.named())
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	defer rows.Close()
 	if err := o.checkNames(rows, s); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	numbers, images := &numberSniffer{rows: rows}, newImageReader(e, s)
-	p := profile.New(profile.Config{Names: rows.Names, Targets: o.targetNames(), Types: o.Columns, Dates: o.Dates, Parse: numbers.parse,
+	p := profile.New(profile.Config{Names: rows.Names, Targets: o.targetNames(), Types: o.Columns, Dates: o.Dates, Parse: numbers.parse, Packed: rows.TakeDecimal,
 		MissingWords:  o.MissingWords,
 		MissingNumber: func(field string) bool { return o.usualMissing && tabular.MissingNumber(field) },
-		Exists:        func(path string) bool { return images != nil && images.exists(path) }})
+		Exists: func(path string) bool {
+			namesFiles = true
+			return images != nil && images.exists(path)
+		}})
 	field := rows.Field
 	for err := rows.Next(); err != io.EOF; err = rows.Next() {
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		p.Add(field)
 	}
 	t := p.Table()
 	if t.Rows == 0 {
-		return nil, rows.Source.Errorf("has a header but no records")
+		return nil, false, rows.Source.Errorf("has a header but no records")
 	}
 	t.File, t.Encoding, t.Separator, t.Header = s.files.Path, rows.Encoding(), rows.Separator(), rows.Options.Header
 	for _, n := range rows.Notes {
 		t.Warnings = append(t.Warnings, profile.Warning{Message: (&Error{File: n.File, Line: n.Line, Msg: n.Message}).Error()})
 	}
 	numbers.warn(t)
-	return t, nil
+	return t, namesFiles, nil
 }
 
 // numberSniffer reads fields that may not be numbers.
@@ -125,7 +140,7 @@ func (n *numberSniffer) warn(t *profile.Table) {
 // diagnose replaces the error of a field of the training table by one that lists the problems of
 // all columns, with the options that solve them. It returns first if there is no other problem.
 func (o *CSV) diagnose(ctx context.Context, e *env, s split, first error) error {
-	t, err := o.profile(ctx, e, s)
+	t, _, err := o.profile(ctx, e, s)
 	if err != nil {
 		return first
 	}

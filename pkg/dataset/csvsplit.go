@@ -60,6 +60,7 @@ func (o *CSV) assign(ctx context.Context, e *env, s split) (split, error) {
 			})
 		}
 		return o.eachCounted(ctx, e, all, func(rows *tabular.Rows) error {
+			plan.Expect(rows.Expected())
 			plan.Add(rows.Number, "")
 			return nil
 		})
@@ -69,6 +70,7 @@ func (o *CSV) assign(ctx context.Context, e *env, s split) (split, error) {
 // addName returns a function that adds a row with the name in one of its fields.
 func addName(plan *partition.Plan) func(rows *tabular.Rows, at int) error {
 	return func(rows *tabular.Rows, at int) error {
+		plan.Expect(rows.Expected())
 		plan.Add(rows.Number, encoder.Canonical(rows.Field(at)))
 		return nil
 	}
@@ -116,7 +118,7 @@ func (o *CSV) eachKey(ctx context.Context, e *env, s split, field, column string
 
 // eachCounted calls f for the rows that count for a split: those that have a target and are not dropped.
 func (o *CSV) eachCounted(ctx context.Context, e *env, s split, f func(*tabular.Rows) error) error {
-	rows, err := o.rows(ctx, e, s, o.named())
+	rows, err := o.rows(ctx, e, s.at("splitting"), o.named())
 	if err != nil {
 		return err
 	}

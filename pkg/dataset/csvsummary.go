@@ -16,12 +16,10 @@ func (c *rowEncoder) compare(t *csvColumn, class int32) {
 	if c.seen == nil || t != &c.targets[0] {
 		return
 	}
-	target := c.rows.Field(t.at)
-	for i := range c.inputs {
-		col := &c.inputs[i]
-		col.Differs = col.Differs || c.rows.Field(col.at) != target
-		if col.Type != colCategory || class < 0 || col.ClassOf == nil {
-			continue
+	c.suspects = slices.DeleteFunc(c.suspects, func(col *csvColumn) bool {
+		col.Differs = col.Differs || c.rows.Field(col.at) != c.rows.Field(t.at)
+		if col.Type != colCategory || t.Type != colCategory || col.ClassOf == nil {
+			return col.Differs
 		}
 		switch {
 		case col.Current < 0:
@@ -30,7 +28,8 @@ func (c *rowEncoder) compare(t *csvColumn, class int32) {
 		case col.ClassOf[col.Current] != class:
 			col.ClassOf = nil // the column alone does not tell
 		}
-	}
+		return false
+	})
 }
 
 // describe says what was read of a split, after its last row.
@@ -55,8 +54,12 @@ func (c *rowEncoder) describe(p *Part) {
 			p.dropped = append(p.dropped, Count{col.Name, col.Dropped})
 		}
 	}
+	read := slices.Repeat([]int{-1}, len(r.Names))
+	for i := len(columns) - 1; i >= 0; i-- {
+		read[columns[i].at] = i
+	}
 	for at, name := range r.Names {
-		i := slices.IndexFunc(columns, func(col csvColumn) bool { return col.at == at })
+		i := read[at]
 		if i < 0 && c.opts.isMask(name) {
 			p.Columns = append(p.Columns, PartColumn{Name: name, Type: colNumber, Role: "mask"})
 			continue

@@ -61,7 +61,7 @@ func readTable(tb testing.TB, root, name string, o CSV) (lines []string, err err
 		if err != nil {
 			return lines, err
 		}
-		lines = append(lines, strings.Join(rows.Fields, "|"))
+		lines = append(lines, strings.Join(rows.Fields(), "|"))
 	}
 	for _, n := range rows.Notes {
 		lines = append(lines, fmt.Sprintf("%s:%d: %s", n.File, n.Line, n.Message))

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -36,7 +37,9 @@ func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfil
 	if err != nil {
 		return nil, err
 	}
-	e := newEnv(root, spec.Scope)
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	e := spec.env(root)
 	s := split{path: "data.train", files: spec.Train, part: partition.Part{Skip: spec.Train.Skip, Take: spec.Train.Take}, fitted: true}
 	order, err := o.order(ctx, e, s, o.table(false).named(), nil)
 	if err != nil {
@@ -71,7 +74,9 @@ func ProfileSeriesTargets(ctx context.Context, spec Spec, root string) (t *Serie
 	if err != nil || o.kind(o.classTarget()) != colNumber {
 		return &SeriesTargets{Season: 1}, err
 	}
-	e := newEnv(root, spec.Scope)
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	e := spec.env(root)
 	train, _, _ := spec.splits()
 	order, err := o.order(ctx, e, train, o.table(false).named(), nil)
 	if err != nil {
@@ -104,7 +109,9 @@ func FitSeries(ctx context.Context, spec Spec, root string) (*shard.Manifest, er
 	}
 	train, _, _ := spec.splits()
 	m := &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train}
-	_, err = o.fit(ctx, newEnv(root, spec.Scope), train, m)
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	_, err = o.fit(ctx, spec.env(root), train, m)
 	return m, public(err)
 }
 

@@ -23,6 +23,7 @@ type split struct {
 	// unlabelled records are to be predicted: of their columns only the inputs are
 	// read, and targets need not be there.
 	unlabelled bool
+	doing      string // names the current pass over a table in progress reports
 	// keep names columns whose fields come along with each record.
 	keep []string
 	// fitted says that the fit is of the same file.
@@ -117,7 +118,7 @@ func newEnv(root string, scope *pathscope.Scope) *env {
 // env returns the environment for reading the spec's files below root.
 func (s *Spec) env(root string) *env {
 	e := newEnv(root, s.Scope)
-	e.decoding, e.Spill = s.Decoding, s.Decoding.spill()
+	e.decoding, e.Spill, e.Parsed = s.Decoding, s.Decoding.spill(), s.Decoding.dir()
 	return e
 }
 

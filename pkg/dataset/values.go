@@ -141,7 +141,7 @@ func (c *rowEncoder) setFields(record any) error {
 	if !ok {
 		return fmt.Errorf("is a %T; expected a map[string]any with the columns %s", record, strings.Join(c.rows.Names, ", "))
 	}
-	c.rows.Fields = c.rows.Fields[:0]
+	c.fields = c.fields[:0]
 	for _, name := range c.rows.Names {
 		v, given := row[name]
 		if !given {
@@ -155,8 +155,9 @@ func (c *rowEncoder) setFields(record any) error {
 		if err != nil {
 			return fmt.Errorf("column %q %w", name, err)
 		}
-		c.rows.Fields = append(c.rows.Fields, field)
+		c.fields = append(c.fields, field)
 	}
+	c.rows.SetFields(c.fields)
 	return nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -24,6 +25,8 @@ func Complete(ctx context.Context, spec *job.Spec, root string) (*job.Spec, *pro
 	if spec.Auto == nil {
 		return spec, nil, nil
 	}
+	ctx, end := parsecache.With(ctx)
+	defer end()
 	a := &auto{draft: draft{Spec: spec}, root: root}
 	var err error
 	switch spec.Data.Options.(type) {

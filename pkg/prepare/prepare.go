@@ -35,6 +35,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -90,6 +91,8 @@ func Outline(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 }
 
 func build(ctx context.Context, spec *job.Spec, root string, start func(*Job) error) (*Job, error) {
+	ctx, end := parsecache.With(ctx)
+	defer end()
 	j, err := Resolve(ctx, spec, root)
 	if err != nil {
 		return nil, err
@@ -107,6 +110,8 @@ func build(ctx context.Context, spec *job.Spec, root string, start func(*Job) er
 // Resolve is New without loading the weights to start from. The Spec of the result has every
 // setting that a job with pretrained models leaves open.
 func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
+	ctx, end := parsecache.With(ctx)
+	defer end()
 	spec, table, err := Complete(ctx, spec, root)
 	if err == nil {
 		spec, err = Pin(ctx, spec, root, Downloads{})

@@ -49,11 +49,19 @@ func parseLong(field string) Plain {
 
 // Take is Read for a field that is already parsed. If it fails, Read must decide.
 func (n *Numbers) Take(p Plain) (float64, bool) {
-	if !p.ok || n.Comma && p.form&(sawPoint|sawPointDoubt) != 0 || !n.Fixed && p.form&sawPointDoubt != 0 || n.Unit != "" {
+	if !p.ok || !n.take(p.form) {
 		return 0, false
 	}
-	n.seen |= p.form
 	return p.value, true
+}
+
+// take notes the form of a plain number, unless the column gives it another meaning.
+func (n *Numbers) take(form forms) bool {
+	if n.Comma && form&(sawPoint|sawPointDoubt) != 0 || !n.Fixed && form&sawPointDoubt != 0 || n.Unit != "" {
+		return false
+	}
+	n.seen |= form
+	return true
 }
 
 // plain reads digits with or without a point among them, as strconv.ParseFloat does: of

@@ -29,13 +29,15 @@ type column struct {
 	target bool
 
 	missingWords *wordSet
-	batch        []entry
+	batch        []textfile.Decimal // packed numbers, and for other fields their places in texts
+	texts        []entry
 	parsed       int64 // numbers, also those of the batch
 
 	present, missing int64
 	empty            int64 // of the missing fields
 	markers          int64 // of the present fields, those that are missing among numbers
 	values           []value
+	words            []word
 	index            [2 * maxValues]uint16 // open addressing by fingerprint: 1 + the place in values, or 0
 	indexed          [filterWords]uint64   // a bit for each of them: most other values need no lookup
 	distinct         stats.Distinct
@@ -49,10 +51,30 @@ type column struct {
 
 // value is a distinct value of a column.
 type value struct {
-	Count
-	print  uint64
+	print uint64
+	count int64
+	text  textfile.Decimal // the value, or its place in column.words
+}
+
+// isPacked tells a packed number from a place in a slice.
+func isPacked(d textfile.Decimal) bool { return int64(d) < 0 }
+
+// word is a distinct value that is not packed.
+type word struct {
+	text   string
 	marker bool
 }
+
+// text returns a value.
+func (c *column) text(v value) string {
+	if isPacked(v.text) {
+		return v.text.String()
+	}
+	return c.words[v.text].text
+}
+
+// isMarker reports whether a value means that a number is missing.
+func (c *column) isMarker(v value) bool { return !isPacked(v.text) && c.words[v.text].marker }
 
 // strays counts the fields that do not fit a type, and keeps the first few different ones.
 type strays struct {
@@ -74,10 +96,29 @@ func (s *strays) few(valid int64) bool {
 
 // entry is a field of a batch.
 type entry struct {
-	field  string
+	field  string // "" if it is packed
+	packed textfile.Decimal
 	number float64
 	kind   entryKind
 }
+
+// entry returns field i of the batch.
+func (c *column) entry(i int) entry {
+	if d := c.batch[i]; isPacked(d) {
+		return entry{packed: d, number: d.Value(), kind: numberEntry}
+	}
+	return c.texts[c.batch[i]]
+}
+
+func (e *entry) text() string {
+	if e.packed != 0 {
+		return e.packed.String()
+	}
+	return e.field
+}
+
+// triesNumbers reports whether the column may still be one of numbers.
+func (c *column) triesNumbers() bool { return c.notNumbers.count <= c.parsed+patience }
 
 type entryKind uint8
 
@@ -85,33 +126,35 @@ const (
 	missingEntry entryKind = iota
 	markerEntry            // missing among numbers or dates
 	numberEntry
-	codeEntry // a number for which isCode holds; summarize tells
+	codeEntry // a number for which isCode holds
 	otherEntry
 )
 
-// classify adds a field to the batch. Config.Parse needs the current row, so this cannot wait for summarize.
-func (c *column) classify(field string) {
+// classify tells what a field is. Config.Parse needs the current row, so this cannot wait for summarize.
+func (c *column) classify(field string) entry {
 	e := entry{field: field, kind: otherEntry}
 	switch {
 	case c.missingWords.has(field):
 		e.kind = missingEntry
 	case (field == "" || field[0]-'0' > 9) && len(field) < 8 && c.config.MissingNumber(field):
 		e.kind = markerEntry
-	case c.notNumbers.count <= c.parsed+patience:
+	case c.triesNumbers():
 		if v, ok := c.config.Parse(c.at, field); ok {
-			e.kind, e.number = numberEntry, v
+			if e.kind, e.number = numberEntry, v; isCode(field) {
+				e.kind, c.code = codeEntry, true
+			}
 			c.parsed++
 		} else {
 			c.notNumbers.add(field)
 		}
 	}
-	c.batch = append(c.batch, e)
+	return e
 }
 
 // summarize adds the batch, which begins at a row, to the statistics. It writes only to its own column.
 func (c *column) summarize(row int64) {
 	for i := range c.batch {
-		e := &c.batch[i]
+		e := c.entry(i)
 		switch e.kind {
 		case missingEntry:
 			if c.missing++; e.field == "" {
@@ -120,16 +163,16 @@ func (c *column) summarize(row int64) {
 			continue
 		case markerEntry:
 			c.markers++
-		case numberEntry:
-			if c.numbers.AddNumber(e.number, row+int64(i)); isCode(e.field) {
-				c.code, e.kind = true, codeEntry
+		case numberEntry, codeEntry:
+			c.numbers.AddNumber(e.number, row+int64(i))
+		}
+		if e.kind != markerEntry && c.notDates.count <= c.dates.count+patience {
+			if field := e.text(); !c.dates.add(field) {
+				c.notDates.add(field)
 			}
 		}
-		if e.kind != markerEntry && c.notDates.count <= c.dates.count+patience && !c.dates.add(e.field) {
-			c.notDates.add(e.field)
-		}
 		c.present++
-		c.count(e.cell().print, e.field, e.kind == markerEntry)
+		c.count(&e)
 	}
 }
 
@@ -148,25 +191,33 @@ func isCode(field string) bool {
 }
 
 // count counts a value.
-func (c *column) count(print uint64, field string, marker bool) {
-	word, bit := &c.indexed[print/64%filterWords], uint64(1)<<(print%64)
-	if *word&bit == 0 && len(c.values) == maxValues {
+func (c *column) count(e *entry) {
+	print := e.cell().print
+	filter, bit := &c.indexed[print/64%filterWords], uint64(1)<<(print%64)
+	if *filter&bit == 0 && len(c.values) == maxValues {
 		c.distinct.Add(print)
 		return
 	}
 	slot := print >> 16 % uint64(len(c.index))
 	for ; c.index[slot] != 0; slot = (slot + 1) % uint64(len(c.index)) {
 		if v := &c.values[c.index[slot]-1]; v.print == print {
-			if v.Count.Count++; v.Count.Count == 2 { // further repeats do not change the sketch
+			if v.count++; v.count == 2 { // further repeats do not change the sketch
 				c.distinct.Add(print)
 			}
 			return
 		}
 	}
 	if c.distinct.Add(print); len(c.values) < maxValues {
-		c.index[slot], *word = uint16(len(c.values)+1), *word|bit
-		kept := strings.Clone(strings.ToValidUTF8(field[:min(len(field), maxValueBytes)], ""))
-		c.values = append(c.values, value{Count{kept, 1}, print, marker})
+		c.index[slot], *filter = uint16(len(c.values)+1), *filter|bit
+		v := value{print, 1, e.packed}
+		if e.packed == 0 {
+			kept := strings.Clone(strings.ToValidUTF8(e.field[:min(len(e.field), maxValueBytes)], ""))
+			v.text, c.words = textfile.Decimal(len(c.words)), append(c.words, word{kept, e.kind == markerEntry})
+		}
+		if len(c.values) == maxValues/16 {
+			c.values = slices.Grow(c.values, maxValues-len(c.values))
+		}
+		c.values = append(c.values, v)
 	}
 }
 
@@ -268,7 +319,7 @@ func (c *column) fraction(holds func(value string) bool) float64 {
 func (c *column) mean(f func(value string) int) float64 {
 	var sum, rows int64
 	for _, v := range c.values {
-		sum, rows = sum+int64(f(v.Value))*v.Count.Count, rows+v.Count.Count
+		sum, rows = sum+int64(f(c.text(v)))*v.count, rows+v.count
 	}
 	return float64(sum) / float64(max(rows, 1))
 }

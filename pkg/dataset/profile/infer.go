@@ -37,18 +37,16 @@ func (c *column) describe() Column {
 	if out.Type, out.Reason = c.infer(distinct); c.config.Types[c.name] != "" {
 		out.Type, out.Reason = c.config.Types[c.name], "set by the job"
 	}
-	var examples []Count
 	typed := out.Type == Number || out.Type == Date
-	for _, v := range c.values {
-		if v.marker && c.target && out.Type == Category && c.numbers.Present > 0 && c.notNumbers.count == 0 {
-			out.Markers = append(out.Markers, v.Value)
+	for _, w := range c.words {
+		if w.marker && c.target && out.Type == Category && c.numbers.Present > 0 && c.notNumbers.count == 0 {
+			out.Markers = append(out.Markers, w.text)
 		}
-		if typed && v.marker {
+		if typed && w.marker {
 			out.Distinct--
-		} else {
-			examples = append(examples, v.Count)
 		}
 	}
+	examples := c.frequent(!typed)
 	switch n := &c.numbers; out.Type {
 	case Number:
 		if c.invalid(&out, c.notNumbers, n.Present); n.Present > 0 {
@@ -69,6 +67,24 @@ func (c *column) describe() Column {
 		out.Task = taskOf(out)
 	}
 	return out
+}
+
+// frequent returns the most frequent of the kept values; of equally frequent ones, the first.
+func (c *column) frequent(markers bool) (examples []Count) {
+	var top []value
+	for _, v := range c.values {
+		at := len(top)
+		for at > 0 && top[at-1].count < v.count {
+			at--
+		}
+		if at < maxExamples && (markers || !c.isMarker(v)) {
+			top = slices.Insert(top[:min(len(top), maxExamples-1)], at, v)
+		}
+	}
+	for _, v := range top {
+		examples = append(examples, Count{c.text(v), v.count})
+	}
+	return examples
 }
 
 // invalid counts as missing all fields but the valid ones.
@@ -122,7 +138,7 @@ func (c *column) infer(distinct int64) (kind, reason string) {
 
 // hasWholeDays reports whether a value is like "30 days", which is a duration or the name of a category.
 func (c *column) hasWholeDays() bool {
-	return slices.ContainsFunc(c.values, func(v value) bool { return strings.HasSuffix(strings.TrimSuffix(v.Value, "s"), " day") })
+	return slices.ContainsFunc(c.words, func(w word) bool { return strings.HasSuffix(strings.TrimSuffix(w.text, "s"), " day") })
 }
 
 func (c *column) isUnique(distinct int64) bool {
@@ -131,8 +147,8 @@ func (c *column) isUnique(distinct int64) bool {
 
 func (c *column) isImage() bool {
 	inline := func(v string) bool { return strings.HasPrefix(v, "data:image/") }
-	return c.fraction(func(v string) bool { return imagefile.IsName(v) || inline(v) }) >= 0.9 &&
-		slices.ContainsFunc(c.values[:min(len(c.values), minRows)], func(v value) bool { return inline(v.Value) || c.config.Exists(v.Value) })
+	return len(c.words) > 0 && c.fraction(func(v string) bool { return imagefile.IsName(v) || inline(v) }) >= 0.9 &&
+		slices.ContainsFunc(c.values[:min(len(c.values), minRows)], func(v value) bool { return inline(c.text(v)) || c.config.Exists(c.text(v)) })
 }
 
 // isDate reports whether the values are dates. Numbers such as 202401 need the name of a date, too.
@@ -147,8 +163,8 @@ func (c *column) isDate() bool {
 // inferNumbers is infer for a column of numbers.
 func (c *column) inferNumbers(distinct int64) (kind, reason string) {
 	n := &c.numbers
-	for _, v := range c.values {
-		if v.marker {
+	for _, w := range c.words {
+		if w.marker {
 			distinct--
 		}
 	}
@@ -198,7 +214,7 @@ func (c *column) isList(distinct int64) bool {
 		length += words(tag.Value)
 	}
 	for _, v := range c.values {
-		for i, tag := range strings.Split(v.Value, separator) {
+		for i, tag := range strings.Split(c.text(v), separator) {
 			tag = strings.TrimSpace(tag)
 			first[tag], later[tag] = first[tag] || i == 0, later[tag] || i > 0
 		}
@@ -216,7 +232,7 @@ func (c *column) isList(distinct int64) bool {
 // separator returns the first list separator that a value has, or "".
 func (c *column) separator() string {
 	for _, s := range strings.Split(encoder.ListSeparators, "") {
-		if slices.ContainsFunc(c.values, func(v value) bool { return !encoder.Bracketed(v.Value) && strings.Contains(v.Value, s) }) {
+		if slices.ContainsFunc(c.words, func(w word) bool { return !encoder.Bracketed(w.text) && strings.Contains(w.text, s) }) {
 			return s
 		}
 	}
@@ -227,8 +243,8 @@ func (c *column) separator() string {
 func (c *column) tags() (tags []Count, uses int) {
 	counts, separator := map[string]int64{}, c.separator()
 	for _, v := range c.values {
-		for _, tag := range encoder.Tags(v.Value, separator) {
-			counts[tag] += v.Count.Count
+		for _, tag := range encoder.Tags(c.text(v), separator) {
+			counts[tag] += v.count
 			uses++
 		}
 	}

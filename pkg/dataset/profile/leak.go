@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 )
 
@@ -57,22 +58,20 @@ type pair struct{ x, y cell }
 // findLeaks marks the inputs that give column target of a table away, and warns of them.
 func (s *sample) findLeaks(t *Table, target int, targets []string) {
 	y := t.Columns[target]
+	isInput := func(x *Column) bool { return y.Task != "" && x.Type != Ignore && !slices.Contains(targets, x.Name) }
+	leaks := make([]string, len(t.Columns))
+	parallel.For(len(t.Columns), func(at int) {
+		if x := &t.Columns[at]; isInput(x) {
+			leaks[at] = leakOf(s.pairs(at, target), x.Type == Number, y.Type == Number)
+		}
+	})
 	var numeric []int
-	for at := range t.Columns {
+	for at, leak := range leaks {
 		x := &t.Columns[at]
-		if y.Task == "" || x.Type == Ignore || slices.Contains(targets, x.Name) {
-			continue
-		}
-		var pairs []pair
-		for _, r := range s.rows {
-			if r.cells[at].print != 0 && r.cells[target].print != 0 {
-				pairs = append(pairs, pair{r.cells[at], r.cells[target]})
-			}
-		}
-		if leak := leakOf(pairs, x.Type == Number, y.Type == Number); leak != "" {
+		if leak != "" {
 			x.Leak = fmt.Sprintf(leak, y.Name)
 			t.warn(x.Name, "%s; ignore the column unless it is known before the target", x.Leak)
-		} else if x.Type == Number && len(numeric) < maxPaired {
+		} else if isInput(x) && x.Type == Number && len(numeric) < maxPaired {
 			numeric = append(numeric, at)
 		}
 	}
@@ -81,21 +80,39 @@ func (s *sample) findLeaks(t *Table, target int, targets []string) {
 	}
 }
 
+// pairs returns the cells of two columns in the rows that have both.
+func (s *sample) pairs(x, y int) []pair {
+	pairs := make([]pair, 0, len(s.rows))
+	for _, r := range s.rows {
+		if r.cells[x].print != 0 && r.cells[y].print != 0 {
+			pairs = append(pairs, pair{r.cells[x], r.cells[y]})
+		}
+	}
+	return pairs
+}
+
 // leakOf returns a format that says how x gives y away, or "".
 func leakOf(pairs []pair, xNumeric, yNumeric bool) string {
-	ys, byX := map[uint64]int{}, map[uint64]uint64{}
-	equal, function, mode := 0, true, 0
+	n, byX := len(pairs), map[uint64]uint64{}
+	equal, function := 0, true
 	for _, p := range pairs {
-		ys[p.y.print]++
-		if mode = max(mode, ys[p.y.print]); p.x.print == p.y.print {
+		if p.x.print == p.y.print {
 			equal++
 		}
-		if y, seen := byX[p.x.print]; seen && y != p.y.print {
-			function = false
+		if function {
+			y, seen := byX[p.x.print]
+			function, byX[p.x.print] = !seen || y == p.y.print, p.y.print
 		}
-		byX[p.x.print] = p.y.print
 	}
-	n, others := len(pairs), len(pairs)-mode
+	if !function && 100*(n-equal) > n { // as for most columns
+		return ""
+	}
+	ys, mode := map[uint64]int{}, 0
+	for _, p := range pairs {
+		ys[p.y.print]++
+		mode = max(mode, ys[p.y.print])
+	}
+	others := n - mode
 	switch {
 	case others < minEvidence:
 	case 100*(n-equal) <= others:

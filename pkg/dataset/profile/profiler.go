@@ -3,12 +3,10 @@ package profile
 import (
 	"cmp"
 	"fmt"
-	"runtime"
 	"slices"
-	"sync"
-	"sync/atomic"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -28,15 +26,15 @@ type Config struct {
 	Dates string
 	// Parse reads a field of a column as a number.
 	Parse func(column int, field string) (v float64, ok bool)
+	// Packed, unless it is nil, returns a field of the row that is parsed already, or 0. Such a field is a
+	// number, and is not asked for as a text.
+	Packed func(column int) textfile.Decimal
 	// Exists reports whether a path names a file.
 	Exists func(path string) bool
 }
 
-// A batch ends after this many fields or bytes.
-const (
-	batchFields = 1 << 15
-	batchBytes  = 4 << 20
-)
+// batchBytes bounds the texts of a batch.
+const batchBytes = 4 << 20
 
 // Profiler collects the statistics of a table. It takes rows in batches, and summarizes the columns
 // of a batch in parallel. Each column sees its fields in order, so results do not depend on the cores.
@@ -44,16 +42,17 @@ type Profiler struct {
 	config                    Config
 	columns                   []column
 	rows                      int64 // before the batch
+	batchRows                 int
 	pendingRows, pendingBytes int
 	sample                    sample
 }
 
 // New returns a Profiler without rows.
 func New(c Config) *Profiler {
-	p, missing := &Profiler{config: c, columns: make([]column, len(c.Names))}, newWordSet(c.MissingWords)
+	p, missing := &Profiler{config: c, columns: make([]column, len(c.Names)), batchRows: parallel.BatchRows(len(c.Names))}, newWordSet(c.MissingWords)
 	for at, name := range c.Names {
 		p.columns[at] = column{config: &p.config, at: at, name: name, target: slices.Contains(c.Targets, name),
-			missingWords: missing, dates: dates{serials: c.Types[name] == Date}}
+			batch: make([]textfile.Decimal, 0, p.batchRows), missingWords: missing, dates: dates{serials: c.Types[name] == Date}}
 	}
 	return p
 }
@@ -61,34 +60,34 @@ func New(c Config) *Profiler {
 // Add adds a row; field returns the field of a column without space around it.
 func (p *Profiler) Add(field func(column int) string) {
 	for at := range p.columns {
+		c := &p.columns[at]
+		if p.config.Packed != nil && c.triesNumbers() {
+			if d := p.config.Packed(at); d != 0 {
+				c.batch, c.parsed = append(c.batch, d), c.parsed+1
+				continue
+			}
+		}
 		f := field(at)
-		p.columns[at].classify(f)
+		c.batch, c.texts = append(c.batch, textfile.Decimal(len(c.texts))), append(c.texts, c.classify(f))
 		p.pendingBytes += len(f)
 	}
-	if p.pendingRows++; p.pendingRows*len(p.columns) >= batchFields || p.pendingBytes >= batchBytes {
+	if p.pendingRows++; p.pendingRows >= p.batchRows || p.pendingBytes >= batchBytes {
 		p.flush()
 	}
 }
 
 // flush summarizes the batch.
 func (p *Profiler) flush() {
-	var next atomic.Int64
-	work := func() {
-		for at := next.Add(1) - 1; at < int64(len(p.columns)); at = next.Add(1) - 1 {
-			p.columns[at].summarize(p.rows)
-		}
-	}
-	var workers sync.WaitGroup
-	for range min(runtime.GOMAXPROCS(0), len(p.columns)) - 1 {
-		workers.Go(work)
-	}
-	work()
-	workers.Wait()
+	parallel.For(len(p.columns), func(at int) { p.columns[at].summarize(p.rows) })
 	for i := 0; i < p.pendingRows && len(p.config.Targets) > 0; i++ {
-		p.sample.add(p.rows+int64(i), len(p.columns), func(at int) cell { return p.columns[at].batch[i].cell() })
+		p.sample.add(p.rows+int64(i), len(p.columns), func(at int) cell {
+			e := p.columns[at].entry(i)
+			return e.cell()
+		})
 	}
 	for at := range p.columns {
-		p.columns[at].batch = p.columns[at].batch[:0]
+		c := &p.columns[at]
+		c.batch, c.texts = c.batch[:0], c.texts[:0]
 	}
 	p.rows, p.pendingRows, p.pendingBytes = p.rows+int64(p.pendingRows), 0, 0
 }

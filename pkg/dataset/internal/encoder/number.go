@@ -3,6 +3,7 @@ package encoder
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -73,7 +74,12 @@ func NewQuantile(quantiles []float64) Quantile {
 
 // Rank returns the rank of v, from 0 to 1. It is constant beyond the training range.
 func (q Quantile) Rank(v float64) float64 {
-	i := q.search(v)
+	below, _ := slices.BinarySearch(q.knots, v)
+	return q.rank(v, below)
+}
+
+// rank is Rank for a number with so many knots below it.
+func (q *Quantile) rank(v float64, i int) float64 {
 	if i == 0 || i == len(q.knots) || q.knots[i] == v {
 		return q.ranks[min(i, len(q.ranks)-1)]
 	}
@@ -81,25 +87,34 @@ func (q Quantile) Rank(v float64) float64 {
 	return q.ranks[i-1] + float64(t*(q.ranks[i]-q.ranks[i-1]))
 }
 
-// search returns the number of knots below v. It has no branch that depends on v, which a processor
-// could not predict.
-func (q Quantile) search(v float64) (below int) {
-	for n := len(q.knots); n > 0; n /= 2 {
-		var step int
-		if q.knots[below+n/2] < v {
-			step = 1
-		}
-		below += -step & (n - n/2)
-	}
-	return below
-}
+// feature turns a rank into a feature of mean 0 and variance 1.
+func feature(rank float64) float32 { return float32((rank - 0.5) * math.Sqrt(12)) }
 
-// Feature returns the encoding of v.
-func (q Quantile) Feature(v float64) float32 { return float32((q.Rank(v) - 0.5) * math.Sqrt(12)) }
+// QuantileBatch is the number of values that Quantile.EncodeBatch takes.
+const QuantileBatch = 64
+
+// EncodeBatch encodes numbers several times as fast as Encode: their binary searches advance
+// together, without a branch that depends on them. The feature of a NaN is arbitrary.
+func (q *Quantile) EncodeBatch(features *[QuantileBatch]float32, values *[QuantileBatch]float64) {
+	var below [QuantileBatch]int
+	for n := len(q.knots); n > 0; n /= 2 {
+		middle, upper := q.knots[n/2:], n-n/2
+		for i, v := range values {
+			var step int
+			if middle[below[i]] < v {
+				step = 1
+			}
+			below[i] += -step & upper
+		}
+	}
+	for i, v := range values {
+		features[i] = feature(q.rank(v, below[i]))
+	}
+}
 
 // Encode implements Encoder.
 func (q Quantile) Encode(dst []byte, v Value) ([]byte, Result) {
-	return appendFloat(dst, q.Feature(v.Number)), Result{}
+	return appendFloat(dst, feature(q.Rank(v.Number))), Result{}
 }
 
 // NumberFitter finds the range and the scaling of a numeric column.
@@ -116,19 +131,27 @@ type NumberFitter struct {
 
 // Add implements Fitter.
 func (f *NumberFitter) Add(value Value) error {
-	v := value.Number
-	if f.n == 0 {
-		f.low, f.high = v, v
-	}
-	f.n++
-	f.low, f.high = min(f.low, v), max(f.high, v)
-	d := v - f.mean
-	f.mean += d / float64(f.n)
-	f.m2 += float64(d * (v - f.mean))
-	if f.Normalize == "robust" || f.Normalize == "quantile" || f.Impute == "median" {
-		f.quantiles.Add(v)
-	}
+	f.AddAll([]float64{value.Number})
 	return nil
+}
+
+// AddAll takes several numbers, in order.
+func (f *NumberFitter) AddAll(values []float64) {
+	if f.n == 0 && len(values) > 0 {
+		f.low, f.high = values[0], values[0]
+	}
+	n, mean, m2, low, high := f.n, f.mean, f.m2, f.low, f.high
+	for _, v := range values {
+		n++
+		low, high = min(low, v), max(high, v)
+		d := v - mean
+		mean += d / float64(n)
+		m2 += float64(d * (v - mean))
+	}
+	f.n, f.mean, f.m2, f.low, f.high = n, mean, m2, low, high
+	if f.Normalize == "robust" || f.Normalize == "quantile" || f.Impute == "median" {
+		f.quantiles.Add(values...)
+	}
 }
 
 // Fit implements Fitter.

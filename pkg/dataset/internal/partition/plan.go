@@ -79,8 +79,8 @@ type Plan struct {
 // record is a record that counts. Its key numbers its class, bin, group or time.
 type record struct{ number, key uint32 }
 
-// Grow makes room for n more records.
-func (p *Plan) Grow(n int64) { p.records = slices.Grow(p.records, int(n)) }
+// Expect makes room for n records in all.
+func (p *Plan) Expect(n int64) { p.records = slices.Grow(p.records, max(int(n)-len(p.records), 0)) }
 
 // Add adds a record with its class or group, or "" if it has none. Numbers must ascend. Records that
 // are not added stay in training.

@@ -75,6 +75,9 @@ func (l *limitedReader) Read(p []byte) (int, error) {
 const headSize = 512
 
 func (s *File) rawHead() []byte {
+	if s.Prefix != nil {
+		return s.Prefix[:min(len(s.Prefix), headSize)]
+	}
 	head := make([]byte, headSize)
 	n, _ := s.OS.ReadAt(head, 0) // what cannot be read is reported later
 	return head[:n]

@@ -5,6 +5,7 @@ package source
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -26,18 +28,20 @@ import (
 type Dir struct {
 	Root   string // of relative paths
 	Scope  *pathscope.Scope
-	Copied string // the file that stands for all, a copy of some input; or ""
+	Copied string        // the file that stands for all, a copy of some input; or ""
+	Parsed datacache.Dir // keeps parsed tables for other processes and later jobs
 }
 
 // File is an open data file.
 type File struct {
 	OS          *os.File
-	Field, Name string         // the field and the file as the job names it
-	Size        int64          // bytes on disk
-	Compression string         // gzip, zstd or ""
-	unpacked    *os.File       // a temporary copy, or nil
-	Decoded     *textfile.Text // the text that was opened last
-	Record      *int64         // the number of the present row, if the file has no lines; or nil
+	Field, Name string                         // the field and the file as the job names it
+	Size        int64                          // bytes on disk
+	Compression string                         // gzip, zstd or ""
+	unpacked    *os.File                       // a temporary copy, or nil
+	Prefix      []byte                         // its first bytes, if they are in memory
+	Decoded     interface{ Encoding() string } // the text that was opened last
+	Record      *int64                         // the number of the present row, if the file has no lines; or nil
 }
 
 // Open opens the file that field of the job names.
@@ -88,7 +92,8 @@ func (s *File) Close() error {
 
 // Reader returns the unpacked bytes from the beginning. It stops when ctx ends.
 func (s *File) Reader(ctx context.Context) (*bufio.Reader, error) {
-	raw := WithContext(ctx, io.NewSectionReader(s.OS, 0, s.Size))
+	known := int64(len(s.Prefix))
+	raw := WithContext(ctx, io.MultiReader(bytes.NewReader(s.Prefix), io.NewSectionReader(s.OS, known, s.Size-known)))
 	if s.Compression == "" {
 		return bufio.NewReaderSize(raw, int(min(max(1<<16, s.Size+1), 1<<18))), nil // small files are read often
 	}

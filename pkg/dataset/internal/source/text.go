@@ -33,7 +33,9 @@ func (s *File) Text(ctx context.Context, encoding string, training bool) (*textf
 	if err != nil && !errors.As(err, &e) {
 		err = s.Unreadable(err)
 	}
-	s.Decoded = t
+	if err == nil {
+		s.Decoded = t
+	}
 	return t, err
 }
 

@@ -9,10 +9,11 @@ const maxDistinct = 2048
 // first bits are 0, and asks for one more bit whenever it is full. It is exact up to maxDistinct
 // values; beyond that the standard error is about 3 %. The zero value is empty.
 type Distinct struct {
-	slots    []uint64 // an open-addressing set of fingerprints, whose lowest bit is set; 0 is free
-	repeated []bool   // of each slot
-	size     int
-	bits     int
+	// slots is an open-addressing set of fingerprints; 0 is free. Their lowest bit says whether they
+	// were added again.
+	slots []uint64
+	size  int
+	bits  int
 }
 
 // Add adds the fingerprint of a value.
@@ -20,44 +21,52 @@ func (d *Distinct) Add(print uint64) {
 	if print>>(64-d.bits) != 0 {
 		return
 	}
-	if 2*d.size >= len(d.slots) {
-		d.rebuild(max(2*len(d.slots), 16))
+	if 2*d.size >= len(d.slots) && len(d.slots) < 2*maxDistinct {
+		d.rebuild(max(16*len(d.slots), 16))
 	}
-	for d.insert(print|1, false); d.size > maxDistinct; {
+	for d.insert(max(print, 2) &^ 1); d.size > maxDistinct; {
 		d.bits++
 		d.rebuild(len(d.slots))
 	}
 }
 
-func (d *Distinct) insert(print uint64, repeated bool) {
+func (d *Distinct) insert(print uint64) {
 	mask := uint64(len(d.slots) - 1)
 	i := print >> 1 & mask
-	for d.slots[i] != 0 && d.slots[i] != print {
+	for d.slots[i] != 0 && d.slots[i]>>1 != print>>1 {
 		i = (i + 1) & mask
 	}
 	if d.slots[i] == 0 {
-		d.slots[i], d.repeated[i] = print, repeated
+		d.slots[i] = print
 		d.size++
 	} else {
-		d.repeated[i] = true
+		d.slots[i] |= 1
 	}
 }
 
 // rebuild moves the fingerprints that are still sampled to a table of n slots, a power of two.
 func (d *Distinct) rebuild(n int) {
-	old := *d
-	d.slots, d.repeated, d.size = make([]uint64, n), make([]bool, n), 0
-	for i, print := range old.slots {
+	var buffer [maxDistinct + 1]uint64
+	sampled := buffer[:0]
+	for _, print := range d.slots {
 		if print != 0 && print>>(64-d.bits) == 0 {
-			d.insert(print, old.repeated[i])
+			sampled = append(sampled, print)
 		}
+	}
+	if clear(d.slots); n != len(d.slots) {
+		d.slots = make([]uint64, n)
+	}
+	d.size = 0
+	for _, print := range sampled {
+		d.insert(print)
 	}
 }
 
 // Count returns the number of distinct values among the total that were added.
 func (d *Distinct) Count(total int64) (n int64, exact bool) {
 	n = int64(d.size) << d.bits
-	if d.bits > 0 && !slices.Contains(d.repeated, true) && 10*n >= 9*total { // no value was seen twice
+	repeated := func(print uint64) bool { return print&1 != 0 }
+	if d.bits > 0 && !slices.ContainsFunc(d.slots, repeated) && 10*n >= 9*total { // no value was seen twice
 		n = total
 	}
 	return min(n, total), d.bits == 0

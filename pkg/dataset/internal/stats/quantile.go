@@ -17,23 +17,26 @@ type Quantiles struct {
 	odd    uint64 // bit i says which half of level i moves up next, so that errors cancel
 }
 
-// Add adds a number.
-func (q *Quantiles) Add(v float64) { q.add(0, v) }
+// Add adds numbers, in order.
+func (q *Quantiles) Add(values ...float64) { q.add(0, values) }
 
-func (q *Quantiles) add(level int, v float64) {
+func (q *Quantiles) add(level int, values []float64) {
 	if level == len(q.levels) {
 		q.levels = append(q.levels, nil)
 	}
-	values := append(q.levels[level], v)
-	if len(values) == levelSize {
-		sortLevel(values)
-		for i := int(q.odd >> level & 1); i < levelSize; i += 2 {
-			q.add(level+1, values[i])
+	for len(values) > 0 {
+		n := min(len(values), levelSize-len(q.levels[level]))
+		all := append(q.levels[level], values[:n]...)
+		if q.levels[level], values = all, values[n:]; len(all) < levelSize {
+			return
 		}
-		q.odd ^= 1 << level
-		values = values[:0]
+		sortLevel(all)
+		for i := range levelSize / 2 {
+			all[i] = all[2*i+int(q.odd>>level&1)]
+		}
+		q.add(level+1, all[:levelSize/2])
+		q.levels[level], q.odd = all[:0], q.odd^1<<level
 	}
-	q.levels[level] = values
 }
 
 // weighted is a value that stands for several.

@@ -61,20 +61,22 @@ func (r *Rows) findRemarks(rows fieldReader, wanted []shard.Column) {
 // remarks may be left out, and a remark may follow the last column.
 func (r *Rows) checkFields() error {
 	width := len(r.fileNames)
-	if len(r.Fields) == width {
+	if len(r.fields) == width {
 		return nil
 	}
-	for n := len(r.Fields); n > width && strings.TrimSpace(r.Fields[n-1]) == ""; n-- {
-		r.Fields = r.Fields[:n-1]
+	r.cells.unpack(r.fields)
+	r.cells = cells{} // the row may get other fields
+	for n := len(r.fields); n > width && strings.TrimSpace(r.fields[n-1]) == ""; n-- {
+		r.fields = r.fields[:n-1]
 	}
-	given := len(r.Fields)
+	given := len(r.fields)
 	switch {
 	case given == width:
 	case given > width && (r.typed || r.endsInRemark()):
-		r.note("extra", r.Line, "%q is ignored, as is all beyond the last column", wording.Clip(strings.TrimSpace(r.Fields[given-1])))
-		r.Fields = r.Fields[:width]
+		r.note("extra", r.Line, "%q is ignored, as is all beyond the last column", wording.Clip(strings.TrimSpace(r.fields[given-1])))
+		r.fields = r.fields[:width]
 	case given < width && (r.typed || !slices.ContainsFunc(r.fileNames[given:], func(name string) bool { return name != "" && !remarksName.MatchString(name) })):
-		r.Fields = append(r.Fields, make([]string, width-given)...)
+		r.fields = append(r.fields, make([]string, width-given)...)
 	default:
 		return r.Source.LineErrorf(r.Line, "has %s, but the table has %s; complete the line, or quote fields that contain %q",
 			wording.Plural(given, "field"), wording.Plural(width, "column"), r.Reader.Format().Separator)
@@ -86,7 +88,7 @@ func (r *Rows) checkFields() error {
 // the last column has a value like those of the first rows, and the next field does not.
 func (r *Rows) endsInRemark() bool {
 	width := len(r.fileNames)
-	last, extra := strings.TrimSpace(r.Fields[width-1]), strings.TrimSpace(r.Fields[width])
+	last, extra := strings.TrimSpace(r.fields[width-1]), strings.TrimSpace(r.fields[width])
 	if isNumber(extra) || MissingNumber(extra) || r.lastValues[extra] {
 		return false
 	}
@@ -95,11 +97,14 @@ func (r *Rows) endsInRemark() bool {
 
 // repeatsHeader reports whether the row has the names of the columns again.
 func (r *Rows) repeatsHeader() bool {
-	n := min(len(r.Fields), len(r.headerFields))
-	if n == 0 || n > 1 && r.Fields[n-1] != r.headerFields[n-1] || n == 1 && (len(r.headerFields) > 1 || !r.Columns[0].isNumber) {
+	n := min(len(r.fields), len(r.headerFields))
+	if at := r.headerWord; n == 0 || at < n && (r.cells.decimal(at) != 0 || !strings.Contains(r.fields[at], r.headerFields[at])) {
 		return false
 	}
-	return slices.Equal(r.Fields[1:n], r.headerFields[1:n]) && strings.Trim(r.Fields[0], "\ufeff\"") == r.headerFields[0] && filled(r.Fields[n:]) == 0
+	if r.cells.unpack(r.fields); n > 1 && r.fields[n-1] != r.headerFields[n-1] || n == 1 && (len(r.headerFields) > 1 || !r.Columns[0].isNumber) {
+		return false
+	}
+	return slices.Equal(r.fields[1:n], r.headerFields[1:n]) && strings.Trim(r.fields[0], "\ufeff\"") == r.headerFields[0] && filled(r.fields[n:]) == 0
 }
 
 // isTotal reports whether a row that begins with a field looks like the sum of the others.
@@ -118,7 +123,7 @@ func isTotal(field string) bool {
 
 // totalField returns the first field of the row with a value if that is a word such as Total, otherwise -1.
 func (r *Rows) totalField() int {
-	for at, f := range r.Fields {
+	for at, f := range r.fields {
 		if f = strings.TrimSpace(f); isTotal(f) {
 			return at
 		} else if f != "" {
@@ -139,15 +144,16 @@ func (r *Rows) isTotalRow() bool {
 		r.remember()
 		return false
 	}
-	word := strings.TrimSpace(r.Fields[at])
+	word := strings.TrimSpace(r.fields[at])
 	if slices.ContainsFunc(r.Options.Trained, func(c shard.Column) bool { return c.Name == r.fileNames[at] && slices.Contains(c.Categories, word) }) {
 		return false
 	}
-	r.Fields, r.numbers = slices.Clone(r.Fields), nil
+	r.cells.unpack(r.fields)
+	r.fields, r.cells = slices.Clone(r.fields), cells{}
 	for {
 		row := r.readFile()
 		empty := row.err == nil && blank(row.fields)
-		if len(r.ahead) < prefetchAfter || !empty {
+		if row.cells.unpack(row.fields); len(r.ahead) < parseAheadAfter || !empty {
 			r.ahead = append(r.ahead, readRow{fields: slices.Clone(row.fields), line: row.line, err: row.err})
 		}
 		if row.err == io.EOF && !r.maySum(at) {
@@ -171,15 +177,16 @@ const maxRemembered = 1 << 14
 func (r *Rows) remember() {
 	if width := len(r.fileNames); r.records >= int64(maxRemembered/width) {
 		r.earlier = nil
-	} else if len(r.Fields) >= width {
-		r.earlier = append(r.earlier, slices.Clone(r.Fields[:width]))
+	} else if len(r.fields) >= width {
+		r.cells.unpack(r.fields)
+		r.earlier = append(r.earlier, slices.Clone(r.fields[:width]))
 	}
 }
 
 // maySum reports whether the row, whose field label has the word, may be the total of those before:
 // a number is about the sum of its column, or it lacks a value where all others have one.
 func (r *Rows) maySum(label int) bool {
-	if r.earlier == nil || len(r.Fields) < len(r.fileNames) {
+	if r.earlier == nil || len(r.fields) < len(r.fileNames) {
 		return true
 	}
 	for at := range r.fileNames {
@@ -195,7 +202,7 @@ func (r *Rows) maySum(label int) bool {
 				sums, numbers = [2]float64{sums[0] + point, sums[1] + comma}, numbers+1
 			}
 		}
-		field := strings.TrimSpace(r.Fields[at])
+		field := strings.TrimSpace(r.fields[at])
 		point, comma := textfile.Meanings(field)
 		near := func(v, sum float64) bool { return sum != 0 && math.Abs(v-sum) <= math.Abs(sum)/100 }
 		switch {

@@ -5,6 +5,12 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
 // DefaultMissing are the words that mean missing in every column, unless the job says
@@ -33,10 +39,122 @@ func (r *Rows) Missing(at int, field string) bool {
 	return c.isNumber && r.Options.UsualMissing && field != "" && (field[0] < '0' || field[0] > '9') && MissingNumber(field)
 }
 
+// HasNumber reports whether column at of the row is certainly a number, without making its text.
+func (r *Rows) HasNumber(at int) bool { return r.Decimal(at) != 0 && r.Columns[at].isNumber }
+
 // CheckText refuses a field that is not text.
 func (r *Rows) CheckText(name, field string) error {
 	if utf8.ValidString(field) {
 		return nil
 	}
 	return r.Source.NotUTF8(r.Line, fmt.Sprintf("column %q: ", name), field)
+}
+
+// Class returns the class of the row, as a Stratifier knows it.
+func (r *Rows) Class() string { return encoder.Canonical(r.Field(r.target)) }
+
+// Field returns column at of the row, without space around it and the zeros that fill
+// fields of fixed width.
+func (r *Rows) Field(at int) string {
+	f := r.fields[at]
+	if f == packed {
+		if d := r.Decimal(at); d != 0 {
+			r.fields[at] = d.String()
+			return r.fields[at]
+		}
+	}
+	if f != "" && f[0]-'!' <= '~'-'!' && f[len(f)-1]-'!' <= '~'-'!' {
+		return f
+	}
+	return strings.TrimSpace(strings.TrimRight(f, "\x00"))
+}
+
+// Fields returns all columns of the row, as the file has them. They are valid until Next.
+func (r *Rows) Fields() []string {
+	for at := range r.fields {
+		if r.Decimal(at) != 0 {
+			r.Field(at)
+		}
+	}
+	return r.fields
+}
+
+// SetFields makes fields the row of a table that is InMemory.
+func (r *Rows) SetFields(fields []string) { r.fields = fields }
+
+// Decimal returns column at of the row if it was parsed as a short decimal number, and is not a word
+// for missing values. Otherwise it returns 0, and only Field tells what it is.
+func (r *Rows) Decimal(at int) textfile.Decimal { return r.cells.decimal(r.inFile(at)) }
+
+// inFile returns the place of a column in the rows of the current file, or -1.
+func (r *Rows) inFile(at int) int {
+	if r.order != nil {
+		at = r.order[at]
+	}
+	if at >= len(r.fileNames) {
+		return -1
+	}
+	return at
+}
+
+// Find returns where columns are in a row.
+func (r *Rows) Find(names []string) ([]int, error) {
+	at := make([]int, len(names))
+	for i, name := range names {
+		if at[i] = slices.Index(r.Names, name); at[i] < 0 {
+			return nil, r.Source.Errorf("has no column %q to keep%s; its columns are %s", name, suggest.DidYouMean(name, r.Names), strings.Join(r.Names, ", "))
+		}
+	}
+	return at, nil
+}
+
+// Take returns copies of some fields of the row, those that it has.
+func (r *Rows) Take(at []int) []string {
+	if len(at) == 0 {
+		return nil
+	}
+	out := make([]string, len(at))
+	for i, n := range at {
+		if n < len(r.fields) {
+			out[i] = strings.Clone(r.Field(n))
+		}
+	}
+	return out
+}
+
+// FindFor returns where the columns are that a field of the job names.
+func (r *Rows) FindFor(path string, names []string) ([]int, error) {
+	at := make([]int, len(names))
+	for i, name := range names {
+		if at[i] = slices.Index(r.Names, name); at[i] < 0 {
+			return nil, &source.Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s; its columns are %s",
+				r.Source.Name, name, suggest.DidYouMean(name, r.Names), strings.Join(r.Names, ", "))}
+		}
+	}
+	return at, nil
+}
+
+// Join returns some fields of the row with spaces between them.
+func (r *Rows) Join(at []int) string {
+	if len(at) == 1 {
+		return r.Field(at[0])
+	}
+	fields := make([]string, len(at))
+	for i, n := range at {
+		fields[i] = r.Field(n)
+	}
+	return strings.Join(fields, " ")
+}
+
+// MaskWeight returns the weight that field mask of the row gives a named target; 1 if mask is -1.
+func (r *Rows) MaskWeight(mask int) (float64, error) {
+	if mask < 0 {
+		return 1, nil
+	}
+	field := r.Field(mask)
+	v, err := r.Parse(mask, field)
+	if err != nil || v < 0 {
+		return 0, r.Source.LineErrorf(r.Line, "mask %q is %q; expected 0, 1 or another weight that is not negative", r.Names[mask], wording.Clip(field))
+	}
+	return v, nil
 }

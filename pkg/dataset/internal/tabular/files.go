@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -24,8 +25,10 @@ type files struct {
 	name    string // of the table
 	options *Options
 	wanted  []shard.Column
-	open    func(name string) (*source.File, error)
+	dir     source.Dir
+	field   string          // of the job
 	ctx     context.Context // of the pass
+	doing   string
 }
 
 // Open opens a table and reads its header. The wanted columns must be there; they say how
@@ -37,8 +40,12 @@ func Open(ctx context.Context, e source.Dir, s File, o *Options, wanted []shard.
 	}
 	r := &Rows{Part: s.Part, Number: -1, fitted: s.Training, skips: s.Skips}
 	r.numericMarkers = slices.ContainsFunc(o.MissingWords, func(word string) bool { return textfile.ParsePlain(word) != textfile.Plain{} })
-	r.files = files{list: list, name: s.Name, options: o, wanted: wanted, ctx: ctx,
-		open: func(name string) (*source.File, error) { return e.Open(s.Field, name) }}
+	for _, word := range o.MissingWords {
+		if d := textfile.ParseDecimal(word); d != 0 {
+			r.markers = append(r.markers, d)
+		}
+	}
+	r.files = files{list: list, name: s.Name, options: o, wanted: wanted, dir: e, field: s.Field, ctx: ctx, doing: s.Doing}
 	if s.Training {
 		r.noteMixedFiles()
 	}
@@ -84,9 +91,8 @@ func (r *Rows) noteMixedFiles() {
 
 // Close closes the file.
 func (r *Rows) Close() error {
-	if r.prefetch != nil {
-		r.prefetch.close()
-		r.prefetch = nil
+	if r.cursor != nil {
+		r.cursor.close()
 	}
 	if r.Source == nil {
 		return nil
@@ -119,15 +125,19 @@ func (r *Rows) nextFile() error {
 func (r *Rows) openNext() error {
 	f := &r.files
 	file := f.list[f.next]
-	src, err := f.open(file.Name)
+	src, err := f.dir.Open(f.field, file.Name)
 	if err != nil {
 		return err
 	}
 	err = r.Close()
 	names, columns := r.Names, r.Columns
 	r.Source, r.Options, r.Names, r.Columns, r.fileState = src, f.options, nil, nil, fileState{}
+	if r.cache = parsecache.Of(f.ctx, f.dir.Parsed, src.OS); r.cache != nil {
+		src.Prefix = r.cache.Head
+	}
 	if f.next++; err == nil {
-		err = r.begin(slices.DeleteFunc(slices.Clone(f.wanted), func(c shard.Column) bool { return findColumn(file.Keys, c.Name) >= 0 }))
+		keys := indexNames(file.Keys)
+		err = r.begin(slices.DeleteFunc(slices.Clone(f.wanted), func(c shard.Column) bool { return len(file.Keys) > 0 && keys.find(c.Name) >= 0 }))
 	}
 	if err != nil {
 		return err
@@ -161,12 +171,12 @@ func (r *Rows) addPartitions(file source.TableFile) {
 
 // required returns the columns that every file must have.
 func (r *Rows) required() (all []shard.Column) {
+	wanted := firstByName(r.files.wanted)
 	for at, name := range r.Names {
-		i := slices.IndexFunc(r.files.wanted, func(c shard.Column) bool { return c.Name == name })
 		switch ignored := r.Options.Ignored != nil && r.Options.Ignored(name); {
 		case name == "" || ignored && !r.Options.Series || r.Columns[at].Remarks:
-		case i >= 0:
-			all = append(all, r.files.wanted[i])
+		case wanted[name] != nil:
+			all = append(all, *wanted[name])
 		case r.fitted && r.Options.Trained == nil && !remarksName.MatchString(name):
 			all = append(all, shard.Column{Name: name, Decimal: textfile.NoDecimals})
 		}
@@ -178,9 +188,9 @@ func (r *Rows) required() (all []shard.Column) {
 func (r *Rows) match(names []string, before []Column) error {
 	own, columns := r.Names, r.Columns
 	r.Names, r.Columns, r.order = names, before, make([]int, len(names))
-	first := r.files.list[0].Name
+	first, index := r.files.list[0].Name, indexNames(own)
 	for at, name := range names {
-		if r.order[at] = findColumn(own, name); name == "" {
+		if r.order[at] = index.find(name); name == "" {
 			r.order[at] = -1
 		}
 		if r.order[at] >= 0 {
@@ -198,26 +208,26 @@ func (r *Rows) match(names []string, before []Column) error {
 	return nil
 }
 
-// arrange returns the fields of a row of the file in the order of the table's columns.
-func (r *Rows) arrange(fields []string) []string {
+// arrange returns the fields of a row of the file in the order of the table's columns, in buffer if that differs.
+func (r *Rows) arrange(buffer *[]string, fields []string) []string {
 	if r.order == nil && r.partitions == nil {
 		return fields
 	}
-	r.arranged = append(r.arranged[:0], fields[:min(len(fields), len(r.fileNames))]...)
-	for len(r.arranged) < len(r.fileNames) {
-		r.arranged = append(r.arranged, "")
+	all := append((*buffer)[:0], fields[:min(len(fields), len(r.fileNames))]...)
+	for len(all) < len(r.fileNames) {
+		all = append(all, "")
 	}
-	r.arranged = append(r.arranged, r.partitions...)
-	if r.order == nil {
-		return r.arranged
-	}
-	n := len(r.arranged)
+	all = append(all, r.partitions...)
+	n := len(all)
 	for _, from := range r.order {
-		if r.arranged = append(r.arranged, ""); from >= 0 {
-			r.arranged[len(r.arranged)-1] = r.arranged[from]
+		if all = append(all, ""); from >= 0 {
+			all[len(all)-1] = all[from]
 		}
 	}
-	return r.arranged[n:]
+	if *buffer = all; r.order == nil {
+		return all
+	}
+	return all[n:]
 }
 
 // Note is a warning about something in a file that was skipped or assumed.

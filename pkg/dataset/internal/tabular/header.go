@@ -10,8 +10,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"golang.org/x/text/unicode/norm"
-
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -43,10 +41,11 @@ func (r *Rows) begin(wanted []shard.Column) error {
 	head = bytes.Clone(head) // reading moves the buffer
 	early, again := headRows(head, f), headRows(head, f)
 	r.Reader = textfile.NewRows(r.text.Reader, f)
+	r.useCache("text", r.encodingSettings(), f)
 	for range r.Above {
 		_, _ = early.Next() // as the next line
 		_, _ = again.Next()
-		if _, err := r.Reader.Next(); err != nil {
+		if err := r.readFile().err; err != nil {
 			return r.Source.Unreadable(err)
 		}
 	}
@@ -54,8 +53,9 @@ func (r *Rows) begin(wanted []shard.Column) error {
 		return err
 	}
 	r.Columns = make([]Column, len(r.Names))
+	index := indexNames(r.Names)
 	for _, want := range wanted {
-		if at := findColumn(r.Names, want.Name); at >= 0 {
+		if at := index.find(want.Name); at >= 0 {
 			r.Names[at] = want.Name
 			r.Columns[at].expect(want, r.fitted)
 		}
@@ -64,7 +64,10 @@ func (r *Rows) begin(wanted []shard.Column) error {
 		r.Columns[at].isNumber = r.Options.Numeric(name)
 	}
 	r.findRemarks(again, wanted)
-	return r.survey(early, r.whole)
+	return r.survey(func() readRow {
+		fields, err := early.Next()
+		return readRow{fields: fields, err: err}
+	}, r.whole)
 }
 
 // openText returns the text of the current file from its beginning.
@@ -87,25 +90,6 @@ func (o *Options) namesOf(columns int, given []string) []string {
 	return names
 }
 
-// findColumn returns the place of a name among the names of a file, or -1. Only one may
-// differ from it by the case of letters, and by how accents are stored.
-func findColumn(names []string, want string) int {
-	found := -1
-	for i, name := range names {
-		name = strings.TrimSpace(name)
-		if name == want {
-			return i
-		}
-		if strings.EqualFold(norm.NFC.String(name), norm.NFC.String(want)) {
-			if found >= 0 {
-				return -1
-			}
-			found = i
-		}
-	}
-	return found
-}
-
 // header reads or makes up the names of the columns.
 func (r *Rows) header() error {
 	if err := r.read(); err == io.EOF {
@@ -113,8 +97,12 @@ func (r *Rows) header() error {
 	} else if err != nil {
 		return err
 	}
+	r.cells.unpack(r.fields)
 	numbers := 0
-	for _, f := range r.Fields {
+	for at, f := range r.fields {
+		if textfile.ParseDecimal(f) == 0 && (f != "" || numbers == at) {
+			r.headerWord = at
+		}
 		name := strings.TrimSpace(strings.Clone(f))
 		if !utf8.ValidString(name) || strings.ContainsRune(name, 0) {
 			return r.Source.LineErrorf(r.Line, "is not text in UTF-8; give a CSV file, or set encoding")
@@ -125,10 +113,10 @@ func (r *Rows) header() error {
 		r.Names = append(r.Names, name)
 	}
 	if !r.Options.Header {
-		r.ahead = append(r.ahead, readRow{fields: slices.Clone(r.Fields), line: r.Line})
+		r.ahead = append(r.ahead, readRow{fields: slices.Clone(r.fields), line: r.Line})
 		return r.nameColumns()
 	}
-	r.headerFields = slices.Clone(r.Fields)
+	r.headerFields = slices.Clone(r.fields)
 	if numbers == len(r.Names) {
 		return r.Source.LineErrorf(r.Line, "holds numbers where the column names should be; set header: false and names")
 	}

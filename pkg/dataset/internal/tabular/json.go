@@ -3,6 +3,7 @@ package tabular
 import (
 	"errors"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
@@ -22,22 +23,27 @@ func namedJSON(name string) bool {
 // beginJSON reads a JSON document as a table. Objects name the columns; lists are rows as a
 // text file has them.
 func (r *Rows) beginJSON(wanted []shard.Column) error {
-	rows, err := textfile.NewJSONRows(r.text.Reader, strings.TrimPrefix(r.Source.Field, "data."))
-	var known *source.Error
-	switch {
-	case errors.As(err, &known):
-		return err
-	case err != nil:
-		return r.Source.Errorf("%v", err)
-	}
+	list, null := strings.TrimPrefix(r.Source.Field, "data."), ""
 	if len(r.Options.MissingWords) > 0 {
-		rows.Null = r.Options.MissingWords[0]
+		null = r.Options.MissingWords[0]
 	}
-	r.Reader, r.whole = rows, true
-	if !rows.Lines() {
+	settings := []any{"json", r.encodingSettings(), list, null}
+	if r.cursor = r.openCached(settings); r.cursor != nil {
+		r.Reader, r.json = new(textfile.JSONRows), &r.cursor.facts
+	} else {
+		rows, err := textfile.NewJSONRows(r.text.Reader, list)
+		if errors.As(err, new(*source.Error)) {
+			return err
+		} else if err != nil {
+			return r.Source.Errorf("%v", err)
+		}
+		rows.Null, r.Reader, r.json = null, rows, &facts{Names: rows.Names(), Lines: rows.Lines()}
+		r.useCache(settings...)
+	}
+	if r.whole = true; !r.json.Lines {
 		r.Source.Record = &r.Number
 	}
-	if r.Names = rows.Names(); r.Names == nil {
+	if r.Names = slices.Clone(r.json.Names); r.Names == nil {
 		if err := r.header(); err != nil {
 			return err
 		}

@@ -65,20 +65,24 @@ func (c *Column) expect(trained shard.Column, same bool) {
 
 // survey looks at the numbers of rows, to tell what those mean that could have two
 // meanings. If that is not the whole table, only columns where it is certain are settled.
-func (r *Rows) survey(rows *textfile.Rows, whole bool) error {
+func (r *Rows) survey(next func() readRow, whole bool) error {
 	seen := make([]textfile.Numbers, len(r.Columns))
+	var arranged []string
 	for first := r.Options.Header; ; first = false {
-		fields, err := rows.Next()
-		var bad *textfile.RowError
-		if err == io.EOF || errors.As(err, &bad) { // next reports it
+		row := next()
+		if row.err == io.EOF || row.err != nil && errors.As(row.err, new(*textfile.RowError)) { // Next reports it
 			break
 		}
-		if err != nil {
-			return r.Source.Unreadable(err)
+		if row.err != nil {
+			return r.Source.Unreadable(row.err)
 		}
-		fields = r.arrange(fields)
+		fields := r.arrange(&arranged, row.fields)
 		for i := range min(len(fields), len(seen)) {
-			if r.Columns[i].isNumber && !first {
+			switch d := row.cells.decimal(r.inFile(i)); {
+			case first || !r.Columns[i].isNumber:
+			case d != 0:
+				seen[i].SeeDecimal(d)
+			default:
 				seen[i].See(strings.TrimSpace(fields[i]))
 			}
 		}
@@ -135,38 +139,44 @@ func (r *Rows) ambiguous(name, field string) *source.Error {
 
 // surveyAll looks at the numbers of the whole table.
 func (r *Rows) surveyAll() error {
-	text, err := r.openText()
-	if err != nil {
-		return err
+	rows := r.openCached(r.settings)
+	if rows == nil {
+		text, err := r.openText()
+		if err != nil {
+			return err
+		}
+		rows = r.parse(textfile.NewRows(text.Reader, r.Reader.Format()), r.settings, func() facts { return facts{Encoding: text.Encoding()} })
 	}
-	rows := textfile.NewRows(text.Reader, r.Reader.Format())
+	defer rows.close()
 	for range r.Above {
-		if _, err := rows.Next(); err != nil {
+		if err := rows.read().err; err != nil {
 			return r.Source.Unreadable(err)
 		}
 	}
-	r.whole, r.arranged = true, nil // the current row keeps its fields
-	return r.survey(rows, true)
+	r.whole = true
+	return r.survey(rows.read, true)
 }
 
 // Plain is the fast path of Missing and Parse: it returns field at of the row if that is a number as
 // programs write it. Otherwise those must decide.
 func (r *Rows) Plain(at int) (float64, bool) {
-	from := at
-	r.parsed++
-	if r.order != nil {
-		from = r.order[at]
+	from := r.inFile(at)
+	if d := r.cells.decimal(from); d != 0 {
+		return d.Value(), r.Columns[at].TakeDecimal(d)
 	}
-	var p textfile.Plain
-	switch {
-	case r.numericMarkers && slices.Contains(r.Options.MissingWords, r.Fields[at]):
-	case uint(from) < uint(len(r.numbers)) && from < len(r.fileNames):
-		p = r.numbers[from]
-	default:
-		p = textfile.ParsePlain(r.Fields[at])
+	if r.numericMarkers && slices.Contains(r.Options.MissingWords, r.fields[at]) {
+		return 0, false
 	}
-	v, ok := r.Columns[at].Take(p)
+	v, ok := r.Columns[at].Take(r.cells.plain(from, r.fields[at]))
 	return v, ok && math.Abs(v) <= math.MaxFloat32
+}
+
+// TakeDecimal is Plain for a field that is a Decimal. It returns 0 for others, and if Plain fails.
+func (r *Rows) TakeDecimal(at int) textfile.Decimal {
+	if d := r.Decimal(at); d != 0 && r.Columns[at].TakeDecimal(d) {
+		return d
+	}
+	return 0
 }
 
 // Parse reads a number of the row.

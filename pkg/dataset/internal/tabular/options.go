@@ -2,6 +2,11 @@
 // files, alone or as the parts of a folder. It detects the format, the dialect, the header and the
 // notation of numbers, recognizes missing values, and selects the rows of a split. It knows nothing
 // of how values are encoded.
+//
+// Within a parsecache session a file is parsed once, into blocks of typed cells. Later passes, and with a
+// cache directory later jobs, read those. Blocks hold all columns of all rows and depend only on the
+// dialect, so they serve any target, split and encoding. They take 8 bytes per field, and the text of
+// fields other than short decimal numbers.
 package tabular
 
 import (
@@ -47,6 +52,7 @@ func (o *Options) isTarget(name string) bool { return slices.Contains(o.Targets,
 // File names the rows of a file that belong to a split.
 type File struct {
 	Field, Name string // the field of the job, and the file as it names it
+	Doing       string // names the pass in progress reports, such as "fitting"
 	Part        partition.Part
 	Training    bool // it is the training file
 	Skips       bool // the job skips its first rows

@@ -2,14 +2,11 @@ package tabular
 
 import (
 	"errors"
-	"fmt"
 	"io"
-	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -27,7 +24,7 @@ type Rows struct {
 	groups  *groups  // of the split, or nil if it is not split by a column
 	Names   []string // of the columns; those without a name are not read
 	Columns []Column // in the order of names
-	Fields  []string // of the row; valid until next
+	fields  []string // of the row, where numbers may be packed; valid until Next
 	Line    int
 	// Empties counts the empty rows, which are on these lines; 0 without any.
 	Empties               int64
@@ -36,11 +33,12 @@ type Rows struct {
 	Headers        int64
 	FirstHeader    int
 	Notes          []Note
-	numericMarkers bool  // a word for missing values is a number
-	Number         int64 // of the row, from 0; -1 before the first
-	target         int   // the column of the target, or -1
-	IncludeHeldOut bool  // next returns the rows that are set aside, too
-	Kept           bool  // the row is of the split
+	numericMarkers bool               // a word for missing values is a number
+	markers        []textfile.Decimal // those of them that could be packed
+	Number         int64              // of the row, from 0; -1 before the first
+	target         int                // the column of the target, or -1
+	IncludeHeldOut bool               // next returns the rows that are set aside, too
+	Kept           bool               // the row is of the split
 }
 
 // fileState is the state of Rows that is reset for each file.
@@ -48,6 +46,7 @@ type fileState struct {
 	Reader rowReader
 	text   *textfile.Text // nil if the file is binary
 	sheet  *sheetRows     // nil if it is not a workbook
+	json   *facts         // nil if it is not JSON
 	typed  bool           // its values have types; an empty field is null
 	whole  bool           // the notation of all its numbers is known
 	texts  []int          // the columns of strings that noteMissingTexts watches
@@ -56,16 +55,18 @@ type fileState struct {
 	durations func() []int // the columns of the file that are converted to seconds; nil if it is a text
 
 	headerFields []string // as the file has them
+	headerWord   int      // one of them that is not a number
 	fileNames    []string // of its own columns
 	partitions   []string // the values of the columns that its folders add
 	order        []int    // for each column of the table, that of the file or -1; nil in the first file
 	arranged     []string
 
-	prefetch   *prefetcher      // nil at the beginning of the file
-	numbers    []textfile.Plain // of the row
+	cache      *parsecache.File // nil if its blocks are not kept
+	settings   []any            // name them in the cache
+	cursor     *cursor          // nil while rows come straight from Reader
+	cells      cells            // of the row
 	ahead      []readRow        // rows that were read in advance
 	records    int64
-	parsed     int64           // calls of Plain
 	gap        bool            // it had an empty row
 	hadTotal   bool            // a row began with a word such as Total
 	earlier    [][]string      // the records so far; nil if they are many
@@ -74,10 +75,10 @@ type fileState struct {
 
 // readRow is a result of rowReader.
 type readRow struct {
-	fields  []string
-	numbers []textfile.Plain // of the fields; nil if they are not parsed yet
-	line    int
-	err     error
+	fields []string
+	cells  cells // none if the fields are not parsed yet
+	line   int
+	err    error
 }
 
 // rowReader gives the rows of a table, whatever the file is.
@@ -93,6 +94,9 @@ type rowReader interface {
 
 // Encoding returns the character encoding of the current file, or "" if it is binary.
 func (r *Rows) Encoding() string {
+	if r.cursor != nil && r.cursor.cached != nil {
+		return r.cursor.facts.Encoding
+	}
 	if r.text == nil {
 		return ""
 	}
@@ -101,7 +105,7 @@ func (r *Rows) Encoding() string {
 
 // Separator returns what separates the fields of the current file, or "" if it is not CSV.
 func (r *Rows) Separator() string {
-	if _, json := r.Reader.(*textfile.JSONRows); json || r.typed {
+	if r.json != nil || r.typed {
 		return ""
 	}
 	return string(r.Reader.Format().Separator)
@@ -119,7 +123,7 @@ func (r *Rows) Next() error {
 			continue
 		} else if err != nil {
 			if row := RowError(err); row != nil {
-				r.Number, r.Line, r.Fields = r.Number+1, row.Line, nil
+				r.Number, r.Line, r.fields, r.cells = r.Number+1, row.Line, nil, cells{}
 			}
 			return err
 		}
@@ -132,7 +136,7 @@ func (r *Rows) Next() error {
 		}
 		r.noteMissingTexts()
 		err := r.checkFields()
-		if r.Fields = r.arrange(r.Fields); err != nil {
+		if r.fields = r.arrange(&r.arranged, r.fields); err != nil {
 			return err
 		}
 		if r.Kept = r.inSplit(); r.Kept || r.IncludeHeldOut && r.Part.Has(r.Number) {
@@ -142,9 +146,9 @@ func (r *Rows) Next() error {
 }
 
 func (r *Rows) endFile() error {
-	if r.sheet != nil && r.sheet.rows.Uncalculated > 0 {
+	if n := r.facts().Uncalculated; n > 0 {
 		r.note("formulas", 0, "%s may not have been calculated; open the workbook in a spreadsheet program and save it",
-			wording.Plural(r.sheet.rows.Uncalculated, "formula"))
+			wording.Plural(n, "formula"))
 	}
 	return r.nextFile()
 }
@@ -152,7 +156,7 @@ func (r *Rows) endFile() error {
 // passOver reports whether the row is not a record, and counts it.
 func (r *Rows) passOver() bool {
 	switch {
-	case len(r.fileNames) > 1 && blank(r.Fields): // an only column is missing instead
+	case len(r.fileNames) > 1 && blank(r.fields): // an only column is missing instead
 		if r.lastEmpty, r.gap = r.Line, true; r.Empties == 0 {
 			r.FirstEmpty = r.Line
 		}
@@ -193,16 +197,18 @@ func (r *Rows) read() error {
 	if row.err != nil {
 		return r.readError(row.err)
 	}
-	r.Fields, r.numbers, r.Line = row.fields, row.numbers, row.line
+	r.fields, r.cells, r.Line = row.fields, row.cells, row.line
+	r.cells.unpackMarkers(r.fields, r.markers)
 	return nil
 }
 
 func (r *Rows) readFile() (row readRow) {
-	if r.prefetch == nil && r.records >= prefetchAfter {
-		r.prefetch = newPrefetcher(r.Reader, 3*r.parsed > r.records*int64(len(r.Names))) // only if this pass reads many numbers
+	if r.cursor == nil && r.records >= parseAheadAfter {
+		r.cursor = r.parse(r.Reader, nil, nil)
+		r.cursor.done = r.records
 	}
-	if r.prefetch != nil {
-		return r.prefetch.read()
+	if r.cursor != nil {
+		return r.cursor.read()
 	}
 	row.fields, row.err = r.Reader.Next()
 	row.line = r.Reader.Line()
@@ -212,7 +218,7 @@ func (r *Rows) readFile() (row readRow) {
 func (r *Rows) readError(err error) error {
 	var bad *textfile.RowError
 	switch {
-	case err == io.EOF, r.typed:
+	case err == io.EOF, r.typed && err != errDamaged && err != r.files.ctx.Err():
 		return err
 	case errors.Is(err, textfile.ErrLongRow) && errors.As(err, &bad):
 		e := r.Source.LineErrorf(bad.Line, "%v; is a quote not closed, or the file no table?", bad.Err)
@@ -242,11 +248,11 @@ func (r *Rows) NoRecord() string {
 	if r.totalField() >= 0 {
 		return "sums up the others"
 	}
-	if r.Number != 0 || len(r.Fields) != len(r.Names) {
+	if r.Number != 0 || len(r.fields) != len(r.Names) {
 		return ""
 	}
 	words := 0
-	for at := range r.Fields {
+	for at := range r.fields {
 		if !r.Columns[at].isNumber || !r.Columns[at].some || MissingNumber(r.Field(at)) {
 			continue
 		}
@@ -255,48 +261,10 @@ func (r *Rows) NoRecord() string {
 		}
 		words++
 	}
-	if words == 0 || strings.ContainsAny(strings.Join(r.Fields, ""), "0123456789") {
+	if words == 0 || strings.ContainsAny(strings.Join(r.fields, ""), "0123456789") {
 		return ""
 	}
 	return "holds units"
-}
-
-// Class returns the class of the row, as a Stratifier knows it.
-func (r *Rows) Class() string { return encoder.Canonical(r.Field(r.target)) }
-
-// Field returns column at of the row, without space around it and the zeros that fill
-// fields of fixed width.
-func (r *Rows) Field(at int) string {
-	f := r.Fields[at]
-	if f != "" && f[0]-'!' <= '~'-'!' && f[len(f)-1]-'!' <= '~'-'!' {
-		return f
-	}
-	return strings.TrimSpace(strings.TrimRight(f, "\x00"))
-}
-
-// Find returns where columns are in a row.
-func (r *Rows) Find(names []string) ([]int, error) {
-	at := make([]int, len(names))
-	for i, name := range names {
-		if at[i] = slices.Index(r.Names, name); at[i] < 0 {
-			return nil, r.Source.Errorf("has no column %q to keep%s; its columns are %s", name, suggest.DidYouMean(name, r.Names), strings.Join(r.Names, ", "))
-		}
-	}
-	return at, nil
-}
-
-// Take returns copies of some fields of the row, those that it has.
-func (r *Rows) Take(at []int) []string {
-	if len(at) == 0 {
-		return nil
-	}
-	out := make([]string, len(at))
-	for i, n := range at {
-		if n < len(r.Fields) {
-			out[i] = strings.Clone(r.Field(n))
-		}
-	}
-	return out
 }
 
 // RowError returns err if it concerns only one row, so that the next can be read; otherwise nil.
@@ -306,41 +274,4 @@ func RowError(err error) *source.Error {
 		return row
 	}
 	return nil
-}
-
-// FindFor returns where the columns are that a field of the job names.
-func (r *Rows) FindFor(path string, names []string) ([]int, error) {
-	at := make([]int, len(names))
-	for i, name := range names {
-		if at[i] = slices.Index(r.Names, name); at[i] < 0 {
-			return nil, &source.Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s; its columns are %s",
-				r.Source.Name, name, suggest.DidYouMean(name, r.Names), strings.Join(r.Names, ", "))}
-		}
-	}
-	return at, nil
-}
-
-// Join returns some fields of the row with spaces between them.
-func (r *Rows) Join(at []int) string {
-	if len(at) == 1 {
-		return r.Field(at[0])
-	}
-	fields := make([]string, len(at))
-	for i, n := range at {
-		fields[i] = r.Field(n)
-	}
-	return strings.Join(fields, " ")
-}
-
-// MaskWeight returns the weight that field mask of the row gives a named target; 1 if mask is -1.
-func (r *Rows) MaskWeight(mask int) (float64, error) {
-	if mask < 0 {
-		return 1, nil
-	}
-	field := r.Field(mask)
-	v, err := r.Parse(mask, field)
-	if err != nil || v < 0 {
-		return 0, r.Source.LineErrorf(r.Line, "mask %q is %q; expected 0, 1 or another weight that is not negative", r.Names[mask], wording.Clip(field))
-	}
-	return v, nil
 }

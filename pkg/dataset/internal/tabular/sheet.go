@@ -137,7 +137,7 @@ func (r *Rows) beginWorkbook(file io.ReaderAt, size int64, wanted []shard.Column
 		return err
 	}
 	r.sheet, r.Reader = s, &typedRows{fieldReader: s, r: r, line: func() int { return s.line }}
-	r.durations = s.rows.Durations
+	r.durations = func() []int { return r.facts().Durations }
 	switch above := s.header(wanted); {
 	case !r.Options.Header && (r.fitted || r.skips || above < 0):
 	case above >= 0:

@@ -73,6 +73,11 @@ func (r *Rows) beginTyped(wanted []shard.Column) (bool, error) {
 		r.typed, r.whole = true, true
 		err = begin(file, size, wanted)
 	}
+	if err == nil && r.sheet != nil {
+		r.useCache("sheet", r.sheet.name, r.Above, r.sheet.grouped)
+	} else if err == nil {
+		r.useCache("typed")
+	}
 	if errors.Is(err, xlsx.ErrNotWorkbook) { // it is refused as a text
 		r.typed = false
 		return false, nil
@@ -111,7 +116,7 @@ func (r *Rows) beginParquet(file io.ReaderAt, size int64, wanted []shard.Column)
 // noteMissingTexts names, once for each column, a string that counts as missing although the format has nulls.
 func (r *Rows) noteMissingTexts() {
 	r.texts = slices.DeleteFunc(r.texts, func(at int) bool {
-		field := strings.TrimSpace(r.Fields[at])
+		field := strings.TrimSpace(r.fields[at])
 		found := field != "" && slices.Contains(r.Options.MissingWords, field)
 		if found {
 			r.note("missing "+r.fileNames[at], r.Line, `column %q: the text %q counts as missing, although it is not a null; if it is a value, set missing_words: [""]`, r.fileNames[at], field)
@@ -170,10 +175,6 @@ func (r *Rows) nameTyped(wanted []shard.Column) error {
 	return err
 }
 
-func hasAll(names []string, wanted []shard.Column) bool {
-	return !slices.ContainsFunc(wanted, func(c shard.Column) bool { return findColumn(names, c.Name) < 0 })
-}
-
 func (r *Rows) setHeader(header bool) {
 	o := *r.Options
 	o.Header = header
@@ -182,15 +183,15 @@ func (r *Rows) setHeader(header bool) {
 
 // makeTypedColumns is for formats whose numbers have one notation.
 func (r *Rows) makeTypedColumns(wanted []shard.Column) {
+	index, byName := indexNames(r.Names), firstByName(wanted)
 	for _, want := range wanted {
-		if at := findColumn(r.Names, want.Name); at >= 0 {
+		if at := index.find(want.Name); at >= 0 {
 			r.Names[at] = want.Name
 		}
 	}
 	for at, name := range r.Names {
 		c := r.typedColumn(name)
-		i := slices.IndexFunc(wanted, func(c shard.Column) bool { return c.Name == name })
-		if i >= 0 && !r.fitted && wanted[i].Unit == "%" { // a sheet stores 15 % as 0.15
+		if want := byName[name]; want != nil && !r.fitted && want.Unit == "%" { // a sheet stores 15 % as 0.15
 			c.Expect("%")
 		}
 		if t, ok := r.Reader.(*typedRows); ok && t.isFloat != nil && t.isFloat(at) {

@@ -1,0 +1,32 @@
+// Package parallel spreads independent pieces of work, such as the columns of a table, over all cores.
+package parallel
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+)
+
+// For calls f with each of 0 to n-1, concurrently, and returns after all calls have.
+func For(n int, f func(i int)) {
+	var next atomic.Int64
+	work := func() {
+		for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {
+			f(int(i))
+		}
+	}
+	var workers sync.WaitGroup
+	for range min(runtime.GOMAXPROCS(0), n) - 1 {
+		workers.Go(work)
+	}
+	work()
+	workers.Wait()
+}
+
+// BatchRows returns how many rows of a table to collect before its columns are processed with For:
+// enough that starting the goroutines, and loading the state of each column, cost little.
+func BatchRows(columns int) int {
+	const fields, minRows, maxFields = 1 << 16, 256, 1 << 20
+	columns = max(columns, 1)
+	return max(fields/columns, min(minRows, maxFields/columns), 1)
+}

@@ -1,0 +1,168 @@
+package tabular
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+)
+
+// A block is the parsed form of some rows of a file, in memory and in the cache:
+//
+//	8 bytes             the number of rows
+//	16 bytes per row    its line, and the number of cells up to its end
+//	8 bytes per field   its cell
+//	heap                the texts of the cells
+//
+// A cell is a textfile.Decimal, which needs no text, or else 2*offset+p. The heap has at that offset the
+// parsed number if p is 1, then the length of the text as a varint, then the text. Cell 0 is the
+// empty text. Cells are in row order, in which every pass reads them.
+type block struct {
+	data  []byte
+	rows  []byte // those not yet read
+	cells []byte
+	heap  string
+	from  int // the first cell of the next row
+}
+
+const (
+	cellSize = 8
+	rowSize  = 16
+)
+
+// packed stands in Rows.Fields for a number that is a textfile.Decimal, until somebody needs its text.
+// Like such a number it has a digit, and is neither blank nor a word such as Total.
+const packed = "0\x00"
+
+// errDamaged means that a block in the cache changed after it was verified.
+var errDamaged = errors.New("its parsed copy in the cache was damaged while it was read; try again")
+
+// textRow is a row of a block that is not parsed yet.
+type textRow struct {
+	end, line int // end counts the fields up to its end
+	err       error
+}
+
+// appendBlock parses the fields of rows, and appends their block to dst.
+func appendBlock(dst []byte, rows []textRow, fields []string) []byte {
+	le := binary.LittleEndian
+	dst = le.AppendUint64(dst, uint64(len(rows)))
+	for _, row := range rows {
+		dst = le.AppendUint64(le.AppendUint64(dst, uint64(row.line)), uint64(row.end))
+	}
+	cells := len(dst)
+	heap := cells + cellSize*len(fields)
+	dst = append(dst, make([]byte, cellSize*len(fields)+1)...) // and the empty text
+	for i, field := range fields {
+		cell := uint64(textfile.ParseDecimal(field))
+		if cell == 0 && field != "" {
+			cell = 2 * uint64(len(dst)-heap)
+			if p := textfile.ParsePlain(field); p != (textfile.Plain{}) {
+				dst, cell = p.Append(dst), cell+1
+			}
+			dst = append(binary.AppendUvarint(dst, uint64(len(field))), field...)
+		}
+		le.PutUint64(dst[cells+cellSize*i:], cell)
+	}
+	return dst
+}
+
+// open makes b read data from its first row.
+func (b *block) open(data []byte) error {
+	*b = block{data: data}
+	if len(data) < 8 {
+		return errDamaged
+	}
+	n, rest := binary.LittleEndian.Uint64(data), data[8:]
+	if n == 0 {
+		return nil
+	} else if n > uint64(len(rest)/rowSize) {
+		return errDamaged
+	}
+	rows, rest := rest[:n*rowSize], rest[n*rowSize:]
+	cells := binary.LittleEndian.Uint64(rows[len(rows)-8:])
+	if cells > uint64(len(rest)/cellSize) {
+		return errDamaged
+	}
+	b.rows, b.cells, b.heap = rows, rest[:cells*cellSize], string(rest[cells*cellSize:])
+	return nil
+}
+
+// next returns the next row; there must be one. Its fields reuse the memory of buffer.
+func (b *block) next(buffer []string) readRow {
+	line, end := binary.LittleEndian.Uint64(b.rows), binary.LittleEndian.Uint64(b.rows[8:])
+	if end < uint64(b.from) || end > uint64(len(b.cells)/cellSize) {
+		return readRow{err: errDamaged}
+	}
+	row := readRow{fields: buffer[:0], line: int(line), cells: cells{b.cells[b.from*cellSize : end*cellSize], b.heap}}
+	b.rows, b.from = b.rows[rowSize:], int(end)
+	for rest := row.cells.data; len(rest) >= cellSize; rest = rest[cellSize:] {
+		field, ok := packed, true
+		if cell := binary.LittleEndian.Uint64(rest); int64(cell) >= 0 {
+			if field, ok = b.text(cell); !ok {
+				return readRow{err: errDamaged}
+			}
+		}
+		row.fields = append(row.fields, field)
+	}
+	return row
+}
+
+// text returns the text of a cell that is not a Decimal.
+func (b *block) text(cell uint64) (text string, ok bool) {
+	var size uint64
+	for at, shift := cell/2+cell%2*textfile.PlainSize, 0; at < uint64(len(b.heap)); at, shift = at+1, shift+7 {
+		if size |= uint64(b.heap[at]&0x7f) << (shift & 63); b.heap[at] < 0x80 {
+			text = b.heap[at+1:]
+			return text[:min(size, uint64(len(text)))], size <= uint64(len(text))
+		}
+	}
+	return "", false
+}
+
+// cells are the parsed fields of a row, in the order of its file. The zero value has none.
+type cells struct {
+	data []byte
+	heap string
+}
+
+// decimal returns field i if it is a Decimal, otherwise 0.
+func (c *cells) decimal(i int) textfile.Decimal {
+	if uint(i) >= uint(len(c.data)/cellSize) {
+		return 0
+	}
+	cell := binary.LittleEndian.Uint64(c.data[i*cellSize:])
+	return textfile.Decimal(cell & uint64(int64(cell)>>63))
+}
+
+// plain parses field i, which has a text and is not a Decimal, unless that is done.
+func (c *cells) plain(i int, text string) textfile.Plain {
+	if uint(i) >= uint(len(c.data)/cellSize) {
+		return textfile.ParsePlain(text)
+	}
+	if cell := binary.LittleEndian.Uint64(c.data[i*cellSize:]); cell%2 == 1 {
+		return textfile.DecodePlain(c.heap[cell/2:])
+	}
+	return textfile.Plain{}
+}
+
+// unpack gives all fields of the row their text.
+func (c *cells) unpack(fields []string) {
+	for i := range fields {
+		if d := c.decimal(i); d != 0 {
+			fields[i] = d.String()
+		}
+	}
+}
+
+// unpackMarkers makes texts of the fields that are one of markers.
+func (c *cells) unpackMarkers(fields []string, markers []textfile.Decimal) {
+	for _, marker := range markers {
+		for i := range fields {
+			if c.decimal(i) == marker {
+				fields[i] = marker.String()
+				clear(c.data[i*cellSize:][:cellSize])
+			}
+		}
+	}
+}
