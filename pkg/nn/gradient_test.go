@@ -130,12 +130,9 @@ func networks() map[string]checkedNetwork {
 	for _, act := range []string{"log_softmax", "relu", "sigmoid", "tanh", "leaky_relu", "elu", "gelu", "silu", "softplus"} {
 		all[act] = network{regression(layers(l("dense", "units", 8), l(act), l("dense", "units", 3))), value(5)}
 	}
-	maps.Copy(all, optimizerNetworks())
-	maps.Copy(all, pooledNetworks())
-	maps.Copy(all, sumNetworks())
-	maps.Copy(all, transformerNetworks())
-	maps.Copy(all, mobileNetworks())
-	maps.Copy(all, operationNetworks())
+	for _, more := range []map[string]network{optimizerNetworks(), pooledNetworks(), sumNetworks(), transformerNetworks(), mobileNetworks(), operationNetworks()} {
+		maps.Copy(all, more)
+	}
 	return all
 }
 
