@@ -1,14 +1,31 @@
-// Package offload lets other machines do the costly part of preparing a dataset: decoding images and
-// tokenizing texts. A Task holds all that is needed for a run of records, and its result depends on
-// nothing else, so a dataset is the same whoever encodes which part.
+// Package offload does the costly part of preparing a dataset, decoding images and tokenizing texts,
+// on all cores and on other machines.
+//
+// # Terms
+//
+//	item    one image or text, with all settings that its result depends on
+//	batch   consecutive items that one thread encodes, in some tens of milliseconds
+//	task    a batch in the form in which it travels to another machine
+//
+// A Queue collects items into batches, gives each batch to the thread or the machine that is free first,
+// and returns the results in the order of the items. A result depends on its item alone, so a dataset is
+// the same whoever encodes which part. A task that fails elsewhere is run locally.
 package offload
 
 import (
+	"bytes"
 	"context"
-	"errors"
+	"encoding/gob"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Task is a run of records to encode. Both fields are opaque to those who carry it.
+// Task is a batch to encode. Both fields are opaque to those who carry it.
 type Task struct {
 	// Setup is the same for all tasks of a split. It may be a tokenizer of many megabytes.
 	Setup []byte
@@ -25,13 +42,80 @@ type Pool interface {
 
 type poolKey struct{}
 
-// With returns a context in which preparation uses a pool besides the cores of this machine.
+// With returns a context in which queues use a pool besides the cores of this machine.
 func With(ctx context.Context, p Pool) context.Context { return context.WithValue(ctx, poolKey{}, p) }
 
 // Runner runs tasks on this machine. The zero Runner is ready, and is safe for concurrent use.
-type Runner struct{}
-
-// Run returns the result of a task. It uses one core.
-func (r *Runner) Run(context.Context, Task) ([]byte, error) {
-	return nil, errors.New("offload: unknown kind of task")
+type Runner struct {
+	mu      sync.Mutex // guards the fields below
+	setup   []byte     // of the last task
+	encoder Encoder
 }
+
+// Run returns the result of a task. It uses one core, and the imagefile.Budget of ctx if it has one.
+func (r *Runner) Run(ctx context.Context, t Task) (result []byte, err error) {
+	defer panics.Catch(&err)
+	encoder, err := r.encoderOf(t.Setup)
+	if err != nil {
+		return nil, fmt.Errorf("the setup of the task: %w", err)
+	}
+	var items []Item
+	if err := unpack(t.Input, &items); err != nil {
+		return nil, fmt.Errorf("the input of the task: %w", err)
+	}
+	results, err := encoder.encodeAll(ctx, items)
+	if err != nil {
+		return nil, err
+	}
+	return pack(results)
+}
+
+// setup holds the files of each tokenizer, sorted by name.
+type setup [][]file
+
+type file struct{ Name, Content string }
+
+func setupOf(e Encoder) ([]byte, error) {
+	all := make(setup, len(e))
+	for i, t := range e {
+		files := t.Files()
+		for _, name := range slices.Sorted(maps.Keys(files)) {
+			all[i] = append(all[i], file{name, files[name]})
+		}
+	}
+	return pack(all)
+}
+
+func (r *Runner) encoderOf(packed []byte) (Encoder, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.setup != nil && bytes.Equal(packed, r.setup) {
+		return r.encoder, nil
+	}
+	var all setup
+	if err := unpack(packed, &all); err != nil {
+		return nil, err
+	}
+	var encoder Encoder
+	for _, files := range all {
+		byName := map[string]string{}
+		for _, f := range files {
+			byName[f.Name] = f.Content
+		}
+		t, err := tokenizer.FromFiles(byName)
+		if err != nil {
+			return nil, err
+		}
+		encoder = append(encoder, t)
+	}
+	r.setup, r.encoder = packed, encoder
+	return encoder, nil
+}
+
+func pack(v any) ([]byte, error) {
+	var b bytes.Buffer
+	err := gob.NewEncoder(&b).Encode(v)
+	return b.Bytes(), err
+}
+
+func unpack(b []byte, v any) error { return gob.NewDecoder(bytes.NewReader(b)).Decode(v) }

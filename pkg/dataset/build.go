@@ -67,12 +67,19 @@ type preparation struct {
 
 	// fitted and adapted are the fit before and after adapt, or nil until it was called.
 	fitted, adapted *shard.Manifest
-	stored          []string // the shards that are in the cache
+	stored          []string       // the shards that are in the cache
+	images          *decodedImages // nil without a cache, and for other formats
+}
+
+func (p *preparation) env() *env {
+	e := p.spec.env(p.root)
+	e.decoded = p.images
+	return e
 }
 
 // run reads the data.
 func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, err error) {
-	spec, root := p.spec, p.root
+	spec := p.spec
 	train, test, tested := spec.splits()
 	validation, validated := spec.validation()
 	if spec.Validation.heldOut() {
@@ -82,7 +89,7 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	train.seen = seen.Train
 	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train, Fit: shard.Fit{Splitter: spec.splitter()}}
 	all.Train.Fit.Tokenizers = slices.Clone(p.tokenizers)
-	t, err := spec.Options.fit(ctx, spec.env(root), train, all.Train)
+	t, err := spec.Options.fit(ctx, p.env(), train, all.Train)
 	if err != nil {
 		return all, nil, err
 	}
@@ -129,7 +136,7 @@ func (p *preparation) adaptTable(t *table, fitted *shard.Manifest) (*table, erro
 // complete completes the manifest of a split. Its table is made if there is none yet.
 func (p *preparation) complete(ctx context.Context, from split, t *table, m *shard.Manifest) (err error) {
 	if t == nil {
-		if t, err = p.spec.Options.load(ctx, p.spec.env(p.root), from, m); err != nil {
+		if t, err = p.spec.Options.load(ctx, p.env(), from, m); err != nil {
 			return err
 		}
 	}

@@ -4,13 +4,11 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -32,7 +30,7 @@ type rowEncoder struct {
 	required    []*csvColumn   // a row without a value in one of them is left out
 	suspects    []*csvColumn   // the inputs that may still give the target away
 	images      *imageReader   // nil if the rows are not from a file, and so cannot name others
-	queue       *imageQueue    // nil if images are decoded at once
+	queue       *rowQueue      // nil if images and texts are encoded at once
 	quantiles   *quantileQueue // nil if numbers are encoded at once
 	masked      bool           // the targets are named, and each is followed by its mask
 	planes      [][]byte       // of one record, encoded: inputs, targets, weight
@@ -85,7 +83,7 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 		return err
 	}
 	var inputs []byte
-	c.queue = &imageQueue{encoder: c, emit: func(r *Record) error {
+	c.queue = c.newQueue(e.decoding.threads(), func(r *Record) error {
 		if n := len(m.Input.Features); n > 0 && s.seen != nil && r.Err == nil {
 			inputs = inputs[:0]
 			for _, plane := range r.planes[:n] {
@@ -94,7 +92,7 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 			s.seen.inputs.Add(stats.Fingerprint(inputs))
 		}
 		return f(r)
-	}}
+	})
 	if c.quantiles = newQuantileQueue(c, c.queue.emit); c.quantiles != nil {
 		c.queue.emit = c.quantiles.add
 	}
@@ -103,7 +101,7 @@ func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 
 // emitAll passes the remaining rows through the queue; kept are the fields for Record.Kept.
 func (c *rowEncoder) emitAll(kept []int) error {
-	defer c.queue.wait()
+	defer c.queue.Close()
 	r, rows := &Record{planes: c.planes}, c.rows
 	for {
 		keep, err := c.next()
@@ -133,7 +131,7 @@ func (c *rowEncoder) emitAll(kept []int) error {
 
 // drain emits the records that are still queued.
 func (c *rowEncoder) drain() error {
-	if err := c.queue.drain(0); err != nil || c.quantiles == nil {
+	if err := c.queue.Flush(); err != nil || c.quantiles == nil {
 		return err
 	}
 	return c.quantiles.flush()
@@ -162,8 +160,10 @@ func (c *rowEncoder) encodeRow() (keep bool, err error) {
 			return false, err
 		}
 	}
-	for _, text := range c.pretrained {
-		c.encodePretrained(text)
+	for n := range c.pretrained {
+		if err := c.encodePretrained(n); err != nil {
+			return false, err
+		}
 	}
 	if c.opts.unlabelled {
 		return true, nil
@@ -376,33 +376,3 @@ func (c *rowEncoder) encodeWeight() error {
 	}
 	return c.encodeNumber(c.weight)
 }
-
-// warnRow adds a warning about a column of the current row. Training records get none: the fit
-// is made of them.
-func (c *rowEncoder) warnRow(col *csvColumn, format string, args ...any) {
-	if c.training {
-		return
-	}
-	w := Warning{Field: "data.columns." + col.Name, File: c.rows.Source.Name, Line: c.rows.Line}
-	w.Message = fmt.Sprintf("column %q: ", col.Name) + fmt.Sprintf(format, args...)
-	c.rowWarnings = append(c.rowWarnings, w)
-}
-
-// checkNumber warns of a number that is far outside the training range, or whose notation was
-// assumed. Models that do not store the range have 0 for both of its ends.
-func (c *rowEncoder) checkNumber(col *csvColumn, v float64) {
-	if assumed := c.rows.Columns[col.at].Assumed; assumed != "" && c.rows.Source.Field == source.NewRecords && assumed == c.rows.Field(col.at) {
-		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", assumed)
-	}
-	margin := float64(rangeMargin * (col.High - col.Low))
-	if (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {
-		c.warnRow(col, "%s is outside the training range, %s to %s; check its unit and number format", plainNumber(v), plainNumber(col.Low), plainNumber(col.High))
-	}
-}
-
-// plainNumber formats a number without an exponent, unless it is extreme.
-func plainNumber(v float64) string { return fmt.Sprintf("%.12g", v) }
-
-// rangeMargin is how far a number may lie outside the training range without a warning, as a
-// fraction of that range: new data exceed the extremes of any sample a little.
-const rangeMargin = 0.25

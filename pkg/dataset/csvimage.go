@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
@@ -137,42 +137,20 @@ func (c *rowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 		return nil
 	}
 	col.Present++
-	task := imageTask{col, field, col.slot, c.rows.Source.LineErrorf(c.rows.Line, "column %q: %q ", col.Name, wording.Clip(field))}
-	if c.queue != nil {
-		c.queue.tasks = append(c.queue.tasks, task)
-	} else if err := c.decodeImage(task); err != nil {
-		return err
-	}
-	return nil
-}
-
-// imageTask is an image to decode.
-type imageTask struct {
-	col    *csvColumn
-	field  string
-	pixels []byte
-	where  *source.Error // begins the error
-}
-
-// decodeImage fills the pixels of a task. It is safe for concurrent use.
-func (c *rowEncoder) decodeImage(t imageTask) *source.Error {
-	file, err := c.images.read(t.field)
+	where := c.rows.Source.LineErrorf(c.rows.Line, "column %q: %q ", col.Name, wording.Clip(field))
+	file, err := c.images.read(field)
 	if err != nil {
-		return t.where.Append("%v", err)
+		return where.Append("%v", err)
 	}
-	release, err := imagefile.Reserve(c.ctx, file)
-	if err != nil {
-		return t.where.Append("%v", err)
-	}
-	defer release()
-	decoded, err := imagefile.Decode(file, c.opts.image().rules())
-	if err != nil {
-		return t.where.Append("%v", err)
-	}
-	resize := c.opts.image().encoder()
-	resize.Channels, resize.Height, resize.Width = t.col.Shape[0], t.col.Shape[1], t.col.Shape[2]
-	resize.Encode(t.pixels, decoded)
-	return nil
+	image := &offload.Image{File: file, Rules: c.opts.image().rules(), Resize: c.opts.image().encoder()}
+	image.Resize.Channels, image.Resize.Height, image.Resize.Width = col.Shape[0], col.Shape[1], col.Shape[2]
+	return c.schedule(offload.Item{Image: image}, func(r offload.Result, _ *[]Warning) error {
+		if r.Broken != "" {
+			return where.Append("%s", r.Broken)
+		}
+		copy(col.slot, r.Pixels)
+		return nil
+	})
 }
 
 // imageFiles returns the paths of the existing files that the image columns of a table name.

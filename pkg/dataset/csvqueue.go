@@ -2,77 +2,85 @@ package dataset
 
 import (
 	"bytes"
-	"runtime"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/offload"
 )
 
-// maxQueued bounds the rows whose images are decoded at the same time.
-const maxQueued = 16
-
-// imageQueue decodes the images of several rows in parallel, and emits their records in order.
-type imageQueue struct {
+// rowQueue decodes the images and tokenizes the texts of many rows in parallel, and emits their
+// records in order.
+type rowQueue struct {
+	*offload.Queue
 	encoder *rowEncoder
 	emit    func(*Record) error
-	tasks   []imageTask // of the current row
-	rows    []*queuedRow
+	doing   string
+	emitted int64
+
+	// Of the current row:
+	items []offload.Item
+	puts  []putResult
 }
 
-type queuedRow struct {
-	record Record // has copies of the planes, without the pixels
-	tasks  []imageTask
-	done   chan struct{}
+// putResult writes a result to the encoder's planes, and may add to the warnings of its row.
+type putResult func(r offload.Result, warnings *[]Warning) error
+
+func (c *rowEncoder) newQueue(threads int, emit func(*Record) error) *rowQueue {
+	return &rowQueue{Queue: offload.NewQueue(c.ctx, threads, c.tokenizers()...), encoder: c, emit: emit, doing: "encoding the rows of " + c.rows.Source.Name}
 }
 
-// add queues the record of the current row. A row without images waits only for those before it.
-func (q *imageQueue) add(r *Record) error {
-	tasks := q.tasks
-	if q.tasks = nil; r.Err != nil {
-		tasks = nil
+func (c *rowEncoder) tokenizers() (all offload.Encoder) {
+	for _, t := range c.pretrained {
+		all = append(all, t.Loaded)
 	}
-	if len(tasks) == 0 && len(q.rows) == 0 {
+	return all
+}
+
+// schedule encodes an item of the current row: with the row in the queue, or at once if there is none.
+func (c *rowEncoder) schedule(item offload.Item, put putResult) error {
+	if q := c.queue; q != nil {
+		q.items, q.puts = append(q.items, item), append(q.puts, put)
+		return nil
+	}
+	r, err := c.tokenizers().Encode(c.ctx, item)
+	if err != nil {
+		return err
+	}
+	return put(r, &c.rowWarnings)
+}
+
+// add queues the record of the current row. A row without items waits only for those before it.
+func (q *rowQueue) add(r *Record) error {
+	items, puts := q.items, q.puts
+	if q.items, q.puts = nil, nil; r.Err != nil {
+		items, puts = nil, nil
+	}
+	if len(items) == 0 && q.Idle() {
 		return q.emit(r)
 	}
-	row := &queuedRow{record: *r, tasks: tasks, done: make(chan struct{})}
-	row.record.planes = nil
-	for _, plane := range r.planes {
-		row.record.planes = append(row.record.planes, bytes.Clone(plane))
+	row := *r
+	row.planes = make([][]byte, len(r.planes))
+	for i, plane := range r.planes {
+		row.planes[i] = bytes.Clone(plane)
 	}
-	go func() {
-		defer close(row.done)
-		for i := range tasks {
-			tasks[i].pixels = make([]byte, len(tasks[i].pixels))
-			if err := q.encoder.decodeImage(tasks[i]); err != nil {
-				row.record.Err, row.record.Warnings = (*Error)(err), nil
-				return
-			}
-		}
-	}()
-	q.rows = append(q.rows, row)
-	return q.drain(min(runtime.GOMAXPROCS(0), maxQueued))
+	return q.Add(func(results []offload.Result) error { return q.complete(&row, puts, results) }, items...)
 }
 
-// drain emits the oldest records until keep are left. They pass through the encoder's planes.
-func (q *imageQueue) drain(keep int) error {
-	for len(q.rows) > keep {
-		row, planes := q.rows[0], q.encoder.planes
-		<-row.done
-		q.rows = q.rows[1:]
-		for i, plane := range row.record.planes {
-			planes[i] = append(planes[i][:0], plane...)
-		}
-		for _, t := range row.tasks {
-			copy(t.col.slot, t.pixels)
-		}
-		row.record.planes = planes
-		if err := q.emit(&row.record); err != nil {
+// complete emits a record. It passes through the encoder's planes.
+func (q *rowQueue) complete(row *Record, puts []putResult, results []offload.Result) (err error) {
+	planes := q.encoder.planes
+	for i, plane := range row.planes {
+		planes[i] = append(planes[i][:0], plane...)
+	}
+	row.planes = planes
+	for i := 0; i < len(puts) && row.Err == nil; i++ {
+		if row.Err, err = ofRow(puts[i](results[i], &row.Warnings)); err != nil {
 			return err
 		}
 	}
-	return nil
-}
-
-// wait waits for the goroutines of records that will not be emitted.
-func (q *imageQueue) wait() {
-	for _, row := range q.rows {
-		<-row.done
+	if row.Err != nil {
+		row.Warnings = nil
 	}
+	q.emitted++
+	progress.Report(q.encoder.ctx, q.doing, q.emitted, 0)
+	return q.emit(row)
 }

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
@@ -193,3 +194,33 @@ func (w *warner) warnInput(col *csvColumn) {
 		w.warn(field, "has no value in %d of %d rows; set %s: ignore if it tells little", col.Missing, rows, field)
 	}
 }
+
+// warnRow adds a warning about a column of the current row. Training records get none: the fit
+// is made of them.
+func (c *rowEncoder) warnRow(col *csvColumn, format string, args ...any) {
+	if c.training {
+		return
+	}
+	w := Warning{Field: "data.columns." + col.Name, File: c.rows.Source.Name, Line: c.rows.Line}
+	w.Message = fmt.Sprintf("column %q: ", col.Name) + fmt.Sprintf(format, args...)
+	c.rowWarnings = append(c.rowWarnings, w)
+}
+
+// checkNumber warns of a number that is far outside the training range, or whose notation was
+// assumed. Models that do not store the range have 0 for both of its ends.
+func (c *rowEncoder) checkNumber(col *csvColumn, v float64) {
+	if assumed := c.rows.Columns[col.at].Assumed; assumed != "" && c.rows.Source.Field == source.NewRecords && assumed == c.rows.Field(col.at) {
+		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", assumed)
+	}
+	margin := float64(rangeMargin * (col.High - col.Low))
+	if (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {
+		c.warnRow(col, "%s is outside the training range, %s to %s; check its unit and number format", plainNumber(v), plainNumber(col.Low), plainNumber(col.High))
+	}
+}
+
+// plainNumber formats a number without an exponent, unless it is extreme.
+func plainNumber(v float64) string { return fmt.Sprintf("%.12g", v) }
+
+// rangeMargin is how far a number may lie outside the training range without a warning, as a
+// fraction of that range: new data exceed the extremes of any sample a little.
+const rangeMargin = 0.25

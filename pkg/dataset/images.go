@@ -208,8 +208,8 @@ func (o *Images) rules() imagefile.Rules {
 	return r
 }
 
-func (o *Images) encoder() encoder.Image {
-	return encoder.Image{Channels: o.channelCount(), Height: o.Height, Width: o.Width, Stretch: o.Stretch,
+func (o *Images) encoder() imagefile.Resize {
+	return imagefile.Resize{Channels: o.channelCount(), Height: o.Height, Width: o.Width, Stretch: o.Stretch,
 		Bicubic: o.Bicubic, CropPct: o.CropPct, CropDown: o.CropDown}
 }
 

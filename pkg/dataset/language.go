@@ -3,6 +3,7 @@ package dataset
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
@@ -158,35 +160,41 @@ func (o *Language) load(ctx context.Context, e *env, s split, m *shard.Manifest)
 	if err != nil {
 		return nil, err
 	}
-	w := newSequenceWriter(c, m)
+	w := newSequenceWriter(ctx, c, s, m)
+	w.queue = offload.NewQueue(ctx, e.decoding.threads(), c.Tokenizer)
+	defer w.queue.Close()
 	stored, err := e.Fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
-		if w.put = put; IsJSONLines(s.files.Path) {
-			return o.lines(ctx, e, s, w.example)
-		}
-		document := c.NewDocument(w.sequence)
-		err := (&Text{Encoding: o.Encoding}).scan(ctx, e, s, Tokens{Version: encoder.FirstSplitter}, func(run string, _ *source.File) error { return document.Write(run) })
-		if err != nil {
-			return err
-		}
-		return document.End("")
+		w.put = put
+		err := o.write(ctx, e, s, w)
+		return cmp.Or(w.queue.Flush(), err) // the queued records precede an error of reading
 	})
 	if err != nil {
 		return nil, err
 	}
 	t := &table{Table: stored}
-	if err := w.report(s, t); err != nil {
+	if err := w.report(t); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
+}
+
+// write passes the text or the lines of a split to w.
+func (o *Language) write(ctx context.Context, e *env, s split, w *sequenceWriter) error {
+	if IsJSONLines(s.files.Path) {
+		return o.lines(ctx, e, s, w.example)
+	}
+	document := w.encoder.NewDocument(w.queue, w.sequence)
+	err := (&Text{Encoding: o.Encoding}).scan(ctx, e, s, Tokens{Version: encoder.FirstSplitter}, func(run string, _ *source.File) error { return document.Write(run) })
+	if err != nil {
+		return err
+	}
+	return document.End("")
 }
 
 // IsJSONLines reports whether format language reads a file as JSON Lines, not as plain text.
 func IsJSONLines(name string) bool {
 	return slices.Contains([]string{".jsonl", ".ndjson", ".json"}, path.Ext(source.Uncompressed(name)))
 }
-
-// lineError is a problem with the present line of a file.
-type lineError struct{ error }
 
 // lines calls f with the examples of a split and their lines.
 func (o *Language) lines(ctx context.Context, e *env, s split, f func(x corpus.Example, line int) error) error {
@@ -229,10 +237,7 @@ func (o *Language) lines(ctx context.Context, e *env, s split, f func(x corpus.E
 		} else if err != nil {
 			break
 		}
-		var bad lineError
-		if err := f(x, line); errors.As(err, &bad) {
-			return src.LineErrorf(line, "%v", bad)
-		} else if err != nil {
+		if err := f(x, line); err != nil {
 			return err
 		}
 	}

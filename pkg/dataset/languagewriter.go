@@ -1,12 +1,15 @@
 package dataset
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/corpus"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -15,7 +18,11 @@ import (
 
 // sequenceWriter stores the records of format language, and counts what it cuts and skips.
 type sequenceWriter struct {
+	ctx       context.Context // gets the progress
+	split     split
+	doing     string
 	encoder   corpus.Encoder
+	queue     *offload.Queue
 	put       func(planes ...[]byte) error
 	size      int // bytes per token
 	ids, mask []byte
@@ -27,8 +34,9 @@ type sequenceWriter struct {
 	unreadKeys          []string
 }
 
-func newSequenceWriter(c corpus.Encoder, m *shard.Manifest) *sequenceWriter {
-	return &sequenceWriter{encoder: c, size: m.Planes[0].Type.Size(), counts: make([]int64, c.Tokenizer.VocabSize()),
+func newSequenceWriter(ctx context.Context, c corpus.Encoder, s split, m *shard.Manifest) *sequenceWriter {
+	return &sequenceWriter{ctx: ctx, split: s, doing: "tokenizing " + s.files.Path, encoder: c,
+		size: m.Planes[0].Type.Size(), counts: make([]int64, c.Tokenizer.VocabSize()),
 		tooLong: Skipped{Reason: "with an answer that does not fit data.length"}, empty: Skipped{Reason: "with an empty text"}}
 }
 
@@ -38,7 +46,7 @@ func (s *Skipped) addLine(line int) {
 	}
 }
 
-// example stores the records of a line.
+// example queues the records of a line.
 func (w *sequenceWriter) example(x corpus.Example, line int) error {
 	w.noteUnread(x.Unread, line)
 	switch {
@@ -47,19 +55,32 @@ func (w *sequenceWriter) example(x corpus.Example, line int) error {
 		w.empty.addLine(line)
 		return nil
 	default:
-		return w.encoder.NewDocument(w.sequence).End(x.Text)
+		return w.encoder.NewDocument(w.queue, w.sequence).End(x.Text)
 	}
-	c, cut, err := w.encoder.Conversation(x.Messages)
-	switch {
-	case errors.Is(err, corpus.ErrTooLong):
-		w.tooLong.addLine(line)
-		return nil
-	case err != nil:
-		return lineError{err}
-	case cut:
-		w.cut.addLine(line)
+	return w.conversation(x.Messages, line)
+}
+
+// conversation queues a conversation. Its template is the user's program, so no other machine runs it.
+func (w *sequenceWriter) conversation(messages []tokenizer.Message, line int) error {
+	var c tokenizer.Conversation
+	var cut bool
+	var err error
+	work := &offload.Local{Run: func() { c, cut, err = w.encoder.Conversation(messages) }}
+	for _, m := range messages {
+		work.TextBytes += len(m.Content)
 	}
-	return w.sequence(c)
+	return w.queue.Add(func([]offload.Result) error {
+		switch {
+		case errors.Is(err, corpus.ErrTooLong):
+			w.tooLong.addLine(line)
+			return nil
+		case err != nil:
+			return &Error{Path: w.split.path, File: w.split.files.Path, Line: line, Msg: err.Error()}
+		case cut:
+			w.cut.addLine(line)
+		}
+		return w.sequence(c)
+	}, offload.Item{Local: work})
 }
 
 // maxUnreadKeys bounds the keys that a warning names.
@@ -88,11 +109,13 @@ func (w *sequenceWriter) sequence(c tokenizer.Conversation) error {
 	}
 	n := len(c.IDs) - 1
 	w.text.Texts, w.text.Tokens, w.text.Longest = w.text.Texts+1, w.text.Tokens+int64(n), max(w.text.Longest, n)
+	progress.Report(w.ctx, w.doing, w.text.Texts, 0)
 	return w.put(w.ids[:n*w.size], w.ids[w.size:], w.mask[1:])
 }
 
 // report describes what was stored, and warns of what was cut, did not fit or was not read.
-func (w *sequenceWriter) report(s split, t *table) error {
+func (w *sequenceWriter) report(t *table) error {
+	s := w.split
 	warn := func(what Skipped, text string) {
 		if what.Count > 0 {
 			t.warnings = append(t.warnings, Warning{Field: "data.length", File: s.files.Path, Line: what.Line,

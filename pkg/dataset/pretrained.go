@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -201,39 +202,38 @@ func (c *rowEncoder) textToRead(t pretrainedText, col *csvColumn) string {
 	return text[:limit]
 }
 
-// encodePretrained tokenizes an input of the current row.
-func (c *rowEncoder) encodePretrained(t pretrainedText) {
-	first, pair := &t.columns[0], len(t.columns) == 2
-	var texts [2]string
-	for i := range t.columns {
-		texts[i] = c.textToRead(t, &t.columns[i])
-	}
-	encode := func(o tokenizer.Options) tokenizer.Encoding {
-		if pair {
-			return t.Loaded.EncodePair(t.Prompt+texts[0], texts[1], o)
-		}
-		return t.Loaded.Encode(t.Prompt+texts[0], o)
+// encodePretrained tokenizes input number n of those of the current row that have pretrained tokenizers.
+func (c *rowEncoder) encodePretrained(n int) error {
+	t := c.pretrained[n]
+	first := &t.columns[0]
+	text := &offload.Text{Tokenizer: n, First: t.Prompt + strings.Clone(c.textToRead(t, first)), MaxLength: t.Length, TruncateLeft: t.TruncateLeft}
+	if len(t.columns) == 2 {
+		text.Kind, text.Second = offload.TextPair, strings.Clone(c.textToRead(t, &t.columns[1]))
 	}
 	for _, col := range t.columns {
 		if c.seen != nil && isListOfTexts(c.rows.Field(col.at)) && !slices.Contains(c.listColumns, col.Name) {
 			c.listColumns = append(c.listColumns, col.Name)
 		}
 	}
-	e := encode(tokenizer.Options{})
-	length := len(e.IDs)
-	if length > t.Length {
-		e = encode(tokenizer.Options{MaxLength: t.Length, TruncateLeft: t.TruncateLeft})
-		c.read.Cut++
-		c.warnRow(first, "the text has %d tokens, and is truncated to %d", length, t.Length)
-	}
-	out := c.planes[first.plane][:0]
-	for i, id := range e.IDs {
-		if out = binary.LittleEndian.AppendUint32(out, uint32(id)); pair {
-			out = binary.LittleEndian.AppendUint32(out, uint32(e.TypeIDs[i]))
+	warning := Warning{Field: "data.columns." + first.Name, File: c.rows.Source.Name, Line: c.rows.Line}
+	return c.schedule(offload.Item{Text: text}, func(r offload.Result, warnings *[]Warning) error {
+		out := c.planes[first.plane][:0]
+		for i, id := range r.IDs {
+			if out = binary.LittleEndian.AppendUint32(out, uint32(id)); text.Kind == offload.TextPair {
+				out = binary.LittleEndian.AppendUint32(out, uint32(r.TypeIDs[i]))
+			}
 		}
-	}
-	c.planes[first.plane] = out
-	c.read.Texts, c.read.Tokens, c.read.Longest = c.read.Texts+1, c.read.Tokens+int64(length), max(c.read.Longest, length)
+		c.planes[first.plane] = out
+		c.read.Texts, c.read.Tokens, c.read.Longest = c.read.Texts+1, c.read.Tokens+int64(r.Length), max(c.read.Longest, r.Length)
+		if r.Length <= t.Length {
+			return nil
+		}
+		if c.read.Cut++; !c.training {
+			warning.Message = fmt.Sprintf("column %q: the text has %d tokens, and is truncated to %d", first.Name, r.Length, t.Length)
+			*warnings = append(*warnings, warning)
+		}
+		return nil
+	})
 }
 
 // isListOfTexts reports whether a field is a list of strings, as JSON or Python write it.

@@ -109,6 +109,8 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 		case found != nil:
 			return found.Manifests, found.Summary, nil
 		}
+		p.images = p.spec.decodedImages(ctx, c)
+		defer p.images.close()
 	}
 	result, err := withSpill(&p.spec, func() (r prepared, err error) {
 		r.Manifests, r.Summary, err = p.run(ctx)
@@ -116,6 +118,7 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 	})
 	if err == nil && c != nil && p.fitted != nil && c.unchanged(ctx) && dir.Put(key, p.fitted) == nil {
 		_ = dir.Put(p.adaptedKey(key), result) // a failure only causes a cache miss
+		p.images.publish()
 	}
 	return result.Manifests, result.Summary, err
 }
@@ -178,5 +181,6 @@ func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 func (p *preparation) store(ctx context.Context, t *table, m *shard.Manifest) {
 	if t.Save(ctx, p.spec.Decoding.dir(), m, p.stored) == nil {
 		p.stored = slices.Concat(p.stored, store.Names(m))
+		p.images.stored(m)
 	}
 }

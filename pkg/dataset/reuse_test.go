@@ -2,237 +2,224 @@ package dataset
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"image/color"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/offload"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// countDecoded returns a context that counts the images that are decoded.
-func countDecoded(t *testing.T) (context.Context, *int) {
-	n := new(int)
-	return progress.With(t.Context(), func(doing string, _, _ int64) {
-		if strings.HasPrefix(doing, "decoding") {
-			*n++
-		}
-	}), n
+// sample is a dataset with its files.
+type sample struct {
+	spec Spec
+	root string
 }
 
-// inspectCached checks that a cache changes neither manifests nor summary, and returns the number
-// of images that were decoded with it.
-func inspectCached(t *testing.T, section map[string]any, root, cache string) int {
-	t.Helper()
-	spec := decodeSpec(t, section)
-	want, wantSeen, err := Inspect(t.Context(), spec, root)
+// samples returns a dataset of each format, with about n records and a test set.
+func samples(t *testing.T, n int) map[string]sample {
+	var rows, lines, text strings.Builder
+	rows.WriteString("x,first,second,photo,y\n")
+	files := map[string][]byte{"images": idx(ramp(n*28), n, 4, 7), "labels": idx(labels(n, 4), n)}
+	for i := range 40 {
+		files[fmt.Sprintf("all/%d/%02d.png", i/20, i)] = pngOf(t, 2, 2, plain(color.NRGBA{uint8(i), 0, 0, 255}))
+	}
+	for i := range n {
+		word := strings.Repeat(string(rune('a'+i%23)), 1+i%7)
+		fmt.Fprintf(&rows, "%d,%s,b %[2]s,all/0/%02d.png,%d\n", i%101, word, i%20, i%13)
+		fmt.Fprintf(&lines, `{"text": "%s c"}`+"\n", word)
+		if i%3000 == 0 {
+			lines.WriteString(twoTurns + "\n")
+		}
+		text.WriteString(word + " ")
+	}
+	files["t.csv"], files["t.jsonl"], files["t.txt"] = []byte(rows.String()), []byte(lines.String()), []byte(text.String())
+	root := folder(t, files)
+	model, err := filepath.Abs("testdata/letters")
 	if err != nil {
 		t.Fatal(err)
 	}
-	spec.Decoding = Decoding{Cache: cache, Threads: 3}
-	ctx, decoded := countDecoded(t)
-	got, seen, err := Inspect(ctx, spec, root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff(want, got) + cmp.Diff(wantSeen, seen, cmpopts.IgnoreUnexported(Part{})); diff != "" {
-		t.Errorf("(-without cache +with cache):\n%s", diff)
-	}
-	return *decoded
-}
-
-func TestImagesAreDecodedOnce(t *testing.T) {
-	for _, path := range []string{".", "all.tar"} {
-		section, cache := numberedSection(path, 0.5), t.TempDir()
-		section["test"] = map[string]any{"fraction": 0.25}
-		if n := inspectCached(t, section, numberedImages(t), cache); n != 40 {
-			t.Errorf("%s: the first job decodes %d images, want 40", path, n)
-		}
-		root := numberedImages(t) // a copy of the files
-		if n := inspectCached(t, section, root, cache); n != 0 {
-			t.Errorf("%s: the second job decodes %d images", path, n)
-		}
-		spec := decodeSpec(t, section)
-		all, err := BuildAll(t.Context(), spec, root)
-		if err != nil {
-			t.Fatal(err)
-		}
-		spec.Decoding.Cache = cache
-		ctx, decoded := countDecoded(t)
-		for _, m := range []*shard.Manifest{all.Train, all.Test} {
-			set, err := Open(ctx, spec, root, m, t.TempDir())
-			if err != nil {
-				t.Fatal(err)
-			}
-			if *decoded != 0 {
-				t.Errorf("%s: a worker decodes %d images", path, *decoded)
-			}
-			set.Close()
-		}
-	}
-}
-
-func TestImageCacheMisses(t *testing.T) {
-	damage := func(suffix string, change func([]byte) []byte) func(map[string]any, string, string) error {
-		return func(_ map[string]any, _, cache string) error {
-			files, _ := filepath.Glob(filepath.Join(cache, "*"+suffix))
-			b, err := os.ReadFile(files[0])
-			if err != nil {
-				return err
-			}
-			return os.WriteFile(files[0], change(b), 0o600)
-		}
-	}
-	flip := func(b []byte) []byte { b[2] ^= 1; return b }
-	option := func(name string, value any) func(map[string]any, string, string) error {
-		return func(section map[string]any, _, _ string) error { section[name] = value; return nil }
-	}
-	for name, change := range map[string]func(section map[string]any, root, cache string) error{
-		"size": option("size", 2), "grey": option("grey", true), "stretch": option("stretch", true), "background": option("background", "black"),
-		"interpolation": option("interpolation", "bicubic"), "crop_pct": option("crop_pct", 0.5), "decoder": option("decoder", 1),
-		"damaged pixels": damage(".shard", flip), "damaged entry": damage(".entry", flip),
-		"short pixels": damage(".shard", func(b []byte) []byte { return b[1:] }),
-		"empty entry":  damage(".entry", func([]byte) []byte { return nil }),
-		"other content": func(_ map[string]any, root, _ string) error {
-			return os.WriteFile(filepath.Join(root, "all/0/00.png"), pngOf(t, 2, 2, plain(color.NRGBA{99, 0, 0, 255})), 0o600)
-		},
-		"other class": func(_ map[string]any, root, _ string) error {
-			return os.Rename(filepath.Join(root, "all/0/19.png"), filepath.Join(root, "all/1/19.png"))
-		},
+	tokenizers := []any{map[string]any{"input": "text", "model": model, "size": 40, "length": 12}}
+	ignored := map[string]any{"first": "ignore", "second": "ignore", "photo": "ignore"}
+	all := map[string]sample{}
+	for name, section := range map[string]map[string]any{
+		"idx":    idxSection,
+		"images": numberedSection(".", 0),
+		"table":  {"format": "csv", "train": "t.csv", "target": "y", "columns": ignored},
+		"series": {"format": "series", "train": "t.csv", "target": "y", "window": 3, "columns": ignored},
+		"text":   {"format": "text", "train": "t.txt", "length": 8},
+		"pairs and photos": {"format": "csv", "train": "t.csv", "target": "y", "tokenizers": tokenizers, "image": map[string]any{"size": 2},
+			"columns": map[string]any{"first": "text", "second": "text", "photo": "image"},
+			"inputs":  map[string]any{"text": []any{"first", "second"}, "photo": []any{"photo"}}},
+		"documents":    {"format": "language", "train": "t.jsonl", "tokenizers": tokenizers},
+		"running text": {"format": "language", "train": "t.txt", "tokenizers": tokenizers},
 	} {
+		all[name] = sample{decodeSpec(t, with(section, map[string]any{"test": map[string]any{"fraction": 0.1}})), root}
+	}
+	return all
+}
+
+// inspect returns what the sample is prepared to.
+func (s sample) inspect(ctx context.Context, t *testing.T, d Decoding, adapt ...func(*shard.Manifest) error) prepared {
+	t.Helper()
+	s.spec.Decoding = d
+	all, seen, err := Inspect(ctx, s.spec, s.root, adapt...)
+	if err != nil {
+		t.Error(err)
+	}
+	return prepared{all, seen}
+}
+
+// parsed reports whether the result was made from the files: the cache keeps only what users see.
+func (p prepared) parsed() bool { return p.Summary.Train.trained }
+
+func (p prepared) diff(got prepared) string {
+	return cmp.Diff(p, got, cmpopts.IgnoreUnexported(Part{}), cmpopts.EquateEmpty(),
+		cmp.Comparer(func(a, b shard.Tokenizer) bool { return a.Loaded.Digest() == b.Loaded.Digest() && a.Length == b.Length }))
+}
+
+func TestSecondJobParsesNothing(t *testing.T) {
+	copies := samples(t, 1000)
+	for name, s := range samples(t, 1000) {
 		t.Run(name, func(t *testing.T) {
-			section, root, cache := numberedSection(".", 0.1), numberedImages(t), t.TempDir()
-			inspectCached(t, section, root, cache)
-			if err := change(section, root, cache); err != nil {
-				t.Fatal(err)
+			cached := Decoding{Cache: t.TempDir()}
+			want := s.inspect(t.Context(), t, Decoding{})
+			first, second := s.inspect(t.Context(), t, cached), copies[name].inspect(t.Context(), t, cached)
+			if diff := want.diff(first) + want.diff(second); diff != "" || !first.parsed() || second.parsed() {
+				t.Fatalf("parsed: %v, then %v (-without cache +with cache):\n%s", first.parsed(), second.parsed(), diff)
 			}
-			if first, second := inspectCached(t, section, root, cache), inspectCached(t, section, root, cache); first != 40 || second != 0 {
-				t.Errorf("decoded %d and then %d images, want 40 and 0", first, second)
+			for _, m := range []*shard.Manifest{second.Manifests.Train, second.Manifests.Test} {
+				set, err := OpenShards(m, cached.dir())
+				if err != nil {
+					t.Fatal(err)
+				}
+				if diff := cmp.Diff(all(t, open(t, s.spec, s.root, m, "")), all(t, set)); diff != "" || set.Close() != nil {
+					t.Errorf("%s set (-from files +from shards):\n%s", m.Split, diff)
+				}
 			}
 		})
 	}
 }
 
-func TestImageCacheThatCannotBeWritten(t *testing.T) {
-	root := numberedImages(t)
-	if n := inspectCached(t, numberedSection(".", 0.1), root, filepath.Join(root, "all.tar", "cache")); n != 40 {
-		t.Errorf("decoded %d images, want 40", n)
+func TestChangesAreNotFoundInTheCache(t *testing.T) {
+	rewrite := func(file string) error {
+		b, err := os.ReadFile(file)
+		info, _ := os.Stat(file)
+		b[len(b)-2] ^= 1
+		return errors.Join(err, os.WriteFile(file, b, 0o600), os.Chtimes(file, info.ModTime(), info.ModTime()))
 	}
-}
-
-func TestImageCacheKeepsNoRefusedSplit(t *testing.T) {
-	spec, root := decodeSpec(t, numberedSection(".", 0.01)), numberedImages(t)
-	spec.Decoding.Cache = t.TempDir()
-	for range 2 {
-		if _, err := BuildAll(t.Context(), spec, root); err == nil || !strings.Contains(err.Error(), "2 of 40 images cannot be read") {
-			t.Errorf("got %v, want an error about broken images", err)
-		}
-	}
-	if left, _ := os.ReadDir(spec.Decoding.Cache); len(left) > 0 {
-		t.Errorf("the cache has %v", left)
-	}
-}
-
-// A file that changes between hashing and decoding must not be cached under its old checksum.
-func TestImageChangesWhileDecoding(t *testing.T) {
-	section, root, cache := numberedSection(".", 0.1), numberedImages(t), t.TempDir()
-	spec := decodeSpec(t, section)
-	spec.Decoding = Decoding{Cache: cache, Threads: 1}
-	ctx := progress.With(t.Context(), func(doing string, done, _ int64) {
-		if strings.HasPrefix(doing, "decoding") && done == 1 {
-			if err := os.WriteFile(filepath.Join(root, "all/1/39.png"), pngOf(t, 2, 2, plain(color.NRGBA{99, 0, 0, 255})), 0o600); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-	if _, err := BuildAll(ctx, spec, root); err != nil {
-		t.Fatal(err)
-	}
-	inspectCached(t, section, numberedImages(t), cache)
-}
-
-// streamedImages returns the records of a split as text, and the number of images that were decoded.
-func streamedImages(t *testing.T, spec Spec, root string, m *shard.Manifest) (records []string, decoded int) {
-	t.Helper()
-	s, err := StreamSplit(spec, root, m)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, n := countDecoded(t)
-	if err := s.Each(ctx, func(r *Record) error {
-		if r.Err != nil {
-			records = append(records, r.Err.Error())
-		} else {
-			records = append(records, fmt.Sprint(r.Number, r.File, r.planes))
-		}
-		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
-	return records, *n
-}
-
-func TestStreamsUseTheImageCache(t *testing.T) {
-	for _, name := range []string{"intact", "damaged", "with broken images"} {
-		spec, root := decodeSpec(t, numberedSection(".", 0.1)), numberedImages(t)
-		m, _, err := Build(t.Context(), spec, root)
-		if err != nil {
+	for name, change := range map[string]func(s *sample, shard string) error{
+		"content":       func(s *sample, _ string) error { return rewrite(filepath.Join(s.root, "t.csv")) },
+		"seed":          func(s *sample, _ string) error { s.spec.Test.Seed++; return nil },
+		"option":        func(s *sample, _ string) error { s.spec.Options.(*CSV).Normalise = "none"; return nil },
+		"damaged shard": func(_ *sample, shard string) error { return rewrite(shard) },
+		"evicted shard": func(_ *sample, shard string) error { return os.Remove(shard) },
+	} {
+		s, cached := samples(t, 300)["table"], Decoding{Cache: t.TempDir()}
+		before := s.inspect(t.Context(), t, cached)
+		if err := change(&s, cached.dir().ShardPath(before.Manifests.Test.Shards[0].SHA256)); err != nil {
 			t.Fatal(err)
 		}
-		m = withoutBroken(t, spec, root, m)
-		cleaned := root
-		if name == "with broken images" {
-			root = numberedImages(t) // has the same manifest
-		}
-		want, _ := streamedImages(t, spec, root, m)
-		spec.Decoding.Cache = t.TempDir()
-		set, err := Open(t.Context(), spec, cleaned, m, t.TempDir())
-		if err != nil {
-			t.Fatal(err)
-		}
-		set.Close()
-		if root != cleaned {
-			if m, _, err = Build(t.Context(), spec, root); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if pixels, _ := filepath.Glob(filepath.Join(spec.Decoding.Cache, "*.shard")); name == "damaged" {
-			b, _ := os.ReadFile(pixels[0])
-			b[len(b)-1] ^= 1
-			if err := os.WriteFile(pixels[0], b, 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		got, decoded := streamedImages(t, spec, root, m)
-		if diff := cmp.Diff(want, got); diff != "" || (decoded == 0) != (name == "intact") {
-			t.Errorf("%s: decoded %d images (-without cache +with cache):\n%s", name, decoded, diff)
+		first, second := s.inspect(t.Context(), t, cached), s.inspect(t.Context(), t, cached)
+		if diff := s.inspect(t.Context(), t, Decoding{}).diff(second); diff != "" || !first.parsed() || second.parsed() {
+			t.Errorf("%s: parsed: %v, then %v (-without cache +with cache):\n%s", name, first.parsed(), second.parsed(), diff)
 		}
 	}
 }
 
-// withoutBroken removes the images that cannot be decoded, and returns the new manifest.
-func withoutBroken(t *testing.T, spec Spec, root string, m *shard.Manifest) *shard.Manifest {
-	t.Helper()
-	s, err := StreamSplit(spec, root, m)
-	if err == nil {
-		err = s.Each(t.Context(), func(r *Record) error {
-			if r.Err != nil {
-				return os.Remove(filepath.Join(root, r.File))
-			}
+func TestAdaptedFitsAreCachedApart(t *testing.T) {
+	s, cached := samples(t, 300)["table"], Decoding{Cache: t.TempDir()}
+	for i, shift := range []float64{1, 2, 1, 2} {
+		calls := 0
+		adapt := func(m *shard.Manifest) error {
+			calls++
+			m.Fit.Columns[0].Shift += shift
 			return nil
+		}
+		got, want := s.inspect(t.Context(), t, cached, adapt), s.inspect(t.Context(), t, Decoding{}, adapt)
+		if diff := want.diff(got); diff != "" || got.parsed() != (i < 2) || calls != 2 {
+			t.Errorf("job %d: parsed: %v, %d calls for two jobs (-without cache +with cache):\n%s", i, got.parsed(), calls, diff)
+		}
+	}
+}
+
+func TestJobsShareACacheAtOnce(t *testing.T) {
+	s, cached := samples(t, 3000)["idx"], Decoding{Cache: t.TempDir()}
+	want := s.inspect(t.Context(), t, Decoding{})
+	var jobs sync.WaitGroup
+	for range 6 {
+		jobs.Go(func() {
+			if diff := want.diff(s.inspect(t.Context(), t, cached)); diff != "" {
+				t.Errorf("(-without cache +with cache):\n%s", diff)
+			}
+			_ = Tidy(cached.Cache, 20<<10, time.Now()) // on Windows, open files stay
 		})
 	}
-	if err == nil {
-		m, _, err = Build(t.Context(), spec, root)
+	jobs.Wait()
+}
+
+// A manifest of a released coordinator has no stored shards. Open makes them, and again after damage.
+func TestOpenStoresShards(t *testing.T) {
+	s, cache := samples(t, 3000)["documents"], t.TempDir()
+	m := s.inspect(t.Context(), t, Decoding{}).Manifests.Train
+	want := all(t, open(t, s.spec, s.root, m, ""))
+	for range 2 {
+		for _, root := range []string{s.root, "nowhere"} {
+			if diff := cmp.Diff(want, all(t, open(t, s.spec, root, m, cache))); diff != "" {
+				t.Errorf("root %s (-want +got):\n%s", root, diff)
+			}
+		}
+		if err := os.WriteFile(datacache.Dir(cache).ShardPath(m.Shards[1].SHA256), []byte("damaged"), 0o600); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if err != nil {
-		t.Fatal(err)
+	if err := Tidy(cache, 0, time.Now(), open(t, s.spec, s.root, m, cache)); err != nil {
+		t.Error(err)
 	}
-	return m
+	open(t, s.spec, "nowhere", m, cache)
+}
+
+// fakePool runs tasks as another machine would. Every third one fails, or returns nonsense.
+type fakePool struct {
+	runner offload.Runner
+	tasks  atomic.Int64
+}
+
+func (*fakePool) Size() int { return 3 }
+
+func (p *fakePool) Run(ctx context.Context, task offload.Task) ([]byte, error) {
+	switch p.tasks.Add(1) % 6 {
+	case 2:
+		return nil, errors.New("the worker is lost")
+	case 5:
+		return []byte("nonsense"), nil
+	}
+	result, err := p.runner.Run(ctx, offload.Task{Setup: slices.Clone(task.Setup), Input: slices.Clone(task.Input)})
+	if err != nil && ctx.Err() == nil {
+		panic(err)
+	}
+	return result, err
+}
+
+func TestResultDoesNotDependOnWhoEncodes(t *testing.T) {
+	for name, records := range map[string]int{"pairs and photos": 1600, "documents": 12000} { // some 40 batches
+		s, pool := samples(t, records)[name], &fakePool{}
+		want := s.inspect(t.Context(), t, Decoding{Threads: 1})
+		diff := want.diff(s.inspect(t.Context(), t, Decoding{Threads: 5})) + want.diff(s.inspect(offload.With(t.Context(), pool), t, Decoding{Threads: 1}))
+		if diff != "" || pool.tasks.Load() == 0 {
+			t.Errorf("%s: %d remote tasks (-one thread +others):\n%s", name, pool.tasks.Load(), diff)
+		}
+	}
 }

@@ -109,6 +109,7 @@ type env struct {
 	source.Dir
 	store.Store
 	decoding Decoding
+	decoded  *decodedImages // of earlier preparations, or nil
 }
 
 func newEnv(root string, scope *pathscope.Scope) *env {

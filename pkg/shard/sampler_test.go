@@ -245,3 +245,31 @@ func TestKeepLanesShufflesWindows(t *testing.T) {
 		}
 	}
 }
+
+// The shards of a lane's windows have its records in every step up to until, and change there.
+func TestWindowShards(t *testing.T) {
+	const per = 7
+	for _, keep := range []bool{false, true} {
+		d := dealer(t, manifest(1001, per, 45), 3, 20)
+		if keep {
+			d.KeepLanes()
+		}
+		for epoch := range 3 {
+			for lane := range 3 {
+				for step := 0; step < d.StepsPerEpoch(); {
+					shards, until := d.WindowShards(epoch, step, lane)
+					if until <= step || len(shards) > 2*(45/per+2) {
+						t.Fatalf("epoch %d step %d lane %d: shards %v until step %d", epoch, step, lane, shards, until)
+					}
+					for ; step < until; step++ {
+						for _, id := range d.MicroBatch(nil, epoch, step, lane) {
+							if !slices.Contains(shards, int(id/per)) {
+								t.Fatalf("epoch %d step %d lane %d: record %d is not in %v", epoch, step, lane, id, shards)
+							}
+						}
+					}
+				}
+			}
+		}
+	}
+}

@@ -23,6 +23,9 @@ func WithBudget(ctx context.Context, b *Budget) context.Context {
 	return context.WithValue(ctx, budgetKey{}, b)
 }
 
+// HasBudget reports whether ctx has a Budget.
+func HasBudget(ctx context.Context) bool { return ctx.Value(budgetKey{}) != nil }
+
 // Reserve waits until the Budget of ctx, if it has one, has room to decode a file. The caller must
 // call release when it no longer needs the pixels.
 func Reserve(ctx context.Context, data []byte) (release func(), err error) {

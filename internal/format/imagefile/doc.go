@@ -1,5 +1,5 @@
 // Package imagefile reads images as cameras, phones, browsers and drawing programs save
-// them, and gives the pixels that a viewer shows.
+// them, and gives the pixels that a viewer shows. Resize brings them to the size that a network reads.
 //
 // # Terms
 //

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -21,30 +22,6 @@ type Encoder struct {
 	Length int
 }
 
-// text returns the tokens that begin a text: with the start token, once, if the tokenizer adds one.
-func (e Encoder) text(text string) []int32 {
-	all := e.Tokenizer.Encode(text, tokenizer.Options{})
-	ids, added := all.IDs, all.Sequences
-	for len(ids) > 1 && added[len(ids)-1] < 0 { // the text goes on
-		ids = ids[:len(ids)-1]
-	}
-	if len(ids) > 1 && added[0] < 0 && ids[0] == ids[1] {
-		ids = ids[1:]
-	}
-	return ids
-}
-
-// more returns the tokens of a text that continues another. Tokenizers may put a space before a
-// new text, but not behind a line break.
-func (e Encoder) more(text string) []int32 {
-	ids := func(s string) []int32 { return e.Tokenizer.Encode(s, tokenizer.Options{NoSpecialTokens: true}).IDs }
-	before, all := ids("\n"), ids("\n"+text)
-	if n := len(before); len(all) >= n && slices.Equal(all[:n], before) {
-		return all[n:]
-	}
-	return ids(text)
-}
-
 // Prompt returns the tokens after which the model generates an answer. They are those before that
 // answer in training.
 func (e Encoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
@@ -59,7 +36,7 @@ func (e Encoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
 
 // RawPrompt returns the tokens of a prompt without a template, at least one.
 func (e Encoder) RawPrompt(text string) []int32 {
-	if ids := e.text(text); len(ids) > 0 {
+	if ids := offload.Opening(e.Tokenizer, text); len(ids) > 0 {
 		return ids
 	}
 	special := e.Tokenizer.Special()
@@ -120,7 +97,7 @@ func (e Encoder) encode(messages []tokenizer.Message) (tokenizer.Conversation, e
 		return tokenizer.Conversation{}, errors.New(`the conversation has no answer to learn: end it with a message with the role "assistant"`)
 	}
 	prompt, err := e.Prompt(messages[:last])
-	answer := e.ended(e.more(messages[last].Content))
+	answer := e.ended(offload.Continuation(e.Tokenizer, messages[last].Content))
 	return tokenizer.Conversation{IDs: slices.Concat(prompt, answer),
 		Answer: slices.Concat(make([]bool, len(prompt)), slices.Repeat([]bool{true}, len(answer)))}, err
 }

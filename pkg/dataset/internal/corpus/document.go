@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -11,15 +12,17 @@ import (
 // one token, so every token but the first is predicted exactly once.
 type Document struct {
 	encoder Encoder
+	queue   *offload.Queue
 	emit    func(tokenizer.Conversation) error
 	text    strings.Builder // not yet tokenized
 	ids     []int32         // not yet emitted
 	begun   bool
 }
 
-// NewDocument starts a document. A sequence is valid until emit returns.
-func (e Encoder) NewDocument(emit func(tokenizer.Conversation) error) *Document {
-	return &Document{encoder: e, emit: emit}
+// NewDocument starts a document. The queue, whose first tokenizer is that of e, tokenizes it and calls
+// emit. A sequence is valid until emit returns.
+func (e Encoder) NewDocument(queue *offload.Queue, emit func(tokenizer.Conversation) error) *Document {
+	return &Document{encoder: e, queue: queue, emit: emit}
 }
 
 // Write appends text. It tokenizes up to the last space that follows a word, which no token spans.
@@ -27,28 +30,35 @@ func (d *Document) Write(text string) error {
 	at := strings.LastIndexByte(text, ' ')
 	if at = len(strings.TrimRight(text[:max(at, 0)], " \t\r\n")); at > 0 && text[at] == ' ' {
 		d.text.WriteString(text[:at])
-		d.tokenize()
+		if err := d.tokenize(false); err != nil {
+			return err
+		}
 		text = text[at:]
 	}
 	d.text.WriteString(text)
-	return d.flush(d.encoder.Length + 1)
+	return nil
 }
 
 // End appends the last text and the end token.
 func (d *Document) End(text string) error {
 	d.text.WriteString(text)
-	d.tokenize()
-	d.ids = d.encoder.ended(d.ids)
-	return d.flush(2)
+	return d.tokenize(true)
 }
 
-func (d *Document) tokenize() {
+func (d *Document) tokenize(last bool) error {
+	text := &offload.Text{Kind: offload.OpeningText, First: d.text.String()}
 	if d.begun {
-		d.ids = append(d.ids, d.encoder.more(d.text.String())...)
-	} else {
-		d.ids, d.begun = d.encoder.text(d.text.String()), true
+		text.Kind = offload.ContinuedText
 	}
+	d.begun = true
 	d.text.Reset()
+	return d.queue.Add(func(r []offload.Result) error {
+		if d.ids = append(d.ids, r[0].IDs...); !last {
+			return d.flush(d.encoder.Length + 1)
+		}
+		d.ids = d.encoder.ended(d.ids)
+		return d.flush(2)
+	}, offload.Item{Text: text})
 }
 
 // flush emits sequences while at least a number of tokens are left.

@@ -1,4 +1,4 @@
-package encoder
+package imagefile
 
 import (
 	"bytes"
@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
 func TestResize(t *testing.T) {
@@ -28,7 +26,7 @@ func TestResize(t *testing.T) {
 		{"double", [4]int{0, 0, 2, 1}, 4, 1, []byte{10, 13, 18, 20}},
 	} {
 		got := make([]byte, c.tw*c.th)
-		Image{}.resize(got, src, 4, resampling{c.box[0], c.box[2], c.tw, 0, c.tw}, resampling{c.box[1], c.box[3], c.th, 0, c.th})
+		Resize{}.resize(got, src, 4, resampling{c.box[0], c.box[2], c.tw, 0, c.tw}, resampling{c.box[1], c.box[3], c.th, 0, c.th})
 		if diff := cmp.Diff(c.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", c.name, diff)
 		}
@@ -36,7 +34,7 @@ func TestResize(t *testing.T) {
 	flat := bytes.Repeat([]byte{255}, 7*5)
 	for tw := 1; tw < 12; tw++ {
 		got := make([]byte, tw*3)
-		Image{Bicubic: tw%2 == 0}.resize(got, flat, 7, resampling{0, 7, tw, 0, tw}, resampling{0, 5, 3, 0, 3})
+		Resize{Bicubic: tw%2 == 0}.resize(got, flat, 7, resampling{0, 7, tw, 0, tw}, resampling{0, 5, 3, 0, 3})
 		if slices.Min(got) != 255 {
 			t.Errorf("white becomes %d at width %d", slices.Min(got), tw)
 		}
@@ -50,7 +48,7 @@ func TestPixelsAreThoseOfPillow(t *testing.T) {
 	}
 	var cases []struct {
 		Width, Height int
-		Options       Image
+		Options       Resize
 		Pixels        []byte
 	}
 	if err := json.Unmarshal(text, &cases); err != nil || len(cases) == 0 {
@@ -61,7 +59,7 @@ func TestPixelsAreThoseOfPillow(t *testing.T) {
 		for i := range src {
 			src[i] = byte(i*i*31 + i*7)
 		}
-		c.Options.Encode(got, &imagefile.Image{Width: c.Width, Height: c.Height, RGB: [3][]byte{src, src, src}})
+		c.Options.Encode(got, &Image{Width: c.Width, Height: c.Height, RGB: [3][]byte{src, src, src}})
 		if !bytes.Equal(got, c.Pixels) {
 			t.Errorf("%d x %d, %+v:\n%v, want\n%v", c.Width, c.Height, c.Options, got, c.Pixels)
 		}
@@ -71,8 +69,8 @@ func TestPixelsAreThoseOfPillow(t *testing.T) {
 // Resizing the whole of such an image would take 15 GB.
 func TestOnlyTheCropOfAThinImageIsComputed(t *testing.T) {
 	src, got := bytes.Repeat([]byte{200}, 1<<18), make([]byte, 224*224)
-	o := Image{Channels: 1, Height: 224, Width: 224, Bicubic: true, CropPct: 0.95}
-	o.Encode(got, &imagefile.Image{Width: 1, Height: len(src), RGB: [3][]byte{src, src, src}})
+	o := Resize{Channels: 1, Height: 224, Width: 224, Bicubic: true, CropPct: 0.95}
+	o.Encode(got, &Image{Width: 1, Height: len(src), RGB: [3][]byte{src, src, src}})
 	if !bytes.Equal(got, src[:len(got)]) {
 		t.Error("a plain image does not stay plain")
 	}

@@ -1,4 +1,4 @@
-package encoder
+package imagefile
 
 import (
 	"bytes"
@@ -7,8 +7,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
-
-	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 )
 
 // BenchmarkPhoto decodes a JPEG of 12 megapixels and about 3 MB, and resizes it to 224 x 224.
@@ -25,10 +23,10 @@ func BenchmarkPhoto(b *testing.B) {
 	out := make([]byte, 3*224*224)
 	b.SetBytes(int64(file.Len()))
 	for b.Loop() {
-		p, err := imagefile.Decode(file.Bytes(), imagefile.Rules{})
+		p, err := Decode(file.Bytes(), Rules{})
 		if err != nil {
 			b.Fatal(err)
 		}
-		Image{Channels: 3, Height: 224, Width: 224, Bicubic: true, CropPct: 0.875}.Encode(out, p)
+		Resize{Channels: 3, Height: 224, Width: 224, Bicubic: true, CropPct: 0.875}.Encode(out, p)
 	}
 }

@@ -1,4 +1,4 @@
-package encoder
+package imagefile
 
 import "math"
 
@@ -61,7 +61,7 @@ func cubic(d float64) float64 {
 }
 
 // resize writes one channel, whose rows in src are stride apart, to dst.
-func (o Image) resize(dst, src []byte, stride int, across, down resampling) {
+func (o Resize) resize(dst, src []byte, stride int, across, down resampling) {
 	w := across.count
 	if across.length == across.resized && down.length == down.resized {
 		for y := range down.count {

@@ -1,0 +1,172 @@
+package offload
+
+import (
+	"context"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// Item is something to encode. One of its fields is set.
+type Item struct {
+	Image *Image
+	Text  *Text
+	Local *Local
+}
+
+// Image is a file to decode and resize.
+type Image struct {
+	File   []byte
+	Rules  imagefile.Rules
+	Resize imagefile.Resize
+}
+
+// Text is a text to tokenize.
+type Text struct {
+	Tokenizer     int // in the Encoder
+	Kind          TextKind
+	First, Second string
+	// MaxLength and TruncateLeft are those of tokenizer.Options, for a WholeText or a TextPair.
+	MaxLength    int
+	TruncateLeft bool
+}
+
+// TextKind says which special tokens a text gets.
+type TextKind int
+
+// These are the kinds of texts.
+const (
+	WholeText     TextKind = iota
+	TextPair               // First and Second
+	OpeningText            // see Opening
+	ContinuedText          // see Continuation
+)
+
+// Local is work on a text that only this process can do. It keeps its result itself.
+type Local struct {
+	Run       func()
+	TextBytes int
+}
+
+// Result is an encoded item.
+type Result struct {
+	// Of an image: its pixels, and what the file showed, without RGB; or what is wrong with the file.
+	Pixels   []byte
+	Original imagefile.Image
+	Broken   string
+	// Of a text: its tokens, their types if it is a pair, and their number before truncation.
+	IDs, TypeIDs []int32
+	Length       int
+}
+
+// Encoder encodes items with its tokenizers. It is safe for concurrent use.
+type Encoder []*tokenizer.Tokenizer
+
+// Encode returns the result of an item. It fails only if ctx ends while an image waits for memory.
+func (e Encoder) Encode(ctx context.Context, item Item) (Result, error) {
+	switch {
+	case item.Image != nil:
+		return item.Image.decode(ctx)
+	case item.Text != nil:
+		return item.Text.tokenize(e[item.Text.Tokenizer]), nil
+	}
+	item.Local.Run()
+	return Result{}, nil
+}
+
+func (e Encoder) encodeAll(ctx context.Context, items []Item) (results []Result, err error) {
+	results = make([]Result, len(items))
+	for i := 0; i < len(items) && err == nil; i++ {
+		if err = ctx.Err(); err == nil {
+			results[i], err = e.Encode(ctx, items[i])
+		}
+	}
+	return results, err
+}
+
+func (m *Image) pixels() int { return m.Resize.Channels * m.Resize.Height * m.Resize.Width }
+
+func (m *Image) decode(ctx context.Context) (r Result, err error) {
+	release, err := imagefile.Reserve(ctx, m.File)
+	if err != nil {
+		return r, err
+	}
+	defer release()
+	image, broken := imagefile.Decode(m.File, m.Rules)
+	if broken != nil {
+		return Result{Broken: broken.Error()}, nil
+	}
+	r.Pixels = make([]byte, m.pixels())
+	m.Resize.Encode(r.Pixels, image)
+	image.RGB = [3][]byte{}
+	r.Original = *image
+	return r, nil
+}
+
+func (x *Text) tokenize(t *tokenizer.Tokenizer) Result {
+	switch x.Kind {
+	case OpeningText:
+		return Result{IDs: Opening(t, x.First)}
+	case ContinuedText:
+		return Result{IDs: Continuation(t, x.First)}
+	}
+	encode := func(o tokenizer.Options) Result {
+		if x.Kind != TextPair {
+			return Result{IDs: t.Encode(x.First, o).IDs}
+		}
+		e := t.EncodePair(x.First, x.Second, o)
+		return Result{IDs: e.IDs, TypeIDs: e.TypeIDs}
+	}
+	r := encode(tokenizer.Options{})
+	length := len(r.IDs)
+	if length > x.MaxLength {
+		r = encode(tokenizer.Options{MaxLength: x.MaxLength, TruncateLeft: x.TruncateLeft})
+	}
+	r.Length = length
+	return r
+}
+
+// Opening returns the tokens that begin a text: with the start token, once, if the tokenizer adds one.
+func Opening(t *tokenizer.Tokenizer, text string) []int32 {
+	all := t.Encode(text, tokenizer.Options{})
+	ids, added := all.IDs, all.Sequences
+	for len(ids) > 1 && added[len(ids)-1] < 0 { // the text goes on
+		ids = ids[:len(ids)-1]
+	}
+	if len(ids) > 1 && added[0] < 0 && ids[0] == ids[1] {
+		ids = ids[1:]
+	}
+	return ids
+}
+
+// Continuation returns the tokens of a text that continues another. Tokenizers may put a space before a
+// new text, but not behind a line break.
+func Continuation(t *tokenizer.Tokenizer, text string) []int32 {
+	ids := func(s string) []int32 { return t.Encode(s, tokenizer.Options{NoSpecialTokens: true}).IDs }
+	before, all := ids("\n"), ids("\n"+text)
+	if n := len(before); len(all) >= n && slices.Equal(all[:n], before) {
+		return all[n:]
+	}
+	return ids(text)
+}
+
+// cost returns the share of an item in a batch: about the bytes that it takes while it is queued.
+func (item Item) cost() int {
+	const perTextByte = 16
+	switch {
+	case item.Image != nil:
+		return max(len(item.Image.File)+item.Image.pixels(), batchCost/maxImages)
+	case item.Text != nil:
+		return perTextByte * (len(item.Text.First) + len(item.Text.Second))
+	}
+	return perTextByte * item.Local.TextBytes
+}
+
+// fits reports whether a result from another machine has the form of one for the item.
+func (r Result) fits(item Item) bool {
+	if item.Image != nil {
+		return r.Broken != "" || len(r.Pixels) == item.Image.pixels()
+	}
+	return item.Text.Kind != TextPair || len(r.TypeIDs) == len(r.IDs)
+}

@@ -1,0 +1,203 @@
+package offload
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
+)
+
+// A batch is complete when its items cost batchCost. It has at most maxImages images and maxRecords records.
+const (
+	batchCost  = 1 << 20
+	maxImages  = 32
+	maxRecords = 256
+)
+
+// localBatches is the number of first batches that no pool gets: a small dataset is ready before
+// another machine would have parsed the tokenizer.
+const localBatches = 16
+
+// maxRemote bounds the tasks that a pool runs at once.
+const maxRemote = 1024
+
+// maxMemory bounds the bytes of the images that are decoded at once. Queued batches take half as much again.
+const maxMemory = 2 << 30
+
+// Queue encodes the items of records in parallel, and completes the records in their order. One
+// goroutine uses it, and runs all callbacks. The first error ends the queue, and is returned from then on.
+type Queue struct {
+	ctx     context.Context
+	cancel  context.CancelFunc
+	encoder Encoder
+	pool    Pool
+	setup   func() ([]byte, error)
+
+	// A batch takes a token from one of these channels while it runs.
+	local, remote chan struct{}
+	remoteTokens  int // that exist
+
+	open       *batch   // is being filled, or nil
+	started    []*batch // the oldest first
+	count      int      // of all batches that were started
+	cost, room int64    // of the started batches, and its bound
+	err        error
+}
+
+// batch holds consecutive records. Its goroutine owns results and err until done is closed.
+type batch struct {
+	items   []Item
+	records []record
+	cost    int64
+	results []Result
+	err     error
+	done    chan struct{}
+}
+
+type record struct {
+	items    int
+	complete func([]Result) error
+}
+
+// NewQueue returns a queue that uses a number of threads, and the pool of ctx if it has one. Close it.
+func NewQueue(ctx context.Context, threads int, tokenizers ...*tokenizer.Tokenizer) *Queue {
+	memory := min(cmp.Or(machine.Memory()/8, maxMemory), maxMemory)
+	if !imagefile.HasBudget(ctx) {
+		ctx = imagefile.WithBudget(ctx, imagefile.NewBudget(memory))
+	}
+	q := &Queue{encoder: tokenizers, room: memory / 2, local: make(chan struct{}, threads), remote: make(chan struct{}, maxRemote)}
+	q.ctx, q.cancel = context.WithCancel(ctx)
+	q.pool, _ = ctx.Value(poolKey{}).(Pool)
+	q.setup = sync.OnceValues(func() ([]byte, error) { return setupOf(q.encoder) })
+	for range threads {
+		q.local <- struct{}{}
+	}
+	return q
+}
+
+// Idle reports whether all records are complete.
+func (q *Queue) Idle() bool { return q.open == nil && len(q.started) == 0 && q.err == nil }
+
+// Add queues a record. complete gets the results of its items, after all earlier records are
+// complete. Add completes old records while the queue is full.
+func (q *Queue) Add(complete func([]Result) error, items ...Item) error {
+	if q.err != nil {
+		return q.err
+	}
+	if q.open == nil {
+		q.open = &batch{done: make(chan struct{})}
+	}
+	b, cost := q.open, 0
+	for _, item := range items {
+		cost += item.cost()
+	}
+	b.items, b.records = append(b.items, items...), append(b.records, record{len(items), complete})
+	if b.cost += int64(max(cost, batchCost/maxRecords)); b.cost >= batchCost {
+		q.start()
+	}
+	for q.err == nil && (len(q.started) > 2*(cap(q.local)+q.remoteTokens) || q.cost > q.room) {
+		q.completeOldest()
+	}
+	return q.err
+}
+
+// Flush completes all records.
+func (q *Queue) Flush() error {
+	if q.open != nil && q.err == nil {
+		q.start()
+	}
+	for q.err == nil && len(q.started) > 0 {
+		q.completeOldest()
+	}
+	return q.err
+}
+
+// Close drops the records that are not complete, and waits for the queue's goroutines.
+func (q *Queue) Close() {
+	q.cancel()
+	for _, b := range q.started {
+		<-b.done
+	}
+}
+
+// start runs the open batch.
+func (q *Queue) start() {
+	b := q.open
+	q.open, q.started, q.cost = nil, append(q.started, b), q.cost+b.cost
+	var remote chan struct{}
+	if q.count++; q.pool != nil && q.count > localBatches && len(b.items) > 0 && !slices.ContainsFunc(b.items, func(i Item) bool { return i.Local != nil }) {
+		q.resize(min(q.pool.Size(), maxRemote))
+		remote = q.remote
+	}
+	go func() {
+		defer close(b.done)
+		defer panics.Catch(&b.err)
+		b.results, b.err = q.run(b.items, remote)
+	}()
+}
+
+// resize brings the number of remote tokens to size, as far as they are not in use.
+func (q *Queue) resize(size int) {
+	for ; q.remoteTokens < size; q.remoteTokens++ {
+		q.remote <- struct{}{}
+	}
+	for ; q.remoteTokens > size; q.remoteTokens-- {
+		select {
+		case <-q.remote:
+		default:
+			return
+		}
+	}
+}
+
+// run encodes items with the first token that is free. remote is nil if they must stay here.
+func (q *Queue) run(items []Item, remote chan struct{}) ([]Result, error) {
+	select {
+	case <-q.ctx.Done():
+		return nil, q.ctx.Err()
+	case token := <-q.local:
+		defer func() { q.local <- token }()
+		return q.encoder.encodeAll(q.ctx, items)
+	case token := <-remote:
+		results := q.send(items)
+		if remote <- token; results == nil {
+			return q.run(items, nil)
+		}
+		return results, nil
+	}
+}
+
+// send returns the results that the pool makes of items, or nil if that fails.
+func (q *Queue) send(items []Item) (results []Result) {
+	setup, err := q.setup()
+	if err != nil {
+		return nil
+	}
+	input, err := pack(items)
+	if err != nil {
+		return nil
+	}
+	output, err := q.pool.Run(q.ctx, Task{Setup: setup, Input: input})
+	if err != nil || unpack(output, &results) != nil || !slices.EqualFunc(results, items, Result.fits) {
+		return nil
+	}
+	return results
+}
+
+// completeOldest waits for the oldest batch, and completes its records.
+func (q *Queue) completeOldest() {
+	b := q.started[0]
+	<-b.done
+	q.started, q.cost, q.err = slices.Delete(q.started, 0, 1), q.cost-b.cost, b.err
+	for _, r := range b.records {
+		if q.err = cmp.Or(q.err, q.ctx.Err()); q.err != nil {
+			return
+		}
+		q.err, b.results = r.complete(b.results[:r.items]), b.results[r.items:]
+	}
+}

@@ -1,0 +1,113 @@
+package datacache
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func names(t *testing.T, d Dir) (all []string) {
+	t.Helper()
+	entries, err := os.ReadDir(string(d))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range entries {
+		all = append(all, e.Name())
+	}
+	return all
+}
+
+// aged makes files of a size that were last used some hours ago.
+func aged(t *testing.T, size int64, hours map[string]int) Dir {
+	d := Dir(t.TempDir())
+	for name, h := range hours {
+		used := time.Now().Add(-time.Duration(h) * time.Hour)
+		if err := errors.Join(os.WriteFile(d.path(name), nil, 0o600), os.Truncate(d.path(name), size), os.Chtimes(d.path(name), used, used)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return d
+}
+
+func TestTrim(t *testing.T) {
+	d := aged(t, 100, map[string]int{"old.table": 4, "train.shard": 5, "new.entry": 1, "middle.shard": 2, "lockstep-1.tmp": 9, "lockstep-2.tmp": 30, "notes": 99})
+	if err := d.Trim(200, time.Now(), []string{"train"}); err != nil {
+		t.Error(err)
+	}
+	if got, want := names(t, d), []string{"lockstep-1.tmp", "middle.shard", "new.entry", "notes", "train.shard"}; !slices.Equal(got, want) {
+		t.Errorf("left are %v, want %v", got, want)
+	}
+	if err := d.Trim(100, time.Now(), nil); err != nil { // what was kept counts as used last
+		t.Error(err)
+	}
+	if got, want := names(t, d), []string{"lockstep-1.tmp", "notes", "train.shard"}; !slices.Equal(got, want) {
+		t.Errorf("then left are %v, want %v", got, want)
+	}
+}
+
+func TestMakeRoom(t *testing.T) {
+	d := aged(t, 100, map[string]int{"a.shard": 1, "b.shard": 2})
+	if err := d.MakeRoom(100, nil); err != nil || len(names(t, d)) != 2 {
+		t.Errorf("error %v, left are %v; want both files", err, names(t, d))
+	}
+	if err := d.MakeRoom(1<<60, nil); !errors.Is(err, ErrNoRoom) || len(names(t, d)) != 2 {
+		t.Errorf("more than the disk: error %v, left are %v", err, names(t, d))
+	}
+}
+
+func TestShardsAreVerified(t *testing.T) {
+	d := Dir(filepath.Join(t.TempDir(), "new"))
+	name, _ := Hash(t.Context(), strings.NewReader("records"))
+	put := func(content string) error {
+		return d.PutShard(t.Context(), name, func(w io.Writer) error { _, err := io.WriteString(w, content); return err })
+	}
+	if err := put("others"); !errors.Is(err, ErrChecksum) || len(names(t, d)) > 0 {
+		t.Errorf("other content: error %v, files %v", err, names(t, d))
+	}
+	if err := errors.Join(put("records"), d.Verify(t.Context(), []string{name}), os.WriteFile(d.ShardPath(name), []byte("recordz"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.Open(t.Context(), name); !errors.Is(err, ErrChecksum) || d.HasShards([]string{name}) {
+		t.Errorf("damaged: error %v, files %v", err, names(t, d))
+	}
+}
+
+func TestEntries(t *testing.T) {
+	d := Dir(t.TempDir())
+	var got []string
+	if err := d.Put("a", []string{"x"}); err != nil || !d.Get("a", &got) || !slices.Equal(got, []string{"x"}) {
+		t.Errorf("got %v, error %v", got, err)
+	}
+	if err := os.Link(d.path("a.entry"), d.path("b.entry")); err != nil || d.Get("b", &got) {
+		t.Errorf("an entry was found under another key (error %v)", err)
+	}
+	if d.Put("c", "caf\xe9") == nil || Dir("").Put("a", 1) == nil || Dir("").Get("a", &got) {
+		t.Error("a string that JSON changes, or an entry without a directory, was stored")
+	}
+}
+
+func TestKeysTellValuesApart(t *testing.T) {
+	type options struct {
+		next   *options
+		words  []string
+		byName map[string]int
+		Loaded *int `json:"-"`
+	}
+	values := func() []options {
+		return []options{{}, {next: &options{}}, {next: &options{words: []string{"a"}}}, {words: []string{}}, {words: []string{"a", "b"}}, {words: []string{"a)(b"}},
+			{byName: map[string]int{"a": 1, "b": 2, "c": 3}}, {byName: map[string]int{"a": 2, "b": 1, "c": 3}}}
+	}
+	for i, a := range values() {
+		for j, b := range values() {
+			if b.Loaded = &j; (Key("k", a) == Key("k", b)) != (i == j) {
+				t.Errorf("wrong keys for %+v and %+v", a, b)
+			}
+		}
+	}
+}

@@ -1,0 +1,121 @@
+package dataset
+
+import (
+	"context"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/internal/offload"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// decodedImages finds images in the shards of an earlier preparation of the same files at the same
+// size, so that another split, fold or normalization decodes nothing. Its methods do nothing if it is nil.
+type decodedImages struct {
+	dir   datacache.Dir
+	key   string
+	sets  []*Set
+	known map[imageID]knownImage
+
+	// Of the present preparation:
+	splits  []decodedSplit
+	pending []decodedImage // of the split that is being read
+	fresh   bool           // an image was not known
+}
+
+// imageID is the place of an image among the data files.
+type imageID struct {
+	Path, Under string
+	Number      int64
+}
+
+// decodedSplit is what the cache keeps of a split: the image of each record.
+type decodedSplit struct {
+	Manifest *shard.Manifest
+	Images   []decodedImage
+}
+
+type decodedImage struct {
+	imageID
+	Height, Width       int
+	Turned, Transparent bool
+}
+
+type knownImage struct {
+	*decodedImage
+	cursor *store.Cursor
+	record int64
+}
+
+// decodedImages returns nil unless the format is images. Close the result.
+func (s *Spec) decodedImages(ctx context.Context, c *content) *decodedImages {
+	o, ok := s.Options.(*Images)
+	if !ok {
+		return nil
+	}
+	d := &decodedImages{dir: s.Decoding.dir(), key: datacache.Key("images", c.key, o.encoder(), o.rules()), known: map[imageID]knownImage{}}
+	var splits []decodedSplit
+	if !d.dir.Get(d.key, &splits) {
+		return d
+	}
+	for _, split := range splits {
+		if set := openCached(ctx, d.dir, split.Manifest); set != nil {
+			d.sets = append(d.sets, set)
+			cursor := set.shards.NewCursor()
+			for i := range split.Images {
+				d.known[split.Images[i].imageID] = knownImage{&split.Images[i], cursor, int64(i)}
+			}
+		}
+	}
+	return d
+}
+
+func (d *decodedImages) has(id imageID) bool { return d != nil && d.known[id].cursor != nil }
+
+// read returns what decoding gave for an image that d has.
+func (d *decodedImages) read(ctx context.Context, id imageID) (offload.Result, error) {
+	k := d.known[id]
+	r := offload.Result{Original: imagefile.Image{Height: k.Height, Width: k.Width, Turned: k.Turned, Transparent: k.Transparent}}
+	t, at, err := k.cursor.Find(ctx, k.record)
+	if err == nil {
+		r.Pixels, err = t.Columns[0].Record(make([]byte, t.Columns[0].Stride), at)
+	}
+	return r, err
+}
+
+// begin starts a split.
+func (d *decodedImages) begin() {
+	if d != nil {
+		d.pending = nil
+	}
+}
+
+// note adds the next record of the split.
+func (d *decodedImages) note(id imageID, of imagefile.Image) {
+	if d != nil {
+		d.pending = append(d.pending, decodedImage{id, of.Height, of.Width, of.Turned, of.Transparent})
+		d.fresh = d.fresh || !d.has(id)
+	}
+}
+
+// stored ends the split, whose shards are now in the cache.
+func (d *decodedImages) stored(m *shard.Manifest) {
+	if d != nil && int64(len(d.pending)) == m.Records {
+		d.splits = append(d.splits, decodedSplit{&shard.Manifest{Records: m.Records, Shards: m.Shards, Planes: slices.Clone(m.Planes)}, d.pending})
+	}
+}
+
+// publish replaces the cache's entry, if this preparation had to decode an image.
+func (d *decodedImages) publish() {
+	if d != nil && d.fresh {
+		_ = d.dir.Put(d.key, d.splits) // a failure only causes a cache miss
+	}
+}
+
+func (d *decodedImages) close() {
+	for i := 0; d != nil && i < len(d.sets); i++ {
+		_ = d.sets[i].Close() // opened for reading only
+	}
+}
