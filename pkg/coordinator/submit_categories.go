@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -41,11 +42,11 @@ func decidedColumns(spec *job.Spec) []string {
 	fields := []string{"data.time", "data.by", "data.weight", "data.coerce"}
 	regressions := []string{"mse", "mae", "huber", "quantile"}
 	for i, o := range spec.Net.Outputs {
-		if fields = append(fields, fmt.Sprintf("outputs[%d].mask", i)); slices.Contains(regressions, o.Loss.Kind) {
+		if fields = append(fields, fmt.Sprintf("outputs[%d].mask", i)); slices.Contains(regressions, nn.BaseLoss(o.Loss)) {
 			fields = append(fields, fmt.Sprintf("outputs[%d].target", i))
 		}
 	}
-	if slices.Contains(regressions, spec.Net.Loss.Kind) {
+	if slices.Contains(regressions, nn.BaseLoss(spec.Net.Loss)) {
 		fields = append(fields, "data.target")
 	}
 	for _, field := range fields {

@@ -170,7 +170,7 @@ func (h *heir) openLastLayer() {
 	layers, _ := h.old.Job.Value("model").(list)
 	path, classes := fmt.Sprintf("model[%d].dense", len(layers)-1), int64(len(h.old.Data.ClassNames()))
 	switch {
-	case h.old.Job.Net.Loss.Kind != "cross_entropy" || classes == 0:
+	case nn.BaseLoss(h.old.Job.Net.Loss) != "cross_entropy" || classes == 0:
 	case h.old.Job.Value(path) == classes:
 		h.replace(path, object{})
 	case h.old.Job.Value(path+".units") == classes:

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // tableNet builds the default network of a table: each input becomes a vector, and an ensemble of
@@ -129,7 +130,7 @@ func (n *tableNet) addBody() {
 // addHeads adds the last layer for each target, with its loss and metrics.
 func (n *tableNet) addHeads(targets []profile.Column) {
 	if !n.Has("outputs") && (len(targets) == 1 || n.Has("loss")) {
-		loss, metrics := autoObjective(targets[0].Task, n.Net.Loss.Kind)
+		loss, metrics := autoObjective(targets[0].Task, nn.BaseLoss(n.Net.Loss))
 		n.layers = append(n.layers, "ensemble_head")
 		if n.set("loss", loss); len(metrics) > 0 {
 			n.set("metrics", metrics)

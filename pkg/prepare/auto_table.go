@@ -76,11 +76,11 @@ func (a *auto) setMarkers(targets []profile.Column) bool {
 // chooseTypes adapts the inferred types to the job, and gives embeddings to large categories.
 func (a *auto) chooseTypes(targets []profile.Column) {
 	given := a.Data.Options.(*dataset.CSV)
-	numeric := slices.Contains([]string{"mse", "mae", "huber", "quantile"}, a.Net.Loss.Kind)
+	numeric := slices.Contains([]string{"mse", "mae", "huber", "quantile"}, nn.BaseLoss(a.Net.Loss))
 	for i := range a.table.Columns {
 		switch c := &a.table.Columns[i]; {
 		case given.Columns[c.Name] != "":
-		case c.Task != "" && c.Type == profile.Number && a.Net.Loss.Kind == "cross_entropy":
+		case c.Task != "" && c.Type == profile.Number && nn.BaseLoss(a.Net.Loss) == "cross_entropy":
 			c.Type, c.Task, c.Reason = profile.Category, profile.Multiclass, "classes, by the loss"
 		case c.Task != "" && c.Type == profile.Category && numeric, c.Name == given.Weight && c.Name != "":
 			if c.Type, c.Reason = profile.Number, "numbers"; c.Task != "" {

@@ -94,7 +94,7 @@ func withDefaults(spec *job.Spec, data dataset.Manifests, trainedHead bool) (*jo
 	t := rulesOfJob(spec, first.Network.Kind).training(spec, first, data.Train)
 	if !d.Has("outputs") {
 		o := taskOf(spec, data.Train).objective()
-		if d.set("loss", o.loss); !d.Has("loss") || d.Net.Loss.Kind == o.loss {
+		if d.set("loss", o.loss); !d.Has("loss") || nn.BaseLoss(d.Net.Loss) == o.loss {
 			d.set("metrics", o.metrics)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -78,7 +79,7 @@ func (u Use) prepare(ctx context.Context) (*Job, error) {
 		if spec, err = spec.With(job.Setting{Path: "loss", Value: "mse"}, job.Setting{Path: "metrics"}); err != nil { // an override may have removed a classifier
 			return nil, err
 		}
-	case spec.Net.Loss.Kind == "cross_entropy":
+	case nn.BaseLoss(spec.Net.Loss) == "cross_entropy":
 		m.Input.Target, m.Fit.Classes = shard.Target{Kind: shard.Class, Classes: len(names)}, names
 	default:
 		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{len(names)}}
@@ -126,7 +127,7 @@ func (u Use) job(ctx context.Context) (*job.Spec, error) {
 	}
 	spec, err := job.Decode(u.Model, []byte(text), u.Overrides)
 	switch {
-	case err != nil || spec.Net.Loss.Kind != "cross_entropy" || len(spec.Pretrained) == 0:
+	case err != nil || nn.BaseLoss(spec.Net.Loss) != "cross_entropy" || len(spec.Pretrained) == 0:
 		return spec, err
 	case spec.Pretrained[0].Output == pretrained.Embedding: // of a classifier, by an override
 		return spec.With(job.Setting{Path: "loss", Value: "mse"})

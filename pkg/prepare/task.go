@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/pretrained"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -65,7 +66,7 @@ func autoObjective(target profile.Task, given string) (loss string, metrics list
 // that leaves a choice, from the job's loss or from the published head that the model ends with.
 func taskOf(spec *job.Spec, train *shard.Manifest) task {
 	head, keepsHead := publishedHead(spec)
-	binary := spec.Net.Loss.Kind == binaryLoss
+	binary := nn.BaseLoss(spec.Net.Loss) == binaryLoss
 	switch target := train.Fit.Target; {
 	case spec.Contrastive():
 		return similarity
