@@ -143,7 +143,7 @@ func TestLossesLikeBuiltInOnes(t *testing.T) {
 				t.Errorf("%s is reported as %s, like %s", loss.Kind, o.Loss, o.BaseLoss)
 			}
 			tr := trainer(t, p)
-			for range 2 {
+			for end := len(losses) + 2; len(losses) < end; {
 				if err := tr.Gradient(&c.b, nil); err != nil {
 					t.Fatal(err)
 				}
@@ -151,7 +151,9 @@ func TestLossesLikeBuiltInOnes(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				losses = append(losses, outcome.Loss)
+				if !outcome.Repeat {
+					losses = append(losses, outcome.Loss)
+				}
 			}
 		}
 		if !(math.Abs(losses[0]-losses[2])+math.Abs(losses[1]-losses[3]) < 1e-5) || losses[1] >= losses[0] {
