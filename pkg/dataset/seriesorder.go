@@ -78,7 +78,7 @@ func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
 // readOrder reads the columns that order the rows. The rows must be closed if there is no
 // error.
 func (o *Series) readOrder(ctx context.Context, e *env, s split, wanted []shard.Column, fit *shard.Fit) (*timeseries.Order, *tabular.Rows, error) {
-	rows, err := o.table(s.unlabelled).rows(ctx, e, s, wanted)
+	rows, err := o.table(s.unlabelled).rows(ctx, e, s.at("ordering"), wanted)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -120,7 +120,7 @@ func (o *Series) readPoints(ctx context.Context, e *env, s split, m *shard.Manif
 	table := o.table(s.unlabelled)
 	p := &points{rows: order.Rows(everyPoint), notes: map[int64]rowNotes{}, files: order.Files}
 	s.part = partition.Part{Rows: p.rows}
-	rows, err := table.rows(ctx, e, s, o.wanted(s, m))
+	rows, err := table.rows(ctx, e, s.at("encoding"), o.wanted(s, m))
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,7 @@
 // Package parallel spreads independent pieces of work, such as the columns of a table, over all cores.
+//
+// A reader collects a batch of rows in order, and then calls For with its columns. Each piece writes only
+// its own results, so these do not depend on the number of cores. A call costs a few microseconds.
 package parallel
 
 import (

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 )
 
@@ -69,6 +70,28 @@ func (r *Rows) newCursor() *cursor {
 // encodingSettings returns the settings that decide how the bytes of the file become text.
 func (r *Rows) encodingSettings() []any {
 	return []any{r.Options.Encoding, r.Options.Encoding != "" && r.fitted}
+}
+
+// isKnownWestern reports whether an earlier pass has recognized Windows-1252, which takes reading the whole file.
+func (r *Rows) isKnownWestern() bool {
+	if r.cache == nil || r.Options.Encoding != "" {
+		return false
+	}
+	entry := r.cache.Open(r.files.ctx, r.cache.Key(textfile.Windows1252), new(any))
+	if entry != nil {
+		entry.Close()
+	}
+	return entry != nil
+}
+
+// keepEncoding notes what isKnownWestern asks for.
+func (r *Rows) keepEncoding() {
+	if r.cache == nil || r.Options.Encoding != "" || r.text.Encoding() != textfile.Windows1252 || r.isKnownWestern() {
+		return
+	}
+	if entry := r.cache.Create(r.cache.Key(textfile.Windows1252)); entry != nil {
+		entry.Commit(r.files.ctx, nil)
+	}
 }
 
 // useCache makes the remaining rows of r.Reader come from the cache, or go there. settings must

@@ -30,6 +30,7 @@ func (r *Rows) begin(wanted []shard.Column) error {
 	}
 	head, err := r.text.Peek(r.text.Size())
 	r.whole = err == io.EOF
+	r.keepEncoding()
 	if textfile.IsJSON(head) || len(head) > 0 && namedJSON(r.Source.Name) { // if it is not valid, the error says why
 		return r.beginJSON(wanted)
 	}
@@ -72,6 +73,9 @@ func (r *Rows) begin(wanted []shard.Column) error {
 
 // openText returns the text of the current file from its beginning.
 func (r *Rows) openText() (*textfile.Text, error) {
+	if r.isKnownWestern() {
+		return r.Source.Text(r.files.ctx, textfile.Windows1252, true)
+	}
 	return r.Source.Text(r.files.ctx, r.Options.Encoding, r.fitted)
 }
 
