@@ -18,15 +18,16 @@ func noisyKind() nn.RecipeKind {
 // fitNoisy declares what the model reads, what the loss compares its output with, and a
 // buffer for the records with noise.
 func fitNoisy(s *nn.RecipeSite) nn.FittedRecipe {
-	if s.Data.Tokens > 0 {
-		s.Fail("", "noisy needs records of numbers, but the data are tokens")
+	features := s.Data.AllFeatures()
+	if len(features) > 1 || features[0].Variable || features[0].Tokens > 0 {
+		s.Fail("", "noisy needs records with one input of numbers, of fixed size")
 		return nn.FittedRecipe{}
 	}
 	size := 1
-	for _, d := range s.Data.Shape {
+	for _, d := range features[0].Shape {
 		size *= d
 	}
-	return nn.FittedRecipe{Recipe: noisy{float32(s.Float("deviation"))}, Input: nn.Value{Shape: s.Data.Shape}, Target: s.Data.Target, Keep: []int{size}}
+	return nn.FittedRecipe{Recipe: noisy{float32(s.Float("deviation"))}, Input: features[0].Value, Target: s.Data.AllTargets()[0], Keep: []int{size}}
 }
 
 // Step takes its noise from Step.Normal, which depends only on the seed, the step and the

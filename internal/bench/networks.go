@@ -40,8 +40,9 @@ func newNetwork(name string, m model, in nn.Input, batch int) network {
 		Optimizer: nn.Node{Kind: "sgd", Path: "optimizer", Fields: fields{"lr": 0.01, "momentum": 0.9}}}}
 }
 
-func classes(n int, shape ...int) nn.Target {
-	return nn.Target{Kind: nn.TargetClass, Classes: n, Shape: shape}
+// classified describes records with one feature, and a target of n classes.
+func classified(in nn.Value, n int, shape ...int) nn.Input {
+	return nn.Input{Features: []nn.Feature{{Name: "input", Value: in}}, Targets: []nn.Target{{Kind: nn.TargetClass, Classes: n, Shape: shape}}}
 }
 
 // mlp has two hidden layers of 512 units, for images of 28 x 28 pixels.
@@ -52,7 +53,7 @@ func mlp() network {
 		m.add("relu", nil)
 	}
 	m.add("dense", fields{"units": 10})
-	return newNetwork("mlp", m, nn.Input{Shape: []int{784}, Target: classes(10)}, 128)
+	return newNetwork("mlp", m, classified(nn.Value{Shape: []int{784}}, 10), 128)
 }
 
 // cnn has two convolutions and two dense layers, for images of 28 x 28 pixels.
@@ -67,7 +68,7 @@ func cnn() network {
 	m.add("dense", fields{"units": 128})
 	m.add("relu", nil)
 	m.add("dense", fields{"units": 10})
-	return newNetwork("cnn", m, nn.Input{Shape: []int{1, 28, 28}, Target: classes(10)}, 64)
+	return newNetwork("cnn", m, classified(nn.Value{Shape: []int{1, 28, 28}}, 10), 64)
 }
 
 // resnet20 returns the residual network for images of 32 x 32 pixels, with projections where
@@ -105,7 +106,7 @@ func resnet20() network {
 	}
 	m.add("global_avg_pool", nil)
 	m.add("dense", fields{"units": 10})
-	return newNetwork("resnet20", m, nn.Input{Shape: []int{3, 32, 32}, Target: classes(10)}, 64)
+	return newNetwork("resnet20", m, classified(nn.Value{Shape: []int{3, 32, 32}}, 10), 64)
 }
 
 // recurrent has one layer of the given kind. It reads 64 tokens and predicts the next one
@@ -115,7 +116,7 @@ func recurrent(kind string) network {
 	m.add("embedding", fields{"dim": 64})
 	m.add(kind, fields{"units": 256})
 	m.add("dense", fields{"units": 96})
-	return newNetwork(kind, m, nn.Input{Shape: []int{64}, Tokens: 96, Target: classes(96, 64)}, 32)
+	return newNetwork(kind, m, classified(nn.Value{Shape: []int{64}, Tokens: 96}, 96, 64), 32)
 }
 
 // gpt has four pre-norm blocks of width 128 with four heads each, for 64 tokens.
@@ -136,5 +137,5 @@ func gpt() network {
 	}
 	m.add("layer_norm", nil)
 	m.add("dense", fields{"units": 65})
-	return newNetwork("gpt", m, nn.Input{Shape: []int{64}, Tokens: 65, Target: classes(65, 64)}, 16)
+	return newNetwork("gpt", m, classified(nn.Value{Shape: []int{64}, Tokens: 65}, 65, 64), 16)
 }

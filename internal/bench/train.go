@@ -220,8 +220,9 @@ func (s *stepper) run(ctx context.Context, least int, atLeast time.Duration) (in
 }
 
 // randomBatch returns a batch of random records, divided evenly among the lanes.
-func randomBatch(in nn.Input, rows, lanes int) *nn.Batch {
-	b := &nn.Batch{Rows: []int{0}}
+func randomBatch(data nn.Input, rows, lanes int) *nn.Batch {
+	b := &nn.Batch{Rows: []int{0}, Inputs: make([]nn.Column, 1), Targets: make([]nn.Column, 1)}
+	in, target, x, y := data.Features[0], data.Targets[0], &b.Inputs[0], &b.Targets[0]
 	for lane := range lanes {
 		b.Lanes = append(b.Lanes, lane)
 		b.Rows = append(b.Rows, rows*(lane+1)/lanes)
@@ -232,19 +233,19 @@ func randomBatch(in nn.Input, rows, lanes int) *nn.Batch {
 	}
 	s := philox.New(1, philox.Noise, 0, 0, 0)
 	if in.Tokens > 0 {
-		b.Tokens = make([]int32, n)
-		for i := range b.Tokens {
-			b.Tokens[i] = int32(s.Uint32(uint64(i)) % uint32(in.Tokens))
+		x.I32 = make([]int32, n)
+		for i := range x.I32 {
+			x.I32[i] = int32(s.Uint32(uint64(i)) % uint32(in.Tokens))
 		}
 	} else {
-		b.X = make([]float32, n)
-		for i := range b.X {
-			b.X[i] = 2*s.Float32(uint64(i)) - 1
+		x.F32 = make([]float32, n)
+		for i := range x.F32 {
+			x.F32[i] = 2*s.Float32(uint64(i)) - 1
 		}
 	}
-	b.Classes = make([]int32, rows*in.Target.Size())
-	for i := range b.Classes {
-		b.Classes[i] = int32(s.Uint32(uint64(n+i)) % uint32(in.Target.Classes))
+	y.I32 = make([]int32, rows*target.Size())
+	for i := range y.I32 {
+		y.I32[i] = int32(s.Uint32(uint64(n+i)) % uint32(target.Classes))
 	}
 	return b
 }

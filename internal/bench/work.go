@@ -159,9 +159,8 @@ func (w *work) round(r *nn.Replicas) error {
 // rowsOf returns lane i of a batch as a batch of its own.
 func rowsOf(b *nn.Batch, i, lane int) *nn.Batch {
 	from, to, all := b.Rows[i], b.Rows[i+1], b.Len()
-	one := &nn.Batch{Rows: []int{0, to - from}, Lanes: []int{lane}}
-	one.X = b.X[from*len(b.X)/all : to*len(b.X)/all]
-	one.Tokens = b.Tokens[from*len(b.Tokens)/all : to*len(b.Tokens)/all]
-	one.Classes = b.Classes[from*len(b.Classes)/all : to*len(b.Classes)/all]
-	return one
+	cut := func(c nn.Column) []nn.Column {
+		return []nn.Column{{F32: c.F32[from*len(c.F32)/all : to*len(c.F32)/all], I32: c.I32[from*len(c.I32)/all : to*len(c.I32)/all]}}
+	}
+	return &nn.Batch{Rows: []int{0, to - from}, Lanes: []int{lane}, Inputs: cut(b.Inputs[0]), Targets: cut(b.Targets[0])}
 }

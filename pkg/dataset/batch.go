@@ -72,37 +72,17 @@ func decodeAlong(m *shard.Manifest, p shard.Plane, s slot) decode {
 type slot struct {
 	f32   func(*nn.Batch) *[]float32
 	i32   func(*nn.Batch) *[]int32
-	index int // of a named input or target
+	index int // of the input or target
 }
 
 // slotOf returns the slot of a column; ok is false if a batch has none.
 func slotOf(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
-	if p.Name != "" {
-		return namedSlot(m, p)
-	}
-	switch p.Role {
-	case shard.RoleX:
-		s.f32 = func(b *nn.Batch) *[]float32 { return &b.X }
-	case shard.RoleTokens:
-		s.i32 = func(b *nn.Batch) *[]int32 { return &b.Tokens }
-	case shard.RoleClass:
-		s.i32 = func(b *nn.Batch) *[]int32 { return &b.Classes }
-	case shard.RoleY:
-		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Y }
-	case shard.RoleScaling:
-		return slot{f32: func(b *nn.Batch) *[]float32 { return &b.Scaling }}, p.Count == 2*m.Input.Target.Scaled
-	case shard.RoleWeight:
-		return slot{f32: func(b *nn.Batch) *[]float32 { return &b.Weights }}, p.Count == 1
-	default:
-		return s, false
-	}
-	return s, true
-}
-
-func namedSlot(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
-	i := slices.IndexFunc(m.Input.Targets, func(t shard.Target) bool { return t.Name == p.Name })
-	if p.Role == shard.RoleX || p.Role == shard.RoleTokens {
+	i := 0 // an unnamed input or target is the only one
+	switch input := p.Role == shard.RoleX || p.Role == shard.RoleTokens; {
+	case p.Name != "" && input:
 		i = slices.IndexFunc(m.Input.Features, func(f shard.Feature) bool { return f.Name == p.Name })
+	case p.Name != "":
+		i = slices.IndexFunc(m.Input.Targets, func(t shard.Target) bool { return t.Name == p.Name })
 	}
 	switch s.index = i; p.Role {
 	case shard.RoleX:
@@ -115,6 +95,10 @@ func namedSlot(m *shard.Manifest, p shard.Plane) (s slot, ok bool) {
 		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].F32 }
 	case shard.RoleMask:
 		s.f32 = func(b *nn.Batch) *[]float32 { return &b.Targets[i].Mask }
+	case shard.RoleScaling:
+		return slot{f32: func(b *nn.Batch) *[]float32 { return &b.Scaling }}, p.Count == 2*m.Input.Target.Scaled
+	case shard.RoleWeight:
+		return slot{f32: func(b *nn.Batch) *[]float32 { return &b.Weights }}, p.Count == 1
 	default:
 		return s, false
 	}
@@ -170,12 +154,7 @@ func newBatcher(m *shard.Manifest) *batcher {
 // newBatch returns a batch with room for rows records and lanes lanes.
 func (d *batcher) newBatch(rows, lanes int) *nn.Batch {
 	b := &nn.Batch{Lanes: make([]int, 0, lanes), Rows: make([]int, 0, lanes+1), Records: make([]int64, 0, rows)}
-	if n := len(d.m.Input.Features); n > 0 {
-		b.Inputs = make([]nn.Column, n)
-	}
-	if n := len(d.m.Input.Targets); n > 0 {
-		b.Targets = make([]nn.Column, n)
-	}
+	b.Inputs, b.Targets = make([]nn.Column, max(len(d.m.Input.Features), 1)), make([]nn.Column, max(len(d.m.Input.Targets), 1))
 	for i, p := range d.m.Planes {
 		switch s := d.slots[i]; {
 		case p.Variable && p.Role == shard.RoleClass:
@@ -190,6 +169,7 @@ func (d *batcher) newBatch(rows, lanes int) *nn.Batch {
 			*s.f32(b) = make([]float32, rows*p.Count)
 		}
 	}
+	aliasUnnamed(d.m, b)
 	return b
 }
 
@@ -207,4 +187,5 @@ func (d *batcher) resize(b *nn.Batch, rows int) {
 			*s.f32(b) = (*s.f32(b))[:rows*p.Count]
 		}
 	}
+	aliasUnnamed(d.m, b)
 }

@@ -10,7 +10,7 @@ import (
 
 // InputOf returns what a network needs to know of the records of a manifest.
 func InputOf(m *shard.Manifest) nn.Input {
-	in := nn.Input{Shape: m.Input.Shape, Tokens: m.Input.Tokens, Padded: m.Fit.Padded, Target: networkTarget(m, m.Input.Target)}
+	in := unnamedInput(m)
 	for _, f := range m.Input.Features {
 		in.Features = append(in.Features, nn.Feature{Name: f.Name, Value: nn.Value{Shape: f.Shape, Tokens: f.Tokens, Variable: f.Variable}})
 	}

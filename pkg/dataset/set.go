@@ -160,7 +160,8 @@ func CheckAugment(nodes []nn.Node, in nn.Input) (mixed bool, err error) {
 // seed is the job's; the same (seed, epoch, step, lane) always gives the same
 // records, whatever other lanes are loaded.
 func (s *Set) Augment(nodes []nn.Node, seed uint64) error {
-	a, err := augment.New(nodes, seed, InputOf(s.m), s.m.Fit.Columns)
+	in := InputOf(s.m)
+	a, err := augment.New(nodes, seed, in, channelsOf(s.m, shard.Plane{Name: in.AllFeatures()[0].Name}))
 	if a != nil {
 		s.augment = a
 	}

@@ -43,7 +43,11 @@ func (s *Spec) CheckInput(in nn.Input, stepsPerEpoch int) (*nn.Plan, error) {
 		return nil, s.Explain(nn.Error{Path: "model", Msg: "is not resolved; use the job that package prepare returns"})
 	}
 	mixed, err := dataset.CheckAugment(s.Augment, in)
-	in.Target.Mixed = mixed
+	if mixed { // there is a single target
+		target := in.AllTargets()[0]
+		target.Mixed = true
+		in.Targets = []nn.Target{target}
+	}
 	plan, misfit := nn.NewPlan(s.Network(stepsPerEpoch), in)
 	if err := errors.Join(err, misfit); err != nil {
 		return nil, s.Explain(err)

@@ -22,7 +22,7 @@ type explainedInput struct {
 func (m *Model) inputsOf(b *nn.Batch, cells []dataset.Cell) []explainedInput {
 	data := m.parts.Data
 	if len(data.Input.Features) == 0 {
-		return []explainedInput{{Column: nn.Column{F32: b.X, I32: b.Tokens}, columns: data.Fit.RowColumns(), cells: cells}}
+		return []explainedInput{{Column: b.Inputs[0], columns: data.Fit.RowColumns(), cells: cells}}
 	}
 	var all []explainedInput
 	for i, f := range data.Input.Features {
@@ -79,7 +79,7 @@ func (e *explainer) attribute(ctx context.Context, x *Explanation, b *nn.Batch, 
 	}
 	if x.Change = sign * a.Change; e.maps {
 		shape := e.Shape()
-		x.Map = e.m.effectMap(b.X, shape[2], shape[1], sums(scaled(a.Effects[0], sign), shape[1]*shape[2]))
+		x.Map = e.m.effectMap(b.Inputs[0].F32, shape[2], shape[1], sums(scaled(a.Effects[0], sign), shape[1]*shape[2]))
 		return nil
 	}
 	for i, in := range inputs {

@@ -184,8 +184,8 @@ func (e *explainer) explain(ctx context.Context, x *Explanation, s *dataset.Stre
 	if !e.cam {
 		return e.attribute(ctx, x, b, cells, class, sign)
 	}
-	sizes, err := e.Map(b.X, class)
-	x.Map = e.m.effectMap(b.X, e.Shape()[2], e.Shape()[1], scaled(sizes, sign))
+	sizes, err := e.Map(b.Inputs[0].F32, class)
+	x.Map = e.m.effectMap(b.Inputs[0].F32, e.Shape()[2], e.Shape()[1], scaled(sizes, sign))
 	return err
 }
 

@@ -107,7 +107,7 @@ func (m *Model) Classes() []string {
 // decode returns the prediction for a row of b, of which the network computed y.
 func (m *Model) decode(h *head, y []float32, b *nn.Batch, row int) OutputPrediction {
 	p := OutputPrediction{Name: h.Name}
-	target := nn.Column{F32: b.Y, I32: b.Classes}
+	target := b.Targets[0]
 	if h.target >= 0 {
 		if target = b.Targets[h.target]; row >= len(target.Mask) || target.Mask[row] == 0 {
 			target = nn.Column{}

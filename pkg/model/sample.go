@@ -126,7 +126,7 @@ func (m *Model) remake(e *nn.Executor, b *nn.Batch, size Picture) ([]Reconstruct
 	out, channels := make([]Reconstruction, n), m.parts.Data.Fit.Columns
 	for i := range out {
 		of := func(x []float32) Picture { return size.draw(x[i*len(made)/n:][:len(made)/n], channels) }
-		out[i] = Reconstruction{Record: of(b.X), Made: of(made), Seen: of(seen), Repairs: &seen[0] != &b.X[0]}
+		out[i] = Reconstruction{Record: of(b.Inputs[0].F32), Made: of(made), Seen: of(seen), Repairs: &seen[0] != &b.Inputs[0].F32[0]}
 	}
 	return out, nil
 }

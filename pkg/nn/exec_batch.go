@@ -2,8 +2,7 @@ package nn
 
 import "fmt"
 
-// window is a view of some lanes of a Batch. Whatever form the batch has, the window has its
-// data in Inputs and Targets, with offsets that begin at 0.
+// window is a view of some lanes of a Batch. Its offsets begin at 0.
 type window struct {
 	Batch
 	offsets [][]int // per input: memory for Column.Offsets
@@ -38,9 +37,9 @@ func (w *window) cut(p *Plan, b *Batch, from, to int) {
 	w.Scaling = after(b.Scaling, 2*first*p.targets[0].Scaled)
 	w.cutInputs(p, b, first, end)
 	for i := range p.targets {
-		c, row, width := p.target(b, i), first, p.targets[i].Size()
+		c, row, width := b.target(i), first, p.targets[i].Size()
 		if f := p.lengthsOf(i); f >= 0 {
-			row, width = p.input(b, f).Offsets[first], size(p.targets[i].Shape[1:])
+			row, width = b.input(f).Offsets[first], size(p.targets[i].Shape[1:])
 		}
 		w.Targets[i] = Column{F32: after(c.F32, row*width), I32: after(c.I32, row*width), Mask: after(c.Mask, row)}
 	}
@@ -49,7 +48,7 @@ func (w *window) cut(p *Plan, b *Batch, from, to int) {
 // cutInputs makes the window show the inputs of records first to end, exclusive, of b.
 func (w *window) cutInputs(p *Plan, b *Batch, first, end int) {
 	for i, f := range p.features {
-		c, at := p.input(b, i), first*size(f.Shape)
+		c, at := b.input(i), first*size(f.Shape)
 		var offsets []int
 		if f.Variable {
 			at, offsets = c.Offsets[first]*size(f.Shape[1:]), w.offsets[i][:end-first+1]
@@ -91,16 +90,16 @@ func (e *Executor) check(b *Batch) error {
 		return err
 	}
 	p, rows := e.plan, b.Len()
-	if len(p.in.Targets) != len(b.Targets) {
-		return fmt.Errorf("nn: a batch has %d named targets; the network needs %d", len(b.Targets), len(p.in.Targets))
+	if _, n := b.columns(); n != len(p.targets) {
+		return fmt.Errorf("nn: a batch has %d targets; the network needs %d", len(b.Targets), len(p.targets))
 	}
 	if b.Shares != nil && (len(b.Shares) < rows || p.targets[0].Kind == TargetClass && len(b.Others) < rows*p.targets[0].Size()) {
 		return fmt.Errorf("nn: a batch of %d mixed rows has too few shares or targets", rows)
 	}
 	for i, t := range p.targets {
-		c, units, width := p.target(b, i), rows, t.Size()
+		c, units, width := b.target(i), rows, t.Size()
 		if f := p.lengthsOf(i); f >= 0 {
-			units, width = p.input(b, f).Offsets[rows], size(t.Shape[1:])
+			units, width = b.input(f).Offsets[rows], size(t.Shape[1:])
 		}
 		if n := units * width; t.Kind == TargetClass && len(c.I32) < n || t.Kind == TargetValue && len(c.F32) < n ||
 			c.Mask != nil && len(c.Mask) < units || b.Weights != nil && len(b.Weights) < rows || len(b.Scaling) < 2*rows*t.Scaled {
@@ -118,11 +117,11 @@ func (e *Executor) check(b *Batch) error {
 
 // checkInputs checks the inputs of the first rows of a batch.
 func (p *Plan) checkInputs(b *Batch, rows int) error {
-	if len(p.in.Features) != len(b.Inputs) {
-		return fmt.Errorf("nn: a batch has %d named inputs; the network needs %d", len(b.Inputs), len(p.in.Features))
+	if n, _ := b.columns(); n != len(p.features) {
+		return fmt.Errorf("nn: a batch has %d inputs; the network needs %d", len(b.Inputs), len(p.features))
 	}
 	for i, f := range p.features {
-		c, n := p.input(b, i), rows*size(f.Shape)
+		c, n := b.input(i), rows*size(f.Shape)
 		if f.Variable {
 			if err := checkOffsets(c.Offsets, rows, f.Shape[0]); err != nil {
 				return fmt.Errorf("nn: input %s: %w", f.Name, err)

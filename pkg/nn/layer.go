@@ -112,7 +112,7 @@ type Site struct {
 	// In describes the inputs, at least one.
 	In []Value
 
-	input Value // of the network; the zero Value if it has named features
+	input Value // of the network; the zero Value unless it is a single feature of fixed size
 	// positions is the maximum length if the layer is fitted to one position of sequences, else 0.
 	positions int
 	// outputSize is the size that the target asks of this layer, or 0: see Plan.outputSize.

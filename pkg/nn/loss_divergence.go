@@ -60,7 +60,7 @@ func (p *Plan) CheckTargets(b *Batch) (row int, err error) {
 		if !ok || p.lengthsOf(h.column) >= 0 || !p.ChecksTargets() {
 			continue
 		}
-		y := p.target(b, h.column)
+		y := b.target(h.column)
 		for row := range b.Len() {
 			values, sum := y.F32[row*l.y:][:l.y], 0.0
 			for _, v := range values {

@@ -10,7 +10,7 @@ import (
 type Plan struct {
 	spec        Spec
 	in          Input
-	features    []Feature // of in, named or not
+	features    []Feature
 	targets     []Target
 	recipe      FittedRecipe
 	nets        []planNetwork // the model, then the networks of the recipe
@@ -124,7 +124,7 @@ type planBuffer struct {
 // NewPlan fits a network to the records of a dataset. It reports all mistakes at once as
 // Errors; each names the path of the node in the job.
 func NewPlan(spec Spec, in Input) (*Plan, error) {
-	p := &Plan{spec: spec, in: in, features: in.AllFeatures(), targets: in.AllTargets()}
+	p := &Plan{spec: spec, in: in.withTarget(), features: in.AllFeatures(), targets: in.AllTargets()}
 	var errs Errors
 	if p.spec.Model, errs = expand(spec.Model); len(errs) > 0 {
 		return nil, errs

@@ -60,10 +60,8 @@ func (p *Plan) fitNetworks(errs *Errors) {
 func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
 	net := planNetwork{NetworkSpec: spec, input: len(p.values), from: len(p.nodes)}
 	inputs := []Feature{{Name: inputName, Value: spec.Input}}
-	if len(p.nets) == 0 && len(p.in.Features) > 0 {
-		inputs, net.Input = p.features, Value{}
-	} else if len(p.nets) == 0 && p.in.Padded && spec.Input.Tokens > 0 && len(spec.Input.Shape) == 1 {
-		inputs[0].Padding = PaddedTokens(spec.Input.Shape[0])
+	if len(p.nets) == 0 {
+		inputs, net.Input = p.modelInputs()
 	}
 	for i, f := range inputs {
 		p.values = append(p.values, planValue{Value: f.Value, size: size(f.Shape), root: len(p.values), node: -1, named: f.Name, feature: i})
@@ -82,6 +80,20 @@ func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
 		p.findOutputs(last)
 	}
 	p.checkUsed(last, errs)
+}
+
+// modelInputs returns what the model reads. A recipe decides that for records with a single feature
+// of fixed size, which is also the second result. Otherwise the model reads the features of the batch.
+func (p *Plan) modelInputs() ([]Feature, Value) {
+	f, ok := single(p.features)
+	in := p.recipe.Input
+	if !ok || in.Shape == nil {
+		return p.features, Value{}
+	}
+	if in.Tokens > 0 && slices.Equal(in.Shape, f.Shape) {
+		in.Padding = f.Padding
+	}
+	return []Feature{{Name: f.Name, Value: in}}, in
 }
 
 // fitNode fits layer i of the last network.

@@ -65,22 +65,23 @@ func (s *RecipeSite) Fail(path, format string, args ...any) {
 	s.errs.addf(path, format, args...)
 }
 
-// numbers checks that records consist of numbers.
-func (s *RecipeSite) numbers(kind string) bool {
-	if s.Data.Tokens > 0 {
+// numbers checks that a record is one tensor of numbers, and returns its shape.
+func (s *RecipeSite) numbers(kind string) []int {
+	f, ok := single(s.Data.AllFeatures())
+	if !ok {
+		s.Fail("", "%s needs records with a single input of fixed size; remove the named inputs", kind)
+	} else if f.Tokens > 0 {
 		s.Fail("", "%s needs records of numbers, but the data are tokens", kind)
 	}
-	if len(s.Data.Features) > 0 {
-		s.Fail("", "%s needs records with a single input; remove the named inputs", kind)
-	}
-	return s.Data.Tokens == 0 && len(s.Data.Features) == 0
+	return f.Shape
 }
 
 // FittedRecipe lists what a recipe needs.
 type FittedRecipe struct {
 	Recipe Recipe
 	// Input describes what the model reads, Target what the loss and the metrics compare
-	// its output with. If the data has named features, the model reads those instead.
+	// its output with. If records have several features, or one of variable length, the model
+	// reads those instead.
 	Input  Value
 	Target Target
 	// Drawn means that the model reads normal random numbers instead of records.

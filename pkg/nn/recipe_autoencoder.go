@@ -44,15 +44,15 @@ func fitAutoencoder(s *RecipeSite, a autoencoder) FittedRecipe {
 	}
 	f := s.ownTarget(a)
 	if a != (autoencoder{}) {
-		f.Keep = []int{size(s.Data.Shape), size(s.Data.Shape)}
+		f.Keep = []int{size(f.Input.Shape), size(f.Input.Shape)}
 	}
 	return f
 }
 
 // ownTarget fits a recipe whose records are their own targets.
 func (s *RecipeSite) ownTarget(r Recipe) FittedRecipe {
-	s.numbers("an autoencoder")
-	return FittedRecipe{Recipe: r, Input: Value{Shape: s.Data.Shape}, Target: Target{Kind: TargetValue, Shape: s.Data.Shape}, OwnTarget: true}
+	shape := s.numbers("an autoencoder")
+	return FittedRecipe{Recipe: r, Input: Value{Shape: shape}, Target: Target{Kind: TargetValue, Shape: shape}, OwnTarget: true}
 }
 
 func (a autoencoder) Step(s *Step) {

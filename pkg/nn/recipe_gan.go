@@ -64,7 +64,7 @@ func ganKind() RecipeKind {
 }
 
 func fitGAN(s *RecipeSite) FittedRecipe {
-	s.numbers("gan")
+	shape := s.numbers("gan")
 	for _, m := range s.Spec.Metrics {
 		s.Fail(m.Path, "gan has no target for a metric; it reports discriminator_loss, generator_loss and told_apart")
 	}
@@ -72,7 +72,7 @@ func fitGAN(s *RecipeSite) FittedRecipe {
 	if BaseLoss(s.Spec.Loss) == "binary_cross_entropy" {
 		g.boundary = 0 // the loss reads logits
 	}
-	discriminator := NetworkSpec{Name: "discriminator", Model: s.Nodes("discriminator"), Input: Value{Shape: s.Data.Shape},
+	discriminator := NetworkSpec{Name: "discriminator", Model: s.Nodes("discriminator"), Input: Value{Shape: shape},
 		Optimizer: s.Node("optimizer"), Passes: 2, InputGradient: true}
 	if len(discriminator.Model) == 0 {
 		s.Fail("", "the discriminator has no layers")
@@ -81,7 +81,7 @@ func fitGAN(s *RecipeSite) FittedRecipe {
 		discriminator.Optimizer = s.Spec.Optimizer
 	}
 	latent := s.Int("latent")
-	return FittedRecipe{Recipe: g, Input: Value{Shape: []int{latent}}, Drawn: true, Output: s.Data.Shape,
+	return FittedRecipe{Recipe: g, Input: Value{Shape: []int{latent}}, Drawn: true, Output: shape,
 		Target: Target{Kind: TargetValue}, Networks: []NetworkSpec{discriminator}, Alternation: alternation(s.Int("discriminator_steps")), Keep: []int{latent, 1, 1},
 		Numbers: []string{"discriminator_loss", "generator_loss", "told_apart"}}
 }

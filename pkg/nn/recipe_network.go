@@ -21,16 +21,19 @@ type Network struct {
 
 func (n *Network) plan() *planNetwork { return &n.s.e.plan.nets[n.number] }
 
-// readsBatch reports whether the network takes its input from the batch: tokens, or named features.
+// readsBatch reports whether the network takes its input from the batch: see Plan.modelInputs.
 func (n *Network) readsBatch() bool {
-	return n.plan().Input.Tokens > 0 || n.number == 0 && len(n.s.e.plan.in.Features) > 0
+	return n.plan().Input.Tokens > 0 || n.number == 0 && n.plan().Input.Shape == nil
 }
 
-// Forward applies the network to x, which holds as many inputs as the step has rows, or
-// to the tokens or named features of the batch. It returns the output that the loss reads. x
+// Forward applies the network to x, which holds as many inputs as the step has rows, or, if x
+// is nil, the model to the features of the batch. It returns the output that the loss reads. x
 // must not change before the last Backward.
 func (n *Network) Forward(x []float32) []float32 {
 	net, s, e := n.plan(), n.s, n.s.e
+	if x == nil && n.number == 0 && !e.plan.recipe.Drawn {
+		x = s.X()
+	}
 	switch rows := s.Rows(); {
 	case n.forwards == net.passes():
 		s.fail("network %d runs forward more often than NetworkSpec.Passes, %d", n.number, net.passes())

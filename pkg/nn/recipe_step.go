@@ -59,10 +59,10 @@ func (s *Step) Training() bool { return s.train }
 // Rows returns the number of records.
 func (s *Step) Rows() int { return s.batch.Len() }
 
-// X returns the records (rows, shape of a record), or nil if they are tokens or have named features.
+// X returns the records (rows, shape of a record), or nil unless they are one feature of numbers with a fixed size.
 func (s *Step) X() []float32 {
-	in := &s.e.plan.in
-	if in.Tokens > 0 || len(in.Features) > 0 {
+	in, ok := single(s.e.plan.features)
+	if !ok || in.Tokens > 0 {
 		return nil
 	}
 	return s.batch.Inputs[0].F32[:s.Rows()*size(in.Shape)]

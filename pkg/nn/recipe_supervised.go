@@ -11,7 +11,7 @@ func supervisedKind() RecipeKind {
 		Entry: Entry{Name: supervisedName, Class: classRecipe,
 			Summary: "the loss compares the model's output with the target of the record"},
 		Fit: func(s *RecipeSite) FittedRecipe {
-			return FittedRecipe{Recipe: supervised{}, Input: Value{Shape: s.Data.Shape, Tokens: s.Data.Tokens}, Target: s.Data.AllTargets()[0]}
+			return FittedRecipe{Recipe: supervised{}, Input: s.Data.AllFeatures()[0].Value, Target: s.Data.AllTargets()[0]}
 		},
 	}
 }

@@ -5,23 +5,29 @@ import (
 	"strings"
 )
 
-// Input describes the records of a dataset as a network reads them. A record has named Features
-// and Targets. If it has a single input or target, Shape and Tokens or Target can describe
-// that instead.
+// Input describes the records of a dataset as a network reads them: their named features and
+// targets. Read them with AllFeatures and AllTargets, which also translate the deprecated fields.
 type Input struct {
-	// Shape is the shape of one record: (F), (C, H, W) or (T, F); for tokens (T).
+	// Shape is the shape of a single, unnamed input.
+	//
+	// Deprecated: use Features, which replace it.
 	Shape []int
-	// Tokens is the size of the vocabulary, 0 if the input is float32.
+	// Tokens is the size of the vocabulary of that input, 0 if it is float32.
+	//
+	// Deprecated: use Features.
 	Tokens int
-	// Padded means that records shorter than Shape end in tokens 0. Pooling, attention, recurrent
-	// layers and conv1d then leave those positions out.
+	// Padded means that records shorter than Shape end in tokens 0.
+	//
+	// Deprecated: use a feature of variable length, or one with PaddedTokens as its Padding.
 	Padded bool
-	// Target describes what the network predicts.
+	// Target describes a single, unnamed target.
+	//
+	// Deprecated: use Targets, which replace it.
 	Target Target
 
-	// Features replace Shape and Tokens. Their data are in Batch.Inputs.
+	// Features are what the network reads. Their data are in Batch.Inputs.
 	Features []Feature
-	// Targets replace Target. Their data are in Batch.Targets.
+	// Targets are what it predicts. Their data are in Batch.Targets. A single one needs no name.
 	Targets []Target
 }
 
@@ -29,6 +35,11 @@ type Input struct {
 type Feature struct {
 	Name string
 	Value
+}
+
+// single returns the first feature, and whether it is the only one and has a fixed size.
+func single(features []Feature) (Feature, bool) {
+	return features[0], len(features) == 1 && !features[0].Variable
 }
 
 // Column holds one input or target for all records of a batch: (rows, shape of a record), or
@@ -113,15 +124,25 @@ type Batch struct {
 	// Rows has len(Lanes)+1 entries: the records of Lanes[i] are rows Rows[i] to
 	// Rows[i+1], exclusive. Rows[0] is 0. A lane may have no records.
 	Rows []int
-	// X is the input (rows, Shape...). Tokens replaces it if the input is tokens.
-	X      []float32
+	// X repeats the numbers of an unnamed input. If it is set, networks read it instead of Inputs[0].
+	//
+	// Deprecated: use Inputs[0].F32.
+	X []float32
+	// Tokens is like X, for tokens.
+	//
+	// Deprecated: use Inputs[0].I32.
 	Tokens []int32
-	// Classes or Y is the target (rows, Target.Shape...).
+	// Classes repeats the classes of an unnamed target. If it is set, losses read it instead of Targets[0].
+	//
+	// Deprecated: use Targets[0].I32.
 	Classes []int32
-	Y       []float32
+	// Y is like Classes, for numbers.
+	//
+	// Deprecated: use Targets[0].F32.
+	Y []float32
 	// Shares is set if every record is a mixture of two: it holds the share, from 0 to 1,
-	// of the record whose target is in Classes. Others, shaped like Classes, holds the
-	// targets of the other records.
+	// of the record whose classes are in Targets[0]. Others, of the same shape, holds the
+	// classes of the other records.
 	Shares []float32
 	Others []int32
 	// Weights holds one weight per record; nil means 1 for each.
@@ -133,7 +154,7 @@ type Batch struct {
 	// read them.
 	Records []int64
 
-	// Inputs holds the columns of Input.Features, Targets those of Input.Targets.
+	// Inputs holds the columns of Input.AllFeatures, Targets those of Input.AllTargets.
 	Inputs, Targets []Column
 }
 

@@ -1,8 +1,7 @@
 package nn
 
-// Records with one input and one target need no names: Input.Shape, Input.Tokens and Input.Target
-// describe them, and Batch.X, Tokens, Classes and Y hold them. This file adapts that form to
-// the named one, which is all that the engine knows.
+// This file translates the deprecated form of records, which have one input and one target without
+// names, into the named form. No other file reads the deprecated fields of Input and Batch.
 
 // inputName is the name of an unnamed input in the from of layers.
 const inputName = "input"
@@ -12,7 +11,11 @@ func (in Input) AllFeatures() []Feature {
 	if len(in.Features) > 0 {
 		return in.Features
 	}
-	return []Feature{{Name: inputName, Value: Value{Shape: in.Shape, Tokens: in.Tokens}}}
+	v := Value{Shape: in.Shape, Tokens: in.Tokens}
+	if in.Padded && in.Tokens > 0 && len(in.Shape) == 1 && in.Shape[0] > 0 {
+		v.Padding = PaddedTokens(in.Shape[0])
+	}
+	return []Feature{{Name: inputName, Value: v}}
 }
 
 // AllTargets returns Targets or, if there are none, Target alone.
@@ -23,18 +26,31 @@ func (in Input) AllTargets() []Target {
 	return []Target{in.Target}
 }
 
-// input returns the column of Plan.features[i].
-func (p *Plan) input(b *Batch, i int) Column {
-	if len(p.in.Features) > 0 {
-		return b.Inputs[i]
+// withTarget repeats an unnamed target in Target, where older recipes read it.
+func (in Input) withTarget() Input {
+	if len(in.Targets) == 1 && in.Targets[0].Name == "" {
+		in.Target = in.Targets[0]
 	}
-	return Column{F32: b.X, I32: b.Tokens}
+	return in
 }
 
-// target returns the column of Plan.targets[i].
-func (p *Plan) target(b *Batch, i int) Column {
-	if len(p.in.Targets) > 0 {
-		return b.Targets[i]
+// columns returns the number of inputs and of targets in a batch.
+func (b *Batch) columns() (inputs, targets int) { return max(len(b.Inputs), 1), max(len(b.Targets), 1) }
+
+// input returns the column of feature i.
+func (b *Batch) input(i int) Column { return column(b.Inputs, i, b.X, b.Tokens) }
+
+// target returns the column of target i.
+func (b *Batch) target(i int) Column { return column(b.Targets, i, b.Y, b.Classes) }
+
+// column returns named[i]. The deprecated fields take precedence over a single column of fixed size,
+// because programs replace them in batches that have both.
+func column(named []Column, i int, f32 []float32, i32 []int32) (c Column) {
+	if i < len(named) {
+		c = named[i]
 	}
-	return Column{F32: b.Y, I32: b.Classes}
+	if len(named) <= 1 && c.Offsets == nil && (f32 != nil || i32 != nil) {
+		c.F32, c.I32 = f32, i32
+	}
+	return c
 }

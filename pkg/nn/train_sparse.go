@@ -109,7 +109,7 @@ func (t *sparseTable) write(p *Plan, b *Batch, first, end, lane int) {
 	ids := t.ids[lane*p.params[t.param].lookups:][:0]
 	for _, n := range t.readers {
 		l, v := n.Layer.(embedding), &p.values[n.in[0]]
-		c, from, to := p.input(b, v.feature), first, end
+		c, from, to := b.input(v.feature), first, end
 		if v.Variable {
 			from, to = c.Offsets[from], c.Offsets[to]
 		}

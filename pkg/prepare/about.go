@@ -28,7 +28,7 @@ const (
 
 // About describes the job; New must have made it.
 func (j *Job) About() *About {
-	a := &About{Input: j.Plan.Input().Shape, Layers: j.Plan.Table(), Parameters: j.Plan.Parameters(), Trained: j.Plan.Trained()}
+	a := &About{Input: j.Train.Manifest.Input.Shape, Layers: j.Plan.Table(), Parameters: j.Plan.Parameters(), Trained: j.Plan.Trained()}
 	a.Layers = a.Layers[:min(len(a.Layers), maxLayers)]
 	for _, f := range j.Train.Manifest.Input.Features {
 		f.Columns = f.Columns[:min(len(f.Columns), maxColumns)]

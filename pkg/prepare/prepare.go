@@ -254,10 +254,10 @@ func (j *Job) shortened(data dataset.Manifests) *nn.Plan {
 	for i := range in.Features {
 		shorten(in.Features[i].Name, &in.Features[i].Shape)
 	}
+	in.Targets = in.AllTargets()
 	for i := range in.Targets {
 		shorten(in.Targets[i].Along, &in.Targets[i].Shape)
 	}
-	shorten(in.Target.Along, &in.Target.Shape)
 	plan, err := j.Spec.CheckInput(in, j.StepsPerEpoch())
 	if err != nil || plan.Parameters() != j.Inference.Parameters() { // a layer of the job's own depends on the length
 		return j.Inference

@@ -119,7 +119,7 @@ func fromStart(spec *job.Spec, root string, plan *nn.Plan, data *shard.Manifest,
 	if err != nil {
 		return nil, nil, err
 	}
-	if g == nil && plan.Input().Tokens > 0 {
+	if in := plan.Input().AllFeatures()[0]; g == nil && in.Tokens > 0 && in.Name == "input" {
 		input, _ := plan.Ends()
 		r.Unmapped = slices.DeleteFunc(input, func(name string) bool { return !slices.Contains(r.Started, name) })
 	}

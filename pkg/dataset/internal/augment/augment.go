@@ -53,7 +53,7 @@ type augmenter interface {
 // augmentSite describes the records that an augmentation is to work on.
 type augmentSite struct {
 	nn.Args
-	in   nn.Input
+	in   nn.Value
 	path string
 	errs nn.Errors
 }
@@ -85,7 +85,7 @@ func (s *augmentSite) floats(kind string) {
 // limit returns a bound of a field.
 func limit(v float64) *float64 { return &v }
 
-func recordName(in nn.Input) string {
+func recordName(in nn.Value) string {
 	if in.Tokens > 0 {
 		return wording.Plural(in.Shape[0], "token")
 	}
@@ -110,16 +110,19 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 	}
 	var errs nn.Errors
 	var fitted []augmenter
+	features := in.AllFeatures()
 	for _, n := range nodes {
-		site := &augmentSite{in: in, path: n.Path}
+		site := &augmentSite{in: features[0].Value, path: n.Path}
 		i := slices.Index(names, n.Kind)
 		if i < 0 {
 			site.fail("", "there is no augmentation %q%s; expected one of %s", n.Kind, suggest.DidYouMean(n.Kind, names), strings.Join(names, ", "))
 			errs = append(errs, site.errs...)
 			continue
 		}
-		if len(in.Features) > 0 || len(in.Targets) > 0 && n.Kind == mixupName {
-			site.fail("", "%s does not support named inputs or targets; remove it, or remove data.inputs and outputs", n.Kind)
+		if len(features) > 1 || features[0].Variable {
+			site.fail("", "%s needs records with a single input of fixed size; remove it, or remove data.inputs", n.Kind)
+		} else if n.Kind == mixupName && in.AllTargets()[0].Name != "" { // their masks cannot be mixed
+			site.fail("", "%s does not support named targets; remove it, or remove outputs", n.Kind)
 		} else if site.Args, site.errs = kinds[i].Args(n); len(site.errs) == 0 {
 			fitted = append(fitted, kinds[i].fit(site))
 		}
@@ -194,7 +197,7 @@ func within(w uint32, lo, hi float64) float64 { return lo + float64((hi-lo)*unit
 func (a *Pipeline) Extend(b *nn.Batch) {
 	if a != nil && slices.ContainsFunc(a.steps, mixes) {
 		b.Shares = make([]float32, cap(b.Records))
-		b.Others = make([]int32, len(b.Classes))
+		b.Others = make([]int32, len(b.Targets[0].I32))
 	}
 }
 
@@ -204,7 +207,7 @@ func (a *Pipeline) Apply(b *nn.Batch, m *Workspace) {
 		return
 	}
 	if b.Shares != nil {
-		b.Shares, b.Others = b.Shares[:b.Len()], b.Others[:len(b.Classes)]
+		b.Shares, b.Others = b.Shares[:b.Len()], b.Others[:len(b.Targets[0].I32)]
 	}
 	m.Pipeline = a
 	for i, lane := range b.Lanes {
@@ -212,8 +215,8 @@ func (a *Pipeline) Apply(b *nn.Batch, m *Workspace) {
 		if m.rows = to - from; m.rows == 0 {
 			continue
 		}
-		m.x, m.y, m.weights = rowsOf(b.X, from, to, all), rowsOf(b.Y, from, to, all), rowsOf(b.Weights, from, to, all)
-		m.classes, m.others, m.shares = rowsOf(b.Classes, from, to, all), rowsOf(b.Others, from, to, all), rowsOf(b.Shares, from, to, all)
+		m.x, m.y, m.weights = rowsOf(b.Inputs[0].F32, from, to, all), rowsOf(b.Targets[0].F32, from, to, all), rowsOf(b.Weights, from, to, all)
+		m.classes, m.others, m.shares = rowsOf(b.Targets[0].I32, from, to, all), rowsOf(b.Others, from, to, all), rowsOf(b.Shares, from, to, all)
 		for k, step := range a.steps {
 			m.stream = philox.New(a.seed, philox.Augment+philox.Purpose(k), b.Epoch, b.Step, lane)
 			step.apply(m)
@@ -256,8 +259,8 @@ func New(nodes []nn.Node, seed uint64, in nn.Input, channels []shard.Column) (*P
 		return nil, err
 	}
 	a := &Pipeline{seed: seed, steps: steps}
-	if len(in.Shape) == 3 {
-		a.dims = [3]int(in.Shape)
+	if shape := in.AllFeatures()[0].Shape; len(shape) == 3 {
+		a.dims = [3]int(shape)
 		a.pixel = pixelScaleOf(channels, a.dims[0])
 	}
 	return a, nil

@@ -37,8 +37,7 @@ const maxBytes = 512 << 20
 // Explainer explains one output of a network. It is used by one goroutine at a time.
 type Explainer struct {
 	trainer *nn.Trainer
-	rows    int // that the trainer computes at once
-	input   nn.Input
+	rows    int    // that the trainer computes at once
 	taps    []*tap // one for each explained value
 	score   *score
 }
@@ -60,7 +59,7 @@ func New(engine *tensor.Engine, spec nn.Spec, in nn.Input, weights []nn.Tensor, 
 	if err != nil {
 		return nil, err
 	}
-	e := &Explainer{input: in, score: &score{}, rows: 1}
+	e := &Explainer{score: &score{}, rows: 1}
 	if place == Input {
 		e.taps = net.inputTaps()
 	} else if e.taps, err = net.featureMap(); err != nil {
@@ -107,16 +106,13 @@ func (e *Explainer) Shape() []int {
 
 // run computes the score and its gradients for copies of a record, which has a column for each input.
 func (e *Explainer) run(record []nn.Column, copies int) error {
-	b := &nn.Batch{Lanes: []int{0}, Rows: []int{0, copies}, Y: make([]float32, copies)}
+	b := &nn.Batch{Lanes: []int{0}, Rows: []int{0, copies}, Targets: []nn.Column{{F32: make([]float32, copies)}}}
 	for _, c := range record {
 		all := nn.Column{F32: slices.Repeat(c.F32, copies), I32: slices.Repeat(c.I32, copies)}
 		for r := 0; c.Offsets != nil && r <= copies; r++ {
 			all.Offsets = append(all.Offsets, r*c.Offsets[1])
 		}
 		b.Inputs = append(b.Inputs, all)
-	}
-	if len(e.input.Features) == 0 {
-		b.X, b.Tokens, b.Inputs = b.Inputs[0].F32, b.Inputs[0].I32, nil
 	}
 	for _, t := range e.taps { // a tap does not run on an empty text
 		t.x, t.dy = t.x[:0], t.dy[:0]

@@ -127,6 +127,6 @@ func (net *network) tapped(taps []*tap, s *score, output int) (*nn.Plan, error) 
 		spec.Custom.Layers = append(spec.Custom.Layers, t.kind(name))
 	}
 	in := net.in
-	in.Target, in.Targets = nn.Target{Kind: nn.TargetValue}, nil
+	in.Targets = []nn.Target{{Kind: nn.TargetValue}}
 	return nn.NewPlan(spec, in)
 }

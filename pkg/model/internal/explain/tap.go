@@ -77,7 +77,7 @@ func (s *score) layerKind() nn.LayerKind {
 
 func (s *score) recipeKind() nn.RecipeKind {
 	return nn.RecipeKind{Entry: nn.Entry{Name: scoreKind}, Fit: func(site *nn.RecipeSite) nn.FittedRecipe {
-		return nn.FittedRecipe{Recipe: s, Input: nn.Value{Shape: site.Data.Shape, Tokens: site.Data.Tokens}, Target: site.Data.Target}
+		return nn.FittedRecipe{Recipe: s, Input: site.Data.AllFeatures()[0].Value, Target: site.Data.AllTargets()[0]}
 	}}
 }
 
