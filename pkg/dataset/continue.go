@@ -164,7 +164,7 @@ func (s Spec) reshape(m *shard.Manifest) error {
 		m.Input.Tokens, m.Input.Target.Classes = n, n
 		m.Planes, err = o.planes(m, true)
 	case *CSV:
-		err = o.withDefaults().layOut(m)
+		err = layOutTable(o.withDefaults(), m)
 	case *Series:
 		err = o.layOut(m)
 	}

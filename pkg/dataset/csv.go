@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"context"
 	"slices"
 	"unicode/utf8"
 
@@ -86,18 +85,6 @@ type CSV struct {
 	inputOf map[string]string // the named input of each column, or nil before withDefaults
 	fitted  *shard.Manifest   // of the training set, or nil while it is being fitted
 }
-
-// The types of columns.
-const (
-	colNumber   = "number"
-	colCategory = "category"
-	colID       = "id"
-	colText     = "text"
-	colDate     = "date"
-	colList     = "list"
-	colImage    = "image"
-	colIgnore   = "ignore"
-)
 
 // csvFormat returns the catalogue's entry.
 func csvFormat() format {
@@ -187,20 +174,6 @@ func csvFields(types ...string) []nn.Field {
 	}
 }
 
-// encodingField returns the field of the formats that read text.
-func encodingField() nn.Field {
-	return nn.Field{Name: "encoding", Type: nn.TypeText, Summary: "the character encoding, such as windows-1250; utf-8, utf-16 and windows-1252 are detected"}
-}
-
-func checkEncoding(name string, bad reporter) {
-	if name == "" {
-		return
-	}
-	if err := textfile.CheckEncoding(name); err != nil {
-		bad("encoding", "%v", err)
-	}
-}
-
 func decodeCSV(a nn.Args, bad reporter) *CSV {
 	o := &CSV{
 		Target:           a.Text("target"),
@@ -257,20 +230,6 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 	return o
 }
 
-// kind returns the type of a column.
-func (o *CSV) kind(name string) string {
-	if len(o.Inputs) > 0 && o.inputOfColumn(name) == "" && !o.isTarget(name) && name != o.Weight {
-		return colIgnore
-	}
-	if k := o.Columns[name]; k != "" {
-		return k
-	}
-	if len(o.Inputs) == 0 && o.isMask(name) && !o.isTarget(name) && name != o.Weight {
-		return colIgnore
-	}
-	return colNumber
-}
-
 // withDefaults returns o with what a program left empty set as a job file would.
 func (o *CSV) withDefaults() *CSV {
 	c := *o
@@ -294,12 +253,6 @@ func (o *CSV) withDefaults() *CSV {
 	return &c
 }
 
-// rows opens a split and reads its header. The wanted columns must be there.
-func (o *CSV) rows(ctx context.Context, e *env, s split, wanted []shard.Column) (*tabular.Rows, error) {
-	file := tabular.File{Field: s.path, Name: s.files.Path, Doing: s.doing, Part: s.part, Training: s.fitted, Skips: s.files.Skip > 0}
-	return tabular.Open(ctx, e.Dir, file, o.readOptions(), wanted)
-}
-
 func (o *CSV) readOptions() *tabular.Options {
 	r := &tabular.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal, Sheet: o.Sheet,
 		Ignored: func(name string) bool { return o.kind(name) == colIgnore },
@@ -309,13 +262,7 @@ func (o *CSV) readOptions() *tabular.Options {
 		r.Invalid = o.isInvalid
 	}
 	if m := o.fitted; m != nil {
-		r.Trained, r.TrainedSeparator = slices.Concat(m.Fit.Columns, o.targetsOf(m)), m.Fit.Separator
+		r.Trained, r.TrainedSeparator = slices.Concat(m.Fit.Columns, fittedTargets(o, m)), m.Fit.Separator
 	}
 	return r
-}
-
-// at returns the split for a pass that progress reports call doing.
-func (s split) at(doing string) split {
-	s.doing = doing
-	return s
 }

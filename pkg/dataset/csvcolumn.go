@@ -26,13 +26,13 @@ type csvColumn struct {
 	stats.Accumulator
 }
 
-// trained returns the columns that the training set has, and which the rows must have.
-func (o *CSV) trained(m *shard.Manifest) []shard.Column {
+// trainedColumns returns the columns that the training set has, and which the rows must have.
+func trainedColumns(o *CSV, m *shard.Manifest) []shard.Column {
 	columns := slices.Clone(m.Fit.Columns)
 	if o.unlabelled {
 		return columns
 	}
-	columns = append(columns, o.targetsOf(m)...)
+	columns = append(columns, fittedTargets(o, m)...)
 	if o.Weight != "" {
 		columns = append(columns, unfitted(o.Weight))
 	}
@@ -44,8 +44,8 @@ func (o *CSV) trained(m *shard.Manifest) []shard.Column {
 	return columns
 }
 
-// targetsOf returns the fitted target columns.
-func (o *CSV) targetsOf(m *shard.Manifest) []shard.Column {
+// fittedTargets returns the fitted target columns.
+func fittedTargets(o *CSV, m *shard.Manifest) []shard.Column {
 	if len(m.Fit.Target) > 0 || o.Target == "" {
 		return m.Fit.Target
 	}
@@ -58,16 +58,16 @@ func unfitted(name string) shard.Column {
 }
 
 // newRowEncoder finds the fitted columns in a file, which may have them in another order.
-func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder, error) {
+func newRowEncoder(o *CSV, rows *tabular.Rows, m *shard.Manifest) (*rowEncoder, error) {
 	index := rows.Index()
-	for _, col := range o.trained(m) {
+	for _, col := range trainedColumns(o, m) {
 		if _, found := index[col.Name]; !found {
 			return nil, rows.Source.Errorf("has no column %q, but the training set has; its columns are %s", col.Name, strings.Join(rows.Names, ", "))
 		}
 	}
 	c := &rowEncoder{ctx: context.Background(), opts: o, rows: rows, index: index, masked: len(m.Input.Targets) > 0, training: m.Split == shard.Train,
 		vocabulary: m.Fit.Vocabulary, tokens: make([]int64, max(len(m.Fit.Vocabulary), FirstText))}
-	features, err := o.features(m.Fit)
+	features, err := tableFeatures(o, m.Fit)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder,
 			return !found
 		})
 		if t := m.Fit.TokenizerOf(f.Name); t == nil {
-			c.inputs = append(c.inputs, c.addPlane(o.inputEncoders(columns, tokenizer, f.Variable), f.Variable)...)
+			c.inputs = append(c.inputs, c.addPlane(inputEncoders(o, columns, tokenizer, f.Variable), f.Variable)...)
 		} else if err := c.addPretrained(t, columns); err != nil {
 			return nil, err
 		}
@@ -94,8 +94,8 @@ func (o *CSV) newRowEncoder(rows *tabular.Rows, m *shard.Manifest) (*rowEncoder,
 func (c *rowEncoder) addTargets(m *shard.Manifest) {
 	o, rows := c.opts, c.rows
 	var targets []csvColumn
-	for _, t := range o.targetsOf(m) {
-		col := csvColumn{Column: t, Encoder: encoder.New(t), width: t.Width(), mask: o.maskField(rows, t.Name)}
+	for _, t := range fittedTargets(o, m) {
+		col := csvColumn{Column: t, Encoder: encoder.New(t), width: t.Width(), mask: maskField(o, rows, t.Name)}
 		if t.Type == colCategory {
 			col.Encoder, col.width = encoder.Index{Categories: encoder.NewCategories(t.Categories)}, 1
 		}
@@ -123,7 +123,7 @@ func (c *rowEncoder) addTargets(m *shard.Manifest) {
 }
 
 // inputEncoders returns the columns of one input with their encoders.
-func (o *CSV) inputEncoders(columns []shard.Column, tokenizer *encoder.Vocabulary, variable bool) []csvColumn {
+func inputEncoders(o *CSV, columns []shard.Column, tokenizer *encoder.Vocabulary, variable bool) []csvColumn {
 	out := make([]csvColumn, len(columns))
 	nextID := int32(1) // 0 is unknown
 	for i, col := range columns {

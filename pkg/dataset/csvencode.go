@@ -9,10 +9,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // rowEncoder turns rows into columns. Pixels take 1 byte, all other numbers 4.
@@ -45,58 +43,6 @@ type rowEncoder struct {
 	vocabulary     []string
 	tokens         []int64          // how often each was read
 	droppedClasses map[string]int64 // dropped rows by their class
-}
-
-func (o *CSV) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
-	if s.seen != nil {
-		e.Records = s.seen.expected
-	}
-	return tableOf(ctx, o, e, s, m, nil)
-}
-
-func (o *CSV) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
-	o = o.withDefaults()
-	s, err := o.assign(ctx, e, s)
-	if err != nil {
-		return err
-	}
-	if s.holdout != nil { // the seed decides whether a rare category is trained
-		o.Unknown = "zero"
-	}
-	o.fitted = m
-	if o.unlabelled = s.unlabelled; o.unlabelled {
-		o.nameAll(m)
-	}
-	s.part.Thresholds, s.part.Validation.Thresholds = m.Borders, m.HeldBorders
-	rows, err := o.rows(ctx, e, s.at("encoding"), o.trained(m))
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	c, err := o.newRowEncoder(rows, m)
-	if err != nil {
-		return err
-	}
-	c.ctx, c.seen, c.images = ctx, s.seen, newImageReader(e, s)
-	kept, err := rows.Find(s.keep)
-	if err != nil {
-		return err
-	}
-	var inputs []byte
-	c.queue = c.newQueue(e.decoding.threads(), func(r *Record) error {
-		if n := len(m.Input.Features); n > 0 && s.seen != nil && r.Err == nil {
-			inputs = inputs[:0]
-			for _, plane := range r.planes[:n] {
-				inputs = append(inputs, plane...)
-			}
-			s.seen.inputs.Add(stats.Fingerprint(inputs))
-		}
-		return f(r)
-	})
-	if c.quantiles = newQuantileQueue(c, c.queue.emit); c.quantiles != nil {
-		c.queue.emit = c.quantiles.add
-	}
-	return c.emitAll(kept)
 }
 
 // emitAll passes the remaining rows through the queue; kept are the fields for Record.Kept.
@@ -192,7 +138,7 @@ func (c *rowEncoder) encodeInput(col *csvColumn) error {
 	missing := isMissing(c.rows, col.at, col.Type)
 	if missing {
 		col.Missing++
-		if err := c.opts.checkMissing(c.rows, col.Name, field); err != nil {
+		if err := checkMissing(c.opts, c.rows, col.Name, field); err != nil {
 			return err
 		}
 		if len(c.opts.Coerce) > 0 && field != "" && c.opts.isInvalid(col.Name, field) {
@@ -344,7 +290,7 @@ func (c *rowEncoder) encodeTarget(col *csvColumn) error {
 			return err
 		}
 	} else if isMissing(c.rows, col.at, col.Type) {
-		return c.opts.checkMissing(c.rows, col.Name, c.rows.Field(col.at))
+		return checkMissing(c.opts, c.rows, col.Name, c.rows.Field(col.at))
 	}
 	if col.Type == colNumber {
 		c.compare(col, -1)
@@ -369,7 +315,7 @@ func (c *rowEncoder) encodeTarget(col *csvColumn) error {
 func (c *rowEncoder) encodeWeight() error {
 	field := c.rows.Field(c.weight.at)
 	if c.rows.Missing(c.weight.at, field) {
-		return c.opts.checkMissing(c.rows, c.opts.Weight, field)
+		return checkMissing(c.opts, c.rows, c.opts.Weight, field)
 	}
 	if v, err := c.rows.Parse(c.weight.at, field); err == nil && v < 0 {
 		return c.rows.Source.LineErrorf(c.rows.Line, "weight %q: %s is negative; correct it", c.opts.Weight, wording.Clip(field))

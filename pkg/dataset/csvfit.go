@@ -8,13 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/lockstep-ml/lockstep/internal/base/suggest"
-	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -26,9 +23,9 @@ const (
 	maxIDs        = 200_000
 )
 
-func (o *CSV) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *CSV) fit(ctx context.Context, e *env, from split, m *shard.Manifest) (*table, error) {
 	o = o.withDefaults()
-	s, err := o.assign(ctx, e, s)
+	s, err := csvSource{o, e, from}.assign(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +33,7 @@ func (o *CSV) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*tab
 	if s.holdout == nil && (s.part.Fraction > 0 || s.part.Validation.Fraction > 0) && o.kind(o.classTarget()) == colCategory && !o.echo && s.part.Group == "" {
 		draws = &partition.Stratifier{Part: s.part, Stratify: s.part.Stratify}
 	}
-	err = o.learn(ctx, e, s, m, draws)
+	err = s.learn(ctx, m, draws)
 	if draws == nil || err != nil {
 		return nil, err
 	}
@@ -46,20 +43,18 @@ func (o *CSV) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*tab
 	}
 	*m = shard.Manifest{Version: m.Version, Format: m.Format, Split: m.Split, Fit: shard.Fit{Tokenizers: m.Fit.Tokenizers},
 		Borders: s.part.Thresholds, HeldBorders: s.part.Validation.Thresholds}
-	return nil, o.learn(ctx, e, s, m, nil)
+	return nil, s.learn(ctx, m, nil)
 }
 
 // learn reads a split and makes the fit. It adds all records to draws, if there are any.
-func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, draws *partition.Stratifier) error {
-	rows, err := o.rows(ctx, e, s.at("fitting"), o.named())
+func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partition.Stratifier) error {
+	o := s.opts
+	rows, err := s.namedRows(ctx, "fitting")
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
-	if err := o.checkNames(rows, s); err != nil {
-		return err
-	}
-	learners := o.learners(rows)
+	learners := newLearners(o, rows)
 	var classes []*learner // they see held-out rows too: a fold, group or period may have a class to itself
 	if s.holdout != nil {
 		classes = slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.isTarget(l.name) || l.kind != colCategory })
@@ -73,7 +68,7 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 			if s.seen != nil {
 				s.seen.expected = kept
 			}
-			return o.conclude(rows, learners, m)
+			return concludeFit(o, rows, learners, m)
 		}
 		if err != nil {
 			return err
@@ -92,7 +87,7 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 		}
 		for _, l := range seeing {
 			if err := l.see(rows); err != nil && !o.echo && rows.NoRecord() == "" {
-				return o.diagnose(ctx, e, s, err)
+				return s.diagnose(ctx, err)
 			} else if err != nil {
 				return err
 			}
@@ -100,62 +95,8 @@ func (o *CSV) learn(ctx context.Context, e *env, s split, m *shard.Manifest, dra
 	}
 }
 
-// named returns the columns that the job names. How their numbers are written is not
-// known yet.
-func (o *CSV) named() []shard.Column {
-	names := slices.Concat(sortedKeys(o.Columns), o.targetNames(), o.inputColumns(), o.masks(), o.Coerce)
-	if o.Weight != "" {
-		names = append(names, o.Weight)
-	}
-	columns := make([]shard.Column, len(names))
-	for i, name := range names {
-		columns[i] = shard.Column{Name: name, Decimal: textfile.NoDecimals}
-	}
-	return columns
-}
-
-// checkNames compares the columns that the job names with those of the file.
-func (o *CSV) checkNames(rows *tabular.Rows, s split) error {
-	var errs Errors
-	index := rows.Index()
-	unknown := func(path, name string) {
-		if _, found := index[name]; found {
-			return
-		}
-		e := &Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s", s.files.Path, name, suggest.DidYouMean(name, rows.Names))}
-		if len(errs) == 0 {
-			e.Msg += "; its columns are " + wording.ClipList(rows.Names)
-		}
-		errs = append(errs, e)
-	}
-	for _, name := range o.targetNames() {
-		unknown("data.target", name)
-	}
-	for _, name := range o.inputColumns() {
-		unknown("data.inputs."+o.inputOfColumn(name), name)
-	}
-	for i, out := range o.Outputs {
-		if out.Mask != "" {
-			unknown(fmt.Sprintf("outputs[%d].mask", i), out.Mask)
-		}
-	}
-	if o.Weight != "" {
-		unknown("data.weight", o.Weight)
-	}
-	for _, name := range o.Coerce {
-		unknown("data.coerce", name)
-	}
-	for _, name := range sortedKeys(o.Columns) {
-		unknown("data.columns."+name, name)
-	}
-	if len(errs) > 0 {
-		return errs
-	}
-	return nil
-}
-
-// conclude turns what was learned into the manifest's fit.
-func (o *CSV) conclude(rows *tabular.Rows, learners []*learner, m *shard.Manifest) error {
+// concludeFit turns what was learned into the manifest's fit.
+func concludeFit(o *CSV, rows *tabular.Rows, learners []*learner, m *shard.Manifest) error {
 	if rows.Number < 0 {
 		return rows.Source.Errorf("has a header but no records")
 	}
@@ -185,7 +126,7 @@ func (o *CSV) conclude(rows *tabular.Rows, learners []*learner, m *shard.Manifes
 			m.Fit.Vocabulary = append(m.Fit.Vocabulary, encoder.TokenNames(c)...)
 		}
 	}
-	if err := o.orderClasses(targets); err != nil {
+	if err := orderClasses(o, targets); err != nil {
 		return err
 	}
 	if len(m.Fit.Columns) == 0 {
@@ -194,12 +135,12 @@ func (o *CSV) conclude(rows *tabular.Rows, learners []*learner, m *shard.Manifes
 	if o.Decimal != "" {
 		m.Fit.Separator = string(rows.Reader.Format().Separator)
 	}
-	o.setTargets(m, targets)
-	return o.layOut(m)
+	setTargets(o, m, targets)
+	return layOutTable(o, m)
 }
 
 // orderClasses makes Positive the second class of every target of two classes that has it.
-func (o *CSV) orderClasses(targets []shard.Column) error {
+func orderClasses(o *CSV, targets []shard.Column) error {
 	found := o.Positive == ""
 	for i, t := range targets {
 		if t.Type == colCategory && len(t.Categories) == 2 && slices.Contains(t.Categories, o.Positive) && o.Positive != "" {
@@ -219,7 +160,7 @@ func (o *CSV) orderClasses(targets []shard.Column) error {
 }
 
 // setTargets describes the fitted target columns in m.
-func (o *CSV) setTargets(m *shard.Manifest, columns []shard.Column) {
+func setTargets(o *CSV, m *shard.Manifest, columns []shard.Column) {
 	describe := func(c shard.Column, name string) shard.Target {
 		if c.Type == colCategory {
 			return shard.Target{Name: name, Kind: shard.Class, Classes: len(c.Categories)}
@@ -256,7 +197,7 @@ func (o *CSV) setTargets(m *shard.Manifest, columns []shard.Column) {
 }
 
 // maskField returns the field of a row that masks a target, or -1.
-func (o *CSV) maskField(rows *tabular.Rows, target string) int {
+func maskField(o *CSV, rows *tabular.Rows, target string) int {
 	if mask := o.output(target).Mask; mask != "" {
 		return slices.Index(rows.Names, mask)
 	}

@@ -54,7 +54,7 @@ func (o *CSV) image() *Images {
 }
 
 // fitImage sets the shape and the scaling of an image column.
-func (o *CSV) fitImage(c *shard.Column) (err error) {
+func fitImage(o *CSV, c *shard.Column) (err error) {
 	image := o.image()
 	c.Shape = []int{image.channelCount(), image.Height, image.Width}
 	c.Channels, err = image.givenChannels(c.Shape)
@@ -62,18 +62,6 @@ func (o *CSV) fitImage(c *shard.Column) (err error) {
 		e.Path = strings.Replace(e.Path, "data.", "data.image.", 1)
 	}
 	return err
-}
-
-// channelsOf returns how the bytes of a stored column of images are scaled.
-func channelsOf(m *shard.Manifest, p shard.Plane) []shard.Column {
-	for _, f := range m.Input.Features {
-		for _, c := range m.Fit.Columns {
-			if f.Name == p.Name && slices.Contains(f.Columns, c.Name) {
-				return c.Channels
-			}
-		}
-	}
-	return m.Fit.Columns
 }
 
 // inlineImage returns the data URL of an image file.
@@ -154,20 +142,20 @@ func (c *rowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 }
 
 // imageFiles returns the paths of the existing files that the image columns of a table name.
-func (o *CSV) imageFiles(ctx context.Context, e *env, s split) ([]string, error) {
-	o = o.withDefaults()
+func (s csvSource) imageFiles(ctx context.Context) ([]string, error) {
+	o := s.opts
 	columns := slices.DeleteFunc(o.inputColumns(), func(name string) bool { return o.kind(name) != colImage })
 	if len(columns) == 0 {
 		return nil, nil
 	}
 	s.part = partition.Part{Skip: s.files.Skip, Take: s.files.Take}
-	rows, err := o.rows(ctx, e, s, o.named())
+	rows, err := s.rows(ctx, "reading", o.named())
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
 	fields, err := rows.FindFor("data.columns", columns)
-	images, files := newImageReader(e, s), map[string]bool{}
+	images, files := newImageReader(s.env, s.split), map[string]bool{}
 	for err == nil {
 		if err = rows.Next(); err != nil {
 			break

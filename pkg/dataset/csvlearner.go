@@ -25,13 +25,13 @@ type learner struct {
 	pending         []float64             // its values until fitPending
 }
 
-// learners returns a learner for each column that is read: in the order of the named inputs, or
+// newLearners returns a learner for each column that is read: in the order of the named inputs, or
 // else of the file.
-func (o *CSV) learners(rows *tabular.Rows) []*learner {
+func newLearners(o *CSV, rows *tabular.Rows) []*learner {
 	var all []*learner
 	text := o.Text.fitter() // all texts share a vocabulary
 	for at, name := range rows.Names {
-		l := &learner{opts: o, at: at, name: name, kind: o.kind(name), masked: o.output(name).Target != "", mask: o.maskField(rows, name)}
+		l := &learner{opts: o, at: at, name: name, kind: o.kind(name), masked: o.output(name).Target != "", mask: maskField(o, rows, name)}
 		switch {
 		case l.kind == colIgnore || name == "" || rows.Columns[at].Remarks:
 			continue
@@ -52,7 +52,7 @@ func (o *CSV) learners(rows *tabular.Rows) []*learner {
 		case l.kind == colDate:
 			l.Fitter = &encoder.DateFitter{Order: o.Dates}
 		default:
-			l.numbers = o.numberFitter(name)
+			l.numbers = newNumberFitter(o, name)
 			l.Fitter = l.numbers
 		}
 		all = append(all, l)
@@ -65,7 +65,7 @@ func (o *CSV) learners(rows *tabular.Rows) []*learner {
 	return all
 }
 
-func (o *CSV) numberFitter(name string) *encoder.NumberFitter {
+func newNumberFitter(o *CSV, name string) *encoder.NumberFitter {
 	f := &encoder.NumberFitter{Normalize: o.Normalise, Impute: o.Missing}
 	if o.Missing == "last" { // the first row of a series has none before it
 		f.Impute = "mean"
@@ -95,7 +95,7 @@ func (l *learner) see(rows *tabular.Rows) (err error) {
 		}
 	} else if isMissing(rows, l.at, l.kind) {
 		l.missing++
-		return l.opts.checkMissing(rows, l.name, v.Text)
+		return checkMissing(l.opts, rows, l.name, v.Text)
 	}
 	if l.kind == colNumber {
 		v.Number, err = rows.Parse(l.at, v.Text)
@@ -165,9 +165,18 @@ func (l *learner) complete(c shard.Column, rows *tabular.Rows, fit *shard.Fit) (
 	case l.kind == colNumber:
 		c.Decimal, c.Unit = rows.Columns[l.at].Decimal(), rows.Columns[l.at].Unit
 	case l.kind == colImage:
-		err = o.fitImage(&c)
+		err = fitImage(o, &c)
 	case l.kind == colList && c.Width() == 0:
 		err = rows.Source.Errorf("column %q has only empty lists in the training set; fill it in, or set columns.%s: ignore", l.name, l.name)
 	}
 	return c, err
 }
+
+// noFitter is the fitter of an image, and of a text whose tokenizer is pretrained.
+type noFitter struct{}
+
+// Add implements encoder.Fitter.
+func (noFitter) Add(encoder.Value) error { return nil }
+
+// Fit implements encoder.Fitter.
+func (noFitter) Fit(*shard.Column, *shard.Fit) {}

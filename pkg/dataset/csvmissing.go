@@ -44,14 +44,6 @@ func (o *CSV) isInvalid(name, field string) bool {
 	return errors.Is(err, textfile.ErrNotNumber) || errors.Is(err, textfile.ErrRange) || v-v != 0
 }
 
-func (o *CSV) checkCoerced(bad reporter) {
-	for _, name := range o.Coerce {
-		if kind := o.kind(name); kind != colNumber && kind != colDate && kind != colIgnore {
-			bad("coerce", "column %q is of type %s; expected columns of numbers or dates", name, kind)
-		}
-	}
-}
-
 // skipsRow reports whether a labelled row is left out if a column has no value in it.
 func (o *CSV) skipsRow(name string) bool {
 	if o.Missing == "error" || o.unlabelled || o.echo {
@@ -75,7 +67,7 @@ func (c *rowEncoder) incomplete() bool {
 }
 
 // checkMissing returns an error if the column may not have a missing value.
-func (o *CSV) checkMissing(rows *tabular.Rows, name, field string) error {
+func checkMissing(o *CSV, rows *tabular.Rows, name, field string) error {
 	what, others := "column", "median, mean, zero or drop"
 	switch {
 	case len(o.Inputs) > 0 && o.kind(name) == colText: // a text of no tokens

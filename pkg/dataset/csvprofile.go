@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
-	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
@@ -19,49 +17,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// Profile reads the training table of a spec of format csv or series once, with the rows that a
-// fraction would hold out, and infers the types of its columns. The header and the separator are
-// detected. Columns that the spec gives a type keep it; targets are optional. Errors are *Error or Errors.
-func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error) {
-	var o CSV
-	switch options := spec.Options.(type) {
-	case *CSV:
-		o = *options
-	case *Series:
-		o, o.Dates = options.CSV, options.Dates
-	default:
-		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("%q is not a format of tables; expected csv or series", spec.Format)}
-	}
-	if err := spec.Local(); err != nil {
-		return nil, err
-	}
-	train, _, _ := spec.splits()
-	o.sniff = true
-	ctx, end := parsecache.With(ctx)
-	defer end()
-	var t *profile.Table
-	known, err := remember(ctx, spec, root, "profile", func() (_ *profile.Table, err error) {
-		var namesFiles bool
-		if t, namesFiles, err = o.withDefaults().profile(ctx, spec.env(root), train); namesFiles {
-			return nil, err // the result depends on whether they exist
-		}
-		return t, err
-	})
-	return cmp.Or(known, t), public(err)
-}
-
 // profile also reports whether it looked for files that the table names.
-func (o *CSV) profile(ctx context.Context, e *env, s split) (_ *profile.Table, namesFiles bool, err error) {
+func (s csvSource) profile(ctx context.Context) (_ *profile.Table, namesFiles bool, err error) {
+	o := s.opts
 	s.part = partition.Part{Skip: s.part.Skip, Take: s.part.Take}
-	rows, err := o.rows(ctx, e, s.at("profiling"), o.named())
+	rows, err := s.namedRows(ctx, "profiling")
 	if err != nil {
 		return nil, false, err
 	}
 	defer rows.Close()
-	if err := o.checkNames(rows, s); err != nil {
-		return nil, false, err
-	}
-	numbers, images := &numberSniffer{rows: rows}, newImageReader(e, s)
+	numbers, images := &numberSniffer{rows: rows}, newImageReader(s.env, s.split)
 	p := profile.New(profile.Config{Names: rows.Names, Targets: o.targetNames(), Types: o.Columns, Dates: o.Dates, Parse: numbers.parse, Packed: rows.TakeDecimal,
 		MissingWords:  o.MissingWords,
 		MissingNumber: func(field string) bool { return o.usualMissing && tabular.MissingNumber(field) },
@@ -139,14 +104,14 @@ func (n *numberSniffer) warn(t *profile.Table) {
 
 // diagnose replaces the error of a field of the training table by one that lists the problems of
 // all columns, with the options that solve them. It returns first if there is no other problem.
-func (o *CSV) diagnose(ctx context.Context, e *env, s split, first error) error {
-	t, _, err := o.profile(ctx, e, s)
+func (s csvSource) diagnose(ctx context.Context, first error) error {
+	t, _, err := s.profile(ctx)
 	if err != nil {
 		return first
 	}
-	d := diagnosis{opts: o}
+	d := diagnosis{opts: s.opts}
 	for _, c := range t.Columns {
-		if c.Name != "" && o.kind(c.Name) != colIgnore {
+		if c.Name != "" && s.opts.kind(c.Name) != colIgnore {
 			d.add(c)
 		}
 	}

@@ -149,11 +149,7 @@ func (c *rowEncoder) dropClass() {
 
 // warnDropped states, for each file, how many rows missing: drop leaves out of its splits, and
 // which classes are lost with them.
-func (s *Summary) warnDropped(spec Spec) {
-	o, ok := spec.Options.(*CSV)
-	if !ok {
-		return
-	}
+func warnDropped(s *Summary, o *CSV) {
 	var done []string
 	for _, first := range s.Parts() {
 		if slices.Contains(done, first.File) {
@@ -176,15 +172,15 @@ func (s *Summary) warnDropped(spec Spec) {
 			}
 		}
 		if dropped > 0 {
-			s.warnDroppedRows(o, first.File, columns, dropped, kept+dropped)
+			warnDroppedRows(s, o, first.File, columns, dropped, kept+dropped)
 		}
 		if len(classes) > 0 {
-			s.warnDroppedClasses(o.withDefaults(), first.File, classes)
+			warnDroppedClasses(s, o.withDefaults(), first.File, classes)
 		}
 	}
 }
 
-func (s *Summary) warnDroppedRows(o *CSV, file string, columns map[string]int64, dropped, rows int64) {
+func warnDroppedRows(s *Summary, o *CSV, file string, columns map[string]int64, dropped, rows int64) {
 	worst := byCount(columns)
 	remedy := fmt.Sprintf("set missing: mean, or columns.%s: ignore", worst[0].Name)
 	if o.isTarget(worst[0].Name) || worst[0].Name == o.Weight {
@@ -197,7 +193,7 @@ func (s *Summary) warnDroppedRows(o *CSV, file string, columns map[string]int64,
 	s.add("missing", file, "%d of %d rows are left out as %s; %s", dropped, rows, cause, remedy)
 }
 
-func (s *Summary) warnDroppedClasses(o *CSV, file string, classes map[string]int64) {
+func warnDroppedClasses(s *Summary, o *CSV, file string, classes map[string]int64) {
 	var lost []Count
 	for _, c := range byCount(classes) {
 		if slices.Contains(o.MissingWords, c.Name) {
@@ -231,4 +227,22 @@ func listCounts(counts []Count) string {
 		list = append(list, "…")
 	}
 	return strings.Join(list, ", ")
+}
+
+// distinctInputs estimates how many different rows the input columns can express.
+func (c *rowEncoder) distinctInputs() float64 {
+	n := 1.0
+	for _, col := range c.inputs {
+		switch {
+		case col.Type == colText || col.Type == colDate || col.Type == colList || col.Type == colImage || col.Other:
+			return math.Inf(1)
+		case col.Type != colNumber:
+			n *= float64(len(col.Categories))
+		case col.Fraction && col.Min != col.Max:
+			n *= float64(col.Present)
+		default:
+			n *= max(min(col.Max-col.Min+1, float64(col.Present)), 1)
+		}
+	}
+	return n
 }

@@ -17,9 +17,6 @@ import (
 // From these shares and counts on, something in a column is suspicious.
 const (
 	manyMissing = 0.2 // of the rows
-	// minRows is the number of rows that show what a column is, and how many records of a class
-	// are few.
-	minRows = 10
 	// rowsPerWord is the average number of rows per word of a column that is a category.
 	rowsPerWord = 2
 )
@@ -224,3 +221,21 @@ func plainNumber(v float64) string { return fmt.Sprintf("%.12g", v) }
 // rangeMargin is how far a number may lie outside the training range without a warning, as a
 // fraction of that range: new data exceed the extremes of any sample a little.
 const rangeMargin = 0.25
+
+// warnOfDurations adds a warning to the current row, once for each column of durations that an older model reads.
+func (c *rowEncoder) warnOfDurations() {
+	if !c.opts.oldDurations {
+		return
+	}
+	for _, name := range c.rows.Durations() {
+		if slices.Contains(c.durations, name) {
+			continue
+		}
+		c.durations = append(c.durations, name)
+		columns := slices.Concat(c.inputs, c.targets)
+		if i := slices.IndexFunc(columns, func(col csvColumn) bool { return col.Name == name }); i >= 0 {
+			c.warnRow(&columns[i], "its durations are read as seconds, but the release that trained the model read them in the unit of the file, "+
+				"such as nanoseconds or days; train the model again, or give plain numbers in the unit of its training data")
+		}
+	}
+}

@@ -243,7 +243,7 @@ func (s *Spec) filesOf(ctx context.Context, e *env, from split, name string) ([]
 		if err != nil {
 			return nil, err
 		}
-		images, err := o.imageFiles(ctx, e, from)
+		images, err := csvSource{o.withDefaults(), e, from}.imageFiles(ctx)
 		return append(files, images...), err
 	}
 	return e.filesAt(ctx, from, name, s.ignores(from.files.Under))

@@ -45,13 +45,6 @@ type Series struct {
 	legacy bool
 }
 
-// The values of Series.Scaling.
-const (
-	scalingAuto   = "auto"
-	scalingGlobal = "global"
-	scalingWindow = "window"
-)
-
 // maxWindow bounds windows, horizons and seasons.
 const maxWindow = 1 << 16
 

@@ -62,7 +62,7 @@ func (o *Series) histories(ctx context.Context, e *env, s split, order *timeseri
 	const maxGap = 64
 	table, set := o.table(false), order.Rows(everyPoint)
 	s.part = partition.Part{Rows: set}
-	rows, err := table.rows(ctx, e, s, table.named())
+	rows, err := csvSource{table, e, s}.rows(ctx, "reading", table.named())
 	if err != nil {
 		return all, err
 	}
@@ -183,9 +183,6 @@ func scaleByRecord(m *shard.Manifest) {
 	}
 }
 
-// aheadSuffix follows the name of a known column in shard.Forecast.Ahead.
-const aheadSuffix = " ahead"
-
 // calendarColumn returns the column with the features of some cycles of the calendar.
 func calendarColumn(cycles []string) shard.Column {
 	c := shard.Column{Name: "calendar" + aheadSuffix, Type: colDate}
@@ -203,7 +200,7 @@ func (o *Series) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
 	features, t := rowWidth(m.Fit.RowColumns(), 0), m.Input.Target
 	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.F32, Count: o.Window * features}}
 	if labelled {
-		planes = append(planes, o.targets(m)...)
+		planes = append(planes, targetPlanes(&o.CSV, m)...)
 	}
 	if t.Scaled > 0 {
 		planes = append(planes, shard.Plane{Role: shard.RoleScaling, Type: shard.F32, Count: 2 * t.Scaled})

@@ -48,17 +48,6 @@ func (o *Series) order(ctx context.Context, e *env, s split, wanted []shard.Colu
 	return t, nil
 }
 
-// tail returns which of its tails a split is, or -1, and the field of the job that describes the split.
-func (s split) tail() (which int, field string) {
-	switch {
-	case s.part.Test:
-		return 0, s.tails[0].Field
-	case s.part.Validation.Only:
-		return 1, s.tails[1].Field
-	}
-	return -1, s.path
-}
-
 // context returns the number of rows before a split that its windows and their naive forecasts read.
 func (o *Series) context(fit *shard.Fit) int {
 	if fit == nil || fit.Forecast == nil {
@@ -78,7 +67,7 @@ func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
 // readOrder reads the columns that order the rows. The rows must be closed if there is no
 // error.
 func (o *Series) readOrder(ctx context.Context, e *env, s split, wanted []shard.Column, fit *shard.Fit) (*timeseries.Order, *tabular.Rows, error) {
-	rows, err := o.table(s.unlabelled).rows(ctx, e, s.at("ordering"), wanted)
+	rows, err := csvSource{o.table(s.unlabelled), e, s}.rows(ctx, "ordering", wanted)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -58,7 +58,7 @@ func (o *Series) each(ctx context.Context, e *env, s split, m *shard.Manifest, f
 
 // wanted returns the columns that the file of a split must have.
 func (o *Series) wanted(s split, m *shard.Manifest) []shard.Column {
-	wanted := o.table(s.unlabelled).trained(m)
+	wanted := trainedColumns(o.table(s.unlabelled), m)
 	for _, name := range slices.Concat(o.Time, o.By) {
 		if columnIndex(wanted, name) < 0 {
 			wanted = append(wanted, shard.Column{Name: name, Decimal: textfile.NoDecimals})
@@ -120,18 +120,18 @@ func (o *Series) readPoints(ctx context.Context, e *env, s split, m *shard.Manif
 	table := o.table(s.unlabelled)
 	p := &points{rows: order.Rows(everyPoint), notes: map[int64]rowNotes{}, files: order.Files}
 	s.part = partition.Part{Rows: p.rows}
-	rows, err := table.rows(ctx, e, s.at("encoding"), o.wanted(s, m))
+	rows, err := csvSource{table, e, s}.rows(ctx, "encoding", o.wanted(s, m))
 	if err != nil {
 		return nil, err
 	}
 	defer rows.Close()
-	if p.encoder, err = table.newRowEncoder(rows, m); err != nil {
+	if p.encoder, err = newRowEncoder(table, rows, m); err != nil {
 		return nil, err
 	}
 	p.encoder.seen = s.seen
 	r := pointReader{points: p, opts: o,
 		context: order.Rows(func(p *timeseries.Point) bool { return p.Context }), future: order.Rows(func(p *timeseries.Point) bool { return p.Future })}
-	if r.other, err = table.newRowEncoder(rows, m); err != nil {
+	if r.other, err = newRowEncoder(table, rows, m); err != nil {
 		return nil, err
 	}
 	if r.keep, err = rows.Find(s.keep); err != nil {

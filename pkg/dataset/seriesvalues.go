@@ -12,7 +12,7 @@ import (
 )
 
 func (o *Series) values(m *shard.Manifest) (valueEncoder, error) {
-	c, err := o.table(true).valueRowEncoder(m)
+	c, err := newValueEncoder(o.table(true), m)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (w *windows) addValues(record any) error {
 // fields returns some values of a row as a file would have them; ok is false if one is missing.
 func (w *windows) fields(row map[string]any, names []string) (fields []string, ok bool) {
 	for _, name := range names {
-		field, err := w.encoder.opts.write(row[name])
+		field, err := fieldOf(w.encoder.opts, row[name])
 		if err != nil || row[name] == nil || slices.Contains(w.encoder.opts.MissingWords, field) {
 			return nil, false
 		}

@@ -292,3 +292,34 @@ func (w *windows) conclude(s split) error {
 	}
 	return err
 }
+
+// describe returns the Forecast of the window that ends at an origin.
+func (w *windows) describe(origin int) *Forecast {
+	steps, last := w.opts.steps(), w.rows[origin]
+	n := steps * len(last.y)
+	f := &Forecast{Key: w.key, Series: w.name, FirstStep: w.opts.lastStep() - steps + 1, Steps: steps, Actual: make([]float64, 0, n), Naive: make([]float64, 0, n),
+		last: last.last, window: w.opts.Window, clock: w.clock, times: make([]timeseries.Instant, 0, steps)}
+	for step := f.FirstStep; step <= w.opts.lastStep(); step++ {
+		if origin+step < len(w.rows) {
+			f.times, f.Actual = append(f.times, w.rows[origin+step].at), append(f.Actual, w.rows[origin+step].y...)
+		} else {
+			f.times, f.Actual = append(f.times, w.clock.After(last.at, step)), append(f.Actual, w.opts.emptyTargets().y...)
+		}
+		for c := range last.y {
+			f.Naive = append(f.Naive, w.seasonalNaive(origin, step, c))
+		}
+	}
+	return f
+}
+
+// seasonalNaive returns the latest value of target c up to the origin that is whole seasons before a
+// step, or else the last value.
+func (w *windows) seasonalNaive(origin, step, c int) float64 {
+	season := w.layout.fit.Season
+	for i := origin + step - (step+season-1)/season*season; i >= 0; i -= season {
+		if y := w.rows[i].y[c]; !math.IsNaN(y) {
+			return y
+		}
+	}
+	return w.rows[origin].last[c]
+}

@@ -23,7 +23,6 @@ type split struct {
 	// unlabelled records are to be predicted: of their columns only the inputs are
 	// read, and targets need not be there.
 	unlabelled bool
-	doing      string // names the current pass over a table in progress reports
 	// keep names columns whose fields come along with each record.
 	keep []string
 	// fitted says that the fit is of the same file.
@@ -130,4 +129,15 @@ type table struct {
 	first    int64              // the number of the first record in its file
 	naive    map[string]float64 // as shard.Manifest.Naive
 	warnings []Warning          // of the records, bounded by a WarningLog
+}
+
+// tail returns which of its tails a split is, or -1, and the field of the job that describes the split.
+func (s split) tail() (which int, field string) {
+	switch {
+	case s.part.Test:
+		return 0, s.tails[0].Field
+	case s.part.Validation.Only:
+		return 1, s.tails[1].Field
+	}
+	return -1, s.path
 }

@@ -31,19 +31,3 @@ func (s Spec) OnlyInput(m *shard.Manifest, input, column string) (Spec, *shard.M
 	s.Options = &o
 	return s, &only, nil
 }
-
-// checkUntargeted checks a table without a target. One model reads all its inputs, so they must be
-// encoded alike.
-func (o *CSV) checkUntargeted(bad reporter) {
-	if o.Positive != "" {
-		bad("positive", "names a class, but there is no target; remove it")
-	}
-	for _, name := range o.inputColumns() {
-		switch kind := o.kind(name); {
-		case kind == colCategory || kind == colID || kind == colDate || kind == colList:
-			bad("columns."+name, "is of type %s, but without a target one model reads every input, and they must be text or numbers; set it to text, or name a target", kind)
-		case kind == colNumber && o.Normalise != "none":
-			bad("inputs", "column %q is a number, but without a target one model reads every input, and all need the same scale; set its type to text, or normalise: none", name)
-		}
-	}
-}

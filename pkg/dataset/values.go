@@ -6,16 +6,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"image"
-	"image/png"
-	"maps"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
 
-	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -93,116 +86,6 @@ func decoded(record any) (value any) {
 		return record
 	}
 	return value
-}
-
-func (o *CSV) values(m *shard.Manifest) (valueEncoder, error) {
-	c, err := o.withDefaults().valueRowEncoder(m)
-	if err != nil {
-		return nil, err
-	}
-	text := len(m.Fit.Columns) == 1 && m.Fit.Columns[0].Type == colText
-	return c.restarting(func(record any) (Record, error) {
-		if s, ok := record.(string); ok && text {
-			record = map[string]any{c.rows.Names[0]: s}
-		}
-		err := c.value(record)
-		return Record{planes: c.planes, Warnings: c.rowWarnings}, err
-	}), nil
-}
-
-// restarting returns a valueEncoder that makes c forget the units and notations of earlier streams.
-func (c *rowEncoder) restarting(encode encodeValue) valueEncoder {
-	initial := slices.Clone(c.rows.Columns)
-	return func(ctx context.Context) encodeValue {
-		c.ctx = ctx
-		copy(c.rows.Columns, initial)
-		return encode
-	}
-}
-
-// valueRowEncoder encodes rows that are given as maps from column to value.
-func (o *CSV) valueRowEncoder(m *shard.Manifest) (*rowEncoder, error) {
-	o.unlabelled = true
-	return o.newRowEncoder(tabular.InMemory(o.readOptions(), m.Fit.Columns), m)
-}
-
-// value encodes one row.
-func (c *rowEncoder) value(record any) error {
-	if err := c.setFields(record); err != nil {
-		return err
-	}
-	_, err := c.encodeRow()
-	return err
-}
-
-// setFields makes a map from column to value the current row.
-func (c *rowEncoder) setFields(record any) error {
-	row, ok := record.(map[string]any)
-	if !ok {
-		return fmt.Errorf("is a %T; expected a map[string]any with the columns %s", record, strings.Join(c.rows.Names, ", "))
-	}
-	c.fields = c.fields[:0]
-	for _, name := range c.rows.Names {
-		v, given := row[name]
-		if !given {
-			has := slices.Sorted(maps.Keys(row))
-			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, suggest.DidYouMean(name, has))
-		}
-		field, err := c.opts.write(v)
-		if kind := c.opts.kind(name); err == nil && !fitsType(v, kind) {
-			err = fmt.Errorf("is a %T, but the column is of type %s", v, kind)
-		}
-		if err != nil {
-			return fmt.Errorf("column %q %w", name, err)
-		}
-		c.fields = append(c.fields, field)
-	}
-	c.rows.SetFields(c.fields)
-	return nil
-}
-
-// fitsType reports whether a column of a type takes a value; all take numbers, texts and bools.
-func fitsType(v any, kind string) bool {
-	switch v.(type) {
-	case []string, []any:
-		return kind == colList
-	case []byte, image.Image:
-		return kind == colImage
-	}
-	return true
-}
-
-// write writes a value as the files of the job do.
-func (o *CSV) write(v any) (string, error) {
-	switch v := v.(type) {
-	case nil:
-		if len(o.MissingWords) > 0 {
-			return o.MissingWords[0], nil
-		}
-		return "", nil
-	case string:
-		return v, nil
-	case json.Number:
-		return v.String(), nil
-	case float64:
-		return strconv.FormatFloat(v, 'g', -1, 64), nil
-	case float32:
-		return strconv.FormatFloat(float64(v), 'g', -1, 32), nil
-	case bool, int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64:
-		return fmt.Sprint(v), nil
-	case time.Time:
-		return v.UTC().Format(time.DateTime), nil
-	case []string, []any:
-		list, err := json.Marshal(v)
-		return string(list), err
-	case []byte:
-		return inlineImage(v), nil
-	case image.Image:
-		var file bytes.Buffer
-		err := (&png.Encoder{CompressionLevel: png.NoCompression}).Encode(&file, v)
-		return inlineImage(file.Bytes()), err
-	}
-	return "", fmt.Errorf("is a %T; expected a number, text, a bool or nil", v)
 }
 
 func (o *Images) values(m *shard.Manifest) (valueEncoder, error) {

@@ -3,7 +3,6 @@ package dataset
 import (
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -34,12 +33,12 @@ func (s *Summary) conclude(spec Spec, m *shard.Manifest) {
 			}
 		}
 	}
-	s.warnDropped(spec)
-	splitFolders := s.warnSplitFolders(spec)
 	length := m.Planes[0].Count
 	if o, ok := spec.Options.(*CSV); ok {
+		warnDropped(s, o)
 		length = o.withDefaults().Text.Length
 	}
+	splitFolders := s.warnSplitFolders(spec)
 	s.warnText(length, m.Fit.Tokenizers)
 	s.warnClasses()
 	s.warnFew()
@@ -214,24 +213,6 @@ func (s *Summary) compareRecords(name string, p *Part, spec Spec) {
 		remedy += fmt.Sprintf(", or keep related rows in one split with %s.group: COLUMN", name)
 	}
 	s.add(name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, remedy)
-}
-
-// distinctInputs estimates how many different rows the input columns can express.
-func (c *rowEncoder) distinctInputs() float64 {
-	n := 1.0
-	for _, col := range c.inputs {
-		switch {
-		case col.Type == colText || col.Type == colDate || col.Type == colList || col.Type == colImage || col.Other:
-			return math.Inf(1)
-		case col.Type != colNumber:
-			n *= float64(len(col.Categories))
-		case col.Fraction && col.Min != col.Max:
-			n *= float64(col.Present)
-		default:
-			n *= max(min(col.Max-col.Min+1, float64(col.Present)), 1)
-		}
-	}
-	return n
 }
 
 // The bounds of a WarningLog.

@@ -1,0 +1,151 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// WithOutputs returns s for a job with these outputs, or with none if it has a single loss. It
+// reports what does not fit as Errors.
+func (s Spec) WithOutputs(outputs []Output) (Spec, error) {
+	var errs Errors
+	bad := func(path, format string, args ...any) {
+		errs = append(errs, &Error{Path: path, Msg: fmt.Sprintf(format, args...)})
+	}
+	if table, ok := s.Options.(*CSV); ok {
+		o := *table
+		o.setOutputs(outputs, bad)
+		s.Options = &o
+	} else if i := slices.IndexFunc(outputs, func(o Output) bool { return o.Mask != "" }); i >= 0 {
+		bad(fmt.Sprintf("outputs[%d].mask", i), "needs format csv, but the data has format %s; remove it", s.Format)
+	}
+	if len(errs) > 0 {
+		return s, errs
+	}
+	return s, nil
+}
+
+// Profile reads the training table of a spec of format csv or series once, with the rows that a
+// fraction would hold out, and infers the types of its columns. The header and the separator are
+// detected. Columns that the spec gives a type keep it; targets are optional. Errors are *Error or Errors.
+func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error) {
+	var o CSV
+	switch options := spec.Options.(type) {
+	case *CSV:
+		o = *options
+	case *Series:
+		o, o.Dates = options.CSV, options.Dates
+	default:
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("%q is not a format of tables; expected csv or series", spec.Format)}
+	}
+	if err := spec.Local(); err != nil {
+		return nil, err
+	}
+	train, _, _ := spec.splits()
+	o.sniff = true
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	var t *profile.Table
+	known, err := remember(ctx, spec, root, "profile", func() (_ *profile.Table, err error) {
+		var namesFiles bool
+		if t, namesFiles, err = (csvSource{o.withDefaults(), spec.env(root), train}).profile(ctx); namesFiles {
+			return nil, err // the result depends on whether they exist
+		}
+		return t, err
+	})
+	return cmp.Or(known, t), public(err)
+}
+
+// ProfileSeries reads the times of the training file of a spec of format series, with the rows that
+// a split would hold out. The window and the horizon do not matter.
+func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfile, err error) {
+	defer func() { err = public(err) }()
+	o, err := profiledSeries(spec)
+	if err != nil {
+		return nil, err
+	}
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	e := spec.env(root)
+	s := split{path: "data.train", files: spec.Train, part: partition.Part{Skip: spec.Train.Skip, Take: spec.Train.Take}, fitted: true}
+	order, err := o.order(ctx, e, s, o.table(false).named(), nil)
+	if err != nil {
+		return nil, err
+	}
+	if len(order.Points) == 0 {
+		return nil, &Error{Path: s.path, File: s.files.Path, Msg: "has a header but no records"}
+	}
+	p = &SeriesProfile{Irregular: o.Irregular || order.Uneven()}
+	for run := range order.Runs() {
+		p.Lengths = append(p.Lengths, len(run))
+	}
+	slices.Sort(p.Lengths)
+	if clock := order.Clock(); clock.Dates && !p.Irregular {
+		p.Interval, p.Cycles = clock.Step, clock.Cycles()
+	}
+	return p, o.profileFuture(ctx, e, s, order.Rows(everyPoint), p)
+}
+
+// ProfileSeriesTargets reads the targets of the training split of a spec of format series.
+func ProfileSeriesTargets(ctx context.Context, spec Spec, root string) (t *SeriesTargets, err error) {
+	defer func() { err = public(err) }()
+	o, err := profiledSeries(spec)
+	if err != nil || o.kind(o.classTarget()) != colNumber {
+		return &SeriesTargets{Season: 1}, err
+	}
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	e := spec.env(root)
+	train, _, _ := spec.splits()
+	order, err := o.order(ctx, e, train, o.table(false).named(), nil)
+	if err != nil {
+		return nil, err
+	}
+	all, err := o.histories(ctx, e, train, order)
+	if err != nil {
+		return nil, err
+	}
+	return &SeriesTargets{o.season(order, all), slices.Concat(all.byTarget...)}, nil
+}
+
+// profiledSeries returns the options of a spec, changed to allow gaps and rows of the future.
+func profiledSeries(spec Spec) (*Series, error) {
+	given, err := localSeries(spec)
+	if err != nil {
+		return nil, err
+	}
+	o := *given
+	o.Missing, o.FirstStep = "last", 1
+	return &o, nil
+}
+
+// FitSeries fits the training rows of a spec of format series without making their windows. The
+// manifest has Input and Fit.
+func FitSeries(ctx context.Context, spec Spec, root string) (*shard.Manifest, error) {
+	o, err := localSeries(spec)
+	if err != nil {
+		return nil, err
+	}
+	train, _, _ := spec.splits()
+	m := &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train}
+	ctx, end := parsecache.With(ctx)
+	defer end()
+	_, err = o.fit(ctx, spec.env(root), train, m)
+	return m, public(err)
+}
+
+// localSeries returns the options of a spec of format series whose files are on this machine.
+func localSeries(spec Spec) (*Series, error) {
+	o, ok := spec.Options.(*Series)
+	if !ok {
+		return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("is %s; expected series", spec.Format)}
+	}
+	return o, spec.Local()
+}
