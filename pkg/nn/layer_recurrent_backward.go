@@ -3,38 +3,34 @@ package nn
 import "github.com/lockstep-ml/lockstep/pkg/tensor"
 
 func (l recurrent) Backward(p *Pass) {
+	h := l.hidden
 	for k := range l.dirs {
 		d := l.direction(p, k)
-		l.markTruncated(p, d)
-		l.backwardSteps(p, d, l.gradients(p, k))
-		befores := p.Scratch()[:p.Rows()*l.steps*l.hidden]
-		l.shift(befores, d, p.Rows())
-		l.backwardWeights(p, d, k, befores)
+		dh := d.vectors // where the gradients with respect to the outputs are added up
+		if l.last {
+			clear(dh.x)
+			d.eachFinal(func(r, at int) { copy(dh.at(at, h), p.DY()[(r*l.dirs+k)*h:]) })
+		} else {
+			dh = l.outputs(p.DY(), k)
+		}
+		clear(d.dstate)
+		d.markTruncated()
+		p.Engine().Pack(p.Packed(), d.weightHH, tensor.Gemm{N: h, K: l.gates * h})
+		for i := d.longest - 1; i >= 0; i-- {
+			d.backward(i, dh)
+		}
+		d.backwardWeights(k)
 	}
 }
 
-// backwardWeights computes the gradients of direction k with respect to its parameters and to x.
-// befores holds the previous output of each position.
-func (l recurrent) backwardWeights(p *Pass, d direction, k int, befores []float32) {
-	n, eng, db, lanes := l.gates*l.hidden, p.Engine(), l.recurrentGates(d), p.LanePositions()
-	eng.ColSumLanes(p.Grad(4*k+3), db, n, lanes)
-	eng.ColSumLanes(p.Grad(4*k+2), d.a, n, lanes)
-	eng.GemmLanes(p.Grad(4*k+1), db, befores, n, l.hidden, lanes)
-	eng.GemmLanes(p.Grad(4*k), d.a, p.X(0), n, l.in, lanes)
-	if dx := p.DX(0); dx != nil {
-		eng.Gemm(dx, d.a, d.weightIH, tensor.Gemm{M: l.positions(p), N: l.in, K: n, Accumulate: k > 0})
-	}
-}
-
-// markTruncated flags the positions at which gradients stop in a direction. Records with padding
-// differ in them, because skipped positions do not count.
-func (l recurrent) markTruncated(p *Pass, d direction) {
-	for r := 0; r < p.Rows() && l.any() && l.truncate > 0; r++ {
-		flags, count := p.KeepInts(0)[r*l.steps:], 0
-		for i := range l.steps {
-			if now, _ := l.at(d, i); flags[now] != skipped {
-				if flags[now] = 0; count%l.truncate == 0 {
-					flags[now] = truncated
+// markTruncated flags the positions at which gradients stop, if some are skipped: those do not count.
+func (d *direction) markTruncated() {
+	for r := 0; r < d.p.Rows() && d.any() && d.truncate > 0; r++ {
+		count := 0
+		for i := range d.steps {
+			if run := d.runAt(r, i); run.flag != skipped {
+				if d.marks[run.now] = 0; count%d.truncate == 0 {
+					d.marks[run.now] = truncated
 				}
 				count++
 			}
@@ -42,94 +38,44 @@ func (l recurrent) markTruncated(p *Pass, d direction) {
 	}
 }
 
-// gradients returns where the gradients with respect to the outputs of direction k are
-// added up: in the gradient of the layer's output or, if only the last step is output, in
-// one vector per record.
-func (l recurrent) gradients(p *Pass, k int) track {
-	if !l.last {
-		return l.outputs(p.DY(), k)
-	}
-	rows, h := p.Rows(), l.hidden
-	dh := track{x: p.Scratch()[rows*l.steps*h:][:rows*h], record: h}
-	for r := range rows {
-		copy(dh.at(r, 0, h), p.DY()[(r*l.dirs+k)*h:])
-	}
-	return dh
-}
-
-// backwardSteps computes the gradients step by step, from the last to the first.
-func (l recurrent) backwardSteps(p *Pass, d direction, dh track) {
-	rows, n, h, eng := p.Rows(), l.gates*l.hidden, l.hidden, p.Engine()
-	zeros := l.zeros(p)
-	dstate := p.Scratch()[rows*(l.steps+1)*h:][:rows*h*l.states]
-	clear(dstate)
-	eng.Pack(p.Packed(), d.weightHH, tensor.Gemm{N: h, K: n})
-	for i := l.steps - 1; i >= 0; i-- {
-		now, before := l.at(d, i)
-		flowing := 0 // the first record whose product with weight_hh is still due
-		for from, to := 0, 0; from < rows; from = to {
-			to = l.run(p, from, now)
-			flag := l.flag(p, from, now)
-			s := l.step(d, from, to, now, before, zeros)
-			s.dh, s.dstate = dh.all(from, now), tensor.Strided{X: dstate[from*h*l.states:], Step: h * l.states}
-			if flag == skipped {
-				l.skip(s)
-			} else {
-				l.cell.backward(eng, s)
-			}
-			if flag == truncated || !l.any() && l.truncate > 0 && i%l.truncate == 0 {
-				l.stop(s, dh)
-				l.flowBack(p, d, dh, i, flowing, from)
-				flowing = to
-			} else if before >= 0 && dh.position > 0 && (flag == skipped || l.direct) {
-				eng.AddStrided(dh.all(from, before), s.dh, s.rows, h)
-			}
+// backward computes the gradients of step i, and adds what flows back from it to dh.
+func (d *direction) backward(i int, dh track) {
+	eng, n, h, states := d.p.Engine(), d.gates*d.hidden, d.hidden, d.states*d.hidden
+	d.eachRun(i, func(r stepRun) {
+		s, dstate := d.step(r), d.dstate[r.first*states:][:r.rows*states]
+		s.dh, s.dstate = dh.of(r, r.now), tensor.Strided{X: dstate, Step: states}
+		if r.flag != skipped {
+			d.cell.backward(eng, s)
 		}
-		l.flowBack(p, d, dh, i, flowing, rows)
-	}
-}
-
-// flowBack adds what flows through weight_hh in step i to the gradient of the previous output, for
-// records from to to, exclusive.
-func (l recurrent) flowBack(p *Pass, d direction, dh track, i, from, to int) {
-	if now, before := l.at(d, i); before >= 0 && from < to {
-		n := l.gates * l.hidden
-		p.Engine().GemmPacked(dh.all(from, before).X, l.recurrentGates(d)[(from*l.steps+now)*n:], p.Packed(),
-			tensor.Gemm{M: to - from, Accumulate: true, Lda: l.steps * n, Ldc: dh.record})
-	}
-}
-
-// skip clears the gradients of the gates of a skipped step. That of the state passes unchanged.
-func (l recurrent) skip(s cellStep) {
-	for r := range s.rows {
-		if clear(s.row(s.a, r, l.gates)); l.apart {
-			clear(s.row(s.b, r, l.gates))
+		for row := 0; row < r.rows && r.flag == skipped; row++ { // the gradients of the state pass unchanged
+			clear(s.row(s.a, row, d.gates))
+			clear(s.row(s.b, row, d.gates))
 		}
+		if r.flag == truncated {
+			clear(dstate)
+		} else if i > 0 && (r.flag == skipped || d.direct) {
+			eng.AddStrided(dh.of(r, r.before), s.dh, r.rows, h)
+		}
+	})
+	if i > 0 {
+		d.multiply(i, tensor.Gemm{N: h, K: n, Accumulate: true}, func(r stepRun) (c, a tensor.Strided, ok bool) {
+			return dh.of(r, r.before), d.b.of(r, r.now), r.flag == 0
+		})
 	}
 }
 
-// stop clears the gradients with respect to the state before a step. Those with respect
-// to earlier outputs stay, unless only the last step is output.
-func (l recurrent) stop(s cellStep, dh track) {
-	for r := range s.rows {
-		if clear(s.row(s.dstate, r, l.states)); dh.position == 0 {
-			clear(s.row(s.dh, r, 1))
-		}
+// backwardWeights computes the gradients of direction k with respect to its parameters and to x.
+func (d *direction) backwardWeights(k int) {
+	p, n, befores := d.p, d.gates*d.hidden, d.vectors
+	for i := range d.longest {
+		d.eachRun(i, func(r stepRun) { copyRows(befores.of(r, r.now), d.step(r).before, r.rows, d.hidden) })
 	}
-}
-
-// shift sets befores (B, T, H) to the previous output of each step.
-func (l recurrent) shift(befores []float32, d direction, rows int) {
-	h := l.hidden
-	for r := range rows {
-		for i := range l.steps {
-			now, before := l.at(d, i)
-			to := befores[(r*l.steps+now)*h:][:h]
-			if before < 0 {
-				clear(to)
-			} else {
-				copy(to, d.h.at(r, before, h))
-			}
-		}
+	eng, lanes := p.Engine(), p.LanePositions()
+	eng.ColSumLanes(p.Grad(4*k+3), d.b.x, n, lanes)
+	eng.ColSumLanes(p.Grad(4*k+2), d.a.x, n, lanes)
+	eng.GemmLanes(p.Grad(4*k+1), d.b.x, befores.x, n, d.hidden, lanes)
+	eng.GemmLanes(p.Grad(4*k), d.a.x, p.X(0), n, d.in, lanes)
+	if dx := p.DX(0); dx != nil {
+		eng.Gemm(dx, d.a.x, d.weightIH, tensor.Gemm{M: d.positions(p), N: d.in, K: n, Accumulate: k > 0})
 	}
 }
