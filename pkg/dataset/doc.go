@@ -8,6 +8,7 @@
 //	         deviations, categories, classes. It is applied unchanged to the rest
 //	column   one stored part of every record (shard.Plane): an input, a target or a mask
 //	table    the columns of all records of a split
+//	shard    a run of records of a table, stored as one file and named by its SHA-256
 //
 // # Readers and encoders
 //
@@ -17,8 +18,8 @@
 //	source      files, gzip, text encodings, folders and archives
 //	tabular     CSV and JSON rows; timeseries orders them in time
 //	partition   which record belongs to which split
-//	encoder     number, category, date, list, id, text and image; the Tokenizer interface
-//	store       tables in memory and in the cache, with columns of variable length
+//	encoder     number, category, date, list, id and text; the Tokenizer interface
+//	store       tables and their shards, with columns of variable length
 //	augment     random changes to batches
 //	stats       column statistics and sketches for the Summary
 //
@@ -26,16 +27,19 @@
 //
 // # From files to batches
 //
-// Build reads everything once, checks it, fits and makes the manifests. It runs
-// where a job is submitted. Inspect is Build that also returns a Summary of what it
-// read, with warnings. Open runs on each worker: it makes the same table readable
-// at random from the manifest's fit, without looking at the whole again
-// where the files allow that. A Loader then asks the sampler of pkg/shard which
-// records come next, reads and decodes them ahead of use.
+// Build prepares a dataset: it reads and checks everything, fits, and makes the manifests. It runs
+// where a job is submitted. Inspect is Build that also returns a Summary of what it read, with
+// warnings. Images are decoded and texts tokenized on all cores, and on other machines if the
+// context has a pool (internal/offload); the result does not depend on either.
+//
+// OpenShards makes a Set of a manifest and a source of its shards, without the data files. Open
+// takes the shards from a cache directory, or else reads the files again with the manifest's fit.
+// A Loader then asks the sampler of pkg/shard which records come next, and reads and decodes them
+// ahead of use. It holds open only the shards of its lanes' present shuffle windows.
 //
 // The checksums of a manifest are over the records as the table holds them, not
-// over the files: a compressed copy of a file is the same dataset. A shard's
-// checksum is verified when one of its records is first read.
+// over the files: a compressed copy of a file has the same manifest. A shard is
+// verified before any of its records is used.
 //
 // To apply a model, records are read as a Stream instead: one after the other, each with
 // its place in the file. A bad one does not stop the others. Values makes a Stream of
@@ -49,16 +53,21 @@
 // the augmentation, epoch, step, lane, row of the lane), with arithmetic that is
 // the same on every machine. So a lane's records do not depend on who loads it.
 //
-// # Where tables live
+// # Reuse
 //
-// An uncompressed IDX file is a table as it lies there: a worker reads only the
-// records of its lanes. Compressed files and those of the other formats have to be
-// read from their beginning, so they are turned into a table once: in memory if the
-// tables of a split take at most 64 MiB, else in files of the cache directory,
-// which later runs use again, and Tidy bounds. From then on, too, only the records
-// of the worker's lanes are read. With Decoding.Cache, all tables of images lie in that
-// directory instead, where Build and Open of any process find them.
-// Memory is bounded by that limit, the batches of
+// With Decoding.Cache (internal/storage/datacache), each of these results is stored, and found by the
+// names and contents of the data files, the build, and
+//
+//	parsed cells of a table            how it is written: separator, encoding, …
+//	inferred types, the fit            the data section of the job
+//	manifests and summary              the same, and what start weights make of the fit
+//	where each decoded image is        the size and filters of the images
+//	shards                             nothing else: their checksums are their names
+//
+// So the same job parses nothing, and another split, fold or normalization only encodes again.
+//
+// While a table is made, it is in memory if it takes at most 64 MiB, and otherwise in temporary files.
+// A Set of at most that size stays in memory too. Memory is bounded by that limit, the batches of
 // the loaders, and what a fit remembers (words, not records).
 //
 // # Cost

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -175,6 +176,11 @@ func newStream(m *shard.Manifest, records each) *Stream {
 func fromFiles(spec Spec, root string, from split, m *shard.Manifest) each {
 	return func(ctx context.Context, keep []string, f func(*Record) error) error {
 		from.keep = keep
+		if from.fitted { // a split of the training file takes several passes over it
+			var end func()
+			ctx, end = parsecache.With(ctx)
+			defer end()
+		}
 		return spec.Options.each(ctx, spec.env(root), from, m, f)
 	}
 }

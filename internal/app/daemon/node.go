@@ -25,7 +25,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-const imageCacheUsage = "directory for decoded images, up to 32 GiB; nodes that share it decode a dataset only once (default: none)"
+const imageCacheUsage = "directory for prepared datasets, such as decoded images, up to 32 GiB; nodes that share it prepare a dataset only once"
 
 // common holds the settings that coordinators and workers share.
 type common struct {

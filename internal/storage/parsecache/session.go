@@ -120,7 +120,10 @@ func Hash(ctx context.Context, f *os.File) (string, error) {
 		return "", err
 	}
 	settled := time.Since(info.ModTime()) > TimeResolution
-	sum, err := datacache.Hash(ctx, io.NewSectionReader(f, 0, info.Size()))
+	if _, err := f.Seek(0, io.SeekStart); err != nil { // only hashing uses the position: parsers read at offsets
+		return "", err
+	}
+	sum, err := datacache.Hash(ctx, io.LimitReader(f, info.Size()))
 	if s, _ := ctx.Value(sessionKey{}).(*Session); s != nil && err == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
