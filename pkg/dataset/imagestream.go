@@ -2,7 +2,6 @@ package dataset
 
 import (
 	"context"
-	"errors"
 
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -23,27 +22,9 @@ func (o *Images) stream(ctx context.Context, e *env, s split, m *shard.Manifest,
 	if err != nil || int64(len(records)) != m.Records {
 		return o.each(ctx, e, s, m, f)
 	}
-	return set.eachOf(ctx, records, f)
-}
-
-// eachOf calls f with the records of a set of images, which have the places in records.
-func (s *Set) eachOf(ctx context.Context, records []Record, f func(*Record) error) error {
-	cursor, planes := s.shards.NewCursor(), make([][]byte, len(s.m.Planes))
-	for i, p := range s.m.Planes {
-		planes[i] = make([]byte, p.Bytes())
-	}
-	for id, r := range records {
-		t, at, err := cursor.Find(ctx, int64(id))
-		for i := 0; err == nil && i < len(planes); i++ {
-			planes[i], err = t.Columns[i].Record(planes[i], at)
-		}
-		if err = errors.Join(err, ctx.Err()); err != nil {
-			return err
-		}
-		r.planes = planes
-		if err := f(&r); err != nil {
-			return err
-		}
-	}
-	return nil
+	return set.each(ctx, func(r *Record) error {
+		place := records[r.Number]
+		r.Number, r.File = place.Number, place.File
+		return f(r)
+	})
 }

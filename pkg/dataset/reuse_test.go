@@ -90,6 +90,13 @@ func (p prepared) diff(got prepared) string {
 		cmp.Comparer(func(a, b shard.Tokenizer) bool { return a.Loaded.Digest() == b.Loaded.Digest() && a.Length == b.Length }))
 }
 
+func planesOf(t *testing.T, s *Stream) (all []string) {
+	if err := s.Each(t.Context(), func(r *Record) error { all = append(all, fmt.Sprint(r.planes)); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
 func TestSecondJobParsesNothing(t *testing.T) {
 	copies := samples(t, 1000)
 	for name, s := range samples(t, 1000) {
@@ -105,7 +112,11 @@ func TestSecondJobParsesNothing(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if diff := cmp.Diff(all(t, open(t, s.spec, s.root, m, "")), all(t, set)); diff != "" || set.Close() != nil {
+				files, err := StreamSplit(s.spec, s.root, m)
+				if err != nil {
+					t.Fatal(err)
+				}
+				if diff := cmp.Diff(all(t, open(t, s.spec, s.root, m, "")), all(t, set)) + cmp.Diff(planesOf(t, files), planesOf(t, set.Stream())); diff != "" || set.Close() != nil {
 					t.Errorf("%s set (-from files +from shards):\n%s", m.Split, diff)
 				}
 			}

@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -130,6 +131,35 @@ func (r *reader) read(b *nn.Batch, row int, id int64) error {
 			return err
 		}
 		r.decodes[i](b, row, raw)
+	}
+	return nil
+}
+
+// each calls f with the records in order. It holds one shard at a time.
+func (s *Set) each(ctx context.Context, f func(*Record) error) error {
+	cursor := s.shards.NewCursor()
+	defer cursor.Release()
+	r := Record{planes: make([][]byte, len(s.m.Planes))}
+	scratch := make([][]byte, len(s.m.Planes))
+	for i, p := range s.m.Planes {
+		scratch[i] = make([]byte, max(p.Bytes(), shard.IndexBytes))
+	}
+	for n, sh := range s.m.Shards {
+		if !cursor.Settled() {
+			cursor.Expect([]int{n}, []int{min(n+1, len(s.m.Shards)-1)})
+		}
+		for id := sh.First; id < sh.First+sh.Records; id++ {
+			t, at, err := cursor.Find(ctx, id)
+			for i := 0; err == nil && i < len(scratch); i++ {
+				r.planes[i], err = t.Columns[i].Record(scratch[i], at)
+			}
+			if r.Number, err = id, cmp.Or(err, ctx.Err()); err != nil {
+				return err
+			}
+			if err := f(&r); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

@@ -69,6 +69,12 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 	return newStream(m, fromFiles(spec, root, from, m)), nil
 }
 
+// Stream returns the records of a set, without augmentation. They have no place in a file: Number
+// counts them from 0, and Keep has no effect.
+func (s *Set) Stream() *Stream {
+	return newStream(s.m, func(ctx context.Context, _ []string, f func(*Record) error) error { return s.each(ctx, f) })
+}
+
 // StreamRecords returns the new records of a file, as OpenRecords does.
 func StreamRecords(spec Spec, file string, fitted *shard.Manifest) (*Stream, error) {
 	m, err := newRecords(spec, fitted, false)
