@@ -27,8 +27,11 @@
 // A record has named features and targets, each a Column of a Batch. A feature of variable length
 // is packed, so padding costs no computation and no result depends on the maximum length: see
 // SequenceMode. Every Output has a loss that is divided by its number of terms in the global
-// batch. spec_unnamed.go adapts records with a single, unnamed input and target. Such an input has a
-// fixed size; if it is a padded text, Padding tracks its real positions through the layers.
+// batch. The deprecated fields of Input and Batch are translated in spec_unnamed.go.
+//
+// Layers find a sequence by its first position and its length, so a fixed length is a special case
+// of a packed one. A text without a name in data.inputs has a fixed length, and flatten or batch_norm
+// see its padding; Padding tells the other layers which positions are real.
 //
 // With the contrastive loss the model is one tower, which is applied to every feature: see
 // plan_towers.go.

@@ -115,6 +115,8 @@ type Site struct {
 	input Value // of the network; the zero Value unless it is a single feature of fixed size
 	// positions is the maximum length if the layer is fitted to one position of sequences, else 0.
 	positions int
+	// transposed is the number of inputs that are transposed sequences of variable length: see fitMarked.
+	transposed int
 	// outputSize is the size that the target asks of this layer, or 0: see Plan.outputSize.
 	outputSize func() (n int, byRow bool)
 	inTurns    bool // Spec.InTurns

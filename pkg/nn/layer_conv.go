@@ -36,7 +36,7 @@ func conv2dKind() LayerKind {
 func conv1dKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "conv1d", Class: classLayer, Shapes: "(c, n) -> (filters, n') with n' = (n + 2 padding - dilation (kernel-1) - 1)/stride + 1",
-			Summary: "1-D convolution along a sequence (channels, length), whose padding it reads as zeros; a sequence of variable length is (positions, channels) and needs same: true",
+			Summary: "1-D convolution along a sequence (channels, length), whose padding it reads as zeros; transpose (positions, features) first. A variable length needs same: true, and is convolved along its positions even without transpose",
 			Fields: []Field{
 				integer("filters", 0, "number of output channels").required().min(1).max(1 << 20).short(),
 				integer("kernel", 3, "length of the filters").min(1).max(1 << 12),

@@ -10,6 +10,8 @@ type Padding struct {
 	// Lengths[n] is the number of real positions for a record with n tokens besides padding.
 	// Convolutions make it differ from n.
 	Lengths []int
+
+	mixedBy string // the kind of layer that made Axis -1, unless a warning has named it
 }
 
 // PaddedTokens returns the Padding of an input with this number of tokens.
@@ -46,12 +48,20 @@ func (s *Site) paddingAfter(kind string, f Fitted) *Padding {
 	if i < 0 || f.Sequence == PoolsLength {
 		return nil
 	}
-	in, mixed := s.In[i], &Padding{Axis: -1}
+	in, mixed := s.In[i], &Padding{Axis: -1, mixedBy: kind}
 	axis := in.Padding.Axis
+	if axis < 0 {
+		return in.Padding
+	}
+	if kind == "conv1d" && axis == 0 {
+		s.warn("conv1d takes the positions of the text for channels, and runs along the features of each word, so results depend on data.length; " +
+			"to convolve along the words, put transpose before conv1d, and after it unless global pooling follows")
+		return &Padding{Axis: -1}
+	}
 	differs := func(v Value) bool {
 		return v.Padding != nil && !slices.Equal(v.Padding.Along(axis), in.Padding.Lengths)
 	}
-	if axis < 0 || axis >= len(in.Shape) || len(f.Out) != 2 || slices.ContainsFunc(s.In, differs) {
+	if axis >= len(in.Shape) || len(f.Out) != 2 || slices.ContainsFunc(s.In, differs) {
 		return mixed
 	}
 	switch kind {
@@ -67,7 +77,7 @@ func (s *Site) paddingAfter(kind string, f Fitted) *Padding {
 		if !s.Bool("causal") {
 			s.warn("dot_product_attention attends to the padding of texts; name the text in data.inputs, which has no padding")
 		}
-	case "conv1d", "group_norm", "channel_shuffle":
+	case "group_norm", "channel_shuffle":
 		if axis == 0 || kind == "group_norm" {
 			return mixed
 		}
@@ -91,8 +101,8 @@ func (s *Site) warn(msg string) {
 
 // pools warns if a layer that pools its input cannot leave the padding out.
 func (s *Site) pools(kind string) {
-	if p := s.In[0].Padding; p != nil && p.Axis < 0 && len(s.In[0].Shape) > 1 {
-		s.warn(kind + " cannot exclude the padding of texts, because an earlier layer, such as reshape or group_norm, mixes it with the words; " +
+	if p := s.In[0].Padding; p != nil && p.mixedBy != "" && len(s.In[0].Shape) > 1 {
+		s.warn(kind + " cannot exclude the padding of texts, because an earlier " + p.mixedBy + " mixes it with the words; " +
 			"predictions depend on data.length; pool before that layer, or remove it")
 	}
 }

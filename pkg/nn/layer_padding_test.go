@@ -149,11 +149,12 @@ func TestUnmarkedPaddingIsPooled(t *testing.T) {
 
 func TestPaddingThatCountsIsReported(t *testing.T) {
 	for want, body := range map[string][][]any{
-		"model[2].batch_norm: batch_norm includes the padding": {l("transpose"), l("batch_norm"), l("global_avg_pool")},
-		"slice takes fixed positions":                          {l("lstm", "units", 2), l("slice", "start", 6), l("flatten")},
-		"global_avg_pool cannot exclude the padding":           {l("transpose"), l("group_norm", "groups", 2), l("relu"), l("global_avg_pool")},
-		"global_max_pool cannot exclude the padding":           {l("reshape", "shape", []any{1, 7, 4}), l("conv2d", "filters", 2), l("global_max_pool")},
-		"sequence_pool cannot exclude the padding":             {l("transpose"), l("dense", "units", 7), l("transpose"), l("sequence_pool")},
+		"model[2].batch_norm: batch_norm includes the padding":                               {l("transpose"), l("batch_norm"), l("global_avg_pool")},
+		"model[1].conv1d: conv1d takes the positions of the text for channels":               {l("conv1d", "filters", 4, "same", true), l("sequence_pool")},
+		"slice takes fixed positions":                                                        {l("lstm", "units", 2), l("slice", "start", 6), l("flatten")},
+		"global_avg_pool cannot exclude the padding of texts, because an earlier group_norm": {l("transpose"), l("group_norm", "groups", 2), l("relu"), l("global_avg_pool")},
+		"global_max_pool cannot exclude the padding":                                         {l("reshape", "shape", []any{1, 7, 4}), l("conv2d", "filters", 2), l("global_max_pool")},
+		"sequence_pool cannot exclude the padding":                                           {l("transpose"), l("dense", "units", 7), l("transpose"), l("sequence_pool")},
 	} {
 		plan := mustPlan(t, classSpec(1, layers(slices.Concat([][]any{l("embedding", "dim", 4)}, body, [][]any{l("dense", "units", 3)})...)), paddedInput(7))
 		if w := plan.Warnings(); len(w) != 1 || !strings.Contains(w[0].Error(), want) {

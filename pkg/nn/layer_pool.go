@@ -67,11 +67,16 @@ func fitGlobalPool(s *Site, kind string, takeMax bool) Fitted {
 		return Fitted{}
 	}
 	s.pools(kind)
-	if e := s.extent(1); e.lengths != nil {
-		l := sequencePool{extent: e, kind: "mean", dim: in[0], position: 1, feature: in[1]}
-		if takeMax {
-			l.kind = "max"
-		}
+	l := sequencePool{kind: "mean"}
+	if takeMax {
+		l.kind = "max"
+	}
+	if s.transposed > 0 {
+		l.extent, l.dim, l.position, l.feature = s.extent(0), in[1], in[1], 1
+		return l.fitted()
+	}
+	if l.extent = s.extent(1); l.lengths != nil {
+		l.dim, l.position, l.feature = in[0], 1, in[1]
 		return l.fitted()
 	}
 	n := size(in[1:])

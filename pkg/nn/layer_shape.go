@@ -66,13 +66,12 @@ func transposeKind() LayerKind {
 			if !ok {
 				return Fitted{}
 			}
-			if s.variable() {
-				s.Fail("", "transpose cannot move a variable length; remove it: conv1d and sequence_pool read such a sequence as (positions, features)")
-				return Fitted{}
-			}
 			if len(in) != 2 {
 				s.Fail("", "transpose works on two axes, but its input is %s", shapeString(in))
 				return Fitted{}
+			}
+			if s.variable() { // see fitMarked
+				return Fitted{Alias: true, Out: in, Sequence: PerPosition}
 			}
 			return s.compose(s.operand().Transpose(1, 0))
 		},

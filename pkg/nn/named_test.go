@@ -196,7 +196,7 @@ func TestMistakesInNamedNetworks(t *testing.T) {
 		"give each a loss in outputs":   func(s *Spec) { s.Outputs, s.Loss = nil, makeNode("mse") },
 		"pool it with sequence_pool":    func(s *Spec) { s.Model[1] = makeNode("flatten") },
 		"must keep a variable length":   func(s *Spec) { s.Model[1] = makeNode("conv1d", "filters", 4) },
-		"cannot move a variable length": func(s *Spec) { s.Model[1] = makeNode("transpose") },
+		"transpose it back first":       func(s *Spec) { s.Model[1] = makeNode("transpose") },
 		"with a value of fixed size":    func(s *Spec) { s.Model[1] = makeNode("add", "from", from("table", "numbers")) },
 		"but the target has not":        func(s *Spec) { s.Outputs[0].Target, s.Model[5].Fields["units"] = "score", 6 },
 		"table.weight has shape (6, 4)": func(s *Spec) { s.Model[3].Fields["units"] = 5 },

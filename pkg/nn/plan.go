@@ -53,6 +53,8 @@ type planValue struct {
 	named string
 	// feature is the input of the record that has the tokens or the lengths of this value.
 	feature int
+	// transposed means that the job sees this packed sequence as (features, positions): see Site.fitMarked.
+	transposed bool
 }
 
 // maxRows returns how many rows a record can have for layers and losses that treat positions as
@@ -251,6 +253,9 @@ func (p *Plan) Table() []Row {
 	rows := make([]Row, len(p.shownNodes()))
 	for i, n := range p.shownNodes() {
 		rows[i] = Row{Name: p.nets[n.net].prefix() + n.ownName(), Kind: n.kind, Output: slices.Clone(p.values[n.out].Shape)}
+		if p.values[n.out].transposed {
+			slices.Reverse(rows[i].Output)
+		}
 		for _, j := range n.params {
 			if p.params[j].node == i { // a tied parameter counts once
 				rows[i].Params += p.params[j].Size()

@@ -108,12 +108,14 @@ func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 	site := &Site{Args: kind.args(n, errs), path: n.Path, errs: errs, warnings: &p.warnings, input: net.Input, inTurns: p.spec.InTurns, local: p.spec.LocalSteps != nil}
 	site.outputSize = func() (int, bool) { return p.outputSize(i) }
 	for _, v := range ins {
-		site.In = append(site.In, p.values[v].Value)
+		if site.In = append(site.In, p.values[v].Value); p.values[v].transposed {
+			site.transposed++
+		}
 	}
 	if len(*errs) > before {
 		return false
 	}
-	fitted := site.fit(kind)
+	fitted, transposed := site.fitMarked(kind)
 	if len(*errs) > before {
 		return false
 	}
@@ -123,6 +125,7 @@ func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 		return false
 	}
 	p.addNode(i, n, ins, site.Args, fitted, tied)
+	p.values[len(p.values)-1].transposed = transposed
 	return true
 }
 
@@ -242,7 +245,7 @@ func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied [
 	p.nodes = append(p.nodes, nd)
 }
 
-// checkUsed reports layers whose output nothing reads.
+// checkUsed reports layers whose output nothing reads, and outputs that no loss can read.
 func (p *Plan) checkUsed(net *planNetwork, errs *Errors) {
 	read := make([]bool, len(p.values))
 	read[net.output] = true
@@ -251,6 +254,9 @@ func (p *Plan) checkUsed(net *planNetwork, errs *Errors) {
 	}
 	nodes := p.nodes[net.from:net.to]
 	for _, n := range nodes {
+		if read[n.out] && p.values[n.out].transposed {
+			errs.addf(n.path, "the output is a transposed sequence of variable length; transpose it back, or pool it with global_max_pool")
+		}
 		for _, v := range n.in {
 			read[v] = true
 		}

@@ -168,8 +168,8 @@ func (l *layer) pool(kind string, more ...*pb.AttributeProto) {
 }
 
 func (l *layer) globalPool(op, kind string) {
-	if l.padded(1) {
-		l.poolPadded(kind, 1)
+	if axis := flag(l.sequence == nil); l.padded(axis) { // a variable length is always the first axis
+		l.poolPadded(kind, axis)
 		return
 	}
 	l.last("Flatten", []string{l.step(op, "pool", l.in)}, onnx.AttrInt("axis", 1))

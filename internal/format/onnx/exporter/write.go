@@ -120,6 +120,9 @@ func export(plan *nn.Plan, tensors []onnx.Tensor) (*pb.ModelProto, error) {
 // write writes the operators of the layer, and reports whether it knows them.
 func (l *layer) write() bool {
 	write, ok := operators()[l.kind]
+	if l.kind == "transpose" && l.sequence != nil { // its readers take the positions first
+		write, ok = operators()["identity"]
+	}
 	switch {
 	case ok:
 		write(l)
