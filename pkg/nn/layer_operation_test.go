@@ -156,6 +156,23 @@ func TestChunksOfProgramsChangeNoBit(t *testing.T) {
 	sameState(t, whole, turns)
 }
 
+// The placeholder of a masked target does not reach the loss or the gradient, even as NaN.
+func TestComposedLossSkipsMaskedTargets(t *testing.T) {
+	spec := classSpec(1, layers(l("dense", "units", 1)))
+	spec.Loss, spec.Metrics, spec.Exact = composed("mse", l("divide", "from", from("output", "target")), l("pow", "exponent", 2)), nil, false
+	plan := mustPlan(t, spec, Input{Features: []Feature{{"x", Value{Shape: []int{1}}}}, Targets: []Target{{Name: "y", Kind: TargetValue}}})
+	var results []string
+	for _, rows := range []int{1, 2} {
+		tr := newTrainer(t, plan, 2, 1)
+		b := &Batch{Lanes: []int{0}, Rows: []int{0, rows}, Inputs: []Column{{F32: []float32{1, 2}[:rows]}},
+			Targets: []Column{{F32: []float32{3, 0}[:rows], Mask: []float32{1, 0}[:rows]}}}
+		results = append(results, fmt.Sprint(lossAt(t, tr, b), tr.grad.floats))
+	}
+	if results[0] != results[1] {
+		t.Errorf("loss and gradient are %s, without the masked record %s", results[1], results[0])
+	}
+}
+
 func TestMistakesInCompositions(t *testing.T) {
 	x := l("dense", "units", 3, "name", "x")
 	for want, loss := range map[string]Node{

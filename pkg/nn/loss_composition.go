@@ -10,6 +10,7 @@ type composedLoss struct {
 	rows, count int
 	x, y        int  // elements per row of the output and of the target
 	class       bool // the target is a class, which the program reads as a number
+	partial     bool // the formula may be undefined for the placeholders of rows without weight
 	labels      bool // the target consists of independent probabilities
 }
 
@@ -60,6 +61,13 @@ func (l composedLoss) Compute(p *LossPass) {
 		if l.program.Forward(f); p.DX != nil {
 			f.DX = append(f.DX, p.DX[from*l.x:], nil, nil, nil)
 			l.program.Backward(f)
+		}
+	}
+	for r, w := range p.Weight {
+		if w == 0 && l.partial {
+			if p.Loss[r] = 0; p.DX != nil {
+				clear(p.DX[r*l.x:][:l.x])
+			}
 		}
 	}
 }

@@ -56,7 +56,7 @@ func fitCustomLoss(s *LossSite) Loss {
 		return nil
 	}
 	l := s.compose(x, y, func(x, y autodiff.Value) autodiff.Value { return program.Apply(x, y) })
-	l.labels = !l.class && s.Text("like") == "binary_cross_entropy"
+	l.partial, l.labels = true, !l.class && s.Text("like") == "binary_cross_entropy"
 	return l
 }
 

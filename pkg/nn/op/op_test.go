@@ -53,6 +53,10 @@ func plan(t *testing.T, y op.Value, loss nn.Node, in nn.Input) *nn.Plan {
 	return p
 }
 
+func input(target nn.Target, shape ...int) nn.Input {
+	return nn.Input{Features: []nn.Feature{{Name: "input", Value: nn.Value{Shape: shape}}}, Targets: []nn.Target{target}}
+}
+
 func trainer(t *testing.T, p *nn.Plan) *nn.Trainer {
 	t.Helper()
 	engine, err := tensor.New(tensor.Config{Threads: 1})
@@ -91,8 +95,8 @@ func TestOperations(t *testing.T) {
 		"functions": {op.Slice(op.Concat(0, op.Sigmoid(top), op.SiLU(top), op.Tanh(top), op.Softplus(top), op.GELU(top), op.LogSoftmax(top)), 1, 0, 1),
 			[]float64{sigmoid(1), sigmoid(1), math.Tanh(1), math.Log(1 + e), 0.841345, math.Log(sigmoid(-3))}},
 	} {
-		in := nn.Input{Shape: []int{2, 2}, Target: nn.Target{Kind: nn.TargetValue, Shape: []int{len(c.want)}}}
-		got, err := trainer(t, plan(t, c.y, nn.Node{Kind: "mse"}, in)).Executor().Predict(&nn.Batch{X: []float32{1, 4, -2, 9}}, 1)
+		in := input(nn.Target{Kind: nn.TargetValue, Shape: []int{len(c.want)}}, 2, 2)
+		got, err := trainer(t, plan(t, c.y, nn.Node{Kind: "mse"}, in)).Executor().Predict(&nn.Batch{Inputs: []nn.Column{{F32: []float32{1, 4, -2, 9}}}}, 1)
 		for i, want := range c.want {
 			if err != nil || math.Abs(float64(got[i])-want) > 1e-5*(1+math.Abs(want)) {
 				t.Fatalf("%s: %v, want %v; error %v", name, got, c.want, err)
@@ -122,29 +126,29 @@ func TestLossesLikeBuiltInOnes(t *testing.T) {
 		f      func(output, target op.Value) op.Value
 		ending func(op.Value) op.Value
 		target nn.Target
-		b      nn.Batch
+		y      nn.Column
 	}{
 		op.Classes: {func(x, y op.Value) op.Value { return op.Sub(op.LogSumExp(x, 0), op.Gather(x, y)) }, op.Softmax,
-			nn.Target{Kind: nn.TargetClass, Classes: 3}, nn.Batch{Classes: []int32{2, 0}}},
+			nn.Target{Kind: nn.TargetClass, Classes: 3}, nn.Column{I32: []int32{2, 0}}},
 		op.Binary: {func(x, y op.Value) op.Value { return op.Sub(op.Softplus(x), op.Mul(x, y)) }, op.Sigmoid,
-			nn.Target{Kind: nn.TargetValue, Shape: []int{2}, High: 1}, nn.Batch{Y: []float32{0, 1, 0.25, 0}}},
+			nn.Target{Kind: nn.TargetValue, Shape: []int{2}, High: 1}, nn.Column{F32: []float32{0, 1, 0.25, 0}}},
 		op.Numbers: {func(x, y op.Value) op.Value { return op.Pow(op.Sub(x, y), 2) }, op.Tanh,
-			nn.Target{Kind: nn.TargetValue, Shape: []int{2}, Incomplete: true}, nn.Batch{Y: []float32{3, nan, -1, 2}}},
+			nn.Target{Kind: nn.TargetValue, Shape: []int{2}, Incomplete: true}, nn.Column{F32: []float32{3, nan, -1, 2}}},
 	} {
 		own, err := op.Loss("mine", task, c.f)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.b.Lanes, c.b.Rows, c.b.X, c.b.Weights = []int{0}, []int{0, 2}, []float32{1, -2, 0.5, 3}, []float32{1, 3}
+		b := &nn.Batch{Lanes: []int{0}, Rows: []int{0, 2}, Inputs: []nn.Column{{F32: []float32{1, -2, 0.5, 3}}}, Targets: []nn.Column{c.y}, Weights: []float32{1, 3}}
 		var losses []float64
 		for _, loss := range []nn.Node{own, {Kind: string(task)}} {
-			p := plan(t, c.ending(op.Dense(op.Input("input"), 0)), loss, nn.Input{Shape: []int{2}, Target: c.target})
+			p := plan(t, c.ending(op.Dense(op.Input("input"), 0)), loss, input(c.target, 2))
 			if o := p.Outputs()[0]; (o.Loss == "mine") != (loss.Kind == own.Kind) || o.BaseLoss != string(task) {
 				t.Errorf("%s is reported as %s, like %s", loss.Kind, o.Loss, o.BaseLoss)
 			}
 			tr := trainer(t, p)
 			for end := len(losses) + 2; len(losses) < end; {
-				if err := tr.Gradient(&c.b, nil); err != nil {
+				if err := tr.Gradient(b, nil); err != nil {
 					t.Fatal(err)
 				}
 				outcome, err := tr.Commit()
@@ -181,7 +185,7 @@ func TestMistakes(t *testing.T) {
 		model, err := op.Model(y)
 		if err == nil {
 			spec := nn.Spec{Model: model, Loss: nn.Node{Kind: "cross_entropy"}, Optimizer: nn.Node{Kind: "sgd"}, Lanes: 1}
-			_, err = nn.NewPlan(spec, nn.Input{Shape: []int{2}, Target: nn.Target{Kind: nn.TargetClass, Classes: 3}})
+			_, err = nn.NewPlan(spec, input(nn.Target{Kind: nn.TargetClass, Classes: 3}, 2))
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("error %v, want %q", err, want)
