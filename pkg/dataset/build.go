@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -66,9 +67,10 @@ type preparation struct {
 	adapt      []func(*shard.Manifest) error
 
 	// fitted and adapted are the fit before and after adapt, or nil until it was called.
-	fitted, adapted *shard.Manifest
-	stored          []string       // the shards that are in the cache
-	images          *decodedImages // nil without a cache, and for other formats
+	fitted  json.RawMessage
+	adapted *shard.Manifest
+	stored  []string       // the shards that are in the cache
+	images  *decodedImages // nil without a cache, and for other formats
 }
 
 func (p *preparation) env() *env {

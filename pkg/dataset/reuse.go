@@ -1,6 +1,7 @@
 package dataset
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -96,6 +97,18 @@ type prepared struct {
 	Summary   *Summary  `json:"summary"`
 }
 
+// withColumns returns a copy whose manifests have these fitted columns. An entry has none: all splits
+// share those of the fit, which has an entry of its own, and they may take megabytes.
+func (r prepared) withColumns(columns []shard.Column) prepared {
+	for _, m := range []**shard.Manifest{&r.Manifests.Train, &r.Manifests.Test, &r.Manifests.Validation} {
+		if *m != nil {
+			changed := **m
+			changed.Fit.Columns, *m = columns, &changed
+		}
+	}
+	return r
+}
+
 // reuseOrRun is run, unless the cache has its result. That takes two entries: the fit is found by data and
 // settings, and the prepared dataset by those and by what adapt makes of the fit.
 func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, error) {
@@ -117,7 +130,7 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 		return r, err
 	})
 	if err == nil && c != nil && p.fitted != nil && c.unchanged(ctx) && dir.Put(key, p.fitted) == nil {
-		_ = dir.Put(p.adaptedKey(key), result) // a failure only causes a cache miss
+		_ = dir.Put(p.adaptedKey(key), result.withColumns(nil)) // a failure only causes a cache miss
 		p.images.publish()
 	}
 	return result.Manifests, result.Summary, err
@@ -143,6 +156,7 @@ func (p *preparation) find(ctx context.Context, key string) (*prepared, error) {
 	if !dir.Get(p.adaptedKey(key), &found) {
 		return nil, nil
 	}
+	found = found.withColumns(p.adapted.Fit.Columns)
 	all := []*shard.Manifest{found.Manifests.Train, found.Manifests.Test, found.Manifests.Validation}
 	if dir.Verify(ctx, store.Names(all...)) != nil {
 		return nil, ctx.Err()
@@ -162,10 +176,8 @@ func (p *preparation) attachTokenizers(manifests ...*shard.Manifest) {
 
 // adaptFit calls the functions of adapt with a fit, unless they have already seen the same one.
 func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
-	var before *shard.Manifest
-	text, _ := json.Marshal(m)
-	_ = json.Unmarshal(text, &before) // it stays nil if JSON cannot hold the fit
-	if p.fitted != nil && before != nil && p.fitted.Digest() == m.Digest() {
+	before, _ := json.Marshal(m) // nil if JSON cannot hold the fit
+	if before != nil && bytes.Equal(before, p.fitted) {
 		*m = *p.adapted
 		return nil
 	}

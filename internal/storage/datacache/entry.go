@@ -70,18 +70,14 @@ func describe(w io.Writer, v reflect.Value) {
 // OpenEntry opens the entry of a key, and marks it as used. The caller must verify what it reads.
 func (d Dir) OpenEntry(key string) (*os.File, error) { return d.open(key + entrySuffix) }
 
-// Put makes v the entry of a key: a checksum, followed by JSON. It refuses a value that JSON
-// changes, such as a string that is not UTF-8.
+// Put makes v the entry of a key: a checksum, followed by JSON. It refuses a value with a
+// string that is not UTF-8, which JSON would change.
 func (d Dir) Put(key string, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	back := reflect.New(reflect.TypeOf(v)).Interface()
-	if err := json.Unmarshal(text, back); err != nil {
-		return err
-	}
-	if again, err := json.Marshal(back); err != nil || !bytes.Equal(text, again) {
+	if bytes.Contains(text, []byte(`\ufffd`)) { // as Marshal writes a byte that is not UTF-8
 		return errors.New("the value has no exact form in JSON")
 	}
 	t, err := d.Create()

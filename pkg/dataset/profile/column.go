@@ -2,6 +2,7 @@ package profile
 
 import (
 	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"unicode"
@@ -153,6 +154,7 @@ func (c *column) classify(field string) entry {
 
 // summarize adds the batch, which begins at a row, to the statistics. It writes only to its own column.
 func (c *column) summarize(row int64) {
+	runtime.KeepAlive(c.distinct.Load())
 	for i := range c.batch {
 		e := c.entry(i)
 		switch e.kind {

@@ -46,20 +46,31 @@ func (d *Distinct) insert(print uint64) {
 
 // rebuild moves the fingerprints that are still sampled to a table of n slots, a power of two.
 func (d *Distinct) rebuild(n int) {
-	var buffer [maxDistinct + 1]uint64
-	sampled := buffer[:0]
+	var buffer [maxDistinct + 2]uint64
+	kept, limit := 0, ^uint64(0)>>d.bits
 	for _, print := range d.slots {
-		if print != 0 && print>>(64-d.bits) == 0 {
-			sampled = append(sampled, print)
+		buffer[kept] = print
+		if print-1 < limit {
+			kept++
 		}
 	}
-	if clear(d.slots); n != len(d.slots) {
+	if n != len(d.slots) {
 		d.slots = make([]uint64, n)
 	}
+	clear(d.slots) // new ones too: a page that is read before it is written faults twice
 	d.size = 0
-	for _, print := range sampled {
+	for _, print := range buffer[:kept] {
 		d.insert(print)
 	}
+}
+
+// Load brings the sketch into the processor's cache. Before hundreds of calls of Add, that is faster than
+// letting each of them miss. The result means nothing.
+func (d *Distinct) Load() (sum uint64) {
+	for i := 0; i < len(d.slots); i += 8 {
+		sum += d.slots[i]
+	}
+	return sum
 }
 
 // Count returns the number of distinct values among the total that were added.
