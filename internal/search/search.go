@@ -30,8 +30,8 @@ func (j *Job) Trial(settings []string) (*job.Spec, error) {
 	return j.Reader.Decode(j.File, j.Text, slices.Concat(j.Overrides, settings))
 }
 
-// isBaseline reports whether settings leave the job as it is.
-func (j *Job) isBaseline(settings []string) bool {
+// IsBaseline reports whether settings leave the job as it is.
+func (j *Job) IsBaseline(settings []string) bool {
 	baseline, err := j.Trial(nil)
 	if err != nil {
 		return false
@@ -43,7 +43,7 @@ func (j *Job) isBaseline(settings []string) bool {
 // Study returns a study of the job, whose caller says how trials are run and stored.
 func (j *Job) Study(s *tune.Search, parallel int) *tune.Study {
 	return &tune.Study{Search: s, Parallel: parallel, Job: j.Resolved.Canonical(), Epochs: j.Resolved.Epochs,
-		EarlyStop: j.Resolved.Net.EarlyStop != nil, IsBaseline: j.isBaseline}
+		EarlyStop: j.Resolved.Net.EarlyStop != nil, IsBaseline: j.IsBaseline}
 }
 
 // Objective returns what a search ranks trials by: its metric on the validation data, or else on

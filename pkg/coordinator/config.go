@@ -8,12 +8,18 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+const (
+	minPrepareMemory = 64 << 20 // a child needs some of it to start
+	minSubmitTimeout = time.Second
 )
 
 // Config holds the settings of a coordinator. A duration of zero selects its default.
@@ -45,6 +51,10 @@ type Config struct {
 	ImageCache string
 	// Threads is the number of threads that decode the images of a submitted job; 0 means GOMAXPROCS.
 	Threads int
+	// Children configures the processes that read jobs and their data. The commands set it. Without
+	// it, as in a program that calls Run itself, jobs are read in this process: a panic is an error
+	// of the job, but memory is not limited, and work that ignores SubmitTimeout is not ended.
+	Children child.Config
 	// Kinds adds layers and recipes to those that job files may name. All programs
 	// of a cluster must have the same.
 	Kinds nn.Kinds
@@ -185,6 +195,15 @@ func (c Config) Validate() error {
 	}
 	if c.Threads < 0 {
 		bad("--threads %d: must be 0 (all cores) or more", c.Threads)
+	}
+	if c.Children.Memory < 0 || c.Children.Memory > 0 && c.Children.Memory < minPrepareMemory {
+		bad("--prepare-memory: must be at least 0.0625 GiB")
+	}
+	if c.Children.Parallel < 0 {
+		bad("--prepare-jobs %d: must be at least 1", c.Children.Parallel)
+	}
+	if c.Children.Program != "" && c.SubmitTimeout < minSubmitTimeout {
+		bad("--prepare-timeout %s: must be at least %s", c.SubmitTimeout, minSubmitTimeout)
 	}
 	if c.KeepFor < 0 {
 		bad("--keep-for %s: must not be negative", c.KeepFor)

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/metrics"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
@@ -58,6 +59,7 @@ type Coordinator struct {
 	leaders atomic.Int64           // see observe
 
 	submissions submissions
+	intake      *intake.Intake
 
 	records *records
 	data    *data
@@ -100,7 +102,7 @@ func open(conf Config) (*Coordinator, error) {
 		return nil, err
 	}
 	c := &Coordinator{conf: conf, revoked: revoked, log: conf.Log.Named(conf.ID), fsm: newFSM()}
-	c.prepare = c.receive
+	c.prepare, c.intake = c.receive, intake.New(conf.Kinds, conf.Children, conf.SubmitTimeout, c.log)
 	c.stopping, c.stop = context.WithCancel(context.Background())
 	c.ended, c.end = context.WithCancel(context.Background())
 	c.records = newRecords(c)

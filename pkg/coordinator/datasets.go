@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -37,7 +37,7 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 		if r.DataRoot != "" || r.Upload.Root != "" {
 			return nil, status.Error(codes.InvalidArgument, "data_root and upload.root must be empty: the paths in upload are those within the dataset")
 		}
-		root, err := s.c.data.store.PutList(ctx, pathscope.DataRoot(name), entriesOf(r.Upload))
+		root, err := s.c.data.store.PutList(ctx, pathscope.DataRoot(name), intake.Entries(r.Upload))
 		if err != nil {
 			return nil, s.refusal(err)
 		}
@@ -78,7 +78,7 @@ func (s *datasets) Add(ctx context.Context, r *pb.AddDataRequest) (*pb.AddDataRe
 
 // refusal returns the status of files that cannot be registered.
 func (s *datasets) refusal(err error) error {
-	if errors.As(err, new(missingData)) {
+	if errors.As(err, new(*intake.MissingData)) {
 		return refusal(err)
 	}
 	return s.c.toStatus(err)
@@ -148,14 +148,5 @@ func unknownData(state *cluster.State, name string, version int) string {
 	if near := suggest.DidYouMean(name, names); near != "" {
 		return fmt.Sprintf("the cluster has no dataset %q%s", name, near)
 	}
-	return fmt.Sprintf("the cluster has no dataset %q; it has %s", name, shortened(names))
-}
-
-// shortened joins the first of some words.
-func shortened(words []string) string {
-	const most = 8
-	if len(words) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(words[:most], ", "), len(words)-most)
-	}
-	return strings.Join(words, ", ")
+	return fmt.Sprintf("the cluster has no dataset %q; it has %s", name, suggest.Shortened(names))
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -109,7 +110,7 @@ func testDataSets(t *testing.T) {
 	if s := status.Convert(err); len(s.Details()) != 1 {
 		t.Errorf("files that nobody has sent: %v", err)
 	}
-	if _, err := g.try(blobstore.Unsent); !errors.As(err, new(missingData)) {
+	if _, err := g.try(blobstore.Unsent); !errors.As(err, new(*intake.MissingData)) {
 		t.Errorf("a job asks before its data are sent: %v", err)
 	}
 	if _, err := g.try("/"); err == nil || !strings.Contains(err.Error(), `job.yaml:2:14: data.name: the cluster has no dataset "flats"`) {

@@ -14,7 +14,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -81,21 +80,6 @@ func TestPointsOfOldJobsAreDropped(t *testing.T) {
 	l.forget()
 	if n := len(l.live); n != maxPast+1 || l.live["a-1"] == nil || l.live["a-3"] != nil || l.live["a-4"] == nil || l.live["gone-1"] != nil {
 		t.Errorf("%d kept", n)
-	}
-}
-
-func TestSubmissionRefusesRelativeRoots(t *testing.T) {
-	r := digitsRequest(t)
-	r.DataRoot = "examples/digits"
-	if _, err := submission(context.Background(), job.Reader{}, r); err == nil || !strings.Contains(err.Error(), "absolute") {
-		t.Errorf("got %v", err)
-	}
-	r.DataRoot = ""
-	if _, err := submission(context.Background(), job.Reader{}, r); err == nil || !strings.Contains(err.Error(), "no such file: /data/train") {
-		t.Errorf("got %v", err)
-	}
-	if _, err := submission(context.Background(), job.Reader{}, &pb.SubmitRequest{}); err == nil || !strings.HasPrefix(err.Error(), "job.yaml:1:1") {
-		t.Errorf("got %v", err)
 	}
 }
 

@@ -55,7 +55,7 @@ func (l *leader) job(id string) (*pb.Job, *cluster.Job, error) {
 
 // Submit checks the job and its data, and queues it.
 func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
-	if err := s.c.fsm.admits(userOf(ctx).name, r.RequestId, s.c.minWorkers(r)); err != nil && !r.ValidateOnly {
+	if err := s.c.admits(ctx, r); err != nil {
 		return nil, s.c.toStatus(err)
 	}
 	op, err := s.checkJob(ctx, r)

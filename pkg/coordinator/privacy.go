@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -62,7 +63,7 @@ func (d *data) sender(ctx context.Context) blobstore.Sender {
 }
 
 // errNotSent makes clients send the files, as if nobody had.
-var errNotSent = missingData{errors.New("the upload has files that you have not sent; send them, or use a named dataset")}
+var errNotSent = intake.Missing(errors.New("the upload has files that you have not sent; send them, or use a named dataset"))
 
 // sendersTimeout is how long another coordinator may take to look up who has sent files.
 const sendersTimeout = 10 * time.Second
@@ -71,7 +72,7 @@ const sendersTimeout = 10 * time.Second
 func (d *data) fetchOwn(ctx context.Context, root string) error {
 	sources := d.sources(nil)
 	if err := d.store.Fetch(ctx, root, sources, d.timeout); errors.Is(err, blobstore.ErrAbsent) {
-		return missingData{err}
+		return intake.Missing(err)
 	} else if err != nil {
 		return err
 	}

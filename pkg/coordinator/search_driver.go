@@ -14,8 +14,9 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
-	"github.com/lockstep-ml/lockstep/internal/search"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -68,7 +69,7 @@ func (l *leader) driveSearch(ctx context.Context, id string) {
 		if err = l.runStudy(ctx, h); err != nil {
 			end.Error = err.Error()
 		}
-		if ctx.Err() == nil && !errors.Is(err, errNotLeading) {
+		if ctx.Err() == nil && !errors.Is(err, errNotLeading) && !errors.Is(err, child.ErrStart) {
 			if _, err := l.c.propose(end); err == nil {
 				l.log.Info("search ended", zap.String("search", id), zap.String("owner", h.Owner), zap.String("error", end.Error))
 				return
@@ -82,29 +83,33 @@ func (l *leader) driveSearch(ctx context.Context, id string) {
 
 // searchDriver runs the trials of one search.
 type searchDriver struct {
-	l       *leader
-	search  *cluster.Search // as it was when the driver began
-	request *pb.SubmitSearchRequest
-	job     *search.Job
-	study   *tune.Study
-	report  tune.Report // the recorded trials
+	l        *leader
+	search   *cluster.Search // as it was when the driver began
+	baseline *pb.SubmitRequest
+	study    *tune.Study
+	report   tune.Report // the recorded trials
 }
 
 // runStudy runs the trials that are not done. It returns nil if the search then has a winner.
 func (l *leader) runStudy(ctx context.Context, h *cluster.Search) (err error) {
 	defer panics.Catch(&err) // it would end each leader in turn
-	d := &searchDriver{l: l, search: h, request: &pb.SubmitSearchRequest{}}
-	if err := proto.Unmarshal(h.Request, d.request); err != nil {
+	request := &pb.SubmitSearchRequest{}
+	if err := proto.Unmarshal(h.Request, request); err != nil {
 		return err
 	}
-	var plan *tune.Search
-	if d.job, plan, err = l.c.decodeSearch(d.request, h.Spec, h.Data); err != nil {
+	d := &searchDriver{l: l, search: h, baseline: baselineOf(request, h.Data)}
+	read, err := l.c.intake.Search(ctx, intake.Request{Job: d.baseline, Search: request, Resolved: h.Spec})
+	if err != nil {
 		return err
 	}
 	if d.report, err = reportOf(h); err != nil {
 		return err
 	}
-	d.study = d.job.Study(plan, int(d.request.Parallel))
+	d.study = &tune.Study{Search: read.Plan, Parallel: int(request.Parallel), Job: h.Spec, Epochs: read.Epochs, EarlyStop: read.EarlyStop}
+	d.study.IsBaseline = func(settings []string) bool {
+		same, _ := l.c.intake.IsBaseline(ctx, intake.Request{Job: d.baseline, Settings: settings}) // otherwise the trial is checked and trained
+		return same
+	}
 	d.study.Run, d.study.Record, d.study.Workers = d.train, d.record, d.workers
 	report, err := d.study.Continue(asOwner(ctx, h), tune.Report{Baseline: d.report.Baseline, Trials: slices.Clone(d.report.Trials)})
 	if err == nil {
@@ -271,8 +276,8 @@ func (d *searchDriver) invalid(ctx context.Context, t tune.Trial, refusal error)
 	if status.Code(refusal) != codes.InvalidArgument || t.Baseline {
 		return false
 	}
-	if _, err := d.job.Trial(t.Settings); err != nil {
-		return true
+	if _, err := d.l.c.intake.Read(ctx, intake.Request{Job: d.request(t)}); err != nil {
+		return ctx.Err() == nil && !errors.Is(err, child.ErrStart)
 	}
 	if time.Since(d.l.since) < d.l.c.conf.WorkerTTL { // workers with more memory may still connect
 		return false
@@ -306,15 +311,20 @@ func (d *searchDriver) awaitTurn(ctx context.Context, index int) (string, error)
 	}
 }
 
+// request returns the job of a trial.
+func (d *searchDriver) request(t tune.Trial) *pb.SubmitRequest {
+	r := proto.CloneOf(d.baseline)
+	r.Overrides = append(r.Overrides, t.Settings...)
+	return r
+}
+
 // check returns the command that queues the job of a trial.
 func (d *searchDriver) check(ctx context.Context, t tune.Trial) (*cluster.Submit, error) {
 	c, h := d.l.c, d.search
 	if err := d.fetchData(ctx, c.data.timeout); err != nil {
 		return nil, err
 	}
-	r := proto.CloneOf(d.request.Job)
-	r.RequestId, r.Overrides = "", slices.Concat(d.job.Overrides, t.Settings)
-	op, err := (&jobs{c: c}).checkJob(ctx, r)
+	op, err := (&jobs{c: c}).checkJob(ctx, d.request(t))
 	if err != nil {
 		return nil, err
 	}

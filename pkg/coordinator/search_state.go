@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/lockstep-ml/lockstep/internal/search"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -29,24 +29,14 @@ func (f *fsm) searches() []*cluster.Search {
 	return f.state.Searches()
 }
 
-// decodeSearch returns the job and the search section of a request. resolved is the canonical job
-// of the baseline. If that uses a named dataset, data is the version that all trials use.
-func (c *Coordinator) decodeSearch(r *pb.SubmitSearchRequest, resolved []byte, data string) (j *search.Job, plan *tune.Search, err error) {
-	j = &search.Job{Reader: job.Reader{Kinds: c.conf.Kinds}, File: cmp.Or(r.Job.FileName, "job.yaml"), Text: r.Job.JobYaml}
-	if j.Overrides = append(j.Overrides, r.Job.Overrides...); data != "" {
-		j.Overrides = append(j.Overrides, "data.name="+data)
+// baselineOf returns the request that the trials of a search vary. If the job uses a named dataset,
+// data is the version that all trials use.
+func baselineOf(r *pb.SubmitSearchRequest, data string) *pb.SubmitRequest {
+	baseline := proto.CloneOf(r.Job)
+	if baseline.RequestId = ""; data != "" {
+		baseline.Overrides = append(baseline.Overrides, "data.name="+data)
 	}
-	if j.Resolved, err = j.Reader.Decode(j.File, resolved, nil); err != nil {
-		return nil, nil, err
-	}
-	section := r.SearchYaml
-	if len(section) == 0 {
-		section = j.Text
-	} else if err := job.CheckSyntax("the search section", section); err != nil {
-		return nil, nil, err
-	}
-	plan, err = tune.Parse(section, int(r.Trials), r.Method)
-	return j, plan, err
+	return baseline
 }
 
 func objectiveOf(h *cluster.Search) tune.Objective {

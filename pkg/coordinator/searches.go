@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
@@ -46,7 +46,7 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 	if err != nil {
 		return nil, err
 	}
-	op, warnings, err := s.c.startSearch(userOf(ctx), r, baseline)
+	op, warnings, err := s.c.startSearch(ctx, r, baseline)
 	if err != nil {
 		return nil, refusal(err)
 	}
@@ -64,13 +64,9 @@ func (s *searches) Submit(ctx context.Context, r *pb.SubmitSearchRequest) (*pb.S
 }
 
 // startSearch returns the command that starts a search, given the checked job of its baseline.
-func (c *Coordinator) startSearch(user caller, r *pb.SubmitSearchRequest, baseline *cluster.Submit) (_ *cluster.StartSearch, warnings []string, err error) {
-	defer panics.Catch(&err)
-	j, plan, err := c.decodeSearch(r, baseline.Spec, baseline.Data)
-	if err == nil {
-		warnings, err = j.Check(plan)
-		warnings = append(warnings, j.StartWarnings(baseline.Notes)...)
-	}
+func (c *Coordinator) startSearch(ctx context.Context, r *pb.SubmitSearchRequest, baseline *cluster.Submit) (_ *cluster.StartSearch, warnings []string, _ error) {
+	read, err := c.intake.Search(ctx, intake.Request{Job: baselineOf(r, baseline.Data), Search: r, Resolved: baseline.Spec, Notes: baseline.Notes})
+	plan, o, user := read.Plan, read.Objective, userOf(ctx)
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -81,11 +77,10 @@ func (c *Coordinator) startSearch(user caller, r *pb.SubmitSearchRequest, baseli
 		return nil, nil, err
 	}
 	request, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
-	o := j.Objective(plan)
 	uploads := slices.DeleteFunc([]string{r.Job.DataRoot, baseline.DataRoot}, func(root string) bool { return !blobstore.IsID(root) })
 	return &cluster.StartSearch{RequestID: r.Job.RequestId, Name: baseline.Name, Owner: user.name, Role: user.Role.String(), Request: request,
 		Spec: baseline.Spec, MinWorkers: baseline.MinWorkers, Data: baseline.Data, Uploads: slices.Compact(uploads),
-		Planned: plan.Trials, Metric: o.Metric, Split: o.Split, Maximize: o.Maximize}, warnings, err
+		Planned: plan.Trials, Metric: o.Metric, Split: o.Split, Maximize: o.Maximize}, read.Warnings, err
 }
 
 // List returns all searches, oldest first, without their requests and trials.

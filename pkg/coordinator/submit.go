@@ -1,115 +1,24 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
+	"math"
 	"time"
 
-	"go.uber.org/zap"
-
-	"github.com/lockstep-ml/lockstep/internal/base/panics"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/job"
-	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// check returns the command that submits a job, or an error that says what is wrong with
-// the job. It turns panics, for example in a user's own layer, into such errors.
-func check(ctx context.Context, reader job.Reader, r *pb.SubmitRequest, log *zap.Logger) (*cluster.Submit, error) {
-	op, err := func() (_ *cluster.Submit, err error) {
-		defer panics.Catch(&err)
-		return submission(ctx, reader, r)
-	}()
-	var panicked *panics.Error
-	if errors.As(err, &panicked) {
-		log.Error("panic while checking a submitted job", zap.Error(err), zap.ByteString("stack", panicked.Stack))
-		return nil, fmt.Errorf("%s: panic while checking the job: %v", cmp.Or(r.FileName, "job.yaml"), panicked.Value)
-	}
-	return op, err
-}
-
-// submission checks everything that can be checked before a job starts: the job file, the
-// data, and that the network fits the data. It runs only on the leader, which puts the
-// results into the command, so that the other nodes need not read any file.
-func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
-	spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides)
-	if err != nil {
-		return nil, err
-	}
-	root := cmp.Or(r.DataRoot, "/")
-	if !pathscope.IsAbs(root) {
-		return nil, fmt.Errorf("data_root %q: give an absolute path, because coordinators and workers run in other directories", root)
-	}
-	if err := sameFiles(ctx, spec, root, r.FileDigests); err != nil {
-		return nil, missingData{err}
-	}
-	j, err := prepare.Outline(ctx, spec, root)
-	if err != nil {
-		return nil, err
-	}
-	spec = j.Spec // resolved
-	_, epochs := j.Length()
-	op := &cluster.Submit{
-		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: j.Train.Manifest.Encode(),
-		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,
-		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Manifest.Records, Parameters: int64(j.Plan.Parameters()),
-		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
-		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0,
-		Settings: r.Overrides, Notes: j.Notes(), Naive: j.Naive(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
-	}
-	if j.Test != nil {
-		op.TestManifest = j.Test.Manifest.Encode()
-	}
-	if j.Validation != nil {
-		op.ValidationManifest = j.Validation.Manifest.Encode()
-	}
-	if j.Start != nil {
-		spec.PinWeights(j.Start.SHA256)
-	}
-	op.Spec = spec.Canonical()
-	if len(spec.Pretrained) > 0 { // resolving adds each config.json, which may exceed the size of a job
-		if _, err := reader.Decode("the job with the config.json of its pretrained models", op.Spec, nil); err != nil {
-			return nil, err
-		}
-	}
-	return op, nil
-}
-
-// sameFiles returns an error unless this machine has the files whose digests the user gave.
-func sameFiles(ctx context.Context, spec *job.Spec, root string, want map[string]string) error {
-	if len(want) == 0 {
+// admits returns an error if the limits of its user keep a job out, before its data are read.
+func (c *Coordinator) admits(ctx context.Context, r *pb.SubmitRequest) error {
+	user := userOf(ctx).name
+	if r.ValidateOnly || c.fsm.admits(user, r.RequestId, math.MaxInt) == nil {
 		return nil
 	}
-	have, err := prepare.Digests(ctx, spec, root)
-	if err != nil {
-		return err
-	}
-	for _, file := range slices.Sorted(maps.Keys(want)) {
-		if digest, ok := have[file]; !ok {
-			err = errors.Join(err, fmt.Errorf("%s is not available on the cluster", file))
-		} else if digest != want[file] {
-			err = errors.Join(err, fmt.Errorf("%s differs from the cluster's copy at the same path", file))
-		}
-	}
-	return err
-}
-
-// minWorkers returns how many workers a submitted job needs, or 0 if its job file has mistakes.
-func (c *Coordinator) minWorkers(r *pb.SubmitRequest) int {
-	reader := job.Reader{Kinds: c.conf.Kinds}
-	spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides)
-	if err != nil {
-		return 0 // check reports them
-	}
-	return spec.Workers.Min
+	head, _ := c.intake.Read(ctx, intake.Request{Job: r}) // receive reports an error
+	return c.fsm.admits(user, r.RequestId, head.MinWorkers)
 }
 
 // fits returns an error if the job needs more memory than any worker has. Without workers, or if

@@ -1,20 +1,17 @@
 package coordinator
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"io/fs"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
-	"github.com/lockstep-ml/lockstep/internal/storage/hub"
-	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
-	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -24,42 +21,44 @@ func (c *Coordinator) receive(ctx context.Context, r *pb.SubmitRequest) (*cluste
 	if r.DataRoot == blobstore.Unsent {
 		return nil, errUnsent
 	}
-	reader := job.Reader{Kinds: c.conf.Kinds}
-	reader.Decoding.Cache, reader.Decoding.Threads = c.conf.ImageCache, c.conf.Threads
 	if r.Upload != nil {
-		return c.receiveUpload(ctx, reader, r)
+		return c.receiveUpload(ctx, r)
 	}
-	if spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides); err == nil && spec.Data.Name != "" {
-		return c.receiveNamed(ctx, reader, spec, r)
-	}
-	if !blobstore.IsID(r.DataRoot) {
-		return c.receiveLocal(ctx, reader, r)
-	}
-	return c.receiveSent(ctx, reader, r)
-}
-
-// receiveLocal checks a job on files of this machine.
-func (c *Coordinator) receiveLocal(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (op *cluster.Submit, err error) {
-	if reader.Scope, err = c.scopeFor(userOf(ctx).Role); err != nil {
+	head, err := c.intake.Read(ctx, intake.Request{Job: r})
+	if err != nil {
 		return nil, err
 	}
-	if op, err = check(ctx, reader, r, c.log); err != nil && lacksFiles(reader, r) {
-		err = missingData{err}
-	}
-	return op, err
+	return c.receiveRead(ctx, r, head)
 }
 
-// scopeFor returns the files of this machine that a user's jobs may read. Errors and models reveal
-// their content, so only administrators get any without --data-roots.
-func (c *Coordinator) scopeFor(role secure.Role) (*pathscope.Scope, error) {
-	if c.conf.Security.Enabled() && role < secure.Admin && len(c.conf.DataRoots) == 0 {
-		return pathscope.None(), nil
+// receiveRead is receive for a request without an Upload message, whose job file has been read.
+func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head intake.Head) (*cluster.Submit, error) {
+	switch {
+	case head.Dataset != "":
+		return c.receiveNamed(ctx, r, head)
+	case blobstore.IsID(r.DataRoot):
+		return c.receiveSent(ctx, r)
 	}
-	return pathscope.ForNode(c.conf.DataRoots, c.conf.DataDir, c.conf.ImageCache, c.conf.Security.Key, c.conf.PageToken)
+	return c.check(ctx, r, c.filesFor(userOf(ctx).Role))
+}
+
+// check checks a job on these files, and returns the command that queues it.
+func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files) (*cluster.Submit, error) {
+	checked, err := c.intake.Check(ctx, intake.Request{Job: r, Files: files, Cache: c.conf.ImageCache, Threads: c.conf.Threads})
+	return checked.Submit, err
+}
+
+// filesFor returns the files of this machine that a user's jobs may read. Errors and models reveal
+// their content, so only administrators get any without --data-roots.
+func (c *Coordinator) filesFor(role secure.Role) intake.Files {
+	if c.conf.Security.Enabled() && role < secure.Admin && len(c.conf.DataRoots) == 0 {
+		return intake.Files{}
+	}
+	return intake.Files{Local: true, Roots: c.conf.DataRoots, Private: []string{c.conf.DataDir, c.conf.ImageCache, c.conf.Security.Key, c.conf.PageToken}}
 }
 
 // receiveSent checks a job on files that were sent.
-func (c *Coordinator) receiveSent(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
+func (c *Coordinator) receiveSent(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
 	if err := c.data.fetchOwn(ctx, r.DataRoot); err != nil {
 		return nil, err
 	}
@@ -67,60 +66,29 @@ func (c *Coordinator) receiveSent(ctx context.Context, reader job.Reader, r *pb.
 	if err != nil {
 		return nil, err
 	}
-	reader.Scope = tree.Scope
-	op, err := check(ctx, reader, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root}, c.log)
-	if err != nil {
-		err = errors.New(tree.Local(err.Error()))
-	} else {
+	op, err := c.check(ctx, &pb.SubmitRequest{JobYaml: r.JobYaml, FileName: r.FileName, Overrides: r.Overrides, DataRoot: tree.Root}, intake.Files{Tree: tree.Dir()})
+	if err == nil {
 		op.DataRoot = r.DataRoot
+	} else if !errors.Is(err, child.ErrStart) {
+		err = errors.New(tree.Local(err.Error()))
 	}
 	return op, errors.Join(err, tree.Close())
 }
 
-// lacksFiles reports whether a job names files that are not on this machine, or that jobs may
-// not read here.
-func lacksFiles(reader job.Reader, r *pb.SubmitRequest) bool {
-	spec, err := reader.Decode(cmp.Or(r.FileName, "job.yaml"), r.JobYaml, r.Overrides)
-	if err != nil {
-		return false
-	}
-	for _, name := range append(spec.Data.Named(), spec.Start.Weights, spec.Start.Vocabulary) {
-		if name == "" {
-			continue
-		}
-		_, err := reader.Scope.Stat(reader.Scope.Path(r.DataRoot, name))
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside) {
-			return true
-		}
-	}
-	for _, model := range spec.Models() {
-		_, err := fs.Stat(hub.Locate(reader.Scope, r.DataRoot, model), "config.json")
-		if spec.Pinned() && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside)) {
-			return true
-		}
-	}
-	return false
-}
-
-// missingData is the error of a job whose files the coordinators do not have: the user can send
-// them.
-type missingData struct{ error }
-
-func (e missingData) Unwrap() error { return e.error }
-
 // errUnsent answers requests with the data root blobstore.Unsent.
-var errUnsent = missingData{errors.New("the data must be sent first")}
+var errUnsent = intake.Missing(errors.New("the data must be sent first"))
 
 // refusal returns the status of a job that cannot be queued.
 func refusal(err error) error {
 	if errors.Is(err, blobstore.ErrFull) {
 		return status.Error(codes.ResourceExhausted, err.Error())
 	}
+	if errors.Is(err, child.ErrStart) {
+		return status.Error(codes.Internal, "the coordinator cannot check jobs: "+err.Error())
+	}
 	s := status.New(codes.InvalidArgument, err.Error())
-	if errors.As(err, new(missingData)) {
-		var paths neededPaths
-		errors.As(err, &paths)
-		if detailed, err := s.WithDetails(&pb.DataMissing{Paths: paths}); err == nil {
+	if missing, ok := errors.AsType[*intake.MissingData](err); ok {
+		if detailed, err := s.WithDetails(&pb.DataMissing{Paths: missing.Paths}); err == nil {
 			s = detailed
 		}
 	}

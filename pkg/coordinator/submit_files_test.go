@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
+	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -30,9 +31,9 @@ func TestErrorsQuoteOnlyReadableFiles(t *testing.T) {
 		}{{secure.Submit, nil, ""}, {secure.Submit, []string{dir}, "t.csv"}, {secure.Admin, nil, "t.csv"}} {
 			conf.DataRoots = user.roots
 			ctx := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: caller{Role: user.role}})
-			_, err := (&Coordinator{conf: conf}).receive(ctx, &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: dir})
+			_, err := (&Coordinator{conf: conf, intake: intake.New(conf.Kinds, conf.Children, 0, nil)}).receive(ctx, &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: dir})
 			quoted := strings.Contains(fmt.Sprint(err), "confidential")
-			if quoted != (file == user.readable) || !quoted && !errors.As(err, new(missingData)) {
+			if quoted != (file == user.readable) || !quoted && !errors.As(err, new(*intake.MissingData)) {
 				t.Errorf("%s for %+v: %v", file, user, err)
 			}
 		}

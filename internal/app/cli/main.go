@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/app/daemon"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -37,7 +38,7 @@ type Program struct {
 // and the closing of the terminal stop the command.
 func (p Program) Main() int {
 	machine.LimitThreads()
-	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
+	ctx, stop := signal.NotifyContext(daemon.Begin(p.Kinds), stopSignals()...)
 	err := execute(ctx, p.root(), os.Args[1:])
 	interrupted := ctx.Err() != nil
 	stop()

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -18,6 +19,7 @@ func Coordinator(kinds nn.Kinds) *cobra.Command {
 	var c common
 	conf := coordinator.Config{Kinds: kinds}
 	var forgetOthers bool
+	var prepareGiB float64
 	cmd := &cobra.Command{
 		Use:   "coordinator",
 		Short: "Manage the jobs of a cluster and assign them to workers",
@@ -40,8 +42,11 @@ one. Start every coordinator of a group with the same --peers.`,
 					conf.ID, left.Jobs, left.Last.Format(time.DateTime))
 				return err
 			}
-			return c.run(cmd, &conf.Security, func(ctx context.Context, log *zap.Logger) error {
-				conf.Log = log
+			return c.run(cmd, &conf.Security, func(ctx context.Context, log *zap.Logger) (err error) {
+				conf.Log, conf.Children.Memory = log, int64(prepareGiB*(1<<30))
+				if conf.Children.Program, err = childProgram(ctx); err != nil {
+					return err
+				}
 				return coordinator.Run(ctx, conf)
 			})
 		},
@@ -58,6 +63,9 @@ one. Start every coordinator of a group with the same --peers.`,
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, checkpoints and models, in GiB; 0 keeps the default but refuses uploads")
 	f.StringVar(&conf.ImageCache, "image-cache", "", imageCacheUsage)
 	f.IntVar(&conf.Threads, "threads", 0, "threads that decode the images of a submitted job (default: all cores)")
+	f.Float64Var(&prepareGiB, "prepare-memory", 0, "memory limit of the process that prepares a submitted job, in GiB (default: half of the memory on Linux, else 8)")
+	f.DurationVar(&conf.SubmitTimeout, "prepare-timeout", 10*time.Minute, "how long the preparation of a submitted job may go without progress")
+	f.IntVar(&conf.Children.Parallel, "prepare-jobs", child.DefaultParallel, "number of submitted jobs that are prepared at once; others wait")
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; created if missing")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
 	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose metrics are kept for the web UI")

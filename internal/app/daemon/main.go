@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/signal"
@@ -13,16 +12,17 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
-// Main runs cmd as a program and returns its exit code. Flags may also be set in the
+// Main runs cmd as a program with the built-in kinds, and returns its exit code. Flags may also be set in the
 // environment and in a file.
 func Main(cmd *cobra.Command) int {
 	machine.LimitThreads()
 	cmd.SilenceErrors, cmd.SilenceUsage = true, true
 	config.Bind(cmd, os.LookupEnv)
 	wrap.Help(cmd)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(Begin(nn.Kinds{}), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := cmd.ExecuteContext(ctx); err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %s\n", cmd.Name(), strings.TrimPrefix(err.Error(), cmd.Name()+": "))

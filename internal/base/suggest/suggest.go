@@ -93,3 +93,12 @@ func distance(a, b string) int {
 	}
 	return row[len(b)]
 }
+
+// Shortened joins the first of some words.
+func Shortened(words []string) string {
+	const most = 8
+	if len(words) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(words[:most], ", "), len(words)-most)
+	}
+	return strings.Join(words, ", ")
+}

@@ -59,6 +59,9 @@ func (t *Tree) link() (err error) {
 	return nil
 }
 
+// Dir returns the directory of Scope.
+func (t *Tree) Dir() string { return t.dir }
+
 // Local returns a message with the paths as on the machine that sent the files.
 func (t *Tree) Local(message string) string { return strings.ReplaceAll(message, t.dir, "") }
 

@@ -177,6 +177,9 @@ func rounded(v float64, digits int) float64 {
 
 // settingText writes a value as --set takes it.
 func settingText(v any) string {
+	if text, ok := v.(literal); ok {
+		return string(text)
+	}
 	text, err := yaml.MarshalWithOptions(v, yaml.Flow(true))
 	if err != nil {
 		return fmt.Sprint(v)

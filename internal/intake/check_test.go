@@ -1,4 +1,4 @@
-package coordinator
+package intake
 
 import (
 	"bytes"
@@ -10,10 +10,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -120,9 +122,9 @@ func TestSubmissionErrorsNameTheField(t *testing.T) {
 func TestPanicInACheckedJob(t *testing.T) {
 	bad := nn.LayerKind{Entry: nn.Entry{Name: "bad", Summary: "panics"}, Fit: func(*nn.Site) nn.Fitted { panic("boom") }}
 	core, logged := observer.New(zap.ErrorLevel)
-	reader := job.Reader{Kinds: nn.Kinds{Layers: []nn.LayerKind{bad}}}
-	_, err := check(t.Context(), reader, digitsRequest(t, "model=[bad]"), zap.New(core))
-	if want := "job.yaml: panic while checking the job: boom"; err == nil || err.Error() != want {
+	in := New(nn.Kinds{Layers: []nn.LayerKind{bad}}, child.Config{}, time.Minute, zap.New(core))
+	_, err := in.Check(t.Context(), Request{Job: digitsRequest(t, "model=[bad]"), Files: Files{Local: true}})
+	if want := "job.yaml: panic: boom, while "; err == nil || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("%v, want %s", err, want)
 	}
 	if all := logged.All(); len(all) != 1 || !strings.Contains(fmt.Sprint(all[0].ContextMap()["stack"]), "TestPanicInACheckedJob") {
@@ -143,5 +145,20 @@ model: ./
 	hubtest.Edit(t, root, "config.json", map[string]any{"notes": strings.Repeat("x", 200<<10)})
 	if _, err := submission(t.Context(), job.Reader{}, r); err == nil || !strings.Contains(err.Error(), "a job file has at most") {
 		t.Errorf("%.300v", err)
+	}
+}
+
+func TestSubmissionRefusesRelativeRoots(t *testing.T) {
+	r := digitsRequest(t)
+	r.DataRoot = "examples/digits"
+	if _, err := submission(context.Background(), job.Reader{}, r); err == nil || !strings.Contains(err.Error(), "absolute") {
+		t.Errorf("got %v", err)
+	}
+	r.DataRoot = ""
+	if _, err := submission(context.Background(), job.Reader{}, r); err == nil || !strings.Contains(err.Error(), "no such file: /data/train") {
+		t.Errorf("got %v", err)
+	}
+	if _, err := submission(context.Background(), job.Reader{}, &pb.SubmitRequest{}); err == nil || !strings.HasPrefix(err.Error(), "job.yaml:1:1") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -1,0 +1,215 @@
+// Package child runs a function in a child process of the same program, so that the function cannot
+// end its caller by exhausting memory, hanging or crashing. It contains accidents and bad input. It
+// is not a sandbox: the child has the rights of its parent.
+//
+// A program that starts children calls [Serve] at the top of main if [Is] says so.
+//
+//	parent                              child
+//	Task.Call --- request, on stdin --> Task.Do
+//	          <-- progress reports ----
+//	          <-- questions, answers -> Ask
+//	          <-- result or error -----
+//
+// The child exits when its standard input ends, so it does not outlive its parent. It measures its own
+// memory every few milliseconds, and may exceed the limit by what it allocates in that time. On Linux it
+// is also the first process that the kernel kills when the machine or the container runs out of memory.
+//
+// A call costs the start of the program, and a copy of request and result in gob encoding.
+package child
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+)
+
+var (
+	// ErrStart means that no child could be started. The request is not at fault: try again later.
+	ErrStart = errors.New("cannot start a child process")
+	// ErrMemory is the cause of a Failure whose child needed more memory than it may have.
+	ErrMemory = errors.New("out of memory")
+)
+
+// Failure means that a task exceeded a limit or crashed: refuse its request.
+type Failure struct {
+	// Cause is ErrMemory, progress.ErrStalled, a *panics.Error, or says how the process ended.
+	Cause error
+	// Doing is the last activity that the task reported; it may be empty.
+	Doing string
+	// Trace is the stack of a panic or the end of the child's output, for a log.
+	Trace []byte
+}
+
+func (f *Failure) Error() string {
+	if f.Doing == "" {
+		return f.Cause.Error()
+	}
+	return fmt.Sprintf("%v, while %s", f.Cause, f.Doing)
+}
+
+// DefaultParallel is the default of Config.Parallel.
+const DefaultParallel = 4
+
+// Config says how children are started.
+type Config struct {
+	// Program is the path of this program, from Program. If it is empty, tasks run in the caller's
+	// process without limits, and only panics on their own goroutine become failures.
+	Program string
+	// Memory is the limit of each child, in bytes. 0 means half of the memory that this process may
+	// use, or 8 GiB if that is unknown.
+	Memory int64
+	// Parallel is the maximum number of children at once; further calls wait.
+	Parallel int
+}
+
+// Runner starts children. It is safe for concurrent use. The nil *Runner runs tasks in this process.
+type Runner struct {
+	conf  Config
+	stall time.Duration
+	slots chan struct{}
+}
+
+// NewRunner returns a runner whose children are killed when they report no progress for the duration stall.
+func NewRunner(conf Config, stall time.Duration) *Runner {
+	if conf.Program == "" {
+		return nil
+	}
+	conf.Memory = cmp.Or(conf.Memory, machine.Memory()/2, 8<<30)
+	return &Runner{conf, stall, make(chan struct{}, cmp.Or(conf.Parallel, DefaultParallel))}
+}
+
+// Task is a function that can run in a child. Request and Result must survive gob encoding, and of an
+// error only the text does.
+type Task[Request, Result any] struct {
+	// Name is unique among the tasks of a program.
+	Name string
+	Do   func(context.Context, Request) (Result, error)
+}
+
+// Call runs the task, and passes its progress reports on to ctx. The child is killed when ctx ends.
+// Call returns the task's own error, a *Failure, ErrStart or the error of ctx.
+func (t Task[Request, Result]) Call(ctx context.Context, r *Runner, request Request) (result Result, err error) {
+	var doing atomic.Value
+	doing.Store("")
+	ctx = progress.With(ctx, func(now string, _, _ int64) {
+		if now != "" && now != waiting {
+			doing.Store(now)
+		}
+	})
+	if r == nil {
+		result, err = t.catch(ctx, request)
+	} else {
+		var body []byte
+		if body, err = encode(request); err == nil {
+			body, err = r.run(ctx, t.Name, body)
+		}
+		if err == nil {
+			err = decode(body, &result)
+		}
+	}
+	if f, ok := errors.AsType[*Failure](err); ok {
+		f.Doing = doing.Load().(string)
+	}
+	return result, err
+}
+
+// catch runs the task here, and turns a panic into a Failure.
+func (t Task[Request, Result]) catch(ctx context.Context, request Request) (result Result, err error) {
+	defer func() {
+		if p, ok := errors.AsType[*panics.Error](err); ok {
+			err = &Failure{Cause: p, Trace: p.Stack}
+		}
+	}()
+	defer panics.Catch(&err)
+	return t.Do(ctx, request)
+}
+
+// Answerer answers the questions of a task in the parent. It is called concurrently.
+type Answerer func(ctx context.Context, question []byte) ([]byte, error)
+
+type answererKey struct{}
+
+// WithAnswerer returns a context whose tasks can use Ask.
+func WithAnswerer(ctx context.Context, a Answerer) context.Context {
+	return context.WithValue(ctx, answererKey{}, a)
+}
+
+// Ask lets a task call the Answerer of its caller. It is safe for concurrent use.
+func Ask(ctx context.Context, question []byte) ([]byte, error) {
+	if a, ok := ctx.Value(answererKey{}).(Answerer); ok {
+		return a(ctx, question)
+	}
+	return nil, errors.New("the caller of this task answers no questions")
+}
+
+// message is what parent and child send each other.
+type message struct {
+	Kind kind
+	// Text is the name of the task, the activity of a report, the error of an answer or a result, or the value of a panic.
+	Text string
+	Body []byte
+	// ID connects an answer with its question.
+	ID          int64
+	Done, Total int64
+	// Memory is the limit in a request.
+	Memory int64
+}
+
+type kind int
+
+const (
+	kindRequest kind = iota
+	kindAnswer
+	kindReport
+	kindQuestion
+	kindResult
+	kindPanic
+)
+
+// sender writes messages from several goroutines. It drops errors, because both ends notice a broken
+// pipe when they read.
+type sender struct {
+	mu sync.Mutex
+	to *gob.Encoder
+}
+
+func (s *sender) send(m message) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_ = s.to.Encode(m)
+}
+
+// withError returns m with the text of err, if there is one.
+func (m message) withError(err error) message {
+	const maxText = 1 << 20
+	if err != nil {
+		text := cmp.Or(err.Error(), "error")
+		m.Text, m.Body = text[:min(len(text), maxText)], nil
+	}
+	return m
+}
+
+func (m message) outcome() ([]byte, error) {
+	if m.Text != "" {
+		return nil, errors.New(m.Text)
+	}
+	return m.Body, nil
+}
+
+func encode(v any) ([]byte, error) {
+	var b bytes.Buffer
+	err := gob.NewEncoder(&b).Encode(v)
+	return b.Bytes(), err
+}
+
+func decode(data []byte, v any) error { return gob.NewDecoder(bytes.NewReader(data)).Decode(v) }

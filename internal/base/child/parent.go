@@ -1,0 +1,205 @@
+package child
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+)
+
+// waiting is reported while a call waits for a free slot.
+const waiting = "waiting for other jobs to be prepared"
+
+// Program returns the path that starts this program again. On Linux that is the running binary, even
+// after an upgrade has replaced its file.
+func Program() (string, error) {
+	const running = "/proc/self/exe"
+	if _, err := os.Stat(running); err == nil {
+		return running, nil
+	}
+	return os.Executable()
+}
+
+// run returns the encoded result of a task.
+func (r *Runner) run(ctx context.Context, task string, request []byte) ([]byte, error) {
+	var background sync.WaitGroup
+	defer background.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	background.Go(func() { r.keepAlive(ctx) })
+	if err := r.acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer func() { <-r.slots }()
+
+	watched, stop := progress.WithStallTimeout(ctx, r.stall)
+	defer stop()
+	p, err := r.start(watched)
+	if err != nil && ctx.Err() == nil {
+		return nil, fmt.Errorf("%w: %w", ErrStart, err)
+	} else if err != nil {
+		return nil, ctx.Err()
+	}
+	background.Go(func() { p.in.send(message{Kind: kindRequest, Text: task, Body: request, Memory: r.conf.Memory}) })
+	last, err := p.follow(watched, &background)
+	ended := p.close()
+	switch {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case err == nil && last.Kind == kindResult:
+		return last.outcome()
+	case err == nil && last.Kind == kindPanic:
+		return nil, &Failure{Cause: &panics.Error{Value: last.Text}, Trace: last.Body}
+	case errors.Is(err, ErrStart):
+		return nil, fmt.Errorf("%w; it ended with %v: %.1000s", err, ended, bytes.TrimSpace(p.output.tail))
+	case watched.Err() != nil:
+		return nil, &Failure{Cause: context.Cause(watched), Trace: p.output.tail}
+	case outOfMemory.Match(p.output.tail):
+		return nil, &Failure{Cause: fmt.Errorf("%w (the limit is %.3g GiB)", ErrMemory, float64(r.conf.Memory)/(1<<30))}
+	}
+	return nil, &Failure{Cause: crash(p.output.tail, ended), Trace: p.output.tail}
+}
+
+// keepAlive keeps stall timeouts of the caller from firing: the runner has its own, and knows more.
+func (r *Runner) keepAlive(ctx context.Context) {
+	for tick := time.Tick(r.stall / 4); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+			progress.Advance(ctx)
+		}
+	}
+}
+
+// acquire takes a slot.
+func (r *Runner) acquire(ctx context.Context) error {
+	select {
+	case r.slots <- struct{}{}:
+		return nil
+	default:
+	}
+	progress.Report(ctx, waiting, 0, 0)
+	select {
+	case r.slots <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// process is a running child.
+type process struct {
+	cmd    *exec.Cmd
+	in     sender
+	out    io.Reader
+	output tailWriter // of its standard error
+	temp   string     // the directory of its temporary files; "" if none could be made
+}
+
+// start starts a child that is killed when ctx ends.
+func (r *Runner) start(ctx context.Context) (*process, error) {
+	p := &process{cmd: exec.CommandContext(ctx, r.conf.Program, argument)}
+	p.cmd.Args[0], p.cmd.Stderr, p.cmd.WaitDelay = os.Args[0], &p.output, time.Second
+	p.cmd.Env = append(os.Environ(), fmt.Sprint("GOMEMLIMIT=", r.conf.Memory/4*3)) // garbage must not reach the limit
+	in, err := p.cmd.StdinPipe()
+	if err == nil {
+		p.out, err = p.cmd.StdoutPipe()
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.in.to = gob.NewEncoder(in)
+	if p.temp, err = os.MkdirTemp("", "lockstep-child-"); err == nil { // a killed child cannot delete its files
+		p.cmd.Env = append(p.cmd.Env, "TMPDIR="+p.temp, "TMP="+p.temp)
+		p.cmd.Args = append(p.cmd.Args, p.temp)
+	}
+	if err := p.cmd.Start(); err != nil {
+		return nil, errors.Join(err, os.RemoveAll(p.temp))
+	}
+	return p, nil
+}
+
+// follow handles the child's messages, and returns its last one.
+func (p *process) follow(ctx context.Context, background *sync.WaitGroup) (message, error) {
+	out := bufio.NewReader(p.out)
+	if err := awaitGreeting(out); err != nil {
+		return message{}, err
+	}
+	for from := gob.NewDecoder(out); ; {
+		var m message
+		if err := from.Decode(&m); err != nil {
+			return m, err
+		}
+		switch m.Kind {
+		case kindReport:
+			progress.Report(ctx, m.Text, m.Done, m.Total)
+		case kindQuestion:
+			background.Go(func() {
+				body, err := Ask(ctx, m.Body)
+				p.in.send(message{Kind: kindAnswer, ID: m.ID, Body: body}.withError(err))
+			})
+		default:
+			return m, nil
+		}
+	}
+}
+
+// awaitGreeting skips what a program prints before it calls Serve.
+func awaitGreeting(out *bufio.Reader) error {
+	for {
+		line, err := out.ReadString('\n')
+		switch {
+		case strings.HasSuffix(line, greeting()):
+			return nil
+		case strings.Contains(line, argument):
+			return fmt.Errorf("%w: the program's file was replaced by another version, so restart this process", ErrStart)
+		case err != nil:
+			return ErrStart
+		}
+	}
+}
+
+// close ends the child, and returns how it ended.
+func (p *process) close() error {
+	_ = p.cmd.Process.Kill() // it may have exited
+	err := p.cmd.Wait()
+	_ = os.RemoveAll(p.temp) // the result is good without that
+	return err
+}
+
+var (
+	// outOfMemory matches what a child prints at its limit, and the Go runtime when the system refuses an allocation.
+	outOfMemory = regexp.MustCompile(`(?m)^fatal error: (runtime: )?(out of memory|cannot allocate memory)`)
+	crashLine   = regexp.MustCompile(`(?m)^(?:panic|fatal error): (.{1,1000})`)
+)
+
+// crash returns why a child ended without a result.
+func crash(output []byte, ended error) error {
+	if m := crashLine.FindSubmatch(output); m != nil {
+		return &panics.Error{Value: string(m[1])}
+	}
+	return fmt.Errorf("the process ended without a result (%v), as it does when the machine runs out of memory", ended)
+}
+
+// tailWriter keeps the end of what is written to it.
+type tailWriter struct{ tail []byte }
+
+func (w *tailWriter) Write(p []byte) (int, error) {
+	const keep = 256 << 10
+	w.tail = append(w.tail, p...)
+	w.tail = w.tail[max(len(w.tail)-keep, 0):]
+	return len(p), nil
+}

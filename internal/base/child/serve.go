@@ -1,0 +1,167 @@
+package child
+
+import (
+	"cmp"
+	"context"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"runtime/metrics"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+)
+
+const (
+	// argument is the first argument of a child. The second is its temporary directory, if it has one.
+	argument = "--lockstep-child"
+	// memoryInterval is the time between two measurements of the child's memory.
+	memoryInterval = 5 * time.Millisecond
+	// reportInterval is the minimum time between two reports of the same activity.
+	reportInterval = 50 * time.Millisecond
+	// maxResult bounds the bytes of a result, which the parent must hold.
+	maxResult = 256 << 20
+)
+
+// greeting is the line that precedes a child's messages.
+func greeting() string { return fmt.Sprintln(argument, buildinfo.Version(), buildinfo.Edition) }
+
+// Is reports whether this process was started by a Runner.
+func Is() bool { return len(os.Args) > 1 && os.Args[1] == argument }
+
+// Handler is a Task of any types.
+type Handler interface {
+	name() string
+	handle(ctx context.Context, request []byte) ([]byte, error)
+}
+
+func (t Task[Request, Result]) name() string { return t.Name }
+
+func (t Task[Request, Result]) handle(ctx context.Context, body []byte) (_ []byte, err error) {
+	defer panics.Catch(&err)
+	var request Request
+	if err := decode(body, &request); err != nil {
+		return nil, err
+	}
+	result, err := t.Do(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	if body, err = encode(result); len(body) > maxResult {
+		return nil, fmt.Errorf("the result has %d MiB; at most %d are supported", len(body)>>20, maxResult>>20)
+	}
+	return body, err
+}
+
+// Serve runs the task that the parent asks for, and returns the exit code of the process.
+func Serve(tasks ...Handler) int {
+	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGPIPE)       // the parent decides when a child ends
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0o600) // only Linux has it
+	fmt.Print(greeting())
+	s := &server{out: sender{to: gob.NewEncoder(os.Stdout)}}
+	os.Stdout = os.Stderr // a task may print
+	in := gob.NewDecoder(os.Stdin)
+	var request message
+	if err := in.Decode(&request); err != nil {
+		exit()
+	}
+	go s.listen(in)
+	go s.watchMemory(request.Memory)
+	ctx := WithAnswerer(progress.With(context.Background(), s.report), s.ask)
+	go machine.LimitHeap(ctx, 100)
+	var body []byte
+	err := fmt.Errorf("this program does not serve the task %q", request.Text)
+	for _, t := range tasks {
+		if t.name() == request.Text {
+			body, err = t.handle(ctx, request.Body)
+		}
+	}
+	if p, ok := errors.AsType[*panics.Error](err); ok {
+		s.out.send(message{Kind: kindPanic, Text: fmt.Sprintf("%.1000v", p.Value), Body: p.Stack})
+	} else {
+		s.out.send(message{Kind: kindResult, Body: body}.withError(err))
+	}
+	return 0
+}
+
+// exit ends a child whose parent is gone.
+func exit() {
+	if len(os.Args) > 2 && os.Args[2] == os.TempDir() {
+		_ = os.RemoveAll(os.Args[2]) // nobody is left to tell
+	}
+	os.Exit(1)
+}
+
+// server is the child's end of the pipes.
+type server struct {
+	out       sender
+	lastID    atomic.Int64
+	questions sync.Map // ID -> chan message, for the answer
+
+	mu       sync.Mutex
+	doing    string
+	reported time.Time // of the last report with an activity
+	advanced time.Time // of the last one without
+}
+
+// listen delivers answers until the parent is gone.
+func (s *server) listen(in *gob.Decoder) {
+	for {
+		var m message
+		if err := in.Decode(&m); err != nil {
+			exit()
+		}
+		if asker, ok := s.questions.Load(m.ID); ok {
+			asker.(chan message) <- m
+		}
+	}
+}
+
+func (s *server) ask(ctx context.Context, question []byte) ([]byte, error) {
+	id, answer := s.lastID.Add(1), make(chan message, 1)
+	s.questions.Store(id, answer)
+	defer s.questions.Delete(id)
+	s.out.send(message{Kind: kindQuestion, ID: id, Body: question})
+	select {
+	case m := <-answer:
+		return m.outcome()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// report sends a new activity before it begins, so that the parent can name it after a crash.
+func (s *server) report(doing string, done, total int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := &s.advanced
+	if doing != "" {
+		last = &s.reported
+	}
+	if (doing == "" || doing == s.doing) && time.Since(*last) < reportInterval {
+		return
+	}
+	s.doing, *last = cmp.Or(doing, s.doing), time.Now()
+	s.out.send(message{Kind: kindReport, Text: doing, Done: done, Total: total})
+}
+
+// watchMemory ends the process when it exceeds the limit. The runtime's own count includes an allocation
+// before its pages are touched; the resident size includes memory outside Go.
+func (s *server) watchMemory(limit int64) {
+	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	for range time.Tick(memoryInterval) {
+		metrics.Read(samples)
+		if max(int64(samples[0].Value.Uint64()-samples[1].Value.Uint64()), machine.Used()) > limit {
+			fmt.Fprintln(os.Stderr, "\nfatal error: out of memory") // the pipe of the messages may be busy
+			os.Exit(2)
+		}
+	}
+}

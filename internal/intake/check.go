@@ -1,0 +1,154 @@
+package intake
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Files describes a pathscope.Scope. The zero value allows no file.
+type Files struct {
+	// Tree is the directory of the files that were sent with the job.
+	Tree string
+	// Local allows the files of this machine below Roots, or all if there are none, except Private.
+	Local          bool
+	Roots, Private []string
+}
+
+func (f Files) scope() (*pathscope.Scope, error) {
+	switch {
+	case f.Tree != "":
+		return pathscope.Below(f.Tree), nil
+	case f.Local:
+		return pathscope.ForNode(f.Roots, f.Private...)
+	}
+	return pathscope.None(), nil
+}
+
+// Checked is the result of Check. It must survive gob encoding.
+type Checked struct {
+	// Submit is the command that queues the job.
+	Submit *cluster.Submit
+}
+
+// Check reads the data of a job, and fits its network to them.
+func (in *Intake) Check(ctx context.Context, r Request) (Checked, error) {
+	return checkStep().call(ctx, in, in.long, r)
+}
+
+func checkStep() step[Checked] { return step[Checked]{"check", check} }
+
+func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err error) {
+	reader.Decoding.Cache, reader.Decoding.Threads = r.Cache, r.Threads
+	if reader.Scope, err = r.Files.scope(); err != nil {
+		return c, err
+	}
+	if c.Submit, err = submission(ctx, reader, r.Job); err != nil && !reader.Scope.Sent() && lacksFiles(reader, r.Job) {
+		err = Missing(err)
+	}
+	return c, err
+}
+
+// submission checks everything that can be checked before a job starts: the job file, the
+// data, and that the network fits the data. It runs only on the leader, which puts the
+// results into the command, so that the other nodes need not read any file.
+func submission(ctx context.Context, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
+	spec, err := decode(reader, r)
+	if err != nil {
+		return nil, err
+	}
+	root := cmp.Or(r.DataRoot, "/")
+	if !pathscope.IsAbs(root) {
+		return nil, fmt.Errorf("data_root %q: give an absolute path, because coordinators and workers run in other directories", root)
+	}
+	if err := sameFiles(ctx, spec, root, r.FileDigests); err != nil {
+		return nil, Missing(err)
+	}
+	j, err := prepare.Outline(ctx, spec, root)
+	if err != nil {
+		return nil, err
+	}
+	spec = j.Spec // resolved
+	_, epochs := j.Length()
+	op := &cluster.Submit{
+		Name: spec.Name, Priority: spec.Priority, DataRoot: root, TrainManifest: j.Train.Manifest.Encode(),
+		Lanes: spec.Lanes, MinWorkers: spec.Workers.Min, MaxWorkers: spec.Workers.Max, Epochs: epochs, VerifyAll: spec.Workers.Verify == 1,
+		StepsPerEpoch: int64(j.StepsPerEpoch()), Records: j.Train.Manifest.Records, Parameters: int64(j.Plan.Parameters()),
+		Memory: j.MinMemory((spec.Lanes + spec.Workers.Max - 1) / spec.Workers.Max), MemoryAdvice: j.MemoryAdvice(),
+		Cost: j.Cost(), Verifies: spec.Workers.Verify > 0,
+		Settings: r.Overrides, Notes: j.Notes(), Naive: j.Naive(), About: j.About().Encode(), Token: strings.ToLower(rand.Text()[:5]),
+	}
+	if j.Test != nil {
+		op.TestManifest = j.Test.Manifest.Encode()
+	}
+	if j.Validation != nil {
+		op.ValidationManifest = j.Validation.Manifest.Encode()
+	}
+	if j.Start != nil {
+		spec.PinWeights(j.Start.SHA256)
+	}
+	op.Spec = spec.Canonical()
+	if len(spec.Pretrained) > 0 { // resolving adds each config.json, which may exceed the size of a job
+		if _, err := reader.Decode("the job with the config.json of its pretrained models", op.Spec, nil); err != nil {
+			return nil, err
+		}
+	}
+	return op, nil
+}
+
+// sameFiles returns an error unless this machine has the files whose digests the user gave.
+func sameFiles(ctx context.Context, spec *job.Spec, root string, want map[string]string) error {
+	if len(want) == 0 {
+		return nil
+	}
+	have, err := prepare.Digests(ctx, spec, root)
+	if err != nil {
+		return err
+	}
+	for _, file := range slices.Sorted(maps.Keys(want)) {
+		if digest, ok := have[file]; !ok {
+			err = errors.Join(err, fmt.Errorf("%s is not available on the cluster", file))
+		} else if digest != want[file] {
+			err = errors.Join(err, fmt.Errorf("%s differs from the cluster's copy at the same path", file))
+		}
+	}
+	return err
+}
+
+// lacksFiles reports whether a job names files that are not on this machine, or that jobs may
+// not read here.
+func lacksFiles(reader job.Reader, r *pb.SubmitRequest) bool {
+	spec, err := decode(reader, r)
+	if err != nil {
+		return false
+	}
+	for _, name := range append(spec.Data.Named(), spec.Start.Weights, spec.Start.Vocabulary) {
+		if name == "" {
+			continue
+		}
+		_, err := reader.Scope.Stat(reader.Scope.Path(r.DataRoot, name))
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside) {
+			return true
+		}
+	}
+	for _, model := range spec.Models() {
+		_, err := fs.Stat(hub.Locate(reader.Scope, r.DataRoot, model), "config.json")
+		if spec.Pinned() && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, pathscope.ErrOutside)) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,114 @@
+package intake
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// Head is what a coordinator must know of a job to fetch its files.
+type Head struct {
+	MinWorkers int
+	// Dataset is data.name.
+	Dataset string
+	// Weights are the files and pretrained models that the job starts from, by field.
+	Weights map[string]string
+	// Text and Overrides replace those of a request with an Upload message.
+	Text      []byte
+	Overrides []string
+}
+
+// Dataset is a version of a named dataset.
+type Dataset struct {
+	Ref   string
+	Files []string
+	// Unknown says that there is no such dataset, and what there is instead.
+	Unknown string
+}
+
+// Read decodes the job file. With r.Dataset, it also checks that the job's files are at hand.
+func (in *Intake) Read(ctx context.Context, r Request) (Head, error) {
+	return readStep().call(ctx, in, in.quick, r)
+}
+
+func readStep() step[Head] { return step[Head]{"read", read} }
+
+func read(_ context.Context, reader job.Reader, r Request) (Head, error) {
+	spec, err := decode(reader, r.Job)
+	if err != nil {
+		return Head{}, err
+	}
+	h := Head{MinWorkers: spec.Workers.Min, Dataset: spec.Data.Name}
+	if r.Job.Upload != nil {
+		if h.Text, h.Overrides, err = withUpload(reader, spec, r.Job); err != nil {
+			return Head{}, err
+		}
+	}
+	if spec.Start.Weights != "" || len(spec.Pretrained) > 0 {
+		h.Weights = maps.Collect(spec.Start.Fields())
+		maps.Insert(h.Weights, spec.Models())
+	}
+	if r.Dataset != nil {
+		err = r.Dataset.serves(spec, h.Weights, blobstore.IsID(r.Job.DataRoot))
+	}
+	return h, err
+}
+
+// serves returns an error unless the dataset has the data of a job, and its weights were sent with it.
+func (d *Dataset) serves(spec *job.Spec, weights map[string]string, sent bool) error {
+	if d.Unknown != "" {
+		return spec.Explain(nn.Error{Path: "data.name", Msg: d.Unknown})
+	}
+	if err := filesWithin(spec, d.Ref, d.Files); err != nil || sent || len(weights) == 0 {
+		return err
+	}
+	first := slices.Min(slices.Collect(maps.Keys(weights)))
+	if spec.Start.Weights != "" {
+		first = "start.weights"
+	}
+	return Missing(spec.Explain(nn.Error{Path: first, Msg: weights[first] + " must be sent with the job, because its dataset has a name"}))
+}
+
+// filesWithin returns an error if a job names files that its dataset does not have.
+func filesWithin(spec *job.Spec, ref string, names []string) error {
+	var wrong []error
+	for field, name := range spec.Data.Fields() {
+		name = path.Clean(pathscope.ToSlash(name))
+		has := func(n string) bool {
+			matches, _ := pathscope.Match(name, n)
+			return matches || n == name || strings.HasPrefix(n, name+"/")
+		}
+		if name == "." || slices.ContainsFunc(names, has) {
+			continue
+		}
+		known := slices.DeleteFunc(withFolders(names), func(n string) bool { return strings.HasPrefix(name, n+"/") })
+		hint := cmp.Or(suggest.DidYouMean(name, known), "; it has "+suggest.Shortened(known))
+		wrong = append(wrong, nn.Error{Path: field, Msg: fmt.Sprintf("the dataset %s has no %s%s", ref, name, hint)})
+	}
+	return spec.Explain(errors.Join(wrong...))
+}
+
+// withFolders returns the first names, and the folders at the top.
+func withFolders(names []string) (all []string) {
+	const maxNames = 1000 // to compare with a misspelt one
+	for _, name := range names {
+		if folder, _, ok := strings.Cut(name, "/"); ok && !slices.Contains(all, folder) {
+			all = append(all, folder)
+		}
+		if all = append(all, name); len(all) >= maxNames {
+			break
+		}
+	}
+	return all
+}

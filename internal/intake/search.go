@@ -1,0 +1,62 @@
+package intake
+
+import (
+	"context"
+
+	"github.com/lockstep-ml/lockstep/internal/search"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// Search is a search that fits its job.
+type Search struct {
+	Plan      *tune.Search
+	Objective tune.Objective
+	Warnings  []string
+	// Epochs and EarlyStop are as in tune.Study.
+	Epochs    int
+	EarlyStop bool
+}
+
+// Search reads the search section of r.Search, and checks it against r.Job.
+func (in *Intake) Search(ctx context.Context, r Request) (Search, error) {
+	return searchStep().call(ctx, in, in.quick, r)
+}
+
+func searchStep() step[Search] { return step[Search]{"search", readSearch} }
+
+func searchJob(reader job.Reader, r Request) *search.Job {
+	return &search.Job{Reader: reader, File: r.fileName(), Text: r.Job.JobYaml, Overrides: r.Job.Overrides}
+}
+
+func readSearch(_ context.Context, reader job.Reader, r Request) (s Search, err error) {
+	j := searchJob(reader, r)
+	if j.Resolved, err = reader.Decode(j.File, r.Resolved, nil); err != nil {
+		return s, err
+	}
+	section := r.Search.SearchYaml
+	if len(section) == 0 {
+		section = j.Text
+	} else if err := job.CheckSyntax("the search section", section); err != nil {
+		return s, err
+	}
+	if s.Plan, err = tune.Parse(section, int(r.Search.Trials), r.Search.Method); err != nil {
+		return s, err
+	}
+	s.Warnings, err = j.Check(s.Plan)
+	s.Warnings = append(s.Warnings, j.StartWarnings(r.Notes)...)
+	study := j.Study(s.Plan, 0)
+	s.Objective, s.Epochs, s.EarlyStop = j.Objective(s.Plan), study.Epochs, study.EarlyStop
+	return s, err
+}
+
+// IsBaseline reports whether r.Settings leave the job as it is.
+func (in *Intake) IsBaseline(ctx context.Context, r Request) (bool, error) {
+	return baselineStep().call(ctx, in, in.quick, r)
+}
+
+func baselineStep() step[bool] {
+	return step[bool]{"is-baseline", func(_ context.Context, reader job.Reader, r Request) (bool, error) {
+		return searchJob(reader, r).IsBaseline(r.Settings), nil
+	}}
+}

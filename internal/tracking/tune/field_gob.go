@@ -1,0 +1,30 @@
+package tune
+
+import "encoding/json"
+
+// literal is a value of a list as --set takes it.
+type literal string
+
+// plainField is a Field without its methods.
+type plainField Field
+
+// GobEncode lets a field reach a process that runs the trials but parses no YAML. The values of a
+// list become literals, which give the same settings.
+func (f Field) GobEncode() ([]byte, error) {
+	values := f.Values
+	f.Values = nil
+	for _, v := range values {
+		f.Values = append(f.Values, settingText(v))
+	}
+	return json.Marshal(plainField(f))
+}
+
+// GobDecode undoes GobEncode.
+func (f *Field) GobDecode(data []byte) error {
+	err := json.Unmarshal(data, (*plainField)(f))
+	for i, v := range f.Values {
+		text, _ := v.(string)
+		f.Values[i] = literal(text)
+	}
+	return err
+}
