@@ -196,20 +196,24 @@ func (c Config) Validate() error {
 	if c.Threads < 0 {
 		bad("--threads %d: must be 0 (all cores) or more", c.Threads)
 	}
-	if c.Children.Memory < 0 || c.Children.Memory > 0 && c.Children.Memory < minPrepareMemory {
-		bad("--prepare-memory: must be at least 0.0625 GiB")
-	}
-	if c.Children.Parallel < 0 {
-		bad("--prepare-jobs %d: must be at least 1", c.Children.Parallel)
-	}
-	if c.Children.Program != "" && c.SubmitTimeout < minSubmitTimeout {
-		bad("--prepare-timeout %s: must be at least %s", c.SubmitTimeout, minSubmitTimeout)
-	}
 	if c.KeepFor < 0 {
 		bad("--keep-for %s: must not be negative", c.KeepFor)
 	}
 	if _, err := pathscope.Within(c.DataRoots); err != nil {
 		bad("--data-roots %w", err)
 	}
-	return errors.Join(append(errs, c.Security.Validate())...)
+	return errors.Join(append(errs, c.validateChildren(), c.Security.Validate())...)
+}
+
+func (c Config) validateChildren() (err error) {
+	if c.Children.Memory != 0 && c.Children.Memory < minPrepareMemory {
+		err = fmt.Errorf("--prepare-memory: must be at least %g GiB", float64(minPrepareMemory)/(1<<30))
+	}
+	if c.Children.Parallel < 0 {
+		err = errors.Join(err, fmt.Errorf("--prepare-jobs %d: must be at least 1", c.Children.Parallel))
+	}
+	if c.Children.Program != "" && c.SubmitTimeout < minSubmitTimeout {
+		err = errors.Join(err, fmt.Errorf("--prepare-timeout %s: must be at least %s", c.SubmitTimeout, minSubmitTimeout))
+	}
+	return err
 }

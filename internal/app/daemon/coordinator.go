@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
@@ -63,9 +64,7 @@ one. Start every coordinator of a group with the same --peers.`,
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, checkpoints and models, in GiB; 0 keeps the default but refuses uploads")
 	f.StringVar(&conf.ImageCache, "image-cache", "", imageCacheUsage)
 	f.IntVar(&conf.Threads, "threads", 0, "threads that decode the images of a submitted job (default: all cores)")
-	f.Float64Var(&prepareGiB, "prepare-memory", 0, "memory limit of the process that prepares a submitted job, in GiB (default: half of the memory on Linux, else 8)")
-	f.DurationVar(&conf.SubmitTimeout, "prepare-timeout", 10*time.Minute, "how long the preparation of a submitted job may go without progress")
-	f.IntVar(&conf.Children.Parallel, "prepare-jobs", child.DefaultParallel, "number of submitted jobs that are prepared at once; others wait")
+	addPrepareFlags(f, &conf, &prepareGiB)
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; created if missing")
 	f.StringSliceVar(&conf.HTTPHosts, "http-hosts", nil, "further host names by which browsers and Prometheus may reach this coordinator: NAME,NAME,…")
 	f.IntVar(&conf.KeepRuns, "keep-runs", cluster.MaxEnded, "number of jobs whose metrics are kept for the web UI")
@@ -75,4 +74,10 @@ one. Start every coordinator of a group with the same --peers.`,
 	conf.Security.AddFlags(f)
 	c.addFlags(f)
 	return cmd
+}
+
+func addPrepareFlags(f *pflag.FlagSet, conf *coordinator.Config, gib *float64) {
+	f.Float64Var(gib, "prepare-memory", 0, "memory limit of the process that prepares a submitted job, in GiB (default: half of the memory on Linux, else 8)")
+	f.DurationVar(&conf.SubmitTimeout, "prepare-timeout", 10*time.Minute, "how long the preparation of a submitted job may go without progress")
+	f.IntVar(&conf.Children.Parallel, "prepare-jobs", child.DefaultParallel, "number of submitted jobs that are prepared at once; others wait")
 }
