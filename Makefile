@@ -12,7 +12,7 @@ RACE := ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app
 	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
 	./internal/storage/hub ./pkg/model ./internal/app/serve
 
-.PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-forecast bench-tune bench-peers bench-torch bench-ddp bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
+.PHONY: help build dist test test-hub test-billion race e2e e2e-short soak simulate chaos browser generate record lint verify bench bench-bytes bench-gloo bench-forecast bench-tune bench-peers bench-slow bench-arm64 test-arm64 test-avx512 image up down clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -166,12 +166,6 @@ bench-long-jobs: ## simulate LoRA on 1 and 32 workers at 1 Gbit/s, with and with
 
 bench-gloo: ## compare the ring with Gloo of PyTorch, if it is installed; as root, across network namespaces
 	@bench/gloo.sh
-
-bench-torch: ## compare training with PyTorch, if it is installed
-	@bench/torch.sh
-
-bench-ddp: ## compare training with two workers with PyTorch, if it is installed
-	@bench/ddp.sh
 
 bench-slow: ## measure what one slow worker among four costs (root; Debian: jq)
 	@bench/slow.sh

@@ -25,14 +25,18 @@ func (n network) jobArgs(data string) []string {
 
 // trainJob runs `lockstep train` with default settings. It returns the records per second after the
 // warm-up, and the peak memory of all processes in bytes.
-func trainJob(ctx context.Context, lockstep string, n network, data string) (rate, memory float64, err error) {
+func (s *setup) trainJob(ctx context.Context, n network) (rate, memory float64, err error) {
 	dir, err := os.MkdirTemp("", "lockstep-bench-")
 	if err != nil {
 		return 0, 0, err
 	}
 	defer os.RemoveAll(dir)
 	trace := filepath.Join(dir, "trace.json")
-	cmd := exec.CommandContext(ctx, lockstep, append([]string{"train", "--runs", "none", "--trace", trace, "--out", filepath.Join(dir, "model")}, n.jobArgs(data)...)...)
+	args := append([]string{"train", "--runs", "none", "--trace", trace, "--out", filepath.Join(dir, "model")}, n.jobArgs(s.data)...)
+	if s.threads > 0 {
+		args = append(args, "--workers", "1", "--threads", fmt.Sprint(s.threads))
+	}
+	cmd := exec.CommandContext(ctx, s.lockstep, args...)
 	var output bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &output, &output
 	if memory, err = runWatched(cmd); err != nil {

@@ -4,6 +4,7 @@
 // in the root of the repository:
 //
 //	go run ./bench/large train [NETWORK…]     whole jobs against PyTorch: throughput and memory
+//	go run ./bench/large time [NETWORK…]      lockstep alone, to compare builds
 //	go run ./bench/large generate             text generation against transformers
 //	go run ./bench/large scale [NETWORK…]     two workers against one and against DDP; needs root
 //	go run ./bench/large cores [NETWORK…]     an estimate of the speed on many cores
@@ -30,6 +31,8 @@ func main() {
 	switch command {
 	case "train":
 		table.Main("Networks of real size against PyTorch", compareTraining)
+	case "time":
+		table.Main("Training speed of builds", compareBuilds)
 	case "generate":
 		table.Main("Text generation against transformers", compareGeneration)
 	case "scale":
@@ -39,7 +42,7 @@ func main() {
 	case "profile":
 		table.Main("Profile", profile)
 	default:
-		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|generate|scale|cores|profile [FLAGS] [NETWORK…]")
+		fmt.Fprintln(os.Stderr, "usage: go run ./bench/large train|time|generate|scale|cores|profile [FLAGS] [NETWORK…]")
 		os.Exit(2)
 	}
 }

@@ -21,6 +21,7 @@ import (
 type setup struct {
 	lockstep, python, data string
 	pairs                  int
+	threads                int // of both programs; 0 means all cores
 }
 
 func newSetup(flags *flag.FlagSet) *setup {
@@ -41,10 +42,15 @@ func (s *setup) begin(ctx context.Context, w io.Writer) (err error) {
 	return describePeer(ctx, w, s.python)
 }
 
-// compareTraining compares whole jobs with PyTorch on all cores.
+// compareTraining compares whole jobs with PyTorch.
 func compareTraining(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 	s := newSetup(flags)
+	flags.IntVar(&s.threads, "threads", 0, "number of threads of both programs; 0 means all cores")
 	return func(ctx context.Context, w io.Writer) error {
+		cores := "all cores"
+		if s.threads > 0 {
+			cores = fmt.Sprint(s.threads, " of the cores")
+		}
 		chosen, err := choose(flags.Args())
 		if err = errors.Join(err, s.begin(ctx, w)); err != nil {
 			return err
@@ -52,14 +58,14 @@ func compareTraining(flags *flag.FlagSet) func(context.Context, io.Writer) error
 		fmt.Fprintf(w, `
 `+"`lockstep train`"+` with default settings and exact arithmetic runs the jobs in [bench/large/jobs](../large/jobs), from files. PyTorch trains the same
 networks in float32, with fused AdamW (SparseAdam against lazy Adam), channels last, images decoded once, and texts batched by length. It
-runs eager and compiled, and the faster counts. Both use all cores. Throughput is records per second after a warm-up, so starting and compiling
+runs eager and compiled, and the faster counts. Both use %s. Throughput is records per second after a warm-up, so starting and compiling
 do not count; the ratio is the median of %d alternating pairs, with their range. Only the recommender with AdamW saves a checkpoint in its timed
 steps, and PyTorch saves none. Memory is the peak resident size: of the command, the coordinator and the workers together, against one Python
 process in the mode that needs less.
 
 | network | batch | lockstep | PyTorch, eager | compiled | **throughput ratio** | range | lockstep, MB | PyTorch, MB | **memory ratio** |
 |---|---:|---:|---:|---:|---:|---:|---:|---:|---:|
-`, s.pairs)
+`, cores, s.pairs)
 		var speeds, sizes []float64
 		except := ""
 		for _, n := range chosen {
@@ -94,6 +100,9 @@ type comparison struct {
 func (s *setup) compare(ctx context.Context, n network) (r comparison, err error) {
 	var peers []*peer
 	for _, mode := range n.modes() {
+		if s.threads > 0 {
+			mode = append(mode, "--threads", fmt.Sprint(s.threads))
+		}
 		p, err := startPeer(exec.CommandContext(ctx, s.python, append([]string{"bench/large/peer.py", n.name, s.data}, mode...)...))
 		if err != nil {
 			return r, err
@@ -105,7 +114,7 @@ func (s *setup) compare(ctx context.Context, n network) (r comparison, err error
 		peers = append(peers, p)
 	}
 	for range s.pairs {
-		ours, memory, err := trainJob(ctx, s.lockstep, n, s.data)
+		ours, memory, err := s.trainJob(ctx, n)
 		if err != nil {
 			return r, err
 		}

@@ -9,13 +9,12 @@ import (
 )
 
 // team holds the crews of one number of workers. Those that are not measured are nil.
-type team [3]*crew
+type team [2]*crew
 
 // The crews of a team, in the order in which they are measured.
 const (
 	together = iota // workers of lockstep
 	apart           // the same without gradients
-	ofPeer
 )
 
 // crew is a number of workers that train at the same time.
@@ -32,23 +31,18 @@ type scaleSample struct{ seconds, cpu, ring, waiting, sent float64 }
 
 // startCrew starts a crew of a team. It returns nil if the options do not ask for it.
 func (o ScaleOptions) startCrew(ctx context.Context, n network, workers, kind int) (_ *crew, err error) {
-	command, gradients, link := o.Rank, o.Gradients, o.Link
-	switch kind {
-	case apart:
+	gradients, link := o.Gradients, o.Link
+	if kind == apart {
 		if !o.Limit || workers == 1 {
 			return nil, nil
 		}
 		gradients, link = noGradients, netem.Link{}
-	case ofPeer:
-		if command = o.Peer; command == nil {
-			return nil, nil
-		}
 	}
 	c := &crew{records: n.batch, steps: 3}
 	if o.LocalSteps > 0 {
 		c.records, c.steps = n.batch*o.LocalSteps, 1
 	}
-	c.ranks, err = startRanks(ctx, workers, command, func(rank int) string {
+	c.ranks, err = startRanks(ctx, workers, o.Rank, func(rank int) string {
 		return fmt.Sprintln(rank, workers, n.name, o.Arithmetic, o.Threads, int64(link.Rate), int64(link.Latency), gradients, o.LocalSteps)
 	})
 	return c, err

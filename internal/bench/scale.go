@@ -36,9 +36,6 @@ type ScaleOptions struct {
 	// Rank returns a command that runs ScaleRank on its standard input and output, in a
 	// separate process.
 	Rank func(ctx context.Context, rank int) *exec.Cmd
-	// Peer returns a command that obeys the same orders with another library. If it is nil,
-	// there is no comparison.
-	Peer func(ctx context.Context, rank int) *exec.Cmd
 }
 
 // ScaleResult is the record of one network and number of workers in Scale. Results are
@@ -73,11 +70,6 @@ type ScaleResult struct {
 	Waiting   float64 `json:"waiting"`
 	Hidden    float64 `json:"hidden"`
 	SentBytes float64 `json:"sent_bytes"` // by each worker per step, without headers
-	// PeerRecordsPerSecond and PeerEfficiency are those of the peer. PeerRatio is the median of
-	// the ratios of successive runs, above 1 where lockstep is faster.
-	PeerRecordsPerSecond float64 `json:"peer_records_per_second,omitempty"`
-	PeerEfficiency       float64 `json:"peer_efficiency,omitempty"`
-	PeerRatio            float64 `json:"peer_ratio,omitempty"`
 	LinkResult
 	Runs int    `json:"runs"`
 	CPUs int    `json:"cpus"`
@@ -196,10 +188,6 @@ func (o ScaleOptions) result(n network, first, t team) ScaleResult {
 	}
 	if c := t[apart]; c != nil {
 		r.EfficiencyLimit = ratio(c.rates(), first[together].rates())
-	}
-	if p := t[ofPeer]; p != nil {
-		r.PeerRecordsPerSecond = median(p.rates()) * float64(workers)
-		r.PeerEfficiency, r.PeerRatio = ratio(p.rates(), first[ofPeer].rates()), ratio(c.rates(), p.rates())
 	}
 	return r
 }
