@@ -81,7 +81,7 @@ func schedule(ctx context.Context, n network, threads int) (e estimate, err erro
 		f()
 		return cpuTime(unix.CLOCK_THREAD_CPUTIME_ID) - began
 	}
-	var divided, reading time.Duration
+	var divided time.Duration
 	busy := make([]time.Duration, threads)
 	t.engine.Serialize(func(parts int, part func(int)) {
 		clear(busy)
@@ -95,11 +95,14 @@ func schedule(ctx context.Context, n network, threads int) (e estimate, err erro
 			e.work += b
 		}
 	})
+	var began time.Duration
 	for range 2 {
-		e, divided, reading = estimate{}, 0, 0
-		all := timed(func() { err = errors.Join(err, t.train(1, func(read func()) { reading += timed(read) })) })
-		e.serial = all - divided - reading
+		err = errors.Join(err, t.train(1, func(read func()) { // only the last attempt of a step counts
+			read()
+			e, divided, began = estimate{}, 0, cpuTime(unix.CLOCK_THREAD_CPUTIME_ID)
+		}))
 	}
+	e.serial = cpuTime(unix.CLOCK_THREAD_CPUTIME_ID) - began - divided
 	e.work += e.serial
 	return e, err
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -21,13 +22,12 @@ import (
 // trainer trains a job in this process, as a single worker does.
 type trainer struct {
 	engine  *tensor.Engine
-	learner *nn.Trainer
+	loop    trainloop.Loop
 	set     *dataset.Set
 	batches *dataset.BatchReader
-	lanes   []int
 	cache   string
 
-	step, stepsPerEpoch int
+	step, stepsPerEpoch, localSteps int
 }
 
 func newTrainer(ctx context.Context, n network, threads int) (*trainer, error) {
@@ -47,9 +47,9 @@ func newTrainer(ctx context.Context, n network, threads int) (*trainer, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &trainer{stepsPerEpoch: j.StepsPerEpoch()}
+	t := &trainer{stepsPerEpoch: j.StepsPerEpoch(), localSteps: j.Plan.LocalSteps()}
 	for lane := range j.Spec.Lanes {
-		t.lanes = append(t.lanes, lane)
+		t.loop.Lanes = append(t.loop.Lanes, lane)
 	}
 	if t.engine, err = tensor.New(tensor.Config{Threads: threads}); err != nil {
 		return nil, err
@@ -62,10 +62,12 @@ func newTrainer(ctx context.Context, n network, threads int) (*trainer, error) {
 	}
 	t.batches = t.set.BatchReader(j.Train.Dealer)
 	debug.FreeOSMemory() // a worker does not keep the garbage of reading the data either
-	if t.learner, err = nn.NewTrainer(t.engine, j.Plan, j.Rows(len(t.lanes)), len(t.lanes)); err != nil {
+	learner, err := nn.NewTrainer(t.engine, j.Plan, j.Rows(j.Spec.Lanes), j.Spec.Lanes)
+	if err != nil {
 		return nil, errors.Join(err, t.close())
 	}
-	t.learner.Init()
+	learner.Init()
+	t.loop.Learner = trainloop.Of(learner)
 	return t, nil
 }
 
@@ -74,22 +76,19 @@ func (t *trainer) close() error {
 	return errors.Join(t.set.Close(), os.RemoveAll(t.cache))
 }
 
-// train takes steps. It calls reading around the reading of each batch, which a worker does ahead
-// on another goroutine. Steps that are repeated for their exponents count like others.
-func (t *trainer) train(steps int, reading func(read func())) (err error) {
-	for range steps {
-		var batch *nn.Batch
-		reading(func() { batch, err = t.batches.Read(t.lanes, t.step/t.stepsPerEpoch, t.step%t.stepsPerEpoch) })
-		if err != nil {
+// train takes updates. It calls reading around the reading of each batch, which a worker does ahead
+// on another goroutine.
+func (t *trainer) train(updates int, reading func(read func())) error {
+	t.loop.Read = func(lanes []int, step int) (b *nn.Batch, err error) {
+		reading(func() { b, err = t.batches.Read(lanes, t.step/t.stepsPerEpoch, t.step%t.stepsPerEpoch+step) })
+		return b, err
+	}
+	for range updates {
+		steps := trainloop.Steps(t.step%t.stepsPerEpoch, t.stepsPerEpoch, t.localSteps)
+		if _, err := t.loop.Update(steps); err != nil {
 			return err
 		}
-		if err := t.learner.Gradient(batch, func(int) {}); err != nil {
-			return err
-		}
-		if _, err := t.learner.Commit(); err != nil {
-			return err
-		}
-		t.step++
+		t.step += steps
 	}
 	return nil
 }

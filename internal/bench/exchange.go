@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -34,15 +35,20 @@ func (n network) exchanging(gradients string, localSteps int) network {
 	return n
 }
 
-// takeAlone lets each lane of a batch take some steps by itself.
-func takeAlone(r *nn.Replicas, b *nn.Batch, steps int) error {
+// newLoop returns a loop that trains on the same batch in every step.
+func newLoop(t *nn.Trainer, b *nn.Batch) *trainloop.Loop {
+	alone := map[int]*nn.Batch{} // by lane
 	for i, lane := range b.Lanes {
-		one := rowsOf(b, i, lane)
-		for range steps {
-			if err := r.Step(one); err != nil {
-				return err
-			}
+		from, to, all := b.Rows[i], b.Rows[i+1], b.Len()
+		cut := func(c nn.Column) []nn.Column {
+			return []nn.Column{{F32: c.F32[from*len(c.F32)/all : to*len(c.F32)/all], I32: c.I32[from*len(c.I32)/all : to*len(c.I32)/all]}}
 		}
+		alone[lane] = &nn.Batch{Rows: []int{0, to - from}, Lanes: []int{lane}, Inputs: cut(b.Inputs[0]), Targets: cut(b.Targets[0])}
 	}
-	return nil
+	return &trainloop.Loop{Learner: trainloop.Of(t), Lanes: b.Lanes, Read: func(lanes []int, _ int) (*nn.Batch, error) {
+		if len(lanes) < len(b.Lanes) {
+			return alone[lanes[0]], nil
+		}
+		return b, nil
+	}}
 }

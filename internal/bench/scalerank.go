@@ -12,9 +12,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
 	"github.com/lockstep-ml/lockstep/internal/bench/netem"
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -62,9 +62,7 @@ type scaleRank struct {
 	localSteps             int
 	link                   netem.Link
 	out                    io.Writer
-	learner                learner
-	batch                  *nn.Batch
-	pipeline               *overlap.Pipeline // nil for a worker that trains alone
+	loop                   *trainloop.Loop
 	times                  *timeline.Recorder
 }
 
@@ -84,10 +82,10 @@ func (r *scaleRank) obey(ctx context.Context, conn *allreduce.Conn, lines *bufio
 	}
 	r.times = timeline.New()
 	if r.workers > 1 && r.gradients != noGradients {
-		r.pipeline = overlap.New(ctx, overlap.Timed(ring, r.times), r.learner, r.times, func(err error) error { return err })
-		defer r.pipeline.Close()
-		for !r.pipeline.Settled() {
-			if err := r.step(); err != nil {
+		pipeline := overlap.New(ctx, overlap.Timed(ring, r.times), r.loop.Learner, r.times, func(err error) error { return err })
+		defer pipeline.Close()
+		for r.loop.Sum = pipeline.Gradient; !pipeline.Settled(); {
+			if _, err := r.loop.Update(r.localSteps); err != nil {
 				return err
 			}
 		}
@@ -109,7 +107,7 @@ func (r *scaleRank) measure(ctx context.Context, ring *allreduce.Ring, lines *bu
 		}
 		begin, cpu, sent, before := time.Now(), machine.CPUTime(), ring.Sent(), r.times.Totals().Time
 		for range steps {
-			err := r.step()
+			_, err := r.loop.Update(r.localSteps)
 			if err == nil && r.gradients == noGradients {
 				err = ring.SumInt32(ctx, together)
 			}
@@ -140,33 +138,10 @@ func (r *scaleRank) prepare(eng *tensor.Engine) error {
 	if err != nil {
 		return err
 	}
-	r.learner, r.batch = learnerOf(trainer), randomBatch(n.in, n.batch, laneCount)
-	for i := range r.batch.Lanes {
-		r.batch.Lanes[i] += laneCount * rank
+	batch := randomBatch(n.in, n.batch, laneCount)
+	for i := range batch.Lanes {
+		batch.Lanes[i] += laneCount * rank
 	}
+	r.loop = newLoop(trainer, batch)
 	return nil
-}
-
-// step trains one step, or a round of local ones. If a gradient did not fit its exponent, all
-// ranks repeat it.
-func (r *scaleRank) step() error {
-	if replicas, ok := r.learner.(*nn.Replicas); ok {
-		if err := takeAlone(replicas, r.batch, r.localSteps); err != nil {
-			return err
-		}
-	}
-	for {
-		var err error
-		if r.pipeline != nil {
-			err = r.pipeline.Gradient(r.batch)
-		} else {
-			err = r.learner.Gradient(r.batch, nil)
-		}
-		if err != nil {
-			return err
-		}
-		if o, err := r.learner.Commit(); err != nil || !o.Repeat {
-			return err
-		}
-	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -127,16 +128,15 @@ func Train(ctx context.Context, o TrainOptions, emit func(any)) error {
 	return nil
 }
 
-// newStepper makes a trainer for a network and warms it up, so that exponents settle and
-// memory is mapped.
-func newStepper(eng *tensor.Engine, n network, exact bool, lanes int) (*stepper, *nn.Plan, error) {
+// newSettledLoop returns the loop of a network after some steps, in which exponents settle and memory is mapped.
+func newSettledLoop(eng *tensor.Engine, n network, exact bool, lanes int) (*trainloop.Loop, *nn.Plan, error) {
 	t, plan, err := newTrainer(eng, n, exact, lanes, lanes)
 	if err != nil {
 		return nil, nil, err
 	}
-	s := &stepper{trainer: t, batch: randomBatch(n.in, n.batch, lanes)}
-	_, err = s.run(context.Background(), 3, 0)
-	return s, plan, err
+	loop := newLoop(t, randomBatch(n.in, n.batch, lanes))
+	_, err = runLoop(context.Background(), loop, 3, 0)
+	return loop, plan, err
 }
 
 // newTrainer returns a trainer for some of the lanes of a network.
@@ -161,7 +161,7 @@ func newPlan(n network, exact bool, lanes int) (*nn.Plan, error) {
 }
 
 func measureTrain(ctx context.Context, eng *tensor.Engine, n network, o TrainOptions) (TrainResult, error) {
-	s, plan, err := newStepper(eng, n, o.Arithmetic == "exact", o.Lanes)
+	loop, plan, err := newSettledLoop(eng, n, o.Arithmetic == "exact", o.Lanes)
 	if err != nil {
 		return TrainResult{}, err
 	}
@@ -173,7 +173,7 @@ func measureTrain(ctx context.Context, eng *tensor.Engine, n network, o TrainOpt
 		peak := rate(o.RunTime/20, func() float64 { return eng.Spin(2000) })
 		runtime.ReadMemStats(&before)
 		start := time.Now()
-		done, err := s.run(ctx, 1, o.RunTime)
+		done, err := runLoop(ctx, loop, 1, o.RunTime)
 		if err != nil {
 			return TrainResult{}, err
 		}
@@ -189,34 +189,14 @@ func measureTrain(ctx context.Context, eng *tensor.Engine, n network, o TrainOpt
 		GFlops: records * flops, PeakRatio: median(ratios), AllocsPerStep: float64(allocs / uint64(steps)), Runs: o.Runs}, nil
 }
 
-// stepper repeats the same step.
-type stepper struct {
-	trainer *nn.Trainer
-	batch   *nn.Batch
-}
-
-// run does at least least steps and continues until atLeast has passed. It returns the
-// number of steps; a repeated step counts once.
-func (s *stepper) run(ctx context.Context, least int, atLeast time.Duration) (int, error) {
-	start := time.Now()
-	for done := 0; ; {
-		if done >= least && time.Since(start) >= atLeast {
-			return done, nil
-		}
-		if err := ctx.Err(); err != nil {
-			return done, err
-		}
-		if err := s.trainer.Gradient(s.batch, nil); err != nil {
-			return done, err
-		}
-		o, err := s.trainer.Commit()
-		if err != nil {
-			return done, err
-		}
-		if !o.Repeat {
-			done++
+// runLoop takes at least least steps and continues until atLeast has passed. It returns the number of steps.
+func runLoop(ctx context.Context, loop *trainloop.Loop, least int, atLeast time.Duration) (done int, err error) {
+	for start := time.Now(); done < least || time.Since(start) < atLeast; done++ {
+		if _, err := loop.Update(1); err != nil || ctx.Err() != nil {
+			return done, errors.Join(err, ctx.Err())
 		}
 	}
+	return done, nil
 }
 
 // randomBatch returns a batch of random records, divided evenly among the lanes.

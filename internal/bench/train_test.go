@@ -54,12 +54,12 @@ func TestStepAllocatesNothing(t *testing.T) {
 		for _, n := range networks() {
 			n.batch = 4
 			for _, exact := range []bool{true, false} {
-				s, _, err := newStepper(eng, n, exact, 2)
+				s, _, err := newSettledLoop(eng, n, exact, 2)
 				if err != nil {
 					t.Fatal(n.name, err)
 				}
 				if allocs := alloctest.PerRun(2, func() {
-					if _, err := s.run(context.Background(), 1, 0); err != nil {
+					if _, err := runLoop(context.Background(), s, 1, 0); err != nil {
 						t.Fatal(n.name, err)
 					}
 				}); allocs != 0 {
@@ -67,6 +67,23 @@ func TestStepAllocatesNothing(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestRoundAllocatesNothing(t *testing.T) {
+	eng, err := tensor.New(tensor.Config{Threads: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer eng.Close()
+	n := resnet20().exchanging("int8", 2)
+	n.batch = 4
+	loop, _, err := newSettledLoop(eng, n, true, 2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if allocs := alloctest.PerRun(2, func() { _, err = loop.Update(2) }); allocs != 0 || err != nil {
+		t.Errorf("a round allocates %v times: %v", allocs, err)
 	}
 }
 
@@ -89,14 +106,14 @@ func BenchmarkStep(b *testing.B) {
 					b.Fatal(err)
 				}
 				defer eng.Close()
-				s, _, err := newStepper(eng, n, exact, 8)
+				s, _, err := newSettledLoop(eng, n, exact, 8)
 				if err != nil {
 					b.Fatal(err)
 				}
 				b.ReportAllocs()
 				start := machine.CPUTime()
 				for b.Loop() {
-					if _, err := s.run(b.Context(), 1, 0); err != nil {
+					if _, err := runLoop(b.Context(), s, 1, 0); err != nil {
 						b.Fatal(err)
 					}
 				}

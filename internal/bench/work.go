@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/bench/costmodel"
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -16,7 +17,7 @@ import (
 type work struct {
 	records    int // of all workers
 	localSteps int
-	trainer    *nn.Trainer
+	loop       *trainloop.Loop
 	batch      *nn.Batch            // the records of this worker
 	clock      func() time.Duration // of one thread, that of the processor: other programs do not count
 	began      time.Duration        // when the current computing began
@@ -24,7 +25,7 @@ type work struct {
 }
 
 // prepare makes the trainer of rank 0 and the records of its lanes.
-func (w *work) prepare(eng *tensor.Engine, n network, exact bool, lanes, workers int) (err error) {
+func (w *work) prepare(eng *tensor.Engine, n network, exact bool, lanes, workers int) error {
 	own := len(shard.AssignLanes(lanes, workers, nil)[0])
 	rows := 0
 	for lane := range own { // record p of a step belongs to lane p mod lanes
@@ -32,8 +33,13 @@ func (w *work) prepare(eng *tensor.Engine, n network, exact bool, lanes, workers
 	}
 	n.batch = rows
 	w.batch = randomBatch(n.in, rows, own)
-	w.trainer, _, err = newTrainer(eng, n, exact, lanes, own)
-	return err
+	t, _, err := newTrainer(eng, n, exact, lanes, own)
+	if err != nil {
+		return err
+	}
+	w.loop = newLoop(t, w.batch)
+	w.loop.Sum, w.loop.Repeating = w.sum, w.begin
+	return nil
 }
 
 // step is a measured step.
@@ -61,23 +67,9 @@ func (w *work) measure(runs int) ([]costmodel.Operation, time.Duration, error) {
 	return s.operations, s.update, nil
 }
 
-// learner is a trainer or one of its replicas.
-type learner interface {
-	overlap.Learner
-	Commit() (nn.Outcome, error)
-}
-
-// learnerOf returns the replicas of a trainer with local steps, and otherwise the trainer.
-func learnerOf(t *nn.Trainer) learner {
-	if r := t.Replicas(); r != nil {
-		return r
-	}
-	return t
-}
-
 // predict returns the step with the fastest of the groupings that real workers try.
 func (w *work) predict(net costmodel.Network, operations []costmodel.Operation, update time.Duration) (best costmodel.Step, err error) {
-	for i, g := range overlap.Groupings(learnerOf(w.trainer)) {
+	for i, g := range overlap.Groupings(w.loop.Learner) {
 		s, err := net.Predict(grouped(operations, g), update)
 		if err != nil {
 			return s, err
@@ -109,26 +101,8 @@ func grouped(operations []costmodel.Operation, g overlap.Grouping) []costmodel.O
 
 // step takes a step, or a round of local ones, and notes its operations.
 func (w *work) step() (s step, err error) {
-	w.operations, w.began = nil, w.clock()
-	l := learnerOf(w.trainer)
-	if r := w.trainer.Replicas(); r != nil {
-		if err := w.round(r); err != nil {
-			return s, err
-		}
-	}
-	buckets := l.Buckets()
-	l.ShareWith(func(words []int32) error {
-		w.note(len(words), true)
-		l.CatchUp()
-		w.operations[len(w.operations)-1].Meanwhile = w.clock() - w.began
-		w.began = w.clock()
-		return nil
-	})
-	if err := l.Gradient(w.batch, func(i int) { w.note(len(buckets[i].Int)+len(buckets[i].Float), false) }); err != nil {
-		return s, err
-	}
-	w.note(len(l.Stats()), true)
-	if _, err := l.Commit(); err != nil {
+	w.begin()
+	if _, err := w.loop.Update(1); err != nil {
 		return s, err
 	}
 	s.operations, s.update = w.operations, w.clock()-w.began
@@ -139,28 +113,33 @@ func (w *work) step() (s step, err error) {
 	return s, nil
 }
 
+// begin starts the measurement of an attempt.
+func (w *work) begin() {
+	w.loop.Learner.ShareWith(nil)
+	w.operations, w.began = nil, w.clock()
+}
+
+// sum computes the gradient, and notes the all-reduces instead of running them.
+func (w *work) sum(b *nn.Batch) error {
+	if w.localSteps > 0 { // each lane has taken one step, which stands for all of the round
+		w.began -= (w.clock() - w.began) * time.Duration(w.localSteps-1)
+	}
+	l := w.loop.Learner
+	buckets := l.Buckets()
+	l.ShareWith(func(words []int32) error {
+		w.note(len(words), true)
+		l.CatchUp()
+		w.operations[len(w.operations)-1].Meanwhile = w.clock() - w.began
+		w.began = w.clock()
+		return nil
+	})
+	err := l.Gradient(b, func(i int) { w.note(len(buckets[i].Int)+len(buckets[i].Float), false) })
+	w.note(len(l.Stats()), true)
+	return err
+}
+
 // note ends a stretch of computing with an operation.
 func (w *work) note(numbers int, wait bool) {
 	w.operations = append(w.operations, costmodel.Operation{After: w.clock() - w.began, Numbers: numbers, Wait: wait})
 	w.began = w.clock()
-}
-
-// round lets each lane take one step by itself, and counts it as often as a round has steps.
-func (w *work) round(r *nn.Replicas) error {
-	r.ShareWith(nil)
-	if err := takeAlone(r, w.batch, 1); err != nil {
-		return err
-	}
-	once := w.clock() - w.began
-	w.began -= once * time.Duration(w.localSteps-1)
-	return nil
-}
-
-// rowsOf returns lane i of a batch as a batch of its own.
-func rowsOf(b *nn.Batch, i, lane int) *nn.Batch {
-	from, to, all := b.Rows[i], b.Rows[i+1], b.Len()
-	cut := func(c nn.Column) []nn.Column {
-		return []nn.Column{{F32: c.F32[from*len(c.F32)/all : to*len(c.F32)/all], I32: c.I32[from*len(c.I32)/all : to*len(c.I32)/all]}}
-	}
-	return &nn.Batch{Rows: []int{0, to - from}, Lanes: []int{lane}, Inputs: cut(b.Inputs[0]), Targets: cut(b.Targets[0])}
 }

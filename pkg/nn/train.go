@@ -167,8 +167,18 @@ type Outcome struct {
 
 // Commit updates the parameters from Buckets and Stats, which must by now hold the sums
 // over all ranks. Given the same sums, every rank does exactly the same. If it returns an
-// error or asks to repeat the step, the parameters are unchanged.
+// error or asks to repeat the step, the parameters are unchanged. A trainer with local steps
+// returns an error: its Replicas train it.
 func (t *Trainer) Commit() (Outcome, error) {
+	if t.replicas != nil {
+		return Outcome{}, errors.New("nn: the job has local_steps, which Trainer.Commit would ignore; " +
+			"train it with lockstep.Train or through Trainer.Replicas, or remove local_steps")
+	}
+	return t.commit()
+}
+
+// commit is Commit, also for the step of one replica.
+func (t *Trainer) commit() (Outcome, error) {
 	p, s := t.plan, t.stats
 	late := s.brief != nil && s.brief.read(s.words, p.spec.Lanes)
 	if err := s.checkFinite(); err != nil {

@@ -40,6 +40,9 @@ type Replicas struct {
 	largest    []int32         // (V, params and parts of state): the range of every lane, as bits
 	stats      []int32         // (V, words)
 	laneTotals []float64       // (V, layout.totals)
+	sums       []float64       // of the buffers of all lanes
+	sum        tensor.Grad     // of add, here so that it is not allocated
+	rounding   tensor.Rounding
 	share      func(words []int32) error
 }
 
@@ -52,6 +55,7 @@ func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 		r.moves = append(r.moves, mem.Float32(p.trained))
 	}
 	r.largest = make([]int32, p.spec.Lanes*(len(p.params)+len(r.state.parts)))
+	r.sums = make([]float64, p.bufferSize)
 	r.stats = make([]int32, p.spec.Lanes*r.words())
 	return r
 }
@@ -96,7 +100,7 @@ func (r *Replicas) Step(b *Batch) error {
 		if err := t.Gradient(b, nil); err != nil {
 			return err
 		}
-		done, err := t.Commit()
+		done, err := t.commit()
 		if err != nil {
 			return err
 		}

@@ -33,22 +33,24 @@ func (r *Replicas) unit(i, bits int) (float64, error) {
 	return quant.Unit(max(float64(top), math.Ldexp(1, lowestExponent)), bits, r.t.plan.spec.Lanes), nil
 }
 
-// add sets sum to the sum of the local lanes' vectors from element `from` on. i is the index of
+// add sets `to` to the sum of the local lanes' vectors from element `from` on. i is the index of
 // their range in largestOf.
-func (r *Replicas) add(sum tensor.Grad, i, bits int, lanes [][]float32, from int) error {
+func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int) error {
 	unit, err := r.unit(i, bits)
 	if err != nil {
 		return err
 	}
+	r.sum = to
+	sum := &r.sum
 	sum.Scale, sum.Max = float32(1/unit), r.t.grad.maxima[:len(r.lanes)]
 	if bits < 32 {
 		sum.Scale *= 1 << tensor.RoundingBits
-		sum.Round = &tensor.Rounding{Limit: quant.Limit(bits, r.t.plan.spec.Lanes), Streams: r.streams, Base: uint64(i) << 32}
+		sum.Round, r.rounding = &r.rounding, tensor.Rounding{Limit: quant.Limit(bits, r.t.plan.spec.Lanes), Streams: r.streams, Base: uint64(i) << 32}
 	}
 	clear(sum.Float)
 	clear(sum.Int)
 	for lane := range r.lanes {
-		r.t.grad.eng.AddLane(&sum, lane, lanes[lane][from:][:len(sum.Float)+len(sum.Int)])
+		r.t.grad.eng.AddLane(sum, lane, lanes[lane][from:][:len(sum.Float)+len(sum.Int)])
 	}
 	return nil
 }
@@ -157,8 +159,8 @@ func (r *Replicas) update() error {
 // merge combines the rest of the replicas' states: the highest exponents, and the means of
 // the buffers, which hold running statistics.
 func (r *Replicas) merge() {
-	t := r.t
-	sums := make([]float64, len(r.buffers))
+	t, sums := r.t, r.sums
+	clear(sums)
 	for i := range t.grad.exponents {
 		t.grad.exponents[i] = lowestExponent
 	}

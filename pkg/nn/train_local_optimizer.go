@@ -19,7 +19,8 @@ import (
 type meanState struct {
 	t       *Trainer
 	parts   []statePart
-	start   [][]float32 // the optimizer's slots at the start of the round
+	current [][]float32 // the optimizer's slots
+	start   [][]float32 // their values at the start of the round
 	lanes   [][]float32 // per local lane, all parts at the end of its round
 	vectors []*quant.Vector
 	buckets []Bucket
@@ -77,7 +78,8 @@ func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 		}
 		m.vectors, total = append(m.vectors, v), total+size
 	}
-	for _, slot := range slices.Concat(t.opt.slots...) {
+	m.current = slices.Concat(t.opt.slots...)
+	for _, slot := range m.current {
 		m.start = append(m.start, mem.Float32(len(slot)))
 	}
 	for range t.grad.maxLanes {
@@ -88,14 +90,14 @@ func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 
 // save keeps the optimizer's state at the start of a round.
 func (m *meanState) save() {
-	for i, slot := range slices.Concat(m.t.opt.slots...) {
+	for i, slot := range m.current {
 		copy(m.start[i], slot)
 	}
 }
 
 // restore returns the optimizer to the start of the round.
 func (m *meanState) restore() {
-	for i, slot := range slices.Concat(m.t.opt.slots...) {
+	for i, slot := range m.current {
 		copy(slot, m.start[i])
 	}
 }

@@ -173,6 +173,18 @@ func TestRoundsKeepTheOptimizer(t *testing.T) {
 	}
 }
 
+// Trainer.Commit would train the job as if it had no local steps.
+func TestTrainerRefusesToCommitLocalSteps(t *testing.T) {
+	in := classInput(3, 4)
+	tr := newTrainer(t, mustPlan(t, localSpec(classSpec(2, layers(l("dense", "units", 3)))), in), 8, 2)
+	if err := tr.Gradient(makeBatch(in, 0, 4, 3), nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := tr.Commit(); err == nil || !strings.Contains(err.Error(), "local_steps") || !strings.Contains(err.Error(), "lockstep.Train") {
+		t.Errorf("Commit returns %v; want an error with the cause and the remedy", err)
+	}
+}
+
 // A round that is discarded leaves no trace, wherever it stopped.
 func TestRewind(t *testing.T) {
 	in := classInput(3, 4)

@@ -35,6 +35,7 @@
 //	loader -> Gradient -> buckets go round the ring while the backward pass continues
 //	       -> statistics go round the ring -> Commit -> the position moves
 //
+// Package internal/trainloop has this sequence, with repeated steps and local steps; stepper.go connects it.
 // If records differ in length, the ranks divide the lanes anew in every step: see balance.go.
 //
 // # Faults

@@ -1,6 +1,10 @@
 package worker
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
+)
 
 // A job with local steps gives the same result on any number of workers, even if one is
 // killed at any point of its run.
@@ -27,7 +31,7 @@ func TestRoundsDivideTheEpoch(t *testing.T) {
 			shortest, longest, rounds := c.steps, 0, 0
 			at := position{Epoch: epoch}
 			for at.Step < s.stepsIn(epoch) {
-				n := s.round(at, c.most)
+				n := trainloop.Steps(at.Step, s.stepsIn(at.Epoch), c.most)
 				shortest, longest = min(shortest, n), max(longest, n)
 				at.Step += n
 				rounds++

@@ -1,6 +1,8 @@
 package worker
 
 import (
+	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -8,10 +10,8 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 	"github.com/lockstep-ml/lockstep/internal/base/timeline"
-	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce"
 	"github.com/lockstep-ml/lockstep/pkg/allreduce/linktest"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -22,22 +22,22 @@ func TestStepAllocatesNothing(t *testing.T) {
 		l := newToy(simLanes, func(string) {})
 		g := &generation{
 			task:    &task{job: "j", metrics: []string{"m"}, span: span{Epochs: 1, StepsPerEpoch: 1 << 30, Steps: 1 << 30}},
-			replica: &replica{learner: l}, members: make([]*pb.Member, members),
+			replica: &replica{learner: l}, members: slices.Repeat([]*pb.Member{{Lanes: []int32{0, 1}}}, members), ring: silentRing{},
 			assignment: &pb.Assignment{}, reporter: &reporter{}, times: timeline.New(), log: zap.NewNop(),
 		}
 		g.replica.start()
 		g.reporter.begin(g.task, 1, g.replica, true)
-		sum := func(b *nn.Batch) error { return g.replica.learner.Gradient(b, ignore) }
-		if members > 1 {
-			p := overlap.New(t.Context(), silentRing{}, l, g.times, nil)
-			defer p.Close()
-			sum = func(b *nn.Batch) error { return p.Gradient(b) }
-		}
 		source := &sameBatch{}
 		source.batch.Lanes, source.batch.Rows, source.batch.Records = []int{0, 1}, []int{0, 1, 2}, []int64{3, 4}
+		g.task.train = func(context.Context, []int, position) (batches, error) { return source, nil }
+		s, err := g.newStepper(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.close()
 		step := func() {
 			source.batch.Step = g.replica.at.Step
-			if err := g.step(t.Context(), source, sum); err != nil {
+			if err := s.step(); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -62,14 +63,7 @@ type learner interface {
 }
 
 // replicas is the part of nn.Replicas that a generation drives.
-type replicas interface {
-	// Step trains the only lane of a batch by itself. Gradient, Buckets, Stats and Commit then
-	// combine the lanes. Rewind discards the round.
-	Step(b *nn.Batch) error
-	overlap.Learner
-	Commit() (nn.Outcome, error)
-	Rewind()
-}
+type replicas = trainloop.Replicas
 
 // ring sums vectors over the ranks of one generation. *allreduce.Ring implements it.
 type ring interface{ overlap.Ring }

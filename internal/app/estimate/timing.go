@@ -9,6 +9,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
@@ -21,7 +22,7 @@ const (
 	maxTimedBytes  = 1 << 30
 	batchSeconds   = 0.4 // a timed batch has as many lanes as take this long, by their count
 	maxLaneSeconds = 0.7
-	minSteps       = 3 // the first finds the exponents, the second maps the optimizer's memory
+	minSteps       = 2 // the first finds the exponents and maps the memory
 	maxSteps       = 40
 	budget         = 500 * time.Millisecond // of CPU time, for further steps
 	// Data of up to maxWholeBytes are opened whole. Of larger ones, the first records are read.
@@ -142,7 +143,6 @@ type timer struct {
 	err     error // the first
 
 	gradient, cached, update, evaluation ratio
-	updates                              int // so far
 }
 
 // run times steps until the budget is used up. The data have a number of whole steps.
@@ -153,7 +153,7 @@ func (t *timer) run(ctx context.Context, whole int) (factors, error) {
 			t.step(i % whole)
 		}
 		if i == 0 { // it has mapped the memory
-			t.gradient, t.cached, t.evaluation = ratio{}, ratio{}, ratio{}
+			t.gradient, t.cached, t.update, t.evaluation = ratio{}, ratio{}, ratio{}, ratio{}
 		}
 	}
 	return factors{t.gradient.value(), t.cached.value(), t.update.value(), t.evaluation.value()}, t.err
@@ -169,24 +169,50 @@ func (t *timer) step(step int) {
 		return
 	}
 	rows, count := float64(b.Len()), t.plan.Cost(meanLengths(t.plan, b))
-	gradient := func() error { return t.trainer.Gradient(b, nil) }
-	t.trainer.KeepFeatures(int64(2*4*t.plan.Features()*b.Len()), int64(b.Len()), int64(b.Len()))
-	computing := t.withCache(gradient, rows*count.Cached)
-	var outcome nn.Outcome
-	update := t.operations(func() (err error) { outcome, err = t.trainer.Commit(); return err })
-	if t.plan.LocalSteps() > 0 {
-		computing += update
-	}
-	if !outcome.Repeat {
-		if t.updates++; t.updates > 1 {
-			t.update.add(update, count.Update)
-		}
-	}
+	computing, update := t.train(b, rows*count.Cached)
+	t.update.add(update, count.Update)
 	counted := float64(rows*(count.Forward+count.Backward)) + float64(float64(len(t.lanes))*count.PerLane)
 	t.gradient.add(reading+computing, counted)
 	t.trainer.ResetEval()
 	evaluation := t.withCache(func() error { return t.trainer.Evaluate(b) }, rows*count.Cached)
 	t.evaluation.add(reading+evaluation, rows*count.Forward)
+}
+
+// train returns the operations of a pass over b, and those of the update. If frozen features count as any
+// operations, a first pass computes them. With local steps the passes are the two steps of a round.
+func (t *timer) train(b *nn.Batch, cached float64) (pass, update float64) {
+	var laps []time.Duration // when the passes and the update of the last attempt began
+	lap := func() { laps = append(laps, machine.CPUTime()) }
+	loop := trainloop.Loop{Learner: trainloop.Of(t.trainer), Lanes: t.lanes}
+	loop.Read = func(_ []int, step int) (*nn.Batch, error) {
+		if step == 0 {
+			t.trainer.KeepFeatures(int64(2*4*t.plan.Features()*b.Len()), int64(b.Len()), int64(b.Len()))
+			laps = nil
+		}
+		lap()
+		return b, nil
+	}
+	loop.Sum = func(b *nn.Batch) (err error) {
+		if t.plan.LocalSteps() > 0 { // the outer gradient is part of the update
+			lap()
+			return loop.Learner.Gradient(b, nil)
+		}
+		if cached > 0 {
+			err = loop.Learner.Gradient(b, nil)
+			lap()
+		}
+		defer lap()
+		return errors.Join(err, loop.Learner.Gradient(b, nil))
+	}
+	if _, t.err = loop.Update(2); t.err != nil {
+		return 0, 0
+	}
+	lap()
+	of := func(i int) float64 { return float64((laps[i+1] - laps[i]).Seconds() * t.speed) }
+	if cached > 0 {
+		t.cached.add(of(0)-of(1), cached)
+	}
+	return of(len(laps) - 3), of(len(laps) - 2)
 }
 
 // withCache returns the operations of a pass whose frozen features are cached. If those count as any

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -58,10 +59,13 @@ func train(t *testing.T, j *prepare.Job) (r result) {
 	for _, p := range r.final {
 		r.initial = append(r.initial, nn.Tensor{Name: p.Name, F32: slices.Clone(p.F32)})
 	}
-	batches, each := w.open(j.Train), max(j.Plan.LocalSteps(), 1)
+	batches, loop := w.open(j.Train), trainloop.Loop{Learner: trainloop.Of(w.trainer), Lanes: w.lanes}
 	for epoch := range j.Spec.Epochs {
-		for step := 0; step < j.StepsPerEpoch(); step += each {
-			w.advance(batches, epoch, step, min(step+each, j.StepsPerEpoch()))
+		for step, steps := 0, 0; step < j.StepsPerEpoch(); step += steps {
+			loop.Read = func(lanes []int, i int) (*nn.Batch, error) { return batches(lanes, epoch, step+i), nil }
+			steps = trainloop.Steps(step, j.StepsPerEpoch(), j.Plan.LocalSteps())
+			_, err := loop.Update(steps)
+			check(t, err)
 			for _, p := range r.final {
 				if !strings.Contains(p.Name, "running") {
 					r.largest = max(r.largest, float64(eng.MaxAbs(p.F32)))
@@ -83,28 +87,6 @@ func (w *run) open(s *prepare.Split) func(lanes []int, epoch, step int) *nn.Batc
 		check(w.t, err)
 		return b
 	}
-}
-
-// advance takes one step, or a round of local steps.
-func (w *run) advance(batch func(lanes []int, epoch, step int) *nn.Batch, epoch, from, to int) {
-	replicas := w.trainer.Replicas()
-	if replicas == nil {
-		for b, repeat := batch(w.lanes, epoch, from), true; repeat; {
-			check(w.t, w.trainer.Gradient(b, nil))
-			outcome, err := w.trainer.Commit()
-			check(w.t, err)
-			repeat = outcome.Repeat
-		}
-		return
-	}
-	for _, lane := range w.lanes {
-		for step := from; step < to; step++ {
-			check(w.t, replicas.Step(batch([]int{lane}, epoch, step)))
-		}
-	}
-	check(w.t, replicas.Gradient(nil, nil))
-	_, err := replicas.Commit()
-	check(w.t, err)
 }
 
 func (w *run) evaluate() (accuracy []float64) {

@@ -1,0 +1,25 @@
+package arch
+
+import (
+	"go/ast"
+	"strings"
+	"testing"
+)
+
+// A second training loop is likely to forget repeated steps or local steps. Outside the engine, only
+// trainers have a method Commit without arguments.
+func TestOnlyTheLoopCommits(t *testing.T) {
+	for _, s := range sources(t) {
+		if s.test || s.pkg == "internal/trainloop" || strings.HasPrefix(s.pkg, "pkg/nn") || strings.HasPrefix(s.pkg, "examples/") {
+			continue
+		}
+		ast.Inspect(s.file, func(n ast.Node) bool {
+			if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 0 {
+				if sel, ok := call.Fun.(*ast.SelectorExpr); ok && sel.Sel.Name == "Commit" {
+					t.Errorf("%s: train with internal/trainloop instead of calling Commit", s.set.Position(n.Pos()))
+				}
+			}
+			return true
+		})
+	}
+}

@@ -1,0 +1,231 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/timeline"
+	"github.com/lockstep-ml/lockstep/internal/trainloop"
+	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// stepper connects the training loop with a generation: its data, its ring, verification and the position.
+// With local steps the position moves by all steps of a round at once. A round that is interrupted is
+// repeated, so the replica is always that of a round's start.
+type stepper struct {
+	*generation
+	ctx      context.Context
+	loop     trainloop.Loop
+	rounds   bool              // the job has local steps
+	sources  []batches         // one for all lanes of this rank; in rounds one for each
+	pipeline *overlap.Pipeline // nil on a worker that trains alone
+
+	// Of the current update:
+	batch    *nn.Batch // kept for further attempts; nil in rounds
+	records  int
+	checking bool // another rank recomputes it
+}
+
+func (g *generation) newStepper(ctx context.Context) (*stepper, error) {
+	s := &stepper{generation: g, ctx: ctx, rounds: g.task.localSteps > 0}
+	s.loop = trainloop.Loop{Learner: g.replica.learner, Lanes: g.lanes(), Read: s.read, Sum: s.sum, Attempt: s.attempt, Repeating: g.replica.overflow}
+	afterBackward := timeline.Forward
+	if s.rounds {
+		s.loop.Learner, afterBackward = g.task.replicas(g.replica.learner), timeline.Update // of one lane
+	}
+	if err := s.open(); err != nil {
+		s.close()
+		return nil, local("training data: %w", err)
+	}
+	s.loop.Learner.ShareWith(nil)
+	g.replica.learner.WatchBackward(func(running bool) {
+		if running {
+			g.enter(timeline.Backward)
+		} else {
+			g.enter(afterBackward)
+		}
+	})
+	if tapped := g.verifier.tap.around(s.loop.Learner); len(g.members) > 1 {
+		s.pipeline = overlap.New(ctx, g.ring, tapped, g.times, func(err error) error { return broken(g.members, err) })
+	}
+	return s, nil
+}
+
+// open opens the sources at the position of the replica.
+func (s *stepper) open() error {
+	add := func(source batches, err error) error {
+		if err == nil {
+			s.sources = append(s.sources, source)
+		}
+		return err
+	}
+	if !s.rounds {
+		return add(s.openTraining(s.ctx))
+	}
+	for _, lane := range s.loop.Lanes {
+		if err := add(s.task.train(s.ctx, []int{lane}, s.replica.at)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *stepper) close() {
+	if s.pipeline != nil {
+		s.pipeline.Close()
+	}
+	for _, source := range s.sources {
+		source.Close()
+	}
+}
+
+// step trains one step or one round, and then compares replicas or saves a checkpoint if that is due.
+func (s *stepper) step() (err error) {
+	r := s.replica
+	if r.at.Step == 0 && r.at.Attempt == 0 {
+		s.epochBegan = time.Now()
+	}
+	if !s.rounds {
+		if s.batch, err = s.next(s.sources[0], r.at); err != nil {
+			return err
+		}
+	}
+	steps := trainloop.Steps(r.at.Step, s.task.span.stepsIn(r.at.Epoch), s.task.localSteps)
+	outcome, err := s.update(steps)
+	if err != nil {
+		return err
+	}
+	s.times.Stepped(steps, s.records)
+	done := r.at
+	r.commit()
+	for r.at.Step += steps - 1; done.Step < r.at.Step; done.Step++ {
+		if err := s.audit.committed(s.task.job, s.assignment.Generation, done); err != nil {
+			return &localError{err: err}
+		}
+	}
+	s.reporter.step(r.at, &outcome)
+	return s.afterStep(s.ctx, steps)
+}
+
+// update runs the loop. A step that is not finite is verified before it ends the job, which may be innocent.
+func (s *stepper) update(steps int) (nn.Outcome, error) {
+	s.checking = s.verifies(steps)
+	outcome, err := s.loop.Update(steps)
+	if !errors.Is(err, nn.ErrNotFinite) || s.rounds || s.checking || s.task.verify == 0 {
+		return outcome, err
+	}
+	s.checking = true
+	if _, err = s.loop.Update(steps); err == nil {
+		s.replica.held = false // the first result may have left traces
+		err = fmt.Errorf("silent data corruption: the result at %s was finite only when it was repeated, so one of %s computes wrongly at times; "+
+			"resume the job from its checkpoint, or submit it with workers.verify=1 to find the machine", s.replica.at, names(s.members))
+	}
+	return outcome, err
+}
+
+// next returns the batch of a source, which must be that of a position.
+func (s *stepper) next(source batches, at position) (*nn.Batch, error) {
+	if s.ctx.Err() != nil {
+		return nil, context.Cause(s.ctx)
+	}
+	s.times.Step(int64(s.task.span.globalStep(at)) + 1)
+	s.times.Enter(timeline.Data)
+	if s.balancer != nil {
+		if err := s.balancer.before(s.ctx); err != nil {
+			return nil, err
+		}
+	}
+	batch, err := source.Next(s.ctx)
+	if err != nil {
+		return nil, local("training data: %w", err)
+	}
+	if batch.Epoch != at.Epoch || batch.Step != at.Step {
+		return nil, fmt.Errorf("the loader returned epoch %d step %d, want %s", batch.Epoch, batch.Step, at)
+	}
+	return batch, s.checkUnderflow(batch, at)
+}
+
+// ahead returns the position of a step of the current round.
+func (s *stepper) ahead(step int) position {
+	return position{Epoch: s.replica.at.Epoch, Step: s.replica.at.Step + step}
+}
+
+// read is Loop.Read for the lanes of this rank.
+func (s *stepper) read(lanes []int, step int) (batch *nn.Batch, err error) {
+	if batch = s.batch; s.rounds {
+		if batch, err = s.next(s.sources[slices.Index(s.loop.Lanes, lanes[0])], s.ahead(step)); err != nil {
+			return nil, err
+		}
+	}
+	if err := s.audit.computed(s.task.job, s.assignment.Generation, s.replica.at.Attempt, batch); err != nil {
+		return nil, &localError{err: err}
+	}
+	s.times.Enter(timeline.Forward)
+	s.records += batch.Len()
+	s.worked += s.task.work(batch)
+	return batch, nil
+}
+
+// sum is Loop.Sum.
+func (s *stepper) sum(b *nn.Batch) error {
+	if s.rounds {
+		s.times.Enter(timeline.Update)
+	}
+	if s.pipeline == nil {
+		return s.unsummed(b)
+	}
+	err := s.pipeline.Gradient(b)
+	if err == nil {
+		s.reportThroughput()
+	}
+	return err
+}
+
+// unsummed computes a gradient without the all-reduce.
+func (s *stepper) unsummed(b *nn.Batch) error { return s.verifier.tap.Gradient(b, ignore) }
+
+func ignore(int) {}
+
+// attempt is Loop.Attempt: it computes the update once, with verification if that is due.
+func (s *stepper) attempt(steps int) error {
+	defer s.times.Enter(timeline.Update)
+	s.records = 0
+	passes, what := steps*len(s.sources), "the gradient"
+	if !s.checking {
+		s.reporter.beginStep(passes)
+		return s.loop.Compute(steps)
+	}
+	compute := func(l *trainloop.Loop) error {
+		err := l.Compute(steps)
+		s.verifier.tap.canonicalize(s.rounds || s.replica.learner.Finite())
+		return err
+	}
+	if s.rounds {
+		what = "the local steps"
+	}
+	s.reporter.beginStep(2 * passes)
+	return s.verified(s.ctx, what, func() error { return compute(&s.loop) }, func(offset int) error { return compute(s.loopAt(offset)) })
+}
+
+// loopAt returns the loop of the rank that is some places further in the ring, without the all-reduce.
+func (s *stepper) loopAt(offset int) *trainloop.Loop {
+	read := func(lanes []int, step int) (batch *nn.Batch, err error) {
+		switch {
+		case !s.rounds:
+			batch, err = s.stepBatch(offset)
+		case s.ctx.Err() != nil:
+			return nil, context.Cause(s.ctx)
+		default:
+			batch, err = s.task.batch(lanes, s.ahead(step))
+		}
+		if err != nil {
+			return nil, local("training data: %w", err)
+		}
+		return batch, nil
+	}
+	return &trainloop.Loop{Learner: s.loop.Learner, Lanes: s.lanesAt(offset), Read: read, Sum: s.unsummed}
+}
