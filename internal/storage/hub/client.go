@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
 var (
@@ -41,7 +43,7 @@ func New(cfg Config) (*Client, error) {
 	if err != nil || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" {
 		return nil, errors.New("HF_ENDPOINT must be a URL such as https://huggingface.co")
 	}
-	return &Client{cfg: cfg, endpoint: endpoint, symlink: os.Symlink, sleep: sleep}, nil
+	return &Client{cfg: cfg, endpoint: endpoint, symlink: os.Symlink, sleep: ctxtime.Sleep}, nil
 }
 
 // Snapshot is a model at one commit. Client.Resolve returns it.

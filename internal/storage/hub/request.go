@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/retry"
 )
 
 var (
@@ -125,7 +127,7 @@ func (c *Client) statusError(resp *http.Response, repo string) error {
 		return fmt.Errorf("%w (%s): the model is private or does not exist; check the name, or %s", ErrAccess, resp.Status, remedy)
 	case status == http.StatusNotFound:
 		return fmt.Errorf("%w: %s answered %w", ErrUnavailable, resp.Request.URL.Host, errPlain404)
-	case status >= 500, status == http.StatusTooManyRequests, status == http.StatusRequestTimeout:
+	case retry.Transient(status):
 		return withRateLimit(fmt.Errorf("%w: %s answered %s", ErrUnavailable, resp.Request.URL.Host, resp.Status), resp)
 	}
 	return fmt.Errorf("%s answered %s", resp.Request.URL.Host, resp.Status)

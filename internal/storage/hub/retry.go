@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
-	"strconv"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/retry"
 )
 
 // maxRateLimitWait is the longest pause that the hub may ask for. Its rate limits last 5 minutes.
@@ -30,8 +31,8 @@ func withRateLimit(err error, resp *http.Response) error {
 	if m := exhausted.FindStringSubmatch(resp.Header.Get("RateLimit")); m != nil && resp.StatusCode == http.StatusTooManyRequests {
 		after = m[1]
 	}
-	if seconds, bad := strconv.ParseUint(after, 10, 31); bad == nil {
-		return rateLimit{err, time.Duration(seconds+1) * time.Second}
+	if wait := retry.After(after); wait > 0 {
+		return rateLimit{err, wait.Round(time.Second) + time.Second}
 	}
 	return err
 }
@@ -40,41 +41,25 @@ func withRateLimit(err error, resp *http.Response) error {
 // exponential backoff. An attempt that made progress resets the count. If the caller has a fallback at
 // hand, retry gives up early.
 func (c *Client) retry(ctx context.Context, fallback bool, try func() (progress bool, err error)) error {
-	for failures := 0; ; {
-		progress, err := try()
-		if err != nil && ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if progress {
-			failures = 0
-		}
-		failures++
-		limit, limited := errors.AsType[rateLimit](err)
-		wait := c.cfg.Backoff << min(failures-1, 6)
-		switch {
-		case !errors.Is(err, ErrUnavailable), failures >= c.cfg.Attempts, fallback && (limited || failures > 1):
-			return err
-		case errors.Is(err, errPlain404): // mirrors answer so for every absent file, so confirm it at once
-			if wait = 0; failures > 1 {
-				return err
-			}
-		case limited && limit.wait > maxRateLimitWait:
-			return fmt.Errorf("%w; try again in %v", err, limit.wait)
-		case limited:
-			wait = limit.wait
-			c.cfg.Notice(fmt.Sprintf("%v; waiting %v, as it asks", err, wait))
-		}
-		if err := c.sleep(ctx, wait); err != nil {
-			return err
-		}
+	repeats := func(err error, failures int) bool {
+		_, limited := errors.AsType[rateLimit](err)
+		confirmed := failures > 1 && (fallback || errors.Is(err, errPlain404))
+		return errors.Is(err, ErrUnavailable) && !confirmed && !(fallback && limited)
 	}
+	return retry.Policy{Attempts: c.cfg.Attempts, Backoff: c.cfg.Backoff, Repeats: repeats, Wait: c.wait}.Do(ctx, try)
 }
 
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
+// wait pauses after a failed request.
+func (c *Client) wait(ctx context.Context, cause error, backoff time.Duration) error {
+	switch limit, limited := errors.AsType[rateLimit](cause); {
+	case errors.Is(cause, errPlain404): // mirrors answer so for every absent file, so confirm it at once
 		return nil
+	case !limited:
+		return c.sleep(ctx, backoff)
+	case limit.wait > maxRateLimitWait:
+		return fmt.Errorf("%w; try again in %v", cause, limit.wait)
+	default:
+		c.cfg.Notice(fmt.Sprintf("%v; waiting %v, as it asks", cause, limit.wait))
+		return c.sleep(ctx, limit.wait)
 	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/retry"
 )
 
 // partTimeout bounds the time in which a server takes 16 MiB, a part of a file.
@@ -71,12 +72,12 @@ func (b *bucket) locate(ctx context.Context) (region string, err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
-	err = retry(ctx, func() (err error) {
+	err = persist(ctx, func() (err error) {
 		region, err = client.GetBucketLocation(ctx, b.name)
 		switch answer := minio.ToErrorResponse(err); {
 		case answer.Region != "":
 			region, err = answer.Region, nil
-		case transientStatus(answer.StatusCode):
+		case retry.Transient(answer.StatusCode):
 			err = transient{error: err}
 		case errors.As(err, new(*url.Error)):
 			err = transportError(err)

@@ -123,7 +123,7 @@ func (c *Copies) Get(ctx context.Context, address string) (_ string, err error) 
 		}
 		c.all.Add(max(o.size, 0))
 		work.Go(func() error {
-			return errorAt(o.address, retry(ctx, func() error { return c.copy(ctx, s, o, file) }))
+			return errorAt(o.address, persist(ctx, func() error { return c.copy(ctx, s, o, file) }))
 		})
 	}
 	if err := work.Wait(); err != nil {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"net"
-	"net/http"
 	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
+	"github.com/lockstep-ml/lockstep/internal/storage/retry"
 )
 
 const (
@@ -28,28 +28,16 @@ type transient struct {
 
 func (e transient) Unwrap() error { return e.error }
 
-// retry calls do again after transient errors, with exponential backoff and jitter.
-func retry(ctx context.Context, do func() error) error {
-	for try, backoff := 1, minBackoff; ; try, backoff = try+1, 2*backoff {
-		err := do()
-		failure, ok := errors.AsType[transient](err)
-		if !ok || ctx.Err() != nil {
-			return err
-		}
-		if try == tries {
-			return fmt.Errorf("%w (tried %d times)", err, tries)
-		}
-		select {
-		case <-time.After(max(backoff+rand.N(backoff/2), min(failure.after, maxRetryAfter))):
-		case <-ctx.Done():
-			return errors.Join(context.Cause(ctx), err)
-		}
-	}
-}
-
-// transientStatus reports whether an HTTP status may change by itself.
-func transientStatus(code int) bool {
-	return code == http.StatusRequestTimeout || code == http.StatusTooManyRequests || code >= 500 && code != http.StatusNotImplemented
+// persist calls do again after transient errors.
+func persist(ctx context.Context, do func() error) error {
+	return retry.Policy{
+		Attempts: tries, Backoff: minBackoff,
+		Repeats: func(err error, _ int) bool { return errors.As(err, new(transient)) },
+		Wait: func(ctx context.Context, cause error, backoff time.Duration) error {
+			failure, _ := errors.AsType[transient](cause)
+			return ctxtime.Sleep(ctx, max(backoff, min(failure.after, maxRetryAfter)))
+		},
+	}.Do(ctx, func() (bool, error) { return false, do() })
 }
 
 // transportError marks the error of a request that got no response as transient, unless the host
@@ -60,13 +48,4 @@ func transportError(err error) error {
 		return withoutURL(err)
 	}
 	return transient{error: withoutURL(err)}
-}
-
-// retryAfter parses the header Retry-After, which is a date or a number of seconds.
-func retryAfter(header string) time.Duration {
-	if at, err := http.ParseTime(header); err == nil {
-		return time.Until(at)
-	}
-	d, _ := time.ParseDuration(header + "s") // 0 if there is none
-	return d
 }

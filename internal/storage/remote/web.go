@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/retry"
 )
 
 // errFolder refuses the page that a web server shows for a folder.
@@ -22,7 +23,7 @@ type web struct{}
 // find implements server. Web servers have no lists of files, so there is always one.
 func (web) find(ctx context.Context, address string) ([]object, error) {
 	var o object
-	err := retry(ctx, func() (err error) {
+	err := persist(ctx, func() (err error) {
 		o, err = stat(ctx, address)
 		return err
 	})
@@ -35,7 +36,7 @@ func stat(ctx context.Context, address string) (object, error) {
 	defer cancel()
 	o := object{address: address, size: -1}
 	answer, err := request(ctx, http.MethodHead, address, nil)
-	if err == nil && answer.StatusCode != http.StatusOK && !transientStatus(answer.StatusCode) { // a presigned URL allows only GET
+	if err == nil && answer.StatusCode != http.StatusOK && !retry.Transient(answer.StatusCode) { // a presigned URL allows only GET
 		answer.Body.Close()
 		answer, err = request(ctx, http.MethodGet, address, http.Header{"Range": {"bytes=0-0"}})
 	}
@@ -66,8 +67,8 @@ func statusError(answer *http.Response) error {
 	switch code := answer.StatusCode; {
 	case code == http.StatusNotFound, code == http.StatusGone:
 		return ErrAbsent
-	case transientStatus(code):
-		return transient{err, retryAfter(answer.Header.Get("Retry-After"))}
+	case retry.Transient(code):
+		return transient{err, retry.After(answer.Header.Get("Retry-After"))}
 	case code == http.StatusForbidden && answer.Request.URL.RawQuery != "":
 		return fmt.Errorf("%w; if the URL is presigned, check that it is complete and has not expired", err)
 	}
