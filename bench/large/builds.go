@@ -10,6 +10,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/bench"
 )
 
 // compareBuilds times the jobs of compareTraining without PyTorch, for several builds in alternation.
@@ -43,8 +45,8 @@ func compareBuilds(flags *flag.FlagSet) func(context.Context, io.Writer) error {
 				rates[i], sizes[i] = append(rates[i], rate), append(sizes[i], size)
 			}
 			for i, r := range rates {
-				fmt.Fprintf(w, "| %s | %s | %s | %s to %s | %.2f | %.0f |\n", n.title, builds[i], digits(median(r)),
-					digits(slices.Min(r)), digits(slices.Max(r)), median(ratios(r, rates[0])), median(sizes[i])/1e6)
+				fmt.Fprintf(w, "| %s | %s | %s | %s to %s | %.2f | %.0f |\n", n.title, builds[i], digits(bench.Median(r)),
+					digits(slices.Min(r)), digits(slices.Max(r)), bench.Median(bench.Ratios(r, rates[0])), bench.Median(sizes[i])/1e6)
 			}
 		}
 		return nil

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -52,7 +53,7 @@ func compareGeneration(flags *flag.FlagSet) func(context.Context, io.Writer) err
 			ours, theirs = append(ours, a), append(theirs, b)
 		}
 		ours, theirs = ours[1:], theirs[1:] // the warm-up
-		r := ratios(ours, theirs)
+		r := bench.Ratios(ours, theirs)
 		_, err = fmt.Fprintf(w, `
 %s continues a sentence greedily, for up to %d tokens, with a KV cache and on all cores. Both compute in float32; lockstep
 keeps the weights in bfloat16, as they are published. transformers runs eager. Medians of %d alternating pairs, the prompt included.
@@ -60,7 +61,7 @@ keeps the weights in bfloat16, as they are published. transformers runs eager. M
 | lockstep, tokens/s | transformers | **ratio** | range |
 |---:|---:|---:|---:|
 | %s | %s | **%.2f** | %.2f to %.2f |
-`, languageModel, newTokens, s.pairs, digits(median(ours)), digits(median(theirs)), median(r), slices.Min(r), slices.Max(r))
+`, languageModel, newTokens, s.pairs, digits(bench.Median(ours)), digits(bench.Median(theirs)), bench.Median(r), slices.Min(r), slices.Max(r))
 		return err
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"github.com/lockstep-ml/lockstep/internal/bench"
 	"github.com/lockstep-ml/lockstep/internal/bench/netns"
 )
 
@@ -44,8 +45,8 @@ and computes batch normalization per rank, where lockstep synchronizes it. Recor
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(w, "| %s | %s | %s | **%.2f** | %s | **%.2f** |\n", n.title, digits(median(r[0])), digits(median(r[1])),
-				median(ratios(r[1], r[0])), digits(median(r[2])), median(ratios(r[1], r[2])))
+			fmt.Fprintf(w, "| %s | %s | %s | **%.2f** | %s | **%.2f** |\n", n.title, digits(bench.Median(r[0])), digits(bench.Median(r[1])),
+				bench.Median(bench.Ratios(r[1], r[0])), digits(bench.Median(r[2])), bench.Median(bench.Ratios(r[1], r[2])))
 		}
 		return nil
 	}

@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"gonum.org/v1/gonum/stat"
+
+	"github.com/lockstep-ml/lockstep/internal/bench"
 )
 
 // setup is what the comparisons with PyTorch share.
@@ -73,10 +75,10 @@ process in the mode that needs less.
 			if err != nil {
 				return err
 			}
-			speed, size := median(r.ratios), median(r.memory)/r.peerMemory
+			speed, size := bench.Median(r.ratios), bench.Median(r.memory)/r.peerMemory
 			fmt.Fprintf(w, "| %s | %d | %s | %s | %s | **%.2f** | %.2f to %.2f | %.0f | %.0f | **%.2f** |\n", n.title, n.batch,
-				digits(median(r.ours)), digits(median(r.theirs[0])), digits(median(r.theirs[1])),
-				speed, slices.Min(r.ratios), slices.Max(r.ratios), median(r.memory)/1e6, r.peerMemory/1e6, size)
+				digits(bench.Median(r.ours)), digits(bench.Median(r.theirs[0])), digits(bench.Median(r.theirs[1])),
+				speed, slices.Min(r.ratios), slices.Max(r.ratios), bench.Median(r.memory)/1e6, r.peerMemory/1e6, size)
 			if strings.HasPrefix(n.name, "recommender") {
 				except = ", without the recommender"
 			} else {
@@ -127,7 +129,7 @@ func (s *setup) compare(ctx context.Context, n network) (r comparison, err error
 			r.theirs[mode] = append(r.theirs[mode], theirs)
 		}
 	}
-	r.ratios, r.peerMemory = ratios(r.ours, faster(r.theirs)), math.Inf(1)
+	r.ratios, r.peerMemory = bench.Ratios(r.ours, faster(r.theirs)), math.Inf(1)
 	for _, p := range peers {
 		r.peerMemory = min(r.peerMemory, status(fmt.Sprint(p.cmd.Process.Pid), "VmHWM"))
 	}
@@ -144,26 +146,10 @@ func (n network) modes() [][]string {
 
 // faster returns the rates of the mode with the higher median.
 func faster(modes [2][]float64) []float64 {
-	if median(modes[1]) > median(modes[0]) {
+	if bench.Median(modes[1]) > bench.Median(modes[0]) {
 		return modes[1]
 	}
 	return modes[0]
-}
-
-func ratios(a, b []float64) (all []float64) {
-	for i := range min(len(a), len(b)) {
-		all = append(all, a[i]/b[i])
-	}
-	return all
-}
-
-// median returns 0 for no values.
-func median(x []float64) float64 {
-	if len(x) == 0 {
-		return 0
-	}
-	s := slices.Sorted(slices.Values(x))
-	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
 // digits formats a rate with at least three significant digits.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"runtime"
-	"slices"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/bench/table"
@@ -103,7 +102,7 @@ one. Every worker has its own batch. Both are measured in alternation, and the r
 			threads, workers = append(threads, a[0].RecordsPerSecond), append(workers, b[0].RecordsPerSecond)
 			ratios = append(ratios, b[0].RecordsPerSecond/a[0].RecordsPerSecond)
 		}
-		fmt.Fprintf(t.out, "| %s | %.0f | %.0f | %.2f |\n", model, median(threads), median(workers), median(ratios))
+		fmt.Fprintf(t.out, "| %s | %.0f | %.0f | %.2f |\n", model, bench.Median(threads), bench.Median(workers), bench.Median(ratios))
 	}
 	return nil
 }
@@ -118,9 +117,4 @@ func (t *tool) predict(ctx context.Context, o bench.PredictOptions) (all []bench
 	o.Rank = table.Command(t.program, "bench", "allreduce-rank")
 	err = bench.Predict(ctx, o, func(r any) { all = append(all, r.(bench.PredictResult)) })
 	return all, err
-}
-
-func median(v []float64) float64 {
-	slices.Sort(v)
-	return v[len(v)/2]
 }

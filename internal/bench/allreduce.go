@@ -226,13 +226,13 @@ func (o AllReduceOptions) result(n int64, ring, bare, other samples) AllReduceRe
 	moved := 2 * float64(n) * float64(o.World-1) / float64(o.World) / 1e9
 	r := AllReduceResult{
 		Bench: "allreduce", World: o.World, Bytes: n, Arithmetic: o.kind(), Codec: "raw", Runs: o.Runs,
-		Seconds: median(ring.seconds), CPUSeconds: median(ring.cpu), TCPSeconds: median(bare.seconds),
+		Seconds: Median(ring.seconds), CPUSeconds: Median(ring.cpu), TCPSeconds: Median(bare.seconds),
 		CPUs: runtime.NumCPU(), Go: runtime.Version(),
 	}
 	r.BusGBps, r.TCPGBps, r.TCPRatio = moved/r.Seconds, moved/r.TCPSeconds, r.TCPSeconds/r.Seconds
 	r.LinkResult = linkResult(o.Link, moved*1e9/r.Seconds)
 	if len(other.seconds) > 0 {
-		r.PeerSeconds, r.PeerCPUSeconds = median(other.seconds), median(other.cpu)
+		r.PeerSeconds, r.PeerCPUSeconds = Median(other.seconds), Median(other.cpu)
 		r.PeerGBps, r.PeerRatio = moved/r.PeerSeconds, r.PeerSeconds/r.Seconds
 	}
 	return r

@@ -149,7 +149,7 @@ func (r *GemmResult) measure(ctx context.Context, eng *tensor.Engine, p product,
 		got := rate(o.RunTime, func() float64 { p.run(); return p.flops })
 		rates, peaks, ratios = append(rates, got), append(peaks, peak), append(ratios, got/peak)
 	}
-	r.GFlops, r.PeakGFlops, r.Ratio = median(rates), median(peaks), median(ratios)
+	r.GFlops, r.PeakGFlops, r.Ratio = Median(rates), Median(peaks), Median(ratios)
 	return nil
 }
 

@@ -5,7 +5,11 @@ import (
 	"slices"
 )
 
-func median(x []float64) float64 {
+// Median returns 0 for no values.
+func Median(x []float64) float64 {
+	if len(x) == 0 {
+		return 0
+	}
 	s := slices.Sorted(slices.Values(x))
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
@@ -26,8 +30,8 @@ func medianInterval(x []float64) (low, high float64) {
 	return low, high
 }
 
-// ratios returns a/b, element by element.
-func ratios(a, b []float64) []float64 {
+// Ratios returns a/b, element by element.
+func Ratios(a, b []float64) []float64 {
 	all := make([]float64, len(a))
 	for i := range a {
 		all[i] = a[i] / b[i]
@@ -36,4 +40,4 @@ func ratios(a, b []float64) []float64 {
 }
 
 // ratio returns the median of a/b.
-func ratio(a, b []float64) float64 { return median(ratios(a, b)) }
+func ratio(a, b []float64) float64 { return Median(Ratios(a, b)) }

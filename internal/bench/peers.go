@@ -101,7 +101,7 @@ func (r *PeerResult) measure(ctx context.Context, p *peer, m product, o PeerOpti
 		other /= 1e9
 		ours, theirs, ratios = append(ours, got), append(theirs, other), append(ratios, got/other)
 	}
-	r.GFlops, r.PeerGFlops, r.Ratio = median(ours), median(theirs), median(ratios)
+	r.GFlops, r.PeerGFlops, r.Ratio = Median(ours), Median(theirs), Median(ratios)
 	return nil
 }
 

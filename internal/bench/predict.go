@@ -173,7 +173,7 @@ func (o PredictOptions) measureRing(ctx context.Context) (net costmodel.Network,
 	return costmodel.Network{
 		BytesPerSecond: float64(o.Link.Rate) / 8, Latency: o.Link.Latency,
 		Message:  time.Duration(slices.Min(short) / 2 * float64(time.Second)), // there are two rounds; others delay some
-		Handling: median(long) / (2 * bytes),                                  // each of two ranks sends as many bytes
+		Handling: Median(long) / (2 * bytes),                                  // each of two ranks sends as many bytes
 	}, nil
 }
 

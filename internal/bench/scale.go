@@ -168,15 +168,15 @@ func (o ScaleOptions) measure(ctx context.Context, n network, emit func(any)) (e
 // result makes the record of a team. Efficiencies compare it with the first one.
 func (o ScaleOptions) result(n network, first, t team) ScaleResult {
 	c, workers := t[together], len(t[together].ranks)
-	waiting := median(c.values(func(s scaleSample) float64 { return s.waiting }))
-	seconds := median(c.values(func(s scaleSample) float64 { return s.seconds }))
-	sent := median(c.values(func(s scaleSample) float64 { return s.sent }))
+	waiting := Median(c.values(func(s scaleSample) float64 { return s.waiting }))
+	seconds := Median(c.values(func(s scaleSample) float64 { return s.seconds }))
+	sent := Median(c.values(func(s scaleSample) float64 { return s.sent }))
 	r := ScaleResult{
 		Bench: "scale", Model: n.name, Workers: workers, Threads: o.Threads, Arithmetic: o.Arithmetic,
 		Gradients: o.Gradients, LocalSteps: o.LocalSteps, Batch: n.batch,
-		RecordsPerSecond: median(c.rates()) * float64(workers),
+		RecordsPerSecond: Median(c.rates()) * float64(workers),
 		Efficiency:       ratio(c.rates(), first[together].rates()), CPUEfficiency: ratio(c.cpuRates(), first[together].cpuRates()),
-		Computing: 1 - waiting, Waiting: waiting, Ring: median(c.values(func(s scaleSample) float64 { return s.ring })),
+		Computing: 1 - waiting, Waiting: waiting, Ring: Median(c.values(func(s scaleSample) float64 { return s.ring })),
 		SentBytes: sent / float64(c.steps*max(1, o.LocalSteps)), LinkResult: linkResult(o.Link, sent/seconds),
 		Runs: o.Runs, CPUs: runtime.NumCPU(), Go: runtime.Version(),
 	}
@@ -184,7 +184,7 @@ func (o ScaleOptions) result(n network, first, t team) ScaleResult {
 		r.Hidden = 1 - r.Waiting/r.Ring
 	}
 	if c != first[together] {
-		r.EfficiencyLow, r.EfficiencyHigh = medianInterval(ratios(c.rates(), first[together].rates()))
+		r.EfficiencyLow, r.EfficiencyHigh = medianInterval(Ratios(c.rates(), first[together].rates()))
 	}
 	if c := t[apart]; c != nil {
 		r.EfficiencyLimit = ratio(c.rates(), first[together].rates())

@@ -183,10 +183,10 @@ func measureTrain(ctx context.Context, eng *tensor.Engine, n network, o TrainOpt
 		allocs += after.Mallocs - before.Mallocs
 		steps += done
 	}
-	records := median(rates)
+	records := Median(rates)
 	return TrainResult{Bench: "train", Model: n.name, Arithmetic: o.Arithmetic,
 		Lanes: o.Lanes, Threads: eng.Threads(), Workers: 1, ISA: eng.ISA(), Batch: n.batch, RecordsPerSecond: records,
-		GFlops: records * flops, PeakRatio: median(ratios), AllocsPerStep: float64(allocs / uint64(steps)), Runs: o.Runs}, nil
+		GFlops: records * flops, PeakRatio: Median(ratios), AllocsPerStep: float64(allocs / uint64(steps)), Runs: o.Runs}, nil
 }
 
 // runLoop takes at least least steps and continues until atLeast has passed. It returns the number of steps.
