@@ -1,6 +1,5 @@
-// Package model uses trained networks: it opens a model file, applies it to new records
-// and says what comes out in the words and units of the data. It needs neither a cluster
-// nor the training data.
+// Package model runs inference: it opens a model file, applies the network to new records, and
+// returns results in the classes and units of the data. It needs neither a cluster nor the training data.
 //
 //	m, err := model.Open("digits.safetensors", model.Options{})
 //	…
@@ -14,20 +13,24 @@
 //	            training data were encoded
 //	record      what the network reads at once: a row, an image, a window of a series
 //	coding      how values of the data become numbers: scaled by the means and deviations
-//	            of the training data, words by their place in its vocabulary
+//	            of the training data, or replaced by their index in its vocabulary
 //
 // # What a model can do
 //
-//	classifier, regression   Predict, PredictFile, EvaluateFiles
+//	classifier, regression   Predict, PredictFile, EvaluateFiles, Explain, Importances
+//	forecaster               PredictFile, EvaluateFiles, SeriesErrors
+//	embeddings               Predict, PredictFile
 //	GAN                      Sample
 //	variational autoencoder  Sample, Reconstruct
 //	autoencoder              Reconstruct
 //	language model           Continue, Complete, Chat, Generate
 //
+// OpenPretrained opens a model of the Hugging Face Hub as it was published. WriteSafetensors, WriteONNX and
+// WriteHuggingFace export a model.
+//
 // # Cost
 //
-// Open needs the memory of the weights about four times, as it makes a network that could
-// also be trained, and that of the activations of one record. Predictions for many records
-// are computed 256 at a time, or as many as a batch of the training had. The results are
-// the same bits on every machine, whatever is computed at once.
+// A Model holds one copy of the weights, which all goroutines share. Each thread predicts up to 256 records
+// at a time, and fewer if memory is short. The results are bit-identical on every machine and for any
+// batch size.
 package model

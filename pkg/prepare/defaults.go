@@ -19,7 +19,7 @@ import (
 type rules struct {
 	// options sets the Output, Mode and Pooling of an entry where they are empty.
 	options func(spec *job.Spec, e *entry)
-	// datasets the fields of the data section that make the model's input, and the entry's from.
+	// data sets the fields of the data section that make the model's input, and the field from of the entry.
 	data func(p *pinner, e *entry) error
 	// training returns the settings of training for the job's first pretrained model.
 	training func(spec *job.Spec, p job.Pretrained, train *shard.Manifest) training
