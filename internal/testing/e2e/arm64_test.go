@@ -14,6 +14,7 @@ import (
 // together.
 func TestOneHashWithARM64(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	emulator, err := exec.LookPath("qemu-aarch64")
 	if err != nil || runtime.GOARCH == "arm64" {
 		t.Skip("needs another processor than arm64, and qemu-aarch64 (Debian: qemu-user)")

@@ -24,8 +24,8 @@ func writeCustomers(t *testing.T) (dir string) {
 // TestOneHashOfAutomaticJobs covers the default model with each kind of target.
 func TestOneHashOfAutomaticJobs(t *testing.T) {
 	needsE2E(t)
-	denyFiles(t)
-	dir, c := writeCustomers(t), newMixedCluster(t)
+	t.Parallel()
+	dir, c := writeCustomers(t), newMixedCluster(t, withoutFiles(t))
 	for name, text := range map[string]string{
 		"class":     "data: {train: t.csv, target: churn}",
 		"labels":    "data: {train: t.csv, target: labels}",
@@ -41,6 +41,7 @@ func TestOneHashOfAutomaticJobs(t *testing.T) {
 // TestOneLineAndItsJobFile trains a table from one line and from the file that init writes, and uses the model.
 func TestOneLineAndItsJobFile(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	dir, c := writeCustomers(t), newMixedCluster(t)
 	table, file, model := filepath.Join(dir, "t.csv"), filepath.Join(dir, "job.yaml"), filepath.Join(dir, "m.safetensors")
 	run := func(want string, args ...string) string {

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -85,15 +86,16 @@ type cluster struct {
 	t         *testing.T
 	dir       string
 	addresses []string // of the coordinators
+	env       []string // further variables of all processes
 	procs     map[string]*exec.Cmd
 	client    *client.Client
 }
 
 // newCluster starts coordinators c1, c2, … and workers w1, w2, …. All are killed when the
 // test ends.
-func newCluster(t *testing.T, coordinators, workers int) *cluster {
+func newCluster(t *testing.T, coordinators, workers int, env ...string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, dir: t.TempDir(), addresses: freeAddresses(t, coordinators), procs: map[string]*exec.Cmd{}}
+	c := &cluster{t: t, dir: t.TempDir(), addresses: freeAddresses(t, coordinators), env: env, procs: map[string]*exec.Cmd{}}
 	t.Cleanup(c.stop)
 	for i := range coordinators {
 		c.startCoordinator(i + 1)
@@ -162,7 +164,7 @@ func (c *cluster) start(id, name string, env []string, args ...string) {
 	}
 	defer log.Close()
 	cmd := exec.Command(name, args...)
-	cmd.Env = append(os.Environ(), env...)
+	cmd.Env = slices.Concat(os.Environ(), c.env, env)
 	cmd.Stdout, cmd.Stderr = log, log
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)

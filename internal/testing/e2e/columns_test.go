@@ -14,7 +14,7 @@ import (
 // numbers beside texts, and a multi-label target. The images reach the workers with `lockstep submit`.
 func TestOneHashWithColumnTypes(t *testing.T) {
 	needsE2E(t)
-	denyFiles(t)
+	t.Parallel()
 	dir := t.TempDir()
 	noError(t, os.MkdirAll(filepath.Join(dir, "data", "photos"), 0o700))
 	table := "day,tags,town,size,note,photo,labels,y\n"
@@ -37,7 +37,7 @@ data:
   missing_indicator: true
   max_categories: 4
 `
-	c := newMixedCluster(t)
+	c := newMixedCluster(t, withoutFiles(t))
 	for name, text := range map[string]string{
 		"labels": `  target: labels
   normalise: quantile

@@ -22,7 +22,7 @@ workers: {verify: 0.5}
 // The last batch of an epoch and of an evaluation has one record, so some workers have none.
 func TestOneHashWithNegativesFromAllWorkers(t *testing.T) {
 	needsE2E(t)
-	denyFiles(t)
+	t.Parallel()
 	dir, table := t.TempDir(), "a,b,c\n"
 	for i := range 61 {
 		table += fmt.Sprintf("w%d w%d,w%d w%d w%d,w%d\n", i%7, i%5, i%5, i%3, i%7, i%11)
@@ -30,5 +30,5 @@ func TestOneHashWithNegativesFromAllWorkers(t *testing.T) {
 	job := filepath.Join(dir, "job.yaml")
 	noError(t, os.WriteFile(job, []byte(contrastiveJob), 0o600))
 	noError(t, os.WriteFile(filepath.Join(dir, "pairs.csv"), []byte(table), 0o600))
-	newMixedCluster(t).oneHash(job)
+	newMixedCluster(t, withoutFiles(t)).oneHash(job)
 }

@@ -5,6 +5,9 @@
 // (make e2e). Tests with faults read a worker's audit to decide when to cause one, and
 // fail if the fault came too late to affect the job.
 //
+// Much of a test's time goes into starting clusters and waiting, so tests run in parallel unless load could
+// change their course: those that expect a fault to come in time or a slow worker to be found run first, alone.
+//
 // With -short (make e2e-short, which CI runs), the long matrices shrink to a fixed sample that
 // keeps every kind of fault and check.
 //

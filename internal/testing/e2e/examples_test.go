@@ -18,6 +18,7 @@ import (
 // weights are random, and the batches small.
 func TestExamples(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	for _, file := range offlineExamples(t) {
 		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
 			t.Parallel() // much of the time goes into starting clusters

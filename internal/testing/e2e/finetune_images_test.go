@@ -49,6 +49,6 @@ func TestImageFineTuningThroughAKill(t *testing.T) {
 	needsE2E(t)
 	all := [][2]string{{"resnet", "frozen"}, {"resnet", "full"}, {"vit", "full"}, {"vit", "lora"}, {"vit", "frozen"}}
 	for _, c := range sample(all, all[0]) {
-		t.Run(c[0]+" "+c[1], func(t *testing.T) { throughFaults(t, imageFineTuningJob(t, c[0], c[1]), "worker killed") })
+		t.Run(c[0]+" "+c[1], func(t *testing.T) { throughFaults(t, imageFineTuningJob(t, c[0], c[1]), killSteps, "worker killed") })
 	}
 }

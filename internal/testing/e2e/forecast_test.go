@@ -12,7 +12,7 @@ import (
 // calendar inputs, scaling by window, quantiles, and validation windows that reach back.
 func TestOneHashOfForecasts(t *testing.T) {
 	needsE2E(t)
-	denyFiles(t)
+	t.Parallel()
 	dir := t.TempDir()
 	table := "day,shop,promotion,weather,sales,visits\n"
 	for shop, level := range []int{1, 5000} {
@@ -36,7 +36,7 @@ data:
   known: promotion
   horizon: [1, 3]
 `
-	c := newMixedCluster(t)
+	c := newMixedCluster(t, withoutFiles(t))
 	for name, text := range map[string]string{
 		"auto": "model: auto\nearly_stop: {patience: 1000}\n",
 		"gru": `  window: 7

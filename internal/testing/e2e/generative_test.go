@@ -14,6 +14,7 @@ import (
 // classes of generated ones.
 func TestGANMakesEveryClass(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	soakOnly(t)
 	root := gather(t, "fashion-mnist", filesBelow(t))
 	part := []string{"epochs=1", "data.train.take=10000"}

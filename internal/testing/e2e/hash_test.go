@@ -25,6 +25,7 @@ const (
 	// Faults need a job that is still running when they are noticed. This many steps
 	// take seconds on the fastest machine.
 	longSteps = 2000
+	killSteps = 800 // suffice if only kills have to come in time, and no worker has to join
 	early     = 100 // a fault occurs after a worker has done this many steps
 )
 
@@ -86,6 +87,7 @@ func TestSmoke(t *testing.T) {
 // TestOneHash trains one job on clusters that differ in every possible way.
 func TestOneHash(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	reference := train(t, nil, "--workers", "1")
 	if reference.Steps != steps {
 		t.Fatalf("%d steps, want %d", reference.Steps, steps)
@@ -122,13 +124,13 @@ func TestOneHash(t *testing.T) {
 // TestOneHashThroughFaults causes faults in clusters that train one job.
 func TestOneHashThroughFaults(t *testing.T) {
 	needsE2E(t)
-	throughFaults(t, jobFile, "worker killed", "worker added", "leader killed", "all killed")
+	throughFaults(t, jobFile, longSteps, "worker killed", "worker added", "leader killed", "all killed")
 }
 
 // TestGANThroughFaults does the same with two networks that take turns.
 func TestGANThroughFaults(t *testing.T) {
 	needsE2E(t)
-	throughFaults(t, "testdata/gan.yaml", sample([]string{"worker killed", "all killed"}, "all killed")...)
+	throughFaults(t, "testdata/gan.yaml", killSteps, sample([]string{"worker killed", "all killed"}, "all killed")...)
 }
 
 // TestOneHashWithFewerBytes does all of this with the settings for slow networks. Each number
@@ -149,24 +151,24 @@ func TestOneHashWithFewerBytes(t *testing.T) {
 					}
 				})
 			}
-			throughFaults(t, file, sample([]string{"worker killed", "all killed"}, sampled)...)
+			throughFaults(t, file, killSteps, sample([]string{"worker killed", "all killed"}, sampled)...)
 		})
 	}
 	t.Run("int4.yaml", func(t *testing.T) { // for two workers
 		soakOnly(t)
-		throughFaults(t, "testdata/int4.yaml", "all killed")
+		throughFaults(t, "testdata/int4.yaml", killSteps, "all killed")
 	})
 }
 
 // throughFaults compares the models of jobs with faults with that of a job without any.
-func throughFaults(t *testing.T, file string, names ...string) {
-	faults := map[string]func(*testing.T, string) string{
+func throughFaults(t *testing.T, file string, length int, names ...string) {
+	faults := map[string]func(*testing.T, string, int) string{
 		"worker killed": workerKilled, "worker added": workerAdded, "leader killed": leaderKilled, "all killed": allKilled,
 	}
-	reference := trainFile(t, file, nil, "--workers", "1", "--set", long)
+	reference := trainFile(t, file, nil, "--workers", "1", "--set", fmt.Sprint("steps=", length))
 	for _, name := range names {
 		t.Run(name, func(t *testing.T) {
-			if got := faults[name](t, file); got != reference.WeightsSHA256 {
+			if got := faults[name](t, file, length); got != reference.WeightsSHA256 {
 				t.Errorf("weights %s, want %s", got, reference.WeightsSHA256)
 			}
 		})
@@ -216,14 +218,14 @@ func (c *cluster) reach(id string, n int) (done int) {
 	return done
 }
 
-func workerKilled(t *testing.T, file string) string {
+func workerKilled(t *testing.T, file string, length int) string {
 	c := newCluster(t, 1, 3)
-	id := c.submit(file, long)
+	id := c.submit(file, fmt.Sprint("steps=", length))
 	c.reach("w2", early)
 	c.kill("w2")
 	job := c.finish(id)
-	if n := audittest.Committed(t, c.auditFile("w2")); n >= longSteps-1 {
-		t.Errorf("w2 had done %d of %d steps before it was killed", n, longSteps)
+	if n := audittest.Committed(t, c.auditFile("w2")); n >= length-1 {
+		t.Errorf("w2 had done %d of %d steps before it was killed", n, length)
 	}
 	if job.GetGeneration() < 2 {
 		t.Errorf("generation %d: the loss of a worker went unnoticed", job.GetGeneration())
@@ -231,25 +233,25 @@ func workerKilled(t *testing.T, file string) string {
 	return job.GetWeightsSha256()
 }
 
-func workerAdded(t *testing.T, file string) string {
+func workerAdded(t *testing.T, file string, length int) string {
 	c := newCluster(t, 1, 1)
-	id := c.submit(file, long)
+	id := c.submit(file, fmt.Sprint("steps=", length))
 	c.reach("w1", early)
 	c.startWorker("w2")
 	job := c.finish(id)
-	if n := audittest.Committed(t, c.auditFile("w2")); n == 0 || n > longSteps-early {
-		t.Errorf("the late worker did %d of %d steps", n, longSteps)
+	if n := audittest.Committed(t, c.auditFile("w2")); n == 0 || n > length-early {
+		t.Errorf("the late worker did %d of %d steps", n, length)
 	}
 	return job.GetWeightsSha256()
 }
 
-func leaderKilled(t *testing.T, file string) string {
+func leaderKilled(t *testing.T, file string, length int) string {
 	c := newCluster(t, 3, 2)
-	id := c.submit(file, long)
+	id := c.submit(file, fmt.Sprint("steps=", length))
 	old := c.leader()
 	c.reach("w1", early)
 	c.kill(old)
-	if n := audittest.Committed(t, c.auditFile("w1")); n >= longSteps {
+	if n := audittest.Committed(t, c.auditFile("w1")); n >= length {
 		t.Errorf("the job was over when its leader was killed")
 	}
 	job := c.finish(id)
@@ -259,9 +261,9 @@ func leaderKilled(t *testing.T, file string) string {
 	return job.GetWeightsSha256()
 }
 
-func allKilled(t *testing.T, file string) string {
+func allKilled(t *testing.T, file string, length int) string {
 	c := newCluster(t, 3, 2)
-	id := c.submit(file, long, "checkpoint.every=40")
+	id := c.submit(file, fmt.Sprint("steps=", length), "checkpoint.every=40")
 	c.reach("w1", early)
 	for _, p := range []string{"w1", "w2", "c1", "c2", "c3"} {
 		c.kill(p)

@@ -18,8 +18,8 @@ const pytorchJobs = "../../../pkg/prepare/testdata/pytorch"
 // TestOneHashWithNamedInputs covers several inputs and targets, variable lengths and tied weights.
 func TestOneHashWithNamedInputs(t *testing.T) {
 	needsE2E(t)
-	denyFiles(t)
-	c := newMixedCluster(t)
+	t.Parallel()
+	c := newMixedCluster(t, withoutFiles(t))
 	for _, name := range []string{"reviews", "gpt", "classifier"} {
 		t.Run(name, func(t *testing.T) {
 			c.in(t).oneHash(filepath.Join(pytorchJobs, name+".yaml"), "model[1].dropout=0.2", "epochs=null")
@@ -27,15 +27,15 @@ func TestOneHashWithNamedInputs(t *testing.T) {
 	}
 }
 
-// denyFiles keeps the coordinators and workers of a test from reading its files, so that they get
-// everything from `lockstep submit`.
-func denyFiles(t *testing.T) { t.Setenv("LOCKSTEP_DATA_ROOTS", t.TempDir()) }
+// withoutFiles returns the variable that keeps coordinators and workers from reading the files of a test, so
+// that they get everything from `lockstep submit`.
+func withoutFiles(t *testing.T) string { return "LOCKSTEP_DATA_ROOTS=" + t.TempDir() }
 
 // mixedCluster has three workers with different instruction sets, as far as this machine has them.
 type mixedCluster struct{ *cluster }
 
-func newMixedCluster(t *testing.T) mixedCluster {
-	c := mixedCluster{newCluster(t, 1, 0)}
+func newMixedCluster(t *testing.T, env ...string) mixedCluster {
+	c := mixedCluster{newCluster(t, 1, 0, env...)}
 	for i := range 3 {
 		c.startMixed(i)
 	}

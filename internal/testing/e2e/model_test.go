@@ -15,6 +15,7 @@ import (
 // the hash that the example's page states for all processors.
 func TestProgramElsewhereReadsADigit(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	model := filepath.Join(t.TempDir(), "digits.safetensors")
 	lockstep(t, "demo", "--out", model)
 	if hash := fmt.Sprintf("%x", sha256.Sum256([]byte(readFile(t, model)))); !strings.Contains(readFile(t, "../../../examples/digits/README.md"), hash) {

@@ -21,6 +21,7 @@ import (
 // output for a batch of random records with that of onnxruntime.
 func TestExamplesInOnnxruntime(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	runtime := onnxtest.New(t)
 	ours := map[string][]float32{}
 	for _, file := range offlineExamples(t) {

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
@@ -82,19 +81,16 @@ func fineTunings() map[string][]fineTuning {
 // model's folder.
 func TestOneHashWithPretrainedModels(t *testing.T) {
 	needsE2E(t)
-	denyFiles(t)
-	var groups sync.WaitGroup // not t.Parallel, which runs one per core: the clusters mostly wait
+	t.Parallel()
 	for name, jobs := range fineTunings() {
-		groups.Go(func() {
-			t.Run(name, func(t *testing.T) {
-				c := newMixedCluster(t)
-				for _, f := range jobs {
-					t.Run(f.model+" "+f.mode, func(t *testing.T) { f.run(c.in(t)) })
-				}
-			})
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newMixedCluster(t, withoutFiles(t))
+			for _, f := range jobs {
+				t.Run(f.model+" "+f.mode, func(t *testing.T) { f.run(c.in(t)) })
+			}
 		})
 	}
-	groups.Wait()
 }
 
 func (f fineTuning) run(c mixedCluster) {

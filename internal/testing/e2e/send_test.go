@@ -16,7 +16,7 @@ import (
 // laptop is a folder that no machine of the cluster can read, with a job and its data.
 func laptop(t *testing.T) (dir string) {
 	t.Helper()
-	denyFiles(t)
+	t.Setenv("LOCKSTEP_DATA_ROOTS", t.TempDir())
 	dir = t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS(filepath.Join("..", "..", "..", "examples", "digits"))); err != nil {
 		t.Fatal(err)

@@ -59,6 +59,7 @@ func shortForms() []short {
 // checks a figure that only a network that learns can reach by then.
 func TestShortenedExamples(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	found := filesBelow(t)
 	sampled := []string{"wind", "housing", "ratings", "spam", "fashion-vae", "mnist", "shakespeare-gpt"} // one for each kind of task
 	for _, s := range shortForms() {

@@ -27,7 +27,7 @@ func writeRecommender(t *testing.T, text string) string {
 // gradients. A neighbor verifies every second step.
 func TestOneHashWithSparseGradients(t *testing.T) {
 	needsE2E(t)
-	denyFiles(t)
+	t.Parallel()
 	file := writeRecommender(t, `name: recommender
 data: {format: csv, train: ratings.csv, target: rating, columns: {user: id, item: id}}
 model:
@@ -41,7 +41,7 @@ global_batch: 64
 lanes: 4
 workers: {verify: 0.5}
 `)
-	c := newMixedCluster(t)
+	c := newMixedCluster(t, withoutFiles(t))
 	const lazy = "optimizer={adamw: {lr: 0.01, clip_norm: 1, lazy: true}}"
 	for _, override := range sample([]string{lazy, "gradients=int32", "gradients=int8"}, lazy) {
 		t.Run(override, func(t *testing.T) { c.in(t).oneHash(file, override) })
@@ -52,6 +52,7 @@ workers: {verify: 0.5}
 // and whose epochs so short, that it saves by time.
 func TestResumeFromDefaultCheckpointOfLargeModel(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	file := writeRecommender(t, `name: recommender
 data: {format: csv, train: ratings.csv, target: rating, columns: {user: id, item: id}}
 model: [{embedding: {dim: 256, tokens: 20000}}, flatten, {dense: 1}]

@@ -36,6 +36,7 @@ steps: 20
 // the portable one, after its files were renamed, and then changes a label and a weight.
 func TestVerify(t *testing.T) {
 	needsE2E(t)
+	t.Parallel()
 	from, dir := t.TempDir(), t.TempDir()
 	write := func(path string, content []byte) { noError(t, os.WriteFile(path, content, 0o644)) }
 	write(filepath.Join(from, "job.yaml"), []byte(verifiedJob))
