@@ -1,4 +1,7 @@
 // Package retry repeats HTTP requests that fail for a transient reason, with exponential backoff and jitter.
+//
+// A Policy counts the failures in a row and computes the backoff. Its user decides which errors are transient,
+// and how to honor a pause that the server asks for, such as with the header Retry-After.
 package retry
 
 import (
