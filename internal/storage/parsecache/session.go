@@ -113,18 +113,22 @@ func (s *Session) digestOf(version string) digest {
 	return s.digests[version]
 }
 
-// Hash returns the datacache.Hash of a file, and tells it to the session of ctx, if there is one.
+// Hash returns the datacache.Hash of a file, which the session of ctx remembers, if there is one.
 func Hash(ctx context.Context, f *os.File) (string, error) {
 	version, info, err := versionOf(f)
 	if err != nil {
 		return "", err
+	}
+	s, _ := ctx.Value(sessionKey{}).(*Session)
+	if s != nil && s.digestOf(version).settled {
+		return s.digestOf(version).sum, nil
 	}
 	settled := time.Since(info.ModTime()) > TimeResolution
 	if _, err := f.Seek(0, io.SeekStart); err != nil { // only hashing uses the position: parsers read at offsets
 		return "", err
 	}
 	sum, err := datacache.Hash(ctx, io.LimitReader(f, info.Size()))
-	if s, _ := ctx.Value(sessionKey{}).(*Session); s != nil && err == nil {
+	if s != nil && err == nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.digests[version] = digest{sum, settled}

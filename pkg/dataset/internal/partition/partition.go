@@ -40,7 +40,7 @@ type Validation struct {
 const validationPurpose = splitPurpose + 1
 
 // Has reports whether record i of the files is in the run that is split.
-func (p Part) Has(i int64) bool {
+func (p *Part) Has(i int64) bool {
 	if p.Rows != nil {
 		return p.Rows.Has(i)
 	}
@@ -49,15 +49,15 @@ func (p Part) Has(i int64) bool {
 
 // draw returns the number, from 0 to 1, that decides whether the fraction sets record i
 // aside.
-func (p Part) draw(i int64) float32 {
+func (p *Part) draw(i int64) float32 {
 	return philox.New(p.Seed, splitPurpose, 0, 0, 0).Float32(uint64(i))
 }
 
 // Keep reports whether record i of the files is in the part, picked at random.
-func (p Part) Keep(i int64) bool { return p.KeepOf(i, "") }
+func (p *Part) Keep(i int64) bool { return p.KeepOf(i, "") }
 
 // KeepOf is keep for a record of a class.
-func (p Part) KeepOf(i int64, class string) bool {
+func (p *Part) KeepOf(i int64, class string) bool {
 	if !p.Has(i) {
 		return false
 	}
@@ -71,7 +71,7 @@ func (p Part) KeepOf(i int64, class string) bool {
 }
 
 // role returns the role of the part's records.
-func (p Part) role() Role {
+func (p *Part) role() Role {
 	switch {
 	case p.Test:
 		return InTest

@@ -3,6 +3,7 @@ package tabular
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 )
@@ -88,24 +89,26 @@ func (b *block) open(data []byte) error {
 	return nil
 }
 
-// next returns the next row; there must be one. Its fields reuse the memory of buffer.
-func (b *block) next(buffer []string) readRow {
+// next makes row the next one, which there must be. It reuses the memory of the row's fields.
+func (b *block) next(row *readRow) {
 	line, end := binary.LittleEndian.Uint64(b.rows), binary.LittleEndian.Uint64(b.rows[8:])
-	if end < uint64(b.from) || end > uint64(len(b.cells)/cellSize) {
-		return readRow{err: errDamaged}
+	if row.err = nil; end < uint64(b.from) || end > uint64(len(b.cells)/cellSize) {
+		row.err = errDamaged
+		return
 	}
-	row := readRow{fields: buffer[:0], line: int(line), cells: cells{b.cells[b.from*cellSize : end*cellSize], b.heap}}
+	data := b.cells[b.from*cellSize : end*cellSize]
+	fields := slices.Grow(row.fields[:0], int(end)-b.from)[:int(end)-b.from]
 	b.rows, b.from = b.rows[rowSize:], int(end)
-	for rest := row.cells.data; len(rest) >= cellSize; rest = rest[cellSize:] {
-		field, ok := packed, true
-		if cell := binary.LittleEndian.Uint64(rest); int64(cell) >= 0 {
-			if field, ok = b.text(cell); !ok {
-				return readRow{err: errDamaged}
-			}
+	row.fields, row.line, row.cells.data, row.cells.heap = fields, int(line), data, b.heap
+	for i := range fields {
+		if data[i*cellSize+cellSize-1] >= 0x80 { // a Decimal
+			fields[i] = packed
+		} else if text, ok := b.text(binary.LittleEndian.Uint64(data[i*cellSize:])); ok {
+			fields[i] = text
+		} else {
+			row.err = errDamaged
 		}
-		row.fields = append(row.fields, field)
 	}
-	return row
 }
 
 // text returns the text of a cell that is not a Decimal.

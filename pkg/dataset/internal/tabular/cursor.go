@@ -17,7 +17,8 @@ type cursor struct {
 	ctx    context.Context
 	doing  string // for progress reports
 	block  block
-	fields []string
+	row    readRow
+	header int64 // rows before the first record
 	done   int64 // rows
 
 	cached *parsecache.Reader // nil if the file is parsed
@@ -132,24 +133,24 @@ type knownEncoding string
 func (e knownEncoding) Encoding() string { return string(e) }
 
 // read returns the next row. It is valid until the next call.
-func (c *cursor) read() readRow {
+func (c *cursor) read() *readRow {
 	for len(c.block.rows) == 0 {
 		if err := c.nextBlock(); err != nil {
-			return readRow{err: err}
+			return &readRow{err: err}
 		}
 	}
-	row := c.block.next(c.fields)
-	if c.fields, c.done = row.fields, c.done+1; len(c.parsed) > 0 {
-		row.err, c.parsed = c.parsed[0].err, c.parsed[1:]
+	c.block.next(&c.row)
+	if c.done++; len(c.parsed) > 0 {
+		c.row.err, c.parsed = c.parsed[0].err, c.parsed[1:]
 	}
-	return row
+	return &c.row
 }
 
 func (c *cursor) nextBlock() (err error) {
 	if err := c.ctx.Err(); err != nil {
 		return err
 	}
-	progress.Report(c.ctx, c.doing, c.done, c.facts.Rows)
+	progress.Report(c.ctx, c.doing, c.done-c.header, max(c.facts.Rows-c.header, 0))
 	var data []byte
 	if c.cached != nil {
 		data, err = c.cached.Next(c.block.data)

@@ -142,6 +142,9 @@ func (r *Rows) openNext() error {
 	if err != nil {
 		return err
 	}
+	if r.cursor != nil {
+		r.cursor.header = r.cursor.done - int64(len(r.ahead))
+	}
 	r.fileNames = slices.Clone(r.Names)
 	r.addPartitions(file)
 	if f.next > 1 {

@@ -65,9 +65,9 @@ func (r *Rows) begin(wanted []shard.Column) error {
 		r.Columns[at].isNumber = r.Options.Numeric(name)
 	}
 	r.findRemarks(again, wanted)
-	return r.survey(func() readRow {
+	return r.survey(func() *readRow {
 		fields, err := early.Next()
-		return readRow{fields: fields, err: err}
+		return &readRow{fields: fields, err: err}
 	}, r.whole)
 }
 

@@ -65,7 +65,7 @@ func (c *Column) expect(trained shard.Column, same bool) {
 
 // survey looks at the numbers of rows, to tell what those mean that could have two
 // meanings. If that is not the whole table, only columns where it is certain are settled.
-func (r *Rows) survey(next func() readRow, whole bool) error {
+func (r *Rows) survey(next func() *readRow, whole bool) error {
 	seen := make([]textfile.Numbers, len(r.Columns))
 	var arranged []string
 	for first := r.Options.Header; ; first = false {

@@ -65,6 +65,7 @@ type fileState struct {
 	settings   []any            // name them in the cache
 	cursor     *cursor          // nil while rows come straight from Reader
 	cells      cells            // of the row
+	direct     readRow          // the last that came straight from Reader
 	ahead      []readRow        // rows that were read in advance
 	records    int64
 	gap        bool            // it had an empty row
@@ -188,9 +189,9 @@ func (r *Rows) inSplit() bool {
 
 // read reads the next row of the file.
 func (r *Rows) read() error {
-	var row readRow
+	var row *readRow
 	if len(r.ahead) > 0 {
-		row, r.ahead = r.ahead[0], r.ahead[1:]
+		row, r.ahead = &r.ahead[0], r.ahead[1:]
 	} else {
 		row = r.readFile()
 	}
@@ -202,7 +203,7 @@ func (r *Rows) read() error {
 	return nil
 }
 
-func (r *Rows) readFile() (row readRow) {
+func (r *Rows) readFile() *readRow {
 	if r.cursor == nil && r.records >= parseAheadAfter {
 		r.cursor = r.parse(r.Reader, nil, nil)
 		r.cursor.done = r.records
@@ -210,6 +211,7 @@ func (r *Rows) readFile() (row readRow) {
 	if r.cursor != nil {
 		return r.cursor.read()
 	}
+	row := &r.direct
 	row.fields, row.err = r.Reader.Next()
 	row.line = r.Reader.Line()
 	return row
