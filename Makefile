@@ -120,6 +120,11 @@ bench-bytes: ## compare what workers send with the settings for slow networks; D
 	go build -o dist/lockstep ./cmd/lockstep
 	go run ./bench/bytes --lockstep dist/lockstep --data "$(DATA)"
 
+.PHONY: bench-table-start
+bench-table-start: ## compare the time to the first step on a table with LightGBM's first tree (Linux; PYTHON has pandas and lightgbm; 6 GB of free disk)
+	go build -o dist/lockstep ./cmd/lockstep
+	"$${PYTHON:-python3}" bench/tables/start.py --lockstep dist/lockstep | tee bench/results/table-start.md
+
 .PHONY: bench-photos
 bench-photos: ## measure time and memory of training on 50,000 small and 5,000 large JPEGs (Linux; 16 GB of free disk)
 	go build -o dist/lockstep ./cmd/lockstep

@@ -16,7 +16,7 @@
 // into numbers. The formats of this package connect them. The machinery is in internal:
 //
 //	source      files, gzip, text encodings, folders and archives
-//	tabular     CSV and JSON rows; timeseries orders them in time
+//	tabular     the rows of tables, parsed once; timeseries orders them in time
 //	partition   which record belongs to which split
 //	encoder     number, category, date, list, id and text; the Tokenizer interface
 //	store       tables and their shards, with columns of variable length
