@@ -28,8 +28,10 @@ type JSONRows struct {
 	Null string
 
 	records []json.RawMessage
-	lines   []int    // of the records; nil if the document is not JSON Lines
-	names   []string // of the columns; nil if records are lists
+	lines   []int          // of the records; nil if the document is not JSON Lines
+	names   []string       // of the columns; nil if records are lists
+	columns map[string]int // their places
+	objects []bool         // the records that are valid objects
 	next    int
 	fields  []string
 }
@@ -70,7 +72,8 @@ func NewJSONRows(r io.Reader, name string) (*JSONRows, error) {
 	} else if s.records, err = listIn(text, name); err != nil {
 		return nil, err
 	}
-	return s, s.learnNames()
+	s.learnNames()
+	return s, nil
 }
 
 // cutLines takes each line as a record.
@@ -128,37 +131,18 @@ func isRecord(value json.RawMessage) bool {
 }
 
 // learnNames collects the names of all objects, in the order in which they appear.
-func (s *JSONRows) learnNames() error {
-	known := map[string]bool{}
-	for _, record := range s.records {
-		var members map[string]json.RawMessage
-		if json.Unmarshal(record, &members) != nil {
+func (s *JSONRows) learnNames() {
+	s.columns, s.objects = map[string]int{}, make([]bool, len(s.records))
+	for i, record := range s.records {
+		if s.objects[i] = bytes.HasPrefix(bytes.TrimSpace(record), []byte("{")) && json.Valid(record); !s.objects[i] {
 			continue // a list, or Next reports it
 		}
-		fresh := false
-		for key := range members {
-			fresh = fresh || !known[key]
-		}
-		if !fresh {
-			continue
-		}
-		d := json.NewDecoder(bytes.NewReader(record))
-		_, err := d.Token()
-		for err == nil && d.More() {
-			var key json.Token
-			if key, err = d.Token(); err == nil {
-				err = d.Decode(new(json.RawMessage))
+		for name := range members(record) {
+			if _, known := s.columns[string(name)]; !known {
+				s.columns[string(name)], s.names = len(s.names), append(s.names, string(name))
 			}
-			if name, _ := key.(string); !known[name] {
-				known[name] = true
-				s.names = append(s.names, name)
-			}
-		}
-		if err != nil {
-			return err
 		}
 	}
-	return nil
 }
 
 // Names returns the names of the columns, nil if records are lists.
@@ -194,12 +178,17 @@ func (s *JSONRows) Next() ([]string, error) {
 		}
 		return s.fields, nil
 	}
-	var members map[string]json.RawMessage
-	if json.Unmarshal(record, &members) != nil {
+	object := s.objects[s.next-1]
+	if !object && string(record) != "null" {
 		return nil, &RowError{s.Line(), s.wrongKind(record)}
 	}
-	for _, name := range s.names {
-		s.fields = append(s.fields, s.text(members[name]))
+	for range s.names {
+		s.fields = append(s.fields, s.Null)
+	}
+	if object {
+		for name, value := range members(record) {
+			s.fields[s.columns[string(name)]] = s.text(value)
+		}
 	}
 	return s.fields, nil
 }
@@ -217,12 +206,11 @@ func (s *JSONRows) wrongKind(record json.RawMessage) error {
 
 // text returns a value as a field: strings without quotes, anything else as it is written.
 func (s *JSONRows) text(value json.RawMessage) string {
-	var text string
 	switch {
 	case len(value) == 0 || string(value) == "null":
 		return s.Null
-	case value[0] == '"' && json.Unmarshal(value, &text) == nil:
-		return text
+	case value[0] == '"':
+		return string(unquote(value))
 	}
 	return string(value)
 }
