@@ -6,11 +6,16 @@ import (
 	"strings"
 
 	"github.com/ardanlabs/jinja"
+
+	"github.com/lockstep-ml/lockstep/pkg/tokenizer/internal/template"
 )
 
 // ErrNoChatTemplate means that the model has no chat template. Use plain text, or supply a template
 // with NewChat.
 var ErrNoChatTemplate = errors.New("the model has no chat template; choose an instruction-tuned model")
+
+// ErrTemplateLimit means that a chat template needs too much time or memory. Use another one.
+var ErrTemplateLimit = template.ErrLimit
 
 // Message is one turn of a conversation.
 type Message struct {
@@ -21,47 +26,51 @@ type Message struct {
 // Chat formats conversations with a Jinja chat template. It is safe for concurrent use.
 //
 // A template that asks for today's date gets 26 July 2024, Llama 3's own default, so that the same
-// conversation always has the same tokens. Runaway loops, recursion and variables are errors. That
-// is not a sandbox: a single expression can still ask for too much memory.
+// conversation always has the same tokens. Its steps, memory, recursion and output are bounded, in
+// proportion to the conversation: see ErrTemplateLimit.
 type Chat struct {
 	tokenizer *Tokenizer
-	template  *jinja.Template
+	template  *template.Template
+	name      string // for errors
 }
 
 // Chat compiles the model's own template: chat_template.jinja, or else that of tokenizer_config.json.
-func (t *Tokenizer) Chat() (*Chat, error) { return t.NewChat(t.config.template) }
+func (t *Tokenizer) Chat() (*Chat, error) {
+	return t.newChat("chat template in "+t.config.templateIn, t.config.template)
+}
 
 // NewChat compiles a chat template.
 func (t *Tokenizer) NewChat(source string) (chat *Chat, err error) {
+	return t.newChat("chat template", source)
+}
+
+func (t *Tokenizer) newChat(name, source string) (chat *Chat, err error) {
 	if source == "" {
 		return nil, ErrNoChatTemplate
 	}
-	defer templateError(&err)
+	defer templateError(name, &err)
 	// Jinja normalizes line endings and drops the last one.
-	if source, err = instrument(strings.TrimSuffix(strings.ReplaceAll(source, "\r\n", "\n"), "\n")); err != nil {
-		return nil, err
-	}
-	template, err := jinja.Compile(source)
+	compiled, err := template.Compile(strings.TrimSuffix(strings.ReplaceAll(source, "\r\n", "\n"), "\n"))
 	if err != nil {
 		return nil, err
 	}
-	return &Chat{t, template}, nil
+	return &Chat{t, compiled, name}, nil
 }
 
 // templateError names the template in an error, and turns a panic of the library into one.
-func templateError(err *error) {
+func templateError(name string, err *error) {
 	if r := recover(); r != nil {
 		*err = fmt.Errorf("%v", r)
 	}
 	if *err != nil {
-		*err = fmt.Errorf("chat template: %w", *err)
+		*err = fmt.Errorf("%s: %w", name, *err)
 	}
 }
 
 // Render returns the text of a conversation. With generationPrompt it ends with the header of the
 // assistant's next answer.
 func (c *Chat) Render(messages []Message, generationPrompt bool) (text string, err error) {
-	defer templateError(&err)
+	defer templateError(c.name, &err)
 	if len(messages) == 0 {
 		return "", errors.New("the conversation has no messages")
 	}
@@ -71,9 +80,7 @@ func (c *Chat) Render(messages []Message, generationPrompt bool) (text string, e
 		list[i].AsDict().Set("role", jinja.NewString(m.Role))
 		list[i].AsDict().Set("content", jinja.NewString(m.Content))
 	}
-	var limits budget
 	values := map[string]jinja.Value{
-		spendName: jinja.NewCallable(spendName, limits.spend), "range": jinja.NewCallable("range", limits.numbers),
 		"messages": jinja.NewList(list), "add_generation_prompt": jinja.NewBool(generationPrompt),
 		"tools": jinja.None(), "documents": jinja.None(), "strftime_now": jinja.NewCallable("strftime_now", fixedDate),
 	}
@@ -88,7 +95,7 @@ func (c *Chat) Render(messages []Message, generationPrompt bool) (text string, e
 			values[name] = jinja.NewString(token)
 		}
 	}
-	return c.template.RenderValues(values)
+	return c.template.Render(values, len(messages))
 }
 
 func fixedDate(args []jinja.Value, _ map[string]jinja.Value) (jinja.Value, error) {

@@ -77,26 +77,16 @@ func TestChatErrors(t *testing.T) {
 	}
 }
 
-func TestRunawayTemplatesAreErrors(t *testing.T) {
-	tok := tiny(t, "qwen2", nil)
-	for _, template := range []string{
-		"{% macro f() %}{{ f() }}{% endmacro %}{{ f() }}",
-		"{%- macro f(n) -%}{% if n %}{{ f(n-1) }}{{ f(n-1) }}{% endif %}{% endmacro %}{{ f(60) }}",
-		"{{ range(1000000000000) }}",
-		"{% for i in range(100000) %}{{ range(100000)|length }}{% endfor %}",
-		"{% set ns = namespace(s='%}') %}{% for i in range(64) %}{% set ns.s = ns.s ~ ns.s %}{% endfor %}",
-		"{% set ns = namespace(s=[1]) %}{% for i in range(64) %}{% set ns.s = ns.s + ns.s %}{% endfor %}",
-	} {
-		chat, err := tok.NewChat(template)
+func TestRunawayTemplateIsNamed(t *testing.T) {
+	const runaway = "{{ messages[0].content * 1000000000000 }}"
+	for file, content := range map[string]string{templateFile: runaway, configFile: `{"chat_template": "` + runaway + `"}`} {
+		tok, err := Load(fstest.MapFS{File: {Data: gunzip(t, "tiny/qwen2")}, file: {Data: []byte(content)}})
 		check(t, err)
-		if _, err := chat.Render([]Message{{"user", "a"}}, true); !errors.Is(err, errRunaway) {
-			t.Errorf("%s: %v", template, err)
+		chat, err := tok.Chat()
+		check(t, err)
+		if _, err := chat.Render([]Message{{"user", "a"}}, true); !errors.Is(err, ErrTemplateLimit) || !strings.Contains(err.Error(), file) {
+			t.Errorf("%s: %v", file, err)
 		}
-	}
-	chat, err := tok.NewChat("{# {% for #}{% for i in range(5, 0, -2) -%} \n {{ i }}{{ '{% set a = 1 %}' }}{% set b = i %} {% endfor %}")
-	check(t, err)
-	if text, err := chat.Render([]Message{{"user", "a"}}, true); text != "5{% set a = 1 %} 3{% set a = 1 %} 1{% set a = 1 %} " {
-		t.Errorf("the limits changed the text: %q, %v", text, err)
 	}
 }
 

@@ -28,11 +28,12 @@ func OptionalFiles() []string { return []string{configFile, specialFile, templat
 
 // config is what the optional files say.
 type config struct {
-	names     map[string]string // such as "eos_token": "</s>"; "" if the file says null
-	maxLength int
-	template  string
-	files     map[string]string
-	ends      []int32 // eos_token_id
+	names      map[string]string // such as "eos_token": "</s>"; "" if the file says null
+	maxLength  int
+	template   string
+	templateIn string // the file of template
+	files      map[string]string
+	ends       []int32 // eos_token_id
 }
 
 // Load reads the tokenizer of a model folder, such as os.DirFS(dir): File and OptionalFiles. As in
@@ -76,7 +77,7 @@ func FromFiles(files map[string]string) (*Tokenizer, error) {
 		switch data, ok := files[name]; {
 		case !ok:
 		case name == templateFile:
-			t.config.template = data
+			t.config.template, t.config.templateIn = data, name
 		default:
 			if err := t.config.read([]byte(data)); err != nil {
 				return nil, fmt.Errorf("%s: %w", name, err)
@@ -109,6 +110,7 @@ func (c *config) read(data []byte) error {
 			c.ends = append(c.ends, int32(id))
 		}
 	}
+	c.templateIn = configFile
 	switch template := fields["chat_template"].(type) {
 	case string:
 		c.template = template

@@ -1,0 +1,312 @@
+package template
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/ardanlabs/jinja"
+)
+
+// tokenPattern finds the tokens of the library, which skips all other characters.
+var tokenPattern = regexp.MustCompile(`(?s)'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|\d+(?:\.\d+(?:[eE][-+]?\d*)?)?|[A-Za-z_]\w*|\*\*|//|[=!<>]=|[-+*/%<>=,.:()[\]{}|~]`)
+
+// operators lists the binary operators by precedence, from low to high.
+var operators = [][]string{{"or"}, {"and"}, {"==", "!=", "<", ">", "<=", ">=", "in", "not in", "is"}, {"~"}, {"+", "-"}, {"*", "/", "%", "//"}, {"**"}}
+
+// comparisons is the index of the comparisons in operators. The operator "not" binds just below them.
+const comparisons = 2
+
+// parser reads an expression by the grammar of the library. Its methods return the guarded text. After
+// an error it has no more tokens.
+type parser struct {
+	filters map[string]bool
+	cost    *int // of the enclosing loop or macro
+	// noCommas is for the default of a macro's parameter, which the library ends at the first comma.
+	noCommas bool
+
+	tokens []string
+	depth  int
+	err    error
+}
+
+func (p *parser) run(text string, parse func(*parser) string) (string, error) {
+	if p.tokens = tokenPattern.FindAllString(text, -1); len(p.tokens) > maxTagTokens {
+		return "", fmt.Errorf("%w: a tag has more than %d words and signs", ErrLimit, maxTagTokens)
+	}
+	*p.cost += len(p.tokens)
+	out := parse(p)
+	if len(p.tokens) > 0 {
+		p.fail(fmt.Errorf("unexpected token %q after expression", p.peek(0)))
+	}
+	return out, p.err
+}
+
+func (p *parser) fail(err error) { p.tokens, p.err = nil, cmp.Or(p.err, err) }
+
+func (p *parser) peek(i int) string {
+	if i >= len(p.tokens) {
+		return ""
+	}
+	return p.tokens[i]
+}
+
+func (p *parser) next() string {
+	token := p.peek(0)
+	p.tokens = p.tokens[min(1, len(p.tokens)):]
+	return token
+}
+
+// accept skips the next token if it is this one.
+func (p *parser) accept(token string) bool {
+	if token == "not in" && p.peek(0) == "not" && p.peek(1) == "in" {
+		p.next()
+	} else if p.peek(0) != token {
+		return false
+	}
+	p.next()
+	return true
+}
+
+func (p *parser) expect(token string) {
+	if !p.accept(token) {
+		p.fail(fmt.Errorf("expected %q but got %q", token, p.peek(0)))
+	}
+}
+
+// word returns a name or a number.
+func (p *parser) word() string {
+	token := p.next()
+	if token == "" || strings.ContainsAny(token[:1], `'"-+*/%<>=!,.:()[]{}|~`) {
+		p.fail(fmt.Errorf("unexpected token %q", token))
+	}
+	return token
+}
+
+func (p *parser) optional() string {
+	if len(p.tokens) == 0 {
+		return "none"
+	}
+	return p.expression()
+}
+
+func (p *parser) expression() string {
+	defer func() { p.depth-- }()
+	if p.depth++; p.depth > maxNesting {
+		p.fail(fmt.Errorf("%w: more than %d expressions are within each other", ErrLimit, maxNesting))
+	}
+	out := p.binary(0)
+	if !p.accept("if") {
+		return out
+	}
+	if out += " if " + p.binary(0); p.accept("else") {
+		out += " else " + p.expression()
+	}
+	return "(" + out + ")"
+}
+
+func (p *parser) binary(level int) string {
+	switch sign := p.peek(0); {
+	case level == comparisons && sign == "not", level == len(operators) && (sign == "-" || sign == "+"):
+		return "(" + p.next() + " " + p.binary(level) + ")"
+	case level == len(operators):
+		return p.postfix()
+	}
+	left := p.binary(level + 1)
+	for {
+		i := slices.IndexFunc(operators[level], p.accept)
+		switch {
+		case i < 0:
+			return left
+		case level < comparisons:
+			left = "(" + left + " " + operators[level][i] + " " + p.binary(level+1) + ")"
+		case operators[level][i] == "is":
+			left = p.test(left)
+		default:
+			op := operators[level][i]
+			left = "(" + p.use(op, left, argument{value: p.binary(level + 1)}) + " " + op + " " + prefix + "arg(0))"
+		}
+	}
+}
+
+// test reads what follows "is".
+func (p *parser) test(value string) string {
+	is := " is "
+	if p.accept("not") {
+		is = " is not "
+	}
+	name := p.next()
+	if p.accept("(") {
+		args := p.arguments()
+		return "(" + p.use("is", value, args...) + is + name + p.replay(args) + ")"
+	}
+	if name == "upper" || name == "lower" {
+		value = p.use("is", value)
+	}
+	return "(" + value + is + name + ")"
+}
+
+func (p *parser) postfix() string {
+	name, out := p.peek(0), p.atom()
+	for {
+		switch {
+		case p.accept("."):
+			if name = p.word(); p.accept("(") {
+				out = p.call(name, "("+out+")|"+prefix+"hold."+name, prefix+"held()")
+			} else {
+				out += " . " + name
+			}
+		case p.accept("("):
+			out = p.call(name, out, "none")
+		case p.accept("["):
+			out = p.subscript(out)
+		case p.accept("|"):
+			out = p.filter(out)
+		default:
+			return out
+		}
+	}
+}
+
+func (p *parser) call(name, function, receiver string) string {
+	name = strconv.QuoteToASCII(strings.Trim(name, `'"`))
+	return prefix + "call" + p.list(append([]argument{{value: name}, {value: function}, {value: receiver}}, p.arguments()...))
+}
+
+// subscript reads what follows "[".
+func (p *parser) subscript(value string) string {
+	var args []argument
+	bounds := []string{""}
+	for {
+		if next := p.peek(0); next != ":" && (next != "]" || len(bounds) == 1) {
+			bounds[len(bounds)-1] = fmt.Sprintf("%sarg(%d)", prefix, len(args))
+			args = append(args, argument{value: p.expression()})
+		}
+		if len(bounds) == 3 || !p.accept(":") {
+			break
+		}
+		bounds = append(bounds, "")
+	}
+	p.expect("]")
+	op := "[]"
+	if len(bounds) > 1 {
+		op = "[:]"
+	}
+	return p.use(op, value, args...) + "[" + strings.Join(bounds, ":") + "]"
+}
+
+// filter reads what follows "|".
+func (p *parser) filter(value string) string {
+	name := p.word()
+	var args []argument
+	if p.accept("(") {
+		args = p.arguments()
+	}
+	if !p.hasFilter(name) { // the library would call a macro of that name
+		return "(" + value + ")|" + prefix + "unknown('" + name + "')"
+	}
+	return p.use(name, value, args...) + "|" + name + p.replay(args)
+}
+
+func (p *parser) hasFilter(name string) (has bool) {
+	if has, asked := p.filters[name]; asked {
+		return has
+	}
+	defer func() { p.filters[name] = has }()
+	t, err := jinja.Compile("{{ none|" + name + " }}")
+	if err != nil {
+		return false
+	}
+	_, err = t.Render(nil)
+	return err == nil || !strings.HasPrefix(err.Error(), "unknown filter")
+}
+
+func (p *parser) atom() string {
+	switch token := p.peek(0); {
+	case p.accept("("):
+		if p.accept(")") {
+			return "[]"
+		}
+		first := p.expression()
+		if p.accept(")") {
+			return "(" + first + ")"
+		}
+		p.expect(",")
+		return "[" + strings.Join(append([]string{first}, p.items(")", p.expression)...), ", ") + "]"
+	case p.accept("["):
+		return "[" + strings.Join(p.items("]", p.expression), ", ") + "]"
+	case p.accept("{"):
+		return "{ " + strings.Join(p.items("}", func() string {
+			key := p.use("key", p.expression())
+			p.expect(":")
+			return key + ": " + p.expression()
+		}), ", ") + " }"
+	case strings.HasPrefix(token, "'"), strings.HasPrefix(token, `"`):
+		return p.next()
+	case token == "not": // in parentheses it would be the operator
+		p.fail(fmt.Errorf("unexpected token %q", token))
+	}
+	return p.word()
+}
+
+// items reads up to the token end. Commas are optional.
+func (p *parser) items(end string, item func() string) (all []string) {
+	for len(p.tokens) > 0 && p.peek(0) != end {
+		all = append(all, item())
+		p.accept(",")
+	}
+	p.expect(end)
+	*p.cost += len(all) * itemCost
+	return all
+}
+
+// argument is one of a call; name is empty if it is positional.
+type argument struct{ name, value string }
+
+// arguments reads what follows the "(" of a call.
+func (p *parser) arguments() (args []argument) {
+	p.items(")", func() string {
+		var name string
+		if p.peek(1) == "=" {
+			name = p.word()
+			p.next()
+		}
+		args = append(args, argument{name, p.expression()})
+		return ""
+	})
+	return args
+}
+
+// list writes arguments in parentheses.
+func (p *parser) list(args []argument) string {
+	texts, separator := make([]string, len(args)), ", "
+	for i, a := range args {
+		if texts[i] = a.value; p.noCommas {
+			texts[i], separator = prefix+"same("+a.value+")", " "
+		}
+		if a.name != "" {
+			texts[i] = a.name + "=" + texts[i]
+		}
+	}
+	return "(" + strings.Join(texts, separator) + ")"
+}
+
+// use returns value, after the budget has seen it and the arguments of the operation op.
+func (p *parser) use(op, value string, args ...argument) string {
+	return "(" + value + ")|" + prefix + "before" + p.list(append([]argument{{value: "'" + op + "'"}}, args...))
+}
+
+// replay writes the arguments that use has just evaluated.
+func (p *parser) replay(args []argument) string {
+	again, position := slices.Clone(args), 0
+	for i, a := range args {
+		if again[i].value = prefix + "arg('" + a.name + "')"; a.name == "" {
+			again[i].value = fmt.Sprintf("%sarg(%d)", prefix, position)
+			position++
+		}
+	}
+	return p.list(again)
+}

@@ -1,0 +1,231 @@
+package template
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// prefix begins the names that the rewritten template uses.
+const prefix = "__guard_"
+
+// These find what the library's scanner and parser find.
+var (
+	tagPattern       = regexp.MustCompile(strings.ReplaceAll(`(?s)\{#.*?#\}|\{\{BODY\}\}|\{%BODY%\}`, "BODY", `(?:'(?:\\.|[^'\\])*'|"(?:\\.|[^"\\])*"|[^'"])*?`))
+	statementPattern = regexp.MustCompile(`(?s)^([\pL_]*)(.*)$`)
+	loopPattern      = regexp.MustCompile(`(?s)^([\w\s,()]*?)\bin\b(.*)$`)
+)
+
+// block is a statement that has begun.
+type block struct {
+	keyword string
+	// cost is that of one run of a loop or a macro besides its guarded operations; other blocks share it.
+	cost *int
+}
+
+// rewriter rewrites the tags of a template. It adds and removes none, so whitespace control stays the same.
+type rewriter struct {
+	out     []func() string // the cost of a loop is known only at its end
+	blocks  []block
+	macros  []*int
+	filters map[string]bool // whether the library has them
+}
+
+// rewrite returns the guarded source, and the cost of its largest macro.
+func rewrite(source string) (guarded string, callCost int, err error) {
+	if strings.Contains(source, prefix) {
+		return "", 0, fmt.Errorf("names that begin with %s are reserved", prefix)
+	}
+	r := &rewriter{blocks: []block{{cost: new(int)}}, filters: map[string]bool{}}
+	done := 0
+	for _, at := range tagPattern.FindAllStringIndex(source, -1) {
+		r.text(source[done:at[0]])
+		if err := r.tag(source[at[0]:at[1]]); err != nil {
+			return "", 0, fmt.Errorf("line %d: %w", 1+strings.Count(source[:at[0]], "\n"), err)
+		}
+		done = at[1]
+	}
+	r.text(source[done:])
+	var out strings.Builder
+	for _, part := range r.out {
+		out.WriteString(part())
+	}
+	for _, cost := range r.macros {
+		callCost = max(callCost, *cost)
+	}
+	return out.String(), callCost, nil
+}
+
+func (r *rewriter) top() block { return r.blocks[len(r.blocks)-1] }
+
+func (r *rewriter) write(s string) { r.out = append(r.out, func() string { return s }) }
+
+func (r *rewriter) text(s string) {
+	*r.top().cost += len(s)
+	r.write(s)
+}
+
+func (r *rewriter) tag(tag string) (err error) {
+	body := strings.TrimPrefix(tag[2:len(tag)-2], "-")
+	begin := tag[:len(tag)-2-len(body)]
+	body = strings.TrimSuffix(body, "-")
+	end := tag[len(begin)+len(body):]
+	m := statementPattern.FindStringSubmatch(strings.TrimSpace(body))
+	if raw := r.top().keyword == "raw"; tag[1] == '#' && !raw {
+		r.write(tag)
+		return nil
+	} else if raw && (tag[1] != '%' || m[1] != "endraw") {
+		r.text(tag)
+		return nil
+	}
+	*r.top().cost += tagCost
+	r.write(begin + strings.Repeat("\n", strings.Count(body, "\n")) + " ") // the library's errors have line numbers
+	if tag[1] == '{' {
+		err = r.expression(body, func(p *parser) string { return p.use("print", p.optional()) })
+	} else {
+		r.write(m[1] + " ")
+		err = r.statement(m[1], strings.TrimSpace(m[2]))
+	}
+	r.write(" " + end)
+	return err
+}
+
+// expression writes what parse makes of a text.
+func (r *rewriter) expression(text string, parse func(*parser) string) error {
+	out, err := (&parser{filters: r.filters, cost: r.top().cost}).run(text, parse)
+	r.write(out)
+	return err
+}
+
+// statement writes what follows the keyword of a statement.
+func (r *rewriter) statement(keyword, rest string) error {
+	if err := r.nest(keyword, rest); err != nil {
+		return err
+	}
+	switch target, value, assigns := strings.Cut(rest, "="); {
+	case keyword == "if", keyword == "elif":
+		return r.expression(rest, (*parser).optional)
+	case keyword == "set" && assigns:
+		if strings.ContainsAny(target, `'"`) {
+			return fmt.Errorf("cannot assign to %s", target)
+		}
+		r.write(target + "= ")
+		return r.expression(value, (*parser).optional)
+	case keyword == "for":
+		return r.loop(rest)
+	case keyword == "macro":
+		return r.macro(rest)
+	case keyword == "call":
+		return r.call(rest)
+	}
+	r.write(rest)
+	return nil
+}
+
+// nest follows the blocks. The library refuses a template whose blocks do not match.
+func (r *rewriter) nest(keyword, rest string) error {
+	switch keyword {
+	case "for", "macro", "call":
+		r.blocks = append(r.blocks, block{keyword, new(itemCost)})
+		if keyword != "for" {
+			r.macros = append(r.macros, r.top().cost)
+		}
+	case "filter": // the budget does not see its text
+		for _, b := range r.blocks {
+			if b.keyword == keyword {
+				return errors.New("a filter block within another is not supported")
+			}
+		}
+		if strings.Contains(rest, "list") {
+			return errors.New("list is not supported in a filter block")
+		}
+		fallthrough
+	case "if", "raw", "generation":
+		r.blocks = append(r.blocks, block{keyword, r.top().cost})
+	case "set":
+		if !strings.Contains(rest, "=") {
+			r.blocks = append(r.blocks, block{keyword, r.top().cost})
+		}
+	case "else":
+		if r.top().keyword == "for" { // runs once, also without items
+			r.blocks[len(r.blocks)-1].cost = r.blocks[len(r.blocks)-2].cost
+		}
+	case "end" + r.top().keyword:
+		r.blocks = r.blocks[:max(len(r.blocks)-1, 1)]
+	}
+	if len(r.blocks) > maxNesting {
+		return fmt.Errorf("%w: more than %d blocks are within each other", ErrLimit, maxNesting)
+	}
+	return nil
+}
+
+// loop writes "NAMES in ITEMS [if CONDITION] [recursive]".
+func (r *rewriter) loop(text string) error {
+	m := loopPattern.FindStringSubmatch(text)
+	if m == nil {
+		return errors.New("for loop missing 'in'")
+	}
+	body, outer := r.top().cost, r.blocks[len(r.blocks)-2].cost
+	var items string
+	condition, err := (&parser{filters: r.filters, cost: body}).run(m[2], func(p *parser) (condition string) {
+		items = p.binary(0)
+		*outer += *body // the items are computed even if there are none
+		if p.accept("if") {
+			condition = " if (" + p.expression() + ")"
+		}
+		p.accept("recursive") // the library ignores it
+		return condition
+	})
+	r.out = append(r.out, func() string {
+		return m[1] + " in " + prefix + "loop(" + items + ", " + strconv.Itoa(*body) + ")" + condition
+	})
+	return err
+}
+
+// macro writes "NAME(PARAMETER, PARAMETER=DEFAULT)".
+func (r *rewriter) macro(text string) error {
+	name, parameters, ok := strings.Cut(text, "(")
+	if !ok || strings.ContainsAny(name, `'"`) {
+		return errors.New("macro missing parameter list")
+	}
+	r.write(name + "(")
+	for i, parameter := range strings.Split(strings.TrimSuffix(parameters, ")"), ",") {
+		name, value, has := strings.Cut(parameter, "=")
+		if strings.ContainsAny(name, `'"`) {
+			return fmt.Errorf("%s is not the name of a parameter", name)
+		}
+		*r.top().cost += itemCost
+		r.write(strings.Repeat(",", min(i, 1)) + name)
+		if has {
+			out, err := (&parser{filters: r.filters, cost: r.top().cost, noCommas: true}).run(value, (*parser).optional)
+			if err != nil {
+				return err
+			}
+			r.write("=" + out)
+		}
+	}
+	r.write(")")
+	return nil
+}
+
+// call writes "[(PARAMETERS)] MACRO[(ARGUMENTS)]".
+func (r *rewriter) call(text string) error {
+	if parameters, rest, ok := strings.Cut(text, ")"); ok && text[0] == '(' {
+		if strings.ContainsAny(parameters, `'"`) {
+			return errors.New("the parameters of a call block must be names")
+		}
+		r.text(parameters + ") ")
+		text = rest
+	}
+	if !strings.HasSuffix(text, ")") {
+		text += "()"
+	}
+	out, err := (&parser{filters: r.filters, cost: r.blocks[len(r.blocks)-2].cost}).run(text, (*parser).postfix)
+	if err == nil && (!strings.HasPrefix(out, prefix+"call(") || !strings.HasSuffix(out, ")")) {
+		return errors.New("a call block must call a macro")
+	}
+	r.write(out)
+	return err
+}
