@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -100,7 +101,7 @@ func (a Value) Mul(b Value) Value {
 func mulPlanes(a, b Value) (y Value, ok bool) {
 	in := []Value{a, b}
 	shape, _ := Broadcast(a, b)
-	whole := slices.IndexFunc(in, func(v Value) bool { return v.Size() == size(shape) })
+	whole := slices.IndexFunc(in, func(v Value) bool { return v.Size() == shapes.Size(shape) })
 	if whole < 0 {
 		return y, false
 	}
@@ -116,7 +117,7 @@ func mulPlanes(a, b Value) (y Value, ok bool) {
 		clear(c.temp)
 		c.ChannelAffine(y, x, c.x[factor], c.temp, tensor.Channels{Rows: 1, Count: len(c.x[factor]), Plane: plane})
 	}
-	return a.g.add(Step{Op: "Mul", In: in, Shape: shape, rule: rule{readsX: true, temp: 2 * size(each),
+	return a.g.add(Step{Op: "Mul", In: in, Shape: shape, rule: rule{readsX: true, temp: 2 * shapes.Size(each),
 		forward: func(c *call) { scale(c, c.y, c.x[whole]) },
 		backward: func(c *call, i int, dx []float32) {
 			if i == whole {

@@ -19,6 +19,7 @@ package autodiff
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -124,15 +125,7 @@ func tile(y, x []float32) {
 func (a Value) Reshape(shape ...int) Value { return Value{a.g, a.Step, shape} }
 
 // Size returns the number of elements.
-func (a Value) Size() int { return size(a.Shape) }
-
-func size(shape []int) int {
-	n := 1
-	for _, d := range shape {
-		n *= d
-	}
-	return n
-}
+func (a Value) Size() int { return shapes.Size(a.Shape) }
 
 // with returns a copy of a shape in which an axis has length n.
 func with(shape []int, axis, n int) []int {

@@ -1,6 +1,10 @@
 package autodiff
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+)
 
 // The operations of this file move elements. Each reads a strided view of its input, or adds its
 // input to a view of zeros; the one is the derivative of the other.
@@ -34,7 +38,7 @@ func newView(dims, strides []int, offset, size int) view {
 func stridesOf(shape []int) []int {
 	strides := make([]int, len(shape))
 	for i := range shape {
-		strides[i] = size(shape[i+1:])
+		strides[i] = shapes.Size(shape[i+1:])
 	}
 	return strides
 }
@@ -47,13 +51,13 @@ func repeating(shape, wide []int) view {
 			strides[i] = 0
 		}
 	}
-	return newView(wide, strides, 0, size(shape))
+	return newView(wide, strides, 0, shapes.Size(shape))
 }
 
 // window returns the view of n positions of one axis of a shape.
 func window(shape []int, axis, start, n int) view {
 	strides := stridesOf(shape)
-	return newView(with(shape, axis, n), strides, start*strides[axis], size(shape))
+	return newView(with(shape, axis, n), strides, start*strides[axis], shapes.Size(shape))
 }
 
 // run handles the last axis of a view: dense is contiguous, and strided has a stride.
@@ -152,7 +156,7 @@ func (a Value) scatter(op string, shape []int, v view) Value {
 }
 
 func (a Value) broadcast(shape []int) Value {
-	if a.Size() == size(shape) {
+	if a.Size() == shapes.Size(shape) {
 		return a.Reshape(shape...)
 	}
 	a = a.Reshape(extend(a.Shape, len(shape))...)
@@ -192,7 +196,7 @@ func transposing(shape, order []int) view {
 	for _, axis := range order {
 		dims, strides = append(dims, shape[axis]), append(strides, stridesOf(shape)[axis])
 	}
-	return newView(dims, strides, 0, size(shape))
+	return newView(dims, strides, 0, shapes.Size(shape))
 }
 
 // Concat joins values whose shapes differ only along an axis. Ints: the axis.

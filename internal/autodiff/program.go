@@ -3,6 +3,7 @@ package autodiff
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -36,7 +37,7 @@ func (a Value) Compile() *Program {
 	temp, sum, used := 0, 0, make([]bool, len(p.Steps))
 	for i, s := range slices.Backward(p.Steps) {
 		at, isLast := &p.places[i], i == a.Step
-		if at.size, temp = size(s.Shape), max(temp, s.temp); !isLast && s.Op != OpInput {
+		if at.size, temp = shapes.Size(s.Shape), max(temp, s.temp); !isLast && s.Op != OpInput {
 			at.value, at.gradient, p.work = p.work, p.work+at.size, p.work+2*at.size
 		}
 		at.read = at.read || s.readsY

@@ -3,6 +3,7 @@ package autodiff
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -21,7 +22,7 @@ func (a Value) Mean(axis int) Value { return a.Sum(axis).Div(a.Const(float64(a.S
 func (a Value) reduce(op string, axis int, r rule) Value {
 	shape, last := with(a.Shape, axis, 1), len(a.Shape)-1
 	if axis < last {
-		a = a.Reshape(size(a.Shape[:axis]), a.Shape[axis], size(a.Shape[axis+1:])).Transpose(0, 2, 1)
+		a = a.Reshape(shapes.Size(a.Shape[:axis]), a.Shape[axis], shapes.Size(a.Shape[axis+1:])).Transpose(0, 2, 1)
 		last = 2
 	}
 	return a.g.add(Step{Op: op, In: []Value{a}, Shape: with(a.Shape, last, 1), Ints: []int{last}, rule: r}).Reshape(shape...)
@@ -95,7 +96,7 @@ func (a Value) MatMul(b Value) Value {
 	product := func(c *call, y, a, b []float32, g tensor.Gemm) {
 		c.GemmBatch(y, a, b, g, len(y)/(g.M*g.N), g.M*g.N, g.M*g.K, g.K*g.N)
 	}
-	return a.g.add(Step{Op: "MatMul", In: []Value{a, b}, Shape: shape, rule: rule{readsX: true, macs: size(shape) * k,
+	return a.g.add(Step{Op: "MatMul", In: []Value{a, b}, Shape: shape, rule: rule{readsX: true, macs: shapes.Size(shape) * k,
 		forward: func(c *call) { product(c, c.y, c.x[0], c.x[1], tensor.Gemm{M: m, N: n, K: k}) },
 		backward: func(c *call, i int, dx []float32) {
 			if i == 0 {

@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
 // keyAccepted is the response metadata that says that the right neighbour has
@@ -48,21 +50,12 @@ func (c *Conn) dialRight(ctx context.Context, reach time.Duration, d dialer) err
 		if deadline, ok := ctx.Deadline(); !ok || time.Now().Before(deadline) { // a dial can time out before ctx says so
 			last = err
 		}
-		sleep(ctx, redialBackoff)
+		_ = ctxtime.Sleep(ctx, redialBackoff)
 	}
 	c.work.Add(2)
 	go c.leaveRight()
 	go c.watch()
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
 }
 
 // leaveRight ends the stream to the right when the connection is closed or

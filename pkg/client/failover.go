@@ -6,6 +6,8 @@ import (
 	"time"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
 // choose returns the index of the connection for the next call: that of the previous call, unless
@@ -69,7 +71,7 @@ func (c *Client) probeAll(ctx context.Context, first int, deadline time.Time) (_
 // It asks for a job that does not exist, which only a leader with a quorum answers.
 func probe(ctx context.Context, jobs pb.JobsClient, delay time.Duration, deadline time.Time) error {
 	for ; ; delay = retryPause {
-		if err := pause(ctx, delay); err != nil {
+		if err := ctxtime.Sleep(ctx, delay); err != nil {
 			return err
 		}
 		_, err := jobs.Get(ctx, &pb.GetRequest{})
@@ -79,15 +81,5 @@ func probe(ctx context.Context, jobs pb.JobsClient, delay time.Duration, deadlin
 		if time.Now().After(deadline) {
 			return err
 		}
-	}
-}
-
-// pause waits for d. It returns an error if ctx ends before.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

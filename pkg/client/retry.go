@@ -9,6 +9,8 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
 // call makes one call, and retries it at the other coordinators while they are unavailable.
@@ -54,7 +56,7 @@ func (c *Client) retryConn(ctx context.Context, do func(context.Context, *grpc.C
 		if now.After(deadline) && !cached {
 			return fmt.Errorf("%w: tried %s for %s: %w", ErrUnreachable, strings.Join(c.addresses, ", "), c.patience, plain(err))
 		}
-		if err := pause(ctx, retryPause); err != nil {
+		if err := ctxtime.Sleep(ctx, retryPause); err != nil {
 			return err
 		}
 	}

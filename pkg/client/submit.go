@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
 // generatedID is the prefix of the request ids that Submit generates.
@@ -59,7 +61,7 @@ func (c *Client) pollSubmission(ctx context.Context, requestID string, show Prog
 		}
 		return false, err
 	}
-	for pause(ctx, time.Second) == nil {
+	for ctxtime.Sleep(ctx, time.Second) == nil {
 		if c.retryConn(ctx, poll) != nil {
 			return
 		}

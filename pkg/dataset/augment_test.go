@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -18,7 +19,7 @@ import (
 
 // imageSet returns a set of n images of the given size with labels; Input says so.
 func imageSet(tb testing.TB, n int64, dims ...int) *Set {
-	set := memorySet(tb, n, product(dims))
+	set := memorySet(tb, n, shapes.Size(dims))
 	set.m.Input = shard.Input{Shape: dims, Target: shard.Target{Kind: shard.Class, Classes: 10}}
 	set.m.Fit.Columns = nil
 	for c := range dims[0] {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -106,7 +107,7 @@ func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 func inputPlanes(o *CSV, fit shard.Fit) (planes []shard.Plane, in shard.Input, err error) {
 	features, err := tableFeatures(o, fit)
 	for _, f := range features {
-		p := shard.Plane{Role: shard.RoleX, Type: shard.F32, Count: product(f.Shape), Name: f.Name, Variable: f.Variable}
+		p := shard.Plane{Role: shard.RoleX, Type: shard.F32, Count: shapes.Size(f.Shape), Name: f.Name, Variable: f.Variable}
 		if f.Tokens > 0 {
 			p.Role, p.Type = shard.RoleTokens, shard.I32
 		} else if len(f.Shape) == 3 {
@@ -150,10 +151,10 @@ func targetPlanes(o *CSV, m *shard.Manifest) (planes []shard.Plane) {
 		return shard.Plane{Role: shard.RoleClass, Type: shard.I32, Count: 1, Name: t.Name}
 	}
 	for _, t := range m.Input.Targets {
-		planes = append(planes, values(t, product(t.Shape)), shard.Plane{Role: shard.RoleMask, Type: shard.F32, Count: 1, Name: t.Name})
+		planes = append(planes, values(t, shapes.Size(t.Shape)), shard.Plane{Role: shard.RoleMask, Type: shard.F32, Count: 1, Name: t.Name})
 	}
 	if planes == nil && o.Target != "" {
-		planes = append(planes, values(m.Input.Target, max(len(m.Fit.Target), product(m.Input.Target.Shape))))
+		planes = append(planes, values(m.Input.Target, max(len(m.Fit.Target), shapes.Size(m.Input.Target.Shape))))
 	}
 	if o.Weight != "" {
 		planes = append(planes, shard.Plane{Role: shard.RoleWeight, Type: shard.F32, Count: 1})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -98,7 +99,7 @@ func TestFolds(t *testing.T) {
 			if train.Records != 14 || len(train.Fit.Classes) != 3 {
 				t.Errorf("%s, fold %d: %d training records, classes %v", spec.Format, fold, train.Records, train.Fit.Classes)
 			}
-			for record := range slices.Chunk(all(t, open(t, spec, root, test, "")).X, product(test.Input.Shape)) {
+			for record := range slices.Chunk(all(t, open(t, spec, root, test, "")).X, shapes.Size(test.Input.Shape)) {
 				tested = append(tested, record[0])
 			}
 		}

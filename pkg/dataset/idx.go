@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -41,7 +42,7 @@ func (o *IDX) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*tab
 		return nil, err
 	}
 	m.Input.Shape = dims
-	m.Planes = []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: product(dims)}}
+	m.Planes = []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: shapes.Size(dims)}}
 	if len(t.Columns) > 1 {
 		m.Planes = append(m.Planes, shard.Plane{Role: shard.RoleClass, Type: shard.U8, Count: 1})
 		m.Input.Target = shard.Target{Kind: shard.Class, Classes: o.Classes}
@@ -64,7 +65,7 @@ func (o *IDX) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*tab
 }
 
 func (o *IDX) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
-	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: product(m.Input.Shape)}}
+	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: shapes.Size(m.Input.Shape)}}
 	if labelled && m.Input.Target.Kind == shard.Class {
 		planes = append(planes, shard.Plane{Role: shard.RoleClass, Type: shard.U8, Count: 1})
 	}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
@@ -118,7 +119,7 @@ func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 	m.Fit.Classes, m.Fit.Decoder = encoder.Sorted(classes), cmp.Or(o.Decoder, newestDecoder)
 	m.Input = shard.Input{Shape: dims, Target: shard.Target{Kind: shard.Class, Classes: len(classes)}}
 	m.Planes = []shard.Plane{
-		{Role: shard.RoleX, Type: shard.U8, Count: product(dims)},
+		{Role: shard.RoleX, Type: shard.U8, Count: shapes.Size(dims)},
 		{Role: shard.RoleClass, Type: shard.U16, Count: 1},
 	}
 	t, err := o.load(ctx, e, s, m)
@@ -133,7 +134,7 @@ func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 
 func (o *Images) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 	dims := []int{o.channelCount(), o.Height, o.Width}
-	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: product(dims)}}
+	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: shapes.Size(dims)}}
 	if labelled {
 		planes = append(planes, shard.Plane{Role: shard.RoleClass, Type: shard.U16, Count: 1})
 	}
@@ -249,7 +250,7 @@ func (o Pixels) channels(ctx context.Context, t *table, dims []int) ([]shard.Col
 	if err != nil || !o.Normalise {
 		return cols, err
 	}
-	return cols, encoder.FitChannels(cols, product(dims)/len(cols), func(f func([]byte)) error {
+	return cols, encoder.FitChannels(cols, shapes.Size(dims)/len(cols), func(f func([]byte)) error {
 		return t.Columns[0].Scan(ctx, t.Records, func(_ int64, b []byte) { f(b) })
 	})
 }

@@ -3,6 +3,7 @@ package dataset
 import (
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -129,7 +130,7 @@ func (s *Spec) givenTexts(o *CSV, m *shard.Manifest) (err error) {
 func positionSize(m *shard.Manifest, p shard.Plane) int {
 	for _, f := range m.Input.Features {
 		if f.Name == p.Name && len(f.Shape) > 0 {
-			return max(product(f.Shape[1:]), 1)
+			return max(shapes.Size(f.Shape[1:]), 1)
 		}
 	}
 	return 1

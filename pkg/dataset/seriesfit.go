@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -205,7 +206,7 @@ func (o *Series) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
 	if t.Scaled > 0 {
 		planes = append(planes, shard.Plane{Role: shard.RoleScaling, Type: shard.F32, Count: 2 * t.Scaled})
 	}
-	if columns := len(o.targetNames()); product(t.Shape) != o.steps()*columns || t.Scaled != 0 && t.Scaled != columns {
+	if columns := len(o.targetNames()); shapes.Size(t.Shape) != o.steps()*columns || t.Scaled != 0 && t.Scaled != columns {
 		return nil, errors.New("the model was trained on other targets than data.target and data.horizon make; use the job that it was trained by")
 	}
 	return planes, sameInput(m, []int{o.Window, features}, 0)

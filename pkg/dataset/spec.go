@@ -190,14 +190,6 @@ func NewSpec(n nn.Node) (Spec, error) {
 	return spec, nil
 }
 
-func product(dims []int) int {
-	n := 1
-	for _, d := range dims {
-		n *= d
-	}
-	return n
-}
-
 // sortedKeys returns the keys of m in ascending order.
 func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys(m)) }
 

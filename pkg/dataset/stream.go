@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
@@ -351,7 +352,7 @@ func sameInput(m *shard.Manifest, dims []int, tokens int) error {
 		if tokens == 0 {
 			return "numbers of shape " + wording.Shape(dims)
 		}
-		return fmt.Sprintf("%d tokens of %d", product(dims), tokens)
+		return fmt.Sprintf("%d tokens of %d", shapes.Size(dims), tokens)
 	}
 	return fmt.Errorf("the model was trained on records of %s, but the job makes %s of one; use the job that it was trained by",
 		text(m.Input.Shape, m.Input.Tokens), text(dims, tokens))

@@ -8,6 +8,7 @@ import (
 	"image"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -110,7 +111,7 @@ func (o *IDX) values(m *shard.Manifest) (valueEncoder, error) {
 
 // imageValues encodes pixels as they are, and images by draw.
 func imageValues(m *shard.Manifest, rules imagefile.Rules, draw func(out []byte, img *imagefile.Image) error) valueEncoder {
-	out := make([]byte, product(m.Input.Shape))
+	out := make([]byte, shapes.Size(m.Input.Shape))
 	encode := func(ctx context.Context, record any) (Record, error) {
 		switch v := record.(type) {
 		case image.Image:

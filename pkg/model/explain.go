@@ -205,14 +205,6 @@ func sums(v []float64, n int) []float64 {
 	return out
 }
 
-func size(shape []int) int {
-	n := 1
-	for _, d := range shape {
-		n *= d
-	}
-	return n
-}
-
 func (m *Model) effectMap(x []float32, width, height int, sizes []float64) *EffectMap {
 	p, err := m.Picture()
 	if err != nil {

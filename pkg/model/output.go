@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -40,7 +41,7 @@ func newHeads(plan *nn.Plan, data *shard.Manifest) []head {
 	}
 	var heads []head
 	for _, o := range plan.Outputs() {
-		h := head{Output: Output{Name: o.Name, Size: size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.BaseLoss}
+		h := head{Output: Output{Name: o.Name, Size: shapes.Size(o.Shape), Quantiles: o.Quantiles}, ending: o.Kind, loss: o.BaseLoss}
 		h.target = slices.IndexFunc(data.Input.Targets, func(t shard.Target) bool { return t.Name == o.Target.Name })
 		t := data.Input.Target
 		if h.target >= 0 {

@@ -1,6 +1,10 @@
 package nn
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+)
 
 // window is a view of some lanes of a Batch. Its offsets begin at 0.
 type window struct {
@@ -39,7 +43,7 @@ func (w *window) cut(p *Plan, b *Batch, from, to int) {
 	for i := range p.targets {
 		c, row, width := b.target(i), first, p.targets[i].Size()
 		if f := p.lengthsOf(i); f >= 0 {
-			row, width = b.input(f).Offsets[first], size(p.targets[i].Shape[1:])
+			row, width = b.input(f).Offsets[first], shapes.Size(p.targets[i].Shape[1:])
 		}
 		w.Targets[i] = Column{F32: after(c.F32, row*width), I32: after(c.I32, row*width), Mask: after(c.Mask, row)}
 	}
@@ -48,10 +52,10 @@ func (w *window) cut(p *Plan, b *Batch, from, to int) {
 // cutInputs makes the window show the inputs of records first to end, exclusive, of b.
 func (w *window) cutInputs(p *Plan, b *Batch, first, end int) {
 	for i, f := range p.features {
-		c, at := b.input(i), first*size(f.Shape)
+		c, at := b.input(i), first*shapes.Size(f.Shape)
 		var offsets []int
 		if f.Variable {
-			at, offsets = c.Offsets[first]*size(f.Shape[1:]), w.offsets[i][:end-first+1]
+			at, offsets = c.Offsets[first]*shapes.Size(f.Shape[1:]), w.offsets[i][:end-first+1]
 			for r := range offsets {
 				offsets[r] = c.Offsets[first+r] - c.Offsets[first]
 			}
@@ -99,7 +103,7 @@ func (e *Executor) check(b *Batch) error {
 	for i, t := range p.targets {
 		c, units, width := b.target(i), rows, t.Size()
 		if f := p.lengthsOf(i); f >= 0 {
-			units, width = b.input(f).Offsets[rows], size(t.Shape[1:])
+			units, width = b.input(f).Offsets[rows], shapes.Size(t.Shape[1:])
 		}
 		if n := units * width; t.Kind == TargetClass && len(c.I32) < n || t.Kind == TargetValue && len(c.F32) < n ||
 			c.Mask != nil && len(c.Mask) < units || b.Weights != nil && len(b.Weights) < rows || len(b.Scaling) < 2*rows*t.Scaled {
@@ -121,12 +125,12 @@ func (p *Plan) checkInputs(b *Batch, rows int) error {
 		return fmt.Errorf("nn: a batch has %d inputs; the network needs %d", len(b.Inputs), len(p.features))
 	}
 	for i, f := range p.features {
-		c, n := b.input(i), rows*size(f.Shape)
+		c, n := b.input(i), rows*shapes.Size(f.Shape)
 		if f.Variable {
 			if err := checkOffsets(c.Offsets, rows, f.Shape[0]); err != nil {
 				return fmt.Errorf("nn: input %s: %w", f.Name, err)
 			}
-			n = c.Offsets[rows] * size(f.Shape[1:])
+			n = c.Offsets[rows] * shapes.Size(f.Shape[1:])
 		}
 		if f.Tokens > 0 && len(c.I32) < n || f.Tokens == 0 && len(c.F32) < n {
 			return fmt.Errorf("nn: a batch of %d rows has too few inputs of shape %s", rows, shapeString(f.Shape))

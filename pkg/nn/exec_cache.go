@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+
 // featureCache keeps the output of the model's fixed layers, by record id. A layer is fixed
 // if it has no trained parameters, draws nothing, and reads only the record or other
 // fixed layers. Its output for a record then has the same bits in every epoch, whatever
@@ -47,9 +49,9 @@ func (c *featureCache) allocate(e *Executor, bytes, train, test int64) {
 	for _, f := range e.plan.features {
 		column := Column{Offsets: make([]int, 0, rows+1)}
 		if f.Tokens > 0 {
-			column.I32 = make([]int32, 0, rows*size(f.Shape))
+			column.I32 = make([]int32, 0, rows*shapes.Size(f.Shape))
 		} else {
-			column.F32 = make([]float32, 0, rows*size(f.Shape))
+			column.F32 = make([]float32, 0, rows*shapes.Size(f.Shape))
 		}
 		c.missed.Inputs = append(c.missed.Inputs, column)
 	}
@@ -126,9 +128,9 @@ func (c *featureCache) gather(p *Plan, b *Batch) *Batch {
 		from, to := b.Inputs[i], &m.Inputs[i]
 		to.F32, to.I32, to.Offsets = to.F32[:0], to.I32[:0], append(to.Offsets[:0], 0)
 		for k, r := range c.missing {
-			first, end, width := r, r+1, size(f.Shape)
+			first, end, width := r, r+1, shapes.Size(f.Shape)
 			if f.Variable {
-				first, end, width = from.Offsets[r], from.Offsets[r+1], size(f.Shape[1:])
+				first, end, width = from.Offsets[r], from.Offsets[r+1], shapes.Size(f.Shape[1:])
 			}
 			if to.Offsets = append(to.Offsets, to.Offsets[k]+end-first); f.Tokens > 0 {
 				to.I32 = append(to.I32, from.I32[first*width:end*width]...)

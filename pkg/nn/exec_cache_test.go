@@ -3,6 +3,8 @@ package nn
 import (
 	"slices"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // counted is a layer with a parameter that copies its input and counts rows.
@@ -97,7 +99,7 @@ func shuffled(in Input, step int) *Batch {
 	for r := range 5 {
 		id := (step*3 + r*5) % 8
 		b.Records = append(b.Records, int64(id))
-		n := size(in.Shape)
+		n := shapes.Size(in.Shape)
 		if in.Tokens > 0 {
 			copy(b.Tokens[r*n:][:n], all.Tokens[id*n:])
 		} else {

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // golden is a network trained by PyTorch. The scripts in testdata write it.
@@ -107,7 +109,7 @@ func fillGolden(tr *Trainer) {
 		for i := range v {
 			switch {
 			case len(p.Shape) > 1:
-				v[i] *= float32(1 / math.Sqrt(float64(size(p.Shape[1:]))))
+				v[i] *= float32(1 / math.Sqrt(float64(shapes.Size(p.Shape[1:]))))
 			case strings.HasSuffix(p.Name, "weight"):
 				v[i] = float32(v[i]*0.1) + 1
 			default:
@@ -127,9 +129,9 @@ func (g *golden) batch(step int) *Batch {
 		g.chain(b, noise(2*step, g.Batch*(g.Input[0]+1)))
 		return b
 	}
-	n := size(g.Input)
+	n := shapes.Size(g.Input)
 	x := noise(2*step, g.Batch*n)
-	y := noise(2*step+1, g.Batch*size(g.Target.Shape))
+	y := noise(2*step+1, g.Batch*shapes.Size(g.Target.Shape))
 	if g.Tokens > 0 {
 		for _, v := range x {
 			b.Tokens = append(b.Tokens, min(int32((v*0.5+0.5)*float32(g.Tokens)), int32(g.Tokens-1)))

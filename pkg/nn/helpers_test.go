@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -88,7 +89,7 @@ func makeBatch(in Input, step int, rows ...int) *Batch {
 		b.Lanes = append(b.Lanes, lane)
 		b.Rows = append(b.Rows, b.Len()+n)
 		s := philox.New(99, philox.Noise, 0, step, lane)
-		for i := range n * size(in.Shape) {
+		for i := range n * shapes.Size(in.Shape) {
 			if in.Tokens > 0 {
 				b.Tokens = append(b.Tokens, int32(int(s.Uint32(uint64(i)))%in.Tokens))
 			} else {
@@ -123,7 +124,7 @@ func makeBatch(in Input, step int, rows ...int) *Batch {
 // pick returns the part of b that belongs to some lanes.
 func pick(in Input, b *Batch, lanes ...int) *Batch {
 	part := &Batch{Epoch: b.Epoch, Step: b.Step, Rows: []int{0}}
-	x, y := size(in.Shape), in.Target.Size()
+	x, y := shapes.Size(in.Shape), in.Target.Size()
 	for _, lane := range lanes {
 		i := slices.Index(b.Lanes, lane)
 		from, to := b.Rows[i], b.Rows[i+1]

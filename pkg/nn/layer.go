@@ -1,6 +1,10 @@
 package nn
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+)
 
 // Layer computes one node of a network. It holds its settings but no buffers: those come
 // with the Pass.
@@ -103,7 +107,7 @@ type Committer interface {
 }
 
 // Size returns the number of elements.
-func (p Param) Size() int { return size(p.Shape) }
+func (p Param) Size() int { return shapes.Size(p.Shape) }
 
 // Site is the place in a network where a layer is to be fitted.
 type Site struct {

@@ -3,6 +3,7 @@ package nn
 import (
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -58,7 +59,7 @@ func fitBatchNorm(s *Site) Fitted {
 		s.Fail("over", "is batch, but with local_steps no worker has all records of a batch; remove one of the two")
 	}
 	c := in[:1]
-	l := batchNorm{channels: in[0], plane: size(in[1:]), epsilon: float32(s.Float("epsilon")), momentum: s.Float("momentum"),
+	l := batchNorm{channels: in[0], plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon")), momentum: s.Float("momentum"),
 		perLane: over == "lane" || s.inTurns || s.local}
 	f := Fitted{Layer: l, Out: in,
 		Params:    []Param{{Name: "weight", Shape: c, Init: Init{Kind: "ones"}}, {Name: "bias", Shape: c, Init: Init{Kind: "zeros"}}},

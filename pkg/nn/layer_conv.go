@@ -1,6 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/tensor"
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // conv computes a two-dimensional convolution (cross-correlation):
 //
@@ -80,7 +83,7 @@ func fitConv1d(s *Site) Fitted {
 		return s.fitPackedConv(c, f)
 	}
 	if text := s.extent(1); text.lengths != nil {
-		f.Layer, f.Keep, f.Padding = conv{c: c, bias: s.Bool("bias"), text: text}, []int{size(in)}, convolvedPadding(c, text.lengths)
+		f.Layer, f.Keep, f.Padding = conv{c: c, bias: s.Bool("bias"), text: text}, []int{shapes.Size(in)}, convolvedPadding(c, text.lengths)
 	}
 	return f
 }
@@ -141,7 +144,7 @@ func (s *Site) fitConv(c tensor.Conv) Fitted {
 		params = append(params, Param{Name: "bias", Shape: []int{c.OutC}, Init: biasInit(w)})
 	}
 	out := []int{c.OutC, c.OutH(), c.OutW()}
-	return Fitted{Layer: l, Out: out, Params: params, MACs: size(out) * w.FanIn}
+	return Fitted{Layer: l, Out: out, Params: params, MACs: shapes.Size(out) * w.FanIn}
 }
 
 func (l conv) fuse(a activation) Layer { l.act = a; return l }

@@ -1,6 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/tensor"
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // convTranspose is the transposed convolution: its forward pass computes the gradient of
 // the convolution c with respect to the input, and its backward pass computes c. With the
@@ -63,7 +66,7 @@ func fitConvTranspose(s *Site) Fitted {
 	if l.bias {
 		params = append(params, Param{Name: "bias", Shape: []int{c.InC}, Init: biasInit(w)})
 	}
-	return Fitted{Layer: l, Out: []int{c.InC, c.H, c.W}, Params: params, MACs: size(in) * w.FanIn}
+	return Fitted{Layer: l, Out: []int{c.InC, c.H, c.W}, Params: params, MACs: shapes.Size(in) * w.FanIn}
 }
 
 func (l convTranspose) at(p *Pass) tensor.Conv {

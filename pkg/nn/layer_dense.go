@@ -1,6 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/tensor"
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // dense computes y = act(x Wᵀ + b) over the last axis of x:
 //
@@ -41,7 +44,7 @@ func fitDense(s *Site) Fitted {
 		return Fitted{}
 	}
 	last := len(in) - 1
-	d := dense{in: in[last], out: s.Int("units"), each: size(in[:last]), bias: s.Bool("bias")}
+	d := dense{in: in[last], out: s.Int("units"), each: shapes.Size(in[:last]), bias: s.Bool("bias")}
 	if !s.Has("units") {
 		d.out = s.inferUnits(d.each)
 	}

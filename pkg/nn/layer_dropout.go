@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+
 // dropout sets elements to 0 with probability rate and divides the others by 1-rate, in
 // training only. The mask is a function of seed, layer, epoch, step, lane and the
 // record's place in the lane, so it does not depend on which worker computes it.
@@ -18,7 +20,7 @@ func dropoutKind() LayerKind {
 			if !ok {
 				return Fitted{}
 			}
-			d := dropout{keep: float32(1 - s.Float("rate")), size: size(in), each: 1}
+			d := dropout{keep: float32(1 - s.Float("rate")), size: shapes.Size(in), each: 1}
 			return Fitted{Layer: d, Out: in, Keep: []int{d.size}, Random: true}
 		},
 	}
@@ -37,7 +39,7 @@ func spatialDropoutKind() LayerKind {
 				s.Fail("", "spatial_dropout drops channels, but its input is %s; use dropout", shapeString(in))
 				return Fitted{}
 			}
-			d := dropout{keep: float32(1 - s.Float("rate")), size: size(in), each: size(in[1:])}
+			d := dropout{keep: float32(1 - s.Float("rate")), size: shapes.Size(in), each: shapes.Size(in[1:])}
 			return Fitted{Layer: d, Out: in, Keep: []int{d.size}, Random: true}
 		},
 	}

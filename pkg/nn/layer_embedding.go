@@ -3,6 +3,8 @@ package nn
 import (
 	"fmt"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // embedding computes y = table[token]:
@@ -42,7 +44,7 @@ func fitEmbedding(s *Site) Fitted {
 		s.Fail("tokens", "is %d, but the vocabulary has %d tokens", n, in.Tokens)
 	}
 	in.Tokens = max(in.Tokens, s.Int("tokens"))
-	l := embedding{dim: s.Int("dim"), each: size(in.Shape), column: s.Int("column"), columns: size(in.Shape)}
+	l := embedding{dim: s.Int("dim"), each: shapes.Size(in.Shape), column: s.Int("column"), columns: shapes.Size(in.Shape)}
 	l.size = in.Tokens * l.dim
 	f := Fitted{Out: append(slices.Clone(in.Shape), l.dim)}
 	if l.column >= l.columns {
@@ -107,7 +109,7 @@ func tokenTypesKind() LayerKind {
 			if s.positions == 0 && len(position) > 0 {
 				l.each, out, position = position[0], []int{position[0], l.dim}, position[1:]
 			}
-			if l.columns, l.size = size(position), l.types*l.dim; len(s.In) != 1 || in.Tokens == 0 || l.columns > 2 {
+			if l.columns, l.size = shapes.Size(position), l.types*l.dim; len(s.In) != 1 || in.Tokens == 0 || l.columns > 2 {
 				s.Fail("", "token_types reads the tokens of a text or of a pair of texts; name them with from")
 			}
 			return Fitted{Layer: l, Out: out, KeepInts: []int{l.each},

@@ -3,6 +3,7 @@ package nn
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -20,8 +21,8 @@ func ensembleKind() LayerKind {
 			if !ok {
 				return Fitted{}
 			}
-			x, weight := s.operand(), Param{Name: "weight", Shape: []int{s.Int("members"), size(in)}, Init: Init{Kind: "normal", Deviation: 1}}
-			return s.compose(x.Reshape(1, size(in)).Mul(x.Parameter(weight.Shape...)), weight)
+			x, weight := s.operand(), Param{Name: "weight", Shape: []int{s.Int("members"), shapes.Size(in)}, Init: Init{Kind: "normal", Deviation: 1}}
+			return s.compose(x.Reshape(1, shapes.Size(in)).Mul(x.Parameter(weight.Shape...)), weight)
 		},
 	}
 }

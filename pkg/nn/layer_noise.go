@@ -1,6 +1,7 @@
 package nn
 
 import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -20,7 +21,7 @@ func noiseKind() LayerKind {
 			if !ok {
 				return Fitted{}
 			}
-			return Fitted{Layer: gaussianNoise{deviation: float32(s.Float("deviation")), size: size(in)}, Out: in, Scratch: size(in), Random: true}
+			return Fitted{Layer: gaussianNoise{deviation: float32(s.Float("deviation")), size: shapes.Size(in)}, Out: in, Scratch: shapes.Size(in), Random: true}
 		},
 	}
 }

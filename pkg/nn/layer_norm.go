@@ -3,6 +3,7 @@ package nn
 import (
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -33,9 +34,9 @@ func fitLayerNorm(s *Site) Fitted {
 		return Fitted{}
 	}
 	cols := in[len(in)-1]
-	l := layerNorm{each: size(in) / cols, cols: cols, epsilon: float32(s.Float("epsilon"))}
+	l := layerNorm{each: shapes.Size(in) / cols, cols: cols, epsilon: float32(s.Float("epsilon"))}
 	return Fitted{Layer: l, Out: in, Params: normParams(cols),
-		Keep: []int{size(in), l.each}, // xhat, 1/deviation
+		Keep: []int{shapes.Size(in), l.each}, // xhat, 1/deviation
 		Work: cols,
 	}
 }
@@ -108,7 +109,7 @@ func fitGroupNorm(s *Site) Fitted {
 		s.Fail("groups", "is %d; it must divide the channels of %s", groups, shapeString(in))
 		return Fitted{}
 	}
-	l := groupNorm{channels: in[0], groups: groups, plane: size(in[1:]), epsilon: float32(s.Float("epsilon"))}
+	l := groupNorm{channels: in[0], groups: groups, plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon"))}
 	return Fitted{Layer: l, Out: in, Params: normParams(l.channels),
 		Keep: []int{groups, groups}, // mean, variance
 		// Per channel of a record the gradients of weight and bias, per group those that

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // operationKinds lists the primitive operations that a job can compose its own layers and losses of.
@@ -212,7 +213,7 @@ func fitParameter(s *Site) Fitted {
 	in, _ := s.one("parameter")
 	w := Param{Name: "weight", Shape: s.Ints("shape"), Init: Init{Kind: "constant", Value: s.Float("initial"), Deviation: s.Float("deviation")}}
 	if len(w.Shape) == 0 {
-		w.Shape = []int{size(in[max(len(in)-1, 0):])}
+		w.Shape = []int{shapes.Size(in[max(len(in)-1, 0):])}
 	}
 	if w.Init.Deviation > 0 {
 		if w.Init.Kind = "normal"; w.Init.Value != 0 {

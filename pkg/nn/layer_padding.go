@@ -1,6 +1,10 @@
 package nn
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+)
 
 // Padding says which positions of a value of fixed size are real, if the records are padded: see
 // Input.Padded. The real positions come first.
@@ -137,7 +141,7 @@ func (s *Site) mask(steps int) mask {
 		m.extent = s.extent(0)
 	case s.input.Shape == nil:
 		s.Fail("padding", "is not needed: named inputs carry their lengths; remove it")
-	case s.input.Tokens <= m.token || size(s.input.Shape) != steps:
+	case s.input.Tokens <= m.token || shapes.Size(s.input.Shape) != steps:
 		s.Fail("padding", "is token %d in sequences of %d positions, but the records are %s with a vocabulary of %d", m.token, steps, shapeString(s.input.Shape), s.input.Tokens)
 	}
 	return m

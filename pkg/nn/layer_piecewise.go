@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+
 // piecewise embeds every number by a piecewise-linear function of its own (Y. Gorishniy et al.,
 // "On Embeddings for Numerical Features in Tabular Deep Learning", NeurIPS 2022):
 //
@@ -32,7 +34,7 @@ func fitPiecewise(s *Site) Fitted {
 		return Fitted{}
 	}
 	limit := s.Float("limit")
-	l := piecewise{n: size(in), bins: s.Int("bins"), dim: s.Int("dim"), low: float32(-limit), scale: float32(float64(s.Int("bins")) / (2 * limit))}
+	l := piecewise{n: shapes.Size(in), bins: s.Int("bins"), dim: s.Int("dim"), low: float32(-limit), scale: float32(float64(s.Int("bins")) / (2 * limit))}
 	return Fitted{Layer: l, Out: []int{l.n * l.dim}, Work: l.n * (2*l.bins + 1) * l.dim, Params: []Param{
 		{Name: "weight", Shape: []int{l.n, l.bins, l.dim}, Init: Init{Kind: "zeros"}},
 		{Name: "slope", Shape: []int{l.n, l.dim}, Init: Init{Kind: "uniform_fan_in", FanIn: l.dim}},

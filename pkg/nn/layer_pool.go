@@ -1,6 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/pkg/tensor"
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
 
 // pool takes the maximum or the mean of each window of each channel:
 //
@@ -79,7 +82,7 @@ func fitGlobalPool(s *Site, kind string, takeMax bool) Fitted {
 		l.dim, l.position, l.feature = in[0], 1, in[1]
 		return l.fitted()
 	}
-	n := size(in[1:])
+	n := shapes.Size(in[1:])
 	c := tensor.Pool{N: 1, C: in[0], H: 1, W: n, KH: 1, KW: n, StrideH: 1, StrideW: n}
 	f := Fitted{Layer: pool{c: c, max: takeMax}, Out: []int{in[0]}}
 	if takeMax {
@@ -114,7 +117,7 @@ func fitPool(s *Site, kind string, takeMax bool) Fitted {
 	}
 	out := []int{c.C, c.OutH(), c.OutW()}
 	if takeMax {
-		return Fitted{Layer: pool{c: c, max: true}, Out: out, KeepInts: []int{size(out)}}
+		return Fitted{Layer: pool{c: c, max: true}, Out: out, KeepInts: []int{shapes.Size(out)}}
 	}
 	return Fitted{Layer: pool{c: c, share: meanShares(c, s.Bool("count_include_pad"))}, Out: out}
 }

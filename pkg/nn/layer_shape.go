@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+
 func flattenKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "flatten", Class: classLayer, Shapes: "(a, b, …) -> (a b …)", Summary: "joins all axes of a record into one vector"},
@@ -8,7 +10,7 @@ func flattenKind() LayerKind {
 			if !ok {
 				return Fitted{}
 			}
-			return Fitted{Alias: true, Out: []int{size(in)}}
+			return Fitted{Alias: true, Out: []int{shapes.Size(in)}}
 		},
 	}
 }
@@ -44,11 +46,11 @@ func fitReshape(s *Site) Fitted {
 			product *= d
 		}
 	}
-	if free >= 0 && size(in)%product == 0 {
-		out[free] = size(in) / product
+	if free >= 0 && shapes.Size(in)%product == 0 {
+		out[free] = shapes.Size(in) / product
 	}
-	if size(out) != size(in) {
-		s.Fail("shape", "%s does not hold the %d elements of %s", shapeString(s.Ints("shape")), size(in), shapeString(in))
+	if shapes.Size(out) != shapes.Size(in) {
+		s.Fail("shape", "%s does not hold the %d elements of %s", shapeString(s.Ints("shape")), shapes.Size(in), shapeString(in))
 		return Fitted{}
 	}
 	if s.variable() && (len(out) < 2 || out[0] != in[0]) {

@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+
 func shuffleKind() LayerKind {
 	return LayerKind{
 		Entry: Entry{Name: "channel_shuffle", Class: classLayer, Shapes: "(c, …) -> (c, …)",
@@ -15,7 +17,7 @@ func shuffleKind() LayerKind {
 				s.Fail("groups", "is %d; it must divide the channels of %s", groups, shapeString(in))
 				return Fitted{}
 			}
-			return s.compose(s.operand().Reshape(groups, in[0]/groups, size(in[1:])).Transpose(1, 0, 2).Reshape(in...))
+			return s.compose(s.operand().Reshape(groups, in[0]/groups, shapes.Size(in[1:])).Transpose(1, 0, 2).Reshape(in...))
 		},
 	}
 }

@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+
 // softmax computes y = exp(x) / sum(exp(x)) over the last axis. At the end of a network
 // with the loss cross_entropy it is part of the loss, which reads x.
 type softmax struct{ composition }
@@ -30,7 +32,7 @@ func (s *Site) lastAxis(kind string) (in []int, cols, each int) {
 		return nil, 1, 1
 	}
 	last := len(in) - 1
-	return in, in[last], size(in[:last])
+	return in, in[last], shapes.Size(in[:last])
 }
 
 func isSoftmax(l Layer) bool { _, ok := l.(softmax); return ok }

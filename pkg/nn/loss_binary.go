@@ -2,6 +2,7 @@ package nn
 
 import (
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -25,7 +26,7 @@ func fitBinary(s *LossSite) Loss {
 	if !s.probabilities("binary_cross_entropy") {
 		return nil
 	}
-	row, p := []int{size(s.Out)}, s.Float("positive_weight")
+	row, p := []int{shapes.Size(s.Out)}, s.Float("positive_weight")
 	if s.Target.Kind == TargetClass {
 		row[0] = 1
 	}
@@ -52,7 +53,7 @@ func (s *LossSite) probabilities(kind string) bool {
 			"if the target is one of two classes, declare its column as a category; if it is a probability, set data.normalise_target: none", kind, t.Low, t.High)
 	case t.Classes != 2:
 		s.Fail("%s needs two classes, but the dataset has %d; use cross_entropy", kind, t.Classes)
-	case size(s.Out) != t.Size():
+	case shapes.Size(s.Out) != t.Size():
 		s.FailModel("the network's output is %s, but %s needs one number for each target", shapeString(s.Out), kind)
 	default:
 		return true

@@ -1,6 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/autodiff"
+import (
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+)
 
 // composedLoss is a loss that is made of primitive operations, which give it its gradient.
 type composedLoss struct {
@@ -21,7 +24,7 @@ type lossFunc func(x, y autodiff.Value) autodiff.Value
 // are missing in the target add nothing.
 func (s *LossSite) compose(x, y []int, f lossFunc) composedLoss {
 	g := autodiff.NewGraph()
-	l := composedLoss{rows: 1, x: size(x), y: size(y), class: s.Target.Kind == TargetClass}
+	l := composedLoss{rows: 1, x: shapes.Size(x), y: shapes.Size(y), class: s.Target.Kind == TargetClass}
 	if l.class {
 		l.rows = s.Target.Size()
 	}
@@ -34,7 +37,7 @@ func (s *LossSite) compose(x, y []int, f lossFunc) composedLoss {
 	case !l.class && s.Target.Incomplete:
 		known, zero := target.Equal(target), target.Const(0)
 		terms = f(output, known.Where(target, zero))
-		if shape, ok := autodiff.Broadcast(known, terms); !ok || size(shape) != terms.Size() {
+		if shape, ok := autodiff.Broadcast(known, terms); !ok || shapes.Size(shape) != terms.Size() {
 			s.Fail("some numbers of the target are missing, so the loss needs a term for each, %s; it has %s", shapeString(y), shapeString(terms.Shape))
 			return l
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -175,9 +176,9 @@ func (l contrastive) write(p *LossPass, g *globalBatch) error {
 
 // hashRecord returns a hash of the tokens or numbers of record r of a column.
 func hashRecord(v Value, c Column, r int) uint64 {
-	from, to := r*size(v.Shape), (r+1)*size(v.Shape)
+	from, to := r*shapes.Size(v.Shape), (r+1)*shapes.Size(v.Shape)
 	if v.Variable {
-		from, to = c.Offsets[r]*size(v.Shape[1:]), c.Offsets[r+1]*size(v.Shape[1:])
+		from, to = c.Offsets[r]*shapes.Size(v.Shape[1:]), c.Offsets[r+1]*shapes.Size(v.Shape[1:])
 	}
 	hash := uint64(to - from)
 	for i := from; i < to; i++ {

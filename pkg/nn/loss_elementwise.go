@@ -1,6 +1,9 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/autodiff"
+import (
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+)
 
 // elementwiseKind returns the kind of a loss that has a term for every error d = output - target.
 func elementwiseKind(e Entry, term func(a Args, d autodiff.Value) autodiff.Value) lossKind {
@@ -44,9 +47,9 @@ func (s *LossSite) numbers(kind string) (int, bool) {
 		return 0, false
 	}
 	want := s.Target.Shape
-	if size(want) != size(s.Out) {
+	if shapes.Size(want) != shapes.Size(s.Out) {
 		s.FailModel("the network's output is %s, but the target is %s", shapeString(s.Out), shapeString(want))
 		return 0, false
 	}
-	return size(want), true
+	return shapes.Size(want), true
 }

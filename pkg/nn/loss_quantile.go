@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
@@ -36,7 +37,7 @@ func fitPinball(s *LossSite) Loss {
 		s.Fail("quantiles are %v; expected different levels in ascending order, such as [0.1, 0.5, 0.9]", l.levels)
 	case s.Target.Kind != TargetValue:
 		s.Fail("quantile needs numbers as target, but the dataset has %s", targetName(s.Target))
-	case size(s.Out) != l.size*len(l.levels):
+	case shapes.Size(s.Out) != l.size*len(l.levels):
 		s.FailModel("the network's output is %s, but %d quantiles of the target need %d numbers", shapeString(s.Out), len(l.levels), l.size*len(l.levels))
 	default:
 		s.Target.Incomplete = true

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
@@ -103,7 +104,7 @@ func topKKind() metricKind {
 			integer("k", 5, "number of outputs that count").min(1).short()),
 		fit: func(s *LossSite, _ Loss) metric.Metric {
 			s.needClasses("top_k")
-			if want := s.Target.Size() * s.Target.Classes; s.Target.Kind == TargetClass && size(s.Out) != want {
+			if want := s.Target.Size() * s.Target.Classes; s.Target.Kind == TargetClass && shapes.Size(s.Out) != want {
 				s.Fail("top_k needs an output for each class, but the network has one for both; use accuracy")
 			}
 			return metric.TopK{K: s.Int("k")}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -96,7 +97,7 @@ func (s *Parameters) sliceParams(flat []float32) {
 func (s *Parameters) sliceBuffers(flat []float32) {
 	s.flatBuffers = flat
 	for j, b := range s.plan.buffers {
-		s.buffers[j] = flat[b.offset:][:size(b.Shape)]
+		s.buffers[j] = flat[b.offset:][:shapes.Size(b.Shape)]
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // Tensor is a named view of parameters or of other training state. Exactly one of its
@@ -64,7 +66,7 @@ func matchTensors(want, tensors []Tensor) (map[string]Tensor, error) {
 		switch {
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q is missing", w.Name)
-		case !slices.Equal(f.Shape, w.Shape) || len(f.I32) != len(w.I32) || !f.holds(size(w.Shape)):
+		case !slices.Equal(f.Shape, w.Shape) || len(f.I32) != len(w.I32) || !f.holds(shapes.Size(w.Shape)):
 			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", w.Name, shapeString(f.Shape), shapeString(w.Shape))
 		}
 		known[w.Name] = true

@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+
 // Memory returns how many bytes a trainer for maxRows records in maxLanes lanes allocates, to
 // within a few percent, including the frozen parameters that it shares with other trainers. It
 // allocates no tensor itself, so it also answers for networks that no machine can hold. The number is
@@ -18,7 +20,7 @@ func (p *Plan) PredictMemory(maxRows int) float64 {
 	logits, rows, _ := p.lossSizes()
 	perRow := float64(p.planMemory(false, 0).size) + float64(logits+3*rows)
 	for _, f := range p.features {
-		perRow += float64(size(f.Shape))
+		perRow += float64(shapes.Size(f.Shape))
 	}
 	for _, n := range p.nodes {
 		perRow += float64(float64(n.each) * total64(n.KeepInts))

@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 )
@@ -42,7 +43,7 @@ func (p *Plan) fitNetworks(errs *Errors) {
 	}
 	p.fitNetwork(NetworkSpec{Model: model, Input: p.recipe.Input, Optimizer: p.spec.Optimizer}, errs)
 	if want := p.recipe.Output; len(*errs) == before && want != nil {
-		if out := p.values[p.nets[0].output]; out.size != size(want) {
+		if out := p.values[p.nets[0].output]; out.size != shapes.Size(want) {
 			errs.addf(p.nodes[out.node].path, "the output is %s, but the records are %s", shapeString(out.Shape), shapeString(want))
 		}
 	}
@@ -64,7 +65,7 @@ func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
 		inputs, net.Input = p.modelInputs()
 	}
 	for i, f := range inputs {
-		p.values = append(p.values, planValue{Value: f.Value, size: size(f.Shape), root: len(p.values), node: -1, named: f.Name, feature: i})
+		p.values = append(p.values, planValue{Value: f.Value, size: shapes.Size(f.Shape), root: len(p.values), node: -1, named: f.Name, feature: i})
 	}
 	p.nets = append(p.nets, net)
 	kinds := slices.Concat(p.spec.Custom.Layers, layerKinds())
@@ -198,7 +199,7 @@ func checkName(values []planValue, n Node, errs *Errors) {
 func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied []int) {
 	net := &p.nets[len(p.nets)-1]
 	number := len(p.nodes)
-	out := planValue{Value: Value{Shape: f.Out, Padding: f.Padding}, size: size(f.Out), root: len(p.values), node: number, named: n.Name}
+	out := planValue{Value: Value{Shape: f.Out, Padding: f.Padding}, size: shapes.Size(f.Out), root: len(p.values), node: number, named: n.Name}
 	if f.Sequence == PerPosition || f.Sequence == KeepsLength {
 		out.Variable, out.feature = true, p.values[ins[0]].feature
 	}
@@ -234,7 +235,7 @@ func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied [
 	for _, b := range f.Buffers {
 		nd.buffers = append(nd.buffers, len(p.buffers))
 		p.buffers = append(p.buffers, planBuffer{Buffer: b, name: prefix + "." + b.Name, offset: p.bufferSize, node: number})
-		p.bufferSize += size(b.Shape)
+		p.bufferSize += shapes.Size(b.Shape)
 	}
 	if !f.Alias {
 		for _, v := range ins {

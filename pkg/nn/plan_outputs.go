@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
@@ -217,7 +218,7 @@ func (p *Plan) outputSize(i int) (n int, byRow bool) {
 	net := &p.nets[len(p.nets)-1]
 	if len(p.nets) <= len(p.recipe.Networks) {
 		if len(p.nets) == 1 && p.recipe.Output != nil && makesOutput(net.Model, i, "") {
-			return size(p.recipe.Output), false
+			return shapes.Size(p.recipe.Output), false
 		}
 		return 0, false
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 )
 
@@ -28,7 +29,7 @@ func (p *Plan) laneRecords() int {
 func (p *planParam) sparse() bool { return p.lookups > 0 }
 
 // columns returns the number of elements in a row.
-func (p *planParam) columns() int { return size(p.Shape[1:]) }
+func (p *planParam) columns() int { return shapes.Size(p.Shape[1:]) }
 
 // maxTouched returns the largest number of rows of a sparse table that a step can look up.
 func (p *Plan) maxTouched(j int) int {

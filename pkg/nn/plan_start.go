@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 var errOutline = errors.New("nn: the plan is an outline, whose weights are not loaded; use prepare.New, Job.WithWeights or Plan.StartFrom")
@@ -45,17 +47,17 @@ func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) { return p.startFrom(t
 func (p *Plan) Outline(tensors []Tensor) (*Plan, error) { return p.startFrom(tensors, false) }
 
 func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
-	shapes := map[string][]int{}
+	shapeOf := map[string][]int{}
 	for _, t := range p.Tensors() {
-		shapes[t.Name] = t.Shape
+		shapeOf[t.Name] = t.Shape
 	}
 	start := make(map[string]Tensor, len(tensors))
 	for _, t := range tensors {
-		want, ok := shapes[t.Name]
+		want, ok := shapeOf[t.Name]
 		switch {
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q does not belong to this network", t.Name)
-		case !slices.Equal(t.Shape, want) || t.I32 != nil || elements && !t.holds(size(want)):
+		case !slices.Equal(t.Shape, want) || t.I32 != nil || elements && !t.holds(shapes.Size(want)):
 			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", t.Name, shapeString(t.Shape), shapeString(want))
 		case start[t.Name].Name != "":
 			return nil, fmt.Errorf("nn: tensor %q is given twice", t.Name)

@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+
 // autoencoder compares the model's output for a record with the record itself. With noise
 // or mask the model reads a corrupted record and learns to repair it.
 type autoencoder struct {
@@ -44,7 +46,7 @@ func fitAutoencoder(s *RecipeSite, a autoencoder) FittedRecipe {
 	}
 	f := s.ownTarget(a)
 	if a != (autoencoder{}) {
-		f.Keep = []int{size(f.Input.Shape), size(f.Input.Shape)}
+		f.Keep = []int{shapes.Size(f.Input.Shape), shapes.Size(f.Input.Shape)}
 	}
 	return f
 }

@@ -3,6 +3,7 @@ package nn
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
@@ -37,9 +38,9 @@ func (n *Network) Forward(x []float32) []float32 {
 	switch rows := s.Rows(); {
 	case n.forwards == net.passes():
 		s.fail("network %d runs forward more often than NetworkSpec.Passes, %d", n.number, net.passes())
-	case !n.readsBatch() && len(x) != rows*size(net.Input.Shape):
+	case !n.readsBatch() && len(x) != rows*shapes.Size(net.Input.Shape):
 		s.fail("network %d got %d numbers, but %d records of %s have %d", n.number, len(x), rows,
-			shapeString(net.Input.Shape), rows*size(net.Input.Shape))
+			shapeString(net.Input.Shape), rows*shapes.Size(net.Input.Shape))
 	default:
 		n.pass = Pass{e: e, net: n, batch: s.batch, train: s.train || s.calibrating, draws: true, params: e.params, nth: n.forwards}
 		if h := &e.plan.heads[0]; h.target.Along != "" {

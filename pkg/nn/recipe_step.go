@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -65,7 +66,7 @@ func (s *Step) X() []float32 {
 	if !ok || in.Tokens > 0 {
 		return nil
 	}
-	return s.batch.Inputs[0].F32[:s.Rows()*size(in.Shape)]
+	return s.batch.Inputs[0].F32[:s.Rows()*shapes.Size(in.Shape)]
 }
 
 // Target returns the targets in the dataset: the first, if a record has several.

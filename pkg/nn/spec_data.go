@@ -3,6 +3,8 @@ package nn
 import (
 	"fmt"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // Input describes the records of a dataset as a network reads them: their named features and
@@ -112,7 +114,7 @@ func (t Target) Size() int {
 	if t.Kind == TargetNone {
 		return 0
 	}
-	return size(t.Shape)
+	return shapes.Size(t.Shape)
 }
 
 // Batch holds the micro-batches of some lanes for one step, merged.
@@ -164,15 +166,6 @@ func (b *Batch) Len() int {
 		return 0
 	}
 	return b.Rows[len(b.Rows)-1]
-}
-
-// size returns the number of elements of a shape; 1 for the empty shape.
-func size(shape []int) int {
-	n := 1
-	for _, d := range shape {
-		n *= d
-	}
-	return n
 }
 
 // shapeString formats a shape as (3, 28, 28).

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -16,7 +17,7 @@ func (l *layer64) composition(p *autodiff.Program) {
 			n := len(x) / l.b.Len()
 			in = append(in, x[r*n:][:n])
 		}
-		copy(l.y[r*size(p.Shape):], l.program(p, in, l.p))
+		copy(l.y[r*shapes.Size(p.Shape):], l.program(p, in, l.p))
 	}
 }
 
@@ -32,7 +33,7 @@ func (t *twin) program(p *autodiff.Program, in, params [][]float64) []float64 {
 		case autodiff.OpConstant:
 			values[i] = doubles(s.Numbers)
 		default:
-			values[i] = make([]float64, size(s.Shape))
+			values[i] = make([]float64, shapes.Size(s.Shape))
 			for at := range values[i] {
 				values[i][at] = step64{s, values}.element(unravel(at, s.Shape))
 			}

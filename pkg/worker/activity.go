@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
@@ -117,7 +118,7 @@ func (w *watchdog) run(ctx context.Context) error {
 	)
 	for {
 		timeout := w.timeout()
-		if sleep(ctx, timeout/watchdogChecks) != nil {
+		if ctxtime.Sleep(ctx, timeout/watchdogChecks) != nil {
 			return nil
 		}
 		if now := w.reporter.attended(); now != job {

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -209,7 +210,7 @@ func TestSlowPreparation(t *testing.T) {
 		a := p.agent()
 		a.prepare = func(ctx context.Context, want *pb.Assignment) (*task, error) {
 			begun++
-			if err := sleep(ctx, 5*time.Minute); err != nil {
+			if err := ctxtime.Sleep(ctx, 5*time.Minute); err != nil {
 				return nil, err
 			}
 			return p.prepare(ctx, want)
@@ -245,7 +246,7 @@ func TestReleaseWhilePreparing(t *testing.T) {
 		var ended error
 		a := p.agent()
 		a.prepare = func(ctx context.Context, _ *pb.Assignment) (*task, error) {
-			ended = sleep(ctx, time.Hour/2)
+			ended = ctxtime.Sleep(ctx, time.Hour/2)
 			return nil, ended
 		}
 		p.run(ctx, a)

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -78,7 +79,7 @@ func (g *generation) deliver(ctx, softStop context.Context, model finished) erro
 			g.log.Warn("could not store the model", zap.Error(err), zap.Duration("after", time.Since(began)))
 			problem.raise(g.task.job, fmt.Sprintf("training has ended, but the model cannot be stored yet; the workers keep it and try again: %v", err))
 		}
-		if sleep(softStop, pause) != nil {
+		if ctxtime.Sleep(softStop, pause) != nil {
 			return context.Cause(softStop)
 		}
 	}

@@ -209,12 +209,3 @@ func savedMessage(job string, e checkpoint.Entry, copied bool) *pb.ConnectReques
 		JobId: job, Cursor: at(e).cursor(), Sha256: e.SHA256, Bytes: e.Bytes, Copied: copied,
 	}}}
 }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

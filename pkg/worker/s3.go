@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
 	"github.com/lockstep-ml/lockstep/internal/transport/session"
 )
@@ -77,7 +78,7 @@ func (b *bucket) fetch(ctx context.Context, job, dir string) (path string, err e
 			told = true
 			b.outbox.Note(note(job, fmt.Sprintf("could not read the copy of the checkpoint in %s; the worker tries again: %v", b.address, err)))
 		}
-		if sleep(ctx, pause) != nil {
+		if ctxtime.Sleep(ctx, pause) != nil {
 			return "", err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
@@ -39,7 +40,7 @@ func op(kind, inputs, output string, attributes ...*pb.AttributeProto) *pb.NodeP
 // w returns a constant with random numbers.
 func w(name string, shape ...int) onnx.Tensor {
 	randoms := philox.New(3, philox.Init, 0, len(name), len(shape))
-	return onnx.Tensor{Name: name, Shape: shape, F32: fill(size(shape), func(i int) float32 { return randoms.Float32(uint64(i)) - 0.3 })}
+	return onnx.Tensor{Name: name, Shape: shape, F32: fill(shapes.Size(shape), func(i int) float32 { return randoms.Float32(uint64(i)) - 0.3 })}
 }
 
 func list(name string, v ...int64) onnx.Tensor {

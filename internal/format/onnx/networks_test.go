@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -270,7 +271,7 @@ func buildPlan(t testing.TB, isa string, rows int, in nn.Input, model []nn.Node)
 func (n network) batch() *nn.Batch {
 	b := &nn.Batch{}
 	randoms := philox.New(2, philox.Init, 0, 0, 0)
-	each := size(n.in.Shape)
+	each := shapes.Size(n.in.Shape)
 	for i := range rows * each {
 		word := randoms.Uint32(uint64(i))
 		if n.in.Tokens == 0 {
@@ -304,15 +305,6 @@ func (b built) write(t testing.TB) []byte {
 		t.Fatal(err)
 	}
 	return out.Bytes()
-}
-
-// size returns the number of elements of a shape.
-func size(shape []int) int {
-	n := 1
-	for _, d := range shape {
-		n *= d
-	}
-	return n
 }
 
 // fill returns a slice whose element i is at(i).

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -63,7 +64,7 @@ func TestPrograms(t *testing.T) {
 func (s reference) predict(t *testing.T, n *importer.Network) (out []float32) {
 	t.Helper()
 	b := buildImported(t, n, "", 1)
-	each := size(s.Shape)
+	each := shapes.Size(s.Shape)
 	for x := range slices.Chunk(s.Input, each) {
 		batch := &nn.Batch{X: x}
 		if n.Input.Tokens > 0 {

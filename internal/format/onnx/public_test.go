@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -31,7 +32,7 @@ func TestPublicModels(t *testing.T) {
 		}
 		name := filepath.Base(file)
 		n, b := imported(t, text)
-		records := network{in: nn.Input{Shape: n.Input.Shape}}.batch().X[:size(n.Input.Shape)] // files may be for one record
+		records := network{in: nn.Input{Shape: n.Input.Shape}}.batch().X[:shapes.Size(n.Input.Shape)] // files may be for one record
 		y, err := b.trainer.Predict(&nn.Batch{X: records}, 1)
 		if err != nil {
 			t.Fatal(name, err)

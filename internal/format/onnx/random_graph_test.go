@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -53,8 +54,8 @@ func randomGraph(seed uint64) *generator {
 	}
 	for range g.IntN(3) { // so that more branches reach the output
 		if a, b := g.last(), choice(g, g.values...); len(a.shape) > 0 && len(b.shape) > 0 && a.shape[0] == g.rows && b.shape[0] == g.rows {
-			a = g.emit("Flatten", []int{g.rows, size(a.shape[1:])}, []string{a.name})
-			b = g.emit("Flatten", []int{g.rows, size(b.shape[1:])}, []string{b.name})
+			a = g.emit("Flatten", []int{g.rows, shapes.Size(a.shape[1:])}, []string{a.name})
+			b = g.emit("Flatten", []int{g.rows, shapes.Size(b.shape[1:])}, []string{b.name})
 			g.emit("Concat", []int{g.rows, a.shape[1] + b.shape[1]}, []string{a.name, b.name}, onnx.AttrInt("axis", 1))
 		}
 	}
@@ -113,7 +114,7 @@ func (g *generator) weight(shape ...int) string {
 			return t.Name
 		}
 	}
-	values := fill(size(shape), func(int) float32 { return choice[float32](g, -1, 1) * (0.1 + g.Float32()) })
+	values := fill(shapes.Size(shape), func(int) float32 { return choice[float32](g, -1, 1) * (0.1 + g.Float32()) })
 	return g.add(onnx.Tensor{Name: choice(g, "", ".weight", ".bias"), Shape: shape, F32: values})
 }
 
@@ -225,15 +226,15 @@ func (g *generator) alias(x value) {
 }
 
 func (g *generator) reshape(x value) {
-	n := size(x.shape) / g.rows
+	n := shapes.Size(x.shape) / g.rows
 	record := choice(g, []int{n}, []int{n, 1}, []int{1, n})
 	if n%2 == 0 {
 		record = choice(g, record, []int{2, n / 2}, []int{n / 2, 1, 2})
 	}
 	switch {
-	case size(x.shape)%g.rows != 0:
+	case shapes.Size(x.shape)%g.rows != 0:
 	case g.IntN(6) == 0:
-		g.emit("Reshape", []int{size(x.shape)}, []string{x.name, g.ints(-1)})
+		g.emit("Reshape", []int{shapes.Size(x.shape)}, []string{x.name, g.ints(-1)})
 	case g.IntN(2) == 0:
 		rows := g.node("Gather", []string{g.node("Shape", []string{"x"}), g.ints(0)})
 		g.emit("Reshape", append([]int{g.rows}, record...), []string{x.name, g.node("Concat", []string{rows, g.ints(record...)}, onnx.AttrInt("axis", 0))})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
@@ -35,7 +36,7 @@ func (g *generator) tryImport(t *testing.T) *importer.Network {
 func (g *generator) inputs() (x []float32) {
 	for range g.rows {
 		scale := choice[float32](g, 0.01, 1, 1, 30, 30, 1000)
-		x = append(x, fill(size(g.in.Shape), func(int) float32 { return scale * (2*g.Float32() - 1) })...)
+		x = append(x, fill(shapes.Size(g.in.Shape), func(int) float32 { return scale * (2*g.Float32() - 1) })...)
 	}
 	return x
 }
@@ -131,9 +132,9 @@ func (g *generator) damage(ops []string) {
 	case kind == 5:
 		c.Shape, c.F32, c.I64 = choice(g, []int{}, []int{0}, []int{1}, []int{2, 0}, []int{2, 2}, []int{3, 2, 2}), nil, nil
 		if g.IntN(2) == 0 {
-			c.F32 = slices.Repeat([]float32{float32(odd)}, size(c.Shape))
+			c.F32 = slices.Repeat([]float32{float32(odd)}, shapes.Size(c.Shape))
 		} else {
-			c.I64 = append([]int64{}, slices.Repeat([]int64{odd}, size(c.Shape))...)
+			c.I64 = append([]int64{}, slices.Repeat([]int64{odd}, shapes.Size(c.Shape))...)
 		}
 	case len(c.I64) > 0:
 		c.I64[g.IntN(len(c.I64))] = odd

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -85,9 +86,9 @@ func (n namedNetwork) batch(b built, left bool) (*nn.Batch, []onnxtest.Input) {
 	batch, randoms, drawn := &nn.Batch{}, philox.New(3, philox.Init, 0, 0, 0), uint64(0)
 	var inputs []onnxtest.Input
 	for i, f := range n.features {
-		steps, width, lengths := 1, size(f.Shape), []int{1, 1, 1}
+		steps, width, lengths := 1, shapes.Size(f.Shape), []int{1, 1, 1}
 		if f.Variable {
-			steps, width, lengths = 5+i, size(f.Shape[1:]), []int{2, 5 + i, 0}
+			steps, width, lengths = 5+i, shapes.Size(f.Shape[1:]), []int{2, 5 + i, 0}
 		}
 		column, x, mask := nn.Column{}, onnxtest.Input{Dims: append([]int{rows}, f.Shape...)}, onnxtest.Input{Dims: []int{rows, steps}}
 		for at := range rows * steps {

@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
 const (
@@ -136,7 +138,7 @@ func (s *Session) Run(ctx context.Context) error {
 			hint = leader
 			continue
 		}
-		if err := sleep(ctx, pause/2+rand.N(pause/2)); err != nil {
+		if err := ctxtime.Sleep(ctx, pause/2+rand.N(pause/2)); err != nil {
 			return err
 		}
 		pause = min(2*pause, backoffMax)
@@ -318,15 +320,4 @@ func leaderOf(err error) string {
 func final(err error) bool {
 	s := status.Convert(err)
 	return s.Code() == codes.FailedPrecondition && len(s.Details()) == 0 // not NotLeader
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
@@ -221,7 +222,7 @@ func (l *layer) groupNorm() {
 	for i := range one {
 		one[i] = 1
 	}
-	x := l.reshape(l.in[0], l.inner("groups"), []int{groups, size(l.shape) / groups})
+	x := l.reshape(l.in[0], l.inner("groups"), []int{groups, shapes.Size(l.shape) / groups})
 	x = l.step("InstanceNormalization", "hat", []string{x, l.numbers("one", []int{groups}, one), l.numbers("zero", []int{groups}, make([]float32, groups))},
 		onnx.AttrFloat("epsilon", l.Float("epsilon")))
 	x = l.reshape(x, l.inner("channels"), l.shape)
@@ -238,15 +239,6 @@ func (l *layer) gelu() {
 	erf := l.step("Erf", "erf", []string{l.step("Div", "scaled", []string{x, l.number("root", math.Sqrt2)})})
 	twice := l.step("Mul", "twice", []string{x, l.step("Add", "weight", []string{erf, l.number("one", 1)})})
 	l.last("Mul", []string{twice, l.number("half", 0.5)})
-}
-
-// size returns the number of elements of a shape.
-func size(shape []int) int {
-	n := 1
-	for _, d := range shape {
-		n *= d
-	}
-	return n
 }
 
 // flag returns 1 for true and 0 for false.

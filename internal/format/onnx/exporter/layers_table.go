@@ -1,10 +1,13 @@
 package exporter
 
-import "github.com/lockstep-ml/lockstep/internal/format/onnx"
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx"
+)
 
 // piecewise writes how full each bin is, and multiplies that by the weights of each number.
 func (l *layer) piecewise() {
-	n, bins, dim, limit := size(l.inValues[0].Shape), l.Int("bins"), l.Int("dim"), l.Float("limit")
+	n, bins, dim, limit := shapes.Size(l.inValues[0].Shape), l.Int("bins"), l.Int("dim"), l.Float("limit")
 	first := make([]float32, bins)
 	for b := range first {
 		first[b] = float32(b)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
@@ -53,7 +54,7 @@ func (o *operator) fold() {
 	}
 	o.allowDynamic = true
 	t := f(o)
-	if o.err == nil && t.Other == "" && len(t.F32)+len(t.I64)+len(t.I32)+len(t.U8) != size(t.Shape) {
+	if o.err == nil && t.Other == "" && len(t.F32)+len(t.I64)+len(t.I32)+len(t.U8) != shapes.Size(t.Shape) {
 		o.failf("it does not apply to constants of these types and shapes")
 	}
 	if o.err != nil {
@@ -97,7 +98,7 @@ func (o *operator) foldConstant() onnx.Tensor {
 func (o *operator) foldFilled() onnx.Tensor {
 	one := onnx.Tensor{F32: []float32{0}}
 	if a := o.attribute("value", pb.AttributeProto_TENSOR); a != nil {
-		if one, o.err = onnx.Decode(a.GetT()); o.err == nil && (size(one.Shape) != 1 || one.Other != "") {
+		if one, o.err = onnx.Decode(a.GetT()); o.err == nil && (shapes.Size(one.Shape) != 1 || one.Other != "") {
 			o.failf("its value is not one number")
 		}
 	}
@@ -179,7 +180,7 @@ func (o *operator) gatherElements(t onnx.Tensor, shape []int, from func(i int) i
 		}
 		n *= d
 	}
-	if o.err != nil || n > max(maxComputed, size(t.Shape)) {
+	if o.err != nil || n > max(maxComputed, shapes.Size(t.Shape)) {
 		o.failf("it computes a constant of shape %v", shape)
 		return t
 	}

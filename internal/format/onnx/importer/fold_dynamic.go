@@ -3,6 +3,7 @@ package importer
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
 
@@ -36,7 +37,7 @@ func (o *operator) propagateDynamic(out onnx.Tensor) {
 	if !slices.ContainsFunc(inputs, marked) {
 		return
 	}
-	marks := slices.Repeat([]bool{true}, size(out.Shape))
+	marks := slices.Repeat([]bool{true}, shapes.Size(out.Shape))
 	switch op := o.node.GetOpType(); op {
 	case "Identity", "Cast", "Add", "Sub", "Mul", "Div", "Equal", "Where", "Sqrt", "Floor":
 		for at := range marks {
@@ -60,7 +61,7 @@ func (o *operator) moveMarks(count int) []bool {
 	again := &operator{im: o.im, node: o.node, allowDynamic: true}
 	for i, name := range o.node.GetInput()[:count] {
 		shape := o.im.constant[name].Shape
-		again.overrides = append(again.overrides, onnx.Tensor{Shape: shape, I64: fill(size(shape), func(at int) int64 { return int64(flag(o.isDynamic(i, at))) })})
+		again.overrides = append(again.overrides, onnx.Tensor{Shape: shape, I64: fill(shapes.Size(shape), func(at int) int64 { return int64(flag(o.isDynamic(i, at))) })})
 	}
 	again.readAttributes()
 	moved := folders()[o.node.GetOpType()](again).I64

@@ -3,6 +3,7 @@ package importer
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
 
@@ -77,7 +78,7 @@ func (o *operator) constantAxis(t onnx.Tensor, axis int) (at, inner int) {
 		o.failf("a constant of shape %v has no axis %d", t.Shape, axis)
 		return 0, 1
 	}
-	return axis, size(t.Shape[axis+1:])
+	return axis, shapes.Size(t.Shape[axis+1:])
 }
 
 func (o *operator) foldGather() onnx.Tensor {
@@ -105,7 +106,7 @@ func (o *operator) foldGather() onnx.Tensor {
 func (o *operator) foldSlice() onnx.Tensor {
 	t := o.constant(0)
 	for _, c := range o.sliceRanges(t.Shape, o.list("starts", 1), o.list("ends", 2)) {
-		inner, n := size(t.Shape[c.axis+1:]), t.Shape[c.axis]
+		inner, n := shapes.Size(t.Shape[c.axis+1:]), t.Shape[c.axis]
 		shape := slices.Clone(t.Shape)
 		shape[c.axis] = (max(c.to-c.from, 0) + c.step - 1) / c.step
 		t = o.gatherElements(t, shape, func(i int) int {
@@ -151,13 +152,13 @@ func (o *operator) foldConcat() onnx.Tensor {
 	axis, inner := o.constantAxis(out, o.int("axis", 0))
 	for i := 1; i < len(o.node.GetInput()); i++ {
 		t := o.constant(i)
-		if o.err != nil || len(t.Shape) != len(out.Shape) || max(size(t.Shape[:axis]), size(out.Shape[:axis])) != 1 || size(t.Shape[axis+1:]) != inner || (t.F32 == nil) != (out.F32 == nil) {
+		if o.err != nil || len(t.Shape) != len(out.Shape) || max(shapes.Size(t.Shape[:axis]), shapes.Size(out.Shape[:axis])) != 1 || shapes.Size(t.Shape[axis+1:]) != inner || (t.F32 == nil) != (out.F32 == nil) {
 			o.failf("it joins constants of %v and %v", out.Shape, t.Shape)
 			return out
 		}
 		shape := slices.Clone(out.Shape)
 		shape[axis] += t.Shape[axis]
-		if size(shape) > maxRecord {
+		if shapes.Size(shape) > maxRecord {
 			o.failf("it computes a constant of shape %v", shape)
 			return out
 		}

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // fact is what is known of a value, given that the input holds token ids.
@@ -42,7 +44,7 @@ func (im *importer) infer(n *pb.NodeProto, facts map[string]fact) fact {
 	both := func(a, b fact) bool { return in[0] == a && in[1] == b || in[0] == b && in[1] == a }
 	var operand []float32 // the second input, if it is a scalar
 	if len(in) == 2 {
-		if t := im.static(n.GetInput()[1]); len(t.Shape) <= 1 && size(t.Shape) == 1 {
+		if t := im.static(n.GetInput()[1]); len(t.Shape) <= 1 && shapes.Size(t.Shape) == 1 {
 			operand = floats32(t).F32
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
@@ -229,7 +230,7 @@ func (im *importer) add(title string, n nn.Node, tensors, sources []onnx.Tensor,
 		return variable{}, err
 	}
 	n.Path = ""
-	if out := size(fitted.Out); out > maxRecord || out < 1 {
+	if out := shapes.Size(fitted.Out); out > maxRecord || out < 1 {
 		return variable{}, fmt.Errorf("%s gives %v, more than %d numbers a record", n.Kind, fitted.Out, maxRecord)
 	}
 	if err := fits(fitted, tensors); err != nil {
@@ -272,20 +273,20 @@ func (im *importer) reshape(f variable) (variable, error) {
 
 // fits checks that the tensors are those that a layer needs.
 func fits(f nn.Fitted, tensors []onnx.Tensor) error {
-	shapes := map[string][]int{}
+	shapeOf := map[string][]int{}
 	for _, p := range f.Params {
-		shapes[p.Name] = p.Shape
+		shapeOf[p.Name] = p.Shape
 	}
 	for _, b := range f.Buffers {
-		shapes[b.Name] = b.Shape
+		shapeOf[b.Name] = b.Shape
 	}
 	for _, t := range tensors {
-		if want, ok := shapes[t.Name]; !ok || !slices.Equal(t.Shape, want) || len(t.F32) != size(want) {
+		if want, ok := shapeOf[t.Name]; !ok || !slices.Equal(t.Shape, want) || len(t.F32) != shapes.Size(want) {
 			return fmt.Errorf("its %s has shape %v; expected %v of float32", t.Name, t.Shape, want)
 		}
-		delete(shapes, t.Name)
+		delete(shapeOf, t.Name)
 	}
-	for name := range shapes {
+	for name := range shapeOf {
 		return fmt.Errorf("it has no constant %s", name)
 	}
 	return nil

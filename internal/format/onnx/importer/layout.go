@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -62,7 +63,7 @@ func (im *importer) ordered(f variable) (variable, error) {
 	shape := f.value.Shape
 	f = f.channelsFirst()
 	channels := f.value.Shape[0]
-	if each := size(f.value.Shape) / channels; channels > 1 && each > 1 {
+	if each := shapes.Size(f.value.Shape) / channels; channels > 1 && each > 1 {
 		key := fmt.Sprint("last", f.layer, channels)
 		transposed, known := im.reshaped[key]
 		if !known {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
 
@@ -47,7 +48,7 @@ func (o *operator) add() {
 	if o.err != nil || o.addBias(x, t) {
 		return
 	}
-	if shape := x.value.Shape; len(shape) == 2 && len(t.Shape) >= 2 && slices.Equal(t.Shape[len(t.Shape)-2:], shape) && size(t.Shape) == size(shape) {
+	if shape := x.value.Shape; len(shape) == 2 && len(t.Shape) >= 2 && slices.Equal(t.Shape[len(t.Shape)-2:], shape) && shapes.Size(t.Shape) == shapes.Size(shape) {
 		fields := map[string]any{}
 		if !isParameter(t) {
 			freeze(fields)
@@ -127,7 +128,7 @@ func (o *operator) addBias(x variable, t onnx.Tensor) bool {
 	}
 	n := x.layerShape[own]
 	// The same elements are meant if as many follow the axis as follow it in the layer.
-	if !ok || len(t.F32) != n || x.value.Shape[axis] != n || size(x.value.Shape[axis+1:]) != size(x.layerShape[own+1:]) {
+	if !ok || len(t.F32) != n || x.value.Shape[axis] != n || shapes.Size(x.value.Shape[axis+1:]) != shapes.Size(x.layerShape[own+1:]) {
 		return false
 	}
 	delete(before.Fields, "bias")

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
 
@@ -114,7 +115,7 @@ func (o *operator) rows(x variable) variable {
 	if g := x.layerShape; len(g) == 2 && g[1] == n {
 		x.value.Shape = g
 	} else if len(shape) > 2 {
-		x.value.Shape = []int{size(shape) / n, n}
+		x.value.Shape = []int{shapes.Size(shape) / n, n}
 	}
 	return x
 }
@@ -180,10 +181,10 @@ func (o *operator) gemm() {
 // vector returns constant input i, which must have one number for each row of w.
 func (o *operator) vector(i int, w onnx.Tensor) onnx.Tensor {
 	b := o.weight(i, "bias")
-	if len(w.Shape) == 0 || size(b.Shape) != w.Shape[0] || len(b.Shape) > 1 && b.Shape[0] != 1 {
+	if len(w.Shape) == 0 || shapes.Size(b.Shape) != w.Shape[0] || len(b.Shape) > 1 && b.Shape[0] != 1 {
 		o.failf("its bias has shape %v", b.Shape)
 	}
-	b.Shape = []int{size(b.Shape)}
+	b.Shape = []int{shapes.Size(b.Shape)}
 	return b
 }
 
@@ -210,7 +211,7 @@ func (o *operator) epsilon() map[string]any {
 func (o *operator) instanceNorm() {
 	fields := o.epsilon()
 	w := o.weight(1, "weight")
-	fields["groups"] = int64(size(w.Shape))
+	fields["groups"] = int64(shapes.Size(w.Shape))
 	o.emit("group_norm", fields, []onnx.Tensor{w, o.weight(2, "bias")}, o.variable(0))
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
@@ -57,7 +58,7 @@ func (o *operator) matrix(x variable) (weight, bias onnx.Tensor) {
 	if o.wantVector(x); o.err != nil {
 		return weight, bias
 	}
-	features := size(x.value.Shape)
+	features := shapes.Size(x.value.Shape)
 	rows := len(coefficients) / features
 	if intercepts == nil {
 		intercepts = make([]float32, rows)
@@ -127,7 +128,7 @@ func (o *operator) scaler() {
 // selectFeatures selects numbers of a record, by a dense layer with fixed weights of 0 and 1.
 func (o *operator) selectFeatures() {
 	x, indices := o.variable(0), o.intsInput(1)
-	if o.err == nil && (len(x.value.Shape) != 1 || len(indices) == 0 || slices.Min(indices) < 0 || slices.Max(indices) >= size(x.value.Shape) || len(indices) > maxRecord/size(x.value.Shape)) {
+	if o.err == nil && (len(x.value.Shape) != 1 || len(indices) == 0 || slices.Min(indices) < 0 || slices.Max(indices) >= shapes.Size(x.value.Shape) || len(indices) > maxRecord/shapes.Size(x.value.Shape)) {
 		o.failf("it chooses numbers %v of records of %v", indices, x.value.Shape)
 	}
 	if o.err != nil {

@@ -3,6 +3,7 @@ package importer
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 )
@@ -116,7 +117,7 @@ func (o *operator) gateTensors(kind string) []onnx.Tensor {
 		return nil
 	}
 	b := onnx.Tensor{Name: "B", Shape: []int{w.Shape[0], 2 * w.Shape[1]}}
-	b.F32 = make([]float32, size(b.Shape))
+	b.F32 = make([]float32, shapes.Size(b.Shape))
 	if o.has(3) {
 		given := o.weight(3, "B")
 		if !slices.Equal(given.Shape, b.Shape) || given.F32 == nil {

@@ -1,6 +1,10 @@
 package importer
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+)
 
 // globalPool adds a pool over all axes but the channels. The file still sees the pooled axes,
 // with length 1.
@@ -25,8 +29,8 @@ func (o *operator) reduce() {
 		return
 	}
 	shape := x.value.Shape
-	terms := size(shape[from:to])
-	switch rest := size(shape) / terms; {
+	terms := shapes.Size(shape[from:to])
+	switch rest := shapes.Size(shape) / terms; {
 	case from == 0 && to == len(shape)-1 && x.channelsLast:
 		x = x.channelsFirst()
 	case to < len(shape):

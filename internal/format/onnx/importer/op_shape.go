@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 )
 
@@ -59,7 +60,7 @@ func (o *operator) shape() {
 func (o *operator) flatten() {
 	o.want("axis", 1)
 	x := o.variable(0)
-	o.setOutputShape(x, []int{size(x.value.Shape)})
+	o.setOutputShape(x, []int{shapes.Size(x.value.Shape)})
 }
 
 func (o *operator) reshape() {
@@ -69,7 +70,7 @@ func (o *operator) reshape() {
 		return
 	}
 	batch := o.im.batchShape(x)
-	if o.im.dynamicBatch && len(shape) > 0 && shape[0] == 1 && x.batchFirst() && size(shape) == size(x.value.Shape) {
+	if o.im.dynamicBatch && len(shape) > 0 && shape[0] == 1 && x.batchFirst() && shapes.Size(shape) == shapes.Size(x.value.Shape) {
 		o.setOutputShape(x, o.newShape(append([]int{1}, x.value.Shape...), shape)[1:]) // the file only runs with one record
 		return
 	}
@@ -78,7 +79,7 @@ func (o *operator) reshape() {
 	case o.err != nil:
 	case o.im.dynamicBatch && !o.followsBatch(shape, out):
 		o.failf("its shape %v does not fit every batch size of %s", shape, o.im.formatShape(batch))
-	case size(x.value.Shape[:x.batchAxis]) == 1: // the records come first, whatever axes of 1 are before them
+	case shapes.Size(x.value.Shape[:x.batchAxis]) == 1: // the records come first, whatever axes of 1 are before them
 		o.setBatchShape(x, out)
 	case len(out) > x.batchAxis && slices.Equal(out[:x.batchAxis+1], batch[:x.batchAxis+1]): // the batch axis keeps its place
 		x.value.Shape = slices.Delete(out, x.batchAxis, x.batchAxis+1)
@@ -131,9 +132,9 @@ func (o *operator) newShape(old, shape []int) []int {
 		}
 	}
 	if free >= 0 {
-		out[free] = size(old) / product
+		out[free] = shapes.Size(old) / product
 	}
-	if size(out) != size(old) {
+	if shapes.Size(out) != shapes.Size(old) {
 		o.failf("its shape %v is not one of %s", shape, o.im.formatShape(old))
 		return old
 	}

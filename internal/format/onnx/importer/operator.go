@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	pb "github.com/lockstep-ml/lockstep/proto/onnx"
@@ -239,7 +240,7 @@ func setUnless(fields map[string]any, name string, value, fallback any) {
 
 // transposed swaps the axes of a matrix.
 func (o *operator) transposed(t onnx.Tensor) onnx.Tensor {
-	if len(t.Shape) != 2 || len(t.F32) != size(t.Shape) {
+	if len(t.Shape) != 2 || len(t.F32) != shapes.Size(t.Shape) {
 		o.failf("its weights have shape %v; expected a matrix", t.Shape)
 		return t
 	}

@@ -1,14 +1,5 @@
 package importer
 
-// size returns the number of elements of a shape.
-func size(shape []int) int {
-	n := 1
-	for _, d := range shape {
-		n *= d
-	}
-	return n
-}
-
 // fill returns a slice whose element i is at(i).
 func fill[T any](n int, at func(int) T) []T {
 	s := make([]T, n)
