@@ -5,6 +5,13 @@ import (
 	"strings"
 )
 
+// Override returns the setting as "path=value", which Decode applies before it checks the job.
+func (s Setting) Override() string {
+	var b strings.Builder
+	flow(&b, treeOf(s.Value))
+	return s.Path + "=" + b.String()
+}
+
 // override applies "path=value" to the tree. The path leads to a field, which the file
 // need not have, or to an existing element of a list: optimizer.adam.lr,
 // model[3].dropout. The value is YAML; null removes the field.

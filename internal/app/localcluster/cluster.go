@@ -1,5 +1,6 @@
 // Package localcluster runs a whole cluster on this machine. Each coordinator and worker is
 // a process that listens on loopback: this program again, with another subcommand.
+// For a library, which must not start its program again, they can be goroutines instead.
 //
 // # Life of a process
 //
@@ -15,6 +16,7 @@
 package localcluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +32,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 const (
@@ -48,6 +51,11 @@ const (
 type Config struct {
 	// Program is the path of the binary, usually os.Executable.
 	Program string
+	// InProcess runs one coordinator and the workers as goroutines, which know Kinds. Of the other
+	// settings, only Workers, Threads, Dir, ImageCache and Ready apply. Its nodes cannot be
+	// killed, drained, restarted or added.
+	InProcess bool
+	Kinds     nn.Kinds
 	// Coordinators and Workers are the numbers of processes. Coordinators must be
 	// odd: 4 survive no more failures than 3.
 	Coordinators, Workers int
@@ -145,6 +153,9 @@ func (c *Cluster) makeDir() (err error) {
 }
 
 func (c *Cluster) start(ctx context.Context) error {
+	if c.config.InProcess {
+		return c.startInProcess(ctx)
+	}
 	addresses, err := c.ports()
 	if err != nil {
 		return err
@@ -200,13 +211,14 @@ func (c *Cluster) AddWorker(env ...string) (*Process, error) {
 // metered reports whether workers serve metrics.
 func (c *Cluster) metered() bool { return c.config.Port != 0 && c.config.Workers <= metricsPort }
 
+// workerThreads returns the number of threads of each worker.
+func (c Config) workerThreads() int {
+	return cmp.Or(c.Threads, max(1, runtime.GOMAXPROCS(0)/max(1, c.Workers)))
+}
+
 func (c *Cluster) startWorker(name, address string, env []string, more ...string) error {
-	threads := c.config.Threads
-	if threads == 0 {
-		threads = max(1, runtime.GOMAXPROCS(0)/max(1, c.config.Workers))
-	}
 	args := append([]string{"worker", "--id", name, "--listen", address, "--coordinators", strings.Join(c.addresses, ","),
-		"--threads", strconv.Itoa(threads), "--data-dir", filepath.Join(c.config.Dir, name)}, c.config.WorkerArgs...)
+		"--threads", strconv.Itoa(c.config.workerThreads()), "--data-dir", filepath.Join(c.config.Dir, name)}, c.config.WorkerArgs...)
 	args = slices.Concat(args, c.config.imageCacheArgs(), c.config.checkpointArgs(name))
 	if c.config.Audit {
 		args = append(args, "--audit", c.Audit(name))

@@ -21,11 +21,12 @@ type Process struct {
 	// Log is the path of the file with its output.
 	Log string
 
-	cmd   *exec.Cmd
-	args  []string
-	env   []string
-	stdin io.Closer     // closing it stops the process
-	done  chan struct{} // closed when it has ended
+	cmd    *exec.Cmd
+	args   []string
+	env    []string
+	stdin  io.Closer     // closing it stops the process
+	cancel func()        // instead of cmd and stdin, for a node in this process
+	done   chan struct{} // closed when it has ended
 }
 
 // launch starts a process and a goroutine that waits for it.
@@ -80,16 +81,20 @@ func inherited(env []string) []string {
 	})
 }
 
-// await waits until p ends, and reports that if the cluster is not stopping.
+// await waits until p ends.
 func (c *Cluster) await(p *Process) {
-	err := p.cmd.Wait()
+	c.ended(p, p.exitError(p.cmd.Wait()))
+}
+
+// ended marks p as done, and reports exit if the cluster is not stopping.
+func (c *Cluster) ended(p *Process, exit error) {
 	close(p.done)
 	c.mu.Lock()
 	stopping := c.stopping
 	c.mu.Unlock()
 	if !stopping {
 		select {
-		case c.exits <- p.exitError(err):
+		case c.exits <- exit:
 		default: // nobody listens; the process's log has the reason
 		}
 	}
@@ -123,6 +128,10 @@ func (p *Process) Kill() error {
 // stop closes the standard input of the process, and kills it if it has not ended
 // after the grace period.
 func (p *Process) stop(grace time.Duration) error {
+	if p.cancel != nil {
+		p.cancel()
+		<-p.done
+	}
 	select {
 	case <-p.done:
 		return nil

@@ -1,0 +1,61 @@
+package localcluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/pkg/coordinator"
+	"github.com/lockstep-ml/lockstep/pkg/worker"
+)
+
+// inProcessTTL is how long a worker in this process may be silent. It cannot be lost without the
+// coordinator, but the program that hosts both may keep all cores busy.
+const inProcessTTL = time.Minute
+
+// startInProcess runs one coordinator and the workers as goroutines.
+func (c *Cluster) startInProcess(ctx context.Context) error {
+	conf := c.config
+	err := c.spawn("c1", func(ctx context.Context, l net.Listener, dir string) error {
+		return coordinator.Run(ctx, coordinator.Config{ID: "c1", Listener: l, DataDir: dir, Kinds: conf.Kinds,
+			ImageCache: conf.ImageCache, Threads: conf.DecoderThreads(), WorkerTTL: inProcessTTL})
+	})
+	if err != nil {
+		return err
+	}
+	c.addresses = []string{c.Process("c1").Address}
+	for i := range conf.Workers {
+		name := fmt.Sprintf("w%d", i+1)
+		err := c.spawn(name, func(ctx context.Context, l net.Listener, dir string) error {
+			return worker.Run(ctx, worker.Config{ID: name, Listener: l, Listen: l.Addr().String(), DataDir: dir, Kinds: conf.Kinds,
+				Coordinators: c.addresses, ImageCache: conf.ImageCache, Threads: conf.workerThreads(),
+				StopTimeout: time.Millisecond}) // nobody continues from the step that it would finish
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return c.WaitReady(ctx, conf.Workers)
+}
+
+// spawn runs a node in a goroutine, on a free port of loopback.
+func (c *Cluster) spawn(name string, run func(ctx context.Context, l net.Listener, dir string) error) error {
+	l, err := net.Listen("tcp", loopback(0))
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	ctx, cancel := context.WithCancel(context.Background()) // Stop ends the nodes in order
+	p := &Process{Name: name, Address: l.Addr().String(), cancel: cancel, done: make(chan struct{})}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.processes = append(c.processes, p)
+	go func() {
+		defer cancel()
+		err := run(ctx, l, filepath.Join(c.config.Dir, name))
+		_ = l.Close() // the node has closed it, unless it failed to start
+		c.ended(p, fmt.Errorf("%s stopped unexpectedly: %w", name, err))
+	}()
+	return nil
+}
