@@ -39,7 +39,7 @@ metrics: [accuracy]
 	if err := run(t.Context(), &out, filepath.Join(dir, "job.yaml"), file); err != nil {
 		t.Fatal(err)
 	}
-	if got := out.String(); !strings.Contains(got, ", validation loss 0.") || strings.Contains(got, "epoch 100:") {
+	if got := out.String(); !strings.Contains(got, ": validation loss 0.") || strings.Contains(got, "epoch 100:") {
 		t.Errorf("did not stop early:\n%s", got)
 	}
 	m, err := model.Open(file, model.Options{})

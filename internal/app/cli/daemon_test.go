@@ -3,6 +3,8 @@ package cli
 import (
 	"os"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/app/training"
 )
 
 // TestMain lets the test binary be the coordinator and the workers that train starts from it.
@@ -13,7 +15,7 @@ func TestMain(m *testing.M) {
 	if err := os.Setenv("LOCKSTEP_IMAGE_CACHE", ""); err != nil { // keeps tests out of the user's cache
 		panic(err)
 	}
-	if err := os.Setenv("LOCKSTEP_CHECKPOINT_DIR", noCheckpoints); err != nil {
+	if err := os.Setenv("LOCKSTEP_CHECKPOINT_DIR", training.NoCheckpoints); err != nil {
 		panic(err)
 	}
 	os.Exit(m.Run())

@@ -11,6 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
@@ -34,9 +37,9 @@ func tunedBERT(t *testing.T, columns, options, table string) (job, path string) 
 	job, path = filepath.Join(dir, "job.yaml"), filepath.Join(dir, "m.safetensors")
 	write(t, job, fmt.Sprintf("name: tiny\ndata: {format: csv, train: t.csv, %s}\nmodel: %s\noptimizer: {adam: {lr: 0.02}}\nsteps: 40\n", columns, options))
 	write(t, filepath.Join(dir, "t.csv"), table)
-	c, err := check(t.Context(), &jobFile{path: job})
+	c, err := jobfile.Check(t.Context(), &jobfile.File{Path: job})
 	if err == nil {
-		err = replaceFile(path, trained(t, c, 40).WriteSafetensors)
+		err = outfile.Replace(path, trained(t, c, 40).WriteSafetensors)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +132,7 @@ func TestExplainingAFineTunedClassifier(t *testing.T) {
 		records := filepath.Join(filepath.Dir(job), "new.csv")
 		write(t, records, "q,a\nMy  Cards! zebra Topping,PINs\n"+strings.Repeat("[PAD]", 7)+",[PAD][PAD]\n")
 		out, err := typed(t, "explain", path, "--records", records, "--json", "--class", "card")
-		var x, baseline explained
+		var x, baseline modelcmd.Explained
 		if lines := json.NewDecoder(strings.NewReader(out)); err != nil || lines.Decode(&x) != nil || lines.Decode(&baseline) != nil {
 			t.Fatalf("%s: %v\n%s", c.mode, err, out)
 		}

@@ -8,7 +8,6 @@ import (
 	"testing/fstest"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Both files have the weights of the model, and the safetensors file equals the model file.
@@ -84,12 +83,5 @@ func TestExportRefuses(t *testing.T) {
 				t.Errorf("error %v, want %q", err, c.want)
 			}
 		})
-	}
-}
-
-func TestONNXExportNamesThePrompt(t *testing.T) {
-	data := &shard.Manifest{Fit: shard.Fit{Tokenizers: []shard.Tokenizer{{}, {Prompt: "query: "}}}}
-	if note := promptNote(data); !strings.Contains(note, `put "query: " before`) {
-		t.Errorf("the note is %q", note)
 	}
 }

@@ -6,19 +6,6 @@ import (
 	"testing"
 )
 
-func TestIsFormula(t *testing.T) {
-	for want, cells := range map[bool][]string{
-		true:  {"=1+1", " =A1", "\t@SUM(A1)", "+49 30 123", "-1+1", "-A1", "-e5", "-1e5+A1", "-1+A1*2", "＝1", "-ve"},
-		false: {"", "-", "a=b", "-3", "+1.5e-07", "-1.234,5", "-5 %", "-Inf", "'=1"},
-	} {
-		for _, cell := range cells {
-			if isFormula(cell) != want {
-				t.Errorf("isFormula(%q) = %v", cell, !want)
-			}
-		}
-	}
-}
-
 // Column names, kept cells and classes stay text in a spreadsheet, unless --verbatim is set.
 func TestPredictEscapesFormulas(t *testing.T) {
 	dir := t.TempDir()

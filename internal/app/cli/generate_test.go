@@ -11,6 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -38,12 +42,12 @@ func learned(t *testing.T) (job, path string) {
 	job = filepath.Join(dir, "job.yaml")
 	write(t, job, proverbJob)
 	write(t, filepath.Join(dir, "proverb.txt"), strings.Repeat(proverb, 50))
-	c, err := check(t.Context(), &jobFile{path: job})
+	c, err := jobfile.Check(t.Context(), &jobfile.File{Path: job})
 	if err != nil {
 		t.Fatal(err)
 	}
 	path = filepath.Join(dir, "m.safetensors")
-	if err := replaceFile(path, func(w io.Writer) error { return trained(t, c, 12).WriteSafetensors(w) }); err != nil {
+	if err := outfile.Replace(path, func(w io.Writer) error { return trained(t, c, 12).WriteSafetensors(w) }); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Remove(filepath.Join(dir, "proverb.txt")); err != nil {
@@ -53,32 +57,32 @@ func learned(t *testing.T) (job, path string) {
 }
 
 // trained returns the model of a job after a number of epochs.
-func trained(t *testing.T, c *checked, epochs int) *model.Model {
+func trained(t *testing.T, c *jobfile.Checked, epochs int) *model.Model {
 	t.Helper()
 	engine, err := tensor.New(tensor.Config{Threads: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer engine.Close()
-	lanes := make([]int, c.spec.Lanes)
+	lanes := make([]int, c.Spec.Lanes)
 	for i := range lanes {
 		lanes[i] = i
 	}
-	j, err := c.job.WithWeights()
+	j, err := c.Job.WithWeights()
 	if err != nil {
 		t.Fatal(err)
 	}
-	trainer, err := nn.NewTrainer(engine, j.Plan, c.spec.GlobalBatch, len(lanes))
+	trainer, err := nn.NewTrainer(engine, j.Plan, c.Spec.GlobalBatch, len(lanes))
 	if err != nil {
 		t.Fatal(err)
 	}
 	trainer.Init()
-	set, err := dataset.Open(t.Context(), c.spec.Data, c.root, c.train, "")
+	set, err := dataset.Open(t.Context(), c.Spec.Data, c.Root, c.Train, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer set.Close()
-	dealer, err := shard.NewDealer(c.train, c.spec.Seed, len(lanes), c.spec.GlobalBatch)
+	dealer, err := shard.NewDealer(c.Train, c.Spec.Seed, len(lanes), c.Spec.GlobalBatch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,7 +97,7 @@ func trained(t *testing.T, c *checked, epochs int) *model.Model {
 			t.Fatal(err)
 		}
 	}
-	m, err := model.New(model.Parts{Job: c.spec, Data: c.train, Weights: trainer.ParamTensors()}, model.Options{Threads: 1})
+	m, err := model.New(model.Parts{Job: c.Spec, Data: c.Train, Weights: trainer.ParamTensors()}, model.Options{Threads: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +205,7 @@ func TestGenerateFromInput(t *testing.T) {
 	if _, err := run(ctx, strings.NewReader("many")); !errors.Is(err, context.Canceled) {
 		t.Errorf("interrupted: %v", err)
 	}
-	if _, err := run(t.Context(), strings.NewReader(strings.Repeat("a", longestPrompt+1))); err == nil || !strings.Contains(err.Error(), "longer than") {
+	if _, err := run(t.Context(), strings.NewReader(strings.Repeat("a", modelcmd.LongestPrompt+1))); err == nil || !strings.Contains(err.Error(), "longer than") {
 		t.Errorf("a prompt that is too long: %v", err)
 	}
 }
@@ -233,8 +237,7 @@ func TestGenerateRefuses(t *testing.T) {
 		{[]string{priced, "--job", prices}, "have format: csv, not format: text"},
 	} {
 		out, err := typed(t, append([]string{"generate"}, c.args...)...)
-		var usage usageError
-		if !errors.As(err, &usage) || !strings.Contains(err.Error(), c.want) || out != "" {
+		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), c.want) || out != "" {
 			t.Errorf("%v: error %v, want %q; printed %q", c.args, err, c.want, out)
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
 )
 
 // A network that is exported and imported again gives the same predictions.
@@ -69,14 +67,5 @@ func TestImportRefuses(t *testing.T) {
 		if _, err := typed(t, "import", file, "--out", filepath.Join(dir, "x")); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want %q", file, err, want)
 		}
-	}
-}
-
-func TestTrainingNotes(t *testing.T) {
-	n := &importer.Network{Frozen: strings.Fields("a b c d e f g"), Untied: []importer.Untied{{Tensor: "w", Layers: [2]string{"encode", "decode"}}}}
-	want := "note: the constants of a, b, c, d, e and 2 more are frozen; to train a layer, remove its lr_factor: 0\n" +
-		"warning: layers encode and decode share \"w\" in the file but cannot be tied; training updates two separate copies\n"
-	if got := trainingNotes(n); got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -2,9 +2,10 @@ package cli
 
 import (
 	"encoding/json"
-	"errors"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 )
 
 // The JSON form is a list of objects. Each has a name, a kind, a summary and a list of fields,
@@ -42,8 +43,7 @@ func TestLayersForPrograms(t *testing.T) {
 func TestLayersNamesTheNearest(t *testing.T) {
 	for given, want := range map[string]string{"dens": `did you mean "dense"?`, "conv": `did you mean "conv`, "zebra": "`lockstep layers` lists all"} {
 		_, err := typed(t, "layers", given)
-		var usage usageError
-		if !errors.As(err, &usage) || !strings.Contains(err.Error(), want) {
+		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want a usage error with %q", given, err, want)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
@@ -79,24 +80,15 @@ func execute(ctx context.Context, root *cobra.Command, args []string) error {
 func report(err error, interrupted bool) int {
 	if interrupted {
 		text := "lockstep: interrupted"
-		if stopped, ok := errors.AsType[interruption](err); ok {
+		if stopped, ok := errors.AsType[usererr.Interruption](err); ok {
 			text += "; " + stopped.Error()
 		}
 		fmt.Fprintln(os.Stderr, text)
 		return exitInterrupted
 	}
 	fmt.Fprintln(os.Stderr, "lockstep:", err)
-	var usage usageError
-	if errors.As(err, &usage) {
+	if usererr.IsUsage(err) {
 		return exitUsage
 	}
 	return exitFailed
 }
-
-// interruption says where an interrupted command has stopped.
-type interruption struct{ error }
-
-// usageError is an error in the user's input.
-type usageError struct{ error }
-
-func (e usageError) Unwrap() error { return e.error }

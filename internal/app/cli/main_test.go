@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -56,10 +57,9 @@ func TestUsageErrors(t *testing.T) {
 		{"example digit", `did you mean "digits"?`},
 	} {
 		_, err := typed(t, strings.Fields(c.args)...)
-		var usage usageError
 		if err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("lockstep %s: error %v, want %q", c.args, err, c.want)
-		} else if !errors.As(err, &usage) {
+		} else if !usererr.IsUsage(err) {
 			t.Errorf("lockstep %s: error %v has not exit code 2", c.args, err)
 		}
 	}
@@ -152,7 +152,7 @@ func TestExitCodes(t *testing.T) {
 		want        int
 	}{
 		{errors.New("failed"), false, exitFailed},
-		{usageError{errors.New("wrong")}, false, exitUsage},
+		{usererr.Usage(errors.New("wrong")), false, exitUsage},
 		{context.Canceled, true, exitInterrupted},
 	} {
 		if got := report(c.err, c.interrupted); got != c.want {

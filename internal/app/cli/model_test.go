@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -10,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -49,16 +51,16 @@ func untrained(t *testing.T) (dir, job, path string) {
 func begin(t *testing.T, job string) (path string) {
 	t.Helper()
 	path = filepath.Join(filepath.Dir(job), "m.safetensors")
-	c, err := check(t.Context(), &jobFile{path: job})
+	c, err := jobfile.Check(t.Context(), &jobfile.File{Path: job})
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := model.New(model.Parts{Job: c.spec, Data: c.train, Plan: c.plan}, model.Options{Threads: 1})
+	m, err := model.New(model.Parts{Job: c.Spec, Data: c.Train, Plan: c.Plan}, model.Options{Threads: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer m.Close()
-	if err := replaceFile(path, m.WriteSafetensors); err != nil {
+	if err := outfile.Replace(path, m.WriteSafetensors); err != nil {
 		t.Fatal(err)
 	}
 	return path
@@ -173,8 +175,7 @@ func TestBadModels(t *testing.T) {
 	for _, c := range cases {
 		for _, command := range []string{"eval", "predict"} {
 			_, err := typed(t, command, c.model, "--job", c.job, "--data", "train")
-			var usage usageError
-			if !errors.As(err, &usage) || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), c.model) {
+			if !usererr.IsUsage(err) || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), c.model) {
 				t.Errorf("%s %s: error %v, want a usage error with %q", command, c.name, err, c.want)
 			}
 		}

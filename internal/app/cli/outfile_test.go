@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 )
 
 // Training does not start without a worker, or if the model cannot be written.
@@ -13,8 +16,7 @@ func TestTrainChecksFirst(t *testing.T) {
 	dir, job, _ := untrained(t)
 	for out, want := range map[string]string{dir: "it is a folder", filepath.Join(dir, "new") + "/": "it is a folder", filepath.Join(job, "m"): "not a directory"} {
 		_, err := typed(t, "train", job, "--out", out)
-		var usage usageError
-		if !errors.As(err, &usage) || !strings.Contains(err.Error(), want) {
+		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("--out %s: %v, want a usage error with %q", out, err, want)
 		}
 	}
@@ -24,7 +26,7 @@ func TestTrainChecksFirst(t *testing.T) {
 		}
 	}
 	before, _ := os.ReadDir(dir)
-	if err := checkOut(filepath.Join(dir, "new")); err != nil {
+	if err := outfile.Check(filepath.Join(dir, "new")); err != nil {
 		t.Error(err)
 	}
 	if after, _ := os.ReadDir(dir); len(after) != len(before) {
@@ -56,8 +58,7 @@ func TestImportToAFolder(t *testing.T) {
 	if _, err := typed(t, "export", model, "--job", job, "--onnx", file); err != nil {
 		t.Fatal(err)
 	}
-	var usage usageError
-	if _, err := typed(t, "import", file, "--out", t.TempDir()+"/"); !errors.As(err, &usage) || !strings.Contains(err.Error(), "name the files in it") {
+	if _, err := typed(t, "import", file, "--out", t.TempDir()+"/"); !usererr.IsUsage(err) || !strings.Contains(err.Error(), "name the files in it") {
 		t.Errorf("error %v", err)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
@@ -45,9 +47,9 @@ func trainedOn(t *testing.T, jobText, table string) (job, path string) {
 	job, path = filepath.Join(dir, "job.yaml"), filepath.Join(dir, "m.safetensors")
 	write(t, job, jobText)
 	write(t, filepath.Join(dir, "t.csv"), table)
-	c, err := check(t.Context(), &jobFile{path: job})
+	c, err := jobfile.Check(t.Context(), &jobfile.File{Path: job})
 	if err == nil {
-		err = replaceFile(path, trained(t, c, 300).WriteSafetensors)
+		err = outfile.Replace(path, trained(t, c, 300).WriteSafetensors)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -100,11 +102,11 @@ func TestSeveralOutputs(t *testing.T) {
 	if feeling, _ := p[1].Output("feeling"); feeling.Class != "glad" || math.Abs(p[1].Outputs[0].Values[0]-200) > 1 || p[1].Values[0] != p[1].Outputs[0].Values[0] {
 		t.Errorf("prediction %+v; want 200 and glad", p[1])
 	}
-	c, err := check(t.Context(), &jobFile{path: job})
+	c, err := jobfile.Check(t.Context(), &jobfile.File{Path: job})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := dataset.StreamSplit(c.spec.Data, c.root, c.train)
+	s, err := dataset.StreamSplit(c.Spec.Data, c.Root, c.Train)
 	if err != nil {
 		t.Fatal(err)
 	}

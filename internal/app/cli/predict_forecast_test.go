@@ -13,6 +13,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 )
 
 // shopDays returns rows "day,shop,promotion,sales" from 2023-01-02 on. Sales follow the weekday, grow, and
@@ -39,10 +42,10 @@ func forecaster(t *testing.T, data, rest, table string) (job, path string) {
 	job, path = filepath.Join(dir, "job.yaml"), filepath.Join(dir, "m.safetensors")
 	write(t, job, "name: shops\nlanes: 1\ndata: {format: series, train: t.csv, time: day, by: shop, "+data+"}\n"+rest)
 	write(t, filepath.Join(dir, "t.csv"), shopHeader+table)
-	c, err := check(t.Context(), &jobFile{path: job})
+	c, err := jobfile.Check(t.Context(), &jobfile.File{Path: job})
 	if err == nil {
-		_, epochs := c.job.Length()
-		err = replaceFile(path, trained(t, c, epochs).WriteSafetensors)
+		_, epochs := c.Job.Length()
+		err = outfile.Replace(path, trained(t, c, epochs).WriteSafetensors)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"image"
 	"image/png"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/checkpoint"
 )
 
@@ -133,8 +133,7 @@ func TestPredictNewRecords(t *testing.T) {
 		"--data train":                   "prices.csv: no such file",
 	} {
 		_, err := typed(t, append([]string{"predict", path, "--job", job}, strings.Fields(args)...)...)
-		var usage usageError
-		if !errors.As(err, &usage) || !strings.Contains(err.Error(), want) {
+		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want a usage error with %q", args, err, want)
 		}
 	}
@@ -198,8 +197,7 @@ func TestPredictFormats(t *testing.T) {
 		"--tally --out x.csv": "--tally prints text",
 	} {
 		_, err := typed(t, append([]string{"predict", path, "--records", filepath.Join(dir, "new.csv")}, strings.Fields(args)...)...)
-		var usage usageError
-		if !errors.As(err, &usage) || !strings.Contains(err.Error(), want) {
+		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: error %v, want a usage error with %q", args, err, want)
 		}
 	}

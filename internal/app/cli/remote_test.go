@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/runlog"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -41,17 +43,17 @@ func TestRemoteData(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		f := jobFile{path: file, dataRoot: c.root, overrides: []string{"epochs=2"}}
-		spec, request, err := f.read(t.Context())
+		f := jobfile.File{Path: file, DataRoot: c.root, Overrides: []string{"epochs=2"}}
+		spec, request, err := f.Read(t.Context())
 		if err != nil {
 			t.Fatalf("%+v: %v", c, err)
 		}
 		files, err := spec.Data.FilesBelow(t.Context(), request.GetDataRoot())
-		if err != nil || len(files) != 2 || !slices.Contains(files, own+"/test.csv") || !f.fetched {
+		if err != nil || len(files) != 2 || !slices.Contains(files, own+"/test.csv") || !f.Fetched {
 			t.Errorf("%+v: files %v, %v", c, files, err)
 		}
-		if !slices.Equal(f.overrides, []string{"epochs=2"}) {
-			t.Errorf("%+v: the user's settings are now %v", c, f.overrides)
+		if !slices.Equal(f.Overrides, []string{"epochs=2"}) {
+			t.Errorf("%+v: the user's settings are now %v", c, f.Overrides)
 		}
 	}
 }
@@ -75,18 +77,18 @@ func TestCredentialsInURLsStayLocal(t *testing.T) {
 		}
 		return nil
 	}
-	for train, f := range map[string]jobFile{
+	for train, f := range map[string]jobfile.File{
 		"'" + signed + "', ": {},
 		"'" + signed + "',":  {},
-		"other.csv, ":        {overrides: []string{"data.train=" + signed}},
-		"t.csv, ":            {dataRoot: host + "?sig=T0KEN"},
+		"other.csv, ":        {Overrides: []string{"data.train=" + signed}},
+		"t.csv, ":            {DataRoot: host + "?sig=T0KEN"},
 	} {
-		f.path, f.permit = filepath.Join(home, "job.yaml"), inspect
+		f.Path, f.Permit = filepath.Join(home, "job.yaml"), inspect
 		text := "{name: t, data: {format: csv, train: " + train + "target: y}, model: [dense: 1], loss: mse, optimizer: sgd, epochs: 1, global_batch: 8}"
-		if err := os.WriteFile(f.path, []byte(text), 0o600); err != nil {
+		if err := os.WriteFile(f.Path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, r, err := f.read(t.Context())
+		_, r, err := f.Read(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +100,7 @@ func TestCredentialsInURLsStayLocal(t *testing.T) {
 			t.Errorf("train: %s: %v", train, err)
 		}
 	}
-	runsFolder(home).keep("t", "", []string{"data.train=" + signed}, io.Discard).update(&pb.Job{Id: "t-1"}, nil)
+	runlog.Folder(home).Keep("t", "", []string{"data.train=" + signed}, io.Discard).Update(&pb.Job{Id: "t-1"}, nil)
 	found, _ := filepath.Glob(filepath.Join(home, "t-*", "run.json"))
 	if len(found) != 1 {
 		t.Fatalf("runs: %v", found)

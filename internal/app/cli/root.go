@@ -5,8 +5,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/app/cli/benchcmd"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/clustercmd"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/datacmd"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/runscmd"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/traincmd"
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/daemon"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/app/wrap"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
@@ -53,7 +61,7 @@ func (p Program) root() *cobra.Command {
 		Args:          cobra.NoArgs,
 		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return usage(cmd, err) })
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return cliflag.Usage(cmd, err) })
 	root.SetVersionTemplate("lockstep {{.Version}}\n")
 	root.AddGroup(
 		&cobra.Group{ID: groupStart, Title: "All in one command:"},
@@ -69,21 +77,21 @@ func (p Program) root() *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
-	add(groupStart, newDemo(p.reader()), newExample(), newTrain(p.reader()), newCV(p.reader()), newTune(p.reader()), newRuns(), newUI())
-	add(groupCluster, newUp(), newNodes(), newWorkers(), newCluster(), newCerts())
-	add(groupJobs, newSubmit(p.reader()), newJobs(), newSearches(), newWatch(p.reader()), newLogs(), newCancel(), newResume(), newDelete(), newDownload(), newTrace())
-	add(groupModels, newInit(p.reader()), newValidate(p.reader()), newData(p.reader()), newEval(p.reader()), newPredict(p.reader()), newExplain(p.reader()), newSample(p.reader()), newGenerate(p.reader()), newServe(p.reader()), newVerify(p.reader()), newExport(p.reader()), newImport(), newLayers(p.reader()), newSchema(p.reader()))
-	add(groupMachine, newBench(), newVersion())
+	add(groupStart, traincmd.NewDemo(p.reader()), traincmd.NewExample(), traincmd.NewTrain(p.reader()), traincmd.NewCV(p.reader()), traincmd.NewTune(p.reader()), runscmd.NewRuns(), runscmd.NewUI())
+	add(groupCluster, clustercmd.NewUp(p.reader()), clustercmd.NewNodes(), clustercmd.NewWorkers(), clustercmd.NewCluster(), clustercmd.NewCerts())
+	add(groupJobs, traincmd.NewSubmit(p.reader()), clustercmd.NewJobs(), clustercmd.NewSearches(), clustercmd.NewWatch(p.reader()), clustercmd.NewLogs(), clustercmd.NewCancel(), clustercmd.NewResume(), clustercmd.NewDelete(), clustercmd.NewDownload(), clustercmd.NewTrace())
+	add(groupModels, datacmd.NewInit(p.reader()), datacmd.NewValidate(p.reader()), datacmd.NewData(p.reader()), modelcmd.NewEval(p.reader()), modelcmd.NewPredict(p.reader()), modelcmd.NewExplain(p.reader()), modelcmd.NewSample(p.reader()), modelcmd.NewGenerate(p.reader()), modelcmd.NewServe(p.reader()), traincmd.NewVerify(p.reader()), modelcmd.NewExport(p.reader()), modelcmd.NewImport(), datacmd.NewLayers(p.reader()), datacmd.NewSchema(p.reader()))
+	add(groupMachine, benchcmd.NewBench(), newVersion())
 	root.SetCompletionCommandGroupID(groupMachine)
 	root.SetHelpCommandGroupID(groupMachine)
 	// A cluster on this machine runs this binary again, with these commands.
-	root.AddCommand(hide(daemon.Coordinator(p.Kinds)), hide(daemon.Worker(p.Kinds)), newHealth())
+	root.AddCommand(hide(daemon.Coordinator(p.Kinds)), hide(daemon.Worker(p.Kinds)), clustercmd.NewHealth())
 	config.Bind(root, os.LookupEnv)
 	wrap.Help(root)
 	bound := root.PersistentPreRunE
 	root.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		if err := bound(cmd, args); err != nil {
-			return usageError{err}
+			return usererr.Usage(err)
 		}
 		return nil
 	}
@@ -100,7 +108,7 @@ func checkArgs(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(cmd *cobra.Command, args []string) error {
 			if err := check(cmd, args); err != nil {
-				return usage(cmd, err)
+				return cliflag.Usage(cmd, err)
 			}
 			return nil
 		}
@@ -109,17 +117,3 @@ func checkArgs(cmd *cobra.Command) {
 		checkArgs(c)
 	}
 }
-
-// usage marks err as an error in the command line, and points to the command's help.
-func usage(cmd *cobra.Command, err error) error {
-	return usageError{hint{err, "`" + cmd.CommandPath() + " --help` explains the command"}}
-}
-
-// hint is an error with a line that says what to do.
-type hint struct {
-	error
-	todo string
-}
-
-func (e hint) Error() string { return e.error.Error() + "\n  " + e.todo }
-func (e hint) Unwrap() error { return e.error }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/app/cli/datacmd"
 	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 )
@@ -14,7 +15,7 @@ import (
 // Package tune reads the search section by itself, so the schema must be kept in step with it.
 func TestSchemaHasTheDefaultsOfSearches(t *testing.T) {
 	var out bytes.Buffer
-	cmd := newSchema(job.Reader{})
+	cmd := datacmd.NewSchema(job.Reader{})
 	cmd.SetOut(&out)
 	type schema struct {
 		Properties map[string]schema

@@ -20,6 +20,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
@@ -163,7 +165,7 @@ func TestServeReadsNoFiles(t *testing.T) {
 
 func TestServeWithTLSAndToken(t *testing.T) {
 	dir, _, path := untrained(t)
-	token, files := strings.Repeat("t", minTokenLength), secure.Files(dir, "server")
+	token, files := strings.Repeat("t", modelcmd.MinTokenLength), secure.Files(dir, "server")
 	if err := errors.Join(secure.GenerateCA(dir, time.Now()), secure.Issue(dir, "server", []string{"127.0.0.1"}, time.Now())); err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +196,7 @@ func TestServeRefusesFlags(t *testing.T) {
 		"--name a/b":            "--name",
 	} {
 		_, err := typed(t, append([]string{"serve", "none.safetensors"}, strings.Fields(flags)...)...)
-		if !errors.As(err, new(usageError)) || !strings.Contains(err.Error(), want) {
+		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", flags, err)
 		}
 	}

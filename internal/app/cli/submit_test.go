@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
@@ -49,7 +50,7 @@ func TestOtherFileAtTheSamePath(t *testing.T) {
 	const mine, other = "x,y\n1,2\n3,4\n", "x,y\n1,2\n3,5\n"
 	const text = "{name: t, data: {format: csv, train: t.csv, target: y}, model: [dense: 1], loss: mse, optimizer: sgd, epochs: 1, global_batch: 8}"
 	for name, c := range map[string]struct {
-		send             upload
+		send             runner.Upload
 		theirs           string
 		uploaded, warned bool
 	}{"same": {"auto", mine, false, false}, "other": {"auto", other, true, false}, "never": {"never", other, false, true}} {
@@ -68,7 +69,7 @@ func TestOtherFileAtTheSamePath(t *testing.T) {
 			}
 			var out strings.Builder
 			r := &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: dir}
-			_, err = c.send.submit(t.Context(), localCoordinator(t, func() { write(c.theirs) }), spec, r, &out)
+			_, err = c.send.Submit(t.Context(), localCoordinator(t, func() { write(c.theirs) }), spec, r, &out)
 			if err != nil || blobstore.IsID(r.DataRoot) != c.uploaded || strings.Contains(out.String(), "t.csv differs") != c.warned {
 				t.Errorf("data root %s, output %q, %v", r.DataRoot, &out, err)
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
@@ -54,7 +55,7 @@ func unknownCommand(root *cobra.Command, line []string) error {
 	if near != "" {
 		todo = "did you mean `" + near + "`?"
 	}
-	return usageError{hint{fmt.Errorf("unknown command %q for %q", word, cmd.CommandPath()), todo}}
+	return usererr.Usage(usererr.Hint(fmt.Errorf("unknown command %q for %q", word, cmd.CommandPath()), todo))
 }
 
 // closestCommand returns the command that a word after cmd probably means, or "".

@@ -6,6 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
 )
 
@@ -21,12 +23,12 @@ same edition; coordinators refuse others.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			platform := runtime.GOOS + "/" + runtime.GOARCH
 			if asJSON {
-				return jsonLine(cmd.OutOrStdout(), map[string]any{"version": buildinfo.Version(), "edition": buildinfo.Edition, "go": runtime.Version(), "platform": platform})
+				return display.JSONLine(cmd.OutOrStdout(), map[string]any{"version": buildinfo.Version(), "edition": buildinfo.Edition, "go": runtime.Version(), "platform": platform})
 			}
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "lockstep %s (edition %d, %s, %s)\n", buildinfo.Version(), buildinfo.Edition, runtime.Version(), platform)
 			return err
 		},
 	}
-	addJSON(cmd, &asJSON)
+	cliflag.JSON(cmd, &asJSON)
 	return cmd
 }

@@ -19,6 +19,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/onnxtest"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -150,9 +153,9 @@ func (c wayCase) writeJob(t *testing.T, path, layers string, lr float64) {
 
 func (c wayCase) train(t *testing.T, job, to string) {
 	t.Helper()
-	checked, err := check(t.Context(), &jobFile{path: job})
+	checked, err := jobfile.Check(t.Context(), &jobfile.File{Path: job})
 	if err == nil {
-		err = replaceFile(to, func(w io.Writer) error { return trained(t, checked, 4).WriteSafetensors(w) })
+		err = outfile.Replace(to, func(w io.Writer) error { return trained(t, checked, 4).WriteSafetensors(w) })
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -174,8 +177,8 @@ type wayResult struct {
 	Text string
 }
 
-func resultOf(p predicted) (r wayResult) {
-	slices.SortFunc(p.Classes, func(a, b likely) int { return strings.Compare(a.Class, b.Class) })
+func resultOf(p modelcmd.Predicted) (r wayResult) {
+	slices.SortFunc(p.Classes, func(a, b modelcmd.Likely) int { return strings.Compare(a.Class, b.Class) })
 	for _, class := range p.Classes {
 		r.Numbers, r.Text = append(r.Numbers, float64(class.Probability)), r.Text+class.Class+" "
 	}
@@ -197,13 +200,13 @@ func (c wayCase) classifies() bool { return c.task == "classes" || c.task == "pa
 func (c wayCase) predict(t *testing.T, path, records string, flags ...string) wayResult {
 	t.Helper()
 	if c.task == "language" {
-		loss := typedJSON[evaluation](t, "eval", path, "--records", "new.txt").Loss
-		return wayResult{[]float64{float64(loss)}, typedJSON[generated](t, "generate", path, "--raw", "-p", "abc", "--temperature", "0", "--length", "5").Text}
+		loss := typedJSON[modelcmd.Evaluation](t, "eval", path, "--records", "new.txt").Loss
+		return wayResult{[]float64{float64(loss)}, typedJSON[modelcmd.Generated](t, "generate", path, "--raw", "-p", "abc", "--temperature", "0", "--length", "5").Text}
 	}
 	if c.classifies() {
 		flags = append(flags, "--top", "all")
 	}
-	var all []predicted
+	var all []modelcmd.Predicted
 	out := filepath.Join(t.TempDir(), "out.json")
 	_, err := typed(t, append([]string{"predict", path, "--records", records, "--out", out}, flags...)...)
 	if err == nil {
@@ -233,7 +236,7 @@ func (c wayCase) checkServe(t *testing.T, want wayResult) {
 	}
 	defer response.Body.Close()
 	var got struct {
-		Predictions []predicted
+		Predictions []modelcmd.Predicted
 		Choices     []struct{ Text string }
 	}
 	switch err := json.NewDecoder(response.Body).Decode(&got); {

@@ -1,0 +1,89 @@
+// Package cliflag defines the flags that several commands share: those that change a job file, reach a
+// cluster or size a temporary one. So they have one name and one help text everywhere.
+package cliflag
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/runlog"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+)
+
+// JSON adds --json.
+func JSON(cmd *cobra.Command, asJSON *bool) {
+	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON")
+}
+
+// JobFile adds the flags that change a job file.
+func JobFile(f *jobfile.File, flags *pflag.FlagSet) {
+	flags.StringArrayVar(&f.Overrides, "set", nil, "replace a field of the job file: --set epochs=2 --set optimizer.adam.lr=0.01")
+	flags.StringVar(&f.DataRoot, "data-root", "",
+		"directory for relative data paths, on the cluster or on this machine, or a URL: https://… or s3://… (default: the job file's)")
+}
+
+// AutoHelp explains the one-line form in the help of the commands that have it.
+const AutoHelp = `
+
+FILE may also be a table with --target, or a folder with one subfolder of images
+per class. Column types, splits, the model and its training are then chosen from
+the data; ` + "`lockstep init`" + ` writes that job as a file.`
+
+// AutoJob lets FILE be a table or a folder of images.
+func AutoJob(f *jobfile.File, flags *pflag.FlagSet) {
+	a := &jobfile.Auto{}
+	f.Auto = a
+	flags.StringVar(&a.Target, "target", "", "the column of a table to predict, or several with commas")
+	flags.StringVar(&a.Test, "test", "", "the test data (default: a fifth of FILE)")
+	flags.StringVar(&a.Group, "split-group", "", "keep the rows with the same value in this column in one split")
+	flags.StringVar(&a.SplitTime, "split-time", "", "hold out the latest rows by this column of dates or numbers")
+	flags.Float64SliceVar(&a.Quantiles, "quantiles", nil, "predict these quantiles of the target, such as 0.1,0.5,0.9")
+	flags.Lookup("quantiles").DefValue = ""
+	flags.StringVar(&a.Time, "time", "", "forecast: the column of time, or several with commas")
+	flags.StringVar(&a.By, "by", "", "forecast: the columns that identify each of several series")
+	flags.StringVar(&a.Known, "known", "", "forecast: the columns that are known in advance")
+	flags.IntVar(&a.Horizon, "horizon", 0, "forecast: the number of steps ahead")
+	flags.StringVar(&a.TextEncoder, "text-encoder", "", "pretrained model for text columns, hf://owner/name or a folder (default: none)")
+	flags.StringVar(&a.ImageEncoder, "image-encoder", "", "pretrained model for images, hf://owner/name or a folder (default: none)")
+}
+
+// Session adds the flags that say how to reach a running cluster.
+func Session(s *connect.Session, f *pflag.FlagSet) {
+	f.StringSliceVarP(&s.Coordinators, "coordinators", "c", []string{fmt.Sprintf("127.0.0.1:%d", connect.BasePort)},
+		"addresses of coordinators, host:port; one is enough")
+	f.StringVar(&s.Security.CA, "tls-ca", "", "certificate of the cluster's authority (ca.pem from lockstep certs)")
+	f.StringVar(&s.Security.Cert, "tls-cert", "", "your certificate")
+	f.StringVar(&s.Security.Key, "tls-key", "", "private key of your certificate")
+	s.Security.AddProxyFlag(f)
+}
+
+// Upload adds --upload.
+func Upload(u *runner.Upload, f *pflag.FlagSet) {
+	*u = "auto"
+	f.Var(u, "upload", "send the job's data to the cluster: auto if the coordinators do not have identical files, always, or never")
+}
+
+// Runs adds --runs.
+func Runs(f *runlog.Folder, flags *pflag.FlagSet) {
+	flags.StringVar((*string)(f), "runs", "", "folder in which runs are recorded, or none (default: a folder of this user)")
+}
+
+// LocalCluster adds the flags that size a cluster on this machine, with these defaults.
+func LocalCluster(f *pflag.FlagSet, c *localcluster.Config, coordinators, workers int) {
+	f.IntVar(&c.Coordinators, "coordinators", coordinators, "number of coordinators; with 3, one may fail")
+	config.Rename(f.Lookup("coordinators"), "coordinator-count") // for others it lists addresses
+	f.IntVarP(&c.Workers, "workers", "n", workers, "number of workers")
+	f.IntVar(&c.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")
+}
+
+// Usage marks err as an error in the command line, and points to the command's help.
+func Usage(cmd *cobra.Command, err error) error {
+	return usererr.Usage(usererr.Hint(err, "`"+cmd.CommandPath()+" --help` explains the command"))
+}

@@ -1,0 +1,179 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/jobview"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// NewCancel returns the command cancel.
+func NewCancel() *cobra.Command {
+	return jobControl("cancel JOB…", "Cancel jobs or searches; the last checkpoints are kept", cancelJobOrSearch)
+}
+
+// NewResume returns the command resume.
+func NewResume() *cobra.Command {
+	return jobControl("resume JOB…", "Continue cancelled or failed jobs from their last checkpoints",
+		func(ctx context.Context, c *client.Client, id string) (*pb.Job, error) { return c.Resume(ctx, id) })
+}
+
+// jobControl returns a command that changes jobs and prints their new states.
+func jobControl(use, short string, do func(context.Context, *client.Client, string) (*pb.Job, error)) *cobra.Command {
+	var s connect.Session
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   use,
+		Short: short,
+		Args:  cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return eachJob(&s, cmd.Context(), args, func(ctx context.Context, c *client.Client, id string) error {
+				j, err := do(ctx, c, id)
+				if err != nil {
+					return err
+				}
+				if asJSON {
+					return display.JSONLine(cmd.OutOrStdout(), jobjson.JobOf(j))
+				}
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n", j.GetId(), jobjson.State(j.GetState()))
+				return err
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}
+
+// eachJob calls do for each job, also after the cluster has refused one, and returns all refusals.
+func eachJob(s *connect.Session, ctx context.Context, ids []string, do func(ctx context.Context, c *client.Client, id string) error) error {
+	var refused []error
+	for _, id := range ids {
+		err := s.Ask(ctx, func(ctx context.Context, c *client.Client) error { return do(ctx, c, id) })
+		var refusal *client.Error
+		if err != nil && !errors.As(err, &refusal) {
+			return errors.Join(append(refused, err)...)
+		}
+		refused = append(refused, err)
+	}
+	return errors.Join(refused...)
+}
+
+// NewDelete returns the command delete.
+func NewDelete() *cobra.Command {
+	var s connect.Session
+	cmd := &cobra.Command{
+		Use:   "delete JOB…",
+		Short: "Delete jobs or searches that have ended, with their checkpoints and models",
+		Args:  cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return eachJob(&s, cmd.Context(), args, func(ctx context.Context, c *client.Client, id string) error {
+				if err := c.Delete(ctx, id); err != nil {
+					return err
+				}
+				_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is deleted\n", id)
+				return err
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	return cmd
+}
+
+// NewLogs returns the command logs.
+func NewLogs() *cobra.Command {
+	var s connect.Session
+	var asJSON, follow bool
+	cmd := &cobra.Command{
+		Use:   "logs JOB",
+		Short: "Show the events of a job: decisions with their reasons, faults and checkpoints",
+		Args:  cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				return c.Logs(ctx, args[0], follow, func(e *pb.Event) error { return showEvent(cmd.OutOrStdout(), e, asJSON) })
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "continue with new events until the job has ended")
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}
+
+func showEvent(out io.Writer, e *pb.Event, asJSON bool) error {
+	if asJSON {
+		return display.JSONLine(out, jobjson.EventOf(e))
+	}
+	_, err := fmt.Fprintf(out, "%s  %-4s  %s\n", e.GetAt().AsTime().Local().Format(time.DateTime+".000"), e.GetNode(), e.GetMessage())
+	return err
+}
+
+// NewDownload returns the command download.
+func NewDownload() *cobra.Command {
+	var s connect.Session
+	var path string
+	cmd := &cobra.Command{
+		Use:   "download JOB",
+		Short: "Download the model of a job that has succeeded, or of the winner of a search",
+		Args:  cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if path == "" {
+				path = args[0] + ".safetensors"
+			}
+			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if err := outfile.Download(ctx, c, args[0], path); err != nil {
+					return err
+				}
+				fmt.Fprintln(cmd.OutOrStdout(), path)
+				return nil
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	cmd.Flags().StringVarP(&path, "out", "o", "", "file to write (default JOB.safetensors)")
+	return cmd
+}
+
+// NewWatch returns the command watch.
+func NewWatch(r job.Reader) *cobra.Command {
+	var s connect.Session
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "watch JOB",
+		Short: "Follow a job until it ends",
+		Long: `Follow a job until it ends, with loss, metrics, speed and time left.
+
+The exit code is 0 if the job succeeded and 1 if it failed or was cancelled.
+With --json, each line is an object: {"job": …} after each change of the job,
+{"point": …} for each measured step.`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return s.Follow(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if asJSON {
+					return jobview.WatchJSON(ctx, c, args[0], cmd.OutOrStdout())
+				}
+				j, err := jobview.Watch(ctx, c, r, args[0], cmd.OutOrStdout())
+				if err != nil {
+					return err
+				}
+				return jobview.Conclude(j, cmd.OutOrStdout())
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}

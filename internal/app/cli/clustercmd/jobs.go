@@ -1,0 +1,272 @@
+// Package clustercmd has the commands for a running cluster: those that list and control its jobs and
+// searches, and those that administer its nodes, certificates, limits and backups.
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/jobview"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/runscmd"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// NewJobs returns the command jobs.
+func NewJobs() *cobra.Command {
+	var s connect.Session
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "jobs [JOB]",
+		Short: "List all jobs, or show one",
+		Args:  cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				out := cmd.OutOrStdout()
+				if len(args) == 1 {
+					j, err := c.Job(ctx, args[0])
+					if err != nil {
+						return err
+					}
+					if asJSON {
+						return display.JSONLine(out, jobjson.JobOf(j))
+					}
+					return showJob(out, j)
+				}
+				jobs, err := c.Jobs(ctx)
+				if err != nil {
+					return err
+				}
+				return listJobs(out, jobs, asJSON)
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}
+
+func listJobs(out io.Writer, jobs []*pb.Job, asJSON bool) error {
+	if asJSON {
+		views := []jobjson.Job{}
+		for _, j := range jobs {
+			views = append(views, jobjson.JobOf(j))
+		}
+		return display.JSONLine(out, views)
+	}
+	if len(jobs) == 0 {
+		fmt.Fprintln(out, "no jobs yet; `lockstep submit job.yaml` adds one")
+		return nil
+	}
+	rows := [][]string{{"JOB", "STATE", "EPOCH", "RESULT", "SETTINGS", "WORKERS", "AGE", "REASON"}}
+	owned := slices.ContainsFunc(jobs, func(j *pb.Job) bool { return j.GetOwner() != "" })
+	if owned {
+		rows[0] = slices.Insert(rows[0], 1, "OWNER")
+	}
+	for _, j := range jobs {
+		var result []string
+		if e := runs.OfModel(j.GetHistory()); e != nil {
+			of := jobjson.EpochOf(e)
+			result = runscmd.ResultTexts(&of)
+		}
+		row := []string{
+			j.GetId(), jobjson.State(j.GetState()), jobview.EpochsDone(j), display.Dash(strings.Join(result, "  ")),
+			display.Dash(strings.Join(j.GetSettings(), " ")), fmt.Sprintf("%d of %d-%d", len(jobjson.AtWork(j)), j.GetWorkersMin(), j.GetWorkersMax()),
+			display.Ago(j.GetSubmittedAt(), time.Now()), reasonOf(j),
+		}
+		if owned {
+			row = slices.Insert(row, 1, display.Dash(j.GetOwner()))
+		}
+		rows = append(rows, row)
+	}
+	return display.Table(out, rows)
+}
+
+// reasonOf returns the first line of the job's error or reason, or "-" if that says no more
+// than the state.
+func reasonOf(j *pb.Job) string {
+	reason := j.GetReason()
+	if w := j.GetWarnings(); len(w) > 0 {
+		reason = "warning: " + w[0]
+	}
+	if j.GetError() != "" {
+		reason = j.GetError()
+	}
+	first, _, _ := strings.Cut(reason, "\n")
+	if first == jobjson.State(j.GetState()) {
+		return "-"
+	}
+	return display.Dash(first)
+}
+
+func showJob(out io.Writer, j *pb.Job) error {
+	rows := [][]string{
+		{"job", j.GetId()},
+		{"state", jobjson.State(j.GetState())},
+		{"reason", display.Dash(j.GetReason())},
+		{"owner", display.Dash(j.GetOwner())},
+		{"progress", jobview.ProgressText(j)},
+		{"records", display.Thousands(j.GetRecords())},
+		{"parameters", display.Thousands(j.GetParameters())},
+		{"workers", fmt.Sprintf("%d to %d, %s", j.GetWorkersMin(), j.GetWorkersMax(), display.Plural(int(j.GetLanes()), "lane"))},
+		{"generation", strconv.FormatUint(j.GetGeneration(), 10)},
+	}
+	for _, m := range jobjson.AtWork(j) {
+		rows = append(rows, []string{"member", fmt.Sprintf("%s at %s, lanes %v", m.GetWorkerId(), m.GetAddress(), m.GetLanes())})
+	}
+	if len(j.GetInvited()) > 0 {
+		rows = append(rows, []string{"invited", strings.Join(j.GetInvited(), ", ") + ": preparing to join"})
+	}
+	if j.GetUnusedWorkers() != "" {
+		rows = append(rows, []string{"unused", j.GetUnusedWorkers()})
+	}
+	for _, c := range j.GetCheckpoints() {
+		if len(c.GetWorkerIds()) == 0 && !c.GetStored() && !c.GetCopied() {
+			continue // a newer one has replaced it on the coordinators
+		}
+		rows = append(rows, []string{"checkpoint", fmt.Sprintf("epoch %d step %d on %s", c.GetCursor().GetEpoch(), c.GetCursor().GetStep(), holders(c))})
+	}
+	for _, w := range j.GetWarnings() {
+		rows = append(rows, []string{"warning", w})
+	}
+	if len(j.GetNaive()) > 0 {
+		rows = append(rows, []string{"naive forecast", strings.Join(display.MetricTexts("", j.GetNaive()), ", ")})
+	}
+	if j.GetWeightsSha256() != "" {
+		rows = append(rows, []string{"weights", "sha256:" + j.GetWeightsSha256()})
+	}
+	if j.GetError() != "" {
+		rows = append(rows, []string{"error", j.GetError()})
+	}
+	if err := display.Table(out, rows); err != nil {
+		return err
+	}
+	if start := runs.Start(j.GetHistory()); start != nil {
+		fmt.Fprintln(out, jobview.EpochLine(start, j.GetEpochs(), 0))
+	}
+	for _, e := range j.GetHistory() {
+		fmt.Fprintln(out, jobview.EpochLine(e, j.GetEpochs(), 0))
+	}
+	return nil
+}
+
+// holders says where a checkpoint is.
+func holders(c *pb.Checkpoint) string {
+	all := slices.Clone(c.GetWorkerIds())
+	if c.GetStored() {
+		all = append(all, "the coordinators")
+	}
+	on := display.Dash(strings.Join(all, ", "))
+	if c.GetCopied() {
+		on += " and in S3"
+	}
+	return on
+}
+
+// NewNodes returns the command nodes.
+func NewNodes() *cobra.Command {
+	var s connect.Session
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "nodes",
+		Short: "List the coordinators and workers of a cluster",
+		Args:  cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				nodes, err := c.Nodes(ctx)
+				if err != nil {
+					return err
+				}
+				if asJSON {
+					return display.JSONLine(cmd.OutOrStdout(), jobjson.NodesOf(nodes))
+				}
+				return listNodes(cmd.OutOrStdout(), nodes)
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}
+
+func listNodes(out io.Writer, nodes *pb.NodesResponse) error {
+	rows := [][]string{{"NODE", "ADDRESS", "STATE", "ROLE", "JOB", "KERNELS", "THREADS", "VERSION"}}
+	for _, c := range nodes.GetCoordinators() {
+		role := "coordinator"
+		if c.GetLeader() {
+			role = "coordinator (leader)"
+		}
+		state := alive(c.GetAlive())
+		if c.GetTrouble() != "" {
+			state = "behind"
+		}
+		rows = append(rows, []string{c.GetId(), c.GetAddress(), state, role, "-", "-", "-", display.Dash(c.GetVersion())})
+	}
+	for _, w := range nodes.GetWorkers() {
+		state := alive(w.GetAlive())
+		if w.GetFaulty() {
+			state = "faulty"
+		}
+		rows = append(rows, []string{
+			w.GetId(), w.GetAddress(), state, "worker", display.Dash(w.GetJobId()), display.Dash(w.GetIsa()), strconv.Itoa(int(w.GetThreads())), display.Dash(w.GetVersion()),
+		})
+	}
+	if err := display.Table(out, rows); err != nil {
+		return err
+	}
+	for _, c := range nodes.GetCoordinators() {
+		if c.GetTrouble() != "" {
+			if _, err := fmt.Fprintf(out, "%s takes no part in decisions: %s\n", c.GetId(), c.GetTrouble()); err != nil {
+				return err
+			}
+		}
+	}
+	return renew(out, nodes)
+}
+
+// renew names the machines whose certificates end soon.
+func renew(out io.Writer, nodes *pb.NodesResponse) error {
+	type certified interface {
+		GetId() string
+		GetCertificateEnds() *timestamppb.Timestamp
+	}
+	var all []certified
+	for _, c := range nodes.GetCoordinators() {
+		all = append(all, c)
+	}
+	for _, w := range nodes.GetWorkers() {
+		all = append(all, w)
+	}
+	for _, n := range all {
+		if n.GetCertificateEnds() == nil {
+			continue
+		}
+		if soon := secure.ExpiryWarning(n.GetCertificateEnds().AsTime(), time.Now()); soon != "" {
+			if _, err := fmt.Fprintf(out, "the certificate of %s %s: create a new one with `lockstep certs` and replace the files there\n", n.GetId(), soon); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func alive(yes bool) string {
+	if yes {
+		return "alive"
+	}
+	return "lost"
+}

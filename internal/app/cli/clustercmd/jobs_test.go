@@ -1,0 +1,90 @@
+package clustercmd
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// A job that does not run has no workers, even if its last members are known.
+func TestWorkersOfJobs(t *testing.T) {
+	for state, want := range map[pb.JobState]string{
+		pb.JobState_JOB_STATE_RUNNING: "1 of 1-8", pb.JobState_JOB_STATE_CANCELLED: "0 of 1-8", pb.JobState_JOB_STATE_SUCCEEDED: "0 of 1-8",
+	} {
+		j := &pb.Job{Id: "a-1", State: state, WorkersMin: 1, WorkersMax: 8, Members: []*pb.Member{{WorkerId: "w1", Address: "here"}}}
+		var list, one strings.Builder
+		if err := listJobs(&list, []*pb.Job{j}, false); err != nil {
+			t.Fatal(err)
+		}
+		if err := showJob(&one, j); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(list.String(), want) || strings.Contains(one.String(), "w1 at here") != (want[0] == '1') {
+			t.Errorf("%s:\n%s%s", state, list.String(), one.String())
+		}
+		if n := len(jobjson.JobOf(j).Members); (n == 1) != (want[0] == '1') {
+			t.Errorf("%s: %d members as JSON", state, n)
+		}
+	}
+}
+
+// Operators see a coordinator that answers but cannot follow the others, and `cluster ready` waits for it.
+func TestCoordinatorBehind(t *testing.T) {
+	nodes := &pb.NodesResponse{Coordinators: []*pb.Coordinator{{Id: "c1", Alive: true, Version: "1.2"}, {Id: "c2", Alive: true, Trouble: "it has edition 1"}}}
+	var list strings.Builder
+	if err := listNodes(&list, nodes); err != nil {
+		t.Fatal(err)
+	}
+	if got := list.String(); !strings.Contains(got, "behind") || !strings.Contains(got, "1.2") || !strings.Contains(got, "c2 takes no part in decisions: it has edition 1") {
+		t.Errorf("lockstep nodes says:\n%s", got)
+	}
+	if got := absent(nodes, 0); got != "coordinator c2 takes no part: it has edition 1" {
+		t.Errorf("lockstep cluster ready waits for %q", got)
+	}
+}
+
+func TestListLimits(t *testing.T) {
+	users := []*pb.UserLimit{{Workers: new(int32(8))}, {User: "anna", Jobs: new(int32(9)), JobsNow: 2, WorkersNow: 5}, {User: "ben", JobsNow: 1, WorkersNow: 1}}
+	for only, want := range map[string]string{
+		"":     "USER          WORKERS  JOBS\n(all others)  up to 8  -\nanna          5 of 8   2 of 9\nben           1 of 8   1\n",
+		"anna": "USER  WORKERS  JOBS\nanna  5 of 8   2 of 9\n",
+		"carl": "USER  WORKERS  JOBS\ncarl  0 of 8   0\n",
+	} {
+		var out strings.Builder
+		if err := listLimits(&out, users, only); err != nil || out.String() != want {
+			t.Errorf("%q: %v, got\n%swant\n%s", only, err, &out, want)
+		}
+	}
+	for name, want := range map[string]string{"anna": "", "": "", "ana": `did you mean "anna"`, "ben": "ben has no limits of their own"} {
+		if err := limited(users, name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("remove the limits of %q: %v, want %q", name, err, want)
+		}
+	}
+}
+
+// A job that stopped early shows its epochs, the figures on the test data and what --set changed.
+func TestListJobs(t *testing.T) {
+	loss := 0.25
+	j := &pb.Job{Id: "churn-2", Owner: "anna", State: pb.JobState_JOB_STATE_SUCCEEDED, Epochs: 200, Cursor: &pb.Cursor{Epoch: 200}, Settings: []string{"optimizer.adam.lr=0.0005"},
+		History: []*pb.EpochResult{{TrainLoss: 9, TestLoss: &loss, TestMetrics: map[string]float64{"accuracy": 0.875}, Kept: true}, {Epoch: 1, TrainLoss: 8}}}
+	var out strings.Builder
+	if err := listJobs(&out, []*pb.Job{j}, false); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"2/200", "test loss 0.2500  accuracy 0.8750", "optimizer.adam.lr=0.0005", "OWNER", "anna"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%s\nlacks %q", &out, want)
+		}
+	}
+}
+
+func TestLimitValues(t *testing.T) {
+	for text, want := range map[string]int32{"0": 0, "16": 16, "none": -1} {
+		var limit *int32
+		if err := (most{&limit}).Set(text); err != nil || *limit != want {
+			t.Errorf("%s gives %v, %v", text, limit, err)
+		}
+	}
+}

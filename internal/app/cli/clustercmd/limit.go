@@ -1,0 +1,171 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// limits holds what the user wants to see or change.
+type limits struct {
+	connect.Session
+	change pb.LimitRequest
+	asJSON bool
+}
+
+func newLimit() *cobra.Command {
+	var l limits
+	cmd := &cobra.Command{
+		Use:   "limit [USER]",
+		Short: "Set a user's quota of workers and jobs, or list all quotas",
+		Long: `List each user's usage and quota of workers and jobs, or change the limits, which
+only administrators may do. Without USER, a change is for everybody who has no limits
+of their own. USER is the name in the certificate; a cluster without certificates has
+no users, and limits do nothing there.
+
+A job above --max-workers waits; running jobs keep the workers that they have. A job
+above --max-jobs is refused.`,
+		Example: "  lockstep cluster limit --max-workers 8\n  lockstep cluster limit anna --max-workers 16 --max-jobs 20\n  lockstep cluster limit anna --max-jobs none\n  lockstep cluster limit anna --remove\n  lockstep cluster limit",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				l.change.User = args[0]
+			}
+			if l.change.Remove && (l.change.Workers != nil || l.change.Jobs != nil) {
+				return usererr.Usage(errors.New("--remove forgets both limits: leave out --max-workers and --max-jobs"))
+			}
+			return l.run(cmd)
+		},
+	}
+	cliflag.Session(&l.Session, cmd.Flags())
+	f := cmd.Flags()
+	f.Var(most{&l.change.Workers}, "max-workers", "maximum number of workers that train the user's jobs at once; none lifts this limit")
+	f.Var(most{&l.change.Jobs}, "max-jobs", "maximum number of jobs of the user that wait or run; none lifts this limit")
+	f.BoolVar(&l.change.Remove, "remove", false, "forget the limits of the user")
+	cliflag.JSON(cmd, &l.asJSON)
+	return cmd
+}
+
+func (l *limits) run(cmd *cobra.Command) error {
+	changes := l.change.Remove || l.change.Workers != nil || l.change.Jobs != nil
+	return l.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+		if l.change.Remove {
+			users, err := c.Limit(ctx, &pb.LimitRequest{})
+			if err != nil {
+				return err
+			}
+			if err := limited(users, l.change.User); err != nil {
+				return usererr.Usage(err)
+			}
+		}
+		users, err := c.Limit(ctx, &l.change)
+		if err != nil {
+			return err
+		}
+		if changes && !l.change.Remove && !l.Security.Enabled() {
+			fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: limits do nothing here: this cluster has no certificates, so its jobs have no owners; `lockstep certs` creates some")
+		}
+		only := ""
+		if !changes {
+			only = l.change.User
+		}
+		if l.asJSON {
+			return display.JSONLine(cmd.OutOrStdout(), jobjson.UsersOf(slices.DeleteFunc(users, func(u *pb.UserLimit) bool { return only != "" && u.GetUser() != only })))
+		}
+		return listLimits(cmd.OutOrStdout(), users, only)
+	})
+}
+
+// limited returns an error if a user has no limits that could be removed.
+func limited(users []*pb.UserLimit, name string) error {
+	var names []string
+	for _, u := range users {
+		if u.Workers == nil && u.Jobs == nil {
+			continue
+		}
+		if u.GetUser() == name {
+			return nil
+		}
+		names = append(names, u.GetUser())
+	}
+	if name == "" {
+		return errors.New("there are no limits for all users: name the user whose limits to remove")
+	}
+	return fmt.Errorf("%s has no limits of their own%s", name, suggest.DidYouMean(name, names))
+}
+
+// most is a flag for a limit, which is nil unless the flag is given.
+type most struct{ limit **int32 }
+
+func (most) Type() string   { return "N" }
+func (most) String() string { return "" }
+
+// Set implements pflag.Value.
+func (m most) Set(text string) error {
+	n, err := strconv.ParseInt(text, 10, 32)
+	switch {
+	case text == "none":
+		n = cluster.Lifted
+	case err != nil || n < 0:
+		return errors.New("give a whole number from 0, or none to lift the limit")
+	}
+	*m.limit = new(int32(n))
+	return nil
+}
+
+// listLimits prints the limits of all users, or only of one.
+func listLimits(out io.Writer, users []*pb.UserLimit, only string) error {
+	if only != "" && !slices.ContainsFunc(users, func(u *pb.UserLimit) bool { return u.GetUser() == only }) {
+		users = append(slices.Clone(users), &pb.UserLimit{User: only})
+	}
+	if len(users) == 0 {
+		_, err := fmt.Fprintln(out, "no limits, and no users with jobs")
+		return err
+	}
+	rows := [][]string{{"USER", "WORKERS", "JOBS"}}
+	others := &pb.UserLimit{}
+	for _, u := range users {
+		switch {
+		case u.GetUser() == "":
+			others = u
+			if only == "" {
+				rows = append(rows, []string{"(all others)", upTo(u.Workers), upTo(u.Jobs)})
+			}
+		case only == "" || u.GetUser() == only:
+			rows = append(rows, []string{u.GetUser(), of(u.GetWorkersNow(), u.Workers, others.Workers), of(u.GetJobsNow(), u.Jobs, others.Jobs)})
+		}
+	}
+	return display.Table(out, rows)
+}
+
+func upTo(limit *int32) string {
+	if limit == nil {
+		return "-"
+	}
+	return fmt.Sprint("up to ", *limit)
+}
+
+// of returns what a user has, and the first limit that there is.
+func of(now int32, limits ...*int32) string {
+	for _, limit := range limits {
+		if limit != nil {
+			return fmt.Sprintf("%d of %d", now, *limit)
+		}
+	}
+	return fmt.Sprint(now)
+}

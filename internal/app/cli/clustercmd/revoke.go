@@ -1,0 +1,94 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+func newRevoke() *cobra.Command {
+	var s connect.Session
+	var keep string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "revoke [NAME]",
+		Short: "Revoke the certificates of a user or machine; without NAME, list the revocations",
+		Long: `Revoke all certificates that have been issued to NAME so far. Coordinators and
+workers refuse them and close their open connections. The jobs of NAME go on.
+
+Certificates that are issued afterwards are valid. If the replacement exists
+already, name it with --keep-cert; that also undoes a revocation of that certificate.`,
+		Example: "  lockstep cluster revoke ben\n  lockstep certs --role view ben && lockstep cluster revoke ben --keep-cert certs/ben.pem",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			var request *pb.RevokeRequest
+			if len(args) > 0 || keep != "" {
+				if request, err = revokeRequest(strings.Join(args, ""), keep, s.Security.Cert); err != nil {
+					return usererr.Usage(err)
+				}
+			}
+			return s.Ask(cmd.Context(), func(ctx context.Context, c *client.Client) error {
+				if request != nil {
+					if err := c.Revoke(ctx, request); err != nil {
+						return err
+					}
+				}
+				all, err := c.Revocations(ctx)
+				if err != nil {
+					return err
+				}
+				return printRevocations(cmd.OutOrStdout(), all, asJSON)
+			})
+		},
+	}
+	cliflag.Session(&s, cmd.Flags())
+	cmd.Flags().StringVar(&keep, "keep-cert", "", "certificate file of NAME that stays valid")
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}
+
+// revokeRequest checks the arguments. keep and own are certificate files, and may be empty.
+func revokeRequest(name, keep, own string) (*pb.RevokeRequest, error) {
+	if name == "" || strings.HasSuffix(name, ".pem") {
+		return nil, fmt.Errorf("NAME %q: give the name that the certificate was issued to, such as ben for ben.pem", name)
+	}
+	r := &pb.RevokeRequest{Name: name}
+	if keep != "" {
+		cert, err := secure.ReadCertificate(keep)
+		if err != nil {
+			return nil, fmt.Errorf("--keep-cert: %w", err)
+		}
+		if cert.Subject.CommonName != name {
+			return nil, fmt.Errorf("--keep-cert %s was issued to %s, not to %s", keep, cert.Subject.CommonName, name)
+		}
+		r.KeepSerial = secure.Serial(cert)
+	}
+	if cert, err := secure.ReadCertificate(own); err == nil && cert.Subject.CommonName == name && secure.Serial(cert) != r.KeepSerial {
+		return nil, fmt.Errorf("this would revoke your own certificate %s: create a new one, and give it as both --tls-cert and --keep-cert", own)
+	}
+	return r, nil
+}
+
+func printRevocations(out io.Writer, all []*pb.Revocation, asJSON bool) error {
+	list, rows := []secure.Revocation{}, [][]string{{"NAME", "REVOKED IF ISSUED UP TO", "EXCEPT SERIAL NUMBER"}}
+	for _, r := range all {
+		list = append(list, secure.Revocation{Name: r.Name, At: r.At.AsTime(), KeepSerial: r.KeepSerial})
+		rows = append(rows, []string{r.Name, r.At.AsTime().Format(time.RFC3339), display.Dash(r.KeepSerial)})
+	}
+	if asJSON {
+		return display.JSONLine(out, list)
+	}
+	return display.Table(out, rows)
+}

@@ -1,0 +1,215 @@
+package datacmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+const dataHelp = `Describe a table, or the data of a job file.
+
+For a table, it infers the type of each column, and shows the reason, the missing values,
+and the range or the most frequent values. With --target it also names the task, and warns
+of columns that give the target away. --set changes how the table is read, as in
+--set data.encoding=windows-1250. With --json, it prints one object with file, rows,
+columns and warnings.
+
+For a job file, it reads the data as training does, and shows what is in it: how the files
+were read, which rows were left out and why, the columns, classes and texts, and what
+looks wrong. The network need not fit the data yet.
+
+With --json, one object is printed for a job. Its field warnings lists objects with the field of
+the job that helps, the file, the line if there is one, and the message. If the data
+cannot be read, the only field is problems, as in ` + "`lockstep validate --json`." + `
+
+The subcommands manage datasets that a cluster keeps under a name, for all jobs.`
+
+// NewData returns the command data.
+func NewData(r job.Reader) *cobra.Command {
+	f := jobfile.File{Reader: r}
+	var asJSON bool
+	var target string
+	cmd := &cobra.Command{
+		Use:     "data FILE",
+		Short:   "Describe a table or the data of a job file, or manage the named datasets of a cluster",
+		Long:    dataHelp,
+		Example: "  lockstep data customers.csv --target churn\n  lockstep data job.yaml\n  lockstep data job.yaml --set data.missing=drop --json",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f.Path = args[0]
+			out := cmd.OutOrStdout()
+			if jobfile.IsTable(f.Path) {
+				return describeTable(cmd, &f, strings.FieldsFunc(target, func(r rune) bool { return r == ',' }), asJSON)
+			}
+			if target != "" { // not an error, as the environment may set it for another command
+				fmt.Fprintln(cmd.ErrOrStderr(), "lockstep: warning: --target is ignored for a job file; use --set data.target=NAME")
+			}
+			spec, request, err := f.Read(cmd.Context())
+			var seen *dataset.Summary
+			if err == nil {
+				ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
+				if _, seen, err = dataset.Inspect(ctx, spec.Data, request.GetDataRoot()); err != nil {
+					err = usererr.Usage(spec.Explain(err))
+				}
+				end()
+			}
+			switch {
+			case err != nil && asJSON && cmd.Context().Err() == nil:
+				return errors.Join(err, display.JSONLine(out, problemsView{problemsOf(f.Path, err)}))
+			case err != nil:
+				return err
+			case asJSON:
+				return display.JSONLine(out, seen)
+			}
+			return printData(out, seen)
+		},
+	}
+	cliflag.JobFile(&f, cmd.Flags())
+	cmd.Flags().StringVar(&target, "target", "", "the column of a table to predict, or several with commas")
+	cliflag.JSON(cmd, &asJSON)
+	cmd.AddCommand(newDataAdd(), newDataList(), newDataRemove())
+	return cmd
+}
+
+func printData(out io.Writer, seen *dataset.Summary) error {
+	for name, p := range seen.Parts() {
+		if err := printPart(out, name, p); err != nil {
+			return err
+		}
+	}
+	if err := printCounts(out, seen); err != nil {
+		return err
+	}
+	if seen.Forecast != nil {
+		fmt.Fprintln(out, seen.Forecast)
+	}
+	for _, b := range seen.Baselines {
+		fmt.Fprintln(out, b)
+	}
+	if seen.Baseline != nil {
+		fmt.Fprintln(out, seen.Baseline)
+	}
+	return printWarnings(out, seen.Warnings)
+}
+
+// printWarnings lists warnings below an empty line, if there are any.
+func printWarnings(out io.Writer, warnings []dataset.Warning) error {
+	lines := make([]string, len(warnings))
+	for i, w := range warnings {
+		lines[i] = "\nwarning: " + w.String()
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return display.Text(out, strings.Join(lines, ""))
+}
+
+// printPart describes one split, and ends with an empty line.
+func printPart(out io.Writer, name string, p *dataset.Part) error {
+	how := ""
+	if p.Encoding != "" {
+		how = " in " + p.Encoding
+	}
+	if p.Separator != "" {
+		how += fmt.Sprintf(", fields separated by %q", p.Separator)
+	}
+	fmt.Fprintf(out, "%s data: %s%s\n%s\n", name, p.File, how, countRecords(p.Records))
+	for _, s := range p.Skipped {
+		fmt.Fprintln(out, "left out:", s)
+	}
+	if p.Text != nil {
+		fmt.Fprintln(out, p.Text)
+	}
+	if p.Pictures != nil {
+		fmt.Fprintln(out, p.Pictures)
+	}
+	if len(p.Columns) > 0 {
+		rows := [][]string{{"COLUMN", "TYPE", "MISSING", "VALUES"}}
+		for _, c := range p.Columns {
+			rows = append(rows, []string{display.Dash(c.Name), typeOf(c), display.Thousands(c.Missing), display.Dash(valuesOf(c))})
+		}
+		if err := display.Table(out, rows); err != nil {
+			return err
+		}
+	}
+	_, err := fmt.Fprintln(out)
+	return err
+}
+
+// typeOf returns the type of a column, with the named input that has it.
+func typeOf(c dataset.PartColumn) string {
+	switch {
+	case c.Input != "":
+		return c.Type + " in " + c.Input
+	case c.Role == "mask":
+		return c.Role
+	}
+	return c.Type
+}
+
+func countRecords(n int64) string {
+	if n == 1 {
+		return "1 record"
+	}
+	return display.Thousands(n) + " records"
+}
+
+// valuesOf summarizes the values of a column.
+func valuesOf(c dataset.PartColumn) string {
+	if c.Low != nil {
+		unit := ""
+		if c.Unit != "" {
+			unit = " " + c.Unit
+		}
+		return fmt.Sprintf("%s to %s%s, mean %s", short(*c.Low), short(*c.High), unit, short(*c.Mean))
+	}
+	if c.First != "" {
+		return c.First + " to " + c.Last
+	}
+	if len(c.Words) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s different: %s", display.Thousands(int64(c.Different)), dataset.Frequent(c.Words, c.Different))
+}
+
+// short formats a number with up to six significant digits.
+func short(v float64) string { return fmt.Sprintf("%.6g", v) }
+
+// printCounts shows how many records each class has in each split.
+func printCounts(out io.Writer, seen *dataset.Summary) error {
+	classes := seen.Train.Classes
+	if len(classes) == 0 {
+		return nil
+	}
+	head := []string{"CLASS"}
+	rows := [][]string{nil}
+	for i, c := range classes {
+		if i == display.MaxListed {
+			rows = append(rows, []string{fmt.Sprintf("… and %d more", len(classes)-i)})
+			break
+		}
+		rows = append(rows, []string{c.Name})
+	}
+	for name, p := range seen.Parts() {
+		head = append(head, strings.ToUpper(name))
+		for i := range min(len(p.Classes), display.MaxListed) {
+			rows[i+1] = append(rows[i+1], display.Thousands(p.Classes[i].Count))
+		}
+	}
+	rows[0] = head
+	if err := display.Table(out, rows); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(out)
+	return err
+}

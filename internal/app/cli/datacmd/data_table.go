@@ -1,0 +1,185 @@
+package datacmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml"
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+const (
+	// profileWidth is the width of the description of a table.
+	profileWidth = 80
+	// maxNameWidth is the width at which the name of a column is cut.
+	maxNameWidth = 22
+)
+
+// describeTable prints the profile of the table at f.path.
+func describeTable(cmd *cobra.Command, f *jobfile.File, targets []string, asJSON bool) error {
+	out := cmd.OutOrStdout()
+	spec, err := tableSpec(f.Path, targets, f.Overrides)
+	var t *profile.Table
+	if err == nil {
+		ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
+		t, err = dataset.Profile(ctx, spec, f.DataRoot)
+		end()
+	}
+	switch {
+	case err != nil && cmd.Context().Err() != nil:
+		return err
+	case err != nil && asJSON:
+		return errors.Join(usererr.Usage(err), display.JSONLine(out, problemsView{problemsOf(f.Path, err)}))
+	case err != nil:
+		return usererr.Usage(err)
+	case asJSON:
+		return display.JSONLine(out, t)
+	}
+	return printProfile(out, t)
+}
+
+// tableSpec returns the data section for a table, with the settings of --set.
+func tableSpec(path string, targets, settings []string) (dataset.Spec, error) {
+	section := map[string]any{"format": "csv", "train": map[string]any{"path": path}}
+	var names []any
+	for _, name := range targets {
+		names = append(names, name)
+		section["target"] = names
+	}
+	for _, setting := range settings {
+		field, text, assigns := strings.Cut(setting, "=")
+		field, ofData := strings.CutPrefix(field, "data.")
+		var value any
+		if !assigns || !ofData || yaml.Unmarshal([]byte(text), &value) != nil {
+			return dataset.Spec{}, fmt.Errorf("--set %s: expected data.FIELD=VALUE, with a value in YAML", setting)
+		}
+		if field, key, nested := strings.Cut(field, "."); !nested {
+			section[field] = value
+		} else if mapping, ok := section[field].(map[string]any); ok {
+			mapping[key] = value
+		} else {
+			section[field] = map[string]any{key: value}
+		}
+	}
+	return dataset.Decode(section)
+}
+
+// printProfile describes a table within profileWidth columns.
+func printProfile(out io.Writer, t *profile.Table) error {
+	head := fmt.Sprintf("%s, %s", strings.Replace(countRecords(t.Rows), "record", "row", 1), display.Plural(len(t.Columns), "column"))
+	if t.Separator != "" {
+		head += fmt.Sprintf(", %s, separated by %q", t.Encoding, t.Separator)
+	}
+	if !t.Header {
+		head += ", no header"
+	}
+	lines := slices.Concat([]string{t.File, head, ""}, columnLines(t.Columns))
+	var notes []string
+	for _, c := range t.Columns {
+		if c.Task != "" {
+			notes = append(notes, wrap.Paragraph("target:", 9, fmt.Sprintf("%s, %s", c.Name, taskName(c)), profileWidth)...)
+		}
+	}
+	for _, w := range t.Warnings {
+		notes = append(notes, wrap.Paragraph("warning:", 9, strings.TrimPrefix(w.Column+": "+w.Message, ": "), profileWidth)...)
+	}
+	if len(notes) > 0 {
+		lines = slices.Concat(lines, []string{""}, notes)
+	}
+	return display.Lines(out, lines)
+}
+
+func taskName(c profile.Column) string {
+	switch c.Task {
+	case profile.Binary:
+		return "binary classification"
+	case profile.Multiclass:
+		return fmt.Sprintf("classification with %d classes", c.Distinct)
+	case profile.Multilabel:
+		return fmt.Sprintf("multi-label classification with %d labels", c.Distinct)
+	}
+	return "regression"
+}
+
+// columnLines returns a line for each column, below a heading.
+func columnLines(columns []profile.Column) (lines []string) {
+	rows := [][5]string{{"COLUMN", "TYPE", "MISSING", "DISTINCT", "VALUES"}}
+	for _, c := range columns {
+		distinct := display.Thousands(c.Distinct)
+		if c.Approximate {
+			distinct = "~" + distinct
+		}
+		rows = append(rows, [5]string{clipLine(display.Dash(c.Name), maxNameWidth), c.Type, display.Thousands(c.Missing), distinct, profileValues(c)})
+	}
+	var widths [4]int
+	for _, row := range rows {
+		for i := range widths {
+			widths[i] = max(widths[i], utf8.RuneCountInString(row[i]))
+		}
+	}
+	for _, row := range rows {
+		line := fmt.Sprintf("%-*s  %-*s  %*s  %*s  ", widths[0], row[0], widths[1], row[1], widths[2], row[2], widths[3], row[3])
+		lines = append(lines, line+clipLine(row[4], profileWidth-utf8.RuneCountInString(line)))
+	}
+	return lines
+}
+
+// profileValues summarizes the values of a column, after the reason for its type unless they show it.
+func profileValues(c profile.Column) string {
+	var examples []string
+	for _, e := range c.Examples {
+		examples = append(examples, e.Value)
+	}
+	switch n := c.Numbers; {
+	case n != nil:
+		return fmt.Sprintf("%s to %s, mean %s", rounded(n.Low, 6), rounded(n.High, 6), rounded(n.Mean, 3))
+	case c.First != "":
+		return strings.Fields(c.First)[0] + " to " + strings.Fields(c.Last)[0]
+	case c.Type == profile.Ignore:
+		return c.Reason
+	case c.Type == profile.Text:
+		return fmt.Sprintf("%.0f words: %s", c.Words, strings.Join(examples, ", "))
+	case strings.HasPrefix(c.Reason, "codes"):
+		return "codes: " + strings.Join(examples, ", ")
+	}
+	return display.Dash(strings.Join(examples, ", "))
+}
+
+// rounded formats a number to the given number of significant digits, but keeps its whole integer part.
+func rounded(v float64, digits int) string {
+	if text := fmt.Sprintf("%.*g", digits, v); !strings.Contains(text, "e+") || v > 1e12 || v < -1e12 {
+		return text
+	}
+	return fmt.Sprintf("%.0f", v)
+}
+
+// clipLine returns text as one line of at most width characters.
+func clipLine(text string, width int) string {
+	runes := []rune(strings.Join(strings.Fields(text), " "))
+	if len(runes) > width {
+		return string(runes[:max(width-1, 0)]) + "…"
+	}
+	return string(runes)
+}
+
+// PrintTypes prints the columns of an automatic job's table.
+func PrintTypes(f *jobfile.File, out io.Writer) error {
+	if f.Table == nil {
+		return nil
+	}
+	shown := *f.Table
+	shown.Warnings = prepare.TableWarnings(f.Table)
+	return errors.Join(printProfile(out, &shown), display.Text(out, ""))
+}

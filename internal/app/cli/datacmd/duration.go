@@ -1,0 +1,46 @@
+package datacmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+)
+
+// printDuration prints the estimated durations of a job, and advice on the settings that limit them. r may be nil.
+func printDuration(out io.Writer, r *estimate.Report) error {
+	if r == nil {
+		return nil
+	}
+	title := "\nestimated training time, from counted operations"
+	if r.Timed {
+		title = "\nestimated training time, from a few timed steps"
+	}
+	if r.AtMost {
+		title += "; early stopping may shorten it"
+	}
+	rows, advice := [][]string{{"MACHINES", "LINKS", "WORKERS", "TIME", "LIMITED BY"}}, []string(nil)
+	for _, e := range r.Estimates {
+		row := []string{"this one", "-", fmt.Sprint(e.Workers), display.Roughly(e.Seconds), display.Dash(e.Limit)}
+		if e.Machines > 1 {
+			row[0], row[1] = fmt.Sprint(e.Machines, " like it"), fmt.Sprint(e.LinkGbit, " Gbit/s")
+		}
+		if e.Workers == 0 {
+			row[2], row[3] = "-", "too little memory"
+		}
+		if line := e.Limit + ": " + e.Advice; e.Limit != "" && !slices.Contains(advice, line) {
+			advice = append(advice, line)
+		}
+		rows = append(rows, row)
+	}
+	if err := display.Text(out, title+":"); err != nil {
+		return err
+	}
+	if err := display.Table(out, rows); err != nil || len(advice) == 0 {
+		return err
+	}
+	return display.Text(out, strings.Join(advice, "\n"))
+}

@@ -1,0 +1,126 @@
+package datacmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// NewInit returns the command init.
+func NewInit(r job.Reader) *cobra.Command {
+	f := jobfile.File{Reader: r}
+	var out string
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "init FILE",
+		Short: "Write a job file for a table or a folder of images",
+		Long: `Write the job that ` + "`lockstep train FILE`" + ` would run with the same flags, with
+comments, to edit. Unedited, it trains a bit-identical model. FILE is a table, a
+folder with one subfolder of images per class, or a job file with model: auto.`,
+		Example: "  lockstep init train.csv --target price --test test.csv --out job.yaml\n  lockstep init photos --out job.yaml",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f.Path = args[0]
+			if _, err := os.Stat(out); err == nil && !force {
+				return usererr.Usage(fmt.Errorf("%s exists; name another file with --out, or replace it with --force", out))
+			}
+			return f.WithoutPlaces(initJob(cmd, &f, out))
+		},
+	}
+	cliflag.JobFile(&f, cmd.Flags())
+	cliflag.AutoJob(&f, cmd.Flags())
+	cmd.Flags().StringVarP(&out, "out", "o", "", "job file to write (default: standard output)")
+	cmd.Flags().BoolVar(&force, "force", false, "replace the file if it exists")
+	return cmd
+}
+
+// initJob writes the completed job to the file out, or prints it.
+func initJob(cmd *cobra.Command, f *jobfile.File, out string) error {
+	spec, _, root, err := f.Load(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if !f.Completed {
+		return usererr.Usage(fmt.Errorf("%s has a model of its own; init needs a table, a folder of images or model: auto", f.Path))
+	}
+	if spec, err = movedTo(spec, root, filepath.Dir(out)); err != nil {
+		return err
+	}
+	text := spec.Commented(jobComments(f.Table))
+	if out == "" {
+		_, err := cmd.OutOrStdout().Write(text)
+		return err
+	}
+	if err := errors.Join(outfile.Check(out), PrintTypes(f, cmd.OutOrStdout())); err != nil {
+		return err
+	}
+	if err := outfile.Replace(out, func(w io.Writer) error { _, err := w.Write(text); return err }); err != nil {
+		return err
+	}
+	return display.Text(cmd.OutOrStdout(), fmt.Sprintf("wrote %s; `lockstep train %[1]s` trains it", out))
+}
+
+// movedTo returns a job whose relative paths start from dir instead of root.
+func movedTo(spec *job.Spec, root, dir string) (*job.Spec, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return nil, err
+	}
+	var moved []job.Setting
+	for field, path := range model.Paths(spec) {
+		if filepath.IsAbs(path) || remote.Is(path) {
+			continue
+		}
+		path = filepath.Join(root, path)
+		if relative, err := filepath.Rel(dir, path); err == nil {
+			path = relative
+		}
+		moved = append(moved, job.Setting{Path: field, Value: filepath.ToSlash(path)})
+	}
+	return spec.With(moved...)
+}
+
+// jobComments returns the comments of an automatic job, by field. table may be nil.
+func jobComments(table *profile.Table) map[string]string {
+	comments := map[string]string{
+		"name":                   "Written by `lockstep init`. `lockstep validate FILE` checks this job, `lockstep train FILE` trains it.",
+		"data":                   "Paths are relative to this file.",
+		"data.test":              "measured once, at the end",
+		"data.validation":        "measured after every epoch, for early stopping",
+		"data.columns":           "number, category, date, list, id, text, image or ignore",
+		"data.inputs":            "what the model reads; to leave a column out, remove it here",
+		"data.coerce":            "other values in these columns count as missing",
+		"data.missing":           "fills in inputs; rows without a target are skipped",
+		"data.missing_indicator": "and flags what was filled in",
+		"data.unknown":           "an unseen category does not stop a prediction",
+		"data.normalise":         "the scaling of numbers",
+		"model":                  "`lockstep layers` explains each layer. The last takes its size from the target.",
+		"optimizer":              "Training. The model is bit-identical on 1 to `lanes` workers.",
+	}
+	if table == nil {
+		return comments
+	}
+	for _, c := range table.Columns {
+		comments["data.columns."+c.Name] = clipLine(profileValues(c), 60)
+	}
+	for _, w := range slices.Backward(prepare.TableWarnings(table)) {
+		comments["data.columns."+w.Column] = "warning: " + w.Message
+	}
+	return comments
+}

@@ -1,0 +1,284 @@
+// Package datacmd has the commands for job files and their data before a training: init, validate, layers,
+// schema, and data with the named datasets of a cluster.
+package datacmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/estimate"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+	"github.com/lockstep-ml/lockstep/pkg/weights"
+)
+
+// NewValidate returns the command validate.
+func NewValidate(r job.Reader) *cobra.Command {
+	f := jobfile.File{Reader: r}
+	var asJSON, layers, resolved bool
+	cmd := &cobra.Command{
+		Use:   "validate FILE",
+		Short: "Check a job file and its data, and print the layers",
+		Long: `Check a job file and its data as submit does, but start nothing, and print each
+layer, with blocks expanded: its name, output shape and number of parameters. All
+problems are listed with line, column and what was expected, up to the first layer
+that does not fit. The exit code is then 2.
+
+A job with a pretrained model is printed with the defaults that it gets, and the
+memory that a worker needs.
+
+The duration of training is estimated for this machine, and for 8 and 32 like it
+with links of 1 and 10 Gbit/s, with the setting that limits the speedup. For that,
+a few steps are timed, which takes up to some seconds.
+
+With --json, one object is printed. If there are problems, its only field is
+problems, a list of objects with file and message. They also have line, column and
+source (the text of the line) for a problem in the file, or set for one in --set.` + cliflag.AutoHelp,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f.Path = args[0]
+			out := cmd.OutOrStdout()
+			ctx, end := display.ReadingOnTerminal(cmd.Context(), cmd.ErrOrStderr())
+			c, err := jobfile.Check(ctx, &f)
+			if err == nil && (asJSON || !resolved) {
+				c.Duration, err = estimate.Duration(ctx, c.Job, runner.FastestWorkers(ctx, c.Spec, c.Root, 0, c.Job))
+			}
+			end()
+			err = f.WithoutPlaces(err)
+			switch {
+			case err != nil && asJSON && cmd.Context().Err() == nil:
+				return errors.Join(err, display.JSONLine(out, problemsView{problemsOf(f.Path, err)}))
+			case err != nil:
+				return err
+			case asJSON:
+				return display.JSONLine(out, viewChecked(c))
+			case resolved:
+				_, err := out.Write(c.Spec.Canonical())
+				return err
+			}
+			return errors.Join(PrintTypes(&f, out), printChecked(c, out, layers))
+		},
+	}
+	cliflag.JobFile(&f, cmd.Flags())
+	cliflag.AutoJob(&f, cmd.Flags())
+	cmd.Flags().BoolVar(&layers, "layers", false, "list every layer of a pretrained model")
+	cmd.Flags().BoolVar(&resolved, "resolved", false, "print only the job as it will run, with the commits and checksums of pretrained models")
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}
+
+// problemsView is the output of validate --json for a job with problems.
+type problemsView struct {
+	Problems job.Problems `json:"problems"`
+}
+
+// problemsOf returns the problems in err, or err itself as a single problem.
+func problemsOf(file string, err error) job.Problems {
+	var ps job.Problems
+	if !errors.As(err, &ps) {
+		ps = job.Problems{{File: file, Message: err.Error()}}
+	}
+	return ps
+}
+
+// checkedView is the output of validate --json for a job without problems.
+type checkedView struct {
+	Name          string   `json:"name"`
+	Records       int64    `json:"records"`
+	TestRecords   int64    `json:"test_records"`
+	Validation    int64    `json:"validation_records,omitempty"`
+	Input         []int    `json:"input"`
+	Classes       []string `json:"classes,omitempty"` // in the order of the network's outputs
+	Layers        []nn.Row `json:"layers"`
+	Parameters    int      `json:"parameters"`
+	Trained       int      `json:"trained"`  // number of parameters that are trained
+	Features      int      `json:"features"` // numbers per record that workers cache of the output of frozen layers
+	StepsPerEpoch int      `json:"steps_per_epoch"`
+	Steps         int      `json:"steps"`
+	Epochs        int      `json:"epochs"`
+	GlobalBatch   int      `json:"global_batch"`
+	Lanes         int      `json:"lanes"`
+
+	// Inputs and Outputs are absent unless the job names them.
+	Inputs  []shard.Feature `json:"inputs,omitempty"`
+	Outputs []outputView    `json:"outputs,omitempty"`
+
+	// Resolved is the job with its defaults, as YAML, if it is automatic or has a pretrained model.
+	Resolved string `json:"resolved,omitempty"`
+	// Table has the inferred columns of an automatic job.
+	Table *profile.Table `json:"table,omitempty"`
+
+	Duration *estimate.Report `json:"duration,omitempty"`
+
+	Start    *weights.Report   `json:"start,omitempty"`
+	Warnings []dataset.Warning `json:"warnings"`
+}
+
+// outputView describes one of the outputs of a job.
+type outputView struct {
+	From    string   `json:"from"`
+	Target  string   `json:"target"`
+	Loss    string   `json:"loss"`
+	Classes []string `json:"classes,omitempty"`
+}
+
+func outputViews(c *jobfile.Checked) (all []outputView) {
+	for _, o := range c.Plan.Outputs() {
+		if o.Name != "" {
+			all = append(all, outputView{From: o.Name, Target: o.Target.Name, Loss: o.Loss, Classes: o.Target.Names})
+		}
+	}
+	return all
+}
+
+// inputRows returns the first rows of the table of layers.
+func (v checkedView) inputRows() [][]string {
+	if len(v.Inputs) == 0 {
+		return [][]string{{"-", "input", display.Shape(v.Input), "-"}}
+	}
+	var rows [][]string
+	for _, in := range v.Inputs {
+		size := display.Shape(in.Shape)
+		if in.Variable {
+			size = "up to " + size
+		}
+		rows = append(rows, []string{in.Name, "input", size, "-"})
+	}
+	return rows
+}
+
+// printNamed lists the columns of named inputs and the targets of outputs.
+func (v checkedView) printNamed(out io.Writer) {
+	if len(v.Inputs)+len(v.Outputs) > 0 {
+		fmt.Fprintln(out)
+	}
+	for _, in := range v.Inputs {
+		line := fmt.Sprintf("input %s: %s", in.Name, strings.Join(in.Columns, ", "))
+		if in.Tokens > 0 {
+			line += fmt.Sprintf("; a vocabulary of %s tokens", display.Thousands(int64(in.Tokens)))
+		}
+		fmt.Fprintln(out, line)
+	}
+	for _, o := range v.Outputs {
+		line := fmt.Sprintf("output %s: %s, by %s", o.From, cmp.Or(o.Target, "the target"), o.Loss)
+		if len(o.Classes) > 0 {
+			line += "; " + classLine(o.Classes)
+		}
+		fmt.Fprintln(out, line)
+	}
+}
+
+func viewChecked(c *jobfile.Checked) checkedView {
+	steps, epochs := c.Spec.Length(c.Steps)
+	count := func(m *shard.Manifest) int64 {
+		if m == nil {
+			return 0
+		}
+		return m.Records
+	}
+	var resolved string
+	if len(c.Spec.Pretrained) > 0 || c.Automatic {
+		resolved = string(c.Spec.Canonical())
+	}
+	return checkedView{
+		Name: c.Spec.Name, Records: c.Train.Records, TestRecords: count(c.Test), Validation: count(c.Valid), Input: c.Train.Input.Shape, Classes: c.Train.Fit.Classes, Layers: c.Plan.Table(), Parameters: c.Plan.Parameters(),
+		Inputs: c.Train.Input.Features, Outputs: outputViews(c), Resolved: resolved, Table: c.Table, Duration: c.Duration,
+		Trained: c.Plan.Trained(), Features: c.Plan.Features(), Start: c.Start, Warnings: c.Warnings, StepsPerEpoch: c.Steps, Steps: steps, Epochs: epochs, GlobalBatch: c.Spec.GlobalBatch, Lanes: c.Spec.Lanes,
+	}
+}
+
+func printChecked(c *jobfile.Checked, out io.Writer, allLayers bool) error {
+	v := viewChecked(c)
+	if !allLayers {
+		v.Layers = compactLayers(c.Spec, v.Layers)
+	}
+	rows := append([][]string{{"LAYER", "KIND", "OUTPUT", "PARAMETERS"}}, v.inputRows()...)
+	if c.Plan.Drawn() {
+		rows[1] = []string{"-", "normal numbers", display.Shape([]int{c.Plan.Latent()}), "-"}
+	}
+	for _, l := range v.Layers {
+		rows = append(rows, []string{l.Name, l.Kind, display.Shape(l.Output), display.Thousands(int64(l.Params))})
+	}
+	rows = append(rows, []string{"", "", "total", display.Thousands(int64(v.Parameters))})
+	if v.Trained < v.Parameters {
+		rows = append(rows, []string{"", "", "trained", display.Thousands(int64(v.Trained))})
+	}
+	if err := display.Table(out, rows); err != nil {
+		return err
+	}
+	v.printNamed(out)
+	if v.Features > 0 {
+		fmt.Fprintln(out, "\n"+keptOf(c, v.Features))
+	}
+	if c.Start != nil {
+		fmt.Fprint(out, "\n", strings.Join(c.Start.Lines(), "\n"), "\n")
+	}
+	if len(v.Classes) > 0 {
+		fmt.Fprintln(out, "\n"+classLine(v.Classes))
+	}
+	printExport(c, out)
+	if err := errors.Join(printResolved(out, c.Spec), printWarnings(out, c.Warnings)); err != nil {
+		return err
+	}
+	if note := c.Job.MemoryNote(); note != "" {
+		fmt.Fprintln(out, "\n"+note)
+	}
+	if err := printDuration(out, c.Duration); err != nil {
+		return err
+	}
+	validation := ""
+	if v.Validation > 0 {
+		validation = "and " + display.Thousands(v.Validation) + " validation "
+	}
+	return display.Text(out, fmt.Sprintf("\n%s training %sand %s test records; %s in %s, batches of %d in %s\n%s: ok",
+		display.Thousands(v.Records), validation, display.Thousands(v.TestRecords), display.Plural(v.Steps, "step"), display.Plural(v.Epochs, "epoch"), v.GlobalBatch,
+		display.Plural(v.Lanes, "lane"), v.Name))
+}
+
+// classLine lists the first classes in the order of the network's outputs.
+func classLine(names []string) string {
+	const most = 12
+	line := "classes: " + strings.Join(names[:min(len(names), most)], ", ")
+	switch {
+	case len(names) > most:
+		line += ", …"
+	case len(names) == 2:
+		line += " (positive)"
+	}
+	return line
+}
+
+// keptOf explains which records workers cache the output of frozen layers for.
+func keptOf(c *jobfile.Checked, features int) string {
+	records := "for training and test records"
+	if len(c.Spec.Augment) > 0 {
+		records = "only for test records, because training records are augmented"
+	}
+	if c.Spec.Workers.Features == 0 {
+		records = "for no records, because workers.features is 0"
+	}
+	return fmt.Sprintf("frozen layers compute %s per record, which workers cache %s", display.Plural(features, "number"), records)
+}
+
+// printExport says, before training, what export --hf would refuse or note.
+func printExport(c *jobfile.Checked, out io.Writer) {
+	switch note, err := model.CheckHuggingFace(model.Parts{Job: c.Spec, Data: c.Train, Plan: c.Plan}, model.HuggingFaceOptions{}); {
+	case err != nil:
+		fmt.Fprintf(out, "\nno export --hf: %v\n", err)
+	case note != "":
+		fmt.Fprintf(out, "\nexport --hf: %s\n", note)
+	}
+}

@@ -1,0 +1,179 @@
+package jobview
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/pretrained"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// progress prints the progress of a job. On a terminal, the last line is a bar that is
+// redrawn. Otherwise, a plain line appears every few seconds. Epochs and changes of state or
+// members get lines that stay.
+type progress struct {
+	reader job.Reader
+	out    io.Writer
+	width  func() int // columns of the terminal; 0 if out is not a terminal
+	now    func() time.Time
+
+	state      pb.JobState
+	generation uint64
+	reason     string
+	warnings   []string // that were printed and still hold
+	rollbacks  int
+	repeats    bool          // the job may be computing steps again, for which no points come
+	epochs     int           // number of epochs printed
+	point      *pb.StepPoint // the newest
+	long       bool          // steps take so long that the progress within them is shown
+	bar        bool          // the current line has a bar
+	drawn      time.Time
+	first      sample // the first one seen, for the estimate of the time left
+}
+
+// sample is the number of steps done at a time.
+type sample struct {
+	at   time.Time
+	step float64
+}
+
+// NewProgress returns a Progress that prints to out. Call Close after the last update.
+func NewProgress(r job.Reader, out io.Writer) *progress {
+	return &progress{reader: r, out: out, width: func() int { return display.TerminalWidth(out) }, now: time.Now}
+}
+
+// Update prints what is new. j is the current job, points are the new ones.
+func (p *progress) Update(j *pb.Job, points []*pb.StepPoint) {
+	if n := len(points); n > 0 {
+		p.point, p.repeats = points[n-1], false
+	}
+	p.setbacks(j)
+	for _, e := range runs.Since(j.GetHistory(), p.epochs) {
+		if start := runs.Start(j.GetHistory()); start != nil && p.epochs == 0 {
+			p.line(EpochLine(start, j.GetEpochs(), max(p.width()-1, 0)))
+		}
+		p.line(EpochLine(e, j.GetEpochs(), max(p.width()-1, 0)))
+		p.epochs = int(e.GetEpoch()) + 1
+	}
+	p.changes(j)
+	p.long = p.long || j.GetStepFraction() > 0
+	if running(j) && (p.point != nil || p.long) {
+		p.draw(j)
+	}
+}
+
+// setbacks prints new warnings, and moves the bar back if the job has gone back.
+func (p *progress) setbacks(j *pb.Job) {
+	for _, w := range j.GetWarnings() {
+		if !slices.Contains(p.warnings, w) {
+			p.line("warning: " + w)
+		}
+	}
+	p.warnings = j.GetWarnings()
+	for all := j.GetRollbacks(); p.rollbacks < len(all); p.rollbacks++ {
+		p.epochs = min(p.epochs, int(all[p.rollbacks]/max(j.GetStepsPerEpoch(), 1)))
+	}
+	p.repeats = p.repeats || j.GetGeneration() != p.generation && j.GetGeneration() > 1
+	if at := j.GetCursor(); p.repeats && p.point != nil && at != nil {
+		p.point = proto.CloneOf(p.point)
+		p.point.Cursor, p.point.GlobalStep = at, runner.FinishedSteps(j)
+	}
+}
+
+// changes prints a line if the job's state, reason or members have changed.
+func (p *progress) changes(j *pb.Job) {
+	if j.GetState() == p.state && j.GetGeneration() == p.generation && (j.GetReason() == p.reason || running(j)) {
+		return
+	}
+	joined := p.state == j.GetState() && j.GetGeneration() == p.generation
+	p.state, p.generation, p.reason = j.GetState(), j.GetGeneration(), j.GetReason()
+	if joined || !running(j) {
+		text := j.GetId() + "  " + jobjson.State(j.GetState())
+		if r := j.GetReason(); r != "" && r != jobjson.State(j.GetState()) {
+			text += "  " + r
+		}
+		p.line(text)
+		return
+	}
+	var ids []string
+	for _, m := range j.GetMembers() {
+		ids = append(ids, fmt.Sprintf("%s (%s)", m.GetWorkerId(), display.Plural(len(m.GetLanes()), "lane")))
+	}
+	p.line(fmt.Sprintf("%s  running  generation %d: %s", j.GetId(), j.GetGeneration(), strings.Join(ids, ", ")))
+}
+
+func running(j *pb.Job) bool { return j.GetState() == pb.JobState_JOB_STATE_RUNNING }
+
+// position returns the steps that are done, with the part of the current one.
+func (p *progress) position(j *pb.Job) float64 {
+	if !p.long {
+		return float64(p.point.GetGlobalStep())
+	}
+	return max(float64(p.point.GetGlobalStep()), float64(runner.FinishedSteps(j))+j.GetStepFraction())
+}
+
+// draw draws the bar or prints a status line, unless the last one is too recent.
+func (p *progress) draw(j *pb.Job) {
+	now, every := p.now(), display.LineEvery
+	width := p.width()
+	if width > 0 {
+		every = display.BarEvery
+	}
+	if now.Sub(p.drawn) < every {
+		return
+	}
+	p.drawn = now
+	step, slow := p.position(j), float64(uncachedSteps(p.reader, j))
+	if p.first.at.IsZero() || step < p.first.step || slow > 0 && p.first.step <= slow && step > slow {
+		p.first = sample{now, step}
+	}
+	text := p.status(j, now, max(width-1, 0))
+	if width == 0 {
+		fmt.Fprintln(p.out, text)
+		return
+	}
+	fmt.Fprint(p.out, "\r", display.Clip(text, width-1), "\x1b[K")
+	p.bar = true
+}
+
+// line prints a line that stays, in place of the bar if there is one.
+func (p *progress) line(text string) {
+	if p.bar {
+		fmt.Fprint(p.out, "\r\x1b[K")
+		p.bar = false
+	}
+	p.drawn = time.Time{}
+	if p.width() == 0 {
+		p.drawn = p.now()
+	}
+	fmt.Fprintln(p.out, text)
+}
+
+// Close moves the cursor to a new line if the current one has a bar.
+func (p *progress) Close() {
+	if p.bar {
+		fmt.Fprintln(p.out)
+		p.bar = false
+	}
+}
+
+// uncachedSteps returns the number of steps in which a job fills its feature cache, or 0 if it has none.
+// They take many times as long as later ones.
+func uncachedSteps(r job.Reader, j *pb.Job) int64 {
+	spec, err := r.Decode(j.GetName(), j.GetSpecYaml(), nil)
+	if err != nil || spec.Workers.Features == 0 || len(spec.Augment) > 0 ||
+		!slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return p.Mode == pretrained.Frozen }) {
+		return 0
+	}
+	return j.GetStepsPerEpoch()
+}

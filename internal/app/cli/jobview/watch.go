@@ -1,0 +1,88 @@
+// Package jobview prints a job while it runs and when it has ended: a progress bar, one line per epoch,
+// and the validation and test results. All commands that follow a job share it.
+package jobview
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Watch shows a job until it has ended, and returns it.
+func Watch(ctx context.Context, c *client.Client, r job.Reader, id string, out io.Writer) (*pb.Job, error) {
+	p := NewProgress(r, out)
+	defer p.Close()
+	return runner.Follow(ctx, c, id, p.Update)
+}
+
+// WatchJSON prints each update of a job as JSON, and returns an error unless the job succeeds.
+func WatchJSON(ctx context.Context, c *client.Client, id string, out io.Writer) error {
+	var last *pb.Job
+	err := c.Watch(ctx, id, func(r *pb.WatchResponse) error {
+		var errs []error
+		for _, p := range r.GetPoints() {
+			errs = append(errs, display.JSONLine(out, map[string]any{"point": jobjson.PointOf(p)}))
+		}
+		if r.GetJob() != nil {
+			last = r.GetJob()
+			errs = append(errs, display.JSONLine(out, map[string]any{"job": jobjson.JobOf(last)}))
+		}
+		return errors.Join(errs...)
+	})
+	if err != nil {
+		return err
+	}
+	return runner.Outcome(last)
+}
+
+// Conclude prints the validation and test results of a job's model, or returns an error if the job did not succeed.
+func Conclude(j *pb.Job, out io.Writer, baselines ...*dataset.Baseline) error {
+	if err := runner.Outcome(j); err != nil {
+		return err
+	}
+	var lines []string
+	e := runs.OfModel(j.GetHistory())
+	if text := compareWithStart(runs.Start(j.GetHistory()), e); text != "" {
+		lines = append(lines, text)
+	}
+	if e != nil && e.ValidationLoss != nil {
+		lines = append(lines, "validation loss "+display.Number(e.GetValidationLoss()))
+		lines = append(lines, display.MetricTexts("validation ", e.GetValidationMetrics())...)
+	}
+	if e != nil && e.TestLoss != nil {
+		lines = append(lines, "test loss "+display.Number(e.GetTestLoss()))
+		lines = slices.Concat(lines, display.MetricTexts("test ", e.GetTestMetrics()), NaiveTexts(j.GetNaive(), e.GetTestMetrics()))
+	}
+	for _, b := range baselines {
+		lines = append(lines, b.String())
+	}
+	return display.Lines(out, append(lines, "weights sha256:"+j.GetWeightsSha256()))
+}
+
+// compareWithStart returns a sentence if the model is worse than its start weights, or else "".
+// model is the result of the model's parameters.
+func compareWithStart(start, model *pb.EpochResult) string {
+	if start == nil || start.GetSeen() {
+		return ""
+	}
+	split, before, after := "test", start.GetTestLoss(), model.GetTestLoss()
+	if start.ValidationLoss != nil {
+		split, before, after = "validation", start.GetValidationLoss(), model.GetValidationLoss()
+	}
+	if !model.GetKept() && after > before+math.Abs(before)/100 {
+		return fmt.Sprintf("warning: the %s loss rose from %s at the start to %s; try a lower learning rate, or set early_stop to keep the best parameters", split, display.Number(before), display.Number(after))
+	}
+	return ""
+}

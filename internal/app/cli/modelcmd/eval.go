@@ -1,0 +1,159 @@
+package modelcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/jobview"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+const evalHelp = `Evaluate a model: print its loss and metrics, and for a classifier of few classes how well
+each class was recognized, and the confusion matrix (rows are true classes, columns
+predicted ones). --json lists up to 1000 classes. A forecaster gets its errors by series,
+beside those of the seasonal naive forecast.
+
+--records FILE names new records with their targets, in the format of the training data;
+for IDX files add --labels FILE. The model file holds all that is needed to encode them.
+
+Without --records, the model is evaluated on the test data of the job file. The metrics
+are the same, bit for bit, that training reported for the model. Without MODEL, the
+weights are those that the job starts from.
+
+MODEL may also be a published classifier, hf://owner/name or a folder. The records name
+its labels, or give their numbers. A language model gets its perplexity on a text file, or
+on the documents or answers of a JSON Lines file.`
+
+// NewEval returns the command eval.
+func NewEval(r job.Reader) *cobra.Command {
+	u := modelUse{job: jobfile.File{Reader: r}}
+	var labels string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "eval [MODEL] [--records FILE | --job FILE]",
+		Short: "Evaluate a model on labelled records",
+		Long:  evalHelp,
+		Example: `  lockstep eval digits.safetensors --job examples/digits/job.yaml
+  lockstep eval housing.safetensors --records sold-in-june.csv`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			u.path = strings.Join(args, "")
+			if err := u.checkRecords(cmd); err != nil {
+				return err
+			}
+			if labels != "" && u.records == "" {
+				return usererr.Usage(errors.New("--labels names the labels of --records, which is missing"))
+			}
+			m, err := u.open(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer m.Close()
+			e, err := m.evaluate(cmd.Context(), labels)
+			if err != nil {
+				return badData(err)
+			}
+			series, err := runner.MeasureSeries(cmd.Context(), m.Model, m.labelledStream)
+			if err != nil {
+				return badData(err)
+			}
+			warnOfRecords(cmd.ErrOrStderr(), e.Warnings)
+			return m.printEvaluation(cmd.OutOrStdout(), e, series, asJSON)
+		},
+	}
+	u.addFlags(cmd)
+	u.addColumns(cmd, true)
+	cmd.Flags().StringVar(&u.records, "records", "", "file of new records with their targets")
+	cmd.Flags().StringVar(&labels, "labels", "", "file of the labels, if --records is an IDX file")
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}
+
+// evaluate evaluates the model on new records or on those of the job.
+func (o *opened) evaluate(ctx context.Context, labels string) (e *model.Evaluation, err error) {
+	if o.use.records != "" {
+		files := dataset.Files{Path: o.use.records}
+		if o.Job().Data.Format == "idx" {
+			files = dataset.Files{Images: o.use.records, Labels: labels}
+		}
+		return o.EvaluateFiles(ctx, files)
+	}
+	m, err := o.manifest()
+	if err != nil {
+		return nil, err
+	}
+	set, err := dataset.Open(ctx, o.checked.Spec.Data, o.checked.Root, m, "")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, set.Close()) }()
+	return o.EvaluateSet(ctx, set)
+}
+
+func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *runner.SeriesReport, asJSON bool) error {
+	data := o.use.split
+	if o.use.records != "" {
+		data = "new"
+	}
+	if asJSON {
+		return display.JSONLine(out, Evaluation{Job: o.Name(), Data: data, Records: e.Records, Skipped: e.Skipped, Loss: jobjson.Number(e.Loss), Metrics: jobjson.MetricsOf(e.Metrics), Naive: jobjson.MetricsOf(e.Naive),
+			Series: series, Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion), WeightsSHA256: o.SHA256()})
+	}
+	fmt.Fprintf(out, "%s %s records\n", display.Thousands(e.Records), data)
+	for _, s := range e.Skipped {
+		fmt.Fprintln(out, "left out:", s)
+	}
+	fmt.Fprintf(out, "loss %s\n", display.Number(e.Loss))
+	for _, text := range display.MetricTexts("", e.Metrics) {
+		fmt.Fprintln(out, text)
+	}
+	for _, text := range jobview.NaiveTexts(e.Naive, e.Metrics) {
+		fmt.Fprintln(out, text)
+	}
+	if err := errors.Join(series.Print(out), printClasses(out, e.Confusion, o.Classes())); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(out, "weights sha256:"+o.SHA256())
+	return err
+}
+
+// Evaluation is the output of eval --json.
+type Evaluation struct {
+	Job     string `json:"job"`
+	Data    string `json:"data"` // test, train or new
+	Records int64  `json:"records"`
+	// Skipped lists what was left out of new files.
+	Skipped []dataset.Skipped `json:"skipped,omitempty"`
+	Loss    jobjson.Number    `json:"loss"`
+	Metrics jobjson.Metrics   `json:"metrics"`
+	// Naive holds the metrics of the naive forecast for a series.
+	Naive jobjson.Metrics `json:"naive,omitempty"`
+	// Series holds the errors of a forecaster by series.
+	Series *runner.SeriesReport `json:"series,omitempty"`
+	// Classes and Confusion are absent if the network does not predict classes.
+	// Confusion[i][j] is the number of records of class i that were assigned to class j.
+	Classes       []classView        `json:"classes,omitempty"`
+	Confusion     [][]jobjson.Number `json:"confusion,omitempty"`
+	WeightsSHA256 string             `json:"weights_sha256"`
+}
+
+// labelledStream returns the records that eval measures a model of series on.
+func (o *opened) labelledStream() (*dataset.Stream, error) {
+	if o.use.records == "" {
+		return o.stream()
+	}
+	return dataset.StreamLabelled(o.Job().Data, dataset.Files{Path: o.use.records}, o.Data())
+}

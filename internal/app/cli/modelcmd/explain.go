@@ -1,0 +1,315 @@
+package modelcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"image/png"
+	"io"
+	"math"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+)
+
+// explaining holds the flags of explain.
+type explaining struct {
+	output string
+	class  string
+	limit  int
+	top    int
+	out    string
+	asJSON bool
+}
+
+// NewExplain returns the command explain.
+func NewExplain(r job.Reader) *cobra.Command {
+	u := modelUse{job: jobfile.File{Reader: r}}
+	var e explaining
+	cmd := &cobra.Command{
+		Use:   "explain MODEL [--records FILE | --job FILE]",
+		Short: "Explain the predictions of a model",
+		Long: `Attribute the predictions of a model to the columns of a table, words of a text, or
+parts of an image.
+
+--records FILE explains the predictions for new records. Each column or word gets its
+effect on the prediction; together they are the difference from a neutral
+baseline. For a class, effects change its log-odds against the other classes; for a
+number, they have its unit. Cells are shown as in the file, and marked if they are
+missing or unknown to the model. Images are written with --out: each record, and beside
+it a Grad-CAM heat map, red where it supports the class. Of several outputs, --output
+chooses one.
+
+--job FILE, for models of tables, measures instead how much worse the model does on the
+test data when the values of a column are shuffled.`,
+		Example: `  lockstep explain housing.safetensors --records new.csv --limit 3
+  lockstep explain spam.safetensors --records mails.csv --class spam
+  lockstep explain clothes.safetensors --records photos --out why.png
+  lockstep explain housing.safetensors --job examples/housing/job.yaml`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			u.path = args[0]
+			if err := errors.Join(u.checkRecords(cmd), e.check()); err != nil {
+				return err
+			}
+			u.input = cmd.InOrStdin()
+			m, err := u.open(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer m.Close()
+			if u.records == "" && e.class == "" && e.output == "" && e.out == "" {
+				tokens := slices.ContainsFunc(m.Plan().Input().AllFeatures(), func(f nn.Feature) bool { return f.Tokens > 0 })
+				if _, err := m.Picture(); err != nil && !tokens {
+					return e.columns(cmd.Context(), cmd.OutOrStdout(), m)
+				}
+			}
+			return e.records(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m)
+		},
+	}
+	u.addFlags(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&u.records, "records", "", "file of new records to explain; - reads standard input")
+	flags.StringVar(&e.output, "output", "", "output to explain, for a model with several (default: the first)")
+	flags.StringVar(&e.class, "class", "", "class to explain (default: the likeliest of each record)")
+	flags.IntVar(&e.limit, "limit", 5, "stop after this many records; 0 for all")
+	flags.IntVar(&e.top, "top", 10, "number of columns to print, the largest effects first; 0 for all")
+	config.Rename(flags.Lookup("top"), "top-columns") // predict also takes the word all
+	flags.StringVarP(&e.out, "out", "o", "", "image to write for models of images: why.png")
+	cliflag.JSON(cmd, &e.asJSON)
+	return cmd
+}
+
+func (e *explaining) check() error {
+	if e.limit < 0 || e.top < 0 {
+		return usererr.Usage(errors.New("--limit and --top: expected a number, or 0 for all"))
+	}
+	return nil
+}
+
+// Explained is one line of explain --json.
+type Explained struct {
+	Record      int64            `json:"record"`
+	Line        int              `json:"line,omitempty"`
+	File        string           `json:"file,omitempty"`
+	Output      string           `json:"output,omitempty"`
+	Class       string           `json:"class,omitempty"`
+	Probability *jobjson.Number  `json:"probability,omitempty"`
+	Values      []jobjson.Number `json:"values,omitempty"`
+	Of          string           `json:"of,omitempty"` // the class that the effects speak for
+	Effects     []effect         `json:"effects,omitempty"`
+	Change      *jobjson.Number  `json:"change,omitempty"` // what the effects add up to
+	Map         *effectMap       `json:"map,omitempty"`
+	Error       string           `json:"error,omitempty"`
+}
+
+type effect struct {
+	Name    string         `json:"name"`
+	Value   string         `json:"value,omitempty"`
+	Effect  jobjson.Number `json:"effect"`
+	Missing bool           `json:"missing,omitempty"`
+	Unknown bool           `json:"unknown,omitempty"`
+	Column  string         `json:"column,omitempty"` // of a word
+}
+
+type effectMap struct {
+	Width   int              `json:"width"`
+	Height  int              `json:"height"`
+	Effects []jobjson.Number `json:"effects"` // row by row
+}
+
+// records explains the predictions for some records.
+func (e *explaining) records(ctx context.Context, out, warn io.Writer, m *opened) error {
+	_, err := m.Picture()
+	if pictures := err == nil; pictures && e.out == "" && !e.asJSON {
+		return usererr.Usage(usererr.Hint(errors.New("--out is missing: explanations of images are heat maps"), "give a file: --out why.png"))
+	} else if !pictures && e.out != "" {
+		return usererr.Usage(fmt.Errorf("--out writes images, but %s works on other records", m.Name()))
+	}
+	stream, err := m.stream()
+	if err != nil {
+		return err
+	}
+	var c failures
+	var drawn []*model.EffectMap
+	done := 0
+	for x, err := range m.ExplainOutput(ctx, stream, e.output, e.class) {
+		var bad *model.RecordError
+		if err != nil && !errors.As(err, &bad) {
+			return usererr.Usage(err)
+		}
+		c.count(err)
+		switch {
+		case e.asJSON:
+			err = display.JSONLine(out, newExplained(x, err))
+		case err != nil:
+			_, err = fmt.Fprintf(out, "%s  error: %v\n", placeOf(x.Prediction), err)
+		case x.Map == nil:
+			err = e.print(out, x, len(m.Data().Fit.Columns) > 1)
+		default:
+			_, err = fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
+		}
+		if err != nil {
+			return err
+		}
+		if x.Map != nil {
+			drawn = append(drawn, x.Map)
+		}
+		if done++; done == e.limit {
+			break
+		}
+	}
+	if e.out != "" && len(drawn) > 0 {
+		err = outfile.Replace(e.out, func(w io.Writer) error { return png.Encode(w, drawMaps(drawn)) })
+	}
+	return c.report(warn, err)
+}
+
+func placeOf(p model.Prediction) string {
+	switch {
+	case p.File != "":
+		return p.File
+	case p.Line > 0:
+		return fmt.Sprint("line ", p.Line)
+	}
+	return fmt.Sprint("record ", p.Record)
+}
+
+func saidOf(x model.Explanation) string {
+	p, _ := x.Output(x.OutputName)
+	text := strings.TrimPrefix(p.Name+": ", ": ")
+	if x.Of == "" {
+		return text + display.Number(p.Values[0])
+	}
+	text += fmt.Sprintf("%s %.1f %%", p.Class, 100*p.Probability)
+	if x.Of != p.Class {
+		text += ", explained for " + x.Of
+	}
+	return text
+}
+
+func newExplained(x model.Explanation, err error) Explained {
+	p, _ := x.Output(x.OutputName)
+	v := Explained{Record: x.Record, Line: x.Line, File: x.File, Output: p.Name, Class: p.Class, Of: x.Of, Values: numbers64(p.Values)}
+	if err != nil {
+		v.Error = err.Error()
+		return v
+	}
+	if p.Class != "" {
+		v.Probability = (*jobjson.Number)(&p.Probability)
+	}
+	if x.Map == nil {
+		v.Change = (*jobjson.Number)(&x.Change)
+	}
+	for _, e := range x.Effects {
+		v.Effects = append(v.Effects, effect{e.Name, e.Value, jobjson.Number(e.Size), e.Missing, e.Unknown, e.Column})
+	}
+	if x.Map != nil {
+		v.Map = &effectMap{x.Map.Width, x.Map.Height, numbers64(x.Map.Sizes)}
+	}
+	return v
+}
+
+// print shows the effects of columns as bars, and those of words in colors. named says that
+// words are shown with the name of their column.
+func (e *explaining) print(out io.Writer, x model.Explanation, named bool) error {
+	largest := 0.0
+	for _, f := range x.Effects {
+		largest = max(largest, math.Abs(f.Size))
+	}
+	fmt.Fprintf(out, "%s  %s\n", placeOf(x.Prediction), saidOf(x))
+	sorted := slices.Clone(x.Effects)
+	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		sorted = printTexts(out, sorted, largest, named)
+	}
+	slices.SortStableFunc(sorted, func(a, b model.Effect) int { return cmp.Compare(math.Abs(b.Size), math.Abs(a.Size)) })
+	if e.top > 0 {
+		sorted = sorted[:min(e.top, len(sorted))]
+	}
+	var rows [][]string
+	for _, f := range sorted {
+		if named && f.Column != "" {
+			f.Name, f.Value = f.Column, f.Name
+		}
+		rows = append(rows, []string{"  " + f.Name, marked(f.Value, f), fmt.Sprintf("%+.3g", f.Size), bar(f.Size, largest)})
+	}
+	return errors.Join(display.Table(out, rows), errorOf(fmt.Fprintln(out)))
+}
+
+// printTexts prints each text in colors, and returns the effects that are not those of words.
+func printTexts(out io.Writer, effects []model.Effect, largest float64, named bool) (others []model.Effect) {
+	for len(effects) > 0 {
+		column, n := effects[0].Column, 1
+		for n < len(effects) && effects[n].Column == column {
+			n++
+		}
+		switch {
+		case column == "":
+			others = append(others, effects[:n]...)
+		case named:
+			fmt.Fprintf(out, "  %s: %s\n", column, coloured(effects[:n], largest))
+		default:
+			fmt.Fprintf(out, "  %s\n", coloured(effects[:n], largest))
+		}
+		effects = effects[n:]
+	}
+	return others
+}
+
+// marked returns text with a note if the model read a replacement for it.
+func marked(text string, e model.Effect) string {
+	switch {
+	case e.Missing:
+		text += " (missing)"
+	case e.Unknown:
+		text += " (unknown)"
+	}
+	return strings.Join(strings.Fields(text), " ") // a line break or tab would break the table
+}
+
+func errorOf(_ int, err error) error { return err }
+
+// bar draws an effect: to the left what speaks against, to the right what speaks for.
+func bar(size, largest float64) string {
+	const half = 12
+	n := 0
+	if largest > 0 {
+		n = int(math.Round(half * math.Abs(size) / largest))
+	}
+	if size < 0 {
+		return strings.Repeat(" ", half-n) + strings.Repeat("░", n) + "│"
+	}
+	return strings.Repeat(" ", half) + "│" + strings.Repeat("█", n)
+}
+
+// coloured writes words on a background: green speaks for, red against.
+func coloured(words []model.Effect, largest float64) string {
+	var b strings.Builder
+	for _, w := range words {
+		strength := 0
+		if largest > 0 {
+			strength = int(140 * math.Abs(w.Size) / largest)
+		}
+		red, green := 0, strength
+		if w.Size < 0 {
+			red, green = strength, 0
+		}
+		fmt.Fprintf(&b, "\x1b[48;2;%d;%d;0m%s\x1b[0m ", red, green, marked(w.Name, w))
+	}
+	return b.String()
+}

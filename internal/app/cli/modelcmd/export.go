@@ -1,0 +1,139 @@
+package modelcmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+const exportHelp = `Write a model for other programs. Without MODEL, the weights are those that the job
+starts from.
+
+--onnx writes a graph that other programs can run (see docs/onnx.md). It expects the input
+of the network: records that are scaled and encoded as in training. The metadata field
+lockstep.fit of the file says how.
+
+--hf writes a fine-tuned pretrained model as a folder for transformers, timm or
+sentence-transformers, with its labels, tokenizer or preprocessing, and a model card
+(see docs/export.md). LoRA is merged into the weights, unless --adapter is given.`
+
+// NewExport returns the command export.
+func NewExport(r job.Reader) *cobra.Command {
+	u := modelUse{job: jobfile.File{Reader: r}}
+	var toONNX, toSafetensors, toFolder string
+	var options model.HuggingFaceOptions
+	cmd := &cobra.Command{
+		Use:   "export [MODEL] (--onnx FILE | --hf DIR | --safetensors FILE)",
+		Short: "Write a model for other programs, as ONNX, a Hugging Face folder or safetensors",
+		Long:  exportHelp,
+		Example: `  lockstep export digits.safetensors --onnx digits.onnx
+  lockstep export intents.safetensors --hf intents --records test.csv`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case toONNX == "" && toSafetensors == "" && toFolder == "":
+				return usererr.Usage(errors.New("nothing to write: give --onnx FILE or --safetensors FILE, or --hf DIR"))
+			case toFolder == "" && (options.Adapter || options.Base != "" || u.records != ""):
+				return usererr.Usage(errors.New("--adapter, --base and --records are for --hf DIR, which is missing"))
+			}
+			u.path, u.labeled = strings.Join(args, ""), u.records != ""
+			m, err := u.open(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer m.Close()
+			if toFolder != "" {
+				if err := exportFolder(cmd, m, toFolder, options); err != nil {
+					return err
+				}
+			}
+			return export(cmd.OutOrStdout(), m.Model, toONNX, toSafetensors)
+		},
+	}
+	u.addJob(cmd)
+	u.addThreads(cmd)
+	cmd.Flags().StringVar(&toONNX, "onnx", "", "ONNX file to write")
+	cmd.Flags().StringVar(&toSafetensors, "safetensors", "", "safetensors file to write")
+	cmd.Flags().StringVar(&toFolder, "hf", "", "new folder to write for transformers, timm or sentence-transformers")
+	cmd.Flags().BoolVar(&options.Adapter, "adapter", false, "with --hf: write LoRA as a PEFT adapter instead of merging it")
+	cmd.Flags().StringVar(&options.Base, "base", "", "with --hf: the name of the base model, if it was a local folder")
+	cmd.Flags().StringVar(&u.records, "records", "", "with --hf: labeled records whose metrics go into the model card")
+	return cmd
+}
+
+// exportFolder writes a Hugging Face folder.
+func exportFolder(cmd *cobra.Command, m *opened, dir string, o model.HuggingFaceOptions) (err error) {
+	if m.use.records != "" {
+		if o.Evaluation, err = m.evaluate(cmd.Context(), ""); err != nil {
+			return badData(err)
+		}
+	}
+	if err := m.WriteHuggingFace(dir, o); errors.As(err, new(*fs.PathError)) {
+		return err
+	} else if err != nil {
+		return usererr.Usage(err)
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: written; its README.md says how to load it\n", dir)
+	if note, _ := model.CheckHuggingFace(model.Parts{Job: m.Job(), Data: m.Data(), Plan: m.Plan()}, o); note != "" && err == nil {
+		_, err = fmt.Fprintf(cmd.OutOrStdout(), "note: %s\n", note)
+	}
+	return err
+}
+
+// export writes the files whose names are not empty.
+func export(out io.Writer, m *model.Model, toONNX, toSafetensors string) error {
+	if toSafetensors != "" {
+		if err := outfile.Replace(toSafetensors, m.WriteSafetensors); err != nil {
+			return err
+		}
+		if _, err := fmt.Fprintf(out, "%s: %s\n", toSafetensors, display.Plural(len(m.Plan().Tensors()), "tensor")); err != nil {
+			return err
+		}
+	}
+	if toONNX == "" {
+		return nil
+	}
+	if err := outfile.Replace(toONNX, m.WriteONNX); err != nil {
+		return err
+	}
+	inputs, outputs := exporter.Ports(m.Plan())
+	var ports []string
+	for _, p := range append(inputs, outputs...) {
+		ports = append(ports, p.Name+" "+strings.Join(p.Shape, "x"))
+	}
+	_, err := fmt.Fprintf(out, "%s: %s for N records\n%s", toONNX, strings.Join(ports, ", "), promptNote(m.Data()))
+	return err
+}
+
+// promptNote returns a line about a prompt that the model puts before its texts, which a graph cannot.
+func promptNote(data *shard.Manifest) string {
+	if data != nil {
+		for _, t := range data.Fit.Tokenizers {
+			if t.Prompt != "" {
+				return fmt.Sprintf("note: the graph does not add the model's prompt; put %q before each text that you tokenize\n", t.Prompt)
+			}
+		}
+	}
+	return ""
+}
+
+// batchShape returns the shape of a batch of any size, such as Nx1x28x28.
+func batchShape(record []int) string {
+	if len(record) == 0 {
+		return "N"
+	}
+	return "Nx" + display.Shape(record)
+}

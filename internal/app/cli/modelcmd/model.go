@@ -1,0 +1,284 @@
+// Package modelcmd has the commands that use a trained or pretrained model: eval, predict, explain, sample,
+// generate, serve, export and import.
+package modelcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// modelUse holds what the commands that use a model have in common: the model file, its job,
+// and the records to use it on.
+type modelUse struct {
+	path    string // the model file; "" for the weights that the job starts from
+	job     jobfile.File
+	split   string           // test, validation or train; "" if the command reads no records of the job
+	records string           // a file of new records instead of a split, or ""; - means input
+	input   io.Reader        // standard input
+	stderr  func() io.Writer // for warnings
+	threads int
+
+	published prepare.Use // the columns, if path is a pretrained model
+	labeled   bool        // the records have targets
+}
+
+// addJob adds the flags that name the job.
+func (u *modelUse) addJob(cmd *cobra.Command) {
+	cmd.Flags().StringVarP(&u.job.Path, "job", "j", "", "job file that the model was trained with; not needed if the model file contains it")
+	cliflag.JobFile(&u.job, cmd.Flags())
+	u.stderr = cmd.ErrOrStderr
+}
+
+// addFlags also adds the flags that choose records of the job.
+func (u *modelUse) addFlags(cmd *cobra.Command) {
+	u.addJob(cmd)
+	u.split = "test"
+	cmd.Flags().Var((*split)(&u.split), "data", "which records of the job: test, validation or train")
+	config.Rename(cmd.Flags().Lookup("data"), "data-split") // docker-compose.yml takes LOCKSTEP_DATA for a folder
+	u.addThreads(cmd)
+}
+
+// split is the flag that chooses records of the job.
+type split string
+
+func (s *split) String() string { return string(*s) }
+func (*split) Type() string     { return "string" }
+
+// Set implements pflag.Value.
+func (s *split) Set(name string) error {
+	if !slices.Contains([]string{"test", "validation", "train"}, name) {
+		return errors.New("expected test, validation or train")
+	}
+	*s = split(name)
+	return nil
+}
+
+func (u *modelUse) addThreads(cmd *cobra.Command) {
+	cmd.Flags().IntVar(&u.threads, "threads", runtime.GOMAXPROCS(0), "compute threads")
+}
+
+// checkRecords reports what is wrong with --records.
+func (u *modelUse) checkRecords(cmd *cobra.Command) error {
+	switch flags := cmd.Flags(); {
+	case flags.Changed("records") && u.records == "":
+		return usererr.Usage(errors.New("--records is empty: give a file"))
+	case u.records == "" && len(u.published.Text) > 0:
+		return usererr.Usage(errors.New("--text names a column of new records; give their file with --records"))
+	case u.records != "" && flags.Changed("data"):
+		return usererr.Usage(errors.New("--records and --data both name records; use one of them"))
+	}
+	return nil
+}
+
+// opened is an open model with its job.
+type opened struct {
+	*model.Model
+	use     *modelUse
+	file    *model.File      // nil for the weights that the job starts from
+	checked *jobfile.Checked // the job with its data; nil if the data was not read
+}
+
+// open opens the model, which the caller must close. It reads the data of the job only if the
+// command needs records of the job, or if the model file does not say how the training data
+// was encoded. It returns an error if the data is encoded differently from the training data:
+// with other classes, columns or statistics the predictions would be wrong.
+func (u *modelUse) open(ctx context.Context) (*opened, error) {
+	if u.isPublished() {
+		return u.openPublished(ctx)
+	}
+	o := &opened{use: u}
+	parts := model.Parts{Name: model.NameOf(u.path), ShareWeights: true}
+	var err error
+	if u.path != "" {
+		if o.file, err = model.ReadFileBF16(u.path); err != nil {
+			return nil, u.unreadable(err)
+		}
+		parts.Weights, parts.SHA256 = o.file.Weights, o.file.SHA256
+		parts.Provenance, _ = o.file.Provenance() // a model works without
+	}
+	if parts.Job, err = u.spec(o.file); err != nil {
+		return nil, err
+	}
+	if u.job.Path != "" {
+		parts.Name = parts.Job.Name
+	}
+	if o.file != nil {
+		if parts.Data, err = o.file.Data(); err != nil && !errors.Is(err, model.ErrNoCoding) {
+			return nil, usererr.Usage(err)
+		}
+		if parts.Data != nil {
+			parts.Job.Data = parts.Job.Data.As(parts.Data.Fit)
+		}
+	}
+	if parts.Data == nil || u.split != "" && u.records == "" {
+		if o.checked, err = u.prepare(ctx, &parts); err != nil {
+			return nil, err
+		}
+		if parts.Provenance != nil {
+			o.checked.Spec.Data = o.checked.Spec.Data.TrainedBy(parts.Provenance.Edition)
+		}
+		if o.file != nil && !o.file.CodedAs(parts.Data) {
+			return nil, u.otherData(errors.New("its classes, columns or statistics differ"))
+		}
+		if o.file != nil && parts.Data.Fit.Padded && !o.file.Padded() { // the model counts the padding
+			data := *parts.Data
+			data.Fit.Padded = false
+			parts.Data, parts.Plan = &data, nil
+		}
+	}
+	if o.Model, err = model.New(parts, model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA"), Column: strings.Join(u.published.Text, ",")}); err != nil {
+		if errors.Is(err, model.ErrMisfit) {
+			err = usererr.Hint(fmt.Errorf("%s does not fit %s: %w", u.path, u.jobName(), err), "is it the model of another job file?")
+		}
+		return nil, usererr.Usage(err)
+	}
+	return o, nil
+}
+
+// spec returns the job from the command line or, if there is none, from the model file.
+func (u *modelUse) spec(f *model.File) (*job.Spec, error) {
+	if u.job.Path != "" {
+		spec, _, err := u.job.Decode()
+		if err == nil && f != nil && !spec.Pinned() && (u.split == "" || u.records != "") { // the file has it resolved
+			return f.Job(u.job.Reader, nil)
+		}
+		return spec, err
+	}
+	missing := usererr.Usage(errors.New("--job is missing: the job file that the model was trained with"))
+	if f == nil {
+		return nil, missing
+	}
+	spec, err := f.Job(u.job.Reader, u.job.Overrides)
+	switch {
+	case errors.Is(err, model.ErrNoJob):
+		return nil, missing
+	case err != nil:
+		return nil, usererr.Usage(err)
+	case u.split != "" && u.records == "":
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s does not say where its data is", u.path), "--records FILE names new records, --job FILE a job with its data"))
+	}
+	return spec, nil
+}
+
+// prepare reads the data of the job, and adds it and the network to the parts of the model.
+func (u *modelUse) prepare(ctx context.Context, p *model.Parts) (*jobfile.Checked, error) {
+	if u.job.Path == "" {
+		return nil, usererr.Usage(fmt.Errorf("--job is missing: %s does not say how its data was encoded, so the training data is needed", u.path))
+	}
+	spec, request, err := u.job.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if p.Data != nil { // with the image decoder, tokenizer and splitter that the model was trained with
+		spec.Data = spec.Data.As(p.Data.Fit)
+	} else if u.path != "" { // a model file without a fit is older than the second splitter
+		spec.Data.Splitter = 1
+	}
+	c, err := jobfile.CheckData(ctx, spec, request.GetDataRoot())
+	if err != nil {
+		return nil, err
+	}
+	j := c.Job
+	if p.Weights == nil { // the model is what the job starts from
+		if j, err = j.WithWeights(); err != nil {
+			return nil, usererr.Usage(err)
+		}
+	}
+	p.Job, p.Data, p.Plan = c.Spec, c.Train, j.Inference
+	if u.path != "" {
+		return c, nil
+	}
+	if c.Start == nil && len(c.Spec.Pretrained) > 0 {
+		p.SHA256 = c.Spec.Pretrained[0].SHA256
+		return c, nil
+	}
+	if c.Start == nil {
+		return nil, usererr.Usage(fmt.Errorf("MODEL is missing: give a model file, because %s has no start section that names one", u.job.Path))
+	}
+	if msg := c.Start.Warning(); msg != "" {
+		fmt.Fprintln(u.stderr(), "lockstep: warning:", msg)
+	}
+	p.SHA256 = c.Start.SHA256
+	return c, nil
+}
+
+// jobName returns the name of the job for messages.
+func (u *modelUse) jobName() string {
+	if u.job.Path == "" {
+		return "the job in it"
+	}
+	return u.job.Path
+}
+
+func (u *modelUse) unreadable(err error) error {
+	if strings.EqualFold(filepath.Ext(u.path), ".onnx") && errors.Is(err, safetensors.ErrFormat) {
+		err = usererr.Hint(err, "`lockstep import` converts ONNX files")
+	}
+	return usererr.Usage(err)
+}
+
+// otherData returns the error for a model that was trained on other data. why says how the
+// data differs.
+func (u *modelUse) otherData(why error) error {
+	return usererr.Usage(usererr.Hint(fmt.Errorf("%s was trained on other data than that of %s: %w", u.path, u.jobName(), why),
+		"use the job file, data and --set that it was trained with; predict --records FILE reads new records"))
+
+}
+
+// manifest returns the manifest of the data that --data names.
+func (o *opened) manifest() (*shard.Manifest, error) {
+	m := map[string]*shard.Manifest{"train": o.checked.Train, "validation": o.checked.Valid, "test": o.checked.Test}[o.use.split]
+	if m == nil {
+		return nil, usererr.Usage(fmt.Errorf("%s has no %s data; use --data train", o.use.job.Path, o.use.split))
+	}
+	return m, nil
+}
+
+// badData marks an error in the user's data as a usage error.
+func badData(err error) error {
+	var bad *dataset.Error
+	if errors.As(err, &bad) {
+		return usererr.Usage(err)
+	}
+	return err
+}
+
+// stream returns the records of --records or, without it, those of --data.
+func (o *opened) stream() (s *dataset.Stream, err error) {
+	if o.use.records != "" {
+		if o.use.records == "-" {
+			s, err = dataset.StreamInput(o.Job().Data, o.use.input, "standard input", o.Data())
+		} else {
+			s, err = dataset.StreamRecords(o.Job().Data, o.use.records, o.Data())
+		}
+		if err != nil {
+			err = usererr.Usage(err)
+		}
+		return s, err
+	}
+	m, err := o.manifest()
+	if err != nil {
+		return nil, err
+	}
+	return dataset.StreamSplit(o.checked.Spec.Data, o.checked.Root, m)
+}

@@ -1,0 +1,25 @@
+package modelcmd
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/format/onnx/importer"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+func TestONNXExportNamesThePrompt(t *testing.T) {
+	data := &shard.Manifest{Fit: shard.Fit{Tokenizers: []shard.Tokenizer{{}, {Prompt: "query: "}}}}
+	if note := promptNote(data); !strings.Contains(note, `put "query: " before`) {
+		t.Errorf("the note is %q", note)
+	}
+}
+
+func TestTrainingNotes(t *testing.T) {
+	n := &importer.Network{Frozen: strings.Fields("a b c d e f g"), Untied: []importer.Untied{{Tensor: "w", Layers: [2]string{"encode", "decode"}}}}
+	want := "note: the constants of a, b, c, d, e and 2 more are frozen; to train a layer, remove its lr_factor: 0\n" +
+		"warning: layers encode and decode share \"w\" in the file but cannot be tied; training updates two separate copies\n"
+	if got := trainingNotes(n); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

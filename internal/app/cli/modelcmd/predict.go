@@ -1,0 +1,283 @@
+package modelcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+const predictHelp = `Apply a model to records and print one line for each: the likeliest class with its
+probability, or the predicted values in the units of the data.
+
+--records FILE names new records, in the format of the training data: a table, an IDX
+file, an image, or a folder or archive of images; - reads standard input. Targets are
+not needed, and columns that the model does not know are ignored. The model file holds
+all that is needed to encode the records.
+
+For a forecaster, FILE is the history, and each step of each series' future gets a line:
+series, time, step, and the forecast of each column with its quantiles. Rows with empty
+targets at the end of a series supply the inputs that are known in advance. A model of
+one step and column, without such inputs, instead predicts from every window of rows.
+
+Without --records, the records are the test data of the job file. Without MODEL, the
+weights are those that the job starts from.
+
+MODEL may also be a pretrained model, hf://owner/name or a folder. A classifier predicts
+the labels that it was published with; any other model gives embeddings. A language model
+does so only with --text; the command generate lets it write.
+
+A record that cannot be read gets an error in its place and does not stop the others.
+Lines begin with the place of the record: its line in a table, its file, or its number.
+
+--format csv, json or jsonl (JSON Lines, like --json) prints predictions for programs;
+--out writes them to a file. A .parquet file has the columns of CSV, with types. The
+objects of JSON have the fields record (its number in the file, from 0), line or file,
+kept (the columns of --keep), class and probability, classes (for --top), values, labels
+(the likely ones of a multi-label target), target (if the data have one) and error. With
+--tally --json, one object is printed: records, and classes with class, records and mean
+probability.
+
+A model with several outputs makes one prediction for each. In JSON they are in outputs,
+by name; in CSV their columns begin with the name, as in rating_value.
+
+A model that was trained with the contrastive loss prints the embedding of one text per
+record. It reads the column of the anchors, or the one that --text names.
+
+For an autoencoder, --out FILE.png draws the records in rows, and below each row what the
+model made of them.`
+
+// predicting holds the flags of predict.
+type predicting struct {
+	limit         int64
+	tally         bool
+	top           string
+	keep          []string
+	format        string
+	json          bool
+	verbatim      bool
+	out, grid     string
+	columns, rows int // of --grid, if out is a .png
+}
+
+// NewPredict returns the command predict.
+func NewPredict(r job.Reader) *cobra.Command {
+	u := modelUse{job: jobfile.File{Reader: r}}
+	var p predicting
+	cmd := &cobra.Command{
+		Use:   "predict [MODEL] [--records FILE | --job FILE]",
+		Short: "Apply a model to records and print its predictions",
+		Long:  predictHelp,
+		Example: `  lockstep predict housing.safetensors --records new.csv --keep id --out prices.csv
+  lockstep predict digits.safetensors --job examples/digits/job.yaml --limit 10 --top 3
+  lockstep predict fashion-vae.safetensors --job examples/fashion-vae/job.yaml --out pictures.png`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			u.path = strings.Join(args, "")
+			if err := errors.Join(u.checkRecords(cmd), p.check()); err != nil {
+				return err
+			}
+			u.input = cmd.InOrStdin()
+			m, err := u.open(cmd.Context())
+			if err != nil {
+				return err
+			}
+			defer m.Close()
+			return u.explainColumns(p.run(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), m))
+		},
+	}
+	u.addFlags(cmd)
+	u.addColumns(cmd, false)
+	flags := cmd.Flags()
+	flags.StringVar(&u.records, "records", "", "file of new records to apply the model to; - reads standard input")
+	flags.Int64Var(&p.limit, "limit", 0, "stop after this many records; 0 for all")
+	flags.StringVar(&p.top, "top", "", "print this many of the likeliest classes with their probabilities, or all")
+	flags.StringSliceVar(&p.keep, "keep", nil, "columns of the records to print beside the predictions: --keep id,name")
+	flags.StringVar(&p.format, "format", "", "text, csv, json, jsonl or parquet (default: text, or the ending of --out)")
+	flags.BoolVar(&p.verbatim, "verbatim", false, "in CSV, do not put ' before text that a spreadsheet would evaluate as a formula")
+	flags.BoolVar(&p.tally, "tally", false, "print only how many records were assigned to each class")
+	flags.StringVarP(&p.out, "out", "o", "", "file to write instead of printing: .csv, .json, .jsonl, .parquet, or .png for the images of an autoencoder")
+	flags.StringVar(&p.grid, "grid", "8x6", "columns and rows of the .png")
+	cliflag.JSON(cmd, &p.json)
+	return cmd
+}
+
+// check reports what is wrong with the flags, whatever the model is.
+func (p *predicting) check() error {
+	if p.limit < 0 {
+		return usererr.Usage(fmt.Errorf("--limit %d: expected a number of records, or 0 for all", p.limit))
+	}
+	if n, err := strconv.Atoi(p.top); p.top != "" && p.top != "all" && (err != nil || n < 1) {
+		return usererr.Usage(fmt.Errorf("--top %s: expected a number of classes, at least 1, or all", p.top))
+	}
+	ending := strings.ToLower(filepath.Ext(p.out))
+	if ending == ".png" {
+		var err error
+		p.columns, p.rows, err = parseGrid(p.grid)
+		return err
+	}
+	switch {
+	case p.json && p.format != "" && p.format != formatLines:
+		return usererr.Usage(fmt.Errorf("--json prints the format jsonl, but --format is %s; use one of them", p.format))
+	case p.json:
+		p.format = formatLines
+	case p.format == "" && p.out == "":
+		p.format = formatText
+	case p.format == "":
+		p.format = strings.TrimPrefix(ending, ".")
+		if !slices.Contains(formats(), p.format) {
+			return usererr.Usage(usererr.Hint(fmt.Errorf("--out %s: the ending does not name a format", p.out),
+				"give a name that ends in .csv, .json, .jsonl or .parquet, or in .png for the images of an autoencoder; or set --format"))
+
+		}
+	}
+	if p.tally && !slices.Contains([]string{formatText, formatLines}, p.format) {
+		return usererr.Usage(errors.New("--tally prints text, or with --json one object; leave out --format and --out"))
+	}
+	if !slices.Contains(formats(), p.format) {
+		return usererr.Usage(fmt.Errorf("--format %s: expected one of %s", p.format, strings.Join(formats(), ", ")))
+	}
+	return nil
+}
+
+func (p *predicting) run(ctx context.Context, out, warn io.Writer, m *opened) error {
+	switch {
+	case m.Plan().Drawn():
+		return usererr.Usage(usererr.Hint(fmt.Errorf("%s %w", m.Name(), model.ErrReadsNothing), "`lockstep sample` generates records with it"))
+	case p.columns > 0:
+		return reconstruct(ctx, warn, m, p.out, p.columns, p.rows)
+	case p.top != "" && !slices.ContainsFunc(m.Outputs(), func(o model.Output) bool { return o.Classes != nil }):
+		return usererr.Usage(fmt.Errorf("--top prints classes, but %s does not predict one per record", m.Name()))
+	case p.out == "" && p.format == formatParquet && display.IsTerminal(out):
+		return usererr.Usage(errors.New("--format parquet is binary; add --out FILE"))
+	case p.out != "":
+		return outfile.Replace(p.out, func(w io.Writer) error { return p.print(ctx, w, warn, m) })
+	}
+	return p.print(ctx, out, warn, m)
+}
+
+// print writes the predictions, or their tally.
+func (p *predicting) print(ctx context.Context, out, warn io.Writer, m *opened) error {
+	if p.tally {
+		t, err := newClassCounts(m.Model)
+		if err != nil {
+			return err
+		}
+		c, err := p.each(ctx, m, t.add)
+		if err == nil {
+			err = t.print(out, p.json)
+		}
+		return c.report(warn, err)
+	}
+	w := p.predictionWriter(out, m)
+	c, err := p.each(ctx, m, func(prediction model.Prediction, err error) error {
+		for _, row := range w.table.forecast.rows(prediction, newPredictionView(prediction, err, p.keep, w.table.top)) {
+			if err := w.write(row); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return c.report(warn, errors.Join(err, w.close(), w.table.report(warn)))
+}
+
+// predictionWriter returns the writer of the predictions.
+func (p *predicting) predictionWriter(out io.Writer, m *opened) *predictionWriter {
+	w := &predictionWriter{out: out, format: p.format, table: predictionTable{place: "record", keep: p.keep, verbatim: p.verbatim, typed: p.format == formatParquet,
+		targets: m.use.records == "" && !m.Plan().OwnTarget() && !m.Embeds()}}
+	w.table.forecast = newForecastTable(m.Model, w.table.targets)
+	switch m.Job().Data.Format {
+	case "csv", "series":
+		w.table.place = "line"
+	case "images":
+		w.table.place = "file"
+	}
+	if w.table.outputs, w.table.top = m.Outputs(), math.MaxInt; p.top != "all" {
+		w.table.top, _ = strconv.Atoi(p.top) // check has validated it
+	}
+	return w
+}
+
+// each calls f for each record up to the limit, with its prediction or an error.
+func (p *predicting) each(ctx context.Context, m *opened, f func(model.Prediction, error) error) (c failures, err error) {
+	records, err := m.stream()
+	if err != nil {
+		return c, err
+	}
+	records.Keep = p.keep
+	for prediction, err := range m.PredictStream(ctx, records) {
+		var bad *model.RecordError
+		if err != nil && !errors.As(err, &bad) {
+			return c, badData(err)
+		}
+		c.count(err)
+		c.warnings.Add(prediction.Warnings...)
+		if err := f(prediction, err); err != nil {
+			return c, err
+		}
+		if c.records == p.limit {
+			break
+		}
+	}
+	return c, nil
+}
+
+// warnOfRecords prints warnings about records that a model is applied to.
+func warnOfRecords(warn io.Writer, warnings []dataset.Warning) {
+	for _, w := range warnings {
+		_, message := w.FieldPath()
+		fmt.Fprintln(warn, "lockstep: warning:", message)
+	}
+}
+
+// failures counts the records that could not be predicted, and collects the warnings of the others.
+type failures struct {
+	records, failed int64
+	first           error
+	warnings        dataset.WarningLog
+}
+
+func (c *failures) count(err error) {
+	c.records++
+	if err == nil {
+		return
+	}
+	if c.failed++; c.first == nil {
+		c.first = err
+	}
+}
+
+// report warns of the failures. It returns stopped, the error that ended the command early, or
+// else an error if no record could be predicted.
+func (c *failures) report(warn io.Writer, stopped error) error {
+	warnOfRecords(warn, c.warnings.Warnings())
+	switch {
+	case stopped != nil:
+		return stopped
+	case c.records == 0:
+		_, err := fmt.Fprintln(warn, "lockstep: warning: there are no records to predict")
+		return err
+	case c.failed == 0:
+		return nil
+	case c.failed == c.records:
+		return usererr.Usage(fmt.Errorf("no record could be predicted; the first error: %w", c.first))
+	}
+	_, err := fmt.Fprintf(warn, "lockstep: warning: %s of %s records could not be predicted\n", display.Thousands(c.failed), display.Thousands(c.records))
+	return err
+}

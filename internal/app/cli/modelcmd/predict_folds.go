@@ -1,0 +1,99 @@
+package modelcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/app/crossval"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// foldColumn is the column of out-of-fold predictions that holds the number of the fold.
+const foldColumn = "fold"
+
+// FoldPredictions writes the out-of-fold predictions of a cross-validation, as predict would.
+type FoldPredictions struct{ predict predicting }
+
+// AddFlags adds the flags of cv that ask for predictions.
+func (o *FoldPredictions) AddFlags(f *pflag.FlagSet) {
+	f.StringVarP(&o.predict.out, "out", "o", "", "file for the out-of-fold predictions: .csv, .parquet, .json or .jsonl")
+	f.StringSliceVar(&o.predict.keep, "keep", nil, "columns to write beside the predictions: --keep id,name")
+	f.StringVar(&o.predict.top, "top", "", "write this many of the likeliest classes with their probabilities, or all")
+}
+
+// File returns the file for the predictions, or "" if the user wants none.
+func (o *FoldPredictions) File() string { return o.predict.out }
+
+// Check reports what is wrong with the flags.
+func (o *FoldPredictions) Check() error {
+	if o.predict.out == "" {
+		return nil
+	}
+	o.predict.grid = "1x1"
+	if err := o.predict.check(); err != nil {
+		return err
+	}
+	if o.predict.columns > 0 {
+		return usererr.Usage(fmt.Errorf("--out %s: expected a table, such as predictions.csv", o.predict.out))
+	}
+	if slices.Contains(o.predict.keep, foldColumn) {
+		return usererr.Usage(errors.New("--keep fold: the predictions have a column of that name; leave it out, or rename it in the table"))
+	}
+	return outfile.Check(o.predict.out)
+}
+
+// CheckKept reports a column of --keep that the data lacks, before any fold is trained.
+func (o *FoldPredictions) CheckKept(ctx context.Context, j *prepare.Job) error {
+	if o.predict.out == "" || len(o.predict.keep) == 0 {
+		return nil
+	}
+	records, err := dataset.StreamSplit(j.Spec.Data, j.Root, j.Test.Manifest)
+	if err != nil {
+		return err
+	}
+	records.Keep = o.predict.keep
+	return records.Each(ctx, func(*dataset.Record) error { return nil })
+}
+
+// Write writes what the model of each fold predicts for its test records.
+func (o *FoldPredictions) Write(ctx context.Context, out io.Writer, v *crossval.CrossValidation, folds []*crossval.Fold, root string) error {
+	columns, warn := o.predict, v.On.Log
+	columns.keep = append([]string{foldColumn}, o.predict.keep...)
+	var w *predictionWriter
+	for _, f := range folds {
+		use := modelUse{path: f.File(v.Models, ".safetensors"), split: "test", threads: runtime.GOMAXPROCS(0), stderr: func() io.Writer { return warn },
+			job: jobfile.File{Reader: v.File.Reader, Path: f.File(v.Models, ".yaml"), DataRoot: root}}
+		if err := os.WriteFile(use.job.Path, f.Spec.Canonical(), 0o600); err != nil {
+			return err
+		}
+		m, err := use.open(ctx)
+		if err != nil {
+			return err
+		}
+		if w == nil {
+			w = columns.predictionWriter(out, m)
+		}
+		failed, err := o.predict.each(ctx, m, func(p model.Prediction, err error) error {
+			p.Kept = append([]string{strconv.Itoa(f.Number)}, p.Kept...)
+			return w.write(newPredictionView(p, err, columns.keep, w.table.top))
+		})
+		m.Close()
+		if err := failed.report(warn, err); err != nil {
+			return err
+		}
+	}
+	return errors.Join(w.close(), w.table.report(warn))
+}

@@ -1,0 +1,65 @@
+package modelcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// addColumns adds the flags that name the columns which a published model reads.
+func (u *modelUse) addColumns(cmd *cobra.Command, labeled bool) {
+	cmd.Flags().StringSliceVar(&u.published.Text, "text", nil, "for a pretrained MODEL or one of embeddings: the column with the text, or the two of a pair (default: text)")
+	if u.labeled = labeled; labeled {
+		cmd.Flags().StringVar(&u.published.Target, "target", "", "for a pretrained MODEL: the column with the label (default: label)")
+	}
+}
+
+// isPublished reports whether the model is on the hub or a folder with a config.json, and not a model file.
+func (u *modelUse) isPublished() bool {
+	_, err := os.Stat(filepath.Join(u.path, "config.json"))
+	return hub.IsRef(u.path) || u.path != "" && err == nil
+}
+
+// openPublished opens a pretrained model for use without training.
+func (u *modelUse) openPublished(ctx context.Context) (*opened, error) {
+	if u.job.Path != "" || u.split != "" && u.records == "" {
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s is a pretrained model, which has no job", u.path), "--records FILE names the records to apply it to"))
+	}
+	use := u.published
+	d, end := display.Downloads(u.stderr())
+	defer end()
+	if use.Model, use.Overrides, use.Downloads = u.path, u.job.Overrides, d; u.labeled {
+		use.Labeled = u.records
+	}
+	m, err := model.OpenPretrained(ctx, use, model.Options{Threads: u.threads, ISA: os.Getenv("LOCKSTEP_ISA")})
+	var problems job.Problems
+	if errors.As(err, &problems) { // their places are in a job that the user has not seen
+		err = nil
+		for _, p := range problems {
+			err = errors.Join(err, errors.New(p.Message))
+		}
+	}
+	if err != nil {
+		return nil, usererr.Usage(u.explainColumns(err))
+	}
+	return &opened{Model: m, use: u}, nil
+}
+
+// explainColumns adds the remedy to the error of a published model whose columns a table lacks.
+func (u *modelUse) explainColumns(err error) error {
+	if err == nil || !u.isPublished() || !strings.Contains(err.Error(), "has no column") {
+		return err
+	}
+	return usererr.Hint(err, "--text names the column with the text, and eval's --target that with the label")
+}

@@ -1,0 +1,55 @@
+package modelcmd
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// reconstruct draws records in rows and, below each row, the output of an autoencoder. For a
+// denoising autoencoder it also draws the noisy input, between the two.
+func reconstruct(ctx context.Context, warn io.Writer, m *opened, path string, columns, rows int) error {
+	records, err := m.stream()
+	if err != nil {
+		return err
+	}
+	var c failures
+	var g *grid
+	each, done := 2, 0 // grid rows per row of records; records drawn
+	for r, err := range m.Reconstruct(ctx, records) {
+		var bad *model.RecordError
+		switch {
+		case errors.Is(err, model.ErrNoAutoencoder):
+			return usererr.Usage(usererr.Hint(err, "without --out, predict prints the predictions"))
+		case err != nil && !errors.As(err, &bad):
+			return badData(err)
+		}
+		if c.count(err); err != nil {
+			continue
+		}
+		if g == nil {
+			if r.Repairs {
+				each = 3
+			}
+			rows = max(rows/each, 1) * each
+			g = newGrid(r.Record, columns, rows)
+		}
+		at := done/columns*each*columns + done%columns
+		g.put(at, r.Record)
+		if r.Repairs {
+			g.put(at+columns, r.Seen)
+		}
+		g.put(at+(each-1)*columns, r.Made)
+		if done++; done == rows/each*columns {
+			break
+		}
+	}
+	if g != nil {
+		err = outfile.Replace(path, g.write)
+	}
+	return c.report(warn, err)
+}

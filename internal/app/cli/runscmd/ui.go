@@ -1,0 +1,140 @@
+package runscmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strconv"
+	"sync"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/runlog"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/tracking/web"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+)
+
+// uiPort is the port of the web UI on this machine. Trainings use it too, so that an open browser
+// tab follows the next one.
+const uiPort = 7480
+
+// NewUI returns the command ui.
+func NewUI() *cobra.Command {
+	var k keptRuns
+	var cluster connect.Session
+	port := uiPort
+	cmd := &cobra.Command{
+		Use:   "ui",
+		Short: "Serve the web UI with the runs of this machine",
+		Long: `Serve the web UI with the runs of this machine: learning curves, hyperparameters
+and metrics, side by side. It listens on this machine only, until Ctrl-C, and
+needs no internet.
+
+` + "`lockstep train`, `demo` and `tune`" + ` serve the same web UI while they run.
+
+Every coordinator serves the web UI of its cluster on its own address.
+--coordinators proxies it here with your certificate, which the browser then
+does not need.`,
+		Example: "  lockstep ui\n  lockstep ui -c 10.0.0.1:7400 --tls-ca ca.pem --tls-cert me.pem --tls-key me-key.pem",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			handler, err := k.handler(cluster)
+			if err != nil {
+				return err
+			}
+			l, err := listenUI(port)
+			if err != nil {
+				return usererr.Usage(usererr.Hint(err, "--port 0 picks a free port"))
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "http://%s\nCtrl-C stops the web UI\n", l.Addr())
+			return serveUI(cmd.Context(), l, handler)
+		},
+	}
+	cmd.Flags().IntVar(&port, "port", port, "port on this machine; 0 picks a free one")
+	cliflag.Runs(&k.folder, cmd.Flags())
+	cliflag.Session(&cluster, cmd.Flags())
+	f := cmd.Flags().Lookup("coordinators")
+	cluster.Coordinators, f.DefValue, f.Usage = nil, "", "show the cluster whose coordinators have these addresses, host:port"
+	return cmd
+}
+
+// handler returns the web UI of the recorded runs or, if coordinators are given, of a cluster.
+func (k *keptRuns) handler(cluster connect.Session) (http.Handler, error) {
+	if len(cluster.Coordinators) > 0 {
+		conf, err := secure.ClientTLS(cluster.Security)
+		if err != nil {
+			return nil, usererr.Usage(err)
+		}
+		var through func(*http.Request) (*url.URL, error)
+		if cluster.Security.Proxy {
+			through = http.ProxyFromEnvironment
+		}
+		return web.Proxy(cluster.Coordinators, conf(), through), nil
+	}
+	s, err := k.store()
+	return web.Handler(web.Config{Runs: s}), err
+}
+
+func listenUI(port int) (net.Listener, error) {
+	return net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
+}
+
+// serveUI serves the web UI until ctx ends.
+func serveUI(ctx context.Context, l net.Listener, handler http.Handler) error {
+	server := web.Server(handler)
+	defer context.AfterFunc(ctx, func() { server.Close() })()
+	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		return fmt.Errorf("web UI: %w", err)
+	}
+	return nil
+}
+
+// ServeWhileTraining returns a function that serves the web UI of these runs while a training goes on, and says
+// where. Its caller must call stop. Without runs there is no web UI.
+func ServeWhileTraining(f runlog.Folder, out io.Writer) func(context.Context) (stop func()) {
+	return func(ctx context.Context) func() {
+		ctx, cancel := context.WithCancel(ctx)
+		var serving sync.WaitGroup
+		serving.Go(serveRuns(f, ctx, out, "live curves: http://%s (later: lockstep ui)\n"))
+		return func() { cancel(); serving.Wait() }
+	}
+}
+
+// ServeUntilInterrupt serves the web UI of these runs until Ctrl-C, if there is a person to look at it.
+func ServeUntilInterrupt(f runlog.Folder, ctx context.Context, out io.Writer) {
+	if file, ok := out.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
+		serveRuns(f, ctx, out, "the web UI stays until Ctrl-C: http://%s\n")()
+	}
+}
+
+// serveRuns says with this text where the web UI of these runs is, and returns the function that serves
+// it until ctx ends. Without runs that does nothing.
+func serveRuns(f runlog.Folder, ctx context.Context, out io.Writer, text string) func() {
+	s, ok, err := f.Store()
+	if err != nil || !ok {
+		return func() {} // keep tells the user
+	}
+	l, err := listenUI(uiPort)
+	if err != nil { // the port is taken
+		l, err = listenUI(0)
+	}
+	if err != nil {
+		fmt.Fprintln(out, "lockstep: warning: no web UI:", err)
+		return func() {}
+	}
+	fmt.Fprintf(out, text, l.Addr())
+	return func() {
+		if err := serveUI(ctx, l, web.Handler(web.Config{Runs: s})); err != nil {
+			fmt.Fprintln(out, "lockstep: warning:", err)
+		}
+	}
+}

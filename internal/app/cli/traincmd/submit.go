@@ -1,0 +1,126 @@
+package traincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/datacmd"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/jobview"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// NewSubmit returns the command submit.
+func NewSubmit(r job.Reader) *cobra.Command {
+	on, f := runner.Target{Remote: true}, jobfile.File{Reader: r}
+	var follow, asJSON bool
+	var model string
+	cmd := &cobra.Command{
+		Use:   "submit FILE",
+		Short: "Queue a job on a running cluster",
+		Long: `Queue a job on a running cluster and print its id.
+
+If the job file or its data has mistakes, they are listed with file, line, column
+and what was expected, and nothing is queued.
+
+If the coordinators do not have the data files that the job names, they are sent
+from this machine, and workers get them by themselves. What the cluster already
+has is not sent again, also after a broken transfer. With --out, the command
+follows the job and writes its model to a file.` + cliflag.AutoHelp,
+		Example: "  lockstep submit examples/digits/job.yaml --watch\n  lockstep submit job.yaml --out model.safetensors\n  lockstep submit job.yaml --data-root /data --set epochs=20",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f.Path, on.Log = args[0], cmd.ErrOrStderr()
+			spec, request, err := on.Read(cmd.Context(), &f)
+			if err == nil {
+				err = introduce(&f, cmd.Context(), spec, request.GetDataRoot(), cmd.ErrOrStderr())
+			}
+			if err != nil {
+				return f.WithoutPlaces(err)
+			}
+			if model != "" {
+				if err := outfile.CheckModel(cmd.Context(), model); err != nil {
+					return err
+				}
+			}
+			return on.With(cmd.Context(), func(ctx context.Context, c *runner.Conn) error {
+				answer, err := c.Queue(ctx, spec, request)
+				if err != nil {
+					return err
+				}
+				if err := submitted(ctx, cmd, c.Client, r, answer, follow || model != "", asJSON); err != nil || model == "" {
+					return err
+				}
+				return outfile.Download(ctx, c.Client, answer.GetJobId(), model)
+			})
+		},
+	}
+	cliflag.Session(&on.Session, cmd.Flags())
+	cliflag.JobFile(&f, cmd.Flags())
+	cliflag.AutoJob(&f, cmd.Flags())
+	cliflag.Upload(&on.Send, cmd.Flags())
+	cmd.Flags().StringVarP(&model, "out", "o", "", "follow the job until it ends, and write its model to this file")
+	cmd.Flags().BoolVarP(&follow, "watch", "w", false, "follow the job until it ends")
+	cliflag.JSON(cmd, &asJSON)
+	return cmd
+}
+
+// submitted prints the id of a queued job, and follows the job if asked to.
+func submitted(ctx context.Context, cmd *cobra.Command, c *client.Client, r job.Reader, answer *pb.SubmitResponse, follow, asJSON bool) (err error) {
+	out := cmd.OutOrStdout()
+	for _, note := range answer.GetNotes() {
+		fmt.Fprintln(cmd.ErrOrStderr(), note)
+	}
+	id := answer.GetJobId()
+	if asJSON {
+		err = display.JSONLine(out, map[string]string{"job": id})
+	} else {
+		_, err = fmt.Fprintln(out, id)
+	}
+	switch {
+	case err != nil || !follow:
+		return err
+	case asJSON:
+		return jobview.WatchJSON(ctx, c, id, out)
+	}
+	j, err := jobview.Watch(ctx, c, r, id, out)
+	if err != nil {
+		return err
+	}
+	return jobview.Conclude(j, out)
+}
+
+// introduce prints the column types and the baselines of an automatic job.
+func introduce(f *jobfile.File, ctx context.Context, spec *job.Spec, root string, out io.Writer) error {
+	if !f.Completed {
+		return nil
+	}
+	j, err := prepare.Resolve(ctx, spec, root)
+	if err != nil {
+		return usererr.Usage(err)
+	}
+	return errors.Join(datacmd.PrintTypes(f, out), printBaselines(out, j.Baselines()))
+}
+
+// printBaselines prints the metrics of the constant predictions.
+func printBaselines(out io.Writer, baselines []*dataset.Baseline) error {
+	for _, b := range baselines {
+		if err := display.Text(out, b.String()); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,183 @@
+// Package traincmd has the flags and the output of the commands that train: demo, example, train, submit,
+// cv, tune and verify. Their logic is in the packages of internal/app, which pkg/lockstep calls too.
+package traincmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/clustercmd"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/datacmd"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/jobview"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/runscmd"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/training"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// trainCommand holds the flags of train and demo.
+type trainCommand struct {
+	training.Training
+	unfinished bool
+	trace      string // file for a timeline; empty if there is to be none
+	asJSON     bool
+}
+
+// NewTrain returns the command train.
+func NewTrain(r job.Reader) *cobra.Command {
+	t := trainCommand{Training: training.Training{File: jobfile.File{Reader: r}, On: runner.Target{Reader: r}}}
+	cmd := &cobra.Command{
+		Use:   "train FILE",
+		Short: "Train a job file or a table on a temporary cluster on this machine",
+		Long: `Train a job file: start coordinators and workers as processes on this machine,
+submit the job, follow it, download the model, and stop everything. The
+measurements and a copy of the model are kept; see ` + "`lockstep runs`" + `.
+
+After Ctrl-C, a kill or a reboot, the same command continues from the newest
+checkpoint, and gives the same model as an uninterrupted training. If the job or
+its data have changed, it starts from the beginning and says so.
+
+With --json, progress goes to stderr, and the last line on stdout is one object:
+job, state, epochs, steps, loss, metrics, records_per_second, weights_sha256,
+wall_seconds, workers. loss and metrics are those of the model on the test data
+or, if there is none, on the validation data or the training data.` + cliflag.AutoHelp,
+		Example: "  lockstep train customers.csv --target churn\n  lockstep train examples/digits/job.yaml --workers 2\n  lockstep train job.yaml --workers 3 --set epochs=1 --json",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			t.File.Path, t.On.ChooseWorkers = args[0], !cmd.Flags().Changed("workers")
+			return t.File.WithoutPlaces(t.execute(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr()))
+		},
+	}
+	cliflag.JobFile(&t.File, cmd.Flags())
+	cliflag.AutoJob(&t.File, cmd.Flags())
+	cliflag.LocalCluster(cmd.Flags(), &t.On.Local, 1, 0)
+	cmd.Flags().Lookup("workers").Usage += " (default: as many as suit the job and the cores)"
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if text := err.Error(); strings.Contains(text, "'c' in -c") || strings.Contains(text, `"--coordinators" flag`) {
+			return usererr.Usage(usererr.Hint(err, "train starts a cluster of its own; `lockstep submit FILE --watch -c HOST:PORT` uses one that runs"))
+		}
+		return cliflag.Usage(cmd, err)
+	})
+	cmd.Flags().StringVarP(&t.Out, "out", "o", "", "model file to write (default: the job's name.safetensors)")
+	cmd.Flags().StringVar(&t.trace, "trace", "", "file to write with a timeline of the last steps (see lockstep trace)")
+	t.addResumeFlags(cmd.Flags())
+	cliflag.Runs(&t.Runs, cmd.Flags())
+	cliflag.JSON(cmd, &t.asJSON)
+	return cmd
+}
+
+func (t *trainCommand) addResumeFlags(f *pflag.FlagSet) {
+	f.BoolVar(&t.Resume.Fresh, "fresh", false, "delete the checkpoint of an interrupted training of this job, and start from the beginning")
+	f.BoolVar(&t.unfinished, "unfinished", false, "do not train, but write the model that an interrupted training of this job has reached")
+	f.StringVar(&t.Resume.Dir, "checkpoint-dir", "", "folder for the checkpoints from which interrupted trainings continue, or none (default: a folder of this user)")
+}
+
+// execute trains the job and prints the result.
+func (t *trainCommand) execute(ctx context.Context, stdout, stderr io.Writer) error {
+	t.On.Log, t.On.Started, t.Notes = stderr, runscmd.ServeWhileTraining(t.Runs, stderr), stdout
+	if t.asJSON {
+		t.Notes = stderr
+	}
+	spec, request, err := t.Read(ctx)
+	if err != nil {
+		return err
+	}
+	if t.unfinished {
+		return t.printUnfinished(ctx, spec, request.GetDataRoot(), stdout)
+	}
+	if err := datacmd.PrintTypes(&t.File, t.Notes); err != nil {
+		return err
+	}
+	if t.trace != "" {
+		if err := outfile.Check(t.trace); err != nil {
+			return err
+		}
+		t.Ended = t.writeTrace
+	}
+	show := t.Notes
+	if t.Resume.Dir != training.NoCheckpoints {
+		show = display.SilenceAfter(ctx, show)
+	}
+	p := jobview.NewProgress(t.File.Reader, show)
+	t.Observe, t.Resume.Draining = p.Update, t.awaitSecondInterrupt
+	r, err := t.Run(ctx, spec, request)
+	if p.Close(); err != nil {
+		if r != nil && t.asJSON {
+			_ = display.JSONLine(stdout, r) // Ctrl-C may have ended the reader
+		}
+		return err
+	}
+	r.Series = t.measureSeries(ctx, spec.Data, request.GetDataRoot())
+	if t.asJSON {
+		return display.JSONLine(stdout, r)
+	}
+	if err := errors.Join(r.Series.Print(stdout), jobview.Conclude(r.Last, stdout, r.Baselines...)); err != nil {
+		return err
+	}
+	fmt.Fprintln(stdout, "model", t.Out)
+	return nil
+}
+
+func (t *trainCommand) writeTrace(ctx context.Context, c *client.Client, j *pb.Job) {
+	if err := clustercmd.WriteTrace(ctx, c, j, t.trace, t.On.Log); err != nil {
+		fmt.Fprintln(t.On.Log, "lockstep: warning: there is no trace:", err)
+	}
+}
+
+// awaitSecondInterrupt tells the user that the workers are saving, and returns a context that another Ctrl-C ends.
+func (t *trainCommand) awaitSecondInterrupt(ctx context.Context) (context.Context, context.CancelFunc) {
+	signal.Ignore(syscall.SIGPIPE) // Ctrl-C also ends the tee of "train | tee log"
+	ctx, end := signal.NotifyContext(ctx, os.Interrupt)
+	if display.IsTerminal(t.On.Log) {
+		fmt.Fprintln(t.On.Log) // after the progress bar
+	}
+	fmt.Fprintln(t.On.Log, "lockstep: finishing the current step and saving a checkpoint; another Ctrl-C stops at once")
+	return ctx, end
+}
+
+func (t *trainCommand) printUnfinished(ctx context.Context, spec *job.Spec, root string, out io.Writer) error {
+	r, err := t.WriteUnfinished(ctx, spec, root)
+	if err != nil {
+		return err
+	}
+	if t.asJSON {
+		return display.JSONLine(out, r)
+	}
+	_, err = fmt.Fprintf(out, "unfinished: %d of %d steps; without --unfinished, training continues\nweights sha256:%s\nmodel %s\n", r.Steps, r.Total, r.WeightsSHA256, r.Model)
+	return err
+}
+
+// measureSeries measures the trained model of series on the test or else the validation records, if
+// the job has any. The model is safe by now, so a failure is only a warning.
+func (t *trainCommand) measureSeries(ctx context.Context, data dataset.Spec, root string) (r *runner.SeriesReport) {
+	if _, series := data.Options.(*dataset.Series); !series || data.Test.IsZero() && data.Validation.IsZero() {
+		return nil
+	}
+	m, err := model.Open(t.Out, model.Options{Kinds: t.File.Reader.Kinds})
+	if err == nil {
+		defer m.Close()
+		r, err = runner.MeasureSeries(ctx, m, func() (*dataset.Stream, error) { return dataset.StreamHeldOut(data, root, m.Data()) })
+	}
+	if err != nil {
+		fmt.Fprintln(t.On.Log, "lockstep: warning: there are no errors by series:", err)
+	}
+	return r
+}

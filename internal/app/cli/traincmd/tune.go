@@ -1,0 +1,146 @@
+package traincmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/lockstep-ml/lockstep/internal/app/cli/cliflag"
+	"github.com/lockstep-ml/lockstep/internal/app/cli/runscmd"
+	"github.com/lockstep-ml/lockstep/internal/app/config"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/tuning"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// tuneCommand holds the flags of tune.
+type tuneCommand struct {
+	tuning.Tuning
+	attach string // id of the search
+	asJSON bool
+}
+
+const tuneHelp = `Run a hyperparameter search. The search section of the job file names the
+fields to try:
+
+  search:
+    trials: 30
+    metric: accuracy
+    fields:
+      optimizer.adam.lr: {from: 0.0001, to: 0.1, scale: log}
+      model[0].dense: {from: 32, to: 512}
+      model[2].dropout: [0, 0.2, 0.4]
+
+The job is first trained as it is, as the baseline. Each trial then trains it
+with other values; successive halving stops bad trials early. The best job file
+is written at the end, and training it gives exactly the printed result.
+
+Without --coordinators the trials train on this machine. Run the same command
+again to resume after an interruption, or with more --trials.
+
+With --coordinators the cluster runs the search, and continues when this command
+ends. --attach follows it again. The commands cancel, delete and download take
+the id of a search, and lockstep searches lists all.
+
+--lr searches for the learning rate alone, in short trainings, without a search
+section.`
+
+// NewTune returns the command tune.
+func NewTune(r job.Reader) *cobra.Command {
+	t := tuneCommand{Tuning: tuning.Tuning{File: jobfile.File{Reader: r}, On: runner.Target{Reader: r, Local: localcluster.Config{Coordinators: 1}}}}
+	cmd := &cobra.Command{
+		Use:   "tune FILE",
+		Short: "Run a hyperparameter search, and write the best job file",
+		Long:  tuneHelp,
+		Example: "  lockstep tune job.yaml --workers 4\n  lockstep tune job.yaml --trials 60 --method random\n  lockstep tune job.yaml --lr\n" +
+			"  lockstep tune job.yaml -c 10.0.0.1:7400 --detach\n  lockstep tune --attach digits-search-7 -c 10.0.0.1:7400",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if t.attach == "" {
+				return cobra.ExactArgs(1)(cmd, args)
+			}
+			if len(args) > 0 {
+				return errors.New("--attach takes no job file: the cluster has it")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				t.File.Path = args[0]
+			}
+			return t.execute(cmd)
+		},
+	}
+	f := cmd.Flags()
+	cliflag.JobFile(&t.File, f)
+	f.IntVarP(&t.On.Local.Workers, "workers", "n", tuning.DefaultWorkers, "number of workers to start on this machine")
+	f.IntVar(&t.On.Local.Threads, "threads", 0, "threads per worker (default: all cores, divided among the workers)")
+	f.StringVar(&t.Search, "search", "", "file with the search section (default: the job file)")
+	f.IntVar(&t.Trials, "trials", 0, "number of trials, instead of search.trials")
+	f.StringVar(&t.Method, "method", "", "bayes, random or grid, instead of search.method")
+	f.IntVar(&t.Parallel, "parallel", 0, fmt.Sprintf("maximum number of trials at a time (default: %d for bayes, whose trials depend on it; otherwise one per worker)", tune.DefaultParallel))
+	f.BoolVar(&t.Rate, "lr", false, "search for the learning rate alone")
+	f.StringVar(&t.StudyFile, "study", "", "file that stores the trials of a local search (default: the job file's name.study.json)")
+	f.StringVarP(&t.Out, "out", "o", "", "job file to write (default: the job file's name.best.yaml)")
+	cliflag.Runs(&t.Runs, f)
+	cliflag.Session(&t.On.Session, f)
+	at := f.Lookup("coordinators")
+	at.DefValue, at.Usage = "", "run the search on the cluster whose coordinators have these addresses, host:port"
+	cliflag.Upload(&t.On.Send, f)
+	f.BoolVarP(&t.Detach, "detach", "d", false, "print the id of the search on the cluster, and do not follow it")
+	f.StringVar(&t.attach, "attach", "", "follow the search on the cluster that has this id")
+	cliflag.JSON(cmd, &t.asJSON)
+	return cmd
+}
+
+// execute searches where the flags say, and prints the result.
+func (t *tuneCommand) execute(cmd *cobra.Command) error {
+	flags, stdout, stderr := cmd.Flags(), cmd.OutOrStdout(), cmd.ErrOrStderr()
+	show := stdout
+	if t.asJSON {
+		show = stderr
+	}
+	t.On.Remote, t.On.Log, t.On.Started = t.File.Path == "" || t.onCluster(flags), stderr, runscmd.ServeWhileTraining(t.Runs, stderr)
+	t.Finished = func(trial tune.Trial) { fmt.Fprintln(show, t.line(trial)) }
+	switch {
+	case t.File.Path == "":
+		r, err := t.AttachTo(cmd.Context(), t.attach)
+		return t.print(stdout, r, err)
+	case t.On.Remote:
+		for _, name := range localFlags(flags) {
+			fmt.Fprintf(stderr, "lockstep: warning: --%s has no effect on a cluster; without --coordinators it searches on this machine\n", name)
+		}
+	case t.Detach && config.OnCommandLine(flags, "detach"):
+		return usererr.Usage(errors.New("--detach needs a cluster that continues the search: give --coordinators"))
+	}
+	base := strings.TrimSuffix(t.File.Path, filepath.Ext(t.File.Path))
+	t.StudyFile, t.Out = cmp.Or(t.StudyFile, base+".study.json"), cmp.Or(t.Out, base+".best.yaml")
+	r, err := t.Run(cmd.Context())
+	return t.print(stdout, r, err)
+}
+
+// onCluster reports whether the flags ask for a search on a running cluster. Coordinators from the
+// environment or a file do not count if the command line has a flag of local searches.
+func (t *tuneCommand) onCluster(flags *pflag.FlagSet) bool {
+	addresses := strings.Join(t.On.Session.Coordinators, ",")
+	_, notCount := strconv.Atoi(addresses) // for train and up, LOCKSTEP_COORDINATORS may be a number
+	if !flags.Changed("coordinators") || addresses == "" || notCount == nil {
+		return false
+	}
+	return config.OnCommandLine(flags, "coordinators") || len(localFlags(flags)) == 0
+}
+
+// localFlags returns the flags of the command line that only a local search uses.
+func localFlags(flags *pflag.FlagSet) []string {
+	return slices.DeleteFunc([]string{"workers", "threads", "study"}, func(name string) bool { return !config.OnCommandLine(flags, name) })
+}

@@ -1,0 +1,101 @@
+package traincmd
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"path/filepath"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/tuning"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+)
+
+// line describes a trial that is done.
+func (t *tuneCommand) line(trial tune.Trial) string {
+	text := fmt.Sprintf("trial %d/%d  %s  ", trial.Number+1, t.Plan.Trials, strings.Join(trial.Settings, " "))
+	if trial.Number == tune.BaselineNumber {
+		text = "baseline  "
+	}
+	switch {
+	case trial.Error != "":
+		first, _, _ := strings.Cut(trial.Error, "\n")
+		return text + "failed: " + first
+	case trial.Stopped > 0:
+		return text + fmt.Sprintf("%s  stopped after epoch %d", t.resultText(&trial), trial.Stopped)
+	case trial.Baseline && trial.Number != tune.BaselineNumber:
+		return text + t.resultText(&trial) + "  same job as the baseline"
+	}
+	return text + t.resultText(&trial)
+}
+
+// resultText formats the result of a trial: validation loss 0.25.
+func (t *tuneCommand) resultText(trial *tune.Trial) string {
+	return t.Objective.String() + " " + display.Number(float64(t.Objective.Signed(trial.Result)))
+}
+
+// print prints the result of a search, unless that has ended with an error.
+func (t *tuneCommand) print(out io.Writer, r *tuning.Result, err error) error {
+	switch {
+	case err != nil:
+		return err
+	case r.Best == nil && t.asJSON: // detached
+		return display.JSONLine(out, map[string]string{"search": r.Search})
+	case r.Best == nil:
+		_, err := fmt.Fprintln(out, r.Search)
+		return err
+	case t.asJSON:
+		return display.JSONLine(out, r)
+	}
+	return t.printSummary(out, r)
+}
+
+// printSummary writes the result of a search for a person.
+func (t *tuneCommand) printSummary(out io.Writer, r *tuning.Result) error {
+	fmt.Fprintln(out)
+	if len(r.Trials) < t.Plan.Trials {
+		fmt.Fprintf(out, "the search ended after %s: every combination has been tried\n", display.Plural(len(r.Trials), "trial"))
+	}
+	if r.Best.Number == tune.BaselineNumber {
+		fmt.Fprintf(out, "best: the baseline  %s\nno trial beat the job file as it is\n", t.resultText(r.Best))
+	} else {
+		fmt.Fprintf(out, "best: %s  %s  (trial %d)\n%s\n", strings.Join(r.Best.Settings, " "), t.resultText(r.Best), r.Best.Number+1, t.line(r.Baseline))
+	}
+	if len(r.Importance) > 1 {
+		rows := [][]string{{"\nHYPERPARAMETER", "IMPORTANCE", ""}}
+		for _, i := range r.Importance {
+			rows = append(rows, []string{i.Field, strings.Repeat("█", int(math.Round(30*i.Share))), fmt.Sprintf("%.0f %%", 100*i.Share)})
+		}
+		if err := display.Table(out, rows); err != nil {
+			return err
+		}
+	}
+	if r.Job != "" {
+		fmt.Fprintf(out, "\n%s gives this result: lockstep train %s%s\n", t.Out, t.Out, t.rootFlag())
+	}
+	if r.Search != "" {
+		fmt.Fprintf(out, "the cluster has its model: lockstep download %s\n", r.Search)
+	}
+	return nil
+}
+
+// rootFlag returns the flag that the written job file needs to find the data; empty if it lies
+// beside the job file that was searched.
+func (t *tuneCommand) rootFlag() string {
+	if t.File.Path == "" { // attached: only the user knows where the data is on this machine
+		return " --data-root DIR"
+	}
+	if t.File.DataRoot == "" && filepath.Dir(t.Out) == filepath.Dir(t.File.Path) {
+		return ""
+	}
+	if remote.Is(t.File.DataRoot) {
+		return " --data-root " + t.File.DataRoot
+	}
+	root, err := t.File.Root()
+	if err != nil {
+		return ""
+	}
+	return " --data-root " + root
+}

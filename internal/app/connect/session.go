@@ -1,0 +1,132 @@
+// Package connect reaches a running cluster. It gives calls their deadlines, and adds to the errors of
+// the cluster what the user can do about them.
+package connect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/transport/secure"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+)
+
+// BasePort is the port of the first coordinator of `lockstep up`, where the other commands
+// look for it by default.
+const BasePort = 7400
+
+const (
+	// AnswerTimeout bounds commands that make a single request.
+	AnswerTimeout = 15 * time.Second
+	// AnswerPatience is how long a command looks for a coordinator that answers. That is
+	// enough for the election of a leader. Commands that follow a job are more patient once
+	// they are connected (see client.Config).
+	AnswerPatience = 3 * time.Second
+)
+
+// Session says how to reach a running cluster.
+type Session struct {
+	Coordinators []string
+	Security     secure.Config
+	Patience     time.Duration // how long to look for a coordinator; 0 selects the defaults
+	Log          io.Writer     // for warnings; nil means standard error
+	warned       bool          // that the user's certificate ends
+}
+
+// Ask runs do, which makes a single request, with a client and a deadline.
+func (s *Session) Ask(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
+	ctx, cancel := context.WithTimeout(ctx, AnswerTimeout+s.Patience)
+	defer cancel()
+	return s.With(ctx, cmp.Or(s.Patience, AnswerPatience), do)
+}
+
+// Follow runs do, which may take as long as a job. It first checks that a coordinator answers.
+func (s *Session) Follow(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
+	err := s.Ask(ctx, func(ctx context.Context, c *client.Client) error {
+		_, err := c.Nodes(ctx)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return s.Talk(ctx, do)
+}
+
+// Talk runs do with a patient client and no deadline except that of ctx.
+func (s *Session) Talk(ctx context.Context, do func(ctx context.Context, c *client.Client) error) error {
+	return s.With(ctx, s.Patience, do)
+}
+
+// With runs do with a client. Calls fail if no coordinator answers for the time patience; 0 selects
+// the default of client.Config.
+func (s *Session) With(ctx context.Context, patience time.Duration, do func(ctx context.Context, c *client.Client) error) error {
+	c, err := client.New(client.Config{Coordinators: s.Coordinators, Security: s.Security, Patience: patience})
+	if err != nil {
+		return usererr.Usage(err)
+	}
+	defer c.Close()
+	if soon := secure.ExpiryWarning(s.Security.Ends(), time.Now()); soon != "" && !s.warned {
+		s.warned = true
+		fmt.Fprintf(cmp.Or[io.Writer](s.Log, os.Stderr), "lockstep: warning: your certificate %s %s: ask for a new one\n", s.Security.Cert, soon)
+	}
+	return explain(do(ctx, c))
+}
+
+// explain adds a hint for the user to an error of the cluster.
+func explain(err error) error {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return err
+	}
+	if errors.Is(err, client.ErrUnreachable) {
+		return usererr.Hint(err, reachHint(err.Error()))
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return usererr.Hint(errors.New("the cluster did not answer in time"), "it may have lost the quorum of its coordinators; the log of each says what keeps it from the others")
+	}
+	var refusal *client.Error
+	if !errors.As(err, &refusal) {
+		return err
+	}
+	switch refusal.Code {
+	case codes.InvalidArgument:
+		return usererr.Usage(refusal)
+	case codes.NotFound:
+		if strings.Contains(refusal.Error(), "`lockstep ") {
+			return refusal // it says where to look
+		}
+		return usererr.Hint(refusal, "`lockstep jobs` lists all jobs")
+	case codes.Unimplemented:
+		return usererr.Hint(refusal, "the cluster runs an older release, which cannot do this; `lockstep nodes` shows the versions of its machines")
+	case codes.Canceled:
+		return context.Canceled
+	case codes.DeadlineExceeded:
+		return usererr.Hint(refusal, "`lockstep nodes` shows which coordinators and workers are alive")
+	}
+	return err
+}
+
+// reachHint says what to do when no coordinator answers. If only one side uses TLS, only the
+// text of gRPC's error reveals that.
+func reachHint(text string) string {
+	switch {
+	case strings.Contains(text, "no leader for "):
+		return "start the coordinators that are down; the log of each says what keeps it from the others"
+	case strings.Contains(text, "tls: bad certificate"):
+		return "the cluster refuses your certificate, which may have been revoked: ask an administrator for a new one"
+	case strings.Contains(text, "error reading server preface"):
+		return "does the cluster use TLS? give --tls-ca, --tls-cert and --tls-key; `lockstep certs` creates the files"
+	case strings.Contains(text, "does not look like a TLS handshake"):
+		return "the cluster does not use TLS: leave out --tls-ca, --tls-cert and --tls-key"
+	case strings.Contains(text, "authentication handshake failed"):
+		return "do --tls-ca and the certificates belong to this cluster, and are they valid for these addresses? `lockstep certs` creates them"
+	}
+	return "is a cluster running there? `lockstep up` starts one on this machine, --coordinators names another"
+}

@@ -1,0 +1,155 @@
+// Package crossval runs a k-fold cross-validation, for `lockstep cv` and pkg/lockstep. Each fold is an
+// ordinary job whose test set is one part of the training data.
+package crossval
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/runlog"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// CrossValidation trains and tests a job on each fold of its training data.
+type CrossValidation struct {
+	File   jobfile.File
+	On     runner.Target
+	Runs   runlog.Folder
+	Count  int    // of folds
+	Models string // folder for the model of each fold (see Fold.File); "" if they are not needed
+
+	// The following may be nil. check sees each fold with its data before any is trained, and finished afterwards.
+	Check    func(context.Context, *prepare.Job) error
+	Observe  runner.Observer
+	Finished func(*Fold)
+}
+
+// Read loads the job, and returns it with its data root.
+func (v *CrossValidation) Read(ctx context.Context) (*job.Spec, string, error) {
+	if v.Count < 2 {
+		return nil, "", usererr.Usage(fmt.Errorf("--folds %d: expected at least 2", v.Count))
+	}
+	spec, request, err := v.On.Read(ctx, &v.File)
+	return spec, request.GetDataRoot(), err
+}
+
+// Plan returns the folds. It checks their data, unless only the cluster has it.
+func (v *CrossValidation) Plan(ctx context.Context, spec *job.Spec, root string) ([]*Fold, error) {
+	split, err := foldFields(spec.Data, v.Count)
+	if err != nil {
+		return nil, err
+	}
+	if path := spec.Data.Test.Path; path != "" {
+		fmt.Fprintf(v.On.Log, "lockstep: warning: the folds divide the training data; the test set %s is not used\n", path)
+	}
+	local := true
+	if v.On.Remote && v.Models == "" {
+		_, err := spec.Data.FilesBelow(ctx, root)
+		local = err == nil
+	}
+	ctx, end := display.Reading(ctx, v.On.Log)
+	defer end()
+	var folds []*Fold
+	for number := 1; number <= v.Count; number++ {
+		f := &Fold{Number: number, Test: maps.Clone(split)}
+		f.Test["fold"] = number
+		if f.Spec, err = v.File.Reader.Decode(v.File.Path, spec.Canonical(), []string{f.setting()}); err != nil {
+			return nil, usererr.Usage(err)
+		}
+		if folds = append(folds, f); !local {
+			continue
+		}
+		j, err := prepare.Resolve(ctx, f.Spec, root)
+		if err == nil && v.Check != nil {
+			err = v.Check(ctx, j)
+		}
+		if err != nil {
+			return nil, usererr.Usage(err)
+		}
+		f.TrainRecords, f.TestRecords, f.Baselines = j.Train.Manifest.Records, j.Test.Manifest.Records, j.Baselines()
+	}
+	return folds, nil
+}
+
+// foldFields returns the field data.test of all folds, without the number of the fold.
+func foldFields(data dataset.Spec, folds int) (map[string]any, error) {
+	classes := true
+	switch o := data.Options.(type) {
+	case *dataset.Images:
+	case *dataset.CSV:
+		classes = o.Columns[o.Target] == "category"
+	default:
+		return nil, usererr.Usage(fmt.Errorf("cv needs a table or a folder of images, but the data has format %s; hold out a test set and use `lockstep train`", data.Format))
+	}
+	split := jobfile.SplitBy(cmp.Or(data.Test.Group, data.Validation.Group), cmp.Or(data.Test.Time, data.Validation.Time))
+	if len(split) == 0 && (classes || data.Test.Stratify) {
+		split["stratify"] = true
+	}
+	if split["folds"] = folds; data.Test.Seed != 0 {
+		split["seed"] = data.Test.Seed
+	}
+	return split, nil
+}
+
+// Run trains the folds one after the other.
+func (v *CrossValidation) Run(ctx context.Context, folds []*Fold, root string) (Summary, error) {
+	if _, err := v.On.Size(ctx, &v.File, folds[0].Spec, root); err != nil {
+		return Summary{}, err
+	}
+	err := v.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
+		for _, f := range folds {
+			if err := v.train(ctx, c, f, root); err != nil {
+				return fmt.Errorf("fold %d: %w", f.Number, err)
+			}
+			if v.Finished != nil {
+				v.Finished(f)
+			}
+		}
+		return nil
+	})
+	return summarize(folds), err
+}
+
+// train runs a fold as a job, records it as a run, and downloads its model if that is needed.
+func (v *CrossValidation) train(ctx context.Context, c *runner.Conn, f *Fold, root string) error {
+	began := time.Now()
+	answer, err := c.Queue(ctx, f.Spec, &pb.SubmitRequest{JobYaml: f.Spec.Canonical(), FileName: v.File.Path, DataRoot: root})
+	if err != nil {
+		return err
+	}
+	if f.Number == 1 { // the other folds would repeat them
+		for _, note := range answer.GetNotes() {
+			fmt.Fprintln(v.On.Log, note)
+		}
+	}
+	path, id := v.File.Path, answer.GetJobId()
+	if v.File.IsData() {
+		path = ""
+	}
+	k := v.Runs.Keep(f.Spec.Name, path, append(slices.Clone(v.File.Overrides), f.setting()), v.On.Log)
+	k.Describe(ctx, c.Client, id)
+	j, err := c.Await(ctx, id, k.Update, v.Observe)
+	k.End(context.WithoutCancel(ctx), c.Client, j, "")
+	if err != nil {
+		return err
+	}
+	baselines := f.Baselines
+	f.Result = runner.NewResult(j, v.On.Local.Workers, time.Since(began))
+	f.Baselines = baselines
+	if err := runner.Outcome(j); err != nil || v.Models == "" {
+		return err
+	}
+	return outfile.Download(ctx, c.Client, id, f.File(v.Models, ".safetensors"))
+}

@@ -1,0 +1,199 @@
+// Package display formats numbers, tables and progress bars. On a terminal, output fits its width and
+// bars are redrawn in place. Any other writer gets plain lines, for logs and scripts.
+package display
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/lockstep-ml/lockstep/internal/app/wrap"
+)
+
+// Number formats a loss or metric with about four significant digits. NaN means undefined.
+func Number(v float64) string {
+	switch a := math.Abs(v); {
+	case math.IsNaN(v):
+		return "undefined"
+	case math.IsInf(v, 0):
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	case a != 0 && a < 1e-3 || a >= 1e6:
+		return strconv.FormatFloat(v, 'e', 3, 64)
+	case a >= 1000:
+		return strconv.FormatFloat(v, 'f', 0, 64)
+	case a >= 10:
+		return strconv.FormatFloat(v, 'f', 2, 64)
+	}
+	return strconv.FormatFloat(v, 'f', 4, 64)
+}
+
+// Throughput formats records per second. Large models process fewer than one. 0 means unknown.
+func Throughput(rate float64) string {
+	switch {
+	case !(rate > 0):
+		return "-"
+	case rate < 0.1:
+		return fmt.Sprintf("%.2g", rate)
+	case rate < 10:
+		return fmt.Sprintf("%.2f", rate)
+	}
+	return Thousands(int64(rate))
+}
+
+// Percent formats a fraction of work. It says 100% only when all is done.
+func Percent(done float64) string { return fmt.Sprintf("%d%%", int(float64(100*done)+1e-9)) }
+
+// Thousands formats 1234567 as 1,234,567.
+func Thousands(n int64) string {
+	digits := strconv.FormatInt(n, 10)
+	sign := ""
+	if n < 0 {
+		sign, digits = "-", digits[1:]
+	}
+	for i := len(digits) - 3; i > 0; i -= 3 {
+		digits = digits[:i] + "," + digits[i:]
+	}
+	return sign + digits
+}
+
+// Plural returns a count with its noun: 1 worker, 2 workers.
+func Plural(n int, word string) string {
+	if n == 1 {
+		return "1 " + word
+	}
+	return fmt.Sprintf("%d %ss", n, word)
+}
+
+// Ago formats the time since t in one unit, such as 5m.
+func Ago(t *timestamppb.Timestamp, now time.Time) string {
+	if t == nil {
+		return "-"
+	}
+	d := now.Sub(t.AsTime())
+	switch {
+	case d < time.Minute:
+		return fmt.Sprintf("%ds", max(int(d.Seconds()), 0))
+	case d < time.Hour:
+		return fmt.Sprintf("%dm", int(d.Minutes()))
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh", int(d.Hours()))
+	}
+	return fmt.Sprintf("%dd", int(d.Hours()/24))
+}
+
+// Table writes rows in aligned columns; the first row is the heading. In a terminal the table is
+// fitted to its width. Elsewhere each row stays on one line, for grep and awk.
+func Table(out io.Writer, rows [][]string) error {
+	if width := TerminalWidth(out); width > 0 && len(rows) > 0 {
+		return Lines(out, wrap.Table(rows, width))
+	}
+	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	for _, row := range rows {
+		if _, err := fmt.Fprintln(w, strings.Join(row, "\t")); err != nil {
+			return err
+		}
+	}
+	return w.Flush()
+}
+
+// Text prints text and a line break. In a terminal, long lines are wrapped between words.
+func Text(out io.Writer, text string) error {
+	var lines []string
+	for _, line := range strings.Split(text, "\n") {
+		lines = append(lines, WrapLine(line, TerminalWidth(out))...)
+	}
+	return Lines(out, lines)
+}
+
+// JSONLine writes v as JSON on one line.
+func JSONLine(out io.Writer, v any) error {
+	return json.NewEncoder(out).Encode(v)
+}
+
+// Dash returns s, or "-" if s is empty.
+func Dash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}
+
+// FieldsOf returns the fields of a record as name=value, in the order of its JSON form.
+func FieldsOf(record any) ([]string, error) {
+	text, err := json.Marshal(record)
+	if err != nil {
+		return nil, err
+	}
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.UseNumber()
+	if t, err := d.Token(); err != nil || t != json.Delim('{') {
+		return []string{string(text)}, err
+	}
+	var pairs []string
+	for d.More() {
+		name, err := d.Token()
+		if err != nil {
+			return nil, err
+		}
+		var value any
+		if err := d.Decode(&value); err != nil {
+			return nil, err
+		}
+		if n, ok := value.(json.Number); ok && strings.ContainsAny(n.String(), ".e") {
+			f, _ := n.Float64() // a valid JSON number
+			value = Number(f)
+		}
+		pairs = append(pairs, fmt.Sprintf("%v=%v", name, value))
+	}
+	return pairs, nil
+}
+
+// MaxListed is the maximum number of classes in a printed list.
+const MaxListed = 32
+
+// Shape formats the shape of a record, such as 28x28x1.
+func Shape(dims []int) string {
+	words := make([]string, len(dims))
+	for i, d := range dims {
+		words[i] = fmt.Sprint(d)
+	}
+	return Dash(strings.Join(words, "x"))
+}
+
+// Roughly formats an estimated number of seconds in one unit, with about two significant digits.
+func Roughly(seconds float64) string {
+	value, unit := seconds, "s"
+	switch {
+	case seconds < 1:
+		return "< 1 s"
+	case seconds >= 48*3600:
+		value, unit = seconds/(24*3600), "days"
+	case seconds >= 100*60:
+		value, unit = seconds/3600, "h"
+	case seconds >= 100:
+		value, unit = seconds/60, "min"
+	}
+	if value < 9.95 {
+		return fmt.Sprintf("%.1f %s", value, unit)
+	}
+	return Thousands(int64(value+0.5)) + " " + unit
+}
+
+// MetricTexts formats metrics with their names, in alphabetical order.
+func MetricTexts(prefix string, metrics map[string]float64) []string {
+	var out []string
+	for _, name := range slices.Sorted(maps.Keys(metrics)) {
+		out = append(out, prefix+name+" "+Number(metrics[name]))
+	}
+	return out
+}

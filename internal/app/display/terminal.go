@@ -1,0 +1,142 @@
+package display
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// IsTerminal reports whether out is a terminal.
+func IsTerminal(out io.Writer) bool {
+	f, ok := out.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+// TerminalWidth returns the number of columns of out, 80 if the terminal does not say, and 0 if out
+// is not a terminal.
+func TerminalWidth(out io.Writer) int {
+	if w, ok := out.(untilDone); ok {
+		out = w.Writer
+	}
+	f, ok := out.(*os.File)
+	if !ok || !term.IsTerminal(int(f.Fd())) {
+		return 0
+	}
+	if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
+		return width
+	}
+	return 80
+}
+
+// WrapLine breaks a line that is wider than width, between columns if it can, and indents the rest.
+// A width of 0 is unlimited.
+func WrapLine(line string, width int) (lines []string) {
+	const indent = "    "
+	for width > 2*len(indent) && utf8.RuneCountInString(line) > width {
+		fits := string([]rune(line)[:width])
+		at := strings.LastIndex(fits, "  ")
+		if at <= len(indent) {
+			at = strings.LastIndex(fits, " ")
+		}
+		if at <= len(indent) {
+			at = len(fits)
+		}
+		lines, line = append(lines, strings.TrimRight(line[:at], " ")), indent+strings.TrimLeft(line[at:], " ")
+	}
+	return append(lines, line)
+}
+
+// Lines prints each line with a line break.
+func Lines(out io.Writer, lines []string) error {
+	_, err := io.WriteString(out, strings.Join(lines, "\n")+"\n")
+	return err
+}
+
+// Clip shortens text to at most width columns.
+func Clip(text string, width int) string {
+	if runes := []rune(text); len(runes) > width {
+		return string(runes[:max(width, 0)])
+	}
+	return text
+}
+
+// Bar returns a bar of the given width in columns, including its brackets.
+func Bar(share float64, width int) string {
+	inner := max(width-2, 1)
+	full := int(share * float64(inner))
+	return "[" + strings.Repeat("#", full) + strings.Repeat(".", inner-full) + "]"
+}
+
+// The minimum and maximum width of a bar in columns.
+const (
+	MinBarWidth = 12
+	MaxBarWidth = 40
+)
+
+// Redraw intervals.
+const (
+	BarEvery  = 100 * time.Millisecond
+	LineEvery = 5 * time.Second
+)
+
+const Gap = "  " // between parts
+
+// During shows on a terminal what takes so long, while do runs.
+func During(out io.Writer, what string, do func()) {
+	if IsTerminal(out) {
+		fmt.Fprint(out, what, " …")
+		defer fmt.Fprint(out, "\r\x1b[K")
+	}
+	do()
+}
+
+// SilenceAfter returns a writer that discards what is written after ctx has ended.
+func SilenceAfter(ctx context.Context, out io.Writer) io.Writer { return untilDone{out, ctx} }
+
+type untilDone struct {
+	io.Writer
+	ctx context.Context
+}
+
+func (w untilDone) Write(p []byte) (int, error) {
+	if w.ctx.Err() != nil {
+		return len(p), nil
+	}
+	return w.Writer.Write(p)
+}
+
+// AlignedLines formats the first columns of rows as a table, without those that have only a heading.
+func AlignedLines(rows [][]string, columns int) []string {
+	kept := make([][]string, len(rows))
+	for c := range columns {
+		if len(rows) > 1 && !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[c] != "" }) {
+			continue
+		}
+		for i, row := range rows {
+			cell := strings.NewReplacer("\n", " ", "\t", " ").Replace(row[c])
+			if i > 0 {
+				cell = Dash(cell)
+			}
+			kept[i] = append(kept[i], cell)
+		}
+	}
+	var text bytes.Buffer
+	_ = Table(&text, kept) // a buffer does not fail
+	return strings.Split(strings.TrimSuffix(text.String(), "\n"), "\n")
+}
+
+// Widest returns the length of the longest line.
+func Widest(lines []string) (width int) {
+	for _, line := range lines {
+		width = max(width, utf8.RuneCountInString(line))
+	}
+	return width
+}

@@ -1,0 +1,201 @@
+package jobfile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// Auto describes the automatic job for a table or a folder of images.
+type Auto struct {
+	Target, Test, Time, By    string
+	Known, Group, SplitTime   string
+	Quantiles                 []float64
+	Horizon                   int
+	TextEncoder, ImageEncoder string
+}
+
+var (
+	archiveName = regexp.MustCompile(`(?i)\.(tar|tar\.gz|tgz)$`)
+	yamlName    = regexp.MustCompile(`(?i)\.ya?ml$`)
+	notInName   = regexp.MustCompile(`[^a-z0-9_-]+`)
+)
+
+// IsData reports whether FILE is data and not a job file.
+func (f *File) IsData() bool {
+	if f.Auto == nil || f.Content != nil || yamlName.MatchString(f.Path) {
+		return false
+	}
+	if _, err := os.Stat(f.Path); err != nil { // a pattern, a URL, or below --data-root
+		return f.Auto.Target != ""
+	}
+	return f.isImages() || IsTable(f.Path)
+}
+
+// isImages reports whether FILE is a folder or an archive.
+func (f *File) isImages() bool {
+	info, err := os.Stat(f.Path)
+	return err == nil && info.IsDir() || archiveName.MatchString(f.Path)
+}
+
+// Text returns the job file, or the automatic job that the flags describe.
+func (f *File) Text() ([]byte, error) {
+	if f.Content != nil {
+		return f.Content, nil
+	}
+	if !f.IsData() {
+		text, err := os.ReadFile(f.Path)
+		if err != nil {
+			return nil, fmt.Errorf("job file: %w", err)
+		}
+		return text, nil
+	}
+	namesModel := func(set string) bool {
+		return strings.HasPrefix(set, "model=") && strings.HasSuffix(set, outfile.ModelSuffix)
+	}
+	if f.Auto.Target == "" && !f.isImages() && !slices.ContainsFunc(f.Overrides, namesModel) {
+		return nil, usererr.Hint(fmt.Errorf("%s is not a job file, so --target must name the column to predict", f.Path), "`lockstep data "+f.Path+"` lists the columns")
+	}
+	return f.Auto.job(f.Path), nil
+}
+
+// job returns the automatic job for the data at path.
+func (a *Auto) job(path string) []byte {
+	var b strings.Builder
+	field := func(key string, value any, given bool) {
+		if text, _ := json.Marshal(value); given { // YAML reads JSON; the job refuses a null
+			fmt.Fprintf(&b, "%s: %s\n", key, text)
+		}
+	}
+	columns := func(key, names string) {
+		if list := strings.Split(names, ","); len(list) > 1 {
+			field(key, list, true)
+		} else {
+			field(key, names, names != "")
+		}
+	}
+	field("name", nameOfData(path), true)
+	b.WriteString("data:\n")
+	field("  train", path, true)
+	field("  test", a.Test, a.Test != "")
+	if split := SplitBy(a.Group, a.SplitTime); a.Test == "" {
+		split["fraction"] = 0.2
+		field("  test", split, len(split) > 1)
+	} else {
+		split["fraction"] = 0.1
+		field("  validation", split, len(split) > 1)
+	}
+	columns("  target", a.Target)
+	columns("  time", a.Time)
+	columns("  by", a.By)
+	columns("  known", a.Known)
+	field("  horizon", a.Horizon, a.Horizon != 0)
+	encoders := map[string]string{}
+	for key, model := range map[string]string{"text_encoder": a.TextEncoder, "image_encoder": a.ImageEncoder} {
+		if model != "" {
+			encoders[key] = model
+		}
+	}
+	field("model", map[string]any{"auto": encoders}, true)
+	field("loss", map[string]any{"quantile": map[string]any{"quantiles": slices.Sorted(slices.Values(a.Quantiles))}}, len(a.Quantiles) > 0)
+	return []byte(b.String())
+}
+
+// SplitBy returns the fields of a split by the columns that are not "".
+func SplitBy(group, time string) map[string]any {
+	split := map[string]any{}
+	for key, column := range map[string]string{"group": group, "time": time} {
+		if column != "" {
+			split[key] = column
+		}
+	}
+	return split
+}
+
+// nameOfData returns the name of the job for a file or folder.
+func nameOfData(path string) string {
+	name, _, _ := strings.Cut(strings.ToLower(filepath.Base(path)), ".")
+	name = strings.Trim(notInName.ReplaceAllString(name, "-"), "-_")
+	return cmp.Or(name[:min(len(name), 63)], "model")
+}
+
+// warnUnused tells the user of flags that a job file ignores. That is not an error, as the
+// environment may set them for another command.
+func (f *File) warnUnused() {
+	if f.Auto != nil && !f.IsData() && !slices.Equal(f.Auto.job(""), new(Auto).job("")) {
+		fmt.Fprintln(f.Warnings(), "lockstep: warning: --target, --test and the other flags for tables are ignored for a job file; use --set, as in --set data.target=NAME")
+	}
+}
+
+// complete fills in an automatic job. One for a cluster stays as it is if the data is not on this machine.
+func (f *File) complete(ctx context.Context, spec *job.Spec, root string) (_ *job.Spec, err error) {
+	if spec.Auto == nil {
+		return spec, nil
+	}
+	if _, err := spec.Data.FilesBelow(ctx, root); f.Permit != nil && (spec.Data.Name != "" || errors.Is(err, fs.ErrNotExist)) {
+		return spec, nil
+	}
+	if spec, f.Table, err = prepare.Complete(ctx, spec, root); err != nil {
+		return nil, usererr.Usage(err)
+	}
+	f.Completed = true
+	return spec, nil
+}
+
+// WithoutPlaces removes from the problems of a one-line command their places in a job file that
+// the user has not seen.
+func (f *File) WithoutPlaces(err error) error {
+	var problems job.Problems
+	if !errors.As(err, &problems) || !f.IsData() {
+		return err
+	}
+	var lines []string
+	for _, p := range problems {
+		if lines = append(lines, p.Message); p.Set != "" {
+			lines[len(lines)-1] = p.String()
+		}
+	}
+	return usererr.Usage(errors.New(strings.Join(lines, "\n")))
+}
+
+// IsTable reports whether a file is a table and not a job file, by its name or else by its content.
+func IsTable(path string) bool {
+	switch strings.ToLower(filepath.Ext(path)) {
+	case ".yaml", ".yml":
+		return false
+	case ".csv", ".tsv", ".jsonl", ".ndjson":
+		return true
+	}
+	if _, pattern := (*pathscope.Scope)(nil).Glob("", path); pattern != "" {
+		return true
+	}
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return err == nil && info.IsDir()
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	head, err := io.ReadAll(io.LimitReader(file, 64<<10))
+	return err == nil && (slices.Contains(head[:min(len(head), 512)], 0) && !bytes.HasPrefix(head, []byte("\xff\xfe")) || !jobKey.Match(head))
+}
+
+// jobKey matches a top-level field of a job file, in YAML or JSON.
+var jobKey = regexp.MustCompile(`(?m)^(data|model|name) *:|[{,]\s*"?data"?\s*:\s*\{`)

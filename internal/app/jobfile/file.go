@@ -1,0 +1,133 @@
+// Package jobfile turns what a user names into a job that can be submitted. It decodes a job file or
+// derives the job from a table, applies overrides, fetches remote files and pins pretrained models.
+package jobfile
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/format/yamltext"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// File is a job file with the settings that change it.
+type File struct {
+	Reader    job.Reader
+	Path      string
+	Content   []byte // if not nil, it is used instead of the file at path
+	Overrides []string
+	DataRoot  string
+	Log       io.Writer // for warnings and transfers; nil means standard error
+	// copies are settings that name the copies of remote files; fetched says that there are some.
+	copies  []string
+	Fetched bool
+	// Permit asks the cluster that the job is for whether it would take it, before any data are
+	// read. It is nil if the job is for this machine, which has no named datasets.
+	Permit func(context.Context, *pb.SubmitRequest) error
+	// Auto is nil unless path may name data. completed says that the job was automatic, and table
+	// has its columns if it reads a table.
+	Auto      *Auto
+	Completed bool
+	Table     *profile.Table
+}
+
+// Decode checks the job file without its data.
+func (f *File) Decode() (*job.Spec, []byte, error) {
+	text, err := f.Text()
+	if err != nil {
+		return nil, nil, usererr.Usage(err)
+	}
+	spec, err := f.Reader.Decode(f.Path, text, f.Settings())
+	if err != nil {
+		return nil, nil, usererr.Usage(err)
+	}
+	return spec, text, nil
+}
+
+// Warnings returns where warnings and the progress of transfers go.
+func (f *File) Warnings() io.Writer { return cmp.Or[io.Writer](f.Log, os.Stderr) }
+
+// Settings returns what replaces fields of the job file.
+func (f *File) Settings() []string { return slices.Concat(f.Overrides, f.copies) }
+
+// Load checks the job file, completes it if it is automatic, and returns it with its text and its
+// data root. Remote files that it names are copied to this machine first.
+func (f *File) Load(ctx context.Context) (spec *job.Spec, text []byte, root string, err error) {
+	f.warnUnused()
+	if spec, text, err = f.Decode(); err != nil {
+		return nil, nil, "", err
+	}
+	if err := spec.Data.Local(); err != nil && f.Permit == nil {
+		return nil, nil, "", usererr.Usage(spec.Explain(err))
+	}
+	if f.Permit != nil {
+		err = f.Permit(ctx, f.Redacted(text))
+	}
+	if err == nil {
+		err = f.fetch(ctx, spec)
+	}
+	if err == nil && len(f.copies) > 0 {
+		spec, text, err = f.Decode()
+	}
+	if err == nil {
+		root, err = f.Root()
+	}
+	if err == nil {
+		spec, err = f.complete(ctx, spec, root)
+	}
+	return spec, text, root, err
+}
+
+// Read loads the job, pins its pretrained models, and returns it with the request that submits it.
+func (f *File) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
+	spec, text, root, err := f.Load(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	if spec, err = Pin(ctx, spec, root, f.Warnings()); err != nil {
+		return nil, nil, err
+	}
+	request := f.Redacted(text)
+	if got, err := f.Reader.Decode(f.Path, request.JobYaml, request.Overrides); err != nil || !bytes.Equal(got.Canonical(), spec.Canonical()) {
+		// The job was completed or pinned, or redaction changed more than the URLs of files. The canonical form has only their copies.
+		request.JobYaml, request.Overrides = spec.Canonical(), nil
+	}
+	request.DataRoot = root
+	return spec, request, nil
+}
+
+// Redacted returns a request for the job file without the credentials in its URLs.
+func (f *File) Redacted(text []byte) *pb.SubmitRequest {
+	return &pb.SubmitRequest{JobYaml: []byte(pathscope.Redact(string(yamltext.Clean(text)))), FileName: f.Path, Overrides: pathscope.RedactAll(f.Settings())}
+}
+
+// Root returns the absolute directory for relative data paths. A relative --data-root is
+// relative to the working directory.
+func (f *File) Root() (string, error) {
+	root := f.DataRoot
+	if remote.Is(root) {
+		return remoteRoot(root)
+	}
+	if pathscope.IsAbs(root) && !filepath.IsAbs(root) { // of a cluster on another platform
+		return root, nil
+	}
+	if root == "" && !f.IsData() {
+		root = filepath.Dir(f.Path)
+	}
+	abs, err := filepath.Abs(root)
+	if err != nil {
+		return "", fmt.Errorf("data root: %w", err)
+	}
+	return abs, nil
+}

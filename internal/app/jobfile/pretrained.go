@@ -1,0 +1,45 @@
+package jobfile
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// Pin downloads the pretrained models of a job, and pins them.
+func Pin(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job.Spec, error) {
+	d, end := display.Downloads(warn)
+	defer end()
+	spec, err := prepare.Pin(ctx, spec, root, d)
+	if err != nil && ctx.Err() == nil {
+		err = usererr.Usage(err)
+	}
+	return spec, err
+}
+
+// Resolve returns a job with all settings that "model: auto" or its pretrained models leave open.
+func Resolve(ctx context.Context, spec *job.Spec, root string, warn io.Writer) (*job.Spec, error) {
+	spec, _, err := prepare.Complete(ctx, spec, root)
+	if err != nil {
+		return nil, usererr.Usage(err)
+	}
+	if spec, err = Pin(ctx, spec, root, warn); err != nil || len(spec.Pretrained) == 0 {
+		return spec, err
+	}
+	j, err := prepare.Resolve(ctx, spec, root)
+	if err != nil {
+		return nil, usererr.Usage(err)
+	}
+	return j.Spec, nil
+}
+
+// UsesHub reports whether a job has a model from the hub.
+func UsesHub(spec *job.Spec) bool {
+	return !spec.Start.Standalone && slices.ContainsFunc(spec.Pretrained, func(p job.Pretrained) bool { return hub.IsRef(p.Model) })
+}

@@ -1,0 +1,77 @@
+package jobfile
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/storage/remote"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+// fetch copies those files of a job that lie on a web server or S3 to this machine. Files below a
+// remote data root keep their names; f.copies names the others.
+func (f *File) fetch(ctx context.Context, spec *job.Spec) error {
+	t := display.NewTransfer(f.Warnings(), "fetching the data")
+	defer t.End()
+	copies := &remote.Copies{Update: t.Update}
+	get := func(field, name string) error {
+		address := name
+		switch {
+		case remote.Is(name):
+		case remote.Is(f.DataRoot) && name != "" && !pathscope.IsAbs(name):
+			address = remote.Join(f.DataRoot, pathscope.ToSlash(name))
+		default: // on this machine
+			return nil
+		}
+		var err error
+		if copies.Dir, err = remote.DefaultDir(); err != nil {
+			return fmt.Errorf("folder for copies of remote files: %w", err)
+		}
+		f.Fetched = true
+		place, err := copies.Get(ctx, address)
+		if err != nil {
+			return usererr.Usage(fmt.Errorf("%s: %w", field, err))
+		}
+		if remote.Is(name) {
+			f.copies = append(f.copies, field+"="+strconv.Quote(place))
+		}
+		return nil
+	}
+	for field, name := range spec.Start.Fields() {
+		if err := get(field, name); err != nil {
+			return err
+		}
+	}
+	if spec.Data.Name != "" { // the cluster has these files
+		return nil
+	}
+	for _, split := range []struct {
+		field string
+		files dataset.Files
+	}{{"data.train", spec.Data.Train}, {"data.test", spec.Data.Test}, {"data.validation", spec.Data.Validation}} {
+		path := split.field + ".path"
+		if split.files == (dataset.Files{Path: split.files.Path}) { // it may be written without "path"
+			path = split.field
+		}
+		for _, file := range [][2]string{{path, split.files.Path}, {split.field + ".images", split.files.Images}, {split.field + ".labels", split.files.Labels}} {
+			if err := get(file[0], file[1]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// remoteRoot returns where the copies of the files below a remote data root lie.
+func remoteRoot(address string) (string, error) {
+	dir, err := remote.DefaultDir()
+	if err != nil {
+		return "", err
+	}
+	return (&remote.Copies{Dir: dir}).Place(address)
+}

@@ -1,0 +1,24 @@
+package outfile
+
+import (
+	"strings"
+	"unicode/utf8"
+)
+
+// IsFormula reports whether a spreadsheet would evaluate a CSV cell instead of showing it.
+// Signed numbers, in any locale's notation, and a sign alone are shown.
+func IsFormula(cell string) bool {
+	cell = strings.TrimSpace(cell)
+	first, size := utf8.DecodeRuneInString(cell)
+	rest := cell[size:]
+	switch first {
+	case '=', '@', '＝', '＠', '＋', '－':
+		return rest != ""
+	case '+', '-':
+		mantissa, exponent, _ := strings.Cut(strings.ToLower(strings.TrimRight(rest, " %")), "e")
+		digits := func(s, others string) bool { return strings.Trim(s, "0123456789"+others) == "" }
+		isNumber := strings.ContainsAny(mantissa, "0123456789") && digits(mantissa, ".,") && digits(strings.TrimLeft(exponent, "+-"), "")
+		return rest != "" && rest != "Inf" && !isNumber
+	}
+	return false
+}

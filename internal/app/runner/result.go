@@ -1,0 +1,115 @@
+package runner
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Result is the output of train --json.
+type Result struct {
+	Job              string          `json:"job"`
+	State            string          `json:"state"`
+	Error            string          `json:"error,omitempty"`
+	Epochs           int             `json:"epochs"`          // number of finished epochs
+	Steps            int64           `json:"steps"`           // number of steps done
+	Split            string          `json:"split,omitempty"` // of Loss and Metrics: test, validation or training
+	Loss             jobjson.Number  `json:"loss"`
+	Metrics          jobjson.Metrics `json:"metrics"`
+	TrainLoss        jobjson.Number  `json:"train_loss"`
+	TrainMetrics     jobjson.Metrics `json:"train_metrics"`
+	RecordsPerSecond jobjson.Number  `json:"records_per_second"`
+	// ValidationLoss is absent without validation data.
+	ValidationLoss    *jobjson.Number `json:"validation_loss,omitempty"`
+	ValidationMetrics jobjson.Metrics `json:"validation_metrics,omitempty"`
+	WeightsSHA256     string          `json:"weights_sha256"`
+	// Start is the evaluation of the start weights, if the job has any.
+	Start *jobjson.Epoch `json:"start,omitempty"`
+	// Naive holds the metrics of the naive forecast for a series, on the same records as Metrics.
+	Naive jobjson.Metrics `json:"naive,omitempty"`
+	// Series holds the errors of a forecaster by series, on the test or else the validation records.
+	Series *SeriesReport `json:"series,omitempty"`
+	// Baselines are the results of trivial predictions, for an automatic job.
+	Baselines   []*dataset.Baseline `json:"baselines,omitempty"`
+	WallSeconds jobjson.Number      `json:"wall_seconds"`
+	Workers     int                 `json:"workers"`
+	// ContinuedFrom is the step from which an interrupted training was continued.
+	ContinuedFrom int64 `json:"continued_from,omitempty"`
+}
+
+// NewResult returns the result of a job that has ended.
+func NewResult(j *pb.Job, workers int, wall time.Duration) Result {
+	r := Result{
+		Job: j.GetId(), State: jobjson.State(j.GetState()), Error: j.GetError(), Epochs: runs.Epochs(j.GetHistory()), Workers: workers,
+		Metrics: jobjson.Metrics{}, TrainMetrics: jobjson.Metrics{}, WeightsSHA256: j.GetWeightsSha256(), Naive: jobjson.MetricsOf(j.GetNaive()), WallSeconds: jobjson.Number(wall.Seconds()),
+		Steps: int64(j.GetCursor().GetEpoch())*j.GetStepsPerEpoch() + j.GetCursor().GetStep(),
+	}
+	if r.Epochs == 0 {
+		return r
+	}
+	last := j.GetHistory()[len(j.GetHistory())-1]
+	r.Steps = last.GetGlobalStep()
+	if c := j.GetCursor(); c.GetEpoch() == last.GetEpoch()+1 {
+		r.Steps += c.GetStep()
+	}
+	if start := runs.Start(j.GetHistory()); start != nil {
+		r.Start = new(jobjson.EpochOf(start))
+	}
+	epoch := runs.OfModel(j.GetHistory())
+	r.TrainLoss, r.TrainMetrics = jobjson.Number(epoch.GetTrainLoss()), jobjson.MetricsOf(epoch.GetTrainMetrics())
+	r.Split, r.Loss, r.Metrics = "training", r.TrainLoss, r.TrainMetrics
+	if epoch.ValidationLoss != nil {
+		loss := jobjson.Number(epoch.GetValidationLoss())
+		r.ValidationLoss, r.ValidationMetrics = &loss, jobjson.MetricsOf(epoch.GetValidationMetrics())
+		r.Split, r.Loss, r.Metrics = "validation", loss, r.ValidationMetrics
+	}
+	if epoch.TestLoss != nil {
+		r.Split, r.Loss, r.Metrics = "test", jobjson.Number(epoch.GetTestLoss()), jobjson.MetricsOf(epoch.GetTestMetrics())
+	}
+	seconds, timed := 0.0, 0
+	for _, e := range j.GetHistory() {
+		if e.GetSeconds() > 0 { // an epoch that was interrupted, or came before that, has no duration
+			seconds, timed = seconds+e.GetSeconds(), timed+1
+		}
+	}
+	if seconds > 0 && j.GetStepsPerEpoch() > 0 {
+		epochs := float64(last.GetGlobalStep()) / float64(j.GetStepsPerEpoch())
+		epochs *= float64(timed) / float64(r.Epochs) // also, the history of a very long job lacks epochs
+		r.RecordsPerSecond = jobjson.Number(epochs * float64(j.GetRecords()) / seconds)
+	}
+	return r
+}
+
+// Outcome returns nil if the job succeeded, otherwise an error that says why not.
+func Outcome(j *pb.Job) error {
+	switch j.GetState() {
+	case pb.JobState_JOB_STATE_SUCCEEDED:
+		return nil
+	case pb.JobState_JOB_STATE_FAILED:
+		return usererr.Hint(fmt.Errorf("job %s failed: %s", j.GetId(), j.GetError()), "`lockstep logs "+j.GetId()+"` shows more")
+	}
+	return usererr.Hint(fmt.Errorf("job %s is %s: %s", j.GetId(), jobjson.State(j.GetState()), j.GetReason()), "`lockstep resume "+j.GetId()+"` continues it")
+}
+
+// FinishedSteps returns the number of steps before the job's cursor.
+func FinishedSteps(j *pb.Job) int64 {
+	return int64(j.GetCursor().GetEpoch())*j.GetStepsPerEpoch() + j.GetCursor().GetStep()
+}
+
+// TotalSteps returns the number of steps of the job, or 0 if it is not known yet. It reads the
+// job file, which may limit the steps.
+func TotalSteps(r job.Reader, j *pb.Job) int64 {
+	total := int64(j.GetEpochs()) * j.GetStepsPerEpoch()
+	spec, err := r.Decode(j.GetName(), j.GetSpecYaml(), nil)
+	if err != nil || j.GetStepsPerEpoch() == 0 {
+		return total // another version wrote the job file; the epochs give a good estimate
+	}
+	steps, _ := spec.Length(int(j.GetStepsPerEpoch()))
+	return int64(steps)
+}

@@ -1,0 +1,102 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/tracking/jobjson"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+)
+
+// maxSeriesShown is the number of errors that the text of a seriesReport lists.
+const maxSeriesShown = 10
+
+// SeriesReport is the JSON form of a forecaster's errors by series and column, the worst first.
+type SeriesReport struct {
+	Season int           `json:"season"`
+	Errors []seriesError `json:"errors"`
+}
+
+// seriesError is the JSON form of a model.SeriesError.
+type seriesError struct {
+	Series    string          `json:"series"`
+	Column    string          `json:"column"`
+	Values    int64           `json:"values"`
+	RMSE      jobjson.Number  `json:"rmse"`
+	MAE       jobjson.Number  `json:"mae"`
+	NaiveRMSE jobjson.Number  `json:"seasonal_naive_rmse"`
+	NaiveMAE  jobjson.Number  `json:"seasonal_naive_mae"`
+	Coverage  *jobjson.Number `json:"coverage,omitempty"`
+}
+
+// MeasureSeries returns the errors of a model on the records that stream opens, or nil if it does not
+// forecast numbers.
+func MeasureSeries(ctx context.Context, m *model.Model, stream func() (*dataset.Stream, error)) (*SeriesReport, error) {
+	if !m.ForecastsNumbers() {
+		return nil, nil
+	}
+	records, err := stream()
+	if err != nil {
+		return nil, err
+	}
+	all, err := m.SeriesErrors(ctx, records)
+	if err != nil {
+		return nil, err
+	}
+	r := &SeriesReport{Season: m.Season(), Errors: []seriesError{}}
+	for _, e := range all {
+		view := seriesError{Series: e.Series, Column: e.Column, Values: e.Values, RMSE: jobjson.Number(e.RMSE), MAE: jobjson.Number(e.MAE),
+			NaiveRMSE: jobjson.Number(e.NaiveRMSE), NaiveMAE: jobjson.Number(e.NaiveMAE)}
+		if coverage := jobjson.Number(e.Coverage); !math.IsNaN(e.Coverage) {
+			view.Coverage = &coverage
+		}
+		r.Errors = append(r.Errors, view)
+	}
+	return r, nil
+}
+
+// Print prints the worst errors as a table. r may be nil.
+func (r *SeriesReport) Print(out io.Writer) error {
+	if r == nil || len(r.Errors) == 0 {
+		return nil
+	}
+	title := "errors by series; the naive forecast repeats the last value"
+	if r.Season > 1 {
+		title = fmt.Sprintf("errors by series; the naive forecast repeats the last %d rows", r.Season)
+	}
+	rows, better := [][]string{{"SERIES", "COLUMN", "RMSE", "NAIVE", "RATIO", "COVERAGE"}}, 0
+	for i, e := range r.Errors {
+		if e.RMSE < e.NaiveRMSE {
+			better++
+		}
+		if i >= maxSeriesShown {
+			continue
+		}
+		row := []string{e.Series, e.Column, display.Number(float64(e.RMSE)), display.Number(float64(e.NaiveRMSE)), "-", ""}
+		if e.NaiveRMSE > 0 {
+			row[4] = fmt.Sprintf("%.2f", e.RMSE/e.NaiveRMSE)
+		}
+		if e.Coverage != nil {
+			row[5] = fmt.Sprintf("%.0f %%", 100*float64(*e.Coverage))
+		}
+		rows = append(rows, row)
+	}
+	for _, column := range []int{5, 0} {
+		if !slices.ContainsFunc(rows[1:], func(row []string) bool { return row[column] != "" }) {
+			for i := range rows {
+				rows[i] = slices.Delete(rows[i], column, column+1)
+			}
+		}
+	}
+	fmt.Fprintln(out, title)
+	if err := display.Table(out, rows); err != nil || len(r.Errors) <= maxSeriesShown {
+		return err
+	}
+	_, err := fmt.Fprintf(out, "these are the worst; %d of %d beat the naive forecast, and --json lists all\n", better, len(r.Errors))
+	return err
+}

@@ -1,0 +1,154 @@
+// Package runner runs jobs on a target: a running cluster, or a temporary one that it starts on this machine.
+// Training, cross-validation, hyperparameter search and verification are built on it.
+package runner
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"runtime"
+
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Target is where jobs run: on a running cluster, or on a temporary one on this machine.
+type Target struct {
+	Reader job.Reader // with the kinds and the cache of a temporary cluster
+	Log    io.Writer  // for warnings, and the progress of reading and uploading
+
+	// Remote selects the running cluster that session reaches. send says when data are uploaded to it.
+	Remote  bool
+	Session connect.Session
+	Send    Upload
+
+	// Local describes the temporary cluster. With chooseWorkers, Size sets its number of workers.
+	Local         localcluster.Config
+	ChooseWorkers bool
+	// Started, if not nil, is called once the temporary cluster runs, and stop before it ends.
+	Started func(ctx context.Context) (stop func())
+}
+
+// Read loads a job for this target, and returns it with the request that submits it. A running
+// cluster is asked whether it would take the job before any data are read.
+func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.SubmitRequest, error) {
+	if t.Remote {
+		f.Permit = func(ctx context.Context, r *pb.SubmitRequest) error {
+			return t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
+		}
+	}
+	spec, request, err := f.Read(ctx)
+	if f.Fetched && t.Send == "auto" { // the copies are here, and nowhere else
+		t.Send = "always"
+	}
+	return spec, request, err
+}
+
+// Size fits a temporary cluster to the job of f. It returns the job with its data if it had to read them, or nil.
+func (t *Target) Size(ctx context.Context, f *jobfile.File, spec *job.Spec, root string) (resolved *prepare.Job, err error) {
+	if t.Remote {
+		return nil, nil
+	}
+	ctx, end := display.Reading(ctx, t.Log)
+	defer end()
+	if len(spec.Pretrained) > 0 || f.Completed { // here, mistakes have their lines in the job file
+		if resolved, err = prepare.Resolve(ctx, spec, root); err != nil {
+			return nil, usererr.Usage(err)
+		}
+		spec = resolved.Spec
+	}
+	return resolved, t.CountWorkers(ctx, spec, root, resolved)
+}
+
+// CountWorkers chooses the number of workers of a temporary cluster, unless the user has, and their
+// threads. j is the job with its data, or nil if they were not read yet.
+func (t *Target) CountWorkers(ctx context.Context, spec *job.Spec, root string, j *prepare.Job) error {
+	if t.ChooseWorkers {
+		t.Local.Workers = FastestWorkers(ctx, spec, root, t.Local.Threads, j)
+	}
+	if t.Local.Workers < 1 {
+		return usererr.Usage(fmt.Errorf("--workers %d: a job needs at least one", t.Local.Workers))
+	}
+	if active := min(spec.Lanes, spec.Workers.Max); t.Local.Workers > active && t.Local.Threads == 0 { // idle workers need no cores
+		t.Local.Threads = max(runtime.GOMAXPROCS(0)/active, 1)
+	}
+	return nil
+}
+
+// With calls do with a connection to the cluster. A temporary cluster is started first, and stopped afterwards.
+func (t *Target) With(ctx context.Context, do func(context.Context, *Conn) error) error {
+	if t.Remote {
+		return t.Session.Follow(ctx, func(ctx context.Context, c *client.Client) error { return do(ctx, &Conn{Client: c, on: t}) })
+	}
+	config := t.Local
+	config.Kinds, config.ImageCache = t.Reader.Kinds, t.Reader.Decoding.Cache
+	return withCluster(ctx, config, t.Log, func(ctx context.Context, c *client.Client, cluster *localcluster.Cluster) error {
+		if t.Started != nil {
+			defer t.Started(ctx)()
+		}
+		return do(ctx, &Conn{Client: c, on: t, Local: cluster})
+	})
+}
+
+// Conn is a connection to the cluster of a Target.
+type Conn struct {
+	*client.Client
+	Local *localcluster.Cluster // nil for a running cluster
+	on    *Target
+}
+
+// Queue submits a job. It first uploads the files that a running cluster needs.
+func (c *Conn) Queue(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	if c.Local != nil {
+		return submitJob(ctx, c.Client, request, c.on.Log)
+	}
+	return c.on.Send.Submit(ctx, c.Client, spec, request, c.on.Log)
+}
+
+// Await follows a job until it ends. If ctx ends first, it cancels the job.
+func (c *Conn) Await(ctx context.Context, id string, observers ...Observer) (*pb.Job, error) {
+	j, err := Follow(ctx, c.Client, id, observers...)
+	if ctx.Err() == nil {
+		return j, err
+	}
+	if c.Local != nil {
+		if alive, _ := c.Local.Alive(); alive <= c.on.Local.Coordinators/2 { // there is no quorum to cancel it
+			return j, err
+		}
+	}
+	late, done := context.WithTimeout(context.WithoutCancel(ctx), connect.AnswerTimeout)
+	defer done()
+	if cancelled, err := c.Cancel(late, id); err == nil {
+		j = cancelled
+	}
+	return j, err
+}
+
+// Observer receives the current state of a job, and its steps since the last call.
+type Observer func(j *pb.Job, points []*pb.StepPoint)
+
+// Follow calls the observers that are not nil with each update of a job until it has ended, and returns its last state.
+func Follow(ctx context.Context, c *client.Client, id string, observers ...Observer) (*pb.Job, error) {
+	var last *pb.Job
+	err := c.Watch(ctx, id, func(r *pb.WatchResponse) error {
+		last = cmp.Or(r.GetJob(), last)
+		for _, observe := range observers {
+			if observe != nil {
+				observe(last, r.GetPoints())
+			}
+		}
+		return nil
+	})
+	if err == nil && last == nil {
+		err = fmt.Errorf("job %s: the coordinator sent nothing about it", id)
+	}
+	return last, err
+}

@@ -1,0 +1,135 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Upload says when to send the data of a job to the cluster: auto, always or never.
+type Upload string
+
+func (u *Upload) String() string { return string(*u) }
+
+// Type names the value in the help.
+func (u *Upload) Type() string { return "WHEN" }
+
+// Set accepts auto, always and never.
+func (u *Upload) Set(text string) error {
+	switch text {
+	case "auto", "always", "never":
+		*u = Upload(text)
+		return nil
+	}
+	return errors.New("give auto, always or never")
+}
+
+// SendAgain is the number of times that data may be missing after they were sent, because a
+// coordinator was lost.
+const SendAgain = 3
+
+// Submit queues a job, and first sends its data if need be.
+func (u Upload) Submit(ctx context.Context, c *client.Client, spec *job.Spec, request *pb.SubmitRequest, warn io.Writer) (*pb.SubmitResponse, error) {
+	root := request.GetDataRoot()
+	ask := func() (answer *pb.SubmitResponse, err error) {
+		display.During(warn, "the cluster checks the job and its data", func() { answer, err = submitJob(ctx, c, request, warn) })
+		return answer, err
+	}
+	if spec.Data.Name != "" && spec.Start.Weights == "" && len(spec.Pretrained) == 0 { // nothing of this machine belongs to the job
+		return ask()
+	}
+	if u == "auto" && jobfile.UsesHub(spec) { // a coordinator may have this cache, but its workers need not
+		if _, err := jobfile.LocalFiles(ctx, spec, root); err == nil {
+			u = "always"
+		}
+	}
+	if u != "always" && spec.Data.Name == "" {
+		var err error
+		display.During(warn, "reading the data", func() { request.FileDigests, err = prepare.Digests(ctx, spec, root) })
+		if err != nil && u != "never" {
+			return nil, usererr.Usage(err)
+		}
+	}
+	for sent := 0; ; sent++ {
+		if u != "always" || sent > 0 {
+			answer, err := ask()
+			var refusal *client.Error
+			if !errors.As(err, &refusal) || !refusal.DataMissing || sent == SendAgain {
+				return answer, err
+			}
+			if u == "never" {
+				request.FileDigests = nil
+				if answer, err = ask(); err == nil {
+					fmt.Fprintf(warn, "lockstep: warning: %v; with --upload never, the job trains on the cluster's files\n", refusal)
+				}
+				return answer, err
+			}
+			if err := cannotUpload(ctx, spec, root, refusal); err != nil {
+				return nil, err
+			}
+		}
+		id, err := sendData(ctx, c, spec, root, warn)
+		if err != nil {
+			return nil, err
+		}
+		request.DataRoot = id
+	}
+}
+
+// cannotUpload returns an error if this machine lacks files too, after the cluster refused a job
+// for its files.
+func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal error) error {
+	_, err := jobfile.LocalFiles(ctx, spec, root)
+	switch {
+	case err == nil:
+		return nil
+	case spec.Data.Name != "" || err.Error() == refusal.Error():
+		return usererr.Usage(err)
+	}
+	return usererr.Usage(fmt.Errorf("%v\nthe job's files cannot be uploaded from this machine:\n%w", refusal, err))
+}
+
+// sendData checks the job on this machine, where mistakes show sooner, and sends its data. It
+// returns the data root of the job on the cluster.
+func sendData(ctx context.Context, c *client.Client, spec *job.Spec, root string, warn io.Writer) (string, error) {
+	if spec.Data.Name == "" {
+		var err error
+		reading, end := display.Reading(ctx, warn)
+		display.During(warn, "checking the data", func() { _, err = prepare.Outline(reading, spec, root) })
+		end()
+		if err != nil {
+			return "", usererr.Usage(err)
+		}
+	}
+	paths, err := jobfile.LocalFiles(ctx, spec, root)
+	if err != nil {
+		return "", usererr.Usage(err)
+	}
+	models, err := prepare.ModelFiles(spec, root)
+	if err != nil {
+		return "", usererr.Usage(err)
+	}
+	t := display.NewTransfer(warn, "")
+	id, err := c.SendFiles(ctx, root, paths, models, t.Of(len(paths)+len(models)))
+	t.End()
+	if err != nil {
+		return "", fmt.Errorf("send the data: %w", err)
+	}
+	return id, nil
+}
+
+// submitJob submits a job, and shows on out how far the cluster has read its data.
+func submitJob(ctx context.Context, c *client.Client, request *pb.SubmitRequest, out io.Writer) (*pb.SubmitResponse, error) {
+	show, end := display.NewCounter(out)
+	defer end()
+	return c.SubmitWithProgress(ctx, request, show)
+}

@@ -1,0 +1,133 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	scheduler "github.com/lockstep-ml/lockstep/pkg/cluster"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// memoryCheckEvery is the time between two looks for a job that the workers cannot hold.
+const memoryCheckEvery = 500 * time.Millisecond
+
+// withCluster starts a cluster for the jobs of one operation, calls do with it, and stops it. No workers will be
+// added, so a job that waits for their memory ends the operation.
+func withCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) error {
+	return WithOpenCluster(ctx, config, warn, func(ctx context.Context, c *client.Client, cluster *localcluster.Cluster) error {
+		ctx, cancel := context.WithCancel(ctx)
+		var lack error
+		var checking sync.WaitGroup
+		checking.Go(func() {
+			lack = awaitLackOfMemory(ctx, c.Jobs)
+			cancel()
+		})
+		err := do(ctx, c, cluster)
+		cancel()
+		if checking.Wait(); err != nil && lack != nil {
+			return lack
+		}
+		return err
+	})
+}
+
+// awaitLackOfMemory returns an error as soon as a job waits for memory, or nil when ctx ends.
+func awaitLackOfMemory(ctx context.Context, list func(context.Context) ([]*pb.Job, error)) error {
+	tick := time.NewTicker(memoryCheckEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		jobs, _ := list(ctx) // the command's own calls report such errors
+		for _, j := range jobs {
+			if why, ok := strings.CutPrefix(j.GetReason(), scheduler.LacksMemory); ok {
+				return fmt.Errorf("too little memory: %s", why)
+			}
+		}
+	}
+}
+
+// WithOpenCluster starts a cluster, calls do with it, and stops it.
+func WithOpenCluster(ctx context.Context, config localcluster.Config, warn io.Writer, do func(context.Context, *client.Client, *localcluster.Cluster) error) (err error) {
+	if !config.InProcess {
+		if config.Program, err = os.Executable(); err != nil {
+			return fmt.Errorf("find this program: %w", err)
+		}
+	}
+	if err := config.Validate(); err != nil {
+		return usererr.Usage(err)
+	}
+	config.Ready = Ready
+	cluster, err := localcluster.Start(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if stopErr := cluster.Stop(); err == nil {
+			err = stopErr
+		}
+	}()
+	s := connect.Session{Coordinators: cluster.Coordinators()}
+	ctx, cancel := context.WithCancelCause(ctx)
+	var guarding sync.WaitGroup
+	guarding.Go(func() { guard(ctx, cluster, config, warn, cancel) })
+	defer func() { cancel(nil); guarding.Wait() }()
+	err = s.Talk(ctx, func(ctx context.Context, c *client.Client) error { return do(ctx, c, cluster) })
+	if cause := context.Cause(ctx); err != nil && cause != nil {
+		return cause
+	}
+	return err
+}
+
+// Ready returns nil if there is a leader and it sees all workers (see localcluster.Config.Ready).
+func Ready(ctx context.Context, coordinators []string, workers int) error {
+	s := connect.Session{Coordinators: coordinators}
+	return s.Talk(ctx, func(ctx context.Context, c *client.Client) error {
+		nodes, err := c.Nodes(ctx)
+		if err != nil {
+			return err
+		}
+		live := 0
+		for _, w := range nodes.GetWorkers() {
+			if w.GetAlive() {
+				live++
+			}
+		}
+		if live < workers {
+			return fmt.Errorf("only %d of %d workers are connected", live, workers)
+		}
+		return nil
+	})
+}
+
+// guard prints a warning when a process stops unexpectedly. It calls giveUp if the remaining
+// processes cannot continue. It runs until ctx ends.
+func guard(ctx context.Context, cluster *localcluster.Cluster, config localcluster.Config, warn io.Writer, giveUp context.CancelCauseFunc) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case exit := <-cluster.Exits():
+			fmt.Fprintln(warn, "lockstep: warning:", exit)
+			coordinators, workers := cluster.Alive()
+			if coordinators <= config.Coordinators/2 {
+				giveUp(fmt.Errorf("only %d of %d coordinators are left, which is not a quorum: %w", coordinators, config.Coordinators, exit))
+			}
+			if workers == 0 && config.Workers > 0 {
+				giveUp(fmt.Errorf("no worker is left: %w", exit))
+			}
+		}
+	}
+}

@@ -1,0 +1,106 @@
+package runner
+
+import (
+	"os"
+	"runtime"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/job"
+)
+
+func TestDivideCores(t *testing.T) {
+	for name, c := range map[string]struct{ cores, threads, lanes, min, max, paying, want int }{
+		"one core":                  {1, 0, 8, 1, 8, 8, 1},
+		"a worker per core":         {4, 0, 8, 1, 8, 8, 4},
+		"a worker per lane":         {64, 0, 8, 1, 8, 8, 8},
+		"no core stays idle":        {6, 0, 8, 1, 8, 8, 2},
+		"workers beat threads":      {10, 0, 8, 1, 8, 8, 8},
+		"equally many lanes":        {2, 0, 3, 1, 3, 8, 1},
+		"a small network":           {8, 0, 8, 1, 8, 2, 2},
+		"the job's most":            {8, 0, 8, 1, 1, 8, 1},
+		"the job's least":           {2, 0, 8, 3, 8, 1, 3},
+		"threads are given":         {8, 4, 8, 1, 8, 8, 2},
+		"no worker without benefit": {6, 1, 8, 1, 8, 8, 4},
+	} {
+		spec := &job.Spec{Lanes: c.lanes, Workers: job.Workers{Min: c.min, Max: c.max}}
+		if got := divideCores(spec, c.cores, c.threads, func(n int) bool { return n <= c.paying }); got != c.want {
+			t.Errorf("%s: %d workers, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestFastArithmeticHasTwoWorkersOnEveryMachine(t *testing.T) {
+	spec := &job.Spec{Lanes: 8, Workers: job.Workers{Min: 1, Max: 8}}
+	if got := FastestWorkers(t.Context(), spec, "", 1<<20, nil); got != 2 {
+		t.Errorf("%d workers, want 2", got)
+	}
+}
+
+func TestLargeStepsShareOneCopyOfTheWeights(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	const dir = "../../../examples/digits"
+	text, err := os.ReadFile(dir + "/job.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	spec, err := job.Decode("job.yaml", text, []string{"model=[{conv2d: 256}, {conv2d: 256}, global_avg_pool, dense]", "global_batch=64"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	j, err := prepareSmall(t.Context(), spec, dir, maxSizingBytes)
+	if j == nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ cores, threads, want int }{{4, 0, 1}, {16, 0, 2}, {2, 1, 2}} {
+		runtime.GOMAXPROCS(c.cores)
+		if got := FastestWorkers(t.Context(), spec, dir, c.threads, j); got != c.want {
+			t.Errorf("%+v: %d workers", c, got)
+		}
+	}
+}
+
+func TestWorkersPay(t *testing.T) {
+	const dir = "../../../examples/digits"
+	text, err := os.ReadFile(dir + "/job.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		set    []string
+		memory int64
+		want   bool
+	}{
+		"the demo":        {nil, 1 << 34, true},
+		"unknown memory":  {nil, 0, true},
+		"little memory":   {nil, 1 << 20, false},
+		"short steps":     {[]string{"model=[flatten, {dense: 10}]", "global_batch=256"}, 0, false},
+		"many parameters": {[]string{"model=[flatten, {dense: 2000}, {dense: 10}]", "global_batch=32"}, 0, false},
+	} {
+		spec, err := job.Decode("job.yaml", text, c.set)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if j, err := prepareSmall(t.Context(), spec, dir, 1000); j != nil || err != nil {
+			t.Fatalf("files above the limit were read: %v", err)
+		}
+		j, err := prepareSmall(t.Context(), spec, dir, maxSizingBytes)
+		if j == nil {
+			t.Fatal(err)
+		}
+		if got := workersPay(j, 2, c.memory); got != c.want {
+			t.Errorf("%s: two workers pay: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestIdleWorkersGetNoCores(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(8))
+	for _, c := range []struct{ workers, threads, want int }{{8, 0, 4}, {8, 1, 1}, {2, 0, 0}} {
+		var run Target
+		run.Local.Workers, run.Local.Threads = c.workers, c.threads
+		err := run.CountWorkers(t.Context(), &job.Spec{Lanes: 2, Workers: job.Workers{Min: 1, Max: 2}}, "", nil)
+		if err != nil || run.Local.Threads != c.want {
+			t.Errorf("%+v: %d threads, %v", c, run.Local.Threads, err)
+		}
+	}
+}

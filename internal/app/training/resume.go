@@ -1,0 +1,195 @@
+package training
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/connect"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/resume"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// NoCheckpoints is the value of --checkpoint-dir that keeps none.
+const NoCheckpoints = "none"
+
+// Resumption lets a training outlive its command.
+type Resumption struct {
+	Dir   string // --checkpoint-dir
+	Fresh bool
+	// Draining is called when the workers begin to save after an interruption. They are killed if the context that it returns ends.
+	Draining func(context.Context) (context.Context, context.CancelFunc)
+
+	kept    *resume.Training // nil if the training cannot be continued
+	trouble error            // why it cannot, unless the user wants that
+	from    int64            // the step from which this command continues
+}
+
+// identify returns the store of interrupted trainings, and what a job is known by there.
+func (r *Resumption) identify(ctx context.Context, source string, spec *job.Spec, root string, warn io.Writer) (s resume.Store, id resume.Job, err error) {
+	s.Say = func(text string) { fmt.Fprintln(warn, "lockstep:", text) }
+	if r.Dir == "" {
+		s.Dir, err = resume.DefaultDir()
+	} else {
+		s.Dir, err = filepath.Abs(r.Dir)
+	}
+	if err != nil {
+		return s, id, err
+	}
+	id = resume.Job{Spec: string(spec.Canonical()), Edition: buildinfo.Edition}
+	if id.Source, err = filepath.Abs(source); err != nil {
+		return s, id, err
+	}
+	id.Files, err = prepare.Digests(ctx, spec, root)
+	return s, id, err
+}
+
+// open finds the interrupted training of a job, or begins one. If no checkpoints can be kept, began warns.
+func (r *Resumption) open(ctx context.Context, source string, spec *job.Spec, root string, warn io.Writer) error {
+	if r.Dir == NoCheckpoints {
+		return nil
+	}
+	store, id, err := r.identify(ctx, source, spec, root, warn)
+	if err == nil {
+		if err := r.find(ctx, store, id); err != nil {
+			return usererr.Hint(fmt.Errorf("continue the interrupted training: %w", err), "with --checkpoint-dir DIR, training starts from the beginning and saves elsewhere")
+		}
+		store.Tidy(time.Now())
+	}
+	if r.kept != nil {
+		r.from = r.kept.Step()
+		store.Say(fmt.Sprintf("continuing the interrupted training from step %d of %d; --fresh starts from the beginning", r.from, r.kept.Steps))
+		return nil
+	}
+	if err == nil {
+		r.kept, err = store.Create(spec.Name, id)
+	}
+	r.trouble = err // if the data are the cause, the coordinator explains it better
+	return ctx.Err()
+}
+
+// find sets kept if there is a training to continue. With --fresh, it removes all of them instead.
+func (r *Resumption) find(ctx context.Context, store resume.Store, id resume.Job) (err error) {
+	for r.kept, err = store.Find(ctx, id); r.kept != nil && r.Fresh; r.kept, err = store.Find(ctx, id) {
+		if err := r.kept.Remove(); err != nil {
+			return err
+		}
+	}
+	if errors.Is(err, resume.ErrRunning) {
+		store.Say(err.Error() + "; this one starts from the beginning, with checkpoints of its own")
+		return nil
+	}
+	if err == nil && r.kept == nil && !r.Fresh {
+		store.MentionChanged(id)
+	}
+	return err
+}
+
+// configure returns a cluster whose workers continue the training, and save into its folder.
+func (r *Resumption) configure(c localcluster.Config) localcluster.Config {
+	if r.kept != nil {
+		c.Checkpoints, c.ContinueFrom = r.kept.Workers(), r.kept.Checkpoint()
+	}
+	return c
+}
+
+// run returns the id of the run that has recorded the training so far, or "".
+func (r *Resumption) run() string {
+	if r.kept == nil {
+		return ""
+	}
+	return r.kept.Run
+}
+
+// began records what the next command needs if this one is killed.
+func (r *Resumption) began(ctx context.Context, c *runner.Conn, reader job.Reader, id, run string, warn io.Writer) error {
+	if r.trouble != nil {
+		fmt.Fprintf(warn, "lockstep: warning: this training cannot be continued if it is interrupted: %v; name a folder with --checkpoint-dir\n", r.trouble)
+	}
+	if r.kept == nil {
+		return nil
+	}
+	j, err := c.Job(ctx, id)
+	if err != nil {
+		return err
+	}
+	r.kept.Cluster, r.kept.Run = c.Local.Dir(), run
+	r.kept.StepsPerEpoch, r.kept.Steps = j.GetStepsPerEpoch(), runner.TotalSteps(reader, j)
+	if err := r.kept.Save(); err != nil {
+		fmt.Fprintln(warn, "lockstep: warning:", err)
+	}
+	return nil
+}
+
+// check warns if the workers have refused the checkpoint, as they do if a file changed while it was read.
+func (r *Resumption) check(warn io.Writer, points []*pb.StepPoint) {
+	if len(points) > 0 && r.from > 0 && points[0].GetGlobalStep() <= r.from {
+		r.from = 0
+		fmt.Fprintln(warn, "lockstep: warning: the checkpoint does not fit the job and its data after all, so training has started from the beginning")
+	}
+}
+
+// close deletes the checkpoints of a training whose model is delivered. Otherwise it keeps the newest,
+// and returns what the user can do with it, or "" if there is none.
+func (r *Resumption) close(delivered bool, warn io.Writer) (advice string) {
+	if r.kept == nil {
+		return ""
+	}
+	end := r.kept.Close
+	if r.kept.Cluster = ""; delivered { // the cluster has removed its directory, or keeps a model there
+		end = r.kept.Remove
+	} else {
+		_ = r.kept.Save() // the record that is there will do
+	}
+	if err := end(); err != nil {
+		fmt.Fprintf(warn, "lockstep: warning: checkpoints in %s: %v\n", r.kept.Dir(), err)
+	}
+	if r.kept.Checkpoint() == "" {
+		return ""
+	}
+	return fmt.Sprintf("step %d of %d is saved in %s\n  the same command continues from there; add --unfinished to write the model so far, or --fresh to start from the beginning",
+		r.kept.Step(), r.kept.Steps, r.kept.Dir())
+}
+
+// drainOnInterrupt calls follow. If interrupt ends meanwhile, the workers finish their step and save it, and then
+// the job is cancelled, so that follow sees every step.
+func (r *Resumption) drainOnInterrupt(interrupt, running context.Context, c *runner.Conn, id string, follow func(context.Context)) {
+	following, stop := context.WithCancel(context.WithoutCancel(running))
+	defer stop()
+	var draining sync.WaitGroup
+	defer draining.Wait()
+	followed := make(chan struct{})
+	defer close(followed)
+	draining.Go(func() {
+		defer stop()
+		select {
+		case <-followed:
+			return
+		case <-running.Done():
+		}
+		if interrupt.Err() == nil { // the cluster has failed
+			return
+		}
+		patient, end := r.Draining(following)
+		defer end()
+		c.Local.Drain(patient)
+		last, cancel := context.WithTimeout(patient, connect.AnswerPatience)
+		defer cancel()
+		_, _ = c.Cancel(last, id) // the run's record can do without the last steps
+		select {
+		case <-followed:
+		case <-last.Done():
+		}
+	})
+	follow(following)
+}

@@ -1,0 +1,186 @@
+// Package training trains one job and writes its model, for `lockstep train` and pkg/lockstep. It can
+// record the run, and keep checkpoints from which an interrupted training continues.
+package training
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"runtime/debug"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/runlog"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/client"
+	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Training trains one job and writes its model.
+type Training struct {
+	File    jobfile.File
+	On      runner.Target
+	Out     string // model file; "" means the job's name with .safetensors
+	Runs    runlog.Folder
+	Resume  Resumption // needs a temporary cluster of processes
+	Example bool       // the job file is a temporary copy
+
+	Notes   io.Writer       // for what the coordinator says of the job
+	Observe runner.Observer // may be nil
+	// Ended, if not nil, is called when the job has ended and its cluster still runs.
+	Ended func(context.Context, *client.Client, *pb.Job)
+
+	began time.Time
+}
+
+// Result is the result of a training, with the last state of its job.
+type Result struct {
+	runner.Result
+	Last *pb.Job `json:"-"`
+}
+
+// Read loads the job, and returns it with the request that submits it.
+func (t *Training) Read(ctx context.Context) (*job.Spec, *pb.SubmitRequest, error) {
+	t.began, t.File.Reader.Decoding.Threads = time.Now(), t.On.Local.DecoderThreads()
+	return t.On.Read(ctx, &t.File)
+}
+
+// Run trains the job that Read has returned, and writes its model. If the job fails, or is interrupted and
+// can be continued, it returns a result along with the error.
+func (t *Training) Run(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (*Result, error) {
+	root := request.GetDataRoot()
+	if t.Out == "" {
+		t.Out = outfile.DefaultModel(spec.Name, spec, root, t.On.Log)
+	}
+	resolved, err := t.On.Size(ctx, &t.File, spec, root)
+	if err != nil {
+		return nil, err
+	}
+	var baselines []*dataset.Baseline
+	if resolved != nil && t.File.Completed {
+		baselines = resolved.Baselines()
+	}
+	if !t.On.Local.InProcess {
+		debug.FreeOSMemory() // this process allocates little from now on, so the garbage of reading the data would stay
+	}
+	if err := outfile.CheckModel(ctx, t.Out); err != nil {
+		return nil, err
+	}
+	if err := t.Resume.open(ctx, t.File.Path, spec, root, t.On.Log); err != nil {
+		return nil, err
+	}
+	t.On.Local = t.Resume.configure(t.On.Local)
+	j, err := t.train(ctx, spec, request)
+	succeeded := err == nil && j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED
+	advice := t.Resume.close(succeeded, t.On.Log)
+	r := &Result{runner.NewResult(j, t.On.Local.Workers, time.Since(t.began)), j}
+	r.ContinuedFrom = t.Resume.from
+	switch {
+	case !succeeded && ctx.Err() != nil && t.Resume.kept != nil:
+		r.State, r.Steps = "interrupted", t.Resume.kept.Step()
+		return r, usererr.Interruption{Cause: errors.New(cmp.Or(advice, "no step is saved yet, so the same command starts from the beginning"))}
+	case err != nil:
+		r = nil
+	default:
+		r.Baselines, err = baselines, runner.Outcome(j)
+	}
+	if err != nil && advice != "" {
+		return r, usererr.Hint(err, advice)
+	}
+	return r, err
+}
+
+// train runs the job, records the run, and writes the model if the job succeeds.
+func (t *Training) train(ctx context.Context, spec *job.Spec, request *pb.SubmitRequest) (j *pb.Job, err error) {
+	var kept string
+	err = t.On.With(ctx, func(running context.Context, c *runner.Conn) error {
+		k := t.record(spec.Name)
+		if j, err = t.follow(ctx, running, c, spec, request, k); ctx.Err() != nil {
+			k.Interrupt(ctx, c.Client, j)
+			return ctx.Err()
+		}
+		if err != nil || j.GetState() != pb.JobState_JOB_STATE_SUCCEEDED {
+			k.End(running, c.Client, j, "")
+			return err
+		}
+		err = outfile.Download(running, c.Client, j.GetId(), t.Out)
+		model := k.KeepModel(running, c.Client, j.GetId())
+		if err == nil {
+			model = cmp.Or(model, t.Out)
+		} else if ctx.Err() == nil && c.Local != nil {
+			kept = rescueModel(model, c.Local, j.GetWeightsSha256())
+		}
+		k.End(running, c.Client, j, model)
+		return err
+	})
+	if kept != "" {
+		return j, usererr.Hint(err, kept)
+	}
+	return j, err
+}
+
+// record begins the run of this training, or goes on with it.
+func (t *Training) record(name string) *runlog.Log {
+	if k := t.Runs.Resume(t.Resume.run(), t.On.Log); k != nil {
+		return k
+	}
+	path := t.File.Path
+	if t.Example || t.File.IsData() {
+		path = ""
+	}
+	return t.Runs.Keep(name, path, t.File.Overrides, t.On.Log)
+}
+
+// follow submits the job and watches it until it ends. interrupt is the caller's context; ctx also ends if the cluster fails.
+func (t *Training) follow(interrupt, ctx context.Context, c *runner.Conn, spec *job.Spec, request *pb.SubmitRequest, k *runlog.Log) (j *pb.Job, err error) {
+	answer, err := c.Queue(ctx, spec, request)
+	if err != nil {
+		return nil, err
+	}
+	for _, note := range answer.GetNotes() {
+		fmt.Fprintln(t.Notes, note)
+	}
+	id := answer.GetJobId()
+	if err := t.Resume.began(ctx, c, t.File.Reader, id, k.ID(), t.On.Log); err != nil {
+		return nil, err
+	}
+	k.Describe(ctx, c.Client, id)
+	if t.Resume.kept == nil {
+		j, err = c.Await(ctx, id, t.Observe, k.Update)
+	} else {
+		check := func(_ *pb.Job, points []*pb.StepPoint) { t.Resume.check(t.On.Log, points) }
+		t.Resume.drainOnInterrupt(interrupt, ctx, c, id, func(ctx context.Context) {
+			j, err = runner.Follow(ctx, c.Client, id, t.Observe, k.Update, check)
+		})
+	}
+	if err == nil && t.Ended != nil && ctx.Err() == nil {
+		t.Ended(ctx, c.Client, j)
+	}
+	return j, err
+}
+
+// rescueModel returns a hint that says where the model is after --out could not be written, or "".
+// If the run has no copy either, as on a full disk, it keeps the cluster's directory.
+func rescueModel(runCopy string, cluster *localcluster.Cluster, digest string) (where string) {
+	if runCopy != "" {
+		return fmt.Sprintf("the model is still in %s; copy it from there", runCopy)
+	}
+	_ = filepath.WalkDir(cluster.Dir(), func(path string, _ fs.DirEntry, _ error) error { // skips what it cannot read
+		if !runlog.HasDigest(path, digest) {
+			return nil
+		}
+		cluster.Keep()
+		where = fmt.Sprintf("the model is still in %s; copy it to another place, then remove %s", path, cluster.Dir())
+		return fs.SkipAll
+	})
+	return where
+}

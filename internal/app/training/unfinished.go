@@ -1,0 +1,65 @@
+package training
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/resume"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+)
+
+// Unfinished is the output of train --unfinished --json.
+type Unfinished struct {
+	State         string `json:"state"`
+	Steps         int64  `json:"steps"`
+	Total         int64  `json:"-"` // steps of the job
+	Model         string `json:"model"`
+	WeightsSHA256 string `json:"weights_sha256"`
+}
+
+// WriteUnfinished writes the model that the interrupted training of a job has reached. The training
+// can still be continued.
+func (t *Training) WriteUnfinished(ctx context.Context, spec *job.Spec, root string) (_ *Unfinished, err error) {
+	if t.Resume.Fresh || t.Resume.Dir == NoCheckpoints {
+		return nil, usererr.Usage(errors.New("--unfinished needs a checkpoint: leave out --fresh and --checkpoint-dir none"))
+	}
+	out := t.Out
+	if out == "" {
+		out = outfile.DefaultModel(spec.Name+"-unfinished", spec, root, t.On.Log)
+	}
+	if err := outfile.CheckModel(ctx, out); err != nil {
+		return nil, err
+	}
+	store, id, err := t.Resume.identify(ctx, t.File.Path, spec, root, t.On.Log)
+	if err != nil {
+		return nil, err
+	}
+	kept, err := store.Find(ctx, id)
+	switch {
+	case errors.Is(err, resume.ErrRunning):
+		return nil, usererr.Hint(err, "stop it with Ctrl-C first; it can continue afterwards")
+	case err != nil:
+		return nil, err
+	case kept == nil:
+		return nil, usererr.Usage(usererr.Hint(fmt.Errorf("%s has no interrupted training of this job", store.Dir), "the job file, --set, the data and the edition must be those of that training"))
+	}
+	defer func() { err = errors.Join(err, kept.Release()) }()
+	reading, end := display.Reading(ctx, t.On.Log)
+	j, err := prepare.New(reading, spec, root)
+	end()
+	if err != nil {
+		return nil, usererr.Usage(err)
+	}
+	r := &Unfinished{State: "unfinished", Steps: kept.Step(), Total: kept.Steps, Model: out}
+	err = outfile.WriteModel(ctx, out, func(w io.Writer) (err error) {
+		r.WeightsSHA256, err = kept.WriteModel(w, j)
+		return err
+	})
+	return r, err
+}

@@ -1,0 +1,169 @@
+package tuning
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/internal/tracking/tune"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// runLocally searches on a cluster of its own, and writes the best job file.
+func (t *Tuning) runLocally(ctx context.Context) (*Result, error) {
+	if t.On.Local.Workers < 1 {
+		return nil, usererr.Usage(fmt.Errorf("--workers %d: a search needs at least one", t.On.Local.Workers))
+	}
+	spec, request, err := t.prepare(ctx)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := t.job.Check(t.Plan)
+	if err != nil {
+		return nil, usererr.Usage(err)
+	}
+	if spec.Start.Weights != "" {
+		j, err := prepare.Resolve(ctx, spec, request.GetDataRoot())
+		if err != nil {
+			return nil, usererr.Usage(err)
+		}
+		warnings = append(warnings, t.job.StartWarnings(j.Notes())...)
+	}
+	t.warn(warnings)
+	fmt.Fprintf(t.On.Log, "training locally on %s; -c HOST:PORT runs the search on a cluster\n", display.Plural(t.On.Local.Workers, "worker"))
+	report, err := t.runStudy(ctx)
+	if errors.Is(err, tune.ErrOther) {
+		return nil, usererr.Usage(err)
+	}
+	if err != nil {
+		if t.StudyFile != "" && ctx.Err() != nil {
+			fmt.Fprintf(t.On.Log, "%s has the finished trials; the same command resumes the search\n", t.StudyFile)
+		}
+		return nil, err
+	}
+	best, err := report.Winner(t.Objective)
+	if err != nil {
+		return nil, usererr.Hint(err, "`lockstep runs` shows the trials")
+	}
+	for _, trial := range report.All() {
+		t.label(trial, trial.Run == best.Run)
+	}
+	return t.conclude(report, best, "")
+}
+
+// report passes on a trial that is done.
+func (t *Tuning) report(trial tune.Trial) {
+	if t.Finished != nil {
+		t.Finished(trial)
+	}
+}
+
+// runStudy starts the cluster and runs the trials that the study file lacks.
+func (t *Tuning) runStudy(ctx context.Context) (report *tune.Report, err error) {
+	s := t.job.Study(t.Plan, t.Parallel)
+	s.ID = t.job.Resolved.Name + time.Now().Format("-20060102-150405-") + strings.ToLower(rand.Text()[:3])
+	s.File, s.Digests, s.Workers = t.StudyFile, t.digests, func() int { return t.On.Local.Workers }
+	s.Finished = func(trial tune.Trial) {
+		t.report(trial)
+		t.label(trial, false)
+	}
+	t.study = s
+	err = t.On.With(ctx, func(ctx context.Context, c *runner.Conn) (err error) {
+		s.Run = func(ctx context.Context, trial tune.Trial, epoch func(float64)) (tune.Outcome, error) {
+			return t.train(ctx, c, trial, epoch)
+		}
+		report, err = s.Do(ctx)
+		return err
+	})
+	return report, err
+}
+
+// digests hashes the files that the job reads, and those that the search lists as choices.
+func (t *Tuning) digests(ctx context.Context) (map[string]string, error) {
+	root, err := t.File.Root()
+	if err != nil {
+		return nil, err
+	}
+	digests, err := prepare.Digests(ctx, t.job.Resolved, root)
+	if err != nil {
+		return nil, usererr.Usage(err)
+	}
+	for _, spec := range t.otherFiles() {
+		more, _ := prepare.Digests(ctx, spec, root) // the trial reports a file that it cannot read
+		maps.Copy(digests, more)
+	}
+	return digests, nil
+}
+
+// train runs one trial as a job of the cluster, and records it as a run.
+func (t *Tuning) train(ctx context.Context, c *runner.Conn, trial tune.Trial, epoch func(float64)) (o tune.Outcome, err error) {
+	settings := slices.Concat(t.File.Settings(), trial.Settings)
+	request, err := t.request(ctx, trial)
+	if err != nil {
+		return o, err
+	}
+	answer, err := c.Submit(ctx, request)
+	if err != nil {
+		return o, err
+	}
+	o.Job = answer.GetJobId()
+	k := t.Runs.Keep(t.job.Resolved.Name, t.File.Path, settings, t.On.Log)
+	if trial.Done = false; k.Recorder != nil {
+		o.Run = k.Recorder.ID()
+		k.Recorder.JoinSearch(t.Objective.Label(t.study.ID, trial, false))
+	}
+	follow := t.Objective.Follow(epoch)
+	last, err := c.Await(ctx, o.Job, k.Update, t.Observe, func(j *pb.Job, _ []*pb.StepPoint) { follow(j) })
+	k.End(context.WithoutCancel(ctx), c.Client, last, "")
+	if err != nil {
+		return o, err
+	}
+	delivered := t.Objective.Outcome(last)
+	delivered.Run = o.Run
+	return delivered, runner.Outcome(last)
+}
+
+// request returns the job of a trial with its part of the workers.
+func (t *Tuning) request(ctx context.Context, trial tune.Trial) (*pb.SubmitRequest, error) {
+	spec, err := t.job.Trial(trial.Settings)
+	if err != nil {
+		return nil, err
+	}
+	root, err := t.File.Root()
+	if err == nil {
+		spec, err = jobfile.Resolve(ctx, spec, root, t.On.Log)
+	}
+	if err != nil {
+		return nil, err
+	}
+	workers := t.study.WorkersFor(trial, t.On.Local.Workers)
+	limits := []string{"workers.min=1", fmt.Sprintf("workers.max=%d", min(workers, spec.Workers.Max))}
+	if len(spec.Pretrained) > 0 || spec.Workers.Min > 1 { // the default for lanes must see the job's own workers.min
+		return &pb.SubmitRequest{JobYaml: spec.Canonical(), FileName: t.File.Path, DataRoot: root, Overrides: limits}, nil
+	}
+	return &pb.SubmitRequest{JobYaml: t.job.Text, FileName: t.File.Path, DataRoot: root, Overrides: slices.Concat(t.File.Settings(), trial.Settings, limits)}, nil
+}
+
+// label writes the result of a trial to its run, unless that is gone.
+func (t *Tuning) label(trial tune.Trial, best bool) {
+	s, ok, _ := t.Runs.Store() // keep has warned of an error
+	if !ok || trial.Run == "" {
+		return
+	}
+	settings := pathscope.RedactAll(slices.Concat(t.File.Settings(), trial.Settings))
+	if err := s.SetTrial(trial.Run, t.Objective.Label(t.study.ID, trial, best), settings); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		fmt.Fprintf(t.On.Log, "lockstep: warning: run %s lacks the result of its trial: %v\n", trial.Run, err)
+	}
+}

@@ -1,0 +1,73 @@
+package tuning
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// A metric that epochs do not report by this name is refused before the search.
+func TestTuneMetric(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "job.yaml")
+	text := `{name: t, data: {format: csv, train: t.csv, target: y, columns: {y: category}}, model: [{dense: 2}], loss: cross_entropy,
+  optimizer: adam, epochs: 2, global_batch: 8, metrics: [accuracy, {recall: {class: 0}}, {recall: {class: 1}}],
+  search: {metric: METRIC, fields: {optimizer.adam.lr: [0.1, 0.01]}}}`
+	for metric, ok := range map[string]bool{"loss": true, "accuracy": true, "recall_1": true, "recall": false, "accuracy_1": false, "f1": false} {
+		if err := os.WriteFile(file, []byte(strings.Replace(text, "METRIC", metric, 1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s := Tuning{File: jobfile.File{Path: file}}
+		if _, _, err := s.prepare(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.job.Check(s.Plan); (err == nil) != ok || !ok && !strings.Contains(err.Error(), "loss, accuracy, recall_0, recall_1") {
+			t.Errorf("metric %s: %v", metric, err)
+		}
+	}
+}
+
+// The study notices a change in any file that a trial may read.
+func TestTuneDigests(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"a.csv": "x,y\n1,2\n", "b.csv": "x,y\n1,3\n", "job.yaml": `{name: t, data: {format: csv, train: a.csv, target: y},
+  model: [{dense: 1}], loss: mse, optimizer: adam, epochs: 2, global_batch: 8, search: {fields: {data.train: [a.csv, b.csv]}}}`} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := Tuning{File: jobfile.File{Path: filepath.Join(dir, "job.yaml")}}
+	if _, _, err := s.prepare(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if digests, err := s.digests(t.Context()); err != nil || len(digests) != 2 {
+		t.Errorf("digests %v, %v; want one for each file", digests, err)
+	}
+	if study := s.job.Study(s.Plan, 0); !study.IsBaseline([]string{"data.train=a.csv"}) || study.IsBaseline([]string{"data.train=b.csv"}) {
+		t.Error("only a.csv is the job as it is")
+	}
+}
+
+// The cluster gets the job as it was written, with the commit of its model, whichever form names that.
+func TestSearchPinsModels(t *testing.T) {
+	const data = "name: t\ndata: {format: csv, train: t.csv, target: y}\nmodel: "
+	commit := "hf://a/b@" + strings.Repeat("1", 40)
+	for _, model := range []string{"NAME", "{pretrained: NAME, mode: lora}", "[pretrained: 'NAME']", "{auto: {text_encoder: NAME}}"} {
+		written, want := strings.Replace(model, "NAME", "hf://a/b@main", 1), strings.Replace(model, "NAME", commit, 1)
+		var search Tuning
+		search.job.Text, search.File.Overrides = []byte(data+written), []string{"model=" + written}
+		base, err := search.job.Trial(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := &pb.SubmitRequest{}
+		search.unresolve(request, base, &job.Spec{Pretrained: []job.Pretrained{{Model: commit}}})
+		if string(request.JobYaml) != data+want || len(request.Overrides) != 1 || request.Overrides[0] != "model="+want {
+			t.Errorf("%s: the cluster gets %v", model, request)
+		}
+	}
+}

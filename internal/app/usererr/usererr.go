@@ -1,0 +1,31 @@
+// Package usererr classifies errors for the user. A usage error is a mistake in the input, for which a
+// command exits with 2. A hint is a line after the error that says what to do.
+package usererr
+
+import "errors"
+
+// Usage marks err as a mistake in the user's input: a flag, a job file or its data.
+func Usage(err error) error { return inputError{err} }
+
+// IsUsage reports whether Usage has marked err, or an error that it wraps.
+func IsUsage(err error) bool { return errors.As(err, new(inputError)) }
+
+type inputError struct{ error }
+
+func (e inputError) Unwrap() error { return e.error }
+
+// Hint adds a line to err that says what to do.
+func Hint(err error, todo string) error { return hinted{err, todo} }
+
+type hinted struct {
+	error
+	todo string
+}
+
+func (e hinted) Error() string { return e.error.Error() + "\n  " + e.todo }
+func (e hinted) Unwrap() error { return e.error }
+
+// Interruption says where an interrupted command has stopped.
+type Interruption struct{ Cause error }
+
+func (e Interruption) Error() string { return e.Cause.Error() }

@@ -1,0 +1,161 @@
+// Package verify trains a model again from its provenance and compares the two files, for
+// `lockstep verify` and pkg/lockstep. It finds the data by their content.
+package verify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"path/filepath"
+
+	"github.com/lockstep-ml/lockstep/internal/app/display"
+	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
+	"github.com/lockstep-ml/lockstep/internal/app/outfile"
+	"github.com/lockstep-ml/lockstep/internal/app/provenance"
+	"github.com/lockstep-ml/lockstep/internal/app/runner"
+	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/pkg/job"
+	"github.com/lockstep-ml/lockstep/pkg/model"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// Verification trains a model again and compares the result with it.
+type Verification struct {
+	On       runner.Target
+	Sources  provenance.Sources
+	DataOnly bool            // only check the data and the base model
+	Observe  runner.Observer // may be nil
+}
+
+// Read reads a model file and its provenance.
+func Read(path string) (*model.File, *model.Provenance, error) {
+	file, err := model.ReadFileBF16(path)
+	if err != nil {
+		return nil, nil, usererr.Usage(err)
+	}
+	p, err := file.Provenance()
+	if err != nil {
+		return nil, nil, usererr.Usage(err)
+	}
+	return file, p, nil
+}
+
+// Verdict is the output of verify --json.
+type Verdict struct {
+	Verified      bool              `json:"verified"`
+	Trained       bool              `json:"trained"` // the model was trained again
+	WeightsSHA256 string            `json:"weights_sha256"`
+	Edition       int               `json:"edition"`
+	Files         map[string]string `json:"files"` // by the field of the job
+	Differences   []string          `json:"differences"`
+}
+
+// Run finds the data that p records and, if they are the same, trains the job of file again.
+func (v *Verification) Run(ctx context.Context, file *model.File, p *model.Provenance) (*Verdict, error) {
+	spec, err := provenance.Job(v.On.Reader, p, v.Sources)
+	if err != nil {
+		return nil, usererr.Usage(err)
+	}
+	if !v.DataOnly && p.Edition != buildinfo.Edition {
+		return nil, usererr.Usage(fmt.Errorf("edition %d trained the model, and this program is of edition %d: use a release of edition %[1]d, or --data-only", p.Edition, buildinfo.Edition))
+	}
+	if !v.DataOnly && p.UnfinishedAt > 0 {
+		return nil, usererr.Usage(fmt.Errorf("the model is unfinished: it was taken after step %d of an interrupted training, so its job gives another; --data-only checks its data", p.UnfinishedAt))
+	}
+	if !v.DataOnly && !spec.Exact {
+		return nil, usererr.Usage(errors.New("the model was trained with `arithmetic: fast`, whose result depends on the cluster; --data-only checks its data"))
+	}
+	root, err := filepath.Abs(v.Sources.Root)
+	if err != nil {
+		return nil, err
+	}
+	if spec, err = jobfile.Pin(ctx, spec, root, v.On.Log); err != nil {
+		return nil, err
+	}
+	reading, end := display.Reading(ctx, v.On.Log)
+	j, err := provenance.Locate(reading, spec, root, p)
+	end()
+	if err != nil {
+		return nil, usererr.Usage(v.Sources.Explain(err))
+	}
+	result := &Verdict{WeightsSHA256: file.SHA256, Edition: p.Edition, Files: map[string]string{}, Differences: provenance.Compare(j, p)}
+	for _, fields := range []iter.Seq2[string, string]{j.Spec.Data.Fields(), j.Spec.Start.Fields(), j.Spec.Models()} {
+		for field, name := range fields {
+			result.Files[field] = cmp.Or(result.Files[field], name)
+			fmt.Fprintf(v.On.Log, "%s: %s\n", field, name)
+		}
+	}
+	if len(result.Differences) == 0 && !v.DataOnly {
+		again, err := v.train(ctx, j)
+		if err != nil {
+			return nil, err
+		}
+		result.Trained, result.Differences = true, append(result.Differences, file.Differences(again)...)
+	}
+	result.Verified = result.Trained && len(result.Differences) == 0
+	return result, nil
+}
+
+// train trains the job and returns its model.
+func (v *Verification) train(ctx context.Context, j *prepare.Job) (*model.File, error) {
+	dir, err := os.MkdirTemp("", "lockstep-verify-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	spec, err := j.Spec.With(job.Setting{Path: "name", Value: "verify"})
+	if err != nil {
+		return nil, err
+	}
+	path, request := filepath.Join(dir, "model.safetensors"), &pb.SubmitRequest{JobYaml: spec.Canonical(), FileName: "verify", DataRoot: j.Root}
+	if !v.On.Remote {
+		if err := v.On.CountWorkers(ctx, spec, j.Root, j); err != nil {
+			return nil, err
+		}
+	}
+	err = v.On.With(ctx, func(ctx context.Context, c *runner.Conn) error {
+		answer, err := c.Queue(ctx, spec, request)
+		if err != nil {
+			return err
+		}
+		ended, err := c.Await(ctx, answer.GetJobId(), v.Observe)
+		if err = cmp.Or(err, runner.Outcome(ended)); err != nil {
+			return err
+		}
+		return outfile.Download(ctx, c.Client, answer.GetJobId(), path)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return model.ReadFileBF16(path)
+}
+
+// maxDifferences is the number of differences that an error lists.
+const maxDifferences = 12
+
+// Err returns an error that lists the differences, or nil if there are none. path names the model.
+func (v *Verdict) Err(path string) error {
+	if len(v.Differences) == 0 {
+		return nil
+	}
+	text := path + " is not verified: the data are not those that it records"
+	if v.Trained {
+		text = path + " is not verified: it differs from the model that its job and data give"
+	}
+	for i, d := range v.Differences {
+		if i == maxDifferences {
+			text += fmt.Sprintf("\n  and %d more", len(v.Differences)-i)
+			break
+		}
+		text += "\n  " + d
+	}
+	if !v.Trained {
+		text += "\nif other files than those above hold the data, name them: --set data.train=PATH"
+	}
+	return errors.New(text)
+}
