@@ -191,7 +191,7 @@ func TestServeRefusesFlags(t *testing.T) {
 		"--listen :0":           "needs a token or TLS",
 		"--listen 8080":         "host:port",
 		"--https-key key.pem":   "give both",
-		"--token-file serve.go": "one word",
+		"--token-file serve_test.go": "one word",
 		"--max-queue 0":         "at least 1",
 		"--name a/b":            "--name",
 	} {
