@@ -261,6 +261,6 @@ func (x *examiner) show(c *Case, a *answer) {
 	}
 	if x.size != nil {
 		n := x.size.Channels * x.size.Height * x.size.Width
-		c.Picture = encoded(x.size.draw(x.batch.Inputs[0].F32[a.row*n:][:n], x.m.parts.Data.Fit.Columns))
+		c.Picture = encoded(x.size.draw(x.batch.Inputs[0].F32[a.row*n:][:n], x.m.channels()))
 	}
 }

@@ -210,5 +210,5 @@ func (m *Model) effectMap(x []float32, width, height int, sizes []float64) *Effe
 	if err != nil {
 		return nil
 	}
-	return &EffectMap{Width: width, Height: height, Sizes: sizes, Picture: p.draw(x, m.parts.Data.Fit.Columns)}
+	return &EffectMap{Width: width, Height: height, Sizes: sizes, Picture: p.draw(x, m.channels())}
 }

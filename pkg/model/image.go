@@ -31,11 +31,22 @@ func (p Picture) Image() image.Image {
 // Picture returns the size of the images that the model was trained on, without pixels.
 // It is an error if its records are not grey or coloured images.
 func (m *Model) Picture() (Picture, error) {
-	s, columns := m.parts.Data.Input.Shape, m.parts.Data.Fit.Columns
-	if len(s) != 3 || s[0] != 1 && s[0] != 3 || len(columns) != s[0] {
+	features := m.parts.Plan.Input().AllFeatures()
+	s, columns := features[0].Shape, m.channels()
+	if len(features) > 1 || len(s) != 3 || s[0] != 1 && s[0] != 3 || len(columns) != s[0] {
 		return Picture{}, fmt.Errorf("%s is not a model of images: its records have the shape %v, not that of grey or red, green and blue pixels", m.parts.Name, s)
 	}
 	return Picture{Channels: s[0], Height: s[1], Width: s[2]}, nil
+}
+
+// channels returns the scaling of the channels of a model that reads one image: a file, or a column of a table.
+func (m *Model) channels() []shard.Column {
+	for _, c := range m.parts.Data.Fit.Columns {
+		if c.Channels != nil {
+			return c.Channels
+		}
+	}
+	return m.parts.Data.Fit.Columns
 }
 
 // draw returns a record of numbers, as the network reads and makes them, as an image of

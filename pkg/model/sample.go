@@ -37,7 +37,7 @@ func (m *Model) Sample(seed uint64, first, count int) ([]Picture, error) {
 		err := m.pool.run(n, 1, func(e *nn.Executor) error {
 			y, err := e.Sample(seed, first+len(out), n)
 			for i := 0; i < n && err == nil; i++ {
-				out = append(out, size.draw(m.activate(&m.heads[0], y[i*len(y)/n:][:len(y)/n]), m.parts.Data.Fit.Columns))
+				out = append(out, size.draw(m.activate(&m.heads[0], y[i*len(y)/n:][:len(y)/n]), m.channels()))
 			}
 			return err
 		})
@@ -120,10 +120,10 @@ func (m *Model) remake(e *nn.Executor, b *nn.Batch, size Picture) ([]Reconstruct
 		return nil, err
 	}
 	if len(made) != n*size.Channels*size.Height*size.Width {
-		return nil, fmt.Errorf("%s gives %d numbers for an image of %v", m.parts.Name, len(made)/n, m.parts.Data.Input.Shape)
+		return nil, fmt.Errorf("%s gives %d numbers for an image of %v", m.parts.Name, len(made)/n, []int{size.Channels, size.Height, size.Width})
 	}
 	made = m.activate(&m.heads[0], made)
-	out, channels := make([]Reconstruction, n), m.parts.Data.Fit.Columns
+	out, channels := make([]Reconstruction, n), m.channels()
 	for i := range out {
 		of := func(x []float32) Picture { return size.draw(x[i*len(made)/n:][:len(made)/n], channels) }
 		out[i] = Reconstruction{Record: of(b.Inputs[0].F32), Made: of(made), Seen: of(seen), Repairs: &seen[0] != &b.Inputs[0].F32[0]}

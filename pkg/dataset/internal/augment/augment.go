@@ -120,7 +120,7 @@ func fitAugment(nodes []nn.Node, in nn.Input) ([]augmenter, error) {
 			continue
 		}
 		if len(features) > 1 || features[0].Variable {
-			site.fail("", "%s needs records with a single input of fixed size; remove it, or remove data.inputs", n.Kind)
+			site.fail("", "%s does not support named inputs, except a single one of fixed size; remove it, or remove data.inputs", n.Kind)
 		} else if n.Kind == mixupName && in.AllTargets()[0].Name != "" { // their masks cannot be mixed
 			site.fail("", "%s does not support named targets; remove it, or remove outputs", n.Kind)
 		} else if site.Args, site.errs = kinds[i].Args(n); len(site.errs) == 0 {
