@@ -96,6 +96,7 @@ func name(named map[string]bool, lists ...[]nn.Node) {
 	for _, list := range lists {
 		for _, n := range list {
 			named[n.Kind] = true
+			name(named, nn.Args(n.Fields).Nodes("layers"))
 		}
 	}
 }
