@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
@@ -108,27 +107,12 @@ func (m *Model) decodeAfter(prompt []int32, c Choice, stream *tokenizer.Stream, 
 		return nil, fmt.Errorf("the prompt has %d tokens, but %s reads at most %d; shorten it", len(prompt), m.parts.Name, length)
 	}
 	limit := min(cmp.Or(c.MaxTokens, DefaultMaxTokens), length-len(prompt)+1)
-	var decoder *nn.Decoder
-	bytes, err := m.parts.Plan.DecoderMemory(len(prompt), limit)
-	if err == nil {
-		decoder, err = m.pool.decoders.add(bytes, func() (*nn.Decoder, error) { return nn.NewDecoder(m.pool.params, c.from(0), prompt, limit) })
-	}
+	decode, err := m.newDecoder(c.from(0), prompt, limit)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
+		return nil, err
 	}
 	next := func(ctx context.Context) (text string, end bool, err error) {
-		var token int32
-		for more := true; more && err == nil; { // other texts take turns between the parts of a prompt
-			err = m.pool.lend(func(r *runner) (err error) {
-				if err = ctx.Err(); err == nil {
-					more, err = decoder.Prefill(r.engine)
-				}
-				if !more && err == nil {
-					token, err = decoder.Next(r.engine)
-				}
-				return err
-			})
-		}
+		token, err := decode(ctx)
 		if err != nil || slices.Contains(ends, token) {
 			return "", err == nil, err
 		}

@@ -70,8 +70,8 @@ func (m *Model) Continue(prompt string, c Choice) (*Continuation, error) {
 
 // Complete starts to continue a raw text, without a chat template.
 //
-// A pretrained model uses a KV cache, and stops at its end token. A model of format text never
-// stops, and each of its tokens costs a forward pass over a training window. Its prompt may have only
+// A pretrained model stops at its end token. A model of format text never stops, and sees the end
+// of the text that fits a training window; nn.Decoder gives the cost. Its prompt may have only
 // characters or words of the training text; without one, it begins as after the end of a line,
 // or of a sentence if the vocabulary has no line break.
 func (m *Model) Complete(prompt string, c Choice) (*Continuation, error) {
@@ -100,25 +100,46 @@ func (m *Model) completeWindow(text *dataset.Text, prompt string, c Choice) (*Co
 	if len(tokens) == 0 {
 		tokens = []int32{coder.Beginning()}
 	}
-	defer m.pool.lock()()
-	exec, err := nn.NewExecutor(m.pool.wide.engine, m.pool.params, 1, 1)
+	decode, err := m.newDecoder(c.from(dataset.FirstText), tokens, 1)
 	if err != nil {
 		return nil, err
 	}
-	g, err := exec.Generate(c.from(dataset.FirstText), tokens)
+	last := prompt
+	next := func(ctx context.Context) (string, bool, error) {
+		token, err := decode(ctx)
+		if err != nil {
+			return "", false, err
+		}
+		last = coder.Text(last, token)
+		return last, false, nil
+	}
+	return &Continuation{name: m.parts.Name, limit: c.MaxTokens, prompt: len(tokens), source: &tokenSource{next: next}}, nil
+}
+
+// newDecoder returns a function that chooses the next token after a prompt. It has room for at least that many.
+func (m *Model) newDecoder(c nn.Choice, prompt []int32, tokens int) (func(context.Context) (int32, error), error) {
+	var decoder *nn.Decoder
+	bytes, err := m.parts.Plan.DecoderMemory(len(prompt), tokens)
+	if err == nil {
+		decoder, err = m.pool.decoders.add(bytes, func() (*nn.Decoder, error) { return nn.NewDecoder(m.pool.params, c, prompt, tokens) })
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", m.parts.Name, err)
 	}
-	last := prompt
-	next := func(context.Context) (string, bool, error) {
-		defer m.pool.lock()()
-		token, err := g.Next()
-		if err == nil {
-			last = coder.Text(last, token)
+	return func(ctx context.Context) (token int32, err error) {
+		for more := true; more && err == nil; { // other texts take turns between the parts of a prompt
+			err = m.pool.lend(func(r *runner) (err error) {
+				if err = ctx.Err(); err == nil {
+					more, err = decoder.Prefill(r.engine)
+				}
+				if !more && err == nil {
+					token, err = decoder.Next(r.engine)
+				}
+				return err
+			})
 		}
-		return last, false, err
-	}
-	return &Continuation{name: m.parts.Name, limit: c.MaxTokens, prompt: len(tokens), source: &tokenSource{next: next}}, nil
+		return token, err
+	}, nil
 }
 
 // Next generates a token and returns the text that it adds, which is empty while a character is

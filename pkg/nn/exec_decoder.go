@@ -7,23 +7,36 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Decoder continues a text token by token on a KVCache, with a model that NewKVCache accepts. The
-// result depends only on the model, the text and the choice. Any number of decoders may share a
-// store of parameters; each is for one goroutine at a time.
+// Decoder continues a text token by token. The result depends only on the model, the text and the
+// choice. Any number of decoders may share a store of parameters; each is for one goroutine at a time.
+//
+// A model for texts of variable length must be one that NewKVCache accepts. A model that reads a
+// window of fixed length sees the end of the text. It uses a KVCache if its layers allow that, and
+// until the window is full: then every token moves all positions, and costs a pass over them.
 type Decoder struct {
 	sampler sampler
 	exec    *Executor
-	cache   *KVCache
-	unread  []int32 // the end of the text, which the cache lacks
+	cache   *KVCache // nil if every token takes a pass over the window
+	text    []int32  // what the model sees
+	window  int      // the fixed length of the model's input, or 0
 }
 
 var errNoRoom = errors.New("nn: a decoder needs a text, and room for a token")
 
 // NewDecoder starts after a text of at least one token, with room for a number of further tokens.
-// Its memory depends on that total, not on the length that the model was planned for.
+// Unless the model reads a window, its memory depends on that total, not on the length that the model
+// was planned for. It refuses models that cannot continue a text.
 func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decoder, error) {
 	if len(text) == 0 || tokens < 1 {
 		return nil, errNoRoom
+	}
+	if !params.plan.features[0].Variable {
+		eng, err := tensor.New(tensor.Config{Threads: 1})
+		if err != nil {
+			return nil, err
+		}
+		defer eng.Close()
+		return newWindowDecoder(eng, params, c, text)
 	}
 	params, err := params.WithLength(len(text) + tokens - 1)
 	if err != nil {
@@ -36,7 +49,7 @@ func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decode
 	}
 	e := &Executor{plan: plan, params: params, mem: workspace{arena: new(tensor.Arena), chunk: min(len(text), prefillChunk)}}
 	e.allocate(1, 1)
-	return &Decoder{sampler: newSampler(plan, c), exec: e, cache: cache, unread: slices.Clone(text)}, nil
+	return &Decoder{sampler: newSampler(plan, c), exec: e, cache: cache, text: slices.Clone(text)}, nil
 }
 
 // DecoderMemory returns about how many bytes NewDecoder allocates for a text of that length and
@@ -44,6 +57,9 @@ func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decode
 func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
 	if text < 1 || tokens < 1 {
 		return 0, errNoRoom
+	}
+	if !p.features[0].Variable {
+		return 2*p.PredictMemory(1) + p.ThreadMemory(), nil // with and without a cache
 	}
 	p, err := p.withLength(text + tokens - 1)
 	if err != nil {
@@ -86,23 +102,37 @@ func (p *Plan) withLength(n int) (*Plan, error) {
 // Prefill reads the next part of a long text, so that the caller can stop between parts. It returns
 // false once the rest is short, and left to Next. Calling it changes no bit.
 func (d *Decoder) Prefill(eng *tensor.Engine) (more bool, err error) {
-	if len(d.unread) > prefillChunk {
+	long := func() bool { return d.cache != nil && len(d.text)-d.cache.Len() > prefillChunk }
+	if long() {
 		d.exec.eng = eng
-		_, err = d.exec.Extend(d.cache, d.unread[:prefillChunk])
-		d.unread = d.unread[prefillChunk:]
+		_, err = d.exec.Extend(d.cache, d.text[d.cache.Len():][:prefillChunk])
 	}
-	return err == nil && len(d.unread) > prefillChunk, err
+	return err == nil && long(), err
 }
 
 // Next chooses the token that follows the text, and appends it. The first call reads the rest of the
 // text. Every call may use another engine of the same instruction set.
 func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
 	d.exec.eng = eng
-	y, err := d.exec.Extend(d.cache, d.unread)
+	y, err := d.scores()
 	if err != nil {
 		return 0, err
 	}
 	token, err := d.sampler.choose(y)
-	d.unread = append(d.unread[:0], token)
+	if len(d.text) == d.window {
+		if d.text = slices.Delete(d.text, 0, 1); d.cache != nil {
+			d.cache.length = 0
+		}
+	}
+	d.text = append(d.text, token)
 	return token, err
+}
+
+// scores returns the model's output for the last token.
+func (d *Decoder) scores() ([]float32, error) {
+	if d.cache != nil {
+		return d.exec.Extend(d.cache, d.text[d.cache.Len():])
+	}
+	y, err := d.pass()
+	return y[len(y)-len(y)/len(d.text):], err
 }

@@ -79,6 +79,22 @@ func TestGeneratorTakesTheLikeliest(t *testing.T) {
 	}
 }
 
+// A transformer that was trained on windows gets a cache, with which a short text costs one position per token.
+func TestDecoderCachesWindows(t *testing.T) {
+	for name, w := range writers() {
+		tr := newTrainer(t, mustPlan(t, w.spec, w.in), 1, 1)
+		d, err := NewDecoder(tr.params, Choice{}, []int32{3, 1}, 9)
+		if err != nil || (d.cache != nil) != (name == "attention") {
+			t.Fatalf("%s: %v, with the decoder %+v", name, err, d)
+		}
+		for i, want := range written(t, tr, Choice{}, 9, 3, 1) {
+			if got, err := d.Next(tr.exec.eng); got != want || err != nil || d.cache != nil && i < 3 && d.cache.Len() != 2+i {
+				t.Errorf("%s: token %d is %d, want %d; %v", name, i, got, want, err)
+			}
+		}
+	}
+}
+
 // The drawn tokens are the same on every processor and depend on the seed.
 func TestGeneratorDrawsAlikeEverywhere(t *testing.T) {
 	want := map[string][]int32{
@@ -140,7 +156,7 @@ func TestGeneratorDrawsFairly(t *testing.T) {
 		const draws = 20000
 		var count [writerTokens]float64
 		for range draws {
-			token, err := g.sampler.choose(y)
+			token, err := g.decoder.sampler.choose(y)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -203,7 +219,7 @@ func TestGeneratorOfRuinedWeights(t *testing.T) {
 	}
 	nan, inf := float32(math.NaN()), float32(math.Inf(1))
 	for _, y := range [][]float32{{0, nan, 2}, {nan, 1, 2}, {0, inf, 2}, {-inf, -inf, -inf}} {
-		if token, err := g.sampler.choose(y); err == nil {
+		if token, err := g.decoder.sampler.choose(y); err == nil {
 			t.Errorf("token %d of %v", token, y)
 		}
 	}

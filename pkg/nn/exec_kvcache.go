@@ -18,6 +18,8 @@ type KVCache struct {
 
 // incremental is a layer over sequences that can continue one at Pass.past.
 type incremental interface {
+	// continues reports whether it can with its settings.
+	continues() bool
 	// cacheSize returns the number of elements that the layer keeps of earlier positions.
 	cacheSize() int
 }
@@ -35,10 +37,9 @@ func NewKVCache(p *Plan) (*KVCache, error) {
 	c := &KVCache{plan: p, layers: make([][]float32, p.nets[0].to)}
 	for i, n := range p.nodes[:p.nets[0].to] {
 		l, ok := n.Layer.(incremental)
-		attention, attends := n.Layer.(sdpa)
 		switch {
 		case n.Sequence == PerPosition:
-		case !ok || attends && !attention.causal:
+		case !ok || !l.continues():
 			return nil, fmt.Errorf("nn: layer %s (%s) cannot continue a text token by token", n.ownName(), n.kind)
 		default:
 			c.layers[i] = make([]float32, l.cacheSize())

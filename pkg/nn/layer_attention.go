@@ -64,7 +64,9 @@ func (l attention) Forward(p *Pass) {
 	eng.Gemm(p.Y(), heads, p.Param(2), tensor.Gemm{M: positions, N: d, K: d, TransB: true, Bias: p.Param(3)})
 }
 
-func (attention) keepsDY() bool { return true }
+func (l attention) continues() bool { return l.causal && !l.any() }
+func (l attention) cacheSize() int  { return l.inner().cacheSize() }
+func (attention) keepsDY() bool     { return true }
 
 func (l attention) Backward(p *Pass) {
 	d, eng, positions, dy := l.dim, p.Engine(), l.positions(p), p.DY()

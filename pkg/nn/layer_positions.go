@@ -142,6 +142,7 @@ func (l positions) Backward(p *Pass) {
 	p.addDY(0)
 }
 
+func (positions) continues() bool { return true }
 func (positions) cacheSize() int  { return 0 }
 func (positions) keepsDY() bool   { return true }
 func (positions) passes(int) bool { return true }

@@ -73,7 +73,8 @@ func (sdpa) keepsDY() bool { return true }
 
 func (l sdpa) scale() float32 { return float32(1 / math.Sqrt(float64(l.width))) }
 
-func (l sdpa) cacheSize() int { return 2 * paddedKeys(l.steps) * l.kvDim() }
+func (l sdpa) continues() bool { return l.causal }
+func (l sdpa) cacheSize() int  { return 2 * paddedKeys(l.steps) * l.kvDim() }
 
 // The operands of attention.
 const (
