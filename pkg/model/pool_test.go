@@ -1,5 +1,7 @@
 package model
 
+//lint:file-ignore SA1019 these tests also cover the deprecated fields of records
+
 import (
 	"sync"
 	"testing"
