@@ -32,6 +32,8 @@ type Submit struct {
 	TestManifest  []byte `json:"test_manifest,omitempty"`
 	// ValidationManifest is empty if the job has no validation data.
 	ValidationManifest []byte `json:"validation_manifest,omitempty"`
+	// Shards is the id of the list of the manifests' shards in the blob store; empty if they are not there.
+	Shards string `json:"shards,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.
 	Naive map[string]float64 `json:"naive,omitempty"`
 
@@ -109,7 +111,7 @@ func (o *Submit) queue(s *State, c Command) (string, error) {
 		Spec: o.Spec, Settings: o.Settings, Data: o.Data, DataRoot: o.DataRoot, TrainManifest: o.TrainManifest, TestManifest: o.TestManifest, ValidationManifest: o.ValidationManifest, Naive: o.Naive, About: o.About,
 		Lanes: o.Lanes, MinWorkers: o.MinWorkers, MaxWorkers: o.MaxWorkers,
 		Epochs: o.Epochs, StepsPerEpoch: o.StepsPerEpoch, Records: o.Records, Parameters: o.Parameters,
-		Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice,
+		Shards: o.Shards, Cost: o.Cost, Verifies: o.Verifies, MemoryAdvice: o.MemoryAdvice,
 		Phase: Queued, Reason: "queued", SubmittedAt: c.At, Provenance: Provenance{VerifyAll: o.VerifyAll},
 	}
 	j.Key = j.ID

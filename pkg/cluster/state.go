@@ -71,6 +71,8 @@ type Job struct {
 	TestManifest  []byte `json:"test_manifest,omitempty"`
 	// ValidationManifest is empty if the job has no validation data.
 	ValidationManifest []byte `json:"validation_manifest,omitempty"`
+	// Shards is as in Submit. It is empty for jobs of earlier releases.
+	Shards string `json:"shards,omitempty"`
 	// Naive holds the metrics of the naive forecast if the data is a time series.
 	Naive map[string]float64 `json:"naive,omitempty"`
 	// About describes the network and the data for users, as JSON; empty for jobs of earlier releases.

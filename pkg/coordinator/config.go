@@ -46,8 +46,11 @@ type Config struct {
 	// SentData is the largest number of bytes in the blob store, for uploads, checkpoints and
 	// models. 0 means 100 GiB; a negative number does too, but refuses uploads.
 	SentData int64
-	// ImageCache is a directory for decoded images, which the nodes of one machine can share; empty
-	// means none. Jobs may not name its files.
+	// SharedCache means that all workers have the same ImageCache, and read the shards of jobs from
+	// there. The blob store then gets no copy of them.
+	SharedCache bool
+	// ImageCache is a directory for prepared datasets, which the nodes of one machine can share; empty
+	// means one in DataDir. Jobs may not name its files.
 	ImageCache string
 	// Threads is the number of threads that decode the images of a submitted job; 0 means GOMAXPROCS.
 	Threads int

@@ -62,19 +62,27 @@ func (s *jobs) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitRespo
 	if err != nil {
 		return nil, err
 	}
-	notes := op.Notes
+	var idle []string
 	if l := s.c.leading.Load(); l != nil {
-		notes = slices.Concat(notes, l.idleWarning(op))
+		idle = l.idleWarning(op)
 	}
 	if r.ValidateOnly {
-		return &pb.SubmitResponse{Notes: notes}, nil
+		return &pb.SubmitResponse{Notes: slices.Concat(op.Notes, idle)}, nil
 	}
+	ctx, forget := s.c.submissions.track(ctx, r.RequestId)
+	defer forget()
+	if err := s.c.replicateUpload(ctx, op.DataRoot); err != nil {
+		return nil, err
+	}
+	release, err := s.c.storeShards(ctx, op)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	notes := slices.Concat(op.Notes, idle)
 	op.RequestID, op.Settings = r.RequestId, pathscope.RedactAll(op.Settings)
 	if op.Owner = userOf(ctx).name; op.Owner != "" {
 		op.Notes = append(slices.Clip(op.Notes), "submitted by "+op.Owner)
-	}
-	if err := s.c.replicateUpload(ctx, op.DataRoot); err != nil {
-		return nil, err
 	}
 	id, err := s.c.propose(op)
 	if err != nil {

@@ -93,11 +93,19 @@ func (c *Coordinator) commitBlob(ctx context.Context, op *cluster.Stored) error 
 
 // replicateUpload returns once a quorum has the files with this data root, if it is an upload.
 func (c *Coordinator) replicateUpload(ctx context.Context, root string) error {
-	group := c.raft.Voters()
-	if !blobstore.IsID(root) || len(group) == 1 {
+	if !blobstore.IsID(root) {
 		return nil
 	}
-	return c.replicate(ctx, group, &pb.ReplicateRequest{DataRoot: root})
+	return c.replicateList(ctx, root)
+}
+
+// replicateList returns once a quorum has the files of a list that is here.
+func (c *Coordinator) replicateList(ctx context.Context, id string) error {
+	group := c.raft.Voters()
+	if len(group) == 1 {
+		return nil
+	}
+	return c.replicate(ctx, group, &pb.ReplicateRequest{DataRoot: id})
 }
 
 // replicate returns once a quorum of the group has verified and synced the files. The others copy

@@ -259,7 +259,7 @@ func (d *searchDriver) submit(ctx context.Context, t tune.Trial) (string, error)
 		}
 		if err == nil {
 			var job string
-			if job, err = d.l.c.propose(op); err == nil || errors.Is(err, cluster.ErrNoData) || errors.Is(err, cluster.ErrInvalid) {
+			if job, err = d.queue(ctx, op); err == nil || errors.Is(err, cluster.ErrNoData) || errors.Is(err, cluster.ErrInvalid) {
 				d.l.wake()
 				return job, err
 			}
@@ -268,6 +268,17 @@ func (d *searchDriver) submit(ctx context.Context, t tune.Trial) (string, error)
 			return "", err
 		}
 	}
+}
+
+// queue stores the shards of a trial's job, and proposes it.
+func (d *searchDriver) queue(ctx context.Context, op *cluster.Submit) (job string, err error) {
+	stored := *op // a later attempt must not repeat a warning
+	release, err := d.l.c.storeShards(ctx, &stored)
+	if err != nil {
+		return "", err
+	}
+	defer release()
+	return d.l.c.propose(&stored)
 }
 
 // invalid reports whether check refused a trial because of its settings. The baseline passed when

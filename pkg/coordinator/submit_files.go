@@ -44,7 +44,7 @@ func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head
 
 // check checks a job on these files, and returns the command that queues it.
 func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files) (*cluster.Submit, error) {
-	checked, err := c.intake.Check(ctx, intake.Request{Job: r, Files: files, Cache: c.conf.ImageCache, Threads: c.conf.Threads})
+	checked, err := c.intake.Check(ctx, intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads})
 	return checked.Submit, err
 }
 

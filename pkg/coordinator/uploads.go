@@ -26,7 +26,7 @@ const (
 	maxWorkerSources = 16
 )
 
-// data keeps the files that users send with their jobs and for named datasets. Every node keeps
+// data keeps the shards of jobs, and the files that users send with jobs and for named datasets. Every node keeps
 // those of the datasets, and of the jobs that have not ended, so that workers find them although
 // one of the nodes is lost.
 type data struct {
@@ -37,8 +37,9 @@ type data struct {
 	damaged        atomic.Bool // the store has dropped a file since run last looked
 
 	// Only run uses these.
-	tried map[string]attempt // by data root
-	notes *datasetMarkers
+	tried      map[string]attempt // by data root
+	notes      *datasetMarkers
+	shardLists map[string]bool // the ids that jobs named last
 }
 
 // attempt says how copying data ended last.
@@ -50,7 +51,8 @@ type attempt struct {
 
 // need is data that every node keeps.
 type need struct {
-	root    string
+	root    string           // the id of a list
+	shards  bool             // they can be made again
 	ref     string           // of the named dataset, or "" for other data
 	job     string           // that needs them, or "" if the name alone does
 	workers []cluster.Member // who may have them
@@ -84,6 +86,9 @@ func (d *data) needs() (all []need) {
 	for _, j := range state.Jobs() {
 		if blobstore.IsID(j.DataRoot) && !j.Phase.Ended() {
 			all = append(all, need{root: j.DataRoot, ref: j.Data, job: j.ID, workers: j.Members})
+		}
+		if j.Shards != "" && !j.Phase.Ended() {
+			all = append(all, need{root: j.Shards, shards: true, job: j.ID, workers: j.Members})
 		}
 	}
 	for _, h := range state.Searches() {
@@ -128,6 +133,7 @@ func (d *data) run(ctx context.Context) {
 		d.tried = tried
 		if d.c.raft.AppliedIndex() >= known {
 			d.dropRemoved()
+			d.dropUnnamedShards()
 		}
 	}
 }
@@ -154,6 +160,9 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 			n.workers = l.sampleWorkers(maxWorkerSources)
 		}
 	}
+	if n.shards {
+		wait = 0
+	}
 	err := blobstore.Lost(n.ref, d.store.Fetch(ctx, n.root, d.sources(n.workers), wait))
 	if err == nil {
 		return attempt{of: n, done: true}
@@ -162,7 +171,7 @@ func (d *data) copy(ctx context.Context, last attempt) attempt {
 		d.c.log.Warn("cannot copy data", zap.String("job", n.job), zap.String("data", n.ref), zap.Error(err))
 	}
 	last.pause = min(max(2*last.pause, d.every), maxCopyBackoff)
-	if n.job != "" && errors.Is(err, blobstore.ErrAbsent) { // it may turn up
+	if n.job != "" && !n.shards && errors.Is(err, blobstore.ErrAbsent) { // it may turn up
 		last.pause = d.every
 	}
 	last.at = time.Now().Add(last.pause)

@@ -205,6 +205,9 @@ func (a *agent) work(hardStop, softStop context.Context, j *assigned, want *pb.A
 	if j.first.Store(rank == 0); want.Invited {
 		return a.standBy(softStop, j, log)
 	}
+	if j.task.begin != nil {
+		j.task.begin(hardStop, want.Members)
+	}
 	g := &generation{
 		world: a.world, task: j.task, rank: rank, members: want.Members, assignment: want,
 		probe: a.probe, saver: j.saver, audit: a.audit, reporter: a.reporter, times: a.times, outbox: a.outbox, log: log,

@@ -47,7 +47,10 @@ type Config struct {
 	// SentData is the largest number of bytes to keep of data that users send; 0 means 100
 	// GiB, and a negative number accepts none.
 	SentData int64
-	// ImageCache is a directory for decoded images, which the nodes of one machine can share; empty
+	// ShardCache is the largest number of bytes to keep of the shards of datasets. It must hold the
+	// shuffle windows of this worker's lanes. 0 means 100 GiB, or half of the disk space if that is less.
+	ShardCache int64
+	// ImageCache is a directory for prepared datasets, which the nodes of one machine can share; empty
 	// means none. Jobs may not name its files.
 	ImageCache string
 	// CopyCheckpoints is the address of a folder in S3, s3://BUCKET/FOLDER, to which checkpoints and
@@ -134,6 +137,9 @@ func (c Config) Validate() error {
 	}
 	if c.DataDir == "" {
 		errs = append(errs, errors.New("--data-dir is missing: give a directory for this worker's checkpoints and models"))
+	}
+	if c.ShardCache < 0 {
+		errs = append(errs, errors.New("--shard-cache: must be more than 0"))
 	}
 	if c.Threads < 0 {
 		errs = append(errs, fmt.Errorf("--threads %d: must be 0 (all cores) or more", c.Threads))

@@ -23,8 +23,8 @@ import (
 //
 //	checkpoints/JOB/…        see pkg/checkpoint
 //	models/JOB.safetensors   models of jobs that this worker finished
-//	cache/                   datasets in a form that is fast to read: those of the
-//	                         current job, and up to cacheLimit bytes of others
+//	shards/                  the shards that this worker has fetched, see internal/storage/shardcache
+//	cache/                   datasets that it had to prepare itself, see internal/storage/datacache
 //	sent/                    data that users sent with jobs, see internal/storage/blobstore
 //	copied/                  copies of checkpoints that are being fetched
 //	incoming                 the state of another worker, while it arrives
@@ -88,6 +88,7 @@ func (d *disk) close() error { return d.lock.Close() }
 
 func (d *disk) checkpoints() string { return cmp.Or(d.saveTo, filepath.Join(d.root, "checkpoints")) }
 func (d *disk) cache() string       { return filepath.Join(d.root, "cache") }
+func (d *disk) shards() string      { return filepath.Join(d.root, "shards") }
 func (d *disk) sent() string        { return filepath.Join(d.root, "sent") }
 func (d *disk) incoming() string    { return filepath.Join(d.root, "incoming") }
 
@@ -166,9 +167,11 @@ func (d *disk) savesSoFar() saves {
 	return d.saves
 }
 
-// cached returns the number of bytes in the cache.
-func (d *disk) cached() (bytes int64) {
-	_ = filepath.WalkDir(d.cache(), func(_ string, e fs.DirEntry, err error) error {
+// cached returns the number of bytes of prepared datasets.
+func (d *disk) cached() int64 { return bytesBelow(d.cache()) + bytesBelow(d.shards()) }
+
+func bytesBelow(dir string) (bytes int64) {
+	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
 		if err == nil && e.Type().IsRegular() {
 			if info, err := e.Info(); err == nil {
 				bytes += info.Size()

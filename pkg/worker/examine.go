@@ -50,7 +50,7 @@ func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error)
 func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte, err error) {
 	defer panics.Catch(&err)
 	a := r.GetJob()
-	from, err := w.filesOf(ctx, a)
+	from, err := w.allFiles(ctx, a, fetchTimeout)
 	if err != nil {
 		return nil, err
 	}

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"math/rand/v2"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -25,26 +23,58 @@ type files struct {
 	close func() error
 }
 
-// filesOf returns the files of an assignment. Those that a user sent with the job it first gets
-// from the coordinators and the other members.
+// filesOf returns the files that training needs: weights and tokenizers, and the data files if the job has no shards.
 func (w *worker) filesOf(ctx context.Context, a *pb.Assignment) (*files, error) {
+	if a.Shards == "" || !blobstore.IsID(a.DataRoot) {
+		return w.allFiles(ctx, a, fetchTimeout)
+	}
+	paths := modelPaths(w.specOf(a))
+	if len(paths) == 0 {
+		return &files{"/", pathscope.None(), func() error { return nil }}, nil
+	}
+	return w.uploaded(a, func(from []blobstore.Source) (string, error) {
+		return w.sent.FetchPart(ctx, a.DataRoot, paths, from, fetchTimeout)
+	})
+}
+
+// allFiles returns all files of an assignment. It looks for an upload for the duration timeout.
+func (w *worker) allFiles(ctx context.Context, a *pb.Assignment, timeout time.Duration) (*files, error) {
 	if !blobstore.IsID(a.DataRoot) {
 		scope, err := pathscope.ForNode(w.config.DataRoots, w.config.DataDir, w.config.ImageCache, w.config.Secure.Key)
 		return &files{a.DataRoot, scope, func() error { return nil }}, err
 	}
-	from, hangUp, err := w.sources(a)
+	return w.uploaded(a, func(from []blobstore.Source) (string, error) {
+		return a.DataRoot, w.sent.Fetch(ctx, a.DataRoot, from, timeout)
+	})
+}
+
+// uploaded opens the list of files that fetch gets from the coordinators and the other members.
+func (w *worker) uploaded(a *pb.Assignment, fetch func([]blobstore.Source) (id string, err error)) (*files, error) {
+	machines := w.machinesOf(a)
+	defer machines.close()
+	id, err := fetch(machines.sources())
 	if err != nil {
-		return nil, local("data: %w", err)
+		return nil, local("data: %w", blobstore.Lost(w.specOf(a).Data.Name, err))
 	}
-	defer hangUp()
-	if err := w.sent.Fetch(ctx, a.DataRoot, from, fetchTimeout); err != nil {
-		return nil, local("data: %w", blobstore.Lost(w.dataOf(a), err))
-	}
-	tree, err := w.sent.Open(a.DataRoot)
+	tree, err := w.sent.Open(id)
 	if err != nil {
 		return nil, local("data: %w", err)
 	}
 	return &files{tree.Root, tree.Scope, tree.Close}, nil
+}
+
+// modelPaths returns the files and folders of an upload that hold a job's weights and tokenizers.
+func modelPaths(spec *job.Spec) (paths []string) {
+	for _, file := range spec.Start.Fields() {
+		paths = append(paths, file)
+	}
+	for _, model := range spec.Models() {
+		if ref, err := hub.ParseRef(model); err == nil {
+			model = ref.UploadDir()
+		}
+		paths = append(paths, model)
+	}
+	return paths
 }
 
 // absent returns the error of data that cannot be opened. A coordinator had files at this path, so that
@@ -56,38 +86,11 @@ func absent(root string, err error) error {
 	return local("data: %w", err)
 }
 
-// dataOf returns the named dataset that a job uses, or "".
-func (w *worker) dataOf(a *pb.Assignment) string {
+// specOf returns the job of an assignment, or an empty one if it has mistakes, which fit reports.
+func (w *worker) specOf(a *pb.Assignment) *job.Spec {
 	spec, err := job.Reader{Kinds: w.config.Kinds}.Decode("job", a.SpecYaml, nil)
 	if err != nil {
-		return ""
+		return &job.Spec{}
 	}
-	return spec.Data.Name
-}
-
-// sources returns the machines that may have sent data. hangUp closes the connections.
-func (w *worker) sources(a *pb.Assignment) (all []blobstore.Source, hangUp func(), err error) {
-	addresses := w.coordinators()
-	for _, m := range a.Members {
-		if m.WorkerId != w.config.ID {
-			addresses = append(addresses, m.Address)
-		}
-	}
-	rand.Shuffle(len(addresses), func(i, j int) { addresses[i], addresses[j] = addresses[j], addresses[i] }) // spreads the load
-	var conns []*grpc.ClientConn
-	hangUp = func() {
-		for _, conn := range conns {
-			conn.Close()
-		}
-	}
-	for _, address := range addresses {
-		conn, err := grpc.NewClient(address, append([]grpc.DialOption{connectTimeout()}, w.dial...)...)
-		if err != nil {
-			hangUp()
-			return nil, nil, err
-		}
-		conns = append(conns, conn)
-		all = append(all, blobstore.Source{Address: address, Conn: conn})
-	}
-	return all, hangUp, nil
+	return spec
 }

@@ -33,13 +33,10 @@ func TestSilentSourceIsSkippedSoon(t *testing.T) {
 		})
 		w := &worker{config: Config{Coordinators: []string{"passthrough:c1"}},
 			dial: []grpc.DialOption{silent, grpc.WithTransportCredentials(insecure.NewCredentials())}}
-		from, hangUp, err := w.sources(&pb.Assignment{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer hangUp()
+		machines := w.machinesOf(&pb.Assignment{})
+		defer machines.close()
 		began := time.Now()
-		err = from[0].Read(t.Context(), blobstore.File{}, func(io.Reader) error { return nil })
+		err := machines.sources()[0].Read(t.Context(), blobstore.File{}, func(io.Reader) error { return nil })
 		if took := time.Since(began); err == nil || took > welcomeTimeout {
 			t.Errorf("got %v after %s", err, took)
 		}

@@ -7,9 +7,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"time"
-
-	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -26,9 +23,6 @@ const (
 	digestEvery = 200
 	// prefetch is the number of batches to read ahead.
 	prefetch = 3
-	// cacheLimit bounds the bytes that cached tables of other jobs' datasets may take. The
-	// least recently used ones are removed first.
-	cacheLimit = 32 << 30
 )
 
 // split is an open part of a job's data: for training, validation or testing.
@@ -62,7 +56,7 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	if err != nil {
 		return nil, err
 	}
-	data, err := w.openData(ctx, j)
+	data, err := w.openData(ctx, a, j)
 	if err != nil {
 		return nil, absent(a.DataRoot, err)
 	}
@@ -71,6 +65,10 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	t.localSteps, t.verify = j.Plan.LocalSteps(), j.Spec.Workers.Verify
 	t.span.StepsPerEpoch = j.StepsPerEpoch()
 	t.span.Steps, t.span.Epochs = j.Length()
+	if data.shards != nil {
+		t.begin = data.shards.begin
+	}
+	data.train.set.EndAt(t.span.Steps)
 	t.modelBytes, t.close = 4*int64(j.Plan.Parameters()), data.close
 	if err := data.train.set.Augment(j.Spec.Augment, j.Spec.Seed); err != nil {
 		return nil, errors.Join(local("job file: %w", j.Spec.Explain(err)), t.close())
@@ -169,12 +167,22 @@ func keepFeatures(l *nn.Trainer, j *prepare.Job, bytes int64) {
 }
 
 // splits holds the open data of a job; test and validation are nil if the job has none.
-type splits struct{ train, test, validation *split }
+type splits struct {
+	train, test, validation *split
+	shards                  *jobShards // nil if the job has none
+}
 
-// openData opens all data of a job.
-func (w *worker) openData(ctx context.Context, j *prepare.Job) (*splits, error) {
+// openData opens all data of a job. Shards are fetched only when they are read.
+func (w *worker) openData(ctx context.Context, a *pb.Assignment, j *prepare.Job) (*splits, error) {
 	var all splits
-	var inUse []*dataset.Set
+	open := func(m *shard.Manifest) (*dataset.Set, error) { return dataset.OpenShards(m, all.shards) }
+	if a.Shards != "" {
+		all.shards = w.shardsOf(a, &w.reporter.work)
+	} else {
+		open = func(m *shard.Manifest) (*dataset.Set, error) {
+			return dataset.Open(ctx, j.Spec.Data, j.Root, m, w.disk.cache())
+		}
+	}
 	for _, s := range []struct {
 		from *prepare.Split
 		to   **split
@@ -182,20 +190,19 @@ func (w *worker) openData(ctx context.Context, j *prepare.Job) (*splits, error) 
 		if s.from == nil {
 			continue
 		}
-		set, err := dataset.Open(ctx, j.Spec.Data, j.Root, s.from.Manifest, w.disk.cache())
+		set, err := open(s.from.Manifest)
 		if err != nil {
 			return nil, errors.Join(err, all.close())
 		}
 		*s.to = &split{s.from, set}
-		inUse = append(inUse, set)
-	}
-	if err := dataset.Tidy(w.disk.cache(), cacheLimit, time.Now(), inUse...); err != nil {
-		w.disk.log.Warn("could not remove old tables", zap.Error(err))
 	}
 	return &all, nil
 }
 
 func (s *splits) close() error {
+	if s.shards != nil {
+		defer s.shards.close()
+	}
 	return errors.Join(s.train.close(), s.test.close(), s.validation.close())
 }
 

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -96,7 +97,7 @@ func TestPrepareWithoutFiles(t *testing.T) {
 func TestPrepareTidiesTheCache(t *testing.T) {
 	w := newWorker(t)
 	old := filepath.Join(w.disk.cache(), "old-0.table")
-	if err := errors.Join(os.WriteFile(old, nil, 0o644), os.Truncate(old, cacheLimit+1)); err != nil {
+	if err := errors.Join(os.WriteFile(old, nil, 0o644), os.Truncate(old, datacache.Limit+1)); err != nil {
 		t.Skip(err) // this file system has no sparse files
 	}
 	ready, err := w.prepare(t.Context(), realAssignment(t))

@@ -154,5 +154,5 @@ func (w *worker) openStores() (err error) {
 		w.bucket = &bucket{remote.Folder(c.CopyCheckpoints), c.CopyCheckpoints, w.outbox, c.Log}
 		w.copies = newReplicator(w.bucket.send, c.CopyCheckpoints, w.outbox, c.Log)
 	}
-	return nil
+	return w.openShardCache()
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/internal/transport/overlap"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
 // learner is the part of nn.Trainer that a generation drives.
@@ -113,6 +114,8 @@ type task struct {
 	replicas func(l learner) replicas
 	// underflow is nn.Trainer.Underflow; it may be nil.
 	underflow func(l learner, b *nn.Batch) (string, error)
+	// begin, unless it is nil, is called before each generation. ctx ends with that.
+	begin func(ctx context.Context, members []*pb.Member)
 	// train returns the training batches from a position on, across epochs.
 	train func(ctx context.Context, lanes []int, from position) (batches, error)
 	// batch returns one training batch, which is valid until the next call.

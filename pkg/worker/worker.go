@@ -48,6 +48,7 @@ type worker struct {
 	memory      budget
 	disk        *disk
 	sent        *blobstore.Store // data that users sent with jobs
+	shards      *blobstore.Store // of prepared datasets
 	stores      *replicator      // to the coordinators
 	bucket      *bucket          // nil without Config.CopyCheckpoints, as is copies
 	copies      *replicator
@@ -130,7 +131,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	watch := &watchdog{reporter: w.reporter, timeout: w.patience, outbox: w.outbox, log: c.Log}
 	server := newServer(hub, serverCreds)
 	w.dial = others.dial
-	pb.RegisterFilesServer(server, &blobstore.Server{Store: w.sent})
+	pb.RegisterFilesServer(server, &filesServer{blobstore.Server{Store: w.sent}, blobstore.Server{Store: w.shards}})
 	(&peerServer{hub: hub, exports: others.exports, timeout: c.StepTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
 	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
 	reflection.Register(server)

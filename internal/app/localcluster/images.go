@@ -6,12 +6,16 @@ import "strconv"
 // all workers together, or 0 for all cores.
 func (c Config) DecoderThreads() int { return c.Threads * max(c.Workers, 1) }
 
-// coordinatorArgs returns the flags by which a coordinator decodes images.
+// coordinatorArgs returns the flags by which a coordinator prepares datasets.
 func (c Config) coordinatorArgs() []string {
-	if c.Threads == 0 {
-		return c.imageCacheArgs()
+	args := c.imageCacheArgs()
+	if args != nil {
+		args = append(args, "--shared-cache")
 	}
-	return append(c.imageCacheArgs(), "--threads", strconv.Itoa(c.DecoderThreads()))
+	if c.Threads == 0 {
+		return args
+	}
+	return append(args, "--threads", strconv.Itoa(c.DecoderThreads()))
 }
 
 func (c Config) imageCacheArgs() []string {

@@ -1,4 +1,4 @@
-// Package blobstore is the content-addressed blob store for uploads, checkpoints and models.
+// Package blobstore is the content-addressed blob store for uploads, shards, checkpoints and models.
 //
 // # Terms
 //
@@ -8,6 +8,7 @@
 //	store   keeps files in a directory, within a limit
 //	id      the hash and length of a list, "sha256:HASH:LENGTH": the data root of a job whose
 //	        data were sent
+//	shards  of a prepared dataset have a list too, whose id is "shards:HASH:LENGTH"
 //	named   datasets have lists whose root stands for the name; the coordinators register
 //	        their ids (pkg/cluster)
 //
@@ -16,6 +17,9 @@
 //	lockstep submit --Missing, Send--> any coordinator <--Fetch-- the leader, to check the job
 //	                                                   <--Fetch-- the others, to keep a copy
 //	                                                   <--Fetch-- workers --Fetch--> workers
+//
+// Workers take only weights and tokenizers from an upload. The data reach them as shards, which the
+// leader adds (Store.PutShards) and package shardcache fetches.
 //
 // Package client sends the list as a file. Other clients name the files in an Upload message, and the
 // leader makes the list (Store.PutList). Workers send checkpoints and models as single files, without a list.
@@ -30,7 +34,7 @@
 // # Room
 //
 // Before files arrive, a store removes the least recently used ones until they fit into its limit
-// and onto the disk. It keeps pinned files, and
+// and onto the disk. It keeps pinned and held files, and
 // those of named datasets and of jobs in use. While a job reads its data, these are hard links below a folder that
 // stands for the root directory of the sender (see internal/storage/pathscope).
 package blobstore

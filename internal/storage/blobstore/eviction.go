@@ -30,7 +30,7 @@ func (s *Store) expect(ctx context.Context, files []File) ([]File, error) {
 	if err := s.verify(ctx, files...); err != nil {
 		return nil, err
 	}
-	missing := s.missing(files)
+	missing := s.Missing(files)
 	if len(missing) == 0 {
 		return nil, nil
 	}
@@ -173,6 +173,9 @@ func (s *Store) keep() map[string]bool {
 		ids = append(ids, s.inUse()...)
 	}
 	keep := maps.Clone(s.pins)
+	for hash := range s.held {
+		keep[hash] = true
+	}
 	for _, id := range ids {
 		if f, err := listOf(id); err == nil {
 			keep[f.SHA256] = true

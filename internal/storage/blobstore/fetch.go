@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -32,30 +34,67 @@ type Source struct {
 // here or are damaged. It asks the machines in their order, and gives up when no machine has sent anything
 // for the duration timeout.
 func (s *Store) Fetch(ctx context.Context, id string, from []Source, timeout time.Duration) error {
-	if s.noUploads {
-		return errNoUploads
-	}
-	list, err := listOf(id)
+	l, err := s.FetchList(ctx, id, from, timeout)
 	if err != nil {
 		return err
 	}
-	f := &fetcher{store: s, from: from, timeout: timeout}
-	if err := f.all(ctx, []File{list}); err != nil {
-		return fmt.Errorf("upload %.20s…: %w", id, resend(err))
-	}
-	l, err := s.list(id)
-	if err != nil {
-		return err
-	}
-	if err := f.all(ctx, l.files()); err != nil {
-		return fmt.Errorf("upload %.20s…: %w", id, resend(err))
-	}
-	return nil
+	return s.fetchOf(ctx, id, l.files(), from, timeout)
 }
 
-// FetchFile is Fetch for a checkpoint or model. It asks each machine once.
+// FetchList is Fetch for the list alone.
+func (s *Store) FetchList(ctx context.Context, id string, from []Source, timeout time.Duration) (*List, error) {
+	if s.noUploads && !strings.HasPrefix(id, shardScheme) {
+		return nil, errNoUploads
+	}
+	list, err := listOf(id)
+	if err == nil {
+		err = s.fetchOf(ctx, id, []File{list}, from, timeout)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.list(id)
+}
+
+// FetchPart is Fetch for the files at or below some paths, which may be relative to the root. It
+// returns the id of their list.
+func (s *Store) FetchPart(ctx context.Context, id string, paths []string, from []Source, timeout time.Duration) (string, error) {
+	l, err := s.FetchList(ctx, id, from, timeout)
+	if err != nil {
+		return "", err
+	}
+	l.Files = slices.DeleteFunc(l.Files, func(e Entry) bool {
+		return !slices.ContainsFunc(paths, func(p string) bool {
+			return strings.HasPrefix(e.Path+"/", strings.TrimSuffix(pathscope.UploadPath(l.Root, p), "/")+"/")
+		})
+	})
+	if err := s.fetchOf(ctx, id, l.files(), from, timeout); err != nil {
+		return "", err
+	}
+	defer s.Hold(l.files()...)()
+	return s.putList(ctx, l)
+}
+
+// fetchOf gets files of the list with this id.
+func (s *Store) fetchOf(ctx context.Context, id string, files []File, from []Source, timeout time.Duration) error {
+	switch err := (&fetcher{store: s, from: from, timeout: timeout}).all(ctx, files); {
+	case err == nil:
+		return nil
+	case IsID(id):
+		return fmt.Errorf("upload %.20s…: %w", id, resend(err))
+	default:
+		return fmt.Errorf("%.20s…: %w", id, err)
+	}
+}
+
+// FetchFile is Fetch for a checkpoint, model or shard. It asks each machine once.
 func (s *Store) FetchFile(ctx context.Context, f File, from []Source) error {
-	return (&fetcher{store: s, from: from}).all(ctx, []File{f})
+	return s.FetchFiles(ctx, []File{f}, from)
+}
+
+// FetchFiles is FetchFile for several files.
+func (s *Store) FetchFiles(ctx context.Context, files []File, from []Source) error {
+	return (&fetcher{store: s, from: from}).all(ctx, files)
 }
 
 // fetcher gets files from several machines in turn.

@@ -56,9 +56,13 @@ func IsID(root string) bool { return strings.HasPrefix(root, scheme) }
 
 // listOf returns the file that an id names.
 func listOf(id string) (f File, err error) {
-	hash, size, _ := strings.Cut(strings.TrimPrefix(id, scheme), ":")
+	rest, known := strings.CutPrefix(id, scheme)
+	if !known {
+		rest, known = strings.CutPrefix(id, shardScheme)
+	}
+	hash, size, _ := strings.Cut(rest, ":")
 	f.SHA256 = hash
-	if f.Size, err = strconv.ParseInt(size, 10, 64); !IsID(id) || !isHash(hash) || err != nil || f.Size < 0 || f.Size > maxList {
+	if f.Size, err = strconv.ParseInt(size, 10, 64); !known || !isHash(hash) || err != nil || f.Size < 0 || f.Size > maxList {
 		return f, fmt.Errorf("%w: %.200q is not the id of a list of files; leave data_root empty, and list the files in upload", ErrInvalid, id)
 	}
 	return f, nil

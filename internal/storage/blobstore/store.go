@@ -66,6 +66,7 @@ type Store struct {
 	mu       sync.Mutex         // guards what follows, and which files are whole
 	pins     map[string]bool    // by hash
 	reserved map[string]int64   // hash of a part -> the size of its file, so that concurrent transfers fit together
+	held     map[string]int     // hash -> the number of calls of Hold
 	open     map[string]int     // id -> the number of trees
 	writers  map[string]*writer // hash -> those who write this file now
 }
@@ -81,7 +82,7 @@ type writer struct {
 // ids of lists whose files must be kept; it may be nil.
 func NewStore(dir string, limit int64, inUse func() []string) (*Store, error) {
 	s := &Store{dir: dir, limit: cmp.Or(max(limit, 0), DefaultLimit), noUploads: limit < 0, inUse: inUse, hash: hashFile,
-		pins: map[string]bool{}, reserved: map[string]int64{}, open: map[string]int{}, writers: map[string]*writer{}}
+		pins: map[string]bool{}, reserved: map[string]int64{}, held: map[string]int{}, open: map[string]int{}, writers: map[string]*writer{}}
 	err := os.RemoveAll(s.path("trees", "")) // of a process that was killed
 	for _, sub := range []string{"files", "parts", "pins", "senders", "trees"} {
 		err = errors.Join(err, os.MkdirAll(s.path(sub, ""), 0o700))
@@ -126,8 +127,8 @@ func (s *Store) arrivedOf(files []File) (n int64) {
 	return n
 }
 
-// missing returns the files that are not here. It marks the others as used.
-func (s *Store) missing(files []File) []File {
+// Missing returns the files that are not here. It marks the others as used.
+func (s *Store) Missing(files []File) []File {
 	var out []File
 	now := time.Now()
 	for _, f := range files {
@@ -254,5 +255,5 @@ func (l *List) files() []File {
 // Has reports whether the list with this id and all its files are here.
 func (s *Store) Has(id string) bool {
 	l, err := s.list(id)
-	return err == nil && len(s.missing(l.files())) == 0
+	return err == nil && len(s.Missing(l.files())) == 0
 }

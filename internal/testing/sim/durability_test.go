@@ -287,8 +287,9 @@ func smallStore(s *scenario) {
 	id := submit(s.t, s.client, s.dir, nil)
 	j := s.until(id, "a stored checkpoint", func(j *pb.Job) bool { return slices.ContainsFunc(j.GetCheckpoints(), (*pb.Checkpoint).GetStored) })
 	s.killAll("c")
+	const shardAndList = records*3*4 + 200
 	for _, m := range s.machines {
-		m.store = j.GetCheckpoints()[0].GetBytes() + 100
+		m.store = shardAndList + j.GetCheckpoints()[0].GetBytes() + 100
 	}
 	s.restartAll()
 	s.delivers(id)

@@ -1477,7 +1477,10 @@ type Assignment struct {
 	// answers with Ready or JobFailed. A later generation makes it a member, or a Release frees it.
 	Invited bool `protobuf:"varint,11,opt,name=invited,proto3" json:"invited,omitempty"`
 	// The previous generation is intact, so its members first finish the step that they compute.
-	Orderly       bool `protobuf:"varint,12,opt,name=orderly,proto3" json:"orderly,omitempty"`
+	Orderly bool `protobuf:"varint,12,opt,name=orderly,proto3" json:"orderly,omitempty"`
+	// The id of the list of the shards that the manifests name, for Files.Fetch. Empty if the
+	// coordinators do not have them: the worker then prepares the dataset from its files.
+	Shards        string `protobuf:"bytes,13,opt,name=shards,proto3" json:"shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1594,6 +1597,13 @@ func (x *Assignment) GetOrderly() bool {
 		return x.Orderly
 	}
 	return false
+}
+
+func (x *Assignment) GetShards() string {
+	if x != nil {
+		return x.Shards
+	}
+	return ""
 }
 
 // Release takes the worker out of a job that has ended, was cancelled or continues without
@@ -1794,7 +1804,7 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\aWelcome\x12%\n" +
 	"\x0ecoordinator_id\x18\x01 \x01(\tR\rcoordinatorId\x12!\n" +
 	"\fheartbeat_ms\x18\x02 \x01(\x03R\vheartbeatMs\x12\"\n" +
-	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xb0\x03\n" +
+	"\rworker_ttl_ms\x18\x03 \x01(\x03R\vworkerTtlMs\"\xc8\x03\n" +
 	"\n" +
 	"Assignment\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
@@ -1813,7 +1823,8 @@ const file_lockstep_v1_session_proto_rawDesc = "" +
 	"\arestore\x18\n" +
 	" \x01(\bR\arestore\x12\x18\n" +
 	"\ainvited\x18\v \x01(\bR\ainvited\x12\x18\n" +
-	"\aorderly\x18\f \x01(\bR\aorderly\"\x8c\x01\n" +
+	"\aorderly\x18\f \x01(\bR\aorderly\x12\x16\n" +
+	"\x06shards\x18\r \x01(\tR\x06shards\"\x8c\x01\n" +
 	"\aRelease\x12\x15\n" +
 	"\x06job_id\x18\x01 \x01(\tR\x05jobId\x12\x1e\n" +
 	"\n" +

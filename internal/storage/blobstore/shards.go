@@ -1,0 +1,168 @@
+package blobstore
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+)
+
+// shardScheme begins the id of a list of shards. Such an id is not a data root, so no job can name it.
+const shardScheme = "shards:"
+
+// PutShards adds the shards of a prepared dataset, and returns the id of their list. A shard is named by
+// its SHA-256, and is in the file that path returns, which must never change. The store keeps the shards
+// until release is called. It gives new ones at most half of its room, since checkpoints and models need the rest.
+func (s *Store) PutShards(ctx context.Context, names []string, path func(name string) string) (id string, release func(), err error) {
+	l := &List{Root: "/"}
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		info, err := os.Stat(path(name))
+		if err != nil {
+			return "", nil, err
+		}
+		l.Files = append(l.Files, Entry{"/" + name, File{name, info.Size()}})
+	}
+	files := l.files()
+	var need int64
+	for _, f := range s.Missing(files) {
+		need += f.Size
+	}
+	if room := s.Room(); need > max(room/2, 0) {
+		return "", nil, fmt.Errorf("%w: the shards take %s, more than half of the %s that are left (flag --sent-data)", ErrFull, Bytes(need), Bytes(max(room, 0)))
+	}
+	release = s.Hold(files...)
+	if err = s.adoptAll(ctx, files, path); err == nil {
+		id, err = s.putList(ctx, l)
+	}
+	if err != nil {
+		release()
+		return "", nil, err
+	}
+	return shardScheme + strings.TrimPrefix(id, scheme), release, nil
+}
+
+// adoptAll adds those of some files of this machine that are missing or damaged.
+func (s *Store) adoptAll(ctx context.Context, files []File, path func(name string) string) error {
+	missing, err := s.expect(ctx, files)
+	if err != nil {
+		return err
+	}
+	defer s.release(missing)
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxSyncs)
+	for _, f := range missing {
+		g.Go(func() error {
+			if s.link(ctx, f, path(f.SHA256)) == nil {
+				return nil
+			}
+			file, err := os.Open(path(f.SHA256))
+			if err != nil {
+				return err
+			}
+			defer file.Close() // opened for reading only
+			defer progress.Advance(ctx)
+			return s.Put(ctx, f, file)
+		})
+	}
+	return errors.Join(g.Wait(), s.syncNames())
+}
+
+// link adds a file of this machine without copying it. That fails if it is on another file system.
+func (s *Store) link(ctx context.Context, f File, path string) error {
+	file, err := os.OpenFile(path, os.O_RDWR, 0) // Windows syncs only such files
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(file.Sync(), file.Close()); err == nil {
+		err = os.Link(path, s.path("files", f.SHA256))
+	}
+	if err == nil {
+		err = s.verify(ctx, f)
+	}
+	if err != nil || !s.HasFile(f) {
+		return cmp.Or(err, ErrDiffers)
+	}
+	defer s.lockFile(f)()
+	_ = os.Remove(s.path("parts", f.SHA256)) // the reservation; if it stays, it is evicted
+	return nil
+}
+
+// Hold protects files from eviction until release is called. They need not be here yet.
+func (s *Store) Hold(files ...File) (release func()) {
+	add := func(n int) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for _, f := range files {
+			if s.held[f.SHA256] += n; s.held[f.SHA256] == 0 {
+				delete(s.held, f.SHA256)
+			}
+		}
+	}
+	add(1)
+	return sync.OnceFunc(func() { add(-1) })
+}
+
+// Limit returns the number of bytes that the store keeps at most.
+func (s *Store) Limit() int64 { return s.limit }
+
+// OpenFile verifies a file, marks it as used, and opens it for random access. A damaged file is dropped,
+// and the error is then that of a missing one.
+func (s *Store) OpenFile(ctx context.Context, f File) (*os.File, error) {
+	if err := s.verify(ctx, f); err != nil {
+		return nil, err
+	}
+	if len(s.Missing([]File{f})) > 0 {
+		return nil, os.ErrNotExist
+	}
+	return os.Open(s.path("files", f.SHA256))
+}
+
+// FetchShardList returns the file of a list of shards, and the shards. It asks each machine once, and
+// needs no room on the disk.
+func (s *Store) FetchShardList(ctx context.Context, id string, from []Source) (list File, shards []File, err error) {
+	if list, err = listOf(id); err != nil {
+		return list, nil, err
+	}
+	if shards, err = s.Files(id); err == nil {
+		return list, shards, nil
+	}
+	text, err := Download(ctx, list, from)
+	if err != nil {
+		return list, nil, err
+	}
+	l, err := decodeList(text)
+	if err != nil {
+		return list, nil, err
+	}
+	_ = s.Put(ctx, list, bytes.NewReader(text)) // only for other machines
+	return list, l.files(), nil
+}
+
+// Download returns the content of a file from the first machine that has it.
+func Download(ctx context.Context, f File, from []Source) ([]byte, error) {
+	var failed fetcher
+	content := make([]byte, f.Size)
+	for _, s := range from {
+		err := s.Read(ctx, f, func(r io.Reader) error {
+			_, err := io.ReadFull(r, content)
+			return err
+		})
+		if err == nil || ctx.Err() != nil {
+			return content, ctx.Err()
+		}
+		if !errors.Is(err, ErrAbsent) {
+			failed.last = fmt.Errorf("%s: %w", s.Address, err)
+		}
+	}
+	return nil, failed.absent()
+}

@@ -1,0 +1,101 @@
+package shardcache
+
+import (
+	"context"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+)
+
+// batchBytes bounds the shards of one request, unless it has only one. Open waits for the whole request.
+const batchBytes = 8 << 20
+
+// Prefetch implements datacache.Source. The shards come before those of earlier calls.
+func (s *Source) Prefetch(names []string) {
+	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		return slices.ContainsFunc(s.conf.Local, func(dir datacache.Dir) bool { return dir.HasShards([]string{name}) })
+	})
+	if len(names) == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	all, seen := slices.Concat(names, s.queue), map[string]bool{}
+	s.queue = nil
+	for _, name := range all {
+		if !seen[name] && s.open[name] == 0 {
+			s.queue, seen[name] = append(s.queue, name), true
+		}
+	}
+	clear(s.tried)
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Forget cancels the calls of Prefetch so far, because the worker has other lanes now.
+func (s *Source) Forget() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.queue = nil
+}
+
+func (s *Source) dequeueLocked(name string) {
+	if i := slices.Index(s.queue, name); i >= 0 {
+		s.queue = slices.Delete(s.queue, i, i+1)
+	}
+}
+
+// prefetch fetches the shards of the queue until the source is closed. It leaves errors to Open.
+func (s *Source) prefetch() {
+	for {
+		select {
+		case <-s.wake:
+		case <-s.ctx.Done():
+			return
+		}
+		for s.ctx.Err() == nil && s.loadList(s.ctx) == nil {
+			f := s.startBatch()
+			if f == nil {
+				break
+			}
+			<-f.done
+		}
+	}
+}
+
+// startBatch starts to fetch the first shards of the queue that are missing and fit. It returns nil if there are none.
+func (s *Source) startBatch() *flight {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	var fitting, batch []blobstore.File
+	room := s.conf.Store.Limit() - s.openBytes
+	for _, name := range s.queue {
+		size, listed := s.sizes[name]
+		if room -= size; room < 0 || !listed {
+			break
+		}
+		fitting = append(fitting, blobstore.File{SHA256: name, Size: size})
+	}
+	var names []string
+	var bytes int64
+	for _, f := range s.conf.Store.Missing(fitting) {
+		if s.tried[f.SHA256] || s.flights[f.SHA256] != nil {
+			continue
+		}
+		if bytes += f.Size; bytes > batchBytes && len(batch) > 0 {
+			break
+		}
+		batch, names, s.tried[f.SHA256] = append(batch, f), append(names, f.SHA256), true
+	}
+	if len(batch) == 0 {
+		return nil
+	}
+	return s.startLocked(func(ctx context.Context) error {
+		defer s.conf.Store.Hold(fitting...)()
+		_ = s.conf.Store.FetchFiles(ctx, batch, s.conf.From()) // Open asks again, and then reports why it fails
+		return nil
+	}, names...)
+}

@@ -1,0 +1,186 @@
+package sim
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"go.uber.org/zap"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// shardedRows makes a table of 48 shards, which shardedJob reads in 8 steps per epoch.
+const shardedRows = 65_500
+
+var shardedJob = []string{"global_batch=8192", "epochs=1"}
+
+// writeUniqueRows writes a table in which no two shards are equal.
+func writeUniqueRows(t *testing.T, file string) {
+	text := []byte("a,b,y\n")
+	for i := range shardedRows {
+		text = fmt.Appendf(text, "%d.5,%d,%d\n", i/7, i%7, i%5)
+	}
+	if err := os.WriteFile(file, text, 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// files returns the names of the files in a folder of a machine's data directory.
+func (c *cluster) files(id, folder string) (names []string) {
+	entries, _ := os.ReadDir(filepath.Join(c.machines[id].disk, "data", folder)) // it may not exist yet
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names
+}
+
+// shards returns the shards that the leaders have prepared.
+func (c *cluster) shards() (names []string) {
+	for id := range c.peers {
+		for _, file := range c.files(id, "prepared") {
+			if name, ok := strings.CutSuffix(file, ".shard"); ok {
+				names = append(names, name)
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// stored returns how many of the shards a machine has in its blob store.
+func (c *cluster) stored(id string) (n int) {
+	all := c.shards()
+	for _, name := range slices.Concat(c.files(id, "sent/files"), c.files(id, "shards/files")) {
+		if slices.Contains(all, name) {
+			n++
+		}
+	}
+	return n
+}
+
+// parsedNothing fails the test if a worker has fetched the upload or prepared data itself.
+func (s *scenario) parsedNothing() {
+	for id, m := range s.machines {
+		if own := slices.Concat(s.files(id, "sent/files"), s.files(id, "cache")); m.worker && len(own) > 0 {
+			s.t.Errorf("%s has %v", id, own)
+		}
+	}
+}
+
+func (s *scenario) succeeds(id string) *pb.Job {
+	return s.until(id, "success", func(j *pb.Job) bool { return j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED })
+}
+
+func TestShards(t *testing.T) {
+	var calm string
+	for _, c := range []struct {
+		name    string
+		workers int
+		play    func(*scenario) (job string)
+	}{
+		{"quarters", 4, quarters}, {"lost leader", 0, shardsOutliveTheLeader},
+		{"full disk", 1, shardsInMemory}, {"collected", 0, collectedShards}, {"no room", 1, noRoomForShards},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir := folder(t)
+			writeUniqueRows(t, filepath.Join(dir, "train.csv"))
+			synctest.Test(t, func(t *testing.T) {
+				s := &scenario{cluster: newCluster(t, zap.NewNop(), dir, site{coordinators: 3, workers: c.workers})}
+				id := c.play(s)
+				if got := s.succeeds(id).GetWeightsSha256(); calm == "" {
+					calm = got
+				} else if got != calm {
+					t.Errorf("the model is %s, want %s", got, calm)
+				}
+				s.check(s.client.Delete(t.Context(), id))
+				time.Sleep(3 * time.Second)
+				for id := range s.peers {
+					if n := s.stored(id); n > 0 {
+						t.Errorf("%s keeps %d shards of a deleted job", id, n)
+					}
+				}
+				s.check(s.client.Close())
+				s.restartAll()
+				s.stop()
+			})
+		})
+	}
+}
+
+// In one epoch each of four workers fetches a quarter of the shards, and the two that it shares with its neighbours.
+func quarters(s *scenario) string {
+	id := s.submit(append(shardedJob, "workers.min=4", "workers.verify=0")...)
+	s.reaches(id, 6)
+	s.parsedNothing()
+	s.succeeds(id)
+	all := len(s.shards())
+	for _, w := range []string{"w1", "w2", "w3", "w4"} {
+		if n := s.stored(w); all < 40 || n < all/4 || n > all/4+2 {
+			s.t.Errorf("%s has fetched %d of %d shards", w, n, all)
+		}
+	}
+	return id
+}
+
+// Once a job is queued, it needs neither the leader that prepared it nor the files in its data root.
+func shardsOutliveTheLeader(s *scenario) string {
+	id := submit(s.t, s.client, s.dir, shardedJob)
+	for c := range s.peers {
+		if len(s.files(c, "prepared")) > 0 {
+			s.kill(fault{who: c})
+		}
+	}
+	s.check(os.Remove(filepath.Join(s.dir, "train.csv")))
+	s.addWorkers(2)
+	s.succeeds(id)
+	s.parsedNothing()
+	time.Sleep(3 * time.Second)
+	s.restartAll()
+	time.Sleep(10 * time.Second)
+	return id
+}
+
+func shardsInMemory(s *scenario) string {
+	s.fill(true, "w1")
+	id := s.submit(shardedJob...)
+	if s.succeeds(id); s.stored("w1") > 0 {
+		s.t.Error("shards on a full disk")
+	}
+	return id
+}
+
+// A job whose shards were evicted while it was cancelled can be resumed.
+func collectedShards(s *scenario) string {
+	id := s.submit(shardedJob...)
+	_, err := s.client.Cancel(s.t.Context(), id)
+	s.check(err)
+	time.Sleep(3 * time.Second)
+	for c := range s.peers {
+		for _, name := range s.shards()[:3] {
+			s.check(os.RemoveAll(filepath.Join(s.machines[c].disk, "data", "sent", "files", name)))
+		}
+	}
+	_, err = s.client.Resume(s.t.Context(), id)
+	s.check(err)
+	s.addWorkers(1)
+	return id
+}
+
+// If the coordinators have no room for its shards, a job says so, and runs as those of earlier releases do.
+func noRoomForShards(s *scenario) string {
+	s.killAll("c")
+	for _, m := range s.machines {
+		m.store = 100_000
+	}
+	s.restartAll()
+	r, err := s.client.Submit(s.t.Context(), &pb.SubmitRequest{JobYaml: []byte(jobFile), FileName: "job.yaml", DataRoot: s.dir, Overrides: shardedJob})
+	if notes := strings.Join(r.GetNotes(), "\n"); err != nil || !strings.Contains(notes, "each worker reads all data files") || !strings.Contains(notes, "--sent-data") {
+		s.t.Errorf("%v: %s", err, notes)
+	}
+	return r.GetJobId()
+}

@@ -1,0 +1,89 @@
+package coordinator
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/cluster"
+)
+
+// Checking a job leaves its shards in the leader's cache of prepared datasets. From there they go into the
+// blob stores of a quorum, and then Raft names their list. They stay until no job names them, or until no
+// unfinished job does and the space is needed. Shards can be made again from the data files, so a job runs without them too.
+
+// preparedDir returns the directory for prepared datasets.
+func (c Config) preparedDir() string {
+	return cmp.Or(c.ImageCache, filepath.Join(c.DataDir, "prepared"))
+}
+
+// storeShards makes the shards of a checked job durable, and names them in its command. If the stores have
+// no room, it adds a warning to the command instead. Call release after proposing it. The error is a gRPC status.
+func (c *Coordinator) storeShards(ctx context.Context, op *cluster.Submit) (release func(), err error) {
+	names := shardNames(op)
+	if c.conf.SharedCache || len(names) == 0 {
+		return func() {}, nil
+	}
+	progress.Report(ctx, "storing shards", 0, 0)
+	id, release, err := c.data.store.PutShards(ctx, names, datacache.Dir(c.conf.preparedDir()).ShardPath)
+	if err == nil {
+		if err = c.replicateList(ctx, id); err == nil {
+			op.Shards = id
+			return release, nil
+		}
+		if release(); status.Code(err) != codes.ResourceExhausted {
+			return nil, err
+		}
+	}
+	if ctx.Err() != nil {
+		return nil, c.toStatus(ctx.Err())
+	}
+	c.log.Warn("cannot store the shards of a job", zap.String("name", op.Name), zap.Error(err))
+	why := status.Convert(err).Message()
+	if errors.Is(err, fs.ErrNotExist) {
+		why = "the cache of prepared datasets of coordinator " + c.conf.ID + " is full or cannot be written"
+	}
+	op.Notes = append(op.Notes, "warning: the coordinators cannot store the dataset's shards, so each worker reads all data files: "+why)
+	return func() {}, nil
+}
+
+// shardNames returns the checksums of the shards in a job's manifests.
+func shardNames(op *cluster.Submit) (names []string) {
+	for _, text := range [][]byte{op.TrainManifest, op.TestManifest, op.ValidationManifest} {
+		var manifest struct{ Shards []struct{ SHA256 string } }
+		_ = json.Unmarshal(text, &manifest) // a split that the job lacks has no text
+		for _, s := range manifest.Shards {
+			names = append(names, s.SHA256)
+		}
+	}
+	return names
+}
+
+// dropUnnamedShards deletes the shards of the jobs that were deleted since its last call. Those that an
+// unfinished job shares stay.
+func (d *data) dropUnnamedShards() {
+	named := map[string]bool{}
+	for _, j := range d.c.fsm.jobs() {
+		if j.Shards != "" {
+			named[j.Shards] = true
+		}
+	}
+	for id := range d.shardLists {
+		if named[id] {
+			continue
+		}
+		if err := d.store.Drop(id); err != nil {
+			d.c.log.Warn("cannot delete the shards of a deleted job", zap.Error(err))
+		}
+	}
+	d.shardLists = named
+}
