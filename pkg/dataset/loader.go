@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"runtime"
 	"slices"
 	"sync"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -194,7 +192,7 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 }
 
 // BatchReader reads the batches of any lanes and steps, without reading ahead. One goroutine at a
-// time may use it.
+// time may use it. It holds the shards of its last windows until the Set is closed.
 type BatchReader struct {
 	feed  feed
 	batch *nn.Batch
@@ -205,7 +203,6 @@ type BatchReader struct {
 func (s *Set) BatchReader(sampler *shard.Dealer) *BatchReader {
 	r := &BatchReader{feed: feed{reader: s.newReader(), sampler: sampler}}
 	r.feed.varied = augment.NewWorkspace(s.m.RecordBytes())
-	runtime.AddCleanup(r, (*store.Cursor).Release, r.feed.reader.cursor) // it has no Close
 	return r
 }
 
