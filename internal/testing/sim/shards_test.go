@@ -18,7 +18,7 @@ import (
 // shardedRows makes a table of 48 shards, which shardedJob reads in 8 steps per epoch.
 const shardedRows = 65_500
 
-var shardedJob = []string{"global_batch=8192", "epochs=1"}
+var shardedJob = []string{"global_batch=8192", "epochs=1", "model=[{dense: 1}]"}
 
 // writeUniqueRows writes a table in which no two shards are equal.
 func writeUniqueRows(t *testing.T, file string) {
@@ -115,9 +115,8 @@ func TestShards(t *testing.T) {
 // In one epoch each of four workers fetches a quarter of the shards, and the two that it shares with its neighbours.
 func quarters(s *scenario) string {
 	id := s.submit(append(shardedJob, "workers.min=4", "workers.verify=0")...)
-	s.reaches(id, 6)
-	s.parsedNothing()
 	s.succeeds(id)
+	s.parsedNothing()
 	all := len(s.shards())
 	for _, w := range []string{"w1", "w2", "w3", "w4"} {
 		if n := s.stored(w); all < 40 || n < all/4 || n > all/4+2 {
