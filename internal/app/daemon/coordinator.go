@@ -63,8 +63,7 @@ one. Start every coordinator of a group with the same --peers.`,
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys; none for the role submit)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the blob store for uploads, checkpoints and models, in GiB; 0 keeps the default but refuses uploads")
 	f.StringVar(&conf.ImageCache, "image-cache", "", imageCacheUsage)
-	f.BoolVar(&conf.SharedCache, "shared-cache", false, "all workers have the same --image-cache")
-	f.Lookup("shared-cache").Hidden = true // for the clusters of one machine
+	f.BoolVar(&conf.SharedCache, "shared-cache", false, "all workers have the same --image-cache and read shards from there, so the blob store gets no copy")
 	f.IntVar(&conf.Threads, "threads", 0, "threads that decode the images of a submitted job (default: all cores)")
 	addPrepareFlags(f, &conf, &prepareGiB)
 	f.StringVar(&conf.PageToken, "page-token", "", "file with the token that lets browsers without a certificate use the web UI; created if missing")

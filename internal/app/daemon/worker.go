@@ -20,8 +20,8 @@ func Worker(kinds nn.Kinds) *cobra.Command {
 		Short: "Train the jobs that the coordinators assign to this machine",
 		Long: `Run a worker until Ctrl-C or SIGTERM.
 
-A worker may join and leave at any time. It reads a job's data from this
-machine, or fetches the upload from the cluster. --data-dir is only a cache: the
+A worker may join and leave at any time. It fetches the shards of a job's data
+that its lanes read from the cluster. --data-dir is only a cache: the
 coordinators store checkpoints and models. On SIGTERM the worker drains: it
 finishes its step, if that takes at most 15 s, and hands its state to them.`,
 		Example: "  worker --data-dir /var/lib/lockstep\n" +

@@ -97,6 +97,7 @@ func TestShards(t *testing.T) {
 				} else if got != calm {
 					t.Errorf("the model is %s, want %s", got, calm)
 				}
+				time.Sleep(3 * time.Second)
 				s.check(s.client.Delete(t.Context(), id))
 				time.Sleep(3 * time.Second)
 				for id := range s.peers {
