@@ -48,6 +48,9 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 	if err := spec.Local(); err != nil {
 		return Manifests{}, nil, public(err)
 	}
+	if len(spec.Tokenizers()) > 0 {
+		progress.Report(ctx, "reading the tokenizer of the model", 0, 0)
+	}
 	tokenizers, err := spec.LoadTokenizers(root, nil)
 	if err != nil {
 		return Manifests{}, nil, public(err)
@@ -91,6 +94,7 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	train.seen = seen.Train
 	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train, Fit: shard.Fit{Splitter: spec.splitter()}}
 	all.Train.Fit.Tokenizers = slices.Clone(p.tokenizers)
+	train.announce(ctx)
 	t, err := spec.Options.fit(ctx, p.env(), train, all.Train)
 	if err != nil {
 		return all, nil, err
@@ -125,6 +129,11 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	return all, seen, nil
 }
 
+// announce reports that a split is about to be read, so that a crash can be attributed to it.
+func (s split) announce(ctx context.Context) {
+	progress.Report(ctx, "reading "+s.files.main(), 0, 0)
+}
+
 // adaptTable adapts a fit. It returns the table, or nil if that must be made anew.
 func (p *preparation) adaptTable(t *table, fitted *shard.Manifest) (*table, error) {
 	classes := fitted.Fit.Classes
@@ -138,6 +147,7 @@ func (p *preparation) adaptTable(t *table, fitted *shard.Manifest) (*table, erro
 // complete completes the manifest of a split. Its table is made if there is none yet.
 func (p *preparation) complete(ctx context.Context, from split, t *table, m *shard.Manifest) (err error) {
 	if t == nil {
+		from.announce(ctx)
 		if t, err = p.spec.Options.load(ctx, p.env(), from, m); err != nil {
 			return err
 		}

@@ -83,6 +83,11 @@ func (o *Language) encoder(m *shard.Manifest) (c corpus.Encoder, err error) {
 	case o.Template != NoTemplate:
 		c.Chat, err = c.Tokenizer.NewChat(o.Template)
 	}
+	if c.Chat != nil { // most runaway templates show it on any conversation
+		if _, runaway := c.Chat.Render([]tokenizer.Message{{Role: "user", Content: "Hello"}}, true); errors.Is(runaway, tokenizer.ErrTemplateLimit) {
+			err = runaway
+		}
+	}
 	if err != nil && !errors.Is(err, tokenizer.ErrNoChatTemplate) {
 		return c, &Error{Path: "data.template", Msg: fmt.Sprintf("%v; set data.template to another template, or to %s", err, NoTemplate), Err: err}
 	}

@@ -34,6 +34,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/startmodel"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -97,6 +98,7 @@ func build(ctx context.Context, spec *job.Spec, root string, start func(*Job) er
 	if err != nil {
 		return nil, err
 	}
+	announceWeights(ctx, j.Spec)
 	if err := start(j); err != nil {
 		return nil, err
 	}
@@ -112,8 +114,12 @@ func build(ctx context.Context, spec *job.Spec, root string, start func(*Job) er
 func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	ctx, end := parsecache.With(ctx)
 	defer end()
+	if spec.Auto != nil {
+		progress.Report(ctx, "choosing a model for data.train", 0, 0)
+	}
 	spec, table, err := Complete(ctx, spec, root)
 	if err == nil {
+		announceWeights(ctx, spec)
 		spec, err = Pin(ctx, spec, root, Downloads{})
 	}
 	if err != nil {
@@ -133,6 +139,7 @@ func Resolve(ctx context.Context, spec *job.Spec, root string) (*Job, error) {
 	if err != nil {
 		return nil, spec.Explain(err)
 	}
+	progress.Report(ctx, "fitting the model to the data", 0, 0)
 	if spec, err = withDefaults(spec, data, (&heir{draft{Spec: spec}, start}).sameTask()); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,13 @@
 package prepare
 
 import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/weights"
 )
@@ -12,6 +19,14 @@ func (j *Job) WithWeights() (*Job, error) {
 		return nil, err
 	}
 	return &loaded, nil
+}
+
+// announceWeights reports that the files which a job starts from are about to be read.
+func announceWeights(ctx context.Context, spec *job.Spec) {
+	files := maps.Collect(spec.Start.Fields())
+	if maps.Insert(files, spec.Models()); len(files) > 0 {
+		progress.Report(ctx, "reading the files of "+strings.Join(slices.Sorted(maps.Keys(files)), " and "), 0, 0)
+	}
 }
 
 // loadWeights makes the plans start from the job's weights.

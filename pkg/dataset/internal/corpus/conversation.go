@@ -2,6 +2,7 @@ package corpus
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/offload"
@@ -27,11 +28,20 @@ type Encoder struct {
 func (e Encoder) Prompt(messages []tokenizer.Message) ([]int32, error) {
 	switch {
 	case e.Chat != nil:
-		return e.Chat.EncodePrompt(messages)
+		ids, err := e.Chat.EncodePrompt(messages)
+		return ids, withRemedy(err)
 	case len(messages) != 1 || messages[0].Role != "user":
 		return nil, errors.New("a system message or several turns need a chat template; choose an instruction-tuned model, or set data.template")
 	}
 	return e.RawPrompt(messages[0].Content), nil
+}
+
+// withRemedy names the field for a template that exceeds its limits.
+func withRemedy(err error) error {
+	if errors.Is(err, tokenizer.ErrTemplateLimit) {
+		return fmt.Errorf("%w; set data.template of the job to another template", err)
+	}
+	return err
 }
 
 // RawPrompt returns the tokens of a prompt without a template, at least one.
@@ -90,7 +100,8 @@ func (e Encoder) shorten(messages []tokenizer.Message, excess int) {
 
 func (e Encoder) encode(messages []tokenizer.Message) (tokenizer.Conversation, error) {
 	if e.Chat != nil {
-		return e.Chat.EncodeConversation(messages)
+		c, err := e.Chat.EncodeConversation(messages)
+		return c, withRemedy(err)
 	}
 	last := len(messages) - 1
 	if messages[last].Role != "assistant" {
