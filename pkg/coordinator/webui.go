@@ -9,8 +9,10 @@ import (
 	"net/http"
 	"path/filepath"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/internal/tracking/web"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/mux"
@@ -24,7 +26,8 @@ const tokenUser = "page"
 // and of the metrics.
 func newWebUI(c *Coordinator) *http.Server {
 	server := web.Server(web.Handler(web.Config{Runs: c.records.store, Index: c.records.index, Hosts: secure.HostNames(c.conf.Advertise, c.conf.HTTPHosts...), Access: c.access, Metrics: c.scrape,
-		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: (&datasets{c: c}).versions, Visible: visibleOnPage}))
+		Cluster: webBackend{c}, Model: webBackend{c}.model, Users: c.users, Data: (&datasets{c: c}).versions, Visible: visibleOnPage,
+		DataRoot: webBackend{c}.dataRoot, Progress: webBackend{c}.progress}))
 	server.Handler = readOnly(server.Handler)
 	server.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
 		switch {
@@ -70,12 +73,18 @@ func webAccess(conf Config) (*web.Access, error) {
 // the leader.
 type webBackend struct{ c *Coordinator }
 
-// jobs returns the service, and the context in which to call it for the visitor of the web UI.
-func (a webBackend) jobs(ctx context.Context) (context.Context, pb.JobsClient, error) {
+// connect returns a connection to this node, and the context in which to call it for the visitor of the web UI.
+func (a webBackend) connect(ctx context.Context) (context.Context, *grpc.ClientConn, error) {
 	if who, ok := ctx.Value(callerKey{}).(caller); ok {
 		ctx = who.onBehalf(ctx)
 	}
 	conn, err := a.c.conns.get(a.c.conf.Advertise)
+	return ctx, conn, err
+}
+
+// jobs is connect for the Jobs service.
+func (a webBackend) jobs(ctx context.Context) (context.Context, pb.JobsClient, error) {
+	ctx, conn, err := a.connect(ctx)
 	return ctx, pb.NewJobsClient(conn), err
 }
 
@@ -104,7 +113,33 @@ func (a webBackend) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.Submit
 		return nil, err
 	}
 	answer, err := jobs.Submit(ctx, r)
+	if details := status.Convert(err).Details(); len(details) > 0 && blobstore.IsID(r.DataRoot) {
+		if _, missing := details[0].(*pb.DataMissing); missing { // a browser cannot send them
+			return nil, errors.New("the uploaded files of that job are no longer on the cluster, or another user sent them: " +
+				"run `lockstep submit` on a machine that has the files, or use a named dataset or a folder of the cluster")
+		}
+	}
 	return answer, plain(err)
+}
+
+// dataRoot implements web.Config.DataRoot.
+func (a webBackend) dataRoot(job string) (string, error) {
+	j, err := a.c.fsm.job(job)
+	if err != nil {
+		return "", fmt.Errorf("the cluster no longer knows job %s and where its data are: "+
+			"use a folder instead, or run `lockstep submit` on a machine that has the files", job)
+	}
+	return j.DataRoot, nil
+}
+
+// progress implements web.Config.Progress.
+func (a webBackend) progress(ctx context.Context, requestID string) (*pb.SubmissionProgressResponse, error) {
+	ctx, conn, err := a.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p, err := pb.NewSubmissionsClient(conn).Progress(ctx, &pb.SubmissionProgressRequest{RequestId: requestID})
+	return p, plain(err)
 }
 
 // Steer implements web.Cluster.

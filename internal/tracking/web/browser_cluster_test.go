@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -149,4 +150,65 @@ func TestBrowserMarksMistakes(t *testing.T) {
 	b.wait(`document.activeElement.selectionStart === 'name: a\n'.length`)
 	b.run(`file.value = 'name: a\nepochs: 1\n'; file.dispatchEvent(new Event('input')); document.querySelector('button.main').click()`)
 	b.wait(`document.querySelector('.good a')?.getAttribute('href') === '#/run/a'`)
+}
+
+// slowCluster passes on each submitted job, and answers when it is told to.
+type slowCluster struct {
+	cluster
+	jobs    chan *pb.SubmitRequest
+	answers chan error
+}
+
+func (c slowCluster) Submit(ctx context.Context, r *pb.SubmitRequest) (*pb.SubmitResponse, error) {
+	c.jobs <- r
+	select {
+	case err := <-c.answers:
+		return &pb.SubmitResponse{JobId: "b"}, err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+func TestBrowserSubmitsAgainWithTheOldData(t *testing.T) {
+	s := runs.Store{Dir: t.TempDir()}
+	r, err := s.Begin(runs.Run{ID: "a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const file = "name: a\ndata: {train: line.csv, target: y}\n"
+	c := slowCluster{jobs: make(chan *pb.SubmitRequest, 1), answers: make(chan error, 1)}
+	if err := errors.Join(r.Update(&pb.Job{Id: "a", SpecYaml: []byte(file), State: pb.JobState_JOB_STATE_SUCCEEDED}, nil), r.Close(nil, "")); err != nil {
+		t.Fatal(err)
+	}
+	b := open(t, Config{Runs: s, Cluster: c, DataRoot: func(job string) (string, error) { return "sha256:of-" + job, nil },
+		Progress: func(context.Context, string) (*pb.SubmissionProgressResponse, error) {
+			return &pb.SubmissionProgressResponse{Doing: "reading line.csv", Done: 1200}, nil
+		}})
+	click := func(text string) {
+		button := `[...document.querySelectorAll('button')].find((e) => e.textContent === '` + text + `' && !e.disabled)`
+		b.wait(`!!` + button)
+		b.run(button + `.click()`)
+	}
+	submit := func(root string) {
+		click("Submit")
+		select {
+		case got := <-c.jobs:
+			if got.DataRoot != root || string(got.JobYaml) != file || got.RequestId == "" {
+				t.Errorf("submitted %v, want the data root %s", got, root)
+			}
+		case <-b.ctx.Done():
+			t.Fatal("nothing is submitted")
+		}
+	}
+	b.run(`location.hash = '#/run/a'`)
+	click("Edit and submit again")
+	b.wait(`!!document.querySelector('.source')?.textContent.includes('Uses the data of a')`)
+	submit("sha256:of-a")
+	b.wait(`document.querySelector('.result').textContent.includes('reading line.csv: 1,200')`)
+	c.answers <- nil
+	b.wait(`document.querySelector('.result').textContent === 'Submitted: b'`)
+	click("Use a folder instead")
+	submit("/")
+	c.answers <- nil
+	b.wait(`document.querySelector('.result').textContent === 'Submitted: b'`)
 }

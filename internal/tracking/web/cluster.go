@@ -64,6 +64,10 @@ type submission struct {
 	File     string `json:"file"`
 	DataRoot string `json:"data_root"` // for relative paths, as the machines of the cluster see it
 	Check    bool   `json:"check"`     // do not queue it
+	// DataOf is a job whose data root replaces DataRoot. The cluster checks the visitor's right to it.
+	DataOf string `json:"data_of"`
+	// RequestID lets the page ask for the progress.
+	RequestID string `json:"request_id"`
 }
 
 // submit checks a job file and queues it.
@@ -73,12 +77,30 @@ func (s *server) submit(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusBadRequest, fmt.Errorf("read the job file: %w", err))
 		return
 	}
-	made, err := s.conf.Cluster.Submit(r.Context(), &pb.SubmitRequest{JobYaml: []byte(job.File), FileName: "job.yaml", DataRoot: cmp.Or(job.DataRoot, "/"), ValidateOnly: job.Check})
+	if job.DataOf != "" && s.conf.DataRoot != nil {
+		var err error
+		if job.DataRoot, err = s.conf.DataRoot(job.DataOf); err != nil {
+			refuse(w, http.StatusUnprocessableEntity, err)
+			return
+		}
+	}
+	made, err := s.conf.Cluster.Submit(r.Context(), &pb.SubmitRequest{RequestId: job.RequestID,
+		JobYaml: []byte(job.File), FileName: "job.yaml", DataRoot: cmp.Or(job.DataRoot, "/"), ValidateOnly: job.Check})
 	if err != nil {
 		refuse(w, http.StatusUnprocessableEntity, err)
 		return
 	}
 	answer(w, map[string]any{"id": made.GetJobId(), "notes": append([]string{}, made.GetNotes()...)})
+}
+
+// progress answers with what the cluster is doing for a submission.
+func (s *server) progress(w http.ResponseWriter, r *http.Request) {
+	p, err := s.conf.Progress(r.Context(), r.PathValue("id"))
+	if err != nil {
+		refuse(w, http.StatusServiceUnavailable, err)
+		return
+	}
+	answer(w, map[string]any{"doing": p.GetDoing(), "done": p.GetDone(), "total": p.GetTotal()})
 }
 
 // steer returns the handler that cancels or resumes a job.

@@ -37,6 +37,10 @@ type Config struct {
 	Users func() []*pb.UserLimit
 	// Data lists the named datasets of the cluster; nil if it has none.
 	Data func() []*pb.DataVersion
+	// DataRoot returns the data root of a job of the cluster: a folder, or the id of an upload.
+	DataRoot func(job string) (string, error)
+	// Progress returns how far the check of one of the visitor's submissions has come; nil if nobody knows.
+	Progress func(ctx context.Context, requestID string) (*pb.SubmissionProgressResponse, error)
 	// Visible returns what the visitor may see of the examination of an owner's model; nil shows all.
 	Visible func(ctx context.Context, owner string, examination []byte) []byte
 }
@@ -81,6 +85,9 @@ func Handler(conf Config) http.Handler {
 		mux.HandleFunc("GET /api/data", s.data)
 		if conf.Model != nil {
 			mux.HandleFunc("GET /api/jobs/{id}/model", s.download)
+		}
+		if conf.Progress != nil {
+			mux.HandleFunc("GET /api/submissions/{id}", s.progress)
 		}
 		mux.HandleFunc("POST /api/jobs", s.submit)
 		mux.HandleFunc("POST /api/jobs/{id}/cancel", s.steer(false))

@@ -85,7 +85,7 @@ function steering({ id, summary: s, file, steps }, runs) {
     cluster && ['cancelled', 'failed', 'waiting'].includes(s.state) ? button('Resume', order(`${job}/resume`)) : null,
     cluster && s.state === 'succeeded' ? h('a', { className: 'button', href: `${job}/model`, download: `${id}.safetensors` }, 'Download the model') : null,
     steps.length ? h('a', { className: 'button', href: `${run}/steps.csv`, download: `${id}.csv` }, 'Steps as CSV') : null,
-    cluster ? button('Edit and submit again', () => edit(file)) : null,
+    cluster ? button('Edit and submit again', () => edit(file, id)) : null,
     !cluster && ended(s) ? button('Delete', (e) => { if (confirm(`Delete ${id} with its copy of the model? The file that --out named stays.`)) remove(e); }) : null, told)];
 }
 

@@ -15,11 +15,12 @@ global_batch: 64
 epochs: 10
 `;
 
-const draft = { file: null }; // stays while the user looks at other pages
+const draft = { file: null, dataOf: null }; // stays while the user looks at other pages
 
-// edit opens the page with a job file.
-export function edit(file) {
+// edit opens the page with the file of a job, and with its data.
+export function edit(file, job) {
   draft.file = file;
+  draft.dataOf = job;
   location.hash = '#/submit';
 }
 
@@ -35,10 +36,31 @@ export class SubmitPage {
     const open = h('input', { type: 'file', accept: '.yaml,.yml', className: 'hidden', onchange: async () => { if (open.files[0]) { draft.file = this.text.value = await open.files[0].text(); this.mark([]); } } });
     this.buttons = [h('button', { type: 'button', onclick: () => this.send(true) }, 'Check'), h('button', { type: 'button', className: 'main', onclick: () => this.send(false) }, 'Submit')];
     this.element = h('article', { className: 'page stack' }, h('section', { className: 'card' },
-      h('div', { className: 'controls' }, h('h1', {}, 'Submit a job'), h('label', { className: 'button' }, 'Open file…', open), h('label', { className: 'grow' }, 'Folder of the data on the cluster', this.root), ...this.buttons),
+      h('div', { className: 'controls' }, h('h1', {}, 'Submit a job'), h('label', { className: 'button' }, 'Open file…', open), this.source = h('span'), ...this.buttons),
       this.data = h('div', { className: 'controls', hidden: true }), h('div', { className: 'editor' }, this.lines, this.text), this.result));
     this.mark([]);
+    this.showSource();
     this.offer();
+  }
+
+  // showSource says where the job's files are: those of an earlier job, or in a folder.
+  showSource() {
+    const forget = () => { draft.dataOf = null; this.showSource(); };
+    const source = draft.dataOf
+      ? h('span', { className: 'grow source' }, 'Uses the data of ', h('a', { href: `#/run/${encodeURIComponent(draft.dataOf)}` }, draft.dataOf), ' ', h('button', { type: 'button', onclick: forget }, 'Use a folder instead'))
+      : h('label', { className: 'grow' }, 'Folder of the data on the cluster', this.root);
+    this.source.replaceWith(source);
+    this.source = source;
+  }
+
+  // follow shows the progress of a submission until the function that it returns is called.
+  follow(request) {
+    let waiting = true;
+    const timer = setInterval(async () => {
+      const p = await ask(`api/submissions/${request}`).catch(() => null); // send reports the errors that matter
+      if (waiting && p?.doing) this.result.replaceChildren(`The cluster is ${p.doing}${p.done ? `: ${p.done.toLocaleString('en')}` : ''}${p.total ? ` of ${p.total.toLocaleString('en')}` : ''}…`);
+    }, 1000);
+    return () => { waiting = false; clearInterval(timer); };
   }
 
   // offer lists the datasets that a job file can name.
@@ -68,8 +90,10 @@ export class SubmitPage {
   async send(check) {
     for (const b of this.buttons) b.disabled = true;
     this.result.replaceChildren(check ? 'Checking the file and its data…' : 'Submitting…');
+    const request = `page-${crypto.getRandomValues(new Uint32Array(4)).join('-')}`;
+    const stop = this.follow(request);
     try {
-      const { id, notes } = await ask('api/jobs', { file: this.text.value, data_root: this.root.value, check });
+      const { id, notes } = await ask('api/jobs', { file: this.text.value, data_root: this.root.value, data_of: draft.dataOf ?? '', request_id: request, check });
       this.mark([]);
       this.result.replaceChildren(h('p', { className: 'good' }, id ? 'Submitted: ' : 'Nothing is wrong with it.', id ? h('a', { href: `#/run/${encodeURIComponent(id)}` }, id) : ''), ...notes.map((n) => h('p', {}, n)));
     } catch (error) {
@@ -77,6 +101,7 @@ export class SubmitPage {
       this.mark(found);
       this.result.replaceChildren(...(found.length ? found.map((p) => h('button', { type: 'button', className: 'problem', onclick: () => this.go(p) }, h('b', {}, `line ${p.line}`), p.text)) : [h('pre', { className: 'error' }, error.message)]));
     } finally {
+      stop();
       for (const b of this.buttons) b.disabled = false;
     }
   }
