@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"syscall"
 	"time"
@@ -17,9 +16,7 @@ import (
 
 // prepareMachines builds the program that can compute wrongly, and gives each node a small disk.
 func (c *chaos) prepareMachines() {
-	if out, err := exec.Command("go", "build", "-o", program("faulty"), "./faulty").CombinedOutput(); err != nil {
-		c.t.Fatalf("%v: %s", err, out)
-	}
+	c.must(buildFaulty())
 	for _, id := range c.nodes() {
 		dir := filepath.Join(c.dir, id)
 		c.must(errors.Join(os.Mkdir(dir, 0o700), syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=512m")))

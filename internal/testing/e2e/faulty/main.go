@@ -1,10 +1,13 @@
-// Command faulty is lockstep with one more layer, for tests. The layer "unreliable" copies its input, but
-// errs at random while the file exists that the variable FAULTY names.
+// Command faulty is lockstep with more layers, for tests. The layer "unreliable" copies its input, but
+// errs at random while the file exists that the variable FAULTY names. The others never fit their
+// input: they exhaust memory, hang or panic.
 package main
 
 import (
 	"math/rand/v2"
 	"os"
+	"strings"
+	"time"
 
 	"github.com/lockstep-ml/lockstep/pkg/lockstep"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -22,11 +25,30 @@ func (l unreliable) Forward(p *nn.Pass) {
 
 func (unreliable) Backward(p *nn.Pass) { copy(p.DX(0), p.DY()) }
 
+// unfit returns a layer that runs fault when it is fitted.
+func unfit(name string, fault func()) nn.LayerKind {
+	return nn.LayerKind{Entry: nn.Entry{Name: name, Class: "activation", Summary: "fails"}, Fit: func(*nn.Site) nn.Fitted {
+		fault()
+		time.Sleep(time.Hour)
+		return nn.Fitted{}
+	}}
+}
+
+func exhaustMemory() {
+	for all := []string{}; len(all) < 1024; { // bounded, in case the limit fails
+		all = append(all, strings.Repeat("x", 1<<20))
+	}
+	panic("there is no limit on memory")
+}
+
 func main() {
 	lockstep.Main(nn.Kinds{Layers: []nn.LayerKind{{
 		Entry: nn.Entry{Name: "unreliable", Class: "activation", Summary: "copies its input"},
 		Fit: func(s *nn.Site) nn.Fitted {
 			return nn.Fitted{Layer: unreliable{os.Getenv("FAULTY")}, Out: s.In[0].Shape}
 		},
-	}}})
+	},
+		unfit("greedy", exhaustMemory), unfit("hanging", func() {}), unfit("panicking", func() { panic("boom") }),
+		unfit("crashing", func() { go func() { panic("boom elsewhere") }() }),
+	}})
 }
