@@ -76,7 +76,8 @@ type Intake struct {
 
 // New returns an Intake whose children are killed after the duration stall without progress.
 func New(kinds nn.Kinds, children child.Config, stall time.Duration, log *zap.Logger) *Intake {
-	return &Intake{job.Reader{Kinds: kinds}, log, child.NewRunner(children, stall), child.NewRunner(children, stall)}
+	runner := child.NewRunner(children, stall)
+	return &Intake{job.Reader{Kinds: kinds}, log, runner, runner.Sibling()}
 }
 
 // Tasks returns what a program with these kinds must pass to child.Serve.

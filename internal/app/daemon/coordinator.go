@@ -78,7 +78,7 @@ one. Start every coordinator of a group with the same --peers.`,
 }
 
 func addPrepareFlags(f *pflag.FlagSet, conf *coordinator.Config, gib *float64) {
-	f.Float64Var(gib, "prepare-memory", 0, "memory limit of the process that prepares a submitted job, in GiB (default: half of the memory on Linux, else 8)")
+	f.Float64Var(gib, "prepare-memory", 0, "memory limit of the processes that prepare submitted jobs, in GiB (default: 3/4 of the memory on Linux, else 16)")
 	f.DurationVar(&conf.SubmitTimeout, "prepare-timeout", 10*time.Minute, "how long the preparation of a submitted job may go without progress")
 	f.IntVar(&conf.Children.Parallel, "prepare-jobs", child.DefaultParallel, "number of submitted jobs that are prepared at once; others wait")
 }

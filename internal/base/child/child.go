@@ -13,6 +13,8 @@
 // The child exits when its standard input ends, so it does not outlive its parent. It measures its own
 // memory every few milliseconds, and may exceed the limit by what it allocates in that time. On Linux it
 // is also the first process that the kernel kills when the machine or the container runs out of memory.
+// If several children together exceed the limit, the largest is killed, and runs again after the others.
+// So a task must be repeatable, and is refused only for what it needs by itself.
 //
 // A call costs the start of the program, and a copy of request and result in gob encoding.
 package child
@@ -65,8 +67,8 @@ type Config struct {
 	// Program is the path of this program, from Program. If it is empty, tasks run in the caller's
 	// process without limits, and only panics on their own goroutine become failures.
 	Program string
-	// Memory is the limit of each child, in bytes. 0 means half of the memory that this process may
-	// use, or 8 GiB if that is unknown.
+	// Memory is the limit of all children together, in bytes. 0 means three quarters of the memory that this
+	// process may use, or 16 GiB if that is unknown.
 	Memory int64
 	// Parallel is the maximum number of children at once; further calls wait.
 	Parallel int
@@ -77,6 +79,7 @@ type Runner struct {
 	conf  Config
 	stall time.Duration
 	slots chan struct{}
+	pool  *pool
 }
 
 // NewRunner returns a runner whose children are killed when they report no progress for the duration stall.
@@ -84,8 +87,16 @@ func NewRunner(conf Config, stall time.Duration) *Runner {
 	if conf.Program == "" {
 		return nil
 	}
-	conf.Memory = cmp.Or(conf.Memory, machine.Memory()/2, 8<<30)
-	return &Runner{conf, stall, make(chan struct{}, cmp.Or(conf.Parallel, DefaultParallel))}
+	conf.Memory = cmp.Or(conf.Memory, machine.Memory()/4*3, 16<<30)
+	return &Runner{conf, stall, make(chan struct{}, cmp.Or(conf.Parallel, DefaultParallel)), &pool{limit: conf.Memory, members: map[*member]bool{}}}
+}
+
+// Sibling returns a runner that shares the memory of r, but whose calls do not wait for the slots of r.
+func (r *Runner) Sibling() *Runner {
+	if r == nil {
+		return nil
+	}
+	return &Runner{r.conf, r.stall, make(chan struct{}, cap(r.slots)), r.pool}
 }
 
 // Task is a function that can run in a child. Request and Result must survive gob encoding, and of an
@@ -161,7 +172,7 @@ type message struct {
 	// ID connects an answer with its question.
 	ID          int64
 	Done, Total int64
-	// Memory is the limit in a request.
+	// Memory is the limit in a request, and otherwise what the child uses.
 	Memory int64
 }
 
@@ -171,6 +182,7 @@ const (
 	kindRequest kind = iota
 	kindAnswer
 	kindReport
+	kindMemory
 	kindQuestion
 	kindResult
 	kindPanic

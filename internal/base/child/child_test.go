@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,6 +41,10 @@ func act() Task[string, string] {
 				progress.Advance(ctx)
 			}
 			return "no limit", nil
+		case "hold":
+			held := strings.Repeat("x", 100<<20)
+			_, err := Ask(ctx, nil)
+			return held[:1], err
 		case "ask":
 			fmt.Println("noise")
 			answer, err := Ask(ctx, []byte(arg))
@@ -122,6 +127,35 @@ func TestOnlyWorkWithoutProgressTimesOut(t *testing.T) {
 	if f, ok := errors.AsType[*Failure](<-hung); !ok || !errors.Is(f.Cause, progress.ErrStalled) || f.Doing != "reading hang" {
 		t.Errorf("work that hangs: %v", f)
 	}
+}
+
+// Each of two children fits the limit, but not both.
+func TestChildrenShareTheLimit(t *testing.T) {
+	first := runner(Config{Memory: 200 << 20}, time.Minute)
+	crowded := make(chan struct{})
+	release := sync.OnceFunc(func() { close(crowded) })
+	ctx := progress.With(t.Context(), func(doing string, _, _ int64) {
+		if doing == waiting {
+			release()
+		}
+	})
+	ctx = WithAnswerer(ctx, func(ctx context.Context, _ []byte) ([]byte, error) {
+		select {
+		case <-crowded:
+			return nil, nil
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	})
+	var both sync.WaitGroup
+	for _, r := range []*Runner{first, first.Sibling()} {
+		both.Go(func() {
+			if got, err := act().Call(ctx, r, "hold"); got != "x" {
+				t.Errorf("got %q, %v", got, err)
+			}
+		})
+	}
+	both.Wait()
 }
 
 func TestQuestionsReachTheCaller(t *testing.T) {

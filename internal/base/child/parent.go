@@ -29,7 +29,10 @@ func Program() (string, error) {
 	if _, err := os.Stat(running); err == nil {
 		return running, nil
 	}
-	return os.Executable()
+	if program, err := os.Executable(); err == nil {
+		return program, nil
+	}
+	return exec.LookPath(os.Args[0]) // Linux without /proc
 }
 
 // run returns the encoded result of a task.
@@ -43,7 +46,26 @@ func (r *Runner) run(ctx context.Context, task string, request []byte) ([]byte, 
 		return nil, err
 	}
 	defer func() { <-r.slots }()
+	for {
+		running, kill := context.WithCancel(ctx)
+		m := r.pool.join(kill)
+		result, err := r.attempt(running, task, request, func(bytes int64) { r.pool.update(m, bytes) })
+		kill()
+		others := r.pool.leave(m)
+		if len(others) == 0 || !errors.Is(err, context.Canceled) {
+			return result, err
+		}
+		progress.Report(ctx, waiting, 0, 0)
+		if err := await(ctx, others); err != nil {
+			return nil, err
+		}
+	}
+}
 
+// attempt runs a task in one child, and calls uses with the bytes of its memory.
+func (r *Runner) attempt(ctx context.Context, task string, request []byte, uses func(int64)) ([]byte, error) {
+	var background sync.WaitGroup
+	defer background.Wait()
 	watched, stop := progress.WithStallTimeout(ctx, r.stall)
 	defer stop()
 	p, err := r.start(watched)
@@ -53,7 +75,7 @@ func (r *Runner) run(ctx context.Context, task string, request []byte) ([]byte, 
 		return nil, ctx.Err()
 	}
 	background.Go(func() { p.in.send(message{Kind: kindRequest, Text: task, Body: request, Memory: r.conf.Memory}) })
-	last, err := p.follow(watched, &background)
+	last, err := p.follow(watched, &background, uses)
 	ended := p.close()
 	switch {
 	case ctx.Err() != nil:
@@ -133,7 +155,7 @@ func (r *Runner) start(ctx context.Context) (*process, error) {
 }
 
 // follow handles the child's messages, and returns its last one.
-func (p *process) follow(ctx context.Context, background *sync.WaitGroup) (message, error) {
+func (p *process) follow(ctx context.Context, background *sync.WaitGroup, uses func(int64)) (message, error) {
 	out := bufio.NewReader(p.out)
 	if err := awaitGreeting(out); err != nil {
 		return message{}, err
@@ -146,6 +168,8 @@ func (p *process) follow(ctx context.Context, background *sync.WaitGroup) (messa
 		switch m.Kind {
 		case kindReport:
 			progress.Report(ctx, m.Text, m.Done, m.Total)
+		case kindMemory:
+			uses(m.Memory)
 		case kindQuestion:
 			background.Go(func() {
 				body, err := Ask(ctx, m.Body)

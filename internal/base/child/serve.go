@@ -157,11 +157,26 @@ func (s *server) report(doing string, done, total int64) {
 // before its pages are touched; the resident size includes memory outside Go.
 func (s *server) watchMemory(limit int64) {
 	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	changed := make(chan int64)
+	go func() {
+		for bytes := range changed {
+			s.out.send(message{Kind: kindMemory, Memory: bytes})
+		}
+	}()
+	var told int64
 	for range time.Tick(memoryInterval) {
 		metrics.Read(samples)
-		if max(int64(samples[0].Value.Uint64()-samples[1].Value.Uint64()), machine.Used()) > limit {
+		used := max(int64(samples[0].Value.Uint64()-samples[1].Value.Uint64()), machine.Used())
+		if used > limit {
 			fmt.Fprintln(os.Stderr, "\nfatal error: out of memory") // the pipe of the messages may be busy
 			os.Exit(2)
+		}
+		if used>>20 != told>>20 {
+			select {
+			case changed <- used:
+				told = used
+			default:
+			}
 		}
 	}
 }
