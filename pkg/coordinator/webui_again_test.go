@@ -65,14 +65,17 @@ func testSubmitAgainUsesTheOldData(t *testing.T) {
 	again(ada, inFolder, "")
 	again(ben, inFolder, "may not read")
 
-	_, err := pb.NewDataSetsClient(g.as(certs, "sue", g.leader())).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: upload})
+	set := flatsUpload(t, "")
+	_, err := set.Send(g.ctx(), g.as(certs, "sue", g.leader()), func(int64, int64) {})
+	must(err)
+	_, err = pb.NewDataSetsClient(g.as(certs, "sue", g.leader())).Add(g.ctx(), &pb.AddDataRequest{Name: "flats", DataRoot: set.ID})
 	must(err)
 	again(ben, submit("sue", "/"), "")
 	var weights bytes.Buffer
 	must(safetensors.Write(&weights, []safetensors.Tensor{{Name: "out.bias", Shape: []int{1}, F32: []float32{1}}}, nil))
 	again(sue, submit("sue", send("w.safetensors", weights.Bytes()), "start.weights=w.safetensors"), "")
 
-	gone := &pb.SubmitRequest{JobYaml: []byte(flatsJob), Overrides: []string{"data.name=null"}, DataRoot: "sha256:" + strings.Repeat("a", 64)}
+	gone := &pb.SubmitRequest{JobYaml: []byte(flatsJob), Overrides: []string{"data.name=null"}, DataRoot: flatsUpload(t, "1,2\n").ID}
 	if _, err := page.Submit(context.WithValue(g.ctx(), callerKey{}, sue), gone); err == nil || !strings.Contains(err.Error(), "no longer on the cluster") {
 		t.Errorf("an upload that is gone: %v", err)
 	}

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os/exec"
 	"path/filepath"
@@ -11,7 +12,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/pkg/client"
@@ -68,7 +68,8 @@ func TestNoJobEndsACoordinator(t *testing.T) {
 		return &pb.SubmitRequest{JobYaml: []byte(text), DataRoot: root, Overrides: set}
 	}
 	refused := func(r *pb.SubmitRequest, want string) {
-		if _, err := c.client.Submit(t.Context(), r); status.Code(err) != codes.InvalidArgument || !strings.Contains(err.Error(), want) {
+		_, err := c.client.Submit(t.Context(), r)
+		if e, ok := errors.AsType[*client.Error](err); !ok || e.Code != codes.InvalidArgument || !strings.Contains(e.Message, want) {
 			t.Errorf("%v: got %v, want %s", r.Overrides, err, want)
 		}
 	}
@@ -78,7 +79,7 @@ func TestNoJobEndsACoordinator(t *testing.T) {
 	for _, id := range []string{"w1", "w2"} {
 		c.start(id, program("faulty"), nil, append([]string{"worker"}, c.workerArgs(id)...)...)
 	}
-	other := c.submit(filepath.Join(root, "job.yaml"), "epochs=10000", "model[0].dense.units=2000")
+	other := c.submit(filepath.Join(root, "job.yaml"), "epochs=10000", "model[0].dense=2000")
 	c.until("the other job runs", func() bool {
 		j, _ := c.client.Job(c.context(), other)
 		return j.GetState() == pb.JobState_JOB_STATE_RUNNING
