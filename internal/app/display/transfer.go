@@ -25,6 +25,7 @@ type transfer struct {
 	what      string
 	passing   bool // what need not be known once it is over
 	shown     time.Time
+	drawn     bool // whether anything was shown
 	done, all int64
 }
 
@@ -63,10 +64,13 @@ func (t *transfer) Update(done, all int64) {
 }
 
 func (t *transfer) show() {
-	t.shown = time.Now()
+	t.shown, t.drawn = time.Now(), true
 	text := fmt.Sprintf("%s: %s of %s", t.what, blobstore.Bytes(t.done), blobstore.Bytes(t.all))
 	if t.counts {
-		if text = t.what + ": " + Thousands(t.done); t.all > 0 {
+		if text = t.what; t.done > 0 || t.all > 0 { // a stage may have nothing to count
+			text += ": " + Thousands(t.done)
+		}
+		if t.all > 0 {
 			text += " of " + Thousands(t.all)
 		}
 	}
@@ -86,7 +90,7 @@ func (t *transfer) show() {
 // End shows the last state, if anything was sent.
 func (t *transfer) End() {
 	switch {
-	case t.all == 0 && t.done == 0:
+	case t.all == 0 && t.done == 0 && !(t.passing && t.drawn):
 	case !t.passing:
 		t.show()
 		if t.terminal {
