@@ -31,7 +31,7 @@ func (c *Client) Submit(ctx context.Context, r *pb.SubmitRequest) (answer *pb.Su
 }
 
 // SubmitWithProgress is Submit that calls show, unless it is nil, about once per second while the
-// cluster decodes images. The counts are images, and the total is 0 if it is unknown.
+// cluster prepares the job. The counts are images, texts or rows, and 0 if they are unknown.
 func (c *Client) SubmitWithProgress(ctx context.Context, r *pb.SubmitRequest, show Progress) (answer *pb.SubmitResponse, err error) {
 	content := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", r.JobYaml, r.FileName, r.DataRoot, r.Overrides))
 	prefix := fmt.Sprintf("%s%x:", generatedID, content[:8])

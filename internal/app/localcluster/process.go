@@ -73,7 +73,7 @@ func (c *Cluster) Restart(name string) error {
 }
 
 // inherited returns env without the settings meant for this program, which the
-// processes would take for their own flags.
+// processes would take for their own flags. The limits on preparing jobs are meant for them.
 func inherited(env []string) []string {
 	return slices.DeleteFunc(env, func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
