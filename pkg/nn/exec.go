@@ -19,8 +19,6 @@ type Executor struct {
 	step   Step
 	cache  featureCache
 	back   *backprop // nil unless the executor belongs to a Trainer
-
-	attention sdpaBatch
 }
 
 // NewExecutor allocates an executor for batches of at most maxLanes lanes. It computes at most
@@ -78,7 +76,7 @@ func (e *Executor) Output(i int) Column {
 // cache may be nil.
 func (e *Executor) infer(from int, cache *KVCache) []float32 {
 	model := &e.step.nets[0]
-	model.pass = Pass{e: e, net: model, batch: &e.part.Batch, params: e.params, cache: cache, predicts: true}
+	model.pass = pass{e: e, net: model, batch: &e.part.Batch, params: e.params, cache: cache, predicts: true}
 	if c := e.plan.chunked; c != nil && e.mem.acts[c.node.out] == nil { // trainers seldom predict
 		e.mem.acts[c.node.out] = e.mem.arena.Float32(e.mem.maxRows * e.plan.values[c.node.out].size)
 	}

@@ -12,7 +12,7 @@ type backprop struct {
 
 	share     func(words []int32) error // sums words over all ranks; nil if there is one
 	shared    []int32                   // (V, words), which layers exchange within a step
-	postponed Pass                      // the pass that catchUp completes; its node is nil if there is none
+	postponed pass                      // the pass that catchUp completes; its node is nil if there is none
 	watch     func(running bool)        // see Trainer.WatchBackward; may be nil
 	progress  func(done float64) error  // see Trainer.WatchProgress; may be nil
 
@@ -35,7 +35,7 @@ func newBackprop(opt *optimizer, grad *gradient, stats *stepStats) *backprop {
 // for every bucket as soon as the bucket is final.
 func (e *Executor) backpropagate(b *Batch, ready func(bucket int)) error {
 	k := e.back
-	k.ready, k.postponed = ready, Pass{}
+	k.ready, k.postponed = ready, pass{}
 	k.params, k.elements, k.buckets = 0, 0, 0
 	if e.plan.multiOutput() {
 		if err := e.scaleOutputs(b); err != nil {
@@ -87,7 +87,7 @@ func (k *backprop) turn(b *Batch, from, to int) error {
 }
 
 // addInputs adds the gradients that a layer could not write in place.
-func (k *backprop) addInputs(p *Pass) {
+func (k *backprop) addInputs(p *pass) {
 	for j, d := range p.unit.sinks {
 		if d.sum != nil {
 			n := k.plan.values[p.n.in[j]].elements(p.batch)

@@ -72,7 +72,7 @@ func (p *Plan) chunkValues(records int) float64 {
 // chunker computes a chunkedHead.
 type chunker struct {
 	*chunkedHead
-	p       *Pass
+	p       *pass
 	weights []float32 // of all rows of the batch
 
 	// The current chunk.
@@ -107,7 +107,7 @@ func newChunker(p *Plan, m *workspace) *chunker {
 
 // run adds the loss and the metrics of the batch to the sums. In training it is the backward pass
 // of the layer, too.
-func (c *chunker) run(p *Pass) {
+func (c *chunker) run(p *pass) {
 	h := &p.e.plan.heads[0]
 	c.p, c.weights = p, p.e.rowWeights(h, p.batch.Targets[h.column].Mask)
 	c.begin(0)
@@ -201,7 +201,7 @@ func (c *chunker) compute(apart bool) {
 	for i, r := range c.source {
 		copy(c.x[i*c.in:][:c.in], x[r*c.in:])
 	}
-	c.project(p, c.logits, c.x, rows)
+	c.project(&p.Pass, c.logits, c.x, rows)
 	if c.score(); !p.back {
 		return
 	}
@@ -210,7 +210,7 @@ func (c *chunker) compute(apart bool) {
 	}
 	p.Engine().GemmLanes(c.destination(0, apart), c.dy, c.x, c.out, c.in, c.bounds)
 	if dx := p.DX(0); dx != nil {
-		p.gemm(c.dx, c.dy, 0, tensor.Gemm{M: rows, N: c.in, K: c.out})
+		c.projectBack(&p.Pass, c.dx, c.dy, rows)
 		for i, r := range c.source {
 			copy(dx[r*c.in:][:c.in], c.dx[i*c.in:])
 		}
@@ -221,7 +221,7 @@ func (c *chunker) compute(apart bool) {
 func (c *chunker) score() {
 	p, l, rows := c.p, &c.loss, len(c.source)
 	h := &p.e.plan.heads[0]
-	*l = LossPass{Pass: p, X: c.logits[:rows*c.out], Classes: c.classes[:rows], Loss: l.Loss[:rows], Weight: l.Weight[:rows], Counts: l.Counts[:rows]}
+	*l = LossPass{Pass: &p.Pass, X: c.logits[:rows*c.out], Classes: c.classes[:rows], Loss: l.Loss[:rows], Weight: l.Weight[:rows], Counts: l.Counts[:rows]}
 	if p.back {
 		l.DX = c.dy[:rows*c.out]
 	}
@@ -229,11 +229,11 @@ func (c *chunker) score() {
 		l.Classes[i], l.Weight[i], l.Counts[i] = p.batch.Targets[h.column].I32[r], c.weights[r], c.weights[r]
 	}
 	h.loss.Compute(l)
-	l.weighGradient()
+	weighGradient(l)
 	c.metric = metric.Batch{Logits: l.X, Output: l.X, Cols: c.out, Classes: l.Classes, Weight: l.Counts, Loss: l.Loss}
 	for i, end := range c.bounds[1:] {
 		lane := p.batch.Lanes[c.from+i]
-		l.addTo(p.e.step.sums.lane(lane)[1:], c.bounds[i], end, p.e.plan.terms(h))
+		addLosses(l, p.e.step.sums.lane(lane)[1:], c.bounds[i], end, p.e.plan.terms(h))
 		p.e.step.sums.addMetrics(lane, 0, &c.metric, c.bounds[i], end, p.back)
 	}
 }

@@ -44,7 +44,7 @@ func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decode
 	}
 	plan := params.plan
 	cache, err := NewKVCache(plan)
-	if err = errors.Join(err, c.check(plan.features[0].Tokens)); err != nil {
+	if err = errors.Join(err, checkChoice(c, plan.features[0].Tokens)); err != nil {
 		return nil, err
 	}
 	e := &Executor{plan: plan, params: params, mem: workspace{arena: new(tensor.Arena), chunk: min(len(text), prefillChunk)}}

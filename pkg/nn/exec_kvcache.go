@@ -16,14 +16,6 @@ type KVCache struct {
 	wanted []float32   // per position of a chunk: whether its output is needed
 }
 
-// incremental is a layer over sequences that can continue one at Pass.past.
-type incremental interface {
-	// continues reports whether it can with its settings.
-	continues() bool
-	// cacheSize returns the number of elements that the layer keeps of earlier positions.
-	cacheSize() int
-}
-
 // prefillChunk is the largest number of tokens that Extend computes at once. It bounds the memory
 // for activations, and changes no bit.
 const prefillChunk = 64
@@ -77,12 +69,4 @@ func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 		c.length += len(chunk)
 	}
 	return last, nil
-}
-
-// past returns the number of positions before the first of the pass: those in a KVCache.
-func (p *Pass) past() int {
-	if p.cache == nil {
-		return 0
-	}
-	return p.cache.length
 }

@@ -19,39 +19,41 @@ func (p *Plan) findMaskedLayer() {
 }
 
 // forward runs the layer of the pass.
-func (p *Pass) forward() {
+func (p *pass) forward() {
 	if p.e.plan.isChunked(p.n) && !p.predicts {
 		return // the loss runs it
 	}
 	if !p.n.masked || p.mask == nil {
-		p.n.Layer.Forward(p)
+		p.n.Layer.Forward(&p.Pass)
 		return
 	}
-	y, mask := p.Y(), p.mask[:p.rows]
+	y, mask := p.Y(), p.mask[:p.view().rows]
 	p.onMaskedRows(p.n.Layer.Forward)
 	scatterRows(y, mask)
 }
 
 // backward runs the layer of the pass backward.
-func (p *Pass) backward() {
+func (p *pass) backward() {
 	if p.e.plan.isChunked(p.n) {
 		p.e.mem.chunker.run(p)
 		return
 	}
 	if !p.n.masked || p.mask == nil {
-		p.n.Layer.Backward(p)
+		if p.n.Layer.Backward(&p.Pass); p.view().postponed {
+			p.e.back.postponed = *p
+		}
 		return
 	}
-	dx, mask := p.DX(0), p.mask[:p.rows]
+	dx, mask := p.DX(0), p.mask[:p.view().rows]
 	gatherRows(p.DY(), mask)
 	p.onMaskedRows(p.n.Layer.Backward)
 	scatterRows(dx, mask)
 }
 
 // onMaskedRows calls f while the pass and its input consist of the rows with a nonzero mask.
-func (p *Pass) onMaskedRows(f func(*Pass)) {
-	x, rows, bounds := p.X(0), p.rows, p.bounds
-	width, kept, keptBounds := len(x)/rows, 0, append(p.e.mem.laneRows[:0], 0)
+func (p *pass) onMaskedRows(f func(*Pass)) {
+	x, rows, bounds := p.X(0), p.view().rows, p.view().bounds
+	width, kept, keptBounds := len(x)/rows, 0, append(p.e.mem.room.laneRows[:0], 0)
 	swap := func(i, j int) {
 		for c := range width {
 			x[i*width+c], x[j*width+c] = x[j*width+c], x[i*width+c]
@@ -66,10 +68,10 @@ func (p *Pass) onMaskedRows(f func(*Pass)) {
 		}
 		keptBounds = append(keptBounds, kept)
 	}
-	if p.rows, p.bounds = kept, keptBounds; kept > 0 {
-		f(p)
+	if p.view().rows, p.view().bounds = kept, keptBounds; kept > 0 {
+		f(&p.Pass)
 	}
-	p.rows, p.bounds = rows, bounds
+	p.view().rows, p.view().bounds = rows, bounds
 	for r := rows - 1; r >= 0; r-- { // other layers may need the input
 		if p.mask[r] != 0 {
 			kept--

@@ -1,7 +1,6 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/internal/autodiff"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -17,29 +16,24 @@ type workspace struct {
 	// Per root value; nil if there is none.
 	acts, recomputed, gradients [][]float32
 
-	units    []nodeMemory
-	work     []float32
-	frame    autodiff.Frame
-	packed   tensor.Packed
-	laneRows []int
-	words    []int32 // what layers write to Pass.Words outside of training
-	loss     lossMemory
-	chunker  *chunker // nil without a chunkedHead
+	units   []nodeMemory
+	room    room
+	words   []int32 // what layers write to Pass.Words outside of training
+	loss    lossMemory
+	chunker *chunker // nil without a chunkedHead
 }
 
 // nodeMemory holds the buffers of one node.
 type nodeMemory struct {
 	nodeBlocks
-	keepInts  [][]int32
-	keepLanes [][]float32 // elements per lane
-	sinks     []sink      // per input
+	node  node
+	sinks []sink // per input
 }
 
 // sink is the buffer for the gradient with respect to one input of a node. The first
 // node that writes a gradient writes it in place; the gradients of others are added.
 type sink struct {
 	buf []float32 // nil if the gradient is not needed, or if it is DY itself
-	add bool      // buf already holds a gradient, to which the layer adds
 	sum []float32 // buf is added to it afterwards; nil if buf is in place
 }
 
@@ -47,7 +41,6 @@ type sink struct {
 type lossMemory struct {
 	loss, weight, counts, scratch []float32
 	work                          []float64
-	global                        *globalBatch // of contrastive; nil before its first use
 }
 
 func (m *workspace) allocate(p *Plan, rows, lanes int) {
@@ -57,7 +50,8 @@ func (m *workspace) allocate(p *Plan, rows, lanes int) {
 	for _, n := range p.nodes {
 		words = max(words, n.Words)
 	}
-	m.words, m.laneRows, m.work = make([]int32, words), make([]int, lanes+1), m.arena.Float32(p.workSize())
+	m.words = make([]int32, words)
+	m.room = room{seed: p.spec.Seed, lanes: p.spec.Lanes, arena: m.arena, work: m.arena.Float32(p.workSize()), laneRows: make([]int, lanes+1)}
 	if m.chunk > 0 {
 		return
 	}
@@ -95,19 +89,28 @@ func (m *workspace) buffer(b *block) []float32 {
 
 func (m *workspace) newUnit(p *Plan, n *planNode, blocks nodeBlocks) nodeMemory {
 	u := nodeMemory{nodeBlocks: blocks, sinks: make([]sink, len(blocks.how))}
+	u.node = node{fitted: &n.Fitted, number: n.number, params: n.params, buffers: n.buffers,
+		x: make([][]float32, len(n.in)), dx: make([][]float32, len(n.in)), adds: make([]bool, len(n.in)),
+		scratch: [2][]float32{m.buffer(blocks.scratch[0]), m.buffer(blocks.scratch[1])}}
+	if shape := p.values[n.in[0]].Shape; len(shape) > 0 {
+		u.node.steps = shape[0]
+	}
+	for _, b := range blocks.keep {
+		u.node.keep = append(u.node.keep, m.buffer(b))
+	}
 	for j, how := range blocks.how {
 		switch d := m.gradients[p.values[n.in[j]].root]; how {
 		case writeFirst, writeAdd:
-			u.sinks[j] = sink{buf: d, add: how == writeAdd}
+			u.sinks[j].buf, u.node.adds[j] = d, how == writeAdd
 		case writeSum:
 			u.sinks[j] = sink{buf: m.buffer(blocks.sums[j]), sum: d}
 		}
 	}
 	for _, size := range n.KeepInts {
-		u.keepInts = append(u.keepInts, m.arena.Int32(m.maxRows*n.each*size))
+		u.node.keepInts = append(u.node.keepInts, m.arena.Int32(m.maxRows*n.each*size))
 	}
 	for _, size := range n.KeepLanes {
-		u.keepLanes = append(u.keepLanes, m.arena.Float32(m.maxLanes*size))
+		u.node.keepLanes = append(u.node.keepLanes, m.arena.Float32(m.maxLanes*size))
 	}
 	return u
 }

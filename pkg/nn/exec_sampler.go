@@ -25,7 +25,7 @@ type Choice struct {
 	TopP float64
 }
 
-func (c Choice) check(tokens int) error {
+func checkChoice(c Choice, tokens int) error {
 	if !(c.Temperature >= 0) || math.IsInf(c.Temperature, 0) || c.TopK < 0 || !(c.TopP >= 0 && c.TopP <= 1) || c.First < 0 || int(c.First) >= tokens {
 		return fmt.Errorf("nn: invalid choice %+v", c)
 	}

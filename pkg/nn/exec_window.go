@@ -42,8 +42,8 @@ func (p *Plan) checkWindow(c Choice, text []int32) error {
 	case !slices.Equal(out, []int{in.Shape[0], in.Tokens}):
 		return fmt.Errorf("the model cannot continue a text: its output is %s, but it needs a number for each of %d tokens at each of %d positions",
 			shapeString(out), in.Tokens, in.Shape[0])
-	case c.check(in.Tokens) != nil:
-		return c.check(in.Tokens)
+	case checkChoice(c, in.Tokens) != nil:
+		return checkChoice(c, in.Tokens)
 	case len(text) == 0 || slices.Min(text) < 0 || int(slices.Max(text)) >= in.Tokens:
 		return fmt.Errorf("nn: the text to continue needs at least one token, all from 0 to %d", in.Tokens-1)
 	}

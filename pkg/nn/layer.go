@@ -116,27 +116,35 @@ type Site struct {
 	// In describes the inputs, at least one.
 	In []Value
 
-	input Value // of the network; the zero Value unless it is a single feature of fixed size
+	at place
 	// positions is the maximum length if the layer is fitted to one position of sequences, else 0.
 	positions int
+}
+
+// place is what the plan tells a layer besides the exported fields of Site.
+type place struct {
+	input Value // of the network; the zero Value unless it is a single feature of fixed size
 	// transposed is the number of inputs that are transposed sequences of variable length: see fitMarked.
 	transposed int
-	// outputSize is the size that the target asks of this layer, or 0: see Plan.outputSize.
+	// outputSize is the size that the target asks of this layer, or 0. byRow says that it is that of the last axis.
 	outputSize func() (n int, byRow bool)
-	inTurns    bool // Spec.InTurns
-	local      bool // Spec.LocalSteps is set
+	inTurns    bool // a worker may compute its lanes one after the other
+	local      bool // the job has local steps
 	path       string
 	errs       *Errors
 	warnings   *Errors // may be nil
 }
 
+// newSite returns the site of a layer.
+func newSite(a Args, in []Value, at place) *Site { return &Site{Args: a, In: in, at: at} }
+
 // Fail reports why the layer does not fit. field may be empty.
 func (s *Site) Fail(field, format string, args ...any) {
-	path := s.path
+	path := s.at.path
 	if field != "" {
 		path += "." + field
 	}
-	s.errs.addf(path, format, args...)
+	s.at.errs.addf(path, format, args...)
 }
 
 // one checks that the layer has a single input of numbers and returns its shape.
@@ -192,3 +200,9 @@ func (s *Site) pair(name string) (h, w int) {
 		return 1, 1
 	}
 }
+
+// exchanges returns the number of words per lane that ranks exchange while they go through a layer.
+func exchanges(f *Fitted) int { return f.shared }
+
+// readsBF16 reports whether the layer of a parameter can read it as bfloat16.
+func readsBF16(p Param) bool { return p.bf16 }

@@ -52,15 +52,15 @@ func fitBatchNorm(s *Site) Fitted {
 		return Fitted{}
 	}
 	over := s.Text("over")
-	if over == "batch" && s.inTurns {
+	if over == "batch" && s.at.inTurns {
 		s.Fail("over", "is batch, which needs all records of a worker at once, but workers.records splits them; remove one of the two")
 	}
-	if over == "batch" && s.local {
+	if over == "batch" && s.at.local {
 		s.Fail("over", "is batch, but with local_steps no worker has all records of a batch; remove one of the two")
 	}
 	c := in[:1]
 	l := batchNorm{channels: in[0], plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon")), momentum: s.Float("momentum"),
-		perLane: over == "lane" || s.inTurns || s.local}
+		perLane: over == "lane" || s.at.inTurns || s.at.local}
 	f := Fitted{Layer: l, Out: in,
 		Params:    []Param{{Name: "weight", Shape: c, Init: Init{Kind: "ones"}}, {Name: "bias", Shape: c, Init: Init{Kind: "zeros"}}},
 		Buffers:   []Buffer{{Name: "running_mean", Shape: c}, {Name: "running_var", Shape: c, Value: 1}},
@@ -152,7 +152,7 @@ func (l batchNorm) forwardBatch(p *Pass) {
 			copy(p.Words(i), shared.local(p, i))
 		}
 	}
-	p.exchange(shared)
+	p.v.exchange(shared.words)
 	n := l.norm(p, 0, 0, p.Rows())
 	var count float64
 	for c := range n.Mean {
@@ -264,7 +264,7 @@ func (l batchNorm) backwardBatch(p *Pass) {
 	if p.DX(0) == nil {
 		return
 	}
-	p.exchange(shared) // postponed work may overwrite dw and db
+	p.v.exchange(shared.words) // postponed work may overwrite dw and db
 	for c := range dw {
 		dw[c], db[c] = float32(laneSum(shared, c)), float32(laneSum(shared, l.channels+c))
 	}

@@ -1,47 +1,39 @@
 package nn
 
 // CommitPass is a Committer's view of a step.
-type CommitPass struct {
-	stats  *stepStats
-	params *Parameters
-	n      *planNode
-	nth    int
-	set    int // 1 for the moving average of the parameters, otherwise 0
+type CommitPass struct{ v *commitView }
+
+// commitView is what a CommitPass shows.
+type commitView struct {
+	records []int   // per lane
+	words   []int32 // as in view
+	stride  int
+	size    int // of the layer's words
+	buffers [][]float32
+	own     []int // the layer's indices of buffers
 	// maxMomentum limits the weight of this step in running statistics; 0 does not.
 	maxMomentum float64
 }
 
+// newCommitPass returns a pass that shows v.
+func newCommitPass(v *commitView) *CommitPass { return &CommitPass{v} }
+
 // Lanes returns the number of lanes, local and remote.
-func (c *CommitPass) Lanes() int { return c.params.plan.spec.Lanes }
+func (c *CommitPass) Lanes() int { return len(c.v.records) }
 
 // Records returns the number of records in a lane.
-func (c *CommitPass) Records(lane int) int { return int(getFloat(c.stats.laneWords(lane), 0)) }
+func (c *CommitPass) Records(lane int) int { return c.v.records[lane] }
 
 // Words returns the words that the layer left in the stats of a lane.
-func (c *CommitPass) Words(lane int) []int32 {
-	return c.stats.layerWords(c.n, lane, c.set*c.stats.plan.nets[c.n.net].passes()+c.nth)
-}
+func (c *CommitPass) Words(lane int) []int32 { return c.v.words[lane*c.v.stride:][:c.v.size] }
 
 // Buffer returns buffer i of Fitted.Buffers.
-func (c *CommitPass) Buffer(i int) []float32 { return c.params.buffers[c.n.buffers[i]] }
+func (c *CommitPass) Buffer(i int) []float32 { return c.v.buffers[c.v.own[i]] }
 
 // momentum returns the weight of this step in running statistics, given the layer's own setting.
 func (c *CommitPass) momentum(own float64) float64 {
-	if c.maxMomentum > 0 {
-		return min(own, c.maxMomentum)
+	if c.v.maxMomentum > 0 {
+		return min(own, c.v.maxMomentum)
 	}
 	return own
-}
-
-// run lets all layers update their buffers.
-func (c *CommitPass) run() {
-	p := c.params.plan
-	for i := range p.nodes {
-		c.n = &p.nodes[i]
-		if l, ok := c.n.Layer.(Committer); ok && c.n.factor > 0 {
-			for c.nth = range p.nets[c.n.net].passes() {
-				l.Commit(c)
-			}
-		}
-	}
 }

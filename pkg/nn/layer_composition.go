@@ -52,12 +52,12 @@ func (l composition) apply(x []autodiff.Value) autodiff.Value { return l.program
 
 // bind returns the frame of the pass, without gradients.
 func (composition) bind(p *Pass) *autodiff.Frame {
-	f := p.frame()
+	f := p.v.newFrame()
 	f.Rows, f.Y = p.Rows(), p.Y()
 	for i := range p.Inputs() {
 		f.X = append(f.X, p.X(i))
 	}
-	for j := range p.n.Params {
+	for j := range p.v.node.fitted.Params {
 		f.W = append(f.W, p.Param(j))
 	}
 	return f

@@ -60,7 +60,7 @@ func fitDense(s *Site) Fitted {
 // inferUnits sets the field units to the size that the target asks of a layer with a number of
 // rows per record.
 func (s *Site) inferUnits(rows int) int {
-	n, byRow := s.outputSize()
+	n, byRow := s.at.outputSize()
 	if rows *= max(s.positions, 1); !byRow && n%rows == 0 {
 		n /= rows
 	}
@@ -95,6 +95,11 @@ func (d dense) Backward(p *Pass) {
 	}
 	p.Engine().GemmLanes(p.Grad(0), dy, p.X(0), d.out, d.in, rows)
 	if dx := p.DX(0); dx != nil {
-		p.gemm(dx, dy, 0, tensor.Gemm{M: p.Rows() * d.each, N: d.in, K: d.out})
+		d.projectBack(p, dx, dy, p.Rows()*d.each)
 	}
+}
+
+// projectBack computes the gradient of rows of the input from that of the output.
+func (d dense) projectBack(p *Pass, dx, dy []float32, rows int) {
+	p.gemm(dx, dy, 0, tensor.Gemm{M: rows, N: d.in, K: d.out})
 }

@@ -131,22 +131,3 @@ func (p *Plan) separateLosses(h *planHead, errs *Errors) {
 	l.ownLosses = true
 	n.Layer, h.ensemble = l, n
 }
-
-// computeMembers is compute for an ensemble in training. The loss of a row is the mean of the members' losses.
-func (n *Network) computeMembers(head int, y Targets) {
-	e := n.s.e
-	node := e.plan.heads[head].ensemble
-	l, kept := node.Layer.(ensembleHead), n.pass
-	kept.enter(node.number)
-	sum := kept.Keep(memberLosses)
-	clear(sum)
-	for k := range l.members {
-		n.applyLoss(head, y, l.member(kept.Keep(memberOutputs), k), l.member(kept.Keep(memberGradients), k))
-		for r, loss := range n.loss.Loss {
-			sum[r] += loss
-		}
-	}
-	for r := range n.loss.Loss {
-		n.loss.Loss[r] = sum[r] / float32(l.members)
-	}
-}

@@ -5,7 +5,7 @@ package nn
 func (p *Plan) sharedWords() (most int) {
 	for _, n := range p.nodes {
 		if n.factor > 0 {
-			most = max(most, n.shared)
+			most = max(most, exchanges(&n.Fitted))
 		}
 	}
 	return most
@@ -26,18 +26,18 @@ func (s sharedWords) Words(lane int) []int32 { return s.words[lane*s.each:][:s.e
 // sharedWords returns zeroed words. The layer fills in those of the local lanes and then
 // calls exchange. They are valid until the next call.
 func (p *Pass) sharedWords() sharedWords {
-	s := sharedWords{p.e.back.shared[:p.e.plan.spec.Lanes*p.n.shared], p.n.shared}
+	s := sharedWords{p.v.shared[:p.v.room.lanes*p.v.node.fitted.shared], p.v.node.fitted.shared}
 	clear(s.words)
 	return s
 }
 
 // local returns the words of local lane i.
-func (s sharedWords) local(p *Pass, i int) []int32 { return s.Words(p.batch.Lanes[i]) }
+func (s sharedWords) local(p *Pass, i int) []int32 { return s.Words(p.v.batch.Lanes[i]) }
 
 // exchange fills in the words of the other ranks. After an error the step is discarded,
 // whatever the layers still compute.
-func (p *Pass) exchange(s sharedWords) {
-	if step := &p.e.step; p.e.back.share != nil && step.err == nil {
-		step.err = p.e.back.share(s.words)
+func (v *view) exchange(words []int32) {
+	if v.share != nil && *v.err == nil {
+		*v.err = v.share(words)
 	}
 }

@@ -49,8 +49,8 @@ func biasInit(w Init) Init {
 	return Init{Kind: "zeros"}
 }
 
-// fill sets w to the initial values of a parameter.
-func (in Init) fill(eng *tensor.Engine, w []float32, shape []int, s philox.Stream) {
+// fillInit sets w to the initial values of a parameter.
+func fillInit(in Init, eng *tensor.Engine, w []float32, shape []int, s philox.Stream) {
 	fanIn, both := float64(in.FanIn), float64(in.FanIn+in.FanOut)
 	switch in.Kind {
 	case "uniform_fan_in":

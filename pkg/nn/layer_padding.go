@@ -35,11 +35,11 @@ func (p *Padding) Along(axis int) []int {
 	return p.Lengths
 }
 
-// fit fits a layer and tracks the padding through it.
-func (s *Site) fit(k LayerKind) Fitted {
-	before := len(*s.errs)
+// fitAt fits a layer and tracks the padding through it.
+func fitAt(s *Site, k LayerKind) Fitted {
+	before := len(*s.at.errs)
 	f := k.Fit(s)
-	if len(*s.errs) == before && f.Padding == nil {
+	if len(*s.at.errs) == before && f.Padding == nil {
 		f.Padding = s.paddingAfter(k.Name, f)
 	}
 	return f
@@ -98,8 +98,8 @@ func (s *Site) paddingAfter(kind string, f Fitted) *Padding {
 
 // warn reports a network that fits, but probably does not do what the user expects.
 func (s *Site) warn(msg string) {
-	if s.warnings != nil {
-		s.warnings.addf(s.path, "%s", msg)
+	if s.at.warnings != nil {
+		s.at.warnings.addf(s.at.path, "%s", msg)
 	}
 }
 
@@ -139,10 +139,10 @@ func (s *Site) mask(steps int) mask {
 	switch {
 	case m.token < 0:
 		m.extent = s.extent(0)
-	case s.input.Shape == nil:
+	case s.at.input.Shape == nil:
 		s.Fail("padding", "is not needed: named inputs carry their lengths; remove it")
-	case s.input.Tokens <= m.token || shapes.Size(s.input.Shape) != steps:
-		s.Fail("padding", "is token %d in sequences of %d positions, but the records are %s with a vocabulary of %d", m.token, steps, shapeString(s.input.Shape), s.input.Tokens)
+	case s.at.input.Tokens <= m.token || shapes.Size(s.at.input.Shape) != steps:
+		s.Fail("padding", "is token %d in sequences of %d positions, but the records are %s with a vocabulary of %d", m.token, steps, shapeString(s.at.input.Shape), s.at.input.Tokens)
 	}
 	return m
 }

@@ -39,7 +39,7 @@ func TestAttentionDoesNotLook(t *testing.T) {
 		t.Fatal(err)
 	}
 	pass := &tr.exec.step.nets[0].pass
-	pass.enter(1)
+	pass.enter(1, savesNothing)
 	attend := func(changed int) []float32 {
 		x := pass.X(0)
 		for i := range x {

@@ -74,7 +74,7 @@ func fitGlobalPool(s *Site, kind string, takeMax bool) Fitted {
 	if takeMax {
 		l.kind = "max"
 	}
-	if s.transposed > 0 {
+	if s.at.transposed > 0 {
 		l.extent, l.dim, l.position, l.feature = s.extent(0), in[1], in[1], 1
 		return l.fitted()
 	}

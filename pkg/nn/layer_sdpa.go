@@ -131,7 +131,7 @@ type sdpaBatch struct {
 
 // run computes t.y or, if t.dy is set, t.dx.
 func (l sdpa) run(p *Pass, t sdpaTensors) {
-	b := &p.e.attention
+	b := &p.v.room.attention
 	b.sdpa, b.sdpaTensors, b.p, b.offsets, b.past = l, t, p, p.Offsets(), p.past()
 	longest, scores := 0, 0
 	for r := range p.Rows() {

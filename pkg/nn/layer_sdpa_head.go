@@ -88,12 +88,12 @@ func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
 func (h *sdpaHead) loadKeys() {
 	h.load(h.k, operandK, h.head, 0, h.n)
 	h.load(h.v, operandV, h.head, 0, h.n)
-	if h.p.cache == nil {
+	if h.p.v.cache == nil {
 		h.transpose(h.kT, h.k)
 		return
 	}
 	w, size := h.width, h.cacheSize()/h.kvHeads
-	cache := h.p.cache.layers[h.p.n.number][h.head*size:][:size]
+	cache := h.p.v.cache[h.head*size:][:size]
 	h.ld, h.kT = paddedKeys(h.steps), cache[:size/2]
 	for t := range h.n {
 		for c, k := range h.k[t*w:][:w] {
@@ -135,8 +135,8 @@ func (h *sdpaHead) weights(head, from, m int) (seen int, probs, mask []float32) 
 // draws returns the lane of the record, and how many of its random numbers belong to earlier
 // records: one for each head and pair of positions.
 func (h *sdpaHead) draws() (lane int, before uint64) {
-	lane = sort.SearchInts(h.p.bounds, h.row+1) - 1
-	for r := h.p.bounds[lane]; r < h.row; r++ {
+	lane = sort.SearchInts(h.p.v.bounds, h.row+1) - 1
+	for r := h.p.v.bounds[lane]; r < h.row; r++ {
 		n := h.start(r+1) - h.start(r)
 		before += uint64(h.heads * n * n)
 	}

@@ -8,20 +8,20 @@ import "slices"
 // depend on the stored order, or that know the mark, may read it.
 
 // fitMarked fits a layer, of whose inputs Site.transposed are marked, and reports whether its output is.
-func (s *Site) fitMarked(k LayerKind) (f Fitted, transposed bool) {
+func fitMarked(s *Site, k LayerKind) (f Fitted, transposed bool) {
 	switch {
-	case s.transposed == 0:
+	case s.at.transposed == 0:
 	case !readsTransposed(k.Name):
 		s.Fail("", "%s cannot read a transposed sequence of variable length; transpose it back first", k.Name)
 		return f, false
-	case s.transposed < len(s.In):
+	case s.at.transposed < len(s.In):
 		s.Fail("from", "%s cannot combine a transposed sequence with other values; transpose it back first", k.Name)
 		return f, false
 	}
-	if f = s.fit(k); k.Name == "transpose" && s.variable() {
-		return f, s.transposed == 0
+	if f = fitAt(s, k); k.Name == "transpose" && s.variable() {
+		return f, s.at.transposed == 0
 	}
-	return f, s.transposed > 0 && f.Sequence != PoolsLength
+	return f, s.at.transposed > 0 && f.Sequence != PoolsLength
 }
 
 // readsTransposed reports whether a kind of layer accepts marked values.

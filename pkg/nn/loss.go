@@ -31,8 +31,6 @@ type LossPass struct {
 	// the loss asks. Both are valid during Compute.
 	Scratch []float32
 	Work    []float64
-
-	ranks []float32 // contrastive sets it: see metric.Batch
 }
 
 // classWeigher is a loss that multiplies the weight of a row by that of its class.
@@ -63,14 +61,25 @@ type LossSite struct {
 	// Target describes the target that the output is compared with.
 	Target Target
 
-	plan *Plan
-	path string
-	last string // path of the last layer
-	errs *Errors
+	at lossPlace
+}
+
+// lossPlace is what the plan tells a loss besides the exported fields of LossSite.
+type lossPlace struct {
+	path, last  string // of the loss, and of the last layer
+	errs        *Errors
+	features    []Feature
+	towers      []int // with the contrastive loss: the feature that each tower reads
+	laneRecords int   // the most that a lane has in a step
+}
+
+// newLossSite returns the site of a loss or a metric.
+func newLossSite(a Args, out []int, t Target, at lossPlace) *LossSite {
+	return &LossSite{Args: a, Out: out, Target: t, at: at}
 }
 
 // Fail reports why the loss does not fit.
-func (s *LossSite) Fail(format string, args ...any) { s.errs.addf(s.path, format, args...) }
+func (s *LossSite) Fail(format string, args ...any) { s.at.errs.addf(s.at.path, format, args...) }
 
 // FailModel reports that the last layer does not fit the loss.
-func (s *LossSite) FailModel(format string, args ...any) { s.errs.addf(s.last, format, args...) }
+func (s *LossSite) FailModel(format string, args ...any) { s.at.errs.addf(s.at.last, format, args...) }

@@ -77,7 +77,7 @@ func (l composedLoss) Compute(p *LossPass) {
 
 // bind returns the frame of n rows, without DX.
 func (l composedLoss) bind(p *LossPass, from, n int) *autodiff.Frame {
-	f := p.frame()
+	f := viewOf(p.Pass).newFrame()
 	ones, target, other, share := f.Work[:n], f.Work[n:2*n], f.Work[2*n:3*n], f.Work[3*n:4*n]
 	p.Engine().Fill(ones, 1)
 	if !l.class {

@@ -26,6 +26,8 @@ import (
 type contrastive struct {
 	towers, dim int
 	scale       float32
+	inputs      []int // the feature of each tower
+	features    []Feature
 	laneRecords int // the most that a lane has in a step
 }
 
@@ -40,13 +42,13 @@ func contrastiveKind() lossKind {
 				{Name: "positive", Type: TypeText, Default: "positive", Summary: "the input that matches the anchor"},
 			}},
 		fit: func(s *LossSite) Loss {
-			p, towers := s.plan, len(s.plan.towers)
+			towers := len(s.at.towers)
 			if len(s.Out) != 1 {
 				s.Fail("contrastive needs one vector per input, but the model's output has %d axes; pool or flatten it", len(s.Out))
 				return nil
 			}
 			return contrastive{towers: towers, dim: s.Out[0] / towers, scale: float32(s.Float("scale")),
-				laneRecords: p.laneRecords()}
+				laneRecords: s.at.laneRecords, inputs: s.at.towers, features: s.at.features}
 		},
 	}
 }
@@ -110,18 +112,13 @@ func (l contrastive) newGlobalBatch(lanes int, mem *tensor.Arena) *globalBatch {
 // Compute also runs on a rank without records. It weights the gradient itself, because that of
 // an embedding has parts from the losses of all records.
 func (l contrastive) Compute(p *LossPass) {
-	e := p.e
-	if e.mem.loss.global == nil { // executors that only predict never need it
-		e.mem.loss.global = l.newGlobalBatch(e.plan.spec.Lanes, e.mem.arena)
+	v, eng := viewOf(p.Pass), p.Engine()
+	if v.room.kept == nil { // executors that only predict never need it
+		v.room.kept = l.newGlobalBatch(v.room.lanes, v.room.arena)
 	}
-	g, eng := e.mem.loss.global, p.Engine()
-	p.ranks = p.Scratch[:p.Rows()]
-	if err := l.write(p, g); err != nil {
-		e.step.err = cmp.Or(e.step.err, err)
-	} else if e.back != nil {
-		p.exchange(sharedWords{g.words, l.laneWords()})
-	}
-	if e.step.err != nil || p.Rows() == 0 {
+	g := v.room.kept.(*globalBatch)
+	*v.err = cmp.Or(*v.err, l.write(p, g))
+	if v.exchange(g.words); *v.err != nil || p.Rows() == 0 {
 		return
 	}
 	l.read(eng, g)
@@ -138,7 +135,7 @@ func (l contrastive) Compute(p *LossPass) {
 		eng.Gemm(g.dunits[:b*l.dim], g.dscores[:b*c], candidates, tensor.Gemm{M: b, N: l.dim, K: c})
 		eng.Gemm(g.dunits[b*l.dim:][:c*l.dim], g.dscores[:b*c], anchors, tensor.Gemm{M: c, N: l.dim, K: b, TransA: true})
 	}
-	for i, lane := range p.batch.Lanes {
+	for i, lane := range v.batch.Lanes {
 		from, to := p.Lane(i)
 		for r := from; r < to; r++ {
 			l.keep(p, g, r, g.first[lane]+r-from)
@@ -152,7 +149,8 @@ func (l contrastive) write(p *LossPass, g *globalBatch) error {
 		return errors.New("nn: contrastive compares an anchor with a positive, but the records have one input")
 	}
 	clear(g.words)
-	for i, lane := range p.batch.Lanes {
+	batch := viewOf(p.Pass).batch
+	for i, lane := range batch.Lanes {
 		from, to := p.Lane(i)
 		if to-from > l.laneRecords {
 			return fmt.Errorf("nn: lane %d has %d records, but Spec.GlobalBatch allows contrastive %d", lane, to-from, l.laneRecords)
@@ -161,8 +159,8 @@ func (l contrastive) write(p *LossPass, g *globalBatch) error {
 		words[0], words = int32(to-from), words[1:]
 		for r := from; r < to; r++ {
 			words[0], words = int32(math.Float32bits(p.Weight[r])), words[1:]
-			for t, f := range p.e.plan.towers {
-				hash := hashRecord(p.e.plan.features[f].Value, p.batch.Inputs[f], r)
+			for t, f := range l.inputs {
+				hash := hashRecord(l.features[f].Value, batch.Inputs[f], r)
 				words[0], words[1], words = int32(hash), int32(hash>>32), words[2:]
 				for j, v := range p.X[(r*l.towers+t)*l.dim:][:l.dim] {
 					words[j] = int32(math.Float32bits(v))
@@ -234,14 +232,15 @@ func (g *globalBatch) maskDuplicates(candidates int) {
 	}
 }
 
-// keep takes the results of record i of the global batch, which is local record r.
+// keep takes the results of record i of the global batch, which is local record r. It leaves the rank
+// of the positive in Scratch.
 func (l contrastive) keep(p *LossPass, g *globalBatch, r, i int) {
 	c := (l.towers - 1) * g.records
 	scores := g.scores[i*c:][:c]
-	p.Loss[r], p.ranks[r] = g.loss[i], 0
+	p.Loss[r], p.Scratch[r] = g.loss[i], 0
 	for j, s := range scores {
 		if j != i && !(s < scores[i]) { // a tie is a miss, or constant embeddings would be perfect
-			p.ranks[r]++
+			p.Scratch[r]++
 		}
 	}
 	for t := 0; p.DX != nil && t < l.towers; t++ {

@@ -84,7 +84,7 @@ type operation interface {
 // compile returns the program of some layers that read an output and a target, or nil after a mistake.
 func (s *LossSite) compile(layers []Node, x, y []int) *autodiff.Program {
 	layers, errs := expand(layers)
-	if *s.errs = append(*s.errs, errs...); len(errs) > 0 {
+	if *s.at.errs = append(*s.at.errs, errs...); len(errs) > 0 {
 		return nil
 	}
 	if len(layers) == 0 {
@@ -112,7 +112,7 @@ func (s *LossSite) compile(layers []Node, x, y []int) *autodiff.Program {
 		names, values = append(names, n.Name), append(values, out)
 	}
 	if i := slices.Index(read[3:], false); i < len(layers)-1 {
-		s.errs.addf(layers[i].Path, "nothing reads the output of this layer; name it in the from of a later one, or remove it")
+		s.at.errs.addf(layers[i].Path, "nothing reads the output of this layer; name it in the from of a later one, or remove it")
 		return nil
 	}
 	program := values[len(values)-1].Compile()
@@ -126,14 +126,14 @@ func (s *LossSite) compile(layers []Node, x, y []int) *autodiff.Program {
 // findInputs returns the indices in names of what a layer of a loss reads, or nil after a mistake.
 func (s *LossSite) findInputs(n Node, names []string) (in []int) {
 	if n.Name != "" && slices.Contains(names, n.Name) {
-		s.errs.addf(n.Path+".name", "%q is taken; choose another name", n.Name)
+		s.at.errs.addf(n.Path+".name", "%q is taken; choose another name", n.Name)
 		return nil
 	}
 	for _, from := range n.From {
 		i := slices.Index(names, from)
 		if i < 0 || from == "" {
 			known := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" || name == inputName })
-			s.errs.addf(n.Path+".from", "the loss has no input or earlier layer named %q%s", from, hint(from, known))
+			s.at.errs.addf(n.Path+".from", "the loss has no input or earlier layer named %q%s", from, hint(from, known))
 			return nil
 		}
 		in = append(in, i)
@@ -152,14 +152,14 @@ func (s *LossSite) applyLayer(n Node, x []autodiff.Value) (y autodiff.Value, ok 
 	}
 	_, f, errs := fitLayer(n, Value{}, in)
 	l, isOperation := f.Layer.(operation)
-	switch *s.errs = append(*s.errs, errs...); {
+	switch *s.at.errs = append(*s.at.errs, errs...); {
 	case len(errs) > 0:
 	case f.Alias:
 		return x[0].Reshape(f.Out...), true
 	case isOperation && len(f.Params) == 0:
 		return l.apply(x), true
 	default:
-		s.errs.addf(n.Path, "%s cannot be part of a loss, which is made of activations and operations without parameters; move it to the model", n.Kind)
+		s.at.errs.addf(n.Path, "%s cannot be part of a loss, which is made of activations and operations without parameters; move it to the model", n.Kind)
 	}
 	return y, false
 }

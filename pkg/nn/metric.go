@@ -169,7 +169,7 @@ func maeKind() metricKind {
 		Entry: metricEntry("mae", "mean absolute error, in the units of the data"),
 		fit: func(s *LossSite, _ Loss) metric.Metric {
 			s.needNumbers("mae")
-			return metric.MAE{Unit: s.Target.unit()}
+			return metric.MAE{Unit: targetUnit(s.Target)}
 		},
 	}
 }
@@ -179,7 +179,7 @@ func rmseKind() metricKind {
 		Entry: metricEntry("rmse", "root of the mean squared error, in the units of the data"),
 		fit: func(s *LossSite, _ Loss) metric.Metric {
 			s.needNumbers("rmse")
-			return metric.RMSE{Unit: s.Target.unit()}
+			return metric.RMSE{Unit: targetUnit(s.Target)}
 		},
 	}
 }

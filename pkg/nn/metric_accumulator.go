@@ -71,7 +71,7 @@ func (a *accumulator) addMetrics(lane, head int, b *metric.Batch, from, to int, 
 		a.rankings[i].lanes[lane].Add(b, from, to, limit)
 	}
 	if a.confusion != nil && head == 0 {
-		a.confusion.add(b, from, to)
+		addConfusion(a.confusion, b, from, to)
 	}
 }
 

@@ -34,8 +34,8 @@ func (v *Evaluator) CountClasses() *Confusion {
 	return v.sums.confusion
 }
 
-// add counts rows from to to, exclusive, of b.
-func (c *Confusion) add(b *metric.Batch, from, to int) {
+// addConfusion counts rows from to to, exclusive, of b.
+func addConfusion(c *Confusion, b *metric.Batch, from, to int) {
 	for r := from; r < to; r++ {
 		c.Weights[int(b.Classes[r])*c.Classes+b.Predicted(r)] += float64(b.Weight[r])
 	}

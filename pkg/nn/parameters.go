@@ -128,9 +128,9 @@ func (s *Parameters) share(from map[string]Tensor) {
 			continue
 		}
 		t := s.plan.start[p.name]
-		if !t.sameNumbers(given) {
+		if !sameNumbers(t, given) {
 			t = Tensor{F32: make([]float32, p.Size())}
-			given.copyTo(t.F32, 0)
+			copyTensor(given, t.F32, 0)
 		}
 		s.set(j, t)
 	}
@@ -157,7 +157,7 @@ func (s *Parameters) init(eng *tensor.Engine) {
 func (s *Parameters) initBuffers(eng *tensor.Engine) {
 	for j, b := range s.plan.buffers {
 		eng.Fill(s.buffers[j], b.Value)
-		s.plan.start[b.name].copyTo(s.buffers[j], 0)
+		copyTensor(s.plan.start[b.name], s.buffers[j], 0)
 	}
 }
 
@@ -165,9 +165,9 @@ func (s *Parameters) initBuffers(eng *tensor.Engine) {
 func (p *Plan) initParam(eng *tensor.Engine, j int, dst []float32) {
 	prm := &p.params[j]
 	if t, given := p.start[prm.name]; given {
-		t.copyTo(dst, 0)
+		copyTensor(t, dst, 0)
 	} else {
-		prm.Init.fill(eng, dst, prm.Shape, philox.New(p.spec.Seed, philox.Init+philox.Purpose(j), 0, 0, 0))
+		fillInit(prm.Init, eng, dst, prm.Shape, philox.New(p.spec.Seed, philox.Init+philox.Purpose(j), 0, 0, 0))
 	}
 }
 
@@ -187,7 +187,7 @@ func (s *Parameters) load(to, from []Tensor) error {
 	// Averaged and best parameters use the frozen ones too, which come first and must win.
 	for _, w := range slices.Backward(to) {
 		if len(w.F32) > 0 && !shared[&w.F32[0]] {
-			found[w.Name].copyTo(w.F32, 0)
+			copyTensor(found[w.Name], w.F32, 0)
 		}
 		copy(w.I32, found[w.Name].I32)
 	}

@@ -26,17 +26,17 @@ func (t Tensor) Widen() Tensor {
 		return t
 	}
 	wide := Tensor{Name: t.Name, Shape: t.Shape, F32: make([]float32, len(t.BF16))}
-	t.copyTo(wide.F32, 0)
+	copyTensor(t, wide.F32, 0)
 	return wide
 }
 
 // holds reports whether the tensor has n elements, all of one type.
-func (t Tensor) holds(n int) bool {
+func holds(t Tensor, n int) bool {
 	return len(t.F32)+len(t.I32)+len(t.BF16) == n && max(len(t.F32), len(t.I32), len(t.BF16)) == n && (t.BF16 == nil || len(t.BF16) == n)
 }
 
-// copyTo copies as many floating-point numbers as fit into dst, from element from on, and returns their count.
-func (t Tensor) copyTo(dst []float32, from int) int {
+// copyTensor copies as many floating-point numbers as fit into dst, from element from on, and returns their count.
+func copyTensor(t Tensor, dst []float32, from int) int {
 	if t.BF16 == nil {
 		return copy(dst, t.F32[from:])
 	}
@@ -48,7 +48,7 @@ func (t Tensor) copyTo(dst []float32, from int) int {
 }
 
 // sameNumbers reports whether two floating-point tensors of one size are bit-identical as float32.
-func (t Tensor) sameNumbers(u Tensor) bool {
+func sameNumbers(t Tensor, u Tensor) bool {
 	if len(t.F32) > 0 && len(u.F32) > 0 && &t.F32[0] == &u.F32[0] || len(t.BF16) > 0 && len(u.BF16) > 0 && &t.BF16[0] == &u.BF16[0] {
 		return true
 	}
@@ -66,7 +66,7 @@ func matchTensors(want, tensors []Tensor) (map[string]Tensor, error) {
 		switch {
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q is missing", w.Name)
-		case !slices.Equal(f.Shape, w.Shape) || len(f.I32) != len(w.I32) || !f.holds(shapes.Size(w.Shape)):
+		case !slices.Equal(f.Shape, w.Shape) || len(f.I32) != len(w.I32) || !holds(f, shapes.Size(w.Shape)):
 			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", w.Name, shapeString(f.Shape), shapeString(w.Shape))
 		}
 		known[w.Name] = true

@@ -103,6 +103,7 @@ type planParam struct {
 	node   int     // the first node that uses it
 	factor float64 // of the learning rate; 0 is frozen
 	decay  float64 // factor of the weight decay
+	bf16   bool    // all its layers can read it as bfloat16
 	shared bool    // frozen and given to StartFrom: trainers read that tensor instead of a copy
 
 	denseAt int  // offset in the dense gradient, if that has room for it
@@ -126,7 +127,7 @@ type planBuffer struct {
 // NewPlan fits a network to the records of a dataset. It reports all mistakes at once as
 // Errors; each names the path of the node in the job.
 func NewPlan(spec Spec, in Input) (*Plan, error) {
-	p := &Plan{spec: spec, in: in.withTarget(), features: in.AllFeatures(), targets: in.AllTargets()}
+	p := &Plan{spec: spec, in: withTarget(in), features: in.AllFeatures(), targets: in.AllTargets()}
 	var errs Errors
 	if p.spec.Model, errs = expand(spec.Model); len(errs) > 0 {
 		return nil, errs

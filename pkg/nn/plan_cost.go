@@ -25,7 +25,7 @@ func (p *Plan) Cost(lengths map[string]float64) cost.Network {
 		if p.backward(i) {
 			c.Backward, c.Kernels = c.Backward+backward, c.Kernels+2
 		}
-		if n.shared > 0 && n.factor > 0 {
+		if exchanges(&n.Fitted) > 0 && n.factor > 0 {
 			c.Exchanges += 2
 		}
 	}

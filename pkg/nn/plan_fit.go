@@ -18,7 +18,7 @@ func (p *Plan) fitRecipe(errs *Errors) {
 		return
 	}
 	before := len(*errs)
-	site := &RecipeSite{Args: kind.args(n, errs), Spec: p.spec, Data: p.in, path: n.Path, errs: errs}
+	site := &RecipeSite{Args: checkArgs(kind.Entry, n, errs), Spec: p.spec, Data: p.in, path: n.Path, errs: errs}
 	if len(*errs) == before {
 		p.recipe = kind.Fit(site)
 	}
@@ -44,7 +44,7 @@ func (n *planNetwork) fitOptimizer(errs *Errors) {
 		return
 	}
 	before := len(*errs)
-	a := kind.args(n.Optimizer, errs)
+	a := checkArgs(kind.Entry, n.Optimizer, errs)
 	if len(*errs) == before {
 		n.rule = kind.fit(a)
 		n.training = training{lr: a.Float("lr"), l1: float32(a.Float("l1")),
@@ -65,7 +65,7 @@ func (p *Plan) fitSchedule(errs *Errors) {
 		return
 	}
 	before := len(*errs)
-	a := kind.args(n, errs)
+	a := checkArgs(kind.Entry, n, errs)
 	if len(*errs) > before {
 		return
 	}
@@ -86,7 +86,7 @@ func (p *Plan) fitEarlyStop(errs *Errors) {
 		return
 	}
 	before := len(*errs)
-	a := earlyStopEntry().args(*n, errs)
+	a := checkArgs(earlyStopEntry(), *n, errs)
 	if len(*errs) == before {
 		p.stop, p.keepBest = p.fitWatch(a, n.Path, errs), a.Bool("restore_best")
 	}
@@ -118,7 +118,7 @@ func (p *Plan) applyGroups(errs *Errors) {
 	for i := range p.params {
 		prm := &p.params[i]
 		for j := range p.spec.Groups {
-			if g := &p.spec.Groups[j]; g.has(prm.name) {
+			if g := &p.spec.Groups[j]; inGroup(g, prm.name) {
 				used[j] = true
 				prm.factor *= g.LRFactor
 				prm.decay = g.DecayFactor

@@ -1,18 +1,5 @@
 package nn
 
-// fuser is a layer that can apply an activation to its own output.
-type fuser interface {
-	// fuse returns a copy of the layer that ends with the activation.
-	fuse(a activation) Layer
-}
-
-// plusser is a layer that can add a further input, its last, to its output.
-type plusser interface {
-	// plus returns a copy of the layer that adds its last input and ends with an
-	// activation, or nil if that is not possible.
-	plus(a activation) Layer
-}
-
 // fuse merges activations and sums into the layers before them, so that their output is
 // read and written once. This saves memory and time and changes no bit.
 func (p *Plan) fuse() {

@@ -1,14 +1,5 @@
 package nn
 
-// passer is a layer that can leave the gradient with respect to some inputs in DY.
-type passer interface{ passes(input int) bool }
-
-// keeper is a layer whose Backward does not change DY.
-type keeper interface{ keepsDY() bool }
-
-// adder is a layer that can add its gradients to those already in DX: see Pass.adds.
-type adder interface{ adds() bool }
-
 // writing is the way in which a node writes the gradient with respect to one of its inputs.
 type writing int
 

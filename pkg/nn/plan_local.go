@@ -24,7 +24,7 @@ func (p *Plan) fitLocalSteps(errs *Errors) {
 		return
 	}
 	before := len(*errs)
-	a := localStepsEntry().args(*n, errs)
+	a := checkArgs(localStepsEntry(), *n, errs)
 	if len(*errs) > before {
 		return
 	}

@@ -106,17 +106,19 @@ func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 	}
 	net := &p.nets[len(p.nets)-1]
 	ins := p.inputs(net, n, errs)
-	site := &Site{Args: kind.args(n, errs), path: n.Path, errs: errs, warnings: &p.warnings, input: net.Input, inTurns: p.spec.InTurns, local: p.spec.LocalSteps != nil}
-	site.outputSize = func() (int, bool) { return p.outputSize(i) }
+	at := place{path: n.Path, errs: errs, warnings: &p.warnings, input: net.Input, inTurns: p.spec.InTurns, local: p.spec.LocalSteps != nil,
+		outputSize: func() (int, bool) { return p.outputSize(i) }}
+	var in []Value
 	for _, v := range ins {
-		if site.In = append(site.In, p.values[v].Value); p.values[v].transposed {
-			site.transposed++
+		if in = append(in, p.values[v].Value); p.values[v].transposed {
+			at.transposed++
 		}
 	}
+	site := newSite(checkArgs(kind.Entry, n, errs), in, at)
 	if len(*errs) > before {
 		return false
 	}
-	fitted, transposed := site.fitMarked(kind)
+	fitted, transposed := fitMarked(site, kind)
 	if len(*errs) > before {
 		return false
 	}
@@ -133,7 +135,7 @@ func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 // checkSequence checks that a layer supports the lengths of its inputs.
 func (p *Plan) checkSequence(s *Site, kind string, ins []int, f *Fitted) {
 	switch {
-	case !s.variable():
+	case !slices.ContainsFunc(s.In, func(v Value) bool { return v.Variable }):
 		f.Sequence = FixedLength
 	case f.Sequence == FixedLength || !s.In[0].Variable:
 		s.Fail("", "%s needs an input of fixed size, but gets a sequence of variable length; pool it with sequence_pool first", kind)
@@ -223,11 +225,11 @@ func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied [
 		if j := tied[i]; j >= 0 {
 			nd.params = append(nd.params, j)
 			p.params[j].Uses += prm.Uses
-			p.params[j].bf16 = p.params[j].bf16 && prm.bf16
+			p.params[j].bf16 = p.params[j].bf16 && readsBF16(prm)
 			continue
 		}
 		nd.params = append(nd.params, len(p.params))
-		p.params = append(p.params, planParam{Param: prm, name: prefix + "." + prm.Name, node: number, factor: factor, decay: 1})
+		p.params = append(p.params, planParam{Param: prm, name: prefix + "." + prm.Name, node: number, factor: factor, decay: 1, bf16: readsBF16(prm)})
 		if prm.Frozen {
 			p.params[len(p.params)-1].factor = 0
 		}

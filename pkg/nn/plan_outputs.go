@@ -145,7 +145,7 @@ func (p *Plan) fitLoss(h *planHead, errs *Errors) {
 	}
 	before := len(*errs)
 	p.checkLengths(h, last.path, errs)
-	if site := p.lossSite(h, kind.args(n, errs), n.Path, errs); len(*errs) == before {
+	if site := p.lossSite(h, checkArgs(kind.Entry, n, errs), n.Path, errs); len(*errs) == before {
 		h.loss = kind.fit(site)
 	}
 }
@@ -169,7 +169,8 @@ func (p *Plan) checkLengths(h *planHead, path string, errs *Errors) {
 // every position as a record.
 func (p *Plan) lossSite(h *planHead, a Args, path string, errs *Errors) *LossSite {
 	v := &p.values[h.output]
-	s := &LossSite{Args: a, Out: v.Shape, Target: h.target, plan: p, path: path, last: p.nodes[v.node].path, errs: errs}
+	s := newLossSite(a, v.Shape, h.target,
+		lossPlace{path: path, last: p.nodes[v.node].path, errs: errs, features: p.features, towers: p.towers, laneRecords: p.laneRecords()})
 	if v.Variable && len(s.Target.Shape) > 0 {
 		s.Out, s.Target.Shape = s.Out[1:], s.Target.Shape[1:]
 	}
@@ -201,7 +202,7 @@ func (p *Plan) fitMetrics(errs *Errors) {
 				continue
 			}
 			before := len(*errs)
-			site := p.lossSite(h, kind.args(n, errs), n.Path, errs)
+			site := p.lossSite(h, checkArgs(kind.Entry, n, errs), n.Path, errs)
 			if site.Target.Kind == TargetClass && h.loss.Rows() != site.Target.Size() {
 				errs.addf(n.Path, "%s compares classes position by position, but %s does not assign classes to positions; remove the metric", n.Kind, h.Loss.Kind)
 			}

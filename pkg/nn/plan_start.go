@@ -57,7 +57,7 @@ func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 		switch {
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q does not belong to this network", t.Name)
-		case !slices.Equal(t.Shape, want) || t.I32 != nil || elements && !t.holds(shapes.Size(want)):
+		case !slices.Equal(t.Shape, want) || t.I32 != nil || elements && !holds(t, shapes.Size(want)):
 			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", t.Name, shapeString(t.Shape), shapeString(want))
 		case start[t.Name].Name != "":
 			return nil, fmt.Errorf("nn: tensor %q is given twice", t.Name)

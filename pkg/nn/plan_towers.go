@@ -39,7 +39,7 @@ func (p *Plan) findTowers(errs *Errors) {
 		return
 	}
 	p.checkGlobalBatch(errs)
-	args, before := kind.args(n, errs), len(*errs)
+	args, before := checkArgs(kind.Entry, n, errs), len(*errs)
 	if p.towers = []int{0}; len(p.features) == 1 || before > 0 {
 		return
 	}
@@ -62,14 +62,14 @@ func (p *Plan) findTowers(errs *Errors) {
 		if !slices.Contains(p.towers, i) {
 			p.towers = append(p.towers, i)
 		}
-		if !f.alike(anchor.Value) {
+		if !alike(f.Value, anchor.Value) {
 			errs.addf(n.Path, "contrastive applies the same model to every input, but %s differs from %s in shape or type; give them columns of the same type", f.Name, anchor.Name)
 		}
 	}
 }
 
 // alike reports whether two inputs are equal but for their maximum length.
-func (v Value) alike(o Value) bool {
+func alike(v Value, o Value) bool {
 	if v.Variable && o.Variable {
 		v.Shape, o.Shape = v.Shape[1:], o.Shape[1:]
 	}

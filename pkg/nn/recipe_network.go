@@ -13,7 +13,7 @@ type Network struct {
 	number              int
 	forwards, backwards int  // number of calls in this step
 	spent               bool // a backward pass has destroyed what the last forward pass kept
-	pass                Pass
+	pass                pass
 	loss                LossPass
 	metric              metric.Batch
 	layerLoss           []float32 // losses from layers, per record; nil without
@@ -42,7 +42,7 @@ func (n *Network) Forward(x []float32) []float32 {
 		s.fail("network %d got %d numbers, but %d records of %s have %d", n.number, len(x), rows,
 			shapeString(net.Input.Shape), rows*shapes.Size(net.Input.Shape))
 	default:
-		n.pass = Pass{e: e, net: n, batch: s.batch, train: s.train || s.calibrating, draws: true, params: e.params, nth: n.forwards}
+		n.pass = pass{e: e, net: n, batch: s.batch, train: s.train || s.calibrating, draws: true, params: e.params, nth: n.forwards}
 		if h := &e.plan.heads[0]; h.target.Along != "" {
 			n.pass.mask = s.batch.Targets[h.column].Mask
 		}
@@ -78,7 +78,7 @@ func (n *Network) apply(from int, whole bool, part layerPart) {
 		if !n.proceeds(i) {
 			return
 		}
-		if n.pass.enter(i); !n.idle() {
+		if n.pass.enter(i, savesNothing); !n.idle() {
 			n.pass.forward()
 		}
 	}
@@ -105,7 +105,9 @@ func (n *Network) proceeds(i int) bool {
 
 // idle reports whether the layer of the pass has nothing to do. In a step without records only
 // the layers that exchange words with other ranks run.
-func (n *Network) idle() bool { return n.pass.rows == 0 && (n.pass.n.shared == 0 || !n.pass.train) }
+func (n *Network) idle() bool {
+	return n.pass.Rows() == 0 && (exchanges(&n.pass.n.Fitted) == 0 || !n.pass.train)
+}
 
 // Gradient returns the gradient with respect to the output, which Loss or the recipe
 // writes. It is nil if nothing needs it.
@@ -152,8 +154,7 @@ func (n *Network) backward(params bool) {
 	for i := net.to - 1; i >= net.from && n.proceeds(i); i-- {
 		if node := &p.nodes[i]; !node.Alias && p.backward(i) {
 			n.recompute(i)
-			if n.pass.enter(i); !n.idle() {
-				n.pass.unsaved = savesAll &^ n.pass.unit.saved
+			if n.pass.enter(i, savesAll&^n.s.e.mem.units[i].saved); !n.idle() {
 				n.pass.backward()
 				n.spent = n.spent || node.Spends
 				k.addInputs(&n.pass)
@@ -172,8 +173,8 @@ func (n *Network) backward(params bool) {
 // recompute computes the activations again that the backward pass of node i is the first to read.
 func (n *Network) recompute(i int) {
 	for _, j := range n.s.e.mem.units[i].recompute {
-		if n.pass.enter(j); n.pass.rows > 0 {
-			n.pass.n.Layer.(recomputer).recompute(&n.pass)
+		if n.pass.enter(j, savesNothing); n.pass.Rows() > 0 {
+			n.pass.n.Layer.(recomputer).recompute(&n.pass.Pass)
 		}
 	}
 }

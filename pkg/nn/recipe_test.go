@@ -111,11 +111,14 @@ func TestStatisticsOfEachPass(t *testing.T) {
 		if n.kind != "batch_norm" {
 			continue
 		}
-		first := word32((&CommitPass{stats: tr.stats, n: &plan.nodes[n.number]}).Words(0)[0])
+		mean := func(nth int) float32 {
+			words, _ := tr.stats.layerWords(&n, nth)
+			return math.Float32frombits(uint32(words[0]))
+		}
 		if n.net == 0 {
 			continue
 		}
-		if second := word32((&CommitPass{stats: tr.stats, n: &plan.nodes[n.number], nth: 1}).Words(0)[0]); first == second || second == 0 {
+		if first, second := mean(0), mean(1); first == second || second == 0 {
 			t.Errorf("mean %v of real records, %v of generated ones", first, second)
 		}
 	}

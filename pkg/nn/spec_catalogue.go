@@ -123,11 +123,11 @@ func fitLayer(n Node, input Value, in []Value) (_ Args, _ Fitted, errs Errors) {
 	if !ok {
 		return nil, Fitted{}, errs
 	}
-	site := &Site{Args: kind.args(n, &errs), In: in, path: n.Path, errs: &errs, input: input, outputSize: func() (int, bool) { return 0, false }}
+	site := newSite(checkArgs(kind.Entry, n, &errs), in, place{path: n.Path, errs: &errs, input: input, outputSize: func() (int, bool) { return 0, false }})
 	if len(errs) > 0 {
 		return nil, Fitted{}, errs
 	}
-	f := site.fit(kind)
+	f := fitAt(site, kind)
 	return site.Args, f, errs
 }
 

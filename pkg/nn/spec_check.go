@@ -27,7 +27,7 @@ func Check(path string, given map[string]any, fields []Field, catalogue []Entry)
 // lists the mistakes. It is for the catalogues of other packages.
 func (e Entry) Args(n Node) (Args, Errors) { return Check(n.Path, n.Fields, e.Fields, nil) }
 
-func (e Entry) args(n Node, errs *Errors) Args {
+func checkArgs(e Entry, n Node, errs *Errors) Args {
 	a, wrong := e.Args(n)
 	*errs = append(*errs, wrong...)
 	return a

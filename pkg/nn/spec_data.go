@@ -101,8 +101,8 @@ type Target struct {
 	Along string
 }
 
-// unit returns Scale or its default.
-func (t Target) unit() float64 {
+// targetUnit returns Scale or its default.
+func targetUnit(t Target) float64 {
 	if t.Scale == 0 {
 		return 1
 	}

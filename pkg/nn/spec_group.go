@@ -29,8 +29,8 @@ func GroupFields() []Field {
 	}
 }
 
-// has reports whether the group matches the name.
-func (g *Group) has(name string) bool {
+// inGroup reports whether the group matches the name.
+func inGroup(g *Group, name string) bool {
 	for _, m := range g.Match {
 		if m.MatchString(name) {
 			return true

@@ -27,7 +27,7 @@ func (in Input) AllTargets() []Target {
 }
 
 // withTarget repeats an unnamed target in Target, where older recipes read it.
-func (in Input) withTarget() Input {
+func withTarget(in Input) Input {
 	if len(in.Targets) == 1 && in.Targets[0].Name == "" {
 		in.Target = in.Targets[0]
 	}

@@ -21,7 +21,7 @@ type Trainer struct {
 	stats    *stepStats
 	epoch    *epochStats
 	opt      *optimizer
-	layers   CommitPass
+	layers   *committer
 	eval     *Evaluator
 	monitor  *monitor
 	frozen   frozenHash
@@ -72,7 +72,7 @@ func (t *Trainer) allocate(mem *tensor.Arena, maxRows, maxLanes int) (err error)
 	}
 	t.grad = newGradient(eng, plan, mem, maxLanes)
 	t.exec.back = newBackprop(t.opt, t.grad, t.stats)
-	t.layers = CommitPass{stats: t.stats, params: t.params}
+	t.layers = newCommitter(t.stats, t.params, 0)
 	if plan.calibrates() {
 		t.calibration = newCalibration(t)
 	}
@@ -96,7 +96,7 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 		return err
 	}
 	t.stats.begin(b)
-	t.exec.back.postponed = Pass{} // of a step that failed
+	t.exec.back.postponed.n = nil // of a step that failed
 	if err := t.grad.begin(b, t.exec.back.share); err != nil {
 		return err
 	}
@@ -196,7 +196,7 @@ func (t *Trainer) commit() (Outcome, error) {
 	if err != nil {
 		return Outcome{}, err
 	}
-	t.layers.run()
+	t.layers.run(0)
 	if t.calibration != nil {
 		t.calibration.commit(int(t.opt.updates[0]))
 	}

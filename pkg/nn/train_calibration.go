@@ -10,7 +10,7 @@ import "slices"
 type calibration struct {
 	exec   *Executor
 	sums   accumulator // takes the losses, which nothing reads
-	layers CommitPass
+	layers *committer
 }
 
 // calibrates reports whether a network with a moving average trains a layer with running statistics.
@@ -30,7 +30,7 @@ func (p *Plan) parameterSets() int {
 }
 
 func newCalibration(t *Trainer) *calibration {
-	return &calibration{exec: t.exec, sums: newAccumulator(t.plan), layers: CommitPass{stats: t.stats, params: t.opt.ema, set: 1}}
+	return &calibration{exec: t.exec, sums: newAccumulator(t.plan), layers: newCommitter(t.stats, t.opt.ema, 1)}
 }
 
 // measure computes the statistics of the averaged model on a batch.
@@ -46,6 +46,5 @@ func (c *calibration) measure(b *Batch) error {
 // statistics can cover more batches, which makes them less noisy: up to a twentieth of the average's
 // horizon, and a quarter of the training so far.
 func (c *calibration) commit(t int) {
-	c.layers.maxMomentum = max(20*(1-c.exec.plan.nets[0].training.ema), 4/float64(t))
-	c.layers.run()
+	c.layers.run(max(20*(1-c.exec.plan.nets[0].training.ema), 4/float64(t)))
 }

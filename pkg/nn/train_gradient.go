@@ -41,7 +41,6 @@ type gradient struct {
 	zeroed    bool          // all dense sums are 0
 	sparse    *sparseSums   // nil if no table is sparse
 	views     []tensor.Grad // per parameter; those of frozen ones are empty
-	none      tensor.Grad   // kernels skip it
 	maxima    []float32     // (params, maxLanes)
 	each      []float64     // per network: the weight of one term in the mean
 	buckets   []Bucket

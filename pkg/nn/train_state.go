@@ -194,7 +194,7 @@ func (t *Trainer) initialHash() []int32 {
 		initial := t.initialValue(j)
 		for at := 0; at < p.Size(); at += len(piece) {
 			bytes = bytes[:0]
-			for _, v := range piece[:initial.copyTo(piece, at)] {
+			for _, v := range piece[:copyTensor(initial, piece, at)] {
 				bytes = binary.LittleEndian.AppendUint32(bytes, math.Float32bits(v))
 			}
 			h.Write(bytes)

@@ -86,9 +86,10 @@ func (s *stepStats) laneWords(lane int) []int32 {
 	return s.words[lane*s.plan.layout.words:][:s.plan.layout.words]
 }
 
-// layerWords returns the words of node n in a lane, from pass nth of its network, counted from 0.
-func (s *stepStats) layerWords(n *planNode, lane, nth int) []int32 {
-	return s.laneWords(lane)[s.plan.layout.layer[n.number]+nth*n.Words:][:n.Words]
+// layerWords returns the words of node n in lane 0, from pass nth of its network, counted from 0, with all
+// that follow them, and the distance to those of the next lane.
+func (s *stepStats) layerWords(n *planNode, nth int) (words []int32, stride int) {
+	return s.words[s.plan.layout.layer[n.number]+nth*n.Words:], s.plan.layout.words
 }
 
 // write fills in the words of the local lanes.

@@ -114,7 +114,9 @@ func (t *twin) weight(r int) float64 {
 
 // pass returns a Pass with the random streams of the layer.
 func (l *layer64) pass() *Pass {
-	return &Pass{e: l.tr.exec, n: l.n, batch: l.b, rows: l.b.Len(), bounds: l.b.Rows, nth: l.nth}
+	p := new(Pass)
+	*viewOf(p) = view{engine: l.tr.exec.eng, room: &l.tr.exec.mem.room, node: &node{number: l.n.number}, batch: l.b, rows: l.b.Len(), bounds: l.b.Rows, nth: l.nth}
+	return p
 }
 
 // draws fills each elements per record with random numbers, lane by lane.
