@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/pkg/job"
+	library "github.com/lockstep-ml/lockstep/pkg/lockstep"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -74,7 +75,7 @@ func shortened(t *testing.T, file string, text []byte) (*job.Spec, []string) {
 }
 
 // oneHashOf runs an example on 3, 2, 1, … workers, each time with another instruction
-// set.
+// set, and then through pkg/lockstep.
 func oneHashOf(t *testing.T, file string) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -85,10 +86,7 @@ func oneHashOf(t *testing.T, file string) {
 	if spec.Start.Weights != "" {
 		startStandIn(t, spec, dir)
 	}
-	args := []string{"--data-root", dir, "--threads", "1"}
-	for _, o := range overrides {
-		args = append(args, "--set", o)
-	}
+	j := library.Job{File: file, DataRoot: dir, Set: overrides}
 	isas := tensor.ISAs()
 	want := ""
 	clusters := max(3, len(isas))
@@ -97,7 +95,7 @@ func oneHashOf(t *testing.T, file string) {
 	}
 	for i := range clusters {
 		isa, workers := isas[i%len(isas)], 3-i%3 // the slowest instruction set has the most workers
-		got := trainFile(t, file, []string{"LOCKSTEP_ISA=" + isa}, append(args, "--workers", fmt.Sprint(workers))...)
+		got := trainFile(t, file, []string{"LOCKSTEP_ISA=" + isa}, append(flagsOf(j), "--workers", fmt.Sprint(workers))...)
 		if got.Steps != exampleSteps() {
 			t.Fatalf("%d steps, want %d", got.Steps, exampleSteps())
 		}
@@ -108,4 +106,5 @@ func oneHashOf(t *testing.T, file string) {
 			t.Errorf("%d workers with %s: weights %s, want %s", workers, isa, got.WeightsSHA256, want)
 		}
 	}
+	checkLibrary(t, j, want)
 }
