@@ -11,7 +11,7 @@
 //
 // Calls may run concurrently. They start no process, handle no signal and print nothing.
 // When the context ends, a call cancels its jobs and returns an error that wraps the
-// context's. It leaves only its results behind, and downloads in the user's cache.
+// context's. It leaves nothing behind but its results, and any downloads in the user's cache.
 package lockstep
 
 import (
@@ -91,7 +91,7 @@ func Open(modelFile string, o Options) (*model.Model, error) {
 
 // Main makes a program the lockstep tool with further layers and recipes: it runs the command in os.Args and
 // exits with its code. A kind with the name of a built-in one replaces it. All programs of a cluster
-// must have the same kinds.
+// must have the same kinds; see docs/go.md.
 func Main(kinds nn.Kinds) { os.Exit(cli.Program{Kinds: kinds}.Main()) }
 
 func resultOf(r runner.Result) Result {

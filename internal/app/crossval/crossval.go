@@ -30,7 +30,7 @@ type CrossValidation struct {
 	Count  int    // of folds
 	Models string // folder for the model of each fold (see Fold.File); "" if they are not needed
 
-	// The following may be nil. check sees each fold with its data before any is trained, and finished afterwards.
+	// The following may be nil. Check sees each fold with its data before any is trained, and Finished afterwards.
 	Check    func(context.Context, *prepare.Job) error
 	Observe  runner.Observer
 	Finished func(*Fold)

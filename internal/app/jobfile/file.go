@@ -25,17 +25,17 @@ import (
 type File struct {
 	Reader    job.Reader
 	Path      string
-	Content   []byte // if not nil, it is used instead of the file at path
+	Content   []byte // if not nil, it is used instead of the file at Path
 	Overrides []string
 	DataRoot  string
 	Log       io.Writer // for warnings and transfers; nil means standard error
-	// copies are settings that name the copies of remote files; fetched says that there are some.
+	// copies are settings that name the copies of remote files; Fetched says that there are some.
 	copies  []string
 	Fetched bool
 	// Permit asks the cluster that the job is for whether it would take it, before any data are
 	// read. It is nil if the job is for this machine, which has no named datasets.
 	Permit func(context.Context, *pb.SubmitRequest) error
-	// Auto is nil unless path may name data. completed says that the job was automatic, and table
+	// Auto is nil unless Path may name data. Completed says that the job was automatic, and Table
 	// has its columns if it reads a table.
 	Auto      *Auto
 	Completed bool

@@ -25,12 +25,12 @@ type Target struct {
 	Reader job.Reader // with the kinds and the cache of a temporary cluster
 	Log    io.Writer  // for warnings, and the progress of reading and uploading
 
-	// Remote selects the running cluster that session reaches. send says when data are uploaded to it.
+	// Remote selects the running cluster that Session reaches. Send says when data are uploaded to it.
 	Remote  bool
 	Session connect.Session
 	Send    Upload
 
-	// Local describes the temporary cluster. With chooseWorkers, Size sets its number of workers.
+	// Local describes the temporary cluster. With ChooseWorkers, Size sets its number of workers.
 	Local         localcluster.Config
 	ChooseWorkers bool
 	// Started, if not nil, is called once the temporary cluster runs, and stop before it ends.

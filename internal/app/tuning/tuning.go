@@ -50,7 +50,7 @@ type Tuning struct {
 	// Finished, if not nil, receives each trial that is done.
 	Finished func(tune.Trial)
 
-	// Plan and objective are set before the first trial.
+	// Plan and Objective are set before the first trial.
 	Plan      *tune.Search
 	Objective tune.Objective
 

@@ -10,7 +10,7 @@ import (
 // trainers have a method Commit without arguments.
 func TestOnlyTheLoopCommits(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test || s.pkg == "internal/trainloop" || strings.HasPrefix(s.pkg, "pkg/nn") || strings.HasPrefix(s.pkg, "examples/") {
+		if s.test || s.pkg == "internal/trainloop" || strings.HasPrefix(s.pkg, "pkg/nn") {
 			continue
 		}
 		ast.Inspect(s.file, func(n ast.Node) bool {
