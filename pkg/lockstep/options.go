@@ -43,7 +43,7 @@ func call[T any](ctx context.Context, o Options, do func(runner.Target, runner.O
 		Remote:        len(o.Cluster.Coordinators) > 0,
 		Session:       connect.Session{Coordinators: o.Cluster.Coordinators, Security: o.Cluster.Security, Patience: o.Cluster.Patience, Log: log},
 		Send:          "auto",
-		Local:         localcluster.Config{InProcess: true, Coordinators: 1, Workers: o.Workers, Threads: o.Threads},
+		Local:         localcluster.Config{InProcess: true, Coordinators: 1, Workers: o.Workers, Threads: o.Threads, Log: log},
 		ChooseWorkers: o.Workers == 0,
 	}
 	cache := o.Cache

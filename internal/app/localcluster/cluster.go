@@ -20,6 +20,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -51,11 +52,12 @@ const (
 type Config struct {
 	// Program is the path of the binary, usually os.Executable.
 	Program string
-	// InProcess runs one coordinator and the workers as goroutines, which know Kinds. Of the other
-	// settings, only Workers, Threads, Dir, ImageCache and Ready apply. Its nodes cannot be
-	// killed, drained, restarted or added.
+	// InProcess runs one coordinator and the workers as goroutines, which know Kinds and write the workers'
+	// errors to Log, if it is not nil. Of the other settings, only Workers, Threads, Dir, ImageCache and Ready
+	// apply. Its nodes cannot be killed, drained, restarted or added.
 	InProcess bool
 	Kinds     nn.Kinds
+	Log       io.Writer
 	// Coordinators and Workers are the numbers of processes. Coordinators must be
 	// odd: 4 survive no more failures than 3.
 	Coordinators, Workers int

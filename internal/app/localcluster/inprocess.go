@@ -3,9 +3,13 @@ package localcluster
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"path/filepath"
 	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 
 	"github.com/lockstep-ml/lockstep/pkg/coordinator"
 	"github.com/lockstep-ml/lockstep/pkg/worker"
@@ -30,7 +34,7 @@ func (c *Cluster) startInProcess(ctx context.Context) error {
 		name := fmt.Sprintf("w%d", i+1)
 		err := c.spawn(name, func(ctx context.Context, l net.Listener, dir string) error {
 			return worker.Run(ctx, worker.Config{ID: name, Listener: l, Listen: l.Addr().String(), DataDir: dir, Kinds: conf.Kinds,
-				Coordinators: c.addresses, ImageCache: conf.ImageCache, Threads: conf.workerThreads(),
+				Coordinators: c.addresses, ImageCache: conf.ImageCache, Threads: conf.workerThreads(), Log: errorLog(conf.Log, name),
 				StopTimeout: time.Millisecond}) // nobody continues from the step that it would finish
 		})
 		if err != nil {
@@ -58,4 +62,13 @@ func (c *Cluster) spawn(name string, run func(ctx context.Context, l net.Listene
 		c.ended(p, fmt.Errorf("%s stopped unexpectedly: %w", name, err))
 	}()
 	return nil
+}
+
+// errorLog returns a logger that writes only errors, such as the stack of a panic in a user's layer.
+func errorLog(out io.Writer, node string) *zap.Logger {
+	if out == nil {
+		return nil
+	}
+	encoder := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{NameKey: "node", MessageKey: "message"})
+	return zap.New(zapcore.NewCore(encoder, zapcore.AddSync(out), zapcore.ErrorLevel)).Named(node)
 }

@@ -15,14 +15,15 @@ import (
 )
 
 // checkLibrary trains a job with pkg/lockstep, and compares the file with that of `lockstep train`, whose hash is want.
-func checkLibrary(t *testing.T, j library.Job, want string) {
+func checkLibrary(t *testing.T, j library.Job, want string) *library.Result {
 	t.Helper()
 	model := filepath.Join(t.TempDir(), "model.safetensors")
-	_, err := library.Train(t.Context(), j, model, library.Options{Threads: 1})
+	r, err := library.Train(t.Context(), j, model, library.Options{Threads: 1})
 	noError(t, err)
 	if got := fmt.Sprintf("%x", sha256.Sum256([]byte(readFile(t, model)))); got != want {
 		t.Errorf("pkg/lockstep writes a file with the hash %s, lockstep train %s", got, want)
 	}
+	return r
 }
 
 // flagsOf returns the flags of `lockstep train` for a job.
@@ -38,10 +39,9 @@ func TestLibraryTakesLocalSteps(t *testing.T) {
 	needsE2E(t)
 	t.Parallel()
 	j := library.Job{File: jobOf("digits"), DataRoot: filepath.Dir(jobOf("digits")), Set: []string{"steps=12", "local_steps=5"}}
-	local := trainFile(t, j.File, nil, append(flagsOf(j), "--workers", "2")...)
-	checkLibrary(t, j, local.WeightsSHA256)
+	local := checkLibrary(t, j, trainFile(t, j.File, nil, append(flagsOf(j), "--workers", "2")...).WeightsSHA256)
 	j.Set = j.Set[:1]
-	if plain := trainFile(t, j.File, nil, flagsOf(j)...); plain.Loss == local.Loss {
+	if plain := checkLibrary(t, j, trainFile(t, j.File, nil, flagsOf(j)...).WeightsSHA256); plain.Loss == local.Loss {
 		t.Errorf("local_steps has no effect on this job: the loss is %v", plain.Loss)
 	}
 }
