@@ -106,5 +106,7 @@ func oneHashOf(t *testing.T, file string) {
 			t.Errorf("%d workers with %s: weights %s, want %s", workers, isa, got.WeightsSHA256, want)
 		}
 	}
-	checkLibrary(t, j, want)
+	if !testing.Short() || slices.Contains([]string{"digits", "wind", "spam", "clothes", "fashion-dcgan"}, filepath.Base(filepath.Dir(file))) {
+		checkLibrary(t, j, want)
+	}
 }

@@ -63,6 +63,9 @@ func TestLibraryTrainsThePretrainedExamples(t *testing.T) {
 	offline := offlineExamples(t)
 	for _, file := range slices.DeleteFunc(files, func(file string) bool { return slices.Contains(offline, file) }) {
 		t.Run(filepath.Base(filepath.Dir(file)), func(t *testing.T) {
+			if file != jobOf("intents") {
+				soakOnly(t)
+			}
 			j := library.Job{File: file, Set: []string{"steps=4", "global_batch=8"}}
 			spec, err := job.Decode(file, []byte(readFile(t, file)), j.Set)
 			noError(t, err)
