@@ -82,7 +82,7 @@ func TestImagesReportProgressUntilCanceled(t *testing.T) {
 	defer cancel()
 	var got []int64
 	ctx = progress.With(ctx, func(doing string, done, total int64) {
-		if doing != "" {
+		if strings.HasPrefix(doing, "decoding") {
 			if got = append(got, done, total); done == 3 {
 				cancel()
 			}
