@@ -61,7 +61,7 @@ func stopSignals() []os.Signal {
 
 // reader returns a reader for job files that knows the program's kinds.
 func (p Program) reader() job.Reader {
-	return job.Reader{Kinds: p.Kinds, Decoding: dataset.Decoding{Cache: imageCache()}}
+	return job.Reader{Kinds: p.Kinds, Decoding: dataset.Decoding{Cache: dataCache()}}
 }
 
 // execute runs the command that args name.

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/trainloop"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -104,8 +106,10 @@ func openSample(ctx context.Context, j *prepare.Job) (set *dataset.Set, sampler 
 	ctx, cancel := context.WithTimeout(ctx, maxOpening)
 	defer cancel()
 	m, data, take := j.Train.Manifest, j.Spec.Data, max(sampleRecords, 2*int64(j.Spec.GlobalBatch))
-	cached := data.Format == "images" && data.Decoding.Cache != ""
-	if m.Records*m.RecordBytes() > maxWholeBytes && m.Records > 4*take && !cached {
+	cache := datacache.Dir(data.Decoding.Cache)
+	if !slices.ContainsFunc(m.Shards, func(s shard.Shard) bool { return !cache.HasShards([]string{s.SHA256}) }) {
+		set, err = dataset.OpenShards(m, cache)
+	} else if m.Records*m.RecordBytes() > maxWholeBytes && m.Records > 4*take {
 		set, err = dataset.OpenLabelled(ctx, data, firstRecords(data.Train, j.Root, take), m)
 	} else {
 		set, err = dataset.Open(ctx, data, j.Root, m, "")

@@ -18,6 +18,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 )
@@ -161,6 +162,13 @@ func (f *File) complete(ctx context.Context, spec *job.Spec, root string) (_ *jo
 // WithoutPlaces removes from the problems of a one-line command their places in a job file that
 // the user has not seen.
 func (f *File) WithoutPlaces(err error) error {
+	if refusal, ok := errors.AsType[*client.Error](err); ok && f.IsData() { // a coordinator sends its problems as text
+		places := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(f.Path) + `:\d+:\d+: |\n *\d+ \| .*\n +\| [ \t]*\^`)
+		plain := *refusal
+		if plain.Message = places.ReplaceAllString(refusal.Message, ""); plain != *refusal {
+			return &plain
+		}
+	}
 	var problems job.Problems
 	if !errors.As(err, &problems) || !f.IsData() {
 		return err

@@ -98,18 +98,9 @@ func cannotUpload(ctx context.Context, spec *job.Spec, root string, refusal erro
 	return usererr.Usage(fmt.Errorf("%v\nthe job's files cannot be uploaded from this machine:\n%w", refusal, err))
 }
 
-// sendData checks the job on this machine, where mistakes show sooner, and sends its data. It
-// returns the data root of the job on the cluster.
+// sendData sends the data of a job, and returns its data root on the cluster. It parses nothing: the
+// leader does, and keeps the upload if it refuses the job.
 func sendData(ctx context.Context, c *client.Client, spec *job.Spec, root string, warn io.Writer) (string, error) {
-	if spec.Data.Name == "" {
-		var err error
-		reading, end := display.Reading(ctx, warn)
-		display.During(warn, "checking the data", func() { _, err = prepare.Outline(reading, spec, root) })
-		end()
-		if err != nil {
-			return "", usererr.Usage(err)
-		}
-	}
 	paths, err := jobfile.LocalFiles(ctx, spec, root)
 	if err != nil {
 		return "", usererr.Usage(err)

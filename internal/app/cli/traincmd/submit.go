@@ -2,7 +2,7 @@ package traincmd
 
 import (
 	"context"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"io"
 
@@ -15,9 +15,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
-	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/pkg/client"
-	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/job"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -46,7 +44,7 @@ follows the job and writes its model to a file.` + cliflag.AutoHelp,
 			f.Path, on.Log = args[0], cmd.ErrOrStderr()
 			spec, request, err := on.Read(cmd.Context(), &f)
 			if err == nil {
-				err = introduce(&f, cmd.Context(), spec, request.GetDataRoot(), cmd.ErrOrStderr())
+				err = datacmd.PrintTypes(&f, cmd.ErrOrStderr())
 			}
 			if err != nil {
 				return f.WithoutPlaces(err)
@@ -59,7 +57,10 @@ follows the job and writes its model to a file.` + cliflag.AutoHelp,
 			return on.With(cmd.Context(), func(ctx context.Context, c *runner.Conn) error {
 				answer, err := c.Queue(ctx, spec, request)
 				if err != nil {
-					return err
+					return f.WithoutPlaces(err)
+				}
+				if f.Completed {
+					printBaselines(ctx, c.Client, answer.GetJobId(), cmd.ErrOrStderr())
 				}
 				if err := submitted(ctx, cmd, c.Client, r, answer, follow || model != "", asJSON); err != nil || model == "" {
 					return err
@@ -103,24 +104,17 @@ func submitted(ctx context.Context, cmd *cobra.Command, c *client.Client, r job.
 	return jobview.Conclude(j, out)
 }
 
-// introduce prints the column types and the baselines of an automatic job.
-func introduce(f *jobfile.File, ctx context.Context, spec *job.Spec, root string, out io.Writer) error {
-	if !f.Completed {
-		return nil
+// printBaselines prints the metrics of the constant predictions, as the leader has found them. The job
+// is queued already, so a failure is not reported.
+func printBaselines(ctx context.Context, c *client.Client, id string, out io.Writer) {
+	d, err := c.Describe(ctx, id)
+	var about prepare.About
+	if err != nil || json.Unmarshal(d.GetAbout(), &about) != nil || about.Data == nil || about.Data.Forecast != nil {
+		return
 	}
-	j, err := prepare.Resolve(ctx, spec, root)
-	if err != nil {
-		return usererr.Usage(err)
-	}
-	return errors.Join(datacmd.PrintTypes(f, out), printBaselines(out, j.Baselines()))
-}
-
-// printBaselines prints the metrics of the constant predictions.
-func printBaselines(out io.Writer, baselines []*dataset.Baseline) error {
-	for _, b := range baselines {
-		if err := display.Text(out, b.String()); err != nil {
-			return err
+	for _, b := range append(about.Data.Baselines, about.Data.Baseline) {
+		if b != nil {
+			_ = display.Text(out, b.String())
 		}
 	}
-	return nil
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/config"
 )
 
-// imageCache returns the directory in which commands and their local clusters share decoded
-// images, or "" if there is none.
-func imageCache() string {
+// dataCache returns the directory in which commands and their local clusters share prepared
+// datasets, or "" if there is none.
+func dataCache() string {
 	if dir, set := os.LookupEnv(config.Env("image-cache")); set {
 		return dir
 	}
