@@ -37,7 +37,7 @@ func (s *jobs) Describe(ctx context.Context, r *pb.DescribeRequest) (*pb.Describ
 	if d.Examination, err = l.examine(ctx, j); err != nil {
 		d.Problem = err.Error()
 	}
-	d.Examination = userOf(ctx).visible(j.Owner, d.Examination)
+	d.Examination = l.withPlaces(ctx, j, userOf(ctx).visible(j.Owner, d.Examination))
 	return d, nil
 }
 

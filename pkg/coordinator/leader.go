@@ -36,6 +36,7 @@ type leader struct {
 	counted time.Time
 	// blocked maps the id of a search to the reason why its next trial cannot be submitted.
 	blocked sync.Map
+	places  lastPlaces
 
 	mu       sync.Mutex // guards what follows
 	settled  bool       // see cluster.View

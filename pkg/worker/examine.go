@@ -10,6 +10,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
 	"github.com/lockstep-ml/lockstep/pkg/model"
 	"github.com/lockstep-ml/lockstep/pkg/prepare"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -50,7 +51,7 @@ func (e *examiner) of(ctx context.Context, r *pb.ExamineRequest) ([]byte, error)
 func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte, err error) {
 	defer panics.Catch(&err)
 	a := r.GetJob()
-	from, err := w.allFiles(ctx, a, fetchTimeout)
+	from, err := w.filesOf(ctx, a)
 	if err != nil {
 		return nil, err
 	}
@@ -68,11 +69,11 @@ func (w *worker) examine(ctx context.Context, r *pb.ExamineRequest) (text []byte
 	if err != nil {
 		return nil, err
 	}
-	return w.examineFile(ctx, j, file, time.Duration(r.GetBudgetMs())*time.Millisecond)
+	return w.examineFile(ctx, a, j, file, time.Duration(r.GetBudgetMs())*time.Millisecond)
 }
 
 // examineFile examines a model for at most about the given time.
-func (w *worker) examineFile(ctx context.Context, j *prepare.Job, file *model.File, budget time.Duration) ([]byte, error) {
+func (w *worker) examineFile(ctx context.Context, a *pb.Assignment, j *prepare.Job, file *model.File, budget time.Duration) ([]byte, error) {
 	m, err := model.New(model.Parts{Name: j.Spec.Name, Job: j.Spec, Data: j.Train.Manifest, Plan: j.Plan, Weights: file.Weights, SHA256: file.SHA256, ShareWeights: true},
 		model.Options{Threads: w.config.Threads, ISA: w.config.ISA})
 	if err != nil {
@@ -85,14 +86,33 @@ func (w *worker) examineFile(ctx context.Context, j *prepare.Job, file *model.Fi
 	} else if j.Validation != nil {
 		data, name = j.Validation, "validation"
 	}
-	records, err := dataset.StreamSplit(j.Spec.Data, j.Root, data.Manifest)
+	records, done, err := w.stream(a, j, data.Manifest)
 	if err != nil {
 		return nil, err
 	}
+	defer done()
 	found, err := m.Examine(ctx, records, data.Manifest.Records, time.Now().Add(budget))
 	if err != nil {
 		return nil, err
 	}
 	found.Data = name
 	return json.Marshal(found)
+}
+
+// stream returns the records of a split. Those from shards have no place in a file: the leader adds it.
+func (w *worker) stream(a *pb.Assignment, j *prepare.Job, m *shard.Manifest) (_ *dataset.Stream, done func(), err error) {
+	if a.Shards == "" {
+		records, err := dataset.StreamSplit(j.Spec.Data, j.Root, m)
+		return records, func() {}, err
+	}
+	shards := w.shardsOf(a, &activity{})
+	set, err := dataset.OpenShards(m, shards)
+	if err != nil {
+		shards.close()
+		return nil, nil, err
+	}
+	return set.Stream(), func() {
+		_ = set.Close() // opened for reading only
+		shards.close()
+	}, nil
 }
