@@ -45,6 +45,8 @@ func (t *Target) Read(ctx context.Context, f *jobfile.File) (*job.Spec, *pb.Subm
 			return t.Session.Ask(ctx, func(ctx context.Context, c *client.Client) error { return c.MaySubmit(ctx, r) })
 		}
 	}
+	ctx, end := display.Reading(ctx, f.Warnings()) // an automatic job reads its table
+	defer end()
 	spec, request, err := f.Read(ctx)
 	if f.Fetched && t.Send == "auto" { // the copies are here, and nowhere else
 		t.Send = "always"
