@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
@@ -49,9 +50,15 @@ func (in *Intake) Check(ctx context.Context, r Request) (Checked, error) {
 	return checkStep().call(ctx, in, in.long, r)
 }
 
+// WithWorkers returns a context in which Check lets other machines decode images and tokenize texts.
+func WithWorkers(ctx context.Context, w offload.Workers) context.Context {
+	return offload.WithWorkers(ctx, w)
+}
+
 func checkStep() step[Checked] { return step[Checked]{"check", check} }
 
 func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err error) {
+	ctx = offload.With(ctx, offload.ParentPool(ctx))
 	reader.Decoding.Cache, reader.Decoding.Threads = r.Cache, r.Threads
 	if reader.Scope, err = r.Files.scope(); err != nil {
 		return c, err

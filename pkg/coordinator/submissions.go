@@ -42,6 +42,16 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 	if op.MaxWorkers < op.Lanes { // the user chose that limit
 		return nil
 	}
+	free := len(l.freeWorkers())
+	if free <= op.Lanes {
+		return nil
+	}
+	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to use all, set lanes: %d "+
+		"and a global_batch of at least that, which changes the result", op.Lanes, free, free)}
+}
+
+// freeWorkers returns the workers that are alive and have no job.
+func (l *leader) freeWorkers() (free []*pb.Hello) {
 	busy := map[string]bool{}
 	for _, j := range l.c.fsm.jobs() {
 		for _, m := range j.Members {
@@ -53,15 +63,10 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	free := 0
 	for id, s := range l.sessions {
 		if s.alive(time.Now(), l.c.conf) && !busy[id] {
-			free++
+			free = append(free, s.hello)
 		}
 	}
-	if free <= op.Lanes {
-		return nil
-	}
-	return []string{fmt.Sprintf("warning: lanes: the job can use only %d of %d free workers, one per lane; to use all, set lanes: %d "+
-		"and a global_batch of at least that, which changes the result", op.Lanes, free, free)}
+	return free
 }

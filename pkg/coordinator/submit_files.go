@@ -44,7 +44,11 @@ func (c *Coordinator) receiveRead(ctx context.Context, r *pb.SubmitRequest, head
 
 // check checks a job on these files, and returns the command that queues it.
 func (c *Coordinator) check(ctx context.Context, r *pb.SubmitRequest, files intake.Files) (*cluster.Submit, error) {
-	checked, err := c.intake.Check(ctx, intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads})
+	workers := c.newEncoders(ctx)
+	checked, err := c.intake.Check(intake.WithWorkers(ctx, workers), intake.Request{Job: r, Files: files, Cache: c.conf.preparedDir(), Threads: c.conf.Threads})
+	if notes := workers.close(); err == nil {
+		checked.Submit.Notes = append(checked.Submit.Notes, notes...)
+	}
 	return checked.Submit, err
 }
 

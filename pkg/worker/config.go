@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/internal/storage/remote"
@@ -68,6 +69,9 @@ type Config struct {
 	// Kinds adds layers and recipes to those that job files may name. All programs of a
 	// cluster must have the same.
 	Kinds nn.Kinds
+	// Children configures the processes in which a free worker decodes images and tokenizes texts for the
+	// leader. With the zero value it does so in its own process, without limits.
+	Children child.Config
 	// Secure configures mutual TLS.
 	Secure secure.Config
 

@@ -39,7 +39,7 @@ type peerServer struct {
 // newServer returns the gRPC server of a worker. Its callers have deadlines of their own, and may stop reading
 // while their disks work, so it only drops connections that have been dead for long.
 func newServer(hub *allreduce.Hub, creds credentials.TransportCredentials) *grpc.Server {
-	return grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.Creds(hub.ServerCredentials(creds)),
+	return grpc.NewServer(append(allreduce.ServerOptions(), grpc.WaitForHandlers(true), grpc.MaxRecvMsgSize(maxRequest), grpc.Creds(hub.ServerCredentials(creds)),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: time.Minute, Timeout: time.Hour}))...)
 }
 

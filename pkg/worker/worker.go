@@ -133,6 +133,7 @@ func (w *worker) serve(ctx context.Context, listener net.Listener, audit *audit)
 	w.dial = others.dial
 	pb.RegisterFilesServer(server, &filesServer{blobstore.Server{Store: w.sent}, blobstore.Server{Store: w.shards}})
 	(&peerServer{hub: hub, exports: others.exports, timeout: c.StepTimeout, model: w.modelFile, examiner: newExaminer(w), times: w.times}).register(server)
+	pb.RegisterEncodingServer(server, w.newEncodingServer())
 	healthpb.RegisterHealthServer(server, healthServer{health.NewServer(), &w.connected})
 	reflection.Register(server)
 

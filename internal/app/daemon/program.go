@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/intake"
+	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -15,7 +16,7 @@ type programKey struct{}
 // it runs the child's task and exits. Otherwise it returns the context in which nodes start such children.
 func Begin(kinds nn.Kinds) context.Context {
 	if child.Is() {
-		os.Exit(child.Serve(intake.Tasks(kinds)...))
+		os.Exit(child.Serve(append(intake.Tasks(kinds), offload.Handler())...))
 	}
 	return context.WithValue(context.Background(), programKey{}, true)
 }

@@ -29,8 +29,11 @@ finishes its step, if that takes at most 15 s, and hands its state to them.`,
 			"    --data-dir /var/lib/lockstep --tls-ca ca.pem --tls-cert w1.pem --tls-key w1-key.pem",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return c.run(cmd, &conf.Secure, func(ctx context.Context, log *zap.Logger) error {
+			return c.run(cmd, &conf.Secure, func(ctx context.Context, log *zap.Logger) (err error) {
 				conf.Log = log.With(zap.String("worker", conf.ID))
+				if conf.Children.Program, err = childProgram(ctx); err != nil {
+					return err
+				}
 				return worker.Run(ctx, conf)
 			})
 		},

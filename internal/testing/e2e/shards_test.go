@@ -1,10 +1,14 @@
 package e2e
 
 import (
+	"bytes"
 	"encoding/binary"
+	"image"
+	"image/png"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -57,14 +61,14 @@ func (c *cluster) startSmallWorker(id string, cache int) {
 }
 
 // cachedBytes returns the size of the shards that a worker has.
-func (c *cluster) cachedBytes(id string) (bytes int64) {
+func (c *cluster) cachedBytes(id string) (size int64) {
 	files, _ := os.ReadDir(filepath.Join(c.dir, id, "shards", "files")) // the worker may not have started yet
 	for _, f := range files {
 		if info, err := f.Info(); err == nil {
-			bytes += info.Size()
+			size += info.Size()
 		}
 	}
-	return bytes
+	return size
 }
 
 func TestDatasetLargerThanTheCache(t *testing.T) {
@@ -106,4 +110,63 @@ func TestDatasetLargerThanTheCache(t *testing.T) {
 		job, _ = small.client.Job(small.context(), id)
 		return strings.Contains(job.GetError()+job.GetReason(), "raise --shard-cache")
 	})
+}
+
+const imagesJob = `
+name: images
+data: {format: images, train: images, size: 8}
+model: [flatten, {dense: 2}]
+loss: cross_entropy
+optimizer: {sgd: {lr: 0.1}}
+steps: 20
+global_batch: 256
+lanes: 2
+`
+
+// writeImagesJob writes images that are small on disk, and take about a millisecond each to decode.
+func writeImagesJob(t *testing.T) (file string) {
+	dir := t.TempDir()
+	var variants [97]bytes.Buffer
+	for i := range variants {
+		picture := image.NewGray(image.Rect(0, 0, 256, 256))
+		for p := range picture.Pix {
+			picture.Pix[p] = byte(p % 256 * i)
+		}
+		noError(t, png.Encode(&variants[i], picture))
+	}
+	for i := range 4000 {
+		class := filepath.Join(dir, "images", strconv.Itoa(i%2))
+		noError(t, os.MkdirAll(class, 0o700))
+		noError(t, os.WriteFile(filepath.Join(class, strconv.Itoa(i)+".png"), variants[i%len(variants)].Bytes(), 0o600))
+	}
+	noError(t, os.WriteFile(filepath.Join(dir, "job.yaml"), []byte(imagesJob), 0o600))
+	return filepath.Join(dir, "job.yaml")
+}
+
+// Free workers decode images for the leader. One is killed once it has tasks, and the model is still that of train.
+func TestWorkersPrepareThroughAKill(t *testing.T) {
+	needsE2E(t)
+	file := writeImagesJob(t)
+	want := trainFile(t, file, []string{"LOCKSTEP_IMAGE_CACHE=" + t.TempDir()}, "--workers", "1")
+	c := newCluster(t, 1, 2)
+	var answer *pb.SubmitResponse
+	submitted := make(chan error, 1)
+	go func() {
+		var err error
+		answer, err = c.client.Submit(c.context(), &pb.SubmitRequest{JobYaml: []byte(imagesJob), FileName: file, DataRoot: filepath.Dir(file)})
+		submitted <- err
+	}()
+	c.until("a task on w1", func() bool {
+		log, _ := os.ReadFile(filepath.Join(c.dir, "w1.log")) // until gives up
+		return bytes.Contains(log, []byte("encoding data for the leader"))
+	})
+	c.kill("w1")
+	noError(t, <-submitted)
+	notes := strings.Join(answer.GetNotes(), "\n")
+	if t.Log(notes); !regexp.MustCompile(`batches of the data were encoded by .*w2`).MatchString(notes) {
+		t.Error("w2 has encoded nothing")
+	}
+	if got := c.finish(answer.GetJobId()).GetWeightsSha256(); got != want.WeightsSHA256 {
+		t.Errorf("the model is %s, want %s", got, want.WeightsSHA256)
+	}
 }

@@ -1,0 +1,58 @@
+package offload
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"testing"
+
+	"github.com/lockstep-ml/lockstep/internal/base/child"
+)
+
+func TestMain(m *testing.M) {
+	if child.Is() {
+		os.Exit(child.Serve(Handler()))
+	}
+	os.Exit(m.Run())
+}
+
+func hostWith(t *testing.T, memory int64) *Host {
+	program, err := child.Program()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return NewHost(child.Config{Program: program, Memory: memory}, 2)
+}
+
+// A bad task fails by itself, and the child goes on with the next.
+func TestHostAnswersEveryTask(t *testing.T) {
+	setup, _ := setupOf(nil)
+	input, _ := pack([]Item{})
+	want, err := new(Runner).Run(t.Context(), Task{setup, input})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	inputs, results, ended := make(chan Numbered), make(chan Numbered, 1), make(chan error, 1)
+	go func() {
+		ended <- hostWith(t, 1<<30).Serve(ctx, setup, inputs, func(r Numbered) error { results <- r; return nil })
+	}()
+	for i, c := range []struct{ input, want []byte }{{[]byte("not a task"), nil}, {input, want}} {
+		inputs <- Numbered{int64(i + 1), c.input}
+		if got := <-results; got.ID != int64(i+1) || !bytes.Equal(got.Data, c.want) {
+			t.Errorf("task %d gives %v, want %v", i+1, got, c.want)
+		}
+	}
+	cancel()
+	if err := <-ended; !errors.Is(err, context.Canceled) {
+		t.Error(err)
+	}
+}
+
+func TestHostSurvivesItsChild(t *testing.T) {
+	err := hostWith(t, 1<<10).Serve(t.Context(), nil, nil, nil)
+	if f, ok := errors.AsType[*child.Failure](err); !ok || !errors.Is(f.Cause, child.ErrMemory) {
+		t.Error(err)
+	}
+}

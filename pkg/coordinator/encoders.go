@@ -1,0 +1,186 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+const (
+	// maxEncodeMessage bounds the bytes of a task and of its result. Larger ones stay on the leader.
+	maxEncodeMessage = 60 << 20
+	// encodeTimeout is how long a worker with tasks may return none. A task takes tens of milliseconds.
+	encodeTimeout = 30 * time.Second
+	// encodeBackoff is how long a worker gets no tasks after its call has failed.
+	encodeBackoff = 10 * time.Second
+	// tasksPerThread keeps a thread busy while its last result and its next task travel.
+	tasksPerThread = 2
+	// freeEvery is the time between two looks for free workers.
+	freeEvery = 200 * time.Millisecond
+)
+
+var errNoEncoder = errors.New("no worker can take the task")
+
+// encoders is the pool of free workers that decode images and tokenize texts for the check of one job. The
+// leader's child repeats a task that fails for any reason, so a worker may be lost or get a job at any time.
+type encoders struct {
+	ctx  context.Context
+	c    *Coordinator
+	free func() []*pb.Hello
+	work sync.WaitGroup
+
+	mu       sync.Mutex // guards what follows
+	looked   time.Time
+	workers  map[string]*encoder // by id
+	done     map[string]int      // worker -> the tasks that it has finished
+	repeated int
+}
+
+// encoder is a worker of the pool.
+type encoder struct {
+	hello   *pb.Hello
+	call    *encodeCall // nil before the first task
+	running int
+	failed  time.Time
+}
+
+// newEncoders returns a pool, which must be closed.
+func (c *Coordinator) newEncoders(ctx context.Context) *encoders {
+	p := &encoders{ctx: ctx, c: c, workers: map[string]*encoder{}, done: map[string]int{}}
+	p.free = func() []*pb.Hello {
+		if l := c.leading.Load(); l != nil && !c.conf.SharedCache { // otherwise they have the leader's cores
+			return l.freeWorkers()
+		}
+		return nil
+	}
+	return p
+}
+
+// Size returns the number of tasks that the free workers can take at once.
+func (p *encoders) Size() (size int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if time.Since(p.looked) >= freeEvery {
+		p.lookLocked()
+	}
+	for _, w := range p.workers {
+		size += w.slots()
+	}
+	return size
+}
+
+// lookLocked adds the workers that have become free, and hangs up on those that no longer are.
+func (p *encoders) lookLocked() {
+	old := p.workers
+	p.workers, p.looked = map[string]*encoder{}, time.Now()
+	for _, hello := range p.free() {
+		w := old[hello.WorkerId]
+		if w != nil && w.hello.Incarnation == hello.Incarnation {
+			delete(old, hello.WorkerId)
+		} else {
+			w = &encoder{hello: hello}
+		}
+		p.workers[hello.WorkerId] = w
+	}
+	for _, w := range old {
+		w.hangUp()
+	}
+}
+
+func (w *encoder) slots() int {
+	if time.Since(w.failed) < encodeBackoff {
+		return 0
+	}
+	return tasksPerThread * max(int(w.hello.Threads), 1)
+}
+
+func (w *encoder) hangUp() {
+	if w.call != nil {
+		w.call.cancel(context.Canceled)
+		w.call = nil
+	}
+}
+
+// Run runs a task on the worker with the most unused slots.
+func (p *encoders) Run(ctx context.Context, setupNumber int, setup, input []byte) ([]byte, error) {
+	if len(setup)+len(input) > maxEncodeMessage {
+		return nil, errNoEncoder
+	}
+	w, call := p.acquire(setupNumber, setup)
+	if w == nil {
+		return nil, errNoEncoder
+	}
+	output, err := call.run(ctx, input)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if w.running--; err == nil {
+		p.done[w.hello.WorkerId]++
+		return output, nil
+	}
+	if p.repeated++; w.call == call && call.ctx.Err() != nil && p.ctx.Err() == nil {
+		p.c.log.Warn("a worker could not encode data, so the leader does", zap.String("worker", w.hello.WorkerId), zap.Error(err))
+		w.call, w.failed = nil, time.Now()
+	}
+	return nil, err
+}
+
+// acquire takes a slot. It returns nil if there is none.
+func (p *encoders) acquire(setupNumber int, setup []byte) (best *encoder, _ *encodeCall) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	most := 0
+	for _, w := range p.workers {
+		if unused := w.slots() - w.running; unused > most {
+			best, most = w, unused
+		}
+	}
+	if best == nil {
+		return nil, nil
+	}
+	if best.call == nil || best.call.setupNumber != setupNumber {
+		best.hangUp()
+		call, address := newEncodeCall(p.ctx, setupNumber, setup), best.hello.Address
+		p.work.Go(func() {
+			conn, err := p.c.conns.get(address)
+			if err == nil {
+				err = call.exchange(conn)
+			}
+			call.cancel(err)
+		})
+		best.call = call
+	}
+	best.running++
+	return best, best.call
+}
+
+// close ends all calls, and returns a note for the job's log if workers were asked.
+func (p *encoders) close() (notes []string) {
+	defer p.work.Wait()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, w := range p.workers {
+		w.hangUp()
+	}
+	p.workers = nil
+	if len(p.done) == 0 {
+		return nil
+	}
+	tasks := 0
+	for _, n := range p.done {
+		tasks += n
+	}
+	note := fmt.Sprintf("%d batches of the data were encoded by %s", tasks, strings.Join(slices.Sorted(maps.Keys(p.done)), ", "))
+	if p.repeated > 0 {
+		note += fmt.Sprintf("; %d failed on workers and were repeated", p.repeated)
+	}
+	return []string{note}
+}

@@ -1,0 +1,105 @@
+package coordinator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc"
+
+	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+)
+
+// encodeCall is one call of Encoding.Encode.
+type encodeCall struct {
+	ctx         context.Context
+	cancel      context.CancelCauseFunc
+	setupNumber int
+	setup       []byte
+	requests    chan *pb.EncodeRequest
+
+	mu      sync.Mutex // guards what follows
+	lastID  int64
+	waiting map[int64]chan []byte
+	silence *time.Timer // runs while tasks wait, and restarts with each result
+}
+
+func newEncodeCall(ctx context.Context, setupNumber int, setup []byte) *encodeCall {
+	c := &encodeCall{setupNumber: setupNumber, setup: setup, requests: make(chan *pb.EncodeRequest), waiting: map[int64]chan []byte{}}
+	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	c.silence = time.AfterFunc(encodeTimeout, func() { c.cancel(fmt.Errorf("no result for %s", encodeTimeout)) })
+	return c
+}
+
+// exchange sends requests and delivers responses until the call ends.
+func (c *encodeCall) exchange(conn grpc.ClientConnInterface) error {
+	defer c.silence.Stop()
+	stream, err := pb.NewEncodingClient(conn).Encode(c.ctx, grpc.MaxCallRecvMsgSize(maxEncodeMessage))
+	if err != nil {
+		return err
+	}
+	var sending sync.WaitGroup
+	defer sending.Wait()
+	sending.Go(func() {
+		for setup := c.setup; ; setup = nil {
+			select {
+			case r := <-c.requests:
+				r.Setup = setup
+				_ = stream.Send(r) // Recv returns the reason
+			case <-c.ctx.Done():
+				return
+			}
+		}
+	})
+	for {
+		r, err := stream.Recv()
+		if err != nil {
+			c.cancel(err)
+			return err
+		}
+		c.deliver(r)
+	}
+}
+
+func (c *encodeCall) deliver(r *pb.EncodeResponse) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	result := c.waiting[r.Id]
+	if result == nil {
+		return
+	}
+	result <- r.Output
+	delete(c.waiting, r.Id)
+	if c.silence.Stop(); len(c.waiting) > 0 {
+		c.silence.Reset(encodeTimeout)
+	}
+}
+
+// run returns the result of a task.
+func (c *encodeCall) run(ctx context.Context, input []byte) ([]byte, error) {
+	result := make(chan []byte, 1)
+	c.mu.Lock()
+	c.lastID++
+	request := &pb.EncodeRequest{Id: c.lastID, Input: input}
+	if c.waiting[c.lastID] = result; len(c.waiting) == 1 {
+		c.silence.Reset(encodeTimeout)
+	}
+	c.mu.Unlock()
+	for requests := c.requests; ; {
+		select {
+		case requests <- request:
+			requests = nil
+		case output := <-result:
+			if len(output) == 0 {
+				return nil, errors.New("the task failed on the worker")
+			}
+			return output, nil
+		case <-c.ctx.Done():
+			return nil, context.Cause(c.ctx)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
