@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"github.com/lockstep-ml/lockstep/internal/base/child"
 )
 
@@ -14,7 +16,7 @@ func TestMain(m *testing.M) {
 	if child.Is() {
 		os.Exit(child.Serve(Handler()))
 	}
-	os.Exit(m.Run())
+	goleak.VerifyTestMain(m)
 }
 
 func hostWith(t *testing.T, memory int64) *Host {

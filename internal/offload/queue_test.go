@@ -3,11 +3,7 @@ package offload
 import (
 	"errors"
 	"testing"
-
-	"go.uber.org/goleak"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // work returns an item that is a batch by itself.
 func work(run func()) Item { return Item{Local: &Local{Run: run, TextBytes: batchCost}} }
