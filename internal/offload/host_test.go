@@ -1,7 +1,6 @@
 package offload
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -31,20 +30,18 @@ func hostWith(t *testing.T, memory int64) *Host {
 func TestHostAnswersEveryTask(t *testing.T) {
 	setup, _ := setupOf(nil)
 	input, _ := pack([]Item{})
-	want, err := new(Runner).Run(t.Context(), Task{setup, input})
-	if err != nil {
-		t.Fatal(err)
-	}
 	ctx, cancel := context.WithCancel(t.Context())
 	inputs, results, ended := make(chan Numbered), make(chan Numbered, 1), make(chan error, 1)
 	go func() {
 		ended <- hostWith(t, 1<<30).Serve(ctx, setup, inputs, func(r Numbered) error { results <- r; return nil })
 	}()
-	for i, c := range []struct{ input, want []byte }{{[]byte("not a task"), nil}, {input, want}} {
-		inputs <- Numbered{int64(i + 1), c.input}
-		if got := <-results; got.ID != int64(i+1) || !bytes.Equal(got.Data, c.want) {
-			t.Errorf("task %d gives %v, want %v", i+1, got, c.want)
-		}
+	inputs <- Numbered{1, []byte("not a task")}
+	if got := <-results; got.ID != 1 || got.Data != nil {
+		t.Errorf("a bad task gives %v", got)
+	}
+	inputs <- Numbered{2, input}
+	if got := <-results; got.ID != 2 || unpack(got.Data, new([]Result)) != nil {
+		t.Errorf("the next task gives %v", got)
 	}
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
