@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -28,7 +29,7 @@ const fetchTimeout = 10 * time.Second
 func (l *leader) adoptModels() {
 	retries := map[string]backoffState{}
 	var arrived time.Time
-	for pause(l.ctx, copyEvery) == nil {
+	for ctxtime.Sleep(l.ctx, copyEvery) == nil {
 		l.mu.Lock()
 		if l.arrived != arrived { // the new worker may have some
 			arrived, retries = l.arrived, map[string]backoffState{}

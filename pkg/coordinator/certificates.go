@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
@@ -44,7 +45,7 @@ func (s *certificates) Revoke(ctx context.Context, r *pb.RevokeRequest) (*pb.Rev
 	}
 	s.c.log.Info("certificates revoked", zap.String("name", r.Name), zap.String("kept", r.KeepSerial), zap.String("by", userOf(ctx).name))
 	// Certificates record whole seconds, and one that is issued after this call must be valid.
-	_ = pause(ctx, time.Second)
+	_ = ctxtime.Sleep(ctx, time.Second)
 	return &pb.RevokeResponse{}, nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -65,7 +66,7 @@ func keepAlive(stream pb.Jobs_DownloadServer, work func()) {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	sending.Go(func() {
-		for pause(ctx, downloadKeepalive) == nil {
+		for ctxtime.Sleep(ctx, downloadKeepalive) == nil {
 			_ = stream.Send(&pb.DownloadResponse{}) // a broken stream ends ctx
 		}
 	})

@@ -19,6 +19,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
+
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 )
 
 const (
@@ -107,7 +109,7 @@ func (c *Coordinator) forwardUnary(ctx context.Context, req any, info *grpc.Unar
 		if md, _ := metadata.FromIncomingContext(ctx); len(md.Get(forwardedKey)) > 0 {
 			return nil, err // the node that forwarded the call retries
 		}
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := ctxtime.Sleep(ctx, pollEvery); err != nil {
 			return nil, status.FromContextError(err).Err()
 		}
 	}
@@ -134,7 +136,7 @@ func (c *Coordinator) whileLeads(ctx context.Context, address string, f func(con
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watch sync.WaitGroup
 	watch.Go(func() {
-		for pause(ctx, watchEvery) == nil {
+		for ctxtime.Sleep(ctx, watchEvery) == nil {
 			if a := c.leaderAddress(); a != "" && a != address {
 				cancel(errNotLeading)
 			}
@@ -239,16 +241,4 @@ func messages(method string) (req, reply proto.Message, err error) {
 		return nil, nil, status.Error(codes.Unimplemented, err.Error())
 	}
 	return in.New().Interface(), out.New().Interface(), nil
-}
-
-// pause waits for d. It returns an error if ctx ends before.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
 
@@ -89,7 +90,7 @@ func (c *Coordinator) catchUp(ctx context.Context) bool {
 			return true
 		}
 		c.log.Warn("elected, but could not catch up", zap.Error(err))
-		if c.raft.State() != raft.Leader || pause(ctx, pollEvery) != nil {
+		if c.raft.State() != raft.Leader || ctxtime.Sleep(ctx, pollEvery) != nil {
 			return false
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/coordinator/internal/raftnode"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -135,7 +136,7 @@ func (a *admin) caughtUp(ctx context.Context, address string) error {
 		if err == nil && state.Applied >= target {
 			return nil
 		}
-		if pause(ctx, pollEvery) != nil {
+		if ctxtime.Sleep(ctx, pollEvery) != nil {
 			return fmt.Errorf("it has %d of %d log entries after %s; its log says why", state.GetApplied(), target, joinTimeout)
 		}
 	}

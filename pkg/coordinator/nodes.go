@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/lockstep-ml/lockstep/internal/base/buildinfo"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -83,7 +84,7 @@ func (c *Coordinator) ask(ctx context.Context, node *pb.Coordinator) {
 		if err == nil {
 			node.Alive, node.Version, node.CertificateEnds = true, state.Version, state.CertificateEnds
 		}
-		if err != nil || node.Trouble == "" || pause(ctx, pollEvery) != nil {
+		if err != nil || node.Trouble == "" || ctxtime.Sleep(ctx, pollEvery) != nil {
 			return
 		}
 	}
@@ -141,7 +142,7 @@ func (l *leader) sampleWorkers(n int) (all []cluster.Member) {
 func (l *leader) awaitAny(ctx context.Context, workers []cluster.Member) error {
 	alive := func(m cluster.Member) bool { return l.addressOf(m.Worker) != "" }
 	for time.Since(l.since) < l.c.conf.WorkerTTL && !slices.ContainsFunc(workers, alive) {
-		if err := pause(ctx, pollEvery); err != nil {
+		if err := ctxtime.Sleep(ctx, pollEvery); err != nil {
 			return err
 		}
 	}

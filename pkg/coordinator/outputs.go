@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
@@ -85,20 +86,20 @@ func (o *outputs) run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() {
-		for pause(ctx, copyEvery) == nil {
+		for ctxtime.Sleep(ctx, copyEvery) == nil {
 			if o.c.current() {
 				o.repair(ctx)
 			}
 		}
 	})
 	loops.Go(func() {
-		for pause(ctx, copyEvery) == nil {
+		for ctxtime.Sleep(ctx, copyEvery) == nil {
 			if o.c.current() {
 				o.collect()
 			}
 		}
 	})
-	for wait := scrubFirst; pause(ctx, wait) == nil; wait = scrubEvery {
+	for wait := scrubFirst; ctxtime.Sleep(ctx, wait) == nil; wait = scrubEvery {
 		if err := o.store.Scrub(ctx); err != nil && ctx.Err() == nil {
 			o.c.log.Warn("cannot verify the blob store", zap.Error(err))
 		}

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/tracking/runs"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -45,7 +46,7 @@ func newRecords(c *Coordinator) *records {
 func (r *records) run(ctx context.Context) {
 	defer r.following.Wait()
 	r.following.Go(func() { _, _ = r.index.List() }) // so that the web UI opens quickly the first time
-	for pause(ctx, recordEvery) == nil {
+	for ctxtime.Sleep(ctx, recordEvery) == nil {
 		for _, j := range r.c.fsm.jobs() {
 			if r.begin(j) {
 				r.following.Go(func() { r.follow(ctx, j.ID) })
@@ -83,7 +84,7 @@ func (r *records) follow(ctx context.Context, id string) {
 	}
 	if err != nil && ctx.Err() == nil {
 		r.c.log.Warn("could not keep the measurements of a job", zap.String("job", id), zap.Error(err))
-		_ = pause(ctx, recordEvery*10)
+		_ = ctxtime.Sleep(ctx, recordEvery*10)
 	}
 }
 
@@ -115,7 +116,7 @@ func (r *records) copy(ctx context.Context, run *runs.Recorder) error {
 		if errors.Is(err, io.EOF) || ctx.Err() != nil {
 			return nil
 		}
-		if err := pause(ctx, recordEvery); err != nil { // the leader changed
+		if err := ctxtime.Sleep(ctx, recordEvery); err != nil { // the leader changed
 			return nil
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/lockstep-ml/lockstep/internal/base/child"
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/internal/intake"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
@@ -75,7 +76,7 @@ func (l *leader) driveSearch(ctx context.Context, id string) {
 				return
 			}
 		}
-		if pause(ctx, searchRetry) != nil {
+		if ctxtime.Sleep(ctx, searchRetry) != nil {
 			return
 		}
 	}
@@ -216,7 +217,7 @@ func (d *searchDriver) resume(ctx context.Context, t tune.Trial, job string) err
 func (d *searchDriver) backOff(ctx context.Context, t tune.Trial, why error) error {
 	d.l.blocked.Store(d.search.ID, fmt.Sprintf("%s waits: %v", t.Name(), plain(why)))
 	d.l.c.fsm.changed.fire()
-	return pause(ctx, searchRetry)
+	return ctxtime.Sleep(ctx, searchRetry)
 }
 
 // fetchData copies the uploads of the search from the other coordinators, unless this one has them.
@@ -234,7 +235,7 @@ func (d *searchDriver) fetchData(ctx context.Context, timeout time.Duration) err
 func (d *searchDriver) cancel(job string, why error) {
 	for {
 		_, err := d.l.c.propose(&cluster.Cancel{Job: job, Reason: why.Error()})
-		if !errors.Is(err, errNotLeading) || pause(d.l.ctx, searchRetry) != nil {
+		if !errors.Is(err, errNotLeading) || ctxtime.Sleep(d.l.ctx, searchRetry) != nil {
 			d.l.wake()
 			return
 		}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
@@ -22,11 +23,11 @@ func TestCheckHasNoTimeLimitWhileItAdvances(t *testing.T) {
 		g := newGroup(t, 3, func(c *Config) { c.SubmitTimeout = time.Second })
 		g.nodes[g.leader()].c.prepare = func(ctx context.Context, r *pb.SubmitRequest) (*cluster.Submit, error) {
 			if r.RequestId == "stalls" {
-				return nil, pause(ctx, time.Hour)
+				return nil, ctxtime.Sleep(ctx, time.Hour)
 			}
 			for i := range int64(5) {
 				progress.Report(ctx, "decoding", i, 5)
-				if err := pause(ctx, 800*time.Millisecond); err != nil {
+				if err := ctxtime.Sleep(ctx, 800*time.Millisecond); err != nil {
 					return nil, err
 				}
 			}

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/internal/storage/blobstore"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
@@ -110,7 +111,7 @@ func (d *data) needs() (all []need) {
 // that were removed.
 func (d *data) run(ctx context.Context) {
 	known := d.c.raft.LastIndex() // before that, the register is an old one
-	for pause(ctx, d.every) == nil {
+	for ctxtime.Sleep(ctx, d.every) == nil {
 		if d.damaged.Swap(false) {
 			clear(d.tried)
 		}

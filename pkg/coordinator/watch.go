@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/lockstep-ml/lockstep/internal/base/ctxtime"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -25,7 +26,7 @@ const (
 // awaitChange waits for the next change, and for at least watchEvery. It returns an error if the
 // stream must end.
 func (l *leader) awaitChange(ctx context.Context, changed <-chan struct{}) error {
-	if err := pause(ctx, watchEvery); err != nil {
+	if err := ctxtime.Sleep(ctx, watchEvery); err != nil {
 		return status.FromContextError(err).Err()
 	}
 	select {
