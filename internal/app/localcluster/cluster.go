@@ -74,7 +74,7 @@ type Config struct {
 	// Checkpoints, if not empty, is a directory below which the workers save their checkpoints, instead of Dir.
 	// ContinueFrom, if not empty, is a checkpoint file from which they continue its job.
 	Checkpoints, ContinueFrom string
-	// ImageCache is the directory in which all processes share decoded images; empty means none.
+	// ImageCache is the directory in which all processes share prepared datasets; empty means none.
 	ImageCache string
 	// Env lists variables to add to this program's environment.
 	Env []string
