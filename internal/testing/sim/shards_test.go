@@ -1,6 +1,9 @@
 package sim
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +15,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -74,6 +78,31 @@ func (s *scenario) parsedNothing() {
 
 func (s *scenario) succeeds(id string) *pb.Job {
 	return s.until(id, "success", func(j *pb.Job) bool { return j.GetState() == pb.JobState_JOB_STATE_SUCCEEDED })
+}
+
+// Of an upload, a worker fetches only the weights that the job starts from.
+func TestWorkerFetchesOnlyWeights(t *testing.T) {
+	dir := folder(t)
+	writeData(t, dir)
+	var weights bytes.Buffer
+	err := safetensors.Write(&weights, []safetensors.Tensor{{Name: "0.bias", Shape: []int{3}, F32: []float32{1, 2, 3}}}, nil)
+	if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "w.safetensors"), weights.Bytes(), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s := &scenario{cluster: newCluster(t, zap.NewNop(), dir, site{coordinators: 1, workers: 1})}
+		root, err := s.client.SendData(t.Context(), dir, []string{filepath.Join(dir, "train.csv"), filepath.Join(dir, "w.safetensors")}, nil)
+		s.check(err)
+		s.reaches(submit(t, s.client, root, []string{"start.weights=w.safetensors"}), 2)
+		for file, want := range map[string]bool{"train.csv": false, "w.safetensors": true} {
+			content, err := os.ReadFile(filepath.Join(dir, file))
+			if has := slices.Contains(s.files("w1", "sent/files"), fmt.Sprintf("%x", sha256.Sum256(content))); err != nil || has != want {
+				t.Errorf("the worker has %s: %v, want %v; %v", file, has, want, err)
+			}
+		}
+		s.check(s.client.Close())
+		s.stop()
+	})
 }
 
 func TestShards(t *testing.T) {
