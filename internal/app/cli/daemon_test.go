@@ -5,11 +5,12 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/app/training"
+	"github.com/lockstep-ml/lockstep/internal/base/child"
 )
 
-// TestMain lets the test binary be the coordinator and the workers that train starts from it.
+// TestMain lets the test binary be the coordinator and the workers that train starts from it, and their children.
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && (os.Args[1] == "coordinator" || os.Args[1] == "worker") {
+	if child.Is() || len(os.Args) > 1 && (os.Args[1] == "coordinator" || os.Args[1] == "worker") {
 		os.Exit(Program{}.Main())
 	}
 	if err := os.Setenv("LOCKSTEP_IMAGE_CACHE", ""); err != nil { // keeps tests out of the user's cache
