@@ -7,46 +7,39 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Executor runs a network on batches. It owns the activations and reads a store of Parameters,
-// so inference needs no gradients and no optimizer. Only one goroutine at a time may use an
-// executor and its engine; to compute in parallel, give each its own executor on the same store.
-type Executor struct {
+// executor runs a network on batches. It owns the activations, and reads a store.
+type executor struct {
 	eng    *tensor.Engine
-	plan   *Plan
-	params *Parameters
+	plan   *graphPlan
+	params *store
 	mem    workspace
 	part   window // the lanes that are computed now
-	step   Step
+	step   stepState
 	cache  featureCache
 	back   *backprop // nil unless the executor belongs to a Trainer
 }
 
-// NewExecutor allocates an executor for batches of at most maxLanes lanes. It computes at most
-// maxRows records at once, so no lane may have more.
-func NewExecutor(eng *tensor.Engine, params *Parameters, maxRows, maxLanes int) (*Executor, error) {
-	return newExecutor(eng, params, workspace{arena: new(tensor.Arena)}, maxRows, maxLanes)
-}
-
-func newExecutor(eng *tensor.Engine, params *Parameters, mem workspace, maxRows, maxLanes int) (*Executor, error) {
+// newExecutor allocates an executor for batches of at most maxLanes lanes, of which it computes at most
+// maxRows records at once. recipe computes a step.
+func newExecutor(eng *tensor.Engine, params *store, mem workspace, maxRows, maxLanes int, recipe func()) (*executor, error) {
 	plan := params.plan
 	if maxRows < 1 || maxLanes < 1 || maxLanes > plan.spec.Lanes {
 		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes", maxRows, maxLanes, plan.spec.Lanes)
 	}
-	e := &Executor{eng: eng, plan: plan, params: params, mem: mem}
+	e := &executor{eng: eng, plan: plan, params: params, mem: mem}
 	e.allocate(maxRows, maxLanes)
+	e.step.recipe = recipe
 	return e, nil
 }
 
-func (e *Executor) allocate(rows, lanes int) {
+func (e *executor) allocate(rows, lanes int) {
 	e.mem.allocate(e.plan, rows, lanes)
 	e.part.allocate(e.plan, rows, lanes)
 	e.step.allocate(e)
 }
 
-// Predict applies the model to a number of records, at most as many as the executor was made
-// for. It reads only the inputs of b. It returns the first output, (rows, Plan.Output); Output
-// returns the others. Results belong to the executor and are valid until it computes again.
-func (e *Executor) Predict(b *Batch, rows int) ([]float32, error) {
+// Predict is that of nn.Executor.
+func (e *executor) Predict(b *Batch, rows int) ([]float32, error) {
 	if e.plan.recipe.Drawn {
 		return nil, errors.New("nn: the model generates records and reads none; use Sample")
 	}
@@ -62,8 +55,8 @@ func (e *Executor) Predict(b *Batch, rows int) ([]float32, error) {
 	return e.infer(0, nil), nil
 }
 
-// Output returns output i of Plan.Outputs for the records of the last Predict.
-func (e *Executor) Output(i int) Column {
+// Output is that of nn.Executor.
+func (e *executor) Output(i int) Column {
 	v := e.plan.outputValue(i)
 	c := Column{F32: e.activation(v, &e.part.Batch)}
 	if value := &e.plan.values[v]; value.Variable {
@@ -74,7 +67,7 @@ func (e *Executor) Output(i int) Column {
 
 // infer runs the model from a node on, without randomness, and returns its first output. The
 // cache may be nil.
-func (e *Executor) infer(from int, cache *KVCache) []float32 {
+func (e *executor) infer(from int, cache *kvCache) []float32 {
 	model := &e.step.nets[0]
 	model.pass = pass{e: e, net: model, batch: &e.part.Batch, params: e.params, cache: cache, predicts: true}
 	if c := e.plan.chunked; c != nil && e.mem.acts[c.node.out] == nil { // trainers seldom predict
@@ -89,7 +82,7 @@ func (e *Executor) infer(from int, cache *KVCache) []float32 {
 }
 
 // bind makes the inputs of a batch those of the model.
-func (e *Executor) bind(b *Batch) {
+func (e *executor) bind(b *Batch) {
 	for i, c := range b.Inputs {
 		e.mem.acts[i] = c.F32
 	}
@@ -98,7 +91,7 @@ func (e *Executor) bind(b *Batch) {
 // run applies the recipe to a batch, and adds losses and metrics to sums. If the batch has more
 // rows than the executor was made for, some lanes are computed after the others. That changes no
 // bit, because sums over rows are computed lane by lane anyway.
-func (e *Executor) run(b *Batch, sums *accumulator, train bool) error {
+func (e *executor) run(b *Batch, sums *accumulator, train bool) error {
 	for from, to := 0, 0; from < len(b.Lanes); from = to {
 		for to = from + 1; to < len(b.Lanes) && b.Rows[to+1]-b.Rows[from] <= e.mem.maxRows; {
 			to++
@@ -121,13 +114,13 @@ func (e *Executor) run(b *Batch, sums *accumulator, train bool) error {
 }
 
 // activation returns value v for the records of a batch.
-func (e *Executor) activation(v int, b *Batch) []float32 {
+func (e *executor) activation(v int, b *Batch) []float32 {
 	value := &e.plan.values[v]
 	return e.mem.acts[value.root][:value.elements(b)]
 }
 
 // gradient returns the gradient with respect to value v, or nil if there is none.
-func (e *Executor) gradient(v int, b *Batch) []float32 {
+func (e *executor) gradient(v int, b *Batch) []float32 {
 	value := &e.plan.values[v]
 	if e.mem.gradients[value.root] == nil {
 		return nil

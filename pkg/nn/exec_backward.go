@@ -5,7 +5,7 @@ import "fmt"
 // backprop holds what an executor needs for training beyond a forward pass: the destination of
 // parameter gradients, and the exchanges with other ranks.
 type backprop struct {
-	plan  *Plan
+	plan  *graphPlan
 	opt   *optimizer // has the parameters that are trained
 	grad  *gradient
 	stats *stepStats
@@ -33,7 +33,7 @@ func newBackprop(opt *optimizer, grad *gradient, stats *stepStats) *backprop {
 
 // backpropagate adds the gradients of a batch to the sums. It calls ready, which may be nil,
 // for every bucket as soon as the bucket is final.
-func (e *Executor) backpropagate(b *Batch, ready func(bucket int)) error {
+func (e *executor) backpropagate(b *Batch, ready func(bucket int)) error {
 	k := e.back
 	k.ready, k.postponed = ready, pass{}
 	k.params, k.elements, k.buckets = 0, 0, 0
@@ -51,7 +51,7 @@ func (e *Executor) backpropagate(b *Batch, ready func(bucket int)) error {
 // scaleOutputs counts the terms of every loss over the global batch, which takes an exchange
 // between the ranks. The gradients of several losses meet in the backward pass, so each must be
 // divided by its count before. With local steps a lane is a batch of its own.
-func (e *Executor) scaleOutputs(b *Batch) error {
+func (e *executor) scaleOutputs(b *Batch) error {
 	k, heads := e.back, e.plan.heads
 	clear(k.counts)
 	for i, lane := range b.Lanes {
@@ -99,7 +99,7 @@ func (k *backprop) addInputs(p *pass) {
 // announce hands over the buckets that are final after the backward pass of node i of a network.
 // A network is complete after its last backward pass, or at once if the step does not update it.
 // A tied parameter belongs to the first layer that uses it, which the backward pass reaches last.
-func (k *backprop) announce(s *Step, net, i int) {
+func (k *backprop) announce(s *stepState, net, i int) {
 	if k.ready == nil || !k.lastTurn {
 		return
 	}

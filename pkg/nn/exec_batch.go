@@ -14,7 +14,7 @@ type window struct {
 	lane    [1]int  // the only lane of a batch that has none
 }
 
-func (w *window) allocate(p *Plan, rows, lanes int) {
+func (w *window) allocate(p *graphPlan, rows, lanes int) {
 	w.Inputs, w.Targets, w.Rows = make([]Column, len(p.features)), make([]Column, len(p.targets)), make([]int, 0, lanes+1)
 	w.offsets, w.bounds = make([][]int, len(p.features)), make([][]int, len(p.features))
 	for i, f := range p.features {
@@ -30,7 +30,7 @@ func (w *window) whole(rows int) {
 }
 
 // cut makes the window show lanes from to to, exclusive, of b.
-func (w *window) cut(p *Plan, b *Batch, from, to int) {
+func (w *window) cut(p *graphPlan, b *Batch, from, to int) {
 	first, end := b.Rows[from], b.Rows[to]
 	rows := append(w.Rows[:0], b.Rows[from:to+1]...)
 	for i := range rows {
@@ -50,7 +50,7 @@ func (w *window) cut(p *Plan, b *Batch, from, to int) {
 }
 
 // cutInputs makes the window show the inputs of records first to end, exclusive, of b.
-func (w *window) cutInputs(p *Plan, b *Batch, first, end int) {
+func (w *window) cutInputs(p *graphPlan, b *Batch, first, end int) {
 	for i, f := range p.features {
 		c, at := b.input(i), first*shapes.Size(f.Shape)
 		var offsets []int
@@ -73,7 +73,7 @@ func after[T any](x []T, n int) []T {
 }
 
 // checkLanes checks a batch, but not its targets, before anything is computed.
-func (e *Executor) checkLanes(b *Batch) error {
+func (e *executor) checkLanes(b *Batch) error {
 	if len(b.Rows) != len(b.Lanes)+1 || len(b.Lanes) > e.mem.maxLanes {
 		return fmt.Errorf("nn: a batch of %d lanes with %d bounds does not fit a trainer for %d lanes", len(b.Lanes), len(b.Rows), e.mem.maxLanes)
 	}
@@ -89,7 +89,7 @@ func (e *Executor) checkLanes(b *Batch) error {
 }
 
 // check checks a batch with its targets.
-func (e *Executor) check(b *Batch) error {
+func (e *executor) check(b *Batch) error {
 	if err := e.checkLanes(b); err != nil {
 		return err
 	}
@@ -117,49 +117,4 @@ func (e *Executor) check(b *Batch) error {
 		return fmt.Errorf("nn: class %d is not one of %d", class, p.targets[0].Classes)
 	}
 	return nil
-}
-
-// checkInputs checks the inputs of the first rows of a batch.
-func (p *Plan) checkInputs(b *Batch, rows int) error {
-	if n, _ := b.columns(); n != len(p.features) {
-		return fmt.Errorf("nn: a batch has %d inputs; the network needs %d", len(b.Inputs), len(p.features))
-	}
-	for i, f := range p.features {
-		c, n := b.input(i), rows*shapes.Size(f.Shape)
-		if f.Variable {
-			if err := checkOffsets(c.Offsets, rows, f.Shape[0]); err != nil {
-				return fmt.Errorf("nn: input %s: %w", f.Name, err)
-			}
-			n = c.Offsets[rows] * shapes.Size(f.Shape[1:])
-		}
-		if f.Tokens > 0 && len(c.I32) < n || f.Tokens == 0 && len(c.F32) < n {
-			return fmt.Errorf("nn: a batch of %d rows has too few inputs of shape %s", rows, shapeString(f.Shape))
-		}
-		if token, ok := outside(c.I32[:min(n, len(c.I32))], f.Tokens); ok && f.Tokens > 0 {
-			return fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, f.Tokens)
-		}
-	}
-	return nil
-}
-
-func checkOffsets(offsets []int, rows, maxLength int) error {
-	if len(offsets) <= rows || offsets[0] != 0 {
-		return fmt.Errorf("%d rows need %d offsets that begin at 0", rows, rows+1)
-	}
-	for r := range rows {
-		if n := offsets[r+1] - offsets[r]; n < 0 || n > maxLength {
-			return fmt.Errorf("row %d has length %d; expected 0 to %d", r, n, maxLength)
-		}
-	}
-	return nil
-}
-
-// outside returns the first id that is not in [0, n).
-func outside(ids []int32, n int) (id int32, found bool) {
-	for _, id := range ids {
-		if id < 0 || int(id) >= n {
-			return id, true
-		}
-	}
-	return 0, false
 }

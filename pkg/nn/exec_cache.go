@@ -29,7 +29,7 @@ const (
 )
 
 // allocate makes room for the features of at most train and test records in a number of bytes.
-func (c *featureCache) allocate(e *Executor, bytes, train, test int64) {
+func (c *featureCache) allocate(e *executor, bytes, train, test int64) {
 	*c = featureCache{}
 	each, rows := int64(e.plan.featureSize), e.mem.maxRows
 	if each == 0 {
@@ -68,7 +68,7 @@ func (c *featureCache) clear() {
 
 // cached returns the store for the features of the batch, or nil if they are not cached or
 // the network reads other data than the batch.
-func (n *Network) cached(x []float32) *featureStore {
+func (n *netState) cached(x []float32) *featureStore {
 	b, s := n.s.batch, n.s.e.cache.train
 	if !n.pass.train {
 		s = n.s.e.cache.test
@@ -82,7 +82,7 @@ func (n *Network) cached(x []float32) *featureStore {
 
 // run applies the network to its input. It applies the fixed layers only to records whose
 // features are not cached.
-func (n *Network) run(x []float32, whole bool) {
+func (n *netState) run(x []float32, whole bool) {
 	e, store, b := n.s.e, n.cached(x), n.s.batch
 	if n.part = allLayers; store == nil {
 		n.apply(n.plan().from, whole, allLayers)
@@ -114,7 +114,7 @@ func (n *Network) run(x []float32, whole bool) {
 }
 
 // gather returns a batch of the missing records of b.
-func (c *featureCache) gather(p *Plan, b *Batch) *Batch {
+func (c *featureCache) gather(p *graphPlan, b *Batch) *Batch {
 	m := &c.missed
 	m.Epoch, m.Step, m.Lanes, m.Rows = b.Epoch, b.Step, b.Lanes, m.Rows[:0]
 	k := 0
@@ -144,7 +144,7 @@ func (c *featureCache) gather(p *Plan, b *Batch) *Batch {
 
 // keep stores the features of the missing records, which are in the first rows, while
 // there is room.
-func (s *featureStore) keep(e *Executor, b *Batch) {
+func (s *featureStore) keep(e *executor, b *Batch) {
 	for k, r := range e.cache.missing {
 		slot := len(s.slot)
 		if _, twice := s.slot[b.Records[r]]; twice || slot == s.slots {
@@ -161,7 +161,7 @@ func (s *featureStore) keep(e *Executor, b *Batch) {
 
 // spread moves the features of every record to its row: those of missing records from the
 // first rows, starting with the last, all others from the store.
-func (s *featureStore) spread(e *Executor, b *Batch) {
+func (s *featureStore) spread(e *executor, b *Batch) {
 	at, missing := 0, e.cache.missing
 	for _, v := range e.plan.edges {
 		each, acts := e.plan.values[v].size, e.mem.acts[v]

@@ -79,7 +79,7 @@ func TestFeaturesAreKept(t *testing.T) {
 						t.Fatalf("step %d: the evaluation differs", s)
 					}
 				}
-				for j, p := range plan.params {
+				for j, p := range plan.g.params {
 					if p.factor == 0 && !slices.Equal(keeping.opt.ema.values[j], keeping.params.values[j]) {
 						t.Errorf("%s: the running mean of what is frozen has moved", p.name)
 					}

@@ -30,7 +30,7 @@ func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decode
 	if len(text) == 0 || tokens < 1 {
 		return nil, errNoRoom
 	}
-	if !params.plan.features[0].Variable {
+	if !params.of.g.features[0].Variable {
 		eng, err := tensor.New(tensor.Config{Threads: 1})
 		if err != nil {
 			return nil, err
@@ -42,14 +42,16 @@ func NewDecoder(params *Parameters, c Choice, text []int32, tokens int) (*Decode
 	if err != nil {
 		return nil, err
 	}
-	plan := params.plan
+	plan := params.of
 	cache, err := NewKVCache(plan)
-	if err = errors.Join(err, checkChoice(c, plan.features[0].Tokens)); err != nil {
+	if err = errors.Join(err, checkChoice(c, plan.g.features[0].Tokens)); err != nil {
 		return nil, err
 	}
-	e := &Executor{plan: plan, params: params, mem: workspace{arena: new(tensor.Arena), chunk: min(len(text), prefillChunk)}}
-	e.allocate(1, 1)
-	return &Decoder{sampler: newSampler(plan, c), exec: e, cache: cache, text: slices.Clone(text)}, nil
+	e, err := executorOf(nil, params, workspace{arena: new(tensor.Arena), chunk: min(len(text), prefillChunk)}, 1, 1)
+	if err != nil {
+		return nil, err
+	}
+	return &Decoder{sampler: newSampler(plan.g, c), exec: e, cache: cache, text: slices.Clone(text)}, nil
 }
 
 // DecoderMemory returns about how many bytes NewDecoder allocates for a text of that length and
@@ -58,15 +60,15 @@ func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
 	if text < 1 || tokens < 1 {
 		return 0, errNoRoom
 	}
-	if !p.features[0].Variable {
+	if !p.g.features[0].Variable {
 		return 2*p.PredictMemory(1) + p.ThreadMemory(), nil // with and without a cache
 	}
 	p, err := p.withLength(text + tokens - 1)
 	if err != nil {
 		return 0, err
 	}
-	values := float64(p.planMemory(false, min(text, prefillChunk)).size) + float64(p.workSize())
-	for _, n := range p.nodes {
+	values := float64(p.g.planMemory(false, min(text, prefillChunk)).size) + float64(p.g.workSize())
+	for _, n := range p.g.nodes {
 		if l, ok := n.Layer.(incremental); ok {
 			values += float64(l.cacheSize())
 		}
@@ -77,7 +79,7 @@ func (p *Plan) DecoderMemory(text, tokens int) (float64, error) {
 // WithLength returns a store of the same tensors for another maximum length of the model's only
 // input, which must have a variable length. The memory of an executor grows with that length.
 func (s *Parameters) WithLength(n int) (*Parameters, error) {
-	plan, err := s.plan.withLength(n)
+	plan, err := s.of.withLength(n)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +87,7 @@ func (s *Parameters) WithLength(n int) (*Parameters, error) {
 }
 
 func (p *Plan) withLength(n int) (*Plan, error) {
-	in := p.in
+	in := p.g.in
 	if len(in.Features) != 1 || !in.Features[0].Variable {
 		return nil, errors.New("nn: the model does not read one sequence of variable length")
 	}
@@ -96,7 +98,7 @@ func (p *Plan) withLength(n int) (*Plan, error) {
 			in.Targets[i].Shape = slices.Concat([]int{n}, t.Shape[1:])
 		}
 	}
-	return NewPlan(p.spec, in)
+	return NewPlan(p.job, in)
 }
 
 // Prefill reads the next part of a long text, so that the caller can stop between parts. It returns
@@ -104,7 +106,7 @@ func (p *Plan) withLength(n int) (*Plan, error) {
 func (d *Decoder) Prefill(eng *tensor.Engine) (more bool, err error) {
 	long := func() bool { return d.cache != nil && len(d.text)-d.cache.Len() > prefillChunk }
 	if long() {
-		d.exec.eng = eng
+		d.exec.run.eng = eng
 		_, err = d.exec.Extend(d.cache, d.text[d.cache.Len():][:prefillChunk])
 	}
 	return err == nil && long(), err
@@ -113,7 +115,7 @@ func (d *Decoder) Prefill(eng *tensor.Engine) (more bool, err error) {
 // Next chooses the token that follows the text, and appends it. The first call reads the rest of the
 // text. Every call may use another engine of the same instruction set.
 func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
-	d.exec.eng = eng
+	d.exec.run.eng = eng
 	y, err := d.scores()
 	if err != nil {
 		return 0, err
@@ -121,7 +123,7 @@ func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
 	token, err := d.sampler.choose(y)
 	if len(d.text) == d.window {
 		if d.text = slices.Delete(d.text, 0, 1); d.cache != nil {
-			d.cache.length = 0
+			d.cache.cache.length = 0
 		}
 	}
 	d.text = append(d.text, token)

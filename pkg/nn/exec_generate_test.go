@@ -83,12 +83,12 @@ func TestGeneratorTakesTheLikeliest(t *testing.T) {
 func TestDecoderCachesWindows(t *testing.T) {
 	for name, w := range writers() {
 		tr := newTrainer(t, mustPlan(t, w.spec, w.in), 1, 1)
-		d, err := NewDecoder(tr.params, Choice{}, []int32{3, 1}, 9)
+		d, err := NewDecoder(&Parameters{tr.params, tr.plan}, Choice{}, []int32{3, 1}, 9)
 		if err != nil || (d.cache != nil) != (name == "attention") {
 			t.Fatalf("%s: %v, with the decoder %+v", name, err, d)
 		}
 		for i, want := range written(t, tr, Choice{}, 9, 3, 1) {
-			if got, err := d.Next(tr.exec.eng); got != want || err != nil || d.cache != nil && i < 3 && d.cache.Len() != 2+i {
+			if got, err := d.Next(tr.exec.run.eng); got != want || err != nil || d.cache != nil && i < 3 && d.cache.Len() != 2+i {
 				t.Errorf("%s: token %d is %d, want %d; %v", name, i, got, want, err)
 			}
 		}

@@ -21,11 +21,11 @@ func NewGenerator(t *Trainer, c Choice, text []int32) (*Generator, error) {
 //
 // Deprecated: use NewDecoder.
 func (e *Executor) Generate(c Choice, text []int32) (*Generator, error) {
-	d, err := newWindowDecoder(e.eng, e.params, c, text)
+	d, err := newWindowDecoder(e.run.eng, &Parameters{e.run.params, e.of}, c, text)
 	if err != nil {
 		return nil, err
 	}
-	return &Generator{d, e.eng}, nil
+	return &Generator{d, e.run.eng}, nil
 }
 
 // Next chooses the token that follows the text, and appends it.

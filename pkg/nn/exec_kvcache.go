@@ -6,27 +6,20 @@ import (
 	"slices"
 )
 
-// KVCache holds the keys and values of the tokens that a causal language model has read, so that
-// a further token costs one position of a forward pass. The outputs have the same bits as those
-// of a pass over the whole text.
-type KVCache struct {
-	plan   *Plan
+// kvCache holds the keys and values of the tokens that a causal language model has read.
+type kvCache struct {
+	plan   *graphPlan
 	length int
 	layers [][]float32 // per node
 	wanted []float32   // per position of a chunk: whether its output is needed
 }
 
-// prefillChunk is the largest number of tokens that Extend computes at once. It bounds the memory
-// for activations, and changes no bit.
-const prefillChunk = 64
-
-// NewKVCache returns an empty cache. The model must read one sequence of tokens of variable length,
-// return one of the same length, and never look ahead.
-func NewKVCache(p *Plan) (*KVCache, error) {
+// newKVCache returns an empty cache, or an error if the model cannot use one.
+func newKVCache(p *graphPlan) (*kvCache, error) {
 	if f := p.features[0]; len(p.features) > 1 || !f.Variable || f.Tokens == 0 || len(f.Shape) != 1 || !p.values[p.nets[0].output].Variable {
 		return nil, errors.New("nn: the model does not map a text to an output for each of its tokens")
 	}
-	c := &KVCache{plan: p, layers: make([][]float32, p.nets[0].to)}
+	c := &kvCache{plan: p, layers: make([][]float32, p.nets[0].to)}
 	for i, n := range p.nodes[:p.nets[0].to] {
 		l, ok := n.Layer.(incremental)
 		switch {
@@ -40,17 +33,10 @@ func NewKVCache(p *Plan) (*KVCache, error) {
 	return c, nil
 }
 
-// Len returns the number of tokens in the cache.
-func (c *KVCache) Len() int { return c.length }
-
-// Cap returns the maximum length of the model's input.
-func (c *KVCache) Cap() int { return c.plan.features[0].Shape[0] }
-
-// Extend appends at least one token to the text in a cache, and returns the model's output for
-// the last. The result belongs to the executor and is valid until it computes again.
-func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
-	if c.plan != e.plan || len(tokens) == 0 || c.length+len(tokens) > c.Cap() {
-		return nil, fmt.Errorf("nn: cannot append %d tokens to %d of at most %d in this model", len(tokens), c.length, c.Cap())
+// Extend is that of nn.Executor.
+func (e *executor) Extend(c *kvCache, tokens []int32) ([]float32, error) {
+	if c.plan != e.plan || len(tokens) == 0 || c.length+len(tokens) > c.plan.features[0].Shape[0] {
+		return nil, fmt.Errorf("nn: cannot append %d tokens to %d of at most %d in this model", len(tokens), c.length, c.plan.features[0].Shape[0])
 	}
 	if token, ok := outside(tokens, e.plan.features[0].Tokens); ok {
 		return nil, fmt.Errorf("nn: token %d is outside the vocabulary of %d", token, e.plan.features[0].Tokens)
@@ -70,3 +56,7 @@ func (e *Executor) Extend(c *KVCache, tokens []int32) ([]float32, error) {
 	}
 	return last, nil
 }
+
+// prefillChunk is the largest number of tokens that Extend computes at once. It bounds the memory
+// for activations, and changes no bit.
+const prefillChunk = 64

@@ -36,7 +36,7 @@ func TestKVCacheChangesNoBit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d.exec.eng = eng
+		d.exec.run.eng = eng
 		for n := prompt; n <= end; n++ {
 			poison(d.exec)
 			got, err := d.exec.Extend(d.cache, text[d.cache.Len():n])

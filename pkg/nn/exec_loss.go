@@ -6,7 +6,7 @@ import (
 
 // score computes the loss and the metrics of an output, and adds them to loss `to` of the
 // accumulator, together with the losses of layers, which may be nil.
-func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
+func (n *netState) score(head int, y Targets, to int, layerLoss []float32) {
 	e, p := n.s.e, &n.pass
 	h := &e.plan.heads[head]
 	if c := e.plan.chunked; c != nil {
@@ -47,7 +47,7 @@ func (n *Network) score(head int, y Targets, to int, layerLoss []float32) {
 }
 
 // compute computes the loss of every row of an output and, in training, its weighted gradient.
-func (n *Network) compute(head int, y Targets) {
+func (n *netState) compute(head int, y Targets) {
 	e, b := n.s.e, n.s.batch
 	h := &e.plan.heads[head]
 	switch x := e.activation(h.logits, b); {
@@ -62,7 +62,7 @@ func (n *Network) compute(head int, y Targets) {
 }
 
 // computeMembers is compute for an ensemble in training. The loss of a row is the mean of the members' losses.
-func (n *Network) computeMembers(head int, y Targets) {
+func (n *netState) computeMembers(head int, y Targets) {
 	e := n.s.e
 	node := e.plan.heads[head].ensemble
 	l, kept := node.Layer.(ensembleHead), n.pass
@@ -81,7 +81,7 @@ func (n *Network) computeMembers(head int, y Targets) {
 }
 
 // applyLoss applies the loss of an output to x, and sets dx unless it is nil.
-func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
+func (n *netState) applyLoss(head int, y Targets, x, dx []float32) {
 	e, p := n.s.e, &n.loss
 	h, mem := &e.plan.heads[head], &e.mem.loss
 	weights := e.rowWeights(h, y.Mask)
@@ -98,28 +98,9 @@ func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
 	}
 }
 
-// weighGradient multiplies the rows of DX, which may be nil, by their weights.
-func weighGradient(p *LossPass) {
-	cols := len(p.DX) / len(p.Weight)
-	for r, w := range p.Weight {
-		if w != 1 {
-			p.Engine().Scale(p.DX[r*cols:][:cols], w)
-		}
-	}
-}
-
-// addLosses adds rows from to to, exclusive, to a weighted loss and its weighted number of terms.
-func addLosses(p *LossPass, sums []float64, from, to int, terms float64) {
-	for r := from; r < to; r++ {
-		w := float64(p.Weight[r])
-		sums[0] += float64(w * float64(p.Loss[r]))
-		sums[1] += float64(w * terms)
-	}
-}
-
 // rowWeights returns the weight of every row of a loss in the current lanes: that of its record,
 // times the mask, which may be nil.
-func (e *Executor) rowWeights(h *planHead, mask []float32) []float32 {
+func (e *executor) rowWeights(h *planHead, mask []float32) []float32 {
 	b, v, weights := &e.part.Batch, &e.plan.values[h.logits], e.mem.loss.weight[:0]
 	for r := range b.Len() {
 		from, to, weight := r, r+1, float32(1)
@@ -144,7 +125,7 @@ func (e *Executor) rowWeights(h *planHead, mask []float32) []float32 {
 
 // countTerms returns the weighted number of terms of a loss in the current lanes. It needs no
 // forward pass.
-func (e *Executor) countTerms(h *planHead) (sum float64) {
+func (e *executor) countTerms(h *planHead) (sum float64) {
 	y := e.part.Targets[h.column]
 	weigher, byClass := h.loss.(classWeigher)
 	for r, w := range e.rowWeights(h, y.Mask) {

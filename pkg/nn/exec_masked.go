@@ -5,19 +5,6 @@ package nn
 // which are moved together for it. The logits and gradients of the others are 0. A chunkedHead
 // skips them by itself.
 
-// findMaskedLayer marks the dense layer whose positions only the loss reads, if there is one.
-func (p *Plan) findMaskedLayer() {
-	if len(p.heads) > 1 || p.heads[0].target.Along == "" || p.recipe.Recipe != Recipe(supervised{}) {
-		return
-	}
-	n := p.only(p.values[p.heads[0].logits].root)
-	if n == nil || n.Sequence != PerPosition || n.extra > 0 || p.values[p.values[n.in[0]].root].node < 0 {
-		return
-	}
-	d, ok := n.Layer.(dense)
-	n.masked = ok && d.each == 1 && d.keepsDY()
-}
-
 // forward runs the layer of the pass.
 func (p *pass) forward() {
 	if p.e.plan.isChunked(p.n) && !p.predicts {

@@ -43,7 +43,7 @@ type lossMemory struct {
 	work                          []float64
 }
 
-func (m *workspace) allocate(p *Plan, rows, lanes int) {
+func (m *workspace) allocate(p *graphPlan, rows, lanes int) {
 	m.maxRows, m.maxLanes = rows, lanes
 	m.allocateBlocks(p.planMemory(m.train, m.chunk))
 	words := 0
@@ -87,7 +87,7 @@ func (m *workspace) buffer(b *block) []float32 {
 	return m.shared[from:to:to]
 }
 
-func (m *workspace) newUnit(p *Plan, n *planNode, blocks nodeBlocks) nodeMemory {
+func (m *workspace) newUnit(p *graphPlan, n *planNode, blocks nodeBlocks) nodeMemory {
 	u := nodeMemory{nodeBlocks: blocks, sinks: make([]sink, len(blocks.how))}
 	u.node = node{fitted: &n.Fitted, number: n.number, params: n.params, buffers: n.buffers,
 		x: make([][]float32, len(n.in)), dx: make([][]float32, len(n.in)), adds: make([]bool, len(n.in)),
@@ -113,32 +113,4 @@ func (m *workspace) newUnit(p *Plan, n *planNode, blocks nodeBlocks) nodeMemory 
 		u.node.keepLanes = append(u.node.keepLanes, m.arena.Float32(m.maxLanes*size))
 	}
 	return u
-}
-
-// workSize returns the largest Fitted.Work, or what a composed loss needs in its place.
-func (p *Plan) workSize() (n int) {
-	for _, node := range p.nodes {
-		n = max(n, node.Work)
-	}
-	for _, h := range p.heads {
-		if l, ok := h.loss.(interface{ frameWork() int }); ok {
-			n = max(n, l.frameWork())
-		}
-	}
-	return n
-}
-
-// lossSizes returns the most that any loss needs: LossPass.Scratch and rows per record, and LossPass.Work.
-func (p *Plan) lossSizes() (logits, rows, work int) {
-	for _, h := range p.heads {
-		v := &p.values[h.logits]
-		rows = max(rows, v.maxRows()*h.loss.Rows())
-		if _, none := h.loss.(crossEntropy); !none {
-			logits = max(logits, v.size)
-		}
-		if w, ok := h.loss.(worker); ok {
-			work = max(work, w.work())
-		}
-	}
-	return logits, rows, work
 }

@@ -3,11 +3,11 @@ package nn
 // pass is one run of a network over a batch. It shows each layer its part, as a Pass.
 type pass struct {
 	Pass
-	e        *Executor
-	net      *Network
-	params   *Parameters
+	e        *executor
+	net      *netState
+	params   *store
 	batch    *Batch
-	cache    *KVCache  // may be nil
+	cache    *kvCache  // may be nil
 	mask     []float32 // per position: 0 if the output of the network is not needed; may be nil
 	train    bool
 	draws    bool // see Pass.Drawing

@@ -44,7 +44,7 @@ type sampler struct {
 	weights      []float64 // per token: its probability, up to a factor
 }
 
-func newSampler(p *Plan, c Choice) sampler {
+func newSampler(p *graphPlan, c Choice) sampler {
 	return sampler{Choice: c, softmax: isSoftmax(p.nodes[p.nets[0].to-1].Layer)}
 }
 

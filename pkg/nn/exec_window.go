@@ -7,25 +7,26 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // newWindowDecoder is NewDecoder for a model that reads a fixed number of tokens. It tries the model
 // on a random text, so it works for layers of any kind.
 func newWindowDecoder(eng *tensor.Engine, params *Parameters, c Choice, text []int32) (*Decoder, error) {
-	p := params.plan
+	p := params.of
 	if err := p.checkWindow(c, text); err != nil {
 		return nil, err
 	}
-	trial, draws := make([]int32, p.features[0].Shape[0]), philox.New(0, philox.Tokens+1, 0, 0, 0)
+	trial, draws := make([]int32, p.g.features[0].Shape[0]), philox.New(0, philox.Tokens+1, 0, 0, 0)
 	for i := range trial {
-		trial[i] = int32(draws.Uint32(uint64(i)) % uint32(p.features[0].Tokens))
+		trial[i] = int32(draws.Uint32(uint64(i)) % uint32(p.g.features[0].Tokens))
 	}
 	e, err := NewExecutor(eng, params, 1, 1)
 	if err != nil {
 		return nil, err
 	}
-	d := &Decoder{sampler: newSampler(p, c), exec: e, window: len(trial), text: trial}
+	d := &Decoder{sampler: newSampler(p.g, c), exec: e, window: len(trial), text: trial}
 	if err := d.tryOrder(); err != nil {
 		return nil, err
 	}
@@ -35,13 +36,13 @@ func newWindowDecoder(eng *tensor.Engine, params *Parameters, c Choice, text []i
 }
 
 func (p *Plan) checkWindow(c Choice, text []int32) error {
-	in, out := p.features[0], p.Output()
+	in, out := p.g.features[0], p.Output()
 	switch {
-	case len(p.features) > 1 || in.Tokens == 0 || len(in.Shape) != 1 || in.Variable:
+	case len(p.g.features) > 1 || in.Tokens == 0 || len(in.Shape) != 1 || in.Variable:
 		return errors.New("the model does not read text")
 	case !slices.Equal(out, []int{in.Shape[0], in.Tokens}):
 		return fmt.Errorf("the model cannot continue a text: its output is %s, but it needs a number for each of %d tokens at each of %d positions",
-			shapeString(out), in.Tokens, in.Shape[0])
+			shapes.String(out), in.Tokens, in.Shape[0])
 	case checkChoice(c, in.Tokens) != nil:
 		return checkChoice(c, in.Tokens)
 	case len(text) == 0 || slices.Min(text) < 0 || int(slices.Max(text)) >= in.Tokens:
@@ -82,24 +83,24 @@ func (d *Decoder) tryOrder() error {
 // tryCache gives the decoder a KVCache if the same layers, fitted to texts of variable length, accept one
 // and compute the same bits with it.
 func (d *Decoder) tryCache() {
-	p := d.exec.plan
-	f, t := p.features[0], p.targets[0]
+	p := d.exec.of
+	f, t := p.g.features[0], p.g.targets[0]
 	f.Variable, f.Padding, t.Along = true, nil, f.Name
-	packed, err := NewPlan(p.spec, Input{Features: []Feature{f}, Targets: []Target{t}})
+	packed, err := NewPlan(p.job, Input{Features: []Feature{f}, Targets: []Target{t}})
 	if err != nil {
 		return
 	}
-	params, err := NewParameters(packed, d.exec.params.Tensors())
+	params, err := NewParameters(packed, d.exec.run.params.Tensors())
 	cache, refused := NewKVCache(packed)
 	if err != nil || refused != nil {
 		return
 	}
-	e, err := NewExecutor(d.exec.eng, params, 1, 1)
+	e, err := NewExecutor(d.exec.run.eng, params, 1, 1)
 	if err != nil {
 		return
 	}
 	got, err := e.Extend(cache, d.text)
 	if want, failed := d.pass(); err == nil && failed == nil && slices.Equal(got, want[len(want)-f.Tokens:]) {
-		d.exec, d.cache, cache.length = e, cache, 0
+		d.exec, d.cache, cache.cache.length = e, cache, 0
 	}
 }

@@ -103,7 +103,7 @@ func (g *golden) plan(t *testing.T, exact bool) *Plan {
 }
 
 func fillGolden(tr *Trainer) {
-	for j, prm := range tr.plan.params {
+	for j, prm := range tr.plan.g.params {
 		p := prm.tensor("", tr.params.flat[prm.offset:])
 		v := noise(1000+j, len(p.F32))
 		for i := range v {
@@ -267,13 +267,13 @@ func (g *golden) step(tr *Trainer, s int) (gradients [][]float32, o Outcome, err
 
 // meanGradients returns the dense mean gradients of a trainer with all lanes, before Commit.
 func meanGradients(tr *Trainer) [][]float32 {
-	tr.stats.combine(tr.stats.words, tr.plan.layout.words)
-	for n := range tr.plan.nets {
+	tr.stats.combine(tr.stats.words, tr.plan.g.layout.words)
+	for n := range tr.plan.g.nets {
 		tr.grad.average(n, tr.stats)
 	}
-	all := make([][]float32, len(tr.plan.params))
-	for _, j := range tr.plan.order {
-		if all[j] = make([]float32, tr.plan.params[j].Size()); tr.plan.params[j].sparse() {
+	all := make([][]float32, len(tr.plan.g.params))
+	for _, j := range tr.plan.g.order {
+		if all[j] = make([]float32, tr.plan.g.params[j].Size()); tr.plan.g.params[j].sparse() {
 			tr.grad.expand(tr.grad.eng, all[j], j, 0)
 		} else {
 			tr.grad.mean(tr.grad.eng, all[j], j, 0)
@@ -304,7 +304,7 @@ func (g *golden) compare(t *testing.T, exact bool) {
 			near(t, "numbers", float32s(o.Metrics), g.Numbers[s], tolerance)
 		}
 		if s == 0 && !g.Curve {
-			for j, p := range tr.plan.params {
+			for j, p := range tr.plan.g.params {
 				near(t, "gradient of "+p.name, gradients[j], g.Gradients[j], 1e-4)
 			}
 		}
@@ -312,11 +312,11 @@ func (g *golden) compare(t *testing.T, exact bool) {
 	if g.Curve {
 		return
 	}
-	for j, p := range tr.plan.params {
+	for j, p := range tr.plan.g.params {
 		near(t, p.name, p.tensor("", tr.params.flat[p.offset:]).F32, g.Parameters[j], 1e-3)
 	}
-	for j := range tr.plan.buffers {
-		near(t, tr.plan.buffers[j].name, tr.params.buffers[j], g.Buffers[j], 1e-4)
+	for j := range tr.plan.g.buffers {
+		near(t, tr.plan.g.buffers[j].name, tr.params.buffers[j], g.Buffers[j], 1e-4)
 	}
 }
 

@@ -212,7 +212,7 @@ func lossOf(t *testing.T, tr *Trainer, b *Batch, net int) float64 {
 	if err := tr.Gradient(b, nil); err != nil {
 		t.Fatal(err)
 	}
-	tr.stats.combine(tr.stats.words, tr.plan.layout.words)
+	tr.stats.combine(tr.stats.words, tr.plan.g.layout.words)
 	return tr.stats.total[1+2*net]
 }
 
@@ -234,7 +234,7 @@ func TestGradients(t *testing.T) {
 				}
 				shares(b.Y[r:][:3])
 			}
-			for range max(1, len(tr.plan.recipe.Alternation)) {
+			for range max(1, len(tr.plan.g.recipe.Alternation)) {
 				compareGradient(t, tr, b)
 				tr.opt.updates[0]++
 			}
@@ -248,21 +248,21 @@ func compareGradient(t *testing.T, tr *Trainer, b *Batch) {
 	const h = 1e-5
 	lossAt(t, tr, b)
 	twin := newTwin(tr, b)
-	for net := range tr.plan.nets {
+	for net := range tr.plan.g.nets {
 		if got, want := tr.stats.total[1+2*net], twin.loss(net); math.Abs(got-want) > 1e-5*(1+math.Abs(want)) {
 			t.Errorf("loss %d is %.9g, that of the twin %.9g", net, got, want)
 		}
 	}
-	most := make([]float64, len(tr.plan.nets))
-	for _, j := range tr.plan.order {
-		p := tr.plan.params[j]
+	most := make([]float64, len(tr.plan.g.nets))
+	for _, j := range tr.plan.g.order {
+		p := tr.plan.g.params[j]
 		for _, g := range tr.grad.floats[p.offset:][:p.Size()] {
-			most[tr.plan.nodes[p.node].net] = max(most[tr.plan.nodes[p.node].net], math.Abs(float64(g)))
+			most[tr.plan.g.nodes[p.node].net] = max(most[tr.plan.g.nodes[p.node].net], math.Abs(float64(g)))
 		}
 	}
-	for _, j := range tr.plan.order {
-		p := tr.plan.params[j]
-		net := tr.plan.nodes[p.node].net
+	for _, j := range tr.plan.g.order {
+		p := tr.plan.g.params[j]
+		net := tr.plan.g.nodes[p.node].net
 		for i := 0; i < p.Size(); i += 1 + p.Size()/48 {
 			got := float64(tr.grad.floats[p.offset+i])
 			w := &twin.w[p.offset+i]
@@ -330,7 +330,7 @@ func TestMachinesDoNotMatter(t *testing.T) {
 			for i, tr := range trainers[1:] {
 				for j, s := range tr.State() {
 					if first := trainers[0].State()[j]; !slices.Equal(s.F32, first.F32) || !slices.Equal(s.I32, first.I32) {
-						t.Errorf("%s, exact %v: %s differs between %+v and %+v", name, plan.spec.Exact, s.Name, machines[0], machines[i+1])
+						t.Errorf("%s, exact %v: %s differs between %+v and %+v", name, plan.g.spec.Exact, s.Name, machines[0], machines[i+1])
 						break
 					}
 				}

@@ -16,18 +16,6 @@ type Layer interface {
 	Backward(p *Pass)
 }
 
-// Value describes the data on one edge of the graph.
-type Value struct {
-	// Shape is the shape of one record.
-	Shape []int
-	// Tokens is the size of the vocabulary if the value is tokens, else 0.
-	Tokens int
-	// Variable means that records differ in the length of the first axis; Shape[0] is the maximum.
-	Variable bool
-	// Padding is set if the value derives from padded records.
-	Padding *Padding
-}
-
 // Fitted lists what a layer needs at its place in a network.
 type Fitted struct {
 	Layer Layer
@@ -175,7 +163,7 @@ func (s *Site) image(kind string) ([]int, bool) {
 		return nil, false
 	}
 	if len(in) != 3 {
-		s.Fail("", "%s works on images (channels, height, width), but its input is %s%s", kind, shapeString(in), imageHint(in))
+		s.Fail("", "%s works on images (channels, height, width), but its input is %s%s", kind, shapes.String(in), imageHint(in))
 		return nil, false
 	}
 	return in, true

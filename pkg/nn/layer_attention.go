@@ -83,3 +83,5 @@ func (l attention) Backward(p *Pass) {
 		eng.Gemm(dx, dqkv, p.Param(0), tensor.Gemm{M: positions, N: d, K: 3 * d})
 	}
 }
+
+func (attention) saves(bool) saved { return savesX }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // composition is a layer that is made of primitive operations, which give it its backward pass and
@@ -115,15 +116,15 @@ func (s *Site) fits(kind string, shape []int) bool {
 		n *= float64(d)
 	}
 	if n > maxBroadcast {
-		s.Fail("", "%s would make %s of each record, more than %d numbers; check the shapes", kind, shapeString(shape), maxBroadcast)
+		s.Fail("", "%s would make %s of each record, more than %d numbers; check the shapes", kind, shapes.String(shape), maxBroadcast)
 	}
 	return n <= maxBroadcast
 }
 
 func shapesString(x []autodiff.Value) string {
-	text := shapeString(x[0].Shape)
+	text := shapes.String(x[0].Shape)
 	for _, v := range x[1:] {
-		text += " and " + shapeString(v.Shape)
+		text += " and " + shapes.String(v.Shape)
 	}
 	return text
 }
@@ -132,7 +133,7 @@ func shapesString(x []autodiff.Value) string {
 func (s *Site) along(kind string) (x autodiff.Value, axis int, ok bool) {
 	in, ok := s.one(kind)
 	if axis = s.axis(kind, len(in)); ok && (axis < 0 || axis >= len(in)) {
-		s.Fail("axis", "the input %s has no axis %d", shapeString(in), axis)
+		s.Fail("axis", "the input %s has no axis %d", shapes.String(in), axis)
 		ok = false
 	}
 	return s.operand(), axis, ok

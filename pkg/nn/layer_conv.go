@@ -62,7 +62,7 @@ func fitConv1d(s *Site) Fitted {
 		return Fitted{}
 	}
 	if len(in) != 2 {
-		s.Fail("", "conv1d works on (channels, length), but its input is %s", shapeString(in))
+		s.Fail("", "conv1d works on (channels, length), but its input is %s", shapes.String(in))
 		return Fitted{}
 	}
 	if s.variable() {
@@ -204,4 +204,15 @@ func (l conv) Backward(p *Pass) {
 
 func (l conv) backwardWeights(p *Pass) {
 	p.Engine().ConvBackwardWeightLanes(p.Grad(0), l.input(p), p.DY(), l.at(p), p.LaneRows(1))
+}
+
+// relativeCost returns the cost of a multiply-add, compared with one of a dense layer.
+func (l conv) relativeCost() float64 {
+	switch c := l.c; {
+	case c.Groups > 1 && c.Groups == c.InC: // depthwise: bound by memory
+		return 4
+	case c.KH == 3 && c.KW == 3 && c.StrideH == 1 && c.Groups == 1 && min(c.InC, c.OutC) >= 64 && c.W > 4: // Winograd's algorithm
+		return 0.5
+	}
+	return 1.2
 }

@@ -40,7 +40,7 @@ func fitDense(s *Site) Fitted {
 		in = []int{1}
 	}
 	if len(in) == 3 {
-		s.Fail("", "dense works on vectors, but its input is %s; put flatten before it", shapeString(in))
+		s.Fail("", "dense works on vectors, but its input is %s; put flatten before it", shapes.String(in))
 		return Fitted{}
 	}
 	last := len(in) - 1

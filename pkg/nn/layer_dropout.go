@@ -36,7 +36,7 @@ func spatialDropoutKind() LayerKind {
 				return Fitted{}
 			}
 			if len(in) < 2 {
-				s.Fail("", "spatial_dropout drops channels, but its input is %s; use dropout", shapeString(in))
+				s.Fail("", "spatial_dropout drops channels, but its input is %s; use dropout", shapes.String(in))
 				return Fitted{}
 			}
 			d := dropout{keep: float32(1 - s.Float("rate")), size: shapes.Size(in), each: shapes.Size(in[1:])}

@@ -1,8 +1,6 @@
 package nn
 
 import (
-	"slices"
-
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -59,7 +57,7 @@ func fitEnsembleHead(s *Site) Fitted {
 		return Fitted{}
 	}
 	if len(in) != 2 {
-		s.Fail("", "ensemble_head reads a vector for each member, but its input is %s; put ensemble before it", shapeString(in))
+		s.Fail("", "ensemble_head reads a vector for each member, but its input is %s; put ensemble before it", shapes.String(in))
 		return Fitted{}
 	}
 	l := ensembleHead{members: in[0], in: in[1], out: s.Int("units")}
@@ -112,22 +110,4 @@ func (l ensembleHead) Backward(p *Pass) {
 	for k, dx := 0, p.DX(0); k < l.members && len(dx) > 0; k++ {
 		p.Engine().Gemm(dx[k*l.in:], l.member(g, k), l.member(p.Param(0), k), tensor.Gemm{M: p.Rows(), N: l.in, K: l.out, Ldc: stride})
 	}
-}
-
-// separateLosses lets the members of an ensemble that computes the logits of h have their own losses.
-func (p *Plan) separateLosses(h *planHead, errs *Errors) {
-	at := p.values[h.logits].node
-	if at < 0 || p.towers != nil {
-		return
-	}
-	n := &p.nodes[at]
-	l, ok := n.Layer.(ensembleHead)
-	if !ok {
-		return
-	}
-	if slices.ContainsFunc(p.nodes, func(o planNode) bool { return !o.inLoss && slices.Contains(o.in, h.logits) }) {
-		errs.addf(n.path, "the loss reads this ensemble_head, so no layer can; give that layer an ensemble_head of its own")
-	}
-	l.ownLosses = true
-	n.Layer, h.ensemble = l, n
 }

@@ -1,16 +1,5 @@
 package nn
 
-// sharedWords returns the largest number of words per lane that a layer exchanges. A
-// frozen layer exchanges none.
-func (p *Plan) sharedWords() (most int) {
-	for _, n := range p.nodes {
-		if n.factor > 0 {
-			most = max(most, exchanges(&n.Fitted))
-		}
-	}
-	return most
-}
-
 // sharedWords holds a layer's words for every lane of a step, on all ranks.
 type sharedWords struct {
 	words []int32

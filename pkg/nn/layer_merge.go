@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -24,7 +25,7 @@ func addKind() LayerKind {
 			for _, v := range s.In[1:] {
 				if !slices.Equal(v.Shape, s.In[0].Shape) {
 					s.Fail("from", "add needs inputs of the same shape; they are %s and %s; in a residual block, a shortcut can change the shape of its input",
-						shapeString(s.In[0].Shape), shapeString(v.Shape))
+						shapes.String(s.In[0].Shape), shapes.String(v.Shape))
 					return Fitted{}
 				}
 			}
@@ -91,7 +92,7 @@ func fitConcat(s *Site) Fitted {
 			same[axis] = first[axis]
 		}
 		if !slices.Equal(same, first) {
-			s.Fail("from", "concat joins along axis %d, so the other axes must be equal; the inputs are %s and %s", axis, shapeString(first), shapeString(v.Shape))
+			s.Fail("from", "concat joins along axis %d, so the other axes must be equal; the inputs are %s and %s", axis, shapes.String(first), shapes.String(v.Shape))
 			return Fitted{}
 		}
 	}

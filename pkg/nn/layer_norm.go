@@ -106,7 +106,7 @@ func fitGroupNorm(s *Site) Fitted {
 	}
 	groups := s.Int("groups")
 	if len(in) == 0 || in[0]%groups != 0 {
-		s.Fail("groups", "is %d; it must divide the channels of %s", groups, shapeString(in))
+		s.Fail("groups", "is %d; it must divide the channels of %s", groups, shapes.String(in))
 		return Fitted{}
 	}
 	l := groupNorm{channels: in[0], groups: groups, plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon"))}

@@ -6,35 +6,6 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
-// Padding says which positions of a value of fixed size are real, if the records are padded: see
-// Input.Padded. The real positions come first.
-type Padding struct {
-	// Axis is the axis of the positions. It is -1 if a layer has mixed padding with real positions.
-	Axis int
-	// Lengths[n] is the number of real positions for a record with n tokens besides padding.
-	// Convolutions make it differ from n.
-	Lengths []int
-
-	mixedBy string // the kind of layer that made Axis -1, unless a warning has named it
-}
-
-// PaddedTokens returns the Padding of an input with this number of tokens.
-func PaddedTokens(steps int) *Padding {
-	p := &Padding{Lengths: make([]int, steps+1)}
-	for n := range p.Lengths {
-		p.Lengths[n] = n
-	}
-	return p
-}
-
-// Along returns Lengths if the positions run along an axis, otherwise nil. p may be nil.
-func (p *Padding) Along(axis int) []int {
-	if p == nil || p.Axis != axis {
-		return nil
-	}
-	return p.Lengths
-}
-
 // fitAt fits a layer and tracks the padding through it.
 func fitAt(s *Site, k LayerKind) Fitted {
 	before := len(*s.at.errs)
@@ -111,9 +82,6 @@ func (s *Site) pools(kind string) {
 	}
 }
 
-// Warnings lists the layers that fit, but let padding affect their results.
-func (p *Plan) Warnings() Errors { return slices.Clone(p.warnings) }
-
 // paddingField returns the field of layers that can skip padding.
 func paddingField() Field {
 	return integer("padding", -1, "the padding token of the input, whose positions are skipped; -1 skips what the data mark as padding, as text columns do").min(-1)
@@ -142,7 +110,7 @@ func (s *Site) mask(steps int) mask {
 	case s.at.input.Shape == nil:
 		s.Fail("padding", "is not needed: named inputs carry their lengths; remove it")
 	case s.at.input.Tokens <= m.token || shapes.Size(s.at.input.Shape) != steps:
-		s.Fail("padding", "is token %d in sequences of %d positions, but the records are %s with a vocabulary of %d", m.token, steps, shapeString(s.at.input.Shape), s.at.input.Tokens)
+		s.Fail("padding", "is token %d in sequences of %d positions, but the records are %s with a vocabulary of %d", m.token, steps, shapes.String(s.at.input.Shape), s.at.input.Tokens)
 	}
 	return m
 }

@@ -38,7 +38,7 @@ func TestAttentionDoesNotLook(t *testing.T) {
 	if _, err := tr.Predict(&Batch{Tokens: tokens}, 2); err != nil {
 		t.Fatal(err)
 	}
-	pass := &tr.exec.step.nets[0].pass
+	pass := &tr.exec.run.step.nets[0].pass
 	pass.enter(1, savesNothing)
 	attend := func(changed int) []float32 {
 		x := pass.X(0)

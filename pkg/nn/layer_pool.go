@@ -66,7 +66,7 @@ func fitGlobalPool(s *Site, kind string, takeMax bool) Fitted {
 		return Fitted{}
 	}
 	if len(in) < 2 {
-		s.Fail("", "%s works on channels of more than one number, but its input is %s", kind, shapeString(in))
+		s.Fail("", "%s works on channels of more than one number, but its input is %s", kind, shapes.String(in))
 		return Fitted{}
 	}
 	s.pools(kind)

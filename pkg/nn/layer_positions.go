@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // positions adds a vector to every position of a sequence: y = x + table, with
@@ -57,7 +58,7 @@ func (s *Site) sequence(kind string) ([]int, bool) {
 		return nil, false
 	}
 	if len(in) != 2 {
-		s.Fail("", "%s works on sequences (positions, features), but its input is %s", kind, shapeString(in))
+		s.Fail("", "%s works on sequences (positions, features), but its input is %s", kind, shapes.String(in))
 		return nil, false
 	}
 	return in, true

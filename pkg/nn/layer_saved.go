@@ -39,19 +39,6 @@ type recomputer interface {
 	recompute(p *Pass)
 }
 
-func (n *planNode) saved() saved {
-	l, ok := n.Layer.(saver)
-	if !ok {
-		return savesAll
-	}
-	return l.saves(n.factor > 0 || n.masked) // Pass.onMaskedRows moves the input
-}
-
-func (n *planNode) recomputable() bool {
-	l, ok := n.Layer.(recomputer)
-	return ok && l.recomputes(n.factor > 0)
-}
-
 // fused returns what a layer saves for the activation that it ends with.
 func (a activation) fused() saved {
 	if a.act == tensor.ActNone {
@@ -87,7 +74,6 @@ func (l batchNorm) saves(trained bool) saved {
 func (l conv) saves(bool) saved { return savesX | l.act.fused() }
 func (l add) saves(bool) saved  { return l.act.fused() }
 
-func (attention) saves(bool) saved     { return savesX }
 func (convTranspose) saves(bool) saved { return savesX }
 func (groupNorm) saves(bool) saved     { return savesX }
 func (lora) saves(bool) saved          { return savesX }

@@ -3,6 +3,7 @@ package nn
 import (
 	"math"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -58,7 +59,7 @@ func fitSDPA(s *Site) Fitted {
 	l.steps, l.width = first.Shape[0], max(first.Shape[1]/heads[0], 1)
 	for i, v := range s.In {
 		if len(v.Shape) != 2 || v.Shape[0] != l.steps || v.Shape[1] != heads[i]*l.width || v.Variable != first.Variable {
-			s.Fail("heads", "input %d is %s, but it must have %d positions of %d heads of equal width", i, shapeString(v.Shape), l.steps, heads[i])
+			s.Fail("heads", "input %d is %s, but it must have %d positions of %d heads of equal width", i, shapes.String(v.Shape), l.steps, heads[i])
 			return Fitted{}
 		}
 	}

@@ -1,6 +1,8 @@
 package nn
 
-import "slices"
+import (
+	"slices"
+)
 
 // SequenceMode says how a layer treats inputs of variable length. Such values are packed: the
 // positions of all records follow each other without padding, and Pass.Offsets separates them.

@@ -40,7 +40,7 @@ func fitReshape(s *Site) Fitted {
 		case d == 0 && i < len(in):
 			out[i], product = in[i], product*in[i]
 		case d < 1:
-			s.Fail("shape", "has an axis of %d; every axis but one -1 must be at least 1, or 0 to keep an axis of %s", d, shapeString(in))
+			s.Fail("shape", "has an axis of %d; every axis but one -1 must be at least 1, or 0 to keep an axis of %s", d, shapes.String(in))
 			return Fitted{}
 		default:
 			product *= d
@@ -50,12 +50,12 @@ func fitReshape(s *Site) Fitted {
 		out[free] = shapes.Size(in) / product
 	}
 	if shapes.Size(out) != shapes.Size(in) {
-		s.Fail("shape", "%s does not hold the %d elements of %s", shapeString(s.Ints("shape")), shapes.Size(in), shapeString(in))
+		s.Fail("shape", "%s does not hold the %d elements of %s", shapes.String(s.Ints("shape")), shapes.Size(in), shapes.String(in))
 		return Fitted{}
 	}
 	if s.variable() && (len(out) < 2 || out[0] != in[0]) {
 		s.Fail("shape", "%s would mix the positions of a sequence of variable length; begin it with 0, followed by the shape of one position, or pool with sequence_pool first",
-			shapeString(s.Ints("shape")))
+			shapes.String(s.Ints("shape")))
 	}
 	return Fitted{Alias: true, Out: out, Sequence: PerPosition}
 }
@@ -69,7 +69,7 @@ func transposeKind() LayerKind {
 				return Fitted{}
 			}
 			if len(in) != 2 {
-				s.Fail("", "transpose works on two axes, but its input is %s", shapeString(in))
+				s.Fail("", "transpose works on two axes, but its input is %s", shapes.String(in))
 				return Fitted{}
 			}
 			if s.variable() { // see fitMarked

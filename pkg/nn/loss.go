@@ -83,3 +83,30 @@ func (s *LossSite) Fail(format string, args ...any) { s.at.errs.addf(s.at.path, 
 
 // FailModel reports that the last layer does not fit the loss.
 func (s *LossSite) FailModel(format string, args ...any) { s.at.errs.addf(s.at.last, format, args...) }
+
+// weighGradient multiplies the rows of DX, which may be nil, by their weights.
+func weighGradient(p *LossPass) {
+	cols := len(p.DX) / len(p.Weight)
+	for r, w := range p.Weight {
+		if w != 1 {
+			p.Engine().Scale(p.DX[r*cols:][:cols], w)
+		}
+	}
+}
+
+// addLosses adds rows from to to, exclusive, to a weighted loss and its weighted number of terms.
+func addLosses(p *LossPass, sums []float64, from, to int, terms float64) {
+	for r := from; r < to; r++ {
+		w := float64(p.Weight[r])
+		sums[0] += float64(w * float64(p.Loss[r]))
+		sums[1] += float64(w * terms)
+	}
+}
+
+// targetUnit returns Scale or its default.
+func targetUnit(t Target) float64 {
+	if t.Scale == 0 {
+		return 1
+	}
+	return t.Scale
+}

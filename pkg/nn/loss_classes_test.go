@@ -13,7 +13,8 @@ func TestClassWeightsByName(t *testing.T) {
 	in.Target.Names = []string{"ham", "spam", "virus"}
 	spec := classSpec(1, layers(l("dense", "units", 3)))
 	spec.Loss = makeNode("cross_entropy", "class_weights", map[string]any{"virus": 5, "ham": 0.5})
-	if diff := cmp.Diff([]float32{0.5, 1, 5}, mustPlan(t, spec, in).heads[0].loss.(crossEntropy).weights); diff != "" {
+	weigh := mustPlan(t, spec, in).g.heads[0].loss.(classWeigher).weigh
+	if diff := cmp.Diff([]float32{0.5, 1, 5}, []float32{weigh(0), weigh(1), weigh(2)}); diff != "" {
 		t.Errorf("weights (-want +got):\n%s", diff)
 	}
 	spec.Loss = makeNode("cross_entropy", "class_weights", map[string]any{"span": 5})

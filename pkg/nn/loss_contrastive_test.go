@@ -103,7 +103,7 @@ func TestContrastiveGradient(t *testing.T) {
 	}
 	start := slices.Clone(tr.params.flat)
 	lossAt(0, 0)
-	for i, w := range slices.Clone(tr.params.flat[:tr.plan.trained]) {
+	for i, w := range slices.Clone(tr.params.flat[:tr.plan.g.trained]) {
 		const h = 1e-3
 		if got, want := float64(start[i]-w), (lossAt(i, h)-lossAt(i, -h))/(2*h); math.Abs(got-want) > 2e-3*(1+math.Abs(want)) {
 			t.Errorf("gradient %d is %v, want %v", i, got, want)

@@ -3,6 +3,9 @@ package nn
 import (
 	"maps"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
 // crossEntropy computes -log(softmax(x)[class]) for every row. With smoothing s, the
@@ -66,7 +69,7 @@ func (s *LossSite) classWeights(field string) (weights []float32) {
 	for _, name := range slices.Sorted(maps.Keys(named)) {
 		i := slices.Index(s.Target.Names, name)
 		if i < 0 {
-			s.Fail("%s: there is no class %q%s", field, name, hint(name, s.Target.Names))
+			s.Fail("%s: there is no class %q%s", field, name, suggest.Hint(name, s.Target.Names))
 			continue
 		}
 		weights[i] = float32(named[name])
@@ -87,7 +90,7 @@ func (s *LossSite) classes(kind string, width int) bool {
 	}
 	want := append(slices.Clone(s.Target.Shape), width)
 	if !slices.Equal(s.Out, want) {
-		s.FailModel("the network's output is %s, but %s with %d classes needs %s", shapeString(s.Out), kind, s.Target.Classes, shapeString(want))
+		s.FailModel("the network's output is %s, but %s with %d classes needs %s", shapes.String(s.Out), kind, s.Target.Classes, shapes.String(want))
 		return false
 	}
 	return true

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
 // ctc computes the loss of connectionist temporal classification (Graves and others,
@@ -39,7 +40,7 @@ func ctcKind() lossKind {
 
 func fitCTC(s *LossSite) Loss {
 	if s.Target.Kind != TargetClass || len(s.Target.Shape) != 1 {
-		s.Fail("ctc needs a list of classes as target, but the dataset has %s of shape %s", targetName(s.Target), shapeString(s.Target.Shape))
+		s.Fail("ctc needs a list of classes as target, but the dataset has %s of shape %s", targetName(s.Target), shapes.String(s.Target.Shape))
 		return nil
 	}
 	l := ctc{classes: s.Target.Classes, length: s.Target.Shape[0], blank: int32(s.Int("blank"))}
@@ -47,7 +48,7 @@ func fitCTC(s *LossSite) Loss {
 		s.Fail("blank is %d, but there are classes 0 to %d", l.blank, l.classes-1)
 	}
 	if len(s.Out) != 2 || s.Out[1] != l.classes {
-		s.FailModel("the network's output is %s, but ctc with %d classes needs (positions, %d)", shapeString(s.Out), l.classes, l.classes)
+		s.FailModel("the network's output is %s, but ctc with %d classes needs (positions, %d)", shapes.String(s.Out), l.classes, l.classes)
 		return nil
 	}
 	l.steps = s.Out[0]

@@ -65,7 +65,7 @@ func TestCTCPassesOverWhatCannotBe(t *testing.T) {
 	if want != got || math.IsNaN(got) {
 		t.Errorf("loss %v with a record that cannot be, %v without", got, want)
 	}
-	for i, d := range tr.exec.gradient(tr.plan.judged().logits, &tr.exec.part.Batch)[9:] {
+	for i, d := range tr.exec.run.gradient(tr.plan.g.judged().logits, &tr.exec.run.part.Batch)[9:] {
 		if d != 0 {
 			t.Errorf("gradient %d of it is %v", i, d)
 		}

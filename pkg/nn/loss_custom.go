@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
 // customLoss is the kind of a loss that the job composes of operations.
@@ -133,7 +134,7 @@ func (s *LossSite) findInputs(n Node, names []string) (in []int) {
 		i := slices.Index(names, from)
 		if i < 0 || from == "" {
 			known := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" || name == inputName })
-			s.at.errs.addf(n.Path+".from", "the loss has no input or earlier layer named %q%s", from, hint(from, known))
+			s.at.errs.addf(n.Path+".from", "the loss has no input or earlier layer named %q%s", from, suggest.Hint(from, known))
 			return nil
 		}
 		in = append(in, i)

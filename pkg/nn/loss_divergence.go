@@ -1,10 +1,6 @@
 package nn
 
 import (
-	"fmt"
-	"math"
-	"slices"
-
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
 )
 
@@ -36,41 +32,4 @@ func divergenceKind() lossKind {
 			return nil
 		},
 	}
-}
-
-// distributionTolerance is how far the probabilities of a target may sum away from 1. It allows for
-// files that hold them with two decimals.
-const distributionTolerance = 0.05
-
-// ChecksTargets reports whether a loss has a requirement on the values of its targets, which
-// CheckTargets tests.
-func (p *Plan) ChecksTargets() bool {
-	_, ok := p.recipe.Recipe.(supervised)
-	return ok && slices.ContainsFunc(p.heads, func(h planHead) bool {
-		_, ok := h.loss.(divergence)
-		return ok
-	})
-}
-
-// CheckTargets finds the first record of a batch whose target does not suit its loss: for
-// kl_divergence, one that is not a distribution. It returns the row with the error.
-func (p *Plan) CheckTargets(b *Batch) (row int, err error) {
-	for _, h := range p.heads {
-		l, ok := h.loss.(divergence)
-		if !ok || p.lengthsOf(h.column) >= 0 || !p.ChecksTargets() {
-			continue
-		}
-		y := b.target(h.column)
-		for row := range b.Len() {
-			values, sum := y.F32[row*l.y:][:l.y], 0.0
-			for _, v := range values {
-				sum += float64(v)
-			}
-			if low := slices.Min(values); (y.Mask == nil || y.Mask[row] != 0) && (low < 0 || math.Abs(sum-1) > distributionTolerance) {
-				return row, fmt.Errorf("kl_divergence needs targets that are at least 0 and sum to 1, but these sum to %.4g and the smallest is %.4g; "+
-					"divide them by their sum, and set data.normalise_target: none", sum, low)
-			}
-		}
-	}
-	return 0, nil
 }

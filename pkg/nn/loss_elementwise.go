@@ -48,7 +48,7 @@ func (s *LossSite) numbers(kind string) (int, bool) {
 	}
 	want := s.Target.Shape
 	if shapes.Size(want) != shapes.Size(s.Out) {
-		s.FailModel("the network's output is %s, but the target is %s", shapeString(s.Out), shapeString(want))
+		s.FailModel("the network's output is %s, but the target is %s", shapes.String(s.Out), shapes.String(want))
 		return 0, false
 	}
 	return shapes.Size(want), true

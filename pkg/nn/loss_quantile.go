@@ -38,7 +38,7 @@ func fitPinball(s *LossSite) Loss {
 	case s.Target.Kind != TargetValue:
 		s.Fail("quantile needs numbers as target, but the dataset has %s", targetName(s.Target))
 	case shapes.Size(s.Out) != l.size*len(l.levels):
-		s.FailModel("the network's output is %s, but %d quantiles of the target need %d numbers", shapeString(s.Out), len(l.levels), l.size*len(l.levels))
+		s.FailModel("the network's output is %s, but %d quantiles of the target need %d numbers", shapes.String(s.Out), len(l.levels), l.size*len(l.levels))
 	default:
 		s.Target.Incomplete = true
 		l.composedLoss = s.compose([]int{l.size, len(l.levels)}, []int{l.size, 1}, func(x, y autodiff.Value) autodiff.Value {
@@ -49,9 +49,6 @@ func fitPinball(s *LossSite) Loss {
 	}
 	return nil
 }
-
-// Quantiles returns the levels of the job's loss if that is the quantile loss, otherwise nil.
-func (s *Spec) Quantiles() []float64 { return quantiles(s.Loss) }
 
 // quantiles returns the levels of a quantile loss, or nil for another.
 func quantiles(loss Node) []float64 {

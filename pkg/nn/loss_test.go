@@ -19,7 +19,7 @@ func TestDivergence(t *testing.T) {
 		t.Errorf("divergence %v, want %v", got, want)
 	}
 	for i, want := range []float32{0.25, -0.25, 0.5, -0.5} {
-		if got := tr.exec.gradient(tr.plan.judged().logits, &tr.exec.part.Batch)[i]; math.Abs(float64(got-want)) > 1e-6 {
+		if got := tr.exec.run.gradient(tr.plan.g.judged().logits, &tr.exec.run.part.Batch)[i]; math.Abs(float64(got-want)) > 1e-6 {
 			t.Errorf("gradient %d is %v, want %v", i, got, want)
 		}
 	}
@@ -60,7 +60,7 @@ func TestMixedTargets(t *testing.T) {
 		}
 		of := func(b *Batch) []float64 {
 			numbers := []float64{lossAt(t, tr, b)}
-			for _, v := range tr.exec.gradient(tr.plan.judged().logits, &tr.exec.part.Batch) {
+			for _, v := range tr.exec.run.gradient(tr.plan.g.judged().logits, &tr.exec.run.part.Batch) {
 				numbers = append(numbers, float64(v))
 			}
 			return numbers
@@ -108,7 +108,7 @@ func TestMetricNames(t *testing.T) {
 		if got := strings.Join(p.MetricNames(), " "); got != want {
 			t.Errorf("names %q, want %q", got, want)
 		}
-		if !p.stop.higher {
+		if !p.g.stop.higher {
 			t.Errorf("%s: lower is better", list[1])
 		}
 	}

@@ -2,6 +2,7 @@ package nn
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -27,12 +28,10 @@ func HigherIsBetter(name string) bool {
 	return false
 }
 
-// MetricNames returns the names of the job's metrics. If a metric appears more than once, its
-// name includes the number that distinguishes it: f1_0, top_k_5.
-// Those of Outputs follow the name of their layer: rating/loss, rating/rmse.
-func (s *Spec) MetricNames() []string {
-	names := metricNames(s.Metrics)
-	for _, o := range s.Outputs {
+// allMetricNames returns the names of the metrics of a job, and of those of its outputs.
+func allMetricNames(metrics []Node, outputs []Output) []string {
+	names := metricNames(metrics)
+	for _, o := range outputs {
 		for _, name := range append([]string{"loss"}, metricNames(o.Metrics)...) {
 			names = append(names, o.From+"/"+name)
 		}
@@ -194,3 +193,18 @@ func r2Kind() metricKind {
 		},
 	}
 }
+
+// rocAUC takes its value from a ranking. Its only statistic is the number of samples in that.
+type rocAUC struct{}
+
+func (rocAUC) Size() int { return 1 }
+
+func (rocAUC) Add(stats []float64, b *metric.Batch, from, to int) {
+	for _, w := range b.Weight[from:to] {
+		if w > 0 {
+			stats[0]++
+		}
+	}
+}
+
+func (rocAUC) Value([]float64) float64 { return math.NaN() }

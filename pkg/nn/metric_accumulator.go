@@ -15,7 +15,7 @@ import (
 //	totals[numbers…] weight and weighted sum of each number of the recipe
 //	totals[metric…]  statistics of the metrics; those of r2, which are not sums, come last
 type accumulator struct {
-	plan       *Plan
+	plan       *graphPlan
 	laneTotals []float64 // (V, layout.totals); those of other ranks are 0
 	rankings   []ranking // per layout.ranking
 	confusion  *Confusion
@@ -24,7 +24,7 @@ type accumulator struct {
 	metrics    []float64
 }
 
-func newAccumulator(p *Plan) accumulator {
+func newAccumulator(p *graphPlan) accumulator {
 	a := accumulator{plan: p, laneTotals: make([]float64, p.spec.Lanes*p.layout.totals), total: make([]float64, p.layout.totals),
 		decoded: make([]float64, p.layout.totals), metrics: make([]float64, len(p.metrics)+len(p.recipe.Numbers))}
 	for range p.layout.ranking {
@@ -76,7 +76,7 @@ func (a *accumulator) addMetrics(lane, head int, b *metric.Batch, from, to int, 
 }
 
 // merge adds the totals of other records to totals.
-func (p *Plan) merge(totals, other []float64) {
+func (p *graphPlan) merge(totals, other []float64) {
 	for i, v := range other[:p.layout.sums] {
 		totals[i] += v
 	}
@@ -135,7 +135,7 @@ func (a *accumulator) results() (loss float64, metrics []float64) {
 
 // results computes the metrics from totals and returns their mean loss. auc returns the value of
 // entry i of layout.ranking.
-func (p *Plan) results(metrics, totals []float64, auc func(i int) float64) (loss float64) {
+func (p *graphPlan) results(metrics, totals []float64, auc func(i int) float64) (loss float64) {
 	meanLoss := func(n int) float64 { return totals[1+2*n] / totals[2+2*n] }
 	for n := range p.losses() {
 		if !p.multiOutput() {

@@ -2,26 +2,10 @@ package nn
 
 import (
 	"errors"
-	"math"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
-
-// rocAUC takes its value from a ranking. Its only statistic is the number of samples in that.
-type rocAUC struct{}
-
-func (rocAUC) Size() int { return 1 }
-
-func (rocAUC) Add(stats []float64, b *metric.Batch, from, to int) {
-	for _, w := range b.Weight[from:to] {
-		if w > 0 {
-			stats[0]++
-		}
-	}
-}
-
-func (rocAUC) Value([]float64) float64 { return math.NaN() }
 
 // These bound the samples of one lane that a training step exchanges for roc_auc.
 const (
@@ -30,7 +14,7 @@ const (
 )
 
 // laneSamples returns how many samples of an output a lane may have in a training step.
-func (p *Plan) laneSamples(h *planHead) int {
+func (p *graphPlan) laneSamples(h *planHead) int {
 	return min(min(p.laneRecords(), maxLaneSamples)*h.target.Size(), maxLaneSamples)
 }
 

@@ -16,24 +16,6 @@ type Confusion struct {
 	Weights []float64
 }
 
-// CountClasses makes the following batches add to the Confusion that it returns, which belongs to
-// the caller. It returns nil if the first output does not predict one of at most 1000 classes for
-// each target.
-func (v *Evaluator) CountClasses() *Confusion {
-	p := v.exec.plan
-	h := &p.heads[0]
-	out, classes := &p.values[h.output], h.target.Classes
-	rows := out.maxRows() * h.loss.Rows()
-	if h.target.Kind != TargetClass || classes > maxConfused || rows != h.target.Size() {
-		return nil
-	}
-	if cols := out.size / rows; cols != classes && (cols != 1 || classes != 2) {
-		return nil
-	}
-	v.sums.confusion = &Confusion{Classes: classes, Weights: make([]float64, classes*classes)}
-	return v.sums.confusion
-}
-
 // addConfusion counts rows from to to, exclusive, of b.
 func addConfusion(c *Confusion, b *metric.Batch, from, to int) {
 	for r := from; r < to; r++ {

@@ -128,3 +128,8 @@ func adagradKind() optimizerKind {
 		},
 	}
 }
+
+// optimizerKinds lists the optimizers.
+func optimizerKinds() []optimizerKind {
+	return []optimizerKind{sgdKind(), adamKind(), adamWKind(), lambKind(), lionKind(), rmspropKind(), adagradKind()}
+}

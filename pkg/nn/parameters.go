@@ -8,11 +8,9 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// Parameters stores the named tensors of a model: its parameters, and buffers such as running
-// statistics. Layers refer to them by index, so several layers can use one tensor. Executors
-// only read the store; any number of them may share it.
-type Parameters struct {
-	plan    *Plan
+// store holds the parameters and buffers of a model. Layers refer to them by index.
+type store struct {
+	plan    *graphPlan
 	values  [][]float32 // per Plan.params; nil if bf16 has the parameter
 	bf16    [][]uint16  // per Plan.params: those that are stored as bfloat16
 	buffers [][]float32 // per Plan.buffers
@@ -22,10 +20,8 @@ type Parameters struct {
 	flat, flatBuffers []float32
 }
 
-// NewParameters returns a store of the tensors of a model file, whose names and shapes must be
-// exactly those of Plan.Tensors. Their data are not copied. A bfloat16 weight of dense and embedding
-// layers stays bfloat16; other tensors are widened.
-func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
+// newStore returns a store of the tensors of a model file, without copying them.
+func newStore(plan *graphPlan, tensors []Tensor) (*store, error) {
 	found, err := matchTensors(plan.Tensors(), tensors)
 	if err != nil {
 		return nil, err
@@ -40,9 +36,8 @@ func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
 	return s, nil
 }
 
-// InitialParameters returns a store of the values with which training starts, for inference. It
-// uses the tensors of Plan.StartFrom as NewParameters would.
-func InitialParameters(eng *tensor.Engine, plan *Plan) (*Parameters, error) {
+// initialStore returns a store of the values with which training starts, for inference.
+func initialStore(eng *tensor.Engine, plan *graphPlan) (*store, error) {
 	if plan.outline {
 		return nil, errOutline
 	}
@@ -60,13 +55,13 @@ func InitialParameters(eng *tensor.Engine, plan *Plan) (*Parameters, error) {
 	return s, nil
 }
 
-func emptyParameters(plan *Plan) *Parameters {
+func emptyParameters(plan *graphPlan) *store {
 	n := len(plan.params)
-	return &Parameters{plan: plan, values: make([][]float32, n), bf16: make([][]uint16, n), buffers: make([][]float32, len(plan.buffers))}
+	return &store{plan: plan, values: make([][]float32, n), bf16: make([][]uint16, n), buffers: make([][]float32, len(plan.buffers))}
 }
 
 // allocateParameters returns a store of zeros, except for the shared parameters.
-func allocateParameters(plan *Plan, mem *tensor.Arena) *Parameters {
+func allocateParameters(plan *graphPlan, mem *tensor.Arena) *store {
 	s := emptyParameters(plan)
 	s.sliceParams(mem.Float32(plan.size - plan.shared))
 	s.sliceBuffers(mem.Float32(plan.bufferSize))
@@ -76,7 +71,7 @@ func allocateParameters(plan *Plan, mem *tensor.Arena) *Parameters {
 
 // variant returns a store with trained parameters of its own and the given buffers. It shares
 // the frozen parameters of s.
-func (s *Parameters) variant(mem *tensor.Arena, buffers []float32) *Parameters {
+func (s *store) variant(mem *tensor.Arena, buffers []float32) *store {
 	v := emptyParameters(s.plan)
 	v.sliceParams(mem.Float32(s.plan.trained))
 	v.sliceBuffers(buffers)
@@ -85,7 +80,7 @@ func (s *Parameters) variant(mem *tensor.Arena, buffers []float32) *Parameters {
 }
 
 // sliceParams divides memory among the parameters that lie within it.
-func (s *Parameters) sliceParams(flat []float32) {
+func (s *store) sliceParams(flat []float32) {
 	s.flat = flat
 	for j, p := range s.plan.params {
 		if p.offset < len(flat) {
@@ -94,7 +89,7 @@ func (s *Parameters) sliceParams(flat []float32) {
 	}
 }
 
-func (s *Parameters) sliceBuffers(flat []float32) {
+func (s *store) sliceBuffers(flat []float32) {
 	s.flatBuffers = flat
 	for j, b := range s.plan.buffers {
 		s.buffers[j] = flat[b.offset:][:shapes.Size(b.Shape)]
@@ -102,16 +97,16 @@ func (s *Parameters) sliceBuffers(flat []float32) {
 }
 
 // set makes the store read parameter j from t.
-func (s *Parameters) set(j int, t Tensor) { s.values[j], s.bf16[j] = t.F32, t.BF16 }
+func (s *store) set(j int, t Tensor) { s.values[j], s.bf16[j] = t.F32, t.BF16 }
 
 // tensor returns a view of parameter j, with a prefix before its name.
-func (s *Parameters) tensor(prefix string, j int) Tensor {
+func (s *store) tensor(prefix string, j int) Tensor {
 	p := &s.plan.params[j]
 	return Tensor{Name: prefix + p.name, Shape: slices.Clone(p.Shape), F32: s.values[j], BF16: s.bf16[j]}
 }
 
 // useFrozen makes the store read the frozen parameters of base.
-func (s *Parameters) useFrozen(base *Parameters) {
+func (s *store) useFrozen(base *store) {
 	for j, p := range s.plan.params {
 		if p.factor == 0 {
 			s.values[j], s.bf16[j] = base.values[j], base.bf16[j]
@@ -121,7 +116,7 @@ func (s *Parameters) useFrozen(base *Parameters) {
 
 // share gives the shared parameters the values of the named tensors. Their memory is never written:
 // the store reads the plan's tensor if that has these values, and otherwise a new float32 copy.
-func (s *Parameters) share(from map[string]Tensor) {
+func (s *store) share(from map[string]Tensor) {
 	for j, p := range s.plan.params {
 		given, ok := from[p.name]
 		if !p.shared || !ok {
@@ -137,14 +132,14 @@ func (s *Parameters) share(from map[string]Tensor) {
 }
 
 // copyFrom copies the trained parameters and the buffers of another store of the same trainer.
-func (s *Parameters) copyFrom(from *Parameters) {
+func (s *store) copyFrom(from *store) {
 	copy(s.flat[:s.plan.trained], from.flat)
 	copy(s.flatBuffers, from.flatBuffers)
 }
 
 // init sets the initial values. They come from the tensors of Plan.StartFrom; the others
 // depend only on the seed and the parameter's place in the model.
-func (s *Parameters) init(eng *tensor.Engine) {
+func (s *store) init(eng *tensor.Engine) {
 	for j, p := range s.plan.params {
 		if !p.shared {
 			s.plan.initParam(eng, j, s.values[j])
@@ -154,7 +149,7 @@ func (s *Parameters) init(eng *tensor.Engine) {
 	s.initBuffers(eng)
 }
 
-func (s *Parameters) initBuffers(eng *tensor.Engine) {
+func (s *store) initBuffers(eng *tensor.Engine) {
 	for j, b := range s.plan.buffers {
 		eng.Fill(s.buffers[j], b.Value)
 		copyTensor(s.plan.start[b.name], s.buffers[j], 0)
@@ -162,7 +157,7 @@ func (s *Parameters) initBuffers(eng *tensor.Engine) {
 }
 
 // initParam writes the initial value of parameter j to dst.
-func (p *Plan) initParam(eng *tensor.Engine, j int, dst []float32) {
+func (p *graphPlan) initParam(eng *tensor.Engine, j int, dst []float32) {
 	prm := &p.params[j]
 	if t, given := p.start[prm.name]; given {
 		copyTensor(t, dst, 0)
@@ -173,7 +168,7 @@ func (p *Plan) initParam(eng *tensor.Engine, j int, dst []float32) {
 
 // load copies tensors into views with the same names and shapes, or changes nothing. Views of the
 // shared parameters are not written; the store reads those from other memory afterwards.
-func (s *Parameters) load(to, from []Tensor) error {
+func (s *store) load(to, from []Tensor) error {
 	found, err := matchTensors(to, from)
 	if err != nil {
 		return err
@@ -195,15 +190,11 @@ func (s *Parameters) load(to, from []Tensor) error {
 	return nil
 }
 
-// Plan returns the network that the tensors belong to.
-func (s *Parameters) Plan() *Plan { return s.plan }
-
-// Tensors returns views of the content of a model file: the parameters and buffers in the order
-// of the model, named "0.weight" and so on.
-func (s *Parameters) Tensors() []Tensor { return s.named("", true) }
+// Tensors is that of nn.Parameters.
+func (s *store) Tensors() []Tensor { return s.named("", true) }
 
 // named returns Tensors with a prefix before their names, with or without the frozen parameters.
-func (s *Parameters) named(prefix string, frozen bool) (all []Tensor) {
+func (s *store) named(prefix string, frozen bool) (all []Tensor) {
 	s.plan.eachTensor(func(j int) {
 		if frozen || s.plan.params[j].factor > 0 {
 			all = append(all, s.tensor(prefix, j))

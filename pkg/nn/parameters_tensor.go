@@ -67,7 +67,7 @@ func matchTensors(want, tensors []Tensor) (map[string]Tensor, error) {
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q is missing", w.Name)
 		case !slices.Equal(f.Shape, w.Shape) || len(f.I32) != len(w.I32) || !holds(f, shapes.Size(w.Shape)):
-			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", w.Name, shapeString(f.Shape), shapeString(w.Shape))
+			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", w.Name, shapes.String(f.Shape), shapes.String(w.Shape))
 		}
 		known[w.Name] = true
 	}

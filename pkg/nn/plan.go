@@ -1,18 +1,16 @@
 package nn
 
 import (
-	"fmt"
 	"slices"
 )
 
-// Plan is a network with known shapes, fitted to its data. It is plain data that never
-// changes, so several trainers may share it.
-type Plan struct {
-	spec        Spec
+// graphPlan is a network with known shapes, fitted to its data. It never changes.
+type graphPlan struct {
+	spec        graphSpec
 	in          Input
 	features    []Feature
 	targets     []Target
-	recipe      FittedRecipe
+	recipe      recipeNeeds
 	nets        []planNetwork // the model, then the networks of the recipe
 	values      []planValue   // network by network; each begins with its inputs
 	nodes       []planNode    // in order of computation
@@ -124,19 +122,12 @@ type planBuffer struct {
 	node   int // the node that it belongs to
 }
 
-// NewPlan fits a network to the records of a dataset. It reports all mistakes at once as
-// Errors; each names the path of the node in the job.
-func NewPlan(spec Spec, in Input) (*Plan, error) {
-	p := &Plan{spec: spec, in: withTarget(in), features: in.AllFeatures(), targets: in.AllTargets()}
+// newGraphPlan fits a network to records. It returns the mistakes of the spec as Errors.
+func newGraphPlan(spec graphSpec, recipe recipeNeeds, in Input) (*graphPlan, error) {
+	p := &graphPlan{spec: spec, recipe: recipe, in: withTarget(in), features: in.AllFeatures(), targets: in.AllTargets()}
 	var errs Errors
-	if p.spec.Model, errs = expand(spec.Model); len(errs) > 0 {
-		return nil, errs
-	}
-	p.checkInput(&errs)
-	if p.fitRecipe(&errs); len(errs) == 0 {
-		p.findTowers(&errs)
-		p.findTargets(&errs)
-	}
+	p.findTowers(&errs)
+	p.findTargets(&errs)
 	if len(errs) > 0 {
 		return nil, errs
 	}
@@ -161,33 +152,9 @@ func NewPlan(spec Spec, in Input) (*Plan, error) {
 	return p, nil
 }
 
-func (p *Plan) checkInput(errs *Errors) {
-	if len(p.spec.Model) == 0 {
-		errs.addf("model", "has no layers; give at least one, such as dense")
-	}
-	if p.spec.Lanes < 1 {
-		errs.addf("lanes", "is %d; expected at least 1", p.spec.Lanes)
-	}
-	for i, f := range p.features {
-		switch {
-		case slices.ContainsFunc(f.Shape, func(d int) bool { return d < 1 }):
-			errs.addf("data", "the records have shape %s; every axis must be at least 1", shapeString(f.Shape))
-		case f.Name == "" || slices.ContainsFunc(p.features[:i], func(o Feature) bool { return o.Name == f.Name }):
-			errs.addf("data", "input %q needs a name of its own", f.Name)
-		case f.Variable && (len(f.Shape) == 0 || len(f.Shape) == 1 && f.Tokens == 0):
-			errs.addf("data", "input %s has a variable length, so it needs the shape (positions, features), or (positions) for tokens", f.Name)
-		}
-	}
-	for i, t := range p.targets {
-		if f := p.lengthsOf(i); t.Along != "" && (f < 0 || len(t.Shape) == 0 || t.Shape[0] != p.features[f].Shape[0]) {
-			errs.addf("data", "target %s runs along %q, which must be an input of variable length with the same maximum", t.Name, t.Along)
-		}
-	}
-}
-
 // markGradients marks the values that need a gradient: those that depend on a parameter,
 // or on an input whose gradient the recipe needs.
-func (p *Plan) markGradients() {
+func (p *graphPlan) markGradients() {
 	for _, net := range p.nets {
 		p.values[net.input].grad = net.InputGradient
 	}
@@ -203,7 +170,7 @@ func (p *Plan) markGradients() {
 
 // placeParams lays out the parameters in the order in which the backward pass completes
 // their gradients: the last layer first. Frozen parameters follow all others.
-func (p *Plan) placeParams() {
+func (p *graphPlan) placeParams() {
 	for _, frozen := range []bool{false, true} {
 		for i := len(p.nodes) - 1; i >= 0; i-- {
 			p.placeNode(p.nodes[i], frozen)
@@ -227,7 +194,7 @@ func (p *Plan) placeParams() {
 }
 
 // placeNode places either the frozen parameters of n or the others.
-func (p *Plan) placeNode(n planNode, frozen bool) {
+func (p *graphPlan) placeNode(n planNode, frozen bool) {
 	for _, j := range n.params {
 		if p.params[j].node != n.number || (p.params[j].factor == 0) != frozen {
 			continue
@@ -240,71 +207,7 @@ func (p *Plan) placeNode(n planNode, frozen bool) {
 	}
 }
 
-// Row is one line of the table of layers that users see.
-type Row struct {
-	Name   string `json:"name"`
-	Kind   string `json:"kind"`
-	Output []int  `json:"output"`
-	Params int    `json:"params"`
-}
-
-// Table lists the layers with the shape of one record's output and the number of elements
-// in their parameters.
-func (p *Plan) Table() []Row {
-	rows := make([]Row, len(p.shownNodes()))
-	for i, n := range p.shownNodes() {
-		rows[i] = Row{Name: p.nets[n.net].prefix() + n.ownName(), Kind: n.kind, Output: slices.Clone(p.values[n.out].Shape)}
-		if p.values[n.out].transposed {
-			slices.Reverse(rows[i].Output)
-		}
-		for _, j := range n.params {
-			if p.params[j].node == i { // a tied parameter counts once
-				rows[i].Params += p.params[j].Size()
-			}
-		}
-	}
-	return rows
-}
-
-// Parameters returns the number of elements in all parameters, including frozen ones.
-func (p *Plan) Parameters() int { return p.size }
-
-// Trained returns the number of elements in the parameters that are trained.
-func (p *Plan) Trained() int { return p.trained }
-
-// Flops returns the number of floating-point operations per record and step: two for each
-// multiply-add in the forward pass, and in the gradients with respect to the weights and the
-// input where they are needed. Sequences count with their maximum length.
-func (p *Plan) Flops() int {
-	sum := 0
-	for _, n := range p.nodes {
-		passes := 1
-		if n.factor > 0 {
-			passes++
-		}
-		if slices.ContainsFunc(n.in, func(v int) bool { return p.values[p.values[v].root].grad }) {
-			passes++
-		}
-		sum += 2 * passes * n.each * n.MACs * p.nets[n.net].passes()
-	}
-	return sum
-}
-
-// Lanes returns V, the job's number of lanes.
-func (p *Plan) Lanes() int { return p.spec.Lanes }
-
-// Input returns the description of the records that the plan was made for.
-func (p *Plan) Input() Input { return p.in }
-
-// Output returns the shape of the model's first output for one record.
-func (p *Plan) Output() []int { return slices.Clone(p.values[p.nets[0].output].Shape) }
-
-// MetricNames returns the names of the metrics in the order of Outcome.Metrics: those of
-// the job, then the numbers that the recipe reports.
-func (p *Plan) MetricNames() []string {
-	return append(p.spec.MetricNames(), p.recipe.Numbers...)
-}
-
-func (p *Plan) String() string {
-	return fmt.Sprintf("%d layers, %d parameters", len(p.nodes), p.size)
+// MetricNames is that of nn.Plan.
+func (p *graphPlan) MetricNames() []string {
+	return append(allMetricNames(p.spec.Metrics, p.spec.Outputs), p.recipe.Numbers...)
 }

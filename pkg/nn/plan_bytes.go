@@ -1,12 +1,10 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/base/shapes"
-
-// Memory returns how many bytes a trainer for maxRows records in maxLanes lanes allocates, to
-// within a few percent, including the frozen parameters that it shares with other trainers. It
-// allocates no tensor itself, so it also answers for networks that no machine can hold. The number is
-// a float64 because it may exceed any integer.
-func (p *Plan) Memory(maxRows, maxLanes int) float64 {
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
+) // Memory is that of nn.Plan.
+func (p *graphPlan) Memory(maxRows, maxLanes int) float64 {
 	values := p.stateValues() + float64(p.workSize()) + p.chunkValues(maxRows)
 	if l, ok := p.heads[0].loss.(contrastive); ok {
 		values += l.values(p.spec.Lanes)
@@ -15,8 +13,8 @@ func (p *Plan) Memory(maxRows, maxLanes int) float64 {
 	return 4 * (values + float64(float64(maxRows)*perRow) + float64(float64(maxLanes)*perLane))
 }
 
-// PredictMemory is Memory for an executor on one thread, with its batch and without the parameters.
-func (p *Plan) PredictMemory(maxRows int) float64 {
+// PredictMemory is that of nn.Plan.
+func (p *graphPlan) PredictMemory(maxRows int) float64 {
 	logits, rows, _ := p.lossSizes()
 	perRow := float64(p.planMemory(false, 0).size) + float64(logits+3*rows)
 	for _, f := range p.features {
@@ -31,8 +29,8 @@ func (p *Plan) PredictMemory(maxRows int) float64 {
 	return float64(4*(float64(p.workSize())+float64(float64(maxRows)*perRow))) + p.ThreadMemory()
 }
 
-// ThreadMemory returns how many bytes each thread needs, at most, for attention. Memory leaves them out.
-func (p *Plan) ThreadMemory() float64 {
+// ThreadMemory is that of nn.Plan.
+func (p *graphPlan) ThreadMemory() float64 {
 	largest := 0
 	for _, n := range p.nodes {
 		l, _ := n.Layer.(sdpa)
@@ -45,9 +43,8 @@ func (p *Plan) ThreadMemory() float64 {
 	return 1.25 * 4 * float64(largest) // tensor.Engine.Scratch grows by a quarter
 }
 
-// WholeBatch names the part of the network that needs the records of all local lanes at once. If it
-// returns "", a trainer may have room for as few records as a lane has: see Trainer.Gradient.
-func (p *Plan) WholeBatch() string {
+// WholeBatch is that of nn.Plan.
+func (p *graphPlan) WholeBatch() string {
 	switch {
 	case p.towers != nil:
 		return "the contrastive loss"
@@ -59,7 +56,7 @@ func (p *Plan) WholeBatch() string {
 
 // stateValues counts the numbers that do not depend on the batch: parameters, gradients and
 // what optimizers keep.
-func (p *Plan) stateValues() float64 {
+func (p *graphPlan) stateValues() float64 {
 	size := float64(p.trained)
 	sums := float64(p.dense) + float64(p.sparseSize())
 	total := float64(p.size) + sums + float64(p.bufferSize) + p.gradientScratch()
@@ -93,7 +90,7 @@ func (p *Plan) stateValues() float64 {
 }
 
 // gradientScratch counts the floats in which the updater and the quantizer work, on one thread.
-func (p *Plan) gradientScratch() float64 {
+func (p *graphPlan) gradientScratch() float64 {
 	update, scaled := 0, 0
 	for _, j := range p.order {
 		if update = max(update, p.scratchSize(j)); p.rowScaled(j) {
@@ -104,7 +101,7 @@ func (p *Plan) gradientScratch() float64 {
 }
 
 // batchValues counts the numbers per record and per lane of a batch.
-func (p *Plan) batchValues() (perRow, perLane float64) {
+func (p *graphPlan) batchValues() (perRow, perLane float64) {
 	perRow = float64(p.planMemory(true, 0).size) + total64(p.recipe.Keep)
 	for _, n := range p.nodes {
 		perRow += float64(float64(n.each) * total64(n.KeepInts))
@@ -129,4 +126,74 @@ func total64(sizes []int) (sum float64) {
 		sum += float64(n)
 	}
 	return sum
+}
+
+// workSize returns the largest Fitted.Work, or what a composed loss needs in its place.
+func (p *graphPlan) workSize() (n int) {
+	for _, node := range p.nodes {
+		n = max(n, node.Work)
+	}
+	for _, h := range p.heads {
+		if l, ok := h.loss.(interface{ frameWork() int }); ok {
+			n = max(n, l.frameWork())
+		}
+	}
+	return n
+}
+
+// lossSizes returns the most that any loss needs: LossPass.Scratch and rows per record, and LossPass.Work.
+func (p *graphPlan) lossSizes() (logits, rows, work int) {
+	for _, h := range p.heads {
+		v := &p.values[h.logits]
+		rows = max(rows, v.maxRows()*h.loss.Rows())
+		if _, none := h.loss.(crossEntropy); !none {
+			logits = max(logits, v.size)
+		}
+		if w, ok := h.loss.(worker); ok {
+			work = max(work, w.work())
+		}
+	}
+	return logits, rows, work
+}
+
+// sharedWords returns the largest number of words per lane that a layer exchanges. A
+// frozen layer exchanges none.
+func (p *graphPlan) sharedWords() (most int) {
+	for _, n := range p.nodes {
+		if n.factor > 0 {
+			most = max(most, exchanges(&n.Fitted))
+		}
+	}
+	return most
+}
+
+// updatePiece is the number of elements that a thread takes through all stages of an update while
+// they are in its cache.
+const updatePiece = 1 << 13
+
+// wholeTensors reports whether the network's rule needs the gradient of a whole tensor at once.
+func (n *planNetwork) wholeTensors() bool {
+	_, ok := n.rule.(optim.LAMB)
+	return ok
+}
+
+// pieceSize returns the number of elements in a full piece of parameter j.
+func (p *graphPlan) pieceSize(j int) int {
+	prm, net, n := &p.params[j], p.network(j), updatePiece
+	switch {
+	case net.wholeTensors():
+		n = prm.Size()
+	case prm.sparse() || net.training.maxNorm > 0 && len(prm.Shape) > 1: // whole rows
+		n = max(n/prm.columns(), 1) * prm.columns()
+	}
+	return max(min(n, prm.Size()), 1)
+}
+
+// scratchSize returns the number of floats in which a thread updates parameter j: a piece of the
+// gradient, and for a lazy table one of the weights and of every slot.
+func (p *graphPlan) scratchSize(j int) int {
+	if p.params[j].lazy {
+		return (2 + len(p.rule(j).Slots())) * p.pieceSize(j)
+	}
+	return p.pieceSize(j)
 }

@@ -6,10 +6,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/cost"
 )
 
-// Cost counts the work of the network, for estimates of time. lengths holds the mean number of positions of
-// inputs of variable length, by name; others count with their maximum. The result is for use within this
-// module, and may change.
-func (p *Plan) Cost(lengths map[string]float64) cost.Network {
+// Cost is that of nn.Plan.
+func (p *graphPlan) Cost(lengths map[string]float64) cost.Network {
 	var c cost.Network
 	for i := range p.nodes {
 		n := &p.nodes[i]
@@ -34,7 +32,7 @@ func (p *Plan) Cost(lengths map[string]float64) cost.Network {
 }
 
 // fill returns the mean length of a value as a fraction of its maximum.
-func (p *Plan) fill(v int, lengths map[string]float64) float64 {
+func (p *graphPlan) fill(v int, lengths map[string]float64) float64 {
 	value := &p.values[v]
 	if !value.Variable {
 		return 1
@@ -46,7 +44,7 @@ func (p *Plan) fill(v int, lengths map[string]float64) float64 {
 }
 
 // nodeCost returns the operations per record of a layer's forward and backward pass.
-func (p *Plan) nodeCost(n *planNode, lengths map[string]float64) (forward, backward float64) {
+func (p *graphPlan) nodeCost(n *planNode, lengths map[string]float64) (forward, backward float64) {
 	fill := p.fill(n.in[0], lengths)
 	product := float64(cost.PerMultiplyAdd * float64(n.each) * float64(n.MACs) * fill)
 	elements := float64(cost.PerElement * float64(p.values[n.out].size) * p.fill(n.out, lengths))
@@ -71,19 +69,8 @@ func (p *Plan) nodeCost(n *planNode, lengths map[string]float64) (forward, backw
 	return float64(passes * (product + elements)), float64(passes * (float64(gradients*product) + elements))
 }
 
-// relativeCost returns the cost of a multiply-add, compared with one of a dense layer.
-func (l conv) relativeCost() float64 {
-	switch c := l.c; {
-	case c.Groups > 1 && c.Groups == c.InC: // depthwise: bound by memory
-		return 4
-	case c.KH == 3 && c.KW == 3 && c.StrideH == 1 && c.Groups == 1 && min(c.InC, c.OutC) >= 64 && c.W > 4: // Winograd's algorithm
-		return 0.5
-	}
-	return 1.2
-}
-
 // addParameterCost adds what depends on the parameters: gradients, all-reduce and update.
-func (p *Plan) addParameterCost(c *cost.Network, lengths map[string]float64) {
+func (p *graphPlan) addParameterCost(c *cost.Network, lengths map[string]float64) {
 	var summed, update, slots float64
 	for _, j := range p.order {
 		prm := &p.params[j]

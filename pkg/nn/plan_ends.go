@@ -1,9 +1,7 @@
 package nn
 
-// Ends returns the names of the tensors that meet the data: those of the layers that read
-// the input of the model, and those of the layers that make its output. Layers without
-// parameters may lie between.
-func (p *Plan) Ends() (input, output []string) {
+// Ends is that of nn.Plan.
+func (p *graphPlan) Ends() (input, output []string) {
 	net := p.nets[0]
 	names := func(n planNode) (names []string) {
 		for _, i := range n.params {

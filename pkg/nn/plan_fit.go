@@ -7,28 +7,11 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// fitRecipe finds the recipe of the job.
-func (p *Plan) fitRecipe(errs *Errors) {
-	n := p.spec.Recipe
-	if n.Kind == "" {
-		n.Kind = supervisedName
-	}
-	kind, ok := lookup(slices.Concat(p.spec.Custom.Recipes, recipeKinds()), n, "recipe", errs)
-	if !ok {
-		return
-	}
-	before := len(*errs)
-	site := &RecipeSite{Args: checkArgs(kind.Entry, n, errs), Spec: p.spec, Data: p.in, path: n.Path, errs: errs}
-	if len(*errs) == before {
-		p.recipe = kind.Fit(site)
-	}
-}
-
 // judged returns the network whose output the loss reads.
-func (p *Plan) judged() *planNetwork { return &p.nets[len(p.nets)-1] }
+func (p *graphPlan) judged() *planNetwork { return &p.nets[len(p.nets)-1] }
 
 // fitTraining resolves the optimizers, the schedule and the metrics.
-func (p *Plan) fitTraining(errs *Errors) {
+func (p *graphPlan) fitTraining(errs *Errors) {
 	for i := range p.nets {
 		p.nets[i].fitOptimizer(errs)
 	}
@@ -55,7 +38,7 @@ func (n *planNetwork) fitOptimizer(errs *Errors) {
 	}
 }
 
-func (p *Plan) fitSchedule(errs *Errors) {
+func (p *graphPlan) fitSchedule(errs *Errors) {
 	n := p.spec.Schedule
 	if n.Kind == "" {
 		n.Kind = "constant"
@@ -80,7 +63,7 @@ func (p *Plan) fitSchedule(errs *Errors) {
 }
 
 // fitEarlyStop resolves Spec.EarlyStop.
-func (p *Plan) fitEarlyStop(errs *Errors) {
+func (p *graphPlan) fitEarlyStop(errs *Errors) {
 	n := p.spec.EarlyStop
 	if n == nil {
 		return
@@ -93,7 +76,7 @@ func (p *Plan) fitEarlyStop(errs *Errors) {
 }
 
 // fitWatch finds the metric that early stopping or a schedule follows.
-func (p *Plan) fitWatch(a Args, path string, errs *Errors) *watch {
+func (p *graphPlan) fitWatch(a Args, path string, errs *Errors) *watch {
 	w := &watch{name: a.Text("metric"), metric: -1, delta: a.Float("min_delta"), patience: a.Int("patience")}
 	if !p.spec.Tested {
 		errs.addf(path, "needs an evaluation after every epoch; give the job validation data, such as validation: {fraction: 0.1}")
@@ -113,7 +96,7 @@ func (p *Plan) fitWatch(a Args, path string, errs *Errors) *watch {
 }
 
 // applyGroups multiplies the factors of every parameter by those of its group.
-func (p *Plan) applyGroups(errs *Errors) {
+func (p *graphPlan) applyGroups(errs *Errors) {
 	used := make([]bool, len(p.spec.Groups))
 	for i := range p.params {
 		prm := &p.params[i]
@@ -142,7 +125,7 @@ func (p *Plan) applyGroups(errs *Errors) {
 }
 
 // paramNames lists the names of the first parameters.
-func (p *Plan) paramNames() string {
+func (p *graphPlan) paramNames() string {
 	const most = 12
 	var names []string
 	for i := range p.params {

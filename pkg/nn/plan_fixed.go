@@ -4,7 +4,7 @@ package nn
 // every epoch, and the values that other layers read from them. It keeps no values if no
 // fixed layer multiplies matrices, because recomputing them is then cheap, or if one has
 // a variable length.
-func (p *Plan) findFixed() {
+func (p *graphPlan) findFixed() {
 	net := &p.nets[0]
 	if p.recipe.Drawn || net.InputGradient {
 		return
@@ -50,8 +50,3 @@ func (p *Plan) findFixed() {
 		}
 	}
 }
-
-// Features returns the size of a record's features, in elements: the output of the frozen
-// layers at the beginning of the model, which KeepFeatures keeps. It is 0 if there are
-// none worth keeping.
-func (p *Plan) Features() int { return p.featureSize }

@@ -2,7 +2,7 @@ package nn
 
 // fuse merges activations and sums into the layers before them, so that their output is
 // read and written once. This saves memory and time and changes no bit.
-func (p *Plan) fuse() {
+func (p *graphPlan) fuse() {
 	for i := range p.nodes {
 		if act, ok := p.nodes[i].Layer.(activation); ok && act.fuses {
 			p.fuseActivation(&p.nodes[i], act)
@@ -17,7 +17,7 @@ func (p *Plan) fuse() {
 
 // fuseActivation merges an activation into the layer before it if nothing else reads that
 // layer's output.
-func (p *Plan) fuseActivation(n *planNode, act activation) {
+func (p *graphPlan) fuseActivation(n *planNode, act activation) {
 	producer := p.only(n.in[0])
 	if producer == nil {
 		return
@@ -30,7 +30,7 @@ func (p *Plan) fuseActivation(n *planNode, act activation) {
 
 // fuseAdd merges a sum into the layer that computes one of its inputs, if the other input
 // is computed earlier.
-func (p *Plan) fuseAdd(n *planNode, sum add) {
+func (p *graphPlan) fuseAdd(n *planNode, sum add) {
 	for i, v := range n.in {
 		producer, other := p.only(v), n.in[1-i]
 		if producer == nil || p.values[p.values[other].root].node >= producer.number {
@@ -50,7 +50,7 @@ func (p *Plan) fuseAdd(n *planNode, sum add) {
 }
 
 // only returns the node that computes v if it has a single reader, otherwise nil.
-func (p *Plan) only(v int) *planNode {
+func (p *graphPlan) only(v int) *planNode {
 	source := p.values[v]
 	if source.root != v || source.users != 1 || source.node < 0 {
 		return nil
@@ -59,7 +59,7 @@ func (p *Plan) only(v int) *planNode {
 }
 
 // join gives the output of n to producer, which now does the work of n.
-func (p *Plan) join(n, producer *planNode) {
+func (p *graphPlan) join(n, producer *planNode) {
 	n.Layer, n.Alias = nil, true
 	p.values[producer.out].users = p.values[n.out].users
 	for j := range p.values {

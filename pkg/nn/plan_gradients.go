@@ -98,7 +98,7 @@ func (m *memoryPlan) mayPass(n *planNode, input int) bool {
 
 // apart reports whether, on the way back from n, the gradient of one of the two values is
 // read for the last time, and left unchanged, before the other is read.
-func (p *Plan) apart(n *planNode, a, b int) bool {
+func (p *graphPlan) apart(n *planNode, a, b int) bool {
 	if p.values[a].node < p.values[b].node {
 		a, b = b, a
 	}
@@ -122,6 +122,43 @@ func (p *Plan) apart(n *planNode, a, b int) bool {
 
 // backward reports whether node i takes part in the backward pass: its output has a
 // gradient, and it is not an activation behind the logits.
-func (p *Plan) backward(i int) bool {
+func (p *graphPlan) backward(i int) bool {
 	return p.values[p.values[p.nodes[i].out].root].grad && !p.nodes[i].inLoss
+}
+
+// postponedUntil returns the node in whose exchange node i can compute the gradient of its
+// weights, or i if there is none. Only the last such layer before an exchange postpones its work.
+func (p *graphPlan) postponedUntil(i int) int {
+	if !p.nodes[i].postpones() {
+		return i
+	}
+	for j := i - 1; j >= p.nets[p.nodes[i].net].from; j-- {
+		switch n := &p.nodes[j]; {
+		case n.Alias || !p.backward(j):
+		case n.postpones() || n.Spends: // a layer that spends may overwrite the input of node i
+			return i
+		case exchanges(&n.Fitted) > 0 && n.factor > 0 && p.values[p.values[n.in[0]].root].grad:
+			return j
+		}
+	}
+	return i
+}
+
+// postpones reports whether the node has work that can be postponed.
+func (n *planNode) postpones() bool {
+	_, ok := n.Layer.(postponer)
+	return ok && n.factor > 0
+}
+
+func (n *planNode) saved() saved {
+	l, ok := n.Layer.(saver)
+	if !ok {
+		return savesAll
+	}
+	return l.saves(n.factor > 0 || n.masked) // Pass.onMaskedRows moves the input
+}
+
+func (n *planNode) recomputable() bool {
+	l, ok := n.Layer.(recomputer)
+	return ok && l.recomputes(n.factor > 0)
 }

@@ -1,5 +1,9 @@
 package nn
 
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
+)
+
 // localSteps holds the settings of a training in which every lane takes steps by itself.
 type localSteps struct {
 	steps        int // from one combination of the lanes to the next; 0 combines them in every step
@@ -18,7 +22,7 @@ func localStepsEntry() Entry {
 }
 
 // fitLocalSteps resolves Spec.LocalSteps.
-func (p *Plan) fitLocalSteps(errs *Errors) {
+func (p *graphPlan) fitLocalSteps(errs *Errors) {
 	n := p.spec.LocalSteps
 	if n == nil {
 		return
@@ -36,6 +40,39 @@ func (p *Plan) fitLocalSteps(errs *Errors) {
 	}
 }
 
-// LocalSteps returns the largest number of steps that every lane takes by itself; 0 if the
-// lanes are combined in every step. Trainer.Replicas takes such steps.
-func (p *Plan) LocalSteps() int { return p.local.steps }
+// statePart is what lanes exchange of one slot of one parameter.
+type statePart struct {
+	param, slot int
+	factors     optim.Factors // the slot as it is, unless it holds roots
+	at          int           // in meanState.lanes
+	sums        []int32
+	width       int
+}
+
+// rule returns the update rule of parameter j.
+func (p *graphPlan) rule(j int) optim.Rule { return p.network(j).rule }
+
+// stateParts lists the slots that hold second moments, or all others. It also returns their size.
+func (p *graphPlan) stateParts(second, factored bool) (parts []statePart, size int) {
+	for _, j := range p.order {
+		prm, rule := &p.params[j], p.rule(j)
+		for slot := range rule.Slots() {
+			if (slot == rule.Moments().Second) != second {
+				continue
+			}
+			part := statePart{param: j, slot: slot, at: size, factors: optim.Factors{Rows: prm.Size()}}
+			if second && factored {
+				part.factors = optim.NewFactors(prm.Shape[0], prm.Size())
+			}
+			parts, size = append(parts, part), size+part.factors.Size()
+		}
+	}
+	return parts, size
+}
+
+// exchangedState counts the numbers of the optimizer's state that lanes exchange in a round.
+func (p *graphPlan) exchangedState() (moments, roots int) {
+	_, moments = p.stateParts(false, false)
+	_, roots = p.stateParts(true, p.spec.quantized())
+	return moments, roots
+}

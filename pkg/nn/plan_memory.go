@@ -17,7 +17,7 @@ import (
 // An activation lives until its last reader has run. In training, the readers include the backward
 // passes that have saved it: see saver. The plan changes no bit of any result.
 type memoryPlan struct {
-	plan   *Plan
+	plan   *graphPlan
 	blocks []*block
 	size   int // of the arena, in elements per record
 	budget int // the elements per record that may still be recomputed
@@ -63,7 +63,7 @@ const (
 
 // planMemory returns the plan for training or for inference. If chunk is not 0, sequences of
 // variable length have at most that many positions.
-func (p *Plan) planMemory(train bool, chunk int) *memoryPlan {
+func (p *graphPlan) planMemory(train bool, chunk int) *memoryPlan {
 	m := p.findLifetimes(train, 0, chunk)
 	if train && m.liveAt(m.lossTime()) > recomputeAbove {
 		macs := 0
@@ -78,7 +78,7 @@ func (p *Plan) planMemory(train bool, chunk int) *memoryPlan {
 
 // findLifetimes returns a plan whose blocks are not placed yet. It recomputes at most budget
 // elements per record, those of the last layers first.
-func (p *Plan) findLifetimes(train bool, budget, chunk int) *memoryPlan {
+func (p *graphPlan) findLifetimes(train bool, budget, chunk int) *memoryPlan {
 	m := &memoryPlan{plan: p, budget: budget, nodes: make([]nodeBlocks, len(p.nodes)),
 		values: make([]*block, len(p.values)), recomputed: make([]*block, len(p.values)), gradients: make([]*block, len(p.values))}
 	for i := range p.nodes {
@@ -102,7 +102,7 @@ func (p *Plan) findLifetimes(train bool, budget, chunk int) *memoryPlan {
 	}
 	m.pinCustom()
 	for _, b := range m.blocks {
-		if !p.singlePass() && b.livesAt(m.lossTime()) {
+		if !p.recipe.SinglePass && b.livesAt(m.lossTime()) {
 			b.pin()
 		}
 	}
@@ -113,7 +113,7 @@ func (p *Plan) findLifetimes(train bool, budget, chunk int) *memoryPlan {
 // layer may rely on zeros where it never writes, or hold a slice from Forward until Backward.
 func (m *memoryPlan) pinCustom() {
 	for i, n := range m.plan.nodes {
-		if n.Alias || !slices.ContainsFunc(m.plan.spec.Custom.Layers, func(k LayerKind) bool { return k.Name == n.kind }) {
+		if n.Alias || !slices.ContainsFunc(m.plan.spec.Custom, func(k LayerKind) bool { return k.Name == n.kind }) {
 			continue
 		}
 		m.value(n.out).pin()
@@ -124,16 +124,6 @@ func (m *memoryPlan) pinCustom() {
 			b.pin()
 		}
 	}
-}
-
-// singlePass reports whether a step is known to be one forward pass, the losses and one backward
-// pass. Other recipes may run passes in any order, so what lasts beyond a pass shares no memory.
-func (p *Plan) singlePass() bool {
-	switch p.recipe.Recipe.(type) {
-	case supervised, autoencoder, variational:
-		return true
-	}
-	return false
 }
 
 func (m *memoryPlan) lossTime() int          { return len(m.nodes) }

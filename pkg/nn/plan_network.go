@@ -35,7 +35,7 @@ func (n *planNetwork) prefix() string {
 }
 
 // fitNetworks fits the model and the other networks of the recipe.
-func (p *Plan) fitNetworks(errs *Errors) {
+func (p *graphPlan) fitNetworks(errs *Errors) {
 	before := len(*errs)
 	model := p.withTowers(errs)
 	if len(*errs) > before {
@@ -44,7 +44,7 @@ func (p *Plan) fitNetworks(errs *Errors) {
 	p.fitNetwork(NetworkSpec{Model: model, Input: p.recipe.Input, Optimizer: p.spec.Optimizer}, errs)
 	if want := p.recipe.Output; len(*errs) == before && want != nil {
 		if out := p.values[p.nets[0].output]; out.size != shapes.Size(want) {
-			errs.addf(p.nodes[out.node].path, "the output is %s, but the records are %s", shapeString(out.Shape), shapeString(want))
+			errs.addf(p.nodes[out.node].path, "the output is %s, but the records are %s", shapes.String(out.Shape), shapes.String(want))
 		}
 	}
 	for _, net := range p.recipe.Networks {
@@ -58,7 +58,7 @@ func (p *Plan) fitNetworks(errs *Errors) {
 
 // fitNetwork fits the layers one after the other. It stops at the first that does not
 // fit, because later errors would only follow from it.
-func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
+func (p *graphPlan) fitNetwork(spec NetworkSpec, errs *Errors) {
 	net := planNetwork{NetworkSpec: spec, input: len(p.values), from: len(p.nodes)}
 	inputs := []Feature{{Name: inputName, Value: spec.Input}}
 	if len(p.nets) == 0 {
@@ -68,7 +68,7 @@ func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
 		p.values = append(p.values, planValue{Value: f.Value, size: shapes.Size(f.Shape), root: len(p.values), node: -1, named: f.Name, feature: i})
 	}
 	p.nets = append(p.nets, net)
-	kinds := slices.Concat(p.spec.Custom.Layers, layerKinds())
+	kinds := slices.Concat(p.spec.Custom, layerKinds())
 	for i, n := range spec.Model {
 		if !p.fitNode(i, n, kinds, errs) {
 			return
@@ -85,7 +85,7 @@ func (p *Plan) fitNetwork(spec NetworkSpec, errs *Errors) {
 
 // modelInputs returns what the model reads. A recipe decides that for records with a single feature
 // of fixed size, which is also the second result. Otherwise the model reads the features of the batch.
-func (p *Plan) modelInputs() ([]Feature, Value) {
+func (p *graphPlan) modelInputs() ([]Feature, Value) {
 	f, ok := single(p.features)
 	in := p.recipe.Input
 	if !ok || in.Shape == nil {
@@ -98,7 +98,7 @@ func (p *Plan) modelInputs() ([]Feature, Value) {
 }
 
 // fitNode fits layer i of the last network.
-func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
+func (p *graphPlan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 	before := len(*errs)
 	kind, ok := lookup(kinds, n, "layer", errs)
 	if !ok {
@@ -133,7 +133,7 @@ func (p *Plan) fitNode(i int, n Node, kinds []LayerKind, errs *Errors) bool {
 }
 
 // checkSequence checks that a layer supports the lengths of its inputs.
-func (p *Plan) checkSequence(s *Site, kind string, ins []int, f *Fitted) {
+func (p *graphPlan) checkSequence(s *Site, kind string, ins []int, f *Fitted) {
 	switch {
 	case !slices.ContainsFunc(s.In, func(v Value) bool { return v.Variable }):
 		f.Sequence = FixedLength
@@ -145,7 +145,7 @@ func (p *Plan) checkSequence(s *Site, kind string, ins []int, f *Fitted) {
 }
 
 // inputs finds the values that a node reads.
-func (p *Plan) inputs(net *planNetwork, n Node, errs *Errors) []int {
+func (p *graphPlan) inputs(net *planNetwork, n Node, errs *Errors) []int {
 	checkName(p.values[net.input:], n, errs)
 	if len(n.From) == 0 {
 		if len(p.nodes) == net.from && len(p.values) > net.input+1 {
@@ -163,7 +163,7 @@ func (p *Plan) inputs(net *planNetwork, n Node, errs *Errors) []int {
 }
 
 // names returns the names of the values of the last network.
-func (p *Plan) names(net *planNetwork) (names []string) {
+func (p *graphPlan) names(net *planNetwork) (names []string) {
 	for _, v := range p.values[net.input:] {
 		if v.named != "" {
 			names = append(names, v.named)
@@ -173,7 +173,7 @@ func (p *Plan) names(net *planNetwork) (names []string) {
 }
 
 // named finds a value of the last network by its name, or reports a mistake and returns -1.
-func (p *Plan) named(net *planNetwork, name, path string, errs *Errors) int {
+func (p *graphPlan) named(net *planNetwork, name, path string, errs *Errors) int {
 	i := slices.IndexFunc(p.values[net.input:], func(v planValue) bool { return v.named == name && name != "" })
 	if i < 0 {
 		errs.addf(path, "there is no input or earlier layer named %q%s", name, suggest.DidYouMean(name, p.names(net)))
@@ -198,7 +198,7 @@ func checkName(values []planValue, n Node, errs *Errors) {
 }
 
 // addNode adds layer index to the last network.
-func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied []int) {
+func (p *graphPlan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied []int) {
 	net := &p.nets[len(p.nets)-1]
 	number := len(p.nodes)
 	out := planValue{Value: Value{Shape: f.Out, Padding: f.Padding}, size: shapes.Size(f.Out), root: len(p.values), node: number, named: n.Name}
@@ -249,7 +249,7 @@ func (p *Plan) addNode(index int, n Node, ins []int, args Args, f Fitted, tied [
 }
 
 // checkUsed reports layers whose output nothing reads, and outputs that no loss can read.
-func (p *Plan) checkUsed(net *planNetwork, errs *Errors) {
+func (p *graphPlan) checkUsed(net *planNetwork, errs *Errors) {
 	read := make([]bool, len(p.values))
 	read[net.output] = true
 	for _, h := range p.heads {

@@ -33,20 +33,20 @@ type planMetric struct {
 
 // multiOutput reports whether the job lists its outputs. Each loss is then divided by its number
 // of terms before the backward pass; a single loss is divided afterwards.
-func (p *Plan) multiOutput() bool { return len(p.spec.Outputs) > 0 }
+func (p *graphPlan) multiOutput() bool { return len(p.spec.Outputs) > 0 }
 
 // losses returns the number of losses that are accumulated apart.
-func (p *Plan) losses() int { return max(len(p.nets), len(p.heads)) }
+func (p *graphPlan) losses() int { return max(len(p.nets), len(p.heads)) }
 
 // findTargets makes a head for every output, and finds its target.
-func (p *Plan) findTargets(errs *Errors) {
+func (p *graphPlan) findTargets(errs *Errors) {
 	s := &p.spec
 	var names []string
 	for _, t := range p.targets {
 		names = append(names, t.Name)
 	}
 	if !p.multiOutput() {
-		if len(names) > 1 && p.recipe.Recipe == Recipe(supervised{}) {
+		if len(names) > 1 && p.recipe.Supervised {
 			errs.addf("loss", "compares one target, but the data has %s; give each a loss in outputs", strings.Join(names, ", "))
 		}
 		p.heads = []planHead{{Output: Output{Loss: s.Loss, Metrics: s.Metrics}, target: p.recipe.Target, weight: 1}}
@@ -58,7 +58,7 @@ func (p *Plan) findTargets(errs *Errors) {
 	if s.Loss.Kind != "" || len(s.Metrics) > 0 {
 		errs.addf("outputs", "have their own loss and metrics; move loss and metrics into them")
 	}
-	if p.recipe.Recipe != Recipe(supervised{}) {
+	if !p.recipe.Supervised {
 		errs.addf("outputs", "need the supervised recipe; remove the recipe, or use loss")
 	}
 	layers := map[string]string{}
@@ -91,7 +91,7 @@ func (p *Plan) findTargets(errs *Errors) {
 }
 
 // findOutputs finds the value of every head in the last network.
-func (p *Plan) findOutputs(net *planNetwork) {
+func (p *graphPlan) findOutputs(net *planNetwork) {
 	for i := range p.heads {
 		h := &p.heads[i]
 		if h.output = net.output; p.multiOutput() {
@@ -103,7 +103,7 @@ func (p *Plan) findOutputs(net *planNetwork) {
 }
 
 // fitLosses fits the loss of every output.
-func (p *Plan) fitLosses(errs *Errors) {
+func (p *graphPlan) fitLosses(errs *Errors) {
 	for i := range p.heads {
 		h := &p.heads[i]
 		p.fitLoss(h, errs)
@@ -124,7 +124,7 @@ func (p *Plan) fitLosses(errs *Errors) {
 	}
 }
 
-func (p *Plan) fitLoss(h *planHead, errs *Errors) {
+func (p *graphPlan) fitLoss(h *planHead, errs *Errors) {
 	n := h.Loss
 	kind, ok := lookup(lossKinds(), n, "loss", errs)
 	if !ok {
@@ -151,12 +151,12 @@ func (p *Plan) fitLoss(h *planHead, errs *Errors) {
 }
 
 // isRead reports whether a layer reads value v.
-func (p *Plan) isRead(v int) bool {
+func (p *graphPlan) isRead(v int) bool {
 	return slices.ContainsFunc(p.nodes, func(n planNode) bool { return slices.Contains(n.in, v) })
 }
 
 // checkLengths checks that an output has a variable length just if its target has the same.
-func (p *Plan) checkLengths(h *planHead, path string, errs *Errors) {
+func (p *graphPlan) checkLengths(h *planHead, path string, errs *Errors) {
 	switch v := &p.values[h.output]; {
 	case v.Variable && h.target.Along == "":
 		errs.addf(path, "the output has a variable length, but the target has not; pool the positions with sequence_pool")
@@ -167,7 +167,7 @@ func (p *Plan) checkLengths(h *planHead, path string, errs *Errors) {
 
 // lossSite returns the place of a loss or a metric. Those of variable-length outputs treat
 // every position as a record.
-func (p *Plan) lossSite(h *planHead, a Args, path string, errs *Errors) *LossSite {
+func (p *graphPlan) lossSite(h *planHead, a Args, path string, errs *Errors) *LossSite {
 	v := &p.values[h.output]
 	s := newLossSite(a, v.Shape, h.target,
 		lossPlace{path: path, last: p.nodes[v.node].path, errs: errs, features: p.features, towers: p.towers, laneRecords: p.laneRecords()})
@@ -178,12 +178,12 @@ func (p *Plan) lossSite(h *planHead, a Args, path string, errs *Errors) *LossSit
 }
 
 // lengthsOf returns the feature whose offsets target i has, or -1 if it has a fixed size.
-func (p *Plan) lengthsOf(i int) int {
+func (p *graphPlan) lengthsOf(i int) int {
 	return slices.IndexFunc(p.features, func(f Feature) bool { return f.Variable && f.Name == p.targets[i].Along })
 }
 
 // fitMetrics fits the metrics in the order of MetricNames.
-func (p *Plan) fitMetrics(errs *Errors) {
+func (p *graphPlan) fitMetrics(errs *Errors) {
 	for i := range p.heads {
 		h := &p.heads[i]
 		if h.loss == nil {
@@ -215,7 +215,7 @@ func (p *Plan) fitMetrics(errs *Errors) {
 
 // outputSize returns how many numbers layer i of the last network so far must compute for the
 // target, or 0 if it does not make an output. byRow says that the number is that of the last axis.
-func (p *Plan) outputSize(i int) (n int, byRow bool) {
+func (p *graphPlan) outputSize(i int) (n int, byRow bool) {
 	net := &p.nets[len(p.nets)-1]
 	if len(p.nets) <= len(p.recipe.Networks) {
 		if len(p.nets) == 1 && p.recipe.Output != nil && makesOutput(net.Model, i, "") {
@@ -257,39 +257,8 @@ func makesOutput(model []Node, i int, name string) bool {
 	return at == i
 }
 
-// ModelOutput describes one output of a model.
-type ModelOutput struct {
-	// Name is Output.From, and Layer the name of the layer that computes the output. They differ
-	// if From names a block, and are empty if the job lists no outputs.
-	Name, Layer string
-	Value
-	// Kind is the kind of that layer, such as dense or softmax. Loss is the kind of the loss, or the name
-	// of a composed one; for BaseLoss see the function of that name.
-	Kind, Loss, BaseLoss string
-	// InLoss means that the layer is an activation that the loss contains: the loss reads its input.
-	InLoss bool
-	// Target describes what the output predicts; it is the zero Target if the model generates records.
-	Target Target
-	// Quantiles are the levels of the quantile loss, or nil. The output has them in a row for every number of the target.
-	Quantiles []float64
-}
-
-// Outputs describes the outputs of the model, at least one, in the order of the job.
-func (p *Plan) Outputs() []ModelOutput {
-	all := make([]ModelOutput, len(p.heads))
-	for i, h := range p.heads {
-		v := &p.values[p.outputValue(i)]
-		all[i] = ModelOutput{Name: h.From, Layer: h.layer, Value: v.Value, Kind: p.nodes[v.node].kind, Loss: lossName(h.Loss), BaseLoss: BaseLoss(h.Loss),
-			InLoss: h.logits != h.output, Quantiles: quantiles(h.Loss)}
-		if len(p.nets) == 1 {
-			all[i].Target = h.target
-		}
-	}
-	return all
-}
-
 // outputValue returns the value of output i of the model.
-func (p *Plan) outputValue(i int) int {
+func (p *graphPlan) outputValue(i int) int {
 	if i == 0 {
 		return p.nets[0].output
 	}

@@ -8,10 +8,10 @@ import (
 )
 
 // quantized reports whether ranks exchange sums of fewer than 32 bits.
-func (s *Spec) quantized() bool { return s.GradientBits != 0 && s.GradientBits != 32 }
+func (s *graphSpec) quantized() bool { return s.GradientBits != 0 && s.GradientBits != 32 }
 
 // sumBits returns the bit width of the sums that ranks exchange.
-func (s *Spec) sumBits() int {
+func (s *graphSpec) sumBits() int {
 	if s.quantized() {
 		return s.GradientBits
 	}
@@ -20,10 +20,10 @@ func (s *Spec) sumBits() int {
 
 // quantizedSteps reports whether they do so in every step, and not only at the end of a round of
 // local ones.
-func (p *Plan) quantizedSteps() bool { return p.spec.quantized() && p.local.steps == 0 }
+func (p *graphPlan) quantizedSteps() bool { return p.spec.quantized() && p.local.steps == 0 }
 
 // addends returns how often each lane adds to the sum of parameter i.
-func (p *Plan) addends(i int) int {
+func (p *graphPlan) addends(i int) int {
 	if p.local.steps > 0 {
 		return 1
 	}
@@ -31,7 +31,7 @@ func (p *Plan) addends(i int) int {
 }
 
 // checkQuantized reports a bit width that is too small for the number of lanes.
-func (p *Plan) checkQuantized(errs *Errors) {
+func (p *graphPlan) checkQuantized(errs *Errors) {
 	s := &p.spec
 	switch {
 	case !s.quantized():
@@ -60,7 +60,7 @@ func (p *Plan) checkQuantized(errs *Errors) {
 const minLevels = 3
 
 // limit returns the largest integer that a lane may add to a quantized sum of parameter i.
-func (p *Plan) limit(i int) int {
+func (p *graphPlan) limit(i int) int {
 	return quant.Limit(p.spec.GradientBits, p.spec.Lanes*p.addends(i))
 }
 
@@ -70,7 +70,7 @@ const smallVocabulary = 256
 // rowScaled reports whether the gradient of parameter i has a scale per row. Such parameters have
 // a row for each token or class of a large vocabulary. Rare and frequent tokens differ in their
 // gradients by more than 8 bits can hold.
-func (p *Plan) rowScaled(i int) bool {
+func (p *graphPlan) rowScaled(i int) bool {
 	shape := p.params[i].Shape
 	if !p.quantizedSteps() || p.spec.GradientBits != 8 || len(shape) == 0 || shape[0] <= smallVocabulary {
 		return false
@@ -80,8 +80,22 @@ func (p *Plan) rowScaled(i int) bool {
 }
 
 // tensorScaled reports whether every step quantizes the gradient of parameter i with a single scale.
-func (p *Plan) tensorScaled(i int) bool { return p.quantizedSteps() && !p.rowScaled(i) }
+func (p *graphPlan) tensorScaled(i int) bool { return p.quantizedSteps() && !p.rowScaled(i) }
 
 // quantizedShift does what shift does, for quantized gradients: the largest gradient of the last steps
 // is then near the limit.
-func (p *Plan) quantizedShift(i int) int { return bits.Len(uint(p.limit(i))) + margin }
+func (p *graphPlan) quantizedShift(i int) int { return bits.Len(uint(p.limit(i))) + margin }
+
+// shift returns k+e for parameter i: the number of bits that a gradient may have so that
+// the sum over all lanes and uses fits an int32.
+func (p *graphPlan) shift(i int) int {
+	if p.tensorScaled(i) {
+		return p.quantizedShift(i)
+	}
+	terms := p.spec.Lanes * max(p.params[i].Uses, 1)
+	return 30 - bits.Len(uint(terms-1))
+}
+
+// margin is the number of powers of two by which a gradient may grow from one step to the next before
+// the step must be repeated.
+const margin = 2

@@ -21,7 +21,7 @@ const (
 )
 
 // laneRecords returns the largest number of records in a lane.
-func (p *Plan) laneRecords() int {
+func (p *graphPlan) laneRecords() int {
 	return cmp.Or((max(p.spec.GlobalBatch, 0)+p.spec.Lanes-1)/p.spec.Lanes, defaultLaneRecords)
 }
 
@@ -32,13 +32,13 @@ func (p *planParam) sparse() bool { return p.lookups > 0 }
 func (p *planParam) columns() int { return shapes.Size(p.Shape[1:]) }
 
 // maxTouched returns the largest number of rows of a sparse table that a step can look up.
-func (p *Plan) maxTouched(j int) int {
+func (p *graphPlan) maxTouched(j int) int {
 	return min(p.params[j].Shape[0], p.spec.Lanes*p.params[j].lookups)
 }
 
 // lookups returns how many rows of parameter j a lane can look up, or 0 if a layer other than
 // embedding uses the parameter.
-func (p *Plan) lookups(j int) (n int) {
+func (p *graphPlan) lookups(j int) (n int) {
 	for i := p.params[j].node; i < len(p.nodes); i++ {
 		node := &p.nodes[i]
 		if !slices.Contains(node.params, j) {
@@ -55,7 +55,7 @@ func (p *Plan) lookups(j int) (n int) {
 
 // placeSums chooses the sparse tables, and lays out the dense gradient of the other parameters. With
 // local steps that has room for the tables too, because the outer gradient is dense.
-func (p *Plan) placeSums() {
+func (p *graphPlan) placeSums() {
 	for _, j := range p.order {
 		prm, n := &p.params[j], p.lookups(j)
 		large := p.spec.GlobalBatch > 0 && prm.Size() >= max(minSparse, minPerLookup*p.spec.Lanes*n)
@@ -76,10 +76,10 @@ func (p *Plan) placeSums() {
 }
 
 // network returns the network that parameter j belongs to.
-func (p *Plan) network(j int) *planNetwork { return &p.nets[p.nodes[p.params[j].node].net] }
+func (p *graphPlan) network(j int) *planNetwork { return &p.nets[p.nodes[p.params[j].node].net] }
 
 // summed returns the largest number of elements in the gradient of parameter j.
-func (p *Plan) summed(j int) int {
+func (p *graphPlan) summed(j int) int {
 	if prm := &p.params[j]; prm.sparse() {
 		return p.maxTouched(j) * prm.columns()
 	}
@@ -87,7 +87,7 @@ func (p *Plan) summed(j int) int {
 }
 
 // sparseSize returns the largest number of elements in the gradients of all sparse tables.
-func (p *Plan) sparseSize() (n int) {
+func (p *graphPlan) sparseSize() (n int) {
 	for _, j := range p.order {
 		if p.params[j].sparse() {
 			n += p.summed(j)
@@ -96,9 +96,8 @@ func (p *Plan) sparseSize() (n int) {
 	return n
 }
 
-// Updated returns the largest number of parameters that a step can change: Trained, or fewer with a
-// lazy optimizer.
-func (p *Plan) Updated() int {
+// Updated is that of nn.Plan.
+func (p *graphPlan) Updated() int {
 	n := p.trained
 	for _, j := range p.order {
 		if p.params[j].lazy {

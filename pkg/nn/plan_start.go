@@ -10,9 +10,8 @@ import (
 
 var errOutline = errors.New("nn: the plan is an outline, whose weights are not loaded; use prepare.New, Job.WithWeights or Plan.StartFrom")
 
-// Tensors lists the names and shapes of the tensors in a model file of this network, in
-// the order of the model. Their data are nil.
-func (p *Plan) Tensors() []Tensor {
+// Tensors is that of nn.Plan.
+func (p *graphPlan) Tensors() []Tensor {
 	var all []Tensor
 	p.eachTensor(func(j int) { all = append(all, Tensor{Name: p.params[j].name, Shape: slices.Clone(p.params[j].Shape)}) },
 		func(j int) {
@@ -23,7 +22,7 @@ func (p *Plan) Tensors() []Tensor {
 
 // eachTensor calls one of the functions for every tensor of a model file, in the order of
 // the model.
-func (p *Plan) eachTensor(ofParam, ofBuffer func(index int)) {
+func (p *graphPlan) eachTensor(ofParam, ofBuffer func(index int)) {
 	i, j := 0, 0
 	for n := range p.nodes {
 		for ; i < len(p.params) && p.params[i].node == n; i++ {
@@ -35,18 +34,15 @@ func (p *Plan) eachTensor(ofParam, ofBuffer func(index int)) {
 	}
 }
 
-// StartFrom returns a plan whose trainers start with the given tensors; Init draws the
-// others. Each must be one of Tensors and have its shape. Their data are not copied, and must not
-// change afterwards: all trainers of the plan read frozen parameters from them. A frozen bfloat16
-// weight of dense and embedding layers stays bfloat16; other tensors are widened.
-func (p *Plan) StartFrom(tensors []Tensor) (*Plan, error) { return p.startFrom(tensors, true) }
+// StartFrom is that of nn.Plan.
+func (p *graphPlan) StartFrom(tensors []Tensor) (*graphPlan, error) {
+	return p.startFrom(tensors, true)
+}
 
-// Outline is StartFrom for tensors without elements, whose empty slice tells their type. The result
-// describes the network and its Memory. NewTrainer and InitialParameters return an error until
-// StartFrom has given it the elements.
-func (p *Plan) Outline(tensors []Tensor) (*Plan, error) { return p.startFrom(tensors, false) }
+// Outline is that of nn.Plan.
+func (p *graphPlan) Outline(tensors []Tensor) (*graphPlan, error) { return p.startFrom(tensors, false) }
 
-func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
+func (p *graphPlan) startFrom(tensors []Tensor, elements bool) (*graphPlan, error) {
 	shapeOf := map[string][]int{}
 	for _, t := range p.Tensors() {
 		shapeOf[t.Name] = t.Shape
@@ -58,7 +54,7 @@ func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 		case !ok:
 			return nil, fmt.Errorf("nn: tensor %q does not belong to this network", t.Name)
 		case !slices.Equal(t.Shape, want) || t.I32 != nil || elements && !holds(t, shapes.Size(want)):
-			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", t.Name, shapeString(t.Shape), shapeString(want))
+			return nil, fmt.Errorf("nn: tensor %q has shape %s; the network needs %s", t.Name, shapes.String(t.Shape), shapes.String(want))
 		case start[t.Name].Name != "":
 			return nil, fmt.Errorf("nn: tensor %q is given twice", t.Name)
 		}
@@ -71,7 +67,7 @@ func (p *Plan) startFrom(tensors []Tensor, elements bool) (*Plan, error) {
 }
 
 // shareFrozen marks the frozen parameters that have an initial tensor, and places them after all others.
-func (p *Plan) shareFrozen() {
+func (p *graphPlan) shareFrozen() {
 	p.params, p.shared = slices.Clone(p.params), 0
 	offset := p.trained
 	for j := range p.params {

@@ -122,7 +122,7 @@ func TestCatalogue(t *testing.T) {
 		seen[e.Class+e.Name] = true
 		short := 0
 		for _, f := range e.Fields {
-			if f.Summary == "" || f.Name == "name" && e.takes(classLayer) || f.Name == "from" {
+			if f.Summary == "" || f.Name == "name" && (e.Class == classLayer || e.Class == classActivation) || f.Name == "from" {
 				t.Errorf("%s: field %+v", e.Name, f)
 			}
 			if f.Short {

@@ -3,15 +3,13 @@ package nn
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// tieField is a field of every layer that has parameters.
-const tieField = "tie"
-
 // tiedParams returns, for each parameter of a layer, the parameter of an earlier layer that it
 // uses instead of its own, or -1.
-func (p *Plan) tiedParams(s *Site, n Node, f Fitted) []int {
+func (p *graphPlan) tiedParams(s *Site, n Node, f Fitted) []int {
 	if original := p.original(); original != nil && len(f.Params) > 0 {
 		return original.shareWith(s, f)
 	}
@@ -37,7 +35,7 @@ func (p *Plan) tiedParams(s *Site, n Node, f Fitted) []int {
 			continue
 		}
 		if tied[j] = owner.params[k]; !slices.Equal(prm.Shape, owner.Params[k].Shape) {
-			s.Fail(tieField, "%s.%s has shape %s, but this layer needs %s", name, prm.Name, shapeString(owner.Params[k].Shape), shapeString(prm.Shape))
+			s.Fail(tieField, "%s.%s has shape %s, but this layer needs %s", name, prm.Name, shapes.String(owner.Params[k].Shape), shapes.String(prm.Shape))
 		}
 	}
 	_, ownFactor := n.Fields[lrFactor]

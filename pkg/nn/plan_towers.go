@@ -18,9 +18,8 @@ import (
 // For records with a single input the plan is the tower alone. It has the same tensors, and can
 // predict, but not train.
 
-// Towers returns, for a job with the contrastive loss, the names of the inputs that the model is
-// applied to: the anchor, the positive, then the hard negatives. It is nil for other jobs.
-func (p *Plan) Towers() (inputs []string) {
+// Towers is that of nn.Plan.
+func (p *graphPlan) Towers() (inputs []string) {
 	for _, f := range p.towers {
 		inputs = append(inputs, p.features[f].Name)
 	}
@@ -28,7 +27,7 @@ func (p *Plan) Towers() (inputs []string) {
 }
 
 // findTowers orders the inputs of a job with the contrastive loss.
-func (p *Plan) findTowers(errs *Errors) {
+func (p *graphPlan) findTowers(errs *Errors) {
 	kind, n := contrastiveKind(), p.spec.Loss
 	for _, o := range p.spec.Outputs {
 		if o.Loss.Kind == kind.Name {
@@ -77,10 +76,10 @@ func alike(v Value, o Value) bool {
 }
 
 // checkGlobalBatch refuses the settings with which no step sees its whole batch.
-func (p *Plan) checkGlobalBatch(errs *Errors) {
+func (p *graphPlan) checkGlobalBatch(errs *Errors) {
 	const needs = "contrastive takes its negatives from the whole global batch, "
 	switch path := p.spec.Loss.Path; {
-	case p.recipe.Recipe != Recipe(supervised{}):
+	case !p.recipe.Supervised:
 		errs.addf(path, "contrastive needs the supervised recipe; remove the recipe")
 	case p.spec.LocalSteps != nil:
 		errs.addf(path, needs+"but with local_steps every lane trains by itself; remove local_steps")
@@ -92,7 +91,7 @@ func (p *Plan) checkGlobalBatch(errs *Errors) {
 }
 
 // withTowers returns the layers of the model: the job's, followed by a copy for every further tower.
-func (p *Plan) withTowers(errs *Errors) []Node {
+func (p *graphPlan) withTowers(errs *Errors) []Node {
 	if len(p.towers) < 2 {
 		return p.spec.Model
 	}
@@ -128,7 +127,7 @@ func (p *Plan) withTowers(errs *Errors) []Node {
 }
 
 // original returns the layer of the first tower that the next layer is a copy of, or nil.
-func (p *Plan) original() *planNode {
+func (p *graphPlan) original() *planNode {
 	each := len(p.spec.Model) + 1
 	if len(p.towers) < 2 || len(p.nodes) < each {
 		return nil
@@ -148,7 +147,7 @@ func (original *planNode) shareWith(s *Site, f Fitted) []int {
 }
 
 // shownNodes returns the layers without the copies of the first tower.
-func (p *Plan) shownNodes() []planNode {
+func (p *graphPlan) shownNodes() []planNode {
 	if len(p.towers) > 1 {
 		return p.nodes[:len(p.spec.Model)]
 	}

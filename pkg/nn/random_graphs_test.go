@@ -40,7 +40,7 @@ func TestRandomGraphsWithSeveralOutputs(t *testing.T) {
 				t.Fatal(err)
 			}
 			sameState(t, tr, ranks[1])
-			for i, w := range slices.Clone(tr.params.flat[:plan.trained]) {
+			for i, w := range slices.Clone(tr.params.flat[:plan.g.trained]) {
 				const h = 2e-3
 				if got, want := float64(start[i]-w), (lossAt(i, h)-lossAt(i, -h))/(2*h); math.Abs(got-want) > 5e-3*(1+math.Abs(want)) {
 					t.Fatalf("gradient %d is %v, want %v\n%s%v", i, got, want, checkedNetwork{spec, in}.describe(), spec.Outputs)

@@ -1,5 +1,10 @@
 package nn
 
+import (
+	"cmp"
+	"slices"
+)
+
 // Recipe decides what a step does with a batch: which network runs on what, and what the
 // loss compares. It holds its settings but no buffers: those come with the Step.
 //
@@ -105,23 +110,6 @@ type FittedRecipe struct {
 	Keep []int
 }
 
-// NetworkSpec describes a network that a recipe trains besides the model.
-type NetworkSpec struct {
-	// Name is the prefix of the names of its tensors.
-	Name string
-	// Model lists its layers, Input describes what they read.
-	Model []Node
-	Input Value
-	// Optimizer updates its parameters. The schedule is that of the job.
-	Optimizer Node
-	// Passes is the largest number of forward passes in a step, and of calls of
-	// Network.Backward; 0 means 1.
-	Passes int
-	// InputGradient means that Backward also computes the gradient with respect to the
-	// input.
-	InputGradient bool
-}
-
 // Net is the former name of NetworkSpec.
 //
 // Deprecated: use NetworkSpec.
@@ -130,4 +118,33 @@ type Net = NetworkSpec
 // recipeKinds lists the recipes.
 func recipeKinds() []RecipeKind {
 	return []RecipeKind{supervisedKind(), autoencoderKind(), denoisingKind(), variationalKind(), ganKind()}
+}
+
+// fitRecipe finds the recipe of a job.
+func fitRecipe(spec Spec, data Input, errs *Errors) (f FittedRecipe) {
+	n := spec.Recipe
+	n.Kind = cmp.Or(n.Kind, supervisedName)
+	kind, ok := lookup(slices.Concat(spec.Custom.Recipes, recipeKinds()), n, "recipe", errs)
+	if !ok {
+		return f
+	}
+	before := len(*errs)
+	site := &RecipeSite{Args: checkArgs(kind.Entry, n, errs), Spec: spec, Data: data, path: n.Path, errs: errs}
+	if len(*errs) > before {
+		return f
+	}
+	return kind.Fit(site)
+}
+
+// needs returns what the plan must know of a recipe.
+func (f FittedRecipe) needs() recipeNeeds {
+	n := recipeNeeds{Input: f.Input, Target: f.Target, Output: f.Output, Alternation: f.Alternation, Keep: f.Keep, Networks: f.Networks,
+		Numbers: f.Numbers, Drawn: f.Drawn, OwnTarget: f.OwnTarget, PerRecord: f.PerRecord}
+	switch f.Recipe.(type) {
+	case supervised:
+		n.Supervised, n.SinglePass = true, true
+	case autoencoder, variational:
+		n.SinglePass = true
+	}
+	return n
 }

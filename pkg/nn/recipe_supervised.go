@@ -19,8 +19,8 @@ func supervisedKind() RecipeKind {
 func (supervised) Step(s *Step) {
 	model := s.Network(0)
 	model.Forward(s.X())
-	for i := range s.e.plan.heads {
-		model.score(i, s.target(s.e.plan.heads[i].column), i, model.layerLoss)
+	for i := range s.state.e.plan.heads {
+		model.net.score(i, s.state.target(s.state.e.plan.heads[i].column), i, model.net.layerLoss)
 	}
 	model.Backward()
 }

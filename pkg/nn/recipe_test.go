@@ -18,7 +18,7 @@ func TestGANUpdatesBoth(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range tr.plan.params {
+	for _, p := range tr.plan.g.params {
 		if slices.Equal(before[p.offset:][:p.Size()], tr.params.flat[p.offset:][:p.Size()]) {
 			t.Errorf("%s did not change", p.name)
 		}
@@ -60,9 +60,9 @@ func TestGANAlternates(t *testing.T) {
 				t.Errorf("step %d: metrics %v", s, o.Metrics)
 			}
 		}
-		for _, p := range tr.plan.params {
+		for _, p := range tr.plan.g.params {
 			was, is := before[p.offset:][:p.Size()], tr.params.flat[p.offset:][:p.Size()]
-			if got := !slices.Equal(was, is); got != (tr.plan.nodes[p.node].net == want) {
+			if got := !slices.Equal(was, is); got != (tr.plan.g.nodes[p.node].net == want) {
 				t.Errorf("step %d: %s changed: %v", s, p.name, got)
 			}
 			if moved := float64(is[0] - was[0]); s == 2 && p.name == "0.weight" && math.Abs(math.Abs(moved)-0.001) > 1e-5 {
@@ -107,7 +107,7 @@ func TestStatisticsOfEachPass(t *testing.T) {
 	if _, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, 0, 4, 3)}); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range plan.nodes {
+	for _, n := range plan.g.nodes {
 		if n.kind != "batch_norm" {
 			continue
 		}
@@ -261,13 +261,13 @@ func TestBackwardTwice(t *testing.T) {
 		}
 		n.spec.Exact = false
 		plan := mustPlan(t, n.spec, n.in)
-		plan.recipe.Recipe = struct{ Recipe }{plan.recipe.Recipe} // a custom recipe
+		plan.g.recipe.Supervised, plan.g.recipe.SinglePass = false, false // as for a custom recipe
 		tr := newTrainer(t, plan, 7, 2)
 		b := makeBatch(n.in, 1, 4, 3)
 		lossAt(t, tr, b)
 		once := slices.Clone(tr.grad.floats)
-		model := &tr.exec.step.nets[0]
-		model.compute(0, tr.exec.step.Target())
+		model := &tr.exec.run.step.nets[0]
+		model.compute(0, tr.exec.run.step.target(0))
 		model.backward(true)
 		for i, g := range tr.grad.floats {
 			if d := g - 2*once[i]; d > 1e-5 || d < -1e-5 {

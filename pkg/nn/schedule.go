@@ -107,3 +107,8 @@ func oneCycleKind() scheduleKind {
 func between(a, b, x float64) float64 {
 	return b + float64((a-b)*float64((1+detmath.CosPi(x))/2))
 }
+
+// scheduleKinds lists the learning rate schedules.
+func scheduleKinds() []scheduleKind {
+	return []scheduleKind{constantKind(), stepKind(), exponentialKind(), cosineKind(), oneCycleKind(), plateauKind()}
+}

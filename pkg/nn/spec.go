@@ -1,24 +1,5 @@
 package nn
 
-// Node names an entry of the Catalogue in a job: a layer of the model, the loss, the
-// optimizer, the schedule, the recipe or a metric.
-type Node struct {
-	// Kind is the name of the catalogue entry, such as "dense".
-	Kind string
-	// Name lets other nodes refer to this one. It may be empty.
-	Name string
-	// From names the inputs of a layer: earlier layers, or features of the record, where
-	// "input" is the only one. If it is empty, the layer reads the one before it.
-	From []string
-	// Fields holds the fields that were given: int64, float64, bool, string, or []any of
-	// these; a Node or []Node for fields that name other entries.
-	Fields map[string]any
-	// Path is the node's place in the job, for errors: "model[3]", "loss".
-	Path string
-	// Blocks names the blocks whose output this layer computes. Expand sets it.
-	Blocks []string
-}
-
 // Spec holds what a job says about its network and its training.
 type Spec struct {
 	// Model lists the layers and blocks in order of computation.
@@ -70,23 +51,42 @@ type Spec struct {
 	GlobalBatch int
 }
 
-// Output connects a layer with a target, a loss and metrics.
-type Output struct {
-	// From names a layer or a block, and Target one of Input.Targets. Target may be empty if there is only one.
-	From, Target string
-	Loss         Node
-	// Weight multiplies the mean loss; 0 stands for 1.
-	Weight float64
-	// Metrics are reported as "FROM/accuracy", after "FROM/loss".
-	Metrics []Node
-	// Path is the output's place in the job, for errors: "outputs[1]".
-	Path string
+func (s *Spec) forGraph() graphSpec {
+	return graphSpec{Model: s.Model, Custom: s.Custom.Layers, Loss: s.Loss, Optimizer: s.Optimizer, Schedule: s.Schedule, Metrics: s.Metrics,
+		Outputs: s.Outputs, Groups: s.Groups, EarlyStop: s.EarlyStop, LocalSteps: s.LocalSteps, Seed: s.Seed, Epochs: s.Epochs,
+		StepsPerEpoch: s.StepsPerEpoch, Steps: s.Steps, Lanes: s.Lanes, GlobalBatch: s.GlobalBatch, GradientBits: s.GradientBits,
+		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact}
 }
 
-// total returns the number of updates.
-func (s *Spec) total() int {
-	if s.Steps > 0 {
-		return s.Steps
+// MetricNames returns the names of the job's metrics. If a metric appears more than once, its
+// name includes the number that distinguishes it: f1_0, top_k_5.
+// Those of Outputs follow the name of their layer: rating/loss, rating/rmse.
+func (s *Spec) MetricNames() []string { return allMetricNames(s.Metrics, s.Outputs) }
+
+// Quantiles returns the levels of the job's loss if that is the quantile loss, otherwise nil.
+func (s *Spec) Quantiles() []float64 { return quantiles(s.Loss) }
+
+// Catalogue lists everything that a job file can name, in the order of the
+// documentation, with defaults and bounds.
+func Catalogue() []Entry {
+	var all []Entry
+	for _, k := range layerKinds() {
+		all = append(all, k.Entry)
 	}
-	return s.Epochs * s.StepsPerEpoch
+	for _, k := range lossKinds() {
+		all = append(all, k.Entry)
+	}
+	for _, k := range optimizerKinds() {
+		all = append(all, k.Entry)
+	}
+	for _, k := range scheduleKinds() {
+		all = append(all, k.Entry)
+	}
+	for _, k := range metricKinds() {
+		all = append(all, k.Entry)
+	}
+	for _, k := range recipeKinds() {
+		all = append(all, k.Entry)
+	}
+	return all
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
@@ -74,24 +73,12 @@ func (c *checker) match(path string, given map[string]any, fields []Field) map[s
 		if _, known := keys[key]; known {
 			continue
 		}
-		c.errs.addKey(path, key, "unknown field %q%s", key, hint(key, names))
+		c.errs.addKey(path, key, "unknown field %q%s", key, suggest.Hint(key, names))
 		if near := suggest.Word(key, names); near != "" && keys[near] == "" {
 			keys[near] = key
 		}
 	}
 	return keys
-}
-
-// hint completes a message about an unknown word: with the nearest known word, or with
-// all of them if none is near.
-func hint(word string, known []string) string {
-	if near := suggest.DidYouMean(word, known); near != "" {
-		return near
-	}
-	if len(known) == 0 {
-		return "; there are none here"
-	}
-	return "; expected one of " + strings.Join(slices.Sorted(slices.Values(known)), ", ")
 }
 
 // absent fills in the default of a field that is not given, or reports that it is

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
 // typeStages is the type of the stages of a repeat block: a list of mappings with any keys.
@@ -132,7 +134,7 @@ func (c *checker) substitute(path string, given map[string]any) map[string]any {
 		}
 		v, ok := c.variables[name]
 		if !ok {
-			c.errs.addf(joinPath(path, key), "no stage sets the variable %q%s", name, hint(name, slices.Collect(maps.Keys(c.variables))))
+			c.errs.addf(joinPath(path, key), "no stage sets the variable %q%s", name, suggest.Hint(name, slices.Collect(maps.Keys(c.variables))))
 		} else {
 			*v.used = true
 		}

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
 // LayerFields returns the fields that all layers have.
@@ -28,7 +30,7 @@ func (f Field) class() (class string, many bool) {
 }
 
 // takes reports whether the entry is allowed where class is expected.
-func (e Entry) takes(class string) bool {
+func takes(e Entry, class string) bool {
 	return e.Class == class || class == classLayer && (e.Class == classActivation || e.Class == classBlock)
 }
 
@@ -125,7 +127,7 @@ func (c *checker) node(n Node, body any, fields []Field, entry Entry) Node {
 			n.Fields[f.Name], _ = located(value, "")
 		}
 	}
-	if entry.takes(classLayer) {
+	if takes(entry, classLayer) {
 		n.Name, n.From = args.Text("name"), args.Texts("from")
 		delete(n.Fields, "name")
 		delete(n.Fields, "from")
@@ -166,13 +168,13 @@ func (c *checker) format(path string, v any) any {
 func (c *checker) find(path, name, class string, isKey bool) (Entry, bool) {
 	other := ""
 	for _, e := range c.catalogue {
-		if e.Name == name && e.takes(class) {
+		if e.Name == name && takes(e, class) {
 			return e, true
 		} else if e.Name == name {
 			other = e.Class
 		}
 	}
-	why := "unknown " + class + " " + describe(name) + hint(name, c.names(class))
+	why := "unknown " + class + " " + describe(name) + suggest.Hint(name, c.names(class))
 	if other != "" {
 		why = fmt.Sprintf("%s is %s, not %s; lockstep layers lists all names", name, withArticle(other), withArticle(class))
 	}
@@ -187,7 +189,7 @@ func (c *checker) find(path, name, class string, isKey bool) (Entry, bool) {
 func (c *checker) names(class string) []string {
 	var names []string
 	for _, e := range c.catalogue {
-		if e.takes(class) {
+		if takes(e, class) {
 			names = append(names, e.Name)
 		}
 	}
@@ -197,7 +199,7 @@ func (c *checker) names(class string) []string {
 // example returns an example of an entry with fields: " (dense: {units: …})".
 func (c *checker) example(class string) string {
 	for _, e := range c.catalogue {
-		if e.takes(class) && len(e.Fields) > 0 {
+		if takes(e, class) && len(e.Fields) > 0 {
 			return fmt.Sprintf(" (%s: {%s: …})", e.Name, e.Fields[0].Name)
 		}
 	}

@@ -1,9 +1,6 @@
 package nn
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 )
 
@@ -37,11 +34,6 @@ type Input struct {
 type Feature struct {
 	Name string
 	Value
-}
-
-// single returns the first feature, and whether it is the only one and has a fixed size.
-func single(features []Feature) (Feature, bool) {
-	return features[0], len(features) == 1 && !features[0].Variable
 }
 
 // Column holds one input or target for all records of a batch: (rows, shape of a record), or
@@ -99,14 +91,6 @@ type Target struct {
 	// Along names a feature of variable length if the target has a value for each of its
 	// positions. Shape then begins with the maximum length, as that of the feature does.
 	Along string
-}
-
-// targetUnit returns Scale or its default.
-func targetUnit(t Target) float64 {
-	if t.Scale == 0 {
-		return 1
-	}
-	return t.Scale
 }
 
 // Size returns the number of target elements per record.
@@ -168,11 +152,44 @@ func (b *Batch) Len() int {
 	return b.Rows[len(b.Rows)-1]
 }
 
-// shapeString formats a shape as (3, 28, 28).
-func shapeString(shape []int) string {
-	s := make([]string, len(shape))
-	for i, d := range shape {
-		s[i] = fmt.Sprint(d)
+// Value describes the data on one edge of the graph.
+type Value struct {
+	// Shape is the shape of one record.
+	Shape []int
+	// Tokens is the size of the vocabulary if the value is tokens, else 0.
+	Tokens int
+	// Variable means that records differ in the length of the first axis; Shape[0] is the maximum.
+	Variable bool
+	// Padding is set if the value derives from padded records.
+	Padding *Padding
+}
+
+// Padding says which positions of a value of fixed size are real, if the records are padded: see
+// Input.Padded. The real positions come first.
+type Padding struct {
+	// Axis is the axis of the positions. It is -1 if a layer has mixed padding with real positions.
+	Axis int
+	// Lengths[n] is the number of real positions for a record with n tokens besides padding.
+	// Convolutions make it differ from n.
+	Lengths []int
+
+	// mixedBy is the kind of layer that made Axis -1, unless a warning has named it.
+	mixedBy string
+}
+
+// PaddedTokens returns the Padding of an input with this number of tokens.
+func PaddedTokens(steps int) *Padding {
+	p := &Padding{Lengths: make([]int, steps+1)}
+	for n := range p.Lengths {
+		p.Lengths[n] = n
 	}
-	return "(" + strings.Join(s, ", ") + ")"
+	return p
+}
+
+// Along returns Lengths if the positions run along an axis, otherwise nil. p may be nil.
+func (p *Padding) Along(axis int) []int {
+	if p == nil || p.Axis != axis {
+		return nil
+	}
+	return p.Lengths
 }

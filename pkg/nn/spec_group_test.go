@@ -39,7 +39,7 @@ func TestGroups(t *testing.T) {
 	if plan.Trained() != trained || plan.Trained() >= plan.Parameters() {
 		t.Errorf("%d of %d parameters are trained, want %d", plan.Trained(), plan.Parameters(), trained)
 	}
-	for _, p := range plan.params {
+	for _, p := range plan.g.params {
 		want := map[string][2]float64{"c.weight": {0.5, 1}, "c.bias": {0, 1}, "later.bias": {2, 0}, "head.weight": {1, 1}, "head.bias": {2, 0}}[p.name]
 		if want != [2]float64{} && want != [2]float64{p.factor, p.decay} {
 			t.Errorf("%s has the factors %v %v, want %v", p.name, p.factor, p.decay, want)

@@ -26,14 +26,6 @@ func (in Input) AllTargets() []Target {
 	return []Target{in.Target}
 }
 
-// withTarget repeats an unnamed target in Target, where older recipes read it.
-func withTarget(in Input) Input {
-	if len(in.Targets) == 1 && in.Targets[0].Name == "" {
-		in.Target = in.Targets[0]
-	}
-	return in
-}
-
 // columns returns the number of inputs and of targets in a batch.
 func (b *Batch) columns() (inputs, targets int) { return max(len(b.Inputs), 1), max(len(b.Targets), 1) }
 

@@ -7,15 +7,11 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// ErrNotFinite means that the loss or a gradient is NaN or infinite. Every worker would
-// get the same result, so the job must end.
-var ErrNotFinite = errors.New("gradient is not finite; lower the learning rate, clip the gradient or check the data")
-
 // Trainer trains a network. It connects a store of Parameters, an Executor that computes their
 // gradient, and an optimizer that updates them. Only one goroutine at a time may use it.
 type Trainer struct {
 	plan     *Plan
-	params   *Parameters
+	params   *store
 	exec     *Executor
 	grad     *gradient
 	stats    *stepStats
@@ -34,11 +30,11 @@ type Trainer struct {
 // most maxRows records at once, so no lane may have more. Call Init or SetState
 // before training.
 func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer, error) {
-	if plan.outline {
+	if plan.g.outline {
 		return nil, errOutline
 	}
 	mem := new(tensor.Arena)
-	t := &Trainer{plan: plan, params: allocateParameters(plan, mem), stats: newStepStats(plan), epoch: newEpochStats(plan)}
+	t := &Trainer{plan: plan, params: allocateParameters(plan.g, mem), stats: newStepStats(plan.g), epoch: newEpochStats(plan.g)}
 	t.opt, t.monitor = newOptimizer(eng, t.params, mem), newMonitor(t.params, mem)
 	if err := t.allocate(mem, maxRows, maxLanes); err != nil {
 		return nil, err
@@ -67,17 +63,17 @@ func (t *Trainer) Resize(maxRows, maxLanes int) error {
 // allocate makes the parts of the trainer that depend on the size of a batch.
 func (t *Trainer) allocate(mem *tensor.Arena, maxRows, maxLanes int) (err error) {
 	eng, plan := t.opt.eng, t.plan
-	if t.exec, err = newExecutor(eng, t.opt.model(), workspace{arena: mem, train: true}, maxRows, maxLanes); err != nil {
+	if t.exec, err = executorOf(eng, &Parameters{t.opt.model(), plan}, workspace{arena: mem, train: true}, maxRows, maxLanes); err != nil {
 		return err
 	}
-	t.grad = newGradient(eng, plan, mem, maxLanes)
-	t.exec.back = newBackprop(t.opt, t.grad, t.stats)
+	t.grad = newGradient(eng, plan.g, mem, maxLanes)
+	t.exec.run.back = newBackprop(t.opt, t.grad, t.stats)
 	t.layers = newCommitter(t.stats, t.params, 0)
-	if plan.calibrates() {
+	if plan.g.calibrates() {
 		t.calibration = newCalibration(t)
 	}
 	t.eval = NewEvaluator(t.exec)
-	if plan.local.steps > 0 {
+	if plan.g.local.steps > 0 {
 		t.replicas = newReplicas(t, mem)
 	}
 	return nil
@@ -92,12 +88,12 @@ func (t *Trainer) Plan() *Plan { return t.plan }
 // discarded. If the batch has more rows than the trainer was made for, some lanes are computed
 // after the others, with the same result.
 func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
-	if err := t.exec.check(b); err != nil {
+	if err := t.exec.run.check(b); err != nil {
 		return err
 	}
 	t.stats.begin(b)
-	t.exec.back.postponed.n = nil // of a step that failed
-	if err := t.grad.begin(b, t.exec.back.share); err != nil {
+	t.exec.run.back.postponed.n = nil // of a step that failed
+	if err := t.grad.begin(b, t.exec.run.back.share); err != nil {
 		return err
 	}
 	if t.calibration != nil {
@@ -105,7 +101,7 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 			return err
 		}
 	}
-	if err := t.exec.backpropagate(b, ready); err != nil {
+	if err := t.exec.run.backpropagate(b, ready); err != nil {
 		return err
 	}
 	t.stats.write(b, t.grad)
@@ -130,21 +126,23 @@ func (t *Trainer) Finite() bool { return allFinite(t.stats.laneTotals) && allFin
 // EvalResult, which roc_auc needs. Every rank calls it
 // equally often in a step, in the same order relative to the ready calls of Gradient. A trainer
 // that computes all lanes needs none.
-func (t *Trainer) ShareWith(sum func(words []int32) error) { t.exec.back.share, t.eval.sum = sum, sum }
+func (t *Trainer) ShareWith(sum func(words []int32) error) {
+	t.exec.run.back.share, t.eval.sum = sum, sum
+}
 
 // CatchUp does the work that the backward pass has postponed, if there is any. The function given
 // to ShareWith may call it, on the goroutine of Gradient, while it waits for other ranks.
 // Otherwise the work is done after the exchange.
-func (t *Trainer) CatchUp() { t.exec.back.catchUp() }
+func (t *Trainer) CatchUp() { t.exec.run.back.catchUp() }
 
 // WatchBackward sets a function that Gradient calls when a backward pass begins, with true, and
 // when it has ended. What Gradient does otherwise is the forward pass and the loss.
-func (t *Trainer) WatchBackward(watch func(running bool)) { t.exec.back.watch = watch }
+func (t *Trainer) WatchBackward(watch func(running bool)) { t.exec.run.back.watch = watch }
 
 // WatchProgress sets a function that the trainer calls before each layer, in training and evaluation,
 // with a rough fraction of the batch's work that is done. If it returns an error, the remaining
 // layers are skipped, and the computation fails with that error. Resize removes the function.
-func (t *Trainer) WatchProgress(watch func(done float64) error) { t.exec.back.progress = watch }
+func (t *Trainer) WatchProgress(watch func(done float64) error) { t.exec.run.back.progress = watch }
 
 // Outcome is the result of a commit.
 type Outcome struct {
@@ -180,7 +178,7 @@ func (t *Trainer) Commit() (Outcome, error) {
 // commit is Commit, also for the step of one replica.
 func (t *Trainer) commit() (Outcome, error) {
 	p, s := t.plan, t.stats
-	late := s.brief != nil && s.brief.read(s.words, p.spec.Lanes)
+	late := s.brief != nil && s.brief.read(s.words, p.g.spec.Lanes)
 	if err := s.checkFinite(); err != nil {
 		return Outcome{Repeat: late}, err
 	}
@@ -190,8 +188,8 @@ func (t *Trainer) commit() (Outcome, error) {
 	if t.grad.quantizer != nil {
 		t.grad.quantizer.unpack()
 	}
-	s.combine(s.words, p.layout.words)
-	factor := p.sched.factor(int(t.opt.updates[0]), p.spec.total()) * t.monitor.slowdown()
+	s.combine(s.words, p.g.layout.words)
+	factor := p.g.sched.factor(int(t.opt.updates[0]), p.g.spec.total()) * t.monitor.slowdown()
 	norm, err := t.opt.step(t.grad, s, factor)
 	if err != nil {
 		return Outcome{}, err
@@ -202,14 +200,14 @@ func (t *Trainer) commit() (Outcome, error) {
 	}
 	t.grad.follow(s)
 	if s.brief != nil {
-		s.brief.follow(p.spec.Lanes)
+		s.brief.follow(p.g.spec.Lanes)
 	}
-	s.takeRanked(func(lane int) []int32 { return s.laneWords(lane)[p.layout.ranked:] })
+	s.takeRanked(func(lane int) []int32 { return s.laneWords(lane)[p.g.layout.ranked:] })
 	if t.replicas == nil { // otherwise Replicas.Commit adds the whole round
 		t.epoch.add(&s.accumulator)
 	}
 	loss, metrics := s.results()
-	return Outcome{Loss: loss, Metrics: metrics, LR: p.nets[0].training.lr * factor, GradientNorm: norm, Records: int(s.total[0])}, nil
+	return Outcome{Loss: loss, Metrics: metrics, LR: p.g.nets[0].training.lr * factor, GradientNorm: norm, Records: int(s.total[0])}, nil
 }
 
 // Replicas returns the replicas of the trainer, or nil if the job has no local steps.

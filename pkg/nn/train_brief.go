@@ -29,7 +29,7 @@ type briefStats struct {
 }
 
 // newBriefStats returns nil if ranks exchange the full statistics.
-func newBriefStats(p *Plan) *briefStats {
+func newBriefStats(p *graphPlan) *briefStats {
 	l := &p.layout
 	if !p.quantizedSteps() || p.spec.GradientBits > 8 {
 		return nil
@@ -59,7 +59,7 @@ func (b *briefStats) forget() {
 const exponentsName = "statistics.exponents"
 
 // upgrade converts the exponents of a state from a release in which r2 had four sums.
-func (b *briefStats) upgrade(p *Plan, t Tensor) Tensor {
+func (b *briefStats) upgrade(p *graphPlan, t Tensor) Tensor {
 	at, exponents := p.layout.numbers+2*len(p.recipe.Numbers), t.I32
 	for _, m := range p.metrics {
 		if _, r2 := m.Metric.(metric.R2); !r2 {

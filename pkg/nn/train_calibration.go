@@ -1,7 +1,5 @@
 package nn
 
-import "slices"
-
 // calibration keeps running statistics, such as those of batch_norm, for the moving average of the
 // parameters. Those of the trained parameters do not fit it: other weights give other activations.
 //
@@ -13,32 +11,16 @@ type calibration struct {
 	layers *committer
 }
 
-// calibrates reports whether a network with a moving average trains a layer with running statistics.
-func (p *Plan) calibrates() bool {
-	return slices.ContainsFunc(p.nodes, func(n planNode) bool {
-		_, ok := n.Layer.(Committer)
-		return ok && n.factor > 0 && p.nets[n.net].training.ema > 0
-	})
-}
-
-// parameterSets returns the number of parameter sets that have running statistics.
-func (p *Plan) parameterSets() int {
-	if p.calibrates() {
-		return 2
-	}
-	return 1
-}
-
 func newCalibration(t *Trainer) *calibration {
-	return &calibration{exec: t.exec, sums: newAccumulator(t.plan), layers: newCommitter(t.stats, t.opt.ema, 1)}
+	return &calibration{exec: t.exec, sums: newAccumulator(t.plan.g), layers: newCommitter(t.stats, t.opt.ema, 1)}
 }
 
 // measure computes the statistics of the averaged model on a batch.
 func (c *calibration) measure(b *Batch) error {
 	c.sums.clear()
-	c.exec.step.calibrating = true
-	err := c.exec.run(b, &c.sums, false)
-	c.exec.step.calibrating = false
+	c.exec.run.step.calibrating = true
+	err := c.exec.run.run(b, &c.sums, false)
+	c.exec.run.step.calibrating = false
 	return err
 }
 
@@ -46,5 +28,5 @@ func (c *calibration) measure(b *Batch) error {
 // statistics can cover more batches, which makes them less noisy: up to a twentieth of the average's
 // horizon, and a quarter of the training so far.
 func (c *calibration) commit(t int) {
-	c.layers.run(max(20*(1-c.exec.plan.nets[0].training.ema), 4/float64(t)))
+	c.layers.run(max(20*(1-c.exec.run.plan.nets[0].training.ema), 4/float64(t)))
 }

@@ -8,7 +8,7 @@ type committer struct {
 	pass  *CommitPass
 }
 
-func newCommitter(stats *stepStats, params *Parameters, set int) *committer {
+func newCommitter(stats *stepStats, params *store, set int) *committer {
 	c := &committer{stats: stats, set: set, view: commitView{records: make([]int, params.plan.spec.Lanes), buffers: params.buffers}}
 	c.pass = newCommitPass(&c.view)
 	return c

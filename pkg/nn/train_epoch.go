@@ -7,19 +7,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
 )
 
-// EpochResult returns Loss, Metrics and Records over all steps that were committed since
-// ResetEpoch. They are computed from the statistics of all those records together, each measured
-// before the update of its step. The statistics are part of the Checkpoint.
-func (t *Trainer) EpochResult() Outcome {
-	e := t.epoch
-	metrics := make([]float64, len(t.stats.metrics))
-	loss := t.plan.results(metrics, e.total, func(i int) float64 { return e.histograms[i].AUC() })
-	return Outcome{Loss: loss, Metrics: metrics, Records: int(e.total[0])}
-}
-
-// ResetEpoch starts the statistics of another epoch.
-func (t *Trainer) ResetEpoch() { t.epoch.reset() }
-
 // epochStats holds the statistics of the steps of an epoch. It is the same on all ranks.
 type epochStats struct {
 	total      []float64           // like accumulator.total
@@ -30,7 +17,7 @@ type epochStats struct {
 // start of an epoch has none.
 const epochName = "epoch.statistics"
 
-func newEpochStats(p *Plan) *epochStats {
+func newEpochStats(p *graphPlan) *epochStats {
 	e := &epochStats{total: make([]float64, p.layout.totals)}
 	for range p.layout.ranking {
 		e.histograms = append(e.histograms, metric.NewHistogram())

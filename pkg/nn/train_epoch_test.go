@@ -98,7 +98,7 @@ func (c metricCase) check(t *testing.T, where, name string, got float64) {
 // every commit from a checkpoint, on one rank and on two in turn.
 func trainEpoch(t *testing.T, tr *Trainer, in Input, batches []*Batch, resume bool) Outcome {
 	ranks, lanes := []*Trainer{tr}, [][]int{{0, 1}}
-	for steps := range slices.Chunk(batches, max(tr.plan.local.steps, 1)) {
+	for steps := range slices.Chunk(batches, max(tr.plan.g.local.steps, 1)) {
 		if tr.Replicas() != nil {
 			trainRound(t, in, ranks, lanes, steps)
 		} else {
@@ -116,7 +116,7 @@ func trainEpoch(t *testing.T, tr *Trainer, in Input, batches []*Batch, resume bo
 		saved := ranks[len(ranks)-1].Checkpoint()
 		ranks, lanes = nil, [][][]int{{{0}, {1}}, {{0, 1}}}[len(lanes)-1]
 		for range lanes {
-			ranks = append(ranks, newTrainer(t, tr.plan, tr.plan.spec.GlobalBatch, 2))
+			ranks = append(ranks, newTrainer(t, tr.plan, tr.plan.g.spec.GlobalBatch, 2))
 			if err := ranks[len(ranks)-1].SetState(saved); err != nil {
 				t.Fatal(err)
 			}

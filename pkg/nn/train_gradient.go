@@ -2,7 +2,6 @@ package nn
 
 import (
 	"math"
-	"math/bits"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
@@ -12,10 +11,6 @@ import (
 // lowestExponent is the exponent that all parameters start with. Gradients below 2^-64
 // count as zero.
 const lowestExponent = -64
-
-// margin is the number of powers of two by which a gradient may grow from one step to the next before
-// the step must be repeated.
-const margin = 2
 
 // Bucket is a part of the flat gradient that is handed to the ring at once. Exactly
 // one of its slices is set.
@@ -31,7 +26,7 @@ type Bucket struct {
 // exact arithmetic, and in floats in fast arithmetic.
 type gradient struct {
 	eng      *tensor.Engine
-	plan     *Plan
+	plan     *graphPlan
 	maxLanes int
 
 	exponents []int32 // e for each parameter; part of the replicated state
@@ -49,7 +44,7 @@ type gradient struct {
 	quantizer *quantizer    // nil if the sums of a step have 32 bits
 }
 
-func newGradient(eng *tensor.Engine, p *Plan, mem *tensor.Arena, maxLanes int) *gradient {
+func newGradient(eng *tensor.Engine, p *graphPlan, mem *tensor.Arena, maxLanes int) *gradient {
 	g := &gradient{eng: eng, plan: p, maxLanes: maxLanes, exponents: make([]int32, len(p.params)), zeroed: true, sparse: newSparseSums(p),
 		views: make([]tensor.Grad, len(p.params)), maxima: mem.Float32(len(p.params) * maxLanes), each: make([]float64, len(p.nets))}
 	g.reset()
@@ -135,16 +130,6 @@ func (g *gradient) direct(from, to int) {
 	if g.quantizer != nil {
 		g.quantizer.direct(from, to)
 	}
-}
-
-// shift returns k+e for parameter i: the number of bits that a gradient may have so that
-// the sum over all lanes and uses fits an int32.
-func (p *Plan) shift(i int) int {
-	if p.tensorScaled(i) {
-		return p.quantizedShift(i)
-	}
-	terms := p.spec.Lanes * max(p.params[i].Uses, 1)
-	return 30 - bits.Len(uint(terms-1))
 }
 
 // exponent returns the smallest e with x < 2^e for x > 0, but at least lowestExponent,

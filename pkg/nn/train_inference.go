@@ -26,7 +26,7 @@ func (t *Trainer) Reconstruct(b *Batch) (seen, made []float32, err error) {
 // records differ in every epoch, as with augmentation. The results have the same bits
 // either way.
 func (t *Trainer) KeepFeatures(bytes, train, test int64) {
-	t.exec.cache.allocate(t.exec, bytes, train, test)
+	t.exec.run.cache.allocate(t.exec.run, bytes, train, test)
 }
 
 // ResetEval starts an evaluation: see Evaluator.
@@ -58,8 +58,8 @@ func (t *Trainer) Evaluated(loss float64, metrics []float64) Verdict {
 // With early stopping those may be older than the last.
 func (t *Trainer) OnModel(do func() error) error {
 	e := t.exec
-	params, cached := e.params, e.cache.test
-	e.params, e.cache.test = t.model(), nil // do may evaluate other records
-	defer func() { e.params, e.cache.test = params, cached }()
+	params, cached := e.run.params, e.run.cache.test
+	e.run.params, e.run.cache.test = t.model(), nil // do may evaluate other records
+	defer func() { e.run.params, e.run.cache.test = params, cached }()
 	return do()
 }

@@ -64,7 +64,7 @@ func TestRanksShareStatistics(t *testing.T) {
 		n := all[name]
 		n.spec.Lanes = 5
 		plan := mustPlan(t, n.spec, n.in)
-		if plan.sharedWords() == 0 {
+		if plan.g.sharedWords() == 0 {
 			t.Fatalf("%s exchanges nothing", name)
 		}
 		whole := newTrainer(t, plan, 9, 5)

@@ -48,33 +48,33 @@ type Replicas struct {
 
 func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 	p := t.plan
-	r := &Replicas{t: t, exponents: make([]int32, len(p.params)), streams: make([]philox.Stream, t.grad.maxLanes),
-		weights: mem.Float32(p.trained), buffers: mem.Float32(p.bufferSize), velocity: mem.Float32(p.trained),
-		laneTotals: make([]float64, p.spec.Lanes*t.plan.layout.totals), state: newMeanState(t, mem)}
+	r := &Replicas{t: t, exponents: make([]int32, len(p.g.params)), streams: make([]philox.Stream, t.grad.maxLanes),
+		weights: mem.Float32(p.g.trained), buffers: mem.Float32(p.g.bufferSize), velocity: mem.Float32(p.g.trained),
+		laneTotals: make([]float64, p.g.spec.Lanes*t.plan.g.layout.totals), state: newMeanState(t, mem)}
 	for range t.grad.maxLanes {
-		r.moves = append(r.moves, mem.Float32(p.trained))
+		r.moves = append(r.moves, mem.Float32(p.g.trained))
 	}
-	r.largest = make([]int32, p.spec.Lanes*(len(p.params)+len(r.state.parts)))
-	r.sums = make([]float64, p.bufferSize)
-	r.stats = make([]int32, p.spec.Lanes*r.words())
+	r.largest = make([]int32, p.g.spec.Lanes*(len(p.g.params)+len(r.state.parts)))
+	r.sums = make([]float64, p.g.bufferSize)
+	r.stats = make([]int32, p.g.spec.Lanes*r.words())
 	return r
 }
 
 // words returns the number of words of a lane in Stats: its totals, the records that it
 // ranked in each step, the exponents and the buffers.
 func (r *Replicas) words() int {
-	return 2*r.t.plan.layout.totals + r.ranked() + len(r.exponents) + len(r.buffers)
+	return 2*r.t.plan.g.layout.totals + r.ranked() + len(r.exponents) + len(r.buffers)
 }
 
 func (r *Replicas) ranked() int {
 	p := r.t.plan
-	return (p.layout.words - p.layout.ranked) * max(min(p.local.steps, p.spec.StepsPerEpoch), 1)
+	return (p.g.layout.words - p.g.layout.ranked) * max(min(p.g.local.steps, p.g.spec.StepsPerEpoch), 1)
 }
 
 // lane returns the parts of the words of a lane.
 func (r *Replicas) lane(lane int) (totals, ranked, exponents, buffers []int32) {
 	w := r.stats[lane*r.words():][:r.words()]
-	a := 2 * r.t.plan.layout.totals
+	a := 2 * r.t.plan.g.layout.totals
 	b := a + r.ranked()
 	c := b + len(r.exponents)
 	return w[:a], w[a:b], w[b:c], w[c:]
@@ -106,9 +106,9 @@ func (r *Replicas) Step(b *Batch) error {
 		}
 		repeat = done.Repeat
 	}
-	t.plan.merge(r.laneTotals[lane*t.plan.layout.totals:], t.stats.lane(lane))
+	t.plan.g.merge(r.laneTotals[lane*t.plan.g.layout.totals:], t.stats.lane(lane))
 	_, ranked, _, _ := r.lane(lane)
-	samples := t.stats.laneWords(lane)[t.plan.layout.ranked:]
+	samples := t.stats.laneWords(lane)[t.plan.g.layout.ranked:]
 	copy(ranked[min(r.steps*len(samples), len(ranked)):], samples)
 	r.steps++
 	return nil
@@ -158,14 +158,14 @@ func (r *Replicas) finish() {
 	lane := r.lanes[i]
 	move := r.moves[i]
 	t.grad.eng.Sub(move, r.weights[:len(move)], t.params.flat[:len(move)])
-	for _, j := range t.plan.order {
-		p := &t.plan.params[j]
-		top := quant.Range(t.grad.eng, move[p.offset:][:p.Size()], t.plan.spec.sumBits(), t.plan.spec.Lanes)
+	for _, j := range t.plan.g.order {
+		p := &t.plan.g.params[j]
+		top := quant.Range(t.grad.eng, move[p.offset:][:p.Size()], t.plan.g.spec.sumBits(), t.plan.g.spec.Lanes)
 		r.largestOf(lane)[j] = int32(math.Float32bits(top))
 	}
 	r.state.keep(i, r.largestOf(lane)[len(r.exponents):])
 	totals, _, exponents, buffers := r.lane(lane)
-	putFloats(totals, r.laneTotals[lane*t.plan.layout.totals:][:t.plan.layout.totals])
+	putFloats(totals, r.laneTotals[lane*t.plan.g.layout.totals:][:t.plan.g.layout.totals])
 	copy(exponents, t.grad.exponents)
 	for k, v := range t.params.flatBuffers {
 		buffers[k] = int32(math.Float32bits(v))
@@ -188,8 +188,8 @@ func (r *Replicas) forget() {
 
 // tensors returns the part of the trainer's State that the outer optimizer keeps.
 func (r *Replicas) tensors() (all []Tensor) {
-	for _, j := range r.t.plan.order {
-		all = append(all, r.t.plan.params[j].tensor("outer.momentum.", r.velocity[r.t.plan.params[j].offset:]))
+	for _, j := range r.t.plan.g.order {
+		all = append(all, r.t.plan.g.params[j].tensor("outer.momentum.", r.velocity[r.t.plan.g.params[j].offset:]))
 	}
 	return all
 }

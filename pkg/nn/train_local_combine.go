@@ -13,14 +13,14 @@ import (
 // largestOf returns the ranges of a lane: those of its moves by parameter, then those of the parts
 // of the optimizer's state.
 func (r *Replicas) largestOf(lane int) []int32 {
-	n := len(r.largest) / r.t.plan.spec.Lanes
+	n := len(r.largest) / r.t.plan.g.spec.Lanes
 	return r.largest[lane*n:][:n]
 }
 
 // unit returns what 1 stands for in a sum over all lanes, by its index in largestOf.
 func (r *Replicas) unit(i, bits int) (float64, error) {
 	var largest int32
-	for lane := range r.t.plan.spec.Lanes {
+	for lane := range r.t.plan.g.spec.Lanes {
 		largest = max(largest, r.largestOf(lane)[i])
 	}
 	top := math.Float32frombits(uint32(largest))
@@ -28,9 +28,9 @@ func (r *Replicas) unit(i, bits int) (float64, error) {
 		if i >= len(r.exponents) {
 			i = r.state.parts[i-len(r.exponents)].param
 		}
-		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.stats.epoch, r.t.stats.step, r.t.plan.params[i].name, ErrNotFinite)
+		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.stats.epoch, r.t.stats.step, r.t.plan.g.params[i].name, ErrNotFinite)
 	}
-	return quant.Unit(max(float64(top), math.Ldexp(1, lowestExponent)), bits, r.t.plan.spec.Lanes), nil
+	return quant.Unit(max(float64(top), math.Ldexp(1, lowestExponent)), bits, r.t.plan.g.spec.Lanes), nil
 }
 
 // add sets `to` to the sum of the local lanes' vectors from element `from` on. i is the index of
@@ -45,7 +45,7 @@ func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int)
 	sum.Scale, sum.Max = float32(1/unit), r.t.grad.maxima[:len(r.lanes)]
 	if bits < 32 {
 		sum.Scale *= 1 << tensor.RoundingBits
-		sum.Round, r.rounding = &r.rounding, tensor.Rounding{Limit: quant.Limit(bits, r.t.plan.spec.Lanes), Streams: r.streams, Base: uint64(i) << 32}
+		sum.Round, r.rounding = &r.rounding, tensor.Rounding{Limit: quant.Limit(bits, r.t.plan.g.spec.Lanes), Streams: r.streams, Base: uint64(i) << 32}
 	}
 	clear(sum.Float)
 	clear(sum.Int)
@@ -59,7 +59,7 @@ func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int)
 func (r *Replicas) mean(dst []float32, sums []int32, i, bits int) error {
 	unit, err := r.unit(i, bits)
 	if err == nil {
-		r.t.grad.eng.Dequantise(dst, sums, float32(unit/float64(r.t.plan.spec.Lanes)))
+		r.t.grad.eng.Dequantise(dst, sums, float32(unit/float64(r.t.plan.g.spec.Lanes)))
 	}
 	return err
 }
@@ -82,17 +82,17 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 		}
 	}
 	for i, lane := range r.lanes {
-		r.streams[i] = philox.New(p.spec.Seed, philox.Round, 0, int(r.updates), lane)
+		r.streams[i] = philox.New(p.g.spec.Seed, philox.Round, 0, int(r.updates), lane)
 	}
 	announced := 0
 	t.grad.zeroed = false
-	for _, j := range p.order {
-		prm := &p.params[j]
-		if err := r.add(t.grad.dense(j), j, p.spec.sumBits(), r.moves, prm.offset); err != nil {
+	for _, j := range p.g.order {
+		prm := &p.g.params[j]
+		if err := r.add(t.grad.dense(j), j, p.g.spec.sumBits(), r.moves, prm.offset); err != nil {
 			return err
 		}
 		for ; announced < len(t.grad.ends) && t.grad.ends[announced] <= prm.offset+prm.Size(); announced++ {
-			if p.spec.Exact {
+			if p.g.spec.Exact {
 				t.grad.sum.Pack(announced)
 			}
 			if ready != nil {
@@ -117,7 +117,7 @@ func (r *Replicas) Commit() (Outcome, error) {
 	t, p := r.t, r.t.plan
 	done := t.opt.updates[0]
 	r.Rewind()
-	if p.spec.Exact {
+	if p.g.spec.Exact {
 		t.grad.sum.Unpack()
 	}
 	if err := r.update(); err != nil {
@@ -131,27 +131,27 @@ func (r *Replicas) Commit() (Outcome, error) {
 	t.stats.combine(r.stats, r.words())
 	t.epoch.add(&t.stats.accumulator)
 	loss, metrics := t.stats.results()
-	lr := p.nets[0].training.lr * p.sched.factor(int(done)-1, p.spec.total()) * t.monitor.slowdown()
+	lr := p.g.nets[0].training.lr * p.g.sched.factor(int(done)-1, p.g.spec.total()) * t.monitor.slowdown()
 	return Outcome{Loss: loss, Metrics: metrics, LR: lr, Records: int(t.stats.total[0])}, nil
 }
 
 // update makes the outer step.
 func (r *Replicas) update() error {
 	t, p := r.t, r.t.plan
-	step := tensor.SGDStep{LR: float32(p.local.lr), Momentum: float32(p.local.momentum), Nesterov: p.local.momentum > 0}
-	for _, j := range p.order {
-		prm := &p.params[j]
+	step := tensor.SGDStep{LR: float32(p.g.local.lr), Momentum: float32(p.g.local.momentum), Nesterov: p.g.local.momentum > 0}
+	for _, j := range p.g.order {
+		prm := &p.g.params[j]
 		g, w := t.grad.dense(j).Float, t.params.flat[prm.offset:][:prm.Size()]
-		if p.spec.Exact {
+		if p.g.spec.Exact {
 			g = r.moves[0][:prm.Size()] // no longer needed
-			if err := r.mean(g, t.grad.dense(j).Int, j, p.spec.sumBits()); err != nil {
+			if err := r.mean(g, t.grad.dense(j).Int, j, p.g.spec.sumBits()); err != nil {
 				return err
 			}
 		} else {
-			t.grad.eng.Scale(g, float32(1/float64(p.spec.Lanes)))
+			t.grad.eng.Scale(g, float32(1/float64(p.g.spec.Lanes)))
 		}
 		t.grad.eng.SGD(w, r.velocity[prm.offset:][:prm.Size()], g, step)
-		limitNorms(t.grad.eng, w, prm, p.network(j).training.maxNorm)
+		limitNorms(t.grad.eng, w, prm, p.g.network(j).training.maxNorm)
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func (r *Replicas) merge() {
 		_, ranked, _, _ := r.lane(lane)
 		return ranked
 	})
-	for lane := range t.plan.spec.Lanes {
+	for lane := range t.plan.g.spec.Lanes {
 		_, _, exponents, buffers := r.lane(lane)
 		for i, e := range exponents {
 			t.grad.exponents[i] = max(t.grad.exponents[i], e)
@@ -178,6 +178,6 @@ func (r *Replicas) merge() {
 		}
 	}
 	for i, v := range sums {
-		t.params.flatBuffers[i] = float32(v / float64(t.plan.spec.Lanes))
+		t.params.flatBuffers[i] = float32(v / float64(t.plan.g.spec.Lanes))
 	}
 }

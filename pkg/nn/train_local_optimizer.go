@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -27,47 +26,10 @@ type meanState struct {
 	slots   [][]float32 // of the current parameter
 }
 
-// statePart is what lanes exchange of one slot of one parameter.
-type statePart struct {
-	param, slot int
-	factors     optim.Factors // the slot as it is, unless it holds roots
-	at          int           // in meanState.lanes
-	sums        []int32
-	width       int
-}
-
-// rule returns the update rule of parameter j.
-func (p *Plan) rule(j int) optim.Rule { return p.network(j).rule }
-
-// stateParts lists the slots that hold second moments, or all others. It also returns their size.
-func (p *Plan) stateParts(second, factored bool) (parts []statePart, size int) {
-	for _, j := range p.order {
-		prm, rule := &p.params[j], p.rule(j)
-		for slot := range rule.Slots() {
-			if (slot == rule.Moments().Second) != second {
-				continue
-			}
-			part := statePart{param: j, slot: slot, at: size, factors: optim.Factors{Rows: prm.Size()}}
-			if second && factored {
-				part.factors = optim.NewFactors(prm.Shape[0], prm.Size())
-			}
-			parts, size = append(parts, part), size+part.factors.Size()
-		}
-	}
-	return parts, size
-}
-
-// exchangedState counts the numbers of the optimizer's state that lanes exchange in a round.
-func (p *Plan) exchangedState() (moments, roots int) {
-	_, moments = p.stateParts(false, false)
-	_, roots = p.stateParts(true, p.spec.quantized())
-	return moments, roots
-}
-
 func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
-	m, spec, total := &meanState{t: t}, &t.plan.spec, 0
+	m, spec, total := &meanState{t: t}, &t.plan.g.spec, 0
 	for i, width := range []int{spec.sumBits(), 32} {
-		parts, size := t.plan.stateParts(i == 1, spec.quantized())
+		parts, size := t.plan.g.stateParts(i == 1, spec.quantized())
 		v := quant.NewVector(t.grad.eng, mem, size, width)
 		for _, p := range parts {
 			p.sums, p.width, p.at = v.Ints[p.at:][:p.factors.Size()], width, total+p.at
@@ -112,13 +74,13 @@ func (m *meanState) slotsOf(j int) [][]float32 {
 // to ranges, as bits. The optimizer must be restored afterwards.
 func (m *meanState) keep(i int, ranges []int32) {
 	plan := m.t.plan
-	for _, j := range plan.order {
-		plan.rule(j).Moments().Normalize(m.slotsOf(j))
+	for _, j := range plan.g.order {
+		plan.g.rule(j).Moments().Normalize(m.slotsOf(j))
 	}
 	for k, p := range m.parts {
 		own := m.lanes[i][p.at:][:len(p.sums)]
 		p.factors.Reduce(own, m.slotsOf(p.param)[p.slot])
-		ranges[k] = int32(math.Float32bits(quant.Range(m.t.grad.eng, own, p.width, plan.spec.Lanes)))
+		ranges[k] = int32(math.Float32bits(quant.Range(m.t.grad.eng, own, p.width, plan.g.spec.Lanes)))
 	}
 }
 
@@ -149,8 +111,8 @@ func (m *meanState) merge(r *Replicas) error {
 		}
 		p.factors.Expand(m.slotsOf(p.param)[p.slot], mean)
 	}
-	for _, j := range m.t.plan.order {
-		m.t.plan.rule(j).Moments().Denormalize(m.slotsOf(j))
+	for _, j := range m.t.plan.g.order {
+		m.t.plan.g.rule(j).Moments().Denormalize(m.slotsOf(j))
 	}
 	return nil
 }

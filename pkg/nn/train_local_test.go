@@ -21,7 +21,7 @@ func trainRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, steps [
 	t.Helper()
 	err := together(ranks, func(rank int) error {
 		r := ranks[rank].Replicas()
-		r.ShareWith(ranks[rank].exec.back.share)
+		r.ShareWith(ranks[rank].exec.run.back.share)
 		for _, lane := range lanes[rank] {
 			for _, b := range steps {
 				if err := r.Step(pick(in, b, lane)); err != nil {
@@ -69,7 +69,7 @@ func trainRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, steps [
 // however many bits its sums have.
 func TestReplicasDoNotDependOnRanks(t *testing.T) {
 	for name, n := range networks() {
-		if slices.ContainsFunc(mustPlan(t, n.spec, n.in).nets, func(n planNetwork) bool { return n.training.ema > 0 }) {
+		if slices.ContainsFunc(mustPlan(t, n.spec, n.in).g.nets, func(n planNetwork) bool { return n.training.ema > 0 }) {
 			continue // refused
 		}
 		n.spec.Lanes, n.spec.GradientBits = 5, 4<<(len(name)%4)

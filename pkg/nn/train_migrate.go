@@ -10,14 +10,14 @@ import (
 func (t *Trainer) migrate(from []Tensor) []Tensor {
 	find := func(name string) int { return slices.IndexFunc(from, func(f Tensor) bool { return f.Name == name }) }
 	if i := find("outer.optimizer"); i >= 0 && t.replicas != nil {
-		if slots := t.plan.expandSlots(from[i].F32); slots != nil {
+		if slots := expandSlots(t.plan.g, from[i].F32); slots != nil {
 			from = slices.Concat(from[:i], slots, from[i+1:])
 		}
 	}
 	if t.calibration == nil {
 		return from
 	}
-	for _, b := range t.plan.buffers { // the moving average had no running statistics of its own
+	for _, b := range t.plan.g.buffers { // the moving average had no running statistics of its own
 		if i := find(b.name); i >= 0 && find("mean."+b.name) < 0 {
 			from = append(slices.Clip(from), Tensor{Name: "mean." + b.name, Shape: from[i].Shape, F32: from[i].F32})
 		}
@@ -28,7 +28,7 @@ func (t *Trainer) migrate(from []Tensor) []Tensor {
 // expandSlots returns the optimizer's slots from the single tensor in which jobs with local steps
 // stored them: all but the second moments, then the squares of the factors of those. It returns nil
 // if the tensor has another size.
-func (p *Plan) expandSlots(stored []float32) (all []Tensor) {
+func expandSlots(p *graphPlan, stored []float32) (all []Tensor) {
 	others, size := p.stateParts(false, false)
 	seconds, rest := p.stateParts(true, true)
 	if len(stored) != size+rest {

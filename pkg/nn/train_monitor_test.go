@@ -103,7 +103,7 @@ func TestRestoreBest(t *testing.T) {
 			}
 		}
 		err := tr.OnModel(func() error {
-			for i, p := range tr.exec.params.Tensors() {
+			for i, p := range tr.exec.run.params.Tensors() {
 				if !slices.Equal(p.F32, best[i].F32) {
 					t.Errorf("evaluations of the model use another %s", p.Name)
 				}

@@ -11,16 +11,16 @@ import (
 // All that it holds is part of the replicated state. It keeps nothing for frozen parameters.
 type optimizer struct {
 	eng     *tensor.Engine
-	plan    *Plan
-	params  *Parameters
-	ema     *Parameters   // exponential moving average of params; may be nil
+	plan    *graphPlan
+	params  *store
+	ema     *store        // exponential moving average of params; may be nil
 	slots   [][][]float32 // per network, those of its rule, each as large as its trained parameters
 	updates []int32       // one element: the number of updates so far
 	passes  *updater
 	clip    []float32 // per network: the factor of clip_norm in the current step
 }
 
-func newOptimizer(eng *tensor.Engine, params *Parameters, mem *tensor.Arena) *optimizer {
+func newOptimizer(eng *tensor.Engine, params *store, mem *tensor.Arena) *optimizer {
 	o := &optimizer{eng: eng, plan: params.plan, params: params, updates: make([]int32, 1), slots: make([][][]float32, len(params.plan.nets))}
 	for i, net := range o.plan.nets {
 		if net.training.ema > 0 && o.ema == nil {
@@ -59,7 +59,7 @@ func (o *optimizer) restartAverage() {
 }
 
 // model returns the parameters of the model: their moving average if there is one.
-func (o *optimizer) model() *Parameters {
+func (o *optimizer) model() *store {
 	if o.ema != nil {
 		return o.ema
 	}

@@ -73,7 +73,7 @@ func TestQuantizedSumsAreUnbiased(t *testing.T) {
 	settle := func(tr *Trainer) []float64 {
 		t.Helper()
 		const draws = 400
-		mean := make([]float64, tr.plan.trained)
+		mean := make([]float64, tr.plan.g.trained)
 		for b.Step = range draws + 1 {
 			if err := tr.Gradient(b, nil); err != nil {
 				t.Fatal(err)
@@ -87,9 +87,9 @@ func TestQuantizedSumsAreUnbiased(t *testing.T) {
 			if q := tr.grad.quantizer; q != nil {
 				q.unpack()
 			}
-			for j, p := range tr.plan.params {
+			for j, p := range tr.plan.g.params {
 				for i, q := range tr.grad.ints[p.offset:][:p.Size()] {
-					mean[p.offset+i] += math.Ldexp(float64(q), int(tr.grad.exponents[j])-tr.plan.shift(j)) / draws
+					mean[p.offset+i] += math.Ldexp(float64(q), int(tr.grad.exponents[j])-tr.plan.g.shift(j)) / draws
 				}
 			}
 		}
@@ -103,8 +103,8 @@ func TestQuantizedSumsAreUnbiased(t *testing.T) {
 			t.Errorf("%d bits: a bucket of %d words, with 32 bits %d", bits, got, all)
 		}
 		got := settle(tr)
-		for j, p := range tr.plan.params {
-			unit := math.Ldexp(1, int(tr.grad.exponents[j])-tr.plan.shift(j))
+		for j, p := range tr.plan.g.params {
+			unit := math.Ldexp(1, int(tr.grad.exponents[j])-tr.plan.g.shift(j))
 			for i := p.offset; i < p.offset+p.Size(); i++ {
 				if math.Abs(got[i]-want[i]) > 0.25*unit { // five standard deviations, for four lanes
 					t.Fatalf("%d bits: gradient %d of %s is %g on average, want %g; the sums count %g", bits, i-p.offset, p.name, got[i], want[i], unit)
@@ -122,7 +122,7 @@ func TestBriefStatistics(t *testing.T) {
 		full := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 5)
 		n.spec.GradientBits = 8
 		brief := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 5)
-		own := len(full.Stats()) - 5*(2*full.plan.layout.sums+len(full.plan.params)) // of layers and metrics
+		own := len(full.Stats()) - 5*(2*full.plan.g.layout.sums+len(full.plan.g.params)) // of layers and metrics
 		if got, usual := len(brief.Stats()), len(full.Stats())-own; own == 0 && 4*got > usual || got > usual/3+own+5 {
 			t.Errorf("%s: %d words, usually %d, of which %d cannot be shorter", name, got, usual+own, own)
 		}
@@ -216,7 +216,7 @@ func TestRowsHaveTheirOwnScale(t *testing.T) {
 			top := sums[0].grad.eng.MaxAbs(want)
 			for k := range want {
 				if math.Abs(float64(got[k]-want[k])) > 0.1*float64(top) {
-					t.Fatalf("%s, row %d: gradient %g, want %g; the row's largest is %g", sums[0].plan.params[j].name, row, got[k], want[k], top)
+					t.Fatalf("%s, row %d: gradient %g, want %g; the row's largest is %g", sums[0].plan.g.params[j].name, row, got[k], want[k], top)
 				}
 			}
 		}

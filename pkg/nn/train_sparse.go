@@ -17,7 +17,7 @@ import (
 //
 // Time and traffic grow with the batch, not with the tables.
 type sparseSums struct {
-	plan   *Plan
+	plan   *graphPlan
 	tables []sparseTable
 	ids    []int32
 	// The length of the sums is that of the current step; their capacity that of the largest.
@@ -35,7 +35,7 @@ type sparseTable struct {
 }
 
 // newSparseSums returns nil if the plan has no sparse table.
-func newSparseSums(p *Plan) *sparseSums {
+func newSparseSums(p *graphPlan) *sparseSums {
 	s, words := &sparseSums{plan: p}, 0
 	for _, j := range p.order {
 		words += p.spec.Lanes * p.params[j].lookups
@@ -105,7 +105,7 @@ func (s *sparseSums) write(b *Batch, first, end, lane, lanes int) error {
 	return nil
 }
 
-func (t *sparseTable) write(p *Plan, b *Batch, first, end, lane int) {
+func (t *sparseTable) write(p *graphPlan, b *Batch, first, end, lane int) {
 	ids := t.ids[lane*p.params[t.param].lookups:][:0]
 	for _, n := range t.readers {
 		l, v := n.Layer.(embedding), &p.values[n.in[0]]

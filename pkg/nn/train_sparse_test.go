@@ -42,7 +42,7 @@ func trainOnRanks(t *testing.T, plan *Plan, batch func(step int) *Batch, rows in
 	for s := range 3 {
 		var parts []*Batch
 		for _, own := range lanes {
-			parts = append(parts, pick(plan.in, batch(s), own...))
+			parts = append(parts, pick(plan.g.in, batch(s), own...))
 		}
 		if _, err := ranks[0].Underflow(parts[0]); err != nil {
 			t.Fatal(err)
@@ -74,8 +74,8 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 			sparse := mustPlan(t, spec, in)
 			spec.GlobalBatch = 0
 			dense := mustPlan(t, spec, in)
-			if sparse.dense != 6*c.dim+3 || dense.dense != dense.trained {
-				t.Fatalf("dense gradients of %d and %d elements", sparse.dense, dense.dense)
+			if sparse.g.dense != 6*c.dim+3 || dense.g.dense != dense.g.trained {
+				t.Fatalf("dense gradients of %d and %d elements", sparse.g.dense, dense.g.dense)
 			}
 			want := trainOnRanks(t, dense, batch, 18, []int{0, 1, 2})
 			sameState(t, want, trainOnRanks(t, sparse, batch, 6, []int{0, 1, 2})) // lane after lane
@@ -165,7 +165,7 @@ func TestSparseCost(t *testing.T) {
 		if most := 2*18*32 + 195; words > (most*bits+31)/32 || plan.Updated() != most {
 			t.Errorf("%d bits: %d words in the buckets, %d parameters updated", bits, words, plan.Updated())
 		}
-		if extra := plan.Memory(18, 3) / float64(4*plan.size); extra > 1.1 {
+		if extra := plan.Memory(18, 3) / float64(4*plan.g.size); extra > 1.1 {
 			t.Errorf("%d bits: the trainer takes %.2f times its parameters", bits, extra)
 		}
 	}
@@ -175,8 +175,8 @@ func TestLazyLimits(t *testing.T) {
 	in := Input{Shape: []int{1}, Tokens: 9, Target: Target{Kind: TargetClass, Classes: 9}}
 	spec := classSpec(1, layers(l("embedding", "dim", 4, "name", "words"), l("flatten"), l("dense", "units", 9, "tie", "words")))
 	spec.Optimizer = makeNode("adam", "lazy", true)
-	if plan := mustPlan(t, spec, in); plan.dense != plan.trained || !strings.Contains(plan.Warnings().Error(), "lazy: has no effect") {
-		t.Errorf("a tied table: %d of %d dense, warnings %v", plan.dense, plan.trained, plan.Warnings())
+	if plan := mustPlan(t, spec, in); plan.g.dense != plan.g.trained || !strings.Contains(plan.Warnings().Error(), "lazy: has no effect") {
+		t.Errorf("a tied table: %d of %d dense, warnings %v", plan.g.dense, plan.g.trained, plan.Warnings())
 	}
 	delete(spec.Model[2].Fields, "tie")
 	spec.GlobalBatch = 2

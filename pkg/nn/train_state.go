@@ -12,7 +12,7 @@ import (
 // the tensors of Plan.StartFrom; the others depend only on the seed and the parameter's
 // place in the model.
 func (t *Trainer) Init() {
-	t.params.init(t.exec.eng)
+	t.params.init(t.exec.run.eng)
 	t.loaded()
 	t.frozen.initial = true
 	t.opt.reset()
@@ -29,9 +29,9 @@ func (t *Trainer) Init() {
 
 // loaded must be called when frozen parameters may have changed.
 func (t *Trainer) loaded() {
-	t.exec.cache.clear()
+	t.exec.run.cache.clear()
 	t.frozen = frozenHash{}
-	for _, variant := range []*Parameters{t.opt.ema, t.monitor.best} {
+	for _, variant := range []*store{t.opt.ema, t.monitor.best} {
 		if variant != nil {
 			variant.useFrozen(t.params)
 		}
@@ -39,7 +39,7 @@ func (t *Trainer) loaded() {
 }
 
 // model returns the store of ParamTensors.
-func (t *Trainer) model() *Parameters {
+func (t *Trainer) model() *store {
 	if best := t.monitor.restored(); best != nil {
 		return best
 	}
@@ -74,7 +74,7 @@ func (t *Trainer) State() []Tensor { return t.state(true) }
 // SetParams or from a State instead, they stay in the result, as float32. In the middle of an epoch, one more
 // tensor holds a copy of the statistics of EpochResult.
 func (t *Trainer) Checkpoint() []Tensor {
-	if !t.frozen.initial || t.plan.trained == t.plan.size {
+	if !t.frozen.initial || t.plan.g.trained == t.plan.g.size {
 		all := t.State()
 		for i := range all {
 			all[i] = all[i].Widen()
@@ -113,19 +113,19 @@ func (t *Trainer) RestoreBuffers() []Tensor {
 // ForgetStart frees the plan's initial values of the trained parameters, and reports whether it had
 // any. Init then draws these parameters, in all trainers of the plan; none may be in use during the call.
 func (t *Trainer) ForgetStart() bool {
-	before := len(t.plan.start)
-	for _, p := range t.plan.params {
+	before := len(t.plan.g.start)
+	for _, p := range t.plan.g.params {
 		if p.factor > 0 {
-			delete(t.plan.start, p.name)
+			delete(t.plan.g.start, p.name)
 		}
 	}
-	return len(t.plan.start) < before
+	return len(t.plan.g.start) < before
 }
 
 // SetState copies the State or the Checkpoint of a trainer of the same plan. The names and
 // shapes must be exactly those of either; otherwise nothing changes.
 func (t *Trainer) SetState(from []Tensor) error {
-	epoch, rest := newEpochStats(t.plan), make([]Tensor, 0, len(from))
+	epoch, rest := newEpochStats(t.plan.g), make([]Tensor, 0, len(from))
 	for _, f := range from {
 		switch {
 		case f.Name == epochName:
@@ -133,7 +133,7 @@ func (t *Trainer) SetState(from []Tensor) error {
 				return err
 			}
 		case f.Name == exponentsName && t.stats.brief != nil:
-			rest = append(rest, t.stats.brief.upgrade(t.plan, f))
+			rest = append(rest, t.stats.brief.upgrade(t.plan.g, f))
 		default:
 			rest = append(rest, f)
 		}
@@ -187,7 +187,7 @@ func (t *Trainer) initialHash() []int32 {
 	h := sha256.New()
 	var bytes []byte
 	piece := make([]float32, 1<<12)
-	for j, p := range t.plan.params {
+	for j, p := range t.plan.g.params {
 		if p.factor > 0 {
 			continue
 		}
@@ -208,13 +208,26 @@ func (t *Trainer) initialHash() []int32 {
 
 // initialValue returns frozen parameter j as it is after Init.
 func (t *Trainer) initialValue(j int) Tensor {
-	switch p := &t.plan.params[j]; {
+	switch p := &t.plan.g.params[j]; {
 	case p.shared:
-		return t.plan.start[p.name]
+		return t.plan.g.start[p.name]
 	case t.frozen.initial:
 		return t.params.tensor("", j)
 	}
-	drawn := make([]float32, t.plan.params[j].Size())
-	t.plan.initParam(t.exec.eng, j, drawn)
+	drawn := make([]float32, t.plan.g.params[j].Size())
+	t.plan.g.initParam(t.exec.run.eng, j, drawn)
 	return Tensor{F32: drawn}
 }
+
+// EpochResult returns Loss, Metrics and Records over all steps that were committed since
+// ResetEpoch. They are computed from the statistics of all those records together, each measured
+// before the update of its step. The statistics are part of the Checkpoint.
+func (t *Trainer) EpochResult() Outcome {
+	e := t.epoch
+	metrics := make([]float64, len(t.stats.metrics))
+	loss := t.plan.g.results(metrics, e.total, func(i int) float64 { return e.histograms[i].AUC() })
+	return Outcome{Loss: loss, Metrics: metrics, Records: int(e.total[0])}
+}
+
+// ResetEpoch starts the statistics of another epoch.
+func (t *Trainer) ResetEpoch() { t.epoch.reset() }

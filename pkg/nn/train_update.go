@@ -10,10 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
-// updatePiece is the number of elements that a thread takes through all stages of an update while
-// they are in its cache.
-const updatePiece = 1 << 13
-
 // updater makes the passes of an optimizer over one network. It cuts the parameters into pieces, by
 // shapes alone, and spreads these over the threads. An update reads and writes each array once:
 //
@@ -70,33 +66,6 @@ func newUpdater(o *optimizer) *updater {
 		u.tasks[i] = updateTask{updater: u, arrays: make([][]float32, 0, arrays), parts: make([][]float32, 0, arrays)}
 	}
 	return u
-}
-
-// wholeTensors reports whether the network's rule needs the gradient of a whole tensor at once.
-func (n *planNetwork) wholeTensors() bool {
-	_, ok := n.rule.(optim.LAMB)
-	return ok
-}
-
-// pieceSize returns the number of elements in a full piece of parameter j.
-func (p *Plan) pieceSize(j int) int {
-	prm, net, n := &p.params[j], p.network(j), updatePiece
-	switch {
-	case net.wholeTensors():
-		n = prm.Size()
-	case prm.sparse() || net.training.maxNorm > 0 && len(prm.Shape) > 1: // whole rows
-		n = max(n/prm.columns(), 1) * prm.columns()
-	}
-	return max(min(n, prm.Size()), 1)
-}
-
-// scratchSize returns the number of floats in which a thread updates parameter j: a piece of the
-// gradient, and for a lazy table one of the weights and of every slot.
-func (p *Plan) scratchSize(j int) int {
-	if p.params[j].lazy {
-		return (2 + len(p.rule(j).Slots())) * p.pieceSize(j)
-	}
-	return p.pieceSize(j)
 }
 
 // norm returns the norm of the mean gradient of a network, after clipping its elements to clipValue

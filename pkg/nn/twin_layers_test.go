@@ -72,9 +72,9 @@ func (l *layer64) refit() Layer {
 	p := l.tr.plan
 	var in []Value
 	for _, v := range l.n.in {
-		in = append(in, p.values[v].Value)
+		in = append(in, p.g.values[v].Value)
 	}
-	_, f, err := FitLayer(Node{Kind: l.n.kind, Fields: l.n.args}, p.recipe.Input, in...)
+	_, f, err := FitLayer(Node{Kind: l.n.kind, Fields: l.n.args}, p.g.recipe.Input, in...)
 	if err != nil {
 		panic(err)
 	}

@@ -47,24 +47,24 @@ type layer64 struct {
 func (t *twin) loss(net int) float64 {
 	t.extra, t.nextStop = 0, 0
 	x := doubles(t.b.X)
-	switch r := t.tr.plan.recipe.Recipe.(type) {
+	switch r := t.tr.plan.run.(type) {
 	case autoencoder:
 		target := x
 		if r != (autoencoder{}) {
-			x = doubles(t.tr.exec.step.Keep(0)) // the records with noise
+			x = doubles(t.tr.exec.run.step.keep[0][:t.b.Len()*t.tr.plan.g.recipe.Keep[0]]) // the records with noise
 		}
 		return t.sum(t.forward(0, x, 0), target)
 	case variational:
 		return t.sum(t.forward(0, x, 0), x) + t.extra
 	case gan:
-		made := t.forward(generatorNet, doubles(t.tr.exec.step.Keep(latentKeep)), 0)
+		made := t.forward(generatorNet, doubles(t.tr.exec.run.step.keep[latentKeep][:t.b.Len()*t.tr.plan.g.recipe.Keep[latentKeep]]), 0)
 		if net == generatorNet {
 			return t.sum(t.forward(discriminatorNet, made, 1), t.all(1))
 		}
 		return t.sum(t.forward(discriminatorNet, x, 0), t.all(float64(r.real))) + t.sum(t.forward(discriminatorNet, made, 1), t.all(0))
 	}
 	y := t.forward(0, x, 0)
-	if t.tr.plan.heads[0].ensemble == nil {
+	if t.tr.plan.g.heads[0].ensemble == nil {
 		return t.sum(y, doubles(t.b.Y)) + t.extra
 	}
 	for _, own := range t.members {
@@ -86,17 +86,17 @@ func (t *twin) all(v float64) []float64 {
 // reads.
 func (t *twin) forward(net int, x []float64, nth int) []float64 {
 	p := t.tr.plan
-	n := &p.nets[net]
-	values := make([][]float64, len(p.values))
+	n := &p.g.nets[net]
+	values := make([][]float64, len(p.g.values))
 	values[n.input] = x
 	for i := n.from; i < n.to; i++ {
-		node := &p.nodes[i]
-		l := &layer64{twin: t, n: node, nth: nth, y: make([]float64, t.b.Len()*p.values[node.out].size)}
+		node := &p.g.nodes[i]
+		l := &layer64{twin: t, n: node, nth: nth, y: make([]float64, t.b.Len()*p.g.values[node.out].size)}
 		for _, v := range node.in[:len(node.in)-node.extra] { // a sum that it does as well is a node of its own here
 			l.x = append(l.x, values[v])
 		}
 		for _, j := range node.params {
-			l.p = append(l.p, t.w[p.params[j].offset:][:p.params[j].Size()])
+			l.p = append(l.p, t.w[p.g.params[j].offset:][:p.g.params[j].Size()])
 		}
 		l.forward()
 		values[node.out] = l.y
@@ -115,7 +115,7 @@ func (t *twin) weight(r int) float64 {
 // pass returns a Pass with the random streams of the layer.
 func (l *layer64) pass() *Pass {
 	p := new(Pass)
-	*viewOf(p) = view{engine: l.tr.exec.eng, room: &l.tr.exec.mem.room, node: &node{number: l.n.number}, batch: l.b, rows: l.b.Len(), bounds: l.b.Rows, nth: l.nth}
+	*viewOf(p) = view{engine: l.tr.exec.run.eng, room: &l.tr.exec.run.mem.room, node: &node{number: l.n.number}, batch: l.b, rows: l.b.Len(), bounds: l.b.Rows, nth: l.nth}
 	return p
 }
 
@@ -133,7 +133,7 @@ func (l *layer64) draws(each int, fill func(p *Pass, lane int, to []float32)) []
 // sum returns the loss of the output x. The target is y or, if that is nil, the classes
 // of the batch.
 func (t *twin) sum(x, y []float64) float64 {
-	loss, total := t.tr.plan.heads[0].loss, 0.0
+	loss, total := t.tr.plan.g.heads[0].loss, 0.0
 	rows := t.b.Len() * loss.Rows()
 	cols := len(x) / rows
 	for r := range rows {
@@ -192,7 +192,7 @@ func (t *twin) composedLoss(l composedLoss, x, y []float64, r int) (sum float64)
 	} else if in[1] = []float64{float64(t.b.Classes[r])}; t.b.Shares != nil {
 		in[2], in[3][0] = []float64{float64(t.b.Others[r])}, float64(t.b.Shares[r])
 	}
-	node := t.tr.plan.heads[0].Loss
+	node := t.tr.plan.g.heads[0].Loss
 	if node.Kind == customLoss {
 		return t.program(l.program, in, nil)[0]
 	}

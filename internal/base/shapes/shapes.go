@@ -4,6 +4,11 @@
 // trusts its arguments: readers of files check a shape for negative and huge lengths before they use it.
 package shapes
 
+import (
+	"fmt"
+	"strings"
+)
+
 // Size returns the number of elements of a shape. It does not check for overflow.
 func Size(shape []int) int {
 	n := 1
@@ -11,4 +16,13 @@ func Size(shape []int) int {
 		n *= d
 	}
 	return n
+}
+
+// String formats a shape as (3, 28, 28).
+func String(shape []int) string {
+	s := make([]string, len(shape))
+	for i, d := range shape {
+		s[i] = fmt.Sprint(d)
+	}
+	return "(" + strings.Join(s, ", ") + ")"
 }

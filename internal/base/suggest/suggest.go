@@ -10,6 +10,7 @@ package suggest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -101,4 +102,16 @@ func Shortened(words []string) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(words[:most], ", "), len(words)-most)
 	}
 	return strings.Join(words, ", ")
+}
+
+// Hint completes a message about an unknown word: with the nearest known word, or with
+// all of them if none is near.
+func Hint(word string, known []string) string {
+	if near := DidYouMean(word, known); near != "" {
+		return near
+	}
+	if len(known) == 0 {
+		return "; there are none here"
+	}
+	return "; expected one of " + strings.Join(slices.Sorted(slices.Values(known)), ", ")
 }

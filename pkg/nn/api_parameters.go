@@ -1,0 +1,40 @@
+package nn
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Parameters stores the named tensors of a model: its parameters, and buffers such as running
+// statistics. Layers refer to them by index, so several layers can use one tensor. Executors
+// only read the store; any number of them may share it.
+type Parameters struct {
+	store *store
+	of    *Plan
+}
+
+// NewParameters returns a store of the tensors of a model file, whose names and shapes must be
+// exactly those of Plan.Tensors. Their data are not copied. A bfloat16 weight of dense and embedding
+// layers stays bfloat16; other tensors are widened.
+func NewParameters(plan *Plan, tensors []Tensor) (*Parameters, error) {
+	return plan.parameters(newStore(plan.g, tensors))
+}
+
+// InitialParameters returns a store of the values with which training starts, for inference. It
+// uses the tensors of Plan.StartFrom as NewParameters would.
+func InitialParameters(eng *tensor.Engine, plan *Plan) (*Parameters, error) {
+	return plan.parameters(initialStore(eng, plan.g))
+}
+
+func (p *Plan) parameters(s *store, err error) (*Parameters, error) {
+	if err != nil {
+		return nil, err
+	}
+	return &Parameters{s, p}, nil
+}
+
+// Tensors returns views of the content of a model file: the parameters and buffers in the order
+// of the model, named "0.weight" and so on.
+func (s *Parameters) Tensors() []Tensor { return s.store.Tensors() }
+
+// Plan returns the network that the tensors belong to.
+func (s *Parameters) Plan() *Plan { return s.of }

@@ -1,0 +1,95 @@
+package nn
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Step is a recipe's view of one batch. Its slices belong to the executor and are valid
+// until the next step.
+type Step struct {
+	state    *stepState
+	networks []Network
+}
+
+// Rows returns the number of records.
+func (s *Step) Rows() int { return s.state.Rows() }
+
+// Engine returns the engine that computes.
+func (s *Step) Engine() *tensor.Engine { return s.state.e.eng }
+
+// Training reports whether the networks are trained. It is false in evaluations, where
+// backward passes do nothing.
+func (s *Step) Training() bool { return s.state.train }
+
+// X returns the records (rows, shape of a record), or nil unless they are one feature of numbers with a fixed size.
+func (s *Step) X() []float32 {
+	in, ok := single(s.state.e.plan.features)
+	if !ok || in.Tokens > 0 {
+		return nil
+	}
+	return s.state.batch.Inputs[0].F32[:s.Rows()*shapes.Size(in.Shape)]
+}
+
+// Target returns the targets in the dataset: the first, if a record has several.
+func (s *Step) Target() Targets { return s.state.target(0) }
+
+// Updates reports whether the step updates network i. In training, Backward must not be
+// called on the others.
+func (s *Step) Updates(i int) bool { return s.state.e.back == nil || s.state.e.back.opt.due(i) }
+
+// Network returns the model for 0, then the networks of FittedRecipe.
+func (s *Step) Network(i int) *Network { return &s.networks[i] }
+
+// Keep returns buffer i of FittedRecipe.Keep.
+func (s *Step) Keep(i int) []float32 { return s.state.keep[i][:s.Rows()*s.state.e.plan.recipe.Keep[i]] }
+
+// Normal fills dst, which has the same number of elements for each record, with normal
+// random numbers. Draws with different values of use, below 2^16, are independent.
+func (s *Step) Normal(dst []float32, use int) {
+	for i := range s.state.batch.Lanes {
+		s.state.e.eng.Normal(s.lane(dst, i), 0, 1, s.Stream(i, use), 0)
+	}
+}
+
+// Uniform works like Normal, with numbers in [0, 1).
+func (s *Step) Uniform(dst []float32, use int) {
+	for i := range s.state.batch.Lanes {
+		s.state.e.eng.Uniform(s.lane(dst, i), 0, 1, s.Stream(i, use), 0)
+	}
+}
+
+// lane returns the part of x that belongs to the records of local lane i.
+func (s *Step) lane(x []float32, i int) []float32 {
+	each := len(x) / max(s.Rows(), 1)
+	return x[s.state.batch.Rows[i]*each : s.state.batch.Rows[i+1]*each]
+}
+
+// Stream returns random numbers for local lane i in this step. Streams with different
+// values of use, below 2^16, are independent.
+func (s *Step) Stream(i, use int) philox.Stream {
+	b := s.state.batch
+	return philox.New(s.state.e.plan.spec.Seed, philox.Noise+philox.Purpose(use), b.Epoch, b.Step, b.Lanes[i])
+}
+
+// Report adds one value per record to number i of FittedRecipe.Numbers. The mean over the
+// records is reported. It may be called several times in a step.
+func (s *Step) Report(i int, values []float32) {
+	at := s.state.e.plan.layout.numbers + 2*i
+	for l, lane := range s.state.batch.Lanes {
+		sums := s.state.sums.lane(lane)
+		for r := s.state.batch.Rows[l]; r < s.state.batch.Rows[l+1]; r++ {
+			w := float64(s.weight(r))
+			sums[at] += w
+			sums[at+1] += float64(w * float64(values[r]))
+		}
+	}
+}
+
+func (s *Step) weight(row int) float32 {
+	if s.state.batch.Weights == nil {
+		return 1
+	}
+	return s.state.batch.Weights[row]
+}
