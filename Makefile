@@ -8,7 +8,7 @@ LDFLAGS := -s -w -X github.com/lockstep-ml/lockstep/internal/base/buildinfo.vers
 COMPOSE ?= $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose)
 CHROMIUM ?= chromium
 # packages with concurrent code
-RACE := ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app/localcluster ./internal/tracking/metrics ./internal/transport/overlap ./internal/storage/remote ./internal/tracking/runs ./internal/transport/secure \
+RACE := ./pkg/lockstep ./internal/transport/rawgrpc ./internal/storage/blobstore ./internal/app/localcluster ./internal/tracking/metrics ./internal/transport/overlap ./internal/storage/remote ./internal/tracking/runs ./internal/transport/secure \
 	./internal/transport/session ./internal/base/timeline ./pkg/allreduce/... ./pkg/cluster ./pkg/coordinator/... ./pkg/worker ./pkg/client ./pkg/dataset \
 	./internal/storage/hub ./pkg/model ./internal/app/serve
 

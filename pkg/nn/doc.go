@@ -22,20 +22,6 @@
 //
 // Inference needs only Parameters and an Executor.
 //
-// # Records
-//
-// A record has named features and targets, each a Column of a Batch. A feature of variable length
-// is packed, so padding costs no computation and no result depends on the maximum length: see
-// SequenceMode. Every Output has a loss that is divided by its number of terms in the global
-// batch. The deprecated fields of Input and Batch are translated in spec_unnamed.go.
-//
-// Layers find a sequence by its first position and its length, so a fixed length is a special case
-// of a packed one. A text without a name in data.inputs has a fixed length, and flatten or batch_norm
-// see its padding; Padding tells the other layers which positions are real.
-//
-// With the contrastive loss the model is one tower, which is applied to every feature: see
-// plan_towers.go.
-//
 // # A step
 //
 //	Gradient   runs the recipe: forward and backward for the local lanes. Buckets
@@ -61,8 +47,7 @@
 // previous step. When a gradient reaches 2^e, all ranks repeat the step with a higher e.
 //
 // Ranks may exchange sums of 16 or 8 bits instead. The largest gradient of a lane is then
-// 32767/V or 127/V, and lanes use stochastic rounding, which is unbiased: see Spec.GradientBits
-// and quantizer.
+// 32767/V or 127/V, and lanes use stochastic rounding, which is unbiased: see Spec.GradientBits.
 //
 // # Metrics
 //
@@ -78,29 +63,29 @@
 //
 // # Cost
 //
-// Activations and their gradients share memory by lifetime: see memoryPlan. For each row of its
+// Activations and their gradients share memory by lifetime. For each row of its
 // largest batch, inference holds the few that are in use at once, and training also those that the
 // backward pass reads and cannot recompute cheaply. For P trained parameters a
 // trainer adds P for each slot of the optimizer, P for a moving average, P for the best evaluation
-// if the job restores it, and P of gradients (of a large embedding only the rows of a batch: see sparseSums).
+// if the job restores it, and P of gradients (of a large embedding only the rows of a batch).
 // A frozen parameter costs only itself: trainers share those of
 // Plan.StartFrom, and bfloat16 weights stay 2 bytes each. Attention needs memory linear in the
-// length of a sequence, and the logits of a large vocabulary exist only in chunks: see sdpa and
-// chunkedHead. A step allocates nothing, except that attention's scratch memory grows with the
+// length of a sequence, and the logits of a large vocabulary exist only in chunks.
+// A step allocates nothing, except that attention's scratch memory grows with the
 // longest sequence so far.
 //
-// # Files
+// # Packages
 //
-//	spec_…       what job files can say: fields and their check, records, errors
-//	layer_…      the layers, and their view of a batch: Pass
-//	loss_…, metric_…, optimizer, schedule_…, recipe_…
-//	             the rest of the catalogue; Step and Network are the view of recipes
-//	plan_…       from a Spec to a Plan: shapes, outputs, fused layers, the memory plan
-//	exec_…       the Executor: forward and backward passes, evaluation, sampling, text
-//	train_…      the Trainer: exact gradients, the optimizer, local steps, state
-//	internal/optim   the update rules of the optimizers
-//	internal/quant   quantization and packing of sums
+// Each uses only those above it. This one adds the recipes and the Trainer, and names the types of the
+// others that programs need.
 //
-// A new layer, loss, optimizer, schedule, metric or recipe needs a function that
-// returns its kind, and a line in spec_catalogue.go.
+//	schema              what job files can say: fields and their check, blocks, errors
+//	record              records and batches
+//	internal/layer      the layers, and their view of a batch
+//	internal/objective  losses and metrics; internal/metric has their statistics
+//	internal/graph      from a Spec to a plan: shapes, outputs, fused layers, memory
+//	internal/training   exact gradients and the optimizer; internal/optim and internal/quant compute
+//	internal/exec       forward and backward passes
+//
+// Package op writes layers and losses as Go functions.
 package nn

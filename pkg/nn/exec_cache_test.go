@@ -79,9 +79,9 @@ func TestFeaturesAreKept(t *testing.T) {
 						t.Fatalf("step %d: the evaluation differs", s)
 					}
 				}
-				for j, p := range plan.g.params {
-					if p.factor == 0 && !slices.Equal(keeping.opt.ema.values[j], keeping.params.values[j]) {
-						t.Errorf("%s: the running mean of what is frozen has moved", p.name)
+				for j, p := range plan.g.Params {
+					if p.Factor == 0 && !slices.Equal(keeping.opt.EMA.Values[j], keeping.params.Values[j]) {
+						t.Errorf("%s: the running mean of what is frozen has moved", p.FullName)
 					}
 				}
 				if want := map[int64]int{0: counts[0], 100: 2 * 8}[room]; want > 0 && counts[1] != want || room == 3 && counts[1] >= counts[0] {

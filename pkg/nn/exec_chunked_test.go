@@ -72,7 +72,7 @@ func trainInChunks(t *testing.T, spec Spec, tokens int, packed bool, rows int) (
 	t.Helper()
 	plan := mustPlan(t, spec, languageInput(5, tokens, packed))
 	if rows > 0 {
-		if plan.g.chunked = plan.g.findChunkedHead(0, rows); plan.g.chunked == nil {
+		if plan.g.Chunked = plan.g.FindChunkedHead(0, rows); plan.g.Chunked == nil {
 			t.Fatal("no chunked head")
 		}
 	}
@@ -101,7 +101,7 @@ func TestLogitsAreNeverWhole(t *testing.T) {
 	in := languageInput(length, tokens, false)
 	plan := mustPlan(t, classSpec(1, layers(l("embedding", "dim", 4), l("dense"))), in)
 	tr := newTrainer(t, plan, rows, 1)
-	took := float64(tr.exec.run.mem.arena.Used())
+	took := float64(tr.exec.run.Mem.Arena.Used())
 	if estimate := plan.Memory(rows, 1); took > 4*rows*length*tokens/10 || estimate < 0.9*took || estimate > 1.02*took {
 		t.Errorf("the trainer took %.0f bytes, estimated %.0f", took, estimate)
 	}

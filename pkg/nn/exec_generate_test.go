@@ -88,7 +88,7 @@ func TestDecoderCachesWindows(t *testing.T) {
 			t.Fatalf("%s: %v, with the decoder %+v", name, err, d)
 		}
 		for i, want := range written(t, tr, Choice{}, 9, 3, 1) {
-			if got, err := d.Next(tr.exec.run.eng); got != want || err != nil || d.cache != nil && i < 3 && d.cache.Len() != 2+i {
+			if got, err := d.Next(tr.exec.run.Eng); got != want || err != nil || d.cache != nil && i < 3 && d.cache.Len() != 2+i {
 				t.Errorf("%s: token %d is %d, want %d; %v", name, i, got, want, err)
 			}
 		}
@@ -156,7 +156,7 @@ func TestGeneratorDrawsFairly(t *testing.T) {
 		const draws = 20000
 		var count [writerTokens]float64
 		for range draws {
-			token, err := g.decoder.sampler.choose(y)
+			token, err := g.decoder.sampler.Choose(y)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -219,12 +219,12 @@ func TestGeneratorOfRuinedWeights(t *testing.T) {
 	}
 	nan, inf := float32(math.NaN()), float32(math.Inf(1))
 	for _, y := range [][]float32{{0, nan, 2}, {nan, 1, 2}, {0, inf, 2}, {-inf, -inf, -inf}} {
-		if token, err := g.decoder.sampler.choose(y); err == nil {
+		if token, err := g.decoder.sampler.Choose(y); err == nil {
 			t.Errorf("token %d of %v", token, y)
 		}
 	}
-	for i := range tr.params.flat {
-		tr.params.flat[i] = nan
+	for i := range tr.params.Flat {
+		tr.params.Flat[i] = nan
 	}
 	if token, err := g.Next(); err == nil {
 		t.Errorf("token %d of nothing but NaN", token)

@@ -3,6 +3,8 @@ package nn
 import (
 	"slices"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
 )
 
 // With a cache, in buffers that other layers have used, every token has the output of a pass over the
@@ -30,13 +32,13 @@ func TestKVCacheChangesNoBit(t *testing.T) {
 		t.Fatal(err)
 	}
 	whole = slices.Clone(whole)
-	for _, prompt := range []int{1, prefillChunk, 2*prefillChunk + 3, length - 2} {
+	for _, prompt := range []int{1, exec.PrefillChunk, 2*exec.PrefillChunk + 3, length - 2} {
 		end := min(prompt+70, length)
 		d, err := NewDecoder(params, Choice{}, text[:prompt], end-prompt+1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		d.exec.run.eng = eng
+		d.exec.run.Eng = eng
 		for n := prompt; n <= end; n++ {
 			poison(d.exec)
 			got, err := d.exec.Extend(d.cache, text[d.cache.Len():n])

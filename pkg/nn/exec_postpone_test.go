@@ -42,7 +42,7 @@ func TestPostponingChangesNoBit(t *testing.T) {
 		plan := mustPlan(t, n.spec, n.in)
 		prompt, late := newTrainer(t, plan, 5, 2), newTrainer(t, plan, 5, 2)
 		late.ShareWith(func([]int32) error {
-			if late.exec.run.back.postponed.n != nil {
+			if late.exec.run.Back.Postponed.N != nil {
 				postponed++
 			}
 			if seed%5 < 3 {
@@ -87,7 +87,7 @@ func TestNoPostponingPastALayerThatSpends(t *testing.T) {
 	for until, between := range map[int][]any{1: l("dense", "units", 4), 3: l("gru", "units", 4)} {
 		conv := l("conv1d", "filters", 2)
 		model := layers(conv, l("batch_norm"), between, conv, l("flatten"), l("dense", "units", 3))
-		if got := mustPlan(t, classSpec(2, model), classInput(3, 2, 6)).g.postponedUntil(3); got != until {
+		if got := mustPlan(t, classSpec(2, model), classInput(3, 2, 6)).g.PostponedUntil(3); got != until {
 			t.Errorf("after %s: postponed until node %d, want %d", between[0], got, until)
 		}
 	}

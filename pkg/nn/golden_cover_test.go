@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
 )
 
 // notGolden lists the layers, losses, optimizers and schedules that no golden file
@@ -28,15 +30,15 @@ func TestEveryKindIsChecked(t *testing.T) {
 		name := e.Class + " " + e.Name
 		reason, exempt := notGolden()[e.Name]
 		switch e.Class {
-		case classMetric:
+		case schema.ClassMetric:
 			continue
-		case classRecipe:
+		case schema.ClassRecipe:
 		default:
 			if golden[name] == exempt {
 				t.Errorf("%s: in a golden file: %v; exempt: %v %s", name, golden[name], exempt, reason)
 			}
 		}
-		if e.Class != classOptimizer && e.Class != classSchedule && !differences[name] {
+		if e.Class != schema.ClassOptimizer && e.Class != schema.ClassSchedule && !differences[name] {
 			t.Errorf("%s: no network of TestGradients has it", name)
 		}
 	}
@@ -59,22 +61,22 @@ func goldenKinds(t *testing.T) map[string]bool {
 			t.Fatal(err)
 		}
 		for _, n := range g.Model {
-			kinds[classLayer+" "+n[0].(string)], kinds[classActivation+" "+n[0].(string)] = true, true
+			kinds[schema.ClassLayer+" "+n[0].(string)], kinds[schema.ClassActivation+" "+n[0].(string)] = true, true
 		}
-		kinds[classLoss+" "+g.Loss[0].(string)] = true
-		kinds[classOptimizer+" "+g.Optimizer[0].(string)] = true
-		kinds[classSchedule+" "+g.Schedule[0].(string)] = true
+		kinds[schema.ClassLoss+" "+g.Loss[0].(string)] = true
+		kinds[schema.ClassOptimizer+" "+g.Optimizer[0].(string)] = true
+		kinds[schema.ClassSchedule+" "+g.Schedule[0].(string)] = true
 	}
 	return kinds
 }
 
 // gradientKinds returns the kinds in the networks of TestGradients.
 func gradientKinds() map[string]bool {
-	kinds := map[string]bool{classRecipe + " " + supervisedName: true, classLoss + " contrastive": true} // TestContrastiveGradient
+	kinds := map[string]bool{schema.ClassRecipe + " " + supervisedName: true, schema.ClassLoss + " contrastive": true} // TestContrastiveGradient
 	var walk func(nodes []Node)
 	walk = func(nodes []Node) {
 		for _, n := range nodes {
-			kinds[classLayer+" "+n.Kind], kinds[classActivation+" "+n.Kind] = true, true
+			kinds[schema.ClassLayer+" "+n.Kind], kinds[schema.ClassActivation+" "+n.Kind] = true, true
 			for _, v := range n.Fields {
 				if more, ok := v.([]Node); ok {
 					walk(more)
@@ -85,8 +87,8 @@ func gradientKinds() map[string]bool {
 	for _, n := range networks() {
 		walk(n.spec.Model)
 		walk([]Node{n.spec.Recipe})
-		kinds[classLoss+" "+n.spec.Loss.Kind] = true
-		kinds[classRecipe+" "+n.spec.Recipe.Kind] = true
+		kinds[schema.ClassLoss+" "+n.spec.Loss.Kind] = true
+		kinds[schema.ClassRecipe+" "+n.spec.Recipe.Kind] = true
 	}
 	return kinds
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
 // golden is a network trained by PyTorch. The scripts in testdata write it.
@@ -58,7 +59,7 @@ func goldenNode(pair [2]any) Node {
 	for k, v := range pair[1].(map[string]any) {
 		switch k {
 		case "name":
-			if n.Kind == customLoss {
+			if n.Kind == objective.CustomLoss {
 				n.Fields[k] = v
 			} else {
 				n.Name = v.(string)
@@ -103,8 +104,8 @@ func (g *golden) plan(t *testing.T, exact bool) *Plan {
 }
 
 func fillGolden(tr *Trainer) {
-	for j, prm := range tr.plan.g.params {
-		p := prm.tensor("", tr.params.flat[prm.offset:])
+	for j, prm := range tr.plan.g.Params {
+		p := prm.Tensor("", tr.params.Flat[prm.Offset:])
 		v := noise(1000+j, len(p.F32))
 		for i := range v {
 			switch {
@@ -267,16 +268,16 @@ func (g *golden) step(tr *Trainer, s int) (gradients [][]float32, o Outcome, err
 
 // meanGradients returns the dense mean gradients of a trainer with all lanes, before Commit.
 func meanGradients(tr *Trainer) [][]float32 {
-	tr.stats.combine(tr.stats.words, tr.plan.g.layout.words)
-	for n := range tr.plan.g.nets {
-		tr.grad.average(n, tr.stats)
+	tr.stats.Combine(tr.stats.Words, tr.plan.g.Layout.Words)
+	for n := range tr.plan.g.Nets {
+		tr.grad.Average(n, tr.stats)
 	}
-	all := make([][]float32, len(tr.plan.g.params))
-	for _, j := range tr.plan.g.order {
-		if all[j] = make([]float32, tr.plan.g.params[j].Size()); tr.plan.g.params[j].sparse() {
-			tr.grad.expand(tr.grad.eng, all[j], j, 0)
+	all := make([][]float32, len(tr.plan.g.Params))
+	for _, j := range tr.plan.g.Order {
+		if all[j] = make([]float32, tr.plan.g.Params[j].Size()); tr.plan.g.Params[j].Sparse() {
+			tr.grad.Expand(tr.grad.Eng, all[j], j, 0)
 		} else {
-			tr.grad.mean(tr.grad.eng, all[j], j, 0)
+			tr.grad.Mean(tr.grad.Eng, all[j], j, 0)
 		}
 	}
 	return all
@@ -286,7 +287,7 @@ func (g *golden) compare(t *testing.T, exact bool) {
 	tr := newTrainer(t, g.plan(t, exact), g.Batch, g.Lanes)
 	fillGolden(tr)
 	for s := range g.Steps {
-		if g.Curve && s == 2 && (testing.Short() || tr.grad.eng.ISA() == "portable") {
+		if g.Curve && s == 2 && (testing.Short() || tr.grad.Eng.ISA() == "portable") {
 			return // the large networks take too long without SIMD
 		}
 		gradients, o, err := g.step(tr, s)
@@ -304,19 +305,19 @@ func (g *golden) compare(t *testing.T, exact bool) {
 			near(t, "numbers", float32s(o.Metrics), g.Numbers[s], tolerance)
 		}
 		if s == 0 && !g.Curve {
-			for j, p := range tr.plan.g.params {
-				near(t, "gradient of "+p.name, gradients[j], g.Gradients[j], 1e-4)
+			for j, p := range tr.plan.g.Params {
+				near(t, "gradient of "+p.FullName, gradients[j], g.Gradients[j], 1e-4)
 			}
 		}
 	}
 	if g.Curve {
 		return
 	}
-	for j, p := range tr.plan.g.params {
-		near(t, p.name, p.tensor("", tr.params.flat[p.offset:]).F32, g.Parameters[j], 1e-3)
+	for j, p := range tr.plan.g.Params {
+		near(t, p.FullName, p.Tensor("", tr.params.Flat[p.Offset:]).F32, g.Parameters[j], 1e-3)
 	}
-	for j := range tr.plan.g.buffers {
-		near(t, tr.plan.g.buffers[j].name, tr.params.buffers[j], g.Buffers[j], 1e-4)
+	for j := range tr.plan.g.Buffers {
+		near(t, tr.plan.g.Buffers[j].FullName, tr.params.Buffers[j], g.Buffers[j], 1e-4)
 	}
 }
 

@@ -212,8 +212,8 @@ func lossOf(t *testing.T, tr *Trainer, b *Batch, net int) float64 {
 	if err := tr.Gradient(b, nil); err != nil {
 		t.Fatal(err)
 	}
-	tr.stats.combine(tr.stats.words, tr.plan.g.layout.words)
-	return tr.stats.total[1+2*net]
+	tr.stats.Combine(tr.stats.Words, tr.plan.g.Layout.Words)
+	return tr.stats.Total[1+2*net]
 }
 
 // The gradient of every network equals central differences of its twin, which computes in
@@ -234,9 +234,9 @@ func TestGradients(t *testing.T) {
 				}
 				shares(b.Y[r:][:3])
 			}
-			for range max(1, len(tr.plan.g.recipe.Alternation)) {
+			for range max(1, len(tr.plan.g.Recipe.Alternation)) {
 				compareGradient(t, tr, b)
-				tr.opt.updates[0]++
+				tr.opt.Updates[0]++
 			}
 		})
 	}
@@ -248,33 +248,33 @@ func compareGradient(t *testing.T, tr *Trainer, b *Batch) {
 	const h = 1e-5
 	lossAt(t, tr, b)
 	twin := newTwin(tr, b)
-	for net := range tr.plan.g.nets {
-		if got, want := tr.stats.total[1+2*net], twin.loss(net); math.Abs(got-want) > 1e-5*(1+math.Abs(want)) {
+	for net := range tr.plan.g.Nets {
+		if got, want := tr.stats.Total[1+2*net], twin.loss(net); math.Abs(got-want) > 1e-5*(1+math.Abs(want)) {
 			t.Errorf("loss %d is %.9g, that of the twin %.9g", net, got, want)
 		}
 	}
-	most := make([]float64, len(tr.plan.g.nets))
-	for _, j := range tr.plan.g.order {
-		p := tr.plan.g.params[j]
-		for _, g := range tr.grad.floats[p.offset:][:p.Size()] {
-			most[tr.plan.g.nodes[p.node].net] = max(most[tr.plan.g.nodes[p.node].net], math.Abs(float64(g)))
+	most := make([]float64, len(tr.plan.g.Nets))
+	for _, j := range tr.plan.g.Order {
+		p := tr.plan.g.Params[j]
+		for _, g := range tr.grad.Floats[p.Offset:][:p.Size()] {
+			most[tr.plan.g.Nodes[p.Node].Net] = max(most[tr.plan.g.Nodes[p.Node].Net], math.Abs(float64(g)))
 		}
 	}
-	for _, j := range tr.plan.g.order {
-		p := tr.plan.g.params[j]
-		net := tr.plan.g.nodes[p.node].net
+	for _, j := range tr.plan.g.Order {
+		p := tr.plan.g.Params[j]
+		net := tr.plan.g.Nodes[p.Node].Net
 		for i := 0; i < p.Size(); i += 1 + p.Size()/48 {
-			got := float64(tr.grad.floats[p.offset+i])
-			w := &twin.w[p.offset+i]
+			got := float64(tr.grad.Floats[p.Offset+i])
+			w := &twin.w[p.Offset+i]
 			at := func(x float64) float64 { *w = x; return twin.loss(net) }
 			was := *w
 			want := (at(was+h) - at(was-h)) / (2 * h)
 			*w = was
-			if !tr.opt.due(net) {
+			if !tr.opt.Due(net) {
 				want = 0
 			}
 			if math.Abs(got-want) > most[net]/(1<<16) {
-				t.Errorf("%s[%d]: %.9g, differences give %.9g; the largest is %g", p.name, i, got, want, most[net])
+				t.Errorf("%s[%d]: %.9g, differences give %.9g; the largest is %g", p.FullName, i, got, want, most[net])
 			}
 		}
 	}
@@ -330,7 +330,7 @@ func TestMachinesDoNotMatter(t *testing.T) {
 			for i, tr := range trainers[1:] {
 				for j, s := range tr.State() {
 					if first := trainers[0].State()[j]; !slices.Equal(s.F32, first.F32) || !slices.Equal(s.I32, first.I32) {
-						t.Errorf("%s, exact %v: %s differs between %+v and %+v", name, plan.g.spec.Exact, s.Name, machines[0], machines[i+1])
+						t.Errorf("%s, exact %v: %s differs between %+v and %+v", name, plan.g.Spec.Exact, s.Name, machines[0], machines[i+1])
 						break
 					}
 				}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
 // focalLoss returns -(1-p)^gamma log p, where p is the probability of the target class.
@@ -18,7 +19,7 @@ func focalLoss(gamma float64) Node {
 }
 
 func composed(like string, specs ...[]any) Node {
-	return Node{Kind: customLoss, Path: "loss", Fields: map[string]any{"name": "mine", "like": like, "layers": layers(specs...)}}
+	return Node{Kind: objective.CustomLoss, Path: "loss", Fields: map[string]any{"name": "mine", "like": like, "layers": layers(specs...)}}
 }
 
 // operationNetworks returns networks with all primitive operations, and with composed losses.
@@ -132,8 +133,8 @@ func TestRandomCompositions(t *testing.T) {
 			compareGradient(t, fixed, b)
 			packed := newTrainer(t, mustPlan(t, randomComposition(seed, 1), sequences), 5, 2)
 			positions := &Batch{Lanes: b.Lanes, Rows: []int{0, 3, 5}, Inputs: []Column{{F32: b.X, Offsets: []int{0, 3, 3, 4, 6, 7}}}, Targets: []Column{{I32: b.Classes}}}
-			if got, want := lossAt(t, packed, positions), lossAt(t, fixed, b); got != want || !slices.Equal(packed.grad.floats, fixed.grad.floats) {
-				t.Errorf("packed: loss %v and gradient %v\nwant %v and %v", got, packed.grad.floats, want, fixed.grad.floats)
+			if got, want := lossAt(t, packed, positions), lossAt(t, fixed, b); got != want || !slices.Equal(packed.grad.Floats, fixed.grad.Floats) {
+				t.Errorf("packed: loss %v and gradient %v\nwant %v and %v", got, packed.grad.Floats, want, fixed.grad.Floats)
 			}
 			if n := alloctest.PerRun(2, func() { _ = packed.Gradient(positions, nil) }); n > 0 {
 				t.Errorf("a step allocates %v times", n)
@@ -144,7 +145,7 @@ func TestRandomCompositions(t *testing.T) {
 
 // A batch that takes several chunks of a program gives the same bits however it is cut.
 func TestChunksOfProgramsChangeNoBit(t *testing.T) {
-	n, rows := operationNetworks()["operations"], 3*lossChunk
+	n, rows := operationNetworks()["operations"], 3*objective.LossChunk
 	n.in.Shape = []int{8, 4}
 	plan, b := mustPlan(t, n.spec, n.in), makeBatch(n.in, 0, rows, rows+1)
 	whole, turns := newTrainer(t, plan, 2*rows+1, 2), newTrainer(t, plan, rows+1, 2)
@@ -166,7 +167,7 @@ func TestComposedLossSkipsMaskedTargets(t *testing.T) {
 		tr := newTrainer(t, plan, 2, 1)
 		b := &Batch{Lanes: []int{0}, Rows: []int{0, rows}, Inputs: []Column{{F32: []float32{1, 2}[:rows]}},
 			Targets: []Column{{F32: []float32{3, 0}[:rows], Mask: []float32{1, 0}[:rows]}}}
-		results = append(results, fmt.Sprint(lossAt(t, tr, b), tr.grad.floats))
+		results = append(results, fmt.Sprint(lossAt(t, tr, b), tr.grad.Floats))
 	}
 	if results[0] != results[1] {
 		t.Errorf("loss and gradient are %s, without the masked record %s", results[1], results[0])
@@ -191,7 +192,7 @@ func TestMistakesInCompositions(t *testing.T) {
 		"has no axis 1":                                                  composed("cross_entropy", l("reduce", "axis", 1)),
 		"more than 1073741824 numbers":                                   composed("cross_entropy", l("parameter", "shape", []any{1 << 30, 1 << 30, 1 << 30})),
 		"has no layers":                                                  composed("cross_entropy"),
-		"that of a built-in loss":                                        {Kind: customLoss, Fields: map[string]any{"name": "mse", "like": "mse", "layers": layers(l("abs"))}},
+		"that of a built-in loss":                                        {Kind: objective.CustomLoss, Fields: map[string]any{"name": "mse", "like": "mse", "layers": layers(l("abs"))}},
 	} {
 		spec := classSpec(1, layers(x))
 		spec.Loss = loss

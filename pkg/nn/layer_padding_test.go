@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 )
 
 // Padding at the end of a sequence changes nothing: the last position has the same output
@@ -38,8 +39,8 @@ func TestAttentionDoesNotLook(t *testing.T) {
 	if _, err := tr.Predict(&Batch{Tokens: tokens}, 2); err != nil {
 		t.Fatal(err)
 	}
-	pass := &tr.exec.run.step.nets[0].pass
-	pass.enter(1, savesNothing)
+	pass := &tr.exec.run.Step.Nets[0].Pass
+	pass.Enter(1, layer.SavesNothing)
 	attend := func(changed int) []float32 {
 		x := pass.X(0)
 		for i := range x {
@@ -48,7 +49,7 @@ func TestAttentionDoesNotLook(t *testing.T) {
 		if changed >= 0 {
 			x[4*changed]++
 		}
-		pass.forward()
+		pass.Forward()
 		return slices.Clone(pass.Y())
 	}
 	before := attend(-1)
@@ -140,7 +141,7 @@ func TestUnmarkedPaddingIsPooled(t *testing.T) {
 		spec := classSpec(1, layers(l("embedding", "dim", 1), l("transpose"), l("global_avg_pool")))
 		spec.Loss, spec.Metrics = makeNode("mse"), nil
 		tr := newTrainer(t, mustPlan(t, spec, in), 1, 1)
-		copy(tr.params.flat, []float32{1, 4})
+		copy(tr.params.Flat, []float32{1, 4})
 		if got, err := tr.Predict(&Batch{Tokens: []int32{1, 0}}, 1); err != nil || got[0] != want {
 			t.Errorf("padded %v: %v (%v), want %v", padded, got, err, want)
 		}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
 )
 
 // Weights by name apply to the class of that name. The others are 1.
@@ -13,7 +15,7 @@ func TestClassWeightsByName(t *testing.T) {
 	in.Target.Names = []string{"ham", "spam", "virus"}
 	spec := classSpec(1, layers(l("dense", "units", 3)))
 	spec.Loss = makeNode("cross_entropy", "class_weights", map[string]any{"virus": 5, "ham": 0.5})
-	weigh := mustPlan(t, spec, in).g.heads[0].loss.(classWeigher).weigh
+	weigh := mustPlan(t, spec, in).g.Heads[0].Objective.(objective.ClassWeigher).Weigh
 	if diff := cmp.Diff([]float32{0.5, 1, 5}, []float32{weigh(0), weigh(1), weigh(2)}); diff != "" {
 		t.Errorf("weights (-want +got):\n%s", diff)
 	}

@@ -94,16 +94,16 @@ func TestContrastiveGradient(t *testing.T) {
 	tr, b := newTrainer(t, mustPlan(t, spec, tripletInput()), 7, 4), readTriplets(t).batch(0, 1, 2, 3)
 	lossAt := func(i int, delta float32) float64 {
 		tr.Init()
-		tr.params.flat[i] += delta
+		tr.params.Flat[i] += delta
 		o, _, err := step([]*Trainer{tr}, []*Batch{b})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return o.Loss
 	}
-	start := slices.Clone(tr.params.flat)
+	start := slices.Clone(tr.params.Flat)
 	lossAt(0, 0)
-	for i, w := range slices.Clone(tr.params.flat[:tr.plan.g.trained]) {
+	for i, w := range slices.Clone(tr.params.Flat[:tr.plan.g.Trained]) {
 		const h = 1e-3
 		if got, want := float64(start[i]-w), (lossAt(i, h)-lossAt(i, -h))/(2*h); math.Abs(got-want) > 2e-3*(1+math.Abs(want)) {
 			t.Errorf("gradient %d is %v, want %v", i, got, want)

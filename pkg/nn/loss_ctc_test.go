@@ -24,10 +24,10 @@ func TestCTCCountsAllWays(t *testing.T) {
 	for i := range logs {
 		sum := 0.0
 		for c := range 3 {
-			sum += math.Exp(float64(tr.params.flat[3*i+c]))
+			sum += math.Exp(float64(tr.params.Flat[3*i+c]))
 		}
 		for c := range 3 {
-			logs[i][c] = float64(tr.params.flat[3*i+c]) - math.Log(sum)
+			logs[i][c] = float64(tr.params.Flat[3*i+c]) - math.Log(sum)
 		}
 	}
 	for _, labels := range [][]int32{{1, 2, 0}, {1, 1, 0}, {2, 1, 2}, {0, 0, 0}, {2, 0, 0}, {1, 1, 2}} {
@@ -65,7 +65,7 @@ func TestCTCPassesOverWhatCannotBe(t *testing.T) {
 	if want != got || math.IsNaN(got) {
 		t.Errorf("loss %v with a record that cannot be, %v without", got, want)
 	}
-	for i, d := range tr.exec.run.gradient(tr.plan.g.judged().logits, &tr.exec.run.part.Batch)[9:] {
+	for i, d := range tr.exec.run.Gradient(tr.plan.g.Judged().Logits, &tr.exec.run.Part.Batch)[9:] {
 		if d != 0 {
 			t.Errorf("gradient %d of it is %v", i, d)
 		}

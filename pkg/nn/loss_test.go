@@ -12,14 +12,14 @@ func TestDivergence(t *testing.T) {
 	spec := classSpec(1, layers(l("dense", "units", 2), l("softmax")))
 	spec.Loss, spec.Metrics = makeNode("kl_divergence"), nil
 	tr := newTrainer(t, mustPlan(t, spec, in), 2, 1)
-	clear(tr.params.flat)
+	clear(tr.params.Flat)
 	b := &Batch{Lanes: []int{0}, Rows: []int{0, 2}, X: []float32{1, 1}, Y: []float32{0.25, 0.75, 0, 1}}
 	want := 0.25*math.Log(0.5) + 0.75*math.Log(1.5) + math.Log(2)
 	if got := lossAt(t, tr, b); math.Abs(got-want) > 1e-6 {
 		t.Errorf("divergence %v, want %v", got, want)
 	}
 	for i, want := range []float32{0.25, -0.25, 0.5, -0.5} {
-		if got := tr.exec.run.gradient(tr.plan.g.judged().logits, &tr.exec.run.part.Batch)[i]; math.Abs(float64(got-want)) > 1e-6 {
+		if got := tr.exec.run.Gradient(tr.plan.g.Judged().Logits, &tr.exec.run.Part.Batch)[i]; math.Abs(float64(got-want)) > 1e-6 {
 			t.Errorf("gradient %d is %v, want %v", i, got, want)
 		}
 	}
@@ -34,7 +34,7 @@ func TestMetricsCountRecordsNotClassWeights(t *testing.T) {
 	spec.Loss = makeNode("cross_entropy", "class_weights", []any{1, 3.0, 1}, "ignore", 2)
 	in := classInput(3, 1)
 	tr := newTrainer(t, mustPlan(t, spec, in), 6, 1)
-	clear(tr.params.flat)
+	clear(tr.params.Flat)
 	tr.ResetEval()
 	// With equal outputs every record is predicted as class 0.
 	b := &Batch{Lanes: []int{0}, Rows: []int{0, 6}, X: make([]float32, 6), Classes: []int32{0, 1, 0, 2, 0, 2}, Weights: []float32{1, 1, 1, 1, 2, 1}}
@@ -60,7 +60,7 @@ func TestMixedTargets(t *testing.T) {
 		}
 		of := func(b *Batch) []float64 {
 			numbers := []float64{lossAt(t, tr, b)}
-			for _, v := range tr.exec.run.gradient(tr.plan.g.judged().logits, &tr.exec.run.part.Batch) {
+			for _, v := range tr.exec.run.Gradient(tr.plan.g.Judged().Logits, &tr.exec.run.Part.Batch) {
 				numbers = append(numbers, float64(v))
 			}
 			return numbers
@@ -108,7 +108,7 @@ func TestMetricNames(t *testing.T) {
 		if got := strings.Join(p.MetricNames(), " "); got != want {
 			t.Errorf("names %q, want %q", got, want)
 		}
-		if !p.g.stop.higher {
+		if !p.g.Stop.Higher {
 			t.Errorf("%s: lower is better", list[1])
 		}
 	}

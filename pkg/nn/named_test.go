@@ -90,16 +90,16 @@ func followsGradient(t *testing.T, spec Spec) {
 	tr, b := newTrainer(t, mustPlan(t, spec, taggerInput(4)), 9, 3), taggerBatch(0, 0, 1, 2)
 	lossAt := func(i int, delta float32) float64 {
 		tr.Init()
-		tr.params.flat[i] += delta
+		tr.params.Flat[i] += delta
 		o, _, err := step([]*Trainer{tr}, []*Batch{b})
 		if want := o.Metrics[0] + 0.25*o.Metrics[2]; err != nil || o.Loss != want {
 			t.Fatalf("loss %v, want %v: %v", o.Loss, want, err)
 		}
 		return o.Loss
 	}
-	start := slices.Clone(tr.params.flat)
+	start := slices.Clone(tr.params.Flat)
 	lossAt(0, 0)
-	for i, w := range slices.Clone(tr.params.flat) {
+	for i, w := range slices.Clone(tr.params.Flat) {
 		const h = 4e-3
 		if got, want := float64(start[i]-w), (lossAt(i, h)-lossAt(i, -h))/(2*h); math.Abs(got-want) > 1e-3 {
 			t.Errorf("gradient %d is %v, want %v", i, got, want)
@@ -224,8 +224,8 @@ func TestFrozenParametersAreFree(t *testing.T) {
 	for _, tensor := range a.Checkpoint() {
 		stored += len(tensor.F32)
 	}
-	if trained := plan.Trained(); trained != 40 || stored != 4*trained || len(a.grad.ints) != trained || len(a.opt.ema.flat) != trained {
-		t.Errorf("%d trained parameters, %d numbers in a checkpoint, %d in the gradient", trained, stored, len(a.grad.ints))
+	if trained := plan.Trained(); trained != 40 || stored != 4*trained || len(a.grad.Ints) != trained || len(a.opt.EMA.Flat) != trained {
+		t.Errorf("%d trained parameters, %d numbers in a checkpoint, %d in the gradient", trained, stored, len(a.grad.Ints))
 	}
 	for _, state := range [][]Tensor{a.Checkpoint(), a.State()} {
 		b, err := NewTrainer(newEngine(t), plan, 4, 2)

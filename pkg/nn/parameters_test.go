@@ -91,7 +91,7 @@ func TestFrozenBF16TrainsAsFloat32(t *testing.T) {
 	if saved, want := wide.Memory(5, 2)-half.Memory(5, 2), 2.0*(40*32+32*32); saved != want {
 		t.Errorf("bfloat16 saves %g bytes, want %g", saved, want)
 	}
-	if &a.ParamTensors()[0].BF16[0] != &half.g.start["f1.weight"].BF16[0] || &b.ParamTensors()[0].F32[0] != &wide.g.start["f1.weight"].F32[0] {
+	if &a.ParamTensors()[0].BF16[0] != &half.g.Start["f1.weight"].BF16[0] || &b.ParamTensors()[0].F32[0] != &wide.g.Start["f1.weight"].F32[0] {
 		t.Error("a trainer has copied a frozen parameter")
 	}
 }
@@ -129,7 +129,7 @@ func TestInferenceKeepsBF16(t *testing.T) {
 	half, wide := pretrainedPlans(t)
 	eng, b := newEngine(t), makeBatch(half.Input(), 0, 1)
 	initial := initialParameters(t, half)
-	loaded, err := NewParameters(wide, append(initial.Tensors()[1:], half.g.start["f1.weight"]))
+	loaded, err := NewParameters(wide, append(initial.Tensors()[1:], half.g.Start["f1.weight"]))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ func TestMemory(t *testing.T) {
 	const rows, lanes = 500, 2
 	for name, n := range networks() {
 		plan := mustPlan(t, n.spec, n.in)
-		took := newTrainer(t, plan, rows, lanes).exec.run.mem.arena.Used()
+		took := newTrainer(t, plan, rows, lanes).exec.run.Mem.Arena.Used()
 		if got := plan.Memory(rows, lanes); got > 1.02*float64(took) || got < 0.9*float64(took) {
 			t.Errorf("%s: estimated %.0f bytes, took %d", name, got, took)
 		}

@@ -10,20 +10,20 @@ import (
 // withMemory returns a trainer with another memory plan. Unless it shares, every block has memory
 // of its own.
 func withMemory(t *testing.T, plan *Plan, share bool, budget int) *Trainer {
-	tr, m := newTrainer(t, plan, 8, 2), plan.g.findLifetimes(true, budget, 0)
-	for _, b := range m.blocks {
+	tr, m := newTrainer(t, plan, 8, 2), plan.g.FindLifetimes(true, budget, 0)
+	for _, b := range m.Blocks {
 		if !share {
-			b.pin()
+			b.Pin()
 		}
 	}
-	m.place()
-	tr.exec.run.mem.allocateBlocks(m)
+	m.Place()
+	tr.exec.run.Mem.AllocateBlocks(m)
 	tr.ShareWith(func([]int32) error { return nil }) // convolutions postpone work
 	return tr
 }
 
 // poison fills the activations with NaN, which spreads if a layer reads what it has not written.
-func poison(e *Executor) { e.run.eng.Fill(e.run.mem.shared, float32(math.NaN())) }
+func poison(e *Executor) { e.run.Eng.Fill(e.run.Mem.Shared, float32(math.NaN())) }
 
 func memoryTestNetworks(t *testing.T) map[string]checkedNetwork {
 	all := networks()
@@ -62,9 +62,9 @@ func TestMemoryPlanChangesNoBit(t *testing.T) {
 				}
 			}
 		}
-		for _, u := range trainers[2].exec.run.mem.units {
-			for _, j := range u.recompute {
-				recomputed[plan.g.nodes[j].kind] = true
+		for _, u := range trainers[2].exec.run.Mem.Units {
+			for _, j := range u.Recompute {
+				recomputed[plan.g.Nodes[j].Kind] = true
 			}
 		}
 		if !plan.Drawn() {
@@ -80,7 +80,7 @@ func TestMemoryPlanChangesNoBit(t *testing.T) {
 
 // samePredictions compares a trainer with an executor that has the memory plan of inference.
 func samePredictions(t *testing.T, name string, tr *Trainer, b *Batch) {
-	e, err := NewExecutor(tr.exec.run.eng, &Parameters{tr.exec.run.params, tr.plan}, 8, tr.plan.Lanes())
+	e, err := NewExecutor(tr.exec.run.Eng, &Parameters{tr.exec.run.Params, tr.plan}, 8, tr.plan.Lanes())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestMemoryPerLayer(t *testing.T) {
 			model = append(model, l("conv2d", "filters", 32, "same", true, "lr_factor", factor), l("batch_norm", "lr_factor", factor), l("relu"))
 		}
 		model = append(model, l("flatten"), l("dense", "units", 3))
-		return mustPlan(t, classSpec(2, layers(model...)), classInput(3, 32, 128, 128)).g.planMemory(train, 0).size
+		return mustPlan(t, classSpec(2, layers(model...)), classInput(3, 32, 128, 128)).g.PlanMemory(train, 0).Size
 	}
 	for _, c := range []struct {
 		name   string
@@ -146,7 +146,7 @@ func TestCustomLayersOwnTheirBuffers(t *testing.T) {
 	in := classInput(3, 4)
 	plan := mustPlan(t, spec, in)
 	own, shared := withMemory(t, plan, false, 0), withMemory(t, plan, true, math.MaxInt)
-	e, err := NewExecutor(shared.exec.run.eng, &Parameters{shared.exec.run.params, shared.plan}, 8, 2)
+	e, err := NewExecutor(shared.exec.run.Eng, &Parameters{shared.exec.run.Params, shared.plan}, 8, 2)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
 )
 
 func TestPlanTable(t *testing.T) {
@@ -110,19 +112,19 @@ mae: mae needs numbers as target, but the dataset has classes; use accuracy`},
 
 // Every entry has what job files and their documentation need.
 func TestCatalogue(t *testing.T) {
-	classes := []string{classLayer, classActivation, classLoss, classOptimizer, classSchedule, classMetric, classRecipe}
+	classes := []string{schema.ClassLayer, schema.ClassActivation, schema.ClassLoss, schema.ClassOptimizer, schema.ClassSchedule, schema.ClassMetric, schema.ClassRecipe}
 	seen := map[string]bool{}
 	for _, e := range Catalogue() {
 		if e.Name == "" || e.Summary == "" || !slices.Contains(classes, e.Class) || seen[e.Class+e.Name] {
 			t.Errorf("entry %+v", e)
 		}
-		if layer := e.Class == classLayer || e.Class == classActivation; layer != strings.Contains(e.Shapes, " -> ") {
+		if layer := e.Class == schema.ClassLayer || e.Class == schema.ClassActivation; layer != strings.Contains(e.Shapes, " -> ") {
 			t.Errorf("%s: shapes %q", e.Name, e.Shapes)
 		}
 		seen[e.Class+e.Name] = true
 		short := 0
 		for _, f := range e.Fields {
-			if f.Summary == "" || f.Name == "name" && (e.Class == classLayer || e.Class == classActivation) || f.Name == "from" {
+			if f.Summary == "" || f.Name == "name" && (e.Class == schema.ClassLayer || e.Class == schema.ClassActivation) || f.Name == "from" {
 				t.Errorf("%s: field %+v", e.Name, f)
 			}
 			if f.Short {

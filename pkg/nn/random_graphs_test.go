@@ -26,21 +26,21 @@ func TestRandomGraphsWithSeveralOutputs(t *testing.T) {
 			}
 			lossAt := func(i int, delta float32) float64 {
 				tr.Init()
-				tr.params.flat[i] += delta
+				tr.params.Flat[i] += delta
 				o, _, err := step([]*Trainer{tr}, []*Batch{b})
 				if err != nil {
 					t.Fatal(err)
 				}
 				return o.Loss
 			}
-			start := slices.Clone(tr.params.flat)
+			start := slices.Clone(tr.params.Flat)
 			lossAt(0, 0)
 			ranks := []*Trainer{newTrainer(t, plan, 8, 1), newTrainer(t, plan, 8, 1), newTrainer(t, plan, 8, 1)}
 			if _, _, err := step(ranks, []*Batch{pick(in, b, 0), pick(in, b, 1), pick(in, b, 2)}); err != nil {
 				t.Fatal(err)
 			}
 			sameState(t, tr, ranks[1])
-			for i, w := range slices.Clone(tr.params.flat[:plan.g.trained]) {
+			for i, w := range slices.Clone(tr.params.Flat[:plan.g.Trained]) {
 				const h = 2e-3
 				if got, want := float64(start[i]-w), (lossAt(i, h)-lossAt(i, -h))/(2*h); math.Abs(got-want) > 5e-3*(1+math.Abs(want)) {
 					t.Fatalf("gradient %d is %v, want %v\n%s%v", i, got, want, checkedNetwork{spec, in}.describe(), spec.Outputs)

@@ -3,6 +3,9 @@ package nn
 import (
 	"cmp"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
 )
 
 // Recipe decides what a step does with a batch: which network runs on what, and what the
@@ -28,13 +31,13 @@ type Kinds struct {
 func (k Kinds) Entries() []Entry {
 	var all []Entry
 	for _, l := range k.Layers {
-		if l.Class != classActivation {
-			l.Class = classLayer
+		if l.Class != schema.ClassActivation {
+			l.Class = schema.ClassLayer
 		}
 		all = append(all, l.Entry)
 	}
 	for _, r := range k.Recipes {
-		r.Class = classRecipe
+		r.Class = schema.ClassRecipe
 		all = append(all, r.Entry)
 	}
 	return all
@@ -67,12 +70,12 @@ func (s *RecipeSite) Fail(path, format string, args ...any) {
 	if path == "" {
 		path = s.path
 	}
-	s.errs.addf(path, format, args...)
+	s.errs.Addf(path, format, args...)
 }
 
 // numbers checks that a record is one tensor of numbers, and returns its shape.
 func (s *RecipeSite) numbers(kind string) []int {
-	f, ok := single(s.Data.AllFeatures())
+	f, ok := graph.Single(s.Data.AllFeatures())
 	if !ok {
 		s.Fail("", "%s needs records with a single input of fixed size; remove the named inputs", kind)
 	} else if f.Tokens > 0 {
@@ -124,12 +127,12 @@ func recipeKinds() []RecipeKind {
 func fitRecipe(spec Spec, data Input, errs *Errors) (f FittedRecipe) {
 	n := spec.Recipe
 	n.Kind = cmp.Or(n.Kind, supervisedName)
-	kind, ok := lookup(slices.Concat(spec.Custom.Recipes, recipeKinds()), n, "recipe", errs)
+	kind, ok := schema.Lookup(slices.Concat(spec.Custom.Recipes, recipeKinds()), n, "recipe", errs)
 	if !ok {
 		return f
 	}
 	before := len(*errs)
-	site := &RecipeSite{Args: checkArgs(kind.Entry, n, errs), Spec: spec, Data: data, path: n.Path, errs: errs}
+	site := &RecipeSite{Args: schema.CheckArgs(kind.Entry, n, errs), Spec: spec, Data: data, path: n.Path, errs: errs}
 	if len(*errs) > before {
 		return f
 	}
@@ -137,8 +140,8 @@ func fitRecipe(spec Spec, data Input, errs *Errors) (f FittedRecipe) {
 }
 
 // needs returns what the plan must know of a recipe.
-func (f FittedRecipe) needs() recipeNeeds {
-	n := recipeNeeds{Input: f.Input, Target: f.Target, Output: f.Output, Alternation: f.Alternation, Keep: f.Keep, Networks: f.Networks,
+func (f FittedRecipe) needs() graph.Recipe {
+	n := graph.Recipe{Input: f.Input, Target: f.Target, Output: f.Output, Alternation: f.Alternation, Keep: f.Keep, Networks: f.Networks,
 		Numbers: f.Numbers, Drawn: f.Drawn, OwnTarget: f.OwnTarget, PerRecord: f.PerRecord}
 	switch f.Recipe.(type) {
 	case supervised:

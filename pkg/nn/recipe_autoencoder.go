@@ -1,6 +1,10 @@
 package nn
 
-import "github.com/lockstep-ml/lockstep/internal/base/shapes"
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
 
 // autoencoder compares the model's output for a record with the record itself. With noise
 // or mask the model reads a corrupted record and learns to repair it.
@@ -16,7 +20,7 @@ const (
 
 func autoencoderKind() RecipeKind {
 	return RecipeKind{
-		Entry: Entry{Name: "autoencoder", Class: classRecipe,
+		Entry: Entry{Name: "autoencoder", Class: schema.ClassRecipe,
 			Summary: "the record is its own target; targets in the data are ignored"},
 		Fit: func(s *RecipeSite) FittedRecipe { return fitAutoencoder(s, autoencoder{}) },
 	}
@@ -24,11 +28,11 @@ func autoencoderKind() RecipeKind {
 
 func denoisingKind() RecipeKind {
 	return RecipeKind{
-		Entry: Entry{Name: "denoising_autoencoder", Class: classRecipe,
+		Entry: Entry{Name: "denoising_autoencoder", Class: schema.ClassRecipe,
 			Summary: "the model reads the record with noise, in training and in evaluations; the target is the record without it",
 			Fields: []Field{
-				number("noise", 0.3, "standard deviation of the Gaussian noise").min(0),
-				number("mask", 0, "share of the elements that are then set to 0").min(0).below(1),
+				schema.Number("noise", 0.3, "standard deviation of the Gaussian noise").AtLeast(0),
+				schema.Number("mask", 0, "share of the elements that are then set to 0").AtLeast(0).Under(1),
 			}},
 		Fit: func(s *RecipeSite) FittedRecipe {
 			a := autoencoder{noise: float32(s.Float("noise")), mask: float32(s.Float("mask"))}
@@ -42,7 +46,7 @@ func denoisingKind() RecipeKind {
 
 func fitAutoencoder(s *RecipeSite, a autoencoder) FittedRecipe {
 	if s.samples() > 0 {
-		s.Fail("", "a model with a %s layer needs the recipe variational_autoencoder", sampleName)
+		s.Fail("", "a model with a %s layer needs the recipe variational_autoencoder", layer.SampleName)
 	}
 	f := s.ownTarget(a)
 	if a != (autoencoder{}) {

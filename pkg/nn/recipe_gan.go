@@ -1,6 +1,10 @@
 package nn
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
 
 // gan trains the model, a generator, against a discriminator:
 //
@@ -50,14 +54,14 @@ const (
 
 func ganKind() RecipeKind {
 	return RecipeKind{
-		Entry: Entry{Name: "gan", Class: classRecipe,
+		Entry: Entry{Name: "gan", Class: schema.ClassRecipe,
 			Summary: "the model generates records from normal random numbers, against a discriminator that learns to tell them from real ones; the loss is that of the discriminator's single output",
 			Fields: []Field{
-				integer("latent", 64, "size of the latent space: the number of normal random numbers per generated record").min(1).max(1 << 20),
+				schema.Integer("latent", 64, "size of the latent space: the number of normal random numbers per generated record").AtLeast(1).AtMost(1 << 20),
 				{Name: "discriminator", Type: TypeLayers, Required: true, Summary: "the layers of the discriminator; the last one has a single output"},
 				{Name: "optimizer", Type: TypeOptimizer, Summary: "the optimizer of the discriminator; by default like the model's"},
-				integer("discriminator_steps", 1, "updates of the discriminator per update of the model, each in a step of its own; 0 updates both in every step").min(0).max(100),
-				number("smoothing", 0, "label smoothing: the discriminator's target for real records is 1 minus this").min(0).below(1),
+				schema.Integer("discriminator_steps", 1, "updates of the discriminator per update of the model, each in a step of its own; 0 updates both in every step").AtLeast(0).AtMost(100),
+				schema.Number("smoothing", 0, "label smoothing: the discriminator's target for real records is 1 minus this").AtLeast(0).Under(1),
 			}},
 		Fit: fitGAN,
 	}

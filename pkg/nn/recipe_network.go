@@ -1,112 +1,103 @@
 package nn
 
 import (
-	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
-// netState is one of the networks during a step.
-type netState struct {
-	s                   *stepState
-	number              int
-	forwards, backwards int  // number of calls in this step
-	spent               bool // a backward pass has destroyed what the last forward pass kept
-	pass                pass
-	loss                LossPass
-	metric              metric.Batch
-	layerLoss           []float32 // losses from layers, per record; nil without
-	part                layerPart // the layers that the last forward pass ran
+// Network is one of a recipe's networks during a step.
+type Network struct {
+	net  *exec.Network
+	step *Step
 }
 
-func (n *netState) plan() *planNetwork { return &n.s.e.plan.nets[n.number] }
+// Loss compares the output with y, which holds one target per record, by the job's loss.
+// It adds the result to the loss of the network and, in training, leaves the gradient
+// with respect to the output for Backward. Only the last network of a recipe has a loss.
+func (n *Network) Loss(y Targets) { n.LossFor(n, y) }
 
-// readsBatch reports whether the network takes its input from the batch: see Plan.modelInputs.
-func (n *netState) readsBatch() bool {
-	return n.plan().Input.Tokens > 0 || n.number == 0 && n.plan().Input.Shape == nil
-}
-
-// apply runs the given part of the layers, starting at a node. If whole is false, it
-// skips activations that are part of a loss.
-func (n *netState) apply(from int, whole bool, part layerPart) {
-	p := n.s.e.plan
-	for i := from; i < n.plan().to; i++ {
-		node := &p.nodes[i]
-		if node.Alias || !whole && node.inLoss || part != allLayers && p.fixed[i] != (part == fixedLayers) {
-			continue
-		}
-		if !n.proceeds(i) {
-			return
-		}
-		if n.pass.enter(i, savesNothing); !n.idle() {
-			n.pass.forward()
-		}
-	}
-}
-
-// proceeds reports the progress before node i, and whether the step may go on.
-func (n *netState) proceeds(i int) bool {
-	s, net := n.s, n.plan()
-	if s.e.back == nil || s.e.back.progress == nil || n.pass.predicts {
-		return true
-	}
-	done := float64(i-net.from) / float64(net.to-net.from)
-	switch { // a backward pass is twice the work of a forward pass
-	case n.pass.back:
-		done = (3 - float64(2*done)) / 3
-	case s.train:
-		done /= 3
-	}
-	if s.err == nil {
-		s.err = s.e.back.progress((float64(s.rowsBefore) + float64(done*float64(s.Rows()))) / float64(max(s.allRows, 1)))
-	}
-	return s.err == nil
-}
-
-// idle reports whether the layer of the pass has nothing to do. In a step without records only
-// the layers that exchange words with other ranks run.
-func (n *netState) idle() bool {
-	return n.pass.Rows() == 0 && (exchanges(&n.pass.n.Fitted) == 0 || !n.pass.train)
-}
-
-func (n *netState) backward(params bool) {
-	net, p, k := n.plan(), n.s.e.plan, n.s.e.back
-	if !n.s.train {
+// LossFor works like Loss, but adds the result to the loss of another network.
+func (n *Network) LossFor(of *Network, y Targets) {
+	if n.net.Number != len(n.net.S.Nets)-1 {
+		n.net.S.Fail("network %d has a loss, but the job's loss reads the output of the last network, %d", n.net.Number, len(n.net.S.Nets)-1)
 		return
 	}
-	if k.watch != nil {
-		k.watch(true)
-		defer k.watch(false)
-	}
-	if n.spent {
-		clear(n.layerLoss)
-		n.apply(net.from, false, n.part)
-	}
-	n.pass.fixed, n.spent = !params, false
-	n.pass.back = true
-	defer func() { n.pass.back = false }()
-	for i := net.to - 1; i >= net.from && n.proceeds(i); i-- {
-		if node := &p.nodes[i]; !node.Alias && p.backward(i) {
-			n.recompute(i)
-			if n.pass.enter(i, savesAll&^n.s.e.mem.units[i].saved); !n.idle() {
-				n.pass.backward()
-				n.spent = n.spent || node.Spends
-				k.addInputs(&n.pass)
-			}
-		}
-		if n.s.e.mem.units[i].pending {
-			continue // also on a rank without records: all announce a bucket between the same exchanges
-		}
-		k.catchUp()
-		if params {
-			k.announce(n.s, n.number, i)
-		}
-	}
+	n.net.Score(0, y, of.net.Number, of.net.LayerLoss)
 }
 
-// recompute computes the activations again that the backward pass of node i is the first to read.
-func (n *netState) recompute(i int) {
-	for _, j := range n.s.e.mem.units[i].recompute {
-		if n.pass.enter(j, savesNothing); n.pass.Rows() > 0 {
-			n.pass.n.Layer.(recomputer).recompute(&n.pass.Pass)
-		}
+// Losses returns the losses of the rows, without weights, from the last Loss.
+func (n *Network) Losses() []float32 { return n.net.Loss.Loss }
+
+// LayerLosses returns what layers added to the loss of every record in the last Forward,
+// or nil if no layer does so.
+func (n *Network) LayerLosses() []float32 { return n.net.LayerLoss }
+
+// Forward applies the network to x, which holds as many inputs as the step has rows, or, if x
+// is nil, the model to the features of the batch. It returns the output that the loss reads. x
+// must not change before the last Backward.
+func (n *Network) Forward(x []float32) []float32 {
+	net, s, e := n.net.Plan(), n.net.S, n.net.S.E
+	if x == nil && n.net.Number == 0 && !e.Plan.Recipe.Drawn {
+		x = n.step.X()
 	}
+	switch rows := s.Rows(); {
+	case n.net.Forwards == net.Runs():
+		s.Fail("network %d runs forward more often than NetworkSpec.Passes, %d", n.net.Number, net.Runs())
+	case !n.net.ReadsBatch() && len(x) != rows*shapes.Size(net.Input.Shape):
+		s.Fail("network %d got %d numbers, but %d records of %s have %d", n.net.Number, len(x), rows,
+			shapes.String(net.Input.Shape), rows*shapes.Size(net.Input.Shape))
+	default:
+		n.net.Pass = exec.Pass{E: e, Net: n.net, Batch: s.Batch, Train: s.Train || s.Calibrating, Draws: true, Params: e.Params, Nth: n.net.Forwards}
+		if h := &e.Plan.Heads[0]; h.Truth.Along != "" {
+			n.net.Pass.Mask = s.Batch.Targets[h.Column].Mask
+		}
+		if s.Train {
+			n.net.Pass.Params = e.Back.Opt.Params
+		}
+		if !n.net.ReadsBatch() {
+			e.Mem.Acts[net.InputValue] = x
+		}
+		n.net.Forwards++
+		n.net.Spent = false
+		clear(n.net.LayerLoss)
+		n.net.Run(x, slices.ContainsFunc(e.Plan.Heads, func(h graph.Head) bool { return h.Whole }))
+	}
+	if e.Plan.Chunked != nil {
+		return nil // the logits never exist as a whole
+	}
+	if root := e.Plan.Values[net.Logits].Root; s.Err != nil && e.Plan.Values[root].Node < 0 {
+		return nil // the network only reshapes an input, which it may not have got
+	}
+	return e.Activation(net.Logits, s.Batch)
 }
+
+// Gradient returns the gradient with respect to the output, which Loss or the recipe
+// writes. It is nil if nothing needs it.
+func (n *Network) Gradient() []float32 { return n.net.S.E.Gradient(n.net.Plan().Logits, n.net.S.Batch) }
+
+// InputGradient returns the gradient with respect to the input that Backward or
+// BackwardInput computed, for networks with NetworkSpec.InputGradient.
+func (n *Network) InputGradient() []float32 {
+	return n.net.S.E.Gradient(n.net.Plan().InputValue, n.net.S.Batch)
+}
+
+// Backward propagates the gradient with respect to the output back through the last
+// Forward, and adds to the gradients of the parameters. In evaluations it does nothing.
+func (n *Network) Backward() {
+	if n.net.Backwards++; n.net.Backwards > n.net.Plan().Runs() {
+		n.net.S.Fail("network %d runs backward more often than NetworkSpec.Passes, %d", n.net.Number, n.net.Plan().Runs())
+		return
+	}
+	if n.net.S.Train && !n.step.Updates(n.net.Number) {
+		n.net.S.Fail("network %d runs backward in a step that does not update it", n.net.Number)
+		return
+	}
+	n.net.Backward(true)
+}
+
+// BackwardInput works like Backward, but computes only InputGradient and leaves the
+// gradients of the parameters unchanged.
+func (n *Network) BackwardInput() { n.net.Backward(false) }

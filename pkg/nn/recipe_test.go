@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
 )
 
 // A gan updates both networks in a step, each by its own optimizer, and reports both
@@ -13,14 +15,14 @@ import (
 func TestGANUpdatesBoth(t *testing.T) {
 	in := classInput(3, 1, 4, 4)
 	tr := newTrainer(t, mustPlan(t, ganSpec("binary_cross_entropy", 0), in), 8, 2)
-	before := slices.Clone(tr.params.flat)
+	before := slices.Clone(tr.params.Flat)
 	o, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, 0, 4, 3)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range tr.plan.g.params {
-		if slices.Equal(before[p.offset:][:p.Size()], tr.params.flat[p.offset:][:p.Size()]) {
-			t.Errorf("%s did not change", p.name)
+	for _, p := range tr.plan.g.Params {
+		if slices.Equal(before[p.Offset:][:p.Size()], tr.params.Flat[p.Offset:][:p.Size()]) {
+			t.Errorf("%s did not change", p.FullName)
 		}
 	}
 	names := tr.plan.MetricNames()
@@ -50,7 +52,7 @@ func TestGANAlternates(t *testing.T) {
 	spec.Optimizer = makeNode("adam", "lr", 0.001)
 	tr := newTrainer(t, mustPlan(t, spec, in), 8, 2)
 	for s, want := range []int{discriminatorNet, discriminatorNet, generatorNet, discriminatorNet, discriminatorNet, generatorNet} {
-		before := slices.Clone(tr.params.flat)
+		before := slices.Clone(tr.params.Flat)
 		o, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, s, 4, 3)})
 		if err != nil {
 			t.Fatal(err)
@@ -60,13 +62,13 @@ func TestGANAlternates(t *testing.T) {
 				t.Errorf("step %d: metrics %v", s, o.Metrics)
 			}
 		}
-		for _, p := range tr.plan.g.params {
-			was, is := before[p.offset:][:p.Size()], tr.params.flat[p.offset:][:p.Size()]
-			if got := !slices.Equal(was, is); got != (tr.plan.g.nodes[p.node].net == want) {
-				t.Errorf("step %d: %s changed: %v", s, p.name, got)
+		for _, p := range tr.plan.g.Params {
+			was, is := before[p.Offset:][:p.Size()], tr.params.Flat[p.Offset:][:p.Size()]
+			if got := !slices.Equal(was, is); got != (tr.plan.g.Nodes[p.Node].Net == want) {
+				t.Errorf("step %d: %s changed: %v", s, p.FullName, got)
 			}
-			if moved := float64(is[0] - was[0]); s == 2 && p.name == "0.weight" && math.Abs(math.Abs(moved)-0.001) > 1e-5 {
-				t.Errorf("the first update of %s moves it by %v, not by the learning rate", p.name, moved)
+			if moved := float64(is[0] - was[0]); s == 2 && p.FullName == "0.weight" && math.Abs(math.Abs(moved)-0.001) > 1e-5 {
+				t.Errorf("the first update of %s moves it by %v, not by the learning rate", p.FullName, moved)
 			}
 		}
 	}
@@ -107,15 +109,15 @@ func TestStatisticsOfEachPass(t *testing.T) {
 	if _, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, 0, 4, 3)}); err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range plan.g.nodes {
-		if n.kind != "batch_norm" {
+	for _, n := range plan.g.Nodes {
+		if n.Kind != "batch_norm" {
 			continue
 		}
 		mean := func(nth int) float32 {
-			words, _ := tr.stats.layerWords(&n, nth)
+			words, _ := tr.stats.LayerWords(&n, nth)
 			return math.Float32frombits(uint32(words[0]))
 		}
-		if n.net == 0 {
+		if n.Net == 0 {
 			continue
 		}
 		if first, second := mean(0), mean(1); first == second || second == 0 {
@@ -212,7 +214,7 @@ func (c consistent) Step(s *Step) {
 }
 
 func consistentKind(passes int) RecipeKind {
-	return RecipeKind{Entry: Entry{Name: "consistent", Class: classRecipe}, Fit: func(s *RecipeSite) FittedRecipe {
+	return RecipeKind{Entry: Entry{Name: "consistent", Class: schema.ClassRecipe}, Fit: func(s *RecipeSite) FittedRecipe {
 		return FittedRecipe{Recipe: consistent{passes}, Input: Value{Shape: s.Data.Shape}, Target: s.Data.Target}
 	}}
 }
@@ -245,7 +247,7 @@ func TestMetricsReadTheOutput(t *testing.T) {
 	spec := classSpec(1, layers(l("dense", "units", 2), l("sigmoid")))
 	spec.Recipe, spec.Loss, spec.Metrics = makeNode("autoencoder"), makeNode("binary_cross_entropy"), []Node{makeNode("mae")}
 	tr := newTrainer(t, mustPlan(t, spec, in), 2, 1)
-	clear(tr.params.flat)
+	clear(tr.params.Flat)
 	o, _, err := step([]*Trainer{tr}, []*Batch{{Lanes: []int{0}, Rows: []int{0, 2}, X: []float32{0, 1, 1, 1}}})
 	if err != nil || o.Metrics[0] != 0.5 {
 		t.Errorf("mae of 0.5 from 0 and 1 is %v, %v", o.Metrics, err)
@@ -261,15 +263,15 @@ func TestBackwardTwice(t *testing.T) {
 		}
 		n.spec.Exact = false
 		plan := mustPlan(t, n.spec, n.in)
-		plan.g.recipe.Supervised, plan.g.recipe.SinglePass = false, false // as for a custom recipe
+		plan.g.Recipe.Supervised, plan.g.Recipe.SinglePass = false, false // as for a custom recipe
 		tr := newTrainer(t, plan, 7, 2)
 		b := makeBatch(n.in, 1, 4, 3)
 		lossAt(t, tr, b)
-		once := slices.Clone(tr.grad.floats)
-		model := &tr.exec.run.step.nets[0]
-		model.compute(0, tr.exec.run.step.target(0))
-		model.backward(true)
-		for i, g := range tr.grad.floats {
+		once := slices.Clone(tr.grad.Floats)
+		model := &tr.exec.run.Step.Nets[0]
+		model.Compute(0, tr.exec.run.Step.Target(0))
+		model.Backward(true)
+		for i, g := range tr.grad.Floats {
 			if d := g - 2*once[i]; d > 1e-5 || d < -1e-5 {
 				t.Errorf("%s: element %d is %v after one pass and %v after two", name, i, once[i], g)
 				break

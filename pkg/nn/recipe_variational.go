@@ -1,5 +1,10 @@
 package nn
 
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
 // variational trains an autoencoder whose code is drawn by a gaussian_sample layer, in
 // training and in evaluations. The loss of a record is the negative evidence lower bound:
 //
@@ -19,7 +24,7 @@ const (
 
 func variationalKind() RecipeKind {
 	return RecipeKind{
-		Entry: Entry{Name: "variational_autoencoder", Class: classRecipe,
+		Entry: Entry{Name: "variational_autoencoder", Class: schema.ClassRecipe,
 			Summary: "an autoencoder whose code is drawn by a gaussian_sample layer; the loss is the negative evidence lower bound (ELBO) of a record, a sum over its elements"},
 		Fit: func(s *RecipeSite) FittedRecipe {
 			if n := s.samples(); n != 1 {
@@ -35,8 +40,8 @@ func variationalKind() RecipeKind {
 // samples returns the number of gaussian_sample layers in the model.
 func (s *RecipeSite) samples() int {
 	n := 0
-	for _, layer := range s.Spec.Model {
-		if layer.Kind == sampleName {
+	for _, node := range s.Spec.Model {
+		if node.Kind == layer.SampleName {
 			n++
 		}
 	}

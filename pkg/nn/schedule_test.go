@@ -20,9 +20,9 @@ func TestSchedules(t *testing.T) {
 	} {
 		spec := classSpec(1, layers(l("dense", "units", 2)))
 		spec.Schedule = c.node
-		s := mustPlan(t, spec, classInput(2, 3)).g.sched
+		s := mustPlan(t, spec, classInput(2, 3)).g.Sched
 		for at, want := range c.want {
-			if got := s.factor(at, c.total); math.Abs(got-want) > 1e-14 {
+			if got := s.Factor(at, c.total); math.Abs(got-want) > 1e-14 {
 				t.Errorf("%s %v at %d: %v, want %v", c.node.Kind, c.node.Fields, at, got, want)
 			}
 		}

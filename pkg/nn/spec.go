@@ -1,5 +1,11 @@
 package nn
 
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+)
+
 // Spec holds what a job says about its network and its training.
 type Spec struct {
 	// Model lists the layers and blocks in order of computation.
@@ -51,8 +57,8 @@ type Spec struct {
 	GlobalBatch int
 }
 
-func (s *Spec) forGraph() graphSpec {
-	return graphSpec{Model: s.Model, Custom: s.Custom.Layers, Loss: s.Loss, Optimizer: s.Optimizer, Schedule: s.Schedule, Metrics: s.Metrics,
+func (s *Spec) forGraph() graph.Spec {
+	return graph.Spec{Model: s.Model, Custom: s.Custom.Layers, Loss: s.Loss, Optimizer: s.Optimizer, Schedule: s.Schedule, Metrics: s.Metrics,
 		Outputs: s.Outputs, Groups: s.Groups, EarlyStop: s.EarlyStop, LocalSteps: s.LocalSteps, Seed: s.Seed, Epochs: s.Epochs,
 		StepsPerEpoch: s.StepsPerEpoch, Steps: s.Steps, Lanes: s.Lanes, GlobalBatch: s.GlobalBatch, GradientBits: s.GradientBits,
 		Tested: s.Tested, InTurns: s.InTurns, Exact: s.Exact}
@@ -61,28 +67,28 @@ func (s *Spec) forGraph() graphSpec {
 // MetricNames returns the names of the job's metrics. If a metric appears more than once, its
 // name includes the number that distinguishes it: f1_0, top_k_5.
 // Those of Outputs follow the name of their layer: rating/loss, rating/rmse.
-func (s *Spec) MetricNames() []string { return allMetricNames(s.Metrics, s.Outputs) }
+func (s *Spec) MetricNames() []string { return objective.AllMetricNames(s.Metrics, s.Outputs) }
 
 // Quantiles returns the levels of the job's loss if that is the quantile loss, otherwise nil.
-func (s *Spec) Quantiles() []float64 { return quantiles(s.Loss) }
+func (s *Spec) Quantiles() []float64 { return objective.Quantiles(s.Loss) }
 
 // Catalogue lists everything that a job file can name, in the order of the
 // documentation, with defaults and bounds.
 func Catalogue() []Entry {
 	var all []Entry
-	for _, k := range layerKinds() {
+	for _, k := range layer.Kinds() {
 		all = append(all, k.Entry)
 	}
-	for _, k := range lossKinds() {
+	for _, k := range objective.Losses() {
 		all = append(all, k.Entry)
 	}
-	for _, k := range optimizerKinds() {
+	for _, k := range graph.Optimizers() {
 		all = append(all, k.Entry)
 	}
-	for _, k := range scheduleKinds() {
+	for _, k := range graph.Schedules() {
 		all = append(all, k.Entry)
 	}
-	for _, k := range metricKinds() {
+	for _, k := range objective.Metrics() {
 		all = append(all, k.Entry)
 	}
 	for _, k := range recipeKinds() {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
 func group(match string, lr, decay float64) Group {
@@ -39,10 +41,10 @@ func TestGroups(t *testing.T) {
 	if plan.Trained() != trained || plan.Trained() >= plan.Parameters() {
 		t.Errorf("%d of %d parameters are trained, want %d", plan.Trained(), plan.Parameters(), trained)
 	}
-	for _, p := range plan.g.params {
-		want := map[string][2]float64{"c.weight": {0.5, 1}, "c.bias": {0, 1}, "later.bias": {2, 0}, "head.weight": {1, 1}, "head.bias": {2, 0}}[p.name]
-		if want != [2]float64{} && want != [2]float64{p.factor, p.decay} {
-			t.Errorf("%s has the factors %v %v, want %v", p.name, p.factor, p.decay, want)
+	for _, p := range plan.g.Params {
+		want := map[string][2]float64{"c.weight": {0.5, 1}, "c.bias": {0, 1}, "later.bias": {2, 0}, "head.weight": {1, 1}, "head.bias": {2, 0}}[p.FullName]
+		if want != [2]float64{} && want != [2]float64{p.Factor, p.Decay} {
+			t.Errorf("%s has the factors %v %v, want %v", p.FullName, p.Factor, p.Decay, want)
 		}
 	}
 }
@@ -50,7 +52,7 @@ func TestGroups(t *testing.T) {
 // A group without weight decay moves as if the optimizer had none, whichever optimizer
 // that is.
 func TestGroupWithoutDecay(t *testing.T) {
-	for _, optimizer := range optimizerKinds() {
+	for _, optimizer := range graph.Optimizers() {
 		fields := []any{optimizer.Name, "lr", 0.01, "l1", 0.02}
 		run := func(decay float64, groups ...Group) []float32 {
 			spec := classSpec(2, layers(l("dense", "units", 5)))
@@ -65,7 +67,7 @@ func TestGroupWithoutDecay(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			return slices.Clone(tr.params.flat)
+			return slices.Clone(tr.params.Flat)
 		}
 		none, some := run(0), run(0.3)
 		if got := run(0.3, group(".*", 1, 0)); !slices.Equal(got, none) || slices.Equal(got, some) {

@@ -4,6 +4,9 @@ import (
 	"errors"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -11,15 +14,15 @@ import (
 // gradient, and an optimizer that updates them. Only one goroutine at a time may use it.
 type Trainer struct {
 	plan     *Plan
-	params   *store
+	params   *graph.Store
 	exec     *Executor
-	grad     *gradient
-	stats    *stepStats
-	epoch    *epochStats
-	opt      *optimizer
-	layers   *committer
+	grad     *training.Gradient
+	stats    *training.Stats
+	epoch    *training.EpochStats
+	opt      *training.Optimizer
+	layers   *training.Committer
 	eval     *Evaluator
-	monitor  *monitor
+	monitor  *training.Monitor
 	frozen   frozenHash
 	replicas *Replicas // nil without local steps
 
@@ -30,12 +33,12 @@ type Trainer struct {
 // most maxRows records at once, so no lane may have more. Call Init or SetState
 // before training.
 func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer, error) {
-	if plan.g.outline {
-		return nil, errOutline
+	if plan.g.IsOutline {
+		return nil, graph.ErrOutline
 	}
 	mem := new(tensor.Arena)
-	t := &Trainer{plan: plan, params: allocateParameters(plan.g, mem), stats: newStepStats(plan.g), epoch: newEpochStats(plan.g)}
-	t.opt, t.monitor = newOptimizer(eng, t.params, mem), newMonitor(t.params, mem)
+	t := &Trainer{plan: plan, params: graph.AllocateParameters(plan.g, mem), stats: training.NewStats(plan.g), epoch: training.NewEpochStats(plan.g)}
+	t.opt, t.monitor = training.NewOptimizer(eng, t.params, mem), training.NewMonitor(t.params, mem)
 	if err := t.allocate(mem, maxRows, maxLanes); err != nil {
 		return nil, err
 	}
@@ -48,7 +51,7 @@ func NewTrainer(eng *tensor.Engine, plan *Plan, maxRows, maxLanes int) (*Trainer
 func (t *Trainer) Resize(maxRows, maxLanes int) error {
 	state := t.state(false)
 	t.exec, t.grad, t.eval, t.calibration, t.replicas = nil, nil, nil, nil, nil
-	t.opt.eng.Release()
+	t.opt.Eng.Release()
 	machine.Reclaim(t.plan.Memory(maxRows, maxLanes))
 	if err := t.allocate(new(tensor.Arena), maxRows, maxLanes); err != nil {
 		return err
@@ -62,18 +65,18 @@ func (t *Trainer) Resize(maxRows, maxLanes int) error {
 
 // allocate makes the parts of the trainer that depend on the size of a batch.
 func (t *Trainer) allocate(mem *tensor.Arena, maxRows, maxLanes int) (err error) {
-	eng, plan := t.opt.eng, t.plan
-	if t.exec, err = executorOf(eng, &Parameters{t.opt.model(), plan}, workspace{arena: mem, train: true}, maxRows, maxLanes); err != nil {
+	eng, plan := t.opt.Eng, t.plan
+	if t.exec, err = executorOf(eng, &Parameters{t.opt.Model(), plan}, exec.Workspace{Arena: mem, Train: true}, maxRows, maxLanes); err != nil {
 		return err
 	}
-	t.grad = newGradient(eng, plan.g, mem, maxLanes)
-	t.exec.run.back = newBackprop(t.opt, t.grad, t.stats)
-	t.layers = newCommitter(t.stats, t.params, 0)
-	if plan.g.calibrates() {
+	t.grad = training.NewGradient(eng, plan.g, mem, maxLanes)
+	t.exec.run.Back = exec.NewBackprop(t.opt, t.grad, t.stats)
+	t.layers = training.NewCommitter(t.stats, t.params, 0)
+	if plan.g.Calibrates() {
 		t.calibration = newCalibration(t)
 	}
 	t.eval = NewEvaluator(t.exec)
-	if plan.g.local.steps > 0 {
+	if plan.g.Local.Steps > 0 {
 		t.replicas = newReplicas(t, mem)
 	}
 	return nil
@@ -88,12 +91,12 @@ func (t *Trainer) Plan() *Plan { return t.plan }
 // discarded. If the batch has more rows than the trainer was made for, some lanes are computed
 // after the others, with the same result.
 func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
-	if err := t.exec.run.check(b); err != nil {
+	if err := t.exec.run.Check(b); err != nil {
 		return err
 	}
-	t.stats.begin(b)
-	t.exec.run.back.postponed.n = nil // of a step that failed
-	if err := t.grad.begin(b, t.exec.run.back.share); err != nil {
+	t.stats.Begin(b)
+	t.exec.run.Back.Postponed.N = nil // of a step that failed
+	if err := t.grad.Begin(b, t.exec.run.Back.Share); err != nil {
 		return err
 	}
 	if t.calibration != nil {
@@ -101,25 +104,27 @@ func (t *Trainer) Gradient(b *Batch, ready func(bucket int)) error {
 			return err
 		}
 	}
-	if err := t.exec.run.backpropagate(b, ready); err != nil {
+	if err := t.exec.run.Backpropagate(b, ready); err != nil {
 		return err
 	}
-	t.stats.write(b, t.grad)
+	t.stats.Write(b, t.grad)
 	return nil
 }
 
 // Buckets returns the parts of the gradient, in the order in which Gradient completes
 // them. The slices stay the same for the life of the trainer, but for the length of a Sparse
 // bucket. Commit uses up their content.
-func (t *Trainer) Buckets() []Bucket { return t.grad.buckets }
+func (t *Trainer) Buckets() []Bucket { return t.grad.Buckets }
 
 // Stats returns the words of this attempt. Those of the local lanes are filled in, all
 // others are 0. Commit needs their sum over the ranks, in the same slice.
-func (t *Trainer) Stats() []int32 { return t.stats.exchanged() }
+func (t *Trainer) Stats() []int32 { return t.stats.Exchanged() }
 
 // Finite reports whether the losses and gradients of the local lanes in the last Gradient are finite.
 // If they are not, the bits of Buckets and Stats depend on the instruction set.
-func (t *Trainer) Finite() bool { return allFinite(t.stats.laneTotals) && allFinite(t.grad.maxima) }
+func (t *Trainer) Finite() bool {
+	return graph.AllFinite(t.stats.LaneTotals) && graph.AllFinite(t.grad.Maxima)
+}
 
 // ShareWith sets the function that sums words over all ranks in the middle of a step, which
 // batch_norm, Spec.Outputs, sparse and 8-bit gradients need, in Evaluate, which contrastive needs too, and in
@@ -127,22 +132,22 @@ func (t *Trainer) Finite() bool { return allFinite(t.stats.laneTotals) && allFin
 // equally often in a step, in the same order relative to the ready calls of Gradient. A trainer
 // that computes all lanes needs none.
 func (t *Trainer) ShareWith(sum func(words []int32) error) {
-	t.exec.run.back.share, t.eval.sum = sum, sum
+	t.exec.run.Back.Share, t.eval.sum = sum, sum
 }
 
 // CatchUp does the work that the backward pass has postponed, if there is any. The function given
 // to ShareWith may call it, on the goroutine of Gradient, while it waits for other ranks.
 // Otherwise the work is done after the exchange.
-func (t *Trainer) CatchUp() { t.exec.run.back.catchUp() }
+func (t *Trainer) CatchUp() { t.exec.run.Back.CatchUp() }
 
 // WatchBackward sets a function that Gradient calls when a backward pass begins, with true, and
 // when it has ended. What Gradient does otherwise is the forward pass and the loss.
-func (t *Trainer) WatchBackward(watch func(running bool)) { t.exec.run.back.watch = watch }
+func (t *Trainer) WatchBackward(watch func(running bool)) { t.exec.run.Back.Watch = watch }
 
 // WatchProgress sets a function that the trainer calls before each layer, in training and evaluation,
 // with a rough fraction of the batch's work that is done. If it returns an error, the remaining
 // layers are skipped, and the computation fails with that error. Resize removes the function.
-func (t *Trainer) WatchProgress(watch func(done float64) error) { t.exec.run.back.progress = watch }
+func (t *Trainer) WatchProgress(watch func(done float64) error) { t.exec.run.Back.Progress = watch }
 
 // Outcome is the result of a commit.
 type Outcome struct {
@@ -178,36 +183,36 @@ func (t *Trainer) Commit() (Outcome, error) {
 // commit is Commit, also for the step of one replica.
 func (t *Trainer) commit() (Outcome, error) {
 	p, s := t.plan, t.stats
-	late := s.brief != nil && s.brief.read(s.words, p.g.spec.Lanes)
-	if err := s.checkFinite(); err != nil {
+	late := s.Brief != nil && s.Brief.Read(s.Words, p.g.Spec.Lanes)
+	if err := s.CheckFinite(); err != nil {
 		return Outcome{Repeat: late}, err
 	}
-	if t.grad.overflowed(s) || late {
+	if t.grad.Overflowed(s) || late {
 		return Outcome{Repeat: true}, nil
 	}
-	if t.grad.quantizer != nil {
-		t.grad.quantizer.unpack()
+	if t.grad.Quantizer != nil {
+		t.grad.Quantizer.Unpack()
 	}
-	s.combine(s.words, p.g.layout.words)
-	factor := p.g.sched.factor(int(t.opt.updates[0]), p.g.spec.total()) * t.monitor.slowdown()
-	norm, err := t.opt.step(t.grad, s, factor)
+	s.Combine(s.Words, p.g.Layout.Words)
+	factor := p.g.Sched.Factor(int(t.opt.Updates[0]), p.g.Spec.Total()) * t.monitor.Slowdown()
+	norm, err := t.opt.Step(t.grad, s, factor)
 	if err != nil {
 		return Outcome{}, err
 	}
-	t.layers.run(0)
+	t.layers.Run(0)
 	if t.calibration != nil {
-		t.calibration.commit(int(t.opt.updates[0]))
+		t.calibration.commit(int(t.opt.Updates[0]))
 	}
-	t.grad.follow(s)
-	if s.brief != nil {
-		s.brief.follow(p.g.spec.Lanes)
+	t.grad.Follow(s)
+	if s.Brief != nil {
+		s.Brief.Follow(p.g.Spec.Lanes)
 	}
-	s.takeRanked(func(lane int) []int32 { return s.laneWords(lane)[p.g.layout.ranked:] })
+	s.TakeRanked(func(lane int) []int32 { return s.LaneWords(lane)[p.g.Layout.Ranked:] })
 	if t.replicas == nil { // otherwise Replicas.Commit adds the whole round
-		t.epoch.add(&s.accumulator)
+		t.epoch.Add(&s.Accumulator)
 	}
-	loss, metrics := s.results()
-	return Outcome{Loss: loss, Metrics: metrics, LR: p.g.nets[0].training.lr * factor, GradientNorm: norm, Records: int(s.total[0])}, nil
+	loss, metrics := s.Results()
+	return Outcome{Loss: loss, Metrics: metrics, LR: p.g.Nets[0].Training.LR * factor, GradientNorm: norm, Records: int(s.Total[0])}, nil
 }
 
 // Replicas returns the replicas of the trainer, or nil if the job has no local steps.

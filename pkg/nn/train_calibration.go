@@ -1,5 +1,10 @@
 package nn
 
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
+)
+
 // calibration keeps running statistics, such as those of batch_norm, for the moving average of the
 // parameters. Those of the trained parameters do not fit it: other weights give other activations.
 //
@@ -7,20 +12,20 @@ package nn
 // without a backward pass. The layers leave a second set of words in the step's stats.
 type calibration struct {
 	exec   *Executor
-	sums   accumulator // takes the losses, which nothing reads
-	layers *committer
+	sums   graph.Accumulator // takes the losses, which nothing reads
+	layers *training.Committer
 }
 
 func newCalibration(t *Trainer) *calibration {
-	return &calibration{exec: t.exec, sums: newAccumulator(t.plan.g), layers: newCommitter(t.stats, t.opt.ema, 1)}
+	return &calibration{exec: t.exec, sums: graph.NewAccumulator(t.plan.g), layers: training.NewCommitter(t.stats, t.opt.EMA, 1)}
 }
 
 // measure computes the statistics of the averaged model on a batch.
 func (c *calibration) measure(b *Batch) error {
-	c.sums.clear()
-	c.exec.run.step.calibrating = true
-	err := c.exec.run.run(b, &c.sums, false)
-	c.exec.run.step.calibrating = false
+	c.sums.Clear()
+	c.exec.run.Step.Calibrating = true
+	err := c.exec.run.Run(b, &c.sums, false)
+	c.exec.run.Step.Calibrating = false
 	return err
 }
 
@@ -28,5 +33,5 @@ func (c *calibration) measure(b *Batch) error {
 // statistics can cover more batches, which makes them less noisy: up to a twentieth of the average's
 // horizon, and a quarter of the training so far.
 func (c *calibration) commit(t int) {
-	c.layers.run(max(20*(1-c.exec.run.plan.nets[0].training.ema), 4/float64(t)))
+	c.layers.Run(max(20*(1-c.exec.run.Plan.Nets[0].Training.EMA), 4/float64(t)))
 }

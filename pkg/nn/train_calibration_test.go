@@ -18,7 +18,7 @@ func TestMovingAverageHasItsOwnStatistics(t *testing.T) {
 	tr, ranks := newTrainer(t, plan, 16, 3), []*Trainer{newTrainer(t, plan, 16, 2), newTrainer(t, plan, 16, 1)}
 	for s := range 10 {
 		b := makeBatch(in, s, 7, 0, 6)
-		want, w, bias := make([]float64, 5), tr.opt.ema.values[0], tr.opt.ema.values[1]
+		want, w, bias := make([]float64, 5), tr.opt.EMA.Values[0], tr.opt.EMA.Values[1]
 		for c := range want {
 			want[c] = float64(bias[c])
 			for i, x := range b.X {
@@ -33,7 +33,7 @@ func TestMovingAverageHasItsOwnStatistics(t *testing.T) {
 		if _, _, err := step(ranks, []*Batch{pick(in, b, 0, 2), pick(in, b, 1)}); err != nil {
 			t.Fatal(err)
 		}
-		for c, got := range tr.model().buffers[0] {
+		for c, got := range tr.model().Buffers[0] {
 			if math.Abs(float64(got)-want[c]) > 1e-5 {
 				t.Fatalf("step %d: the running mean of channel %d is %v, want %v", s, c, got, want[c])
 			}

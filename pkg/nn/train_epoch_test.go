@@ -10,6 +10,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 )
 
 // metricCase holds records and their metrics by scikit-learn: see testdata/metrics.py.
@@ -76,7 +79,7 @@ func (c metricCase) batches(batch int) (all []*Batch) {
 // identity returns a trainer whose output is its input.
 func (c metricCase) identity(t *testing.T, plan *Plan) *Trainer {
 	tr := newTrainer(t, plan, len(c.Weights), 2)
-	clear(tr.params.flat)
+	clear(tr.params.Flat)
 	for i := range c.Cols {
 		tr.ParamTensors()[0].F32[i*c.Cols+i] = 1
 	}
@@ -98,7 +101,7 @@ func (c metricCase) check(t *testing.T, where, name string, got float64) {
 // every commit from a checkpoint, on one rank and on two in turn.
 func trainEpoch(t *testing.T, tr *Trainer, in Input, batches []*Batch, resume bool) Outcome {
 	ranks, lanes := []*Trainer{tr}, [][]int{{0, 1}}
-	for steps := range slices.Chunk(batches, max(tr.plan.g.local.steps, 1)) {
+	for steps := range slices.Chunk(batches, max(tr.plan.g.Local.Steps, 1)) {
 		if tr.Replicas() != nil {
 			trainRound(t, in, ranks, lanes, steps)
 		} else {
@@ -116,7 +119,7 @@ func trainEpoch(t *testing.T, tr *Trainer, in Input, batches []*Batch, resume bo
 		saved := ranks[len(ranks)-1].Checkpoint()
 		ranks, lanes = nil, [][][]int{{{0}, {1}}, {{0, 1}}}[len(lanes)-1]
 		for range lanes {
-			ranks = append(ranks, newTrainer(t, tr.plan, tr.plan.g.spec.GlobalBatch, 2))
+			ranks = append(ranks, newTrainer(t, tr.plan, tr.plan.g.Spec.GlobalBatch, 2))
 			if err := ranks[len(ranks)-1].SetState(saved); err != nil {
 				t.Fatal(err)
 			}
@@ -137,7 +140,7 @@ func TestEpochMetricsAreThoseOfScikitLearn(t *testing.T) {
 				for i, metric := range plan.MetricNames() {
 					c.check(t, where, metric, o.Metrics[i])
 				}
-				if o.Records != len(c.Weights) || !finite(o.Loss) {
+				if o.Records != len(c.Weights) || !graph.Finite(o.Loss) {
 					t.Errorf("%s: loss %v of %d records", where, o.Loss, o.Records)
 				}
 				if batch != 22 {
@@ -236,10 +239,10 @@ func TestReleasedExponentsOfR2(t *testing.T) {
 	spec.GradientBits = 8
 	tr := newTrainer(t, mustPlan(t, spec, in), 22, 2)
 	state := tr.State()
-	state[slices.IndexFunc(state, func(s Tensor) bool { return s.Name == exponentsName })] =
-		Tensor{Name: exponentsName, Shape: []int{11}, I32: []int32{1, 2, 3, 4, 5, 0, 0, 0, 0, 6, 7}}
-	if err := tr.SetState(state); err != nil || !slices.Equal(tr.stats.brief.exponents, []int32{1, 2, 3, 4, 5, 6, 7}) {
-		t.Errorf("exponents %v: %v", tr.stats.brief.exponents, err)
+	state[slices.IndexFunc(state, func(s Tensor) bool { return s.Name == training.ExponentsName })] =
+		Tensor{Name: training.ExponentsName, Shape: []int{11}, I32: []int32{1, 2, 3, 4, 5, 0, 0, 0, 0, 6, 7}}
+	if err := tr.SetState(state); err != nil || !slices.Equal(tr.stats.Brief.Exponents, []int32{1, 2, 3, 4, 5, 6, 7}) {
+		t.Errorf("exponents %v: %v", tr.stats.Brief.Exponents, err)
 	}
 }
 
@@ -248,8 +251,8 @@ func TestUndefinedMetricDecidesNothing(t *testing.T) {
 	spec := watched(map[string]any{"metric": "accuracy", "patience": 1}, makeNode("plateau", "metric", "accuracy", "patience", 1))
 	tr := newTrainer(t, mustPlan(t, spec, classInput(3, 2, 5, 5)), 8, 2)
 	for range 3 {
-		if v := tr.Evaluated(1, []float64{math.NaN()}); v != (Verdict{}) || tr.monitor.slowdown() != 1 || tr.monitor.restored() != nil {
-			t.Errorf("verdict %+v, learning rate times %v", v, tr.monitor.slowdown())
+		if v := tr.Evaluated(1, []float64{math.NaN()}); v != (Verdict{}) || tr.monitor.Slowdown() != 1 || tr.monitor.Restored() != nil {
+			t.Errorf("verdict %+v, learning rate times %v", v, tr.monitor.Slowdown())
 		}
 	}
 }

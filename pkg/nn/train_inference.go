@@ -1,5 +1,7 @@
 package nn
 
+import "github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+
 // Executor returns the trainer's executor. Outside of Gradient it runs the model: the moving
 // average of the parameters if the job has one.
 func (t *Trainer) Executor() *Executor { return t.exec }
@@ -26,7 +28,7 @@ func (t *Trainer) Reconstruct(b *Batch) (seen, made []float32, err error) {
 // records differ in every epoch, as with augmentation. The results have the same bits
 // either way.
 func (t *Trainer) KeepFeatures(bytes, train, test int64) {
-	t.exec.run.cache.allocate(t.exec.run, bytes, train, test)
+	t.exec.run.Cache.Allocate(t.exec.run, bytes, train, test)
 }
 
 // ResetEval starts an evaluation: see Evaluator.
@@ -42,7 +44,7 @@ func (t *Trainer) EvalStats() []int32 { return t.eval.Stats() }
 func (t *Trainer) EvalResult() (loss float64, metrics []float64, err error) { return t.eval.Result() }
 
 // EvalFinite is Finite for the current evaluation and EvalStats.
-func (t *Trainer) EvalFinite() bool { return allFinite(t.eval.sums.laneTotals) }
+func (t *Trainer) EvalFinite() bool { return graph.AllFinite(t.eval.sums.LaneTotals) }
 
 // CountClasses calls Evaluator.CountClasses.
 func (t *Trainer) CountClasses() *Confusion { return t.eval.CountClasses() }
@@ -51,15 +53,15 @@ func (t *Trainer) CountClasses() *Confusion { return t.eval.CountClasses() }
 // for schedules that depend on it. All ranks call it at the same point with the same
 // numbers, those of EvalResult. It changes the State.
 func (t *Trainer) Evaluated(loss float64, metrics []float64) Verdict {
-	return t.monitor.record(loss, metrics, t.opt.model())
+	return t.monitor.Record(loss, metrics, t.opt.Model())
 }
 
 // OnModel calls do while evaluations measure the parameters that ParamTensors returns.
 // With early stopping those may be older than the last.
 func (t *Trainer) OnModel(do func() error) error {
 	e := t.exec
-	params, cached := e.run.params, e.run.cache.test
-	e.run.params, e.run.cache.test = t.model(), nil // do may evaluate other records
-	defer func() { e.run.params, e.run.cache.test = params, cached }()
+	params, cached := e.run.Params, e.run.Cache.Test
+	e.run.Params, e.run.Cache.Test = t.model(), nil // do may evaluate other records
+	defer func() { e.run.Params, e.run.Cache.Test = params, cached }()
 	return do()
 }

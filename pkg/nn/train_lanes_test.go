@@ -64,7 +64,7 @@ func TestRanksShareStatistics(t *testing.T) {
 		n := all[name]
 		n.spec.Lanes = 5
 		plan := mustPlan(t, n.spec, n.in)
-		if plan.g.sharedWords() == 0 {
+		if plan.g.SharedWords() == 0 {
 			t.Fatalf("%s exchanges nothing", name)
 		}
 		whole := newTrainer(t, plan, 9, 5)
@@ -117,10 +117,10 @@ func TestFastIsNearExact(t *testing.T) {
 		}
 		sameState(t, fast[0], fast[1])
 	}
-	for i, w := range exact.params.flat {
+	for i, w := range exact.params.Flat {
 		// Integers of 27 bits, less the margin, resolve 2^-24 of the largest gradient.
-		if math.Abs(float64(w-fast[0].params.flat[i])) > 1e-5 {
-			t.Fatalf("parameter %d: exact %g, fast %g", i, w, fast[0].params.flat[i])
+		if math.Abs(float64(w-fast[0].params.Flat[i])) > 1e-5 {
+			t.Fatalf("parameter %d: exact %g, fast %g", i, w, fast[0].params.Flat[i])
 		}
 	}
 }
@@ -141,7 +141,7 @@ func TestOverflowRepeatsTheStep(t *testing.T) {
 	for i := range b.X {
 		b.X[i] *= 1000
 	}
-	before := append([]float32(nil), tr.params.flat...)
+	before := append([]float32(nil), tr.params.Flat...)
 	if err := tr.Gradient(b, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func TestOverflowRepeatsTheStep(t *testing.T) {
 	if err != nil || !o.Repeat {
 		t.Fatalf("a gradient 1000 times larger: %+v, %v", o, err)
 	}
-	for i, w := range tr.params.flat {
+	for i, w := range tr.params.Flat {
 		if w != before[i] {
 			t.Fatal("a step that is to be repeated changed a parameter")
 		}
@@ -186,7 +186,7 @@ func TestNotFiniteGradient(t *testing.T) {
 	spec := classSpec(1, layers(l("dense", "units", 1, "name", "head")))
 	spec.Loss, spec.Metrics = makeNode("mse"), nil
 	tr := newTrainer(t, mustPlan(t, spec, in), 1, 1)
-	tr.params.flat[0], tr.params.flat[1] = 0, 0
+	tr.params.Flat[0], tr.params.Flat[1] = 0, 0
 	b := &Batch{Lanes: []int{0}, Rows: []int{0, 1}, X: []float32{math.MaxFloat32}, Y: []float32{4}}
 	_, _, err := step([]*Trainer{tr}, []*Batch{b})
 	if !errors.Is(err, ErrNotFinite) || !strings.Contains(fmt.Sprint(err), "head.weight") {

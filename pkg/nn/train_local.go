@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -39,7 +40,7 @@ type Replicas struct {
 	streams    []philox.Stream // of the local lanes, for rounding
 	largest    []int32         // (V, params and parts of state): the range of every lane, as bits
 	stats      []int32         // (V, words)
-	laneTotals []float64       // (V, layout.totals)
+	laneTotals []float64       // (V, Layout.Totals)
 	sums       []float64       // of the buffers of all lanes
 	sum        tensor.Grad     // of add, here so that it is not allocated
 	rounding   tensor.Rounding
@@ -48,33 +49,33 @@ type Replicas struct {
 
 func newReplicas(t *Trainer, mem *tensor.Arena) *Replicas {
 	p := t.plan
-	r := &Replicas{t: t, exponents: make([]int32, len(p.g.params)), streams: make([]philox.Stream, t.grad.maxLanes),
-		weights: mem.Float32(p.g.trained), buffers: mem.Float32(p.g.bufferSize), velocity: mem.Float32(p.g.trained),
-		laneTotals: make([]float64, p.g.spec.Lanes*t.plan.g.layout.totals), state: newMeanState(t, mem)}
-	for range t.grad.maxLanes {
-		r.moves = append(r.moves, mem.Float32(p.g.trained))
+	r := &Replicas{t: t, exponents: make([]int32, len(p.g.Params)), streams: make([]philox.Stream, t.grad.MaxLanes),
+		weights: mem.Float32(p.g.Trained), buffers: mem.Float32(p.g.BufferSize), velocity: mem.Float32(p.g.Trained),
+		laneTotals: make([]float64, p.g.Spec.Lanes*t.plan.g.Layout.Totals), state: newMeanState(t, mem)}
+	for range t.grad.MaxLanes {
+		r.moves = append(r.moves, mem.Float32(p.g.Trained))
 	}
-	r.largest = make([]int32, p.g.spec.Lanes*(len(p.g.params)+len(r.state.parts)))
-	r.sums = make([]float64, p.g.bufferSize)
-	r.stats = make([]int32, p.g.spec.Lanes*r.words())
+	r.largest = make([]int32, p.g.Spec.Lanes*(len(p.g.Params)+len(r.state.parts)))
+	r.sums = make([]float64, p.g.BufferSize)
+	r.stats = make([]int32, p.g.Spec.Lanes*r.words())
 	return r
 }
 
 // words returns the number of words of a lane in Stats: its totals, the records that it
 // ranked in each step, the exponents and the buffers.
 func (r *Replicas) words() int {
-	return 2*r.t.plan.g.layout.totals + r.ranked() + len(r.exponents) + len(r.buffers)
+	return 2*r.t.plan.g.Layout.Totals + r.ranked() + len(r.exponents) + len(r.buffers)
 }
 
 func (r *Replicas) ranked() int {
 	p := r.t.plan
-	return (p.g.layout.words - p.g.layout.ranked) * max(min(p.g.local.steps, p.g.spec.StepsPerEpoch), 1)
+	return (p.g.Layout.Words - p.g.Layout.Ranked) * max(min(p.g.Local.Steps, p.g.Spec.StepsPerEpoch), 1)
 }
 
 // lane returns the parts of the words of a lane.
 func (r *Replicas) lane(lane int) (totals, ranked, exponents, buffers []int32) {
 	w := r.stats[lane*r.words():][:r.words()]
-	a := 2 * r.t.plan.g.layout.totals
+	a := 2 * r.t.plan.g.Layout.Totals
 	b := a + r.ranked()
 	c := b + len(r.exponents)
 	return w[:a], w[a:b], w[b:c], w[c:]
@@ -93,7 +94,7 @@ func (r *Replicas) Step(b *Batch) error {
 		}
 	}
 	if b.Len() == 0 { // the end of an epoch may have records for some lanes only
-		t.opt.updates[0]++
+		t.opt.Updates[0]++
 		return nil
 	}
 	for repeat := true; repeat; {
@@ -106,9 +107,9 @@ func (r *Replicas) Step(b *Batch) error {
 		}
 		repeat = done.Repeat
 	}
-	t.plan.g.merge(r.laneTotals[lane*t.plan.g.layout.totals:], t.stats.lane(lane))
+	t.plan.g.Merge(r.laneTotals[lane*t.plan.g.Layout.Totals:], t.stats.Lane(lane))
 	_, ranked, _, _ := r.lane(lane)
-	samples := t.stats.laneWords(lane)[t.plan.g.layout.ranked:]
+	samples := t.stats.LaneWords(lane)[t.plan.g.Layout.Ranked:]
 	copy(ranked[min(r.steps*len(samples), len(ranked)):], samples)
 	r.steps++
 	return nil
@@ -119,8 +120,8 @@ func (r *Replicas) next(lane int) error {
 	switch {
 	case !r.open:
 		r.begin()
-	case len(r.lanes) == r.t.grad.maxLanes:
-		return fmt.Errorf("nn: a round has more lanes than the trainer was made for, %d", r.t.grad.maxLanes)
+	case len(r.lanes) == r.t.grad.MaxLanes:
+		return fmt.Errorf("nn: a round has more lanes than the trainer was made for, %d", r.t.grad.MaxLanes)
 	default:
 		r.finish()
 		r.reset()
@@ -132,10 +133,10 @@ func (r *Replicas) next(lane int) error {
 // begin starts a round.
 func (r *Replicas) begin() {
 	t := r.t
-	r.open, r.updates, r.lanes = true, t.opt.updates[0], r.lanes[:0]
-	copy(r.weights, t.params.flat)
-	copy(r.buffers, t.params.flatBuffers)
-	copy(r.exponents, t.grad.exponents)
+	r.open, r.updates, r.lanes = true, t.opt.Updates[0], r.lanes[:0]
+	copy(r.weights, t.params.Flat)
+	copy(r.buffers, t.params.FlatBuffers)
+	copy(r.exponents, t.grad.Exponents)
 	clear(r.largest)
 	clear(r.stats)
 	clear(r.laneTotals)
@@ -145,10 +146,10 @@ func (r *Replicas) begin() {
 // reset returns the trainer to the start of the round.
 func (r *Replicas) reset() {
 	t := r.t
-	copy(t.params.flat, r.weights)
-	copy(t.params.flatBuffers, r.buffers)
-	copy(t.grad.exponents, r.exponents)
-	t.opt.updates[0] = r.updates
+	copy(t.params.Flat, r.weights)
+	copy(t.params.FlatBuffers, r.buffers)
+	copy(t.grad.Exponents, r.exponents)
+	t.opt.Updates[0] = r.updates
 	r.state.restore()
 }
 
@@ -157,17 +158,17 @@ func (r *Replicas) finish() {
 	t, i := r.t, len(r.lanes)-1
 	lane := r.lanes[i]
 	move := r.moves[i]
-	t.grad.eng.Sub(move, r.weights[:len(move)], t.params.flat[:len(move)])
-	for _, j := range t.plan.g.order {
-		p := &t.plan.g.params[j]
-		top := quant.Range(t.grad.eng, move[p.offset:][:p.Size()], t.plan.g.spec.sumBits(), t.plan.g.spec.Lanes)
+	t.grad.Eng.Sub(move, r.weights[:len(move)], t.params.Flat[:len(move)])
+	for _, j := range t.plan.g.Order {
+		p := &t.plan.g.Params[j]
+		top := quant.Range(t.grad.Eng, move[p.Offset:][:p.Size()], t.plan.g.Spec.SumBits(), t.plan.g.Spec.Lanes)
 		r.largestOf(lane)[j] = int32(math.Float32bits(top))
 	}
 	r.state.keep(i, r.largestOf(lane)[len(r.exponents):])
 	totals, _, exponents, buffers := r.lane(lane)
-	putFloats(totals, r.laneTotals[lane*t.plan.g.layout.totals:][:t.plan.g.layout.totals])
-	copy(exponents, t.grad.exponents)
-	for k, v := range t.params.flatBuffers {
+	graph.PutFloats(totals, r.laneTotals[lane*t.plan.g.Layout.Totals:][:t.plan.g.Layout.Totals])
+	copy(exponents, t.grad.Exponents)
+	for k, v := range t.params.FlatBuffers {
 		buffers[k] = int32(math.Float32bits(v))
 	}
 }
@@ -188,8 +189,8 @@ func (r *Replicas) forget() {
 
 // tensors returns the part of the trainer's State that the outer optimizer keeps.
 func (r *Replicas) tensors() (all []Tensor) {
-	for _, j := range r.t.plan.g.order {
-		all = append(all, r.t.plan.g.params[j].tensor("outer.momentum.", r.velocity[r.t.plan.g.params[j].offset:]))
+	for _, j := range r.t.plan.g.Order {
+		all = append(all, r.t.plan.g.Params[j].Tensor("outer.momentum.", r.velocity[r.t.plan.g.Params[j].Offset:]))
 	}
 	return all
 }

@@ -6,31 +6,34 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
 // largestOf returns the ranges of a lane: those of its moves by parameter, then those of the parts
 // of the optimizer's state.
 func (r *Replicas) largestOf(lane int) []int32 {
-	n := len(r.largest) / r.t.plan.g.spec.Lanes
+	n := len(r.largest) / r.t.plan.g.Spec.Lanes
 	return r.largest[lane*n:][:n]
 }
 
 // unit returns what 1 stands for in a sum over all lanes, by its index in largestOf.
 func (r *Replicas) unit(i, bits int) (float64, error) {
 	var largest int32
-	for lane := range r.t.plan.g.spec.Lanes {
+	for lane := range r.t.plan.g.Spec.Lanes {
 		largest = max(largest, r.largestOf(lane)[i])
 	}
 	top := math.Float32frombits(uint32(largest))
-	if !finite(top) {
+	if !graph.Finite(top) {
 		if i >= len(r.exponents) {
-			i = r.state.parts[i-len(r.exponents)].param
+			i = r.state.parts[i-len(r.exponents)].Param
 		}
-		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.stats.epoch, r.t.stats.step, r.t.plan.g.params[i].name, ErrNotFinite)
+		return 0, fmt.Errorf("epoch %d step %d: parameter %s: %w", r.t.stats.Epoch, r.t.stats.Step, r.t.plan.g.Params[i].FullName, ErrNotFinite)
 	}
-	return quant.Unit(max(float64(top), math.Ldexp(1, lowestExponent)), bits, r.t.plan.g.spec.Lanes), nil
+	return quant.Unit(max(float64(top), math.Ldexp(1, training.LowestExponent)), bits, r.t.plan.g.Spec.Lanes), nil
 }
 
 // add sets `to` to the sum of the local lanes' vectors from element `from` on. i is the index of
@@ -42,15 +45,15 @@ func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int)
 	}
 	r.sum = to
 	sum := &r.sum
-	sum.Scale, sum.Max = float32(1/unit), r.t.grad.maxima[:len(r.lanes)]
+	sum.Scale, sum.Max = float32(1/unit), r.t.grad.Maxima[:len(r.lanes)]
 	if bits < 32 {
 		sum.Scale *= 1 << tensor.RoundingBits
-		sum.Round, r.rounding = &r.rounding, tensor.Rounding{Limit: quant.Limit(bits, r.t.plan.g.spec.Lanes), Streams: r.streams, Base: uint64(i) << 32}
+		sum.Round, r.rounding = &r.rounding, tensor.Rounding{Limit: quant.Limit(bits, r.t.plan.g.Spec.Lanes), Streams: r.streams, Base: uint64(i) << 32}
 	}
 	clear(sum.Float)
 	clear(sum.Int)
 	for lane := range r.lanes {
-		r.t.grad.eng.AddLane(sum, lane, lanes[lane][from:][:len(sum.Float)+len(sum.Int)])
+		r.t.grad.Eng.AddLane(sum, lane, lanes[lane][from:][:len(sum.Float)+len(sum.Int)])
 	}
 	return nil
 }
@@ -59,13 +62,13 @@ func (r *Replicas) add(to tensor.Grad, i, bits int, lanes [][]float32, from int)
 func (r *Replicas) mean(dst []float32, sums []int32, i, bits int) error {
 	unit, err := r.unit(i, bits)
 	if err == nil {
-		r.t.grad.eng.Dequantise(dst, sums, float32(unit/float64(r.t.plan.g.spec.Lanes)))
+		r.t.grad.Eng.Dequantise(dst, sums, float32(unit/float64(r.t.plan.g.Spec.Lanes)))
 	}
 	return err
 }
 
 // Buckets returns the parts of the outer gradient and then of the optimizers' state.
-func (r *Replicas) Buckets() []Bucket { return slices.Concat(r.t.grad.buckets, r.state.buckets) }
+func (r *Replicas) Buckets() []Bucket { return slices.Concat(r.t.grad.Buckets, r.state.buckets) }
 
 // Stats returns the words of the round, as in a Trainer.
 func (r *Replicas) Stats() []int32 { return r.stats }
@@ -82,18 +85,18 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 		}
 	}
 	for i, lane := range r.lanes {
-		r.streams[i] = philox.New(p.g.spec.Seed, philox.Round, 0, int(r.updates), lane)
+		r.streams[i] = philox.New(p.g.Spec.Seed, philox.Round, 0, int(r.updates), lane)
 	}
 	announced := 0
-	t.grad.zeroed = false
-	for _, j := range p.g.order {
-		prm := &p.g.params[j]
-		if err := r.add(t.grad.dense(j), j, p.g.spec.sumBits(), r.moves, prm.offset); err != nil {
+	t.grad.Zeroed = false
+	for _, j := range p.g.Order {
+		prm := &p.g.Params[j]
+		if err := r.add(t.grad.Dense(j), j, p.g.Spec.SumBits(), r.moves, prm.Offset); err != nil {
 			return err
 		}
-		for ; announced < len(t.grad.ends) && t.grad.ends[announced] <= prm.offset+prm.Size(); announced++ {
-			if p.g.spec.Exact {
-				t.grad.sum.Pack(announced)
+		for ; announced < len(t.grad.Ends) && t.grad.Ends[announced] <= prm.Offset+prm.Size(); announced++ {
+			if p.g.Spec.Exact {
+				t.grad.Sum.Pack(announced)
 			}
 			if ready != nil {
 				ready(announced)
@@ -105,7 +108,7 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 	}
 	for i := range r.state.buckets {
 		if ready != nil {
-			ready(len(t.grad.buckets) + i)
+			ready(len(t.grad.Buckets) + i)
 		}
 	}
 	return nil
@@ -115,10 +118,10 @@ func (r *Replicas) Gradient(_ *Batch, ready func(bucket int)) error {
 // over all ranks. The outcome covers the whole round.
 func (r *Replicas) Commit() (Outcome, error) {
 	t, p := r.t, r.t.plan
-	done := t.opt.updates[0]
+	done := t.opt.Updates[0]
 	r.Rewind()
-	if p.g.spec.Exact {
-		t.grad.sum.Unpack()
+	if p.g.Spec.Exact {
+		t.grad.Sum.Unpack()
 	}
 	if err := r.update(); err != nil {
 		return Outcome{}, err
@@ -126,32 +129,32 @@ func (r *Replicas) Commit() (Outcome, error) {
 	if err := r.state.merge(r); err != nil {
 		return Outcome{}, err
 	}
-	t.opt.updates[0] = done
+	t.opt.Updates[0] = done
 	r.merge()
-	t.stats.combine(r.stats, r.words())
-	t.epoch.add(&t.stats.accumulator)
-	loss, metrics := t.stats.results()
-	lr := p.g.nets[0].training.lr * p.g.sched.factor(int(done)-1, p.g.spec.total()) * t.monitor.slowdown()
-	return Outcome{Loss: loss, Metrics: metrics, LR: lr, Records: int(t.stats.total[0])}, nil
+	t.stats.Combine(r.stats, r.words())
+	t.epoch.Add(&t.stats.Accumulator)
+	loss, metrics := t.stats.Results()
+	lr := p.g.Nets[0].Training.LR * p.g.Sched.Factor(int(done)-1, p.g.Spec.Total()) * t.monitor.Slowdown()
+	return Outcome{Loss: loss, Metrics: metrics, LR: lr, Records: int(t.stats.Total[0])}, nil
 }
 
 // update makes the outer step.
 func (r *Replicas) update() error {
 	t, p := r.t, r.t.plan
-	step := tensor.SGDStep{LR: float32(p.g.local.lr), Momentum: float32(p.g.local.momentum), Nesterov: p.g.local.momentum > 0}
-	for _, j := range p.g.order {
-		prm := &p.g.params[j]
-		g, w := t.grad.dense(j).Float, t.params.flat[prm.offset:][:prm.Size()]
-		if p.g.spec.Exact {
+	step := tensor.SGDStep{LR: float32(p.g.Local.LR), Momentum: float32(p.g.Local.Momentum), Nesterov: p.g.Local.Momentum > 0}
+	for _, j := range p.g.Order {
+		prm := &p.g.Params[j]
+		g, w := t.grad.Dense(j).Float, t.params.Flat[prm.Offset:][:prm.Size()]
+		if p.g.Spec.Exact {
 			g = r.moves[0][:prm.Size()] // no longer needed
-			if err := r.mean(g, t.grad.dense(j).Int, j, p.g.spec.sumBits()); err != nil {
+			if err := r.mean(g, t.grad.Dense(j).Int, j, p.g.Spec.SumBits()); err != nil {
 				return err
 			}
 		} else {
-			t.grad.eng.Scale(g, float32(1/float64(p.g.spec.Lanes)))
+			t.grad.Eng.Scale(g, float32(1/float64(p.g.Spec.Lanes)))
 		}
-		t.grad.eng.SGD(w, r.velocity[prm.offset:][:prm.Size()], g, step)
-		limitNorms(t.grad.eng, w, prm, p.g.network(j).training.maxNorm)
+		t.grad.Eng.SGD(w, r.velocity[prm.Offset:][:prm.Size()], g, step)
+		training.LimitNorms(t.grad.Eng, w, prm, p.g.Network(j).Training.MaxNorm)
 	}
 	return nil
 }
@@ -161,23 +164,23 @@ func (r *Replicas) update() error {
 func (r *Replicas) merge() {
 	t, sums := r.t, r.sums
 	clear(sums)
-	for i := range t.grad.exponents {
-		t.grad.exponents[i] = lowestExponent
+	for i := range t.grad.Exponents {
+		t.grad.Exponents[i] = training.LowestExponent
 	}
-	t.stats.takeRanked(func(lane int) []int32 {
+	t.stats.TakeRanked(func(lane int) []int32 {
 		_, ranked, _, _ := r.lane(lane)
 		return ranked
 	})
-	for lane := range t.plan.g.spec.Lanes {
+	for lane := range t.plan.g.Spec.Lanes {
 		_, _, exponents, buffers := r.lane(lane)
 		for i, e := range exponents {
-			t.grad.exponents[i] = max(t.grad.exponents[i], e)
+			t.grad.Exponents[i] = max(t.grad.Exponents[i], e)
 		}
 		for i, v := range buffers {
-			sums[i] += word32(v)
+			sums[i] += layer.Word32(v)
 		}
 	}
 	for i, v := range sums {
-		t.params.flatBuffers[i] = float32(v / float64(t.plan.g.spec.Lanes))
+		t.params.FlatBuffers[i] = float32(v / float64(t.plan.g.Spec.Lanes))
 	}
 }

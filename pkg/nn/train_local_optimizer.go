@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
@@ -17,7 +18,7 @@ import (
 // If that is below 32, only the optim.Factors of the roots are exchanged.
 type meanState struct {
 	t       *Trainer
-	parts   []statePart
+	parts   []graph.StatePart
 	current [][]float32 // the optimizer's slots
 	start   [][]float32 // their values at the start of the round
 	lanes   [][]float32 // per local lane, all parts at the end of its round
@@ -27,12 +28,12 @@ type meanState struct {
 }
 
 func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
-	m, spec, total := &meanState{t: t}, &t.plan.g.spec, 0
-	for i, width := range []int{spec.sumBits(), 32} {
-		parts, size := t.plan.g.stateParts(i == 1, spec.quantized())
-		v := quant.NewVector(t.grad.eng, mem, size, width)
+	m, spec, total := &meanState{t: t}, &t.plan.g.Spec, 0
+	for i, width := range []int{spec.SumBits(), 32} {
+		parts, size := t.plan.g.StateParts(i == 1, spec.Quantized())
+		v := quant.NewVector(t.grad.Eng, mem, size, width)
 		for _, p := range parts {
-			p.sums, p.width, p.at = v.Ints[p.at:][:p.factors.Size()], width, total+p.at
+			p.Sums, p.Width, p.At = v.Ints[p.At:][:p.Factors.Size()], width, total+p.At
 			m.parts = append(m.parts, p)
 		}
 		for _, words := range v.Buckets {
@@ -40,11 +41,11 @@ func newMeanState(t *Trainer, mem *tensor.Arena) *meanState {
 		}
 		m.vectors, total = append(m.vectors, v), total+size
 	}
-	m.current = slices.Concat(t.opt.slots...)
+	m.current = slices.Concat(t.opt.Slots...)
 	for _, slot := range m.current {
 		m.start = append(m.start, mem.Float32(len(slot)))
 	}
-	for range t.grad.maxLanes {
+	for range t.grad.MaxLanes {
 		m.lanes = append(m.lanes, mem.Float32(total))
 	}
 	return m
@@ -66,7 +67,7 @@ func (m *meanState) restore() {
 
 // slotsOf returns the optimizer's slots for parameter j. They are valid until the next call.
 func (m *meanState) slotsOf(j int) [][]float32 {
-	m.slots = m.t.opt.slotsOf(m.slots[:0], j)
+	m.slots = m.t.opt.SlotsOf(m.slots[:0], j)
 	return m.slots
 }
 
@@ -74,20 +75,20 @@ func (m *meanState) slotsOf(j int) [][]float32 {
 // to ranges, as bits. The optimizer must be restored afterwards.
 func (m *meanState) keep(i int, ranges []int32) {
 	plan := m.t.plan
-	for _, j := range plan.g.order {
-		plan.g.rule(j).Moments().Normalize(m.slotsOf(j))
+	for _, j := range plan.g.Order {
+		plan.g.Rule(j).Moments().Normalize(m.slotsOf(j))
 	}
 	for k, p := range m.parts {
-		own := m.lanes[i][p.at:][:len(p.sums)]
-		p.factors.Reduce(own, m.slotsOf(p.param)[p.slot])
-		ranges[k] = int32(math.Float32bits(quant.Range(m.t.grad.eng, own, p.width, plan.g.spec.Lanes)))
+		own := m.lanes[i][p.At:][:len(p.Sums)]
+		p.Factors.Reduce(own, m.slotsOf(p.Param)[p.Slot])
+		ranges[k] = int32(math.Float32bits(quant.Range(m.t.grad.Eng, own, p.Width, plan.g.Spec.Lanes)))
 	}
 }
 
 // add fills the buckets with the sums of the local lanes.
 func (m *meanState) add(r *Replicas) error {
 	for k, p := range m.parts {
-		if err := r.add(tensor.Grad{Int: p.sums}, len(r.exponents)+k, p.width, m.lanes, p.at); err != nil {
+		if err := r.add(tensor.Grad{Int: p.Sums}, len(r.exponents)+k, p.Width, m.lanes, p.At); err != nil {
 			return err
 		}
 	}
@@ -105,14 +106,14 @@ func (m *meanState) merge(r *Replicas) error {
 		v.Unpack()
 	}
 	for k, p := range m.parts {
-		mean := m.lanes[0][p.at:][:len(p.sums)] // no longer needed
-		if err := r.mean(mean, p.sums, len(r.exponents)+k, p.width); err != nil {
+		mean := m.lanes[0][p.At:][:len(p.Sums)] // no longer needed
+		if err := r.mean(mean, p.Sums, len(r.exponents)+k, p.Width); err != nil {
 			return err
 		}
-		p.factors.Expand(m.slotsOf(p.param)[p.slot], mean)
+		p.Factors.Expand(m.slotsOf(p.Param)[p.Slot], mean)
 	}
-	for _, j := range m.t.plan.g.order {
-		m.t.plan.g.rule(j).Moments().Denormalize(m.slotsOf(j))
+	for _, j := range m.t.plan.g.Order {
+		m.t.plan.g.Rule(j).Moments().Denormalize(m.slotsOf(j))
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
 // localSpec gives a job local steps.
@@ -21,7 +23,7 @@ func trainRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, steps [
 	t.Helper()
 	err := together(ranks, func(rank int) error {
 		r := ranks[rank].Replicas()
-		r.ShareWith(ranks[rank].exec.run.back.share)
+		r.ShareWith(ranks[rank].exec.run.Back.Share)
 		for _, lane := range lanes[rank] {
 			for _, b := range steps {
 				if err := r.Step(pick(in, b, lane)); err != nil {
@@ -69,7 +71,7 @@ func trainRound(t *testing.T, in Input, ranks []*Trainer, lanes [][]int, steps [
 // however many bits its sums have.
 func TestReplicasDoNotDependOnRanks(t *testing.T) {
 	for name, n := range networks() {
-		if slices.ContainsFunc(mustPlan(t, n.spec, n.in).g.nets, func(n planNetwork) bool { return n.training.ema > 0 }) {
+		if slices.ContainsFunc(mustPlan(t, n.spec, n.in).g.Nets, func(n graph.Network) bool { return n.Training.EMA > 0 }) {
 			continue // refused
 		}
 		n.spec.Lanes, n.spec.GradientBits = 5, 4<<(len(name)%4)
@@ -108,22 +110,22 @@ func TestRoundFollowsTheMeanOfTheLanes(t *testing.T) {
 	const lr, momentum = 0.5, 0.8
 	tr := newTrainer(t, mustPlan(t, localSpec(spec, "outer_lr", lr, "outer_momentum", momentum), in), 8, 2)
 	alone := newTrainer(t, mustPlan(t, spec, in), 8, 2)
-	want, velocity := slices.Clone(tr.params.flat), make([]float64, len(tr.params.flat))
+	want, velocity := slices.Clone(tr.params.Flat), make([]float64, len(tr.params.Flat))
 	for round := range 3 {
 		var steps []*Batch
 		for s := range 3 {
 			steps = append(steps, makeBatch(in, 3*round+s, 4, 3))
 		}
-		start, mean := slices.Clone(tr.params.flat), make([]float64, len(tr.params.flat))
+		start, mean := slices.Clone(tr.params.Flat), make([]float64, len(tr.params.Flat))
 		for lane := range 2 {
 			alone.Init()
-			copy(alone.params.flat, start)
+			copy(alone.params.Flat, start)
 			for _, b := range steps {
 				if _, _, err := step([]*Trainer{alone}, []*Batch{pick(in, b, lane)}); err != nil {
 					t.Fatal(err)
 				}
 			}
-			for i, w := range alone.params.flat {
+			for i, w := range alone.params.Flat {
 				mean[i] += float64(start[i]-w) / 2
 			}
 		}
@@ -132,12 +134,12 @@ func TestRoundFollowsTheMeanOfTheLanes(t *testing.T) {
 			want[i] -= float32(lr * (d + momentum*velocity[i]))
 		}
 		trainRound(t, in, []*Trainer{tr}, [][]int{{0, 1}}, steps)
-		for i, w := range tr.params.flat {
+		for i, w := range tr.params.Flat {
 			if math.Abs(float64(w-want[i])) > 1e-5 {
 				t.Fatalf("round %d: parameter %d is %v, want %v", round, i, w, want[i])
 			}
 		}
-		if got := int(tr.opt.updates[0]); got != 3*(round+1) {
+		if got := int(tr.opt.Updates[0]); got != 3*(round+1) {
 			t.Errorf("%d updates after round %d", got, round)
 		}
 	}
@@ -165,9 +167,9 @@ func TestRoundsKeepTheOptimizer(t *testing.T) {
 			}
 			trainRound(t, in, []*Trainer{local}, [][]int{{0}}, steps)
 		}
-		for i, w := range local.params.flat {
-			if math.Abs(float64(w-plain.params.flat[i])) > 1e-5 {
-				t.Errorf("%s: parameter %d is %v after rounds, %v after steps", optimizer.Kind, i, w, plain.params.flat[i])
+		for i, w := range local.params.Flat {
+			if math.Abs(float64(w-plain.params.Flat[i])) > 1e-5 {
+				t.Errorf("%s: parameter %d is %v after rounds, %v after steps", optimizer.Kind, i, w, plain.params.Flat[i])
 			}
 		}
 	}
@@ -273,9 +275,9 @@ func TestRoundsBoundTheUpdates(t *testing.T) {
 						b.X[i] = float32(math.Ldexp(float64(b.X[i]), -i%columns/2))
 					}
 				}
-				before := slices.Clone(tr.params.flat)
+				before := slices.Clone(tr.params.Flat)
 				trainRound(t, in, []*Trainer{tr}, [][]int{{0, 1}}, steps)
-				for i, w := range tr.params.flat {
+				for i, w := range tr.params.Flat {
 					jump = max(jump, math.Abs(float64(w-before[i])))
 				}
 			}

@@ -3,6 +3,8 @@ package nn
 import (
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 )
 
 // migrate converts a state of edition 4 or earlier. It does not change the caller's tensors, and
@@ -17,9 +19,9 @@ func (t *Trainer) migrate(from []Tensor) []Tensor {
 	if t.calibration == nil {
 		return from
 	}
-	for _, b := range t.plan.g.buffers { // the moving average had no running statistics of its own
-		if i := find(b.name); i >= 0 && find("mean."+b.name) < 0 {
-			from = append(slices.Clip(from), Tensor{Name: "mean." + b.name, Shape: from[i].Shape, F32: from[i].F32})
+	for _, b := range t.plan.g.Buffers { // the moving average had no running statistics of its own
+		if i := find(b.FullName); i >= 0 && find("mean."+b.FullName) < 0 {
+			from = append(slices.Clip(from), Tensor{Name: "mean." + b.FullName, Shape: from[i].Shape, F32: from[i].F32})
 		}
 	}
 	return from
@@ -28,35 +30,35 @@ func (t *Trainer) migrate(from []Tensor) []Tensor {
 // expandSlots returns the optimizer's slots from the single tensor in which jobs with local steps
 // stored them: all but the second moments, then the squares of the factors of those. It returns nil
 // if the tensor has another size.
-func expandSlots(p *graphPlan, stored []float32) (all []Tensor) {
-	others, size := p.stateParts(false, false)
-	seconds, rest := p.stateParts(true, true)
+func expandSlots(p *graph.Plan, stored []float32) (all []Tensor) {
+	others, size := p.StateParts(false, false)
+	seconds, rest := p.StateParts(true, true)
 	if len(stored) != size+rest {
 		return nil
 	}
-	slots := make([][][]float32, len(p.params))
-	for _, j := range p.order {
-		for _, name := range p.rule(j).Slots() {
-			slot := p.params[j].tensor("optimizer."+name+".", make([]float32, p.params[j].Size()))
+	slots := make([][][]float32, len(p.Params))
+	for _, j := range p.Order {
+		for _, name := range p.Rule(j).Slots() {
+			slot := p.Params[j].Tensor("optimizer."+name+".", make([]float32, p.Params[j].Size()))
 			all, slots[j] = append(all, slot), append(slots[j], slot.F32)
 		}
 	}
 	for _, part := range others {
-		copy(slots[part.param][part.slot], stored[part.at:])
+		copy(slots[part.Param][part.Slot], stored[part.At:])
 	}
 	for _, part := range seconds {
-		factors, slot := slices.Clone(stored[size+part.at:][:part.factors.Size()]), slots[part.param][part.slot]
+		factors, slot := slices.Clone(stored[size+part.At:][:part.Factors.Size()]), slots[part.Param][part.Slot]
 		for i, v := range factors {
 			factors[i] = float32(math.Sqrt(float64(v)))
 		}
-		part.factors.Expand(slot, factors)
+		part.Factors.Expand(slot, factors)
 		for i, root := range slot {
 			slot[i] = root * root
 		}
 		// The moments were rounded independently. This clips their ratio.
-		moments := p.rule(part.param).Moments()
-		moments.Normalize(slots[part.param])
-		moments.Denormalize(slots[part.param])
+		moments := p.Rule(part.Param).Moments()
+		moments.Normalize(slots[part.Param])
+		moments.Denormalize(slots[part.Param])
 	}
 	return all
 }

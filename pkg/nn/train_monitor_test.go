@@ -94,7 +94,7 @@ func TestRestoreBest(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tr := range []*Trainer{tr, other} {
-		if !slices.Equal(tr.params.flat, free.params.flat) || !slices.Equal(tr.params.flatBuffers, free.params.flatBuffers) {
+		if !slices.Equal(tr.params.Flat, free.params.Flat) || !slices.Equal(tr.params.FlatBuffers, free.params.FlatBuffers) {
 			t.Error("keeping the best changes training")
 		}
 		for i, p := range tr.ParamTensors() {
@@ -103,14 +103,14 @@ func TestRestoreBest(t *testing.T) {
 			}
 		}
 		err := tr.OnModel(func() error {
-			for i, p := range tr.exec.run.params.Tensors() {
+			for i, p := range tr.exec.run.Params.Tensors() {
 				if !slices.Equal(p.F32, best[i].F32) {
 					t.Errorf("evaluations of the model use another %s", p.Name)
 				}
 			}
 			return nil
 		})
-		if err != nil || !slices.Equal(tr.params.flat, free.params.flat) || !slices.Equal(tr.params.flatBuffers, free.params.flatBuffers) {
+		if err != nil || !slices.Equal(tr.params.Flat, free.params.Flat) || !slices.Equal(tr.params.FlatBuffers, free.params.FlatBuffers) {
 			t.Errorf("OnModel leaves another state, or %v", err)
 		}
 	}

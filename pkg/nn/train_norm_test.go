@@ -4,6 +4,7 @@ import (
 	"math"
 	"testing"
 
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -27,20 +28,20 @@ func TestGradientNorm(t *testing.T) {
 					t.Fatal(err)
 				}
 				tr.Init()
-				for i := range normEvery {
-					before := append([]float32{}, tr.params.flat...)
+				for i := range training.NormEvery {
+					before := append([]float32{}, tr.params.Flat...)
 					o, _, err := step([]*Trainer{tr}, []*Batch{makeBatch(in, i, 4, 4)})
 					if err != nil {
 						t.Fatal(err)
 					}
-					if i < normEvery-1 {
+					if i < training.NormEvery-1 {
 						if o.GradientNorm != 0 {
 							t.Errorf("step %d has the norm %v", i+1, o.GradientNorm)
 						}
 						continue
 					}
 					sum := 0.0
-					for j, w := range tr.params.flat {
+					for j, w := range tr.params.Flat {
 						sum += math.Pow(float64(w-before[j])/lr, 2)
 					}
 					way := math.Sqrt(sum)

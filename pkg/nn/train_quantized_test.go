@@ -73,23 +73,23 @@ func TestQuantizedSumsAreUnbiased(t *testing.T) {
 	settle := func(tr *Trainer) []float64 {
 		t.Helper()
 		const draws = 400
-		mean := make([]float64, tr.plan.g.trained)
+		mean := make([]float64, tr.plan.g.Trained)
 		for b.Step = range draws + 1 {
 			if err := tr.Gradient(b, nil); err != nil {
 				t.Fatal(err)
 			}
-			if repeat, err := tr.grad.overflowed(tr.stats), tr.stats.checkFinite(); err != nil || repeat != (b.Step == 0) {
+			if repeat, err := tr.grad.Overflowed(tr.stats), tr.stats.CheckFinite(); err != nil || repeat != (b.Step == 0) {
 				t.Fatal(b.Step, repeat, err)
 			}
 			if b.Step == 0 {
 				continue
 			}
-			if q := tr.grad.quantizer; q != nil {
-				q.unpack()
+			if q := tr.grad.Quantizer; q != nil {
+				q.Unpack()
 			}
-			for j, p := range tr.plan.g.params {
-				for i, q := range tr.grad.ints[p.offset:][:p.Size()] {
-					mean[p.offset+i] += math.Ldexp(float64(q), int(tr.grad.exponents[j])-tr.plan.g.shift(j)) / draws
+			for j, p := range tr.plan.g.Params {
+				for i, q := range tr.grad.Ints[p.Offset:][:p.Size()] {
+					mean[p.Offset+i] += math.Ldexp(float64(q), int(tr.grad.Exponents[j])-tr.plan.g.Shift(j)) / draws
 				}
 			}
 		}
@@ -103,11 +103,11 @@ func TestQuantizedSumsAreUnbiased(t *testing.T) {
 			t.Errorf("%d bits: a bucket of %d words, with 32 bits %d", bits, got, all)
 		}
 		got := settle(tr)
-		for j, p := range tr.plan.g.params {
-			unit := math.Ldexp(1, int(tr.grad.exponents[j])-tr.plan.g.shift(j))
-			for i := p.offset; i < p.offset+p.Size(); i++ {
+		for j, p := range tr.plan.g.Params {
+			unit := math.Ldexp(1, int(tr.grad.Exponents[j])-tr.plan.g.Shift(j))
+			for i := p.Offset; i < p.Offset+p.Size(); i++ {
 				if math.Abs(got[i]-want[i]) > 0.25*unit { // five standard deviations, for four lanes
-					t.Fatalf("%d bits: gradient %d of %s is %g on average, want %g; the sums count %g", bits, i-p.offset, p.name, got[i], want[i], unit)
+					t.Fatalf("%d bits: gradient %d of %s is %g on average, want %g; the sums count %g", bits, i-p.Offset, p.FullName, got[i], want[i], unit)
 				}
 			}
 		}
@@ -122,7 +122,7 @@ func TestBriefStatistics(t *testing.T) {
 		full := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 5)
 		n.spec.GradientBits = 8
 		brief := newTrainer(t, mustPlan(t, n.spec, n.in), 12, 5)
-		own := len(full.Stats()) - 5*(2*full.plan.g.layout.sums+len(full.plan.g.params)) // of layers and metrics
+		own := len(full.Stats()) - 5*(2*full.plan.g.Layout.Sums+len(full.plan.g.Params)) // of layers and metrics
 		if got, usual := len(brief.Stats()), len(full.Stats())-own; own == 0 && 4*got > usual || got > usual/3+own+5 {
 			t.Errorf("%s: %d words, usually %d, of which %d cannot be shorter", name, got, usual+own, own)
 		}
@@ -205,18 +205,18 @@ func TestRowsHaveTheirOwnScale(t *testing.T) {
 		if err := tr.Gradient(b, nil); err != nil {
 			t.Fatal(err)
 		}
-		if q := tr.grad.quantizer; q != nil {
-			q.unpack()
+		if q := tr.grad.Quantizer; q != nil {
+			q.Unpack()
 		}
 		means[i] = meanGradients(tr)
 	}
 	for _, j := range []int{0, 1} { // both weights
 		for row := range 300 {
 			want, got := means[0][j][32*row:][:32], means[1][j][32*row:][:32]
-			top := sums[0].grad.eng.MaxAbs(want)
+			top := sums[0].grad.Eng.MaxAbs(want)
 			for k := range want {
 				if math.Abs(float64(got[k]-want[k])) > 0.1*float64(top) {
-					t.Fatalf("%s, row %d: gradient %g, want %g; the row's largest is %g", sums[0].plan.g.params[j].name, row, got[k], want[k], top)
+					t.Fatalf("%s, row %d: gradient %g, want %g; the row's largest is %g", sums[0].plan.g.Params[j].FullName, row, got[k], want[k], top)
 				}
 			}
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/lockstep-ml/lockstep/internal/testing/alloctest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -42,7 +44,7 @@ func trainOnRanks(t *testing.T, plan *Plan, batch func(step int) *Batch, rows in
 	for s := range 3 {
 		var parts []*Batch
 		for _, own := range lanes {
-			parts = append(parts, pick(plan.g.in, batch(s), own...))
+			parts = append(parts, pick(plan.g.In, batch(s), own...))
 		}
 		if _, err := ranks[0].Underflow(parts[0]); err != nil {
 			t.Fatal(err)
@@ -69,13 +71,13 @@ func TestSparseGradientsChangeNoBit(t *testing.T) {
 		{12, 8, makeNode("sgd")}, // three rows share a unit
 	} {
 		t.Run(fmt.Sprint(c.optimizer.Kind, c.bits), func(t *testing.T) {
-			spec, in, batch := pairsOfIDs(minSparse/c.dim+1, c.dim, c.optimizer)
+			spec, in, batch := pairsOfIDs(graph.MinSparse/c.dim+1, c.dim, c.optimizer)
 			spec.GradientBits = c.bits
 			sparse := mustPlan(t, spec, in)
 			spec.GlobalBatch = 0
 			dense := mustPlan(t, spec, in)
-			if sparse.g.dense != 6*c.dim+3 || dense.g.dense != dense.g.trained {
-				t.Fatalf("dense gradients of %d and %d elements", sparse.g.dense, dense.g.dense)
+			if sparse.g.Dense != 6*c.dim+3 || dense.g.Dense != dense.g.Trained {
+				t.Fatalf("dense gradients of %d and %d elements", sparse.g.Dense, dense.g.Dense)
 			}
 			want := trainOnRanks(t, dense, batch, 18, []int{0, 1, 2})
 			sameState(t, want, trainOnRanks(t, sparse, batch, 6, []int{0, 1, 2})) // lane after lane
@@ -107,7 +109,7 @@ func TestSparseGradientsWithLocalSteps(t *testing.T) {
 		}
 		trainers = append(trainers, tr)
 	}
-	if trainers[1].grad.sparse == nil {
+	if trainers[1].grad.Sparse == nil {
 		t.Fatal("no table is sparse")
 	}
 	sameState(t, trainers[0], trainers[1])
@@ -165,7 +167,7 @@ func TestSparseCost(t *testing.T) {
 		if most := 2*18*32 + 195; words > (most*bits+31)/32 || plan.Updated() != most {
 			t.Errorf("%d bits: %d words in the buckets, %d parameters updated", bits, words, plan.Updated())
 		}
-		if extra := plan.Memory(18, 3) / float64(4*plan.g.size); extra > 1.1 {
+		if extra := plan.Memory(18, 3) / float64(4*plan.g.Size); extra > 1.1 {
 			t.Errorf("%d bits: the trainer takes %.2f times its parameters", bits, extra)
 		}
 	}
@@ -175,8 +177,8 @@ func TestLazyLimits(t *testing.T) {
 	in := Input{Shape: []int{1}, Tokens: 9, Target: Target{Kind: TargetClass, Classes: 9}}
 	spec := classSpec(1, layers(l("embedding", "dim", 4, "name", "words"), l("flatten"), l("dense", "units", 9, "tie", "words")))
 	spec.Optimizer = makeNode("adam", "lazy", true)
-	if plan := mustPlan(t, spec, in); plan.g.dense != plan.g.trained || !strings.Contains(plan.Warnings().Error(), "lazy: has no effect") {
-		t.Errorf("a tied table: %d of %d dense, warnings %v", plan.g.dense, plan.g.trained, plan.Warnings())
+	if plan := mustPlan(t, spec, in); plan.g.Dense != plan.g.Trained || !strings.Contains(plan.Warnings().Error(), "lazy: has no effect") {
+		t.Errorf("a tied table: %d of %d dense, warnings %v", plan.g.Dense, plan.g.Trained, plan.Warnings())
 	}
 	delete(spec.Model[2].Fields, "tie")
 	spec.GlobalBatch = 2
@@ -190,7 +192,7 @@ func TestLazyLimits(t *testing.T) {
 }
 
 func TestLargeTableOfOneColumnWarns(t *testing.T) {
-	for tokens, want := range map[int]int{largeTable / 64: 2, largeTable/64 - 1: 0} {
+	for tokens, want := range map[int]int{layer.LargeTable / 64: 2, layer.LargeTable/64 - 1: 0} {
 		spec, in, _ := pairsOfIDs(tokens, 64, makeNode("sgd"))
 		warnings := mustPlan(t, spec, in).Warnings()
 		if len(warnings) != want || want > 0 && !strings.Contains(warnings.Error(), "data.inputs") {

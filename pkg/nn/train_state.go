@@ -6,44 +6,47 @@ import (
 	"errors"
 	"math"
 	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 )
 
 // Init resets all training and sets the initial values of the parameters. They come from
 // the tensors of Plan.StartFrom; the others depend only on the seed and the parameter's
 // place in the model.
 func (t *Trainer) Init() {
-	t.params.init(t.exec.run.eng)
+	t.params.Init(t.exec.run.Eng)
 	t.loaded()
 	t.frozen.initial = true
-	t.opt.reset()
-	t.grad.reset()
-	t.monitor.reset()
-	t.epoch.reset()
+	t.opt.Reset()
+	t.grad.Reset()
+	t.monitor.Reset()
+	t.epoch.Reset()
 	if t.replicas != nil {
 		t.replicas.forget()
 	}
-	if t.stats.brief != nil {
-		t.stats.brief.forget()
+	if t.stats.Brief != nil {
+		t.stats.Brief.Forget()
 	}
 }
 
 // loaded must be called when frozen parameters may have changed.
 func (t *Trainer) loaded() {
-	t.exec.run.cache.clear()
+	t.exec.run.Cache.Clear()
 	t.frozen = frozenHash{}
-	for _, variant := range []*store{t.opt.ema, t.monitor.best} {
+	for _, variant := range []*graph.Store{t.opt.EMA, t.monitor.Best} {
 		if variant != nil {
-			variant.useFrozen(t.params)
+			variant.UseFrozen(t.params)
 		}
 	}
 }
 
 // model returns the store of ParamTensors.
-func (t *Trainer) model() *store {
-	if best := t.monitor.restored(); best != nil {
+func (t *Trainer) model() *graph.Store {
+	if best := t.monitor.Restored(); best != nil {
 		return best
 	}
-	return t.opt.model()
+	return t.opt.Model()
 }
 
 // ParamTensors returns the content of a model file: the parameters and buffers in the
@@ -55,10 +58,10 @@ func (t *Trainer) ParamTensors() []Tensor { return t.model().Tensors() }
 // SetParams copies the tensors of a model file into the parameters. The names and shapes
 // must be exactly those of ParamTensors; otherwise nothing changes.
 func (t *Trainer) SetParams(from []Tensor) error {
-	err := t.params.load(t.params.Tensors(), from)
+	err := t.params.Load(t.params.Tensors(), from)
 	if err == nil {
 		t.loaded()
-		t.opt.restartAverage()
+		t.opt.RestartAverage()
 	}
 	return err
 }
@@ -74,31 +77,31 @@ func (t *Trainer) State() []Tensor { return t.state(true) }
 // SetParams or from a State instead, they stay in the result, as float32. In the middle of an epoch, one more
 // tensor holds a copy of the statistics of EpochResult.
 func (t *Trainer) Checkpoint() []Tensor {
-	if !t.frozen.initial || t.plan.g.trained == t.plan.g.size {
+	if !t.frozen.initial || t.plan.g.Trained == t.plan.g.Size {
 		all := t.State()
 		for i := range all {
 			all[i] = all[i].Widen()
 		}
-		return append(all, t.epoch.tensors()...)
+		return append(all, t.epoch.Tensors()...)
 	}
 	frozen := Tensor{Name: frozenName, Shape: []int{sha256.Size / 4}, I32: t.initialHash()}
-	return append(append(t.state(false), frozen), t.epoch.tensors()...)
+	return append(append(t.state(false), frozen), t.epoch.Tensors()...)
 }
 
 func (t *Trainer) state(frozen bool) []Tensor {
-	all := append(t.params.named("", frozen), t.opt.averageTensors(frozen)...)
+	all := append(t.params.Named("", frozen), t.opt.AverageTensors(frozen)...)
 	if t.replicas != nil {
 		all = append(all, t.replicas.tensors()...)
 	}
-	all = append(all, t.opt.slotTensors()...)
-	all = append(all, Tensor{Name: "optimizer.updates", Shape: []int{1}, I32: t.opt.updates})
-	if e := t.grad.exponents; len(e) > 0 {
+	all = append(all, t.opt.SlotTensors()...)
+	all = append(all, Tensor{Name: "optimizer.updates", Shape: []int{1}, I32: t.opt.Updates})
+	if e := t.grad.Exponents; len(e) > 0 {
 		all = append(all, Tensor{Name: "exponents", Shape: []int{len(e)}, I32: e})
 	}
-	if b := t.stats.brief; b != nil {
-		all = append(all, Tensor{Name: exponentsName, Shape: []int{len(b.exponents)}, I32: b.exponents})
+	if b := t.stats.Brief; b != nil {
+		all = append(all, Tensor{Name: training.ExponentsName, Shape: []int{len(b.Exponents)}, I32: b.Exponents})
 	}
-	return append(all, t.monitor.tensors(frozen)...)
+	return append(all, t.monitor.Tensors(frozen)...)
 }
 
 // RestoreBuffers returns views of the state into which a checkpoint can be read, so that SetState needs no
@@ -113,27 +116,27 @@ func (t *Trainer) RestoreBuffers() []Tensor {
 // ForgetStart frees the plan's initial values of the trained parameters, and reports whether it had
 // any. Init then draws these parameters, in all trainers of the plan; none may be in use during the call.
 func (t *Trainer) ForgetStart() bool {
-	before := len(t.plan.g.start)
-	for _, p := range t.plan.g.params {
-		if p.factor > 0 {
-			delete(t.plan.g.start, p.name)
+	before := len(t.plan.g.Start)
+	for _, p := range t.plan.g.Params {
+		if p.Factor > 0 {
+			delete(t.plan.g.Start, p.FullName)
 		}
 	}
-	return len(t.plan.g.start) < before
+	return len(t.plan.g.Start) < before
 }
 
 // SetState copies the State or the Checkpoint of a trainer of the same plan. The names and
 // shapes must be exactly those of either; otherwise nothing changes.
 func (t *Trainer) SetState(from []Tensor) error {
-	epoch, rest := newEpochStats(t.plan.g), make([]Tensor, 0, len(from))
+	epoch, rest := training.NewEpochStats(t.plan.g), make([]Tensor, 0, len(from))
 	for _, f := range from {
 		switch {
-		case f.Name == epochName:
-			if err := epoch.decode(f.I32); err != nil {
+		case f.Name == training.EpochName:
+			if err := epoch.Decode(f.I32); err != nil {
 				return err
 			}
-		case f.Name == exponentsName && t.stats.brief != nil:
-			rest = append(rest, t.stats.brief.upgrade(t.plan.g, f))
+		case f.Name == training.ExponentsName && t.stats.Brief != nil:
+			rest = append(rest, t.stats.Brief.Upgrade(t.plan.g, f))
 		default:
 			rest = append(rest, f)
 		}
@@ -149,14 +152,14 @@ func (t *Trainer) SetState(from []Tensor) error {
 func (t *Trainer) setState(from []Tensor) error {
 	i := slices.IndexFunc(from, func(f Tensor) bool { return f.Name == frozenName })
 	if i < 0 {
-		err := t.params.load(t.State(), from)
+		err := t.params.Load(t.State(), from)
 		if err == nil {
 			t.loaded()
 		}
 		return err
 	}
 	to, rest := t.state(false), slices.Delete(slices.Clone(from), i, i+1)
-	if _, err := matchTensors(to, rest); err != nil {
+	if _, err := graph.MatchTensors(to, rest); err != nil {
 		return err
 	}
 	hash := t.initialHash()
@@ -167,7 +170,7 @@ func (t *Trainer) setState(from []Tensor) error {
 		t.Init()
 		t.frozen.words = hash
 	}
-	return t.params.load(to, rest)
+	return t.params.Load(to, rest)
 }
 
 const frozenName = "frozen.sha256"
@@ -187,14 +190,14 @@ func (t *Trainer) initialHash() []int32 {
 	h := sha256.New()
 	var bytes []byte
 	piece := make([]float32, 1<<12)
-	for j, p := range t.plan.g.params {
-		if p.factor > 0 {
+	for j, p := range t.plan.g.Params {
+		if p.Factor > 0 {
 			continue
 		}
 		initial := t.initialValue(j)
 		for at := 0; at < p.Size(); at += len(piece) {
 			bytes = bytes[:0]
-			for _, v := range piece[:copyTensor(initial, piece, at)] {
+			for _, v := range piece[:graph.CopyTensor(initial, piece, at)] {
 				bytes = binary.LittleEndian.AppendUint32(bytes, math.Float32bits(v))
 			}
 			h.Write(bytes)
@@ -208,14 +211,14 @@ func (t *Trainer) initialHash() []int32 {
 
 // initialValue returns frozen parameter j as it is after Init.
 func (t *Trainer) initialValue(j int) Tensor {
-	switch p := &t.plan.g.params[j]; {
-	case p.shared:
-		return t.plan.g.start[p.name]
+	switch p := &t.plan.g.Params[j]; {
+	case p.Shared:
+		return t.plan.g.Start[p.FullName]
 	case t.frozen.initial:
-		return t.params.tensor("", j)
+		return t.params.Tensor("", j)
 	}
-	drawn := make([]float32, t.plan.g.params[j].Size())
-	t.plan.g.initParam(t.exec.run.eng, j, drawn)
+	drawn := make([]float32, t.plan.g.Params[j].Size())
+	t.plan.g.InitParam(t.exec.run.Eng, j, drawn)
 	return Tensor{F32: drawn}
 }
 
@@ -224,10 +227,10 @@ func (t *Trainer) initialValue(j int) Tensor {
 // before the update of its step. The statistics are part of the Checkpoint.
 func (t *Trainer) EpochResult() Outcome {
 	e := t.epoch
-	metrics := make([]float64, len(t.stats.metrics))
-	loss := t.plan.g.results(metrics, e.total, func(i int) float64 { return e.histograms[i].AUC() })
-	return Outcome{Loss: loss, Metrics: metrics, Records: int(e.total[0])}
+	metrics := make([]float64, len(t.stats.Metrics))
+	loss := t.plan.g.Results(metrics, e.Total, func(i int) float64 { return e.Histograms[i].AUC() })
+	return Outcome{Loss: loss, Metrics: metrics, Records: int(e.Total[0])}
 }
 
 // ResetEpoch starts the statistics of another epoch.
-func (t *Trainer) ResetEpoch() { t.epoch.reset() }
+func (t *Trainer) ResetEpoch() { t.epoch.Reset() }

@@ -70,13 +70,13 @@ func TestMeanOfParameters(t *testing.T) {
 	plan := mustPlan(t, spec, in)
 	tr, begin := trainSome(t, plan, in, 2), trainSome(t, plan, in, 0)
 	one := trainSome(t, plan, in, 1)
-	if !slices.Equal(tr.params.flat, plain.params.flat) {
+	if !slices.Equal(tr.params.Flat, plain.params.Flat) {
 		t.Error("the running mean changes training")
 	}
-	for i, w := range tr.params.flat {
-		want := 0.75*(0.75*begin.params.flat[i]+0.25*one.params.flat[i]) + 0.25*w
-		if d := tr.ParamTensors()[0].F32; i < len(d) && (tr.opt.ema.flat[i]-want > 1e-6 || want-tr.opt.ema.flat[i] > 1e-6) {
-			t.Fatalf("mean %d is %v, want %v", i, tr.opt.ema.flat[i], want)
+	for i, w := range tr.params.Flat {
+		want := 0.75*(0.75*begin.params.Flat[i]+0.25*one.params.Flat[i]) + 0.25*w
+		if d := tr.ParamTensors()[0].F32; i < len(d) && (tr.opt.EMA.Flat[i]-want > 1e-6 || want-tr.opt.EMA.Flat[i] > 1e-6) {
+			t.Fatalf("mean %d is %v, want %v", i, tr.opt.EMA.Flat[i], want)
 		}
 	}
 	restored := newTrainer(t, plan, 8, 2)
@@ -104,7 +104,7 @@ func TestSetStateRefuses(t *testing.T) {
 	in := classInput(3, 4)
 	plan := mustPlan(t, classSpec(2, layers(l("dense", "units", 3))), in)
 	tr, other := newTrainer(t, plan, 8, 2), trainSome(t, plan, in, 1)
-	before := slices.Clone(tr.params.flat)
+	before := slices.Clone(tr.params.Flat)
 	good := other.State()
 	for name, bad := range map[string][]Tensor{
 		"missing":    good[1:],
@@ -116,7 +116,7 @@ func TestSetStateRefuses(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 	}
-	if !slices.Equal(tr.params.flat, before) {
+	if !slices.Equal(tr.params.Flat, before) {
 		t.Error("a refused state changed parameters")
 	}
 	if err := tr.SetState(good); err != nil {

@@ -5,7 +5,9 @@ import (
 	"math"
 	"unsafe"
 
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/training"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -18,7 +20,7 @@ const maxUnderflow = 0.5
 // which takes as long as Gradient, but needs no other rank and does not change the State. Do not call it
 // between Gradient and Commit.
 func (t *Trainer) Underflow(b *Batch) (string, error) {
-	if !t.plan.g.spec.Exact {
+	if !t.plan.g.Spec.Exact {
 		return "", nil
 	}
 	views, err := t.floatGradient(b)
@@ -27,16 +29,16 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 	}
 	p := t.plan
 	worst, fraction := 0, 0.0
-	for _, j := range p.g.order {
+	for _, j := range p.g.Order {
 		g := views[j].Float
-		top := t.grad.eng.MaxAbs(g)
-		if !finite(top) {
+		top := t.grad.Eng.MaxAbs(g)
+		if !graph.Finite(top) {
 			return "", nil // Commit reports it
 		}
 		// Rounding to nearest loses what is below half a unit in each lane. Stochastic rounding keeps it on
 		// average, but what is rounded to 0 in 63 of 64 steps is mostly noise.
-		threshold := math.Ldexp(0.5, exponent(top)+margin-p.g.shift(j))
-		if p.g.tensorScaled(j) {
+		threshold := math.Ldexp(0.5, training.Exponent(top)+graph.Margin-p.g.Shift(j))
+		if p.g.TensorScaled(j) {
 			threshold /= 32
 		} else {
 			threshold *= float64(len(b.Lanes))
@@ -49,31 +51,31 @@ func (t *Trainer) Underflow(b *Batch) (string, error) {
 		return "", nil
 	}
 	width, remedy := 32, "set arithmetic: fast"
-	if p.g.tensorScaled(worst) {
-		width, remedy = p.g.spec.GradientBits, "use gradients of more bits"
+	if p.g.TensorScaled(worst) {
+		width, remedy = p.g.Spec.GradientBits, "use gradients of more bits"
 	}
 	return fmt.Sprintf("%.0f %% of the gradient of %s underflows in int%d, because other elements are far larger, so these weights hardly learn; "+
-		"normalize the inputs, or %s", 100*fraction, p.g.params[worst].name, width, remedy), nil
+		"normalize the inputs, or %s", 100*fraction, p.g.Params[worst].FullName, width, remedy), nil
 }
 
 // floatGradient returns the gradient of the sum of the loss over b in floats, by parameter. They
 // use the memory of the integer sums.
 func (t *Trainer) floatGradient(b *Batch) ([]tensor.Grad, error) {
-	if err := t.exec.run.check(b); err != nil {
+	if err := t.exec.run.Check(b); err != nil {
 		return nil, err
 	}
-	k, g := t.exec.run.back, t.grad
-	if err := g.begin(b, nil); err != nil {
+	k, g := t.exec.run.Back, t.grad
+	if err := g.Begin(b, nil); err != nil {
 		return nil, err
 	}
-	floats := &gradient{eng: g.eng, plan: g.plan, maxLanes: g.maxLanes, maxima: g.maxima, views: make([]tensor.Grad, len(g.views))}
-	for _, j := range t.plan.g.order {
-		v := &g.views[j]
-		floats.views[j] = tensor.Grad{Float: unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(v.Int))), len(v.Int)), Rows: v.Rows}
+	floats := &training.Gradient{Eng: g.Eng, Plan: g.Plan, MaxLanes: g.MaxLanes, Maxima: g.Maxima, Views: make([]tensor.Grad, len(g.Views))}
+	for _, j := range t.plan.g.Order {
+		v := &g.Views[j]
+		floats.Views[j] = tensor.Grad{Float: unsafe.Slice((*float32)(unsafe.Pointer(unsafe.SliceData(v.Int))), len(v.Int)), Rows: v.Rows}
 	}
-	share, watch := k.share, k.watch
-	k.grad, k.share, k.watch = floats, nil, nil
-	defer func() { k.grad, k.share, k.watch = g, share, watch }()
-	t.stats.begin(b)
-	return floats.views, t.exec.run.backpropagate(b, nil)
+	share, watch := k.Share, k.Watch
+	k.Grad, k.Share, k.Watch = floats, nil, nil
+	defer func() { k.Grad, k.Share, k.Watch = g, share, watch }()
+	t.stats.Begin(b)
+	return floats.Views, t.exec.run.Backpropagate(b, nil)
 }

@@ -14,7 +14,7 @@ func (l *layer64) forward() {
 	if fit == nil {
 		fit = l.refit()
 	}
-	switch f := fit.(type) {
+	switch f := settings(fit).(type) {
 	case nil: // another shape
 		copy(l.y, l.x[0])
 	case activation:
@@ -66,15 +66,15 @@ func (l *layer64) forward() {
 // refit returns the layer of a node as it was before fusing, or nil if the node only
 // reshapes.
 func (l *layer64) refit() Layer {
-	if slices.Contains([]string{"flatten", "reshape", "identity"}, l.n.kind) {
+	if slices.Contains([]string{"flatten", "reshape", "identity"}, l.n.Kind) {
 		return nil
 	}
 	p := l.tr.plan
 	var in []Value
-	for _, v := range l.n.in {
-		in = append(in, p.g.values[v].Value)
+	for _, v := range l.n.In {
+		in = append(in, p.g.Values[v].Value)
 	}
-	_, f, err := FitLayer(Node{Kind: l.n.kind, Fields: l.n.args}, p.g.recipe.Input, in...)
+	_, f, err := FitLayer(Node{Kind: l.n.Kind, Fields: l.n.Args}, p.g.Recipe.Input, in...)
 	if err != nil {
 		panic(err)
 	}
@@ -139,7 +139,7 @@ func (l *layer64) pool(f pool) {
 			if ix >= 0 && iy >= 0 && ix < c.W && iy < c.H {
 				v := l.x[0][(plane*c.H+iy)*c.W+ix]
 				top, sum, counted = max(top, v), sum+v, counted+1
-			} else if l.n.args["count_include_pad"] == true && ix < c.W+c.PadW && iy < c.H+c.PadH {
+			} else if l.n.Args["count_include_pad"] == true && ix < c.W+c.PadW && iy < c.H+c.PadH {
 				counted++
 			}
 		}
@@ -178,8 +178,8 @@ func (l *layer64) sequencePool(f sequencePool) {
 	}
 }
 
-func (l *layer64) random(f Layer) {
-	x, eng := l.x[0], l.tr.grad.eng
+func (l *layer64) random(f any) {
+	x, eng := l.x[0], l.tr.grad.Eng
 	switch f := f.(type) {
 	case dropout:
 		mask := l.draws(f.size/f.each, func(p *Pass, i int, to []float32) { eng.DropoutMask(to, f.keep, p.Stream(i), 0) })
@@ -204,7 +204,7 @@ func (l *layer64) random(f Layer) {
 
 // normalise normalizes the elements that share a mean, and then applies the scale and
 // shift of each.
-func (l *layer64) normalise(f Layer) {
+func (l *layer64) normalise(f any) {
 	switch f := f.(type) {
 	case layerNorm:
 		for r := 0; r < len(l.y); r += f.cols {
@@ -229,10 +229,10 @@ func (l *layer64) normalise(f Layer) {
 					at = append(at, span64((r*f.channels+c)*f.plane, f.plane)...)
 				}
 				switch {
-				case l.n.factor > 0:
+				case l.n.Factor > 0:
 					standardise(l.y, l.x[0], at, float64(f.epsilon))
 				default:
-					mean, variance := l.tr.params.buffers[l.n.buffers[0]][c], l.tr.params.buffers[l.n.buffers[1]][c]
+					mean, variance := l.tr.params.Buffers[l.n.BufferIndices[0]][c], l.tr.params.Buffers[l.n.BufferIndices[1]][c]
 					for _, i := range at {
 						l.y[i] = (l.x[0][i] - float64(mean)) / math.Sqrt(float64(variance)+float64(f.epsilon))
 					}
@@ -318,7 +318,7 @@ func (l *layer64) recurrent(f recurrent, k int) {
 				a, b := slices.Clone(bi), slices.Clone(bh)
 				l.dense(a, l.x[0][(r*f.steps+now)*f.in:][:f.in], wi, f.in, n)
 				l.dense(b, state, wh, h, n)
-				state = cell64(f.cell, a, b, state, memory)
+				state = cell64(l.n.Kind, a, b, state, memory)
 			}
 			if !f.last {
 				copy(l.y[((r*f.steps+now)*f.dirs+k)*h:], state)
@@ -332,18 +332,18 @@ func (l *layer64) recurrent(f recurrent, k int) {
 
 // cell64 computes one step: the state from the products with the input, a, and with the
 // previous state, b. It changes the memory of lstm.
-func cell64(c cell, a, b, before, memory []float64) []float64 {
+func cell64(kind string, a, b, before, memory []float64) []float64 {
 	h := len(before)
 	state := make([]float64, h)
 	gate := func(k, i int) float64 { return a[k*h+i] + b[k*h+i] }
 	for i := range state {
-		switch c.(type) {
-		case rnnCell:
+		switch kind {
+		case "rnn":
 			state[i] = math.Tanh(gate(0, i))
-		case lstmCell:
+		case "lstm":
 			memory[i] = sigmoid64(gate(1, i))*memory[i] + sigmoid64(gate(0, i))*math.Tanh(gate(2, i))
 			state[i] = sigmoid64(gate(3, i)) * math.Tanh(memory[i])
-		case gruCell:
+		case "gru":
 			z := sigmoid64(gate(1, i))
 			state[i] = (1-z)*math.Tanh(a[2*h+i]+sigmoid64(gate(0, i))*b[2*h+i]) + z*before[i]
 		}
@@ -352,7 +352,7 @@ func cell64(c cell, a, b, before, memory []float64) []float64 {
 }
 
 // move computes the layers that only move, add or multiply numbers.
-func (l *layer64) move(f Layer) {
+func (l *layer64) move(f any) {
 	switch f := f.(type) {
 	case embedding:
 		for i := range l.b.Len() * f.each {
@@ -374,6 +374,6 @@ func (l *layer64) move(f Layer) {
 			addRows(l.y, x)
 		}
 	default:
-		panic("no twin of " + l.n.kind)
+		panic("no twin of " + l.n.Kind)
 	}
 }

@@ -1,7 +1,7 @@
 package nn
 
 // table computes the layers for tables as their definitions read.
-func (l *layer64) table(f Layer) {
+func (l *layer64) table(f any) {
 	switch f := f.(type) {
 	case piecewise:
 		for i := range l.y {

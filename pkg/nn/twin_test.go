@@ -3,6 +3,10 @@ package nn
 import (
 	"math"
 
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
 
@@ -22,7 +26,7 @@ type twin struct {
 }
 
 func newTwin(tr *Trainer, b *Batch) *twin {
-	return &twin{tr: tr, b: b, w: doubles(tr.params.flat)}
+	return &twin{tr: tr, b: b, w: doubles(tr.params.Flat)}
 }
 
 func doubles(x []float32) []float64 {
@@ -36,7 +40,7 @@ func doubles(x []float32) []float64 {
 // layer64 is one layer applied to all records.
 type layer64 struct {
 	*twin
-	n   *planNode
+	n   *graph.Node
 	nth int
 	x   [][]float64 // inputs
 	y   []float64   // output, zero at first
@@ -51,20 +55,20 @@ func (t *twin) loss(net int) float64 {
 	case autoencoder:
 		target := x
 		if r != (autoencoder{}) {
-			x = doubles(t.tr.exec.run.step.keep[0][:t.b.Len()*t.tr.plan.g.recipe.Keep[0]]) // the records with noise
+			x = doubles(t.tr.exec.run.Step.Keep[0][:t.b.Len()*t.tr.plan.g.Recipe.Keep[0]]) // the records with noise
 		}
 		return t.sum(t.forward(0, x, 0), target)
 	case variational:
 		return t.sum(t.forward(0, x, 0), x) + t.extra
 	case gan:
-		made := t.forward(generatorNet, doubles(t.tr.exec.run.step.keep[latentKeep][:t.b.Len()*t.tr.plan.g.recipe.Keep[latentKeep]]), 0)
+		made := t.forward(generatorNet, doubles(t.tr.exec.run.Step.Keep[latentKeep][:t.b.Len()*t.tr.plan.g.Recipe.Keep[latentKeep]]), 0)
 		if net == generatorNet {
 			return t.sum(t.forward(discriminatorNet, made, 1), t.all(1))
 		}
 		return t.sum(t.forward(discriminatorNet, x, 0), t.all(float64(r.real))) + t.sum(t.forward(discriminatorNet, made, 1), t.all(0))
 	}
 	y := t.forward(0, x, 0)
-	if t.tr.plan.g.heads[0].ensemble == nil {
+	if t.tr.plan.g.Heads[0].Ensemble == nil {
 		return t.sum(y, doubles(t.b.Y)) + t.extra
 	}
 	for _, own := range t.members {
@@ -86,22 +90,22 @@ func (t *twin) all(v float64) []float64 {
 // reads.
 func (t *twin) forward(net int, x []float64, nth int) []float64 {
 	p := t.tr.plan
-	n := &p.g.nets[net]
-	values := make([][]float64, len(p.g.values))
-	values[n.input] = x
-	for i := n.from; i < n.to; i++ {
-		node := &p.g.nodes[i]
-		l := &layer64{twin: t, n: node, nth: nth, y: make([]float64, t.b.Len()*p.g.values[node.out].size)}
-		for _, v := range node.in[:len(node.in)-node.extra] { // a sum that it does as well is a node of its own here
+	n := &p.g.Nets[net]
+	values := make([][]float64, len(p.g.Values))
+	values[n.InputValue] = x
+	for i := n.From; i < n.To; i++ {
+		node := &p.g.Nodes[i]
+		l := &layer64{twin: t, n: node, nth: nth, y: make([]float64, t.b.Len()*p.g.Values[node.OutValue].Size)}
+		for _, v := range node.In[:len(node.In)-node.Extra] { // a sum that it does as well is a node of its own here
 			l.x = append(l.x, values[v])
 		}
-		for _, j := range node.params {
-			l.p = append(l.p, t.w[p.g.params[j].offset:][:p.g.params[j].Size()])
+		for _, j := range node.ParamIndices {
+			l.p = append(l.p, t.w[p.g.Params[j].Offset:][:p.g.Params[j].Size()])
 		}
 		l.forward()
-		values[node.out] = l.y
+		values[node.OutValue] = l.y
 	}
-	return values[n.logits]
+	return values[n.Logits]
 }
 
 // weight returns the weight of record r in the loss.
@@ -115,7 +119,7 @@ func (t *twin) weight(r int) float64 {
 // pass returns a Pass with the random streams of the layer.
 func (l *layer64) pass() *Pass {
 	p := new(Pass)
-	*viewOf(p) = view{engine: l.tr.exec.run.eng, room: &l.tr.exec.run.mem.room, node: &node{number: l.n.number}, batch: l.b, rows: l.b.Len(), bounds: l.b.Rows, nth: l.nth}
+	*layer.ViewOf(p) = layer.View{Engine: l.tr.exec.run.Eng, Room: &l.tr.exec.run.Mem.Room, Node: &layer.Node{Number: l.n.Number}, Batch: l.b, Rows: l.b.Len(), Bounds: l.b.Rows, Nth: l.nth}
 	return p
 }
 
@@ -133,13 +137,13 @@ func (l *layer64) draws(each int, fill func(p *Pass, lane int, to []float32)) []
 // sum returns the loss of the output x. The target is y or, if that is nil, the classes
 // of the batch.
 func (t *twin) sum(x, y []float64) float64 {
-	loss, total := t.tr.plan.g.heads[0].loss, 0.0
+	loss, total := t.tr.plan.g.Heads[0].Objective, 0.0
 	rows := t.b.Len() * loss.Rows()
 	cols := len(x) / rows
 	for r := range rows {
 		row := x[r*cols:][:cols]
 		w := t.weight(r / loss.Rows())
-		switch l := loss.(type) {
+		switch l := settings(loss).(type) {
 		case crossEntropy:
 			total += w * t.crossEntropy(l, row, r)
 		case composedLoss:
@@ -192,11 +196,11 @@ func (t *twin) composedLoss(l composedLoss, x, y []float64, r int) (sum float64)
 	} else if in[1] = []float64{float64(t.b.Classes[r])}; t.b.Shares != nil {
 		in[2], in[3][0] = []float64{float64(t.b.Others[r])}, float64(t.b.Shares[r])
 	}
-	node := t.tr.plan.g.heads[0].Loss
-	if node.Kind == customLoss {
+	node := t.tr.plan.g.Heads[0].Loss
+	if node.Kind == objective.CustomLoss {
 		return t.program(l.program, in, nil)[0]
 	}
-	kind, _ := lookup(lossKinds(), node, "loss", new(Errors))
+	kind, _ := schema.Lookup(objective.Losses(), node, "loss", new(Errors))
 	a, _ := kind.Args(node)
 	for i, v := range x {
 		target := in[1][i%l.y]

@@ -1,6 +1,10 @@
 package nn
 
-import "math"
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+)
 
 // transformerNetworks returns networks with the layers of pretrained transformers.
 func transformerNetworks() map[string]checkedNetwork {
@@ -14,11 +18,11 @@ func transformerNetworks() map[string]checkedNetwork {
 		"class_token": {classSpec(2, layers(l("dense", "units", 4), l("class_token"), l("tanh"), l("flatten"), l("dense", "units", 3))), classInput(3, 5, 2)},
 		"decoder": {classSpec(2, layers(l("embedding", "dim", 3), l("rms_norm"), l("dense", "units", 16, "lora_rank", 2, "lora_alpha", 3),
 			l("dot_product_attention", "heads", 2, "kv_heads", 1, "causal", true, "rope_theta", 50, "rope_divisors", []any{1, 2}),
-			l("sequence_pool"), l("dense", "units", 3))), text(queryBlock + 2)},
+			l("sequence_pool"), l("dense", "units", 3))), text(layer.QueryBlock + 2)},
 	}
 }
 
-func (l *layer64) transformer(layer Layer) {
+func (l *layer64) transformer(layer any) {
 	switch f := layer.(type) {
 	case tokenTypes:
 		addRows(l.y, l.p[0][:f.dim])

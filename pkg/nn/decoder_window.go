@@ -1,0 +1,107 @@
+package nn
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/exec"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// newWindowDecoder is NewDecoder for a model that reads a fixed number of tokens. It tries the model
+// on a random text, so it works for layers of any kind.
+func newWindowDecoder(eng *tensor.Engine, params *Parameters, c Choice, text []int32) (*Decoder, error) {
+	p := params.of
+	if err := p.checkWindow(c, text); err != nil {
+		return nil, err
+	}
+	trial, draws := make([]int32, p.g.Features[0].Shape[0]), philox.New(0, philox.Tokens+1, 0, 0, 0)
+	for i := range trial {
+		trial[i] = int32(draws.Uint32(uint64(i)) % uint32(p.g.Features[0].Tokens))
+	}
+	e, err := NewExecutor(eng, params, 1, 1)
+	if err != nil {
+		return nil, err
+	}
+	d := &Decoder{sampler: exec.NewSampler(p.g, c), exec: e, window: len(trial), text: trial}
+	if err := d.tryOrder(); err != nil {
+		return nil, err
+	}
+	d.tryCache()
+	d.text = append(d.text[:0], text[max(0, len(text)-d.window):]...)
+	return d, nil
+}
+
+func (p *Plan) checkWindow(c Choice, text []int32) error {
+	in, out := p.g.Features[0], p.Output()
+	switch {
+	case len(p.g.Features) > 1 || in.Tokens == 0 || len(in.Shape) != 1 || in.Variable:
+		return errors.New("the model does not read text")
+	case !slices.Equal(out, []int{in.Shape[0], in.Tokens}):
+		return fmt.Errorf("the model cannot continue a text: its output is %s, but it needs a number for each of %d tokens at each of %d positions",
+			shapes.String(out), in.Tokens, in.Shape[0])
+	case exec.CheckChoice(c, in.Tokens) != nil:
+		return exec.CheckChoice(c, in.Tokens)
+	case len(text) == 0 || slices.Min(text) < 0 || int(slices.Max(text)) >= in.Tokens:
+		return fmt.Errorf("nn: the text to continue needs at least one token, all from 0 to %d", in.Tokens-1)
+	}
+	return nil
+}
+
+// pass returns the model's output at every position of the text. Arbitrary tokens fill the window.
+func (d *Decoder) pass() ([]float32, error) {
+	y, err := d.exec.Predict(&Batch{Inputs: []Column{{I32: d.text[:d.window]}}}, 1)
+	return y[:len(y)/d.window*len(d.text)], err
+}
+
+// tryOrder refuses a model that looks ahead: one whose output at some position changes with later tokens.
+func (d *Decoder) tryOrder() error {
+	y, err := d.pass()
+	if err != nil {
+		return err
+	}
+	first, n := slices.Clone(y), len(y)/d.window
+	for cut := 1; cut < d.window; cut *= 2 {
+		kept := slices.Clone(d.text[cut:])
+		for i := range kept {
+			d.text[cut+i] = (kept[i] + 1) % int32(n)
+		}
+		if y, err = d.pass(); err != nil {
+			return err
+		}
+		if copy(d.text[cut:], kept); slices.CompareFunc(y[:cut*n], first[:cut*n], cmp.Compare) != 0 {
+			return fmt.Errorf("the model cannot continue a text: its output at the first %d of %d positions depends on later ones; "+
+				"attention needs causal: true, and recurrent layers must not be bidirectional", cut, d.window)
+		}
+	}
+	return nil
+}
+
+// tryCache gives the decoder a KVCache if the same layers, fitted to texts of variable length, accept one
+// and compute the same bits with it.
+func (d *Decoder) tryCache() {
+	p := d.exec.of
+	f, t := p.g.Features[0], p.g.Targets[0]
+	f.Variable, f.Padding, t.Along = true, nil, f.Name
+	packed, err := NewPlan(p.job, Input{Features: []Feature{f}, Targets: []Target{t}})
+	if err != nil {
+		return
+	}
+	params, err := NewParameters(packed, d.exec.run.Params.Tensors())
+	cache, refused := NewKVCache(packed)
+	if err != nil || refused != nil {
+		return
+	}
+	e, err := NewExecutor(d.exec.run.Eng, params, 1, 1)
+	if err != nil {
+		return
+	}
+	got, err := e.Extend(cache, d.text)
+	if want, failed := d.pass(); err == nil && failed == nil && slices.Equal(got, want[len(want)-f.Tokens:]) {
+		d.exec, d.cache, cache.cache.Length = e, cache, 0
+	}
+}

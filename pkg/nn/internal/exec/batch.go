@@ -1,0 +1,122 @@
+package exec
+
+import (
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+)
+
+// window is a view of some lanes of a Batch. Its offsets begin at 0.
+type window struct {
+	record.Batch
+	offsets [][]int // per input: memory for Column.Offsets
+	bounds  [][]int // per input: Batch.Rows, counted in positions
+	lane    [1]int  // the only lane of a batch that has none
+}
+
+func (w *window) allocate(p *graph.Plan, rows, lanes int) {
+	w.Inputs, w.Targets, w.Rows = make([]record.Column, len(p.Features)), make([]record.Column, len(p.Targets)), make([]int, 0, lanes+1)
+	w.offsets, w.bounds = make([][]int, len(p.Features)), make([][]int, len(p.Features))
+	for i, f := range p.Features {
+		if f.Variable {
+			w.offsets[i], w.bounds[i] = make([]int, rows+1), make([]int, lanes+1)
+		}
+	}
+}
+
+// whole makes the window one lane of records without weights or ids.
+func (w *window) whole(rows int) {
+	w.Batch = record.Batch{Lanes: w.lane[:], Rows: append(w.Rows[:0], 0, rows), Inputs: w.Inputs, Targets: w.Targets}
+}
+
+// cut makes the window show lanes from to to, exclusive, of b.
+func (w *window) cut(p *graph.Plan, b *record.Batch, from, to int) {
+	first, end := b.Rows[from], b.Rows[to]
+	rows := append(w.Rows[:0], b.Rows[from:to+1]...)
+	for i := range rows {
+		rows[i] -= first
+	}
+	w.Batch = record.Batch{Epoch: b.Epoch, Step: b.Step, Lanes: b.Lanes[from:to], Rows: rows, Inputs: w.Inputs, Targets: w.Targets,
+		Weights: after(b.Weights, first), Records: after(b.Records, first), Shares: after(b.Shares, first), Others: after(b.Others, first*p.Targets[0].Size())}
+	w.Scaling = after(b.Scaling, 2*first*p.Targets[0].Scaled)
+	w.cutInputs(p, b, first, end)
+	for i := range p.Targets {
+		c, row, width := b.Target(i), first, p.Targets[i].Size()
+		if f := p.LengthsOf(i); f >= 0 {
+			row, width = b.Input(f).Offsets[first], shapes.Size(p.Targets[i].Shape[1:])
+		}
+		w.Targets[i] = record.Column{F32: after(c.F32, row*width), I32: after(c.I32, row*width), Mask: after(c.Mask, row)}
+	}
+}
+
+// cutInputs makes the window show the inputs of records first to end, exclusive, of b.
+func (w *window) cutInputs(p *graph.Plan, b *record.Batch, first, end int) {
+	for i, f := range p.Features {
+		c, at := b.Input(i), first*shapes.Size(f.Shape)
+		var offsets []int
+		if f.Variable {
+			at, offsets = c.Offsets[first]*shapes.Size(f.Shape[1:]), w.offsets[i][:end-first+1]
+			for r := range offsets {
+				offsets[r] = c.Offsets[first+r] - c.Offsets[first]
+			}
+		}
+		w.Inputs[i] = record.Column{F32: after(c.F32, at), I32: after(c.I32, at), Offsets: offsets}
+	}
+}
+
+// after returns x from element n on, or nil if x is shorter.
+func after[T any](x []T, n int) []T {
+	if n > len(x) {
+		return nil
+	}
+	return x[n:]
+}
+
+// checkLanes checks a batch, but not its targets, before anything is computed.
+func (e *Executor) checkLanes(b *record.Batch) error {
+	if len(b.Rows) != len(b.Lanes)+1 || len(b.Lanes) > e.Mem.maxLanes {
+		return fmt.Errorf("nn: a batch of %d lanes with %d bounds does not fit a trainer for %d lanes", len(b.Lanes), len(b.Rows), e.Mem.maxLanes)
+	}
+	for i, lane := range b.Lanes {
+		if b.Rows[i+1]-b.Rows[i] > e.Mem.maxRows {
+			return fmt.Errorf("nn: a batch of %d rows in lane %d does not fit a trainer for %d rows", b.Rows[i+1]-b.Rows[i], lane, e.Mem.maxRows)
+		}
+		if lane < 0 || lane >= e.Plan.Spec.Lanes || b.Rows[i+1] < b.Rows[i] || b.Rows[0] != 0 {
+			return fmt.Errorf("nn: a batch has lane %d of %d, with rows %v", lane, e.Plan.Spec.Lanes, b.Rows)
+		}
+	}
+	return e.Plan.CheckInputs(b, b.Len())
+}
+
+// Check checks a batch with its targets.
+func (e *Executor) Check(b *record.Batch) error {
+	if err := e.checkLanes(b); err != nil {
+		return err
+	}
+	p, rows := e.Plan, b.Len()
+	if _, n := b.Columns(); n != len(p.Targets) {
+		return fmt.Errorf("nn: a batch has %d targets; the network needs %d", len(b.Targets), len(p.Targets))
+	}
+	if b.Shares != nil && (len(b.Shares) < rows || p.Targets[0].Kind == record.TargetClass && len(b.Others) < rows*p.Targets[0].Size()) {
+		return fmt.Errorf("nn: a batch of %d mixed rows has too few shares or targets", rows)
+	}
+	for i, t := range p.Targets {
+		c, units, width := b.Target(i), rows, t.Size()
+		if f := p.LengthsOf(i); f >= 0 {
+			units, width = b.Input(f).Offsets[rows], shapes.Size(t.Shape[1:])
+		}
+		if n := units * width; t.Kind == record.TargetClass && len(c.I32) < n || t.Kind == record.TargetValue && len(c.F32) < n ||
+			c.Mask != nil && len(c.Mask) < units || b.Weights != nil && len(b.Weights) < rows || len(b.Scaling) < 2*rows*t.Scaled {
+			return fmt.Errorf("nn: a batch of %d rows has too few targets or weights", rows)
+		}
+		if class, ok := graph.Outside(c.I32, t.Classes); ok {
+			return fmt.Errorf("nn: class %d is not one of %d", class, t.Classes)
+		}
+	}
+	if class, ok := graph.Outside(b.Others, p.Targets[0].Classes); ok {
+		return fmt.Errorf("nn: class %d is not one of %d", class, p.Targets[0].Classes)
+	}
+	return nil
+}

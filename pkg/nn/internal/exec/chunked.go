@@ -1,0 +1,194 @@
+package exec
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// chunker computes a ChunkedHead.
+type chunker struct {
+	*graph.ChunkedHead
+	p       *Pass
+	weights []float32 // of all rows of the batch
+
+	// The current chunk.
+	source       []int // for each of its rows, the row in the batch
+	from         int   // its first local lane
+	bounds       []int // its rows of each lane, from that one on
+	x, dx        []float32
+	logits, dy   []float32
+	classes      []int32
+	loss         objective.LossPass
+	metric       metric.Batch
+	laneSums     []float32 // the gradient of a lane that takes several chunks: weight, then bias
+	grad         tensor.Grad
+	gradRounding tensor.Rounding
+}
+
+// newChunker returns nil if the plan has no ChunkedHead.
+func newChunker(p *graph.Plan, m *Workspace) *chunker {
+	h := p.Chunked
+	if h == nil {
+		return nil
+	}
+	rows, lane := p.ChunkSizes(m.maxRows, m.Train)
+	c := &chunker{ChunkedHead: h, source: make([]int, 0, rows), bounds: make([]int, 0, m.maxLanes+1), classes: make([]int32, rows),
+		x: m.Arena.Float32(rows * h.In), logits: m.Arena.Float32(rows * h.Out), laneSums: m.Arena.Float32(lane),
+		loss: objective.LossPass{Loss: make([]float32, rows), Weight: make([]float32, rows), Counts: make([]float32, rows)}}
+	if m.Train {
+		c.dx, c.dy = m.Arena.Float32(rows*h.In), m.Arena.Float32(rows*h.Out)
+	}
+	return c
+}
+
+// run adds the loss and the metrics of the batch to the sums. In training it is the backward pass
+// of the layer, too.
+func (c *chunker) run(p *Pass) {
+	h := &p.E.Plan.Heads[0]
+	c.p, c.weights = p, p.E.rowWeights(h, p.Batch.Targets[h.Column].Mask)
+	c.begin(0)
+	for lane := range p.LaneCount() {
+		first, end := p.Lane(lane)
+		first, end = first*c.Each, end*c.Each
+		rows := c.count(first, end)
+		if len(c.source)+rows > c.Rows {
+			c.compute(false)
+			c.begin(lane)
+		}
+		if rows <= c.Rows {
+			c.take(first, end, rows)
+			continue
+		}
+		c.longLane(lane, first, end, rows)
+		c.begin(lane + 1)
+	}
+	c.compute(false)
+}
+
+// count returns how many of the rows from first to end have a weight. It clears the gradient of the others.
+func (c *chunker) count(first, end int) (rows int) {
+	dx := c.inputGradient()
+	for r := first; r < end; r++ {
+		if c.weights[r] != 0 {
+			rows++
+		} else if dx != nil {
+			clear(dx[r*c.In:][:c.In])
+		}
+	}
+	return rows
+}
+
+func (c *chunker) inputGradient() []float32 {
+	if !c.p.back {
+		return nil
+	}
+	return c.p.DX(0)
+}
+
+// begin starts an empty chunk at a local lane.
+func (c *chunker) begin(lane int) {
+	c.from, c.source, c.bounds = lane, c.source[:0], append(c.bounds[:0], 0)
+}
+
+// take adds at most n rows with a weight to the chunk, as its next lane. It returns the row after them.
+func (c *chunker) take(row, end, n int) int {
+	for ; row < end && n > 0; row++ {
+		if c.weights[row] != 0 {
+			c.source = append(c.source, row)
+			n--
+		}
+	}
+	c.bounds = append(c.bounds, len(c.source))
+	return row
+}
+
+// longLane computes a lane in chunks of equal size. Its integer gradient is rounded once, at the end.
+func (c *chunker) longLane(lane, row, end, rows int) {
+	chunks := (rows + c.Rows - 1) / c.Rows
+	apart := c.p.back && (c.p.Grad(0).Int != nil || c.Bias && c.p.Grad(1).Int != nil)
+	if apart {
+		c.p.Engine().Fill(c.laneSums, 0)
+	}
+	for range chunks {
+		c.begin(lane)
+		row = c.take(row, end, (rows+chunks-1)/chunks)
+		c.compute(apart)
+	}
+	for j := 0; apart && j < len(c.Node.ParamIndices); j++ {
+		c.p.Engine().AddLane(c.p.Grad(j), lane, c.laneSum(j))
+	}
+}
+
+// laneSum returns the part of laneSums for parameter j.
+func (c *chunker) laneSum(j int) []float32 {
+	if j == 0 {
+		return c.laneSums[:c.Out*c.In]
+	}
+	return c.laneSums[c.Out*c.In:]
+}
+
+// compute computes the chunk. With apart, the gradients of parameters are added to laneSums.
+func (c *chunker) compute(apart bool) {
+	p, rows := c.p, len(c.source)
+	if rows == 0 {
+		return
+	}
+	x := p.X(0)
+	for i, r := range c.source {
+		copy(c.x[i*c.In:][:c.In], x[r*c.In:])
+	}
+	c.Project(&p.Pass, c.logits, c.x, rows)
+	if c.score(); !p.back {
+		return
+	}
+	if c.Bias {
+		p.Engine().ColSumLanes(c.destination(1, apart), c.dy, c.Out, c.bounds)
+	}
+	p.Engine().GemmLanes(c.destination(0, apart), c.dy, c.x, c.Out, c.In, c.bounds)
+	if dx := p.DX(0); dx != nil {
+		c.ProjectBack(&p.Pass, c.dx, c.dy, rows)
+		for i, r := range c.source {
+			copy(dx[r*c.In:][:c.In], c.dx[i*c.In:])
+		}
+	}
+}
+
+// score adds the loss and the metrics of the logits to the sums and, in training, sets dy.
+func (c *chunker) score() {
+	p, l, rows := c.p, &c.loss, len(c.source)
+	h := &p.E.Plan.Heads[0]
+	*l = objective.LossPass{Pass: &p.Pass, X: c.logits[:rows*c.Out], Classes: c.classes[:rows], Loss: l.Loss[:rows], Weight: l.Weight[:rows], Counts: l.Counts[:rows]}
+	if p.back {
+		l.DX = c.dy[:rows*c.Out]
+	}
+	for i, r := range c.source {
+		l.Classes[i], l.Weight[i], l.Counts[i] = p.Batch.Targets[h.Column].I32[r], c.weights[r], c.weights[r]
+	}
+	h.Objective.Compute(l)
+	objective.WeighGradient(l)
+	c.metric = metric.Batch{Logits: l.X, Output: l.X, Cols: c.Out, Classes: l.Classes, Weight: l.Counts, Loss: l.Loss}
+	for i, end := range c.bounds[1:] {
+		lane := p.Batch.Lanes[c.from+i]
+		objective.AddLosses(l, p.E.Step.Sums.Lane(lane)[1:], c.bounds[i], end, p.E.Plan.Terms(h))
+		p.E.Step.Sums.AddMetrics(lane, 0, &c.metric, c.bounds[i], end, p.back)
+	}
+}
+
+// destination returns what the lanes of the chunk add the gradient of parameter j to.
+func (c *chunker) destination(j int, apart bool) *tensor.Grad {
+	c.grad = *c.p.Grad(j)
+	switch g := &c.grad; {
+	case g.Int == nil:
+	case apart:
+		*g = tensor.Grad{Float: c.laneSum(j)}
+	case g.Round != nil:
+		c.gradRounding, g.Round = *g.Round, &c.gradRounding
+		g.Round.Streams, g.Round.Deferred = g.Round.Streams[c.from:], after(g.Round.Deferred, c.from)
+		fallthrough
+	default:
+		g.Max = g.Max[c.from:]
+	}
+	return &c.grad
+}

@@ -1,0 +1,131 @@
+package exec
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Executor runs a network on batches. It owns the activations, and reads a store.
+type Executor struct {
+	Eng    *tensor.Engine
+	Plan   *graph.Plan
+	Params *graph.Store
+	Mem    Workspace
+	Part   window // the lanes that are computed now
+	Step   Step
+	Cache  featureCache
+	Back   *backprop // nil unless the executor belongs to a Trainer
+}
+
+// NewExecutor allocates an executor for batches of at most maxLanes lanes, of which it computes at most
+// maxRows records at once. recipe computes a step.
+func NewExecutor(eng *tensor.Engine, params *graph.Store, mem Workspace, maxRows, maxLanes int, recipe func()) (*Executor, error) {
+	plan := params.Plan
+	if maxRows < 1 || maxLanes < 1 || maxLanes > plan.Spec.Lanes {
+		return nil, fmt.Errorf("nn: cannot compute %d rows in %d of %d lanes", maxRows, maxLanes, plan.Spec.Lanes)
+	}
+	e := &Executor{Eng: eng, Plan: plan, Params: params, Mem: mem}
+	e.allocate(maxRows, maxLanes)
+	e.Step.recipe = recipe
+	return e, nil
+}
+
+func (e *Executor) allocate(rows, lanes int) {
+	e.Mem.allocate(e.Plan, rows, lanes)
+	e.Part.allocate(e.Plan, rows, lanes)
+	e.Step.allocate(e)
+}
+
+// Predict is that of nn.Executor.
+func (e *Executor) Predict(b *record.Batch, rows int) ([]float32, error) {
+	if e.Plan.Recipe.Drawn {
+		return nil, errors.New("nn: the model generates records and reads none; use Sample")
+	}
+	if rows < 0 || rows > e.Mem.maxRows {
+		return nil, fmt.Errorf("nn: cannot predict %d rows; at most %d rows at once", rows, e.Mem.maxRows)
+	}
+	if err := e.Plan.CheckInputs(b, rows); err != nil {
+		return nil, err
+	}
+	e.Part.whole(rows)
+	e.Part.cutInputs(e.Plan, b, 0, rows)
+	e.bind(&e.Part.Batch)
+	return e.infer(0, nil), nil
+}
+
+// Output is that of nn.Executor.
+func (e *Executor) Output(i int) record.Column {
+	v := e.Plan.OutputValue(i)
+	c := record.Column{F32: e.Activation(v, &e.Part.Batch)}
+	if value := &e.Plan.Values[v]; value.Variable {
+		c.Offsets = e.Part.Inputs[value.Feature].Offsets
+	}
+	return c
+}
+
+// infer runs the model from a node on, without randomness, and returns its first output. The
+// cache may be nil.
+func (e *Executor) infer(from int, cache *KVCache) []float32 {
+	model := &e.Step.Nets[0]
+	model.Pass = Pass{E: e, Net: model, Batch: &e.Part.Batch, Params: e.Params, cache: cache, predicts: true}
+	if c := e.Plan.Chunked; c != nil && e.Mem.Acts[c.Node.OutValue] == nil { // trainers seldom predict
+		e.Mem.Acts[c.Node.OutValue] = e.Mem.Arena.Float32(e.Mem.maxRows * e.Plan.Values[c.Node.OutValue].Size)
+	}
+	if cache != nil {
+		model.Pass.Mask = cache.wanted
+	}
+	clear(model.LayerLoss)
+	model.apply(from, true, allLayers)
+	return e.Activation(e.Plan.Nets[0].Output, &e.Part.Batch)
+}
+
+// bind makes the inputs of a batch those of the model.
+func (e *Executor) bind(b *record.Batch) {
+	for i, c := range b.Inputs {
+		e.Mem.Acts[i] = c.F32
+	}
+}
+
+// Run applies the recipe to a batch, and adds losses and metrics to sums. If the batch has more
+// rows than the executor was made for, some lanes are computed after the others. That changes no
+// bit, because sums over rows are computed lane by lane anyway.
+func (e *Executor) Run(b *record.Batch, sums *graph.Accumulator, train bool) error {
+	for from, to := 0, 0; from < len(b.Lanes); from = to {
+		for to = from + 1; to < len(b.Lanes) && b.Rows[to+1]-b.Rows[from] <= e.Mem.maxRows; {
+			to++
+		}
+		if to < len(b.Lanes) && e.Plan.TowerInputs != nil {
+			return fmt.Errorf("nn: contrastive needs all %d rows at once, but the executor was made for %d", b.Len(), e.Mem.maxRows)
+		}
+		if train {
+			if err := e.Back.turn(b, from, to); err != nil {
+				return err
+			}
+		}
+		e.Part.cut(e.Plan, b, from, to)
+		e.Step.rowsBefore, e.Step.allRows = b.Rows[from], b.Len()
+		if err := e.Step.run(sums, train); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Activation returns value v for the records of a batch.
+func (e *Executor) Activation(v int, b *record.Batch) []float32 {
+	value := &e.Plan.Values[v]
+	return e.Mem.Acts[value.Root][:value.Elements(b)]
+}
+
+// Gradient returns the gradient with respect to value v, or nil if there is none.
+func (e *Executor) Gradient(v int, b *record.Batch) []float32 {
+	value := &e.Plan.Values[v]
+	if e.Mem.gradients[value.Root] == nil {
+		return nil
+	}
+	return e.Mem.gradients[value.Root][:value.Elements(b)]
+}

@@ -1,0 +1,141 @@
+package exec
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+)
+
+// Score computes the loss and the metrics of an output, and adds them to loss `to` of the
+// accumulator, together with the losses of layers, which may be nil.
+func (n *Network) Score(head int, y Targets, to int, layerLoss []float32) {
+	e, p := n.S.E, &n.Pass
+	h := &e.Plan.Heads[head]
+	if c := e.Plan.Chunked; c != nil {
+		if p.Enter(c.Node.Number, layer.SavesNothing); !n.S.Train { // otherwise it is part of the backward pass
+			e.Mem.chunker.run(p)
+		}
+		return
+	}
+	if p.over(&e.Plan.Values[h.Logits]); p.Rows() == 0 && e.Plan.TowerInputs == nil {
+		return
+	}
+	if n.Compute(head, y); p.Rows() == 0 || n.S.Err != nil {
+		return
+	}
+	m := &n.metric
+	*m = metric.Batch{Logits: n.Loss.X, Output: n.Loss.X, Cols: len(n.Loss.X) / len(n.Loss.Loss), Classes: y.Classes, Y: y.Y, Weight: n.Loss.Counts, Loss: n.Loss.Loss}
+	if e.Plan.TowerInputs != nil {
+		m.Ranks = n.Loss.Scratch[:p.Rows()]
+	}
+	m.Scaled, m.Scaling = h.Truth.Scaled, p.Batch.Scaling
+	if h.Whole {
+		m.Output = e.Activation(h.Value, p.Batch)
+	}
+	if l, ok := h.Objective.(objective.Pinball); ok {
+		l.Medians(m, n.Loss.Scratch)
+	}
+	// Rows are added one by one, so that the result does not depend on how a lane is cut into batches.
+	terms, each := e.Plan.Terms(h), h.Objective.Rows()
+	for i, lane := range p.Batch.Lanes {
+		from, end := p.Lane(i)
+		sums := n.S.Sums.Lane(lane)[1+2*to:]
+		objective.AddLosses(&n.Loss, sums, from*each, end*each, terms)
+		for r := p.Batch.Rows[i]; layerLoss != nil && r < p.Batch.Rows[i+1]; r++ {
+			sums[0] += float64(float64(p.Weight(r)) * float64(layerLoss[r]))
+		}
+		n.S.Sums.AddMetrics(lane, head, m, from*each, end*each, n.S.Train)
+	}
+}
+
+// Compute computes the loss of every row of an output and, in training, its weighted gradient.
+func (n *Network) Compute(head int, y Targets) {
+	e, b := n.S.E, n.S.Batch
+	h := &e.Plan.Heads[head]
+	switch x := e.Activation(h.Logits, b); {
+	case !n.S.Train:
+		n.applyLoss(head, y, x, nil)
+	case h.Ensemble != nil && e.Plan.Backward(h.Ensemble.Number):
+		n.computeMembers(head, y)
+		n.Loss.X = x // for the metrics
+	default:
+		n.applyLoss(head, y, x, e.Gradient(h.Logits, b))
+	}
+}
+
+// computeMembers is compute for an ensemble in training. The loss of a row is the mean of the members' losses.
+func (n *Network) computeMembers(head int, y Targets) {
+	e := n.S.E
+	node := e.Plan.Heads[head].Ensemble
+	l, kept := node.Layer.(layer.EnsembleHead), n.Pass
+	kept.Enter(node.Number, layer.SavesNothing)
+	sum := kept.Keep(layer.MemberLosses)
+	clear(sum)
+	for k := range l.Members {
+		n.applyLoss(head, y, l.Member(kept.Keep(layer.MemberOutputs), k), l.Member(kept.Keep(layer.MemberGradients), k))
+		for r, loss := range n.Loss.Loss {
+			sum[r] += loss
+		}
+	}
+	for r := range n.Loss.Loss {
+		n.Loss.Loss[r] = sum[r] / float32(l.Members)
+	}
+}
+
+// applyLoss applies the loss of an output to x, and sets dx unless it is nil.
+func (n *Network) applyLoss(head int, y Targets, x, dx []float32) {
+	e, p := n.S.E, &n.Loss
+	h, mem := &e.Plan.Heads[head], &e.Mem.loss
+	weights := e.rowWeights(h, y.Mask)
+	*p = objective.LossPass{Pass: &n.Pass.Pass, X: x, DX: dx, Classes: y.Classes, Y: y.Y, Shares: y.Shares, Others: y.Others,
+		Loss: mem.loss[:len(weights)], Weight: weights, Counts: mem.counts[:len(weights)], Work: mem.work}
+	copy(p.Counts, p.Weight)
+	p.Scratch = mem.scratch[:min(len(p.X), len(mem.scratch))]
+	if h.Objective.Compute(p); p.DX == nil || e.Plan.TowerInputs != nil {
+		return
+	}
+	objective.WeighGradient(p)
+	if e.Plan.MultiOutput() {
+		e.Eng.Scale(p.DX, e.Back.scales[head])
+	}
+}
+
+// rowWeights returns the weight of every row of a loss in the current lanes: that of its record,
+// times the mask, which may be nil.
+func (e *Executor) rowWeights(h *graph.Head, mask []float32) []float32 {
+	b, v, weights := &e.Part.Batch, &e.Plan.Values[h.Logits], e.Mem.loss.weight[:0]
+	for r := range b.Len() {
+		from, to, weight := r, r+1, float32(1)
+		if v.Variable {
+			from, to = b.Inputs[v.Feature].Offsets[r], b.Inputs[v.Feature].Offsets[r+1]
+		}
+		if b.Weights != nil {
+			weight = b.Weights[r]
+		}
+		for i := from; i < to; i++ {
+			w := weight
+			if mask != nil {
+				w *= mask[i]
+			}
+			for range h.Objective.Rows() {
+				weights = append(weights, w)
+			}
+		}
+	}
+	return weights
+}
+
+// countTerms returns the weighted number of terms of a loss in the current lanes. It needs no
+// forward pass.
+func (e *Executor) countTerms(h *graph.Head) (sum float64) {
+	y := e.Part.Targets[h.Column]
+	weigher, byClass := h.Objective.(objective.ClassWeigher)
+	for r, w := range e.rowWeights(h, y.Mask) {
+		if byClass {
+			w *= weigher.Weigh(y.I32[r])
+		}
+		sum += float64(w)
+	}
+	return sum * e.Plan.Terms(h)
+}

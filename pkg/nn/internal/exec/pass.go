@@ -1,0 +1,115 @@
+package exec
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+)
+
+// Pass is one run of a network over a batch. It shows each layer its part, as a Pass.
+type Pass struct {
+	layer.Pass
+	E        *Executor
+	Net      *Network
+	Params   *graph.Store
+	Batch    *record.Batch
+	cache    *KVCache  // may be nil
+	Mask     []float32 // per position: 0 if the output of the network is not needed; may be nil
+	Train    bool
+	Draws    bool // see Pass.Drawing
+	Nth      int  // number of earlier passes of the network in this step
+	fixed    bool // Backward must not change the parameters' gradients
+	predicts bool // the outputs are the result; no loss follows
+	back     bool // this is a backward pass
+
+	N    *graph.Node
+	unit *nodeMemory
+}
+
+// view returns what the layer sees.
+func (p *Pass) view() *layer.View { return layer.ViewOf(&p.Pass) }
+
+// Enter makes the pass that of node i, which cannot read the unsaved activations.
+func (p *Pass) Enter(i int, unsaved layer.Saved) {
+	e, v := p.E, p.view()
+	n, u := &e.Plan.Nodes[i], &e.Mem.Units[i]
+	if p.N, p.unit = n, u; n.Sequence == layer.PerPosition {
+		p.over(&e.Plan.Values[n.OutValue])
+	} else {
+		p.over(&graph.Value{})
+	}
+	v.Node, v.Y = &u.node, p.activation(n.OutValue, unsaved&layer.SavesY)
+	for j, in := range n.In {
+		u.node.X[j] = p.activation(in, unsaved&layer.SavesInput(j))
+	}
+	first := &e.Plan.Values[n.In[0]]
+	v.Tokens, v.Offsets = p.Batch.Inputs[first.Feature].I32, p.Batch.Inputs[first.Feature].Offsets
+	if !first.Variable {
+		v.Offsets = nil
+	}
+	v.Training, v.Words, v.Stride = p.Train && n.Factor > 0, e.Mem.words, 0
+	if v.Training && n.Words > 0 {
+		nth := p.Nth
+		if e.Step.Calibrating {
+			nth += p.Net.Plan().Runs()
+		}
+		v.Words, v.Stride = e.Back.stats.LayerWords(n, nth)
+	}
+	if p.cache != nil {
+		v.Past, v.Cache = p.cache.Length, p.cache.layers[i]
+	}
+	if v.Back = p.back; p.back {
+		p.enterBackward()
+	}
+}
+
+// enterBackward shows the layer its gradients.
+func (p *Pass) enterBackward() {
+	e, v, n := p.E, p.view(), p.N
+	v.DY = cut(e.Mem.gradients[e.Plan.Values[n.OutValue].Root], e.Plan.Values[n.OutValue].Elements(p.Batch))
+	for j, in := range n.In {
+		p.unit.node.DX[j] = cut(p.unit.sinks[j].buf, e.Plan.Values[in].Elements(p.Batch))
+	}
+	if v.Grads = e.Back.Grad.Views; p.fixed {
+		v.Grads = nil
+	}
+	v.MayPostpone, v.Postponed = p.unit.Pending && n.Postpones() && e.Back.Share != nil, false
+}
+
+// over makes the rows those of a value: its positions if it has a variable length.
+func (p *Pass) over(of *graph.Value) {
+	e, v := p.E, p.view()
+	v.Room, v.Batch, v.Draws, v.Nth, v.Losses, v.Err = &e.Mem.Room, p.Batch, p.Draws, p.Nth, p.Net.LayerLoss, &e.Step.Err
+	v.Values, v.BF16, v.Buffers = p.Params.Values, p.Params.BF16, p.Params.Buffers
+	if v.Engine, v.Share = e.Eng, nil; e.Back != nil {
+		v.Share, v.Shared = e.Back.Share, e.Back.shared
+	}
+	if v.Bounds = p.Batch.Rows; of.Variable {
+		v.Bounds = e.Part.bounds[of.Feature][:len(p.Batch.Rows)]
+		for i, r := range p.Batch.Rows {
+			v.Bounds[i] = p.Batch.Inputs[of.Feature].Offsets[r]
+		}
+	}
+	v.Rows = v.Bounds[len(v.Bounds)-1]
+}
+
+// activation returns value v, or nil if it is unsaved.
+func (p *Pass) activation(v int, unsaved layer.Saved) []float32 {
+	value := &p.E.Plan.Values[v]
+	buf := p.E.Mem.Acts[value.Root]
+	if again := p.E.Mem.recomputed[value.Root]; p.back && again != nil {
+		buf = again
+	}
+	if unsaved != layer.SavesNothing {
+		return nil
+	}
+	return cut(buf, value.Elements(p.Batch))
+}
+
+// cut returns the first n elements of a buffer, or nil for a value that has no such memory.
+func cut(buf []float32, n int) []float32 {
+	if buf == nil || cap(buf) < n {
+		return nil
+	}
+	return buf[:n]
+}

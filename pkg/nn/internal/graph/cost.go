@@ -1,0 +1,102 @@
+package graph
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/cost"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+)
+
+// Cost is that of nn.Plan.
+func (p *Plan) Cost(lengths map[string]float64) cost.Network {
+	var c cost.Network
+	for i := range p.Nodes {
+		n := &p.Nodes[i]
+		if n.Alias {
+			continue
+		}
+		forward, backward := p.nodeCost(n, lengths)
+		if p.FeatureSize > 0 && i < len(p.Fixed) && p.Fixed[i] {
+			c.Cached += forward
+			continue
+		}
+		c.Forward, c.Kernels = c.Forward+forward, c.Kernels+1
+		if p.Backward(i) {
+			c.Backward, c.Kernels = c.Backward+backward, c.Kernels+2
+		}
+		if layer.Exchanges(&n.Fitted) > 0 && n.Factor > 0 {
+			c.Exchanges += 2
+		}
+	}
+	p.addParameterCost(&c, lengths)
+	return c
+}
+
+// fill returns the mean length of a value as a fraction of its maximum.
+func (p *Plan) fill(v int, lengths map[string]float64) float64 {
+	value := &p.Values[v]
+	if !value.Variable {
+		return 1
+	}
+	if mean, ok := lengths[p.Features[value.Feature].Name]; ok {
+		return min(mean/float64(value.Shape[0]), 1)
+	}
+	return 1
+}
+
+// nodeCost returns the operations per record of a layer's forward and backward pass.
+func (p *Plan) nodeCost(n *Node, lengths map[string]float64) (forward, backward float64) {
+	fill := p.fill(n.In[0], lengths)
+	product := float64(cost.PerMultiplyAdd * float64(n.Each) * float64(n.MACs) * fill)
+	elements := float64(cost.PerElement * float64(p.Values[n.OutValue].Size) * p.fill(n.OutValue, lengths))
+	gradients := 0.0 // matrix products in the backward pass
+	if slices.ContainsFunc(n.In, func(v int) bool { return p.Values[p.Values[v].Root].Grad }) {
+		gradients++
+	}
+	if n.Factor > 0 {
+		gradients++
+	}
+	switch l := n.Layer.(type) {
+	case layer.SDPA: // quadratic in the length; the backward pass recomputes the probabilities
+		if product, gradients = float64(product*fill), 2.5; l.Causal {
+			product = float64(product / 2)
+		}
+	case layer.LoRA: // the weight is frozen, and the adapter small
+		gradients = max(gradients-1, 0)
+	case layer.Conv:
+		product = float64(product * l.RelativeCost())
+	}
+	passes := float64(p.Nets[n.Net].Runs())
+	return float64(passes * (product + elements)), float64(passes * (float64(gradients*product) + elements))
+}
+
+// addParameterCost adds what depends on the parameters: gradients, all-reduce and update.
+func (p *Plan) addParameterCost(c *cost.Network, lengths map[string]float64) {
+	var summed, update, slots float64
+	for _, j := range p.Order {
+		prm := &p.Params[j]
+		size, kept := float64(prm.Size()), float64(len(p.Network(j).Rule.Slots()))
+		touched := size
+		if prm.Sparse() {
+			rows := float64(p.Spec.Lanes*prm.Lookups) * p.fill(p.Nodes[prm.Node].In[0], lengths)
+			touched = min(size, float64(rows*float64(prm.Columns())))
+		} else {
+			c.PerLane += float64(cost.PerLaneGradient * size)
+		}
+		summed, slots = summed+touched, slots+float64(kept*size)
+		if prm.Lazy {
+			size = touched
+		}
+		update += float64(cost.PerUpdate * (1 + kept) * size)
+	}
+	if p.SparseSize() > 0 {
+		c.Exchanges += 2
+	}
+	c.Update, c.Bytes = update, summed*float64(p.Spec.SumBits())/8
+	c.StateBytes = 4 * (float64(p.Trained+p.BufferSize) + slots)
+	if p.Local.Steps > 0 {
+		moments, roots := p.exchangedState()
+		c.PerLane, c.Exchanges = c.PerLane+update, 1
+		c.Bytes = float64(float64(p.Trained+moments)*float64(p.Spec.SumBits())/8) + float64(4*roots)
+	}
+}

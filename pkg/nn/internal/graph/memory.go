@@ -1,0 +1,274 @@
+package graph
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+)
+
+// MemoryPlan places the buffers that grow with the batch in one arena: activations, their
+// gradients, and Fitted.Keep and Scratch. Buffers share memory if their lifetimes do not overlap.
+// With N nodes, time is counted as follows:
+//
+//	forward pass of node i   i
+//	loss                     N
+//	backward pass of node i  2N - i
+//
+// An activation lives until its last reader has run. In training, the readers include the backward
+// passes that have saved it: see saver. The plan changes no bit of any result.
+type MemoryPlan struct {
+	Plan   *Plan
+	Blocks []*Block
+	Size   int // of the arena, in elements per record
+	budget int // the elements per record that may still be recomputed
+
+	// Per root value; nil if there is none.
+	Values     []*Block
+	Recomputed []*Block // the copy that the backward pass reads
+	Gradients  []*Block
+
+	Nodes []NodeBlocks
+}
+
+// Block is one buffer of a MemoryPlan. Its size and offset are in elements per record.
+type Block struct {
+	Size, Offset int
+	first, last  int // its lifetime, inclusive
+	holders      int // the number of values whose gradient is in it
+}
+
+// NodeBlocks is the part of a MemoryPlan that belongs to one node.
+type NodeBlocks struct {
+	Keep      []*Block
+	Scratch   [2]*Block // of the forward and the backward pass
+	Saved     layer.Saved
+	Recompute []int // the nodes whose output is recomputed before its backward pass, in order
+
+	How     []writing // per input
+	Sums    []*Block  // per input: the buffer for writeSum
+	Pending bool      // postponed work may remain after its backward pass
+}
+
+// blockAlignment is a cache line, in elements.
+const blockAlignment = 16
+
+// Recomputing an activation saves its memory, and costs a pass over it.
+const (
+	// recomputeAbove is the size of the arena, in elements per record, up to which nothing is recomputed.
+	recomputeAbove = 1 << 20
+	// macsPerRecomputed is the number of multiply-adds that a network must have for each element
+	// that it recomputes. It limits the cost to a few percent of a step.
+	macsPerRecomputed = 256
+)
+
+// PlanMemory returns the plan for training or for inference. If chunk is not 0, sequences of
+// variable length have at most that many positions.
+func (p *Plan) PlanMemory(train bool, chunk int) *MemoryPlan {
+	m := p.FindLifetimes(train, 0, chunk)
+	if train && m.liveAt(m.lossTime()) > recomputeAbove {
+		macs := 0
+		for _, n := range p.Nodes {
+			macs += n.Each * n.MACs
+		}
+		m = p.FindLifetimes(train, macs/macsPerRecomputed, chunk)
+	}
+	m.Place()
+	return m
+}
+
+// FindLifetimes returns a plan whose blocks are not placed yet. It recomputes at most budget
+// elements per record, those of the last layers first.
+func (p *Plan) FindLifetimes(train bool, budget, chunk int) *MemoryPlan {
+	m := &MemoryPlan{Plan: p, budget: budget, Nodes: make([]NodeBlocks, len(p.Nodes)),
+		Values: make([]*Block, len(p.Values)), Recomputed: make([]*Block, len(p.Values)), Gradients: make([]*Block, len(p.Values))}
+	for i := range p.Nodes {
+		m.addForward(i, train, chunk)
+	}
+	for _, net := range p.Nets {
+		m.value(net.Output).use(m.lossTime())
+		m.value(net.Logits).use(m.lossTime())
+	}
+	for _, h := range p.Heads {
+		m.value(h.Value).use(m.lossTime())
+		m.value(h.Logits).use(m.lossTime())
+	}
+	if train {
+		for i := range p.Nets {
+			m.addBackward(&p.Nets[i])
+		}
+		for _, v := range p.Edges { // the feature cache runs all fixed layers first, or none
+			m.Values[v].Pin()
+		}
+	}
+	m.pinCustom()
+	for _, b := range m.Blocks {
+		if !p.Recipe.SinglePass && b.livesAt(m.lossTime()) {
+			b.Pin()
+		}
+	}
+	return m
+}
+
+// pinCustom gives the inputs, output and Keep buffers of custom layers memory of their own. Such a
+// layer may rely on zeros where it never writes, or hold a slice from Forward until Backward.
+func (m *MemoryPlan) pinCustom() {
+	for i, n := range m.Plan.Nodes {
+		if n.Alias || !slices.ContainsFunc(m.Plan.Spec.Custom, func(k layer.LayerKind) bool { return k.Name == n.Kind }) {
+			continue
+		}
+		m.value(n.OutValue).Pin()
+		for _, v := range n.In {
+			m.value(v).Pin()
+		}
+		for _, b := range m.Nodes[i].Keep {
+			b.Pin()
+		}
+	}
+}
+
+func (m *MemoryPlan) lossTime() int          { return len(m.Nodes) }
+func (m *MemoryPlan) backwardTime(i int) int { return 2*len(m.Nodes) - i }
+
+// value returns the block of a value, or nil for the input of a network.
+func (m *MemoryPlan) value(v int) *Block { return m.Values[m.Plan.Values[v].Root] }
+
+// add returns a new block that is first used at a time, or nil if its size is 0.
+func (m *MemoryPlan) add(size, time int) *Block {
+	if size == 0 {
+		return nil
+	}
+	b := &Block{Size: (size + blockAlignment - 1) / blockAlignment * blockAlignment, first: time, last: time}
+	m.Blocks = append(m.Blocks, b)
+	return b
+}
+
+// use extends the lifetime of a block, which may be nil.
+func (b *Block) use(time int) {
+	if b != nil {
+		b.last = max(b.last, time)
+	}
+}
+
+// Pin gives a block, which may be nil, memory of its own.
+func (b *Block) Pin() {
+	if b != nil {
+		b.first, b.last = 0, math.MaxInt
+	}
+}
+
+func (b *Block) livesAt(time int) bool { return b.first <= time && time <= b.last }
+
+// liveAt returns the total size of the blocks that are in use at a time.
+func (m *MemoryPlan) liveAt(time int) (size int) {
+	for _, b := range m.Blocks {
+		if b.livesAt(time) {
+			size += b.Size
+		}
+	}
+	return size
+}
+
+// addForward adds the forward pass of node i.
+func (m *MemoryPlan) addForward(i int, train bool, chunk int) {
+	n, blocks := &m.Plan.Nodes[i], &m.Nodes[i]
+	if n.Alias {
+		return
+	}
+	out := &m.Plan.Values[n.OutValue]
+	size, each := out.Size, n.Each
+	if chunk > 0 && out.Variable {
+		size, each = size/out.Shape[0]*chunk, min(each, chunk)
+	}
+	for _, v := range n.In {
+		m.value(v).use(i)
+	}
+	if m.Plan.IsChunked(n) {
+		if m.value(n.In[0]).use(m.lossTime()); train {
+			size = 0
+		}
+	}
+	m.Values[n.OutValue], blocks.Scratch[0] = m.add(size, i), m.add(each*n.Scratch, i)
+	for _, size := range n.Keep {
+		blocks.Keep = append(blocks.Keep, m.add(each*size, i))
+	}
+}
+
+// addBackward adds the backward pass of a network.
+func (m *MemoryPlan) addBackward(net *Network) {
+	p := m.Plan
+	m.addLossGradients(net)
+	for i := net.To - 1; i >= net.From; i-- {
+		n, blocks := &p.Nodes[i], &m.Nodes[i]
+		if n.Alias || !p.Backward(i) {
+			continue
+		}
+		until := m.backwardTime(m.addGradients(i))
+		blocks.Saved, blocks.Scratch[1] = n.saved(), m.add(n.Each*n.Scratch, m.backwardTime(i))
+		if m.save(i, blocks.Saved, i, until); p.IsChunked(n) { // also if it is frozen
+			blocks.Saved = layer.SavesX
+			m.restore(n.In[0], i, until)
+		}
+		if blocks.Saved&layer.SavesY != 0 {
+			m.restore(n.OutValue, i, until)
+		}
+	}
+	if net.InputGradient {
+		m.Gradients[net.InputValue].Pin()
+	}
+}
+
+// save makes some inputs and the Keep buffers of node i available from the backward pass of
+// a reader on, until a time.
+func (m *MemoryPlan) save(i int, inputs layer.Saved, reader, until int) {
+	n := &m.Plan.Nodes[i]
+	for j, v := range n.In {
+		if inputs&layer.SavesInput(j) != 0 {
+			m.restore(v, reader, until)
+		}
+	}
+	for _, b := range m.Nodes[i].Keep {
+		b.use(until)
+	}
+}
+
+// restore makes value v available from the backward pass of a reader on, until a time. It either
+// keeps the value, or has it recomputed. That may in turn recompute a chain of residual sums: they then
+// take memory only from the backward pass of the last one on.
+func (m *MemoryPlan) restore(v, reader, until int) {
+	p := m.Plan
+	root := p.Values[v].Root
+	producer, size, now := p.Values[root].Node, p.Values[root].Size, m.backwardTime(reader)
+	if m.Recomputed[root] == nil && size <= m.budget &&
+		producer >= 0 && p.Backward(producer) && p.Nodes[producer].recomputable() {
+		m.budget -= size
+		m.save(producer, p.Nodes[producer].saved()|layer.SavesOthers, reader, now)
+		m.Nodes[reader].Recompute = append(m.Nodes[reader].Recompute, producer)
+		m.Recomputed[root] = m.add(size, now)
+	}
+	cmp.Or(m.Recomputed[root], m.Values[root]).use(until)
+}
+
+// Place gives every block the lowest offset that is free throughout its lifetime, the largest
+// block first.
+//
+// Source: Y. Pisarchyk, J. Lee, "Efficient Memory Management for Deep Neural Net Inference", 2020
+// (greedy by size).
+func (m *MemoryPlan) Place() {
+	slices.SortStableFunc(m.Blocks, func(a, b *Block) int { return cmp.Compare(b.Size, a.Size) })
+	var placed []*Block // by offset
+	for _, b := range m.Blocks {
+		for _, other := range placed {
+			if other.Offset >= b.Offset+b.Size {
+				break
+			}
+			if other.first <= b.last && b.first <= other.last {
+				b.Offset = max(b.Offset, other.Offset+other.Size)
+			}
+		}
+		at, _ := slices.BinarySearchFunc(placed, b.Offset, func(o *Block, offset int) int { return cmp.Compare(o.Offset, offset) })
+		placed = slices.Insert(placed, at, b)
+		m.Size = max(m.Size, b.Offset+b.Size)
+	}
+}

@@ -1,0 +1,280 @@
+package graph
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// Network is a run of nodes that are computed together: the model of the job, or
+// another network of its recipe. Its parameters are adjacent in the flat buffers.
+type Network struct {
+	NetworkSpec
+	InputValue int // the first value that it reads
+	From, To   int // its nodes
+	Output     int // the value that it returns: its first output
+	Logits     int // the value that the loss of that output reads
+	Begin, End int // range of its trained parameters in the flat buffers
+	Rule       optim.Rule
+	Training   training
+}
+
+// Runs returns how often the network is applied in a step.
+func (n *Network) Runs() int { return max(n.Passes, 1) }
+
+// Prefix returns what the names of its tensors begin with.
+func (n *Network) Prefix() string {
+	if n.Name == "" {
+		return ""
+	}
+	return n.Name + "."
+}
+
+// fitNetworks fits the model and the other networks of the recipe.
+func (p *Plan) fitNetworks(errs *schema.Errors) {
+	before := len(*errs)
+	model := p.withTowers(errs)
+	if len(*errs) > before {
+		return
+	}
+	p.fitNetwork(NetworkSpec{Model: model, Input: p.Recipe.Input, Optimizer: p.Spec.Optimizer}, errs)
+	if want := p.Recipe.Output; len(*errs) == before && want != nil {
+		if out := p.Values[p.Nets[0].Output]; out.Size != shapes.Size(want) {
+			errs.Addf(p.Nodes[out.Node].path, "the output is %s, but the records are %s", shapes.String(out.Shape), shapes.String(want))
+		}
+	}
+	for _, net := range p.Recipe.Networks {
+		var wrong schema.Errors
+		net.Model, wrong = schema.Flatten(net.Model)
+		if *errs = append(*errs, wrong...); len(*errs) == before {
+			p.fitNetwork(net, errs)
+		}
+	}
+}
+
+// fitNetwork fits the layers one after the other. It stops at the first that does not
+// fit, because later errors would only follow from it.
+func (p *Plan) fitNetwork(spec NetworkSpec, errs *schema.Errors) {
+	net := Network{NetworkSpec: spec, InputValue: len(p.Values), From: len(p.Nodes)}
+	inputs := []record.Feature{{Name: record.InputName, Value: spec.Input}}
+	if len(p.Nets) == 0 {
+		inputs, net.Input = p.modelInputs()
+	}
+	for i, f := range inputs {
+		p.Values = append(p.Values, Value{Value: f.Value, Size: shapes.Size(f.Shape), Root: len(p.Values), Node: -1, named: f.Name, Feature: i})
+	}
+	p.Nets = append(p.Nets, net)
+	kinds := slices.Concat(p.Spec.Custom, layer.Kinds())
+	for i, n := range spec.Model {
+		if !p.fitNode(i, n, kinds, errs) {
+			return
+		}
+	}
+	last := &p.Nets[len(p.Nets)-1]
+	last.To, last.Output = len(p.Nodes), len(p.Values)-1
+	last.Logits = last.Output
+	if len(p.Nets) > len(p.Recipe.Networks) {
+		p.findOutputs(last)
+	}
+	p.checkUsed(last, errs)
+}
+
+// modelInputs returns what the model reads. A recipe decides that for records with a single feature
+// of fixed size, which is also the second result. Otherwise the model reads the features of the batch.
+func (p *Plan) modelInputs() ([]record.Feature, record.Value) {
+	f, ok := Single(p.Features)
+	in := p.Recipe.Input
+	if !ok || in.Shape == nil {
+		return p.Features, record.Value{}
+	}
+	if in.Tokens > 0 && slices.Equal(in.Shape, f.Shape) {
+		in.Padding = f.Padding
+	}
+	return []record.Feature{{Name: f.Name, Value: in}}, in
+}
+
+// fitNode fits layer i of the last network.
+func (p *Plan) fitNode(i int, n schema.Node, kinds []layer.LayerKind, errs *schema.Errors) bool {
+	before := len(*errs)
+	kind, ok := schema.Lookup(kinds, n, "layer", errs)
+	if !ok {
+		return false
+	}
+	net := &p.Nets[len(p.Nets)-1]
+	ins := p.inputs(net, n, errs)
+	at := layer.Place{Path: n.Path, Errs: errs, Warnings: &p.Warnings, Input: net.Input, InTurns: p.Spec.InTurns, Local: p.Spec.LocalSteps != nil,
+		OutputSize: func() (int, bool) { return p.outputSize(i) }}
+	var in []record.Value
+	for _, v := range ins {
+		if in = append(in, p.Values[v].Value); p.Values[v].Transposed {
+			at.Transposed++
+		}
+	}
+	site := layer.NewSite(schema.CheckArgs(kind.Entry, n, errs), in, at)
+	if len(*errs) > before {
+		return false
+	}
+	fitted, transposed := layer.FitMarked(site, kind)
+	if len(*errs) > before {
+		return false
+	}
+	p.checkSequence(site, n.Kind, ins, &fitted)
+	tied := p.tiedParams(site, n, fitted)
+	if len(*errs) > before {
+		return false
+	}
+	p.addNode(i, n, ins, site.Args, fitted, tied)
+	p.Values[len(p.Values)-1].Transposed = transposed
+	return true
+}
+
+// checkSequence checks that a layer supports the lengths of its inputs.
+func (p *Plan) checkSequence(s *layer.Site, kind string, ins []int, f *layer.Fitted) {
+	switch {
+	case !slices.ContainsFunc(s.In, func(v record.Value) bool { return v.Variable }):
+		f.Sequence = layer.FixedLength
+	case f.Sequence == layer.FixedLength || !s.In[0].Variable:
+		s.Fail("", "%s needs an input of fixed size, but gets a sequence of variable length; pool it with sequence_pool first", kind)
+	case slices.ContainsFunc(ins, func(v int) bool { return p.Values[v].Variable && p.Values[v].Feature != p.Values[ins[0]].Feature }):
+		s.Fail("from", "%s cannot combine sequences of different inputs, whose lengths differ; pool each with sequence_pool first", kind)
+	}
+}
+
+// inputs finds the values that a node reads.
+func (p *Plan) inputs(net *Network, n schema.Node, errs *schema.Errors) []int {
+	checkName(p.Values[net.InputValue:], n, errs)
+	if len(n.From) == 0 {
+		if len(p.Nodes) == net.From && len(p.Values) > net.InputValue+1 {
+			errs.Addf(n.Path, "the records have the inputs %s; choose one with from", strings.Join(p.names(net), ", "))
+		}
+		return []int{len(p.Values) - 1}
+	}
+	var ins []int
+	for _, from := range n.From {
+		if v := p.named(net, from, n.Path+".from", errs); v >= 0 {
+			ins = append(ins, v)
+		}
+	}
+	return ins
+}
+
+// names returns the names of the values of the last network.
+func (p *Plan) names(net *Network) (names []string) {
+	for _, v := range p.Values[net.InputValue:] {
+		if v.named != "" {
+			names = append(names, v.named)
+		}
+	}
+	return names
+}
+
+// named finds a value of the last network by its name, or reports a mistake and returns -1.
+func (p *Plan) named(net *Network, name, path string, errs *schema.Errors) int {
+	i := slices.IndexFunc(p.Values[net.InputValue:], func(v Value) bool { return v.named == name && name != "" })
+	if i < 0 {
+		errs.Addf(path, "there is no input or earlier layer named %q%s", name, suggest.DidYouMean(name, p.names(net)))
+		return -1
+	}
+	return net.InputValue + i
+}
+
+func checkName(values []Value, n schema.Node, errs *schema.Errors) {
+	if n.Name == "" {
+		return
+	}
+	if _, err := strconv.Atoi(n.Name); err == nil {
+		errs.Addf(n.Path+".name", "is %q; a name must not be a number", n.Name)
+	}
+	for _, v := range values {
+		if v.named == n.Name {
+			errs.Addf(n.Path+".name", "%q is taken; choose another name", n.Name)
+			return
+		}
+	}
+}
+
+// addNode adds layer index to the last network.
+func (p *Plan) addNode(index int, n schema.Node, ins []int, args schema.Args, f layer.Fitted, tied []int) {
+	net := &p.Nets[len(p.Nets)-1]
+	number := len(p.Nodes)
+	out := Value{Value: record.Value{Shape: f.Out, Padding: f.Padding}, Size: shapes.Size(f.Out), Root: len(p.Values), Node: number, named: n.Name}
+	if f.Sequence == layer.PerPosition || f.Sequence == layer.KeepsLength {
+		out.Variable, out.Feature = true, p.Values[ins[0]].Feature
+	}
+	factor, ok := args[layer.LRFactor].(float64)
+	if !ok {
+		factor = 1
+	}
+	if f.Alias {
+		out.Feature = p.Values[ins[0]].Feature
+		out.Root = p.Values[ins[0]].Root
+		out.Tokens = p.Values[ins[0]].Tokens
+	}
+	nd := Node{Fitted: f, Number: number, Net: len(p.Nets) - 1, index: index, name: n.Name, Kind: n.Kind, path: n.Path,
+		In: ins, OutValue: len(p.Values), Args: args, Factor: factor, Each: 1}
+	if f.Sequence == layer.PerPosition {
+		nd.Each = out.MaxRows()
+	}
+	prefix := net.Prefix() + nd.OwnName()
+	for i, prm := range f.Params {
+		prm.Uses = max(prm.Uses, 1) * net.Runs()
+		if j := tied[i]; j >= 0 {
+			nd.ParamIndices = append(nd.ParamIndices, j)
+			p.Params[j].Uses += prm.Uses
+			p.Params[j].bf16 = p.Params[j].bf16 && layer.ReadsBF16(prm)
+			continue
+		}
+		nd.ParamIndices = append(nd.ParamIndices, len(p.Params))
+		p.Params = append(p.Params, Param{Param: prm, FullName: prefix + "." + prm.Name, Node: number, Factor: factor, Decay: 1, bf16: layer.ReadsBF16(prm)})
+		if prm.Frozen {
+			p.Params[len(p.Params)-1].Factor = 0
+		}
+	}
+	for _, b := range f.Buffers {
+		nd.BufferIndices = append(nd.BufferIndices, len(p.Buffers))
+		p.Buffers = append(p.Buffers, planBuffer{Buffer: b, FullName: prefix + "." + b.Name, offset: p.BufferSize, node: number})
+		p.BufferSize += shapes.Size(b.Shape)
+	}
+	if !f.Alias {
+		for _, v := range ins {
+			p.Values[p.Values[v].Root].users++
+		}
+	}
+	p.Values = append(p.Values, out)
+	p.Nodes = append(p.Nodes, nd)
+}
+
+// checkUsed reports layers whose output nothing reads, and outputs that no loss can read.
+func (p *Plan) checkUsed(net *Network, errs *schema.Errors) {
+	read := make([]bool, len(p.Values))
+	read[net.Output] = true
+	for _, h := range p.Heads {
+		read[h.Value] = true
+	}
+	nodes := p.Nodes[net.From:net.To]
+	for _, n := range nodes {
+		if read[n.OutValue] && p.Values[n.OutValue].Transposed {
+			errs.Addf(n.path, "the output is a transposed sequence of variable length; transpose it back, or pool it with global_max_pool")
+		}
+		for _, v := range n.In {
+			read[v] = true
+		}
+	}
+	for _, n := range nodes {
+		if !read[n.OutValue] {
+			errs.Addf(n.path, "nothing reads the output of this layer; name it in the from of a later one, or remove it")
+		}
+	}
+	for v := net.InputValue; p.Values[v].Node < 0; v++ {
+		if !read[v] && p.Values[v].named != record.InputName {
+			errs.Addf("model", "no layer reads the input %s; name it in the from of a layer, or remove it from the data", p.Values[v].named)
+		}
+	}
+}

@@ -1,0 +1,138 @@
+package graph
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/optim"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// optimizerKind describes an optimizer in job files, and makes its rule.
+type optimizerKind struct {
+	schema.Entry
+	fit func(a schema.Args) optim.Rule
+}
+
+// training holds the settings that all optimizers have.
+type training struct {
+	LR                  float64
+	L1                  float32
+	ClipNorm, ClipValue float64
+	EMA                 float64
+	MaxNorm             float64
+	lazy                bool
+}
+
+// optimizerEntry returns an entry with the fields that all optimizers have.
+func optimizerEntry(name, summary string, lr float64, fields ...schema.Field) schema.Entry {
+	all := []schema.Field{schema.Number("lr", lr, "learning rate").AtLeast(0).Nameless()}
+	all = append(all, fields...)
+	all = append(all,
+		schema.Number("l1", 0, "L1: adds l1*sign(w) to the gradient of weights, but not of biases").AtLeast(0),
+		schema.Number("clip_norm", 0, "gradient clipping: scales the gradient down to this norm; 0 disables it").AtLeast(0),
+		schema.Number("clip_value", 0, "gradient clipping: limits the absolute value of each element; 0 disables it").AtLeast(0),
+		schema.Number("max_norm", 0, "scales the weights of each output down to this norm after every update; 0 disables it").AtLeast(0),
+		schema.Number("ema", 0, "decay of an exponential moving average of the parameters, which becomes the model; 0 disables it").AtLeast(0).Under(1))
+	return schema.Entry{Name: name, Class: schema.ClassOptimizer, Summary: summary, Fields: all}
+}
+
+// lazyField is a field of the optimizers that update each element by itself.
+func lazyField() schema.Field {
+	return schema.Boolean("lazy", false, "updates only the rows of embeddings that the batch looks up, as PyTorch's SparseAdam does; "+
+		"other rows keep their weights and their state, and get no weight decay or l1")
+}
+
+func sgdKind() optimizerKind {
+	return optimizerKind{
+		Entry: optimizerEntry("sgd", "stochastic gradient descent, with optional momentum", 0.01,
+			schema.Number("momentum", 0, "fraction of the previous update that is added to the next").AtLeast(0).Under(1),
+			schema.Boolean("nesterov", false, "Nesterov momentum"),
+			schema.Number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").AtLeast(0), lazyField()),
+		fit: func(a schema.Args) optim.Rule {
+			return optim.SGD{Momentum: float32(a.Float("momentum")), Decay: float32(a.Float("weight_decay")), Nesterov: a.Bool("nesterov")}
+		},
+	}
+}
+
+func adamFields(more ...schema.Field) []schema.Field {
+	return append([]schema.Field{
+		schema.Number("beta1", 0.9, "decay of the running mean of the gradient").AtLeast(0).Under(1),
+		schema.Number("beta2", 0.999, "decay of the running mean of its square").AtLeast(0).Under(1),
+		schema.Number("epsilon", 1e-8, "added to the denominator to avoid a division by zero").Over(0),
+	}, more...)
+}
+
+func newAdam(a schema.Args, decoupled bool) optim.Adam {
+	return optim.Adam{Beta1: a.Float("beta1"), Beta2: a.Float("beta2"), Epsilon: a.Float("epsilon"),
+		Decay: a.Float("weight_decay"), Decoupled: decoupled}
+}
+
+func adamKind() optimizerKind {
+	decay := schema.Number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").AtLeast(0)
+	return optimizerKind{
+		Entry: optimizerEntry("adam", "adapts the rate of each parameter to the running mean and variance of its gradient", 0.001, adamFields(decay, lazyField())...),
+		fit:   func(a schema.Args) optim.Rule { return newAdam(a, false) },
+	}
+}
+
+func adamWKind() optimizerKind {
+	decay := schema.Number("weight_decay", 0.01, "decoupled: every update subtracts lr*weight_decay*w").AtLeast(0)
+	return optimizerKind{
+		Entry: optimizerEntry("adamw", "adam with decoupled weight decay", 0.001, adamFields(decay, lazyField())...),
+		fit:   func(a schema.Args) optim.Rule { return newAdam(a, true) },
+	}
+}
+
+func lambKind() optimizerKind {
+	decay := schema.Number("weight_decay", 0.01, "adds weight_decay*w to the update before it is scaled").AtLeast(0)
+	return optimizerKind{
+		Entry: optimizerEntry("lamb", "adam with an adaptive rate for each tensor, for very large batches", 0.001, adamFields(decay)...),
+		fit:   func(a schema.Args) optim.Rule { return optim.LAMB{Adam: newAdam(a, true)} },
+	}
+}
+
+func lionKind() optimizerKind {
+	return optimizerKind{
+		Entry: optimizerEntry("lion", "updates by the sign of a running mean of the gradient", 0.0001,
+			schema.Number("beta1", 0.9, "weight of the running mean in an update; the gradient has the remaining weight").AtLeast(0).Under(1),
+			schema.Number("beta2", 0.99, "decay of the running mean").AtLeast(0).Under(1),
+			schema.Number("weight_decay", 0, "decoupled: every update subtracts lr*weight_decay*w").AtLeast(0), lazyField()),
+		fit: func(a schema.Args) optim.Rule {
+			b1, b2 := a.Float("beta1"), a.Float("beta2")
+			return optim.Lion{Beta1: float32(b1), Rest1: float32(1 - b1), Beta2: float32(b2), Rest2: float32(1 - b2), Decay: float32(a.Float("weight_decay"))}
+		},
+	}
+}
+
+func rmspropKind() optimizerKind {
+	return optimizerKind{
+		Entry: optimizerEntry("rmsprop", "divides the gradient by the root of its running mean square", 0.01,
+			schema.Number("rho", 0.99, "decay of the running mean square").AtLeast(0).Under(1),
+			schema.Number("momentum", 0, "fraction of the previous update that is added to the next").AtLeast(0).Under(1),
+			schema.Number("epsilon", 1e-8, "added to the denominator to avoid a division by zero").Over(0),
+			schema.Boolean("centred", false, "divides by the root of the running variance instead of the mean square"),
+			schema.Number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").AtLeast(0), lazyField()),
+		fit: func(a schema.Args) optim.Rule {
+			rho := a.Float("rho")
+			return optim.RMSProp{Rho: float32(rho), Rest: float32(1 - rho), Momentum: float32(a.Float("momentum")),
+				Epsilon: float32(a.Float("epsilon")), Decay: float32(a.Float("weight_decay")), Centred: a.Bool("centred")}
+		},
+	}
+}
+
+func adagradKind() optimizerKind {
+	return optimizerKind{
+		Entry: optimizerEntry("adagrad", "divides the gradient by the root of the sum of its squares", 0.01,
+			schema.Number("epsilon", 1e-10, "added to the denominator to avoid a division by zero").Over(0),
+			schema.Number("initial", 0, "initial value of the sum of squares").AtLeast(0),
+			schema.Number("lr_decay", 0, "the learning rate of update t is lr/(1 + lr_decay*(t-1))").AtLeast(0),
+			schema.Number("weight_decay", 0, "L2: adds weight_decay*w to the gradient").AtLeast(0), lazyField()),
+		fit: func(a schema.Args) optim.Rule {
+			return optim.RMSProp{Rho: 1, Rest: 1, Epsilon: float32(a.Float("epsilon")), Decay: float32(a.Float("weight_decay")),
+				Initial: float32(a.Float("initial")), LRDecay: float32(a.Float("lr_decay"))}
+		},
+	}
+}
+
+// Optimizers lists the optimizers.
+func Optimizers() []optimizerKind {
+	return []optimizerKind{sgdKind(), adamKind(), adamWKind(), lambKind(), lionKind(), rmspropKind(), adagradKind()}
+}

@@ -1,0 +1,227 @@
+package graph
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// Plan is a network with known shapes, fitted to its data. It never changes.
+type Plan struct {
+	Spec        Spec
+	In          record.Input
+	Features    []record.Feature
+	Targets     []record.Target
+	Recipe      Recipe
+	Nets        []Network // the model, then the networks of the recipe
+	Values      []Value   // network by network; each begins with its inputs
+	Nodes       []Node    // in order of computation
+	Params      []Param   // in order of the model
+	Buffers     []planBuffer
+	Order       []int // trained params, in the order in which their gradients become final
+	Size        int   // elements of all params
+	Trained     int   // elements of the trained params, which come first
+	Dense       int   // elements of the dense gradient
+	shared      int   // elements of the shared params, which come last
+	BufferSize  int   // elements of all buffers
+	Heads       []Head
+	Chunked     *ChunkedHead // may be nil
+	TowerInputs []int        // with the contrastive loss: the feature that each tower reads
+	Warnings    schema.Errors
+	Sched       schedule
+	Plateau     plateau // if slow is not nil
+	Slow, Stop  *watch  // what lowers the learning rate, and what ends training; may be nil
+	KeepBest    bool    // keep the parameters with the best evaluation
+	Local       localSteps
+	Metrics     []planMetric
+	Layout      layout
+	Start       map[string]Tensor // initial values that are not drawn, by name of the tensor
+	IsOutline   bool              // the tensors of start have no elements
+	Fixed       []bool            // per node of the model: computes the same in every epoch
+	Edges       []int             // roots of the values that other nodes read from fixed ones
+	FeatureSize int               // elements of the edges
+}
+
+// Value is one edge of the graph. Values that share memory have the same root.
+type Value struct {
+	record.Value
+	Size  int // elements per record
+	Root  int // the value that owns the memory
+	Node  int // the node that computes it; -1 for the input of a network
+	Grad  bool
+	users int // if it is a root: the number of nodes that read it or an alias
+	named string
+	// Feature is the input of the record that has the tokens or the lengths of this value.
+	Feature int
+	// Transposed means that the job sees this packed sequence as (features, positions): see layer.FitMarked.
+	Transposed bool
+}
+
+// MaxRows returns how many rows a record can have for layers and losses that treat positions as
+// records.
+func (v *Value) MaxRows() int {
+	if v.Variable {
+		return v.Shape[0]
+	}
+	return 1
+}
+
+// Elements returns the size of the value for the records of a window.
+func (v *Value) Elements(b *record.Batch) int {
+	if v.Variable {
+		return b.Inputs[v.Feature].Offsets[b.Len()] * (v.Size / v.Shape[0])
+	}
+	return b.Len() * v.Size
+}
+
+// Node is one layer with its edges.
+type Node struct {
+	layer.Fitted
+	Number        int // in the plan
+	Net           int // the network that it belongs to
+	index         int // in the model of the network
+	name          string
+	Kind          string
+	path          string
+	In            []int
+	Extra         int // number of inputs at the end of in that belong to a fused sum
+	OutValue      int
+	ParamIndices  []int
+	BufferIndices []int
+	Args          schema.Args
+	Factor        float64 // of the learning rate: the highest of its parameters; 0 is frozen
+	Each          int     // the most rows of its Pass per record
+	Masked        bool    // skips the positions that the mask of the target leaves out
+	InLoss        bool    // an activation that only a loss reads, and which that contains
+}
+
+// Param is one parameter with its place in the flat buffers.
+type Param struct {
+	layer.Param
+	FullName string  // "0.weight"
+	Offset   int     // in the flat buffers
+	Node     int     // the first node that uses it
+	Factor   float64 // of the learning rate; 0 is frozen
+	Decay    float64 // factor of the weight decay
+	bf16     bool    // all its layers can read it as bfloat16
+	Shared   bool    // frozen and given to StartFrom: trainers read that tensor instead of a copy
+
+	DenseAt int  // offset in the dense gradient, if that has room for it
+	Lookups int  // of a table with a sparse gradient: the most rows that a lane looks up; otherwise 0
+	Lazy    bool // a step updates only the rows that it looks up
+}
+
+// Tensor returns the parameter as a tensor with the first elements of data.
+func (p *Param) Tensor(prefix string, data []float32) Tensor {
+	return Tensor{Name: prefix + p.FullName, Shape: slices.Clone(p.Shape), F32: data[:p.Size()]}
+}
+
+// planBuffer is one tensor that is not trained, with its place in the flat buffers.
+type planBuffer struct {
+	layer.Buffer
+	FullName string
+	offset   int
+	node     int // the node that it belongs to
+}
+
+// New fits a network to records. It returns the mistakes of the spec as Errors.
+func New(spec Spec, recipe Recipe, in record.Input) (*Plan, error) {
+	p := &Plan{Spec: spec, Recipe: recipe, In: WithTarget(in), Features: in.AllFeatures(), Targets: in.AllTargets()}
+	var errs schema.Errors
+	p.findTowers(&errs)
+	p.findTargets(&errs)
+	if len(errs) > 0 {
+		return nil, errs
+	}
+	p.fitNetworks(&errs)
+	if len(errs) == 0 {
+		p.applyGroups(&errs)
+		p.fitLosses(&errs)
+	}
+	p.fitTraining(&errs)
+	p.checkQuantized(&errs)
+	if len(errs) > 0 {
+		return nil, errs
+	}
+	p.fuse()
+	p.markGradients()
+	p.findFixed()
+	p.findMaskedLayer()
+	p.Chunked = p.FindChunkedHead(chunkedClasses, chunkRows)
+	p.placeParams()
+	p.placeSums()
+	p.Layout = p.newLayout()
+	return p, nil
+}
+
+// markGradients marks the values that need a gradient: those that depend on a parameter,
+// or on an input whose gradient the recipe needs.
+func (p *Plan) markGradients() {
+	for _, net := range p.Nets {
+		p.Values[net.InputValue].Grad = net.InputGradient
+	}
+	for _, n := range p.Nodes {
+		needs := len(n.ParamIndices) > 0 && n.Factor > 0
+		for _, v := range n.In {
+			needs = needs || p.Values[p.Values[v].Root].Grad
+		}
+		root := p.Values[n.OutValue].Root
+		p.Values[root].Grad = p.Values[root].Grad || needs
+	}
+}
+
+// placeParams lays out the parameters in the order in which the backward pass completes
+// their gradients: the last layer first. Frozen parameters follow all others.
+func (p *Plan) placeParams() {
+	for _, frozen := range []bool{false, true} {
+		for i := len(p.Nodes) - 1; i >= 0; i-- {
+			p.placeNode(p.Nodes[i], frozen)
+		}
+		if !frozen {
+			p.Trained = p.Size
+		}
+	}
+	for i := len(p.Nets) - 1; i >= 0; i-- {
+		net := &p.Nets[i]
+		if i+1 < len(p.Nets) {
+			net.Begin = p.Nets[i+1].End
+		}
+		net.End = net.Begin
+		for _, j := range p.Order {
+			if p.Nodes[p.Params[j].Node].Net == i {
+				net.End += p.Params[j].Size()
+			}
+		}
+	}
+}
+
+// placeNode places either the frozen parameters of n or the others.
+func (p *Plan) placeNode(n Node, frozen bool) {
+	for _, j := range n.ParamIndices {
+		if p.Params[j].Node != n.Number || (p.Params[j].Factor == 0) != frozen {
+			continue
+		}
+		p.Params[j].Offset = p.Size
+		p.Size += p.Params[j].Size()
+		if !frozen {
+			p.Order = append(p.Order, j)
+		}
+	}
+}
+
+// MetricNames is that of nn.Plan.
+func (p *Plan) MetricNames() []string {
+	return append(objective.AllMetricNames(p.Spec.Metrics, p.Spec.Outputs), p.Recipe.Numbers...)
+}
+
+// OwnName returns the node's name in its network.
+func (n *Node) OwnName() string {
+	if n.name == "" {
+		return strconv.Itoa(n.index)
+	}
+	return n.name
+}

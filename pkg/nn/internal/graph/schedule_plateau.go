@@ -1,0 +1,29 @@
+package graph
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// plateau lowers the learning rate when evaluations stop improving.
+type plateau struct {
+	gamma, end float64
+}
+
+func plateauKind() scheduleKind {
+	fields := append(watchFields(2, "lowers the rate"),
+		schema.Number("gamma", 0.1, "factor of each drop").Over(0).Under(1),
+		schema.Number("end", 0, "the smallest factor").AtLeast(0).AtMost(1))
+	return scheduleKind{
+		Entry: scheduleEntry("plateau", "the rate is multiplied by gamma whenever the evaluations stop improving", fields...),
+		fit: func(a schema.Args, _ int) schedule {
+			return plateau{gamma: a.Float("gamma"), end: a.Float("end")}
+		},
+	}
+}
+
+// Factor returns 1. Evaluations lower the rate: see afterDrops.
+func (plateau) Factor(int, int) float64 { return 1 }
+
+// AfterDrops returns the factor after n drops.
+func (s plateau) AfterDrops(n int) float64 { return max(detmath.Power(s.gamma, n), s.end) }

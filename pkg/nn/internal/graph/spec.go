@@ -1,0 +1,84 @@
+package graph
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// Spec is nn.Spec without its recipes, and with the blocks expanded.
+type Spec struct {
+	Model                     []schema.Node
+	Custom                    []layer.LayerKind
+	Loss, Optimizer, Schedule schema.Node
+	Metrics                   []schema.Node
+	Outputs                   []schema.Output
+	Groups                    []schema.Group
+	EarlyStop, LocalSteps     *schema.Node
+
+	Seed                         uint64
+	Epochs, StepsPerEpoch, Steps int
+	Lanes, GlobalBatch           int
+	GradientBits                 int
+	Tested, InTurns, Exact       bool
+}
+
+// Recipe is nn.FittedRecipe without the recipe itself.
+type Recipe struct {
+	Input                       record.Value
+	Target                      record.Target
+	Output, Alternation, Keep   []int
+	Networks                    []NetworkSpec
+	Numbers                     []string
+	Drawn, OwnTarget, PerRecord bool
+
+	Supervised bool
+	// SinglePass means that a step is known to be one forward pass, the losses and one backward pass.
+	// Other recipes may run passes in any order, so what lasts beyond a pass shares no memory.
+	SinglePass bool
+}
+
+// Total returns the number of updates.
+func (s *Spec) Total() int {
+	if s.Steps > 0 {
+		return s.Steps
+	}
+	return s.Epochs * s.StepsPerEpoch
+}
+
+// NetworkSpec describes a network that a recipe trains besides the model.
+type NetworkSpec struct {
+	// Name is the prefix of the names of its tensors.
+	Name string
+	// Model lists its layers, Input describes what they read.
+	Model []schema.Node
+	Input record.Value
+	// Optimizer updates its parameters. The schedule is that of the job.
+	Optimizer schema.Node
+	// Passes is the largest number of forward passes in a step, and of calls of
+	// Network.Backward; 0 means 1.
+	Passes int
+	// InputGradient means that Backward also computes the gradient with respect to the
+	// input.
+	InputGradient bool
+}
+
+// inGroup reports whether the group matches the name.
+func inGroup(g *schema.Group, name string) bool {
+	for _, m := range g.Match {
+		if m.MatchString(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// GroupFields returns the fields of a group in a job file.
+func GroupFields() []schema.Field {
+	return []schema.Field{
+		{Name: "match", Type: schema.TypeTexts, Required: true,
+			Summary: "regular expressions that match whole names of parameters as in a model file, such as stem.weight; a parameter belongs to the first group that matches"},
+		schema.Number("lr_factor", 1, "factor of the learning rate; 0 freezes the parameters, and a layer without trained parameters works as in inference").AtLeast(0),
+		schema.Number("decay_factor", 1, "factor of the optimizer's weight_decay and l1; often 0 for biases and normalization layers").AtLeast(0),
+	}
+}

@@ -1,0 +1,208 @@
+package graph
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Store holds the parameters and buffers of a model. Layers refer to them by index.
+type Store struct {
+	Plan    *Plan
+	Values  [][]float32 // per Plan.Params; nil if bf16 has the parameter
+	BF16    [][]uint16  // per Plan.Params: those that are stored as bfloat16
+	Buffers [][]float32 // per Plan.Buffers
+
+	// The memory behind both, if a trainer allocated it. Trained parameters come first; shared
+	// ones are not in it.
+	Flat, FlatBuffers []float32
+}
+
+// NewStore returns a store of the tensors of a model file, without copying them.
+func NewStore(plan *Plan, tensors []Tensor) (*Store, error) {
+	found, err := MatchTensors(plan.Tensors(), tensors)
+	if err != nil {
+		return nil, err
+	}
+	s := emptyParameters(plan)
+	for j, p := range plan.Params {
+		s.set(j, p.readable(found[p.FullName]))
+	}
+	for j, b := range plan.Buffers {
+		s.Buffers[j] = found[b.FullName].Widen().F32
+	}
+	return s, nil
+}
+
+// InitialStore returns a store of the values with which training starts, for inference.
+func InitialStore(eng *tensor.Engine, plan *Plan) (*Store, error) {
+	if plan.IsOutline {
+		return nil, ErrOutline
+	}
+	s, mem := emptyParameters(plan), new(tensor.Arena)
+	for j, p := range plan.Params {
+		if t, given := plan.Start[p.FullName]; given {
+			s.set(j, p.readable(t))
+		} else {
+			s.Values[j] = mem.Float32(p.Size())
+			plan.InitParam(eng, j, s.Values[j])
+		}
+	}
+	s.sliceBuffers(mem.Float32(plan.BufferSize))
+	s.initBuffers(eng)
+	return s, nil
+}
+
+func emptyParameters(plan *Plan) *Store {
+	n := len(plan.Params)
+	return &Store{Plan: plan, Values: make([][]float32, n), BF16: make([][]uint16, n), Buffers: make([][]float32, len(plan.Buffers))}
+}
+
+// AllocateParameters returns a store of zeros, except for the shared parameters.
+func AllocateParameters(plan *Plan, mem *tensor.Arena) *Store {
+	s := emptyParameters(plan)
+	s.sliceParams(mem.Float32(plan.Size - plan.shared))
+	s.sliceBuffers(mem.Float32(plan.BufferSize))
+	s.share(plan.Start)
+	return s
+}
+
+// Variant returns a store with trained parameters of its own and the given buffers. It shares
+// the frozen parameters of s.
+func (s *Store) Variant(mem *tensor.Arena, buffers []float32) *Store {
+	v := emptyParameters(s.Plan)
+	v.sliceParams(mem.Float32(s.Plan.Trained))
+	v.sliceBuffers(buffers)
+	v.UseFrozen(s)
+	return v
+}
+
+// sliceParams divides memory among the parameters that lie within it.
+func (s *Store) sliceParams(flat []float32) {
+	s.Flat = flat
+	for j, p := range s.Plan.Params {
+		if p.Offset < len(flat) {
+			s.Values[j] = flat[p.Offset:][:p.Size()]
+		}
+	}
+}
+
+func (s *Store) sliceBuffers(flat []float32) {
+	s.FlatBuffers = flat
+	for j, b := range s.Plan.Buffers {
+		s.Buffers[j] = flat[b.offset:][:shapes.Size(b.Shape)]
+	}
+}
+
+// set makes the store read parameter j from t.
+func (s *Store) set(j int, t Tensor) { s.Values[j], s.BF16[j] = t.F32, t.BF16 }
+
+// Tensor returns a view of parameter j, with a prefix before its name.
+func (s *Store) Tensor(prefix string, j int) Tensor {
+	p := &s.Plan.Params[j]
+	return Tensor{Name: prefix + p.FullName, Shape: slices.Clone(p.Shape), F32: s.Values[j], BF16: s.BF16[j]}
+}
+
+// UseFrozen makes the store read the frozen parameters of base.
+func (s *Store) UseFrozen(base *Store) {
+	for j, p := range s.Plan.Params {
+		if p.Factor == 0 {
+			s.Values[j], s.BF16[j] = base.Values[j], base.BF16[j]
+		}
+	}
+}
+
+// share gives the shared parameters the values of the named tensors. Their memory is never written:
+// the store reads the plan's tensor if that has these values, and otherwise a new float32 copy.
+func (s *Store) share(from map[string]Tensor) {
+	for j, p := range s.Plan.Params {
+		given, ok := from[p.FullName]
+		if !p.Shared || !ok {
+			continue
+		}
+		t := s.Plan.Start[p.FullName]
+		if !sameNumbers(t, given) {
+			t = Tensor{F32: make([]float32, p.Size())}
+			CopyTensor(given, t.F32, 0)
+		}
+		s.set(j, t)
+	}
+}
+
+// CopyFrom copies the trained parameters and the buffers of another store of the same trainer.
+func (s *Store) CopyFrom(from *Store) {
+	copy(s.Flat[:s.Plan.Trained], from.Flat)
+	copy(s.FlatBuffers, from.FlatBuffers)
+}
+
+// Init sets the initial values. They come from the tensors of Plan.StartFrom; the others
+// depend only on the seed and the parameter's place in the model.
+func (s *Store) Init(eng *tensor.Engine) {
+	for j, p := range s.Plan.Params {
+		if !p.Shared {
+			s.Plan.InitParam(eng, j, s.Values[j])
+		}
+	}
+	s.share(s.Plan.Start)
+	s.initBuffers(eng)
+}
+
+func (s *Store) initBuffers(eng *tensor.Engine) {
+	for j, b := range s.Plan.Buffers {
+		eng.Fill(s.Buffers[j], b.Value)
+		CopyTensor(s.Plan.Start[b.FullName], s.Buffers[j], 0)
+	}
+}
+
+// InitParam writes the initial value of parameter j to dst.
+func (p *Plan) InitParam(eng *tensor.Engine, j int, dst []float32) {
+	prm := &p.Params[j]
+	if t, given := p.Start[prm.FullName]; given {
+		CopyTensor(t, dst, 0)
+	} else {
+		layer.FillInit(prm.Init, eng, dst, prm.Shape, philox.New(p.Spec.Seed, philox.Init+philox.Purpose(j), 0, 0, 0))
+	}
+}
+
+// Load copies tensors into views with the same names and shapes, or changes nothing. Views of the
+// shared parameters are not written; the store reads those from other memory afterwards.
+func (s *Store) Load(to, from []Tensor) error {
+	found, err := MatchTensors(to, from)
+	if err != nil {
+		return err
+	}
+	shared := map[*float32]bool{}
+	for j, p := range s.Plan.Params {
+		if p.Shared && len(s.Values[j]) > 0 {
+			shared[&s.Values[j][0]] = true
+		}
+	}
+	// Averaged and best parameters use the frozen ones too, which come first and must win.
+	for _, w := range slices.Backward(to) {
+		if len(w.F32) > 0 && !shared[&w.F32[0]] {
+			CopyTensor(found[w.Name], w.F32, 0)
+		}
+		copy(w.I32, found[w.Name].I32)
+	}
+	s.share(found)
+	return nil
+}
+
+// Tensors is that of nn.Parameters.
+func (s *Store) Tensors() []Tensor { return s.Named("", true) }
+
+// Named returns Tensors with a prefix before their names, with or without the frozen parameters.
+func (s *Store) Named(prefix string, frozen bool) (all []Tensor) {
+	s.Plan.eachTensor(func(j int) {
+		if frozen || s.Plan.Params[j].Factor > 0 {
+			all = append(all, s.Tensor(prefix, j))
+		}
+	}, func(j int) {
+		b := &s.Plan.Buffers[j]
+		all = append(all, Tensor{Name: prefix + b.FullName, Shape: slices.Clone(b.Shape), F32: s.Buffers[j]})
+	})
+	return all
+}

@@ -1,0 +1,159 @@
+package graph
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/objective"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// With the contrastive loss, the model of a job describes one tower: a network that turns one input
+// into an embedding. The plan applies a copy of the tower to every input of a record. The copies
+// share the parameters of the first, and a last layer concatenates their embeddings:
+//
+//	anchor    -> tower -+
+//	positive  -> tower -+-> concat -> contrastive
+//	negative… -> tower -+
+//
+// For records with a single input the plan is the tower alone. It has the same tensors, and can
+// predict, but not train.
+
+// Towers is that of nn.Plan.
+func (p *Plan) Towers() (inputs []string) {
+	for _, f := range p.TowerInputs {
+		inputs = append(inputs, p.Features[f].Name)
+	}
+	return inputs
+}
+
+// findTowers orders the inputs of a job with the contrastive loss.
+func (p *Plan) findTowers(errs *schema.Errors) {
+	kind, n := objective.ContrastiveKind(), p.Spec.Loss
+	for _, o := range p.Spec.Outputs {
+		if o.Loss.Kind == kind.Name {
+			errs.Addf(o.Loss.Path, "contrastive must be the only loss of a job; use loss instead of outputs")
+		}
+	}
+	if n.Kind != kind.Name {
+		return
+	}
+	p.checkGlobalBatch(errs)
+	args, before := schema.CheckArgs(kind.Entry, n, errs), len(*errs)
+	if p.TowerInputs = []int{0}; len(p.Features) == 1 || before > 0 {
+		return
+	}
+	var names []string
+	for _, f := range p.Features {
+		names = append(names, f.Name)
+	}
+	p.TowerInputs = nil
+	for _, role := range []string{"anchor", "positive"} {
+		name := args.Text(role)
+		f := slices.Index(names, name)
+		if f < 0 || slices.Contains(p.TowerInputs, f) {
+			errs.Addf(n.Path+"."+role, "is %q; expected an input of its own, one of %s%s", name, strings.Join(names, ", "), suggest.DidYouMean(name, names))
+			return
+		}
+		p.TowerInputs = append(p.TowerInputs, f)
+	}
+	anchor := p.Features[p.TowerInputs[0]]
+	for i, f := range p.Features {
+		if !slices.Contains(p.TowerInputs, i) {
+			p.TowerInputs = append(p.TowerInputs, i)
+		}
+		if !alike(f.Value, anchor.Value) {
+			errs.Addf(n.Path, "contrastive applies the same model to every input, but %s differs from %s in shape or type; give them columns of the same type", f.Name, anchor.Name)
+		}
+	}
+}
+
+// alike reports whether two inputs are equal but for their maximum length.
+func alike(v record.Value, o record.Value) bool {
+	if v.Variable && o.Variable {
+		v.Shape, o.Shape = v.Shape[1:], o.Shape[1:]
+	}
+	return slices.Equal(v.Shape, o.Shape) && v.Tokens == o.Tokens && v.Variable == o.Variable
+}
+
+// checkGlobalBatch refuses the settings with which no step sees its whole batch.
+func (p *Plan) checkGlobalBatch(errs *schema.Errors) {
+	const needs = "contrastive takes its negatives from the whole global batch, "
+	switch path := p.Spec.Loss.Path; {
+	case !p.Recipe.Supervised:
+		errs.Addf(path, "contrastive needs the supervised recipe; remove the recipe")
+	case p.Spec.LocalSteps != nil:
+		errs.Addf(path, needs+"but with local_steps every lane trains by itself; remove local_steps")
+	case p.Spec.InTurns:
+		errs.Addf(path, needs+"but workers.records splits it; remove workers.records, and lower global_batch or add workers if memory is short")
+	case p.Spec.GlobalBatch == 1:
+		errs.Addf(path, needs+"but that has one record; raise global_batch")
+	}
+}
+
+// withTowers returns the layers of the model: the job's, followed by a copy for every further tower.
+func (p *Plan) withTowers(errs *schema.Errors) []schema.Node {
+	if len(p.TowerInputs) < 2 {
+		return p.Spec.Model
+	}
+	var model []schema.Node
+	join := schema.Node{Kind: "concat", Fields: map[string]any{"axis": -1}, Path: p.Spec.Loss.Path}
+	inputs := p.Towers()
+	for t, input := range inputs {
+		rename := func(name string) string {
+			switch {
+			case name == inputs[0]:
+				return input
+			case t > 0 && name != "":
+				return input + ":" + name
+			}
+			return name
+		}
+		for i, n := range p.Spec.Model {
+			n.Name, n.From = rename(n.Name), slices.Clone(n.From)
+			for j, from := range n.From {
+				if n.From[j] = rename(from); t == 0 && slices.Contains(inputs[1:], from) {
+					errs.Addf(n.Path+".from", "names %s, but with contrastive the model reads only %s, and is then applied to the other inputs too; remove from", from, inputs[0])
+				}
+			}
+			if i == 0 && len(n.From) == 0 {
+				n.From = []string{input}
+			}
+			model = append(model, n)
+		}
+		output := input + ":" // the last layer may have no name, and its tensors must keep theirs
+		model, join.From = append(model, schema.Node{Kind: "identity", Name: output, Path: join.Path}), append(join.From, output)
+	}
+	return append(model, join)
+}
+
+// original returns the layer of the first tower that the next layer is a copy of, or nil.
+func (p *Plan) original() *Node {
+	each := len(p.Spec.Model) + 1
+	if len(p.TowerInputs) < 2 || len(p.Nodes) < each {
+		return nil
+	}
+	return &p.Nodes[len(p.Nodes)%each]
+}
+
+// shareWith returns the parameters of the original for its copy.
+func (original *Node) shareWith(s *layer.Site, f layer.Fitted) []int {
+	switch {
+	case len(f.Buffers) > 0:
+		s.Fail("", "%s has running statistics, which the towers of contrastive cannot share; use layer_norm or group_norm", original.Kind)
+	case !slices.EqualFunc(f.Params, original.Params, func(a, b layer.Param) bool { return slices.Equal(a.Shape, b.Shape) }):
+		s.Fail("", "the parameters of %s depend on the maximum length; give all inputs the same", original.Kind)
+	}
+	return original.ParamIndices
+}
+
+// ShownNodes returns the layers without the copies of the first tower.
+func (p *Plan) ShownNodes() []Node {
+	if len(p.TowerInputs) > 1 {
+		return p.Nodes[:len(p.Spec.Model)]
+	}
+	return p.Nodes
+}

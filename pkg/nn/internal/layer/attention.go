@@ -1,0 +1,98 @@
+package layer
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Attention computes multi-head self-attention over a sequence:
+//
+//	x, y  (B, T, D)      qkv  (B, T, 3D)
+//
+// in_proj makes q, k and v from x, sdpa computes the heads, and out_proj mixes the heads.
+type Attention struct {
+	mask
+	dim, heads int
+	causal     bool
+}
+
+func attentionKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "attention", Class: schema.ClassLayer, Shapes: "(t, n) -> (t, n)", Summary: "multi-head self-attention over a sequence (positions, features)",
+			Fields: []schema.Field{
+				schema.Integer("heads", 1, "number of heads; must divide the number of features").AtLeast(1).Nameless(),
+				schema.Boolean("causal", false, "a position attends only to itself and to earlier ones"),
+				paddingField(),
+			}},
+		Fit: fitAttention,
+	}
+}
+
+func fitAttention(s *Site) Fitted {
+	in, ok := s.sequence("attention")
+	if !ok {
+		return Fitted{}
+	}
+	l := Attention{mask: s.mask(in[0]), dim: in[1], heads: s.Int("heads"), causal: s.Bool("causal")}
+	if l.dim%l.heads != 0 {
+		s.Fail("heads", "is %d; it must divide the %d features", l.heads, l.dim)
+		return Fitted{}
+	}
+	zeros := Init{Kind: "zeros"}
+	n := l.steps * l.dim
+	return Fitted{Layer: l, Out: in, Sequence: KeepsLength, KeepInts: []int{l.flags()},
+		Params: []Param{
+			{Name: "in_proj_weight", Shape: []int{3 * l.dim, l.dim}, Init: Init{Kind: "glorot_uniform", FanIn: l.dim, FanOut: 3 * l.dim}},
+			{Name: "in_proj_bias", Shape: []int{3 * l.dim}, Init: zeros},
+			{Name: "out_proj.weight", Shape: []int{l.dim, l.dim}, Init: Init{Kind: "uniform_fan_in", FanIn: l.dim, FanOut: l.dim}},
+			{Name: "out_proj.bias", Shape: []int{l.dim}, Init: zeros},
+		},
+		Keep:    []int{3 * n, n}, // qkv, heads side by side
+		Scratch: 3*n + n,         // their gradients
+		MACs:    4*n*l.dim + 2*l.steps*n,
+	}
+}
+
+// Inner returns the attention between the projections.
+func (l Attention) Inner() SDPA {
+	return SDPA{heads: l.heads, kvHeads: l.heads, width: l.dim / l.heads, Steps: l.steps, Causal: l.causal, fused: true, keep: 1}
+}
+
+// Forward implements Layer.
+func (l Attention) Forward(p *Pass) {
+	d, eng, positions := l.dim, p.Engine(), l.positions(p)
+	qkv, heads := p.Keep(0), p.Keep(1)
+	eng.Gemm(qkv, p.X(0), p.Param(0), tensor.Gemm{M: positions, N: 3 * d, K: d, TransB: true, Bias: p.Param(1)})
+	l.mark(p)
+	l.Inner().run(p, sdpaTensors{x: [3][]float32{qkv}, y: heads, flags: p.KeepInts(0)})
+	eng.Gemm(p.Y(), heads, p.Param(2), tensor.Gemm{M: positions, N: d, K: d, TransB: true, Bias: p.Param(3)})
+}
+
+// Continues implements Incremental.
+func (l Attention) Continues() bool { return l.causal && !l.any() }
+
+// CacheSize implements Incremental.
+func (l Attention) CacheSize() int { return l.Inner().CacheSize() }
+
+// KeepsDY implements Keeper.
+func (Attention) KeepsDY() bool { return true }
+
+// Backward implements Layer.
+func (l Attention) Backward(p *Pass) {
+	d, eng, positions, dy := l.dim, p.Engine(), l.positions(p), p.DY()
+	n := positions * d
+	dqkv, dheads := p.Scratch()[:3*n], p.Scratch()[3*n:4*n]
+	lanes := p.LanePositions()
+	eng.ColSumLanes(p.Grad(3), dy, d, lanes)
+	eng.GemmLanes(p.Grad(2), dy, p.Keep(1), d, d, lanes)
+	eng.Gemm(dheads, dy, p.Param(2), tensor.Gemm{M: positions, N: d, K: d})
+	l.Inner().run(p, sdpaTensors{x: [3][]float32{p.Keep(0)}, dx: [3][]float32{dqkv}, dy: dheads, flags: p.KeepInts(0)})
+	eng.ColSumLanes(p.Grad(1), dqkv, 3*d, lanes)
+	eng.GemmLanes(p.Grad(0), dqkv, p.X(0), 3*d, d, lanes)
+	if dx := p.DX(0); dx != nil {
+		eng.Gemm(dx, dqkv, p.Param(0), tensor.Gemm{M: positions, N: d, K: 3 * d})
+	}
+}
+
+// Saves implements Saver.
+func (Attention) Saves(bool) Saved { return SavesX }

@@ -1,0 +1,325 @@
+package layer
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// batchNorm makes every channel of the batch have mean 0 and variance 1, then scales and
+// shifts it:
+//
+//	x, y, dx, dy  (B, C, plane)      weight, bias, running_…  (C)
+//
+// The statistics cover the whole batch, on all workers. Every lane computes its own; the
+// ranks exchange them, forward and backward, and each merges them in the order of the
+// lanes. So the result does not depend on who computes which lane. An exchange costs one
+// small sum over the ring. With perLane the statistics are those of the lane's records,
+// and nothing is exchanged.
+//
+// The running statistics, used outside training, follow those of the whole batch either way.
+type batchNorm struct {
+	channels, plane int
+	epsilon         float32
+	momentum        float64
+	perLane         bool
+	act             Activation
+	plusInput       bool // input 1 is added before the activation
+}
+
+func batchNormKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "batch_norm", Class: schema.ClassLayer, Shapes: "(c, …) -> (c, …)",
+			Summary: "batch normalization: normalizes every channel (axis 0 of a record) to mean 0 and variance 1 over the batch, then applies a trained scale and shift",
+			Fields: []schema.Field{
+				schema.Number("epsilon", 1e-5, "added to the variance").Over(0),
+				schema.Number("momentum", 0.1, "weight of a step in the running statistics, which are used in inference").Over(0).AtMost(1),
+				{Name: "over", Type: schema.TypeText, Values: []string{"batch", "lane"}, Summary: "the records that the statistics cover: `batch` is the whole global batch, synchronized by a small " +
+					"all-reduce per layer and step; `lane` is each lane by itself and needs none. The default is `batch`, or `lane` with `workers.records` or `local_steps`"},
+			}},
+		Fit: fitBatchNorm,
+	}
+}
+
+func fitBatchNorm(s *Site) Fitted {
+	in, ok := s.one("batch_norm")
+	if !ok {
+		return Fitted{}
+	}
+	if len(in) == 0 {
+		s.Fail("", "batch_norm needs channels, but its input is one number")
+		return Fitted{}
+	}
+	over := s.Text("over")
+	if over == "batch" && s.at.InTurns {
+		s.Fail("over", "is batch, which needs all records of a worker at once, but workers.records splits them; remove one of the two")
+	}
+	if over == "batch" && s.at.Local {
+		s.Fail("over", "is batch, but with local_steps no worker has all records of a batch; remove one of the two")
+	}
+	c := in[:1]
+	l := batchNorm{channels: in[0], plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon")), momentum: s.Float("momentum"),
+		perLane: over == "lane" || s.at.InTurns || s.at.Local}
+	f := Fitted{Layer: l, Out: in,
+		Params:    []Param{{Name: "weight", Shape: c, Init: Init{Kind: "ones"}}, {Name: "bias", Shape: c, Init: Init{Kind: "zeros"}}},
+		Buffers:   []Buffer{{Name: "running_mean", Shape: c}, {Name: "running_var", Shape: c, Value: 1}},
+		KeepLanes: []int{l.channels, l.channels, 1}, // mean, variance, elements behind them
+		Work:      4 * l.channels,
+		Words:     l.words(),
+	}
+	if !l.perLane {
+		f.shared = l.words()
+	}
+	return f
+}
+
+// words returns the number of words that describe a lane: the mean and the variance of every
+// channel, then the number of elements behind them.
+func (l batchNorm) words() int { return 2*l.channels + 1 }
+
+func (l batchNorm) Fuse(a Activation) Layer { l.act = a; return l }
+
+func (l batchNorm) Plus(a Activation) Layer {
+	if l.act.Act != tensor.ActNone || l.plusInput {
+		return nil
+	}
+	l.plusInput, l.act = true, a
+	return l
+}
+
+// Passes reports that the gradient with respect to the added input equals that before the
+// activation.
+func (l batchNorm) Passes(input int) bool { return input == 1 }
+func (l batchNorm) KeepsDY() bool         { return l.act.Act == tensor.ActNone }
+
+// norm returns the normalization of records from to to, exclusive, with the statistics
+// kept for local lane i.
+func (l batchNorm) norm(p *Pass, i, from, to int) tensor.ChannelNorm {
+	n := tensor.ChannelNorm{Channels: l.shape(to - from), Epsilon: l.epsilon, Act: l.act.Act,
+		Weight: p.Param(0), Bias: p.Param(1),
+		Mean: p.KeepLane(0, i), Variance: p.KeepLane(1, i), X: l.rows(p.X(0), from, to)}
+	switch {
+	case l.plusInput && p.X(1) == nil: // in Backward only the presence of the input matters
+		n.Plus = l.rows(p.Y(), from, to)
+	case l.plusInput:
+		n.Plus = l.rows(p.X(1), from, to)
+	}
+	return n
+}
+
+// work returns vector i of 4 in Pass.Work, with an element per channel.
+func (l batchNorm) work(p *Pass, i int) []float32 { return p.Work()[i*l.channels:][:l.channels] }
+
+func (l batchNorm) shape(rows int) tensor.Channels {
+	return tensor.Channels{Rows: rows, Count: l.channels, Plane: l.plane}
+}
+
+func (l batchNorm) Forward(p *Pass) {
+	switch {
+	case !p.Training():
+		l.apply(p)
+	case l.perLane:
+		for i := range p.LaneCount() {
+			if from, to := p.Lane(i); from < to {
+				n := l.norm(p, i, from, to)
+				p.Engine().ChannelNormForward(l.rows(p.Y(), from, to), n)
+				l.describe(p.Words(i), n.Mean, n.Variance, to-from)
+			}
+		}
+	default:
+		l.forwardBatch(p)
+	}
+}
+
+// describe writes the words of a lane.
+func (l batchNorm) describe(words []int32, mean, variance []float32, records int) {
+	for c, v := range variance {
+		words[c], words[l.channels+c] = int32(math.Float32bits(mean[c])), int32(math.Float32bits(v))
+	}
+	words[2*l.channels] = int32(records * l.plane)
+}
+
+// forwardBatch normalizes by the statistics of the whole batch, which it keeps in place
+// of those of the first lane. It begins with the last lane, which is the one in the cache.
+func (l batchNorm) forwardBatch(p *Pass) {
+	shared := p.sharedWords()
+	for i := p.LaneCount() - 1; i >= 0; i-- {
+		if from, to := p.Lane(i); from < to {
+			mean, variance := p.KeepLane(0, i), p.KeepLane(1, i)
+			p.Engine().ChannelMoments(mean, variance, l.rows(p.X(0), from, to), l.shape(to-from))
+			l.describe(shared.local(p, i), mean, variance, to-from)
+			copy(p.Words(i), shared.local(p, i))
+		}
+	}
+	p.v.Exchange(shared.words)
+	n := l.norm(p, 0, 0, p.Rows())
+	var count float64
+	for c := range n.Mean {
+		mean, variance, elements := poolMoments(shared, l.channels, c)
+		n.Mean[c], n.Variance[c], count = float32(mean), float32(variance), elements
+	}
+	p.KeepLane(2, 0)[0] = float32(count)
+	p.Engine().ChannelNormApply(p.Y(), n)
+}
+
+// poolMoments returns the mean and variance of channel c over all lanes, and the number
+// of elements.
+func poolMoments[L interface {
+	Lanes() int
+	Words(lane int) []int32
+}](from L, channels, c int) (mean, variance, count float64) {
+	for lane := range from.Lanes() {
+		w := from.Words(lane)
+		n := float64(w[2*channels])
+		count += n
+		mean += float64(n * Word32(w[c]))
+	}
+	mean /= max(count, 1)
+	for lane := range from.Lanes() {
+		w := from.Words(lane)
+		d := Word32(w[c]) - mean
+		variance += float64(float64(w[2*channels]) * (Word32(w[channels+c]) + float64(d*d)))
+	}
+	return mean, variance / max(count, 1), count
+}
+
+// Word32 returns the float that a word holds.
+func Word32(w int32) float64 { return float64(math.Float32frombits(uint32(w))) }
+
+// apply normalizes by the running statistics, which it folds into the weight and the bias.
+func (l batchNorm) apply(p *Pass) {
+	weight, bias, mean, variance := p.Param(0), p.Param(1), p.Buffer(0), p.Buffer(1)
+	n := l.norm(p, 0, 0, p.Rows())
+	n.Weight, n.Bias, n.Mean, n.Variance, n.Epsilon = l.work(p, 0), l.work(p, 1), l.work(p, 2), l.work(p, 3), 0
+	for c := range weight {
+		scale := weight[c] / float32(math.Sqrt(float64(variance[c]+l.epsilon)))
+		n.Weight[c], n.Bias[c], n.Mean[c], n.Variance[c] = scale, -(float32(mean[c]*scale) - bias[c]), 0, 1
+	}
+	p.Engine().ChannelNormApply(p.Y(), n)
+}
+
+func (l batchNorm) Recomputes(trained bool) bool { return trained }
+
+func (l batchNorm) Recompute(p *Pass) {
+	if !l.perLane {
+		p.Engine().ChannelNormApply(p.Y(), l.norm(p, 0, 0, p.Rows()))
+		return
+	}
+	for i := range p.LaneCount() {
+		from, to := p.Lane(i)
+		p.Engine().ChannelNormApply(l.rows(p.Y(), from, to), l.norm(p, i, from, to))
+	}
+}
+
+func (l batchNorm) Backward(p *Pass) {
+	if !p.Training() {
+		l.backwardApplied(p)
+		return
+	}
+	if l.perLane {
+		l.backwardLanes(p)
+	} else {
+		l.backwardBatch(p)
+	}
+	if l.plusInput {
+		p.addDY(1)
+	}
+}
+
+func (l batchNorm) backwardLanes(p *Pass) {
+	dx, dw, db := p.DX(0), l.work(p, 0), l.work(p, 1)
+	for i := range p.LaneCount() {
+		from, to := p.Lane(i)
+		if from == to {
+			continue
+		}
+		var into []float32
+		if dx != nil {
+			into = l.rows(dx, from, to)
+		}
+		p.Engine().ChannelNormBackward(into, dw, db, l.rows(p.DY(), from, to), l.rows(p.Y(), from, to), l.norm(p, i, from, to))
+		p.Engine().AddLane(p.Grad(0), i, dw)
+		p.Engine().AddLane(p.Grad(1), i, db)
+	}
+}
+
+// backwardBatch adds up the parameter gradients of all lanes, because the gradient with
+// respect to x depends on them.
+func (l batchNorm) backwardBatch(p *Pass) {
+	shared := p.sharedWords()
+	dw, db := l.work(p, 0), l.work(p, 1)
+	for i := p.LaneCount() - 1; i >= 0; i-- { // the last lane is in the cache
+		from, to := p.Lane(i)
+		if from == to {
+			continue
+		}
+		n := l.norm(p, i, from, to)
+		n.Mean, n.Variance = p.KeepLane(0, 0), p.KeepLane(1, 0)
+		p.Engine().ChannelNormSums(dw, db, l.rows(p.DY(), from, to), l.rows(p.Y(), from, to), n)
+		p.Engine().AddLane(p.Grad(0), i, dw)
+		p.Engine().AddLane(p.Grad(1), i, db)
+		l.describe(shared.local(p, i), dw, db, to-from)
+	}
+	if p.DX(0) == nil {
+		return
+	}
+	p.v.Exchange(shared.words) // postponed work may overwrite dw and db
+	for c := range dw {
+		dw[c], db[c] = float32(laneSum(shared, c)), float32(laneSum(shared, l.channels+c))
+	}
+	n := l.norm(p, 0, 0, p.Rows())
+	n.N = int(p.KeepLane(2, 0)[0])
+	p.Engine().ChannelNormInput(p.DX(0), dw, db, p.DY(), p.Y(), n)
+}
+
+// laneSum adds up word i of all lanes.
+func laneSum(s sharedWords, i int) (sum float64) {
+	for lane := range s.Lanes() {
+		sum += Word32(s.Words(lane)[i])
+	}
+	return sum
+}
+
+// backwardApplied computes the gradient when the statistics are fixed.
+func (l batchNorm) backwardApplied(p *Pass) {
+	l.act.backwardInPlace(p, p.DY())
+	if l.plusInput {
+		p.addDY(1)
+	}
+	dx := p.DX(0)
+	if dx == nil {
+		return
+	}
+	scale, zeros := l.work(p, 0), l.work(p, 1)
+	clear(zeros)
+	for c, v := range p.Buffer(1) {
+		scale[c] = p.Param(0)[c] / float32(math.Sqrt(float64(v+l.epsilon)))
+	}
+	p.Engine().ChannelAffine(dx, p.DY(), scale, zeros, l.shape(p.Rows()))
+}
+
+// Commit moves the running statistics towards the mean and the unbiased variance of the
+// batch.
+func (l batchNorm) Commit(c *CommitPass) {
+	mean, variance, momentum := c.Buffer(0), c.Buffer(1), c.momentum(l.momentum)
+	for ch := range mean {
+		m, v, count := poolMoments(c, l.channels, ch)
+		if count == 0 {
+			return
+		}
+		v = float64(v * (count / max(count-1, 1)))
+		mean[ch] += float32(momentum * (m - float64(mean[ch])))
+		variance[ch] += float32(momentum * (v - float64(variance[ch])))
+	}
+}
+
+// rows returns records from to to, exclusive, of x, or nil if x is nil.
+func (l batchNorm) rows(x []float32, from, to int) []float32 {
+	if x == nil {
+		return nil
+	}
+	n := l.channels * l.plane
+	return x[from*n : to*n]
+}

@@ -1,0 +1,110 @@
+package layer
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Dense computes y = act(x Wᵀ + b) over the last axis of x:
+//
+//	x, dx  (B, In)      W, dW  (Out, In)
+//	y, dy  (B, Out)     b, db  (Out)
+//
+// where B is the number of records times the sizes of the axes before the last.
+type Dense struct {
+	In, Out int
+	Each    int // rows per record
+	Bias    bool
+	act     Activation
+}
+
+func denseKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "dense", Class: schema.ClassLayer, Shapes: "(…, n) -> (…, units)",
+			Summary: "a fully connected layer over the last axis: each output is a weighted sum of all inputs",
+			Fields: append([]schema.Field{
+				schema.Field{Name: "units", Type: schema.TypeInteger, Summary: "number of outputs; in the last layer it follows from the target"}.AtLeast(1).AtMost(1 << 24).Nameless(),
+				schema.Boolean("bias", true, "adds a trained bias to each output"),
+				initField("uniform_fan_in"),
+			}, loraFields()...)},
+		Fit: fitDense,
+	}
+}
+
+func fitDense(s *Site) Fitted {
+	in, ok := s.one("dense")
+	if !ok {
+		return Fitted{}
+	}
+	if len(in) == 0 {
+		in = []int{1}
+	}
+	if len(in) == 3 {
+		s.Fail("", "dense works on vectors, but its input is %s; put flatten before it", shapes.String(in))
+		return Fitted{}
+	}
+	last := len(in) - 1
+	d := Dense{In: in[last], Out: s.Int("units"), Each: shapes.Size(in[:last]), Bias: s.Bool("bias")}
+	if !s.Has("units") {
+		d.Out = s.inferUnits(d.Each)
+	}
+	w := Init{Kind: s.Text("init"), FanIn: d.In, FanOut: d.Out}
+	params := []Param{{Name: "weight", Shape: []int{d.Out, d.In}, Init: w, bf16: true}}
+	if d.Bias {
+		params = append(params, Param{Name: "bias", Shape: []int{d.Out}, Init: biasInit(w)})
+	}
+	out := append(append([]int(nil), in[:last]...), d.Out)
+	return withLoRA(s, d, Fitted{Layer: d, Out: out, Params: params, MACs: d.Each * d.In * d.Out})
+}
+
+// inferUnits sets the field units to the size that the target asks of a layer with a number of
+// rows per record.
+func (s *Site) inferUnits(rows int) int {
+	n, byRow := s.at.OutputSize()
+	if rows *= max(s.positions, 1); !byRow && n%rows == 0 {
+		n /= rows
+	}
+	if n == 0 {
+		s.Fail("units", "is missing; only a layer that predicts a target takes its size from the target")
+	}
+	s.Args["units"] = n
+	return n
+}
+
+// Fuse implements Fuser.
+func (d Dense) Fuse(a Activation) Layer { d.act = a; return d }
+
+// KeepsDY implements Keeper.
+func (d Dense) KeepsDY() bool { return d.act.Act == tensor.ActNone }
+
+// Forward implements Layer.
+func (d Dense) Forward(p *Pass) { d.Project(p, p.Y(), p.X(0), p.Rows()*d.Each) }
+
+// Project applies the layer to rows of x.
+func (d Dense) Project(p *Pass, y, x []float32, rows int) {
+	g := tensor.Gemm{M: rows, N: d.Out, K: d.In, TransB: true, Act: d.act.Act}
+	if d.Bias {
+		g.Bias = p.Param(1)
+	}
+	p.gemm(y, x, 0, g)
+}
+
+// Backward implements Layer.
+func (d Dense) Backward(p *Pass) {
+	dy := p.DY()
+	d.act.backwardInPlace(p, dy)
+	rows := p.LaneRows(d.Each)
+	if d.Bias {
+		p.Engine().ColSumLanes(p.Grad(1), dy, d.Out, rows)
+	}
+	p.Engine().GemmLanes(p.Grad(0), dy, p.X(0), d.Out, d.In, rows)
+	if dx := p.DX(0); dx != nil {
+		d.ProjectBack(p, dx, dy, p.Rows()*d.Each)
+	}
+}
+
+// ProjectBack computes the gradient of rows of the input from that of the output.
+func (d Dense) ProjectBack(p *Pass, dx, dy []float32, rows int) {
+	p.gemm(dx, dy, 0, tensor.Gemm{M: rows, N: d.In, K: d.Out})
+}

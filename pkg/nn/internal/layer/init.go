@@ -1,0 +1,137 @@
+package layer
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/philox"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// Init chooses the initial values of a parameter.
+type Init struct {
+	// Kind is one of initNames, or "ones" or "constant".
+	Kind string
+	// FanIn is the number of inputs that each output sums over, FanOut the number of
+	// outputs that each input contributes to.
+	FanIn, FanOut int
+	// Deviation is the standard deviation for "normal"; 0 means 0.02.
+	Deviation float64
+	// Value is the value for "constant".
+	Value float64
+}
+
+// usualDeviation is the default of Init.Deviation.
+const usualDeviation = 0.02
+
+// deviationField returns the field of layers that hold tables of vectors.
+func deviationField(def float64) schema.Field {
+	return schema.Number("deviation", def, "standard deviation of the initial vectors, drawn from a normal distribution").Over(0)
+}
+
+// initNames lists the initializations that a job can choose for weights.
+func initNames() []string {
+	return []string{"uniform_fan_in", "he_normal", "he_uniform", "glorot_normal", "glorot_uniform",
+		"lecun_normal", "lecun_uniform", "orthogonal", "normal", "zeros"}
+}
+
+// initField returns the field that chooses the initial weights of a layer.
+func initField(def string) schema.Field {
+	return schema.Word("init", def, initNames(), "initial weights; uniform_fan_in is uniform within 1/sqrt(inputs), also for the bias, which otherwise starts at 0; glorot is Xavier, he is Kaiming")
+}
+
+// biasInit returns the initialization of the bias that belongs to weights w: the same for
+// uniform_fan_in, otherwise zeros.
+func biasInit(w Init) Init {
+	if w.Kind == "uniform_fan_in" {
+		return w
+	}
+	return Init{Kind: "zeros"}
+}
+
+// FillInit sets w to the initial values of a parameter.
+func FillInit(in Init, eng *tensor.Engine, w []float32, shape []int, s philox.Stream) {
+	fanIn, both := float64(in.FanIn), float64(in.FanIn+in.FanOut)
+	switch in.Kind {
+	case "uniform_fan_in":
+		uniform(eng, w, 1/math.Sqrt(fanIn), s)
+	case "he_uniform":
+		uniform(eng, w, math.Sqrt(6/fanIn), s)
+	case "glorot_uniform":
+		uniform(eng, w, math.Sqrt(6/both), s)
+	case "lecun_uniform":
+		uniform(eng, w, math.Sqrt(3/fanIn), s)
+	case "he_normal":
+		normal(eng, w, math.Sqrt(2/fanIn), s)
+	case "glorot_normal":
+		normal(eng, w, math.Sqrt(2/both), s)
+	case "lecun_normal":
+		normal(eng, w, math.Sqrt(1/fanIn), s)
+	case "normal":
+		normal(eng, w, cmp.Or(in.Deviation, usualDeviation), s)
+	case "orthogonal":
+		orthogonal(eng, w, shape[0], s)
+	case "ones":
+		eng.Fill(w, 1)
+	case "constant":
+		eng.Fill(w, float32(in.Value))
+	default:
+		clear(w)
+	}
+}
+
+// uniform draws from [-limit, limit).
+func uniform(eng *tensor.Engine, w []float32, limit float64, s philox.Stream) {
+	eng.Uniform(w, float32(-limit), float32(limit), s, 0)
+}
+
+func normal(eng *tensor.Engine, w []float32, deviation float64, s philox.Stream) {
+	eng.Normal(w, 0, float32(deviation), s, 0)
+}
+
+// orthogonal makes the rows of w (or its columns, if there are fewer) orthonormal, by the
+// Gram-Schmidt process on normal draws. Every product is rounded before it is added, so
+// all machines get the same bits.
+func orthogonal(eng *tensor.Engine, w []float32, rows int, s philox.Stream) {
+	cols := len(w) / rows
+	n, m := min(rows, cols), max(rows, cols)
+	q := make([]float64, n*m)
+	normal(eng, w, 1, s)
+	for i, v := range w {
+		q[i] = float64(v)
+	}
+	for i := range n {
+		v := q[i*m:][:m]
+		for range 2 { // the second pass removes what rounding left
+			for j := range i {
+				u := q[j*m:][:m]
+				d := dot64(u, v)
+				for k := range v {
+					v[k] -= float64(d * u[k])
+				}
+			}
+		}
+		norm := math.Sqrt(dot64(v, v))
+		for k := range v {
+			v[k] /= norm
+		}
+	}
+	for i := range n {
+		for k := range m {
+			if rows <= cols {
+				w[i*cols+k] = float32(q[i*m+k])
+			} else {
+				w[k*cols+i] = float32(q[i*m+k])
+			}
+		}
+	}
+}
+
+func dot64(a, b []float64) float64 {
+	sum := 0.0
+	for i := range a {
+		sum += float64(a[i] * b[i])
+	}
+	return sum
+}

@@ -1,0 +1,66 @@
+package layer
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// LayerKind describes one layer of the catalogue: what a job can say about it, and how it
+// is fitted into a network.
+type LayerKind struct {
+	schema.Entry
+	// Fit checks that the layer fits at s, and returns what it needs there. It reports
+	// mistakes to s.Fail; the result is then ignored.
+	Fit func(s *Site) Fitted
+}
+
+// Kinds lists the layers and activations.
+func Kinds() []LayerKind {
+	return slices.Concat(
+		trained(Positionwise(denseKind()), conv2dKind(), conv1dKind(), convTransposeKind()),
+		[]LayerKind{maxPoolKind(), avgPoolKind(), globalAvgPoolKind(), globalMaxPoolKind(), sequencePoolKind(), upsampleKind()},
+		[]LayerKind{flattenKind(), reshapeKind(), transposeKind(), Positionwise(padKind()), Positionwise(sliceKind()), shuffleKind()},
+		[]LayerKind{Positionwise(dropoutKind()), spatialDropoutKind(), Positionwise(noiseKind()), sampleKind()},
+		positionwise(addKind(), concatKind()),
+		positionwise(operationKinds()...),
+		trained(Positionwise(parameterKind())),
+		trained(batchNormKind(), Positionwise(layerNormKind()), Positionwise(rmsNormKind()), groupNormKind(), Positionwise(scaleKind())),
+		trained(Positionwise(embeddingKind()), Positionwise(tokenTypesKind()), classTokenKind(), positionsKind(), attentionKind()),
+		[]LayerKind{sdpaKind(), Positionwise(l2NormKind())},
+		trained(recurrentKinds()...),
+		trained(piecewiseKind(), ensembleKind(), ensembleHeadKind()),
+		positionwise(ActivationKinds()...),
+	)
+}
+
+// LRFactor is a field of every layer that has parameters.
+const LRFactor = "lr_factor"
+
+// TieField is a field of every layer that has parameters.
+const TieField = "tie"
+
+// trained adds the fields that all layers with parameters have.
+func trained(kinds ...LayerKind) []LayerKind {
+	for i := range kinds {
+		kinds[i].Fields = append(kinds[i].Fields, schema.Number(LRFactor, 1,
+			"factor of the learning rate; 0 freezes the layer, which then works as in inference").AtLeast(0),
+			schema.Field{Name: TieField, Type: schema.TypeText, Summary: "weight tying: the name of an earlier layer whose parameters this layer uses"})
+	}
+	return kinds
+}
+
+// Fit fits one layer of the Catalogue outside of a network.
+func Fit(n schema.Node, input record.Value, in []record.Value) (_ schema.Args, _ Fitted, errs schema.Errors) {
+	kind, ok := schema.Lookup(Kinds(), n, "layer", &errs)
+	if !ok {
+		return nil, Fitted{}, errs
+	}
+	site := NewSite(schema.CheckArgs(kind.Entry, n, &errs), in, Place{Path: n.Path, Errs: &errs, Input: input, OutputSize: func() (int, bool) { return 0, false }})
+	if len(errs) > 0 {
+		return nil, Fitted{}, errs
+	}
+	f := fitAt(site, kind)
+	return site.Args, f, errs
+}

@@ -1,0 +1,91 @@
+package layer
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// LoRA is a frozen dense layer with a trained update of low rank:
+//
+//	y = x Wᵀ + b + scale * (x Aᵀ) Bᵀ      A  (Rank, In)      B  (Out, Rank), initially 0
+//
+// Source: E. Hu et al., "LoRA: Low-Rank Adaptation of Large Language Models", ICLR 2022.
+type LoRA struct {
+	base  Dense
+	rank  int
+	scale float32
+	a     int // the index of A among the parameters; B follows
+}
+
+func loraFields() []schema.Field {
+	return []schema.Field{
+		schema.Integer("lora_rank", 0, "LoRA: freezes the layer and trains an update of this rank; 0 disables it").AtLeast(0).AtMost(1 << 12),
+		schema.Field{Name: "lora_alpha", Type: schema.TypeNumber, Summary: "the update is multiplied by lora_alpha/lora_rank; by default 1"}.Over(0),
+	}
+}
+
+// withLoRA adds the adapter that the fields ask for to a dense layer.
+func withLoRA(s *Site, d Dense, f Fitted) Fitted {
+	l := LoRA{base: d, rank: s.Int("lora_rank"), a: len(f.Params)}
+	if l.rank == 0 {
+		return f
+	}
+	l.scale = loraScale(s.Args)
+	for i := range f.Params {
+		f.Params[i].Frozen = true
+	}
+	f.Params = append(f.Params,
+		Param{Name: "lora_A.weight", Shape: []int{l.rank, d.In}, Init: Init{Kind: "uniform_fan_in", FanIn: d.In, FanOut: l.rank}},
+		Param{Name: "lora_B.weight", Shape: []int{d.Out, l.rank}, Init: Init{Kind: "zeros"}})
+	f.Layer, f.Keep, f.Scratch = l, []int{d.Each * l.rank}, d.Each*l.rank
+	return f
+}
+
+func loraScale(a schema.Args) float32 {
+	if !a.Has("lora_alpha") {
+		return 1
+	}
+	return float32(a.Float("lora_alpha") / float64(a.Int("lora_rank")))
+}
+
+// MergeLoRA returns W + scale * B A, the weight of a plain dense layer that computes what one with
+// these fields and an adapter does. Its bits are the same on all machines.
+func MergeLoRA(fields schema.Args, w, a, b []float32) []float32 {
+	rank, scale := fields.Int("lora_rank"), loraScale(fields)
+	in, merged := len(a)/rank, slices.Clone(w)
+	for i, factor := range b {
+		row := merged[i/rank*in:][:in]
+		factor = float32(factor * scale)
+		for j, v := range a[i%rank*in:][:in] {
+			row[j] += float32(factor * v)
+		}
+	}
+	return merged
+}
+
+// Forward implements Layer.
+func (l LoRA) Forward(p *Pass) {
+	l.base.Forward(p)
+	eng, rows, h := p.Engine(), p.Rows()*l.base.Each, p.Keep(0)
+	eng.Gemm(h, p.X(0), p.Param(l.a), tensor.Gemm{M: rows, N: l.rank, K: l.base.In, TransB: true})
+	eng.Scale(h, l.scale)
+	eng.Gemm(p.Y(), h, p.Param(l.a+1), tensor.Gemm{M: rows, N: l.base.Out, K: l.rank, TransB: true, Accumulate: true})
+}
+
+// Backward implements Layer.
+func (l LoRA) Backward(p *Pass) {
+	l.base.Backward(p)
+	eng, rows, dh, lanes := p.Engine(), p.Rows()*l.base.Each, p.Scratch(), p.LaneRows(l.base.Each)
+	eng.GemmLanes(p.Grad(l.a+1), p.DY(), p.Keep(0), l.base.Out, l.rank, lanes)
+	eng.Gemm(dh, p.DY(), p.Param(l.a+1), tensor.Gemm{M: rows, N: l.rank, K: l.base.Out})
+	eng.Scale(dh, l.scale)
+	eng.GemmLanes(p.Grad(l.a), dh, p.X(0), l.rank, l.base.In, lanes)
+	if dx := p.DX(0); dx != nil {
+		eng.Gemm(dx, dh, p.Param(l.a), tensor.Gemm{M: rows, N: l.base.In, K: l.rank, Accumulate: true})
+	}
+}
+
+// KeepsDY implements Keeper.
+func (LoRA) KeepsDY() bool { return true }

@@ -1,0 +1,167 @@
+package layer
+
+import (
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// layerNorm normalizes the last axis to mean 0 and variance 1, then scales and shifts it:
+//
+//	x, y, dx, dy  (rows, cols)      weight, bias  (cols)
+type layerNorm struct {
+	each, cols int // rows per record, elements per row
+	epsilon    float32
+}
+
+func layerNormKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "layer_norm", Class: schema.ClassLayer, Shapes: "(…, n) -> (…, n)",
+			Summary: "layer normalization: the last axis gets mean 0 and variance 1, then a trained scale and shift",
+			Fields:  []schema.Field{schema.Number("epsilon", 1e-5, "added to the variance").Over(0)}},
+		Fit: fitLayerNorm,
+	}
+}
+
+func fitLayerNorm(s *Site) Fitted {
+	in, ok := s.one("layer_norm")
+	if !ok {
+		return Fitted{}
+	}
+	if len(in) == 0 {
+		s.Fail("", "layer_norm needs an axis, but its input is one number")
+		return Fitted{}
+	}
+	cols := in[len(in)-1]
+	l := layerNorm{each: shapes.Size(in) / cols, cols: cols, epsilon: float32(s.Float("epsilon"))}
+	return Fitted{Layer: l, Out: in, Params: normParams(cols),
+		Keep: []int{shapes.Size(in), l.each}, // xhat, 1/deviation
+		Work: cols,
+	}
+}
+
+// normParams returns the scale and the shift that follow a normalization.
+func normParams(n int) []Param {
+	return []Param{
+		{Name: "weight", Shape: []int{n}, Init: Init{Kind: "ones"}},
+		{Name: "bias", Shape: []int{n}, Init: Init{Kind: "zeros"}},
+	}
+}
+
+func (l layerNorm) Forward(p *Pass) {
+	p.Engine().RowNorm(p.Y(), p.Keep(0), p.Keep(1), p.X(0), p.Param(0), p.Param(1), p.Rows()*l.each, l.cols, l.epsilon)
+}
+
+func (l layerNorm) Backward(p *Pass) {
+	eng, dy, hat, rows := p.Engine(), p.DY(), p.Keep(0), p.LaneRows(l.each)
+	eng.ColDotLanes(p.Grad(0), dy, hat, l.cols, rows)
+	eng.ColSumLanes(p.Grad(1), dy, l.cols, rows)
+	if dx := p.DX(0); dx != nil {
+		eng.RowNormBackward(dx, dy, hat, p.Keep(1), p.Param(0), p.Rows()*l.each, l.cols, p.adds(0))
+	}
+}
+
+func (layerNorm) Recomputes(bool) bool { return true }
+
+func (l layerNorm) Recompute(p *Pass) {
+	shift := p.Work()
+	for c, b := range p.Param(1) {
+		shift[c] = -b
+	}
+	p.Engine().ChannelAffine(p.Y(), p.Keep(0), p.Param(0), shift, tensor.Channels{Rows: p.Rows() * l.each, Count: l.cols, Plane: 1})
+}
+
+func (layerNorm) KeepsDY() bool { return true }
+func (layerNorm) Adds() bool    { return true }
+
+// groupNorm normalizes groups of a record's channels to mean 0 and variance 1, then
+// scales and shifts every channel:
+//
+//	x, y, dx, dy  (B, C, plane)      weight, bias  (C)
+//
+// To the kernels, each group of a record is one of B*groups channels with C/groups*plane
+// elements each.
+type groupNorm struct {
+	channels, groups, plane int
+	epsilon                 float32
+}
+
+func groupNormKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "group_norm", Class: schema.ClassLayer, Shapes: "(c, …) -> (c, …)",
+			Summary: "group normalization: groups of channels of each record get mean 0 and variance 1, then each channel a trained scale and shift",
+			Fields: []schema.Field{
+				schema.Integer("groups", 8, "number of groups; 1 takes all channels together").AtLeast(1).Nameless(),
+				schema.Number("epsilon", 1e-5, "added to the variance").Over(0),
+			}},
+		Fit: fitGroupNorm,
+	}
+}
+
+func fitGroupNorm(s *Site) Fitted {
+	in, ok := s.one("group_norm")
+	if !ok {
+		return Fitted{}
+	}
+	groups := s.Int("groups")
+	if len(in) == 0 || in[0]%groups != 0 {
+		s.Fail("groups", "is %d; it must divide the channels of %s", groups, shapes.String(in))
+		return Fitted{}
+	}
+	l := groupNorm{channels: in[0], groups: groups, plane: shapes.Size(in[1:]), epsilon: float32(s.Float("epsilon"))}
+	return Fitted{Layer: l, Out: in, Params: normParams(l.channels),
+		Keep: []int{groups, groups}, // mean, variance
+		// Per channel of a record the gradients of weight and bias, per group those that
+		// ChannelNormBackward returns besides dx, and once per channel -bias or 0.
+		Scratch: 2*l.channels + 2*groups + l.channels,
+	}
+}
+
+func (l groupNorm) norm(p *Pass) tensor.ChannelNorm {
+	return tensor.ChannelNorm{Epsilon: l.epsilon, Mean: p.Keep(0), Variance: p.Keep(1), X: p.X(0),
+		Channels: tensor.Channels{Rows: 1, Count: p.Rows() * l.groups, Plane: l.channels / l.groups * l.plane}}
+}
+
+func (l groupNorm) shape(p *Pass) tensor.Channels {
+	return tensor.Channels{Rows: p.Rows(), Count: l.channels, Plane: l.plane}
+}
+
+func (l groupNorm) Forward(p *Pass) {
+	shift := p.Scratch()[:l.channels]
+	for c, b := range p.Param(1) {
+		shift[c] = -b
+	}
+	p.Engine().ChannelNormForward(p.Y(), l.norm(p))
+	p.Engine().ChannelAffine(p.Y(), p.Y(), p.Param(0), shift, l.shape(p))
+}
+
+func (l groupNorm) Backward(p *Pass) {
+	l.backwardParams(p)
+	dx := p.DX(0)
+	if dx == nil {
+		return
+	}
+	n := p.Rows() * l.groups
+	zeros, dw, db := p.Scratch()[:l.channels], p.Scratch()[l.channels:][:n], p.Scratch()[l.channels+n:][:n]
+	clear(zeros)
+	p.Engine().ChannelAffine(dx, p.DY(), p.Param(0), zeros, l.shape(p))
+	p.Engine().ChannelNormBackward(dx, dw, db, dx, nil, l.norm(p))
+}
+
+// backwardParams adds dy*xhat and dy, summed over the plane of each channel and then over
+// the records.
+func (l groupNorm) backwardParams(p *Pass) {
+	n, share := p.Rows()*l.channels, l.channels/l.groups
+	dw, db := p.Scratch()[:n], p.Scratch()[n:2*n]
+	p.Engine().PlaneDots(db, dw, p.DY(), p.X(0), p.Keep(0), l.plane, share)
+	for i, v := range p.Keep(1) {
+		root := 1 / float32(math.Sqrt(float64(v+l.epsilon)))
+		for c := i * share; c < (i+1)*share; c++ {
+			dw[c] *= root
+		}
+	}
+	p.Engine().ColSumLanes(p.Grad(0), dw, l.channels, p.LaneRows(1))
+	p.Engine().ColSumLanes(p.Grad(1), db, l.channels, p.LaneRows(1))
+}

@@ -1,0 +1,228 @@
+package layer
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// operationKinds lists the primitive operations that a job can compose its own layers and losses of.
+func operationKinds() []LayerKind {
+	type value = autodiff.Value
+	return []LayerKind{
+		binaryOperation("subtract", "the first input minus the second", value.Sub),
+		binaryOperation("multiply", "the product of two inputs", value.Mul),
+		binaryOperation("divide", "the first input divided by the second", value.Div),
+		binaryOperation("maximum", "the larger of two inputs", value.Max),
+		binaryOperation("minimum", "the smaller of two inputs", value.Min),
+		binaryOperation("greater", "1 where the first input is greater than the second, otherwise 0", value.Greater),
+		binaryOperation("equal", "1 where two inputs are equal, otherwise 0", value.Equal),
+		whereKind(),
+		unaryOperation("exp", "the exponential function", value.Exp),
+		unaryOperation("log", "the natural logarithm", value.Log),
+		unaryOperation("sqrt", "the square root", value.Sqrt),
+		unaryOperation("abs", "the absolute value", value.Abs),
+		powKind(),
+		unaryOperation("stop_gradient", "returns its input, and passes no gradient back, like detach in PyTorch", value.StopGradient),
+		reduceKind(), gatherKind(), dotKind(), matMulKind(), constantValueKind(),
+	}
+}
+
+func unaryOperation(name, summary string, f func(autodiff.Value) autodiff.Value) LayerKind {
+	return LayerKind{Entry: schema.Entry{Name: name, Class: schema.ClassLayer, Shapes: schema.SameShape, Summary: summary}, Fit: func(s *Site) Fitted {
+		s.one(name)
+		return s.compose(f(s.operand()))
+	}}
+}
+
+func powKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "pow", Class: schema.ClassLayer, Shapes: schema.SameShape, Summary: "raises every element to a power",
+			Fields: []schema.Field{schema.Number("exponent", 0, "unless it is an integer, the input must not be negative").AtLeast(-64).AtMost(64).Needed().Nameless()}},
+		Fit: func(s *Site) Fitted {
+			s.one("pow")
+			return s.compose(s.operand().Pow(s.Float("exponent")))
+		},
+	}
+}
+
+// valueField returns the field that gives an operation a constant as its second operand.
+func valueField() schema.Field {
+	return schema.Field{Name: "value", Type: schema.TypeNumber, Summary: "a constant that takes the place of the second input"}.Nameless()
+}
+
+func binaryOperation(name, summary string, f func(a, b autodiff.Value) autodiff.Value) LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: name, Class: schema.ClassLayer, Shapes: "(…), (…) -> (…)", Fields: []schema.Field{valueField()},
+			Summary: summary + ", element by element and with broadcasting: from: [a, b]"},
+		Fit: func(s *Site) Fitted { return s.fitBinary(name, f) },
+	}
+}
+
+func (s *Site) fitBinary(kind string, f func(a, b autodiff.Value) autodiff.Value) Fitted {
+	x := s.operands()
+	if s.Has("value") {
+		x = append(x, x[0].Const(s.Float("value")))
+	}
+	if len(x) != 2 {
+		s.Fail("from", "%s needs two inputs: from: [a, b], or one input and a value", kind)
+		return Fitted{}
+	}
+	if !s.floats(kind) || !s.broadcasts(kind, x...) {
+		return Fitted{}
+	}
+	return s.compose(f(x[0], x[1]))
+}
+
+// several checks that the layer has a number of inputs, none of them tokens.
+func (s *Site) several(kind string, n int, usage string) bool {
+	if len(s.In) != n {
+		s.Fail("from", "%s needs %s", kind, usage)
+		return false
+	}
+	return s.floats(kind)
+}
+
+func whereKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "where", Class: schema.ClassLayer, Shapes: "(…), (…), (…) -> (…)",
+			Summary: "takes a where the condition is not 0 and b elsewhere, with broadcasting: from: [condition, a, b]"},
+		Fit: func(s *Site) Fitted {
+			x := s.operands()
+			if !s.several("where", 3, "three inputs: from: [condition, a, b]") || !s.broadcasts("where", x...) {
+				return Fitted{}
+			}
+			return s.compose(x[0].Where(x[1], x[2]))
+		},
+	}
+}
+
+func reduceKind() LayerKind {
+	type value = autodiff.Value
+	reductions := map[string]func(value, int) value{"sum": value.Sum, "mean": value.Mean, "max": value.ReduceMax, "logsumexp": value.LogSumExp}
+	return LayerKind{
+		Entry: schema.Entry{Name: "reduce", Class: schema.ClassLayer, Shapes: "(…, n, …) -> (…, 1, …)", Summary: "reduces one axis to length 1",
+			Fields: []schema.Field{schema.Word("kind", "sum", []string{"sum", "mean", "max", "logsumexp"}, "the reduction").Nameless(), axisField(-1, "to reduce")}},
+		Fit: func(s *Site) Fitted {
+			x, axis, ok := s.along("reduce")
+			if !ok {
+				return Fitted{}
+			}
+			return s.compose(reductions[s.Text("kind")](x, axis))
+		},
+	}
+}
+
+func gatherKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "gather", Class: schema.ClassLayer, Shapes: "(…, n), (…, 1) -> (…, 1)",
+			Summary: "picks one element of the last axis, such as that of the target class in a loss: from: [x, index]; an index beyond the axis gives 0"},
+		Fit: func(s *Site) Fitted {
+			x := s.operands()
+			if !s.several("gather", 2, "two inputs: from: [x, index]") || !s.broadcasts("gather", x...) {
+				return Fitted{}
+			}
+			if index := x[1].Shape; len(x[0].Shape) == 0 || len(index) > 0 && index[len(index)-1] != 1 {
+				s.Fail("from", "gather needs rows (…, n) and one index for each, (…, 1); its inputs are %s", shapesString(x))
+				return Fitted{}
+			}
+			return s.compose(x[0].Gather(x[1]))
+		},
+	}
+}
+
+func dotKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "dot", Class: schema.ClassLayer, Shapes: "(…, n), (…, n) -> (…, 1)", Summary: "the inner product of two inputs along the last axis: from: [a, b]"},
+		Fit: func(s *Site) Fitted {
+			switch x := s.operands(); {
+			case len(x) != 2 || !slices.Equal(x[0].Shape, x[1].Shape):
+				s.Fail("from", "dot needs two inputs of the same shape: from: [a, b]")
+			case !s.floats("dot"):
+			case len(x[0].Shape) == 0:
+				s.Fail("from", "dot needs vectors, but its inputs are numbers")
+			default:
+				return s.compose(x[0].Mul(x[1]).Sum(len(x[0].Shape) - 1))
+			}
+			return Fitted{}
+		},
+	}
+}
+
+func matMulKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "matmul", Class: schema.ClassLayer, Shapes: "(…, m, k), (…, k, n) -> (…, m, n)",
+			Summary: "the matrix product of two inputs: from: [a, b]; to multiply by trained weights, use dense",
+			Fields:  []schema.Field{schema.Boolean("transposed", false, "the second input is (…, n, k)")}},
+		Fit: fitMatMul,
+	}
+}
+
+func fitMatMul(s *Site) Fitted {
+	if !s.several("matmul", 2, "two inputs: from: [a, b]") {
+		return Fitted{}
+	}
+	x := s.operands()
+	a, b, rows := x[0], x[1], len(x[1].Shape)-2
+	if rows >= 0 && s.Bool("transposed") {
+		order := make([]int, rows, rows+2)
+		for i := range order {
+			order[i] = i
+		}
+		b = b.Transpose(append(order, rows+1, rows)...)
+	}
+	if rows < 0 || len(a.Shape) != rows+2 || !slices.Equal(a.Shape[:rows], b.Shape[:rows]) || a.Shape[rows+1] != b.Shape[rows] {
+		s.Fail("from", "matmul needs matrices (…, m, k) and (…, k, n), or (…, n, k) if transposed; its inputs are %s", shapesString(x))
+		return Fitted{}
+	}
+	if !s.fits("matmul", slices.Concat(a.Shape[:rows+1], b.Shape[rows+1:])) {
+		return Fitted{}
+	}
+	return s.compose(a.MatMul(b))
+}
+
+func constantValueKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "values", Class: schema.ClassLayer, Shapes: "(…) -> (n)", Summary: "a constant vector for each record or position of its input, whose elements it does not read",
+			Fields: []schema.Field{schema.Field{Name: "of", Type: schema.TypeNumbers, Summary: "the elements"}.Needed().Nameless()}},
+		Fit: func(s *Site) Fitted {
+			values := s.Floats("of")
+			if s.one("values"); len(values) == 0 {
+				s.Fail("of", "is empty; give at least one number")
+			}
+			return s.compose(s.operand().Const(values...).Reshape(len(values)))
+		},
+	}
+}
+
+func parameterKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "parameter", Class: schema.ClassLayer, Shapes: "(…) -> shape",
+			Summary: "a trained tensor for each record or position of its input, whose elements it does not read; it is copied for each, so use dense for large matrices",
+			Fields: []schema.Field{
+				schema.Field{Name: "shape", Type: schema.TypeIntegers, Summary: "by default a vector as long as the last axis of the input"}.AtLeast(1).Nameless(),
+				schema.Number("initial", 0, "initial value of all elements"),
+				schema.Number("deviation", 0, "if above 0, the initial values are drawn instead, from a normal distribution around 0 with this standard deviation").AtLeast(0),
+			}},
+		Fit: fitParameter,
+	}
+}
+
+func fitParameter(s *Site) Fitted {
+	in, _ := s.one("parameter")
+	w := Param{Name: "weight", Shape: s.Ints("shape"), Init: Init{Kind: "constant", Value: s.Float("initial"), Deviation: s.Float("deviation")}}
+	if len(w.Shape) == 0 {
+		w.Shape = []int{shapes.Size(in[max(len(in)-1, 0):])}
+	}
+	if w.Init.Deviation > 0 {
+		if w.Init.Kind = "normal"; w.Init.Value != 0 {
+			s.Fail("initial", "cannot be combined with deviation; choose one, and add a constant with the layer add")
+		}
+	}
+	if !s.fits("parameter", w.Shape) {
+		return Fitted{}
+	}
+	return s.compose(s.operand().Parameter(w.Shape...), w)
+}

@@ -1,0 +1,180 @@
+package layer
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// pool takes the maximum or the mean of each window of each channel:
+//
+//	x, dx  (B, C, H, W)      y, dy  (B, C, OH, OW)
+type pool struct {
+	c   tensor.Pool // each pass sets N
+	max bool
+	// share holds a factor for every element of a plane of y. It turns the mean over a
+	// full window into that over the elements that count. It is nil if all windows are
+	// full.
+	share []float32
+}
+
+func poolFields(more ...schema.Field) []schema.Field {
+	return append([]schema.Field{
+		schema.Integers("size", 2, "height and width of a window").AtLeast(1).AtMost(1 << 12).Nameless(),
+		schema.Integers("stride", 0, "step of the window; 0 stands for its size").AtLeast(0).AtMost(1 << 12),
+		schema.Integers("padding", 0, "border around the image; at most half the window").AtLeast(0).AtMost(1 << 11),
+		schema.Boolean("ceil_mode", false, "adds a partial window at the right and lower edge for pixels that no full window covers"),
+	}, more...)
+}
+
+func maxPoolKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "max_pool", Class: schema.ClassLayer, Shapes: "(c, h, w) -> (c, h', w') with h' = (h + 2 padding - size)/stride + 1", Fields: poolFields(),
+			Summary: "the maximum of each window of an image"},
+		Fit: func(s *Site) Fitted { return fitPool(s, "max_pool", true) },
+	}
+}
+
+func avgPoolKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "avg_pool", Class: schema.ClassLayer, Shapes: "(c, h, w) -> (c, h', w') with h' = (h + 2 padding - size)/stride + 1",
+			Fields:  poolFields(schema.Boolean("count_include_pad", true, "includes the padding, as zeros, in the mean; false takes the mean of the image's own pixels")),
+			Summary: "the mean of each window of an image"},
+		Fit: func(s *Site) Fitted { return fitPool(s, "avg_pool", false) },
+	}
+}
+
+func globalAvgPoolKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "global_avg_pool", Class: schema.ClassLayer, Shapes: "(c, …) -> (c)",
+			Summary: "the mean of each channel (axis 0 of a record), without the padding of a text"},
+		Fit: func(s *Site) Fitted { return fitGlobalPool(s, "global_avg_pool", false) },
+	}
+}
+
+func globalMaxPoolKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "global_max_pool", Class: schema.ClassLayer, Shapes: "(c, …) -> (c)",
+			Summary: "the maximum of each channel (axis 0 of a record), without the padding of a text"},
+		Fit: func(s *Site) Fitted { return fitGlobalPool(s, "global_max_pool", true) },
+	}
+}
+
+// fitGlobalPool fits a pool with one window that covers the whole channel.
+func fitGlobalPool(s *Site, kind string, takeMax bool) Fitted {
+	in, ok := s.one(kind)
+	if !ok {
+		return Fitted{}
+	}
+	if len(in) < 2 {
+		s.Fail("", "%s works on channels of more than one number, but its input is %s", kind, shapes.String(in))
+		return Fitted{}
+	}
+	s.pools(kind)
+	l := sequencePool{kind: "mean"}
+	if takeMax {
+		l.kind = "max"
+	}
+	if s.at.Transposed > 0 {
+		l.extent, l.dim, l.position, l.feature = s.extent(0), in[1], in[1], 1
+		return l.fitted()
+	}
+	if l.extent = s.extent(1); l.lengths != nil {
+		l.dim, l.position, l.feature = in[0], 1, in[1]
+		return l.fitted()
+	}
+	n := shapes.Size(in[1:])
+	c := tensor.Pool{N: 1, C: in[0], H: 1, W: n, KH: 1, KW: n, StrideH: 1, StrideW: n}
+	f := Fitted{Layer: pool{c: c, max: takeMax}, Out: []int{in[0]}}
+	if takeMax {
+		f.KeepInts = []int{in[0]}
+	}
+	return f
+}
+
+func fitPool(s *Site, kind string, takeMax bool) Fitted {
+	in, ok := s.image(kind)
+	if !ok {
+		return Fitted{}
+	}
+	c := tensor.Pool{N: 1, C: in[0], H: in[1], W: in[2]}
+	c.KH, c.KW = s.pair("size")
+	c.StrideH, c.StrideW = s.pair("stride")
+	c.PadH, c.PadW = s.pair("padding")
+	if c.StrideH == 0 {
+		c.StrideH = c.KH
+	}
+	if c.StrideW == 0 {
+		c.StrideW = c.KW
+	}
+	if c.PadH > c.KH/2 || c.PadW > c.KW/2 {
+		s.Fail("padding", "is %d x %d; at most half the window of %d x %d", c.PadH, c.PadW, c.KH, c.KW)
+		return Fitted{}
+	}
+	c.Ceil = s.Bool("ceil_mode")
+	if c.OutH() < 1 || c.OutW() < 1 {
+		s.Fail("size", "a window of %d x %d does not fit into the image of %d x %d", c.KH, c.KW, c.H, c.W)
+		return Fitted{}
+	}
+	out := []int{c.C, c.OutH(), c.OutW()}
+	if takeMax {
+		return Fitted{Layer: pool{c: c, max: true}, Out: out, KeepInts: []int{shapes.Size(out)}}
+	}
+	return Fitted{Layer: pool{c: c, share: meanShares(c, s.Bool("count_include_pad"))}, Out: out}
+}
+
+// meanShares returns pool.share. padding says whether the padding counts; what lies
+// beyond it never does.
+func meanShares(c tensor.Pool, padding bool) []float32 {
+	counted := func(i, kernel, stride, pad, in int) int {
+		from, end := i*stride-pad, in
+		if padding {
+			end += pad
+		} else {
+			from = max(from, 0)
+		}
+		return min(i*stride-pad+kernel, end) - from
+	}
+	share, full := make([]float32, c.OutH()*c.OutW()), true
+	for i := range share {
+		n := counted(i/c.OutW(), c.KH, c.StrideH, c.PadH, c.H) * counted(i%c.OutW(), c.KW, c.StrideW, c.PadW, c.W)
+		share[i], full = float32(c.KH*c.KW)/float32(n), full && n == c.KH*c.KW
+	}
+	if full {
+		return nil
+	}
+	return share
+}
+
+func (l pool) Forward(p *Pass) {
+	c := l.c
+	c.N = p.Rows()
+	if l.max {
+		p.Engine().MaxPoolForward(p.Y(), p.KeepInts(0), p.X(0), c)
+	} else {
+		p.Engine().AvgPoolForward(p.Y(), p.X(0), c)
+		l.scale(p, p.Y())
+	}
+}
+
+// scale multiplies every plane of y or dy by the factors in share.
+func (l pool) scale(p *Pass, y []float32) {
+	for n := len(l.share); n > 0 && len(y) > 0; y = y[n:] {
+		p.Engine().Mul(y[:n], y[:n], l.share)
+	}
+}
+
+func (l pool) Backward(p *Pass) {
+	dx := p.DX(0)
+	if dx == nil {
+		return
+	}
+	c := l.c
+	c.N = p.Rows()
+	if l.max {
+		p.Engine().MaxPoolBackward(dx, p.DY(), p.KeepInts(0), c)
+	} else {
+		l.scale(p, p.DY())
+		p.Engine().AvgPoolBackward(dx, p.DY(), c)
+	}
+}

@@ -1,0 +1,151 @@
+package layer
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/detmath"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// positions adds a vector to every position of a sequence: y = x + table, with
+//
+//	x, y  (B, T, Dim), or packed      table  (Size, Dim), whose rows from offset on are used
+type positions struct {
+	extent
+	dim, size, offset int
+	fixed             []float32 // the sinusoids; nil if the table is trained
+}
+
+func positionsKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "positions", Class: schema.ClassLayer, Shapes: "(t, n) -> (t, n)", Summary: "positional encoding: adds a vector to each position of a sequence (positions, features)",
+			Fields: []schema.Field{
+				schema.Word("kind", "learned", []string{"learned", "sinusoidal"}, "learned trains the vectors; sinusoidal fixes them").Nameless(),
+				deviationField(usualDeviation),
+				schema.Integer("size", 0, "number of vectors; by default just enough for the longest input").AtLeast(0).AtMost(1 << 24),
+				schema.Integer("offset", 0, "the vector of the first position").AtLeast(0).AtMost(1 << 24),
+			}},
+		Fit: fitPositions,
+	}
+}
+
+func fitPositions(s *Site) Fitted {
+	in, ok := s.sequence("positions")
+	if !ok {
+		return Fitted{}
+	}
+	l := positions{extent: extent{steps: in[0]}, dim: in[1], offset: s.Int("offset")}
+	if l.size = cmp.Or(s.Int("size"), l.offset+l.steps); l.size < l.offset+l.steps {
+		s.Fail("size", "has room for %d positions, but the input may have %d; lower the maximum length", l.size-l.offset, l.steps)
+		return Fitted{}
+	}
+	f := Fitted{Out: in, Sequence: KeepsLength}
+	if s.Text("kind") == "sinusoidal" {
+		l.fixed = Sinusoids(l.size, l.dim)
+	} else {
+		f.Params = []Param{{Name: "weight", Shape: []int{l.size, l.dim}, Init: Init{Kind: "normal", Deviation: s.Float("deviation")}}}
+		f.KeepInts = []int{l.steps} // the row of the table for each position
+	}
+	f.Layer = l
+	return f
+}
+
+// sequence checks that the layer has one input of shape (T, F).
+func (s *Site) sequence(kind string) ([]int, bool) {
+	in, ok := s.one(kind)
+	if !ok {
+		return nil, false
+	}
+	if len(in) != 2 {
+		s.Fail("", "%s works on sequences (positions, features), but its input is %s", kind, shapes.String(in))
+		return nil, false
+	}
+	return in, true
+}
+
+// Sinusoids returns the table of positions of the kind sinusoidal, (steps, dim):
+// sin(t/10000^(i/dim)) in every even column i, and the cosine of the same angle in the
+// column after it. Its bits are the same on all machines.
+func Sinusoids(steps, dim int) []float32 {
+	table := make([]float32, steps*dim)
+	ratio := detmath.Power(root(1e-4, dim), 2) // between the frequencies of neighbouring pairs
+	for i := 0; i < dim; i += 2 {
+		frequency := detmath.Power(ratio, i/2)
+		for t := range steps {
+			sin, cos := sinCos(float64(t) * frequency)
+			table[t*dim+i] = float32(sin)
+			if i+1 < dim {
+				table[t*dim+i+1] = float32(cos)
+			}
+		}
+	}
+	return table
+}
+
+// root returns the n-th root of x, 0 < x < 1, by bisection.
+func root(x float64, n int) float64 {
+	low, high := 0.0, 1.0
+	for range 200 {
+		middle := (low + high) / 2
+		if detmath.Power(middle, n) < x {
+			low = middle
+		} else {
+			high = middle
+		}
+	}
+	return high
+}
+
+// sinCos returns the sine and cosine of a, which must be at least 0.
+func sinCos(a float64) (sin, cos float64) {
+	turns := a / (2 * math.Pi)
+	part := 2 * (turns - math.Floor(turns)) // half turns, in [0, 2)
+	if part > 1 {
+		part, sin = part-1, -1
+	} else {
+		sin = 1
+	}
+	cos = sin * detmath.CosPi(part)
+	if part <= 0.5 {
+		return sin * detmath.CosPi(0.5-part), cos
+	}
+	return sin * detmath.CosPi(part-0.5), cos
+}
+
+func (l positions) Forward(p *Pass) {
+	table := l.fixed
+	if table == nil {
+		table = p.Param(0)
+	}
+	x, y, table := p.X(0), p.Y(), table[(l.offset+p.past())*l.dim:]
+	for r := range p.Rows() {
+		start, n := l.span(p, r)
+		p.Engine().Add(y[start*l.dim:][:n*l.dim], x[start*l.dim:][:n*l.dim], table[:n*l.dim])
+	}
+}
+
+func (l positions) Backward(p *Pass) {
+	switch {
+	case l.fixed != nil:
+	case p.Offsets() == nil && l.size == l.steps:
+		p.Engine().ColSumLanes(p.Grad(0), p.DY(), l.steps*l.dim, p.LaneRows(1))
+	default:
+		rows := p.KeepInts(0)
+		for r := range p.Rows() {
+			start, n := l.span(p, r)
+			for i := range n {
+				rows[start+i] = int32(l.offset + i)
+			}
+		}
+		p.Engine().ScatterAddLanes(p.Grad(0), p.DY(), rows[:len(p.DY())/l.dim], l.dim, l.size*l.dim, p.LanePositions())
+	}
+	p.addDY(0)
+}
+
+func (positions) Continues() bool { return true }
+func (positions) CacheSize() int  { return 0 }
+func (positions) KeepsDY() bool   { return true }
+func (positions) Passes(int) bool { return true }
+func (positions) Adds() bool      { return true }

@@ -1,0 +1,169 @@
+package layer
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// recurrent runs a cell along a sequence, in one or both directions:
+//
+//	x, dx  (positions, In)  y, dy  (positions, Dirs*H), or (B, Dirs*H) of the last step
+//	weight_ih  (G*H, In)    weight_hh  (G*H, H)    bias_ih, bias_hh  (G*H)
+//
+// with G gates of H numbers each. The products with x, a = x weight_ihᵀ + bias_ih, are
+// computed for all steps at once, those with the state step by step. All buffers are packed like x;
+// sequences of fixed length are the case in which every record has the same number of positions.
+type recurrent struct {
+	cell cell
+	cellShape
+	mask
+	in, hidden int
+	dirs       int
+	last       bool
+	truncate   int // number of steps, skipped ones aside, after which gradients stop; 0 for never
+}
+
+// cell computes one step of some records.
+type cell interface {
+	shape() cellShape
+	// forward computes s.h and s.state from the pre-activations in s.a and s.b, which it
+	// replaces by what backward needs.
+	forward(eng *tensor.Engine, s cellStep)
+	// backward replaces s.a and s.b by their gradients, s.dh by the part of the gradient
+	// with respect to s.before that does not flow through them, and s.dstate by the
+	// gradient of the previous state.
+	backward(eng *tensor.Engine, s cellStep)
+}
+
+// cellShape says what a cell needs.
+type cellShape struct {
+	gates  int // G
+	states int // vectors of H that are kept besides the output
+	// apart means that the products with the previous state are kept separately in b.
+	// Otherwise they are added to a.
+	apart bool
+	// direct means that s.dh may have elements other than zero after backward.
+	direct bool
+}
+
+// cellStep is one step of some records, with one row per record: hidden elements, or
+// gates times as many in a and b.
+type cellStep struct {
+	rows, hidden       int
+	a, b               tensor.Strided
+	h, before          tensor.Strided // output, and output of the previous step
+	state, stateBefore tensor.Strided // cellShape.states vectors per record
+	dh, dstate         tensor.Strided
+}
+
+// row returns row r of x, n vectors long.
+func (s cellStep) row(x tensor.Strided, r, n int) []float32 { return x.X[r*x.Step:][:n*s.hidden] }
+
+// recurrentKind returns the kind of layer that runs the cell c.
+func recurrentKind(name, summary string, c cell) LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: name, Class: schema.ClassLayer, Shapes: "(t, n) -> (t, units); (units) if output is last; twice as many if bidirectional", Summary: summary,
+			Fields: []schema.Field{
+				schema.Integer("units", 0, "hidden size").Needed().AtLeast(1).AtMost(1 << 16).Nameless(),
+				schema.Word("output", "all", []string{"all", "last"}, "the output at all positions, or at the last one only"),
+				schema.Boolean("bidirectional", false, "a second state runs backwards; the two outputs are concatenated"),
+				paddingField(),
+				schema.Integer("truncate", 0, "truncated backpropagation: gradients flow back over at most this many positions, not counting padding, while the state continues; 0 does not truncate").AtLeast(0),
+				schema.Word("init", "uniform_fan_in", initNames(), "initial weights of the input; uniform_fan_in is uniform within 1/sqrt(units), also for the bias, which otherwise starts at 0"),
+				schema.Word("state_init", "uniform_fan_in", initNames(), "the same for the recurrent weights, often orthogonal"),
+			}},
+		Fit: func(s *Site) Fitted { return fitRecurrent(s, name, c) },
+	}
+}
+
+func fitRecurrent(s *Site, name string, c cell) Fitted {
+	in, ok := s.sequence(name)
+	if !ok {
+		return Fitted{}
+	}
+	l := recurrent{cell: c, cellShape: c.shape(), mask: s.mask(in[0]), in: in[1], hidden: s.Int("units"), dirs: 1, last: s.Text("output") == "last", truncate: s.Int("truncate")}
+	if s.Bool("bidirectional") {
+		l.dirs = 2
+	}
+	f := Fitted{Layer: l, Out: []int{l.steps, l.dirs * l.hidden}, Spends: true, Sequence: KeepsLength, KeepInts: []int{l.flags()}}
+	if l.last {
+		f.Out, f.Sequence = f.Out[1:], PoolsLength
+		s.pools(name)
+	}
+	n, h := l.gates*l.hidden, l.hidden
+	ofInput, ofState := Init{Kind: s.Text("init"), FanIn: l.in, FanOut: n}, Init{Kind: s.Text("state_init"), FanIn: h, FanOut: n}
+	if ofInput.Kind == "uniform_fan_in" {
+		ofInput.FanIn = h
+	}
+	apart, last := 0, 0
+	if l.apart {
+		apart = l.steps * n
+	}
+	if l.last {
+		last = l.steps * h
+	}
+	for d := range l.dirs {
+		suffix := []string{"_l0", "_l0_reverse"}[d]
+		f.Params = append(f.Params,
+			Param{Name: "weight_ih" + suffix, Shape: []int{n, l.in}, Init: ofInput},
+			Param{Name: "weight_hh" + suffix, Shape: []int{n, h}, Init: ofState},
+			Param{Name: "bias_ih" + suffix, Shape: []int{n}, Init: biasInit(ofInput)},
+			Param{Name: "bias_hh" + suffix, Shape: []int{n}, Init: biasInit(ofState)})
+		f.Keep = append(f.Keep, l.steps*n, apart, l.steps*h*l.states, last)
+	}
+	f.Scratch = h * (l.steps + l.states + max(l.states, 1) + 1 + l.gates) // see recurrentScratch
+	f.MACs = l.dirs * l.steps * n * (l.in + h)
+	return f
+}
+
+func (l recurrent) Forward(p *Pass) {
+	l.mark(p)
+	if l.last {
+		clear(p.Y()) // of empty records
+	}
+	n, h := l.gates*l.hidden, l.hidden
+	for k := range l.dirs {
+		d := l.direction(p, k)
+		p.Engine().Gemm(d.a.x, p.X(0), d.weightIH, tensor.Gemm{M: l.positions(p), N: n, K: l.in, TransB: true, Bias: d.biasIH})
+		p.Engine().Pack(p.Packed(), d.weightHH, tensor.Gemm{N: n, K: h, TransB: true})
+		for i := range d.longest {
+			d.forward(i)
+		}
+		if l.last {
+			d.eachFinal(func(r, at int) { copy(p.Y()[(r*l.dirs+k)*h:], d.h.at(at, h)) })
+		}
+	}
+}
+
+// forward computes step i.
+func (d *direction) forward(i int) {
+	eng, n := d.p.Engine(), d.gates*d.hidden
+	if i > 0 {
+		d.multiply(i, tensor.Gemm{N: n, K: d.hidden, Accumulate: !d.apart, Bias: d.biasHH}, func(r stepRun) (c, a tensor.Strided, ok bool) {
+			return d.b.of(r, r.now), d.h.of(r, r.before), r.flag != skipped
+		})
+	}
+	d.eachRun(i, func(r stepRun) {
+		s := d.step(r)
+		switch bias := (tensor.Strided{X: d.biasHH}); {
+		case r.flag == skipped:
+			copyRows(s.h, s.before, r.rows, d.hidden)
+			copyRows(s.state, s.stateBefore, r.rows, d.states*d.hidden)
+			return
+		case i == 0 && d.apart: // the state is zero
+			copyRows(s.b, bias, r.rows, n)
+		case i == 0:
+			eng.AddStrided(s.a, bias, r.rows, n)
+		}
+		d.cell.forward(eng, s)
+	})
+}
+
+// recurrentKinds lists the recurrent layers.
+func recurrentKinds() []LayerKind {
+	return []LayerKind{
+		recurrentKind("rnn", "a simple recurrent layer with tanh", rnnCell{}),
+		recurrentKind("lstm", "long short-term memory: a recurrent layer with a gated memory cell", lstmCell{}),
+		recurrentKind("gru", "gated recurrent unit: a recurrent layer with two gates", gruCell{}),
+	}
+}

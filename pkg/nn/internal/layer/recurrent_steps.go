@@ -1,0 +1,183 @@
+package layer
+
+import "github.com/lockstep-ml/lockstep/pkg/tensor"
+
+// track holds a vector for every position of a batch.
+type track struct {
+	x     []float32
+	width int // distance between positions in x
+}
+
+// at returns n numbers of a position.
+func (t track) at(position, n int) []float32 { return t.x[position*t.width:][:n] }
+
+// of returns a position of the first record of a run, and the same of the other records.
+func (t track) of(r stepRun, position int) tensor.Strided {
+	return tensor.Strided{X: t.x[position*t.width:], Step: r.length * t.width}
+}
+
+// copyRows copies rows of n numbers.
+func copyRows(dst, src tensor.Strided, rows, n int) {
+	for r := range rows {
+		copy(dst.X[r*dst.Step:][:n], src.X[r*src.Step:])
+	}
+}
+
+// direction is one direction of a recurrent layer in a pass.
+type direction struct {
+	recurrent
+	recurrentScratch
+	p                  *Pass
+	offsets            []int   // nil if the length is fixed
+	marks              []int32 // the flags of the positions; empty if none is skipped
+	longest            int
+	a, b, state, h     track // b is a, unless the cell keeps them apart
+	weightIH, weightHH []float32
+	biasIH, biasHH     []float32
+	reverse            bool
+}
+
+// recurrentScratch divides Pass.Scratch.
+type recurrentScratch struct {
+	vectors  track     // (positions, H)
+	dstate   []float32 // (B, states*H): the gradient that flows back from the next step
+	zeros    []float32 // the output and the state before the first step
+	gathered []float32 // (B, H) and (B, G*H): operand and result of multiply
+}
+
+func (l recurrent) direction(p *Pass, k int) direction {
+	n, h, rows := l.gates*l.hidden, l.hidden, p.Rows()
+	d := direction{recurrent: l, p: p, offsets: p.Offsets(), marks: p.KeepInts(0), reverse: k == 1,
+		a: track{p.Keep(4 * k), n}, b: track{p.Keep(4*k + 1), n}, state: track{p.Keep(4*k + 2), l.states * h}, h: track{p.Keep(4*k + 3), h},
+		weightIH: p.Param(4 * k), weightHH: p.Param(4*k + 1), biasIH: p.Param(4*k + 2), biasHH: p.Param(4*k + 3)}
+	if !l.apart {
+		d.b = d.a
+	}
+	if !l.last {
+		d.h = l.outputs(p.Y(), k)
+	}
+	for r := range rows {
+		_, length := d.record(r)
+		d.longest = max(d.longest, length)
+	}
+	free := p.Scratch()
+	take := func(vectors int) (part []float32) {
+		part, free = free[:vectors*h], free[vectors*h:]
+		return part
+	}
+	d.recurrentScratch = recurrentScratch{track{take(l.positions(p)), h}, take(rows * l.states), take(max(l.states, 1)), take(rows * (1 + l.gates))}
+	clear(d.zeros)
+	return d
+}
+
+// outputs returns direction k's part of the output, or of its gradient, at all positions.
+func (l recurrent) outputs(y []float32, k int) track {
+	return track{y[min(k*l.hidden, len(y)):], l.dirs * l.hidden}
+}
+
+// record returns the first position of record r, and its length with the positions that are skipped.
+func (d *direction) record(r int) (start, length int) {
+	if d.offsets == nil {
+		return r * d.steps, d.steps
+	}
+	return d.offsets[r], d.offsets[r+1] - d.offsets[r]
+}
+
+// eachFinal calls f with the position of the last step of every record that is not empty.
+func (d *direction) eachFinal(f func(r, position int)) {
+	for r := range d.p.Rows() {
+		if _, length := d.record(r); length > 0 {
+			f(r, d.runAt(r, length-1).now)
+		}
+	}
+}
+
+// stepRun is one step of consecutive records with the same length and flag. Their vectors are evenly
+// spaced, so one call of a kernel computes them all.
+type stepRun struct {
+	first, rows int // the records
+	length      int
+	now, before int // positions of the first record in this step and the previous one, or -1
+	flag        int32
+}
+
+// runAt returns step i of record r alone. It has no rows if the record is too short.
+func (d *direction) runAt(r, i int) stepRun {
+	start, length := d.record(r)
+	if i >= length {
+		return stepRun{}
+	}
+	run := stepRun{first: r, rows: 1, length: length, now: start + i, before: start + i - 1}
+	if d.reverse {
+		run.now, run.before = start+length-1-i, start+length-i
+	}
+	if i == 0 {
+		run.before = -1
+	}
+	if len(d.marks) > 0 {
+		run.flag = d.marks[run.now]
+	} else if d.truncate > 0 && i%d.truncate == 0 {
+		run.flag = truncated
+	}
+	return run
+}
+
+// eachRun calls f for the runs of the records that have a step i.
+func (d *direction) eachRun(i int, f func(stepRun)) {
+	run, rows := d.runAt(0, i), d.p.Rows()
+	if d.offsets == nil && len(d.marks) == 0 {
+		run.rows = rows
+	}
+	for r := max(run.rows, 1); r < rows; r++ {
+		next := d.runAt(r, i)
+		if next.length == run.length && next.flag == run.flag {
+			run.rows += next.rows
+			continue
+		}
+		if run.rows > 0 {
+			f(run)
+		}
+		run = next
+	}
+	if run.rows > 0 {
+		f(run)
+	}
+}
+
+// step returns the memory of a run.
+func (d *direction) step(r stepRun) cellStep {
+	zeros := tensor.Strided{X: d.zeros}
+	s := cellStep{rows: r.rows, hidden: d.hidden, a: d.a.of(r, r.now), b: d.b.of(r, r.now), h: d.h.of(r, r.now), state: d.state.of(r, r.now),
+		before: zeros, stateBefore: zeros}
+	if r.before >= 0 {
+		s.before, s.stateBefore = d.h.of(r, r.before), d.state.of(r, r.before)
+	}
+	return s
+}
+
+// multiply computes the product g with the packed weight_hh, for the runs of step i that have
+// operands. Unless one run is the whole batch, they are gathered into one product.
+func (d *direction) multiply(i int, g tensor.Gemm, operands func(stepRun) (c, a tensor.Strided, ok bool)) {
+	eng, rows := d.p.Engine(), d.p.Rows()
+	allA, allC := tensor.Strided{X: d.gathered[:rows*g.K], Step: g.K}, tensor.Strided{X: d.gathered[rows*g.K:], Step: g.N}
+	d.eachRun(i, func(r stepRun) {
+		if c, a, ok := operands(r); ok && r.rows == rows {
+			eng.GemmPacked(c.X, a.X, d.p.Packed(), tensor.Gemm{M: rows, Accumulate: g.Accumulate, Bias: g.Bias, Lda: a.Step, Ldc: c.Step})
+		} else if ok {
+			if copyRows(allA.From(g.M*g.K), a, r.rows, g.K); g.Accumulate {
+				copyRows(allC.From(g.M*g.N), c, r.rows, g.N)
+			}
+			g.M += r.rows
+		}
+	})
+	if g.M == 0 {
+		return
+	}
+	eng.GemmPacked(allC.X, allA.X, d.p.Packed(), g)
+	d.eachRun(i, func(r stepRun) {
+		if c, _, ok := operands(r); ok {
+			copyRows(c, allC, r.rows, g.N)
+			allC = allC.From(r.rows * g.N)
+		}
+	})
+}

@@ -1,0 +1,215 @@
+package layer
+
+import (
+	"math"
+	"sort"
+
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// QueryBlock is the number of queries whose probabilities exist at once. Causal attention skips
+// the keys that no query of a block sees.
+const QueryBlock = 64
+
+// sdpaHead computes one key and value head of one record, with the query heads that share it.
+// Its buffers are scratch memory of its engine.
+type sdpaHead struct {
+	*sdpaBatch
+	eng      *tensor.Engine
+	head     int // of the keys and values
+	row      int // the record
+	first, n int // its positions in the batch
+
+	k, v, dk, dv []float32 // (keys, W); k is rotated
+	spare        []float32 // as large, for RoPE
+	// kT and vT are (W, ld), transposed once for all blocks. A score is then a single chain,
+	// whatever the number of keys.
+	kT, vT []float32
+	ld     int
+
+	q, dq               []float32 // (queryBlock, W); q is rotated and scaled
+	probs, mask, dprobs []float32 // (queryBlock, keys)
+}
+
+// paddedKeys returns the row length of transposed keys: an odd number of cache lines, so that
+// rows do not compete for the same cache sets.
+func paddedKeys(n int) int { return ((n+15)/16 | 1) * 16 }
+
+// Scratch returns the sizes of the three kinds of buffers for n positions after some past ones, and
+// that of all buffers.
+func (l SDPA) Scratch(n, past int) (keys, block, scores, all int) {
+	queries := min(QueryBlock, n)
+	keys, block, scores = paddedKeys(n)*l.width, (queries*l.width+15)/16*16, queries*paddedKeys(past+n)
+	return keys, block, scores, 7*keys + 2*block + 3*scores
+}
+
+// allocate divides the engine's scratch memory.
+func (h *sdpaHead) allocate() {
+	h.ld = paddedKeys(h.n)
+	keys, block, scores, all := h.Scratch(h.n, h.past)
+	free := h.eng.Scratch(all)
+	take := func(n int) (part []float32) {
+		part, free = free[:n], free[n:]
+		return part
+	}
+	h.k, h.v, h.kT, h.spare, h.q, h.probs = take(keys), take(keys), take(keys), take(keys), take(block), take(scores)
+	h.mask, h.dprobs, h.dq, h.vT, h.dk, h.dv = take(scores), take(scores), take(block), take(keys), take(keys), take(keys)
+}
+
+// load copies m positions of a head of an operand to dst (m, W), and applies RoPE.
+func (h *sdpaHead) load(dst []float32, operand, head, from, m int) {
+	input, stride, column := h.operand(operand)
+	x, w := h.x[input][(h.first+from)*stride+column+head*h.width:], h.width
+	for t := range m {
+		copy(dst[t*w:][:w], x[t*stride:])
+	}
+	if operand != operandV {
+		h.table.rotate(h.eng, dst[:m*w], h.spare, h.past+from, false)
+	}
+}
+
+// store is the backward pass of load. It overwrites d.
+func (h *sdpaHead) store(d []float32, operand, head, from, m int) {
+	input, stride, column := h.operand(operand)
+	if h.dx[input] == nil {
+		return
+	}
+	dx, w := h.dx[input][(h.first+from)*stride+column+head*h.width:], h.width
+	if operand != operandV {
+		h.table.rotate(h.eng, d[:m*w], h.spare, from, true)
+	}
+	for t := range m {
+		copy(dx[t*stride:][:w], d[t*w:])
+	}
+}
+
+// loadKeys loads the keys and values. With a KVCache it appends them to those of earlier
+// positions, and attends to all.
+func (h *sdpaHead) loadKeys() {
+	h.load(h.k, operandK, h.head, 0, h.n)
+	h.load(h.v, operandV, h.head, 0, h.n)
+	if h.p.v.Cache == nil {
+		h.transpose(h.kT, h.k)
+		return
+	}
+	w, size := h.width, h.CacheSize()/h.kvHeads
+	cache := h.p.v.Cache[h.head*size:][:size]
+	h.ld, h.kT = paddedKeys(h.Steps), cache[:size/2]
+	for t := range h.n {
+		for c, k := range h.k[t*w:][:w] {
+			h.kT[c*h.ld+h.past+t] = k
+		}
+	}
+	copy(cache[size/2+h.past*w:], h.v[:h.n*w])
+	h.v = cache[size/2:]
+}
+
+// transpose sets dst (W, ld) to the transposed x (n, W), padded with zeros.
+func (h *sdpaHead) transpose(dst, x []float32) {
+	clear(x[h.n*h.width:])
+	h.eng.Transpose(dst, x, h.ld, h.width)
+}
+
+// weights loads m queries of a head and computes their probabilities. It returns the number of
+// keys that they see and, with dropout, the mask.
+func (h *sdpaHead) weights(head, from, m int) (seen int, probs, mask []float32) {
+	if seen = h.past + h.n; h.Causal {
+		seen = h.past + from + m
+	}
+	h.load(h.q, operandQ, head, from, m)
+	h.eng.Scale(h.q[:m*h.width], h.scale())
+	probs = h.probs[:m*seen]
+	h.eng.Gemm(probs, h.q, h.kT, tensor.Gemm{M: m, N: seen, K: h.width, Ldb: h.ld})
+	for i := range m {
+		h.hide(probs[i*seen:][:seen], h.past+from+i)
+	}
+	h.eng.RowSoftmax(probs, probs, m, seen)
+	if h.keep < 1 && h.p.Training() {
+		lane, before := h.draws()
+		mask = h.mask[:len(probs)]
+		h.eng.DropoutMask(mask, h.keep, h.p.Stream(lane), before+uint64((head*h.n+from)*h.n))
+	}
+	return seen, probs, mask
+}
+
+// draws returns the lane of the record, and how many of its random numbers belong to earlier
+// records: one for each head and pair of positions.
+func (h *sdpaHead) draws() (lane int, before uint64) {
+	lane = sort.SearchInts(h.p.v.Bounds, h.row+1) - 1
+	for r := h.p.v.Bounds[lane]; r < h.row; r++ {
+		n := h.start(r+1) - h.start(r)
+		before += uint64(h.heads * n * n)
+	}
+	return lane, before
+}
+
+// hide excludes later positions and padding from the scores of a query, which always sees itself.
+func (h *sdpaHead) hide(scores []float32, query int) {
+	never := float32(math.Inf(-1))
+	for j := query + 1; h.Causal && j < len(scores); j++ {
+		scores[j] = never
+	}
+	if len(h.flags) == 0 {
+		return
+	}
+	for j, flag := range h.flags[h.first:][:len(scores)] {
+		if flag == skipped && j != query {
+			scores[j] = never
+		}
+	}
+}
+
+// forward computes m rows of the output of a query head.
+func (h *sdpaHead) forward(head, from, m int) {
+	seen, probs, mask := h.weights(head, from, m)
+	if mask != nil {
+		h.eng.Mul(probs, probs, mask)
+	}
+	h.eng.Gemm(h.y[(h.first+from)*h.dim()+head*h.width:], probs, h.v, tensor.Gemm{M: m, N: h.width, K: seen, Ldc: h.dim()})
+}
+
+// backward computes for m queries of a head, with probabilities P and scores S,
+//
+//	dP = dY Vᵀ      dV += Pᵀ dY      dS = softmax'(dP)      dQ = dS K      dK += dSᵀ Q
+func (h *sdpaHead) backward(head, from, m int) {
+	seen, probs, mask := h.weights(head, from, m)
+	w, d, dp := h.width, h.dim(), h.dprobs[:len(probs)]
+	dy := h.dy[(h.first+from)*d+head*w:]
+	h.eng.Gemm(dp, dy, h.vT, tensor.Gemm{M: m, N: seen, K: w, Lda: d, Ldb: h.ld})
+	dropped := probs
+	if mask != nil {
+		h.eng.Mul(dp, dp, mask)
+		h.eng.Mul(mask, mask, probs)
+		dropped = mask
+	}
+	h.eng.Gemm(h.dv, dropped, dy, tensor.Gemm{M: seen, N: w, K: m, TransA: true, Accumulate: true, Ldb: d})
+	h.eng.RowSoftmaxBackward(dp, dp, probs, m, seen)
+	h.eng.Gemm(h.dk, dp, h.q, tensor.Gemm{M: seen, N: w, K: m, TransA: true, Accumulate: true})
+	h.eng.Gemm(h.dq, dp, h.k, tensor.Gemm{M: m, N: w, K: seen})
+	h.eng.Scale(h.dq[:m*w], h.scale())
+	h.store(h.dq, operandQ, head, from, m)
+}
+
+// run computes the forward pass or, if there is a gradient, the backward pass.
+func (h *sdpaHead) run() {
+	h.allocate()
+	h.loadKeys()
+	if h.dy != nil {
+		h.transpose(h.vT, h.v)
+		clear(h.dk)
+		clear(h.dv)
+	}
+	for from := 0; from < h.n; from += QueryBlock {
+		for head := h.head * h.group(); head < (h.head+1)*h.group(); head++ {
+			if m := min(QueryBlock, h.n-from); h.dy != nil {
+				h.backward(head, from, m)
+			} else {
+				h.forward(head, from, m)
+			}
+		}
+	}
+	if h.dy != nil {
+		h.store(h.dk, operandK, h.head, 0, h.n)
+		h.store(h.dv, operandV, h.head, 0, h.n)
+	}
+}

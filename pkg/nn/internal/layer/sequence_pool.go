@@ -1,0 +1,113 @@
+package layer
+
+import "github.com/lockstep-ml/lockstep/pkg/nn/schema"
+
+// sequencePool reduces the positions of each record to one vector:
+//
+//	x, dx  (B, T, Dim), or packed      y, dy  (B, Dim)
+type sequencePool struct {
+	extent
+	kind string
+	dim  int
+	// position and feature are the strides of the two axes of a record in x.
+	position, feature int
+}
+
+func sequencePoolKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "sequence_pool", Class: schema.ClassLayer, Shapes: "(t, n) -> (n)",
+			Summary: "pools the positions of a sequence (positions, features) into one vector, without its padding; an empty sequence gives zeros",
+			Fields:  []schema.Field{schema.Word("kind", "mean", []string{"mean", "max", "first", "last"}, "the mean or the maximum of each feature, or the first or the last position").Nameless()}},
+		Fit: func(s *Site) Fitted {
+			in, ok := s.sequence("sequence_pool")
+			if !ok {
+				return Fitted{}
+			}
+			s.pools("sequence_pool")
+			return sequencePool{extent: s.extent(0), kind: s.Text("kind"), dim: in[1], position: in[1], feature: 1}.fitted()
+		},
+	}
+}
+
+func (l sequencePool) fitted() Fitted {
+	f := Fitted{Layer: l, Out: []int{l.dim}, Sequence: PoolsLength}
+	if l.kind == "max" {
+		f.KeepInts = []int{l.dim} // the position of each maximum
+	}
+	return f
+}
+
+// pooled returns the part of x that begins with the first position of record r that is pooled,
+// and the number of pooled positions.
+func (l sequencePool) pooled(p *Pass, x []float32, r int) ([]float32, int) {
+	start, n := l.span(p, r)
+	x = x[start*l.dim:]
+	switch {
+	case n > 0 && l.kind == "first":
+		return x, 1
+	case n > 0 && l.kind == "last":
+		return x[(n-1)*l.position:], 1
+	}
+	return x, n
+}
+
+func (l sequencePool) Forward(p *Pass) {
+	clear(p.Y())
+	for r := range p.Rows() {
+		y := p.Y()[r*l.dim:][:l.dim]
+		switch x, n := l.pooled(p, p.X(0), r); {
+		case n == 0:
+		case l.kind == "max":
+			l.max(y, p.KeepInts(0)[r*l.dim:], x, n)
+		default:
+			l.mean(y, x, n)
+		}
+	}
+}
+
+// mean sums n positions in ascending order.
+func (l sequencePool) mean(y, x []float32, n int) {
+	for i := range n {
+		for j := range y {
+			y[j] += x[i*l.position+j*l.feature]
+		}
+	}
+	for j := range y {
+		y[j] /= float32(n)
+	}
+}
+
+// max chooses the first of equal numbers, and propagates NaN.
+func (l sequencePool) max(y []float32, argmax []int32, x []float32, n int) {
+	for i := range n {
+		for j := range y {
+			if v := x[i*l.position+j*l.feature]; i == 0 || v > y[j] || v != v {
+				y[j], argmax[j] = v, int32(i)
+			}
+		}
+	}
+}
+
+func (l sequencePool) Backward(p *Pass) {
+	if p.DX(0) == nil {
+		return
+	}
+	clear(p.DX(0))
+	for r := range p.Rows() {
+		dy := p.DY()[r*l.dim:][:l.dim]
+		dx, n := l.pooled(p, p.DX(0), r)
+		if l.kind == "max" && n > 0 {
+			for j, i := range p.KeepInts(0)[r*l.dim:][:l.dim] {
+				dx[int(i)*l.position+j*l.feature] = dy[j]
+			}
+			continue
+		}
+		for i := range n {
+			for j, g := range dy {
+				dx[i*l.position+j*l.feature] = g / float32(n)
+			}
+		}
+	}
+}
+
+func (sequencePool) KeepsDY() bool { return true }

@@ -1,0 +1,55 @@
+package layer
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// softmax computes y = exp(x) / sum(exp(x)) over the last axis. At the end of a network
+// with the loss cross_entropy it is part of the loss, which reads x.
+type softmax struct{ composition }
+
+func softmaxKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "softmax", Class: schema.ClassActivation, Shapes: schema.SameShape,
+			Summary: "probabilities over the last axis; cross_entropy also works without it"},
+		Fit: func(s *Site) Fitted {
+			if in, _, _ := s.lastAxis("softmax"); in == nil {
+				return Fitted{}
+			}
+			f := s.compose(s.operand().Softmax())
+			f.Layer = softmax{f.Layer.(composition)}
+			return f
+		},
+	}
+}
+
+// lastAxis returns the shape of the only input, the length of its last axis, and how many
+// rows of that length a record has.
+func (s *Site) lastAxis(kind string) (in []int, cols, each int) {
+	in, ok := s.one(kind)
+	if ok && len(in) == 0 {
+		s.Fail("", "%s needs at least one axis", kind)
+	}
+	if len(in) == 0 {
+		return nil, 1, 1
+	}
+	last := len(in) - 1
+	return in, in[last], shapes.Size(in[:last])
+}
+
+// IsSoftmax reports whether a layer is softmax.
+func IsSoftmax(l Layer) bool { _, ok := l.(softmax); return ok }
+
+func logSoftmaxKind() LayerKind {
+	return LayerKind{
+		Entry: schema.Entry{Name: "log_softmax", Class: schema.ClassActivation, Shapes: schema.SameShape,
+			Summary: "the logarithm of softmax; cross_entropy also works without it"},
+		Fit: func(s *Site) Fitted {
+			if in, _, _ := s.lastAxis("log_softmax"); in == nil {
+				return Fitted{}
+			}
+			return s.compose(s.operand().LogSoftmax())
+		},
+	}
+}

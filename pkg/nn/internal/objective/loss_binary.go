@@ -1,0 +1,66 @@
+package objective
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// BinaryKind describes binary_cross_entropy.
+func BinaryKind() lossKind {
+	return lossKind{
+		Entry: schema.Entry{Name: "binary_cross_entropy", Class: schema.ClassLoss,
+			Summary: "cross-entropy between sigmoid of the output and the target, one of two classes or numbers from 0 to 1",
+			Fields: []schema.Field{schema.Number("positive_weight", 1, "weight of the positive class in the loss; more than 1 if it is rare. It is the last class that "+
+				"`lockstep validate` lists, or the one that `positive` in the data section names").Over(0)}},
+		Contains: func(l layer.Layer) bool { a, ok := l.(layer.Activation); return ok && a.Act == tensor.ActSigmoid },
+		Mixes:    true,
+		Fit:      fitBinary,
+	}
+}
+
+// fitBinary composes the cross-entropy of sigmoid(x) against targets y between 0 and 1, in which
+// the positive class has a weight p:
+//
+//	(1 + (p-1)*y) * softplus(x) - p*y*x
+func fitBinary(s *LossSite) Loss {
+	if !s.probabilities("binary_cross_entropy") {
+		return nil
+	}
+	row, p := []int{shapes.Size(s.Out)}, s.Float("positive_weight")
+	if s.Target.Kind == record.TargetClass {
+		row[0] = 1
+	}
+	l := s.compose(row, row, func(x, y autodiff.Value) autodiff.Value {
+		soft := x.Activate(tensor.ActSoftplus, 0)
+		if p != 1 {
+			soft, y = soft.Mul(y.Times(p-1).Plus(1)), y.Times(p)
+		}
+		return soft.Sub(y.Mul(x))
+	})
+	l.labels = !l.class
+	return l
+}
+
+// probabilities checks that the network outputs one number for each target, which is one of two
+// classes or a number from 0 to 1.
+func (s *LossSite) probabilities(kind string) bool {
+	switch t := s.Target; {
+	case t.Kind != record.TargetClass:
+		if _, ok := s.numbers(kind); !ok || t.Low >= 0 && t.High <= 1 {
+			return ok
+		}
+		s.Fail("%s needs targets from 0 to 1, but after normalization they range from %.3g to %.3g; "+
+			"if the target is one of two classes, declare its column as a category; if it is a probability, set data.normalise_target: none", kind, t.Low, t.High)
+	case t.Classes != 2:
+		s.Fail("%s needs two classes, but the dataset has %d; use cross_entropy", kind, t.Classes)
+	case shapes.Size(s.Out) != t.Size():
+		s.FailModel("the network's output is %s, but %s needs one number for each target", shapes.String(s.Out), kind)
+	default:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,169 @@
+package objective
+
+import (
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// CustomLoss is the kind of a loss that the job composes of operations.
+const CustomLoss = "composed"
+
+func customLossKind() lossKind {
+	return lossKind{
+		Entry: schema.Entry{Name: CustomLoss, Class: schema.ClassLoss, Summary: "a loss of your own, composed of operations; training minimizes the mean of what the last one returns",
+			Fields: []schema.Field{
+				schema.Field{Name: "name", Type: schema.TypeText, Summary: "the name under which the loss is reported"}.Needed(),
+				schema.Word("like", "", []string{"cross_entropy", "binary_cross_entropy", "mse"}, "the loss that it takes the place of. That decides what the target is, "+
+					"how many outputs the model has, and how they become predictions; the first two read logits").Needed(),
+				schema.Field{Name: "layers", Type: schema.TypeLayers, Summary: "operations without parameters. They read `output`, which is the input of the first, and `target`, " +
+					"for one record or position; a class is a number of shape (1)"}.Needed(),
+			}},
+		Mixes: true,
+		Fit:   fitCustomLoss,
+	}
+}
+
+// BaseLoss returns the built-in loss that decides the form of a loss's outputs and targets: its own
+// kind, or the field like of a composed loss.
+func BaseLoss(loss schema.Node) string {
+	if like, ok := loss.Fields["like"].(string); ok && loss.Kind == CustomLoss {
+		return like
+	}
+	return loss.Kind
+}
+
+// LossName returns the name under which a loss is reported.
+func LossName(loss schema.Node) string {
+	if name, ok := loss.Fields["name"].(string); ok && loss.Kind == CustomLoss {
+		return name
+	}
+	return loss.Kind
+}
+
+func fitCustomLoss(s *LossSite) Loss {
+	name := s.Text("name")
+	if name == "" || slices.ContainsFunc(Losses(), func(k lossKind) bool { return k.Name == name }) {
+		s.Fail("the name %q is empty or that of a built-in loss; choose another", name)
+		return nil
+	}
+	x, y, ok := s.shapesLike(s.Text("like"), name)
+	if !ok {
+		return nil
+	}
+	program := s.compile(s.Nodes("layers"), x, y)
+	if program == nil {
+		return nil
+	}
+	l := s.compose(x, y, func(x, y autodiff.Value) autodiff.Value { return program.Apply(x, y) })
+	l.partial, l.labels = true, !l.class && s.Text("like") == "binary_cross_entropy"
+	return l
+}
+
+// shapesLike checks the output and the target as a built-in loss does, and returns their shapes in a row.
+func (s *LossSite) shapesLike(like, name string) (x, y []int, ok bool) {
+	if like == "cross_entropy" {
+		return []int{s.Target.Classes}, []int{1}, s.classes(name, s.Target.Classes)
+	}
+	if like == "binary_cross_entropy" {
+		ok = s.probabilities(name)
+	} else {
+		_, ok = s.numbers(name)
+	}
+	if s.Target.Kind == record.TargetClass || len(s.Out) == 0 {
+		return []int{1}, []int{1}, ok
+	}
+	return s.Out, s.Out, ok
+}
+
+// operation is a layer that can be part of a loss.
+type operation interface {
+	Apply(x []autodiff.Value) autodiff.Value
+}
+
+// compile returns the program of some layers that read an output and a target, or nil after a mistake.
+func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
+	layers, errs := schema.Flatten(layers)
+	if *s.at.Errs = append(*s.at.Errs, errs...); len(errs) > 0 {
+		return nil
+	}
+	if len(layers) == 0 {
+		s.Fail("%s has no layers; give at least one", s.Text("name"))
+		return nil
+	}
+	g := autodiff.NewGraph()
+	// A block that comes first calls its input "input".
+	names, values := []string{"output", "target", record.InputName}, []autodiff.Value{g.Input(x...), g.Input(y...)}
+	values = append(values, values[0])
+	read := make([]bool, len(names)+len(layers))
+	for _, n := range layers {
+		in := s.findInputs(n, names)
+		if in == nil {
+			return nil
+		}
+		var operands []autodiff.Value
+		for _, i := range in {
+			operands, read[i] = append(operands, values[i]), true
+		}
+		out, ok := s.applyLayer(n, operands)
+		if !ok {
+			return nil
+		}
+		names, values = append(names, n.Name), append(values, out)
+	}
+	if i := slices.Index(read[3:], false); i < len(layers)-1 {
+		s.at.Errs.Addf(layers[i].Path, "nothing reads the output of this layer; name it in the from of a later one, or remove it")
+		return nil
+	}
+	program := values[len(values)-1].Compile()
+	if !program.Differentiable(0) {
+		s.Fail("%s has no gradient with respect to the output, so nothing would be learned; let its layers read output", s.Text("name"))
+		return nil
+	}
+	return program
+}
+
+// findInputs returns the indices in names of what a layer of a loss reads, or nil after a mistake.
+func (s *LossSite) findInputs(n schema.Node, names []string) (in []int) {
+	if n.Name != "" && slices.Contains(names, n.Name) {
+		s.at.Errs.Addf(n.Path+".name", "%q is taken; choose another name", n.Name)
+		return nil
+	}
+	for _, from := range n.From {
+		i := slices.Index(names, from)
+		if i < 0 || from == "" {
+			known := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "" || name == record.InputName })
+			s.at.Errs.Addf(n.Path+".from", "the loss has no input or earlier layer named %q%s", from, suggest.Hint(from, known))
+			return nil
+		}
+		in = append(in, i)
+	}
+	if in == nil {
+		return []int{len(names) - 1}
+	}
+	return in
+}
+
+// applyLayer adds a layer of the Catalogue to the graph of its inputs.
+func (s *LossSite) applyLayer(n schema.Node, x []autodiff.Value) (y autodiff.Value, ok bool) {
+	in := make([]record.Value, len(x))
+	for i, v := range x {
+		in[i].Shape = v.Shape
+	}
+	_, f, errs := layer.Fit(n, record.Value{}, in)
+	l, isOperation := f.Layer.(operation)
+	switch *s.at.Errs = append(*s.at.Errs, errs...); {
+	case len(errs) > 0:
+	case f.Alias:
+		return x[0].Reshape(f.Out...), true
+	case isOperation && len(f.Params) == 0:
+		return l.Apply(x), true
+	default:
+		s.at.Errs.Addf(n.Path, "%s cannot be part of a loss, which is made of activations and operations without parameters; move it to the model", n.Kind)
+	}
+	return y, false
+}

@@ -1,0 +1,57 @@
+package objective
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// elementwiseKind returns the kind of a loss that has a term for every error d = output - target.
+func elementwiseKind(e schema.Entry, term func(a schema.Args, d autodiff.Value) autodiff.Value) lossKind {
+	e.Class = schema.ClassLoss
+	return lossKind{Entry: e, Fit: func(s *LossSite) Loss {
+		n, ok := s.numbers(e.Name)
+		if !ok {
+			return nil
+		}
+		return s.compose([]int{n}, []int{n}, func(x, y autodiff.Value) autodiff.Value { return term(s.Args, x.Sub(y)) })
+	}}
+}
+
+func mseKind() lossKind {
+	return elementwiseKind(schema.Entry{Name: "mse", Summary: "mean squared error; the target is numeric, or is the record itself"},
+		func(_ schema.Args, d autodiff.Value) autodiff.Value { return d.Mul(d) })
+}
+
+func maeLossKind() lossKind {
+	return elementwiseKind(schema.Entry{Name: "mae", Summary: "mean absolute error; the target is numeric, or is the record itself"},
+		func(_ schema.Args, d autodiff.Value) autodiff.Value { return d.Abs() })
+}
+
+func huberKind() lossKind {
+	return elementwiseKind(schema.Entry{Name: "huber", Summary: "squared for small errors, absolute for large ones; the target is numeric",
+		Fields: []schema.Field{schema.Number("delta", 1, "error above which the loss is linear").Over(0).Nameless()}},
+		func(a schema.Args, d autodiff.Value) autodiff.Value { // d²/2 up to |d| = delta, and delta*(|d| - delta/2) beyond it
+			slope := d.Clip(-float32(a.Float("delta")), float32(a.Float("delta"))).StopGradient()
+			return slope.Mul(d.Sub(slope.Times(0.5)))
+		})
+}
+
+// numbers checks that the network outputs as many numbers as the target has.
+func (s *LossSite) numbers(kind string) (int, bool) {
+	switch s.Target.Kind {
+	case record.TargetClass:
+		s.Fail("%s needs numbers as target, but the dataset has classes; use cross_entropy", kind)
+		return 0, false
+	case record.TargetNone:
+		s.Fail("%s needs numbers as target, but the dataset has none; recipe: autoencoder makes every record its own target", kind)
+		return 0, false
+	}
+	want := s.Target.Shape
+	if shapes.Size(want) != shapes.Size(s.Out) {
+		s.FailModel("the network's output is %s, but the target is %s", shapes.String(s.Out), shapes.String(want))
+		return 0, false
+	}
+	return shapes.Size(want), true
+}

@@ -1,0 +1,25 @@
+package objective
+
+import (
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// hingeKind describes the sum over the other classes of max(0, margin + x[other] - x[class]) / classes.
+func hingeKind() lossKind {
+	return lossKind{
+		Entry: schema.Entry{Name: "hinge", Class: schema.ClassLoss,
+			Summary: "multi-class hinge loss: the amount by which the right class fails to lead the others by a margin; the target is a class",
+			Fields:  []schema.Field{schema.Number("margin", 1, "the required lead").Over(0).Nameless()}},
+		Fit: func(s *LossSite) Loss {
+			if !s.classes("hinge", s.Target.Classes) {
+				return nil
+			}
+			return s.compose([]int{s.Target.Classes}, []int{1}, func(x, class autodiff.Value) autodiff.Value {
+				short := x.Plus(s.Float("margin")).Sub(x.Gather(class)).Activate(tensor.ActReLU, 0)
+				return class.OneHot(x.Size()).Where(x.Const(0), short).Mean(0)
+			})
+		},
+	}
+}

@@ -1,0 +1,112 @@
+package objective
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
+)
+
+// Pinball is the loss of quantile regression: max(q*(y-x), (q-1)*(y-x)) for every level q.
+// A target that is NaN is missing, and adds nothing.
+//
+//	x, dx  (B, size, levels)      y  (B, size)
+type Pinball struct {
+	composedLoss
+	size   int
+	levels []float64
+}
+
+const quantileLoss = "quantile"
+
+func quantileKind() lossKind {
+	return lossKind{
+		Entry: schema.Entry{Name: quantileLoss, Class: schema.ClassLoss,
+			Summary: "pinball loss: the network predicts each of the quantiles, in a row, for every number of the target. Metrics read the one nearest to the median",
+			Fields:  []schema.Field{schema.Field{Name: "quantiles", Type: schema.TypeNumbers, Summary: "the levels, ascending, such as [0.1, 0.5, 0.9]"}.Over(0).Under(1).Needed().Nameless()}},
+		Fit: fitPinball,
+	}
+}
+
+func fitPinball(s *LossSite) Loss {
+	l := Pinball{size: s.Target.Size(), levels: s.Floats("quantiles")}
+	switch {
+	case len(l.levels) == 0 || !slices.IsSorted(l.levels) || len(slices.Compact(slices.Clone(l.levels))) < len(l.levels):
+		s.Fail("quantiles are %v; expected different levels in ascending order, such as [0.1, 0.5, 0.9]", l.levels)
+	case s.Target.Kind != record.TargetValue:
+		s.Fail("quantile needs numbers as target, but the dataset has %s", targetName(s.Target))
+	case shapes.Size(s.Out) != l.size*len(l.levels):
+		s.FailModel("the network's output is %s, but %d quantiles of the target need %d numbers", shapes.String(s.Out), len(l.levels), l.size*len(l.levels))
+	default:
+		s.Target.Incomplete = true
+		l.composedLoss = s.compose([]int{l.size, len(l.levels)}, []int{l.size, 1}, func(x, y autodiff.Value) autodiff.Value {
+			d, zero, q := x.Sub(y), x.Const(0), x.Const(l.levels...)
+			return d.Greater(zero).Mul(x.Const(1).Sub(q)).Sub(zero.Greater(d).Mul(q)).Mul(d)
+		})
+		return l
+	}
+	return nil
+}
+
+// Quantiles returns the levels of a quantile loss, or nil for another.
+func Quantiles(loss schema.Node) []float64 {
+	if loss.Kind != quantileLoss {
+		return nil
+	}
+	a, _ := quantileKind().Args(loss) // fitLoss reports mistakes
+	return a.Floats("quantiles")
+}
+
+// Medians makes the metrics of a batch read one number for each target: of the sorted outputs, as
+// in predictions, that whose level is nearest to one half. scratch is as large as the outputs.
+func (l Pinball) Medians(b *metric.Batch, scratch []float32) {
+	middle, n := 0, len(l.levels)
+	for i, level := range l.levels {
+		if math.Abs(level-0.5) < math.Abs(l.levels[middle]-0.5) {
+			middle = i
+		}
+	}
+	copy(scratch, b.Logits)
+	for i := range len(b.Logits) / n {
+		slices.Sort(scratch[i*n:][:n])
+		scratch[i] = scratch[i*n+middle]
+	}
+	b.Output, b.Cols = scratch[:len(b.Logits)/n], l.size
+}
+
+// coverage is the fraction of the targets between the lowest and the highest quantile.
+type coverage struct{ levels int }
+
+func coverageKind() metricKind {
+	return metricKind{
+		higher: true,
+		Entry:  metricEntry("coverage", "with the quantile loss, the fraction of targets between the lowest and the highest predicted quantile"),
+		Fit: func(s *LossSite, loss Loss) metric.Metric {
+			l, ok := loss.(Pinball)
+			if !ok {
+				s.Fail("coverage needs the quantile loss; use that, or remove the metric")
+			}
+			return coverage{len(l.levels)}
+		},
+	}
+}
+
+func (coverage) Size() int { return 2 }
+
+func (c coverage) Add(stats []float64, b *metric.Batch, from, to int) {
+	for i := from * b.Cols; i < to*b.Cols; i++ {
+		w, y, x := float64(b.Weight[i/b.Cols]), b.Y[i], b.Logits[i*c.levels:][:c.levels]
+		if !math.IsNaN(float64(y)) {
+			stats[0] += w
+		}
+		if slices.Min(x) <= y && y <= slices.Max(x) {
+			stats[1] += w
+		}
+	}
+}
+
+func (coverage) Value(stats []float64) float64 { return stats[1] / stats[0] }

@@ -1,0 +1,76 @@
+package training
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/metric"
+)
+
+// EpochStats holds the statistics of the steps of an epoch. It is the same on all ranks.
+type EpochStats struct {
+	Total      []float64           // like accumulator.total
+	Histograms []*metric.Histogram // per Layout.Ranking
+}
+
+// EpochName is the name of the tensor that holds epochStats in a checkpoint. A checkpoint from the
+// start of an epoch has none.
+const EpochName = "epoch.statistics"
+
+// NewEpochStats returns sums of zero.
+func NewEpochStats(p *graph.Plan) *EpochStats {
+	e := &EpochStats{Total: make([]float64, p.Layout.Totals)}
+	for range p.Layout.Ranking {
+		e.Histograms = append(e.Histograms, metric.NewHistogram())
+	}
+	return e
+}
+
+// Reset returns to the state before the first step.
+func (e *EpochStats) Reset() {
+	clear(e.Total)
+	for _, h := range e.Histograms {
+		h.Reset()
+	}
+}
+
+// Add adds the combined statistics of a step.
+func (e *EpochStats) Add(step *graph.Accumulator) {
+	step.Plan.Merge(e.Total, step.Total)
+	for i, h := range e.Histograms {
+		h.Add(step.Rankings[i].All)
+	}
+}
+
+// Tensors returns a copy of the statistics for a checkpoint.
+func (e *EpochStats) Tensors() []graph.Tensor {
+	if e.Total[0] == 0 {
+		return nil
+	}
+	words := make([]int32, 2*len(e.Total))
+	graph.PutFloats(words, e.Total)
+	for _, h := range e.Histograms {
+		words = h.Encode(words)
+	}
+	return []graph.Tensor{{Name: EpochName, Shape: []int{len(words)}, I32: words}}
+}
+
+// Decode reads the words of tensors.
+func (e *EpochStats) Decode(words []int32) (err error) {
+	wrongSize := errors.New("nn: tensor " + EpochName + " does not fit the metrics of the job")
+	if len(words) < 2*len(e.Total) {
+		return wrongSize
+	}
+	graph.GetFloats(e.Total, words)
+	words = words[2*len(e.Total):]
+	for _, h := range e.Histograms {
+		if words, err = h.Decode(words); err != nil {
+			return fmt.Errorf("nn: tensor %s: %w", EpochName, err)
+		}
+	}
+	if len(words) > 0 {
+		return wrongSize
+	}
+	return nil
+}

@@ -1,0 +1,218 @@
+package training
+
+import (
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/graph"
+	"github.com/lockstep-ml/lockstep/pkg/nn/internal/quant"
+	"github.com/lockstep-ml/lockstep/pkg/nn/record"
+	"github.com/lockstep-ml/lockstep/pkg/tensor"
+)
+
+// LowestExponent is the exponent that all parameters start with. Gradients below 2^-64
+// count as zero.
+const LowestExponent = -64
+
+// Bucket is a part of the flat gradient that is handed to the ring at once. Exactly
+// one of its slices is set.
+type Bucket struct {
+	Int   []int32   // exact arithmetic; may hold several packed numbers in each element
+	Float []float32 // fast arithmetic
+	// Sparse marks the bucket with the rows of embeddings that the step looks up. Gradient changes
+	// its length, which is the same on all ranks.
+	Sparse bool
+}
+
+// Gradient accumulates the gradients of the trained parameters. The dense sums are in ints in
+// exact arithmetic, and in floats in fast arithmetic.
+type Gradient struct {
+	Eng      *tensor.Engine
+	Plan     *graph.Plan
+	MaxLanes int
+
+	Exponents []int32 // e for each parameter; part of the replicated state
+
+	Ints      []int32
+	Floats    []float32
+	Zeroed    bool          // all dense sums are 0
+	Sparse    *sparseSums   // nil if no table is sparse
+	Views     []tensor.Grad // per parameter; those of frozen ones are empty
+	Maxima    []float32     // (params, maxLanes)
+	each      []float64     // per network: the weight of one term in the mean
+	Buckets   []Bucket
+	Ends      []int         // where each bucket ends in the dense sums; Plan.Trained for the sparse one
+	Sum       *quant.Vector // ints, and its packed form in the buckets; nil in fast arithmetic
+	Quantizer *quantizer    // nil if the sums of a step have 32 bits
+}
+
+// NewGradient allocates the sums for at most maxLanes local lanes.
+func NewGradient(eng *tensor.Engine, p *graph.Plan, mem *tensor.Arena, maxLanes int) *Gradient {
+	g := &Gradient{Eng: eng, Plan: p, MaxLanes: maxLanes, Exponents: make([]int32, len(p.Params)), Zeroed: true, Sparse: newSparseSums(p),
+		Views: make([]tensor.Grad, len(p.Params)), Maxima: mem.Float32(len(p.Params) * maxLanes), each: make([]float64, len(p.Nets))}
+	g.Reset()
+	if p.Spec.Exact {
+		g.Sum = quant.NewVector(eng, mem, p.Dense, p.Spec.SumBits())
+		g.Ints = g.Sum.Ints
+	} else {
+		g.Floats = mem.Float32(p.Dense)
+	}
+	for _, j := range p.Order {
+		if !p.Params[j].Sparse() {
+			g.Views[j] = g.Dense(j)
+		}
+	}
+	if p.QuantizedSteps() {
+		g.Quantizer = newQuantizer(g, mem)
+	}
+	for from := 0; from < p.Dense; from += quant.BucketSize {
+		to := min(from+quant.BucketSize, p.Dense)
+		if g.Ends = append(g.Ends, to); p.Spec.Exact {
+			g.Buckets = append(g.Buckets, Bucket{Int: g.Sum.Buckets[len(g.Buckets)]})
+		} else {
+			g.Buckets = append(g.Buckets, Bucket{Float: g.Floats[from:to]})
+		}
+	}
+	if g.Sparse != nil && p.Local.Steps == 0 {
+		g.Buckets, g.Ends = append(g.Buckets, g.Sparse.bucket()), append(g.Ends, p.Trained)
+	}
+	return g
+}
+
+// Dense returns the place of parameter j in the dense sums.
+func (g *Gradient) Dense(j int) tensor.Grad {
+	prm := &g.Plan.Params[j]
+	if g.Plan.Spec.Exact {
+		return tensor.Grad{Int: g.Ints[prm.DenseAt:][:prm.Size()]}
+	}
+	return tensor.Grad{Float: g.Floats[prm.DenseAt:][:prm.Size()]}
+}
+
+// Reset returns the exponents to their start.
+func (g *Gradient) Reset() {
+	for j := range g.Exponents {
+		g.Exponents[j] = LowestExponent
+	}
+}
+
+// Begin starts the step of a batch: it zeroes the sums and sets the scale of every parameter. If
+// there are sparse tables, it finds their rows with share, which is nil if there is one rank.
+func (g *Gradient) Begin(b *record.Batch, share func(words []int32) error) error {
+	clear(g.Maxima)
+	if !g.Zeroed { // the last gradient was not used in an update
+		g.Eng.Fill(g.Floats, 0)
+		g.Eng.ClearInt(g.Ints)
+	}
+	g.Zeroed = false
+	if g.Sparse != nil {
+		local := g.Plan.Local.Steps > 0
+		if local { // every lane is a batch of its own
+			share = nil
+		}
+		if err := g.Sparse.gather(b, share); err != nil {
+			return err
+		}
+		if g.Sparse.layOut(g.Views); !local {
+			g.Buckets[len(g.Buckets)-1] = g.Sparse.bucket()
+		}
+	}
+	for _, j := range g.Plan.Order {
+		g.Views[j].Scale = float32(math.Ldexp(1, g.Plan.Shift(j)-int(g.Exponents[j])))
+	}
+	if g.Quantizer != nil {
+		g.Quantizer.begin(b)
+	}
+	return nil
+}
+
+// Direct makes layers add to local lanes from to to, exclusive.
+func (g *Gradient) Direct(from, to int) {
+	for _, j := range g.Plan.Order {
+		g.Views[j].Max = g.Maxima[j*g.MaxLanes+from : j*g.MaxLanes+to]
+	}
+	if g.Quantizer != nil {
+		g.Quantizer.direct(from, to)
+	}
+}
+
+// Exponent returns the smallest e with x < 2^e for x > 0, but at least lowestExponent,
+// which it also returns for 0.
+func Exponent(x float32) int {
+	if x == 0 {
+		return LowestExponent
+	}
+	_, e := math.Frexp(float64(x))
+	return max(e, LowestExponent)
+}
+
+// Overflowed reports whether a gradient did not fit its exponent, and raises that. The step
+// must then be repeated.
+func (g *Gradient) Overflowed(s *Stats) (repeat bool) {
+	for _, j := range g.Plan.Order {
+		if largest, _ := s.largest(j); g.Plan.Spec.Exact && Exponent(largest) > int(g.Exponents[j]) {
+			g.Exponents[j] = int32(Exponent(largest) + graph.Margin)
+			repeat = true
+		}
+	}
+	return repeat
+}
+
+// Follow adjusts the exponents to this step's gradients: up at once, down by one per step.
+func (g *Gradient) Follow(s *Stats) {
+	for _, j := range g.Plan.Order {
+		if largest, _ := s.largest(j); g.Plan.Spec.Exact && largest > 0 {
+			g.Exponents[j] = int32(max(Exponent(largest)+graph.Margin, int(g.Exponents[j])-1, LowestExponent))
+		}
+	}
+}
+
+// Average sets the factor that turns the sums of network n into mean gradients: one over the number
+// of terms in its loss.
+func (g *Gradient) Average(n int, s *Stats) {
+	switch {
+	case g.Plan.MultiOutput(): // the backward pass has divided each loss
+		g.each[n] = 1
+	case s.Terms(n) > 0:
+		g.each[n] = 1 / s.Terms(n)
+	default:
+		g.each[n] = 0
+	}
+}
+
+// Mean sets dst to the mean gradient of parameter j, from an element of its sums on.
+func (g *Gradient) Mean(eng *tensor.Engine, dst []float32, j, from int) {
+	each := g.each[g.Plan.Nodes[g.Plan.Params[j].Node].Net]
+	if g.Plan.Spec.Exact {
+		eng.Dequantise(dst, g.Views[j].Int[from:], float32(math.Ldexp(each, int(g.Exponents[j])-g.Plan.Shift(j))))
+		return
+	}
+	copy(dst, g.Views[j].Float[from:])
+	eng.Scale(dst, float32(each))
+}
+
+// take does what mean does, and zeroes the sums while they are in the cache.
+func (g *Gradient) take(eng *tensor.Engine, dst []float32, j, from int) {
+	if g.Mean(eng, dst, j, from); g.Plan.Spec.Exact {
+		eng.ClearInt(g.Views[j].Int[from:][:len(dst)])
+	} else {
+		eng.Fill(g.Views[j].Float[from:][:len(dst)], 0)
+	}
+}
+
+// touched returns the range of the rows in the sums of sparse table j that lie within the elements
+// from to to, exclusive, of the table. These are whole rows.
+func (g *Gradient) touched(j, from, to int) (first, end int) {
+	rows, columns := g.Views[j].Rows, g.Plan.Params[j].Columns()
+	first, _ = slices.BinarySearch(rows, int32(from/columns))
+	end, _ = slices.BinarySearch(rows, int32(to/columns))
+	return first, end
+}
+
+// Expand sets dst to whole rows of the mean gradient of sparse table j, from an element of the table on.
+func (g *Gradient) Expand(eng *tensor.Engine, dst []float32, j, from int) {
+	rows, columns := g.Views[j].Rows, g.Plan.Params[j].Columns()
+	clear(dst)
+	for i, end := g.touched(j, from, from+len(dst)); i < end; i++ {
+		g.Mean(eng, dst[int(rows[i])*columns-from:][:columns], j, i*columns)
+	}
+}

@@ -1,0 +1,48 @@
+package record
+
+// This file translates the deprecated form of records, which have one input and one target without
+// names, into the named form. No other file reads the deprecated fields of Input and Batch.
+
+// InputName is the name of an unnamed input in the from of layers.
+const InputName = "input"
+
+// AllFeatures returns Features or, for an unnamed input, one feature called "input".
+func (in Input) AllFeatures() []Feature {
+	if len(in.Features) > 0 {
+		return in.Features
+	}
+	v := Value{Shape: in.Shape, Tokens: in.Tokens}
+	if in.Padded && in.Tokens > 0 && len(in.Shape) == 1 && in.Shape[0] > 0 {
+		v.Padding = PaddedTokens(in.Shape[0])
+	}
+	return []Feature{{Name: InputName, Value: v}}
+}
+
+// AllTargets returns Targets or, if there are none, Target alone.
+func (in Input) AllTargets() []Target {
+	if len(in.Targets) > 0 {
+		return in.Targets
+	}
+	return []Target{in.Target}
+}
+
+// Columns returns the number of inputs and of targets in a batch.
+func (b *Batch) Columns() (inputs, targets int) { return max(len(b.Inputs), 1), max(len(b.Targets), 1) }
+
+// Input returns the column of feature i.
+func (b *Batch) Input(i int) Column { return column(b.Inputs, i, b.X, b.Tokens) }
+
+// Target returns the column of target i.
+func (b *Batch) Target(i int) Column { return column(b.Targets, i, b.Y, b.Classes) }
+
+// column returns named[i]. The deprecated fields take precedence over a single column of fixed size,
+// because programs replace them in batches that have both.
+func column(named []Column, i int, f32 []float32, i32 []int32) (c Column) {
+	if i < len(named) {
+		c = named[i]
+	}
+	if len(named) <= 1 && c.Offsets == nil && (f32 != nil || i32 != nil) {
+		c.F32, c.I32 = f32, i32
+	}
+	return c
+}

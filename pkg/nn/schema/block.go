@@ -1,0 +1,270 @@
+package schema
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// These are the kinds of blocks.
+const (
+	kindResidual = "residual"
+	kindRepeat   = "repeat"
+)
+
+// Bounds of an expansion, which a few lines could otherwise make arbitrarily large.
+const (
+	maxExpandedLayers = 4096
+	maxBlockDepth     = 16
+	maxNameLength     = 255
+)
+
+// Blocks lists the blocks: entries of a model that stand for several layers. They are not
+// part of the Catalogue, because they are expanded before layers are fitted.
+func Blocks() []Entry {
+	return []Entry{
+		{Name: kindResidual, Class: classBlock, Summary: "residual connection: adds the block's input to the output of its layers", Fields: []Field{
+			{Name: "layers", Type: TypeLayers, Required: true, Short: true, Summary: "the residual branch"},
+			{Name: "shortcut", Type: TypeLayers, Summary: "layers that give the input the shape of the branch's output; by default the identity"},
+		}},
+		{Name: kindRepeat, Class: classBlock, Summary: "repeats layers, each time with parameters of their own", Fields: []Field{
+			{Name: "layers", Type: TypeLayers, Required: true, Summary: "the layers of one repetition"},
+			timesField(),
+			{Name: "stages", Type: typeStages,
+				Summary: "runs of repetitions that differ: each has its own name, times, and values for the variables that the layers use as $NAME"},
+		}},
+	}
+}
+
+func timesField() Field {
+	return Integer("times", 1, "number of repetitions").AtLeast(1).AtMost(maxExpandedLayers)
+}
+
+// Residual returns a block that adds its input to the output of layers. The shortcut, if
+// any, is applied to the input first.
+func Residual(layers []Node, shortcut ...Node) Node {
+	return Node{Kind: kindResidual, Fields: map[string]any{"layers": layers, "shortcut": shortcut}}
+}
+
+// Repeat returns a block that repeats layers. The names in repetition i begin with "name.i.".
+func Repeat(name string, times int, layers ...Node) Node {
+	return Node{Kind: kindRepeat, Name: name, Fields: map[string]any{"layers": layers, "times": times}}
+}
+
+// isBlock tells a block from a program's own layer of the same kind.
+func (n Node) isBlock() bool {
+	_, ok := n.Fields["layers"].([]Node)
+	return ok && (n.Kind == kindResidual || n.Kind == kindRepeat)
+}
+
+// Expand replaces the blocks of a model by plain layers, as NewPlan does. A model without blocks
+// is returned as it is. Errors are of type Errors.
+//
+// Every layer of the result has a name: its own, or its kind with a count, as in dense and
+// dense_1. Each repetition and each named residual block is a scope whose name is the prefix
+// of the names in it. From and the field tie resolve names from the innermost scope outwards;
+// the name of a block stands for its output.
+func Expand(model []Node) ([]Node, error) {
+	layers, errs := Flatten(model)
+	if len(errs) > 0 {
+		return nil, errs
+	}
+	return layers, nil
+}
+
+// Flatten is Expand, with its mistakes as a list.
+func Flatten(model []Node) ([]Node, Errors) {
+	if !slices.ContainsFunc(model, Node.isBlock) {
+		return model, nil
+	}
+	e := expander{outputs: map[string]string{}}
+	e.sequence(newScope(nil, "", model), model, "")
+	for _, name := range slices.Sorted(maps.Keys(e.outputs)) {
+		if i := slices.IndexFunc(e.layers, func(n Node) bool { return n.Name == e.outputs[name] }); i >= 0 && e.layers[i].Name != name {
+			e.layers[i].Blocks = append(slices.Clip(e.layers[i].Blocks), name)
+		}
+	}
+	return e.layers, e.errs
+}
+
+// scope is a namespace of layers.
+type scope struct {
+	outer      *scope
+	prefix     string          // of the full names; empty, or ends in a dot
+	repetition string          // full name of the innermost repetition, for errors
+	taken      map[string]bool // local names
+}
+
+// newScope returns the scope of the given full name. It reserves the names that layers have
+// of their own, so that no generated name takes one.
+func newScope(outer *scope, name string, layers []Node) *scope {
+	s := &scope{outer: outer, taken: map[string]bool{}}
+	if outer != nil {
+		s.prefix, s.repetition = name+".", outer.repetition
+	}
+	s.reserve(layers)
+	return s
+}
+
+func (s *scope) reserve(layers []Node) {
+	for _, n := range layers {
+		if n.Name != "" {
+			s.taken[n.Name] = true
+		} else if n.isBlock() && n.Kind == kindResidual {
+			s.reserve(n.branches())
+		}
+	}
+}
+
+// branches returns the layers of a residual block, followed by those of its shortcut.
+func (n Node) branches() []Node {
+	return slices.Concat(Args(n.Fields).Nodes("layers"), Args(n.Fields).Nodes("shortcut"))
+}
+
+// fullName returns the name of n in the model, and generates one if n has none.
+func (s *scope) fullName(n Node) string {
+	name := cmp.Or(n.Name, n.Kind)
+	for i := 1; n.Name == "" && s.taken[name]; i++ {
+		name = n.Kind + "_" + strconv.Itoa(i)
+	}
+	s.taken[name] = true
+	return s.prefix + name
+}
+
+// expander appends plain layers. It stops at the first error.
+type expander struct {
+	layers []Node
+	// outputs maps the full name of a block or of a layer that was given a name to the layer
+	// that computes its output.
+	outputs map[string]string
+	errs    Errors
+}
+
+// sequence expands layers of which the first reads from, or the last layer if from is empty.
+func (e *expander) sequence(s *scope, layers []Node, from string) {
+	for _, n := range layers {
+		if len(e.errs) > 0 {
+			return
+		}
+		n.From = slices.Clone(n.From)
+		for i, name := range n.From {
+			n.From[i] = e.resolve(s, name)
+		}
+		if len(n.From) == 0 && from != "" {
+			n.From = []string{from}
+		}
+		from = ""
+		switch {
+		case !n.isBlock():
+			e.layer(s, n)
+		case len(n.From) > 1:
+			e.errs.Addf(n.Path+".from", "a block has one input, got %d; join them first, with add or concat", len(n.From))
+		case len(Args(n.Fields).Nodes("layers")) == 0:
+			e.errs.Addf(n.Path, "%s has no layers; give at least one", n.Kind)
+		case n.Kind == kindResidual:
+			e.residual(s, n)
+		default:
+			e.repeat(s, n)
+		}
+	}
+}
+
+// resolve returns the layer that a name means in s. Any other name stays: it is a full name,
+// an input of the network, or a mistake that NewPlan reports.
+func (e *expander) resolve(s *scope, name string) string {
+	for ; s != nil; s = s.outer {
+		if layer, ok := e.outputs[s.prefix+name]; ok {
+			return layer
+		}
+	}
+	return name
+}
+
+// last returns the name of the latest output.
+func (e *expander) last() string {
+	if len(e.layers) == 0 {
+		return "input"
+	}
+	return e.layers[len(e.layers)-1].Name
+}
+
+// define makes a full name stand for the latest output.
+func (e *expander) define(name, path string) {
+	if _, taken := e.outputs[name]; taken {
+		e.errs.Addf(path+".name", "%q is taken; choose another name", name)
+	}
+	e.outputs[name] = e.last()
+}
+
+func (e *expander) layer(s *scope, n Node) {
+	named, path := n.Name != "", n.Path
+	n.Name = s.fullName(n)
+	switch {
+	case len(e.errs) > 0:
+		return
+	case len(e.layers) == maxExpandedLayers:
+		e.errs.Addf(path, "the blocks expand to more than %d layers; repeat them less often", maxExpandedLayers)
+	case len(n.Name) > maxNameLength:
+		e.errs.Addf(path, "with the names of its blocks, the name of this layer exceeds %d bytes; shorten them", maxNameLength)
+	}
+	if tie, ok := n.Fields["tie"].(string); ok {
+		n.Fields = maps.Clone(n.Fields)
+		n.Fields["tie"] = e.resolve(s, tie)
+	}
+	if s.repetition != "" {
+		n.Path += " (in " + s.repetition + ")"
+	}
+	e.layers = append(e.layers, n)
+	if named {
+		e.define(n.Name, path)
+	}
+}
+
+// residual appends the branch, the shortcut, and their sum, which takes the block's name.
+func (e *expander) residual(s *scope, n Node) {
+	from := strings.Join(n.From, "")
+	input, inner := cmp.Or(from, e.last()), s
+	if n.Name != "" {
+		inner = newScope(s, s.prefix+n.Name, n.branches())
+	}
+	e.sequence(inner, Args(n.Fields).Nodes("layers"), from)
+	branch := e.last()
+	if shortcut := Args(n.Fields).Nodes("shortcut"); len(shortcut) > 0 {
+		e.sequence(inner, shortcut, input)
+		input = e.last()
+	}
+	e.layer(s, Node{Kind: "add", Name: n.Name, From: []string{branch, input}, Path: n.Path})
+}
+
+// repeat appends the repetitions of all stages. Stages of one name are numbered together.
+func (e *expander) repeat(s *scope, n Node) {
+	from, block := strings.Join(n.From, ""), s.fullName(n)
+	stages := Args(n.Fields).Nodes("stages")
+	if stages == nil {
+		stages = []Node{n}
+	}
+	counts := map[string]int{}
+	for _, stage := range stages {
+		name, layers := block, Args(stage.Fields).Nodes("layers")
+		if stage.Name != "" {
+			name = s.prefix + stage.Name
+		}
+		args, errs := Check(stage.Path, map[string]any{"times": stage.Fields["times"]}, []Field{timesField()}, nil)
+		e.errs = append(e.errs, errs...)
+		for i := 0; i < args.Int("times") && len(e.errs) == 0; i++ {
+			inner := newScope(s, name+"."+strconv.Itoa(counts[name]), layers)
+			inner.repetition = strings.TrimSuffix(inner.prefix, ".")
+			e.sequence(inner, layers, from)
+			e.outputs[inner.repetition], from = e.last(), ""
+			if counts[name]++; counts[name] == 1 && len(e.errs) == 0 {
+				e.define(name, stage.Path)
+			}
+			e.outputs[name] = e.last()
+		}
+	}
+	if n.Name != "" {
+		e.outputs[block] = e.last()
+	}
+}

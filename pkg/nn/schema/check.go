@@ -1,0 +1,281 @@
+package schema
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+)
+
+// Check checks a mapping of a job file against its fields and fills in defaults. It
+// reports unknown keys, missing or empty fields, wrong types and values out of bounds,
+// all at once. A key that looks like a misspelt field counts as that field, so that its
+// value is checked too.
+//
+// Values have the types that YAML and JSON decode to: int, int64, uint64, float64, bool,
+// string, []any and map[string]any. path is the place of the mapping in the job, and
+// catalogue lists the entries that its fields may name.
+func Check(path string, given map[string]any, fields []Field, catalogue []Entry) (Args, Errors) {
+	c := checker{catalogue: catalogue}
+	args := c.mapping(path, given, fields)
+	return args, c.errs
+}
+
+// Args checks the fields of n against those of e and fills in defaults. The second result
+// lists the mistakes. It is for the catalogues of other packages.
+func (e Entry) Args(n Node) (Args, Errors) { return Check(n.Path, n.Fields, e.Fields, nil) }
+
+// CheckArgs is Entry.Args, but adds the mistakes to errs.
+func CheckArgs(e Entry, n Node, errs *Errors) Args {
+	a, wrong := e.Args(n)
+	*errs = append(*errs, wrong...)
+	return a
+}
+
+// checker checks values and collects mistakes.
+type checker struct {
+	catalogue []Entry
+	errs      Errors
+
+	variables map[string]variable // of the enclosing stages; nil outside of them
+	depth     int                 // number of enclosing lists of layers
+	inBlocks  int                 // number of layers read inside blocks
+	tooLarge  bool                // the blocks exceed their bounds, which is reported once
+}
+
+func (c *checker) mapping(path string, given map[string]any, fields []Field) Args {
+	keys := c.match(path, given, fields)
+	args := Args{}
+	for _, f := range fields {
+		key, ok := keys[f.Name]
+		switch {
+		case !ok:
+			c.absent(path, f, args)
+		case given[key] == nil:
+			args[f.Name] = nil
+			c.errs.addKey(path, key, "%q has no value; give one, or remove the field", key)
+		default:
+			args[f.Name] = c.value(joinPath(path, key), given[key], f)
+		}
+	}
+	return args
+}
+
+// match finds the key that is meant for each field, and reports unknown keys.
+func (c *checker) match(path string, given map[string]any, fields []Field) map[string]string {
+	names, keys := fieldNames(fields), map[string]string{}
+	for _, name := range names {
+		if _, ok := given[name]; ok {
+			keys[name] = name
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(given)) {
+		if _, known := keys[key]; known {
+			continue
+		}
+		c.errs.addKey(path, key, "unknown field %q%s", key, suggest.Hint(key, names))
+		if near := suggest.Word(key, names); near != "" && keys[near] == "" {
+			keys[near] = key
+		}
+	}
+	return keys
+}
+
+// absent fills in the default of a field that is not given, or reports that it is
+// missing.
+func (c *checker) absent(path string, f Field, args Args) {
+	switch {
+	case f.Required:
+		what := f.expected()
+		if class, many := f.class(); !many && class != TypeFormat && len(c.names(class)) > 0 {
+			what += ", such as " + c.names(class)[0]
+		}
+		c.errs.Addf(path, "%q is missing: %s; expected %s", f.Name, f.Summary, what)
+	case f.Default != nil:
+		var own checker // a default may lie outside the bounds
+		if args[f.Name] = own.value("", f.Default, f); len(own.errs) > 0 {
+			args[f.Name] = f.Default
+		}
+	}
+}
+
+// value returns v as the Go type of the field, or nil if v is wrong.
+func (c *checker) value(path string, v any, f Field) any {
+	v, path = located(v, path)
+	switch f.Type {
+	case typeStages: // repeat reads the valid ones
+		return c.mismatch(path, v, f, Field.expected)
+	case TypeIntegers:
+		return list[int](c, path, v, f)
+	case TypeNumbers:
+		return list[float64](c, path, v, f)
+	case TypeTexts:
+		return list[string](c, path, v, f)
+	case TypeWeights:
+		if _, named := v.(map[string]any); named {
+			return byName[float64](c, path, v, f)
+		}
+		return list[float64](c, path, v, f)
+	case TypeMap:
+		return byName[string](c, path, v, f)
+	case TypeTextsMap:
+		return c.textsMap(path, v, f)
+	case TypeMapping:
+		return c.parts(path, v, f)
+	case TypeMappings:
+		return c.mappings(path, v, f)
+	case TypeFormat:
+		return c.format(path, v)
+	}
+	if class, many := f.class(); many {
+		return c.components(path, v, f, class)
+	} else if class != "" {
+		return c.component(path, v, class)
+	}
+	if out, ok := f.scalar(v); ok {
+		return out
+	}
+	return c.mismatch(path, v, f, Field.expected)
+}
+
+// mismatch reports a value that f does not accept. expected is Field.expected, or
+// Field.expectedOne for an element of a list or a map.
+func (c *checker) mismatch(path string, v any, f Field, expected func(Field) string) any {
+	remedy := ""
+	if s, ok := v.(string); ok {
+		remedy = suggest.DidYouMean(s, f.Values)
+	} else if _, x, ok := wholeNumber(v); ok && f.inBounds(x) {
+		f = f.within32()
+	}
+	if slices.Contains([]string{TypeText, TypeTexts, TypeMap}, f.Type) && len(f.Values) == 0 && isScalar(v) {
+		remedy = "; put it in quotes if it is meant as text"
+	}
+	c.errs.Addf(path, "expected %s, got %s%s", expected(f), describe(v), remedy)
+	return nil
+}
+
+// isScalar reports whether v is a number or a boolean.
+func isScalar(v any) bool {
+	_, number := realNumber(v)
+	_, boolean := v.(bool)
+	return number || boolean
+}
+
+// list reads a list of T. A single T becomes a list of one.
+func list[T any](c *checker, path string, v any, f Field) any {
+	if typed, ok := v.([]T); ok { // from a program
+		v = toAny(typed)
+	}
+	items, many := v.([]any)
+	if !many {
+		items = []any{v}
+	}
+	out, before := make([]T, 0, len(items)), len(c.errs)
+	for i, item := range items {
+		x, ok := f.scalar(item)
+		switch t, fits := x.(T); {
+		case ok && fits:
+			out = append(out, t)
+		case many:
+			c.mismatch(fmt.Sprintf("%s[%d]", path, i), item, f, Field.expectedOne)
+		default:
+			c.mismatch(path, v, f, Field.expected)
+		}
+	}
+	if len(c.errs) > before {
+		return nil
+	}
+	return out
+}
+
+func toAny[T any](list []T) []any {
+	out := make([]any, len(list))
+	for i, v := range list {
+		out[i] = v
+	}
+	return out
+}
+
+// byName reads a mapping from names to values of type T.
+func byName[T any](c *checker, path string, v any, f Field) any {
+	m, ok := v.(map[string]any)
+	if !ok {
+		return c.mismatch(path, v, f, Field.expected)
+	}
+	out := make(map[string]T, len(m))
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		if s, ok := f.scalar(m[key]); ok {
+			out[key] = s.(T)
+		} else {
+			c.mismatch(joinPath(path, key), m[key], f, Field.expectedOne)
+		}
+	}
+	return out
+}
+
+// textsMap reads a mapping from names to one text or a list.
+func (c *checker) textsMap(path string, v any, f Field) any {
+	m, ok := v.(map[string]any)
+	if !ok {
+		return c.mismatch(path, v, f, Field.expected)
+	}
+	out := make(map[string][]string, len(m))
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		out[key], _ = list[string](c, joinPath(path, key), m[key], Field{Type: TypeTexts}).([]string)
+	}
+	return out
+}
+
+// parts reads a mapping, or the value of its short field alone.
+func (c *checker) parts(path string, v any, f Field) any {
+	if m, ok := v.(map[string]any); ok {
+		return c.mapping(path, m, f.Fields)
+	}
+	if !slices.ContainsFunc(f.Fields, isShort) {
+		return c.mismatch(path, v, f, Field.expected)
+	}
+	return c.alone(path, v, f.Fields)
+}
+
+// alone reads the value of the short field without its name, as in "dense: 128".
+func (c *checker) alone(path string, v any, fields []Field) Args {
+	args := Args{}
+	for _, f := range fields {
+		if f.Short {
+			args[f.Name] = c.value(path, v, f)
+		} else {
+			c.absent(path, f, args)
+		}
+	}
+	return args
+}
+
+func (c *checker) mappings(path string, v any, f Field) any {
+	items, ok := v.([]any)
+	if !ok {
+		return c.mismatch(path, v, f, Field.expected)
+	}
+	out := make([]Args, len(items))
+	for i, item := range items {
+		out[i], _ = c.parts(fmt.Sprintf("%s[%d]", path, i), item, Field{Type: TypeMapping, Fields: f.Fields}).(Args)
+	}
+	return out
+}
+
+func isShort(f Field) bool { return f.Short }
+
+func fieldNames(fields []Field) []string {
+	names := make([]string, len(fields))
+	for i, f := range fields {
+		names[i] = f.Name
+	}
+	return names
+}
+
+func joinPath(path, key string) string {
+	if path == "" {
+		return key
+	}
+	return path + "." + key
+}
