@@ -39,14 +39,14 @@ func (b *Baseline) String() string {
 	return fmt.Sprintf("to beat: always predicting %s has %s %.6g on the %s data", answer, b.Metric, b.Value, b.Data)
 }
 
-// baseline returns the Baseline of a summary, measured on its last split, or nil if the
+// baselineOf returns the Baseline of a summary, measured on its last split, or nil if the
 // target is neither a class nor a number.
-func (s *Summary) baseline() *Baseline {
+func baselineOf(s *Summary) *Baseline {
 	b := &Baseline{}
 	var last *Part
 	for b.Data, last = range s.Parts() {
 	}
-	if naive := last.naive; s.Format == seriesFormat().Name {
+	if naive := notesOf(last).naive; s.Format == seriesFormat().Name {
 		b.Metric, b.Answer, b.Value = "rmse", LastValue, naive["rmse"]
 		if accuracy, classes := naive["accuracy"]; classes {
 			b.Metric, b.Value = "accuracy", accuracy
@@ -67,7 +67,7 @@ func (s *Summary) baseline() *Baseline {
 		b.Value = float64(last.Classes[most].Count) / float64(last.Records)
 		return b
 	}
-	if all := s.columnBaselines(); len(all) == 1 {
+	if all := columnBaselines(s); len(all) == 1 {
 		all[0].Target = ""
 		return all[0]
 	}
@@ -76,7 +76,7 @@ func (s *Summary) baseline() *Baseline {
 
 // columnBaselines returns a Baseline for each target column, on the rows of the last split that have
 // the target. It has none for a class that is too rare there to be listed.
-func (s *Summary) columnBaselines() (all []*Baseline) {
+func columnBaselines(s *Summary) (all []*Baseline) {
 	var data string
 	var last *Part
 	for data, last = range s.Parts() {
@@ -89,7 +89,7 @@ func (s *Summary) columnBaselines() (all []*Baseline) {
 		b, test := &Baseline{Data: data, Target: train.Name}, last.Columns[i]
 		if train.Type == colList {
 			b.Metric = "micro_f1"
-			b.Answer, b.Value = labelBaseline(s.Train.labels[train.Name], last.labels[train.Name], s.Train.Records-train.Missing, last.Records-test.Missing)
+			b.Answer, b.Value = labelBaseline(notesOf(s.Train).labels[train.Name], notesOf(last).labels[train.Name], s.Train.Records-train.Missing, last.Records-test.Missing)
 			all = append(all, b)
 			continue
 		}
@@ -137,8 +137,8 @@ func labelBaseline(train, test []Count, trainRecords, testRecords int64) (answer
 	return strings.Join(names, "|"), scores(test, testRecords)[best]
 }
 
-// target returns the column of the target, or nil.
-func (p *Part) target() *PartColumn {
+// targetOf returns the column of the target, or nil.
+func targetOf(p *Part) *PartColumn {
 	i := slices.IndexFunc(p.Columns, func(c PartColumn) bool { return c.Role == "target" })
 	if i < 0 {
 		return nil

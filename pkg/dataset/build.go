@@ -87,15 +87,16 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	spec := p.spec
 	train, test, tested := spec.splits()
 	validation, validated := spec.validation()
-	if spec.Validation.heldOut() {
+	if heldOut(spec.Validation) {
 		validation.holdout = train.holdout
 	}
-	seen = &Summary{Format: spec.Format, Train: &Part{File: train.files.main(), trained: true}}
+	seen = &Summary{Format: spec.Format, Train: &Part{File: mainFile(train.files)}}
+	notesOf(seen.Train).trained = true
 	train.seen = seen.Train
 	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train, Fit: shard.Fit{Splitter: spec.splitter()}}
 	all.Train.Fit.Tokenizers = slices.Clone(p.tokenizers)
-	train.announce(ctx)
-	t, err := spec.Options.fit(ctx, p.env(), train, all.Train)
+	announce(ctx, train)
+	t, err := spec.Options.Reader().fit(ctx, p.env(), train, all.Train)
 	if err != nil {
 		return all, nil, err
 	}
@@ -109,9 +110,9 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	of := func(from split, name shard.Split) (*shard.Manifest, *Part, error) {
 		m := fitted
 		m.Split = name
-		from.seen = &Part{File: from.files.main()}
+		from.seen = &Part{File: mainFile(from.files)}
 		if from.holdout != nil {
-			from.seen.expected = from.holdout.size(name)
+			notesOf(from.seen).expected = from.holdout.size(name)
 		}
 		return &m, from.seen, p.complete(ctx, from, nil, &m)
 	}
@@ -125,17 +126,17 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 			return all, nil, err
 		}
 	}
-	seen.conclude(spec, all.Train)
+	conclude(seen, spec, all.Train)
 	return all, seen, nil
 }
 
 // announce reports that a split is about to be read, so that a crash can be attributed to it.
-func (s split) announce(ctx context.Context) {
-	progress.Report(ctx, "reading "+s.files.main(), 0, 0)
+func announce(ctx context.Context, s split) {
+	progress.Report(ctx, "reading "+mainFile(s.files), 0, 0)
 }
 
 // adaptTable adapts a fit. It returns the table, or nil if that must be made anew.
-func (p *preparation) adaptTable(t *table, fitted *shard.Manifest) (*table, error) {
+func (p *preparation) adaptTable(t *splitTable, fitted *shard.Manifest) (*splitTable, error) {
 	classes := fitted.Fit.Classes
 	err := p.adaptFit(fitted)
 	if t != nil && (err != nil || !slices.Equal(classes, fitted.Fit.Classes)) {
@@ -145,33 +146,33 @@ func (p *preparation) adaptTable(t *table, fitted *shard.Manifest) (*table, erro
 }
 
 // complete completes the manifest of a split. Its table is made if there is none yet.
-func (p *preparation) complete(ctx context.Context, from split, t *table, m *shard.Manifest) (err error) {
+func (p *preparation) complete(ctx context.Context, from split, t *splitTable, m *shard.Manifest) (err error) {
 	if t == nil {
-		from.announce(ctx)
-		if t, err = p.spec.Options.load(ctx, p.env(), from, m); err != nil {
+		announce(ctx, from)
+		if t, err = p.spec.Options.Reader().load(ctx, p.env(), from, m); err != nil {
 			return err
 		}
 	}
-	from.seen.watch(t, m)
+	watch(from.seen, t, m)
 	if err = seal(ctx, from, t, m); err == nil {
 		p.store(ctx, t, m)
 	}
-	from.seen.Records, from.seen.naive = m.Records, m.Naive
+	from.seen.Records, notesOf(from.seen).naive = m.Records, m.Naive
 	return errors.Join(err, t.Close())
 }
 
 // seal completes the manifest of a table: counts, shards, checksums.
-func seal(ctx context.Context, s split, t *table, m *shard.Manifest) (err error) {
+func seal(ctx context.Context, s split, t *splitTable, m *shard.Manifest) (err error) {
 	if t.Records == 0 && s.part.Validation.Fraction > 0 {
-		return &Error{Path: "data.validation.fraction", File: s.files.main(), Msg: fmt.Sprintf(
+		return &Error{Path: "data.validation.fraction", File: mainFile(s.files), Msg: fmt.Sprintf(
 			"%v leaves no records for the %s set; give another fraction, or more records", s.part.Validation.Fraction, m.Split)}
 	}
 	if t.Records == 0 && s.part.Fraction > 0 {
-		return &Error{Path: "data.test.fraction", File: s.files.main(), Msg: fmt.Sprintf(
+		return &Error{Path: "data.test.fraction", File: mainFile(s.files), Msg: fmt.Sprintf(
 			"%v leaves no records for the %s set; give another fraction, or more records", s.part.Fraction, m.Split)}
 	}
 	if t.Records == 0 {
-		return &Error{Path: s.path, File: s.files.main(), Msg: "has no records for this set; check skip, take and fraction"}
+		return &Error{Path: s.path, File: mainFile(s.files), Msg: "has no records for this set; check skip, take and fraction"}
 	}
 	m.Records, m.Naive, m.Planes = t.Records, t.naive, slices.Clone(m.Planes)
 	for i := range m.Planes {
@@ -194,7 +195,7 @@ func seal(ctx context.Context, s split, t *table, m *shard.Manifest) (err error)
 		}
 	}
 	if err := m.Validate(); err != nil {
-		return &Error{Path: s.path, File: s.files.main(), Msg: err.Error(), Err: err}
+		return &Error{Path: s.path, File: mainFile(s.files), Msg: err.Error(), Err: err}
 	}
 	return nil
 }
@@ -222,7 +223,7 @@ func checkPlanes(m *shard.Manifest) error {
 
 // watch describes the records of a table in a split while their checksums are made: how many
 // each class has, and which inputs are there.
-func (p *Part) watch(t *table, m *shard.Manifest) {
+func watch(p *Part, t *splitTable, m *shard.Manifest) {
 	if d := m.Input.Shape; m.Format == idxFormat().Name && len(d) == 3 {
 		p.Pictures = &PartPictures{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}} // all are alike
 	}
@@ -241,7 +242,7 @@ func (p *Part) watch(t *table, m *shard.Manifest) {
 		switch {
 		case plane == 0 && len(m.Input.Features) == 0: // CSV.each adds named inputs
 			for ; len(b) >= size; b = b[size:] {
-				p.inputs.Add(stats.Fingerprint(b[:size]))
+				notesOf(p).inputs.Add(stats.Fingerprint(b[:size]))
 			}
 		case plane == class && p.Classes != nil:
 			decode := integers(m.Planes[class].Type)

@@ -7,7 +7,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -31,7 +30,7 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 	var table *CSV
 	switch o := spec.Options.(type) {
 	case *CSV:
-		table = o.withDefaults()
+		table = tableWithDefaults(o)
 	case *Series:
 		table = o.table(true)
 	default:
@@ -43,7 +42,7 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 	}
 	ahead := s.m.Fit.RowColumns()[len(s.m.Fit.Columns):]
 	return s.each(ctx, keep, func(r *Record) error {
-		rows := r.window
+		rows := dataOf(r).window
 		if rows == nil {
 			rows = [][]string{r.Kept}
 		}
@@ -65,7 +64,7 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 	first := 0 // token of the column in the only input
 	for i := 0; i < len(columns); i++ {
 		c := columns[i]
-		input := table.inputOfColumn(c.Name)
+		input := inputOfColumn(table, c.Name)
 		switch t := s.m.Fit.TokenizerOf(input); {
 		case len(row) == 0:
 			cells = append(cells, Cell{Missing: true, Column: c.Name})
@@ -75,14 +74,14 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 			i += len(names) - 1
 		case c.Type == colText:
 			n := 0
-			table.Text.of(s.m.Fit).splitter().Each(row[i], func(token string) bool {
+			tokenSplitter(fittedTokens(table.Text, s.m.Fit)).Each(row[i], func(token string) bool {
 				cells = append(cells, Cell{Text: token, Column: c.Name, First: first + n, End: first + n + 1})
 				n++
 				return n < table.Text.Length
 			})
 		default:
-			missing := slices.Contains(table.MissingWords, row[i]) || (c.Type == colNumber || c.Type == colDate) && table.usualMissing && tabular.MissingNumber(row[i])
-			cell := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != colList) || table.isInvalid(c.Name, row[i]), Column: c.Name}
+			missing := meansMissing(table, c.Type, row[i])
+			cell := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != colList) || isInvalid(table, c.Name, row[i]), Column: c.Name}
 			if c.Token {
 				cell.First, cell.End = first, first+1
 			} else if c.Type == colImage && strings.HasPrefix(cell.Text, dataURL) {

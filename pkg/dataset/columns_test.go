@@ -328,10 +328,10 @@ func TestImagesOfManyRows(t *testing.T) {
 		spec, m, _ := build(t, section, root)
 		train, _, _ := spec.splits()
 		next := 0
-		err := spec.Options.each(t.Context(), spec.env(root), train, m, func(r *Record) error {
+		err := spec.Options.Reader().each(t.Context(), spec.env(root), train, m, func(r *Record) error {
 			got := map[string]byte{}
 			for i, f := range m.Input.Features {
-				got[f.Name] = r.planes[i][0]
+				got[f.Name] = dataOf(r).planes[i][0]
 			}
 			if i := next; r.Number != int64(i) || i%5 == 0 && got["a"]+got["b"] != 0 || i%5 != 0 && (got["a"] != byte(i) || got["b"] != byte(39-i)) {
 				t.Errorf("%d cores: record %d is number %d with %v", cores, i, r.Number, got)

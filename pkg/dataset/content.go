@@ -38,7 +38,7 @@ func (s *Spec) content(ctx context.Context, root string) (*content, error) {
 	index := map[string]int{} // in c.files, by path
 	var uses []int            // the files in the order of names
 	for _, set := range s.sets() {
-		for _, name := range set.files.names() {
+		for _, name := range fileNames(set.files) {
 			paths, hidden, err := s.filesRead(ctx, e, set, name)
 			if err != nil {
 				return nil, err
@@ -66,12 +66,13 @@ func (s *Spec) content(ctx context.Context, root string) (*content, error) {
 // filesRead returns the paths of the files that a split is read from. Of a folder of images it also
 // returns the hidden names, which the summary counts.
 func (s *Spec) filesRead(ctx context.Context, e *env, set split, name string) (paths, hidden []string, err error) {
-	if _, ok := s.Options.(*Images); !ok {
+	o, ok := s.Options.(*Images)
+	if !ok {
 		paths, err = s.filesOf(ctx, e, set, name)
 		return paths, nil, err
 	}
-	ignored := s.ignores(set.files.Under)
-	all, err := e.filesAt(ctx, set, name, func(name string) bool {
+	ignored := ignoredFiles(o, set.files.Under)
+	all, err := filesAt(ctx, e, set, name, func(name string) bool {
 		if ignored(name) {
 			hidden = append(hidden, name)
 		}

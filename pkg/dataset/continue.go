@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -31,7 +30,7 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 		}
 	}
 	if o, ok := s.Options.(*Series); ok && (inputs || targets) {
-		if err := o.continueScaling(m, old); err != nil {
+		if err := continueScaling(o, m, old); err != nil {
 			return err
 		}
 	}
@@ -48,10 +47,10 @@ func (s Spec) joinVocabulary(old, now []string) []string {
 	most := 0
 	switch o := s.Options.(type) {
 	case *Text:
-		most = o.Tokens.withDefaults("char", 128).Vocabulary
+		most = tokensWithDefaults(o.Tokens, "char", 128).Vocabulary
 	case *CSV:
 		if len(o.Inputs) == 0 { // the embeddings of named inputs do not grow
-			most = o.withDefaults().Text.Vocabulary
+			most = tableWithDefaults(o).Text.Vocabulary
 		}
 	}
 	known := make(map[string]bool, len(old))
@@ -162,11 +161,11 @@ func (s Spec) reshape(m *shard.Manifest) error {
 	case *Text:
 		n := len(m.Fit.Vocabulary)
 		m.Input.Tokens, m.Input.Target.Classes = n, n
-		m.Planes, err = o.planes(m, true)
+		m.Planes, err = o.Reader().planes(m, true)
 	case *CSV:
-		err = layOutTable(o.withDefaults(), m)
+		err = layOutTable(tableWithDefaults(o), m)
 	case *Series:
-		err = o.layOut(m)
+		err = layOutSeries(o, m)
 	}
 	return err
 }
@@ -179,19 +178,12 @@ func (s Spec) Given(columns []string) (*shard.Manifest, error) {
 	m := &shard.Manifest{}
 	switch o := s.Options.(type) {
 	case *Images:
-		if o.Normalise {
-			return nil, &Error{Path: "data.normalise", Msg: "needs training images; give mean and std instead"}
-		}
-		var err error
-		m.Input.Shape = []int{o.channelCount(), o.Height, o.Width}
-		m.Fit.Decoder = cmp.Or(o.Decoder, newestDecoder)
-		m.Fit.Columns, err = o.givenChannels(m.Input.Shape)
-		return m, err
+		return givenImages(o)
 	case *Language:
-		return m, s.givenLanguage(o, m)
+		return m, s.withTokenizers(m, func() error { return givenLanguage(o, m) })
 	case *CSV:
 		if len(o.Tokenizers) > 0 {
-			return m, s.givenTexts(o, m)
+			return m, s.withTokenizers(m, func() error { return givenTexts(o, m) })
 		}
 		m.Input.Shape = []int{len(columns)}
 		for _, name := range columns {
@@ -200,4 +192,33 @@ func (s Spec) Given(columns []string) (*shard.Manifest, error) {
 		return m, nil
 	}
 	return nil, &Error{Path: "data.format", Msg: fmt.Sprintf("records of format %s need training data", s.Format)}
+}
+
+// withTokenizers loads the tokenizers into the fit of m, and then calls complete.
+func (s *Spec) withTokenizers(m *shard.Manifest, complete func() error) (err error) {
+	if m.Fit.Tokenizers, err = s.LoadTokenizers("", nil); err != nil {
+		return err
+	}
+	return complete()
+}
+
+// As returns s for data that are to be encoded as those of a fit were: of the options that an
+// earlier version lacked, it has those by which that version worked.
+func (s Spec) As(fit shard.Fit) Spec {
+	s.Splitter = max(fit.Splitter, firstSplitter)
+	switch o := s.Options.(type) {
+	case *Text:
+		c := *o
+		c.Tokens = fittedTokens(o.Tokens, fit)
+		s.Options = &c
+	case *CSV:
+		c := *o
+		c.Text = fittedTokens(o.Text, fit)
+		s.Options = &c
+	case *Images:
+		s.Options = fittedImages(o, fit)
+	case *Series:
+		s.Options = fittedSeries(o, fit)
+	}
+	return s
 }

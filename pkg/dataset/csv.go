@@ -86,6 +86,11 @@ type CSV struct {
 	fitted  *shard.Manifest   // of the training set, or nil while it is being fitted
 }
 
+// Reader implements Options. It is for package dataset; programs do not call it.
+func (o *CSV) Reader() formatReader {
+	return formatReader{fit: o.fit, planes: o.planes, load: o.load, each: o.each, values: o.values}
+}
+
 // csvFormat returns the catalogue's entry.
 func csvFormat() format {
 	fields := append(filesFields("path", "stratify", "group", "time", "folds", "fold"), csvFields(colNumber, colCategory, colDate, colList, colID, colText, colImage, colIgnore)...)
@@ -221,7 +226,7 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 	defer func() { o.inputOf = nil }() // callers may change Inputs
 	o.checkTargets(bad)
 	o.checkSplit(a, bad)
-	if o.Weight != "" && (o.isTarget(o.Weight) || o.kind(o.Weight) != colNumber) {
+	if o.Weight != "" && (isTarget(o, o.Weight) || columnType(o, o.Weight) != colNumber) {
 		bad("weight", "column %q must be a number other than the target", o.Weight)
 	}
 	o.checkCoerced(bad)
@@ -230,8 +235,8 @@ func decodeCSV(a nn.Args, bad reporter) *CSV {
 	return o
 }
 
-// withDefaults returns o with what a program left empty set as a job file would.
-func (o *CSV) withDefaults() *CSV {
+// tableWithDefaults returns o with what a program left empty set as a job file would.
+func tableWithDefaults(o *CSV) *CSV {
 	c := *o
 	for _, f := range []struct {
 		s *string
@@ -248,21 +253,46 @@ func (o *CSV) withDefaults() *CSV {
 		c.MissingWords = tabular.DefaultMissing()
 	}
 	c.usualMissing = slices.Equal(c.MissingWords, tabular.DefaultMissing())
-	c.Text = c.Text.withDefaults("word", 64)
+	c.Text = tokensWithDefaults(c.Text, "word", 64)
 	c.indexInputs()
 	return &c
 }
 
-func (o *CSV) readOptions() *tabular.Options {
+func readOptions(o *CSV) *tabular.Options {
 	r := &tabular.Options{Header: o.Header, Quotes: o.Quotes, Names: o.Names, Separator: o.Separator, Encoding: o.Encoding, Decimal: o.Decimal, Sheet: o.Sheet,
-		Ignored: func(name string) bool { return o.kind(name) == colIgnore },
-		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: o.targetNames(), ClassTarget: o.classTarget(),
+		Ignored: func(name string) bool { return columnType(o, name) == colIgnore },
+		Missing: o.Missing, MissingWords: o.MissingWords, Numeric: o.isNumeric, Targets: targetNames(o), ClassTarget: classTarget(o),
 		UsualMissing: o.usualMissing, Unlabeled: o.unlabelled, Series: o.echo, Timed: o.timed, Sniff: o.sniff}
 	if len(o.Coerce) > 0 {
-		r.Invalid = o.isInvalid
+		r.Invalid = func(name, field string) bool { return isInvalid(o, name, field) }
 	}
 	if m := o.fitted; m != nil {
 		r.Trained, r.TrainedSeparator = slices.Concat(m.Fit.Columns, fittedTargets(o, m)), m.Fit.Separator
 	}
 	return r
+}
+
+// tableForSeries returns the options, with defaults, for the rows of series: their targets are inputs too.
+func tableForSeries(o *CSV, timed, unlabelled bool) *CSV {
+	t := tableWithDefaults(o)
+	t.echo, t.timed, t.unlabelled = true, timed, unlabelled
+	return t
+}
+
+// withOldDurations returns o for a model that read durations in their stored unit, or as seconds.
+func withOldDurations(o CSV, old bool) CSV {
+	o.oldDurations = old
+	return o
+}
+
+// tableWithFit returns o for records that are encoded as a manifest says.
+func tableWithFit(o CSV, m *shard.Manifest) CSV {
+	o.fitted = m
+	return o
+}
+
+// sniffing returns o for a table whose header and separator are to be detected.
+func sniffing(o CSV) CSV {
+	o.sniff = true
+	return o
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-func (o *CSV) setOutputs(outputs []Output, bad reporter) {
-	targets := o.targetNames()
+func setOutputs(o *CSV, outputs []Output, bad reporter) {
+	targets := targetNames(o)
 	o.Outputs = slices.Clone(outputs)
 	complete := len(outputs) > 0
 	for i := range o.Outputs {
@@ -21,7 +21,7 @@ func (o *CSV) setOutputs(outputs []Output, bad reporter) {
 		if out.Target == "" && len(targets) == 1 {
 			out.Target = o.Target
 		}
-		if !o.isTarget(out.Target) {
+		if !isTarget(o, out.Target) {
 			bad(path+".target", "is %q; expected one of data.target: %s%s", out.Target, wording.ClipList(targets), suggest.DidYouMean(out.Target, targets))
 			complete = false
 		} else if first := o.output(out.Target); first != *out {
@@ -29,8 +29,8 @@ func (o *CSV) setOutputs(outputs []Output, bad reporter) {
 		}
 	}
 	for _, name := range o.Targets {
-		if len(outputs) == 0 && o.kind(name) != colNumber {
-			bad("data.target", "%q is a %s, but several targets under one loss must be numbers; give each target its own loss in outputs", name, o.kind(name))
+		if len(outputs) == 0 && columnType(o, name) != colNumber {
+			bad("data.target", "%q is a %s, but several targets under one loss must be numbers; give each target its own loss in outputs", name, columnType(o, name))
 		} else if complete && o.output(name).Target == "" {
 			bad("data.target", "no output predicts %q; add one to outputs, or remove the target", name)
 		}
@@ -38,12 +38,12 @@ func (o *CSV) setOutputs(outputs []Output, bad reporter) {
 }
 
 func (o *CSV) checkTargets(bad reporter) {
-	targets := o.targetNames()
+	targets := targetNames(o)
 	if len(targets) == 0 {
 		o.checkUntargeted(bad)
 	}
 	for i, name := range targets {
-		if k := o.kind(name); k != colNumber && k != colCategory && k != colList {
+		if k := columnType(o, name); k != colNumber && k != colCategory && k != colList {
 			bad("columns."+name, "a target cannot be of type %s; expected number, category or list", k)
 		}
 		if slices.Index(targets, name) < i {
@@ -61,12 +61,12 @@ func (o *CSV) checkInputs(bad reporter) {
 			switch {
 			case owner[name] != "":
 				bad(path, "column %q is already in input %s; list it once: any number of layers can read an input", name, owner[name])
-			case o.isTarget(name) || name == o.Weight && name != "":
+			case isTarget(o, name) || name == o.Weight && name != "":
 				bad(path, "column %q is a target or the weight, so it cannot be an input; remove it", name)
-			case o.kind(name) == colIgnore:
+			case columnType(o, name) == colIgnore:
 				bad(path, "column %q is ignored; give it a type in columns", name)
 			default:
-				columns = append(columns, shard.Column{Type: o.kind(name)})
+				columns = append(columns, shard.Column{Type: columnType(o, name)})
 			}
 			owner[name] = input
 		}
@@ -84,8 +84,8 @@ func (o *CSV) checkUntargeted(bad reporter) {
 	if o.Positive != "" {
 		bad("positive", "names a class, but there is no target; remove it")
 	}
-	for _, name := range o.inputColumns() {
-		switch kind := o.kind(name); {
+	for _, name := range inputColumns(o) {
+		switch kind := columnType(o, name); {
 		case kind == colCategory || kind == colID || kind == colDate || kind == colList:
 			bad("columns."+name, "is of type %s, but without a target one model reads every input, and they must be text or numbers; set it to text, or name a target", kind)
 		case kind == colNumber && o.Normalise != "none":
@@ -104,7 +104,7 @@ func (o *CSV) checkTokenizers(bad reporter) {
 
 func (o *CSV) checkCoerced(bad reporter) {
 	for _, name := range o.Coerce {
-		if kind := o.kind(name); kind != colNumber && kind != colDate && kind != colIgnore {
+		if kind := columnType(o, name); kind != colNumber && kind != colDate && kind != colIgnore {
 			bad("coerce", "column %q is of type %s; expected columns of numbers or dates", name, kind)
 		}
 	}
@@ -114,16 +114,16 @@ func (o *CSV) checkCoerced(bad reporter) {
 // or belongs to a named input.
 func (o *CSV) checkSplit(a nn.Args, bad reporter) {
 	for _, set := range []string{"test", "validation"} {
-		if kind := o.kind(o.classTarget()); a.Mapping(set).Bool("stratify") && (o.Target == "" || kind != colCategory && kind != colNumber) {
+		if kind := columnType(o, classTarget(o)); a.Mapping(set).Bool("stratify") && (o.Target == "" || kind != colCategory && kind != colNumber) {
 			bad(set+".stratify", "needs a target of classes or numbers")
 		}
 	}
 	for _, key := range []string{"group", "time"} {
 		switch name := cmp.Or(a.Mapping("test").Text(key), a.Mapping("validation").Text(key)); {
 		case name == "":
-		case o.isTarget(name):
+		case isTarget(o, name):
 			bad("target", "column %q is also the %s of the split, so that no test value would be trained; name another column as %[2]s", name, key)
-		case o.Columns[name] == "" && o.inputOfColumn(name) == "" && name != o.Weight:
+		case o.Columns[name] == "" && inputOfColumn(o, name) == "" && name != o.Weight:
 			columns := map[string]string{name: colIgnore}
 			maps.Copy(columns, o.Columns)
 			o.Columns = columns

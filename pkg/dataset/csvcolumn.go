@@ -37,7 +37,7 @@ func trainedColumns(o *CSV, m *shard.Manifest) []shard.Column {
 		columns = append(columns, unfitted(o.Weight))
 	}
 	for _, name := range o.masks() {
-		if o.kind(name) == colIgnore {
+		if columnType(o, name) == colIgnore {
 			columns = append(columns, unfitted(name))
 		}
 	}
@@ -71,7 +71,7 @@ func newRowEncoder(o *CSV, rows *tabular.Rows, m *shard.Manifest) (*rowEncoder, 
 	if err != nil {
 		return nil, err
 	}
-	tokenizer := o.Text.vocabulary(m.Fit)
+	tokenizer := vocabularyOf(o.Text, m.Fit)
 	for _, f := range features {
 		names := slices.Sorted(slices.Values(f.Columns))
 		columns := slices.DeleteFunc(slices.Clone(m.Fit.Columns), func(col shard.Column) bool {
@@ -178,7 +178,7 @@ func (o *CSV) nameAll(m *shard.Manifest) {
 		return
 	}
 	known := map[string]bool{}
-	for _, name := range slices.Concat(sortedKeys(o.Columns), o.targetNames(), o.masks()) {
+	for _, name := range slices.Concat(sortedKeys(o.Columns), targetNames(o), o.masks()) {
 		known[name] = true
 	}
 	if o.Weight != "" {
@@ -191,3 +191,6 @@ func (o *CSV) nameAll(m *shard.Manifest) {
 		o.Names = append(o.Names, fmt.Sprintf("c%d", i+1))
 	}
 }
+
+// unlabelled reports whether the rows are to be predicted, and need no targets.
+func (c *rowEncoder) unlabelled() bool { return c.opts.unlabelled }

@@ -48,7 +48,8 @@ type rowEncoder struct {
 // emitAll passes the remaining rows through the queue; kept are the fields for Record.Kept.
 func (c *rowEncoder) emitAll(kept []int) error {
 	defer c.queue.Close()
-	r, rows := &Record{planes: c.planes}, c.rows
+	r, rows := new(Record), c.rows
+	dataOf(r).planes = c.planes
 	for {
 		keep, err := c.next()
 		if err == io.EOF {
@@ -141,7 +142,7 @@ func (c *rowEncoder) encodeInput(col *csvColumn) error {
 		if err := checkMissing(c.opts, c.rows, col.Name, field); err != nil {
 			return err
 		}
-		if len(c.opts.Coerce) > 0 && field != "" && c.opts.isInvalid(col.Name, field) {
+		if len(c.opts.Coerce) > 0 && field != "" && isInvalid(c.opts, col.Name, field) {
 			c.warnRow(col, "%q is not a %s, so it counts as missing", wording.Clip(field), col.Type)
 		}
 	} else if col.Type == colText {

@@ -23,14 +23,14 @@ const (
 	maxIDs        = 200_000
 )
 
-func (o *CSV) fit(ctx context.Context, e *env, from split, m *shard.Manifest) (*table, error) {
-	o = o.withDefaults()
+func (o *CSV) fit(ctx context.Context, e *env, from split, m *shard.Manifest) (*splitTable, error) {
+	o = tableWithDefaults(o)
 	s, err := csvSource{o, e, from}.assign(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var draws *partition.Stratifier // of the first splitter
-	if s.holdout == nil && (s.part.Fraction > 0 || s.part.Validation.Fraction > 0) && o.kind(o.classTarget()) == colCategory && !o.echo && s.part.Group == "" {
+	if s.holdout == nil && (s.part.Fraction > 0 || s.part.Validation.Fraction > 0) && columnType(o, classTarget(o)) == colCategory && !o.echo && s.part.Group == "" {
 		draws = &partition.Stratifier{Part: s.part, Stratify: s.part.Stratify}
 	}
 	err = s.learn(ctx, m, draws)
@@ -57,7 +57,7 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 	learners := newLearners(o, rows)
 	var classes []*learner // they see held-out rows too: a fold, group or period may have a class to itself
 	if s.holdout != nil {
-		classes = slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.isTarget(l.name) || l.kind != colCategory })
+		classes = slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !isTarget(o, l.name) || l.kind != colCategory })
 	}
 	rows.IncludeHeldOut = draws != nil || len(classes) > 0
 	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
@@ -66,7 +66,7 @@ func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partitio
 		err := rows.Next()
 		if err == io.EOF {
 			if s.seen != nil {
-				s.seen.expected = kept
+				notesOf(s.seen).expected = kept
 			}
 			return concludeFit(o, rows, learners, m)
 		}
@@ -100,7 +100,7 @@ func concludeFit(o *CSV, rows *tabular.Rows, learners []*learner, m *shard.Manif
 	if rows.Number < 0 {
 		return rows.Source.Errorf("has a header but no records")
 	}
-	names := o.targetNames()
+	names := targetNames(o)
 	targets := make([]shard.Column, len(names))
 	columns, errs := fitColumns(learners, rows, &m.Fit)
 	for at, l := range learners {
@@ -152,7 +152,7 @@ func orderClasses(o *CSV, targets []shard.Column) error {
 	if found || len(targets) == 0 {
 		return nil
 	}
-	t := targets[slices.Index(o.targetNames(), o.classTarget())]
+	t := targets[slices.Index(targetNames(o), classTarget(o))]
 	if t.Type == colNumber {
 		return &Error{Path: "data.positive", Msg: fmt.Sprintf("names a class, but the target %q is a number; set columns.%[1]s: category", t.Name)}
 	}

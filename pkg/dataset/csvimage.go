@@ -56,8 +56,8 @@ func (o *CSV) image() *Images {
 // fitImage sets the shape and the scaling of an image column.
 func fitImage(o *CSV, c *shard.Column) (err error) {
 	image := o.image()
-	c.Shape = []int{image.channelCount(), image.Height, image.Width}
-	c.Channels, err = image.givenChannels(c.Shape)
+	c.Shape = []int{channelCount(image), image.Height, image.Width}
+	c.Channels, err = givenChannels(image.Pixels, c.Shape)
 	if e := (*Error)(nil); errors.As(err, &e) {
 		e.Path = strings.Replace(e.Path, "data.", "data.image.", 1)
 	}
@@ -130,7 +130,7 @@ func (c *rowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 	if err != nil {
 		return where.Append("%v", err)
 	}
-	image := &offload.Image{File: file, Rules: c.opts.image().rules(), Resize: c.opts.image().encoder()}
+	image := &offload.Image{File: file, Rules: imageRules(c.opts.image()), Resize: imageEncoder(c.opts.image())}
 	image.Resize.Channels, image.Resize.Height, image.Resize.Width = col.Shape[0], col.Shape[1], col.Shape[2]
 	return c.schedule(offload.Item{Image: image}, func(r offload.Result, _ *[]Warning) error {
 		if r.Broken != "" {
@@ -141,15 +141,16 @@ func (c *rowEncoder) encodeImage(col *csvColumn, field string, missing bool) err
 	})
 }
 
-// imageFiles returns the paths of the existing files that the image columns of a table name.
-func (s csvSource) imageFiles(ctx context.Context) ([]string, error) {
+// tableImageFiles returns the paths of the existing files that the image columns of a table name.
+func tableImageFiles(ctx context.Context, options *CSV, e *env, from split) ([]string, error) {
+	s := csvSource{tableWithDefaults(options), e, from}
 	o := s.opts
-	columns := slices.DeleteFunc(o.inputColumns(), func(name string) bool { return o.kind(name) != colImage })
+	columns := slices.DeleteFunc(inputColumns(o), func(name string) bool { return columnType(o, name) != colImage })
 	if len(columns) == 0 {
 		return nil, nil
 	}
 	s.part = partition.Part{Skip: s.files.Skip, Take: s.files.Take}
-	rows, err := s.rows(ctx, "reading", o.named())
+	rows, err := s.rows(ctx, "reading", namedColumns(o))
 	if err != nil {
 		return nil, err
 	}

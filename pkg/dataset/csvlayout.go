@@ -82,7 +82,7 @@ func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
 		if len(o.Inputs[name]) == 2 && o.IsText(name) {
 			return nil, &Error{Path: "data.inputs." + name, Msg: "has 2 texts, but only a pretrained model reads a pair; make two inputs of them"}
 		}
-		columns := slices.DeleteFunc(slices.Clone(fit.Columns), func(c shard.Column) bool { return o.inputOfColumn(c.Name) != name })
+		columns := slices.DeleteFunc(slices.Clone(fit.Columns), func(c shard.Column) bool { return inputOfColumn(o, c.Name) != name })
 		if mix := mixedTypes(columns); mix != "" && name != "" {
 			return nil, &Error{Path: "data.inputs." + name, Msg: fmt.Sprintf("has %s; make several inputs of them", mix)}
 		}
@@ -132,7 +132,7 @@ func layOutTable(o *CSV, m *shard.Manifest) error {
 }
 
 func (o *CSV) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
-	planes, in, err := inputPlanes(o.withDefaults(), m.Fit)
+	planes, in, err := inputPlanes(tableWithDefaults(o), m.Fit)
 	if labelled {
 		planes = append(planes, targetPlanes(o, m)...)
 	}

@@ -29,23 +29,23 @@ type learner struct {
 // else of the file.
 func newLearners(o *CSV, rows *tabular.Rows) []*learner {
 	var all []*learner
-	text := o.Text.fitter() // all texts share a vocabulary
+	text := tokenFitter(o.Text) // all texts share a vocabulary
 	for at, name := range rows.Names {
-		l := &learner{opts: o, at: at, name: name, kind: o.kind(name), masked: o.output(name).Target != "", mask: maskField(o, rows, name)}
+		l := &learner{opts: o, at: at, name: name, kind: columnType(o, name), masked: o.output(name).Target != "", mask: maskField(o, rows, name)}
 		switch {
 		case l.kind == colIgnore || name == "" || rows.Columns[at].Remarks:
 			continue
-		case l.kind == colImage || l.kind == colText && o.isPretrained(o.inputOfColumn(name)):
+		case l.kind == colImage || l.kind == colText && o.isPretrained(inputOfColumn(o, name)):
 			l.Fitter = noFitter{}
 		case l.kind == colText:
 			l.Fitter = text
 		case l.kind == colID:
 			l.Fitter = &encoder.CategoryFitter{Max: maxIDs}
-		case l.kind == colCategory && o.isTarget(name):
+		case l.kind == colCategory && isTarget(o, name):
 			l.Fitter = &encoder.CategoryFitter{Max: maxClasses}
 		case l.kind == colCategory:
 			l.Fitter = &encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories}
-		case l.kind == colList && o.isTarget(name):
+		case l.kind == colList && isTarget(o, name):
 			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories})
 		case l.kind == colList:
 			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories})
@@ -58,7 +58,7 @@ func newLearners(o *CSV, rows *tabular.Rows) []*learner {
 		all = append(all, l)
 	}
 	order := map[string]int{}
-	for i, name := range slices.Backward(o.inputColumns()) {
+	for i, name := range slices.Backward(inputColumns(o)) {
 		order[name] = i + 1
 	}
 	slices.SortStableFunc(all, func(a, b *learner) int { return order[a.name] - order[b.name] })
@@ -72,7 +72,7 @@ func newNumberFitter(o *CSV, name string) *encoder.NumberFitter {
 	}
 	if o.output(name).Unscaled {
 		f.Normalize = "none"
-	} else if o.isTarget(name) {
+	} else if isTarget(o, name) {
 		f.Normalize = o.NormaliseTarget
 	} else if o.isToken(name) {
 		f.Normalize = "quantile"
@@ -114,13 +114,13 @@ func (l *learner) see(rows *tabular.Rows) (err error) {
 		return nil
 	case !errors.Is(err, encoder.ErrTooMany):
 		return rows.Source.LineErrorf(rows.Line, "column %q: %q %v; correct it", l.name, wording.Clip(v.Text), err)
-	case l.kind == colList && l.opts.isTarget(l.name):
+	case l.kind == colList && isTarget(l.opts, l.name):
 		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d labels; is it a text?", l.name, maxCategories)
 	case l.kind == colText:
 		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d different tokens; set tokens: char", l.name, encoder.MaxDistinctTokens)
 	case l.kind == colID:
 		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d ids; set columns.%s: ignore", l.name, maxIDs, l.name)
-	case l.opts.isTarget(l.name):
+	case isTarget(l.opts, l.name):
 		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d classes; is it a number?", l.name, maxClasses)
 	}
 	return rows.Source.LineErrorf(rows.Line, "column %q has more than %d categories; set max_categories, or columns.%s: ignore (or id)", l.name, maxCategories, l.name)
@@ -150,7 +150,7 @@ func (l *learner) complete(c shard.Column, rows *tabular.Rows, fit *shard.Fit) (
 	switch {
 	case l.values == 0 && l.masked:
 		return c, rows.Source.Errorf("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
-	case l.values == 0 && o.isTarget(l.name) && !o.echo:
+	case l.values == 0 && isTarget(o, l.name) && !o.echo:
 		return c, rows.Source.Errorf("target %q has no values in the training set; fill it in", l.name)
 	case l.values == 0 && !c.Indicator:
 		return c, rows.Source.Errorf("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)

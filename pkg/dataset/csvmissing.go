@@ -32,11 +32,11 @@ func targetWeight(rows *tabular.Rows, at int, kind string, mask int) (float64, e
 }
 
 // isInvalid reports whether a field of a coerced column is not of its type.
-func (o *CSV) isInvalid(name, field string) bool {
+func isInvalid(o *CSV, name, field string) bool {
 	switch {
 	case !slices.Contains(o.Coerce, name):
 		return false
-	case o.kind(name) == colDate:
+	case columnType(o, name) == colDate:
 		_, err := encoder.ParseDate(field, "")
 		return errors.Is(err, encoder.ErrNotDate)
 	}
@@ -49,7 +49,7 @@ func (o *CSV) skipsRow(name string) bool {
 	if o.Missing == "error" || o.unlabelled || o.echo {
 		return false
 	}
-	if o.isTarget(name) {
+	if isTarget(o, name) {
 		return o.output(name).Target == "" // named targets are masked instead
 	}
 	return o.Missing == "drop"
@@ -70,13 +70,13 @@ func (c *rowEncoder) incomplete() bool {
 func checkMissing(o *CSV, rows *tabular.Rows, name, field string) error {
 	what, others := "column", "median, mean, zero or drop"
 	switch {
-	case len(o.Inputs) > 0 && o.kind(name) == colText: // a text of no tokens
+	case len(o.Inputs) > 0 && columnType(o, name) == colText: // a text of no tokens
 		return nil
 	case o.Missing == "error" && rows.NoRecord() != "":
 		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); remove the line if it %s", name, field, rows.NoRecord())
 	case o.unlabelled && (o.Missing == "error" || o.Missing == "drop"):
 		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); fill it in: the model knows no records without it", name, field)
-	case o.isTarget(name) && !o.echo:
+	case isTarget(o, name) && !o.echo:
 		what, others = "target", "median, mean or zero to skip only such rows"
 	case name == o.Weight:
 		what, others = "weight", "drop"
@@ -86,8 +86,13 @@ func checkMissing(o *CSV, rows *tabular.Rows, name, field string) error {
 	if o.echo {
 		others = "drop, last, mean or zero"
 	}
-	if field != "" && o.kind(name) != colNumber {
+	if field != "" && columnType(o, name) != colNumber {
 		others += fmt.Sprintf(`; if %q is a value, set missing_words: [""]`, field)
 	}
 	return rows.Source.LineErrorf(rows.Line, "%s %q is missing (%q); fill it in, or set missing: %s", what, name, field, others)
+}
+
+// meansMissing reports whether a field of a column of a type is a word for a missing value.
+func meansMissing(o *CSV, typ, field string) bool {
+	return slices.Contains(o.MissingWords, field) || (typ == colNumber || typ == colDate) && o.usualMissing && tabular.MissingNumber(field)
 }

@@ -10,8 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-func (o *CSV) tokenizers() []Tokenizer { return o.Tokenizers }
-
 // isPretrained reports whether a pretrained tokenizer encodes a named input.
 func (o *CSV) isPretrained(input string) bool {
 	return slices.ContainsFunc(o.Tokenizers, func(t Tokenizer) bool { return t.Input == input })
@@ -20,16 +18,7 @@ func (o *CSV) isPretrained(input string) bool {
 // IsText reports whether a named input is one text column or a pair, as a pretrained model reads.
 func (o *CSV) IsText(input string) bool {
 	columns := o.Inputs[input]
-	return len(columns) > 0 && len(columns) <= 2 && !slices.ContainsFunc(columns, func(name string) bool { return o.kind(name) != colText })
-}
-
-// pretrainedFeature describes the input of a tokenizer: ids (T), or (T, 2) of id and type for a pair.
-func pretrainedFeature(t *shard.Tokenizer, columns []string) shard.Feature {
-	f := shard.Feature{Name: t.Input, Columns: columns, Shape: []int{t.Length}, Tokens: t.Size, Variable: true}
-	if len(columns) == 2 {
-		f.Shape = append(f.Shape, 2)
-	}
-	return f
+	return len(columns) > 0 && len(columns) <= 2 && !slices.ContainsFunc(columns, func(name string) bool { return columnType(o, name) != colText })
 }
 
 // pretrainedText is an input of a row that a pretrained tokenizer encodes.
@@ -102,4 +91,13 @@ func (c *rowEncoder) encodePretrained(n int) error {
 // isListOfTexts reports whether a field is a list of strings, as JSON or Python write it.
 func isListOfTexts(field string) bool {
 	return strings.HasPrefix(field, `["`) && strings.HasSuffix(field, `"]`) || strings.HasPrefix(field, "['") && strings.HasSuffix(field, "']")
+}
+
+// givenTexts sets the inputs of m to the texts that the tokenizers encode.
+func givenTexts(o *CSV, m *shard.Manifest) (err error) {
+	for _, name := range inputColumns(o) {
+		m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: colText})
+	}
+	m.Input.Features, err = tableFeatures(o, m.Fit)
+	return err
 }

@@ -17,7 +17,13 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 )
 
-// profile also reports whether it looked for files that the table names.
+// profileTable infers the types of the columns, the header and the separator. It also reports whether it
+// looked for files that the table names.
+func profileTable(ctx context.Context, given CSV, e *env, from split) (_ *profile.Table, namesFiles bool, err error) {
+	given = sniffing(given)
+	return csvSource{tableWithDefaults(&given), e, from}.profile(ctx)
+}
+
 func (s csvSource) profile(ctx context.Context) (_ *profile.Table, namesFiles bool, err error) {
 	o := s.opts
 	s.part = partition.Part{Skip: s.part.Skip, Take: s.part.Take}
@@ -27,7 +33,7 @@ func (s csvSource) profile(ctx context.Context) (_ *profile.Table, namesFiles bo
 	}
 	defer rows.Close()
 	numbers, images := &numberSniffer{rows: rows}, newImageReader(s.env, s.split)
-	p := profile.New(profile.Config{Names: rows.Names, Targets: o.targetNames(), Types: o.Columns, Dates: o.Dates, Parse: numbers.parse, Packed: rows.TakeDecimal,
+	p := profile.New(profile.Config{Names: rows.Names, Targets: targetNames(o), Types: o.Columns, Dates: o.Dates, Parse: numbers.parse, Packed: rows.TakeDecimal,
 		MissingWords:  o.MissingWords,
 		MissingNumber: func(field string) bool { return o.usualMissing && tabular.MissingNumber(field) },
 		Exists: func(path string) bool {
@@ -111,7 +117,7 @@ func (s csvSource) diagnose(ctx context.Context, first error) error {
 	}
 	d := diagnosis{opts: s.opts}
 	for _, c := range t.Columns {
-		if c.Name != "" && s.opts.kind(c.Name) != colIgnore {
+		if c.Name != "" && columnType(s.opts, c.Name) != colIgnore {
 			d.add(c)
 		}
 	}
@@ -140,7 +146,7 @@ func (d *diagnosis) problem(format string, args ...any) {
 func (d *diagnosis) add(c profile.Column) {
 	o, name := d.opts, wording.YAML(c.Name)
 	untyped := o.Columns[c.Name] == ""
-	if untyped && c.Type == colIgnore && (o.isTarget(c.Name) || c.Name == o.Weight) {
+	if untyped && c.Type == colIgnore && (isTarget(o, c.Name) || c.Name == o.Weight) {
 		return
 	}
 	word := slices.IndexFunc(c.Examples, func(v profile.Count) bool {

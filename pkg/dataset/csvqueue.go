@@ -58,9 +58,9 @@ func (q *rowQueue) add(r *Record) error {
 		return q.emit(r)
 	}
 	row := *r
-	row.planes = make([][]byte, len(r.planes))
-	for i, plane := range r.planes {
-		row.planes[i] = bytes.Clone(plane)
+	dataOf(&row).planes = make([][]byte, len(dataOf(r).planes))
+	for i, plane := range dataOf(r).planes {
+		dataOf(&row).planes[i] = bytes.Clone(plane)
 	}
 	return q.Add(func(results []offload.Result) error { return q.complete(&row, puts, results) }, items...)
 }
@@ -68,10 +68,10 @@ func (q *rowQueue) add(r *Record) error {
 // complete emits a record. It passes through the encoder's planes.
 func (q *rowQueue) complete(row *Record, puts []putResult, results []offload.Result) (err error) {
 	planes := q.encoder.planes
-	for i, plane := range row.planes {
+	for i, plane := range dataOf(row).planes {
 		planes[i] = append(planes[i][:0], plane...)
 	}
-	row.planes = planes
+	dataOf(row).planes = planes
 	for i := 0; i < len(puts) && row.Err == nil; i++ {
 		if row.Err, err = ofRow(puts[i](results[i], &row.Warnings)); err != nil {
 			return err

@@ -7,15 +7,15 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-// kind returns the type of a column.
-func (o *CSV) kind(name string) string {
-	if len(o.Inputs) > 0 && o.inputOfColumn(name) == "" && !o.isTarget(name) && name != o.Weight {
+// columnType returns the type of a column.
+func columnType(o *CSV, name string) string {
+	if len(o.Inputs) > 0 && inputOfColumn(o, name) == "" && !isTarget(o, name) && name != o.Weight {
 		return colIgnore
 	}
 	if k := o.Columns[name]; k != "" {
 		return k
 	}
-	if len(o.Inputs) == 0 && o.isMask(name) && !o.isTarget(name) && name != o.Weight {
+	if len(o.Inputs) == 0 && o.isMask(name) && !isTarget(o, name) && name != o.Weight {
 		return colIgnore
 	}
 	return colNumber
@@ -39,14 +39,14 @@ func (o *CSV) output(target string) Output {
 	return Output{}
 }
 
-func (o *CSV) targetNames() []string {
+func targetNames(o *CSV) []string {
 	if len(o.Targets) > 0 || o.Target == "" {
 		return slices.Clone(o.Targets)
 	}
 	return []string{o.Target}
 }
 
-func (o *CSV) isTarget(name string) bool {
+func isTarget(o *CSV, name string) bool {
 	return name != "" && name == o.Target || slices.Contains(o.Targets, name)
 }
 
@@ -64,14 +64,14 @@ func (o *CSV) masks() (names []string) {
 
 // isNumeric reports whether the fields of a column are parsed as numbers.
 func (o *CSV) isNumeric(name string) bool {
-	kind := o.kind(name)
+	kind := columnType(o, name)
 	return name != "" && (kind == colNumber || kind == colIgnore && o.isMask(name))
 }
 
 // ClassTarget returns the target by which splits are stratified: the first with classes, if any has.
-func (o *CSV) classTarget() string {
+func classTarget(o *CSV) string {
 	for _, name := range o.Targets {
-		if o.kind(name) == colCategory {
+		if columnType(o, name) == colCategory {
 			return name
 		}
 	}
@@ -79,7 +79,7 @@ func (o *CSV) classTarget() string {
 }
 
 // inputColumns returns the columns of the named inputs, in the order of a record.
-func (o *CSV) inputColumns() (names []string) {
+func inputColumns(o *CSV) (names []string) {
 	for _, input := range sortedKeys(o.Inputs) {
 		names = append(names, o.Inputs[input]...)
 	}
@@ -87,7 +87,7 @@ func (o *CSV) inputColumns() (names []string) {
 }
 
 // inputOfColumn returns the named input that has a column, or "".
-func (o *CSV) inputOfColumn(name string) string {
+func inputOfColumn(o *CSV, name string) string {
 	if o.inputOf != nil {
 		return o.inputOf[name]
 	}
@@ -111,7 +111,7 @@ func (o *CSV) indexInputs() {
 
 // isToken reports whether a column is one token beside the texts of the only input.
 func (o *CSV) isToken(name string) bool {
-	if kind := o.kind(name); len(o.Inputs) > 0 || o.isTarget(name) || name == o.Weight || kind != colNumber && kind != colCategory && kind != colID {
+	if kind := columnType(o, name); len(o.Inputs) > 0 || isTarget(o, name) || name == o.Weight || kind != colNumber && kind != colCategory && kind != colID {
 		return false
 	}
 	for _, kind := range o.Columns {
@@ -122,10 +122,10 @@ func (o *CSV) isToken(name string) bool {
 	return false
 }
 
-// named returns the columns that the job names. How their numbers are written is not
+// namedColumns returns the columns that the job names. How their numbers are written is not
 // known yet.
-func (o *CSV) named() []shard.Column {
-	names := slices.Concat(sortedKeys(o.Columns), o.targetNames(), o.inputColumns(), o.masks(), o.Coerce)
+func namedColumns(o *CSV) []shard.Column {
+	names := slices.Concat(sortedKeys(o.Columns), targetNames(o), inputColumns(o), o.masks(), o.Coerce)
 	if o.Weight != "" {
 		names = append(names, o.Weight)
 	}

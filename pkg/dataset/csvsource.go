@@ -22,12 +22,17 @@ type csvSource struct {
 // rows opens the split and reads its header. The wanted columns must be there.
 func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column) (*tabular.Rows, error) {
 	file := tabular.File{Field: s.path, Name: s.files.Path, Doing: doing, Part: s.part, Training: s.fitted, Skips: s.files.Skip > 0}
-	return tabular.Open(ctx, s.env.Dir, file, s.opts.readOptions(), wanted)
+	return tabular.Open(ctx, s.env.Dir, file, readOptions(s.opts), wanted)
+}
+
+// openRows opens the rows of a split; doing is for progress reports.
+func openRows(ctx context.Context, o *CSV, e *env, s split, doing string, wanted []shard.Column) (*tabular.Rows, error) {
+	return csvSource{o, e, s}.rows(ctx, doing, wanted)
 }
 
 // namedRows is rows for a table that is not fitted yet. It must have the columns that the job names.
 func (s csvSource) namedRows(ctx context.Context, doing string) (*tabular.Rows, error) {
-	rows, err := s.rows(ctx, doing, s.opts.named())
+	rows, err := s.rows(ctx, doing, namedColumns(s.opts))
 	if err != nil {
 		return nil, err
 	}
@@ -53,11 +58,11 @@ func (s csvSource) checkNames(rows *tabular.Rows) error {
 		}
 		errs = append(errs, e)
 	}
-	for _, name := range o.targetNames() {
+	for _, name := range targetNames(o) {
 		unknown("data.target", name)
 	}
-	for _, name := range o.inputColumns() {
-		unknown("data.inputs."+o.inputOfColumn(name), name)
+	for _, name := range inputColumns(o) {
+		unknown("data.inputs."+inputOfColumn(o, name), name)
 	}
 	for i, out := range o.Outputs {
 		if out.Mask != "" {
@@ -79,15 +84,15 @@ func (s csvSource) checkNames(rows *tabular.Rows) error {
 	return nil
 }
 
-func (o *CSV) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *CSV) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
 	if s.seen != nil {
-		e.Records = s.seen.expected
+		e.Records = notesOf(s.seen).expected
 	}
 	return tableOf(ctx, o, e, s, m, nil)
 }
 
 func (o *CSV) each(ctx context.Context, e *env, from split, m *shard.Manifest, f func(*Record) error) error {
-	o = o.withDefaults()
+	o = tableWithDefaults(o)
 	s, err := csvSource{o, e, from}.assign(ctx)
 	if err != nil {
 		return err
@@ -115,13 +120,13 @@ func (o *CSV) each(ctx context.Context, e *env, from split, m *shard.Manifest, f
 		return err
 	}
 	var inputs []byte
-	c.queue = c.newQueue(e.decoding.threads(), func(r *Record) error {
+	c.queue = c.newQueue(e.threads, func(r *Record) error {
 		if n := len(m.Input.Features); n > 0 && s.seen != nil && r.Err == nil {
 			inputs = inputs[:0]
-			for _, plane := range r.planes[:n] {
+			for _, plane := range dataOf(r).planes[:n] {
 				inputs = append(inputs, plane...)
 			}
-			s.seen.inputs.Add(stats.Fingerprint(inputs))
+			notesOf(s.seen).inputs.Add(stats.Fingerprint(inputs))
 		}
 		return f(r)
 	})

@@ -17,14 +17,14 @@ import (
 func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
 	s.split, err = s.assigned(func(plan *partition.Plan, whole split) error {
 		h, all := s.holdout, csvSource{s.opts, s.env, whole}
-		switch target := s.opts.classTarget(); {
+		switch target := classTarget(s.opts); {
 		case h.time != "":
 			plan.Key = partition.ByTime
 			return all.addTimes(ctx, plan, h)
 		case h.group != "":
 			plan.Key = partition.ByGroup
 			return all.eachKey(ctx, h.field("group"), h.group, addName(plan))
-		case target != "" && s.opts.kind(target) == colCategory:
+		case target != "" && columnType(s.opts, target) == colCategory:
 			plan.Key = partition.ByClass
 			return all.eachKey(ctx, "data.target", target, addName(plan))
 		case target != "" && (plan.Test.Stratify || plan.Validation.Stratify):
@@ -103,7 +103,7 @@ func (s csvSource) eachCounted(ctx context.Context, f func(*tabular.Rows) error)
 	defer rows.Close()
 	learners := newLearners(o, rows)
 	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
-	targets := slices.DeleteFunc(learners, func(l *learner) bool { return !o.isTarget(l.name) })
+	targets := slices.DeleteFunc(learners, func(l *learner) bool { return !isTarget(o, l.name) })
 	missing := func(l *learner) bool { return isMissing(rows, l.at, l.kind) }
 	present := func(l *learner) bool { return !missing(l) }
 	for err = rows.Next(); err == nil; err = rows.Next() {

@@ -51,7 +51,7 @@ func (c *rowEncoder) describe(p *Part) {
 	for _, col := range columns {
 		if col.Dropped > 0 {
 			p.Skipped = append(p.Skipped, Skipped{Reason: fmt.Sprintf("without a value of %q", col.Name), Count: col.Dropped, Line: col.DroppedLine})
-			p.dropped = append(p.dropped, Count{col.Name, col.Dropped})
+			notesOf(p).dropped = append(notesOf(p).dropped, Count{col.Name, col.Dropped})
 		}
 	}
 	read := slices.Repeat([]int{-1}, len(r.Names))
@@ -70,9 +70,9 @@ func (c *rowEncoder) describe(p *Part) {
 		}
 		p.Columns = append(p.Columns, c.describeColumn(&columns[i]))
 	}
-	p.labels = c.labelCounts()
-	p.droppedClasses, p.distinctInputs = c.droppedClasses, c.distinctInputs()
-	p.warnings = c.warnings(p, columns)
+	notesOf(p).labels = c.labelCounts()
+	notesOf(p).droppedClasses, notesOf(p).distinctInputs = c.droppedClasses, c.distinctInputs()
+	notesOf(p).warnings = c.warnings(p, columns)
 }
 
 // labelCounts returns how many records have each label of the multi-label targets.
@@ -87,9 +87,9 @@ func (c *rowEncoder) labelCounts() map[string][]Count {
 }
 
 func (c *rowEncoder) describeColumn(col *csvColumn) PartColumn {
-	d := PartColumn{Name: col.Name, Type: col.Type, Missing: col.Missing, Input: c.opts.inputOfColumn(col.Name)}
+	d := PartColumn{Name: col.Name, Type: col.Type, Missing: col.Missing, Input: inputOfColumn(c.opts, col.Name)}
 	switch {
-	case c.opts.isTarget(col.Name):
+	case isTarget(c.opts, col.Name):
 		d.Role = "target"
 	case col.Name == c.opts.Weight:
 		d.Role = "weight"
@@ -145,66 +145,6 @@ func (c *rowEncoder) dropClass() {
 		c.droppedClasses = map[string]int64{}
 	}
 	c.droppedClasses[strings.Clone(class)]++
-}
-
-// warnDropped states, for each file, how many rows missing: drop leaves out of its splits, and
-// which classes are lost with them.
-func warnDropped(s *Summary, o *CSV) {
-	var done []string
-	for _, first := range s.Parts() {
-		if slices.Contains(done, first.File) {
-			continue
-		}
-		done = append(done, first.File)
-		var kept, dropped int64
-		columns, classes := map[string]int64{}, map[string]int64{}
-		for _, p := range s.Parts() {
-			if p.File != first.File {
-				continue
-			}
-			kept += p.Records
-			for _, c := range p.dropped {
-				dropped += c.Count
-				columns[c.Name] += c.Count
-			}
-			for class, n := range p.droppedClasses {
-				classes[class] += n
-			}
-		}
-		if dropped > 0 {
-			warnDroppedRows(s, o, first.File, columns, dropped, kept+dropped)
-		}
-		if len(classes) > 0 {
-			warnDroppedClasses(s, o.withDefaults(), first.File, classes)
-		}
-	}
-}
-
-func warnDroppedRows(s *Summary, o *CSV, file string, columns map[string]int64, dropped, rows int64) {
-	worst := byCount(columns)
-	remedy := fmt.Sprintf("set missing: mean, or columns.%s: ignore", worst[0].Name)
-	if o.isTarget(worst[0].Name) || worst[0].Name == o.Weight {
-		remedy = "fill in the values to use these rows"
-	}
-	cause := fmt.Sprintf("column %q has no value", worst[0].Name)
-	if len(worst) > 1 {
-		cause = "a column has no value: " + listCounts(worst)
-	}
-	s.add("missing", file, "%d of %d rows are left out as %s; %s", dropped, rows, cause, remedy)
-}
-
-func warnDroppedClasses(s *Summary, o *CSV, file string, classes map[string]int64) {
-	var lost []Count
-	for _, c := range byCount(classes) {
-		if slices.Contains(o.MissingWords, c.Name) {
-			s.add("missing_words", file, `the target is %q in %s, which counts as missing; if it is a class, set missing_words: [""]`, c.Name, wording.Plural(int(c.Count), "row"))
-		} else {
-			lost = append(lost, c)
-		}
-	}
-	if len(lost) > 0 {
-		s.add("missing", file, "whole classes are left out, so the model never predicts them: %s; set missing: mean, or fill in their values", listCounts(lost))
-	}
 }
 
 // byCount returns the most frequent names, the most frequent first.

@@ -19,7 +19,7 @@ import (
 )
 
 func (o *CSV) values(m *shard.Manifest) (valueEncoder, error) {
-	c, err := newValueEncoder(o.withDefaults(), m)
+	c, err := newValueEncoder(tableWithDefaults(o), m)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +29,9 @@ func (o *CSV) values(m *shard.Manifest) (valueEncoder, error) {
 			record = map[string]any{c.rows.Names[0]: s}
 		}
 		err := c.value(record)
-		return Record{planes: c.planes, Warnings: c.rowWarnings}, err
+		r := newRecord(c.planes...)
+		r.Warnings = c.rowWarnings
+		return r, err
 	}), nil
 }
 
@@ -46,7 +48,7 @@ func (c *rowEncoder) restarting(encode encodeValue) valueEncoder {
 // newValueEncoder encodes rows that are given as maps from column to value.
 func newValueEncoder(o *CSV, m *shard.Manifest) (*rowEncoder, error) {
 	o.unlabelled = true
-	return newRowEncoder(o, tabular.InMemory(o.readOptions(), m.Fit.Columns), m)
+	return newRowEncoder(o, tabular.InMemory(readOptions(o), m.Fit.Columns), m)
 }
 
 // value encodes one row.
@@ -72,7 +74,7 @@ func (c *rowEncoder) setFields(record any) error {
 			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, suggest.DidYouMean(name, has))
 		}
 		field, err := fieldOf(c.opts, v)
-		if kind := c.opts.kind(name); err == nil && !fitsType(v, kind) {
+		if kind := columnType(c.opts, name); err == nil && !fitsType(v, kind) {
 			err = fmt.Errorf("is a %T, but the column is of type %s", v, kind)
 		}
 		if err != nil {
@@ -126,4 +128,35 @@ func fieldOf(o *CSV, v any) (string, error) {
 		return inlineImage(file.Bytes()), err
 	}
 	return "", fmt.Errorf("is a %T; expected a number, text, a bool or nil", v)
+}
+
+// keepValues sets the kept fields of r from a record that is a Go value.
+func keepValues(r *Record, record any, keep []string) {
+	var rows []map[string]any
+	switch v := record.(type) {
+	case string: // the only column
+		r.Kept = slices.Repeat([]string{v}, len(keep))
+	case map[string]any:
+		rows = append(rows, v)
+	case []map[string]any:
+		if rows = v; r.Forecast != nil {
+			rows = v[r.Number:][:detailsOf(r.Forecast).window]
+		}
+	}
+	for _, row := range rows {
+		r.Kept = make([]string, len(keep))
+		for i, name := range keep {
+			switch v := row[name].(type) {
+			case nil:
+			case []byte, image.Image:
+				r.Kept[i] = dataURL
+			case []string, []any, map[string]any:
+				text, _ := json.Marshal(v) // what JSON cannot hold is kept as ""
+				r.Kept[i] = string(text)
+			default:
+				r.Kept[i] = fmt.Sprint(v)
+			}
+		}
+		dataOf(r).window = append(dataOf(r).window, r.Kept)
+	}
 }

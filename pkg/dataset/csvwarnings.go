@@ -47,13 +47,13 @@ func (c *rowEncoder) warnings(p *Part, columns []csvColumn) []Warning {
 		if written.Assumed != "" && c.rows.Reader.Format().Separator != ',' {
 			w.warn("decimal", `column %q: %q was read with decimals; set decimal: "," if the point separates thousands`, col.Name, written.Assumed)
 		}
-		if !p.trained {
+		if !notesOf(p).trained {
 			continue // the rest is about what a network learns
 		}
 		w.warnWords(col)
 		w.warnValues(col)
 		w.warnClassNumbers(col)
-		if !c.opts.isTarget(col.Name) && col.Name != c.opts.Weight && col.Present+col.Missing >= minRows {
+		if !isTarget(c.opts, col.Name) && col.Name != c.opts.Weight && col.Present+col.Missing >= minRows {
 			w.warnInput(col)
 		}
 	}
@@ -61,7 +61,7 @@ func (c *rowEncoder) warnings(p *Part, columns []csvColumn) []Warning {
 		w.warn("columns."+name, "column %q holds lists, and each is read as one text, with its brackets and quotes; "+
 			"lists of negatives and token classification are not supported, so write one text per field", name)
 	}
-	if w.warnConstant(); p.trained {
+	if w.warnConstant(); notesOf(p).trained {
 		w.warnUnlisted()
 	}
 	return w.out
@@ -151,7 +151,7 @@ func (w *warner) warnClassNumbers(col *csvColumn) {
 // among them would say that some rows do not match.
 func (w *warner) warnUnlisted() {
 	for _, name := range w.rows.Names {
-		if w.opts.Target == "" && w.opts.kind(name) == colIgnore && w.opts.Columns[name] != colIgnore && name != "" && !idName.MatchString(name) {
+		if w.opts.Target == "" && columnType(w.opts, name) == colIgnore && w.opts.Columns[name] != colIgnore && name != "" && !idName.MatchString(name) {
 			w.warn("columns."+name, "column %q is not read, and every row counts as a match; remove the rows that do not match and set columns.%[1]s: ignore, or name it in target", name)
 		}
 	}

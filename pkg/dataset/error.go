@@ -6,7 +6,6 @@ import (
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
 // Error is one thing that is wrong with a dataset: with what the job says about
@@ -58,15 +57,6 @@ func (e Errors) Unwrap() []error {
 		errs[i] = err
 	}
 	return errs
-}
-
-// errorsOf returns what nn.Check found as Errors.
-func errorsOf(errs nn.Errors) Errors {
-	var out Errors
-	for _, e := range errs {
-		out = append(out, &Error{Path: e.Path, Msg: e.Msg, Err: e})
-	}
-	return out
 }
 
 // public replaces the errors of the internal packages in err by *Error.

@@ -1,12 +1,9 @@
 package dataset
 
 import (
-	"fmt"
 	"math"
-	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -21,15 +18,23 @@ type Forecast struct {
 	// the units of the file; a class is its index. What is not known is NaN.
 	Actual, Naive []float64
 
+	details forecastDetails
+}
+
+// forecastDetails is the part of a Forecast that programs do not see.
+type forecastDetails struct {
 	last   []float64 // the naive forecast of each column
 	window int       // rows
 	clock  timeseries.Clock
 	times  []timeseries.Instant
 }
 
+// detailsOf returns the details of a forecast.
+func detailsOf(f *Forecast) *forecastDetails { return &f.details }
+
 // Time returns the time that row i of the forecast is for, from 0 to Steps-1: an ISO 8601 date, or a
 // number. It is "" if the rows have no times, or if that of an irregular series is not known.
-func (f *Forecast) Time(i int) string { return f.clock.Format(f.times[i]) }
+func (f *Forecast) Time(i int) string { return f.details.clock.Format(f.details.times[i]) }
 
 // naiveErrors measures the naive forecasts of series: that a target stays as it was last, and that it
 // is as a season earlier. A model that is not better has learned nothing of use.
@@ -52,7 +57,7 @@ func (s *errorSums) add(d float64) {
 
 func (e *naiveErrors) add(f *Forecast) {
 	for i, y := range f.Actual {
-		d := f.last[i%len(f.last)] - y
+		d := f.details.last[i%len(f.details.last)] - y
 		if math.IsNaN(d) {
 			continue
 		}
@@ -86,44 +91,6 @@ func (e *naiveErrors) metrics() map[string]float64 {
 		measure(shard.SeasonalPrefix, e.seasonal)
 	}
 	return out
-}
-
-// ForecastSummary describes how the windows of series are made.
-type ForecastSummary struct {
-	// Season is the number of rows after which the targets repeat; 1 if they do not.
-	Season int `json:"season"`
-	// Scaling is that of numeric targets: global or window.
-	Scaling string `json:"scaling"`
-	// Ahead names the inputs that are known in advance.
-	Ahead []string `json:"ahead,omitempty"`
-}
-
-// summarizeForecast returns nil unless m is of a series.
-func summarizeForecast(m *shard.Manifest) *ForecastSummary {
-	f := m.Fit.Forecast
-	if f == nil {
-		return nil
-	}
-	s := &ForecastSummary{Season: f.Season, Scaling: scalingGlobal}
-	if f.WindowScaling {
-		s.Scaling = scalingWindow
-	}
-	for _, c := range f.Ahead {
-		s.Ahead = append(s.Ahead, strings.TrimSuffix(c.Name, aheadSuffix))
-	}
-	return s
-}
-
-// String describes the windows in a line.
-func (s *ForecastSummary) String() string {
-	text := "no season"
-	if s.Season > 1 {
-		text = "a season of " + wording.Plural(s.Season, "row")
-	}
-	if text = fmt.Sprintf("series: %s, %s scaling", text, s.Scaling); len(s.Ahead) > 0 {
-		text += "; known in advance: " + strings.Join(s.Ahead, ", ")
-	}
-	return text
 }
 
 // The values of Series.Scaling.

@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
@@ -16,38 +15,9 @@ const (
 	exactSplitter = 2
 )
 
-const maxFolds = 1000
-
 func splitterField() nn.Field {
 	return nn.Field{Name: "splitter", Type: nn.TypeInteger, Default: exactSplitter, Min: bound(firstSplitter), Max: bound(exactSplitter),
 		Summary: "version of the random split; 1 draws each record independently, so that a fraction is approximate"}
-}
-
-// splitter returns the value of shard.Fit.Splitter for the spec: 0 unless it has a split of exact size.
-func (s *Spec) splitter() int {
-	first := s.Splitter == firstSplitter
-	switch o := s.Options.(type) {
-	case *CSV:
-	case *Images:
-		first = first || o.Decoder == firstDecoder
-	case *Language:
-		if !IsJSONLines(s.Train.Path) {
-			return 0
-		}
-	default:
-		return 0
-	}
-	if !s.Test.heldOut() && !s.Validation.heldOut() || first && !s.needsExactSplit() {
-		return 0
-	}
-	return exactSplitter
-}
-
-// needsExactSplit reports whether the spec asks for a split that the first splitter lacks.
-func (s *Spec) needsExactSplit() bool {
-	o, table := s.Options.(*CSV)
-	return s.Test.Folds > 0 || s.Test.Time+s.Validation.Time != "" || s.Validation.Stratify ||
-		table && s.Test.Stratify && o.kind(o.classTarget()) != colCategory
 }
 
 // holdout is a split of exact size. The splits of a training file share it, so that it is drawn once.
@@ -56,10 +26,6 @@ type holdout struct {
 	group, time      string               // the column that the split goes by, if any
 	roles            partition.Assignment // nil before it is drawn
 	sizes            partition.Sizes
-}
-
-func (s *Spec) holdout() *holdout {
-	return &holdout{test: s.Test, validation: s.Validation, group: cmp.Or(s.Test.Group, s.Validation.Group), time: cmp.Or(s.Test.Time, s.Validation.Time)}
 }
 
 // size returns the number of records in the test or the validation set, once it is drawn.
@@ -78,7 +44,7 @@ func (h *holdout) field(key string) string {
 	return "data.validation." + key
 }
 
-func (f Files) holdout() partition.Holdout {
+func holdoutOf(f Files) partition.Holdout {
 	return partition.Holdout{Fraction: f.Fraction, Folds: f.Folds, Fold: f.Fold, Seed: f.Seed, Stratify: f.Stratify}
 }
 
@@ -90,7 +56,7 @@ func (s split) assigned(add func(plan *partition.Plan, all split) error) (split,
 		return s, nil
 	}
 	if h.roles == nil {
-		plan := partition.Plan{Test: h.test.holdout(), Validation: h.validation.holdout()}
+		plan := partition.Plan{Test: holdoutOf(h.test), Validation: holdoutOf(h.validation)}
 		if err := add(&plan, s.whole()); err != nil {
 			return s, err
 		}
@@ -118,9 +84,9 @@ func (h *holdout) check(sizes partition.Sizes, file string) error {
 		return nil
 	case sizes[partition.InTraining] == 0:
 		empty = "training"
-	case sizes[partition.InTest] == 0 && h.test.heldOut():
+	case sizes[partition.InTest] == 0 && heldOut(h.test):
 		empty = "the test set"
-	case sizes[partition.InValidation] == 0 && h.validation.heldOut():
+	case sizes[partition.InValidation] == 0 && heldOut(h.validation):
 		empty = "the validation set"
 	default:
 		return nil

@@ -3,9 +3,11 @@ package dataset
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
@@ -19,6 +21,11 @@ type IDX struct {
 	// Classes is the number of classes; 0 means the largest training label plus 1.
 	Classes int
 	Pixels
+}
+
+// Reader implements Options. It is for package dataset; programs do not call it.
+func (o *IDX) Reader() formatReader {
+	return formatReader{fit: o.fit, planes: o.planes, load: o.load, each: o.each, values: o.values}
 }
 
 // idxFormat returns the catalogue's entry.
@@ -36,7 +43,7 @@ func idxFormat() format {
 	}
 }
 
-func (o *IDX) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *IDX) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
 	t, dims, err := o.open(ctx, e, s)
 	if err != nil {
 		return nil, err
@@ -53,7 +60,7 @@ func (o *IDX) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*tab
 		m.Input.Target.Classes = most + 1
 	}
 	if err == nil {
-		m.Fit.Columns, err = o.channels(ctx, t, dims)
+		m.Fit.Columns, err = pixelChannels(o.Pixels, ctx, t, dims)
 	}
 	if err == nil {
 		err = o.check(ctx, t, dims, s, m)
@@ -72,7 +79,7 @@ func (o *IDX) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 	return planes, nil
 }
 
-func (o *IDX) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *IDX) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
 	t, dims, err := o.open(ctx, e, s)
 	if err != nil {
 		return nil, err
@@ -88,7 +95,7 @@ func (o *IDX) each(ctx context.Context, e *env, s split, m *shard.Manifest, f fu
 }
 
 // check compares a split with what was fitted.
-func (o *IDX) check(ctx context.Context, t *table, dims []int, s split, m *shard.Manifest) error {
+func (o *IDX) check(ctx context.Context, t *splitTable, dims []int, s split, m *shard.Manifest) error {
 	if !slices.Equal(dims, m.Input.Shape) {
 		return &Error{Path: s.path + ".images", File: s.files.Images, Msg: "has images of shape " + wording.Shape(dims) +
 			", the training images have " + wording.Shape(m.Input.Shape)}
@@ -113,7 +120,7 @@ func (o *IDX) check(ctx context.Context, t *table, dims []int, s split, m *shard
 }
 
 // maxLabel returns the largest label and the first record that has it.
-func maxLabel(ctx context.Context, t *table) (label int, at int64, err error) {
+func maxLabel(ctx context.Context, t *splitTable) (label int, at int64, err error) {
 	label = -1
 	err = t.Columns[1].Scan(ctx, t.Records, func(first int64, b []byte) {
 		for i, v := range b {
@@ -127,12 +134,12 @@ func maxLabel(ctx context.Context, t *table) (label int, at int64, err error) {
 
 // open returns the table of a split (images, then labels if there are any) and
 // the shape of an image: (C, H, W), or (F) if the file gives no height and width.
-func (o *IDX) open(ctx context.Context, e *env, s split) (*table, []int, error) {
+func (o *IDX) open(ctx context.Context, e *env, s split) (*splitTable, []int, error) {
 	images, h, err := openIDX(ctx, e, s, "images", s.files.Images, 2, 4, 0)
 	if err != nil {
 		return nil, nil, err
 	}
-	t := &table{Table: &store.Table{Columns: []store.Column{images}}}
+	t := &splitTable{Table: &store.Table{Columns: []store.Column{images}}}
 	lo, hi := s.part.Range(h.Records)
 	t.first, t.Records = lo, hi-lo
 	if s.files.Labels != "" {
@@ -185,4 +192,16 @@ func openIDX(ctx context.Context, e *env, s split, key, name string, least, most
 	}
 	p, err := out.Finish()
 	return p, h, errors.Join(err, src.Close())
+}
+
+func (o *IDX) values(m *shard.Manifest) (valueEncoder, error) {
+	dims := m.Input.Shape
+	return imageValues(m, imageRules(new(Images)), func(out []byte, img *imagefile.Image) error {
+		if len(dims) != 3 || dims[0] != 1 && dims[0] != 3 || dims[1] != img.Height || dims[2] != img.Width {
+			return fmt.Errorf("is an image of %d x %d pixels, but the model reads records of shape %s", img.Height, img.Width, wording.Shape(dims))
+		}
+		pixels := &Images{Height: dims[1], Width: dims[2], Grey: dims[0] == 1}
+		imageEncoder(pixels).Encode(out, img)
+		return nil
+	}), nil
 }

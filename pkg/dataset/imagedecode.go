@@ -13,7 +13,7 @@ import (
 )
 
 func (o *Images) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
-	p := &imagePass{ctx: ctx, o: o.of(m.Fit), s: s, m: m, f: f, decoded: e.decoded, queue: offload.NewQueue(ctx, e.decoding.threads())}
+	p := &imagePass{ctx: ctx, o: fittedImages(o, m.Fit), s: s, m: m, f: f, decoded: e.decoded, queue: offload.NewQueue(ctx, e.threads)}
 	defer p.queue.Close()
 	p.decoded.begin()
 	err := p.o.files(ctx, e, s, p.add)
@@ -60,7 +60,7 @@ func (p *imagePass) add(file imageFile) error {
 	}
 	return p.queue.Add(func(results []offload.Result) error {
 		return p.deliver(p.record(file, id, class, results[0]), "decoding", reasons)
-	}, offload.Item{Image: &offload.Image{File: data, Rules: p.o.rules(), Resize: p.o.encoder()}})
+	}, offload.Item{Image: &offload.Image{File: data, Rules: imageRules(p.o), Resize: imageEncoder(p.o)}})
 }
 
 // record returns the record of a decoded image, and notes the image in the summary.
@@ -70,9 +70,9 @@ func (p *imagePass) record(file imageFile, id imageID, class int, result offload
 		r.Err = file.bad(p.s, errBroken, "%s", result.Broken)
 		return r
 	}
-	p.s.seen.addImage(&result.Original)
+	addImage(p.s.seen, &result.Original)
 	p.decoded.note(id, result.Original)
-	r.planes = [][]byte{result.Pixels, binary.LittleEndian.AppendUint16(nil, uint16(max(class, 0)))}[:len(p.m.Planes)]
+	dataOf(r).planes = [][]byte{result.Pixels, binary.LittleEndian.AppendUint16(nil, uint16(max(class, 0)))}[:len(p.m.Planes)]
 	return r
 }
 

@@ -54,22 +54,22 @@ func (o *Images) allFiles(ctx context.Context, e *env, s split, f func(imageFile
 		rest, ok := nameUnder(name, s.files.Under)
 		hidden := ok && is.hidden(rest)
 		if hidden {
-			s.seen.skip("hidden", name)
+			skipImage(s.seen, "hidden", name)
 		}
 		return hidden
 	}
 	var number int64
-	return e.walk(ctx, s, ignored, func(file source.Entry) error {
+	return walkImages(ctx, e, s, ignored, func(file source.Entry) error {
 		rest, ok := nameUnder(file.Name, s.files.Under)
 		class, _, inFolder := strings.Cut(rest, "/")
 		switch {
 		case !ok && !s.unlabelled:
 			return nil
 		case !is.isImage(file):
-			s.seen.skip("no images", file.Name)
+			skipImage(s.seen, "no images", file.Name)
 			return nil
 		case !inFolder && !s.unlabelled:
-			s.seen.skip(outsideClass, file.Name)
+			skipImage(s.seen, outsideClass, file.Name)
 			return nil
 		}
 		number++
@@ -129,9 +129,9 @@ func (o *Images) noFiles(ctx context.Context, e *env, s split) error {
 	return &Error{Path: s.path, File: s.files.Path, Msg: msg}
 }
 
-// walk visits the files of a split: those of a folder in the order of their paths, those of
+// walkImages visits the files of a split: those of a folder in the order of their paths, those of
 // an archive in its order, or one image. It passes over names that are ignored.
-func (e *env) walk(ctx context.Context, s split, ignored func(name string) bool, visit func(source.Entry) error) error {
+func walkImages(ctx context.Context, e *env, s split, ignored func(name string) bool, visit func(source.Entry) error) error {
 	full := e.Resolve(s.files.Path)
 	info, err := e.Scope.Stat(full)
 	if err == nil && info.IsDir() {
@@ -220,7 +220,7 @@ func (l *leftOut) add(r *Record) error {
 	if l.first == nil {
 		l.first = r.Err
 	}
-	l.seen.skip(brokenImage, r.File)
+	skipImage(l.seen, brokenImage, r.File)
 	if l.broken++; l.share == 0 {
 		return l.first
 	}
@@ -252,4 +252,13 @@ func (o *Images) explain(ctx context.Context, e *env, s split, first *source.Err
 		first = first.Append("; %d of %d images are not in a format that lockstep reads", unreadable, all)
 	}
 	return first.Append("; data.broken leaves out a fraction of such images")
+}
+
+// ignoredFiles returns a function that reports whether a file or folder is passed over. o may be nil.
+func ignoredFiles(o *Images, under string) func(name string) bool {
+	is := rules{first: o != nil && o.Decoder == firstDecoder}
+	return func(name string) bool {
+		rest, ok := nameUnder(name, under)
+		return ok && is.hidden(rest)
+	}
 }

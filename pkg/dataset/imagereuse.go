@@ -16,7 +16,7 @@ import (
 type decodedImages struct {
 	dir   datacache.Dir
 	key   string
-	sets  []*Set
+	open  []*store.Shards
 	known map[imageID]knownImage
 
 	// Of the present preparation:
@@ -49,21 +49,17 @@ type knownImage struct {
 	record int64
 }
 
-// decodedImages returns nil unless the format is images. Close the result.
-func (s *Spec) decodedImages(ctx context.Context, c *content) *decodedImages {
-	o, ok := s.Options.(*Images)
-	if !ok {
-		return nil
-	}
-	d := &decodedImages{dir: s.Decoding.dir(), key: datacache.Key("images", c.key, o.encoder(), o.rules()), known: map[imageID]knownImage{}}
+// openDecoded returns the images that a cache has under a key. Close the result.
+func openDecoded(ctx context.Context, dir datacache.Dir, key string) *decodedImages {
+	d := &decodedImages{dir: dir, key: key, known: map[imageID]knownImage{}}
 	var splits []decodedSplit
 	if !d.dir.Get(d.key, &splits) {
 		return d
 	}
 	for _, split := range splits {
-		if set := openCached(ctx, d.dir, split.Manifest); set != nil {
-			d.sets = append(d.sets, set)
-			cursor := set.shards.NewCursor()
+		if shards := store.Cached(ctx, d.dir, split.Manifest); shards != nil {
+			d.open = append(d.open, shards)
+			cursor := shards.NewCursor()
 			for i := range split.Images {
 				d.known[split.Images[i].imageID] = knownImage{&split.Images[i], cursor, int64(i)}
 			}
@@ -72,6 +68,7 @@ func (s *Spec) decodedImages(ctx context.Context, c *content) *decodedImages {
 	return d
 }
 
+// has reports whether an image was decoded before.
 func (d *decodedImages) has(id imageID) bool { return d != nil && d.known[id].cursor != nil }
 
 // read returns what decoding gave for an image that d has.
@@ -114,8 +111,9 @@ func (d *decodedImages) publish() {
 	}
 }
 
+// close releases the shards.
 func (d *decodedImages) close() {
-	for i := 0; d != nil && i < len(d.sets); i++ {
-		_ = d.sets[i].Close() // opened for reading only
+	for i := 0; d != nil && i < len(d.open); i++ {
+		_ = d.open[i].Close() // opened for reading only
 	}
 }

@@ -187,7 +187,7 @@ func streamedImages(t *testing.T, spec Spec, root string, m *shard.Manifest) (re
 		if r.Err != nil {
 			records = append(records, r.Err.Error())
 		} else {
-			records = append(records, fmt.Sprint(r.Number, r.File, r.planes))
+			records = append(records, fmt.Sprint(r.Number, r.File, dataOf(r).planes))
 		}
 		return nil
 	}); err != nil {

@@ -44,6 +44,11 @@ type Images struct {
 	Pixels
 }
 
+// Reader implements Options. It is for package dataset; programs do not call it.
+func (o *Images) Reader() formatReader {
+	return formatReader{fit: o.fit, planes: o.planes, load: o.load, each: o.each, values: o.values}
+}
+
 // imagesFormat returns the catalogue's entry.
 func imagesFormat() format {
 	return format{
@@ -89,14 +94,14 @@ const (
 	maxFileBytes = 256 << 20
 )
 
-func (o *Images) channelCount() int {
+func channelCount(o *Images) int {
 	if o.Grey {
 		return 1
 	}
 	return 3
 }
 
-func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
 	classes := map[string]bool{}
 	err := o.files(ctx, e, s, func(f imageFile) error {
 		classes[f.class] = true
@@ -115,7 +120,7 @@ func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 	if len(classes) == 0 {
 		return nil, o.noFiles(ctx, e, s)
 	}
-	dims := []int{o.channelCount(), o.Height, o.Width}
+	dims := []int{channelCount(o), o.Height, o.Width}
 	m.Fit.Classes, m.Fit.Decoder = encoder.Sorted(classes), cmp.Or(o.Decoder, newestDecoder)
 	m.Input = shard.Input{Shape: dims, Target: shard.Target{Kind: shard.Class, Classes: len(classes)}}
 	m.Planes = []shard.Plane{
@@ -126,14 +131,14 @@ func (o *Images) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 	if err != nil {
 		return nil, err
 	}
-	if m.Fit.Columns, err = o.channels(ctx, t, dims); err != nil {
+	if m.Fit.Columns, err = pixelChannels(o.Pixels, ctx, t, dims); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	return t, nil
 }
 
 func (o *Images) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
-	dims := []int{o.channelCount(), o.Height, o.Width}
+	dims := []int{channelCount(o), o.Height, o.Width}
 	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: shapes.Size(dims)}}
 	if labelled {
 		planes = append(planes, shard.Plane{Role: shard.RoleClass, Type: shard.U16, Count: 1})
@@ -141,23 +146,23 @@ func (o *Images) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
 	return planes, sameInput(m, dims, 0)
 }
 
-// of returns o with the version of the rules that the training images were read by.
-func (o *Images) of(fit shard.Fit) *Images {
+// fittedImages returns o with the version of the rules that the training images were read by.
+func fittedImages(o *Images, fit shard.Fit) *Images {
 	c := *o
 	c.Decoder = max(fit.Decoder, firstDecoder)
 	return &c
 }
 
-func (o *Images) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
-	t, err := o.of(m.Fit).decodeTable(ctx, e, s, m)
+func (o *Images) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
+	t, err := fittedImages(o, m.Fit).decodeTable(ctx, e, s, m)
 	if err == nil {
-		s.seen.warnImages(s.path)
+		warnImages(s.seen, s.path)
 	}
 	return t, err
 }
 
 // decodeTable decodes all images of a split.
-func (o *Images) decodeTable(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *Images) decodeTable(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
 	left := leftOut{share: o.Broken, seen: s.seen}
 	t, err := tableOf(ctx, o, e, s, m, left.add)
 	if errors.Is(err, errBroken) {
@@ -200,8 +205,8 @@ func (f imageFile) read() ([]byte, error) {
 	return buf.Bytes(), err
 }
 
-// rules say which pixels a file stands for.
-func (o *Images) rules() imagefile.Rules {
+// imageRules say which pixels a file stands for.
+func imageRules(o *Images) imagefile.Rules {
 	r := imagefile.Rules{Stored: o.Decoder == firstDecoder}
 	if !o.Black {
 		r.Background = 255
@@ -209,8 +214,8 @@ func (o *Images) rules() imagefile.Rules {
 	return r
 }
 
-func (o *Images) encoder() imagefile.Resize {
-	return imagefile.Resize{Channels: o.channelCount(), Height: o.Height, Width: o.Width, Stretch: o.Stretch,
+func imageEncoder(o *Images) imagefile.Resize {
+	return imagefile.Resize{Channels: channelCount(o), Height: o.Height, Width: o.Width, Stretch: o.Stretch,
 		Bicubic: o.Bicubic, CropPct: o.CropPct, CropDown: o.CropDown}
 }
 
@@ -244,9 +249,9 @@ func decodePixels(a nn.Args, bad reporter) Pixels {
 	return p
 }
 
-// channels returns how pixels become numbers.
-func (o Pixels) channels(ctx context.Context, t *table, dims []int) ([]shard.Column, error) {
-	cols, err := o.givenChannels(dims)
+// pixelChannels returns how pixels become numbers.
+func pixelChannels(o Pixels, ctx context.Context, t *splitTable, dims []int) ([]shard.Column, error) {
+	cols, err := givenChannels(o, dims)
 	if err != nil || !o.Normalise {
 		return cols, err
 	}
@@ -256,7 +261,7 @@ func (o Pixels) channels(ctx context.Context, t *table, dims []int) ([]shard.Col
 }
 
 // givenChannels is channels without regard to Normalise.
-func (o Pixels) givenChannels(dims []int) ([]shard.Column, error) {
+func givenChannels(o Pixels, dims []int) ([]shard.Column, error) {
 	n := 1
 	if len(dims) == 3 {
 		n = dims[0]
@@ -297,4 +302,17 @@ func channelName(c, n int) string {
 		return []string{"red", "green", "blue"}[c]
 	}
 	return fmt.Sprintf("channel %d", c)
+}
+
+// givenImages returns how images are encoded if the options alone say so.
+func givenImages(o *Images) (*shard.Manifest, error) {
+	if o.Normalise {
+		return nil, &Error{Path: "data.normalise", Msg: "needs training images; give mean and std instead"}
+	}
+	var err error
+	m := &shard.Manifest{}
+	m.Input.Shape = []int{channelCount(o), o.Height, o.Width}
+	m.Fit.Decoder = cmp.Or(o.Decoder, newestDecoder)
+	m.Fit.Columns, err = givenChannels(o.Pixels, m.Input.Shape)
+	return m, err
 }

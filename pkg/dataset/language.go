@@ -34,6 +34,11 @@ type Language struct {
 	Tokenizers []Tokenizer
 }
 
+// Reader implements Options. It is for package dataset; programs do not call it.
+func (o *Language) Reader() formatReader {
+	return formatReader{fit: o.fit, planes: o.planes, load: o.load, each: o.each, values: o.values}
+}
+
 // NoTemplate is the Language.Template with which a completion follows its prompt directly.
 const NoTemplate = "none"
 
@@ -68,8 +73,6 @@ func languageFormat() format {
 	}
 }
 
-func (o *Language) tokenizers() []Tokenizer { return o.Tokenizers }
-
 func (o *Language) encoder(m *shard.Manifest) (c corpus.Encoder, err error) {
 	t := m.Fit.TokenizerOf(LanguageInput)
 	if t == nil || t.Loaded == nil {
@@ -103,10 +106,7 @@ func languageInput(fit shard.Fit) shard.Input {
 }
 
 // givenLanguage sets the input and the fit of a model as it was published.
-func (s *Spec) givenLanguage(o *Language, m *shard.Manifest) (err error) {
-	if m.Fit.Tokenizers, err = s.LoadTokenizers("", nil); err != nil {
-		return err
-	}
+func givenLanguage(o *Language, m *shard.Manifest) error {
 	c, err := o.encoder(m)
 	if err == nil {
 		m.Input, m.Fit.Chat = languageInput(m.Fit), c.Chat != nil
@@ -115,7 +115,7 @@ func (s *Spec) givenLanguage(o *Language, m *shard.Manifest) (err error) {
 }
 
 // fit notes how the training data address the model, so that generation can do the same.
-func (o *Language) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *Language) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
 	c, err := o.encoder(m)
 	if err != nil {
 		return nil, err
@@ -160,13 +160,13 @@ func (o *Language) each(ctx context.Context, e *env, s split, m *shard.Manifest,
 	return eachOf(ctx, o, e, s, m, f)
 }
 
-func (o *Language) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *Language) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
 	c, err := o.encoder(m)
 	if err != nil {
 		return nil, err
 	}
 	w := newSequenceWriter(ctx, c, s, m)
-	w.queue = offload.NewQueue(ctx, e.decoding.threads(), c.Tokenizer)
+	w.queue = offload.NewQueue(ctx, e.threads, c.Tokenizer)
 	defer w.queue.Close()
 	stored, err := e.Fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
 		w.put = put
@@ -176,7 +176,7 @@ func (o *Language) load(ctx context.Context, e *env, s split, m *shard.Manifest)
 	if err != nil {
 		return nil, err
 	}
-	t := &table{Table: stored}
+	t := &splitTable{Table: stored}
 	if err := w.report(t); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
@@ -189,7 +189,7 @@ func (o *Language) write(ctx context.Context, e *env, s split, w *sequenceWriter
 		return o.lines(ctx, e, s, w.example)
 	}
 	document := w.encoder.NewDocument(w.queue, w.sequence)
-	err := (&Text{Encoding: o.Encoding}).scan(ctx, e, s, Tokens{Version: encoder.FirstSplitter}, func(run string, _ *source.File) error { return document.Write(run) })
+	err := scanText(ctx, e, s, o.Encoding, Tokens{Version: encoder.FirstSplitter}, func(run string, _ *source.File) error { return document.Write(run) })
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func newSequenceWriter(ctx context.Context, c corpus.Encoder, s split, m *shard.
 		tooLong: Skipped{Reason: "with an answer that does not fit data.length"}, empty: Skipped{Reason: "with an empty text"}}
 }
 
-func (s *Skipped) addLine(line int) {
+func addSkippedLine(s *Skipped, line int) {
 	if s.Count++; s.Line == 0 {
 		s.Line = line
 	}
@@ -52,7 +52,7 @@ func (w *sequenceWriter) example(x corpus.Example, line int) error {
 	switch {
 	case x.Messages != nil:
 	case strings.TrimSpace(x.Text) == "":
-		w.empty.addLine(line)
+		addSkippedLine(&w.empty, line)
 		return nil
 	default:
 		return w.encoder.NewDocument(w.queue, w.sequence).End(x.Text)
@@ -72,12 +72,12 @@ func (w *sequenceWriter) conversation(messages []tokenizer.Message, line int) er
 	return w.queue.Add(func([]offload.Result) error {
 		switch {
 		case errors.Is(err, corpus.ErrTooLong):
-			w.tooLong.addLine(line)
+			addSkippedLine(&w.tooLong, line)
 			return nil
 		case err != nil:
 			return &Error{Path: w.split.path, File: w.split.files.Path, Line: line, Msg: err.Error()}
 		case cut:
-			w.cut.addLine(line)
+			addSkippedLine(&w.cut, line)
 		}
 		return w.sequence(c)
 	}, offload.Item{Local: work})
@@ -88,7 +88,7 @@ const maxUnreadKeys = 20
 
 func (w *sequenceWriter) noteUnread(keys []string, line int) {
 	if len(keys) > 0 {
-		w.unread.addLine(line)
+		addSkippedLine(&w.unread, line)
 	}
 	for _, key := range keys {
 		if key = strconv.Quote(wording.Clip(key)); len(w.unreadKeys) < maxUnreadKeys && !slices.Contains(w.unreadKeys, key) {
@@ -114,7 +114,7 @@ func (w *sequenceWriter) sequence(c tokenizer.Conversation) error {
 }
 
 // report describes what was stored, and warns of what was cut, did not fit or was not read.
-func (w *sequenceWriter) report(t *table) error {
+func (w *sequenceWriter) report(t *splitTable) error {
 	s := w.split
 	warn := func(what Skipped, text string) {
 		if what.Count > 0 {
@@ -142,7 +142,7 @@ func (w *sequenceWriter) report(t *table) error {
 		}
 	}
 	w.text.Cut, w.text.Words = w.cut.Count, frequent(names, w.counts)
-	s.seen.Text, s.seen.warnings = &w.text, t.warnings
+	s.seen.Text, notesOf(s.seen).warnings = &w.text, t.warnings
 	s.seen.Skipped = slices.DeleteFunc([]Skipped{w.tooLong, w.empty}, func(s Skipped) bool { return s.Count == 0 })
 	return nil
 }

@@ -265,7 +265,7 @@ func TestTemporaryTables(t *testing.T) {
 	t.Setenv("TMP", tmp) // Windows
 	spec, m, root := changed(t, true)
 	train, _, _ := spec.splits()
-	table, err := spec.Options.load(t.Context(), &env{Dir: source.Dir{Root: root}}, train, m)
+	table, err := spec.Options.Reader().load(t.Context(), &env{Dir: source.Dir{Root: root}}, train, m)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -25,7 +25,7 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 		}
 	}
 	spec.Decoding.Cache = cmp.Or(spec.Decoding.Cache, cacheDir)
-	t, err := withSpill(&spec, func() (*table, error) { return spec.loadSplit(ctx, root, m) })
+	t, err := withSpill(&spec, func() (*splitTable, error) { return spec.loadSplit(ctx, root, m) })
 	if err != nil {
 		return nil, public(err)
 	}
@@ -45,21 +45,16 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 }
 
 // openCached returns the set of a manifest if a cache has all its shards intact, and otherwise nil.
-// The set holds them open, so another process may evict them.
 func openCached(ctx context.Context, dir datacache.Dir, m *shard.Manifest) *Set {
-	if !dir.HasShards(store.Names(m)) {
+	shards := store.Cached(ctx, dir, m)
+	if shards == nil {
 		return nil
 	}
-	set := &Set{m: m, shards: store.Stored(m, dir)}
-	if set.shards.OpenAll(ctx) != nil {
-		_ = set.Close() // opened for reading only
-		return nil
-	}
-	return set
+	return &Set{m: m, shards: shards}
 }
 
 // loadSplit reads the split that a manifest is of from the data files.
-func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*table, error) {
+func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*splitTable, error) {
 	which, err := s.splitOf(m)
 	if err != nil {
 		return nil, err
@@ -68,12 +63,12 @@ func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*
 	if m.Records*m.RecordBytes() > store.MemoryLimit {
 		e.Limit = 0 // all columns go to files at once
 	}
-	t, err := s.Options.load(ctx, e, which, m)
+	t, err := s.Options.Reader().load(ctx, e, which, m)
 	if err != nil {
 		return nil, err
 	}
 	if t.Records != m.Records {
-		err := &Error{Path: which.path, File: which.files.main(), Msg: fmt.Sprintf(
+		err := &Error{Path: which.path, File: mainFile(which.files), Msg: fmt.Sprintf(
 			"has %d records, but had %d when the job was submitted; restore it or submit the job again", t.Records, m.Records)}
 		return nil, errors.Join(err, t.Close())
 	}

@@ -43,13 +43,13 @@ func TestRandomTablesOfPandasAndPolars(t *testing.T) {
 					o.Columns[column] = colCategory
 				}
 			}
-			compareTable(t, name, o.withDefaults(), want)
+			compareTable(t, name, tableWithDefaults(&o), want)
 		})
 	}
 }
 
 func compareTable(t *testing.T, name string, o *CSV, want map[string][]any) {
-	rows, err := tabular.Open(t.Context(), source.Dir{Root: randomDir}, tabular.File{Field: "data.train", Name: name, Training: true}, o.readOptions(), nil)
+	rows, err := tabular.Open(t.Context(), source.Dir{Root: randomDir}, tabular.File{Field: "data.train", Name: name, Training: true}, readOptions(o), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

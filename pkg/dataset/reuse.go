@@ -122,7 +122,9 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 		case found != nil:
 			return found.Manifests, found.Summary, nil
 		}
-		p.images = p.spec.decodedImages(ctx, c)
+		if o, ok := p.spec.Options.(*Images); ok {
+			p.images = openDecoded(ctx, dir, datacache.Key("images", c.key, imageEncoder(o), imageRules(o)))
+		}
 		defer p.images.close()
 	}
 	result, err := withSpill(&p.spec, func() (r prepared, err error) {
@@ -190,7 +192,7 @@ func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 }
 
 // store adds the shards of a split to the cache. A failure only causes a cache miss.
-func (p *preparation) store(ctx context.Context, t *table, m *shard.Manifest) {
+func (p *preparation) store(ctx context.Context, t *splitTable, m *shard.Manifest) {
 	if t.Save(ctx, p.spec.Decoding.dir(), m, p.stored) == nil {
 		p.stored = slices.Concat(p.stored, store.Names(m))
 		p.images.stored(m)

@@ -83,7 +83,7 @@ func (s sample) inspect(ctx context.Context, t *testing.T, d Decoding, adapt ...
 }
 
 // parsed reports whether the result was made from the files: the cache keeps only what users see.
-func (p prepared) parsed() bool { return p.Summary.Train.trained }
+func (p prepared) parsed() bool { return notesOf(p.Summary.Train).trained }
 
 func (p prepared) diff(got prepared) string {
 	return cmp.Diff(p, got, cmpopts.IgnoreUnexported(Part{}), cmpopts.EquateEmpty(),
@@ -91,7 +91,7 @@ func (p prepared) diff(got prepared) string {
 }
 
 func planesOf(t *testing.T, s *Stream) (all []string) {
-	if err := s.Each(t.Context(), func(r *Record) error { all = append(all, fmt.Sprint(r.planes)); return nil }); err != nil {
+	if err := s.Each(t.Context(), func(r *Record) error { all = append(all, fmt.Sprint(dataOf(r).planes)); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	return all

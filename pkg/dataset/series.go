@@ -6,6 +6,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/format/textfile"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Series is a table whose rows are points in time: a record is a window of rows, and its targets are
@@ -43,6 +44,11 @@ type Series struct {
 
 	// legacy makes the windows of a fit without a shard.Forecast: see Spec.As.
 	legacy bool
+}
+
+// Reader implements Options. It is for package dataset; programs do not call it.
+func (o *Series) Reader() formatReader {
+	return formatReader{fit: o.fit, planes: o.planes, load: o.load, each: o.each, values: o.values}
 }
 
 // maxWindow bounds windows, horizons and seasons.
@@ -120,20 +126,20 @@ func decodeSeries(a nn.Args, bad reporter) Options {
 // checkRoles refuses columns with two roles.
 func (o *Series) checkRoles(bad reporter) {
 	for _, name := range o.Time {
-		if o.isTarget(name) || slices.Contains(o.By, name) {
+		if isTarget(&o.CSV, name) || slices.Contains(o.By, name) {
 			bad("time", "column %q cannot also be the target or in by", name)
 		}
 	}
 	for _, name := range o.By {
-		if o.isTarget(name) {
+		if isTarget(&o.CSV, name) {
 			bad("by", "column %q is the target", name)
 		}
 	}
 	for i, name := range o.Known {
 		switch {
-		case o.isTarget(name):
+		case isTarget(&o.CSV, name):
 			bad("known", "column %q is a target, so it is not known in advance; remove it", name)
-		case o.table(false).kind(name) == colIgnore:
+		case columnType(o.table(false), name) == colIgnore:
 			bad("known", "column %q is not an input; give it a type in columns, or for features of the time use calendar", name)
 		case slices.Index(o.Known, name) < i:
 			bad("known", "lists %q twice; remove one", name)
@@ -143,8 +149,8 @@ func (o *Series) checkRoles(bad reporter) {
 
 // checkForecast checks that the targets, the steps and what is known ahead go together.
 func (o *Series) checkForecast(bad reporter) {
-	switch class := o.classTarget(); {
-	case o.kind(class) != colCategory:
+	switch class := classTarget(&o.CSV); {
+	case columnType(&o.CSV, class) != colCategory:
 	case len(o.Targets) > 1:
 		bad("target", "%q is a category, but several targets must be numbers; forecast it in a job of its own", class)
 	case o.steps() > 1:
@@ -177,8 +183,7 @@ func (o *Series) steps() int {
 // table returns the options that read the rows. Columns that only order them are not inputs
 // unless the job gives them a type.
 func (o *Series) table(unlabelled bool) *CSV {
-	t := o.CSV.withDefaults()
-	t.echo, t.timed, t.unlabelled = true, len(o.Time) > 0, unlabelled
+	t := tableForSeries(&o.CSV, len(o.Time) > 0, unlabelled)
 	if t.Columns = maps.Clone(t.Columns); t.Columns == nil {
 		t.Columns = map[string]string{}
 	}
@@ -188,4 +193,14 @@ func (o *Series) table(unlabelled bool) *CSV {
 		}
 	}
 	return t
+}
+
+// fittedSeries returns o with the rules and the scaling of a fit.
+func fittedSeries(o *Series, fit shard.Fit) *Series {
+	c := *o
+	c.legacy = fit.Forecast == nil && !o.ForecastsFuture()
+	if c.Scaling = scalingGlobal; fit.Forecast != nil && fit.Forecast.WindowScaling {
+		c.Scaling = scalingWindow
+	}
+	return &c
 }

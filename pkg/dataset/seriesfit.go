@@ -15,12 +15,12 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
-func (o *Series) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *Series) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
 	if len(o.Known)+len(o.Calendar) > 0 && o.Window < o.steps() {
 		return nil, &Error{Path: "data.window", Msg: fmt.Sprintf("is %d, but its rows must hold what is known of %d steps; give at least %[2]d", o.Window, o.steps())}
 	}
 	table := o.table(false)
-	order, err := o.order(ctx, e, s, table.named(), nil)
+	order, err := o.order(ctx, e, s, namedColumns(table), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -28,11 +28,11 @@ func (o *Series) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 		return nil, &Error{Path: "data.calendar", Msg: "needs dates, but the times are numbers; remove calendar"}
 	}
 	s.part = partition.Part{Rows: order.Rows(everyPoint)}
-	if _, err := table.fit(ctx, e, s, m); err != nil {
+	if _, err := table.Reader().fit(ctx, e, s, m); err != nil {
 		return nil, err
 	}
 	if o.ForecastsFuture() { // the targets come first, so that a model finds them
-		targets := o.targetNames()
+		targets := targetNames(&o.CSV)
 		rank := func(c shard.Column) uint { return uint(slices.Index(targets, c.Name)) }
 		slices.SortStableFunc(m.Fit.Columns, func(a, b shard.Column) int { return cmp.Compare(rank(a), rank(b)) })
 	}
@@ -44,7 +44,7 @@ func (o *Series) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*
 		}
 		o.fitForecast(m.Fit.Forecast, order, all)
 	}
-	if err = o.layOut(m); o.legacy {
+	if err = layOutSeries(o, m); o.legacy {
 		m.Fit.Forecast = nil
 	}
 	return nil, err
@@ -63,12 +63,12 @@ func (o *Series) histories(ctx context.Context, e *env, s split, order *timeseri
 	const maxGap = 64
 	table, set := o.table(false), order.Rows(everyPoint)
 	s.part = partition.Part{Rows: set}
-	rows, err := csvSource{table, e, s}.rows(ctx, "reading", table.named())
+	rows, err := openRows(ctx, table, e, s, "reading", namedColumns(table))
 	if err != nil {
 		return all, err
 	}
 	defer rows.Close()
-	targets, err := rows.FindFor("data.target", o.targetNames())
+	targets, err := rows.FindFor("data.target", targetNames(&o.CSV))
 	var values []float64 // (rows of the file, targets)
 	for err == nil {
 		if err = rows.Next(); err == nil {
@@ -119,7 +119,7 @@ func (o *Series) fitForecast(f *shard.Forecast, order *timeseries.Order, all his
 }
 
 // continueScaling scales the targets as they were for the weights that a job starts from.
-func (o *Series) continueScaling(m, old *shard.Manifest) error {
+func continueScaling(o *Series, m, old *shard.Manifest) error {
 	was, f := old.Fit.Forecast != nil && old.Fit.Forecast.WindowScaling, *m.Fit.Forecast
 	if was == f.WindowScaling || len(m.Fit.Target) == 0 {
 		return nil
@@ -142,8 +142,8 @@ func columnIndex(columns []shard.Column, name string) int {
 	return slices.IndexFunc(columns, func(c shard.Column) bool { return c.Name == name })
 }
 
-// layOut completes a fit of the rows: what is known ahead, the shapes and the stored columns.
-func (o *Series) layOut(m *shard.Manifest) (err error) {
+// layOutSeries completes a fit of the rows: what is known ahead, the shapes and the stored columns.
+func layOutSeries(o *Series, m *shard.Manifest) (err error) {
 	f := *m.Fit.Forecast
 	f.Ahead, m.Fit.Forecast, m.Fit.Columns = nil, &f, slices.Clone(m.Fit.Columns)
 	for _, name := range o.Known {
@@ -206,12 +206,12 @@ func (o *Series) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
 	if t.Scaled > 0 {
 		planes = append(planes, shard.Plane{Role: shard.RoleScaling, Type: shard.F32, Count: 2 * t.Scaled})
 	}
-	if columns := len(o.targetNames()); shapes.Size(t.Shape) != o.steps()*columns || t.Scaled != 0 && t.Scaled != columns {
+	if columns := len(targetNames(&o.CSV)); shapes.Size(t.Shape) != o.steps()*columns || t.Scaled != 0 && t.Scaled != columns {
 		return nil, errors.New("the model was trained on other targets than data.target and data.horizon make; use the job that it was trained by")
 	}
 	return planes, sameInput(m, []int{o.Window, features}, 0)
 }
 
-func (o *Series) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
+func (o *Series) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
 	return tableOf(ctx, o, e, s, m, nil)
 }

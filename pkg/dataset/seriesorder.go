@@ -59,7 +59,7 @@ func (o *Series) context(fit *shard.Fit) int {
 func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
 	options := timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Legacy: o.legacy || fit != nil && fit.Forecast == nil}
 	if o.ForecastsFuture() {
-		options.Targets = o.targetNames()
+		options.Targets = targetNames(&o.CSV)
 	}
 	return options
 }
@@ -67,7 +67,7 @@ func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
 // readOrder reads the columns that order the rows. The rows must be closed if there is no
 // error.
 func (o *Series) readOrder(ctx context.Context, e *env, s split, wanted []shard.Column, fit *shard.Fit) (*timeseries.Order, *tabular.Rows, error) {
-	rows, err := csvSource{o.table(s.unlabelled), e, s}.rows(ctx, "ordering", wanted)
+	rows, err := openRows(ctx, o.table(s.unlabelled), e, s, "ordering", wanted)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -107,13 +107,13 @@ func (o *Series) warnings(ctx context.Context, e *env, s split, rows *tabular.Ro
 	}
 	table := o.table(s.unlabelled)
 	for _, name := range rows.Names {
-		if name == "" || table.kind(name) != colIgnore || slices.Contains(o.By, name) {
+		if name == "" || columnType(table, name) != colIgnore || slices.Contains(o.By, name) {
 			continue
 		}
 		timed := *o
 		timed.Time, timed.Missing = []string{name}, "drop"
 		s.part = partition.Part{}
-		t, again, err := timed.readOrder(ctx, e, s, table.named(), nil)
+		t, again, err := timed.readOrder(ctx, e, s, namedColumns(table), nil)
 		if err != nil {
 			continue // no column of time
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
@@ -36,7 +37,7 @@ type SeriesTargets struct {
 // profileFuture sets Future and Known of p from all rows but those of the history.
 func (o *Series) profileFuture(ctx context.Context, e *env, s split, history *partition.RowSet, p *SeriesProfile) error {
 	table := o.table(false)
-	rows, err := csvSource{table, e, s}.rows(ctx, "reading", table.named())
+	rows, err := openRows(ctx, table, e, s, "reading", namedColumns(table))
 	if err != nil {
 		return err
 	}
@@ -57,7 +58,7 @@ func (o *Series) profileFuture(ctx context.Context, e *env, s split, history *pa
 		return err
 	}
 	for at, lacks := range lacking {
-		if name := rows.Names[at]; !lacks && name != "" && table.kind(name) != colIgnore {
+		if name := rows.Names[at]; !lacks && name != "" && columnType(table, name) != colIgnore {
 			p.Known = append(p.Known, name)
 		}
 	}
@@ -77,4 +78,37 @@ func (t *SeriesTargets) NaiveBeatsMean(lag, window int) bool {
 		}
 	}
 	return votes > 0
+}
+
+// profileSeries reads the times of a split.
+func profileSeries(ctx context.Context, o *Series, e *env, s split) (*SeriesProfile, error) {
+	order, err := o.order(ctx, e, s, namedColumns(o.table(false)), nil)
+	if err != nil {
+		return nil, err
+	}
+	if len(order.Points) == 0 {
+		return nil, &Error{Path: s.path, File: s.files.Path, Msg: "has a header but no records"}
+	}
+	p := &SeriesProfile{Irregular: o.Irregular || order.Uneven()}
+	for run := range order.Runs() {
+		p.Lengths = append(p.Lengths, len(run))
+	}
+	slices.Sort(p.Lengths)
+	if clock := order.Clock(); clock.Dates && !p.Irregular {
+		p.Interval, p.Cycles = clock.Step, clock.Cycles()
+	}
+	return p, o.profileFuture(ctx, e, s, order.Rows(everyPoint), p)
+}
+
+// profileTargets reads the numeric targets of the training split.
+func profileTargets(ctx context.Context, o *Series, e *env, train split) (*SeriesTargets, error) {
+	order, err := o.order(ctx, e, train, namedColumns(o.table(false)), nil)
+	if err != nil {
+		return nil, err
+	}
+	all, err := o.histories(ctx, e, train, order)
+	if err != nil {
+		return nil, err
+	}
+	return &SeriesTargets{o.season(order, all), slices.Concat(all.byTarget...)}, nil
 }

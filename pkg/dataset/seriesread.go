@@ -18,7 +18,7 @@ import (
 
 func (o *Series) each(ctx context.Context, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
 	withFit := *o
-	withFit.fitted, o = m, &withFit
+	withFit.CSV, o = tableWithFit(o.CSV, m), &withFit
 	order, err := o.order(ctx, e, s, o.wanted(s, m), &m.Fit)
 	if err != nil {
 		return err
@@ -120,7 +120,7 @@ func (o *Series) readPoints(ctx context.Context, e *env, s split, m *shard.Manif
 	table := o.table(s.unlabelled)
 	p := &points{rows: order.Rows(everyPoint), notes: map[int64]rowNotes{}, files: order.Files}
 	s.part = partition.Part{Rows: p.rows}
-	rows, err := csvSource{table, e, s}.rows(ctx, "encoding", o.wanted(s, m))
+	rows, err := openRows(ctx, table, e, s, "encoding", o.wanted(s, m))
 	if err != nil {
 		return nil, err
 	}
@@ -137,10 +137,10 @@ func (o *Series) readPoints(ctx context.Context, e *env, s split, m *shard.Manif
 	if r.keep, err = rows.Find(s.keep); err != nil {
 		return nil, err
 	}
-	row := &shard.Manifest{Planes: []shard.Plane{{Type: shard.F32, Count: len(p.encoder.planes[0]) / 4}, {Type: shard.U8, Count: 8 * len(o.targetNames())}}}
+	row := &shard.Manifest{Planes: []shard.Plane{{Type: shard.F32, Count: len(p.encoder.planes[0]) / 4}, {Type: shard.U8, Count: 8 * len(targetNames(&o.CSV))}}}
 	if p.Table, err = (&store.Store{Limit: e.Limit}).Fill(rows.Source.Name, row, r.read); err == nil && s.seen != nil {
 		p.encoder.describe(s.seen)
-		s.seen.warnings = append(s.seen.warnings, o.warnings(ctx, e, s, rows, order)...)
+		notesOf(s.seen).warnings = append(notesOf(s.seen).warnings, o.warnings(ctx, e, s, rows, order)...)
 	}
 	return p, err
 }
@@ -170,7 +170,7 @@ func (r *pointReader) read(put func(planes ...[]byte) error) error {
 		if err == nil {
 			row, err = r.opts.encodeRow(c, future)
 		}
-		if row.bad, _ = ofRow(err); err != nil && (row.bad == nil || !c.opts.unlabelled) {
+		if row.bad, _ = ofRow(err); err != nil && (row.bad == nil || !c.unlabelled()) {
 			return err
 		}
 		if c == r.other && !future {
@@ -229,14 +229,14 @@ func (o *Series) encodeRow(c *rowEncoder, future bool) (*seriesRow, error) {
 
 // readTargets sets y to the targets of the row that c has just encoded: numbers, or the index of a class.
 func (o *Series) readTargets(c *rowEncoder, y []float64) error {
-	for i, name := range o.targetNames() {
+	for i, name := range targetNames(&o.CSV) {
 		at := slices.Index(c.rows.Names, name)
 		switch {
-		case o.kind(name) == colNumber:
+		case columnType(&o.CSV, name) == colNumber:
 			if _, err := appendNumbers(y[:i], c.rows, []int{at}); err != nil {
 				return err
 			}
-		case !c.opts.unlabelled && !c.rows.Missing(at, c.rows.Field(at)):
+		case !c.unlabelled() && !c.rows.Missing(at, c.rows.Field(at)):
 			y[i] = float64(binary.LittleEndian.Uint32(c.planes[1]))
 		}
 	}

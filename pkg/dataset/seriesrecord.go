@@ -43,7 +43,7 @@ func (o *Series) newRecordLayout(c *rowEncoder, m *shard.Manifest) (*recordLayou
 	for _, col := range c.inputs {
 		l.inputs, end = append(l.inputs, span{end, end + 4*col.width}), end+4*col.width
 	}
-	for _, name := range o.targetNames() {
+	for _, name := range targetNames(&o.CSV) {
 		l.targets = append(l.targets, columnIndex(m.Fit.Columns, name))
 	}
 	for _, col := range l.fit.Ahead {
@@ -80,7 +80,7 @@ func (l *recordLayout) record(w *windows, origin int) *Record {
 			l.x = append(l.x, w.rows[i+w.opts.lastStep()].ahead...)
 		}
 		if last.kept != nil {
-			r.window = append(r.window, w.rows[i].kept)
+			dataOf(r).window = append(dataOf(r).window, w.rows[i].kept)
 		}
 	}
 	scales := make([]encoder.Number, len(l.targets))
@@ -88,11 +88,11 @@ func (l *recordLayout) record(w *windows, origin int) *Record {
 		scales[c] = l.scale(w, c, w.rows[first:origin+1])
 		l.scaling = appendFloat32(appendFloat32(l.scaling, scales[c].Scale), scales[c].Shift)
 	}
-	if r.planes = [][]byte{l.x}; !w.encoder.opts.unlabelled {
-		r.planes = append(r.planes, l.encodeTargets(r.Forecast.Actual, scales))
+	if dataOf(r).planes = [][]byte{l.x}; !w.encoder.unlabelled() {
+		dataOf(r).planes = append(dataOf(r).planes, l.encodeTargets(r.Forecast.Actual, scales))
 	}
 	if l.m.Input.Target.Scaled > 0 {
-		r.planes = append(r.planes, l.scaling)
+		dataOf(r).planes = append(dataOf(r).planes, l.scaling)
 	}
 	return r
 }

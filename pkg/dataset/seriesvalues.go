@@ -83,7 +83,7 @@ func (w *windows) fields(row map[string]any, names []string) (fields []string, o
 }
 
 func (w *windows) hasTarget(row map[string]any) bool {
-	return slices.ContainsFunc(w.opts.targetNames(), func(name string) bool {
+	return slices.ContainsFunc(targetNames(&w.opts.CSV), func(name string) bool {
 		_, ok := w.fields(row, []string{name})
 		return ok
 	})

@@ -125,7 +125,7 @@ func (w *windows) add(row *seriesRow) error {
 	w.rows = append(w.rows[max(len(w.rows)+1-w.capacity, 0):], row)
 	w.pending = append(w.pending, row.warnings...)
 	switch newest := len(w.rows) - 1; {
-	case !w.encoder.opts.unlabelled:
+	case !w.encoder.unlabelled():
 		return w.emitLabelled(newest - w.opts.lastStep())
 	case !w.opts.ForecastsFuture() && row.real && len(w.rows) >= w.opts.Window:
 		return w.emit(newest, w.spoiler(newest))
@@ -215,7 +215,7 @@ func (w *windows) emit(origin int, spoiler *seriesRow) error {
 // end ends a series. Of new records it makes the forecast, or reports that the series is too short.
 // named says that errors name the series.
 func (w *windows) end(named bool) error {
-	if !w.encoder.opts.unlabelled {
+	if !w.encoder.unlabelled() {
 		return nil
 	}
 	subject, history := "", len(w.rows)-w.future
@@ -277,7 +277,7 @@ func (w *windows) forecast(subject string) error {
 // conclude reports the windows of a labelled split that were left out.
 func (w *windows) conclude(s split) error {
 	if s.seen != nil && w.dropped > 0 {
-		s.seen.warnings = append(s.seen.warnings, Warning{Field: "data.missing", File: s.seen.File,
+		notesOf(s.seen).warnings = append(notesOf(s.seen).warnings, Warning{Field: "data.missing", File: s.seen.File,
 			Message: fmt.Sprintf("%d of %d windows are left out as they lack a value; fill in the missing values", w.dropped, w.dropped+w.made)})
 	}
 	if w.made > 0 || s.unlabelled {
@@ -297,13 +297,14 @@ func (w *windows) conclude(s split) error {
 func (w *windows) describe(origin int) *Forecast {
 	steps, last := w.opts.steps(), w.rows[origin]
 	n := steps * len(last.y)
-	f := &Forecast{Key: w.key, Series: w.name, FirstStep: w.opts.lastStep() - steps + 1, Steps: steps, Actual: make([]float64, 0, n), Naive: make([]float64, 0, n),
-		last: last.last, window: w.opts.Window, clock: w.clock, times: make([]timeseries.Instant, 0, steps)}
+	f := &Forecast{Key: w.key, Series: w.name, FirstStep: w.opts.lastStep() - steps + 1, Steps: steps, Actual: make([]float64, 0, n), Naive: make([]float64, 0, n)}
+	d := detailsOf(f)
+	d.last, d.window, d.clock, d.times = last.last, w.opts.Window, w.clock, make([]timeseries.Instant, 0, steps)
 	for step := f.FirstStep; step <= w.opts.lastStep(); step++ {
 		if origin+step < len(w.rows) {
-			f.times, f.Actual = append(f.times, w.rows[origin+step].at), append(f.Actual, w.rows[origin+step].y...)
+			d.times, f.Actual = append(d.times, w.rows[origin+step].at), append(f.Actual, w.rows[origin+step].y...)
 		} else {
-			f.times, f.Actual = append(f.times, w.clock.After(last.at, step)), append(f.Actual, w.opts.emptyTargets().y...)
+			d.times, f.Actual = append(d.times, w.clock.After(last.at, step)), append(f.Actual, w.opts.emptyTargets().y...)
 		}
 		for c := range last.y {
 			f.Naive = append(f.Naive, w.seasonalNaive(origin, step, c))

@@ -1,7 +1,6 @@
 package dataset
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -18,7 +17,7 @@ import (
 type Set struct {
 	m       *shard.Manifest
 	shards  *store.Shards
-	t       *table            // has all records; nil if they come from stored shards
+	t       *splitTable       // has all records; nil if they come from stored shards
 	seen    *Part             // what OpenLabelled read, or nil
 	augment *augment.Pipeline // nil: records are as they are
 	end     int               // the step at which Loaders stop, counted over all epochs; 0: none
@@ -38,12 +37,12 @@ func OpenShards(m *shard.Manifest, from datacache.Source) (*Set, error) {
 }
 
 // sealedSet returns the set of a table from which the checksums of m were just made.
-func sealedSet(m *shard.Manifest, t *table) *Set {
+func sealedSet(m *shard.Manifest, t *splitTable) *Set {
 	return &Set{m: m, t: t, shards: store.NewShards(m, func(context.Context, int) (*store.Table, error) { return t.Table, nil })}
 }
 
 // checkedSet returns the set of a table whose shards are compared with m when they are first read.
-func checkedSet(m *shard.Manifest, t *table) *Set {
+func checkedSet(m *shard.Manifest, t *splitTable) *Set {
 	return &Set{m: m, t: t, shards: store.NewShards(m, func(_ context.Context, n int) (*store.Table, error) {
 		s := m.Shards[n]
 		sum, _, err := t.Checksum(s, nil)
@@ -131,35 +130,6 @@ func (r *reader) read(b *nn.Batch, row int, id int64) error {
 			return err
 		}
 		r.decodes[i](b, row, raw)
-	}
-	return nil
-}
-
-// each calls f with the records in order. It holds one shard at a time.
-func (s *Set) each(ctx context.Context, f func(*Record) error) error {
-	cursor := s.shards.NewCursor()
-	defer cursor.Release()
-	r := Record{planes: make([][]byte, len(s.m.Planes))}
-	scratch := make([][]byte, len(s.m.Planes))
-	for i, p := range s.m.Planes {
-		scratch[i] = make([]byte, max(p.Bytes(), shard.IndexBytes))
-	}
-	for n, sh := range s.m.Shards {
-		if !cursor.Settled() {
-			cursor.Expect([]int{n}, []int{min(n+1, len(s.m.Shards)-1)})
-		}
-		for id := sh.First; id < sh.First+sh.Records; id++ {
-			t, at, err := cursor.Find(ctx, id)
-			for i := 0; err == nil && i < len(scratch); i++ {
-				r.planes[i], err = t.Columns[i].Record(scratch[i], at)
-			}
-			if r.Number, err = id, cmp.Or(err, ctx.Err()); err != nil {
-				return err
-			}
-			if err := f(&r); err != nil {
-				return err
-			}
-		}
 	}
 	return nil
 }

@@ -1,14 +1,11 @@
 package dataset
 
 import (
-	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
-	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // Spec holds the data section of a job.
@@ -37,79 +34,8 @@ type Spec struct {
 	Decoding Decoding
 }
 
-// Files says where the records of a split are. Paths are relative to the job's
-// data root.
-type Files struct {
-	// Path is the file of a format that has one file a split. A table may be a folder or a glob pattern.
-	Path string
-	// Under is the folder within Path that holds the classes' folders, for format
-	// images; "" is Path itself.
-	Under string
-	// Images and Labels are the two files of format idx; Labels may be empty.
-	Images, Labels string
-	// Skip leaves out the first records, Take all after that many; 0 takes all.
-	Skip, Take int64
-	// Fraction, in a test split without files, takes this fraction of the training
-	// files' records from the training set; 0 < Fraction < 1. Tables, images and
-	// JSON Lines are drawn at random by Seed; the other formats take the last.
-	Fraction float64
-	Seed     uint64
-	// Stratify takes the same fraction of each class, or of each quantile bin of a numeric target.
-	// With or without it, a Fraction leaves each class a record for training.
-	Stratify bool
-	// Group names a column of format csv. Rows with the same value in it stay in one split.
-	// If either Test or Validation names it, it holds for both.
-	Group string
-	// Time names a column of dates or numbers in format csv: the latest rows are held out. It holds
-	// for both sets, as Group does.
-	Time string
-	// Folds replaces the Fraction of a test set in formats csv and images: it is the number of folds of
-	// a k-fold cross-validation. Fold is the test fold, from 1 to Folds.
-	Folds, Fold int
-	// Last and From replace Fraction in format series: they take the last rows of each series, or
-	// those from a time on.
-	Last int64
-	From string
-}
-
-// heldOut reports whether the split is a part of the training files.
-func (f Files) heldOut() bool { return f.Fraction != 0 || f.Folds != 0 || f.Last != 0 || f.From != "" }
-
-// IsZero reports whether nothing is said.
-func (f Files) IsZero() bool { return f == Files{} }
-
-// Options are the settings of one format, and know how to read it. The formats of
-// this package implement it.
-type Options interface {
-	// fit reads the training split as far as it must and sets the columns, the
-	// input and the fit of m. It also returns the split's table if it has made it
-	// on the way, or nil.
-	fit(ctx context.Context, env *env, s split, m *shard.Manifest) (*table, error)
-	// planes returns the columns that fit made for the input and the fit of m, only that of
-	// the inputs if the records have no targets. It is an error if m is not of such options.
-	planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error)
-	// load makes the records of a split readable at random, encoded as m says.
-	load(ctx context.Context, env *env, s split, m *shard.Manifest) (*table, error)
-	// each calls f with the records of a split, encoded as m says, in their order. A bad
-	// record does not end the pass; an error of f does, and is returned.
-	each(ctx context.Context, env *env, s split, m *shard.Manifest, f func(*Record) error) error
-	// values returns a function that encodes a record given as a Go value, as m says. Its
-	// columns hold until the next call.
-	values(m *shard.Manifest) (valueEncoder, error)
-}
-
 // classFormat is the class of the entries for formats.
 const classFormat = "format"
-
-// format is one line of the table of formats: what a job can say about it, and
-// how that becomes its Options.
-type format struct {
-	nn.Entry
-	decode func(a nn.Args, bad reporter) Options
-}
-
-// reporter notes that a field, given by its path within the section, is wrong.
-type reporter func(field, format string, args ...any)
 
 // formats returns the table of formats, by name. A new format is a file of this package
 // and a line here.
@@ -190,8 +116,11 @@ func NewSpec(n nn.Node) (Spec, error) {
 	return spec, nil
 }
 
-// sortedKeys returns the keys of m in ascending order.
-func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys(m)) }
-
-// bound returns a bound of a field.
-func bound(v float64) *float64 { return &v }
+// errorsOf returns what nn.Check found as Errors.
+func errorsOf(errs nn.Errors) Errors {
+	var out Errors
+	for _, e := range errs {
+		out = append(out, &Error{Path: e.Path, Msg: e.Msg, Err: e})
+	}
+	return out
+}

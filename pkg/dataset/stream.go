@@ -6,40 +6,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 
-	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
-	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
-
-// Record is one record on its way from a file into a batch, with its place in the file.
-type Record struct {
-	// Number counts the records of the file from 0, those that are left out too. That
-	// of a window is the number of its first row.
-	Number int64
-	// Line is the line of a table on which the record begins, counted from 1; 0 if the
-	// file has no lines. That of a window is the line of its last row.
-	Line int
-	// File is the file of an image, within the folder or archive; or of a row, if its table has several.
-	File string
-	// Kept has the fields of the columns that the stream keeps, as the file has them.
-	Kept []string
-	// Err says what is wrong with the record, which then has no values; nil if nothing is.
-	Err *Error
-	// Warnings name values that the training set has nothing like: numbers far outside its
-	// range, unknown categories, texts of mostly unknown tokens.
-	Warnings []Warning
-	// Forecast says what a window of a series predicts; nil for other records.
-	Forecast *Forecast
-
-	planes [][]byte   // encoded, in the order of the manifest
-	window [][]string // Kept of each row of a window; nil for a gap
-}
 
 // Stream reads records one after the other, in their order. Other than a Set it holds one
 // record at a time, knows where each is from, and goes on after a bad one.
@@ -64,7 +37,7 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 	}
 	if images, ok := spec.Options.(*Images); ok {
 		return newStream(m, func(ctx context.Context, _ []string, f func(*Record) error) error {
-			return images.stream(ctx, spec.env(root), from, m, f)
+			return streamImages(images, ctx, spec.env(root), from, m, f)
 		}), nil
 	}
 	return newStream(m, fromFiles(spec, root, from, m)), nil
@@ -73,7 +46,9 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 // Stream returns the records of a set, without augmentation. They have no place in a file: Number
 // counts them from 0, and Keep has no effect.
 func (s *Set) Stream() *Stream {
-	return newStream(s.m, func(ctx context.Context, _ []string, f func(*Record) error) error { return s.each(ctx, f) })
+	return newStream(s.m, func(ctx context.Context, _ []string, f func(*Record) error) error {
+		return eachStored(ctx, s.m, s.shards, f)
+	})
 }
 
 // StreamRecords returns the new records of a file, as OpenRecords does.
@@ -127,7 +102,7 @@ func StreamInput(spec Spec, r io.Reader, name string, fitted *shard.Manifest) (*
 		from.keep = keep
 		e := newEnv("", nil)
 		e.Copied = copied
-		err = spec.Options.each(ctx, e, from, m, f)
+		err = spec.Options.Reader().each(ctx, e, from, m, f)
 		return errors.Join(err, os.Remove(copied))
 	}), nil
 }
@@ -188,7 +163,7 @@ func fromFiles(spec Spec, root string, from split, m *shard.Manifest) each {
 			ctx, end = parsecache.With(ctx)
 			defer end()
 		}
-		return spec.Options.each(ctx, spec.env(root), from, m, f)
+		return spec.Options.Reader().each(ctx, spec.env(root), from, m, f)
 	}
 }
 
@@ -208,72 +183,8 @@ func (s *Stream) NewBatch(rows int) *nn.Batch {
 // Put decodes a record into a row of a batch of NewBatch. Rows must be put in order, from 0.
 func (s *Stream) Put(b *nn.Batch, row int, r *Record) {
 	for i, decode := range s.batcher.decodes {
-		decode(b, row, r.planes[i])
+		decode(b, row, dataOf(r).planes[i])
 	}
-}
-
-// tableOf makes a table of what each gives. bad decides what becomes of bad records: it
-// returns an error, or nil to leave the record out. Without it, the first one is an error.
-func tableOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest, bad func(*Record) error) (*table, error) {
-	var names []string
-	var log WarningLog
-	naive := naiveErrors{m: m}
-	t, err := e.Fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
-		return o.each(ctx, e, s, m, func(r *Record) error {
-			switch {
-			case r.Err != nil && bad != nil:
-				return bad(r)
-			case r.Err != nil:
-				return r.Err
-			}
-			if s.unlabelled && r.File != "" && r.Line == 0 {
-				names = append(names, r.File)
-			}
-			log.Add(r.Warnings...)
-			if r.Forecast != nil && !s.unlabelled {
-				naive.add(r.Forecast)
-			}
-			return put(r.planes...)
-		})
-	})
-	if err != nil {
-		return nil, err
-	}
-	return &table{Table: t, names: names, naive: naive.metrics(), warnings: log.Warnings()}, nil
-}
-
-// eachOf calls f with the records of a table that load makes.
-func eachOf(ctx context.Context, o Options, e *env, s split, m *shard.Manifest, f func(*Record) error) error {
-	t, err := o.load(ctx, e, s, m)
-	if err != nil {
-		return err
-	}
-	return errors.Join(t.each(ctx, f), t.Close())
-}
-
-// each calls f with the records, in order.
-func (t *table) each(ctx context.Context, f func(*Record) error) error {
-	r := Record{planes: make([][]byte, len(t.Columns))}
-	scratch := make([][]byte, len(t.Columns))
-	for i, p := range t.Columns {
-		scratch[i] = make([]byte, max(int(p.Stride), p.Longest))
-	}
-	for n := range t.Records {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		r.Number = t.first + n
-		for i := range t.Columns {
-			var err error
-			if r.planes[i], err = t.Columns[i].Record(scratch[i], n); err != nil {
-				return err
-			}
-		}
-		if err := f(&r); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // OpenRecords makes new records readable, to apply a model to them. Their file has the
@@ -296,14 +207,14 @@ func openNew(ctx context.Context, spec Spec, s split, fitted *shard.Manifest) (*
 		return nil, err
 	}
 	if !s.unlabelled {
-		s.seen = &Part{File: s.files.main()}
+		s.seen = &Part{File: mainFile(s.files)}
 	}
-	t, err := spec.Options.load(ctx, newEnv("", nil), s, m)
+	t, err := spec.Options.Reader().load(ctx, newEnv("", nil), s, m)
 	if err != nil {
 		return nil, public(err)
 	}
 	if t.Records == 0 {
-		err = &Error{Path: s.path, File: s.files.main(), Msg: "has no records"}
+		err = &Error{Path: s.path, File: mainFile(s.files), Msg: "has no records"}
 	} else if err = seal(ctx, s, t, m); err == nil {
 		err = checkManifest(spec, m)
 	}
@@ -321,7 +232,7 @@ func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manife
 	if spec.Options == nil {
 		return nil, &Error{Path: "data.format", Msg: "the spec has no format"}
 	}
-	planes, err := spec.Options.planes(fitted, labelled)
+	planes, err := spec.Options.Reader().planes(fitted, labelled)
 	if err != nil {
 		return nil, err
 	}
@@ -341,19 +252,4 @@ func unlabelled(spec Spec, file string) split {
 		s.files = Files{Images: file}
 	}
 	return s
-}
-
-// sameInput compares the input of a manifest with what the options make of a record.
-func sameInput(m *shard.Manifest, dims []int, tokens int) error {
-	if slices.Equal(m.Input.Shape, dims) && m.Input.Tokens == tokens {
-		return nil
-	}
-	text := func(dims []int, tokens int) string {
-		if tokens == 0 {
-			return "numbers of shape " + wording.Shape(dims)
-		}
-		return fmt.Sprintf("%d tokens of %d", shapes.Size(dims), tokens)
-	}
-	return fmt.Errorf("the model was trained on records of %s, but the job makes %s of one; use the job that it was trained by",
-		text(m.Input.Shape, m.Input.Tokens), text(dims, tokens))
 }

@@ -3,7 +3,6 @@ package dataset
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 
@@ -11,35 +10,6 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
-
-// Summary describes a dataset as it was read, for a person to check.
-type Summary struct {
-	Format string `json:"format"`
-	Train  *Part  `json:"train"`
-	// Validation and Test are nil without such data.
-	Validation *Part `json:"validation,omitempty"`
-	Test       *Part `json:"test,omitempty"`
-	// Baseline is the result that a model has to beat, or nil.
-	Baseline *Baseline `json:"baseline,omitempty"`
-	// Baselines replace it if the targets are named or several: one for each column.
-	Baselines []*Baseline `json:"baselines,omitempty"`
-	// Forecast is nil unless the data is a series.
-	Forecast *ForecastSummary `json:"forecast,omitempty"`
-	// Warnings name what is suspicious, each with a remedy.
-	Warnings []Warning `json:"warnings"`
-}
-
-// Parts returns the splits and their names.
-func (s *Summary) Parts() iter.Seq2[string, *Part] {
-	return func(yield func(string, *Part) bool) {
-		if !yield("training", s.Train) || s.Validation != nil && !yield("validation", s.Validation) {
-			return
-		}
-		if s.Test != nil {
-			yield("test", s.Test)
-		}
-	}
-}
 
 // Part describes one split.
 type Part struct {
@@ -60,6 +30,11 @@ type Part struct {
 	// Pictures is nil if the records are not image files.
 	Pictures *PartPictures `json:"pictures,omitempty"`
 
+	notes partNotes
+}
+
+// partNotes is what is noted of a split for warnings and baselines. Programs do not see it.
+type partNotes struct {
 	trained  bool  // the training split
 	expected int64 // records, as far as is known before they are encoded
 	warnings []Warning
@@ -72,6 +47,9 @@ type Part struct {
 	droppedClasses map[string]int64
 	distinctInputs float64
 }
+
+// notesOf returns the notes of a split.
+func notesOf(p *Part) *partNotes { return &p.notes }
 
 // Skipped counts rows or files that were left out for one reason.
 type Skipped struct {
@@ -214,4 +192,33 @@ func Frequent(words []Count, exist int) string {
 		list = append(list, "…")
 	}
 	return strings.Join(list, ", ")
+}
+
+// PartPictures describes files of images.
+type PartPictures struct {
+	// Heights and Widths are the smallest and the largest, in pixels, of upright images.
+	Heights [2]int `json:"heights"`
+	Widths  [2]int `json:"widths"`
+	// Turned are the images that were rotated by their EXIF orientation, Transparent those that
+	// show the background.
+	Turned      int64 `json:"turned"`
+	Transparent int64 `json:"transparent"`
+}
+
+// String describes the images in a line.
+func (p *PartPictures) String() string {
+	span := func(s [2]int) string {
+		if s[0] == s[1] {
+			return fmt.Sprint(s[0])
+		}
+		return fmt.Sprintf("%d to %d", s[0], s[1])
+	}
+	text := fmt.Sprintf("images are %s pixels high and %s wide", span(p.Heights), span(p.Widths))
+	if p.Turned > 0 {
+		text += fmt.Sprintf("; %d rotated by their EXIF orientation", p.Turned)
+	}
+	if p.Transparent > 0 {
+		text += fmt.Sprintf("; %d with transparent parts", p.Transparent)
+	}
+	return text
 }

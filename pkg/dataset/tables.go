@@ -21,7 +21,7 @@ func (s Spec) WithOutputs(outputs []Output) (Spec, error) {
 	}
 	if table, ok := s.Options.(*CSV); ok {
 		o := *table
-		o.setOutputs(outputs, bad)
+		setOutputs(&o, outputs, bad)
 		s.Options = &o
 	} else if i := slices.IndexFunc(outputs, func(o Output) bool { return o.Mask != "" }); i >= 0 {
 		bad(fmt.Sprintf("outputs[%d].mask", i), "needs format csv, but the data has format %s; remove it", s.Format)
@@ -49,13 +49,12 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 		return nil, err
 	}
 	train, _, _ := spec.splits()
-	o.sniff = true
 	ctx, end := parsecache.With(ctx)
 	defer end()
 	var t *profile.Table
 	known, err := remember(ctx, spec, root, "profile", func() (_ *profile.Table, err error) {
 		var namesFiles bool
-		if t, namesFiles, err = (csvSource{o.withDefaults(), spec.env(root), train}).profile(ctx); namesFiles {
+		if t, namesFiles, err = profileTable(ctx, o, spec.env(root), train); namesFiles {
 			return nil, err // the result depends on whether they exist
 		}
 		return t, err
@@ -73,46 +72,21 @@ func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfil
 	}
 	ctx, end := parsecache.With(ctx)
 	defer end()
-	e := spec.env(root)
 	s := split{path: "data.train", files: spec.Train, part: partition.Part{Skip: spec.Train.Skip, Take: spec.Train.Take}, fitted: true}
-	order, err := o.order(ctx, e, s, o.table(false).named(), nil)
-	if err != nil {
-		return nil, err
-	}
-	if len(order.Points) == 0 {
-		return nil, &Error{Path: s.path, File: s.files.Path, Msg: "has a header but no records"}
-	}
-	p = &SeriesProfile{Irregular: o.Irregular || order.Uneven()}
-	for run := range order.Runs() {
-		p.Lengths = append(p.Lengths, len(run))
-	}
-	slices.Sort(p.Lengths)
-	if clock := order.Clock(); clock.Dates && !p.Irregular {
-		p.Interval, p.Cycles = clock.Step, clock.Cycles()
-	}
-	return p, o.profileFuture(ctx, e, s, order.Rows(everyPoint), p)
+	return profileSeries(ctx, o, spec.env(root), s)
 }
 
 // ProfileSeriesTargets reads the targets of the training split of a spec of format series.
 func ProfileSeriesTargets(ctx context.Context, spec Spec, root string) (t *SeriesTargets, err error) {
 	defer func() { err = public(err) }()
 	o, err := profiledSeries(spec)
-	if err != nil || o.kind(o.classTarget()) != colNumber {
+	if err != nil || columnType(&o.CSV, classTarget(&o.CSV)) != colNumber {
 		return &SeriesTargets{Season: 1}, err
 	}
 	ctx, end := parsecache.With(ctx)
 	defer end()
-	e := spec.env(root)
 	train, _, _ := spec.splits()
-	order, err := o.order(ctx, e, train, o.table(false).named(), nil)
-	if err != nil {
-		return nil, err
-	}
-	all, err := o.histories(ctx, e, train, order)
-	if err != nil {
-		return nil, err
-	}
-	return &SeriesTargets{o.season(order, all), slices.Concat(all.byTarget...)}, nil
+	return profileTargets(ctx, o, spec.env(root), train)
 }
 
 // profiledSeries returns the options of a spec, changed to allow gaps and rows of the future.
@@ -137,7 +111,7 @@ func FitSeries(ctx context.Context, spec Spec, root string) (*shard.Manifest, er
 	m := &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train}
 	ctx, end := parsecache.With(ctx)
 	defer end()
-	_, err = o.fit(ctx, spec.env(root), train, m)
+	_, err = o.Reader().fit(ctx, spec.env(root), train, m)
 	return m, public(err)
 }
 

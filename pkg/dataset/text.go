@@ -31,6 +31,11 @@ type Text struct {
 	Stride int
 }
 
+// Reader implements Options. It is for package dataset; programs do not call it.
+func (o *Text) Reader() formatReader {
+	return formatReader{fit: o.fit, planes: o.planes, load: o.load, each: o.each, values: o.values}
+}
+
 // textFormat returns the catalogue's entry.
 func textFormat() format {
 	fields := append(filesFields("path"), tokenFields("char", 128)...)
@@ -48,10 +53,10 @@ func textFormat() format {
 	}
 }
 
-func (o *Text) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
-	t := o.Tokens.withDefaults("char", 128)
-	fitter := t.fitter()
-	err := o.scan(ctx, e, s, t, func(run string, src *source.File) error {
+func (o *Text) fit(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
+	t := tokensWithDefaults(o.Tokens, "char", 128)
+	fitter := tokenFitter(t)
+	err := scanText(ctx, e, s, o.Encoding, t, func(run string, src *source.File) error {
 		if fitter.Add(encoder.Value{Text: run}) != nil {
 			return src.Errorf("has more than %d different tokens; set tokens: char", encoder.MaxDistinctTokens)
 		}
@@ -72,21 +77,21 @@ func (o *Text) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
 	if !labelled {
 		return nil, errors.New("a running text is not a list of records to predict; `lockstep generate` continues it")
 	}
-	n, length := len(m.Fit.Vocabulary), o.Tokens.withDefaults("char", 128).Length
+	n, length := len(m.Fit.Vocabulary), tokensWithDefaults(o.Tokens, "char", 128).Length
 	return []shard.Plane{
 		{Role: shard.RoleTokens, Type: tokenType(n), Count: length},
 		{Role: shard.RoleClass, Type: tokenType(n), Count: length},
 	}, sameInput(m, []int{length}, n)
 }
 
-func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*table, error) {
-	t := o.Tokens.withDefaults("char", 128)
+func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*splitTable, error) {
+	t := tokensWithDefaults(o.Tokens, "char", 128)
 	stride := o.Stride
 	if stride == 0 {
 		stride = t.Length
 	}
-	t = t.of(m.Fit)
-	vocabulary := t.vocabulary(m.Fit)
+	t = fittedTokens(t, m.Fit)
+	vocabulary := vocabularyOf(t, m.Fit)
 	size := m.Planes[0].Type.Size()
 	var window []byte // encoded tokens from the beginning of the next record
 	skip := 0         // tokens to leave out before it
@@ -95,7 +100,7 @@ func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*t
 		defer func() { s.seen.Text = describeText(m.Fit.Vocabulary, counts) }()
 	}
 	stored, err := e.Fill(s.files.Path, m, func(put func(planes ...[]byte) error) error {
-		return o.scan(ctx, e, s, t, func(run string, _ *source.File) error {
+		return scanText(ctx, e, s, o.Encoding, t, func(run string, _ *source.File) error {
 			var err error
 			vocabulary.Each(run, func(tok string) bool {
 				token := vocabulary.ID(tok)
@@ -118,7 +123,7 @@ func (o *Text) load(ctx context.Context, e *env, s split, m *shard.Manifest) (*t
 	if err != nil {
 		return nil, err
 	}
-	filled := &table{Table: stored}
+	filled := &splitTable{Table: stored}
 	read := describeText(m.Fit.Vocabulary, counts)
 	if message := mostlyUnknown(read.Unknown, read.Tokens); message != "" && m.Split != shard.Train {
 		filled.warnings = []Warning{{Field: "data.vocabulary", File: s.files.Path, Message: message}}
@@ -147,15 +152,15 @@ func appendToken(b []byte, size int, token int32) []byte {
 	return binary.LittleEndian.AppendUint32(b, uint32(token))
 }
 
-// scan calls f with the text of a split, run after run; a run ends at white space
+// scanText calls f with the text of a split, run after run; a run ends at white space
 // if there is any in it, so that no word is cut. A part counts characters.
-func (o *Text) scan(ctx context.Context, e *env, s split, t Tokens, f func(run string, src *source.File) error) error {
+func scanText(ctx context.Context, e *env, s split, encoding string, t Tokens, f func(run string, src *source.File) error) error {
 	src, err := e.Open(s.path, s.files.Path)
 	if err != nil {
 		return err
 	}
 	defer src.Close()
-	r, err := o.text(ctx, src, t, s.fitted)
+	r, err := openText(ctx, src, encoding, t, s.fitted)
 	if err != nil {
 		return err
 	}
@@ -167,7 +172,7 @@ func (o *Text) scan(ctx context.Context, e *env, s split, t Tokens, f func(run s
 	if hi <= lo {
 		return src.Errorf("has no text for this set (%d characters); check skip, take and fraction", n)
 	}
-	if r, err = o.text(ctx, src, t, s.fitted); err != nil {
+	if r, err = openText(ctx, src, encoding, t, s.fitted); err != nil {
 		return err
 	}
 	line := 1
@@ -186,9 +191,9 @@ func (o *Text) scan(ctx context.Context, e *env, s split, t Tokens, f func(run s
 	})
 }
 
-// text returns the characters of a file. The first rules take them as they are stored.
-func (o *Text) text(ctx context.Context, src *source.File, t Tokens, training bool) (*bufio.Reader, error) {
-	text, err := src.Text(ctx, o.Encoding, training)
+// openText returns the characters of a file. The first rules take them as they are stored.
+func openText(ctx context.Context, src *source.File, encoding string, t Tokens, training bool) (*bufio.Reader, error) {
+	text, err := src.Text(ctx, encoding, training)
 	switch {
 	case err != nil:
 		return nil, err
@@ -207,11 +212,11 @@ type Coder struct{ vocabulary *encoder.Vocabulary }
 // Coder returns the Coder for a manifest, of which it reads Input and Fit. These
 // must be of text that is cut as o says.
 func (o *Text) Coder(m *shard.Manifest) (*Coder, error) {
-	t, words := o.Tokens.withDefaults("char", 128), m.Fit.Vocabulary
+	t, words := tokensWithDefaults(o.Tokens, "char", 128), m.Fit.Vocabulary
 	if !slices.Equal(m.Input.Shape, []int{t.Length}) || m.Input.Tokens != len(words) || len(words) <= FirstText {
 		return nil, fmt.Errorf("records of shape %v of %d tokens, of which %d have a name; expected %d tokens a record", m.Input.Shape, m.Input.Tokens, len(words), t.Length)
 	}
-	return &Coder{t.vocabulary(m.Fit)}, nil
+	return &Coder{vocabularyOf(t, m.Fit)}, nil
 }
 
 // Encode returns the tokens of a text. One that the vocabulary lacks is an error.
@@ -251,4 +256,9 @@ func (c *Coder) Beginning() int32 {
 // between words a space.
 func (c *Coder) Text(before string, token int32) string {
 	return c.vocabulary.Decode(before, token)
+}
+
+func (o *Text) values(m *shard.Manifest) (valueEncoder, error) {
+	_, err := o.planes(m, false)
+	return nil, err
 }

@@ -4,9 +4,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
-)
-
-// Tokens says how text becomes integers.
+) // Tokens says how text becomes integers.
 type Tokens struct {
 	// By is word or char. A word is a run of letters, digits and apostrophes; any
 	// other character that is not space is a token of its own.
@@ -43,8 +41,8 @@ func decodeTokens(a nn.Args) Tokens {
 	return Tokens{By: a.Text("tokens"), Lower: a.Bool("lower"), Vocabulary: a.Int("vocabulary"), Length: a.Int("length"), Version: a.Int("tokenizer")}
 }
 
-// withDefaults returns t with what a program left empty set.
-func (t Tokens) withDefaults(by string, length int) Tokens {
+// tokensWithDefaults returns t with what a program left empty set.
+func tokensWithDefaults(t Tokens, by string, length int) Tokens {
 	if t.By == "" {
 		t.By = by
 	}
@@ -60,36 +58,10 @@ func (t Tokens) withDefaults(by string, length int) Tokens {
 	return t
 }
 
-// of returns t with the version of the rules that the training text was cut by.
-func (t Tokens) of(fit shard.Fit) Tokens {
+// fittedTokens returns t with the version of the rules that the training text was cut by.
+func fittedTokens(t Tokens, fit shard.Fit) Tokens {
 	t.Version = max(fit.Tokenizer, encoder.FirstSplitter)
 	return t
-}
-
-// As returns s for data that are to be encoded as those of a fit were: of the options that an
-// earlier version lacked, it has those by which that version worked.
-func (s Spec) As(fit shard.Fit) Spec {
-	s.Splitter = max(fit.Splitter, firstSplitter)
-	switch o := s.Options.(type) {
-	case *Text:
-		c := *o
-		c.Tokens = o.of(fit)
-		s.Options = &c
-	case *CSV:
-		c := *o
-		c.Text = o.Text.of(fit)
-		s.Options = &c
-	case *Images:
-		s.Options = o.of(fit)
-	case *Series:
-		c := *o
-		c.legacy = fit.Forecast == nil && !o.ForecastsFuture()
-		if c.Scaling = scalingGlobal; fit.Forecast != nil && fit.Forecast.WindowScaling {
-			c.Scaling = scalingWindow
-		}
-		s.Options = &c
-	}
-	return s
 }
 
 // tokenType returns the type that holds a vocabulary of n.
@@ -100,15 +72,53 @@ func tokenType(n int) shard.Type {
 	return shard.I32
 }
 
-func (t Tokens) splitter() encoder.Splitter {
+func tokenSplitter(t Tokens) encoder.Splitter {
 	return encoder.Splitter{Chars: t.By == "char", Lower: t.Lower, Version: t.Version}
 }
 
-func (t Tokens) fitter() *encoder.TextFitter {
-	return &encoder.TextFitter{Splitter: t.splitter(), Size: t.Vocabulary}
+func tokenFitter(t Tokens) *encoder.TextFitter {
+	return &encoder.TextFitter{Splitter: tokenSplitter(t), Size: t.Vocabulary}
 }
 
-// vocabulary returns the tokenizer that was fitted to the training text.
-func (t Tokens) vocabulary(fit shard.Fit) *encoder.Vocabulary {
-	return encoder.NewVocabulary(t.of(fit).splitter(), fit.Vocabulary)
+// vocabularyOf returns the tokenizer that was fitted to the training text.
+func vocabularyOf(t Tokens, fit shard.Fit) *encoder.Vocabulary {
+	return encoder.NewVocabulary(tokenSplitter(fittedTokens(t, fit)), fit.Vocabulary)
+}
+
+// Tokenizer names the tokenizer of a pretrained model for a named input.
+type Tokenizer struct {
+	// Model is a folder, or hf://owner/name@commit.
+	Model string
+	shard.Tokenizer
+}
+
+// tokenizersField returns the field of the formats with pretrained tokenizers. Their fit finds those in
+// the manifest, loaded.
+func tokenizersField() nn.Field {
+	return nn.Field{Name: "tokenizers", Type: nn.TypeMappings, Summary: "the tokenizers of pretrained models; filled in when the job is resolved", Fields: []nn.Field{
+		{Name: "input", Type: nn.TypeText, Required: true, Summary: "the named input: one text column, or a pair"},
+		{Name: "model", Type: nn.TypeText, Required: true, Summary: "hf://owner/name@commit, or a folder with tokenizer.json"},
+		{Name: "size", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 24), Summary: "the number of the model's token embeddings"},
+		{Name: "length", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 16), Summary: "maximum number of tokens, special tokens included; longer texts are truncated"},
+		{Name: "prompt", Type: nn.TypeText, Summary: "precedes every text; the default prompt of a sentence-transformers model"},
+		{Name: "truncate_left", Type: nn.TypeBoolean, Summary: "a text that is too long loses its beginning, not its end"},
+		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the tokenizer's files"},
+	}}
+}
+
+func decodeTokenizers(a nn.Args) (all []Tokenizer) {
+	for _, t := range a.Mappings("tokenizers") {
+		all = append(all, Tokenizer{t.Text("model"), shard.Tokenizer{Input: t.Text("input"), SHA256: t.Text("sha256"), Size: t.Int("size"), Length: t.Int("length"),
+			Prompt: t.Text("prompt"), TruncateLeft: t.Bool("truncate_left")}})
+	}
+	return all
+}
+
+// pretrainedFeature describes the input of a tokenizer: ids (T), or (T, 2) of id and type for a pair.
+func pretrainedFeature(t *shard.Tokenizer, columns []string) shard.Feature {
+	f := shard.Feature{Name: t.Input, Columns: columns, Shape: []int{t.Length}, Tokens: t.Size, Variable: true}
+	if len(columns) == 2 {
+		f.Shape = append(f.Shape, 2)
+	}
+	return f
 }

@@ -22,7 +22,7 @@ import (
 // cut returns the tokens of a text.
 func cut(t Tokens, text string) string {
 	var got []string
-	t.splitter().Each(text, func(tok string) bool { got = append(got, tok); return true })
+	tokenSplitter(t).Each(text, func(tok string) bool { got = append(got, tok); return true })
 	return strings.Join(got, "|")
 }
 

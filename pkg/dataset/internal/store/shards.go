@@ -149,6 +149,20 @@ func Stored(m *shard.Manifest, from datacache.Source) *Shards {
 	return s
 }
 
+// Cached returns the shards of a manifest if a cache has all of them intact, and otherwise nil.
+// They are held open, so another process may evict them.
+func Cached(ctx context.Context, dir datacache.Dir, m *shard.Manifest) *Shards {
+	if !dir.HasShards(Names(m)) {
+		return nil
+	}
+	s := Stored(m, dir)
+	if s.OpenAll(ctx) != nil {
+		_ = s.Close() // opened for reading only
+		return nil
+	}
+	return s
+}
+
 // OpenAll opens every shard now, and keeps it open. Call it before any cursor is used.
 func (s *Shards) OpenAll(ctx context.Context) error {
 	s.from, s.keep = nil, true

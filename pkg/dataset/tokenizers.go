@@ -6,48 +6,21 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/format/safetensors"
 	"github.com/lockstep-ml/lockstep/internal/storage/hub"
-	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
 
-// Tokenizer names the tokenizer of a pretrained model for a named input.
-type Tokenizer struct {
-	// Model is a folder, or hf://owner/name@commit.
-	Model string
-	shard.Tokenizer
-}
-
-// tokenized is implemented by the options of formats that have tokenizersField. Their fit finds
-// the tokenizers in the manifest, loaded.
-type tokenized interface{ tokenizers() []Tokenizer }
-
 // Tokenizers returns the pretrained tokenizers that the data section names.
 func (s *Spec) Tokenizers() []Tokenizer {
-	if o, ok := s.Options.(tokenized); ok {
-		return o.tokenizers()
+	switch o := s.Options.(type) {
+	case *CSV:
+		return o.Tokenizers
+	case *Series:
+		return o.Tokenizers
+	case *Language:
+		return o.Tokenizers
 	}
 	return nil
-}
-
-func tokenizersField() nn.Field {
-	return nn.Field{Name: "tokenizers", Type: nn.TypeMappings, Summary: "the tokenizers of pretrained models; filled in when the job is resolved", Fields: []nn.Field{
-		{Name: "input", Type: nn.TypeText, Required: true, Summary: "the named input: one text column, or a pair"},
-		{Name: "model", Type: nn.TypeText, Required: true, Summary: "hf://owner/name@commit, or a folder with tokenizer.json"},
-		{Name: "size", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 24), Summary: "the number of the model's token embeddings"},
-		{Name: "length", Type: nn.TypeInteger, Required: true, Min: bound(1), Max: bound(1 << 16), Summary: "maximum number of tokens, special tokens included; longer texts are truncated"},
-		{Name: "prompt", Type: nn.TypeText, Summary: "precedes every text; the default prompt of a sentence-transformers model"},
-		{Name: "truncate_left", Type: nn.TypeBoolean, Summary: "a text that is too long loses its beginning, not its end"},
-		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the tokenizer's files"},
-	}}
-}
-
-func decodeTokenizers(a nn.Args) (all []Tokenizer) {
-	for _, t := range a.Mappings("tokenizers") {
-		all = append(all, Tokenizer{t.Text("model"), shard.Tokenizer{Input: t.Text("input"), SHA256: t.Text("sha256"), Size: t.Int("size"), Length: t.Int("length"),
-			Prompt: t.Text("prompt"), TruncateLeft: t.Bool("truncate_left")}})
-	}
-	return all
 }
 
 // LoadTokenizers reads the files of the pretrained tokenizers below root, and returns the
@@ -70,7 +43,7 @@ func (s *Spec) LoadTokenizers(root string, known []shard.Tokenizer) ([]shard.Tok
 			t.Loaded, err = tokenizer.Load(hub.Locate(s.Scope, root, t.Model))
 		}
 		if err == nil {
-			err = t.check()
+			err = checkTokenizer(t)
 		}
 		if err != nil {
 			return nil, &Error{Path: fmt.Sprintf("data.tokenizers[%d]", i), Msg: fmt.Sprintf("%s: %v", t.Model, err), Err: err}
@@ -102,7 +75,7 @@ func (s *Spec) storedTokenizer(root, input string) (*tokenizer.Tokenizer, error)
 	return m.Fit.TokenizerOf(input).Loaded, nil
 }
 
-func (t Tokenizer) check() error {
+func checkTokenizer(t Tokenizer) error {
 	switch special := len(t.Loaded.EncodePair("", "", tokenizer.Options{}).IDs); {
 	case t.SHA256 != "" && t.SHA256 != t.Loaded.Digest():
 		return fmt.Errorf("the tokenizer has the checksum %s, but the job requires %s; restore its files, or remove sha256", t.Loaded.Digest(), t.SHA256)
@@ -112,18 +85,6 @@ func (t Tokenizer) check() error {
 		return fmt.Errorf("a length of %d leaves no room for text beside the special tokens; raise it", t.Length)
 	}
 	return nil
-}
-
-// givenTexts sets the inputs of m to the texts that the tokenizers encode.
-func (s *Spec) givenTexts(o *CSV, m *shard.Manifest) (err error) {
-	if m.Fit.Tokenizers, err = s.LoadTokenizers("", nil); err != nil {
-		return err
-	}
-	for _, name := range o.inputColumns() {
-		m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: colText})
-	}
-	m.Input.Features, err = tableFeatures(o, m.Fit)
-	return err
 }
 
 // positionSize returns the numbers per position of a stored column of variable length.

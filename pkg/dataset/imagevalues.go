@@ -1,0 +1,55 @@
+package dataset
+
+import (
+	"context"
+	"fmt"
+	"image"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// ImageFile is the content of an image file, as a record of Values. It is decoded as the training
+// images were.
+type ImageFile []byte
+
+func (o *Images) values(m *shard.Manifest) (valueEncoder, error) {
+	o = fittedImages(o, m.Fit)
+	return imageValues(m, imageRules(o), func(out []byte, img *imagefile.Image) error {
+		imageEncoder(o).Encode(out, img)
+		return nil
+	}), nil
+}
+
+// imageValues encodes pixels as they are, and images by draw.
+func imageValues(m *shard.Manifest, rules imagefile.Rules, draw func(out []byte, img *imagefile.Image) error) valueEncoder {
+	out := make([]byte, shapes.Size(m.Input.Shape))
+	encode := func(ctx context.Context, record any) (Record, error) {
+		switch v := record.(type) {
+		case image.Image:
+			return newRecord(out), draw(out, imagefile.Of(v, rules))
+		case ImageFile:
+			release, err := imagefile.Reserve(ctx, v)
+			if err != nil {
+				return Record{}, err
+			}
+			defer release()
+			img, err := imagefile.Decode(v, rules)
+			if err != nil {
+				return Record{}, err
+			}
+			return newRecord(out), draw(out, img)
+		case []byte:
+			if len(v) != len(out) {
+				return Record{}, fmt.Errorf("has %s, but the model reads %d: %s", wording.Plural(len(v), "pixel"), len(out), wording.Shape(m.Input.Shape))
+			}
+			return newRecord(v), nil
+		}
+		return Record{}, fmt.Errorf("is a %T; expected an image.Image, or a []byte of its %d pixels", record, len(out))
+	}
+	return func(ctx context.Context) encodeValue {
+		return func(record any) (Record, error) { return encode(ctx, record) }
+	}
+}

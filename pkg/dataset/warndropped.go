@@ -1,0 +1,68 @@
+package dataset
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+// warnDropped states, for each file, how many rows missing: drop leaves out of its splits, and
+// which classes are lost with them.
+func warnDropped(s *Summary, o *CSV) {
+	var done []string
+	for _, first := range s.Parts() {
+		if slices.Contains(done, first.File) {
+			continue
+		}
+		done = append(done, first.File)
+		var kept, dropped int64
+		columns, classes := map[string]int64{}, map[string]int64{}
+		for _, p := range s.Parts() {
+			if p.File != first.File {
+				continue
+			}
+			kept += p.Records
+			for _, c := range notesOf(p).dropped {
+				dropped += c.Count
+				columns[c.Name] += c.Count
+			}
+			for class, n := range notesOf(p).droppedClasses {
+				classes[class] += n
+			}
+		}
+		if dropped > 0 {
+			warnDroppedRows(s, o, first.File, columns, dropped, kept+dropped)
+		}
+		if len(classes) > 0 {
+			warnDroppedClasses(s, tableWithDefaults(o), first.File, classes)
+		}
+	}
+}
+
+func warnDroppedRows(s *Summary, o *CSV, file string, columns map[string]int64, dropped, rows int64) {
+	worst := byCount(columns)
+	remedy := fmt.Sprintf("set missing: mean, or columns.%s: ignore", worst[0].Name)
+	if isTarget(o, worst[0].Name) || worst[0].Name == o.Weight {
+		remedy = "fill in the values to use these rows"
+	}
+	cause := fmt.Sprintf("column %q has no value", worst[0].Name)
+	if len(worst) > 1 {
+		cause = "a column has no value: " + listCounts(worst)
+	}
+	addWarning(s, "missing", file, "%d of %d rows are left out as %s; %s", dropped, rows, cause, remedy)
+}
+
+func warnDroppedClasses(s *Summary, o *CSV, file string, classes map[string]int64) {
+	var lost []Count
+	for _, c := range byCount(classes) {
+		if slices.Contains(o.MissingWords, c.Name) {
+			addWarning(s, "missing_words", file, `the target is %q in %s, which counts as missing; if it is a class, set missing_words: [""]`, c.Name, wording.Plural(int(c.Count), "row"))
+		} else {
+			lost = append(lost, c)
+		}
+	}
+	if len(lost) > 0 {
+		addWarning(s, "missing", file, "whole classes are left out, so the model never predicts them: %s; set missing: mean, or fill in their values", listCounts(lost))
+	}
+}
