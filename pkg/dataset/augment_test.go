@@ -15,6 +15,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -25,7 +26,7 @@ func imageSet(tb testing.TB, n int64, dims ...int) *Set {
 	set.m.Input = shard.Input{Shape: dims, Target: shard.Target{Kind: shard.Class, Classes: 10}}
 	set.m.Fit.Columns = nil
 	for c := range dims[0] {
-		set.m.Fit.Columns = append(set.m.Fit.Columns, shard.Column{Name: channelName(c, dims[0]), Type: "number", Shift: 40 + float64(c), Scale: 60})
+		set.m.Fit.Columns = append(set.m.Fit.Columns, shard.Column{Name: images.ChannelName(c, dims[0]), Type: "number", Shift: 40 + float64(c), Scale: 60})
 	}
 	for i := range set.t.Columns[1].Mem {
 		set.t.Columns[1].Mem[i] = byte(i % 10)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -46,7 +48,7 @@ func baselineOf(s *Summary) *Baseline {
 	var last *Part
 	for b.Data, last = range s.Parts() {
 	}
-	if naive := notesOf(last).naive; s.Format == seriesFormat().Name {
+	if naive := core.NotesOf(last).Naive; s.Format == series.Format().Name {
 		b.Metric, b.Answer, b.Value = "rmse", LastValue, naive["rmse"]
 		if accuracy, classes := naive["accuracy"]; classes {
 			b.Metric, b.Value = "accuracy", accuracy
@@ -87,9 +89,9 @@ func columnBaselines(s *Summary) (all []*Baseline) {
 			continue
 		}
 		b, test := &Baseline{Data: data, Target: train.Name}, last.Columns[i]
-		if train.Type == colList {
+		if train.Type == core.ColList {
 			b.Metric = "micro_f1"
-			b.Answer, b.Value = labelBaseline(notesOf(s.Train).labels[train.Name], notesOf(last).labels[train.Name], s.Train.Records-train.Missing, last.Records-test.Missing)
+			b.Answer, b.Value = labelBaseline(core.NotesOf(s.Train).Labels[train.Name], core.NotesOf(last).Labels[train.Name], s.Train.Records-train.Missing, last.Records-test.Missing)
 			all = append(all, b)
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -38,7 +39,7 @@ func newDecode(m *shard.Manifest, p shard.Plane) decode {
 	case p.Type == shard.F32:
 		return func(b *nn.Batch, row int, raw []byte) { floats((*s.f32(b))[row*n:(row+1)*n], raw) }
 	}
-	channels := channelsOf(m, p)
+	channels := core.ChannelsOf(m, p)
 	if p.Role != shard.RoleX || len(channels) == 0 || n%len(channels) != 0 {
 		return nil
 	}

@@ -9,6 +9,10 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/imagecache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -46,20 +50,20 @@ func Inspect(ctx context.Context, spec Spec, root string, adapt ...func(fitted *
 		return Manifests{}, nil, &Error{Path: "data.format", Msg: "the spec has no format"}
 	}
 	if err := spec.Local(); err != nil {
-		return Manifests{}, nil, public(err)
+		return Manifests{}, nil, core.Public(err)
 	}
 	if len(spec.Tokenizers()) > 0 {
 		progress.Report(ctx, "reading the tokenizer of the model", 0, 0)
 	}
 	tokenizers, err := spec.LoadTokenizers(root, nil)
 	if err != nil {
-		return Manifests{}, nil, public(err)
+		return Manifests{}, nil, core.Public(err)
 	}
 	ctx, end := parsecache.With(ctx)
 	defer end()
 	p := &preparation{spec: spec, root: root, tokenizers: tokenizers, adapt: adapt}
 	all, seen, err := p.reuseOrRun(ctx)
-	return all, seen, public(err)
+	return all, seen, core.Public(err)
 }
 
 // preparation is one call of Inspect.
@@ -72,13 +76,13 @@ type preparation struct {
 	// fitted and adapted are the fit before and after adapt, or nil until it was called.
 	fitted  json.RawMessage
 	adapted *shard.Manifest
-	stored  []string       // the shards that are in the cache
-	images  *decodedImages // nil without a cache, and for other formats
+	stored  []string           // the shards that are in the cache
+	images  *imagecache.Images // nil without a cache, and for other formats
 }
 
-func (p *preparation) env() *env {
+func (p *preparation) env() *core.Env {
 	e := p.spec.env(p.root)
-	e.decoded = p.images
+	e.Decoded = p.images
 	return e
 }
 
@@ -87,16 +91,16 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	spec := p.spec
 	train, test, tested := spec.splits()
 	validation, validated := spec.validation()
-	if heldOut(spec.Validation) {
-		validation.holdout = train.holdout
+	if core.HeldOut(spec.Validation) {
+		validation.Holdout = train.Holdout
 	}
-	seen = &Summary{Format: spec.Format, Train: &Part{File: mainFile(train.files)}}
-	notesOf(seen.Train).trained = true
-	train.seen = seen.Train
+	seen = &Summary{Format: spec.Format, Train: &Part{File: core.MainFile(train.Files)}}
+	core.NotesOf(seen.Train).Trained = true
+	train.Seen = seen.Train
 	all.Train = &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train, Fit: shard.Fit{Splitter: spec.splitter()}}
 	all.Train.Fit.Tokenizers = slices.Clone(p.tokenizers)
 	announce(ctx, train)
-	t, err := spec.Options.Reader().fit(ctx, p.env(), train, all.Train)
+	t, err := spec.Options.Reader().Fit(ctx, p.env(), train, all.Train)
 	if err != nil {
 		return all, nil, err
 	}
@@ -107,14 +111,14 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 	if err := p.complete(ctx, train, t, all.Train); err != nil {
 		return all, nil, err
 	}
-	of := func(from split, name shard.Split) (*shard.Manifest, *Part, error) {
+	of := func(from core.Split, name shard.Split) (*shard.Manifest, *Part, error) {
 		m := fitted
 		m.Split = name
-		from.seen = &Part{File: mainFile(from.files)}
-		if from.holdout != nil {
-			notesOf(from.seen).expected = from.holdout.size(name)
+		from.Seen = &Part{File: core.MainFile(from.Files)}
+		if from.Holdout != nil {
+			core.NotesOf(from.Seen).Expected = from.Holdout.Size(name)
 		}
-		return &m, from.seen, p.complete(ctx, from, nil, &m)
+		return &m, from.Seen, p.complete(ctx, from, nil, &m)
 	}
 	if tested {
 		if all.Test, seen.Test, err = of(test, shard.Test); err != nil {
@@ -131,12 +135,12 @@ func (p *preparation) run(ctx context.Context) (all Manifests, seen *Summary, er
 }
 
 // announce reports that a split is about to be read, so that a crash can be attributed to it.
-func announce(ctx context.Context, s split) {
-	progress.Report(ctx, "reading "+mainFile(s.files), 0, 0)
+func announce(ctx context.Context, s core.Split) {
+	progress.Report(ctx, "reading "+core.MainFile(s.Files), 0, 0)
 }
 
 // adaptTable adapts a fit. It returns the table, or nil if that must be made anew.
-func (p *preparation) adaptTable(t *splitTable, fitted *shard.Manifest) (*splitTable, error) {
+func (p *preparation) adaptTable(t *core.Table, fitted *shard.Manifest) (*core.Table, error) {
 	classes := fitted.Fit.Classes
 	err := p.adaptFit(fitted)
 	if t != nil && (err != nil || !slices.Equal(classes, fitted.Fit.Classes)) {
@@ -146,42 +150,42 @@ func (p *preparation) adaptTable(t *splitTable, fitted *shard.Manifest) (*splitT
 }
 
 // complete completes the manifest of a split. Its table is made if there is none yet.
-func (p *preparation) complete(ctx context.Context, from split, t *splitTable, m *shard.Manifest) (err error) {
+func (p *preparation) complete(ctx context.Context, from core.Split, t *core.Table, m *shard.Manifest) (err error) {
 	if t == nil {
 		announce(ctx, from)
-		if t, err = p.spec.Options.Reader().load(ctx, p.env(), from, m); err != nil {
+		if t, err = p.spec.Options.Reader().Load(ctx, p.env(), from, m); err != nil {
 			return err
 		}
 	}
-	watch(from.seen, t, m)
+	watch(from.Seen, t, m)
 	if err = seal(ctx, from, t, m); err == nil {
 		p.store(ctx, t, m)
 	}
-	from.seen.Records, notesOf(from.seen).naive = m.Records, m.Naive
+	from.Seen.Records, core.NotesOf(from.Seen).Naive = m.Records, m.Naive
 	return errors.Join(err, t.Close())
 }
 
 // seal completes the manifest of a table: counts, shards, checksums.
-func seal(ctx context.Context, s split, t *splitTable, m *shard.Manifest) (err error) {
-	if t.Records == 0 && s.part.Validation.Fraction > 0 {
-		return &Error{Path: "data.validation.fraction", File: mainFile(s.files), Msg: fmt.Sprintf(
-			"%v leaves no records for the %s set; give another fraction, or more records", s.part.Validation.Fraction, m.Split)}
+func seal(ctx context.Context, s core.Split, t *core.Table, m *shard.Manifest) (err error) {
+	if t.Records == 0 && s.Part.Validation.Fraction > 0 {
+		return &Error{Path: "data.validation.fraction", File: core.MainFile(s.Files), Msg: fmt.Sprintf(
+			"%v leaves no records for the %s set; give another fraction, or more records", s.Part.Validation.Fraction, m.Split)}
 	}
-	if t.Records == 0 && s.part.Fraction > 0 {
-		return &Error{Path: "data.test.fraction", File: mainFile(s.files), Msg: fmt.Sprintf(
-			"%v leaves no records for the %s set; give another fraction, or more records", s.part.Fraction, m.Split)}
+	if t.Records == 0 && s.Part.Fraction > 0 {
+		return &Error{Path: "data.test.fraction", File: core.MainFile(s.Files), Msg: fmt.Sprintf(
+			"%v leaves no records for the %s set; give another fraction, or more records", s.Part.Fraction, m.Split)}
 	}
 	if t.Records == 0 {
-		return &Error{Path: s.path, File: mainFile(s.files), Msg: "has no records for this set; check skip, take and fraction"}
+		return &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: "has no records for this set; check skip, take and fraction"}
 	}
-	m.Records, m.Naive, m.Planes = t.Records, t.naive, slices.Clone(m.Planes)
+	m.Records, m.Naive, m.Planes = t.Records, t.Naive, slices.Clone(m.Planes)
 	for i := range m.Planes {
 		if p, stored := &m.Planes[i], t.Columns[i]; p.Variable {
 			p.Total, p.Longest = stored.Size/int64(p.Type.Size()), stored.Longest/p.Type.Size()
 		}
 	}
 	m.Shards = shard.Cut(m.Records, m.RecordBytes())
-	if m.Window = shard.WindowFor(m.RecordBytes()); m.Format == imagesFormat().Name {
+	if m.Window = shard.WindowFor(m.RecordBytes()); m.Format == images.Format().Name {
 		m.Window = max(m.Window, min(m.Records, maxImageWindow))
 	}
 	var scratch []byte
@@ -195,7 +199,7 @@ func seal(ctx context.Context, s split, t *splitTable, m *shard.Manifest) (err e
 		}
 	}
 	if err := m.Validate(); err != nil {
-		return &Error{Path: s.path, File: mainFile(s.files), Msg: err.Error(), Err: err}
+		return &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: err.Error(), Err: err}
 	}
 	return nil
 }
@@ -223,8 +227,8 @@ func checkPlanes(m *shard.Manifest) error {
 
 // watch describes the records of a table in a split while their checksums are made: how many
 // each class has, and which inputs are there.
-func watch(p *Part, t *splitTable, m *shard.Manifest) {
-	if d := m.Input.Shape; m.Format == idxFormat().Name && len(d) == 3 {
+func watch(p *Part, t *core.Table, m *shard.Manifest) {
+	if d := m.Input.Shape; m.Format == idx.Format().Name && len(d) == 3 {
 		p.Pictures = &PartPictures{Heights: [2]int{d[1], d[1]}, Widths: [2]int{d[2], d[2]}} // all are alike
 	}
 	class := slices.IndexFunc(m.Planes, func(p shard.Plane) bool { return p.Role == shard.RoleClass && p.Count == 1 && p.Name == "" })
@@ -240,9 +244,9 @@ func watch(p *Part, t *splitTable, m *shard.Manifest) {
 	t.Watch = func(plane int, b []byte) {
 		size := int(t.Columns[plane].Stride)
 		switch {
-		case plane == 0 && len(m.Input.Features) == 0: // CSV.each adds named inputs
+		case plane == 0 && len(m.Input.Features) == 0: // package tables adds named inputs
 			for ; len(b) >= size; b = b[size:] {
-				notesOf(p).inputs.Add(stats.Fingerprint(b[:size]))
+				core.NotesOf(p).Inputs.Add(stats.Fingerprint(b[:size]))
 			}
 		case plane == class && p.Classes != nil:
 			decode := integers(m.Planes[class].Type)

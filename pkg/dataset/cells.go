@@ -7,6 +7,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
 )
@@ -30,9 +32,9 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 	var table *CSV
 	switch o := spec.Options.(type) {
 	case *CSV:
-		table = tableWithDefaults(o)
+		table = tables.WithDefaults(o)
 	case *Series:
-		table = o.table(true)
+		table = o.Table(true)
 	default:
 		return s.Each(ctx, func(r *Record) error { return f(r, nil) })
 	}
@@ -42,7 +44,7 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 	}
 	ahead := s.m.Fit.RowColumns()[len(s.m.Fit.Columns):]
 	return s.each(ctx, keep, func(r *Record) error {
-		rows := dataOf(r).window
+		rows := core.DataOf(r).Window
 		if rows == nil {
 			rows = [][]string{r.Kept}
 		}
@@ -64,7 +66,7 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 	first := 0 // token of the column in the only input
 	for i := 0; i < len(columns); i++ {
 		c := columns[i]
-		input := inputOfColumn(table, c.Name)
+		input := tables.InputOfColumn(table, c.Name)
 		switch t := s.m.Fit.TokenizerOf(input); {
 		case len(row) == 0:
 			cells = append(cells, Cell{Missing: true, Column: c.Name})
@@ -72,25 +74,25 @@ func (s *Stream) appendCells(cells []Cell, table *CSV, row []string) []Cell {
 			names := table.Inputs[input]
 			cells = append(cells, words(t, names, row[i:i+len(names)])...)
 			i += len(names) - 1
-		case c.Type == colText:
+		case c.Type == core.ColText:
 			n := 0
-			tokenSplitter(fittedTokens(table.Text, s.m.Fit)).Each(row[i], func(token string) bool {
+			core.TokenSplitter(core.FittedTokens(table.Text, s.m.Fit)).Each(row[i], func(token string) bool {
 				cells = append(cells, Cell{Text: token, Column: c.Name, First: first + n, End: first + n + 1})
 				n++
 				return n < table.Text.Length
 			})
 		default:
-			missing := meansMissing(table, c.Type, row[i])
-			cell := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != colList) || isInvalid(table, c.Name, row[i]), Column: c.Name}
+			missing := tables.MeansMissing(table, c.Type, row[i])
+			cell := Cell{Text: row[i], Missing: missing && (row[i] != "" || c.Type != core.ColList) || tables.IsInvalid(table, c.Name, row[i]), Column: c.Name}
 			if c.Token {
 				cell.First, cell.End = first, first+1
-			} else if c.Type == colImage && strings.HasPrefix(cell.Text, dataURL) {
+			} else if c.Type == core.ColImage && strings.HasPrefix(cell.Text, tables.DataURL) {
 				cell.Text = "(image)"
 			}
 			cells = append(cells, cell)
 		}
 		if input == "" {
-			first += colWidth(c, table.Text.Length)
+			first += tables.ColWidth(c, table.Text.Length)
 		}
 	}
 	return cells

@@ -18,6 +18,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -205,7 +207,7 @@ func TestImageColumn(t *testing.T) {
 	if want := []string{filepath.Join(folder, "a.png"), filepath.Join(folder, "b.png"), filepath.Join(folder, "t.csv")}; !slices.Equal(files, want) {
 		t.Errorf("files %v, error %v; want %v", files, err, want)
 	}
-	for _, v := range []any{img, light, inlineImage(light)} {
+	for _, v := range []any{img, light, tables.InlineImage(light)} {
 		if b, r := encodedValue(t, spec, m, object{"photo": v, "n": 1}); !cmp.Equal([]float32{0.8, 0.8}, b.Inputs[1].F32, near) {
 			t.Errorf("a %T gives %v, error %v", v, b.Inputs[1].F32, r.Err)
 		}
@@ -328,10 +330,10 @@ func TestImagesOfManyRows(t *testing.T) {
 		spec, m, _ := build(t, section, root)
 		train, _, _ := spec.splits()
 		next := 0
-		err := spec.Options.Reader().each(t.Context(), spec.env(root), train, m, func(r *Record) error {
+		err := spec.Options.Reader().Each(t.Context(), spec.env(root), train, m, func(r *Record) error {
 			got := map[string]byte{}
 			for i, f := range m.Input.Features {
-				got[f.Name] = dataOf(r).planes[i][0]
+				got[f.Name] = core.DataOf(r).Planes[i][0]
 			}
 			if i := next; r.Number != int64(i) || i%5 == 0 && got["a"]+got["b"] != 0 || i%5 != 0 && (got["a"] != byte(i) || got["b"] != byte(39-i)) {
 				t.Errorf("%d cores: record %d is number %d with %v", cores, i, r.Number, got)

@@ -14,6 +14,8 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 )
 
 // content identifies the data files of a spec, wherever they lie.
@@ -33,17 +35,17 @@ type hashedFile struct {
 // content hashes the data files, on all cores.
 func (s *Spec) content(ctx context.Context, root string) (*content, error) {
 	c := &content{scope: s.Scope, began: time.Now()}
-	e := newEnv(root, s.Scope)
+	e := core.NewEnv(root, s.Scope)
 	var names []string
 	index := map[string]int{} // in c.files, by path
 	var uses []int            // the files in the order of names
 	for _, set := range s.sets() {
-		for _, name := range fileNames(set.files) {
+		for _, name := range fileNames(set.Files) {
 			paths, hidden, err := s.filesRead(ctx, e, set, name)
 			if err != nil {
 				return nil, err
 			}
-			names = append(append(names, set.path), hidden...)
+			names = append(append(names, set.Path), hidden...)
 			for _, path := range paths {
 				if _, ok := index[path]; !ok {
 					index[path], c.files = len(c.files), append(c.files, hashedFile{path: path})
@@ -65,13 +67,13 @@ func (s *Spec) content(ctx context.Context, root string) (*content, error) {
 
 // filesRead returns the paths of the files that a split is read from. Of a folder of images it also
 // returns the hidden names, which the summary counts.
-func (s *Spec) filesRead(ctx context.Context, e *env, set split, name string) (paths, hidden []string, err error) {
+func (s *Spec) filesRead(ctx context.Context, e *core.Env, set core.Split, name string) (paths, hidden []string, err error) {
 	o, ok := s.Options.(*Images)
 	if !ok {
 		paths, err = s.filesOf(ctx, e, set, name)
 		return paths, nil, err
 	}
-	ignored := ignoredFiles(o, set.files.Under)
+	ignored := images.IgnoredFiles(o, set.Files.Under)
 	all, err := filesAt(ctx, e, set, name, func(name string) bool {
 		if ignored(name) {
 			hidden = append(hidden, name)
@@ -80,7 +82,7 @@ func (s *Spec) filesRead(ctx context.Context, e *env, set split, name string) (p
 	})
 	for _, path := range all {
 		inner := within(e.Resolve(name), path)
-		if _, ok := nameUnder(inner, set.files.Under); ok || inner == "." { // "." is an archive
+		if _, ok := images.NameUnder(inner, set.Files.Under); ok || inner == "." { // "." is an archive
 			paths = append(paths, path)
 		}
 	}

@@ -4,7 +4,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -30,7 +35,7 @@ func (s Spec) Continue(m, old *shard.Manifest, inputs, targets bool) error {
 		}
 	}
 	if o, ok := s.Options.(*Series); ok && (inputs || targets) {
-		if err := continueScaling(o, m, old); err != nil {
+		if err := series.ContinueScaling(o, m, old); err != nil {
 			return err
 		}
 	}
@@ -47,10 +52,10 @@ func (s Spec) joinVocabulary(old, now []string) []string {
 	most := 0
 	switch o := s.Options.(type) {
 	case *Text:
-		most = tokensWithDefaults(o.Tokens, "char", 128).Vocabulary
+		most = core.TokensWithDefaults(o.Tokens, "char", 128).Vocabulary
 	case *CSV:
 		if len(o.Inputs) == 0 { // the embeddings of named inputs do not grow
-			most = tableWithDefaults(o).Text.Vocabulary
+			most = tables.WithDefaults(o).Text.Vocabulary
 		}
 	}
 	known := make(map[string]bool, len(old))
@@ -136,7 +141,7 @@ func (s Spec) continueTarget(m, old *shard.Manifest) error {
 		if i < len(m.Input.Targets) {
 			target = &m.Input.Targets[i]
 		}
-		if m.Fit.Target[i].Type == colList {
+		if m.Fit.Target[i].Type == core.ColList {
 			target.Shape = []int{n}
 		} else if target.Name != "" {
 			target.Classes = n
@@ -161,11 +166,11 @@ func (s Spec) reshape(m *shard.Manifest) error {
 	case *Text:
 		n := len(m.Fit.Vocabulary)
 		m.Input.Tokens, m.Input.Target.Classes = n, n
-		m.Planes, err = o.Reader().planes(m, true)
+		m.Planes, err = o.Reader().Planes(m, true)
 	case *CSV:
-		err = layOutTable(tableWithDefaults(o), m)
+		err = tables.LayOut(tables.WithDefaults(o), m)
 	case *Series:
-		err = layOutSeries(o, m)
+		err = series.LayOut(o, m)
 	}
 	return err
 }
@@ -178,16 +183,16 @@ func (s Spec) Given(columns []string) (*shard.Manifest, error) {
 	m := &shard.Manifest{}
 	switch o := s.Options.(type) {
 	case *Images:
-		return givenImages(o)
+		return images.Given(o)
 	case *Language:
-		return m, s.withTokenizers(m, func() error { return givenLanguage(o, m) })
+		return m, s.withTokenizers(m, func() error { return language.Given(o, m) })
 	case *CSV:
 		if len(o.Tokenizers) > 0 {
-			return m, s.withTokenizers(m, func() error { return givenTexts(o, m) })
+			return m, s.withTokenizers(m, func() error { return tables.GivenTexts(o, m) })
 		}
 		m.Input.Shape = []int{len(columns)}
 		for _, name := range columns {
-			m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: colNumber, Scale: 1})
+			m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: core.ColNumber, Scale: 1})
 		}
 		return m, nil
 	}
@@ -205,20 +210,20 @@ func (s *Spec) withTokenizers(m *shard.Manifest, complete func() error) (err err
 // As returns s for data that are to be encoded as those of a fit were: of the options that an
 // earlier version lacked, it has those by which that version worked.
 func (s Spec) As(fit shard.Fit) Spec {
-	s.Splitter = max(fit.Splitter, firstSplitter)
+	s.Splitter = max(fit.Splitter, core.FirstSplitter)
 	switch o := s.Options.(type) {
 	case *Text:
 		c := *o
-		c.Tokens = fittedTokens(o.Tokens, fit)
+		c.Tokens = core.FittedTokens(o.Tokens, fit)
 		s.Options = &c
 	case *CSV:
 		c := *o
-		c.Text = fittedTokens(o.Text, fit)
+		c.Text = core.FittedTokens(o.Text, fit)
 		s.Options = &c
 	case *Images:
-		s.Options = fittedImages(o, fit)
+		s.Options = images.Fitted(o, fit)
 	case *Series:
-		s.Options = fittedSeries(o, fit)
+		s.Options = series.Fitted(o, fit)
 	}
 	return s
 }

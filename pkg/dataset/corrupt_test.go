@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
 var update = flag.Bool("update", false, "write testdata anew")
@@ -21,7 +23,7 @@ func corrupt() map[string]struct {
 	section map[string]any
 } {
 	const n = 10
-	good, tags := idx(ramp(n*6), n, 2, 3), idx(labels(n, 10), n)
+	good, tags := idxFile(ramp(n*6), n, 2, 3), idxFile(labels(n, 10), n)
 	damaged := packed(good)
 	damaged[len(damaged)/2] ^= 0x55
 	type files = map[string][]byte
@@ -51,12 +53,12 @@ func corrupt() map[string]struct {
 		"idx wrong magic":          {pair([]byte("\x89PNG\r\n\x1a\n...."), tags), idxSection},
 		"idx floats":               {pair([]byte{0, 0, 0x0d, 1, 0, 0, 0, 1, 0, 0, 0, 0}, tags), idxSection},
 		"idx exchanged":            {pair(tags, good), idxSection},
-		"idx no records":           {pair(idx(nil, 0, 2, 3), tags), idxSection},
-		"idx absurd size":          {pair(idx(nil, 1, 1<<30, 1<<30), tags), idxSection},
-		"idx label count":          {pair(good, idx(labels(9, 9), 9)), idxSection},
+		"idx no records":           {pair(idxFile(nil, 0, 2, 3), tags), idxSection},
+		"idx absurd size":          {pair(idxFile(nil, 1, 1<<30, 1<<30), tags), idxSection},
+		"idx label count":          {pair(good, idxFile(labels(9, 9), 9)), idxSection},
 		"idx label out of range":   {pair(good, bigLabel), ten},
 		"idx test label":           {files{"images": good, "labels": tags, "images2": good, "labels2": bigLabel}, tested},
-		"idx test shape":           {files{"images": good, "labels": tags, "images2": idx(ramp(60), 10, 3, 2), "labels2": tags}, tested},
+		"idx test shape":           {files{"images": good, "labels": tags, "images2": idxFile(ramp(60), 10, 3, 2), "labels2": tags}, tested},
 		"idx gzip cut":             {pair(packed(good)[:30], tags), idxSection},
 		"idx gzip damaged":         {pair(damaged, tags), idxSection},
 		"idx missing file":         {files{"images": good}, idxSection},
@@ -112,7 +114,7 @@ func corrupt() map[string]struct {
 func TestCorruptFiles(t *testing.T) {
 	var got strings.Builder
 	cases := corrupt()
-	for _, name := range sortedKeys(cases) {
+	for _, name := range core.SortedKeys(cases) {
 		c := cases[name]
 		root := writeFiles(t, c.files)
 		_, _, err := Build(t.Context(), decodeSpec(t, c.section), root)

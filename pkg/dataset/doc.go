@@ -13,8 +13,11 @@
 // # Readers and encoders
 //
 // A reader turns files into named values; an encoder for each type of feature turns the values
-// into numbers. The formats of this package connect them. The machinery is in internal:
+// into numbers. Each kind of data connects them in a package of its own in internal: tables, series,
+// images, idx, text and language. Their options, such as CSV, have aliases here; `go doc` shows the
+// fields under the aliased name, as in `go doc ./pkg/dataset/internal/tables CSV`. The kinds share:
 //
+//	core        errors, splits, records, and the interface of a kind
 //	source      files, gzip, text encodings, folders and archives
 //	tabular     the rows of tables, parsed once; timeseries orders them in time
 //	partition   which record belongs to which split

@@ -1,5 +1,7 @@
 package dataset
 
+import "github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
+
 // secondsEdition is the first edition that reads durations as seconds.
 const secondsEdition = 6
 
@@ -9,11 +11,11 @@ func (s Spec) TrainedBy(edition int) Spec {
 	old := edition < secondsEdition
 	switch o := s.Options.(type) {
 	case *CSV:
-		c := withOldDurations(*o, old)
+		c := tables.WithOldDurations(*o, old)
 		s.Options = &c
 	case *Series:
 		c := *o
-		c.CSV, s.Options = withOldDurations(o.CSV, old), &c
+		c.CSV, s.Options = tables.WithOldDurations(o.CSV, old), &c
 	}
 	return s
 }

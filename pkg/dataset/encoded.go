@@ -2,6 +2,8 @@ package dataset
 
 import (
 	"context"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
 // Encoded returns a Stream of records that are encoded already: clones of new records from any
@@ -21,7 +23,7 @@ func (v *Values) Encoded(records []*Record) *Stream {
 func (s *Stream) Tokens(r *Record) (n int) {
 	for i, p := range s.m.Planes {
 		if p.Variable {
-			n += len(dataOf(r).planes[i]) / p.Type.Size() / positionSize(s.m, p)
+			n += len(core.DataOf(r).Planes[i]) / p.Type.Size() / positionSize(s.m, p)
 		}
 	}
 	return n

@@ -10,7 +10,10 @@ import (
 	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -22,14 +25,14 @@ func filesOf(a nn.Args) Files {
 }
 
 // checkFiles checks which fields of the splits go together.
-func checkFiles(s Spec, given nn.Args, bad reporter) {
-	if mainFile(s.Train) == "" {
+func checkFiles(s Spec, given nn.Args, bad core.Reporter) {
+	if core.MainFile(s.Train) == "" {
 		bad("train", "names no file")
 	}
 	checkSplitColumn(s, "group", s.Test.Group, s.Validation.Group, bad)
 	checkSplitColumn(s, "time", s.Test.Time, s.Validation.Time, bad)
-	if h := s.holdout(); h.group != "" && h.time != "" {
-		bad(strings.TrimPrefix(h.field("time"), "data."), "a split goes by group or by time; remove one of them")
+	if h := s.holdout(); h.Group != "" && h.Time != "" {
+		bad(strings.TrimPrefix(h.Field("time"), "data."), "a split goes by group or by time; remove one of them")
 	}
 	for _, set := range []struct {
 		field string
@@ -42,7 +45,7 @@ func checkFiles(s Spec, given nn.Args, bad reporter) {
 }
 
 // checkSplitColumn checks the columns that the field group or time names in the two sets.
-func checkSplitColumn(s Spec, key, test, validation string, bad reporter) {
+func checkSplitColumn(s Spec, key, test, validation string, bad core.Reporter) {
 	const conflict = "cannot be combined with %s, which keeps the rows of a %[1]s together; remove one of them"
 	switch {
 	case test+validation == "":
@@ -56,8 +59,8 @@ func checkSplitColumn(s Spec, key, test, validation string, bad reporter) {
 }
 
 // checkHeldOut checks the files of a test or validation set.
-func checkHeldOut(f Files, bad reporter) {
-	switch named := mainFile(f) != "" || f.Labels != ""; {
+func checkHeldOut(f Files, bad core.Reporter) {
+	switch named := core.MainFile(f) != "" || f.Labels != ""; {
 	case named && f.Fraction != 0:
 		bad(".fraction", "the set has files of its own; give fraction or files, not both")
 	case f.Folds != 0 && (named || f.Fraction != 0):
@@ -66,9 +69,9 @@ func checkHeldOut(f Files, bad reporter) {
 		bad(".fold", "needs folds, the number of all folds")
 	case f.Folds != 0 && (f.Fold == 0 || f.Fold > f.Folds):
 		bad(".fold", "expected the fold to test, from 1 to %d; `lockstep cv` trains all of them", f.Folds)
-	case named && heldOut(f), f.Fraction != 0 && f.Last != 0, (f.Fraction != 0 || f.Last != 0) && f.From != "":
+	case named && core.HeldOut(f), f.Fraction != 0 && f.Last != 0, (f.Fraction != 0 || f.Last != 0) && f.From != "":
 		bad("", "give only one of path, fraction, last and from")
-	case !named && !heldOut(f):
+	case !named && !core.HeldOut(f):
 		bad("", "names no file; give one, or fraction: 0.2 to set aside a part of the training files")
 	case named && f.Stratify:
 		bad(".stratify", "goes with fraction; the set has files of its own")
@@ -76,7 +79,7 @@ func checkHeldOut(f Files, bad reporter) {
 		bad(".group", "goes with fraction; the set has files of its own")
 	case named && f.Time != "":
 		bad(".time", "goes with fraction; the set has files of its own")
-	case named && mainFile(f) == "":
+	case named && core.MainFile(f) == "":
 		bad(".images", "missing: labels need their images")
 	case !named && (f.Skip != 0 || f.Take != 0):
 		bad("", "skip and take need files; train's apply before the fraction is set aside")
@@ -87,8 +90,8 @@ func checkHeldOut(f Files, bad reporter) {
 func (s *Spec) Fields() iter.Seq2[string, string] {
 	return func(yield func(field, name string) bool) {
 		for _, set := range s.sets() {
-			for _, name := range fileNames(set.files) {
-				if !yield(set.path, name) {
+			for _, name := range fileNames(set.Files) {
+				if !yield(set.Path, name) {
 					return
 				}
 			}
@@ -97,8 +100,8 @@ func (s *Spec) Fields() iter.Seq2[string, string] {
 }
 
 // sets returns the splits with what the job says of them.
-func (s *Spec) sets() []split {
-	return []split{{path: "data.train", files: s.Train}, {path: "data.test", files: s.Test}, {path: "data.validation", files: s.Validation}}
+func (s *Spec) sets() []core.Split {
+	return []core.Split{{Path: "data.train", Files: s.Train}, {Path: "data.test", Files: s.Test}, {Path: "data.validation", Files: s.Validation}}
 }
 
 // fileNames returns the files and folders of a split.
@@ -118,7 +121,7 @@ func (s *Spec) Named() []string {
 }
 
 // checkName checks the name of a dataset, and that the files can lie within it.
-func checkName(s Spec, bad reporter) {
+func checkName(s Spec, bad core.Reporter) {
 	if _, _, err := pathscope.ParseData(s.Name); err != nil {
 		bad("name", "%v", err)
 		return
@@ -160,15 +163,15 @@ func (s *Spec) FilesBelow(ctx context.Context, root string) ([]string, error) {
 // FilesOf is FilesBelow for one field and name that Fields yields.
 func (s *Spec) FilesOf(ctx context.Context, root, field, name string) ([]string, error) {
 	for _, from := range s.sets() {
-		if from.path == field {
-			files, err := s.filesOf(ctx, newEnv(root, s.Scope), from, name)
-			return files, public(err)
+		if from.Path == field {
+			files, err := s.filesOf(ctx, core.NewEnv(root, s.Scope), from, name)
+			return files, core.Public(err)
 		}
 	}
 	return nil, fmt.Errorf("%s is not a field that names files", field)
 }
 
-func (s *Spec) filesOf(ctx context.Context, e *env, from split, name string) ([]string, error) {
+func (s *Spec) filesOf(ctx context.Context, e *core.Env, from core.Split, name string) ([]string, error) {
 	switch o := s.Options.(type) {
 	case *Series:
 		return tableFiles(ctx, e, from)
@@ -177,18 +180,18 @@ func (s *Spec) filesOf(ctx context.Context, e *env, from split, name string) ([]
 		if err != nil {
 			return nil, err
 		}
-		images, err := tableImageFiles(ctx, o, e, from)
+		images, err := tables.ImageFiles(ctx, o, e, from)
 		return append(files, images...), err
 	}
 	o, _ := s.Options.(*Images)
-	return filesAt(ctx, e, from, name, ignoredFiles(o, from.files.Under))
+	return filesAt(ctx, e, from, name, images.IgnoredFiles(o, from.Files.Under))
 }
 
 // tableFiles returns the paths of the files of a table.
-func tableFiles(ctx context.Context, e *env, s split) (all []string, err error) {
-	files, err := e.TableFiles(ctx, s.path, s.files.Path)
+func tableFiles(ctx context.Context, e *core.Env, s core.Split) (all []string, err error) {
+	files, err := e.TableFiles(ctx, s.Path, s.Files.Path)
 	for _, f := range files {
-		src, err := e.Open(s.path, f.Name) // says what is wrong with it
+		src, err := e.Open(s.Path, f.Name) // says what is wrong with it
 		if err != nil {
 			return nil, err
 		}
@@ -201,11 +204,11 @@ func tableFiles(ctx context.Context, e *env, s split) (all []string, err error) 
 }
 
 // filesAt returns the path of a file, or those of the files in a folder.
-func filesAt(ctx context.Context, e *env, s split, name string, ignored func(string) bool) ([]string, error) {
+func filesAt(ctx context.Context, e *core.Env, s core.Split, name string, ignored func(string) bool) ([]string, error) {
 	full := e.Resolve(name)
 	info, err := e.Scope.Stat(full)
 	if err != nil || !info.IsDir() {
-		src, err := e.Open(s.path, name) // says what is wrong with it
+		src, err := e.Open(s.Path, name) // says what is wrong with it
 		if err != nil {
 			return nil, err
 		}
@@ -216,7 +219,7 @@ func filesAt(ctx context.Context, e *env, s split, name string, ignored func(str
 		return nil, err
 	}
 	var all []string
-	err = source.WalkFolder(ctx, s.folder(), folder, ignored, func(file source.Entry) error {
+	err = source.WalkFolder(ctx, s.Folder(), folder, ignored, func(file source.Entry) error {
 		all = append(all, filepath.Join(full, filepath.FromSlash(file.Name)))
 		return nil
 	})

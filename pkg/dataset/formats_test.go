@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
 )
 
@@ -51,7 +52,7 @@ func writeTree(tb testing.TB, files map[string]string) string {
 // readTable returns the names and the rows of a table, with | between fields, and then its notes.
 func readTable(tb testing.TB, root, name string, o CSV) (lines []string, err error) {
 	o.Header, o.Quotes = o.Names == nil, true
-	rows, err := tabular.Open(tb.Context(), source.Dir{Root: root}, tabular.File{Field: "data.train", Name: name, Training: true}, readOptions(tableWithDefaults(&o)), namedColumns(&o))
+	rows, err := tabular.Open(tb.Context(), source.Dir{Root: root}, tabular.File{Field: "data.train", Name: name, Training: true}, tables.ReadOptions(tables.WithDefaults(&o)), tables.NamedColumns(&o))
 	if err != nil {
 		return nil, err
 	}
@@ -132,8 +133,8 @@ func TestSheets(t *testing.T) {
 		o    CSV
 		want string
 	}{
-		{sniffing(CSV{}), `sheet "Sales" is read; set sheet to read another of About, Sales`},
-		{sniffing(CSV{}), "|count|price|city|member|day|y\n|-3000|1.125|Köln|True|2024-01-30 06:30:00|0\n"},
+		{tables.Sniffing(CSV{}), `sheet "Sales" is read; set sheet to read another of About, Sales`},
+		{tables.Sniffing(CSV{}), "|count|price|city|member|day|y\n|-3000|1.125|Köln|True|2024-01-30 06:30:00|0\n"},
 		{CSV{Sheet: "about"}, "Sales of 2024"},
 		{CSV{Sheet: "Sale"}, `has no sheet "Sale"; its sheets are About, Sales`},
 	} {
@@ -278,7 +279,7 @@ func FuzzTypedTables(f *testing.F) {
 		f.Add(tableFile(f, name))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if _, err := readTable(t, writeFiles(t, map[string][]byte{"table": data}), "table", sniffing(CSV{})); err != nil && !strings.Contains(err.Error(), "table") {
+		if _, err := readTable(t, writeFiles(t, map[string][]byte{"table": data}), "table", tables.Sniffing(CSV{})); err != nil && !strings.Contains(err.Error(), "table") {
 			t.Error(err)
 		}
 	})

@@ -20,11 +20,11 @@ func fuzzRead(t *testing.T, section map[string]any, files map[string][]byte) {
 }
 
 func FuzzIDX(f *testing.F) {
-	good, tags := idx(ramp(24), 4, 2, 3), idx(labels(4, 3), 4)
+	good, tags := idxFile(ramp(24), 4, 2, 3), idxFile(labels(4, 3), 4)
 	f.Add(good, tags)
 	f.Add(packed(good), packed(tags))
 	f.Add(packed(good)[:20], tags)
-	f.Add(idx(nil, 1<<31-1, 1<<20, 127), tags)
+	f.Add(idxFile(nil, 1<<31-1, 1<<20, 127), tags)
 	f.Fuzz(func(t *testing.T, images, labels []byte) {
 		files := map[string][]byte{"images": images, "labels": labels}
 		fuzzRead(t, with(idxSection, map[string]any{"normalise": true, "test": map[string]any{"fraction": 0.5}}), files)

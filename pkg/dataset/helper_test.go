@@ -26,8 +26,8 @@ func writeFiles(tb testing.TB, files map[string][]byte) string {
 	return dir
 }
 
-// idx returns an IDX file of bytes.
-func idx(body []byte, dims ...int) []byte {
+// idxFile returns an IDX file of bytes.
+func idxFile(body []byte, dims ...int) []byte {
 	out := []byte{0, 0, 8, byte(len(dims))}
 	for _, d := range dims {
 		out = binary.BigEndian.AppendUint32(out, uint32(d))

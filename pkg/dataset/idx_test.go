@@ -13,7 +13,7 @@ import (
 func TestIDX(t *testing.T) {
 	const n = 50
 	pixels := ramp(n * 12)
-	root := writeFiles(t, map[string][]byte{"images": idx(pixels, n, 3, 4), "labels": idx(labels(n, 7), n)})
+	root := writeFiles(t, map[string][]byte{"images": idxFile(pixels, n, 3, 4), "labels": idxFile(labels(n, 7), n)})
 	spec, m, test := build(t, idxSection, root)
 	if test != nil {
 		t.Error("a test set came from nowhere")
@@ -40,10 +40,10 @@ func TestIDXForms(t *testing.T) {
 	const n = 20
 	pixels := ramp(n * 12)
 	root := writeFiles(t, map[string][]byte{
-		"images": idx(pixels, n, 3, 4), "images.gz": packed(idx(pixels, n, 3, 4)),
-		"colour": idx(pixels, n, 3, 2, 2), "flat": idx(pixels, n, 12),
-		"labels": idx(labels(n, 4), n), "labels.gz": packed(idx(labels(n, 4), n)),
-		"middle": idx(pixels[5*12:9*12], 4, 3, 4), "middle-labels": idx(labels(n, 4)[5:9], 4),
+		"images": idxFile(pixels, n, 3, 4), "images.gz": packed(idxFile(pixels, n, 3, 4)),
+		"colour": idxFile(pixels, n, 3, 2, 2), "flat": idxFile(pixels, n, 12),
+		"labels": idxFile(labels(n, 4), n), "labels.gz": packed(idxFile(labels(n, 4), n)),
+		"middle": idxFile(pixels[5*12:9*12], 4, 3, 4), "middle-labels": idxFile(labels(n, 4)[5:9], 4),
 	})
 	files := func(images, labels string, more map[string]any) map[string]any {
 		return map[string]any{"train": with(map[string]any{"images": images, "labels": labels}, more)}
@@ -87,7 +87,7 @@ func TestIDXForms(t *testing.T) {
 
 func TestIDXFraction(t *testing.T) {
 	const n = 10
-	root := writeFiles(t, map[string][]byte{"images": idx(ramp(n*4), n, 2, 2), "labels": idx(labels(n, 2), n)})
+	root := writeFiles(t, map[string][]byte{"images": idxFile(ramp(n*4), n, 2, 2), "labels": idxFile(labels(n, 2), n)})
 	spec, train, test := build(t, with(idxSection, map[string]any{"test": map[string]any{"fraction": 0.3}}), root)
 	if train.Records != 7 || test.Records != 3 {
 		t.Fatalf("%d and %d records of 10 for a fraction of 0.3", train.Records, test.Records)
@@ -100,7 +100,7 @@ func TestIDXFraction(t *testing.T) {
 // Normalized pixels have mean 0 and deviation 1, channel by channel.
 func TestIDXNormalise(t *testing.T) {
 	const n = 40
-	root := writeFiles(t, map[string][]byte{"images": idx(ramp(n*8), n, 2, 2, 2), "labels": idx(labels(n, 2), n)})
+	root := writeFiles(t, map[string][]byte{"images": idxFile(ramp(n*8), n, 2, 2, 2), "labels": idxFile(labels(n, 2), n)})
 	spec, m, _ := build(t, with(idxSection, map[string]any{"normalise": true}), root)
 	b := all(t, open(t, spec, root, m, ""))
 	for c := range 2 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -73,7 +74,7 @@ func TestSummaryOfPictures(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Skipped{{Reason: "hidden", Count: 2, File: ".git"}, {Reason: "broken", Count: 1, File: "a/3.jpg"},
-		{Reason: "no images", Count: 2, File: "b/labels.csv"}, {Reason: outsideClass, Count: 1, File: "loose.jpg"}}
+		{Reason: "no images", Count: 2, File: "b/labels.csv"}, {Reason: images.SkipOutsideClass, Count: 1, File: "loose.jpg"}}
 	if diff := cmp.Diff(want, seen.Train.Skipped); diff != "" {
 		t.Errorf("skipped (-want +got):\n%s", diff)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -187,7 +188,7 @@ func streamedImages(t *testing.T, spec Spec, root string, m *shard.Manifest) (re
 		if r.Err != nil {
 			records = append(records, r.Err.Error())
 		} else {
-			records = append(records, fmt.Sprint(r.Number, r.File, dataOf(r).planes))
+			records = append(records, fmt.Sprint(r.Number, r.File, core.DataOf(r).Planes))
 		}
 		return nil
 	}); err != nil {

@@ -3,6 +3,7 @@ package dataset
 import (
 	"math"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -26,7 +27,7 @@ func targetFit(m *shard.Manifest, name string) (numbers []shard.Column, classes 
 		return withLabels(m.Fit.Target), m.Fit.Classes
 	}
 	for _, c := range m.Fit.Target {
-		if c.Name == name && c.Type == colCategory {
+		if c.Name == name && c.Type == core.ColCategory {
 			return nil, c.Categories
 		} else if c.Name == name {
 			return withLabels([]shard.Column{c}), nil
@@ -37,12 +38,12 @@ func targetFit(m *shard.Manifest, name string) (numbers []shard.Column, classes 
 
 // withLabels replaces a list target by a column of 0 and 1 for each of its labels.
 func withLabels(target []shard.Column) []shard.Column {
-	if len(target) != 1 || target[0].Type != colList {
+	if len(target) != 1 || target[0].Type != core.ColList {
 		return target
 	}
 	var labels []shard.Column
 	for _, name := range target[0].Categories {
-		labels = append(labels, shard.Column{Name: name, Type: colNumber, Scale: 1, High: 1})
+		labels = append(labels, shard.Column{Name: name, Type: core.ColNumber, Scale: 1, High: 1})
 	}
 	return labels
 }

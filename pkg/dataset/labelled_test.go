@@ -19,7 +19,7 @@ func TestOpenLabelled(t *testing.T) {
 		"houses.csv": []byte(houses), "new.csv": []byte("area,where,age,price\n150,north,1,1500\n250,\"south, far\",,900\n"),
 		"days.csv": []byte("a,b\n1,5\n2,7\n4,8\n8,6\n9,1\n"), "weights.csv": []byte("a,b,w\n1,5,1\n2,7,2\n"),
 		"pets/cat/a.png": red, "pets/dog/b.png": red, "more/dog/c.png": red,
-		"images": idx(ramp(24), 3, 2, 4), "labels": idx(labels(3, 3), 3), "more.idx": idx(ramp(16), 2, 2, 4), "more.labels": idx(labels(2, 3), 2),
+		"images": idxFile(ramp(24), 3, 2, 4), "labels": idxFile(labels(3, 3), 3), "more.idx": idxFile(ramp(16), 2, 2, 4), "more.labels": idxFile(labels(2, 3), 2),
 		"a.txt": []byte("to be or not to be"), "b.txt": []byte("or not to be to be"),
 	})
 	for name, section := range map[string]map[string]any{

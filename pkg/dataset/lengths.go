@@ -3,6 +3,7 @@ package dataset
 import (
 	"fmt"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -23,7 +24,7 @@ func (f *feed) countTokens() ([]float64, error) {
 		for _, id := range f.ids {
 			n, err := f.reader.tokens(id)
 			if err != nil {
-				return nil, fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, public(err))
+				return nil, fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, core.Public(err))
 			}
 			sum += n
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -183,7 +184,7 @@ func (f *feed) fill(b *nn.Batch) (err error) {
 	f.reader.resize(b, len(b.Records))
 	for row, id := range b.Records {
 		if err := f.reader.read(b, row, id); err != nil {
-			return fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, public(err))
+			return fmt.Errorf("epoch %d step %d: %w", f.epoch, f.step, core.Public(err))
 		}
 	}
 	f.reader.set.augment.Apply(b, f.varied)

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -192,7 +193,7 @@ func TestLoaderDoesNotAllocate(t *testing.T) {
 // changed returns a dataset, its manifest, and the path of its images.
 func changed(t *testing.T, gz bool) (Spec, *shard.Manifest, string) {
 	const n = 3000
-	images, tags := idx(ramp(n*28), n, 4, 7), idx(labels(n, 4), n)
+	images, tags := idxFile(ramp(n*28), n, 4, 7), idxFile(labels(n, 4), n)
 	if gz {
 		images, tags = packed(images), packed(tags)
 	}
@@ -241,7 +242,7 @@ func TestChangedFile(t *testing.T) {
 
 func TestFileOfOtherLength(t *testing.T) {
 	spec, m, root := changed(t, false)
-	shorter := map[string][]byte{"images": idx(ramp(100*28), 100, 4, 7), "labels": idx(labels(100, 4), 100)}
+	shorter := map[string][]byte{"images": idxFile(ramp(100*28), 100, 4, 7), "labels": idxFile(labels(100, 4), 100)}
 	_, err := Open(t.Context(), spec, writeFiles(t, shorter), m, "")
 	if err == nil || !strings.Contains(err.Error(), "has 100 records, but had 3000 when the job was submitted") {
 		t.Errorf("%v", err)
@@ -265,7 +266,7 @@ func TestTemporaryTables(t *testing.T) {
 	t.Setenv("TMP", tmp) // Windows
 	spec, m, root := changed(t, true)
 	train, _, _ := spec.splits()
-	table, err := spec.Options.Reader().load(t.Context(), &env{Dir: source.Dir{Root: root}}, train, m)
+	table, err := spec.Options.Reader().Load(t.Context(), &core.Env{Dir: source.Dir{Root: root}}, train, m)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -25,9 +26,9 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 		}
 	}
 	spec.Decoding.Cache = cmp.Or(spec.Decoding.Cache, cacheDir)
-	t, err := withSpill(&spec, func() (*splitTable, error) { return spec.loadSplit(ctx, root, m) })
+	t, err := withSpill(&spec, func() (*core.Table, error) { return spec.loadSplit(ctx, root, m) })
 	if err != nil {
-		return nil, public(err)
+		return nil, core.Public(err)
 	}
 	if dir := spec.Decoding.dir(); t.Save(ctx, dir, m, nil) == nil {
 		if set := openCached(ctx, dir, m); set != nil {
@@ -38,7 +39,7 @@ func Open(ctx context.Context, spec Spec, root string, m *shard.Manifest, cacheD
 	set := checkedSet(m, t)
 	if m.Window > shard.WindowFor(m.RecordBytes()) { // the first step would wait for all shards
 		if err := set.shards.OpenAll(ctx); err != nil {
-			return nil, errors.Join(public(err), set.Close())
+			return nil, errors.Join(core.Public(err), set.Close())
 		}
 	}
 	return set, nil
@@ -54,7 +55,7 @@ func openCached(ctx context.Context, dir datacache.Dir, m *shard.Manifest) *Set 
 }
 
 // loadSplit reads the split that a manifest is of from the data files.
-func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*splitTable, error) {
+func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*core.Table, error) {
 	which, err := s.splitOf(m)
 	if err != nil {
 		return nil, err
@@ -63,12 +64,12 @@ func (s *Spec) loadSplit(ctx context.Context, root string, m *shard.Manifest) (*
 	if m.Records*m.RecordBytes() > store.MemoryLimit {
 		e.Limit = 0 // all columns go to files at once
 	}
-	t, err := s.Options.Reader().load(ctx, e, which, m)
+	t, err := s.Options.Reader().Load(ctx, e, which, m)
 	if err != nil {
 		return nil, err
 	}
 	if t.Records != m.Records {
-		err := &Error{Path: which.path, File: mainFile(which.files), Msg: fmt.Sprintf(
+		err := &Error{Path: which.Path, File: core.MainFile(which.Files), Msg: fmt.Sprintf(
 			"has %d records, but had %d when the job was submitted; restore it or submit the job again", t.Records, m.Records)}
 		return nil, errors.Join(err, t.Close())
 	}

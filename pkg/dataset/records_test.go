@@ -73,7 +73,7 @@ func TestOpenPictures(t *testing.T) {
 	red := pngOf(t, 4, 4, plain(color.NRGBA{200, 10, 20, 255}))
 	loose := map[string][]byte{"a.png": red, "sub/b.png": red, "notes.txt": []byte("red")}
 	root := folder(t, map[string][]byte{"train/red/a.png": red, "train/blue/b.png": red, "new/a.png": red, "new/sub/b.png": red,
-		"new.tar": archive(t, loose), "images": idx(ramp(24), 3, 2, 4), "labels": idx(labels(3, 3), 3), "new.idx": idx(ramp(16), 2, 2, 4), "new.gz": packed(idx(ramp(16), 2, 2, 4))})
+		"new.tar": archive(t, loose), "images": idxFile(ramp(24), 3, 2, 4), "labels": idxFile(labels(3, 3), 3), "new.idx": idxFile(ramp(16), 2, 2, 4), "new.gz": packed(idxFile(ramp(16), 2, 2, 4))})
 	folders := map[string]any{"format": "images", "train": "train", "size": 4}
 	for name, c := range map[string]struct {
 		section map[string]any
@@ -132,14 +132,14 @@ func TestBadRecords(t *testing.T) {
 		"series too short":   {series, "area,where,age,price\n1,north,2,3\n", "has 1 row, but a record is a window of 2"},
 		"series, no target":  {series, "area,where,age\n1,north,2\n", `has no column "price"`},
 		"series, target gap": {with(series, map[string]any{"missing": "drop"}), "area,where,age,price\n1,north,2,\n1,north,2,3\n", `line 2: column "price" is missing`},
-		"other images":       {idxSection, string(idx(ramp(18), 2, 3, 3)), "has images of shape (1, 3, 3), the training images have (1, 2, 4)"},
+		"other images":       {idxSection, string(idxFile(ramp(18), 2, 3, 3)), "has images of shape (1, 3, 3), the training images have (1, 2, 4)"},
 		"no image":           {folders, strings.Repeat("RIFF", 200), "is neither a tar archive nor a folder; give an image, or a folder"},
 		"short text":         {folders, "cats", "is neither a tar archive nor a folder; give an image, or a folder"},
 		"running text":       {map[string]any{"format": "text", "train": "houses.csv", "length": 4}, "a house", "not a list of records"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			root := writeFiles(t, map[string][]byte{"houses.csv": []byte(houses), "whole.csv": []byte(strings.Replace(houses, "north,,", "north,3,", 1)),
-				"plain.csv": []byte("1,2,3\n4,5,6\n"), "new": []byte(c.new), "pets": archive(t, pets(t)), "images": idx(ramp(24), 3, 2, 4), "labels": idx(labels(3, 3), 3)})
+				"plain.csv": []byte("1,2,3\n4,5,6\n"), "new": []byte(c.new), "pets": archive(t, pets(t)), "images": idxFile(ramp(24), 3, 2, 4), "labels": idxFile(labels(3, 3), 3)})
 			spec, train, _ := build(t, c.section, root)
 			t.Chdir(root)
 			_, err := OpenRecords(t.Context(), spec, "new", fitOf(train))
@@ -155,7 +155,7 @@ func TestBadRecords(t *testing.T) {
 
 // What a model file says of its data may not fit the job, or be damaged.
 func TestRecordsOfAnotherFit(t *testing.T) {
-	root := writeFiles(t, map[string][]byte{"houses.csv": []byte(houses), "images": idx(ramp(24), 3, 2, 4), "labels": idx(labels(3, 3), 3)})
+	root := writeFiles(t, map[string][]byte{"houses.csv": []byte(houses), "images": idxFile(ramp(24), 3, 2, 4), "labels": idxFile(labels(3, 3), 3)})
 	for name, c := range map[string]struct {
 		section, other map[string]any
 		change         func(m *shard.Manifest)

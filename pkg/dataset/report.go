@@ -5,6 +5,7 @@ import (
 	"iter"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -54,12 +55,12 @@ func summarizeForecast(m *shard.Manifest) *ForecastSummary {
 	if f == nil {
 		return nil
 	}
-	s := &ForecastSummary{Season: f.Season, Scaling: scalingGlobal}
+	s := &ForecastSummary{Season: f.Season, Scaling: core.ScalingGlobal}
 	if f.WindowScaling {
-		s.Scaling = scalingWindow
+		s.Scaling = core.ScalingWindow
 	}
 	for _, c := range f.Ahead {
-		s.Ahead = append(s.Ahead, strings.TrimSuffix(c.Name, aheadSuffix))
+		s.Ahead = append(s.Ahead, strings.TrimSuffix(c.Name, core.AheadSuffix))
 	}
 	return s
 }

@@ -10,6 +10,9 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/imagecache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -123,9 +126,9 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 			return found.Manifests, found.Summary, nil
 		}
 		if o, ok := p.spec.Options.(*Images); ok {
-			p.images = openDecoded(ctx, dir, datacache.Key("images", c.key, imageEncoder(o), imageRules(o)))
+			p.images = imagecache.Open(ctx, dir, datacache.Key("images", c.key, images.Encoder(o), images.Rules(o)))
 		}
-		defer p.images.close()
+		defer p.images.Close()
 	}
 	result, err := withSpill(&p.spec, func() (r prepared, err error) {
 		r.Manifests, r.Summary, err = p.run(ctx)
@@ -133,7 +136,7 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 	})
 	if err == nil && c != nil && p.fitted != nil && c.unchanged(ctx) && dir.Put(key, p.fitted) == nil {
 		_ = dir.Put(p.adaptedKey(key), result.withColumns(nil)) // a failure only causes a cache miss
-		p.images.publish()
+		p.images.Publish()
 	}
 	return result.Manifests, result.Summary, err
 }
@@ -192,9 +195,9 @@ func (p *preparation) adaptFit(m *shard.Manifest) (err error) {
 }
 
 // store adds the shards of a split to the cache. A failure only causes a cache miss.
-func (p *preparation) store(ctx context.Context, t *splitTable, m *shard.Manifest) {
+func (p *preparation) store(ctx context.Context, t *core.Table, m *shard.Manifest) {
 	if t.Save(ctx, p.spec.Decoding.dir(), m, p.stored) == nil {
 		p.stored = slices.Concat(p.stored, store.Names(m))
-		p.images.stored(m)
+		p.images.Stored(m)
 	}
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/offload"
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -32,7 +33,7 @@ type sample struct {
 func samples(t *testing.T, n int) map[string]sample {
 	var rows, lines, text strings.Builder
 	rows.WriteString("x,first,second,photo,y\n")
-	files := map[string][]byte{"images": idx(ramp(n*28), n, 4, 7), "labels": idx(labels(n, 4), n)}
+	files := map[string][]byte{"images": idxFile(ramp(n*28), n, 4, 7), "labels": idxFile(labels(n, 4), n)}
 	for i := range 40 {
 		files[fmt.Sprintf("all/%d/%02d.png", i/20, i)] = pngOf(t, 2, 2, plain(color.NRGBA{uint8(i), 0, 0, 255}))
 	}
@@ -83,7 +84,7 @@ func (s sample) inspect(ctx context.Context, t *testing.T, d Decoding, adapt ...
 }
 
 // parsed reports whether the result was made from the files: the cache keeps only what users see.
-func (p prepared) parsed() bool { return notesOf(p.Summary.Train).trained }
+func (p prepared) parsed() bool { return core.NotesOf(p.Summary.Train).Trained }
 
 func (p prepared) diff(got prepared) string {
 	return cmp.Diff(p, got, cmpopts.IgnoreUnexported(Part{}), cmpopts.EquateEmpty(),
@@ -91,7 +92,7 @@ func (p prepared) diff(got prepared) string {
 }
 
 func planesOf(t *testing.T, s *Stream) (all []string) {
-	if err := s.Each(t.Context(), func(r *Record) error { all = append(all, fmt.Sprint(dataOf(r).planes)); return nil }); err != nil {
+	if err := s.Each(t.Context(), func(r *Record) error { all = append(all, fmt.Sprint(core.DataOf(r).Planes)); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	return all

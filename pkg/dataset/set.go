@@ -7,6 +7,7 @@ import (
 
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/augment"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -17,7 +18,7 @@ import (
 type Set struct {
 	m       *shard.Manifest
 	shards  *store.Shards
-	t       *splitTable       // has all records; nil if they come from stored shards
+	t       *core.Table       // has all records; nil if they come from stored shards
 	seen    *Part             // what OpenLabelled read, or nil
 	augment *augment.Pipeline // nil: records are as they are
 	end     int               // the step at which Loaders stop, counted over all epochs; 0: none
@@ -37,12 +38,12 @@ func OpenShards(m *shard.Manifest, from datacache.Source) (*Set, error) {
 }
 
 // sealedSet returns the set of a table from which the checksums of m were just made.
-func sealedSet(m *shard.Manifest, t *splitTable) *Set {
+func sealedSet(m *shard.Manifest, t *core.Table) *Set {
 	return &Set{m: m, t: t, shards: store.NewShards(m, func(context.Context, int) (*store.Table, error) { return t.Table, nil })}
 }
 
 // checkedSet returns the set of a table whose shards are compared with m when they are first read.
-func checkedSet(m *shard.Manifest, t *splitTable) *Set {
+func checkedSet(m *shard.Manifest, t *core.Table) *Set {
 	return &Set{m: m, t: t, shards: store.NewShards(m, func(_ context.Context, n int) (*store.Table, error) {
 		s := m.Shards[n]
 		sum, _, err := t.Checksum(s, nil)
@@ -65,8 +66,8 @@ func (s *Set) Manifest() *shard.Manifest { return s.m }
 // Name returns the file of a new record that has one of its own, within the folder or
 // archive that was opened, or "".
 func (s *Set) Name(record int64) string {
-	if s.t != nil && record < int64(len(s.t.names)) {
-		return s.t.names[record]
+	if s.t != nil && record < int64(len(s.t.Names)) {
+		return s.t.Names[record]
 	}
 	return ""
 }
@@ -85,7 +86,7 @@ func (s *Set) Warnings() []Warning {
 	if s.t == nil {
 		return nil
 	}
-	return s.t.warnings
+	return s.t.Warnings
 }
 
 // Close closes the files. No Loader may be open.
@@ -161,7 +162,7 @@ func CheckAugment(nodes []nn.Node, in nn.Input) (mixed bool, err error) {
 // records, whatever other lanes are loaded.
 func (s *Set) Augment(nodes []nn.Node, seed uint64) error {
 	in := InputOf(s.m)
-	a, err := augment.New(nodes, seed, in, channelsOf(s.m, shard.Plane{Name: in.AllFeatures()[0].Name}))
+	a, err := augment.New(nodes, seed, in, core.ChannelsOf(s.m, shard.Plane{Name: in.AllFeatures()[0].Name}))
 	if a != nil {
 		s.augment = a
 	}

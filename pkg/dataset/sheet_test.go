@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 )
 
 // workbookOf returns a workbook with one sheet. Cells are separated by |, and ' begins one of text.
@@ -49,7 +51,7 @@ func TestSheetThousandsInText(t *testing.T) {
 		"comma":     {rows: header + " '-3.000|'2,5 2.125|'1.234.567 0.125|1", want: "-3000|2,5 2.125|1234567 0.125|1"},
 		"no header": {rows: "'3.000|'2,5 1|2", o: CSV{Names: []string{"x", "y"}}, want: "3000|2,5 1|2"},
 		"merged":    {rows: header + " '3.000|'2,5 |2", merges: `<mergeCell ref="A2:A3"/>`, want: "3000|2,5 3000|2"},
-		"category":  {rows: header + " '3.000|'2,5", o: CSV{Columns: map[string]string{"x": colCategory}}, want: "3.000|2,5"},
+		"category":  {rows: header + " '3.000|'2,5", o: CSV{Columns: map[string]string{"x": core.ColCategory}}, want: "3.000|2,5"},
 		"point":     {rows: header + " '3.000|'2.5", want: "3.000|2.5"},
 		"both":      {rows: header + " '3.000|'2,5 '1.5|1", want: "3.000|2,5 1.5|1"},
 		"late": {rows: header + strings.Repeat(" 1|'2,5", many) + " '3.000|2.125",

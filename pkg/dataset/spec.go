@@ -5,6 +5,13 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
 
@@ -37,10 +44,10 @@ type Spec struct {
 // classFormat is the class of the entries for formats.
 const classFormat = "format"
 
-// formats returns the table of formats, by name. A new format is a file of this package
-// and a line here.
-func formats() []format {
-	return []format{csvFormat(), idxFormat(), imagesFormat(), languageFormat(), seriesFormat(), tableFormat(), textFormat()}
+// formats returns the table of formats, by name. A new format is a package in internal
+// and an entry here.
+func formats() []core.Format {
+	return []core.Format{tables.Format(), idx.Format(), images.Format(), language.Format(), series.Format(), tables.TableFormat(), text.Format()}
 }
 
 // Catalogue lists the formats and the augmentations that a job file can name, in
@@ -56,7 +63,7 @@ func Catalogue() []nn.Entry {
 
 // Has reports whether the format of that name has a field.
 func Has(name, field string) bool {
-	return slices.ContainsFunc(formats(), func(f format) bool {
+	return slices.ContainsFunc(formats(), func(f core.Format) bool {
 		return f.Name == name && slices.ContainsFunc(f.Fields, func(f nn.Field) bool { return f.Name == field })
 	})
 }
@@ -83,7 +90,7 @@ func Decode(section map[string]any) (Spec, error) {
 // reports all that is wrong, as Errors.
 func NewSpec(n nn.Node) (Spec, error) {
 	all := formats()
-	i := slices.IndexFunc(all, func(f format) bool { return f.Name == n.Kind })
+	i := slices.IndexFunc(all, func(f core.Format) bool { return f.Name == n.Kind })
 	if i < 0 {
 		return Spec{}, Errors{{Path: n.Path, Msg: fmt.Sprintf("unknown format %q", n.Kind)}}
 	}
@@ -96,18 +103,18 @@ func NewSpec(n nn.Node) (Spec, error) {
 		errs = append(errs, &Error{Path: n.Path + "." + field, Msg: fmt.Sprintf(format, args...)})
 	}
 	spec := Spec{Format: n.Kind, Name: a.Text("name"), Train: filesOf(a.Mapping("train")), Test: filesOf(a.Mapping("test")), Validation: filesOf(a.Mapping("validation"))}
-	if n.Kind == tableFormat().Name {
-		spec.Format = csvFormat().Name
+	if n.Kind == tables.TableFormat().Name {
+		spec.Format = tables.Format().Name
 	}
-	if a.Has("splitter") && a.Int("splitter") == firstSplitter {
-		spec.Splitter = firstSplitter
+	if a.Has("splitter") && a.Int("splitter") == core.FirstSplitter {
+		spec.Splitter = core.FirstSplitter
 	}
 	if a.Has("name") {
 		checkName(spec, bad)
 	}
 	checkFiles(spec, a, bad)
-	spec.Options = all[i].decode(a, bad)
-	if spec.Splitter == firstSplitter && spec.needsExactSplit() {
+	spec.Options = all[i].Decode(a, bad)
+	if spec.Splitter == core.FirstSplitter && spec.needsExactSplit() {
 		bad("splitter", "1 has no folds, no split by time, and stratifies only the classes of a test set; remove it")
 	}
 	if len(errs) > 0 {

@@ -5,53 +5,56 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
 // validation returns the validation split of a spec; ok is false if it has none.
-func (s *Spec) validation() (v split, ok bool) {
+func (s *Spec) validation() (v core.Split, ok bool) {
 	f := s.Validation
 	if f.IsZero() {
 		return v, false
 	}
-	if !heldOut(f) {
-		return split{path: "data.validation", files: f, part: partition.Part{Skip: f.Skip, Take: f.Take}, fitted: f.Path == s.Train.Path,
-			earlier: s.sets()[:1]}, true
+	if !core.HeldOut(f) {
+		return core.Split{Path: "data.validation", Files: f, Part: partition.Part{Skip: f.Skip, Take: f.Take}, Fitted: f.Path == s.Train.Path,
+			Earlier: s.sets()[:1]}, true
 	}
 	v, _, _ = s.splits()
-	v.part.Validation.Only = true
+	v.Part.Validation.Only = true
 	return v, true
 }
 
 // splits returns the training and the test split of a spec; ok is false without a
 // test split.
-func (s *Spec) splits() (train, test split, ok bool) {
-	train = split{path: "data.train", files: s.Train, part: partition.Part{Skip: s.Train.Skip, Take: s.Train.Take}, fitted: true}
-	train.part.Group = cmp.Or(s.Test.Group, s.Validation.Group)
-	train.part.Validation = partition.Validation{Fraction: s.Validation.Fraction, Seed: s.Validation.Seed}
-	if s.splitter() == exactSplitter {
-		train.holdout = s.holdout()
+func (s *Spec) splits() (train, test core.Split, ok bool) {
+	train = core.Split{Path: "data.train", Files: s.Train, Part: partition.Part{Skip: s.Train.Skip, Take: s.Train.Take}, Fitted: true}
+	train.Part.Group = cmp.Or(s.Test.Group, s.Validation.Group)
+	train.Part.Validation = partition.Validation{Fraction: s.Validation.Fraction, Seed: s.Validation.Seed}
+	if s.splitter() == core.ExactSplitter {
+		train.Holdout = s.holdout()
 	}
-	train.tails = [2]timeseries.Tail{tailOf(s.Test, "data.test"), tailOf(s.Validation, "data.validation")}
+	train.Tails = [2]timeseries.Tail{tailOf(s.Test, "data.test"), tailOf(s.Validation, "data.validation")}
 	if s.Test.IsZero() {
 		return train, test, false
 	}
-	if !heldOut(s.Test) {
-		test = split{path: "data.test", files: s.Test, part: partition.Part{Skip: s.Test.Skip, Take: s.Test.Take}, fitted: s.Test.Path == s.Train.Path}
-		test.earlier = slices.DeleteFunc(s.sets(), func(e split) bool { return e.path == test.path || e.files.Path == "" })
+	if !core.HeldOut(s.Test) {
+		test = core.Split{Path: "data.test", Files: s.Test, Part: partition.Part{Skip: s.Test.Skip, Take: s.Test.Take}, Fitted: s.Test.Path == s.Train.Path}
+		test.Earlier = slices.DeleteFunc(s.sets(), func(e core.Split) bool { return e.Path == test.Path || e.Files.Path == "" })
 		return train, test, true
 	}
-	train.part.Fraction, train.part.Seed, train.part.Stratify = s.Test.Fraction, s.Test.Seed, s.Test.Stratify
+	train.Part.Fraction, train.Part.Seed, train.Part.Stratify = s.Test.Fraction, s.Test.Seed, s.Test.Stratify
 	test = train
-	test.part.Test, test.part.Validation = true, partition.Validation{}
+	test.Part.Test, test.Part.Validation = true, partition.Validation{}
 	return train, test, true
 }
 
 // splitOf returns the split that a manifest is of, by the splitter that made it.
-func (s Spec) splitOf(m *shard.Manifest) (split, error) {
-	s.Splitter = max(m.Fit.Splitter, firstSplitter)
+func (s Spec) splitOf(m *shard.Manifest) (core.Split, error) {
+	s.Splitter = max(m.Fit.Splitter, core.FirstSplitter)
 	train, test, hasTest := s.splits()
 	switch {
 	case m.Split == shard.Validation:
@@ -69,9 +72,9 @@ func (s Spec) splitOf(m *shard.Manifest) (split, error) {
 }
 
 // env returns the environment for reading the spec's files below root.
-func (s *Spec) env(root string) *env {
-	e := newEnv(root, s.Scope)
-	e.threads, e.Spill, e.Parsed = s.Decoding.threads(), s.Decoding.spill(), s.Decoding.dir()
+func (s *Spec) env(root string) *core.Env {
+	e := core.NewEnv(root, s.Scope)
+	e.Threads, e.Spill, e.Parsed = s.Decoding.threads(), s.Decoding.spill(), s.Decoding.dir()
 	return e
 }
 
@@ -82,11 +85,11 @@ func tailOf(f Files, field string) timeseries.Tail {
 
 // splitter returns the value of shard.Fit.Splitter for the spec: 0 unless it has a split of exact size.
 func (s *Spec) splitter() int {
-	first := s.Splitter == firstSplitter
+	first := s.Splitter == core.FirstSplitter
 	switch o := s.Options.(type) {
 	case *CSV:
 	case *Images:
-		first = first || o.Decoder == firstDecoder
+		first = first || o.Decoder == images.FirstDecoder
 	case *Language:
 		if !IsJSONLines(s.Train.Path) {
 			return 0
@@ -94,19 +97,19 @@ func (s *Spec) splitter() int {
 	default:
 		return 0
 	}
-	if !heldOut(s.Test) && !heldOut(s.Validation) || first && !s.needsExactSplit() {
+	if !core.HeldOut(s.Test) && !core.HeldOut(s.Validation) || first && !s.needsExactSplit() {
 		return 0
 	}
-	return exactSplitter
+	return core.ExactSplitter
 }
 
 // needsExactSplit reports whether the spec asks for a split that the first splitter lacks.
 func (s *Spec) needsExactSplit() bool {
 	o, table := s.Options.(*CSV)
 	return s.Test.Folds > 0 || s.Test.Time+s.Validation.Time != "" || s.Validation.Stratify ||
-		table && s.Test.Stratify && columnType(o, classTarget(o)) != colCategory
+		table && s.Test.Stratify && tables.ColumnType(o, tables.ClassTarget(o)) != core.ColCategory
 }
 
-func (s *Spec) holdout() *holdout {
-	return &holdout{test: s.Test, validation: s.Validation, group: cmp.Or(s.Test.Group, s.Validation.Group), time: cmp.Or(s.Test.Time, s.Validation.Time)}
+func (s *Spec) holdout() *core.Holdout {
+	return &core.Holdout{Test: s.Test, Validation: s.Validation, Group: cmp.Or(s.Test.Group, s.Validation.Group), Time: cmp.Or(s.Test.Time, s.Validation.Time)}
 }

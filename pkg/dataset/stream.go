@@ -8,6 +8,9 @@ import (
 	"os"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/idx"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
@@ -35,9 +38,9 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if images, ok := spec.Options.(*Images); ok {
+	if o, ok := spec.Options.(*Images); ok {
 		return newStream(m, func(ctx context.Context, _ []string, f func(*Record) error) error {
-			return streamImages(images, ctx, spec.env(root), from, m, f)
+			return images.Stream(ctx, o, spec.env(root), from, m, f)
 		}), nil
 	}
 	return newStream(m, fromFiles(spec, root, from, m)), nil
@@ -47,7 +50,7 @@ func StreamSplit(spec Spec, root string, m *shard.Manifest) (*Stream, error) {
 // counts them from 0, and Keep has no effect.
 func (s *Set) Stream() *Stream {
 	return newStream(s.m, func(ctx context.Context, _ []string, f func(*Record) error) error {
-		return eachStored(ctx, s.m, s.shards, f)
+		return core.EachStored(ctx, s.m, s.shards, f)
 	})
 }
 
@@ -99,10 +102,10 @@ func StreamInput(spec Spec, r io.Reader, name string, fitted *shard.Manifest) (*
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		from := unlabelled(spec, name)
-		from.keep = keep
-		e := newEnv("", nil)
+		from.Keep = keep
+		e := core.NewEnv("", nil)
 		e.Copied = copied
-		err = spec.Options.Reader().each(ctx, e, from, m, f)
+		err = spec.Options.Reader().Each(ctx, e, from, m, f)
 		return errors.Join(err, os.Remove(copied))
 	}), nil
 }
@@ -151,19 +154,19 @@ type each = func(ctx context.Context, keep []string, f func(*Record) error) erro
 
 func newStream(m *shard.Manifest, records each) *Stream {
 	return &Stream{m: m, batcher: newBatcher(m), each: func(ctx context.Context, keep []string, f func(*Record) error) error {
-		return public(records(ctx, keep, f))
+		return core.Public(records(ctx, keep, f))
 	}}
 }
 
-func fromFiles(spec Spec, root string, from split, m *shard.Manifest) each {
+func fromFiles(spec Spec, root string, from core.Split, m *shard.Manifest) each {
 	return func(ctx context.Context, keep []string, f func(*Record) error) error {
-		from.keep = keep
-		if from.fitted { // a split of the training file takes several passes over it
+		from.Keep = keep
+		if from.Fitted { // a split of the training file takes several passes over it
 			var end func()
 			ctx, end = parsecache.With(ctx)
 			defer end()
 		}
-		return spec.Options.Reader().each(ctx, spec.env(root), from, m, f)
+		return spec.Options.Reader().Each(ctx, spec.env(root), from, m, f)
 	}
 }
 
@@ -183,7 +186,7 @@ func (s *Stream) NewBatch(rows int) *nn.Batch {
 // Put decodes a record into a row of a batch of NewBatch. Rows must be put in order, from 0.
 func (s *Stream) Put(b *nn.Batch, row int, r *Record) {
 	for i, decode := range s.batcher.decodes {
-		decode(b, row, dataOf(r).planes[i])
+		decode(b, row, core.DataOf(r).Planes[i])
 	}
 }
 
@@ -201,28 +204,28 @@ func OpenLabelled(ctx context.Context, spec Spec, files Files, fitted *shard.Man
 	return openNew(ctx, spec, labelled(files), fitted)
 }
 
-func openNew(ctx context.Context, spec Spec, s split, fitted *shard.Manifest) (*Set, error) {
-	m, err := newRecords(spec, fitted, !s.unlabelled)
+func openNew(ctx context.Context, spec Spec, s core.Split, fitted *shard.Manifest) (*Set, error) {
+	m, err := newRecords(spec, fitted, !s.Unlabelled)
 	if err != nil {
 		return nil, err
 	}
-	if !s.unlabelled {
-		s.seen = &Part{File: mainFile(s.files)}
+	if !s.Unlabelled {
+		s.Seen = &Part{File: core.MainFile(s.Files)}
 	}
-	t, err := spec.Options.Reader().load(ctx, newEnv("", nil), s, m)
+	t, err := spec.Options.Reader().Load(ctx, core.NewEnv("", nil), s, m)
 	if err != nil {
-		return nil, public(err)
+		return nil, core.Public(err)
 	}
 	if t.Records == 0 {
-		err = &Error{Path: s.path, File: mainFile(s.files), Msg: "has no records"}
+		err = &Error{Path: s.Path, File: core.MainFile(s.Files), Msg: "has no records"}
 	} else if err = seal(ctx, s, t, m); err == nil {
 		err = checkManifest(spec, m)
 	}
 	if err != nil {
-		return nil, errors.Join(public(err), t.Close())
+		return nil, errors.Join(core.Public(err), t.Close())
 	}
 	set := sealedSet(m, t)
-	set.seen = s.seen
+	set.seen = s.Seen
 	return set, nil
 }
 
@@ -232,7 +235,7 @@ func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manife
 	if spec.Options == nil {
 		return nil, &Error{Path: "data.format", Msg: "the spec has no format"}
 	}
-	planes, err := spec.Options.Reader().planes(fitted, labelled)
+	planes, err := spec.Options.Reader().Planes(fitted, labelled)
 	if err != nil {
 		return nil, err
 	}
@@ -241,15 +244,15 @@ func newRecords(spec Spec, fitted *shard.Manifest, labelled bool) (*shard.Manife
 }
 
 // labelled returns the split of new records with their targets.
-func labelled(files Files) split {
-	return split{path: source.NewRecords, files: files, part: partition.Part{Skip: files.Skip, Take: files.Take}}
+func labelled(files Files) core.Split {
+	return core.Split{Path: source.NewRecords, Files: files, Part: partition.Part{Skip: files.Skip, Take: files.Take}}
 }
 
 // unlabelled returns the split of the new records in a file.
-func unlabelled(spec Spec, file string) split {
-	s := split{path: source.NewRecords, unlabelled: true, files: Files{Path: file}}
-	if spec.Format == idxFormat().Name {
-		s.files = Files{Images: file}
+func unlabelled(spec Spec, file string) core.Split {
+	s := core.Split{Path: source.NewRecords, Unlabelled: true, Files: Files{Path: file}}
+	if spec.Format == idx.Format().Name {
+		s.Files = Files{Images: file}
 	}
 	return s
 }

@@ -127,7 +127,7 @@ func TestValues(t *testing.T) {
 	copy(grey.Pix, ramp(8))
 	root := folder(t, map[string][]byte{
 		"houses.csv": []byte(houses), "mail.csv": []byte("kind,text\nham,see you soon\nspam,you won\n"),
-		"images": idx(ramp(24), 3, 2, 4), "labels": idx(labels(3, 3), 3),
+		"images": idxFile(ramp(24), 3, 2, 4), "labels": idxFile(labels(3, 3), 3),
 	})
 	mail := map[string]any{"format": "csv", "train": "mail.csv", "target": "kind", "columns": map[string]any{"kind": "category", "text": "text"}, "length": 3}
 	series := with(csvSection, map[string]any{"format": "series", "window": 2, "missing": "zero"})

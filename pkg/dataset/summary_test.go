@@ -22,7 +22,7 @@ func TestSummary(t *testing.T) {
 		"mail.csv":  []byte("kind,text\nham,see you soon\nspam,you won a prize\nham,you know you do\n"),
 		"new.txt":   []byte("kind,text\nham,quite other words\n"),
 		"t.txt":     []byte("to be or not to be\n"),
-		"images":    idx(ramp(24), 4, 2, 3), "labels": idx(labels(4, 3), 4),
+		"images":    idxFile(ramp(24), 4, 2, 3), "labels": idxFile(labels(4, 3), 4),
 	})
 	var got strings.Builder
 	for _, c := range []struct {

@@ -7,7 +7,10 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/parsecache"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
@@ -21,7 +24,7 @@ func (s Spec) WithOutputs(outputs []Output) (Spec, error) {
 	}
 	if table, ok := s.Options.(*CSV); ok {
 		o := *table
-		setOutputs(&o, outputs, bad)
+		tables.SetOutputs(&o, outputs, bad)
 		s.Options = &o
 	} else if i := slices.IndexFunc(outputs, func(o Output) bool { return o.Mask != "" }); i >= 0 {
 		bad(fmt.Sprintf("outputs[%d].mask", i), "needs format csv, but the data has format %s; remove it", s.Format)
@@ -54,39 +57,39 @@ func Profile(ctx context.Context, spec Spec, root string) (*profile.Table, error
 	var t *profile.Table
 	known, err := remember(ctx, spec, root, "profile", func() (_ *profile.Table, err error) {
 		var namesFiles bool
-		if t, namesFiles, err = profileTable(ctx, o, spec.env(root), train); namesFiles {
+		if t, namesFiles, err = tables.Profile(ctx, o, spec.env(root), train); namesFiles {
 			return nil, err // the result depends on whether they exist
 		}
 		return t, err
 	})
-	return cmp.Or(known, t), public(err)
+	return cmp.Or(known, t), core.Public(err)
 }
 
 // ProfileSeries reads the times of the training file of a spec of format series, with the rows that
 // a split would hold out. The window and the horizon do not matter.
 func ProfileSeries(ctx context.Context, spec Spec, root string) (p *SeriesProfile, err error) {
-	defer func() { err = public(err) }()
+	defer func() { err = core.Public(err) }()
 	o, err := profiledSeries(spec)
 	if err != nil {
 		return nil, err
 	}
 	ctx, end := parsecache.With(ctx)
 	defer end()
-	s := split{path: "data.train", files: spec.Train, part: partition.Part{Skip: spec.Train.Skip, Take: spec.Train.Take}, fitted: true}
-	return profileSeries(ctx, o, spec.env(root), s)
+	s := core.Split{Path: "data.train", Files: spec.Train, Part: partition.Part{Skip: spec.Train.Skip, Take: spec.Train.Take}, Fitted: true}
+	return series.Profile(ctx, o, spec.env(root), s)
 }
 
 // ProfileSeriesTargets reads the targets of the training split of a spec of format series.
 func ProfileSeriesTargets(ctx context.Context, spec Spec, root string) (t *SeriesTargets, err error) {
-	defer func() { err = public(err) }()
+	defer func() { err = core.Public(err) }()
 	o, err := profiledSeries(spec)
-	if err != nil || columnType(&o.CSV, classTarget(&o.CSV)) != colNumber {
+	if err != nil || tables.ColumnType(&o.CSV, tables.ClassTarget(&o.CSV)) != core.ColNumber {
 		return &SeriesTargets{Season: 1}, err
 	}
 	ctx, end := parsecache.With(ctx)
 	defer end()
 	train, _, _ := spec.splits()
-	return profileTargets(ctx, o, spec.env(root), train)
+	return series.ProfileTargets(ctx, o, spec.env(root), train)
 }
 
 // profiledSeries returns the options of a spec, changed to allow gaps and rows of the future.
@@ -111,8 +114,8 @@ func FitSeries(ctx context.Context, spec Spec, root string) (*shard.Manifest, er
 	m := &shard.Manifest{Version: shard.Version, Format: spec.Format, Split: shard.Train}
 	ctx, end := parsecache.With(ctx)
 	defer end()
-	_, err = o.Reader().fit(ctx, spec.env(root), train, m)
-	return m, public(err)
+	_, err = o.Reader().Fit(ctx, spec.env(root), train, m)
+	return m, core.Public(err)
 }
 
 // localSeries returns the options of a spec of format series whose files are on this machine.

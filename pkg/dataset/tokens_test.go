@@ -14,6 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -22,7 +23,7 @@ import (
 // cut returns the tokens of a text.
 func cut(t Tokens, text string) string {
 	var got []string
-	tokenSplitter(t).Each(text, func(tok string) bool { got = append(got, tok); return true })
+	core.TokenSplitter(t).Each(text, func(tok string) bool { got = append(got, tok); return true })
 	return strings.Join(got, "|")
 }
 

@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 )
 
@@ -12,7 +14,7 @@ import (
 // goroutine at a time.
 type Values struct {
 	m     *shard.Manifest
-	begin valueEncoder
+	begin core.ValueEncoder
 }
 
 // NewValues returns the Values for records like those that fitted is of. A record is
@@ -31,7 +33,7 @@ func NewValues(spec Spec, fitted *shard.Manifest) (*Values, error) {
 	if err != nil {
 		return nil, err
 	}
-	begin, err := spec.Options.Reader().values(m)
+	begin, err := spec.Options.Reader().Values(m)
 	return &Values{m, begin}, err
 }
 
@@ -45,9 +47,9 @@ func (v *Values) Stream(records ...any) *Stream {
 			}
 			record = decoded(record)
 			r, err := encode(record)
-			err = public(err)
+			err = core.Public(err)
 			if len(keep) > 0 {
-				keepValues(&r, record, keep)
+				tables.KeepValues(&r, record, keep)
 			}
 			if r.Number = int64(i); err != nil {
 				r.Warnings = nil

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 )
 
@@ -23,11 +25,11 @@ func warnDropped(s *Summary, o *CSV) {
 				continue
 			}
 			kept += p.Records
-			for _, c := range notesOf(p).dropped {
+			for _, c := range core.NotesOf(p).Dropped {
 				dropped += c.Count
 				columns[c.Name] += c.Count
 			}
-			for class, n := range notesOf(p).droppedClasses {
+			for class, n := range core.NotesOf(p).DroppedClasses {
 				classes[class] += n
 			}
 		}
@@ -35,27 +37,27 @@ func warnDropped(s *Summary, o *CSV) {
 			warnDroppedRows(s, o, first.File, columns, dropped, kept+dropped)
 		}
 		if len(classes) > 0 {
-			warnDroppedClasses(s, tableWithDefaults(o), first.File, classes)
+			warnDroppedClasses(s, tables.WithDefaults(o), first.File, classes)
 		}
 	}
 }
 
 func warnDroppedRows(s *Summary, o *CSV, file string, columns map[string]int64, dropped, rows int64) {
-	worst := byCount(columns)
+	worst := tables.ByCount(columns)
 	remedy := fmt.Sprintf("set missing: mean, or columns.%s: ignore", worst[0].Name)
-	if isTarget(o, worst[0].Name) || worst[0].Name == o.Weight {
+	if tables.IsTarget(o, worst[0].Name) || worst[0].Name == o.Weight {
 		remedy = "fill in the values to use these rows"
 	}
 	cause := fmt.Sprintf("column %q has no value", worst[0].Name)
 	if len(worst) > 1 {
-		cause = "a column has no value: " + listCounts(worst)
+		cause = "a column has no value: " + tables.ListCounts(worst)
 	}
 	addWarning(s, "missing", file, "%d of %d rows are left out as %s; %s", dropped, rows, cause, remedy)
 }
 
 func warnDroppedClasses(s *Summary, o *CSV, file string, classes map[string]int64) {
 	var lost []Count
-	for _, c := range byCount(classes) {
+	for _, c := range tables.ByCount(classes) {
 		if slices.Contains(o.MissingWords, c.Name) {
 			addWarning(s, "missing_words", file, `the target is %q in %s, which counts as missing; if it is a class, set missing_words: [""]`, c.Name, wording.Plural(int(c.Count), "row"))
 		} else {
@@ -63,6 +65,6 @@ func warnDroppedClasses(s *Summary, o *CSV, file string, classes map[string]int6
 		}
 	}
 	if len(lost) > 0 {
-		addWarning(s, "missing", file, "whole classes are left out, so the model never predicts them: %s; set missing: mean, or fill in their values", listCounts(lost))
+		addWarning(s, "missing", file, "whole classes are left out, so the model never predicts them: %s; set missing: mean, or fill in their values", tables.ListCounts(lost))
 	}
 }

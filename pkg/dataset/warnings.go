@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/language"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -27,7 +30,7 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	}
 	s.Warnings = []Warning{}
 	for _, p := range s.Parts() {
-		for _, w := range notesOf(p).warnings {
+		for _, w := range core.NotesOf(p).Warnings {
 			if !slices.Contains(s.Warnings, w) { // both splits may be of one file
 				s.Warnings = append(s.Warnings, w)
 			}
@@ -36,14 +39,14 @@ func conclude(s *Summary, spec Spec, m *shard.Manifest) {
 	length := m.Planes[0].Count
 	if o, ok := spec.Options.(*CSV); ok {
 		warnDropped(s, o)
-		length = tableWithDefaults(o).Text.Length
+		length = tables.WithDefaults(o).Text.Length
 	}
 	splitFolders := warnSplitFolders(s, spec)
 	warnText(s, length, m.Fit.Tokenizers)
 	warnClasses(s)
 	warnFew(s)
 	for name, p := range s.Parts() {
-		if !notesOf(p).trained {
+		if !core.NotesOf(p).Trained {
 			compareColumns(s, name, p)
 			if !splitFolders {
 				compareClasses(s, name, p, spec)
@@ -70,7 +73,7 @@ func warnText(s *Summary, length int, pretrained []shard.Tokenizer) {
 			addWarning(s, "vocabulary", p.File, "%d of %d tokens are not in the vocabulary; raise vocabulary, or train on texts like these", t.Unknown, t.Tokens)
 		}
 	}
-	if s.Format == languageFormat().Name { // it has its own warnings
+	if s.Format == language.Format().Name { // it has its own warnings
 		return
 	}
 	if len(pretrained) > 0 && all.Cut > 0 {
@@ -87,7 +90,7 @@ func warnText(s *Summary, length int, pretrained []shard.Tokenizer) {
 func warnClasses(s *Summary) {
 	var rare []string
 	for _, c := range s.Train.Classes {
-		if c.Count < minRows {
+		if c.Count < core.MinRows {
 			rare = append(rare, fmt.Sprintf("%q has %d", c.Name, c.Count))
 		}
 		if c.Count == s.Train.Records {
@@ -115,7 +118,7 @@ func firstThree(items []string) string {
 // warnFew warns of results that say little, as they are of few records.
 func warnFew(s *Summary) {
 	for name, p := range s.Parts() {
-		if !notesOf(p).trained && p.Records < minRows {
+		if !core.NotesOf(p).Trained && p.Records < core.MinRows {
 			addWarning(s, name, p.File, "has only %s in this set, so that its results are a matter of chance; add some, or set aside a larger fraction", wording.Plural(int(p.Records), "record"))
 		}
 	}
@@ -138,7 +141,7 @@ func compareColumns(s *Summary, name string, p *Part) {
 			continue
 		}
 		train := s.Train.Columns[i]
-		if train.Low == nil || c.Mean == nil || c.Role == "target" && s.Forecast != nil && s.Forecast.Scaling == scalingWindow {
+		if train.Low == nil || c.Mean == nil || c.Role == "target" && s.Forecast != nil && s.Forecast.Scaling == core.ScalingWindow {
 			continue
 		}
 		if span := *train.High - *train.Low; *c.Mean > *train.High+span || *c.Mean < *train.Low-span {
@@ -157,7 +160,7 @@ func compareClasses(s *Summary, name string, p *Part, spec Spec) {
 	h := spec.holdout()
 	var missing []string
 	for i, c := range s.Train.Classes {
-		if c.Count >= minRows && i < len(p.Classes) && p.Classes[i].Count == 0 {
+		if c.Count >= core.MinRows && i < len(p.Classes) && p.Classes[i].Count == 0 {
 			missing = append(missing, fmt.Sprintf("%q", c.Name))
 		}
 	}
@@ -167,7 +170,7 @@ func compareClasses(s *Summary, name string, p *Part, spec Spec) {
 	}
 	switch subject = fmt.Sprintf(subject, firstThree(missing)); {
 	case len(missing) == 0:
-	case heldOut(files) && canStratify(spec.Format) && !files.Stratify && h.group+h.time == "":
+	case core.HeldOut(files) && canStratify(spec.Format) && !files.Stratify && h.Group+h.Time == "":
 		addWarning(s, name+".stratify", p.File, "%s not in the %s set; set stratify: true", subject, name)
 	default:
 		addWarning(s, name, p.File, "%s not in the %s set; add records of %s", subject, name, pronoun)
@@ -191,14 +194,14 @@ func canStratify(name string) bool {
 // columns can express few different rows, some repeat by chance; the warning then needs more
 // shared records than the repeats within the training set explain.
 func compareRecords(s *Summary, name string, p *Part, spec Spec) {
-	train, inputs := notesOf(s.Train), &notesOf(p).inputs
-	shared := inputs.Overlap(&train.inputs)
-	byChance := train.distinctInputs > 0 && train.distinctInputs < sparseInputs*float64(s.Train.Records) && !maps.Equal(inputs.Counts, train.inputs.Counts)
-	if shared < minShared || byChance && (p.Records < minRows || shared <= minSharedByChance || shared <= 2*train.inputs.Repeated()) {
+	train, inputs := core.NotesOf(s.Train), &core.NotesOf(p).Inputs
+	shared := inputs.Overlap(&train.Inputs)
+	byChance := train.DistinctInputs > 0 && train.DistinctInputs < sparseInputs*float64(s.Train.Records) && !maps.Equal(inputs.Counts, train.Inputs.Counts)
+	if shared < minShared || byChance && (p.Records < core.MinRows || shared <= minSharedByChance || shared <= 2*train.Inputs.Repeated()) {
 		return
 	}
 	count := fmt.Sprintf("%.0f", shared*float64(p.Records))
-	if inputs.Limit > 0 || train.inputs.Limit > 0 {
+	if inputs.Limit > 0 || train.Inputs.Limit > 0 {
 		count = "about " + count
 	}
 	files := spec.Test
@@ -209,7 +212,7 @@ func compareRecords(s *Summary, name string, p *Part, spec Spec) {
 	if files.Fraction > 0 || files.Folds > 0 {
 		remedy = "remove the duplicates"
 	}
-	if _, table := spec.Options.(*CSV); table && heldOut(files) && spec.holdout().group+spec.holdout().time == "" {
+	if _, table := spec.Options.(*CSV); table && core.HeldOut(files) && spec.holdout().Group+spec.holdout().Time == "" {
 		remedy += fmt.Sprintf(", or keep related rows in one split with %s.group: COLUMN", name)
 	}
 	addWarning(s, name, p.File, "%s of %d %s records (%.0f %%) have the inputs of a training record, so the result will look too good; %s", count, p.Records, name, 100*shared, remedy)

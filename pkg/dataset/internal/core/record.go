@@ -1,0 +1,50 @@
+package core
+
+import (
+	"slices"
+)
+
+// Record is one record on its way from a file into a batch, with its place in the file.
+type Record struct {
+	// Number counts the records of the file from 0, those that are left out too. That
+	// of a window is the number of its first row.
+	Number int64
+	// Line is the line of a table on which the record begins, counted from 1; 0 if the
+	// file has no lines. That of a window is the line of its last row.
+	Line int
+	// File is the file of an image, within the folder or archive; or of a row, if its table has several.
+	File string
+	// Kept has the fields of the columns that the stream keeps, as the file has them.
+	Kept []string
+	// Err says what is wrong with the record, which then has no values; nil if nothing is.
+	Err *Error
+	// Warnings name values that the training set has nothing like: numbers far outside its
+	// range, unknown categories, texts of mostly unknown tokens.
+	Warnings []Warning
+	// Forecast says what a window of a series predicts; nil for other records.
+	Forecast *Forecast
+
+	data recordData
+}
+
+// recordData is the part of a Record that programs do not see.
+type recordData struct {
+	Planes [][]byte   // encoded, in the order of the manifest
+	Window [][]string // Kept of each row of a window; nil for a gap
+}
+
+// DataOf returns the data of a record. A method would show in the released API.
+func DataOf(r *Record) *recordData { return &r.data }
+
+// NewRecord returns a record of encoded columns.
+func NewRecord(planes ...[]byte) Record { return Record{data: recordData{Planes: planes}} }
+
+// Clone returns a copy of a record that stays valid after its Stream has moved on.
+func (r *Record) Clone() *Record {
+	c := *r
+	c.Kept, c.Warnings, c.data.Planes = slices.Clone(r.Kept), slices.Clone(r.Warnings), slices.Clone(r.data.Planes)
+	for i, column := range c.data.Planes {
+		c.data.Planes[i] = slices.Clone(column)
+	}
+	return &c
+}

@@ -1,0 +1,131 @@
+package core
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/store"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Table is all records of a split, with what was noted while they were read.
+type Table struct {
+	*store.Table
+	Names       []string           // of the files of new records that have one each, or nil
+	FirstNumber int64              // the number of the first record in its file
+	Naive       map[string]float64 // as shard.Manifest.Naive
+	Warnings    []Warning          // of the records, bounded by a WarningLog
+}
+
+// TableOf makes a table of what each gives. bad decides what becomes of bad records: it
+// returns an error, or nil to leave the record out. Without it, the first one is an error.
+func TableOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest, bad func(*Record) error) (*Table, error) {
+	var names []string
+	var log WarningLog
+	naive := naiveErrors{m: m}
+	t, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
+		return o.Reader().Each(ctx, e, s, m, func(r *Record) error {
+			switch {
+			case r.Err != nil && bad != nil:
+				return bad(r)
+			case r.Err != nil:
+				return r.Err
+			}
+			if s.Unlabelled && r.File != "" && r.Line == 0 {
+				names = append(names, r.File)
+			}
+			log.Add(r.Warnings...)
+			if r.Forecast != nil && !s.Unlabelled {
+				naive.add(r.Forecast)
+			}
+			return put(DataOf(r).Planes...)
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Table{Table: t, Names: names, Naive: naive.metrics(), Warnings: log.Warnings()}, nil
+}
+
+// EachOf calls f with the records of a table that load makes.
+func EachOf(ctx context.Context, o Options, e *Env, s Split, m *shard.Manifest, f func(*Record) error) error {
+	t, err := o.Reader().Load(ctx, e, s, m)
+	if err != nil {
+		return err
+	}
+	return errors.Join(t.each(ctx, f), t.Close())
+}
+
+// each calls f with the records, in order.
+func (t *Table) each(ctx context.Context, f func(*Record) error) error {
+	r := NewRecord(make([][]byte, len(t.Columns))...)
+	scratch := make([][]byte, len(t.Columns))
+	for i, p := range t.Columns {
+		scratch[i] = make([]byte, max(int(p.Stride), p.Longest))
+	}
+	for n := range t.Records {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		r.Number = t.FirstNumber + n
+		for i := range t.Columns {
+			var err error
+			if DataOf(&r).Planes[i], err = t.Columns[i].Record(scratch[i], n); err != nil {
+				return err
+			}
+		}
+		if err := f(&r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// EachStored calls f with the records of stored shards in order. It holds one shard at a time.
+func EachStored(ctx context.Context, m *shard.Manifest, shards *store.Shards, f func(*Record) error) error {
+	cursor := shards.NewCursor()
+	defer cursor.Release()
+	r := NewRecord(make([][]byte, len(m.Planes))...)
+	scratch := make([][]byte, len(m.Planes))
+	for i, p := range m.Planes {
+		scratch[i] = make([]byte, max(p.Bytes(), shard.IndexBytes))
+	}
+	for n, sh := range m.Shards {
+		if !cursor.Settled() {
+			cursor.Expect([]int{n}, []int{min(n+1, len(m.Shards)-1)})
+		}
+		for id := sh.First; id < sh.First+sh.Records; id++ {
+			t, at, err := cursor.Find(ctx, id)
+			for i := 0; err == nil && i < len(scratch); i++ {
+				DataOf(&r).Planes[i], err = t.Columns[i].Record(scratch[i], at)
+			}
+			if r.Number, err = id, cmp.Or(err, ctx.Err()); err != nil {
+				return err
+			}
+			if err := f(&r); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// SameInput compares the input of a manifest with what the options make of a record.
+func SameInput(m *shard.Manifest, dims []int, tokens int) error {
+	if slices.Equal(m.Input.Shape, dims) && m.Input.Tokens == tokens {
+		return nil
+	}
+	text := func(dims []int, tokens int) string {
+		if tokens == 0 {
+			return "numbers of shape " + wording.Shape(dims)
+		}
+		return fmt.Sprintf("%d tokens of %d", shapes.Size(dims), tokens)
+	}
+	return fmt.Errorf("the model was trained on records of %s, but the job makes %s of one; use the job that it was trained by",
+		text(m.Input.Shape, m.Input.Tokens), text(dims, tokens))
+}

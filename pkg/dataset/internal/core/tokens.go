@@ -1,0 +1,130 @@
+package core
+
+import (
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Tokens says how text becomes integers.
+type Tokens struct {
+	// By is word or char. A word is a run of letters, digits and apostrophes; any
+	// other character that is not space is a token of its own.
+	By string
+	// Lower converts the text to lower case first.
+	Lower bool
+	// Vocabulary is the size of the vocabulary: the most frequent tokens of the training
+	// text. The rest are token 1.
+	Vocabulary int
+	// Length is the number of tokens of a record.
+	Length int
+	// Version is that of the rules that cut text, from 1; 0 is the newest.
+	Version int
+}
+
+// maxVocabulary bounds a vocabulary: it travels in the manifest.
+const maxVocabulary = 100_000
+
+// TokenFields returns the fields of the formats that read text.
+func TokenFields(by string, length int) []nn.Field {
+	return []nn.Field{
+		{Name: "tokens", Type: nn.TypeText, Default: by, Values: []string{"word", "char"}, Summary: "tokenizes text into words or characters"},
+		{Name: "lower", Type: nn.TypeBoolean, Default: by == "word", Summary: "converts text to lower case first"},
+		{Name: "vocabulary", Type: nn.TypeInteger, Default: 10_000, Min: Bound(3), Max: Bound(maxVocabulary),
+			Summary: "size of the vocabulary: the most frequent tokens of the training text; token 0 is padding, 1 any other word"},
+		{Name: "length", Type: nn.TypeInteger, Default: length, Min: Bound(1), Max: Bound(1 << 16), Summary: "maximum number of tokens per record; longer texts are truncated"},
+		{Name: "tokenizer", Type: nn.TypeInteger, Default: encoder.NewestSplitter, Min: Bound(encoder.FirstSplitter), Max: Bound(encoder.NewestSplitter),
+			Summary: "version of the tokenizer. 2: accents, vowel signs and typographic apostrophes are parts of words, an emoji is one token; " +
+				"1: as in the first version"},
+	}
+}
+
+// DecodeTokens returns the values of TokenFields.
+func DecodeTokens(a nn.Args) Tokens {
+	return Tokens{By: a.Text("tokens"), Lower: a.Bool("lower"), Vocabulary: a.Int("vocabulary"), Length: a.Int("length"), Version: a.Int("tokenizer")}
+}
+
+// TokensWithDefaults returns t with what a program left empty set.
+func TokensWithDefaults(t Tokens, by string, length int) Tokens {
+	if t.By == "" {
+		t.By = by
+	}
+	if t.Vocabulary == 0 {
+		t.Vocabulary = 10_000
+	}
+	if t.Length == 0 {
+		t.Length = length
+	}
+	if t.Version == 0 {
+		t.Version = encoder.NewestSplitter
+	}
+	return t
+}
+
+// FittedTokens returns t with the version of the rules that the training text was cut by.
+func FittedTokens(t Tokens, fit shard.Fit) Tokens {
+	t.Version = max(fit.Tokenizer, encoder.FirstSplitter)
+	return t
+}
+
+// TokenType returns the type that holds a vocabulary of n.
+func TokenType(n int) shard.Type {
+	if n <= 1<<16 {
+		return shard.U16
+	}
+	return shard.I32
+}
+
+// TokenSplitter returns what cuts text into the tokens of t.
+func TokenSplitter(t Tokens) encoder.Splitter {
+	return encoder.Splitter{Chars: t.By == "char", Lower: t.Lower, Version: t.Version}
+}
+
+// TokenFitter returns what learns the vocabulary of t.
+func TokenFitter(t Tokens) *encoder.TextFitter {
+	return &encoder.TextFitter{Splitter: TokenSplitter(t), Size: t.Vocabulary}
+}
+
+// VocabularyOf returns the tokenizer that was fitted to the training text.
+func VocabularyOf(t Tokens, fit shard.Fit) *encoder.Vocabulary {
+	return encoder.NewVocabulary(TokenSplitter(FittedTokens(t, fit)), fit.Vocabulary)
+}
+
+// Tokenizer names the tokenizer of a pretrained model for a named input.
+type Tokenizer struct {
+	// Model is a folder, or hf://owner/name@commit.
+	Model string
+	shard.Tokenizer
+}
+
+// TokenizersField returns the field of the formats with pretrained tokenizers. Their fit finds those in
+// the manifest, loaded.
+func TokenizersField() nn.Field {
+	return nn.Field{Name: "tokenizers", Type: nn.TypeMappings, Summary: "the tokenizers of pretrained models; filled in when the job is resolved", Fields: []nn.Field{
+		{Name: "input", Type: nn.TypeText, Required: true, Summary: "the named input: one text column, or a pair"},
+		{Name: "model", Type: nn.TypeText, Required: true, Summary: "hf://owner/name@commit, or a folder with tokenizer.json"},
+		{Name: "size", Type: nn.TypeInteger, Required: true, Min: Bound(1), Max: Bound(1 << 24), Summary: "the number of the model's token embeddings"},
+		{Name: "length", Type: nn.TypeInteger, Required: true, Min: Bound(1), Max: Bound(1 << 16), Summary: "maximum number of tokens, special tokens included; longer texts are truncated"},
+		{Name: "prompt", Type: nn.TypeText, Summary: "precedes every text; the default prompt of a sentence-transformers model"},
+		{Name: "truncate_left", Type: nn.TypeBoolean, Summary: "a text that is too long loses its beginning, not its end"},
+		{Name: "sha256", Type: nn.TypeText, Summary: "the checksum of the tokenizer's files"},
+	}}
+}
+
+// DecodeTokenizers returns the value of TokenizersField.
+func DecodeTokenizers(a nn.Args) (all []Tokenizer) {
+	for _, t := range a.Mappings("tokenizers") {
+		all = append(all, Tokenizer{t.Text("model"), shard.Tokenizer{Input: t.Text("input"), SHA256: t.Text("sha256"), Size: t.Int("size"), Length: t.Int("length"),
+			Prompt: t.Text("prompt"), TruncateLeft: t.Bool("truncate_left")}})
+	}
+	return all
+}
+
+// PretrainedFeature describes the input of a tokenizer: ids (T), or (T, 2) of id and type for a pair.
+func PretrainedFeature(t *shard.Tokenizer, columns []string) shard.Feature {
+	f := shard.Feature{Name: t.Input, Columns: columns, Shape: []int{t.Length}, Tokens: t.Size, Variable: true}
+	if len(columns) == 2 {
+		f.Shape = append(f.Shape, 2)
+	}
+	return f
+}

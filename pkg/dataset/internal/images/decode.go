@@ -1,0 +1,99 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/progress"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/internal/offload"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/imagecache"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+func (o *Images) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
+	p := &imagePass{ctx: ctx, o: Fitted(o, m.Fit), s: s, m: m, f: f, decoded: e.Decoded, queue: offload.NewQueue(ctx, e.Threads)}
+	defer p.queue.Close()
+	p.decoded.Begin()
+	err := p.o.files(ctx, e, s, p.add)
+	return cmp.Or(p.queue.Flush(), err) // the queued images precede an error of the walk
+}
+
+// imagePass reads the files of a split, has a queue decode them, and passes them to f in their order.
+type imagePass struct {
+	ctx       context.Context
+	o         *Images
+	s         core.Split
+	m         *shard.Manifest
+	f         func(*core.Record) error
+	decoded   *imagecache.Images
+	queue     *offload.Queue
+	delivered int64
+}
+
+// add queues an image. It reads the file, unless an earlier preparation has decoded it.
+func (p *imagePass) add(file File) error {
+	reasons := len(p.skipped())
+	class := slices.Index(p.m.Fit.Classes, file.class)
+	refuse := func(err *core.Error) error {
+		return p.queue.Add(func([]offload.Result) error {
+			return p.deliver(&core.Record{Number: file.number, File: file.Name, Err: err}, "reading", reasons)
+		})
+	}
+	if class < 0 && !p.s.Unlabelled {
+		return refuse(file.bad(p.s, nil, "class %q is not in the training set%s", file.class, suggest.DidYouMean(file.class, p.m.Fit.Classes)))
+	}
+	id := imagecache.ID{Path: p.s.Files.Path, Under: p.s.Files.Under, Number: file.number}
+	if p.decoded.Has(id) {
+		return p.queue.Add(func([]offload.Result) error {
+			result, err := p.decoded.Read(p.ctx, id)
+			if err != nil {
+				return err
+			}
+			return p.deliver(p.record(file, id, class, result), "copying", reasons)
+		})
+	}
+	data, err := file.Read()
+	if err != nil {
+		return refuse(file.bad(p.s, err, "%v", err))
+	}
+	return p.queue.Add(func(results []offload.Result) error {
+		return p.deliver(p.record(file, id, class, results[0]), "decoding", reasons)
+	}, offload.Item{Image: &offload.Image{File: data, Rules: Rules(p.o), Resize: Encoder(p.o)}})
+}
+
+// record returns the record of a decoded image, and notes the image in the summary.
+func (p *imagePass) record(file File, id imagecache.ID, class int, result offload.Result) *core.Record {
+	r := &core.Record{Number: file.number, File: file.Name}
+	if result.Broken != "" {
+		r.Err = file.bad(p.s, errBroken, "%s", result.Broken)
+		return r
+	}
+	addImage(p.s.Seen, &result.Original)
+	p.decoded.Note(id, result.Original)
+	core.DataOf(r).Planes = [][]byte{result.Pixels, binary.LittleEndian.AppendUint16(nil, uint16(max(class, 0)))}[:len(p.m.Planes)]
+	return r
+}
+
+// deliver passes a record to f. reasons is how many reasons to skip files were known when it was read.
+func (p *imagePass) deliver(r *core.Record, doing string, reasons int) error {
+	p.delivered++
+	progress.Report(p.ctx, doing+" the images of "+p.s.Files.Path, p.delivered, p.s.Images)
+	known := len(p.skipped())
+	err := p.f(r)
+	if all := p.skipped(); len(all) > known { // keeps reasons in the order of their files, although the walk is ahead
+		copy(all[reasons:], slices.Concat(all[known:], all[reasons:known]))
+	}
+	return err
+}
+
+// skipped returns the summary's reasons to skip files so far.
+func (p *imagePass) skipped() []core.Skipped {
+	if p.s.Seen == nil {
+		return nil
+	}
+	return p.s.Seen.Skipped
+}

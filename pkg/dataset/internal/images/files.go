@@ -1,0 +1,265 @@
+package images
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+)
+
+// The versions of the rules by which files become images. By the first, only files named
+// .jpg, .jpeg and .png are images, hidden ones too, and pixels are taken as they are stored.
+const (
+	FirstDecoder  = 1
+	newestDecoder = 2
+)
+
+// File is one image of a folder or archive.
+type File struct {
+	source.Entry
+	number int64 // among the images under the folder, before skip, take and fraction
+	class  string
+}
+
+// files calls f with the images of a split: in the order of their names in a folder, in the
+// order of the archive otherwise.
+func (o *Images) files(ctx context.Context, e *core.Env, s core.Split, f func(File) error) error {
+	belongs, err := o.sample(ctx, e, s)
+	if err != nil {
+		return err
+	}
+	if s.Seen != nil {
+		s.Seen.Skipped, s.Seen.Pictures = nil, nil // of an earlier pass
+	}
+	return o.allFiles(ctx, e, s, func(file File) error {
+		if !belongs(file) {
+			return nil
+		}
+		return f(file)
+	})
+}
+
+// allFiles is files without regard to skip, take and fractions. It notes which files are no
+// data.
+func (o *Images) allFiles(ctx context.Context, e *core.Env, s core.Split, f func(File) error) error {
+	is := rules{first: o.Decoder == FirstDecoder && !s.Unlabelled}
+	ignored := func(name string) bool {
+		rest, ok := NameUnder(name, s.Files.Under)
+		hidden := ok && is.hidden(rest)
+		if hidden {
+			skipImage(s.Seen, "hidden", name)
+		}
+		return hidden
+	}
+	var number int64
+	return walkImages(ctx, e, s, ignored, func(file source.Entry) error {
+		rest, ok := NameUnder(file.Name, s.Files.Under)
+		class, _, inFolder := strings.Cut(rest, "/")
+		switch {
+		case !ok && !s.Unlabelled:
+			return nil
+		case !is.isImage(file):
+			skipImage(s.Seen, "no images", file.Name)
+			return nil
+		case !inFolder && !s.Unlabelled:
+			skipImage(s.Seen, SkipOutsideClass, file.Name)
+			return nil
+		}
+		number++
+		return f(File{Entry: file, number: number - 1, class: class})
+	})
+}
+
+// NameUnder returns the name of a file within a folder.
+func NameUnder(name, folder string) (rest string, ok bool) {
+	name, folder = path.Clean(name), path.Clean(folder)
+	if folder != "." {
+		if name, ok = strings.CutPrefix(name, folder+"/"); !ok {
+			return "", false
+		}
+	}
+	return name, !strings.HasPrefix(name, "../")
+}
+
+// rules say what counts as an image: those of the first decoder or of the newest.
+type rules struct{ first bool }
+
+// hidden reports whether a file is, or lies in, something that programs keep for themselves:
+// .git, .ipynb_checkpoints, thumbnails, what a Mac adds to an archive.
+func (r rules) hidden(name string) bool {
+	if r.first {
+		return strings.HasPrefix(path.Base(name), "._")
+	}
+	return slices.ContainsFunc(strings.Split(name, "/"), func(part string) bool {
+		switch part {
+		case "__MACOSX", "@eaDir", "#recycle", "$RECYCLE.BIN", "Thumbs.db":
+			return true
+		}
+		return strings.HasPrefix(part, ".") && part != "."
+	})
+}
+
+// isImage reports whether a file is an image, by its name or by its content.
+func (r rules) isImage(file source.Entry) bool {
+	if r.first {
+		return slices.Contains([]string{".jpg", ".jpeg", ".png"}, strings.ToLower(path.Ext(file.Name)))
+	}
+	return imagefile.IsName(file.Name) || imagefile.KindOf(file.Head()) != ""
+}
+
+// noFiles says that a split has no images, and where some are.
+func (o *Images) noFiles(ctx context.Context, e *core.Env, s core.Split) error {
+	msg := fmt.Sprintf("has no image in a folder of a class under %q; check path, under, skip and take", s.Files.Under)
+	everywhere := s
+	everywhere.Files.Under, everywhere.Unlabelled = "", true
+	err := o.allFiles(ctx, e, everywhere, func(f File) error {
+		msg += "; its first image is " + f.Name
+		return io.EOF // enough
+	})
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	return &core.Error{Path: s.Path, File: s.Files.Path, Msg: msg}
+}
+
+// walkImages visits the files of a split: those of a folder in the order of their paths, those of
+// an archive in its order, or one image. It passes over names that are ignored.
+func walkImages(ctx context.Context, e *core.Env, s core.Split, ignored func(name string) bool, visit func(source.Entry) error) error {
+	full := e.Resolve(s.Files.Path)
+	info, err := e.Scope.Stat(full)
+	if err == nil && info.IsDir() {
+		folder, done, err := e.Scope.Folder(full)
+		if err != nil {
+			return err
+		}
+		return errors.Join(source.WalkFolder(ctx, s.Folder(), folder, ignored, visit), done())
+	}
+	src, err := e.Open(s.Path, s.Files.Path) // says what is wrong with it
+	if err != nil {
+		return err
+	}
+	expected := "a folder of classes, or a .tar or .tar.gz of it"
+	if s.Unlabelled {
+		expected = "an image, or a folder, .tar or .tar.gz of images"
+		one := source.Entry{Name: s.Files.Path, Open: func() (io.ReadCloser, error) { return e.Scope.Open(full) }}
+		if imagefile.IsName(one.Name) || imagefile.KindOf(one.Head()) != "" {
+			return errors.Join(visit(one), src.Close())
+		}
+	}
+	return errors.Join(src.WalkTar(ctx, expected, func(file source.Entry) error {
+		if ignored(file.Name) {
+			return nil
+		}
+		return visit(file)
+	}), src.Close())
+}
+
+// sample returns which images belong to a split: those that skip and take leave, without
+// those that fractions set aside, or these alone.
+func (o *Images) sample(ctx context.Context, e *core.Env, s core.Split) (func(File) bool, error) {
+	p := s.Part
+	if s.Holdout == nil && (o.Decoder == FirstDecoder || p.Skip+p.Take == 0 && p.Fraction+p.Validation.Fraction == 0) {
+		return func(f File) bool { return p.Keep(f.number) }, nil
+	}
+	s.Seen = nil
+	var classes []string // of all images
+	err := o.allFiles(ctx, e, s, func(f File) error {
+		classes = append(classes, f.class)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	chosen := partition.SampleStratified(classes, p.Skip, p.Take)
+	addChosen := func(add func(number int64, class string)) {
+		for i, class := range classes {
+			if chosen[i] {
+				add(int64(i), class)
+			}
+		}
+	}
+	s, err = s.Assigned(func(plan *partition.Plan, _ core.Split) error {
+		plan.Key = partition.ByClass
+		addChosen(plan.Add)
+		return nil
+	})
+	if p = s.Part; s.Holdout == nil {
+		draws := partition.Stratifier{Part: p, Stratify: p.Stratify}
+		addChosen(draws.Add)
+		p.Thresholds, p.Validation.Thresholds = draws.Thresholds()
+	}
+	p.Skip, p.Take = 0, 0
+	return func(f File) bool {
+		return f.number < int64(len(chosen)) && chosen[f.number] && p.KeepOf(f.number, f.class)
+	}, err
+}
+
+// errBroken is of an image that cannot be read because of what is in its file.
+var errBroken = errors.New("broken image")
+
+// leftOut counts the broken images of a split, and decides whether there are too many.
+type leftOut struct {
+	share  float64 // of all images that may be left out
+	broken int64
+	first  *core.Error
+	seen   *core.Part // gets a note of each
+}
+
+// add leaves a broken image out, unless none may be. Any other error is returned.
+func (l *leftOut) add(r *core.Record) error {
+	if !errors.Is(r.Err, errBroken) {
+		return r.Err
+	}
+	if l.first == nil {
+		l.first = r.Err
+	}
+	skipImage(l.seen, SkipBroken, r.File)
+	if l.broken++; l.share == 0 {
+		return l.first
+	}
+	return nil
+}
+
+// check returns an error if too many were left out, given how many were read.
+func (l *leftOut) check(read int64) error {
+	all := read + l.broken
+	if l.broken == 0 || float64(l.broken) <= l.share*float64(all) {
+		return nil
+	}
+	return (*source.Error)(l.first).Append("; %d of %d images cannot be read, more than the fraction %v of data.broken", l.broken, all, l.share)
+}
+
+// explain completes the error of a split with a broken image: there may be more of its kind.
+func (o *Images) explain(ctx context.Context, e *core.Env, s core.Split, first *source.Error) error {
+	var all, unreadable int
+	err := o.files(ctx, e, s, func(f File) error {
+		if all++; !imagefile.Readable(f.Head()) {
+			unreadable++
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if unreadable > 1 {
+		first = first.Append("; %d of %d images are not in a format that lockstep reads", unreadable, all)
+	}
+	return first.Append("; data.broken leaves out a fraction of such images")
+}
+
+// IgnoredFiles returns a function that reports whether a file or folder is passed over. o may be nil.
+func IgnoredFiles(o *Images, under string) func(name string) bool {
+	is := rules{first: o != nil && o.Decoder == FirstDecoder}
+	return func(name string) bool {
+		rest, ok := NameUnder(name, under)
+		return ok && is.hidden(rest)
+	}
+}

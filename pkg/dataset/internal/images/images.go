@@ -1,0 +1,323 @@
+package images
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Images is a folder of images, or a tar archive of one, gzipped or not. The folder
+// has one folder for each class. Images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files.
+type Images struct {
+	// Height and Width are what every image is brought to.
+	Height, Width int
+	// Grey makes one channel of an image instead of three.
+	Grey bool
+	// Stretch brings the whole image to the size; otherwise its middle of the right
+	// proportions is.
+	Stretch bool
+	// Bicubic resizes with the bicubic filter instead of the bilinear one.
+	Bicubic bool
+	// CropPct, unless it is 0, resizes to the size divided by CropPct, and then crops the center.
+	// CropDown rounds the offset of that crop down, not to the nearest even number.
+	CropPct  float64
+	CropDown bool
+	// Black puts transparent images on black instead of white.
+	Black bool
+	// Broken is the largest fraction of the images of a split that may be broken. They are left
+	// out; with 0, a broken image is an error.
+	Broken float64
+	// Decoder is the version of the rules by which files become images; 0 is the newest.
+	Decoder int
+	Pixels
+}
+
+// Reader implements Options. It is for package dataset; programs do not call it.
+func (o *Images) Reader() core.Reader {
+	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values}
+}
+
+// Format returns the catalogue's entry.
+func Format() core.Format {
+	return core.Format{
+		Entry: nn.Entry{
+			Name:    "images",
+			Summary: "a folder with one subfolder of images per class, or a .tar or .tar.gz of it; images are JPEG, PNG, WebP, GIF, BMP, TIFF or PNM files",
+			Fields: append(append(core.FilesFields("path", "under", "stratify", "folds", "fold"), PixelFields()...),
+				nn.Field{Name: "size", Type: nn.TypeIntegers, Required: true, Min: core.Bound(1), Max: core.Bound(maxSide), Summary: "height and width in pixels, or one number for both"},
+				nn.Field{Name: "grey", Type: nn.TypeBoolean, Default: false, Summary: "reads images as grayscale: one channel instead of red, green and blue"},
+				nn.Field{Name: "stretch", Type: nn.TypeBoolean, Default: false, Summary: "resizes the whole image to the size, instead of a center crop that keeps the aspect ratio"},
+				nn.Field{Name: "interpolation", Type: nn.TypeText, Default: "bilinear", Values: []string{"bilinear", "bicubic"}, Summary: "the resampling filter, antialiased as in Pillow"},
+				nn.Field{Name: "crop_pct", Type: nn.TypeNumber, Min: core.Bound(0.1), Max: core.Bound(1),
+					Summary: "resizes the image to size/crop_pct first and then crops the center, as timm does; without it, the largest center crop is resized"},
+				nn.Field{Name: "crop_rounding", Type: nn.TypeText, Default: "even", Values: []string{"even", "down"},
+					Summary: "with crop_pct, how an offset of half a pixel is rounded: even as in timm and torchvision, down as in transformers"},
+				nn.Field{Name: "background", Type: nn.TypeText, Default: "white", Values: []string{"white", "black"}, Summary: "the color behind transparent pixels"},
+				nn.Field{Name: "broken", Type: nn.TypeNumber, Default: 0.0, Min: core.Bound(0), Max: core.Bound(1),
+					Summary: "skips unreadable images if they are at most this fraction of a split; otherwise they are an error"},
+				nn.Field{Name: "decoder", Type: nn.TypeInteger, Default: newestDecoder, Min: core.Bound(FirstDecoder), Max: core.Bound(newestDecoder),
+					Summary: "version of the image decoder; 1 reads only .jpg, .jpeg and .png files, as they are stored, and counts hidden folders as classes"},
+				core.SplitterField()),
+		},
+		Decode: Decode,
+	}
+}
+
+// Decode returns the options that the fields of format images give.
+func Decode(a nn.Args, bad core.Reporter) core.Options {
+	o := &Images{Grey: a.Bool("grey"), Stretch: a.Bool("stretch"), Black: a.Text("background") == "black",
+		Bicubic: a.Text("interpolation") == "bicubic", CropPct: a.Float("crop_pct"), CropDown: a.Text("crop_rounding") == "down",
+		Broken: a.Float("broken"), Decoder: a.Int("decoder"), Pixels: DecodePixels(a, bad)}
+	size := a.Ints("size")
+	if len(size) != 1 && len(size) != 2 {
+		bad("size", "has %s; expected height and width, or one number for both", wording.Plural(len(size), "number"))
+		return o
+	}
+	o.Height, o.Width = size[0], size[len(size)-1]
+	return o
+}
+
+// The bounds on images: on the sides of what they become, and on the file.
+const (
+	maxSide      = 4096
+	maxFileBytes = 256 << 20
+)
+
+// ChannelCount returns 1 for grey images, and otherwise 3.
+func ChannelCount(o *Images) int {
+	if o.Grey {
+		return 1
+	}
+	return 3
+}
+
+func (o *Images) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	classes := map[string]bool{}
+	err := o.files(ctx, e, s, func(f File) error {
+		classes[f.class] = true
+		s.Images++
+		return nil
+	})
+	if err == nil && s.Holdout != nil && s.Holdout.Test.Folds > 0 { // a fold may hold all images of a class
+		err = o.files(ctx, e, s.Whole(), func(f File) error {
+			classes[f.class] = true
+			return nil
+		})
+	}
+	if err != nil {
+		return nil, err
+	}
+	if len(classes) == 0 {
+		return nil, o.noFiles(ctx, e, s)
+	}
+	dims := []int{ChannelCount(o), o.Height, o.Width}
+	m.Fit.Classes, m.Fit.Decoder = encoder.Sorted(classes), cmp.Or(o.Decoder, newestDecoder)
+	m.Input = shard.Input{Shape: dims, Target: shard.Target{Kind: shard.Class, Classes: len(classes)}}
+	m.Planes = []shard.Plane{
+		{Role: shard.RoleX, Type: shard.U8, Count: shapes.Size(dims)},
+		{Role: shard.RoleClass, Type: shard.U16, Count: 1},
+	}
+	t, err := o.load(ctx, e, s, m)
+	if err != nil {
+		return nil, err
+	}
+	if m.Fit.Columns, err = PixelChannels(ctx, o.Pixels, t, dims); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	return t, nil
+}
+
+func (o *Images) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
+	dims := []int{ChannelCount(o), o.Height, o.Width}
+	planes := []shard.Plane{{Role: shard.RoleX, Type: shard.U8, Count: shapes.Size(dims)}}
+	if labelled {
+		planes = append(planes, shard.Plane{Role: shard.RoleClass, Type: shard.U16, Count: 1})
+	}
+	return planes, core.SameInput(m, dims, 0)
+}
+
+// Fitted returns o with the version of the rules that the training images were read by.
+func Fitted(o *Images, fit shard.Fit) *Images {
+	c := *o
+	c.Decoder = max(fit.Decoder, FirstDecoder)
+	return &c
+}
+
+func (o *Images) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	t, err := Fitted(o, m.Fit).decodeTable(ctx, e, s, m)
+	if err == nil {
+		warnImages(s.Seen, s.Path)
+	}
+	return t, err
+}
+
+// decodeTable decodes all images of a split.
+func (o *Images) decodeTable(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	left := leftOut{share: o.Broken, seen: s.Seen}
+	t, err := core.TableOf(ctx, o, e, s, m, left.add)
+	if errors.Is(err, errBroken) {
+		return nil, o.explain(ctx, e, s, (*source.Error)(left.first))
+	}
+	if err != nil {
+		return nil, err
+	}
+	if err := left.check(t.Records); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	return t, nil
+}
+
+// bad returns an Error about the image.
+func (f File) bad(s core.Split, cause error, format string, args ...any) *core.Error {
+	e := &core.Error{Path: s.Path, File: s.Files.Path, Msg: fmt.Sprintf(format, args...), Err: cause}
+	if f.Name != e.File {
+		e.Msg = f.Name + ": " + e.Msg
+	}
+	return e
+}
+
+// Read returns the whole file.
+func (f File) Read() ([]byte, error) {
+	r, err := f.Open()
+	if err != nil {
+		return nil, err
+	}
+	var buf bytes.Buffer
+	if file, ok := r.(fs.File); ok {
+		if info, err := file.Stat(); err == nil {
+			buf.Grow(int(min(info.Size(), maxFileBytes)) + bytes.MinRead)
+		}
+	}
+	n, err := buf.ReadFrom(io.LimitReader(r, maxFileBytes+1))
+	if err = errors.Join(err, r.Close()); err == nil && n > maxFileBytes {
+		err = fmt.Errorf("is larger than %d MiB; make it smaller", maxFileBytes>>20)
+	}
+	return buf.Bytes(), err
+}
+
+// Rules say which pixels a file stands for.
+func Rules(o *Images) imagefile.Rules {
+	r := imagefile.Rules{Stored: o.Decoder == FirstDecoder}
+	if !o.Black {
+		r.Background = 255
+	}
+	return r
+}
+
+// Encoder returns what crops and resizes an image to the pixels of a record.
+func Encoder(o *Images) imagefile.Resize {
+	return imagefile.Resize{Channels: ChannelCount(o), Height: o.Height, Width: o.Width, Stretch: o.Stretch,
+		Bicubic: o.Bicubic, CropPct: o.CropPct, CropDown: o.CropDown}
+}
+
+// Pixels says how the bytes of images become numbers.
+type Pixels struct {
+	// Unit divides pixels by 255.
+	Unit bool
+	// Normalise subtracts the mean and divides by the deviation of the training
+	// images, for each channel.
+	Normalise bool
+	// Mean and Std are subtracted and divided by instead, one for all channels or
+	// one each, after Unit. Empty means 0 and 1.
+	Mean, Std []float64
+}
+
+// PixelFields returns the fields of the formats of images.
+func PixelFields() []nn.Field {
+	return []nn.Field{
+		{Name: "scale", Type: nn.TypeText, Default: "unit", Values: []string{"unit", "none"}, Summary: "unit: pixels are divided by 255"},
+		{Name: "normalise", Type: nn.TypeBoolean, Default: false, Summary: "subtracts the mean and divides by the standard deviation of the training images, per channel"},
+		{Name: "mean", Type: nn.TypeNumbers, Summary: "subtracted after scaling; one number, or one per channel"},
+		{Name: "std", Type: nn.TypeNumbers, Above: core.Bound(0), Summary: "divisor after mean is subtracted; one number, or one per channel"},
+	}
+}
+
+// DecodePixels returns the values of PixelFields.
+func DecodePixels(a nn.Args, bad core.Reporter) Pixels {
+	p := Pixels{Unit: a.Text("scale") == "unit", Normalise: a.Bool("normalise"), Mean: a.Floats("mean"), Std: a.Floats("std")}
+	if p.Normalise && len(p.Mean)+len(p.Std) > 0 {
+		bad("normalise", "mean or std is given too; give them, or normalise: true to measure them")
+	}
+	return p
+}
+
+// PixelChannels returns how pixels become numbers.
+func PixelChannels(ctx context.Context, o Pixels, t *core.Table, dims []int) ([]shard.Column, error) {
+	cols, err := GivenChannels(o, dims)
+	if err != nil || !o.Normalise {
+		return cols, err
+	}
+	return cols, encoder.FitChannels(cols, shapes.Size(dims)/len(cols), func(f func([]byte)) error {
+		return t.Columns[0].Scan(ctx, t.Records, func(_ int64, b []byte) { f(b) })
+	})
+}
+
+// GivenChannels is channels without regard to Normalise.
+func GivenChannels(o Pixels, dims []int) ([]shard.Column, error) {
+	n := 1
+	if len(dims) == 3 {
+		n = dims[0]
+	}
+	for _, f := range []struct {
+		name string
+		x    []float64
+	}{{"mean", o.Mean}, {"std", o.Std}} {
+		if len(f.x) > 1 && len(f.x) != n {
+			return nil, &core.Error{Path: "data." + f.name, Msg: wording.Plural(len(f.x), "number") + " for " + wording.Plural(n, "channel")}
+		}
+	}
+	unit := 1.0
+	if o.Unit {
+		unit = 255
+	}
+	cols := make([]shard.Column, n)
+	for c := range cols {
+		cols[c] = shard.Column{Name: ChannelName(c, n), Type: "number", Shift: unit * pick(o.Mean, c, 0), Scale: unit * pick(o.Std, c, 1)}
+	}
+	return cols, nil
+}
+
+// pick returns x[i], or the only x for all i, or otherwise.
+func pick(x []float64, i int, otherwise float64) float64 {
+	switch {
+	case len(x) == 0:
+		return otherwise
+	case i < len(x):
+		return x[i]
+	}
+	return x[0]
+}
+
+// ChannelName names channel c of n for people.
+func ChannelName(c, n int) string {
+	if n == 3 {
+		return []string{"red", "green", "blue"}[c]
+	}
+	return fmt.Sprintf("channel %d", c)
+}
+
+// Given returns how images are encoded if the options alone say so.
+func Given(o *Images) (*shard.Manifest, error) {
+	if o.Normalise {
+		return nil, &core.Error{Path: "data.normalise", Msg: "needs training images; give mean and std instead"}
+	}
+	var err error
+	m := &shard.Manifest{}
+	m.Input.Shape = []int{ChannelCount(o), o.Height, o.Width}
+	m.Fit.Decoder = cmp.Or(o.Decoder, newestDecoder)
+	m.Fit.Columns, err = GivenChannels(o.Pixels, m.Input.Shape)
+	return m, err
+}

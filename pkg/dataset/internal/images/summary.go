@@ -1,0 +1,60 @@
+package images
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+)
+
+// addImage takes note of an image, if p is not nil.
+func addImage(p *core.Part, of *imagefile.Image) {
+	if p == nil {
+		return
+	}
+	if p.Pictures == nil {
+		p.Pictures = &core.PartPictures{Heights: [2]int{of.Height, of.Height}, Widths: [2]int{of.Width, of.Width}}
+	}
+	all := p.Pictures
+	all.Heights = [2]int{min(all.Heights[0], of.Height), max(all.Heights[1], of.Height)}
+	all.Widths = [2]int{min(all.Widths[0], of.Width), max(all.Widths[1], of.Width)}
+	if of.Turned {
+		all.Turned++
+	}
+	if of.Transparent {
+		all.Transparent++
+	}
+}
+
+// skipImage takes note of a file that is left out, if p is not nil.
+func skipImage(p *core.Part, reason, file string) {
+	if p == nil {
+		return
+	}
+	i := slices.IndexFunc(p.Skipped, func(s core.Skipped) bool { return s.Reason == reason })
+	if i < 0 {
+		i = len(p.Skipped)
+		p.Skipped = append(p.Skipped, core.Skipped{Reason: reason, File: file})
+	}
+	p.Skipped[i].Count++
+}
+
+// The reasons to skip images that may well be meant.
+const (
+	SkipOutsideClass = "in no folder of a class"
+	SkipBroken       = "broken"
+)
+
+// warnImages warns of images that are left out, if p is not nil.
+func warnImages(p *core.Part, field string) {
+	if p == nil {
+		return
+	}
+	remedies := map[string]string{SkipOutsideClass: "move them into one", SkipBroken: "replace them"}
+	for _, s := range p.Skipped {
+		if remedy, meant := remedies[s.Reason]; meant {
+			core.NotesOf(p).Warnings = append(core.NotesOf(p).Warnings, core.Warning{Field: field, File: p.File, Message: fmt.Sprintf("images are left out: %v; %s", s, remedy)})
+		}
+	}
+}

@@ -1,0 +1,131 @@
+package series
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// order puts the rows of a split in order, with the earlier rows that its windows read. fit is that
+// of the training set, or nil while it is being made.
+func (o *Series) order(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeseries.Order, error) {
+	t, rows, err := o.readOrder(ctx, e, s, wanted, fit)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	if len(o.Time) > 0 {
+		var fitted *shard.Time
+		if fit != nil {
+			fitted = fit.Time
+		}
+		if err := t.Settle(o.timeOptions(fit), rows.Source, fitted); err != nil {
+			return nil, err
+		}
+		t.Sort(o.timeOptions(fit), fitted)
+		if err := t.Check(rows); err != nil {
+			return nil, err
+		}
+	}
+	if len(t.Points) == 0 {
+		return t, nil
+	}
+	t.MarkFuture(!s.Unlabelled)
+	which, field := s.Tail()
+	if err := t.Split(s.Tails, which, o.context(fit)); err != nil {
+		return nil, err
+	}
+	if !t.HasOwnRows() {
+		return nil, &core.Error{Path: field, File: rows.Source.Name, Msg: "has no rows for this set; check skip, take, fraction, last and from"}
+	}
+	return t, nil
+}
+
+// context returns the number of rows before a split that its windows and their naive forecasts read.
+func (o *Series) context(fit *shard.Fit) int {
+	if fit == nil || fit.Forecast == nil {
+		return 0
+	}
+	return max(o.Window, fit.Forecast.Season) + o.lastStep()
+}
+
+func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
+	options := timeseries.Options{Time: o.Time, By: o.By, Dates: o.Dates, Irregular: o.Irregular, Legacy: o.legacy || fit != nil && fit.Forecast == nil}
+	if o.ForecastsFuture() {
+		options.Targets = tables.TargetNames(&o.CSV)
+	}
+	return options
+}
+
+// readOrder reads the columns that order the rows. The rows must be closed if there is no
+// error.
+func (o *Series) readOrder(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeseries.Order, *tabular.Rows, error) {
+	rows, err := tables.OpenRows(ctx, o.Table(s.Unlabelled), e, s, "ordering", wanted)
+	if err != nil {
+		return nil, nil, err
+	}
+	rows.Part = partition.Part{Skip: s.Part.Skip, Take: s.Part.Take}
+	t := &timeseries.Order{}
+	if _, err = rows.FindFor("data.known", o.Known); err == nil {
+		err = t.Read(o.timeOptions(fit), rows)
+	}
+	if err != nil {
+		return nil, nil, errors.Join(err, rows.Close())
+	}
+	return t, rows, nil
+}
+
+// warnings says where time does not go evenly from row to row.
+func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *tabular.Rows, t *timeseries.Order) []core.Warning {
+	warn := func(p *timeseries.Point, format string, args ...any) core.Warning {
+		w := core.Warning{Field: "data.time", File: rows.Source.Name, Message: fmt.Sprintf(format, args...)}
+		if p != nil {
+			w.File, w.Line = t.FileOf(p, w.File), p.Line
+		}
+		return w
+	}
+	var out []core.Warning
+	if t.Back != nil {
+		out = append(out, warn(t.Back, "is earlier than the row before it; the rows were sorted"))
+	}
+	if t.Gaps > 0 {
+		gap := "a gap"
+		if t.Gaps > 1 {
+			gap = fmt.Sprintf("the first of %d gaps", t.Gaps)
+		}
+		out = append(out, warn(t.Gap, "comes after %s in time; fill in what you can, missing: %s decides about the rest", gap, o.Missing))
+	}
+	if len(o.Time) > 0 {
+		return out
+	}
+	table := o.Table(s.Unlabelled)
+	for _, name := range rows.Names {
+		if name == "" || tables.ColumnType(table, name) != core.ColIgnore || slices.Contains(o.By, name) {
+			continue
+		}
+		timed := *o
+		timed.Time, timed.Missing = []string{name}, "drop"
+		s.Part = partition.Part{}
+		t, again, err := timed.readOrder(ctx, e, s, tables.NamedColumns(table), nil)
+		if err != nil {
+			continue // no column of time
+		}
+		if err = again.Close(); err != nil || t.Times.Settle(o.Dates, textfile.DayFirst) != nil || !t.Times.Dates() && !t.IsCounter() {
+			continue
+		}
+		t.Sort(o.timeOptions(nil), nil)
+		if t.Back != nil || t.Gaps+len(t.Same) > 0 {
+			return append(out, warn(nil, "column %q shows gaps or steps back in time, but rows are taken as evenly spaced; set time: %s, and by if there are several series", name, name))
+		}
+	}
+	return out
+}

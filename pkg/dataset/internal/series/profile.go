@@ -1,0 +1,116 @@
+package series
+
+import (
+	"context"
+	"io"
+	"math"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+)
+
+// SeriesProfile describes the series of a training file, for those who choose how to forecast them.
+type SeriesProfile struct {
+	// Lengths holds the number of rows of each series, in ascending order.
+	Lengths []int
+	// Interval is the time between rows in seconds; 0 if the times are not dates.
+	Interval float64
+	// Irregular reports that the rows are not evenly spaced.
+	Irregular bool
+	// Cycles are the days, weeks and years that the frequency allows, in rows.
+	Cycles []int
+	// Future counts the rows of the future: those at the end of a series that have no target.
+	// Known names the columns that have a value in all of them.
+	Future int
+	Known  []string
+}
+
+// SeriesTargets describes the numeric targets of the training rows, without those that are held out.
+type SeriesTargets struct {
+	// Season is the cycle after which they repeat best, or 1.
+	Season int
+
+	histories []timeseries.History
+}
+
+// profileFuture sets Future and Known of p from all rows but those of the history.
+func (o *Series) profileFuture(ctx context.Context, e *core.Env, s core.Split, history *partition.RowSet, p *SeriesProfile) error {
+	table := o.Table(false)
+	rows, err := tables.OpenRows(ctx, table, e, s, "reading", tables.NamedColumns(table))
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	var lacking []bool // by column; nil before the first row of the future
+	for err = rows.Next(); err == nil; err = rows.Next() {
+		if history.Has(rows.Number) {
+			continue
+		}
+		if p.Future++; lacking == nil {
+			lacking = make([]bool, len(rows.Names))
+		}
+		for at := range lacking {
+			lacking[at] = lacking[at] || rows.Missing(at, rows.Field(at))
+		}
+	}
+	if err != io.EOF {
+		return err
+	}
+	for at, lacks := range lacking {
+		if name := rows.Names[at]; !lacks && name != "" && tables.ColumnType(table, name) != core.ColIgnore {
+			p.Known = append(p.Known, name)
+		}
+	}
+	return nil
+}
+
+// NaiveBeatsMean reports whether, for most targets of most series, the value of lag rows earlier is a
+// better forecast than the mean of a window. Series that are constant or too short to tell do not count.
+func (t *SeriesTargets) NaiveBeatsMean(lag, window int) bool {
+	votes := 0
+	for _, h := range t.histories {
+		switch naive, mean := math.Sqrt(h.Change(lag)), h.Deviation(window); {
+		case naive < mean:
+			votes++
+		case naive > mean:
+			votes--
+		}
+	}
+	return votes > 0
+}
+
+// Profile reads the times of a split.
+func Profile(ctx context.Context, o *Series, e *core.Env, s core.Split) (*SeriesProfile, error) {
+	order, err := o.order(ctx, e, s, tables.NamedColumns(o.Table(false)), nil)
+	if err != nil {
+		return nil, err
+	}
+	if len(order.Points) == 0 {
+		return nil, &core.Error{Path: s.Path, File: s.Files.Path, Msg: "has a header but no records"}
+	}
+	p := &SeriesProfile{Irregular: o.Irregular || order.Uneven()}
+	for run := range order.Runs() {
+		p.Lengths = append(p.Lengths, len(run))
+	}
+	slices.Sort(p.Lengths)
+	if clock := order.Clock(); clock.Dates && !p.Irregular {
+		p.Interval, p.Cycles = clock.Step, clock.Cycles()
+	}
+	return p, o.profileFuture(ctx, e, s, order.Rows(everyPoint), p)
+}
+
+// ProfileTargets reads the numeric targets of the training split.
+func ProfileTargets(ctx context.Context, o *Series, e *core.Env, train core.Split) (*SeriesTargets, error) {
+	order, err := o.order(ctx, e, train, tables.NamedColumns(o.Table(false)), nil)
+	if err != nil {
+		return nil, err
+	}
+	all, err := o.histories(ctx, e, train, order)
+	if err != nil {
+		return nil, err
+	}
+	return &SeriesTargets{o.season(order, all), slices.Concat(all.byTarget...)}, nil
+}

@@ -1,0 +1,171 @@
+package series
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// span is the place of a column in an encoded row, in bytes.
+type span struct{ begin, end int }
+
+func (s span) of(row []byte) []byte { return row[s.begin:s.end] }
+
+// recordLayout encodes windows as records. A row of the input is
+//
+//	| Fit.Columns of the row | Forecast.Ahead of the row that is the horizon later |
+type recordLayout struct {
+	m        *shard.Manifest
+	fit      shard.Forecast
+	inputs   []span // by Fit.Columns
+	targets  []int  // their indexes in it
+	known    []int
+	calendar encoder.Encoder // nil without one
+
+	x, y, scaling []byte // of the current record
+	history       timeseries.History
+}
+
+func (o *Series) newRecordLayout(c *tables.RowEncoder, m *shard.Manifest) (*recordLayout, error) {
+	l := &recordLayout{m: m}
+	if m.Fit.Forecast != nil {
+		l.fit = *m.Fit.Forecast
+	}
+	l.fit.Season = min(max(l.fit.Season, 1), maxWindow)
+	end, ahead := 0, 0
+	for _, col := range c.Inputs {
+		l.inputs, end = append(l.inputs, span{end, end + 4*col.Numbers}), end+4*col.Numbers
+	}
+	for _, name := range tables.TargetNames(&o.CSV) {
+		l.targets = append(l.targets, columnIndex(m.Fit.Columns, name))
+	}
+	for _, col := range l.fit.Ahead {
+		if col.Type == core.ColDate {
+			l.calendar, ahead = encoder.NewDate(col), ahead+col.Width()
+		} else if i := columnIndex(m.Fit.Columns, strings.TrimSuffix(col.Name, core.AheadSuffix)); i >= 0 {
+			l.known, ahead = append(l.known, i), ahead+m.Fit.Columns[i].Width()
+		}
+	}
+	if slices.Contains(l.targets, -1) || ahead != tables.RowWidth(l.fit.Ahead, 0) || ahead > 0 && !o.ForecastsFuture() {
+		return nil, errors.New("the model was trained on other columns than the job names; use the job that it was trained by")
+	}
+	return l, nil
+}
+
+// ahead encodes what is known of a row in advance.
+func (l *recordLayout) ahead(row *seriesRow) (out []byte) {
+	for _, i := range l.known {
+		out = append(out, l.inputs[i].of(row.x)...)
+	}
+	if l.calendar != nil {
+		out, _ = l.calendar.Encode(out, encoder.Value{Number: row.at.Local(), Missing: math.IsNaN(row.at.At)})
+	}
+	return out
+}
+
+// record returns the record of the window that ends at an origin. Its columns hold until the next call.
+func (l *recordLayout) record(w *windows, origin int) *core.Record {
+	first, last := origin+1-w.opts.Window, w.rows[origin]
+	r := &core.Record{Number: w.rows[first].number, File: last.file, Line: last.line, Kept: last.kept, Forecast: w.describe(origin)}
+	l.x, l.scaling = l.x[:0], l.scaling[:0]
+	for i := first; i <= origin; i++ {
+		if l.x = append(l.x, w.rows[i].x...); len(l.fit.Ahead) > 0 {
+			l.x = append(l.x, w.rows[i+w.opts.lastStep()].ahead...)
+		}
+		if last.kept != nil {
+			core.DataOf(r).Window = append(core.DataOf(r).Window, w.rows[i].kept)
+		}
+	}
+	scales := make([]encoder.Number, len(l.targets))
+	for c := range scales {
+		scales[c] = l.scale(w, c, w.rows[first:origin+1])
+		l.scaling = appendFloat32(appendFloat32(l.scaling, scales[c].Scale), scales[c].Shift)
+	}
+	if core.DataOf(r).Planes = [][]byte{l.x}; !w.encoder.Unlabelled() {
+		core.DataOf(r).Planes = append(core.DataOf(r).Planes, l.encodeTargets(r.Forecast.Actual, scales))
+	}
+	if l.m.Input.Target.Scaled > 0 {
+		core.DataOf(r).Planes = append(core.DataOf(r).Planes, l.scaling)
+	}
+	return r
+}
+
+func appendFloat32(dst []byte, v float64) []byte {
+	return binary.LittleEndian.AppendUint32(dst, math.Float32bits(float32(v)))
+}
+
+// encodeTargets encodes targets of shape (steps, columns).
+func (l *recordLayout) encodeTargets(actual []float64, scales []encoder.Number) []byte {
+	const nan = 0x7fc00000 // machines differ in the NaN that they compute
+	l.y = l.y[:0]
+	for i, y := range actual {
+		switch s := scales[i%len(scales)]; {
+		case len(l.m.Fit.Target) == 0:
+			l.y = binary.LittleEndian.AppendUint32(l.y, uint32(y))
+		case math.IsNaN(y):
+			l.y = binary.LittleEndian.AppendUint32(l.y, nan)
+		default:
+			l.y = appendFloat32(l.y, (y-s.Shift)/s.Scale)
+		}
+	}
+	return l.y
+}
+
+// scale returns the scaling of target c in a window. With window scaling it also applies it to the input.
+func (l *recordLayout) scale(w *windows, c int, window []*seriesRow) encoder.Number {
+	col := l.m.Fit.Columns[l.targets[c]]
+	switch {
+	case len(l.m.Fit.Target) == 0:
+		return encoder.Number{}
+	case l.m.Input.Target.Scaled == 0:
+		return encoder.Number{Shift: l.m.Fit.Target[c].Shift, Scale: l.m.Fit.Target[c].Scale}
+	case !l.fit.WindowScaling:
+		return encoder.Number{Shift: float64(float32(col.Shift)), Scale: float64(float32(col.Scale))}
+	}
+	l.history = l.history[:0]
+	for _, row := range window {
+		y := row.y[c]
+		if missing := w.encoder.Opts.Missing; missing == "last" {
+			y = row.last[c]
+		} else if missing == "zero" && math.IsNaN(y) {
+			y = 0
+		}
+		l.history = append(l.history, y)
+	}
+	s := l.windowScale(w.name, c)
+	width := len(l.x) / len(window)
+	for i, y := range l.history {
+		if math.IsNaN(y) {
+			y = s.Shift
+		}
+		appendFloat32(l.inputs[l.targets[c]].of(l.x[i*width:])[:0], (y-s.Shift)/s.Scale)
+	}
+	return s
+}
+
+// windowScale returns the mean of the window's history, and a deviation halfway between its own and
+// the usual one of its series, so that a calm window does not blow up what follows it.
+func (l *recordLayout) windowScale(series string, c int) encoder.Number {
+	col := l.m.Fit.Columns[l.targets[c]]
+	mean, variance, n := l.history.Moments()
+	if n == 0 && col.Fill != nil {
+		mean = *col.Fill
+	}
+	if usual := l.fit.Deviations[series]; c < len(usual) {
+		variance = (variance + float64(usual[c]*usual[c])) / 2
+	}
+	deviation := float64(float32(max(math.Sqrt(variance), 1e-6*math.Abs(mean))))
+	if variance == 0 {
+		deviation = float64(float32(math.Abs(mean) / 100))
+	}
+	return encoder.Number{Shift: float64(float32(mean)), Scale: cmp.Or(deviation, min(col.Scale, 1))}
+}

@@ -1,0 +1,121 @@
+package series
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/timeseries"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+func (o *Series) values(m *shard.Manifest) (core.ValueEncoder, error) {
+	c, err := tables.NewValueEncoder(o.Table(true), m)
+	if err != nil {
+		return nil, err
+	}
+	var made core.Record
+	w, err := o.newWindows(c, m, timeseries.Clock{}, func(r *core.Record) error { made = *r; return nil })
+	if err != nil {
+		return nil, err
+	}
+	return c.Restarting(func(record any) (core.Record, error) {
+		if err := w.addValues(record); err != nil {
+			return core.Record{}, err
+		}
+		if made.Err != nil {
+			return core.Record{}, made.Err
+		}
+		return made, nil
+	}), nil
+}
+
+// addValues makes the record of consecutive rows that are Go values: a window, or if the model forecasts
+// the future, at least a window and then any rows of the future.
+func (w *windows) addValues(record any) error {
+	o := w.opts
+	rows, ok := record.([]map[string]any)
+	history := len(rows)
+	for o.ForecastsFuture() && history > 0 && !w.hasTarget(rows[history-1]) {
+		history--
+	}
+	if !ok || history < o.Window || history > o.Window && !o.ForecastsFuture() {
+		return fmt.Errorf("is a %T; expected a []map[string]any of %s, the window that the model reads", record, wording.Plural(o.Window, "row"))
+	}
+	times, err := w.timesOf(rows[:history])
+	if err != nil {
+		return err
+	}
+	key, _ := w.fields(rows[history-1], o.By)
+	w.begin(strings.Join(key, " "), key)
+	w.pending = nil
+	for i, values := range rows {
+		if i >= history {
+			values, times = w.futureValues(values), append(times, w.clock.After(times[history-1], i+1-history))
+		}
+		if err := w.encoder.SetFields(values); err != nil {
+			return err
+		}
+		row, err := o.encodeRow(w.encoder, i >= history)
+		if err != nil {
+			return err
+		}
+		row.x, row.at, row.number, row.real, row.future = slices.Clone(w.encoder.Planes[0]), times[i], int64(i), true, i >= history
+		if err := w.add(row); err != nil {
+			return err
+		}
+	}
+	return w.end(false)
+}
+
+// fields returns some values of a row as a file would have them; ok is false if one is missing.
+func (w *windows) fields(row map[string]any, names []string) (fields []string, ok bool) {
+	for _, name := range names {
+		field, err := tables.FieldOf(w.encoder.Opts, row[name])
+		if err != nil || row[name] == nil || slices.Contains(w.encoder.Opts.MissingWords, field) {
+			return nil, false
+		}
+		fields = append(fields, field)
+	}
+	return fields, true
+}
+
+func (w *windows) hasTarget(row map[string]any) bool {
+	return slices.ContainsFunc(tables.TargetNames(&w.opts.CSV), func(name string) bool {
+		_, ok := w.fields(row, []string{name})
+		return ok
+	})
+}
+
+// futureValues returns a row of the future with nil for the columns that it leaves out.
+func (w *windows) futureValues(row map[string]any) map[string]any {
+	all := map[string]any{}
+	for _, name := range w.encoder.Rows.Names {
+		all[name] = row[name]
+	}
+	return all
+}
+
+// timesOf sets the clock, and returns the times of consecutive rows from that of the last. They are
+// unknown if it has none, which only a model with calendar features refuses.
+func (w *windows) timesOf(rows []map[string]any) ([]timeseries.Instant, error) {
+	last, fitted := timeseries.Unknown(), w.layout.m.Fit.Time
+	if fields, ok := w.fields(rows[len(rows)-1], w.opts.Time); ok && fitted != nil {
+		times := textfile.Times{NoCompactClock: w.layout.m.Fit.Forecast == nil}
+		if v, err := times.Read(strings.Join(fields, " ")); err == nil && times.Settle(w.opts.Dates, fitted.Order) == nil {
+			last, w.clock = timeseries.Instant{At: times.Value(v), Zone: v.Zone}, timeseries.Clock{Time: *fitted, Dates: times.Dates()}
+		}
+	}
+	if w.layout.calendar != nil && (w.clock.Format(last) == "" || !w.clock.Dates) {
+		return nil, fmt.Errorf("has no date in column %q of the last row with a target; the model reads the calendar", strings.Join(w.opts.Time, " "))
+	}
+	all := make([]timeseries.Instant, len(rows))
+	for i := range all {
+		all[i] = w.clock.After(last, i+1-len(rows))
+	}
+	return all, nil
+}

@@ -1,0 +1,134 @@
+package tables
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// SetOutputs sets the outputs of a job, and reports what does not fit the table.
+func SetOutputs(o *CSV, outputs []Output, bad core.Reporter) {
+	targets := TargetNames(o)
+	o.Outputs = slices.Clone(outputs)
+	complete := len(outputs) > 0
+	for i := range o.Outputs {
+		out, path := &o.Outputs[i], fmt.Sprintf("outputs[%d]", i)
+		if out.Target == "" && len(targets) == 1 {
+			out.Target = o.Target
+		}
+		if !IsTarget(o, out.Target) {
+			bad(path+".target", "is %q; expected one of data.target: %s%s", out.Target, wording.ClipList(targets), suggest.DidYouMean(out.Target, targets))
+			complete = false
+		} else if first := o.output(out.Target); first != *out {
+			bad(path, "another output has the target %q with another mask or scaling; give both the same mask, and set data.normalise_target", out.Target)
+		}
+	}
+	for _, name := range o.Targets {
+		if len(outputs) == 0 && ColumnType(o, name) != core.ColNumber {
+			bad("data.target", "%q is a %s, but several targets under one loss must be numbers; give each target its own loss in outputs", name, ColumnType(o, name))
+		} else if complete && o.output(name).Target == "" {
+			bad("data.target", "no output predicts %q; add one to outputs, or remove the target", name)
+		}
+	}
+}
+
+func (o *CSV) checkTargets(bad core.Reporter) {
+	targets := TargetNames(o)
+	if len(targets) == 0 {
+		o.checkUntargeted(bad)
+	}
+	for i, name := range targets {
+		if k := ColumnType(o, name); k != core.ColNumber && k != core.ColCategory && k != core.ColList {
+			bad("columns."+name, "a target cannot be of type %s; expected number, category or list", k)
+		}
+		if slices.Index(targets, name) < i {
+			bad("target", "lists %q twice; remove one", name)
+		}
+	}
+}
+
+func (o *CSV) checkInputs(bad core.Reporter) {
+	owner := map[string]string{}
+	for _, input := range core.SortedKeys(o.Inputs) {
+		path := "inputs." + input
+		var columns []shard.Column
+		for _, name := range o.Inputs[input] {
+			switch {
+			case owner[name] != "":
+				bad(path, "column %q is already in input %s; list it once: any number of layers can read an input", name, owner[name])
+			case IsTarget(o, name) || name == o.Weight && name != "":
+				bad(path, "column %q is a target or the weight, so it cannot be an input; remove it", name)
+			case ColumnType(o, name) == core.ColIgnore:
+				bad(path, "column %q is ignored; give it a type in columns", name)
+			default:
+				columns = append(columns, shard.Column{Type: ColumnType(o, name)})
+			}
+			owner[name] = input
+		}
+		if input == "" || len(o.Inputs[input]) == 0 {
+			bad(path, "an input needs a name and at least one column")
+		} else if mix := mixedTypes(columns); mix != "" && !o.IsText(input) { // features refuses a pair without a tokenizer
+			bad(path, "has %s; expected one text, one image, only ids, or numbers, categories, dates and lists: make several inputs of them", mix)
+		}
+	}
+}
+
+// checkUntargeted checks a table without a target. One model reads all its inputs, so they must be
+// encoded alike.
+func (o *CSV) checkUntargeted(bad core.Reporter) {
+	if o.Positive != "" {
+		bad("positive", "names a class, but there is no target; remove it")
+	}
+	for _, name := range inputColumns(o) {
+		switch kind := ColumnType(o, name); {
+		case kind == core.ColCategory || kind == core.ColID || kind == core.ColDate || kind == core.ColList:
+			bad("columns."+name, "is of type %s, but without a target one model reads every input, and they must be text or numbers; set it to text, or name a target", kind)
+		case kind == core.ColNumber && o.Normalise != "none":
+			bad("inputs", "column %q is a number, but without a target one model reads every input, and all need the same scale; set its type to text, or normalise: none", name)
+		}
+	}
+}
+
+func (o *CSV) checkTokenizers(bad core.Reporter) {
+	for i, t := range o.Tokenizers {
+		if !o.IsText(t.Input) {
+			bad(fmt.Sprintf("tokenizers[%d].input", i), "%q is not one of data.inputs with one or two columns of type text", t.Input)
+		}
+	}
+}
+
+func (o *CSV) checkCoerced(bad core.Reporter) {
+	for _, name := range o.Coerce {
+		if kind := ColumnType(o, name); kind != core.ColNumber && kind != core.ColDate && kind != core.ColIgnore {
+			bad("coerce", "column %q is of type %s; expected columns of numbers or dates", name, kind)
+		}
+	}
+}
+
+// checkSplit checks the columns that splits go by. A group or time is ignored unless it has a type
+// or belongs to a named input.
+func (o *CSV) checkSplit(a nn.Args, bad core.Reporter) {
+	for _, set := range []string{"test", "validation"} {
+		if kind := ColumnType(o, ClassTarget(o)); a.Mapping(set).Bool("stratify") && (o.Target == "" || kind != core.ColCategory && kind != core.ColNumber) {
+			bad(set+".stratify", "needs a target of classes or numbers")
+		}
+	}
+	for _, key := range []string{"group", "time"} {
+		switch name := cmp.Or(a.Mapping("test").Text(key), a.Mapping("validation").Text(key)); {
+		case name == "":
+		case IsTarget(o, name):
+			bad("target", "column %q is also the %s of the split, so that no test value would be trained; name another column as %[2]s", name, key)
+		case o.Columns[name] == "" && InputOfColumn(o, name) == "" && name != o.Weight:
+			columns := map[string]string{name: core.ColIgnore}
+			maps.Copy(columns, o.Columns)
+			o.Columns = columns
+		}
+	}
+}

@@ -1,0 +1,326 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"io"
+	"math"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+// RowEncoder turns rows into columns. Pixels take 1 byte, all other numbers 4.
+type RowEncoder struct {
+	ctx         context.Context // of the pass; images are decoded within its budget
+	Opts        *CSV
+	Rows        *tabular.Rows
+	index       map[string]int // of its columns
+	fields      []string       // of a row that is given as a value
+	Inputs      []csvColumn
+	pretrained  []pretrainedText // their columns are among inputs, without an Encoder
+	listColumns []string         // those of their columns that hold lists
+	targets     []csvColumn
+	weight      *csvColumn
+	required    []*csvColumn   // a row without a value in one of them is left out
+	suspects    []*csvColumn   // the inputs that may still give the target away
+	images      *imageReader   // nil if the rows are not from a file, and so cannot name others
+	queue       *rowQueue      // nil if images and texts are encoded at once
+	quantiles   *quantileQueue // nil if numbers are encoded at once
+	masked      bool           // the targets are named, and each is followed by its mask
+	Planes      [][]byte       // of one record, encoded: inputs, targets, weight
+
+	training    bool           // the rows are those of the training set
+	noted       int            // the notes of rows that newNotes has returned
+	RowWarnings []core.Warning // of the current row
+	durations   []string       // the columns that WarnOfDurations has seen
+
+	Seen           *core.Part // what is read is described there at the end, or nil
+	read           core.PartText
+	vocabulary     []string
+	tokens         []int64          // how often each was read
+	droppedClasses map[string]int64 // dropped rows by their class
+}
+
+// emitAll passes the remaining rows through the queue; kept are the fields for Record.Kept.
+func (c *RowEncoder) emitAll(kept []int) error {
+	defer c.queue.Close()
+	r, rows := new(core.Record), c.Rows
+	core.DataOf(r).Planes = c.Planes
+	for {
+		keep, err := c.next()
+		if err == io.EOF {
+			if err = c.drain(); err == nil && c.Seen != nil {
+				c.Describe(c.Seen)
+			}
+			return err
+		}
+		if r.Err = nil; err != nil {
+			if r.Err, err = core.OfRow(err); err != nil {
+				return cmp.Or(c.drain(), err)
+			}
+		}
+		if r.Err == nil && !keep {
+			continue
+		}
+		r.Number, r.File, r.Line, r.Kept = rows.Number, rows.FileName(), rows.Line, rows.Take(kept)
+		if r.Warnings = nil; r.Err == nil {
+			r.Warnings = append(c.newNotes(), c.RowWarnings...)
+		}
+		if err := c.queue.add(r); err != nil {
+			return err
+		}
+	}
+}
+
+// drain emits the records that are still queued.
+func (c *RowEncoder) drain() error {
+	if err := c.queue.Flush(); err != nil || c.quantiles == nil {
+		return err
+	}
+	return c.quantiles.flush()
+}
+
+// next reads the next row and encodes it.
+func (c *RowEncoder) next() (keep bool, err error) {
+	if err = c.Rows.Next(); err != nil {
+		return false, err
+	}
+	if keep, err = c.EncodeRow(); keep && err == nil {
+		c.WarnOfDurations()
+	}
+	return keep, err
+}
+
+// EncodeRow encodes the row into columns; keep is false if the row is dropped.
+func (c *RowEncoder) EncodeRow() (keep bool, err error) {
+	c.RowWarnings = nil
+	if c.incomplete() {
+		c.dropClass()
+		return false, nil
+	}
+	for i := range c.Inputs {
+		if err := c.EncodeInput(&c.Inputs[i]); err != nil {
+			return false, err
+		}
+	}
+	for n := range c.pretrained {
+		if err := c.encodePretrained(n); err != nil {
+			return false, err
+		}
+	}
+	if c.Opts.unlabelled {
+		return true, nil
+	}
+	if c.weight != nil {
+		if err := c.encodeWeight(); err != nil {
+			return false, err
+		}
+	}
+	for i := range c.targets {
+		if err := c.encodeTarget(&c.targets[i]); err != nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// EncodeInput encodes one input column.
+func (c *RowEncoder) EncodeInput(col *csvColumn) error {
+	if col.Type == core.ColNumber {
+		if v, ok := c.Rows.Plain(col.At); ok {
+			return c.putNumber(col, v)
+		}
+	}
+	field := c.Rows.Field(col.At)
+	missing := isMissing(c.Rows, col.At, col.Type)
+	if missing {
+		col.Missing++
+		if err := checkMissing(c.Opts, c.Rows, col.Name, field); err != nil {
+			return err
+		}
+		if len(c.Opts.Coerce) > 0 && field != "" && IsInvalid(c.Opts, col.Name, field) {
+			c.warnRow(col, "%q is not a %s, so it counts as missing", wording.Clip(field), col.Type)
+		}
+	} else if col.Type == core.ColText {
+		col.Present++
+	}
+	switch {
+	case col.Type == core.ColImage:
+		return c.encodeImage(col, field, missing)
+	case missing && (col.Type == core.ColDate || col.Type == core.ColList):
+		c.encode(col, encoder.Value{Missing: true})
+	case col.Type == core.ColDate:
+		return c.encodeDate(col, field)
+	case col.Type == core.ColList:
+		return c.encodeList(col, field)
+	case col.Encoder == nil:
+		return c.Rows.CheckText(col.Name, field)
+	case col.Type == core.ColText && missing && col.slot == nil:
+		c.encodeText(col, "")
+	case col.Type == core.ColText:
+		c.encodeText(col, field)
+		return c.Rows.CheckText(col.Name, field)
+	case col.Type == core.ColCategory || col.Type == core.ColID:
+		return c.encodeCategory(col, field, missing)
+	case !missing:
+		return c.encodeNumber(col)
+	case c.Opts.echo && c.Opts.Missing == "drop": // no window has the row
+		clear(col.slot)
+	case col.Fill == nil:
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q is missing (%q); fill it in: the training set has nothing in its place", col.Name, field)
+	default:
+		c.encode(col, encoder.Value{Number: *col.Fill, Missing: true})
+	}
+	return nil
+}
+
+// encode writes a value to the place of its column in the record.
+func (c *RowEncoder) encode(col *csvColumn, v encoder.Value) (r encoder.Result) {
+	if col.slot == nil {
+		c.Planes[col.plane], r = col.Encode(c.Planes[col.plane][:0], v)
+	} else {
+		_, r = col.Encode(col.slot[:0], v)
+	}
+	return r
+}
+
+func (c *RowEncoder) encodeText(col *csvColumn, text string) {
+	r := c.encode(col, encoder.Value{Text: text})
+	unknownBefore := c.tokens[encoder.UnknownToken]
+	for _, token := range r.Tokens {
+		c.tokens[token]++
+	}
+	if message := core.MostlyUnknown(c.tokens[encoder.UnknownToken]-unknownBefore, int64(len(r.Tokens))); message != "" {
+		c.warnRow(col, "%s", message)
+	}
+	c.read.Texts++
+	c.read.Unknown = c.tokens[encoder.UnknownToken]
+	c.read.Tokens += int64(r.Length)
+	if c.read.Longest = max(c.read.Longest, r.Length); r.Length > len(r.Tokens) {
+		if c.read.Cut++; c.Opts.unlabelled {
+			c.warnRow(col, "the text has %d tokens, and is truncated to %d", r.Length, len(r.Tokens))
+		}
+	}
+}
+
+// encodeCategory encodes a category or an id.
+func (c *RowEncoder) encodeCategory(col *csvColumn, field string, missing bool) error {
+	r := c.encode(col, encoder.Value{Text: field, Missing: missing})
+	col.Current = -1
+	switch {
+	case !r.Invalid:
+		col.Accumulator.AddCategory(r.Index)
+	case missing:
+	case c.Opts.Unknown == "error":
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %s %q is not in the training set%s; correct it, or set unknown: zero",
+			col.Name, col.Type, wording.Clip(field), suggest.DidYouMean(field, col.Categories))
+	default:
+		col.Unknown++
+		c.warnRow(col, "%s %q is not in the training set, so the model ignores it", col.Type, wording.Clip(field))
+	}
+	return nil
+}
+
+// encodeList encodes a list that is not missing. Unknown tags are never an error.
+func (c *RowEncoder) encodeList(col *csvColumn, field string) error {
+	r := c.encode(col, encoder.Value{Text: field})
+	if col.AddTags(r.Tokens); r.Invalid {
+		col.Unknown++
+		c.warnRow(col, "%q has tags that are not in the training set, so the model ignores them", wording.Clip(field))
+	}
+	return c.Rows.CheckText(col.Name, field)
+}
+
+// encodeDate encodes a date that is not missing.
+func (c *RowEncoder) encodeDate(col *csvColumn, field string) error {
+	seconds, err := encoder.ParseDate(field, cmp.Or(col.Order, c.Opts.Dates))
+	if err != nil {
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q %v; write it as 2024-01-31", col.Name, wording.Clip(field), err)
+	}
+	col.AddNumber(seconds, c.Rows.Number)
+	c.encode(col, encoder.Value{Number: seconds})
+	return nil
+}
+
+// encodeNumber encodes a number that is not missing.
+func (c *RowEncoder) encodeNumber(col *csvColumn) (err error) {
+	v, ok := c.Rows.Plain(col.At)
+	if !ok {
+		if v, err = c.Rows.Parse(col.At, c.Rows.Field(col.At)); err != nil {
+			return err
+		}
+	}
+	return c.putNumber(col, v)
+}
+
+// encodeNow encodes a number without a queue, and reports whether it is valid.
+func (c *RowEncoder) encodeNow(col *csvColumn, v float64) bool {
+	col.Accumulator.AddNumber(v, c.Rows.Number)
+	if n, ok := col.Encoder.(encoder.Number); ok && col.slot != nil { // the usual case, without the cost of Encode
+		return n.Put(col.slot, v)
+	}
+	return !c.encode(col, encoder.Value{Number: v}).Invalid
+}
+
+// putNumber encodes the number of a field.
+func (c *RowEncoder) putNumber(col *csvColumn, v float64) error {
+	if col.queued >= 0 {
+		c.quantiles.put(col, v)
+	} else if !c.encodeNow(col, v) {
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %v is too far from the training set's values (%v ± %v); correct it",
+			col.Name, v, col.Shift, col.Scale)
+	}
+	if !c.training && (!c.Opts.echo || col.plane != 1) { // in a series the target is an input too
+		c.checkNumber(col, v)
+	}
+	return nil
+}
+
+// encodeTarget encodes a target, and its mask if it has one.
+func (c *RowEncoder) encodeTarget(col *csvColumn) error {
+	if c.masked {
+		weight, err := targetWeight(c.Rows, col.At, col.Type, col.mask)
+		binary.LittleEndian.PutUint32(c.Planes[col.plane+1], math.Float32bits(float32(weight)))
+		if weight == 0 {
+			col.Missing++
+			clear(col.slot)
+			return err
+		}
+	} else if isMissing(c.Rows, col.At, col.Type) {
+		return checkMissing(c.Opts, c.Rows, col.Name, c.Rows.Field(col.At))
+	}
+	if col.Type == core.ColNumber {
+		c.compare(col, -1)
+		return c.encodeNumber(col)
+	}
+	field := c.Rows.Field(col.At)
+	if col.Type == core.ColList {
+		c.compare(col, -1)
+		return c.encodeList(col, field)
+	}
+	r := c.encode(col, encoder.Value{Text: field})
+	if r.Invalid {
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "target %q: class %q is not in the training set%s; correct it, or add records of it there",
+			col.Name, wording.Clip(field), suggest.DidYouMean(field, col.Categories))
+	}
+	col.Accumulator.AddCategory(r.Index)
+	c.compare(col, r.Index)
+	return nil
+}
+
+// encodeWeight encodes the weight into its column.
+func (c *RowEncoder) encodeWeight() error {
+	field := c.Rows.Field(c.weight.At)
+	if c.Rows.Missing(c.weight.At, field) {
+		return checkMissing(c.Opts, c.Rows, c.Opts.Weight, field)
+	}
+	if v, err := c.Rows.Parse(c.weight.At, field); err == nil && v < 0 {
+		return c.Rows.Source.LineErrorf(c.Rows.Line, "weight %q: %s is negative; correct it", c.Opts.Weight, wording.Clip(field))
+	}
+	return c.encodeNumber(c.weight)
+}

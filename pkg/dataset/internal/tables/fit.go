@@ -1,0 +1,206 @@
+package tables
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// The bounds on words: beyond them a column is not a category. Words travel in the
+// manifest.
+const (
+	maxCategories = 10_000
+	maxClasses    = 1 << 16
+	maxIDs        = 200_000
+)
+
+func (o *CSV) fit(ctx context.Context, e *core.Env, from core.Split, m *shard.Manifest) (*core.Table, error) {
+	o = WithDefaults(o)
+	s, err := csvSource{o, e, from}.assign(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var draws *partition.Stratifier // of the first splitter
+	if s.Holdout == nil && (s.Part.Fraction > 0 || s.Part.Validation.Fraction > 0) && ColumnType(o, ClassTarget(o)) == core.ColCategory && !o.echo && s.Part.Group == "" {
+		draws = &partition.Stratifier{Part: s.Part, Stratify: s.Part.Stratify}
+	}
+	err = s.learn(ctx, m, draws)
+	if draws == nil || err != nil {
+		return nil, err
+	}
+	s.Part.Thresholds, s.Part.Validation.Thresholds = draws.Thresholds()
+	if len(s.Part.Thresholds)+len(s.Part.Validation.Thresholds) == 0 {
+		return nil, nil
+	}
+	*m = shard.Manifest{Version: m.Version, Format: m.Format, Split: m.Split, Fit: shard.Fit{Tokenizers: m.Fit.Tokenizers},
+		Borders: s.Part.Thresholds, HeldBorders: s.Part.Validation.Thresholds}
+	return nil, s.learn(ctx, m, nil)
+}
+
+// learn reads a split and makes the fit. It adds all records to draws, if there are any.
+func (s csvSource) learn(ctx context.Context, m *shard.Manifest, draws *partition.Stratifier) error {
+	o := s.opts
+	rows, err := s.namedRows(ctx, "fitting")
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	learners := newLearners(o, rows)
+	var classes []*learner // they see held-out rows too: a fold, group or period may have a class to itself
+	if s.Holdout != nil {
+		classes = slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !IsTarget(o, l.name) || l.kind != core.ColCategory })
+	}
+	rows.IncludeHeldOut = draws != nil || len(classes) > 0
+	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
+	batch := int64(parallel.BatchRows(len(learners)))
+	for kept := int64(0); ; {
+		err := rows.Next()
+		if err == io.EOF {
+			if s.Seen != nil {
+				core.NotesOf(s.Seen).Expected = kept
+			}
+			return concludeFit(o, rows, learners, m)
+		}
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(required, func(l *learner) bool { return isMissing(rows, l.at, l.kind) }) {
+			continue
+		}
+		if draws != nil {
+			draws.Add(rows.Number, rows.Class())
+		}
+		seeing := learners
+		if !rows.Kept {
+			seeing = classes
+		} else if kept++; kept%batch == 0 {
+			fitPending(learners)
+		}
+		for _, l := range seeing {
+			if err := l.see(rows); err != nil && !o.echo && rows.NoRecord() == "" {
+				return s.diagnose(ctx, err)
+			} else if err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// concludeFit turns what was learned into the manifest's fit.
+func concludeFit(o *CSV, rows *tabular.Rows, learners []*learner, m *shard.Manifest) error {
+	if rows.Number < 0 {
+		return rows.Source.Errorf("has a header but no records")
+	}
+	names := TargetNames(o)
+	targets := make([]shard.Column, len(names))
+	columns, errs := fitColumns(learners, rows, &m.Fit)
+	for at, l := range learners {
+		c := columns[at]
+		if errs[at] != nil {
+			return errs[at]
+		}
+		m.Fit.Padded = m.Fit.Padded || l.kind == core.ColText && len(o.Inputs) == 0
+		if l.name == o.Weight && c.High <= 0 {
+			return rows.Source.Errorf("weight %q is positive in no record; correct it, or leave out weight", l.name)
+		}
+		i := slices.Index(names, l.name)
+		if i >= 0 {
+			targets[i] = c
+			targets[i].Fill = nil // an imputed value is not a truth
+		}
+		if (i < 0 || o.echo) && l.name != o.Weight {
+			m.Fit.Columns = append(m.Fit.Columns, c)
+		}
+	}
+	for _, c := range m.Fit.Columns {
+		if c.Token {
+			m.Fit.Vocabulary = append(m.Fit.Vocabulary, encoder.TokenNames(c)...)
+		}
+	}
+	if err := orderClasses(o, targets); err != nil {
+		return err
+	}
+	if len(m.Fit.Columns) == 0 {
+		return rows.Source.Errorf("has no column to learn from besides the target %q", o.Target)
+	}
+	if o.Decimal != "" {
+		m.Fit.Separator = string(rows.Reader.Format().Separator)
+	}
+	setTargets(o, m, targets)
+	return LayOut(o, m)
+}
+
+// orderClasses makes Positive the second class of every target of two classes that has it.
+func orderClasses(o *CSV, targets []shard.Column) error {
+	found := o.Positive == ""
+	for i, t := range targets {
+		if t.Type == core.ColCategory && len(t.Categories) == 2 && slices.Contains(t.Categories, o.Positive) && o.Positive != "" {
+			if found = true; t.Categories[0] == o.Positive {
+				targets[i].Categories = []string{t.Categories[1], t.Categories[0]}
+			}
+		}
+	}
+	if found || len(targets) == 0 {
+		return nil
+	}
+	t := targets[slices.Index(TargetNames(o), ClassTarget(o))]
+	if t.Type == core.ColNumber {
+		return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("names a class, but the target %q is a number; set columns.%[1]s: category", t.Name)}
+	}
+	return &core.Error{Path: "data.positive", Msg: fmt.Sprintf("%q is not one of two classes; the target %q has %s", o.Positive, t.Name, strings.Join(t.Categories, ", "))}
+}
+
+// setTargets describes the fitted target columns in m.
+func setTargets(o *CSV, m *shard.Manifest, columns []shard.Column) {
+	describe := func(c shard.Column, name string) shard.Target {
+		if c.Type == core.ColCategory {
+			return shard.Target{Name: name, Kind: shard.Class, Classes: len(c.Categories)}
+		}
+		if c.Type == core.ColList {
+			return shard.Target{Name: name, Kind: shard.Value, Shape: []int{len(c.Categories)}}
+		}
+		return shard.Target{Name: name, Kind: shard.Value}
+	}
+	switch m.Fit.Target = columns; {
+	case len(columns) == 0:
+		m.Fit.Target = nil
+	case len(o.Outputs) > 0:
+		m.Input.Targets = nil
+		for _, c := range columns {
+			m.Input.Targets = append(m.Input.Targets, describe(c, c.Name))
+		}
+	case len(columns) > 1: // one scale, so that distances between vectors have the units of the data
+		scale := 0.0
+		for _, c := range columns {
+			if c.Low != c.High {
+				scale = max(scale, c.Scale)
+			}
+		}
+		for i := range columns {
+			columns[i].Scale = cmp.Or(scale, 1)
+		}
+		m.Input.Target = shard.Target{Kind: shard.Value, Shape: []int{len(columns)}}
+	default:
+		if m.Input.Target = describe(columns[0], ""); columns[0].Type == core.ColCategory {
+			m.Fit.Target, m.Fit.Classes = nil, columns[0].Categories
+		}
+	}
+}
+
+// maskField returns the field of a row that masks a target, or -1.
+func maskField(o *CSV, rows *tabular.Rows, target string) int {
+	if mask := o.output(target).Mask; mask != "" {
+		return slices.Index(rows.Names, mask)
+	}
+	return -1
+}

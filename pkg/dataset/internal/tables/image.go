@@ -1,0 +1,176 @@
+package tables
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/offload"
+	"github.com/lockstep-ml/lockstep/internal/storage/pathscope"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/images"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+const (
+	// defaultSide is the height and width of the images of a table, unless the job sets them.
+	defaultSide = 64
+	// DataURL begins a field that holds an image instead of its path.
+	DataURL = "data:"
+)
+
+// imageField returns the field for image columns. It has the options of format images that need no training data.
+func imageField() nn.Field {
+	fields := slices.DeleteFunc(images.Format().Fields, func(f nn.Field) bool {
+		return !slices.Contains([]string{"size", "grey", "stretch", "interpolation", "crop_pct", "crop_rounding", "background", "scale", "mean", "std"}, f.Name)
+	})
+	size := &fields[slices.IndexFunc(fields, func(f nn.Field) bool { return f.Name == "size" })]
+	size.Required, size.Default = false, defaultSide
+	return nn.Field{Name: "image", Type: nn.TypeMapping, Fields: fields,
+		Summary: "how the files of image columns become pixels, with the fields of format `images`; by default 64 x 64, from 0 to 1"}
+}
+
+func decodeImageField(a nn.Args, bad core.Reporter) *images.Images {
+	if !a.Has("image") {
+		return nil
+	}
+	return images.Decode(a.Mapping("image"), func(field, format string, args ...any) { bad("image."+field, format, args...) }).(*images.Images)
+}
+
+func (o *CSV) image() *images.Images {
+	if o.Image != nil {
+		return o.Image
+	}
+	return &images.Images{Height: defaultSide, Width: defaultSide, Pixels: images.Pixels{Unit: true}}
+}
+
+// fitImage sets the shape and the scaling of an image column.
+func fitImage(o *CSV, c *shard.Column) (err error) {
+	image := o.image()
+	c.Shape = []int{images.ChannelCount(image), image.Height, image.Width}
+	c.Channels, err = images.GivenChannels(image.Pixels, c.Shape)
+	if e := (*core.Error)(nil); errors.As(err, &e) {
+		e.Path = strings.Replace(e.Path, "data.", "data.image.", 1)
+	}
+	return err
+}
+
+// InlineImage returns the data URL of an image file.
+func InlineImage(file []byte) string {
+	return DataURL + ";base64," + base64.StdEncoding.EncodeToString(file)
+}
+
+// imageReader reads the files that a table names, relative to its folder.
+type imageReader struct {
+	dir    source.Dir
+	folder string
+}
+
+// newImageReader returns nil for a table that was piped or sent: its sender may not read this machine's files.
+func newImageReader(e *core.Env, s core.Split) *imageReader {
+	if e.Copied != "" {
+		return nil
+	}
+	folder, pattern := e.Scope.Glob(e.Root, s.Files.Path)
+	if info, err := e.Scope.Stat(e.Resolve(folder)); pattern == "" && (err != nil || !info.IsDir()) {
+		folder = path.Dir(pathscope.ToSlash(folder))
+	}
+	return &imageReader{dir: e.Dir, folder: pathscope.ToSlash(folder)}
+}
+
+func (r *imageReader) resolve(name string) string {
+	if !pathscope.IsAbs(name) {
+		name = path.Join(r.folder, pathscope.ToSlash(name))
+	}
+	return r.dir.Resolve(name)
+}
+
+func (r *imageReader) exists(name string) bool {
+	info, err := r.dir.Scope.Stat(r.resolve(name))
+	return err == nil && info.Mode().IsRegular()
+}
+
+// read returns the file that a field names or holds.
+func (r *imageReader) read(field string) ([]byte, error) {
+	if _, data, ok := strings.Cut(field, ";base64,"); ok && strings.HasPrefix(field, DataURL) {
+		file, err := base64.StdEncoding.DecodeString(data)
+		if err != nil {
+			return nil, fmt.Errorf("is not a valid data URL: %w", err)
+		}
+		return file, nil
+	}
+	if r == nil {
+		return nil, errors.New("is a path, which only a table in a file can have; give the image as a data URL, data:image/png;base64,…")
+	}
+	full := r.resolve(field)
+	if info, err := r.dir.Scope.Stat(full); errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+		return nil, errors.New("is not a file; paths are relative to the folder of the table")
+	}
+	return images.File{Entry: source.Entry{Open: func() (io.ReadCloser, error) { return r.dir.Scope.Open(full) }}}.Read()
+}
+
+// encodeImage encodes the image of a field. A missing one is black.
+func (c *RowEncoder) encodeImage(col *csvColumn, field string, missing bool) error {
+	if missing {
+		clear(col.slot)
+		return nil
+	}
+	col.Present++
+	where := c.Rows.Source.LineErrorf(c.Rows.Line, "column %q: %q ", col.Name, wording.Clip(field))
+	file, err := c.images.read(field)
+	if err != nil {
+		return where.Append("%v", err)
+	}
+	image := &offload.Image{File: file, Rules: images.Rules(c.Opts.image()), Resize: images.Encoder(c.Opts.image())}
+	image.Resize.Channels, image.Resize.Height, image.Resize.Width = col.Shape[0], col.Shape[1], col.Shape[2]
+	return c.schedule(offload.Item{Image: image}, func(r offload.Result, _ *[]core.Warning) error {
+		if r.Broken != "" {
+			return where.Append("%s", r.Broken)
+		}
+		copy(col.slot, r.Pixels)
+		return nil
+	})
+}
+
+// ImageFiles returns the paths of the existing files that the image columns of a table name.
+func ImageFiles(ctx context.Context, options *CSV, e *core.Env, from core.Split) ([]string, error) {
+	s := csvSource{WithDefaults(options), e, from}
+	o := s.opts
+	columns := slices.DeleteFunc(inputColumns(o), func(name string) bool { return ColumnType(o, name) != core.ColImage })
+	if len(columns) == 0 {
+		return nil, nil
+	}
+	s.Part = partition.Part{Skip: s.Files.Skip, Take: s.Files.Take}
+	rows, err := s.rows(ctx, "reading", NamedColumns(o))
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	fields, err := rows.FindFor("data.columns", columns)
+	images, files := newImageReader(s.env, s.Split), map[string]bool{}
+	for err == nil {
+		if err = rows.Next(); err != nil {
+			break
+		}
+		for _, at := range fields {
+			if name := rows.Field(at); !strings.HasPrefix(name, DataURL) && images.exists(name) {
+				files[strings.Clone(images.resolve(name))] = true
+			}
+		}
+	}
+	if err != io.EOF {
+		return nil, err
+	}
+	return slices.Sorted(maps.Keys(files)), nil
+}

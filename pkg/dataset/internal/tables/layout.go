@@ -1,0 +1,181 @@
+package tables
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// isDense reports whether a type of column is encoded as features that can stand side by side.
+func isDense(kind string) bool {
+	return kind == core.ColNumber || kind == core.ColCategory || kind == core.ColDate || kind == core.ColList
+}
+
+// mixedTypes describes columns that cannot form one input. It returns "" if they can.
+func mixedTypes(columns []shard.Column) string {
+	n, dense := map[string]int{}, 0
+	for _, c := range columns {
+		if n[c.Type]++; isDense(c.Type) {
+			dense++
+		}
+	}
+	if dense == len(columns) || n[core.ColID] == len(columns) || len(columns) == 1 {
+		return ""
+	}
+	var counts []string
+	for _, kind := range core.SortedKeys(n) {
+		counts = append(counts, wording.Plural(n[kind], kind+" column"))
+	}
+	return strings.Join(counts, ", ")
+}
+
+// checkUnnamed refuses columns that cannot form the only input, and suggests named ones.
+func checkUnnamed(columns []shard.Column) error {
+	inputs, tokens, images := map[string][]string{}, 0, 0
+	for _, c := range columns {
+		name := "features"
+		switch c.Type {
+		case core.ColText, core.ColImage:
+			name = c.Name
+		case core.ColID:
+			name = "ids"
+		}
+		if inputs[name] = append(inputs[name], wording.YAML(c.Name)); c.Token || c.Type == core.ColText {
+			tokens++
+		} else if c.Type == core.ColImage {
+			images++
+		}
+	}
+	if images == 0 && (tokens == len(columns) || mixedTypes(columns) == "") {
+		return nil
+	}
+	var block []string
+	for _, name := range core.SortedKeys(inputs) {
+		block = append(block, fmt.Sprintf("%s: [%s]", wording.YAML(name), strings.Join(inputs[name], ", ")))
+	}
+	return &core.Error{Path: "data.columns", Msg: fmt.Sprintf("%s cannot be read as one input; set inputs: {%s}, and let layers read them with from",
+		cmp.Or(mixedTypes(columns), "an image column"), strings.Join(block, ", "))}
+}
+
+// tableFeatures returns the inputs that fitted columns form. Without Inputs there is one, without a name.
+func tableFeatures(o *CSV, fit shard.Fit) ([]shard.Feature, error) {
+	names := core.SortedKeys(o.Inputs)
+	if len(names) == 0 {
+		if err := checkUnnamed(fit.Columns); err != nil {
+			return nil, err
+		}
+		names = []string{""}
+	}
+	var features []shard.Feature
+	for _, name := range names {
+		if t := fit.TokenizerOf(name); t != nil {
+			features = append(features, core.PretrainedFeature(t, o.Inputs[name]))
+			continue
+		}
+		if len(o.Inputs[name]) == 2 && o.IsText(name) {
+			return nil, &core.Error{Path: "data.inputs." + name, Msg: "has 2 texts, but only a pretrained model reads a pair; make two inputs of them"}
+		}
+		columns := slices.DeleteFunc(slices.Clone(fit.Columns), func(c shard.Column) bool { return InputOfColumn(o, c.Name) != name })
+		if mix := mixedTypes(columns); mix != "" && name != "" {
+			return nil, &core.Error{Path: "data.inputs." + name, Msg: fmt.Sprintf("has %s; make several inputs of them", mix)}
+		}
+		f := shard.Feature{Name: name, Shape: []int{RowWidth(columns, o.Text.Length)}}
+		for _, c := range columns {
+			switch f.Columns = append(f.Columns, c.Name); {
+			case c.Token:
+			case c.Type == core.ColImage:
+				f.Shape = c.Shape
+			case c.Type == core.ColID:
+				f.Tokens = max(f.Tokens, 1) + len(c.Categories) // 0 is unknown
+			case c.Type == core.ColText:
+				f.Tokens, f.Variable = len(fit.Vocabulary), name != ""
+			}
+		}
+		features = append(features, f)
+	}
+	return features, nil
+}
+
+// inputPlanes returns the stored columns and the description of the inputs of a fit.
+func inputPlanes(o *CSV, fit shard.Fit) (planes []shard.Plane, in shard.Input, err error) {
+	features, err := tableFeatures(o, fit)
+	for _, f := range features {
+		p := shard.Plane{Role: shard.RoleX, Type: shard.F32, Count: shapes.Size(f.Shape), Name: f.Name, Variable: f.Variable}
+		if f.Tokens > 0 {
+			p.Role, p.Type = shard.RoleTokens, shard.I32
+		} else if len(f.Shape) == 3 {
+			p.Type = shard.U8
+		}
+		if planes = append(planes, p); f.Name == "" {
+			return planes, shard.Input{Shape: f.Shape, Tokens: f.Tokens}, nil
+		}
+	}
+	return planes, shard.Input{Features: features}, err
+}
+
+// LayOut sets the inputs and the stored columns of m from its fit and its targets.
+func LayOut(o *CSV, m *shard.Manifest) error {
+	planes, in, err := inputPlanes(o, m.Fit)
+	if err != nil {
+		return err
+	}
+	m.Input.Shape, m.Input.Tokens, m.Input.Features = in.Shape, in.Tokens, in.Features
+	m.Planes = append(planes, TargetPlanes(o, m)...)
+	return nil
+}
+
+func (o *CSV) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
+	planes, in, err := inputPlanes(WithDefaults(o), m.Fit)
+	if labelled {
+		planes = append(planes, TargetPlanes(o, m)...)
+	}
+	if !reflect.DeepEqual(in.Features, m.Input.Features) {
+		return nil, errors.Join(err, errors.New("the model was trained on other inputs than data.inputs and data.length make; use the job that it was trained by"))
+	}
+	return planes, errors.Join(err, core.SameInput(m, in.Shape, in.Tokens))
+}
+
+// TargetPlanes returns the stored columns of the targets, each named one with its mask, and of the weight.
+func TargetPlanes(o *CSV, m *shard.Manifest) (planes []shard.Plane) {
+	values := func(t shard.Target, n int) shard.Plane {
+		if t.Kind == shard.Value {
+			return shard.Plane{Role: shard.RoleY, Type: shard.F32, Count: n, Name: t.Name}
+		}
+		return shard.Plane{Role: shard.RoleClass, Type: shard.I32, Count: 1, Name: t.Name}
+	}
+	for _, t := range m.Input.Targets {
+		planes = append(planes, values(t, shapes.Size(t.Shape)), shard.Plane{Role: shard.RoleMask, Type: shard.F32, Count: 1, Name: t.Name})
+	}
+	if planes == nil && o.Target != "" {
+		planes = append(planes, values(m.Input.Target, max(len(m.Fit.Target), shapes.Size(m.Input.Target.Shape))))
+	}
+	if o.Weight != "" {
+		planes = append(planes, shard.Plane{Role: shard.RoleWeight, Type: shard.F32, Count: 1})
+	}
+	return planes
+}
+
+// ColWidth returns how many inputs a column makes; text makes length.
+func ColWidth(c shard.Column, length int) int {
+	if c.Type == core.ColText {
+		return length
+	}
+	return c.Width()
+}
+
+// RowWidth returns how many inputs columns make.
+func RowWidth(columns []shard.Column, length int) int {
+	n := 0
+	for _, c := range columns {
+		n += ColWidth(c, length)
+	}
+	return n
+}

@@ -1,0 +1,183 @@
+package tables
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/parallel"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// learner feeds the values of a column to its fitter.
+type learner struct {
+	encoder.Fitter
+	opts            *CSV
+	at              int
+	name, kind      string
+	masked          bool // a named target
+	mask            int  // the field of its mask, or -1
+	values, missing int64
+	numbers         *encoder.NumberFitter // the Fitter of a column of numbers
+	pending         []float64             // its values until fitPending
+}
+
+// newLearners returns a learner for each column that is read: in the order of the named inputs, or
+// else of the file.
+func newLearners(o *CSV, rows *tabular.Rows) []*learner {
+	var all []*learner
+	text := core.TokenFitter(o.Text) // all texts share a vocabulary
+	for at, name := range rows.Names {
+		l := &learner{opts: o, at: at, name: name, kind: ColumnType(o, name), masked: o.output(name).Target != "", mask: maskField(o, rows, name)}
+		switch {
+		case l.kind == core.ColIgnore || name == "" || rows.Columns[at].Remarks:
+			continue
+		case l.kind == core.ColImage || l.kind == core.ColText && o.isPretrained(InputOfColumn(o, name)):
+			l.Fitter = noFitter{}
+		case l.kind == core.ColText:
+			l.Fitter = text
+		case l.kind == core.ColID:
+			l.Fitter = &encoder.CategoryFitter{Max: maxIDs}
+		case l.kind == core.ColCategory && IsTarget(o, name):
+			l.Fitter = &encoder.CategoryFitter{Max: maxClasses}
+		case l.kind == core.ColCategory:
+			l.Fitter = &encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories}
+		case l.kind == core.ColList && IsTarget(o, name):
+			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories})
+		case l.kind == core.ColList:
+			l.Fitter = encoder.NewListFitter(encoder.CategoryFitter{Max: maxCategories, Limit: o.MaxCategories})
+		case l.kind == core.ColDate:
+			l.Fitter = &encoder.DateFitter{Order: o.Dates}
+		default:
+			l.numbers = newNumberFitter(o, name)
+			l.Fitter = l.numbers
+		}
+		all = append(all, l)
+	}
+	order := map[string]int{}
+	for i, name := range slices.Backward(inputColumns(o)) {
+		order[name] = i + 1
+	}
+	slices.SortStableFunc(all, func(a, b *learner) int { return order[a.name] - order[b.name] })
+	return all
+}
+
+func newNumberFitter(o *CSV, name string) *encoder.NumberFitter {
+	f := &encoder.NumberFitter{Normalize: o.Normalise, Impute: o.Missing}
+	if o.Missing == "last" { // the first row of a series has none before it
+		f.Impute = "mean"
+	}
+	if o.output(name).Unscaled {
+		f.Normalize = "none"
+	} else if IsTarget(o, name) {
+		f.Normalize = o.NormaliseTarget
+	} else if o.isToken(name) {
+		f.Normalize = "quantile"
+	}
+	return f
+}
+
+// see takes the column's field of a row.
+func (l *learner) see(rows *tabular.Rows) (err error) {
+	if l.numbers != nil && !l.masked {
+		if v, ok := rows.Plain(l.at); ok {
+			l.values, l.pending = l.values+1, append(l.pending, v)
+			return nil
+		}
+	}
+	v := encoder.Value{Text: rows.Field(l.at)}
+	if l.masked {
+		if weight, err := targetWeight(rows, l.at, l.kind, l.mask); weight == 0 {
+			return err
+		}
+	} else if isMissing(rows, l.at, l.kind) {
+		l.missing++
+		return checkMissing(l.opts, rows, l.name, v.Text)
+	}
+	if l.kind == core.ColNumber {
+		v.Number, err = rows.Parse(l.at, v.Text)
+	} else {
+		err = rows.CheckText(l.name, v.Text)
+	}
+	if l.values++; err != nil {
+		return err
+	}
+	if l.numbers != nil {
+		l.pending = append(l.pending, v.Number)
+		return nil
+	}
+	switch err := l.Add(v); {
+	case err == nil:
+		return nil
+	case !errors.Is(err, encoder.ErrTooMany):
+		return rows.Source.LineErrorf(rows.Line, "column %q: %q %v; correct it", l.name, wording.Clip(v.Text), err)
+	case l.kind == core.ColList && IsTarget(l.opts, l.name):
+		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d labels; is it a text?", l.name, maxCategories)
+	case l.kind == core.ColText:
+		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d different tokens; set tokens: char", l.name, encoder.MaxDistinctTokens)
+	case l.kind == core.ColID:
+		return rows.Source.LineErrorf(rows.Line, "column %q has more than %d ids; set columns.%s: ignore", l.name, maxIDs, l.name)
+	case IsTarget(l.opts, l.name):
+		return rows.Source.LineErrorf(rows.Line, "target %q has more than %d classes; is it a number?", l.name, maxClasses)
+	}
+	return rows.Source.LineErrorf(rows.Line, "column %q has more than %d categories; set max_categories, or columns.%s: ignore (or id)", l.name, maxCategories, l.name)
+}
+
+// fitColumns returns the fitted columns. What they share goes to fit.
+func fitColumns(learners []*learner, rows *tabular.Rows, fit *shard.Fit) ([]shard.Column, []error) {
+	fitPending(learners)
+	columns, errs := make([]shard.Column, len(learners)), make([]error, len(learners))
+	parallel.For(len(learners), func(i int) {
+		if l := learners[i]; l.numbers != nil {
+			l.numbers.Fit(&columns[i], nil)
+		}
+	})
+	for i, l := range learners {
+		columns[i], errs[i] = l.complete(columns[i], rows, fit)
+	}
+	return columns, errs
+}
+
+// complete completes the fit of a column, which so far has only that of its numbers.
+func (l *learner) complete(c shard.Column, rows *tabular.Rows, fit *shard.Fit) (_ shard.Column, err error) {
+	o := l.opts
+	c.Name, c.Type, c.Token = l.name, l.kind, o.isToken(l.name)
+	c.Indicator = o.MissingIndicator && l.missing > 0 && isDense(l.kind) && !c.Token
+	dates, _ := l.Fitter.(*encoder.DateFitter)
+	switch {
+	case l.values == 0 && l.masked:
+		return c, rows.Source.Errorf("target %q is missing or masked in every training row; fill it in, or remove its output", l.name)
+	case l.values == 0 && IsTarget(o, l.name) && !o.echo:
+		return c, rows.Source.Errorf("target %q has no values in the training set; fill it in", l.name)
+	case l.values == 0 && !c.Indicator:
+		return c, rows.Source.Errorf("column %q has no values in the training set; set columns.%s: ignore", l.name, l.name)
+	case dates != nil && dates.Settle() != nil:
+		return c, rows.Source.Errorf("column %q: dates such as 01/02/2024 may begin with the day or the month; set dates: %s or dates: %s",
+			l.name, textfile.DayFirst, textfile.MonthFirst)
+	}
+	if l.numbers == nil {
+		l.Fit(&c, fit)
+	}
+	switch {
+	case l.kind == core.ColNumber:
+		c.Decimal, c.Unit = rows.Columns[l.at].Decimal(), rows.Columns[l.at].Unit
+	case l.kind == core.ColImage:
+		err = fitImage(o, &c)
+	case l.kind == core.ColList && c.Width() == 0:
+		err = rows.Source.Errorf("column %q has only empty lists in the training set; fill it in, or set columns.%s: ignore", l.name, l.name)
+	}
+	return c, err
+}
+
+// noFitter is the fitter of an image, and of a text whose tokenizer is pretrained.
+type noFitter struct{}
+
+// Add implements encoder.Fitter.
+func (noFitter) Add(encoder.Value) error { return nil }
+
+// Fit implements encoder.Fitter.
+func (noFitter) Fit(*shard.Column, *shard.Fit) {}

@@ -1,0 +1,99 @@
+package tables
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+)
+
+// isMissing reports whether field at of the row has no value. An empty list is a value.
+func isMissing(rows *tabular.Rows, at int, kind string) bool {
+	if kind == core.ColNumber && rows.HasNumber(at) {
+		return false
+	}
+	field := rows.Field(at)
+	if kind == core.ColDate && rows.Options.UsualMissing && tabular.MissingNumber(field) {
+		return true
+	}
+	return rows.Missing(at, field) && (field != "" || kind != core.ColList)
+}
+
+// targetWeight returns the weight of a named target in the row: 0 if it is missing, else the value
+// of its mask, which is field mask or -1.
+func targetWeight(rows *tabular.Rows, at int, kind string, mask int) (float64, error) {
+	if isMissing(rows, at, kind) {
+		return 0, nil
+	}
+	return rows.MaskWeight(mask)
+}
+
+// IsInvalid reports whether a field of a coerced column is not of its type.
+func IsInvalid(o *CSV, name, field string) bool {
+	switch {
+	case !slices.Contains(o.Coerce, name):
+		return false
+	case ColumnType(o, name) == core.ColDate:
+		_, err := encoder.ParseDate(field, "")
+		return errors.Is(err, encoder.ErrNotDate)
+	}
+	v, err := new(textfile.Numbers).Read(field)
+	return errors.Is(err, textfile.ErrNotNumber) || errors.Is(err, textfile.ErrRange) || v-v != 0
+}
+
+// skipsRow reports whether a labelled row is left out if a column has no value in it.
+func (o *CSV) skipsRow(name string) bool {
+	if o.Missing == "error" || o.unlabelled || o.echo {
+		return false
+	}
+	if IsTarget(o, name) {
+		return o.output(name).Target == "" // named targets are masked instead
+	}
+	return o.Missing == "drop"
+}
+
+// incomplete reports whether the row is left out, and counts it for the first column without a value.
+func (c *RowEncoder) incomplete() bool {
+	for _, col := range c.required {
+		if isMissing(c.Rows, col.At, col.Type) {
+			col.AddDropped(c.Rows.Line)
+			return true
+		}
+	}
+	return false
+}
+
+// checkMissing returns an error if the column may not have a missing value.
+func checkMissing(o *CSV, rows *tabular.Rows, name, field string) error {
+	what, others := "column", "median, mean, zero or drop"
+	switch {
+	case len(o.Inputs) > 0 && ColumnType(o, name) == core.ColText: // a text of no tokens
+		return nil
+	case o.Missing == "error" && rows.NoRecord() != "":
+		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); remove the line if it %s", name, field, rows.NoRecord())
+	case o.unlabelled && (o.Missing == "error" || o.Missing == "drop"):
+		return rows.Source.LineErrorf(rows.Line, "column %q is missing (%q); fill it in: the model knows no records without it", name, field)
+	case IsTarget(o, name) && !o.echo:
+		what, others = "target", "median, mean or zero to skip only such rows"
+	case name == o.Weight:
+		what, others = "weight", "drop"
+	case o.Missing != "error":
+		return nil
+	}
+	if o.echo {
+		others = "drop, last, mean or zero"
+	}
+	if field != "" && ColumnType(o, name) != core.ColNumber {
+		others += fmt.Sprintf(`; if %q is a value, set missing_words: [""]`, field)
+	}
+	return rows.Source.LineErrorf(rows.Line, "%s %q is missing (%q); fill it in, or set missing: %s", what, name, field, others)
+}
+
+// MeansMissing reports whether a field of a column of a type is a word for a missing value.
+func MeansMissing(o *CSV, typ, field string) bool {
+	return slices.Contains(o.MissingWords, field) || (typ == core.ColNumber || typ == core.ColDate) && o.usualMissing && tabular.MissingNumber(field)
+}

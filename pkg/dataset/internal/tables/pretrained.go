@@ -1,0 +1,104 @@
+package tables
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/offload"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// isPretrained reports whether a pretrained tokenizer encodes a named input.
+func (o *CSV) isPretrained(input string) bool {
+	return slices.ContainsFunc(o.Tokenizers, func(t core.Tokenizer) bool { return t.Input == input })
+}
+
+// IsText reports whether a named input is one text column or a pair, as a pretrained model reads.
+func (o *CSV) IsText(input string) bool {
+	columns := o.Inputs[input]
+	return len(columns) > 0 && len(columns) <= 2 && !slices.ContainsFunc(columns, func(name string) bool { return ColumnType(o, name) != core.ColText })
+}
+
+// pretrainedText is an input of a row that a pretrained tokenizer encodes.
+type pretrainedText struct {
+	*shard.Tokenizer
+	columns []csvColumn // one, or a pair
+}
+
+func (c *RowEncoder) addPretrained(t *shard.Tokenizer, columns []shard.Column) error {
+	if t.Loaded == nil {
+		return fmt.Errorf("dataset: the tokenizer of input %s is not loaded; call Spec.LoadTokenizers", t.Input)
+	}
+	text := pretrainedText{Tokenizer: t}
+	for _, col := range columns {
+		text.columns = append(text.columns, csvColumn{Column: col})
+	}
+	c.Inputs, c.pretrained = append(c.Inputs, c.addPlane(text.columns, true)...), append(c.pretrained, text)
+	return nil
+}
+
+// textToRead returns the text of a column, but of a new record only as much as can matter: tokenizing
+// takes 70 times the size of a text, and a server gets any.
+func (c *RowEncoder) textToRead(t pretrainedText, col *csvColumn) string {
+	const bytesPerToken = 256 // far more than any real text has
+	text, limit := c.Rows.Field(col.At), max(bytesPerToken*t.Length, 32<<10)
+	if !c.Opts.unlabelled || len(text) <= limit {
+		return text
+	}
+	c.warnRow(col, "the text has %d bytes, of which %d are read", len(text), limit)
+	if t.TruncateLeft {
+		return text[len(text)-limit:]
+	}
+	return text[:limit]
+}
+
+// encodePretrained tokenizes input number n of those of the current row that have pretrained tokenizers.
+func (c *RowEncoder) encodePretrained(n int) error {
+	t := c.pretrained[n]
+	first := &t.columns[0]
+	text := &offload.Text{Tokenizer: n, First: t.Prompt + strings.Clone(c.textToRead(t, first)), MaxLength: t.Length, TruncateLeft: t.TruncateLeft}
+	if len(t.columns) == 2 {
+		text.Kind, text.Second = offload.TextPair, strings.Clone(c.textToRead(t, &t.columns[1]))
+	}
+	for _, col := range t.columns {
+		if c.Seen != nil && isListOfTexts(c.Rows.Field(col.At)) && !slices.Contains(c.listColumns, col.Name) {
+			c.listColumns = append(c.listColumns, col.Name)
+		}
+	}
+	warning := core.Warning{Field: "data.columns." + first.Name, File: c.Rows.Source.Name, Line: c.Rows.Line}
+	return c.schedule(offload.Item{Text: text}, func(r offload.Result, warnings *[]core.Warning) error {
+		out := c.Planes[first.plane][:0]
+		for i, id := range r.IDs {
+			if out = binary.LittleEndian.AppendUint32(out, uint32(id)); text.Kind == offload.TextPair {
+				out = binary.LittleEndian.AppendUint32(out, uint32(r.TypeIDs[i]))
+			}
+		}
+		c.Planes[first.plane] = out
+		c.read.Texts, c.read.Tokens, c.read.Longest = c.read.Texts+1, c.read.Tokens+int64(r.Length), max(c.read.Longest, r.Length)
+		if r.Length <= t.Length {
+			return nil
+		}
+		if c.read.Cut++; !c.training {
+			warning.Message = fmt.Sprintf("column %q: the text has %d tokens, and is truncated to %d", first.Name, r.Length, t.Length)
+			*warnings = append(*warnings, warning)
+		}
+		return nil
+	})
+}
+
+// isListOfTexts reports whether a field is a list of strings, as JSON or Python write it.
+func isListOfTexts(field string) bool {
+	return strings.HasPrefix(field, `["`) && strings.HasSuffix(field, `"]`) || strings.HasPrefix(field, "['") && strings.HasSuffix(field, "']")
+}
+
+// GivenTexts sets the inputs of m to the texts that the tokenizers encode.
+func GivenTexts(o *CSV, m *shard.Manifest) (err error) {
+	for _, name := range inputColumns(o) {
+		m.Fit.Columns = append(m.Fit.Columns, shard.Column{Name: name, Type: core.ColText})
+	}
+	m.Input.Features, err = tableFeatures(o, m.Fit)
+	return err
+}

@@ -1,0 +1,209 @@
+package tables
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/profile"
+)
+
+// Profile infers the types of the columns, the header and the separator. It also reports whether it
+// looked for files that the table names.
+func Profile(ctx context.Context, given CSV, e *core.Env, from core.Split) (_ *profile.Table, namesFiles bool, err error) {
+	given = Sniffing(given)
+	return csvSource{WithDefaults(&given), e, from}.profile(ctx)
+}
+
+func (s csvSource) profile(ctx context.Context) (_ *profile.Table, namesFiles bool, err error) {
+	o := s.opts
+	s.Part = partition.Part{Skip: s.Part.Skip, Take: s.Part.Take}
+	rows, err := s.namedRows(ctx, "profiling")
+	if err != nil {
+		return nil, false, err
+	}
+	defer rows.Close()
+	numbers, images := &numberSniffer{rows: rows}, newImageReader(s.env, s.Split)
+	p := profile.New(profile.Config{Names: rows.Names, Targets: TargetNames(o), Types: o.Columns, Dates: o.Dates, Parse: numbers.parse, Packed: rows.TakeDecimal,
+		MissingWords:  o.MissingWords,
+		MissingNumber: func(field string) bool { return o.usualMissing && tabular.MissingNumber(field) },
+		Exists: func(path string) bool {
+			namesFiles = true
+			return images != nil && images.exists(path)
+		}})
+	field := rows.Field
+	for err := rows.Next(); err != io.EOF; err = rows.Next() {
+		if err != nil {
+			return nil, false, err
+		}
+		p.Add(field)
+	}
+	t := p.Table()
+	if t.Rows == 0 {
+		return nil, false, rows.Source.Errorf("has a header but no records")
+	}
+	t.File, t.Encoding, t.Separator, t.Header = s.Files.Path, rows.Encoding(), rows.Separator(), rows.Options.Header
+	for _, n := range rows.Notes {
+		t.Warnings = append(t.Warnings, profile.Warning{Message: (&core.Error{File: n.File, Line: n.Line, Msg: n.Message}).Error()})
+	}
+	numbers.warn(t)
+	return t, namesFiles, nil
+}
+
+// numberSniffer reads fields that may not be numbers.
+type numberSniffer struct {
+	rows      *tabular.Rows
+	ambiguous map[int]string // the first number of a column, such as 3.527, whose notation is ambiguous
+}
+
+// decimal returns the decimal separator that is usual beside the field separator.
+func (n *numberSniffer) decimal() string {
+	if n.rows.Reader.Format().Separator == ';' {
+		return ","
+	}
+	return "."
+}
+
+func (n *numberSniffer) parse(at int, field string) (float64, bool) {
+	if v, ok := n.rows.Plain(at); ok {
+		return v, true
+	}
+	v, err := n.rows.Columns[at].Read(field)
+	if errors.Is(err, textfile.ErrDoubt) {
+		if n.ambiguous[at] == "" {
+			if v, err := n.rows.Parse(at, field); err == nil { // other rows tell
+				return v, true
+			}
+			if n.ambiguous == nil {
+				n.ambiguous = map[int]string{}
+			}
+			n.ambiguous[at] = strings.Clone(field)
+		}
+		point, comma := textfile.Meanings(field)
+		if n.decimal() == "," {
+			return comma, true
+		}
+		return point, true
+	}
+	return v, err == nil && math.Abs(v) <= math.MaxFloat32
+}
+
+// warn notes the notation that was assumed.
+func (n *numberSniffer) warn(t *profile.Table) {
+	for at, c := range t.Columns {
+		if field := n.ambiguous[at]; field != "" && c.Type == core.ColNumber {
+			t.Decimal = n.decimal()
+			t.Warnings = append(t.Warnings, profile.Warning{Column: c.Name,
+				Message: fmt.Sprintf("%q is read with the decimal separator %q; set decimal if it is the other", field, t.Decimal)})
+		}
+	}
+}
+
+// diagnose replaces the error of a field of the training table by one that lists the problems of
+// all columns, with the options that solve them. It returns first if there is no other problem.
+func (s csvSource) diagnose(ctx context.Context, first error) error {
+	t, _, err := s.profile(ctx)
+	if err != nil {
+		return first
+	}
+	d := diagnosis{opts: s.opts}
+	for _, c := range t.Columns {
+		if c.Name != "" && ColumnType(s.opts, c.Name) != core.ColIgnore {
+			d.add(c)
+		}
+	}
+	if t.Dates != "" {
+		d.problem("dates such as 01/02/2024 may begin with the day (dmy) or the month (mdy)")
+	}
+	if len(d.problems) < 2 && (!d.mistyped || t.Rows < core.MinRows) { // a few rows do not tell a type from a typo
+		return first
+	}
+	return &core.Error{Path: "data.columns", File: s.Files.Path, Msg: fmt.Sprintf("the columns do not fit the job:\n  %s\nset in the data section:\n  %s",
+		strings.Join(d.problems, "\n  "), strings.Join(d.options(t), "\n  "))}
+}
+
+// diagnosis collects what keeps the columns of a table from being read as a job says.
+type diagnosis struct {
+	opts                    *CSV
+	problems, types, coerce []string
+	mistyped, missing, many bool
+}
+
+func (d *diagnosis) problem(format string, args ...any) {
+	d.problems = append(d.problems, fmt.Sprintf(format, args...))
+}
+
+// add checks a column whose type is the job's, or else inferred.
+func (d *diagnosis) add(c profile.Column) {
+	o, name := d.opts, wording.YAML(c.Name)
+	untyped := o.Columns[c.Name] == ""
+	if untyped && c.Type == core.ColIgnore && (IsTarget(o, c.Name) || c.Name == o.Weight) {
+		return
+	}
+	word := slices.IndexFunc(c.Examples, func(v profile.Count) bool {
+		_, err := new(textfile.Numbers).Read(v.Value)
+		return errors.Is(err, textfile.ErrNotNumber) && !tabular.MissingNumber(v.Value)
+	})
+	switch {
+	case untyped && c.Type != core.ColNumber && word >= 0:
+		d.mistyped = true
+		d.problem("%q has no type, but %q is not a number", c.Name, wording.Clip(c.Examples[word].Value))
+	case c.Invalid > 0 && !slices.Contains(o.Coerce, c.Name):
+		d.coerce = append(d.coerce, name)
+		d.problem("%q: %s not a %s, such as %q", c.Name, wording.Are(int(c.Invalid), "value", "values"), c.Type, c.InvalidExample)
+	}
+	if c.Missing > 0 && c.Type != core.ColIgnore && o.Missing == "error" && o.output(c.Name).Target == "" && (c.Type != core.ColText || len(o.Inputs) == 0) {
+		if d.missing = true; c.Missing > c.Invalid {
+			d.problem("%q is missing in %s", c.Name, wording.Plural(int(c.Missing-c.Invalid), "row"))
+		}
+	}
+	if c.HighCardinality && c.Task == "" && o.MaxCategories == 0 && (untyped || c.Distinct > maxCategories) {
+		d.many = true
+	}
+	if c.Task != "" && word < 0 { // numbers, which the job may mean as such
+		if c.Task == profile.Binary && !slices.ContainsFunc(c.Examples, func(v profile.Count) bool { return encoder.Canonical(v.Value) == "1" }) {
+			return
+		}
+		c.Reason += "; leave out for a regression"
+	}
+	if untyped && c.Type != core.ColNumber {
+		d.types = append(d.types, fmt.Sprintf("  %s: %s  # %s", name, c.Type, c.Reason))
+	}
+}
+
+// options returns the lines of YAML that solve the problems.
+func (d *diagnosis) options(t *profile.Table) (lines []string) {
+	if len(d.types) > 0 {
+		lines = append(lines, "columns:")
+		for _, name := range core.SortedKeys(d.opts.Columns) {
+			lines = append(lines, fmt.Sprintf("  %s: %s", wording.YAML(name), d.opts.Columns[name]))
+		}
+		lines = append(lines, d.types...)
+	}
+	if len(d.coerce) > 0 {
+		for _, name := range d.opts.Coerce {
+			d.coerce = append(d.coerce, wording.YAML(name))
+		}
+		lines = append(lines, "coerce: ["+strings.Join(d.coerce, ", ")+"]  # other values count as missing")
+	}
+	if d.missing {
+		lines = append(lines, "missing: median  # fills inputs, skips rows without a target")
+	}
+	if d.many {
+		lines = append(lines, fmt.Sprintf("max_categories: %d", profile.MaxOneHot))
+	}
+	if t.Dates != "" {
+		lines = append(lines, "dates: "+t.Dates)
+	}
+	return lines
+}

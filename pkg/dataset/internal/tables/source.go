@@ -1,0 +1,138 @@
+package tables
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/stats"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// csvSource is a split of a table, with the options that read it. Its methods are the passes over its
+// rows; within a parsecache session only the first of them parses the file.
+type csvSource struct {
+	opts *CSV // with their defaults
+	env  *core.Env
+	core.Split
+}
+
+// rows opens the split and reads its header. The wanted columns must be there.
+func (s csvSource) rows(ctx context.Context, doing string, wanted []shard.Column) (*tabular.Rows, error) {
+	file := tabular.File{Field: s.Path, Name: s.Files.Path, Doing: doing, Part: s.Part, Training: s.Fitted, Skips: s.Files.Skip > 0}
+	return tabular.Open(ctx, s.env.Dir, file, ReadOptions(s.opts), wanted)
+}
+
+// OpenRows opens the rows of a split; doing is for progress reports.
+func OpenRows(ctx context.Context, o *CSV, e *core.Env, s core.Split, doing string, wanted []shard.Column) (*tabular.Rows, error) {
+	return csvSource{o, e, s}.rows(ctx, doing, wanted)
+}
+
+// namedRows is rows for a table that is not fitted yet. It must have the columns that the job names.
+func (s csvSource) namedRows(ctx context.Context, doing string) (*tabular.Rows, error) {
+	rows, err := s.rows(ctx, doing, NamedColumns(s.opts))
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkNames(rows); err != nil {
+		_ = rows.Close() // opened for reading only
+		return nil, err
+	}
+	return rows, nil
+}
+
+// checkNames compares the columns that the job names with those of the file.
+func (s csvSource) checkNames(rows *tabular.Rows) error {
+	o := s.opts
+	var errs core.Errors
+	index := rows.Index()
+	unknown := func(path, name string) {
+		if _, found := index[name]; found {
+			return
+		}
+		e := &core.Error{Path: path, Msg: fmt.Sprintf("%s has no column %q%s", s.Files.Path, name, suggest.DidYouMean(name, rows.Names))}
+		if len(errs) == 0 {
+			e.Msg += "; its columns are " + wording.ClipList(rows.Names)
+		}
+		errs = append(errs, e)
+	}
+	for _, name := range TargetNames(o) {
+		unknown("data.target", name)
+	}
+	for _, name := range inputColumns(o) {
+		unknown("data.inputs."+InputOfColumn(o, name), name)
+	}
+	for i, out := range o.Outputs {
+		if out.Mask != "" {
+			unknown(fmt.Sprintf("outputs[%d].mask", i), out.Mask)
+		}
+	}
+	if o.Weight != "" {
+		unknown("data.weight", o.Weight)
+	}
+	for _, name := range o.Coerce {
+		unknown("data.coerce", name)
+	}
+	for _, name := range core.SortedKeys(o.Columns) {
+		unknown("data.columns."+name, name)
+	}
+	if len(errs) > 0 {
+		return errs
+	}
+	return nil
+}
+
+func (o *CSV) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	if s.Seen != nil {
+		e.Records = core.NotesOf(s.Seen).Expected
+	}
+	return core.TableOf(ctx, o, e, s, m, nil)
+}
+
+func (o *CSV) each(ctx context.Context, e *core.Env, from core.Split, m *shard.Manifest, f func(*core.Record) error) error {
+	o = WithDefaults(o)
+	s, err := csvSource{o, e, from}.assign(ctx)
+	if err != nil {
+		return err
+	}
+	if s.Holdout != nil { // the seed decides whether a rare category is trained
+		o.Unknown = "zero"
+	}
+	o.fitted = m
+	if o.unlabelled = s.Unlabelled; o.unlabelled {
+		o.nameAll(m)
+	}
+	s.Part.Thresholds, s.Part.Validation.Thresholds = m.Borders, m.HeldBorders
+	rows, err := s.rows(ctx, "encoding", TrainedColumns(o, m))
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	c, err := NewRowEncoder(o, rows, m)
+	if err != nil {
+		return err
+	}
+	c.ctx, c.Seen, c.images = ctx, s.Seen, newImageReader(e, from)
+	kept, err := rows.Find(s.Keep)
+	if err != nil {
+		return err
+	}
+	var inputs []byte
+	c.queue = c.newQueue(e.Threads, func(r *core.Record) error {
+		if n := len(m.Input.Features); n > 0 && s.Seen != nil && r.Err == nil {
+			inputs = inputs[:0]
+			for _, plane := range core.DataOf(r).Planes[:n] {
+				inputs = append(inputs, plane...)
+			}
+			core.NotesOf(s.Seen).Inputs.Add(stats.Fingerprint(inputs))
+		}
+		return f(r)
+	})
+	if c.quantiles = newQuantileQueue(c, c.queue.emit); c.quantiles != nil {
+		c.queue.emit = c.quantiles.add
+	}
+	return c.emitAll(kept)
+}

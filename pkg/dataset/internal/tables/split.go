@@ -1,0 +1,122 @@
+package tables
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/partition"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+// assign returns the split with the roles of its rows, if it is one of exact size.
+func (s csvSource) assign(ctx context.Context) (_ csvSource, err error) {
+	s.Split, err = s.Assigned(func(plan *partition.Plan, whole core.Split) error {
+		h, all := s.Holdout, csvSource{s.opts, s.env, whole}
+		switch target := ClassTarget(s.opts); {
+		case h.Time != "":
+			plan.Key = partition.ByTime
+			return all.addTimes(ctx, plan, h)
+		case h.Group != "":
+			plan.Key = partition.ByGroup
+			return all.eachKey(ctx, h.Field("group"), h.Group, addName(plan))
+		case target != "" && ColumnType(s.opts, target) == core.ColCategory:
+			plan.Key = partition.ByClass
+			return all.eachKey(ctx, "data.target", target, addName(plan))
+		case target != "" && (plan.Test.Stratify || plan.Validation.Stratify):
+			plan.Key = partition.ByTarget
+			return all.eachKey(ctx, "data.target", target, func(rows *tabular.Rows, at int) error {
+				value, _ := rows.Parse(at, rows.Field(at)) // encoding reports a bad value
+				plan.AddValue(rows.Number, value)
+				return nil
+			})
+		}
+		return all.eachCounted(ctx, func(rows *tabular.Rows) error {
+			plan.Expect(rows.Expected())
+			plan.Add(rows.Number, "")
+			return nil
+		})
+	})
+	return s, err
+}
+
+// addName returns a function that adds a row with the name in one of its fields.
+func addName(plan *partition.Plan) func(rows *tabular.Rows, at int) error {
+	return func(rows *tabular.Rows, at int) error {
+		plan.Expect(rows.Expected())
+		plan.Add(rows.Number, encoder.Canonical(rows.Field(at)))
+		return nil
+	}
+}
+
+// addTimes adds the rows that have a time. The first pass finds the order of day and month.
+func (s csvSource) addTimes(ctx context.Context, plan *partition.Plan, h *core.Holdout) error {
+	var times textfile.Times
+	pass := func(f func(row int64, t textfile.Time)) error {
+		return s.eachKey(ctx, h.Field("time"), h.Time, func(rows *tabular.Rows, at int) error {
+			field := rows.Field(at)
+			if isMissing(rows, at, core.ColDate) {
+				return nil
+			}
+			t, err := times.Read(field)
+			if err != nil {
+				return rows.Source.LineErrorf(rows.Line, "time %q: %q %v; correct it", h.Time, wording.Clip(field), err)
+			}
+			f(rows.Number, t)
+			return nil
+		})
+	}
+	if err := pass(func(int64, textfile.Time) {}); err != nil {
+		return err
+	}
+	if times.Settle(s.opts.Dates, "") != nil {
+		return &core.Error{Path: "data.dates", File: s.Files.Path, Msg: fmt.Sprintf(
+			"dates of column %q may begin with the day or the month; set dates: %s or dates: %s", h.Time, textfile.DayFirst, textfile.MonthFirst)}
+	}
+	return pass(func(row int64, t textfile.Time) { plan.AddValue(row, times.Value(t)) })
+}
+
+// eachKey is eachCounted with the position of the column that a field of the job names.
+func (s csvSource) eachKey(ctx context.Context, field, column string, f func(rows *tabular.Rows, at int) error) error {
+	var at []int
+	return s.eachCounted(ctx, func(rows *tabular.Rows) (err error) {
+		if at == nil {
+			if at, err = rows.FindFor(field, []string{column}); err != nil {
+				return err
+			}
+		}
+		return f(rows, at[0])
+	})
+}
+
+// eachCounted calls f for the rows that count for a split: those that have a target and are not dropped.
+func (s csvSource) eachCounted(ctx context.Context, f func(*tabular.Rows) error) error {
+	o := s.opts
+	rows, err := s.namedRows(ctx, "splitting")
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	learners := newLearners(o, rows)
+	required := slices.DeleteFunc(slices.Clone(learners), func(l *learner) bool { return !o.skipsRow(l.name) })
+	targets := slices.DeleteFunc(learners, func(l *learner) bool { return !IsTarget(o, l.name) })
+	missing := func(l *learner) bool { return isMissing(rows, l.at, l.kind) }
+	present := func(l *learner) bool { return !missing(l) }
+	for err = rows.Next(); err == nil; err = rows.Next() {
+		if slices.ContainsFunc(required, missing) || len(targets) > 0 && !slices.ContainsFunc(targets, present) {
+			continue
+		}
+		if err := f(rows); err != nil {
+			return err
+		}
+	}
+	if err == io.EOF {
+		return nil
+	}
+	return err
+}

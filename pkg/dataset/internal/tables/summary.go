@@ -1,0 +1,190 @@
+package tables
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/text"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+// compare takes note of how the inputs of a row go with its first target, of the class or -1.
+func (c *RowEncoder) compare(t *csvColumn, class int32) {
+	if c.Seen == nil || t != &c.targets[0] {
+		return
+	}
+	c.suspects = slices.DeleteFunc(c.suspects, func(col *csvColumn) bool {
+		col.Differs = col.Differs || c.Rows.Field(col.At) != c.Rows.Field(t.At)
+		if col.Type != core.ColCategory || t.Type != core.ColCategory || col.ClassOf == nil {
+			return col.Differs
+		}
+		switch {
+		case col.Current < 0:
+		case col.ClassOf[col.Current] == -1:
+			col.ClassOf[col.Current] = class
+		case col.ClassOf[col.Current] != class:
+			col.ClassOf = nil // the column alone does not tell
+		}
+		return false
+	})
+}
+
+// Describe says what was read of a split, after its last row.
+func (c *RowEncoder) Describe(p *core.Part) {
+	r := c.Rows
+	p.Encoding, p.Separator = r.Encoding(), r.Separator()
+	p.Skipped = skippedRows(r)
+	if c.read.Texts > 0 {
+		c.read.Words = core.MostFrequent(c.vocabulary[min(text.FirstText, len(c.vocabulary)):], c.tokens[text.FirstText:])
+		p.Text = &c.read
+	}
+	columns := slices.Clone(c.Inputs)
+	if !c.Opts.echo {
+		columns = append(columns, c.targets...)
+	}
+	if c.weight != nil {
+		columns = append(columns, *c.weight)
+	}
+	for _, col := range columns {
+		if col.Dropped > 0 {
+			p.Skipped = append(p.Skipped, core.Skipped{Reason: fmt.Sprintf("without a value of %q", col.Name), Count: col.Dropped, Line: col.DroppedLine})
+			core.NotesOf(p).Dropped = append(core.NotesOf(p).Dropped, core.Count{col.Name, col.Dropped})
+		}
+	}
+	read := slices.Repeat([]int{-1}, len(r.Names))
+	for i := len(columns) - 1; i >= 0; i-- {
+		read[columns[i].At] = i
+	}
+	for at, name := range r.Names {
+		i := read[at]
+		if i < 0 && c.Opts.isMask(name) {
+			p.Columns = append(p.Columns, core.PartColumn{Name: name, Type: core.ColNumber, Role: "mask"})
+			continue
+		}
+		if i < 0 {
+			p.Columns = append(p.Columns, core.PartColumn{Name: name, Type: core.ColIgnore})
+			continue
+		}
+		p.Columns = append(p.Columns, c.describeColumn(&columns[i]))
+	}
+	core.NotesOf(p).Labels = c.labelCounts()
+	core.NotesOf(p).DroppedClasses, core.NotesOf(p).DistinctInputs = c.droppedClasses, c.distinctInputs()
+	core.NotesOf(p).Warnings = c.warnings(p, columns)
+}
+
+// labelCounts returns how many records have each label of the multi-label targets.
+func (c *RowEncoder) labelCounts() map[string][]core.Count {
+	labels := map[string][]core.Count{}
+	for _, col := range c.targets {
+		for i := 0; col.Type == core.ColList && i < len(col.Categories); i++ {
+			labels[col.Name] = append(labels[col.Name], core.Count{col.Categories[i], col.Counts[i]})
+		}
+	}
+	return labels
+}
+
+func (c *RowEncoder) describeColumn(col *csvColumn) core.PartColumn {
+	d := core.PartColumn{Name: col.Name, Type: col.Type, Missing: col.Missing, Input: InputOfColumn(c.Opts, col.Name)}
+	switch {
+	case IsTarget(c.Opts, col.Name):
+		d.Role = "target"
+	case col.Name == c.Opts.Weight:
+		d.Role = "weight"
+	}
+	switch {
+	case col.Type == core.ColDate && col.Present > 0:
+		d.First, d.Last = encoder.FormatDate(col.Min), encoder.FormatDate(col.Max)
+	case col.Type == core.ColCategory || col.Type == core.ColID || col.Type == core.ColList:
+		for _, n := range col.Counts {
+			if n > 0 {
+				d.Different++
+			}
+		}
+		d.Words = core.MostFrequent(col.Categories, col.Counts)
+	case col.Type == core.ColNumber && col.Present > 0:
+		low, high, mean, deviation := col.Min, col.Max, col.Mean, math.Sqrt(col.M2/float64(col.Present))
+		d.Low, d.High, d.Mean, d.Deviation = &low, &high, &mean, &deviation
+		written := &c.Rows.Columns[col.At]
+		d.Unit, d.Decimal = written.Unit, written.Decimal()
+	}
+	return d
+}
+
+// skippedRows lists the rows that are not records.
+func skippedRows(r *tabular.Rows) []core.Skipped {
+	var out []core.Skipped
+	if r.Above > 0 {
+		out = append(out, core.Skipped{Reason: "above the names of the columns", Count: int64(r.Above), Line: 1})
+	}
+	if r.Headers > 0 {
+		out = append(out, core.Skipped{Reason: "repeating the header", Count: r.Headers, Line: r.FirstHeader})
+	}
+	if r.Empties > 0 {
+		out = append(out, core.Skipped{Reason: "empty", Count: r.Empties, Line: r.FirstEmpty})
+	}
+	return out
+}
+
+// dropClass counts the current row, which is dropped, for its class.
+func (c *RowEncoder) dropClass() {
+	if len(c.targets) == 0 {
+		return
+	}
+	target := &c.targets[0]
+	class := c.Rows.Field(target.At)
+	if c.Seen == nil || c.masked || target.Type != core.ColCategory || class == "" || len(c.droppedClasses) > maxClasses {
+		return
+	}
+	if !c.encode(target, encoder.Value{Text: class}).Invalid {
+		return
+	}
+	if c.droppedClasses == nil {
+		c.droppedClasses = map[string]int64{}
+	}
+	c.droppedClasses[strings.Clone(class)]++
+}
+
+// ByCount returns the most frequent names, the most frequent first.
+func ByCount(counts map[string]int64) []core.Count {
+	names := core.SortedKeys(counts)
+	numbers := make([]int64, len(names))
+	for i, name := range names {
+		numbers[i] = counts[name]
+	}
+	return core.MostFrequent(names, numbers)
+}
+
+// ListCounts lists names with their numbers of rows.
+func ListCounts(counts []core.Count) string {
+	list := make([]string, len(counts))
+	for i, c := range counts {
+		list[i] = fmt.Sprintf("%q (%s)", wording.Clip(c.Name), wording.Plural(int(c.Count), "row"))
+	}
+	if len(list) == core.MaxWords {
+		list = append(list, "…")
+	}
+	return strings.Join(list, ", ")
+}
+
+// distinctInputs estimates how many different rows the input columns can express.
+func (c *RowEncoder) distinctInputs() float64 {
+	n := 1.0
+	for _, col := range c.Inputs {
+		switch {
+		case col.Type == core.ColText || col.Type == core.ColDate || col.Type == core.ColList || col.Type == core.ColImage || col.Other:
+			return math.Inf(1)
+		case col.Type != core.ColNumber:
+			n *= float64(len(col.Categories))
+		case col.Fraction && col.Min != col.Max:
+			n *= float64(col.Present)
+		default:
+			n *= max(min(col.Max-col.Min+1, float64(col.Present)), 1)
+		}
+	}
+	return n
+}

@@ -1,0 +1,163 @@
+package tables
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"image"
+	"image/png"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+func (o *CSV) values(m *shard.Manifest) (core.ValueEncoder, error) {
+	c, err := NewValueEncoder(WithDefaults(o), m)
+	if err != nil {
+		return nil, err
+	}
+	text := len(m.Fit.Columns) == 1 && m.Fit.Columns[0].Type == core.ColText
+	return c.Restarting(func(record any) (core.Record, error) {
+		if s, ok := record.(string); ok && text {
+			record = map[string]any{c.Rows.Names[0]: s}
+		}
+		err := c.value(record)
+		r := core.NewRecord(c.Planes...)
+		r.Warnings = c.RowWarnings
+		return r, err
+	}), nil
+}
+
+// Restarting returns a ValueEncoder that makes c forget the units and notations of earlier streams.
+func (c *RowEncoder) Restarting(encode core.EncodeValue) core.ValueEncoder {
+	initial := slices.Clone(c.Rows.Columns)
+	return func(ctx context.Context) core.EncodeValue {
+		c.ctx = ctx
+		copy(c.Rows.Columns, initial)
+		return encode
+	}
+}
+
+// NewValueEncoder encodes rows that are given as maps from column to value.
+func NewValueEncoder(o *CSV, m *shard.Manifest) (*RowEncoder, error) {
+	o.unlabelled = true
+	return NewRowEncoder(o, tabular.InMemory(ReadOptions(o), m.Fit.Columns), m)
+}
+
+// value encodes one row.
+func (c *RowEncoder) value(record any) error {
+	if err := c.SetFields(record); err != nil {
+		return err
+	}
+	_, err := c.EncodeRow()
+	return err
+}
+
+// SetFields makes a map from column to value the current row.
+func (c *RowEncoder) SetFields(record any) error {
+	row, ok := record.(map[string]any)
+	if !ok {
+		return fmt.Errorf("is a %T; expected a map[string]any with the columns %s", record, strings.Join(c.Rows.Names, ", "))
+	}
+	c.fields = c.fields[:0]
+	for _, name := range c.Rows.Names {
+		v, given := row[name]
+		if !given {
+			has := slices.Sorted(maps.Keys(row))
+			return fmt.Errorf("has no column %q%s; give null (nil in Go) for a missing value", name, suggest.DidYouMean(name, has))
+		}
+		field, err := FieldOf(c.Opts, v)
+		if kind := ColumnType(c.Opts, name); err == nil && !fitsType(v, kind) {
+			err = fmt.Errorf("is a %T, but the column is of type %s", v, kind)
+		}
+		if err != nil {
+			return fmt.Errorf("column %q %w", name, err)
+		}
+		c.fields = append(c.fields, field)
+	}
+	c.Rows.SetFields(c.fields)
+	return nil
+}
+
+// fitsType reports whether a column of a type takes a value; all take numbers, texts and bools.
+func fitsType(v any, kind string) bool {
+	switch v.(type) {
+	case []string, []any:
+		return kind == core.ColList
+	case []byte, image.Image:
+		return kind == core.ColImage
+	}
+	return true
+}
+
+// FieldOf writes a value as the files of the job do.
+func FieldOf(o *CSV, v any) (string, error) {
+	switch v := v.(type) {
+	case nil:
+		if len(o.MissingWords) > 0 {
+			return o.MissingWords[0], nil
+		}
+		return "", nil
+	case string:
+		return v, nil
+	case json.Number:
+		return v.String(), nil
+	case float64:
+		return strconv.FormatFloat(v, 'g', -1, 64), nil
+	case float32:
+		return strconv.FormatFloat(float64(v), 'g', -1, 32), nil
+	case bool, int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64:
+		return fmt.Sprint(v), nil
+	case time.Time:
+		return v.UTC().Format(time.DateTime), nil
+	case []string, []any:
+		list, err := json.Marshal(v)
+		return string(list), err
+	case []byte:
+		return InlineImage(v), nil
+	case image.Image:
+		var file bytes.Buffer
+		err := (&png.Encoder{CompressionLevel: png.NoCompression}).Encode(&file, v)
+		return InlineImage(file.Bytes()), err
+	}
+	return "", fmt.Errorf("is a %T; expected a number, text, a bool or nil", v)
+}
+
+// KeepValues sets the kept fields of r from a record that is a Go value.
+func KeepValues(r *core.Record, record any, keep []string) {
+	var rows []map[string]any
+	switch v := record.(type) {
+	case string: // the only column
+		r.Kept = slices.Repeat([]string{v}, len(keep))
+	case map[string]any:
+		rows = append(rows, v)
+	case []map[string]any:
+		if rows = v; r.Forecast != nil {
+			rows = v[r.Number:][:core.DetailsOf(r.Forecast).Window]
+		}
+	}
+	for _, row := range rows {
+		r.Kept = make([]string, len(keep))
+		for i, name := range keep {
+			switch v := row[name].(type) {
+			case nil:
+			case []byte, image.Image:
+				r.Kept[i] = DataURL
+			case []string, []any, map[string]any:
+				text, _ := json.Marshal(v) // what JSON cannot hold is kept as ""
+				r.Kept[i] = string(text)
+			default:
+				r.Kept[i] = fmt.Sprint(v)
+			}
+		}
+		core.DataOf(r).Window = append(core.DataOf(r).Window, r.Kept)
+	}
+}

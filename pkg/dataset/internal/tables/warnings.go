@@ -1,0 +1,242 @@
+package tables
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tabular"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/wording"
+)
+
+// From these shares and counts on, something in a column is suspicious.
+const (
+	manyMissing = 0.2 // of the rows
+	// rowsPerWord is the average number of rows per word of a column that is a category.
+	rowsPerWord = 2
+)
+
+// warner makes warnings of a table.
+type warner struct {
+	*RowEncoder
+	out      []core.Warning
+	constant []string // columns with one value
+}
+
+func (w *warner) warn(field, format string, args ...any) {
+	w.out = append(w.out, core.Warning{Field: "data." + field, File: w.Rows.Source.Name, Message: fmt.Sprintf(format, args...)})
+}
+
+// warnings lists what is suspicious in the rows of a table.
+func (c *RowEncoder) warnings(p *core.Part, columns []csvColumn) []core.Warning {
+	w := &warner{RowEncoder: c}
+	if c.Opts.Encoding == "" && c.Rows.Encoding() == textfile.Windows1252 {
+		w.warn("encoding", "is not UTF-8 and was read as windows-1252; set another encoding if letters are wrong")
+	}
+	for _, n := range c.Rows.Notes {
+		w.out = append(w.out, core.Warning{Field: c.Rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+	}
+	for i := range columns {
+		col := &columns[i]
+		written := &c.Rows.Columns[col.At]
+		if written.Assumed != "" && c.Rows.Reader.Format().Separator != ',' {
+			w.warn("decimal", `column %q: %q was read with decimals; set decimal: "," if the point separates thousands`, col.Name, written.Assumed)
+		}
+		if !core.NotesOf(p).Trained {
+			continue // the rest is about what a network learns
+		}
+		w.warnWords(col)
+		w.warnValues(col)
+		w.warnClassNumbers(col)
+		if !IsTarget(c.Opts, col.Name) && col.Name != c.Opts.Weight && col.Present+col.Missing >= core.MinRows {
+			w.warnInput(col)
+		}
+	}
+	for _, name := range c.listColumns {
+		w.warn("columns."+name, "column %q holds lists, and each is read as one text, with its brackets and quotes; "+
+			"lists of negatives and token classification are not supported, so write one text per field", name)
+	}
+	if w.warnConstant(); core.NotesOf(p).Trained {
+		w.warnUnlisted()
+	}
+	return w.out
+}
+
+// newNotes takes what the reader has noted about new records so far. Other records have a summary for that.
+func (c *RowEncoder) newNotes() (notes []core.Warning) {
+	if !c.Opts.unlabelled {
+		return nil
+	}
+	for _, n := range c.Rows.Notes[c.noted:] {
+		notes = append(notes, core.Warning{Field: c.Rows.Source.Field, File: n.File, Line: n.Line, Message: n.Message})
+	}
+	c.noted = len(c.Rows.Notes)
+	return notes
+}
+
+// warnConstant warns of columns with one value, in one line if there are many, as in tables
+// of pixels.
+func (w *warner) warnConstant() {
+	if n := len(w.constant); n > 3 {
+		w.warn("columns", "%d columns have the same value in all rows, which tells nothing: %s, …; set them to ignore", n, strings.Join(w.constant[:3], ", "))
+		return
+	}
+	for _, name := range w.constant {
+		w.warn("columns."+name, "has the same value in all rows, which tells nothing; set columns.%s: ignore", name)
+	}
+}
+
+// cellError matches the text that a spreadsheet shows for a formula that fails.
+var cellError = regexp.MustCompile(`^#[A-Z0-9/]+[!?]$`)
+
+// warnWords warns of words of a column that can hardly be meant.
+func (w *warner) warnWords(col *csvColumn) {
+	folded := map[string]string{}
+	for _, word := range col.Categories {
+		if tabular.MissingNumber(word) && !slices.Contains(tabular.DefaultMissing(), word) { // the job has removed those on purpose
+			w.warn("missing_words", "column %q: %q is a %s of its own; add it to missing_words if it means that there is no value", col.Name, word, col.Type)
+		}
+		if cellError.MatchString(word) || strings.ContainsFunc(word, unicode.IsControl) {
+			w.warn("columns."+col.Name, "%q is a %s of its own; correct it in the file", wording.Clip(word), col.Type)
+		}
+		fold := strings.TrimRight(strings.ToLower(strings.Join(strings.Fields(word), " ")), ".")
+		if other, again := folded[fold]; again && col.Type == core.ColCategory {
+			w.warn("columns."+col.Name, "%q and %q are two categories; write them alike if they are one", other, word)
+		}
+		folded[fold] = word
+	}
+}
+
+// nines are numbers that stand for a missing value: -99, 999, -9999.
+var nines = regexp.MustCompile(`^(-99+|999+)$`)
+
+// warnValues warns of numbers that mean that there is none.
+func (w *warner) warnValues(col *csvColumn) {
+	if col.Type != core.ColNumber || col.Present < core.MinRows {
+		return
+	}
+	code := ""
+	switch low, high := fmt.Sprint(col.Min), fmt.Sprint(col.Max); {
+	case nines.MatchString(low) && col.Min < 0 && col.MinCount > 1 && col.SecondMin >= 0 && !math.IsInf(col.SecondMin, 0):
+		code = low
+	case nines.MatchString(high) && col.Max > 0 && col.MaxCount > 1 && col.SecondMax < col.Max/5 && !math.IsInf(col.SecondMax, 0):
+		code = high
+	}
+	if code != "" {
+		w.warn("missing_words", "column %q: %s is far from all other numbers; if it means that there is no value, set missing_words: [\"\", %q] and missing", col.Name, code, code)
+	}
+}
+
+// warnClassNumbers warns of a target without a type that may number classes. A job with a
+// pretrained model need not name its loss, so it would silently become a regression. A target that
+// is not normalized belongs to a loss or a published head that says what it is.
+func (w *warner) warnClassNumbers(col *csvColumn) {
+	untyped := len(w.Opts.Tokenizers) > 0 && col.Name == w.Opts.Target && w.Opts.Columns[col.Name] == "" && w.Opts.NormaliseTarget != "none"
+	if !untyped || col.Type != core.ColNumber || col.Fraction || col.Min < -1 || col.Min > 1 || col.Max <= col.Min {
+		return
+	}
+	remedy := fmt.Sprintf("set columns.%s to category if they are classes, else to number", col.Name)
+	if len(w.Opts.Targets) > 1 && len(w.Opts.Outputs) == 0 {
+		remedy = fmt.Sprintf("set loss: binary_cross_entropy if the targets are labels, else columns.%s: number", col.Name)
+	}
+	w.warn("columns."+col.Name, "has integers from %v to %v, and is trained as a regression; %s", col.Min, col.Max, remedy)
+}
+
+// warnUnlisted warns of the columns that a job without a target does not mention. A label or a score
+// among them would say that some rows do not match.
+func (w *warner) warnUnlisted() {
+	for _, name := range w.Rows.Names {
+		if w.Opts.Target == "" && ColumnType(w.Opts, name) == core.ColIgnore && w.Opts.Columns[name] != core.ColIgnore && name != "" && !idName.MatchString(name) {
+			w.warn("columns."+name, "column %q is not read, and every row counts as a match; remove the rows that do not match and set columns.%[1]s: ignore, or name it in target", name)
+		}
+	}
+}
+
+// idName is the name of a column that tells records apart.
+var idName = regexp.MustCompile(`(?i)^(.*[_ -])?(id|uuid|guid)$|[a-z]I[dD]$`)
+
+// warnInput warns of an input that cannot help, or that helps too much.
+func (w *warner) warnInput(col *csvColumn) {
+	rows := col.Present + col.Missing
+	field := "columns." + col.Name
+	words := 0
+	for _, n := range col.Counts {
+		if n > 0 {
+			words++
+		}
+	}
+	number := col.Type == core.ColNumber
+	switch {
+	case w.Opts.echo && col.Name == w.Opts.Target:
+	case !col.Indicator && !col.Other && (number && col.Min == col.Max || col.Type == core.ColCategory && words == 1):
+		w.constant = append(w.constant, col.Name)
+	case len(w.targets) == 0:
+	case !col.Differs && !w.Opts.echo:
+		w.warn(field, "is the target %q in every row; set %s: ignore", w.Opts.Target, field)
+	case w.targets[0].Type == core.ColCategory && len(w.targets[0].Categories) > 1 && col.Type == core.ColCategory && col.ClassOf != nil && col.Present >= int64(core.MinRows*max(words, 2)):
+		w.warn(field, "tells the target %q in every row; set %s: ignore if it is not known before", w.Opts.Target, field)
+	case number && !col.Uneven:
+		w.warn(field, "counts the rows, which tells nothing about new ones; set %s: ignore", field)
+	case number && !col.Fraction && idName.MatchString(col.Name):
+		w.warn(field, "looks like an id, of which the size means nothing; set %s: ignore", field)
+	case col.Type == core.ColCategory && words > core.MinRows && col.Present < int64(rowsPerWord*words):
+		w.warn(field, "has %d categories in %d rows, too many to learn from; set %s: ignore", words, col.Present, field)
+	}
+	if float64(col.Missing) > manyMissing*float64(rows) && !col.Indicator {
+		w.warn(field, "has no value in %d of %d rows; set %s: ignore if it tells little", col.Missing, rows, field)
+	}
+}
+
+// warnRow adds a warning about a column of the current row. Training records get none: the fit
+// is made of them.
+func (c *RowEncoder) warnRow(col *csvColumn, format string, args ...any) {
+	if c.training {
+		return
+	}
+	w := core.Warning{Field: "data.columns." + col.Name, File: c.Rows.Source.Name, Line: c.Rows.Line}
+	w.Message = fmt.Sprintf("column %q: ", col.Name) + fmt.Sprintf(format, args...)
+	c.RowWarnings = append(c.RowWarnings, w)
+}
+
+// checkNumber warns of a number that is far outside the training range, or whose notation was
+// assumed. Models that do not store the range have 0 for both of its ends.
+func (c *RowEncoder) checkNumber(col *csvColumn, v float64) {
+	if assumed := c.Rows.Columns[col.At].Assumed; assumed != "" && c.Rows.Source.Field == source.NewRecords && assumed == c.Rows.Field(col.At) {
+		c.warnRow(col, "%q was read with decimals; set data.decimal if its sign separates thousands", assumed)
+	}
+	margin := float64(rangeMargin * (col.High - col.Low))
+	if (col.Low != 0 || col.High != 0) && (v < col.Low-margin || v > col.High+margin) {
+		c.warnRow(col, "%s is outside the training range, %s to %s; check its unit and number format", plainNumber(v), plainNumber(col.Low), plainNumber(col.High))
+	}
+}
+
+// plainNumber formats a number without an exponent, unless it is extreme.
+func plainNumber(v float64) string { return fmt.Sprintf("%.12g", v) }
+
+// rangeMargin is how far a number may lie outside the training range without a warning, as a
+// fraction of that range: new data exceed the extremes of any sample a little.
+const rangeMargin = 0.25
+
+// WarnOfDurations adds a warning to the current row, once for each column of durations that an older model reads.
+func (c *RowEncoder) WarnOfDurations() {
+	if !c.Opts.oldDurations {
+		return
+	}
+	for _, name := range c.Rows.Durations() {
+		if slices.Contains(c.durations, name) {
+			continue
+		}
+		c.durations = append(c.durations, name)
+		columns := slices.Concat(c.Inputs, c.targets)
+		if i := slices.IndexFunc(columns, func(col csvColumn) bool { return col.Name == name }); i >= 0 {
+			c.warnRow(&columns[i], "its durations are read as seconds, but the release that trained the model read them in the unit of the file, "+
+				"such as nanoseconds or days; train the model again, or give plain numbers in the unit of its training data")
+		}
+	}
+}

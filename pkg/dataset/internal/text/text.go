@@ -1,0 +1,266 @@
+package text
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/lockstep-ml/lockstep/internal/format/textfile"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/encoder"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/source"
+	"github.com/lockstep-ml/lockstep/pkg/nn"
+	"github.com/lockstep-ml/lockstep/pkg/shard"
+)
+
+// Text is a running text for a language model: a record is a window of tokens,
+// and its targets are the tokens one place later.
+type Text struct {
+	core.Tokens
+	// Encoding names how bytes stand for characters; "" recognizes it.
+	Encoding string
+	// Stride is the number of tokens from one window to the next; 0 is Length, so
+	// that windows do not overlap.
+	Stride int
+}
+
+// Reader implements Options. It is for package dataset; programs do not call it.
+func (o *Text) Reader() core.Reader {
+	return core.Reader{Fit: o.fit, Planes: o.planes, Load: o.load, Each: o.each, Values: o.values}
+}
+
+// Format returns the catalogue's entry.
+func Format() core.Format {
+	fields := append(core.FilesFields("path"), core.TokenFields("char", 128)...)
+	return core.Format{
+		Entry: nn.Entry{
+			Name:    "text",
+			Summary: "plain text for a language model: windows of characters or words, each predicting the next; a fraction takes the end; optionally compressed",
+			Fields: append(fields, core.EncodingField(),
+				nn.Field{Name: "stride", Type: nn.TypeInteger, Default: 0, Min: core.Bound(0), Max: core.Bound(1 << 16), Summary: "tokens from one window to the next; 0 is length: no overlap"}),
+		},
+		Decode: func(a nn.Args, bad core.Reporter) core.Options {
+			core.CheckEncoding(a.Text("encoding"), bad)
+			return &Text{Tokens: core.DecodeTokens(a), Encoding: a.Text("encoding"), Stride: a.Int("stride")}
+		},
+	}
+}
+
+func (o *Text) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	t := core.TokensWithDefaults(o.Tokens, "char", 128)
+	fitter := core.TokenFitter(t)
+	err := Scan(ctx, e, s, o.Encoding, t, func(run string, src *source.File) error {
+		if fitter.Add(encoder.Value{Text: run}) != nil {
+			return src.Errorf("has more than %d different tokens; set tokens: char", encoder.MaxDistinctTokens)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	fitter.Fit(nil, &m.Fit)
+	n := len(m.Fit.Vocabulary)
+	shape := []int{t.Length}
+	m.Input = shard.Input{Shape: shape, Tokens: n, Target: shard.Target{Kind: shard.Class, Classes: n, Shape: shape}}
+	m.Planes, err = o.planes(m, true)
+	return nil, err
+}
+
+func (o *Text) planes(m *shard.Manifest, labelled bool) ([]shard.Plane, error) {
+	if !labelled {
+		return nil, errors.New("a running text is not a list of records to predict; `lockstep generate` continues it")
+	}
+	n, length := len(m.Fit.Vocabulary), core.TokensWithDefaults(o.Tokens, "char", 128).Length
+	return []shard.Plane{
+		{Role: shard.RoleTokens, Type: core.TokenType(n), Count: length},
+		{Role: shard.RoleClass, Type: core.TokenType(n), Count: length},
+	}, core.SameInput(m, []int{length}, n)
+}
+
+func (o *Text) load(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest) (*core.Table, error) {
+	t := core.TokensWithDefaults(o.Tokens, "char", 128)
+	stride := o.Stride
+	if stride == 0 {
+		stride = t.Length
+	}
+	t = core.FittedTokens(t, m.Fit)
+	vocabulary := core.VocabularyOf(t, m.Fit)
+	size := m.Planes[0].Type.Size()
+	var window []byte // encoded tokens from the beginning of the next record
+	skip := 0         // tokens to leave out before it
+	counts := make([]int64, len(m.Fit.Vocabulary))
+	if s.Seen != nil {
+		defer func() { s.Seen.Text = describeText(m.Fit.Vocabulary, counts) }()
+	}
+	stored, err := e.Fill(s.Files.Path, m, func(put func(planes ...[]byte) error) error {
+		return Scan(ctx, e, s, o.Encoding, t, func(run string, _ *source.File) error {
+			var err error
+			vocabulary.Each(run, func(tok string) bool {
+				token := vocabulary.ID(tok)
+				counts[token]++
+				if skip > 0 {
+					skip--
+					return true
+				}
+				window = AppendToken(window, size, token)
+				if len(window) == (t.Length+1)*size {
+					err = put(window[:t.Length*size], window[size:])
+					skip = max(0, stride-t.Length-1)
+					window = window[:copy(window, window[min(stride*size, len(window)):])]
+				}
+				return err == nil
+			})
+			return err
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	filled := &core.Table{Table: stored}
+	read := describeText(m.Fit.Vocabulary, counts)
+	if message := core.MostlyUnknown(read.Unknown, read.Tokens); message != "" && m.Split != shard.Train {
+		filled.Warnings = []core.Warning{{Field: "data.vocabulary", File: s.Files.Path, Message: message}}
+	}
+	return filled, nil
+}
+
+// describeText describes a running text by how often it has each token.
+func describeText(vocabulary []string, counts []int64) *core.PartText {
+	t := &core.PartText{Texts: 1, Unknown: counts[encoder.UnknownToken], Words: core.MostFrequent(vocabulary[FirstText:], counts[FirstText:])}
+	for _, n := range counts {
+		t.Tokens += n
+	}
+	t.Longest = int(t.Tokens)
+	return t
+}
+
+func (o *Text) each(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, f func(*core.Record) error) error {
+	return core.EachOf(ctx, o, e, s, m, f)
+}
+
+// AppendToken appends a token of size bytes, little-endian.
+func AppendToken(b []byte, size int, token int32) []byte {
+	if size == 2 {
+		return binary.LittleEndian.AppendUint16(b, uint16(token))
+	}
+	return binary.LittleEndian.AppendUint32(b, uint32(token))
+}
+
+// Scan calls f with the text of a split, run after run; a run ends at white space
+// if there is any in it, so that no word is cut. A part counts characters.
+func Scan(ctx context.Context, e *core.Env, s core.Split, encoding string, t core.Tokens, f func(run string, src *source.File) error) error {
+	src, err := e.Open(s.Path, s.Files.Path)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	r, err := openText(ctx, src, encoding, t, s.Fitted)
+	if err != nil {
+		return err
+	}
+	n := int64(0)
+	if err = source.Characters(r, 1<<62, func(_ []byte, begun int64) error { n += begun; return nil }); err != nil {
+		return src.Unreadable(err)
+	}
+	lo, hi := s.Part.Range(n)
+	if hi <= lo {
+		return src.Errorf("has no text for this set (%d characters); check skip, take and fraction", n)
+	}
+	if r, err = openText(ctx, src, encoding, t, s.Fitted); err != nil {
+		return err
+	}
+	line := 1
+	if err := source.Characters(r, lo, func(b []byte, _ int64) error { line += bytes.Count(b, []byte("\n")); return nil }); err != nil {
+		return src.Unreadable(err)
+	}
+	if s.Seen != nil {
+		defer func() { s.Seen.Encoding = src.Decoded.Encoding() }()
+	}
+	return source.Runs(r, hi-lo, func(run []byte) error {
+		if !utf8.Valid(run) {
+			return source.NotText(src, run, line)
+		}
+		line += bytes.Count(run, []byte("\n"))
+		return f(string(run), src)
+	})
+}
+
+// openText returns the characters of a file. The first rules take them as they are stored.
+func openText(ctx context.Context, src *source.File, encoding string, t core.Tokens, training bool) (*bufio.Reader, error) {
+	text, err := src.Text(ctx, encoding, training)
+	switch {
+	case err != nil:
+		return nil, err
+	case t.Version == encoder.FirstSplitter:
+		return text.Reader, nil
+	}
+	return bufio.NewReaderSize(norm.NFC.Reader(textfile.Lines(text)), source.TextRun), nil
+}
+
+// FirstText is the first token of a vocabulary that stands for text.
+const FirstText = encoder.UnknownToken + 1
+
+// Coder turns text into tokens and tokens into text, as a fit's vocabulary says.
+type Coder struct{ vocabulary *encoder.Vocabulary }
+
+// Coder returns the Coder for a manifest, of which it reads Input and Fit. These
+// must be of text that is cut as o says.
+func (o *Text) Coder(m *shard.Manifest) (*Coder, error) {
+	t, words := core.TokensWithDefaults(o.Tokens, "char", 128), m.Fit.Vocabulary
+	if !slices.Equal(m.Input.Shape, []int{t.Length}) || m.Input.Tokens != len(words) || len(words) <= FirstText {
+		return nil, fmt.Errorf("records of shape %v of %d tokens, of which %d have a name; expected %d tokens a record", m.Input.Shape, m.Input.Tokens, len(words), t.Length)
+	}
+	return &Coder{core.VocabularyOf(t, m.Fit)}, nil
+}
+
+// Encode returns the tokens of a text. One that the vocabulary lacks is an error.
+func (c *Coder) Encode(text string) ([]int32, error) {
+	var tokens []int32
+	var err error
+	if c.vocabulary.Version != encoder.FirstSplitter {
+		text = strings.ReplaceAll(text, "\r\n", "\n") // as in the training text
+	}
+	c.vocabulary.Each(text, func(word string) bool {
+		n := c.vocabulary.ID(word)
+		if n == encoder.UnknownToken {
+			kind := "word"
+			if encoder.IsCharacter(word) {
+				kind = "character"
+			}
+			err = fmt.Errorf("the vocabulary of the training text has no %s %q", kind, word)
+		}
+		tokens = append(tokens, n)
+		return err == nil
+	})
+	return tokens, err
+}
+
+// Beginning returns the token after which a text most naturally begins: the end of a
+// line or a sentence, or else the most frequent token.
+func (c *Coder) Beginning() int32 {
+	for _, end := range []string{"\n", "."} {
+		if n := c.vocabulary.ID(end); n != encoder.UnknownToken {
+			return n
+		}
+	}
+	return FirstText
+}
+
+// Text returns what a token adds to a text that ends in before: what it stands for, and
+// between words a space.
+func (c *Coder) Text(before string, token int32) string {
+	return c.vocabulary.Decode(before, token)
+}
+
+func (o *Text) values(m *shard.Manifest) (core.ValueEncoder, error) {
+	_, err := o.planes(m, false)
+	return nil, err
+}
