@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/core"
+	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/series"
 	"github.com/lockstep-ml/lockstep/pkg/dataset/internal/tables"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
@@ -34,7 +35,7 @@ func (s *Stream) EachWithCells(ctx context.Context, spec Spec, f func(*Record, [
 	case *CSV:
 		table = tables.WithDefaults(o)
 	case *Series:
-		table = o.Table(true)
+		table = series.Table(o, true)
 	default:
 		return s.Each(ctx, func(r *Record) error { return f(r, nil) })
 	}

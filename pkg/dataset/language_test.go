@@ -30,7 +30,7 @@ func newLanguageData(t *testing.T, file, content string, length int, template st
 	if err != nil {
 		t.Fatal(err)
 	}
-	options := &Language{Template: template, Tokenizers: []Tokenizer{{model, shard.Tokenizer{Input: LanguageInput, Size: 40, Length: length}}}}
+	options := &Language{Template: template, Tokenizers: []Tokenizer{{Model: model, Tokenizer: shard.Tokenizer{Input: LanguageInput, Size: 40, Length: length}}}}
 	return languageData{Spec{Format: "language", Train: Files{Path: file}, Options: options}, root}
 }
 

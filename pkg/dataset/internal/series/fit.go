@@ -21,7 +21,7 @@ func (o *Series) fit(ctx context.Context, e *core.Env, s core.Split, m *shard.Ma
 	if len(o.Known)+len(o.Calendar) > 0 && o.Window < o.steps() {
 		return nil, &core.Error{Path: "data.window", Msg: fmt.Sprintf("is %d, but its rows must hold what is known of %d steps; give at least %[2]d", o.Window, o.steps())}
 	}
-	table := o.Table(false)
+	table := Table(o, false)
 	order, err := o.order(ctx, e, s, tables.NamedColumns(table), nil)
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ type histories struct {
 // histories reads the numeric targets of all points. A gap counts with up to maxGap missing values.
 func (o *Series) histories(ctx context.Context, e *core.Env, s core.Split, order *timeseries.Order) (all histories, err error) {
 	const maxGap = 64
-	table, set := o.Table(false), order.Rows(everyPoint)
+	table, set := Table(o, false), order.Rows(everyPoint)
 	s.Part = partition.Part{Rows: set}
 	rows, err := tables.OpenRows(ctx, table, e, s, "reading", tables.NamedColumns(table))
 	if err != nil {
@@ -108,7 +108,7 @@ func (o *Series) season(order *timeseries.Order, all histories) int {
 // fitForecast finds the season and the scaling of numeric targets.
 func (o *Series) fitForecast(f *shard.Forecast, order *timeseries.Order, all histories) {
 	f.Season = o.season(order, all)
-	auto := cmp.Or(o.Scaling, core.ScalingAuto) == core.ScalingAuto && o.Table(false).NormaliseTarget == "standard"
+	auto := cmp.Or(o.Scaling, core.ScalingAuto) == core.ScalingAuto && Table(o, false).NormaliseTarget == "standard"
 	if f.WindowScaling = o.Scaling == core.ScalingWindow || auto && slices.ContainsFunc(all.byTarget, timeseries.Unsteady); !f.WindowScaling {
 		return
 	}

@@ -69,7 +69,7 @@ func (o *Series) timeOptions(fit *shard.Fit) timeseries.Options {
 // readOrder reads the columns that order the rows. The rows must be closed if there is no
 // error.
 func (o *Series) readOrder(ctx context.Context, e *core.Env, s core.Split, wanted []shard.Column, fit *shard.Fit) (*timeseries.Order, *tabular.Rows, error) {
-	rows, err := tables.OpenRows(ctx, o.Table(s.Unlabelled), e, s, "ordering", wanted)
+	rows, err := tables.OpenRows(ctx, Table(o, s.Unlabelled), e, s, "ordering", wanted)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -107,7 +107,7 @@ func (o *Series) warnings(ctx context.Context, e *core.Env, s core.Split, rows *
 	if len(o.Time) > 0 {
 		return out
 	}
-	table := o.Table(s.Unlabelled)
+	table := Table(o, s.Unlabelled)
 	for _, name := range rows.Names {
 		if name == "" || tables.ColumnType(table, name) != core.ColIgnore || slices.Contains(o.By, name) {
 			continue

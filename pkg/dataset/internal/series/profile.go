@@ -38,7 +38,7 @@ type SeriesTargets struct {
 
 // profileFuture sets Future and Known of p from all rows but those of the history.
 func (o *Series) profileFuture(ctx context.Context, e *core.Env, s core.Split, history *partition.RowSet, p *SeriesProfile) error {
-	table := o.Table(false)
+	table := Table(o, false)
 	rows, err := tables.OpenRows(ctx, table, e, s, "reading", tables.NamedColumns(table))
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (t *SeriesTargets) NaiveBeatsMean(lag, window int) bool {
 
 // Profile reads the times of a split.
 func Profile(ctx context.Context, o *Series, e *core.Env, s core.Split) (*SeriesProfile, error) {
-	order, err := o.order(ctx, e, s, tables.NamedColumns(o.Table(false)), nil)
+	order, err := o.order(ctx, e, s, tables.NamedColumns(Table(o, false)), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +104,7 @@ func Profile(ctx context.Context, o *Series, e *core.Env, s core.Split) (*Series
 
 // ProfileTargets reads the numeric targets of the training split.
 func ProfileTargets(ctx context.Context, o *Series, e *core.Env, train core.Split) (*SeriesTargets, error) {
-	order, err := o.order(ctx, e, train, tables.NamedColumns(o.Table(false)), nil)
+	order, err := o.order(ctx, e, train, tables.NamedColumns(Table(o, false)), nil)
 	if err != nil {
 		return nil, err
 	}

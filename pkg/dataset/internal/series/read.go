@@ -60,7 +60,7 @@ func (o *Series) each(ctx context.Context, e *core.Env, s core.Split, m *shard.M
 
 // wanted returns the columns that the file of a split must have.
 func (o *Series) wanted(s core.Split, m *shard.Manifest) []shard.Column {
-	wanted := tables.TrainedColumns(o.Table(s.Unlabelled), m)
+	wanted := tables.TrainedColumns(Table(o, s.Unlabelled), m)
 	for _, name := range slices.Concat(o.Time, o.By) {
 		if columnIndex(wanted, name) < 0 {
 			wanted = append(wanted, shard.Column{Name: name, Decimal: textfile.NoDecimals})
@@ -119,7 +119,7 @@ type rowNotes struct {
 
 // readPoints reads and encodes the rows of an order.
 func (o *Series) readPoints(ctx context.Context, e *core.Env, s core.Split, m *shard.Manifest, order *timeseries.Order) (*points, error) {
-	table := o.Table(s.Unlabelled)
+	table := Table(o, s.Unlabelled)
 	p := &points{rows: order.Rows(everyPoint), notes: map[int64]rowNotes{}, files: order.Files}
 	s.Part = partition.Part{Rows: p.rows}
 	rows, err := tables.OpenRows(ctx, table, e, s, "encoding", o.wanted(s, m))

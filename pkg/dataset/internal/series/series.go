@@ -141,7 +141,7 @@ func (o *Series) checkRoles(bad core.Reporter) {
 		switch {
 		case tables.IsTarget(&o.CSV, name):
 			bad("known", "column %q is a target, so it is not known in advance; remove it", name)
-		case tables.ColumnType(o.Table(false), name) == core.ColIgnore:
+		case tables.ColumnType(Table(o, false), name) == core.ColIgnore:
 			bad("known", "column %q is not an input; give it a type in columns, or for features of the time use calendar", name)
 		case slices.Index(o.Known, name) < i:
 			bad("known", "lists %q twice; remove one", name)
@@ -184,7 +184,7 @@ func (o *Series) steps() int {
 
 // Table returns the options that read the rows. Columns that only order them are not inputs
 // unless the job gives them a type.
-func (o *Series) Table(unlabelled bool) *tables.CSV {
+func Table(o *Series, unlabelled bool) *tables.CSV {
 	t := tables.ForSeries(&o.CSV, len(o.Time) > 0, unlabelled)
 	if t.Columns = maps.Clone(t.Columns); t.Columns == nil {
 		t.Columns = map[string]string{}

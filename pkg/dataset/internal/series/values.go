@@ -14,7 +14,7 @@ import (
 )
 
 func (o *Series) values(m *shard.Manifest) (core.ValueEncoder, error) {
-	c, err := tables.NewValueEncoder(o.Table(true), m)
+	c, err := tables.NewValueEncoder(Table(o, true), m)
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func (c *RowEncoder) Describe(p *core.Part) {
 	for _, col := range columns {
 		if col.Dropped > 0 {
 			p.Skipped = append(p.Skipped, core.Skipped{Reason: fmt.Sprintf("without a value of %q", col.Name), Count: col.Dropped, Line: col.DroppedLine})
-			core.NotesOf(p).Dropped = append(core.NotesOf(p).Dropped, core.Count{col.Name, col.Dropped})
+			core.NotesOf(p).Dropped = append(core.NotesOf(p).Dropped, core.Count{Name: col.Name, Count: col.Dropped})
 		}
 	}
 	read := slices.Repeat([]int{-1}, len(r.Names))
@@ -82,7 +82,7 @@ func (c *RowEncoder) labelCounts() map[string][]core.Count {
 	labels := map[string][]core.Count{}
 	for _, col := range c.targets {
 		for i := 0; col.Type == core.ColList && i < len(col.Categories); i++ {
-			labels[col.Name] = append(labels[col.Name], core.Count{col.Categories[i], col.Counts[i]})
+			labels[col.Name] = append(labels[col.Name], core.Count{Name: col.Categories[i], Count: col.Counts[i]})
 		}
 	}
 	return labels
