@@ -3,8 +3,10 @@ package e2e
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"image"
 	"image/png"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -16,19 +18,19 @@ import (
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
-// Records of 7 bytes make the smallest dataset that workers do not keep in memory and that has many
-// shuffle windows: 68 MiB, in windows of 7 MiB.
+// A cache must hold a shuffle window of 64 MiB and two shards, so five caches take 360 MiB. A lane's batch
+// divides its window of 16,380 records; otherwise one step would read two windows.
 const (
-	largeRecords = 10_200_000
-	largeBytes   = 7 * largeRecords
+	largeRecords = 92_160
+	largeBytes   = 64 * 64 * largeRecords
 	largeJob     = `
 name: large
 data: {format: idx, train: {images: x.idx, labels: y.idx}}
 model: [flatten, {dense: 2}]
 loss: cross_entropy
-optimizer: {sgd: {lr: 0.1}}
+optimizer: {sgd: {lr: 0.001}}
 epochs: 1
-global_batch: 16384
+global_batch: 60
 lanes: 2
 workers: {verify: 0}
 `
@@ -36,10 +38,9 @@ workers: {verify: 0}
 
 func writeLargeJob(t *testing.T) (file string) {
 	dir := t.TempDir()
-	x, y := make([]byte, 6*largeRecords), make([]byte, largeRecords)
-	_, _ = rand.NewChaCha8([32]byte{}).Read(x) // never fails
+	random, y := rand.NewChaCha8([32]byte{}), make([]byte, largeRecords)
 	for i := range y {
-		y[i] = x[6*i] >> 7
+		y[i] = byte(i % 2)
 	}
 	header := func(dims ...uint32) []byte {
 		h := []byte{0, 0, 8, byte(len(dims))}
@@ -48,15 +49,18 @@ func writeLargeJob(t *testing.T) (file string) {
 		}
 		return h
 	}
-	noError(t, os.WriteFile(filepath.Join(dir, "x.idx"), append(header(largeRecords, 2, 3), x...), 0o600))
+	x, err := os.Create(filepath.Join(dir, "x.idx"))
+	noError(t, err)
+	_, err = io.Copy(x, io.MultiReader(bytes.NewReader(header(largeRecords, 64, 64)), io.LimitReader(random, largeBytes)))
+	noError(t, errors.Join(err, x.Close()))
 	noError(t, os.WriteFile(filepath.Join(dir, "y.idx"), append(header(largeRecords), y...), 0o600))
 	noError(t, os.WriteFile(filepath.Join(dir, "job.yaml"), []byte(largeJob), 0o600))
 	return filepath.Join(dir, "job.yaml")
 }
 
-// startSmallWorker starts a worker with a cache of some bytes, which may not read the data files.
+// startSmallWorker starts a worker with a cache of some bytes, which reads neither the data files nor the leader's data cache.
 func (c *cluster) startSmallWorker(id string, cache int) {
-	c.start(id, program("worker"), nil, append(c.workerArgs(id), "--audit", "", "--data-roots", c.t.TempDir(),
+	c.start(id, program("worker"), nil, append(c.workerArgs(id), "--audit", "", "--image-cache", "", "--data-roots", c.t.TempDir(),
 		"--shard-cache", strconv.FormatFloat(float64(cache)/(1<<30), 'f', -1, 64))...)
 }
 
@@ -103,13 +107,20 @@ func TestDatasetLargerThanTheCache(t *testing.T) {
 		t.Errorf("a cache of %d bytes held %d", cache, largest)
 	}
 
-	small := newCluster(t, 1, 0)
-	small.startSmallWorker("w1", cache/4)
-	id = small.submit(file)
-	small.until("the error of a cache that holds no window", func() bool {
-		job, _ = small.client.Job(small.context(), id)
-		return strings.Contains(job.GetError()+job.GetReason(), "raise --shard-cache")
+	for _, w := range workers {
+		if c.procs[w] != nil {
+			c.kill(w)
+		}
+	}
+	c.startSmallWorker("w4", cache/4)
+	id = c.submit(file)
+	c.until("the end of the second job", func() bool {
+		job, _ = c.client.Job(c.context(), id)
+		return job.GetState() == pb.JobState_JOB_STATE_FAILED || job.GetState() == pb.JobState_JOB_STATE_SUCCEEDED
 	})
+	if !strings.Contains(job.GetError(), "raise --shard-cache") {
+		t.Errorf("with a cache that holds no window the job is %v: %s", job.GetState(), job.GetError())
+	}
 }
 
 const imagesJob = `
