@@ -94,6 +94,24 @@ func TestLanguageRecords(t *testing.T) {
 	}
 }
 
+// Qwen3's template writes reasoning only into the last answer, so an earlier one is another text
+// in the history than when it was generated.
+func TestRewrittenAnswersGetRecordsOfTheirOwn(t *testing.T) {
+	const template = `{% for m in messages %}{% if m.role == 'user' %}?{% elif loop.last %}!#{% else %}!{% endif %}{{ m.content }}${% endfor %}{{ '!' if add_generation_prompt }}`
+	unanswered := strings.Replace(twoTurns, "]}", `, {"role": "user", "content": "e"}]}`, 1)
+	both := []string{"?a$![#bb$]", "?a$!bb$?c$![#dd$]"}
+	for _, c := range []struct {
+		line   string
+		length int
+		want   []string
+	}{{twoTurns, 64, both}, {unanswered, 64, both}, {twoTurns, 10, both[:1]}} {
+		got, _, seen := newLanguageData(t, "a.jsonl", c.line, c.length, template).records(t)
+		if diff := cmp.Diff(c.want, got); diff != "" || int(seen.Train.Text.Cut) != 2-len(c.want) {
+			t.Errorf("%s in %d tokens: cut %d: %s", c.line, c.length, seen.Train.Text.Cut, diff)
+		}
+	}
+}
+
 func TestLanguageTextIsReadInRuns(t *testing.T) {
 	text := strings.Repeat("ab  cde\n", 20_000)
 	records, _, _ := newLanguageData(t, "a.txt", text, 1000, "").records(t)

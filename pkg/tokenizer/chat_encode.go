@@ -20,15 +20,43 @@ func (c *Chat) EncodePrompt(messages []Message) ([]int32, error) {
 	if err != nil {
 		return nil, err
 	}
-	var answers []Span
+	return c.encode(text, c.findAnswers(text, messages)).IDs, nil
+}
+
+// findAnswers returns the answers that can be located in text. No ids need to match for the others,
+// which are not trained on in this form.
+func (c *Chat) findAnswers(text string, messages []Message) (answers []Span) {
 	for i := range messages {
-		// An answer that cannot be located cannot be trained on either, so no ids need to match.
 		if found, err := c.addAnswer(answers, text, messages, i); err == nil {
 			answers = found
 		}
 	}
-	return c.encode(text, answers).IDs, nil
+	return answers
 }
+
+// EncodeLastAnswer encodes a conversation for training on its last message, which must be an answer.
+// Unlike EncodeConversation, it works with templates that rewrite earlier turns, as Qwen3's drops
+// their reasoning.
+func (c *Chat) EncodeLastAnswer(messages []Message) (Conversation, error) {
+	last := len(messages) - 1
+	if last < 1 || messages[last].Role != "assistant" {
+		return Conversation{}, errNoAnswer
+	}
+	text, err := c.Render(messages, false)
+	if err != nil {
+		return Conversation{}, err
+	}
+	answers, err := c.addAnswer(c.findAnswers(text, messages[:last]), text, messages, last)
+	if err != nil {
+		return Conversation{}, fmt.Errorf("message %d: %w", last+1, err)
+	}
+	out := c.encode(text, answers)
+	earlier := len(answers) - 1
+	clear(out.Answer[:len(c.encode(text[:answers[earlier].Start], answers[:earlier]).IDs)])
+	return out, nil
+}
+
+var errNoAnswer = errors.New(`the conversation has no answer to learn: add a message with the role "assistant" after the prompt`)
 
 // EncodeConversation encodes a conversation for training on its answers. The ids before each answer
 // are exactly those that EncodePrompt returns for the messages before it: no token spans the start
@@ -48,7 +76,7 @@ func (c *Chat) EncodeConversation(messages []Message) (Conversation, error) {
 		}
 	}
 	if len(answers) == 0 {
-		return Conversation{}, errors.New(`the conversation has no answer to learn: add a message with the role "assistant" after the prompt`)
+		return Conversation{}, errNoAnswer
 	}
 	return c.encode(text, answers), nil
 }
@@ -74,7 +102,7 @@ func (c *Chat) addAnswer(answers []Span, text string, messages []Message, i int)
 	}
 	turn, ok := strings.CutPrefix(text[:limit], prompt)
 	if !ok || len(answers) > 0 && len(prompt) < answers[len(answers)-1].End {
-		return nil, errors.New("the chat template writes the prompt of this answer differently in training and in generation; use one answer per conversation, or another template")
+		return nil, errors.New("the chat template writes the prompt of this answer differently in training and in generation; use another template")
 	}
 	content, contentEnd := strings.TrimSpace(messages[i].Content), 0
 	if at := strings.Index(turn, content); at >= 0 {

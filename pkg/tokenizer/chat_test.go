@@ -56,6 +56,22 @@ func TestAnswersFollowTheirPrompts(t *testing.T) {
 	}
 }
 
+func TestOnlyTheLastAnswerIsMasked(t *testing.T) {
+	chat, err := tiny(t, "llama2", readGolden(t).Tiny["llama2"].Config).Chat()
+	check(t, err)
+	messages := []Message{{"user", "a"}, {"assistant", "b"}, {"user", "c"}, {"assistant", "d"}}
+	want := checkConversation(t, chat, messages)
+	prompt, err := chat.EncodePrompt(messages[:3])
+	check(t, err)
+	clear(want.Answer[:len(prompt)])
+	if got, err := chat.EncodeLastAnswer(messages); err != nil || !slices.Equal(got.IDs, want.IDs) || !slices.Equal(got.Answer, want.Answer) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
+	}
+	if _, err := chat.EncodeLastAnswer(messages[:3]); err == nil {
+		t.Error("a question was taken for an answer")
+	}
+}
+
 func TestChatErrors(t *testing.T) {
 	tok := tiny(t, "qwen2", nil)
 	if _, err := tok.Chat(); !errors.Is(err, ErrNoChatTemplate) {

@@ -56,14 +56,38 @@ func (e Encoder) RawPrompt(text string) []int32 {
 	return []int32{special.EOS} // as after another document
 }
 
-// Conversation encodes a conversation up to its last answer. If that is too long, it is cut: later
+// Records encodes a conversation as one record. If the template rewrites answers once further turns
+// follow, each answer gets a record of its own, with the history that generation would see.
+func (e Encoder) Records(messages []tokenizer.Message) (records []tokenizer.Conversation, cut bool, err error) {
+	c, cut, err := e.fit(messages, e.encode)
+	if err == nil || e.Chat == nil || errors.Is(err, ErrTooLong) || errors.Is(err, tokenizer.ErrTemplateLimit) {
+		return []tokenizer.Conversation{c}, cut, err
+	}
+	for i := 1; i < len(messages); i++ {
+		if messages[i].Role != "assistant" {
+			continue
+		}
+		var shortened bool
+		c, shortened, err = e.fit(messages[:i+1], e.Chat.EncodeLastAnswer)
+		if records != nil && (shortened || errors.Is(err, ErrTooLong)) {
+			return records, true, nil
+		}
+		if err != nil {
+			break
+		}
+		records, cut = append(records, c), cut || shortened
+	}
+	return records, cut, err
+}
+
+// fit encodes a conversation up to its last answer. If that is too long, it is cut: later
 // turns go first, then the middle of the longest messages before the first answer. No answer is
 // ever cut, for the model would not see it end.
-func (e Encoder) Conversation(messages []tokenizer.Message) (c tokenizer.Conversation, cut bool, err error) {
+func (e Encoder) fit(messages []tokenizer.Message, encode func([]tokenizer.Message) (tokenizer.Conversation, error)) (c tokenizer.Conversation, cut bool, err error) {
 	messages = slices.Clone(messages)
 	for previous := -1; ; cut = true {
-		if c, err = e.encode(messages); err != nil {
-			return c, false, err
+		if c, err = encode(messages); err != nil {
+			return c, false, withRemedy(err)
 		}
 		var ends []int // of the answers
 		for i, answer := range c.Answer {
@@ -100,8 +124,7 @@ func (e Encoder) shorten(messages []tokenizer.Message, excess int) {
 
 func (e Encoder) encode(messages []tokenizer.Message) (tokenizer.Conversation, error) {
 	if e.Chat != nil {
-		c, err := e.Chat.EncodeConversation(messages)
-		return c, withRemedy(err)
+		return e.Chat.EncodeConversation(messages)
 	}
 	last := len(messages) - 1
 	if messages[last].Role != "assistant" {
@@ -134,7 +157,7 @@ func (e Encoder) EndTokens() []int32 {
 // AnswerEnd returns the token that ends an answer in training, or else the tokenizer's end token.
 func (e Encoder) AnswerEnd() int32 {
 	e.Length = 1 << 20
-	c, _, err := e.Conversation([]tokenizer.Message{{Role: "user", Content: "a"}, {Role: "assistant", Content: "b"}})
+	c, _, err := e.fit([]tokenizer.Message{{Role: "user", Content: "a"}, {Role: "assistant", Content: "b"}}, e.encode)
 	if err != nil {
 		return e.Tokenizer.Special().EOS
 	}

@@ -64,10 +64,10 @@ func (w *sequenceWriter) example(x corpus.Example, line int) error {
 
 // conversation queues a conversation. Its template is the user's program, so no other machine runs it.
 func (w *sequenceWriter) conversation(messages []tokenizer.Message, line int) error {
-	var c tokenizer.Conversation
+	var records []tokenizer.Conversation
 	var cut bool
 	var err error
-	work := &offload.Local{Run: func() { c, cut, err = w.encoder.Conversation(messages) }}
+	work := &offload.Local{Run: func() { records, cut, err = w.encoder.Records(messages) }}
 	for _, m := range messages {
 		work.TextBytes += len(m.Content)
 	}
@@ -81,7 +81,12 @@ func (w *sequenceWriter) conversation(messages []tokenizer.Message, line int) er
 		case cut:
 			addSkippedLine(&w.cut, line)
 		}
-		return w.sequence(c)
+		for _, c := range records {
+			if err := w.sequence(c); err != nil {
+				return err
+			}
+		}
+		return nil
 	}, offload.Item{Local: work})
 }
 
