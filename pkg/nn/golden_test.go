@@ -98,7 +98,7 @@ func (g *golden) plan(t *testing.T, exact bool) *Plan {
 	in := Input{Shape: g.Input, Tokens: g.Tokens, Padded: g.layout == "padded",
 		Target: Target{Kind: TargetKind(g.Target.Kind), Classes: g.Target.Classes, Shape: g.Target.Shape, Mixed: g.Target.Mixed}}
 	if g.layout == "packed" {
-		in.Features = []Feature{{"words", Value{Shape: g.Input, Tokens: g.Tokens, Variable: true}}}
+		in.Features = []Feature{{Name: "words", Value: Value{Shape: g.Input, Tokens: g.Tokens, Variable: true}}}
 	}
 	return mustPlan(t, spec, in)
 }

@@ -125,7 +125,7 @@ func randomComposition(seed uint64, positions int) Spec {
 func TestRandomCompositions(t *testing.T) {
 	const longest = 3
 	in := classInput(3, 2, 4)
-	sequences := Input{Features: []Feature{{"x", Value{Shape: []int{longest, 2, 4}, Variable: true}}},
+	sequences := Input{Features: []Feature{{Name: "x", Value: Value{Shape: []int{longest, 2, 4}, Variable: true}}},
 		Targets: []Target{{Name: "y", Kind: TargetClass, Classes: 3, Shape: []int{longest}, Along: "x"}}}
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -161,7 +161,7 @@ func TestChunksOfProgramsChangeNoBit(t *testing.T) {
 func TestComposedLossSkipsMaskedTargets(t *testing.T) {
 	spec := classSpec(1, layers(l("dense", "units", 1)))
 	spec.Loss, spec.Metrics, spec.Exact = composed("mse", l("divide", "from", from("output", "target")), l("pow", "exponent", 2)), nil, false
-	plan := mustPlan(t, spec, Input{Features: []Feature{{"x", Value{Shape: []int{1}}}}, Targets: []Target{{Name: "y", Kind: TargetValue}}})
+	plan := mustPlan(t, spec, Input{Features: []Feature{{Name: "x", Value: Value{Shape: []int{1}}}}, Targets: []Target{{Name: "y", Kind: TargetValue}}})
 	var results []string
 	for _, rows := range []int{1, 2} {
 		tr := newTrainer(t, plan, 2, 1)

@@ -50,7 +50,7 @@ func (g triplets) batch(lanes ...int) *Batch {
 
 func textInputs(names ...string) (in Input) {
 	for _, name := range names {
-		in.Features = append(in.Features, Feature{name, Value{Shape: []int{4}, Tokens: 9, Variable: true}})
+		in.Features = append(in.Features, Feature{Name: name, Value: Value{Shape: []int{4}, Tokens: 9, Variable: true}})
 	}
 	return in
 }

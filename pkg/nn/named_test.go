@@ -16,7 +16,7 @@ func from(names ...string) []string { return names }
 // taggerInput has words of variable length with a tag each, and numbers with a masked score.
 func taggerInput(maxLength int) Input {
 	return Input{
-		Features: []Feature{{"words", Value{Shape: []int{maxLength}, Tokens: 6, Variable: true}}, {"numbers", Value{Shape: []int{3}}}},
+		Features: []Feature{{Name: "words", Value: Value{Shape: []int{maxLength}, Tokens: 6, Variable: true}}, {Name: "numbers", Value: Value{Shape: []int{3}}}},
 		Targets: []Target{{Name: "tags", Kind: TargetClass, Classes: 6, Shape: []int{maxLength}, Along: "words"},
 			{Name: "score", Kind: TargetValue}},
 	}
