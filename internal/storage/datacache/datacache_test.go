@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -36,7 +37,7 @@ func aged(t *testing.T, size int64, hours map[string]int) Dir {
 }
 
 func TestTrim(t *testing.T) {
-	d := aged(t, 100, map[string]int{"old.table": 4, "train.shard": 5, "new.entry": 1, "middle.shard": 2, "lockstep-1.tmp": 9, "lockstep-2.tmp": 30, "notes": 99})
+	d := aged(t, 100, map[string]int{"old.table": 4, "train.shard": 5, "new.entry": 1, "middle.shard": 2, "lockstep-1.tmp": 0, "lockstep-2.tmp": 30, "notes": 99})
 	if err := d.Trim(200, time.Now(), []string{"train"}); err != nil {
 		t.Error(err)
 	}
@@ -58,6 +59,53 @@ func TestMakeRoom(t *testing.T) {
 	}
 	if err := d.MakeRoom(1<<60, nil); !errors.Is(err, ErrNoRoom) || len(names(t, d)) != 2 {
 		t.Errorf("more than the disk: error %v, left are %v", err, names(t, d))
+	}
+}
+
+// The table of a test set must not evict the shards of a training set that is larger than the limit.
+func TestFilesInUseExceedTheLimitButNotHalfOfTheDisk(t *testing.T) {
+	d := aged(t, 100, map[string]int{"a.shard": 0, "b.shard": 0, "old.shard": 2})
+	if err := d.makeRoom(10, nil, 150, 1000); err != nil || !slices.Equal(names(t, d), []string{"a.shard", "b.shard"}) {
+		t.Errorf("error %v, left are %v; want the new shards", err, names(t, d))
+	}
+	if err := d.makeRoom(10, nil, 150, 100); err != nil || len(names(t, d)) != 1 {
+		t.Errorf("on a small disk: error %v, left are %v; want one shard", err, names(t, d))
+	}
+}
+
+func TestClear(t *testing.T) {
+	d := aged(t, 0, map[string]int{"a.shard": 0, "b.entry": 2, "lockstep-1.tmp": 0, "notes": 99})
+	if err := d.Clear(); err != nil || !slices.Equal(names(t, d), []string{"notes"}) {
+		t.Errorf("error %v, left are %v", err, names(t, d))
+	}
+}
+
+func TestScratchLeavesNoFileAndNoFullDisk(t *testing.T) {
+	d := Dir(t.TempDir())
+	f, err := d.Scratch()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Discard()
+	if _, total := f.faults.DiskSpace(string(d)); total == 0 || runtime.GOOS == "windows" {
+		t.Skip("needs the free space, and files without a name")
+	}
+	f.faults.Full = func() bool { return true }
+	if _, err := f.Write(make([]byte, checkBytes)); !errors.Is(err, ErrNoRoom) || len(names(t, d)) > 0 {
+		t.Errorf("error %v, files %v", err, names(t, d))
+	}
+}
+
+func TestBuildsOfEqualSizeAndTimeDiffer(t *testing.T) {
+	path, epoch := filepath.Join(t.TempDir(), "lockstep"), time.Unix(1, 0)
+	build := func(content string) string {
+		if err := errors.Join(os.WriteFile(path, []byte(content), 0o600), os.Chtimes(path, epoch, epoch)); err != nil {
+			t.Fatal(err)
+		}
+		return programID(path)
+	}
+	if first, second, again := build("one"), build("two"), build("one"); first == second || first != again {
+		t.Errorf("the builds are %q, %q and %q", first, second, again)
 	}
 }
 

@@ -13,13 +13,15 @@
 // under a temporary name and then renamed. It is not synced: readers verify what they read, and a
 // file that is missing or damaged is a cache miss. Before files are added, the least recently used
 // ones are removed, so that the directory stays within Limit and within half of the disk space that
-// it could use.
+// it could use. Only the latter bound evicts files of the last hour: a dataset is added in several steps,
+// and its shards must still be there when the last has ended.
 package datacache
 
 import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,11 +29,13 @@ import (
 	"time"
 
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
-	"github.com/lockstep-ml/lockstep/internal/storage/atomicfile"
 )
 
-// Limit bounds the bytes of a directory, unless a single dataset is larger.
+// Limit bounds the bytes of a directory, unless the files that are in use take more.
 const Limit = 32 << 30
+
+// useTime is how long a file counts as in use after it was opened or written.
+const useTime = time.Hour
 
 // maxFiles bounds the files of a directory, and with them the time to list it.
 const maxFiles = 1 << 15
@@ -41,8 +45,8 @@ const (
 	shardSuffix = ".shard"
 	entrySuffix = ".entry"
 	oldSuffix   = ".table" // of earlier versions; only ever removed
-	// TempPattern is that of unfinished files, for os.CreateTemp. They are removed after a day.
-	TempPattern = "lockstep-*.tmp"
+	// tempPattern is that of unfinished files, for os.CreateTemp. They are removed after useTime.
+	tempPattern = "lockstep-*.tmp"
 )
 
 // ErrNoRoom means that the cache cannot take a file. Go on without the cache.
@@ -63,59 +67,6 @@ func (d Dir) open(name string) (*os.File, error) {
 	return os.Open(d.path(name))
 }
 
-// Temp is a file that is being written. Commit or Discard it.
-type Temp struct {
-	*os.File
-	dir  Dir
-	done bool
-}
-
-// Create starts a file.
-func (d Dir) Create() (*Temp, error) {
-	if d == "" {
-		return nil, ErrNoRoom
-	}
-	if err := os.MkdirAll(string(d), 0o700); err != nil {
-		return nil, err
-	}
-	f, err := os.CreateTemp(string(d), TempPattern)
-	if err != nil {
-		return nil, err
-	}
-	return &Temp{File: f, dir: d}, nil
-}
-
-// Commit closes the file and makes it the entry of a key.
-func (t *Temp) Commit(key string) error {
-	defer t.Discard()
-	info, err := t.Stat()
-	if err == nil {
-		err = t.dir.MakeRoom(info.Size(), nil)
-	}
-	if err != nil {
-		return err
-	}
-	return t.rename(key + entrySuffix)
-}
-
-func (t *Temp) rename(name string) error {
-	err := t.Close()
-	if err == nil {
-		err = atomicfile.Rename(t.Name(), t.dir.path(name))
-	}
-	t.done = err == nil
-	return err
-}
-
-// Discard closes and removes the file, unless it was committed.
-func (t *Temp) Discard() {
-	if !t.done {
-		t.done = true
-		_ = t.Close()           // nobody will read it
-		_ = os.Remove(t.Name()) // a leftover is removed after a day
-	}
-}
-
 // MakeRoom evicts files so that size more bytes fit. The shards in keep stay, even beyond Limit.
 func (d Dir) MakeRoom(size int64, keep []string) error {
 	if d == "" {
@@ -124,17 +75,26 @@ func (d Dir) MakeRoom(size int64, keep []string) error {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return err
 	}
-	kept, others := d.list(keep, time.Now())
-	limit := int64(Limit)
-	if space, total := (machine.Faults{}).DiskSpace(string(d)); total > 0 {
-		if space += bytesOf(kept) + bytesOf(others); size+bytesOf(kept) > space/2 {
-			return fmt.Errorf("%w: %d bytes would fill the disk of %s", ErrNoRoom, size, d)
-		}
-		limit = min(limit, space/2)
+	free, total := (machine.Faults{}).DiskSpace(string(d))
+	if total == 0 {
+		free = math.MaxInt64 / 2
 	}
-	_ = d.evict(others, limit-size-bytesOf(kept)) // on Windows another process may have a file open
+	return d.makeRoom(size, keep, Limit, free)
+}
+
+func (d Dir) makeRoom(size int64, keep []string, limit, free int64) error {
+	kept, others := d.list(keep, time.Now())
+	fixed, half := size+bytesOf(kept), (free+bytesOf(kept)+bytesOf(others))/2
+	if fixed > half {
+		return fmt.Errorf("%w: %d bytes would fill the disk of %s", ErrNoRoom, size, d)
+	}
+	inUse := slices.DeleteFunc(slices.Clone(others), func(f os.FileInfo) bool { return time.Since(f.ModTime()) > useTime })
+	_ = d.evict(others, min(max(limit-fixed, bytesOf(inUse)), half-fixed)) // on Windows another process may have a file open
 	return nil
 }
+
+// Clear removes all files of the cache, including unfinished ones.
+func (d Dir) Clear() error { return d.Trim(-1, time.Now().Add(2*useTime), nil) }
 
 // Trim marks the shards in keep as used now, and removes the least recently used of the other files
 // until they take at most limit bytes.
@@ -148,7 +108,7 @@ func (d Dir) Trim(limit int64, now time.Time, keep []string) error {
 }
 
 // list returns the shards in keep, and the other files of the cache. It removes the temporary files
-// of processes that were killed: nobody writes one for a day.
+// of processes that were killed: a live one loses at most an entry.
 func (d Dir) list(keep []string, now time.Time) (kept, others []os.FileInfo) {
 	keep = slices.Sorted(slices.Values(keep))
 	entries, _ := os.ReadDir(string(d)) // what cannot be listed cannot be removed
@@ -158,13 +118,13 @@ func (d Dir) list(keep []string, now time.Time) (kept, others []os.FileInfo) {
 			continue
 		}
 		name := entry.Name()
-		temporary, _ := filepath.Match(TempPattern, name) // the pattern is valid
+		temporary, _ := filepath.Match(tempPattern, name) // the pattern is valid
 		switch _, found := slices.BinarySearch(keep, strings.TrimSuffix(name, shardSuffix)); {
 		case found:
 			kept = append(kept, info)
 		case slices.Contains([]string{shardSuffix, entrySuffix, oldSuffix}, filepath.Ext(name)):
 			others = append(others, info)
-		case temporary && now.Sub(info.ModTime()) > 24*time.Hour:
+		case temporary && now.Sub(info.ModTime()) > useTime:
 			_ = os.Remove(d.path(name)) // it only takes space
 		}
 	}

@@ -2,6 +2,8 @@ package datacache
 
 import (
 	"bytes"
+	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -21,14 +23,32 @@ import (
 // pointers and includes unexported fields, but leaves out fields that are tagged json:"-".
 func Key(kind string, parts ...any) string {
 	h := sha256.New()
-	fmt.Fprintln(h, kind, buildinfo.Edition, buildinfo.Version(), runtime.Version())
-	if program, err := os.Executable(); err == nil { // builds from edited sources share a version
-		if info, err := os.Stat(program); err == nil {
-			fmt.Fprintln(h, info.Size(), info.ModTime().UnixNano())
-		}
-	}
+	fmt.Fprintln(h, kind, buildinfo.Edition, buildinfo.Version(), runtime.Version(), thisProgram)
 	describe(h, reflect.ValueOf(parts))
 	return hex.EncodeToString(h.Sum(nil))
+}
+
+// thisProgram tells builds from edited sources apart, which share a version. It is read at the start,
+// and on Linux from the running binary, because the next build may replace the file.
+var thisProgram = func() string {
+	path, _ := os.Executable()
+	return cmp.Or(programID("/proc/self/exe"), programID(path), rand.Text())
+}()
+
+// programID returns the size and time of a program's file, and a checksum of its beginning, which has Go's
+// build ID: some build systems give all files one time. It returns "" if the file cannot be read.
+func programID(path string) string {
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close() // opened for reading only
+	info, err := f.Stat()
+	head := sha256.New()
+	if _, failed := io.Copy(head, io.LimitReader(f, 32<<10)); err != nil || failed != nil {
+		return ""
+	}
+	return fmt.Sprintf("%d %d %x", info.Size(), info.ModTime().UnixNano(), head.Sum(nil))
 }
 
 // describe writes a text that differs for different values.

@@ -44,8 +44,11 @@ type Writer struct {
 	size int64
 }
 
-// Create begins an entry. It returns nil if there is no place for it.
+// Create begins an entry. It returns nil if there is no place for it, or was none earlier in the session.
 func (f *File) Create(key string) *Writer {
+	if _, refused := f.session.refused.Load(key); refused {
+		return nil
+	}
 	w := &Writer{file: f, key: key, dir: f.dir, sum: newChecksum()}
 	var err error
 	if w.temp, err = w.dir.Create(); err != nil {
@@ -58,11 +61,22 @@ func (f *File) Create(key string) *Writer {
 	return w
 }
 
-// Add appends a block. If that fails, Commit discards the entry.
+// Add appends a block. If that fails, it discards the entry.
 func (w *Writer) Add(block []byte) {
+	if w.temp == nil {
+		return
+	}
 	_, _ = w.out.Write(binary.LittleEndian.AppendUint64(w.out.AvailableBuffer(), uint64(len(block))))
-	_, _ = w.out.Write(block)
+	if _, err := w.out.Write(block); err != nil {
+		w.refuse()
+	}
 	w.size += sizeBytes + int64(len(block))
+}
+
+// refuse frees the space of an entry that does not fit, and keeps later passes from writing it again.
+func (w *Writer) refuse() {
+	w.Discard()
+	w.file.session.refused.Store(w.key, true)
 }
 
 // Commit completes the entry with its metadata, unless the file has changed since it was hashed.
@@ -70,11 +84,12 @@ func (w *Writer) Commit(ctx context.Context, metadata any) {
 	defer w.Discard()
 	text, err := json.Marshal(metadata)
 	_, _ = w.out.Write(binary.LittleEndian.AppendUint64(text, uint64(w.size)))
-	if err != nil || w.out.Flush() != nil || !w.file.unchanged(ctx) {
+	if err != nil || w.temp == nil || w.out.Flush() != nil || !w.file.unchanged(ctx) {
 		return
 	}
 	sum := w.sum.Sum32()
 	if _, err := w.temp.Write(binary.LittleEndian.AppendUint32(nil, sum)); err != nil || w.temp.Commit(w.key) != nil {
+		w.refuse()
 		return
 	}
 	w.temp = nil

@@ -123,3 +123,19 @@ func TestASessionWorksWithoutAUsableCache(t *testing.T) {
 		}
 	}
 }
+
+func TestEntryThatFailsIsRemovedAtOnceAndNotRepeated(t *testing.T) {
+	dir := datacache.Dir(t.TempDir())
+	ctx, f := open(t, dir, "a,b")
+	w := f.Create(f.Key(','))
+	check(t, w.temp.Close()) // writes fail, as on a full disk
+	w.Add(make([]byte, 1<<17))
+	if left, _ := os.ReadDir(string(dir)); len(left) > 0 {
+		t.Errorf("left are %v", left)
+	}
+	w.Add([]byte("more"))
+	w.Commit(ctx, 7)
+	if got := read(ctx, t, f, ','); got != "" || f.Create(f.Key(',')) != nil {
+		t.Errorf("the entry is %q, or is written again", got)
+	}
+}

@@ -28,6 +28,8 @@ const (
 
 // Session remembers the files and entries that one preparation has seen. It is safe for concurrent use.
 type Session struct {
+	refused sync.Map // the keys of entries that had no room
+
 	mu       sync.Mutex
 	temp     datacache.Dir       // "" until it is needed
 	heads    map[string][]byte   // by version

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/base/progress"
@@ -36,7 +35,6 @@ type Column struct {
 	Mem    []byte
 	File   datacache.File
 	Offset int64
-	remove string // the file to remove when the table is closed, or ""
 
 	// A column of variable length is an index into values, which holds the bytes of all records.
 	values  *Column
@@ -112,9 +110,6 @@ func (t *Table) Close() error {
 	for _, p := range t.files() {
 		if p.File != nil {
 			errs = append(errs, p.File.Close())
-		}
-		if p.remove != "" {
-			errs = append(errs, os.Remove(p.remove))
 		}
 	}
 	return errors.Join(errs...)

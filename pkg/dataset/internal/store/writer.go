@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/pkg/shard"
@@ -22,7 +21,7 @@ type Writer struct {
 	stride int64
 	Expect int64 // bytes to come, as far as is known
 	buf    []byte
-	f      *os.File
+	f      *datacache.Temp
 	w      *bufio.Writer
 	n      int64
 
@@ -81,11 +80,7 @@ func (s *Writer) Write(b []byte) (int, error) {
 
 // spill moves the column to a file.
 func (s *Writer) spill() error {
-	dir := s.store.directory()
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(dir, datacache.TempPattern)
+	f, err := datacache.Dir(s.store.directory()).Scratch()
 	if err != nil {
 		return err
 	}
@@ -109,8 +104,16 @@ func (s *Writer) Finish() (Column, error) {
 	if err := s.w.Flush(); err != nil {
 		return p, s.failed(err)
 	}
-	p.File, p.remove, s.f = s.f, s.f.Name(), nil
+	p.File, s.f = scratchFile{s.f}, nil
 	return p, nil
+}
+
+// scratchFile is the file of a column, which Close removes.
+type scratchFile struct{ *datacache.Temp }
+
+func (f scratchFile) Close() error {
+	f.Discard()
+	return nil
 }
 
 // Discard throws an unfinished column away.
@@ -119,8 +122,7 @@ func (s *Writer) Discard() {
 		s.values.Discard()
 	}
 	if s.f != nil {
-		_ = s.f.Close() // nobody will read it
-		_ = os.Remove(s.f.Name())
+		s.f.Discard()
 		s.f = nil
 	}
 }
