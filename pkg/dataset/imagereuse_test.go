@@ -95,6 +95,18 @@ func TestOtherSplitsOfImagesDecodeNothing(t *testing.T) {
 	}
 }
 
+// Both jobs have the same training and test images, under each other's names.
+func TestImagesOfSwappedFoldersAreNotConfused(t *testing.T) {
+	cache := t.TempDir()
+	for _, names := range [][2]string{{"a", "b"}, {"b", "a"}} {
+		files := map[string][]byte{}
+		for i := range 4 {
+			files[fmt.Sprintf("%s/%d/x.png", names[i/2], i%2)] = pngOf(t, 2, 2, plain(color.NRGBA{uint8(50 * i), 0, 0, 255}))
+		}
+		inspectCached(t, map[string]any{"format": "images", "train": names[0], "test": names[1], "size": 1}, folder(t, files), cache)
+	}
+}
+
 func TestImageCacheMisses(t *testing.T) {
 	damage := func(suffix string, change func([]byte) []byte) func(map[string]any, string, string) error {
 		return func(_ map[string]any, _, cache string) error {

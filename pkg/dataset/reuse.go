@@ -126,7 +126,8 @@ func (p *preparation) reuseOrRun(ctx context.Context) (Manifests, *Summary, erro
 			return found.Manifests, found.Summary, nil
 		}
 		if o, ok := p.spec.Options.(*Images); ok {
-			p.images = imagecache.Open(ctx, dir, datacache.Key("images", c.key, images.Encoder(o), images.Rules(o)))
+			paths := []string{p.spec.Train.Path, p.spec.Test.Path, p.spec.Validation.Path} // which identify an image
+			p.images = imagecache.Open(ctx, dir, datacache.Key("images", c.key, paths, images.Encoder(o), images.Rules(o)))
 		}
 		defer p.images.Close()
 	}
