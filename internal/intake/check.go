@@ -58,15 +58,27 @@ func WithWorkers(ctx context.Context, w offload.Workers) context.Context {
 func checkStep() step[Checked] { return step[Checked]{"check", check} }
 
 func check(ctx context.Context, reader job.Reader, r Request) (c Checked, err error) {
-	ctx = offload.With(ctx, offload.ParentPool(ctx))
 	reader.Decoding.Cache, reader.Decoding.Threads = r.Cache, r.Threads
 	if reader.Scope, err = r.Files.scope(); err != nil {
 		return c, err
 	}
-	if c.Submit, err = submission(ctx, reader, r.Job); err != nil && !reader.Scope.Sent() && lacksFiles(reader, r.Job) {
+	if c.Submit, err = pooledSubmission(ctx, offload.ParentPool(ctx), reader, r.Job); err != nil && !reader.Scope.Sent() && lacksFiles(reader, r.Job) {
 		err = Missing(err)
 	}
 	return c, err
+}
+
+// pooledSubmission is submission with the help of a pool, and again without it if that computes wrongly.
+func pooledSubmission(ctx context.Context, pool offload.Pool, reader job.Reader, r *pb.SubmitRequest) (*cluster.Submit, error) {
+	pooled := offload.With(ctx, pool)
+	op, err := submission(pooled, reader, r)
+	if !offload.Wrong(pooled) {
+		return op, err
+	}
+	if op, err = submission(ctx, reader, r); err == nil {
+		op.Notes = append(op.Notes, "warning: a worker encoded a batch of the data wrongly, so the leader encoded all data itself; check the memory and CPU of the workers that helped")
+	}
+	return op, err
 }
 
 // submission checks everything that can be checked before a job starts: the job file, the

@@ -1,7 +1,9 @@
 package offload
 
 import (
+	"bytes"
 	"context"
+	"reflect"
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/format/imagefile"
@@ -164,9 +166,16 @@ func (item Item) cost() int {
 }
 
 // fits reports whether a result from another machine has the form of one for the item.
-func (r Result) fits(item Item) bool {
+func (e Encoder) fits(r Result, item Item) bool {
 	if item.Image != nil {
 		return r.Broken != "" || len(r.Pixels) == item.Image.pixels()
 	}
-	return item.Text.Kind != TextPair || len(r.TypeIDs) == len(r.IDs)
+	unknown := func(id int32) bool { return id < 0 || int(id) >= e[item.Text.Tokenizer].VocabSize() }
+	return !slices.ContainsFunc(r.IDs, unknown) && (item.Text.Kind != TextPair || len(r.TypeIDs) == len(r.IDs))
+}
+
+// equal does not tell empty slices from nil, as gob does not.
+func (r Result) equal(o Result) bool {
+	return bytes.Equal(r.Pixels, o.Pixels) && reflect.DeepEqual(r.Original, o.Original) && r.Broken == o.Broken &&
+		slices.Equal(r.IDs, o.IDs) && slices.Equal(r.TypeIDs, o.TypeIDs) && r.Length == o.Length
 }

@@ -10,6 +10,11 @@
 // A Queue collects items into batches, gives each batch to the thread or the machine that is free first,
 // and returns the results in the order of the items. A result depends on its item alone, so a dataset is
 // the same whoever encodes which part. A task that fails elsewhere is run locally.
+//
+// # Faulty machines
+//
+// A queue repeats the first and every 16th task that ran elsewhere. If a result differs, the earlier ones
+// are suspect too, so the queue fails. That finds a machine that often computes wrongly, not a single error.
 package offload
 
 import (
@@ -20,6 +25,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/lockstep-ml/lockstep/internal/base/panics"
 	"github.com/lockstep-ml/lockstep/pkg/tokenizer"
@@ -42,8 +48,23 @@ type Pool interface {
 
 type poolKey struct{}
 
+// checkedPool is a pool with what its queues have found.
+type checkedPool struct {
+	Pool
+	results atomic.Int64
+	wrong   atomic.Bool
+}
+
 // With returns a context in which queues use a pool besides the cores of this machine.
-func With(ctx context.Context, p Pool) context.Context { return context.WithValue(ctx, poolKey{}, p) }
+func With(ctx context.Context, p Pool) context.Context {
+	return context.WithValue(ctx, poolKey{}, &checkedPool{Pool: p})
+}
+
+// Wrong reports whether the pool of ctx has returned a wrong result: repeat the work without the pool.
+func Wrong(ctx context.Context) bool {
+	p, ok := ctx.Value(poolKey{}).(*checkedPool)
+	return ok && p.wrong.Load()
+}
 
 // Runner runs tasks on this machine. The zero Runner is ready, and is safe for concurrent use.
 type Runner struct {

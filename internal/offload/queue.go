@@ -3,6 +3,7 @@ package offload
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
@@ -26,6 +27,11 @@ const localBatches = 16
 // maxRemote bounds the tasks that a pool runs at once.
 const maxRemote = 1024
 
+// checkEvery is the number of a pool's results of which one is computed again.
+const checkEvery = 16
+
+var errWrong = errors.New("another machine has encoded a batch wrongly")
+
 // maxMemory bounds the bytes of the images that are decoded at once. Queued batches take half as much again.
 const maxMemory = 2 << 30
 
@@ -35,7 +41,7 @@ type Queue struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	encoder Encoder
-	pool    Pool
+	pool    *checkedPool
 	setup   func() ([]byte, error)
 
 	// A batch takes a token from one of these channels while it runs.
@@ -72,7 +78,7 @@ func NewQueue(ctx context.Context, threads int, tokenizers ...*tokenizer.Tokeniz
 	}
 	q := &Queue{encoder: tokenizers, room: memory / 2, local: make(chan struct{}, threads), remote: make(chan struct{}, maxRemote)}
 	q.ctx, q.cancel = context.WithCancel(ctx)
-	q.pool, _ = ctx.Value(poolKey{}).(Pool)
+	q.pool, _ = ctx.Value(poolKey{}).(*checkedPool)
 	q.setup = sync.OnceValues(func() ([]byte, error) { return setupOf(q.encoder) })
 	for range threads {
 		q.local <- struct{}{}
@@ -168,8 +174,30 @@ func (q *Queue) run(items []Item, remote chan struct{}) ([]Result, error) {
 		if remote <- token; results == nil {
 			return q.run(items, nil)
 		}
-		return results, nil
+		return results, q.check(items, results)
 	}
+}
+
+// check compares some of the pool's results with those of this machine: a sample of the batches, and
+// every broken image, since that is left out of the dataset.
+func (q *Queue) check(items []Item, results []Result) error {
+	sampled := q.pool.results.Add(1)%checkEvery == 1
+	var again []Item
+	var got []Result
+	for i, r := range results {
+		if sampled || r.Broken != "" {
+			again, got = append(again, items[i]), append(got, r)
+		}
+	}
+	if len(again) == 0 {
+		return nil
+	}
+	want, err := q.run(again, nil)
+	if err != nil || slices.EqualFunc(got, want, Result.equal) {
+		return err
+	}
+	q.pool.wrong.Store(true)
+	return errWrong
 }
 
 // send returns the results that the pool makes of items, or nil if that fails.
@@ -183,7 +211,7 @@ func (q *Queue) send(items []Item) (results []Result) {
 		return nil
 	}
 	output, err := q.pool.Run(q.ctx, Task{Setup: setup, Input: input})
-	if err != nil || unpack(output, &results) != nil || !slices.EqualFunc(results, items, Result.fits) {
+	if err != nil || unpack(output, &results) != nil || !slices.EqualFunc(results, items, q.encoder.fits) {
 		return nil
 	}
 	return results

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/lockstep-ml/lockstep/internal/base/child"
 	"github.com/lockstep-ml/lockstep/internal/offload"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
@@ -25,10 +24,11 @@ type encodingServer struct {
 	log  *zap.Logger
 }
 
-// newEncodingServer returns a server whose children together need at most the memory of the worker.
+// newEncodingServer returns a server whose children together need at most a quarter of the worker's memory, since
+// the worker may get a job at any time.
 func (w *worker) newEncodingServer() *encodingServer {
 	children := w.config.Children
-	children.Memory = cmp.Or(children.Memory, w.memory.limit/child.DefaultParallel)
+	children.Memory = cmp.Or(children.Memory, w.memory.limit/4)
 	return &encodingServer{host: offload.NewHost(children, w.config.Threads), log: w.config.Log}
 }
 
