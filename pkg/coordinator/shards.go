@@ -26,6 +26,16 @@ func (c Config) preparedDir() string {
 	return cmp.Or(c.ImageCache, filepath.Join(c.DataDir, "prepared"))
 }
 
+// clearPrepared empties the cache in DataDir, whose disk the blob store needs.
+func (c *Coordinator) clearPrepared() {
+	if c.conf.ImageCache != "" {
+		return
+	}
+	if err := datacache.Dir(c.conf.preparedDir()).Clear(); err != nil {
+		c.log.Warn("cannot empty the cache of prepared datasets", zap.Error(err))
+	}
+}
+
 // storeShards makes the shards of a checked job durable, and names them in its command. If the stores have
 // no room, it adds a warning to the command instead. Call release after proposing it. The error is a gRPC status.
 func (c *Coordinator) storeShards(ctx context.Context, op *cluster.Submit) (release func(), err error) {
@@ -34,6 +44,7 @@ func (c *Coordinator) storeShards(ctx context.Context, op *cluster.Submit) (rele
 		return func() {}, nil
 	}
 	progress.Report(ctx, "storing shards", 0, 0)
+	defer c.data.store.HoldList(op.DataRoot)() // no job names the upload yet, and its shards must not evict it
 	id, release, err := c.data.store.PutShards(ctx, names, datacache.Dir(c.conf.preparedDir()).ShardPath)
 	if err == nil {
 		if err = c.replicateList(ctx, id); err == nil {

@@ -50,10 +50,10 @@ func (l *leader) idleWarning(op *cluster.Submit) []string {
 		"and a global_batch of at least that, which changes the result", op.Lanes, free, free)}
 }
 
-// freeWorkers returns the workers that are alive and have no job.
+// freeWorkers returns the workers that are alive, have no job and are not quarantined.
 func (l *leader) freeWorkers() (free []*pb.Hello) {
-	busy := map[string]bool{}
-	for _, j := range l.c.fsm.jobs() {
+	busy, state := map[string]bool{}, l.c.fsm.clone()
+	for _, j := range state.Jobs() {
 		for _, m := range j.Members {
 			busy[m.Worker] = busy[m.Worker] || j.Phase.Holds()
 		}
@@ -64,7 +64,7 @@ func (l *leader) freeWorkers() (free []*pb.Hello) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, s := range l.sessions {
-		if s.alive(time.Now(), l.c.conf) && !busy[id] {
+		if s.alive(time.Now(), l.c.conf) && !busy[id] && !state.Quarantined(id, s.hello.Incarnation) {
 			free = append(free, s.hello)
 		}
 	}

@@ -73,7 +73,7 @@ func newData(c *Coordinator) (d *data, err error) {
 	if err != nil {
 		return nil, err
 	}
-	d.store.Faults = c.conf.Faults
+	d.store.Faults, d.store.Reclaim = c.conf.Faults, c.clearPrepared
 	d.store.OnDamage = func(f blobstore.File) {
 		c.log.Error("dropped a damaged file, which will be copied again; check the disk", zap.String("sha256", f.SHA256))
 		d.damaged.Store(true)

@@ -78,6 +78,10 @@ func (s *Store) evictLocked(need int64, keep map[string]bool) error {
 	}
 	if free, total := s.Faults.DiskSpace(s.dir); total > 0 {
 		reserve := min(total/20, maxReserve)
+		if need+pending+reserve-free > spare && s.Reclaim != nil {
+			s.Reclaim()
+			free, _ = s.Faults.DiskSpace(s.dir)
+		}
 		if short = need + pending + reserve - free; short > spare {
 			return fmt.Errorf("%w: they take %s, and the disk has %s left, of which %s must stay free; free space on the disk of this machine",
 				ErrFull, Bytes(need), Bytes(free), Bytes(pending+reserve))

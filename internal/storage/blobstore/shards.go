@@ -40,15 +40,14 @@ func (s *Store) PutShards(ctx context.Context, names []string, path func(name st
 	if room := s.Room(); need > max(room/2, 0) {
 		return "", nil, fmt.Errorf("%w: the shards take %s, more than half of the %s that are left (flag --sent-data)", ErrFull, Bytes(need), Bytes(max(room, 0)))
 	}
-	release = s.Hold(files...)
+	defer s.Hold(files...)()
 	if err = s.adoptAll(ctx, files, path); err == nil {
 		id, err = s.putList(ctx, l)
 	}
 	if err != nil {
-		release()
 		return "", nil, err
 	}
-	return shardScheme + strings.TrimPrefix(id, scheme), release, nil
+	return shardScheme + strings.TrimPrefix(id, scheme), s.HoldList(id), nil
 }
 
 // adoptAll adds those of some files of this machine that are missing or damaged.
@@ -110,6 +109,16 @@ func (s *Store) Hold(files ...File) (release func()) {
 	}
 	add(1)
 	return sync.OnceFunc(func() { add(-1) })
+}
+
+// HoldList is Hold for a list and its files. It holds nothing if the store lacks a list with this id.
+func (s *Store) HoldList(id string) (release func()) {
+	files, err := s.Files(id)
+	if err != nil {
+		return func() {}
+	}
+	list, _ := listOf(id) // Files has parsed it
+	return s.Hold(append(files, list)...)
 }
 
 // Limit returns the number of bytes that the store keeps at most.

@@ -51,10 +51,13 @@ const DefaultLimit = 100 << 30
 //
 // Its methods may be called from any goroutine. Only one process may use the directory.
 type Store struct {
-	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and Faults before
-	// the first use.
+	// OnDamage, if not nil, is called after a damaged file was dropped. Set it and the next two
+	// fields before the first use.
 	OnDamage func(File)
-	Faults   machine.Faults
+	// Reclaim, if not nil, deletes other files of the disk when eviction cannot make room there. It must
+	// not call the store.
+	Reclaim func()
+	Faults  machine.Faults
 
 	noUploads bool
 	dir       string
