@@ -152,6 +152,11 @@ func TestPaddingThatCountsIsReported(t *testing.T) {
 	for want, body := range map[string][][]any{
 		"model[2].batch_norm: batch_norm includes the padding":                               {l("transpose"), l("batch_norm"), l("global_avg_pool")},
 		"model[1].conv1d: conv1d takes the positions of the text for channels":               {l("conv1d", "filters", 4, "same", true), l("sequence_pool")},
+		"model[1].reduce: reduce along the positions includes the padding":                   {l("reduce", "kind", "mean", "axis", 0), l("flatten")},
+		"model[2].reduce: reduce along the positions":                                        {l("transpose"), l("reduce", "kind", "max"), l("global_avg_pool")},
+		"model[2].dot: dot along the positions":                                              {l("transpose", "name", "x"), l("dot", "from", []string{"x", "x"}), l("flatten")},
+		"model[2].matmul: matmul along the positions":                                        {l("transpose", "name", "x"), l("matmul", "from", []string{"x", "x"}, "transposed", true), l("flatten")},
+		"model[3].matmul: matmul along the positions":                                        {l("relu", "name", "x"), l("matmul", "from", []string{"x", "x"}, "transposed", true, "name", "scores"), l("matmul", "from", []string{"scores", "x"}), l("sequence_pool")},
 		"slice takes fixed positions":                                                        {l("lstm", "units", 2), l("slice", "start", 6), l("flatten")},
 		"global_avg_pool cannot exclude the padding of texts, because an earlier group_norm": {l("transpose"), l("group_norm", "groups", 2), l("relu"), l("global_avg_pool")},
 		"global_max_pool cannot exclude the padding":                                         {l("reshape", "shape", []any{1, 7, 4}), l("conv2d", "filters", 2), l("global_max_pool")},
@@ -161,5 +166,13 @@ func TestPaddingThatCountsIsReported(t *testing.T) {
 		if w := plan.Warnings(); len(w) != 1 || !strings.Contains(w[0].Error(), want) {
 			t.Errorf("warnings %v, want %q", w, want)
 		}
+	}
+}
+
+func TestOperationsOnEachPositionKeepThePadding(t *testing.T) {
+	model := layers(l("embedding", "dim", 4, "name", "x"), l("parameter", "name", "w"), l("multiply", "from", []string{"w", "x"}, "name", "y"),
+		l("values", "of", []any{1}, "name", "one"), l("subtract", "from", []string{"one", "y"}), l("reduce"), l("sequence_pool"), l("dense", "units", 3))
+	if w := mustPlan(t, classSpec(1, model), paddedInput(7)).Warnings(); len(w) > 0 {
+		t.Error(w)
 	}
 }

@@ -195,3 +195,27 @@ func TestMistakes(t *testing.T) {
 		t.Error("a loss without a function was accepted")
 	}
 }
+
+func TestHugeShapesAreRefused(t *testing.T) {
+	doubled := func(x op.Value, times int) op.Value {
+		for range times {
+			x = op.Concat(0, x, x)
+		}
+		return x
+	}
+	for want, f := range map[string]func(x op.Value) op.Value{
+		"concat would make":            func(x op.Value) op.Value { return doubled(x, 70) },
+		"gather can pick from at most": func(x op.Value) op.Value { return op.Gather(doubled(x, 28), op.Sum(x, 0)) },
+		"does not hold the 2 elements": func(x op.Value) op.Value { return op.Reshape(x, 1<<16, 1<<16, 1<<16, 1<<16, -1) },
+	} {
+		plain, _ := op.Model(op.Dense(op.Input("input"), 2))
+		huge, _ := op.Model(op.Dense(f(op.Input("input")), 2))
+		loss, _ := op.Loss("huge", op.Classes, func(output, _ op.Value) op.Value { return f(output) })
+		for _, spec := range []nn.Spec{{Model: huge, Loss: nn.Node{Kind: "cross_entropy"}}, {Model: plain, Loss: loss}} {
+			spec.Optimizer, spec.Lanes = nn.Node{Kind: "sgd"}, 1
+			if _, err := nn.NewPlan(spec, input(nn.Target{Kind: nn.TargetClass, Classes: 2}, 2)); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("loss %s: error %v, want %q", spec.Loss.Kind, err, want)
+			}
+		}
+	}
+}

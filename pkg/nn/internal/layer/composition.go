@@ -107,19 +107,7 @@ func (s *Site) broadcasts(kind string, x ...autodiff.Value) bool {
 		s.Fail("from", "%s needs inputs of the same shape, or shapes that differ only by axes of length 1, counted from the last; they are %s", kind, shapesString(x))
 		return false
 	}
-	return s.fits(kind, shape)
-}
-
-// fits checks that the result of an operation is not absurdly large.
-func (s *Site) fits(kind string, shape []int) bool {
-	n := 1.0
-	for _, d := range shape {
-		n *= float64(d)
-	}
-	if n > maxBroadcast {
-		s.Fail("", "%s would make %s of each record, more than %d numbers; check the shapes", kind, shapes.String(shape), maxBroadcast)
-	}
-	return n <= maxBroadcast
+	return s.fits(kind, shape, maxBroadcast)
 }
 
 func shapesString(x []autodiff.Value) string {

@@ -3,6 +3,7 @@ package layer
 import (
 	"slices"
 
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/pkg/nn/record"
 	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
 )
@@ -51,7 +52,7 @@ func trained(kinds ...LayerKind) []LayerKind {
 	return kinds
 }
 
-// Fit fits one layer of the Catalogue outside of a network.
+// Fit fits one of Kinds outside of a network.
 func Fit(n schema.Node, input record.Value, in []record.Value) (_ schema.Args, _ Fitted, errs schema.Errors) {
 	kind, ok := schema.Lookup(Kinds(), n, "layer", &errs)
 	if !ok {
@@ -63,4 +64,30 @@ func Fit(n schema.Node, input record.Value, in []record.Value) (_ schema.Args, _
 	}
 	f := fitAt(site, kind)
 	return site.Args, f, errs
+}
+
+// maxOutput bounds the elements per record of every layer. No machine holds that many; the bound keeps
+// sizes from overflowing before the memory of the network is checked.
+const maxOutput = 1 << 48
+
+// fitAt fits a layer and tracks the padding through it.
+func fitAt(s *Site, k LayerKind) Fitted {
+	before := len(*s.at.Errs)
+	f := k.Fit(s)
+	if len(*s.at.Errs) == before && s.fits(k.Name, f.Out, maxOutput) && f.Padding == nil {
+		f.Padding = s.paddingAfter(k.Name, f)
+	}
+	return f
+}
+
+// fits checks that a result has at most limit elements.
+func (s *Site) fits(kind string, shape []int, limit float64) bool {
+	n := 1.0
+	for _, d := range shape {
+		n *= float64(d)
+	}
+	if n > limit {
+		s.Fail("", "%s would make %s of each record, more than %.0f numbers; check the shapes", kind, shapes.String(shape), limit)
+	}
+	return n <= limit
 }

@@ -115,6 +115,9 @@ func reduceKind() LayerKind {
 	}
 }
 
+// maxIndices is the number of indices that a float32 can tell apart.
+const maxIndices = 1 << 24
+
 func gatherKind() LayerKind {
 	return LayerKind{
 		Entry: schema.Entry{Name: "gather", Class: schema.ClassLayer, Shapes: "(…, n), (…, 1) -> (…, 1)",
@@ -126,6 +129,10 @@ func gatherKind() LayerKind {
 			}
 			if index := x[1].Shape; len(x[0].Shape) == 0 || len(index) > 0 && index[len(index)-1] != 1 {
 				s.Fail("from", "gather needs rows (…, n) and one index for each, (…, 1); its inputs are %s", shapesString(x))
+				return Fitted{}
+			}
+			if n := x[0].Shape[len(x[0].Shape)-1]; n > maxIndices {
+				s.Fail("from", "gather can pick from at most %d elements, but the last axis has %d", maxIndices, n)
 				return Fitted{}
 			}
 			return s.compose(x[0].Gather(x[1]))
@@ -177,7 +184,7 @@ func fitMatMul(s *Site) Fitted {
 		s.Fail("from", "matmul needs matrices (…, m, k) and (…, k, n), or (…, n, k) if transposed; its inputs are %s", shapesString(x))
 		return Fitted{}
 	}
-	if !s.fits("matmul", slices.Concat(a.Shape[:rows+1], b.Shape[rows+1:])) {
+	if !s.fits("matmul", slices.Concat(a.Shape[:rows+1], b.Shape[rows+1:]), maxBroadcast) {
 		return Fitted{}
 	}
 	return s.compose(a.MatMul(b))
@@ -221,7 +228,7 @@ func fitParameter(s *Site) Fitted {
 			s.Fail("initial", "cannot be combined with deviation; choose one, and add a constant with the layer add")
 		}
 	}
-	if !s.fits("parameter", w.Shape) {
+	if !s.fits("parameter", w.Shape, maxBroadcast) {
 		return Fitted{}
 	}
 	return s.compose(s.operand().Parameter(w.Shape...), w)

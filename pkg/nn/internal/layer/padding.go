@@ -8,22 +8,16 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/schema"
 )
 
-// fitAt fits a layer and tracks the padding through it.
-func fitAt(s *Site, k LayerKind) Fitted {
-	before := len(*s.at.Errs)
-	f := k.Fit(s)
-	if len(*s.at.Errs) == before && f.Padding == nil {
-		f.Padding = s.paddingAfter(k.Name, f)
-	}
-	return f
-}
-
 // paddingAfter returns the padding of a layer's output. Unless it is named here, a layer that
 // keeps the size of the axis of the positions is taken to keep them apart.
 func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 	i := slices.IndexFunc(s.In, func(v record.Value) bool { return v.Padding != nil })
-	if i < 0 || f.Sequence == PoolsLength {
+	if i < 0 || f.Sequence == PoolsLength || kind == "values" || kind == "parameter" { // those two read no element
 		return nil
+	}
+	if s.sumsPadding(kind) {
+		s.warn(kind + " along the positions includes the padding of texts, so results depend on data.length; sequence_pool and attention leave it out")
+		return &record.Padding{Axis: -1}
 	}
 	in, mixed := s.In[i], &record.Padding{Axis: -1, MixedBy: kind}
 	axis := in.Padding.Axis
@@ -54,11 +48,15 @@ func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 		if !s.Bool("causal") {
 			s.warn("dot_product_attention attends to the padding of texts; name the text in data.inputs, which has no padding")
 		}
+	case "matmul":
+		if s.In[1].Padding != nil && s.Bool("transposed") {
+			return mixed
+		}
 	case "group_norm", "channel_shuffle":
 		if axis == 0 || kind == "group_norm" {
 			return mixed
 		}
-	case "dense", "layer_norm", "rms_norm", "l2_norm", "softmax", "log_softmax", "dot", "attention", "rnn", "lstm", "gru":
+	case "dense", "layer_norm", "rms_norm", "l2_norm", "softmax", "log_softmax", "attention", "rnn", "lstm", "gru":
 		if axis == 1 {
 			return mixed
 		}
@@ -67,6 +65,23 @@ func (s *Site) paddingAfter(kind string, f Fitted) *record.Padding {
 		return mixed
 	}
 	return in.Padding
+}
+
+// sumsPadding reports whether an operation reduces the axis of the positions of a padded input.
+func (s *Site) sumsPadding(kind string) bool {
+	positions := func(i, fromEnd int) bool { return s.In[i].Padding.Along(len(s.In[i].Shape)-fromEnd) != nil }
+	switch kind {
+	case "reduce":
+		return s.In[0].Padding.Along(s.axis(kind, len(s.In[0].Shape))) != nil
+	case "dot":
+		return positions(0, 1) || positions(1, 1)
+	case "matmul":
+		if s.Bool("transposed") {
+			return positions(0, 1) || positions(1, 1)
+		}
+		return positions(0, 1) || positions(1, 2)
+	}
+	return false
 }
 
 // warn reports a network that fits, but probably does not do what the user expects.

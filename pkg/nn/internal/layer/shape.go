@@ -35,24 +35,25 @@ func fitReshape(s *Site) Fitted {
 		return Fitted{}
 	}
 	out := append([]int(nil), s.Ints("shape")...)
-	free, product := -1, 1
+	free, product := -1, 1.0 // an int could overflow to 0
 	for i, d := range out {
 		switch {
 		case d == -1 && free < 0:
 			free = i
 		case d == 0 && i < len(in):
-			out[i], product = in[i], product*in[i]
+			out[i], product = in[i], product*float64(in[i])
 		case d < 1:
 			s.Fail("shape", "has an axis of %d; every axis but one -1 must be at least 1, or 0 to keep an axis of %s", d, shapes.String(in))
 			return Fitted{}
 		default:
-			product *= d
+			product *= float64(d)
 		}
 	}
-	if free >= 0 && shapes.Size(in)%product == 0 {
-		out[free] = shapes.Size(in) / product
+	fits := product <= float64(shapes.Size(in))
+	if fits && free >= 0 {
+		out[free] = shapes.Size(in) / int(product)
 	}
-	if shapes.Size(out) != shapes.Size(in) {
+	if !fits || shapes.Size(out) != shapes.Size(in) {
 		s.Fail("shape", "%s does not hold the %d elements of %s", shapes.String(s.Ints("shape")), shapes.Size(in), shapes.String(in))
 		return Fitted{}
 	}
