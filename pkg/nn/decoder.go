@@ -123,13 +123,16 @@ func (d *Decoder) Next(eng *tensor.Engine) (int32, error) {
 		return 0, err
 	}
 	token, err := d.sampler.Choose(y)
+	if err != nil {
+		return 0, err
+	}
 	if len(d.text) == d.window {
 		if d.text = slices.Delete(d.text, 0, 1); d.cache != nil {
 			d.cache.cache.Length = 0
 		}
 	}
 	d.text = append(d.text, token)
-	return token, err
+	return token, nil
 }
 
 // scores returns the model's output for the last token.

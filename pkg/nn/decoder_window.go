@@ -38,14 +38,15 @@ func newWindowDecoder(eng *tensor.Engine, params *Parameters, c Choice, text []i
 
 func (p *Plan) checkWindow(c Choice, text []int32) error {
 	in, out := p.g.Features[0], p.Output()
+	badChoice := exec.CheckChoice(c, in.Tokens)
 	switch {
 	case len(p.g.Features) > 1 || in.Tokens == 0 || len(in.Shape) != 1 || in.Variable:
 		return errors.New("the model does not read text")
 	case !slices.Equal(out, []int{in.Shape[0], in.Tokens}):
 		return fmt.Errorf("the model cannot continue a text: its output is %s, but it needs a number for each of %d tokens at each of %d positions",
 			shapes.String(out), in.Tokens, in.Shape[0])
-	case exec.CheckChoice(c, in.Tokens) != nil:
-		return exec.CheckChoice(c, in.Tokens)
+	case badChoice != nil:
+		return badChoice
 	case len(text) == 0 || slices.Min(text) < 0 || int(slices.Max(text)) >= in.Tokens:
 		return fmt.Errorf("nn: the text to continue needs at least one token, all from 0 to %d", in.Tokens-1)
 	}

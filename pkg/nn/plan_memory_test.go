@@ -166,3 +166,23 @@ func TestCustomLayersOwnTheirBuffers(t *testing.T) {
 		}
 	}
 }
+
+// asking records whether its forward passes see that the gradient of their input is needed.
+type asking struct{ answers *[]bool }
+
+func (l asking) Forward(p *Pass) {
+	*l.answers = append(*l.answers, p.DX(0) != nil)
+	copy(p.Y(), p.X(0))
+}
+
+func (asking) Backward(p *Pass) { copy(p.DX(0), p.DY()) }
+
+// Otherwise the first step after a restart would differ from the others.
+func TestCustomLayersSeeDXInEveryForwardPass(t *testing.T) {
+	var answers []bool
+	spec, in := classSpec(1, layers(l("dense", "units", 4), l("asking"), l("dense", "units", 3))), classInput(3, 4)
+	spec.Custom.Layers = []LayerKind{{Entry: Entry{Name: "asking"}, Fit: func(s *Site) Fitted { return Fitted{Layer: asking{&answers}, Out: s.In[0].Shape} }}}
+	if err := newTrainer(t, mustPlan(t, spec, in), 3, 1).Gradient(makeBatch(in, 0, 3), nil); err != nil || !slices.Equal(answers, []bool{true}) {
+		t.Errorf("%v, %v", answers, err)
+	}
+}

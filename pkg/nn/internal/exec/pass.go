@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/nn/record"
 )
 
-// Pass is one run of a network over a batch. It shows each layer its part, as a Pass.
+// Pass is one run of a network over a batch. It shows each layer its part, as a layer.Pass.
 type Pass struct {
 	layer.Pass
 	E        *Executor
@@ -42,6 +42,9 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 	for j, in := range n.In {
 		u.node.X[j] = p.activation(in, unsaved&layer.SavesInput(j))
 	}
+	for j, sink := range u.sinks { // also forward, where a layer may ask whether it must keep anything
+		u.node.DX[j] = cut(sink.buf, e.Plan.Values[n.In[j]].Elements(p.Batch))
+	}
 	first := &e.Plan.Values[n.In[0]]
 	v.Tokens, v.Offsets = p.Batch.Inputs[first.Feature].I32, p.Batch.Inputs[first.Feature].Offsets
 	if !first.Variable {
@@ -67,9 +70,6 @@ func (p *Pass) Enter(i int, unsaved layer.Saved) {
 func (p *Pass) enterBackward() {
 	e, v, n := p.E, p.view(), p.N
 	v.DY = cut(e.Mem.gradients[e.Plan.Values[n.OutValue].Root], e.Plan.Values[n.OutValue].Elements(p.Batch))
-	for j, in := range n.In {
-		p.unit.node.DX[j] = cut(p.unit.sinks[j].buf, e.Plan.Values[in].Elements(p.Batch))
-	}
 	if v.Grads = e.Back.Grad.Views; p.fixed {
 		v.Grads = nil
 	}
