@@ -76,8 +76,14 @@ func Check(path string, given map[string]any, fields []Field, catalogue []Entry)
 // Blocks calls schema.Blocks.
 func Blocks() []Entry { return schema.Blocks() }
 
-// Expand calls schema.Expand.
-func Expand(model []Node) ([]Node, error) { return schema.Expand(model) }
+// Expand calls schema.Expand. Mistakes are returned as Errors.
+func Expand(model []Node) ([]Node, error) {
+	layers, errs := schema.Expand(model)
+	if len(errs) > 0 {
+		return nil, errs
+	}
+	return layers, nil
+}
 
 // Repeat calls schema.Repeat.
 func Repeat(name string, times int, layers ...Node) Node {

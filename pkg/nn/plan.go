@@ -18,7 +18,7 @@ type Plan struct {
 // Errors; each names the path of the node in the job.
 func NewPlan(spec Spec, in Input) (*Plan, error) {
 	var errs Errors
-	if spec.Model, errs = schema.Flatten(spec.Model); len(errs) > 0 {
+	if spec.Model, errs = schema.Expand(spec.Model); len(errs) > 0 {
 		return nil, errs
 	}
 	s := spec.forGraph()

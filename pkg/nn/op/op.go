@@ -7,7 +7,7 @@
 //	model, err := op.Model(op.Dense(gated(op.Input("input")), 10))
 //
 // Nothing is computed here. [Model] and [Loss] turn the calls into layers of the job file, which
-// become the fields model and loss of a job through job.Spec.With. Any worker can therefore train
+// become the fields Model and Loss of a lockstep.Job. Any worker can therefore train
 // the job, and predict, serve and export need no code of yours. Gradients follow from the
 // operations, and are bit-identical on any cluster.
 //

@@ -22,7 +22,7 @@ const (
 )
 
 // Blocks lists the blocks: entries of a model that stand for several layers. They are not
-// part of the Catalogue, because they are expanded before layers are fitted.
+// part of nn.Catalogue, because they are expanded before layers are fitted.
 func Blocks() []Entry {
 	return []Entry{
 		{Name: kindResidual, Class: classBlock, Summary: "residual connection: adds the block's input to the output of its layers", Fields: []Field{
@@ -60,22 +60,13 @@ func (n Node) isBlock() bool {
 }
 
 // Expand replaces the blocks of a model by plain layers, as NewPlan does. A model without blocks
-// is returned as it is. Errors are of type Errors.
+// is returned as it is.
 //
 // Every layer of the result has a name: its own, or its kind with a count, as in dense and
 // dense_1. Each repetition and each named residual block is a scope whose name is the prefix
 // of the names in it. From and the field tie resolve names from the innermost scope outwards;
 // the name of a block stands for its output.
-func Expand(model []Node) ([]Node, error) {
-	layers, errs := Flatten(model)
-	if len(errs) > 0 {
-		return nil, errs
-	}
-	return layers, nil
-}
-
-// Flatten is Expand, with its mistakes as a list.
-func Flatten(model []Node) ([]Node, Errors) {
+func Expand(model []Node) ([]Node, Errors) {
 	if !slices.ContainsFunc(model, Node.isBlock) {
 		return model, nil
 	}

@@ -41,7 +41,7 @@ func (c *checker) layers(path string, items []any) []Node {
 	if c.depth--; c.depth > 0 || len(c.errs) > before {
 		return nodes
 	}
-	nodes, errs := Flatten(nodes)
+	nodes, errs := Expand(nodes)
 	c.errs = append(c.errs, errs...)
 	return nodes
 }

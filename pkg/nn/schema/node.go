@@ -6,7 +6,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 )
 
-// Node names an entry of the Catalogue in a job: a layer of the model, the loss, the
+// Node names an entry of nn.Catalogue in a job: a layer of the model, the loss, the
 // optimizer, the schedule, the recipe or a metric.
 type Node struct {
 	// Kind is the name of the catalogue entry, such as "dense".

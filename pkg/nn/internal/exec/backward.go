@@ -19,7 +19,7 @@ type backprop struct {
 
 	Share     func(words []int32) error // sums words over all ranks; nil if there is one
 	shared    []int32                   // (V, words), which layers exchange within a step
-	Postponed Pass                      // the pass that catchUp completes; its node is nil if there is none
+	Postponed Pass                      // the pass that CatchUp completes; its node is nil if there is none
 	Watch     func(running bool)        // see Trainer.WatchBackward; may be nil
 	Progress  func(done float64) error  // see Trainer.WatchProgress; may be nil
 

@@ -64,7 +64,7 @@ func (n *Network) Compute(head int, y Targets) {
 	}
 }
 
-// computeMembers is compute for an ensemble in training. The loss of a row is the mean of the members' losses.
+// computeMembers is Compute for an ensemble in training. The loss of a row is the mean of the members' losses.
 func (n *Network) computeMembers(head int, y Targets) {
 	e := n.S.E
 	node := e.Plan.Heads[head].Ensemble

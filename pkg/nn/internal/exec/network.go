@@ -23,7 +23,7 @@ type Network struct {
 // Plan returns the layers of the network.
 func (n *Network) Plan() *graph.Network { return &n.S.E.Plan.Nets[n.Number] }
 
-// ReadsBatch reports whether the network takes its input from the batch: see Plan.modelInputs.
+// ReadsBatch reports whether the network takes its input from the batch, not from the recipe.
 func (n *Network) ReadsBatch() bool {
 	return n.Plan().Input.Tokens > 0 || n.Number == 0 && n.Plan().Input.Shape == nil
 }

@@ -21,7 +21,7 @@ type Accumulator struct {
 	LaneTotals []float64 // (V, Layout.Totals); those of other ranks are 0
 	Rankings   []ranking // per Layout.Ranking
 	Confusion  *Confusion
-	Total      []float64 // the totals of all lanes, after combine
+	Total      []float64 // the totals of all lanes, after Combine
 	decoded    []float64 // the totals of one lane, in combine
 	Metrics    []float64
 }

@@ -17,7 +17,7 @@ import (
 //	backward pass of node i  2N - i
 //
 // An activation lives until its last reader has run. In training, the readers include the backward
-// passes that have saved it: see saver. The plan changes no bit of any result.
+// passes that have saved it: see layer.Saver. The plan changes no bit of any result.
 type MemoryPlan struct {
 	Plan   *Plan
 	Blocks []*Block
@@ -47,7 +47,7 @@ type NodeBlocks struct {
 	Recompute []int // the nodes whose output is recomputed before its backward pass, in order
 
 	How     []writing // per input
-	Sums    []*Block  // per input: the buffer for writeSum
+	Sums    []*Block  // per input: the buffer for WriteSum
 	Pending bool      // postponed work may remain after its backward pass
 }
 

@@ -52,7 +52,7 @@ func (p *Plan) fitNetworks(errs *schema.Errors) {
 	}
 	for _, net := range p.Recipe.Networks {
 		var wrong schema.Errors
-		net.Model, wrong = schema.Flatten(net.Model)
+		net.Model, wrong = schema.Expand(net.Model)
 		if *errs = append(*errs, wrong...); len(*errs) == before {
 			p.fitNetwork(net, errs)
 		}

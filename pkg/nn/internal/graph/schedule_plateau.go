@@ -22,7 +22,7 @@ func plateauKind() scheduleKind {
 	}
 }
 
-// Factor returns 1. Evaluations lower the rate: see afterDrops.
+// Factor returns 1. Evaluations lower the rate: see AfterDrops.
 func (plateau) Factor(int, int) float64 { return 1 }
 
 // AfterDrops returns the factor after n drops.

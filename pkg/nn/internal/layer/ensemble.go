@@ -30,7 +30,7 @@ func ensembleKind() LayerKind {
 //
 //	x, dx  (B, K, In)      y, dy  (B, Out)      weight  (K, Out, In)      bias  (K, Out)
 //
-// If the loss reads it, training applies the loss to each member instead: see Network.computeMembers.
+// If the loss reads it, training applies the loss to each member instead: see loss.go of package exec.
 type EnsembleHead struct {
 	Members, in, out int
 	OwnLosses        bool

@@ -74,7 +74,7 @@ func (p *Pass) DY() []float32 { return p.v.DY }
 func (p *Pass) DX(i int) []float32 { return p.v.Node.DX[i] }
 
 // adds reports whether DX(i) already holds a gradient, to which the layer must add. Only
-// adders see that case.
+// an Adder sees that case.
 func (p *Pass) adds(i int) bool { return p.v.Node.Adds[i] }
 
 // addDY sets the gradient with respect to input i to DY, or adds DY to it, unless both
@@ -185,7 +185,7 @@ func (p *Pass) Stream(i int) philox.Stream {
 // past returns the number of positions before the first of the pass: those in a KVCache.
 func (p *Pass) past() int { return p.v.Past }
 
-// postpone reports whether the trainer will call the layer's backwardWeights later. Otherwise the
+// postpone reports whether the trainer will call the layer's BackwardWeights later. Otherwise the
 // layer calls it now, as a frozen one does while the work of another is pending.
 func (p *Pass) postpone() bool {
 	p.v.Postponed = p.v.MayPostpone

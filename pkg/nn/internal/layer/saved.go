@@ -33,7 +33,7 @@ type Saver interface {
 // Recomputer is a layer whose output is cheap to compute again, which saves its memory between the
 // forward and the backward pass.
 type Recomputer interface {
-	// Recomputes reports whether recompute may be called.
+	// Recomputes reports whether Recompute may be called.
 	Recomputes(trained bool) bool
 	// Recompute sets Y to the bits that Forward gave it. It reads Keep, KeepLane and the inputs,
 	// the first only if the layer saves it. It has no Scratch.

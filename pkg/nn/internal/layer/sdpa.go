@@ -13,7 +13,7 @@ import (
 //	q, y  (L, heads*W)      k, v  (L, kvHeads*W)      L positions of a record
 //
 // Consecutive query heads share a key and value head (grouped-query attention). Each such group
-// of a record is a task for one thread, sdpaHead. It takes queryBlock queries at a time, and the
+// of a record is a task for one thread, sdpaHead. It takes QueryBlock queries at a time, and the
 // backward pass recomputes the probabilities. Memory therefore grows with L, not with L².
 type SDPA struct {
 	heads, kvHeads, width int

@@ -27,8 +27,8 @@ type sdpaHead struct {
 	kT, vT []float32
 	ld     int
 
-	q, dq               []float32 // (queryBlock, W); q is rotated and scaled
-	probs, mask, dprobs []float32 // (queryBlock, keys)
+	q, dq               []float32 // (QueryBlock, W); q is rotated and scaled
+	probs, mask, dprobs []float32 // (QueryBlock, keys)
 }
 
 // paddedKeys returns the row length of transposed keys: an odd number of cache lines, so that

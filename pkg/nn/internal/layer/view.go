@@ -24,7 +24,7 @@ type View struct {
 	Offsets []int   // of the first input; nil if its length is fixed
 	Losses  []float32
 
-	// The tensors of the whole model. grads is nil if they must not change.
+	// The tensors of the whole model. Grads is nil if they must not change.
 	Values, Buffers [][]float32
 	BF16            [][]uint16
 	Grads           []tensor.Grad
@@ -51,7 +51,7 @@ type Node struct {
 	Params, Buffers []int // indices of the model's tensors
 
 	X, DX           [][]float32 // per input
-	Adds            []bool      // per input: see adder
+	Adds            []bool      // per input: see Adder
 	Keep, KeepLanes [][]float32
 	KeepInts        [][]int32
 	Scratch         [2][]float32 // forward, backward

@@ -87,7 +87,7 @@ type operation interface {
 
 // compile returns the program of some layers that read an output and a target, or nil after a mistake.
 func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
-	layers, errs := schema.Flatten(layers)
+	layers, errs := schema.Expand(layers)
 	if *s.at.Errs = append(*s.at.Errs, errs...); len(errs) > 0 {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (s *LossSite) findInputs(n schema.Node, names []string) (in []int) {
 	return in
 }
 
-// applyLayer adds a layer of the Catalogue to the graph of its inputs.
+// applyLayer adds a built-in layer to the graph of its inputs.
 func (s *LossSite) applyLayer(n schema.Node, x []autodiff.Value) (y autodiff.Value, ok bool) {
 	in := make([]record.Value, len(x))
 	for i, v := range x {

@@ -171,7 +171,7 @@ func (b *briefStats) Read(stats []int32, lanes int) (repeat bool) {
 	return repeat
 }
 
-// Follow adjusts the exponents to the totals of a step, as gradient.follow does.
+// Follow adjusts the exponents to the totals of a step, as Gradient.Follow does.
 func (b *briefStats) Follow(lanes int) {
 	for k, e := range b.Exponents {
 		if largest := b.largest(k, lanes); largest > 0 && !math.IsInf(largest, 1) {

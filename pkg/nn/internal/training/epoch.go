@@ -10,11 +10,11 @@ import (
 
 // EpochStats holds the statistics of the steps of an epoch. It is the same on all ranks.
 type EpochStats struct {
-	Total      []float64           // like accumulator.total
+	Total      []float64           // like Accumulator.Total
 	Histograms []*metric.Histogram // per Layout.Ranking
 }
 
-// EpochName is the name of the tensor that holds epochStats in a checkpoint. A checkpoint from the
+// EpochName is the name of the tensor that holds EpochStats in a checkpoint. A checkpoint from the
 // start of an epoch has none.
 const EpochName = "epoch.statistics"
 

@@ -135,7 +135,7 @@ func (g *Gradient) Direct(from, to int) {
 	}
 }
 
-// Exponent returns the smallest e with x < 2^e for x > 0, but at least lowestExponent,
+// Exponent returns the smallest e with x < 2^e for x > 0, but at least LowestExponent,
 // which it also returns for 0.
 func Exponent(x float32) int {
 	if x == 0 {
