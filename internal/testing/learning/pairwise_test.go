@@ -17,6 +17,7 @@ var models = []struct{ name, task, layers string }{
 	{"mlp", "numbers", "{dense: {units: 8, name: first}}, relu, {dropout: 0.1}"},
 	{"batch norm", "offset", "{dense: {units: 8, bias: false, name: first}}, batch_norm, relu, {dense: {units: 8, bias: false}}, batch_norm"},
 	{"residual", "numbers", "{dense: {units: 8, name: first}}, {residual: [layer_norm, {dense: 8}, gelu]}"},
+	{"gated", "numbers", "{dense: {units: 8, name: first}}, {sigmoid: {name: gate}}, {parameter: {initial: 1, name: gain}}, {multiply: {from: [gain, gate], name: open}}, {multiply: {from: [open, first]}}"},
 	{"ids", "ids", "{embedding: {dim: 4, deviation: 0.3, name: first}}, flatten"},
 	{"mean pool", "words", "{embedding: {dim: 8, name: first}}, transpose, global_avg_pool"},
 	{"conv", "words", "{embedding: {dim: 8, name: first}}, transpose, {conv1d: {filters: 8, kernel: 3, same: true}}, relu, global_max_pool"},
@@ -38,6 +39,7 @@ const (
 	weights
 	frozen
 	head
+	loss
 )
 
 var factors = [...][]string{
@@ -54,6 +56,8 @@ var factors = [...][]string{
 	weights:    {"", "weighted"},
 	frozen:     {"", "mix.*", "first.weight"},
 	head:       {"plain", "tied", "two outputs"},
+	loss: {"cross_entropy", "{composed: {name: focal, like: cross_entropy, layers: [{log_softmax: {name: all}}, {gather: {from: [all, target], name: right}}, " +
+		"exp, {subtract: {value: 1, name: miss}}, {multiply: {from: [miss, right]}}]}}"},
 }
 
 func modelNames() (names []string) {
@@ -94,15 +98,15 @@ func (c choice) jobFile() string {
 	} else {
 		data += "y: category, w: ignore}"
 	}
-	layers, loss := m.layers+", {dense: {units: 8, init: orthogonal, name: mix}}, {tanh: {name: features}}", "loss: cross_entropy\nmetrics: [accuracy]"
+	layers, outputs := m.layers+", {dense: {units: 8, init: orthogonal, name: mix}}, {tanh: {name: features}}", "loss: "+c.value(loss)+"\nmetrics: [accuracy]"
 	switch c.value(head) {
 	case "tied":
 		layers += ", {dense: {units: 8, tie: mix}}"
 	case "two outputs":
 		layers += ", {dense: {units: 2, name: other}}, {dense: {units: 8, from: features}}"
-		loss = "outputs: [{from: out, loss: cross_entropy, metrics: [accuracy]}, {from: other, loss: hinge, weight: 0.5, metrics: [accuracy]}]"
+		outputs = "outputs: [{from: out, loss: " + c.value(loss) + ", metrics: [accuracy]}, {from: other, loss: hinge, weight: 0.5, metrics: [accuracy]}]"
 	}
-	text := fmt.Sprintf("name: pair\nseed: %d\ndata: {format: csv, target: y, %s}\nmodel: [%s, {dense: {units: 2, name: out}}]\n%s\n", *seed, data, layers, loss)
+	text := fmt.Sprintf("name: pair\nseed: %d\ndata: {format: csv, target: y, %s}\nmodel: [%s, {dense: {units: 2, name: out}}]\n%s\n", *seed, data, layers, outputs)
 	if c[frozen] > 0 {
 		text += fmt.Sprintf("groups: [{match: '%s', lr_factor: 0}]\n", c.value(frozen))
 	}
