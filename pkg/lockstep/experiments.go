@@ -76,7 +76,7 @@ func Tune(ctx context.Context, j Job, o Options) (*Search, error) {
 		t := tuning.Tuning{File: j.file(on), On: on, Runs: runlog.None, Observe: observe, Attended: true}
 		r, err := t.Run(ctx)
 		if err != nil {
-			return nil, err
+			return nil, t.File.WithoutPlaces(err)
 		}
 		trialOf := func(trial tune.Trial) Trial {
 			if trial.Error != "" {
@@ -110,5 +110,5 @@ func Verify(ctx context.Context, modelFile, dataRoot string, o Options) error {
 	if err != nil || verdict.Verified {
 		return err
 	}
-	return fmt.Errorf("%w: %w", ErrNotVerified, verdict.Err(modelFile))
+	return fmt.Errorf("%w: %w", ErrNotVerified, libraryError{verdict.Err(modelFile)})
 }

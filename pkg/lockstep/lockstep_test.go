@@ -183,19 +183,29 @@ func TestMistakes(t *testing.T) {
 		job     lockstep.Job
 		options lockstep.Options
 	}{
-		"Job.Text":    {},
-		"absent.yaml": {job: lockstep.Job{File: filepath.Join(dir, "absent.yaml")}},
-		"epocs":       {job: lockstep.Job{Text: sides + "epocs: 1\n", DataRoot: dir}},
-		"t.csv":       {job: lockstep.Job{Text: sides, DataRoot: t.TempDir()}},
-		"dens":        {job: lockstep.Job{Text: sides, Model: []nn.Node{{Kind: "dens"}}, DataRoot: dir}},
-		"workers -1":  {lockstep.Job{Text: sides, DataRoot: dir}, lockstep.Options{Workers: -1}},
+		"Job.Text":                {},
+		"absent.yaml":             {job: lockstep.Job{File: filepath.Join(dir, "absent.yaml")}},
+		"epocs":                   {job: lockstep.Job{Text: sides + "epocs: 1\n", DataRoot: dir}},
+		"t.csv":                   {job: lockstep.Job{Text: sides, DataRoot: t.TempDir()}},
+		"dens":                    {job: lockstep.Job{Text: sides, Model: []nn.Node{{Kind: "dens"}}, DataRoot: dir}},
+		"so Job.Target must name": {job: lockstep.Job{File: filepath.Join(dir, "t.csv")}},
+		"Options.Workers -1":      {lockstep.Job{Text: sides, DataRoot: dir}, lockstep.Options{Workers: -1}},
 	} {
-		if _, err := lockstep.Train(t.Context(), c.job, filepath.Join(dir, "m"), c.options); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := lockstep.Train(t.Context(), c.job, filepath.Join(dir, "m"), c.options); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), " --") {
 			t.Errorf("%v; want an error with %q", err, want)
 		}
 	}
 	if _, err := lockstep.Submit(t.Context(), lockstep.Job{Text: sides}, lockstep.Options{}); err == nil {
 		t.Error("a job was submitted without a cluster")
+	}
+	var log strings.Builder
+	_, err := lockstep.CrossValidate(t.Context(), lockstep.Job{Text: sides, DataRoot: dir}, 1, lockstep.Options{})
+	if err == nil || !strings.HasPrefix(err.Error(), "folds 1:") {
+		t.Errorf("one fold: %v", err)
+	}
+	_, _ = lockstep.Train(t.Context(), lockstep.Job{Text: "?", Target: "side"}, filepath.Join(dir, "m"), lockstep.Options{Log: &log})
+	if want := "Job.Target is ignored for a job file; use Job.Set, as in data.target=NAME"; !strings.Contains(log.String(), want) {
+		t.Errorf("log %q, want %q", log.String(), want)
 	}
 }
 

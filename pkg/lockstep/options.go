@@ -37,7 +37,7 @@ type Options struct {
 
 // call runs do with the target that o describes, and removes what that needed.
 func call[T any](ctx context.Context, o Options, do func(runner.Target, runner.Observer) (T, error)) (result T, err error) {
-	log := &lockedWriter{out: cmp.Or(o.Log, io.Discard)}
+	log := &logWriter{out: cmp.Or(o.Log, io.Discard)}
 	on := runner.Target{
 		Log:           log,
 		Remote:        len(o.Cluster.Coordinators) > 0,
@@ -58,20 +58,24 @@ func call[T any](ctx context.Context, o Options, do func(runner.Target, runner.O
 	}
 	on.Reader = job.Reader{Kinds: o.Kinds, Decoding: dataset.Decoding{Cache: cache}}
 	result, err = do(on, newObserver(on.Reader, o.Progress))
-	if err != nil && ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
+	if err == nil {
+		return result, nil
+	}
+	if ctx.Err() != nil && !errors.Is(err, ctx.Err()) {
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	return result, err
+	return result, libraryError{err}
 }
 
-// lockedWriter lets the goroutines of a call share a writer.
-type lockedWriter struct {
+// logWriter lets the goroutines of a call share Options.Log.
+type logWriter struct {
 	mu  sync.Mutex // guards out
 	out io.Writer
 }
 
-func (w *lockedWriter) Write(p []byte) (int, error) {
+func (w *logWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.out.Write(p)
+	_, err := io.WriteString(w.out, withoutFlags(string(p)))
+	return len(p), err
 }

@@ -1,0 +1,30 @@
+package lockstep
+
+import "strings"
+
+// withoutFlags rewrites a message of the commands, whose code this package runs, for a Go program: a
+// flag becomes the field that takes its place, or names its command if there is none.
+func withoutFlags(message string) string {
+	return strings.NewReplacer(
+		"--target, --test and the other flags for tables are", "Job.Target is",
+		"use --set, as in --set ", "use Job.Set, as in ",
+		"each model with --set", "each model with Job.Set",
+		"--target ", "Job.Target ",
+		"--workers ", "Options.Workers ",
+		"--folds ", "folds ",
+		"--data-root:", "dataRoot:",
+		"--coordinators ", "Options.Cluster.Coordinators ",
+		"--tls-ca, --tls-cert and --tls-key", "Options.Cluster.Security",
+		"--tls-ca ", "the CA ",
+		"--data-only", "`lockstep verify --data-only`",
+		"with --base", "with `lockstep verify --base`",
+		"with --set ", "with lockstep verify --set ",
+		"them: --set ", "them: lockstep verify --set ",
+	).Replace(message)
+}
+
+// libraryError is an error whose message names no flags.
+type libraryError struct{ error }
+
+func (e libraryError) Error() string { return withoutFlags(e.error.Error()) }
+func (e libraryError) Unwrap() error { return e.error }
