@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/pkg/model"
@@ -132,20 +131,20 @@ func TestExplainingAFineTunedClassifier(t *testing.T) {
 		records := filepath.Join(filepath.Dir(job), "new.csv")
 		write(t, records, "q,a\nMy  Cards! zebra Topping,PINs\n"+strings.Repeat("[PAD]", 7)+",[PAD][PAD]\n")
 		out, err := typed(t, "explain", path, "--records", records, "--json", "--class", "card")
-		var x, baseline modelcmd.Explained
+		var x, baseline explainJSON
 		if lines := json.NewDecoder(strings.NewReader(out)); err != nil || lines.Decode(&x) != nil || lines.Decode(&baseline) != nil {
 			t.Fatalf("%s: %v\n%s", c.mode, err, out)
 		}
 		var words []string
 		sum := 0.0
 		for _, e := range x.Effects {
-			words, sum = append(words, e.Column+":"+e.Name+map[bool]string{true: "?"}[e.Unknown]), sum+float64(e.Effect)
+			words, sum = append(words, e.Column+":"+e.Name+map[bool]string{true: "?"}[e.Unknown]), sum+e.Effect
 		}
 		if got := strings.Join(words, " "); got != c.words {
 			t.Errorf("%s: the words are %q, want %q", c.mode, got, c.words)
 		}
 		odds := logOdds(t, path, records)
-		if want := odds[0] - odds[1]; math.Abs(float64(*x.Change)-want) > 1e-3 || math.Abs(sum-want) > 0.02*math.Abs(want) || *baseline.Change != 0 {
+		if want := odds[0] - odds[1]; math.Abs(*x.Change-want) > 1e-3 || math.Abs(sum-want) > 0.02*math.Abs(want) || *baseline.Change != 0 {
 			t.Errorf("%s: the effects add up to %v and the change is %v, but the predictions differ by %v", c.mode, sum, *x.Change, want)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
@@ -205,7 +204,7 @@ func TestGenerateFromInput(t *testing.T) {
 	if _, err := run(ctx, strings.NewReader("many")); !errors.Is(err, context.Canceled) {
 		t.Errorf("interrupted: %v", err)
 	}
-	if _, err := run(t.Context(), strings.NewReader(strings.Repeat("a", modelcmd.LongestPrompt+1))); err == nil || !strings.Contains(err.Error(), "longer than") {
+	if _, err := run(t.Context(), strings.NewReader(strings.Repeat("a", 16<<20+1))); err == nil || !strings.Contains(err.Error(), "longer than") {
 		t.Errorf("a prompt that is too long: %v", err)
 	}
 }

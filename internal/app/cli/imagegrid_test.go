@@ -11,9 +11,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
 	"github.com/lockstep-ml/lockstep/pkg/tensor"
 )
+
+// The side of a small image in a grid and the gap between two, in pixels.
+const tileSide, seam = 56, 4
 
 // The images of these tests are grey and have 4x4 pixels. The first pixel of image i is i,
 // and the last is 255.
@@ -101,11 +103,11 @@ func TestSample(t *testing.T) {
 				}
 			}
 			m := readPNG(t, filepath.Join(dir, "grid.png"))
-			side := 4 * (modelcmd.TileSide / 4)
-			if want := image.Rect(0, 0, 3*side+4*modelcmd.Seam, 2*side+3*modelcmd.Seam); m.Bounds() != want {
+			side := tileSide
+			if want := image.Rect(0, 0, 3*side+4*seam, 2*side+3*seam); m.Bounds() != want {
 				t.Fatalf("the grid is %v, want %v", m.Bounds(), want)
 			}
-			at := image.Pt(modelcmd.Seam+(side+modelcmd.Seam)+side/4, modelcmd.Seam+(side+modelcmd.Seam)+side-1) // image 4, row 3, column 1
+			at := image.Pt(seam+(side+seam)+side/4, seam+(side+seam)+side-1) // image 4, row 3, column 1
 			if got, want := m.At(at.X, at.Y), many[header+4*16+3*4+1]; got != (color.RGBA{want, want, want, 255}) {
 				t.Errorf("the grid has %v where the file has %d", got, want)
 			}
@@ -131,9 +133,9 @@ func TestPredictDraws(t *testing.T) {
 			t.Errorf("%d rows: new records give another image", rows)
 		}
 		m := readPNG(t, out)
-		side := 4 * (modelcmd.TileSide / 4)
+		side := tileSide
 		tile := func(x, y int) (first, last color.Color) {
-			x, y = modelcmd.Seam+x*(side+modelcmd.Seam), modelcmd.Seam+y*(side+modelcmd.Seam)
+			x, y = seam+x*(side+seam), seam+y*(side+seam)
 			return m.At(x, y), m.At(x+side-1, y+side-1)
 		}
 		grey := func(v int) color.Color { return color.RGBA{byte(v), byte(v), byte(v), 255} }
@@ -168,7 +170,7 @@ func TestPredictTallies(t *testing.T) {
 		t.Errorf("a limit below 0: %v", err)
 	}
 	out, err := typed(t, "predict", path, "--job", job, "--records", images, "--tally", "--limit", "7", "--json")
-	var got modelcmd.ClassCounts
+	var got tallyJSON
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &got)
 	}

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
@@ -54,11 +53,11 @@ func TestInstructionTuning(t *testing.T) {
 	answers := map[string]string{"a": "yes", "b": "no way"}
 	write(t, "train.jsonl", conversation("a", answers["a"])+conversation("b", answers["b"]))
 	write(t, "job.yaml", "name: tuned\ndata: train.jsonl\nmodel: {pretrained: base, mode: full}\noptimizer: {adamw: {lr: 0.02}}\nepochs: 100\n")
-	greedy := func(path string, flags ...string) modelcmd.Generated {
-		return typedJSON[modelcmd.Generated](t, append([]string{"generate", path, "--temperature", "0", "--length", "9"}, flags...)...)
+	greedy := func(path string, flags ...string) generateJSON {
+		return typedJSON[generateJSON](t, append([]string{"generate", path, "--temperature", "0", "--length", "9"}, flags...)...)
 	}
 	perplexity := func(path string) float64 {
-		return float64(typedJSON[modelcmd.Evaluation](t, "eval", path, "--records", "train.jsonl").Metrics["perplexity"])
+		return typedJSON[evalJSON](t, "eval", path, "--records", "train.jsonl").Metrics["perplexity"]
 	}
 	before := perplexity("base")
 	if got := greedy("base", "-p", "a"); got.Text == answers["a"] {
@@ -117,7 +116,7 @@ func checkConcurrentAnswers(t *testing.T, path string, answers map[string]string
 
 func TestGenerateWithinTheContext(t *testing.T) {
 	tinyLanguageModel(t, "gpt2") // 80 learned positions
-	got := typedJSON[modelcmd.Generated](t, "generate", "base", "--raw", "--temperature", "0", "-p", strings.Repeat("a", 77))
+	got := typedJSON[generateJSON](t, "generate", "base", "--raw", "--temperature", "0", "-p", strings.Repeat("a", 77))
 	if got.Tokens != 3 || got.FinishReason != "length" {
 		t.Errorf("%+v", got)
 	}
@@ -158,7 +157,7 @@ func TestLossIsAMeanPerToken(t *testing.T) {
 	var losses []float64
 	for _, record := range []string{short, long} {
 		write(t, "train.jsonl", record)
-		losses = append(losses, float64(typedJSON[modelcmd.Evaluation](t, "eval", "base", "--records", "train.jsonl").Loss))
+		losses = append(losses, typedJSON[evalJSON](t, "eval", "base", "--records", "train.jsonl").Loss)
 	}
 	want := (2*losses[0] + 30*losses[1]) / 32
 	if math.Abs(want-(losses[0]+losses[1])/2) < 1e-2 {

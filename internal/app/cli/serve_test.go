@@ -20,7 +20,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
 	"github.com/lockstep-ml/lockstep/internal/testing/hubtest"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
@@ -165,7 +164,7 @@ func TestServeReadsNoFiles(t *testing.T) {
 
 func TestServeWithTLSAndToken(t *testing.T) {
 	dir, _, path := untrained(t)
-	token, files := strings.Repeat("t", modelcmd.MinTokenLength), secure.Files(dir, "server")
+	token, files := strings.Repeat("t", 16), secure.Files(dir, "server")
 	if err := errors.Join(secure.GenerateCA(dir, time.Now()), secure.Issue(dir, "server", []string{"127.0.0.1"}, time.Now())); err != nil {
 		t.Fatal(err)
 	}
@@ -188,12 +187,12 @@ func TestServeWithTLSAndToken(t *testing.T) {
 // The flags are checked before the model is opened, so none of these listens.
 func TestServeRefusesFlags(t *testing.T) {
 	for flags, want := range map[string]string{
-		"--listen :0":           "needs a token or TLS",
-		"--listen 8080":         "host:port",
-		"--https-key key.pem":   "give both",
+		"--listen :0":                "needs a token or TLS",
+		"--listen 8080":              "host:port",
+		"--https-key key.pem":        "give both",
 		"--token-file serve_test.go": "one word",
-		"--max-queue 0":         "at least 1",
-		"--name a/b":            "--name",
+		"--max-queue 0":              "at least 1",
+		"--name a/b":                 "--name",
 	} {
 		_, err := typed(t, append([]string{"serve", "none.safetensors"}, strings.Fields(flags)...)...)
 		if !usererr.IsUsage(err) || !strings.Contains(err.Error(), want) {

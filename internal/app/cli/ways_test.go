@@ -21,7 +21,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/lockstep-ml/lockstep/internal/app/cli/modelcmd"
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/format/onnx/exporter"
@@ -179,14 +178,12 @@ type wayResult struct {
 	Text string
 }
 
-func resultOf(p modelcmd.Predicted) (r wayResult) {
-	slices.SortFunc(p.Classes, func(a, b modelcmd.Likely) int { return strings.Compare(a.Class, b.Class) })
+func resultOf(p predictJSON) (r wayResult) {
+	slices.SortFunc(p.Classes, func(a, b classJSON) int { return strings.Compare(a.Class, b.Class) })
 	for _, class := range p.Classes {
-		r.Numbers, r.Text = append(r.Numbers, float64(class.Probability)), r.Text+class.Class+" "
+		r.Numbers, r.Text = append(r.Numbers, class.Probability), r.Text+class.Class+" "
 	}
-	for _, v := range p.Values {
-		r.Numbers = append(r.Numbers, float64(v))
-	}
+	r.Numbers = append(r.Numbers, p.Values...)
 	return r
 }
 
@@ -202,13 +199,13 @@ func (c wayCase) classifies() bool { return c.task == "classes" || c.task == "pa
 func (c wayCase) predict(t *testing.T, path, records string, flags ...string) wayResult {
 	t.Helper()
 	if c.task == "language" {
-		loss := typedJSON[modelcmd.Evaluation](t, "eval", path, "--records", "new.txt").Loss
-		return wayResult{[]float64{float64(loss)}, typedJSON[modelcmd.Generated](t, "generate", path, "--raw", "-p", "abc", "--temperature", "0", "--length", "5").Text}
+		loss := typedJSON[evalJSON](t, "eval", path, "--records", "new.txt").Loss
+		return wayResult{[]float64{loss}, typedJSON[generateJSON](t, "generate", path, "--raw", "-p", "abc", "--temperature", "0", "--length", "5").Text}
 	}
 	if c.classifies() {
 		flags = append(flags, "--top", "all")
 	}
-	var all []modelcmd.Predicted
+	var all []predictJSON
 	out := filepath.Join(t.TempDir(), "out.json")
 	_, err := typed(t, append([]string{"predict", path, "--records", records, "--out", out}, flags...)...)
 	if err == nil {
@@ -238,7 +235,7 @@ func (c wayCase) checkServe(t *testing.T, want wayResult) {
 	}
 	defer response.Body.Close()
 	var got struct {
-		Predictions []modelcmd.Predicted
+		Predictions []predictJSON
 		Choices     []struct{ Text string }
 	}
 	switch err := json.NewDecoder(response.Body).Decode(&got); {

@@ -11,8 +11,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// ClassCounts counts the records that were assigned to each class.
-type ClassCounts struct {
+// classCounts counts the records that were assigned to each class.
+type classCounts struct {
 	Records int64        `json:"records"`
 	Classes []classCount `json:"classes"`
 }
@@ -27,14 +27,14 @@ type classCount struct {
 }
 
 // newClassCounts returns empty counts for a model that predicts one class per record.
-func newClassCounts(m *model.Model) (*ClassCounts, error) {
+func newClassCounts(m *model.Model) (*classCounts, error) {
 	if n := len(m.Outputs()); n > 1 {
 		return nil, usererr.Usage(fmt.Errorf("--tally counts the classes of one output, but %s has %d; use --format csv instead", m.Name(), n))
 	}
 	if !m.Classifies() {
 		return nil, usererr.Usage(fmt.Errorf("--tally counts classes, but %s does not predict one per record", m.Name()))
 	}
-	t := &ClassCounts{}
+	t := &classCounts{}
 	for _, class := range m.Classes() {
 		t.Classes = append(t.Classes, classCount{Class: class})
 	}
@@ -42,7 +42,7 @@ func newClassCounts(m *model.Model) (*ClassCounts, error) {
 }
 
 // add counts a prediction. It ignores records with errors.
-func (t *ClassCounts) add(p model.Prediction, bad error) error {
+func (t *classCounts) add(p model.Prediction, bad error) error {
 	if bad != nil {
 		return nil
 	}
@@ -54,7 +54,7 @@ func (t *ClassCounts) add(p model.Prediction, bad error) error {
 	return nil
 }
 
-func (t *ClassCounts) print(out io.Writer, asJSON bool) error {
+func (t *classCounts) print(out io.Writer, asJSON bool) error {
 	if asJSON {
 		return display.JSONLine(out, t)
 	}

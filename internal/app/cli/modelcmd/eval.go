@@ -109,7 +109,7 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 		data = "new"
 	}
 	if asJSON {
-		return display.JSONLine(out, Evaluation{Job: o.Name(), Data: data, Records: e.Records, Skipped: e.Skipped, Loss: jobjson.Number(e.Loss), Metrics: jobjson.MetricsOf(e.Metrics), Naive: jobjson.MetricsOf(e.Naive),
+		return display.JSONLine(out, evaluationView{Job: o.Name(), Data: data, Records: e.Records, Skipped: e.Skipped, Loss: jobjson.Number(e.Loss), Metrics: jobjson.MetricsOf(e.Metrics), Naive: jobjson.MetricsOf(e.Naive),
 			Series: series, Classes: viewClasses(e.Confusion, o.Classes()), Confusion: viewConfusion(e.Confusion), WeightsSHA256: o.SHA256()})
 	}
 	fmt.Fprintf(out, "%s %s records\n", display.Thousands(e.Records), data)
@@ -130,8 +130,8 @@ func (o *opened) printEvaluation(out io.Writer, e *model.Evaluation, series *run
 	return err
 }
 
-// Evaluation is the output of eval --json.
-type Evaluation struct {
+// evaluationView is the output of eval --json.
+type evaluationView struct {
 	Job     string `json:"job"`
 	Data    string `json:"data"` // test, train or new
 	Records int64  `json:"records"`

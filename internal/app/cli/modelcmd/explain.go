@@ -102,8 +102,8 @@ func (e *explaining) check() error {
 	return nil
 }
 
-// Explained is one line of explain --json.
-type Explained struct {
+// explained is one line of explain --json.
+type explained struct {
 	Record      int64            `json:"record"`
 	Line        int              `json:"line,omitempty"`
 	File        string           `json:"file,omitempty"`
@@ -203,9 +203,9 @@ func saidOf(x model.Explanation) string {
 	return text
 }
 
-func newExplained(x model.Explanation, err error) Explained {
+func newExplained(x model.Explanation, err error) explained {
 	p, _ := x.Output(x.OutputName)
-	v := Explained{Record: x.Record, Line: x.Line, File: x.File, Output: p.Name, Class: p.Class, Of: x.Of, Values: numbers64(p.Values)}
+	v := explained{Record: x.Record, Line: x.Line, File: x.File, Output: p.Name, Class: p.Class, Of: x.Of, Values: numbers64(p.Values)}
 	if err != nil {
 		v.Error = err.Error()
 		return v

@@ -18,8 +18,8 @@ import (
 	"github.com/lockstep-ml/lockstep/pkg/model"
 )
 
-// LongestPrompt is the maximum length of a prompt from standard input, in bytes.
-const LongestPrompt = 16 << 20
+// longestPrompt is the maximum length of a prompt from standard input, in bytes.
+const longestPrompt = 16 << 20
 
 const generateHelp = `Generate text with a language model. MODEL is a model file, a folder or
 hf://owner/name. Each token is printed as soon as it is generated. The same model, prompt,
@@ -121,15 +121,15 @@ func readPrompt(ctx context.Context, in io.Reader) (string, error) {
 	}
 	done := make(chan result, 1)
 	go func() {
-		text, err := io.ReadAll(io.LimitReader(in, LongestPrompt+1))
+		text, err := io.ReadAll(io.LimitReader(in, longestPrompt+1))
 		done <- result{text, err}
 	}()
 	select {
 	case <-ctx.Done():
 		return "", ctx.Err()
 	case r := <-done:
-		if r.err == nil && len(r.text) > LongestPrompt {
-			return "", usererr.Usage(fmt.Errorf("the prompt is longer than %d bytes", LongestPrompt))
+		if r.err == nil && len(r.text) > longestPrompt {
+			return "", usererr.Usage(fmt.Errorf("the prompt is longer than %d bytes", longestPrompt))
 		}
 		return strings.TrimPrefix(string(r.text), "\ufeff"), r.err // some editors write a byte order mark
 	}
@@ -167,7 +167,7 @@ func (g *generating) run(ctx context.Context, out, warn io.Writer, m *opened) er
 			return err
 		}
 		reason := map[bool]string{true: "stop", false: "length"}[text.Stopped()]
-		return display.JSONLine(out, Generated{m.Name(), g.prompt, all.String(), text.Tokens(), reason, g.choice.Seed, m.SHA256()})
+		return display.JSONLine(out, generated{m.Name(), g.prompt, all.String(), text.Tokens(), reason, g.choice.Seed, m.SHA256()})
 	}
 	if !g.chats(m) {
 		if _, err := io.WriteString(out, g.prompt); err != nil {
@@ -202,8 +202,8 @@ func writeTokens(ctx context.Context, out io.Writer, text *model.Continuation) e
 	return ctx.Err()
 }
 
-// Generated is the output of generate --json.
-type Generated struct {
+// generated is the output of generate --json.
+type generated struct {
 	Job           string `json:"job"`
 	Prompt        string `json:"prompt"`
 	Text          string `json:"text"`

@@ -16,8 +16,8 @@ import (
 // Images smaller than tileSide pixels are enlarged, up to that size. Grey seams separate
 // them.
 const (
-	TileSide = 56
-	Seam     = 4
+	tileSide = 56
+	seam     = 4
 	seamGrey = 96
 )
 
@@ -32,9 +32,9 @@ type grid struct {
 
 // newGrid returns an empty grid for images of the size of p.
 func newGrid(p model.Picture, columns, rows int) *grid {
-	g := &grid{height: p.Height, width: p.Width, columns: columns, zoom: max(1, TileSide/p.Height)}
+	g := &grid{height: p.Height, width: p.Width, columns: columns, zoom: max(1, tileSide/p.Height)}
 	at := g.tile(rows*columns - 1)
-	g.image = image.NewRGBA(image.Rect(0, 0, at.Max.X+Seam, at.Max.Y+Seam))
+	g.image = image.NewRGBA(image.Rect(0, 0, at.Max.X+seam, at.Max.Y+seam))
 	draw.Draw(g.image, g.image.Bounds(), image.NewUniform(color.Gray{seamGrey}), image.Point{}, draw.Src)
 	return g
 }
@@ -42,7 +42,7 @@ func newGrid(p model.Picture, columns, rows int) *grid {
 // tile returns the place of image i.
 func (g *grid) tile(i int) image.Rectangle {
 	w, h := g.width*g.zoom, g.height*g.zoom
-	x, y := Seam+i%g.columns*(w+Seam), Seam+i/g.columns*(h+Seam)
+	x, y := seam+i%g.columns*(w+seam), seam+i/g.columns*(h+seam)
 	return image.Rect(x, y, x+w, y+h)
 }
 

@@ -219,7 +219,7 @@ func (t *predictionTable) close(out io.Writer) error {
 }
 
 // cells returns the cells of one output: its prediction and its target.
-func (t *predictionTable) cells(o model.Output, a Predicted) []string {
+func (t *predictionTable) cells(o model.Output, a predicted) []string {
 	exact := func(v jobjson.Number) string { return strconv.FormatFloat(float64(v), 'g', -1, 64) }
 	var row []string
 	if o.Labels != nil {

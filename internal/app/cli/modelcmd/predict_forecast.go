@@ -75,7 +75,7 @@ func (t *forecastTable) rows(p model.Prediction, a predictionView) (rows []predi
 		return []predictionView{a}
 	}
 	if t.columns != nil {
-		a.Predicted, a.Outputs, a.all = Predicted{}, nil, nil
+		a.predicted, a.Outputs, a.all = predicted{}, nil, nil
 	}
 	for _, step := range p.Steps() {
 		a.Step, a.Time, a.Forecast = step.Step, step.Time, map[string]forecastValue{}

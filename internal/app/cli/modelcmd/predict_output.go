@@ -31,29 +31,29 @@ type predictionView struct {
 	File   string            `json:"file,omitempty"` // for images, and tables of several files
 	Kept   map[string]string `json:"kept,omitempty"` // the columns of --keep
 	forecastView
-	Predicted
-	Outputs map[string]Predicted `json:"outputs,omitempty"` // if the job lists outputs
+	predicted
+	Outputs map[string]predicted `json:"outputs,omitempty"` // if the job lists outputs
 	Error   string               `json:"error,omitempty"`
 
 	fields []string    // the values of Kept, in the order of --keep
-	all    []Predicted // in the order of the model's outputs
+	all    []predicted // in the order of the model's outputs
 }
 
-// Predicted is the JSON form of what one output predicts.
-type Predicted struct {
+// predicted is the JSON form of what one output predicts.
+type predicted struct {
 	Class       string           `json:"class,omitempty"`
 	Probability *jobjson.Number  `json:"probability,omitempty"`
-	Classes     []Likely         `json:"classes,omitempty"` // the classes of --top, likeliest first
+	Classes     []likely         `json:"classes,omitempty"` // the classes of --top, likeliest first
 	Values      []jobjson.Number `json:"values,omitempty"`
-	Labels      []Likely         `json:"labels,omitzero"`     // of a multi-label target, those that are likely
+	Labels      []likely         `json:"labels,omitzero"`     // of a multi-label target, those that are likely
 	Quantiles   []float64        `json:"quantiles,omitempty"` // the levels that Values has for every number of the target
 	Target      any              `json:"target,omitempty"`
 
 	name string
 }
 
-// Likely is a class with its probability.
-type Likely struct {
+// likely is a class with its probability.
+type likely struct {
 	Class       string         `json:"class"`
 	Probability jobjson.Number `json:"probability"`
 }
@@ -73,10 +73,10 @@ func newPredictionView(p model.Prediction, err error, keep []string, top int) pr
 		a.Error = err.Error()
 	case p.Outputs == nil:
 		only, _ := p.Output("")
-		a.Predicted = newPredicted(only, top)
-		a.all = []Predicted{a.Predicted}
+		a.predicted = newPredicted(only, top)
+		a.all = []predicted{a.predicted}
 	default:
-		a.Outputs = map[string]Predicted{}
+		a.Outputs = map[string]predicted{}
 		for _, o := range p.Outputs {
 			a.Outputs[o.Name] = newPredicted(o, top)
 			a.all = append(a.all, a.Outputs[o.Name])
@@ -85,24 +85,24 @@ func newPredictionView(p model.Prediction, err error, keep []string, top int) pr
 	return a
 }
 
-func newPredicted(p model.OutputPrediction, top int) Predicted {
-	a := Predicted{name: p.Name, Quantiles: p.Quantiles}
+func newPredicted(p model.OutputPrediction, top int) predicted {
+	a := predicted{name: p.Name, Quantiles: p.Quantiles}
 	switch {
 	case p.Classes != nil:
 		probability := jobjson.Number(p.Probability)
 		a.Class, a.Probability = p.Class, &probability
 		for _, c := range p.Top(top) {
-			a.Classes = append(a.Classes, Likely{c.Name, jobjson.Number(c.Probability)})
+			a.Classes = append(a.Classes, likely{c.Name, jobjson.Number(c.Probability)})
 		}
 		if p.TargetClass != "" {
 			a.Target = p.TargetClass
 		}
 	default:
 		if a.Values = numbers64(p.Values); p.Labels != nil {
-			a.Labels = []Likely{}
+			a.Labels = []likely{}
 		}
 		for _, c := range p.Labels {
-			a.Labels = append(a.Labels, Likely{c.Name, jobjson.Number(c.Probability)})
+			a.Labels = append(a.Labels, likely{c.Name, jobjson.Number(c.Probability)})
 		}
 		if p.TargetValues != nil {
 			a.Target = numbers64(p.TargetValues)
@@ -140,7 +140,7 @@ func (a predictionView) text() string {
 	return strings.Join(a.located(words), display.Gap)
 }
 
-func (a Predicted) words() (words []string) {
+func (a predicted) words() (words []string) {
 	if a.name != "" {
 		words = append(words, a.name+":")
 	}

@@ -47,8 +47,8 @@ be loaded, the old one stays. Ctrl-C and SIGTERM finish the requests in flight.
 An address other than loopback needs --token-file or --https-cert. docs/serve.md
 describes the APIs and the limits.`
 
-// MinTokenLength keeps tokens from being guessed.
-const MinTokenLength = 16
+// minTokenLength keeps tokens from being guessed.
+const minTokenLength = 16
 
 // serveGCPercent is GOGC for a small model. With Go's default, a busy server would collect garbage
 // every few hundred requests, and shrink the stacks of its connections each time.
@@ -122,8 +122,8 @@ func (s *serving) configure() error {
 	}
 	if s.tokenFile != "" {
 		text, err := os.ReadFile(s.tokenFile)
-		if c.Token = strings.TrimSpace(string(text)); err == nil && (len(c.Token) < MinTokenLength || len(strings.Fields(c.Token)) > 1) {
-			err = fmt.Errorf("expected one word of at least %d characters", MinTokenLength)
+		if c.Token = strings.TrimSpace(string(text)); err == nil && (len(c.Token) < minTokenLength || len(strings.Fields(c.Token)) > 1) {
+			err = fmt.Errorf("expected one word of at least %d characters", minTokenLength)
 		}
 		if err != nil {
 			return usererr.Hint(fmt.Errorf("--token-file: %w", err), "`openssl rand -hex 16 > "+s.tokenFile+"` writes a token")
