@@ -51,8 +51,6 @@ func zip(y, a, b []float32, f func(a, b float32) float32) {
 	}
 }
 
-func quotient(a, b float32) float32 { return a / b }
-
 func flag(on bool) float32 {
 	if on {
 		return 1
@@ -138,9 +136,9 @@ func (a Value) Plus(term float64) Value { return a.Add(a.Const(term)) }
 // Div returns a / b.
 func (a Value) Div(b Value) Value {
 	return elementwise("Div", rule{readsX: true, readsY: true,
-		forward: func(c *call) { zip(c.y, c.x[0], c.x[1], quotient) },
+		forward: func(c *call) { c.Div(c.y, c.x[0], c.x[1]) },
 		backward: func(c *call, i int, dx []float32) {
-			if zip(dx, c.dy, c.x[1], quotient); i == 1 {
+			if c.Div(dx, c.dy, c.x[1]); i == 1 {
 				c.Mul(dx, dx, c.y)
 				c.Scale(dx, -1)
 			}
@@ -207,7 +205,7 @@ func (a Value) Exp() Value {
 func (a Value) Log() Value {
 	return elementwise("Log", rule{readsX: true,
 		forward:  func(c *call) { c.Log(c.y, c.x[0]) },
-		backward: func(c *call, _ int, dx []float32) { zip(dx, c.dy, c.x[0], quotient) }}, a)
+		backward: func(c *call, _ int, dx []float32) { c.Div(dx, c.dy, c.x[0]) }}, a)
 }
 
 // Sqrt returns the square root.

@@ -81,6 +81,9 @@ type call struct {
 	x           [][]float32
 	y, dy, temp []float32
 	w           [][]float32 // the parameters
+	// The arguments of ColSumLanes, which would be allocated if they were local.
+	sum  tensor.Grad
+	lane [2]int
 }
 
 func (g *Graph) add(s Step) Value {

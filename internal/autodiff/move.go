@@ -14,7 +14,17 @@ import (
 type view struct {
 	dims, strides []int
 	offset, size  int
+	// A run handles the axes from outer on at once. If the last axis is short, places holds the
+	// positions of all elements of a run.
+	outer  int
+	places []int
 }
+
+const (
+	longRun   = 16      // the length from which a kernel is faster than a loop
+	minPlaces = 64      // a run of this length hides the cost of its call
+	maxPlaces = 1 << 16 // bounds the memory of a view
+)
 
 // newView returns a view with as few axes as possible, at least one.
 func newView(dims, strides []int, offset, size int) view {
@@ -31,7 +41,28 @@ func newView(dims, strides []int, offset, size int) view {
 	if v.dims == nil {
 		v.dims, v.strides = []int{1}, []int{1}
 	}
+	v.outer = len(v.dims) - 1
+	switch {
+	case v.dims[v.outer] < longRun:
+		v.listPlaces()
+	case v.outer > 0 && v.strides[v.outer-1] == 0 && v.strides[v.outer] == 1: // a repeated row
+		v.outer--
+	}
 	return v
+}
+
+// listPlaces joins the last axes into one run.
+func (v *view) listPlaces() {
+	v.places, v.outer = []int{0}, len(v.dims)
+	for v.outer > 0 && len(v.places) < minPlaces && len(v.places)*v.dims[v.outer-1] <= maxPlaces {
+		v.outer--
+		inner := v.places
+		for i := 1; i < v.dims[v.outer]; i++ {
+			for _, at := range inner {
+				v.places = append(v.places, at+i*v.strides[v.outer])
+			}
+		}
+	}
 }
 
 // stridesOf returns the distance between neighbors along each axis of a shape.
@@ -60,11 +91,11 @@ func window(shape []int, axis, start, n int) view {
 	return newView(with(shape, axis, n), strides, start*strides[axis], shapes.Size(shape))
 }
 
-// run handles the last axis of a view: dense is contiguous, and strided has a stride.
-type run func(c *call, dense, strided []float32, stride int)
+// run handles the last axes of a view: dense is contiguous, and strided has their strides.
+type run func(v *view, c *call, dense, strided []float32)
 
 // each visits the view in all records. dense has the elements of the view, without gaps.
-func (v view) each(c *call, dense, strided []float32, f run) {
+func (v *view) each(c *call, dense, strided []float32, f run) {
 	n := len(dense) / c.rows
 	for r := range c.rows {
 		v.walk(c, 0, dense[r*n:][:n], strided[r*v.size+v.offset:], f)
@@ -72,8 +103,8 @@ func (v view) each(c *call, dense, strided []float32, f run) {
 }
 
 func (v *view) walk(c *call, axis int, dense, strided []float32, f run) {
-	if axis == len(v.dims)-1 {
-		f(c, dense, strided, v.strides[axis])
+	if axis == v.outer {
+		f(v, c, dense, strided)
 		return
 	}
 	n := len(dense) / v.dims[axis]
@@ -82,14 +113,18 @@ func (v *view) walk(c *call, axis int, dense, strided []float32, f run) {
 	}
 }
 
-// longRun is the length from which a kernel is faster than a loop.
-const longRun = 16
+// last returns the length and the stride of the last axis.
+func (v *view) last() (n, stride int) { return v.dims[len(v.dims)-1], v.strides[len(v.dims)-1] }
 
-func readRun(c *call, dense, strided []float32, stride int) {
-	switch {
+func (v *view) readRun(c *call, dense, strided []float32) {
+	switch n, stride := v.last(); {
+	case v.places != nil:
+		for i, at := range v.places {
+			dense[i] = strided[at]
+		}
 	case stride == 1:
-		copy(dense, strided)
-	case stride == 0 && len(dense) >= longRun:
+		tile(dense, strided[:n])
+	case stride == 0:
 		c.Fill(dense, strided[0])
 	default:
 		for i := range dense {
@@ -98,46 +133,57 @@ func readRun(c *call, dense, strided []float32, stride int) {
 	}
 }
 
-func writeRun(_ *call, dense, strided []float32, stride int) {
-	if stride == 1 {
+// writeRun is for views that repeat nothing.
+func (v *view) writeRun(_ *call, dense, strided []float32) {
+	switch _, stride := v.last(); {
+	case v.places != nil:
+		for i, at := range v.places {
+			strided[at] = dense[i]
+		}
+	case stride == 1:
 		copy(strided, dense)
-		return
-	}
-	for i, v := range dense {
-		strided[i*stride] = v
+	default:
+		for i, x := range dense {
+			strided[i*stride] = x
+		}
 	}
 }
 
-func addRun(c *call, dense, strided []float32, stride int) {
-	switch n := len(dense); {
-	case stride == 1 && n >= longRun:
-		c.Add(strided[:n], strided[:n], dense)
-	case stride == 0 && n >= longRun:
+func (v *view) addRun(c *call, dense, strided []float32) {
+	switch n, stride := v.last(); {
+	case v.places != nil:
+		for i, at := range v.places {
+			strided[at] += dense[i]
+		}
+	case stride == 1:
+		c.sum.Float, c.lane[1] = strided[:n], len(dense)/n
+		c.ColSumLanes(&c.sum, dense, n, c.lane[:])
+	case stride == 0:
 		strided[0] += float32(c.Sum(dense))
 	default:
-		for i, v := range dense {
-			strided[i*stride] += v
+		for i, x := range dense {
+			strided[i*stride] += x
 		}
 	}
 }
 
 // read sets dense to the view of x.
-func (v view) read(c *call, dense, x []float32) {
+func (v *view) read(c *call, dense, x []float32) {
 	if len(v.dims) == 2 && v.strides[0] == 1 && v.strides[1] == v.dims[0] && len(dense) == len(x) {
 		for at := 0; at < len(x); at += v.size {
 			c.Transpose(dense[at:][:v.size], x[at:][:v.size], v.dims[1], v.dims[0])
 		}
 		return
 	}
-	v.each(c, dense, x, readRun)
+	v.each(c, dense, x, (*view).readRun)
 }
 
 // sum sets y to zeros, and adds dense to their view.
-func (v view) sum(c *call, y, dense []float32) {
+func (v *view) sum(c *call, y, dense []float32) {
 	if clear(y); slices.Contains(v.strides, 0) {
-		v.each(c, dense, y, addRun)
+		v.each(c, dense, y, (*view).addRun)
 	} else {
-		v.each(c, dense, y, writeRun)
+		v.each(c, dense, y, (*view).writeRun)
 	}
 }
 
@@ -212,7 +258,7 @@ func Concat(axis int, in ...Value) Value {
 	return in[0].g.add(Step{Op: "Concat", In: slices.Clone(in), Shape: shape, Ints: []int{axis}, rule: rule{
 		forward: func(c *call) {
 			for i, x := range c.x {
-				views[i].each(c, x, c.y, writeRun)
+				views[i].each(c, x, c.y, (*view).writeRun)
 			}
 		},
 		backward: func(c *call, i int, dx []float32) { views[i].read(c, dx, c.dy) }}})

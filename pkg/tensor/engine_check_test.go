@@ -82,6 +82,7 @@ func calls(e *Engine) map[string]call {
 		"Add":                      {args: []any{f32(5), f32(5), f32(5)}, free: "0"},
 		"Sub":                      {args: []any{f32(5), f32(5), f32(5)}, free: "0"},
 		"Mul":                      {args: []any{f32(5), f32(5), f32(5)}, free: "0"},
+		"Div":                      {args: []any{f32(5), f32(5), f32(5)}, free: "0"},
 		"Axpy":                     {args: []any{f32(5), float32(2), f32(5)}, free: "0"},
 		"ScaleStrided":             {args: []any{row(3), float32(2), 2, 3}},
 		"Scale":                    {args: []any{f32(5), float32(2)}, free: "0"},

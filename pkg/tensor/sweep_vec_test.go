@@ -17,6 +17,7 @@ func elementSweeps() []sweep {
 		binary("Add", (*Engine).Add, num.add),
 		binary("Sub", (*Engine).Sub, num.sub),
 		binary("Mul", (*Engine).Mul, num.mul),
+		binary("Div", (*Engine).Div, num.div),
 		unary("Exp", (*Engine).Exp, num.exp),
 		unary("Log", (*Engine).Log, num.log),
 		unary("NormalCDF", (*Engine).NormalCDF, num.normal),

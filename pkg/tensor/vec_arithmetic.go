@@ -26,6 +26,14 @@ func (e *Engine) Mul(dst, a, b []float32) {
 	e.each(e.k.opMul)
 }
 
+// Div sets dst to a / b. dst may be a or b.
+func (e *Engine) Div(dst, a, b []float32) {
+	need2("Div", len(dst), len(a), len(b))
+	inPlace("Div", dst, a[:len(dst)], b[:len(dst)])
+	e.args(dst, a, b)
+	e.each(e.k.opDiv)
+}
+
 // Axpy adds alpha*x to dst, with one fused multiply-add per element.
 func (e *Engine) Axpy(dst []float32, alpha float32, x []float32) {
 	need("Axpy", "x", len(x), len(dst))

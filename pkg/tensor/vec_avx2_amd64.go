@@ -14,6 +14,9 @@ func vecSub_avx2(p *vector)
 func vecMul_avx2(p *vector)
 
 //go:noescape
+func vecDiv_avx2(p *vector)
+
+//go:noescape
 func vecAddInt_avx2(p *vector)
 
 //go:noescape
@@ -274,6 +277,7 @@ func vectors_avx2() vectors {
 		opAdd:            vecAdd_avx2,
 		opSub:            vecSub_avx2,
 		opMul:            vecMul_avx2,
+		opDiv:            vecDiv_avx2,
 		opAddInt:         vecAddInt_avx2,
 		opScale:          vecScale_avx2,
 		opAxpy:           vecAxpy_avx2,

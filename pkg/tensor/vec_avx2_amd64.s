@@ -217,6 +217,77 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecDiv_avx2(p *vector)
+// Requires: AVX, CMOV, POPCNT
+TEXT ·vecDiv_avx2(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x08, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Y0
+	VMOVUPS (SI)(DX*1), Y1
+	VDIVPS  Y1, Y0, Y0
+	VMOVUPS Y0, (DI)(DX*1)
+	ADDQ    $0x00000020, DX
+	SUBQ    $0x08, CX
+	JGE     loop
+
+rest:
+	ADDQ       $0x08, CX
+	JEQ        done
+	MOVQ       80(AX), AX
+	SUBQ       $0x00, CX
+	XORQ       R8, R8
+	CMPQ       CX, $0x00
+	CMOVQLT    R8, CX
+	MOVQ       $0x00000008, R8
+	CMPQ       CX, R8
+	CMOVQGT    R8, CX
+	MOVQ       (AX)(CX*8), CX
+	VMOVUPS    (CX), Y0
+	VMASKMOVPS (BX)(DX*1), Y0, Y1
+	VMASKMOVPS (SI)(DX*1), Y0, Y2
+	VDIVPS     Y2, Y1, Y1
+	VMOVMSKPS  Y0, AX
+	LEAQ       (DI)(DX*1), CX
+	VMOVAPS    Y1, Y0
+	POPCNTL    AX, AX
+	TESTL      $0x00000008, AX
+	JEQ        part182Four
+	VMOVUPS    Y0, (CX)
+
+part182Four:
+	TESTL      $0x00000004, AX
+	JEQ        part182Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part182Two:
+	TESTL     $0x00000002, AX
+	JEQ       part182One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part182One:
+	TESTL  $0x00000001, AX
+	JEQ    part182None
+	VMOVSS X0, (CX)
+
+part182None:
+	ADDQ $0x00000020, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecAddInt_avx2(p *vector)
 // Requires: AVX, AVX2, CMOV, POPCNT
 TEXT ·vecAddInt_avx2(SB), $0-8
@@ -259,29 +330,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part182Four
+	JEQ        part183Four
 	VMOVUPS    Y0, (CX)
 
-part182Four:
+part183Four:
 	TESTL      $0x00000004, AX
-	JEQ        part182Two
+	JEQ        part183Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part182Two:
+part183Two:
 	TESTL     $0x00000002, AX
-	JEQ       part182One
+	JEQ       part183One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part182One:
+part183One:
 	TESTL  $0x00000001, AX
-	JEQ    part182None
+	JEQ    part183None
 	VMOVSS X0, (CX)
 
-part182None:
+part183None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -328,29 +399,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part183Four
+	JEQ        part184Four
 	VMOVUPS    Y0, (CX)
 
-part183Four:
+part184Four:
 	TESTL      $0x00000004, AX
-	JEQ        part183Two
+	JEQ        part184Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part183Two:
+part184Two:
 	TESTL     $0x00000002, AX
-	JEQ       part183One
+	JEQ       part184One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part183One:
+part184One:
 	TESTL  $0x00000001, AX
-	JEQ    part183None
+	JEQ    part184None
 	VMOVSS X0, (CX)
 
-part183None:
+part184None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -400,29 +471,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part184Four
+	JEQ         part185Four
 	VMOVUPS     Y0, (CX)
 
-part184Four:
+part185Four:
 	TESTL      $0x00000004, AX
-	JEQ        part184Two
+	JEQ        part185Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part184Two:
+part185Two:
 	TESTL     $0x00000002, AX
-	JEQ       part184One
+	JEQ       part185One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part184One:
+part185One:
 	TESTL  $0x00000001, AX
-	JEQ    part184None
+	JEQ    part185None
 	VMOVSS X0, (CX)
 
-part184None:
+part185None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -464,29 +535,29 @@ rest:
 	VMOVAPS   Y0, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part185Four
+	JEQ       part186Four
 	VMOVUPS   Y0, (CX)
 
-part185Four:
+part186Four:
 	TESTL      $0x00000004, AX
-	JEQ        part185Two
+	JEQ        part186Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part185Two:
+part186Two:
 	TESTL     $0x00000002, AX
-	JEQ       part185One
+	JEQ       part186One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part185One:
+part186One:
 	TESTL  $0x00000001, AX
-	JEQ    part185None
+	JEQ    part186None
 	VMOVSS X0, (CX)
 
-part185None:
+part186None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -584,29 +655,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part186Four
+	JEQ         part187Four
 	VMOVUPS     Y0, (CX)
 
-part186Four:
+part187Four:
 	TESTL      $0x00000004, AX
-	JEQ        part186Two
+	JEQ        part187Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part186Two:
+part187Two:
 	TESTL     $0x00000002, AX
-	JEQ       part186One
+	JEQ       part187One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part186One:
+part187One:
 	TESTL  $0x00000001, AX
-	JEQ    part186None
+	JEQ    part187None
 	VMOVSS X0, (CX)
 
-part186None:
+part187None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -728,29 +799,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part187Four
+	JEQ         part188Four
 	VMOVUPS     Y0, (CX)
 
-part187Four:
+part188Four:
 	TESTL      $0x00000004, AX
-	JEQ        part187Two
+	JEQ        part188Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part187Two:
+part188Two:
 	TESTL     $0x00000002, AX
-	JEQ       part187One
+	JEQ       part188One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part187One:
+part188One:
 	TESTL  $0x00000001, AX
-	JEQ    part187None
+	JEQ    part188None
 	VMOVSS X0, (CX)
 
-part187None:
+part188None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -848,29 +919,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part188Four
+	JEQ         part189Four
 	VMOVUPS     Y0, (CX)
 
-part188Four:
+part189Four:
 	TESTL      $0x00000004, AX
-	JEQ        part188Two
+	JEQ        part189Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part188Two:
+part189Two:
 	TESTL     $0x00000002, AX
-	JEQ       part188One
+	JEQ       part189One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part188One:
+part189One:
 	TESTL  $0x00000001, AX
-	JEQ    part188None
+	JEQ    part189None
 	VMOVSS X0, (CX)
 
-part188None:
+part189None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -984,29 +1055,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part189Four
+	JEQ         part190Four
 	VMOVUPS     Y0, (CX)
 
-part189Four:
+part190Four:
 	TESTL      $0x00000004, AX
-	JEQ        part189Two
+	JEQ        part190Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part189Two:
+part190Two:
 	TESTL     $0x00000002, AX
-	JEQ       part189One
+	JEQ       part190One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part189One:
+part190One:
 	TESTL  $0x00000001, AX
-	JEQ    part189None
+	JEQ    part190None
 	VMOVSS X0, (CX)
 
-part189None:
+part190None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1168,29 +1239,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part190Four
+	JEQ         part191Four
 	VMOVUPS     Y0, (CX)
 
-part190Four:
+part191Four:
 	TESTL      $0x00000004, AX
-	JEQ        part190Two
+	JEQ        part191Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part190Two:
+part191Two:
 	TESTL     $0x00000002, AX
-	JEQ       part190One
+	JEQ       part191One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part190One:
+part191One:
 	TESTL  $0x00000001, AX
-	JEQ    part190None
+	JEQ    part191None
 	VMOVSS X0, (CX)
 
-part190None:
+part191None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1239,29 +1310,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part191Four
+	JEQ        part192Four
 	VMOVUPS    Y0, (CX)
 
-part191Four:
+part192Four:
 	TESTL      $0x00000004, AX
-	JEQ        part191Two
+	JEQ        part192Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part191Two:
+part192Two:
 	TESTL     $0x00000002, AX
-	JEQ       part191One
+	JEQ       part192One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part191One:
+part192One:
 	TESTL  $0x00000001, AX
-	JEQ    part191None
+	JEQ    part192None
 	VMOVSS X0, (CX)
 
-part191None:
+part192None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1333,29 +1404,29 @@ rest:
 	VMOVAPS    Y4, Y4
 	POPCNTL    R9, R9
 	TESTL      $0x00000008, R9
-	JEQ        part192Four
+	JEQ        part193Four
 	VMOVUPS    Y4, (R10)
 
-part192Four:
+part193Four:
 	TESTL      $0x00000004, R9
-	JEQ        part192Two
+	JEQ        part193Two
 	VMOVUPS    X4, (R10)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, R10
 
-part192Two:
+part193Two:
 	TESTL     $0x00000002, R9
-	JEQ       part192One
+	JEQ       part193One
 	VMOVLPS   X4, (R10)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, R10
 
-part192One:
+part193One:
 	TESTL  $0x00000001, R9
-	JEQ    part192None
+	JEQ    part193None
 	VMOVSS X4, (R10)
 
-part192None:
+part193None:
 	VMOVUPS    Y1, Y4
 	VPMAXSD    Y5, Y4, Y4
 	VBLENDVPS  Y3, Y4, Y1, Y1
@@ -1381,29 +1452,29 @@ part192None:
 	VMOVAPS    Y0, Y0
 	POPCNTL    CX, CX
 	TESTL      $0x00000008, CX
-	JEQ        part193Four
+	JEQ        part194Four
 	VMOVUPS    Y0, (BX)
 
-part193Four:
+part194Four:
 	TESTL      $0x00000004, CX
-	JEQ        part193Two
+	JEQ        part194Two
 	VMOVUPS    X0, (BX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, BX
 
-part193Two:
+part194Two:
 	TESTL     $0x00000002, CX
-	JEQ       part193One
+	JEQ       part194One
 	VMOVLPS   X0, (BX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, BX
 
-part193One:
+part194One:
 	TESTL  $0x00000001, CX
-	JEQ    part193None
+	JEQ    part194None
 	VMOVSS X0, (BX)
 
-part193None:
+part194None:
 	VMOVUPS   Y2, Y0
 	VPMAXSD   Y5, Y0, Y0
 	VBLENDVPS Y3, Y0, Y2, Y2
@@ -1456,29 +1527,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part194Four
+	JEQ        part195Four
 	VMOVUPS    Y0, (CX)
 
-part194Four:
+part195Four:
 	TESTL      $0x00000004, AX
-	JEQ        part194Two
+	JEQ        part195Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part194Two:
+part195Two:
 	TESTL     $0x00000002, AX
-	JEQ       part194One
+	JEQ       part195One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part194One:
+part195One:
 	TESTL  $0x00000001, AX
-	JEQ    part194None
+	JEQ    part195None
 	VMOVSS X0, (CX)
 
-part194None:
+part195None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1529,29 +1600,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part195Four
+	JEQ        part196Four
 	VMOVUPS    Y0, (CX)
 
-part195Four:
+part196Four:
 	TESTL      $0x00000004, AX
-	JEQ        part195Two
+	JEQ        part196Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part195Two:
+part196Two:
 	TESTL     $0x00000002, AX
-	JEQ       part195One
+	JEQ       part196One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part195One:
+part196One:
 	TESTL  $0x00000001, AX
-	JEQ    part195None
+	JEQ    part196None
 	VMOVSS X0, (CX)
 
-part195None:
+part196None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1642,29 +1713,29 @@ rest:
 	VMOVAPS     Y0, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part196Four
+	JEQ         part197Four
 	VMOVUPS     Y0, (CX)
 
-part196Four:
+part197Four:
 	TESTL      $0x00000004, AX
-	JEQ        part196Two
+	JEQ        part197Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part196Two:
+part197Two:
 	TESTL     $0x00000002, AX
-	JEQ       part196One
+	JEQ       part197One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part196One:
+part197One:
 	TESTL  $0x00000001, AX
-	JEQ    part196None
+	JEQ    part197None
 	VMOVSS X0, (CX)
 
-part196None:
+part197None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1828,29 +1899,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part197Four
+	JEQ         part198Four
 	VMOVUPS     Y0, (CX)
 
-part197Four:
+part198Four:
 	TESTL      $0x00000004, AX
-	JEQ        part197Two
+	JEQ        part198Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part197Two:
+part198Two:
 	TESTL     $0x00000002, AX
-	JEQ       part197One
+	JEQ       part198One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part197One:
+part198One:
 	TESTL  $0x00000001, AX
-	JEQ    part197None
+	JEQ    part198None
 	VMOVSS X0, (CX)
 
-part197None:
+part198None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -1966,29 +2037,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part198Four
+	JEQ         part199Four
 	VMOVUPS     Y0, (CX)
 
-part198Four:
+part199Four:
 	TESTL      $0x00000004, AX
-	JEQ        part198Two
+	JEQ        part199Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part198Two:
+part199Two:
 	TESTL     $0x00000002, AX
-	JEQ       part198One
+	JEQ       part199One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part198One:
+part199One:
 	TESTL  $0x00000001, AX
-	JEQ    part198None
+	JEQ    part199None
 	VMOVSS X0, (CX)
 
-part198None:
+part199None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2186,29 +2257,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part199Four
+	JEQ         part200Four
 	VMOVUPS     Y0, (CX)
 
-part199Four:
+part200Four:
 	TESTL      $0x00000004, AX
-	JEQ        part199Two
+	JEQ        part200Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part199Two:
+part200Two:
 	TESTL     $0x00000002, AX
-	JEQ       part199One
+	JEQ       part200One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part199One:
+part200One:
 	TESTL  $0x00000001, AX
-	JEQ    part199None
+	JEQ    part200None
 	VMOVSS X0, (CX)
 
-part199None:
+part200None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2261,29 +2332,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part200Four
+	JEQ        part201Four
 	VMOVUPS    Y0, (CX)
 
-part200Four:
+part201Four:
 	TESTL      $0x00000004, AX
-	JEQ        part200Two
+	JEQ        part201Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part200Two:
+part201Two:
 	TESTL     $0x00000002, AX
-	JEQ       part200One
+	JEQ       part201One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part200One:
+part201One:
 	TESTL  $0x00000001, AX
-	JEQ    part200None
+	JEQ    part201None
 	VMOVSS X0, (CX)
 
-part200None:
+part201None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2337,29 +2408,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part201Four
+	JEQ        part202Four
 	VMOVUPS    Y0, (CX)
 
-part201Four:
+part202Four:
 	TESTL      $0x00000004, AX
-	JEQ        part201Two
+	JEQ        part202Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part201Two:
+part202Two:
 	TESTL     $0x00000002, AX
-	JEQ       part201One
+	JEQ       part202One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part201One:
+part202One:
 	TESTL  $0x00000001, AX
-	JEQ    part201None
+	JEQ    part202None
 	VMOVSS X0, (CX)
 
-part201None:
+part202None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2415,29 +2486,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part202Four
+	JEQ        part203Four
 	VMOVUPS    Y0, (CX)
 
-part202Four:
+part203Four:
 	TESTL      $0x00000004, AX
-	JEQ        part202Two
+	JEQ        part203Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part202Two:
+part203Two:
 	TESTL     $0x00000002, AX
-	JEQ       part202One
+	JEQ       part203One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part202One:
+part203One:
 	TESTL  $0x00000001, AX
-	JEQ    part202None
+	JEQ    part203None
 	VMOVSS X0, (CX)
 
-part202None:
+part203None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2492,29 +2563,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part203Four
+	JEQ        part204Four
 	VMOVUPS    Y0, (CX)
 
-part203Four:
+part204Four:
 	TESTL      $0x00000004, AX
-	JEQ        part203Two
+	JEQ        part204Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part203Two:
+part204Two:
 	TESTL     $0x00000002, AX
-	JEQ       part203One
+	JEQ       part204One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part203One:
+part204One:
 	TESTL  $0x00000001, AX
-	JEQ    part203None
+	JEQ    part204None
 	VMOVSS X0, (CX)
 
-part203None:
+part204None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2569,29 +2640,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part204Four
+	JEQ         part205Four
 	VMOVUPS     Y0, (CX)
 
-part204Four:
+part205Four:
 	TESTL      $0x00000004, AX
-	JEQ        part204Two
+	JEQ        part205Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part204Two:
+part205Two:
 	TESTL     $0x00000002, AX
-	JEQ       part204One
+	JEQ       part205One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part204One:
+part205One:
 	TESTL  $0x00000001, AX
-	JEQ    part204None
+	JEQ    part205None
 	VMOVSS X0, (CX)
 
-part204None:
+part205None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2762,29 +2833,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part205Four
+	JEQ         part206Four
 	VMOVUPS     Y0, (CX)
 
-part205Four:
+part206Four:
 	TESTL      $0x00000004, AX
-	JEQ        part205Two
+	JEQ        part206Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part205Two:
+part206Two:
 	TESTL     $0x00000002, AX
-	JEQ       part205One
+	JEQ       part206One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part205One:
+part206One:
 	TESTL  $0x00000001, AX
-	JEQ    part205None
+	JEQ    part206None
 	VMOVSS X0, (CX)
 
-part205None:
+part206None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -2911,29 +2982,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part206Four
+	JEQ         part207Four
 	VMOVUPS     Y0, (CX)
 
-part206Four:
+part207Four:
 	TESTL      $0x00000004, AX
-	JEQ        part206Two
+	JEQ        part207Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part206Two:
+part207Two:
 	TESTL     $0x00000002, AX
-	JEQ       part206One
+	JEQ       part207One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part206One:
+part207One:
 	TESTL  $0x00000001, AX
-	JEQ    part206None
+	JEQ    part207None
 	VMOVSS X0, (CX)
 
-part206None:
+part207None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3052,29 +3123,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part207Four
+	JEQ         part208Four
 	VMOVUPS     Y0, (CX)
 
-part207Four:
+part208Four:
 	TESTL      $0x00000004, AX
-	JEQ        part207Two
+	JEQ        part208Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part207Two:
+part208Two:
 	TESTL     $0x00000002, AX
-	JEQ       part207One
+	JEQ       part208One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part207One:
+part208One:
 	TESTL  $0x00000001, AX
-	JEQ    part207None
+	JEQ    part208None
 	VMOVSS X0, (CX)
 
-part207None:
+part208None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3126,29 +3197,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part208Four
+	JEQ        part209Four
 	VMOVUPS    Y0, (CX)
 
-part208Four:
+part209Four:
 	TESTL      $0x00000004, AX
-	JEQ        part208Two
+	JEQ        part209Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part208Two:
+part209Two:
 	TESTL     $0x00000002, AX
-	JEQ       part208One
+	JEQ       part209One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part208One:
+part209One:
 	TESTL  $0x00000001, AX
-	JEQ    part208None
+	JEQ    part209None
 	VMOVSS X0, (CX)
 
-part208None:
+part209None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3205,29 +3276,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part209Four
+	JEQ        part210Four
 	VMOVUPS    Y0, (CX)
 
-part209Four:
+part210Four:
 	TESTL      $0x00000004, AX
-	JEQ        part209Two
+	JEQ        part210Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part209Two:
+part210Two:
 	TESTL     $0x00000002, AX
-	JEQ       part209One
+	JEQ       part210One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part209One:
+part210One:
 	TESTL  $0x00000001, AX
-	JEQ    part209None
+	JEQ    part210None
 	VMOVSS X0, (CX)
 
-part209None:
+part210None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3285,29 +3356,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part210Four
+	JEQ        part211Four
 	VMOVUPS    Y0, (CX)
 
-part210Four:
+part211Four:
 	TESTL      $0x00000004, AX
-	JEQ        part210Two
+	JEQ        part211Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part210Two:
+part211Two:
 	TESTL     $0x00000002, AX
-	JEQ       part210One
+	JEQ       part211One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part210One:
+part211One:
 	TESTL  $0x00000001, AX
-	JEQ    part210None
+	JEQ    part211None
 	VMOVSS X0, (CX)
 
-part210None:
+part211None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3378,29 +3449,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part211Four
+	JEQ        part212Four
 	VMOVUPS    Y0, (CX)
 
-part211Four:
+part212Four:
 	TESTL      $0x00000004, AX
-	JEQ        part211Two
+	JEQ        part212Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part211Two:
+part212Two:
 	TESTL     $0x00000002, AX
-	JEQ       part211One
+	JEQ       part212One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part211One:
+part212One:
 	TESTL  $0x00000001, AX
-	JEQ    part211None
+	JEQ    part212None
 	VMOVSS X0, (CX)
 
-part211None:
+part212None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3524,29 +3595,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part212Four
+	JEQ         part213Four
 	VMOVUPS     Y0, (CX)
 
-part212Four:
+part213Four:
 	TESTL      $0x00000004, AX
-	JEQ        part212Two
+	JEQ        part213Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part212Two:
+part213Two:
 	TESTL     $0x00000002, AX
-	JEQ       part212One
+	JEQ       part213One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part212One:
+part213One:
 	TESTL  $0x00000001, AX
-	JEQ    part212None
+	JEQ    part213None
 	VMOVSS X0, (CX)
 
-part212None:
+part213None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -3693,29 +3764,29 @@ rest:
 	VMOVAPS     Y1, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part213Four
+	JEQ         part214Four
 	VMOVUPS     Y0, (CX)
 
-part213Four:
+part214Four:
 	TESTL      $0x00000004, AX
-	JEQ        part213Two
+	JEQ        part214Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part213Two:
+part214Two:
 	TESTL     $0x00000002, AX
-	JEQ       part213One
+	JEQ       part214One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part213One:
+part214One:
 	TESTL  $0x00000001, AX
-	JEQ    part213None
+	JEQ    part214None
 	VMOVSS X0, (CX)
 
-part213None:
+part214None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4109,29 +4180,29 @@ rest:
 	VMOVAPS     Y4, Y5
 	POPCNTL     R8, R8
 	TESTL       $0x00000008, R8
-	JEQ         part214Four
+	JEQ         part215Four
 	VMOVUPS     Y5, (R9)
 
-part214Four:
+part215Four:
 	TESTL      $0x00000004, R8
-	JEQ        part214Two
+	JEQ        part215Two
 	VMOVUPS    X5, (R9)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, R9
 
-part214Two:
+part215Two:
 	TESTL     $0x00000002, R8
-	JEQ       part214One
+	JEQ       part215One
 	VMOVLPS   X5, (R9)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, R9
 
-part214One:
+part215One:
 	TESTL  $0x00000001, R8
-	JEQ    part214None
+	JEQ    part215None
 	VMOVSS X5, (R9)
 
-part214None:
+part215None:
 	VMOVUPS     Y1, Y5
 	VADDPS      Y4, Y5, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
@@ -4179,29 +4250,29 @@ part214None:
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part215Four
+	JEQ         part216Four
 	VMOVUPS     Y4, (BX)
 
-part215Four:
+part216Four:
 	TESTL      $0x00000004, CX
-	JEQ        part215Two
+	JEQ        part216Two
 	VMOVUPS    X4, (BX)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, BX
 
-part215Two:
+part216Two:
 	TESTL     $0x00000002, CX
-	JEQ       part215One
+	JEQ       part216One
 	VMOVLPS   X4, (BX)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, BX
 
-part215One:
+part216One:
 	TESTL  $0x00000001, CX
-	JEQ    part215None
+	JEQ    part216None
 	VMOVSS X4, (BX)
 
-part215None:
+part216None:
 	VMOVUPS   Y2, Y4
 	VADDPS    Y0, Y4, Y4
 	VBLENDVPS Y3, Y4, Y2, Y2
@@ -4258,29 +4329,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part216Four
+	JEQ        part217Four
 	VMOVUPS    Y0, (CX)
 
-part216Four:
+part217Four:
 	TESTL      $0x00000004, AX
-	JEQ        part216Two
+	JEQ        part217Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part216Two:
+part217Two:
 	TESTL     $0x00000002, AX
-	JEQ       part216One
+	JEQ       part217One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part216One:
+part217One:
 	TESTL  $0x00000001, AX
-	JEQ    part216None
+	JEQ    part217None
 	VMOVSS X0, (CX)
 
-part216None:
+part217None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4330,29 +4401,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part217Four
+	JEQ        part218Four
 	VMOVUPS    Y0, (CX)
 
-part217Four:
+part218Four:
 	TESTL      $0x00000004, AX
-	JEQ        part217Two
+	JEQ        part218Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part217Two:
+part218Two:
 	TESTL     $0x00000002, AX
-	JEQ       part217One
+	JEQ       part218One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part217One:
+part218One:
 	TESTL  $0x00000001, AX
-	JEQ    part217None
+	JEQ    part218None
 	VMOVSS X0, (CX)
 
-part217None:
+part218None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4472,29 +4543,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part218Four
+	JEQ        part219Four
 	VMOVUPS    Y0, (CX)
 
-part218Four:
+part219Four:
 	TESTL      $0x00000004, AX
-	JEQ        part218Two
+	JEQ        part219Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part218Two:
+part219Two:
 	TESTL     $0x00000002, AX
-	JEQ       part218One
+	JEQ       part219One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part218One:
+part219One:
 	TESTL  $0x00000001, AX
-	JEQ    part218None
+	JEQ    part219None
 	VMOVSS X0, (CX)
 
-part218None:
+part219None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4552,29 +4623,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part219Four
+	JEQ        part220Four
 	VMOVUPS    Y0, (CX)
 
-part219Four:
+part220Four:
 	TESTL      $0x00000004, AX
-	JEQ        part219Two
+	JEQ        part220Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part219Two:
+part220Two:
 	TESTL     $0x00000002, AX
-	JEQ       part219One
+	JEQ       part220One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part219One:
+part220One:
 	TESTL  $0x00000001, AX
-	JEQ    part219None
+	JEQ    part220None
 	VMOVSS X0, (CX)
 
-part219None:
+part220None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4719,29 +4790,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part220Four
+	JEQ        part221Four
 	VMOVUPS    Y0, (CX)
 
-part220Four:
+part221Four:
 	TESTL      $0x00000004, AX
-	JEQ        part220Two
+	JEQ        part221Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part220Two:
+part221Two:
 	TESTL     $0x00000002, AX
-	JEQ       part220One
+	JEQ       part221One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part220One:
+part221One:
 	TESTL  $0x00000001, AX
-	JEQ    part220None
+	JEQ    part221None
 	VMOVSS X0, (CX)
 
-part220None:
+part221None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4798,29 +4869,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part221Four
+	JEQ        part222Four
 	VMOVUPS    Y0, (CX)
 
-part221Four:
+part222Four:
 	TESTL      $0x00000004, AX
-	JEQ        part221Two
+	JEQ        part222Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part221Two:
+part222Two:
 	TESTL     $0x00000002, AX
-	JEQ       part221One
+	JEQ       part222One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part221One:
+part222One:
 	TESTL  $0x00000001, AX
-	JEQ    part221None
+	JEQ    part222None
 	VMOVSS X0, (CX)
 
-part221None:
+part222None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -4882,29 +4953,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part222Four
+	JEQ        part223Four
 	VMOVUPS    Y0, (CX)
 
-part222Four:
+part223Four:
 	TESTL      $0x00000004, AX
-	JEQ        part222Two
+	JEQ        part223Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part222Two:
+part223Two:
 	TESTL     $0x00000002, AX
-	JEQ       part222One
+	JEQ       part223One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part222One:
+part223One:
 	TESTL  $0x00000001, AX
-	JEQ    part222None
+	JEQ    part223None
 	VMOVSS X0, (CX)
 
-part222None:
+part223None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5082,29 +5153,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part223Four
+	JEQ        part224Four
 	VMOVUPS    Y0, (CX)
 
-part223Four:
+part224Four:
 	TESTL      $0x00000004, AX
-	JEQ        part223Two
+	JEQ        part224Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part223Two:
+part224Two:
 	TESTL     $0x00000002, AX
-	JEQ       part223One
+	JEQ       part224One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part223One:
+part224One:
 	TESTL  $0x00000001, AX
-	JEQ    part223None
+	JEQ    part224None
 	VMOVSS X0, (CX)
 
-part223None:
+part224None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5165,29 +5236,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part224Four
+	JEQ        part225Four
 	VMOVUPS    Y0, (CX)
 
-part224Four:
+part225Four:
 	TESTL      $0x00000004, AX
-	JEQ        part224Two
+	JEQ        part225Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part224Two:
+part225Two:
 	TESTL     $0x00000002, AX
-	JEQ       part224One
+	JEQ       part225One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part224One:
+part225One:
 	TESTL  $0x00000001, AX
-	JEQ    part224None
+	JEQ    part225None
 	VMOVSS X0, (CX)
 
-part224None:
+part225None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5253,29 +5324,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part225Four
+	JEQ        part226Four
 	VMOVUPS    Y0, (CX)
 
-part225Four:
+part226Four:
 	TESTL      $0x00000004, AX
-	JEQ        part225Two
+	JEQ        part226Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part225Two:
+part226Two:
 	TESTL     $0x00000002, AX
-	JEQ       part225One
+	JEQ       part226One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part225One:
+part226One:
 	TESTL  $0x00000001, AX
-	JEQ    part225None
+	JEQ    part226None
 	VMOVSS X0, (CX)
 
-part225None:
+part226None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5465,29 +5536,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part226Four
+	JEQ        part227Four
 	VMOVUPS    Y0, (CX)
 
-part226Four:
+part227Four:
 	TESTL      $0x00000004, AX
-	JEQ        part226Two
+	JEQ        part227Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part226Two:
+part227Two:
 	TESTL     $0x00000002, AX
-	JEQ       part226One
+	JEQ       part227One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part226One:
+part227One:
 	TESTL  $0x00000001, AX
-	JEQ    part226None
+	JEQ    part227None
 	VMOVSS X0, (CX)
 
-part226None:
+part227None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5541,29 +5612,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part227Four
+	JEQ        part228Four
 	VMOVUPS    Y0, (CX)
 
-part227Four:
+part228Four:
 	TESTL      $0x00000004, AX
-	JEQ        part227Two
+	JEQ        part228Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part227Two:
+part228Two:
 	TESTL     $0x00000002, AX
-	JEQ       part227One
+	JEQ       part228One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part227One:
+part228One:
 	TESTL  $0x00000001, AX
-	JEQ    part227None
+	JEQ    part228None
 	VMOVSS X0, (CX)
 
-part227None:
+part228None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5627,29 +5698,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part228Four
+	JEQ        part229Four
 	VMOVUPS    Y0, (CX)
 
-part228Four:
+part229Four:
 	TESTL      $0x00000004, AX
-	JEQ        part228Two
+	JEQ        part229Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part228Two:
+part229Two:
 	TESTL     $0x00000002, AX
-	JEQ       part228One
+	JEQ       part229One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part228One:
+part229One:
 	TESTL  $0x00000001, AX
-	JEQ    part228None
+	JEQ    part229None
 	VMOVSS X0, (CX)
 
-part228None:
+part229None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -5705,29 +5776,29 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    R8, R8
 	TESTL      $0x00000008, R8
-	JEQ        part229Four
+	JEQ        part230Four
 	VMOVUPS    Y5, (R9)
 
-part229Four:
+part230Four:
 	TESTL      $0x00000004, R8
-	JEQ        part229Two
+	JEQ        part230Two
 	VMOVUPS    X5, (R9)
 	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, R9
 
-part229Two:
+part230Two:
 	TESTL     $0x00000002, R8
-	JEQ       part229One
+	JEQ       part230One
 	VMOVLPS   X5, (R9)
 	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, R9
 
-part229One:
+part230One:
 	TESTL  $0x00000001, R8
-	JEQ    part229None
+	JEQ    part230None
 	VMOVSS X5, (R9)
 
-part229None:
+part230None:
 	VMOVUPS     Y1, Y5
 	VFMADD231PS Y4, Y4, Y5
 	VBLENDVPS   Y3, Y5, Y1, Y1
@@ -5748,29 +5819,29 @@ part229None:
 	VMOVAPS     Y0, Y4
 	POPCNTL     CX, CX
 	TESTL       $0x00000008, CX
-	JEQ         part230Four
+	JEQ         part231Four
 	VMOVUPS     Y4, (BX)
 
-part230Four:
+part231Four:
 	TESTL      $0x00000004, CX
-	JEQ        part230Two
+	JEQ        part231Two
 	VMOVUPS    X4, (BX)
 	VPERM2F128 $0x11, Y4, Y4, Y4
 	ADDQ       $0x10, BX
 
-part230Two:
+part231Two:
 	TESTL     $0x00000002, CX
-	JEQ       part230One
+	JEQ       part231One
 	VMOVLPS   X4, (BX)
 	VPERMILPS $0x0e, Y4, Y4
 	ADDQ      $0x08, BX
 
-part230One:
+part231One:
 	TESTL  $0x00000001, CX
-	JEQ    part230None
+	JEQ    part231None
 	VMOVSS X4, (BX)
 
-part230None:
+part231None:
 	VMOVUPS     Y2, Y4
 	VFMADD231PS Y0, Y0, Y4
 	VBLENDVPS   Y3, Y4, Y2, Y2
@@ -5834,36 +5905,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part231Four
+	JEQ        part232Four
 	VMOVUPS    Y0, (CX)
-
-part231Four:
-	TESTL      $0x00000004, AX
-	JEQ        part231Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part231Two:
-	TESTL     $0x00000002, AX
-	JEQ       part231One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part231One:
-	TESTL  $0x00000001, AX
-	JEQ    part231None
-	VMOVSS X0, (CX)
-
-part231None:
-	VMOVMSKPS Y1, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part232Four
-	VMOVUPS   Y0, (CX)
 
 part232Four:
 	TESTL      $0x00000004, AX
@@ -5885,6 +5928,34 @@ part232One:
 	VMOVSS X0, (CX)
 
 part232None:
+	VMOVMSKPS Y1, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part233Four
+	VMOVUPS   Y0, (CX)
+
+part233Four:
+	TESTL      $0x00000004, AX
+	JEQ        part233Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part233Two:
+	TESTL     $0x00000002, AX
+	JEQ       part233One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part233One:
+	TESTL  $0x00000001, AX
+	JEQ    part233None
+	VMOVSS X0, (CX)
+
+part233None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6035,29 +6106,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part233Four
+	JEQ        part234Four
 	VMOVUPS    Y0, (CX)
 
-part233Four:
+part234Four:
 	TESTL      $0x00000004, AX
-	JEQ        part233Two
+	JEQ        part234Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part233Two:
+part234Two:
 	TESTL     $0x00000002, AX
-	JEQ       part233One
+	JEQ       part234One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part233One:
+part234One:
 	TESTL  $0x00000001, AX
-	JEQ    part233None
+	JEQ    part234None
 	VMOVSS X0, (CX)
 
-part233None:
+part234None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6124,29 +6195,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part234Four
+	JEQ        part235Four
 	VMOVUPS    Y0, (CX)
 
-part234Four:
+part235Four:
 	TESTL      $0x00000004, AX
-	JEQ        part234Two
+	JEQ        part235Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part234Two:
+part235Two:
 	TESTL     $0x00000002, AX
-	JEQ       part234One
+	JEQ       part235One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part234One:
+part235One:
 	TESTL  $0x00000001, AX
-	JEQ    part234None
+	JEQ    part235None
 	VMOVSS X0, (CX)
 
-part234None:
+part235None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6203,29 +6274,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part235Four
+	JEQ        part236Four
 	VMOVUPS    Y0, (CX)
 
-part235Four:
+part236Four:
 	TESTL      $0x00000004, AX
-	JEQ        part235Two
+	JEQ        part236Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part235Two:
+part236Two:
 	TESTL     $0x00000002, AX
-	JEQ       part235One
+	JEQ       part236One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part235One:
+part236One:
 	TESTL  $0x00000001, AX
-	JEQ    part235None
+	JEQ    part236None
 	VMOVSS X0, (CX)
 
-part235None:
+part236None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6292,57 +6363,57 @@ rest:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part236Four
+	JEQ        part237Four
 	VMOVUPS    Y1, (CX)
-
-part236Four:
-	TESTL      $0x00000004, AX
-	JEQ        part236Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part236Two:
-	TESTL     $0x00000002, AX
-	JEQ       part236One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part236One:
-	TESTL  $0x00000001, AX
-	JEQ    part236None
-	VMOVSS X1, (CX)
-
-part236None:
-	VMOVMSKPS Y3, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part237Four
-	VMOVUPS   Y0, (CX)
 
 part237Four:
 	TESTL      $0x00000004, AX
 	JEQ        part237Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part237Two:
 	TESTL     $0x00000002, AX
 	JEQ       part237One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part237One:
 	TESTL  $0x00000001, AX
 	JEQ    part237None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part237None:
+	VMOVMSKPS Y3, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part238Four
+	VMOVUPS   Y0, (CX)
+
+part238Four:
+	TESTL      $0x00000004, AX
+	JEQ        part238Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part238Two:
+	TESTL     $0x00000002, AX
+	JEQ       part238One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part238One:
+	TESTL  $0x00000001, AX
+	JEQ    part238None
+	VMOVSS X0, (CX)
+
+part238None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6413,57 +6484,57 @@ rest:
 	VMOVAPS    Y5, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part238Four
+	JEQ        part239Four
 	VMOVUPS    Y1, (CX)
-
-part238Four:
-	TESTL      $0x00000004, AX
-	JEQ        part238Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part238Two:
-	TESTL     $0x00000002, AX
-	JEQ       part238One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part238One:
-	TESTL  $0x00000001, AX
-	JEQ    part238None
-	VMOVSS X1, (CX)
-
-part238None:
-	VMOVMSKPS Y3, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part239Four
-	VMOVUPS   Y0, (CX)
 
 part239Four:
 	TESTL      $0x00000004, AX
 	JEQ        part239Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part239Two:
 	TESTL     $0x00000002, AX
 	JEQ       part239One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part239One:
 	TESTL  $0x00000001, AX
 	JEQ    part239None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part239None:
+	VMOVMSKPS Y3, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part240Four
+	VMOVUPS   Y0, (CX)
+
+part240Four:
+	TESTL      $0x00000004, AX
+	JEQ        part240Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part240Two:
+	TESTL     $0x00000002, AX
+	JEQ       part240One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part240One:
+	TESTL  $0x00000001, AX
+	JEQ    part240None
+	VMOVSS X0, (CX)
+
+part240None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6561,85 +6632,85 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part240Four
+	JEQ        part241Four
 	VMOVUPS    Y2, (CX)
-
-part240Four:
-	TESTL      $0x00000004, AX
-	JEQ        part240Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part240Two:
-	TESTL     $0x00000002, AX
-	JEQ       part240One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part240One:
-	TESTL  $0x00000001, AX
-	JEQ    part240None
-	VMOVSS X2, (CX)
-
-part240None:
-	VMOVMSKPS Y9, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y1, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part241Four
-	VMOVUPS   Y1, (CX)
 
 part241Four:
 	TESTL      $0x00000004, AX
 	JEQ        part241Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part241Two:
 	TESTL     $0x00000002, AX
 	JEQ       part241One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part241One:
 	TESTL  $0x00000001, AX
 	JEQ    part241None
-	VMOVSS X1, (CX)
+	VMOVSS X2, (CX)
 
 part241None:
 	VMOVMSKPS Y9, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y0, Y0
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part242Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part242Four:
 	TESTL      $0x00000004, AX
 	JEQ        part242Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part242Two:
 	TESTL     $0x00000002, AX
 	JEQ       part242One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part242One:
 	TESTL  $0x00000001, AX
 	JEQ    part242None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part242None:
+	VMOVMSKPS Y9, AX
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part243Four
+	VMOVUPS   Y0, (CX)
+
+part243Four:
+	TESTL      $0x00000004, AX
+	JEQ        part243Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part243Two:
+	TESTL     $0x00000002, AX
+	JEQ       part243One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part243One:
+	TESTL  $0x00000001, AX
+	JEQ    part243None
+	VMOVSS X0, (CX)
+
+part243None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6697,29 +6768,29 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part243Four
+	JEQ        part244Four
 	VMOVUPS    Y0, (CX)
 
-part243Four:
+part244Four:
 	TESTL      $0x00000004, AX
-	JEQ        part243Two
+	JEQ        part244Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part243Two:
+part244Two:
 	TESTL     $0x00000002, AX
-	JEQ       part243One
+	JEQ       part244One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part243One:
+part244One:
 	TESTL  $0x00000001, AX
-	JEQ    part243None
+	JEQ    part244None
 	VMOVSS X0, (CX)
 
-part243None:
+part244None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6773,29 +6844,29 @@ rest:
 	VMOVAPS     Y3, Y0
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part244Four
+	JEQ         part245Four
 	VMOVUPS     Y0, (CX)
 
-part244Four:
+part245Four:
 	TESTL      $0x00000004, AX
-	JEQ        part244Two
+	JEQ        part245Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part244Two:
+part245Two:
 	TESTL     $0x00000002, AX
-	JEQ       part244One
+	JEQ       part245One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part244One:
+part245One:
 	TESTL  $0x00000001, AX
-	JEQ    part244None
+	JEQ    part245None
 	VMOVSS X0, (CX)
 
-part244None:
+part245None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -6938,57 +7009,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part245Four
+	JEQ          part246Four
 	VMOVUPS      Y1, (CX)
-
-part245Four:
-	TESTL      $0x00000004, AX
-	JEQ        part245Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part245Two:
-	TESTL     $0x00000002, AX
-	JEQ       part245One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part245One:
-	TESTL  $0x00000001, AX
-	JEQ    part245None
-	VMOVSS X1, (CX)
-
-part245None:
-	VMOVMSKPS Y2, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part246Four
-	VMOVUPS   Y0, (CX)
 
 part246Four:
 	TESTL      $0x00000004, AX
 	JEQ        part246Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part246Two:
 	TESTL     $0x00000002, AX
 	JEQ       part246One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part246One:
 	TESTL  $0x00000001, AX
 	JEQ    part246None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part246None:
+	VMOVMSKPS Y2, AX
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part247Four
+	VMOVUPS   Y0, (CX)
+
+part247Four:
+	TESTL      $0x00000004, AX
+	JEQ        part247Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part247Two:
+	TESTL     $0x00000002, AX
+	JEQ       part247One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part247One:
+	TESTL  $0x00000001, AX
+	JEQ    part247None
+	VMOVSS X0, (CX)
+
+part247None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7243,57 +7314,57 @@ rest:
 	VMOVAPS      Y3, Y1
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part247Four
+	JEQ          part248Four
 	VMOVUPS      Y1, (CX)
-
-part247Four:
-	TESTL      $0x00000004, AX
-	JEQ        part247Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part247Two:
-	TESTL     $0x00000002, AX
-	JEQ       part247One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part247One:
-	TESTL  $0x00000001, AX
-	JEQ    part247None
-	VMOVSS X1, (CX)
-
-part247None:
-	VMOVMSKPS Y2, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part248Four
-	VMOVUPS   Y0, (CX)
 
 part248Four:
 	TESTL      $0x00000004, AX
 	JEQ        part248Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part248Two:
 	TESTL     $0x00000002, AX
 	JEQ       part248One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part248One:
 	TESTL  $0x00000001, AX
 	JEQ    part248None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part248None:
+	VMOVMSKPS Y2, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part249Four
+	VMOVUPS   Y0, (CX)
+
+part249Four:
+	TESTL      $0x00000004, AX
+	JEQ        part249Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part249Two:
+	TESTL     $0x00000002, AX
+	JEQ       part249One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part249One:
+	TESTL  $0x00000001, AX
+	JEQ    part249None
+	VMOVSS X0, (CX)
+
+part249None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7424,36 +7495,8 @@ rest:
 	VMOVAPS      Y0, Y0
 	POPCNTL      AX, AX
 	TESTL        $0x00000008, AX
-	JEQ          part249Four
+	JEQ          part250Four
 	VMOVUPS      Y0, (CX)
-
-part249Four:
-	TESTL      $0x00000004, AX
-	JEQ        part249Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part249Two:
-	TESTL     $0x00000002, AX
-	JEQ       part249One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part249One:
-	TESTL  $0x00000001, AX
-	JEQ    part249None
-	VMOVSS X0, (CX)
-
-part249None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(DI)(DX*2), CX
-	VMOVAPS   Y2, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part250Four
-	VMOVUPS   Y0, (CX)
 
 part250Four:
 	TESTL      $0x00000004, AX
@@ -7475,6 +7518,34 @@ part250One:
 	VMOVSS X0, (CX)
 
 part250None:
+	VMOVMSKPS Y4, AX
+	LEAQ      32(DI)(DX*2), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part251Four
+	VMOVUPS   Y0, (CX)
+
+part251Four:
+	TESTL      $0x00000004, AX
+	JEQ        part251Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part251Two:
+	TESTL     $0x00000002, AX
+	JEQ       part251One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part251One:
+	TESTL  $0x00000001, AX
+	JEQ    part251None
+	VMOVSS X0, (CX)
+
+part251None:
 	VUNPCKLPS  Y1, Y7, Y0
 	VUNPCKHPS  Y1, Y7, Y2
 	VPERM2F128 $0x20, Y2, Y0, Y1
@@ -7484,57 +7555,57 @@ part250None:
 	VMOVAPS    Y1, Y1
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part251Four
+	JEQ        part252Four
 	VMOVUPS    Y1, (CX)
-
-part251Four:
-	TESTL      $0x00000004, AX
-	JEQ        part251Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part251Two:
-	TESTL     $0x00000002, AX
-	JEQ       part251One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part251One:
-	TESTL  $0x00000001, AX
-	JEQ    part251None
-	VMOVSS X1, (CX)
-
-part251None:
-	VMOVMSKPS Y4, AX
-	LEAQ      32(R8)(DX*2), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part252Four
-	VMOVUPS   Y0, (CX)
 
 part252Four:
 	TESTL      $0x00000004, AX
 	JEQ        part252Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part252Two:
 	TESTL     $0x00000002, AX
 	JEQ       part252One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part252One:
 	TESTL  $0x00000001, AX
 	JEQ    part252None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part252None:
+	VMOVMSKPS Y4, AX
+	LEAQ      32(R8)(DX*2), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part253Four
+	VMOVUPS   Y0, (CX)
+
+part253Four:
+	TESTL      $0x00000004, AX
+	JEQ        part253Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part253Two:
+	TESTL     $0x00000002, AX
+	JEQ       part253One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part253One:
+	TESTL  $0x00000001, AX
+	JEQ    part253None
+	VMOVSS X0, (CX)
+
+part253None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7631,29 +7702,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part253Four
+	JEQ        part254Four
 	VMOVUPS    Y0, (CX)
 
-part253Four:
+part254Four:
 	TESTL      $0x00000004, AX
-	JEQ        part253Two
+	JEQ        part254Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part253Two:
+part254Two:
 	TESTL     $0x00000002, AX
-	JEQ       part253One
+	JEQ       part254One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part253One:
+part254One:
 	TESTL  $0x00000001, AX
-	JEQ    part253None
+	JEQ    part254None
 	VMOVSS X0, (CX)
 
-part253None:
+part254None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7731,57 +7802,57 @@ rest:
 	VMOVAPS    Y3, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part254Four
+	JEQ        part255Four
 	VMOVUPS    Y2, (CX)
-
-part254Four:
-	TESTL      $0x00000004, AX
-	JEQ        part254Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part254Two:
-	TESTL     $0x00000002, AX
-	JEQ       part254One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part254One:
-	TESTL  $0x00000001, AX
-	JEQ    part254None
-	VMOVSS X2, (CX)
-
-part254None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part255Four
-	VMOVUPS   Y0, (CX)
 
 part255Four:
 	TESTL      $0x00000004, AX
 	JEQ        part255Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part255Two:
 	TESTL     $0x00000002, AX
 	JEQ       part255One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part255One:
 	TESTL  $0x00000001, AX
 	JEQ    part255None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part255None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part256Four
+	VMOVUPS   Y0, (CX)
+
+part256Four:
+	TESTL      $0x00000004, AX
+	JEQ        part256Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part256Two:
+	TESTL     $0x00000002, AX
+	JEQ       part256One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part256One:
+	TESTL  $0x00000001, AX
+	JEQ    part256None
+	VMOVSS X0, (CX)
+
+part256None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7859,36 +7930,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part256Four
+	JEQ        part257Four
 	VMOVUPS    Y0, (CX)
-
-part256Four:
-	TESTL      $0x00000004, AX
-	JEQ        part256Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part256Two:
-	TESTL     $0x00000002, AX
-	JEQ       part256One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part256One:
-	TESTL  $0x00000001, AX
-	JEQ    part256None
-	VMOVSS X0, (CX)
-
-part256None:
-	VMOVMSKPS Y2, AX
-	LEAQ      32(DI)(DX*2), CX
-	VMOVAPS   Y3, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part257Four
-	VMOVUPS   Y0, (CX)
 
 part257Four:
 	TESTL      $0x00000004, AX
@@ -7910,6 +7953,34 @@ part257One:
 	VMOVSS X0, (CX)
 
 part257None:
+	VMOVMSKPS Y2, AX
+	LEAQ      32(DI)(DX*2), CX
+	VMOVAPS   Y3, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part258Four
+	VMOVUPS   Y0, (CX)
+
+part258Four:
+	TESTL      $0x00000004, AX
+	JEQ        part258Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part258Two:
+	TESTL     $0x00000002, AX
+	JEQ       part258One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part258One:
+	TESTL  $0x00000001, AX
+	JEQ    part258None
+	VMOVSS X0, (CX)
+
+part258None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -7988,36 +8059,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part258Four
+	JEQ        part259Four
 	VMOVUPS    Y0, (CX)
-
-part258Four:
-	TESTL      $0x00000004, AX
-	JEQ        part258Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part258Two:
-	TESTL     $0x00000002, AX
-	JEQ       part258One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part258One:
-	TESTL  $0x00000001, AX
-	JEQ    part258None
-	VMOVSS X0, (CX)
-
-part258None:
-	VMOVMSKPS Y2, AX
-	LEAQ      32(SI)(DX*2), CX
-	VMOVAPS   Y3, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part259Four
-	VMOVUPS   Y0, (CX)
 
 part259Four:
 	TESTL      $0x00000004, AX
@@ -8039,6 +8082,34 @@ part259One:
 	VMOVSS X0, (CX)
 
 part259None:
+	VMOVMSKPS Y2, AX
+	LEAQ      32(SI)(DX*2), CX
+	VMOVAPS   Y3, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part260Four
+	VMOVUPS   Y0, (CX)
+
+part260Four:
+	TESTL      $0x00000004, AX
+	JEQ        part260Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part260Two:
+	TESTL     $0x00000002, AX
+	JEQ       part260One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part260One:
+	TESTL  $0x00000001, AX
+	JEQ    part260None
+	VMOVSS X0, (CX)
+
+part260None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8430,36 +8501,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part260Four
+	JEQ         part261Four
 	VMOVUPS     Y1, (CX)
-
-part260Four:
-	TESTL      $0x00000004, AX
-	JEQ        part260Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part260Two:
-	TESTL     $0x00000002, AX
-	JEQ       part260One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part260One:
-	TESTL  $0x00000001, AX
-	JEQ    part260None
-	VMOVSS X1, (CX)
-
-part260None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part261Four
-	VMOVUPS   Y1, (CX)
 
 part261Four:
 	TESTL      $0x00000004, AX
@@ -8482,8 +8525,8 @@ part261One:
 
 part261None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part262Four
@@ -8510,8 +8553,8 @@ part262One:
 
 part262None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part263Four
@@ -8538,8 +8581,8 @@ part263One:
 
 part263None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y5, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part264Four
@@ -8566,8 +8609,8 @@ part264One:
 
 part264None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y6, Y1
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y5, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part265Four
@@ -8594,33 +8637,61 @@ part265One:
 
 part265None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y7, Y0
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y6, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part266Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part266Four:
 	TESTL      $0x00000004, AX
 	JEQ        part266Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part266Two:
 	TESTL     $0x00000002, AX
 	JEQ       part266One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part266One:
 	TESTL  $0x00000001, AX
 	JEQ    part266None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part266None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y7, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part267Four
+	VMOVUPS   Y0, (CX)
+
+part267Four:
+	TESTL      $0x00000004, AX
+	JEQ        part267Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part267Two:
+	TESTL     $0x00000002, AX
+	JEQ       part267One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part267One:
+	TESTL  $0x00000001, AX
+	JEQ    part267None
+	VMOVSS X0, (CX)
+
+part267None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -8744,36 +8815,8 @@ rest:
 	VMOVAPS    Y4, Y3
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part267Four
+	JEQ        part268Four
 	VMOVUPS    Y3, (CX)
-
-part267Four:
-	TESTL      $0x00000004, AX
-	JEQ        part267Two
-	VMOVUPS    X3, (CX)
-	VPERM2F128 $0x11, Y3, Y3, Y3
-	ADDQ       $0x10, CX
-
-part267Two:
-	TESTL     $0x00000002, AX
-	JEQ       part267One
-	VMOVLPS   X3, (CX)
-	VPERMILPS $0x0e, Y3, Y3
-	ADDQ      $0x08, CX
-
-part267One:
-	TESTL  $0x00000001, AX
-	JEQ    part267None
-	VMOVSS X3, (CX)
-
-part267None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (BX)(DX*1), CX
-	VMOVAPS   Y6, Y3
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part268Four
-	VMOVUPS   Y3, (CX)
 
 part268Four:
 	TESTL      $0x00000004, AX
@@ -8796,8 +8839,8 @@ part268One:
 
 part268None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y5, Y3
+	LEAQ      (BX)(DX*1), CX
+	VMOVAPS   Y6, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part269Four
@@ -8824,36 +8867,36 @@ part269One:
 
 part269None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y5, Y3
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part270Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y3, (CX)
 
 part270Four:
 	TESTL      $0x00000004, AX
 	JEQ        part270Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X3, (CX)
+	VPERM2F128 $0x11, Y3, Y3, Y3
 	ADDQ       $0x10, CX
 
 part270Two:
 	TESTL     $0x00000002, AX
 	JEQ       part270One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X3, (CX)
+	VPERMILPS $0x0e, Y3, Y3
 	ADDQ      $0x08, CX
 
 part270One:
 	TESTL  $0x00000001, AX
 	JEQ    part270None
-	VMOVSS X1, (CX)
+	VMOVSS X3, (CX)
 
 part270None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y2, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part271Four
@@ -8879,35 +8922,63 @@ part271One:
 	VMOVSS X1, (CX)
 
 part271None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y2, Y1
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part272Four
+	VMOVUPS   Y1, (CX)
+
+part272Four:
+	TESTL      $0x00000004, AX
+	JEQ        part272Two
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
+	ADDQ       $0x10, CX
+
+part272Two:
+	TESTL     $0x00000002, AX
+	JEQ       part272One
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
+	ADDQ      $0x08, CX
+
+part272One:
+	TESTL  $0x00000001, AX
+	JEQ    part272None
+	VMOVSS X1, (CX)
+
+part272None:
 	VMOVUPS   constants_avx2<>+1728(SB), Y1
 	VMOVMSKPS Y0, AX
 	LEAQ      (R11)(DX*1), CX
 	VMOVAPS   Y1, Y0
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
-	JEQ       part272Four
+	JEQ       part273Four
 	VMOVUPS   Y0, (CX)
 
-part272Four:
+part273Four:
 	TESTL      $0x00000004, AX
-	JEQ        part272Two
+	JEQ        part273Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part272Two:
+part273Two:
 	TESTL     $0x00000002, AX
-	JEQ       part272One
+	JEQ       part273One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part272One:
+part273One:
 	TESTL  $0x00000001, AX
-	JEQ    part272None
+	JEQ    part273None
 	VMOVSS X0, (CX)
 
-part272None:
+part273None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9180,36 +9251,8 @@ rest:
 	VMOVAPS     Y1, Y1
 	POPCNTL     AX, AX
 	TESTL       $0x00000008, AX
-	JEQ         part273Four
+	JEQ         part274Four
 	VMOVUPS     Y1, (CX)
-
-part273Four:
-	TESTL      $0x00000004, AX
-	JEQ        part273Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
-	ADDQ       $0x10, CX
-
-part273Two:
-	TESTL     $0x00000002, AX
-	JEQ       part273One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
-	ADDQ      $0x08, CX
-
-part273One:
-	TESTL  $0x00000001, AX
-	JEQ    part273None
-	VMOVSS X1, (CX)
-
-part273None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y2, Y1
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part274Four
-	VMOVUPS   Y1, (CX)
 
 part274Four:
 	TESTL      $0x00000004, AX
@@ -9232,8 +9275,8 @@ part274One:
 
 part274None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y2, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part275Four
@@ -9260,33 +9303,61 @@ part275One:
 
 part275None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y4, Y0
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part276Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part276Four:
 	TESTL      $0x00000004, AX
 	JEQ        part276Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part276Two:
 	TESTL     $0x00000002, AX
 	JEQ       part276One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part276One:
 	TESTL  $0x00000001, AX
 	JEQ    part276None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part276None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y4, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part277Four
+	VMOVUPS   Y0, (CX)
+
+part277Four:
+	TESTL      $0x00000004, AX
+	JEQ        part277Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part277Two:
+	TESTL     $0x00000002, AX
+	JEQ       part277One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part277One:
+	TESTL  $0x00000001, AX
+	JEQ    part277None
+	VMOVSS X0, (CX)
+
+part277None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9388,36 +9459,8 @@ rest:
 	VMOVAPS    Y4, Y5
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part277Four
+	JEQ        part278Four
 	VMOVUPS    Y5, (CX)
-
-part277Four:
-	TESTL      $0x00000004, AX
-	JEQ        part277Two
-	VMOVUPS    X5, (CX)
-	VPERM2F128 $0x11, Y5, Y5, Y5
-	ADDQ       $0x10, CX
-
-part277Two:
-	TESTL     $0x00000002, AX
-	JEQ       part277One
-	VMOVLPS   X5, (CX)
-	VPERMILPS $0x0e, Y5, Y5
-	ADDQ      $0x08, CX
-
-part277One:
-	TESTL  $0x00000001, AX
-	JEQ    part277None
-	VMOVSS X5, (CX)
-
-part277None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (SI)(DX*1), CX
-	VMOVAPS   Y3, Y5
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part278Four
-	VMOVUPS   Y5, (CX)
 
 part278Four:
 	TESTL      $0x00000004, AX
@@ -9440,8 +9483,8 @@ part278One:
 
 part278None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y8, Y5
+	LEAQ      (SI)(DX*1), CX
+	VMOVAPS   Y3, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part279Four
@@ -9468,36 +9511,36 @@ part279One:
 
 part279None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R8)(DX*1), CX
-	VMOVAPS   Y1, Y1
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y8, Y5
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part280Four
-	VMOVUPS   Y1, (CX)
+	VMOVUPS   Y5, (CX)
 
 part280Four:
 	TESTL      $0x00000004, AX
 	JEQ        part280Two
-	VMOVUPS    X1, (CX)
-	VPERM2F128 $0x11, Y1, Y1, Y1
+	VMOVUPS    X5, (CX)
+	VPERM2F128 $0x11, Y5, Y5, Y5
 	ADDQ       $0x10, CX
 
 part280Two:
 	TESTL     $0x00000002, AX
 	JEQ       part280One
-	VMOVLPS   X1, (CX)
-	VPERMILPS $0x0e, Y1, Y1
+	VMOVLPS   X5, (CX)
+	VPERMILPS $0x0e, Y5, Y5
 	ADDQ      $0x08, CX
 
 part280One:
 	TESTL  $0x00000001, AX
 	JEQ    part280None
-	VMOVSS X1, (CX)
+	VMOVSS X5, (CX)
 
 part280None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R11)(DX*1), CX
-	VMOVAPS   Y4, Y1
+	LEAQ      (R8)(DX*1), CX
+	VMOVAPS   Y1, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part281Four
@@ -9524,8 +9567,8 @@ part281One:
 
 part281None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R12)(DX*1), CX
-	VMOVAPS   Y3, Y1
+	LEAQ      (R11)(DX*1), CX
+	VMOVAPS   Y4, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part282Four
@@ -9552,33 +9595,61 @@ part282One:
 
 part282None:
 	VMOVMSKPS Y0, AX
-	LEAQ      (R10)(DX*1), CX
-	VMOVAPS   Y2, Y0
+	LEAQ      (R12)(DX*1), CX
+	VMOVAPS   Y3, Y1
 	POPCNTL   AX, AX
 	TESTL     $0x00000008, AX
 	JEQ       part283Four
-	VMOVUPS   Y0, (CX)
+	VMOVUPS   Y1, (CX)
 
 part283Four:
 	TESTL      $0x00000004, AX
 	JEQ        part283Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X1, (CX)
+	VPERM2F128 $0x11, Y1, Y1, Y1
 	ADDQ       $0x10, CX
 
 part283Two:
 	TESTL     $0x00000002, AX
 	JEQ       part283One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X1, (CX)
+	VPERMILPS $0x0e, Y1, Y1
 	ADDQ      $0x08, CX
 
 part283One:
 	TESTL  $0x00000001, AX
 	JEQ    part283None
-	VMOVSS X0, (CX)
+	VMOVSS X1, (CX)
 
 part283None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (R10)(DX*1), CX
+	VMOVAPS   Y2, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part284Four
+	VMOVUPS   Y0, (CX)
+
+part284Four:
+	TESTL      $0x00000004, AX
+	JEQ        part284Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part284Two:
+	TESTL     $0x00000002, AX
+	JEQ       part284One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part284One:
+	TESTL  $0x00000001, AX
+	JEQ    part284None
+	VMOVSS X0, (CX)
+
+part284None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9652,37 +9723,8 @@ rest:
 	VMOVAPS    Y0, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part284Four
+	JEQ        part285Four
 	VMOVUPS    Y0, (CX)
-
-part284Four:
-	TESTL      $0x00000004, AX
-	JEQ        part284Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
-	ADDQ       $0x10, CX
-
-part284Two:
-	TESTL     $0x00000002, AX
-	JEQ       part284One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
-	ADDQ      $0x08, CX
-
-part284One:
-	TESTL  $0x00000001, AX
-	JEQ    part284None
-	VMOVSS X0, (CX)
-
-part284None:
-	VMOVUPS   constants_avx2<>+1728(SB), Y0
-	VMOVMSKPS Y3, AX
-	LEAQ      (R9)(DX*1), CX
-	VMOVAPS   Y0, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part285Four
-	VMOVUPS   Y0, (CX)
 
 part285Four:
 	TESTL      $0x00000004, AX
@@ -9704,6 +9746,35 @@ part285One:
 	VMOVSS X0, (CX)
 
 part285None:
+	VMOVUPS   constants_avx2<>+1728(SB), Y0
+	VMOVMSKPS Y3, AX
+	LEAQ      (R9)(DX*1), CX
+	VMOVAPS   Y0, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part286Four
+	VMOVUPS   Y0, (CX)
+
+part286Four:
+	TESTL      $0x00000004, AX
+	JEQ        part286Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part286Two:
+	TESTL     $0x00000002, AX
+	JEQ       part286One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part286One:
+	TESTL  $0x00000001, AX
+	JEQ    part286None
+	VMOVSS X0, (CX)
+
+part286None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9754,29 +9825,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part286Four
+	JEQ        part287Four
 	VMOVUPS    Y0, (CX)
 
-part286Four:
+part287Four:
 	TESTL      $0x00000004, AX
-	JEQ        part286Two
+	JEQ        part287Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part286Two:
+part287Two:
 	TESTL     $0x00000002, AX
-	JEQ       part286One
+	JEQ       part287One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part286One:
+part287One:
 	TESTL  $0x00000001, AX
-	JEQ    part286None
+	JEQ    part287None
 	VMOVSS X0, (CX)
 
-part286None:
+part287None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9830,57 +9901,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part287Four
+	JEQ        part288Four
 	VMOVUPS    Y2, (CX)
-
-part287Four:
-	TESTL      $0x00000004, AX
-	JEQ        part287Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part287Two:
-	TESTL     $0x00000002, AX
-	JEQ       part287One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part287One:
-	TESTL  $0x00000001, AX
-	JEQ    part287None
-	VMOVSS X2, (CX)
-
-part287None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part288Four
-	VMOVUPS   Y0, (CX)
 
 part288Four:
 	TESTL      $0x00000004, AX
 	JEQ        part288Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part288Two:
 	TESTL     $0x00000002, AX
 	JEQ       part288One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part288One:
 	TESTL  $0x00000001, AX
 	JEQ    part288None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part288None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part289Four
+	VMOVUPS   Y0, (CX)
+
+part289Four:
+	TESTL      $0x00000004, AX
+	JEQ        part289Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part289Two:
+	TESTL     $0x00000002, AX
+	JEQ       part289One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part289One:
+	TESTL  $0x00000001, AX
+	JEQ    part289None
+	VMOVSS X0, (CX)
+
+part289None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -9931,29 +10002,29 @@ rest:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part289Four
+	JEQ        part290Four
 	VMOVUPS    Y0, (CX)
 
-part289Four:
+part290Four:
 	TESTL      $0x00000004, AX
-	JEQ        part289Two
+	JEQ        part290Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part289Two:
+part290Two:
 	TESTL     $0x00000002, AX
-	JEQ       part289One
+	JEQ       part290One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part289One:
+part290One:
 	TESTL  $0x00000001, AX
-	JEQ    part289None
+	JEQ    part290None
 	VMOVSS X0, (CX)
 
-part289None:
+part290None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10007,57 +10078,57 @@ rest:
 	VMOVAPS    Y2, Y2
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part290Four
+	JEQ        part291Four
 	VMOVUPS    Y2, (CX)
-
-part290Four:
-	TESTL      $0x00000004, AX
-	JEQ        part290Two
-	VMOVUPS    X2, (CX)
-	VPERM2F128 $0x11, Y2, Y2, Y2
-	ADDQ       $0x10, CX
-
-part290Two:
-	TESTL     $0x00000002, AX
-	JEQ       part290One
-	VMOVLPS   X2, (CX)
-	VPERMILPS $0x0e, Y2, Y2
-	ADDQ      $0x08, CX
-
-part290One:
-	TESTL  $0x00000001, AX
-	JEQ    part290None
-	VMOVSS X2, (CX)
-
-part290None:
-	VMOVMSKPS Y0, AX
-	LEAQ      (DI)(DX*1), CX
-	VMOVAPS   Y1, Y0
-	POPCNTL   AX, AX
-	TESTL     $0x00000008, AX
-	JEQ       part291Four
-	VMOVUPS   Y0, (CX)
 
 part291Four:
 	TESTL      $0x00000004, AX
 	JEQ        part291Two
-	VMOVUPS    X0, (CX)
-	VPERM2F128 $0x11, Y0, Y0, Y0
+	VMOVUPS    X2, (CX)
+	VPERM2F128 $0x11, Y2, Y2, Y2
 	ADDQ       $0x10, CX
 
 part291Two:
 	TESTL     $0x00000002, AX
 	JEQ       part291One
-	VMOVLPS   X0, (CX)
-	VPERMILPS $0x0e, Y0, Y0
+	VMOVLPS   X2, (CX)
+	VPERMILPS $0x0e, Y2, Y2
 	ADDQ      $0x08, CX
 
 part291One:
 	TESTL  $0x00000001, AX
 	JEQ    part291None
-	VMOVSS X0, (CX)
+	VMOVSS X2, (CX)
 
 part291None:
+	VMOVMSKPS Y0, AX
+	LEAQ      (DI)(DX*1), CX
+	VMOVAPS   Y1, Y0
+	POPCNTL   AX, AX
+	TESTL     $0x00000008, AX
+	JEQ       part292Four
+	VMOVUPS   Y0, (CX)
+
+part292Four:
+	TESTL      $0x00000004, AX
+	JEQ        part292Two
+	VMOVUPS    X0, (CX)
+	VPERM2F128 $0x11, Y0, Y0, Y0
+	ADDQ       $0x10, CX
+
+part292Two:
+	TESTL     $0x00000002, AX
+	JEQ       part292One
+	VMOVLPS   X0, (CX)
+	VPERMILPS $0x0e, Y0, Y0
+	ADDQ      $0x08, CX
+
+part292One:
+	TESTL  $0x00000001, AX
+	JEQ    part292None
+	VMOVSS X0, (CX)
+
+part292None:
 	ADDQ $0x00000020, DX
 
 done:
@@ -10227,29 +10298,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part292Four
+	JEQ        part293Four
 	VMOVUPS    Y0, (CX)
 
-part292Four:
+part293Four:
 	TESTL      $0x00000004, AX
-	JEQ        part292Two
+	JEQ        part293Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part292Two:
+part293Two:
 	TESTL     $0x00000002, AX
-	JEQ       part292One
+	JEQ       part293One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part292One:
+part293One:
 	TESTL  $0x00000001, AX
-	JEQ    part292None
+	JEQ    part293None
 	VMOVSS X0, (CX)
 
-part292None:
+part293None:
 done:
 	VZEROUPPER
 	RET
@@ -10380,29 +10451,29 @@ restRow:
 	VMOVAPS    Y1, Y0
 	POPCNTL    AX, AX
 	TESTL      $0x00000008, AX
-	JEQ        part293Four
+	JEQ        part294Four
 	VMOVUPS    Y0, (CX)
 
-part293Four:
+part294Four:
 	TESTL      $0x00000004, AX
-	JEQ        part293Two
+	JEQ        part294Two
 	VMOVUPS    X0, (CX)
 	VPERM2F128 $0x11, Y0, Y0, Y0
 	ADDQ       $0x10, CX
 
-part293Two:
+part294Two:
 	TESTL     $0x00000002, AX
-	JEQ       part293One
+	JEQ       part294One
 	VMOVLPS   X0, (CX)
 	VPERMILPS $0x0e, Y0, Y0
 	ADDQ      $0x08, CX
 
-part293One:
+part294One:
 	TESTL  $0x00000001, AX
-	JEQ    part293None
+	JEQ    part294None
 	VMOVSS X0, (CX)
 
-part293None:
+part294None:
 done:
 	VZEROUPPER
 	RET

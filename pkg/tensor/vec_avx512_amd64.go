@@ -14,6 +14,9 @@ func vecSub_avx512(p *vector)
 func vecMul_avx512(p *vector)
 
 //go:noescape
+func vecDiv_avx512(p *vector)
+
+//go:noescape
 func vecAddInt_avx512(p *vector)
 
 //go:noescape
@@ -271,6 +274,7 @@ func vectors_avx512() vectors {
 		opAdd:            vecAdd_avx512,
 		opSub:            vecSub_avx512,
 		opMul:            vecMul_avx512,
+		opDiv:            vecDiv_avx512,
 		opAddInt:         vecAddInt_avx512,
 		opScale:          vecScale_avx512,
 		opAxpy:           vecAxpy_avx512,

@@ -136,6 +136,50 @@ done:
 	VZEROUPPER
 	RET
 
+// func vecDiv_avx512(p *vector)
+// Requires: AVX, AVX512F, CMOV
+TEXT ·vecDiv_avx512(SB), $0-8
+	MOVQ p+0(FP), AX
+	MOVQ (AX), CX
+	XORQ DX, DX
+	MOVQ 8(AX), BX
+	MOVQ 16(AX), SI
+	MOVQ 56(AX), DI
+	SUBQ $0x10, CX
+	JLT  rest
+
+loop:
+	VMOVUPS (BX)(DX*1), Z0
+	VMOVUPS (SI)(DX*1), Z1
+	VDIVPS  Z1, Z0, Z0
+	VMOVUPS Z0, (DI)(DX*1)
+	ADDQ    $0x00000040, DX
+	SUBQ    $0x10, CX
+	JGE     loop
+
+rest:
+	ADDQ      $0x10, CX
+	JEQ       done
+	MOVQ      80(AX), AX
+	SUBQ      $0x00, CX
+	XORQ      R8, R8
+	CMPQ      CX, $0x00
+	CMOVQLT   R8, CX
+	MOVQ      $0x00000010, R8
+	CMPQ      CX, R8
+	CMOVQGT   R8, CX
+	MOVQ      (AX)(CX*8), CX
+	KMOVW     (CX), K1
+	VMOVUPS.Z (BX)(DX*1), K1, Z0
+	VMOVUPS.Z (SI)(DX*1), K1, Z1
+	VDIVPS    Z1, Z0, Z0
+	VMOVUPS   Z0, K1, (DI)(DX*1)
+	ADDQ      $0x00000040, DX
+
+done:
+	VZEROUPPER
+	RET
+
 // func vecAddInt_avx512(p *vector)
 // Requires: AVX, AVX512F, CMOV
 TEXT ·vecAddInt_avx512(SB), $0-8

@@ -14,6 +14,9 @@ func vecSub_neon(p *vector)
 func vecMul_neon(p *vector)
 
 //go:noescape
+func vecDiv_neon(p *vector)
+
+//go:noescape
 func vecAddInt_neon(p *vector)
 
 //go:noescape
@@ -259,6 +262,7 @@ func vectors_neon() vectors {
 		opAdd:            vecAdd_neon,
 		opSub:            vecSub_neon,
 		opMul:            vecMul_neon,
+		opDiv:            vecDiv_neon,
 		opAddInt:         vecAddInt_neon,
 		opScale:          vecScale_neon,
 		opAxpy:           vecAxpy_neon,

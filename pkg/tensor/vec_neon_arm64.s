@@ -220,6 +220,78 @@ one:
 done:
 	RET
 
+// func vecDiv_neon(p *vector)
+TEXT ·vecDiv_neon(SB), NOSPLIT, $0-8
+	MOVD p+0(FP), R0
+	MOVD 0(R0), R1
+	MOVD $constants_vec<>(SB), R3
+	MOVD $0, R2
+	MOVD 8(R0), R4
+	MOVD 16(R0), R5
+	MOVD 56(R0), R6
+	SUBS $16, R1
+	BLT few
+
+abreast:
+	FMOVQ 0(R4), F0
+	FMOVQ 16(R4), F1
+	FMOVQ 32(R4), F2
+	FMOVQ 48(R4), F3
+	FMOVQ 0(R5), F4
+	FMOVQ 16(R5), F5
+	FMOVQ 32(R5), F6
+	FMOVQ 48(R5), F7
+	WORD $0x6e24fc04 // fdiv v4.4s, v0.4s, v4.4s
+	WORD $0x6e25fc25 // fdiv v5.4s, v1.4s, v5.4s
+	WORD $0x6e26fc46 // fdiv v6.4s, v2.4s, v6.4s
+	WORD $0x6e27fc67 // fdiv v7.4s, v3.4s, v7.4s
+	FMOVQ F4, 0(R6)
+	FMOVQ F5, 16(R6)
+	FMOVQ F6, 32(R6)
+	FMOVQ F7, 48(R6)
+	ADD $64, R4
+	ADD $64, R5
+	ADD $64, R6
+	ADD $16, R2
+	SUBS $16, R1
+	BGE abreast
+
+few:
+	ADD $16, R1
+	SUBS $4, R1
+	BLT rest
+
+four:
+	FMOVQ 0(R4), F7
+	FMOVQ 0(R5), F6
+	WORD $0x6e26fce6 // fdiv v6.4s, v7.4s, v6.4s
+	FMOVQ F6, 0(R6)
+	ADD $16, R4
+	ADD $16, R5
+	ADD $16, R6
+	ADD $4, R2
+	SUBS $4, R1
+	BGE four
+
+rest:
+	ADDS $4, R1
+	BEQ done
+
+one:
+	FMOVS 0(R4), F6
+	FMOVS 0(R5), F7
+	WORD $0x6e27fcc7 // fdiv v7.4s, v6.4s, v7.4s
+	FMOVS F7, 0(R6)
+	ADD $4, R4
+	ADD $4, R5
+	ADD $4, R6
+	ADD $1, R2
+	SUBS $1, R1
+	BNE one
+
+done:
+	RET
+
 // func vecAddInt_neon(p *vector)
 TEXT ·vecAddInt_neon(SB), NOSPLIT, $0-8
 	MOVD p+0(FP), R0

@@ -46,6 +46,19 @@ func vecMul(v *vector) {
 	}
 }
 
+// vecDiv is p = x / y.
+func vecDiv(v *vector) {
+	x := unsafe.Slice((*float32)(v.x), v.n)
+	y := unsafe.Slice((*float32)(v.y), v.n)
+	p := unsafe.Slice((*float32)(v.p), v.n)
+	for i := range v.n {
+		v0 := x[i]
+		v1 := y[i]
+		v2 := v0 / v1
+		p[i] = v2
+	}
+}
+
 // vecAddInt is p = x + y in integers.
 func vecAddInt(v *vector) {
 	x := unsafe.Slice((*uint32)(v.x), v.n)
@@ -2787,6 +2800,7 @@ type vectors struct {
 	opAdd            func(v *vector) // p = x + y
 	opSub            func(v *vector) // p = x - y
 	opMul            func(v *vector) // p = x * y
+	opDiv            func(v *vector) // p = x / y
 	opAddInt         func(v *vector) // p = x + y in integers
 	opScale          func(v *vector) // p = s0*x
 	opAxpy           func(v *vector) // p = s0*x + y, rounded once
@@ -2875,6 +2889,7 @@ func vectors_portable() vectors {
 		opAdd:            vecAdd,
 		opSub:            vecSub,
 		opMul:            vecMul,
+		opDiv:            vecDiv,
 		opAddInt:         vecAddInt,
 		opScale:          vecScale,
 		opAxpy:           vecAxpy,

@@ -32,6 +32,7 @@ func arithmetic(def define) {
 	binary("vecAdd", "p = x + y", (*prog).add)
 	binary("vecSub", "p = x - y", (*prog).sub)
 	binary("vecMul", "p = x * y", (*prog).mul)
+	binary("vecDiv", "p = x / y", (*prog).div)
 	def("vecAddInt", "p = x + y in integers", func(p *prog) { p.out(0, p.iadd(p.inWord(0), p.inWord(1))) })
 	def("vecScale", "p = s0*x", func(p *prog) { p.out(0, p.mul(p.in(0), p.scalar(0))) })
 	def("vecAxpy", "p = s0*x + y, rounded once", func(p *prog) { p.out(0, p.fma(p.scalar(0), p.in(0), p.in(1))) })
