@@ -45,6 +45,7 @@ func taggerSpecs(lanes int) map[string]Spec {
 			l("add", "from", from("x", "heads"), "name", "y"), l("dot_product_attention", "from", from("y", "x", "y"), "name", "attended"),
 			l("add", "from", from("y", "attended"), "name", "z"), l("rms_norm", "name", "norm"), l("add", "from", from("z", "norm")), l("sequence_pool")},
 		"recurrent": {l("lstm", "units", 2, "bidirectional", true), l("rnn", "units", 3), l("gru", "units", 4), l("gru", "units", 2, "bidirectional", true, "output", "last")},
+		"groups":    {l("conv1d", "filters", 6, "same", true, "groups", 2), l("tanh"), l("conv1d", "filters", 4, "same", true, "groups", 2), l("sequence_pool")},
 		"conv1d":    {l("conv1d", "filters", 3, "same", true), l("tanh"), l("conv1d", "filters", 4, "same", true, "dilation", 2), l("sequence_pool", "kind", "last")},
 	} {
 		last := len(body) - 1
