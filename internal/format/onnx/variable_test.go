@@ -150,6 +150,7 @@ func namedNetworks(t *testing.T) []namedNetwork {
 	}
 	add("convolution", l("conv1d", "filters", 3, "same", true, "dilation", 2), l("scale", "axis", -1, "bias", true, "name", "a"), l("softmax", "name", "b"),
 		l("concat", "from", []string{"a", "b"}, "axis", 1), l("sequence_pool"))
+	add("groups", l("conv1d", "filters", 6, "same", true, "groups", 2), l("conv1d", "filters", 6, "same", true, "groups", 6), l("sequence_pool"))
 	add("transposed", l("transpose"), l("conv1d", "filters", 3, "same", true), l("relu", "name", "x"), l("global_max_pool", "name", "a"),
 		l("global_avg_pool", "from", []string{"x"}, "name", "b"), l("transpose", "from", []string{"x"}), l("sequence_pool", "name", "c"), l("concat", "from", []string{"a", "b", "c"}))
 	add("heads", l("reshape", "shape", []any{0, -1, 2}), l("rms_norm"), l("slice", "axis", 1, "start", 1), l("reshape", "shape", []any{-1, 2}), l("sequence_pool"))

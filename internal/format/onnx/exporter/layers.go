@@ -111,8 +111,8 @@ func (l *layer) conv() {
 		inputs = append(inputs, l.weight("bias"))
 	}
 	if l.kind == "conv1d" {
-		if l.padded(1) {
-			inputs[0] = l.fillPadding(l.lengths(1), 1, 0)
+		if axis := l.lengthAxis(); l.padded(axis) {
+			inputs[0] = l.fillPadding(l.lengths(axis), axis, 0)
 		}
 		p := l.Int("padding")
 		if l.Bool("same") {
@@ -121,7 +121,9 @@ func (l *layer) conv() {
 		attributes := []*pb.AttributeProto{onnx.AttrInts("kernel_shape", l.Int("kernel")), onnx.AttrInts("strides", l.Int("stride")), onnx.AttrInts("pads", p, p),
 			onnx.AttrInts("dilations", l.Int("dilation")), onnx.AttrInt("group", l.Int("groups"))}
 		if l.sequence != nil {
-			l.convPositions(inputs, attributes)
+			swap := onnx.AttrInts("perm", 0, 2, 1)
+			inputs[0] = l.step("Transpose", "channels", []string{inputs[0]}, swap)
+			l.last("Transpose", []string{l.step("Conv", "convolved", inputs, attributes...)}, swap)
 		} else {
 			l.last("Conv", inputs, attributes...)
 		}
@@ -169,7 +171,7 @@ func (l *layer) pool(kind string, more ...*pb.AttributeProto) {
 }
 
 func (l *layer) globalPool(op, kind string) {
-	if axis := flag(l.sequence == nil); l.padded(axis) { // a variable length is always the first axis
+	if axis := l.lengthAxis(); l.padded(axis) {
 		l.poolPadded(kind, axis)
 		return
 	}

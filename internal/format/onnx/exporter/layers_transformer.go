@@ -41,7 +41,8 @@ func (l *layer) positions() {
 		table = l.weight("weight")
 	}
 	if l.sequence != nil {
-		table = l.step("Gather", "rows", []string{table, l.sequence.positions()}, onnx.AttrInt("axis", 0))
+		rows := l.step("Mul", "row", []string{l.sequence.positions(), l.sequence.mask}) // padding may lie beyond the table
+		table = l.step("Gather", "rows", []string{table, rows}, onnx.AttrInt("axis", 0))
 	}
 	l.last("Add", []string{l.in[0], table})
 }

@@ -15,6 +15,10 @@ func (l *layer) padded(axis int) bool {
 	return l.inValues[0].Padding.Along(axis) != nil || l.sequence != nil && axis == 0
 }
 
+// lengthAxis returns the axis of the positions in the input of conv1d or of global pooling. A
+// variable length stays first.
+func (l *layer) lengthAxis() int { return flag(l.sequence == nil) }
+
 // skips reports whether a layer with the field padding skips positions.
 func (l *layer) skips() bool { return l.Int("padding") >= 0 || l.padded(0) }
 
@@ -41,17 +45,14 @@ func (l *layer) lengths(axis int) string {
 // compare compares the index of each position along an axis with a number per record, (N, 1), and
 // gives the result a shape for broadcasting.
 func (l *layer) compare(op, name, with string, axis int, shape []int) string {
-	indices := ""
-	if l.sequence != nil {
-		indices = l.sequence.positions()
-	} else {
-		indices = l.indices(axis)
-	}
-	return l.reshapePositions(l.step(op, name, []string{indices, with}), l.inner(name+" of record"), shape)
+	return l.reshapePositions(l.step(op, name, []string{l.indices(axis), with}), l.inner(name+" of record"), shape)
 }
 
-// indices writes 0, 1, … for an axis of fixed size.
+// indices writes 0, 1, … for an axis of fixed size, or sequence.positions.
 func (l *layer) indices(axis int) string {
+	if l.sequence != nil {
+		return l.sequence.positions()
+	}
 	indices := make([]int, l.inValues[0].Shape[axis])
 	for i := range indices {
 		indices[i] = i
@@ -60,9 +61,6 @@ func (l *layer) indices(axis int) string {
 }
 
 func (l *layer) isPadding(lengths string, axis int, shape []int) string {
-	if l.sequence != nil {
-		return l.compare("Less", "is padding", l.scalar("first", 0), axis, shape)
-	}
 	return l.compare("GreaterOrEqual", "is padding", lengths, axis, shape)
 }
 
@@ -96,10 +94,6 @@ func (l *layer) poolPadded(kind string, axis int) {
 			n = l.step("Min", "at most one", []string{n, l.scalar("one", 1)})
 		}
 		chosen := l.compare("Equal", "is chosen", l.step("Sub", "position", []string{n, l.scalar("one", 1)}), axis, l.broadcast(axis))
-		x := l.in[0]
-		if l.sequence != nil { // an empty record chooses position -1, its padding
-			x = l.fillPadding(n, axis, 0)
-		}
-		sum(l.step("Where", "chosen", []string{chosen, x, l.number("zero", 0)}), l.out)
+		sum(l.step("Where", "chosen", []string{chosen, l.in[0], l.number("zero", 0)}), l.out)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"github.com/lockstep-ml/lockstep/internal/format/onnx"
-	pb "github.com/lockstep-ml/lockstep/proto/onnx"
 )
 
 // sequence describes the positions of an input of variable length, and of all values that derive
@@ -18,13 +17,13 @@ type sequence struct {
 	positionsName, lengthsName string
 }
 
-// positions returns the number of real positions before each one, and -1 for padding: (N, T).
-// Padding on the left therefore shifts nothing.
+// positions returns the number of real positions before each one, and the length for padding:
+// (N, T). So padding on either side looks like that at the end of a sequence of fixed length.
 func (s *sequence) positions() string {
 	if l := s.writer; s.positionsName == "" {
 		one := l.scalar("one", 1)
-		counted := l.step("Mul", "counted", []string{l.step("CumSum", "count", []string{s.mask, one}), s.mask})
-		s.positionsName = l.step("Sub", "positions", []string{counted, one})
+		before := l.step("Sub", "before", []string{l.step("CumSum", "count", []string{s.mask, one}), one})
+		s.positionsName = l.step("Where", "positions", []string{l.step("Equal", "is real", []string{s.mask, one}), before, s.lengths()})
 	}
 	return s.positionsName
 }
@@ -61,28 +60,16 @@ func (l *layer) reshapePositions(x, out string, record []int) string {
 // (N, heads…, T, T). They get the lowest number: infinity would make NaN where nothing is left.
 func (l *layer) hide(scores string, headAxes ...int) string {
 	queries := len(headAxes) + 1
-	spread := func(name string, axis int) string {
-		return l.unsqueeze(name, l.positionNumbers(), append(headAxes, axis)...)
-	}
+	spread := func(name, x string, axis int) string { return l.unsqueeze(name, x, append(headAxes, axis)...) }
 	hide := func(name, where string) {
 		scores = l.step("Where", name, []string{where, l.number("lowest", -math.MaxFloat32), scores})
 	}
-	if l.sequence == nil && !l.Bool("causal") {
-		return scores
-	}
-	keys := spread("key positions", queries)
 	if l.sequence != nil {
-		hide("real", l.step("Less", "is padding", []string{keys, l.scalar("first", 0)}))
+		hide("real", spread("key is padding", l.isPadding(l.lengths(0), 0, l.shape[:1]), queries))
 	}
 	if l.Bool("causal") {
-		hide("earlier", l.step("Greater", "is later", []string{keys, spread("query positions", queries+1)}))
+		at := l.positionNumbers()
+		hide("earlier", l.step("Greater", "is later", []string{spread("key positions", at, queries), spread("query positions", at, queries+1)}))
 	}
 	return scores
-}
-
-// convPositions writes conv1d over a variable length, whose values have their channels last.
-func (l *layer) convPositions(inputs []string, attributes []*pb.AttributeProto) {
-	swap := onnx.AttrInts("perm", 0, 2, 1)
-	inputs[0] = l.step("Transpose", "channels", []string{l.fillPadding("", 0, 0)}, swap)
-	l.last("Transpose", []string{l.step("Conv", "convolved", inputs, attributes...)}, swap)
 }
