@@ -31,7 +31,7 @@ x-coordinator: &coordinator
     LOCKSTEP_LISTEN: ":7400"
     LOCKSTEP_PEERS: c1=c1:7400,c2=c2:7400,c3=c3:7400
     LOCKSTEP_DATA_DIR: /var/lib/lockstep
-    LOCKSTEP_IMAGE_CACHE: /var/cache/lockstep
+    LOCKSTEP_DATA_CACHE: /var/cache/lockstep
     LOCKSTEP_INSECURE: "true"
   healthcheck:
     <<: *health
@@ -44,7 +44,7 @@ x-worker: &worker
     LOCKSTEP_LISTEN: ":7500"
     LOCKSTEP_COORDINATORS: c1:7400,c2:7400,c3:7400
     LOCKSTEP_DATA_DIR: /var/lib/lockstep
-    LOCKSTEP_IMAGE_CACHE: /var/cache/lockstep
+    LOCKSTEP_DATA_CACHE: /var/cache/lockstep
     LOCKSTEP_INSECURE: "true"
   healthcheck:
     <<: *health
@@ -83,7 +83,7 @@ networks:
   cluster:
 
 volumes:
-  images: # decoded images, shared by all nodes
+  images: # prepared datasets, shared by all nodes
   c1:
   c2:
   c3:

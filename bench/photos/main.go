@@ -1,5 +1,5 @@
 // Command photos measures training on many JPEG files: 50,000 of 500 x 375 pixels, and 5,000 of 12
-// megapixels. For each set it runs `lockstep train` twice, with an empty image cache and with a full
+// megapixels. For each set it runs `lockstep train` twice, with an empty data cache and with a full
 // one, and prints the time and the peak memory of each process. It needs Linux.
 //
 // The files are hard links to a few distinct ones; each is still read, hashed and decoded. They are
@@ -75,7 +75,7 @@ func (s set) measure(program string, workers int) error {
 	}
 	for _, cache := range []string{"empty", "full"} {
 		cmd := exec.Command(program, "train", job, "--workers", strconv.Itoa(workers), "--out", filepath.Join(dir, cache+".safetensors"))
-		cmd.Env = append(os.Environ(), "LOCKSTEP_IMAGE_CACHE="+filepath.Join(dir, "cache"), "LOCKSTEP_RUNS="+filepath.Join(dir, "runs"))
+		cmd.Env = append(os.Environ(), "LOCKSTEP_DATA_CACHE="+filepath.Join(dir, "cache"), "LOCKSTEP_RUNS="+filepath.Join(dir, "runs"))
 		cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 		began := time.Now()
 		peaks, err := run(cmd)

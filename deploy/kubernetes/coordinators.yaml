@@ -48,7 +48,8 @@ spec:
             - {name: LOCKSTEP_LISTEN, value: ":7400"}
             - {name: LOCKSTEP_PEERS, value: "lockstep-0=lockstep-0.lockstep:7400,lockstep-1=lockstep-1.lockstep:7400,lockstep-2=lockstep-2.lockstep:7400"}
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
-            - {name: LOCKSTEP_SENT_DATA, value: "40"} # GiB of uploads, checkpoints and models; change it with the volume's size
+            - {name: LOCKSTEP_SENT_DATA, value: "40"} # GiB of uploads, shards, checkpoints and models; change it with the volume's size
+            - {name: LOCKSTEP_DATA_CACHE, value: /tmp/prepared} # on the node's disk, since it needs no durability
             - {name: LOCKSTEP_HTTP_HOSTS, value: "$(POD).lockstep.$(NAMESPACE).svc,$(POD).lockstep.$(NAMESPACE).svc.cluster.local"}
             - {name: LOCKSTEP_INSECURE, value: "true"} # network.yaml says who may connect
           ports: [{name: grpc, containerPort: 7400}]

@@ -30,7 +30,8 @@ spec:
             - {name: LOCKSTEP_LISTEN, value: ":7500"}
             - {name: LOCKSTEP_COORDINATORS, value: "lockstep-0.lockstep:7400,lockstep-1.lockstep:7400,lockstep-2.lockstep:7400"}
             - {name: LOCKSTEP_DATA_DIR, value: /var/lib/lockstep}
-            - {name: LOCKSTEP_SENT_DATA, value: "40"} # GiB; the rest of the volume is for converted data and checkpoints
+            - {name: LOCKSTEP_SENT_DATA, value: "20"} # GiB of weights and tokenizers
+            - {name: LOCKSTEP_SHARD_CACHE, value: "40"} # GiB; the rest of the volume is for checkpoints
             - {name: LOCKSTEP_INSECURE, value: "true"} # network.yaml says who may connect
           ports: [{name: grpc, containerPort: 7500}]
           readinessProbe: {grpc: {port: 7500, service: session}, periodSeconds: 2} # an update pauses while there is no leader

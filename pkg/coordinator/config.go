@@ -52,7 +52,7 @@ type Config struct {
 	// ImageCache is a directory for prepared datasets, which the nodes of one machine can share; empty
 	// means one in DataDir. Jobs may not name its files.
 	ImageCache string
-	// Threads is the number of threads that decode the images of a submitted job; 0 means GOMAXPROCS.
+	// Threads is the number of threads that prepare the data of a submitted job; 0 means GOMAXPROCS.
 	Threads int
 	// Children configures the processes that read jobs and their data. The commands set it. Without
 	// it, as in a program that calls Run itself, jobs are read in this process: a panic is an error

@@ -13,7 +13,7 @@ func TestMain(m *testing.M) {
 	if child.Is() || len(os.Args) > 1 && (os.Args[1] == "coordinator" || os.Args[1] == "worker") {
 		os.Exit(Program{}.Main())
 	}
-	if err := os.Setenv("LOCKSTEP_IMAGE_CACHE", ""); err != nil { // keeps tests out of the user's cache
+	if err := os.Setenv("LOCKSTEP_DATA_CACHE", ""); err != nil { // keeps tests out of the user's cache
 		panic(err)
 	}
 	if err := os.Setenv("LOCKSTEP_CHECKPOINT_DIR", training.NoCheckpoints); err != nil {

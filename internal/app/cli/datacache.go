@@ -10,8 +10,10 @@ import (
 // dataCache returns the directory in which commands and their local clusters share prepared
 // datasets, or "" if there is none.
 func dataCache() string {
-	if dir, set := os.LookupEnv(config.Env("image-cache")); set {
-		return dir
+	for _, name := range []string{"data-cache", "image-cache"} { // the latter is its name in earlier releases
+		if dir, set := os.LookupEnv(config.Env(name)); set {
+			return dir
+		}
 	}
 	dir, err := os.UserCacheDir()
 	if err != nil {

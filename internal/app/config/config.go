@@ -72,6 +72,31 @@ func Rename(f *pflag.Flag, name string) {
 	f.Annotations[renamed] = []string{name}
 }
 
+// Alias adds an old name of a flag, which help does not show. It also works in the environment and in files.
+func Alias(flags *pflag.FlagSet, old, name string) {
+	f := flags.Lookup(name)
+	flags.AddFlag(&pflag.Flag{Name: old, Value: alias{f.Value, f}, Hidden: true})
+}
+
+// alias is the value of an old name.
+type alias struct {
+	pflag.Value
+	of *pflag.Flag
+}
+
+func (a alias) Set(value string) error {
+	a.of.Changed = true
+	return a.Value.Set(value)
+}
+
+// isSet reports whether a source has set a flag under any of its names.
+func isSet(f *pflag.Flag) bool {
+	if a, ok := f.Value.(alias); ok {
+		f = a.of
+	}
+	return f.Changed
+}
+
 // explicit is the annotation of flags that the command line has set.
 const explicit = "lockstep-explicit"
 
@@ -88,7 +113,7 @@ func apply(root, cmd *cobra.Command, lookup func(string) (string, bool)) error {
 		errs = append(errs, cmd.Flags().SetAnnotation(f.Name, explicit, []string{"true"}))
 	})
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed || f.Name == "help" {
+		if isSet(f) || f.Name == "help" {
 			return
 		}
 		name := Setting(f)
@@ -130,7 +155,7 @@ func fromFile(root, cmd *cobra.Command, path string, source []byte) error {
 			if !slices.ContainsFunc(settings, func(o setting) bool { return o.key == Setting(old) }) {
 				setIfFits(cmd.Flags(), old, s.values)
 			}
-		case f == nil || f.Changed:
+		case f == nil || isSet(f):
 		default:
 			if err := set(cmd.Flags(), f, s.values); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %s: %w", s.at, s.key, err))

@@ -20,12 +20,16 @@ import (
 	"go.uber.org/zap/zapcore"
 	"golang.org/x/term"
 
+	"github.com/lockstep-ml/lockstep/internal/app/config"
 	"github.com/lockstep-ml/lockstep/internal/app/localcluster"
 	"github.com/lockstep-ml/lockstep/internal/base/machine"
 	"github.com/lockstep-ml/lockstep/internal/transport/secure"
 )
 
-const imageCacheUsage = "directory for prepared datasets, such as decoded images, up to 32 GiB; nodes that share it prepare a dataset only once"
+func addDataCacheFlag(f *pflag.FlagSet, dir *string) {
+	f.StringVar(dir, "data-cache", "", "directory for prepared datasets, such as decoded images, up to 32 GiB; nodes that share it prepare a dataset only once")
+	config.Alias(f, "image-cache", "data-cache")
+}
 
 // common holds the settings that coordinators and workers share.
 type common struct {

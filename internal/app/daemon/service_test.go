@@ -59,4 +59,8 @@ func TestEvictionStartsBeforeVolumesAreFull(t *testing.T) {
 			t.Errorf("%s: a blob store of %d GiB on a volume of %d GiB", file, limit, volume)
 		}
 	}
+	const file = "deploy/kubernetes/workers.yaml" // the free space of an emptyDir is that of the node
+	if limit := setting(t, file, `SENT_DATA, value: "`) + setting(t, file, `SHARD_CACHE, value: "`); limit > setting(t, file, `sizeLimit: `)*4/5 {
+		t.Errorf("%s: uploads and shards may take %d GiB", file, limit)
+	}
 }

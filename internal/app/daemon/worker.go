@@ -50,7 +50,7 @@ finishes its step, if that takes at most 15 s, and hands its state to them.`,
 	f.StringSliceVar(&conf.DataRoots, "data-roots", nil, "directories whose files jobs may name, with absolute paths: DIR,DIR,… (default: all but --data-dir and keys)")
 	f.Var(gibibytes{&conf.SentData}, "sent-data", "size limit of the cache of uploads, in GiB; 0 accepts none")
 	f.Var(gibibytes{&conf.ShardCache}, "shard-cache", "size limit of the cache of dataset shards, in GiB; the default shrinks to half of the disk space")
-	f.StringVar(&conf.ImageCache, "image-cache", "", imageCacheUsage)
+	addDataCacheFlag(f, &conf.ImageCache)
 	f.StringVar(&conf.CopyCheckpoints, "copy-checkpoints", "", "folder in S3 for further copies of checkpoints and models, the same on all workers: s3://BUCKET/FOLDER")
 	f.IntVar(&conf.Threads, "threads", 0, "compute threads (default: all cores)")
 	f.StringVar(&conf.ISA, "isa", "", "kernels to use: avx512, avx2, neon or portable (default: the fastest that this machine supports)")

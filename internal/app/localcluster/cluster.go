@@ -53,7 +53,7 @@ type Config struct {
 	// Program is the path of the binary, usually os.Executable.
 	Program string
 	// InProcess runs one coordinator and the workers as goroutines, which know Kinds and write the workers'
-	// errors to Log, if it is not nil. Of the other settings, only Workers, Threads, Dir, ImageCache and Ready
+	// errors to Log, if it is not nil. Of the other settings, only Workers, Threads, Dir, DataCache and Ready
 	// apply. Its nodes cannot be killed, drained, restarted or added.
 	InProcess bool
 	Kinds     nn.Kinds
@@ -74,8 +74,8 @@ type Config struct {
 	// Checkpoints, if not empty, is a directory below which the workers save their checkpoints, instead of Dir.
 	// ContinueFrom, if not empty, is a checkpoint file from which they continue its job.
 	Checkpoints, ContinueFrom string
-	// ImageCache is the directory in which all processes share prepared datasets; empty means none.
-	ImageCache string
+	// DataCache is the directory in which all processes share prepared datasets; empty means none.
+	DataCache string
 	// Env lists variables to add to this program's environment.
 	Env []string
 	// WorkerArgs lists further arguments for every worker.
@@ -221,7 +221,7 @@ func (c Config) workerThreads() int {
 func (c *Cluster) startWorker(name, address string, env []string, more ...string) error {
 	args := append([]string{"worker", "--id", name, "--listen", address, "--coordinators", strings.Join(c.addresses, ","),
 		"--threads", strconv.Itoa(c.config.workerThreads()), "--data-dir", filepath.Join(c.config.Dir, name)}, c.config.WorkerArgs...)
-	args = slices.Concat(args, c.config.imageCacheArgs(), c.config.checkpointArgs(name))
+	args = slices.Concat(args, c.config.dataCacheArgs(), c.config.checkpointArgs(name))
 	if c.config.Audit {
 		args = append(args, "--audit", c.Audit(name))
 	}

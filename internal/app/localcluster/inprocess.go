@@ -24,7 +24,7 @@ func (c *Cluster) startInProcess(ctx context.Context) error {
 	conf := c.config
 	err := c.spawn("c1", func(ctx context.Context, l net.Listener, dir string) error {
 		return coordinator.Run(ctx, coordinator.Config{ID: "c1", Listener: l, DataDir: dir, Kinds: conf.Kinds,
-			ImageCache: conf.ImageCache, Threads: conf.DecoderThreads(), WorkerTTL: inProcessTTL})
+			ImageCache: conf.DataCache, Threads: conf.DecoderThreads(), WorkerTTL: inProcessTTL})
 	})
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func (c *Cluster) startInProcess(ctx context.Context) error {
 		name := fmt.Sprintf("w%d", i+1)
 		err := c.spawn(name, func(ctx context.Context, l net.Listener, dir string) error {
 			return worker.Run(ctx, worker.Config{ID: name, Listener: l, Listen: l.Addr().String(), DataDir: dir, Kinds: conf.Kinds,
-				Coordinators: c.addresses, ImageCache: conf.ImageCache, Threads: conf.workerThreads(), Log: errorLog(conf.Log, name),
+				Coordinators: c.addresses, ImageCache: conf.DataCache, Threads: conf.workerThreads(), Log: errorLog(conf.Log, name),
 				StopTimeout: time.Millisecond}) // nobody continues from the step that it would finish
 		})
 		if err != nil {

@@ -91,7 +91,7 @@ func (t *Target) With(ctx context.Context, do func(context.Context, *Conn) error
 		return t.Session.Follow(ctx, func(ctx context.Context, c *client.Client) error { return do(ctx, &Conn{Client: c, on: t}) })
 	}
 	config := t.Local
-	config.Kinds, config.ImageCache = t.Reader.Kinds, t.Reader.Decoding.Cache
+	config.Kinds, config.DataCache = t.Reader.Kinds, t.Reader.Decoding.Cache
 	return withCluster(ctx, config, t.Log, func(ctx context.Context, c *client.Client, cluster *localcluster.Cluster) error {
 		if t.Started != nil {
 			defer t.Started(ctx)()

@@ -19,7 +19,7 @@ import (
 
 // NewUp returns the command up.
 func NewUp(r job.Reader) *cobra.Command {
-	config := localcluster.Config{ImageCache: r.Decoding.Cache}
+	config := localcluster.Config{DataCache: r.Decoding.Cache}
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Run a cluster on this machine until Ctrl-C",

@@ -8,7 +8,7 @@ func (c Config) DecoderThreads() int { return c.Threads * max(c.Workers, 1) }
 
 // coordinatorArgs returns the flags by which a coordinator prepares datasets.
 func (c Config) coordinatorArgs() []string {
-	args := c.imageCacheArgs()
+	args := c.dataCacheArgs()
 	if args != nil {
 		args = append(args, "--shared-cache")
 	}
@@ -18,9 +18,9 @@ func (c Config) coordinatorArgs() []string {
 	return append(args, "--threads", strconv.Itoa(c.DecoderThreads()))
 }
 
-func (c Config) imageCacheArgs() []string {
-	if c.ImageCache == "" {
+func (c Config) dataCacheArgs() []string {
+	if c.DataCache == "" {
 		return nil
 	}
-	return []string{"--image-cache", c.ImageCache}
+	return []string{"--data-cache", c.DataCache}
 }
