@@ -18,6 +18,8 @@ import (
 // for a lane does not depend on the rank, so the result stays the same.
 //
 // Evaluations keep the lanes of the generation: they sum over all their steps within a lane.
+//
+// Reading the tokens of all lanes takes all shards. If a rank's cache cannot hold them, lanes stay fixed.
 
 const (
 	// speedInterval is about the time between two exchanges of speeds, unless a step takes longer.
@@ -32,6 +34,8 @@ const (
 type movable struct {
 	// spare means that the learner has room for all lanes. Otherwise ranks only swap lanes.
 	spare bool
+	// tooLarge means that the shards of the job exceed this worker's cache.
+	tooLarge bool
 	// open is task.train for the lanes, at most room, that choose picks by the tokens of all lanes.
 	open func(ctx context.Context, choose func(tokens []float64) []int, room int, from position) batches
 	// tokens returns the tokens of all lanes in a step.
@@ -89,7 +93,7 @@ func (t *task) work(b *nn.Batch) float64 {
 type balancer struct {
 	batches // nil before the first exchange
 	g       *generation
-	divider *balance.Divider // for verification; the loader has its own
+	divider *balance.Divider // for verification; the loader has its own. nil if the lanes stay fixed
 
 	steps, left int       // between the last exchange and the next, and until the next
 	exchangedAt time.Time // zero before the first
@@ -109,8 +113,17 @@ func (b *balancer) before(ctx context.Context) error {
 	total := g.effort()
 	g.task.recent = g.task.recent.halved().plus(total.minus(b.exchanged))
 	b.exchangedAt, b.exchanged = now, total
-	all, err := g.allGather(ctx, math.Float64bits(g.task.recent.speed()), uint64(wanted))
+	var tooLarge uint64
+	if g.task.movable.tooLarge {
+		tooLarge = 1
+	}
+	all, err := g.allGather(ctx, math.Float64bits(g.task.recent.speed()), uint64(wanted), tooLarge)
 	if err != nil {
+		return err
+	}
+	if slices.Contains(all[2], 1) { // at the first exchange, which is then the last
+		b.left = math.MaxInt
+		b.batches, err = g.task.train(ctx, g.lanes(), g.replica.at)
 		return err
 	}
 	b.steps = max(int(slices.Min(all[1])), 1)
@@ -168,7 +181,7 @@ func (g *generation) openTraining(ctx context.Context) (batches, error) {
 // stepBatch returns the batch that the rank some places further in the ring has in the current step.
 func (g *generation) stepBatch(offset int) (*nn.Batch, error) {
 	at := g.replica.at
-	if g.balancer == nil {
+	if g.balancer == nil || g.balancer.divider == nil {
 		return g.task.batch(g.lanesAt(offset), at)
 	}
 	tokens, err := g.task.movable.tokens(at)

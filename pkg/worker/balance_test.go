@@ -156,3 +156,37 @@ func TestWorkCountsTokens(t *testing.T) {
 		t.Errorf("2 records of 50 tokens count as %v, and as %v if the mean is 10 tokens", equal, unequal)
 	}
 }
+
+// One small cache keeps the lanes of all ranks fixed, in training and in verification.
+func TestLanesStayIfTheShardsExceedACache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shared := &simRing{broken: make(chan struct{}), members: []string{"w0", "w1"}}
+		members := []*pb.Member{{Lanes: []int32{0, 1}}, {Lanes: []int32{2, 3}}}
+		var lanes [2]strings.Builder
+		var ranks sync.WaitGroup
+		for rank := range members {
+			process, _ := (&simWorker{}).newProcess()
+			g := &generation{rank: rank, members: members, ring: &simSeat{shared, rank, process}, replica: &replica{}, times: timeline.New()}
+			g.task = &task{movable: &movable{tooLarge: rank == 1},
+				batch: func(own []int, _ position) (*nn.Batch, error) { return &nn.Batch{Lanes: own}, nil },
+				train: func(_ context.Context, own []int, _ position) (batches, error) {
+					return chosenLanes{choose: func([]float64) []int { return own }}, nil
+				}}
+			ranks.Go(func() {
+				source, _ := g.openTraining(t.Context())
+				for range 2 {
+					if err := g.balancer.before(t.Context()); err != nil {
+						t.Error(err)
+					}
+					own, _ := source.Next(t.Context())
+					verified, _ := g.stepBatch(1)
+					fmt.Fprint(&lanes[rank], own.Lanes, verified.Lanes)
+				}
+			})
+		}
+		ranks.Wait()
+		if got, want := lanes[0].String()+", "+lanes[1].String(), "[0 1] [2 3][0 1] [2 3], [2 3] [0 1][2 3] [0 1]"; got != want {
+			t.Errorf("own and verified lanes of the ranks in each step: %s, want %s", got, want)
+		}
+	})
+}

@@ -76,7 +76,9 @@ func (w *worker) prepareFrom(ctx context.Context, a *pb.Assignment, from *files)
 	t.newLearner = func(lanes []int, old learner) (learner, error) { return w.newTrainer(a.JobId, j, len(lanes), old) }
 	t.replicas = func(l learner) replicas { return l.(*nn.Trainer).Replicas() }
 	t.underflow = func(l learner, b *nn.Batch) (string, error) { return l.(*nn.Trainer).Underflow(b) }
-	data.train.feed(t, j)
+	if data.train.feed(t, j); t.movable != nil && data.shards != nil {
+		t.movable.tooLarge = shardBytes(j) > w.shards.Limit()
+	}
 	t.epochEnd, t.jobEnd = data.test.measured(), nil
 	if data.validation != nil {
 		t.epochEnd, t.jobEnd = data.validation.measured(), t.epochEnd

@@ -13,6 +13,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/storage/datacache"
 	"github.com/lockstep-ml/lockstep/internal/storage/shardcache"
 	"github.com/lockstep-ml/lockstep/pkg/dataset"
+	"github.com/lockstep-ml/lockstep/pkg/prepare"
 	pb "github.com/lockstep-ml/lockstep/proto/lockstep/v1"
 )
 
@@ -33,6 +34,14 @@ func (w *worker) openShardCache() (err error) {
 	}
 	w.shards.Faults, w.shards.OnDamage = w.sent.Faults, w.sent.OnDamage
 	return nil
+}
+
+// shardBytes returns about the size of all shards of a job.
+func shardBytes(j *prepare.Job) (bytes int64) {
+	for _, s := range j.Splits() {
+		bytes += s.Manifest.Records * s.Manifest.RecordBytes()
+	}
+	return bytes
 }
 
 // filesServer serves uploads and shards to other machines.
