@@ -33,6 +33,16 @@ func TestBackupWithModels(t *testing.T) {
 	}
 }
 
+func TestBackupNamesTheDatasetsThatItLacks(t *testing.T) {
+	old, fresh := newCluster(t, 1, 0), newCluster(t, 1, 0)
+	from, to, file := "--coordinators="+old.addresses[0], "--coordinators="+fresh.addresses[0], filepath.Join(t.TempDir(), "backup")
+	lockstep(t, "data", "add", "notes", jobFile, from)
+	out := lockstep(t, "cluster", "backup", file, from) + lockstep(t, "cluster", "restore", file, to)
+	if !strings.Contains(out, "(notes): keep their files") || !strings.Contains(out, "(notes): add their files again") {
+		t.Error(out)
+	}
+}
+
 // A restored search continues once its data are uploaded again, and has the trials of a local search.
 func TestSearchSurvivesRestore(t *testing.T) {
 	file := searchedJob(t)

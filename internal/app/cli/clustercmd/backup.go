@@ -20,6 +20,7 @@ import (
 	"github.com/lockstep-ml/lockstep/internal/app/display"
 	"github.com/lockstep-ml/lockstep/internal/app/outfile"
 	"github.com/lockstep-ml/lockstep/internal/app/usererr"
+	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/client"
 	"github.com/lockstep-ml/lockstep/pkg/cluster"
 )
@@ -28,7 +29,8 @@ func newBackup() *cobra.Command {
 	var models bool
 	cmd := managing("backup FILE", "Save all jobs with their results, and optionally their models, to a file", `Save the coordinators' state to a file: all jobs, their settings, progress and results,
 and the names of datasets. With --models the file is a ZIP archive that also holds the
-model of every job that has succeeded. Uploads and checkpoints are not saved.`, 1,
+model of every job that has succeeded. Uploads, the files of datasets and checkpoints
+are not saved.`, 1,
 		func(ctx context.Context, c *client.Client, out io.Writer, args []string) error {
 			return backup(ctx, c, out, args[0], models)
 		})
@@ -38,8 +40,9 @@ model of every job that has succeeded. Uploads and checkpoints are not saved.`, 
 
 func newRestore() *cobra.Command {
 	return managing("restore FILE", "Give a new cluster the jobs and models of a backup", `Give a cluster that has no jobs yet those of a backup. Workers that still have their
---data-dir continue jobs from their checkpoints. A cluster that has the jobs already
-gets only the models, so an interrupted restore can be repeated.`, 1, restore)
+--data-dir continue jobs from their checkpoints and shards. Named datasets must be added
+again. A cluster that has the jobs already gets only the models, so an interrupted
+restore can be repeated.`, 1, restore)
 }
 
 func backup(ctx context.Context, c *client.Client, out io.Writer, path string, models bool) error {
@@ -62,7 +65,20 @@ func backup(ctx context.Context, c *client.Client, out io.Writer, path string, m
 		what += " and " + display.Plural(a.models, "model")
 	}
 	_, err = fmt.Fprintf(out, "saved %s to %s\n", what, path)
+	noteDatasets(ctx, c, out, "keep their files")
 	return errors.Join(err, a.missing)
+}
+
+// noteDatasets names the datasets of the cluster, whose files no backup has.
+func noteDatasets(ctx context.Context, c *client.Client, out io.Writer, remedy string) {
+	versions, _ := c.DataSets(ctx) // the command has succeeded anyway
+	var names []string
+	for _, v := range versions {
+		names = append(names, v.Name)
+	}
+	if names = slices.Compact(names); len(names) > 0 {
+		fmt.Fprintf(out, "the backup has only the names of the datasets (%s): %s\n", suggest.Shortened(names), remedy)
+	}
 }
 
 // archive writes a backup with models. One that is lost does not cost the others their backup.
@@ -140,6 +156,7 @@ func restore(ctx context.Context, c *client.Client, out io.Writer, args []string
 	switch {
 	case refused == nil:
 		fmt.Fprintf(out, "the cluster has %s of %s\n", display.Plural(int(jobs), "job"), args[0])
+		noteDatasets(ctx, c, out, "add their files again with `lockstep data add NAME PATH`")
 	case refusedWith(refused, codes.FailedPrecondition) && len(models) > 0:
 		fmt.Fprintln(out, "the cluster keeps the jobs that it has; restoring only models")
 	default:
