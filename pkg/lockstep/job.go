@@ -2,7 +2,9 @@ package lockstep
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/internal/app/jobfile"
 	"github.com/lockstep-ml/lockstep/internal/app/runner"
@@ -17,7 +19,7 @@ type Job struct {
 	File, Target string
 	// Text is the content of a job file, such as job.Spec.Canonical returns. If it is set, File is not read.
 	Text string
-	// Model and Loss, if they are set, replace those fields of the job.
+	// Model and Loss, if they are set, replace those fields of the job. Model needs a job file or Text.
 	Model []nn.Node
 	Loss  nn.Node
 	// Set replaces further fields, as --set does: "optimizer.adam.lr=0.01".
@@ -34,11 +36,53 @@ func (j Job) file(on runner.Target) jobfile.File {
 		f.Path, f.Content = cmp.Or(j.File, "Job.Text"), []byte(j.Text)
 	}
 	if j.Model != nil {
-		f.Overrides = append(f.Overrides, job.Setting{Path: "model", Value: j.Model}.Override())
+		f.Overrides = append(f.Overrides, override("model", j.Model))
 	}
 	if j.Loss.Kind != "" {
-		f.Overrides = append(f.Overrides, job.Setting{Path: "loss", Value: j.Loss}.Override())
+		f.Overrides = append(f.Overrides, override("loss", j.Loss))
 	}
 	f.Overrides = slices.Concat(f.Overrides, j.Set)
 	return f
 }
+
+func override(path string, value any) string { return job.Setting{Path: path, Value: value}.Override() }
+
+// locate makes the error of reading f name the places in the program that have caused it.
+func (j Job) locate(f *jobfile.File, err error) error {
+	if err = f.WithoutPlaces(err); err == nil {
+		return nil
+	}
+	message := err.Error()
+	if j.Model != nil {
+		message = locateLayers(message, override("model", j.Model), "Job.Model", "model", j.Model)
+		if f.IsData() && strings.Contains(message, `" is missing`) {
+			message = "Job.Model needs a job that describes the data and the training, in Job.File or Job.Text; these are chosen only for an automatic model\n" + message
+		}
+	}
+	if j.Loss.Kind != "" {
+		layers, _ := j.Loss.Fields["layers"].([]nn.Node)
+		message = locateLayers(message, override("loss", j.Loss), "Job.Loss", "loss.composed.layers", layers)
+	}
+	return locatedError{message, err}
+}
+
+// locateLayers replaces the override that a message quotes by the Path of the layer in question,
+// or else by the field of the Job.
+func locateLayers(message, set, field, list string, layers []nn.Node) string {
+	message = strings.ReplaceAll(message, "--set "+set+": ", field+": ")
+	for i, l := range layers {
+		if place := fmt.Sprintf("%s[%d].%s", list, i, l.Kind); strings.HasSuffix(l.Path, ": "+place) {
+			message = strings.ReplaceAll(message, field+": "+place, l.Path)
+		}
+	}
+	return message
+}
+
+// locatedError is an error with another message.
+type locatedError struct {
+	message string
+	cause   error
+}
+
+func (e locatedError) Error() string { return e.message }
+func (e locatedError) Unwrap() error { return e.cause }

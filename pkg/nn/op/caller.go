@@ -1,0 +1,23 @@
+package op
+
+import (
+	"fmt"
+	"path"
+	"reflect"
+	"runtime"
+	"strings"
+)
+
+// caller returns where the user's program has called this package, as "main.go:23: ".
+func caller() string {
+	self := reflect.TypeFor[node]().PkgPath() + "."
+	var pcs [16]uintptr
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(1, pcs[:])])
+	for more := true; more; {
+		var f runtime.Frame
+		if f, more = frames.Next(); !strings.HasPrefix(f.Function, self) {
+			return fmt.Sprintf("%s:%d: ", path.Base(f.File), f.Line)
+		}
+	}
+	return ""
+}
