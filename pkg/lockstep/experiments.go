@@ -27,7 +27,7 @@ type CrossValidation struct {
 func CrossValidate(ctx context.Context, j Job, folds int, o Options) (*CrossValidation, error) {
 	return call(ctx, o, func(on runner.Target, observe runner.Observer) (_ *CrossValidation, err error) {
 		v := crossval.CrossValidation{File: j.file(on), On: on, Runs: runlog.None, Count: folds, Observe: observe}
-		defer func() { err = v.File.WithoutPlaces(err) }()
+		defer func() { err = j.locate(&v.File, err) }()
 		spec, root, err := v.Read(ctx)
 		if err != nil {
 			return nil, err
@@ -76,7 +76,7 @@ func Tune(ctx context.Context, j Job, o Options) (*Search, error) {
 		t := tuning.Tuning{File: j.file(on), On: on, Runs: runlog.None, Observe: observe, Attended: true}
 		r, err := t.Run(ctx)
 		if err != nil {
-			return nil, t.File.WithoutPlaces(err)
+			return nil, j.locate(&t.File, err)
 		}
 		trialOf := func(trial tune.Trial) Trial {
 			if trial.Error != "" {

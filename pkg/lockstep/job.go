@@ -2,7 +2,7 @@ package lockstep
 
 import (
 	"cmp"
-	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -54,28 +54,33 @@ func (j Job) locate(f *jobfile.File, err error) error {
 	}
 	message := err.Error()
 	if j.Model != nil {
-		message = locateLayers(message, override("model", j.Model), "Job.Model", "model", j.Model)
+		message = locateLayers(message, override("model", j.Model), "Job.Model", j.Model)
 		if f.IsData() && strings.Contains(message, `" is missing`) {
 			message = "Job.Model needs a job that describes the data and the training, in Job.File or Job.Text; these are chosen only for an automatic model\n" + message
 		}
 	}
 	if j.Loss.Kind != "" {
 		layers, _ := j.Loss.Fields["layers"].([]nn.Node)
-		message = locateLayers(message, override("loss", j.Loss), "Job.Loss", "loss.composed.layers", layers)
+		message = locateLayers(message, override("loss", j.Loss), "Job.Loss", layers)
 	}
 	return locatedError{message, err}
 }
 
-// locateLayers replaces the override that a message quotes by the Path of the layer in question,
-// or else by the field of the Job.
-func locateLayers(message, set, field, list string, layers []nn.Node) string {
+// layerProblem matches a problem of a layer: where it is, the layer, the rest of the message, and the
+// quoted line of the job, if a fold or a trial has written the override into its text.
+var layerProblem = regexp.MustCompile(`(?m)^(?:Job\.\w+|.+?:\d+:\d+): ([\w.]+\[\d+\]\.\w+)(.*)(?:\n *\d+ \| .*\n +\| [ \t]*\^)?`)
+
+// locateLayers replaces the override that a message quotes by the field of the Job, and the places of
+// layers by their Path, in which package op has put the line of Go.
+func locateLayers(message, set, field string, layers []nn.Node) string {
 	message = strings.ReplaceAll(message, "--set "+set+": ", field+": ")
-	for i, l := range layers {
-		if place := fmt.Sprintf("%s[%d].%s", list, i, l.Kind); strings.HasSuffix(l.Path, ": "+place) {
-			message = strings.ReplaceAll(message, field+": "+place, l.Path)
+	return layerProblem.ReplaceAllStringFunc(message, func(problem string) string {
+		parts := layerProblem.FindStringSubmatch(problem)
+		if i := slices.IndexFunc(layers, func(l nn.Node) bool { return strings.HasSuffix(l.Path, ": "+parts[1]) }); i >= 0 {
+			return layers[i].Path + parts[2]
 		}
-	}
-	return message
+		return problem
+	})
 }
 
 // locatedError is an error with another message.

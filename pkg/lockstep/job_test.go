@@ -24,8 +24,8 @@ func TestMistakesNameTheirLineOfGo(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, j := range map[string]lockstep.Job{
-		fmt.Sprintf("job_test.go:%d: model[1].add.from: add needs", line+1):                            {Text: sides, Model: model},
-		fmt.Sprintf("job_test.go:%d: loss.composed.layers[0].gather.from: gather needs", line+2):       {Text: sides, Loss: loss},
+		fmt.Sprintf("job_test.go:%d: model[1].add.from: add needs", line+1):                              {Text: sides, Model: model},
+		fmt.Sprintf("job_test.go:%d: loss.composed.layers[0].gather.from: gather needs", line+2):         {Text: sides, Loss: loss},
 		fmt.Sprintf("job_test.go:%d: loss.composed.layers[0].multiply.from: a loss cannot read", line+3): {Text: sides, Loss: reader},
 		"Job.Loss: loss: unknown loss": {Text: sides, Loss: nn.Node{Kind: "mine"}},
 		"Job.Model needs a job":        {File: filepath.Join(dir, "t.csv"), Target: "side", Model: model},
@@ -42,7 +42,9 @@ func TestMistakesNameTheirLineOfGo(t *testing.T) {
 }
 
 func TestLossOfOneOutput(t *testing.T) {
-	loss, err := op.Loss("nll", op.Classes, func(y, class op.Value) op.Value { return op.Neg(op.Gather(op.LogSoftmax(y), class)) })
+	loss, err := op.Loss("nll", op.Classes, func(y, class op.Value) op.Value {
+		return op.Neg(op.Sum(op.Mul(op.Equal(class, op.Constant(y, 0, 1)), op.LogSoftmax(y)), -1))
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,5 +61,15 @@ func TestLossOfOneOutput(t *testing.T) {
 	j.Set = append(j.Set, job.Setting{Path: "outputs[0].loss", Value: loss}.Override())
 	if got := train(); got < want-1e-4 || got > want+1e-4 {
 		t.Errorf("the loss is %v, and %v with cross_entropy", got, want)
+	}
+}
+
+func TestLossWithAVarianceIsRefused(t *testing.T) {
+	model, err1 := op.Model(op.Dense(op.Input("input"), 2))
+	loss, err2 := op.Loss("nll", op.Numbers, op.Sub)
+	j := lockstep.Job{Text: sides, DataRoot: table(t), Model: model, Loss: loss, Set: []string{"data.target=x", "metrics=null"}}
+	_, err := lockstep.Train(t.Context(), j, filepath.Join(j.DataRoot, "m.safetensors"), lockstep.Options{})
+	if err = errors.Join(err1, err2, err); err == nil || !strings.Contains(err.Error(), "use the loss quantile") {
+		t.Error(err)
 	}
 }

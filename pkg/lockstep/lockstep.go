@@ -50,11 +50,11 @@ func Train(ctx context.Context, j Job, modelFile string, o Options) (*Result, er
 			Resume: training.Resumption{Dir: training.NoCheckpoints}}
 		spec, request, err := t.Read(ctx)
 		if err != nil {
-			return nil, t.File.WithoutPlaces(err)
+			return nil, j.locate(&t.File, err)
 		}
 		r, err := t.Run(ctx, spec, request)
 		if err != nil {
-			return nil, t.File.WithoutPlaces(err)
+			return nil, j.locate(&t.File, err)
 		}
 		return new(resultOf(r.Result)), nil
 	})
@@ -70,7 +70,7 @@ func Submit(ctx context.Context, j Job, o Options) (id string, err error) {
 		file := j.file(on)
 		spec, request, err := on.Read(ctx, &file)
 		if err != nil {
-			return "", file.WithoutPlaces(err)
+			return "", j.locate(&file, err)
 		}
 		err = on.With(ctx, func(ctx context.Context, c *runner.Conn) error {
 			answer, err := c.Queue(ctx, spec, request)

@@ -23,6 +23,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/lockstep-ml/lockstep/pkg/nn"
 )
@@ -37,6 +38,7 @@ type node struct {
 	fields map[string]any
 	in     []Value
 	err    error
+	caller string // "main.go:23: "
 }
 
 // Input returns an input of the model: "input", or one of the names in data.inputs.
@@ -58,7 +60,7 @@ func Name(name string) Option { return Option{"name", name} }
 
 // Layer applies any layer of the job file, also one that has no function here.
 func Layer(kind string, inputs []Value, options ...Option) Value {
-	n := &node{kind: kind, in: slices.Clone(inputs), fields: map[string]any{}}
+	n := &node{kind: kind, in: slices.Clone(inputs), fields: map[string]any{}, caller: caller()}
 	for _, o := range options {
 		if name, ok := o.value.(string); ok && o.field == "name" {
 			n.name = name
@@ -107,7 +109,7 @@ func layers(order []*node) (model []nn.Node, err error) {
 		if n.kind == "" {
 			continue
 		}
-		layer := nn.Node{Kind: n.kind, Name: names[n], Fields: maps.Clone(n.fields), Path: fmt.Sprintf("model[%d].%s", len(model), n.kind)}
+		layer := nn.Node{Kind: n.kind, Name: names[n], Fields: maps.Clone(n.fields), Path: fmt.Sprintf("%smodel[%d].%s", n.caller, len(model), n.kind)}
 		for _, v := range n.in {
 			layer.From = append(layer.From, names[v.node])
 		}
@@ -151,7 +153,8 @@ const (
 	// Binary is the task of binary_cross_entropy: the output has a logit for each target, which
 	// lies between 0 and 1.
 	Binary Task = "binary_cross_entropy"
-	// Numbers is the task of mse: the output and the target are normalized numbers of the same shape.
+	// Numbers is the task of mse: the output and the target are numbers of the same shape,
+	// normalized unless data.normalise_target is none.
 	Numbers Task = "mse"
 )
 
@@ -167,7 +170,7 @@ func Loss(name string, task Task, f func(output, target Value) Value) (nn.Node, 
 		return nn.Node{}, fmt.Errorf("loss %s: %w", name, err)
 	}
 	for i, l := range layers {
-		layers[i].Path = fmt.Sprintf("loss.composed.layers[%d].%s", i, l.Kind)
+		layers[i].Path = strings.Replace(l.Path, "model[", "loss.composed.layers[", 1)
 	}
 	return nn.Node{Kind: "composed", Path: "loss.composed", Fields: map[string]any{"name": name, "like": string(task), "layers": layers}}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/lockstep-ml/lockstep/internal/autodiff"
+	"github.com/lockstep-ml/lockstep/internal/base/shapes"
 	"github.com/lockstep-ml/lockstep/internal/base/suggest"
 	"github.com/lockstep-ml/lockstep/pkg/nn/internal/layer"
 	"github.com/lockstep-ml/lockstep/pkg/nn/record"
@@ -71,6 +72,9 @@ func (s *LossSite) shapesLike(like, name string) (x, y []int, ok bool) {
 	}
 	if like == "binary_cross_entropy" {
 		ok = s.probabilities(name)
+	} else if s.Target.Kind == record.TargetValue && shapes.Size(s.Out) > s.Target.Size() {
+		s.FailModel("the network's output is %s, but %s needs one number for each of the target, %d in all; "+
+			"a composed loss cannot read further outputs such as a variance, so use the loss quantile for intervals", shapes.String(s.Out), name, s.Target.Size())
 	} else {
 		_, ok = s.numbers(name)
 	}
@@ -87,6 +91,12 @@ type operation interface {
 
 // compile returns the program of some layers that read an output and a target, or nil after a mistake.
 func (s *LossSite) compile(layers []schema.Node, x, y []int) *autodiff.Program {
+	for _, n := range layers {
+		if slices.Contains(n.From, record.InputName) {
+			s.at.Errs.Addf(n.Path+".from", "a loss cannot read the input of the model, only output and target")
+			return nil
+		}
+	}
 	layers, errs := schema.Expand(layers)
 	if *s.at.Errs = append(*s.at.Errs, errs...); len(errs) > 0 {
 		return nil
