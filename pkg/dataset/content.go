@@ -41,6 +41,7 @@ func (s *Spec) content(ctx context.Context, root string) (*content, error) {
 	var uses []int            // the files in the order of names
 	for _, set := range s.sets() {
 		for _, name := range fileNames(set.Files) {
+			progress.Report(ctx, "listing the files of "+name, 0, 0)
 			paths, hidden, err := s.filesRead(ctx, e, set, name)
 			if err != nil {
 				return nil, err
@@ -100,11 +101,13 @@ func within(base, path string) string {
 func (c *content) hash(ctx context.Context, threads int) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(threads)
+	const doing = "hashing the data files"
+	progress.Report(ctx, doing, 0, 0)
 	var done atomic.Int64
 	for i := range c.files {
 		g.Go(func() (err error) {
 			if c.files[i], err = c.hashFile(ctx, c.files[i].path); len(c.files) > threads {
-				progress.Report(ctx, "hashing the data files", done.Add(1), int64(len(c.files)))
+				progress.Report(ctx, doing, done.Add(1), int64(len(c.files)))
 			}
 			return err
 		})

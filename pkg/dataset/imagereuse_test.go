@@ -7,7 +7,9 @@ import (
 	"image/color"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -154,6 +156,27 @@ func TestImageCacheThatCannotBeWritten(t *testing.T) {
 	root := numberedImages(t)
 	if n := inspectCached(t, numberedSection(".", 0.1), root, filepath.Join(root, "all.tar", "cache")); n != 40 {
 		t.Errorf("decoded %d images, want 40", n)
+	}
+}
+
+// A large dataset spends minutes in each stage, even if it is cached, and an error names the last one reported.
+func TestReuseReportsItsStages(t *testing.T) {
+	section, root, cache := numberedSection("all.tar", 0.5), numberedImages(t), t.TempDir()
+	inspectCached(t, section, root, cache)
+	spec := decodeSpec(t, section)
+	spec.Decoding.Cache = cache
+	var mu sync.Mutex
+	var got []string
+	ctx := progress.With(t.Context(), func(doing string, _, _ int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if doing != "" && !slices.Contains(got, doing) {
+			got = append(got, doing)
+		}
+	})
+	_, _, err := Inspect(ctx, spec, root)
+	if want := []string{"listing the files of all.tar", "hashing the data files", "verifying the cached shards"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("error %v, stages %q; want %q", err, got, want)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"runtime"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -69,8 +70,10 @@ func (d Dir) HasShards(names []string) bool {
 func (d Dir) Verify(ctx context.Context, names []string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(runtime.GOMAXPROCS(0))
+	var begun atomic.Int64
 	for _, name := range names {
 		g.Go(func() error {
+			progress.Report(ctx, "verifying the cached shards", begun.Add(1), int64(len(names)))
 			f, err := d.Open(ctx, name)
 			if err != nil {
 				return err
