@@ -192,8 +192,8 @@ func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release f
 	}
 	if s.open[name] == 0 {
 		if limit := s.conf.Store.Limit(); s.openBytes+size > limit {
-			return shard, 0, nil, fmt.Errorf("%w: this worker's lanes read more than its %s at once; raise --shard-cache, or give the job more workers",
-				ErrTooSmall, blobstore.Bytes(limit))
+			return shard, 0, nil, fmt.Errorf("%w: this worker's lanes read more than its %s at once, of the job's %s; raise --shard-cache, or give the job more workers",
+				ErrTooSmall, blobstore.Bytes(limit), blobstore.Bytes(s.totalLocked()))
 		}
 		s.openBytes += size
 	}
@@ -210,6 +210,14 @@ func (s *Source) hold(name string) (shard blobstore.File, inUse int64, release f
 			s.openBytes -= size
 		}
 	}), nil
+}
+
+// totalLocked returns the size of all shards of the job.
+func (s *Source) totalLocked() (n int64) {
+	for _, size := range s.sizes {
+		n += size
+	}
+	return n
 }
 
 // fetch opens a shard of the cache, which it first fetches if it is missing or damaged.

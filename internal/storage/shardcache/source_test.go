@@ -154,7 +154,8 @@ func TestCacheTooSmallForAWindow(t *testing.T) {
 		for i := range 4 {
 			defer s.read(i).Close()
 		}
-		if _, err := s.Open(s.t.Context(), s.names[4]); !errors.Is(err, ErrTooSmall) || !strings.Contains(err.Error(), "raise --shard-cache") {
+		want := "of the job's " + blobstore.Bytes(20*shardBytes) + "; raise --shard-cache"
+		if _, err := s.Open(s.t.Context(), s.names[4]); !errors.Is(err, ErrTooSmall) || !strings.Contains(err.Error(), want) {
 			s.t.Error(err)
 		}
 	})
