@@ -178,7 +178,7 @@ func (p *encoders) close() (notes []string) {
 	for _, n := range p.done {
 		tasks += n
 	}
-	note := fmt.Sprintf("%d batches of the data were encoded by %s", tasks, strings.Join(slices.Sorted(maps.Keys(p.done)), ", "))
+	note := fmt.Sprintf("%s encoded %d of the dataset's batches", strings.Join(slices.Sorted(maps.Keys(p.done)), ", "), tasks)
 	if p.repeated > 0 {
 		note += fmt.Sprintf("; %d failed on workers and were repeated", p.repeated)
 	}

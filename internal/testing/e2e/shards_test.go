@@ -174,7 +174,7 @@ func TestWorkersPrepareThroughAKill(t *testing.T) {
 	c.kill("w1")
 	noError(t, <-submitted)
 	notes := strings.Join(answer.GetNotes(), "\n")
-	if t.Log(notes); !regexp.MustCompile(`batches of the data were encoded by .*w2`).MatchString(notes) {
+	if t.Log(notes); !regexp.MustCompile(`w2.* encoded \d+ of the dataset's batches`).MatchString(notes) {
 		t.Error("w2 has encoded nothing")
 	}
 	if got := c.finish(answer.GetJobId()).GetWeightsSha256(); got != want.WeightsSHA256 {
