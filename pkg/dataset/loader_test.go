@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -277,11 +278,18 @@ func TestTemporaryTables(t *testing.T) {
 		}
 		return len(names)
 	}
-	if n := files(tmp); n != 2 {
-		t.Errorf("%d temporary files for two planes", n)
+	if c := table.Columns; len(c) != 2 || c[0].File == nil || c[1].File == nil {
+		t.Fatalf("the columns are %+v, want two in files", c)
 	}
+	if n := files(tmp); n != 0 && runtime.GOOS != "windows" {
+		t.Errorf("a kill would leave %d files behind", n)
+	}
+	file := table.Columns[0].File
 	if err := table.Close(); err != nil || files(tmp) != 0 {
 		t.Errorf("after Close (%v) %d files are left", err, files(tmp))
+	}
+	if _, err := file.ReadAt(make([]byte, 1), 0); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("reading after Close: %v", err)
 	}
 }
 
