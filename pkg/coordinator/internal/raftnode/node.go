@@ -104,7 +104,18 @@ func (n *Node) Start(network Network) (err error) {
 		return errors.Join(err, n.Shutdown().Error())
 	}
 	n.store.waits.Store(true)
+	n.campaignIfAlone()
 	return nil
+}
+
+// campaignIfAlone makes the only member of a group start its election now: there is no leader to wait for.
+// Raft has no call for that, but a follower looks for its leader whenever the heartbeat timeout gets shorter.
+func (n *Node) campaignIfAlone() {
+	if group := n.GetConfiguration().Configuration().Servers; len(group) == 1 && group[0].ID == raft.ServerID(n.conf.ID) {
+		conf := n.ReloadableConfig()
+		conf.HeartbeatTimeout -= time.Nanosecond
+		_ = n.ReloadConfig(conf) // after a failure the election starts at the timeout
+	}
 }
 
 func (n *Node) raftConfig() *raft.Config {

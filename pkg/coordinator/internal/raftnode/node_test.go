@@ -29,7 +29,7 @@ func startNode(t *testing.T) *Node {
 	}
 	at := l.Addr().String()
 	n, err := Open(Config{ID: "c1", Advertise: at, Peers: Peers{"c1": at}, DataDir: t.TempDir(), NoSync: true,
-		ElectionTimeout: 10 * time.Second, Log: zap.NewNop(), FSM: &raft.MockFSM{}, CheckCommand: func([]byte) error { return nil }})
+		ElectionTimeout: time.Hour, Log: zap.NewNop(), FSM: &raft.MockFSM{}, CheckCommand: func([]byte) error { return nil }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,5 +148,13 @@ func TestReplicationIsOneByOne(t *testing.T) {
 	n := startNode(t)
 	if p, err := n.transport.AppendEntriesPipeline("c1", "127.0.0.1:1"); !errors.Is(err, raft.ErrPipelineReplicationNotSupported) {
 		t.Errorf("%v, %v", p, err)
+	}
+}
+
+func TestOnlyMemberLeadsWithoutWaitingForTheTimeout(t *testing.T) {
+	select {
+	case <-startNode(t).LeaderCh():
+	case <-time.After(patient):
+		t.Fatal("the node does not lead")
 	}
 }
